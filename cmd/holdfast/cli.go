@@ -32,13 +32,14 @@ func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong,
 		kong.ValueMapper(&c.Serve.Node.NATSMaxPayload, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.MoveRate, numberMapper(parseSize)),
 		kong.ValueMapper(&c.Serve.Node.Copies, numberMapper(parseCopies)),
-		kong.ValueMapper(&c.Serve.Node.RecoveryWait, numberMapper(parseWait)),
+		kong.ValueMapper(&c.Serve.Node.RecoveryWait, c.durationMapper(parseWait)),
 		kong.NamedMapper("limit", numberMapper(orUnlimited(parseInt))),
 		kong.NamedMapper("size-limit", numberMapper(orUnlimited(parseSize))),
-		kong.NamedMapper("wait", numberMapper(parseDuration)),
-		kong.NamedMapper("delay", numberMapper(parseDelay)),
+		kong.NamedMapper("wait", c.durationMapper(parseDuration)),
+		kong.NamedMapper("delay", c.durationMapper(parseDelay)),
 		kong.KindMapper(reflect.Int, numberMapper(parseInt)),
-		kong.TypeMapper(reflect.TypeFor[time.Duration](), numberMapper(parseTimeout)),
+		kong.TypeMapper(reflect.TypeFor[time.Duration](), c.durationMapper(parseTimeout)),
+		kong.TypeMapper(reflect.TypeFor[time.Time](), kong.MapperFunc(decodeTime)),
 	)
 	if err != nil {
 		return nil, err
@@ -55,7 +56,7 @@ func otherCommands(args []string) []string {
 	var others []string
 	commands := reflect.TypeFor[cli]()
 	for field := range commands.Fields() {
-		if !strings.EqualFold(field.Name, args[0]) {
+		if !field.IsExported() || !strings.EqualFold(field.Name, args[0]) {
 			others = append(others, field.Name)
 		}
 	}

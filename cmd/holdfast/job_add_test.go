@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/testenv/proxy"
 )
 
 // pipe runs "holdfast job" with a standard input and exact arguments. It returns the standard output and error.
@@ -165,5 +167,95 @@ func TestJobAddStoresARetriedJobOnce(t *testing.T) {
 	j.job(shell.ExitOK, "add Q lossy x", "Job 1 is stored.")
 	if j.wantSeqs("", 1); tries.Load() != 2 {
 		t.Errorf("%d tries, want 2", tries.Load())
+	}
+}
+
+func TestJobAddReadsFilesAsPeopleSaveThem(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "")
+	const job = `{"to":"müller"}`
+	seq := uint64(0)
+	for _, form := range []string{"BOM and CRLF", "UTF-16"} {
+		j.pipe(shell.ExitOK, savedForms(job + "\n \t\n\ufeff2\n")[form], "add", "Q", "a", "--lines")
+		j.pipe(shell.ExitOK, savedForms(job)[form], "add", "Q", "a")
+		table := savedForms("a,b\n")[form]
+		j.pipe(shell.ExitOK, table, "add", "Q", "a")
+		for _, payload := range []string{job, "2", job, table} {
+			seq++
+			j.wantStored(seq, "q.a", payload)
+		}
+	}
+	if _, text := j.pipe(shell.ExitOK, "[\n1\n]\n", "add", "Q", "a", "--lines"); !strings.Contains(text, "line 1 is not valid JSON") {
+		t.Errorf("JSON over several lines gets the warning %q", text)
+	}
+}
+
+func TestCommandsNameMistakesInNamesAndPatterns(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, ""), "--tenant-token 2")
+	j.job(shell.ExitFailed, "add Q billing.run x", "give --tenant")
+	j.job(shell.ExitUsage, "add Q "+strings.Repeat("a", 256)+" x --tenant acme", "at most 255")
+	j.job(shell.ExitUsage, "add Q a x --at 2027-01-02T08:00", "no time zone", "2027-01-02T08:00:00Z")
+	for group, command := range map[string]string{"job": "add q a x", "queue": "add q", "work": "q cat", "schedule": "add q a @daily"} {
+		j.wantOf(group, shell.ExitFailed, command, `differs only in case from "Q"`)
+	}
+	j.wantSeqs("")
+	code, _, text := try(t, "schedule", "add", "Q", "billing.run", "*/90 * * * *", "-s", j.url)
+	if code != shell.ExitOK || !strings.Contains(text, "ambiguous") || !strings.Contains(text, `the tenant "billing"`) {
+		t.Errorf("exit code %d: %s", code, text)
+	}
+}
+
+func TestJobAddSplitsMessagesThatANodeRejectsAsTooLarge(t *testing.T) {
+	t.Parallel()
+	j := newJobTest(startQueueTest(t, `mappings { "q.narrow": "relay" }`), "")
+	nc := j.js.Conn()
+	_, err := nc.Subscribe("relay", func(m *nats.Msg) {
+		if len(m.Data) > 20_000 {
+			_ = m.Respond([]byte(`{"error":{"code":400,"err_code":10054,"description":"too large for the uplink"}}`))
+		} else {
+			_ = nc.PublishMsg(&nats.Msg{Subject: "q.a", Reply: m.Reply, Header: m.Header, Data: m.Data})
+		}
+	})
+	j.must(err)
+	j.must(nc.Flush())
+	lines := strings.Repeat(strings.Repeat("x", 4000)+"\n", 50) + strings.Repeat("x", 30_000) + "\n"
+	out, text := j.pipe(shell.ExitFailed, lines, "add", "Q", "narrow", "--lines")
+	if out != "Enqueued 50 jobs.\n" || !strings.Contains(text, "Line 51 was not stored") {
+		t.Error(out, text)
+	}
+	j.wantStored(50, "q.a", lines[:4000])
+}
+
+// onRead is an empty input that calls a function when the command has opened its queue.
+type onRead func()
+
+func (f onRead) Read([]byte) (int, error) { f(); return 0, io.EOF }
+
+func TestJobAddOverABadLink(t *testing.T) {
+	t.Parallel()
+	const size = 600 << 10
+	for name, fault := range map[string]func(*proxy.Proxy){
+		"slower than the timeout of a reply": func(p *proxy.Proxy) { p.Limit(size/7, 0) },
+		"dropped silently":                   func(p *proxy.Proxy) { p.DropSilently() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j := newJobTest(startQueueTest(t, ""), "")
+			link := proxy.Start(t, strings.TrimPrefix(j.url, "nats://"))
+			lines := strings.NewReader("first\n" + strings.Repeat("x", size) + "\n")
+			var log bytes.Buffer
+			code := run(&shell.Env{
+				Context: j.ctx, Stdin: io.MultiReader(onRead(func() { fault(link) }), lines), Stdout: &log, Stderr: &log,
+				Args: strings.Fields("job add Q a --lines --enqueue-timeout 1m -s " + link.Addr()),
+			})
+			if up, _ := link.Bytes(); code != shell.ExitOK || up > size*3/2 {
+				t.Errorf("exit code %d after %d bytes: %s", code, up, &log)
+			}
+			j.wantSeqs("", 1, 2)
+			link.Close()
+			j.url = link.Addr()
+			j.job(shell.ExitFailed, "add Q a x", "not stored", link.Addr()+": connect: connection refused")
+		})
 	}
 }

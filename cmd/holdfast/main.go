@@ -12,12 +12,14 @@ import (
 func main() {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	var stops <-chan os.Signal = signals
 	// SIGHUP has its own channel, so that it never counts as a second request to stop. It still ends other commands.
 	reloads := make(chan os.Signal, 1)
 	if len(os.Args) > 1 && os.Args[1] == "serve" {
 		signal.Notify(reloads, syscall.SIGHUP)
 	}
 	if len(os.Args) > 1 && os.Args[1] == "work" {
+		stops = shell.WithoutCopies(signals)
 		if !signal.Ignored(syscall.SIGHUP) { // as under nohup
 			signal.Notify(reloads, syscall.SIGHUP)
 		}
@@ -25,7 +27,7 @@ func main() {
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	}
 	os.Exit(run(&shell.Env{
-		Context: context.Background(), Signals: signals, Reloads: reloads,
+		Context: context.Background(), Signals: stops, Reloads: reloads,
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Args: os.Args[1:],
 	}))
 }

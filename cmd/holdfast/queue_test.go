@@ -195,3 +195,20 @@ func TestBadQueueFlagsAreRejectedBeforeConnecting(t *testing.T) {
 		t.Errorf("the password is printed: %s", stderr)
 	}
 }
+
+func TestQueueAddCreatesNothingIfItsDeadLettersWouldNotFit(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, `accounts { A: { jetstream: {max_streams: 4}, users: [{user: a, password: p}] } }, no_auth_user: a`)
+	q.want(shell.ExitOK, "add FIRST")
+	q.want(shell.ExitFailed, "add SECOND", "max_streams", "nothing was created")
+	q.want(shell.ExitFailed, "info SECOND", "no queue")
+}
+
+func TestQueueSetsASCIIHeaders(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, "")
+	q.want(shell.ExitOK, "add Q --ascii-headers")
+	q.want(shell.ExitOK, "info Q", "delivered as ASCII")
+	q.want(shell.ExitOK, "edit Q --no-ascii-headers")
+	q.want(shell.ExitFailed, "add Q --ascii-headers", "exists with --ascii-headers false", "--ascii-headers=true")
+}

@@ -28,6 +28,7 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 	if err != nil {
 		return err
 	}
+	warnings = append(warnings, c.warnings...)
 	for _, v := range values {
 		warning, err := normalize(v)
 		if err != nil {
@@ -91,7 +92,7 @@ func normalize(v *kong.Value) (warning string, err error) {
 		list, _ := reflect.TypeAssert[[]string](v.Target)
 		v.Target.Set(reflect.ValueOf(splitList(strings.Join(list, ","))))
 	}
-	return "", nil
+	return durationWarning(v), nil
 }
 
 // AfterApply notes which settings were given.

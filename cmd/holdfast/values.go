@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -123,6 +126,43 @@ func numberMapper[T int | time.Duration](parse func(string) (T, error)) kong.Map
 		reflect.Indirect(target).SetInt(int64(n))
 		return err
 	}
+}
+
+// durationMapper is numberMapper, and records a warning for an ambiguous spelling.
+func (c *cli) durationMapper(parse func(string) (time.Duration, error)) kong.MapperFunc {
+	return func(ctx *kong.DecodeContext, target reflect.Value) error {
+		if warning := jsapi.DurationWarning(trimValue(ctx.Scan.Peek().String())); warning != "" {
+			if warning = ctx.Value.ShortSummary() + ": " + warning; !slices.Contains(c.warnings, warning) {
+				c.warnings = append(c.warnings, warning)
+			}
+		}
+		return numberMapper(parse)(ctx, target)
+	}
+}
+
+// durationWarning describes an ambiguous duration that is part of another value, or is empty.
+func durationWarning(v *kong.Value) string {
+	switch value := v.Target.Interface().(type) {
+	case natsclient.Moment:
+		return value.Warning()
+	case []natsclient.Verbatim:
+		return natsclient.HeaderWarning(value)
+	case string:
+		if _, period, _ := strings.Cut(value, "/"); v.Tag.PlaceHolder == "COUNT/PERIOD" {
+			return cmp.Or(jsapi.DurationWarning(period), jsapi.DurationWarning("1"+period))
+		}
+	}
+	return ""
+}
+
+func decodeTime(ctx *kong.DecodeContext, target reflect.Value) error {
+	var text string
+	if err := ctx.Scan.PopValueInto("time", &text); err != nil {
+		return err
+	}
+	at, err := natsclient.ParseTime(trimValue(text))
+	target.Set(reflect.ValueOf(at))
+	return err
 }
 
 // trimValue removes the blanks, carriage return and quotes that environment files leave around a value.

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -179,5 +180,57 @@ func TestChangesToTheClusterPrintJSONWhenAsked(t *testing.T) {
 		if code != shell.ExitOK || !strings.HasPrefix(stdout, "{\n  \"ok\": true") {
 			t.Errorf("%s: code %d, %q, %q", command, code, stdout, stderr)
 		}
+	}
+}
+
+func TestFlagsReadTheSharedSpellingsOfDurations(t *testing.T) {
+	t.Parallel()
+	table, err := os.ReadFile("../../testenv/cases/durations.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var spellings []struct {
+		Text           string
+		MS             int64
+		Warning, Error bool
+	}
+	if err := json.Unmarshal(table, &spellings); err != nil || len(spellings) == 0 {
+		t.Fatalf("the table has no spellings: %v", err)
+	}
+	for _, want := range spellings {
+		c, stderr, args := &cli{}, &bytes.Buffer{}, []string{"work", "Q", "cat", "--grace", want.Text}
+		p, err := newParser(c, &shell.Env{Stderr: stderr, Args: args}, "host", func(int) {})
+		if err == nil {
+			_, err = p.Parse(args)
+		}
+		if (err != nil) != want.Error || err == nil && c.Work.Grace.Milliseconds() != want.MS ||
+			strings.Contains(stderr.String(), "ambiguous") != want.Warning {
+			t.Errorf("got %v, error %v and warning %q; want %+v", c.Work.Grace, err, stderr, want)
+		}
+	}
+}
+
+func TestEveryKindOfFlagWarnsOfAnAmbiguousDuration(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{
+		"job add Q --delay=3M", "job add Q --ttl 3M", "job add Q -H Holdfast-Backoff:1s,3M", "job ls Q --since 3M",
+		"queue add Q --history-max-age 3M", "queue add Q --rate 100/M", "queue edit Q --tenant-rate 100/3M",
+		"schedule add Q a @daily -H Holdfast-Timeout:3M", "serve --recovery-wait 3M",
+	} {
+		if _, warnings := parsedCommand(t, strings.Fields(command)...); strings.Count(warnings, "minutes, not months") != 1 {
+			t.Errorf("%s: the warnings are %q", command, warnings)
+		}
+	}
+}
+
+func TestClientCommandsReadTheVariablesOfTheLibraries(t *testing.T) {
+	t.Setenv("NATS_INBOX_PREFIX", "_mine")
+	t.Setenv("NATS_JS_DOMAIN", "hub")
+	t.Setenv("NATS_TLS_FIRST", "1")
+	t.Setenv("HOLDFAST_HEALTH_LISTEN", ":8080")
+	c, warnings := parsedCommand(t, "work", "Q", "cat")
+	if got := c.Work.Connection.Access; got.InboxPrefix != "_mine" || got.Domain != "hub" || !got.TLSFirst ||
+		c.Work.HealthListen != ":8080" || strings.Contains(warnings, "variable HOLDFAST_HEALTH_LISTEN") {
+		t.Errorf("%+v, %q", c.Work, warnings)
 	}
 }

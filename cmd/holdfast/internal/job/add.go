@@ -15,6 +15,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
+const maxTaskName = 255
+
 // Help returns the details for --help.
 func (*addCmd) Help() string {
 	return `It returns when the job is on disk. It retries through a leader change, and stores the job once.
@@ -34,6 +36,8 @@ func (c *addCmd) Validate() error {
 		return errors.New("give a task or --subject, not both")
 	case c.Task.Given && (!jsapi.ValidLiteral(task) || strings.ContainsAny(task[:1], `{["-`)):
 		return fmt.Errorf("%.64q is not the name of a task; give one such as send, and then the payload", task)
+	case len(task) > maxTaskName:
+		return fmt.Errorf("the name of the task has %d bytes; give at most %d, and then the payload", len(task), maxTaskName)
 	case c.Subject != "" && !jsapi.ValidLiteral(string(c.Subject)):
 		return fmt.Errorf("--subject: %.64q is not a subject; give one without spaces or wildcards", c.Subject)
 	case c.Lines && !c.readsInput():
@@ -53,45 +57,64 @@ func (c *addCmd) waits() bool { return c.Wait || c.WaitTimeout != nil }
 
 // Run enqueues one job, or one for each line.
 func (c *addCmd) Run(p *natsclient.Process) error {
-	q := &queue{name: c.Queue, scanLimit: defaultScan}
-	flags := &natsclient.ClientFlags{Server: c.Server, Access: c.Access, Timeout: replyTimeout, JSON: c.JSON}
-	return p.Run(connectionName, flags, func(ctx context.Context, client *natsclient.Client) error {
-		out, err := c.open(ctx, q, client)
-		if err != nil {
-			return err
-		}
-		if c.Lines {
-			return addLines(ctx, out)
-		}
-		payload, err := c.payload(ctx, out)
-		if err != nil {
-			return err
-		}
-		outcomes, err := out.enqueue(ctx, [][]byte{payload})
-		if err == nil && outcomes[0].rejection != nil {
-			err = fmt.Errorf("the job was not stored: %w", outcomes[0].rejection)
-		}
-		if err != nil {
-			return err
-		}
-		return c.report(ctx, q, &outcomes[0])
+	flags, connected := persistentFlags(c.Server, c.Access), false
+	flags.JSON, flags.Timeout = c.JSON, min(replyTimeout, c.EnqueueTimeout)
+	err := p.Run(connectionName, flags, func(ctx context.Context, client *natsclient.Client) error {
+		connected = true
+		return c.add(ctx, client)
 	})
+	if !connected {
+		return c.notStored(err)
+	}
+	return err
+}
+
+func (c *addCmd) notStored(cause error) error {
+	if c.Lines {
+		return fmt.Errorf("the jobs were not stored: %w", cause)
+	}
+	return fmt.Errorf("the job was not stored: %w", cause)
+}
+
+func (c *addCmd) add(ctx context.Context, client *natsclient.Client) error {
+	q := &queue{name: c.Queue, scanLimit: defaultScan}
+	out, err := c.open(ctx, q, client)
+	if err != nil {
+		return err
+	}
+	if c.Lines {
+		return addLines(ctx, out)
+	}
+	payload, err := c.payload(ctx, out)
+	if err != nil {
+		return err
+	}
+	outcomes, err := out.enqueue(ctx, [][]byte{payload})
+	if err != nil {
+		return err
+	}
+	if outcomes[0].rejection != nil {
+		return c.notStored(outcomes[0].rejection)
+	}
+	client.Flags.Timeout = replyTimeout // --enqueue-timeout does not apply to --wait
+	return c.report(ctx, q, &outcomes[0])
 }
 
 // open checks the command against its queue, before anything is stored.
 func (c *addCmd) open(ctx context.Context, q *queue, client *natsclient.Client) (*enqueuer, error) {
-	if err := retry(ctx, findRetries, func() error { return q.open(ctx, client) }); err != nil {
+	if err := retry(ctx, c.EnqueueTimeout, func() error { return q.open(ctx, client) }); err != nil {
 		if errors.Is(err, natsclient.ErrNoQueue) {
 			err = fmt.Errorf("%w. Create it with: %s", err, q.CommandLine("holdfast", "queue", "add", q.name))
 		}
-		return nil, err
+		return nil, c.notStored(err)
 	}
 	if c.waits() && q.info.Config.History() == "" {
 		return nil, fmt.Errorf("nothing was stored, because --wait needs the job's record, and %s", q.noHistory())
 	}
 	subject, subjectErr := c.subject(&q.info.Config)
 	headers, err := c.Options.headerLines()
-	return &enqueuer{Client: client, subject: subject, headers: headers}, cmp.Or(subjectErr, err)
+	out := &enqueuer{Client: client, subject: subject, headers: headers, timeout: c.EnqueueTimeout, target: targetBody}
+	return out, cmp.Or(subjectErr, err)
 }
 
 // payload returns the argument, or else standard input. It does not wait for a terminal, unless the argument asks for that.
@@ -99,25 +122,14 @@ func (c *addCmd) payload(ctx context.Context, out *enqueuer) ([]byte, error) {
 	payload := []byte(c.Payload.Text)
 	if c.readsInput() && (c.Payload.Given || out.Terminal == nil) {
 		var err error
-		if payload, err = io.ReadAll(io.LimitReader(interruptible(ctx, out.Stdin), int64(out.maxPayload())+1)); err != nil {
+		if payload, err = io.ReadAll(io.LimitReader(readAhead(ctx, out.Stdin), int64(out.maxPayload())+1)); err != nil {
 			return nil, fmt.Errorf("reading standard input: %w", err)
 		}
 	}
 	if len(payload) > out.maxPayload() {
 		return nil, out.tooLarge("the payload")
 	}
-	return payload, nil
-}
-
-// interruptible returns a reader that fails when the context ends. A read of input that is blocked ends with the process.
-func interruptible(ctx context.Context, input io.Reader) io.Reader {
-	r, w := io.Pipe()
-	context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
-	go func() {
-		_, err := io.Copy(w, input)
-		w.CloseWithError(err)
-	}()
-	return r
+	return decodeJSON(payload), nil
 }
 
 // report prints the job's sequence, or with --wait its result.
@@ -143,16 +155,19 @@ func (c *addCmd) report(ctx context.Context, q *queue, job *enqueued) error {
 }
 
 // addLines enqueues the lines of standard input. Lines that arrive together share a message, and none waits for a later one.
-// It stops after a message in which a job was rejected.
+// If one of them is rejected, it reads no more.
 func addLines(ctx context.Context, out *enqueuer) (err error) {
-	in := &lineReader{Reader: bufio.NewReaderSize(interruptible(ctx, out.Stdin), out.maxPayload()+len("\r\n"))}
+	in := &lineReader{Reader: decodeLines(readAhead(ctx, out.Stdin), out.maxPayload()+len(byteOrderMark+"\r\n"))}
 	jobs := []enqueued{}
 	for err == nil {
 		payloads, numbers, readErr := in.next(out)
+		if len(jobs) == 0 {
+			warnOfBrokenJSON(out.Stderr, payloads, numbers)
+		}
 		var outcomes []enqueued
 		outcomes, err = out.enqueue(ctx, payloads)
 		if err != nil {
-			err = fmt.Errorf("stopped at lines %d to %d: %w", numbers[0], in.number, err)
+			err = fmt.Errorf("stopped at lines %d to %d: %w", numbers[len(outcomes)], in.number, err)
 		}
 		for i, job := range outcomes {
 			if job.Line = numbers[i]; job.rejection == nil {
@@ -160,7 +175,7 @@ func addLines(ctx context.Context, out *enqueuer) (err error) {
 				continue
 			}
 			natsclient.Line(out.Stderr, "Line %d was not stored: %s", job.Line, job.rejection.Error())
-			err = fmt.Errorf("stopped after line %d, because jobs were rejected", in.number)
+			err = cmp.Or(err, fmt.Errorf("stopped after line %d, because jobs were rejected", in.number))
 		}
 		err = cmp.Or(err, readErr)
 	}
@@ -179,28 +194,27 @@ type lineReader struct {
 	number int
 }
 
-// next waits for a line, and returns it with the following ones that have arrived and fit the same message. It also returns
-// their line numbers. An error applies to the input after them.
+// next waits for a line, and returns it with the following ones that have arrived. It also returns their line numbers. An
+// error applies to the input after them.
 func (r *lineReader) next(out *enqueuer) (payloads [][]byte, numbers []int, err error) {
-	for free := out.maxBody(); err == nil && len(payloads) < maxCoalesced; {
+	for limit := out.maxPayload(); err == nil && len(payloads) < maxCoalesced; {
 		arrived, _ := r.Peek(r.Buffered()) // this cannot fail
-		if end := bytes.IndexByte(arrived, '\n'); len(payloads) > 0 && (end < 0 || out.entrySize(end) > free) {
+		if len(payloads) > 0 && bytes.IndexByte(arrived, '\n') < 0 {
 			break
 		}
 		var line []byte
 		line, err = r.ReadSlice('\n')
-		line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
+		line = linePayload(line)
 		switch {
-		case len(line) > out.maxPayload():
+		case len(line) > limit:
 			return payloads, numbers, out.tooLarge(fmt.Sprint("stopped at line ", r.number+1, ", which"))
 		case err != nil && !errors.Is(err, io.EOF):
 			return payloads, numbers, fmt.Errorf("reading standard input after line %d: %w", r.number, err)
 		case err == nil || len(line) > 0:
 			r.number++
 		}
-		if len(line) > 0 {
+		if len(bytes.TrimSpace(line)) > 0 {
 			payloads, numbers = append(payloads, bytes.Clone(line)), append(numbers, r.number)
-			free -= out.entrySize(len(line))
 		}
 	}
 	return payloads, numbers, err

@@ -11,9 +11,9 @@ import (
 type addCmd struct {
 	Queue   string              `arg:"" help:"Name of the queue."`
 	Task    natsclient.Verbatim `arg:"" optional:"" help:"Name of the task (default: default). The job's subject is the queue's name in lower case, a dot, and the task."`
-	Payload natsclient.Verbatim `arg:"" optional:"" help:"The payload, byte for byte; the client libraries expect JSON. If it is - or missing, it is read from standard input."`
+	Payload natsclient.Verbatim `arg:"" optional:"" help:"The payload, byte for byte; the client libraries expect JSON. If it is - or missing, it is read from standard input. JSON loses a byte order mark."`
 
-	Lines       bool           `help:"Enqueue one job for each line of standard input that is not empty."`
+	Lines       bool           `help:"Enqueue one job for each line of standard input that is not blank."`
 	Wait        bool           `help:"Wait until the job has ended, and print its result. The exit codes are those of holdfast job wait."`
 	WaitTimeout *time.Duration `placeholder:"DURATION" help:"Stop waiting after this long (default: never). It implies --wait."`
 	JSON        bool           `name:"json" help:"Print the outcome as JSON."`
@@ -23,12 +23,14 @@ type addCmd struct {
 
 	Server string           `short:"s" env:"NATS_URL" placeholder:"URL" help:"Server to connect to, or several separated by commas (default: nats://127.0.0.1:4222, else the node on this host)." group:"Connection"`
 	Access natsclient.Flags `embed:"" group:"Connection"`
+
+	EnqueueTimeout time.Duration `default:"15s" help:"How long to retry while the cluster confirms no job." group:"Connection"`
 }
 
 // jobOptions become the headers of a job. The server validates their values.
 type jobOptions struct {
 	Delay       *time.Duration   `type:"delay" xor:"when" placeholder:"DURATION" help:"Run it after this long. With forever, it waits for holdfast job run or finish."`
-	At          time.Time        `xor:"when" placeholder:"TIME" help:"Run it at this RFC 3339 time."`
+	At          time.Time        `xor:"when" placeholder:"TIME" help:"Run it at this time, such as 2027-01-02T08:00:00Z or '2027-01-02 08:00 +01:00'."`
 	Priority    natsclient.Value `placeholder:"PRIORITY" help:"low, normal, high, urgent, or 0 to 9 (default: normal, which is 4)."`
 	ID          natsclient.Value `name:"id" once:"" placeholder:"ID" help:"Store nothing if a stored or recorded job has this ID."`
 	ReuseID     bool             `name:"reuse-id" help:"Take the ID even if a dead or cancelled job has it."`

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -21,6 +22,8 @@ const (
 	coalescedHeader = "Holdfast-Jobs"
 	maxCoalesced    = 1000
 	maxCoalescedLen = 32 << 20
+	// targetBody is the size up to which jobs share a message. It passes a slow link in seconds.
+	targetBody = 160 << 10
 	// lengthSize is that of the length before each field.
 	lengthSize = 4
 	// envelopeSize is enough for the headers of a coalesced message.
@@ -33,6 +36,10 @@ const (
 type enqueuer struct {
 	*natsclient.Client
 	subject, headers string
+	// timeout is how long a message is repeated.
+	timeout time.Duration
+	// target starts as targetBody, and falls if a node rejects a message as too large.
+	target int
 }
 
 // enqueued is the outcome of one job.
@@ -64,21 +71,48 @@ func (e *enqueuer) tooLarge(what string) error {
 		what, e.maxPayload())
 }
 
-// enqueue stores the jobs of one message, and returns an outcome for each. It sends a job again if that alone got a
-// temporary error.
-func (e *enqueuer) enqueue(ctx context.Context, payloads [][]byte) ([]enqueued, error) {
+// enqueue stores jobs in order, one message at a time, and returns an outcome for each. An error applies to the jobs after
+// those that have one.
+func (e *enqueuer) enqueue(ctx context.Context, payloads [][]byte) (outcomes []enqueued, err error) {
+	for len(payloads) > 0 {
+		count, size := 1, e.entrySize(len(payloads[0]))
+		for limit := min(e.target, e.maxBody()); count < len(payloads) && size+e.entrySize(len(payloads[count])) <= limit; {
+			count, size = count+1, size+e.entrySize(len(payloads[count]))
+		}
+		stored, err := e.enqueueMessage(ctx, payloads[:count])
+		switch {
+		case errors.Is(err, errSplit):
+			e.target = size / 2
+		case err != nil:
+			return outcomes, err
+		default:
+			outcomes, payloads = append(outcomes, stored...), payloads[count:]
+		}
+	}
+	return outcomes, nil
+}
+
+// errSplit means that a message stored nothing, because of its size. A node behind another NATS server may accept less than
+// the connection's max_payload.
+var errSplit = errors.New("the message is too large")
+
+// enqueueMessage stores the jobs of one message. It sends a job again if that alone got a temporary error.
+func (e *enqueuer) enqueueMessage(ctx context.Context, payloads [][]byte) ([]enqueued, error) {
 	outcomes, pending := make([]enqueued, len(payloads)), make([]int, len(payloads))
 	for i := range pending {
 		pending[i] = i
 	}
 	for began := time.Now(); len(pending) > 0; {
 		sent, err := e.send(ctx, payloads, pending)
+		if errors.Is(err, errNotSent) && len(pending) < len(payloads) { // the others are stored
+			sent, err = slices.Repeat([]enqueued{{rejection: err}}, len(pending)), nil
+		}
 		if err != nil {
 			return nil, err
 		}
 		var again []int
 		for i, index := range pending {
-			if outcomes[index] = sent[i]; isTemporary(sent[i].rejection) && time.Since(began) < findRetries {
+			if outcomes[index] = sent[i]; isTemporary(sent[i].rejection) && time.Since(began) < e.timeout {
 				again = append(again, index)
 			}
 		}
@@ -101,28 +135,45 @@ func (e *enqueuer) send(ctx context.Context, payloads [][]byte, indexes []int) (
 		}
 	}
 	var reply coalescedReply
-	err := retry(ctx, findRetries, func() error {
-		bounded, cancel := context.WithTimeout(ctx, enqueueTimeout)
-		defer cancel()
-		answer, err := e.Conn.RequestMsgWithContext(bounded, m)
-		if err == nil && len(answer.Data) == 0 { // a status, which reports an overload
-			err = nats.ErrNoResponders
-		}
-		if err != nil {
-			return e.Explain(ctx, e.subject, err)
-		}
-		return jobclient.DecodeReply(answer.Data, &reply)
-	})
+	sent, err := e.repeat(ctx, m, &reply)
+	tooLarge := jsapi.IsCode(err, jsapi.CodeStreamMessageExceedsMaximum) || errors.Is(err, nats.ErrMaxPayload) && !sent
 	switch {
+	case tooLarge && len(indexes) == len(payloads) && len(indexes) > 1:
+		return nil, errSplit
+	case tooLarge:
+		return slices.Repeat([]enqueued{{rejection: err}}, len(indexes)), nil
+	case isTemporary(err) && !sent:
+		return nil, fmt.Errorf("%w within %s (--enqueue-timeout): %w", errNotSent, e.timeout, err)
 	case isTemporary(err):
-		return nil, fmt.Errorf(`the cluster did not confirm within %s, so the jobs may or may not be stored; check `+
-			`"holdfast cluster status" and "holdfast job ls"`, findRetries)
+		return nil, fmt.Errorf(`the cluster did not confirm within %s (--enqueue-timeout), so the jobs may or `+
+			`may not be stored; check "holdfast cluster status" and "holdfast job ls"`, e.timeout)
 	case jsapi.IsCode(err, jsapi.CodeBadRequest) && strings.Contains(err.Error(), coalescedHeader):
 		return nil, fmt.Errorf("this command needs Holdfast 0.4.0 or later on every node: %w", err)
 	case err != nil:
 		return nil, err
 	}
 	return reply.outcomes(len(indexes))
+}
+
+var errNotSent = errors.New("not stored, because the queue was not reached")
+
+// repeat sends a message until it has a final reply or the time is up. It also reports whether a try may have reached the
+// queue.
+func (e *enqueuer) repeat(ctx context.Context, m *nats.Msg, reply *coalescedReply) (sent bool, err error) {
+	err = retry(ctx, e.timeout, func() error {
+		bounded, cancel := context.WithTimeout(ctx, e.timeout+natsclient.TransferTime(len(m.Data)))
+		defer cancel()
+		answer, err := e.Uploader.Request(bounded, m, enqueueTimeout)
+		sent = sent || !errors.Is(err, nats.ErrReconnectBufExceeded) && !errors.Is(err, nats.ErrMaxPayload)
+		if err == nil && len(answer.Data) == 0 { // a status, which reports an overload
+			err = nats.ErrNoResponders
+		}
+		if err != nil {
+			return e.Explain(ctx, e.subject, err)
+		}
+		return jobclient.DecodeReply(answer.Data, reply)
+	})
+	return sent, err
 }
 
 func (r *coalescedReply) outcomes(count int) ([]enqueued, error) {

@@ -85,7 +85,7 @@ type runCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
 	Delay  *time.Duration         `type:"wait" xor:"when" placeholder:"DURATION" help:"Run them after this long (default: now)."`
-	At     time.Time              `xor:"when" placeholder:"TIME" help:"Run them at this RFC 3339 time."`
+	At     time.Time              `xor:"when" placeholder:"TIME" help:"Run them at this time, such as 2027-01-02T08:00:00Z or '2027-01-02 08:00 +01:00'."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }

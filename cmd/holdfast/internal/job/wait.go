@@ -8,6 +8,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -42,13 +44,23 @@ func (c *waitCmd) Validate() error {
 // Run waits for the end of a job or a batch, and prints it.
 func (c *waitCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
-	flags := &natsclient.ClientFlags{Server: c.Server, Access: c.Access, Timeout: replyTimeout, JSON: c.JSON}
+	flags := persistentFlags(c.Server, c.Access)
+	flags.JSON = c.JSON
 	return p.Run(connectionName, flags, func(ctx context.Context, client *natsclient.Client) error {
 		if c.Batch != "" {
 			return c.waitForBatch(ctx, q, client)
 		}
 		return c.awaitJob(ctx, q, client)
 	})
+}
+
+// persistentFlags describe the connection of a command that repeats its requests. It buffers none during a reconnect, so a
+// request that fails then is known not to have been sent.
+func persistentFlags(server string, access natsclient.Flags) *natsclient.ClientFlags {
+	return &natsclient.ClientFlags{
+		Server: server, Access: access, Timeout: replyTimeout,
+		Persistent: true, Options: []nats.Option{nats.ReconnectBufSize(-1)},
+	}
 }
 
 // awaitJob prints the job or its result when it has ended. Its error has the exit code of the outcome.
@@ -130,20 +142,24 @@ func (c *waitCmd) await(ctx context.Context, q *queue, poll func(context.Context
 		waiting, cancel = context.WithTimeout(ctx, *c.Timeout)
 		defer cancel()
 	}
-	for warned := false; waiting.Err() == nil; {
+	for warned := ""; waiting.Err() == nil; {
 		switch ended, err := poll(waiting); {
 		case err == nil && ended:
 			return nil
 		case err == nil:
-			warned = false
+			warned = ""
 		case waiting.Err() != nil:
 		case !isTemporary(err):
 			return err
 		default:
-			if !warned {
-				natsclient.Line(q.Stderr, "The server is unavailable or busy; still waiting.")
+			warning := "The server is unavailable or busy; still waiting."
+			if outage := q.Outage(); outage != nil {
+				warning += " The command is " + outage.Error()
 			}
-			warned = true
+			if warning != warned {
+				natsclient.Line(q.Stderr, "%s", warning)
+			}
+			warned = warning
 			pause(waiting)
 		}
 	}

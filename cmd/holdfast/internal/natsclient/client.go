@@ -32,7 +32,9 @@ type Client struct {
 	Flags     *ClientFlags
 	Conn      *nats.Conn
 	Jobs      jobclient.Client
+	Uploader  Uploader
 	name, url string
+	outage    outage
 }
 
 // Run connects under a name and calls command. Its context ends with a signal or an error that the server reports on its
@@ -59,13 +61,25 @@ func (p *Process) Run(name string, flags *ClientFlags, command func(context.Cont
 }
 
 func (c *Client) connect(ctx context.Context, onError func(error)) error {
+	d := &Dial{
+		Name: c.name, Timeout: c.Flags.Timeout, Prefix: "--", OnError: onError, Options: c.Flags.Options,
+		IfDown: "give the node's address, as in its --bind or --listen, with --server or NATS_URL. " +
+			`If no node is running, start one with "holdfast serve"`,
+	}
+	if c.Flags.Persistent {
+		d.OnFailure, d.Uploading = c.outage.noteFailures, c.Uploader.Busy
+		d.Options = append(append(persistentOptions(), d.Options...),
+			nats.DisconnectErrHandler(c.outage.noteDisconnect), nats.ReconnectHandler(c.outage.noteReconnect))
+		d.OnError = func(err error) {
+			if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, nats.ErrMaxSubscriptionsExceeded) {
+				onError(err) // a reconnect may cure the others
+			}
+		}
+	}
 	dial := func(url string) (err error) {
-		c.url = url
-		c.Conn, err = c.Flags.Access.Connect(&Dial{
-			URL: url, Name: c.name, Timeout: c.Flags.Timeout, Prefix: "--", OnError: onError, Options: c.Flags.Options,
-			IfDown: "give the node's address, as in its --bind or --listen, with --server or NATS_URL. " +
-				`If no node is running, start one with "holdfast serve"`,
-		})
+		c.url, d.URL = url, url
+		c.Conn, err = c.Flags.Access.Connect(d)
+		c.Uploader.nc = c.Conn
 		return err
 	}
 	err := dial(cmp.Or(c.Flags.Server, c.DefaultURL))
@@ -117,8 +131,10 @@ var (
 	errNoReply   = errors.New("no reply")
 )
 
-// IsUnanswered reports whether a request timed out or had no responder.
-func IsUnanswered(err error) bool { return errors.Is(err, errNotServed) || errors.Is(err, errNoReply) }
+// IsUnanswered reports whether a request timed out, or had no responder or no connection.
+func IsUnanswered(err error) bool {
+	return errors.Is(err, errNotServed) || errors.Is(err, errNoReply) || errors.Is(err, errDisconnected)
+}
 
 // Explain turns the error of a request that got no reply into one with a remedy.
 func (c *Client) Explain(ctx context.Context, subject string, err error) error {
@@ -129,8 +145,10 @@ func (c *Client) Explain(ctx context.Context, subject string, err error) error {
 		return context.Cause(ctx)
 	case errors.Is(err, nats.ErrNoResponders):
 		return fmt.Errorf("%w %s; check that --server is a Holdfast node, and --js-domain", errNotServed, subject)
+	case errors.Is(err, nats.ErrReconnectBufExceeded), errors.Is(err, context.DeadlineExceeded) && c.Outage() != nil:
+		return cmp.Or(c.Outage(), errDisconnected)
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf(`%w to %s within %s (--timeout); check "holdfast cluster status"`,
+		return fmt.Errorf(`%w to %s within %s (--timeout); check "holdfast cluster status", and --js-domain`,
 			errNoReply, subject, c.Flags.Timeout)
 	}
 	return err

@@ -3,6 +3,8 @@ package natsclient
 import (
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"strings"
 	"time"
 
@@ -32,13 +34,19 @@ type Dial struct {
 	Prefix, IfDown string
 	// OnError is told of errors that the server reports on its own, such as a permissions violation.
 	OnError func(error)
+	// OnFailure, if set, gets the error of each address whenever a reconnect meets a new one.
+	OnFailure func(failures string)
+	// Uploading, if set, makes the connection leave a server that is silent while it returns false.
+	Uploading func() bool
 	// Options are applied last.
 	Options []nats.Option
 }
 
 // Connect opens a connection. Its errors hold no password, and wrap nats.ErrNoServers if nothing listens.
 func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
+	dialer := newDialer(d, f.readNKey)
 	options := []nats.Option{
+		nats.SetCustomDialer(dialer), nats.SkipHostLookup(), nats.ReconnectToServer(dialer.nextServer), f.readNKey,
 		nats.Name(d.Name), nats.Timeout(d.Timeout), nats.UserInfo(f.User, f.Password), nats.Token(f.Token),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { d.OnError(err) }),
 	}
@@ -48,12 +56,8 @@ func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
 	if f.Creds != "" {
 		options = append(options, nats.UserCredentials(f.Creds))
 	}
-	if f.NKey != "" {
-		option, err := nats.NkeyOptionFromSeed(f.NKey)
-		if err != nil {
-			return nil, fmt.Errorf("%snkey: %w", d.Prefix, err)
-		}
-		options = append(options, option)
+	if err := f.readNKey(&nats.Options{}); err != nil {
+		return nil, fmt.Errorf("%snkey: %w", d.Prefix, err)
 	}
 	if f.TLSCA != "" {
 		options = append(options, nats.RootCAs(f.TLSCA))
@@ -65,18 +69,40 @@ func (f *Flags) Connect(d *Dial) (*nats.Conn, error) {
 		options = append(options, nats.TLSHandshakeFirst())
 	}
 	nc, err := nats.Connect(d.URL, append(options, d.Options...)...)
-	if err == nil {
-		return nc, nil
+	if err != nil {
+		return nil, d.explain(err, dialer.describeFailures())
 	}
+	dialer.adopt(nc)
+	return nc, nil
+}
+
+// readNKey is a nats.Option. nats.go reads the other files at each connect, but would keep the public key of this one.
+func (f *Flags) readNKey(options *nats.Options) error {
+	if f.NKey == "" {
+		return nil
+	}
+	option, err := nats.NkeyOptionFromSeed(f.NKey)
+	if err != nil {
+		return err
+	}
+	return option(options)
+}
+
+// explain adds a remedy to the error of a first connect. failures describes the addresses that were not reached.
+func (d *Dial) explain(err error, failures string) error {
 	remedy := ""
 	switch {
 	case errors.Is(err, nats.ErrNoServers):
-		return nil, fmt.Errorf("cannot connect to %s: %w; %s", WithoutSecrets(d.URL), nats.ErrNoServers, d.IfDown)
+		return fmt.Errorf("cannot connect to %s: %w (%s); %s", WithoutSecrets(d.URL), nats.ErrNoServers, failures, d.IfDown)
+	case errors.Is(err, os.ErrDeadlineExceeded) && failures == "", errors.Is(err, io.EOF) && !errors.Is(err, nats.ErrTLS):
+		remedy = fmt.Sprintf("; check the port, and give %stlsfirst if the server has handshake_first", d.Prefix)
+	case strings.Contains(err.Error(), "connections exceeded"):
+		remedy = "; close other connections, or raise max_connections"
 	case errors.Is(err, nats.ErrAuthorization):
 		remedy = fmt.Sprintf("; check %suser and %[1]spassword, %[1]stoken, %[1]screds or %[1]snkey", d.Prefix)
 	case strings.Contains(err.Error(), "tls: "): // an alert from the server has no exported type
 		remedy = fmt.Sprintf("; check %stlsca, %[1]stlscert and %[1]stlskey", d.Prefix)
 	}
 	// An error about a malformed URL repeats it.
-	return nil, fmt.Errorf("cannot connect to %s: %s%s", WithoutSecrets(d.URL), WithoutSecrets(err.Error()), remedy)
+	return fmt.Errorf("cannot connect to %s: %s%s", WithoutSecrets(d.URL), WithoutSecrets(err.Error()), remedy)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Flags are the credentials, TLS settings, domain and inbox prefix of one connection. The variables are those of the nats CLI.
+// Flags are the credentials, TLS settings, domain and inbox prefix of one connection. The libraries read the same variables.
 type Flags struct {
 	User     string `env:"NATS_USER" placeholder:"NAME" help:"User name."`
 	Password string `env:"NATS_PASSWORD" placeholder:"TEXT" help:"Password of the user."`
@@ -16,10 +16,10 @@ type Flags struct {
 	TLSCA    string `name:"tlsca" env:"NATS_CA" placeholder:"FILE" help:"Certificate authority that signed the server's certificate."`
 	TLSCert  string `name:"tlscert" env:"NATS_CERT" placeholder:"FILE" help:"Client certificate."`
 	TLSKey   string `name:"tlskey" env:"NATS_KEY" placeholder:"FILE" help:"Private key of the client certificate."`
-	TLSFirst bool   `name:"tlsfirst" help:"Start with the TLS handshake, for a server with handshake_first."`
-	Domain   string `name:"js-domain" placeholder:"NAME" help:"JetStream domain."`
+	TLSFirst bool   `name:"tlsfirst" env:"NATS_TLS_FIRST" help:"Start with the TLS handshake, for a server with handshake_first."`
+	Domain   string `name:"js-domain" env:"NATS_JS_DOMAIN" placeholder:"NAME" help:"JetStream domain."`
 
-	InboxPrefix string `default:"_INBOX" placeholder:"SUBJECT" help:"Prefix of the subjects on which jobs and replies arrive (default: _INBOX)."`
+	InboxPrefix string `env:"NATS_INBOX_PREFIX" default:"_INBOX" placeholder:"SUBJECT" help:"Prefix of the subjects on which jobs and replies arrive (default: _INBOX)."`
 }
 
 // ClientFlags are the flags of a command with one connection. The variables are those of the nats CLI.
@@ -31,6 +31,9 @@ type ClientFlags struct {
 
 	// Options are added by the command, and are no flag.
 	Options []nats.Option `kong:"-"`
+	// Persistent is set by a command that repeats its requests. Its connection leaves a silent server, and reconnects for
+	// ever, also after its credentials were rejected.
+	Persistent bool `kong:"-"`
 }
 
 // ServiceFlags are the flags of a command that stays connected until a signal.

@@ -26,22 +26,26 @@ func (v *Value) UnmarshalText(text []byte) error {
 
 // Moment is a time on the command line: an RFC 3339 time, or a duration that counts back from now.
 type Moment struct {
-	at  time.Time
-	ago time.Duration
-	set bool
+	at   time.Time
+	ago  time.Duration
+	set  bool
+	text string
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (m *Moment) UnmarshalText(text []byte) (err error) {
-	*m = Moment{set: true}
-	if m.at, err = time.Parse(time.RFC3339, string(text)); err == nil {
-		return nil
+	*m = Moment{set: true, text: string(text)}
+	if m.at, err = ParseTime(m.text); err == nil || errors.Is(err, errNoZone) {
+		return err
 	}
 	if m.ago, err = jsapi.ParseDuration(string(text)); err != nil || m.ago < 0 {
 		return fmt.Errorf("%.64q is not a time; give an age such as 90m or 2d, or a time such as 2026-03-01T08:00:00Z", text)
 	}
 	return nil
 }
+
+// Warning describes an ambiguous age, or is empty.
+func (m *Moment) Warning() string { return jsapi.DurationWarning(m.text) }
 
 func (m *Moment) resolve(now time.Time) time.Time {
 	if m.at.IsZero() {

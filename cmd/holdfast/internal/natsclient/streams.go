@@ -1,9 +1,11 @@
 package natsclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -28,9 +30,24 @@ func (c *Client) Queue(ctx context.Context, name string) (*jsapi.StreamInfo, err
 	case err != nil:
 		return nil, err
 	case info == nil:
-		return nil, NoQueueError(name)
+		return nil, cmp.Or(c.CheckCase(ctx, name), NoQueueError(name))
 	}
 	return info, CheckIsQueue(&info.Config)
+}
+
+// CheckCase returns an error if the name of a missing queue differs only in case from the stream that has its subjects.
+func (c *Client) CheckCase(ctx context.Context, name string) error {
+	var names jsapi.StreamNamesResponse
+	_ = c.IfPermitted(ctx, func(ctx context.Context) error { // without the names, the caller's own error applies
+		request := jsapi.StreamListRequest{Subject: strings.ToLower(name) + ".>"}
+		return c.Jobs.Call(ctx, c.Subject(jsapi.VerbStreamNames), request, &names)
+	})
+	for _, other := range names.Streams {
+		if other != name && strings.EqualFold(other, name) {
+			return fmt.Errorf("there is no queue %q, which differs only in case from %q; use that name", name, other)
+		}
+	}
+	return nil
 }
 
 // ErrNoQueue begins the errors of NoQueueError.

@@ -91,7 +91,7 @@ type service struct {
 
 func newService(client *natsclient.Client, config *pgx.ConnConfig, name string) *service {
 	log := &logger{w: client.Stderr}
-	s := &service{name: name, log: log, queues: newQueues(client, log), publisher: newPublisher(client.Conn, log)}
+	s := &service{name: name, log: log, queues: newQueues(client, log), publisher: newPublisher(client, log)}
 	s.monitor = &monitor{
 		queues: s.queues, log: log, problem: errors.New("the relay is starting"),
 		open: func(ctx context.Context) (*table, error) { return openTable(ctx, config, name) },

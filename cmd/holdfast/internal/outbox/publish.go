@@ -12,35 +12,31 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// ackTimeout is how long a publish waits for its PubAck.
+// ackTimeout is how long a publish waits for its PubAck, once it has reached the server.
 const ackTimeout = 5 * time.Second
 
 var errNoAck = errors.New(`the queue did not reply; check "holdfast cluster status"`)
 
 // A publisher sends jobs in order, without waiting for each PubAck. It is safe for concurrent use.
 type publisher struct {
-	nc  *nats.Conn
-	log *logger
+	nc       *nats.Conn
+	uploader *natsclient.Uploader
+	log      *logger
 
 	mu sync.Mutex
 	// Each call of publish gets the permission errors, which the server reports instead of a reply.
 	listeners map[chan error]bool
 }
 
-func newPublisher(nc *nats.Conn, log *logger) *publisher {
-	p := &publisher{nc: nc, log: log, listeners: map[chan error]bool{}}
-	nc.SetDisconnectErrHandler(func(*nats.Conn, error) { log.line("Disconnected from NATS. Rows stay in the table.") })
-	nc.SetReconnectHandler(func(nc *nats.Conn) { log.line("Reconnected to %s.", nc.ConnectedAddr()) })
-	nc.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-		if !errors.Is(err, nats.ErrPermissionViolation) {
-			log.warn(err.Error())
-			return
-		}
-		log.warn(err.Error() + "; check the user's permissions and --inbox-prefix")
+func newPublisher(client *natsclient.Client, log *logger) *publisher {
+	p := &publisher{nc: client.Conn, uploader: &client.Uploader, log: log, listeners: map[chan error]bool{}}
+	client.Watch(log.line, func(err error) {
+		log.warn(err.Error())
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		for listener := range p.listeners {
@@ -75,7 +71,7 @@ func (p *publisher) publish(ctx context.Context, jobs []*job) {
 	waiting := make(map[string]*job, len(jobs))
 	for i, j := range jobs {
 		if j.msg.Reply, j.err = inbox+strconv.Itoa(i), err; err == nil {
-			j.err = p.nc.PublishMsg(j.msg)
+			j.err = p.uploader.Publish(ctx, j.msg)
 		}
 		switch {
 		case j.err == nil:
@@ -85,7 +81,9 @@ func (p *publisher) publish(ctx context.Context, jobs []*job) {
 			j.err = invalidError{j.err}
 		}
 	}
-	for timeout := time.After(ackTimeout); len(waiting) > 0; {
+	ctx, cancel := p.uploader.ReplyContext(ctx, ackTimeout)
+	defer cancel()
+	for len(waiting) > 0 {
 		select {
 		case m := <-replies:
 			if j := waiting[m.Subject]; j != nil {
@@ -99,10 +97,10 @@ func (p *publisher) publish(ctx context.Context, jobs []*job) {
 					delete(waiting, reply)
 				}
 			}
-		case <-timeout:
-			return
 		case <-ctx.Done():
-			return
+			if len(replies) == 0 { // rows whose PubAcks have arrived must still be deleted
+				return
+			}
 		}
 	}
 }

@@ -63,6 +63,8 @@ func (q *queues) probe(ctx context.Context) error {
 		if list, err := q.list(ctx, "", afterAllStreams); err == nil {
 			q.streams.Store(int64(list.Total))
 			q.maxPayload.Store(q.client.Conn.MaxPayload())
+		} else if q.client.Uploader.Busy() { // the request waits behind a large row
+			q.noteReply()
 		}
 	}
 	return nil

@@ -180,7 +180,7 @@ func (a *addCmd) compare(c *client, have *parts) error {
 // create makes the queue first: if its subjects are taken, nothing is left behind.
 func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error) {
 	if have.Queue == nil {
-		if have.Queue, err = c.createStream(ctx, a.queueConfig()); err != nil {
+		if have.Queue, err = a.createQueue(ctx, c, have); err != nil {
 			return fmt.Errorf("creating queue %q: %w", a.Name, err)
 		}
 		have.Created = append(have.Created, "queue")
@@ -207,6 +207,25 @@ func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error)
 		have.Consumer, have.Created = info.Config, append(have.Created, "consumer")
 	}
 	return nil
+}
+
+// createQueue first checks that the dead-letter stream fits max_streams too. Deleting the queue afterwards could lose jobs
+// that it has confirmed meanwhile.
+func (a *addCmd) createQueue(ctx context.Context, c *client, have *parts) (*jsapi.StreamConfig, error) {
+	var account jsapi.AccountInfo
+	_ = c.IfPermitted(ctx, func(ctx context.Context) error { // the server enforces the limit in any case
+		return c.Jobs.Call(ctx, c.Subject(jsapi.VerbInfo), nil, &account)
+	})
+	cfg := a.queueConfig()
+	if cfg.JobQueue().DeadLetter != "" && have.DeadLetters == nil && account.Limits.MaxStreams == account.Streams+1 {
+		return nil, fmt.Errorf("the account has %d of its %d streams, and a queue needs two, or three with its history; "+
+			"nothing was created. Raise max_streams, or delete a stream", account.Streams, account.Limits.MaxStreams)
+	}
+	created, err := c.createStream(ctx, cfg)
+	if jsapi.IsCode(err, jsapi.CodeStreamSubjectOverlap) {
+		err = cmp.Or(c.CheckCase(ctx, a.Name), err)
+	}
+	return created, err
 }
 
 // createConsumer lowers the default of max_ack_pending to what the account or the stream allows.

@@ -25,7 +25,7 @@ func (a *scheduleAddCmd) Run(p *natsclient.Process) error {
 	}
 	req := jsapi.ScheduleRequest{
 		Pattern: a.Pattern, TimeZone: a.TimeZone, Headers: headers, Data: []byte(a.Payload.Text), Overlap: a.Overlap,
-		Subject: cmp.Or(a.Subject, strings.ToLower(a.Ref.Queue)+"."+string(a.Ref.Name)),
+		Subject: cmp.Or(a.Subject, defaultSubject(a.Ref.Queue, string(a.Ref.Name))),
 	}
 	return a.Ref.change(p, &req, func(reply *jsapi.ScheduleResponse) (string, error) {
 		outcome := "is unchanged"
@@ -37,6 +37,19 @@ func (a *scheduleAddCmd) Run(p *natsclient.Process) error {
 		}
 		return outcome + ". Its jobs go to " + req.Subject, nil
 	})
+}
+
+func defaultSubject(queue, schedule string) string { return strings.ToLower(queue) + "." + schedule }
+
+// tenantWarnings reports that a part of a schedule's name has become the tenant of its jobs. That is no error, because a
+// name such as acme.digest may be meant so.
+func tenantWarnings(queue *jsapi.StreamConfig, req *jsapi.ScheduleRequest) []string {
+	position, tokens := queue.JobQueue().TenantToken, strings.Split(req.Subject, ".")
+	if position < 2 || position > len(tokens) || req.Subject != defaultSubject(queue.Name, req.Name) {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s has the tenant in its subjects, so the schedule's name gives its jobs the tenant %q; "+
+		"for another tenant, give --subject", queue.Name, tokens[position-1])}
 }
 
 // Run enqueues the job of a schedule.
@@ -89,6 +102,9 @@ func (s *scheduleRef) change(
 			c.Subject(jsapi.VerbJobSchedule, s.Queue), req)
 		if err != nil {
 			return err
+		}
+		for _, warning := range append(tenantWarnings(&queue.Config, req), reply.Warnings...) {
+			line(c.Stderr, "holdfast: warning: %s", warning)
 		}
 		text, err := outcome(reply)
 		if err != nil {

@@ -1,6 +1,7 @@
 package work
 
 import (
+	"errors"
 	"math"
 	"sync"
 	"time"
@@ -49,6 +50,8 @@ type endpoint struct {
 	nextProbe    time.Time
 	searchUntil  time.Time // zero until the due probe has passed over a job
 	retryAt      time.Time // by Retry-After; no success ends it early
+
+	unreachableAt time.Time // zero once a later request has had a connection
 }
 
 // limit returns how many jobs may run now.
@@ -62,6 +65,16 @@ func (e *endpoint) limit() int {
 		return e.running + 1
 	}
 	return math.MaxInt
+}
+
+// check fails while requests get no connection. Only jobs probe the endpoint, so without them the failure expires.
+func (e *endpoint) check() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if time.Since(e.unreachableAt) < 3*maxProbePause {
+		return errors.New("the endpoint of --url is unreachable")
+	}
+	return nil
 }
 
 func (e *endpoint) waiting() bool {
@@ -101,14 +114,17 @@ func (e *endpoint) end(request, seq uint64, h health, retryAfter time.Duration) 
 	switch h {
 	case unknown:
 	case up:
+		e.unreachableAt = time.Time{}
 		delete(e.failed, seq)
 		if e.lastUp = max(e.lastUp, request); e.pause > 0 && request > e.pausedAfter {
 			e.pause, e.resumedAfter = 0, e.requests
 			e.log("The endpoint accepts requests again.")
 		}
 	case failing:
+		e.unreachableAt = time.Time{}
 		return e.noteFailure(request, seq, retryAfter)
 	case unreachable:
+		e.unreachableAt = time.Now()
 		e.slowDown()
 	}
 	return h != unreachable

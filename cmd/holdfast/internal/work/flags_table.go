@@ -15,7 +15,9 @@ type Command struct {
 
 	Consumer    string        `default:"workers" help:"Consumer to pull from."`
 	Concurrency int           `default:"1" help:"Most jobs that run at once."`
-	Grace       time.Duration `type:"wait" default:"25s" help:"How long running jobs may continue after SIGTERM or Ctrl-C. A second signal ends it."`
+	Grace       time.Duration `type:"wait" default:"25s" help:"How long running jobs may continue after SIGTERM or Ctrl-C. Another signal, at least a second later, ends it."`
+
+	HealthListen string `env:"HOLDFAST_HEALTH_LISTEN" placeholder:"HOST:PORT" help:"Serve the probes /readyz and /livez on this address, without authentication."`
 
 	OutlastOutages bool `help:"Let jobs continue while their leases cannot be renewed. They survive any outage of the cluster, but run beside their retries if only this worker is cut off."`
 

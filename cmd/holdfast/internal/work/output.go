@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
@@ -142,8 +143,16 @@ func (o *output) setProgress(text string) error {
 		fmt.Errorf("its progress was cut to %d bytes", jsapi.MaxJobProgress))
 }
 
+// parseDuration reads a duration on descriptor 3, and warns if it is ambiguous.
+func (o *output) parseDuration(text string) (time.Duration, error) {
+	if warning := jsapi.DurationWarning(text); warning != "" {
+		o.warn(warning)
+	}
+	return jsapi.ParseDuration(text)
+}
+
 func (o *output) setSnooze(text string) {
-	delay, err := jsapi.ParseDuration(text)
+	delay, err := o.parseDuration(text)
 	if err != nil || delay < 0 || delay > jsapi.MaxJobDelay {
 		o.badLine = cmp.Or(o.badLine,
 			fmt.Errorf("descriptor 3: cannot snooze for %.80q; give a duration from 0s to 366d", text))

@@ -53,6 +53,17 @@ func (r *resources) end(err error) {
 	}
 }
 
+// check fails while not even one job can be started.
+func (r *resources) check() error {
+	const retriedWithin = 5 * time.Second
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.fitted == 0 && time.Since(r.shortAt) < retriedWithin {
+		return errors.New("the worker lacks the descriptors, processes or memory to start a job")
+	}
+	return nil
+}
+
 // limit returns the number of jobs that fitted at the last shortage, and 1, 3, 7 and so on more after each second.
 func (r *resources) limit() int {
 	r.mu.Lock()

@@ -11,11 +11,10 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/nats-io/nats.go"
-
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/supervisor"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
 )
 
@@ -62,7 +61,8 @@ func (c *Command) Run(p *natsclient.Process) error {
 	r := &runner{argv: c.Command, stderr: log, abort: make(chan struct{})}
 	defer r.supervisors.Close()
 	r.attempt = r.run
-	limit := r.resources.limit
+	limit, probe := r.resources.limit, newProbe(r.log)
+	probe.require(r.resources.check)
 	if c.URL != "" {
 		hook, err := c.newWebhook(r)
 		if err != nil {
@@ -71,6 +71,14 @@ func (c *Command) Run(p *natsclient.Process) error {
 		defer hook.close()
 		r.attempt = hook.post
 		limit = func() int { return min(r.resources.limit(), hook.endpoint.limit()) }
+		probe.require(hook.endpoint.check)
+	}
+	if c.HealthListen != "" {
+		server, err := probe.listen(p.Context, c.HealthListen)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = server.Close() }() // the process exits
 	}
 	host, _ := os.Hostname() // only for the name that job info shows
 	name := fmt.Sprintf("holdfast work %s:%d", host, os.Getpid())
@@ -78,7 +86,8 @@ func (c *Command) Run(p *natsclient.Process) error {
 		ctx, fail := context.WithCancelCause(untilSignal)
 		defer fail(nil)
 		r.fail = fail
-		r.watchConnection(client.Conn)
+		client.Watch(r.log, func(denied error) { fail(fatalError{denied}) })
+		probe.require(client.Outage)
 
 		var watching sync.WaitGroup
 		defer watching.Wait()
@@ -93,6 +102,7 @@ func (c *Command) Run(p *natsclient.Process) error {
 				return
 			}
 			fail(nil)
+			probe.require(func() error { return errStopping })
 			r.log("Stopping. Running jobs have %s to finish; a second SIGTERM or Ctrl-C stops them now.", c.Grace)
 			r.awaitSecondSignal(untilSignal, p.Signals, done)
 		})
@@ -100,13 +110,22 @@ func (c *Command) Run(p *natsclient.Process) error {
 		r.log("Waiting for jobs of %s. Ctrl-C stops.", c.Queue)
 		err := worker.Run(ctx, client.Conn, worker.Config{
 			Queue: c.Queue, Consumer: c.Consumer, Domain: c.Connection.Access.Domain, Concurrency: c.Concurrency,
-			Grace: cmp.Or(c.Grace, -1), OutlastOutages: c.OutlastOutages, Limit: limit, OnError: r.logError,
+			Grace: cmp.Or(c.Grace, -1), OutlastOutages: c.OutlastOutages, Limit: limit,
+			OnError: r.logError, OnReady: probe.noteReady,
 		}, r.handle)
-		if fatal, ok := errors.AsType[fatalError](context.Cause(ctx)); ok {
-			return fatal
-		}
-		return err
+		return c.exitError(ctx, client, err)
 	})
+}
+
+// exitError returns the command's error, given that of the worker.
+func (c *Command) exitError(ctx context.Context, client *natsclient.Client, err error) error {
+	if fatal, ok := errors.AsType[fatalError](context.Cause(ctx)); ok {
+		return fatal
+	}
+	if jsapi.IsCode(err, jsapi.CodeStreamNotFound) {
+		return cmp.Or(client.CheckCase(ctx, c.Queue), err)
+	}
+	return err
 }
 
 // awaitSecondSignal ends the grace period at the signal after the one that ends untilSignal. SIGHUP does not count,
@@ -126,19 +145,6 @@ func (r *runner) awaitSecondSignal(untilSignal context.Context, signals <-chan o
 
 // fatalError shuts the worker down, and is the command's error.
 type fatalError struct{ error }
-
-// watchConnection logs outages, and shuts the worker down if it lacks a permission.
-func (r *runner) watchConnection(nc *nats.Conn) {
-	nc.SetDisconnectErrHandler(func(*nats.Conn, error) { r.log("Disconnected. Reconnecting.") })
-	nc.SetReconnectHandler(func(nc *nats.Conn) { r.log("Reconnected to %s.", nc.ConnectedAddr()) })
-	nc.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-		if errors.Is(err, nats.ErrPermissionViolation) {
-			r.fail(fatalError{fmt.Errorf("%w; check the user's permissions and --inbox-prefix", err)})
-		} else {
-			r.logError(err)
-		}
-	})
-}
 
 // logWriter lets concurrent jobs share a writer. It returns no errors, so that a job never depends on the log.
 type logWriter struct {

@@ -1,0 +1,87 @@
+package natsclient
+
+import (
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// pingEvery makes an idle connection receive something well within maxSilence.
+	pingEvery = 2 * time.Second
+	// A socket is closed if it has received nothing for maxSilence, and then for lastChance. In the second period, a
+	// process that was suspended itself can read what has arrived, or get its ping answered.
+	maxSilence, lastChance = 6 * time.Second, 2 * time.Second
+)
+
+var errSilent = errors.New("the server has stopped responding")
+
+// A socket closes itself when its server is frozen or unreachable, which makes nats.go reconnect. It looks for any byte, not
+// for the answers to pings, because those wait behind a slow download.
+type socket struct {
+	net.Conn
+	handshakeTimeout time.Duration
+
+	lastRead atomic.Pointer[time.Time] // nil until the server's greeting
+	silent   atomic.Bool
+	closed   chan struct{}
+	closing  sync.Once
+}
+
+// newSocket takes a function that excuses silence. Without one, the socket is not watched.
+func newSocket(conn net.Conn, handshakeTimeout time.Duration, uploading func() bool) *socket {
+	s := &socket{Conn: conn, handshakeTimeout: handshakeTimeout, closed: make(chan struct{})}
+	if uploading != nil {
+		go s.watch(uploading)
+	}
+	return s
+}
+
+func (s *socket) watch(uploading func() bool) {
+	for pause := maxSilence; s.staysOpenFor(pause); {
+		last := s.lastRead.Load()
+		if last == nil {
+			continue
+		}
+		if pause = maxSilence - time.Since(*last); pause > 0 {
+			continue
+		}
+		if s.staysOpenFor(lastChance) && !uploading() && s.lastRead.Load() == last {
+			s.silent.Store(true)
+			_ = s.Close() // nothing else can be done with it
+		}
+	}
+}
+
+func (s *socket) staysOpenFor(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-s.closed:
+		return false
+	}
+}
+
+func (s *socket) Read(p []byte) (int, error) {
+	n, err := s.Conn.Read(p)
+	s.lastRead.Store(new(time.Now()))
+	if err != nil && s.silent.Load() {
+		err = errSilent
+	}
+	return n, err
+}
+
+// SetDeadline is called by nats.go only around a handshake.
+func (s *socket) SetDeadline(deadline time.Time) error {
+	if time.Until(deadline) > s.handshakeTimeout {
+		deadline = time.Now().Add(s.handshakeTimeout)
+	}
+	return s.Conn.SetDeadline(deadline)
+}
+
+func (s *socket) Close() error {
+	s.closing.Do(func() { close(s.closed) })
+	return s.Conn.Close()
+}
