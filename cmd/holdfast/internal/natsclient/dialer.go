@@ -114,7 +114,7 @@ func (d *dialer) dialAny(network, address string, timeout time.Duration) (conn n
 		ips, err = net.DefaultResolver.LookupHost(ctx, host)
 		d.noteFailure(address, err)
 	}
-	for _, i := range rand.Perm(len(ips)) {
+	for _, i := range rand.Perm(len(ips)) { //nolint:gosec // spreads the load
 		target, tcp := net.JoinHostPort(ips[i], port), net.Dialer{Timeout: timeout / time.Duration(len(ips))}
 		if conn, err = tcp.DialContext(ctx, network, target); err == nil {
 			break
@@ -156,7 +156,7 @@ func (d *dialer) describeFailures() string {
 }
 
 // A serverOrder tries servers in rounds. A round has every configured server, and then one of those that the cluster has
-// announced, because these may all be unreachable, as behind a load balancer. The server that was lost is the last of its kind.
+// announced, because these may all be unreachable, as behind a load balancer. The lost server is the last of its kind.
 type serverOrder struct {
 	configured []string // as HOST:PORT
 	last, lost string   // the server of the latest try, and of the latest connection

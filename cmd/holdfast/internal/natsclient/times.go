@@ -20,7 +20,7 @@ var errNoZone = errors.New("has no time zone")
 // ParseTime reads an RFC 3339 time, also as people, date and PostgreSQL write it. It never guesses the zone.
 func ParseTime(text string) (time.Time, error) {
 	m := timePattern.FindStringSubmatch(strings.ToUpper(strings.TrimSpace(text)))
-	if m != nil && (m[2] != "" || !strings.ContainsAny(m[4], "+-")) { // after a date alone, -08:00 may be meant as the time
+	if len(m) > 0 && (m[2] != "" || !strings.ContainsAny(m[4], "+-")) { // after a date alone, -08:00 may mean the time
 		clock, zone := m[1]+" "+cmp.Or(m[2], "00:00")+cmp.Or(m[3], ":00"), strings.Replace(m[4], "UTC", "Z", 1)
 		for _, layout := range []string{"Z07:00", "Z0700", "Z07"} {
 			if at, err := time.Parse(time.DateTime+layout, clock+zone); err == nil {
