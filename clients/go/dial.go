@@ -124,6 +124,7 @@ func moveToEnd(servers []*url.URL, server *url.URL) {
 }
 
 func shuffle(servers []*url.URL) {
+	//nolint:gosec // it only spreads the load
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
 }
 
