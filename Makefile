@@ -49,12 +49,12 @@ SOAK_ALL   ?= 2
 
 # The stages of `make ci`, `make release-check` and `make soak`, in order. STAGES="a b" runs only those.
 CI_STAGES := vet lint test test-slow ci-sim ci-race ci-kills ci-differential ci-conformance apidiff deploy-check
-CI_STAGES += check-libraries oldest-python libraries released-programs clients console-test
+CI_STAGES += check-libraries oldest-python libraries clients console-test
 
-RELEASE_STAGES := chaos-jobs release-upgrade release-race release-routine release-hosts conformance planted
+RELEASE_STAGES := chaos-jobs release-upgrade released-programs release-race release-routine release-hosts conformance planted
 
 SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-kills soak-full-disks soak-chaos chaos-scale
-SOAK_STAGES += upgrade soak-differential cross soak-libraries soak-clients soak-console hosts
+SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts
 SOAK_STAGES += routine routine-short-leases routine-workers floods bench-smoke
 
 # Dozens of test nodes share one disk, and would elect new leaders whenever it stalls. They use memory if there is enough.
@@ -204,8 +204,10 @@ check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests o
 oldest-python: $(OLDEST_VENV)/installed ## the Python library's unit tests on Python 3.10
 	cd clients/python && $(OLDEST_VENV)/bin/pytest -q -p no:cacheprovider
 
+# Most scenarios wait for timers. The suite limits how many of the others run at once.
+SUITE_VENV := $(VENV)
 libraries: bin/holdfast packages ## the shared suite with every client library (LANGUAGES=go,js; ARGS="-run Map")
-	PYTHON=$(VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 8 -timeout 20m $(ARGS) ./suite
+	PYTHON=$(SUITE_VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 128 -timeout 20m $(ARGS) ./suite
 
 clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON)) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
@@ -221,8 +223,8 @@ clients-python: $(VENV)/installed ## install the Python packages of the tests (n
 apidiff: ## the exported API of the server and the Go library is compatible with every release from 0.2.0 on
 	@.ci/apidiff $(call releases_from,2)
 
-released-programs: bin/holdfast packages $(OLDEST_VENV)/installed ## the libraries' suite of each release from 0.4.0 on, with today's server and libraries
-	PYTHON=$(OLDEST_VENV)/bin/python $(IN_MEMORY) .ci/released-programs $(call releases_from,4)
+released-programs: bin/holdfast packages ## the libraries' suite of each release from 0.4.0 on, with today's server and libraries
+	PYTHON=$(VENV)/bin/python $(IN_MEMORY) .ci/released-programs $(call releases_from,4)
 
 upgrade: ## build each release from git history and upgrade a running cluster of it (RELEASE=commit; RECORD=1 keeps its fixture)
 	RELEASE="$(RELEASE)" go test -count=1 -v -timeout 20m ./testenv/internal/upgrade
@@ -367,8 +369,8 @@ soak-sim:
 	$(MAKE) sim SEEDS=$(SOAK_SEEDS)
 soak-differential:
 	$(MAKE) differential SEEDS=$(SOAK_SEEDS)
-soak-libraries:
-	$(MAKE) libraries SOAK=1
+soak-libraries: $(OLDEST_VENV)/installed
+	$(MAKE) libraries SOAK=1 SUITE_VENV=$(OLDEST_VENV)
 soak-clients:
 	$(MAKE) clients SOAK=1
 soak-console:
