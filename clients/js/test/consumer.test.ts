@@ -276,3 +276,12 @@ test("a job may block the event loop within its own timeout, whatever the timeou
   await advance(60_000);
   assert.deepEqual([outcomes(), consumer.problem, app.exited], [[], undefined, false]);
 });
+
+test("a handler that was abandoned after a lost lease still reports its success", async (t) => {
+  const { server, deliver, finish, advance, outcomes } = await setUp(t);
+  server.answer = () => "-ERR lease lost";
+  await deliver(1);
+  await advance(21_000);
+  await finish(0);
+  assert.match(outcomes().join("|"), /^-NAK .*lost its lease.*\|\+ACK$/);
+});

@@ -16,6 +16,8 @@ interface Abandoned {
   readonly since: number;
   /** When its timeout ends or has ended. Until then it may only be slow, and never ends the worker. */
   readonly deadline: number;
+  /** The ack subject, if a late success may still finish the job. */
+  readonly ack: string | undefined;
 }
 
 /** The effects on the process that work while its event loop is blocked. */

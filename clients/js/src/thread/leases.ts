@@ -63,8 +63,6 @@ export class Leases {
   readonly #running = new Map<number, Lease>();
   /** Finished jobs whose outcomes may be waiting for a slow link. */
   readonly #uploading = new Map<object, Lease>();
-  /** The lost leases of abandoned handlers. A late success still finishes their jobs. */
-  readonly #abandoned = new Map<number, Lease>();
   readonly #exchange: Exchange;
   #nextId = 0;
   #pinging = false;
@@ -220,18 +218,18 @@ export class Leases {
     const event = `${ending}, and its handler did not stop within ${OVERRUN / 1000} s`;
     const job = `job ${parseAck(lease.ack).seq} ${task}`;
     this.#running.delete(lease.id);
-    this.hangs.abandoned.set(lease.id, { job, since: performance.now(), deadline: lease.deadline ?? Infinity });
-    if (ending === ENDINGS.lost) this.#abandoned.set(lease.id, lease);
+    const ack = ending === ENDINGS.lost ? lease.ack : undefined;
+    this.hangs.abandoned.set(lease.id, { job, ack, since: performance.now(), deadline: lease.deadline ?? Infinity });
     this.#problem(lease, `${task} ${event}; the handler is abandoned, and its slot is free`);
     this.#end(lease, "", `-NAK HoldfastError: the job ${event}`);
   }
 
   /** Handles the return of an abandoned handler. */
   #finishLate(id: number, body: string): void {
-    const lease = this.#abandoned.get(id);
-    this.#abandoned.delete(id);
+    const ack = this.hangs.abandoned.get(id)?.ack;
     this.hangs.abandoned.delete(id);
-    if (lease && body.startsWith("+ACK")) this.replies.add({ lease, headers: "", body, answered: this.#confirmed });
+    if (!ack || !body.startsWith("+ACK")) return;
+    this.replies.add({ lease: { ack, progress: "" }, headers: "", body, answered: this.#confirmed });
   }
 
   #timeout({ headers, subject }: Lease): number {

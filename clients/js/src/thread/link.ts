@@ -122,7 +122,7 @@ export class NatsLink implements Link {
       },
       close: async () => {
         this.#watchers.delete(watch);
-        if (subscription && !subscription.isClosed()) await within(2000, this.#untilChange(subscription.drain()));
+        if (subscription && !subscription.isClosed()) await within(WORKER_PATIENCE, this.#untilChange(subscription.drain()));
         subscription?.unsubscribe();
         this.#inboxes--;
       },

@@ -58,7 +58,7 @@ export class Replies {
 
   /** Whether the link needs seconds for the replies that are open. */
   get congested(): boolean {
-    return this.#bytes > MAX_IN_FLIGHT * (this.transport.messageSize ?? Infinity);
+    return !this.closed && this.#bytes > MAX_IN_FLIGHT * (this.transport.messageSize ?? Infinity);
   }
 
   add(reply: Pending): void {
