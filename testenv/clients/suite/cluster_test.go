@@ -98,6 +98,13 @@ func leaderOf(t *testing.T, c *process.Cluster) *process.Node {
 	return leader
 }
 
+// followerOf returns a running node that does not lead the queues.
+func followerOf(t *testing.T, c *process.Cluster) *process.Node {
+	t.Helper()
+	leader := leaderOf(t, c)
+	return c.Nodes[slices.IndexFunc(c.Nodes, func(n *process.Node) bool { return n != leader && n.Running() })]
+}
+
 // freeze stops a child process. The signal alone would leave its threads running for a moment.
 func freeze(t *testing.T, pid int) {
 	t.Helper()
@@ -210,7 +217,7 @@ func (q queue) awaitDone(jobs uint64) {
 	q.t.Helper()
 	within(q.t, time.Now(), patience, func() error { return expect(q.state("").Messages, 0) })
 	if q.state("_DEAD").Messages > 0 {
-		q.t.Fatal(q.holdfast("queue dead"))
+		q.t.Fatal(q.holdfast("queue dead", "--limit", "1"))
 	}
 	equal(q.t, "records", q.state("_HISTORY").Messages, jobs)
 }

@@ -268,7 +268,7 @@ const fewStreams = anonymous + `accounts { APP { users: [{ user: app, password: 
 func TestFailedDeclareLeavesNoStream(t *testing.T) {
 	t.Parallel()
 	c := startConfigured(t, fewStreams)
-	for _, l := range libraries() {
+	for _, l := range oneLibrary() {
 		q := newQueueOn(t, c)
 		q.launch(l).tryEnqueue("echo", 1, nil).fails("", "maximum number of streams")
 		equal(t, l.name+": streams", decode[struct{ Total int }](t, q.request("$JS.API.STREAM.NAMES", "")).Total, 0)

@@ -96,7 +96,10 @@ func TestProductionRecipe(t *testing.T) {
 		caller.send("result", object{"seq": plain.Seq}).is("plain")
 		plain.result().fails("permission", "$JS.API.JOB.INFO.EMAILS")
 		worker.tryEnqueue("echo", 1, nil).fails("permission", "emails.echo")
-		producer.work().fails("permission", "$JS.API.JOB.DECLARE.EMAILS")
+		denied := producer.probedWork()
+		denied.stopped.fails("permission", "$JS.API.JOB.DECLARE.EMAILS")
+		equal(t, "readiness", denied.ready() == nil, false)
+		denied.awaitLog("$JS.API.JOB.DECLARE.EMAILS")
 		caller.send("schedule", object{"task": "echo", "args": object{}, "name": "n", "pattern": "@daily"}).
 			fails("permission", "$JS.API.JOB.")
 

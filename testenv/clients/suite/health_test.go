@@ -21,8 +21,9 @@ func TestReadinessWhileConnectionsFail(t *testing.T) {
 	together(t, libraries(), func(t *testing.T, l language) {
 		node := shared.Nodes[0].Client
 		link := proxy.Start(t, closedAddress(t))
-		w := newQueue(t).launch(l, via(link), "TIMEOUT_MS=60000").probedWork()
+		w := newQueue(t).launch(l, via(link), "TIMEOUT_MS=8000").probedWork()
 		w.reports(time.Now(), disconnected)
+		w.keepsReporting(10 * time.Second) // beyond the time limit of a request
 		link.Redirect(node)
 		w.recovers()
 
@@ -40,7 +41,6 @@ func TestReadinessWhileConnectionsFail(t *testing.T) {
 
 		link.Close()
 		w.reports(time.Now(), "refused")
-		w.keepsReporting(10 * time.Second)
 	})
 }
 
@@ -78,10 +78,7 @@ func subscribeToAll(t *testing.T, nc *nats.Conn) {
 func TestReadinessWithoutALeader(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
-	survivor := c.Nodes[0]
-	if survivor == leaderOf(t, c) {
-		survivor = c.Nodes[1]
-	}
+	survivor := followerOf(t, c)
 	var workers []*probed
 	for _, l := range libraries() {
 		workers = append(workers, newQueueAt(t, "nats://"+survivor.Client).launch(l).readyWork())

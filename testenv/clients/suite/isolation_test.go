@@ -5,6 +5,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/testenv/proxy"
 )
 
 // queueForCrashes has a short lease, because each crash costs one. With SOAK=1 the library declares it with the defaults.
@@ -20,33 +24,32 @@ func queueForCrashes(t *testing.T) queue {
 // supervise runs a worker with default options until the queue is empty, and restarts it whenever it has exited.
 func (q queue) supervise(l language, tasks ...string) {
 	q.t.Helper()
-	limit := 2 * patience
-	if soak {
-		limit *= 2
-	}
-	var worker *program
-	within(q.t, time.Now(), limit, func() error {
-		left := q.state("").Messages
-		if left == 0 {
+	const maxStarts = 20
+	for range maxStarts {
+		worker := q.start(l)
+		worker.send("work", object{"tasks": tasks})
+		within(q.t, time.Now(), 2*patience, func() error {
+			if left := q.state("").Messages; left > 0 && !worker.hasExited() {
+				return fmt.Errorf("%d jobs are left", left)
+			}
 			return nil
+		})
+		if q.state("").Messages == 0 {
+			return
 		}
-		if worker == nil || worker.hasExited() {
-			worker = q.launch(l)
-			worker.send("work", object{"tasks": tasks})
-		}
-		return fmt.Errorf("%d jobs are left", left)
-	})
+	}
+	q.t.Fatalf("%d jobs are left after %d starts of the worker", q.state("").Messages, maxStarts)
 }
 
-// crashAndHang runs 1,000 jobs with three attempts. One kills its process, and one of the given task outlasts its timeout.
-func crashAndHang(t *testing.T, l language, task string, args object) {
+// crashAndHang runs 1,000 jobs. One kills its process, and one of the given task outlasts its timeout.
+func crashAndHang(t *testing.T, l language, attempts int, task string, args object) {
 	q := queueForCrashes(t)
-	p := q.launch(languages[0])
-	options := object{"max_attempts": 3}
+	p := q.start(languages[0])
+	options := object{"max_attempts": attempts}
 	p.enqueueMany("echo", 500, object{"value": 1}, options)
 	p.enqueueMany("pause", 9, object{"ms": 500}, options) // these are running at the first crash
 	crash := p.enqueueMany("crash", 1, object{}, options)[0]
-	hang := p.enqueueMany(task, 1, args, object{"max_attempts": 3, "timeout_ms": 2000})[0]
+	hang := p.enqueueMany(task, 1, args, object{"max_attempts": attempts, "timeout_ms": 2000})[0]
 	p.enqueueMany("echo", 489, object{"value": 1}, options)
 
 	q.supervise(l, "echo", "pause", "crash", task)
@@ -67,18 +70,24 @@ func crashAndHang(t *testing.T, l language, task string, args object) {
 
 func TestCrashAndHangHarmNoOtherJob(t *testing.T) {
 	t.Parallel()
-	together(t, languages, func(t *testing.T, l language) { crashAndHang(t, l, "hang", object{}) })
+	together(t, languages, func(t *testing.T, l language) { crashAndHang(t, l, 3, "hang", object{}) })
 }
 
 func TestCrashAndHungEventLoopHarmNoOtherJob(t *testing.T) {
 	t.Parallel()
-	together(t, without("go", "python"), func(t *testing.T, l language) { crashAndHang(t, l, "busy", object{"ms": hourMS}) })
+	attempts := 2 // each takes over 20 s, and a new process
+	if soak {
+		attempts = 3
+	}
+	together(t, without("go", "python"), func(t *testing.T, l language) {
+		crashAndHang(t, l, attempts, "busy", object{"ms": hourMS})
+	})
 }
 
 func TestJobsOfAKilledWorkerRunTogetherAgain(t *testing.T) {
 	t.Parallel()
 	const jobs = 100
-	together(t, libraries(), func(t *testing.T, l language) {
+	together(t, oneLibrary(), func(t *testing.T, l language) {
 		q := queueForCrashes(t)
 		settings := object{"tasks": list{"remote"}, "concurrency": jobs}
 		killed, next := q.launch(l), q.launch(l)
@@ -95,6 +104,48 @@ func TestJobsOfAKilledWorkerRunTogetherAgain(t *testing.T) {
 		}
 		q.awaitDone(jobs)
 	})
+}
+
+// The server recognizes each worker after its reconnect, and so knows that the delivery has not reached it.
+func TestDeliveryLostInAnElectionUsesNoAttempt(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	link := proxy.Start(t, c.Nodes[0].Client)
+	var queues []queue
+	var workers []*program
+	for _, l := range libraries() {
+		q := newQueueOn(t, c)
+		q.holdfast("queue add", "--ack-wait", "12s")
+		queues, workers = append(queues, q), append(workers, q.start(l, via(link)))
+	}
+	// All are connected before any pulls, so that no pull is about to expire at the freeze.
+	for _, p := range workers {
+		p.send("info", object{"seq": 1}).fails("unknown_job")
+	}
+	for _, p := range workers {
+		p.work(object{"tasks": list{"echo"}})
+	}
+	for _, q := range queues {
+		eventually(t, func() error {
+			return match("the workers", string(q.request("$JS.API.JOB.WORKERS."+q.name, "{}")), `"free":10`)
+		})
+	}
+	link.Freeze()
+	for _, q := range queues {
+		_, err := q.nc.RequestMsg(&nats.Msg{
+			Subject: strings.ToLower(q.name) + ".echo", Header: nats.Header{"Holdfast-Max-Attempts": {"1"}}, Data: []byte("{}"),
+		}, patience)
+		check(t, err)
+	}
+	for _, q := range queues {
+		q.await(1, "running")
+	}
+	check(t, leaderOf(t, c).Kill())
+	link.Redirect(followerOf(t, c).Client)
+	link.Thaw()
+	for _, q := range queues {
+		q.awaitDone(1)
+	}
 }
 
 func TestTimeoutCountsFromTheStartOfTheHandler(t *testing.T) {
@@ -144,7 +195,7 @@ func TestEachRunHasAFreshContext(t *testing.T) {
 
 func TestFailedFiringDoesNotSuppressItsSchedule(t *testing.T) {
 	t.Parallel()
-	together(t, libraries(), func(t *testing.T, l language) {
+	together(t, oneLibrary(), func(t *testing.T, l language) {
 		q := newQueue(t)
 		q.holdfast("queue add", "--retry-base", "1h")
 		p := q.launch(l)

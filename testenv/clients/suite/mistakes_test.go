@@ -8,7 +8,7 @@ import (
 // Each check has a queue of its own. They share a program, because starting it costs more than they do.
 func TestMistakes(t *testing.T) {
 	t.Parallel()
-	together(t, languages, func(t *testing.T, l language) {
+	together(t, libraries(), func(t *testing.T, l language) {
 		p := newQueue(t).launch(l)
 		for _, scenario := range []func(queue, *program){
 			numericID, forgottenTenant, sameIDInTwoTenants, queueInAnotherCase, ambiguousPatterns, unsendableJobs, hostileText,

@@ -70,6 +70,14 @@ func libraries() []language {
 	return without("python-async")
 }
 
+// oneLibrary returns the languages for a scenario whose rule the server keeps.
+func oneLibrary() []language {
+	if soak {
+		return languages
+	}
+	return languages[:1]
+}
+
 func (l language) String() string { return l.name }
 
 // together runs subtests that mostly wait. They all overlap, and count as one test towards -parallel.
@@ -152,14 +160,9 @@ func (q queue) start(l language, env ...string) *program {
 	return p
 }
 
-// loading limits how many programs load at once, so that overlapping scenarios do not starve each other of CPU.
-var loading = make(chan struct{}, 2)
-
-// launch starts a program, and waits until it reads commands. It has not connected yet.
+// launch starts a program, and waits until it reads commands. A time limit then does not include its loading.
 func (q queue) launch(l language, env ...string) *program {
 	q.t.Helper()
-	loading <- struct{}{}
-	defer func() { <-loading }()
 	p := q.start(l, env...)
 	p.send("drain", object{"queue": "not a name", "task": "echo", "args": object{}}).fails("invalid")
 	return p

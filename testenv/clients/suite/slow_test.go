@@ -83,6 +83,7 @@ func TestSlowLinkDeliveriesAndResults(t *testing.T) {
 	const jobs = 200
 	together(t, libraries(), func(t *testing.T, l language) {
 		q, link := newQueue(t), slowLink(t)
+		q.holdfast("queue add", "--ack-wait", "10s") // less than the download of all jobs takes
 		q.launch(languages[0]).enqueueMany("echo", jobs, object{"value": text(slowBytes / jobs)}, object{"max_attempts": 1})
 		q.launch(l, via(link)).work(object{"tasks": list{"echo"}, "concurrency": jobs})
 		q.awaitDone(jobs)
