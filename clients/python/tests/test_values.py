@@ -94,8 +94,8 @@ class OpenLogin(Login):
 
 class Order(pydantic.BaseModel):
     order: int
-    hidden: int = pydantic.Field(0, exclude=True)
-    renamed: int = pydantic.Field(0, serialization_alias="other")
+    hidden: int = pydantic.Field(default=0, exclude=True)
+    renamed: int = pydantic.Field(default=0, serialization_alias="other")
     notes: dict[str, Any] = {}
     url: pydantic.HttpUrl | None = None
 
