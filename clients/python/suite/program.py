@@ -97,7 +97,7 @@ def to_call(jobs: Queue, task: str, job: Command) -> Call[Any]:
         if name.endswith("_ms"):
             options[name.removesuffix("_ms")] = value / 1000
         elif name == "at":
-            options[name] = datetime.fromisoformat(value)
+            options[name] = datetime.fromisoformat(value.replace("Z", "+00:00"))  # for Python 3.10
         elif name == "debounce":
             options[name] = Debounce(value["name"], value["delay_ms"] / 1000, value.get("max_ms", 0) / 1000 or None)
         else:
