@@ -27,7 +27,8 @@ func (o *ackOp) parseSteps(header, body []byte) (rejection string) {
 func (o *ackOp) applySteps(now int64) jobs.Result {
 	q, sched := o.j.q, o.j.sched
 	attempt := sched.Attempt(o.seq)
-	if attempt.Start == 0 || attempt.ConsumerSeq != o.consumerSeq || !o.blocked && sched.TimedOut(o.seq, o.consumerSeq, now) {
+	if attempt.Start == 0 || attempt.ConsumerSeq != o.consumerSeq ||
+		!o.blocked && sched.TimedOut(o.seq, o.consumerSeq, now) {
 		return o.apply(now)
 	}
 	m := q.s.Planned(o.seq)

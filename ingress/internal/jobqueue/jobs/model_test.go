@@ -35,12 +35,12 @@ func (j *modelJob) lane() laneID { return laneID{j.Tenant, max(j.Priority, j.inh
 
 type modelLease struct {
 	Job
+	modelHolder
 	consumerSeq, deliveries uint64
 	start, end, heard       int64
 	graces                  int
 	deadline                int64
 	cancelled, replaced     bool
-	modelHolder
 }
 
 func (m *model) overran(l modelLease) bool {
