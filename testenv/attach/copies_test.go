@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/proxy"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
@@ -20,11 +21,11 @@ func TestGroupsFollowTheUplinksOfTheirHolders(t *testing.T) {
 	}
 	t.Parallel()
 	theirs := startServers(t, external.JetStreamOff, 1, unadvertised)
-	paths := make(map[string]*proxy)
+	paths := make(map[string]*proxy.Proxy)
 	ours := testcluster.Start(t, 3, testcluster.Options{Gossip: true, Configure: func(cfg *node.Config) {
-		paths[cfg.NodeID] = startProxy(t, theirs.Servers[0].Leaf)
+		paths[cfg.NodeID] = proxy.Start(t, theirs.Servers[0].Leaf)
 		cfg.Copies, cfg.Groups, cfg.PlacementTuning, cfg.Membership.Stable = 3, 4, "stable=200ms", time.Second
-		cfg.BootstrapExpect, cfg.NATSLeafURL = 3, theirs.LeafURL(paths[cfg.NodeID].addr)
+		cfg.BootstrapExpect, cfg.NATSLeafURL = 3, theirs.LeafURL(paths[cfg.NodeID].Addr())
 	}})
 	ours.Add(new(ours.Config("n4")))
 	check(t, ours.Start(bounded(t)))
@@ -50,7 +51,7 @@ func TestGroupsFollowTheUplinksOfTheirHolders(t *testing.T) {
 	}
 	everyQueueWorks("before")
 	for _, n := range ours.Nodes[:2] { // every group keeps at least one attached holder
-		paths[n.ID()].close()
+		paths[n.ID()].Close()
 		awaitNotReady(t, n, "connection refused")
 	}
 	everyQueueWorks("after the detachment")

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/proxy"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
@@ -26,11 +27,11 @@ func TestReadinessNamesWhyTheUplinkIsDown(t *testing.T) {
 	sameDomain := startServers(t, external.JetStreamOn, 1, func(text string) string {
 		return strings.Replace(text, "jetstream {", "jetstream { domain: holdfast,", 1)
 	})
-	closed := startProxy(t, "")
-	closed.close()
+	closed := proxy.Start(t, "")
+	closed.Close()
 	for _, c := range []struct{ name, url, want string }{
 		{"wrong password", "tls://holdfast:" + password + "@" + theirs.Servers[0].Leaf, "Authorization Violation"},
-		{"no server", "tls://" + password + "@" + closed.addr, "connection refused"},
+		{"no server", "tls://" + password + "@" + closed.Addr(), "connection refused"},
 		{"client port", "nats://holdfast:" + password + "@" + theirs.Servers[0].Client, "wrong port"},
 		{"server without TLS", plain.LeafURL(plain.Servers[0].Leaf), "check that the listener has TLS"},
 		{"same domain", sameDomain.LeafURL(sameDomain.Servers[0].Leaf), "choose another --js-domain"},
@@ -57,10 +58,10 @@ func TestReadinessNamesWhyTheUplinkIsDown(t *testing.T) {
 // A file of release 0.1.0 gave a node with a remote no domain, open access, and readiness of its own.
 func TestARemoteInTheFileAloneKeepsItsBehavior(t *testing.T) {
 	t.Parallel()
-	closed := startProxy(t, "")
-	closed.close()
+	closed := proxy.Start(t, "")
+	closed.Close()
 	c := launch(t, 1, func(cfg *node.Config) {
-		cfg.NATSConfig = writeFile(t, fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, closed.addr))
+		cfg.NATSConfig = writeFile(t, fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://%s" }] }`, closed.Addr()))
 	})
 	check(t, c.WaitReady(bounded(t)))
 	nc, err := nats.Connect(c.Nodes[0].URL(), nats.Timeout(time.Minute))
@@ -75,8 +76,8 @@ func TestARemoteInTheFileAloneKeepsItsBehavior(t *testing.T) {
 func TestWorkersResumeWhenTheUplinkReturns(t *testing.T) {
 	t.Parallel()
 	theirs := startServers(t, external.JetStreamOff, 1, unadvertised)
-	path := startProxy(t, theirs.Servers[0].Leaf)
-	n := attach(t, theirs, 1, func(cfg *node.Config) { cfg.NATSLeafURL = theirs.LeafURL(path.addr) }).Nodes[0]
+	path := proxy.Start(t, theirs.Servers[0].Leaf)
+	n := attach(t, theirs, 1, func(cfg *node.Config) { cfg.NATSLeafURL = theirs.LeafURL(path.Addr()) }).Nodes[0]
 	running, err := n.Running()
 	check(t, err)
 	js := open(t, theirs.Connect(t, theirs.Servers[0]), "")
@@ -86,9 +87,9 @@ func TestWorkersResumeWhenTheUplinkReturns(t *testing.T) {
 	await("before")
 	check(t, running.Reload())
 
-	path.frozen.Store(true)
+	path.Freeze()
 	awaitNotReady(t, n, "the uplink of account")
-	path.frozen.Store(false)
+	path.Thaw()
 	testcluster.Publish(t, js, "s", "after")
 	await("after")
 	check(t, n.WaitReady(bounded(t)))
@@ -97,11 +98,11 @@ func TestWorkersResumeWhenTheUplinkReturns(t *testing.T) {
 func TestLeadershipAndWorkersFollowTheUplink(t *testing.T) {
 	t.Parallel()
 	theirs := startServers(t, external.JetStreamOff, 1, unadvertised)
-	paths := make(map[string]*proxy)
+	paths := make(map[string]*proxy.Proxy)
 	ours := attach(t, theirs, 3, func(cfg *node.Config) {
 		cfg.ElectAfter = 2 * time.Second // the test causes a failover
-		paths[cfg.NodeID] = startProxy(t, theirs.Servers[0].Leaf)
-		cfg.NATSLeafURL = theirs.LeafURL(paths[cfg.NodeID].addr)
+		paths[cfg.NodeID] = proxy.Start(t, theirs.Servers[0].Leaf)
+		cfg.NATSLeafURL = theirs.LeafURL(paths[cfg.NodeID].Addr())
 	})
 	js := open(t, theirs.Connect(t, theirs.Servers[0]), "")
 	stream, consumer := workQueue(t, js, "S", "s")
@@ -111,7 +112,7 @@ func TestLeadershipAndWorkersFollowTheUplink(t *testing.T) {
 
 	detached, err := ours.Node(leaderOf(t, stream))
 	check(t, err)
-	paths[detached.ID()].close()
+	paths[detached.ID()].Close()
 	awaitNotReady(t, detached, "connection refused")
 	testcluster.Publish(t, js, "s", "after the detachment")
 	await("after the detachment")
@@ -147,16 +148,16 @@ func TestALargePullDoesNotCloseASlowUplink(t *testing.T) {
 	theirs := startServers(t, external.JetStreamOff, 1, func(text string) string {
 		return strings.Replace(unadvertised(text), "leafnodes {", "leafnodes {\ncompression: off", 1)
 	})
-	path := startProxy(t, theirs.Servers[0].Leaf)
-	attach(t, theirs, 1, func(cfg *node.Config) { cfg.NATSLeafURL = theirs.LeafURL(path.addr) })
-	dials := path.accepted.Load()
+	path := proxy.Start(t, theirs.Servers[0].Leaf)
+	attach(t, theirs, 1, func(cfg *node.Config) { cfg.NATSLeafURL = theirs.LeafURL(path.Addr()) })
+	dials := path.Accepted()
 	js := open(t, theirs.Connect(t, theirs.Servers[0]), "")
 	stream, consumer := workQueue(t, js, "S", "s")
 	for range messages {
 		_, err := js.Publish(bounded(t), "s", make([]byte, size))
 		check(t, err)
 	}
-	path.bytesPerSecond.Store(1 << 20)
+	path.Limit(1<<20, 0)
 	batch, err := consumer.Fetch(messages, jetstream.FetchMaxWait(time.Minute))
 	check(t, err)
 	got := 0
@@ -166,7 +167,7 @@ func TestALargePullDoesNotCloseASlowUplink(t *testing.T) {
 			check(t, err)
 		}
 	}
-	if got != messages || path.accepted.Load() != dials {
-		t.Errorf("got %d of %d messages (%v), and %d new dials", got, messages, batch.Error(), path.accepted.Load()-dials)
+	if got != messages || path.Accepted() != dials {
+		t.Errorf("got %d of %d messages (%v), and %d new dials", got, messages, batch.Error(), path.Accepted()-dials)
 	}
 }

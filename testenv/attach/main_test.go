@@ -5,15 +5,10 @@ package attach
 import (
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -163,69 +158,6 @@ func consume(t *testing.T, c jetstream.Consumer) (await func(text string)) {
 			}
 		}
 	}
-}
-
-// proxy is a network path to a listener that can be slow, frozen or closed.
-type proxy struct {
-	addr           string
-	bytesPerSecond atomic.Int64 // towards the listener; 0 means no limit
-	frozen         atomic.Bool  // bytes are dropped, and connections stay open
-	accepted       atomic.Int64
-	listener       net.Listener
-	conns          sync.Map
-}
-
-func startProxy(t *testing.T, to string) *proxy {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	p := &proxy{addr: l.Addr().String(), listener: l}
-	t.Cleanup(p.close)
-	go func() {
-		for front, err := l.Accept(); err == nil; front, err = l.Accept() {
-			back, err := net.Dial("tcp", to)
-			if err != nil {
-				front.Close()
-				continue
-			}
-			p.accepted.Add(1)
-			p.conns.Store(front, back)
-			go p.pump(back, front, &p.bytesPerSecond)
-			go p.pump(front, back, new(atomic.Int64))
-		}
-	}()
-	return p
-}
-
-func (p *proxy) pump(to io.WriteCloser, from io.Reader, rate *atomic.Int64) {
-	defer to.Close()
-	for buf := make([]byte, 32<<10); ; {
-		n, err := from.Read(buf)
-		if r := rate.Load(); r > 0 {
-			<-time.After(time.Duration(n) * time.Second / time.Duration(r))
-		}
-		if !p.frozen.Load() {
-			_, werr := to.Write(buf[:n])
-			err = errors.Join(err, werr)
-		}
-		if err != nil {
-			return
-		}
-	}
-}
-
-// reset closes the present connections.
-func (p *proxy) reset() {
-	for front := range p.conns.Range {
-		if c, ok := front.(net.Conn); ok {
-			c.Close()
-		}
-	}
-}
-
-func (p *proxy) close() {
-	p.listener.Close()
-	p.reset()
 }
 
 // unadvertised keeps nodes from learning the address behind a proxy.

@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/testenv/internal/external"
 	"github.com/holdfast-mq/holdfast/testenv/poll"
+	"github.com/holdfast-mq/holdfast/testenv/proxy"
 	"github.com/holdfast-mq/holdfast/testenv/testcluster"
 )
 
@@ -246,9 +247,9 @@ func checkSameNames(t *testing.T, ours, theirs jetstream.JetStream) {
 func TestClustersWithEqualNodeIDsShareAnAccountAndRejectAnonymousClients(t *testing.T) {
 	t.Parallel()
 	theirs := startServers(t, external.JetStreamOff, 1, unadvertised)
-	path := startProxy(t, theirs.Servers[0].Leaf)
-	first := attach(t, theirs, 1, func(cfg *node.Config) { cfg.NATSLeafURL = theirs.LeafURL(path.addr) })
-	dials := path.accepted.Load()
+	path := proxy.Start(t, theirs.Servers[0].Leaf)
+	first := attach(t, theirs, 1, func(cfg *node.Config) { cfg.NATSLeafURL = theirs.LeafURL(path.Addr()) })
+	dials := path.Accepted()
 	second := attach(t, theirs, 1, func(cfg *node.Config) {
 		remote := strings.NewReplacer("nats1:7422", theirs.Servers[0].Leaf, "ca.pem", theirs.CAFile)
 		cfg.NATSLeafURL, cfg.JSDomain = "", "second"
@@ -262,7 +263,7 @@ func TestClustersWithEqualNodeIDsShareAnAccountAndRejectAnonymousClients(t *test
 			t.Errorf("publish to %s: %+v, %v", domain, ack, err)
 		}
 	}
-	if path.accepted.Load() != dials {
+	if path.Accepted() != dials {
 		t.Error("the second cluster disconnected the first")
 	}
 	for _, url := range []string{first.Nodes[0].URL(), second.Nodes[0].URL()} {
@@ -288,9 +289,9 @@ func TestOversizedMessagesGetErrorsAndKeepTheUplink(t *testing.T) {
 			theirs := startServers(t, external.JetStreamOff, 1, func(text string) string {
 				return c.server + strings.Replace(unadvertised(text), "APP {", "APP {\n"+c.account, 1)
 			})
-			path := startProxy(t, theirs.Servers[0].Leaf)
-			attach(t, theirs, 1, func(cfg *node.Config) { cfg.NATSLeafURL, cfg.NATSMaxPayload = theirs.LeafURL(path.addr), c.flag })
-			dials, ctx := path.accepted.Load(), bounded(t)
+			path := proxy.Start(t, theirs.Servers[0].Leaf)
+			attach(t, theirs, 1, func(cfg *node.Config) { cfg.NATSLeafURL, cfg.NATSMaxPayload = theirs.LeafURL(path.Addr()), c.flag })
+			dials, ctx := path.Accepted(), bounded(t)
 			js := open(t, theirs.Connect(t, theirs.Servers[0]), "")
 			stream, consumer := workQueue(t, js, "S", "s")
 			_, err := js.Publish(ctx, "s", make([]byte, c.limit))
@@ -308,7 +309,7 @@ func TestOversizedMessagesGetErrorsAndKeepTheUplink(t *testing.T) {
 			if m, err := consumer.Next(); err != nil || len(m.Data()) != c.limit {
 				t.Errorf("the largest message was not delivered: %v", err)
 			}
-			if path.accepted.Load() != dials {
+			if path.Accepted() != dials {
 				t.Error("the uplink was dialed again")
 			}
 		})

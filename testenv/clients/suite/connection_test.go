@@ -115,7 +115,7 @@ func TestConfiguredURLsComeFirst(t *testing.T) {
 	unreachable := sharedLink(t)
 	unreachable.Freeze()
 	announce := adding(anonymous + fmt.Sprintf("client_advertise: %q", unreachable.Addr()))
-	theirs := startServers(t, external.JetStreamOff, announce, announce)
+	theirs := startServers(t, external.JetStreamOff, announce, announce) //nolint:gocritic // only a cluster announces addresses
 	attachNode(t, theirs)
 	server := theirs.Servers[0].Client
 	for _, l := range libraries() {
