@@ -6,14 +6,14 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/proxy"
 )
 
-// One page takes longer than the relay waits for a PubAck, or for any reply of the cluster.
+// The page fits the socket buffers, and takes longer than the relay waits for a PubAck, or for any reply of the cluster.
 func TestOutboxSendsEachRowOnceOverASlowLink(t *testing.T) {
 	t.Parallel()
-	const rows, size = 100, 60_000
+	const rows, size = 100, 10_000
 	x := startOutboxTest(t, 1)
 	x.exec("INSERT INTO "+outboxSQL+" (subject, payload_text) SELECT 'q.a', repeat('x', $1) FROM generate_series(1, $2)", size, rows)
 	link := proxy.Start(t, x.js.Conn().ConnectedAddr())
-	link.Limit(5_000_000/8, 0)
+	link.Limit(100_000, 0)
 	x.relay("--server", link.Addr())
 	x.awaitRows(0)
 	queue, err := x.js.Stream(bounded(t), "Q")
