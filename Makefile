@@ -204,10 +204,9 @@ check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests o
 oldest-python: $(OLDEST_VENV)/installed ## the Python library's unit tests on Python 3.10
 	cd clients/python && $(OLDEST_VENV)/bin/pytest -q -p no:cacheprovider
 
-# Most scenarios wait for timers. The suite limits how many of the others run at once.
 SUITE_VENV := $(VENV)
 libraries: bin/holdfast packages ## the shared suite with every client library (LANGUAGES=go,js; ARGS="-run Map")
-	PYTHON=$(SUITE_VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 128 -timeout 20m $(ARGS) ./suite
+	PYTHON=$(SUITE_VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 12 -timeout 20m $(ARGS) ./suite
 
 clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON)) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
