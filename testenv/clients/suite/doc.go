@@ -6,5 +6,5 @@
 //	LANGUAGES  the rows to use, separated by commas; by default all
 //	HOLDFAST   the binary; by default bin/holdfast
 //	PYTHON     an interpreter that has the Python library's requirements
-//	SOAK       1 uses the default lease and the full numbers of jobs and deploys, and runs each scenario in all languages
+//	SOAK       1 uses the default lease and the full numbers of jobs and attempts, and runs each scenario in all languages
 package suite

@@ -1,7 +1,9 @@
 package suite
 
 import (
+	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -81,6 +83,19 @@ func TestCrashAndHungEventLoopHarmNoOtherJob(t *testing.T) {
 	}
 	together(t, without("go", "python"), func(t *testing.T, l language) {
 		crashAndHang(t, l, attempts, "busy", object{"ms": hourMS})
+	})
+}
+
+func TestHungEventLoopFailsBothProbes(t *testing.T) {
+	t.Parallel()
+	together(t, without("go", "python"), func(t *testing.T, l language) {
+		q := newQueue(t)
+		producer, w := q.launch(languages[0]), q.launch(l).readyWork(object{"tasks": list{"busy"}})
+		producer.enqueueMany("busy", 1, object{"ms": hourMS}, object{"timeout_ms": 2000, "max_attempts": 1})
+		const cause = "event loop is blocked"
+		within(t, time.Now(), readinessLimit, func() error {
+			return errors.Join(w.unready(cause), w.probe("/livez", http.StatusServiceUnavailable, cause))
+		})
 	})
 }
 

@@ -163,11 +163,7 @@ func TestCancelAndTimeoutReachTheHandler(t *testing.T) { //nolint:tparallel // s
 func TestDeploysStrandNothingAndUseNoAttempt(t *testing.T) {
 	t.Parallel()
 	inEachLanguage(t, func(t *testing.T, l language) {
-		const quickJobs = 50
-		deploys := 5
-		if soak {
-			deploys = 20
-		}
+		const deploys, quickJobs = 20, 50
 		q := newQueue(t)
 		p := q.start(l)
 		long := p.enqueue("remote", nil, object{"max_attempts": 1, "priority": "high"})
