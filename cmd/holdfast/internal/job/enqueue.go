@@ -143,9 +143,9 @@ func (e *enqueuer) send(ctx context.Context, payloads [][]byte, indexes []int) (
 	case tooLarge:
 		return slices.Repeat([]enqueued{{rejection: err}}, len(indexes)), nil
 	case isTemporary(err) && !sent:
-		return nil, fmt.Errorf("%w within %s (--enqueue-timeout): %w", errNotSent, e.timeout, err)
+		return nil, fmt.Errorf("%w within %s: %w", errNotSent, e.timeout, err)
 	case isTemporary(err):
-		return nil, fmt.Errorf(`the cluster did not confirm within %s (--enqueue-timeout), so the jobs may or `+
+		return nil, fmt.Errorf(`the cluster did not confirm within %s, so the jobs may or `+
 			`may not be stored; check "holdfast cluster status" and "holdfast job ls"`, e.timeout)
 	case jsapi.IsCode(err, jsapi.CodeBadRequest) && strings.Contains(err.Error(), coalescedHeader):
 		return nil, fmt.Errorf("this command needs Holdfast 0.4.0 or later on every node: %w", err)
