@@ -60,7 +60,9 @@ func setUp(runTests func() int) error {
 	if err := boot(ctx, shared); err != nil {
 		return err
 	}
-	runTests()
+	if runTests() != 0 {
+		fmt.Fprintf(os.Stderr, "log of the shared node:\n%s\n", shared.Nodes[0].Events(20))
+	}
 	return nil
 }
 

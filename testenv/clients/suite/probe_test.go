@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"time"
 )
 
@@ -66,8 +67,11 @@ func (w *probed) ready() error { return w.probe("/readyz", http.StatusOK, `^ok\s
 
 func (w *probed) healthy() error { return errors.Join(w.ready(), w.live()) }
 
+// reconnectNotice is a line of the Go library's connection. It precedes the worker's own report of the outage.
+var reconnectNotice = regexp.MustCompile(`.*INFO holdfast: the NATS connection has ended.*`)
+
 func (w *probed) logs(pattern string) error {
-	return match(w.name+": the log", w.logged()[w.logRead:], pattern)
+	return match(w.name+": the log", reconnectNotice.ReplaceAllString(w.logged()[w.logRead:], ""), pattern)
 }
 
 // unready returns an error unless readiness fails, and both it and the log name the cause.

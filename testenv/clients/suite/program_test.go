@@ -142,7 +142,8 @@ func (q queue) start(l language, env ...string) *program {
 	log, err := os.Create(p.log)
 	check(t, err)
 	defer func() { _ = log.Close() }() // the program has its own descriptor
-	p.cmd = exec.CommandContext(t.Context(), l.command[0], l.command[1:]...)
+	// Dozens of programs share one node, which they would starve if each had the same share of the CPU.
+	p.cmd = exec.CommandContext(t.Context(), "nice", append([]string{"-n", "4"}, l.command...)...)
 	p.cmd.Env = slices.Concat([]string{"PATH=" + os.Getenv("PATH"), "NATS_URL=" + q.url}, l.env, env)
 	p.cmd.Stderr = log
 	p.stdin, err = p.cmd.StdinPipe()
