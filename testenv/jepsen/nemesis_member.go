@@ -46,7 +46,8 @@ func membershipFaults() map[string]nemesis {
 	}
 }
 
-// member replaces a node, or restarts it without its files. If one of its links is partitioned, it must catch up over the others.
+// member replaces a node, or restarts it without its files. If one of its links is partitioned, it must catch up
+// over the others.
 func member(ctx context.Context, w *world, s Step) error {
 	n := w.victim(ctx, s)
 	if s.Variant == memberReplaced {
