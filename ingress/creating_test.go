@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // The leader of group 0 may see a new stream as live before the stream's own leader does. It does not reply then.
@@ -48,6 +49,27 @@ func TestRequestJustAfterACreateIsAnsweredByALaggingLeader(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAQueueThatHasConfirmedAJobIsNotReportedAsMissing(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		info := func() string { return n.Send("$JS.API.JOB.INFO.S", "", `{"seq":1}`) }
+		n.WantError(info(), jsapi.CodeStreamNotFound, "stream not found")
+		n.Term.Hold()
+		n.Call("STREAM.CREATE.S", `{"name":"S","subjects":["s.>"],"retention":"workqueue","metadata":{"holdfast.jobs":"true"}}`)
+		gate := make(chan struct{})
+		n.Meta.Block(gate)
+		n.Term.Release()
+		wait()
+		n.WantAck(n.Publish("s.a", "", "x"), `{"stream":"S","seq":1}`)
+		n.WantError(info(), jsapi.CodeClusterNotAvail, "the queue is being created; repeat the request")
+		close(gate)
+		pass(time.Second)
+		if got := n.Reply(info()).Body; !strings.Contains(got, `"subject":"s.a"`) {
+			t.Errorf("the job's info is %s", got)
+		}
+	})
 }
 
 // The old leader replies to a step-down once its successor serves, so an error of the successor would come first.

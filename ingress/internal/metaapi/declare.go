@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // declareQueue creates the streams of a queue, and passes the request on to the leader of their group.
@@ -80,9 +81,14 @@ func (s *Service) checkCase(account, queue string, code jsapi.ErrCode) *jsapi.Er
 	return jsapi.WithText(code, fmt.Sprintf("queue %q differs only in case from the queue %q: use that name", queue, other))
 }
 
-// rejectMissing is RejectMissingStream, with a hint for a JOB request that misspells its queue.
+// rejectMissing is RejectMissingStream, except for a JOB request whose queue is misspelled or is being created.
 func (s *Service) rejectMissing(account string, ac *api.Call) {
 	if strings.HasPrefix(ac.Req.Verb.String(), "JOB.") {
+		// A new queue confirms jobs before its row is live, and their producers must not be told that it is missing.
+		if row, version := s.cfg.Dir.Row(account, ac.Req.Stream); version != 0 && row.Phase != record.StreamDeleting {
+			ac.Error(jsapi.WithText(jsapi.CodeClusterNotAvail, "the queue is being created; repeat the request"))
+			return
+		}
 		if bad := s.checkCase(account, ac.Req.Stream, jsapi.CodeStreamNotFound); bad != nil {
 			ac.Error(bad)
 			return
