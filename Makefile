@@ -131,7 +131,7 @@ soak: ## the long and the random checks, for hours; resumes (STAGES="fuzz race";
 
 RUN_STAGES = MAKE='$(MAKE)' .ci/stages
 # A result counts only for the settings that it was obtained with.
-STAGE_SETTINGS := ARGS BACKLOG_MIB CORE FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS RELEASE SEED SHUFFLE SKIP
+STAGE_SETTINGS := ARGS BACKLOG_MIB CORE FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS RELEASE RUN SEED SHUFFLE SKIP
 STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS
 given_settings = $(strip $(foreach name,$(STAGE_SETTINGS),$(if $(filter command environment,$(origin $(name))),$(name)=$($(name)))))
 KEEP_RESULTS = RESULTS=.cache/results SETTINGS='$(subst ',,$(given_settings))'
@@ -321,12 +321,15 @@ bench-smoke: ## that the comparison works: every system, measurements of millise
 
 # Packages that CI runs under the race detector. The others take minutes, and are left to the release check and the soak.
 CONCURRENT := $(addprefix ./cmd/node/internal/,monitor secret task) ./discovery
-CONCURRENT += $(addprefix ./ingress/internal/,accounts engine jobqueue/... metaapi pullwatch republish request scope)
+CONCURRENT += $(addprefix ./ingress/internal/,accounts engine metaapi pullwatch republish request scope)
 CONCURRENT += ./replication/transport/... ./storage/disk ./storage/seglog
 # Sweeps in those packages that repeat one path with many inputs. Only `make race` runs them under the detector.
 SWEEPS := AtEach|AfterEvery|BitFlips|BitRot|BatchModel|StartCost|NothingIsLeft|NothingIsWrittenAfter|OldFilePutBack
 SWEEPS := $(SWEEPS)|RebuildBehindDamage|InstallGoesOnAfter|RefusingFollower|TailOfADeposed|IsReplaced|TestSim|Random|MatchAModel
+# All of the job queue's tests take over three minutes there. In these, the engine works beside another term or a reader.
+RACING_JOBS := Leader|Failover|Election|Coalesce|Redrive|List
 ci-race:
+	$(MAKE) race PKG=./ingress/internal/jobqueue RUN="$(RACING_JOBS)" SKIP="$(SWEEPS)"
 	$(MAKE) race PKG="$(CONCURRENT)" SKIP="$(SWEEPS)"
 	CGO_ENABLED=1 go test -C clients/go -race -vet=off -count=1 .
 # The slow tier runs the first two seeds.
