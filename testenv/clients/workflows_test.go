@@ -11,13 +11,11 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv"
 )
 
-// The commands of the workflow guide work from top to bottom.
-func TestWorkflowGuide(t *testing.T) {
+// The commands of the outbox guide work from top to bottom.
+func TestOutboxGuide(t *testing.T) {
 	t.Parallel()
 	c, db := startCluster(t, 1), startPostgres(t)
-	checkOrder(t, c.runGuide(t, "docs/guide/workflows.md", "DATABASE_URL="+db.URL(), "MORE_PATH="+db.Bin),
-		"waits for v17", "ran video.notify v17", "0 pending, 2 done, 0 failed",
-		"waits for the members of r9", "Job 1 is done", "paid 120 EUR",
+	checkOrder(t, c.runGuide(t, "docs/guide/outbox.md", "DATABASE_URL="+db.URL(), "MORE_PATH="+db.Bin),
 		"COMMIT", "ship-7", "order 7", "Stopped after relaying 1 row")
 }
 
