@@ -26,6 +26,8 @@ type JobInfoRequest struct {
 	// Wait is a duration up to MaxJobWait, such as "30s". The reply comes when the job's state is final, or the time is up.
 	// For a batch, it comes when no member is pending.
 	Wait string `json:"wait,omitempty"`
+	// JournalFrom asks for the page of the job's journal that begins at this index. Release 0.4.0 rejects it.
+	JournalFrom *int `json:"journal_from,omitempty"`
 }
 
 // JobRunRequest is the body of JOB.RUN. Without Delay or At, the job is due now.

@@ -27,6 +27,8 @@ type DeclareResponse struct {
 	TenantToken int      `json:"tenant_token,omitempty"`
 	// History is true if the queue records the jobs that have ended.
 	History bool `json:"history,omitempty"`
+	// Workflows is true if the cluster supports journals, mailboxes and failure tasks.
+	Workflows bool `json:"workflows,omitempty"`
 	// Consumer is the consumer to pull from. The fields below are its settings; a limit of 0 is none.
 	Consumer   string        `json:"consumer,omitempty"`
 	AckWait    time.Duration `json:"ack_wait,omitempty"`

@@ -1,6 +1,9 @@
 package jsapi
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // JobState is the state of a stored job, or the outcome of one that has ended.
 type JobState string
@@ -97,7 +100,7 @@ type JobInfo struct {
 	WaitingFor []string `json:"waiting_for,omitempty"`
 	// WaitingForSignal is the name of the signal that a delayed job waits for. Due is then the deadline.
 	WaitingForSignal string `json:"waiting_for_signal,omitempty"`
-	// Sleeping is set while a job with a checkpoint is delayed by its own ReplySnooze.
+	// Sleeping is set while a job with a checkpoint is delayed by its own ReplySnooze, or a workflow only sleeps.
 	Sleeping bool `json:"sleeping,omitempty"`
 	// Forever is set, and Due is zero, while the job is delayed by DelayForever.
 	Forever bool `json:"forever,omitempty"`
@@ -135,6 +138,11 @@ type JobInfo struct {
 	CheckpointTruncated bool   `json:"checkpoint_truncated,omitempty"`
 	// Signals are in the order in which they were stored.
 	Signals []JobSignal `json:"signals,omitempty"`
+	// Journal is set for a workflow that has saved anything, and Waits while it is suspended.
+	Journal *JobJournal `json:"journal,omitempty"`
+	Waits   []JobWait   `json:"waits,omitempty"`
+	// Unread counts the messages that the job has not received, by topic.
+	Unread map[string]int `json:"unread,omitempty"`
 
 	Progress    string `json:"progress,omitempty"`
 	TraceParent string `json:"traceparent,omitempty"`
@@ -157,7 +165,10 @@ type JobInfo struct {
 	Paused bool   `json:"paused,omitempty"`
 }
 
-// Retrying reports whether a job is delayed after a failed attempt. Due is then the time of its next attempt.
+// Retrying reports whether a job is delayed after a failed attempt or step. Due is then the time of its next run.
 func (j *JobInfo) Retrying() bool {
+	if len(j.Waits) > 0 {
+		return j.State == JobDelayed && slices.ContainsFunc(j.Waits, func(w JobWait) bool { return w.Retry })
+	}
 	return j.State == JobDelayed && j.Attempts > 0 && !j.Sleeping && !j.Forever && j.WaitingForSignal == ""
 }

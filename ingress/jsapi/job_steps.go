@@ -50,12 +50,16 @@ type JobSignalRequest struct {
 	// Name has 1 to 255 bytes without spaces or control characters.
 	Name  string `json:"name"`
 	Value []byte `json:"value,omitempty"`
+	// Topic, in place of Name, sends a message to the job's mailbox, which ignores a repeated MessageID. It needs history and
+	// feature level 12.
+	Topic     string `json:"topic,omitempty"`
+	MessageID string `json:"message_id,omitempty"`
 }
 
 // JobSignalResponse answers JOB.SIGNAL. JobInfo is nil after an error.
 type JobSignalResponse struct {
 	Response
 	*JobInfo
-	// Duplicate is set if the name had a value already, which stays.
+	// Duplicate is set if the name had a value already, which stays, or if the job has seen the message ID.
 	Duplicate bool `json:"duplicate,omitempty"`
 }

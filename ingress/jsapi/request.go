@@ -67,6 +67,7 @@ const (
 	VerbJobSchedule   // Holdfast's own
 	VerbJobStats      // Holdfast's own
 	VerbJobWorkers    // Holdfast's own
+	VerbJobForget     // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -137,6 +138,7 @@ var verbRows = [...]verbRow{
 	{VerbJobSchedule, argsStream, "JOB.SCHEDULE", "job_schedule"},
 	{VerbJobStats, argsStream, "JOB.STATS", "job_stats"},
 	{VerbJobWorkers, argsStream, "JOB.WORKERS", "job_workers"},
+	{VerbJobForget, argsStream, "JOB.FORGET", "job_forget"},
 }
 
 func (v Verb) row() *verbRow {

@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
@@ -25,6 +26,7 @@ type Queue struct {
 	rules       jobs.Rules
 	unique      jobs.Unique // unique names and IDs
 	steps       *steps.Store
+	journals    *journal.Store
 	history     *history.Queue
 	deadLetters *deadletter.Queue
 	control     *control.Queue
@@ -59,7 +61,9 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	rows := s.JobRows(0)
 	rows.Filter(jobs.UniqueKind)
 	rows.Filter(kindEnqueue)
+	rows.Filter(journal.HeadKind)
 	q.unique.Rows = rows
+	q.journals = journal.Load(rows)
 	q.steps = steps.Load(q.unique.Rows)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, out.MaxPayload)
@@ -117,6 +121,7 @@ func (q *Queue) Reload() {
 	}
 	q.unflushed = nil
 	q.steps.Reload()
+	q.journals.Reload()
 	q.history.Reload()
 	q.control.Rebuilt()
 	q.workflows.reload()

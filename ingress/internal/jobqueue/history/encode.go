@@ -65,11 +65,11 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 	required := r.Subject != "" && r.State != "" && !r.Published.IsZero() && min(r.Priority, r.MaxAttempts, r.Size) >= 0
 	texts := len(r.HeldBy) + len(r.OnFailure) + len(r.WaitingForSignal) + len(r.Reason) + len(r.Progress)
 	lists := len(r.After) + len(r.Steps) + len(r.WaitingFor) + len(r.Errors) + len(r.RedrivenFrom) + len(r.Checkpoint) +
-		len(r.Signals)
+		len(r.Signals) + len(r.Waits) + len(r.Unread)
 	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated
 	schedule := len(r.Pattern)+len(r.TimeZone)+len(r.Target)+len(r.Next)+len(r.Name) > 0 || r.Paused || !r.LastFired.IsZero()
 	return required && texts+lists == 0 && !flags && !schedule && r.Holder|r.Parent|r.DeadSeq == 0 && r.Position == nil &&
-		r.Due.IsZero() && r.LeaseEnd.IsZero()
+		r.Due.IsZero() && r.LeaseEnd.IsZero() && r.Journal == nil
 }
 
 func (e *encoder) number(key string, value uint64) {

@@ -1,0 +1,24 @@
+// Package journal keeps the state of workflows: each job's journal, its waits, its mailbox, and the arguments of its latest
+// restart. It is a pure state machine over rows: it has no goroutine, clock or I/O, and knows nothing of leases. Its owner
+// checks that a writer holds the lease, and moves the jobs.
+//
+// # Use
+//
+//	ParseReply, Check, Append    a worker saves entries
+//	Note                         the server adds an entry of its own
+//	Deliver, Read                a run gets its journal
+//	Events, Suspend, Resume      a run waits
+//	Mailbox, Send                a client sends a message
+//	Restart, WithArguments       a workflow begins again
+//	Describe, Page, Summarize    inspect
+//	Keep, Share, Drop, Purge     jobs leave the queue, or are redriven
+//
+// A Store follows the planned state and writes its rows at once. Its owner calls Reload after a plan rebuild. The rows
+// belong to the queue, so they outlast its consumers. They are described in docs/contributing/formats.md.
+//
+// # Cost
+//
+// An append writes its entries and two small rows, and reads no earlier entry. A journal and a mailbox have numbers of their
+// own, so they pass to another job without a copy. The Store holds nothing about a job in memory. A queue without workflows
+// has no rows, and its jobs read none.
+package journal

@@ -1,0 +1,138 @@
+package journal
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"strconv"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// partSize is the most bytes of a line in one row.
+	partSize = 32 << 10
+	// lineOverhead is the size of a line's time, tab and line feed.
+	lineOverhead = 15
+	// maxSingleDeletes is up to how many entries a journal is deleted row by row. A range costs every later read.
+	maxSingleDeletes = 128
+	// pageBytes bounds a Read, which takes up to scanRows rows from the store at once.
+	pageBytes = 512 << 10
+	scanRows  = 128
+	// inlineBytes is the size of the largest journal that travels with its delivery.
+	inlineBytes = 16 << 10
+	// DeliveryRoom is what a delivery needs for the job's progress and the names of the added headers.
+	DeliveryRoom = 1 << 10
+
+	hdrJournal  = "Holdfast-Journal"
+	millisecond = int64(time.Millisecond)
+)
+
+func lineKey(journal, index uint64, part byte) []byte {
+	return append(binary.BigEndian.AppendUint32(key(kindLine, journal), uint32(index)), part)
+}
+
+// putLines adds entries, each of which ends with a line feed. The caller stores the head.
+func (s *Store) putLines(h *head, entries []byte, now int64) {
+	var line []byte
+	for entry := range bytes.Lines(entries) {
+		s.assignNumber(&h.journal)
+		line = append(append(strconv.AppendInt(line[:0], now/millisecond, 10), '\t'), entry...)
+		for at := 0; at < len(line); at += partSize {
+			s.rows.Put(lineKey(h.journal, h.entries, byte(at/partSize)), line[at:min(at+partSize, len(line))])
+		}
+		if len(line) > partSize {
+			h.flags |= flagSplit
+		}
+		h.entries, h.bytes = h.entries+1, h.bytes+uint64(len(line))
+	}
+}
+
+// dropLines takes the journal from a head, and deletes it unless another head has it.
+func (s *Store) dropLines(h *head) {
+	var others uint64
+	if h.flags&flagShared != 0 {
+		s.getNumbers(key(kindShares, h.journal), &others)
+	}
+	switch {
+	case others > 1:
+		s.putNumbers(key(kindShares, h.journal), new(others-1))
+	case others == 1:
+		s.rows.Delete(key(kindShares, h.journal))
+	case h.entries > maxSingleDeletes || h.flags&(flagSplit|flagShared) != 0:
+		s.rows.DeleteRange(key(kindLine, h.journal), key(kindLine, h.journal+1))
+	default:
+		for i := range h.entries {
+			s.rows.Delete(lineKey(h.journal, i, 0))
+		}
+	}
+	h.flags, h.journal, h.entries, h.bytes = h.flags&^(flagSplit|flagShared), 0, 0, 0
+}
+
+// Note is an entry that the server writes.
+type Note struct {
+	Kind  string `json:"kind"`
+	Name  string `json:"name,omitempty"`
+	Until int64  `json:"until,omitempty"`
+	MS    int64  `json:"ms,omitempty"`
+}
+
+// Note appends to the journal of a job that is not running, even if that is full.
+func (s *Store) Note(seq uint64, n Note, now int64) {
+	h := s.head(seq)
+	entry, _ := json.Marshal(n) // texts and numbers
+	s.putLines(&h, append(entry, '\n'), now)
+	s.putHead(seq, &h)
+}
+
+// eachLine yields the lines from an index on. Each is valid until the next. The caller expects to take about want bytes.
+func (s *Store) eachLine(h *head, from, want int, yield func(line []byte) bool) {
+	if uint64(from) >= h.entries {
+		return
+	}
+	limit := min(scanRows, 1+want/min(int(h.bytes/h.entries), partSize))
+	at, end := lineKey(h.journal, uint64(from), 0), lineKey(h.journal, h.entries, 0)
+	var line []byte
+	for more := true; more && bytes.Compare(at, end) < 0; {
+		at = s.rows.Scan(at, end, limit, func(_, part []byte) {
+			if !more {
+				return
+			}
+			if line = append(line, part...); bytes.HasSuffix(part, []byte{'\n'}) {
+				more, line = yield(line), line[:0]
+			}
+		})
+	}
+}
+
+// Read appends to dst the lines of a job from an index on: the first one, and those that keep dst within room bytes.
+func (s *Store) Read(dst []byte, seq uint64, from, room int) []byte {
+	h, start := s.head(seq), len(dst)
+	room = min(room, pageBytes)
+	s.eachLine(&h, from, max(room, 0), func(line []byte) bool {
+		fits := len(dst) == start || len(dst)+len(line) <= room
+		if fits {
+			dst = append(dst, line...)
+		}
+		return fits
+	})
+	return dst
+}
+
+// Deliver returns a job as it is delivered: m itself, or a copy with its arguments and the header of its journal.
+func (s *Store) Deliver(m *record.Message, maxPayload func() int) *record.Message {
+	h := s.head(m.Seq)
+	if h.entries == 0 {
+		return m
+	}
+	m = s.WithArguments(m)
+	value := strconv.AppendUint(nil, h.entries, 10)
+	size := len(m.Header) + len(m.Payload) + DeliveryRoom + base64.StdEncoding.EncodedLen(int(h.bytes))
+	if h.bytes <= inlineBytes && size <= maxPayload() {
+		value = base64.StdEncoding.AppendEncode(append(value, ' '), s.Read(nil, m.Seq, 0, inlineBytes))
+	}
+	return jobs.WithHeader(m, hdrJournal, string(value))
+}

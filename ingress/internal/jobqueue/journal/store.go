@@ -1,0 +1,263 @@
+package journal
+
+import (
+	"encoding/binary"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// The first byte of a key. A purge deletes them as one range that ends with mailbox.Kind.
+const (
+	kindState = iota + 160
+	// HeadKind is that of the only row that a job without any state looks for.
+	HeadKind
+	kindLine
+	kindShares
+	kindWaits
+	kindArguments
+)
+
+// Rows is the planned state of a queue's own rows.
+type Rows interface {
+	jobs.Rows
+	// Scan calls f for all rows with from <= key < end, where end <= to. It stops after about limit rows.
+	Scan(from, to []byte, limit int, f func(key, value []byte)) (end []byte)
+}
+
+func key(kind byte, n uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 16), kind), n)
+}
+
+// The flags of a head.
+const (
+	flagSplit     = 1 << iota // a line has several rows
+	flagShared                // another head has, or had, the same journal
+	flagArguments             // a restart has replaced the payload
+)
+
+// head is the row of a job that has any state.
+type head struct {
+	flags                     uint64
+	journal, entries, bytes   uint64 // its number or 0, and its size
+	mailbox, mailBytes        uint64 // likewise
+	argumentBytes, waitBytes  uint64
+	lastRun, lastSum, lastNow uint64 // the consumer sequence, checksum and time of a worker's last append
+	suspendedBy, due          uint64 // the consumer sequence of the run that has suspended the job, and when that ends
+
+	stored  bool
+	counted uint64 // its part of Store.bytes
+}
+
+func (h *head) fields() []*uint64 {
+	return []*uint64{
+		&h.flags, &h.journal, &h.entries, &h.bytes, &h.mailbox, &h.mailBytes, &h.argumentBytes, &h.waitBytes,
+		&h.lastRun, &h.lastSum, &h.lastNow, &h.suspendedBy, &h.due,
+	}
+}
+
+func (h *head) size() uint64 { return h.bytes + h.mailBytes + h.argumentBytes + h.waitBytes }
+
+// Store holds the workflows of one queue.
+type Store struct {
+	rows Rows
+
+	// The state row.
+	count, highest uint64 // of the heads; no job above highest has one
+	numbers        uint64 // the last one that a journal or a mailbox has got
+	bytes          uint64
+}
+
+// Load returns the Store of a queue's rows.
+func Load(rows Rows) *Store {
+	s := &Store{rows: rows}
+	s.Reload()
+	return s
+}
+
+// Reload discards what the Store has in memory.
+func (s *Store) Reload() { s.getNumbers([]byte{kindState}, &s.count, &s.highest, &s.numbers, &s.bytes) }
+
+func (s *Store) saveState() {
+	if s.count == 0 {
+		s.highest = 0
+		s.rows.Delete([]byte{kindState})
+	} else {
+		s.putNumbers([]byte{kindState}, &s.count, &s.highest, &s.numbers, &s.bytes)
+	}
+}
+
+// getNumbers reads a row. The numbers that it lacks are 0.
+func (s *Store) getNumbers(key []byte, numbers ...*uint64) (ok bool) {
+	value, ok := s.rows.Get(key)
+	for _, n := range numbers {
+		var size int
+		*n, size = binary.Uvarint(value)
+		value = value[max(size, 0):]
+	}
+	return ok
+}
+
+func (s *Store) putNumbers(key []byte, numbers ...*uint64) {
+	value := make([]byte, 0, 64)
+	for _, n := range numbers {
+		value = binary.AppendUvarint(value, *n)
+	}
+	s.rows.Put(key, value)
+}
+
+func (s *Store) head(seq uint64) (h head) {
+	if seq <= s.highest {
+		h.stored = s.getNumbers(key(HeadKind, seq), h.fields()...)
+		h.counted = h.size()
+	}
+	return h
+}
+
+func (s *Store) putHead(seq uint64, h *head) {
+	if !h.stored {
+		s.count, s.highest = s.count+1, max(s.highest, seq)
+	}
+	s.bytes += h.size() - h.counted
+	s.putNumbers(key(HeadKind, seq), h.fields()...)
+	s.saveState()
+}
+
+func (s *Store) assignNumber(n *uint64) {
+	if *n == 0 {
+		s.numbers++
+		*n = s.numbers
+	}
+}
+
+func (s *Store) blob(kind byte, seq uint64) steps.Blob {
+	return steps.Blob{Rows: s.rows, Key: key(kind, seq)}
+}
+
+// Bytes returns the size of all state, including that of jobs which have ended. It reads no rows.
+func (s *Store) Bytes() uint64 { return s.bytes }
+
+// Has reports whether a job has any state.
+func (s *Store) Has(seq uint64) bool { return s.head(seq).stored }
+
+// Entries returns the length of a job's journal.
+func (s *Store) Entries(seq uint64) int { return int(s.head(seq).entries) }
+
+// Mailbox returns the mailbox of a job, which must only be read.
+func (s *Store) Mailbox(seq uint64) *mailbox.Box {
+	if h := s.head(seq); h.mailbox != 0 {
+		return mailbox.Open(s.rows, h.mailbox)
+	}
+	return new(mailbox.Box)
+}
+
+// Send is mailbox.Box.Add for a stored job.
+func (s *Store) Send(seq uint64, topic, id string, value []byte, now int64) error {
+	h := s.head(seq)
+	s.assignNumber(&h.mailbox)
+	box := mailbox.Open(s.rows, h.mailbox)
+	if err := box.Add(topic, id, value, now); err != nil {
+		return err
+	}
+	h.mailBytes = uint64(box.Bytes())
+	s.putHead(seq, &h)
+	return nil
+}
+
+// Restart begins a new journal for a stored job, and replaces its payload. The mailbox stays.
+func (s *Store) Restart(seq uint64, arguments []byte, now int64) {
+	h := s.head(seq)
+	s.dropLines(&h)
+	s.blob(kindArguments, seq).Put(arguments)
+	h.flags, h.argumentBytes = flagArguments, uint64(len(arguments))
+	s.putHead(seq, &h)
+	s.Note(seq, Note{Kind: "restart"}, now)
+}
+
+// WithArguments returns m itself, or a copy with the payload of the job's latest restart.
+func (s *Store) WithArguments(m *record.Message) *record.Message {
+	if s.head(m.Seq).flags&flagArguments == 0 {
+		return m
+	}
+	restarted := *m
+	restarted.Payload = s.blob(kindArguments, m.Seq).Get()
+	return &restarted
+}
+
+// Keep lets the journal and the mailbox of a job that has left the queue stay under its sequence until Drop. The job then
+// Has state, even if it had none.
+func (s *Store) Keep(seq uint64) {
+	h := s.head(seq)
+	s.dropWaits(seq, &h)
+	s.dropArguments(seq, &h)
+	s.putHead(seq, &h)
+}
+
+// Share gives a new job the journal and the mailbox of a kept one. The kept job can still read the entries that it has now,
+// but must append no more.
+func (s *Store) Share(kept, seq uint64) {
+	from := s.head(kept)
+	if from.journal == 0 && from.mailbox == 0 {
+		return
+	}
+	if from.journal != 0 {
+		var others uint64
+		s.getNumbers(key(kindShares, from.journal), &others)
+		s.putNumbers(key(kindShares, from.journal), new(others+1))
+		from.flags |= flagShared
+	}
+	s.putHead(seq, &head{
+		flags: from.flags, journal: from.journal, entries: from.entries, bytes: from.bytes,
+		mailbox: from.mailbox, mailBytes: from.mailBytes,
+	})
+	from.mailbox, from.mailBytes = 0, 0
+	s.putHead(kept, &from)
+}
+
+// Drop deletes the state of a job.
+func (s *Store) Drop(seq uint64) {
+	h := s.head(seq)
+	if !h.stored {
+		return
+	}
+	s.dropLines(&h)
+	s.dropWaits(seq, &h)
+	if s.dropArguments(seq, &h); h.mailbox != 0 {
+		mailbox.Open(s.rows, h.mailbox).Delete()
+	}
+	s.rows.Delete(key(HeadKind, seq))
+	s.count, s.bytes = s.count-1, s.bytes-h.counted
+	s.saveState()
+}
+
+func (s *Store) dropArguments(seq uint64, h *head) {
+	if h.argumentBytes > 0 {
+		s.blob(kindArguments, seq).Put(nil)
+	}
+	h.flags, h.argumentBytes = h.flags&^flagArguments, 0
+}
+
+func (s *Store) dropWaits(seq uint64, h *head) {
+	if h.waitBytes > 0 {
+		s.blob(kindWaits, seq).Put(nil)
+	}
+	h.waitBytes, h.suspendedBy, h.due = 0, 0, 0
+}
+
+// Next returns the first job at or above from that Has state, or 0.
+func (s *Store) Next(from uint64) uint64 {
+	if found, _, ok := s.rows.Seek(key(HeadKind, from), key(HeadKind, s.highest+1)); ok {
+		return binary.BigEndian.Uint64(found[1:])
+	}
+	return 0
+}
+
+// Purge deletes the state of all jobs, including the kept ones.
+func (s *Store) Purge() {
+	if s.count > 0 {
+		s.rows.DeleteRange([]byte{kindState}, []byte{mailbox.Kind + 1})
+		s.count, s.highest, s.bytes = 0, 0, 0
+	}
+}

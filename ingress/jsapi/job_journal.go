@@ -1,0 +1,33 @@
+package jsapi
+
+// JobJournal describes the entries that a workflow has saved.
+type JobJournal struct {
+	// Entries and Bytes are the size of the whole journal.
+	Entries int `json:"entries"`
+	Bytes   int `json:"bytes"`
+	// Lines is the page that JobInfoRequest.JournalFrom asks for. Each line has a time in Unix milliseconds, a tab and an
+	// entry. A value that a record or the page has no space for reads "#" and its size.
+	Lines string `json:"lines,omitempty"`
+	// Next is the JournalFrom of the next page, or 0 after the last.
+	Next int `json:"next,omitempty"`
+	// Omitted is how many of the first entries a record has dropped. No page begins before that index.
+	Omitted int `json:"omitted,omitempty"`
+}
+
+// JobWait is one wait of a suspended workflow. It ends with the first of its events.
+type JobWait struct {
+	Name    string   `json:"name"`
+	Signals []string `json:"signals,omitempty"`
+	Topics  []string `json:"topics,omitempty"`
+	Batch   string   `json:"batch,omitempty"`
+	// Until is the deadline in Unix milliseconds, or 0 for none.
+	Until int64 `json:"until,omitempty"`
+	// Retry marks the backoff of a step that has failed.
+	Retry bool `json:"retry,omitempty"`
+}
+
+// JobForgetRequest is the body of JOB.FORGET, which makes a workflow that is not running repeat a step.
+type JobForgetRequest struct {
+	JobRef
+	Step string `json:"step"`
+}
