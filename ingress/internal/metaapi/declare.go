@@ -37,9 +37,11 @@ func (s *Service) createQueue(ctx context.Context, account string, parts jsapi.J
 	}
 	maxStreams := s.cfg.Quota.Limits().Account(account).MaxStreams
 	if maxStreams > 0 { // queues that are declared together must not each take a part of the last streams
+		stored, _ := s.declaring.LoadOrStore(account, make(chan struct{}, 1))
+		turn, _ := stored.(chan struct{})
 		select {
-		case s.declaring <- struct{}{}:
-			defer func() { <-s.declaring }()
+		case turn <- struct{}{}:
+			defer func() { <-turn }()
 		case <-ctx.Done():
 			return jsapi.NewError(jsapi.CodeClusterNotAvail)
 		}

@@ -45,13 +45,13 @@ type Service struct {
 	// calls and bytes are the number and the size of the calls in progress.
 	calls atomic.Int32
 	bytes atomic.Int64
-	// declaring is held while a queue is created in an account with max_streams.
-	declaring chan struct{}
+	// declaring maps an account with max_streams to a semaphore, which is held while a queue is created there.
+	declaring sync.Map
 }
 
 // New returns a service. The caller must make Admit the admission of the directory.
 func New(cfg Config) *Service {
-	return &Service{cfg: cfg, facts: newFacts(), declaring: make(chan struct{}, 1)}
+	return &Service{cfg: cfg, facts: newFacts()}
 }
 
 // Bounds of the calls that the leader of group 0 works on at a time. A single call may be larger.
