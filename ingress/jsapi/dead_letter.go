@@ -19,8 +19,10 @@ type RedriveRequest struct {
 	Seq uint64 `json:"seq,omitempty"`
 	// Limit bounds the letters that are moved. Skipped ones do not count.
 	Limit uint64 `json:"limit,omitempty"`
-	// Restart drops the checkpoints and signals of the jobs, so that they start from their first step.
+	// Restart drops the journals, checkpoints and signals of the jobs, so that they start from their first step.
 	Restart bool `json:"restart,omitempty"`
+	// Force also moves the letters that RedriveSkips counts as Handled or FailureTask.
+	Force bool `json:"force,omitempty"`
 }
 
 // RedriveResponse answers STREAM.REDRIVE. If an error ended the run, the counts are those reached until then.
@@ -45,4 +47,8 @@ type RedriveSkips struct {
 	// BatchForgotten and BatchCancelled are about a batch that it has joined or waited for.
 	BatchForgotten uint64 `json:"batch_forgotten,omitempty"`
 	BatchCancelled uint64 `json:"batch_cancelled,omitempty"`
+	// Handled means that its parent has acted on its failure, or has a failure job. Force overrides that.
+	Handled uint64 `json:"handled,omitempty"`
+	// FailureTask means that its own failure job was enqueued. Restart or Force overrides that.
+	FailureTask uint64 `json:"failure_task,omitempty"`
 }

@@ -33,6 +33,7 @@ const (
 	HeldByNoConsumer       JobHold = "no_consumer"
 	HeldByKey              JobHold = "key"
 	HeldByBatch            JobHold = "batch"
+	HeldByFailedJob        JobHold = "failed_job"
 	HeldBySignal           JobHold = "signal"
 	HeldByTime             JobHold = "time"
 	HeldByPaused           JobHold = "paused"
@@ -130,6 +131,9 @@ type JobInfo struct {
 	Reason string `json:"reason,omitempty"`
 	// DeadSeq is the sequence of a dead job's letter in the dead-letter stream.
 	DeadSeq uint64 `json:"dead_seq,omitempty"`
+	// FailureSeq is the job that runs this job's failure task. That job has this one's sequence as FailureOf.
+	FailureSeq uint64 `json:"failure_seq,omitempty"`
+	FailureOf  uint64 `json:"failure_of,omitempty"`
 	// RedrivenFrom are the sequences that the job had before its redrives: the first, and up to 31 of the latest.
 	RedrivenFrom []uint64 `json:"redriven_from,omitempty"`
 

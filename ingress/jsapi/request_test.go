@@ -30,6 +30,7 @@ func TestParseRequest(t *testing.T) {
 		"JOB.INFO.S":                   {Verb: VerbJobInfo, Stream: "S"},
 		"JOB.LIST.S":                   {Verb: VerbJobList, Stream: "S"},
 		"JOB.CANCEL.S":                 {Verb: VerbJobCancel, Stream: "S"},
+		"JOB.FORGET.S":                 {Verb: VerbJobForget, Stream: "S"},
 		"JOB.SIGNAL.S":                 {Verb: VerbJobSignal, Stream: "S"},
 		"JOB.STATS.S":                  {Verb: VerbJobStats, Stream: "S"},
 		"JOB.WORKERS.S":                {Verb: VerbJobWorkers, Stream: "S"},

@@ -16,6 +16,7 @@
 //	At, Conclude, Results         the member at a position; it ends; read what the batch has kept
 //	AddLetter                     a job has become a dead letter
 //	CanRevive, Revive, Correct    a dead letter is redriven, or removed by a late ack
+//	CanAct, MarkHandled, Handled  a parent acts on the failures of its children
 //	Resume, NextVisit, Blocked    a dead member is skipped; find the letters that it has caused
 //	Deadline, Step                the work that a change leaves behind
 //	Status, Describe, Info, Next  inspect

@@ -92,10 +92,10 @@ type Casualty struct {
 }
 
 // Blocked reports whether the job of a visited letter died because of the batch, and nothing else would kill it again. A job
-// that waited in a step saw the failure itself, so any death counts.
+// that waited in a step saw the failure itself, so any death counts, unless it has acted on the failure.
 func (s *Set) Blocked(v Visit, c *Casualty) bool {
 	b, _ := s.batch(v.name)
-	if !s.linked(b.id, Waiter, c.Seq) || !c.Dependency && has(c.Links.After, v.name) {
+	if !s.linked(b.id, Waiter, c.Seq) || !c.Dependency && (has(c.Links.After, v.name) || b.flags&flagHandled != 0) {
 		return false
 	}
 	return c.Links.RunOnFailure || !slices.ContainsFunc(c.Links.After, func(named jobs.Batch) bool {

@@ -178,6 +178,7 @@ const (
 	flagTree    // it was cancelled with the descendants of its members
 	flagResumed // its failed members were skipped
 	flagJoined  // it has had a member; only a Preview uses it
+	flagHandled // redrives skip its members
 )
 
 // batch is the value of a batch row.

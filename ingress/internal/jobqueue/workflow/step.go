@@ -40,6 +40,7 @@ const (
 	taskUnlinkTags // precedes taskUnlinkMembers
 	taskCancelTree // cancel the members and their children
 	taskDropResults
+	taskMarkHandled // mark the batches of the members' children
 )
 
 // task is the value of a task row: work on the links of the batch id, from a sequence on.
@@ -127,6 +128,8 @@ func (s *Set) work(t *task, budget int, now int64, apply Apply) (left int, finis
 				left -= s.CancelChildren(seq)
 				more = apply(seq, Cancel)
 			}
+		case t.kind == taskMarkHandled:
+			left -= s.MarkChildrenHandled(seq)
 		case t.kind == taskDecide:
 			more = s.decide(seq, now, apply)
 		case t.kind == taskCancel:
