@@ -68,7 +68,6 @@ const (
 	VerbJobStats      // Holdfast's own
 	VerbJobWorkers    // Holdfast's own
 	VerbJobForget     // Holdfast's own
-	VerbJobForget     // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -139,7 +138,6 @@ var verbRows = [...]verbRow{
 	{VerbJobSchedule, argsStream, "JOB.SCHEDULE", "job_schedule"},
 	{VerbJobStats, argsStream, "JOB.STATS", "job_stats"},
 	{VerbJobWorkers, argsStream, "JOB.WORKERS", "job_workers"},
-	{VerbJobForget, argsStream, "JOB.FORGET", "job_forget"},
 	{VerbJobForget, argsStream, "JOB.FORGET", "job_forget"},
 }
 
