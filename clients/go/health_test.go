@@ -160,6 +160,20 @@ func TestCancelledHandlersDoNotEndTheWorker(t *testing.T) {
 	})
 }
 
+func TestFailedPullsAreForgottenWhileThereAreNoSlots(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		s.answers["+WPI"] = answerCancelled
+		release := make(chan struct{})
+		defer startWorker(t, c, Worker{Concurrency: minAbandoned}, hangUntil(release))()
+		s.deliver("number", 1)
+		pass(5 * time.Second) // its slot is free first, and nobody answers that pull
+		s.deliver("number", sequences(minAbandoned)[1:]...)
+		pass(giveUpAfter)
+		close(release)
+		wantProbes(t, c, "ok", "ok")
+	})
+}
+
 func TestWorkerWithItsOwnConnectionWaitsAtItsStart(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 		s.status = nats.RECONNECTING

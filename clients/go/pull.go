@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,9 @@ const (
 	maxUnknown    = 10_000
 )
 
+// processID tells the server which jobs of different queues a crash ends together.
+var processID = rand.Uint64N(1 << 53)
+
 // A pull is an open request for jobs.
 type pull struct {
 	inbox   string
@@ -44,6 +48,7 @@ type pullRequest struct {
 	Expires  time.Duration `json:"expires"`
 	Coalesce bool          `json:"holdfast_coalesce"`
 	Worker   string        `json:"holdfast_worker"`
+	Process  uint64        `json:"holdfast_process"`
 	MaxBytes int           `json:"max_bytes,omitempty"`
 }
 
@@ -142,7 +147,7 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 		expiry = probeExpiry
 	}
 	batch := atMost(uncovered, info.MaxBatch)
-	request = pullRequest{batch, atMost(expiry, info.MaxExpires), true, w.Name, w.budget.limit(batch, now)}
+	request = pullRequest{batch, atMost(expiry, info.MaxExpires), true, w.Name, processID, w.budget.limit(batch, now)}
 	w.pulled++
 	inbox = w.inbox + strconv.Itoa(w.pulled)
 	w.pulls = append(w.pulls, pull{inbox: inbox, left: request.Batch, overdue: now.Add(request.Expires + pullMargin)})
@@ -166,6 +171,9 @@ func (w *worker) dropLostPulls() {
 	if len(w.pulls) < open {
 		w.suspect.Store(true)
 		w.health.pulls.setAfter(leaderlessAfter, errNoLeader)
+	}
+	if w.freeSlots() <= 0 { // no pull will show a recovery
+		w.health.pulls.set(nil)
 	}
 	for i, p := range w.pulls {
 		if p.flush == nil && time.Now().After(p.overdue) {

@@ -25,6 +25,8 @@ const MAX_UNANSWERED = 2000;
 /** After the grace period: how long handlers get to stop, and then how long the last replies are repeated. */
 const STOP_TIME = 2000;
 const LAST_TRIES = 5000;
+/** Tells the server which jobs of different queues a crash ends together. All threads of a process have this number. */
+const PROCESS = Math.round(performance.timeOrigin * 1000) + process.pid;
 const NO_LEADER = "waiting for the server: the queue has no leader, or it does not answer";
 
 export class Consumer {
@@ -245,7 +247,14 @@ export class Consumer {
       const batch = Math.min(wanted - asked, declared.max_batch || Infinity);
       const expires = Math.min(expiry * 1e6, declared.max_expires || Infinity);
       const limit = this.#downloads.limit(batch);
-      const body = JSON.stringify({ batch, expires, max_bytes: limit, holdfast_coalesce: true, holdfast_worker: name });
+      const body = JSON.stringify({
+        batch,
+        expires,
+        max_bytes: limit,
+        holdfast_coalesce: true,
+        holdfast_worker: name,
+        holdfast_process: PROCESS,
+      });
       this.#pulls.set(++this.#lastToken, { left: batch, lostAt: performance.now() + expires / 1e6 + PULL_MARGIN });
       this.#inbox!.request(`$JS.API.CONSUMER.MSG.NEXT.${queue}.${declared.consumer}`, this.#lastToken, body);
       asked += batch;

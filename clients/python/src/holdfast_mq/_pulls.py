@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import itertools
 import json
 import math
+import os
+import secrets
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -31,6 +34,12 @@ Delivery = tuple[str, bytes, dict[str, str], bytes]
 """A job's subject, ack subject, headers and payload."""
 
 
+@functools.cache
+def _process_number(pid: int) -> int:
+    """Return the number that tells the server which jobs of different queues a crash ends together."""
+    return secrets.randbits(52) + pid
+
+
 @dataclass
 class _Pull:
     left: int
@@ -52,6 +61,7 @@ class Pulls:
         self.layout: Layout | None = None
         self._connection: Connection = self.endpoint.connection
         self._open: dict[str, _Pull] = {}
+        self._process = _process_number(os.getpid())
         self._tokens = itertools.count()
         self._inbox = self._subject = ""
         self._subscription: Subscription | None = None
@@ -129,6 +139,7 @@ class Pulls:
                 "expires": int(expiry * 1e9),
                 "holdfast_coalesce": True,
                 "holdfast_worker": self.worker,
+                "holdfast_process": self._process,
             }
             # A limit costs a status message per pull, so a backlog of small jobs goes without.
             if self._max_bytes and batch > 1 and (now - self._delivered > 1 or batch * self._job_size > MAX_BYTES // 4):
