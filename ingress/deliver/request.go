@@ -22,6 +22,7 @@ type request struct {
 	noWait    bool
 	coalesce  bool
 	worker    string
+	process   uint64
 	workerID  uint64 // see workerID; 0 without a name
 }
 
@@ -147,6 +148,7 @@ func (c *Consumer) PullFrom(
 	r := request{
 		id: w.ids, reply: reply, origin: origin, batch: q.Batch, bytes: max(q.MaxBytes, 0), expires: Never,
 		received: now, noWait: q.NoWait, group: group, coalesce: q.Coalesce, worker: q.Worker,
+		process: q.Process,
 	}
 	if q.Expires != 0 {
 		r.expires = jsapi.After(now, int64(q.Expires))

@@ -26,9 +26,12 @@ type workerPulls = interface {
 // workerIDBits keeps the ID of a worker short, because every lease stores one.
 const workerIDBits = 42
 
-// workerID identifies the worker of a pull by its name, and by its inbox without the last token. Replicas may share a
-// name, and a restarted process may keep it, but each has its own inbox.
+// workerID identifies the worker of a pull by its process, or else by its name and its inbox without the last token.
+// Replicas may share a name, and a restarted process may keep it, but each has its own inbox.
 func workerID(r *request) uint64 {
+	if r.process != 0 {
+		return max(r.process%(1<<workerIDBits), 1)
+	}
 	inbox := r.reply
 	if r.origin != nil {
 		inbox = r.origin.Inbox

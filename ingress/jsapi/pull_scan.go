@@ -33,6 +33,8 @@ func (q *NextRequest) setScanned(key, value []byte) bool {
 		q.Expires = time.Duration(n)
 	case `"idle_heartbeat"`:
 		q.Heartbeat = time.Duration(n)
+	case `"holdfast_process"`:
+		q.Process = uint64(n)
 	case `"no_wait"`:
 		q.NoWait = string(value) == "true"
 		return q.NoWait || string(value) == "false"

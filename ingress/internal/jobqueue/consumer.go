@@ -50,7 +50,7 @@ func (j *jobConsumer) env() jobs.Env {
 	return jobs.Env{
 		Rows: j.rows, Pool: j.q.g.indexPool(), Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry,
 		Stopped: func(seq uint64) { j.q.workflows.stopped(seq) }, Requeued: j.noteRequeued, Job: j.q.readJob,
-		Pulls: j.pulls,
+		Pulls: j.pulls, Processes: j.q.g.processesOf(j.q.st.Row.Account),
 	}
 }
 

@@ -3,6 +3,7 @@ package jobqueue
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -18,10 +19,11 @@ type Config struct {
 type Group struct {
 	*leader.Group
 
-	cfg      Config
-	ackBytes int             // see maxAckBytes
-	waits    int             // see control.Env
-	rows     *writeback.Pool // see indexPool
+	cfg       Config
+	ackBytes  int                        // see maxAckBytes
+	waits     int                        // see control.Env
+	rows      *writeback.Pool            // see indexPool
+	processes map[string]*jobs.Processes // by account
 
 	events  []plannedEvent         // of the envelopes that are not applied, in order
 	unsaved map[*recorder]struct{} // have a timer for their next save
@@ -29,7 +31,7 @@ type Group struct {
 
 // NewGroup returns the Group of a term.
 func NewGroup(g *leader.Group, cfg Config) *Group {
-	return &Group{Group: g, cfg: cfg, unsaved: make(map[*recorder]struct{})}
+	return &Group{Group: g, cfg: cfg, unsaved: make(map[*recorder]struct{}), processes: map[string]*jobs.Processes{}}
 }
 
 // indexPool returns the memory for the job indexes of the group: half as much as for its recent messages.
@@ -41,6 +43,14 @@ func (g *Group) indexPool() *writeback.Pool {
 		})
 	}
 	return g.rows
+}
+
+// processesOf returns the worker processes of an account's queues.
+func (g *Group) processesOf(account string) *jobs.Processes {
+	if g.processes[account] == nil {
+		g.processes[account] = &jobs.Processes{}
+	}
+	return g.processes[account]
 }
 
 // hasLevel reports whether every node supports a feature level.

@@ -300,7 +300,7 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 	}
 	end = min(end, s.latestEnd(l))
 	if l.holder.noteContact(s.clock); s.clock-l.start > s.roster.window {
-		l.holder.longJobAt = s.clock
+		l.holder.process.longJobAt = s.clock
 	}
 	if l.heard = s.clock; end != l.end || l.graces > 0 || !l.renewed {
 		l.end, l.graces, l.renewed, l.company = end, 0, true, l.currentCompany()

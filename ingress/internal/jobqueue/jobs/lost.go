@@ -53,13 +53,15 @@ type loss struct {
 }
 
 // lossOf counts the jobs that began before the last renewal of a lease from its row, because their leases may have
-// expired first. Those that began later are still running.
-func lossOf(l *lease, limit int) loss {
-	now := l.currentCompany()
-	return loss{
-		suspicion: l.suspicion, named: l.holder.named(), attempt: l.deliveries, limit: uint64(limit),
-		company: company{max(now.jobs, l.company.jobs), max(now.suspects, l.company.suspects)},
+// expired first. Those that began later are still running, unless another consumer has shorter leases.
+func (r *roster) lossOf(l *lease, limit int, now int64) loss {
+	p, with := l.holder.process, l.currentCompany().atLeast(l.company)
+	if p.loss.byOtherAfter(r, l.heard) {
+		with = with.atLeast(company{1, p.lostSuspects - min(p.lostSuspects, bit(l.suspect(), 1))})
+	} else if p.loss.at <= l.heard {
+		p.loss, p.lostSuspects = consumerEvent{r, now}, p.suspects
 	}
+	return loss{suspicion: l.suspicion, named: l.holder.named(), attempt: l.deliveries, limit: uint64(limit), company: with}
 }
 
 func (l loss) usesAttempt() bool {
@@ -132,7 +134,7 @@ func (s *Scheduler) Pulled(worker uint64, now int64) {
 
 // expire ends a lease that was not renewed in time, and reports whether its job has died.
 func (s *Scheduler) expire(l *lease, reason Reason) (died bool) {
-	lost, name := lossOf(l, s.maxAttempts(l.limits)), l.holder.name
+	lost, name := s.roster.lossOf(l, s.maxAttempts(l.limits), s.clock), l.holder.name
 	if name == "" && l.worker != nil {
 		name = s.owner.WorkerName(l.worker)
 	}
@@ -208,10 +210,10 @@ func (s *Scheduler) dueTrial() (entry, Status) {
 
 // chooseWorker returns Found if a waiting worker may take the next job of a lane. If only other suspects are in the way,
 // it postpones the job, so that those behind it can run.
-func (s *Scheduler) chooseWorker(e *entry, draining *holder) Status {
+func (s *Scheduler) chooseWorker(e *entry, draining *workerProcess) Status {
 	r := &s.roster
 	switch {
-	case !e.suspect() && draining == nil && r.onTrial == 0, r.choose(e.suspicion, draining, s.clock):
+	case !e.suspect() && draining == nil && !r.processes.restricted(s.clock), r.choose(e.suspicion, draining, s.clock):
 		return Found
 	case !e.suspect() || !r.choose(suspicion{}, draining, s.clock):
 		return Withheld

@@ -15,12 +15,11 @@ type holder struct {
 	id   uint64
 	name string // empty after Load if none of its rows has it
 
-	running, suspects uint64
-	shares            map[uint32]int // how many of its suspects have each suspicion.share, except 0
-	trial             *lease         // of the suspect that it has started alone
+	process *workerProcess
+	leases  int // of this consumer
 
-	// When this Scheduler had the worker's first and last pull or reply, and its last renewal of a long job.
-	firstHeard, lastHeard, longJobAt int64
+	// When this Scheduler had the worker's first and last pull or reply.
+	firstHeard, lastHeard int64
 }
 
 func (h *holder) named() bool { return h.id != 0 }
@@ -35,7 +34,12 @@ func (h *holder) noteContact(now int64) {
 type company struct{ jobs, suspects uint64 }
 
 func (l *lease) currentCompany() company {
-	return company{l.holder.running - 1, l.holder.suspects - bit(l.suspect(), 1)}
+	p := l.holder.process
+	return company{p.running - 1, p.suspects - bit(l.suspect(), 1)}
+}
+
+func (c company) atLeast(other company) company {
+	return company{max(c.jobs, other.jobs), max(c.suspects, other.suspects)}
 }
 
 // trialOffer is the offer to start a suspect alone, from the time of its retry until that of its place in its lane.
@@ -56,10 +60,11 @@ const maxTrials = 1 << 14
 // roster knows which worker holds which leases, and decides which workers may take a job; see lost.go. It has no rows:
 // Load rebuilds the holders from the leases, and drops the trials that have not started.
 type roster struct {
-	pulls   Pulls
-	holders map[uint64]*holder
-	trials  ranking[*trialOffer]
-	onTrial int // holders with a trial
+	pulls     Pulls
+	holders   map[uint64]*holder
+	trials    ranking[*trialOffer]
+	processes *Processes
+	closed    bool
 	// window is how long a trial waits for an idle worker, and how long it then keeps other jobs from that worker.
 	window int64
 	// singleAt is when a job with a single attempt was last delivered.
@@ -69,7 +74,7 @@ type roster struct {
 func (r *roster) holderOf(worker uint64, name string) *holder {
 	h := r.holders[worker]
 	if h == nil {
-		h = &holder{id: worker}
+		h = &holder{id: worker, process: r.processes.open(worker)}
 		r.holders[worker] = h
 	}
 	if h.name == "" {
@@ -79,86 +84,67 @@ func (r *roster) holderOf(worker uint64, name string) *holder {
 }
 
 func (r *roster) add(l *lease) {
-	h := l.holder
-	if h.running++; !l.suspect() {
-		return
-	}
-	if h.suspects++; l.share != 0 {
-		if h.shares == nil {
-			h.shares = map[uint32]int{}
-		}
-		h.shares[l.share]++
-	}
-	if l.isolated {
-		if h.trial == nil {
-			r.onTrial++
-		}
-		h.trial = l
-	}
+	l.holder.leases++
+	r.processes.add(l.holder.process, l)
 }
 
 func (r *roster) remove(l *lease) {
 	h := l.holder
-	if h.running--; h.running == 0 {
+	if h.leases--; h.leases == 0 {
 		delete(r.holders, h.id)
 	}
-	if !l.suspect() {
-		return
-	}
-	if h.suspects--; l.share != 0 {
-		h.shares[l.share]--
-	}
-	if h.trial == l {
-		h.trial = nil
-		r.onTrial--
+	if !r.closed {
+		r.processes.remove(h.process, l)
 	}
 }
 
-func (r *roster) inTrial(h *holder, now int64) bool {
-	return h.trial != nil && now-h.trial.start < r.window
+// close removes the leases of a Scheduler that is no longer used from their processes.
+func (r *roster) close(oldest *lease) {
+	for l := oldest; l != nil && !r.closed; l = l.newer {
+		r.processes.remove(l.holder.process, l)
+	}
+	r.closed = true
+}
+
+func (r *roster) inTrial(p *workerProcess, now int64) bool {
+	return p.trial != nil && now-p.trial.start < r.window
 }
 
 // chooseIdle chooses the worker of a trial. Unnamed workers cannot be told apart, so they only run one trial at a time.
 func (r *roster) chooseIdle(now int64) bool {
 	return r.pulls.Choose(func(worker uint64) bool {
-		h := r.holders[worker]
-		return h == nil || !h.named() && !r.inTrial(h, now)
+		if h := r.holders[worker]; h != nil && !h.named() {
+			return !r.inTrial(h.process, now)
+		}
+		return r.processes.byID[worker] == nil
 	}, now)
 }
 
-// leastBusy returns the worker that is drained for a trial, or nil if none is likely to become idle in time.
-func (r *roster) leastBusy(now int64) (best *holder) {
-	var h *holder
+// drainLeastBusy returns the process that is drained for a trial, or nil if none is likely to become idle in time. Other
+// consumers give it no job while the calls continue.
+func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
+	var p *workerProcess
 	better := func(worker uint64) bool {
-		h = r.holders[worker]
-		return h != nil && h.named() && now-h.longJobAt > r.window/2 &&
-			(best == nil || h.running < best.running || h.running == best.running && h.id < best.id)
+		p = r.processes.byID[worker]
+		return p != nil && now-p.longJobAt > r.window/2 &&
+			(best == nil || p.running < best.running || p.running == best.running && p.id < best.id)
 	}
 	for r.pulls.Choose(better, now) {
-		best = h
+		best = p
+	}
+	if best != nil {
+		r.processes.drain(best.id, r, now)
 	}
 	return best
 }
 
 // choose chooses the worker of a job that is not on trial. draining may be nil.
-func (r *roster) choose(job suspicion, draining *holder, now int64) bool {
+func (r *roster) choose(job suspicion, draining *workerProcess, now int64) bool {
 	return r.pulls.Choose(func(worker uint64) bool {
-		h := r.holders[worker]
-		return h == nil || !h.named() || h != draining && !r.inTrial(h, now) && h.admits(job)
+		p := r.processes.byID[worker]
+		return !r.processes.drains[worker].byOtherAfter(r, now) &&
+			(p == nil || p != draining && !r.inTrial(p, now) && p.admits(job))
 	}, now)
-}
-
-// admits reports whether the worker can add a job without exceeding the share of any suspect.
-func (h *holder) admits(job suspicion) bool {
-	if !job.suspect() {
-		return true
-	}
-	for share, count := range h.shares {
-		if count > 0 && h.suspects >= uint64(share) {
-			return false
-		}
-	}
-	return job.share == 0 || h.suspects < uint64(job.share)
 }
 
 // trialAt returns when Peek should next try to start a trial, or Never.

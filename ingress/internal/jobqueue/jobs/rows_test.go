@@ -123,6 +123,7 @@ type queue struct {
 	rows, names *memRows
 	pool        *writeback.Pool
 	pulls       Pulls
+	shared      *Processes
 	rand        func(int64) int64 // replaces jitter
 	settings    Config
 	now         int64
@@ -166,7 +167,7 @@ func newQueue(t *testing.T, cfg Config) *queue {
 
 func (q *queue) env() Env {
 	return Env{
-		Rows: q.rows, Pool: q.pool, Unique: Unique{q.names}, Owner: q.surroundings, Pulls: q.pulls,
+		Rows: q.rows, Pool: q.pool, Unique: Unique{q.names}, Owner: q.surroundings, Pulls: q.pulls, Processes: q.shared,
 		Rand: func(n int64) int64 {
 			if q.rand != nil {
 				return q.rand(n)
@@ -263,7 +264,7 @@ func (q *queue) wantDrained() {
 	if _, ok := q.rows.values[string([]byte{kindState})]; !ok || len(q.rows.values) != 1 || len(q.names.values) != 0 {
 		q.t.Fatalf("a drained queue has the rows %x and %x", slices.Sorted(maps.Keys(q.rows.values)), q.names.values)
 	}
-	if n := len(q.lanes) + len(q.tenants) + len(q.leases) + len(q.heldKeys) + q.sleeping.Len() + len(q.roster.holders) + q.roster.onTrial; n != 0 {
+	if n := len(q.lanes) + len(q.tenants) + len(q.leases) + len(q.heldKeys) + q.sleeping.Len() + len(q.roster.holders) + q.roster.processes.onTrial; n != 0 {
 		q.t.Fatalf("a drained queue keeps %d objects in memory", n)
 	}
 	if q.Deadline() != Never || q.ReadyAt() != Never {

@@ -68,6 +68,8 @@ type Env struct {
 	Owner  Owner
 	// Pulls, if set, lets the Scheduler choose the worker of a delivery.
 	Pulls Pulls
+	// Processes, if set, is shared with the consumers that may have the same workers.
+	Processes *Processes
 	// Rand returns a random number in [0, n), like rand.Int64N.
 	Rand func(n int64) int64
 	// Expired, if set, is called when Tick ends the lease of a stored job. It must not call the Scheduler.
@@ -158,6 +160,9 @@ func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 	}
 	s.sweep.at = Never
 	s.roster = roster{pulls: env.Pulls, holders: map[uint64]*holder{}, window: int64(min(cfg.AckWait, maxWindow))}
+	if s.roster.processes = env.Processes; env.Processes == nil {
+		s.roster.processes = &Processes{}
+	}
 	s.buckets.prefix, s.dead.prefix = []byte{kindBucket}, []byte{kindDead}
 	for p := range s.turns {
 		s.turns[p].prefix = []byte{kindTurn, byte(p)}
@@ -187,8 +192,11 @@ func Load(env Env, cfg Config) (*Scheduler, error) {
 	return s, nil
 }
 
-// Close returns the memory of a Scheduler that is no longer used to its Pool.
-func (s *Scheduler) Close() { s.rows.Release() }
+// Close returns the memory of a Scheduler that is no longer used to its Pool, and leaves its Processes.
+func (s *Scheduler) Close() {
+	s.rows.Release()
+	s.roster.close(s.oldest)
+}
 
 // decode reads the state row, which also holds the number of leases and the consumer sequence below the oldest.
 func (s *state) decode(d *decoder) (leases, floor uint64) {

@@ -53,11 +53,11 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 	case s.Limited(&Job{Tenant: e.lane.tenant}, now) == "" && s.roster.chooseIdle(s.clock):
 		return s.nextDelivery(&e), Found
 	}
-	return s.peekLanes(s.roster.leastBusy(s.clock))
+	return s.peekLanes(s.roster.drainLeastBusy(s.clock))
 }
 
 // peekLanes is Peek without the trials. The worker that is being drained, if any, gets no job.
-func (s *Scheduler) peekLanes(draining *holder) (Delivery, Status) {
+func (s *Scheduler) peekLanes(draining *workerProcess) (Delivery, Status) {
 	l, status := s.pick()
 	if status != Found {
 		return Delivery{}, status
@@ -193,7 +193,7 @@ func (s *Scheduler) assignWorker(l *lease) {
 	} else {
 		l.holder = r.holderOf(0, "")
 	}
-	l.company = company{l.holder.running, l.holder.suspects}
+	l.company = company{l.holder.process.running, l.holder.process.suspects}
 	if r.useOffer(&l.entry, s.clock) {
 		l.isolated, l.at, l.delayed = true, s.clock, false
 	}

@@ -1,0 +1,105 @@
+package jobs
+
+// Processes knows what each worker process runs for all consumers that share it, because a job that kills its process
+// also ends the jobs of other queues. It has no rows. The zero value is ready to use.
+type Processes struct {
+	byID    map[uint64]*workerProcess
+	onTrial int // processes with a trial
+	// drains has the consumer that waits for a process to become idle, until a time. drainUntil is the latest of these.
+	drains     map[uint64]consumerEvent
+	drainUntil int64
+}
+
+// workerProcess is a process that holds leases. The unnamed workers of a consumer count as one.
+type workerProcess struct {
+	id                uint64
+	running, suspects uint64
+	shares            map[uint32]int // how many of its suspects have each suspicion.share, except 0
+	trial             *lease         // of the suspect that it has started alone
+	longJobAt         int64          // its last renewal of a long job
+
+	// loss is the first expiry of a lease since its last renewal, and lostSuspects how many suspects it ran then.
+	loss         consumerEvent
+	lostSuspects uint64
+}
+
+// consumerEvent is something that one consumer tells the others about a process.
+type consumerEvent struct {
+	consumer *roster
+	at       int64
+}
+
+// byOtherAfter reports whether the event is from another consumer, and later than a time.
+func (e consumerEvent) byOtherAfter(r *roster, at int64) bool { return e.consumer != r && e.at > at }
+
+func (ps *Processes) open(id uint64) *workerProcess {
+	p := ps.byID[id]
+	if p == nil {
+		if p = (&workerProcess{id: id}); ps.byID == nil {
+			ps.byID = map[uint64]*workerProcess{}
+		}
+		if id != 0 {
+			ps.byID[id] = p
+		}
+	}
+	return p
+}
+
+func (ps *Processes) add(p *workerProcess, l *lease) {
+	if p.running++; !l.suspect() {
+		return
+	}
+	if p.suspects++; l.share != 0 {
+		if p.shares == nil {
+			p.shares = map[uint32]int{}
+		}
+		p.shares[l.share]++
+	}
+	if l.isolated {
+		if p.trial == nil {
+			ps.onTrial++
+		}
+		p.trial = l
+	}
+}
+
+func (ps *Processes) remove(p *workerProcess, l *lease) {
+	if p.running--; p.running == 0 {
+		delete(ps.byID, p.id)
+	}
+	if !l.suspect() {
+		return
+	}
+	if p.suspects--; l.share != 0 {
+		p.shares[l.share]--
+	}
+	if p.trial == l {
+		p.trial = nil
+		ps.onTrial--
+	}
+}
+
+// drain reserves a process for a consumer's trial, until that consumer has had time to poll again.
+func (ps *Processes) drain(id uint64, consumer *roster, now int64) {
+	if ps.drainUntil <= now {
+		ps.drains = map[uint64]consumerEvent{}
+	}
+	ps.drainUntil = now + int64(3*WithheldPause)
+	ps.drains[id] = consumerEvent{consumer, ps.drainUntil}
+}
+
+// restricted reports whether some process may be closed to jobs that are not suspects.
+func (ps *Processes) restricted(now int64) bool { return ps.onTrial > 0 || ps.drainUntil > now }
+
+// admits reports whether the process can add a job without exceeding the share of any suspect.
+func (p *workerProcess) admits(job suspicion) bool {
+	if !job.suspect() {
+		return true
+	}
+	for share, count := range p.shares {
+		if count > 0 && p.suspects >= uint64(share) {
+			return false
+		}
+	}
+	return job.share == 0 || p.suspects < uint64(job.share)
+}
