@@ -179,6 +179,7 @@ type jobInfo struct {
 	Priority, Attempts                                          int
 	MaxAttempts                                                 int    `json:"max_attempts"`
 	OnFailure                                                   string `json:"on_failure"`
+	HeldBy                                                      string `json:"held_by"`
 	DeadSeq                                                     uint64 `json:"dead_seq"`
 	Published, Due                                              time.Time
 	Batches, After                                              []string

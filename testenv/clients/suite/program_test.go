@@ -110,6 +110,10 @@ type line struct {
 	Seq                 uint64
 	Value               json.RawMessage
 	Trace, Span, Parent string
+	Failure             struct {
+		State, Reason string
+		Steps         object
+	}
 }
 
 // A program is a running program of one language. Its commands name its queue, unless they name another.
@@ -121,9 +125,9 @@ type program struct {
 	stdin io.WriteCloser
 	log   string
 
-	runs, spans chan line
-	exited      chan struct{}
-	busyRuns    atomic.Int64
+	runs, spans, tries chan line
+	exited             chan struct{}
+	busyRuns           atomic.Int64
 
 	mu      sync.Mutex
 	lastID  int
@@ -137,7 +141,8 @@ func (q queue) start(l language, env ...string) *program {
 	const buffered = 1000
 	p := &program{
 		t: t, language: l, queue: q.name, log: filepath.Join(t.TempDir(), "log"), replies: map[int]chan line{},
-		runs: make(chan line, buffered), spans: make(chan line, buffered), exited: make(chan struct{}),
+		runs: make(chan line, buffered), spans: make(chan line, buffered), tries: make(chan line, buffered),
+		exited: make(chan struct{}),
 	}
 	log, err := os.Create(p.log)
 	check(t, err)
@@ -198,6 +203,8 @@ func (p *program) read(stdout io.Reader) {
 			}
 		case l.Event == "run":
 			p.runs <- l
+		case l.Event == "step":
+			p.tries <- l
 		case l.Event == "busy":
 			p.busyRuns.Add(1)
 		case l.Event == "span":
