@@ -49,9 +49,9 @@ SOAK_ALL   ?= 2
 
 # The stages of `make ci`, `make release-check` and `make soak`, in order. STAGES="a b" runs only those.
 CI_STAGES := vet lint test test-slow ci-sim ci-race ci-kills ci-differential ci-conformance apidiff deploy-check
-CI_STAGES += check-libraries oldest-python libraries clients console-test
+CI_STAGES += check-libraries oldest-python oracle libraries clients console-test
 
-RELEASE_STAGES := chaos-jobs release-upgrade released-programs release-race release-routine release-hosts conformance planted
+RELEASE_STAGES := chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts conformance planted
 
 SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-kills soak-full-disks soak-chaos chaos-scale
 SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts
@@ -131,7 +131,7 @@ soak: ## the long and the random checks, for hours; resumes (STAGES="fuzz race";
 
 RUN_STAGES = MAKE='$(MAKE)' .ci/stages
 # A result counts only for the settings that it was obtained with.
-STAGE_SETTINGS := ARGS BACKLOG_MIB CORE FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS RELEASE RUN SEED SHUFFLE SKIP
+STAGE_SETTINGS := ARGS BACKLOG_MIB CORE FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS PROGRAMS RELEASE RUN SEED SHUFFLE SKIP
 STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS
 given_settings = $(strip $(foreach name,$(STAGE_SETTINGS),$(if $(filter command environment,$(origin $(name))),$(name)=$($(name)))))
 KEEP_RESULTS = RESULTS=.cache/results SETTINGS='$(subst ',,$(given_settings))'
@@ -203,6 +203,9 @@ check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests o
 
 oldest-python: $(OLDEST_VENV)/installed ## the Python library's unit tests on Python 3.10
 	cd clients/python && $(OLDEST_VENV)/bin/pytest -q -p no:cacheprovider
+
+oracle: $(JS_MODULES) clients-python ## generated workflows in every library, interrupted at each write (PROGRAMS=50 FIRST=1 LANGUAGES=go,js)
+	PYTHON=$(VENV)/bin/python go test -C testenv/clients -count=1 -timeout 30m $(ARGS) ./oracle
 
 SUITE_VENV := $(VENV)
 libraries: bin/holdfast packages ## the shared suite with every client library (LANGUAGES=go,js; ARGS="-run Map")
@@ -348,6 +351,8 @@ ci-cross:
 
 # Stages of `make release-check`.
 
+release-oracle:
+	$(MAKE) oracle PROGRAMS=$(or $(PROGRAMS),1000)
 release-upgrade:
 	$(MAKE) upgrade RELEASE=$(lastword $(RELEASES))
 release-race:
