@@ -289,6 +289,13 @@ benchcmp: ## compare two runs: make benchcmp OLD=a.txt NEW=b.txt
 bench-jobs: bin/bench-compare ## job queues: speed beside other job systems, timing, and the cost of a backlog (ARGS="--only=peers")
 	bin/bench-compare jobs $(ARGS)
 
+# Restate looks for new releases even with its telemetry off, so this runs in a network namespace with only loopback.
+RESTATE := 1.7.12
+bench-workflows: bin/bench-compare packages testenv/clients/node_modules/.package-lock.json ## workflows beside Restate and DBOS; needs root and PostgreSQL (ARGS="--only=Map")
+	npm install --silent --ignore-scripts --no-audit --prefix .cache/restate @restatedev/restate-server@$(RESTATE)
+	PATH=$$(echo $(CURDIR)/.cache/restate/node_modules/@restatedev/restate-server-*/bin):$$PATH \
+	  unshare --net sh -c 'ip link set lo up && exec "$$@"' - bin/bench-compare workflows $(ARGS)
+
 bench-compare: bin/bench-compare ## Holdfast against JetStream on this machine, interleaved (ROUNDS= SCALE= OUT= ARGS="--work=ids --systems=holdfast")
 	bin/bench-compare --rounds $(ROUNDS) --scale $(SCALE) --out $(OUT) $(ARGS)
 

@@ -1,6 +1,7 @@
 // Command bench compares Holdfast with nats-server's JetStream on one machine, in one interleaved run, and
 // prints a markdown table. `make bench-compare` runs it; docs/contributing/benchmarks.md explains it.
 // `bench jobs` measures job queues instead: speed beside other job systems, timing, and the cost of a backlog.
+// `bench workflows` measures durable workflows beside Restate and DBOS.
 // `bench uplink` measures the work queue through an external NATS server, beside a direct connection.
 //
 // # Systems

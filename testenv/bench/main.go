@@ -22,6 +22,7 @@ func main() {
 		Scale    scaleConfig    `cmd:"" help:"Measure memory, disk use and outages with many queues or messages."`
 		Growth   growthConfig   `cmd:"" help:"Measure how much of its rate each work keeps at ten times its size."`
 
+		Workflows  workflowsConfig  `cmd:"" help:"Measure durable workflows beside Restate and DBOS."`
 		Monitoring monitoringConfig `cmd:"" help:"Measure scrapes and queue lists with many queues."`
 	}
 	parsed := kong.Parse(&cli, kong.Name("bench"), kong.UsageOnError(),
@@ -32,6 +33,8 @@ func main() {
 	switch parsed.Command() {
 	case "jobs":
 		err = measureJobs(ctx, &cli.Jobs, os.Stdout, os.Stderr)
+	case "workflows":
+		err = measureWorkflows(ctx, &cli.Workflows, os.Stdout, os.Stderr)
 	case "failover":
 		err = failover(ctx, &cli.Failover, os.Stdout, os.Stderr)
 	case "routine":

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 
 	"github.com/holdfast-mq/holdfast/testenv"
@@ -25,7 +26,10 @@ func startPeerServer(ctx context.Context, k kind, dir string) (*system, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	if k == river || k == graphile {
+	if k == restate {
+		return startRestate(ctx, dir)
+	}
+	if k == river || k == graphile || k == dbos {
 		return startPostgres(ctx, dir)
 	}
 	return startRedis(ctx, dir)
@@ -51,6 +55,34 @@ func startRedis(ctx context.Context, dir string) (*system, error) {
 	}
 	if err := awaitListener(ctx, child, s.urls); err != nil {
 		return s, fmt.Errorf("%s: %w\n%s", redisServer, err, s.logs())
+	}
+	return s, nil
+}
+
+// startRestate starts a server with one partition, on its default ports. Its URLs are the ingress and the admin address.
+func startRestate(ctx context.Context, dir string) (*system, error) {
+	links, err := net.Interfaces()
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(links, func(l net.Interface) bool { return l.Flags&(net.FlagUp|net.FlagLoopback) == net.FlagUp }) {
+		return nil, errors.New("restate-server looks for new releases on the internet, so it runs only in a network " +
+			"namespace with just loopback: use make bench-workflows")
+	}
+	child, err := process.StartChild(filepath.Join(dir, "restate.log"), []string{
+		"RESTATE_BASE_DIR=" + dir, "RESTATE_DEFAULT_NUM_PARTITIONS=1", "RESTATE_DISABLE_TELEMETRY=true",
+		"RESTATE_LISTEN_MODE=tcp", "RESTATE_BIND_IP=127.0.0.1", "RESTATE_ADVERTISED_HOST=127.0.0.1", "RESTATE_LOG_FILTER=warn",
+	}, "restate-server")
+	if err != nil {
+		return nil, err
+	}
+	const ingress, admin = "127.0.0.1:8080", "127.0.0.1:9070"
+	s := &system{
+		urls: ingress + "," + admin, pids: []int{child.PID()}, stop: child.Kill,
+		logs: func() string { return tails([]*process.Child{child}) },
+	}
+	if err := errors.Join(awaitListener(ctx, child, ingress), awaitListener(ctx, child, admin)); err != nil {
+		return s, fmt.Errorf("%w\n%s", err, s.logs())
 	}
 	return s, nil
 }
