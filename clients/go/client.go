@@ -32,7 +32,10 @@ type Client struct {
 	failedWorkers  sync.Map // queue to the error with which its last worker has stopped
 	storedNames    sync.Map // name to that of the queue, where they differ in case
 	noWorker       sync.Map // the queues whose lack of a worker was logged, as keys
+	advised        sync.Map // the templates of the tasks whose need of a workflow was logged, as keys
 }
+
+func (c *Client) isTestClient() bool { return c.conn.transport == nil }
 
 // A backend stores jobs: it is a server, or the memory of a [TestClient].
 type backend interface {

@@ -229,6 +229,12 @@ type apiRequest struct {
 	Batch    string `json:"batch,omitempty"`
 	From     int    `json:"from,omitempty"`
 
+	Topic       string `json:"topic,omitempty"`
+	MessageID   string `json:"message_id,omitempty"`
+	JournalFrom *int   `json:"journal_from,omitempty"`
+
+	FailureTasks map[string]*failureTask `json:"failure_tasks,omitempty"`
+
 	TenantToken int      `json:"tenant_token,omitempty"`
 	Service     string   `json:"service,omitempty"`
 	Tasks       []string `json:"tasks,omitempty"`

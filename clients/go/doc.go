@@ -11,18 +11,19 @@
 //
 //	err = c.Work(ctx, holdfast.Worker{Concurrency: 8}, Ship.Handle(
 //		func(ctx context.Context, job *holdfast.Job, o Order) (string, error) {
-//			return holdfast.Step(ctx, job, "charge", func() (string, error) { return charge(ctx, o) })
+//			return charge(ctx, o)
 //		}))
 //
 // A queue is created at its first use. Arguments and results travel as plain JSON, so programs in other languages can
 // share it. A job runs at least once; make its work safe to repeat.
 //
-// # Steps
+// # Workflows
 //
-// A handler starts from the top in every run. [Step] saves the value of a function, so that later runs skip it.
-// [Sleep], [WaitFor] and [Map] suspend the job without holding a worker or using an attempt: they return
-// [ErrSuspended], which the handler returns like any other error. Steps are found by name, so a deploy may add, remove
-// and reorder them.
+// [NewWorkflow] declares a task that runs in durable steps. Its handler starts from the top in every run. [Step] saves the
+// outcome of a function, so that later runs skip it. [Sleep], [WaitFor], [Receive], [WaitForAny] and [Map] suspend the job
+// without holding a worker or using an attempt: they return [ErrSuspended], which the handler returns like any other
+// error. Steps are found by name, so a deploy may add, remove and reorder them. [OnFailure] names a task that cleans up
+// after a job that dies or is cancelled.
 //
 // # Tests
 //

@@ -18,6 +18,7 @@ type Request struct {
 
 	subject         string
 	headers         headers
+	onFailure       *Request // the template of the failure task
 	seq             uint64
 	duplicate       bool
 	tenantInSubject bool

@@ -38,7 +38,8 @@ var (
 // [context.DeadlineExceeded]. [context.Cause] returns it.
 var (
 	// ErrSuspended means that the job continues in a later run, which is no failure. Once [Sleep], [WaitFor] or [Map]
-	// has returned it, the job does so whatever the handler returns.
+	// has returned it, the job does so whatever the handler returns. In a workflow, a durable call's error also matches it
+	// if the run has ended for another reason, such as a cancellation or a repeated name; it then wraps that cause too.
 	ErrSuspended = errors.New("holdfast: the job is suspended")
 	// ErrLeaseLost means that the job may be running elsewhere, or soon will be.
 	ErrLeaseLost = errors.New("holdfast: the job's lease was lost")
@@ -169,6 +170,9 @@ func withConsequence(err error, consequence string) error {
 // errTransient marks a failure after which the same request is sent again. Callers of the package never see it.
 var errTransient = errors.New("temporary failure")
 
+var errNoWorkflows = fmt.Errorf(
+	"%w: workflows and failure tasks need Holdfast 0.5.0 or later (feature level 12) on every node", ErrTooOld)
+
 // apiError is an error in a reply of the server.
 type apiError struct {
 	Code        int    `json:"err_code"`
@@ -199,6 +203,8 @@ func (e *apiError) classify(queue string) error {
 	case e.Code == codeNoStream:
 		return fmt.Errorf(`%w is named %s (case matters); enqueue a job, or run "holdfast queue add %[2]s"`,
 			ErrNoQueue, queue)
+	case strings.Contains(e.Description, `unknown field "topic"`), strings.Contains(e.Description, "feature level 12"):
+		return errNoWorkflows
 	case e.tooOld():
 		return fmt.Errorf("%w: this library needs Holdfast 0.4.0 or later (feature level 11) on every node: %s",
 			ErrTooOld, e.Description)

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,9 +17,13 @@ const maxMembers = 1_000_000
 // suspends the job and returns [ErrSuspended] until all have ended. The task must be in the job's queue, and the children
 // have the job's tenant.
 //
-// If a child is dead or cancelled, the error is a [Permanent] [*JobError]. Unless the handler recovers from it, one
-// redrive of the queue's dead letters then resumes both the child and the job.
+// If a child is dead or cancelled, the error is a [*StepFailedError] in a workflow, and [Permanent] in a task. It wraps
+// a [*JobError]. Unless the handler recovers from it, one redrive of the queue's dead letters then resumes both the child
+// and the job. A workflow's children also have its priority, unless they have their own.
 func Map[A, R any](ctx context.Context, job *Job, name string, task *Task[A, R], items []A) ([]R, error) {
+	if job.engine != nil {
+		return MapWith(ctx, job, name, task, items)
+	}
 	step, saved, err := job.enter(ctx, name, kindMap)
 	switch {
 	case err != nil:
@@ -48,31 +53,44 @@ func Map[A, R any](ctx context.Context, job *Job, name string, task *Task[A, R],
 
 // startChildren saves the step, and then enqueues its children. A repeat finds those that exist by their positions.
 func (t *Task[A, R]) startChildren(ctx context.Context, parent *Job, step savedStep, items []A) error {
-	if t.template.Queue != parent.Queue {
-		return permanentf("step %q maps a task of queue %s, but children must be in their parent's queue, %s",
-			step.Name, t.template.Queue, parent.Queue)
-	}
-	if len(items) != step.Count {
-		return permanentf("step %q began with %d items, and now has %d; compute them in a Step",
-			step.Name, step.Count, len(items))
-	}
-	children, err := t.members(step.Batch, items, []Option{optionFunc(func(child *Request) {
-		if child.headers = child.headers.with(hdrParent, parent.ackSubject).without(hdrTenant); parent.Tenant != "" {
-			child.SetHeader(hdrTenant, parent.Tenant)
-		}
-	})})
+	children, err := t.prepareChildren(parent, step, items, nil)
 	if err == nil {
 		err = parent.save(step)
 	}
-	if err == nil {
-		err = parent.client.submit(ctx, children, parent.client.store)
+	if err != nil {
+		return err
 	}
+	return parent.enqueueChildren(ctx, step.Name, children)
+}
+
+func (t *Task[A, R]) prepareChildren(parent *Job, step savedStep, items []A, options []Option) ([]*Request, error) {
+	if t.template.Queue != parent.Queue {
+		return nil, permanentf("step %q maps a task of queue %s, but children must be in their parent's queue, %s",
+			step.Name, t.template.Queue, parent.Queue)
+	}
+	if len(items) != step.Count {
+		return nil, permanentf("step %q began with %d items, and now has %d; compute them in a Step",
+			step.Name, step.Count, len(items))
+	}
+	children, err := t.members(step.Batch, items, append(options, optionFunc(func(child *Request) {
+		if child.headers = child.headers.with(hdrParent, parent.ackSubject).without(hdrTenant); parent.Tenant != "" {
+			child.SetHeader(hdrTenant, parent.Tenant)
+		}
+	})))
+	if err != nil {
+		return nil, permanentf("step %q: %w", step.Name, err)
+	}
+	return children, nil
+}
+
+func (j *Job) enqueueChildren(ctx context.Context, step string, children []*Request) error {
+	err := j.client.submit(ctx, children, j.client.store)
 	switch {
 	case errors.Is(err, ErrInvalid):
-		return permanentf("step %q: %w", step.Name, err)
+		return permanentf("step %q: %w", step, err)
 	case errors.Is(err, ErrRejected) && strings.Contains(err.Error(), "lease lost"):
-		parent.stopFor(answerLeaseLost)
-		return context.Cause(&parent.ctx)
+		j.stopFor(answerLeaseLost)
+		return context.Cause(&j.ctx)
 	}
 	return err
 }
@@ -139,29 +157,33 @@ type resultsPage struct {
 	Next    int
 }
 
-// batchResults reads the results of a batch in the queue and tenant of job.
-func batchResults[R any](ctx context.Context, job *Job, batch string) ([]R, error) {
-	results := []R{}
+// readBatch returns the outcomes of a batch in the queue and tenant of job, as one page.
+func readBatch(ctx context.Context, job *Job, batch string) (all resultsPage, err error) {
 	for request := (apiRequest{Batch: batch, Tenant: job.Tenant}); ; {
 		var page resultsPage
 		if err := job.client.call(ctx, "RESULTS", job.Queue, &request, &page); err != nil {
-			return nil, err
+			return all, err
 		}
-		if page.Pending > 0 {
-			return nil, errPending
-		}
-		for _, member := range page.Results {
-			if member.Position != len(results) {
-				return nil, permanentf("item %d of the fan-out has no result", len(results))
-			}
-			result, err := resultOf[R](member)
-			if err != nil {
-				return nil, Permanent(fmt.Errorf("item %d: %w", member.Position, err))
-			}
-			results = append(results, result)
-		}
+		all.Pending, all.Results = max(all.Pending, page.Pending), append(all.Results, page.Results...)
 		if request.From = page.Next; page.Next == 0 {
-			return results, nil
+			return all, nil
 		}
 	}
+}
+
+func batchResults[R any](ctx context.Context, job *Job, batch string) ([]R, error) {
+	page, err := readBatch(ctx, job, batch)
+	if err != nil || page.Pending > 0 {
+		return nil, cmp.Or(err, errPending)
+	}
+	results := make([]R, len(page.Results))
+	for i, member := range page.Results {
+		if member.Position != i {
+			return nil, permanentf("item %d of the fan-out has no result", i)
+		}
+		if results[i], err = resultOf[R](member); err != nil {
+			return nil, Permanent(fmt.Errorf("item %d: %w", i, err))
+		}
+	}
+	return results, nil
 }

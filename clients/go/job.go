@@ -36,6 +36,8 @@ type Job struct {
 	Enqueued time.Time
 	// Args is the JSON from which the handler's arguments are decoded.
 	Args json.RawMessage
+	// Failure is nil unless the job runs as another's failure task; see [OnFailure].
+	Failure *Failure
 
 	client     *Client
 	owner      owner
@@ -48,6 +50,7 @@ type Job struct {
 	ended    atomic.Bool
 	progress atomic.Pointer[string] // nil until this run sets it
 	steps    steps
+	engine   *engine // nil unless the task is a workflow
 	lease    lease
 }
 
@@ -57,6 +60,10 @@ type owner interface {
 	send(r *reply)
 	// report logs a failure of the job.
 	report(job *Job, err error)
+	// warn logs a problem after which the job continues.
+	warn(job *Job, err error)
+	// draining reports whether the owner is shutting down.
+	draining() bool
 }
 
 // A reply is a message about a running job.
@@ -110,6 +117,26 @@ func (j *Job) SetProgress(text string) error {
 	return nil
 }
 
+// findHandler returns the handler for a job whose headers are set, or nil if none can run it.
+func (j *Job) findHandler(handlers map[string]*Handler) *Handler {
+	handler := handlers[j.Task]
+	if handler == nil || j.headers == "" {
+		return handler
+	}
+	if j.Failure = parseFailure(j.Header(hdrFailure)); j.Failure != nil && j.Failure.Task == j.Task {
+		// The job failed before any worker had declared its failure task.
+		if handler.task.onFailure == nil {
+			return nil
+		}
+		j.Task = handler.task.onFailure.Task
+		handler = handlers[j.Task]
+	}
+	if handler != nil && !handler.workflow && j.Header(hdrJournal) != "" {
+		return nil
+	}
+	return handler
+}
+
 // begin prepares the run of a job whose headers are set. ctx supplies the values of the handler's context.
 func (j *Job) begin(ctx context.Context, handler *Handler, now time.Time) {
 	timeout := handler.timeout
@@ -160,7 +187,24 @@ func (j *Job) callHandler(ctx context.Context) (result []byte, err error) {
 			err = panicError{value, debug.Stack()}
 		}
 	}()
+	if j.Failure != nil {
+		if err := j.Failure.readSteps(jobHost{j}); err != nil {
+			return nil, err
+		}
+	}
+	if j.handler.workflow {
+		return jobHost{j}.runWorkflow(ctx)
+	}
 	return j.handler.run(ctx, j)
+}
+
+func catchPanic(work func() error) (err error) {
+	defer func() {
+		if value := recover(); value != nil {
+			err = panicError{value, debug.Stack()}
+		}
+	}()
+	return work()
 }
 
 type panicError struct {
@@ -250,22 +294,46 @@ func (j *Job) reply(body string, h headers, done func(*reply)) {
 	j.owner.send(&reply{job: j, headers: h, body: body, done: done})
 }
 
+// awaitAnswer sends a reply for which the handler waits.
+func (j *Job) awaitAnswer(body string, h headers) *reply {
+	j.lease.saving.Store(true)
+	defer j.lease.saving.Store(false)
+	answered := make(chan *reply, 1)
+	j.reply(body, h, func(r *reply) { answered <- r })
+	return <-answered
+}
+
+// endIfSuspended ends the run if a reply that may suspend the job has done so, and reports whether it has.
+func (j *Job) endIfSuspended(r *reply) bool {
+	if r.answer != "" && (r.answer != answerLeaseLost || !r.repeated) {
+		return false
+	}
+	j.ended.Store(true)
+	j.stop(ErrSuspended)
+	return true
+}
+
 // describe returns the text that is stored for an error: its type, its message, and a stack if it has one.
 func describe(err error) string {
 	text := fmt.Sprintf("%+v", err)
 	if _, panicked := err.(panicError); !panicked { //nolint:errorlint // a wrapped panic does not start the text
-		text = errorType(err) + ": " + text
+		name, _ := errorType(err)
+		text = name + ": " + text
 	}
-	return strings.ToValidUTF8(text[:min(len(text), maxErrorText)], "")
+	return cutText(text, maxErrorText)
 }
 
-// errorType returns the first type in the chain of err that says more than its message does.
-func errorType(err error) string {
+func cutText(text string, limit int) string {
+	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
+}
+
+// errorType returns the first type in the chain of err that says more than its message does, and its value.
+func errorType(err error) (name string, value any) {
 	for ; err != nil; err = errors.Unwrap(err) {
 		name := strings.TrimPrefix(fmt.Sprintf("%T", err), "*")
 		if pkg, _, _ := strings.Cut(name, "."); pkg != "errors" && pkg != "fmt" && pkg != "holdfast" {
-			return name
+			return name, err
 		}
 	}
-	return "error"
+	return "error", nil
 }

@@ -44,12 +44,13 @@ type pull struct {
 }
 
 type pullRequest struct {
-	Batch    int           `json:"batch"`
-	Expires  time.Duration `json:"expires"`
-	Coalesce bool          `json:"holdfast_coalesce"`
-	Worker   string        `json:"holdfast_worker"`
-	Process  uint64        `json:"holdfast_process"`
-	MaxBytes int           `json:"max_bytes,omitempty"`
+	Batch     int           `json:"batch"`
+	Expires   time.Duration `json:"expires"`
+	Coalesce  bool          `json:"holdfast_coalesce"`
+	Worker    string        `json:"holdfast_worker"`
+	Process   uint64        `json:"holdfast_process"`
+	MaxBytes  int           `json:"max_bytes,omitempty"`
+	Workflows bool          `json:"holdfast_workflows,omitempty"`
 }
 
 // keepPulling asks for as many jobs as there are free slots, until ctx ends or the worker cannot continue.
@@ -147,7 +148,9 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 		expiry = probeExpiry
 	}
 	batch := atMost(uncovered, info.MaxBatch)
-	request = pullRequest{batch, atMost(expiry, info.MaxExpires), true, w.Name, processID, w.budget.limit(batch, now)}
+	request = pullRequest{
+		batch, atMost(expiry, info.MaxExpires), true, w.Name, processID, w.budget.limit(batch, now), info.Workflows,
+	}
 	w.pulled++
 	inbox = w.inbox + strconv.Itoa(w.pulled)
 	w.pulls = append(w.pulls, pull{inbox: inbox, left: request.Batch, overdue: now.Add(request.Expires + pullMargin)})
@@ -259,7 +262,7 @@ func (w *worker) newJob(subject, ackSubject, headers string, payload []byte) *Jo
 func (w *worker) accept(inbox string, jobs []*Job) {
 	now := time.Now()
 	for _, job := range jobs {
-		if handler := w.handlers[job.Task]; handler != nil {
+		if handler := job.findHandler(w.handlers); handler != nil {
 			job.begin(w.values, handler, now)
 			job.lease.sent, job.lease.renewed = now, now
 		}
@@ -309,11 +312,15 @@ func (w *worker) putOff(job *Job) {
 		w.unknown[job.Task] = time.Now()
 	}
 	w.mu.Unlock()
+	remedy := "add a handler, or set Worker.Service"
+	if w.handlers[job.Task] != nil {
+		remedy = "they come from a version that declares it with NewWorkflow or OnFailure, so deploy that"
+	}
 	if seen && time.Since(since) >= unknownLimit {
 		job.fail(fmt.Errorf("unknown task %q: this worker has had no handler for it for an hour", job.Task))
 		return
 	}
-	w.warn(job, fmt.Errorf("unknown task %q: its jobs are put off; add a handler, or set Worker.Service", job.Task))
+	w.warn(job, fmt.Errorf("unknown task %q: its jobs are put off; %s", job.Task, remedy))
 	job.reply(unknownSnooze, nil, job.checkOutcome)
 }
 

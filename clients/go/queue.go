@@ -19,6 +19,9 @@ type queueInfo struct {
 	MaxBatch    int           `json:"max_batch"`
 	MaxExpires  time.Duration `json:"max_expires"`
 
+	Workflows    bool                   `json:"workflows"`
+	FailureTasks map[string]failureTask `json:"failure_tasks"`
+
 	assumed bool // because the user may not declare the queue
 }
 
@@ -79,7 +82,7 @@ func (c *Client) tenantToken(ctx context.Context, jobs []*Request) (int, error) 
 // mayHaveTenantToken reports whether the client has not been told the layout of a queue's subjects.
 func (c *Client) mayHaveTenantToken(queue string) bool {
 	info := c.known(queue)
-	return c.conn.transport != nil && (info == nil || info.assumed)
+	return !c.isTestClient() && (info == nil || info.assumed)
 }
 
 // learnName records which queue has stored a job. Subjects are in lower case, so its name may differ in case.

@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -119,21 +120,52 @@ func (r *Ref[A, R]) Cancel(ctx context.Context) error {
 	return r.call(ctx, "CANCEL", apiRequest{Children: true}, nil)
 }
 
-// RunNow ends the job's delay, its pause before a retry, or its [Sleep]. A [WaitFor] times out.
+// RunNow ends the job's delay, its pause before a retry, or its [Sleep]. A [WaitFor] times out. Of a workflow's several
+// deadlines, it ends only the earliest.
 func (r *Ref[A, R]) RunNow(ctx context.Context) error { return r.call(ctx, "RUN", apiRequest{}, nil) }
 
 // Signal stores a named value with the job, before or during its [WaitFor]. The first value of a name wins; a later one
 // is no error. A job takes up to 64 signals of 16 KiB each.
 func (r *Ref[A, R]) Signal(ctx context.Context, name string, value any) error {
-	data, err := encode(value)
-	if err != nil {
-		return invalidf("the value of signal %q: %w", name, err)
-	}
-	if err := checkSignalName(name); err != nil {
-		return err
-	}
-	return r.call(ctx, "SIGNAL", apiRequest{Name: name, Value: data}, nil)
+	_, err := r.SendSignal(ctx, name, value)
+	return err
 }
+
+// SendSignal is like [Ref.Signal], and reports whether the value was ignored because the job had that signal already.
+func (r *Ref[A, R]) SendSignal(ctx context.Context, name string, value any) (duplicate bool, err error) {
+	if err := checkSignalName(name); err != nil {
+		return false, err
+	}
+	return r.sendValue(ctx, apiRequest{Name: name}, value)
+}
+
+// Send adds a message to a topic of a workflow's mailbox, for [Receive] or [WaitForAny]. A mailbox holds 1,000 unread
+// messages of 16 KiB each. With the option [ID], a message is ignored as a duplicate if the job has had that ID before.
+func (r *Ref[A, R]) Send(ctx context.Context, topic string, value any, id ...Option) (duplicate bool, err error) {
+	request := apiRequest{Topic: topic, MessageID: rand.Text()}
+	for _, option := range id {
+		h, _ := option.(header)
+		if request.MessageID = h.value; h.name != hdrID || h.value == "" {
+			return false, invalidf("Send takes no option but an ID that is not empty")
+		}
+	}
+	if !isWord(topic, "") {
+		return false, invalidf("the topic %.100q is empty, or has a space or a control character", topic)
+	}
+	duplicate, err = r.sendValue(ctx, request, value)
+	return duplicate && len(id) > 0, err // only the client's own retry repeats a random ID
+}
+
+func (r *Ref[A, R]) sendValue(ctx context.Context, request apiRequest, value any) (duplicate bool, err error) {
+	if request.Value, err = encode(value); err != nil {
+		return false, invalidf("the value for %q: %w", request.Name+request.Topic, err)
+	}
+	var reply signalReply
+	err = r.call(ctx, "SIGNAL", request, &reply)
+	return reply.Duplicate, err
+}
+
+type signalReply struct{ Duplicate bool }
 
 func checkSignalName(name string) error {
 	if !isWord(name, "") {
@@ -160,6 +192,8 @@ type Info[A, R any] struct {
 	// Errors has the errors of the last ten failed attempts, oldest first.
 	Errors []string
 	Steps  []StepInfo
+	// Unread counts the messages in a workflow's mailbox by topic, also after its end.
+	Unread map[string]int
 	// Args and Result are zero if they do not decode. The server reports only arguments of up to 4 KiB.
 	Args   A
 	Result R
@@ -168,11 +202,13 @@ type Info[A, R any] struct {
 // StepInfo is a saved step of a job.
 type StepInfo struct {
 	Name string
-	// Kind is "step", "sleep", "signal" or "map".
+	// Kind is "step", "sleep", "signal", "map", "receive" or "any".
 	Kind string
-	// State is "waiting", "received" or "timeout" for a signal, and "starting" or "waiting" for a map.
+	// State is "starting", "waiting", "retrying", "done", "failed" or "timeout" in a workflow.
+	// In a task it is "waiting", "received" or "timeout" for a signal, and "starting" or "waiting" for a map.
 	State string
-	// Value may be missing after the job has ended: its record keeps 16 KiB of steps.
+	// Value is the error of a step that has failed.
+	// It may be missing after the job has ended: its record keeps 16 KiB of steps.
 	Value json.RawMessage
 }
 
@@ -181,6 +217,13 @@ func (r *Ref[A, R]) Info(ctx context.Context) (*Info[A, R], error) {
 	var info jobInfo
 	if err := r.call(ctx, "INFO", apiRequest{}, &info); err != nil {
 		return nil, err
+	}
+	for from := new(int); from != nil && info.Journal.Entries > 0; {
+		var page jobInfo
+		if err := r.call(ctx, "INFO", apiRequest{JournalFrom: from}, &page); err != nil {
+			return nil, err
+		}
+		info.Journal.Lines, from = info.Journal.Lines+page.Journal.Lines, page.Journal.Next
 	}
 	return typedInfo[A, R](&info), nil
 }
@@ -201,6 +244,15 @@ type jobInfo struct {
 	Data, Result, Checkpoint       []byte
 	Size                           int
 	ResultTruncated                bool `json:"result_truncated"`
+
+	Unread  map[string]int
+	Journal journalPage
+}
+
+type journalPage struct {
+	Entries int
+	Lines   string
+	Next    *int
 }
 
 func (j *jobInfo) lacksWorker() bool { return j.HeldBy == "no_worker" || j.HeldBy == "no_consumer" }
@@ -233,12 +285,17 @@ func typedInfo[A, R any](job *jobInfo) *Info[A, R] {
 	info := &Info[A, R]{
 		Seq: job.Seq, ID: job.ID, Tenant: job.Tenant, Key: job.Key, Priority: job.Priority, State: job.State,
 		HeldBy: job.HeldBy, Attempts: job.Attempts, MaxAttempts: job.MaxAttempts, Enqueued: job.Published, Due: job.Due,
-		Started: job.Started, Ended: job.Ended, Worker: job.Worker, Progress: job.Progress,
+		Started: job.Started, Ended: job.Ended, Worker: job.Worker, Progress: job.Progress, Unread: job.Unread,
 	}
 	for _, failure := range job.Errors {
 		info.Errors = append(info.Errors, failure.String())
 	}
-	if saved, err := decode[checkpoint](job.Checkpoint); err == nil {
+	if job.Journal.Lines != "" {
+		saved := newJournal()
+		saved.addCheckpoint(job.Checkpoint)
+		saved.addLines(job.Journal.Lines)
+		info.Steps = saved.listSteps()
+	} else if saved, err := decode[checkpoint](job.Checkpoint); err == nil {
 		for _, s := range saved.Steps {
 			info.Steps = append(info.Steps, StepInfo{Name: s.Name, Kind: s.Kind, State: s.State, Value: s.Value})
 		}

@@ -5,23 +5,32 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 // Step returns the saved value of the step with this name. If there is none, it calls run, and saves the value durably
-// before it returns. An error is not saved. The value is returned as decoded from its JSON, as a later run would get it.
+// before it returns. The value is returned as decoded from its JSON, as a later run would get it.
 //
 // A step runs at least once: a crash just before the save repeats it. Steps may run concurrently, but run must not call
-// [Sleep], [WaitFor] or [Map]. All steps of a job share 256 KiB.
+// [Sleep], [WaitFor] or [Map].
 //
-// The error is [Permanent] if the name was used before in this run, if the value is too large or not JSON, or if a saved
-// value does not decode into T.
+// In a workflow (see [NewWorkflow]), an error or a panic of run is retried with the job's [MaxAttempts] and [Backoff].
+// After the last try, or a [Permanent] error, Step returns a [*StepFailedError]. Each value may have 256 KiB. In a task of
+// [NewTask], the error is returned at once and not saved, and all steps share 256 KiB.
+//
+// The job becomes a dead letter if the name was used before in this run, if the value is too large or not JSON, or if a
+// saved value does not decode into T. In a task, the error is then [Permanent].
 func Step[T any](ctx context.Context, job *Job, name string, run func() (T, error)) (T, error) {
+	if job.engine != nil {
+		return StepWith(ctx, job, name, run)
+	}
 	var none T
 	step, saved, err := job.enter(ctx, name, kindStep)
 	if err == nil && !saved {
@@ -31,6 +40,7 @@ func Step[T any](ctx context.Context, job *Job, name string, run func() (T, erro
 			}
 			value, err := run()
 			if err != nil {
+				job.steps.failed.Store(true)
 				return err
 			}
 			if step.Value, err = encode(&value); err != nil {
@@ -42,11 +52,15 @@ func Step[T any](ctx context.Context, job *Job, name string, run func() (T, erro
 	if err != nil {
 		return none, err
 	}
-	return stepValue[T](step)
+	return stepValue[T](name, step.Value)
 }
 
 // Sleep suspends the job for d, and returns [ErrSuspended]. In later runs it returns nil.
 func Sleep(ctx context.Context, job *Job, name string, d time.Duration) error {
+	if job.engine != nil {
+		_, _, err := waitDurably[any](ctx, job.engine, journalEntry{Kind: kindSleep, Name: name}, d)
+		return err
+	}
 	step, saved, err := job.enter(ctx, name, kindSleep)
 	if err != nil || saved {
 		return err
@@ -60,8 +74,14 @@ func Sleep(ctx context.Context, job *Job, name string, d time.Duration) error {
 
 // WaitFor returns the value of the signal with this name; see [Ref.Signal]. If there is none yet, it suspends the job and
 // returns [ErrSuspended]. The job runs again when the signal arrives, or else after timeout, which may be [Forever].
-// After a timeout, received is false, also in all later runs.
+// After a timeout, received is false, also in all later runs. In a workflow, a value that does not decode into T is
+// quarantined in the job's timeline, and the wait continues.
 func WaitFor[T any](ctx context.Context, job *Job, name string, timeout time.Duration) (value T, received bool, err error) {
+	if job.engine != nil {
+		wait := journalEntry{Kind: kindSignal, Name: name, Signals: []string{name}}
+		event, received, err := waitDurably[T](ctx, job.engine, wait, timeout)
+		return event.Value, received, err
+	}
 	if err := checkSignalName(name); err != nil {
 		return value, false, Permanent(err)
 	}
@@ -98,10 +118,10 @@ func (j *Job) awaitSignal(ctx context.Context, step savedStep, timeout time.Dura
 	return step, j.save(step)
 }
 
-func stepValue[T any](step savedStep) (T, error) {
-	value, err := decode[T](step.Value)
+func stepValue[T any](name string, saved []byte) (T, error) {
+	value, err := decode[T](saved)
 	if err != nil {
-		return value, permanentf("the saved value of step %q does not decode: %w", step.Name, err)
+		return value, permanentf("the saved value of step %q does not decode: %w", name, err)
 	}
 	return value, nil
 }
@@ -132,7 +152,7 @@ type savedStep struct {
 	Count int             `json:"count,omitempty"`
 }
 
-// steps is the state of a run's steps.
+// steps is the state of a run's steps in a task. A workflow has an engine instead.
 type steps struct {
 	// mu is held during each write of the checkpoint, so that an older one cannot overtake a newer one.
 	mu      sync.Mutex
@@ -141,6 +161,9 @@ type steps struct {
 	running int
 	// idle is closed when running returns to 0.
 	idle chan struct{}
+	// failed and waiting reveal the patterns that need a workflow.
+	failed  atomic.Bool
+	waiting atomic.Int32
 }
 
 func (s *steps) index(name string) int {
@@ -161,6 +184,11 @@ func (j *Job) stopped(ctx context.Context) error {
 // enter claims the name of a step for this run. It returns the saved step, or else a new one.
 func (j *Job) enter(ctx context.Context, name, kind string) (step savedStep, saved bool, err error) {
 	s := &j.steps
+	if s.failed.Load() {
+		j.recommendWorkflow("continues after a failed step, which a later run repeats")
+	} else if kind != kindStep && s.waiting.Load() > 0 {
+		j.recommendWorkflow(twoWaits)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := j.stopped(ctx); err != nil {
@@ -174,22 +202,34 @@ func (j *Job) enter(ctx context.Context, name, kind string) (step savedStep, sav
 		}
 		s.saved, s.entered = earlier.Steps, map[string]bool{}
 	}
+	step = savedStep{Name: name, Kind: kind}
+	if i := s.index(name); i >= 0 {
+		step, saved = s.saved[i], true
+	}
+	return step, saved, claimName(s.entered, name, kind, step.Kind)
+}
+
+// claimName adds the name of a durable call to those that a run has entered.
+func claimName(entered map[string]bool, name, kind, savedKind string) error {
 	switch {
 	case name == "" || !printable(name):
-		return step, false, permanentf("the step name %.100q is empty or has a control character", name)
-	case s.entered[name]:
-		return step, false, permanentf("the step name %q is used twice in one run; in a loop, add the index to it", name)
+		return permanentf("the step name %.100q is empty or has a control character", name)
+	case entered[name]:
+		return permanentf("the step name %q is used twice in one run; in a loop, add the index to it", name)
+	case savedKind != "" && savedKind != kind:
+		return permanentf("step %q was saved as a %s, and is now a %s; give it a new name", name, savedKind, kind)
 	}
-	s.entered[name] = true
-	i := s.index(name)
-	if i < 0 {
-		return savedStep{Name: name, Kind: kind}, false, nil
+	entered[name] = true
+	return nil
+}
+
+const twoWaits = "opens two waits at once, which then run one after the other"
+
+func (j *Job) recommendWorkflow(pattern string) {
+	if _, repeated := j.client.advised.LoadOrStore(j.handler.task, true); !repeated {
+		j.client.log().Warn("holdfast: the handler "+pattern+"; declare it as a workflow, with NewWorkflow",
+			"queue", j.Queue, "task", j.Task)
 	}
-	if step = s.saved[i]; step.Kind != kind {
-		return step, false, permanentf("step %q was saved as a %s, and is now a %s; give it a new name",
-			name, step.Kind, kind)
-	}
-	return step, true, nil
 }
 
 // execute calls work, and keeps the job from being suspended meanwhile.
@@ -214,19 +254,34 @@ func (j *Job) execute(ctx context.Context, work func() error) error {
 	return work()
 }
 
-// insideStep reports whether the function of a step has called it. A suspension there would wait for itself.
-func insideStep() bool {
+// A caller is the place of a durable call.
+type caller int
+
+const (
+	fromHandler   caller = iota // the handler's own goroutine
+	fromGoroutine               // another one
+	fromStep                    // the function of a step, where a suspension would wait for itself
+)
+
+// findCaller reads the stack, because the function of a step has no context of its own.
+func findCaller() caller {
 	callers := make([]uintptr, 128)
-	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers)])
+	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers)])
 	for {
 		frame, more := frames.Next()
-		if strings.HasSuffix(frame.Function, "/clients/go.(*Job).execute") {
-			return true
-		}
-		if !more || strings.HasSuffix(frame.Function, "/clients/go.(*Job).callHandler") {
-			return false
+		switch _, name, _ := strings.Cut(frame.Function, "/clients/go."); {
+		case name == "(*Job).execute", name == "callStepFunction":
+			return fromStep
+		case name == "(*Job).callHandler":
+			return fromHandler
+		case !more:
+			return fromGoroutine
 		}
 	}
+}
+
+func errWaitInStep(name string) error {
+	return permanentf("step %q suspends the job, so it cannot be inside the function of another step", name)
 }
 
 // save stores a step. It does so even if the handler was told to stop, because the step's work is done.
@@ -243,10 +298,14 @@ func (j *Job) save(step savedStep) error {
 // suspend stores a step with a reply that may suspend the job, once no other step is running. If the job keeps running,
 // it returns the server's answer.
 func (j *Job) suspend(ctx context.Context, step savedStep, body string) (string, error) {
-	if insideStep() {
-		return "", permanentf("step %q suspends the job, so it cannot be inside the function of another step", step.Name)
+	if findCaller() == fromStep {
+		return "", errWaitInStep(step.Name)
 	}
 	s := &j.steps
+	if s.waiting.Add(1) > 1 {
+		j.recommendWorkflow(twoWaits)
+	}
+	defer s.waiting.Add(-1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.running > 0 && j.stopped(ctx) == nil {
@@ -268,9 +327,7 @@ func (j *Job) suspend(ctx context.Context, step savedStep, body string) (string,
 	switch {
 	case err != nil:
 		return "", err
-	case r.answer == "", r.answer == answerLeaseLost && r.repeated:
-		j.ended.Store(true)
-		j.stop(ErrSuspended)
+	case j.endIfSuspended(r):
 		return "", ErrSuspended
 	}
 	return r.answer, j.stepError(step, r.answer)
@@ -291,15 +348,21 @@ func (j *Job) write(step savedStep, body string) (*reply, error) {
 	if err != nil {
 		return nil, permanentf("step %q: %w", step.Name, err)
 	}
-	j.lease.saving.Store(true)
-	defer j.lease.saving.Store(false)
-	answered := make(chan *reply, 1)
-	j.reply(body, headers{{hdrCheckpoint, base64.StdEncoding.EncodeToString(data)}}, func(r *reply) { answered <- r })
-	r := <-answered
+	saved := headers{{hdrCheckpoint, base64.StdEncoding.EncodeToString(data)}}
+	r := j.awaitAnswer(body, saved)
+	for ; strings.HasPrefix(r.answer, answerQuota); r = j.awaitAnswer(body, saved) {
+		if j.owner.warn(j, errQuota(r.answer)); !sleep(&j.ctx, quotaPause) {
+			return nil, context.Cause(&j.ctx)
+		}
+	}
 	if accepted(r.answer) {
 		j.steps.saved = next
 	}
 	return r, nil
+}
+
+func errQuota(answer string) error {
+	return errors.New("a job waits, because it cannot save its steps: " + strings.TrimPrefix(answer, "-ERR "))
 }
 
 func accepted(answer string) bool {
@@ -316,10 +379,8 @@ func (j *Job) stepError(step savedStep, answer string) error {
 	case strings.HasPrefix(answer, answerTooLarge):
 		return permanentf("step %q makes the job's checkpoint too large%s; store large values elsewhere",
 			step.Name, strings.TrimPrefix(answer, answerTooLarge))
-	case answer == answerNoHistory:
-		return permanentf("step %q cannot be saved: %w", step.Name, errNoHistory)
 	}
-	return Permanent(fmt.Errorf("%w: step %q: %s", ErrRejected, step.Name, answer))
+	return rejection(fmt.Sprintf("step %q", step.Name), answer)
 }
 
 // stopFor ends the handler's context if an answer says that the run is over, and reports whether it does.

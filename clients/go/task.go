@@ -25,6 +25,7 @@ type Task[A, R any] struct {
 	template Request
 	// validate calls the Validate method of the arguments, if they have one.
 	validate func(*A) error
+	workflow bool
 }
 
 // NewTask declares a task. It contacts no server, so it suits a package-level variable. An invalid name fails each use, and
@@ -34,7 +35,11 @@ type Task[A, R any] struct {
 func NewTask[A, R any](queue, name string, defaults ...Option) *Task[A, R] {
 	job := Request{Queue: queue, Task: name, subject: strings.ToLower(queue) + "." + name}
 	for _, option := range defaults {
-		option.apply(&job)
+		if onFailure, ok := option.(*failureOption); ok {
+			onFailure.applyToTask(&job)
+		} else {
+			option.apply(&job)
+		}
 	}
 	switch {
 	case !isWord(queue, `.*>/\`):
@@ -76,9 +81,10 @@ func checkFields(t reflect.Type) error {
 
 // A Handler is a task with the function that runs its jobs. [Task.Handle] returns it.
 type Handler struct {
-	task    *Request
-	timeout time.Duration // 0 unless the task has one
-	run     func(context.Context, *Job) ([]byte, error)
+	task     *Request
+	workflow bool
+	timeout  time.Duration // 0 unless the task has one
+	run      func(context.Context, *Job) ([]byte, error)
 }
 
 // Handle returns the handler that runs the task's jobs with run, for [Client.Work] or [TestClient.Drain].
@@ -86,8 +92,8 @@ type Handler struct {
 // If run returns an error or panics, the job is retried; [Permanent], [RetryAfter] and [Snooze] change that. It should
 // return soon after its context has ended.
 func (t *Task[A, R]) Handle(run func(ctx context.Context, job *Job, args A) (R, error)) Handler {
-	timeout := parseDuration(t.template.Header(hdrTimeout))
-	return Handler{task: &t.template, timeout: timeout, run: func(ctx context.Context, job *Job) ([]byte, error) {
+	h := Handler{task: &t.template, workflow: t.workflow, timeout: parseDuration(t.template.Header(hdrTimeout))}
+	h.run = func(ctx context.Context, job *Job) ([]byte, error) {
 		args, err := decode[A](job.Args)
 		if err == nil {
 			err = t.validate(&args)
@@ -100,7 +106,8 @@ func (t *Task[A, R]) Handle(run func(ctx context.Context, job *Job, args A) (R, 
 			return nil, err
 		}
 		return encodeResult(result)
-	}}
+	}
+	return h
 }
 
 func encodeResult[R any](result R) ([]byte, error) {

@@ -20,8 +20,8 @@ const maxTestRuns = 10_000
 // A TestClient keeps jobs in memory, for tests without a server. Pass its Client to the code under test.
 //
 // Jobs go through the same JSON, middleware and steps as on a server, and follow its rules for IDs, unique names,
-// priorities, keys and fan-outs. Time is skipped: when no job is ready, the one that is due first runs. Schedules never
-// fire, and TTLs, timeouts and size limits are not enforced.
+// priorities, keys, fan-outs, workflows and failure tasks. Time is skipped: when no job is ready, the one that is due first
+// runs. Schedules never fire, and TTLs, timeouts and most size limits are not enforced.
 type TestClient struct {
 	*Client
 
@@ -39,11 +39,28 @@ func NewTestClient(options ...ClientOption) *TestClient {
 // Drain runs jobs with the handlers, one at a time, until none can run. That includes jobs that they enqueue. Sleeps and
 // delays are skipped, and a [WaitFor] times out unless its signal was sent. Jobs of other tasks stay enqueued.
 //
-// It stops at the first error of a handler, and returns it. Another call retries that job, if it has attempts left.
+// It stops at the first error of a handler, and returns it. Another call retries that job, if it has attempts left. The
+// failed tries of a workflow's steps are only logged.
 func (c *TestClient) Drain(ctx context.Context, handlers ...Handler) error {
+	return c.runUntil(ctx, time.Time{}, handlers)
+}
+
+// Advance is like [TestClient.Drain], but lets exactly d pass. Jobs that wait for longer keep waiting, so the test can
+// inspect and signal them. After an error, only the time until that run has passed.
+func (c *TestClient) Advance(ctx context.Context, d time.Duration, handlers ...Handler) error {
+	if d < 0 {
+		return invalidf("Advance needs a duration that is not negative")
+	}
+	c.memory.mu.Lock()
+	end := c.memory.now.Add(d)
+	c.memory.mu.Unlock()
+	return c.runUntil(ctx, end, handlers)
+}
+
+func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Handler) error {
 	queues, err := indexHandlers(handlers)
 	for err == nil {
-		run := c.memory.start(ctx, queues)
+		run := c.memory.start(ctx, queues, end)
 		if run == nil {
 			return nil
 		}
@@ -63,7 +80,9 @@ func (t *Task[A, R]) Enqueued(c *TestClient) []*Info[A, R] {
 	var jobs []*Info[A, R]
 	for _, job := range c.memory.jobs {
 		if job.queue == t.template.Queue && job.task == t.template.Task {
-			jobs = append(jobs, typedInfo[A, R](c.memory.describe(job)))
+			info := c.memory.describe(job)
+			job.addToInfo(info)
+			jobs = append(jobs, typedInfo[A, R](info))
 		}
 	}
 	return jobs
@@ -90,17 +109,22 @@ type member struct {
 
 type memoryJob struct {
 	jobInfo // its State is empty while it waits
+	memoryWorkflow
 
 	queue, task string
 	headers     headers
 	after       []string // the batches that it waits for
 	suspended   bool     // so after is from Map, and it runs whatever becomes of the members
 	signal      string   // that it waits for
-	signals     map[string][]byte
 	runs        int
+	forgiven    int // the attempts before a workflow's last progress
+	onFailure   *Request
+	failed      *memoryJob // whose failure task this is
 }
 
 func (j *memoryJob) ended() bool { return j.State != "" && j.State != "running" }
+
+func (j *memoryJob) runsWith(h *Handler) bool { return h != nil && (h.workflow || len(j.lines) == 0) }
 
 func splitNames(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
@@ -132,13 +156,13 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 func (m *memory) newJob(r *Request) *memoryJob {
 	job := &memoryJob{
 		queue: r.Queue, task: r.Task, headers: r.headers, after: splitNames(r.Header(hdrAfter)),
-		signals: map[string][]byte{},
+		onFailure: r.onFailure, memoryWorkflow: memoryWorkflow{messageIDs: map[string]bool{}},
 		jobInfo: jobInfo{
 			Seq: uint64(len(m.jobs) + 1), ID: r.Header(hdrID), Tenant: r.Header(hdrTenant), Key: r.Header(hdrKey),
 			Priority: PriorityNormal, Published: m.now, Data: r.Args, Size: len(r.Args),
 		},
 	}
-	if token := m.client.tenantTokens[r.Queue]; token > 0 {
+	if token := m.client.tenantTokens[r.Queue]; token > 0 && r.tenantInSubject {
 		job.Tenant = strings.Split(r.subject, ".")[token-1]
 		job.headers = job.headers.with(hdrTenant, job.Tenant)
 	}
@@ -199,6 +223,9 @@ func (m *memory) end(job *memoryJob, state, reason string) {
 	if !job.ended() {
 		job.State, job.Reason, job.Ended, job.HeldBy = state, reason, m.now, ""
 		m.open = slices.DeleteFunc(slices.Clone(m.open), (*memoryJob).ended)
+		if m.wakeWorkflows(); job.onFailure != nil && job.failed == nil && state != stateDone && reason != "replaced" {
+			m.enqueueFailureTask(job)
+		}
 	}
 }
 
@@ -220,9 +247,10 @@ func (m *memory) describe(job *memoryJob) *jobInfo {
 		return other.Seq < job.Seq && other.queue == job.queue && other.Tenant == job.Tenant && other.Key == job.Key
 	}):
 		info.State, info.HeldBy = "blocked", "key"
-	case slices.ContainsFunc(m.members(job), func(other member) bool { return !other.ended() }):
+	case slices.ContainsFunc(m.members(job), func(other member) bool { return !other.ended() }),
+		slices.ContainsFunc(job.waits, func(w waitSpec) bool { return w.Batch != "" }):
 		info.State, info.HeldBy = "waiting", "batch"
-	case job.signal != "":
+	case job.signal != "", slices.ContainsFunc(job.waits, func(w waitSpec) bool { return len(w.Signals)+len(w.Topics) > 0 }):
 		info.State, info.HeldBy = "delayed", "signal"
 	case job.HeldBy != "" || job.Due.After(m.now):
 		info.State, info.HeldBy = "delayed", "time"
@@ -238,10 +266,10 @@ func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
 	for _, job := range m.open {
 		better := best == nil ||
 			cmp.Or(later(job.Due, m.now).Compare(later(best.Due, m.now)), cmp.Compare(best.Priority, job.Priority)) < 0
-		if !better || job.HeldBy != "" || handlers[job.queue][job.task] == nil {
+		if !better || job.HeldBy != "" || !job.runsWith(handlers[job.queue][job.task]) {
 			continue
 		}
-		if state := m.describe(job).State; state != "ready" && state != "delayed" {
+		if state := m.describe(job).State; state != "ready" && state != "delayed" && job.waits == nil {
 			continue
 		}
 		if !job.suspended && job.headers.get(hdrOnFailure) != "run" &&
@@ -254,27 +282,33 @@ func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
 	return best
 }
 
-// start begins the next run, or returns nil.
-func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Handler) *memoryRun {
+// start begins the next run, or returns nil. Unless end is zero, time passes only until then.
+func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Handler, end time.Time) *memoryRun {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	stored := m.next(handlers)
-	if stored == nil {
+	if stored == nil || !end.IsZero() && stored.Due.After(end) {
+		m.now = later(m.now, end)
 		return nil
 	}
 	m.now = later(m.now, stored.Due)
 	stored.State, stored.Started, stored.Due, stored.signal = "running", m.now, time.Time{}, ""
+	handler := handlers[stored.queue][stored.task]
+	stored.waits, stored.onFailure = nil, handler.task.onFailure
 	stored.Attempts++
 	stored.runs++
 	lines := append(slices.Clone(stored.headers),
 		header{hdrCheckpoint, base64.StdEncoding.EncodeToString(stored.Checkpoint)}, header{hdrProgress, stored.Progress})
-	run := &memoryRun{memory: m, stored: stored}
+	if len(stored.lines) > 0 {
+		lines = append(lines, header{hdrJournal, strconv.Itoa(len(stored.lines))})
+	}
+	run := &memoryRun{memory: m, stored: stored, number: stored.runs, began: time.Now()}
 	run.job = &Job{
 		Queue: stored.queue, Task: stored.task, Seq: stored.Seq, Attempt: stored.Attempts, Enqueued: stored.Published,
 		Args: slices.Clone(stored.Data), client: m.client, owner: run, headers: string(lines.appendLines(nil)),
-		ackSubject: strconv.FormatUint(stored.Seq, 10),
+		ackSubject: strconv.FormatUint(stored.Seq, 10), Failure: parseFailure(lines.get(hdrFailure)),
 	}
-	run.job.begin(ctx, handlers[stored.queue][stored.task], time.Now())
+	run.job.begin(ctx, handler, run.began)
 	return run
 }
 
@@ -284,8 +318,16 @@ type memoryRun struct {
 
 	stored *memoryJob
 	job    *Job
+	number int
+	began  time.Time // by the real clock
 	err    error
 }
+
+func (r *memoryRun) warn(job *Job, err error) {
+	r.client.log().Warn("holdfast: workflow problem", "task", job.Task, "seq", job.Seq, "error", err)
+}
+
+func (*memoryRun) draining() bool { return false }
 
 func (r *memoryRun) report(job *Job, err error) {
 	r.err = cmp.Or(r.err, fmt.Errorf("job %d of task %s: %w", job.Seq, job.Task, err))
@@ -293,7 +335,7 @@ func (r *memoryRun) report(job *Job, err error) {
 
 func (r *memoryRun) send(sent *reply) {
 	r.mu.Lock()
-	sent.answer = r.apply(sent)
+	sent.answer = r.applyToWorkflow(sent)
 	r.mu.Unlock()
 	sent.done(sent)
 }
@@ -301,13 +343,9 @@ func (r *memoryRun) send(sent *reply) {
 // apply changes the job as a reply says, and returns the answer.
 func (r *memoryRun) apply(sent *reply) string {
 	job := r.stored
-	if job.ended() {
-		return answerCancelled
-	}
 	if text := sent.headers.get(hdrCheckpoint); text != "" {
 		job.Checkpoint, _ = base64.StdEncoding.DecodeString(text)
 	}
-	job.Progress = sent.job.Progress()
 	verb, text, _ := strings.Cut(sent.body, " ")
 	switch verb {
 	case "+WPI":
@@ -319,14 +357,14 @@ func (r *memoryRun) apply(sent *reply) string {
 	case "-NAK", "+TERM":
 		reason := strings.ToLower(verb[1:])
 		job.State, job.Errors = "", append(job.Errors, attemptError{reason, text})
-		if r.delay(job, sent.headers.get(hdrRetryAfter)); verb == "+TERM" || job.Attempts == job.MaxAttempts {
+		if r.delay(job, sent.headers.get(hdrRetryAfter)); verb == "+TERM" || job.Attempts-job.forgiven == job.MaxAttempts {
 			r.end(job, stateDead, reason)
 		}
 		return ""
 	case "+SIGNAL":
 		name, timeout, _ := strings.Cut(text, " ")
-		if value, sent := job.signals[name]; sent {
-			return answerValue + " " + string(value)
+		if i := job.findSignal(name); i >= 0 {
+			return answerValue + " " + string(job.inbox[i].Value)
 		} else if timeout == "0s" {
 			return answerNoSignal
 		}
@@ -357,10 +395,10 @@ func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest
 		if job == nil {
 			return fmt.Errorf("%w in queue %s", ErrUnknownJob, queue)
 		}
-		if err := m.control(verb, job, request); err != nil {
+		var err error
+		if answer, err = m.control(verb, job, request); err != nil {
 			return err
 		}
-		answer = m.describe(job)
 	}
 	data, err := json.Marshal(answer)
 	if err != nil || reply == nil {
@@ -385,25 +423,33 @@ func (m *memory) results(batch batchName) resultsPage {
 	return page
 }
 
-func (m *memory) control(verb string, job *memoryJob, request *apiRequest) error {
+func (m *memory) control(verb string, job *memoryJob, request *apiRequest) (answer any, err error) {
 	switch {
 	case verb == "INFO" && request.Wait != "" && !job.ended():
-		return errors.New("holdfast: the job has not ended; call Drain with its handler before Result")
+		err = errors.New("holdfast: the job has not ended; call Drain with its handler before Result")
 	case verb == "INFO":
+		info := m.describe(job)
+		job.addToInfo(info)
+		answer = info
 	case verb == "CANCEL":
 		m.cancel(job)
 	case job.ended():
-		return fmt.Errorf("%w: job %d has ended", ErrRejected, job.Seq)
+		err = fmt.Errorf("%w: job %d has ended", ErrRejected, job.Seq)
 	case verb == "RUN":
-		job.after, job.signal = nil, ""
-		m.delay(job, "0s")
-	case job.signals[request.Name] == nil:
-		if job.signals[request.Name] = request.Value; job.signal == request.Name {
-			job.signal = ""
-			m.delay(job, "0s")
+		if first := job.firstDeadline(); first.Until != 0 {
+			job.appendLine(m.now, (&journalEntry{Kind: kindWake, Name: first.Name, Until: m.now.UnixMilli()}).format())
+		} else if job.waits != nil {
+			return nil, fmt.Errorf("%w: job %d waits without a deadline; signal or cancel it", ErrRejected, job.Seq)
 		}
+		job.after = nil
+		m.makeReady(job)
+	default:
+		if answer = (signalReply{job.store(m.now, request)}); job.findSignal(job.signal) >= 0 {
+			m.makeReady(job)
+		}
+		m.wakeWorkflows()
 	}
-	return nil
+	return answer, err
 }
 
 func (m *memory) cancel(job *memoryJob) {

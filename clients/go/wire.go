@@ -20,8 +20,10 @@ const (
 	hdrDelay       = "Holdfast-Delay"
 	hdrDeliverAt   = "Holdfast-Deliver-At"
 	hdrEmpty       = "Holdfast-Empty"
+	hdrFailure     = "Holdfast-Failure"
 	hdrID          = "Holdfast-Id"
 	hdrJobs        = "Holdfast-Jobs"
+	hdrJournal     = "Holdfast-Journal"
 	hdrKey         = "Holdfast-Key"
 	hdrMaxAttempts = "Holdfast-Max-Attempts"
 	hdrMaxDelay    = "Holdfast-Max-Delay"
@@ -37,6 +39,7 @@ const (
 	hdrTimeout     = "Holdfast-Timeout"
 	hdrUnique      = "Holdfast-Unique"
 	hdrWorker      = "Holdfast-Worker"
+	hdrFailureTask = "X-Holdfast-Failure-Task"
 	hdrNoTenant    = "X-Holdfast-No-Tenant"
 	hdrTTL         = "Nats-TTL"
 )
@@ -50,6 +53,13 @@ const (
 	answerNoSignal  = "-ERR no signal"
 	answerTooLarge  = "-ERR too large"
 	answerValue     = "+VALUE"
+
+	answerBadJournal   = "-ERR bad journal"
+	answerBatchChanged = "-ERR batch changed"
+	answerQuota        = "-ERR quota"
+	answerEvents       = "+EVENTS"
+	answerLines        = "+LINES\n"
+	answerSaved        = "+SAVED"
 )
 
 const (

@@ -49,8 +49,8 @@ type Worker struct {
 
 // Work runs the jobs of the handlers' queues until ctx ends. Use [os/signal.NotifyContext] to end it at SIGTERM.
 //
-// It then takes no more jobs, and waits for the running ones. After the grace period it ends their contexts, returns them
-// to the queue without using an attempt, and returns nil.
+// It then takes no more jobs, and waits for the running ones; a workflow finishes only its running steps. After the grace
+// period it ends their contexts, returns them to the queue without using an attempt, and returns nil.
 //
 // A handler that has not returned 15 seconds after a timeout, a cancellation or the loss of its lease is abandoned: its
 // attempt fails, and its slot is free again. While as many abandoned handlers of a queue are running as the concurrency,
@@ -68,7 +68,7 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	switch {
 	case err != nil:
 		return err
-	case c.conn.transport == nil:
+	case c.isTestClient():
 		return invalidf("a TestClient runs jobs with Drain, not with Work")
 	case len(handlers) == 0 || settings.Concurrency < 0:
 		return invalidf("Work needs a handler, and a concurrency that is not negative")
@@ -195,6 +195,17 @@ func (w *worker) declare(ctx context.Context) error {
 		request.Tasks = slices.Sorted(maps.Keys(w.handlers))
 	}
 	info, err := w.client.declare(ctx, w.queue, request)
+	if err != nil {
+		return err
+	}
+	for _, h := range w.handlers {
+		if !info.Workflows && (h.workflow || h.task.onFailure != nil) {
+			return errNoWorkflows
+		}
+	}
+	if request.FailureTasks = changedFailureTasks(w.handlers, info.FailureTasks); len(request.FailureTasks) > 0 {
+		info, err = w.client.declare(ctx, w.queue, request)
+	}
 	if err == nil {
 		w.info.Store(info)
 	}
@@ -226,6 +237,12 @@ func (w *worker) shutDown(unsubscribe func(time.Duration)) {
 	if count := w.unanswered.Load(); count > 0 {
 		w.report(nil, fmt.Errorf("%w: stopping with %d replies, whose jobs may run again", ErrUnconfirmed, count))
 	}
+}
+
+func (w *worker) draining() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.closing
 }
 
 func later(a, b time.Time) time.Time {
@@ -309,6 +326,10 @@ func (w *worker) report(job *Job, err error) {
 
 // warn reports a problem, unless it has done so recently.
 func (w *worker) warn(job *Job, err error) {
+	if errors.As(err, new(failedTryError)) {
+		w.log(slog.LevelError, "step failed", job, err)
+		return
+	}
 	w.mu.Lock()
 	maps.DeleteFunc(w.warned, func(_ string, at time.Time) bool { return time.Since(at) >= warnEvery })
 	_, repeated := w.warned[err.Error()]

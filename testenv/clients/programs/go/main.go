@@ -55,6 +55,14 @@ type command struct {
 	MS             millis
 	RetryMS        *millis `json:"retry_ms"`
 	Text           string
+
+	Workflow, Remote bool
+	OnFailure        bool    `json:"on_failure"`
+	MessageID        *string `json:"message_id"`
+	Attempts         *int
+	BackoffMS        *millis `json:"backoff_ms"`
+	Topic            string
+	Of               holdfast.Sources
 }
 
 type millis int64
@@ -151,6 +159,9 @@ func (p *program) reply(c *command, value any, err error) {
 }
 
 func describe(err error) object {
+	if errors.As(err, new(*holdfast.StepFailedError)) {
+		return object{"kind": "step_failed", "message": err.Error()}
+	}
 	for _, kind := range []struct {
 		name string
 		err  error

@@ -170,7 +170,13 @@ func control(ctx context.Context, job *rawRef, c *command) (any, error) {
 	case "run_now":
 		return nil, job.RunNow(ctx)
 	case "signal":
-		return nil, job.Signal(ctx, c.Name, c.Value)
+		duplicate, err := job.SendSignal(ctx, c.Name, c.Value)
+		return object{"duplicate": duplicate}, err
+	case "send":
+		var id []holdfast.Option
+		add(&id, c.MessageID, holdfast.ID)
+		duplicate, err := job.Send(ctx, c.Name, c.Value, id...)
+		return object{"duplicate": duplicate}, err
 	}
 	return nil, fmt.Errorf("unknown command %q", c.Do)
 }
@@ -186,7 +192,7 @@ func (p *program) drain(ctx context.Context, c *command) (any, error) {
 			return nil, err
 		}
 	}
-	if err := client.Drain(ctx, p.handlers(c.Queue, []string{"echo", "double", "join", "remote"})...); err != nil {
+	if err := client.Drain(ctx, p.handlers(c, []string{"echo", "double", "join", "remote"})...); err != nil {
 		return nil, err
 	}
 	return job.Result(ctx)

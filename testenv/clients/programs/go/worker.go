@@ -40,10 +40,18 @@ func (p *program) work(ctx context.Context, c *command) error {
 	if c.GraceMS != nil {
 		settings.Grace = cmp.Or(c.GraceMS.duration(), -1)
 	}
-	return client.Work(ctx, settings, p.handlers(c.Queue, c.Tasks)...)
+	return client.Work(ctx, settings, p.handlers(c, c.Tasks)...)
 }
 
-func (p *program) handlers(queue string, tasks []string) []holdfast.Handler {
+func (p *program) handlers(c *command, tasks []string) (handlers []holdfast.Handler) {
+	queue, declare := c.Queue, holdfast.NewTask[valueArgs, any]
+	if c.Workflow {
+		declare = holdfast.NewWorkflow[valueArgs, any]
+	}
+	remote := declare(queue, "remote")
+	if undo := declare(queue, "undo"); c.OnFailure {
+		remote, handlers = declare(queue, "remote", holdfast.OnFailure(undo)), append(handlers, undo.Handle(p.remote))
+	}
 	echo := holdfast.NewTask[valueArgs, json.RawMessage](queue, "echo")
 	all := map[string]holdfast.Handler{
 		"echo": echo.Handle(func(_ context.Context, _ *holdfast.Job, args valueArgs) (json.RawMessage, error) {
@@ -55,12 +63,11 @@ func (p *program) handlers(queue string, tasks []string) []holdfast.Handler {
 			func(ctx context.Context, job *holdfast.Job, _ struct{}) ([]json.RawMessage, error) {
 				return echo.Results(ctx, job)
 			}),
-		"remote": holdfast.NewTask[valueArgs, any](queue, "remote").Handle(p.remote),
+		"remote": remote.Handle(p.remote),
 	}
 	for _, name := range []string{"crash", "hang", "busy", "pause", "steps"} {
 		all[name] = holdfast.NewTask[loadArgs, any](queue, name).Handle(p.load)
 	}
-	var handlers []holdfast.Handler
 	for _, task := range tasks {
 		handlers = append(handlers, all[task])
 	}
@@ -101,7 +108,17 @@ func (p *program) remote(ctx context.Context, job *holdfast.Job, args valueArgs)
 	run := len(p.runs) + 1
 	p.runs[run] = commands
 	p.mu.Unlock()
-	p.print(object{"event": "run", "run": run, "seq": job.Seq, "attempt": job.Attempt, "value": args.Value})
+	event := object{"event": "run", "run": run, "seq": job.Seq, "attempt": job.Attempt, "value": args.Value}
+	if f := job.Failure; f != nil {
+		event["failure"] = object{"state": f.State, "reason": f.Reason, "error": f.Error, "steps": f.Steps}
+	}
+	p.print(event)
+	remoteStep := func() (any, error) {
+		p.print(object{"event": "step", "run": run})
+		c := <-commands
+		p.reply(c, nil, nil)
+		return c.end(ctx)
+	}
 	for {
 		c := <-commands
 		switch c.Do {
@@ -112,7 +129,7 @@ func (p *program) remote(ctx context.Context, job *holdfast.Job, args valueArgs)
 			p.reply(c, nil, nil)
 			return c.end(ctx)
 		}
-		value, err := c.act(ctx, job)
+		value, err := c.act(ctx, job, remoteStep)
 		if p.reply(c, value, err); err != nil && !c.Catch {
 			return nil, err
 		}
@@ -146,15 +163,40 @@ func (c *command) end(ctx context.Context) (any, error) {
 	}
 }
 
-func (c *command) act(ctx context.Context, job *holdfast.Job) (any, error) {
+func (c *command) runStep(ctx context.Context, job *holdfast.Job, remote func() (any, error)) (value any, err error) {
+	ran := false
+	run := func() (any, error) {
+		if ran = true; c.Remote {
+			return remote()
+		}
+		return c.value(), nil
+	}
+	var retries []holdfast.Option
+	add(&retries, c.Attempts, holdfast.MaxAttempts)
+	add(&retries, c.BackoffMS, func(m millis) holdfast.Option { return holdfast.Backoff(m.duration(), 0) })
+	if retries == nil {
+		value, err = holdfast.Step(ctx, job, c.Name, run)
+	} else {
+		value, err = holdfast.StepWith(ctx, job, c.Name, run, retries...)
+	}
+	return object{"ran": ran, "value": value}, err
+}
+
+func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep func() (any, error)) (any, error) {
 	switch c.Do {
 	case "step":
-		ran := false
-		value, err := holdfast.Step(ctx, job, c.Name, func() (any, error) {
-			ran = true
-			return c.value(), nil
-		})
-		return object{"ran": ran, "value": value}, err
+		return c.runStep(ctx, job, remoteStep)
+	case "receive":
+		value, received, err := holdfast.Receive[json.RawMessage](ctx, job, c.Name, c.Topic, c.MS.duration())
+		return object{"received": received, "value": value}, err
+	case "wait_any":
+		event, received, err := holdfast.WaitForAny[json.RawMessage](ctx, job, c.Name, c.Of, c.MS.duration())
+		if !received {
+			return nil, err
+		}
+		return object{"name": event.Name, "value": event.Value}, nil
+	case "restart":
+		return nil, newRawTask(job.Queue, job.Task).Restart(ctx, job, c.Args)
 	case "sleep":
 		return nil, holdfast.Sleep(ctx, job, c.Name, c.MS.duration())
 	case "wait_for":

@@ -1,0 +1,375 @@
+package holdfast
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+)
+
+const (
+	// lingerTime is how long a handler with several goroutines must make no durable call before its job is suspended.
+	lingerTime = 20 * time.Millisecond
+	// maxWakes is how often a job is woken for late calls without saving anything. The suspension itself may cause them.
+	maxWakes = 3
+	// strayStepWait is how long a handler's success waits for the steps that it has left running.
+	strayStepWait = 5 * time.Second
+)
+
+var (
+	errWithdrawnCall = errors.New("the context of the durable call was cancelled")
+	errDraining      = fmt.Errorf("%w: %w", ErrShutdown, Snooze(0))
+	errRestarting    = fmt.Errorf("%w, and restarts", ErrSuspended)
+)
+
+// An engineHost connects an engine to its job, on a server or in a test client.
+type engineHost interface {
+	// request sends a reply that keeps the lease. If the answer says that the run is over, the error is the cause.
+	request(body string) (answer string, err error)
+	// release is request for a reply that may end the run. The answer is empty if it has.
+	release(body string) (answer string, err error)
+	// wake makes the job ready again after a suspension.
+	wake(body string)
+	// appendLimit returns up to which size entries share an append.
+	appendLimit() int
+	draining() bool
+	warn(err error)
+}
+
+// An engine decides the outcomes of the durable calls of one run of a workflow. It does no I/O.
+//
+// Calls block in their own goroutines, while writeLoop saves their entries and asks for their events. Go does not show
+// whether the handler's other goroutines are blocked too. The engine assumes so after a short time, and wakes the job if
+// a late call proves it wrong.
+type engine struct {
+	host engineHost
+	ctx  context.Context //nolint:containedctx // the run's
+
+	mu sync.Mutex
+	// changed is broadcast after each change of the fields below, and when a context or a timer ends.
+	changed sync.Cond
+	journal *journal
+	policy  *retryPolicy
+	entered map[string]bool
+	// steps has the names of the entered steps, in order.
+	steps []string
+	// newest is the last outcome of earlier runs, until this run reaches it. Only then are new outcomes progress.
+	newest     string
+	progressed bool
+	// unacted has the failures that the handler has seen, until its next new call. acting is the entry that saves them.
+	unacted []string
+	acting  *pendingEntry
+
+	active     int // the calls that have not returned, including those in waits
+	waits      []*openWait
+	pending    []*pendingEntry
+	linger     time.Duration
+	lastCall   time.Time
+	nextPoll   time.Time
+	suspending bool
+
+	// halted is why no further call may start.
+	halted    error
+	suspended bool
+	// unwinding is set once the handler's own goroutine has got ErrSuspended.
+	unwinding   bool
+	woken       bool
+	closed      bool
+	restartArgs []byte
+}
+
+func newEngine(ctx context.Context, host engineHost, saved *journal, linger time.Duration) *engine {
+	e := &engine{host: host, ctx: ctx, journal: saved, entered: map[string]bool{}, newest: saved.newestOutcome()}
+	e.changed.L, e.linger = &e.mu, linger
+	for _, busy := range saved.busy {
+		e.linger = 2 * max(e.linger, busy, lingerTime)
+	}
+	return e
+}
+
+func (e *engine) broadcast() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.changed.Broadcast()
+}
+
+// waitUntil releases the lock until a condition holds.
+func (e *engine) waitUntil(done func() bool) {
+	for !done() {
+		e.changed.Wait()
+	}
+}
+
+func (e *engine) unlocked(work func()) {
+	e.mu.Unlock()
+	defer e.mu.Lock()
+	work()
+}
+
+// halt rejects all further calls, and returns the first cause of that. It does nothing if cause is nil.
+func (e *engine) halt(cause error) error {
+	if e.halted == nil && cause != nil {
+		e.halted = cause
+		e.changed.Broadcast()
+	}
+	return e.halted
+}
+
+// runHandler calls the handler, and returns the error with which the run ends.
+func (e *engine) runHandler(handler func() error) error {
+	defer context.AfterFunc(e.ctx, e.broadcast)()
+	go e.writeLoop()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	defer func() { // also after runtime.Goexit
+		e.closed, e.halted = true, cmp.Or(e.halted, errReturned)
+		e.changed.Broadcast()
+	}()
+	var err error
+	e.unlocked(func() { err = catchPanic(handler) })
+	e.waitUntil(func() bool { return !e.suspending })
+	if !e.suspended {
+		return e.endRun(cmp.Or(e.halted, err))
+	}
+	if !e.unwinding && !errors.Is(err, ErrSuspended) {
+		e.wakeJob()
+	}
+	return cmp.Or(err, ErrSuspended)
+}
+
+// endRun saves the running steps, and restarts the job if the handler has asked for that.
+func (e *engine) endRun(err error) error {
+	succeeded := err == nil || errors.Is(err, errRestarting)
+	if _ = e.halt(errReturned); succeeded {
+		e.actOnFailures()
+	}
+	deadline := time.Now().Add(strayStepWait)
+	defer time.AfterFunc(strayStepWait, e.broadcast).Stop()
+	e.waitUntil(func() bool {
+		return len(e.pending) == 0 && (e.active == 0 || succeeded && !time.Now().Before(deadline))
+	})
+	if e.closed = true; e.active > 0 {
+		e.warnf("the handler has returned while a step runs, whose value is not saved; wait for its goroutine")
+	}
+	switch {
+	case errors.As(err, new(*StepFailedError)):
+		return Permanent(err)
+	case succeeded && e.acting != nil && e.acting.err != nil:
+		return e.acting.err
+	case errors.Is(err, errRestarting):
+		return e.sendRestart()
+	}
+	return err
+}
+
+func (e *engine) warnf(format string, args ...any) {
+	e.unlocked(func() { e.host.warn(fmt.Errorf(format, args...)) })
+}
+
+// restart halts the run, which then ends with new arguments. If invalid is not nil, it ends with that error.
+func (e *engine) restart(args []byte, invalid error) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.admit(findCaller()) == nil {
+		e.restartArgs = args
+	}
+	return asSuspension(e.halt(cmp.Or(invalid, errRestarting)))
+}
+
+func (e *engine) sendRestart() (err error) {
+	var consumed restartOptions
+	for _, c := range e.journal.calls {
+		if c.Signal != "" && !slices.Contains(consumed.Signals, c.Signal) {
+			consumed.Signals = append(consumed.Signals, c.Signal)
+		}
+	}
+	answer, err := e.sendWithinQuota(e.host.release, "+RESTART "+toJSON(consumed)+"\n"+string(e.restartArgs))
+	if err == nil && answer != "" {
+		err = rejection("the restart", answer)
+	}
+	return cmp.Or(err, ErrSuspended)
+}
+
+// wakeJob undoes a suspension that came while a goroutine of the handler had more to do.
+func (e *engine) wakeJob() {
+	if e.woken || len(e.journal.busy) >= maxWakes {
+		return
+	}
+	e.woken = true
+	busy := time.Since(e.lastCall)
+	if len(e.journal.busy) > 0 || busy > 5*lingerTime {
+		e.warnf("the handler continued after its job was suspended, so the job runs again; " +
+			"move slow work into steps, and return ErrSuspended from each goroutine")
+	}
+	e.unlocked(func() { e.host.wake("+WAKE " + strconv.FormatInt(busy.Milliseconds()+1, 10)) })
+}
+
+// admit returns an error if no call may start.
+func (e *engine) admit(from caller) error {
+	e.waitUntil(func() bool { return !e.suspending })
+	if e.suspended && (from != fromHandler || !e.unwinding) {
+		e.wakeJob()
+	}
+	if e.lastCall = time.Now(); from == fromGoroutine {
+		e.linger = max(e.linger, lingerTime)
+	}
+	return e.halt(context.Cause(e.ctx))
+}
+
+// actOnFailures saves that the handler has continued after the failures that it has seen.
+func (e *engine) actOnFailures() {
+	if len(e.unacted) == 0 {
+		return
+	}
+	var effects appendOptions
+	for _, name := range e.unacted {
+		if c := e.journal.calls[name]; c.Kind == kindMap {
+			effects.Acted = append(effects.Acted, actedBatch{c.Batch, c.Failed})
+		}
+	}
+	e.acting, e.unacted = e.queueEntry(&journalEntry{Kind: kindActed, Names: e.unacted}, effects), nil
+}
+
+func (e *engine) noteFailure(name string) {
+	if c := e.journal.calls[name]; c.isFailure() && !c.acted && !slices.Contains(e.unacted, name) {
+		e.unacted = append(e.unacted, name)
+	}
+}
+
+// asSuspension returns the error with which a halt reaches the handler.
+func asSuspension(cause error) error {
+	if errors.Is(cause, ErrSuspended) {
+		return cause
+	}
+	return fmt.Errorf("%w, because its run has ended: %w", ErrSuspended, cause)
+}
+
+// A durableCall is a step, a wait or a map in progress. Its methods need the engine's lock.
+type durableCall struct {
+	*engine
+
+	callCtx    context.Context //nolint:containedctx // it lasts for one call
+	name, kind string
+	from       caller
+	// innerFailed says that a step inside another has failed. The outer one gets the error, and is retried.
+	innerFailed bool
+}
+
+// call runs a durable call. perform holds the lock, and returns nil once the call has a saved outcome. Its error halts
+// the run.
+func (e *engine) call(ctx context.Context, name, kind string, perform func(*durableCall) error) error {
+	c := &durableCall{engine: e, callCtx: ctx, name: name, kind: kind, from: findCaller()}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err := c.claimName(); err != nil {
+		return c.interrupt(err)
+	}
+	if cause := e.journal.calls[e.journal.droppedBy[name]]; slices.Contains(cause.dropped, name) {
+		e.noteFailure(cause.Name)
+		return cause.stepError()
+	}
+	switch err := c.whileActive(perform); {
+	case errors.Is(err, errWithdrawnCall):
+		return c.withdraw()
+	case err != nil && c.innerFailed:
+		return err
+	case err != nil:
+		return c.interrupt(err)
+	}
+	e.noteFailure(name)
+	if saved := c.saved(); saved.State == stepFailed {
+		return saved.stepError()
+	}
+	return nil
+}
+
+func (c *durableCall) saved() *savedCall {
+	saved := c.journal.calls[c.name]
+	return &saved
+}
+
+func (c *durableCall) claimName() error {
+	if err := c.admit(c.from); err != nil {
+		return err
+	}
+	if c.kind == kindStep {
+		c.steps = append(c.steps, c.name)
+	} else if c.from == fromStep {
+		return errWaitInStep(c.name)
+	}
+	if c.name == c.newest {
+		c.newest = ""
+	}
+	return claimName(c.entered, c.name, c.kind, c.saved().Kind)
+}
+
+func (c *durableCall) whileActive(perform func(*durableCall) error) error {
+	c.active++
+	defer func() {
+		c.active--
+		c.lastCall = time.Now()
+		c.changed.Broadcast()
+	}()
+	if c.saved().State == "" {
+		if err := c.stopped(); err != nil {
+			return err
+		}
+		if c.actOnFailures(); c.acting != nil {
+			if err := c.awaitSave(c.acting); err != nil {
+				return err
+			}
+		}
+	}
+	return perform(c)
+}
+
+// stopped returns the reason why the call cannot continue, if there is one. A deadline of its context is none, because
+// a later run would have another.
+func (c *durableCall) stopped() error {
+	cancelled := errors.Is(c.callCtx.Err(), context.Canceled) // first, because the run's context may be the cause
+	if err := c.halt(context.Cause(c.ctx)); err != nil || !cancelled {
+		return err
+	}
+	return errWithdrawnCall
+}
+
+// interrupt halts the run, and returns the error for the handler.
+func (c *durableCall) interrupt(cause error) error {
+	if cause = c.halt(cause); errors.Is(cause, errDraining) && c.from != fromStep {
+		c.waitUntil(func() bool { return c.active == 0 || c.ctx.Err() != nil }) // an errgroup would cancel the other steps
+	}
+	c.unwinding = c.unwinding || c.from == fromHandler
+	return asSuspension(cause)
+}
+
+// withdraw returns the cause with which the handler has cancelled the call. If that is another step's failure, it is
+// saved: a later run could otherwise start this call before it has seen the failure.
+func (c *durableCall) withdraw() error {
+	cause := context.Cause(c.callCtx)
+	if failed := new(StepFailedError); errors.As(cause, &failed) {
+		dropped := &journalEntry{Kind: kindDropped, Name: c.name, Names: []string{failed.Step}}
+		if err := c.awaitSave(c.queueEntry(dropped, appendOptions{})); err != nil {
+			return c.interrupt(err)
+		}
+	}
+	return cause
+}
+
+// awaitEvent blocks until the call has an event, and the outcome is saved if the event is one. If the wait is new, begun
+// is its queued entry.
+func (c *durableCall) awaitEvent(w *openWait, begun *pendingEntry) error {
+	defer context.AfterFunc(c.callCtx, c.broadcast)()
+	w.Name, w.kind, w.begun = c.name, c.kind, begun
+	c.waits, c.lastCall, c.nextPoll = append(c.waits, w), time.Now(), time.Time{}
+	c.changed.Broadcast()
+	c.waitUntil(func() bool { return w.closed || !c.suspending && c.stopped() != nil })
+	if w.outcome != nil {
+		return c.awaitSave(w.outcome)
+	}
+	c.closeWait(w)
+	return c.stopped()
+}

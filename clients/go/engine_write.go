@@ -1,0 +1,282 @@
+package holdfast
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+const (
+	// pollEvery is how often open waits ask for signals, messages and children while a step runs.
+	pollEvery  = time.Second
+	quotaPause = time.Second
+)
+
+// A pendingEntry is on its way to the journal.
+type pendingEntry struct {
+	*journalEntry
+
+	line     string
+	effects  appendOptions
+	answered bool
+	err      error
+}
+
+// An openWait is a durable call that is blocked until an event.
+type openWait struct {
+	waitSpec
+
+	kind string
+	// check rejects a value that does not decode.
+	check          func([]byte) error
+	begun, outcome *pendingEntry
+	closed         bool
+}
+
+func (e *engine) queueEntry(entry *journalEntry, effects appendOptions) *pendingEntry {
+	p := &pendingEntry{journalEntry: entry, line: entry.format(), effects: effects}
+	if size := len(p.line) - 1; size > maxEntry {
+		p.answered, p.err = true, permanentf("step %q is too large: it has %d bytes, and the limit is 256 KiB; "+
+			"store large values elsewhere, and return a reference", entry.Name, size)
+		return p
+	}
+	e.pending = append(e.pending, p)
+	e.changed.Broadcast()
+	return p
+}
+
+func (e *engine) awaitSave(p *pendingEntry) error {
+	if e.waitUntil(func() bool { return p.answered || e.closed || e.suspended }); !p.answered {
+		return e.halted
+	}
+	return p.err
+}
+
+func (e *engine) closeWait(w *openWait) {
+	w.closed, e.waits = true, slices.DeleteFunc(e.waits, func(other *openWait) bool { return other == w })
+}
+
+// writeLoop sends one reply at a time, until the run has ended.
+func (e *engine) writeLoop() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for !e.closed && !e.suspended {
+		waiting := len(e.waits) > 0 && e.halted == nil && e.ctx.Err() == nil
+		pause, suspend := time.Until(e.nextPoll), false
+		if e.active == len(e.waits) {
+			left := e.linger - time.Since(e.lastCall)
+			pause, suspend = min(pause, left), left <= 0
+		}
+		switch {
+		case waiting && pause <= 0:
+			e.write(&awaitRequest{Suspend: suspend})
+		case len(e.pending) > 0:
+			e.write(nil)
+		case waiting:
+			timer := time.AfterFunc(pause, e.broadcast)
+			e.changed.Wait()
+			timer.Stop()
+		default:
+			e.changed.Wait()
+		}
+	}
+}
+
+// nextAppend returns as many pending entries as fit one reply.
+func (e *engine) nextAppend() (options appendOptions, lines []byte) {
+	options.At = e.journal.length
+	for _, p := range e.pending {
+		if options.Count > 0 && len(lines)+len(p.line) > e.host.appendLimit()/2 { // failed tries travel twice
+			break
+		}
+		options.Count++
+		options.Errors, options.Take = append(options.Errors, p.effects.Errors...), append(options.Take, p.effects.Take...)
+		options.Discard = append(options.Discard, p.effects.Discard...)
+		options.Acted = append(options.Acted, p.effects.Acted...)
+		lines, e.progressed = append(lines, p.line...), e.progressed || p.isOutcome()
+	}
+	if options.Count > 0 && e.newest == "" {
+		options.Progress, e.progressed = e.progressed, false
+	}
+	return options, lines
+}
+
+// write appends pending entries. Unless await is nil, it also asks for the events of the open waits.
+func (e *engine) write(await *awaitRequest) {
+	defer e.changed.Broadcast()
+	options, lines := e.nextAppend()
+	body, send, asked := "", e.host.request, slices.Clone(e.waits)
+	if options.Count > 0 {
+		body = "+JOURNAL " + toJSON(options) + "\n" + string(lines)
+	}
+	if await != nil && options.Count == len(e.pending) && len(options.Take)+len(options.Discard) == 0 {
+		for _, w := range asked {
+			await.Waits = append(await.Waits, e.describeWait(w))
+		}
+		body, e.nextPoll = body+"+AWAIT "+toJSON(await), time.Now().Add(pollEvery)
+		if e.suspending = await.Suspend; await.Suspend {
+			send = e.host.release
+		}
+	}
+	answer, err := e.sendWithinQuota(send, body)
+	e.suspended, e.suspending = e.suspending && answer == "", false
+	verb, text, _ := strings.Cut(answer, " ")
+	var found awaitAnswer
+	switch {
+	case answer == answerBatchChanged:
+		e.reopenMaps()
+	case e.suspended, answer == answerCancelled, answer == answerLeaseLost: // a failure task may still get the entries
+		e.confirmEntries(options.Count, 0, cmp.Or(err, ErrSuspended))
+	case verb == answerSaved:
+		at, _ := strconv.ParseInt(text, 10, 64)
+		e.confirmEntries(options.Count, at, nil)
+	case verb == answerEvents && json.Unmarshal([]byte(text), &found) == nil:
+		e.confirmEntries(options.Count, found.Saved, nil)
+		e.applyEvents(asked, &found)
+	case options.Count > 0:
+		e.removeEntries(options.Count, cmp.Or(err, rejection(fmt.Sprintf("step %q", e.pending[0].Name), answer)))
+	default:
+		e.removeEntries(0, cmp.Or(err, rejection("a wait", answer)))
+	}
+}
+
+func (e *engine) describeWait(w *openWait) waitSpec {
+	spec := w.waitSpec
+	if w.begun != nil && !w.begun.answered {
+		spec.Timeout = w.begun.MS
+	} else {
+		spec.Until = e.journal.calls[w.Name].Until
+	}
+	return spec
+}
+
+// sendWithinQuota releases the lock, and repeats a reply for as long as a quota is full and the run lasts.
+func (e *engine) sendWithinQuota(send func(string) (string, error), body string) (string, error) {
+	e.mu.Unlock()
+	defer e.mu.Lock()
+	for try := 0; ; try++ {
+		answer, err := send(body)
+		if !strings.HasPrefix(answer, answerQuota) {
+			return answer, err
+		} else if try == 0 {
+			e.host.warn(errQuota(answer))
+		}
+		if !sleep(e.ctx, quotaPause) {
+			return answer, context.Cause(e.ctx)
+		}
+	}
+}
+
+// rejection returns the error for an unexpected answer.
+func rejection(subject, answer string) error {
+	switch answer {
+	case answerNoHistory:
+		return permanentf("%s cannot be saved: %w", subject, errNoHistory)
+	case answerTooLarge:
+		return permanentf("%s is too large for the server's max_payload; store large values elsewhere", subject)
+	}
+	err := fmt.Errorf("%w: %s: %.1000s", ErrRejected, subject, strings.TrimPrefix(answer, "-ERR "))
+	if strings.HasPrefix(answer, answerBadJournal) { // the next run reads the journal again
+		return err
+	}
+	return Permanent(err)
+}
+
+func (e *engine) confirmEntries(count int, at int64, err error) {
+	for _, p := range e.pending[:count] {
+		e.journal.add(p.journalEntry, at)
+	}
+	e.removeEntries(count, err)
+}
+
+// removeEntries passes the result of an append to the calls that wait for it. An error halts the run.
+func (e *engine) removeEntries(count int, err error) {
+	for _, p := range e.pending[:count] {
+		p.answered, p.err = true, err
+	}
+	e.pending = slices.Delete(e.pending, 0, count)
+	_ = e.halt(err)
+}
+
+// reopenMaps ends a run that was about to act on the failure of a child that has been redriven meanwhile. The next run
+// waits for that child.
+func (e *engine) reopenMaps() {
+	pending := e.pending
+	e.pending = nil
+	for _, p := range pending {
+		if p.Kind != kindActed {
+			e.pending = append(e.pending, p)
+			continue
+		}
+		p.answered, p.err = true, Snooze(0)
+		for _, name := range p.Names {
+			if c := e.journal.calls[name]; c.Kind == kindMap {
+				e.queueEntry(c.mapEntry(stepWaiting), appendOptions{})
+			}
+		}
+	}
+	_ = e.halt(Snooze(0))
+}
+
+// applyEvents ends the waits that have an event, and sets the time of the next poll.
+func (e *engine) applyEvents(asked []*openWait, found *awaitAnswer) {
+	for _, w := range asked {
+		until := e.journal.calls[w.Name].Until
+		if due := time.Now().Add(fromMillis(max(until-found.Now, 1))); until != 0 && due.Before(e.nextPoll) {
+			e.nextPoll = due
+		}
+	}
+	for n, event := range found.Events {
+		e.nextPoll = time.Time{} // the answer may have left events out
+		i := slices.IndexFunc(asked, func(w *openWait) bool { return w.Name == event.Wait })
+		if e.halted != nil || i < 0 || asked[i].closed || n > 0 && event.Type == eventMessage {
+			return
+		}
+		if w := asked[i]; w.Retry || w.Batch != "" {
+			e.closeWait(w)
+		} else if err := e.saveEvent(w, event); err != nil {
+			e.warnf("the %s %q is quarantined, and step %q waits for another: %w", event.Type, event.Name, w.Name, err)
+			return
+		}
+	}
+}
+
+// saveEvent queues an event as the outcome of its wait. If its value is invalid, it quarantines it and returns the cause.
+func (e *engine) saveEvent(w *openWait, event waitEvent) error {
+	entry, effects := &journalEntry{Kind: w.kind, Name: w.Name, State: stepDone}, appendOptions{}
+	switch {
+	case event.Type == eventMessage:
+		entry.Topic, effects.Take = event.Name, []messageRef{{event.Name, event.Seq}}
+	case event.Type == eventSignal:
+		entry.Signal = event.Name
+	case w.kind != kindSleep:
+		entry.State = stepTimeout
+	}
+	var value bytes.Buffer
+	var err error
+	if !utf8.Valid(event.Value) {
+		err = errors.New("the value is not UTF-8")
+	} else if len(bytes.TrimSpace(event.Value)) > 0 {
+		err = cmp.Or(json.Compact(&value, event.Value), catchPanic(func() error { return w.check(event.Value) }))
+	}
+	if entry.value = value.Bytes(); err == nil {
+		w.outcome = e.queueEntry(entry, effects)
+		e.closeWait(w)
+		return nil
+	}
+	if event.Type == eventSignal {
+		effects.Discard = []string{event.Name}
+	}
+	entry.Kind, entry.State, entry.Error = kindQuarantined, "", cutText(err.Error(), maxShortError)
+	entry.value = json.RawMessage(toJSON(event.Value))
+	e.queueEntry(entry, effects)
+	return err
+}

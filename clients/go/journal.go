@@ -1,0 +1,286 @@
+package holdfast
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The kinds and states that a journal has besides those of a checkpoint.
+const (
+	kindReceive = "receive"
+	kindAny     = "any"
+
+	kindActed       = "acted"
+	kindBusy        = "busy"
+	kindCheckpoint  = "checkpoint"
+	kindDropped     = "dropped"
+	kindForget      = "forget"
+	kindQuarantined = "quarantined"
+	kindRedrive     = "redrive"
+	kindWake        = "wake"
+
+	stepDone     = "done"
+	stepFailed   = "failed"
+	stepPart     = "part"
+	stepRetrying = "retrying"
+)
+
+// maxEntry is the most bytes of one entry.
+const maxEntry = 256 << 10
+
+// A journalEntry is one line of a workflow's journal, in the format that all libraries and the console share.
+type journalEntry struct {
+	Kind    string   `json:"kind"`
+	Name    string   `json:"name,omitempty"`
+	State   string   `json:"state,omitempty"`
+	Tries   int      `json:"tries,omitempty"`
+	Took    int64    `json:"took,omitempty"`
+	MS      *int64   `json:"ms,omitempty"`
+	Until   int64    `json:"until,omitempty"`
+	Signals []string `json:"signals,omitempty"`
+	Topics  []string `json:"topics,omitempty"`
+	Signal  string   `json:"signal,omitempty"`
+	Topic   string   `json:"topic,omitempty"`
+	Batch   string   `json:"batch,omitempty"`
+	Count   int      `json:"count,omitempty"`
+	Failed  int      `json:"failed,omitempty"`
+	Names   []string `json:"names,omitempty"`
+	Error   string   `json:"error,omitempty"`
+
+	value json.RawMessage
+}
+
+func (e *journalEntry) isOutcome() bool {
+	return e.State == stepDone || e.State == stepFailed || e.State == stepTimeout
+}
+
+func (e *journalEntry) isFailure() bool {
+	return e.State == stepFailed || e.State == stepDone && e.Failed > 0
+}
+
+func (e *journalEntry) format() string {
+	if len(e.value) == 0 {
+		return toJSON(e) + "\n"
+	}
+	return toJSON(e) + "\t" + string(e.value) + "\n"
+}
+
+// toJSON encodes one of the library's own types, which cannot fail.
+func toJSON(value any) string {
+	data, _ := json.Marshal(value)
+	return string(data)
+}
+
+// toMillis rounds up, so that no wait ends early. It returns nil for [Forever].
+func toMillis(d time.Duration) *int64 {
+	if d == Forever {
+		return nil
+	}
+	ms := (min(max(d, 0), maxDelay) + time.Millisecond - 1).Milliseconds()
+	return &ms
+}
+
+func fromMillis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+// A savedCall is the latest entry of a durable call, with its deadline in Until. Its State is empty if it has none.
+type savedCall struct {
+	journalEntry
+
+	order    int
+	acted    bool
+	children []childFailure
+	// dropped has the calls whose contexts this failure has cancelled.
+	dropped []string
+}
+
+// A journal is the state that a workflow's entries add up to.
+type journal struct {
+	length int
+	calls  map[string]savedCall
+	// droppedBy indexes savedCall.dropped. It may name failures that a redrive has removed since.
+	droppedBy map[string]string
+	order     int
+	// busy has the spans of the busy entries at the journal's end.
+	busy []time.Duration
+}
+
+func newJournal() *journal {
+	return &journal{calls: map[string]savedCall{}, droppedBy: map[string]string{}}
+}
+
+// addCheckpoint adds the steps that the job saved as a task. It reports whether data has that format.
+func (j *journal) addCheckpoint(data []byte) bool {
+	saved, err := decode[checkpoint](data)
+	for _, s := range saved.Steps {
+		e := journalEntry{Kind: s.Kind, Name: s.Name, State: cmp.Or(s.State, stepDone), Batch: s.Batch, Count: s.Count}
+		if e.value = s.Value; s.State == stepReceived {
+			e.State, e.Signal = stepDone, s.Name
+		} else if s.Kind == kindSignal {
+			e.MS = toMillis(0)
+		}
+		j.addCall(&e, 0)
+	}
+	return err == nil
+}
+
+// addLines adds entries as the server returns them.
+func (j *journal) addLines(lines string) {
+	for line := range strings.Lines(lines) {
+		stamp, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "\t")
+		head, value, _ := strings.Cut(rest, "\t")
+		var e journalEntry
+		_ = json.Unmarshal([]byte(head), &e) // an entry of an unknown form is ignored
+		if value != "" && value[0] != '#' {  // a job's record has only the sizes of large values
+			e.value = json.RawMessage(value)
+		}
+		at, _ := strconv.ParseInt(stamp, 10, 64)
+		j.add(&e, at)
+	}
+}
+
+func (j *journal) add(e *journalEntry, at int64) {
+	if j.length++; e.Kind == kindBusy && e.MS != nil {
+		j.busy = append(j.busy, fromMillis(*e.MS))
+		return
+	}
+	switch j.busy = nil; e.Kind {
+	case kindStep, kindSleep, kindSignal, kindReceive, kindAny, kindMap:
+		j.addCall(e, at)
+	case kindCheckpoint:
+		j.addCheckpoint(e.value)
+	case kindActed:
+		j.update(e.Names, func(c *savedCall) { c.acted = true })
+	case kindDropped:
+		j.update(e.Names, func(c *savedCall) { c.dropped, j.droppedBy[e.Name] = append(c.dropped, e.Name), c.Name })
+	case kindWake:
+		j.update([]string{e.Name}, func(c *savedCall) { c.Until = e.Until })
+	case kindForget:
+		delete(j.calls, e.Name)
+		delete(j.droppedBy, e.Name)
+	case kindRedrive:
+		j.dropFailures()
+	}
+}
+
+func (j *journal) addCall(e *journalEntry, at int64) {
+	j.order++
+	c := savedCall{journalEntry: *e, order: j.order}
+	if e.MS != nil {
+		c.Until = at + *e.MS
+	}
+	if e.Kind == kindMap && e.State != stepWaiting {
+		earlier := j.calls[e.Name]
+		children, _ := decode[[]childFailure](e.value)
+		c.Batch, c.Count = cmp.Or(c.Batch, earlier.Batch), cmp.Or(c.Count, earlier.Count)
+		c.children = slices.Concat(earlier.children, children)
+	}
+	j.calls[e.Name] = c
+}
+
+func (j *journal) update(names []string, change func(*savedCall)) {
+	for _, name := range names {
+		if c, ok := j.calls[name]; ok {
+			change(&c)
+			j.calls[name] = c
+		}
+	}
+}
+
+// dropFailures removes the failed tries, and the final failures that the handler has not acted on.
+func (j *journal) dropFailures() {
+	for name, c := range j.calls {
+		switch {
+		case c.acted, !c.isFailure() && c.State != stepRetrying:
+		case c.Kind == kindMap:
+			j.addCall(c.mapEntry(stepWaiting), 0)
+		default:
+			delete(j.calls, name)
+		}
+	}
+}
+
+func (e *journalEntry) mapEntry(state string) *journalEntry {
+	return &journalEntry{Kind: kindMap, Name: e.Name, State: state, Batch: e.Batch, Count: e.Count}
+}
+
+// newestOutcome returns the name of the call that has ended last, or "".
+func (j *journal) newestOutcome() string {
+	var newest savedCall
+	for _, c := range j.calls {
+		if c.isOutcome() && c.order > newest.order {
+			newest = c
+		}
+	}
+	return newest.Name
+}
+
+func (j *journal) listSteps() (steps []StepInfo) {
+	for _, c := range slices.SortedFunc(maps.Values(j.calls), func(a, b savedCall) int { return a.order - b.order }) {
+		steps = append(steps, StepInfo{Name: c.Name, Kind: c.Kind, State: c.State, Value: c.value})
+	}
+	return steps
+}
+
+// appendOptions are the options of +JOURNAL.
+type appendOptions struct {
+	At       int          `json:"at"`
+	Count    int          `json:"count"`
+	Progress bool         `json:"progress,omitempty"`
+	Errors   []string     `json:"errors,omitempty"`
+	Take     []messageRef `json:"take,omitempty"`
+	Discard  []string     `json:"discard,omitempty"`
+	Acted    []actedBatch `json:"acted,omitempty"`
+}
+
+type messageRef struct {
+	Topic string `json:"topic"`
+	Seq   uint64 `json:"seq"`
+}
+
+type actedBatch struct {
+	Batch  string `json:"batch"`
+	Failed int    `json:"failed"`
+}
+
+type awaitRequest struct {
+	Suspend bool       `json:"suspend,omitempty"`
+	Waits   []waitSpec `json:"waits"`
+}
+
+type waitSpec struct {
+	Name    string   `json:"name"`
+	Signals []string `json:"signals,omitempty"`
+	Topics  []string `json:"topics,omitempty"`
+	Batch   string   `json:"batch,omitempty"`
+	Until   int64    `json:"until,omitempty"`
+	Timeout *int64   `json:"timeout,omitempty"`
+	Retry   bool     `json:"retry,omitempty"`
+}
+
+type awaitAnswer struct {
+	Now, Saved int64
+	Events     []waitEvent
+}
+
+const (
+	eventSignal  = "signal"
+	eventMessage = "message"
+	eventBatch   = "batch"
+	eventTimeout = "timeout"
+)
+
+type waitEvent struct {
+	Wait, Type, Name string
+	Seq              uint64
+	Time             int64
+	Value            []byte
+}
+
+type restartOptions struct {
+	Signals []string `json:"signals,omitempty"`
+}

@@ -1,0 +1,222 @@
+package holdfast
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The retry settings of a new queue.
+const (
+	testAttempts   = 30
+	testBackoff    = time.Second
+	testMaxBackoff = 6 * time.Hour
+)
+
+// memoryWorkflow is the journal, the mailbox and the waits of a job in a test client.
+type memoryWorkflow struct {
+	lines []string
+	// inbox has the signals and the unread messages, by arrival.
+	inbox      []waitEvent
+	arrivals   uint64
+	messageIDs map[string]bool
+	waits      []waitSpec // while they suspend the job
+}
+
+func (w *memoryWorkflow) appendLine(now time.Time, line string) {
+	w.lines = append(w.lines, fmt.Sprintf("%d\t%s", now.UnixMilli(), line))
+}
+
+func (w *memoryWorkflow) findSignal(name string) int {
+	return slices.IndexFunc(w.inbox, func(e waitEvent) bool { return e.Type == eventSignal && e.Name == name })
+}
+
+// store adds a signal or a message, unless it is a duplicate.
+func (w *memoryWorkflow) store(now time.Time, request *apiRequest) (duplicate bool) {
+	w.arrivals++
+	event := waitEvent{Type: eventSignal, Name: request.Name, Seq: w.arrivals, Time: now.UnixMilli(), Value: request.Value}
+	if w.messageIDs[request.MessageID] || w.findSignal(request.Name) >= 0 {
+		return true
+	}
+	if request.Topic != "" {
+		event.Type, event.Name, w.messageIDs[request.MessageID] = eventMessage, request.Topic, true
+	}
+	w.inbox = append(w.inbox, event)
+	return false
+}
+
+func (w *memoryWorkflow) remove(signals []string, messages []messageRef) {
+	w.inbox = slices.DeleteFunc(w.inbox, func(e waitEvent) bool {
+		return e.Type == eventSignal && slices.Contains(signals, e.Name) ||
+			slices.Contains(messages, messageRef{e.Name, e.Seq})
+	})
+}
+
+// addToInfo adds the unread messages and the whole journal, so that no further pages are needed.
+func (w *memoryWorkflow) addToInfo(info *jobInfo) {
+	info.Journal.Lines = strings.Join(w.lines, "")
+	for _, e := range w.inbox {
+		if e.Type == eventMessage {
+			if info.Unread == nil {
+				info.Unread = map[string]int{}
+			}
+			info.Unread[e.Name]++
+		}
+	}
+}
+
+// firstDeadline returns the wait that times out first. Its Until is 0 if none does.
+func (w *memoryWorkflow) firstDeadline() (first waitSpec) {
+	for _, wait := range w.waits {
+		if wait.Until != 0 && (first.Until == 0 || wait.Until < first.Until) {
+			first = wait
+		}
+	}
+	return first
+}
+
+// firstEvent returns the earliest event of any wait, or nothing.
+func (m *memory) firstEvent(job *memoryJob, waits []waitSpec) []waitEvent {
+	var events []waitEvent
+	for _, w := range waits {
+		i := slices.IndexFunc(job.inbox, func(e waitEvent) bool {
+			return e.Type == eventSignal && slices.Contains(w.Signals, e.Name) ||
+				e.Type == eventMessage && slices.Contains(w.Topics, e.Name)
+		})
+		members := m.batches[batchName{job.queue, job.Tenant, w.Batch}]
+		switch {
+		case i >= 0 && (w.Until == 0 || job.inbox[i].Time <= w.Until):
+			events = append(events, job.inbox[i])
+			events[len(events)-1].Wait = w.Name
+		case w.Batch != "" && !slices.ContainsFunc(members, func(child member) bool { return !child.ended() }):
+			events = append(events, waitEvent{Wait: w.Name, Type: eventBatch, Time: m.now.UnixMilli()})
+		case w.Until != 0 && w.Until <= m.now.UnixMilli():
+			events = append(events, waitEvent{Wait: w.Name, Type: eventTimeout, Time: w.Until})
+		}
+	}
+	slices.SortStableFunc(events, func(a, b waitEvent) int {
+		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Seq, b.Seq))
+	})
+	return events[:min(len(events), 1)]
+}
+
+// wakeWorkflows makes the suspended workflows ready that have an event.
+func (m *memory) wakeWorkflows() {
+	for _, job := range m.open {
+		if job.waits != nil && len(m.firstEvent(job, job.waits)) > 0 {
+			m.makeReady(job)
+		}
+	}
+}
+
+func (m *memory) makeReady(job *memoryJob) {
+	job.waits, job.signal = nil, ""
+	m.delay(job, "0s")
+}
+
+func (m *memory) enqueueFailureTask(failed *memoryJob) {
+	failure := Failure{
+		Task: failed.task, Seq: failed.Seq, ID: failed.ID, State: failed.State, Reason: failed.Reason,
+		Error: failed.outcome().Error,
+	}
+	request := *failed.onFailure
+	request.Args, request.headers = failed.Data, append(slices.Clone(request.headers), header{hdrTenant, failed.Tenant},
+		header{hdrFailure, base64.StdEncoding.EncodeToString([]byte(toJSON(failure)))})
+	job := m.newJob(&request)
+	job.failed = failed
+	m.jobs, m.open = append(m.jobs, job), append(m.open, job)
+}
+
+// applyToWorkflow answers the replies that only workflows and failure tasks send, and passes on the others.
+func (r *memoryRun) applyToWorkflow(sent *reply) string {
+	job, body := r.stored, sent.body
+	if text, ok := strings.CutPrefix(body, "+JOURNAL "); ok {
+		body = r.appendEntries(text)
+	}
+	if job.ended() {
+		return answerCancelled
+	}
+	job.Progress = sent.job.Progress()
+	switch verb, text, _ := strings.Cut(body, " "); verb {
+	case "":
+		return fmt.Sprint(answerSaved, " ", r.now.UnixMilli())
+	case "+AWAIT":
+		return r.awaitEvents(text)
+	case "+READ":
+		from, source, _ := strings.Cut(text, " ")
+		lines := job.lines
+		if source != "" {
+			first := &journalEntry{Kind: kindCheckpoint, value: job.failed.Checkpoint}
+			lines = append([]string{"0\t" + first.format()}, job.failed.lines...)
+		}
+		index, _ := strconv.Atoi(from)
+		return answerLines + strings.Join(lines[index:], "")
+	case "+POLICY":
+		base, longest, _ := strings.Cut(job.headers.get(hdrBackoff), ",")
+		return "+POLICY " + toJSON(retryPolicy{
+			cmp.Or(job.MaxAttempts, testAttempts), cmp.Or(parseDuration(base), testBackoff).Milliseconds(),
+			cmp.Or(parseDuration(longest), testMaxBackoff).Milliseconds(),
+		})
+	case "+WAKE":
+		if job.runs == r.number {
+			job.appendLine(r.now, (&journalEntry{Kind: kindBusy, MS: toMillis(parseDuration(text + "ms"))}).format())
+			r.makeReady(job)
+		}
+	case "+RESTART":
+		head, args, _ := strings.Cut(text, "\n")
+		consumed, _ := decode[restartOptions]([]byte(head))
+		job.remove(consumed.Signals, nil)
+		job.Data, job.Size, job.lines, job.Checkpoint = []byte(args), len(args), nil, nil
+		job.State, job.Attempts, job.forgiven = "", 0, 0
+	default:
+		return r.apply(sent)
+	}
+	return ""
+}
+
+// appendEntries applies the text of a +JOURNAL, and returns the reply that follows its entries.
+func (r *memoryRun) appendEntries(text string) string {
+	job := r.stored
+	line, text, _ := strings.Cut(text, "\n")
+	options, _ := decode[appendOptions]([]byte(line))
+	for range options.Count {
+		line, text, _ = strings.Cut(text, "\n")
+		job.appendLine(r.now, line+"\n")
+	}
+	for _, failure := range options.Errors {
+		job.Errors = append(job.Errors, attemptError{"step", failure})
+	}
+	if job.remove(options.Discard, options.Take); options.Progress {
+		job.forgiven = job.Attempts - 1
+	}
+	return text
+}
+
+func (r *memoryRun) awaitEvents(text string) string {
+	job, saved := r.stored, r.now.UnixMilli()
+	request, _ := decode[awaitRequest]([]byte(text))
+	for i, w := range request.Waits {
+		if w.Timeout != nil {
+			request.Waits[i].Until = saved + *w.Timeout
+		}
+		// Time is not skipped while a step runs, but that step may need the retry of another.
+		if due := time.UnixMilli(w.Until); w.Retry && due.Sub(job.Started) <= time.Since(r.began) {
+			r.now = later(r.now, due)
+		}
+	}
+	if events := r.firstEvent(job, request.Waits); len(events) > 0 || !request.Suspend {
+		return answerEvents + " " + toJSON(awaitAnswer{r.now.UnixMilli(), saved, events})
+	}
+	job.State, job.waits = "", request.Waits
+	job.Attempts--
+	if until := job.firstDeadline().Until; until != 0 {
+		job.Due = time.UnixMilli(until)
+	} else {
+		r.delay(job, "forever")
+	}
+	return ""
+}

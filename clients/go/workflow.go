@@ -1,0 +1,327 @@
+package holdfast
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// NewWorkflow declares a task whose handler behaves as if it ran once, without interruption. It needs Holdfast 0.5.0.
+//
+// The handler starts from the top in every run, and its durable calls return what they returned before: [Step], [Sleep],
+// [WaitFor], [Receive], [WaitForAny] and [Map]. Each needs a name that is unique within the job. A call's error is
+// a [*StepFailedError], after which the handler may compensate, or it matches [ErrSuspended], and the handler must return
+// it. Deferred functions run at each suspension, so acquire resources inside steps.
+//
+// Calls may run in several goroutines, and one suspension covers all their waits. Which of them ends first may differ
+// between runs; only [WaitForAny] saves the winner of a race. If the handler cancels the context of an unfinished call, as
+// an errgroup does, the call returns the context's cause. If that is a StepFailedError, it also does in later runs.
+// A context's deadline ends no call, so set it inside the step's function.
+func NewWorkflow[A, R any](queue, name string, defaults ...Option) *Task[A, R] {
+	task := NewTask[A, R](queue, name, defaults...)
+	task.workflow = true
+	return task
+}
+
+// A StepFailedError is the saved, final failure of a workflow's step or map. It is the same in every run, so it does not
+// wrap the step's own error. If the handler returns it, also wrapped, the job becomes a dead letter.
+type StepFailedError struct {
+	Step string
+	// Type is the name of the cause's type, such as "url.Error", or "error" for one of the packages errors and fmt.
+	Type    string
+	Message string
+	// Fields is the JSON object of the cause. It is {} if the cause has no exported fields, or over 3 KiB of them.
+	Fields json.RawMessage
+
+	child error
+}
+
+func (e *StepFailedError) Error() string { return fmt.Sprintf("step %q failed: %s", e.Step, e.Message) }
+
+// Unwrap returns the [*JobError] of a map's failed child, or nil.
+func (e *StepFailedError) Unwrap() error { return e.child }
+
+const (
+	maxErrorFields = 3 << 10
+	maxShortError  = 512
+)
+
+type savedError struct {
+	Type    string          `json:"type"`
+	Message string          `json:"message"`
+	Fields  json.RawMessage `json:"fields"`
+}
+
+func encodeError(err error) json.RawMessage {
+	name, cause := errorType(err)
+	fields, invalid := json.Marshal(cause)
+	if invalid != nil || fields[0] != '{' || len(fields) > maxErrorFields {
+		fields = []byte("{}")
+	}
+	return json.RawMessage(toJSON(savedError{name, cutText(fmt.Sprint(err), maxErrorText/2), fields}))
+}
+
+func (c *savedCall) stepError() error {
+	if len(c.children) > 0 {
+		child := c.children[0]
+		return &StepFailedError{
+			Step: c.Name, Type: "holdfast.JobError", Message: fmt.Sprintf("item %d: %v", child.Position, child.jobError()),
+			Fields: json.RawMessage(toJSON(child.jobError())), child: child.jobError(),
+		}
+	}
+	cause, _ := decode[savedError](c.value)
+	return &StepFailedError{Step: c.Name, Type: cause.Type, Message: cause.Message, Fields: cause.Fields}
+}
+
+func errNeedsWorkflow(function string) error {
+	return permanentf("%s works only in a workflow; declare the task with NewWorkflow", function)
+}
+
+// StepWith is [Step] for a workflow, with its own [MaxAttempts] or [Backoff] in place of the job's.
+func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, error), options ...Option) (T, error) {
+	var result T
+	if job.engine == nil {
+		return result, errNeedsWorkflow("StepWith")
+	}
+	err := job.engine.call(ctx, name, kindStep, func(c *durableCall) error {
+		policy, err := parseStepOptions(options)
+		if len(options) > 0 && c.from == fromStep {
+			err = errors.New("it is retried with the step around it, so give the options to that one")
+		}
+		if err = cmp.Or(err, checkExported[T]()); err != nil {
+			return permanentf("step %q: %w", name, err)
+		}
+		for err == nil && !c.saved().isOutcome() {
+			err = c.tryStep(policy, func() (any, error) {
+				value, err := run()
+				return &value, err
+			})
+		}
+		if err == nil && c.saved().State == stepDone {
+			result, err = stepValue[T](name, c.saved().value)
+		}
+		return err
+	})
+	return result, err
+}
+
+// A retryPolicy has the attempts of a step, and its pauses in milliseconds.
+type retryPolicy struct {
+	Attempts  int
+	Base, Max int64
+}
+
+// parseStepOptions leaves those settings 0 that come from the job.
+func parseStepOptions(options []Option) (p retryPolicy, err error) {
+	for _, option := range options {
+		switch h, _ := option.(header); h.name {
+		case hdrMaxAttempts:
+			if p.Attempts, _ = strconv.Atoi(h.value); p.Attempts < 1 {
+				return p, errors.New("its MaxAttempts must be 1 or more")
+			}
+		case hdrBackoff:
+			base, longest, _ := strings.Cut(h.value, ",")
+			p.Base, p.Max = parseDuration(base).Milliseconds(), parseDuration(longest).Milliseconds()
+			if p.Base < 1 || longest != "" && p.Max < p.Base {
+				return p, errors.New("its Backoff must start at a millisecond or more, and not above its longest pause")
+			}
+		default:
+			return p, errors.New("a step takes no options but MaxAttempts and Backoff")
+		}
+	}
+	return p, nil
+}
+
+// pauseAfter returns the pause after a failed try, which counts from 1.
+func (p retryPolicy) pauseAfter(try int, err error) time.Duration {
+	if retry := (retryError{}); errors.As(err, &retry) {
+		return min(retry.delay, maxDelay)
+	}
+	limit := p.Base
+	for ; try > 1 && limit < p.Max; try-- {
+		limit = min(2*limit, p.Max)
+	}
+	return fromMillis(limit - rand.N(limit/2+1)) //nolint:gosec // jitter
+}
+
+// completePolicy adds the job's settings to those of a step.
+func (e *engine) completePolicy(own retryPolicy) (retryPolicy, error) {
+	if e.policy == nil {
+		answer, err := e.sendWithinQuota(e.host.request, "+POLICY")
+		policy, invalid := decode[retryPolicy]([]byte(strings.TrimPrefix(answer, "+POLICY ")))
+		if invalid != nil {
+			return own, cmp.Or(err, rejection("a failed try", answer))
+		}
+		e.policy = &policy
+	}
+	job := e.policy
+	return retryPolicy{cmp.Or(own.Attempts, job.Attempts), cmp.Or(own.Base, job.Base), cmp.Or(own.Max, job.Max)}, nil
+}
+
+// tryStep waits for the step's backoff, calls its function once, and saves the result.
+func (c *durableCall) tryStep(policy retryPolicy, run func() (any, error)) error {
+	err := c.stopped()
+	if err == nil && c.saved().State == stepRetrying {
+		err = c.awaitEvent(&openWait{waitSpec: waitSpec{Retry: true}}, nil)
+	}
+	if err != nil {
+		return err
+	} else if c.from != fromStep && c.host.draining() {
+		return errDraining
+	}
+	entry, started := &journalEntry{Kind: kindStep, Name: c.name, State: stepDone, Tries: c.saved().Tries + 1}, time.Now()
+	var invalid error
+	inner := len(c.steps)
+	c.unlocked(func() {
+		err = callStepFunction(func() error {
+			value, err := run()
+			if err == nil {
+				entry.value, invalid = encode(value)
+			}
+			return err
+		})
+	})
+	switch {
+	case invalid != nil:
+		return permanentf("step %q succeeded, but its value is not JSON: %w", c.name, invalid)
+	case err != nil && c.from == fromStep:
+		c.innerFailed = true
+		return err
+	case err != nil:
+		for _, name := range c.steps[inner:] { // the next try calls its inner steps again
+			delete(c.entered, name)
+		}
+		return c.saveFailedTry(entry, policy, err)
+	case entry.Tries == 1:
+		entry.Tries = 0
+	}
+	entry.Took = time.Since(started).Milliseconds()
+	return c.awaitSave(c.queueEntry(entry, appendOptions{}))
+}
+
+// callStepFunction marks the stack for findCaller.
+func callStepFunction(run func() error) error { return catchPanic(run) }
+
+func (c *durableCall) saveFailedTry(entry *journalEntry, policy retryPolicy, cause error) error {
+	if c.ctx.Err() != nil || errors.Is(c.callCtx.Err(), context.Canceled) {
+		return c.stopped()
+	} else if errors.Is(cause, ErrSuspended) { // a Snooze, or the halt of an inner step
+		return cause
+	}
+	entry.State, entry.value = stepFailed, encodeError(cause)
+	if !errors.As(cause, new(permanentError)) && !errors.As(cause, new(*StepFailedError)) {
+		policy, err := c.completePolicy(policy)
+		if err != nil {
+			return err
+		}
+		if policy.Attempts <= 0 || entry.Tries < policy.Attempts {
+			entry.State, entry.MS = stepRetrying, toMillis(policy.pauseAfter(entry.Tries, cause))
+		}
+	}
+	failure := failedTryError{fmt.Errorf("step %q, try %d: %w", c.name, entry.Tries, cause)}
+	pending := c.queueEntry(entry, appendOptions{Errors: []string{describe(failure)}})
+	c.unlocked(func() { c.host.warn(failure) })
+	return c.awaitSave(pending)
+}
+
+// A failedTryError is logged each time, unlike other warnings.
+type failedTryError struct{ error }
+
+func (e failedTryError) Unwrap() error { return e.error }
+
+// Receive takes the oldest message of a topic from a workflow's mailbox; see [Ref.Send]. It waits like [WaitFor].
+func Receive[T any](
+	ctx context.Context, job *Job, name, topic string, timeout time.Duration,
+) (value T, received bool, err error) {
+	if job.engine == nil {
+		return value, false, errNeedsWorkflow("Receive")
+	}
+	wait := journalEntry{Kind: kindReceive, Name: name, Topics: []string{topic}}
+	event, received, err := waitDurably[T](ctx, job.engine, wait, timeout)
+	return event.Value, received, err
+}
+
+// Sources has the names of the signals and topics that [WaitForAny] waits for.
+type Sources struct{ Signals, Topics []string }
+
+// An Event is a signal or a message.
+type Event[T any] struct {
+	// Name is that of the signal or the topic.
+	Name  string
+	Value T
+}
+
+// WaitForAny returns the earliest of several signals and messages of a workflow, and leaves the others. It waits like
+// [WaitFor]. If the values differ in type, let T be [json.RawMessage].
+func WaitForAny[T any](
+	ctx context.Context, job *Job, name string, from Sources, timeout time.Duration,
+) (event Event[T], received bool, err error) {
+	if job.engine == nil {
+		return event, false, errNeedsWorkflow("WaitForAny")
+	}
+	wait := journalEntry{Kind: kindAny, Name: name, Signals: from.Signals, Topics: from.Topics}
+	return waitDurably[T](ctx, job.engine, wait, timeout)
+}
+
+func waitDurably[T any](
+	ctx context.Context, e *engine, wait journalEntry, timeout time.Duration,
+) (event Event[T], received bool, err error) {
+	err = e.call(ctx, wait.Name, wait.Kind, func(c *durableCall) (err error) {
+		if !c.saved().isOutcome() {
+			err = c.awaitOutcome(&wait, timeout, func(value []byte) error {
+				_, err := decode[T](value)
+				return err
+			})
+		}
+		if saved := c.saved(); err == nil && saved.State == stepDone {
+			event.Value, err = stepValue[T](c.name, saved.value)
+			event.Name, received = cmp.Or(saved.Signal, saved.Topic), err == nil
+		}
+		return err
+	})
+	return event, received, err
+}
+
+func (c *durableCall) awaitOutcome(wait *journalEntry, timeout time.Duration, check func([]byte) error) error {
+	sources := slices.Concat(wait.Signals, wait.Topics)
+	switch {
+	case timeout > maxDelay && (timeout != Forever || c.kind == kindSleep):
+		return permanentf("step %q waits for %s; the limit is 366 days", c.name, timeout)
+	case len(sources) == 0 && c.kind != kindSleep:
+		return permanentf("step %q waits for no signal and no topic; name one, or use Sleep", c.name)
+	case slices.ContainsFunc(sources, func(name string) bool { return !isWord(name, "") }):
+		return permanentf("step %q: one of the names %.100q is empty, or has a space or a control character",
+			c.name, sources)
+	}
+	saved := c.saved()
+	wait.State, wait.MS = stepWaiting, cmp.Or(saved.MS, toMillis(timeout))
+	var begun *pendingEntry
+	if saved.State == "" || saved.MS != nil && saved.Until == 0 { // a checkpoint's wait has no time
+		begun = c.queueEntry(wait, appendOptions{})
+	}
+	return c.awaitEvent(&openWait{waitSpec: waitSpec{Signals: wait.Signals, Topics: wait.Topics}, check: check}, begun)
+}
+
+// Restart starts a running job of the workflow again, with new arguments and without its saved steps and received signals.
+// The job keeps its ID, key, TTL and unread messages. Use it in each round of an endless loop. The handler must return the
+// error, which matches [ErrSuspended].
+func (t *Task[A, R]) Restart(ctx context.Context, job *Job, args A) error {
+	if job.engine == nil {
+		return errNeedsWorkflow("Restart")
+	}
+	var next Request
+	switch t.prepare(&next, &args); {
+	case next.Queue != job.Queue || next.Task != job.Task:
+		next.err = fmt.Errorf("a job of %s cannot restart as %s; enqueue that task in a step", job.Task, next.Task)
+	case findCaller() == fromStep:
+		next.err = errors.New("a workflow cannot restart inside the function of a step")
+	}
+	return job.engine.restart(next.Args, cmp.Or(Permanent(next.err), context.Cause(ctx)))
+}

@@ -1,0 +1,193 @@
+package holdfast
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"slices"
+)
+
+// failuresPerEntry keeps the entries of a map small enough, even if JSON escapes each byte of their errors.
+const failuresPerEntry = 75
+
+// MapWith is [Map] for a workflow, with options for the children.
+//
+//nolint:revive // the parameters of Map, and the options
+func MapWith[A, R any](
+	ctx context.Context, job *Job, name string, task *Task[A, R], items []A, options ...Option,
+) ([]R, error) {
+	settled, err := (&mapCall[A, R]{job: job, task: task, items: items, options: options}).run(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	results := make([]R, len(settled))
+	for i := range settled {
+		results[i] = settled[i].Value
+	}
+	return results, nil
+}
+
+// Settled has the result of a child job, or its [*JobError].
+type Settled[R any] struct {
+	Value R
+	Err   error
+}
+
+// MapSettled is like [MapWith], but a dead or cancelled child does not fail the call.
+//
+//nolint:revive // the parameters of Map, and the options
+func MapSettled[A, R any](
+	ctx context.Context, job *Job, name string, task *Task[A, R], items []A, options ...Option,
+) ([]Settled[R], error) {
+	return (&mapCall[A, R]{job: job, task: task, items: items, options: options, settled: true}).run(ctx, name)
+}
+
+// A childFailure is saved in the parent's journal, because a redrive could change the child.
+type childFailure struct {
+	Position int    `json:"position"`
+	Seq      uint64 `json:"seq"`
+	State    string `json:"state"`
+	Reason   string `json:"reason,omitempty"`
+	Error    string `json:"error,omitempty"`
+}
+
+func (f childFailure) jobError() error {
+	return &JobError{Seq: f.Seq, State: f.State, Reason: f.Reason, LastError: f.Error}
+}
+
+// A mapCall runs the children of a workflow.
+type mapCall[A, R any] struct {
+	job     *Job
+	task    *Task[A, R]
+	items   []A
+	options []Option
+	settled bool
+}
+
+func (m *mapCall[A, R]) run(ctx context.Context, name string) (results []Settled[R], err error) {
+	if m.job.engine == nil {
+		return nil, errNeedsWorkflow("a map with options or settled results")
+	}
+	var saved *savedCall
+	err = m.job.engine.call(ctx, name, kindMap, func(c *durableCall) error {
+		var page resultsPage
+		var err error
+		switch saved = c.saved(); {
+		case saved.State == "" && len(m.items) == 0:
+			err = c.awaitSave(c.queueEntry(&journalEntry{Kind: kindMap, Name: name, State: stepDone}, appendOptions{}))
+		case !saved.isOutcome():
+			page, err = m.awaitChildren(c)
+		case saved.State == stepDone && saved.Count > saved.Failed:
+			c.unlocked(func() { page, err = readBatch(c.ctx, m.job, saved.Batch) })
+		}
+		if saved = c.saved(); err == nil && saved.State == stepDone {
+			results, err = settleChildren[R](saved, page.Results)
+		}
+		return err
+	})
+	if err == nil && saved.Failed > 0 && !m.settled { // an earlier version of the code used MapSettled
+		return nil, saved.stepError()
+	}
+	return results, err
+}
+
+// startChildren saves the name of their batch first. A repeat finds those that exist by their positions.
+func (m *mapCall[A, R]) startChildren(c *durableCall) error {
+	if c.host.draining() {
+		return errDraining
+	}
+	entry := c.saved().mapEntry(stepStarting)
+	if entry.Batch == "" {
+		entry.Name, entry.Batch, entry.Count = c.name, rand.Text(), len(m.items)
+	}
+	inherit := optionFunc(func(child *Request) {
+		if priority := m.job.Header(hdrPriority); priority != "" && child.Header(hdrPriority) == "" {
+			child.SetHeader(hdrPriority, priority)
+		}
+		if m.job.Key != "" && child.Header(hdrKey) == m.job.Key {
+			child.err = invalidf("a child with its parent's key %q could never run; give it another key", m.job.Key)
+		}
+	})
+	if asked := new(Task[A, R]).with(m.options); asked.Header(hdrTenant) != "" && asked.Header(hdrTenant) != m.job.Tenant {
+		return permanentf("step %q: children have their parent's tenant; remove the option Tenant", c.name)
+	} else if asked.Header(hdrID)+asked.Header(hdrUnique) != "" && len(m.items) > 1 {
+		return permanentf("step %q: children cannot share an ID or a unique name; remove that option", c.name)
+	}
+	step := savedStep{Name: c.name, Batch: entry.Batch, Count: entry.Count}
+	children, err := m.task.prepareChildren(m.job, step, m.items, append(slices.Clone(m.options), inherit))
+	if err == nil && c.saved().State == "" {
+		err = c.awaitSave(c.queueEntry(entry, appendOptions{}))
+	}
+	if err == nil {
+		// The call's context has the trace, but only the end of the run may leave the map half started.
+		ctx, cancel := context.WithCancel(context.WithoutCancel(c.callCtx))
+		defer cancel()
+		defer context.AfterFunc(c.ctx, cancel)()
+		c.unlocked(func() { err = m.job.enqueueChildren(ctx, c.name, children) })
+	}
+	return err
+}
+
+// awaitChildren returns when all children have ended, and the map's outcome is saved.
+func (m *mapCall[A, R]) awaitChildren(c *durableCall) (page resultsPage, err error) {
+	state := c.saved().State
+	if state == "" || state == stepStarting {
+		if err := m.startChildren(c); err != nil {
+			return page, err
+		}
+	}
+	saved := c.saved()
+	if state != stepWaiting {
+		c.queueEntry(saved.mapEntry(stepWaiting), appendOptions{})
+	}
+	for pending := true; pending; pending = page.Pending > 0 { // a redrive may follow the event
+		if err = c.awaitEvent(&openWait{waitSpec: waitSpec{Batch: saved.Batch}}, nil); err == nil {
+			c.unlocked(func() { page, err = readBatch(c.ctx, m.job, saved.Batch) })
+		}
+		if err != nil {
+			return page, err
+		}
+	}
+	var failures []childFailure
+	for _, o := range page.Results {
+		if o.State != stateDone {
+			failures = append(failures, childFailure{o.Position, o.Seq, o.State, o.Reason, cutText(o.Error, maxShortError)})
+		}
+	}
+	entry := saved.mapEntry(stepDone)
+	if entry.Failed = len(failures); entry.Failed > 0 && !m.settled {
+		entry.State, failures = stepFailed, failures[:1]
+	}
+	for ; len(failures) > failuresPerEntry; failures = failures[failuresPerEntry:] {
+		part := saved.mapEntry(stepPart)
+		part.value = json.RawMessage(toJSON(failures[:failuresPerEntry]))
+		if err := c.awaitSave(c.queueEntry(part, appendOptions{})); err != nil {
+			return page, err
+		}
+	}
+	if len(failures) > 0 {
+		entry.value = json.RawMessage(toJSON(failures))
+	}
+	return page, c.awaitSave(c.queueEntry(entry, appendOptions{}))
+}
+
+// settleChildren combines a map's saved failures with the results of its other children. Both are sorted by position.
+func settleChildren[R any](saved *savedCall, members []outcome) ([]Settled[R], error) {
+	results, failures := make([]Settled[R], saved.Count), saved.children
+	for i := range results {
+		var err error
+		switch at, found := slices.BinarySearchFunc(members, i, func(o outcome, i int) int { return o.Position - i }); {
+		case len(failures) > 0 && failures[0].Position == i:
+			results[i].Err, failures = failures[0].jobError(), failures[1:]
+		case found:
+			results[i].Value, err = resultOf[R](members[at])
+		default:
+			err = errors.New("it has no result")
+		}
+		if err != nil {
+			return nil, permanentf("step %q, item %d: %w", saved.Name, i, err)
+		}
+	}
+	return results, nil
+}
