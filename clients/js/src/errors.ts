@@ -78,6 +78,46 @@ export class RetryError extends Error {
   }
 }
 
+/** A workflow's step, or a child of its map, has failed for good. Every run gets the same error. Unless caught, it kills the job. */
+export class StepFailedError extends Error {
+  override name = "StepFailedError";
+  /** The name of the step or map. */
+  readonly step: string;
+  /** A child's `JobFailedError`, or an `Error` with the `name` of the original error's type, and its `message`. */
+  declare readonly cause: Error;
+  /** The original error's own properties, such as `code`, as far as they are JSON and fit into 3 KiB. */
+  readonly fields: Readonly<Record<string, unknown>>;
+
+  constructor(step: string, cause: Error, fields?: Record<string, unknown>) {
+    super(`step "${step}" failed: ${cause.name}: ${cause.message}`, { cause });
+    this.step = step;
+    this.fields = fields ?? {};
+  }
+}
+
+/** Unwinds middleware, and the handler of a plain task. */
+export class Suspension extends Error {
+  override name = "Suspension";
+  override message = "the job is suspended, and continues in a later run";
+}
+
+/** Reports whether an error is, or was caused by, a `StepFailedError`. `Promise.any` throws a list of causes. */
+export function hasFailedStep(error: unknown, depth = 0): boolean {
+  if (error instanceof StepFailedError) return true;
+  if (!(error instanceof Error) || depth === 10) return false;
+  const causes: unknown[] = error instanceof AggregateError ? error.errors : [error.cause];
+  return causes.some((cause) => hasFailedStep(cause, depth + 1));
+}
+
+/** Runs `convert`, whose error another attempt would only repeat. */
+export function orPermanent<T>(convert: () => T, prefix = ""): T {
+  try {
+    return convert();
+  } catch (error) {
+    throw new PermanentError(prefix + messageOf(error));
+  }
+}
+
 export const invalid = (message: string, cause?: unknown) =>
   new HoldfastError("invalid", message, cause === undefined ? undefined : { cause });
 
@@ -94,19 +134,31 @@ export const hasCode = (error: unknown, code: ErrorCode) => error instanceof Hol
 
 export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
 
-/** Formats anything that was thrown as its type, message, stack and causes. It never throws. */
-export function describe(thrown: unknown, depth = 0): string {
+const UNPRINTABLE = "a value that cannot be printed was thrown";
+
+/** Returns the type and message of anything that was thrown. It never throws. */
+export function summarize(thrown: unknown): { type: string; message: string } {
   try {
     const error = thrown as Partial<Error> | null | undefined;
     if (typeof error?.message !== "string") {
       const text: unknown = typeof thrown === "object" ? JSON.stringify(thrown) : thrown;
-      return `Error: ${String(text)}`;
+      return { type: "Error", message: String(text) };
     }
-    const type = error.name && error.name !== "Error" ? error.name : error.constructor.name;
+    return { type: error.name && error.name !== "Error" ? error.name : error.constructor.name, message: error.message };
+  } catch {
+    return { type: "Error", message: UNPRINTABLE };
+  }
+}
+
+/** Formats anything that was thrown as its type, message, stack and causes. It never throws. */
+export function describe(thrown: unknown, depth = 0): string {
+  try {
+    const { type, message } = summarize(thrown);
+    const error = (thrown ?? {}) as Partial<Error>;
     const frames = (error.stack ?? "").split("\n").filter((line) => /^\s+at /.test(line));
     const cause = error.cause === undefined || depth === 3 ? [] : [`Caused by ${describe(error.cause, depth + 1)}`];
-    return [`${type}: ${error.message.slice(0, 4096)}`, ...frames, ...cause].join("\n");
+    return [`${type}: ${message.slice(0, 4096)}`, ...frames, ...cause].join("\n");
   } catch {
-    return "Error: a value that cannot be printed was thrown";
+    return `Error: ${UNPRINTABLE}`;
   }
 }

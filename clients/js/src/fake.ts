@@ -1,19 +1,23 @@
 // The server of the test client. It speaks the wire protocol, so that tests run the same code as a worker.
 import { type Client, platform, type QueueState } from "./client.js";
 import { describe, invalid } from "./errors.js";
+import { FakeJournal } from "./fake-journal.js";
 import type { WireInfo } from "./handle.js";
 import { toMillis } from "./options.js";
 import type { Receipt } from "./producer.js";
-import { type Leases, Run } from "./run.js";
-import type { ResultPage } from "./steps.js";
+import type { ResultPage } from "./results.js";
+import { type Delivery, type Leases, Run } from "./run.js";
 import type { Reply, Request, Transport } from "./transport.js";
 import * as wire from "./wire.js";
+import { type Clock, systemClock } from "./workflow/host.js";
+import type { Effects, Wait } from "./workflow/journal.js";
 
 /** Ends a test whose job snoozes for ever. */
 const MAX_RUNS = 10_000;
 /** The server's limits, so that a test finds a value that is too large. */
 const MAX_RESULT = 64 << 10;
 const MAX_CHECKPOINT = 256 << 10;
+const MAX_WAITS = 64;
 
 interface FakeJob {
   seq: number;
@@ -29,17 +33,36 @@ interface FakeJob {
   /** The batches and the signal that it waits for. */
   after: string[];
   signal?: string;
-  signals: Map<string, string>;
+  /** The open waits of a suspended workflow. */
+  waits?: Wait[];
+  journal: FakeJournal;
+  /** The job whose failure it handles. */
+  failed?: FakeJob;
+  errors: string[];
+  expires: number;
+  endedAt?: number;
   run?: Run;
   end?: { state: "done" | "dead" | "cancelled"; result?: string; reason?: string; error?: string };
 }
 
-type Body = Partial<Record<"id" | "tenant" | "batch" | "name" | "value" | "wait", string>> & { seq?: number };
+type Body = Partial<Record<"id" | "tenant" | "batch" | "name" | "topic" | "message_id" | "value" | "wait", string>> & {
+  seq?: number;
+};
 
 const list = (names: string | undefined) => names?.split(",") ?? [];
 const priority = (job: FakeJob) => Number(job.headers["Holdfast-Priority"] ?? 4);
 const ackOf = (job: FakeJob) => `$JS.ACK.${job.queue.name}.workers.1.${job.seq}.${job.runs}.0.0`;
 const refusal = (code: number, description: string) => ({ error: { err_code: code, description } });
+
+function policy({ headers }: FakeJob) {
+  const [base = 1000, max = 21_600_000] = list(headers["Holdfast-Backoff"]).map((span) => toMillis(span, "backoff"));
+  return { attempts: Number(headers["Holdfast-Max-Attempts"] ?? 30), base, max: Math.max(base, max) };
+}
+
+function linesWithCheckpoint({ headers, journal }: FakeJob): string[] {
+  const checkpoint = wire.fromBase64(headers["Holdfast-Checkpoint"]);
+  return checkpoint ? [`0\t{"kind":"checkpoint"}\t${checkpoint}\n`, ...journal.lines] : journal.lines;
+}
 
 export class FakeServer implements Transport, Leases {
   readonly jobs: FakeJob[] = [];
@@ -47,7 +70,8 @@ export class FakeServer implements Transport, Leases {
   readonly #index = new Map<string, FakeJob[]>();
   readonly #open = new Set<FakeJob>();
   readonly #active = new Set<Promise<unknown>>();
-  #now = 0;
+  /** The virtual clock. */
+  now = 0;
 
   constructor(readonly client: Client) {}
 
@@ -62,13 +86,37 @@ export class FakeServer implements Transport, Leases {
   problem = () => Promise.resolve(undefined);
   close = () => Promise.resolve();
 
-  async drain(): Promise<void> {
+  /** Runs the jobs that are due until this time. */
+  async drain(until = Infinity): Promise<void> {
     await Promise.all([...this.client.queues.values()].map((queue) => queue.producer.idle()));
-    for (let job; (job = this.#next()) ?? this.#active.size > 0;) {
-      const failure = job ? await this.#run(job) : void (await Promise.race(this.#active));
+    for (let job; (job = this.#next(until)) ?? this.#active.size > 0;) {
+      const failure = job ? await this.#run(job, until) : void (await Promise.race(this.#active));
       if (failure) throw failure.error;
     }
+    if (until < Infinity) this.now = Math.max(this.now, until);
   }
+
+  /** Returns when a job is due, which for a suspended workflow is the time of its first event. */
+  dueAt(job: FakeJob): number {
+    return job.waits ? this.#events(job, job.waits)[0]!.time : job.due;
+  }
+
+  deliver(job: FakeJob): Delivery {
+    const { seq, headers, payload, journal } = job;
+    Object.assign(job, { runs: job.runs + 1, due: this.now, after: [], signal: undefined, waits: undefined });
+    const count = journal.lines.length > 0 ? `Holdfast-Journal: ${journal.lines.length}\r\n` : "";
+    return { lease: seq, ack: ackOf(job), headers: wire.encodeHeaders(headers) + count, payload };
+  }
+
+  replyLate(ack: string, body: string): void {
+    const job = this.jobs[wire.parseAck(ack).seq - 1]!;
+    if (ack !== ackOf(job)) return;
+    job.journal.append([`{"kind":"busy","ms":${body.slice("+WAKE ".length)}}`], this.now);
+    job.waits = undefined;
+  }
+
+  /** Failed tries are in the job's errors, and stay out of a test's output. */
+  reportFailure(): void {}
 
   progress(lease: number, header: string): void {
     Object.assign(this.jobs[lease - 1]!.headers, wire.decodeHeaders(header));
@@ -79,22 +127,73 @@ export class FakeServer implements Transport, Leases {
   }
 
   #reply(job: FakeJob, headers: wire.Headers, body: string): string {
+    if (body.startsWith("+JOURNAL")) return this.#append(job, body);
     if (job.end) return wire.CANCELLED;
     if (atob(headers["Holdfast-Checkpoint"] ?? "").length > MAX_CHECKPOINT) return wire.TOO_LARGE;
     Object.assign(job.headers, headers);
     const [verb, first = "", second = ""] = body.split(" ");
+    if (verb === "+AWAIT") return this.#await(job, body.slice("+AWAIT ".length));
+    if (verb === "+READ")
+      return `+LINES\n${(second ? linesWithCheckpoint(job.failed!) : job.journal.lines).slice(Number(first)).join("")}`;
+    if (verb === "+POLICY") return `+POLICY ${JSON.stringify(policy(job))}`;
+    if (verb === "+RESTART") this.#restart(job, body.slice("+RESTART ".length));
     if (verb === "+SNOOZE") job.due = this.#after(first);
     if (verb === "+WAIT") job.after = [first];
     if (verb !== "+SIGNAL") return "";
-    if (job.signals.has(first)) return `+VALUE ${job.signals.get(first)}`;
+    const signal = job.journal.signal(first);
+    if (signal) return `+VALUE ${wire.fromBase64(signal.value)}`;
     if (second === "0s") return "-ERR no signal";
     job.signal = first;
     job.due = this.#after(second);
     return "";
   }
 
+  #append(job: FakeJob, body: string): string {
+    const [first = "", ...lines] = body.split("\n");
+    const options = JSON.parse(first.slice("+JOURNAL ".length)) as Effects & { at: number; count: number };
+    if (options.at !== job.journal.lines.length) return `-ERR bad journal: the next index is not ${options.at}`;
+    const error = job.journal.append(lines.splice(0, options.count), this.now, options);
+    job.errors.push(...(options.errors ?? []));
+    return error ?? (lines[0] || job.end ? this.#reply(job, {}, lines.join("\n")) : `+SAVED ${this.now}`);
+  }
+
+  #await(job: FakeJob, json: string): string {
+    const { now } = this;
+    const { suspend, waits } = JSON.parse(json) as { suspend: boolean; waits: Wait[] };
+    if (waits.filter(({ signals, topics, batch }) => signals ?? topics ?? batch).length > MAX_WAITS) {
+      return `${wire.TOO_LARGE}: a job has at most ${MAX_WAITS} open waits for signals, topics and maps; use waitForAny`;
+    }
+    for (const wait of waits) wait.until ??= now + (wait.timeout ?? Infinity);
+    const events = this.#events(job, waits).filter(({ time }) => time <= now);
+    if (events.length > 0 || !suspend) return `+EVENTS ${JSON.stringify({ now, saved: now, events })}`;
+    job.waits = waits;
+    return "";
+  }
+
+  #events(job: FakeJob, waits: Wait[]) {
+    const members = (batch: string) => this.#sharing(job, "Holdfast-Batch", batch);
+    return job.journal.events(waits, (batch) =>
+      members(batch).reduce((last, { endedAt = Infinity }) => Math.max(last, endedAt), 0),
+    );
+  }
+
+  #restart(job: FakeJob, request: string): void {
+    const [options = "", payload = ""] = request.split("\n");
+    job.journal.restart((JSON.parse(options) as { signals: string[] }).signals, this.now);
+    job.payload = payload;
+    delete job.headers["Holdfast-Checkpoint"];
+  }
+
+  #runNow(job: FakeJob): void {
+    Object.assign(job, { due: this.now, after: [] });
+    const first = job.waits?.reduce((a, b) => (b.until! < a.until! ? b : a));
+    if (!first || first.until === Infinity) return;
+    first.until = this.now;
+    job.journal.append([JSON.stringify({ kind: "wake", name: first.name, until: this.now })], this.now);
+  }
+
   #after(delay = "0s"): number {
-    return delay === "forever" ? Infinity : this.#now + toMillis(delay, "delay");
+    return delay === "forever" ? Infinity : this.now + toMillis(delay, "delay");
   }
 
   /** Returns the jobs of a queue and tenant that have this value in a header. */
@@ -117,17 +216,34 @@ export class FakeServer implements Transport, Leases {
     for (let i = 0; i < fields.length; i += 2) {
       const headers = wire.decodeHeaders(fields[i]!);
       if (queue.tenantToken) headers["Holdfast-Tenant"] = tokens[queue.tenantToken - 1]!;
-      const at = headers["Holdfast-Deliver-At"];
-      const due = at ? this.#now + Math.max(Date.parse(at) - Date.now(), 0) : this.#after(headers["Holdfast-Delay"]);
-      const task = wire.taskOf(subject, queue.tenantToken ?? 0);
-      const job = { seq: this.jobs.length + 1, queue, subject, task, headers, payload: fields[i + 1]!, due, runs: 0 };
-      const published = new Date().toISOString();
-      receipts.push(this.#store({ ...job, published, after: list(headers["Holdfast-After"]), signals: new Map() }));
+      const inherited = this.#parent(headers)?.headers["Holdfast-Priority"];
+      if (inherited) headers["Holdfast-Priority"] ??= inherited;
+      receipts.push(this.#store(this.#create(queue, subject, headers, fields[i + 1]!)));
     }
     return {
       seqs: receipts.map(({ seq }) => seq),
       duplicates: receipts.flatMap(({ duplicate }, i) => (duplicate ? [i] : [])),
     };
+  }
+
+  #create(queue: QueueState, subject: string, headers: wire.Headers, payload: string): FakeJob {
+    const at = headers["Holdfast-Deliver-At"];
+    const due = at ? this.now + Math.max(Date.parse(at) - Date.now(), 0) : this.#after(headers["Holdfast-Delay"]);
+    const task = wire.taskOf(subject, queue.tenantToken ?? 0);
+    // The TTL of other jobs is ignored, so that drain can skip their delays.
+    const { isWorkflow, onFailure } = queue.tasks.get(task) ?? {};
+    const expires = this.#after(((isWorkflow || onFailure) && headers["Nats-TTL"]) || "forever");
+    const job = { seq: this.jobs.length + 1, queue, subject, task, headers, payload, due, expires, runs: 0, errors: [] };
+    return {
+      ...job,
+      published: new Date().toISOString(),
+      after: list(headers["Holdfast-After"]),
+      journal: new FakeJournal(),
+    };
+  }
+
+  #parent({ "Holdfast-Parent": ack }: wire.Headers): FakeJob | undefined {
+    return ack ? this.jobs[wire.parseAck(ack).seq - 1] : undefined;
   }
 
   #store(job: FakeJob): Receipt {
@@ -161,10 +277,11 @@ export class FakeServer implements Transport, Leases {
     if (job?.queue !== queue) return refusal(10037, "job not found");
     if (job.end && (verb === "RUN" || verb === "SIGNAL")) return refusal(10003, "the job has ended");
     if (verb === "CANCEL") this.#cancel(job);
-    if (verb === "RUN") Object.assign(job, { due: this.#now, after: [] });
-    if (verb === "SIGNAL" && !job.signals.has(body.name!)) {
-      job.signals.set(body.name!, wire.fromBase64(body.value));
-      if (job.signal === body.name) job.due = this.#now;
+    if (verb === "RUN") this.#runNow(job);
+    if (verb === "SIGNAL") {
+      const { duplicate, refused } = job.journal.send(body, this.now);
+      if (job.signal && job.signal === body.name) job.due = this.now;
+      return refused ? refusal(10003, refused) : { duplicate };
     }
     while (body.wait && !job.end) {
       const next = this.#next();
@@ -176,13 +293,13 @@ export class FakeServer implements Transport, Leases {
   }
 
   #info(job: FakeJob): WireInfo {
-    const { seq, subject, headers, published, end } = job;
-    const waiting = this.#members(job).some((member) => !member.end);
+    const { seq, subject, headers, published, end, journal } = job;
+    const waiting = this.#members(job).some((member) => !member.end) || job.waits?.some(({ batch }) => batch);
     return {
       seq,
       subject,
       published,
-      state: end?.state ?? (job.run ? "running" : waiting ? "waiting" : job.due > this.#now ? "delayed" : "ready"),
+      state: end?.state ?? (job.run ? "running" : waiting ? "waiting" : this.dueAt(job) > this.now ? "delayed" : "ready"),
       id: headers["Holdfast-Id"],
       key: headers["Holdfast-Key"],
       tenant: headers["Holdfast-Tenant"],
@@ -194,22 +311,37 @@ export class FakeServer implements Transport, Leases {
       size: wire.toBytes(job.payload).length,
       result: end?.result,
       reason: end?.reason,
-      errors: end?.error ? [{ time: published, reason: end.reason!, text: end.error }] : [],
+      errors: job.errors
+        .slice(-10)
+        .map((text) => ({ time: published, reason: text === end?.error ? end.reason! : "nak", text })),
+      unread: journal.unread(),
+      journal: journal.lines.length > 0 ? { lines: journal.lines.join("") } : undefined,
     };
   }
 
-  #cancel(job: FakeJob): void {
-    this.#end(job, { state: "cancelled" });
+  #cancel(job: FakeJob, reason?: string): void {
+    this.#end(job, { state: "cancelled", reason });
     job.run?.stop("cancelled");
-    for (const other of this.#open) {
-      const parent = other.headers["Holdfast-Parent"];
-      if (parent && wire.parseAck(parent).seq === job.seq) this.#cancel(other);
-    }
+    for (const other of this.#open) if (this.#parent(other.headers) === job) this.#cancel(other);
   }
 
-  #end(job: FakeJob, end: FakeJob["end"]): void {
-    job.end ??= end;
-    this.#open.delete(job);
+  #end(job: FakeJob, end: NonNullable<FakeJob["end"]>): void {
+    if (!this.#open.delete(job)) return;
+    job.end = end;
+    job.endedAt = this.now;
+    if (end.error) job.errors.push(end.error);
+    if (end.state !== "done" && end.reason !== "replaced" && !job.failed) this.#enqueueFailureTask(job);
+  }
+
+  #enqueueFailureTask(failed: FakeJob): void {
+    const { queue, task, seq, end, errors } = failed;
+    const { "Holdfast-Id": id, "Holdfast-Tenant": tenant } = failed.headers;
+    const onFailure = queue.tasks.get(task)?.onFailure?.asFailureTask();
+    if (!onFailure) return;
+    const { headers } = onFailure;
+    headers["Holdfast-Failure"] = wire.toBase64(JSON.stringify({ task, seq, id, error: errors.at(-1), ...end }));
+    if (tenant) headers["Holdfast-Tenant"] = tenant;
+    this.#store({ ...this.#create(queue, queue.subject(onFailure.task, { ...headers }), headers, failed.payload), failed });
   }
 
   #members(job: FakeJob): FakeJob[] {
@@ -218,20 +350,41 @@ export class FakeServer implements Transport, Leases {
       : job.after.flatMap((batch) => this.#sharing(job, "Holdfast-Batch", batch));
   }
 
-  /** Returns the job that a single worker would run next. */
-  #next(): FakeJob | undefined {
-    const start = (job: FakeJob) => Math.max(job.due, this.#now);
-    let best: FakeJob | undefined;
-    for (const job of this.#open) {
-      if (best && (start(job) - start(best) || priority(best) - priority(job)) >= 0) continue;
-      if (job.run || job.due === Infinity || !job.queue.tasks.has(job.task)) continue;
-      const holder = this.#sharing(job, "Holdfast-Key").find((other) => !other.end) ?? job;
-      if (holder === job && this.#members(job).every((member) => member.end)) best = job;
-    }
-    return best;
+  /** Returns when a job can run, as far as that is known. */
+  #startAt(job: FakeJob): number {
+    if (job.failed?.run || !job.queue.tasks.has(job.task)) return Infinity;
+    const holder = this.#sharing(job, "Holdfast-Key").find((other) => !other.end) ?? job;
+    return holder === job && this.#members(job).every((member) => member.end) ? this.dueAt(job) : Infinity;
   }
 
-  async #run(job: FakeJob): Promise<{ error: unknown } | undefined> {
+  /** Returns the job that expires next, or that a single worker would run next. */
+  #next(until = Infinity): FakeJob | undefined {
+    let best: FakeJob | undefined;
+    let earliest = Infinity;
+    for (const job of this.#open) {
+      const outranked = !best || priority(best) >= priority(job);
+      if (job.run || (outranked && earliest === this.now)) continue;
+      const time = Math.max(Math.min(this.#startAt(job), job.expires), this.now);
+      if (time < earliest || (time === earliest && !outranked)) [best, earliest] = [job, time];
+    }
+    return earliest <= Math.max(until, this.now) ? best : undefined;
+  }
+
+  /** Returns a run's clock. While a step takes real time, so does the virtual clock, and a deadline can beat the step. */
+  #clock(until: number): Clock {
+    const after: Clock["after"] = (millis, callback, besideStep) => {
+      const end = Math.min(this.now + Math.ceil(millis), until);
+      return systemClock.after(millis, () => {
+        if (besideStep) this.now = Math.max(this.now, end);
+        callback();
+      });
+    };
+    return { ...systemClock, after };
+  }
+
+  async #run(job: FakeJob, until = Infinity): Promise<{ error: unknown } | undefined> {
+    this.now = Math.max(Math.min(this.#startAt(job), job.expires), this.now);
+    if (this.now >= job.expires) return void this.#cancel(job, "expired");
     if (
       job.runs === 0 &&
       !job.headers["Holdfast-On-Failure"] &&
@@ -239,13 +392,9 @@ export class FakeServer implements Transport, Leases {
     ) {
       return void this.#end(job, { state: "dead", reason: "dependency" });
     }
-    if (++job.runs > MAX_RUNS)
+    if (job.runs === MAX_RUNS)
       throw invalid(`job ${job.seq} of task ${job.task} was suspended ${MAX_RUNS} times in this test`);
-    this.#now = Math.max(this.#now, job.due);
-    job.after = [];
-    job.signal = undefined;
-    const delivery = { lease: job.seq, ack: ackOf(job), headers: wire.encodeHeaders(job.headers), payload: job.payload };
-    const run = (job.run = new Run(job.queue.tasks.get(job.task)!, delivery, this));
+    const run = (job.run = new Run(job.queue.tasks.get(job.task)!, this.deliver(job), this, this.#clock(until)));
     const running = platform.inFreshContext?.(() => run.execute()) ?? run.execute();
     this.#active.add(running);
     const outcome = await running;

@@ -1,10 +1,12 @@
 import type { QueueState } from "./client.js";
 import { hasCode, HoldfastError, invalid, JobFailedError } from "./errors.js";
 import { fromJson, type Json, type Stored, toJson } from "./json.js";
-import { type Duration, toMillis } from "./options.js";
+import { checkOptions, type Duration, toMillis } from "./options.js";
 import type { CallOptions } from "./requests.js";
+import { decodeResult } from "./results.js";
 import { decodeCheckpoint } from "./steps.js";
 import { fromBase64, taskOf, toBase64 } from "./wire.js";
+import { History } from "./workflow/history.js";
 
 /** How long one request waits for a job to end. A request that a failed node has lost is repeated after that. */
 const WAIT = 10_000;
@@ -49,14 +51,19 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   /** Why it is dead or was cancelled. */
   reason: string | undefined;
   progress: string | undefined;
-  /** The saved steps, sleeps, waits and maps. */
+  /** The saved steps, sleeps, waits and maps. A `receive` and a `waitForAny` have the kind `signal`. */
   steps: { name: string; kind: "step" | "sleep" | "signal" | "map"; state?: string; value?: unknown }[];
+  /** The number of messages that it has not received, by topic. */
+  unread?: Record<string, number> | undefined;
   worker: string | undefined;
   enqueuedAt: Date;
   dueAt: Date | undefined;
   startedAt: Date | undefined;
   endedAt: Date | undefined;
 }
+
+/** It includes `void`, so that callers may keep using `signal` as a function without a result. */
+type SignalReceipt = void & { duplicate: boolean };
 
 type Texts = "id" | "held_by" | "tenant" | "key" | "reason" | "progress" | "worker" | "due" | "started" | "ended";
 
@@ -70,6 +77,9 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   max_attempts?: number;
   published: string;
   size?: number;
+  duplicate?: boolean;
+  unread?: Record<string, number>;
+  journal?: { lines?: string; next?: number };
   errors?: { time: string; reason: string; text?: string }[];
 }
 
@@ -90,10 +100,6 @@ function describeState({ state, subject, held_by: heldBy, errors }: WireInfo): s
   const error = errors?.at(-1)?.text?.split("\n", 1)[0];
   return `${subject} is ${state}${hold}${why}${error ? `; its last error was ${error}` : ""}`;
 }
-
-/** @internal */
-export const decodeResult = (job: { seq: number; result?: string }) =>
-  fromJson(fromBase64(job.result), `the result of job ${job.seq}`) ?? null;
 
 /**
  * Refers to a stored job, and follows it through a redrive. Its requests reach every tenant of the queue, so it is for
@@ -137,7 +143,8 @@ export class JobHandle<Args = unknown, Result = unknown> {
       errors: (job.errors ?? []).map(({ time, reason, text = "" }) => ({ time: new Date(time), reason, text })),
       reason: job.reason,
       progress: job.progress,
-      steps: orUndefined(() => decodeCheckpoint(job.checkpoint)) ?? [],
+      steps: job.journal ? await this.#readSteps(job) : (orUndefined(() => decodeCheckpoint(job.checkpoint)) ?? []),
+      unread: job.unread,
       worker: job.worker,
       enqueuedAt: new Date(job.published),
       dueAt: toDate(job.due),
@@ -197,9 +204,37 @@ export class JobHandle<Args = unknown, Result = unknown> {
    * Stores a value for the job's `waitFor`, before or during that wait. The first value for a name wins.
    *
    * @param value Up to 16 KiB of JSON. The default is `true`.
+   * @returns Whether the job had this signal already, so that the value was ignored.
    */
-  async signal(name: string, value: unknown = true): Promise<void> {
-    await this.#call("SIGNAL", { name, value: toBase64(toJson(value, `the value of signal ${name}`, true)) });
+  async signal(name: string, value: unknown = true): Promise<SignalReceipt> {
+    const { duplicate = false } = await this.#call("SIGNAL", {
+      name,
+      value: toBase64(toJson(value, `the value of signal ${name}`, true)),
+    });
+    return { duplicate } as SignalReceipt;
+  }
+
+  /**
+   * Stores a message for a workflow's `receive` or `waitForAny`, which get a topic's messages once each and in order.
+   *
+   * @param value Up to 16 KiB of JSON.
+   * @returns Whether the job has had a message with this `id`, so that this one was ignored.
+   */
+  async send(topic: string, value: unknown, options: { id?: string | undefined } = {}): Promise<{ duplicate: boolean }> {
+    checkOptions(options, ["id"]);
+    const json = toJson(value ?? null, `the message for topic ${topic}`, true);
+    const sent = await this.#call("SIGNAL", { topic, value: toBase64(json), message_id: options.id ?? crypto.randomUUID() });
+    return { duplicate: options.id !== undefined && sent.duplicate === true };
+  }
+
+  async #readSteps(job: WireInfo): Promise<JobInfo["steps"]> {
+    const history = orUndefined(() => new History(job.checkpoint)) ?? new History();
+    for (let from: number | undefined = 0; from !== undefined;) {
+      const { journal }: WireInfo = await this.#call("INFO", { journal_from: from });
+      orUndefined(() => history.addLines(journal?.lines ?? ""));
+      from = journal?.next;
+    }
+    return orUndefined(() => history.list()) ?? [];
   }
 
   async #timeoutError(): Promise<HoldfastError> {

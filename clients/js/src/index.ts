@@ -1,5 +1,5 @@
 export { Holdfast } from "./holdfast.js";
-export { HoldfastError, JobFailedError, PermanentError, RetryError } from "./errors.js";
+export { HoldfastError, JobFailedError, PermanentError, RetryError, StepFailedError } from "./errors.js";
 export type { EnqueuedJob, JobHandle, JobInfo } from "./handle.js";
 export type { HoldfastOptions, Middleware } from "./holdfast.js";
 export type { Job } from "./job.js";

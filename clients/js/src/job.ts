@@ -1,16 +1,32 @@
-import { invalid } from "./errors.js";
+import { invalid, type StepFailedError } from "./errors.js";
 import type { Json, Stored } from "./json.js";
-import type { Duration } from "./options.js";
+import type { Duration, StepOptions, WaitOptions } from "./options.js";
 import type { Run } from "./run.js";
 import type { Task } from "./task.js";
 import { encodeHeaders, parseAck, toBytes } from "./wire.js";
 
+/** The job whose end has started a failure task. */
+export interface JobFailure {
+  task: string;
+  seq: number;
+  id?: string;
+  state: "dead" | "cancelled";
+  /** Such as `term`, `nak`, `ack_wait` or `expired`. */
+  reason?: string;
+  /** Its last error. */
+  error?: string;
+  /** The values of its finished steps, and the signals and messages that it has received, by the call's name. */
+  steps: Record<string, unknown>;
+}
+
+type Settled<Value> = { status: "fulfilled"; value: Value } | { status: "rejected"; reason: StepFailedError };
+
 /**
  * The running job, which a handler gets as its second argument.
  *
- * A handler starts from the top in every run. `step`, `sleep`, `waitFor` and `map` are saved under their names, which
- * must be unique in a run, and later runs pass through them. All but `step` may suspend the job: they free the worker,
- * use no attempt, and throw to unwind the handler. Do not call those inside a step's function.
+ * A handler starts from the top in every run. Steps, waits and maps are saved under their names, which must be unique in
+ * a run, and later runs pass through them. Waits and maps may suspend the job, which frees the worker and uses no attempt,
+ * so do not call them inside a step's function. In a workflow their promises then stay pending; in a plain task they throw.
  */
 export class Job {
   readonly #run: Run;
@@ -59,6 +75,11 @@ export class Job {
     return this.#run.headers;
   }
 
+  /** In a task that runs as another's `onFailure`, the job that has failed. */
+  get failure(): JobFailure | undefined {
+    return this.#run.failure;
+  }
+
   /** The last progress that an earlier run has reported. */
   get lastProgress(): string | undefined {
     return this.headers["Holdfast-Progress"];
@@ -72,7 +93,7 @@ export class Job {
     return this.#run.signal;
   }
 
-  /** Whether the job is suspended. The error that is then unwinding the handler is no failure, and catching it changes nothing. */
+  /** Whether the job is suspended. The error that then unwinds middleware, or a plain task, is no failure. */
   get suspended(): boolean {
     return this.#run.suspension !== undefined;
   }
@@ -88,9 +109,11 @@ export class Job {
    * a crash just before the save repeats it. Steps may run concurrently.
    *
    * @returns The value as it is read from JSON, in every run.
+   * @throws {StepFailedError} In a workflow, after a `PermanentError` or the last try. Other errors are retried unseen.
    */
-  step<Value>(name: string, work: () => Value | Promise<Value>): Promise<Json<Value>> {
-    return this.#run.steps.step(name, work) as Promise<Json<Value>>;
+  step<Value>(name: string, work: () => Value | Promise<Value>, options?: StepOptions): Promise<Json<Value>> {
+    const steps = options ? this.#run.workflow("a step with options") : this.#run.steps;
+    return steps.step(name, work, options) as Promise<Json<Value>>;
   }
 
   /** Suspends the job for this long, once. */
@@ -106,18 +129,58 @@ export class Job {
     return this.#run.steps.waitFor(name, timeout);
   }
 
+  /** In a workflow, takes the oldest message that `JobHandle.send` has stored for `topic`, or waits for one. */
+  receive<Value = unknown>(name: string, topic: string): Promise<Json<Value>>;
+  /** Returns `undefined` after the timeout. Do not race it, because a loser still takes a message; use `waitForAny`. */
+  receive<Value = unknown>(name: string, topic: string, timeout: Duration | undefined): Promise<Json<Value> | undefined>;
+  receive(name: string, topic: string, timeout?: Duration): Promise<unknown> {
+    return this.#run.workflow("job.receive").receive(name, topic, timeout);
+  }
+
+  /** In a workflow, waits for the first of several signals and messages, and returns its signal's or topic's name. */
+  waitForAny<Value = unknown>(
+    name: string,
+    options: WaitOptions & { timeout?: undefined },
+  ): Promise<{ name: string; value: Json<Value> }>;
+  /** Returns `undefined` after the timeout. */
+  waitForAny<Value = unknown>(name: string, options: WaitOptions): Promise<{ name: string; value: Json<Value> } | undefined>;
+  waitForAny(name: string, options: WaitOptions): Promise<unknown> {
+    return this.#run.workflow("job.waitForAny").waitForAny(name, options);
+  }
+
+  /** Starts a workflow again with new arguments and no saved steps. The job keeps its ID, key and unread messages. */
+  restart(args: unknown): Promise<never> {
+    return this.#run.workflow("job.restart").restart(args);
+  }
+
+  /** In a workflow, runs a job for each item, and returns their failures beside their results, like `Promise.allSettled`. */
+  map<Args, Result, Parsed>(
+    name: string,
+    task: Task<Args, Result, Parsed>,
+    items: readonly NoInfer<Args>[],
+    options: { settled: true },
+  ): Promise<Settled<Stored<Result>>[]>;
   /**
    * Runs a job of `task`, which must be in the same queue, for each item, and suspends this job until all have ended.
    *
    * @returns Their results, in the order of the items.
-   * @throws {JobFailedError} If one has failed. Unless you catch it, this job dies too, and one redrive resumes both.
+   * @throws {StepFailedError} If one has failed. Unless you catch it, this job dies too, and one redrive resumes both.
+   * A plain task gets its cause, the `JobFailedError`.
    */
   map<Args, Result, Parsed>(
     name: string,
     task: Task<Args, Result, Parsed>,
     items: readonly NoInfer<Args>[],
-  ): Promise<Stored<Result>[]> {
-    return this.#run.steps.map(name, task.definition, items) as Promise<Stored<Result>[]>;
+    options?: { settled?: false },
+  ): Promise<Stored<Result>[]>;
+  map(
+    name: string,
+    task: Task<unknown, unknown>,
+    items: readonly unknown[],
+    options?: { settled?: boolean },
+  ): Promise<unknown> {
+    const steps = options ? this.#run.workflow("a map with options") : this.#run.steps;
+    return steps.map(name, task.definition, items, options);
   }
 
   /**
@@ -126,7 +189,7 @@ export class Job {
    * @throws {JobFailedError} If one has failed, and the join has `runOnFailure`.
    */
   results<Args, Result, Parsed>(task: Task<Args, Result, Parsed>): Promise<Stored<Result>[]> {
-    return this.#run.steps.joined(task.definition) as Promise<Stored<Result>[]>;
+    return this.#run.joined(task.definition) as Promise<Stored<Result>[]>;
   }
 
   /** Ends this run, and runs the job again after `delay` without using an attempt. Unlike `sleep`, it does so every time. */

@@ -50,6 +50,19 @@ export interface EnqueueOptions extends TaskOptions {
   runOnFailure?: boolean | undefined;
 }
 
+/** How a workflow's step is retried. By default it follows the job's `maxAttempts` and `backoff`. */
+export interface StepOptions extends Pick<TaskOptions, "backoff"> {
+  /** After this many failed tries the step throws a `StepFailedError`. */
+  attempts?: number | undefined;
+}
+
+/** The events that end a wait. */
+export interface WaitOptions {
+  signals?: readonly string[] | undefined;
+  topics?: readonly string[] | undefined;
+  timeout?: Duration | undefined;
+}
+
 const UNITS: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, μs: 1e-3, ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
 const SPAN = /(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d)/g;
 const PRIORITIES: Record<string, number> = { low: 1, normal: 4, high: 7, urgent: 9 };

@@ -3,8 +3,15 @@ import { invalid } from "./errors.js";
 import { JobHandle, type JobRef } from "./handle.js";
 import type { Schema } from "./json.js";
 import type { TaskOptions } from "./options.js";
-import { Definition, type Handler, Task } from "./task.js";
+import { Definition, type DefinitionOptions, type Handler, Task } from "./task.js";
 import { Worker, type WorkOptions } from "./worker.js";
+
+interface Options<Args> extends TaskOptions {
+  /** A task of this queue that runs once if a job dies, expires or is cancelled. It gets its arguments, and `job.failure`. */
+  onFailure?: { name: string; enqueue: (args: NoInfer<Args>) => unknown } | Task<void, unknown> | undefined;
+}
+
+type AnyHandler = Handler<unknown, unknown>;
 
 /** A job queue. Get one from `Holdfast.queue`. */
 export class Queue {
@@ -29,7 +36,7 @@ export class Queue {
    */
   task<Args, Result = unknown, Parsed = Args>(
     name: string,
-    options: TaskOptions & { schema: Schema<Args, Parsed> },
+    options: Options<Args> & { schema: Schema<Args, Parsed> },
     handler?: Handler<Parsed, Result>,
   ): Task<Args, Result, Parsed>;
   /**
@@ -40,19 +47,40 @@ export class Queue {
    */
   task<Args = void, Result = unknown>(
     name: string,
-    options?: TaskOptions & { schema?: undefined },
+    options?: Options<Args> & { schema?: undefined },
     handler?: Handler<Args, Result>,
   ): Task<Args, Result>;
-  task(
+  task(name: string, second?: AnyHandler | DefinitionOptions, third?: AnyHandler): Task<unknown, unknown> {
+    return this.#define("task", name, second, third);
+  }
+
+  /**
+   * Defines a workflow: a task whose handler behaves as if it ran once, without interruption. Each run sees the same
+   * values and failures of its steps and waits, in the same order. Its workers need Holdfast 0.5.0.
+   */
+  workflow<Args = void, Result = void>(name: string, handler: Handler<Args, Result>): Task<Args, Result>;
+  /** Defines a workflow whose arguments are checked by a Standard Schema. */
+  workflow<Args, Result = unknown, Parsed = Args>(
     name: string,
-    second: Handler<unknown, unknown> | (TaskOptions & { schema?: Schema<unknown, unknown> | undefined }) = {},
-    third?: Handler<unknown, unknown>,
-  ): Task<unknown, unknown> {
+    options: Options<Args> & { schema: Schema<Args, Parsed> },
+    handler?: Handler<Parsed, Result>,
+  ): Task<Args, Result, Parsed>;
+  /** Defines a workflow with defaults for its jobs. `maxAttempts` and `backoff` also apply to each of its steps. */
+  workflow<Args = void, Result = unknown>(
+    name: string,
+    options?: Options<Args> & { schema?: undefined },
+    handler?: Handler<Args, Result>,
+  ): Task<Args, Result>;
+  workflow(name: string, second?: AnyHandler | DefinitionOptions, third?: AnyHandler): Task<unknown, unknown> {
+    return this.#define("workflow", name, second, third);
+  }
+
+  #define(kind: "task" | "workflow", name: string, second: AnyHandler | DefinitionOptions = {}, third?: AnyHandler) {
     if (typeof second === "function" && third !== undefined) {
-      throw invalid(`the options of task ${name} must come before its handler: task(name, options, handler)`);
+      throw invalid(`the options of ${kind} ${name} must come before its handler: ${kind}(name, options, handler)`);
     }
     const [options, handler] = typeof second === "function" ? [{}, second] : [second, third];
-    const task = new Task(new Definition(this.#state, name, options));
+    const task = new Task(new Definition(this.#state, name, options, kind === "workflow"));
     return handler ? task.handle(handler) : task;
   }
 

@@ -24,6 +24,13 @@ export interface Declared {
   ack_wait: number;
   max_batch?: number;
   max_expires?: number;
+  workflows?: boolean;
+  failure_tasks?: Record<string, FailureTask>;
+}
+
+export interface FailureTask {
+  task: string;
+  headers?: Record<string, string>;
 }
 
 /** Reports whether an error comes from a leader change or overload. */
@@ -39,6 +46,9 @@ export function toError({ err_code: code, description }: ApiError, queue: string
     if (description.includes("differs only in case")) return new HoldfastError("no_queue", description);
     const remedy = `check the name, which is case-sensitive, or run "holdfast queue add ${queue}"`;
     return new HoldfastError("no_queue", `there is no queue ${queue}; ${remedy}`);
+  }
+  if (/unknown field "topic"|feature level 12/.test(description)) {
+    return new HoldfastError("too_old", `this request needs Holdfast 0.5.0 or later on every node: ${description}`);
   }
   if (TOO_OLD.test(description)) {
     return new HoldfastError("too_old", `this library needs Holdfast 0.4.0 or later on every node: ${description}`);

@@ -1,13 +1,31 @@
 // One run of a handler, from its delivery to its outcome. Workers and the test client share it.
 import { type QueueState, through } from "./client.js";
-import { describe, type ErrorCode, HoldfastError, messageOf, PermanentError, RetryError } from "./errors.js";
-import { Job } from "./job.js";
+import {
+  describe,
+  type ErrorCode,
+  hasFailedStep,
+  HoldfastError,
+  invalid,
+  messageOf,
+  orPermanent,
+  PermanentError,
+  RetryError,
+  Suspension,
+} from "./errors.js";
+import { Job, type JobFailure } from "./job.js";
 import { fromJson, toJson, UndeclaredKeys, validate } from "./json.js";
 import { toSpan } from "./options.js";
+import { decodeResult, readBatch, toJobError } from "./results.js";
 import { Steps } from "./steps.js";
 import type { Definition } from "./task.js";
 import type { StopCause } from "./thread/protocol.js";
-import { decodeHeaders, type Headers, RETURN } from "./wire.js";
+import { CANCELLED, decodeHeaders, fromBase64, type Headers, LEASE_LOST, OVER_QUOTA, RETURN } from "./wire.js";
+import { History } from "./workflow/history.js";
+import { type Host, systemClock } from "./workflow/host.js";
+import { Journal, readPage } from "./workflow/journal.js";
+import { outsideHandler, Workflow } from "./workflow/workflow.js";
+
+const QUOTA_PAUSE = 1000;
 
 export interface Delivery {
   /** Identifies the lease to `Leases`. */
@@ -19,8 +37,12 @@ export interface Delivery {
 
 /** Sends the replies of running jobs. */
 export interface Leases {
-  /** Sends a reply until the server answers it. */
-  ask(lease: number, headers: string, body: string): Promise<string>;
+  /** Sends a reply until the server answers it. If it `suspends`, an empty answer ends the lease. */
+  ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string>;
+  /** Sends a reply for a lease that has ended. */
+  replyLate(ack: string, body: string): void;
+  /** Reports a failure that does not end the run. */
+  reportFailure(job: Job, text: string, error: unknown): void;
   /** Adds this header to the lease's next replies. */
   progress(lease: number, header: string): void;
 }
@@ -42,15 +64,37 @@ const STOPS: Record<StopCause, [ErrorCode, string]> = {
   shutdown: ["closed", "the worker is shutting down"],
 };
 
-export class Run {
+/** Returns a header without decoding those of the many jobs that lack it. */
+const rareHeader = ({ headers }: Delivery, name: string) =>
+  headers.includes(name) ? decodeHeaders(headers)[name] : undefined;
+
+function failureOf(delivery: Delivery): Omit<JobFailure, "steps"> | undefined {
+  const header = rareHeader(delivery, "Holdfast-Failure");
+  return header ? (JSON.parse(fromBase64(header)) as JobFailure) : undefined;
+}
+
+/** Returns the task that handles a delivery, or why this worker cannot. */
+export function findHandler(queue: QueueState, task: string, delivery: Delivery): Definition | string {
+  let definition = queue.tasks.get(task);
+  if (!definition) return `unknown task ${JSON.stringify(task)}: this worker has no handler for it`;
+  // The job has ended before any worker declared its failure task.
+  if (failureOf(delivery)?.task === task) definition = definition.onFailure && queue.tasks.get(definition.onFailure.name);
+  if (!definition) return `this worker has no handler for the onFailure of task ${task}`;
+  if (definition.isWorkflow || !rareHeader(delivery, "Holdfast-Journal")) return definition;
+  return `task ${task} has jobs that began as a workflow, but this worker declares it with queue.task`;
+}
+
+export class Run implements Host {
   readonly job = new Job(this);
   readonly queue: QueueState;
   readonly task: string;
   args: unknown;
+  failure: JobFailure | undefined;
+  draining = false;
   /** The error that unwinds the handler, once the job is suspended. */
   suspension: Error | undefined;
   /** Errors that make the job a dead letter if the handler lets them pass. */
-  permanent: Set<unknown> | undefined;
+  #permanent: Set<unknown> | undefined;
   #stopped: { cause: StopCause; error: HoldfastError } | undefined;
   /** A step was refused after the stop, so the job is incomplete even if the handler returns. */
   #interrupted = false;
@@ -58,11 +102,13 @@ export class Run {
   #headers: Headers | undefined;
   #controller: AbortController | undefined;
   #steps: Steps | undefined;
+  #workflow: Workflow | undefined;
 
   constructor(
     private readonly definition: Definition,
     readonly delivery: Delivery,
     readonly leases: Leases,
+    readonly clock = systemClock,
   ) {
     this.queue = definition.queue;
     this.task = definition.name;
@@ -72,8 +118,19 @@ export class Run {
     return (this.#headers ??= decodeHeaders(this.delivery.headers));
   }
 
-  get steps(): Steps {
-    return (this.#steps ??= new Steps(this));
+  get steps(): Steps | Workflow {
+    return this.definition.isWorkflow ? this.workflow("") : (this.#steps ??= new Steps(this));
+  }
+
+  /** Returns the calls of a workflow, for a `feature` that plain tasks lack. */
+  workflow(feature: string): Workflow {
+    if (this.#workflow) return this.#workflow;
+    if (this.definition.isWorkflow) throw outsideHandler();
+    throw new PermanentError(`${feature} needs a workflow; declare ${this.task} with queue.workflow instead of queue.task`);
+  }
+
+  get stopped(): Error | undefined {
+    return this.#stopped?.error;
   }
 
   get signal(): AbortSignal {
@@ -86,6 +143,79 @@ export class Run {
   stop(cause: StopCause): void {
     this.#stopped ??= { cause, error: new HoldfastError(...STOPS[cause]) };
     this.#controller?.abort(this.#stopped.error);
+    this.#workflow?.notify();
+  }
+
+  /** Tells a workflow to start no more steps. */
+  drain(): void {
+    this.draining = true;
+    this.#workflow?.notify();
+  }
+
+  async ask(body: string, suspends = false, headers = ""): Promise<string> {
+    for (;;) {
+      const answer = await this.leases.ask(this.delivery.lease, headers, body, suspends);
+      if (answer === LEASE_LOST || answer === CANCELLED) this.stop(answer === CANCELLED ? "cancelled" : "lost");
+      if (!answer.startsWith(OVER_QUOTA) || this.#stopped) return answer;
+      this.warn(`a step cannot be saved yet, so its job waits: ${answer.slice("-ERR ".length)}`);
+      await new Promise<void>((resolve) => this.clock.after(QUOTA_PAUSE, resolve));
+    }
+  }
+
+  wake(busy: number): void {
+    this.warn("its handler was busy outside a step when its job suspended, so it runs again; move that work into a step");
+    this.leases.replyLate(this.delivery.ack, `+WAKE ${busy}`);
+  }
+
+  warn(message: string): void {
+    this.queue.log.once(`task ${this.task} in queue ${this.queue.name}: ${message}`);
+  }
+
+  reportTry(text: string, error: unknown): void {
+    this.leases.reportFailure(this.job, text, error);
+  }
+
+  async startChildren(name: string, child: Definition, batch: string, items: readonly unknown[]): Promise<void> {
+    const { key, tenant } = this.job;
+    try {
+      if (key !== undefined && key === child.defaults["Holdfast-Key"]) {
+        throw invalid(
+          `its children have their parent's key "${key}", and would wait for it for ever; give them another key`,
+        );
+      }
+      await child.submitBatch(batch, items, tenant, this.delivery.ack);
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error;
+      if (error.code === "rejected" && error.message.includes("lease lost")) {
+        this.stop("lost");
+        this.check();
+      }
+      throw error.code === "invalid" ? new PermanentError(`map "${name}": ${error.message}`) : error;
+    }
+  }
+
+  readBatch(batch: string) {
+    return readBatch(this.queue, batch, this.job.tenant);
+  }
+
+  /** Returns the results of a batch, or nothing while it has pending members. It throws the first failure. */
+  async readResults(batch: string): Promise<unknown[] | undefined> {
+    const { pending, members } = await this.readBatch(batch);
+    if (pending) return undefined;
+    return members.map((member, position) => {
+      if (member.position !== position) throw invalid(`batch ${batch} has no result for item ${position}`);
+      if (member.state === "done") return orPermanent(() => decodeResult(member));
+      const error = toJobError(member);
+      (this.#permanent ??= new Set()).add(error);
+      throw error;
+    });
+  }
+
+  async joined(member: Definition): Promise<unknown[]> {
+    orPermanent(() => member.checkQueue(this.queue));
+    const { "Holdfast-After": batch, "Holdfast-Empty": empty } = this.headers;
+    if (!batch || batch.includes(",")) throw new PermanentError("job.results needs a job that is the join of a fanOut");
+    return empty === batch ? [] : ((await this.readResults(batch)) ?? this.steps.awaitJoin(batch));
   }
 
   /** Throws if the job is suspended or was told to stop. */
@@ -98,25 +228,30 @@ export class Run {
 
   /** Runs the handler. It never rejects. */
   async execute(): Promise<Outcome> {
-    const { schema, what, handler } = this.definition;
+    const { schema, what, handler, isWorkflow } = this.definition;
     let value: unknown;
     let failure: Outcome["failure"];
     try {
       this.args = fromJson(this.delivery.payload, what);
       if (schema) this.args = await validate(schema, this.args, what);
     } catch (error) {
-      const invalid = error instanceof HoldfastError && error.code === "invalid";
-      const outcome = this.#fail(invalid ? new PermanentError(error.message) : error);
+      const permanent = error instanceof HoldfastError && error.code === "invalid";
+      const outcome = this.#fail(permanent ? new PermanentError(error.message) : error);
       return error instanceof UndeclaredKeys ? { ...outcome, undeclared: error.message } : outcome;
     }
     try {
       const layers = this.queue.client.aroundRun;
       const { args, job } = this;
-      value = await (layers.length === 0 ? handler!(args, job) : through(layers, job, () => handler!(args, job)));
+      const failed = failureOf(this.delivery);
+      if (failed) this.failure = { ...failed, steps: await this.#readFailedSteps() };
+      const journal = isWorkflow && (await Journal.load(this, this.headers));
+      const handle = () => handler!(args, job);
+      const inner = journal ? () => this.#runWorkflow(journal, handle) : handle;
+      value = await (layers.length === 0 ? inner() : through(layers, job, inner));
     } catch (error) {
       failure = { error };
     }
-    if (this.#steps) await this.#steps.settled();
+    if (this.#steps) await this.#steps.settled(!failure);
     if (this.suspension) return { headers: "", body: "" };
     if (failure || this.#interrupted) return this.#fail(failure ? failure.error : this.#stopped?.error);
     try {
@@ -125,6 +260,21 @@ export class Run {
     } catch (error) {
       return this.#fail(new PermanentError(messageOf(error)));
     }
+  }
+
+  async #readFailedSteps(): Promise<Record<string, unknown>> {
+    const history = new History();
+    for (let from = 0, added = 1; added > 0; from += added) added = await readPage(this, history, `+READ ${from} failure`);
+    return history.values();
+  }
+
+  /** The handler of a suspended workflow never returns, but the middleware around it must. */
+  async #runWorkflow(journal: Journal, handler: () => unknown): Promise<unknown> {
+    if (this.suspension) throw this.suspension;
+    const ending = await (this.#workflow = new Workflow(this, journal, this.definition)).run(handler);
+    if ("value" in ending) return ending.value;
+    this.#interrupted = this.#stopped !== undefined;
+    throw "error" in ending ? ending.error : (this.suspension = new Suspension());
   }
 
   #fail(error: unknown): Outcome {
@@ -143,7 +293,7 @@ export class Run {
     } catch (badDelay) {
       error = new HoldfastError("invalid", messageOf(badDelay), { cause: error });
     }
-    const verb = error instanceof PermanentError || this.permanent?.has(error) ? "+TERM" : "-NAK";
+    const verb = error instanceof PermanentError || this.#permanent?.has(error) || hasFailedStep(error) ? "+TERM" : "-NAK";
     return { headers, body: `${verb} ${describe(error).slice(0, 8192)}`, failure: { error } };
   }
 }

@@ -1,13 +1,12 @@
-// The steps of one run, and the checkpoint that holds them.
-import { platform } from "./client.js";
-import { HoldfastError, invalid, JobFailedError, messageOf, PermanentError } from "./errors.js";
-import { decodeResult } from "./handle.js";
+// The steps of a plain task, and the checkpoint that holds them. Those of a workflow are in the directory workflow.
+import { orPermanent, PermanentError, Suspension } from "./errors.js";
 import { fromJson, parse, stringify, toJson } from "./json.js";
 import { type Duration, toSpan } from "./options.js";
 import type { Run } from "./run.js";
+import { stepScope } from "./scope.js";
 import type { Definition } from "./task.js";
 import { abortable } from "./transport.js";
-import { CANCELLED, fromBase64, LEASE_LOST, NO_HISTORY, toBase64, TOO_LARGE } from "./wire.js";
+import { CANCELLED, fromBase64, LEASE_LOST, NO_HISTORY, OVER_QUOTA, toBase64, TOO_LARGE } from "./wire.js";
 
 export interface Step {
   name: string;
@@ -18,17 +17,6 @@ export interface Step {
   count?: number;
 }
 
-/** The reply to RESULTS. */
-export interface ResultPage {
-  pending?: number;
-  results?: { position: number; seq: number; state: string; result?: string; reason?: string; error?: string }[];
-  next?: number;
-}
-
-class Suspension extends Error {
-  override name = "Suspension";
-}
-
 export function decodeCheckpoint(base64: string | undefined): Step[] {
   if (!base64) return [];
   const { steps } = parse(fromBase64(base64)) as { steps: Step[] };
@@ -37,31 +25,6 @@ export function decodeCheckpoint(base64: string | undefined): Step[] {
 }
 
 const ignore = () => {};
-
-let currentScope: object | undefined;
-
-/** Replaces `platform.stepScope` outside Node, where only the test client runs handlers. */
-const untilFirstAwait = {
-  getStore: () => currentScope,
-  run<T>(scope: object, work: () => T): T {
-    const outer = currentScope;
-    currentScope = scope;
-    try {
-      return work();
-    } finally {
-      currentScope = outer;
-    }
-  },
-};
-
-/** Runs `convert`, whose error another attempt would only repeat. */
-function orPermanent<T>(convert: () => T, prefix = ""): T {
-  try {
-    return convert();
-  } catch (error) {
-    throw new PermanentError(prefix + messageOf(error));
-  }
-}
 
 export class Steps {
   /** The JSON of each saved step. It is kept as text, because the handler may change the values that it gets. */
@@ -75,6 +38,8 @@ export class Steps {
   #suspending: Promise<unknown> | undefined;
   /** The names of the steps whose functions are running, by their scope. */
   readonly #entered = new Map<object | undefined, string>();
+  #failed = false;
+  #openWaits = 0;
 
   constructor(private readonly run: Run) {}
 
@@ -127,7 +92,10 @@ export class Steps {
       const batch = saved?.batch ?? crypto.randomUUID();
       const step: Step = { name, kind: "map", state: "starting", batch, count: saved?.count ?? items.length };
       if (saved?.state === "waiting") {
-        const results = await this.#results(batch);
+        const results = await this.run.readResults(batch).catch((error: unknown) => {
+          this.#failed = true;
+          throw error;
+        });
         if (results) return results;
       } else if (step.count !== items.length) {
         throw new PermanentError(
@@ -136,25 +104,21 @@ export class Steps {
       } else {
         await this.#work(async () => {
           if (!saved) await this.#save(step);
-          await this.#startChildren(name, child, batch, items);
+          await this.run.startChildren(name, child, batch, items);
         });
       }
       return this.#suspend(`+WAIT ${batch}`, { ...step, state: "waiting" }) as Promise<never>;
     });
   }
 
-  async joined(member: Definition): Promise<unknown[]> {
-    orPermanent(() => member.checkQueue(this.run.queue));
-    const { "Holdfast-After": batch, "Holdfast-Empty": empty } = this.run.headers;
-    if (!batch || batch.includes(",")) throw new PermanentError("job.results needs a job that is the join of a fanOut");
-    const results = empty === batch ? [] : await this.#results(batch);
-    if (results) return results;
+  awaitJoin(batch: string): Promise<never> {
     this.#checkOutsideStep("job.results");
     return this.#suspend(`+WAIT ${batch}`) as Promise<never>;
   }
 
   /** Waits for the calls that the handler has left behind, so that their values are saved. */
-  async settled(): Promise<void> {
+  async settled(succeeded: boolean): Promise<void> {
+    if (succeeded) this.#checkFailure();
     while (this.#calls.size > 0) await Promise.all(this.#calls);
   }
 
@@ -170,10 +134,22 @@ export class Steps {
       if (saved && saved.kind !== kind) {
         throw new PermanentError(`"${name}" was saved as a ${saved.kind} and is now a ${kind}; give it a new name`);
       }
-      if (kind !== "step") this.#checkOutsideStep(`"${name}"`);
-      return body(saved);
+      this.#checkFailure();
+      if (kind === "step") return body(saved);
+      this.#checkOutsideStep(`"${name}"`);
+      if (++this.#openWaits > 1) this.#advise();
+      return body(saved).finally(() => this.#openWaits--);
     };
     return track(this.#calls, call());
+  }
+
+  #checkFailure(): void {
+    if (this.#failed) this.#advise();
+  }
+
+  #advise(): void {
+    const risk = "its handler continues after a failed step or opens two waits at once, which a task cannot replay reliably";
+    this.run.warn(`${risk}; declare it with queue.workflow`);
   }
 
   #span(duration: Duration, what: string): string {
@@ -191,7 +167,10 @@ export class Steps {
     const scope = {};
     this.#entered.set(scope, name);
     try {
-      return await (platform.stepScope ?? untilFirstAwait).run(scope, work);
+      return await stepScope().run(scope, work);
+    } catch (error) {
+      this.#failed = true;
+      throw error;
     } finally {
       this.#entered.delete(scope);
     }
@@ -199,7 +178,7 @@ export class Steps {
 
   /** A suspension waits for all running steps, so one inside a step would wait for itself. */
   #checkOutsideStep(what: string): void {
-    const step = this.#entered.get((platform.stepScope ?? untilFirstAwait).getStore());
+    const step = this.#entered.get(stepScope().getStore());
     if (step === undefined) return;
     throw new PermanentError(`${what} cannot suspend the job inside step "${step}"; move it out of the step`);
   }
@@ -221,7 +200,7 @@ export class Steps {
     this.run.check();
     const sent = this.#save(step, body).then((answer) => {
       if (answer !== "") return answer;
-      throw (this.run.suspension = new Suspension("the job is suspended, and continues in a later run"));
+      throw (this.run.suspension = new Suspension());
     });
     this.#suspending = sent.catch(ignore).then(() => (this.#suspending = undefined));
     return sent;
@@ -230,10 +209,10 @@ export class Steps {
   /** Sends a reply with the checkpoint that includes `step`, and returns the server's answer. */
   #save(step: Step | undefined, body = "+WPI"): Promise<string> {
     const answered = this.#line.then(async () => {
-      const { leases, delivery } = this.run;
       const next = step && new Map(this.#checkpoint()).set(step.name, stringify(step));
       const header = next ? `Holdfast-Checkpoint: ${toBase64(`{"steps":[${[...next.values()].join(",")}]}`)}\r\n` : "";
-      const answer = await leases.ask(delivery.lease, header, body);
+      const suspends = body !== "+WPI" && !/^\+SIGNAL \S+ 0s$/.test(body);
+      const answer = await this.run.ask(body, suspends, header);
       if (answer.startsWith("-ERR") && answer !== "-ERR no signal")
         this.#refused(answer, step ? `step "${step.name}"` : body);
       if (next) this.#saved = next;
@@ -244,10 +223,7 @@ export class Steps {
   }
 
   #refused(answer: string, what: string): never {
-    if (answer === LEASE_LOST || answer === CANCELLED) {
-      this.run.stop(answer === CANCELLED ? "cancelled" : "lost");
-      this.run.check();
-    }
+    if (answer === LEASE_LOST || answer === CANCELLED || answer.startsWith(OVER_QUOTA)) this.run.check();
     const [kind = ""] = answer.split(":");
     const limit = answer.slice(kind.length);
     const causes: Record<string, string> = {
@@ -255,40 +231,6 @@ export class Steps {
       [NO_HISTORY]: `steps need a history; run "holdfast queue edit ${this.run.queue.name} --history"`,
     };
     throw new PermanentError(`${what} cannot be saved: ${causes[kind] ?? `the server replied "${answer}"`}`);
-  }
-
-  async #startChildren(name: string, child: Definition, batch: string, items: readonly unknown[]): Promise<void> {
-    try {
-      await child.submitBatch(batch, items, this.run.job.tenant, this.run.delivery.ack);
-    } catch (error) {
-      if (!(error instanceof HoldfastError)) throw error;
-      if (error.code === "rejected" && error.message.includes("lease lost")) this.#refused(LEASE_LOST, name);
-      throw error.code === "invalid" ? new PermanentError(`map "${name}": ${error.message}`) : error;
-    }
-  }
-
-  /** Returns the results of a batch, or nothing while it has pending members. */
-  async #results(batch: string): Promise<unknown[] | undefined> {
-    const { run } = this;
-    const values: unknown[] = [];
-    for (let from: number | undefined = 0; from !== undefined;) {
-      const page: ResultPage = await run.queue.call("RESULTS", { batch, tenant: run.job.tenant, from });
-      if (page.pending) return undefined;
-      for (const member of page.results ?? []) {
-        if (member.position !== values.length) throw invalid(`batch ${batch} has no result for item ${values.length}`);
-        if (member.state !== "done") {
-          const error = new JobFailedError(member.state === "dead" ? "dead" : "cancelled", {
-            ...member,
-            lastError: member.error,
-          });
-          (run.permanent ??= new Set()).add(error);
-          throw error;
-        }
-        values.push(orPermanent(() => decodeResult(member)));
-      }
-      from = page.next || undefined;
-    }
-    return values;
   }
 }
 

@@ -4,9 +4,11 @@ import { EnqueuedJob, JobHandle, type JobRef } from "./handle.js";
 import type { Job } from "./job.js";
 import { fromJson, type Schema, toJson, validate } from "./json.js";
 import { type EnqueueOptions, type TaskOptions, toHeaders } from "./options.js";
+import type { FailureTask } from "./requests.js";
 import { checkTaskName, encodeHeaders, type Headers, NO_TENANT, toBase64, toBytes } from "./wire.js";
 
 const MAX_NAME = 255;
+const FAILURE_HEADERS = ["Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"];
 
 export type Handler<Args, Result> = (args: Args, job: Job) => Result | Promise<Result>;
 
@@ -156,6 +158,8 @@ function bulkError(task: string, outcomes: PromiseSettledResult<unknown>[]): Hol
   return new HoldfastError(code, `${count}; the first cause: ${messageOf(first)}`, { cause: outcomes, notStored });
 }
 
+export type DefinitionOptions = TaskOptions & { schema?: Schema<unknown, unknown> | undefined; onFailure?: unknown };
+
 /** A job whose arguments are validated and encoded. */
 interface Draft {
   queue: string;
@@ -175,19 +179,39 @@ export class Definition {
   readonly schema: Schema<unknown, unknown> | undefined;
   /** Names the arguments in errors. */
   readonly what: string;
+  readonly onFailure: Definition | undefined;
   handler: Handler<unknown, unknown> | undefined;
   readonly #nameSize: number;
 
   constructor(
     readonly queue: QueueState,
     readonly name: string,
-    { schema, ...options }: TaskOptions & { schema?: Schema<unknown, unknown> | undefined },
+    { schema, onFailure, ...options }: DefinitionOptions,
+    readonly isWorkflow: boolean,
   ) {
     this.what = `the input of task ${checkTaskName(name)}`;
     if (schema && !schema["~standard"]) throw invalid(`the schema of task ${name} does not implement Standard Schema`);
     this.schema = schema;
     this.defaults = toHeaders(options, queue.log.once);
     this.#nameSize = toBytes(name).length;
+    if (onFailure === undefined) return;
+    if (!(onFailure instanceof Task) || onFailure.name === name) {
+      throw invalid(`onFailure of task ${name} must be another task; define it with queue.task or queue.workflow`);
+    }
+    this.onFailure = onFailure.definition;
+    this.onFailure.checkQueue(queue);
+    this.defaults["X-Holdfast-Failure-Task"] = "true";
+    const other = Object.keys(this.onFailure.defaults).find((header) => !FAILURE_HEADERS.includes(header));
+    if (other)
+      queue.log.once(
+        `as onFailure, task ${onFailure.name} uses only maxAttempts, backoff, timeout and priority, not ${other}`,
+      );
+  }
+
+  /** Returns how the server enqueues this task as another's `onFailure`. */
+  asFailureTask(): Required<FailureTask> {
+    const headers = Object.entries(this.defaults).filter(([header]) => FAILURE_HEADERS.includes(header));
+    return { task: this.name, headers: Object.fromEntries(headers) };
   }
 
   checkQueue(other: QueueState): void {

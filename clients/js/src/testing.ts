@@ -2,6 +2,7 @@ import { FakeServer } from "./fake.js";
 import { EnqueuedJob } from "./handle.js";
 import type { Holdfast } from "./holdfast.js";
 import { fromJson, type Json } from "./json.js";
+import { type Duration, toMillis } from "./options.js";
 import type { Task } from "./task.js";
 
 /**
@@ -38,10 +39,18 @@ export class TestClient {
    * middleware and steps as on a worker. Delays and sleeps are skipped, and a `waitFor` without a signal times out.
    * Jobs of a task without a handler stay enqueued, and schedules do not fire. Waiting for a result also runs jobs.
    *
-   * @throws The error of the first job that fails. That job is dead, without retries.
+   * @throws The error of the first job that fails. That job is dead, without retries. A workflow's steps are retried.
    */
   drain(): Promise<void> {
     return this.#server.drain();
+  }
+
+  /**
+   * Lets this much virtual time pass, and runs the jobs that become due, like `drain`. Later deadlines stay open, so a
+   * test can check a waiting workflow and then signal it. `advance(0)` runs only what is ready.
+   */
+  async advance(duration: Duration): Promise<void> {
+    await this.#server.drain(this.#server.now + toMillis(duration, "the time to advance"));
   }
 
   /** Gives the client its real server back. */

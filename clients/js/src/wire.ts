@@ -16,6 +16,7 @@ export const NO_TENANT = "X-Holdfast-No-Tenant";
 export const LEASE_LOST = "-ERR lease lost";
 export const CANCELLED = "-ERR cancelled";
 export const TOO_LARGE = "-ERR too large";
+export const OVER_QUOTA = "-ERR quota";
 export const NO_HISTORY = "-ERR no history";
 /** Returns a job to its queue without using an attempt. */
 export const RETURN = "+SNOOZE 0s";
@@ -26,7 +27,14 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 export const toBytes = (text: string) => encoder.encode(text);
 export const toText = (bytes: Uint8Array) => decoder.decode(bytes);
 
+/** Shortens a text to at most so many bytes. */
+export const cut = (text: string, bytes: number) => text.slice(0, encoder.encodeInto(text, new Uint8Array(bytes)).read);
+
+/** Its base64 is many times faster than the portable one. Edge runtimes lack it. */
+const nodeBuffer = (globalThis as { Buffer?: typeof Buffer }).Buffer;
+
 export function toBase64(text: string): string {
+  if (nodeBuffer) return nodeBuffer.from(text).toString("base64");
   const bytes = toBytes(text);
   let binary = "";
   for (let i = 0; i < bytes.length; i += 8192) binary += String.fromCharCode(...bytes.subarray(i, i + 8192));
@@ -34,6 +42,7 @@ export function toBase64(text: string): string {
 }
 
 export function fromBase64(base64 = ""): string {
+  if (nodeBuffer) return nodeBuffer.from(base64, "base64").toString();
   const binary = atob(base64);
   const bytes = new Uint8Array(binary.length);
   for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i);

@@ -3,7 +3,7 @@ import { platform, type QueueState } from "./client.js";
 import { describe, invalid, messageOf } from "./errors.js";
 import type { Job } from "./job.js";
 import { checkOptions, type Duration, toMillis } from "./options.js";
-import { type Delivery, type Leases, type Outcome, Run } from "./run.js";
+import { type Delivery, findHandler, type Leases, type Outcome, Run } from "./run.js";
 import { register } from "./signals.js";
 import { Exchange } from "./thread/exchange.js";
 import type { Thread } from "./thread/host.js";
@@ -26,7 +26,10 @@ export interface WorkOptions {
   signal?: AbortSignal | undefined;
   /** The name that job info shows. The default is the client's name, or else the host and process ID. */
   name?: string | undefined;
-  /** Serves `/readyz` and `/livez` on `"HOST:PORT"` or `":PORT"`. The workers of one client may share an address. */
+  /**
+   * Serves `/readyz` and `/livez` on `"HOST:PORT"` or `":PORT"`. The workers of one client may share an address.
+   * The default is the variable `HOLDFAST_HEALTH_LISTEN`, and `""` turns the probe off.
+   */
   healthListen?: string | undefined;
   /**
    * By default a worker that cannot recover ends, so that its supervisor replaces it. It kills the process if a handler
@@ -34,7 +37,7 @@ export interface WorkOptions {
    * handlers. With `false`, only its health checks fail.
    */
   exitOnHang?: boolean | undefined;
-  /** Called for each failed attempt, and without `job` for a problem of the worker. Both are also logged. */
+  /** Called for each failed attempt or try of a step, and without `job` for a problem of the worker. Both are also logged. */
   onError?: ((error: unknown, job?: Job) => unknown) | undefined;
 }
 
@@ -68,7 +71,7 @@ export class Worker implements Leases {
     private readonly options: WorkOptions,
   ) {
     checkOptions(options, ["concurrency", "service", "grace", "signal", "name", "healthListen", "exitOnHang", "onError"]);
-    const { concurrency = 10, service, grace = "25s", name, healthListen, exitOnHang = true } = options;
+    const { concurrency = 10, service, grace = "25s", name, exitOnHang = true } = options;
     if (!Number.isInteger(concurrency) || concurrency < 1)
       throw invalid(`concurrency must be 1 or more, not ${concurrency}`);
     if (queue.tasks.size === 0) throw invalid(`queue ${queue.name} has no task with a handler; import them before work()`);
@@ -77,15 +80,18 @@ export class Worker implements Leases {
     this.#thread = queue.client.workerThread();
     this.#exchange = new Exchange();
     this.#loop = loop ??= new LoopReporter();
+    const tasks = [...queue.tasks.values()];
     this.#config = {
       queue: queue.name,
       tenantToken: queue.tenantToken,
       service: service === undefined ? undefined : checkToken("the service", service),
       timeouts: new Map([...queue.tasks].map(([task, { defaults }]) => [task, defaults["Holdfast-Timeout"]])),
+      hasWorkflows: tasks.some((task) => task.isWorkflow),
+      failureTasks: new Map(tasks.flatMap((task) => (task.onFailure ? [[task.name, task.onFailure.asFailureTask()]] : []))),
       concurrency,
       grace: toMillis(grace, "grace", queue.log.once),
       name,
-      healthListen,
+      healthListen: (options.healthListen ?? process.env.HOLDFAST_HEALTH_LISTEN) || undefined,
       exitOnHang,
       worker: this.#id,
       exchange: this.#exchange.memory,
@@ -128,8 +134,16 @@ export class Worker implements Leases {
     await this.#done?.catch(() => {}); // The caller of run gets the error.
   }
 
-  ask(lease: number, headers: string, body: string): Promise<string> {
-    return this.#thread.ask({ op: "ask", worker: this.#id, lease, headers, body });
+  ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string> {
+    return this.#thread.ask({ op: "ask", worker: this.#id, lease, headers, body, suspends });
+  }
+
+  replyLate(ack: string, body: string): void {
+    this.#thread.post({ op: "late", worker: this.#id, ack, body });
+  }
+
+  reportFailure(job: Job, text: string, error: unknown): void {
+    this.#report("error", `job ${job.seq} of task ${job.task} in queue ${job.queue}: ${text}`, error, job);
   }
 
   progress(lease: number, header: string): void {
@@ -144,8 +158,9 @@ export class Worker implements Leases {
         "warn",
         `queue ${this.queue.name}: the worker is shutting down, and waits for its running jobs`,
       );
-    // It waits for its turn, because the job may not have started yet.
+    // These wait for their turn, because a job may not have started yet.
     if (event.op === "stop") return void setImmediate(() => this.#runs.get(event.lease)?.stop(event.cause));
+    if (event.op === "stopping") return void setImmediate(() => this.#runs.forEach((run) => run.drain()));
     if (event.op === "problem")
       return this.#report("warn", `queue ${this.queue.name}: ${event.message}`, new Error(event.message));
     const { fields, tenantToken } = event;
@@ -164,10 +179,8 @@ export class Worker implements Leases {
 
   readonly #start = (task: string, delivery: Delivery): void => {
     if (!this.#exchange.claim(delivery.lease)) return;
-    const definition = this.queue.tasks.get(task);
-    if (!definition) {
-      return this.#putOff(delivery.lease, task, `unknown task ${JSON.stringify(task)}: this worker has no handler for it`);
-    }
+    const definition = findHandler(this.queue, task, delivery);
+    if (typeof definition === "string") return this.#putOff(delivery.lease, task, definition);
     // Once jobs have different timeouts, it matters which of them blocks the event loop.
     if (
       !this.#loop.following &&

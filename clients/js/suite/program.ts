@@ -4,7 +4,7 @@ import { writeSync } from "node:fs";
 import { createServer } from "node:http";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Holdfast, HoldfastError, PermanentError, RetryError } from "@holdfast-mq/client";
+import { Holdfast, HoldfastError, PermanentError, RetryError, StepFailedError } from "@holdfast-mq/client";
 import type { EnqueuedJob, EnqueueOptions, Job, JobHandle, Middleware, Queue, Task } from "@holdfast-mq/client";
 import { TestClient } from "@holdfast-mq/client/testing";
 
@@ -53,6 +53,15 @@ interface Command {
   text: string;
   invalid?: boolean;
   catch?: boolean;
+  workflow?: boolean;
+  on_failure?: boolean;
+  message_id?: string;
+  remote?: boolean;
+  attempts?: number;
+  backoff_ms?: number;
+  topic: string;
+  of?: { signals?: string[]; topics?: string[] };
+  calls: Command[];
 }
 
 const KINDS = [
@@ -85,7 +94,8 @@ function print(line: object): void {
 const succeed = (command: Command, value?: unknown) => print({ id: command.id, ok: value ?? null });
 
 function failure(error: unknown) {
-  const kind = error instanceof HoldfastError && KINDS.includes(error.code) ? error.code : "other";
+  const other = error instanceof StepFailedError ? "step_failed" : "other";
+  const kind = error instanceof HoldfastError && KINDS.includes(error.code) ? error.code : other;
   const not_stored = error instanceof HoldfastError ? error.notStored : undefined;
   return { error: { kind, not_stored, message: error instanceof Error ? error.message : String(error) } };
 }
@@ -146,15 +156,22 @@ async function remote(queue: Queue, value: unknown, job: Job): Promise<unknown> 
   const run = ++lastRun;
   const inbox: { commands: Command[]; wake?: () => void } = { commands: [] };
   runs.set(run, inbox);
-  print({ event: "run", run, seq: job.seq, attempt: job.attempt, value: value ?? null });
+  print({ event: "run", run, seq: job.seq, attempt: job.attempt, value: value ?? null, failure: job.failure });
+  const next = async () => {
+    if (inbox.commands.length === 0) await new Promise<void>((resolve) => (inbox.wake = resolve));
+    return inbox.commands.shift()!;
+  };
+  const remoteStep = async () => {
+    print({ event: "step", run });
+    return end(await next(), job);
+  };
   try {
     for (;;) {
-      if (inbox.commands.length === 0) await new Promise<void>((resolve) => (inbox.wake = resolve));
-      const command = inbox.commands.shift()!;
+      const command = await next();
       if (["return", "fail", "permanent", "snooze", "panic", "await_stop"].includes(command.do))
         return await end(command, job);
       try {
-        succeed(command, await act(queue, command, job));
+        succeed(command, await act(queue, command, job, remoteStep));
       } catch (error) {
         print({ id: command.id, ...failure(error) });
         if (!command.catch) throw error;
@@ -165,14 +182,16 @@ async function remote(queue: Queue, value: unknown, job: Job): Promise<unknown> 
   }
 }
 
-async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
+async function act(queue: Queue, command: Command, job: Job, remoteStep: () => unknown): Promise<unknown> {
   switch (command.do) {
     case "step": {
       let ran = false;
-      const value = await job.step(command.name, () => {
+      const work = () => {
         ran = true;
-        return command.invalid ? NOT_JSON : command.value;
-      });
+        return command.remote ? remoteStep() : command.invalid ? NOT_JSON : command.value;
+      };
+      const { attempts, backoff_ms: backoff } = command;
+      const value = await job.step(command.name, work, (attempts ?? backoff) ? { attempts, backoff } : undefined);
       return { ran, value: value ?? null };
     }
     case "sleep":
@@ -180,6 +199,19 @@ async function act(queue: Queue, command: Command, job: Job): Promise<unknown> {
     case "wait_for": {
       const value = await job.waitFor(command.name, command.ms);
       return { received: value !== undefined, value: value ?? null };
+    }
+    case "receive": {
+      const value = await job.receive(command.name, command.topic, command.ms);
+      return { received: value !== undefined, value: value ?? null };
+    }
+    case "wait_any":
+      return job.waitForAny(command.name, { ...command.of, timeout: command.ms });
+    case "restart":
+      return job.restart(command.args);
+    case "all":
+    case "race": {
+      const calls = command.calls.map((call) => act(queue, call, job, remoteStep));
+      return command.do === "all" ? Promise.all(calls) : Promise.race(calls);
     }
     case "map":
       return job.map(command.name, queue.task<unknown>(command.task), command.items ?? []);
@@ -234,12 +266,14 @@ const HANDLERS: Record<string, (args: { ms: number; count: number; bytes: number
   },
 };
 
-async function define(queue: Queue, names: string[]): Promise<void> {
+async function define(queue: Queue, names: string[], command: Command): Promise<void> {
   const echo: Task<{ value?: unknown } | undefined, unknown> = queue.task("echo");
   if (names.includes("echo")) echo.handle((args) => args?.value);
   if (names.includes("join")) queue.task("join", (_: unknown, job) => job.results(echo));
-  if (names.includes("remote"))
-    queue.task("remote", (args: { value?: unknown } | undefined, job) => remote(queue, args?.value, job));
+  const kind = command.workflow ? "workflow" : "task";
+  const handler = (args: { value?: unknown } | undefined, job: Job) => remote(queue, args?.value, job);
+  const onFailure = command.on_failure ? queue[kind]("undo", handler) : undefined;
+  if (names.includes("remote")) queue[kind]("remote", { onFailure }, handler);
   for (const [name, handler] of Object.entries(HANDLERS)) if (names.includes(name)) queue.task(name, handler);
   if (names.includes("double")) {
     const { z } = await import("zod");
@@ -251,7 +285,7 @@ async function drain(command: Command): Promise<unknown> {
   const holdfast = new Holdfast();
   const test = new TestClient(holdfast);
   const queue = holdfast.queue(command.queue, { tenantToken: command.tenant_token });
-  await define(queue, ["echo", "double", "join", "remote"]);
+  await define(queue, ["echo", "double", "join", "remote"], command);
   const job = await queue.task<unknown>(command.task).enqueue(command.args);
   for (const [name, value] of Object.entries(command.signals ?? {})) await job.signal(name, value);
   await test.drain();
@@ -296,12 +330,14 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
       return job().runNow();
     case "signal":
       return job().signal(command.name, command.value ?? null);
+    case "send":
+      return job().send(command.name, command.value, { id: command.message_id });
     case "schedule":
       return void (await task().schedule(command.name, command.pattern, command.args));
     case "outbox_row":
       return task().outboxRow(command.args, toOptions(command.options));
     case "work":
-      await define(queue(), command.tasks);
+      await define(queue(), command.tasks, command);
       if (command.linger) createServer().listen(0, "127.0.0.1");
       return queue().work({
         concurrency: command.concurrency,

@@ -59,6 +59,8 @@ async function setUp(t: TestContext, exitOnHang = true) {
     tenantToken: undefined,
     service: undefined,
     timeouts,
+    hasWorkflows: false,
+    failureTasks: new Map(),
     concurrency: 4,
     grace: 25_000,
     name: "w",
@@ -141,7 +143,7 @@ test("a lost lease is no failure for a repeated snooze", async (t) => {
   const answers = ["-ERR again", "-ERR lease lost"];
   server.answer = () => answers.shift() ?? "";
   await deliver(1);
-  const answer = consumer.leases.ask(0, "", "+SNOOZE 1s");
+  const answer = consumer.leases.ask(0, "", "+SNOOZE 1s", true);
   await advance(1000);
   assert.equal(await answer, "");
 });

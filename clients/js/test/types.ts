@@ -75,3 +75,17 @@ export async function steps(job: Job): Promise<void> {
   // @ts-expect-error: the items are not the task's arguments
   await job.map("all", remote, [{}]);
 }
+
+export async function workflows(job: Job): Promise<void> {
+  const flow = queue.workflow("flow", { onFailure: ship }, (order: Order & { note: string }) => order.note);
+  typeOf(await flow.job("id").result()).is<string>();
+  queue.task("without-arguments", { onFailure: ping }, (order: Order) => order.number);
+  // @ts-expect-error: the failure task does not take the workflow's arguments
+  queue.workflow("mismatch", { onFailure: remote }, (order: Order) => order.number);
+  typeOf(await job.receive<string>("next", "chat", "1h")).is<string | undefined>();
+  typeOf(await job.waitForAny<number>("next", { topics: ["chat"] })).is<{ name: string; value: number }>();
+  const [first] = await job.map("all", remote, [{ url: "u" }], { settled: true });
+  typeOf(first!.status === "fulfilled" ? first!.value : first!.reason.step).is<string>();
+  typeOf((await flow.job("id").signal("go")).duplicate).is<boolean>();
+  return flow.job("id").signal("go");
+}

@@ -3,6 +3,7 @@ import { hasCode, HoldfastError, invalid, messageOf } from "../errors.js";
 import { call, type Declared } from "../requests.js";
 import { abortable, pause } from "../transport.js";
 import { decodeFields, toText } from "../wire.js";
+import { declare } from "./declare.js";
 import { Downloads } from "./downloads.js";
 import { type Emergency, Hangs } from "./hangs.js";
 import { Leases } from "./leases.js";
@@ -117,6 +118,7 @@ export class Consumer {
   stop(grace = this.config.grace): void {
     this.#graceEnd = Math.min(this.#graceEnd, performance.now() + grace);
     this.#stopping.abort();
+    this.emit({ op: "stopping" });
     this.#update();
   }
 
@@ -172,8 +174,6 @@ export class Consumer {
 
   /** Creates the queue and consumer if they are missing, and reads their settings. Pulling waits for it. */
   async #declare(delay: number): Promise<void> {
-    const { queue, tenantToken, service, timeouts } = this.config;
-    const request = { tenant_token: tenantToken || undefined, service, tasks: service && [...timeouts.keys()] };
     const { signal } = this.#stopping;
     if (this.#declaring) return;
     this.#declaring = true;
@@ -182,7 +182,8 @@ export class Consumer {
         if (delay > 0) await pause(delay);
         signal.throwIfAborted();
         const deadline = performance.now() + 3000;
-        this.#adopt(await abortable(call<Declared>(this.link, "DECLARE", queue, request, { deadline, signal }), signal));
+        const send = (request: object) => call<Declared>(this.link, "DECLARE", this.queue, request, { deadline, signal });
+        this.#adopt(await abortable(declare(this.config, send), signal));
         break;
       } catch (error) {
         if (signal.aborted) break;
@@ -254,6 +255,7 @@ export class Consumer {
         holdfast_coalesce: true,
         holdfast_worker: name,
         holdfast_process: PROCESS,
+        holdfast_workflows: declared.workflows,
       });
       this.#pulls.set(++this.#lastToken, { left: batch, lostAt: performance.now() + expires / 1e6 + PULL_MARGIN });
       this.#inbox!.request(`$JS.API.CONSUMER.MSG.NEXT.${queue}.${declared.consumer}`, this.#lastToken, body);

@@ -95,9 +95,7 @@ export class Leases {
   /** Passes up to `room` delivered jobs to the handlers, and returns the others to the queue. */
   start(fields: string[], room: number): void {
     const excess = fields.splice(4 * room);
-    for (let i = 1; i < excess.length; i += 4) {
-      this.replies.add({ lease: { ack: excess[i]!, progress: "" }, headers: "", body: RETURN, answered() {} });
-    }
+    for (let i = 1; i < excess.length; i += 4) this.replyWithoutLease(excess[i]!, RETURN);
     if (fields.length === 0) return;
     this.listener.emit({ op: "jobs", firstLease: this.#nextId, fields, tenantToken: this.tenantToken });
     const now = performance.now();
@@ -123,16 +121,19 @@ export class Leases {
     }
   }
 
+  replyWithoutLease(ack: string, body: string): void {
+    this.replies.add({ lease: { ack, progress: "" }, headers: "", body, answered() {} });
+  }
+
   progress(id: number, header: string): void {
     const lease = this.#running.get(id);
     if (lease) Object.assign(lease, { progress: header, changed: true });
   }
 
   /** Sends a reply of a running handler, and returns the answer. */
-  ask(id: number, headers: string, body: string): Promise<string> | string {
+  ask(id: number, headers: string, body: string, suspends: boolean): Promise<string> | string {
     const lease = this.#running.get(id);
     if (!lease || lease.ended) return LEASE_LOST;
-    const suspends = body !== "+WPI" && !/^\+SIGNAL \S+ 0s$/.test(body);
     lease.suspending = suspends;
     return new Promise((resolve) => {
       const answered = (answer: string, reply: Pending) => {

@@ -39,7 +39,7 @@ async function answer(call: Call): Promise<unknown> {
       return running.finally(() => consumers.delete(worker));
     }
     case "ask":
-      return consumers.get(call.worker)?.leases.ask(call.lease, call.headers, call.body) ?? LEASE_LOST;
+      return consumers.get(call.worker)?.leases.ask(call.lease, call.headers, call.body, call.suspends) ?? LEASE_LOST;
     case "problem":
       return (await link.problem()) ?? [...consumers.values()].find((consumer) => consumer.problem)?.problem;
     case "close":
@@ -60,6 +60,7 @@ parentPort!.on("message", (message: ToThread) => {
   if (message.op === "collect") consumer?.leases.collect();
   else if (message.op === "finish") consumer?.leases.finish(message.outcomes);
   else if (message.op === "progress") consumer?.leases.progress(message.lease, message.header);
+  else if (message.op === "late") consumer?.leases.replyWithoutLease(message.ack, message.body);
   else if (message.op === "stop") consumer?.stop();
   else consumer?.stop(0);
 });

@@ -1,6 +1,7 @@
 // The messages between the application's thread and the connection thread.
 import type { ErrorCode } from "../errors.js";
 import type { HoldfastOptions } from "../holdfast.js";
+import type { FailureTask } from "../requests.js";
 import type { Request, Sizes } from "../transport.js";
 
 export type ConnectOptions = Omit<HoldfastOptions, "connection" | "middleware" | "logger" | "requestTimeout">;
@@ -13,6 +14,9 @@ export interface ConsumerConfig {
   service: string | undefined;
   /** The tasks that have a handler, each with its timeout if it has one. */
   timeouts: Map<string, string | undefined>;
+  hasWorkflows: boolean;
+  /** The `onFailure` of the tasks that have one. */
+  failureTasks: Map<string, FailureTask>;
   concurrency: number;
   grace: number;
   name: string | undefined;
@@ -37,10 +41,12 @@ export type ConsumerEvent =
   | { op: "jobs"; firstLease: number; fields: string[]; tenantToken: number }
   | { op: "stop"; lease: number; cause: StopCause }
   | { op: "pulse" }
+  /** The shutdown has begun; it has taken long enough to be logged. */
+  | { op: "stopping" }
   | { op: "draining" }
   | { op: "problem"; message: string };
 
-export type Ask = { op: "ask"; worker: number; lease: number; headers: string; body: string };
+export type Ask = { op: "ask"; worker: number; lease: number; headers: string; body: string; suspends: boolean };
 
 /** A message that the thread answers. */
 export type Call =
@@ -50,6 +56,7 @@ export type Call =
 export type Notice =
   | { op: "finish"; worker: number; outcomes: Outcomes }
   | { op: "progress"; worker: number; lease: number; header: string }
+  | { op: "late"; worker: number; ack: string; body: string }
   | { op: "collect" | "stop" | "abort"; worker: number };
 
 export type ToThread = Notice | { op: "call"; id: number; call: Call };

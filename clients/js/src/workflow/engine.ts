@@ -1,0 +1,283 @@
+// Decides what one run of a workflow does next: replay an outcome, save, start steps, ask for events, or suspend.
+//
+// One loop makes all these decisions, and only while the handler is quiet. The handler gets one outcome at a time, after
+// it is saved, so each later run can repeat their order.
+import { RETURN } from "../wire.js";
+import { type Head, isFailure, isOutcome, type Saved } from "./history.js";
+import type { Host } from "./host.js";
+import { BATCH_CHANGED, type Entry, type Journal, parseEvents, type Wait, type WaitEvent } from "./journal.js";
+
+/** How long a run stays before it suspends for waits that may only be the losers of a race. */
+const LINGER = 50;
+/** How often signals, topics and batches are polled while the job cannot suspend, and how often a far deadline is. */
+const POLL = 1000;
+const TIMER_POLL = 60_000;
+/** How long a handler's success waits for the steps that it has left running. */
+const STRAGGLER_TIME = 5000;
+
+/** How a run ends: with the handler's value, an error, or a reply. That is empty if the job is suspended already. */
+export type Ending = { value: unknown } | { error: unknown } | { reply: string } | { restart: string };
+
+/** Settles the promise of a call. */
+export type Deliver = (saved: Saved) => void | Promise<void>;
+
+export interface OpenWait {
+  wait: Wait;
+  /** The entry that begins the wait, until it is appended. */
+  head?: Head;
+  /** Returns the entries that record the event. */
+  ended(event: WaitEvent): Entry[] | Promise<Entry[]>;
+}
+
+export class Engine {
+  readonly #open = new Map<string, Deliver>();
+  /** The calls that began after the last outcome. */
+  readonly #recent = new Set<string>();
+  /** The saved outcomes of open calls, earliest first. */
+  readonly #ready: Saved[] = [];
+  readonly #startable = new Map<string, () => void>();
+  readonly #running = new Set<string>();
+  readonly #waits = new Map<string, OpenWait>();
+  /** The unused events of the last poll. */
+  #events: WaitEvent[] = [];
+  #nextPoll = Infinity;
+  /** The waits were polled after the first pending entry was added. */
+  #polled = false;
+  /** The failures that the handler has seen, and those of them after which it has begun a call. */
+  readonly #seen: Saved[] = [];
+  readonly #acted: Saved[] = [];
+  /** The handler may have promise callbacks to run. */
+  #stirred = true;
+  #lastActive = 0;
+  #ending: Ending | undefined;
+  #asleep = false;
+  #resume: (() => void) | undefined;
+
+  constructor(
+    private readonly host: Host,
+    private readonly journal: Journal,
+  ) {}
+
+  get ended(): boolean {
+    return this.#ending !== undefined;
+  }
+
+  /** Makes the loop decide again. */
+  notify(): void {
+    this.#resume?.();
+  }
+
+  /** Records that the handler has run. If that is after a suspension, it was not waiting for the open waits. */
+  stir(): void {
+    this.#stirred = true;
+    if (this.#asleep) this.host.wake(Math.ceil(this.host.clock.now() - this.#lastActive));
+    this.#asleep = false;
+    this.notify();
+  }
+
+  /** Ends the run, once its running steps are saved. The first ending wins. */
+  end(ending: Ending): void {
+    this.#ending ??= ending;
+    this.stir();
+  }
+
+  /** Ends the run with an error that the handler cannot catch. */
+  abort(error: unknown): void {
+    if (!this.#ending || !("error" in this.#ending)) this.#ending = { error };
+    this.notify();
+  }
+
+  /** Registers a call, and reports whether its outcome is saved. */
+  open(name: string, deliver: Deliver): boolean {
+    this.#open.set(name, deliver);
+    this.#recent.add(name);
+    this.#acted.push(...this.#seen.splice(0));
+    return this.#offer(name);
+  }
+
+  save(entry: Entry): void {
+    if (this.journal.pending.push(this.#offerWhenSaved(entry)) === 1) this.#polled = false;
+    this.notify();
+  }
+
+  saveAndWait(head: Head, value?: string): Promise<void> {
+    return new Promise((resolve, reject) =>
+      this.save({ head, value, settled: (error) => (error ? reject(error) : resolve()) }),
+    );
+  }
+
+  /**
+   * Returns the function that queues `work`. That runs in this call's async context, once the replay has caught up.
+   * The job does not suspend meanwhile.
+   */
+  prepare(name: string, work: () => Promise<void>): () => void {
+    let start: () => void;
+    void new Promise<void>((resolve) => (start = resolve)).then(async () => {
+      try {
+        await work();
+      } catch (error) {
+        this.abort(error);
+      }
+      this.#running.delete(name);
+      this.notify();
+    });
+    return () => this.#startable.set(name, start);
+  }
+
+  wait(open: OpenWait): void {
+    this.#waits.set(open.wait.name, open);
+    // The new wait's event may be older than those that are known.
+    this.#events = [];
+    this.#nextPoll = -Infinity;
+  }
+
+  /** Runs until the ending, and saves all that precedes it. It never rejects. */
+  async run(): Promise<Ending> {
+    try {
+      while (!this.#ending) await this.#advance();
+    } catch (error) {
+      this.abort(error);
+    }
+    await this.#finish();
+    return this.#ending!;
+  }
+
+  #advance(): Promise<unknown> | void {
+    const { host, journal } = this;
+    if (this.#stirred) return this.#awaitQuiet();
+    if (this.#open.size === 0) return this.#idle(Infinity);
+    if (host.stopped) throw host.stopped;
+    if (this.#acted.length > 0) return this.#saveActed();
+    if (this.#ready.length > 0) return this.#deliver(this.#ready.shift()!);
+    if (this.#events.length > 0) return this.#saveEvent(this.#events.shift()!);
+    // An event that came before a step's end must be saved before it.
+    if (journal.pending.length > 0) return this.#polled || this.#waits.size === 0 ? journal.flush() : this.#poll(false);
+
+    const now = host.clock.now();
+    const suspendAt = this.#running.size + this.#startable.size > 0 ? Infinity : this.#lastActive + this.#linger();
+    const pollAt = this.#waits.size > 0 ? Math.min(this.#nextPoll, suspendAt) : Infinity;
+    if (now >= pollAt) return this.#poll(now >= suspendAt);
+    if (host.draining && this.#running.size === 0) return this.end({ reply: RETURN });
+    this.#startSteps(this.#startable.keys());
+    return this.#idle(pollAt - now);
+  }
+
+  async #awaitQuiet(): Promise<void> {
+    const { clock } = this.host;
+    await clock.turn();
+    this.#stirred = false;
+    this.#lastActive = clock.now();
+  }
+
+  async #idle(millis: number): Promise<void> {
+    const cancel =
+      millis === Infinity ? undefined : this.host.clock.after(millis, () => this.notify(), this.#running.size > 0);
+    await new Promise<void>((resolve) => (this.#resume = resolve));
+    cancel?.();
+  }
+
+  #linger(): number {
+    const { history, unreached } = this.journal;
+    const waiting = this.#recent.size > 0 && !history.busyAtEnd && unreached === undefined;
+    return waiting ? 0 : Math.max(LINGER, 2 * history.busy);
+  }
+
+  #offer(name: string): boolean {
+    const saved = this.journal.history.calls.get(name);
+    if (!saved || !isOutcome(saved)) return false;
+    this.#ready.splice(this.#ready.findLastIndex(({ order }) => order < saved.order) + 1, 0, saved);
+    return true;
+  }
+
+  #offerWhenSaved(entry: Entry): Entry {
+    if (isOutcome(entry.head)) entry.settled ??= () => this.#offer(entry.head.name!);
+    return entry;
+  }
+
+  #deliver(saved: Saved): void | Promise<void> {
+    const deliver = this.#open.get(saved.name)!;
+    this.#open.delete(saved.name);
+    this.#recent.clear();
+    this.#stirred = true;
+    if (isFailure(saved) && !saved.acted) this.#seen.push(saved);
+    return deliver(saved);
+  }
+
+  #startSteps(names: Iterable<string>): void {
+    if (this.host.draining || this.host.stopped) return;
+    for (const name of names) {
+      this.#startable.get(name)?.();
+      if (this.#startable.delete(name)) this.#running.add(name);
+    }
+  }
+
+  /** Makes failures final. If a failed child was redriven first, its map waits again, in a new run. */
+  async #saveActed(): Promise<void> {
+    const failures = this.#acted.splice(0);
+    const maps = failures.filter(({ kind }) => kind === "map");
+    const answer = await this.journal.append([
+      {
+        head: { kind: "acted", names: failures.map(({ name }) => name) },
+        effects: { acted: maps.map(({ batch, failed }) => ({ batch, failed })) },
+      },
+    ]);
+    if (!answer.startsWith(BATCH_CHANGED)) return;
+    for (const { name, batch, count } of maps) this.save({ head: { kind: "map", name, state: "waiting", batch, count } });
+    this.#ending = { reply: RETURN };
+  }
+
+  /** Saves one event as the next outcome, so that no message is taken for a handler that ends before it sees it. */
+  async #saveEvent(event: WaitEvent): Promise<void> {
+    const open = this.#waits.get(event.wait)!;
+    this.#waits.delete(event.wait);
+    const entries = await open.ended(event);
+    if (entries.length > 0) await this.journal.append(entries.map((entry) => this.#offerWhenSaved(entry)));
+  }
+
+  async #poll(suspend: boolean): Promise<void> {
+    const { journal, host } = this;
+    const opens = [...this.#waits.values()];
+    const entries = opens.flatMap(({ head }) => (head ? { head } : []));
+    for (const open of opens) open.head = undefined;
+    const waits = () => opens.map(({ wait }) => this.#withDeadline(wait));
+    this.#nextPoll = Infinity;
+    this.#polled = true;
+    const answer = await journal.append(entries, () => `+AWAIT ${JSON.stringify({ suspend, waits: waits() })}`, suspend);
+    if (answer === "") {
+      this.#ending = { reply: "" };
+      this.#asleep = true;
+      return this.#stirred ? this.stir() : undefined;
+    }
+    if (this.#nextPoll === -Infinity) return; // The answer lacks a wait that began meanwhile.
+    const { now, events } = parseEvents(answer);
+    this.#events = events ?? [];
+    let pause = this.#events.length > 0 ? 0 : TIMER_POLL;
+    for (const { until = Infinity, signals, topics, batch } of waits()) {
+      pause = Math.min(pause, Math.max(until - now, 1), (signals ?? topics ?? batch) ? POLL : Infinity);
+    }
+    this.#nextPoll = host.clock.now() + pause;
+  }
+
+  /** Replaces a timeout by its deadline, once that is saved. */
+  #withDeadline(wait: Wait): Wait {
+    const until = this.journal.history.calls.get(wait.name)?.until;
+    return until === undefined ? wait : { ...wait, timeout: undefined, until };
+  }
+
+  async #finish(): Promise<void> {
+    const { host, journal } = this;
+    const abort = (error: unknown) => this.abort(error);
+    const succeeded = () => "value" in this.#ending! || "restart" in this.#ending!;
+    if (succeeded()) this.#acted.push(...this.#seen);
+    if (succeeded() && this.#acted.length > 0) await this.#saveActed().catch(abort);
+    // A missing await must not skip a step.
+    if (succeeded()) this.#startSteps(this.#recent);
+    const deadline = succeeded() ? host.clock.now() + STRAGGLER_TIME : Infinity;
+    while (journal.pending.length + this.#running.size > 0) {
+      const left = deadline - host.clock.now();
+      if (journal.pending.length > 0) await journal.flush().catch(abort);
+      else if (left > 0) await this.#idle(left);
+      else return host.warn(`step "${[...this.#running][0]}" outlasted its handler, and is not saved; await it`);
+    }
+  }
+}

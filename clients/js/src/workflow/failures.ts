@@ -1,0 +1,62 @@
+// Converts between errors and their saved form, and decides about a step's next try.
+import { hasFailedStep, PermanentError, RetryError, StepFailedError, summarize } from "../errors.js";
+import { parse, stringify } from "../json.js";
+import { checkOptions, type StepOptions, toMillis } from "../options.js";
+import type { Warn } from "../log.js";
+import { cut, toBytes } from "../wire.js";
+
+const MAX_MESSAGE = 4096;
+const MAX_FIELDS = 3072;
+
+/** Retry settings in milliseconds. With `attempts` 0 there is no limit. */
+export interface Policy {
+  attempts: number;
+  base: number;
+  max: number;
+}
+
+export function toPolicy(options: StepOptions, warn: Warn): Partial<Policy> {
+  checkOptions(options, ["attempts", "backoff"]);
+  const { attempts, backoff } = options;
+  if (attempts !== undefined && !(Number.isInteger(attempts) && attempts > 0)) {
+    throw new RangeError(`attempts must be 1 or more, not ${attempts}`);
+  }
+  const spans = typeof backoff === "object" ? [backoff.base, backoff.max] : backoff === undefined ? [] : [backoff];
+  const [base, max] = spans.map((span) => toMillis(span, "backoff", warn));
+  return { attempts, base, max };
+}
+
+export const isPermanent = (error: unknown) => error instanceof PermanentError || hasFailedStep(error);
+
+/** Returns the pause after a failed try, or nothing if that was the last one. */
+export function retryDelay(error: unknown, tries: number, step: Partial<Policy>, job: Policy): number | undefined {
+  const { attempts = job.attempts, base = job.base, max = Math.max(job.max, step.base ?? 0) } = step;
+  if (attempts > 0 && tries >= attempts) return undefined;
+  if (error instanceof RetryError) return toMillis(error.after, "RetryError.after");
+  return Math.ceil((Math.min(base * 2 ** Math.min(tries - 1, 60), max) * (1 + Math.random())) / 2);
+}
+
+export function encodeError(error: unknown): string {
+  const fields: [string, unknown][] = [];
+  let free = MAX_FIELDS;
+  for (const key of typeof error === "object" && error ? Object.keys(error) : []) {
+    if (["name", "message", "stack", "cause"].includes(key)) continue;
+    try {
+      const json = stringify(Reflect.get(error as object, key));
+      const size = toBytes(`"${key}":${json},`).length;
+      if (size > free) continue;
+      free -= size;
+      fields.push([key, parse(json)]);
+    } catch {
+      // A field such as a socket is not JSON, and is left out.
+    }
+  }
+  const { type, message } = summarize(error);
+  return stringify({ type, message: cut(message, MAX_MESSAGE), fields: Object.fromEntries(fields) });
+}
+
+export function decodeError(step: string, json: string): StepFailedError {
+  const { type, message, fields } = parse(json) as { type: string; message: string; fields?: Record<string, unknown> };
+  // The original stack is in the job's errors. This one would only show the library.
+  return new StepFailedError(step, Object.assign(new Error(message), { name: type, stack: `${type}: ${message}` }), fields);
+}

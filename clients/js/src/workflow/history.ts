@@ -1,0 +1,122 @@
+// The entries of a journal, and the state that they add up to.
+import { fromJson, parse, stringify } from "../json.js";
+import { decodeCheckpoint, type Step } from "../steps.js";
+
+const KINDS = ["step", "sleep", "signal", "receive", "any", "map"] as const;
+export type Kind = (typeof KINDS)[number];
+
+export interface Head {
+  kind: Kind | "acted" | "quarantined" | "redrive" | "forget" | "wake" | "busy" | "checkpoint";
+  name?: string;
+  state?: string;
+  tries?: number;
+  took?: number;
+  ms?: number;
+  until?: number;
+  signal?: string;
+  topic?: string;
+  signals?: readonly string[];
+  topics?: readonly string[];
+  batch?: string;
+  count?: number;
+  failed?: number;
+  names?: string[];
+  error?: string;
+}
+
+/** The latest entry of a call. */
+export interface Saved extends Head {
+  name: string;
+  /** It stays JSON, because the handler may change the values that it gets. */
+  value: string;
+  order: number;
+  /** The lists of a map's failures that did not fit into `value`. */
+  parts?: string[];
+  acted?: boolean;
+}
+
+export const isOutcome = ({ state }: Head) => state === "done" || state === "failed" || state === "timeout";
+export const isFailure = ({ state, failed }: Head) => state === "failed" || (state === "done" && Boolean(failed));
+
+export class History {
+  readonly calls = new Map<string, Saved>();
+  /** The longest time that the handler was busy outside a step, and whether it was so after the last outcome. */
+  busy = 0;
+  busyAtEnd = false;
+  #order = 0;
+
+  constructor(checkpoint?: string) {
+    this.#addCheckpoint(decodeCheckpoint(checkpoint));
+  }
+
+  /** Adds lines as the server returns them, and returns their number. */
+  addLines(text: string): number {
+    const lines = text.split("\n").slice(0, -1);
+    for (const line of lines) {
+      const [time, head = "", ...value] = line.split("\t");
+      this.add(JSON.parse(head) as Head, value.join("\t"), Number(time));
+    }
+    return lines.length;
+  }
+
+  add(head: Head, value: string, time: number): void {
+    const { kind, name = "", state, ms } = head;
+    const before = this.calls.get(name);
+    if (KINDS.includes(kind as Kind)) {
+      if (state === "part") return this.#change(name, { parts: [...(before?.parts ?? []), value] });
+      const parts = isOutcome(head) ? before?.parts : undefined;
+      const until = ms === undefined ? undefined : time + ms;
+      this.calls.delete(name); // The map stays in the journal's order.
+      this.calls.set(name, { name, value, order: this.#order++, parts, until, ...head });
+      if (isOutcome(head)) this.busyAtEnd = false;
+    } else if (kind === "acted") for (const failed of head.names ?? []) this.#change(failed, { acted: true });
+    else if (kind === "wake") this.#change(name, { until: head.until });
+    else if (kind === "forget") this.calls.delete(name);
+    else if (kind === "redrive") this.#dropFailures();
+    else if (kind === "busy") [this.busy, this.busyAtEnd] = [Math.max(this.busy, ms ?? 0), true];
+    else if (kind === "checkpoint") this.#addCheckpoint((parse(value) as { steps?: Step[] }).steps ?? []);
+  }
+
+  outcomes(): Saved[] {
+    return [...this.calls.values()].filter(isOutcome);
+  }
+
+  /** Returns the values of the finished steps and waits. */
+  values(): Record<string, unknown> {
+    const done = this.outcomes().filter(({ kind, state }) => state === "done" && kind !== "map" && kind !== "sleep");
+    return Object.fromEntries(done.map(({ name, value }) => [name, fromJson(value, name)]));
+  }
+
+  /** Lists the calls for job info. A finished job's record has `#` and a size in place of a large value. */
+  list(): Step[] {
+    return Array.from(this.calls.values(), ({ name, kind, state, value }) => ({
+      name,
+      kind: kind === "step" || kind === "sleep" || kind === "map" ? kind : "signal",
+      state,
+      value: value.startsWith("#") ? undefined : fromJson(value, name),
+    }));
+  }
+
+  #change(name: string, fields: Partial<Saved>): void {
+    const saved = this.calls.get(name);
+    if (saved) Object.assign(saved, fields);
+  }
+
+  #dropFailures(): void {
+    for (const [name, saved] of this.calls) {
+      if (saved.acted || !(isFailure(saved) || saved.state === "retrying")) continue;
+      if (saved.kind === "map") this.#change(name, { state: "waiting", value: "", parts: [] });
+      else this.calls.delete(name);
+    }
+  }
+
+  /** A task runs again only after its wait has ended, so a signal for which it was waiting is `due`. */
+  #addCheckpoint(steps: Step[]): void {
+    for (const { value, state = "done", ...step } of steps) {
+      const head: Head = { ...step, state };
+      if (state === "received") Object.assign(head, { state: "done", signal: step.name });
+      if (state === "waiting" && step.kind === "signal") head.state = "due";
+      this.add(head, value === undefined ? "" : stringify(value), 0);
+    }
+  }
+}

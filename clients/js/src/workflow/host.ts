@@ -1,0 +1,41 @@
+// Everything that the workflow engine needs from outside.
+import type { Member } from "../results.js";
+import type { Definition } from "../task.js";
+
+export interface Clock {
+  now(): number;
+  /** Starts a timer, and returns the function that cancels it. The test client counts the time that passes `besideStep`. */
+  after(millis: number, callback: () => void, besideStep?: boolean): () => void;
+  /** Resolves when all promise callbacks have run. */
+  turn(): Promise<void>;
+}
+
+// These are the real timers even if the application's tests replace them later.
+const { setTimeout, clearTimeout, setImmediate = setTimeout } = globalThis;
+
+export const systemClock: Clock = {
+  now: performance.now.bind(performance),
+  after(millis, callback) {
+    const timer = setTimeout(callback, Math.ceil(millis));
+    return () => clearTimeout(timer);
+  },
+  turn: () => new Promise((resolve) => setImmediate(resolve)),
+};
+
+/** One run of a job, on a worker or in the test client. */
+export interface Host {
+  readonly clock: Clock;
+  /** Why the handler must stop, if it must. */
+  readonly stopped: Error | undefined;
+  /** The worker is shutting down, and lets running steps finish. */
+  readonly draining: boolean;
+  /** Sends a reply, and returns its answer. After a cancel or a lost lease, `stopped` is set. */
+  ask(body: string, suspends?: boolean): Promise<string>;
+  /** Makes the job ready that this run has suspended. */
+  wake(busy: number): void;
+  startChildren(name: string, child: Definition, batch: string, items: readonly unknown[]): Promise<void>;
+  readBatch(batch: string): Promise<{ pending: boolean; members: Member[] }>;
+  reportTry(text: string, error: unknown): void;
+  /** Logs a warning once per task. */
+  warn(message: string): void;
+}

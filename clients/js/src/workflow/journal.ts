@@ -1,0 +1,152 @@
+// Reads a job's journal, and appends to it.
+import { orPermanent, PermanentError } from "../errors.js";
+import { CANCELLED, fromBase64, type Headers, LEASE_LOST, NO_HISTORY, TOO_LARGE } from "../wire.js";
+import { type Head, History, isOutcome } from "./history.js";
+import type { Host } from "./host.js";
+
+export const BATCH_CHANGED = "-ERR batch changed";
+/** The characters of one append. An entry above the server's limit travels alone, and so fails alone. */
+const APPEND_SIZE = 64 << 10;
+const FOREIGN = "the job's saved steps were not written by a Holdfast library: ";
+const REMEDIES: Record<string, string> = {
+  [TOO_LARGE]: "too large for the server's max_payload; store large values elsewhere, and return a reference",
+  [NO_HISTORY]: 'workflows need a history; add one with "holdfast queue edit --history"',
+};
+
+/** The changes that the server commits together with an entry. */
+export interface Effects {
+  errors?: string[];
+  take?: { topic: string; seq: number }[];
+  discard?: string[];
+  acted?: { batch?: string; failed?: number }[];
+}
+
+export interface Entry {
+  head: Head;
+  value?: string;
+  effects?: Effects;
+  /** Called when the entry is saved, or cannot be. */
+  settled?: (error?: Error) => void;
+}
+
+export interface Wait {
+  name: string;
+  signals?: readonly string[];
+  topics?: readonly string[];
+  batch?: string;
+  until?: number;
+  timeout?: number;
+  retry?: boolean;
+}
+
+export interface WaitEvent {
+  wait: string;
+  type: "signal" | "message" | "batch" | "timeout";
+  name?: string;
+  seq?: number;
+  time: number;
+  value?: string;
+}
+
+export const parseEvents = (answer: string) =>
+  JSON.parse(answer.slice("+EVENTS ".length)) as { now: number; saved?: number; events?: WaitEvent[] };
+
+/** Adds the page that `request` returns to a history, and returns its number of lines. */
+export async function readPage(host: Host, history: History, request: string): Promise<number> {
+  const answer = await host.ask(request);
+  if (!answer.startsWith("+LINES")) throw host.stopped ?? new Error(`the server replied "${answer}" to ${request}`);
+  return orPermanent(() => history.addLines(answer.slice("+LINES\n".length)), FOREIGN);
+}
+
+export class Journal {
+  /** The entries for the next append. */
+  readonly pending: Entry[] = [];
+  /** The name of the newest outcome of earlier runs, until this run reaches it. */
+  unreached: string | undefined;
+  #progressed = false;
+  #appendSize = APPEND_SIZE;
+
+  private constructor(
+    private readonly host: Host,
+    readonly history: History,
+    private length: number,
+  ) {
+    this.unreached = history.outcomes().at(-1)?.name;
+  }
+
+  static async load(host: Host, headers: Headers): Promise<Journal> {
+    const [count = 0, lines] = headers["Holdfast-Journal"]?.split(" ") ?? [];
+    const history = orPermanent(() => new History(headers["Holdfast-Checkpoint"]), FOREIGN);
+    let length = lines ? orPermanent(() => history.addLines(fromBase64(lines)), FOREIGN) : 0;
+    while (length < Number(count)) {
+      const added = await readPage(host, history, `+READ ${length}`);
+      if (added === 0) throw new Error(`the server returned only ${length} of the journal's ${count} entries`);
+      length += added;
+    }
+    return new Journal(host, history, length);
+  }
+
+  /** Appends the pending entries. */
+  flush(): Promise<string> {
+    return this.append(this.pending);
+  }
+
+  /** Removes entries from a list and appends them, the last ones together with `reply`. It returns the last answer. */
+  async append(list: Entry[], reply = () => "", suspends = false): Promise<string> {
+    for (let left = list.length; ;) {
+      const entries = list.splice(0, Math.min(this.#countFitting(list), left));
+      const last = entries.length === left;
+      const answer = await this.#send(entries, last ? reply() : "", last && suspends);
+      if (answer.startsWith(TOO_LARGE) && entries.length > 1) {
+        this.#appendSize /= 2;
+        list.unshift(...entries);
+        continue;
+      }
+      if (!answer.startsWith(BATCH_CHANGED)) this.#confirm(entries, answer);
+      if (last) return answer;
+      left -= entries.length;
+    }
+  }
+
+  #countFitting(entries: Entry[]): number {
+    let size = 0;
+    for (const [count, { head, value = "", effects }] of entries.entries()) {
+      size += 100 + (head.name?.length ?? 0) + value.length + (effects?.errors?.[0]?.length ?? 0);
+      if (count > 0 && size > this.#appendSize) return count;
+    }
+    return entries.length;
+  }
+
+  async #send(entries: Entry[], reply: string, suspends: boolean): Promise<string> {
+    const progress = !this.#progressed && this.unreached === undefined && entries.some(({ head }) => isOutcome(head));
+    const lists: Record<string, unknown[]> = {};
+    let lines = "";
+    for (const { head, value, effects } of entries) {
+      lines += value ? `${JSON.stringify(head)}\t${value}\n` : `${JSON.stringify(head)}\n`;
+      for (const name in effects) (lists[name] ??= []).push(...effects[name as keyof Effects]!);
+    }
+    const options = { at: this.length, count: entries.length, progress: progress || undefined, ...lists };
+    const body = lines ? `+JOURNAL ${JSON.stringify(options)}\n${lines}${reply}` : reply;
+    const answer = await this.host.ask(body, suspends);
+    if (progress && !answer.startsWith("-ERR")) this.#progressed = true;
+    return answer;
+  }
+
+  /** Adds saved entries to the history, or throws why they were not saved. */
+  #confirm(entries: Entry[], answer: string): void {
+    // The server keeps the steps of a job that has ended, for its failure task.
+    if (!answer.startsWith("-ERR") || answer === CANCELLED || answer === LEASE_LOST) this.length += entries.length;
+    if (answer.startsWith("-ERR")) {
+      const name = entries[0]?.head.name;
+      const what = name === undefined ? "the workflow cannot continue" : `"${name}" cannot be saved`;
+      const error = this.host.stopped ?? new PermanentError(`${what}: ${REMEDIES[answer] ?? answer.slice("-ERR ".length)}`);
+      for (const entry of entries) entry.settled?.(error);
+      throw error;
+    }
+    const time = answer.startsWith("+EVENTS") ? parseEvents(answer).saved! : Number(answer.slice("+SAVED ".length));
+    for (const { head, value = "", settled } of entries) {
+      this.history.add(head, value, time);
+      settled?.();
+    }
+  }
+}

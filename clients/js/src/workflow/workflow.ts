@@ -1,0 +1,311 @@
+// The durable calls of a workflow's handler: what each saves, waits for and returns.
+import { describe, messageOf, orPermanent, PermanentError, StepFailedError } from "../errors.js";
+import { fromJson, toJson } from "../json.js";
+import { checkOptions, type Duration, type StepOptions, toMillis, toSpan, type WaitOptions } from "../options.js";
+import { stepScope } from "../scope.js";
+import type { Definition } from "../task.js";
+import { fromBase64, toBase64 } from "../wire.js";
+import { type Ending, Engine, type OpenWait } from "./engine.js";
+import { decodeError, encodeError, isPermanent, type Policy, retryDelay, toPolicy } from "./failures.js";
+import type { Head, Kind, Saved } from "./history.js";
+import type { Host } from "./host.js";
+import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
+import { MapCall } from "./map.js";
+
+interface StepCall {
+  name: string;
+  work: () => unknown;
+  policy: Partial<Policy>;
+  tries: number;
+}
+
+/** One call of a step's function, with the names of the steps inside it. */
+interface Try {
+  name: string;
+  inner: string[];
+}
+
+const ignore = () => {};
+const never = () => new Promise<never>(ignore);
+
+export const outsideHandler = () =>
+  new PermanentError("only the handler of a workflow can make durable calls, not middleware");
+
+const readStep = ({ name, state, value }: Saved) => (state === "failed" ? decodeError(name, value) : fromJson(value, name));
+
+function readWait({ name, kind, state, signal, topic, value: json }: Saved): unknown {
+  if (kind === "sleep" || state === "timeout") return undefined;
+  const value = fromJson(json, name) ?? null;
+  return kind === "any" ? { name: signal ?? topic, value } : value;
+}
+
+function checkNames(what: string, names: readonly string[] = []): void {
+  if (Array.isArray(names) && names.every((name) => typeof name === "string" && /^[^\s\p{Cc}]+$/u.test(name))) return;
+  throw new TypeError(`${what} must be a list of names without spaces or control characters, not ${JSON.stringify(names)}`);
+}
+
+export class Workflow {
+  readonly #engine: Engine;
+  readonly #used = new Set<string>();
+  readonly #tries = new Set<object | undefined>();
+  readonly #warn = (message: string) => this.host.warn(message);
+  #policy: Promise<string> | undefined;
+
+  constructor(
+    private readonly host: Host,
+    private readonly journal: Journal,
+    private readonly definition: Definition,
+  ) {
+    this.#engine = new Engine(host, journal);
+  }
+
+  /** Runs the handler until it ends or the job suspends. */
+  async run(handler: () => unknown): Promise<Ending> {
+    new Promise((resolve) => resolve(stepScope().run(this, handler))).then(
+      (value) => this.#engine.end({ value }),
+      (error: unknown) => this.#engine.end({ error }),
+    );
+    const ending = await this.#engine.run();
+    const reply = "restart" in ending ? this.#restartReply(ending.restart) : "reply" in ending && ending.reply;
+    if (reply) await this.journal.append([], () => reply, true);
+    return ending;
+  }
+
+  /** Reacts to a change of the host's `stopped` or `draining`. */
+  notify(): void {
+    this.#engine.notify();
+  }
+
+  step(name: string, work: () => unknown, options?: StepOptions): Promise<unknown> {
+    const outer = this.#currentTry();
+    if (outer && !options) return this.#innerStep(outer, name, work);
+    return this.#call("step", name, readStep, (saved) => {
+      if (typeof work !== "function") throw new TypeError("it needs a function; write step(name, () => work(), options)");
+      const step = { name, work, policy: options ? toPolicy(options, this.#warn) : {}, tries: saved?.tries ?? 0 };
+      if (saved) this.#engine.wait(this.#backoff(step));
+      else this.#engine.prepare(name, () => this.#try(step))();
+    });
+  }
+
+  sleep(name: string, duration: Duration): Promise<void> {
+    return this.#wait("sleep", name, { timeout: duration ?? NaN }) as Promise<void>;
+  }
+
+  waitFor(name: string, timeout: Duration | undefined): Promise<unknown> {
+    return this.#wait("signal", name, { signals: [name], timeout });
+  }
+
+  receive(name: string, topic: string, timeout: Duration | undefined): Promise<unknown> {
+    return this.#wait("receive", name, { topics: [topic], timeout });
+  }
+
+  waitForAny(name: string, options: WaitOptions): Promise<unknown> {
+    return this.#wait("any", name, options);
+  }
+
+  map(name: string, child: Definition, items: readonly unknown[], options: { settled?: boolean } = {}): Promise<unknown> {
+    const call = new MapCall(this.#engine, this.host, name, options.settled ?? false);
+    const begin = (saved: Saved | undefined) => {
+      checkOptions(options, ["settled"]);
+      child.checkQueue(this.definition.queue);
+      call.begin(saved, child, [...items]);
+    };
+    return this.#call("map", name, (saved) => call.read(saved), begin);
+  }
+
+  restart(args: unknown): Promise<never> {
+    return this.#end("restart", async () => ({ restart: (await this.definition.draft(args)).payload }));
+  }
+
+  snooze(delay: Duration): Promise<never> {
+    return this.#end("snooze", () => ({ reply: `+SNOOZE ${toSpan(delay, "its delay", this.#warn)}` }));
+  }
+
+  awaitJoin(batch: string): Promise<never> {
+    return this.#end("job.results", () => ({ reply: `+WAIT ${batch}` }));
+  }
+
+  #restartReply(args: string): string {
+    const consumed = new Set(this.journal.history.outcomes().flatMap(({ signal }) => signal ?? []));
+    return `+RESTART ${JSON.stringify({ signals: [...consumed] })}\n${args}`;
+  }
+
+  #currentTry(): Try | undefined {
+    const scope = stepScope().getStore();
+    return this.#tries.has(scope) ? (scope as Try) : undefined;
+  }
+
+  /** Kills the job for a mistake in a call. */
+  #misuse(what: string, cause: unknown): PermanentError {
+    const error = new PermanentError(`${what}: ${messageOf(cause)}`);
+    this.#engine.abort(error);
+    return error;
+  }
+
+  /** Returns the promise for a call that cannot begin. After the run's end it stays pending, so that no `catch` runs. */
+  #refuse(what: string): Promise<never> | undefined {
+    const outer = this.#currentTry();
+    if (outer) {
+      const refusal = Promise.reject(
+        this.#misuse(what, `it cannot wait inside step "${outer.name}"; move it out of the step`),
+      );
+      refusal.catch(ignore);
+      return refusal;
+    }
+    if (this.#engine.ended && !stepScope().getStore()) return Promise.reject(outsideHandler());
+    this.#engine.stir();
+    return this.#engine.ended ? never() : undefined;
+  }
+
+  async #end(what: string, ending: () => Ending | Promise<Ending>): Promise<never> {
+    await this.#refuse(what);
+    try {
+      this.#engine.end(await ending());
+    } catch (error) {
+      this.#misuse(what, error);
+    }
+    return never();
+  }
+
+  /** Checks a name, and returns what is saved under it. */
+  #claim(kind: Kind, name: string): Saved | undefined {
+    const { journal } = this;
+    if (typeof name !== "string" || name === "") throw new TypeError("its first argument must be a name");
+    if (this.#used.has(name)) throw new Error("the name is used twice in one run; in a loop, add the round's number");
+    this.#used.add(name);
+    if (name === journal.unreached) journal.unreached = undefined;
+    const saved = journal.history.calls.get(name);
+    if (saved && saved.kind !== kind) throw new Error(`it was saved as a ${saved.kind}; give it a new name`);
+    return saved;
+  }
+
+  /** Opens a call. `begin` runs unless its outcome is saved, and `read` returns that outcome's value or error. */
+  #call(kind: Kind, name: string, read: (saved: Saved) => unknown, begin: (saved?: Saved) => void): Promise<unknown> {
+    const what = `${kind} "${name}"`;
+    const promise: Promise<unknown> =
+      this.#refuse(what) ??
+      new Promise((resolve, reject) => {
+        const settle = (value: unknown) => {
+          if (!(value instanceof StepFailedError)) return resolve(value);
+          promise.catch(ignore); // The handler may await it later, and the process must not end meanwhile.
+          reject(value);
+        };
+        const deliver = (saved: Saved) => {
+          const value = read(saved);
+          return value instanceof Promise ? value.then(settle) : settle(value);
+        };
+        try {
+          const saved = this.#claim(kind, name);
+          if (!this.#engine.open(name, deliver)) begin(saved);
+        } catch (error) {
+          this.#misuse(what, error);
+        }
+      });
+    return promise;
+  }
+
+  async #try(step: StepCall): Promise<void> {
+    const { clock } = this.host;
+    const { name } = step;
+    const scope: Try = { name, inner: [] };
+    const started = clock.now();
+    let result: unknown;
+    step.tries++;
+    this.#tries.add(scope);
+    try {
+      result = await stepScope().run(scope, step.work);
+    } catch (error) {
+      for (const inner of scope.inner) this.#used.delete(inner);
+      return this.#saveFailure(step, error);
+    } finally {
+      this.#tries.delete(scope);
+    }
+    const took = Math.floor(clock.now() - started) || undefined;
+    this.#engine.save({
+      head: { kind: "step", name, state: "done", tries: step.tries > 1 ? step.tries : undefined, took },
+      value: orPermanent(() => toJson(result, `the value of step "${name}"`)),
+    });
+  }
+
+  async #saveFailure(step: StepCall, error: unknown): Promise<void> {
+    const { host } = this;
+    const { name, tries } = step;
+    const final = host.stopped !== undefined || isPermanent(error) || tries === step.policy.attempts;
+    const answer = final ? undefined : await (this.#policy ??= host.ask("+POLICY"));
+    if (host.stopped) return;
+    const policy = answer && (JSON.parse(answer.slice("+POLICY ".length)) as Policy);
+    const ms = policy ? retryDelay(error, tries, step.policy, policy) : undefined;
+    const text = `step "${name}" failed in try ${tries}: ${describe(error)}`.slice(0, 8192);
+    host.reportTry(text, error);
+    const head: Head = { kind: "step", name, state: ms === undefined ? "failed" : "retrying", tries, ms };
+    const backoff = ms === undefined ? undefined : this.#backoff(step);
+    const settled = backoff && (() => this.#engine.wait(backoff));
+    this.#engine.save({ head, value: encodeError(error), effects: { errors: [text] }, settled });
+  }
+
+  /** Returns the wait before a step's next try. Its deadline is in the journal. */
+  #backoff(step: StepCall): OpenWait {
+    const start = this.#engine.prepare(step.name, () => this.#try(step));
+    const ended = () => {
+      start();
+      return [];
+    };
+    return { wait: { name: step.name, retry: true }, ended };
+  }
+
+  /** Runs a step inside another one. Its value is saved, but its error belongs to the outer step's try. */
+  async #innerStep(outer: Try, name: string, work: () => unknown): Promise<unknown> {
+    const orAbort = <T>(check: () => T): T => {
+      try {
+        return check();
+      } catch (error) {
+        throw this.#misuse(`step "${name}"`, error);
+      }
+    };
+    if (this.host.stopped) throw this.host.stopped;
+    const saved = orAbort(() => this.#claim("step", name));
+    outer.inner.push(name);
+    if (saved?.state === "done") return readStep(saved);
+    const result = await work();
+    const value = orAbort(() => toJson(result, "its value"));
+    await this.#engine.saveAndWait({ kind: "step", name, state: "done" }, value);
+    return fromJson(value, name);
+  }
+
+  #wait(kind: Kind, name: string, options: WaitOptions): Promise<unknown> {
+    return this.#call(kind, name, readWait, (saved) => {
+      checkOptions(options, ["signals", "topics", "timeout"]);
+      const { signals, topics, timeout } = options;
+      checkNames("signals", signals);
+      checkNames("topics", topics);
+      if (!signals?.length && !topics?.length && timeout === undefined)
+        throw new Error("it needs a signal, topic or timeout");
+      if (saved?.state === "waiting") return this.#listen(kind, { name, signals, topics });
+      const ms = saved ? 0 : timeout === undefined ? undefined : toMillis(timeout, "its time", this.#warn);
+      this.#listen(kind, { name, signals, topics, timeout: ms }, { kind, name, state: "waiting", ms, signals, topics });
+    });
+  }
+
+  #listen(kind: Kind, wait: Wait, head?: Head): void {
+    this.#engine.wait({ wait, head, ended: (event) => [this.#toEntry(kind, wait, event)] });
+  }
+
+  /** Returns the outcome of a wait. A value that does not decode is quarantined instead, and the wait continues. */
+  #toEntry(kind: Kind, wait: Wait, { type, name: source = "", seq = 0, value = "" }: WaitEvent): Entry {
+    const { name } = wait;
+    if (type === "timeout") return { head: { kind, name, state: kind === "sleep" ? "done" : "timeout" } };
+    const origin = type === "signal" ? { signal: source } : { topic: source };
+    const effects = type === "signal" ? undefined : { take: [{ topic: source, seq }] };
+    try {
+      const json = fromBase64(value);
+      if (toBase64(json) !== value) throw new TypeError("the value is not UTF-8");
+      fromJson(json, "the value");
+      return { head: { kind, name, state: "done", ...origin }, value: json.replaceAll("\n", " "), effects };
+    } catch (error) {
+      this.host.warn(`a ${type} for "${source}" is not JSON, and is quarantined in its job's timeline; send it again`);
+      this.#listen(kind, wait);
+      const head: Head = { kind: "quarantined", name, ...origin, error: messageOf(error) };
+      return { head, value: JSON.stringify(value), effects: effects ?? { discard: [source] } };
+    }
+  }
+}
