@@ -51,7 +51,7 @@ func (c *Consumer) ServeJobs(source JobSource) {
 	c.jobs = &dispatcher{source: source}
 	if workers, ok := source.(workerSource); ok {
 		c.jobs.workers = workers
-		workers.UsePulls(jobPulls{c})
+		workers.UsePulls(jobPulls{Consumer: c}, jobPulls{Consumer: c, workflows: true})
 	}
 }
 

@@ -21,6 +21,7 @@ type request struct {
 	served    int   // messages delivered
 	noWait    bool
 	coalesce  bool
+	workflows bool
 	worker    string
 	process   uint64
 	workerID  uint64 // see workerID; 0 without a name
@@ -35,6 +36,8 @@ type waiting struct {
 	swept int64  // when dead requests were last looked for
 	ids   uint64 // see request.id
 	shots int    // requests that do not wait
+
+	workflows int // requests that support them
 }
 
 func (w *waiting) at(i int) *request { return &w.ring[(w.head+i)&(len(w.ring)-1)] }
@@ -49,15 +52,20 @@ func (w *waiting) push(r *request) {
 	}
 	w.n++
 	*w.at(w.n - 1) = *r
+	w.count(r, 1)
+}
+
+func (w *waiting) count(r *request, delta int) {
 	if r.noWait {
-		w.shots++
+		w.shots += delta
+	}
+	if r.workflows {
+		w.workflows += delta
 	}
 }
 
 func (w *waiting) pop() {
-	if w.at(0).noWait {
-		w.shots--
-	}
+	w.count(w.at(0), -1)
 	*w.at(0) = request{}
 	w.head = (w.head + 1) & (len(w.ring) - 1)
 	w.n--
@@ -76,9 +84,7 @@ func (w *waiting) keep(f func(*request) bool) {
 	for i := range w.n {
 		r := w.at(i)
 		if !f(r) {
-			if r.noWait {
-				w.shots--
-			}
+			w.count(r, -1)
 			continue
 		}
 		if n != i {
@@ -147,7 +153,7 @@ func (c *Consumer) PullFrom(
 	w.ids++
 	r := request{
 		id: w.ids, reply: reply, origin: origin, batch: q.Batch, bytes: max(q.MaxBytes, 0), expires: Never,
-		received: now, noWait: q.NoWait, group: group, coalesce: q.Coalesce, worker: q.Worker,
+		received: now, noWait: q.NoWait, group: group, coalesce: q.Coalesce, worker: q.Worker, workflows: q.Workflows,
 		process: q.Process,
 	}
 	if q.Expires != 0 {

@@ -8,7 +8,7 @@ import (
 // workerSource is a JobSource that chooses the worker of a delivery.
 type workerSource interface {
 	// UsePulls is called once, before any other method.
-	UsePulls(pulls workerPulls)
+	UsePulls(all workerPulls, supporting workflowPulls)
 	// Pulled reports the arrival of a pull that names its worker.
 	Pulled(worker uint64, now int64)
 }
@@ -21,6 +21,13 @@ type workerPulls = interface {
 	Next() (worker uint64, name string)
 	// Expire makes the pulls of a worker due to end, so that it has to ask again.
 	Expire(worker uint64, now int64)
+}
+
+// workflowPulls are the pulls that announce support for workflows.
+type workflowPulls = interface {
+	workerPulls
+	// Count returns their number, and that of the other pulls.
+	Count() (supporting, others int)
 }
 
 // workerIDBits keeps the ID of a worker short, because every lease stores one.
@@ -50,14 +57,23 @@ func (d *dispatcher) identify(r *request) {
 	}
 }
 
-// jobPulls implements workerPulls.
-type jobPulls struct{ *Consumer }
+// jobPulls implements workerPulls, or with workflows set workflowPulls.
+type jobPulls struct {
+	*Consumer
+
+	workflows bool
+}
+
+func (c jobPulls) Count() (supporting, others int) {
+	w := c.waiting()
+	return w.workflows, w.n - w.workflows
+}
 
 func (c jobPulls) Choose(accept func(worker uint64) bool, now int64) bool {
 	w := c.waiting()
 	for range w.n {
 		switch r := w.at(0); {
-		case now >= r.expires || !accept(r.workerID) || !c.outlet.Room(r.reply, r.origin):
+		case now >= r.expires || c.workflows && !r.workflows || !accept(r.workerID) || !c.outlet.Room(r.reply, r.origin):
 			w.turn()
 		case !c.listening(r.reply, r.origin, r.received):
 			w.pop()

@@ -31,6 +31,8 @@ type NextRequest struct {
 	// Worker is the name that job info shows for the jobs of this request, cut to 255 bytes.
 	// It is the field holdfast_worker.
 	Worker string
+	// Workflows lets a job queue deliver jobs with a journal, and failure jobs. It is the field holdfast_workflows.
+	Workflows bool
 	// Process is a random number that all pulls of one process share. It is the field holdfast_process.
 	Process uint64
 }
@@ -87,6 +89,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Heartbeat time.Duration `json:"idle_heartbeat,omitempty"`
 		Coalesce  bool          `json:"holdfast_coalesce,omitempty"`
 		Worker    string        `json:"holdfast_worker,omitempty"`
+		Workflows bool          `json:"holdfast_workflows,omitempty"`
 		Process   uint64        `json:"holdfast_process,omitempty"`
 	}
 	var req JSApiConsumerGetNextRequest
@@ -102,6 +105,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		HasPriority: true,
 		Priority:    req.PriorityGroup,
 		Coalesce:    req.Coalesce,
+		Workflows:   req.Workflows,
 		Process:     req.Process,
 		Worker:      strings.Clone(strings.ToValidUTF8(req.Worker[:min(len(req.Worker), maxWorkerName)], "")),
 	}, nil

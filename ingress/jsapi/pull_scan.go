@@ -41,6 +41,9 @@ func (q *NextRequest) setScanned(key, value []byte) bool {
 	case `"holdfast_coalesce"`:
 		q.Coalesce = string(value) == "true"
 		return q.Coalesce || string(value) == "false"
+	case `"holdfast_workflows"`:
+		q.Workflows = string(value) == "true"
+		return q.Workflows || string(value) == "false"
 	case `"holdfast_worker"`:
 		q.Worker, ok = scanName(value)
 	default:

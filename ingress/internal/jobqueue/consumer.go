@@ -22,6 +22,8 @@ type jobConsumer struct {
 	rows  *plan.JobRows
 	sched *jobs.Scheduler
 
+	workflowPulls jobs.WorkflowPulls
+
 	changedAt uint64 // tick of the last envelope that changes the scheduler
 	unflushed bool   // in queue.unflushed
 	// An operation of each kind waits for the planner.
@@ -50,7 +52,7 @@ func (j *jobConsumer) env() jobs.Env {
 	return jobs.Env{
 		Rows: j.rows, Pool: j.q.g.indexPool(), Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry,
 		Stopped: func(seq uint64) { j.q.workflows.stopped(seq) }, Requeued: j.noteRequeued, Job: j.q.readJob,
-		Pulls: j.pulls, Processes: j.q.g.processesOf(j.q.st.Row.Account),
+		Pulls: j.pulls, WorkflowPulls: j.workflowPulls, Processes: j.q.g.processesOf(j.q.st.Row.Account),
 	}
 }
 

@@ -58,7 +58,9 @@ func (o *dispatchOp) Done(p *plan.Planner) {
 func (o *dispatchOp) Fail(bool) {}
 
 // UsePulls is called by deliver.Consumer.ServeJobs.
-func (j *jobConsumer) UsePulls(pulls jobs.Pulls) { j.pulls = pulls }
+func (j *jobConsumer) UsePulls(all jobs.Pulls, supporting jobs.WorkflowPulls) {
+	j.pulls, j.workflowPulls = all, supporting
+}
 
 // Pulled is called by the deliver.Consumer for each pull that names its worker.
 func (j *jobConsumer) Pulled(worker uint64, now int64) { j.sched.Pulled(worker, now) }

@@ -9,7 +9,7 @@
 //	Create, Load               a Scheduler for one consumer
 //	Backlog, Index, Indexed    index the jobs that were stored before the consumer was created
 //	Add, Remove, Purge         the stream changed
-//	Peek, Park, Take           deliver a job
+//	Peek, Park, Reserve, Take  deliver a job
 //	Pulled                     a worker is alive
 //	Sent, Return               the delivery has left, or could not
 //	Holds, Unpark              share keys with the other consumers of the queue
@@ -17,6 +17,7 @@
 //	Reviewing, Review          revisit the waiting jobs after a change that affects many
 //	Release, ReleaseAll        end the leases of removed jobs
 //	Ack, Nak, Term, Extend     a worker replied
+//	RestartAttempts            a workflow has made progress
 //	TimedOut                   the worker should stop
 //	Replace, Replaced          a newer job takes the place of one that runs
 //	Grants                     a lease may publish children
@@ -51,6 +52,8 @@
 // before it. A periodic sweep deletes the rows of idle tenants.
 //
 // A lease records its worker. The jobs of a lost worker become suspects, which are kept apart; see lost.go and roster.
+//
+// A job that needs a worker with support for workflows may wait in a reserved lane; see reserve.go.
 //
 // Buckets only serve the counts. Each holds the number of delayed entries that fall due in one second.
 //

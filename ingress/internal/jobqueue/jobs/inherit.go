@@ -65,13 +65,13 @@ func (s *Scheduler) inherited(e *entry) uint8 {
 	return max(own, row.highest())
 }
 
-// inherit chooses the lane of a job that is in none.
+// inherit chooses the ordinary lane of a job that is in none.
 func (s *Scheduler) inherit(e *entry) {
-	if priority := s.inherited(e); priority != e.lane.priority {
+	if priority := s.inherited(e); priority != e.lane.priority || e.lane.reserved {
 		if left := s.lanes[e.lane]; left != nil { // it may just have left that lane
 			s.place(left)
 		}
-		e.lane.priority, e.raised = priority, priority-(e.lane.priority-e.raised)
+		e.lane.priority, e.raised, e.lane.reserved = priority, priority-(e.lane.priority-e.raised), false
 	}
 }
 

@@ -117,8 +117,8 @@ func (s *Scheduler) ReadySince(now int64) int64 {
 	for _, l := range s.lanes {
 		since = min(since, l.due())
 	}
-	for priority := range s.turns {
-		turns := &s.turns[priority]
+	for class := range s.turns {
+		turns := &s.turns[class]
 		p, ok := turns.head, true
 		for i := range min(turns.count, sampledTurns) {
 			if i > 0 {
@@ -128,7 +128,7 @@ func (s *Scheduler) ReadySince(now int64) int64 {
 				break
 			}
 			if tenant, _ := s.get(turns, p); len(tenant) == len(Name{}) {
-				since = min(since, s.storedDue(laneID{Name(tenant), uint8(priority)}))
+				since = min(since, s.storedDue(laneOf(Name(tenant), uint8(class))))
 			}
 		}
 	}

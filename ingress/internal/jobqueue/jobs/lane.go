@@ -3,6 +3,7 @@ package jobs
 type laneID struct {
 	tenant   Name
 	priority uint8
+	reserved bool // see reserve.go
 }
 
 // lane holds the jobs of one priority and tenant. It is in memory while it is resident, and otherwise from its first
@@ -15,7 +16,7 @@ type lane struct {
 	resumedNext    bool
 	// turn is when the lane began to wait, or when its first job falls due. It is zero for an empty lane.
 	turn   pos
-	listed bool // turn is a row in the list of its priority
+	listed bool // turn is a row in the list of its class
 
 	owner   *tenant // set while the lane is resident
 	running int
@@ -89,13 +90,13 @@ func (l *lane) next(now int64) *list {
 	return fresh
 }
 
-// lanePrefixLen is the length of the prefix of a lane's list: kind, tenant, priority and the number of the list.
+// lanePrefixLen is the length of the prefix of a lane's list: kind, tenant, class and the number of the list.
 const lanePrefixLen = 1 + len(Name{}) + 2
 
 func newLane(id laneID) *lane {
 	l := &lane{id: id}
 	for i, list := range [...]*list{&l.fresh, &l.resumed, &l.packed.list} {
-		list.prefix = append(append(append(l.prefixes[i][:0], kindEntry), id.tenant[:]...), id.priority, byte(i))
+		list.prefix = append(append(append(l.prefixes[i][:0], kindEntry), id.tenant[:]...), id.class(), byte(i))
 	}
 	return l
 }
@@ -184,12 +185,12 @@ func (s *Scheduler) place(l *lane) {
 	l.resumedNext = l.resumedNext && !l.empty()
 	turn := s.nextTurn(l)
 	if l.listed && (l.owner != nil || turn != l.turn) {
-		s.remove(&s.turns[l.id.priority], l.turn)
+		s.remove(&s.turns[l.id.class()], l.turn)
 		l.listed = false
 	}
 	l.turn = turn
 	if l.owner == nil && !l.listed && !l.empty() {
-		s.insert(&s.turns[l.id.priority], turn, l.id.tenant[:])
+		s.insert(&s.turns[l.id.class()], turn, l.id.tenant[:])
 		l.listed = true
 	}
 	s.rank(l)
@@ -201,7 +202,7 @@ func (s *Scheduler) rank(l *lane) {
 	switch {
 	case l.owner == nil || l.empty() || s.capped(l.owner):
 	case l.turn.at <= s.clock:
-		to = &s.ready[l.id.priority]
+		to = &s.ready[l.id.class()]
 	default:
 		to = &s.sleeping
 	}

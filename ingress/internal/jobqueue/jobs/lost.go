@@ -213,9 +213,10 @@ func (s *Scheduler) dueTrial() (entry, Status) {
 func (s *Scheduler) chooseWorker(e *entry, draining *workerProcess) Status {
 	r := &s.roster
 	switch {
-	case !e.suspect() && draining == nil && !r.processes.restricted(s.clock), r.choose(e.suspicion, draining, s.clock):
+	case !e.suspect() && draining == nil && !r.processes.restricted(s.clock),
+		r.choose(r.pulls, e.suspicion, draining, s.clock):
 		return Found
-	case !e.suspect() || !r.choose(suspicion{}, draining, s.clock):
+	case !e.suspect() || !r.choose(r.pulls, suspicion{}, draining, s.clock):
 		return Withheld
 	}
 	s.dequeue(e)

@@ -24,6 +24,7 @@ type modelJob struct {
 	resumed       bool
 	backoff       bool
 	snoozed       bool
+	reserved      bool
 	deliveries    uint64
 	reason        Reason
 	inherited     uint8
@@ -31,7 +32,7 @@ type modelJob struct {
 	trial         modelTrial
 }
 
-func (j *modelJob) lane() laneID { return laneID{j.Tenant, max(j.Priority, j.inherited)} }
+func (j *modelJob) lane() laneID { return laneID{j.Tenant, max(j.Priority, j.inherited), j.reserved} }
 
 type modelLease struct {
 	Job
@@ -41,6 +42,7 @@ type modelLease struct {
 	graces                  int
 	deadline                int64
 	cancelled, replaced     bool
+	reserved                bool
 }
 
 func (m *model) overran(l modelLease) bool {
@@ -71,6 +73,7 @@ type model struct {
 	holders                        map[Name]uint64
 	heldByPeer                     map[Name]bool
 	indexing                       bool
+	supported                      bool // a worker that supports workflows is free
 	last                           uint64
 	deliveredConsumer, deliveredTo uint64
 	resumeAt                       int64
@@ -133,7 +136,7 @@ func (m *model) remove(seq uint64, now int64) {
 func (m *model) running(id laneID) (inLane, ofTenant int) {
 	for _, l := range m.leases {
 		if l.Tenant == id.tenant {
-			if ofTenant++; l.Priority == id.priority {
+			if ofTenant++; l.Priority == id.priority && l.reserved == id.reserved {
 				inLane++
 			}
 		}
@@ -143,6 +146,9 @@ func (m *model) running(id laneID) (inLane, ofTenant int) {
 
 func (m *model) endLease(l modelLease, now int64) {
 	m.leases = slices.DeleteFunc(m.leases, func(o modelLease) bool { return o.Seq == l.Seq })
+	if j := m.job(l.Seq); j != nil {
+		j.reserved = false
+	}
 	if _, n := m.running(laneID{tenant: l.Tenant}); n > 0 {
 		return
 	}
@@ -211,7 +217,7 @@ func (m *model) configure(cfg Config, jitter, now int64) {
 	for i := range m.jobs {
 		j := &m.jobs[i]
 		if j.state == queued && j.backoff && j.at > now+int64(m.retryMax(j)+time.Duration(min(j.losses, 1))*maxWindow) {
-			j.at = now + int64(m.backoff(j, jitter))
+			j.at, j.reserved = now+int64(m.backoff(j, jitter)), false
 		}
 	}
 }
@@ -246,7 +252,7 @@ func (m *model) inherit(j *modelJob, now int64) {
 	if j.lane() == was {
 		return
 	}
-	j.resumed, j.at = true, max(j.at, now)
+	j.resumed, j.at, j.reserved = true, max(j.at, now), false
 	if l, ok := m.lanes[was]; ok {
 		l.requeued = now
 		m.lanes[was] = l
@@ -273,7 +279,7 @@ func (m *model) update(now int64) {
 	maps.DeleteFunc(m.lanes, func(id laneID, _ modelLane) bool { return first[id] == 0 })
 	for i := range m.jobs {
 		if j := &m.jobs[i]; j.state == blocked && !m.keyHeld(j) {
-			j.state, j.resumed, j.at = queued, true, max(j.at, now)
+			j.state, j.resumed, j.at, j.reserved = queued, true, max(j.at, now), false
 			m.inherit(j, now)
 		}
 	}
@@ -314,7 +320,7 @@ func (m *model) candidates(now int64) ([]uint64, Status) {
 	}
 	var ready []laneID
 	for id := range m.lanes {
-		if m.paces[id.tenant].next > now {
+		if m.paces[id.tenant].next > now || id.reserved && !m.supported {
 			continue
 		}
 		if _, n := m.running(id); m.head(id, now) != nil && (m.cfg.TenantMaxRunning == 0 || n < m.cfg.TenantMaxRunning) {
@@ -363,7 +369,7 @@ func (m *model) take(j *modelJob, now int64) {
 	leased.Priority = j.lane().priority
 	m.leases = append(m.leases, modelLease{
 		Job: leased, consumerSeq: m.deliveredConsumer, deliveries: j.deliveries,
-		end: now + int64(m.cfg.AckWait), start: now, heard: now, deadline: deadline,
+		end: now + int64(m.cfg.AckWait), start: now, heard: now, deadline: deadline, reserved: j.reserved,
 	})
 	m.lanes[j.lane()] = modelLane{resumedNext: !j.resumed}
 	m.chargeTenant(j.Tenant, now)

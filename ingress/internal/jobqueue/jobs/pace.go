@@ -86,8 +86,8 @@ func (s *Scheduler) refundTenant(l *lease) {
 
 // wakeLanes places the lanes of a tenant whose turns are in the future again, after its pace has changed.
 func (s *Scheduler) wakeLanes(tenant Name) {
-	for priority := range uint8(priorities) {
-		if l := s.lane(laneID{tenant, priority}); l.turn.at > s.clock {
+	for class := range uint8(classes) {
+		if l := s.lane(laneOf(tenant, class)); l.turn.at > s.clock {
 			s.place(l)
 		}
 	}

@@ -67,6 +67,10 @@ func (ps *Processes) remove(p *workerProcess, l *lease) {
 	if p.running--; p.running == 0 {
 		delete(ps.byID, p.id)
 	}
+	ps.removeSuspect(p, l)
+}
+
+func (ps *Processes) removeSuspect(p *workerProcess, l *lease) {
 	if !l.suspect() {
 		return
 	}

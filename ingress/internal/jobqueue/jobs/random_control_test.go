@@ -34,7 +34,7 @@ func (r *trial) moveJob() {
 	if !waits || j.state == queued && j.resumed && max(j.at, due) <= r.now {
 		return
 	}
-	j.at, j.backoff, j.resumed = max(due, r.now), false, true
+	j.at, j.backoff, j.resumed, j.reserved = max(due, r.now), false, true, false
 }
 
 func (r *trial) markCancelled(seq uint64) {

@@ -75,7 +75,8 @@ func (r *trial) step() {
 		{210, r.deliver},
 		{30, r.moveJob},
 		{20, r.inspect},
-		{200, r.reply},
+		{185, r.reply},
+		{15, r.makeProgress},
 		{20, r.movePeer},
 		{20, r.beginOutage},
 		{10, r.releaseKeys},
@@ -190,6 +191,7 @@ func (r *trial) publishJob() {
 }
 
 func (r *trial) deliver() {
+	r.changeFleet()
 	seqs, want := r.m.candidates(r.now)
 	readyAt := r.ReadyAt()
 	if r.workers != nil {
@@ -224,6 +226,9 @@ func (r *trial) deliver() {
 		lane := r.m.lanes[j.lane()]
 		j.state, j.trial, lane.requeued = blocked, modelTrial{}, r.now
 		r.m.lanes[j.lane()] = lane
+		return
+	}
+	if r.reserve(j) {
 		return
 	}
 	d := r.Take(r.jobs[peeked.Seq], r.now)
@@ -330,8 +335,8 @@ func (r *trial) giveBack(d Delivery, l *modelLease, j *modelJob) {
 		return
 	}
 	r.m.refund(l)
-	if isolated := l.isolated; r.m.endAttempt(*l, r.now) != nil {
-		if j.state = queued; isolated {
+	if isolated, reserved := l.isolated, l.reserved; r.m.endAttempt(*l, r.now) != nil {
+		if j.state, j.reserved = queued, reserved; isolated {
 			r.m.offerTrial(j, r.now)
 		}
 		j.deliveries--
@@ -489,7 +494,8 @@ func (r *trial) drain() {
 			r.cancel(deadJobs[0].Seq)
 			r.m.remove(deadJobs[0].Seq, r.now)
 		default:
-			r.expire(time.Duration(max(r.ReadyAt()-r.now, 0)))
+			r.supporting.waiting = []uint64{0}
+			r.expire(min(time.Duration(max(r.ReadyAt()-r.now, 0)), 24*time.Hour))
 		}
 		r.m.update(r.now)
 		r.check()

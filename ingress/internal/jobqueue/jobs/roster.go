@@ -111,8 +111,8 @@ func (r *roster) inTrial(p *workerProcess, now int64) bool {
 }
 
 // chooseIdle chooses the worker of a trial. Unnamed workers cannot be told apart, so they only run one trial at a time.
-func (r *roster) chooseIdle(now int64) bool {
-	return r.pulls.Choose(func(worker uint64) bool {
+func (r *roster) chooseIdle(among Pulls, now int64) bool {
+	return among.Choose(func(worker uint64) bool {
 		if h := r.holders[worker]; h != nil && !h.named() {
 			return !r.inTrial(h.process, now)
 		}
@@ -139,8 +139,8 @@ func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
 }
 
 // choose chooses the worker of a job that is not on trial. draining may be nil.
-func (r *roster) choose(job suspicion, draining *workerProcess, now int64) bool {
-	return r.pulls.Choose(func(worker uint64) bool {
+func (r *roster) choose(among Pulls, job suspicion, draining *workerProcess, now int64) bool {
+	return among.Choose(func(worker uint64) bool {
 		p := r.processes.byID[worker]
 		return !r.processes.drains[worker].byOtherAfter(r, now) &&
 			(p == nil || p != draining && !r.inTrial(p, now) && p.admits(job))

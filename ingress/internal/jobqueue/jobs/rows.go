@@ -60,7 +60,7 @@ func (s *Scheduler) nameKey(kind byte, name Name) []byte {
 }
 
 func (s *Scheduler) laneKey(id laneID) []byte {
-	return append(s.nameKey(kindLane, id.tenant), id.priority)
+	return append(s.nameKey(kindLane, id.tenant), id.class())
 }
 
 func (s *Scheduler) chainKey(key Name, seq uint64) []byte {
@@ -165,11 +165,12 @@ const (
 	flagCounted
 	flagRaised
 	flagSuspect
+	flagReserved
 )
 
 func newEntry(job *Job) entry {
 	return entry{
-		seq: job.Seq, lane: laneID{job.Tenant, job.Priority}, key: job.Key, unique: job.Unique,
+		seq: job.Seq, lane: laneID{tenant: job.Tenant, priority: job.Priority}, key: job.Key, unique: job.Unique,
 		at: job.Due, delayed: job.Due > job.Time, limits: job.Limits,
 	}
 }
@@ -179,7 +180,7 @@ func (e *entry) pos() pos { return pos{e.at, e.seq} }
 func (e *entry) append(b []byte) []byte {
 	var none Name
 	flags := bit(e.resumed, flagResumed) | bit(e.delayed, flagDelayed) | bit(e.dead, flagDead) |
-		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) |
+		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) | bit(e.lane.reserved, flagReserved) |
 		bit(e.snoozed, flagSnoozed) | bit(e.limits != Limits{}, flagLimits) | bit(e.limits.Retry.Set, flagRetry) |
 		bit(e.counted, flagCounted) | bit(e.raised > 0, flagRaised) | bit(e.suspect(), flagSuspect) |
 		bit(e.lane.tenant != none, flagTenant) | bit(e.key != none, flagKey) | bit(e.unique != none, flagUnique)
@@ -209,6 +210,7 @@ func (d *decoder) entry() (e entry) {
 	e.resumed, e.delayed, e.dead = flags&flagResumed != 0, flags&flagDelayed != 0, flags&flagDead != 0
 	e.backoff, e.parked, e.snoozed = flags&flagBackoff != 0, flags&flagParked != 0, flags&flagSnoozed != 0
 	e.lane.priority, e.seq, e.at, e.deliveries = uint8(d.upTo(priorities-1)), d.number(), d.time(), d.number()
+	e.lane.reserved = flags&flagReserved != 0
 	if flags&flagTenant != 0 {
 		e.lane.tenant = d.name()
 	}

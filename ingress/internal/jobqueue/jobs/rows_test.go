@@ -123,6 +123,7 @@ type queue struct {
 	rows, names *memRows
 	pool        *writeback.Pool
 	pulls       Pulls
+	supporting  mixedPulls
 	shared      *Processes
 	rand        func(int64) int64 // replaces jitter
 	settings    Config
@@ -167,7 +168,7 @@ func newQueue(t *testing.T, cfg Config) *queue {
 
 func (q *queue) env() Env {
 	return Env{
-		Rows: q.rows, Pool: q.pool, Unique: Unique{q.names}, Owner: q.surroundings, Pulls: q.pulls, Processes: q.shared,
+		Rows: q.rows, Pool: q.pool, Unique: Unique{q.names}, Owner: q.surroundings, Pulls: q.pulls, WorkflowPulls: &q.supporting, Processes: q.shared,
 		Rand: func(n int64) int64 {
 			if q.rand != nil {
 				return q.rand(n)

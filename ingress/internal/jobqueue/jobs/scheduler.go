@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
@@ -68,6 +69,8 @@ type Env struct {
 	Owner  Owner
 	// Pulls, if set, lets the Scheduler choose the worker of a delivery.
 	Pulls Pulls
+	// WorkflowPulls is only needed for Reserve.
+	WorkflowPulls WorkflowPulls
 	// Processes, if set, is shared with the consumers that may have the same workers.
 	Processes *Processes
 	// Rand returns a random number in [0, n), like rand.Int64N.
@@ -100,7 +103,7 @@ type state struct {
 	deliveredTime, ackTime             int64
 
 	buckets, dead list
-	turns         [priorities]list
+	turns         [classes]list
 }
 
 // Scheduler decides which job a consumer delivers next. It is not safe for concurrent use.
@@ -125,8 +128,8 @@ type Scheduler struct {
 	lanes    map[laneID]*lane
 	touched  []*lane
 	tenants  map[Name]*tenant
-	ready    [priorities]ranking[*lane] // resident lanes that may deliver now
-	sleeping ranking[*lane]             // resident lanes whose first job is not due
+	ready    [classes]ranking[*lane] // resident lanes that may deliver now
+	sleeping ranking[*lane]          // resident lanes whose first job is not due
 
 	leases         map[uint64]*lease // by stream sequence
 	heldKeys       map[Name]*lease
@@ -136,7 +139,8 @@ type Scheduler struct {
 	finished       uint64        // the last job that the owner was asked to remove
 	replaced       []replacedJob // see Replaced
 
-	roster roster
+	roster     roster
+	supporters supporters
 
 	review, storedReview uint64 // the next sequence that Review visits, or 0; and its value in the review row
 
@@ -156,7 +160,7 @@ func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 		cfg: cfg, rows: rows, store: env.Rows,
 		unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired, stopped: env.Stopped,
 		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
-		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job,
+		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job, supporters: supporters{pulls: env.WorkflowPulls},
 	}
 	s.sweep.at = Never
 	s.roster = roster{pulls: env.Pulls, holders: map[uint64]*holder{}, window: int64(min(cfg.AckWait, maxWindow))}
@@ -207,11 +211,14 @@ func (s *state) decode(d *decoder) (leases, floor uint64) {
 	leases, floor = d.number(), d.number()
 	d.list(&s.buckets)
 	d.list(&s.dead)
-	for p := range s.turns {
+	for p := range priorities {
 		d.list(&s.turns[p])
 	}
 	if len(d.rest) > 0 {
 		s.overlap = d.number()
+	}
+	for class := priorities; class < classes && len(d.rest) > 0; class++ {
+		d.list(&s.turns[class])
 	}
 	return leases, floor
 }
@@ -255,14 +262,14 @@ func (s *Scheduler) loadLeases(count, floor uint64) {
 
 // loadResident finds the lanes of a tenant that are resident without a lease of their own.
 func (s *Scheduler) loadResident(name Name, t *tenant) {
-	for p := uint8(0); p < priorities; p++ {
-		end := append(append(append(s.endBuf[:0], kindLane), name[:]...), priorities)
-		key, _, ok := s.rows.Seek(s.laneKey(laneID{name, p}), end)
+	for p := uint8(0); p < classes; p++ {
+		end := append(append(append(s.endBuf[:0], kindLane), name[:]...), classes)
+		key, _, ok := s.rows.Seek(s.laneKey(laneOf(name, p)), end)
 		if !ok {
 			break
 		}
-		p = min(max(p, key[len(key)-1]), priorities-1)
-		if l := s.lane(laneID{name, p}); !l.listed {
+		p = min(max(p, key[len(key)-1]), classes-1)
+		if l := s.lane(laneOf(name, p)); !l.listed {
 			t.adopt(l)
 		}
 	}
@@ -312,11 +319,15 @@ func (s *Scheduler) flushState() {
 		s.deliveredConsumer, s.deliveredStream, uint64(s.deliveredTime), uint64(s.ackTime),
 		uint64(len(s.leases)), s.ackFloor())
 	b = s.dead.append(s.buckets.append(b))
-	for p := range s.turns {
+	for p := range priorities {
 		b = s.turns[p].append(b)
 	}
-	if s.overlap != 0 {
+	reserved := slices.ContainsFunc(s.turns[priorities:], func(l list) bool { return l.count > 0 })
+	if s.overlap != 0 || reserved {
 		b = appendUints(b, s.overlap)
+	}
+	for class := priorities; class < classes && reserved; class++ {
+		b = s.turns[class].append(b)
 	}
 	s.rows.Put(append(s.keyBuf[:0], kindState), b)
 }

@@ -50,7 +50,7 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 		return s.peekLanes(nil)
 	case status != Found:
 		return Delivery{}, status
-	case s.Limited(&Job{Tenant: e.lane.tenant}, now) == "" && s.roster.chooseIdle(s.clock):
+	case s.Limited(&Job{Tenant: e.lane.tenant}, now) == "" && s.roster.chooseIdle(s.roster.pulls, s.clock):
 		return s.nextDelivery(&e), Found
 	}
 	return s.peekLanes(s.roster.drainLeastBusy(s.clock))
@@ -58,6 +58,7 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 
 // peekLanes is Peek without the trials. The worker that is being drained, if any, gets no job.
 func (s *Scheduler) peekLanes(draining *workerProcess) (Delivery, Status) {
+	s.supporters.draining = draining
 	l, status := s.pick()
 	if status != Found {
 		return Delivery{}, status
@@ -95,8 +96,13 @@ func (s *Scheduler) pick() (*lane, Status) {
 	for l := s.sleeping.first(); l != nil && l.turn.at <= s.clock; l = s.sleeping.first() {
 		s.rank(l)
 	}
+	reservedDue := s.reservedAt() <= s.clock
+	supported := reservedDue && s.supporters.choose(&s.roster, &entry{}, s.clock)
 	for steps, p := 0, priorities-1; p >= 0 && s.err == nil; {
 		l := s.firstOf(uint8(p))
+		if supported {
+			l = firstLane(l, s.firstOf(uint8(priorities+p)))
+		}
 		if l == nil {
 			p--
 			continue
@@ -114,23 +120,34 @@ func (s *Scheduler) pick() (*lane, Status) {
 		}
 		s.place(l)
 	}
+	if reservedDue && !supported {
+		return nil, Withheld
+	}
 	return nil, Empty
 }
 
-// firstOf returns the lane of a priority whose turn is next, or nil if no turn has come.
-func (s *Scheduler) firstOf(priority uint8) *lane {
-	best, turns := s.ready[priority].first(), &s.turns[priority]
+// firstLane returns the lane that delivers first. Both may be nil.
+func firstLane(a, b *lane) *lane {
+	if a == nil || b != nil && b.before(a) {
+		return b
+	}
+	return a
+}
+
+// firstOf returns the lane of a class whose turn is next, or nil if no turn has come.
+func (s *Scheduler) firstOf(class uint8) *lane {
+	best, turns := s.ready[class].first(), &s.turns[class]
 	if turns.due() <= s.clock && (best == nil || best.running > 0 || turns.head.before(best.turn)) {
-		return s.firstListed(priority)
+		return s.firstListed(class)
 	}
 	return best
 }
 
-// firstListed returns the lane of the first turn row of a priority, or nil if the index is corrupt.
-func (s *Scheduler) firstListed(priority uint8) *lane {
-	turns := &s.turns[priority]
+// firstListed returns the lane of the first turn row of a class, or nil if the index is corrupt.
+func (s *Scheduler) firstListed(class uint8) *lane {
+	turns := &s.turns[class]
 	if value, _ := s.get(turns, turns.head); len(value) == len(Name{}) {
-		if l := s.lane(laneID{Name(value), priority}); l.listed && l.turn == turns.head {
+		if l := s.lane(laneOf(Name(value), class)); l.listed && l.turn == turns.head {
 			return l
 		}
 	}
@@ -152,7 +169,7 @@ func (s *Scheduler) peeked(job *Job) (entry, bool) {
 	return e, true
 }
 
-// Take leases the job that Peek has just returned. Only a Park that fails may come between the two.
+// Take leases the job that Peek has just returned. Only a Park or Reserve that returns false may come between the two.
 func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	s.advance(now)
 	e, ok := s.peeked(job)
@@ -175,7 +192,7 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	t := s.track(l)
 	s.putLease(l)
 	if ln.listed {
-		s.remove(&s.turns[ln.id.priority], ln.turn)
+		s.remove(&s.turns[ln.id.class()], ln.turn)
 	}
 	ln.listed, ln.turn, ln.resumedNext = false, pos{}, !e.resumed
 	s.place(ln)
@@ -237,17 +254,24 @@ func (s *Scheduler) ReadyAt() int64 {
 	if s.backlog != 0 || s.windowFull() || s.err != nil {
 		return Never
 	}
-	at := s.roster.trialAt(s.clock)
+	at := min(s.roster.trialAt(s.clock), s.firstTurn(0), s.reservedAt())
 	if l := s.sleeping.first(); l != nil {
 		at = min(at, l.turn.at)
 	}
-	for p := range s.turns {
-		if at = min(at, s.turns[p].due()); s.ready[p].Len() > 0 {
-			at = 0
-		}
-	}
 	if at = max(at, s.allowedAt()); at <= s.clock {
 		return 1
+	}
+	return at
+}
+
+// firstTurn returns the earliest turn of the ordinary or the reserved lanes, given their lowest class. It leaves out the
+// sleeping lanes.
+func (s *Scheduler) firstTurn(lowest int) int64 {
+	at := Never
+	for class := lowest; class < lowest+priorities; class++ {
+		if at = min(at, s.turns[class].due()); s.ready[class].Len() > 0 {
+			return 0
+		}
 	}
 	return at
 }

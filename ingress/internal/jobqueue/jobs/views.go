@@ -22,7 +22,7 @@ func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 
 // NextTenant returns the first tenant above a name that has a lane row. ActiveTenants returns the others.
 func (s *Scheduler) NextTenant(after Name) (tenant Name, ok bool) {
-	key, _, ok := s.rows.Seek(s.laneKey(laneID{after, priorities}), []byte{kindLane + 1})
+	key, _, ok := s.rows.Seek(append(s.nameKey(kindLane, after), classes), []byte{kindLane + 1})
 	if ok {
 		copy(tenant[:], key[1:])
 	}
@@ -56,9 +56,13 @@ type Upcoming struct {
 func (s *Scheduler) Upcoming(tenant Name, limit int, now int64) (found []Upcoming) {
 	now = max(now, s.clock)
 	for priority := priorities - 1; priority >= 0 && len(found) < limit; priority-- {
-		lanes := []*lane{s.copyLane(laneID{tenant, uint8(priority)})}
-		if tenant == (Name{}) {
-			lanes = s.copyFirstLanes(uint8(priority), limit, now)
+		var lanes []*lane
+		for _, class := range [...]uint8{uint8(priority), uint8(priorities + priority)} {
+			if tenant == (Name{}) {
+				lanes = append(lanes, s.copyFirstLanes(class, limit, now)...)
+			} else {
+				lanes = append(lanes, s.copyLane(laneOf(tenant, class)))
+			}
 		}
 		for round := 0; len(lanes) > 0 && len(found) < limit; round++ {
 			lanes = slices.DeleteFunc(lanes, func(l *lane) bool { return l.due() > now })
@@ -82,14 +86,14 @@ func (s *Scheduler) copyLane(id laneID) *lane {
 	return l
 }
 
-// copyFirstLanes returns copies of the resident lanes of a priority and of the first limit others, sorted by turn.
-func (s *Scheduler) copyFirstLanes(priority uint8, limit int, now int64) (lanes []*lane) {
+// copyFirstLanes returns copies of the resident lanes of a class and of the first limit others, sorted by turn.
+func (s *Scheduler) copyFirstLanes(class uint8, limit int, now int64) (lanes []*lane) {
 	for id, l := range s.lanes {
-		if id.priority == priority && !l.listed && l.due() <= now {
+		if id.class() == class && !l.listed && l.due() <= now {
 			lanes = append(lanes, new(*l))
 		}
 	}
-	turns := &s.turns[priority]
+	turns := &s.turns[class]
 	p, ok := turns.head, true
 	for i := range min(turns.count, uint64(limit)) {
 		if i > 0 {
@@ -99,7 +103,7 @@ func (s *Scheduler) copyFirstLanes(priority uint8, limit int, now int64) (lanes 
 			break
 		}
 		if tenant, _ := s.get(turns, p); len(tenant) == len(Name{}) {
-			lanes = append(lanes, s.copyLane(laneID{Name(tenant), priority}))
+			lanes = append(lanes, s.copyLane(laneOf(Name(tenant), class)))
 		}
 	}
 	slices.SortFunc(lanes, func(a, b *lane) int {

@@ -1,0 +1,79 @@
+package jobs
+
+// Some jobs can run only on a worker that supports workflows. They wait in the ordinary lanes, so a consumer whose workers
+// all have that support pays nothing for them. If such a job is next while only other workers are free, it moves to the
+// reserved lane of its tenant and priority. Reserved lanes take their turns like any other, but only while a supporting
+// worker is free, so each job is passed over once.
+
+// WorkflowPulls are the waiting pulls that announce support for workflows.
+type WorkflowPulls = interface {
+	Pulls
+	// Count returns their number, and that of the other pulls.
+	Count() (supporting, others int)
+}
+
+// classes is the number of lanes that a tenant can have: an ordinary and a reserved one for each priority.
+const classes = 2 * priorities
+
+// class numbers the lanes of a tenant. It is part of their keys, and the priority for an ordinary lane.
+func (id laneID) class() uint8 { return id.priority + uint8(bit(id.reserved, priorities)) }
+
+func laneOf(tenant Name, class uint8) laneID {
+	return laneID{tenant, class % priorities, class >= priorities}
+}
+
+// supporters chooses among the workers that support workflows.
+type supporters struct {
+	pulls    WorkflowPulls  // may be nil
+	draining *workerProcess // as of the last Peek
+}
+
+func (w supporters) count() (supporting, others int) {
+	if w.pulls == nil {
+		return 0, 0
+	}
+	return w.pulls.Count()
+}
+
+// choose chooses the worker of a job by the rules of a roster, and reports whether there is one.
+func (w supporters) choose(r *roster, e *entry, now int64) bool {
+	if e.suspect() && e.at > now {
+		return r.chooseIdle(w.pulls, now)
+	}
+	return r.choose(w.pulls, e.suspicion, w.draining, now)
+}
+
+// Reserve follows a Peek whose job needs a worker that supports workflows. It chooses such a worker for Take. If none is
+// free, it moves the job out of the way of the others and returns true. It needs feature level 12.
+func (s *Scheduler) Reserve(job *Job) bool {
+	if _, others := s.supporters.count(); others == 0 {
+		return false
+	}
+	e, ok := s.peeked(job)
+	if !ok || s.supporters.choose(&s.roster, &e, s.clock) {
+		return false
+	}
+	s.roster.useOffer(&e, s.clock)
+	left := s.dequeue(&e)
+	left.resumedNext = !e.resumed
+	if s.place(left); e.lane.reserved && e.at <= s.clock { // a supporting worker is free, but not for this suspect
+		e.at, e.delayed = s.clock+int64(WithheldPause)+s.random(s.roster.window/2+1), true
+	}
+	e.resumed, e.lane.reserved = true, true
+	s.enqueue(&e)
+	return true
+}
+
+// Reserved reports whether a job waits in a reserved lane.
+func (s *Scheduler) Reserved(seq uint64) bool {
+	e, _ := s.jobRow(seq)
+	return e.lane.reserved && !e.parked && !e.dead
+}
+
+// reservedAt returns when the turn of a reserved lane comes, or Never if no waiting pull could serve it.
+func (s *Scheduler) reservedAt() int64 {
+	if supporting, _ := s.supporters.count(); supporting == 0 {
+		return Never
+	}
+	return s.firstTurn(priorities)
+}
