@@ -32,6 +32,17 @@ func (s *Stream) SetIndexer(x Indexer) {
 	}
 }
 
+// rowWatcher is called before rows change, and may change other rows.
+type rowWatcher interface {
+	// Changing precedes Put and, with a nil value, Delete.
+	Changing(key, value []byte)
+	// Deleting precedes DeleteRange.
+	Deleting(from, to []byte)
+}
+
+// WatchJobRows reports each change of JobRows(0) to w.
+func (s *Stream) WatchJobRows(w rowWatcher) { s.watcher = w }
+
 // JobRows returns the rows of one consumer, or with 0 those of the queue itself. The stream has an Indexer.
 func (s *Stream) JobRows(consumer record.ConsumerID) *JobRows {
 	return &JobRows{s.jobIndex, string(binary.BigEndian.AppendUint32(nil, uint32(consumer)))}
@@ -89,15 +100,25 @@ func (r *JobRows) Scan(from, to []byte, limit int, f func(key, value []byte)) (e
 }
 
 // Put sets the value of a key.
-func (r *JobRows) Put(key, value []byte) {
-	r.index.set(r.prefix+string(key), append([]byte{}, value...))
+func (r *JobRows) Put(key, value []byte) { r.set(key, append([]byte{}, value...)) }
+
+func (r *JobRows) set(key, value []byte) {
+	if r.watched() {
+		r.index.s.watcher.Changing(key, value)
+	}
+	r.index.set(r.prefix+string(key), value)
 }
 
+func (r *JobRows) watched() bool { return r.index.s.watcher != nil && r.prefix == "\x00\x00\x00\x00" }
+
 // Delete removes a key.
-func (r *JobRows) Delete(key []byte) { r.index.set(r.prefix+string(key), nil) }
+func (r *JobRows) Delete(key []byte) { r.set(key, nil) }
 
 // DeleteRange removes the keys from one to before another. Its cost does not depend on the applied rows.
 func (r *JobRows) DeleteRange(from, to []byte) {
+	if r.watched() {
+		r.index.s.watcher.Deleting(from, to)
+	}
 	r.index.deleteRange(r.prefix+string(from), r.prefix+string(to))
 }
 

@@ -56,6 +56,7 @@ type Stream struct {
 	indexer  Indexer
 	jobIndex *jobIndex
 	links    links
+	watcher  rowWatcher
 
 	packs *packs // see UsePacks
 

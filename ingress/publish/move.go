@@ -17,7 +17,7 @@ func (a *Appender) Move(s *plan.Stream, subject string, header, payload []byte) 
 
 // MoveOnLowDisk is Move without the check of disk space, for a message that takes the place of a removed one.
 func (a *Appender) MoveOnLowDisk(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error {
-	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, due: a.due}
+	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, moved: true, due: a.due}
 	o.h = &noHeaders // the headers of a moved message have no effect
 	if err := o.checkRoom(s); err != nil {
 		return err
@@ -31,7 +31,7 @@ func (a *Appender) MoveOnLowDisk(s *plan.Stream, subject string, header, payload
 func (a *Appender) MovePacked(s *plan.Stream, r pack.Record) *jsapi.Error {
 	t, before := a.target, s.State()
 	if t.Quota.On() {
-		if err := t.Quota.Admit(t.Config, before.Bytes, plan.PackedSize(&r)); err != nil {
+		if err := t.Quota.AdmitFollowUp(t.Config, before.Bytes, plan.PackedSize(&r)); err != nil {
 			return err
 		}
 	}

@@ -100,6 +100,7 @@ type Op struct {
 	shed        bool // rejected while it waited: it is never stored
 	planned     bool // stored once: when it is planned again, it has to be stored
 	transformed bool
+	moved       bool // see Appender.Move
 	batched     bool // see JoinBatch
 	counted     bool // the payload is a counter's new total
 	due         int64

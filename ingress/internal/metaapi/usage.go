@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
+	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -64,9 +65,11 @@ type usage struct {
 	ReservedMemory, ReservedStore uint64
 }
 
-func (u *usage) add(f fact, st *record.StreamState) {
-	u.Streams++
-	charged := st.Bytes * uint64(max(f.replicas, 1))
+func (u *usage) add(store ports.Store, id record.StreamID, f fact, size uint64) {
+	if u.Streams++; f.hasSaved {
+		size += quota.SavedBytes(store, id)
+	}
+	charged := size * uint64(max(f.replicas, 1))
 	if f.memory {
 		u.Memory += charged
 		u.ReservedMemory += f.reserved
@@ -129,7 +132,7 @@ func (s *Service) usageIn(group uint32, ids []record.StreamID) (u usage, err err
 		if err != nil {
 			continue
 		}
-		u.add(f, &state)
+		u.add(store, id, f, state.Bytes)
 		// On an error, Stream would have failed too.
 		_ = store.Consumers(id, func(_ record.ConsumerID, b []byte, _ record.ConsumerState) bool {
 			if isVisibleConsumer(b) {
@@ -152,7 +155,7 @@ func (s *Service) scanUsage(store ports.Store, ids []record.StreamID) (u usage, 
 			return
 		}
 		if f, err := s.facts.lookup(id, b); err == nil {
-			u.add(f, st)
+			u.add(store, id, f, st.Bytes)
 		}
 	}, func(id record.StreamID, b []byte) {
 		if ours[id] && isVisibleConsumer(b) {
@@ -203,6 +206,7 @@ type fact struct {
 	sum      uint64 // of the description
 	reserved uint64 // bytes
 	memory   bool   // it is kept in memory
+	hasSaved bool
 	replicas uint8
 }
 
@@ -225,7 +229,7 @@ func (f *facts) lookup(id record.StreamID, description []byte) (fact, error) {
 	}
 	out := fact{
 		sum: sum, reserved: uint64(max(d.Config.MaxBytes, 0)), memory: d.Config.Storage == jsapi.MemoryStorage,
-		replicas: uint8(d.Config.Replicas),
+		replicas: uint8(d.Config.Replicas), hasSaved: quota.HasSaved(d.Config),
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -6,9 +6,11 @@
 // Its account is charged num_replicas times its bytes, as in JetStream. The server is charged once for every stream
 // of the cluster, whichever nodes store it. A stream that is moving counts in the group that owns it.
 //
+// The saved state of jobs counts with their stream. Package jobqueue/saved keeps its size in a row (SavedBytes).
+//
 // # Usage
 //
-// Nothing is stored for quotas. While a byte limit is set, each node's Ledger follows its own replicas of all groups,
+// No other sum is stored. While a byte limit is set, each node's Ledger follows its own replicas of all groups,
 // reading only the streams that changed. For a stream that this node leads, the planned size replaces the stored one,
 // so the limits are exact among the groups that one node leads. Groups led elsewhere are seen late, by the lag of the
 // local replica plus one poll. Where a node may lack a group, each leader announces its Totals, which count instead.

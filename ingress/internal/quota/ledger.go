@@ -49,6 +49,9 @@ func kindOf(cfg *jsapi.StreamConfig) kind {
 	return file
 }
 
+func (k kind) serverSetting() string  { return [kinds]string{"max_file_store", "max_memory_store"}[k] }
+func (k kind) accountSetting() string { return [kinds]string{"max_file", "max_mem"}[k] }
+
 // charge is a number of bytes as an account and as the server count it.
 type charge struct{ account, server int64 }
 
@@ -63,9 +66,12 @@ func chargeOf(bytes int64, replicas int) charge {
 
 // balance is what an account or the server uses and has reserved of one kind of storage.
 type balance struct {
-	used     int64
+	used     int64 // by messages
+	saved    int64 // by the saved state of jobs
 	reserved sum
 }
+
+func (b *balance) total() int64 { return b.used + b.saved }
 
 // books are the balances of an account or of the server.
 type books struct {
@@ -91,6 +97,9 @@ type entry struct {
 	history  bool
 	oldest   int64 // the time of the first stored message
 	rate     rate
+
+	hasSaved                  bool // never changes
+	storedSaved, plannedSaved int64
 }
 
 // counts reports whether the entry is part of the balances.
@@ -310,6 +319,7 @@ func (l *Ledger) readStreams(g *groupBooks, replica Replica, ids []record.Stream
 			return err
 		default:
 			l.store(g, id, description, &state)
+			l.readSaved(g, replica, id)
 		}
 	}
 	return nil
@@ -320,6 +330,7 @@ func (l *Ledger) readAll(g *groupBooks, replica Replica) error {
 	err := replica.All(func(id record.StreamID, description []byte, state *record.StreamState) {
 		seen[id] = true
 		l.store(g, id, description, state)
+		l.readSaved(g, replica, id)
 	}, func(record.StreamID, []byte) {})
 	if err == nil {
 		l.retain(g, seen)
@@ -391,7 +402,7 @@ func (l *Ledger) entry(account string, g *groupBooks, id record.StreamID, cfg *j
 	e := g.streams[id]
 	if e == nil {
 		e = &entry{account: l.books(account), group: g, name: cfg.Name, kind: kindOf(cfg), replicas: cfg.Replicas}
-		g.streams[id] = e
+		g.streams[id], e.hasSaved = e, HasSaved(cfg)
 	}
 	return e
 }
@@ -426,10 +437,12 @@ func (l *Ledger) post(e *entry, sign int64) {
 	if !e.counts() {
 		return
 	}
-	used, reserved := e.size(), e.reserved()
+	used, saved, reserved := e.size(), e.saved(), e.reserved()
 	account, server := &e.account.of[e.kind], &l.server.of[e.kind]
 	account.used += sign * used.account
 	server.used += sign * used.server
+	account.saved += sign * saved.account
+	server.saved += sign * saved.server
 	account.reserved.add(sign * reserved.account)
 	server.reserved.add(sign * reserved.server)
 }

@@ -58,7 +58,7 @@ func (l *Ledger) StreamLoads(group uint32) []StreamLoad {
 		}
 		if perSecond := e.rate.sample(now, cmp.Or(l.sources.RateWindow, defaultRateWindow)); !e.foreign {
 			loads = append(loads, StreamLoad{
-				ID: id, Account: e.account.name, Name: e.name, Bytes: uint64(e.stored), Rate: perSecond,
+				ID: id, Account: e.account.name, Name: e.name, Bytes: uint64(e.stored + e.storedSaved), Rate: perSecond,
 				Replicas: e.replicas, Partner: e.partner,
 			})
 		}

@@ -32,6 +32,16 @@ func (m *Meter) On() bool { return m.ledger != nil && m.ledger.metering.Load() }
 // As in JetStream, the server rejects once it is above its limit, and the account rejects the message that would
 // take it there, even if storing it would remove others.
 func (m *Meter) Admit(cfg *jsapi.StreamConfig, planned, size uint64) *jsapi.Error {
+	return m.admit(cfg, planned, size, (*balance).total)
+}
+
+// AdmitFollowUp is Admit for a message that a stored job needs in order to end: a child, a dead letter or a record. It
+// ignores saved state, because ending frees that.
+func (m *Meter) AdmitFollowUp(cfg *jsapi.StreamConfig, planned, size uint64) *jsapi.Error {
+	return m.admit(cfg, planned, size, func(b *balance) int64 { return b.used })
+}
+
+func (m *Meter) admit(cfg *jsapi.StreamConfig, planned, size uint64, used func(*balance) int64) *jsapi.Error {
 	l := m.ledger
 	limits := l.limits.Load()
 	if limits == nil {
@@ -44,18 +54,19 @@ func (m *Meter) Admit(cfg *jsapi.StreamConfig, planned, size uint64) *jsapi.Erro
 	e := l.entry(m.account, l.group(m.group), m.id, cfg)
 	l.plan(e, planned)
 	switch {
-	case limit.server >= 0 && l.server.of[k].used > limit.server:
-		m.warn(&l.server, [kinds]string{"max_file_store", "max_memory_store"}[k], limit.server)
+	case limit.server >= 0 && used(&l.server.of[k]) > limit.server:
+		m.warn(&l.server, k.serverSetting(), limit.server)
 		return jsapi.NewError(jsapi.CodeInsufficientResources)
-	case limit.account >= 0 && e.account.of[k].used+chargeOf(int64(size), e.replicas).account > limit.account:
-		m.warn(e.account, [kinds]string{"max_file", "max_mem"}[k], limit.account)
+	case limit.account >= 0 && used(&e.account.of[k])+chargeOf(int64(size), e.replicas).account > limit.account:
+		m.warn(e.account, k.accountSetting(), limit.account)
 		return jsapi.NewError(jsapi.CodeAccountResourcesExceeded)
 	}
 	l.plan(e, planned+size)
 	return nil
 }
 
-// Free returns how many more bytes the tightest limit allows the stream, which is negative above it, and that limit.
+// Free returns how many more bytes the tightest limit allows the stream, which is negative above it, and that limit. Like
+// AdmitFollowUp, it ignores saved state.
 func (m *Meter) Free(cfg *jsapi.StreamConfig) (free, limit int64) {
 	l, k := m.ledger, kindOf(cfg)
 	free, limit = math.MaxInt64, math.MaxInt64
@@ -86,6 +97,9 @@ func (m *Meter) Set(planned uint64) {
 }
 
 func (l *Ledger) plan(e *entry, bytes uint64) {
+	if !e.led {
+		e.plannedSaved = e.storedSaved
+	}
 	if !e.led || e.planned != int64(bytes) {
 		l.change(e, func() { e.led, e.planned = true, int64(bytes) })
 	}

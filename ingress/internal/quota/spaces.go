@@ -47,8 +47,8 @@ func (l *Ledger) Crowded() (spaces []Space) {
 	defer l.mu.Unlock()
 	crowded := make(map[*balance]*Space)
 	check := func(b *balance, limit int64) {
-		if limit >= 0 && b.used > limit/2 {
-			crowded[b] = &Space{Limit: limit, Free: limit - b.used}
+		if limit >= 0 && b.total() > limit/2 {
+			crowded[b] = &Space{Limit: limit, Free: limit - b.total()}
 		}
 	}
 	for k := range kinds {

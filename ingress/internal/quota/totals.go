@@ -12,6 +12,9 @@ type totals map[string][kinds]total
 type total struct {
 	Account int64 `json:"a,omitempty"`
 	Server  int64 `json:"s,omitempty"`
+	// The saved state of jobs comes on top.
+	AccountSaved int64 `json:"as,omitempty"`
+	ServerSaved  int64 `json:"ss,omitempty"`
 }
 
 // Totals returns the bytes of each account in a group that this node leads, for SetTotals on the other nodes. It returns
@@ -25,10 +28,12 @@ func (l *Ledger) Totals(group uint32) json.RawMessage {
 	g := l.group(group)
 	leading := g.leading
 	for _, e := range g.streams {
-		if size := e.size(); !e.foreign && size.server > 0 {
+		if size, saved := e.size(), e.saved(); !e.foreign && size.server+saved.server > 0 {
 			t := sums[e.account.name]
 			t[e.kind].Account += size.account
 			t[e.kind].Server += size.server
+			t[e.kind].AccountSaved += saved.account
+			t[e.kind].ServerSaved += saved.server
 			sums[e.account.name] = t
 		}
 	}
@@ -76,6 +81,8 @@ func (l *Ledger) postGroup(g *groupBooks, sign int64) {
 		for k, t := range byKind {
 			l.books(account).of[k].used += sign * t.Account
 			l.server.of[k].used += sign * t.Server
+			l.books(account).of[k].saved += sign * t.AccountSaved
+			l.server.of[k].saved += sign * t.ServerSaved
 		}
 	}
 }

@@ -17,7 +17,7 @@ func (l *Ledger) Usage() Usage {
 	for _, g := range l.groups {
 		for _, e := range g.streams {
 			if !e.foreign {
-				used[e.kind] += uint64(e.stored)
+				used[e.kind] += uint64(e.stored + e.storedSaved)
 				reserved[e.kind].add(e.reserved().server)
 			}
 		}

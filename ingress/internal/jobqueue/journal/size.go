@@ -1,0 +1,16 @@
+package journal
+
+import "encoding/binary"
+
+// SizeKind is the key of the row that holds Store.Bytes.
+const SizeKind = kindState
+
+// SizeIn returns the Store.Bytes in a value of that row. It is the fourth number.
+func SizeIn(value []byte) (size uint64) {
+	for range 4 {
+		var n int
+		size, n = binary.Uvarint(value)
+		value = value[max(n, 0):]
+	}
+	return size
+}
