@@ -6,9 +6,12 @@ import type { TaskOptions } from "./options.js";
 import { Definition, type DefinitionOptions, type Handler, Task } from "./task.js";
 import { Worker, type WorkOptions } from "./worker.js";
 
+/** A task with any result that takes these arguments. */
+type Taking<Args> = { name: string; enqueue: (args: Args) => unknown };
+
 interface Options<Args> extends TaskOptions {
   /** A task of this queue that runs once if a job dies, expires or is cancelled. It gets its arguments, and `job.failure`. */
-  onFailure?: { name: string; enqueue: (args: NoInfer<Args>) => unknown } | Task<void, unknown> | undefined;
+  onFailure?: Taking<NoInfer<Args>> | Taking<void> | undefined;
 }
 
 type AnyHandler = Handler<unknown, unknown>;
