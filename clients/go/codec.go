@@ -21,6 +21,21 @@ func encode(value any) ([]byte, error) {
 	return data, err
 }
 
+// decodeCheckOf returns a function that rejects the JSON of a value in a field such as a fmt.Stringer, for which a decoder
+// knows no type. It costs nothing unless T has such a field.
+func decodeCheckOf[T any]() func([]byte) error {
+	t := reflect.TypeFor[T]()
+	suspect := t.Kind() != reflect.Interface && holdsInterface(t, 1, map[reflect.Type]bool{})
+	return func(data []byte) error {
+		if !suspect {
+			return nil
+		} else if _, err := decode[T](data); err != nil {
+			return fmt.Errorf("a worker could not decode them; use a concrete type, or add UnmarshalJSON: %w", err)
+		}
+		return nil
+	}
+}
+
 // maxDepth ends the inspection of a cycle through fields that encoding/json leaves out.
 const maxDepth = 64
 
@@ -89,7 +104,7 @@ func decode[T any](data []byte) (T, error) {
 	if len(data) == 0 {
 		return value, nil
 	}
-	if !hasLongNumber(data) || !holdsInterface(reflect.TypeFor[T](), map[reflect.Type]bool{}) || !json.Valid(data) {
+	if !hasLongNumber(data) || !holdsInterface(reflect.TypeFor[T](), 0, map[reflect.Type]bool{}) || !json.Valid(data) {
 		err := json.Unmarshal(data, &value)
 		return value, err
 	}
@@ -116,22 +131,23 @@ func hasLongNumber(data []byte) bool {
 	return false
 }
 
-func holdsInterface(t reflect.Type, seen map[reflect.Type]bool) bool {
+// holdsInterface reports whether the JSON of t may go into an interface with at least so many methods.
+func holdsInterface(t reflect.Type, methods int, seen map[reflect.Type]bool) bool {
 	if seen[t] {
 		return false
 	}
 	switch seen[t] = true; t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return holdsInterface(t.Elem(), seen)
+		return holdsInterface(t.Elem(), methods, seen)
 	case reflect.Struct:
 		for i := range t.NumField() {
-			if field := t.Field(i); (field.IsExported() || field.Anonymous) && holdsInterface(field.Type, seen) {
+			if field := t.Field(i); (field.IsExported() || field.Anonymous) && holdsInterface(field.Type, methods, seen) {
 				return true
 			}
 		}
 	default:
 	}
-	return t.Kind() == reflect.Interface
+	return t.Kind() == reflect.Interface && t.NumMethod() >= methods
 }
 
 // convertNumbers replaces each json.Number that a decoder has put into an interface.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -61,6 +62,14 @@ func TestValuesThatJSONWouldChangeAreRejected(t *testing.T) {
 			private string
 		}{secret{"a"}, "\xff"},
 	}))
+}
+
+func TestFieldOfAnInterfaceWithMethodsFailsItsEnqueue(t *testing.T) {
+	type args struct{ Labels []fmt.Stringer }
+	task, c := NewTask[args, any]("Q", "label"), NewTestClient()
+	must(task.Enqueue(t.Context(), c.Client, args{}))
+	_, err := task.Enqueue(t.Context(), c.Client, args{[]fmt.Stringer{time.Second}})
+	wantError(t, err, ErrInvalid, "Labels")
 }
 
 func TestNumbersKeepTheirValues(t *testing.T) {

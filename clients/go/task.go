@@ -24,8 +24,9 @@ type Task[A, R any] struct {
 	// template has the defaults, and the error of an invalid name or default.
 	template Request
 	// validate calls the Validate method of the arguments, if they have one.
-	validate func(*A) error
-	workflow bool
+	validate     func(*A) error
+	checkDecodes func([]byte) error
+	workflow     bool
 }
 
 // NewTask declares a task. It contacts no server, so it suits a package-level variable. An invalid name fails each use, and
@@ -51,7 +52,7 @@ func NewTask[A, R any](queue, name string, defaults ...Option) *Task[A, R] {
 			job.err = invalidf("task %s: %w", name, err)
 		}
 	}
-	return &Task[A, R]{template: job, validate: validatorOf[A]()}
+	return &Task[A, R]{template: job, validate: validatorOf[A](), checkDecodes: decodeCheckOf[A]()}
 }
 
 // checkExported rejects a struct that encoding/json would silently store as {}.
@@ -179,6 +180,9 @@ func (t *Task[A, R]) prepare(job *Request, args *A, options ...[]Option) {
 	err := t.validate(args)
 	if err == nil {
 		job.Args, err = encode(args)
+	}
+	if err == nil {
+		err = t.checkDecodes(job.Args)
 	}
 	if err != nil {
 		job.err = fmt.Errorf("%w: the arguments of %s: %w", ErrInvalid, job.Task, err)
