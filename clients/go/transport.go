@@ -29,7 +29,8 @@ type transport interface {
 
 const (
 	// borrowedSilence is longer than the limit of the client's own connection, because nats.go counts a message only once
-	// all of it has arrived. It doubles with each recent reconnect, so that a very slow download gets through at last.
+	// all of it has arrived. A very slow download looks like a freeze each time, so from the third recent one on the limit
+	// doubles, until the download gets through.
 	borrowedSilence = 8 * time.Second
 	maxDoublings    = 3
 	recentReconnect = 5 * time.Minute
@@ -40,7 +41,7 @@ type borrowedConn struct {
 	*nats.Conn
 
 	// Only the pinger uses these.
-	doublings   int
+	freezes     int
 	reconnected time.Time
 }
 
@@ -50,16 +51,18 @@ func (c *borrowedConn) listen(subject string, receive nats.MsgHandler) (func(tim
 
 func (c *borrowedConn) silenceLimit() time.Duration {
 	if time.Since(c.reconnected) > recentReconnect {
-		c.doublings = 0
+		c.freezes = 0
 	}
-	return borrowedSilence << c.doublings
+	return borrowedSilence << min(max(c.freezes-1, 0), maxDoublings)
 }
+
+func (c *borrowedConn) noteFreeze() { c.freezes, c.reconnected = c.freezes+1, time.Now() }
 
 func (c *borrowedConn) reconnect() bool {
 	if !c.Opts.AllowReconnect || c.Opts.MaxReconnect == 0 {
 		return false
 	}
-	c.doublings, c.reconnected = min(c.doublings+1, maxDoublings), time.Now()
+	c.noteFreeze()
 	return c.ForceReconnect() == nil
 }
 
