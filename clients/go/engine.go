@@ -201,9 +201,8 @@ func (e *engine) wakeJob() {
 	}
 	e.woken = true
 	busy := time.Since(e.lastCall)
-	if len(e.journal.busy) > 0 || busy > 5*lingerTime {
-		e.warnf("the handler continued after its job was suspended, so the job runs again; " +
-			"move slow work into steps, and return ErrSuspended from each goroutine")
+	if busy > e.linger+5*lingerTime {
+		e.warnf("the handler was busy outside a step when its job was suspended; move slow work into steps")
 	}
 	e.unlocked(func() { e.host.wake("+WAKE " + strconv.FormatInt(busy.Milliseconds()+1, 10)) })
 }
@@ -274,7 +273,7 @@ func (e *engine) call(ctx context.Context, name, kind string, perform func(*dura
 	}
 	switch err := c.whileActive(perform); {
 	case errors.Is(err, errWithdrawnCall):
-		return c.withdraw()
+		return context.Cause(ctx)
 	case err != nil && c.innerFailed:
 		return err
 	case err != nil:
@@ -314,17 +313,28 @@ func (c *durableCall) whileActive(perform func(*durableCall) error) error {
 		c.lastCall = time.Now()
 		c.changed.Broadcast()
 	}()
-	if c.saved().State == "" {
-		if err := c.stopped(); err != nil {
-			return err
-		}
-		if c.actOnFailures(); c.acting != nil {
-			if err := c.awaitSave(c.acting); err != nil {
-				return err
-			}
-		}
+	err := c.beginIfNew()
+	if err == nil {
+		err = perform(c)
 	}
-	return perform(c)
+	// If another step's failure has cancelled the call, a later run must not start it before that failure is replayed.
+	if failed := new(StepFailedError); errors.Is(err, errWithdrawnCall) && errors.As(context.Cause(c.callCtx), &failed) {
+		return cmp.Or(c.saveEntry(&journalEntry{Kind: kindDropped, Name: c.name, Names: []string{failed.Step}}), err)
+	}
+	return err
+}
+
+// beginIfNew returns when the call may take effect, which is after the failures before it are saved as acted on.
+func (c *durableCall) beginIfNew() error {
+	if c.saved().State != "" {
+		return nil
+	} else if err := c.stopped(); err != nil {
+		return err
+	}
+	if c.actOnFailures(); c.acting == nil {
+		return nil
+	}
+	return c.awaitSave(c.acting)
 }
 
 // stopped returns the reason why the call cannot continue, if there is one. A deadline of its context is none, because
@@ -344,19 +354,6 @@ func (c *durableCall) interrupt(cause error) error {
 	}
 	c.unwinding = c.unwinding || c.from == fromHandler
 	return asSuspension(cause)
-}
-
-// withdraw returns the cause with which the handler has cancelled the call. If that is another step's failure, it is
-// saved: a later run could otherwise start this call before it has seen the failure.
-func (c *durableCall) withdraw() error {
-	cause := context.Cause(c.callCtx)
-	if failed := new(StepFailedError); errors.As(cause, &failed) {
-		dropped := &journalEntry{Kind: kindDropped, Name: c.name, Names: []string{failed.Step}}
-		if err := c.awaitSave(c.queueEntry(dropped, appendOptions{})); err != nil {
-			return c.interrupt(err)
-		}
-	}
-	return cause
 }
 
 // awaitEvent blocks until the call has an event, and the outcome is saved if the event is one. If the wait is new, begun

@@ -60,6 +60,10 @@ func (e *engine) awaitSave(p *pendingEntry) error {
 	return p.err
 }
 
+func (e *engine) saveEntry(entry *journalEntry) error {
+	return e.awaitSave(e.queueEntry(entry, appendOptions{}))
+}
+
 func (e *engine) closeWait(w *openWait) {
 	w.closed, e.waits = true, slices.DeleteFunc(e.waits, func(other *openWait) bool { return other == w })
 }

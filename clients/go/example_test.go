@@ -91,7 +91,7 @@ func ExampleTask_OutboxRow() {
 
 func ExampleStep() {
 	ctx, c := context.Background(), holdfast.NewTestClient()
-	ship := holdfast.NewTask[int, string]("ORDERS", "ship")
+	ship := holdfast.NewWorkflow[int, string]("ORDERS", "ship")
 	handler := ship.Handle(func(ctx context.Context, job *holdfast.Job, order int) (string, error) {
 		fmt.Println("the handler starts")
 		payment, err := holdfast.Step(ctx, job, "charge", func() (string, error) {
@@ -117,7 +117,7 @@ func ExampleStep() {
 
 func ExampleWaitFor() {
 	ctx, c := context.Background(), holdfast.NewTestClient()
-	refund := holdfast.NewTask[int, any]("ORDERS", "refund")
+	refund := holdfast.NewWorkflow[int, any]("ORDERS", "refund")
 	for _, order := range []int{17, 18} {
 		_, err := refund.Enqueue(ctx, c.Client, order, holdfast.ID(fmt.Sprint("refund-", order)))
 		check(err)
@@ -138,7 +138,7 @@ func ExampleWaitFor() {
 
 func ExampleMap() {
 	ctx, c := context.Background(), holdfast.NewTestClient()
-	table := holdfast.NewTask[[]int, []int]("MATH", "table")
+	table := holdfast.NewWorkflow[[]int, []int]("MATH", "table")
 	handler := table.Handle(func(ctx context.Context, job *holdfast.Job, numbers []int) ([]int, error) {
 		return holdfast.Map(ctx, job, "squares", Square, numbers)
 	})

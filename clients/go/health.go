@@ -19,7 +19,7 @@ import (
 // the cause. Busy slots and a paused queue are no failure. If [Client.Work] has stopped with an error, Health fails until
 // another call works on its queues. It sends nothing, so a probe can call it often.
 func (c *Client) Health() error {
-	if c.conn.transport == nil {
+	if c.isTestClient() {
 		return nil
 	}
 	if err := c.conn.health(); err != nil {

@@ -161,9 +161,8 @@ type steps struct {
 	running int
 	// idle is closed when running returns to 0.
 	idle chan struct{}
-	// failed and waiting reveal the patterns that need a workflow.
-	failed  atomic.Bool
-	waiting atomic.Int32
+	// failed is set once the function of a step has returned an error.
+	failed atomic.Bool
 }
 
 func (s *steps) index(name string) int {
@@ -186,12 +185,11 @@ func (j *Job) enter(ctx context.Context, name, kind string) (step savedStep, sav
 	s := &j.steps
 	if s.failed.Load() {
 		j.recommendWorkflow("continues after a failed step, which a later run repeats")
-	} else if kind != kindStep && s.waiting.Load() > 0 {
-		j.recommendWorkflow(twoWaits)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := j.stopped(ctx); err != nil {
+		j.noteRejectedCall(kind, err)
 		return step, false, err
 	}
 	if s.entered == nil {
@@ -223,7 +221,12 @@ func claimName(entered map[string]bool, name, kind, savedKind string) error {
 	return nil
 }
 
-const twoWaits = "opens two waits at once, which then run one after the other"
+// noteRejectedCall recognizes a wait that another one's suspension has overtaken.
+func (j *Job) noteRejectedCall(kind string, cause error) {
+	if kind != kindStep && errors.Is(cause, ErrSuspended) {
+		j.recommendWorkflow("opens two waits at once, which then run one after the other")
+	}
+}
 
 func (j *Job) recommendWorkflow(pattern string) {
 	if _, repeated := j.client.advised.LoadOrStore(j.handler.task, true); !repeated {
@@ -302,10 +305,6 @@ func (j *Job) suspend(ctx context.Context, step savedStep, body string) (string,
 		return "", errWaitInStep(step.Name)
 	}
 	s := &j.steps
-	if s.waiting.Add(1) > 1 {
-		j.recommendWorkflow(twoWaits)
-	}
-	defer s.waiting.Add(-1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.running > 0 && j.stopped(ctx) == nil {
@@ -319,6 +318,7 @@ func (j *Job) suspend(ctx context.Context, step savedStep, body string) (string,
 		s.mu.Lock()
 	}
 	if err := j.stopped(ctx); err != nil {
+		j.noteRejectedCall(step.Kind, err)
 		return "", err
 	}
 	j.lease.suspending.Store(true)

@@ -203,7 +203,7 @@ func (c *durableCall) tryStep(policy retryPolicy, run func() (any, error)) error
 		entry.Tries = 0
 	}
 	entry.Took = time.Since(started).Milliseconds()
-	return c.awaitSave(c.queueEntry(entry, appendOptions{}))
+	return c.saveEntry(entry)
 }
 
 // callStepFunction marks the stack for findCaller.

@@ -75,7 +75,7 @@ func (m *mapCall[A, R]) run(ctx context.Context, name string) (results []Settled
 		var err error
 		switch saved = c.saved(); {
 		case saved.State == "" && len(m.items) == 0:
-			err = c.awaitSave(c.queueEntry(&journalEntry{Kind: kindMap, Name: name, State: stepDone}, appendOptions{}))
+			err = c.saveEntry(&journalEntry{Kind: kindMap, Name: name, State: stepDone})
 		case !saved.isOutcome():
 			page, err = m.awaitChildren(c)
 		case saved.State == stepDone && saved.Count > saved.Failed:
@@ -117,7 +117,7 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 	step := savedStep{Name: c.name, Batch: entry.Batch, Count: entry.Count}
 	children, err := m.task.prepareChildren(m.job, step, m.items, append(slices.Clone(m.options), inherit))
 	if err == nil && c.saved().State == "" {
-		err = c.awaitSave(c.queueEntry(entry, appendOptions{}))
+		err = c.saveEntry(entry)
 	}
 	if err == nil {
 		// The call's context has the trace, but only the end of the run may leave the map half started.
@@ -162,14 +162,14 @@ func (m *mapCall[A, R]) awaitChildren(c *durableCall) (page resultsPage, err err
 	for ; len(failures) > failuresPerEntry; failures = failures[failuresPerEntry:] {
 		part := saved.mapEntry(stepPart)
 		part.value = json.RawMessage(toJSON(failures[:failuresPerEntry]))
-		if err := c.awaitSave(c.queueEntry(part, appendOptions{})); err != nil {
+		if err := c.saveEntry(part); err != nil {
 			return page, err
 		}
 	}
 	if len(failures) > 0 {
 		entry.value = json.RawMessage(toJSON(failures))
 	}
-	return page, c.awaitSave(c.queueEntry(entry, appendOptions{}))
+	return page, c.saveEntry(entry)
 }
 
 // settleChildren combines a map's saved failures with the results of its other children. Both are sorted by position.
