@@ -75,7 +75,7 @@ func TestGoTutorialInstallsOnlyNatsGo(t *testing.T) {
 func TestGoTutorialRuns(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	runGo(t, goExample, `go test ./...; go build -o "$OUT/app" ./app; go build -o "$OUT/shop" ./orders`, "OUT="+dir)
+	runGo(t, goExample, `go test ./...; go build -o "$OUT" ./...`, "OUT="+dir)
 	c := startCluster(t, 1)
 
 	// The album does not depend on the email, so the program is stopped when it has printed both.
@@ -87,10 +87,7 @@ func TestGoTutorialRuns(t *testing.T) {
 	checkOrder(t, out, "the mail server is busy", "sent Welcome to ada", "delayed")
 	checkOrder(t, out, "Lisbon[320.jpg 1280.jpg] <nil>")
 
-	_, script, _ := strings.Cut(commandsOf(t, goTutorial, "An order in steps"), "go build -o shop ./orders\n")
-	out = c.run(t, "bash", "-ec", "cd "+dir+"\n"+script)
-	checkOrder(t, out, "charging order 17", "payment-17, approved by Ada: [lamp.pdf desk.pdf]", "done")
-	if count := strings.Count(out, "charging"); count != 1 {
-		t.Errorf("the order was charged %d times:\n%s", count, out)
-	}
+	out = c.run(t, "bash", "-ec", dir+"/workflows")
+	checkOrder(t, out, "flight-1, hotel-Lisbon", "cancelling flight-2", "no hotel in Atlantis", "paying 120", "approved by Ada",
+		"charging ada-1", "months: 1", "[you said hello]")
 }
