@@ -41,8 +41,10 @@ const (
 	HeldByTenantMaxRunning JobHold = "tenant_max_running"
 	HeldByTenantRate       JobHold = "tenant_rate"
 	HeldByRate             JobHold = "rate"
-	HeldByNoWorker         JobHold = "no_worker" // the consumer has no pull and no lease
-	HeldByBacklog          JobHold = "backlog"
+	// HeldByWorkflowWorker means that a worker without support for workflows has had to pass the job over.
+	HeldByWorkflowWorker JobHold = "workflow_worker"
+	HeldByNoWorker       JobHold = "no_worker" // the consumer has no pull and no lease
+	HeldByBacklog        JobHold = "backlog"
 )
 
 // The values of JobError.Reason, JobInfo.Reason and HdrDeadReason.

@@ -33,7 +33,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestFloodsLeaveEveryNodeUpAndOthersServed(t *testing.T) {
+// binary returns the path of the server, or skips the test outside of make floods.
+func binary(t *testing.T) string {
+	t.Helper()
 	if os.Getenv("FLOODS") != "1" {
 		t.Skip("run make floods")
 	}
@@ -43,6 +45,11 @@ func TestFloodsLeaveEveryNodeUpAndOthersServed(t *testing.T) {
 		bin, err = process.Build(t.Context(), "../..", t.TempDir())
 		must(t, err)
 	}
+	return bin
+}
+
+func TestFloodsLeaveEveryNodeUpAndOthersServed(t *testing.T) {
+	bin := binary(t)
 	few := []flood{{128, 1, true}, {128, 32, true}, {128, 32, false}, {1e6, 1, true}}
 	all := append(slices.Clone(few), flood{1e6, 100, true}, flood{1e6, 100, false})
 	// A test cannot count on a cgroup of its own. 921 MiB is the budget that a node chooses in a container of 1 GiB.

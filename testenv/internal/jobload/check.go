@@ -74,6 +74,9 @@ type Result struct {
 	LibraryJobs int `json:"library_jobs,omitempty"`
 	Steps       int `json:"steps,omitempty"`
 	Signals     int `json:"signals,omitempty"`
+	// Messages counts its confirmed messages, and FailureJobs the failure jobs of its sagas.
+	Messages    int `json:"messages,omitempty"`
+	FailureJobs int `json:"failure_jobs,omitempty"`
 	// Findings counts the violations by kind, and Examples describes the first of each kind.
 	Findings map[string]int      `json:"findings,omitempty"`
 	Examples map[string][]string `json:"examples,omitempty"`
@@ -88,7 +91,8 @@ func (r *Result) String() string {
 			r.WorkflowJobs, r.Released, r.FailedDependency)
 	}
 	if r.LibraryJobs > 0 {
-		text += fmt.Sprintf("; library: %d enqueued, %d steps saved, %d signals", r.LibraryJobs, r.Steps, r.Signals)
+		text += fmt.Sprintf("; library: %d enqueued, %d steps saved, %d signals, %d messages, %d failure jobs",
+			r.LibraryJobs, r.Steps, r.Signals, r.Messages, r.FailureJobs)
 	}
 	return text
 }

@@ -39,16 +39,21 @@
 // # Library
 //
 // With Config.Library, two processes use clients/go on a queue that it declares. Concurrent enqueues of plain jobs share
-// messages. Orders save four steps, and between them sleep, wait for a signal and fan out. The check compares the events
-// that the processes print with the queue and its history stream. Its findings start with "library":
+// messages. Orders save four steps, and between them sleep, wait for a signal and fan out. Sagas retry a step, compensate
+// and die, or are cancelled. Races wait for the first of a signal, a message and a timeout. Chats receive six messages, some
+// of which are sent twice, and restart halfway. The check compares the events that the processes print with the queue and
+// its history stream. Its findings start with "library":
 //
-//	lost           a job that was confirmed or has started is neither stored, nor finished with a record
-//	duplicated     a job, or a child of a fan-out, has two sequences or two records
-//	step repeated  a step ran after its save was confirmed
-//	step changed   a saved step returned another value in a later run
-//	signal lost    a job did not receive the value of a confirmed signal
-//	stuck          a job never ended, or no enqueue was confirmed
-//	failed         a job is dead or cancelled
-//	rejected       an enqueue failed for another reason than a missing answer
-//	exited         the producer or the worker failed
+//	lost              a job that was confirmed or has started is neither stored, nor finished with a record
+//	duplicated        a job, or a child of a fan-out, has two sequences or two records
+//	step repeated     a step ran after its save was confirmed
+//	step changed      a later run observed another value, failure, message or winner of a race
+//	signal lost       a job did not receive the value of a confirmed signal
+//	message lost      a job did not receive a confirmed message, or not in its order
+//	message repeated  a job received a message twice, or had one left at its end
+//	failure task      a dead or cancelled job has not exactly one failure job that saw its steps, or another job has one
+//	stuck             a job never ended, or no enqueue was confirmed
+//	failed            a job is dead or cancelled without a cause
+//	rejected          an enqueue failed for another reason than a missing answer
+//	exited            the producer or the worker failed
 package jobload

@@ -37,6 +37,8 @@ type flowJob struct {
 type flowRecord struct {
 	ID, State, Reason string
 	Seq               uint64
+	FailureOf         uint64 `json:"failure_of"`
+	Unread            map[string]int
 }
 
 // flowFacts is what the check has derived about a job.

@@ -23,12 +23,12 @@ func goodFlows() *flowHistory {
 			{"f", 6, 7, 1, replyAck, 8 * s, 9 * s, 10 * s, 10 * s},
 		},
 		records: []flowRecord{
-			{"a", "done", "", 1},
-			{"b", "done", "", 2},
-			{"c", "done", "", 3},
-			{"d", "dead", "term", 4},
-			{"e", "dead", "dependency", 5},
-			{"f", "done", "", 6},
+			{ID: "a", State: "done", Seq: 1},
+			{ID: "b", State: "done", Seq: 2},
+			{ID: "c", State: "done", Seq: 3},
+			{ID: "d", State: "dead", Reason: "term", Seq: 4},
+			{ID: "e", State: "dead", Reason: "dependency", Seq: 5},
+			{ID: "f", State: "done", Seq: 6},
 		},
 	}
 }
@@ -62,7 +62,7 @@ func TestWorkflowCheckFindsEachViolation(t *testing.T) {
 		{"repeated", func(h *flowHistory) { h.deliveries[3].seq = 9 }},
 		{"lost", func(h *flowHistory) { h.deliveries, h.records = h.deliveries[:5], h.records[:5] }},
 		{"lost", func(h *flowHistory) { h.deliveries = h.deliveries[:5] }},
-		{"misjudged", func(h *flowHistory) { h.records[2] = flowRecord{"c", "dead", "dependency", 3} }},
+		{"misjudged", func(h *flowHistory) { h.records[2] = flowRecord{ID: "c", State: "dead", Reason: "dependency", Seq: 3} }},
 		{"misjudged", func(h *flowHistory) { h.jobs[5].tolerant = false }},
 		{"misjudged", func(h *flowHistory) { h.jobs[5].tolerant, h.records[5].Reason = false, "dependency" }},
 		{"rejected", func(h *flowHistory) { h.jobs[6].rejected = "unknown batch" }},

@@ -21,13 +21,30 @@ type libraryJob struct {
 	confirmed, finished bool
 	signal, received    string
 	saved               map[string]string // values by step
+	sent                map[string]string // confirmed messages, by the step that should read them
+	readBy              map[string]string // steps by message
+
+	doomed []string // the states other than done in which it may end
+	undone []undoRun
+}
+
+// An undoRun is what a run of a failure job saw of its saga. The charge is JSON.
+type undoRun struct {
+	state, charge string
 }
 
 // check adds the counts and the findings of the library's queue to r.
 func (h *libraryHistory) check(r *Result) {
-	states := map[uint64][]string{}
+	states, failureJobs := map[uint64][]string{}, map[uint64][]string{}
 	for _, record := range h.records {
 		states[record.Seq] = append(states[record.Seq], record.State)
+		if record.FailureOf != 0 {
+			failureJobs[record.FailureOf] = append(failureJobs[record.FailureOf], record.State)
+			r.FailureJobs++
+		}
+		if len(record.Unread) > 0 {
+			r.add("library message repeated", "job %s has the surplus messages %v", record.ID, record.Unread)
+		}
 	}
 	stored := map[uint64]bool{}
 	for _, m := range h.stored {
@@ -42,11 +59,14 @@ func (h *libraryHistory) check(r *Result) {
 		case len(j.seqs) > 1 || len(ends) > 1:
 			r.add("library duplicated", "job %s has the sequences %v and the records %v", j.name, j.seqs, ends)
 		case stored[j.seqs[0]]:
-		case len(ends) == 1 && ends[0] != "done":
+		case len(ends) == 1 && ends[0] != "done" && !slices.Contains(j.doomed, ends[0]):
 			r.add("library failed", "job %s is %s", j.name, ends[0])
-		case len(ends) == 0 || !j.finished:
+		case len(ends) == 0 || ends[0] == "done" && !j.finished:
 			r.add("library lost", "job %s, sequence %d, has records %v; finished: %t", j.name, j.seqs[0], ends, j.finished)
+		default:
+			j.checkFailureJobs(r, ends[0], failureJobs[j.seqs[0]])
 		}
+		j.checkMessages(r)
 		if j.confirmed {
 			r.LibraryJobs++
 		}
@@ -62,6 +82,32 @@ func (h *libraryHistory) check(r *Result) {
 	}
 }
 
+// checkFailureJobs takes the state in which the job has ended, and those of its failure jobs.
+func (j *libraryJob) checkFailureJobs(r *Result, state string, got []string) {
+	var want []string
+	if state != "done" {
+		want = []string{"done"}
+	}
+	if !slices.Equal(got, want) || min(len(j.undone), 1) != len(want) {
+		r.add("library failure task", "job %s is %s, and its failure jobs %v ran %d times", j.name, state, got, len(j.undone))
+	}
+	for _, run := range j.undone {
+		if charge := j.saved["charge"]; run.state != state || charge != "" && run.charge != strconv.Quote(charge) {
+			r.add("library failure task", "job %s is %s with the charge %q, but its failure job saw %v",
+				j.name, state, charge, run)
+		}
+	}
+}
+
+func (j *libraryJob) checkMessages(r *Result) {
+	r.Messages += len(j.sent)
+	for step, value := range j.sent {
+		if j.saved[step] != value {
+			r.add("library message lost", "%s of job %s should read %q, and read %q", step, j.name, value, j.saved[step])
+		}
+	}
+}
+
 // replay groups the events by job, and reports the findings that depend on their order.
 func (h *libraryHistory) replay(r *Result) (jobs []*libraryJob) {
 	byName := map[string]*libraryJob{}
@@ -72,7 +118,9 @@ func (h *libraryHistory) replay(r *Result) (jobs []*libraryJob) {
 		}
 		name := fields[2]
 		if byName[name] == nil {
-			byName[name] = &libraryJob{name: name, saved: map[string]string{}}
+			byName[name] = &libraryJob{
+				name: name, saved: map[string]string{}, sent: map[string]string{}, readBy: map[string]string{},
+			}
 			jobs = append(jobs, byName[name])
 		}
 		byName[name].apply(r, fields[1], fields[3], fields[4])
@@ -93,6 +141,18 @@ func (j *libraryJob) apply(r *Result, event, step, value string) {
 		j.signal = value
 	case "received":
 		j.received = value
+	case "doomed":
+		j.doomed = append(j.doomed, step)
+	case "undone":
+		j.undone = append(j.undone, undoRun{step, value})
+	case "sent":
+		j.sent[step] = value
+	case "read":
+		if other := j.readBy[value]; other != "" && other != step {
+			r.add("library message repeated", "%s and %s of job %s both read %q", other, step, j.name, value)
+		}
+		j.readBy[value] = step
+		j.apply(r, "saved", step, value)
 	case "ran":
 		if j.saved[step] != "" {
 			r.add("library step repeated", "%s of job %s ran again after its save", step, j.name)

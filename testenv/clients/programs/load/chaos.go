@@ -8,6 +8,7 @@ import (
 	mathrand "math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,10 +17,10 @@ import (
 
 const (
 	queue = "LIBLOAD"
-	// In each tick a producer enqueues so many plain jobs singly, as many in one call, and one order.
+	// In each tick a producer enqueues so many plain jobs singly, as many in one call, one order and one workflow.
 	plainPerCall = 4
 	children     = 3
-	jobsPerTick  = 2*plainPerCall + 1 + children
+	jobsPerTick  = 2*plainPerCall + 2 + children
 )
 
 // The argument of each task is the job's name, which is unique.
@@ -38,6 +39,17 @@ func produce(ctx context.Context, c *holdfast.Client, every time.Duration) error
 	calls := context.WithoutCancel(ctx)
 	var signals sync.WaitGroup
 	defer signals.Wait()
+	start := func(task *holdfast.Task[string, string], follow func(context.Context, *holdfast.Ref[string, string], string)) {
+		name := rand.Text()
+		var job *holdfast.Ref[string, string]
+		err := untilAnswered(func() (err error) {
+			job, err = task.Enqueue(calls, c, name, holdfast.ID(name))
+			return err
+		})
+		if reportEnqueue(name, job, err); err == nil {
+			signals.Go(func() { follow(calls, job, name) })
+		}
+	}
 	for pause(ctx, every) == nil {
 		var tick sync.WaitGroup
 		items := make([]holdfast.Item[string], plainPerCall)
@@ -55,14 +67,14 @@ func produce(ctx context.Context, c *holdfast.Client, every time.Duration) error
 				reportEnqueue(items[i].Args, outcome.Job, outcome.Err)
 			}
 		})
-		name := rand.Text()
-		var job *holdfast.Ref[string, string]
-		err := untilAnswered(func() (err error) {
-			job, err = order.Enqueue(calls, c, name, holdfast.ID(name))
-			return err
-		})
-		if reportEnqueue(name, job, err); err == nil {
-			signals.Go(func() { approve(calls, job, name) })
+		tick.Go(func() { start(order, approve) })
+		switch mathrand.N(3) {
+		case 0:
+			start(saga, cancelSome)
+		case 1:
+			start(race, compete)
+		default:
+			start(chat, converse)
 		}
 		tick.Wait()
 	}
@@ -98,13 +110,20 @@ func approve(ctx context.Context, job *holdfast.Ref[string, string], name string
 }
 
 func work(ctx context.Context, c *holdfast.Client) error {
-	return c.Work(ctx, holdfast.Worker{}, handle(plain, runPlain), handle(order, runOrder))
+	return c.Work(ctx, holdfast.Worker{}, handle(plain, runPlain), handle(order, runOrder),
+		handle(saga, runSaga), undo.Handle(runUndo), handle(race, runRace), handle(chat, runChat))
+}
+
+func jobName(args string) string {
+	name, _, _ := strings.Cut(args, " ")
+	return name
 }
 
 func handle(task *holdfast.Task[string, string], run func(context.Context, *holdfast.Job, string) error) holdfast.Handler {
-	return task.Handle(func(ctx context.Context, job *holdfast.Job, name string) (string, error) {
+	return task.Handle(func(ctx context.Context, job *holdfast.Job, args string) (string, error) {
+		name := jobName(args)
 		report("started", name, "-", job.Seq)
-		err := run(ctx, job, name)
+		err := run(ctx, job, args)
 		if err == nil {
 			report("finished", name, "-", job.Seq)
 		}
