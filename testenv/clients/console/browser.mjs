@@ -12,6 +12,7 @@ import { chromium } from "playwright-core";
 import { onCall } from "./oncall.mjs";
 import { confirm, env, inspect, inspectBoth, markup, open, press, sees } from "./page.mjs";
 import { statistics } from "./statistics.mjs";
+import { timeline } from "./timeline.mjs";
 import { workflows } from "./workflows.mjs";
 
 /** @import { TestContext } from "node:test" */
@@ -190,6 +191,7 @@ test("the console", { concurrency: 2 }, async (t) => {
     t.test("for the on-call engineer", { concurrency: 1 }, (t) => onCall(t, browser)),
     t.test("with statistics", { concurrency: 1 }, (t) => statistics(t, browser)),
     t.test("for a workflow", { concurrency: 1 }, (t) => workflows(t, browser)),
+    t.test("for a timeline", { concurrency: 1 }, (t) => timeline(t, browser)),
   ]);
 
   await t.test("shows counts but no messages if clients authenticate and there is no token", async (t) => {

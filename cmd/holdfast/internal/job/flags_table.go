@@ -9,7 +9,7 @@ import (
 // Command is the command line below "holdfast job". It needs the same parser as queue.Command.
 type Command struct {
 	Add    addCmd    `cmd:"" help:"Enqueue a job, or one for each line of standard input."`
-	Info   infoCmd   `cmd:"" help:"Show a job: its state, why it waits, its worker, steps, errors, progress and result. Or show a batch."`
+	Info   infoCmd   `cmd:"" help:"Show a job: its state, why it waits, its worker, errors, progress and result, and a workflow's timeline. Or show a batch."`
 	Ls     lsCmd     `cmd:"" aliases:"list" help:"List or count jobs by state, batch, tenant, key, ID, subject, error or time."`
 	Wait   waitCmd   `cmd:"" help:"Wait until a job or a batch ends. Exits with 0 if it is done, 5 if dead, 6 if cancelled, 7 after --timeout, 8 if the outcome is unknown."`
 	Cancel cancelCmd `cmd:"" help:"Cancel jobs, schedules or a batch, without asking. The worker of a running job is told to stop."`
@@ -17,6 +17,8 @@ type Command struct {
 	Rerun  rerunCmd  `cmd:"" help:"Run jobs that have ended again, as new jobs."`
 	Finish finishCmd `cmd:"" help:"End jobs that are not running as done, for example to give an approval."`
 	Signal signalCmd `cmd:"" help:"Send a named value to a job, which continues if it waits for that signal. The first value stays."`
+	Send   sendCmd   `cmd:"" help:"Send a message to a workflow, which receives the messages of a topic in order."`
+	Forget forgetCmd `cmd:"" help:"Make a workflow that is not running repeat one step. Its other steps stay saved."`
 	Skip   skipCmd   `cmd:"" help:"Count dead jobs as done, remove their dead letters, and let the jobs that died because of them continue."`
 }
 
@@ -34,10 +36,17 @@ type lookupFlags struct {
 // names are jobs on the command line. Unlike a []string, the parser does not split them, since an ID may contain anything.
 type names []string
 
+// timelineFlags select a page of a workflow's timeline.
+type timelineFlags struct {
+	From  *int `placeholder:"N" help:"Start a workflow's timeline at this entry; the first is 1 (default: show the newest)."`
+	Limit int  `type:"limit" placeholder:"N" help:"Show this many entries of the timeline, or unlimited (default: 50)."`
+}
+
 type infoCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Job    natsclient.Value       `arg:"" optional:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job."`
 	Batch  natsclient.Value       `once:"" placeholder:"NAME" help:"Show this batch instead of a job."`
+	Page   timelineFlags          `embed:""`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }
@@ -101,6 +110,24 @@ type finishCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
 	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
 	Result natsclient.Verbatim    `once:"" placeholder:"TEXT" help:"The result to record, up to 64 KiB."`
+	Lookup lookupFlags            `embed:""`
+	Client natsclient.ClientFlags `embed:""`
+}
+
+type sendCmd struct {
+	Queue     string                 `arg:"" help:"Name of the queue."`
+	Job       natsclient.Value       `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job. A sequence follows its job through redrives."`
+	Topic     natsclient.Value       `arg:"" help:"Topic of the message."`
+	Value     natsclient.Verbatim    `arg:"" help:"Its value as JSON, up to 16 KiB."`
+	MessageID natsclient.Value       `name:"message-id" once:"" placeholder:"ID" help:"The job ignores a second message with this ID (default: a random one)."`
+	Lookup    lookupFlags            `embed:""`
+	Client    natsclient.ClientFlags `embed:""`
+}
+
+type forgetCmd struct {
+	Queue  string                 `arg:"" help:"Name of the queue."`
+	Job    natsclient.Value       `arg:"" help:"Sequence, Holdfast-Id or Nats-Msg-Id of the job."`
+	Step   natsclient.Verbatim    `arg:"" help:"Name of the step, wait or map, as holdfast job info shows it."`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }

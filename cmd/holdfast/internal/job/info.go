@@ -2,6 +2,7 @@ package job
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -16,7 +17,15 @@ import (
 )
 
 // Validate is called by the parser.
-func (c *infoCmd) Validate() error { return checkTarget(c.Queue, len(c.Job), c.Batch, &c.Lookup) }
+func (c *infoCmd) Validate() error {
+	switch {
+	case c.Batch != "" && c.Page != timelineFlags{}:
+		return errors.New("--from and --limit page the timeline of a job, so they cannot be combined with --batch")
+	case c.Page.From != nil && *c.Page.From < 1:
+		return errors.New("--from must be at least 1")
+	}
+	return checkTarget(c.Queue, len(c.Job), c.Batch, &c.Lookup)
+}
 
 // Run shows one job or batch.
 func (c *infoCmd) Run(p *natsclient.Process) error {
@@ -29,7 +38,19 @@ func (c *infoCmd) Run(p *natsclient.Process) error {
 		if err != nil {
 			return err
 		}
-		return q.Print(job, func(w io.Writer) { q.describe(ctx, w, job) })
+		page, err := q.readTimeline(ctx, job, c.Page)
+		if err != nil {
+			return err
+		}
+		result := struct {
+			*jsapi.JobInfo
+			Timeline *jobclient.Timeline `json:"timeline,omitempty"`
+		}{job, page}
+		return q.Print(result, func(w io.Writer) {
+			if q.describe(ctx, w, job); page != nil {
+				q.describeTimeline(w, job, page, c.Page.pageSize())
+			}
+		})
 	})
 }
 
@@ -80,6 +101,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Timeout", job.Timeout)
 	row("Redriven from", redrivenFrom(job))
 	describeSteps(job, row)
+	q.describeWorkflow(job, row)
 	for _, e := range job.Errors {
 		describeError(e, now, row)
 	}
@@ -133,6 +155,9 @@ func (q *queue) explain(ctx context.Context, job *jsapi.JobInfo) string {
 	queueCommand := func(verb string, flags ...string) string {
 		return q.CommandLine(append([]string{"holdfast", "queue", verb, q.name}, flags...)...)
 	}
+	if jobclient.IsSuspended(job) {
+		return q.explainWaits(job)
+	}
 	switch job.HeldBy {
 	case "":
 		return explainEnd(job)
@@ -158,6 +183,10 @@ func (q *queue) explain(ctx context.Context, job *jsapi.JobInfo) string {
 		return `The rate limit holds deliveries back; "holdfast queue edit --rate" raises it.`
 	case jsapi.HeldByNoWorker:
 		return "No worker is running a job or asking for one. Start a worker."
+	case "workflow_worker":
+		return "The workers that ask for jobs do not support workflows. Start one with a library of 0.5.0 or later."
+	case jsapi.HeldByFailedJob:
+		return fmt.Sprintf("It is the failure task of job %d, and waits for that job's last lease to end.", job.Holder)
 	case jsapi.HeldByBacklog:
 		return "The workers are busy, or other jobs are ahead of it."
 	default: // from a later release
@@ -166,9 +195,7 @@ func (q *queue) explain(ctx context.Context, job *jsapi.JobInfo) string {
 }
 
 func (q *queue) describeDelay(job *jsapi.JobInfo) string {
-	command := func(verb string) string {
-		return q.CommandLine("holdfast", "job", verb, q.name, strconv.FormatUint(job.Seq, 10), "--by-seq")
-	}
+	command := func(verb string) string { return q.jobCommand(verb, job.Seq) }
 	cause := "It is delayed"
 	switch {
 	case job.Forever:
@@ -185,11 +212,16 @@ func (q *queue) describeWait(job *jsapi.JobInfo) string {
 	if len(job.WaitingFor) == 0 {
 		return "Its batches have ended, and it is being released."
 	}
-	list := []string{"holdfast", "job", "ls", q.name, "--batch", job.WaitingFor[0]}
-	if job.Tenant != "" {
-		list = append(list, "--tenant", job.Tenant)
+	return "It waits for the members of " + strings.Join(job.WaitingFor, ", ") + ". See: " +
+		q.membersCommand(job.WaitingFor[0], job.Tenant)
+}
+
+func (q *queue) membersCommand(batch, tenant string) string {
+	list := []string{"holdfast", "job", "ls", q.name, "--batch", batch}
+	if tenant != "" {
+		list = append(list, "--tenant", tenant)
 	}
-	return "It waits for the members of " + strings.Join(job.WaitingFor, ", ") + ". See: " + q.CommandLine(list...)
+	return q.CommandLine(list...)
 }
 
 func explainEnd(job *jsapi.JobInfo) string {
@@ -240,8 +272,12 @@ func (q *queue) describeLetter(ctx context.Context, job *jsapi.JobInfo) string {
 	case letter == nil || jobclient.DecodeDeadLetter(&q.info.Config, letter).Seq != job.Seq:
 		return fmt.Sprint(job.DeadSeq, ", which has been redriven or removed")
 	}
-	return fmt.Sprintf("%d in %s. To retry the job: %s", job.DeadSeq, stream,
-		q.CommandLine("holdfast", "queue", "redrive", q.name, "--seq", strconv.FormatUint(job.DeadSeq, 10)))
+	redrive := q.CommandLine("holdfast", "queue", "redrive", q.name, "--seq", strconv.FormatUint(job.DeadSeq, 10))
+	if job.FailureSeq != 0 {
+		return fmt.Sprintf("%d in %s. Its failure task may have undone its steps. To start it over: %s --restart",
+			job.DeadSeq, stream, redrive)
+	}
+	return fmt.Sprintf("%d in %s. To retry the job: %s", job.DeadSeq, stream, redrive)
 }
 
 // summarize returns in one line what a job is doing, or how it ended.
@@ -261,6 +297,11 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 		add("started", natsclient.Relative(job.Started, now))
 		add("lease ends", natsclient.Relative(job.LeaseEnd, now))
 		add("progress", job.Progress)
+	case jobclient.IsSuspended(job):
+		add("waits for", jobclient.DescribeWaits(job.Waits...))
+		add("due", natsclient.Relative(job.Due, now))
+	case job.HeldBy == jsapi.HeldByFailedJob:
+		add("waits for the lease of job", strconv.FormatUint(job.Holder, 10))
 	case job.Holder != 0:
 		add("key held by job", strconv.FormatUint(job.Holder, 10))
 	case job.State == jsapi.JobWaiting:

@@ -31,6 +31,9 @@ type redriven struct {
 	LastSeq  uint64 `json:"last_seq,omitempty"`
 	// Letters are those that were moved or skipped, if they were selected one by one.
 	Letters []redrivenLetter `json:"letters,omitempty"`
+	// WithoutStep counts the skipped letters that lack a step of --forget, and stepErr describes the first.
+	WithoutStep uint64 `json:"without_step,omitempty"`
+	stepErr     error
 }
 
 type redrivenLetter struct {
@@ -57,7 +60,7 @@ func (r *redriveCmd) Run(p *natsclient.Process) error {
 		switch {
 		case len(r.Seq) > 0:
 			result, err = r.sendSequences(ctx, c, letters)
-		case r.Match != natsclient.Match{} || r.Group != "":
+		case r.Match != natsclient.Match{} || r.Group != "" || len(r.Forget) > 0:
 			result, err = r.sendMatching(ctx, c, queue, letters)
 		default:
 			result, err = r.send(ctx, c, letters, 0)
@@ -65,7 +68,7 @@ func (r *redriveCmd) Run(p *natsclient.Process) error {
 		if err != nil && result.Redriven+result.Skipped == 0 {
 			return err
 		}
-		return errors.Join(err, c.Print(result, func(w io.Writer) { result.describe(w, r.Name) }))
+		return errors.Join(err, result.stepErr, c.Print(result, func(w io.Writer) { result.describe(w, r.Name) }))
 	})
 }
 
@@ -107,6 +110,11 @@ func (r *redriven) describeSkipped(w io.Writer, queue string) {
 	explain(r.SkippedFor.NotAccepted, `the queue no longer accepts the subject, size or priority; see "holdfast queue edit"`)
 	explain(r.SkippedFor.BatchCancelled, "their batch was cancelled"+again)
 	explain(r.SkippedFor.BatchForgotten, "their batch was forgotten, in a purge of the queue or after --batch-keep"+again)
+	explain(r.SkippedFor.Handled, "a parent workflow has handled the failure, and may have undone its other work. "+
+		"To run the job anyway, add --force")
+	explain(r.SkippedFor.FailureTask, "a failure task was enqueued, and may have undone the job's steps. "+
+		"Add --restart to run all steps again, or --force to continue after the saved ones")
+	explain(r.WithoutStep, "the job lacks a step of --forget. Correct the name, or redrive it without that flag")
 	explain(rest, "the server did not report the cause. If the leader has changed, redrive again to see it")
 }
 
@@ -118,6 +126,9 @@ func (r *redriven) add(one *redriven) {
 	r.SkippedFor.NotAccepted += one.SkippedFor.NotAccepted
 	r.SkippedFor.BatchForgotten += one.SkippedFor.BatchForgotten
 	r.SkippedFor.BatchCancelled += one.SkippedFor.BatchCancelled
+	r.SkippedFor.Handled += one.SkippedFor.Handled
+	r.SkippedFor.FailureTask += one.SkippedFor.FailureTask
+	r.WithoutStep, r.stepErr = r.WithoutStep+one.WithoutStep, cmp.Or(r.stepErr, one.stepErr)
 }
 
 // sendSequences redrives the letters of --seq. It moves those that exist, and returns an error for the others.
@@ -158,7 +169,7 @@ func (r *redriveCmd) sendEach(
 		if r.Limit != nil && sum.Redriven == uint64(*r.Limit) {
 			break
 		}
-		one, err := r.send(ctx, c, letters, seq)
+		one, err := r.sendChecked(ctx, c, letters, seq)
 		if one.Redriven+one.Skipped > 0 {
 			sum.add(&one)
 			sum.Letters = append(sum.Letters, redrivenLetter{Seq: seq, Job: one.FirstSeq, Skipped: one.Skipped > 0})
@@ -176,15 +187,39 @@ func (r *redriveCmd) sendEach(
 	return sum, missing, nil
 }
 
+func (r *redriveCmd) stepNames() (names []string) {
+	for _, step := range r.Forget {
+		names = append(names, step.Text)
+	}
+	return names
+}
+
+// sendChecked redrives one letter, unless its job lacks a step of --forget.
+func (r *redriveCmd) sendChecked(ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64) (redriven, error) {
+	if len(r.Forget) > 0 {
+		letter, err := c.Jobs.Previews().GetMessage(ctx, letters.Config.Name, seq)
+		if letter == nil {
+			return redriven{}, err
+		}
+		switch err := c.Jobs.CheckSteps(ctx, r.Name, jobclient.DecodeDeadLetter(nil, letter).Seq, r.stepNames()...); {
+		case errors.Is(err, jobclient.ErrNoStep):
+			return redriven{Skipped: 1, WithoutStep: 1, stepErr: err}, nil
+		case err != nil:
+			return redriven{}, err
+		}
+	}
+	return r.send(ctx, c, letters, seq)
+}
+
 // send requests the redrive, and waits for its result for as long as letters leave the dead-letter stream. After a
 // leader change the server may first reply 10008, and then with the result if the new leader continues the work.
 func (r *redriveCmd) send(
 	ctx context.Context, c *client, letters *jsapi.StreamInfo, seq uint64,
 ) (result redriven, err error) {
 	subject := c.Subject(jsapi.VerbStreamRedrive, r.Name)
-	body, err := json.Marshal(jsapi.RedriveRequest{
-		Filter: r.Filter, Seq: seq, Limit: uint64(orZero(r.Limit)), Restart: r.Restart,
-	})
+	body, err := json.Marshal(jobclient.RedriveRequest{Forget: r.stepNames(), RedriveRequest: jsapi.RedriveRequest{
+		Filter: r.Filter, Seq: seq, Limit: uint64(orZero(r.Limit)), Restart: r.Restart, Force: r.Force,
+	}})
 	if err != nil {
 		return result, err
 	}

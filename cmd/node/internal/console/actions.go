@@ -13,11 +13,12 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 const (
-	maxActionBytes = 16 << 10
+	maxActionBytes = 4 * jsapi.MaxJobSignal // a value grows by its escapes
 	// maxSelection is the most messages in one action. The page splits larger selections.
 	maxSelection = 256
 	// indefinitely is the length of a pause without an end, which JetStream does not have.
@@ -42,6 +43,17 @@ type action struct {
 	Tenant string `json:"tenant"`
 	// Result is that of a finished job.
 	Result string `json:"result"`
+	// Restart and Force are options of a redrive.
+	Restart bool `json:"restart"`
+	Force   bool `json:"force"`
+	// Forget is a step to run again. In a redrive, Job is then the job in the dead letter.
+	Forget string `json:"forget"`
+	Job    uint64 `json:"job,string"`
+	// Value is sent as the Signal, or as a message on the Topic.
+	Value     string `json:"value"`
+	Signal    string `json:"signal"`
+	Topic     string `json:"topic"`
+	MessageID string `json:"message_id"`
 }
 
 // outcome has the counts of an action.
@@ -70,6 +82,9 @@ func (a *api) act(r *http.Request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), actionTimeout)
 	defer cancel()
+	if err := a.checkForget(ctx, name, &act); err != nil {
+		return nil, err
+	}
 	var done outcome
 	for i := 0; i < len(steps) && err == nil; i++ {
 		if err = a.perform(ctx, act.Account, steps[i], &done); len(act.Seqs) > 0 && concernsOneJob(name, err) {
@@ -79,6 +94,7 @@ func (a *api) act(r *http.Request) (any, error) {
 	a.log.Info("console action", zap.String("action", name), zap.String("account", act.Account),
 		zap.String("stream", act.Stream), zap.String("consumer", act.Consumer), zap.Uint64("seq", act.Seq),
 		zap.Stringers("seqs", act.Seqs), zap.String("batch", act.Batch), zap.String("tenant", act.Tenant),
+		zap.String("name", act.Forget+act.Signal+act.Topic), zap.Bool("restart", act.Restart), zap.Bool("force", act.Force),
 		zap.String("client", r.RemoteAddr), zap.Error(err))
 	switch {
 	case err == nil:
@@ -110,8 +126,9 @@ type step struct {
 func (a *api) perform(ctx context.Context, account string, s step, done *outcome) error {
 	var reply struct {
 		jsapi.RedriveResponse
-		Purged uint64         `json:"purged"`
-		State  jsapi.JobState `json:"state"`
+		Purged    uint64         `json:"purged"`
+		State     jsapi.JobState `json:"state"`
+		Duplicate bool           `json:"duplicate"`
 	}
 	err := a.client(account).Call(ctx, s.subject, s.request, &reply)
 	done.Purged += reply.Purged
@@ -121,6 +138,8 @@ func (a *api) perform(ctx context.Context, account string, s step, done *outcome
 	done.FirstSeq, done.LastSeq = cmp.Or(done.FirstSeq, reply.FirstSeq), cmp.Or(reply.LastSeq, done.LastSeq)
 	switch {
 	case err != nil:
+	case reply.Duplicate:
+		done.Skipped++
 	case s.name == "cancel-job" && reply.State != jsapi.JobCancelled, s.name == "run" && reply.State.Final():
 		done.Skipped, done.Why = done.Skipped+1, cmp.Or(done.Why, "the job is already "+string(reply.State))
 	case s.name == "cancel-job", s.name == "run", s.name == "cancel", s.name == "finish":
@@ -167,6 +186,22 @@ func readAction(r *http.Request, limit int64, act interface{ check() error }) er
 	return act.check()
 }
 
+func (act *action) redriveRequest() (request jobclient.RedriveRequest) {
+	request.RedriveRequest = jsapi.RedriveRequest{Seq: act.Seq, Filter: act.Filter, Restart: act.Restart, Force: act.Force}
+	if act.Forget != "" {
+		request.Forget = []string{act.Forget}
+	}
+	return request
+}
+
+func (act *action) signalRequest() (request jsapi.JobSignalRequest, err error) {
+	request = jsapi.JobSignalRequest{Name: act.Signal, Topic: act.Topic, MessageID: act.MessageID, Value: []byte(act.Value)}
+	if request.Seq = act.Seq; !json.Valid(request.Value) {
+		err = fail(http.StatusBadRequest, `the value is not JSON; a string needs its quotes, as in "yes"`)
+	}
+	return request, err
+}
+
 // request translates an action into a call of the JetStream API.
 func (act *action) request(name string) (subject string, request any, err error) {
 	on := func(verb jsapi.Verb) string { return verb.String() + "." + act.Stream }
@@ -178,7 +213,12 @@ func (act *action) request(name string) (subject string, request any, err error)
 	}
 	switch name {
 	case "redrive":
-		return on(jsapi.VerbStreamRedrive), jsapi.RedriveRequest{Seq: act.Seq, Filter: act.Filter}, nil
+		return on(jsapi.VerbStreamRedrive), act.redriveRequest(), nil
+	case "forget":
+		return on(jsapi.VerbJobForget), jsapi.JobForgetRequest{JobRef: jsapi.JobRef{Seq: act.Seq}, Step: act.Forget}, nil
+	case "send":
+		request, err := act.signalRequest()
+		return on(jsapi.VerbJobSignal), request, err
 	case "cancel":
 		return on(jsapi.VerbStreamMsgDelete), jsapi.MsgDeleteRequest{Seq: act.Seq, NoErase: true}, nil
 	case "cancel-job":

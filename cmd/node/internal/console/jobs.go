@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -23,12 +24,24 @@ type job struct {
 	RedrivenFrom []string     `json:"redriven_from,omitempty"`
 	// PayloadCut is set if the info has only the start of the payload, so that the job's record cannot run again.
 	PayloadCut bool `json:"payload_cut,omitempty"`
+
+	Parent     uint64 `json:"parent,string,omitempty"`
+	FailureSeq uint64 `json:"failure_seq,string,omitempty"`
+	FailureOf  uint64 `json:"failure_of,string,omitempty"`
+	// Awaited sums up the waits of a suspended workflow. Waits and Timeline are not set in a list.
+	Awaited  string    `json:"awaited,omitempty"`
+	Waits    []wait    `json:"waits,omitempty"`
+	Timeline *timeline `json:"timeline,omitempty"`
 }
 
 // newJobPreview describes a job from its info alone, so without headers.
 func newJobPreview(info *jsapi.JobInfo) preview {
 	j := &job{JobInfo: *info, Seq: info.Seq, Holder: info.Holder, DeadSeq: info.DeadSeq}
 	j.PayloadCut = len(info.Data) < info.Size
+	j.Parent, j.FailureSeq, j.FailureOf = info.Parent, info.FailureSeq, info.FailureOf
+	if jobclient.IsSuspended(info) {
+		j.Awaited = clip(jobclient.DescribeWaits(info.Waits...))
+	}
 	if len(info.Result) > 0 {
 		j.Result = new(newContent(info.Result, jsapi.MaxJobResult))
 	}
@@ -60,7 +73,8 @@ func (a *api) info(ctx context.Context, t target, ref jsapi.JobRef) (*jsapi.JobI
 func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 	t, targetErr := targetOf(q)
 	seq, seqErr := number(q, "seq")
-	if err := cmp.Or(targetErr, seqErr); err != nil {
+	from, fromErr := number(q, "from")
+	if err := cmp.Or(targetErr, seqErr, fromErr); err != nil {
 		return nil, err
 	}
 	info, err := a.info(ctx, t, jsapi.JobRef{Seq: seq})
@@ -76,7 +90,11 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 		}
 	}
 	p.Job.Saved = savedEntries(info)
-	return p, nil
+	for _, w := range info.Waits {
+		p.Job.Waits = append(p.Job.Waits, wait{w, jobclient.DescribeWaits(w)})
+	}
+	p.Job.Timeline, err = a.readTimeline(ctx, t, info, from)
+	return p, err
 }
 
 // lookUp returns the jobs that the server's indexes have for the first page of a search by sequence or ID. If there are

@@ -19,5 +19,7 @@ func whySkipped(skips jsapi.RedriveSkips) string {
 	add(skips.NotAccepted, "the queue no longer accepts the subject, size or priority (change its settings)")
 	add(skips.BatchCancelled, "the batch was cancelled"+again)
 	add(skips.BatchForgotten, "the batch was forgotten"+again)
+	add(skips.Handled, "a parent workflow has handled the failure (to run the job anyway, redrive with the option Force)")
+	add(skips.FailureTask, "a failure task may have undone the job's steps (redrive with the option Restart, or Force)")
 	return strings.Join(causes, "; ")
 }

@@ -50,33 +50,46 @@ const skips = ({ skipped, why }) => (skipped > 0 ? ` Skipped ${integer(skipped)}
  * @param {Target} queue
  * @param {string[]} [seqs]
  * @param {Child} [note] what they have in common
+ * @param {string} [workflow] the job in the only letter, if it has steps to forget
  */
-export const redrive = (queue, seqs, note) =>
-  confirm({
+export function redrive(queue, seqs, note, workflow) {
+  const [restart, force] = [h("input", { type: "checkbox" }), h("input", { type: "checkbox" })];
+  const step = h("input", { autocomplete: "off", spellcheck: "false", placeholder: "Optional" });
+  /** @param {(text: string) => void} report */
+  function request(report) {
+    const action = { ...queue, restart: restart.checked, force: force.checked };
+    if (step.value) return post("redrive", { ...action, seq: seqs?.[0], job: workflow, forget: step.value });
+    return seqs ? apply("redrive", action, seqs, report) : post("redrive", action);
+  }
+  return confirm({
     title: `Redrive ${seqs ? subject(seqs, "dead letter") : "all dead letters"}?`,
     body: [
       note,
       seqs?.length === 1
         ? h("p", {}, "It returns to ", strong(queue.stream), " as a new job.")
         : h("p", {}, "They return to ", strong(queue.stream), " as new jobs, oldest first."),
+      h("details", { class: "options", open: Boolean(workflow) }, h("summary", {}, "Options"),
+        h("label", { class: "check" }, restart, "Restart: run all steps again"),
+        h("label", { class: "check" }, force, "Force: even if a parent or a failure task has handled the failure"),
+        workflow && h("label", {}, "Step to forget and run again", step)),
     ],
     verb: "Redrive",
     async run(report) {
-      const { redriven, skipped, first_seq: first, last_seq: last, why = "redrive again to see the cause" } =
-        await (seqs ? apply("redrive", queue, seqs, report) : post("redrive", queue));
+      const { redriven, skipped, first_seq: first, last_seq: last, why = "redrive again to see the cause" } = await request(report);
       const gone = seqs ? seqs.length - redriven - skipped : 0;
       return `Redrove ${plural(redriven, "dead letter")}.` +
         (first ? (first === last ? ` The new job is ${first}.` : ` The new jobs are between ${first} and ${last}.`) : "") +
         (skipped > 0 ? ` Skipped ${integer(skipped)}: ${why}.` : "") + (gone > 0 ? ` Already gone: ${integer(gone)}.` : "");
     },
   });
+}
 
 /**
  * Whether a job waits for a time or a batch.
  * @param {Job} [job]
  */
-export const mayRun = (job) =>
-  job?.state === "delayed" || job?.state === "waiting" || (job?.state === "blocked" && Date.parse(job.due ?? "") > Date.now());
+export const mayRun = (job) => job?.awaited ? job.due !== undefined
+  : job?.state === "delayed" || job?.state === "waiting" || (job?.state === "blocked" && Date.parse(job.due ?? "") > Date.now());
 
 /**
  * @param {Target} queue
@@ -85,7 +98,8 @@ export const mayRun = (job) =>
 export const runNow = (queue, seqs) =>
   confirm({
     title: `Run ${subject(seqs, "job")} now?`,
-    body: [h("p", {}, "This ends a delay, or the wait for a retry or for batches. Keys, pauses and limits still apply.")],
+    body: [h("p", {}, "This ends a delay, or the wait for a retry or for batches. Keys, pauses and limits still apply."),
+      h("p", {}, "In a workflow, only the earliest deadline passes: a sleep ends, or a wait times out.")],
     verb: "Run now",
     async run(report) {
       const done = await apply("run", queue, seqs, report);

@@ -51,6 +51,7 @@ const holds = new Map([
   ["batch", "Its batches have ended, and it is being released"],
   ["rate", "Waits for the rate limit"],
   ["no_worker", "No worker is asking for jobs"],
+  ["workflow_worker", "Waits for a worker that supports workflows: one with a library of 0.5.0 or later"],
   ["backlog", "Waits for a free worker"],
 ]);
 
@@ -70,6 +71,8 @@ export function situation(queue, job) {
     return ["Started ", job.started && moment(job.started), " on ", worker ? h("strong", {}, worker) : "a worker without a name"];
   }
   if (job.held_by === "key" && job.holder) return ["Waits for ", jobLink(queue, job.holder), ", which holds its key"];
+  if (job.held_by === "failed_job" && job.holder) return ["Waits for the last lease of ", jobLink(queue, job.holder), " to end"];
+  if (job.awaited) return ["Waits for ", name(job.awaited), job.due && ", and is due ", job.due && moment(job.due)];
   if (job.waiting_for) return [`Waits for the batch${job.waiting_for.length > 1 ? "es" : ""} `, batchLinks(queue, job, job.waiting_for)];
   if (job.held_by === "signal") {
     return ["Waits for the signal ", h("strong", {}, name(job.waiting_for_signal ?? "")), job.due && ", and times out ", job.due && moment(job.due)];

@@ -6,12 +6,12 @@ import { get } from "./api.js";
 import { attempts, batchLinks, contents, dump, extent, failure, jobLink, related, situation, tones } from "./describe.js";
 import { h, patch } from "./dom.js";
 import { capital, plural, sentence } from "./format.js";
+import { forget, journalPager, journalSteps, pendingSteps } from "./journal.js";
 import { poll } from "./poll.js";
-import { actionButton, address, empty, moment, name, notice } from "./widgets.js";
+import { actionButton, address, empty, moment, name, notice, setParams } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
-/** @import { Job, Preview, QueueDetail, Target, Visit } from "./types.js" */
-/** @typedef {{ time: string, tone: string, title: Child, body?: Child[] }} Step */
+/** @import { Job, Preview, QueueDetail, Step, Target, Visit } from "./types.js" */
 
 /** How often the page continues its search of the dead letters for a job without a record. */
 const maxLetterRequests = 5;
@@ -54,9 +54,10 @@ function attemptSteps(job) {
 /**
  * The job's steps, or its checkpoint if that holds something else, and its signals. They have no times.
  * @param {Job} job
+ * @param {...string} kinds
  * @returns {Step[]}
  */
-const savedSteps = (job) => (job.saved ?? []).map(({ kind, name: label, status, open, value }) => ({
+const savedSteps = (job, ...kinds) => (job.saved ?? []).filter(({ kind }) => kinds.includes(kind)).map(({ kind, name: label, status, open, value }) => ({
   time: "", tone: open ? "active future" : kind === "step" ? "good" : "plain",
   title: h("span", {}, capital(kind), label && " ", label && name(label)),
   body: [status && h("p", { class: "muted small" }, name(capital(status))), value && dump(value),
@@ -70,26 +71,50 @@ function dueTitle(job) {
   return job.sleeping ? "The sleep ends" : "Due";
 }
 
-/** @param {Job} job */
-function timeline(job) {
+/**
+ * A workflow's failures. They are apart from its timeline, since they belong to no page, and have no numbers, since progress
+ * restarts its attempts.
+ * @param {Job} job
+ * @returns {Step[]}
+ */
+const errorSteps = (job) => (job.errors ?? []).toReversed().map(({ time, reason, text }) =>
+  ({ time, tone: "bad", title: "Failed", body: errorBody(reason, text) }));
+
+/**
+ * @param {Job} job
+ * @param {Step[]} journal
+ */
+function timeline(job, journal) {
   const { result, progress } = job;
   const future = job.due !== undefined && Date.parse(job.due) > Date.now() && !job.ended && job.state !== "running";
   /** @type {(Step | false | "" | undefined)[]} */
   const steps = [
     { time: job.published, tone: "plain", title: "Published" },
     job.last_fired && { time: job.last_fired, tone: "good", title: "Last firing" },
-    ...attemptSteps(job),
-    ...savedSteps(job),
+    ...(job.timeline ? [] : attemptSteps(job)),
+    ...savedSteps(job, "step", "checkpoint"),
+    ...(job.timeline ? [] : savedSteps(job, "signal")),
     job.checkpoint_truncated && { time: "", tone: "plain", title: "The record had no space for the whole checkpoint" },
+    job.timeline?.omitted !== undefined && { time: "", tone: "plain", title: `The record had no space for the entries up to ${job.timeline.omitted}` },
+    ...journal,
     progress && { time: "", tone: "active", title: "Last progress", body: [h("p", {}, name(progress))] },
     job.lease_end && { time: job.lease_end, tone: "plain future", title: "The lease ends, unless the worker extends it" },
-    future && { time: job.due ?? "", tone: "plain future", title: dueTitle(job) },
+    future && !job.waits && { time: job.due ?? "", tone: "plain future", title: dueTitle(job) },
     job.ended && {
       time: job.ended, tone: tones[job.state], title: capital(job.state),
       body: result && [dump(result), h("p", { class: "muted small" }, `Result: ${extent(result)}`),
         job.result_truncated && h("p", { class: "failure" }, "The worker truncated the result. The rest was not kept.")],
     },
   ];
+  return stepList(steps);
+}
+
+/** @type {(title: string, steps: Step[]) => Child} */
+const stepCard = (title, steps) =>
+  steps.length > 0 && h("section", { class: "card", "aria-label": title, "data-key": title }, h("h2", {}, title), stepList(steps));
+
+/** @param {(Step | false | "" | undefined)[]} steps */
+function stepList(steps) {
   return h("ol", { class: "timeline" }, ...steps.map((step) => step &&
     h("li", { class: step.tone },
       h("div", { class: "line" }, h("strong", {}, step.title),
@@ -110,7 +135,8 @@ function details(queue, subject, job) {
     "On failure": job.after && (job.on_failure ?? "die"), "Latest wait": batchLinks(queue, job, job.steps),
     Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target,
     Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && attempts(job), Consumer: job.consumer,
-    Backoff: job.backoff, Trace: job.traceparent,
+    Backoff: job.backoff, Trace: job.traceparent, Parent: job.parent && jobLink(queue, job.parent),
+    "Failure task": job.failure_seq && jobLink(queue, job.failure_seq), "Failure of": job.failure_of && jobLink(queue, job.failure_of),
     "Redriven from": job.redriven_from && h("span", {}, ...job.redriven_from.flatMap((seq, i) => [i > 0 && ", ", jobLink(queue, seq)])),
   });
   return h("dl", { class: "details" }, ...rows.flatMap(([label, value]) =>
@@ -144,7 +170,7 @@ export function jobView({ params, signal }) {
   let letterSeq;
 
   async function load() {
-    const [queue, m] = await Promise.all([get("queue", target), get("job", { ...target, seq })]);
+    const [queue, m] = await Promise.all([get("queue", target), get("job", { ...target, seq, from: params.get("from") ?? "" })]);
     letterSeq ??= m?.job?.dead_seq;
     /** @type {Preview | undefined} */
     let letter;
@@ -184,12 +210,18 @@ export function jobView({ params, signal }) {
         h("div", { class: "buttons" },
           mayRun(job) && action("Run now", () => runNow(target, [seq])),
           queue.records && mayFinish(job) && action("Finish", () => finish(target, [seq])),
-          letter && queue.letters?.may_delete && action("Redrive", () => redrive(target, [letter.seq])),
+          job.timeline && mayFinish(job) && action("Forget a step", () => forget(target, seq)),
+          letter && queue.letters?.may_delete && action("Redrive", () => redrive(target, [letter.seq], undefined, job.timeline && seq)),
           job.ended && !letter && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
           !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => cancel(target, [seq], noun)))),
       h("div", { class: "columns" },
-        h("section", { class: "card", "aria-label": "Timeline" }, h("h2", {}, "Timeline"), timeline(job)),
-        h("section", { class: "card", "aria-label": "Details" }, h("h2", {}, "Details"), details(target, message.subject, job))),
+        h("section", { class: "card", "aria-label": "Timeline" }, h("h2", {}, "Timeline"),
+          job.timeline && journalPager(job.timeline, (from) => (setParams(params, { from }), refresh())),
+          timeline(job, journalSteps(target, job, refresh))),
+        h("div", { class: "stack" },
+          stepCard("Waits and messages", [...pendingSteps(target, job, refresh), ...(job.timeline ? savedSteps(job, "signal") : [])]),
+          h("section", { class: "card", "aria-label": "Details" }, h("h2", {}, "Details"), details(target, message.subject, job)),
+          job.timeline && stepCard("Latest errors", errorSteps(job)))),
       (message.size > 0 || message.headers.length > 0) &&
         h("section", { class: "card" }, h("h2", {}, message.headers.length > 0 ? "Headers and payload" : "Payload"),
           h("div", { class: "padded" }, ...contents({ ...target, stream: (letter && queue.letters?.stream) ?? target.stream }, message))));

@@ -64,7 +64,13 @@
  *   time_zone?: string, target?: string, last_fired?: string, batches?: string[], after?: string[], steps?: string[],
  *   waiting_for?: string[], on_failure?: string, forever?: boolean, result_truncated?: boolean, backoff?: string,
  *   waiting_for_signal?: string, sleeping?: boolean, saved?: Saved[], checkpoint_truncated?: boolean,
- *   redriven_from?: string[], payload_cut?: boolean }} Job
+ *   redriven_from?: string[], payload_cut?: boolean, parent?: string, failure_seq?: string, failure_of?: string,
+ *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline }} Job
+ * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
+ *   retry?: boolean }} Wait
+ * @typedef {{ time: string, kind: string, name?: string, state?: string, status: string, took_ms?: number, signal?: string,
+ *   topic?: string, batch?: string, value?: Content, error?: string }} JournalEvent
+ * @typedef {{ first: number, last: number, entries: number, limit: number, omitted?: number, events: JournalEvent[] }} Timeline
  * @typedef {{ kind: "step" | "signal" | "checkpoint", name?: string, status?: string, open?: boolean, value?: Content }} Saved
  * @typedef {{ batch: string, tenant?: string, pending: number, done: number, failed: number, waiters: number, closed: boolean,
  *   cancelled?: boolean, created: string, ended?: string }} Batch
@@ -76,9 +82,11 @@
  * @typedef {{ messages: Preview[], next?: string, partial?: boolean, indexed?: boolean }} MessagePage
  * @typedef {{ id: string, reason: string, detail: string, seqs: string[] }} ReasonGroup
  * @typedef {{ seqs: string[], next?: string, groups: ReasonGroup[] }} ReasonList
- * @typedef {"redrive" | "cancel" | "cancel-job" | "cancel-batch" | "run" | "finish" | "purge" | "pause" | "resume"} Verb
+ * @typedef {"redrive" | "cancel" | "cancel-job" | "cancel-batch" | "run" | "finish" | "purge" | "pause" | "resume" |
+ *   "send" | "forget"} Verb
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
- *   tenant?: string, result?: string }} Action
+ *   tenant?: string, result?: string, restart?: boolean, force?: boolean, forget?: string, job?: string, value?: string,
+ *   signal?: string, topic?: string, message_id?: string }} Action
  * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,
  *   why?: string }} Outcome
  */
@@ -92,6 +100,11 @@
 /**
  * What a view is opened with. The signal ends when the user leaves it.
  * @typedef {{ session: Session, params: URLSearchParams, signal: AbortSignal }} Visit
+ */
+
+/**
+ * A row of a job's timeline.
+ * @typedef {{ time: string, tone: string, title: import("./dom.js").Child, body?: import("./dom.js").Child[] }} Step
  */
 
 export {};

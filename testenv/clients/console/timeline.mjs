@@ -1,0 +1,79 @@
+// Inspects and repairs a workflow on the page of its job. The test plays the library.
+import assert from "node:assert/strict";
+
+import { confirm, inspectBoth, markup, open, options, press, sees } from "./page.mjs";
+
+/** @type {(head: object, value: unknown) => string} */
+const entry = (head, value) => `${JSON.stringify(head)}\t${JSON.stringify(value)}`;
+
+/**
+ * @param {import("node:test").TestContext} t
+ * @param {import("playwright-core").Browser} browser
+ */
+export async function timeline(t, browser) {
+  const { page, js, nc, addQueue, close } = await open(t, browser, "WORKFLOWS");
+  const home = page.url();
+  /** @type {(at: number, entries: string[], reply: string) => Promise<void>} */
+  async function run(at, entries, reply) {
+    const job = await nc.request("$JS.API.CONSUMER.MSG.NEXT.TRIPS.workers", '{"batch":1,"holdfast_workflows":true}', options({}));
+    const append = [`+JOURNAL ${JSON.stringify({ at, count: entries.length })}`, ...entries, reply].join("\n");
+    assert.equal((await nc.request(job.reply ?? "", append, options({}))).string(), "");
+  }
+  await addQueue("TRIPS", "--ack-wait", "1h");
+  await js.publish("trips.book", "{}", options({ "X-Holdfast-Failure-Task": "true" }));
+  const waits = [{ name: "decision", signals: ["approve"], topics: ["chat"] }, { name: "hotel", timeout: 7_200_000, retry: true }];
+  await run(0, [
+    entry({ kind: "step", name: "quote", state: "done" }, "the first value"),
+    ...Array.from({ length: 50 }, (_, i) => entry({ kind: "step", name: "flight", state: "retrying", tries: i + 1 }, { message: "busy" })),
+    entry({ kind: "step", name: "flight", state: "done", tries: 51, took: 1200 }, { seat: markup }),
+    entry({ kind: "step", name: "hotel", state: "retrying", tries: 1 }, { type: "Error", message: markup }),
+    entry({ kind: "quarantined", name: "decision", topic: "chat", error: "not JSON" }, btoa("yes")),
+  ], `+AWAIT ${JSON.stringify({ suspend: true, waits })}`);
+  const [events, pending, dialog] = [page.getByLabel("Timeline"), page.getByLabel("Waits and messages"), page.getByRole("dialog")];
+
+  await t.test("the newest steps and all waits are shown, and earlier steps in pages", async () => {
+    await page.goto(`${home}#/job?stream=TRIPS&seq=1`);
+    for (const text of ["Entries 5–54 of 54", "Done at try 51 · took 1.2s", `Error: ${markup}`]) await sees(events, text);
+    for (const text of ["the signal approve or a message on chat", "the next try of hotel"]) await sees(pending, text);
+    await inspectBoth(page, "timeline");
+    await press(events, "Previous");
+    await sees(events, "the first value");
+    await press(events, "Next");
+  });
+
+  await t.test("a quarantined message is corrected and sent again", async () => {
+    await press(events, "Send again");
+    assert.equal(await dialog.getByRole("textbox").inputValue(), "yes");
+    await press(dialog, "Send");
+    await sees(dialog, "The value is not JSON");
+    await dialog.getByRole("textbox").fill('"yes"');
+    await confirm(page, "Send", "Sent it.");
+    await sees(pending, "1 unread message on chat");
+  });
+
+  await t.test("only a step that the job has is forgotten", async () => {
+    await press(page, "Forget a step");
+    await dialog.getByRole("textbox").fill("quota");
+    await press(dialog, "Forget");
+    await sees(dialog, 'has no step "quota"');
+    await dialog.getByRole("textbox").fill("quote");
+    await confirm(page, "Forget", "Forgot the step.");
+    await sees(events, "Forget quote");
+  });
+
+  await t.test("a dead job and its failure job link to each other, and a redrive needs force", async () => {
+    await run(55, [], "+TERM no rooms");
+    await press(page.getByLabel("Details"), "job 2", "link");
+    await press(page.getByLabel("Details"), "job 1", "link");
+    await press(page, "Redrive");
+    await confirm(page, "Redrive", "Skipped 1: a failure task may have undone");
+    await press(page, "Redrive");
+    await dialog.getByLabel("Force").check();
+    await dialog.getByLabel("Step to forget").fill("flight");
+    await inspectBoth(page, "timeline-redrive");
+    await confirm(page, "Redrive", "The new job is 3.");
+    await page.goto(`${home}#/job?stream=TRIPS&seq=3`);
+    await sees(events, "Forget flight");
+  });
+  await close();
+}
