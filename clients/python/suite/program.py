@@ -13,6 +13,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import Future
 from contextvars import ContextVar
 from datetime import datetime
 from typing import Any
@@ -36,6 +37,7 @@ from holdfast_mq.testing import TestClient
 Command = dict[str, Any]
 
 KINDS: dict[type, str] = {
+    errors.StepFailedError: "step_failed",
     errors.InvalidError: "invalid",
     errors.RejectedError: "rejected",
     errors.UnconfirmedError: "unconfirmed",
@@ -54,6 +56,7 @@ variable: ContextVar[Any] = ContextVar("variable", default=None)
 output = threading.Lock()
 run_numbers = itertools.count(1)
 runs: dict[int, Callable[[Command], object]] = {}
+step_endings: dict[int, Future[Command]] = {}
 handles: dict[int, Handle[Any]] = {}
 for_main_thread: queue.SimpleQueue[Command | None] = queue.SimpleQueue()
 
@@ -138,11 +141,19 @@ def end(action: Command) -> Any:
     return value_of(action)
 
 
+def retrying(job: Job, action: Command) -> Any:
+    return job.retrying(attempts=action.get("attempts") or None, backoff=action.get("backoff_ms", 0) / 1000 or None)
+
+
+def sources(action: Command) -> dict[str, Any]:
+    return {"timeout": wait_time(action)} | {kind: names or () for kind, names in action["of"].items()}
+
+
 def act(job: Job, action: Command) -> Any:
     match action["do"]:
         case "step":
             ran: list[object] = []
-            value = job.step(action["name"], record, ran, action)
+            value = retrying(job, action).step(action["name"], record, ran, action)
             return {"ran": bool(ran), "value": value}
         case "sleep":
             job.sleep(action["name"], action["ms"] / 1000)
@@ -150,6 +161,13 @@ def act(job: Job, action: Command) -> Any:
             return received(job.wait_for(action["name"], wait_time(action), default=TIMED_OUT))
         case "map":
             return job.map(action["name"], children(job, action))
+        case "receive":
+            return received(job.receive(action["name"], action["topic"], wait_time(action), default=TIMED_OUT))
+        case "wait_any":
+            event = job.wait_for_any(action["name"], **sources(action))
+            return event and event._asdict()
+        case "restart":
+            job.restart(**action.get("args") or {})
         case "progress":
             job.set_progress(action["text"])
         case "block":
@@ -164,7 +182,7 @@ async def aact(job: Job, action: Command) -> Any:
     match action["do"]:
         case "step":
             ran: list[object] = []
-            value = await job.astep(action["name"], record, ran, action)
+            value = await retrying(job, action).astep(action["name"], arecord, ran, action)
             return {"ran": bool(ran), "value": value}
         case "sleep":
             await job.asleep(action["name"], action["ms"] / 1000)
@@ -172,6 +190,17 @@ async def aact(job: Job, action: Command) -> Any:
             return received(await job.await_for(action["name"], wait_time(action), default=TIMED_OUT))
         case "map":
             return await job.amap(action["name"], children(job, action))
+        case "receive":
+            return received(await job.areceive(action["name"], action["topic"], wait_time(action), default=TIMED_OUT))
+        case "wait_any":
+            event = await job.await_for_any(action["name"], **sources(action))
+            return event and event._asdict()
+        case "restart":
+            await job.arestart(**action.get("args") or {})
+        case "all":
+            return await asyncio.gather(*(aact(job, call) for call in action["calls"]))
+        case "race":
+            return await next(asyncio.as_completed([aact(job, call) for call in action["calls"]]))
         case "await_stop":
             job.check()
             await asyncio.Event().wait()
@@ -181,12 +210,31 @@ async def aact(job: Job, action: Command) -> Any:
 
 def record(ran: list[object], action: Command) -> Any:
     ran.append(True)
-    return value_of(action)
+    if not action.get("remote"):
+        return value_of(action)
+    return end(announce_step(action).result())
+
+
+async def arecord(ran: list[object], action: Command) -> Any:
+    if not action.get("remote"):
+        return record(ran, action)
+    ran.append(True)
+    ending = asyncio.wrap_future(announce_step(action))
+    while True:
+        with contextlib.suppress(asyncio.CancelledError):
+            return end(await asyncio.shield(ending))
+
+
+def announce_step(action: Command) -> Future[Command]:
+    ending = step_endings[action["run"]] = Future()
+    emit({"event": "step", "run": action["run"]})
+    return ending
 
 
 def announce(job: Job, value: Any, deliver: Callable[[Command], object]) -> None:
     runs[run := next(run_numbers)] = deliver
-    emit({"event": "run", "run": run, "seq": job.seq, "attempt": job.attempt, "value": value})
+    failure = {"failure": vars(job.failure)} if job.failure else {}
+    emit({"event": "run", "run": run, "seq": job.seq, "attempt": job.attempt, "value": value, **failure})
 
 
 def report(action: Command, error: BaseException) -> None:
@@ -277,7 +325,7 @@ async def acontext(value: Any = None) -> Any:
     return context(value)
 
 
-def register(jobs: Queue, names: list[str]) -> None:
+def register(jobs: Queue, names: list[str], command: Command) -> None:
     member: Task[..., Any] = jobs.declare("echo")(anything)
 
     def echo(value: Any = None) -> Any:
@@ -301,7 +349,9 @@ def register(jobs: Queue, names: list[str]) -> None:
         handlers |= {"echo": aecho, "join": ajoin, "remote": aremote}
         handlers |= {"hang": ahang, "busy": abusy, "pause": apause, "steps": asteps, "context": acontext}
     for name in names:
-        jobs.task(name)(handlers[name])
+        declare = jobs.workflow if name == "remote" and command.get("workflow") else jobs.task
+        undo = declare("undo")(handlers[name]) if name == "remote" and command.get("on_failure") else None
+        declare(name, on_failure=undo)(handlers[name])
 
 
 def stored(outcome: Handle[Any] | Exception) -> dict[str, Any]:
@@ -329,7 +379,7 @@ def enqueue_many(jobs: Queue, task: str, specs: list[Command]) -> list[Any]:
 def drain(command: Command) -> Any:
     own = Holdfast(middleware=middleware())
     jobs = own.queue(command.get("queue") or "TEST")
-    register(jobs, ["echo", "double", "join", "remote"])
+    register(jobs, ["echo", "double", "join", "remote"], command)
     with TestClient(own) as test:
         handle = jobs.declare(command["task"])(anything).enqueue(**(command.get("args") or {}))
         for name, value in (command.get("signals") or {}).items():
@@ -339,7 +389,7 @@ def drain(command: Command) -> Any:
 
 
 def work(jobs: Queue, command: Command) -> None:
-    register(jobs, command["tasks"])
+    register(jobs, command["tasks"], command)
     options: dict[str, Any] = {name: command[name] for name in ("concurrency", "service") if command.get(name)}
     if "grace_ms" in command:
         options["grace"] = command["grace_ms"] / 1000
@@ -387,7 +437,10 @@ def execute(command: Command) -> Any:
     if command["do"] == "info":
         info = invoke(handle, "info")
         return {"seq": info.seq, "state": info.state, "attempts": info.attempts, "steps": list(info.steps)}
-    return invoke(handle, command["do"], *([command["name"], command.get("value")] if command["do"] == "signal" else []))
+    if command["do"] in ("signal", "send"):
+        options = {"id": command["message_id"]} if command.get("message_id") else {}
+        return {"duplicate": not invoke(handle, command["do"], command["name"], command.get("value"), **options)}
+    return invoke(handle, command["do"])
 
 
 def answer(command: Command) -> None:
@@ -398,13 +451,17 @@ def answer(command: Command) -> None:
 
 
 def read_commands() -> None:
+    working = False
     # A daemon thread must not hold the lock of sys.stdin when the interpreter exits.
     with open(sys.stdin.fileno(), "rb", closefd=False) as lines:
         for line in lines:
             command = json.loads(line)
-            if "run" in command:
+            if ending := step_endings.pop(command.get("run"), None):
+                ending.set_result(command)
+            elif "run" in command:
                 runs[command["run"]](command)
-            elif command["do"] == "work":  # only the main thread can handle signals
+            elif command["do"] == "work" and not working:  # only the main thread can handle signals
+                working = True
                 for_main_thread.put(command)
             else:
                 threading.Thread(target=answer, args=[command], daemon=True).start()

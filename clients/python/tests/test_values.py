@@ -119,7 +119,10 @@ def carry(route: str, kind: Any, sent: Any) -> Any:
     produce = annotated(lambda: sent, {"return": kind})
 
     def workflow(job: Job) -> None:
-        value = job.step("value", produce) if route == "step" else job.wait_for("value", type=kind)
+        if route == "message":
+            value = job.receive("value", "topic", type=kind)
+        else:
+            value = job.wait_for("value", type=kind) if route == "signal" else job.step("value", produce)
         job.sleep("so that the value is read from the checkpoint", 1)
         got.append(value)
 
@@ -127,9 +130,12 @@ def carry(route: str, kind: Any, sent: Any) -> Any:
         if route == "argument":
             handle = queue.task("t")(annotated(lambda value: got.append(value), {"value": kind})).enqueue(sent)
         else:
-            handle = queue.task("t")(produce if route == "result" else workflow).enqueue()
+            declare = queue.workflow if route in ("workflow step", "message") else queue.task
+            handle = declare("t")(produce if route == "result" else workflow).enqueue()
         if route == "signal":
             handle.signal("value", sent)
+        if route == "message":
+            handle.send("topic", sent)
         client.drain()
         return handle.result() if route == "result" else got[0]
 
@@ -145,10 +151,10 @@ def exact(value: Any) -> Any:
     return type(value), value.isoformat() if isinstance(value, datetime) else value
 
 
-CHECKED_ROUTES = ["argument", "result", "step"]  # their sender knows the annotation
+CHECKED_ROUTES = ["argument", "result", "step", "workflow step"]  # their sender knows the annotation
 
 
-@pytest.mark.parametrize("route", [*CHECKED_ROUTES, "signal"])
+@pytest.mark.parametrize("route", [*CHECKED_ROUTES, "signal", "message"])
 @pytest.mark.parametrize(
     ("kind", "value"),
     [
@@ -198,7 +204,6 @@ def test_a_value_that_would_change_fails(route: str, kind: Any, value: Any, mess
 @pytest.mark.parametrize(
     ("kind", "value", "message"),
     [
-        (Charge, Fee(7), "Fee would arrive as Charge"),
         (Charge, Refund(7, 500), "would lose cents"),
         (Row, {"order": 7, "cents": 500}, "would lose cents"),
         (str | UUID, ID, "UUID would arrive as str"),
@@ -240,6 +245,16 @@ def test_released_payloads_and_conversions_stay(kind: Any, sent: Any, stored: st
     assert Signature(annotated(lambda value: None, {"value": kind})).encode((sent,), {}) == f'{{"value":{stored}}}'.encode()
     for route in CHECKED_ROUTES:
         assert exact(carry(route, kind, sent)) == exact(got)
+
+
+def test_a_subclass_fails_except_as_the_finished_work_of_a_task() -> None:
+    for route in ("argument", "workflow step"):
+        with pytest.raises((InvalidError, PermanentError), match="Fee would arrive as Charge"):
+            carry(route, Charge, Fee(7))
+    detailed = pydantic.create_model("Detailed", __base__=Order, detail=(int, 1))
+    for route in ("result", "step"):
+        assert carry(route, list[Charge], [Fee(7)]) == [Charge(7)]
+        assert exact(carry(route, Order | None, detailed(order=7))) == exact(Order(order=7))
 
 
 def test_a_union_reads_the_payloads_of_other_versions() -> None:

@@ -2,7 +2,7 @@
 
     orders = Holdfast().queue("ORDERS")
 
-    @orders.task("ship")
+    @orders.workflow("ship")
     def ship(job: Job, number: int) -> str:
         return job.step("charge", charge, number)
 
@@ -14,17 +14,20 @@ A method that waits for the server has a twin for asyncio whose name starts with
 `holdfast_mq.celery` is a broker for Celery, and `holdfast_mq.django` a backend for `django.tasks`.
 """
 
+from ._calls import Received
 from ._client import Holdfast, Middleware, Queue
 from ._handle import Handle, Info
 from ._job import Job
+from ._journal_link import Failure
 from ._options import Debounce, Options
 from ._task import Call, Task
 from ._worker import Worker
-from .errors import HoldfastError, PermanentError, RetryAfter, Snooze
+from .errors import HoldfastError, PermanentError, RetryAfter, Snooze, StepFailedError
 
 __all__ = [
     "Call",
     "Debounce",
+    "Failure",
     "Handle",
     "Holdfast",
     "HoldfastError",
@@ -34,8 +37,10 @@ __all__ = [
     "Options",
     "PermanentError",
     "Queue",
+    "Received",
     "RetryAfter",
     "Snooze",
+    "StepFailedError",
     "Task",
     "Worker",
 ]

@@ -21,7 +21,7 @@ from ._job import Job
 from ._options import Options
 from ._producer import Outcome, Outgoing, Producer
 from ._settings import DEFAULT_TIMEOUT, Settings
-from ._task import Call, Task
+from ._task import Call, Task, check_failure_task
 from ._wire import Duration, Seq, check_token, seconds
 from ._worker import Worker
 from .errors import HoldfastError, InvalidError
@@ -156,19 +156,55 @@ class Queue:
         return f"<Queue {self.name}>"
 
     def task(
-        self, name: str, *, cron: str | None = None, time_zone: str | None = None, **options: Unpack[Options]
+        self,
+        name: str,
+        *,
+        cron: str | None = None,
+        time_zone: str | None = None,
+        on_failure: Task[..., Any] | None = None,
+        **options: Unpack[Options],
     ) -> _Decorator:
         """Return a decorator that makes a `def` or `async def` function the handler of a task.
 
         Its arguments and result are stored as JSON, and decoded by their annotations. Its first parameter may be a `Job`.
         `options` are the defaults of its jobs. With `cron`, each worker declares a schedule of this name when it starts.
+        When a job dies, is cancelled or expires, `on_failure` is enqueued with the same arguments; see `Job.failure`.
         """
+        return self._registrar(name, options, cron, time_zone, on_failure, is_workflow=False)
+
+    def workflow(
+        self,
+        name: str,
+        *,
+        cron: str | None = None,
+        time_zone: str | None = None,
+        on_failure: Task[..., Any] | None = None,
+        **options: Unpack[Options],
+    ) -> _Decorator:
+        """Like `task`, for a handler with steps, which behaves as if it ran once. It needs Holdfast 0.5.0 or later.
+
+        Each run sees the same values and failures in the same order. `max_attempts` and `backoff` apply to each step.
+        """
+        return self._registrar(name, options, cron, time_zone, on_failure, is_workflow=True)
+
+    def _registrar(
+        self,
+        name: str,
+        options: Options,
+        cron: str | None,
+        time_zone: str | None,
+        on_failure: Task[..., Any] | None,
+        is_workflow: bool,
+    ) -> _Decorator:
         declare = self.declare(name, **options)
         if time_zone and not cron:
             raise InvalidError("time_zone needs cron")
 
         def register(function: Callable[..., Any], /) -> Task[Any, Any]:
             task: Task[Any, Any] = declare(function)
+            task._is_workflow, task._on_failure = is_workflow, on_failure
+            if on_failure is not None:
+                check_failure_task(task, on_failure)
             other = self._handlers.get(name)
             if other and _origin(other.function) != _origin(function):  # a reloaded module may replace its own task
                 raise InvalidError(f"the task {name} of {self.name} has a handler already: {_origin(other.function)}")

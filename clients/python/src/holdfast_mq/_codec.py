@@ -14,11 +14,12 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
 from typing import Any
 
+from ._io import warn_once
 from ._json import encode as encode
 from ._json import loads as loads
 from ._json import parse_time as parse_time
 from ._json import to_plain
-from ._shapes import ANY, Shape, Union, is_record, shape_of
+from ._shapes import ANY, LostSubclass, Shape, Union, is_record, shape_of
 from ._shapes import UnknownArgument as UnknownArgument
 
 Decoder = Callable[[Any], Any]
@@ -71,11 +72,19 @@ def _dump(value: object) -> tuple[bytes, bool]:
             raise ValueError("the value contains itself, or is nested too deeply") from None
 
 
-def encode_as(shape: Shape, value: object) -> bytes:
-    """Return a result or a step's value as JSON, or raise ValueError if its reader would get another value."""
+def encode_as(shape: Shape, value: object, *, subclasses: bool = False) -> bytes:
+    """Return a result or a step's value as JSON, or raise ValueError if its reader would get another value.
+
+    With `subclasses`, an instance may arrive as its annotated base class, which is all that its reader was promised.
+    """
     data, extended = dump(value)
     if extended or not shape.plain:
-        _compare(shape, value, data, extended)
+        try:
+            _compare(shape, value, data, extended)
+        except LostSubclass as error:
+            if not subclasses:
+                raise
+            warn_once(f"a result or a step's value is stored, although {error}")
     return data
 
 

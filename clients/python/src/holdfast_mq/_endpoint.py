@@ -7,7 +7,7 @@ import contextlib
 import itertools
 import json
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -28,6 +28,7 @@ from .errors import (
 
 TRANSIENT = {10008, 10023, 10167}
 TENANT = "Holdfast-Tenant"
+NO_WORKFLOWS = "upgrade every node to Holdfast 0.5.0 or later, which workflows, messages and failure tasks need"
 NO_TENANT = {"X-Holdfast-No-Tenant": "true"}
 """Has a queue with tenants in its subjects reject a job, instead of reading a part of the task's name as the tenant."""
 
@@ -41,6 +42,16 @@ class Layout:
     ack_wait: float
     max_batch: int
     max_expires: float
+    workflows: bool
+
+
+@dataclass(frozen=True)
+class Handlers:
+    """The tasks of a worker."""
+
+    failure_tasks: Mapping[str, dict[str, Any] | None]
+    """Has each task, with its failure task or None."""
+    has_workflow: bool
 
 
 class Endpoint:
@@ -109,12 +120,19 @@ class Endpoint:
             return NoQueueError(f"there is no queue {self.name}; create it with `holdfast queue add {self.name}`")
         return UnknownJobError(text) if code == 10037 else RejectedError(text, code)
 
-    async def declare(self, service: str | None = None, tasks: Sequence[str] = (), deadline: float = 0) -> Layout:
-        """Create the queue, and the consumer of a service, unless they exist."""
+    async def declare(self, service: str | None = None, handlers: Handlers | None = None, deadline: float = 0) -> Layout:
+        """Create the queue, and the consumer of a service, unless they exist. Bring failure tasks up to date."""
+        tasks = handlers.failure_tasks if handlers else {}
         body: dict[str, Any] = {"service": service, "tasks": list(tasks)} if service else {}
         if self._wanted_token:
             body["tenant_token"] = self._wanted_token
         reply = await self.request("DECLARE", body, deadline=deadline)
+        declared = reply.get("failure_tasks") or {}
+        changes = {name: wanted for name, wanted in tasks.items() if declared.get(name) != wanted}
+        if not reply.get("workflows") and handlers and (handlers.has_workflow or changes):
+            raise ServerTooOldError(NO_WORKFLOWS)
+        if changes:
+            await self.request("DECLARE", body | {"failure_tasks": changes}, deadline=deadline)
         token = reply.get("tenant_token", 0)
         if self._wanted_token not in (None, token):
             raise InvalidError(
@@ -127,7 +145,16 @@ class Endpoint:
             ack_wait=reply.get("ack_wait", 0) / 1e9 or 30,
             max_batch=reply.get("max_batch", 0),
             max_expires=reply.get("max_expires", 0) / 1e9,
+            workflows=bool(handlers and reply.get("workflows")),
         )
+
+    async def results(self, batch: str, tenant: str | None) -> tuple[list[dict[str, Any]], bool]:
+        """Return the members of a batch that have ended, by position, and whether others are pending."""
+        request = {"batch": batch} | ({"tenant": tenant} if tenant else {})
+        pages = [await self.request("RESULTS", request)]
+        while position := pages[-1].get("next"):
+            pages.append(await self.request("RESULTS", request | {"from": position}))
+        return [member for page in pages for member in page.get("results") or ()], any(p.get("pending") for p in pages)
 
     async def _learn_tenant_token(self) -> None:
         deadline = time.monotonic() + self.connection.settings.timeout

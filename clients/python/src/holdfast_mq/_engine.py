@@ -13,19 +13,21 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from . import _io, _run
+from ._endpoint import Handlers
 from ._health import parse_address
 from ._io import log
 from ._job import Job
+from ._journal_link import FAILURE, failed_job
 from ._leases import Lease, LeaseLoop
 from ._limits import Limits
 from ._loop import LoopGuard
 from ._signals import HandlerThread
+from ._task import Task, declare_failure_task
 from ._wire import Duration, check_token, seconds
 from .errors import HoldfastError, InvalidError, UnconfirmedError
 
 if TYPE_CHECKING:
     from ._client import Queue
-    from ._task import Task
 
 DEFAULT_TIMEOUT = 3600.0
 UNKNOWN_TASK_PATIENCE = 3600.0
@@ -71,7 +73,10 @@ class Engine:
             concurrency=concurrency,
             name=options.get("name"),
             service=service and check_token("a service", service),
-            tasks=list(self._handlers),
+            handlers=Handlers(
+                {name: declare_failure_task(task) for name, task in self._handlers.items()},
+                any(task._is_workflow for task in self._handlers.values()),
+            ),
             runner=self,
         )
         self.guard = LoopGuard(queue.name, self.leases.give_back)
@@ -143,6 +148,8 @@ class Engine:
         self.limits.taken += len(leases)
         for lease in leases:
             task = handlers.get(name := task_of(lease.subject)) or self._fallback
+            if task and FAILURE in lease.headers and failed_job(lease)["task"] == name:  # none was declared at its end
+                task, name = task._on_failure and handlers.get(task._on_failure.name), f"{name} (on_failure)"
             if task is None:
                 self.limits.taken -= 1
                 text = f"this worker has no handler for the task {name!r} of {self._queue.name}"

@@ -6,13 +6,16 @@ import asyncio
 import base64
 import contextlib
 import math
+import secrets
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from . import _codec, _io
 from ._codec import Decoder
+from ._endpoint import NO_WORKFLOWS
+from ._journal import Journal
 from ._wire import Duration, Seq, duration, seconds
 from .errors import (
     HoldfastError,
@@ -22,6 +25,7 @@ from .errors import (
     JobFailedError,
     PermissionDeniedError,
     RejectedError,
+    ServerTooOldError,
     UnconfirmedError,
     UnknownJobError,
 )
@@ -47,7 +51,7 @@ class Info:
     """The arguments as plain JSON, or None if they exceed the 4 KiB that the server reports."""
     result: Any
     steps: dict[str, Any]
-    """The saved steps by name, with their values."""
+    """The saved steps by name, with their values. Of a workflow, it has those that are done."""
     priority: int
     tenant: str | None
     key: str | None
@@ -66,6 +70,8 @@ class Info:
     due: datetime | None
     started: datetime | None
     ended: datetime | None
+    unread: dict[str, int] = field(default_factory=dict)
+    """How many messages of each topic the job has not received."""
 
 
 def to_info(reply: dict[str, Any]) -> Info:
@@ -79,6 +85,11 @@ def to_info(reply: dict[str, Any]) -> Info:
     steps = {}
     with contextlib.suppress(TypeError, KeyError):  # another kind of worker may write any checkpoint
         steps = {step["name"]: step.get("value") for step in value("checkpoint")["steps"]}
+    if "journal" in reply:
+        journal = Journal()
+        with contextlib.suppress(ValueError, TypeError, KeyError):
+            journal.read(reply["journal"].get("lines", "").encode())
+            steps |= journal.values()
     plain = ("id", "tenant", "key", "max_attempts", "progress", "reason", "held_by", "waiting_for_signal", "worker")
     optional: dict[str, Any] = {name: reply.get(name) for name in plain}
     for name in ("published", "due", "started", "ended"):
@@ -90,6 +101,7 @@ def to_info(reply: dict[str, Any]) -> Info:
         args=value("data"),
         result=value("result"),
         steps=steps,
+        unread=reply.get("unread") or {},
         priority=reply.get("priority", 0),
         attempts=reply.get("attempts", 0),
         errors=[error.get("text") or error["reason"] for error in reply.get("errors") or ()],
@@ -144,11 +156,11 @@ class Handle(Generic[R_co]):
 
     def info(self) -> Info:
         """Return the job's current state."""
-        return to_info(_io.call(self._request("INFO")))
+        return to_info(_io.call(self._info()))
 
     async def ainfo(self) -> Info:
         """Like `info`, for asyncio."""
-        return to_info(await _io.acall(self._request("INFO")))
+        return to_info(await _io.acall(self._info()))
 
     def cancel(self) -> None:
         """Cancel the job and its descendants. A running handler is told to stop within seconds."""
@@ -166,13 +178,42 @@ class Handle(Generic[R_co]):
         """Like `run_now`, for asyncio."""
         await _io.acall(self._request("RUN"))
 
-    def signal(self, name: str, value: object = True) -> None:
-        """Give the job a value for `Job.wait_for`, before or during that wait. The first value of a name wins."""
-        _io.call(self._request("SIGNAL", **_signal(name, value)))
+    def signal(self, name: str, value: object = True) -> bool:
+        """Give the job a value for `Job.wait_for`, before or during that wait. Return False if the name has one already."""
+        return not _io.call(self._request("SIGNAL", name=name, value=_encode("signal", name, value))).get("duplicate")
 
-    async def asignal(self, name: str, value: object = True) -> None:
+    async def asignal(self, name: str, value: object = True) -> bool:
         """Like `signal`, for asyncio."""
-        await _io.acall(self._request("SIGNAL", **_signal(name, value)))
+        reply = await _io.acall(self._request("SIGNAL", name=name, value=_encode("signal", name, value)))
+        return not reply.get("duplicate")
+
+    def send(self, topic: str, value: object, *, id: str | None = None) -> bool:
+        """Send a workflow a message for `Job.receive`. Return False, and send nothing, if it has had one with this ID."""
+        return _io.call(self._send(topic, _encode("message to", topic, value), id))
+
+    async def asend(self, topic: str, value: object, *, id: str | None = None) -> bool:
+        """Like `send`, for asyncio."""
+        return await _io.acall(self._send(topic, _encode("message to", topic, value), id))
+
+    async def _send(self, topic: str, value: str, id: str | None) -> bool:
+        message_id = secrets.token_hex(12) if id is None else str(id)
+        try:
+            reply = await self._request("SIGNAL", topic=topic, value=value, message_id=message_id)
+        except ServerTooOldError:
+            raise ServerTooOldError(NO_WORKFLOWS) from None
+        return id is None or not reply.get("duplicate")  # only a retry repeats a random ID
+
+    async def _info(self) -> dict[str, Any]:
+        """Return the job's info with all lines of its journal."""
+        job = await self._request("INFO")
+        pages, start = [], 0
+        while "journal" in job:
+            job = await self._request("INFO", journal_from=start)
+            page = job.get("journal", {})
+            pages.append(page.get("lines", ""))
+            if not (start := page.get("next", 0)):
+                return job | {"journal": {"lines": "".join(pages)}}
+        return job
 
     async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
         if self._unchecked:
@@ -239,6 +280,8 @@ class Handle(Generic[R_co]):
             text += ", but no worker takes it: start one, or check the queue's name"
         elif signal := job.get("waiting_for_signal"):
             text += f", and waits for the signal {signal!r}"
+        elif waits := job.get("waits"):
+            text += ", and waits in " + ", ".join(repr(wait["name"]) for wait in waits[:5])
         elif held_by == "time":
             text += f" until {job['due']}" if "due" in job else ""
             if not (errors or job.get("sleeping")):
@@ -261,8 +304,8 @@ def reference(job: object, id: object, seq: int | None) -> str | int:
     return job if isinstance(job, int | str) else str(given[0])
 
 
-def _signal(name: str, value: object) -> dict[str, Any]:
+def _encode(what: str, name: str, value: object) -> str:
     try:
-        return {"name": name, "value": base64.b64encode(_codec.encode_signal(value)).decode()}
+        return base64.b64encode(_codec.encode_signal(value)).decode()
     except ValueError as error:
-        raise InvalidError(f"the value of the signal {name!r} is not JSON that restores it: {error}") from None
+        raise InvalidError(f"the value of the {what} {name!r} is not JSON that restores it: {error}") from None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import logging
 import os
 import selectors
@@ -22,6 +23,11 @@ _lock = threading.RLock()
 _current: tuple[asyncio.AbstractEventLoop, selectors.BaseSelector] | None = None
 _tasks: set[asyncio.Task[Any]] = set()  # asyncio holds tasks only weakly
 _inherited: list[object] = []
+
+
+@functools.lru_cache(maxsize=1024)
+def warn_once(text: str) -> None:
+    log.warning("%s", text)
 
 
 def loop() -> asyncio.AbstractEventLoop:

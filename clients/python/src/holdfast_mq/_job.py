@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import inspect
+import functools
 import threading
-import warnings
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
-from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, cast, overload
 
-from . import _codec, _io
+from . import _io
+from ._calls import Durable, Map, Received, Restart, Step, Wait
+from ._children import Children
 from ._handle import result_of
-from ._leases import Cause, Lease
-from ._shapes import is_record, shape_of
-from ._steps import Channel, Entry, Steps
-from ._wire import Duration, Seq, check_text, duration, seconds
-from .errors import HoldfastError, Interrupted, InvalidError, PermanentError
+from ._journal_link import Failure
+from ._leases import Lease
+from ._steps import Channel, Steps
+from ._task_steps import TaskSteps
+from ._wire import Duration, Seq, check_text, milliseconds, seconds
+from ._workflow_run import WorkflowRun
+from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError
 
 if TYPE_CHECKING:
     from ._task import Call, Task
@@ -26,16 +28,21 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 MAX_PROGRESS = 512
-_in_step: ContextVar[Job | None] = ContextVar("holdfast_step", default=None)
+MAX_WAIT = 366 * 86_400_000
+
+Sources = Iterable[str] | Mapping[str, Any]
 
 
 class Job:
     """One run of a job. A handler gets it if its first parameter has this type.
 
-    A handler starts from the top in every run, so put its side effects into steps. `sleep`, `wait_for` and `map` suspend
-    the job, which frees the worker and uses no attempt. Each of these needs a name that is unique within the handler.
+    A workflow starts from the top in every run, so put its side effects into steps. Sleeps, waits and maps suspend the job,
+    which frees the worker and uses no attempt. Each of these needs a name that is unique within the handler.
     """
 
+    failure: Failure | None = None
+    """The job that has failed, if this one runs as its `on_failure`."""
+    _calls: WorkflowRun | TaskSteps | None = None
     _steps: Steps | None = None
     _stop_event: threading.Event | None = None
 
@@ -107,16 +114,9 @@ class Job:
         """Return the saved value of the step, or call the function and save its value. It runs at least once.
 
         The value passes through JSON, and is decoded to the function's return annotation. A lambda has none, so its
-        value stays plain JSON.
+        value stays plain JSON. A workflow retries a function that fails, and raises StepFailedError after the last try.
         """
-        steps, kind = self._blocking("astep"), _codec.return_type(function)
-        with self._executing() as token:
-            entry = _io.call(steps.begin(name, "step", token, nested=_in_step.get() is self))
-            if entry is None:
-                with self._inside_step():
-                    entry = _step_entry(name, kind, function(*args, **kwargs))
-                _io.call(steps.save(entry))
-        return _value(entry, kind)  # type: ignore[no-any-return]
+        return Retrying(self._call, self._acall, {}).step(name, function, *args, **kwargs)
 
     @overload
     async def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
@@ -124,25 +124,27 @@ class Job:
     async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     async def astep(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Like `step`, for an `async def` handler. Steps may run concurrently, as with `asyncio.gather`."""
-        steps, kind = self._load(), _codec.return_type(function)
-        with self._executing() as token:
-            entry = await _io.acall(steps.begin(name, "step", token, nested=_in_step.get() is self))
-            if entry is None:
-                with self._inside_step():
-                    value = function(*args, **kwargs)
-                    entry = _step_entry(name, kind, await value if inspect.isawaitable(value) else value)
-                await _uninterrupted(steps.save(entry))
-        return _value(entry, kind)
+        return await self._acall(Step(name, functools.partial(function, *args, **kwargs)))
+
+    def retrying(
+        self, *, attempts: int | None = None, backoff: Duration | tuple[Duration, Duration] | None = None
+    ) -> Retrying:
+        """Replace the workflow's `max_attempts` or `backoff` for a step: `job.retrying(attempts=3).step(...)`."""
+        pauses = () if backoff is None else backoff if isinstance(backoff, tuple) else (backoff,)
+        policy = dict(zip(["base", "max"], map(self._span, pauses), strict=False))
+        if attempts is not None:
+            if type(attempts) is not int or attempts < 1:
+                raise self._misuse(f"attempts must be at least 1, not {attempts!r}")
+            policy["attempts"] = attempts
+        return Retrying(self._call, self._acall, policy)
 
     def sleep(self, name: str, delay: Duration) -> None:
         """Suspend the job for up to 366 days. `Handle.run_now` ends the sleep."""
-        self._outside_step(name)
-        _io.call(self._blocking("asleep").sleep(name, duration(delay)))
+        self._call("asleep", Wait("sleep", name, self._span(delay)))
 
     async def asleep(self, name: str, delay: Duration) -> None:
         """Like `sleep`, for an `async def` handler."""
-        self._outside_step(name)
-        await _uninterrupted(self._load().sleep(name, duration(delay)))
+        await self._acall(Wait("sleep", name, self._span(delay)))
 
     @overload
     def wait_for(self, name: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
@@ -150,8 +152,7 @@ class Job:
     def wait_for(self, name: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None) -> Any: ...
     def wait_for(self, name: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None) -> Any:
         """Suspend the job until `Handle.signal` gives it a value, and return that as `type`, or `default` on timeout."""
-        entry = _io.call(self._blocking("await_for").wait_for(name, self._signal_timeout(name, timeout)))
-        return _value(entry, type) if entry["state"] == "received" else default
+        return self._call("await_for", self._wait("signal", name, timeout, {name: type}, {}, default))
 
     @overload
     async def await_for(self, name: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
@@ -161,43 +162,85 @@ class Job:
     ) -> Any: ...
     async def await_for(self, name: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None) -> Any:
         """Like `wait_for`, for an `async def` handler."""
-        entry = await _uninterrupted(self._load().wait_for(name, self._signal_timeout(name, timeout)))
-        return _value(entry, type) if entry["state"] == "received" else default
+        return await self._acall(self._wait("signal", name, timeout, {name: type}, {}, default))
 
-    def map(self, name: str, calls: Iterable[Call[T]]) -> list[T]:
+    @overload
+    def receive(self, name: str, topic: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
+    @overload
+    def receive(
+        self, name: str, topic: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None
+    ) -> Any: ...
+    def receive(
+        self, name: str, topic: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None
+    ) -> Any:
+        """Take the oldest message that `Handle.send` has sent to a topic. It waits and returns like `wait_for`."""
+        return self._call("areceive", self._wait("receive", name, timeout, {}, {topic: type}, default))
+
+    @overload
+    async def areceive(self, name: str, topic: str, timeout: Duration | None = None, *, type: type[T]) -> T | None: ...
+    @overload
+    async def areceive(
+        self, name: str, topic: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None
+    ) -> Any: ...
+    async def areceive(
+        self, name: str, topic: str, timeout: Duration | None = None, *, type: Any = Any, default: Any = None
+    ) -> Any:
+        """Like `receive`, for an `async def` handler. Race it only through `await_for_any`, or a loser takes a message."""
+        return await self._acall(self._wait("receive", name, timeout, {}, {topic: type}, default))
+
+    def wait_for_any(
+        self, name: str, *, signals: Sources = (), topics: Sources = (), timeout: Duration | None = None
+    ) -> Received | None:
+        """Return the first of several signals and messages, or None on timeout.
+
+        Give a list of names for plain JSON, or a dict with their types: `topics={"chat": Question}`.
+        """
+        return cast(Received | None, self._call("await_for_any", self._wait("any", name, timeout, signals, topics)))
+
+    async def await_for_any(
+        self, name: str, *, signals: Sources = (), topics: Sources = (), timeout: Duration | None = None
+    ) -> Received | None:
+        """Like `wait_for_any`, for an `async def` handler."""
+        return cast(Received | None, await self._acall(self._wait("any", name, timeout, signals, topics)))
+
+    @overload
+    def map(self, name: str, calls: Iterable[Call[T]], *, settled: Literal[False] = False) -> list[T]: ...
+    @overload
+    def map(self, name: str, calls: Iterable[Call[T]], *, settled: bool) -> list[T | JobFailedError]: ...
+    def map(self, name: str, calls: Iterable[Call[T]], *, settled: bool = False) -> Any:
         """Run calls as child jobs of the same queue, suspend until they have ended, and return their results in order.
 
         If a child has failed, it raises JobFailedError, which makes this job a dead letter unless the handler catches it.
+        In a workflow, that error is also a StepFailedError, and with `settled` it takes the place of the child's result.
         """
-        steps, children = self._blocking("amap"), self._children(name, calls)
-        with self._executing() as token:
-            entry = _io.call(steps.begin_map(name, len(children), token))
-            if not children:
-                return []
-            if entry["state"] == "starting":
-                with self._starting_children():
-                    self.task.queue.enqueue_many(self._members(entry, children), strict=True)
-        return _results(_io.call(steps.join(entry)), [child.task for child in children])
+        return self._call("amap", self._map(name, calls, settled))
 
-    async def amap(self, name: str, calls: Iterable[Call[T]]) -> list[T]:
+    @overload
+    async def amap(self, name: str, calls: Iterable[Call[T]], *, settled: Literal[False] = False) -> list[T]: ...
+    @overload
+    async def amap(self, name: str, calls: Iterable[Call[T]], *, settled: bool) -> list[T | JobFailedError]: ...
+    async def amap(self, name: str, calls: Iterable[Call[T]], *, settled: bool = False) -> Any:
         """Like `map`, for an `async def` handler."""
-        steps, children = self._load(), self._children(name, calls)
-        with self._executing() as token:
-            entry = await _io.acall(steps.begin_map(name, len(children), token))
-            if not children:
-                return []
-            if entry["state"] == "starting":
-                with self._starting_children():
-                    await self.task.queue.aenqueue_many(self._members(entry, children), strict=True)
-        return _results(await _uninterrupted(steps.join(entry)), [child.task for child in children])
+        return await self._acall(self._map(name, calls, settled))
+
+    def restart(self, /, *args: Any, **kwargs: Any) -> NoReturn:
+        """Start the workflow again with these arguments and no saved steps. It keeps its ID and its unread messages."""
+        self._call("arestart", self._restart(args, kwargs))
+        raise AssertionError
+
+    async def arestart(self, /, *args: Any, **kwargs: Any) -> NoReturn:
+        """Like `restart`, for an `async def` handler."""
+        await self._acall(self._restart(args, kwargs))
+        raise AssertionError
 
     def results(self, task: Task[..., T]) -> list[T]:
         """In the join of `Queue.fan_out`, return the results of its jobs in order, decoded as those of `task`."""
-        return _results(_io.call(self._joined(self._blocking("aresults"))), [task])
+        self._check_may_block("aresults")
+        return _results(_io.call(self._joined(self._load())), task)
 
     async def aresults(self, task: Task[..., T]) -> list[T]:
         """Like `results`, for an `async def` handler."""
-        return _results(await _io.acall(self._joined(self._load())), [task])
+        return _results(await _io.acall(self._joined(self._load())), task)
 
     async def _joined(self, steps: Steps) -> list[dict[str, Any]]:
         batch = self.headers.get("Holdfast-After", "").split(",")[0]
@@ -215,92 +258,86 @@ class Job:
                 self._steps = Steps(self._lease, self._channel, self.task.queue._endpoint)
             return self._steps
 
-    def _blocking(self, twin: str) -> Steps:
+    def _durable(self) -> WorkflowRun | TaskSteps:
+        with _io.lock():
+            if self._calls is None:
+                children = Children(self.task.queue, self._lease, of_workflow=False)
+                self._calls = TaskSteps(self._load(), children, self.task._suggest_workflow)
+            return self._calls
+
+    def _call(self, twin: str, call: Durable) -> Any:
+        self._check_may_block(twin)
+        return self._durable().call(call)
+
+    def _acall(self, call: Durable) -> Awaitable[Any]:
+        return self._durable().acall(call)
+
+    def _misuse(self, problem: str) -> BaseException:
+        return self._durable().abort(PermanentError(problem))
+
+    def _check_may_block(self, twin: str) -> None:
         if self.task._signature.is_async and asyncio._get_running_loop():
-            raise PermanentError(f"in an `async def` handler, use `await job.{twin}(...)`")
-        return self._load()
+            raise self._misuse(f"in an `async def` handler, use `await job.{twin}(...)`")
 
-    @contextlib.contextmanager
-    def _executing(self) -> Iterator[object]:
-        steps, token = self._load(), object()
-        try:
-            yield token
-        finally:
-            _io.loop().call_soon_threadsafe(steps.end, token)
+    def _span(self, span: Duration) -> int:
+        if (ms := milliseconds(span)) > MAX_WAIT:
+            raise self._misuse(f"a wait may last at most 366 days, not {span!r}; use several")
+        return ms
 
-    @contextlib.contextmanager
-    def _inside_step(self) -> Iterator[None]:
-        previous = _in_step.set(self)
-        try:
-            yield
-        finally:
-            _in_step.reset(previous)
+    def _wait(
+        self, kind: str, name: str, timeout: Duration | None, signals: Sources, topics: Sources, default: Any = None
+    ) -> Wait:
+        ms = None if timeout is None or timeout == "forever" else self._span(timeout)
+        wait = Wait(kind, name, ms, self._types(signals), self._types(topics), default)
+        if not wait.sources():
+            raise self._misuse(f"{name!r} needs at least one signal or topic")
+        return wait
 
-    def _outside_step(self, name: str) -> None:
-        if _in_step.get() is self:
-            raise PermanentError(f"{name!r} would suspend the job inside a step; move it out of the step's function")
+    def _types(self, sources: Sources) -> Mapping[str, Any]:
+        if isinstance(sources, str):
+            raise self._misuse(f"signals and topics are lists of names, as in [{sources!r}]")
+        types = sources if isinstance(sources, Mapping) else dict.fromkeys(sources, Any)
+        for name in types:
+            if check_text("the name of a signal or topic", name).split() != [name]:
+                raise self._misuse(f"the name of a signal or topic cannot be empty or have spaces: {name!r}")
+        return types
 
-    def _signal_timeout(self, name: str, timeout: Duration | None) -> str:
-        self._outside_step(name)
-        if check_text("the name of a signal", name).split() != [name]:
-            raise PermanentError(f"the name of a signal cannot be empty or have spaces: {name!r}")
-        return "forever" if timeout is None or timeout == "forever" else duration(timeout)
-
-    def _children(self, name: str, calls: Iterable[Call[T]]) -> list[Call[T]]:
-        self._outside_step(name)
+    def _map(self, name: str, calls: Iterable[Call[T]], settled: bool) -> Map:
         children = list(calls)
         if any(child.task.queue.name != self.task.queue.name for child in children):
-            raise PermanentError(f"the children of the map {name!r} must be tasks of the queue {self.task.queue.name}")
-        return children
+            raise self._misuse(f"the children of the map {name!r} must be tasks of the queue {self.task.queue.name}")
+        return Map(name, children, settled)
 
-    def _members(self, entry: Entry, children: list[Call[T]]) -> list[Call[T]]:
-        headers = {"Holdfast-Parent": self._lease.ack.decode()} | ({"Holdfast-Tenant": self.tenant} if self.tenant else {})
-        return [child._member(entry["batch"], position, headers) for position, child in enumerate(children)]
-
-    @contextlib.contextmanager
-    def _starting_children(self) -> Iterator[None]:
+    def _restart(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Restart:
         try:
-            yield
-        except HoldfastError as error:
-            if isinstance(error, InvalidError):
-                raise PermanentError(f"a child job is not valid: {error}") from None
-            if "lease lost" in str(error):
-                _io.call(_stop(self._lease))
-                self.check()
-            raise
+            return Restart(self.task.call(*args, **kwargs).payload)
+        except InvalidError as error:
+            raise self._misuse(f"the job was not restarted: {error}") from None
 
 
-async def _stop(lease: Lease) -> None:
-    lease.stop(Cause.LOST)
+@dataclass(frozen=True)
+class Retrying:
+    """Makes steps with their own retry settings. `Job.retrying` returns one."""
+
+    _call: Callable[[str, Step], Any]
+    _acall: Callable[[Step], Awaitable[Any]]
+    _policy: Mapping[str, int]
+
+    def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """See `Job.step`."""
+        return cast(T, self._call("astep", Step(name, functools.partial(function, *args, **kwargs), self._policy)))
+
+    @overload
+    async def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    @overload
+    async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
+    async def astep(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """See `Job.astep`."""
+        return await self._acall(Step(name, functools.partial(function, *args, **kwargs), self._policy))
 
 
-async def _uninterrupted(work: Coroutine[Any, Any, T]) -> T:
-    """Let a write finish even if the handler is cancelled, so that a later write cannot overtake it."""
-    return await asyncio.shield(asyncio.wrap_future(_io.submit(work)))
-
-
-def _step_entry(name: str, kind: Any, value: object) -> Entry:
+def _results(members: list[dict[str, Any]], task: Task[..., T]) -> list[T]:
     try:
-        entry = {"name": name, "kind": "step", "value": _codec.loads(_codec.encode_as(shape_of(kind), value))}
-    except ValueError as error:
-        raise PermanentError(f"the step {name!r} ran, but its value is not JSON that restores it: {error}") from None
-    if kind is Any and is_record(value):
-        text = f"the step {name!r} returns a dict; for a {type(value).__name__}, pass a function with a return annotation"
-        warnings.warn(text, stacklevel=3)
-    return entry
-
-
-def _value(entry: Entry, kind: Any) -> Any:
-    try:
-        value = entry.get("value")
-        return _codec.decode_signal(kind, value) if entry["kind"] == "signal" else _codec.decoder(kind)(value)
-    except ValueError as error:
-        raise PermanentError(f"the saved value of {entry['name']!r} does not fit its type: {error}") from None
-
-
-def _results(members: list[dict[str, Any]], tasks: list[Task[..., T]]) -> list[T]:
-    last = len(tasks) - 1
-    try:
-        return [result_of(member, tasks[min(i, last)]._signature.decode_result) for i, member in enumerate(members)]
+        return [result_of(member, task._signature.decode_result) for member in members]
     except HoldfastError as error:
         raise PermanentError(str(error)) from None

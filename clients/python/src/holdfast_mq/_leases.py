@@ -7,11 +7,11 @@ import enum
 import math
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Protocol
 
 from . import _io, _wire
-from ._endpoint import Endpoint, Layout
+from ._endpoint import Endpoint, Handlers, Layout
 from ._health import Health, Obstacle
 from ._io import log
 from ._pulls import Delivery, Pulls
@@ -126,7 +126,7 @@ class LeaseLoop:
         concurrency: int,
         name: str | None = None,
         service: str | None = None,
-        tasks: Sequence[str] = (),
+        handlers: Handlers | None = None,
         runner: Runner | None = None,
     ) -> None:
         self.concurrency, self._runner = concurrency, runner
@@ -135,7 +135,7 @@ class LeaseLoop:
         name = name.encode()[:255].decode(errors="ignore")
         self._replies = Replies(self._connection, name, self.fail)
         self._pulls = Pulls(
-            endpoint, lambda: endpoint.declare(service, tasks), name, self._free_slots, self._deliver, report, self.fail
+            endpoint, lambda: endpoint.declare(service, handlers), name, self._free_slots, self._deliver, report, self.fail
         )
         self._running: set[Lease] = set()  # those that use a slot
         self._held: set[Lease] = set()  # those that are renewed, until their outcome is confirmed

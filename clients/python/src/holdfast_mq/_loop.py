@@ -51,6 +51,14 @@ def process_loop() -> asyncio.AbstractEventLoop:
         return loop
 
 
+def adopt(task: asyncio.Task[Any]) -> asyncio.Task[Any]:
+    """Have the current job blamed if this task blocks the loop."""
+    if lease := _current.get():
+        _runs[task] = lease
+        task.add_done_callback(_runs.pop)
+    return task
+
+
 def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
     asyncio.set_event_loop(loop)
     while True:

@@ -5,8 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import math
-from collections import defaultdict
-from collections.abc import Callable
+from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
@@ -16,9 +15,13 @@ from nats.aio.msg import Msg
 
 from . import _codec, _wire
 from ._connection import Connection
+from ._journal import dump
+from ._journal_link import FAILURE, JOURNAL
 from ._leases import CANCELLED, Lease
+from ._memory_journal import MemoryJournal
 from ._replies import TOO_LARGE
 from ._settings import Settings
+from ._task import Task, declare_failure_task
 from .errors import HoldfastError
 
 if TYPE_CHECKING:
@@ -43,7 +46,9 @@ class Record:
     result: bytes = b""
     awaited_signal: str = ""
     errors: list[str] = field(default_factory=list)
-    signals: dict[str, bytes] = field(default_factory=dict)
+    journal: MemoryJournal = field(default_factory=MemoryJournal)
+    end_time: float = math.inf
+    failure_of: Record | None = None
 
     @property
     def ended(self) -> bool:
@@ -62,14 +67,26 @@ class Record:
             return None
         return header, self.subject.partition(".")[0], self.headers.get("Holdfast-Tenant", ""), self.headers[header]
 
+    def policy(self) -> dict[str, int]:
+        base, longest, *_ = map(_wire.milliseconds, [*(self.names("Holdfast-Backoff") or ["1s"]), "6h"])
+        return {"attempts": int(self.headers.get("Holdfast-Max-Attempts", 30)), "base": base, "max": longest}
+
+    def saved_lines(self) -> list[bytes]:
+        checkpoint = base64.b64decode(self.headers.get("Holdfast-Checkpoint", ""))
+        return [b'0\t{"kind":"checkpoint"}\t%b\n' % checkpoint] * bool(checkpoint) + self.journal.lines
+
 
 class Memory(Connection):
+    stopping = False
+
     def __init__(self) -> None:
         super().__init__(Settings())
         self.jobs: list[Record] = []
         self.queues: dict[Queue, None] = {}
         """The queues that have used it."""
-        self._now, self._epoch = 0.0, datetime.now(timezone.utc)
+        self.now = 0
+        """The virtual time in milliseconds."""
+        self._epoch = datetime.now(timezone.utc)
         self._named: dict[tuple[str, ...], Record] = {}
         self._batches: defaultdict[str, list[Record]] = defaultdict(list)
 
@@ -99,35 +116,52 @@ class Memory(Connection):
             reply = {"seqs": [job.seq for job, _ in stored], "duplicates": [i for i, (_, old) in enumerate(stored) if old]}
         return Msg(Client.__new__(Client), data=json.dumps(reply).encode())
 
-    async def runnable(self, handler: Callable[[str], object]) -> list[Record]:
-        """Return the jobs that can run next, in order, and advance the clock to their time."""
+    def handler(self, job: Record) -> Task[..., Any] | None:
+        queue, _, name = job.subject.partition(".")
+        return next((q._handlers[name] for q in self.queues if q.name.lower() == queue and name in q._handlers), None)
+
+    def due(self, job: Record) -> float:
+        if job.state != "ready" or not job.journal.waits:
+            return job.due
+        return float(job.journal.events(self._batch_end)[0]["time"])
+
+    async def runnable(self, until: float) -> list[Record]:
+        """Return the jobs that can run next, in order, and advance the clock to their time, but not past `until`."""
         jobs, keys = [], set()
         for job in [job for job in self.jobs if not job.ended]:
             key, members = job.scoped("Holdfast-Key"), [m for batch in job.awaited for m in self._batches[batch]]
             blocked = key is not None and key in keys
             keys.add(key)
+            job.due = self.due(job)
             if blocked or job.state == "running" or job.due == math.inf or not all(m.ended for m in members):
                 continue
             if not job.runs and "Holdfast-On-Failure" not in job.headers and any(m.state != "done" for m in members):
-                job.state, job.reason = "dead", "dependency"
-                return await self.runnable(handler)
-            if handler(job.subject):
+                self._end(job, "dead", "dependency")
+                return await self.runnable(until)
+            if self.handler(job):
                 jobs.append(job)
-        self._now = max(self._now, min((job.due for job in jobs), default=0))
-        return sorted((job for job in jobs if job.due <= self._now), key=lambda job: -job.priority)
+        if (due := min([until, *(job.due for job in jobs)])) < math.inf:
+            self.now = max(self.now, math.ceil(due))
+        return sorted((job for job in jobs if job.due <= self.now), key=lambda job: -job.priority)
 
     def lease(self, job: Record) -> Lease:
-        job.state, job.awaited, job.awaited_signal = "running", [], ""
+        job.state, job.awaited, job.awaited_signal, job.journal.waits = "running", [], "", []
         job.runs += 1
         ack = f"$JS.ACK.queue.workers.{job.failures + 1}.{job.seq}.{job.runs}.0.0"
-        return Lease((job.subject, ack.encode(), dict(job.headers), job.payload), 0)
+        journal = {JOURNAL: str(len(job.journal.lines))} if job.journal.lines else {}
+        return Lease((job.subject, ack.encode(), job.headers | journal, job.payload), 0)
 
     def release(self, lease: Lease) -> None:
         lease.outcome = b""
 
     async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes:
+        return self._answer(lease, body, headers)
+
+    def _answer(self, lease: Lease, body: bytes, headers: bytes) -> bytes:
         job, given = self.jobs[lease.seq - 1], _wire.decode_headers(headers)
         verb, _, rest = body.partition(b" ")
+        if verb == b"+JOURNAL":
+            return self._append(job, lease, rest)
         text = rest.decode()
         if job.ended:
             return CANCELLED
@@ -139,31 +173,83 @@ class Memory(Connection):
         if lease.progress is not None:
             job.headers["Holdfast-Progress"] = lease.progress
         if verb == b"+ACK":
-            job.state, job.result = "done", rest
+            job.result = rest
+            self._end(job, "done")
         elif verb in (b"-NAK", b"+TERM"):
             job.failures += 1
             job.errors.append(text)
             job.state = "ready"
             if verb == b"+TERM" or job.failures >= float(job.headers.get("Holdfast-Max-Attempts", "inf")):
-                job.state, job.reason = "dead", verb[1:].decode().lower()
+                self._end(job, "dead", verb[1:].decode().lower())
         elif verb == b"+SNOOZE":
             job.state, job.due = "ready", self._after(text)
         elif verb == b"+WAIT":
             job.state, job.awaited = "ready", [text]
         elif verb == b"+SIGNAL":
             name, timeout = text.split(" ")
-            if name in job.signals:
-                return b"+VALUE " + job.signals[name]
+            if name in job.journal.signals:
+                return b"+VALUE " + job.journal.signals[name].value
             if timeout == "0s":
                 return b"-ERR no signal"
             job.state, job.due, job.awaited_signal = "ready", self._after(timeout), name
+        return self._answer_workflow(job, verb, text)
+
+    def _append(self, job: Record, lease: Lease, request: bytes) -> bytes:
+        options = json.loads(request.partition(b"\n")[0])
+        _, *entries, reply = request.split(b"\n", options["count"] + 1)
+        if error := job.journal.append(entries, options, self.now):
+            return error
+        job.errors += options.get("errors", ())
+        job.failures = 0 if options["progress"] else job.failures
+        answer = self._answer(lease, reply or b"+WPI", b"")
+        return answer if answer or reply else b"+SAVED %d" % self.now
+
+    def _answer_workflow(self, job: Record, verb: bytes, text: str) -> bytes:
+        journal = job.journal
+        if verb == b"+READ":
+            start, _, of_failure = text.partition(" ")
+            lines = job.failure_of.saved_lines() if job.failure_of and of_failure else journal.lines
+            return b"+LINES\n" + b"".join(lines[int(start) :])
+        if verb == b"+POLICY":
+            return b"+POLICY " + dump(job.policy())
+        if verb == b"+AWAIT":
+            request = json.loads(text)
+            if error := journal.open_waits(request["waits"], self.now):
+                return error
+            events = [event for event in journal.events(self._batch_end) if event["time"] <= self.now]
+            if events or not request["suspend"]:
+                journal.waits = []
+                return b"+EVENTS " + dump({"now": self.now, "saved": self.now, "events": events})
+            job.state = "ready"
+        elif verb == b"+WAKE" and journal.waits:
+            journal.note(self.now, kind="busy", ms=int(text))
+            journal.waits, job.due = [], self.now
+        elif verb == b"+RESTART":
+            options, _, arguments = text.partition("\n")
+            journal.lines.clear()
+            journal.append([b'{"kind":"restart"}'], {"discard": json.loads(options)["signals"]}, self.now)
+            job.state, job.failures, job.payload = "ready", 0, arguments.encode()
+            job.headers.pop("Holdfast-Checkpoint", None)
         return b""
 
+    def _batch_end(self, batch: str) -> float:
+        return max(member.end_time for member in self._batches[batch])
+
+    def _end(self, job: Record, state: str, reason: str = "") -> None:
+        job.state, job.reason, job.end_time, job.journal.waits = state, reason, self.now, []
+        task = None if state == "done" or reason == "replaced" or job.failure_of else self.handler(job)
+        if task and (declared := declare_failure_task(task)):
+            failed = {"task": task.name, "seq": job.seq, "id": job.headers.get("Holdfast-Id")}
+            failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:])}
+            headers = {name: value for name, value in job.headers.items() if name == "Holdfast-Tenant"}
+            headers |= declared.get("headers", {}) | {FAILURE: base64.b64encode(dump(failed)).decode()}
+            self._store(f"{task.queue.name.lower()}.{declared['task']}", headers, job.payload)[0].failure_of = job
+
     def info(self, job: Record) -> dict[str, Any]:
-        state = job.state
+        state, due, journal = job.state, self.due(job), job.journal
         if state == "ready" and any(not m.ended for batch in job.awaited for m in self._batches[batch]):
             state = "waiting"
-        elif state == "ready" and job.due > self._now:
+        elif state == "ready" and due > self.now:
             state = "delayed"
         info = {
             "seq": job.seq,
@@ -174,10 +260,12 @@ class Memory(Connection):
             "max_attempts": int(job.headers.get("Holdfast-Max-Attempts", 0)),
             "errors": [{"text": text} for text in job.errors],
             "reason": job.reason,
-            "waiting_for_signal": job.awaited_signal,
+            "waiting_for_signal": next((s for wait in journal.waits for s in wait.get("signals", ())), job.awaited_signal),
+            "journal": journal.lines and {"lines": b"".join(journal.lines).decode()},
+            "unread": Counter(message.name for message in journal.unread.values()),
             "data": base64.b64encode(job.payload).decode(),
             "result": base64.b64encode(job.result).decode(),
-            "due": self._now < job.due < math.inf and (self._epoch + timedelta(seconds=job.due)).isoformat(),
+            "due": self.now < due < math.inf and (self._epoch + timedelta(milliseconds=due)).isoformat(),
         }
         info |= {
             name: job.headers.get(f"Holdfast-{name.title()}") for name in ("id", "tenant", "key", "progress", "checkpoint")
@@ -185,13 +273,13 @@ class Memory(Connection):
         return {name: value for name, value in info.items() if value}
 
     def _after(self, delay: str) -> float:
-        return math.inf if delay == "forever" else self._now + _wire.seconds(delay)
+        return math.inf if delay == "forever" else self.now + _wire.milliseconds(delay)
 
     def _store(self, subject: str, headers: dict[str, str], payload: bytes) -> tuple[Record, bool]:
         job = Record(len(self.jobs) + 1, subject, headers, payload, self._after(headers.get("Holdfast-Delay", "0s")), [])
         job.awaited = job.names("Holdfast-After")
         if at := headers.get("Holdfast-Deliver-At"):
-            job.due = (_codec.parse_time(at) - self._epoch).total_seconds()
+            job.due = (_codec.parse_time(at) - self._epoch).total_seconds() * 1000
         id_, unique = job.scoped("Holdfast-Id"), job.scoped("Holdfast-Unique")
         unique = unique and (*unique, subject)
         place = ("place", job.names("Holdfast-Batch")[0], at) if (at := headers.get("Holdfast-Position")) else None
@@ -202,7 +290,7 @@ class Memory(Connection):
             if "Holdfast-Replace" not in headers:
                 old = same
             elif same.state != "running":
-                same.state, same.reason = "cancelled", "replaced"
+                self._end(same, "cancelled", "replaced")
         if not old:
             self.jobs.append(job)
             self._named.update({name: job for name in (id_, unique) if name})
@@ -215,10 +303,10 @@ class Memory(Connection):
 
     def _api(self, verb: str, queue: str, request: dict[str, Any]) -> dict[str, Any]:
         if verb in ("DECLARE", "SCHEDULE"):
-            return {}
+            return {"workflows": True}
         if verb == "RESULTS":
             members = self._batches[request["batch"]]
-            results = [self.info(m) | {"error": "".join(m.errors[-1:])} for m in members]
+            results = [self.info(m) | {"error": "".join(m.errors[-1:]), "position": i} for i, m in enumerate(members)]
             return {"pending": sum(not m.ended for m in members), "results": results}
         job = self._named.get(("Holdfast-Id", queue, request.get("tenant", ""), request.get("id", "")))
         if 0 < request.get("seq", 0) <= len(self.jobs):
@@ -231,15 +319,15 @@ class Memory(Connection):
             return {"error": {"err_code": 10003, "description": "the job has ended"}}
         if verb == "CANCEL":
             self._cancel(job)
-        elif verb == "SIGNAL":
-            job.signals.setdefault(request["name"], base64.b64decode(request["value"]))
-        if verb == "RUN" or (verb == "SIGNAL" and request["name"] == job.awaited_signal):
-            job.due = self._now
-        return self.info(job)
+        elif verb == "RUN" and job.journal.waits:
+            job.journal.run_now(self.now)
+        elif verb == "RUN" or (verb == "SIGNAL" and request.get("name") == job.awaited_signal):
+            job.due = self.now
+        return (job.journal.receive(request, self.now) if verb == "SIGNAL" else {}) | self.info(job)
 
     def _cancel(self, job: Record) -> None:
         if not job.ended:
-            job.state = "cancelled"
+            self._end(job, "cancelled")
             for child in self.jobs:
                 if (parent := child.headers.get("Holdfast-Parent")) and int(parent.split(".")[-4]) == job.seq:
                     self._cancel(child)

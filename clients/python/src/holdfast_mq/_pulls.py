@@ -141,6 +141,8 @@ class Pulls:
                 "holdfast_worker": self.worker,
                 "holdfast_process": self._process,
             }
+            if layout.workflows:
+                request["holdfast_workflows"] = True
             # A limit costs a status message per pull, so a backlog of small jobs goes without.
             if self._max_bytes and batch > 1 and (now - self._delivered > 1 or batch * self._job_size > MAX_BYTES // 4):
                 request["max_bytes"] = self._max_bytes

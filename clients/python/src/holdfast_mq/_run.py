@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import inspect
-import traceback
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from . import _codec, _io
+from ._children import Children
+from ._failures import describe, follows_failed_step, is_permanent
 from ._job import Job
+from ._journal_link import FAILURE, JOURNAL, JournalLink, Released
 from ._leases import RETURN, Cause
 from ._wire import duration
-from .errors import Interrupted, InvalidError, JobFailedError, PermanentError, RetryAfter, Snooze
+from ._workflow_run import WorkflowRun
+from .errors import Interrupted, InvalidError, PermanentError, RetryAfter, Snooze
 
 
 class Ending(NamedTuple):
@@ -91,7 +96,35 @@ def _call(job: Job) -> Any:
         raise NotDeployed(f"invalid arguments for {job.task.name}: {error.name}: no such parameter in this worker") from None
     except ValueError as error:
         raise PermanentError(f"invalid arguments for {job.task.name}: {error}") from None
+    if job.task._is_workflow or FAILURE in (headers := job._lease.headers) or JOURNAL in headers:
+        handler = functools.partial(signature.function, *[job] * signature.takes_job, **arguments)
+        return (_acall_with_journal if signature.is_async else _call_with_journal)(job, handler)
     return signature.function(job, **arguments) if signature.takes_job else signature.function(**arguments)
+
+
+def _call_with_journal(job: Job, handler: Callable[[], Any]) -> Any:
+    workflow = _io.call(_load_journals(job))
+    return workflow.run(handler) if workflow else handler()
+
+
+async def _acall_with_journal(job: Job, handler: Callable[[], Any]) -> Any:
+    workflow = await _load_journals(job)
+    return await (workflow.arun(handler) if workflow else handler())
+
+
+async def _load_journals(job: Job) -> WorkflowRun | None:
+    """Read the job's own journal, and that of the job whose failure it handles."""
+    task, lease = job.task, job._lease
+    link = JournalLink(lease, job._channel, task.queue._endpoint)
+    if FAILURE in job.headers:
+        job.failure = await link.load_failure()
+    if task._is_workflow:
+        await link.load()
+        job._calls = WorkflowRun(link, Children(task.queue, lease, of_workflow=True), asyncio.get_running_loop())
+        return job._calls
+    if JOURNAL in job.headers:
+        raise NotDeployed(f"this worker has {task.name} as a task, but gets jobs of a workflow", "-NAK UnknownTask")
+    return None
 
 
 def _ack(job: Job, result: object) -> bytes:
@@ -114,7 +147,8 @@ def _failed(job: Job, error: BaseException) -> Ending:
         stack = stack.tb_next
     BaseException.with_traceback(error, stack)  # an assignment fails for a frozen dataclass
     cause = job._lease.cause
-    if (job._steps and job._steps.suspended) or cause in (Cause.SHUTDOWN, Cause.NOT_RENEWED, Cause.BLOCKED):
+    suspended = isinstance(error, Released) or (job._steps and job._steps.suspended)
+    if suspended or cause in (Cause.SHUTDOWN, Cause.NOT_RENEWED, Cause.BLOCKED):
         return _RETURNED  # a suspended job's outcome is not sent
     if cause:
         if isinstance(error, Interrupted | asyncio.CancelledError):
@@ -127,21 +161,5 @@ def _failed(job: Job, error: BaseException) -> Ending:
         headers = f"Holdfast-Retry-After: {duration(error.delay)}\r\n" if isinstance(error, RetryAfter) else ""
     except InvalidError as invalid:
         error, headers = invalid, ""
-    return Ending((b"+TERM " if _is_permanent(error) else b"-NAK ") + describe(error), headers.encode(), error)
-
-
-def _is_permanent(error: BaseException) -> bool:
-    if type(error).__name__ == "ExceptionGroup":  # from asyncio.TaskGroup
-        return any(map(_is_permanent, getattr(error, "exceptions", ())))
-    return isinstance(error, PermanentError) or (isinstance(error, JobFailedError) and error._permanent)
-
-
-def describe(error: BaseException, type_name: str = "") -> bytes:
-    """Return an error's type, message and stack. The server keeps the start, so this keeps the end of a long stack."""
-    try:
-        message = str(error)
-    except Exception:
-        message = "<str() failed>"
-    head = f"{type_name or type(error).__name__}: {message}".encode(errors="backslashreplace")[:2000]
-    frames = "".join(traceback.format_exception(error)[:-1]).rstrip().encode(errors="backslashreplace")
-    return (head + b"\n" + frames[len(head) - 8000 :]).decode(errors="ignore").rstrip().encode()
+    permanent = is_permanent(error) or follows_failed_step(error)
+    return Ending((b"+TERM " if permanent else b"-NAK ") + describe(error), headers.encode(), error)

@@ -38,9 +38,15 @@ class UnknownArgument(ValueError):
         self.name = name
 
 
+class LostSubclass(ValueError):
+    """A value has the annotated class, but would not arrive as its own subclass of it."""
+
+
 def located(name: object, error: ValueError) -> ValueError:
     """Return the error of a part of a value, with the name of that part."""
-    return UnknownArgument(f"{name}.{error.name}") if isinstance(error, UnknownArgument) else ValueError(f"{name}: {error}")
+    if isinstance(error, UnknownArgument):
+        return UnknownArgument(f"{name}.{error.name}")
+    return (LostSubclass if isinstance(error, LostSubclass) else ValueError)(f"{name}: {error}")
 
 
 class Shape:
@@ -71,6 +77,8 @@ class Shape:
         `extended` says that the JSON came from `to_plain`, so that it may have parts which need their annotation.
         """
         if self.accepts(sent):
+            if type(sent) not in (type(got), self.kind) and _field_names(type(sent)) and not self.plain:
+                raise LostSubclass(_changed(sent, got))
             self._compare_accepted(sent, got, extended)
         elif extended:
             try:
@@ -267,7 +275,7 @@ class _Record(_Instance):
             raise ValueError(str(error)) from None
 
     def compare(self, sent: Any, got: Any, extended: bool) -> None:
-        if type(sent) is not type(got) and self.accepts(got):
+        if self.accepts(got) and not self.accepts(sent):
             self._check_known(_field_names(type(sent)))
         super().compare(sent, got, extended)
 

@@ -1,4 +1,4 @@
-"""The checkpoint of one run, and the replies that save it or suspend the job. It runs on the loop of `_io`."""
+"""The checkpoint of a task's run, and the replies that save it or suspend the job. It runs on the loop of `_io`."""
 
 from __future__ import annotations
 
@@ -11,19 +11,38 @@ from typing import Any, Protocol
 from . import _codec
 from ._endpoint import Endpoint
 from ._handle import failure
+from ._io import log
+from ._journal import dump
 from ._leases import CANCELLED, LEASE_LOST, NO_HISTORY, Cause, Lease
 from ._replies import AGAIN, TOO_LARGE
 from .errors import Interrupted, PermanentError
 
 Entry = dict[str, Any]
 SUSPENDED = "the job is suspended"
+STOPS = {CANCELLED: Cause.CANCELLED, LEASE_LOST: Cause.LOST, AGAIN: Cause.SHUTDOWN}
+QUOTA_PAUSE = 0.5
 
 
 class Channel(Protocol):
     """The part of `LeaseLoop` that steps use."""
 
+    @property
+    def stopping(self) -> bool: ...
     async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes: ...
     def release(self, lease: Lease) -> None: ...
+
+
+async def ask_within_quota(channel: Channel, lease: Lease, body: bytes, headers: bytes = b"") -> bytes:
+    """Send a reply, and repeat it until the quota has space for it or the handler must stop."""
+    warned = False
+    while (answer := await channel.ask(lease, body, headers)).startswith(b"-ERR quota"):
+        if lease.cause:
+            return AGAIN
+        if not warned:
+            warned = True
+            log.warning("%s waits for space to save its steps: %s", lease, answer[5:].decode(errors="replace"))
+        await asyncio.sleep(QUOTA_PAUSE)
+    return answer
 
 
 class Steps:
@@ -38,7 +57,7 @@ class Steps:
         self._writing = asyncio.Lock()
         try:
             if checkpoint := base64.b64decode(lease.headers.get("Holdfast-Checkpoint", "")):
-                self._saved = {step["name"]: _dump(step) for step in json.loads(checkpoint)["steps"] or ()}
+                self._saved = {step["name"]: dump(step) for step in json.loads(checkpoint)["steps"] or ()}
         except (ValueError, TypeError, KeyError) as error:
             raise PermanentError(
                 f"the job's checkpoint is not a list of steps; redrive it with a restart: {error!r}"
@@ -92,10 +111,6 @@ class Steps:
             entry = {"name": name, "kind": "map", "state": "starting", "batch": secrets.token_hex(12), "count": count}
             if count:
                 await self.save(entry)
-        elif count != entry["count"] and entry["state"] == "starting":
-            raise PermanentError(
-                f"the map {name!r} began with {entry['count']} items, but now has {count}; list them in a step"
-            )
         return entry
 
     async def join(self, entry: Entry) -> list[dict[str, Any]]:
@@ -108,18 +123,9 @@ class Steps:
 
     async def results(self, batch: str) -> list[dict[str, Any]] | None:
         """Return the members of a batch by position, or None while some are pending. Raise if one has failed."""
-        request: dict[str, Any] = {"batch": batch}
-        if tenant := self._lease.headers.get("Holdfast-Tenant"):
-            request["tenant"] = tenant
-        members: list[dict[str, Any]] = []
-        while True:
-            page = await self._endpoint.request("RESULTS", request)
-            if page.get("pending"):
-                return None
-            members += page.get("results") or ()
-            if not page.get("next"):
-                break
-            request["from"] = page["next"]
+        members, pending = await self._endpoint.results(batch, self._lease.headers.get("Holdfast-Tenant"))
+        if pending:
+            return None
         for member in members:
             if member["state"] != "done":
                 error = failure(member, member.get("error", ""))
@@ -166,15 +172,15 @@ class Steps:
     async def _write(self, body: bytes, entry: Entry) -> bytes:
         name = entry["name"]
         async with self._writing:
-            saved = self._saved | {name: _dump(entry)}
+            saved = self._saved | {name: dump(entry)}
             checkpoint = base64.b64encode(b'{"steps":[%b]}' % b",".join(saved.values()))
-            answer = await self._channel.ask(self._lease, body, b"Holdfast-Checkpoint: %b\r\n" % checkpoint)
+            answer = await ask_within_quota(self._channel, self._lease, body, b"Holdfast-Checkpoint: %b\r\n" % checkpoint)
             if not answer or answer.startswith(b"+VALUE") or answer == b"-ERR no signal":
                 self._saved = saved
                 return answer
         if answer == LEASE_LOST and body != b"+WPI" and not body.endswith(b" 0s"):
             return b""  # a repeat of a suspension gets this answer, and a lost lease needs no outcome either
-        if cause := {CANCELLED: Cause.CANCELLED, LEASE_LOST: Cause.LOST, AGAIN: Cause.SHUTDOWN}.get(answer):
+        if cause := STOPS.get(answer):
             self._lease.stop(cause)
             self._check()
         kind, colon, limit = answer.partition(b":")
@@ -184,10 +190,3 @@ class Steps:
             NO_HISTORY: f"the queue has no history; run `holdfast queue edit {self._endpoint.name} --history`",
         }.get(kind, f"the server answered {answer.decode(errors='replace')!r} to {body.decode()!r}")
         raise PermanentError(f"the step {name!r} was not saved: {problem}")
-
-
-def _dump(entry: Entry) -> bytes:
-    try:
-        return _codec.encode(entry)
-    except ValueError:  # JavaScript can save half of a surrogate pair, which UTF-8 cannot hold
-        return json.dumps(entry).encode()

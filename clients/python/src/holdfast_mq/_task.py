@@ -27,6 +27,9 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)
 
+_FAILURE_HEADERS = {"Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"}
+HAS_FAILURE_TASK = {"X-Holdfast-Failure-Task": "true"}  # for a job that ends before any worker has declared that task
+
 
 class Signature:
     """Maps a function's parameters to the members of a JSON object."""
@@ -64,7 +67,7 @@ class Signature:
             shape = self._shape(self._signature.return_annotation)
         except (TypeError, AttributeError):  # only a reader of the result needs its annotation
             shape = ANY
-        return functools.partial(_codec.encode_as, shape)
+        return functools.partial(_codec.encode_as, shape, subclasses=True)
 
     def _shape(self, annotation: object) -> Shape:
         try:
@@ -73,6 +76,10 @@ class Signature:
             raise TypeError(
                 f"the annotations of {self.function} must be defined in its module at run time: {error}"
             ) from None
+
+    def accepts_arguments_of(self, other: Signature) -> bool:
+        names = other._signature.parameters.keys()
+        return self._required <= other._required and (bool(self._rest) or names <= self._signature.parameters.keys())
 
     def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
         try:
@@ -115,7 +122,11 @@ def _is_job(parameter: inspect.Parameter, function: object) -> bool:
 
 
 class Task(Generic[P, R_co]):
-    """A kind of job, with the parameters `P` and the result `R_co`. `Queue.task` and `Queue.declare` make one."""
+    """A kind of job, with the parameters `P` and the result `R_co`. The decorators of `Queue` make one."""
+
+    _is_workflow = False
+    _warned = False
+    _on_failure: Task[..., Any] | None = None
 
     def __init__(self, queue: Queue, name: str, function: Callable[..., Any], options: Mapping[str, Any]) -> None:
         for token in name.split("."):
@@ -150,7 +161,8 @@ class Task(Generic[P, R_co]):
     def call(self, /, *args: P.args, **kwargs: P.kwargs) -> Call[R_co]:
         """Describe a job without storing it, for `Queue.enqueue_many`, `fan_out`, `schedule` or `Job.map`."""
         try:
-            return Call(self, dict(self._headers), self._signature.encode(args, kwargs))
+            headers = self._headers | HAS_FAILURE_TASK if self._on_failure else dict(self._headers)
+            return Call(self, headers, self._signature.encode(args, kwargs))
         except ValueError as error:
             misplaced = (kwargs.keys() & Options.__annotations__.keys()) - self._signature._signature.parameters.keys()
             hint = f"; a job's options go into .using({min(misplaced)}=...)" if misplaced else ""
@@ -163,6 +175,26 @@ class Task(Generic[P, R_co]):
         return Handle(
             self.queue, self._signature.decode_result, reference(job, id, seq), tenant or self._options.get("tenant")
         )
+
+    def _suggest_workflow(self, problem: str) -> None:
+        if not self._warned:
+            self._warned = True
+            _io.log.warning("the task %s of %s %s; declare it with @queue.workflow", self.name, self.queue.name, problem)
+
+
+def check_failure_task(task: Task[..., Any], other: object) -> None:
+    if not isinstance(other, Task) or other.queue.name != task.queue.name or other.name == task.name:
+        raise InvalidError(f"on_failure must be another task of the queue {task.queue.name}, not {other!r}")
+    if not other._signature.accepts_arguments_of(task._signature):
+        raise InvalidError(f"{other.name} gets the arguments of {task.name}, so it needs the same parameters and defaults")
+    if other._on_failure or other._headers.keys() - _FAILURE_HEADERS:
+        raise InvalidError(f"as a failure task, {other.name} can have only max_attempts, backoff, timeout and priority")
+
+
+def declare_failure_task(task: Task[..., Any]) -> dict[str, Any] | None:
+    """Return a task's failure task in the form of DECLARE."""
+    other = task._on_failure
+    return {"task": other.name, **({"headers": other._headers} if other._headers else {})} if other else None
 
 
 @dataclass(frozen=True)

@@ -120,8 +120,12 @@ def seconds(value: Duration, *, warn: bool = True) -> float:
     return result
 
 
+def milliseconds(value: Duration) -> int:
+    return round(seconds(value) * 1000)
+
+
 def duration(value: Duration) -> str:
-    millis = round(seconds(value) * 1000)
+    millis = milliseconds(value)
     return f"{millis}ms" if millis % 1000 else f"{millis // 1000}s"
 
 

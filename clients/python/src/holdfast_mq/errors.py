@@ -1,6 +1,7 @@
 """The exceptions that the library raises, and those with which a handler chooses its job's outcome."""
 
 import datetime as _datetime
+import typing as _typing
 
 
 class HoldfastError(Exception):
@@ -63,6 +64,21 @@ class JobDeadError(JobFailedError):
 
 class JobCancelledError(JobFailedError):
     """The job was cancelled, replaced or expired."""
+
+
+class StepFailedError(HoldfastError):
+    """A workflow's step has failed for good. If the handler does not catch it, the job becomes a dead letter.
+
+    It is the same in every run, so it has only what was saved of the step's exception: the name of its `type`, its
+    `message`, and as `fields` its public attributes that are JSON. That of a map is also a JobFailedError.
+    """
+
+    def __init__(self, step: str, type: str, message: str, fields: dict[str, _typing.Any] | None = None) -> None:
+        Exception.__init__(self, step, type, message)
+        self.step, self.type, self.message, self.fields = step, type, message, fields or {}
+
+    def __str__(self) -> str:
+        return f"the step {self.step!r} failed: {self.type}: {self.message}"
 
 
 class PermanentError(Exception):

@@ -18,10 +18,11 @@ from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
 from .._engine import Engine, WorkerOptions
+from .._failures import describe
 from .._hooks import Hook, Hooks, check_hook
 from .._job import Job
 from .._leases import RETURN, Lease
-from .._run import Ended, Ending, NotDeployed, describe
+from .._run import Ended, Ending, NotDeployed
 from ..errors import InvalidError, PermanentError
 from ._backend import HoldfastBackend, _error
 

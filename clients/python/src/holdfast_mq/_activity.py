@@ -1,0 +1,71 @@
+"""Finds out what the asyncio tasks of a handler are doing. This is the only module that reads asyncio's internals."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Container, Iterable
+from contextvars import ContextVar
+from typing import Any
+
+MAX_TURNS = 100
+
+
+async def catch_up(variable: ContextVar[Any], owner: object) -> None:
+    """Let the loop run the callbacks in whose context the variable has this value, and all that follow from them.
+
+    An outcome needs a few turns for each `gather` or `wait` around it. uvloop hides its callbacks, but has cheap turns.
+    """
+    ready: Any = getattr(asyncio.get_running_loop(), "_ready", None)
+    for _ in range(MAX_TURNS):
+        if ready is not None and not any(handle._context.get(variable) is owner for handle in ready.copy()):
+            return
+        await asyncio.sleep(0)
+
+
+class Activity:
+    """All that some tasks await, directly or through other tasks.
+
+    A suspension cancels the handler, so work outside a step has to be found beforehand: it could not show itself later.
+    """
+
+    def __init__(self, tasks: Iterable[asyncio.Future[Any]], durable: Container[object]) -> None:
+        self.busy = False
+        """Whether a task awaits anything but a durable call or another task, such as a socket or a timer."""
+        self.locks: list[asyncio.Lock | asyncio.Semaphore] = []
+        self.detached: list[asyncio.Future[Any]] = []
+        """The members of `asyncio.wait`, to which it does not pass a cancellation."""
+        self._todo: list[Any] = list(tasks)
+        seen = set()
+        while self._todo:
+            future = self._todo.pop()
+            if future not in seen and future not in durable and not future.done():
+                seen.add(future)
+                if isinstance(future, asyncio.Task):
+                    self._visit(future)
+                elif children := getattr(future, "_children", None):  # of gather
+                    self._todo += children
+                else:
+                    self.busy = True
+
+    def _visit(self, task: Any) -> None:
+        coroutine, modules, function, variables = task.get_coro(), [""], "", {}
+        while frame := getattr(coroutine, "cr_frame", None):
+            coroutine, function, variables = coroutine.cr_await, frame.f_code.co_name, frame.f_locals
+            modules.append(frame.f_globals.get("__name__", ""))
+            for value in variables.values():
+                if type(value).__name__ == "TaskGroup":
+                    self._todo += getattr(value, "_tasks", ())
+        owner = variables.get("self")
+        if task._fut_waiter is None or task._fut_waiter.done():
+            self.busy = True
+        elif modules[-1] == "asyncio.tasks" and function == "_wait":
+            self._todo += variables["fs"]
+            self.detached += variables["fs"]
+        elif modules[-1] == "asyncio.tasks" and function == "wait_for":
+            self._todo.append(variables["fut"] if asyncio.isfuture(variables["fut"]) else task._fut_waiter)
+        elif isinstance(owner, asyncio.Lock | asyncio.Semaphore):
+            self.locks.append(owner)
+        elif modules[-1] in ("asyncio.locks", "asyncio.queues"):
+            self.busy |= any(module.startswith("anyio") for module in modules)  # which awaits sockets through events
+        elif type(owner).__name__ != "TaskGroup":
+            self._todo.append(task._fut_waiter)

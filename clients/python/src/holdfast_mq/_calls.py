@@ -1,0 +1,149 @@
+"""A handler's durable calls, each with the conversion of its value to and from a saved entry."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import warnings
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from . import _codec
+from ._handle import failure, result_of
+from ._journal import Entry, dump
+from ._shapes import is_record, shape_of
+from .errors import JobFailedError, PermanentError, StepFailedError
+
+if TYPE_CHECKING:
+    from ._task import Call
+
+MAX_ERROR = 8 << 10
+
+
+class Received(NamedTuple):
+    """The event that has ended `Job.wait_for_any`. `name` is that of its signal or topic."""
+
+    name: str
+    value: Any
+
+
+class ChildFailedError(StepFailedError, JobFailedError):
+    """The failure of a map, which a handler catches as either class."""
+
+
+@dataclass
+class Step:
+    kind = "step"
+    name: str
+    function: Callable[[], Any]
+    policy: Mapping[str, int] = field(default_factory=dict)
+    """The step's own retry settings, named as in the answer to +POLICY."""
+
+    def __post_init__(self) -> None:
+        self._type = _codec.return_type(self.function)
+
+    async def await_function(self) -> Any:
+        value = self.function()
+        return await value if inspect.isawaitable(value) else value
+
+    def encode(self, value: object, *, subclasses: bool = False) -> bytes:
+        try:
+            data = _codec.encode_as(shape_of(self._type), value, subclasses=subclasses)
+        except ValueError as error:
+            problem = f"its value is not JSON that restores it: {error}"
+            raise PermanentError(f"the step {self.name!r} ran, but {problem}") from None
+        if self._type is Any and is_record(value):
+            remedy = f"for a {type(value).__name__}, pass a function with a return annotation"
+            warnings.warn(f"the step {self.name!r} returns a dict; {remedy}", stacklevel=5)
+        return data
+
+    def decode(self, entry: Entry) -> Any:
+        value = _codec.loads(entry.value)
+        if entry.state == "failed":
+            raise StepFailedError(self.name, value["type"], value["message"], value.get("fields"))
+        return _codec.decoder(self._type)(value)
+
+
+@dataclass
+class Wait:
+    kind: str
+    name: str
+    ms: int | None
+    signals: Mapping[str, Any] = field(default_factory=dict)
+    """The type of each signal's value."""
+    topics: Mapping[str, Any] = field(default_factory=dict)
+    default: Any = None
+
+    def sources(self) -> dict[str, list[str]]:
+        return {key: list(names) for key, names in [("signals", self.signals), ("topics", self.topics)] if names}
+
+    def decode(self, entry: Entry) -> Any:
+        if entry.state == "timeout" or self.kind == "sleep":
+            return self.default
+        source = entry.head.get("topic") or entry.head.get("signal", self.name)
+        types = self.topics if "topic" in entry.head else self.signals
+        value = _codec.decode_signal(types.get(source, Any), _codec.loads(entry.value))
+        return Received(source, value) if self.kind == "any" else value
+
+
+@dataclass
+class Map:
+    kind = "map"
+    name: str
+    children: list[Call[Any]]
+    settled: bool
+    members: list[dict[str, Any]] | None = None
+    """The children that have ended, as RESULTS lists them."""
+
+    def decode(self, entry: Entry) -> list[Any]:
+        failures = _codec.loads(entry.value) or ()
+        results: dict[int, Any] = {m.get("position", 0): self._error(m) for m in failures}
+        if results and (entry.state == "failed" or not self.settled):
+            raise results[min(results)]
+        for member in self.members or ():
+            if (position := member.get("position", 0)) not in results:
+                results[position] = result_of(member, self._decoder(position))
+        return [results[position] for position in sorted(results)]
+
+    def _decoder(self, position: int) -> _codec.Decoder:
+        if not self.children:  # the list has changed since the map was saved
+            return _codec.decoder(Any)
+        return self.children[min(position, len(self.children) - 1)].task._signature.decode_result
+
+    def _error(self, member: dict[str, Any]) -> ChildFailedError:
+        cause = failure(member, member.get("error", ""))
+        error = ChildFailedError(self.name, type(cause).__name__, str(cause), member)
+        error.seq, error.reason, error.last_error, error.__cause__ = cause.seq, cause.reason, cause.last_error, cause
+        return error
+
+
+@dataclass
+class Restart:
+    kind = name = "restart"
+    payload: bytes
+
+
+Saved = Step | Wait | Map
+Durable = Saved | Restart
+
+
+def inside_step(name: str) -> PermanentError:
+    return PermanentError(f"{name!r} would suspend the job inside a step; move it out of the step's function")
+
+
+def misfit(name: str, error: Exception) -> PermanentError:
+    return PermanentError(f"the saved value of {name!r} does not fit its type: {error}")
+
+
+def encode_error(error: BaseException, message: str) -> bytes:
+    """Return an error's type, its message, and those public attributes that are JSON and fit."""
+    fields: dict[str, Any] = {}
+    saved = {"type": type(error).__name__, "message": message, "fields": fields}
+    while len(dump(saved)) > MAX_ERROR:
+        saved["message"] = message = message[: len(message) // 2]
+    for name, value in vars(error).items():
+        with contextlib.suppress(Exception):
+            if not name.startswith("_") and len(dump(saved) + (data := _codec.encode({name: value}))) <= MAX_ERROR:
+                fields |= _codec.loads(data)
+    return dump(saved)

@@ -1,0 +1,63 @@
+"""Enqueues the children of a map."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+from . import _io
+from ._calls import Map
+from ._endpoint import TENANT
+from ._leases import Cause, Lease
+from .errors import HoldfastError, Interrupted, InvalidError, PermanentError
+
+if TYPE_CHECKING:
+    from ._client import Queue
+    from ._task import Call
+
+KEY = "Holdfast-Key"
+PRIORITY = "Holdfast-Priority"
+
+
+class Children:
+    def __init__(self, queue: Queue, lease: Lease, *, of_workflow: bool) -> None:
+        self._queue, self._lease, self._of_workflow = queue, lease, of_workflow
+
+    def enqueue(self, call: Map, saved: dict[str, Any]) -> None:
+        with self._translating_errors():
+            self._queue.enqueue_many(self._members(call, saved), strict=True)
+
+    async def aenqueue(self, call: Map, saved: dict[str, Any]) -> None:
+        with self._translating_errors():
+            await self._queue.aenqueue_many(self._members(call, saved), strict=True)
+
+    def _members(self, call: Map, saved: dict[str, Any]) -> Iterator[Call[Any]]:
+        if (count := len(call.children)) != saved["count"]:
+            problem = f"began with {saved['count']} items, but now has {count}"
+            raise PermanentError(f"the map {call.name!r} {problem}; list them in a step")
+        parent = self._lease.headers
+        for position, child in enumerate(call.children):
+            headers = {"Holdfast-Parent": self._lease.ack.decode()}
+            if tenant := parent.get(TENANT):
+                headers[TENANT] = tenant
+            if self._of_workflow and PRIORITY in parent and PRIORITY not in child.headers:
+                headers[PRIORITY] = parent[PRIORITY]
+            if self._of_workflow and KEY in parent and child.headers.get(KEY) == parent[KEY]:
+                raise InvalidError(f"it has its parent's key {parent[KEY]!r}, and so could never start; give it another")
+            yield child._member(saved["batch"], position, headers)
+
+    @contextlib.contextmanager
+    def _translating_errors(self) -> Iterator[None]:
+        try:
+            yield
+        except InvalidError as error:
+            raise PermanentError(f"a child job is not valid: {error}") from None
+        except HoldfastError as error:
+            if "lease lost" not in str(error):
+                raise
+            _io.call(self._stop())
+            raise Interrupted(Cause.LOST.value) from None
+
+    async def _stop(self) -> None:
+        self._lease.stop(Cause.LOST)

@@ -1,0 +1,170 @@
+"""The replies of a workflow's run, over the channel of a worker or of the test client. Any event loop can use it."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import contextlib
+import json
+import math
+from collections.abc import Coroutine
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from . import _io
+from ._endpoint import TENANT, Endpoint
+from ._journal import Entry, Journal, dump
+from ._leases import LEASE_LOST, NO_HISTORY, Cause, Lease
+from ._replies import TOO_LARGE
+from ._steps import STOPS, Channel, ask_within_quota
+from ._wire import Seq
+from .errors import HoldfastError, Interrupted, PermanentError
+
+T = TypeVar("T")
+
+JOURNAL = "Holdfast-Journal"
+FAILURE = "Holdfast-Failure"
+
+
+@dataclass(frozen=True)
+class Failure:
+    """The job whose end has enqueued a failure task."""
+
+    task: str
+    seq: int
+    id: str | None
+    state: str
+    """Either dead or cancelled."""
+    reason: str
+    """The server's reason, such as term, ack_wait or expired."""
+    error: str
+    """The error of its last attempt, if any."""
+    steps: dict[str, Any]
+    """The saved values by name, as plain JSON. Steps that failed or did not finish are missing."""
+
+
+class Released(Interrupted):
+    """The run is over, and the job continues in a later one without using an attempt."""
+
+
+class BatchChanged(Exception):
+    """A failed child was redriven before the handler acted on its failure."""
+
+
+def failed_job(lease: Lease) -> dict[str, Any]:
+    return dict(json.loads(base64.b64decode(lease.headers[FAILURE])))
+
+
+class JournalLink:
+    def __init__(self, lease: Lease, channel: Channel, endpoint: Endpoint) -> None:
+        self.journal = Journal()
+        self._lease, self._channel, self._endpoint = lease, channel, endpoint
+        self._policy: dict[str, int] = {}
+        self._warned = False
+
+    def __str__(self) -> str:
+        return str(self._lease)
+
+    @property
+    def cause(self) -> str | None:
+        """Why the handler must stop now."""
+        return self._lease.cause.value if self._lease.cause else None
+
+    @property
+    def stopping(self) -> bool:
+        """Whether the worker's shutdown has begun."""
+        return self._channel.stopping
+
+    def warn(self, problem: str) -> None:
+        if not self._warned:
+            self._warned = True
+            _io.log.warning("%s %s", self, problem)
+
+    async def load(self) -> None:
+        journal, headers = self.journal, self._lease.headers
+        length, _, lines = headers.get(JOURNAL, "0").partition(" ")
+        try:
+            journal.read_checkpoint(base64.b64decode(headers.get("Holdfast-Checkpoint", "")))
+            journal.read(base64.b64decode(lines))
+            while journal.length < int(length):
+                if not (page := await self._read(b"+READ %d" % journal.length)):
+                    raise HoldfastError(f"the job's journal ends after {journal.length} of {length} entries")
+                journal.read(page)
+        except (ValueError, TypeError, KeyError) as error:
+            raise PermanentError(f"the job's saved steps are not readable; redrive it with a restart: {error!r}") from None
+
+    async def load_failure(self) -> Failure:
+        job, journal = failed_job(self._lease), Journal()
+        with contextlib.suppress(ValueError, TypeError, KeyError):  # another kind of worker may save anything
+            while page := await self._read(b"+READ %d failure" % journal.length):
+                journal.read(page)
+        state, reason, error = (job.get(name, "") for name in ("state", "reason", "error"))
+        return Failure(job["task"], Seq(job["seq"]), job.get("id") or None, state, reason, error, journal.values())
+
+    async def append(
+        self, entries: list[Entry], progress: bool, waits: list[dict[str, Any]], suspend: bool
+    ) -> dict[str, Any]:
+        """Save entries, and return the answer for the waits. Raise `Released` if the job is now suspended."""
+        body = b"+AWAIT " + dump({"suspend": suspend, "waits": waits}) if waits else b""
+        if entries:
+            options: dict[str, Any] = {"at": self.journal.length, "count": len(entries), "progress": progress}
+            for entry in entries:
+                for name, items in entry.options.items():
+                    options.setdefault(name, []).extend(items)
+            body = b"+JOURNAL %b\n%b%b" % (dump(options), b"".join([entry.encode() for entry in entries]), body)
+        try:
+            answer = await self._ask(body, f"{entries[-1].name!r} was not saved" if entries else "a wait failed", suspend)
+        except Interrupted:
+            self.journal.length += len(entries)  # the server keeps them for a failure task
+            raise
+        parsed = json.loads(answer.partition(b" ")[2])
+        events: dict[str, Any] = parsed if waits else {"saved": parsed}
+        for entry in entries:
+            entry.time = events["saved"]
+            self.journal.add(entry)
+        return events
+
+    async def policy(self) -> dict[str, int]:
+        if not self._policy:
+            self._policy = json.loads((await self._ask(b"+POLICY", "the retry settings were not read")).partition(b" ")[2])
+        return self._policy
+
+    async def results(self, batch: str) -> tuple[list[dict[str, Any]], bool]:
+        return await _on_io_loop(self._endpoint.results(batch, self._lease.headers.get(TENANT)))
+
+    async def restart(self, signals: list[str], payload: bytes) -> None:
+        await self._ask(b"+RESTART %b\n%b" % (dump({"signals": signals}), payload), "the job was not restarted", True)
+
+    async def wake(self, busy_time: float) -> None:
+        await _on_io_loop(self._channel.ask(self._lease, b"+WAKE %d" % max(math.ceil(1000 * busy_time), 1)))
+
+    async def _read(self, body: bytes) -> bytes:
+        return (await self._ask(body, "the journal was not read")).partition(b"\n")[2]
+
+    async def _ask(self, body: bytes, failure: str, releases: bool = False) -> bytes:
+        answer = await _on_io_loop(self._send(body, releases))
+        if answer.startswith(b"+"):
+            return answer
+        if answer == b"-ERR batch changed":
+            raise BatchChanged
+        problem = {
+            TOO_LARGE: f"{len(body)} bytes are too large for the connection's max_payload; save a reference instead",
+            NO_HISTORY: f"the queue has no history; run `holdfast queue edit {self._endpoint.name} --history`",
+        }.get(answer, answer.decode(errors="replace").removeprefix("-ERR "))
+        raise PermanentError(f"{failure}: {problem}")
+
+    async def _send(self, body: bytes, releases: bool) -> bytes:
+        lease = self._lease
+        answer = await ask_within_quota(self._channel, lease, body)
+        # The repeat of a suspension finds its lease lost.
+        if releases and (not answer or (answer == LEASE_LOST and lease.cause is not Cause.TIMEOUT)):
+            self._channel.release(lease)
+            raise Released("the job is suspended")
+        if cause := STOPS.get(answer):
+            lease.stop(cause)
+            raise Interrupted(self.cause)
+        return answer
+
+
+async def _on_io_loop(work: Coroutine[Any, Any, T]) -> T:
+    return await (work if asyncio.get_running_loop() is _io.loop() else _io.acall(work))

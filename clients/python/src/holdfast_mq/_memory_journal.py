@@ -1,0 +1,100 @@
+"""The journal, the mailbox and the waits of one job in the test client. Times are in milliseconds."""
+
+from __future__ import annotations
+
+import base64
+import itertools
+import math
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from ._journal import dump
+
+MAX_ENTRY = 256 << 10
+MAX_ENTRIES = 10_000
+MAX_BYTES = 16 << 20
+MAX_WAITS = 64
+MAX_UNREAD = 1000
+MAX_MESSAGE = 16 << 10
+
+
+class Input(NamedTuple):
+    """A signal or a message. `seq` is the order of their arrival."""
+
+    time: int
+    seq: int
+    type: str
+    name: str
+    value: bytes
+
+
+class MemoryJournal:
+    def __init__(self) -> None:
+        self.lines: list[bytes] = []
+        self.waits: list[dict[str, Any]] = []
+        self.signals: dict[str, Input] = {}
+        self.unread: dict[int, Input] = {}
+        self._message_ids: set[str] = set()
+        self._seqs = itertools.count(1)
+
+    def append(self, entries: list[bytes], options: dict[str, Any], now: int) -> bytes:
+        """Return the error, if any."""
+        if options.get("at", 0) != len(self.lines):
+            return b"-ERR bad journal: the append is not at its end"
+        if any(len(entry) > MAX_ENTRY for entry in entries):
+            return b"-ERR too large: a journal's entry may have 256 KiB; save a reference instead"
+        if len(lines := self.lines + entries) > MAX_ENTRIES or sum(map(len, lines)) > MAX_BYTES:
+            return b"-ERR too large: a journal may have 10000 entries and 16 MiB; use restart, or child jobs"
+        self.lines += [b"%d\t%b\n" % (now, entry) for entry in entries]
+        for message in options.get("take", ()):
+            del self.unread[message["seq"]]
+        for name in options.get("discard", ()):
+            self.signals.pop(name, None)
+        return b""
+
+    def note(self, now: int, **head: object) -> None:
+        """Append an entry of the server's own."""
+        self.lines.append(b"%d\t%b\n" % (now, dump(head)))
+
+    def receive(self, request: dict[str, Any], now: int) -> dict[str, Any]:
+        """Store a signal or a message, and return the fields that the reply gains."""
+        value, seq = base64.b64decode(request["value"]), next(self._seqs)
+        if request.get("name") in self.signals or request.get("message_id") in self._message_ids:
+            return {"duplicate": True}
+        if "topic" not in request:
+            self.signals[request["name"]] = Input(now, seq, "signal", request["name"], value)
+        elif len(value) > MAX_MESSAGE or len(self.unread) >= MAX_UNREAD:
+            limit = "a job may have 1000 unread messages of 16 KiB; send a reference, or let it receive some"
+            return {"error": {"err_code": 10003, "description": limit}}
+        else:
+            self._message_ids.add(request["message_id"])
+            self.unread[seq] = Input(now, seq, "message", request["topic"], value)
+        return {}
+
+    def open_waits(self, waits: list[dict[str, Any]], now: int) -> bytes:
+        """Return the error, if any."""
+        if sum(not wait.keys().isdisjoint(("signals", "topics", "batch")) for wait in waits) > MAX_WAITS:
+            return b"-ERR too large: a job may have 64 open waits for signals, topics and batches; open fewer at once"
+        self.waits = [{"until": now + wait.get("timeout", math.inf)} | wait for wait in waits]
+        return b""
+
+    def events(self, batch_end: Callable[[str], float]) -> list[dict[str, Any]]:
+        """Return the earliest event of each wait, oldest first. That of a timeout may be in the future."""
+        events, unread = [], dict(self.unread)
+        for wait in self.waits:
+            inputs = [self.signals[name] for name in wait.get("signals", ()) if name in self.signals]
+            inputs += [message for message in unread.values() if message.name in wait.get("topics", ())]
+            if "batch" in wait:
+                event = {"type": "batch", "time": batch_end(wait["batch"])}
+            elif inputs and (first := min(inputs)).time <= wait["until"]:
+                unread.pop(first.seq, None)
+                event = first._asdict() | {"value": base64.b64encode(first.value).decode()}
+            else:
+                event = {"type": "timeout", "time": wait["until"]}
+            events.append(event | {"wait": wait["name"]})
+        return sorted(events, key=lambda event: (event["time"], event.get("seq", math.inf)))
+
+    def run_now(self, now: int) -> None:
+        if now < (wait := min(self.waits, key=lambda wait: wait["until"]))["until"] < math.inf:
+            wait["until"] = now
+            self.note(now, kind="wake", name=wait["name"], until=now)

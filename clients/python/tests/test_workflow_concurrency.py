@@ -1,0 +1,185 @@
+"""Workflows that use the standard library's tools for tasks and threads."""
+
+import asyncio
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+from workflow_harness import Harness, race
+
+from holdfast_mq import Job, Queue, StepFailedError, _workflow
+from holdfast_mq.testing import TestClient
+
+
+@pytest.fixture
+def h(queue: Queue, memory: TestClient) -> Harness:
+    return Harness(queue, memory)
+
+
+@pytest.mark.parametrize(("as_task", "ms"), [(False, 3000), (True, 9000)])
+def test_three_sleeps_overlap(h: Harness, as_task: bool, ms: int, caplog: pytest.LogCaptureFixture) -> None:
+    async def flow(job: Job) -> None:
+        await asyncio.gather(*(job.asleep(name, 3) for name in "abc"))
+
+    assert (h.run(flow, as_task=as_task).result(), h.server.now) == (None, ms)
+    assert caplog.text.count("two waits at once") == as_task
+
+
+@pytest.mark.parametrize("cancel", [True, False])
+@pytest.mark.parametrize(("after", "winner"), [(1, "no"), (11, None)])
+def test_a_race_keeps_its_winner(h: Harness, cancel: bool, after: int, winner: str | None) -> None:
+    async def flow(job: Job) -> None:
+        h.do(await race(job.await_for("yes"), race(race(job.await_for("no"))), job.asleep("limit", 10), cancel=cancel))
+        await job.asleep("rest", 60)
+
+    handle = h.deploy(flow).enqueue()
+    h.client.advance(after)
+    assert handle.signal("no", "no") and handle.signal("yes", "yes")
+    h.client.drain()
+    assert (handle.result(), set(h.effects)) == (None, {winner})
+
+
+def test_gather_returns_failures_but_no_suspension(h: Harness) -> None:
+    async def branch(job: Job) -> None:
+        calls = job.astep("a", h.do, "a", 1), job.astep("b", h.do, "b", 1, OSError), job.asleep("c", 9)
+        h.do([type(result).__name__ for result in await asyncio.gather(*calls, return_exceptions=True)])
+
+    async def flow(job: Job) -> None:
+        await race(branch(job))
+
+    h.deploy(flow).enqueue()
+    asyncio.run(h.client.adrain())
+    assert h.effects == ["a", "b", "b", ["StepFailedError", "str", "NoneType"]]
+
+
+def test_as_completed_keeps_its_order(h: Harness) -> None:
+    async def branch(job: Job, i: int) -> int:
+        await job.asleep(f"sleep-{i}", i)
+        return i
+
+    async def flow(job: Job) -> None:
+        h.do([await done for done in asyncio.as_completed([branch(job, i) for i in (3, 1, 2)])])
+        await job.asleep("rest", 1)
+
+    h.run(flow)
+    assert h.effects == [[1, 2, 3]] * 2
+
+
+if sys.version_info >= (3, 11):
+
+    def test_a_task_group_ends_its_steps_before_the_compensation(h: Harness) -> None:
+        async def slow() -> None:
+            try:
+                await asyncio.Event().wait()
+            finally:
+                await asyncio.sleep(0.01)
+                h.do("cancelled")
+
+        async def flow(job: Job) -> None:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(job.asleep("first", 1))
+            try:
+                async with asyncio.TaskGroup() as group:
+                    group.create_task(job.astep("slow", slow))
+                    group.create_task(job.astep("hotel", h.do, "hotel", 1))
+            except Exception:
+                await job.astep("undo", h.do, "undo")
+                await job.asleep("rest", 1)
+                raise
+
+        with pytest.RaisesGroup(StepFailedError):
+            h.run(flow)
+        assert (h.effects, h.server.jobs[0].state) == (["hotel", "cancelled", "undo"], "dead")
+
+
+@pytest.mark.parametrize("limit", ["semaphore", "pool", "to_thread"])
+def test_limited_branches_retry_only_their_failed_step(h: Harness, limit: str) -> None:
+    def page(job: Job, i: int) -> Any:
+        return job.step(f"page-{i}", h.do, i, i in (1, 2), OSError)
+
+    def pooled(job: Job) -> list[int]:
+        with ThreadPoolExecutor(2) as pool:
+            return list(pool.map(page, [job] * 6, range(6)))
+
+    async def flow(job: Job) -> list[int]:
+        async def branch(i: int) -> Any:
+            async with semaphore:
+                if limit == "to_thread":
+                    return await asyncio.to_thread(page, job, i)
+                return await job.astep(f"page-{i}", h.do, i, i in (1, 2), OSError)
+
+        semaphore = asyncio.Semaphore(2)
+        return await asyncio.gather(*map(branch, range(6)))
+
+    assert h.run(pooled if limit == "pool" else flow).result() == [*range(6)]
+    assert sorted(h.effects) == [0, 1, 1, 2, 2, 3, 4, 5]
+
+
+def test_a_branch_that_is_busy_outside_a_step_wins_in_each_run(h: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def busy(job: Job) -> str:
+        await asyncio.sleep(0.05)
+        return await job.astep("step", str, "busy")
+
+    async def flow(job: Job) -> None:
+        h.do(await race(job.asleep("limit", 1), busy(job), cancel=False))
+        await job.asleep("rest", 2)
+
+    monkeypatch.setattr(_workflow, "PATIENCE", 3600)
+    h.run(flow)
+    assert h.effects == ["busy"] * 3
+
+
+def test_a_busy_thread_wakes_its_job(h: Harness, caplog: pytest.LogCaptureFixture) -> None:
+    suspended = threading.Event()
+
+    def flow(job: Job) -> None:
+        with ThreadPoolExecutor() as pool:
+            if not suspended.is_set():
+                pool.submit(job.wait_for, "ok").add_done_callback(lambda _: suspended.set())
+            suspended.wait()
+            job.step("ask", h.do, "ask")
+
+    assert (h.run(flow).result(), h.effects) == (None, ["ask"])
+    assert "busy outside a step" in caplog.text
+
+
+def test_a_branch_behind_the_lock_of_another_job_wakes_its_job(h: Harness) -> None:
+    free_slots = iter([0, 1])
+
+    async def ask(job: Job) -> None:
+        async with asyncio.Semaphore(next(free_slots)):
+            await job.astep("ask", h.do, "ask")
+
+    async def flow(job: Job) -> None:
+        await asyncio.gather(job.await_for("ok"), ask(job))
+
+    h.run(flow)
+    assert h.effects == ["ask"]
+
+
+def test_running_steps_are_saved_before_a_failure_ends_the_job(h: Harness) -> None:
+    async def flow(job: Job) -> None:
+        ended = asyncio.Event()
+        try:
+            await asyncio.gather(job.astep("slow", ended.wait), job.astep("hotel", h.do, "hotel", 1))
+        finally:
+            ended.set()
+
+    handle = h.deploy(flow).enqueue()
+    h.drain_through(StepFailedError)
+    assert (handle.info().state, handle.info().steps) == ("dead", {"slow": True})
+
+
+def test_a_losing_step_does_not_hold_up_a_success(h: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def flow(job: Job) -> Any:
+        return await race(job.astep("slow", asyncio.Event().wait), job.astep("fast", int), cancel=False)
+
+    monkeypatch.setattr(_workflow, "PATIENCE", 0)
+    assert h.run(flow).result() == 0
+
+
+def test_an_inner_step_is_not_repeated_with_its_outer_one(h: Harness) -> None:
+    handle = h.run(lambda job: job.step("outer", lambda: [job.step("inner", h.do, "in"), h.do("out", 1, OSError)]))
+    assert (handle.result(), h.effects) == (["in", "out"], ["in", "out", "out"])
