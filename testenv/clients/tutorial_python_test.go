@@ -63,6 +63,20 @@ def crash(job):
     return job.attempt
 `
 
+const pythonWorkflowsOutput = `booking flight-1
+flight-1, hotel in Lisbon
+booking flight-2
+cancelling flight-2
+no hotel in Atlantis
+please approve 120
+paying 120
+approved by Ada
+charging ada-1
+cancelled in month 1
+['hello', 'you said hello']
+you said hello
+`
+
 func TestPythonTutorial(t *testing.T) {
 	t.Parallel()
 	p := newPythonProject(t)
@@ -70,9 +84,12 @@ func TestPythonTutorial(t *testing.T) {
 	check(t, os.WriteFile(filepath.Join(p.dir, "preloaded.py"), []byte(preloadedApp), 0o600))
 	check(t, os.WriteFile(filepath.Join(p.dir, "crashing.py"), []byte(crashingTask), 0o600))
 
-	const receipt = "payment-17, approved by Ada: label for lamp, label for desk\n"
-	p.prints(t, "charging order 17\n"+receipt, "python", "order.py")
-	p.prints(t, receipt, "python", "order.py")
+	var log strings.Builder
+	workflows := p.tool(t, "python", "workflows.py")
+	workflows.Stderr = &log
+	if out, err := workflows.Output(); err != nil || string(out) != pythonWorkflowsOutput {
+		t.Errorf("workflows.py: %v\n%s\n%s", err, out, &log)
+	}
 
 	stop := p.background(t, p.tool(t, "holdfast-mq", "mail", "crashing", "--processes", "2", "--concurrency", "8"))
 	p.prints(t, "sent welcome to ada@example.com\n2\n", "python", "mail.py")
@@ -83,7 +100,7 @@ func TestPythonTutorial(t *testing.T) {
 	}
 
 	p.install(t, "pytest", "gunicorn", "fastapi", "uvicorn")
-	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "2 passed") {
+	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "5 passed") {
 		t.Errorf("pytest: %v\n%s", err, out)
 	}
 	p.serves(t, "sent a test to a child", "gunicorn", "--preload", "--workers=2", "--bind=fd://3", "preloaded:app")
