@@ -91,7 +91,8 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 	case jsapi.VerbJobStats:
 		e.answerJobStats(st, ac)
 	case jsapi.VerbStreamRelease, jsapi.VerbJobWorkers, jsapi.VerbJobSignal, jsapi.VerbJobSchedule, jsapi.VerbJobResults,
-		jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish:
+		jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish,
+		jsapi.VerbJobForget:
 		st.queue.Call(ac)
 	case jsapi.VerbStreamSnapshot:
 		st.handleSnapshot(ac)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -54,6 +55,13 @@ func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string
 
 // parse reads what a job queue accepts beyond JetStream's replies. It returns the answer to a reply that it rejects.
 func (o *ackOp) parse(header, body []byte) (rejection string) {
+	if body, rejection = o.parseJournal(body); rejection != "" {
+		return rejection
+	}
+	return o.parseOrdinary(header, body)
+}
+
+func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
 	valid := true
 	if arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyProgress)); ok {
 		o.ack.Kind = jsapi.AckProgress
@@ -140,7 +148,8 @@ type ackOp struct {
 	wait             []string  // the batches of a reply that suspends the job; ack then has no Kind
 	worker           []byte
 	notes            history.Reply
-	steps            *steps.Reply // nil without a checkpoint or a signal
+	steps            *steps.Reply   // nil without a checkpoint or a signal
+	journal          *journal.Reply // nil unless it is the reply of a workflow
 	reply            string
 	entry            *replyEntry // gets the answer if the reply is part of a coalesced message
 	size             int         // in Group.ackBytes
@@ -149,7 +158,7 @@ type ackOp struct {
 	result    jobs.Result
 	silent    bool
 	rejection string       // the answer if the reply has no effect
-	signal    []byte       // the answer to a request for a signal that does not suspend the job
+	signal    []byte       // the answer to a request that does not suspend the job, such as the value of a signal
 	timedOut  bool         // the attempt had exceeded its timeout
 	cancelled bool         // it extends the lease of a job that its worker should stop
 	attempt   jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
@@ -169,9 +178,12 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	if len(o.worker) > 0 {
 		j.sched.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
 	}
-	if o.rejection, o.signal, o.timedOut, o.cancelled = "", nil, false, false; o.steps != nil {
+	switch o.rejection, o.signal, o.timedOut, o.cancelled = "", nil, false, false; {
+	case o.journal != nil:
+		o.result = o.applyJournal(p.Now())
+	case o.steps != nil:
 		o.result = o.applySteps(p.Now())
-	} else {
+	default:
 		o.result = o.apply(p.Now())
 	}
 	o.countFailure()

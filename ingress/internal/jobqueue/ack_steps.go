@@ -37,7 +37,7 @@ func (o *ackOp) applySteps(now int64) jobs.Result {
 		o.cancelled = o.ack.Kind == jsapi.AckProgress || o.snooze || o.wait != nil
 		return result
 	}
-	if o.rejection = o.steps.CheckDelivery(m, q.out.MaxPayload()); o.rejection != "" {
+	if o.rejection = o.steps.CheckDelivery(q.journals.WithArguments(m), q.out.MaxPayload()); o.rejection != "" {
 		return jobs.Result{Outcome: jobs.Retrying}
 	}
 	if name := o.steps.Signal; name != "" {

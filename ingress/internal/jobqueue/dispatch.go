@@ -141,6 +141,7 @@ func (j *jobConsumer) Take(a *deliver.Action, now int64) {
 	}
 	job, _ := j.q.rules.Read(m)
 	a.Pending = j.sched.Take(&job, now).Pending
+	j.q.suspensions.resume(&job)
 	j.q.stats.count(a.Message.Subject, stats.Started, j.sched.Waited())
 }
 
@@ -203,5 +204,5 @@ func (q *Queue) forWorker(m *record.Message) *record.Message {
 		delivered.Header = header
 		m = &delivered
 	}
-	return q.steps.Deliver(q.history.WithProgress(m))
+	return q.journals.Deliver(q.steps.Deliver(q.history.WithProgress(m)), q.out.MaxPayload)
 }

@@ -41,6 +41,7 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 		q.control.Changed(m.Seq)
 		return
 	}
+	m = q.journals.WithArguments(m)
 	q.stats.countEnd(m.Subject, why)
 	q.releaseNames(&job)
 	j := q.holderOf(m.Subject, &job)
@@ -48,6 +49,7 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 		q.reportEnd(m, &job, j, why)
 	}
 	q.steps.End(m.Seq)
+	q.journals.Drop(m.Seq)
 	if j != nil {
 		j.sched.Remove(&job, q.g.Clock.Now())
 		j.changed()
@@ -62,6 +64,7 @@ func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why 
 	}
 	q.workflows.ended(m, job, j, &info)
 	q.steps.Summarize(m.Seq, &info)
+	q.journals.Summarize(m.Seq, &info, q.g.Planner.Tick())
 	if j != nil {
 		attempt := why.attempt
 		if attempt.Number == 0 {

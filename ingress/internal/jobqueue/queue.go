@@ -27,6 +27,7 @@ type Queue struct {
 	unique      jobs.Unique // unique names and IDs
 	steps       *steps.Store
 	journals    *journal.Store
+	suspensions suspensions
 	history     *history.Queue
 	deadLetters *deadletter.Queue
 	control     *control.Queue
@@ -63,14 +64,14 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	rows.Filter(kindEnqueue)
 	rows.Filter(journal.HeadKind)
 	q.unique.Rows = rows
-	q.journals = journal.Load(rows)
+	q.journals, q.suspensions.q = journal.Load(rows), q
 	q.steps = steps.Load(q.unique.Rows)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, out.MaxPayload)
 	q.workflows = newWorkflows(q)
 	q.control = control.New(control.Env{
 		Stream: st, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: &g.waits, Batches: q.workflows.batches,
-		Steps: q.steps, Letters: q.deadLetters,
+		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters,
 	})
 	consumers.NewJobs = func(c consumer.Handle) consumer.Jobs { return newJobConsumer(q, c) }
 	return q

@@ -25,6 +25,7 @@ type replyEntry struct {
 	ack      ackOp
 	of       *repliesOp
 	planned  bool // by the repliesOp
+	noRoom   bool // the earlier answers fill the message
 	answer   []byte
 	answered bool
 	fenced   bool // only a leader may send the answer
@@ -107,13 +108,16 @@ func hasAckPrefix(subject, prefix string) bool {
 
 // Plan implements plan.Op.
 func (o *repliesOp) Plan(p *plan.Planner) (rests uint64) {
+	room := o.j.q.out.MaxPayload()
 	for i := range o.entries {
 		e := &o.entries[i]
 		if o.worker != nil && !e.answered && o.j.live() {
 			o.j.sched.SetWorker(e.ack.seq, e.ack.consumerSeq, o.worker)
 		}
 		if e.planned {
+			e.noRoom = room <= 0
 			rests = max(rests, e.ack.Plan(p))
+			room -= len(e.ack.signal)
 		}
 	}
 	return rests

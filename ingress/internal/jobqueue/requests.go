@@ -32,9 +32,10 @@ func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	x.q.steps.Describe(info, now)
 	j := x.q.holderOf(info.Subject, job)
 	if j == nil {
-		job.Due = cmp.Or(x.q.steps.Due(job.Seq), job.Due)
+		job.Due = cmp.Or(x.q.journals.Due(job.Seq), x.q.steps.Due(job.Seq), job.Due)
 		job.Describe(info, now)
 		x.q.workflows.describe(info, job)
+		x.q.suspensions.describe(info, now)
 		info.HeldBy = jsapi.HeldByNoConsumer
 		return
 	}
@@ -56,6 +57,7 @@ func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 		info.HeldBy = j.heldBy(job, now)
 	default:
 	}
+	x.q.suspensions.describe(info, now)
 	j.check()
 }
 
@@ -112,11 +114,14 @@ func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 }
 
 func (x jobIndex) Move(subject string, job *jobs.Job, due int64) bool {
-	j := x.q.holderOf(subject, job)
-	moved := j.sched.Move(job, due, x.q.g.Clock.Now())
-	if moved {
-		x.q.workflows.endWait(job)
-		x.q.steps.Reschedule(job.Seq, due, x.q.g.Clock.Now())
+	q := x.q
+	j, now := q.holderOf(subject, job), q.g.Clock.Now()
+	moved := j.sched.Move(job, due, now)
+	if moved && q.journals.Waits(job.Seq, now) != nil {
+		j.sched.Move(job, q.journals.MoveDeadline(job.Seq, due, now), now)
+	} else if moved {
+		q.workflows.endWait(job)
+		q.steps.Reschedule(job.Seq, due, now)
 	}
 	j.changed()
 	return moved

@@ -1,6 +1,9 @@
 package jobqueue
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
@@ -10,7 +13,7 @@ import (
 
 // resumeWait gives a job that a new consumer has just found in its backlog the time at which its sleep or wait ends.
 func (j *jobConsumer) resumeWait(job *jobs.Job, now int64) {
-	if due := j.q.steps.Due(job.Seq); due != 0 {
+	if due := cmp.Or(j.q.journals.Due(job.Seq), j.q.steps.Due(job.Seq)); due != 0 {
 		j.sched.Move(job, due, now)
 	}
 }
@@ -25,11 +28,11 @@ func (j *jobConsumer) fenceRuns() {
 
 func (x jobIndex) Signal(m *record.Message, name string, value []byte) error {
 	q, now := x.q, x.q.g.Clock.Now()
-	wakes, err := q.steps.Signal(m.Seq, name, value, now)
-	job, _ := q.rules.Read(m)
-	if j := q.holderOf(m.Subject, &job); wakes && j != nil {
-		j.sched.Move(&job, now, now)
-		j.changed()
+	wakes, err := q.steps.Signal(m.Seq, steps.Signal{Name: name, Value: value, Time: q.suspensions.stampArrival()}, now)
+	if wakes {
+		q.suspensions.wake(m)
+	} else if err == nil {
+		q.suspensions.wakeIf(m, func(w jsapi.JobWait) bool { return slices.Contains(w.Signals, name) })
 	}
 	return err
 }

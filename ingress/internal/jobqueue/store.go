@@ -44,6 +44,7 @@ func (q *Queue) Purged() {
 	q.unique.Purge()
 	q.history.Purge()
 	q.steps.Purge()
+	q.journals.Purge()
 	q.schedules().Purge()
 	q.debounces().Purge()
 	q.workflows.batches.Purge()

@@ -84,7 +84,8 @@ func (x jobIndex) NextRetry(from uint64) (first uint64, retry bool) {
 			first, retry = seq, is
 		}
 	}
-	return first, retry
+	retries := func(w jsapi.JobWait) bool { return w.Retry }
+	return first, retry || first != 0 && slices.ContainsFunc(x.q.journals.Waits(first, x.q.g.Clock.Now()), retries)
 }
 
 func (x jobIndex) NextTenant(after jobs.Name) (first jobs.Name, found bool) {

@@ -265,6 +265,9 @@ func (o *workflowOp) apply(seq uint64, v workflow.Verdict) (more bool) {
 		return true
 	}
 	job, _ := q.rules.Read(m)
+	if v == workflow.Resume {
+		q.journals.Wake(seq, w.now())
+	}
 	switch j := q.holderOf(m.Subject, &job); {
 	case v == workflow.Cancel || w.batches.Cancelled(w.links(m)):
 		jobIndex{q}.Cancel(m.Subject, seq)

@@ -84,6 +84,10 @@ func (r *Rules) CheckVerbLevel(verb jsapi.Verb) *jsapi.Error {
 		if err := r.Features.Require(leader.JobSafetyLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
+	case jsapi.VerbJobForget:
+		if err := r.Features.Require(leader.LostWorkerLevel, verb.String()); err != nil {
+			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
+		}
 	case jsapi.VerbJobFinish:
 		if err := r.Features.Require(jsapi.WorkflowLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)

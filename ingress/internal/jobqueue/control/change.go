@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -121,6 +122,9 @@ func (o *runOp) move(m *record.Message, now int64) *jsapi.Error {
 		return badRequest(`message %d is the schedule %q: run it with "holdfast schedule run"`, info.Seq, info.Name)
 	case info.State == jsapi.JobSchedule:
 		return badRequest("message %d is a schedule: publish on its target to run a job outside of it", info.Seq)
+	case len(info.Waits) > 0 && journal.Waits(info.Waits).Earliest().Until == 0:
+		return badRequest("job %d waits at %.64q without a deadline: send its signal or message, end its children, or cancel it",
+			info.Seq, info.Waits[0].Name)
 	case info.Consumer == "":
 		return jsapi.WithText(jsapi.CodeConsumerNotFound,
 			"no consumer of the queue selects the job's subject: create one first")

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"encoding/json"
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
@@ -14,7 +15,10 @@ func (q *Queue) info(ac *api.Call) *jsapi.Error {
 	if err := q.decode(ac, &req, &req.JobRef); err != nil {
 		return err
 	}
-	o := &infoOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}}
+	o := &infoOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef, page: req.JournalFrom}}
+	if o.page != nil && (*o.page < 0 || req.Batch != "") {
+		return badRequest(`"journal_from" takes an index from 0, and needs a job`)
+	}
 	if req.Wait != "" {
 		wait, err := jsapi.ParseDuration(req.Wait)
 		if err != nil || wait < 0 || wait > jsapi.MaxJobWait {
@@ -62,7 +66,19 @@ func (o *infoOp) Plan(p *plan.Planner) uint64 {
 	default:
 		o.startWaiting()
 	}
+	if o.page != nil && !o.again && o.err == nil {
+		o.addPage()
+	}
 	return q.env.History.DependsOn()
+}
+
+// addPage adds as many lines of the journal as the reply has space for.
+func (o *infoOp) addPage() {
+	const otherFields = 1 << 10
+	env, info := &o.q.env, *o.info // other requests may share it
+	rest, _ := json.Marshal(&info) // it is encoded for every reply
+	env.Journals.Page(&info, *o.page, env.MaxPayload()-len(rest)-otherFields)
+	o.info = &info
 }
 
 // find looks up the job or batch, and reports whether it is still pending.

@@ -40,9 +40,10 @@ func (q *Queue) decode(ac *api.Call, req any, ref *jsapi.JobRef) *jsapi.Error {
 // jobOp is the part that all operations about one job share.
 type jobOp struct {
 	plan.OpBase
-	q   *Queue
-	ac  *api.Call
-	ref jsapi.JobRef
+	q    *Queue
+	ac   *api.Call
+	ref  jsapi.JobRef
+	page *int // see jsapi.JobInfoRequest.JournalFrom
 	// What Plan decided.
 	info  *jsapi.JobInfo
 	batch *jsapi.BatchInfo // in place of info, if ref names a batch
@@ -100,6 +101,10 @@ func (o *jobOp) Done(*plan.Planner) {
 	if o.batch != nil {
 		o.ac.Answer(jsapi.BatchInfoResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), BatchInfo: o.batch})
 		return
+	}
+	if j := o.info.Journal; j != nil && o.page == nil { // other requests may share the info of a record
+		o.info = new(*o.info)
+		o.info.Journal = &jsapi.JobJournal{Entries: j.Entries, Bytes: j.Bytes, Omitted: j.Omitted}
 	}
 	o.ac.Answer(jsapi.JobInfoResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), JobInfo: o.info})
 }

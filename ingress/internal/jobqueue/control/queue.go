@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
@@ -37,6 +38,10 @@ type Index interface {
 	Finish(seq uint64, result []byte)
 	// Signal stores a signal that a job does not have, and ends the job's wait for it. The error names a limit.
 	Signal(m *record.Message, name string, value []byte) error
+	// Send is Signal for a message whose ID the job has not seen.
+	Send(m *record.Message, topic, id string, value []byte) error
+	// Forget makes a workflow that is not running repeat a step.
+	Forget(m *record.Message, step string)
 	// CancelBatch starts to cancel the members of a batch.
 	CancelBatch(name jobs.Name)
 	// CancelTree is CancelBatch for their descendants too, and CancelChildren for the descendants of one job.
@@ -67,8 +72,11 @@ type Env struct {
 	Letters *deadletter.Queue
 	// Batches is only read.
 	Batches *workflow.Set
-	// Steps is only read.
-	Steps *steps.Store
+	// Steps and Journals are only read.
+	Steps    *steps.Store
+	Journals *journal.Store
+	// MaxPayload returns the account's largest message in bytes.
+	MaxPayload func() int
 	// Waits counts the waiting requests of all queues of the group.
 	Waits *int
 }
@@ -112,6 +120,8 @@ func (q *Queue) Call(ac *api.Call) {
 		err = q.cancelJob(ac)
 	case jsapi.VerbJobSignal:
 		err = q.signal(ac)
+	case jsapi.VerbJobForget:
+		err = q.forgetStep(ac)
 	case jsapi.VerbJobResults:
 		err = q.results(ac)
 	case jsapi.VerbJobSkip:

@@ -3,6 +3,7 @@ package control
 import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -13,21 +14,42 @@ func (q *Queue) signal(ac *api.Call) *jsapi.Error {
 	switch err := q.decode(ac, &req, &req.JobRef); {
 	case err != nil:
 		return err
+	case req.Topic != "" || req.MessageID != "":
+		if err := q.checkMessage(&req); err != nil {
+			return err
+		}
 	case !steps.ValidName(req.Name):
 		return badRequest(`invalid "name" %.64q: use 1 to %d bytes without spaces or control characters`,
 			req.Name, steps.MaxName)
-	case len(req.Value) > jsapi.MaxJobSignal:
+	}
+	if len(req.Value) > jsapi.MaxJobSignal {
 		return badRequest(`"value" has %d bytes: use at most %d`, len(req.Value), jsapi.MaxJobSignal)
 	}
-	q.st.SubmitCall(&signalOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, name: req.Name, value: req.Value}, ac)
+	q.st.SubmitCall(&signalOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, req: req}, ac)
 	return nil
 }
 
-// signalOp is JOB.SIGNAL. Repeating it is harmless: the first value of a name stays.
+func (q *Queue) checkMessage(req *jsapi.JobSignalRequest) *jsapi.Error {
+	switch err := q.st.Group.Features.Require(leader.LostWorkerLevel, `"topic"`); {
+	case err != nil:
+		return badRequest("%s", err.Description)
+	case req.Name != "":
+		return badRequest(`send either a signal with "name", or a message with "topic" and "message_id"`)
+	case !steps.ValidName(req.Topic):
+		return badRequest(`invalid "topic" %.64q: use 1 to %d bytes without spaces or control characters`,
+			req.Topic, steps.MaxName)
+	case len(req.MessageID) > maxName:
+		return badRequest(`"message_id" has %d bytes: use at most %d`, len(req.MessageID), maxName)
+	case !q.env.History.On():
+		return badRequest(`a message needs a queue with history: set the queue's metadata %s`, jsapi.MetaHistory)
+	}
+	return nil
+}
+
+// signalOp is JOB.SIGNAL. Repeating it is harmless: the first value of a name or of a message ID stays.
 type signalOp struct {
 	jobOp
-	name  string
-	value []byte
+	req jsapi.JobSignalRequest
 	// What Plan decided.
 	duplicate bool
 }
@@ -40,12 +62,17 @@ func (o *signalOp) Plan(*plan.Planner) uint64 {
 	return o.q.env.History.DependsOn()
 }
 
-// store gives the signal to the job that info describes. m is nil if that has ended.
+// store gives the signal or message to the job that info describes. m is nil if that has ended.
 func (o *signalOp) store(m *record.Message) *jsapi.Error {
-	q, info := o.q, o.info
-	switch _, o.duplicate = q.env.Steps.Value(info.Seq, o.name); {
+	q, info, req := o.q, o.info, &o.req
+	if req.Topic != "" {
+		o.duplicate = q.env.Journals.Mailbox(info.Seq).Seen(req.MessageID)
+	} else {
+		_, o.duplicate = q.env.Steps.Value(info.Seq, req.Name)
+	}
+	switch {
 	case m == nil:
-		return badRequest("job %d has ended as %s, so it takes no signal", info.Seq, info.State)
+		return badRequest("job %d has ended as %s, so it takes no signal or message", info.Seq, info.State)
 	case info.State == jsapi.JobSchedule:
 		return badRequest("message %d is a schedule: send the signal to one of its jobs", info.Seq)
 	case o.duplicate:
@@ -53,7 +80,13 @@ func (o *signalOp) store(m *record.Message) *jsapi.Error {
 	case q.st.Config().Sealed:
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
-	if err := q.env.Index.Signal(m, o.name, o.value); err != nil {
+	var err error
+	if req.Topic != "" {
+		err = q.env.Index.Send(m, req.Topic, req.MessageID, req.Value)
+	} else {
+		err = q.env.Index.Signal(m, req.Name, req.Value)
+	}
+	if err != nil {
 		return badRequest("%v", err)
 	}
 	o.info = q.details(q.plan(), m)

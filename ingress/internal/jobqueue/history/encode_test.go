@@ -34,6 +34,9 @@ func TestRecordsAreEncodedAsByMarshal(t *testing.T) {
 		[]string{"a", "", "<"},
 		[]jsapi.JobError{{Time: at, Reason: "nak"}},
 		[]jsapi.JobSignal{{Name: "s"}},
+		&jsapi.JobJournal{Entries: 1},
+		[]jsapi.JobWait{{Name: "w"}},
+		map[string]int{"t": 1},
 		[]uint64{1},
 		[]time.Time{at},
 	}

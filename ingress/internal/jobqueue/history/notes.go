@@ -138,9 +138,13 @@ func cutText(b []byte) (text string, rest []byte) {
 	return string(b[n:][:size]), b[n:][size:]
 }
 
-// Abridge drops the checkpoint and the signals of an info, and cuts its errors to jsapi.MaxJobErrorText.
+// Abridge drops the checkpoint, the signals and the journal's lines of an info, and cuts its errors to
+// jsapi.MaxJobErrorText.
 func Abridge(info *jsapi.JobInfo) {
 	info.Checkpoint, info.CheckpointTruncated, info.Signals = nil, false, nil
+	if j := info.Journal; j != nil && j.Lines != "" {
+		j.Lines, j.Omitted = "", j.Entries
+	}
 	for i := range info.Errors {
 		info.Errors[i].Text = jobs.CutText(info.Errors[i].Text, jsapi.MaxJobErrorText)
 	}

@@ -11,7 +11,7 @@
 //	Mailbox, Send                a client sends a message
 //	Restart, WithArguments       a workflow begins again
 //	Describe, Page, Summarize    inspect
-//	Keep, Share, Drop, Purge     jobs leave the queue, or are redriven
+//	Keep, Drop, Purge            jobs leave the queue
 //
 // A Store follows the planned state and writes its rows at once. Its owner calls Reload after a plan rebuild. The rows
 // belong to the queue, so they outlast its consumers. They are described in docs/contributing/formats.md.
@@ -19,6 +19,6 @@
 // # Cost
 //
 // An append writes its entries and two small rows, and reads no earlier entry. A journal and a mailbox have numbers of their
-// own, so they pass to another job without a copy. The Store holds nothing about a job in memory. A queue without workflows
+// own, so they never reuse a deleted range of keys. The Store holds nothing about a job in memory. A queue without workflows
 // has no rows, and its jobs read none.
 package journal

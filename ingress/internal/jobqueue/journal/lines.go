@@ -15,12 +15,12 @@ import (
 const (
 	// partSize is the most bytes of a line in one row.
 	partSize = 32 << 10
-	// lineOverhead is the size of a line's time, tab and line feed.
-	lineOverhead = 15
+	// timeSize is the size of a line's time and tab.
+	timeSize = 14
 	// maxSingleDeletes is up to how many entries a journal is deleted row by row. A range costs every later read.
 	maxSingleDeletes = 128
 	// pageBytes bounds a Read, which takes up to scanRows rows from the store at once.
-	pageBytes = 512 << 10
+	pageBytes = 256 << 10
 	scanRows  = 128
 	// inlineBytes is the size of the largest journal that travels with its delivery.
 	inlineBytes = 16 << 10
@@ -51,25 +51,15 @@ func (s *Store) putLines(h *head, entries []byte, now int64) {
 	}
 }
 
-// dropLines takes the journal from a head, and deletes it unless another head has it.
 func (s *Store) dropLines(h *head) {
-	var others uint64
-	if h.flags&flagShared != 0 {
-		s.getNumbers(key(kindShares, h.journal), &others)
-	}
-	switch {
-	case others > 1:
-		s.putNumbers(key(kindShares, h.journal), new(others-1))
-	case others == 1:
-		s.rows.Delete(key(kindShares, h.journal))
-	case h.entries > maxSingleDeletes || h.flags&(flagSplit|flagShared) != 0:
+	if h.entries > maxSingleDeletes || h.flags&flagSplit != 0 {
 		s.rows.DeleteRange(key(kindLine, h.journal), key(kindLine, h.journal+1))
-	default:
+	} else {
 		for i := range h.entries {
 			s.rows.Delete(lineKey(h.journal, i, 0))
 		}
 	}
-	h.flags, h.journal, h.entries, h.bytes = h.flags&^(flagSplit|flagShared), 0, 0, 0
+	h.flags, h.journal, h.entries, h.bytes = h.flags&^flagSplit, 0, 0, 0
 }
 
 // Note is an entry that the server writes.

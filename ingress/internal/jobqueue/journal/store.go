@@ -15,7 +15,6 @@ const (
 	// HeadKind is that of the only row that a job without any state looks for.
 	HeadKind
 	kindLine
-	kindShares
 	kindWaits
 	kindArguments
 )
@@ -34,7 +33,6 @@ func key(kind byte, n uint64) []byte {
 // The flags of a head.
 const (
 	flagSplit     = 1 << iota // a line has several rows
-	flagShared                // another head has, or had, the same journal
 	flagArguments             // a restart has replaced the payload
 )
 
@@ -68,6 +66,9 @@ type Store struct {
 	count, highest uint64 // of the heads; no job above highest has one
 	numbers        uint64 // the last one that a journal or a mailbox has got
 	bytes          uint64
+
+	envelope   uint64 // the last one with a record
+	summarized int    // the bytes that were read for its records
 }
 
 // Load returns the Store of a queue's rows.
@@ -195,27 +196,6 @@ func (s *Store) Keep(seq uint64) {
 	s.putHead(seq, &h)
 }
 
-// Share gives a new job the journal and the mailbox of a kept one. The kept job can still read the entries that it has now,
-// but must append no more.
-func (s *Store) Share(kept, seq uint64) {
-	from := s.head(kept)
-	if from.journal == 0 && from.mailbox == 0 {
-		return
-	}
-	if from.journal != 0 {
-		var others uint64
-		s.getNumbers(key(kindShares, from.journal), &others)
-		s.putNumbers(key(kindShares, from.journal), new(others+1))
-		from.flags |= flagShared
-	}
-	s.putHead(seq, &head{
-		flags: from.flags, journal: from.journal, entries: from.entries, bytes: from.bytes,
-		mailbox: from.mailbox, mailBytes: from.mailBytes,
-	})
-	from.mailbox, from.mailBytes = 0, 0
-	s.putHead(kept, &from)
-}
-
 // Drop deletes the state of a job.
 func (s *Store) Drop(seq uint64) {
 	h := s.head(seq)
@@ -244,14 +224,6 @@ func (s *Store) dropWaits(seq uint64, h *head) {
 		s.blob(kindWaits, seq).Put(nil)
 	}
 	h.waitBytes, h.suspendedBy, h.due = 0, 0, 0
-}
-
-// Next returns the first job at or above from that Has state, or 0.
-func (s *Store) Next(from uint64) uint64 {
-	if found, _, ok := s.rows.Seek(key(HeadKind, from), key(HeadKind, s.highest+1)); ok {
-		return binary.BigEndian.Uint64(found[1:])
-	}
-	return 0
 }
 
 // Purge deletes the state of all jobs, including the kept ones.

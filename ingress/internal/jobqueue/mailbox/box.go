@@ -140,7 +140,8 @@ func (b *Box) Add(topic, id string, value []byte, now int64) error {
 	if !ok {
 		unread.First = b.index.Sent
 	}
-	b.rows.Put(b.messageKey(topic, unread.First+unread.Count), append(binary.BigEndian.AppendUint64(nil, uint64(now)), value...))
+	row := append(binary.BigEndian.AppendUint64(nil, uint64(now)), value...)
+	b.rows.Put(b.messageKey(topic, unread.First+unread.Count), row)
 	b.index.Topics[topic] = span{unread.First, unread.Count + 1}
 	b.index.Bytes += rowOverhead + len(topic) + len(value)
 	b.saveIndex()

@@ -4,9 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // The first byte of a key. A purge deletes the kinds before kindState as one range.
@@ -40,6 +41,12 @@ func (b Blob) Get() (value []byte) {
 		value = append(value, part...)
 	}
 	return value
+}
+
+// Start returns the first 16 KiB of the value, which must not be changed.
+func (b Blob) Start() []byte {
+	part, _ := b.Rows.Get(b.partKey(0))
+	return part
 }
 
 // Put replaces the value.
@@ -83,9 +90,27 @@ func decodeHead(r reader) (h head) {
 	return h
 }
 
-func decodeSignals(r reader) (all []jsapi.JobSignal) {
+// Signal is a stored signal.
+type Signal struct {
+	Name  string
+	Value []byte
+	// Time is that of its arrival, or 0 below feature level 12.
+	Time int64
+}
+
+func appendSignal(b []byte, signal Signal) []byte {
+	name := []byte(signal.Name)
+	if signal.Time != 0 {
+		name = strconv.AppendInt(append(name, ' '), signal.Time, 10)
+	}
+	return appendBytes(appendBytes(b, name), signal.Value)
+}
+
+func decodeSignals(r reader) (all []Signal) {
 	for len(r) > 0 {
-		all = append(all, jsapi.JobSignal{Name: string(r.bytes()), Value: r.bytes()})
+		name, arrival, _ := strings.Cut(string(r.bytes()), " ")
+		at, _ := strconv.ParseInt(arrival, 10, 64)
+		all = append(all, Signal{Name: name, Value: r.bytes(), Time: at})
 	}
 	return all
 }

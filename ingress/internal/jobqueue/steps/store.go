@@ -3,6 +3,7 @@ package steps
 import (
 	"encoding/base64"
 	"fmt"
+	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -82,22 +83,48 @@ func (s *Store) Deliver(m *record.Message) *record.Message {
 
 // Value returns the value of a signal, or false if the job does not have it.
 func (s *Store) Value(seq uint64, name string) ([]byte, bool) {
-	if h, _ := s.head(seq); h.signals > 0 {
-		for _, signal := range decodeSignals(s.blob(kindSignals, seq).Get()) {
-			if signal.Name == name {
-				return signal.Value, true
-			}
+	for _, signal := range s.Signals(seq) {
+		if signal.Name == name {
+			return signal.Value, true
 		}
 	}
 	return nil, false
 }
 
+// Signals returns the signals of a job, oldest first.
+func (s *Store) Signals(seq uint64) []Signal {
+	if h, _ := s.head(seq); h.signals == 0 {
+		return nil
+	}
+	return decodeSignals(s.blob(kindSignals, seq).Get())
+}
+
+// Discard removes those of the named signals that a job has, so that they can be sent again.
+func (s *Store) Discard(seq uint64, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	h, ok := s.head(seq)
+	var left []byte
+	for _, signal := range s.Signals(seq) {
+		if slices.Contains(names, signal.Name) {
+			h.signals--
+		} else {
+			left = appendSignal(left, signal)
+		}
+	}
+	if ok {
+		s.blob(kindSignals, seq).Put(left)
+		s.putHead(seq, &h)
+	}
+}
+
 // Signal stores a signal that a stored job does not have. It reports whether that ends the job's wait, which makes the job
 // due. The error names the limit that the signal would exceed.
-func (s *Store) Signal(seq uint64, name string, value []byte, now int64) (wakes bool, err error) {
+func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err error) {
 	h, _ := s.head(seq)
 	blob := s.blob(kindSignals, seq)
-	encoded, size := blob.Get(), len(value)
+	encoded, size := blob.Get(), len(sent.Value)
 	for _, signal := range decodeSignals(encoded) {
 		size += len(signal.Value)
 	}
@@ -108,8 +135,8 @@ func (s *Store) Signal(seq uint64, name string, value []byte, now int64) (wakes 
 		return false, fmt.Errorf("the signals of job %d would have %d bytes, and the limit is %d: "+
 			"send a reference in place of the value", seq, size, jsapi.MaxJobSignalBytes)
 	}
-	blob.Put(appendBytes(appendBytes(encoded, []byte(name)), value))
-	if wakes = h.awaited == name && h.until > now; wakes {
+	blob.Put(appendSignal(encoded, sent))
+	if wakes = h.awaited == sent.Name && h.until > now; wakes {
 		h.awaited, h.until = "", now
 	}
 	h.signals++
@@ -154,8 +181,8 @@ func (s *Store) Details(info *jsapi.JobInfo) {
 	if h.checkpoint > 0 {
 		info.Checkpoint = s.blob(kindCheckpoint, info.Seq).Get()
 	}
-	if h.signals > 0 {
-		info.Signals = decodeSignals(s.blob(kindSignals, info.Seq).Get())
+	for _, signal := range s.Signals(info.Seq) {
+		info.Signals = append(info.Signals, jsapi.JobSignal{Name: signal.Name, Value: signal.Value})
 	}
 }
 

@@ -260,6 +260,7 @@ const (
 	waitAlways             // the job runs whatever the outcome
 	waitOver               // it no longer counts in its batches
 	waitFailed             // the job must die
+	waitAny                // the first batch that ends decides it
 )
 
 // wait is the value of a wait row. The row outlasts its wait if that was a step or has failed.

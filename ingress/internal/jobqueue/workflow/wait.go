@@ -24,7 +24,7 @@ func (s *Set) Status(seq uint64) (status Status, cause string) {
 	switch w, ok := s.wait(seq); {
 	case ok && w.flags&waitFailed != 0:
 		return Failed, s.cause(w)
-	case ok && w.flags&waitOver == 0:
+	case ok && w.flags&(waitOver|waitAny) == 0:
 		return Waiting, ""
 	}
 	return Free, ""
@@ -46,6 +46,9 @@ func (s *Set) Describe(info *jsapi.JobInfo) Status {
 		if b, _ := s.batch(named.Name); b.pending > 0 || s.hasStopping(&b) {
 			info.WaitingFor = append(info.WaitingFor, named.Text)
 		}
+	}
+	if w.flags&waitAny != 0 {
+		return Free
 	}
 	return Waiting
 }
@@ -114,6 +117,9 @@ func (s *Set) beginWait(seq uint64, w wait, now int64) (waits bool) {
 
 // judge returns the status that the batches of a wait call for.
 func (s *Set) judge(w wait) Status {
+	if w.flags&waitAny != 0 && slices.ContainsFunc(w.batches, s.hasEnded) {
+		return Free
+	}
 	status := Free
 	for _, named := range w.batches {
 		switch b, _ := s.batch(named.Name); {

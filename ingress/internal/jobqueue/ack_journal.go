@@ -1,0 +1,229 @@
+package jobqueue
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// parseJournal reads what a reply says about a workflow. It returns the ordinary reply that is left, or the answer to a
+// reply that it rejects.
+func (o *ackOp) parseJournal(body []byte) (rest []byte, rejection string) {
+	q := o.j.q
+	if o.journal, rest, rejection = journal.ParseReply(body); o.journal == nil || rejection != "" {
+		return rest, rejection
+	}
+	switch o.ack = jsapi.ParseAck(rest); {
+	case !q.g.hasLevel(leader.LostWorkerLevel) || o.ack.Kind == jsapi.AckNext:
+		return nil, jsapi.ReplyErrUnknown
+	case !q.history.On():
+		return nil, jsapi.ReplyErrNoHistory
+	}
+	return rest, ""
+}
+
+// journalAck plans the reply of a workflow once. Every check precedes the first change, so a rejected reply has no effect.
+type journalAck struct {
+	*ackOp
+	q     *Queue
+	sched *jobs.Scheduler
+	now   int64
+
+	gone     bool  // the job has left the queue, and only its lease remains
+	stopping bool  // the job is gone or has timed out, so the run may only save what it has finished
+	saved    int64 // the time of the reply's append, once that is stored
+	awaited  step  // of journal.VerbAwait
+}
+
+// applyJournal is apply for the reply of a workflow.
+func (o *ackOp) applyJournal(now int64) jobs.Result {
+	a := journalAck{ackOp: o, q: o.j.q, sched: o.j.sched, now: now}
+	attempt := a.sched.Attempt(o.seq)
+	if attempt.Start == 0 || attempt.ConsumerSeq != o.consumerSeq {
+		return a.applyWithoutLease()
+	}
+	a.gone, a.stopping = attempt.Gone, attempt.Gone || !o.blocked && a.sched.TimedOut(o.seq, o.consumerSeq, now)
+	appends := o.journal.Append != nil && (!a.gone || a.q.journals.Has(o.seq))
+	if appends {
+		a.saved = a.q.journals.SavedAt(o.seq, o.consumerSeq, o.journal.Append)
+		appends = a.saved == 0
+	}
+	if o.rejection = a.checkRest(); o.rejection == "" && appends {
+		o.rejection = a.checkAppend(o.journal.Append)
+	}
+	if o.rejection != "" {
+		return jobs.Result{Outcome: jobs.Retrying}
+	}
+	if appends {
+		a.saveAppend(o.journal.Append)
+	}
+	return a.applyRest()
+}
+
+func (a *journalAck) applyWithoutLease() jobs.Result {
+	journals := a.q.journals
+	suspended := a.consumerSeq != 0 && journals.SuspendedBy(a.seq) == a.consumerSeq
+	entries := a.journal.Append
+	repeats := entries == nil || entries.Count == 0 || journals.SavedAt(a.seq, a.consumerSeq, entries) != 0
+	switch {
+	case a.journal.Verb == journal.VerbWake:
+		if m := a.q.s.Planned(a.seq); suspended && m != nil {
+			a.q.suspensions.interrupt(m, journal.Note{Kind: "busy", MS: int64(a.journal.Number)})
+		}
+	case suspended && repeats && a.journal.Await.Suspend:
+	case repeats || a.q.s.Planned(a.seq) == nil && !journals.Has(a.seq):
+		return a.apply(a.now)
+	default: // a late ack must not finish the job without its entries
+		return jobs.Result{Outcome: jobs.LeaseLost}
+	}
+	return jobs.Result{Outcome: jobs.Retrying}
+}
+
+// checkRest returns the answer if the part of the reply that follows its append must be rejected.
+func (a *journalAck) checkRest() (rejection string) {
+	q := a.q
+	switch {
+	case a.stopping:
+		return ""
+	case a.wait != nil:
+		_, rejection = q.workflows.stepOf(a.seq, a.wait)
+	case a.journal.Verb == journal.VerbAwait:
+		a.awaited, rejection = q.workflows.stepOf(a.seq, a.journal.Await.Batches)
+	case a.journal.Verb == journal.VerbRestart:
+		return a.checkRestart()
+	}
+	if a.steps == nil || rejection != "" {
+		return rejection
+	}
+	if m := q.s.Planned(a.seq); m != nil {
+		rejection = a.steps.CheckDelivery(q.journals.WithArguments(m), q.out.MaxPayload())
+	}
+	return rejection
+}
+
+func (a *journalAck) checkRestart() (rejection string) {
+	q := a.q
+	m := q.s.Planned(a.seq)
+	if m == nil {
+		return jsapi.ReplyErrCancelled
+	}
+	room := q.out.MaxPayload() - journal.DeliveryRoom - 2*len(m.Subject) // see jobs.Rules.WithNames
+	if limit := int(q.st.Config().MaxMsgSize); limit > 0 {
+		room = min(room, limit)
+	}
+	return a.journal.CheckArguments(room - len(m.Header))
+}
+
+func (a *journalAck) checkAppend(entries *journal.Append) (rejection string) {
+	return a.q.journals.Check(a.seq, entries)
+}
+
+func (a *journalAck) saveAppend(entries *journal.Append) {
+	q := a.q
+	q.journals.Append(a.seq, a.consumerSeq, entries, a.now)
+	if a.saved = a.now; a.gone {
+		return
+	}
+	q.steps.Discard(a.seq, entries.Discard)
+	if entries.Progress {
+		a.sched.RestartAttempts(a.seq)
+	}
+	for i, text := range entries.Errors {
+		if q.stats.countJob(a.seq, stats.Failed, 0); len(entries.Errors)-i <= jsapi.MaxJobErrors {
+			q.history.AddError(a.seq, jsapi.JobReasonNak, jobs.CutText(text, jsapi.MaxJobErrorBytes))
+		}
+	}
+}
+
+func (a *journalAck) applyRest() jobs.Result {
+	if a.stopping {
+		result := a.apply(a.now)
+		a.cancelled = a.gone && (a.ack.Kind == jsapi.AckProgress || a.snooze || a.wait != nil)
+		return result
+	}
+	switch a.journal.Verb {
+	case journal.VerbAwait:
+		return a.awaitEvents()
+	case journal.VerbRestart:
+		return a.restartJob()
+	case journal.VerbRead:
+		if a.silent = a.entry != nil && a.entry.noRoom; !a.silent { // the worker asks again
+			a.readLines()
+		}
+	case journal.VerbPolicy:
+		attempts, base, longest := a.sched.RetryPolicy(a.q.readJob(a.seq).Limits)
+		a.signal = fmt.Appendf(nil, `+POLICY {"attempts":%d,"base":%d,"max":%d}`,
+			attempts, base.Milliseconds(), longest.Milliseconds())
+	case journal.VerbWake: // the job has not been suspended
+	default:
+		if a.steps != nil && a.steps.Signal != "" {
+			return a.applySteps(a.now)
+		}
+		if a.ack.Kind == jsapi.AckProgress {
+			a.signal = strconv.AppendInt([]byte("+SAVED "), a.saved/int64(time.Millisecond), 10)
+		}
+		return a.apply(a.now)
+	}
+	a.takeNotes()
+	return jobs.Result{Outcome: jobs.Retrying}
+}
+
+// answerRoom returns the size up to which an answer takes further lines or events.
+func (a *journalAck) answerRoom() int {
+	room := a.q.out.MaxPayload() / 2
+	if a.entry != nil {
+		room /= len(a.entry.of.entries)
+	}
+	return room
+}
+
+func (a *journalAck) readLines() {
+	if a.signal = []byte("+LINES\n"); !a.journal.OfFailure {
+		a.signal = a.q.journals.Read(a.signal, a.seq, a.journal.Number, a.answerRoom())
+	}
+}
+
+func (a *journalAck) awaitEvents() jobs.Result {
+	q, await := a.q, &a.journal.Await
+	waits := await.Begin(cmp.Or(a.saved, a.now))
+	sources := journal.Sources{
+		Signals: q.steps.Signals(a.seq), Mailbox: q.journals.Mailbox(a.seq),
+		Ended: q.workflows.batches.Poll(a.seq, a.awaited.batches), Now: a.now,
+	}
+	defer q.workflows.changed()
+	if answer, events := sources.Events(waits, a.saved, a.answerRoom()); events > 0 || !await.Suspend {
+		a.signal = answer
+		return a.apply(a.now)
+	}
+	a.takeNotes()
+	result := a.sched.Snooze(a.seq, a.consumerSeq, 0, a.now)
+	if result.Outcome == jobs.Retrying {
+		a.sched.Move(&a.awaited.job, q.journals.Suspend(a.seq, a.consumerSeq, waits), a.now)
+		if len(a.awaited.batches) > 0 {
+			q.workflows.batches.SuspendAny(a.seq, a.awaited.batches, a.now)
+		}
+	}
+	return result
+}
+
+func (a *journalAck) restartJob() jobs.Result {
+	q := a.q
+	a.takeNotes()
+	a.sched.RestartAttempts(a.seq)
+	result := a.sched.Snooze(a.seq, a.consumerSeq, 0, a.now)
+	if result.Outcome == jobs.Retrying {
+		q.journals.Restart(a.seq, a.journal.Arguments, a.now)
+		q.steps.Save(a.seq, nil)
+		q.steps.Discard(a.seq, a.journal.Consumed)
+		q.workflows.batches.Restart(a.seq, a.now)
+		q.workflows.changed()
+	}
+	return result
+}

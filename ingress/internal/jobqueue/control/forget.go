@@ -1,0 +1,55 @@
+package control
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+func (q *Queue) forgetStep(ac *api.Call) *jsapi.Error {
+	var req jsapi.JobForgetRequest
+	if err := q.decode(ac, &req, &req.JobRef); err != nil {
+		return err
+	}
+	if req.Step == "" || len(req.Step) > journal.MaxName {
+		return badRequest(`invalid "step" %.64q: use the name of a step, of 1 to %d bytes`, req.Step, journal.MaxName)
+	}
+	q.st.SubmitCall(&forgetOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, step: req.Step}, ac)
+	return nil
+}
+
+// forgetOp is JOB.FORGET.
+type forgetOp struct {
+	jobOp
+	step string
+}
+
+// Plan implements plan.Op.
+func (o *forgetOp) Plan(*plan.Planner) uint64 {
+	if m := o.lookup(); o.err == nil {
+		o.err = o.appendEntry(m)
+	}
+	return o.q.env.History.DependsOn()
+}
+
+// appendEntry changes the journal of the job that info describes. m is nil if that has ended.
+func (o *forgetOp) appendEntry(m *record.Message) *jsapi.Error {
+	q, info := o.q, o.info
+	switch {
+	case info.State == jsapi.JobDead:
+		return badRequest(`job %d is dead: redrive it with "forget" to repeat a step`, info.Seq)
+	case m == nil:
+		return badRequest("job %d has ended as %s: publish it again", info.Seq, info.State)
+	case info.State == jsapi.JobRunning:
+		return badRequest("job %d is running: try again when it waits", info.Seq)
+	case info.Journal == nil:
+		return badRequest("job %d has no journal: only the saved step of a workflow can be forgotten", info.Seq)
+	case q.st.Config().Sealed:
+		return jsapi.NewError(jsapi.CodeStreamSealed)
+	}
+	q.env.Index.Forget(m, o.step)
+	o.info = q.details(q.plan(), m)
+	return nil
+}

@@ -1,0 +1,104 @@
+package journal
+
+import (
+	"bytes"
+	"hash/crc32"
+	"unicode/utf8"
+)
+
+// The limits of a journal.
+const (
+	MaxBytes   = 16 << 20
+	MaxEntries = 10_000
+	MaxEntry   = 256 << 10
+)
+
+// Append is a worker's request to add entries, with the changes that belong to them.
+type Append struct {
+	// At is the index that the first entry must get.
+	At    uint64 `json:"at"`
+	Count uint64 `json:"count"`
+	// Progress restarts the job's attempts and backoff.
+	Progress bool `json:"progress"`
+	// Errors are those of the failed tries of steps.
+	Errors []string `json:"errors"`
+	// Take removes messages, and Discard signals.
+	Take []struct {
+		Topic string `json:"topic"`
+		Seq   uint64 `json:"seq"`
+	} `json:"take"`
+	Discard []string `json:"discard"`
+
+	// Entries each end with a line feed.
+	Entries []byte `json:"-"`
+	sum     uint64 // of the options and the entries
+}
+
+// parse reads the options and the entries, and returns the rest of the reply.
+func (a *Append) parse(text []byte) (rest []byte, rejection string) {
+	options, entries, _ := bytes.Cut(text, []byte{'\n'})
+	if rejection = decodeOptions(options, a); rejection != "" {
+		return nil, rejection
+	}
+	rest = entries
+	for i := range a.Count {
+		entry, after, complete := bytes.Cut(rest, []byte{'\n'})
+		switch rest = after; {
+		case !complete || len(entry) == 0 || !utf8.Valid(entry):
+			return nil, badJournal("entry %d of %d must be UTF-8 text that ends with a line feed", i+1, a.Count)
+		case len(entry) > MaxEntry:
+			return nil, tooLarge("a journal entry has %d bytes, and the limit is %d: store large values elsewhere, and "+
+				"return a reference from the step", len(entry), MaxEntry)
+		}
+	}
+	a.Entries, a.sum = entries[:len(entries)-len(rest)], uint64(crc32.ChecksumIEEE(text[:len(text)-len(rest)]))
+	return rest, ""
+}
+
+// SavedAt returns the time of a job's last append if a is its repeat, and otherwise 0. run is the consumer sequence.
+func (s *Store) SavedAt(seq, run uint64, a *Append) int64 {
+	if h := s.head(seq); h.lastRun == run && h.lastSum == a.sum && h.entries == a.At+a.Count {
+		return int64(h.lastNow)
+	}
+	return 0
+}
+
+// Check returns the answer to a new append that the job cannot take.
+func (s *Store) Check(seq uint64, a *Append) (rejection string) {
+	const remedy = "call restart in long loops, or move work into child jobs"
+	switch h := s.head(seq); {
+	case a.At != h.entries:
+		return badJournal("it has %d entries, so an append cannot begin at %d", h.entries, a.At)
+	case a.Count == 0:
+	case h.entries+a.Count > MaxEntries:
+		return tooLarge("a journal may have %d entries: %s", MaxEntries, remedy)
+	case h.bytes+uint64(len(a.Entries))+a.Count*timeSize > MaxBytes:
+		return tooLarge("a journal may have %d bytes: save smaller values, %s", MaxBytes, remedy)
+	}
+	if len(a.Take) == 0 {
+		return ""
+	}
+	box, taken := s.Mailbox(seq), map[string]uint64{}
+	for _, t := range a.Take {
+		if m, ok := box.Peek(t.Topic, taken[t.Topic]); !ok || m.Seq != t.Seq {
+			return badJournal("message %d is not the oldest unread one of topic %.64q", t.Seq, t.Topic)
+		}
+		taken[t.Topic]++
+	}
+	return ""
+}
+
+// Append stores the entries and takes the messages of an append that has passed Check. The owner applies its other options.
+func (s *Store) Append(seq, run uint64, a *Append, now int64) {
+	h := s.head(seq)
+	s.putLines(&h, a.Entries, now)
+	h.lastRun, h.lastSum, h.lastNow = run, a.sum, uint64(now)
+	if len(a.Take) > 0 {
+		box := s.Mailbox(seq)
+		for _, t := range a.Take {
+			box.Take(t.Topic)
+		}
+		h.mailBytes = uint64(box.Bytes())
+	}
+	s.putHead(seq, &h)
+}

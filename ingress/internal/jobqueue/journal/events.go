@@ -1,0 +1,126 @@
+package journal
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Sources are what can end the waits of a job.
+type Sources struct {
+	Signals []steps.Signal
+	Mailbox *mailbox.Box
+	// Ended has the times of the awaited batches that have ended.
+	Ended map[string]int64
+	Now   int64
+}
+
+// event is the end of a wait.
+type event struct {
+	Wait  string `json:"wait"`
+	Type  string `json:"type"`
+	Name  string `json:"name,omitempty"`
+	Seq   uint64 `json:"seq,omitempty"`
+	Time  int64  `json:"time"`
+	Value []byte `json:"value,omitempty"`
+
+	at   int64 // in nanoseconds
+	wait *jsapi.JobWait
+}
+
+// inbox has the next message of each topic that no earlier event has.
+type inbox struct {
+	box   *mailbox.Box
+	given map[string]uint64
+	next  map[string]mailbox.Message
+}
+
+func (in *inbox) peek(topic string) mailbox.Message {
+	m, known := in.next[topic]
+	if !known {
+		m, _ = in.box.Peek(topic, in.given[topic])
+		in.next[topic] = m
+	}
+	return m
+}
+
+// firstEvent returns the event that has ended a wait. It has no Type if the wait lasts.
+func (src *Sources) firstEvent(w *jsapi.JobWait, in *inbox) (first event) {
+	offer := func(e event) {
+		if first.Type == "" || e.at < first.at {
+			first = e
+		}
+	}
+	if w.Until != 0 && w.Until <= src.Now/millisecond { // it loses to every other event of its millisecond
+		offer(event{Type: "timeout", at: (w.Until+1)*millisecond - 1})
+	}
+	for _, signal := range src.Signals {
+		if slices.Contains(w.Signals, signal.Name) {
+			offer(event{Type: "signal", Name: signal.Name, Value: signal.Value, at: signal.Time})
+		}
+	}
+	for _, topic := range w.Topics {
+		if m := in.peek(topic); m.Seq != 0 {
+			offer(event{Type: "message", Name: topic, Seq: m.Seq, Value: m.Value, at: m.Time})
+		}
+	}
+	if at, ok := src.Ended[w.Batch]; ok {
+		offer(event{Type: "batch", at: at})
+	}
+	first.Wait, first.Time, first.wait = w.Name, first.at/millisecond, w
+	return first
+}
+
+// eachEvent yields the event of each wait that has ended, oldest first. A message ends only one wait.
+func (src *Sources) eachEvent(waits Waits, yield func(*event) bool) {
+	in := &inbox{box: src.Mailbox, given: map[string]uint64{}, next: map[string]mailbox.Message{}}
+	events := make([]event, len(waits))
+	for i := range waits {
+		events[i] = src.firstEvent(&waits[i], in)
+	}
+	for {
+		var first *event
+		for i := range events {
+			e := &events[i]
+			if e.Seq != 0 && e.Seq != in.peek(e.Name).Seq {
+				*e = src.firstEvent(e.wait, in)
+			}
+			if e.Type != "" && (first == nil || e.at < first.at) {
+				first = e
+			}
+		}
+		if first == nil || !yield(first) {
+			return
+		}
+		if first.Seq != 0 {
+			in.given[first.Name]++
+			delete(in.next, first.Name)
+		}
+		*first = event{}
+	}
+}
+
+// Events returns the answer to VerbAwait, and the number of its events: the first one, and those that fit room bytes. saved
+// is the time of the reply's append, or 0.
+func (src *Sources) Events(waits Waits, saved int64, room int) (answer []byte, count int) {
+	if answer = fmt.Appendf(nil, `+EVENTS {"now":%d`, src.Now/millisecond); saved != 0 {
+		answer = fmt.Appendf(answer, `,"saved":%d`, saved/millisecond)
+	}
+	answer = append(answer, `,"events":[`...)
+	src.eachEvent(waits, func(e *event) bool {
+		text, _ := json.Marshal(e) // texts and numbers
+		if count > 0 {
+			if count == maxTimers || len(answer)+len(text) > min(room, pageBytes) {
+				return false
+			}
+			answer = append(answer, ',')
+		}
+		answer, count = append(answer, text...), count+1
+		return true
+	})
+	return append(answer, "]}"...), count
+}

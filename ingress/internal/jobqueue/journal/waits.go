@@ -1,0 +1,187 @@
+package journal
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// maxWaits is the most waits for signals, messages or batches in one reply, and the most names in one of them.
+	maxWaits = 64
+	// maxTimers is how many of the other waits matter: the rest end later, so the next reply lists them again.
+	maxTimers = 256
+	// MaxName is the longest name of a wait in bytes.
+	MaxName = 1 << 10
+	// maxNameBytes bounds the names of all signals and topics in one reply.
+	maxNameBytes = 64 << 10
+	// latest is the last deadline, in milliseconds, that a scheduler can tell from jobs.Waiting.
+	latest = jobs.Waiting/millisecond - 1000
+)
+
+// Await is the argument of VerbAwait.
+type Await struct {
+	Suspend bool `json:"suspend"`
+	Waits   []struct {
+		jsapi.JobWait
+		Timeout *uint64 `json:"timeout"`
+	} `json:"waits"`
+	// Batches are those of the waits, each once.
+	Batches []string `json:"-"`
+}
+
+func isTimer(w *jsapi.JobWait) bool { return len(w.Signals)+len(w.Topics)+len(w.Batch) == 0 }
+
+func (a *Await) parse(text []byte) (rejection string) {
+	if rejection = decodeOptions(text, a); rejection != "" {
+		return rejection
+	}
+	var counted, size int
+	for _, w := range a.Waits {
+		if rejection = checkWait(&w.JobWait); rejection != "" {
+			return rejection
+		}
+		for _, name := range slices.Concat(w.Signals, w.Topics) {
+			size += len(name)
+		}
+		if !isTimer(&w.JobWait) {
+			counted++
+		}
+		switch {
+		case w.Until < 0 || w.Until > 0 && w.Timeout != nil:
+			return badJournal(`wait %.64q takes either a positive "until" or a "timeout"`, w.Name)
+		case counted > maxWaits || size > maxNameBytes:
+			return tooLarge("a workflow may have %d open waits for signals, messages or children, with %d bytes of "+
+				"names: wait in smaller groups, or send the events to one topic", maxWaits, maxNameBytes)
+		case w.Batch != "" && !slices.Contains(a.Batches, w.Batch):
+			a.Batches = append(a.Batches, w.Batch)
+		}
+	}
+	if a.Suspend && len(a.Waits) == 0 {
+		return badJournal("a suspension needs a wait")
+	}
+	return ""
+}
+
+func checkWait(w *jsapi.JobWait) (rejection string) {
+	names := slices.Concat(w.Signals, w.Topics)
+	switch {
+	case w.Name == "" || len(w.Name) > MaxName:
+		return badJournal("invalid name of a wait %.64q: use 1 to %d bytes", w.Name, MaxName)
+	case len(names) > maxWaits:
+		return tooLarge("wait %.64q may have %d signals and topics: send the events to one topic", w.Name, maxWaits)
+	}
+	for _, name := range names {
+		if !steps.ValidName(name) {
+			return badJournal("invalid signal or topic %.64q: use 1 to %d bytes without spaces or control characters",
+				name, steps.MaxName)
+		}
+	}
+	return ""
+}
+
+// Waits are the open waits of a job.
+type Waits []jsapi.JobWait
+
+// Begin returns the waits that matter, with their timeouts counted from a time.
+func (a *Await) Begin(start int64) Waits {
+	waits := make(Waits, len(a.Waits))
+	for i, w := range a.Waits {
+		if w.Timeout != nil {
+			w.Until = start/millisecond + int64(min(*w.Timeout, uint64(latest)))
+		}
+		w.Until = min(w.Until, latest)
+		waits[i] = w.JobWait
+	}
+	if len(waits) <= maxWaits+maxTimers {
+		return waits
+	}
+	rank := func(w *jsapi.JobWait) int64 {
+		if isTimer(w) {
+			return dueOf(w)
+		}
+		return 0
+	}
+	slices.SortStableFunc(waits, func(a, b jsapi.JobWait) int { return cmp.Compare(rank(&a), rank(&b)) })
+	return waits[:maxWaits+maxTimers]
+}
+
+// dueOf returns where a scheduler keeps a job that has only this wait.
+func dueOf(w *jsapi.JobWait) int64 {
+	switch {
+	case w.Until != 0:
+		return w.Until * millisecond
+	case w.Batch != "":
+		return jobs.Waiting
+	}
+	return jobs.Forever
+}
+
+// Earliest returns the wait with the first deadline, or one without a deadline if there is no other.
+func (ws Waits) Earliest() *jsapi.JobWait {
+	first := &ws[0]
+	for i := range ws {
+		if dueOf(&ws[i]) < dueOf(first) {
+			first = &ws[i]
+		}
+	}
+	return first
+}
+
+// Suspend records the waits of a job whose lease has just ended, and returns its Due. run is the consumer sequence.
+func (s *Store) Suspend(seq, run uint64, waits Waits) (due int64) {
+	h := s.head(seq)
+	value, _ := json.Marshal(waits) // texts and numbers
+	s.blob(kindWaits, seq).Put(value)
+	h.waitBytes, h.suspendedBy, h.due = uint64(len(value)), run, uint64(dueOf(waits.Earliest()))
+	s.putHead(seq, &h)
+	return int64(h.due)
+}
+
+// Waits returns the waits of a job until the first of them ends.
+func (s *Store) Waits(seq uint64, now int64) (waits Waits) {
+	if h := s.head(seq); h.waitBytes > 0 && int64(h.due) > now {
+		_ = json.Unmarshal(s.blob(kindWaits, seq).Get(), &waits) // Suspend has encoded them
+	}
+	return waits
+}
+
+// SuspendedBy returns the run that has suspended a job, or 0 if the job has run since.
+func (s *Store) SuspendedBy(seq uint64) (run uint64) { return s.head(seq).suspendedBy }
+
+// Due returns when the suspension of a job ends or has ended, or 0 if the job has run since.
+func (s *Store) Due(seq uint64) int64 { return int64(s.head(seq).due) }
+
+// MoveDeadline changes the earliest deadline of a job that has Waits, notes that in its journal, and returns its Due.
+func (s *Store) MoveDeadline(seq uint64, until, now int64) (due int64) {
+	waits := s.Waits(seq, now)
+	w := waits.Earliest()
+	w.Until = until / millisecond
+	s.Note(seq, Note{Kind: "wake", Name: w.Name, Until: w.Until}, now)
+	return s.Suspend(seq, s.SuspendedBy(seq), waits)
+}
+
+// Wake ends the waits of a suspended job, which is then due.
+func (s *Store) Wake(seq uint64, now int64) {
+	if h := s.head(seq); int64(h.due) > now {
+		run := h.suspendedBy
+		s.dropWaits(seq, &h)
+		h.suspendedBy, h.due = run, uint64(now)
+		s.putHead(seq, &h)
+	}
+}
+
+// Resume forgets the suspension of a job, and reports whether it had one.
+func (s *Store) Resume(seq uint64) bool {
+	h := s.head(seq)
+	if h.due == 0 {
+		return false
+	}
+	s.dropWaits(seq, &h)
+	s.putHead(seq, &h)
+	return true
+}

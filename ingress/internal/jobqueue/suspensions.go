@@ -1,0 +1,90 @@
+package jobqueue
+
+import (
+	"slices"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// suspensions connects the waits of workflows to the schedulers, which know only the time at which each job is due.
+type suspensions struct {
+	q           *Queue
+	lastArrival int64
+}
+
+// stampArrival returns the time of a new signal or message. Each is later than the one before, although the clock stands
+// still during a turn. It is 0 while some node cannot read such times.
+func (s *suspensions) stampArrival() int64 {
+	if g := s.q.g; g.hasLevel(leader.LostWorkerLevel) {
+		s.lastArrival = max(s.lastArrival+1, g.Clock.Now())
+	}
+	return s.lastArrival
+}
+
+// wakeIf wakes a job if one of its waits matches.
+func (s *suspensions) wakeIf(m *record.Message, matches func(jsapi.JobWait) bool) {
+	q := s.q
+	if slices.ContainsFunc(q.journals.Waits(m.Seq, q.g.Clock.Now()), matches) {
+		s.wake(m)
+	}
+}
+
+// wake makes a job that is not running due.
+func (s *suspensions) wake(m *record.Message) {
+	q := s.q
+	now := q.g.Clock.Now()
+	job, _ := q.rules.Read(m)
+	q.journals.Wake(m.Seq, now)
+	if j := q.holderOf(m.Subject, &job); j != nil {
+		j.sched.Move(&job, now, now)
+		j.changed()
+	}
+}
+
+// interrupt adds an entry to the journal of a job that is not running, and lets the job run to read it.
+func (s *suspensions) interrupt(m *record.Message, note journal.Note) {
+	q := s.q
+	job, _ := q.rules.Read(m)
+	q.journals.Note(m.Seq, note, q.g.Clock.Now())
+	s.resume(&job)
+	if status, _ := q.workflows.batches.Status(m.Seq); status == workflow.Free {
+		s.wake(m)
+	}
+}
+
+// resume ends the suspension of a job, if it has one.
+func (s *suspensions) resume(job *jobs.Job) {
+	if s.q.journals.Resume(job.Seq) {
+		s.q.workflows.endWait(job)
+	}
+}
+
+// describe adds the state of a workflow to the info of a stored job, which has its state and HeldBy.
+func (s *suspensions) describe(info *jsapi.JobInfo, now int64) {
+	journals := s.q.journals
+	if journals.Describe(info); info.State == jsapi.JobDelayed {
+		journals.Waits(info.Seq, now).Describe(info)
+	}
+	if info.Waits != nil && info.Due.Equal(jobs.Timestamp(jobs.Waiting)) {
+		info.State, info.Due = jsapi.JobWaiting, time.Time{}
+	}
+}
+
+func (x jobIndex) Send(m *record.Message, topic, id string, value []byte) error {
+	q := x.q
+	if err := q.journals.Send(m.Seq, topic, id, value, q.suspensions.stampArrival()); err != nil {
+		return err
+	}
+	q.suspensions.wakeIf(m, func(w jsapi.JobWait) bool { return slices.Contains(w.Topics, topic) })
+	return nil
+}
+
+func (x jobIndex) Forget(m *record.Message, step string) {
+	x.q.suspensions.interrupt(m, journal.Note{Kind: "forget", Name: step})
+}

@@ -1,0 +1,56 @@
+package workflow
+
+import (
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+)
+
+// Poll closes and holds batches as a wait does, for a job that keeps running. It follows CanSuspend and CanHold, and returns
+// the times of the batches that have ended, by their texts.
+func (s *Set) Poll(seq uint64, batches []jobs.Batch) (ended map[string]int64) {
+	ended = map[string]int64{}
+	for _, named := range batches {
+		b, _ := s.batch(named.Name)
+		if !b.closed() {
+			s.close(&b)
+			s.putBatch(&b)
+		}
+		if b.hasResults() {
+			s.hold(seq, b.name, tieResults|tieChildren)
+		}
+		if s.hasEnded(named) {
+			ended[named.Text] = int64(b.ended)
+		}
+	}
+	return ended
+}
+
+func (s *Set) hasEnded(named jobs.Batch) bool {
+	b, _ := s.batch(named.Name)
+	return b.pending == 0 && !s.hasStopping(&b)
+}
+
+// SuspendAny is Suspend until the first of the batches ends. Poll has just found that none has. The job's status stays
+// Free, because other events can end its wait too.
+func (s *Set) SuspendAny(seq uint64, batches []jobs.Batch, now int64) {
+	s.Suspend(seq, batches, now)
+	s.putWait(seq, wait{flags: waitStep | waitAlways | waitAny, batches: batches})
+}
+
+// Restart ends the steps and the holds of a job that begins again. It remains a member of its own batches.
+func (s *Set) Restart(seq uint64, now int64) {
+	if s.steps > 0 {
+		s.dropWait(seq, now)
+	}
+	ties := s.ties(seq)
+	for _, t := range ties {
+		if b, ok := s.batchOf(t); ok && t.isHold() {
+			b.holders--
+			s.putUsed(&b, now)
+		}
+	}
+	if s.stopReading(ties); ties != nil {
+		s.putTies(seq, slices.DeleteFunc(ties, tie.isHold))
+	}
+}
