@@ -54,6 +54,12 @@ const priority = (job: FakeJob) => Number(job.headers["Holdfast-Priority"] ?? 4)
 const ackOf = (job: FakeJob) => `$JS.ACK.${job.queue.name}.workers.1.${job.seq}.${job.runs}.0.0`;
 const refusal = (code: number, description: string) => ({ error: { err_code: code, description } });
 
+/** Counts the waits of a reply that are more than a timer. */
+function countWaits(body: string): number {
+  const { waits = [] } = JSON.parse(/(?:^|\n)\+AWAIT (.*)/s.exec(body)?.[1] ?? "{}") as { waits?: Wait[] };
+  return waits.filter(({ signals, topics, batch }) => signals ?? topics ?? batch).length;
+}
+
 function policy({ headers }: FakeJob) {
   const [base = 1000, max = 21_600_000] = list(headers["Holdfast-Backoff"]).map((span) => toMillis(span, "backoff"));
   return { attempts: Number(headers["Holdfast-Max-Attempts"] ?? 30), base, max: Math.max(base, max) };
@@ -127,6 +133,7 @@ export class FakeServer implements Transport, Leases {
   }
 
   #reply(job: FakeJob, headers: wire.Headers, body: string): string {
+    if (countWaits(body) > MAX_WAITS) return `${wire.TOO_LARGE}: a job has at most ${MAX_WAITS} open waits; use waitForAny`;
     if (body.startsWith("+JOURNAL")) return this.#append(job, body);
     if (job.end) return wire.CANCELLED;
     if (atob(headers["Holdfast-Checkpoint"] ?? "").length > MAX_CHECKPOINT) return wire.TOO_LARGE;
@@ -160,9 +167,6 @@ export class FakeServer implements Transport, Leases {
   #await(job: FakeJob, json: string): string {
     const { now } = this;
     const { suspend, waits } = JSON.parse(json) as { suspend: boolean; waits: Wait[] };
-    if (waits.filter(({ signals, topics, batch }) => signals ?? topics ?? batch).length > MAX_WAITS) {
-      return `${wire.TOO_LARGE}: a job has at most ${MAX_WAITS} open waits for signals, topics and maps; use waitForAny`;
-    }
     for (const wait of waits) wait.until ??= now + (wait.timeout ?? Infinity);
     const events = this.#events(job, waits).filter(({ time }) => time <= now);
     if (events.length > 0 || !suspend) return `+EVENTS ${JSON.stringify({ now, saved: now, events })}`;

@@ -189,7 +189,7 @@ export class Job {
    * @throws {JobFailedError} If one has failed, and the join has `runOnFailure`.
    */
   results<Args, Result, Parsed>(task: Task<Args, Result, Parsed>): Promise<Stored<Result>[]> {
-    return this.#run.joined(task.definition) as Promise<Stored<Result>[]>;
+    return this.#run.batches.joined(task.definition) as Promise<Stored<Result>[]>;
   }
 
   /** Ends this run, and runs the job again after `delay` without using an attempt. Unlike `sleep`, it does so every time. */

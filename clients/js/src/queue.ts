@@ -6,12 +6,12 @@ import type { TaskOptions } from "./options.js";
 import { Definition, type DefinitionOptions, type Handler, Task } from "./task.js";
 import { Worker, type WorkOptions } from "./worker.js";
 
-/** A task with any result that takes these arguments. */
+/** A task with any result that takes these arguments. The compiler checks options once before it has inferred them. */
 type Taking<Args> = { name: string; enqueue: (args: Args) => unknown };
 
 interface Options<Args> extends TaskOptions {
   /** A task of this queue that runs once if a job dies, expires or is cancelled. It gets its arguments, and `job.failure`. */
-  onFailure?: Taking<NoInfer<Args>> | Taking<void> | undefined;
+  onFailure?: Taking<void extends Args ? never : NoInfer<Args>> | Taking<void> | undefined;
 }
 
 type AnyHandler = Handler<unknown, unknown>;

@@ -1,5 +1,4 @@
 // The results of jobs and batches.
-import type { QueueState } from "./client.js";
 import { JobFailedError } from "./errors.js";
 import { fromJson } from "./json.js";
 import { fromBase64 } from "./wire.js";
@@ -26,14 +25,3 @@ export const decodeResult = (job: { seq: number; result?: string }) =>
 
 export const toJobError = (member: Member) =>
   new JobFailedError(member.state === "dead" ? "dead" : "cancelled", { ...member, lastError: member.error });
-
-export async function readBatch(queue: QueueState, batch: string, tenant: string | undefined) {
-  const found = { pending: false, members: [] as Member[] };
-  for (let from: number | undefined = 0; from !== undefined;) {
-    const page: ResultPage = await queue.call("RESULTS", { batch, tenant, from });
-    if (page.pending) found.pending = true;
-    for (const member of page.results ?? []) found.members.push(member);
-    from = page.next || undefined;
-  }
-  return found;
-}

@@ -1,13 +1,12 @@
 // One run of a handler, from its delivery to its outcome. Workers and the test client share it.
+import { Batches } from "./batches.js";
 import { type QueueState, through } from "./client.js";
 import {
   describe,
   type ErrorCode,
   hasFailedStep,
   HoldfastError,
-  invalid,
   messageOf,
-  orPermanent,
   PermanentError,
   RetryError,
   Suspension,
@@ -15,7 +14,6 @@ import {
 import { Job, type JobFailure } from "./job.js";
 import { fromJson, toJson, UndeclaredKeys, validate } from "./json.js";
 import { toSpan } from "./options.js";
-import { decodeResult, readBatch, toJobError } from "./results.js";
 import { Steps } from "./steps.js";
 import type { Definition } from "./task.js";
 import type { StopCause } from "./thread/protocol.js";
@@ -93,14 +91,13 @@ export class Run implements Host {
   draining = false;
   /** The error that unwinds the handler, once the job is suspended. */
   suspension: Error | undefined;
-  /** Errors that make the job a dead letter if the handler lets them pass. */
-  #permanent: Set<unknown> | undefined;
   #stopped: { cause: StopCause; error: HoldfastError } | undefined;
   /** A step was refused after the stop, so the job is incomplete even if the handler returns. */
   #interrupted = false;
   // Most handlers use none of these, so they are created on demand.
   #headers: Headers | undefined;
   #controller: AbortController | undefined;
+  #batches: Batches | undefined;
   #steps: Steps | undefined;
   #workflow: Workflow | undefined;
 
@@ -116,6 +113,10 @@ export class Run implements Host {
 
   get headers(): Headers {
     return (this.#headers ??= decodeHeaders(this.delivery.headers));
+  }
+
+  get batches(): Batches {
+    return (this.#batches ??= new Batches(this));
   }
 
   get steps(): Steps | Workflow {
@@ -173,49 +174,6 @@ export class Run implements Host {
 
   reportTry(text: string, error: unknown): void {
     this.leases.reportFailure(this.job, text, error);
-  }
-
-  async startChildren(name: string, child: Definition, batch: string, items: readonly unknown[]): Promise<void> {
-    const { key, tenant } = this.job;
-    try {
-      if (key !== undefined && key === child.defaults["Holdfast-Key"]) {
-        throw invalid(
-          `its children have their parent's key "${key}", and would wait for it for ever; give them another key`,
-        );
-      }
-      await child.submitBatch(batch, items, tenant, this.delivery.ack);
-    } catch (error) {
-      if (!(error instanceof HoldfastError)) throw error;
-      if (error.code === "rejected" && error.message.includes("lease lost")) {
-        this.stop("lost");
-        this.check();
-      }
-      throw error.code === "invalid" ? new PermanentError(`map "${name}": ${error.message}`) : error;
-    }
-  }
-
-  readBatch(batch: string) {
-    return readBatch(this.queue, batch, this.job.tenant);
-  }
-
-  /** Returns the results of a batch, or nothing while it has pending members. It throws the first failure. */
-  async readResults(batch: string): Promise<unknown[] | undefined> {
-    const { pending, members } = await this.readBatch(batch);
-    if (pending) return undefined;
-    return members.map((member, position) => {
-      if (member.position !== position) throw invalid(`batch ${batch} has no result for item ${position}`);
-      if (member.state === "done") return orPermanent(() => decodeResult(member));
-      const error = toJobError(member);
-      (this.#permanent ??= new Set()).add(error);
-      throw error;
-    });
-  }
-
-  async joined(member: Definition): Promise<unknown[]> {
-    orPermanent(() => member.checkQueue(this.queue));
-    const { "Holdfast-After": batch, "Holdfast-Empty": empty } = this.headers;
-    if (!batch || batch.includes(",")) throw new PermanentError("job.results needs a job that is the join of a fanOut");
-    return empty === batch ? [] : ((await this.readResults(batch)) ?? this.steps.awaitJoin(batch));
   }
 
   /** Throws if the job is suspended or was told to stop. */
@@ -293,7 +251,8 @@ export class Run implements Host {
     } catch (badDelay) {
       error = new HoldfastError("invalid", messageOf(badDelay), { cause: error });
     }
-    const verb = error instanceof PermanentError || this.#permanent?.has(error) || hasFailedStep(error) ? "+TERM" : "-NAK";
+    const verb =
+      error instanceof PermanentError || this.#batches?.failures.has(error) || hasFailedStep(error) ? "+TERM" : "-NAK";
     return { headers, body: `${verb} ${describe(error).slice(0, 8192)}`, failure: { error } };
   }
 }

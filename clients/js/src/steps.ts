@@ -86,13 +86,14 @@ export class Steps {
   }
 
   map(name: string, child: Definition, items: readonly unknown[]): Promise<unknown[]> {
+    const { batches } = this.run;
     return this.#call(name, "map", async (saved) => {
       orPermanent(() => child.checkQueue(this.run.queue));
       if (!saved && items.length === 0) return [];
       const batch = saved?.batch ?? crypto.randomUUID();
       const step: Step = { name, kind: "map", state: "starting", batch, count: saved?.count ?? items.length };
       if (saved?.state === "waiting") {
-        const results = await this.run.readResults(batch).catch((error: unknown) => {
+        const results = await batches.readResults(batch).catch((error: unknown) => {
           this.#failed = true;
           throw error;
         });
@@ -104,7 +105,7 @@ export class Steps {
       } else {
         await this.#work(async () => {
           if (!saved) await this.#save(step);
-          await this.run.startChildren(name, child, batch, items);
+          await batches.startChildren(name, child, batch, items);
         });
       }
       return this.#suspend(`+WAIT ${batch}`, { ...step, state: "waiting" }) as Promise<never>;

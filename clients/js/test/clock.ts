@@ -6,6 +6,9 @@ export function virtualTime(t: TestContext): (millis: number) => Promise<void> {
   // An own property, because a mock would record every call.
   performance.now = () => Date.now();
   t.after(() => Reflect.deleteProperty(performance, "now"));
+  // Random pauses are seeded, so that timers have the same order in every run.
+  let seed = 1;
+  t.mock.method(Math, "random", () => (seed = (seed * 48271) % 2147483647) / 2147483647);
   return async (millis) => {
     await new Promise(setImmediate);
     for (let passed = 0; passed < millis; passed += 100) {

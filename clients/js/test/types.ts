@@ -77,11 +77,13 @@ export async function steps(job: Job): Promise<void> {
 }
 
 export async function workflows(job: Job): Promise<void> {
-  const flow = queue.workflow("flow", { onFailure: ship }, (order: Order & { note: string }) => order.note);
+  const flow = queue.workflow("flow", { onFailure: ship }, (order: Order & { note: string }, job) =>
+    job.step("a", () => order.note),
+  );
   typeOf(await flow.job("id").result()).is<string>();
   queue.task("without-arguments", { onFailure: ping }, (order: Order) => order.number);
   // @ts-expect-error: the failure task does not take the workflow's arguments
-  queue.workflow("mismatch", { onFailure: remote }, (order: Order) => order.number);
+  queue.workflow("mismatch", { onFailure: remote }, (order: Order, job) => order.number + job.seq);
   typeOf(await job.receive<string>("next", "chat", "1h")).is<string | undefined>();
   typeOf(await job.waitForAny<number>("next", { topics: ["chat"] })).is<{ name: string; value: number }>();
   const [first] = await job.map("all", remote, [{ url: "u" }], { settled: true });

@@ -1,6 +1,5 @@
 // Everything that the workflow engine needs from outside.
-import type { Member } from "../results.js";
-import type { Definition } from "../task.js";
+import type { Batches } from "../batches.js";
 
 export interface Clock {
   now(): number;
@@ -25,6 +24,7 @@ export const systemClock: Clock = {
 /** One run of a job, on a worker or in the test client. */
 export interface Host {
   readonly clock: Clock;
+  readonly batches: Pick<Batches, "startChildren" | "read">;
   /** Why the handler must stop, if it must. */
   readonly stopped: Error | undefined;
   /** The worker is shutting down, and lets running steps finish. */
@@ -33,8 +33,6 @@ export interface Host {
   ask(body: string, suspends?: boolean): Promise<string>;
   /** Makes the job ready that this run has suspended. */
   wake(busy: number): void;
-  startChildren(name: string, child: Definition, batch: string, items: readonly unknown[]): Promise<void>;
-  readBatch(batch: string): Promise<{ pending: boolean; members: Member[] }>;
   reportTry(text: string, error: unknown): void;
   /** Logs a warning once per task. */
   warn(message: string): void;

@@ -18,7 +18,7 @@ export class MapCall {
 
   constructor(
     private readonly engine: Engine,
-    private readonly host: Host,
+    private readonly batches: Host["batches"],
     private readonly name: string,
     private readonly settled: boolean,
   ) {}
@@ -33,7 +33,7 @@ export class MapCall {
     engine.prepare(name, async () => {
       if (count === 0) return engine.save({ head: { ...head, state: "done" } });
       if (!saved) await engine.saveAndWait({ ...head, state: "starting" });
-      await this.host.startChildren(name, child, batch, items);
+      await this.batches.startChildren(name, child, batch, items);
       this.#wait(head, true);
     })();
   }
@@ -43,7 +43,7 @@ export class MapCall {
     const toError = (member: Member) => new StepFailedError(this.name, toJobError(member));
     const failures = [...parts, value].flatMap((list) => (JSON.parse(list || "[]") as Member[] | null) ?? []);
     if (failures[0] && !this.settled) return toError(failures[0]);
-    const members = this.#members ?? (count === 0 ? [] : (await this.host.readBatch(batch!)).members);
+    const members = this.#members ?? (count === 0 ? [] : (await this.batches.read(batch!)).members);
     const byPosition = new Map([...members, ...failures].map((member) => [member.position, member]));
     return Array.from({ length: count }, (_, position) => {
       const member = byPosition.get(position);
@@ -60,22 +60,20 @@ export class MapCall {
   }
 
   async #collect(head: Head): Promise<Entry[]> {
-    const { pending, members } = await this.host.readBatch(head.batch!);
+    const { pending, members } = await this.batches.read(head.batch!);
     if (pending) {
       this.#wait(head, false);
       return [];
     }
     this.#members = members;
     const failed = members.filter(({ state }) => state !== "done");
-    const kept = failed
-      .slice(0, this.settled ? undefined : 1)
-      .map(({ position, seq, state, reason, error }) => ({
-        position,
-        seq,
-        state,
-        reason,
-        error: error && cut(error, MAX_ERROR),
-      }));
+    const kept = failed.slice(0, this.settled ? undefined : 1).map(({ position, seq, state, reason, error }) => ({
+      position,
+      seq,
+      state,
+      reason,
+      error: error && cut(error, MAX_ERROR),
+    }));
     const entries: Entry[] = [];
     while (kept.length > FAILURES_PER_ENTRY) {
       entries.push({ head: { ...head, state: "part" }, value: JSON.stringify(kept.splice(0, FAILURES_PER_ENTRY)) });

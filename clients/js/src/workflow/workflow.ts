@@ -104,7 +104,7 @@ export class Workflow {
   }
 
   map(name: string, child: Definition, items: readonly unknown[], options: { settled?: boolean } = {}): Promise<unknown> {
-    const call = new MapCall(this.#engine, this.host, name, options.settled ?? false);
+    const call = new MapCall(this.#engine, this.host.batches, name, options.settled ?? false);
     const begin = (saved: Saved | undefined) => {
       checkOptions(options, ["settled"]);
       child.checkQueue(this.definition.queue);
