@@ -70,24 +70,42 @@ const { mail } = await import("./mail.js");
 console.log(response.status, await mail.job(seq).result());
 `
 
+const typeScriptWorkflowsOutput = `flight T1, hotel in Lisbon
+cancelled flight T2
+no hotel in Atlantis
+please approve 120
+paid 120
+approved by Ada
+charged ada-1
+1
+[ 'hello', 'you said hello' ]
+you said hello
+`
+
 func TestTypeScriptTutorial(t *testing.T) {
 	t.Parallel()
 	p := newNodeProject(t)
 	p.succeeds(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022",
-		"--types", "node", "mail.test.ts", "worker.ts", "main.ts", "order.ts", "edge.ts")
+		"--types", "node", "mail.test.ts", "worker.ts", "main.ts", "workflows.test.ts", "edge.ts")
 
 	t.Run("tests", func(t *testing.T) {
-		if out := p.succeeds(t, "node", "--test-reporter=tap", "mail.test.js"); !strings.Contains(out, "# pass 2\n") {
-			t.Errorf("two tests should pass:\n%s", out)
+		for file, want := range map[string]string{"mail.test.js": "# pass 2\n", "workflows.test.js": "# pass 3\n"} {
+			if out := p.succeeds(t, "node", "--test-reporter=tap", file); !strings.Contains(out, want) {
+				t.Errorf("%s should print %q:\n%s", file, want, out)
+			}
 		}
 	})
 	t.Run("mail", func(t *testing.T) {
 		p.startWorker(t)
 		p.prints(t, "sent welcome to ada@example.com\n2\n", "main.js")
 	})
-	t.Run("order", func(t *testing.T) {
-		const receipt = `{"payment":"pay-17","approvedBy":"Ada","labels":["label for lamp","label for desk"]}`
-		p.prints(t, "charging order 17\n"+receipt+"\n", "order.js", "17")
+	t.Run("workflows", func(t *testing.T) {
+		var log bytes.Buffer
+		cmd := p.command(t, "node", "workflows.js")
+		cmd.Stderr = &log
+		if out, err := cmd.Output(); err != nil || string(out) != typeScriptWorkflowsOutput {
+			t.Errorf("the example ended with %v and printed:\n%swant:\n%slog:\n%s", err, out, typeScriptWorkflowsOutput, &log)
+		}
 	})
 	t.Run("a script that requires the library and only enqueues", func(t *testing.T) {
 		p.prints(t, "1\n", p.write(t, "enqueue.cjs", enqueueOnlyScript))

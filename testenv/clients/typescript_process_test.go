@@ -112,7 +112,8 @@ const other = holdfast.queue(queue.name + "_2");
 other.task("t", () => {});
 const probe = "fetch('http://" + healthListen + "/livez').then((response) => console.log(response.status))";
 const job = await queue.task("t", () => execSync("node", { input: probe }).toString().trim()).enqueue();
-for (const each of [queue, other]) each.work({ healthListen });
+process.env.HOLDFAST_HEALTH_LISTEN = healthListen;
+for (const each of [queue, other]) each.work();
 console.log(await job.result());
 await holdfast.close();
 `, "200\n"},
