@@ -44,6 +44,8 @@ export class Replies {
   open = 0;
   readonly #short: Lane = { bulk: false, waiting: [], inFlight: 0 };
   readonly #long: Lane = { bulk: true, waiting: [], inFlight: 0 };
+  /** The answers of a message share its size, so each request for a journal's page travels alone. */
+  readonly #reads: Lane = { bulk: false, waiting: [], inFlight: 0 };
   #bytes = 0;
   #flushing = false;
   #maxPayload = MAX_COALESCED;
@@ -64,13 +66,14 @@ export class Replies {
   add(reply: Pending): void {
     this.open++;
     this.#bytes += lengthOf(reply);
-    (isBulk(reply) ? this.#long : this.#short).waiting.push(reply);
+    (isBulk(reply) ? this.#long : reply.body.startsWith("+READ") ? this.#reads : this.#short).waiting.push(reply);
     if (this.#flushing) return;
     this.#flushing = true;
     queueMicrotask(() => {
       this.#flushing = false;
       this.#flush(this.#short);
       this.#flush(this.#long);
+      this.#flush(this.#reads);
     });
   }
 
@@ -104,6 +107,7 @@ export class Replies {
       if (fields.length === 3 * MAX_ENTRIES || (fields.length > 0 && (size > maxPayload || room < 0))) break;
       if (!lease.ack.startsWith(prefix)) break;
       fields.push(lease.ack, all, body);
+      if (lane === this.#reads) break;
     }
     const replies = lane.waiting.splice(0, fields.length / 3);
     const sent = performance.now();
