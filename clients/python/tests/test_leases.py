@@ -93,7 +93,7 @@ async def test_a_lease_without_renewals_outlasts_an_election_but_not_a_partition
     for reachable, elapsed, cause in [(True, 14, None), (True, 16, Cause.NOT_RENEWED), (False, 2.5, Cause.NOT_RENEWED)]:
         lease = server.deliver()
         server.reachable = reachable
-        server.leases._guard(time.monotonic() + elapsed, ack_wait=3)
+        server.leases._guard(lease.renewed + elapsed, ack_wait=3)
         await server.leases._pinging
         assert lease.cause is cause
         server.leases.finish(lease, b"+ACK")

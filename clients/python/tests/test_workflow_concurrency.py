@@ -131,6 +131,14 @@ def test_a_branch_that_is_busy_outside_a_step_wins_in_each_run(h: Harness, monke
     assert h.effects == ["busy"] * 3
 
 
+def test_a_timer_of_asyncio_is_not_lost_in_a_suspension(h: Harness) -> None:
+    async def flow(job: Job) -> None:
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(job.await_for("ok"), 0.05)
+
+    assert h.run(flow).info().state == "done"
+
+
 def test_a_busy_thread_wakes_its_job(h: Harness, caplog: pytest.LogCaptureFixture) -> None:
     suspended = threading.Event()
 

@@ -213,8 +213,7 @@ def test_one_failure_task_sees_the_charge(h: Harness, state: str, as_task: bool)
 
 
 def test_a_failure_task_must_fit(queue: Queue) -> None:
-    undo = queue.task("undo")(lambda number: None)
-    for other, message in [(print, "another task"), (undo.using(key="k"), "only"), (queue.task("u")(lambda: 1), "same")]:
+    for other, message in [(print, "another task"), (queue.task("u")(lambda: 1), "same")]:
         with pytest.raises(InvalidError, match=message):
             queue.workflow("order", on_failure=other)(lambda number: None)
 
@@ -327,5 +326,5 @@ def test_a_task_is_told_about_workflows(h: Harness, caplog: pytest.LogCaptureFix
 
     with pytest.raises(PermanentError, match="need a workflow"):
         h.run(order, as_task=True)
-    [warning] = caplog.messages
-    assert "after a failed step" in warning and "@queue.workflow" in warning
+    [warning] = [text for text in caplog.messages if "@queue.workflow" in text]
+    assert "after a failed step" in warning

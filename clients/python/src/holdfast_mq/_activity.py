@@ -52,6 +52,7 @@ class Activity:
         while frame := getattr(coroutine, "cr_frame", None):
             coroutine, function, variables = coroutine.cr_await, frame.f_code.co_name, frame.f_locals
             modules.append(frame.f_globals.get("__name__", ""))
+            self.busy |= modules[-1] == "asyncio.tasks" and variables.get("timeout") is not None
             for value in variables.values():
                 if type(value).__name__ == "TaskGroup":
                     self._todo += getattr(value, "_tasks", ())
@@ -61,8 +62,6 @@ class Activity:
         elif modules[-1] == "asyncio.tasks" and function == "_wait":
             self._todo += variables["fs"]
             self.detached += variables["fs"]
-        elif modules[-1] == "asyncio.tasks" and function == "wait_for":
-            self._todo.append(variables["fut"] if asyncio.isfuture(variables["fut"]) else task._fut_waiter)
         elif isinstance(owner, asyncio.Lock | asyncio.Semaphore):
             self.locks.append(owner)
         elif modules[-1] in ("asyncio.locks", "asyncio.queues"):

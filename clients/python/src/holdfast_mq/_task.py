@@ -187,14 +187,16 @@ def check_failure_task(task: Task[..., Any], other: object) -> None:
         raise InvalidError(f"on_failure must be another task of the queue {task.queue.name}, not {other!r}")
     if not other._signature.accepts_arguments_of(task._signature):
         raise InvalidError(f"{other.name} gets the arguments of {task.name}, so it needs the same parameters and defaults")
-    if other._on_failure or other._headers.keys() - _FAILURE_HEADERS:
-        raise InvalidError(f"as a failure task, {other.name} can have only max_attempts, backoff, timeout and priority")
+    if other._headers.keys() - _FAILURE_HEADERS:
+        _io.warn_once(f"as a failure task, {other.name} uses only its options max_attempts, backoff, timeout and priority")
 
 
 def declare_failure_task(task: Task[..., Any]) -> dict[str, Any] | None:
     """Return a task's failure task in the form of DECLARE."""
-    other = task._on_failure
-    return {"task": other.name, **({"headers": other._headers} if other._headers else {})} if other else None
+    if not (other := task._on_failure):
+        return None
+    headers = {name: value for name, value in other._headers.items() if name in _FAILURE_HEADERS}
+    return {"task": other.name, "headers": headers} if headers else {"task": other.name}
 
 
 @dataclass(frozen=True)

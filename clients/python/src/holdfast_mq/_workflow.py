@@ -225,7 +225,7 @@ class Workflow:
             await self._link.restart(sorted(consumed), self._restart.payload)
 
     async def _pause(self, seconds: float) -> None:
-        timer = self._loop.call_later(min(seconds, POLL_TIME), self._changed.set)
+        timer = self._loop.call_later(min(max(seconds, 0.001), POLL_TIME), self._changed.set)
         await self._changed.wait()
         timer.cancel()
 
