@@ -12,6 +12,8 @@ type members interface {
 	// Check returns the job that a publish duplicates, or 0, and why its batches reject it. The original of a duplicate
 	// joins its batches.
 	Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error)
+	// AdaptChild returns the header block that a job gets from its parent, if it has one, or why it cannot have that parent.
+	AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error)
 	// FreesID reports whether a publish may take the ID of the job seq.
 	FreesID(header []byte, seq uint64) bool
 	// CheckAtomic returns why the batches of the jobs of an atomic batch reject them.

@@ -3,6 +3,7 @@ package consumer
 import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -26,11 +27,13 @@ type declareOp struct {
 	plan.OpBase
 	st  *Set
 	ac  *api.Call
-	req *jsapi.DeclareRequest
+	req *declare.Request
 	// What Plan decided.
 	puts []*createConsumerOp
 	is   *consumer
 	err  *jsapi.Error
+
+	failureTasks declare.FailureTasks
 }
 
 // Plan implements plan.Op.
@@ -50,6 +53,9 @@ func (o *declareOp) Plan(p *plan.Planner) uint64 {
 		o.is, o.err = o.ensureService(p, settings)
 	case noRoom:
 		o.err = declare.ErrNoDefault(st.Row.Name)
+	}
+	if o.err == nil {
+		o.failureTasks, o.err = st.DeclareFailureTasks(o.req.FailureTasks)
 	}
 	return st.DependsOn()
 }
@@ -127,11 +133,12 @@ func (o *declareOp) Done(*plan.Planner) {
 		return
 	}
 	queue, cfg := o.st.Config(), o.is.cfg
-	o.ac.Answer(jsapi.DeclareResponse{
+	o.ac.Answer(declare.Response{FailureTasks: o.failureTasks, DeclareResponse: jsapi.DeclareResponse{
 		Response: jsapi.NewResponse(o.ac.Req.Verb), Created: created,
 		Subjects: queue.Subjects, TenantToken: queue.JobQueue().TenantToken, History: o.is.jobs.HasHistory(),
 		Consumer: cfg.Name, AckWait: cfg.AckWait, MaxBatch: cfg.MaxRequestBatch, MaxExpires: cfg.MaxRequestExpires,
-	})
+		Workflows: o.st.Group.Features.Require(leader.LostWorkerLevel, "") == nil,
+	}})
 }
 
 // Fail implements plan.Op.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -46,6 +47,8 @@ type Set struct {
 
 	// NewJobs is set before Load if the stream is a job queue.
 	NewJobs func(Handle) Jobs
+	// DeclareFailureTasks is set with it. It plans the changes, and returns all failure tasks of the queue.
+	DeclareFailureTasks func(changes declare.FailureTasks) (declare.FailureTasks, *jsapi.Error)
 
 	e         *Scheduler
 	out       Sender

@@ -14,8 +14,8 @@ const (
 )
 
 // Decode reads the body of a JOB.DECLARE.
-func Decode(body []byte) (*jsapi.DeclareRequest, *jsapi.Error) {
-	req := new(jsapi.DeclareRequest)
+func Decode(body []byte) (*Request, *jsapi.Error) {
+	req := new(Request)
 	if bad := jsapi.DecodeStrict(body, req); bad != nil {
 		return nil, bad
 	}
@@ -23,7 +23,7 @@ func Decode(body []byte) (*jsapi.DeclareRequest, *jsapi.Error) {
 }
 
 // Parts returns the definition of a declared queue.
-func Parts(queue string, req *jsapi.DeclareRequest) jsapi.JobQueueParts {
+func Parts(queue string, req *Request) jsapi.JobQueueParts {
 	parts := jsapi.DefaultJobQueue(queue)
 	parts.Queue.Metadata[jsapi.MetaKeyPriority] = "true"
 	if req.TenantToken != 0 {

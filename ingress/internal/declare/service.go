@@ -15,7 +15,7 @@ func badRequest(format string, args ...any) *jsapi.Error {
 	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(format, args...))
 }
 
-func checkService(req *jsapi.DeclareRequest) *jsapi.Error {
+func checkService(req *Request) *jsapi.Error {
 	switch {
 	case req.Service == "" && len(req.Tasks) == 0:
 		return nil
@@ -26,10 +26,18 @@ func checkService(req *jsapi.DeclareRequest) *jsapi.Error {
 		return badRequest(`service %q has %d "tasks": name 1 to %d`, req.Service, len(req.Tasks), maxTasks)
 	}
 	for _, task := range req.Tasks {
-		if !jsapi.ValidLiteral(task) || len(task) > jsapi.MaxNameLen {
-			return badRequest("invalid task %.64q: use up to %d bytes without spaces, wildcards or empty tokens",
-				task, jsapi.MaxNameLen)
+		if bad := CheckTask(task); bad != nil {
+			return bad
 		}
+	}
+	return nil
+}
+
+// CheckTask rejects an invalid name of a task.
+func CheckTask(task string) *jsapi.Error {
+	if !jsapi.ValidLiteral(task) || len(task) > jsapi.MaxNameLen {
+		return badRequest("invalid task %.64q: use up to %d bytes without spaces, wildcards or empty tokens",
+			task, jsapi.MaxNameLen)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
@@ -84,14 +85,15 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 		st.handlePurge(c, ac)
 	case jsapi.VerbStreamRedrive:
 		e.redriveDeadLetters(st, c, ac)
-	case jsapi.VerbJobSkip:
-		if st.queue == nil || !e.deferForDeadLetters(st, c) {
+	case jsapi.VerbJobSkip, jsapi.VerbJobInfo:
+		readsLetter := c.Req.Verb == jsapi.VerbJobSkip || bytes.Contains(ac.Body, []byte(`"journal_from"`))
+		if st.queue == nil || !readsLetter || !e.deferForDeadLetters(st, c) {
 			st.queue.Call(ac)
 		}
 	case jsapi.VerbJobStats:
 		e.answerJobStats(st, ac)
 	case jsapi.VerbStreamRelease, jsapi.VerbJobWorkers, jsapi.VerbJobSignal, jsapi.VerbJobSchedule, jsapi.VerbJobResults,
-		jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish,
+		jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish,
 		jsapi.VerbJobForget:
 		st.queue.Call(ac)
 	case jsapi.VerbStreamSnapshot:

@@ -171,7 +171,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		o.planned = true
 		j.q.unplanned--
 	}
-	o.result, o.silent = jobs.Result{}, !j.live()
+	o.result, o.silent = jobs.Result{}, !j.live() || o.entry != nil && o.entry.deferred
 	if o.silent {
 		return j.q.st.DependsOn()
 	}
@@ -195,6 +195,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 			j.sched.Explain(o.seq, o.notes.Error)
 		}
 		j.markDead(o.seq)
+		j.q.failures.enqueueForDead(o.seq)
 	case jobs.Unknown: // a reply would confirm an ack that had no effect
 		m := s.Planned(o.seq)
 		if m != nil && j.hasServices() && j.q.consumerOf(m.Subject) != j { // it has moved since its lease expired
@@ -238,7 +239,7 @@ func (o *ackOp) apply(now int64) jobs.Result {
 		}
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	default:
-		return sched.Ack(o.seq, o.consumerSeq, now)
+		return o.acknowledge(now)
 	}
 }
 

@@ -122,6 +122,9 @@ func (a *journalAck) checkRestart() (rejection string) {
 }
 
 func (a *journalAck) checkAppend(entries *journal.Append) (rejection string) {
+	if !a.gone && !a.q.workflows.canAct(a.seq, entries) {
+		return "-ERR batch changed"
+	}
 	return a.q.journals.Check(a.seq, entries)
 }
 
@@ -132,6 +135,7 @@ func (a *journalAck) saveAppend(entries *journal.Append) {
 		return
 	}
 	q.steps.Discard(a.seq, entries.Discard)
+	q.workflows.markActed(a.seq, entries)
 	if entries.Progress {
 		a.sched.RestartAttempts(a.seq)
 	}
@@ -185,7 +189,9 @@ func (a *journalAck) answerRoom() int {
 }
 
 func (a *journalAck) readLines() {
-	if a.signal = []byte("+LINES\n"); !a.journal.OfFailure {
+	if a.signal = []byte("+LINES\n"); a.journal.OfFailure {
+		a.signal = a.q.failures.links.Read(a.signal, a.seq, a.journal.Number, a.answerRoom())
+	} else {
 		a.signal = a.q.journals.Read(a.signal, a.seq, a.journal.Number, a.answerRoom())
 	}
 }

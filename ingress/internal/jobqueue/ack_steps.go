@@ -33,6 +33,9 @@ func (o *ackOp) applySteps(now int64) jobs.Result {
 	}
 	m := q.s.Planned(o.seq)
 	if attempt.Gone || m == nil {
+		if o.steps.Checkpoint != nil {
+			q.failures.links.SaveCheckpoint(o.seq, o.steps.Checkpoint)
+		}
 		result := o.apply(now)
 		o.cancelled = o.ack.Kind == jsapi.AckProgress || o.snooze || o.wait != nil
 		return result

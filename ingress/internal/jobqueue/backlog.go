@@ -35,7 +35,7 @@ func (j *jobConsumer) indexStep() {
 		}
 		bytes += len(m.Header) + len(m.Payload)
 		if job, ok := j.q.rules.Read(m); ok && s.Planned(m.Seq) != nil {
-			j.index(m.Subject, &job, now)
+			j.index(m, &job, now)
 		}
 	}
 	j.sched.Indexed(from, last)
@@ -47,8 +47,8 @@ func (j *jobConsumer) indexStep() {
 }
 
 // index adds a job of the backlog, unless a service has claimed it. It takes a job that the default consumer has from there.
-func (j *jobConsumer) index(subject string, job *jobs.Job, now int64) {
-	if j.q.consumers.Len() > 1 {
+func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
+	if subject := m.Subject; j.q.consumers.Len() > 1 {
 		if j.q.consumerOf(subject) != j {
 			return
 		}
@@ -62,6 +62,7 @@ func (j *jobConsumer) index(subject string, job *jobs.Job, now int64) {
 		j.limitDelay(job)
 		j.resumeWait(job, now)
 		j.q.workflows.indexed(job, j)
+		j.q.failures.indexed(m, job, j)
 	}
 }
 

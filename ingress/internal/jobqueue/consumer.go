@@ -37,6 +37,7 @@ type jobConsumer struct {
 	unsent   []jobs.Delivery // see Return
 	requeued []uint64        // see noteRequeued
 	late     lateAcks
+	dying    int // see countDeath
 
 	asciiHeaders  bool // the setting, as of the last dispatch
 	warnedOfReply bool // see ackOp.reject
@@ -51,7 +52,7 @@ func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {
 func (j *jobConsumer) env() jobs.Env {
 	return jobs.Env{
 		Rows: j.rows, Pool: j.q.g.indexPool(), Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry,
-		Stopped: func(seq uint64) { j.q.workflows.stopped(seq) }, Requeued: j.noteRequeued, Job: j.q.readJob,
+		Stopped: j.noteStopped, Spent: j.countDeath, Requeued: j.noteRequeued, Job: j.q.readJob,
 		Pulls: j.pulls, WorkflowPulls: j.workflowPulls, Processes: j.q.g.processesOf(j.q.st.Row.Account),
 	}
 }
@@ -126,6 +127,7 @@ func (j *jobConsumer) Drop() {
 	j.changedAt, j.unflushed = j.q.g.Planner.Tick(), false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
 	j.q.stats.changed()
+	j.q.failures.releaseWaiting()
 	j.leaveJobs()
 	j.reviewPeers()
 }
@@ -168,6 +170,7 @@ func (j *jobConsumer) written() {
 func (j *jobConsumer) changed() {
 	j.removeReplaced()
 	j.passOnRequeued()
+	j.q.failures.releaseWaiting()
 	j.written()
 	j.m.JobsChanged()
 	j.c.Enqueue()
@@ -216,11 +219,12 @@ type tickOp struct {
 // Plan implements plan.Op.
 func (o *tickOp) Plan(p *plan.Planner) uint64 {
 	j := o.j
-	j.ticking, o.died = false, nil
+	j.ticking, j.dying, o.died = false, 0, nil
 	if j.live() {
 		o.died = j.sched.Tick(nil, p.Now())
 		for _, d := range o.died {
 			j.markDead(d.Seq)
+			j.q.failures.enqueueForDead(d.Seq)
 		}
 		j.changed()
 		j.c.Run(nil) // for the timers, also of the pulls that Tick has ended
@@ -247,4 +251,16 @@ func (j *jobConsumer) noteExpiry(seq uint64, reason jobs.Reason, text string) {
 	if j.q.history.On() {
 		j.q.history.AddError(seq, reason.String(), text)
 	}
+}
+
+// noteStopped implements jobs.Env.Stopped.
+func (j *jobConsumer) noteStopped(seq uint64) {
+	j.q.workflows.stopped(seq)
+	j.q.failures.noteStopped(seq)
+}
+
+// countDeath implements jobs.Env.Spent. It bounds the bytes of the failure jobs that one tickOp stores.
+func (j *jobConsumer) countDeath(seq uint64) bool {
+	j.dying += j.q.failures.sizeFor(seq)
+	return j.dying >= plan.StepBytes
 }

@@ -42,6 +42,11 @@ func (d deadJobs) CanRedrive(seq uint64, job *record.Message) workflow.Revival {
 	return w.batches.CanRevive(seq, w.links(job))
 }
 
+func (d deadJobs) Handled(seq uint64, job *record.Message) bool {
+	w := d.q.workflows
+	return w.batches.Handled(seq, w.links(job))
+}
+
 func (d deadJobs) Redriven(seq uint64, job *record.Message) {
 	w := d.q.workflows
 	w.batches.Revive(seq, job.Seq, w.links(job), w.now())

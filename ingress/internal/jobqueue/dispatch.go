@@ -204,5 +204,6 @@ func (q *Queue) forWorker(m *record.Message) *record.Message {
 		delivered.Header = header
 		m = &delivered
 	}
-	return q.journals.Deliver(q.steps.Deliver(q.history.WithProgress(m)), q.out.MaxPayload)
+	m = q.failures.links.Deliver(q.steps.Deliver(q.history.WithProgress(m)), q.out.MaxPayload)
+	return q.journals.Deliver(m, q.out.MaxPayload)
 }

@@ -24,6 +24,8 @@
 //     its batches, which may keep its result, and appends its record to the history. The records of one envelope share a
 //     row (package storage/pack).
 //
+// The envelope of a death, a cancel or an expiry also stores the job's failure job, if it has one (failures.go).
+//
 // JOB requests read and change jobs at any step (requests.go). After a dead job was skipped, the jobs that died because of
 // it are redriven (resume.go).
 //
@@ -34,6 +36,7 @@
 //	jobs        headers, and which job runs next; no I/O
 //	workflow    batches, their waiters and results, and the children of jobs; no I/O
 //	steps       checkpoints, signals and the earlier sequences of redriven jobs; no I/O
+//	failure     failure tasks, and the jobs that run them; no I/O
 //	history     records of ended jobs, and the errors and progress of stored ones
 //	stats       outcomes and durations by task, for 24 hours; no I/O
 //	deadletter  dead letters and redrive

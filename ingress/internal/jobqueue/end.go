@@ -20,6 +20,15 @@ type cause struct {
 
 	ran     time.Duration // the length of the attempt that has finished the job, or 0
 	counted bool          // the statistics have counted the job as dead
+
+	expired    bool   // by its TTL or by max_age
+	removed    bool   // by a limit, a purge or a delete request
+	failureSeq uint64 // its failure job, or 0; Queue.ended sets it
+}
+
+// fails reports whether the cause calls for a failure job. A job that has waited for its letter got that when it died.
+func (c *cause) fails() bool {
+	return c.state != jsapi.JobDone && c.reason != jsapi.JobReasonReplaced && !c.removed && c.letter == 0
 }
 
 // end removes a job from the stream for a cause.
@@ -30,7 +39,19 @@ func (q *Queue) end(seq uint64, why cause) {
 }
 
 // Removed implements plan.Indexer. A job that the stream removes, as for a limit or a delete request, is cancelled.
-func (q *Queue) Removed(m *record.Message) { q.ended(m, &cause{state: jsapi.JobCancelled}) }
+func (q *Queue) Removed(m *record.Message) {
+	q.ended(m, &cause{state: jsapi.JobCancelled, removed: true})
+}
+
+// expire implements leader.Stream.ExpireJob. The children of a workflow end with it.
+func (q *Queue) expire(seq uint64) (stored uint64) {
+	before := q.failures.written
+	if q.journals.Entries(seq) > 0 {
+		jobIndex{q}.CancelChildren(seq)
+	}
+	q.end(seq, cause{state: jsapi.JobCancelled, expired: true})
+	return q.failures.written - before
+}
 
 // ended plans everything that follows from the removal of a job or a schedule. Only a full purge bypasses it.
 func (q *Queue) ended(m *record.Message, why *cause) {
@@ -45,15 +66,23 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 	q.stats.countEnd(m.Subject, why)
 	q.releaseNames(&job)
 	j := q.holderOf(m.Subject, &job)
+	var failureJob *record.Message
+	if why.fails() {
+		failureJob = q.failures.prepare(m, why)
+	}
+	if why.state != jsapi.JobDone || why.attempt.Start == 0 { // a request can finish a dead job
+		why.failureSeq = q.failures.links.FailureSeq(m.Seq)
+	}
 	if q.history.On() || q.control.Watches(m.Seq) {
 		q.reportEnd(m, &job, j, why)
 	}
 	q.steps.End(m.Seq)
-	q.journals.Drop(m.Seq)
+	q.failures.dropJournal(m, why)
 	if j != nil {
 		j.sched.Remove(&job, q.g.Clock.Now())
 		j.changed()
 	}
+	q.failures.store(failureJob)
 }
 
 // reportEnd passes the final info of a job to its batches, its history and the requests that wait for it. Its consumer j,
@@ -61,6 +90,10 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why *cause) {
 	info := jsapi.JobInfo{
 		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letter,
+		FailureSeq: why.failureSeq,
+	}
+	if r := q.failures.links.RecordOf(m); r != nil {
+		info.FailureOf = r.Seq
 	}
 	q.workflows.ended(m, job, j, &info)
 	q.steps.Summarize(m.Seq, &info)

@@ -32,6 +32,7 @@ type Queue struct {
 	deadLetters *deadletter.Queue
 	control     *control.Queue
 	workflows   *workflows
+	failures    *failures
 	enqueues    Enqueues
 	stats       recorder
 
@@ -67,12 +68,15 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.journals, q.suspensions.q = journal.Load(rows), q
 	q.steps = steps.Load(q.unique.Rows)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
-	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, out.MaxPayload)
+	q.failures = newFailures(q)
+	stores := deadletter.Stores{Journals: q.journals, Failures: q.failures.links}
+	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, stores, out.MaxPayload)
 	q.workflows = newWorkflows(q)
 	q.control = control.New(control.Env{
 		Stream: st, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: &g.waits, Batches: q.workflows.batches,
 		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters,
 	})
+	st.ExpireJob, consumers.DeclareFailureTasks = q.expire, q.failures.declareTasks
 	consumers.NewJobs = func(c consumer.Handle) consumer.Jobs { return newJobConsumer(q, c) }
 	return q
 }
@@ -124,6 +128,7 @@ func (q *Queue) Reload() {
 	q.steps.Reload()
 	q.journals.Reload()
 	q.history.Reload()
+	q.failures.reload()
 	q.control.Rebuilt()
 	q.workflows.reload()
 	for j := range q.allConsumers {

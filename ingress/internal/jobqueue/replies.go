@@ -26,6 +26,7 @@ type replyEntry struct {
 	of       *repliesOp
 	planned  bool // by the repliesOp
 	noRoom   bool // the earlier answers fill the message
+	deferred bool // the failure jobs of the earlier replies fill the envelope
 	answer   []byte
 	answered bool
 	fenced   bool // only a leader may send the answer
@@ -108,14 +109,15 @@ func hasAckPrefix(subject, prefix string) bool {
 
 // Plan implements plan.Op.
 func (o *repliesOp) Plan(p *plan.Planner) (rests uint64) {
-	room := o.j.q.out.MaxPayload()
+	q := o.j.q
+	room, written := q.out.MaxPayload(), q.failures.written
 	for i := range o.entries {
 		e := &o.entries[i]
 		if o.worker != nil && !e.answered && o.j.live() {
 			o.j.sched.SetWorker(e.ack.seq, e.ack.consumerSeq, o.worker)
 		}
 		if e.planned {
-			e.noRoom = room <= 0
+			e.noRoom, e.deferred = room <= 0, q.failures.written-written >= plan.StepBytes
 			rests = max(rests, e.ack.Plan(p))
 			room -= len(e.ack.signal)
 		}

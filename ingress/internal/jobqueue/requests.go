@@ -29,6 +29,7 @@ type jobIndex struct{ q *Queue }
 
 func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	now := x.q.g.Clock.Now()
+	defer x.q.failures.describe(info)
 	x.q.steps.Describe(info, now)
 	j := x.q.holderOf(info.Subject, job)
 	if j == nil {

@@ -32,6 +32,7 @@ func (q *Queue) Stored(m *record.Message) {
 	if j != nil {
 		j.sched.Add(&job, q.g.Clock.Now())
 		j.limitDelay(&job)
+		q.failures.holdBack(m, &job, j)
 	}
 	q.workflows.stored(m, &job, j)
 	if j != nil {
@@ -44,6 +45,7 @@ func (q *Queue) Purged() {
 	q.unique.Purge()
 	q.history.Purge()
 	q.steps.Purge()
+	q.failures.links.Purge()
 	q.journals.Purge()
 	q.schedules().Purge()
 	q.debounces().Purge()

@@ -144,7 +144,7 @@ func (w *workflows) indexed(job *jobs.Job, j *jobConsumer) {
 }
 
 func (w *workflows) abandon(job *jobs.Job, j *jobConsumer, detail string) {
-	if j.sched.Abandon(job, detail, w.now()) {
+	if j.sched.Abandon(job, jobs.ReasonDependency, detail, w.now()) {
 		j.markDead(job.Seq)
 	}
 }
@@ -185,6 +185,12 @@ func (w *workflows) stopped(seq uint64) {
 	if w.batches.Stopped(seq) {
 		w.changed()
 	}
+}
+
+// markChildrenHandled keeps redrives from running the children of a job that has a failure job.
+func (w *workflows) markChildrenHandled(seq uint64) {
+	w.batches.MarkChildrenHandled(seq)
+	w.changed()
 }
 
 // endWait follows a request that has given a job a time of its own.
@@ -292,10 +298,13 @@ func (w *workflows) kill(job *jobs.Job, j *jobConsumer) {
 	w.q.history.AddError(job.Seq, jsapi.JobReasonDependency, detail)
 	if !w.q.deadLetter {
 		w.q.end(job.Seq, cause{state: jsapi.JobDead, reason: jsapi.JobReasonDependency})
-	} else if j != nil {
+		return
+	}
+	if j != nil {
 		w.abandon(job, j, detail)
 		j.changed()
 	}
+	w.q.failures.enqueueForDead(job.Seq)
 }
 
 // Done implements plan.Op.

@@ -20,6 +20,9 @@ type Stream struct {
 	Created time.Time
 	// ChangedAt is the tick of the last planned change of a description of the stream or a consumer.
 	ChangedAt uint64
+	// ExpireJob is set for a loaded job queue. It removes a planned message whose time has passed, and returns the bytes
+	// that it has stored in its place.
+	ExpireJob func(seq uint64) (stored uint64)
 
 	// Paused is set while the stream is about to move. It then delivers nothing and starts no background work.
 	Paused bool

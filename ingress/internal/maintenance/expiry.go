@@ -128,11 +128,24 @@ func (o *expireOp) Plan(p *plan.Planner) uint64 {
 	}
 	now, step := p.Now(), newStep(s, expireStep)
 	for st := s.State(); st.Messages > 0 && jsapi.After(st.FirstTime, age) <= now; st = s.State() {
-		if o.more = step.spent(); o.more || !s.Remove(st.FirstSeq) {
+		if o.more = step.spent(); o.more || !o.expireFirst(s, step) {
 			break
 		}
 	}
 	return s.Rests() // if nothing went here, what would have gone is on its way out
+}
+
+// expireFirst removes the oldest message, and reports whether it could.
+func (o *expireOp) expireFirst(s *plan.Stream, step *step) bool {
+	if o.t.st.ExpireJob == nil {
+		return s.Remove(s.State().FirstSeq)
+	}
+	m := s.Planned(s.State().FirstSeq)
+	if m != nil {
+		step.count(m)
+		o.t.expire(s, m, &o.out, step)
+	}
+	return m != nil
 }
 
 // Done implements plan.Op.

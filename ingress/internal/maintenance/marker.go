@@ -13,7 +13,11 @@ import (
 
 // expire removes a message whose TTL or max_age has passed. The last message of a subject is replaced with a delete
 // marker if the stream asks for those.
-func (t *Tasks) expire(s *plan.Stream, m *record.Message, out *publish.Appender) {
+func (t *Tasks) expire(s *plan.Stream, m *record.Message, out *publish.Appender, step *step) {
+	if t.st.ExpireJob != nil { // a job queue has no markers
+		step.bytes += t.st.ExpireJob(m.Seq)
+		return
+	}
 	cfg := t.st.Config()
 	mark := cfg.DeleteMarkerTTL > 0 && !cfg.Sealed && !isMarker(m.Header) && s.SubjectStat(m.Subject).Count == 1
 	if !s.Remove(m.Seq) || !mark {

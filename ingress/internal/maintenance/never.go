@@ -44,7 +44,7 @@ func (o *expireOp) expireAround(s *plan.Stream, until int64) {
 			if m.Time > until {
 				return
 			}
-			o.t.expire(s, m, &o.out)
+			o.t.expire(s, m, &o.out, step)
 		}
 		step.count(m)
 		c.seq++

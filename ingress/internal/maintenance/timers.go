@@ -116,7 +116,7 @@ func (o *timerOp) Plan(p *plan.Planner) uint64 {
 		switch timer.Kind {
 		case publish.TimerTTL:
 			if t.st.Config().AllowMsgTTL { // a stream with schedules also has timers for imported and restored TTLs
-				t.expire(s, m, &o.out)
+				t.expire(s, m, &o.out, step)
 			}
 		case publish.TimerSchedule:
 			o.fire(s, m, timer.At, step)

@@ -118,6 +118,8 @@ func (o *runOp) move(m *record.Message, now int64) *jsapi.Error {
 		return badRequest("job %d has ended as %s: publish it again", info.Seq, info.State)
 	case info.State == jsapi.JobRunning:
 		return badRequest("job %d is running: only a waiting job can be moved", info.Seq)
+	case info.HeldBy == jsapi.HeldByFailedJob:
+		return badRequest("job %d waits until the worker of job %d has stopped: try again then", info.Seq, info.Holder)
 	case info.Name != "":
 		return badRequest(`message %d is the schedule %q: run it with "holdfast schedule run"`, info.Seq, info.Name)
 	case info.State == jsapi.JobSchedule:

@@ -5,7 +5,9 @@ import (
 	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -66,18 +68,33 @@ func (o *infoOp) Plan(p *plan.Planner) uint64 {
 	default:
 		o.startWaiting()
 	}
-	if o.page != nil && !o.again && o.err == nil {
-		o.addPage()
+	if o.page == nil || o.again || q.plan() == nil {
+		return q.env.History.DependsOn()
 	}
-	return q.env.History.DependsOn()
+	if l := o.findLetter(); l != nil {
+		o.addPage(q.env.Letters.Journals(), l.Seq)
+	} else if o.err == nil {
+		o.addPage(q.env.Journals, o.info.Seq)
+	}
+	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
+}
+
+// findLetter returns the dead letter of the job, or nil. A long search has the request planned again.
+func (o *infoOp) findLetter() *deadletter.Letter {
+	if o.err == nil {
+		return o.letter(o.info.Seq, o.info.DeadSeq)
+	}
+	l, complete := o.lookupUnrecorded()
+	o.again, o.outdated = !complete, !complete
+	return l
 }
 
 // addPage adds as many lines of the journal as the reply has space for.
-func (o *infoOp) addPage() {
+func (o *infoOp) addPage(journals *journal.Store, seq uint64) {
 	const otherFields = 1 << 10
 	env, info := &o.q.env, *o.info // other requests may share it
 	rest, _ := json.Marshal(&info) // it is encoded for every reply
-	env.Journals.Page(&info, *o.page, env.MaxPayload()-len(rest)-otherFields)
+	journals.Page(seq, &info, *o.page, env.MaxPayload()-len(rest)-otherFields)
 	o.info = &info
 }
 

@@ -46,7 +46,7 @@ func (o *skipOp) Plan(p *plan.Planner) uint64 {
 }
 
 // letter returns the letter with a sequence if it is that of the job.
-func (o *skipOp) letter(job, seq uint64) *deadletter.Letter {
+func (o *jobOp) letter(job, seq uint64) *deadletter.Letter {
 	if l := o.q.env.Letters.Get(seq); l != nil && l.Job == job {
 		return l
 	}
@@ -55,19 +55,28 @@ func (o *skipOp) letter(job, seq uint64) *deadletter.Letter {
 
 // skipUnrecorded skips a job whose letter has outlived its record. It leaves the error of the lookup if there is none.
 func (o *skipOp) skipUnrecorded() {
-	q, job := o.q, o.ref.Seq
-	if job == 0 || job > q.plan().State().LastSeq {
-		return
-	}
-	seq, complete := q.env.Letters.Search(job)
-	if o.searching = !complete; o.searching {
-		return
-	}
-	if l := o.letter(job, seq); l != nil {
-		o.info, o.err = &jsapi.JobInfo{Seq: job, Subject: l.Subject, Size: len(l.Payload)}, nil
-		q.env.Rules.DescribeHeaders(o.info, l.Message)
+	l, complete := o.lookupUnrecorded()
+	if o.searching = !complete; l != nil {
 		o.skipEnded(l)
 	}
+}
+
+// lookupUnrecorded follows a failed lookup, and sets info if the job has a letter. See deadletter.Queue.Search.
+func (o *jobOp) lookupUnrecorded() (l *deadletter.Letter, complete bool) {
+	q, job := o.q, o.ref.Seq
+	if job == 0 || job > q.plan().State().LastSeq {
+		return nil, true
+	}
+	seq, complete := q.env.Letters.Search(job)
+	if !complete {
+		return nil, false
+	}
+	if l = o.letter(job, seq); l != nil {
+		o.info, o.err = &jsapi.JobInfo{Seq: job, Subject: l.Subject, Size: len(l.Payload)}, nil
+		q.env.Rules.DescribeHeaders(o.info, l.Message)
+		o.info.State, o.info.Reason, o.info.DeadSeq = jsapi.JobDead, l.Reason, l.Seq
+	}
+	return l, true
 }
 
 // skipEnded skips the dead job that info describes. l is nil if it has no letter.

@@ -8,13 +8,19 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// options say how a redrive treats each letter.
+type options struct {
+	restart, force bool
+	forget         []string
+}
+
 // cursor is a redrive and how far it has come. Purged counts the letters that were moved.
 type cursor struct {
 	plan.PurgeCursor
+	options
 	source  uint64 // id of the dead-letter stream
 	limit   uint64
 	skipped uint64
-	restart bool
 
 	// The sequences of the first and the last new job. They are not stored, so they stay 0 if an earlier leader has
 	// moved letters.
@@ -34,17 +40,27 @@ func (c *cursor) countMoved(seq uint64) {
 
 func (c *cursor) finished() bool { return c.From > c.UpTo || c.limit > 0 && c.Purged >= c.limit }
 
-// flagRestart is stored with the id of the dead-letter stream, which has 32 bits.
-const flagRestart = 1 << 32
+// These are stored with the id of the dead-letter stream, which has 32 bits.
+const (
+	flagRestart = 1 << 32
+	flagForce   = 1 << 33
+	forgetShift = 34 // of the number of steps to forget
+)
 
 func (c *cursor) encode() []byte {
 	var b []byte
-	source := c.source
+	source := c.source | uint64(len(c.forget))<<forgetShift
+	if c.force {
+		source |= flagForce
+	}
 	if c.restart {
 		source |= flagRestart
 	}
 	for _, n := range []uint64{source, c.limit, c.skipped} {
 		b = binary.AppendUvarint(b, n)
+	}
+	for _, name := range c.forget {
+		b = append(binary.AppendUvarint(b, uint64(len(name))), name...)
 	}
 	return append(b, c.Encode()...)
 }
@@ -57,7 +73,14 @@ func parseCursor(b []byte) (c cursor, err error) {
 		}
 		*field, b = n, b[size:]
 	}
-	c.source, c.restart = c.source&^flagRestart, c.source&flagRestart != 0
+	for range c.source >> forgetShift {
+		n, size := binary.Uvarint(b)
+		if size <= 0 || n > uint64(len(b)-size) {
+			return c, fmt.Errorf("%w: redrive cursor", record.ErrFormat)
+		}
+		c.forget, b = append(c.forget, string(b[size:][:n])), b[size:][n:]
+	}
+	c.source, c.restart, c.force = c.source%flagRestart, c.source&flagRestart != 0, c.source&flagForce != 0
 	c.PurgeCursor, err = plan.ParsePurgeCursor(b)
 	return c, err
 }

@@ -5,10 +5,10 @@
 //
 // The move stores no state of its own: a dead job stays in its queue until a step takes it, under any leader. A redrive
 // that needs more than one step keeps a sweep row on the queue, from which the next leader continues and replies. Its
-// cursor is the dead-letter stream's id (plus 2^32 for a restart), the limit and the number skipped as uvarints,
-// followed by a plan.PurgeCursor.
+// cursor is the dead-letter stream's id with flags, the limit and the number skipped as uvarints, any steps to forget, and
+// a plan.PurgeCursor.
 //
-// The checkpoint and the signals of a job move into rows of the dead-letter stream, and are removed with its letter.
+// The saved state of a job moves into rows of the dead-letter stream, and is removed with its letter.
 //
 // An ack that arrives after its job has moved removes the letter. An index in memory finds it among the newest ones.
 package deadletter

@@ -17,7 +17,9 @@ type Job struct {
 	// Reason is nak, ack_wait or term. Detail is the text of a term, without control characters.
 	Reason, Detail string
 
-	saved []byte // see Jobs.Export
+	saved   []byte // see Jobs.Export
+	journal bool   // it has rows in the queue's Stores
+	failure uint64 // its failure job, or 0
 }
 
 const crlf = "\r\n"
@@ -36,6 +38,12 @@ func letterHeader(job *Job, m *record.Message) []byte {
 	h = jsapi.AppendHeader(h, jsapi.HdrDeadPublished, time.Unix(0, m.Time).UTC().Format(time.RFC3339Nano))
 	if job.saved != nil {
 		h = jsapi.AppendHeaderUint(h, hdrSaved, uint64(len(job.saved)))
+	}
+	if job.journal {
+		h = jsapi.AppendHeader(h, hdrJournal, "true")
+	}
+	if job.failure != 0 {
+		h = jsapi.AppendHeaderUint(h, hdrFailure, job.failure)
 	}
 	_, own, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(m)), []byte(crlf))
 	return jsapi.EndHeader(append(h, own...))

@@ -66,13 +66,16 @@ func (o *moveOp) Plan(p *plan.Planner) uint64 {
 // moveJobs moves jobs in order until the step is spent or the dead-letter stream is full. It passes over a job that the
 // stream could never hold, which would otherwise block the rest or, with discard old, evict everything.
 func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
-	target := s.to.Config()
+	target, stores := s.to.Config(), o.q.stores
 	for i := 0; i < len(dead) && !s.spent(); i++ {
 		job := &dead[i]
 		m := s.get(job.Seq)
 		if m == nil {
 			continue
 		}
+		m = stores.Journals.WithArguments(m)
+		job.journal = stores.Journals.Has(m.Seq) || stores.Failures.IsFailureJob(m)
+		job.failure = stores.Failures.FailureSeq(m.Seq)
 		room := int64(o.q.maxPayload() - len(m.Payload))
 		if target.MaxBytes > 0 {
 			room = min(room, target.MaxBytes-int64(plan.StoredSize(m.Subject, []byte(crlf), m.Payload)))
@@ -91,6 +94,9 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 		letter := s.to.Plan().State().LastSeq
 		if s.bytes += uint64(len(job.saved)); job.saved != nil && s.to.Plan().Planned(letter) != nil {
 			savedOf(s.to.Plan(), letter).Put(job.saved)
+		}
+		if job.journal && s.to.Plan().Planned(letter) != nil {
+			s.bytes += o.q.copyJournal(m.Seq, s.to.Plan(), letter)
 		}
 		o.q.jobs.End(job, letter)
 	}

@@ -25,6 +25,8 @@ type Jobs interface {
 	// CanRedrive reports whether the batches of a letter allow its redrive. seq is the sequence that the letter's job
 	// had, and job is what the letter becomes.
 	CanRedrive(seq uint64, job *record.Message) workflow.Revival
+	// Handled reports whether a parent has acted on the failure of that job.
+	Handled(seq uint64, job *record.Message) bool
 	// Redriven follows the planning of that job.
 	Redriven(seq uint64, job *record.Message)
 	// Export returns what the letter of a dead job must keep for a redrive, or nil.
@@ -48,6 +50,7 @@ type Queue struct {
 	st      *leader.Stream
 	streams Streams
 	jobs    Jobs
+	stores  Stores // of the queue
 
 	maxPayload func() int
 
@@ -58,8 +61,8 @@ type Queue struct {
 }
 
 // New returns the Queue of a job queue. maxPayload returns the account's largest message in bytes.
-func New(st *leader.Stream, streams Streams, jobs Jobs, maxPayload func() int) *Queue {
-	return &Queue{st: st, streams: streams, jobs: jobs, maxPayload: maxPayload}
+func New(st *leader.Stream, streams Streams, jobs Jobs, stores Stores, maxPayload func() int) *Queue {
+	return &Queue{st: st, streams: streams, jobs: jobs, stores: stores, maxPayload: maxPayload}
 }
 
 // Has reports whether the dead-letter stream has a sequence. It does not load that stream.
@@ -150,7 +153,8 @@ func (s *step) get(seq uint64) *record.Message {
 func (s *step) store(m *record.Message, header []byte) *jsapi.Error {
 	source, quota := s.from.Plan(), &s.from.Target.Quota
 	if quota.On() {
-		quota.Set(source.State().Bytes - plan.StoredSize(m.Subject, m.Header, m.Payload))
+		// A restart may have given the job larger arguments than its stored message has.
+		quota.Set(source.State().Bytes - min(source.State().Bytes, plan.StoredSize(m.Subject, m.Header, m.Payload)))
 	}
 	if err := s.move(s.to.Plan(), m.Subject, header, m.Payload); err != nil {
 		if quota.On() {

@@ -108,7 +108,7 @@ func (o *recallOp) Plan(*plan.Planner) uint64 {
 	}
 	switch m := letters.Planned(seq); {
 	case m == nil || !o.isOwnJob(m.Header):
-	case to.Config().DenyDelete || o.gaveUp(m.Header):
+	case to.Config().DenyDelete || o.gaveUp(m.Header) || hasFailureJob(m):
 		o.result = jobs.LeaseLost
 	default:
 		letters.Remove(seq)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
@@ -14,13 +16,38 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// maxFilter bounds the filter of a redrive, in bytes, so that it fits into a sweep row.
-const maxFilter = 16 << 10
+// These bound the filter of a redrive and its steps to forget, in bytes, so that they fit into a sweep row.
+const (
+	maxFilter = 16 << 10
+	maxForget = 8 << 10
+)
+
+// request is the body of STREAM.REDRIVE. jsapi.RedriveRequest has no list, because it is comparable.
+type request struct {
+	jsapi.RedriveRequest
+	Forget []string `json:"forget"`
+}
+
+func (r *request) options(features leader.Features) (options, *jsapi.Error) {
+	tooOld := features.Require(leader.LostWorkerLevel, `"forget"`)
+	switch {
+	case len(r.Forget) == 0:
+	case tooOld != nil:
+		return options{}, badRequest("%s", tooOld.Description)
+	case r.Restart:
+		return options{}, badRequest(`"restart" forgets all steps: send it without "forget"`)
+	case slices.Contains(r.Forget, "") || len(strings.Join(r.Forget, ",")) > maxForget:
+		return options{}, badRequest(`invalid "forget": use names of steps, with up to %d bytes in all`, maxForget)
+	}
+	// Below its level a flag would change nothing, and an older leader could not read it.
+	restart := r.Restart && features.Require(leader.JobSafetyLevel, "") == nil
+	return options{restart: restart, force: r.Force && tooOld == nil, forget: r.Forget}, nil
+}
 
 // Redrive serves STREAM.REDRIVE. The dead-letter stream must have loaded. reply and deadline tell another leader where
 // and until when to reply.
 func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
-	var req jsapi.RedriveRequest
+	var req request
 	if err := jsapi.DecodeOptional(call.Body, &req); err != nil {
 		call.Error(err)
 		return
@@ -30,11 +57,14 @@ func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
 			req.Filter, maxFilter))
 		return
 	}
-	at := cursor{limit: req.Limit, PurgeCursor: plan.PurgeCursor{
+	how, err := req.options(q.st.Group.Features)
+	if err != nil {
+		call.Error(err)
+		return
+	}
+	at := cursor{options: how, limit: req.Limit, PurgeCursor: plan.PurgeCursor{
 		Filter: req.Filter, From: req.Seq, UpTo: cmp.Or(req.Seq, math.MaxUint64), Reply: reply, Deadline: deadline,
 	}}
-	// Below this level no job has anything to drop, and an older leader could not read the flag.
-	at.restart = req.Restart && q.st.Group.Features.Require(leader.JobSafetyLevel, "") == nil
 	q.st.SubmitCall(q.newRedrive(call, at), call)
 }
 
@@ -159,13 +189,13 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 			continue
 		}
 		was := headerNumber(m.Header, jsapi.HdrDeadSequence)
-		job, cause := o.q.jobOf(m, was)
+		job, cause := o.q.jobOf(m, was, at.options)
 		if cause != skipNone {
 			at.skipped++
 			at.causes[cause]++
 			continue
 		}
-		if err := o.q.moveLetter(s, m, job, steps.Origin{Seq: was, Restart: at.restart}); err != nil {
+		if err := o.q.moveLetter(s, m, job, at.options); err != nil {
 			return err
 		}
 		at.countMoved(job.Seq)
@@ -174,7 +204,8 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 }
 
 // moveLetter stores the job that a letter becomes, sets its sequence, and removes the letter.
-func (q *Queue) moveLetter(s *step, letter, job *record.Message, from steps.Origin) *jsapi.Error {
+func (q *Queue) moveLetter(s *step, letter, job *record.Message, how options) *jsapi.Error {
+	from := steps.Origin{Seq: headerNumber(letter.Header, jsapi.HdrDeadSequence), Restart: how.restart}
 	if err := checkRoom(s.to, letter, job.Header); err != nil {
 		return err
 	}
@@ -183,6 +214,9 @@ func (q *Queue) moveLetter(s *step, letter, job *record.Message, from steps.Orig
 	}
 	job.Seq = s.to.Plan().State().LastSeq
 	q.jobs.Redriven(from.Seq, job)
+	if hasJournal(letter) {
+		q.restoreJournal(s, letter.Seq, job.Seq, how)
+	}
 	q.restore(job.Seq, s.from.Plan(), letter, from)
 	s.from.Plan().Remove(letter.Seq)
 	return nil

@@ -39,11 +39,19 @@ func (x savedIndex) Removed(m *record.Message) {
 	if hasSaved(m) {
 		savedOf(x.letters, m.Seq).Put(nil)
 	}
+	if hasJournal(m) {
+		stores := storesOf(x.letters)
+		stores.Journals.Drop(m.Seq)
+		stores.Failures.End(m.Seq, func(uint64) bool { return false })
+	}
 }
 
 // Purged implements plan.Indexer.
 func (x savedIndex) Purged() {
 	x.letters.JobRows(0).DeleteRange([]byte{kindSaved}, []byte{kindSaved + 1})
+	stores := storesOf(x.letters)
+	stores.Journals.Purge()
+	stores.Failures.Purge()
 }
 
 // Seal implements plan.Indexer.

@@ -3,7 +3,6 @@ package deadletter
 import (
 	"fmt"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -61,11 +60,11 @@ func (q *Queue) Remove(l *Letter) *jsapi.Error {
 // has no room for it now.
 func (q *Queue) RedriveOne(p *plan.Planner, out *publish.Appender, l *Letter) (*record.Message, *jsapi.Error) {
 	from, _ := q.target()
-	job, cause := q.jobOf(l.Message, l.Job)
+	job, cause := q.jobOf(l.Message, l.Job, options{})
 	if cause != skipNone || from.Config().DenyDelete || q.st.Config().Sealed {
 		return nil, nil
 	}
-	return job, q.moveLetter(newStep(p, from, q.st, out), l.Message, job, steps.Origin{Seq: l.Job})
+	return job, q.moveLetter(newStep(p, from, q.st, out), l.Message, job, options{})
 }
 
 // DependsOn returns the envelope that the results of these methods depend on.

@@ -20,6 +20,8 @@ const (
 	skipDuplicate
 	skipForgotten
 	skipCancelled
+	skipHandled
+	skipFailureTask
 	skipCauses
 )
 
@@ -31,12 +33,20 @@ func (c *skipCounts) named() jsapi.RedriveSkips {
 	return jsapi.RedriveSkips{
 		NotAccepted: c[skipNotAccepted], Duplicate: c[skipDuplicate],
 		BatchForgotten: c[skipForgotten], BatchCancelled: c[skipCancelled],
+		Handled: c[skipHandled], FailureTask: c[skipFailureTask],
 	}
 }
 
 // jobOf returns the job that a letter becomes, given enough room, or why it is skipped. was is the sequence of its job.
-func (q *Queue) jobOf(letter *record.Message, was uint64) (*record.Message, skip) {
+func (q *Queue) jobOf(letter *record.Message, was uint64, how options) (*record.Message, skip) {
 	job := &record.Message{Subject: letter.Subject, Header: jobHeader(letter.Header), Payload: letter.Payload}
+	switch {
+	case how.force:
+	case q.jobs.Handled(was, job):
+		return nil, skipHandled
+	case hasFailureJob(letter) && !how.restart:
+		return nil, skipFailureTask
+	}
 	revival := q.jobs.CanRedrive(was, job)
 	if revival == workflow.Forgotten && headerText(letter.Header, jsapi.HdrDeadReason) != jsapi.JobReasonDependency {
 		job.Header = withoutWait(job.Header) // it has run, so its wait was over

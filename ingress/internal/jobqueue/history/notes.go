@@ -111,6 +111,14 @@ func (q *Queue) AddError(seq uint64, reason, text string) {
 	q.putNote(kindErrors, seq, value)
 }
 
+// LastError returns the latest error of a stored job. The reason is empty if it has none.
+func (q *Queue) LastError(seq uint64) (reason, text string) {
+	if all := q.errors(seq); len(all) > 0 {
+		return all[len(all)-1].Reason, all[len(all)-1].Text
+	}
+	return "", ""
+}
+
 // errors returns the errors of a job, oldest first. It ignores the rest of a row that it cannot decode.
 func (q *Queue) errors(seq uint64) (all []jsapi.JobError) {
 	value, _ := q.rows.Get(noteKey(kindErrors, seq))

@@ -27,6 +27,15 @@ func (r Reason) String() string {
 	}[r]
 }
 
+// ParseReason reverses String. It returns ReasonNak for any other text.
+func ParseReason(text string) Reason {
+	r := ReasonDependency
+	for r > ReasonNak && r.String() != text {
+		r--
+	}
+	return r
+}
+
 // DeadJob is a job that waits to be moved to the dead-letter stream. It holds no key, lease or unique name.
 type DeadJob struct {
 	Seq    uint64

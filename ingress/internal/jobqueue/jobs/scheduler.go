@@ -77,6 +77,8 @@ type Env struct {
 	Rand func(n int64) int64
 	// Expired, if set, is called when Tick ends the lease of a stored job. It must not call the Scheduler.
 	Expired func(seq uint64, reason Reason, text string)
+	// Spent, if set, is called for each job that dies in a Tick, and reports whether the other leases must wait for the next.
+	Spent func(seq uint64) bool
 	// Stopped, if set, is called when the lease ends of a job that has left the stream, or is about to. It must not call
 	// the Scheduler.
 	Stopped func(seq uint64)
@@ -122,7 +124,8 @@ type Scheduler struct {
 	expired func(seq uint64, reason Reason, text string) // may be nil
 	stopped func(seq uint64)                             // may be nil
 
-	requeued func(seq uint64) // may be nil
+	requeued func(seq uint64)      // may be nil
+	spent    func(seq uint64) bool // may be nil
 	readJob  func(seq uint64) Job
 
 	lanes    map[laneID]*lane
@@ -160,7 +163,7 @@ func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 		cfg: cfg, rows: rows, store: env.Rows,
 		unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired, stopped: env.Stopped,
 		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
-		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job, supporters: supporters{pulls: env.WorkflowPulls},
+		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job, spent: env.Spent, supporters: supporters{pulls: env.WorkflowPulls},
 	}
 	s.sweep.at = Never
 	s.roster = roster{pulls: env.Pulls, holders: map[uint64]*holder{}, window: int64(min(cfg.AckWait, maxWindow))}
@@ -395,6 +398,9 @@ func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
 		}
 		if reason := l.expiry(s.cfg.AckWait); s.expire(l, reason) {
 			died = append(died, DeadJob{Seq: l.seq, Reason: reason, Deliveries: l.deliveries})
+			if s.spent != nil && s.spent(l.seq) {
+				break
+			}
 		}
 	}
 	s.countDue()

@@ -18,9 +18,8 @@ func (s *Scheduler) CountWaiting() uint64 {
 	return s.bucketSize(pos{at: Waiting})
 }
 
-// Abandon makes a job that was never delivered dead, because of a dependency. It returns false if the job is running, dead
-// or not indexed.
-func (s *Scheduler) Abandon(job *Job, detail string, now int64) bool {
+// Abandon makes a job dead without a delivery. It returns false if the job is running, dead or not indexed.
+func (s *Scheduler) Abandon(job *Job, reason Reason, detail string, now int64) bool {
 	_, where := s.locate(job)
 	if where == inBacklog || where == inLease || where == inDeadList {
 		return false
@@ -28,6 +27,6 @@ func (s *Scheduler) Abandon(job *Job, detail string, now int64) bool {
 	s.Remove(job, now)
 	e := newEntry(job)
 	e.key = Name{} // Remove has released it
-	s.kill(e, ReasonDependency, detail)
+	s.kill(e, reason, detail)
 	return true
 }

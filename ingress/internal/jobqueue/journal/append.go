@@ -28,6 +28,11 @@ type Append struct {
 		Seq   uint64 `json:"seq"`
 	} `json:"take"`
 	Discard []string `json:"discard"`
+	// Acted are the batches on whose failures the workflow acts, with the number that it has seen.
+	Acted []struct {
+		Batch  string `json:"batch"`
+		Failed uint64 `json:"failed"`
+	} `json:"acted"`
 
 	// Entries each end with a line feed.
 	Entries []byte `json:"-"`

@@ -102,8 +102,8 @@ func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo, envelope uint64) {
 
 // Page sets the lines of an info to those from an index on that fit room bytes of JSON. They come from the job's journal
 // while that exists, and otherwise from the info, which is then a record.
-func (s *Store) Page(info *jsapi.JobInfo, from, room int) {
-	h := s.head(info.Seq)
+func (s *Store) Page(seq uint64, info *jsapi.JobInfo, from, room int) {
+	h := s.head(seq)
 	if h.entries == 0 {
 		if info.Journal != nil {
 			j := *info.Journal

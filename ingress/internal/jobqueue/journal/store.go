@@ -140,6 +140,9 @@ func (s *Store) blob(kind byte, seq uint64) steps.Blob {
 // Bytes returns the size of all state, including that of jobs which have ended. It reads no rows.
 func (s *Store) Bytes() uint64 { return s.bytes }
 
+// Empty reports whether no job has any state. It reads no rows.
+func (s *Store) Empty() bool { return s.count == 0 }
+
 // Has reports whether a job has any state.
 func (s *Store) Has(seq uint64) bool { return s.head(seq).stored }
 

@@ -73,6 +73,14 @@ func (s *Store) Save(seq uint64, checkpoint []byte) {
 	}
 }
 
+// Checkpoint returns the checkpoint of a stored job, or nil.
+func (s *Store) Checkpoint(seq uint64) []byte {
+	if h, _ := s.head(seq); h.checkpoint == 0 {
+		return nil
+	}
+	return s.blob(kindCheckpoint, seq).Get()
+}
+
 // Deliver returns a job as it is delivered: m itself, or a copy with the header of its checkpoint.
 func (s *Store) Deliver(m *record.Message) *record.Message {
 	if h, _ := s.head(m.Seq); h.checkpoint == 0 {

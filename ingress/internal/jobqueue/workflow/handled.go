@@ -1,6 +1,9 @@
 package workflow
 
-import "github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
 
 // A batch is handled once its parent has acted on its failures, or has a failure job. A member that ran after that would
 // contradict the parent, so redrives skip the dead ones and their descendants. This needs feature level 12.
@@ -8,7 +11,19 @@ import "github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 // CanAct reports whether a batch still has the outcome that its parent has seen: no member was redriven or skipped since.
 func (s *Set) CanAct(name jobs.Name, failed uint64) bool {
 	b, ok := s.batch(name)
-	return !ok || b.flags&flagHandled != 0 || b.pending == 0 && b.failed == failed
+	if !ok || b.flags&flagHandled != 0 {
+		return true
+	}
+	if b.pending > 0 || b.failed == failed {
+		return b.pending == 0
+	}
+	var positions uint64 // a member that stands in for duplicates has several
+	for result := range s.Results(name, 0) {
+		if result.State != jsapi.JobDone {
+			positions++
+		}
+	}
+	return positions == failed
 }
 
 // MarkHandled marks a batch, and has Step mark the batches of its members' children.
@@ -31,9 +46,9 @@ func (s *Set) MarkChildrenHandled(seq uint64) (batches int) {
 	return batches
 }
 
-// Handled reports whether the job seq was published into a batch that is now handled.
+// Handled reports whether the job seq is a member of a handled batch.
 func (s *Set) Handled(seq uint64, links jobs.Links) bool {
-	for _, named := range links.Batches {
+	for _, named := range s.memberships(seq, links) {
 		if b, _ := s.batch(named.Name); b.flags&flagHandled != 0 && s.linked(b.id, Member, seq) {
 			return true
 		}

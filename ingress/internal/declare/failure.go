@@ -1,0 +1,24 @@
+package declare
+
+import "github.com/holdfast-mq/holdfast/ingress/jsapi"
+
+// FailureTask is the task that runs after a job has died, was cancelled or has expired.
+type FailureTask struct {
+	Task    string            `json:"task"`
+	Headers map[string]string `json:"headers,omitempty"`
+}
+
+// FailureTasks maps tasks to their failure tasks. In a Request, nil removes one.
+type FailureTasks map[string]*FailureTask
+
+// Request is the body of JOB.DECLARE.
+type Request struct {
+	jsapi.DeclareRequest
+	FailureTasks FailureTasks `json:"failure_tasks"`
+}
+
+// Response answers JOB.DECLARE.
+type Response struct {
+	jsapi.DeclareResponse
+	FailureTasks FailureTasks `json:"failure_tasks,omitempty"`
+}

@@ -1,0 +1,60 @@
+package deadletter
+
+import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/failure"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// hdrJournal marks a letter that has rows in the Stores of the dead-letter stream.
+	hdrJournal = jsapi.HdrDeadPrefix + "Journal"
+	// hdrFailure has the sequence of the job's failure job.
+	hdrFailure = jsapi.HdrDeadPrefix + "Failure"
+)
+
+// Stores hold the journals, mailboxes and failure records of one stream. A letter has a copy of its job's, because it
+// outlasts a purge or the deletion of its queue.
+type Stores struct {
+	Journals *journal.Store
+	Failures *failure.Store
+}
+
+// storesOf returns the Stores of a dead-letter stream. They are valid until a letter is removed.
+func storesOf(letters *plan.Stream) Stores {
+	journals := journal.Load(letters.JobRows(0))
+	return Stores{journals, failure.Load(letters.JobRows(0), journals)}
+}
+
+func hasJournal(letter *record.Message) bool { return headerText(letter.Header, hdrJournal) != "" }
+
+func hasFailureJob(letter *record.Message) bool { return headerNumber(letter.Header, hdrFailure) != 0 }
+
+// copyJournal gives a letter the state of the job seq, and returns its size.
+func (q *Queue) copyJournal(seq uint64, letters *plan.Stream, letter uint64) uint64 {
+	to := storesOf(letters)
+	return q.stores.Journals.CopyTo(to.Journals, seq, letter) + q.stores.Failures.CopyTo(to.Failures, seq, letter)
+}
+
+// restoreJournal reverses copyJournal for the job seq, which a redrive has just stored.
+func (q *Queue) restoreJournal(s *step, letter, seq uint64, how options) {
+	from, journals := storesOf(s.from.Plan()), q.stores.Journals
+	if s.bytes += from.Failures.CopyTo(q.stores.Failures, letter, seq); how.restart {
+		return
+	}
+	if s.bytes += from.Journals.CopyTo(journals, letter, seq); journals.Entries(seq) == 0 {
+		return
+	}
+	journals.Note(seq, journal.Note{Kind: "redrive"}, s.p.Now())
+	for _, name := range how.forget {
+		journals.Note(seq, journal.Note{Kind: "forget", Name: name}, s.p.Now())
+	}
+}
+
+// Journals returns the Store that has the journal of a letter from Get under the letter's sequence.
+func (q *Queue) Journals() *journal.Store {
+	from, _ := q.target()
+	return journal.Load(from.Plan().JobRows(0))
+}

@@ -1,0 +1,153 @@
+package failure
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// hdrWanted asks for a failure job although no worker may have declared its task yet.
+	hdrWanted = "X-Holdfast-Failure-Task"
+	// hdrOf marks a stored failure job, so that other jobs need no lookup. It proves nothing.
+	hdrOf = "X-Holdfast-Failure-Of"
+	// maxDeclared bounds the declarations of a queue as JSON, which each reply to a JOB.DECLARE has.
+	maxDeclared = 256 << 10
+)
+
+// Tasks holds the failure tasks that the workers of a queue have declared.
+type Tasks struct {
+	blob     steps.Blob
+	config   func() *jsapi.StreamConfig
+	declared declare.FailureTasks
+}
+
+// LoadTasks returns the Tasks in a queue's rows. config returns the queue's planned configuration.
+func LoadTasks(rows jobs.Rows, config func() *jsapi.StreamConfig) *Tasks {
+	t := &Tasks{blob: steps.Blob{Rows: rows, Key: []byte{kindTasks}}, config: config}
+	t.Reload()
+	return t
+}
+
+// Reload discards what is in memory.
+func (t *Tasks) Reload() {
+	t.declared = declare.FailureTasks{}
+	_ = json.Unmarshal(t.blob.Get(), &t.declared) // it is empty if there are none
+}
+
+// Declare applies all changes or none. It returns the declarations, which later calls do not modify.
+func (t *Tasks) Declare(changes declare.FailureTasks) (declare.FailureTasks, error) {
+	if len(changes) == 0 {
+		return t.declared, nil
+	}
+	next := maps.Clone(t.declared)
+	for task, onFailure := range changes {
+		if onFailure == nil {
+			delete(next, task)
+			continue
+		}
+		if err := t.check(task, onFailure); err != nil {
+			return nil, fmt.Errorf("invalid failure task for %.64q: %w", task, err)
+		}
+		next[task] = onFailure
+	}
+	var value []byte
+	if len(next) > 0 {
+		value, _ = json.Marshal(next) // strings always encode
+	}
+	if len(value) > maxDeclared {
+		return nil, fmt.Errorf("the failure tasks of a queue may take %d bytes: remove unused ones with null", maxDeclared)
+	}
+	t.blob.Put(value)
+	t.declared = next
+	return next, nil
+}
+
+func (t *Tasks) check(task string, onFailure *declare.FailureTask) error {
+	cfg := t.config()
+	if cfg.History() == "" {
+		return fmt.Errorf("it needs a queue with history: set the queue's metadata %s", jsapi.MetaHistory)
+	}
+	for _, name := range []string{task, onFailure.Task} {
+		if err := declare.CheckTask(name); err != nil {
+			return errors.New(err.Description)
+		}
+		if _, err := declare.FilterOf(cfg, name); err != nil {
+			return errors.New(err.Description)
+		}
+	}
+	accepted := []string{jsapi.HdrJobMaxAttempts, jsapi.HdrJobBackoff, jsapi.HdrJobTimeout, jsapi.HdrJobPriority}
+	for name, value := range onFailure.Headers {
+		if !slices.Contains(accepted, name) || strings.ContainsFunc(value, unicode.IsControl) {
+			return fmt.Errorf("header %.64q is not accepted: use %s, each on one line", name, strings.Join(accepted, ", "))
+		}
+	}
+	rules := jobs.Rules{History: true, MaxPriority: cfg.JobQueue().MaxPriority}
+	if _, err := rules.Check("", jsapi.EndHeader(beginHeader(onFailure.Headers)), 0); err != nil {
+		return errors.New(err.Description)
+	}
+	return nil
+}
+
+func beginHeader(headers map[string]string) []byte {
+	block := jsapi.BeginHeader(nil, nil)
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		block = jsapi.AppendHeader(block, name, headers[name])
+	}
+	return block
+}
+
+// Compose returns the task of a job, and the subject and headers of its failure job, which is nil if it gets none.
+func (t *Tasks) Compose(m *record.Message) (task string, job *record.Message) {
+	wanted := string(jobs.HeaderValue(m.Header, hdrWanted)) == "true"
+	if len(t.declared) == 0 && !wanted {
+		return "", nil
+	}
+	cfg := t.config()
+	tokens, tenant := strings.Split(m.Subject, "."), ""
+	at := cfg.JobQueue().TenantToken - 1
+	if at >= 0 && at < len(tokens) {
+		tenant = tokens[at]
+		tokens = slices.Delete(tokens, at, at+1)
+	}
+	prefix := strings.ToLower(cfg.Name) + "."
+	task, isTask := strings.CutPrefix(strings.Join(tokens, "."), prefix)
+	onFailure := t.declared[task]
+	if !isTask || onFailure == nil && !wanted {
+		return "", nil
+	}
+	if onFailure == nil { // the task's worker knows which handler to run
+		onFailure = &declare.FailureTask{Task: task}
+	}
+	if tokens = strings.Split(prefix+onFailure.Task, "."); tenant != "" {
+		tokens = slices.Insert(tokens, at, tenant)
+	}
+	return task, &record.Message{Subject: strings.Join(tokens, "."), Header: headerOf(m, onFailure.Headers)}
+}
+
+// headerOf returns the header block of the failure job of m. Besides the declared headers, it has m's tenant, priority and
+// application headers, such as the trace context.
+func headerOf(m *record.Message, declared map[string]string) []byte {
+	block := jsapi.AppendHeader(beginHeader(declared), hdrOf, strconv.FormatUint(m.Seq, 10))
+	_, lines, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(m)), []byte("\n"))
+	for line := range bytes.Lines(lines) {
+		has := func(prefix string) bool { return bytes.EqualFold(line[:min(len(line), len(prefix))], []byte(prefix)) }
+		inherited := has(jsapi.HdrJobTenant+":") || has(jsapi.HdrJobPriority+":") && declared[jsapi.HdrJobPriority] == ""
+		if inherited || !has("Holdfast-") && !has("X-Holdfast-") && !has("Nats-") {
+			block = append(block, line...)
+		}
+	}
+	return jsapi.EndHeader(block)
+}

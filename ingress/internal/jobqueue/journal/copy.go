@@ -1,0 +1,33 @@
+package journal
+
+import (
+	"bytes"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
+)
+
+// CopyTo gives the journal and the mailbox of a job to the job next, which has no state, in the Store of another stream. It
+// returns their size.
+func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
+	from := s.head(seq)
+	if from.journal == 0 && from.mailbox == 0 {
+		return 0
+	}
+	h := head{flags: from.flags & flagSplit, entries: from.entries, bytes: from.bytes, mailBytes: from.mailBytes}
+	h.journal, h.mailbox = s.copyRows(to, kindLine, from.journal), s.copyRows(to, mailbox.Kind, from.mailbox)
+	to.putHead(next, &h)
+	return h.size()
+}
+
+// copyRows copies the journal or the mailbox with a number, and returns the number of the copy. Both are 0 for none.
+func (s *Store) copyRows(to *Store, kind byte, number uint64) (copied uint64) {
+	if number == 0 {
+		return 0
+	}
+	to.assignNumber(&copied)
+	prefix, end := key(kind, copied), key(kind, number+1)
+	for at := key(kind, number); bytes.Compare(at, end) < 0; {
+		at = s.rows.Scan(at, end, scanRows, func(k, value []byte) { to.rows.Put(append(prefix, k[len(prefix):]...), value) })
+	}
+	return copied
+}
