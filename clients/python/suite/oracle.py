@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import itertools
 import json
 import logging
 import math
@@ -11,7 +12,7 @@ import random
 import selectors
 import sys
 import threading
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from typing import Any
@@ -62,10 +63,10 @@ def give_turn(wake_thread: Callable[[], object]) -> None:
 
 
 def block_on(future: Future[Any]) -> Any:
-    turn = threading.Event()
-    future.add_done_callback(lambda _: loop.call_soon(give_turn, turn.set))
+    (turn := threading.Lock()).acquire()
+    future.add_done_callback(lambda _: loop.call_soon(give_turn, turn.release))
     loops_turn.put(None)
-    turn.wait()
+    turn.acquire()
     return future.result()
 
 
@@ -87,11 +88,14 @@ class Inbox:
     """The library's SimpleQueue, for threads that take turns."""
 
     def __init__(self) -> None:
-        self._items: asyncio.Queue[Any] = asyncio.Queue()
-        self.put = self._items.put_nowait
+        self._slots: defaultdict[int, Future[Any]] = defaultdict(Future)
+        self._puts, self._gets = itertools.count(), itertools.count()
+
+    def put(self, item: object) -> None:
+        self._slots[next(self._puts)].set_result(item)
 
     def get(self) -> Any:
-        return _io.call(self._items.get())
+        return block_on(self._slots[next(self._gets)])
 
 
 def complete(work: Coroutine[Any, Any, str]) -> str:
@@ -294,6 +298,7 @@ class Case:
 
 if __name__ == "__main__":
     logging.disable()
+    patch("traceback.format_exception", lambda _: []).start()  # which would take a sixth of the time
     _io._current = loop, clock
     patch("holdfast_mq._io.call", lambda work: block_on(_io.submit(work))).start()
     patch("holdfast_mq._workflow_run.SimpleQueue", Inbox).start()

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing_extensions import assert_type
 
 from holdfast_mq import Handle, Holdfast, HoldfastError, Job
+from holdfast_mq.errors import JobFailedError
 
 queue = Holdfast().queue("Q")
 
@@ -24,7 +25,7 @@ def with_job(job: Job, order: Order) -> Order:
     return order
 
 
-@queue.task("coroutine")
+@queue.workflow("coroutine")
 async def coroutine(text: str) -> int:
     return 1
 
@@ -70,6 +71,9 @@ async def steps(job: Job) -> None:
     assert_type(await job.astep("a", charge, 1), Order)
     assert_type(job.wait_for("a", "1h", type=Order), Order | None)
     assert_type(job.map("a", map(coroutine.call, ["x"])), list[int])
+    assert_type(job.map("a", [coroutine.call("x")], settled=True), list[int | JobFailedError])
+    assert_type(await job.retrying(attempts=3).astep("a", acharge, 1), Order)
+    assert_type(job.receive("a", "orders", type=Order), Order | None)
     assert_type(job.results(with_job), list[Order])
 
     job.step("a", charge, "1")  # type: ignore[arg-type]

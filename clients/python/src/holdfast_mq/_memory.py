@@ -148,7 +148,7 @@ class Memory(Connection):
         job.state, job.awaited, job.awaited_signal, job.journal.waits = "running", [], "", []
         job.runs += 1
         ack = f"$JS.ACK.queue.workers.{job.failures + 1}.{job.seq}.{job.runs}.0.0"
-        journal = {JOURNAL: str(len(job.journal.lines))} if job.journal.lines else {}
+        journal = {JOURNAL: job.journal.header()} if job.journal.lines else {}
         return Lease((job.subject, ack.encode(), job.headers | journal, job.payload), 0)
 
     def release(self, lease: Lease) -> None:

@@ -13,6 +13,7 @@ from ._journal import dump
 MAX_ENTRY = 256 << 10
 MAX_ENTRIES = 10_000
 MAX_BYTES = 16 << 20
+MAX_INLINE = 16 << 10
 MAX_WAITS = 64
 MAX_UNREAD = 1000
 MAX_MESSAGE = 16 << 10
@@ -51,6 +52,10 @@ class MemoryJournal:
         for name in options.get("discard", ()):
             self.signals.pop(name, None)
         return b""
+
+    def header(self) -> str:
+        lines = b"".join(self.lines)
+        return f"{len(self.lines)} {base64.b64encode(lines).decode()}" if len(lines) <= MAX_INLINE else str(len(self.lines))
 
     def note(self, now: int, **head: object) -> None:
         """Append an entry of the server's own."""
