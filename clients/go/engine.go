@@ -121,7 +121,8 @@ func (e *engine) halt(cause error) error {
 
 // runHandler calls the handler, and returns the error with which the run ends.
 func (e *engine) runHandler(handler func() error) error {
-	defer context.AfterFunc(e.ctx, e.broadcast)()
+	unwatch := context.AfterFunc(e.ctx, e.broadcast)
+	defer unwatch()
 	go e.writeLoop()
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -359,7 +360,8 @@ func (c *durableCall) interrupt(cause error) error {
 // awaitEvent blocks until the call has an event, and the outcome is saved if the event is one. If the wait is new, begun
 // is its queued entry.
 func (c *durableCall) awaitEvent(w *openWait, begun *pendingEntry) error {
-	defer context.AfterFunc(c.callCtx, c.broadcast)()
+	unwatch := context.AfterFunc(c.callCtx, c.broadcast)
+	defer unwatch()
 	w.Name, w.kind, w.begun = c.name, c.kind, begun
 	c.waits, c.lastCall, c.nextPoll = append(c.waits, w), time.Now(), time.Time{}
 	c.changed.Broadcast()

@@ -218,7 +218,8 @@ func (r *oracleRun) evaluate(ctx context.Context, n *oracleNode, seen, suffix st
 		branches.Wait()
 		seen, err = "("+strings.Join(all, ",")+")", cmp.Or(errs...)
 	default:
-		name, text := n.Name+suffix, ""
+		var text string
+		name := n.Name + suffix
 		r.record("call", traceFields{"name": name, "seen": seen})
 		if text, err = r.callDurably(ctx, n, name); err == nil || isOracleFailure(err) {
 			text = cmp.Or(text, "timeout")

@@ -32,7 +32,7 @@ const (
 )
 
 // processID tells the server which jobs of different queues a crash ends together.
-var processID = rand.Uint64N(1 << 53)
+var processID = rand.Uint64N(1 << 53) //nolint:gochecknoglobals,gosec // one for all clients, and no secret
 
 // A pull is an open request for jobs.
 type pull struct {

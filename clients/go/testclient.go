@@ -168,6 +168,8 @@ func (m *memory) newJob(r *Request) *memoryJob {
 	}
 	if priority, err := strconv.Atoi(r.Header(hdrPriority)); err == nil {
 		job.Priority = Priority(priority)
+	} else if parent, _ := strconv.Atoi(r.Header(hdrParent)); parent > 0 && len(m.jobs[parent-1].lines) > 0 {
+		job.Priority = m.jobs[parent-1].Priority
 	}
 	job.MaxAttempts, _ = strconv.Atoi(r.Header(hdrMaxAttempts))
 	if job.Due, _ = time.Parse(time.RFC3339, r.Header(hdrDeliverAt)); r.Header(hdrDelay) != "" {

@@ -127,7 +127,14 @@ func (m *memory) enqueueFailureTask(failed *memoryJob) {
 	request.Args, request.headers = failed.Data, append(slices.Clone(request.headers), header{hdrTenant, failed.Tenant},
 		header{hdrFailure, base64.StdEncoding.EncodeToString([]byte(toJSON(failure)))})
 	job := m.newJob(&request)
-	job.failed = failed
+	if job.failed = failed; request.Header(hdrPriority) == "" {
+		job.Priority = failed.Priority
+	}
+	for _, h := range failed.headers {
+		if !strings.Contains(h.name, "Holdfast-") && !strings.HasPrefix(h.name, "Nats-") {
+			job.headers = append(job.headers, h)
+		}
+	}
 	m.jobs, m.open = append(m.jobs, job), append(m.open, job)
 }
 

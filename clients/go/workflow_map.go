@@ -101,10 +101,7 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 	if entry.Batch == "" {
 		entry.Name, entry.Batch, entry.Count = c.name, rand.Text(), len(m.items)
 	}
-	inherit := optionFunc(func(child *Request) {
-		if priority := m.job.Header(hdrPriority); priority != "" && child.Header(hdrPriority) == "" {
-			child.SetHeader(hdrPriority, priority)
-		}
+	checkKey := optionFunc(func(child *Request) {
 		if m.job.Key != "" && child.Header(hdrKey) == m.job.Key {
 			child.err = invalidf("a child with its parent's key %q could never run; give it another key", m.job.Key)
 		}
@@ -115,7 +112,7 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 		return permanentf("step %q: children cannot share an ID or a unique name; remove that option", c.name)
 	}
 	step := savedStep{Name: c.name, Batch: entry.Batch, Count: entry.Count}
-	children, err := m.task.prepareChildren(m.job, step, m.items, append(slices.Clone(m.options), inherit))
+	children, err := m.task.prepareChildren(m.job, step, m.items, append(slices.Clone(m.options), checkKey))
 	if err == nil && c.saved().State == "" {
 		err = c.saveEntry(entry)
 	}
@@ -123,7 +120,8 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 		// The call's context has the trace, but only the end of the run may leave the map half started.
 		ctx, cancel := context.WithCancel(context.WithoutCancel(c.callCtx))
 		defer cancel()
-		defer context.AfterFunc(c.ctx, cancel)()
+		unwatch := context.AfterFunc(c.ctx, cancel)
+		defer unwatch()
 		c.unlocked(func() { err = m.job.enqueueChildren(ctx, c.name, children) })
 	}
 	return err

@@ -2,6 +2,7 @@ package holdfast
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -409,7 +410,7 @@ func TestInvalidSignalCanBeCorrected(t *testing.T) {
 			return value, errors.Join(err, Sleep(ctx, job, "nap", time.Hour))
 		})
 		for _, value := range []string{"yes", `"yes"`, "[1,\n\t2]\n"} {
-			equal(t, f.Ref.call(t.Context(), "SIGNAL", apiRequest{Name: "ok", Value: []byte(value)}, nil), nil)
+			equal(t, f.call(t.Context(), "SIGNAL", apiRequest{Name: "ok", Value: []byte(value)}, nil), nil)
 			f.advance(0)
 		}
 		equal(t, must(f.SendSignal(t.Context(), "ok", nil)), true)
@@ -579,6 +580,24 @@ func TestInvalidFailureTasks(t *testing.T) {
 	}
 	_, err := numberTask.Enqueue(t.Context(), c.Client, 1, OnFailure(undoTask))
 	wantError(t, err, ErrInvalid, "not of a single job")
+}
+
+func TestHandlerOfAFailureJobOrAJournal(t *testing.T) {
+	handlers := must(indexHandlers([]Handler{flowTask.Handle(nil), undoTask.Handle(nil), numberTask.Handle(nil)}))["Q"]
+	failureOf := func(task string) string {
+		return hdrFailure + ": " + base64.StdEncoding.EncodeToString([]byte(`{"task":"`+task+`"}`))
+	}
+	for _, c := range []struct{ task, header, want string }{
+		{"undo", failureOf("flow"), "undo"},
+		{"flow", failureOf("flow"), "undo"},
+		{"number", failureOf("number"), ""},
+		{"flow", hdrJournal + ": 1", "flow"},
+		{"number", hdrJournal + ": 1", ""},
+	} {
+		equal(t, (&Job{Task: c.task, headers: c.header}).findHandler(handlers), handlers[c.want])
+	}
+	declared := map[string]failureTask{"flow": {Task: "undo"}, "number": {Task: "undo"}, "other": {Task: "undo"}}
+	equal(t, toJSON(changedFailureTasks(handlers, declared)), `{"number":null}`)
 }
 
 func TestWorkflowNeedsANewServer(t *testing.T) {

@@ -45,7 +45,9 @@ func pay(amount int) (any, error) { return call("paying", amount) }
 
 func charge(key string) (any, error) { return call("charging", key) }
 
-func askModel(question string) iter.Seq[string] { return strings.SplitAfterSeq("you said "+question, " ") }
+func askModel(question string) iter.Seq[string] {
+	return strings.SplitAfterSeq("you said "+question, " ")
+}
 
 const day = 24 * time.Hour
 
