@@ -18,6 +18,8 @@ const MAX_RUNS = 10_000;
 const MAX_RESULT = 64 << 10;
 const MAX_CHECKPOINT = 256 << 10;
 const MAX_WAITS = 64;
+/** The headers that a failure job does not take from the failed job. */
+const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Priority$)/;
 
 interface FakeJob {
   seq: number;
@@ -220,7 +222,8 @@ export class FakeServer implements Transport, Leases {
     for (let i = 0; i < fields.length; i += 2) {
       const headers = wire.decodeHeaders(fields[i]!);
       if (queue.tenantToken) headers["Holdfast-Tenant"] = tokens[queue.tenantToken - 1]!;
-      const inherited = this.#parent(headers)?.headers["Holdfast-Priority"];
+      const parent = this.#parent(headers);
+      const inherited = parent?.journal.lines[0] && parent.headers["Holdfast-Priority"];
       if (inherited) headers["Holdfast-Priority"] ??= inherited;
       receipts.push(this.#store(this.#create(queue, subject, headers, fields[i + 1]!)));
     }
@@ -339,12 +342,12 @@ export class FakeServer implements Transport, Leases {
 
   #enqueueFailureTask(failed: FakeJob): void {
     const { queue, task, seq, end, errors } = failed;
-    const { "Holdfast-Id": id, "Holdfast-Tenant": tenant } = failed.headers;
+    const id = failed.headers["Holdfast-Id"];
     const onFailure = queue.tasks.get(task)?.onFailure?.asFailureTask();
     if (!onFailure) return;
-    const { headers } = onFailure;
+    const kept = Object.entries(failed.headers).filter(([name]) => !NOT_INHERITED.test(name));
+    const headers = { ...Object.fromEntries(kept), ...onFailure.headers };
     headers["Holdfast-Failure"] = wire.toBase64(JSON.stringify({ task, seq, id, error: errors.at(-1), ...end }));
-    if (tenant) headers["Holdfast-Tenant"] = tenant;
     this.#store({ ...this.#create(queue, queue.subject(onFailure.task, { ...headers }), headers, failed.payload), failed });
   }
 
