@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from ._client import Queue
     from ._task import Call
 
+BAD_REQUEST = 10003
 KEY = "Holdfast-Key"
 PRIORITY = "Holdfast-Priority"
 
@@ -51,13 +52,13 @@ class Children:
     def _translating_errors(self) -> Iterator[None]:
         try:
             yield
-        except InvalidError as error:
-            raise PermanentError(f"a child job is not valid: {error}") from None
         except HoldfastError as error:
-            if "lease lost" not in str(error):
-                raise
-            _io.call(self._stop())
-            raise Interrupted(Cause.LOST.value) from None
+            if "lease lost" in str(error):
+                _io.call(self._stop())
+                raise Interrupted(Cause.LOST.value) from None
+            if isinstance(error, InvalidError) or (self._of_workflow and getattr(error, "code", 0) == BAD_REQUEST):
+                raise PermanentError(f"a child job is not valid: {error}") from None
+            raise
 
     async def _stop(self) -> None:
         self._lease.stop(Cause.LOST)

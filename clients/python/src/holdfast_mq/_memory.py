@@ -241,7 +241,8 @@ class Memory(Connection):
         if task and (declared := declare_failure_task(task)):
             failed = {"task": task.name, "seq": job.seq, "id": job.headers.get("Holdfast-Id")}
             failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:])}
-            headers = {name: value for name, value in job.headers.items() if name == "Holdfast-Tenant"}
+            kept = ("Holdfast-Tenant", "Holdfast-Priority")
+            headers = {k: v for k, v in job.headers.items() if k in kept or not k.startswith(("Holdfast-", "Nats-"))}
             headers |= declared.get("headers", {}) | {FAILURE: base64.b64encode(dump(failed)).decode()}
             self._store(f"{task.queue.name.lower()}.{declared['task']}", headers, job.payload)[0].failure_of = job
 
