@@ -347,6 +347,7 @@ func (e *Engine) Rebuilt() {
 	e.jobQueues.Rebuilt()
 	for _, st := range e.streams {
 		st.consumers.Unhush()
+		st.saved.Reload()
 		if st.loaded {
 			st.reportSize(st.Plan())
 			history.Rebuilt(st.Plan())

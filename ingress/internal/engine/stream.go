@@ -10,8 +10,10 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/saved"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
+	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 	"github.com/holdfast-mq/holdfast/ingress/internal/source"
 	"github.com/holdfast-mq/holdfast/ingress/internal/staging"
@@ -66,6 +68,7 @@ type stream struct {
 	tasks      *maintenance.Tasks
 	sources    *source.Set     // nil until the loaded stream has a mirror or sources
 	queue      *jobqueue.Queue // nil unless it is a job queue whose description is loaded
+	saved      *saved.Counter  // likewise, but also for a dead-letter stream
 	publishErr *jsapi.Error    // the reply to every publish, if the stream accepts none
 	purges     api.Slots       // the purges that are under way
 	parts      *importParts    // see usePart
@@ -100,6 +103,10 @@ func (st *stream) useDescription(d *plan.StreamDescription) {
 		} else if d.Config.DeadLetterFor() != "" {
 			deadletter.Index(s)
 		}
+		if st.saved == nil && quota.HasSaved(d.Config) {
+			st.saved = saved.Count(&st.Stream)
+			st.queue.UseCounter(st.saved)
+		}
 	}
 }
 
@@ -131,9 +138,9 @@ func (st *stream) reportSize(s *plan.Stream) {
 	switch {
 	case !m.On():
 	case st.Gone || s == nil:
-		m.Set(0)
+		m.SetSaved(0, 0)
 	default:
-		m.Set(s.State().Bytes)
+		m.SetSaved(s.State().Bytes, st.saved.Bytes())
 	}
 }
 

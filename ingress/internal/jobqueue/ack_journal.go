@@ -58,6 +58,9 @@ func (o *ackOp) applyJournal(now int64) jobs.Result {
 	if o.rejection = a.checkRest(); o.rejection == "" && appends {
 		o.rejection = a.checkAppend(o.journal.Append)
 	}
+	if o.rejection == "" && !a.gone {
+		o.rejection = a.checkQuota(a.growth())
+	}
 	if o.rejection != "" {
 		return jobs.Result{Outcome: jobs.Retrying}
 	}

@@ -40,7 +40,13 @@ func (o *ackOp) applySteps(now int64) jobs.Result {
 		o.cancelled = o.ack.Kind == jsapi.AckProgress || o.snooze || o.wait != nil
 		return result
 	}
-	if o.rejection = o.steps.CheckDelivery(q.journals.WithArguments(m), q.out.MaxPayload()); o.rejection != "" {
+	o.rejection = o.steps.CheckDelivery(q.journals.WithArguments(m), q.out.MaxPayload())
+	if o.rejection == "" && o.journal == nil {
+		o.rejection = o.checkQuota(0)
+		// The libraries of release 0.4.0 would kill the job for this answer. Without one, they repeat the reply.
+		o.silent = o.rejection != "" && o.entry != nil
+	}
+	if o.rejection != "" {
 		return jobs.Result{Outcome: jobs.Retrying}
 	}
 	if name := o.steps.Signal; name != "" {

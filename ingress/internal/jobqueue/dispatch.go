@@ -93,8 +93,8 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	return a, false
 }
 
-// next returns the next delivery and its job. It parks the jobs whose keys another consumer holds, and passes on those
-// that a service has claimed.
+// next returns the next delivery and its job. It parks the jobs whose keys another consumer holds, passes on those that
+// a service has claimed, and reserves those that no free worker supports.
 func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
 	for range jobs.MaxStep {
 		d, status := j.sched.Peek(now)
@@ -104,16 +104,26 @@ func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Stat
 		m := j.message(d.Seq)
 		if m == nil {
 			j.fail(fmt.Errorf("%w: job %d is not in the stream", jobs.ErrCorrupt, d.Seq))
+			return d, nil, status
 		}
-		if m == nil || !j.q.sharesKeys() {
+		shared, workflow := j.q.sharesKeys(), j.needsRouting(m)
+		if !shared && !workflow {
 			return d, m, status
 		}
 		job, _ := j.q.rules.Read(m)
-		if claimed := j.hasServices() && j.passOn(m.Subject, &job); !claimed && !j.sched.Park(&job) {
+		moved := shared && (j.hasServices() && j.passOn(m.Subject, &job) || j.sched.Park(&job))
+		if !moved && (!workflow || !j.sched.Reserve(&job)) {
 			return d, m, status
 		}
 	}
 	return jobs.Delivery{}, nil, jobs.Unfinished
+}
+
+// needsRouting reports whether a job needs support for workflows that some waiting pull lacks.
+func (j *jobConsumer) needsRouting(m *record.Message) bool {
+	q := j.q
+	_, others := j.workflowPulls.Count()
+	return others > 0 && (q.journals.Entries(m.Seq) > 0 || q.failures.links.IsFailureJob(m))
 }
 
 // nearby is up to how many sequences after the last delivered one a job counts as next in the stream.

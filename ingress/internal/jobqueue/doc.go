@@ -37,6 +37,7 @@
 //	workflow    batches, their waiters and results, and the children of jobs; no I/O
 //	steps       checkpoints, signals and the earlier sequences of redriven jobs; no I/O
 //	failure     failure tasks, and the jobs that run them; no I/O
+//	saved       the size of all saved state, and who may save more at a full quota
 //	history     records of ended jobs, and the errors and progress of stored ones
 //	stats       outcomes and durations by task, for 24 hours; no I/O
 //	deadletter  dead letters and redrive

@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/saved"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
@@ -29,6 +30,7 @@ type Queue struct {
 	journals    *journal.Store
 	suspensions suspensions
 	history     *history.Queue
+	saved       *saved.Counter
 	deadLetters *deadletter.Queue
 	control     *control.Queue
 	workflows   *workflows

@@ -88,7 +88,9 @@ func (j *jobConsumer) heldBy(job *jobs.Job, now int64) jsapi.JobHold {
 		return jsapi.HeldByPaused
 	}
 	rest := jsapi.HeldByBacklog
-	if j.sched.Info().Running == 0 && j.m.Info(now).NumWaiting == 0 {
+	if j.sched.Reserved(job.Seq) {
+		rest = jsapi.HeldByWorkflowWorker
+	} else if j.sched.Info().Running == 0 && j.m.Info(now).NumWaiting == 0 {
 		rest = jsapi.HeldByNoWorker
 	}
 	return cmp.Or(j.sched.Limited(job, now), rest)

@@ -165,6 +165,7 @@ func (r *stepsTrial) step() {
 
 // check runs the jobs that are due, and compares their deliveries and all infos with the model.
 func (r *stepsTrial) check() {
+	r.savedBytes()
 	delivered := r.Fetch(len(r.model))
 	seqs := r.Seqs(delivered)
 	for _, j := range r.model {

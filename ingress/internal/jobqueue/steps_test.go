@@ -239,9 +239,9 @@ func TestALetterTakesItsCheckpointWithIt(t *testing.T) {
 			n.replyWith(n.WantJobs(seq + 1)[0], "+TERM", "", saving("paid")...)
 		}
 		n.FailOver()
-		n.wantLetterRows(3)
+		n.wantLetterRows(3 + 1) // and their size
 		n.Call("STREAM.MSG.DELETE.D", `{"seq":2}`)
-		n.wantLetterRows(2)
+		n.wantLetterRows(2 + 1)
 		n.Call("STREAM.PURGE.D", "")
 		n.wantLetterRows(0)
 	})

@@ -184,6 +184,7 @@ func (r *journalTrial) step() {
 
 // check runs the jobs that are due, and compares their deliveries and all infos with the model.
 func (r *journalTrial) check() {
+	r.savedBytes()
 	delivered := r.fetchWorkflows()
 	for _, w := range r.workflows {
 		i := slices.Index(r.Seqs(delivered), w.seq)

@@ -66,12 +66,13 @@ func (l *Ledger) planSaved(e *entry, planned, saved uint64) {
 	l.change(e, func() { e.led, e.planned, e.plannedSaved = true, int64(planned), int64(saved) })
 }
 
-// CheckSaved is SetSaved, and returns an error if size more bytes of saved state would exceed a limit and its margin.
-func (m *Meter) CheckSaved(cfg *jsapi.StreamConfig, planned, saved, size uint64) *jsapi.Error {
+// CheckSaved is SetSaved, and returns an error if size more bytes of saved state would exceed a limit and its margin. It
+// then also returns all saved state that counts against that limit, in bytes of one replica.
+func (m *Meter) CheckSaved(cfg *jsapi.StreamConfig, planned, saved, size uint64) (all uint64, err *jsapi.Error) {
 	l, k := m.ledger, kindOf(cfg)
 	limits := l.limits.Load()
 	if limits == nil {
-		return nil
+		return 0, nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,7 +88,8 @@ func (m *Meter) CheckSaved(cfg *jsapi.StreamConfig, planned, saved, size uint64)
 	}
 	limit, more := limits.bytes(m.account, k), chargeOf(int64(size), e.replicas)
 	if err := check(&l.server, more.server, limit.server, k.serverSetting(), jsapi.CodeInsufficientResources); err != nil {
-		return err
+		return uint64(l.server.of[k].saved), err
 	}
-	return check(e.account, more.account, limit.account, k.accountSetting(), jsapi.CodeAccountResourcesExceeded)
+	all = uint64(e.account.of[k].saved / chargeOf(1, e.replicas).account)
+	return all, check(e.account, more.account, limit.account, k.accountSetting(), jsapi.CodeAccountResourcesExceeded)
 }

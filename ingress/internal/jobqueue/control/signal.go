@@ -80,6 +80,9 @@ func (o *signalOp) store(m *record.Message) *jsapi.Error {
 	case q.st.Config().Sealed:
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
+	if err := q.env.Index.Admit(m.Seq, len(req.Name)+len(req.Topic)+len(req.Value)); err != nil {
+		return err
+	}
 	var err error
 	if req.Topic != "" {
 		err = q.env.Index.Send(m, req.Topic, req.MessageID, req.Value)

@@ -28,11 +28,11 @@ type supporters struct {
 	draining *workerProcess // as of the last Peek
 }
 
-func (w supporters) count() (supporting, others int) {
-	if w.pulls == nil {
-		return 0, 0
+func (w supporters) waiting() (supporting int) {
+	if w.pulls != nil {
+		supporting, _ = w.pulls.Count()
 	}
-	return w.pulls.Count()
+	return supporting
 }
 
 // choose chooses the worker of a job by the rules of a roster, and reports whether there is one.
@@ -46,9 +46,6 @@ func (w supporters) choose(r *roster, e *entry, now int64) bool {
 // Reserve follows a Peek whose job needs a worker that supports workflows. It chooses such a worker for Take. If none is
 // free, it moves the job out of the way of the others and returns true. It needs feature level 12.
 func (s *Scheduler) Reserve(job *Job) bool {
-	if _, others := s.supporters.count(); others == 0 {
-		return false
-	}
 	e, ok := s.peeked(job)
 	if !ok || s.supporters.choose(&s.roster, &e, s.clock) {
 		return false
@@ -72,7 +69,7 @@ func (s *Scheduler) Reserved(seq uint64) bool {
 
 // reservedAt returns when the turn of a reserved lane comes, or Never if no waiting pull could serve it.
 func (s *Scheduler) reservedAt() int64 {
-	if supporting, _ := s.supporters.count(); supporting == 0 {
+	if s.supporters.waiting() == 0 {
 		return Never
 	}
 	return s.firstTurn(priorities)

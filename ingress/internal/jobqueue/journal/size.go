@@ -14,3 +14,9 @@ func SizeIn(value []byte) (size uint64) {
 	}
 	return size
 }
+
+// Replaceable returns how many bytes a Restart of a job frees.
+func (s *Store) Replaceable(seq uint64) int {
+	h := s.head(seq)
+	return int(h.bytes + h.argumentBytes)
+}

@@ -15,10 +15,10 @@ const overdraftRate = 4 << 10
 type overdraft struct {
 	holder uint64
 	since  int64
-	before uint64 // the queue's saved bytes when the turn began
+	before uint64 // the saved bytes under the quota when the turn began
 }
 
-// admit reports whether a job may save more, while its queue has saved that many bytes.
+// admit reports whether a job may save more, while that many bytes are saved under the quota.
 func (o *overdraft) admit(seq, saved uint64, now int64) bool {
 	paid := uint64(max(time.Duration(now-o.since).Seconds(), 0) * overdraftRate)
 	if seq != o.holder && (o.holder == 0 || saved <= o.before+paid) {
@@ -28,13 +28,15 @@ func (o *overdraft) admit(seq, saved uint64, now int64) bool {
 }
 
 // Admit returns an error that names the quota if a job must wait before it saves size more bytes.
-func (c *Counter) Admit(seq uint64, size int, now int64) *jsapi.Error {
+func (c *Counter) Admit(seq uint64, size int) *jsapi.Error {
 	meter := &c.st.Target.Quota
 	if size <= 0 || !meter.On() || seq <= c.exempt {
 		return nil
 	}
-	err := meter.CheckSaved(c.st.Config(), c.st.Plan().State().Bytes, c.total, uint64(size))
-	if err == nil || c.overdraft.admit(seq, c.total, now) {
+	all, err := meter.CheckSaved(c.st.Config(), c.st.Plan().State().Bytes, c.total, uint64(size))
+	if err == nil {
+		c.overdraft = overdraft{}
+	} else if c.overdraft.admit(seq, all, c.st.Group.Clock.Now()) {
 		return nil
 	}
 	return err

@@ -81,6 +81,12 @@ func (s *Store) Checkpoint(seq uint64) []byte {
 	return s.blob(kindCheckpoint, seq).Get()
 }
 
+// CheckpointSize returns the size of a job's checkpoint.
+func (s *Store) CheckpointSize(seq uint64) int {
+	h, _ := s.head(seq)
+	return h.checkpoint
+}
+
 // Deliver returns a job as it is delivered: m itself, or a copy with the header of its checkpoint.
 func (s *Store) Deliver(m *record.Message) *record.Message {
 	if h, _ := s.head(m.Seq); h.checkpoint == 0 {
