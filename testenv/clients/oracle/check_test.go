@@ -166,7 +166,9 @@ func (w *waitChecker) check(t trace) error {
 			}
 		}
 		switch e.Type {
-		case "crash", "stop", "end":
+		case "end":
+			return nil // the handler's end drops its waits
+		case "crash", "stop":
 			healthySince = math.Inf(1)
 		case "run":
 			healthySince = min(healthySince, e.Time)
@@ -185,6 +187,10 @@ func (w *waitChecker) check(t trace) error {
 				w.began[entry.Name] = e.Time
 			case entry.isOutcome() && entry.Kind != "step":
 				if err := w.endWait(entry, e.Time); err != nil {
+					return err
+				}
+			case entry.isOutcome():
+				if err := w.checkOrder(entry.Name, e.Time); err != nil {
 					return err
 				}
 			}
@@ -224,14 +230,19 @@ func (w *waitChecker) endWait(e entry, now float64) error {
 		return fmt.Errorf("%s ends with %s at %.0f, want %v at %.0f", e.Name, e.text, now, texts, at)
 	}
 	delete(w.began, e.Name)
-	for other, began := range w.began {
-		if earlier, _ := w.firstEvent(other); w.eventLoop && max(earlier, began) < at-rounding {
-			return fmt.Errorf("the event of %s at %.0f overtakes that of %s at %.0f", e.Name, at, other, earlier)
-		}
-	}
 	if e.Topic != "" {
 		oldest := slices.IndexFunc(w.inputs, func(in input) bool { return in.Topic == e.Topic })
 		w.inputs = slices.Delete(w.inputs, oldest, oldest+1)
+	}
+	return w.checkOrder(e.Name, at)
+}
+
+// checkOrder requires, where calls can race, that no open wait had its event before the call that has ended.
+func (w *waitChecker) checkOrder(name string, at float64) error {
+	for other, began := range w.began {
+		if earlier, _ := w.firstEvent(other); w.eventLoop && max(earlier, began) < at-rounding {
+			return fmt.Errorf("the end of %s at %.0f overtakes the event of %s at %.0f", name, at, other, earlier)
+		}
 	}
 	return nil
 }

@@ -50,9 +50,10 @@ type dialect struct {
 
 type generator struct {
 	dialect
-	random *rand.Rand
-	names  int
-	inputs []input
+	random    *rand.Rand
+	names     int
+	inputs    []input
+	hasLosers bool
 }
 
 func newGenerator(d dialect, seed int) *generator {
@@ -63,15 +64,18 @@ func pick[T any](g *generator, choices ...T) T { return choices[g.random.IntN(le
 
 // newCase returns a program with enough inputs to end. Its last step commits all that it has observed.
 func (g *generator) newCase() testCase {
-	program := node{Op: "seq", Of: []node{g.newNode(2+g.random.IntN(5), []string{""}), {Op: "step", Name: "last", Attempts: 1}}}
+	program := node{Op: "seq", Of: []node{g.newNode(pick(g, 2, 2, 3, 3, 3, 4, 4, 5), []string{""}), {Op: "step", Name: "last", Attempts: 1}}}
+	if g.hasLosers && pick(g, false, true, true) { // they end meanwhile, so a replay has to choose between outcomes
+		program.Of = append(program.Of, node{Op: "sleep", Name: "pause", MS: 20_011})
+	}
 	slices.SortStableFunc(g.inputs, func(a, b input) int { return cmp.Compare(a.At, b.At) })
 	return testCase{Program: program, Inputs: g.inputs, Task: g.task}
 }
 
 // newNode returns a tree with so many calls. The loops around it evaluate it once for each suffix.
 func (g *generator) newNode(calls int, suffixes []string) node {
-	if calls*len(suffixes) <= 3 && g.random.IntN(10) == 0 {
-		times := pick(g, 2, 2, 3)
+	if calls*len(suffixes) <= 2 && g.random.IntN(16) == 0 {
+		times := pick(g, 2, 2, 2, 3)
 		var inner []string
 		for _, suffix := range suffixes {
 			for round := range times {
@@ -88,6 +92,7 @@ func (g *generator) newNode(calls int, suffixes []string) node {
 		ops = append(ops, "all", "all", "race", "race", "race", "race")
 	}
 	n, first := node{Op: pick(g, ops...)}, 1+g.random.IntN(calls-1)
+	g.hasLosers = g.hasLosers || n.Op == "race"
 	sizes := []int{first, calls - first}
 	if first > 1 && slices.Contains([]string{"settled", "all", "race"}, n.Op) && g.random.IntN(3) == 0 {
 		sizes = []int{1, first - 1, calls - first}
@@ -106,7 +111,7 @@ func (g *generator) newCall(suffixes []string) node {
 	n := node{Op: pick(g, ops...), Name: string(rune('a' + g.names))}
 	g.names++
 	if n.Op == "step" {
-		n.Attempts, n.Fails, n.Permanent = pick(g, 1, 2, 3), pick(g, 0, 0, 0, 1, 1, 2, 9), pick(g, false, false, true)
+		n.Attempts, n.Fails, n.Permanent = pick(g, 1, 1, 2, 2, 3), pick(g, 0, 0, 0, 0, 1, 1, 2, 9), pick(g, false, false, true)
 		if !g.instantSteps {
 			n.MS = pick(g, 0, 0, 0, 1, 7, 7, 60, 170, 610) * (9 + g.random.IntN(3))
 		}
@@ -144,9 +149,9 @@ func (g *generator) addInput(in input) {
 }
 
 // newFaults returns each fault at each write alone, and two series of faults.
-func (g *generator) newFaults(writes int) (plans [][]fault) {
+func (g *generator) newFaults(writes []int) (plans [][]fault) {
 	down := func() int { return pick(g, 0, g.newSpan(), 100_003) }
-	for write := 1; write <= writes; write++ {
+	for _, write := range writes {
 		for _, kind := range []string{"crash", "stop"} {
 			plans = append(plans, []fault{{write, "before", kind, down()}}, []fault{{write, "after", kind, down()}})
 		}

@@ -3,36 +3,28 @@ package oracle
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"iter"
 	"os"
 	"strconv"
-	"strings"
 	"testing"
 )
 
-// checkPrograms runs programs without a fault, and then with the faults at each write. It yields each case's violation, or nil.
-func checkPrograms(d *driver, handler dialect, first, count int) iter.Seq[error] {
-	return func(yield func(error) bool) {
-		for seed := first; seed < first+count; seed++ {
-			g := newGenerator(handler, seed)
-			c := g.newCase()
-			for plans := [][]fault{nil}; len(plans) > 0; plans = plans[1:] {
-				c.Faults = plans[0]
-				t := d.runCase(c)
-				if c.Faults == nil && t.State != "hung" {
-					plans = append(plans, g.newFaults(t.count("write"))...)
-				}
-				err := checkTrace(c, handler, t)
-				if err != nil {
-					err = fmt.Errorf("FIRST=%d: %w\n%s\n%s", seed, err, encode(d.t, c), t)
-				}
-				if !yield(err) {
-					return
-				}
-			}
+// checkProgram runs a program without a fault, and then with the faults at each write. It returns the number of cases.
+func checkProgram(t *testing.T, d *driver, handler dialect, seed int) int {
+	g := newGenerator(handler, seed)
+	c := g.newCase()
+	runWith := func(faults []fault) trace {
+		c.Faults = faults
+		got := d.runCase(c)
+		if err := checkTrace(c, handler, got); err != nil {
+			t.Fatalf("FIRST=%d: %v\n%s\n%s", seed, err, encode(t, c), got)
 		}
+		return got
 	}
+	plans := g.newFaults(runWith(nil).listWrites())
+	for _, faults := range plans {
+		runWith(faults)
+	}
+	return 1 + len(plans)
 }
 
 func numberFromEnv(t *testing.T, name, fallback string) int {
@@ -44,15 +36,13 @@ func numberFromEnv(t *testing.T, name, fallback string) int {
 }
 
 func TestWorkflowsBehaveAsIfTheyRanOnce(t *testing.T) {
-	t.Parallel()
 	first, programs := numberFromEnv(t, "FIRST", "1"), numberFromEnv(t, "PROGRAMS", "50")
 	for _, l := range selectLanguages(t) {
 		t.Run(l.name, func(t *testing.T) {
 			t.Parallel()
-			cases := 0
-			for err := range checkPrograms(l.startDriver(t), l.dialect, first, programs) {
-				check(t, err)
-				cases++
+			d, cases := l.startDriver(t), 0
+			for seed := first; seed < first+programs; seed++ {
+				cases += checkProgram(t, d, l.dialect, seed)
 			}
 			t.Logf("%d programs passed in %d cases", programs, cases)
 		})
@@ -60,10 +50,13 @@ func TestWorkflowsBehaveAsIfTheyRanOnce(t *testing.T) {
 }
 
 // requireChange requires that the oracle finds a committed observation that changes. Any other violation could be the driver's.
+// To save time it tries one fault per program, the crash that causes the longest replay.
 func requireChange(t *testing.T, d *driver, handler dialect) {
-	for err := range checkPrograms(d, handler, 1, 300) {
-		if errors.Is(err, errChanged) {
-			t.Log(strings.SplitN(err.Error(), "\n", 2)[0])
+	for seed := 1; seed <= 1000; seed++ {
+		c := newGenerator(handler, seed).newCase()
+		c.Faults = []fault{{Write: d.runCase(c).count("write"), When: "before", Kind: "crash"}}
+		if err := checkTrace(c, handler, d.runCase(c)); errors.Is(err, errChanged) {
+			t.Logf("program %d: %v", seed, err)
 			return
 		}
 	}
@@ -79,5 +72,34 @@ func TestOracleRejectsStepsInTasks(t *testing.T) {
 			l.task = true
 			requireChange(t, l.startDriver(t), l.dialect)
 		})
+	}
+}
+
+// Each patch removes one rule from a copy of a library.
+var (
+	forgetFailures = map[string]patch{
+		"go":     {"journal.go", "j.add(&e, at)", "if e.State == stepFailed { e.Kind = kindForget }; j.add(&e, at)"},
+		"js":     {"src/workflow/history.ts", "this.add(JSON.parse(head)", `if (!head.includes('"failed"')) this.add(JSON.parse(head)`},
+		"python": {"src/holdfast_mq/_journal.py", "dict(json.loads(head))", `json.loads(head) | ({"kind": "forget"} if b'"failed"' in head else {})`},
+	}
+	forgetOrder = map[string]patch{
+		"js":     {"src/workflow/engine.ts", "order < saved.order", "true"},
+		"python": {"src/holdfast_mq/_workflow.py", "(saved.order, saved.name)", "(0, saved.name)"},
+	}
+)
+
+func TestOracleRejectsLibrariesWithoutARule(t *testing.T) {
+	t.Parallel()
+	for _, l := range selectLanguages(t) {
+		patches := map[string]patch{"saved-failures": forgetFailures[l.library]}
+		if l.eventLoop {
+			patches["order-of-outcomes"] = forgetOrder[l.library]
+		}
+		for rule, p := range patches {
+			t.Run(l.name+"/"+rule, func(t *testing.T) {
+				t.Parallel()
+				requireChange(t, l.startDriver(t, p), l.dialect)
+			})
+		}
 	}
 }

@@ -3,6 +3,7 @@ package oracle
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -83,6 +84,24 @@ func (t trace) count(eventType string) (n int) {
 		}
 	}
 	return n
+}
+
+var (
+	readOnly   = regexp.MustCompile(`^\+(AWAIT|READ|POLICY)`)
+	suspending = regexp.MustCompile(`"suspend": ?true`)
+)
+
+// listWrites returns the numbers of the writes, without the polls and reads, which store nothing.
+func (t trace) listWrites() (numbers []int) {
+	number := 0
+	for _, e := range t.Events {
+		if e.Type == "write" {
+			if number++; !readOnly.MatchString(e.Text) || suspending.MatchString(e.Text) {
+				numbers = append(numbers, number)
+			}
+		}
+	}
+	return numbers
 }
 
 func (t trace) String() string {
