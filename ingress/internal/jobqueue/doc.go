@@ -16,7 +16,8 @@
 //  3. A worker pulls. The scheduler picks the next job by time, priority, key and tenant, and records a lease. The job
 //     is sent with its checkpoint once the lease is committed (dispatch.go), coalesced if the pull asked for that.
 //  4. The holder of the lease may save a checkpoint, and suspend the job until a time or a signal (ack_steps.go), or until
-//     its children have ended. The job then returns to step 3.
+//     its children have ended. A workflow appends to its journal instead, and waits for the first of several events
+//     (ack_journal.go, suspensions.go). The job then returns to step 3.
 //  5. The worker's reply (ack.go; replies.go for many in one message) or the end of the lease (consumer.go) retries,
 //     kills or finishes the job.
 //  6. A dead job stays in the queue until package deadletter has moved it, with its checkpoint and signals (dead.go).
@@ -38,6 +39,8 @@
 //	steps       checkpoints, signals and the earlier sequences of redriven jobs; no I/O
 //	failure     failure tasks, and the jobs that run them; no I/O
 //	saved       the size of all saved state, and who may save more at a full quota
+//	journal     the entries, waits and restarts of workflows; no I/O
+//	mailbox     the messages of one job; no I/O
 //	history     records of ended jobs, and the errors and progress of stored ones
 //	stats       outcomes and durations by task, for 24 hours; no I/O
 //	deadletter  dead letters and redrive

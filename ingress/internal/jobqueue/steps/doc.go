@@ -6,7 +6,7 @@
 //
 //	ParseReply                    read the checkpoint and the signal of a worker's reply
 //	Save, Deliver                 write a checkpoint; add it to a delivery
-//	Signal, Value                 store and read a signal
+//	Signal, Value, Discard        store, read and remove a signal
 //	Suspend, Reschedule, Due      a job begins to wait; a request moves it; a new consumer indexes it
 //	Export, Import, Latest        a job becomes a dead letter, is redriven, and is found by an earlier sequence
 //	Describe, Details, Summarize  inspect

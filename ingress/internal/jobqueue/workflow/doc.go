@@ -8,6 +8,7 @@
 //	Reject, Accept, CheckComplete a member is rejected, or comes after all; a waiter needs all members
 //	Preview                       several jobs are published atomically
 //	CanSuspend, CanHold, Suspend  a running job begins to wait
+//	Poll, SuspendAny, Restart     a job with a journal waits for its first event, or begins again
 //	EndWait                       a request ends a wait
 //	Cancel                        end all members of a batch
 //	Stopping, Stopped             a member leaves the queue while it runs; its lease ends
