@@ -171,7 +171,7 @@ func (e *engine) sendWithinQuota(send func(string) (string, error), body string)
 		if !strings.HasPrefix(answer, answerQuota) {
 			return answer, err
 		} else if try == 0 {
-			e.host.warn(errQuota(answer))
+			e.host.warn(errors.New("a job waits, because it cannot save its steps: " + strings.TrimPrefix(answer, "-ERR ")))
 		}
 		if !sleep(e.ctx, quotaPause) {
 			return answer, context.Cause(e.ctx)

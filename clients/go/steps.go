@@ -348,21 +348,11 @@ func (j *Job) write(step savedStep, body string) (*reply, error) {
 	if err != nil {
 		return nil, permanentf("step %q: %w", step.Name, err)
 	}
-	saved := headers{{hdrCheckpoint, base64.StdEncoding.EncodeToString(data)}}
-	r := j.awaitAnswer(body, saved)
-	for ; strings.HasPrefix(r.answer, answerQuota); r = j.awaitAnswer(body, saved) {
-		if j.owner.warn(j, errQuota(r.answer)); !sleep(&j.ctx, quotaPause) {
-			return nil, context.Cause(&j.ctx)
-		}
-	}
+	r := j.awaitAnswer(body, headers{{hdrCheckpoint, base64.StdEncoding.EncodeToString(data)}})
 	if accepted(r.answer) {
 		j.steps.saved = next
 	}
 	return r, nil
-}
-
-func errQuota(answer string) error {
-	return errors.New("a job waits, because it cannot save its steps: " + strings.TrimPrefix(answer, "-ERR "))
 }
 
 func accepted(answer string) bool {

@@ -522,21 +522,18 @@ func TestTaskIsToldOnceToBecomeAWorkflow(t *testing.T) {
 }
 
 func TestFullQuotaKeepsTheValue(t *testing.T) {
-	for _, workflow := range []bool{true, false} {
-		withFlow(t, func(t *testing.T, f *flow) {
-			writes := 0
-			f.intercept = func(string) string {
-				if writes++; writes < 4 {
-					return "-ERR quota: raise it"
-				}
-				return ""
+	withFlow(t, func(t *testing.T, f *flow) {
+		writes := 0
+		f.intercept = func(string) string {
+			if writes++; writes < 4 {
+				return "-ERR quota: raise it"
 			}
-			f.deploy(func(ctx context.Context, job *Job, _ int) (any, error) { return nil, f.step(ctx, job, "a", nil) })
-			f.handlers[0].workflow = workflow
-			f.advance(0)
-			equal(t, []any{f.info().State, f.effects, f.log.logged("raise it") > 0}, "[done [a] true]")
-		})
-	}
+			return ""
+		}
+		f.deploy(func(ctx context.Context, job *Job, _ int) (any, error) { return nil, f.step(ctx, job, "a", nil) })
+		f.advance(0)
+		equal(t, []any{f.info().State, f.effects, f.log.logged("raise it")}, "[done [a] 1]")
+	})
 }
 
 func TestMisuseKillsAWorkflowWithoutCompensation(t *testing.T) {
