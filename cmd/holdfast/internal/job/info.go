@@ -183,7 +183,7 @@ func (q *queue) explain(ctx context.Context, job *jsapi.JobInfo) string {
 		return `The rate limit holds deliveries back; "holdfast queue edit --rate" raises it.`
 	case jsapi.HeldByNoWorker:
 		return "No worker is running a job or asking for one. Start a worker."
-	case "workflow_worker":
+	case jsapi.HeldByWorkflowWorker:
 		return "The workers that ask for jobs do not support workflows. Start one with a library of 0.5.0 or later."
 	case jsapi.HeldByFailedJob:
 		return fmt.Sprintf("It is the failure task of job %d, and waits for that job's last lease to end.", job.Holder)
