@@ -180,12 +180,14 @@ def test_running_steps_are_saved_before_a_failure_ends_the_job(h: Harness) -> No
     assert (handle.info().state, handle.info().steps) == ("dead", {"slow": True})
 
 
-def test_a_losing_step_does_not_hold_up_a_success(h: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("cancel", [True, False])
+def test_a_losing_step_does_not_spoil_a_success(h: Harness, cancel: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     async def flow(job: Job) -> Any:
-        return await race(job.astep("slow", asyncio.Event().wait), job.astep("fast", int), cancel=False)
+        return await race(job.astep("slow", asyncio.Event().wait), job.astep("fast", int), cancel=cancel)
 
-    monkeypatch.setattr(_workflow, "PATIENCE", 0)
-    assert h.run(flow).result() == 0
+    monkeypatch.setattr(_workflow, "PATIENCE", 3600 if cancel else 0)
+    info = h.run(flow).info()
+    assert (info.result, info.errors) == (0, [])
 
 
 def test_an_inner_step_is_not_repeated_with_its_outer_one(h: Harness) -> None:

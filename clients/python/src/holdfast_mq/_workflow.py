@@ -144,9 +144,9 @@ class Workflow:
 
     def drop(self, name: str) -> None:
         """Close a call whose task was cancelled."""
+        for calls in (self._open, self._startable, self._waiting):
+            calls.pop(name, None)
         if not self._ended:
-            for calls in (self._open, self._startable, self._waiting):
-                calls.pop(name, None)
             self._note_move()
 
     def report(self, call: Saved, result: bytes | BaseException | None) -> None:
