@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
@@ -128,6 +129,7 @@ func TestAJobThatWaitsAboveAQuotaDelaysOthersForALimitedTime(t *testing.T) {
 		n.WantError(n.sendMessage(2, "chat", "id", "v"), jsapi.CodeAccountResourcesExceeded, "raise the limit")
 		refusal := "-ERR quota" + n.wantAnswer(child, "+RESTART {}\n"+tenKB, "-ERR quota")
 		n.replyWith(child, "+SNOOZE 1h", refusal, saving("c")...)
+		n.wantAnswers(n.SendReplies("W", child.Reply, ingresstest.Lines(saving("c")...), "+WPI"), "-ERR again")
 		n.replyWith(child, "+WPI", "", saving("")...)
 		pass(time.Second)
 		n.replyWith(child, "+WPI", "", saving("c")...)
