@@ -69,7 +69,8 @@ func (c shopClient) call(verb, body, want string) {
 // take returns the ack subject of a consumer's next job, and checks its task and its checkpoint.
 func (c shopClient) take(consumer, task, checkpoint string) string {
 	c.t.Helper()
-	job, err := c.js.Conn().RequestWithContext(c.ctx, "$JS.API.CONSUMER.MSG.NEXT.SHOP."+consumer, nil)
+	pull := []byte(`{"batch":1,"holdfast_workflows":true}`)
+	job, err := c.js.Conn().RequestWithContext(c.ctx, "$JS.API.CONSUMER.MSG.NEXT.SHOP."+consumer, pull)
 	if c.must(err); job.Subject != "shop."+task || job.Header.Get(jsapi.HdrJobCheckpoint) != checkpoint {
 		c.t.Fatalf("got %s with %v, want %s with the checkpoint %q", job.Subject, job.Header, task, checkpoint)
 	}
@@ -82,8 +83,10 @@ func (c shopClient) enqueueOrder() {
 	c.send("shop.order", strings.Repeat("\x00", 8), `"seqs":[1]`, "Holdfast-Jobs", "1", jsapi.HdrMsgID, "order")
 }
 
+const chatMessage = `{"id":"chat","topic":"turns","message_id":"first","value":"b25l"}`
+
 // start leaves job 1 waiting for its three children in a service. The first is done, the second waits for a signal, and the
-// third is a dead letter with a checkpoint.
+// third is a dead letter with a checkpoint. The job chat is a restarted workflow with an unread message.
 func (c shopClient) start() {
 	c.t.Helper()
 	c.call("DECLARE", `{"service":"labels","tasks":["label"]}`, `"created":true`)
@@ -100,6 +103,12 @@ func (c shopClient) start() {
 	c.send(c.take("labels", "label", ""), "+TERM", "", jsapi.HdrJobCheckpoint, "dGhyZWU=")
 	poll.For(c.t, "the dead letter", func() bool { return c.stream("SHOP_DEAD").CachedInfo().State.Msgs == 1 })
 	c.call("SCHEDULE", `{"name":"digest","pattern":"0 8 29 2 *","subject":"shop.digest"}`, `"changed":true`)
+
+	c.send("shop.chat", "", `"seq":`, jsapi.HdrJobID, "chat")
+	c.call("SIGNAL", chatMessage, `"unread":{"turns":1}`)
+	c.send(c.take("workers", "chat", ""), "+RESTART {}\ntwo", "")
+	c.send(c.take("workers", "chat", ""), `+JOURNAL {"at":1,"count":1}`+"\ngreeted\n"+
+		`+AWAIT {"suspend":true,"waits":[{"name":"pause","signals":["go"]}]}`, "")
 }
 
 // finish continues everything that start has left.
@@ -124,4 +133,10 @@ func (c shopClient) finish() {
 	c.call("LIST", `{"state":"schedule"}`, `-02-29T08:00:00Z"],"name":"digest"`)
 	c.call("SCHEDULE", `{"name":"digest","action":"run"}`, `"changed":true`)
 	c.take("workers", "digest", "")
+
+	c.call("SIGNAL", chatMessage, `"duplicate":true`)
+	c.call("SIGNAL", `{"id":"chat","name":"go"}`, `"data":"dHdv"`)
+	chat := c.take("workers", "chat", "")
+	c.send(chat, "+READ 1", "\tgreeted\n")
+	c.send(chat, `+AWAIT {"waits":[{"name":"turn","topics":["turns"]}]}`, `"value":"b25l"`)
 }

@@ -193,7 +193,7 @@ func TestEventsKeepTheirOrderForALateWorker(t *testing.T) {
 		n.PublishJob("s.a")
 		waits := awaiting(fmt.Sprintf(`{"name":"late","signals":["b"],"until":%d},{"name":"one","topics":["t"]},`+
 			`{"name":"any","signals":["a"],"topics":["t"]},{"name":"two","topics":["t"]},{"name":"open","topics":["t"]}`,
-			time.Now().Add(time.Hour).UnixMilli()))
+			time.Now().Add(time.Minute).UnixMilli()))
 		n.confirm(n.wantWorkflows(1)[0], appending(0, "", "waiting")+waits, "")
 		disturb()
 		n.wantReplyState(n.sendMessage(1, "other", "", ""), jsapi.JobDelayed)
@@ -201,7 +201,7 @@ func TestEventsKeepTheirOrderForALateWorker(t *testing.T) {
 		n.wantReplyState(n.sendMessage(1, "t", "", "1"), jsapi.JobReady)
 		n.Reply(n.sendSignal(1, "a", "2"))
 		n.Reply(n.sendMessage(1, "t", "", "3"))
-		pass(2 * time.Hour)
+		pass(2 * time.Minute)
 		n.Reply(n.sendSignal(1, "b", "4"))
 		disturb()
 		job := n.wantWorkflows(1)[0]
@@ -231,10 +231,10 @@ func TestTheFirstBatchWakesAWorkflowAndARestartReleasesIt(t *testing.T) {
 		n.wantEvents(job, both, "b batch")
 
 		// The batch loses a race, so its end does not shorten the next sleep.
-		n.confirm(job, awaiting(`{"name":"a","batch":"a"},{"name":"limit","timeout":3600000}`), "")
+		n.confirm(job, awaiting(`{"name":"a","batch":"a"},{"name":"limit","timeout":60000}`), "")
 		disturb()
-		pass(61 * time.Minute)
-		n.confirm(n.wantWorkflows(1)[0], awaiting(`{"name":"sleep","timeout":3600000}`), "")
+		pass(61 * time.Second)
+		n.confirm(n.wantWorkflows(1)[0], awaiting(`{"name":"sleep","timeout":60000}`), "")
 		n.jobCall("FINISH", m{"seq": 2})
 		n.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByTime)
 		n.jobCall("RUN", m{"seq": 1})
@@ -295,5 +295,21 @@ func TestACancelledOrPurgedWorkflowLeavesNoRows(t *testing.T) {
 			n.confirm(job, "-NAK", "")
 		}
 		n.wantJobRows(1)
+	})
+}
+
+func TestCoalescedReadsShareOneAnswer(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		n.PublishJob("s.a")
+		job, entry := n.wantWorkflows(1)[0], strings.Repeat("e", 100<<10)
+		fields := append([]string{job.Reply, "", appending(0, "", entry, entry)},
+			slices.Repeat([]string{job.Reply, "", "+READ 0"}, 20)...)
+		now := time.Now().UnixMilli()
+		want := slices.Concat([]string{fmt.Sprint("+SAVED ", now)},
+			slices.Repeat([]string{fmt.Sprintf("+LINES\n%d\t%s\n", now, entry)}, 10), slices.Repeat([]string{"-ERR again"}, 10))
+		if got := n.Unpack(n.Reply(n.SendReplies("W", fields...)), 1); !slices.Equal(got, want) {
+			t.Errorf("answered %.30q", got)
+		}
 	})
 }

@@ -73,7 +73,7 @@ func (r *journalTrial) await(w *modelWorkflow) {
 	if w.wait == nil {
 		w.wait = &jsapi.JobWait{
 			Name: "w", Signals: []string{fmt.Sprint("signal-", r.rng.IntN(3))}, Topics: []string{fmt.Sprint("message-", r.rng.IntN(3))},
-			Until: time.Now().Add(150 * time.Minute).UnixMilli(),
+			Until: time.Now().Add(150 * time.Second).UnixMilli(),
 		}
 	}
 	text, _ := json.Marshal(w.wait)
@@ -111,6 +111,16 @@ func (r *journalTrial) work(w *modelWorkflow) {
 		w.arrivals = slices.DeleteFunc(w.arrivals, func(a arrival) bool { return a.name == "signal-0" })
 		w.entries, w.wait = []string{`{"kind":"restart"}`}, nil
 		w.stop()
+	case op < 5:
+		r.save(w, "", "+TERM")
+		if w.stop(); !slices.Equal(r.inspectJournal(w.seq), w.entries) {
+			r.T.Fatalf("the dead letter of job %d has another journal", w.seq)
+		}
+		var got jsapi.RedriveResponse
+		if body := r.ask(func() string { return r.Send(redriveS, "", "") }); json.Unmarshal([]byte(body), &got) != nil {
+			r.T.Fatal(body)
+		}
+		w.seq, w.entries, w.stale = got.FirstSeq, append(w.entries, `{"kind":"redrive"}`), nil
 	default:
 		r.await(w)
 	}
@@ -138,7 +148,7 @@ func (r *journalTrial) sendEvent(w *modelWorkflow) {
 func (r *journalTrial) interrupt(w *modelWorkflow) {
 	switch r.rng.IntN(3) {
 	case 0:
-		at := time.Now().Add(30 * time.Minute)
+		at := time.Now().Add(30 * time.Second)
 		r.jobCall("RUN", m{"seq": w.seq, "at": at})
 		w.wait.Until = at.UnixMilli()
 		w.entries = append(w.entries, fmt.Sprintf(`{"kind":"wake","name":"w","until":%d}`, w.wait.Until))
@@ -169,7 +179,7 @@ func (r *journalTrial) step() {
 		r.sendEvent(w)
 		r.createConsumer()
 	case op < 10:
-		pass(time.Hour)
+		pass(time.Minute)
 	case op < 35:
 		r.sendEvent(w)
 	case op < 42 && len(w.stale) > 0:
