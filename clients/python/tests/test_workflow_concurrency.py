@@ -139,6 +139,25 @@ def test_a_timer_of_asyncio_is_not_lost_in_a_suspension(h: Harness) -> None:
     assert h.run(flow).info().state == "done"
 
 
+@pytest.mark.parametrize("feeder", ["branch", "timer"])
+def test_a_queue_allows_a_suspension_only_if_a_branch_feeds_it(h: Harness, feeder: str) -> None:
+    async def feed(job: Job, inbox: asyncio.Queue[str]) -> None:
+        await job.asleep("rest", 60)
+        inbox.put_nowait("branch")
+
+    async def flow(job: Job) -> str:
+        inbox: asyncio.Queue[str] = asyncio.Queue()
+        branch = asyncio.create_task(feed(job, inbox) if feeder == "branch" else job.await_for("never"))
+        if feeder == "timer":
+            asyncio.get_running_loop().call_later(0.05, inbox.put_nowait, "timer")
+        try:
+            return await inbox.get()
+        finally:
+            branch.cancel()
+
+    assert h.run(flow).result() == feeder
+
+
 def test_a_busy_thread_wakes_its_job(h: Harness, caplog: pytest.LogCaptureFixture) -> None:
     suspended = threading.Event()
 

@@ -35,6 +35,8 @@ class Activity:
         self.detached: list[asyncio.Future[Any]] = []
         """The members of `asyncio.wait`, to which it does not pass a cancellation."""
         self._todo: list[Any] = list(tasks)
+        self._awaited: list[object] = []  # events, conditions and queues
+        self._variables: list[tuple[object, list[Any]]] = []  # of each task, with the one of those that it awaits
         seen = set()
         while self._todo:
             future = self._todo.pop()
@@ -46,17 +48,27 @@ class Activity:
                     self._todo += children
                 else:
                     self.busy = True
+        self.busy = self.busy or not all(map(self._is_shared, self._awaited))
+
+    def _is_shared(self, awaited: object) -> bool:
+        """Report whether another of the tasks has this event or queue. If not, something else feeds it, such as a socket."""
+        for value in (value for own, values in self._variables if own is not awaited for value in values):
+            parts = value if type(value) in (dict, list) else getattr(value, "__dict__", {})
+            if value is awaited or any(part is awaited for part in (parts.values() if type(parts) is dict else parts)):
+                return True
+        return False
 
     def _visit(self, task: Any) -> None:
         coroutine, modules, function, variables = task.get_coro(), [""], "", {}
+        values: list[Any] = []
         while frame := getattr(coroutine, "cr_frame", None):
             coroutine, function, variables = coroutine.cr_await, frame.f_code.co_name, frame.f_locals
             modules.append(frame.f_globals.get("__name__", ""))
             self.busy |= modules[-1] == "asyncio.tasks" and variables.get("timeout") is not None
-            for value in variables.values():
-                if type(value).__name__ == "TaskGroup":
-                    self._todo += getattr(value, "_tasks", ())
+            values += variables.values()
+        self._todo += [t for value in values if type(value).__name__ == "TaskGroup" for t in getattr(value, "_tasks", ())]
         owner = variables.get("self")
+        self._variables.append((owner, values))
         if task._fut_waiter is None or task._fut_waiter.done():
             self.busy = True
         elif modules[-1] == "asyncio.tasks" and function == "_wait":
@@ -65,6 +77,7 @@ class Activity:
         elif isinstance(owner, asyncio.Lock | asyncio.Semaphore):
             self.locks.append(owner)
         elif modules[-1] in ("asyncio.locks", "asyncio.queues"):
-            self.busy |= any(module.startswith("anyio") for module in modules)  # which awaits sockets through events
+            if modules[-2] != "asyncio.tasks":  # as_completed has a queue for its tasks
+                self._awaited.append(owner)
         elif type(owner).__name__ != "TaskGroup":
             self._todo.append(task._fut_waiter)
