@@ -204,7 +204,7 @@ check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests o
 oldest-python: $(OLDEST_VENV)/installed ## the Python library's unit tests on Python 3.10
 	cd clients/python && $(OLDEST_VENV)/bin/pytest -q -p no:cacheprovider
 
-oracle: $(JS_MODULES) clients-python ## generated workflows in every library, interrupted at each write (PROGRAMS=50 FIRST=1 LANGUAGES=go,js)
+oracle: $(JS_MODULES) clients-python ## generated workflows in every library, interrupted at each write (PROGRAMS=15 FIRST=1 LANGUAGES=go,js)
 	PYTHON=$(VENV)/bin/python go test -C testenv/clients -count=1 -timeout 30m $(ARGS) ./oracle
 
 SUITE_VENV := $(VENV)

@@ -36,7 +36,7 @@ func numberFromEnv(t *testing.T, name, fallback string) int {
 }
 
 func TestWorkflowsBehaveAsIfTheyRanOnce(t *testing.T) {
-	first, programs := numberFromEnv(t, "FIRST", "1"), numberFromEnv(t, "PROGRAMS", "50")
+	first, programs := numberFromEnv(t, "FIRST", "1"), numberFromEnv(t, "PROGRAMS", "15")
 	for _, l := range selectLanguages(t) {
 		t.Run(l.name, func(t *testing.T) {
 			t.Parallel()

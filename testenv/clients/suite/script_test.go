@@ -85,7 +85,7 @@ func (s *script) replay() run {
 		a := s.history[s.played]
 		c := s.run.send(a.do, a.fields)
 		if reply, ok := s.awaitReply(c); ok {
-			equal(t, "the replayed error of "+c.text, encode(t, reply.Error), encode(t, a.reply.Error))
+			equal(t, "the replayed error of "+c.text, summarizeError(reply), summarizeError(a.reply))
 			if !sameJSON(t, reply.OK, a.reply.OK) {
 				t.Fatalf("%s replays %s as %.300s, want %.300s", s.run.p.name, c.text, reply.OK, a.reply.OK)
 			}
@@ -93,6 +93,15 @@ func (s *script) replay() run {
 		}
 	}
 	return *s.run
+}
+
+// summarizeError returns an error's kind and innermost cause. Each language words the rest in its own way.
+func summarizeError(reply line) string {
+	if reply.Error == nil {
+		return ""
+	}
+	parts := strings.Split(reply.Error.Message, ": ")
+	return reply.Error.Kind + ": " + parts[len(parts)-1]
 }
 
 // do repeats a command until a run answers it.

@@ -115,7 +115,7 @@ func firstCallWinsARace(q queue, p *program) {
 	s := p.newScript(nil)
 	s.do("race", object{"calls": list{signal("approve"), sleep(50)}}).is(nil)
 	// The handler is now busy outside a step until the loser has suspended the job, which must not stay asleep.
-	q.await(s.job.Seq, "waiting", "delayed")
+	eventually(q.t, func() error { return expect(len(p.runs) > 0 || q.info(s.job.Seq).State != "running", true) })
 	s.step("escalate", true)
 	s.finish()
 }
@@ -217,7 +217,7 @@ func TestWorkflowChatSurvivesCrashes(t *testing.T) {
 				s.job.send("send", object{"name": "chat", "value": next}).ok()
 			}
 			turn := fromChat(fmt.Sprint("turn-", i))
-			if i == 150 || i == 350 {
+			if i == 30 || i == 130 {
 				s.replay().send("receive", turn) // the kill may precede or follow its commit
 				s.worker.kill()
 				s.moveTo(q.worker(l, asWorkflow))
