@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"

@@ -166,7 +166,7 @@ type ackOp struct {
 
 // Plan implements plan.Op.
 func (o *ackOp) Plan(p *plan.Planner) uint64 {
-	j, s := o.j, o.j.q.s
+	j := o.j
 	if !o.planned {
 		o.planned = true
 		j.q.unplanned--
@@ -196,17 +196,23 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		}
 		j.markDead(o.seq)
 		j.q.failures.enqueueForDead(o.seq)
-	case jobs.Unknown: // a reply would confirm an ack that had no effect
-		m := s.Planned(o.seq)
-		if m != nil && j.hasServices() && j.q.consumerOf(m.Subject) != j { // it has moved since its lease expired
-			o.result.Outcome = jobs.LeaseLost
-		} else {
-			o.silent = o.seq > s.State().LastSeq || m != nil
-		}
+	case jobs.Unknown:
+		o.checkUnknownJob()
 	default:
 	}
 	j.changed()
 	return j.q.st.DependsOn()
+}
+
+// checkUnknownJob keeps an ack that had no effect from being confirmed, unless its job has left the queue.
+func (o *ackOp) checkUnknownJob() {
+	j, s := o.j, o.j.q.s
+	m := s.Planned(o.seq)
+	if m != nil && j.hasServices() && j.q.consumerOf(m.Subject) != j { // it has moved since its lease expired
+		o.result.Outcome = jobs.LeaseLost
+	} else {
+		o.silent = o.seq > s.State().LastSeq || m != nil
+	}
 }
 
 func (o *ackOp) apply(now int64) jobs.Result {

@@ -68,8 +68,9 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 		len(r.Signals) + len(r.Waits) + len(r.Unread)
 	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated
 	schedule := len(r.Pattern)+len(r.TimeZone)+len(r.Target)+len(r.Next)+len(r.Name) > 0 || r.Paused || !r.LastFired.IsZero()
-	return required && texts+lists == 0 && !flags && !schedule && r.Holder|r.Parent|r.DeadSeq == 0 && r.Position == nil &&
-		r.Due.IsZero() && r.LeaseEnd.IsZero() && r.FailureSeq|r.FailureOf == 0 && r.Journal == nil
+	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf
+	return required && texts+lists == 0 && !flags && !schedule && seqs == 0 && r.Position == nil &&
+		r.Due.IsZero() && r.LeaseEnd.IsZero() && r.Journal == nil
 }
 
 func (e *encoder) number(key string, value uint64) {

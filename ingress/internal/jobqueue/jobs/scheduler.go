@@ -77,7 +77,7 @@ type Env struct {
 	Rand func(n int64) int64
 	// Expired, if set, is called when Tick ends the lease of a stored job. It must not call the Scheduler.
 	Expired func(seq uint64, reason Reason, text string)
-	// Spent, if set, is called for each job that dies in a Tick, and reports whether the other leases must wait for the next.
+	// Spent, if set, is called for each job that dies in a Tick, and reports whether that Tick must stop.
 	Spent func(seq uint64) bool
 	// Stopped, if set, is called when the lease ends of a job that has left the stream, or is about to. It must not call
 	// the Scheduler.
@@ -163,7 +163,8 @@ func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 		cfg: cfg, rows: rows, store: env.Rows,
 		unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired, stopped: env.Stopped,
 		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
-		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job, spent: env.Spent, supporters: supporters{pulls: env.WorkflowPulls},
+		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job, spent: env.Spent,
+		supporters: supporters{pulls: env.WorkflowPulls},
 	}
 	s.sweep.at = Never
 	s.roster = roster{pulls: env.Pulls, holders: map[uint64]*holder{}, window: int64(min(cfg.AckWait, maxWindow))}
