@@ -115,7 +115,10 @@ func firstCallWinsARace(q queue, p *program) {
 	s := p.newScript(nil)
 	s.do("race", object{"calls": list{signal("approve"), sleep(50)}}).is(nil)
 	// The handler is now busy outside a step until the loser has suspended the job, which must not stay asleep.
-	eventually(q.t, func() error { return expect(len(p.runs) > 0 || q.info(s.job.Seq).State != "running", true) })
+	// Python sees what an async handler awaits, and does not suspend it.
+	if p.name != "python-async" {
+		eventually(q.t, func() error { return expect(len(p.runs) > 0 || q.info(s.job.Seq).State != "running", true) })
+	}
 	s.step("escalate", true)
 	s.finish()
 }
