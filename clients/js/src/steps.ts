@@ -6,7 +6,7 @@ import type { Run } from "./run.js";
 import { stepScope } from "./scope.js";
 import type { Definition } from "./task.js";
 import { abortable } from "./transport.js";
-import { CANCELLED, fromBase64, LEASE_LOST, NO_HISTORY, OVER_QUOTA, toBase64, TOO_LARGE } from "./wire.js";
+import { CANCELLED, fromBase64, LEASE_LOST, NO_HISTORY, toBase64, TOO_LARGE } from "./wire.js";
 
 export interface Step {
   name: string;
@@ -224,7 +224,7 @@ export class Steps {
   }
 
   #refused(answer: string, what: string): never {
-    if (answer === LEASE_LOST || answer === CANCELLED || answer.startsWith(OVER_QUOTA)) this.run.check();
+    if (answer === LEASE_LOST || answer === CANCELLED) this.run.check();
     const [kind = ""] = answer.split(":");
     const limit = answer.slice(kind.length);
     const causes: Record<string, string> = {
