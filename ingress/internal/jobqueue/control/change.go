@@ -125,8 +125,8 @@ func (o *runOp) move(m *record.Message, now int64) *jsapi.Error {
 	case info.State == jsapi.JobSchedule:
 		return badRequest("message %d is a schedule: publish on its target to run a job outside of it", info.Seq)
 	case len(info.Waits) > 0 && journal.Waits(info.Waits).Earliest().Until == 0:
-		return badRequest("job %d waits at %.64q without a deadline: send its signal or message, end its children, or cancel it",
-			info.Seq, info.Waits[0].Name)
+		return badRequest("job %d waits at %.64q without a deadline: send its signal or message, end its children, "+
+			"or cancel it", info.Seq, info.Waits[0].Name)
 	case info.Consumer == "":
 		return jsapi.WithText(jsapi.CodeConsumerNotFound,
 			"no consumer of the queue selects the job's subject: create one first")

@@ -66,7 +66,8 @@ func ParseReply(body []byte) (r *Reply, rest []byte, rejection string) {
 	switch Verb(word) {
 	case VerbRead, VerbAwait, VerbWake, VerbPolicy, VerbRestart:
 		r = &Reply{Append: entries, Verb: Verb(word)}
-		return r, []byte(jsapi.ReplyProgress), r.parseArguments(args)
+		rejection = r.parseArguments(args)
+		return r, []byte(jsapi.ReplyProgress), rejection
 	}
 	if entries == nil {
 		return nil, body, ""
