@@ -73,6 +73,20 @@ func (c Client) scanJournal(
 	}
 }
 
+// FindDeadWorkflow returns a job without a record whose dead letter has a journal, or nil. The server looks for such a job
+// only in a request for its journal, which a release without journals rejects.
+func (c Client) FindDeadWorkflow(ctx context.Context, queue string, seq uint64) (*jsapi.JobInfo, error) {
+	job, err := c.scanJournal(ctx, queue, seq, 0, 1, func(*entry) {})
+	switch {
+	case jsapi.IsCode(err, jsapi.CodeNoMessageFound), jsapi.IsCode(err, jsapi.CodeInvalidJSON):
+		return nil, nil
+	case err != nil || job.Journal == nil:
+		return nil, err
+	}
+	job.Journal.Lines, job.Journal.Next = "", 0
+	return job, nil
+}
+
 // ErrNoStep means that a job cannot forget a step, because its journal has none of that name.
 var ErrNoStep = errors.New("has no step")
 
@@ -87,10 +101,12 @@ func (c Client) CheckSteps(ctx context.Context, queue string, seq uint64, names 
 			saved[e.Name], newest = true, append(newest[max(0, len(newest)-maxListed+1):], e.Name)
 		}
 	})
-	if err != nil {
+	switch {
+	case jsapi.IsCode(err, jsapi.CodeNoMessageFound):
+		return fmt.Errorf("job %d %w to forget: it has left the queue, and no journal of it was found", seq, ErrNoStep)
+	case err != nil:
 		return err
-	}
-	if job.Journal == nil {
+	case job.Journal == nil:
 		return fmt.Errorf("job %d %w to forget: it is not a workflow, or has saved nothing", seq, ErrNoStep)
 	}
 	for _, step := range DecodeSteps(job) { // from its time as a task

@@ -134,8 +134,8 @@ func (e *Event) decodeValue(value []byte) {
 	case e.Kind == "map" && json.Unmarshal(value, &children) == nil:
 		if len(children) > 0 {
 			child := children[0]
-			text := fmt.Sprintf("job %d is %s: %s", child.Seq, child.State, cmp.Or(child.Error, child.Reason))
-			e.Error = strings.TrimSuffix(text, ": ")
+			withoutStack, _, _ := strings.Cut(cmp.Or(child.Error, child.Reason), "\n")
+			e.Error = strings.TrimSuffix(fmt.Sprintf("job %d is %s: %s", child.Seq, child.State, withoutStack), ": ")
 		}
 	case json.Valid(value):
 		e.Value = value

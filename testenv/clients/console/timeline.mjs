@@ -11,11 +11,12 @@ const entry = (head, value) => `${JSON.stringify(head)}\t${JSON.stringify(value)
  * @param {import("playwright-core").Browser} browser
  */
 export async function timeline(t, browser) {
-  const { page, js, nc, addQueue, close } = await open(t, browser, "WORKFLOWS");
+  const { page, js, jsm, nc, addQueue, close } = await open(t, browser, "WORKFLOWS");
   const home = page.url();
   /** @type {(at: number, entries: string[], reply: string) => Promise<void>} */
   async function run(at, entries, reply) {
-    const job = await nc.request("$JS.API.CONSUMER.MSG.NEXT.TRIPS.workers", '{"batch":1,"holdfast_workflows":true}', options({}));
+    const job = await nc.request("$JS.API.CONSUMER.MSG.NEXT.TRIPS.workers", '{"batch":1,"holdfast_workflows":true}',
+      { noMux: true, timeout: 30_000 });
     const append = [`+JOURNAL ${JSON.stringify({ at, count: entries.length })}`, ...entries, reply].join("\n");
     assert.equal((await nc.request(job.reply ?? "", append, options({}))).string(), "");
   }
@@ -67,6 +68,9 @@ export async function timeline(t, browser) {
     await press(page.getByLabel("Details"), "job 1", "link");
     await press(page, "Redrive");
     await confirm(page, "Redrive", "Skipped 1: a failure task may have undone");
+    await jsm.streams.purge("TRIPS_HISTORY"); // dead letters outlive records
+    await page.reload();
+    await sees(events, "Done at try 51");
     await press(page, "Redrive");
     await dialog.getByLabel("Force").check();
     await dialog.getByLabel("Step to forget").fill("flight");

@@ -325,6 +325,7 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 		add("truncated result", string(job.Result))
 	case job.State == jsapi.JobDone:
 		add("result", string(job.Result))
+	case jobclient.IsSuspended(job) && !job.Retrying(): // it has got past its last error
 	default:
 		withoutStack, _, _ := strings.Cut(errorText(natsclient.LastError(job)), "\n")
 		add("", withoutStack)

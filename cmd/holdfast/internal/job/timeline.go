@@ -3,6 +3,7 @@ package job
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -28,6 +29,15 @@ func (f timelineFlags) pageSize() int {
 
 // readTimeline returns the page that the flags select, or nil for a job without a journal.
 func (q *queue) readTimeline(ctx context.Context, job *jsapi.JobInfo, f timelineFlags) (*jobclient.Timeline, error) {
+	if job.Journal == nil && job.DeadSeq != 0 { // it may be known only from its dead letter
+		dead, err := q.Jobs.FindDeadWorkflow(ctx, q.name, job.Seq)
+		if err != nil {
+			return nil, err
+		}
+		if dead != nil && dead.DeadSeq == job.DeadSeq {
+			job.Journal, job.FailureSeq, job.Unread = dead.Journal, dead.FailureSeq, dead.Unread
+		}
+	}
 	first := 0
 	if f.From != nil {
 		first = *f.From
@@ -105,10 +115,10 @@ func describeOutcome(e *jobclient.Event) string {
 	return e.Status + ": " + value
 }
 
-// resendCommand has a placeholder for a quarantined value that would not survive being printed and copied.
+// resendCommand has a placeholder for a quarantined value that is not JSON, or would not survive being printed and copied.
 func (q *queue) resendCommand(seq uint64, e *jobclient.Event) string {
 	value := string(e.Data)
-	if len(value) > shownValue || natsclient.Printable(value) != value {
+	if !json.Valid(e.Data) || len(value) > shownValue || natsclient.Printable(value) != value {
 		value = "JSON"
 	}
 	if e.Topic != "" {

@@ -78,6 +78,9 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 		return nil, err
 	}
 	info, err := a.info(ctx, t, jsapi.JobRef{Seq: seq})
+	if err == nil && info == nil {
+		info, err = a.client(t.Account).FindDeadWorkflow(ctx, t.Stream, seq)
+	}
 	if err != nil || info == nil {
 		return nil, err
 	}
