@@ -120,7 +120,8 @@ func (h *Host) sizeFor(c *groupConfig, id uint32, replicas int) {
 		b = h.cfg.Buffers(replicas)
 	}
 	if b.SmallLog && id != Metadata {
-		c.Log.SmallSegments, c.Retention = seglog.DefaultSegmentSize/smallLogPart, c.Retention.small()
+		const small = seglog.DefaultSegmentSize / smallLogPart
+		c.Log.SmallSegments, c.Retention = min(cmp.Or(c.Log.SmallSegments, small), small), c.Retention.small()
 	}
 	if !h.sparse.Load() {
 		return

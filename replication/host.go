@@ -276,7 +276,7 @@ func (h *Host) groupConfig(id uint32) groupConfig {
 		Log: h.cfg.Log, Store: h.cfg.Store, Incarnation: h.identity.first(id),
 	}
 	if id == Metadata {
-		c.Retention, c.Log.SegmentSize = h.cfg.MetaRetention, h.cfg.MetaSegmentSize
+		c.Retention, c.Log.SegmentSize, c.Log.SmallSegments = h.cfg.MetaRetention, h.cfg.MetaSegmentSize, 0
 	}
 	return c
 }
@@ -424,10 +424,7 @@ const stateSpace = 1 << 20
 
 // startSpace is the disk space that a start may need: a state and a first log segment for every group.
 func (c *Config) startSpace() int64 {
-	segment := c.Log.SegmentSize
-	if segment == 0 {
-		segment = seglog.DefaultSegmentSize
-	}
+	segment := cmp.Or(c.Log.SmallSegments, c.Log.SegmentSize, seglog.DefaultSegmentSize)
 	groups := int64(c.Groups)
 	return groups*segment + c.MetaSegmentSize + (groups+1)*stateSpace
 }

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -50,5 +51,26 @@ func TestClusterStartFailsWhole(t *testing.T) {
 	var setting *node.ConfigError
 	if !errors.As(err, &setting) || setting.Setting != "--peers" {
 		t.Errorf("three nodes of one name: %v", err)
+	}
+}
+
+// The dead letter of a large workflow is one entry, and can exceed the small segments of a test's node.
+func TestAnEntryMayExceedTheSegmentSize(t *testing.T) {
+	t.Parallel()
+	const size = 256 << 10
+	nc, err := nats.Connect(Start(t, func(cfg *node.Config) { cfg.SegmentSize = size }).URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	js, err := nc.JetStream(nats.MaxWait(time.Minute))
+	if err == nil {
+		_, err = js.AddStream(&nats.StreamConfig{Name: "S"})
+	}
+	if err == nil {
+		_, err = js.Publish("S", make([]byte, 2*size))
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }

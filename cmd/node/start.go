@@ -87,7 +87,8 @@ func (n *Node) startGroups(context.Context) error {
 		NodeID: n.cfg.NodeID, Dir: n.cfg.DataDir, FS: n.disk.FS(), Groups: n.cfg.Groups, Timeouts: n.cfg.Timeouts(),
 		Transport: n.auth.SecureRaft(transport.Config{Listen: n.cfg.RaftListen, Resolve: n.peers.Resolve}),
 		Log: seglog.Config{
-			SegmentSize: n.cfg.SegmentSize, SealAfter: seglog.DefaultSealAfter, ObserveSync: n.latencies.ObserveFsync,
+			SegmentSize: max(n.cfg.SegmentSize, seglog.DefaultSegmentSize), SmallSegments: n.cfg.SegmentSize,
+			SealAfter: seglog.DefaultSealAfter, ObserveSync: n.latencies.ObserveFsync,
 			TailBytes: n.cfg.LogTailBytes(),
 		},
 		Retention: n.cfg.LogRetention(), Short: n.disk.Short, RecoveryWait: n.cfg.RecoveryWait, Store: n.openCaches(),

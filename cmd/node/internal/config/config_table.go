@@ -104,8 +104,8 @@ type Config struct {
 	// MetricsLimit bounds the series of streams and consumers in /metrics. 0 means DefaultMetricsLimit, and -1 none.
 	MetricsLimit int `name:"metrics-limit" env:"HOLDFAST_METRICS_LIMIT" default:"200000" placeholder:"N" help:"Maximum number of stream and consumer series in /metrics (default 200000, also for 0); -1 exports none." group:"Admin"`
 
-	// SegmentSize is the size of the stream groups' log files, in bytes; 0 = seglog.DefaultSegmentSize. It limits the
-	// size of a message. The first start writes a whole segment, so tests that start many nodes make it small.
+	// SegmentSize is the size of the stream groups' log files, in bytes; 0 = seglog.DefaultSegmentSize. The first start
+	// writes a whole segment, so tests that start many nodes make it small. A larger entry raises it to the default.
 	SegmentSize int64 `kong:"-"`
 	// Retention is how much log the stream groups keep after a snapshot; zero = the default. Tests lower it to force a
 	// snapshot transfer.
