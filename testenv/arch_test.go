@@ -89,6 +89,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/maintenance", listsSiblings: true, may: append([]string{"ingress/internal/leader"}, engineShared...)},
 	{pkg: jobQueue + "/...", listsSiblings: true, may: append([]string{
 		jobQueue + "/...", "ingress/internal/schedule", "ingress/internal/leader", "ingress/internal/consumer", "ingress/deliver",
+		"ingress/internal/declare",
 	}, engineShared...)},
 	{pkg: "ingress/internal/direct", listsSiblings: true, may: append([]string{
 		"ingress/internal/leader", "ingress/internal/pace", "ingress/link",
