@@ -78,7 +78,7 @@ func (w sleeperClient) pull(ctx context.Context) (*nats.Msg, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer inbox.Unsubscribe()
+	defer func() { _ = inbox.Unsubscribe() }() // fails only on a closed connection
 	const next = "$JS.API.CONSUMER.MSG.NEXT.Q.workers"
 	if err := w.PublishRequest(next, inbox.Subject, []byte(`{"batch":1,"holdfast_workflows":true}`)); err != nil {
 		return nil, err

@@ -35,17 +35,7 @@ type undoRun struct {
 
 // check adds the counts and the findings of the library's queue to r.
 func (h *libraryHistory) check(r *Result) {
-	states, failureJobs := map[uint64][]string{}, map[uint64][]string{}
-	for _, record := range h.records {
-		states[record.Seq] = append(states[record.Seq], record.State)
-		if record.FailureOf != 0 {
-			failureJobs[record.FailureOf] = append(failureJobs[record.FailureOf], record.State)
-			r.FailureJobs++
-		}
-		if len(record.Unread) > 0 {
-			r.add("library message repeated", "job %s has the surplus messages %v", record.ID, record.Unread)
-		}
-	}
+	states, failureJobs := h.indexRecords(r)
 	stored := map[uint64]bool{}
 	for _, m := range h.stored {
 		stored[m.seq] = true
@@ -66,20 +56,31 @@ func (h *libraryHistory) check(r *Result) {
 		default:
 			j.checkFailureJobs(r, ends[0], failureJobs[j.seqs[0]])
 		}
-		j.checkMessages(r)
+		j.checkSignalAndMessages(r)
 		if j.confirmed {
 			r.LibraryJobs++
 		}
-		if r.Steps += len(j.saved); j.signal == "" {
-			continue
-		}
-		if r.Signals++; j.received != j.signal {
-			r.add("library signal lost", "job %s was signalled %q, and received %q", j.name, j.signal, j.received)
-		}
+		r.Steps += len(j.saved)
 	}
 	if r.LibraryJobs == 0 {
 		r.add("library stuck", "no enqueue was confirmed")
 	}
+}
+
+// indexRecords returns the recorded states of each job, and of its failure jobs. It reports unread messages.
+func (h *libraryHistory) indexRecords(r *Result) (states, failureJobs map[uint64][]string) {
+	states, failureJobs = map[uint64][]string{}, map[uint64][]string{}
+	for _, record := range h.records {
+		states[record.Seq] = append(states[record.Seq], record.State)
+		if record.FailureOf != 0 {
+			failureJobs[record.FailureOf] = append(failureJobs[record.FailureOf], record.State)
+			r.FailureJobs++
+		}
+		if len(record.Unread) > 0 {
+			r.add("library message repeated", "job %s has the surplus messages %v", record.ID, record.Unread)
+		}
+	}
+	return states, failureJobs
 }
 
 // checkFailureJobs takes the state in which the job has ended, and those of its failure jobs.
@@ -89,7 +90,7 @@ func (j *libraryJob) checkFailureJobs(r *Result, state string, got []string) {
 		want = []string{"done"}
 	}
 	if !slices.Equal(got, want) || min(len(j.undone), 1) != len(want) {
-		r.add("library failure task", "job %s is %s, and its failure jobs %v ran %d times", j.name, state, got, len(j.undone))
+		r.add("library failure task", "job %s is %s; its failure jobs %v ran %d times", j.name, state, got, len(j.undone))
 	}
 	for _, run := range j.undone {
 		if charge := j.saved["charge"]; run.state != state || charge != "" && run.charge != strconv.Quote(charge) {
@@ -99,7 +100,12 @@ func (j *libraryJob) checkFailureJobs(r *Result, state string, got []string) {
 	}
 }
 
-func (j *libraryJob) checkMessages(r *Result) {
+func (j *libraryJob) checkSignalAndMessages(r *Result) {
+	if j.signal != "" {
+		if r.Signals++; j.received != j.signal {
+			r.add("library signal lost", "job %s was signalled %q, and received %q", j.name, j.signal, j.received)
+		}
+	}
 	r.Messages += len(j.sent)
 	for step, value := range j.sent {
 		if j.saved[step] != value {
@@ -147,12 +153,19 @@ func (j *libraryJob) apply(r *Result, event, step, value string) {
 		j.undone = append(j.undone, undoRun{step, value})
 	case "sent":
 		j.sent[step] = value
+	default:
+		j.applyStep(r, event, step, value)
+	}
+}
+
+func (j *libraryJob) applyStep(r *Result, event, step, value string) {
+	switch event {
 	case "read":
 		if other := j.readBy[value]; other != "" && other != step {
 			r.add("library message repeated", "%s and %s of job %s both read %q", other, step, j.name, value)
 		}
 		j.readBy[value] = step
-		j.apply(r, "saved", step, value)
+		j.applyStep(r, "saved", step, value)
 	case "ran":
 		if j.saved[step] != "" {
 			r.add("library step repeated", "%s of job %s ran again after its save", step, j.name)
