@@ -71,6 +71,7 @@ export async function timeline(t, browser) {
     await jsm.streams.purge("TRIPS_HISTORY"); // dead letters outlive records
     await page.reload();
     await sees(events, "Done at try 51");
+    for (const text of ["Terminated by its worker: no rooms", "job 2"]) await sees(page, text);
     await press(page, "Redrive");
     await dialog.getByLabel("Force").check();
     await dialog.getByLabel("Step to forget").fill("flight");

@@ -35,7 +35,7 @@ func (q *queue) readTimeline(ctx context.Context, job *jsapi.JobInfo, f timeline
 			return nil, err
 		}
 		if dead != nil && dead.DeadSeq == job.DeadSeq {
-			job.Journal, job.FailureSeq, job.Unread = dead.Journal, dead.FailureSeq, dead.Unread
+			job.Journal = dead.Journal
 		}
 	}
 	first := 0

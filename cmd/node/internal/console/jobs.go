@@ -78,7 +78,7 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 		return nil, err
 	}
 	info, err := a.info(ctx, t, jsapi.JobRef{Seq: seq})
-	if err == nil && info == nil {
+	if err == nil && info == nil && q.Has("dead") { // on request, because the server searches the dead letters
 		info, err = a.client(t.Account).FindDeadWorkflow(ctx, t.Stream, seq)
 	}
 	if err != nil || info == nil {

@@ -11,7 +11,7 @@ import { poll } from "./poll.js";
 import { actionButton, address, empty, moment, name, notice, setParams } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
-/** @import { Job, Preview, QueueDetail, Step, Target, Visit } from "./types.js" */
+/** @import { Job, Preview, QueueDetail, Step, Target, Timeline, Visit } from "./types.js" */
 
 /** How often the page continues its search of the dead letters for a job without a record. */
 const maxLetterRequests = 5;
@@ -146,15 +146,17 @@ function details(queue, subject, job) {
 /**
  * What a dead letter says about its job, for a job without a record.
  * @param {Preview | undefined} letter
+ * @param {Timeline} [journal]
  * @returns {Job | undefined}
  */
-function fromLetter(letter) {
+function fromLetter(letter, journal) {
   if (!letter?.dead) return undefined;
   const { job: seq, reason, detail: text, deliveries, id, key, tenant, consumer } = letter.dead;
   const published = letter.headers.find(([header]) => header === "Holdfast-Dead-Published")?.[1] ?? letter.time;
   return {
     seq, id, key, tenant, consumer, published, state: "dead", priority: -1, ended: letter.time, attempts: Number(deliveries),
-    errors: [{ time: letter.time, reason, text }],
+    errors: [{ time: letter.time, reason, text }], timeline: journal,
+    failure_seq: letter.headers.find(([header]) => header === "Holdfast-Dead-Failure")?.[1],
   };
 }
 
@@ -170,7 +172,8 @@ export function jobView({ params, signal }) {
   let letterSeq;
 
   async function load() {
-    const [queue, m] = await Promise.all([get("queue", target), get("job", { ...target, seq, from: params.get("from") ?? "" })]);
+    const query = { ...target, seq, from: params.get("from") ?? "" };
+    const [queue, m] = await Promise.all([get("queue", target), get("job", query)]);
     letterSeq ??= m?.job?.dead_seq;
     /** @type {Preview | undefined} */
     let letter;
@@ -184,13 +187,15 @@ export function jobView({ params, signal }) {
       letterSeq ??= letter?.seq;
       searched = true;
     }
-    return { queue, m, letter };
+    const unrecorded = !m && letter?.headers.some(([header]) => header === "Holdfast-Dead-Journal");
+    const journal = unrecorded ? (await get("job", { ...query, dead: "1" }))?.job?.timeline : undefined;
+    return { queue, m, letter, journal };
   }
 
-  /** @param {{ queue: QueueDetail, m: Preview | null, letter?: Preview }} found */
-  function show({ queue, m, letter }) {
+  /** @param {{ queue: QueueDetail, m: Preview | null, letter?: Preview, journal?: Timeline }} found */
+  function show({ queue, m, letter, journal }) {
     patch(problem);
-    const [job, message] = [m?.job ?? fromLetter(letter), letter ?? m];
+    const [job, message] = [m?.job ?? fromLetter(letter, journal), letter ?? m];
     if (!job || !message) {
       const why = BigInt(seq) > BigInt(queue.store.last_seq) ? `The queue's last sequence is ${queue.store.last_seq}.`
         : queue.records ? "It has left the queue, and the history has no record of it."
