@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,9 +45,10 @@ func (e *entry) isCall() bool {
 	return slices.Contains([]string{"step", "sleep", "signal", "receive", "any", "map"}, e.Kind)
 }
 
-// scanJournal visits up to limit entries, from an index or from the first that is kept. It returns the last reply.
+// scanJournal calls visit for each entry from an index, or from the first that is kept, until visit returns false.
+// It returns the last reply.
 func (c Client) scanJournal(
-	ctx context.Context, queue string, seq uint64, from, limit int, visit func(*entry),
+	ctx context.Context, queue string, seq uint64, from int, visit func(*entry) bool,
 ) (*jsapi.JobInfo, error) {
 	for {
 		request := jsapi.JobInfoRequest{JobRef: jsapi.JobRef{Seq: seq}, JournalFrom: &from}
@@ -61,10 +61,10 @@ func (c Client) scanJournal(
 		}
 		index := max(from, job.Journal.Omitted)
 		for line := range strings.Lines(job.Journal.Lines) {
-			visit(parseEntry(index, line))
-			if index, limit = index+1, limit-1; limit == 0 {
+			if !visit(parseEntry(index, line)) {
 				return job, nil
 			}
+			index++
 		}
 		if job.Journal.Next <= from {
 			return job, nil
@@ -76,7 +76,7 @@ func (c Client) scanJournal(
 // FindDeadWorkflow returns a job without a record whose dead letter has a journal, or nil. The server looks for such a job
 // only in a request for its journal, which a release without journals rejects.
 func (c Client) FindDeadWorkflow(ctx context.Context, queue string, seq uint64) (*jsapi.JobInfo, error) {
-	job, err := c.scanJournal(ctx, queue, seq, 0, 1, func(*entry) {})
+	job, err := c.scanJournal(ctx, queue, seq, 0, func(*entry) bool { return false })
 	switch {
 	case jsapi.IsCode(err, jsapi.CodeNoMessageFound), jsapi.IsCode(err, jsapi.CodeInvalidJSON):
 		return nil, nil
@@ -96,10 +96,11 @@ func (c Client) CheckSteps(ctx context.Context, queue string, seq uint64, names 
 	const maxListed = 10
 	var newest []string
 	saved := make(map[string]bool)
-	job, err := c.scanJournal(ctx, queue, seq, 0, math.MaxInt, func(e *entry) {
+	job, err := c.scanJournal(ctx, queue, seq, 0, func(e *entry) bool {
 		if e.isCall() && !saved[e.Name] {
 			saved[e.Name], newest = true, append(newest[max(0, len(newest)-maxListed+1):], e.Name)
 		}
+		return true
 	})
 	switch {
 	case jsapi.IsCode(err, jsapi.CodeNoMessageFound):

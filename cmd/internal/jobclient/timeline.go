@@ -61,9 +61,10 @@ func (c Client) ReadTimeline(ctx context.Context, queue string, job *jsapi.JobIn
 	first = cmp.Or(first, max(job.Journal.Entries-limit, 0)+1)
 	page := &Timeline{Events: []*Event{}}
 	open := make(map[string]*Event)
-	latest, err := c.scanJournal(ctx, queue, job.Seq, first-1, limit, func(e *entry) {
+	latest, err := c.scanJournal(ctx, queue, job.Seq, first-1, func(e *entry) bool {
 		page.First, page.Last = cmp.Or(page.First, e.index+1), e.index+1
 		page.addEntry(e, open)
+		return page.Last-page.First+1 < limit
 	})
 	if err != nil || latest.Journal == nil {
 		return nil, err

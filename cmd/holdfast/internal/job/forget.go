@@ -27,8 +27,8 @@ func (c *forgetCmd) Run(p *natsclient.Process) error {
 		if err := q.Jobs.CheckSteps(ctx, q.name, job.Seq, step); err != nil {
 			return err
 		}
-		job, err = q.request(ctx, jsapi.VerbJobForget, jsapi.JobForgetRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Step: step})
-		if err != nil {
+		request := jsapi.JobForgetRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Step: step}
+		if job, err = q.request(ctx, jsapi.VerbJobForget, request); err != nil {
 			return err
 		}
 		return q.Print(job, func(w io.Writer) {

@@ -100,7 +100,6 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Backoff", job.Backoff)
 	row("Timeout", job.Timeout)
 	row("Redriven from", redrivenFrom(job))
-	describeSteps(job, row)
 	q.describeWorkflow(job, row)
 	for _, e := range job.Errors {
 		describeError(e, now, row)
@@ -152,11 +151,15 @@ func errorText(e jsapi.JobError) string {
 
 // explain says why a job is not running, and what would change that.
 func (q *queue) explain(ctx context.Context, job *jsapi.JobInfo) string {
-	queueCommand := func(verb string, flags ...string) string {
-		return q.CommandLine(append([]string{"holdfast", "queue", verb, q.name}, flags...)...)
-	}
 	if jobclient.IsSuspended(job) {
 		return q.explainWaits(job)
+	}
+	return q.explainHold(ctx, job)
+}
+
+func (q *queue) explainHold(ctx context.Context, job *jsapi.JobInfo) string {
+	queueCommand := func(verb string, flags ...string) string {
+		return q.CommandLine(append([]string{"holdfast", "queue", verb, q.name}, flags...)...)
 	}
 	switch job.HeldBy {
 	case "":
@@ -320,15 +323,20 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 		add("due", natsclient.Relative(job.Due, now))
 	}
 	add("batch", strings.Join(job.Batches, ","))
+	add(summarizeOutcome(job))
+	return shell.Dash(strings.Join(parts, ", "))
+}
+
+// summarizeOutcome returns a job's result or last error.
+func summarizeOutcome(job *jsapi.JobInfo) (label, value string) {
 	switch {
 	case job.ResultTruncated:
-		add("truncated result", string(job.Result))
+		return "truncated result", string(job.Result)
 	case job.State == jsapi.JobDone:
-		add("result", string(job.Result))
+		return "result", string(job.Result)
 	case jobclient.IsSuspended(job) && !job.Retrying(): // it has got past its last error
-	default:
-		withoutStack, _, _ := strings.Cut(errorText(natsclient.LastError(job)), "\n")
-		add("", withoutStack)
+		return "", ""
 	}
-	return shell.Dash(strings.Join(parts, ", "))
+	withoutStack, _, _ := strings.Cut(errorText(natsclient.LastError(job)), "\n")
+	return "", withoutStack
 }

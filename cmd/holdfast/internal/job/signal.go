@@ -29,8 +29,8 @@ func (c *signalCmd) Run(p *natsclient.Process) error {
 		}
 		for _, stored := range job.Signals {
 			if stored.Name == string(c.Name) && string(stored.Value) != c.Value.Text {
-				return fmt.Errorf(`job %d already has the signal %q, and keeps its value %.80q; a workflow takes a series of `+
-					`values with "holdfast job send"`, job.Seq, c.Name, stored.Value)
+				return fmt.Errorf(`job %d already has the signal %q, and keeps its value %.80q; a workflow takes `+
+					`a series of values with "holdfast job send"`, job.Seq, c.Name, stored.Value)
 			}
 		}
 		return q.printRecipient(job, "the signal "+request.Name)
@@ -81,6 +81,7 @@ func (q *queue) printRecipient(job *recipient, sent string) error {
 		sent += " already, so this repeat was ignored"
 	}
 	return q.Print(job, func(w io.Writer) {
-		natsclient.Line(w, "Job %d has %s. It is %s: %s.", job.Seq, sent, string(job.State), summarize(&job.JobInfo, q.now()))
+		natsclient.Line(w, "Job %d has %s. It is %s: %s.", job.Seq, sent, string(job.State),
+			summarize(&job.JobInfo, q.now()))
 	})
 }

@@ -127,8 +127,9 @@ func (q *queue) resendCommand(seq uint64, e *jobclient.Event) string {
 	return q.jobCommand("signal", seq, e.Signal, value)
 }
 
-// describeWorkflow writes the rows of a job's waits, unread messages and failure job.
+// describeWorkflow writes the rows of a job's checkpoint, signals, waits, unread messages and failure job.
 func (q *queue) describeWorkflow(job *jsapi.JobInfo, row func(name, value string)) {
+	describeSteps(job, row)
 	for _, wait := range job.Waits[:min(len(job.Waits), shownWaits)] {
 		text := wait.Name + ": for " + jobclient.DescribeWaits(wait)
 		if wait.Until != 0 {

@@ -202,6 +202,13 @@ func (act *action) signalRequest() (request jsapi.JobSignalRequest, err error) {
 	return request, err
 }
 
+func (act *action) pauseRequest(name string) (request jsapi.PauseRequest) {
+	if name == "pause" {
+		request.PauseUntil = time.Now().Add(cmp.Or(time.Duration(act.Seconds)*time.Second, indefinitely))
+	}
+	return request
+}
+
 // request translates an action into a call of the JetStream API.
 func (act *action) request(name string) (subject string, request any, err error) {
 	on := func(verb jsapi.Verb) string { return verb.String() + "." + act.Stream }
@@ -233,11 +240,7 @@ func (act *action) request(name string) (subject string, request any, err error)
 	case "purge":
 		return on(jsapi.VerbStreamPurge), jsapi.PurgeRequest{Sequence: act.Seq + 1}, nil
 	case "pause", "resume":
-		var pause jsapi.PauseRequest
-		if name == "pause" {
-			pause.PauseUntil = time.Now().Add(cmp.Or(time.Duration(act.Seconds)*time.Second, indefinitely))
-		}
-		return on(jsapi.VerbConsumerPause) + "." + act.Consumer, pause, checkName("consumer", act.Consumer)
+		return on(jsapi.VerbConsumerPause) + "." + act.Consumer, act.pauseRequest(name), checkName("consumer", act.Consumer)
 	}
 	return "", nil, fail(http.StatusNotFound, "there is no action %.32q", name)
 }
