@@ -70,6 +70,12 @@ async function post(url, body) {
 /** @returns {Promise<System>} */
 async function restate() {
   process.env.RESTATE_LOGGING = "ERROR";
+  // The SDK needs this function of Node 22.
+  /** @type {{withResolvers?: () => object}} */ (Promise).withResolvers ??= () => {
+    let settle = {};
+    const promise = new Promise((resolve, reject) => (settle = { resolve, reject }));
+    return { promise, ...settle };
+  };
   const sdk = await import("@restatedev/restate-sdk");
   /** @typedef {import("@restatedev/restate-sdk").Context} Context */
   const children = sdk.service({
@@ -121,11 +127,12 @@ const system = await systems[process.argv[2]]();
 async function measure({ op, jobs: count, payload: bytes, parallel, ms }) {
   /** @type {number[]} */
   const took = [];
+  const run = system[op];
   const end = performance.now() + ms;
   const caller = async () => {
     do {
       const start = performance.now();
-      deepStrictEqual(await system[op]({ count, bytes }), count);
+      deepStrictEqual(await run({ count, bytes }), count);
       took.push(performance.now() - start);
     } while (performance.now() < end);
   };
