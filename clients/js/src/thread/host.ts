@@ -81,7 +81,7 @@ export class Thread implements Transport {
     // The thread's messages, and so all handlers, would otherwise inherit the context of the client's first call.
     const thread = platform.inFreshContext?.(create) ?? create();
     let cause: unknown;
-    thread.on("message", (message: FromThread) => this.#receive(message));
+    thread.on("message", (messages: FromThread[]) => messages.forEach((message) => this.#receive(message)));
     thread.on("error", (error) => (cause = error));
     thread.on("exit", () => {
       this.#thread = undefined;

@@ -1,9 +1,9 @@
 // The program of the connection thread.
 import { hostname } from "node:os";
-import { parentPort, workerData } from "node:worker_threads";
+import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import { HoldfastError, messageOf } from "../errors.js";
 import type { Sizes } from "../transport.js";
-import { LEASE_LOST } from "../wire.js";
+import { LEASE_LOST, MAX_ENTRIES } from "../wire.js";
 import { Consumer } from "./consumer.js";
 import { emergency } from "./emergency.js";
 import { NatsLink } from "./link.js";
@@ -15,7 +15,12 @@ const link = new NatsLink(options);
 const consumers = new Map<number, Consumer>();
 const probes = new Probes();
 let sizes: Sizes = {};
-const post = (message: FromThread) => parentPort!.postMessage(message);
+const outgoing: FromThread[] = [];
+
+/** The answers of a coalesced message cross to the application's thread together. */
+function post(message: FromThread): void {
+  if (outgoing.push(message) === 1) queueMicrotask(() => parentPort!.postMessage(outgoing.splice(0)));
+}
 
 async function answer(call: Call): Promise<unknown> {
   switch (call.op) {
@@ -47,7 +52,7 @@ async function answer(call: Call): Promise<unknown> {
   }
 }
 
-parentPort!.on("message", (message: ToThread) => {
+function receive(message: ToThread): void {
   if (message.op === "call") {
     const { id } = message;
     return void answer(message.call).then(
@@ -63,4 +68,11 @@ parentPort!.on("message", (message: ToThread) => {
   else if (message.op === "late") consumer?.leases.replyWithoutLease(message.ack, message.body);
   else if (message.op === "stop") consumer?.stop();
   else consumer?.stop(0);
+}
+
+// Replies that are handled in one turn share a message to the server.
+parentPort!.on("message", (message: ToThread) => {
+  receive(message);
+  for (let i = 0, next; i < MAX_ENTRIES && (next = receiveMessageOnPort(parentPort!)); i++)
+    receive(next.message as ToThread);
 });
