@@ -200,6 +200,25 @@ func TestAFiringEndsTheBackoffOfTheLastJob(t *testing.T) {
 	})
 }
 
+func TestAFiringEndsTheBackoffsOfAWorkflowButNotItsSleep(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		const sleep = `{"name":"nap","timeout":60000}`
+		n.changeSchedule(everyMinute(m{"pattern": "@every 2s"}))
+		pass(3 * time.Second)
+		n.confirm(n.wantWorkflows(2)[0], appending(0, "", "retrying")+awaiting(sleep+
+			`,{"name":"a","timeout":3600000,"retry":true},{"name":"b","timeout":7200000,"retry":true}`), "")
+		n.Replan(func() { pass(2 * time.Second) })
+		n.confirm(n.wantWorkflows(2)[0], awaiting(sleep), "")
+		pass(10 * time.Second)
+		n.wantWorkflows()
+		if got := n.inspectJournal(2); len(got) != 3 || !strings.HasPrefix(got[1], `{"kind":"wake","name":"a"`) ||
+			!strings.HasPrefix(got[2], `{"kind":"wake","name":"b"`) {
+			t.Errorf("the journal is %q", got)
+		}
+	})
+}
+
 func TestEveryPutOfAnAmbiguousPatternWarns(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(t *testing.T, n *node) {

@@ -97,6 +97,9 @@ func (r replacer) RetryNow(seq uint64) bool {
 	if m == nil {
 		return false
 	}
+	if r.q.suspensions.endBackoffs(m) {
+		return true
+	}
 	job, _ := r.q.rules.Read(m)
 	j := r.q.holderOf(m.Subject, &job)
 	if j == nil || !j.live() || !j.sched.RetryNow(seq, r.q.g.Clock.Now()) {

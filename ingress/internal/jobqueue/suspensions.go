@@ -58,6 +58,16 @@ func (s *suspensions) interrupt(m *record.Message, note journal.Note) {
 	}
 }
 
+// endBackoffs makes a suspended job retry its failed steps now, and reports whether it has any. Its other waits stay.
+func (s *suspensions) endBackoffs(m *record.Message) bool {
+	q := s.q
+	ended := q.journals.EndBackoffs(m.Seq, q.g.Clock.Now())
+	if ended {
+		s.wake(m)
+	}
+	return ended
+}
+
 // resume ends the suspension of a job, if it has one.
 func (s *suspensions) resume(job *jobs.Job) {
 	if s.q.journals.Resume(job.Seq) {

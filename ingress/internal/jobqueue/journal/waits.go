@@ -165,6 +165,17 @@ func (s *Store) MoveDeadline(seq uint64, until, now int64) (due int64) {
 	return s.Suspend(seq, s.SuspendedBy(seq), waits)
 }
 
+// EndBackoffs notes in a job's journal that the retries among its Waits are due, and reports whether there are any.
+func (s *Store) EndBackoffs(seq uint64, now int64) (ended bool) {
+	for _, w := range s.Waits(seq, now) {
+		if w.Retry {
+			s.Note(seq, Note{Kind: "wake", Name: w.Name, Until: now / millisecond}, now)
+			ended = true
+		}
+	}
+	return ended
+}
+
 // Wake ends the waits of a suspended job, which is then due.
 func (s *Store) Wake(seq uint64, now int64) {
 	if h := s.head(seq); int64(h.due) > now {
