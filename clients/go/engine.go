@@ -304,6 +304,9 @@ func (c *durableCall) claimName() error {
 	if c.name == c.newest {
 		c.newest = ""
 	}
+	if c.kind == kindSignal && c.entered[c.name] {
+		return permanentf("the step name %q is used twice in one run; use WaitForAny with a new name", c.name)
+	}
 	return claimName(c.entered, c.name, c.kind, c.saved().Kind)
 }
 

@@ -543,6 +543,11 @@ func TestMisuseKillsAWorkflowWithoutCompensation(t *testing.T) {
 		"used twice": func(ctx context.Context, job *Job) error {
 			return errors.Join(Sleep(ctx, job, "a", 0), Sleep(ctx, job, "a", 0))
 		},
+		"use WaitForAny": func(ctx context.Context, job *Job) error {
+			_, _, first := WaitFor[any](ctx, job, "a", 0)
+			_, _, again := WaitFor[any](ctx, job, "a", 0)
+			return errors.Join(first, again)
+		},
 		"256 KiB": func(ctx context.Context, job *Job) error {
 			return second(Step(ctx, job, "a", value(make([]byte, maxEntry))))
 		},

@@ -310,6 +310,7 @@ test("mistakes and limits kill the job without its catch blocks", async () => {
   const keyed = queue.task("keyed", { key: "k" });
   const cases: [RegExp, (job: Job) => Promise<unknown>][] = [
     [/"a": the name is used twice/, (job) => job.step("a", () => 1).then(() => job.step("a", () => 2))],
+    [/used twice.*waitForAny/, (job) => job.waitFor("a", 1).then(() => job.waitFor("a", 1))],
     [/step "a" is not JSON/, (job) => job.step("a", () => new Map())],
     [/"a" cannot be saved: too large.*256 KiB/, (job) => job.step("a", () => "x".repeat(300_000))],
     [/inside step "a"/, (job) => job.step("a", () => job.sleep("b", 1))],

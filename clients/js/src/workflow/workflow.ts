@@ -171,7 +171,10 @@ export class Workflow {
   #claim(kind: Kind, name: string): Saved | undefined {
     const { journal } = this;
     if (typeof name !== "string" || name === "") throw new TypeError("its first argument must be a name");
-    if (this.#used.has(name)) throw new Error("the name is used twice in one run; in a loop, add the round's number");
+    if (this.#used.has(name)) {
+      const remedy = kind === "signal" ? "use waitForAny with a new name" : "in a loop, add the round's number";
+      throw new Error(`the name is used twice in one run; ${remedy}`);
+    }
     this.#used.add(name);
     if (name === journal.unreached) journal.unreached = undefined;
     const saved = journal.history.calls.get(name);

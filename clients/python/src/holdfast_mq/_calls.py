@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _codec
-from ._handle import failure, result_of
+from ._handle import Handle, failure, result_of
 from ._journal import Entry, dump
 from ._shapes import is_record, shape_of
 from .errors import JobFailedError, PermanentError, StepFailedError
@@ -52,6 +52,8 @@ class Step:
             data = _codec.encode_as(shape_of(self._type), value, subclasses=subclasses)
         except ValueError as error:
             problem = f"its value is not JSON that restores it: {error}"
+            if isinstance(value, Handle):
+                problem += "; return the job's number, as in lambda: task.enqueue(...).seq"
             raise PermanentError(f"the step {self.name!r} ran, but {problem}") from None
         if self._type is Any and is_record(value):
             remedy = f"for a {type(value).__name__}, pass a function with a return annotation"

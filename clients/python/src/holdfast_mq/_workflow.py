@@ -109,7 +109,8 @@ class Workflow:
         if not isinstance(name, str) or not name:
             raise PermanentError(f"the name of a step must be text, not {name!r}")
         if (old := self._reached.get(name)) and (old[0] != outer or old == owner):
-            raise PermanentError(f"the step name {name!r} is used twice in one run; in a loop, add the index to it")
+            remedy = "use wait_for_any with a new name" if call.kind == "signal" else "in a loop, add the index to it"
+            raise PermanentError(f"the step name {name!r} is used twice in one run; {remedy}")
         self._reached[name] = owner
         saved = self._journal.calls.get(name)
         if saved and saved.kind != call.kind:
