@@ -52,7 +52,7 @@ func TestConcurrentDeclaresNeedOnlyTheirOwnSubject(t *testing.T) {
 			}
 			want := jsapi.DeclareResponse{
 				Response: jsapi.NewResponse(jsapi.VerbJobDeclare), Created: got.Created, Subjects: []string{"orders.*.>"},
-				TenantToken: 2, History: true, Consumer: "workers", AckWait: 30 * time.Second,
+				TenantToken: 2, History: true, Workflows: true, Consumer: "workers", AckWait: 30 * time.Second,
 			}
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("reply (-want +got):\n%s", diff)
@@ -81,7 +81,7 @@ func TestDeclareKeepsAnExistingQueue(t *testing.T) {
 	q.want(0, "add A --no-history --consumer mine --subjects jobs.a --ack-wait 5s")
 	got := declareQueue(t, nc, "A", `{"tenant_token":2}`)
 	want := jsapi.DeclareResponse{
-		Response: got.Response, Subjects: []string{"jobs.a"}, Consumer: "mine", AckWait: 5 * time.Second,
+		Response: got.Response, Subjects: []string{"jobs.a"}, Workflows: true, Consumer: "mine", AckWait: 5 * time.Second,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("reply (-want +got):\n%s", diff)

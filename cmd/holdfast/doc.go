@@ -31,6 +31,8 @@
 //	job rerun        run jobs that have ended again, as new jobs
 //	job finish       end jobs as done without running them
 //	job signal       send a named value to a job
+//	job send         send a message to a workflow
+//	job forget       make a workflow repeat a saved step
 //	job skip         count dead jobs as done, and resume those that died because of them
 //	schedule add     create or replace a recurring job
 //	schedule ls      list the schedules with their next firings
