@@ -50,8 +50,8 @@ type JobSignalRequest struct {
 	// Name has 1 to 255 bytes without spaces or control characters.
 	Name  string `json:"name"`
 	Value []byte `json:"value,omitempty"`
-	// Topic, in place of Name, sends a message to the job's mailbox, which ignores a repeated MessageID. It needs history and
-	// feature level 12.
+	// Topic, in place of Name, sends a message to the job's mailbox, which ignores a repeated MessageID. It needs history
+	// and feature level 12.
 	Topic     string `json:"topic,omitempty"`
 	MessageID string `json:"message_id,omitempty"`
 }

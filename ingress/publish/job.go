@@ -129,7 +129,7 @@ func (o *Op) checkJob(s *plan.Stream) (stop bool) {
 // identifyJob is checkJob without the job's batches.
 func (o *Op) identifyJob(s *plan.Stream) {
 	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
-	if m := o.target.members(); m != nil && o.err == nil && len(o.header) > 0 {
+	if m, ok := o.target.members().(childAdapter); ok && o.err == nil && len(o.header) > 0 {
 		o.header, o.err = m.AdaptChild(o.subject, o.header)
 	}
 	if o.replaced = 0; o.err == nil {

@@ -7,13 +7,17 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// childAdapter is an optional part of members, whose methods are released API.
+type childAdapter interface {
+	// AdaptChild returns the header block that a job gets from its parent, or why it cannot have that parent.
+	AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error)
+}
+
 // members tells the batches of a job queue about the publishes that are not stored: duplicates and rejected ones.
 type members interface {
 	// Check returns the job that a publish duplicates, or 0, and why its batches reject it. The original of a duplicate
 	// joins its batches.
 	Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error)
-	// AdaptChild returns the header block that a job gets from its parent, if it has one, or why it cannot have that parent.
-	AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error)
 	// FreesID reports whether a publish may take the ID of the job seq.
 	FreesID(header []byte, seq uint64) bool
 	// CheckAtomic returns why the batches of the jobs of an atomic batch reject them.

@@ -65,13 +65,15 @@ func startRestate(ctx context.Context, dir string) (*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(links, func(l net.Interface) bool { return l.Flags&(net.FlagUp|net.FlagLoopback) == net.FlagUp }) {
+	external := func(l net.Interface) bool { return l.Flags&(net.FlagUp|net.FlagLoopback) == net.FlagUp }
+	if slices.ContainsFunc(links, external) {
 		return nil, errors.New("restate-server looks for new releases on the internet, so it runs only in a network " +
 			"namespace with just loopback: use make bench-workflows")
 	}
 	child, err := process.StartChild(filepath.Join(dir, "restate.log"), []string{
 		"RESTATE_BASE_DIR=" + dir, "RESTATE_DEFAULT_NUM_PARTITIONS=1", "RESTATE_DISABLE_TELEMETRY=true",
-		"RESTATE_LISTEN_MODE=tcp", "RESTATE_BIND_IP=127.0.0.1", "RESTATE_ADVERTISED_HOST=127.0.0.1", "RESTATE_LOG_FILTER=warn",
+		"RESTATE_LISTEN_MODE=tcp", "RESTATE_BIND_IP=127.0.0.1", "RESTATE_ADVERTISED_HOST=127.0.0.1",
+		"RESTATE_LOG_FILTER=warn",
 	}, "restate-server")
 	if err != nil {
 		return nil, err

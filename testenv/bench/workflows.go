@@ -43,7 +43,8 @@ type workflowRow struct {
 func workflowRows() []workflowRow {
 	row := func(title string, workflow op, count, bytes, callers int) workflowRow {
 		return workflowRow{
-			title, step{Op: workflow, Jobs: count, Payload: bytes, Parallel: callers},
+			title,
+			step{Op: workflow, Jobs: count, Payload: bytes, Parallel: callers},
 			map[kind]series{holdfast: {}, restate: {}, dbos: {}},
 		}
 	}
