@@ -333,7 +333,8 @@ func (c *Consumer) charge(out []Action, l *letter, now int64) []Action {
 		w.turn()
 		return out
 	}
-	if r.bytes > 0 {
+	// A worker that names its process counts its jobs. A status in its inbox could hide the loss of the next delivery.
+	if r.bytes > 0 && r.process == 0 {
 		out = c.end(out, r, jsapi.StatusBatchCompleted)
 	}
 	w.pop()
