@@ -67,6 +67,8 @@ type JobListRequest struct {
 	// rejects both with CodeInvalidJSON.
 	View JobView `json:"view,omitempty"`
 	Data bool    `json:"data,omitempty"`
+	// Task is the name of a task, as JOB.STATS reports it. Release 0.4.0 rejects it with CodeInvalidJSON.
+	Task string `json:"task,omitempty"`
 }
 
 // JobView is a form of JOB.LIST whose cost does not grow with the number of waiting jobs or records.

@@ -68,6 +68,8 @@ const (
 	VerbJobStats      // Holdfast's own
 	VerbJobWorkers    // Holdfast's own
 	VerbJobForget     // Holdfast's own
+	VerbJobSearch     // Holdfast's own
+	VerbJobBulk       // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -139,6 +141,8 @@ var verbRows = [...]verbRow{
 	{VerbJobStats, argsStream, "JOB.STATS", "job_stats"},
 	{VerbJobWorkers, argsStream, "JOB.WORKERS", "job_workers"},
 	{VerbJobForget, argsStream, "JOB.FORGET", "job_forget"},
+	{VerbJobSearch, argsStream, "JOB.SEARCH", "job_search"},
+	{VerbJobBulk, argsStream, "JOB.BULK", "job_bulk"},
 }
 
 func (v Verb) row() *verbRow {

@@ -31,6 +31,8 @@ func TestParseRequest(t *testing.T) {
 		"JOB.LIST.S":                   {Verb: VerbJobList, Stream: "S"},
 		"JOB.CANCEL.S":                 {Verb: VerbJobCancel, Stream: "S"},
 		"JOB.FORGET.S":                 {Verb: VerbJobForget, Stream: "S"},
+		"JOB.SEARCH.S":                 {Verb: VerbJobSearch, Stream: "S"},
+		"JOB.BULK.S":                   {Verb: VerbJobBulk, Stream: "S"},
 		"JOB.SIGNAL.S":                 {Verb: VerbJobSignal, Stream: "S"},
 		"JOB.STATS.S":                  {Verb: VerbJobStats, Stream: "S"},
 		"JOB.WORKERS.S":                {Verb: VerbJobWorkers, Stream: "S"},

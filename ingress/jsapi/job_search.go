@@ -1,0 +1,43 @@
+package jsapi
+
+// JobSearchRequest is the body of JOB.SEARCH, which finds the sequences of a queue's stored jobs. It takes the conditions of
+// a list, but not Data, and no view except JobViewRetrying. Schedules are found only by their state.
+//
+// Sent for a queue's history or dead-letter stream, it finds messages of that stream, and takes only Text, From and To.
+type JobSearchRequest struct {
+	JobListRequest
+	// Text is a part of the job's payload or of one of its errors, in any case. It is not a pattern.
+	Text string `json:"text,omitempty"`
+	// To is the highest sequence. 0 means the last one that is stored now.
+	To uint64 `json:"to,omitempty"`
+}
+
+// JobSearchResponse answers JOB.SEARCH.
+type JobSearchResponse struct {
+	Response
+	// Seqs has up to MaxJobListScan sequences, in order. It may be empty although more pages follow.
+	Seqs []uint64 `json:"seqs"`
+	// Next and To are the From and To of the next page. Next is 0 after the last.
+	Next uint64 `json:"next,omitempty"`
+	To   uint64 `json:"to,omitempty"`
+}
+
+// JobBulkRequest is the body of JOB.BULK, which changes the jobs of a page of JOB.SEARCH.
+type JobBulkRequest struct {
+	// Action is "run" or "cancel".
+	Action string `json:"action"`
+	// Seqs has up to MaxJobListScan sequences.
+	Seqs []uint64 `json:"seqs"`
+	// State and View are those of the search. A job that no longer meets them is left as it is.
+	State JobState `json:"state,omitempty"`
+	View  JobView  `json:"view,omitempty"`
+}
+
+// JobBulkResponse answers JOB.BULK. Jobs that had already left the queue or the state are in neither count.
+type JobBulkResponse struct {
+	Response
+	Changed uint64 `json:"changed"`
+	// Skipped counts the jobs that JOB.RUN would reject, and Why is the reason for the first.
+	Skipped uint64 `json:"skipped,omitempty"`
+	Why     string `json:"why,omitempty"`
+}
