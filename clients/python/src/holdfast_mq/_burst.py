@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Iterable
 
+from . import _clock as time
 from ._connection import Unavailable
 from ._endpoint import parse_reply
 from ._engine import Engine

@@ -8,12 +8,12 @@ import math
 import os
 import random
 import ssl
-import time
 from collections.abc import Awaitable, Callable
 
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
+from . import _clock as time
 from . import _io
 from ._io import finishes as finishes
 from ._io import log

@@ -6,11 +6,11 @@ import asyncio
 import contextlib
 import itertools
 import json
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from . import _clock as time
 from ._connection import Connection, Unavailable, backoff
 from ._io import log
 from ._window import SMALL_MESSAGE

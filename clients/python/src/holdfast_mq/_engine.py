@@ -8,10 +8,10 @@ import functools
 import math
 import queue as queues
 import threading
-import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypedDict
 
+from . import _clock as time
 from . import _io, _run
 from ._endpoint import Handlers
 from ._health import parse_address

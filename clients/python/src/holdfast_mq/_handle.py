@@ -7,11 +7,11 @@ import base64
 import contextlib
 import math
 import secrets
-import time
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
+from . import _clock as time
 from . import _codec, _io
 from ._codec import Decoder
 from ._endpoint import NO_WORKFLOWS

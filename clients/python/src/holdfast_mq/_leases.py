@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import enum
 import math
-import time
 from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
+from . import _clock as time
 from . import _io, _wire
 from ._endpoint import Endpoint, Handlers, Layout
 from ._health import Health, Obstacle

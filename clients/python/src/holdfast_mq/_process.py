@@ -5,9 +5,9 @@ from __future__ import annotations
 import os
 import signal
 import threading
-import time
 from collections.abc import Sequence
 
+from . import _clock as time
 from . import _io
 from ._burst import IdleWatch, is_over, overlap
 from ._engine import Engine

@@ -8,12 +8,12 @@ import copy
 import itertools
 import math
 import secrets
-import time
 from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from . import _clock as time
 from . import _io, _wire
 from ._connection import NoResponders, Unavailable, backoff
 from ._endpoint import NO_TENANT, TENANT, Endpoint, parse_reply, try_timeout

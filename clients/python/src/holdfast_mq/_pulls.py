@@ -10,13 +10,13 @@ import json
 import math
 import os
 import secrets
-import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
+from . import _clock as time
 from . import _io, _wire
 from ._connection import Connection, Unavailable, finishes, publish_denied, status
 from ._endpoint import Endpoint, Layout

@@ -6,10 +6,11 @@ import asyncio
 import random
 import re
 import socket
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
+
+from . import _clock as time
 
 ANNOUNCED_TIME = 1.0  # after this time with announced addresses, which may be unreachable, the configured ones are next
 

@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import itertools
 import re
-import time
 from collections.abc import Callable
 from typing import Any
 
@@ -17,6 +16,7 @@ from nats.aio.subscription import Subscription
 from nats.aio.transport import WebSocketTransport
 from nats.protocol.parser import Parser
 
+from . import _clock as time
 from . import _io
 from ._servers import Server
 from ._transit import Request, Transit, Unavailable

@@ -8,11 +8,11 @@ import os
 import signal
 import sys
 import threading
-import time
 from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
+from . import _clock as time
 from ._io import log
 
 REPEAT_TIME = 1.0  # a launcher may forward a signal that the whole process group has received

@@ -6,10 +6,10 @@ import asyncio
 import concurrent.futures
 import contextlib
 import threading
-import time
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from . import _clock as time
 from . import _health, _io
 from ._engine import Engine, WorkerOptions
 from ._health import Health
