@@ -127,6 +127,8 @@ type ConsumerInfo struct {
 	// ReadySince is the time since which the longest-waiting ready job of a job queue's consumer could have run. It is zero
 	// if no job is ready. It is not part of JobCounts, which programs compare with ==.
 	ReadySince time.Time `json:"holdfast_ready_since,omitzero"`
+	// Runnable counts the jobs of a job queue's consumer that run, or that free workers could start within a second.
+	Runnable *uint64 `json:"holdfast_runnable,omitempty"`
 }
 
 // CreateConsumerRequest is the body of the consumer create calls; as for the name see

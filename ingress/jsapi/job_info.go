@@ -164,6 +164,10 @@ type JobInfo struct {
 	TimeZone  string    `json:"time_zone,omitempty"`
 	Target    string    `json:"target,omitempty"`
 	LastFired time.Time `json:"last_fired,omitzero"`
+	// Skipped counts the firings of a schedule that ran no job. LastSkipped and SkipReason describe the latest.
+	Skipped     uint64    `json:"skipped,omitempty"`
+	LastSkipped time.Time `json:"last_skipped,omitzero"`
+	SkipReason  string    `json:"skip_reason,omitempty"`
 	// Next are the next firings of a schedule, up to three.
 	Next []time.Time `json:"next,omitempty"`
 	// Name and Paused describe a schedule that JOB.SCHEDULE has created.
