@@ -18,6 +18,9 @@ type JobRef struct {
 	Batch string `json:"batch,omitempty"`
 	// Follow makes Seq name the latest job that redrives have made of that job. It needs feature level 11.
 	Follow bool `json:"follow,omitempty"`
+	// Unique names the stored job of Task and Tenant that holds this unique name. Release 0.4.0 rejects it.
+	Unique string `json:"unique,omitempty"`
+	Task   string `json:"task,omitempty"`
 }
 
 // JobInfoRequest is the body of JOB.INFO.
@@ -101,4 +104,8 @@ type JobListResponse struct {
 	// Partial is set if JobViewNext, JobViewCounts or JobViewID may have missed jobs, for example because no consumer has
 	// indexed them. A list without a view finds those.
 	Partial bool `json:"partial,omitempty"`
+	// TenantToken is the position of the tenant in the jobs' subjects, or 0.
+	TenantToken int `json:"tenant_token,omitempty"`
+	// Paused is set by the view "summary" if all consumers are paused.
+	Paused bool `json:"paused,omitempty"`
 }

@@ -35,6 +35,8 @@ type NextRequest struct {
 	Workflows bool
 	// Process is a random number that all pulls of one process share. It is the field holdfast_process.
 	Process uint64
+	// MaxAttempts is the max_deliver that the worker knows, or 0. It is the field holdfast_max_attempts.
+	MaxAttempts int
 }
 
 // maxWorkerName is how many bytes of NextRequest.Worker are kept.
@@ -91,6 +93,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Worker    string        `json:"holdfast_worker,omitempty"`
 		Workflows bool          `json:"holdfast_workflows,omitempty"`
 		Process   uint64        `json:"holdfast_process,omitempty"`
+		Attempts  int           `json:"holdfast_max_attempts,omitempty"`
 	}
 	var req JSApiConsumerGetNextRequest
 	if err := json.Unmarshal(body, &req); err != nil {
@@ -107,6 +110,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Coalesce:    req.Coalesce,
 		Workflows:   req.Workflows,
 		Process:     req.Process,
+		MaxAttempts: req.Attempts,
 		Worker:      strings.Clone(strings.ToValidUTF8(req.Worker[:min(len(req.Worker), maxWorkerName)], "")),
 	}, nil
 }

@@ -35,6 +35,8 @@ func (q *NextRequest) setScanned(key, value []byte) bool {
 		q.Heartbeat = time.Duration(n)
 	case `"holdfast_process"`:
 		q.Process = uint64(n)
+	case `"holdfast_max_attempts"`:
+		q.MaxAttempts = int(n)
 	case `"no_wait"`:
 		q.NoWait = string(value) == "true"
 		return q.NoWait || string(value) == "false"

@@ -70,6 +70,7 @@ const (
 	VerbJobForget     // Holdfast's own
 	VerbJobSearch     // Holdfast's own
 	VerbJobBulk       // Holdfast's own
+	VerbJobConfigure  // Holdfast's own
 )
 
 // verbArgs says which tokens follow a verb.
@@ -143,6 +144,7 @@ var verbRows = [...]verbRow{
 	{VerbJobForget, argsStream, "JOB.FORGET", "job_forget"},
 	{VerbJobSearch, argsStream, "JOB.SEARCH", "job_search"},
 	{VerbJobBulk, argsStream, "JOB.BULK", "job_bulk"},
+	{VerbJobConfigure, argsStream, "JOB.CONFIGURE", "job_configure"},
 }
 
 func (v Verb) row() *verbRow {
