@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
 	"github.com/holdfast-mq/holdfast/ingress/internal/request"
@@ -91,11 +92,13 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 		if st.queue == nil || !readsLetter || !e.deferForDeadLetters(st, c) {
 			st.queue.Call(ac)
 		}
+	case jsapi.VerbJobSearch:
+		jobqueue.Search(&st.Stream, st.queue, ac)
 	case jsapi.VerbJobStats:
 		e.answerJobStats(st, ac)
 	case jsapi.VerbStreamRelease, jsapi.VerbJobWorkers, jsapi.VerbJobSignal, jsapi.VerbJobSchedule, jsapi.VerbJobResults,
 		jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish,
-		jsapi.VerbJobForget:
+		jsapi.VerbJobBulk, jsapi.VerbJobForget:
 		st.queue.Call(ac)
 	case jsapi.VerbStreamSnapshot:
 		st.handleSnapshot(ac)

@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/control"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -22,6 +23,15 @@ func (q *Queue) Call(ac *api.Call) {
 	default:
 		q.control.Call(ac)
 	}
+}
+
+// Search answers JOB.SEARCH, which a queue's history and dead-letter stream also accept. For those, q is nil.
+func Search(st *leader.Stream, q *Queue, ac *api.Call) {
+	if q == nil {
+		control.SearchCompanion(st, ac)
+		return
+	}
+	q.Call(ac)
 }
 
 // jobIndex implements control.Index.

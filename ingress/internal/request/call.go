@@ -80,7 +80,8 @@ func Repeatable(v jsapi.Verb) bool {
 	switch v {
 	case jsapi.VerbInfo, jsapi.VerbStreamNames, jsapi.VerbStreamList, jsapi.VerbStreamInfo, jsapi.VerbStreamMsgGet,
 		jsapi.VerbConsumerInfo, jsapi.VerbConsumerNames, jsapi.VerbConsumerList, jsapi.VerbDirectGet, jsapi.VerbUnknown,
-		jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobResults, jsapi.VerbJobStats, jsapi.VerbJobWorkers:
+		jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobResults, jsapi.VerbJobStats, jsapi.VerbJobWorkers,
+		jsapi.VerbJobSearch:
 		return true
 	default:
 		return creates(v)

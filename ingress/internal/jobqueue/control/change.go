@@ -103,14 +103,15 @@ type runOp struct {
 // Plan implements plan.Op.
 func (o *runOp) Plan(p *plan.Planner) uint64 {
 	if m := o.lookup(); o.err == nil {
-		o.err = o.move(m, p.Now())
+		if o.err = o.q.moveJob(m, o.info, o.due, p.Now()); o.err == nil {
+			o.info = o.q.details(o.q.plan(), m)
+		}
 	}
 	return o.q.env.History.DependsOn()
 }
 
-// move changes the time of the job that info describes. m is nil if that has ended.
-func (o *runOp) move(m *record.Message, now int64) *jsapi.Error {
-	q, info := o.q, o.info
+// moveJob changes the time of the job that info describes. m is nil if that has ended.
+func (q *Queue) moveJob(m *record.Message, info *jsapi.JobInfo, due, now int64) *jsapi.Error {
 	switch {
 	case info.State == jsapi.JobDead:
 		return badRequest("job %d is dead: redrive its dead letter to run it again", info.Seq)
@@ -131,14 +132,13 @@ func (o *runOp) move(m *record.Message, now int64) *jsapi.Error {
 		return jsapi.WithText(jsapi.CodeConsumerNotFound,
 			"no consumer of the queue selects the job's subject: create one first")
 	}
-	if expiry, setting := expiryOf(q.st.Config(), m); o.due >= expiry && o.due > now {
+	if expiry, setting := expiryOf(q.st.Config(), m); due >= expiry && due > now {
 		return badRequest("job %d would expire first, at %s by %s: use an earlier time",
 			info.Seq, jobs.Timestamp(expiry).Format(time.RFC3339), setting)
 	}
-	if job, _ := q.env.Rules.Read(m); !q.env.Index.Move(m.Subject, &job, o.due) {
+	if job, _ := q.env.Rules.Read(m); !q.env.Index.Move(m.Subject, &job, due) {
 		return badRequest("consumer %q is new and has not indexed job %d yet: try again", info.Consumer, info.Seq)
 	}
-	o.info = q.details(q.plan(), m)
 	return nil
 }
 

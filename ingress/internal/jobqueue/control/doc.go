@@ -11,4 +11,8 @@
 // LIST takes its candidates from the index if few jobs have the requested state, and otherwise reads the stream in order.
 // Its views read only indexes and the jobs that they list. A page is filled in short steps, one per turn of the engine, so
 // that it does not hold up other queues. It is therefore not a snapshot.
+//
+// SEARCH works like LIST, but returns only sequences, and BULK changes the jobs of one such page. The client holds the
+// position of both, so they continue with the next leader. Selecting all jobs first keeps an action from reaching the jobs
+// that enter a state because of it.
 package control

@@ -23,33 +23,12 @@ const (
 
 func (q *Queue) list(ac *api.Call) *jsapi.Error {
 	o := &listOp{q: q, ac: ac}
-	req := &o.req
-	states := []jsapi.JobState{
-		"", jsapi.JobBlocked, jsapi.JobDelayed, jsapi.JobReady, jsapi.JobRunning, jsapi.JobDead, jsapi.JobSchedule,
-		jsapi.JobWaiting,
-	}
-	if err := jsapi.DecodeStrict(ac.Body, req); err != nil {
+	err := jsapi.DecodeStrict(ac.Body, &o.req)
+	if err != nil {
 		return err
 	}
-	if err := checkView(req); err != nil {
+	if o.selector, err = q.newSelector(&o.req); err != nil {
 		return err
-	}
-	if name := cmp.Or(req.Batch, req.After); name != "" {
-		if err := q.checkBatch(`"batch" or "after"`, name); err != nil {
-			return err
-		}
-		states = append(states, jsapi.JobDone, jsapi.JobCancelled)
-	}
-	switch {
-	case req.Batch != "" && req.After != "":
-		return badRequest(`"batch" and "after" cannot be combined: send only one of them`)
-	case !slices.Contains(states, req.State):
-		return badRequest(`invalid "state" %.64q: use blocked, waiting, delayed, ready, running, dead or schedule; `+
-			"jobs that have ended are in the history stream", req.State)
-	case req.Filter != "" && !jsapi.ValidSubject(req.Filter):
-		return badRequest(`invalid "filter" %.64q: use a subject, which may have wildcards`, req.Filter)
-	case req.Limit < 0 || req.Limit > jsapi.MaxJobListLimit:
-		return badRequest(`invalid "limit" %d: use a number from 1 to %d`, req.Limit, jsapi.MaxJobListLimit)
 	}
 	return q.submitRead(o, ac)
 }
@@ -58,6 +37,7 @@ func (q *Queue) list(ac *api.Call) *jsapi.Error {
 type listOp struct {
 	plan.OpBase
 	listing
+	selector
 	q   *Queue
 	ac  *api.Call
 	req jsapi.JobListRequest
@@ -122,21 +102,13 @@ func (o *listOp) ended() bool {
 }
 
 func (o *listOp) chooseSource(s *plan.Stream) source {
-	add := func(seq uint64) { o.add(s, s.Planned(seq)) }
 	switch req := &o.req; {
 	case req.Batch != "" || req.After != "":
 		return o.batchSource(s)
-	case req.View != "":
+	case req.View != "" && !o.retrying():
 		return o.viewSource(s)
-	case req.State == jsapi.JobSchedule:
-		return listed(func(from uint64) uint64 { return o.q.schedules.next(s, from) }, add)
-	case req.State != "":
-		if seqs, ok := o.q.env.Index.Find(req.State); ok {
-			slices.Sort(seqs)
-			return listed(func(from uint64) uint64 { return firstFrom(seqs, from) }, add)
-		}
 	}
-	return scan(s, o.req.Filter, add)
+	return o.q.storedSource(s, &o.req, func(seq uint64) { o.add(s, s.Planned(seq)) })
 }
 
 // firstFrom returns the first of the sorted sequences at or above from, or 0.
@@ -186,7 +158,7 @@ func (o *listOp) add(s *plan.Stream, m *record.Message) {
 	o.bytes += len(m.Header) + len(m.Payload)
 	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
 	labels := jsapi.JobInfo{Subject: m.Subject, MsgID: string(msgID)}
-	if o.q.env.Rules.DescribeHeaders(&labels, m); o.selects(&labels) {
+	if o.q.env.Rules.DescribeHeaders(&labels, m); o.selectsLabels(&labels) {
 		o.addInfo(o.q.describe(s, m))
 	}
 }
@@ -196,22 +168,15 @@ func (o *listOp) addJobOrRecord(s *plan.Stream, seq uint64) {
 	if m := s.Planned(seq); m != nil {
 		o.add(s, m)
 	} else if info := o.q.env.History.RecordIf(seq, o.req.State); info != nil {
-		if o.bytes += len(info.Data) + len(info.Result); o.selects(info) {
+		if o.bytes += len(info.Data) + len(info.Result); o.selectsLabels(info) {
 			o.addInfo(info)
 		}
 	}
 }
 
-// selects reports whether a job meets the conditions that do not depend on its state.
-func (o *listOp) selects(job *jsapi.JobInfo) bool {
-	req := &o.req
-	return (req.Filter == "" || jsapi.SubjectMatches(req.Filter, job.Subject)) && meets(req.Tenant, job.Tenant) &&
-		meets(req.Key, job.Key) && (meets(req.ID, job.ID) || req.ID == job.MsgID)
-}
-
 // addInfo appends a job to the page if it is in the requested state.
 func (o *listOp) addInfo(info *jsapi.JobInfo) {
-	if !meets(o.req.State, info.State) || o.req.View == jsapi.JobViewRetrying && !info.Retrying() {
+	if !o.selectsState(info) {
 		return
 	}
 	if !o.req.Data {
@@ -221,8 +186,6 @@ func (o *listOp) addInfo(info *jsapi.JobInfo) {
 	history.Abridge(info)
 	o.page.Jobs, o.data = append(o.page.Jobs, *info), o.data+len(info.Data)
 }
-
-func meets[T ~string](condition, value T) bool { return condition == "" || condition == value }
 
 // Done implements plan.Op.
 func (o *listOp) Done(*plan.Planner) {

@@ -118,6 +118,10 @@ func (q *Queue) Call(ac *api.Call) {
 		err = q.changeSchedule(ac)
 	case jsapi.VerbJobList:
 		err = q.list(ac)
+	case jsapi.VerbJobSearch:
+		err = q.search(ac)
+	case jsapi.VerbJobBulk:
+		err = q.changeInBulk(ac)
 	case jsapi.VerbJobCancel:
 		err = q.cancelJob(ac)
 	case jsapi.VerbJobSignal:

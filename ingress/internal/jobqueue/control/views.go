@@ -37,20 +37,7 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 }
 
 func (o *listOp) viewSource(s *plan.Stream) source {
-	index := o.q.env.Index
-	if o.req.View == jsapi.JobViewRetrying {
-		return func(from uint64) (uint64, int) {
-			seq, retry := index.NextRetry(from)
-			if seq == 0 {
-				return 0, 0
-			}
-			if retry {
-				o.add(s, s.Planned(seq))
-			}
-			return seq + 1, 1
-		}
-	}
-	counts, indexed := index.Counts()
+	counts, indexed := o.q.env.Index.Counts()
 	o.page.Partial = !indexed
 	switch o.req.View {
 	case jsapi.JobViewNext:

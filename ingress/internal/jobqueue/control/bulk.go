@@ -1,0 +1,118 @@
+package control
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// bulkStep is the most jobs that a JOB.BULK changes in one commit.
+const bulkStep = 32
+
+func (q *Queue) changeInBulk(ac *api.Call) *jsapi.Error {
+	var req jsapi.JobBulkRequest
+	if err := jsapi.DecodeStrict(ac.Body, &req); err != nil {
+		return err
+	}
+	wanted, err := q.storedSelector(&jsapi.JobListRequest{State: req.State, View: req.View})
+	switch {
+	case err != nil:
+		return err
+	case req.Action != "run" && req.Action != "cancel":
+		return badRequest(`invalid "action" %.64q: use run or cancel`, req.Action)
+	case len(req.Seqs) == 0 || len(req.Seqs) > jsapi.MaxJobListScan:
+		return badRequest(`"seqs" has %d sequences: send 1 to %d`, len(req.Seqs), jsapi.MaxJobListScan)
+	}
+	o := &bulkOp{q: q, ac: ac, wanted: wanted, cancels: req.Action == "cancel"}
+	// Cancelling the oldest job first would release the next one of its key, or fail the jobs that wait for its batch.
+	if slices.Sort(req.Seqs); o.cancels {
+		slices.Reverse(req.Seqs)
+	}
+	o.applied.left, o.applied.Response = slices.Compact(req.Seqs), jsapi.NewResponse(ac.Req.Verb)
+	q.st.SubmitCall(o, ac)
+	return nil
+}
+
+// bulkOp is JOB.BULK. Each step waits for its commit, so the action cannot fill the group's log ahead of other queues.
+type bulkOp struct {
+	plan.OpBase
+	q       *Queue
+	ac      *api.Call
+	wanted  selector
+	cancels bool
+
+	applied, planned bulkProgress
+	err              *jsapi.Error
+	abandoned        bool
+}
+
+type bulkProgress struct {
+	jsapi.JobBulkResponse
+	left []uint64
+}
+
+// Plan implements plan.Op.
+func (o *bulkOp) Plan(p *plan.Planner) uint64 {
+	q, s, step := o.q, o.q.plan(), &o.planned
+	if *step, o.err = o.applied, nil; s == nil {
+		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
+		return 0
+	}
+	if o.cancels {
+		o.err = q.checkDeletable()
+	}
+	for n, read := 0, 0; o.err == nil && len(step.left) > 0 && n < bulkStep && read < listStepBytes; n++ {
+		m := s.Planned(step.left[0])
+		if step.left = step.left[1:]; m == nil {
+			continue
+		}
+		info := q.describe(s, m)
+		if read += len(m.Header) + len(m.Payload); !o.wanted.selectsJob(info) {
+			continue
+		}
+		if err := o.changeJob(m, info, p.Now()); err != nil {
+			step.Skipped, step.Why = step.Skipped+1, cmp.Or(step.Why, err.Description)
+		} else {
+			step.Changed++
+		}
+	}
+	return q.env.History.DependsOn()
+}
+
+func (o *bulkOp) changeJob(m *record.Message, info *jsapi.JobInfo, now int64) *jsapi.Error {
+	switch q := o.q; {
+	case o.cancels && info.State == jsapi.JobSchedule:
+		q.plan().Remove(m.Seq)
+	case o.cancels:
+		q.env.Index.Cancel(m.Subject, m.Seq)
+	case o.wanted.retrying() && len(info.Waits) > 0 && !journal.Waits(info.Waits).Earliest().Retry:
+		return badRequest("job %d has a deadline before its retry, which would pass instead: run it by itself", m.Seq)
+	default:
+		return q.moveJob(m, info, now, now)
+	}
+	return nil
+}
+
+// Done implements plan.Op.
+func (o *bulkOp) Done(*plan.Planner) {
+	switch o.applied = o.planned; {
+	case o.abandoned:
+	case o.err != nil:
+		o.ac.Error(o.err)
+	case len(o.applied.left) > 0:
+		o.q.st.YieldReply(o)
+	default:
+		o.ac.Answer(o.applied.JobBulkResponse)
+	}
+}
+
+// Fail implements plan.Op.
+func (o *bulkOp) Fail(bool) {
+	o.abandoned = true
+	o.ac.Abandon()
+}

@@ -1,0 +1,86 @@
+package control
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// maxSearchText is the longest text of a search, and maxSearchedBytes how much of a payload is compared with it.
+	maxSearchText    = 256
+	maxSearchedBytes = 1 << 20
+)
+
+// textFinder looks for a text in any case. The zero value finds it everywhere.
+type textFinder struct{ text, buffer []byte }
+
+func newTextFinder(text string) textFinder {
+	return textFinder{text: appendLower(nil, []byte(text), false)}
+}
+
+// inJob reports whether the text is in a job's payload or errors.
+func (f *textFinder) inJob(payload []byte, errs []jsapi.JobError) bool {
+	return len(f.text) == 0 || f.inBytes(payload) ||
+		slices.ContainsFunc(errs, func(e jsapi.JobError) bool { return f.inBytes([]byte(e.Text)) })
+}
+
+// inBytes also decodes the escapes of JSON, because encoders differ in the characters that they escape.
+func (f *textFinder) inBytes(data []byte) bool {
+	data = data[:min(len(data), maxSearchedBytes)]
+	contains := func(unescape bool) bool {
+		f.buffer = appendLower(slices.Grow(f.buffer[:0], len(data)), data, unescape)
+		return bytes.Contains(f.buffer, f.text)
+	}
+	return contains(false) || bytes.IndexByte(data, '\\') >= 0 && contains(true)
+}
+
+func appendLower(dst, data []byte, unescape bool) []byte {
+	for len(data) > 0 {
+		r, size := rune(data[0]), 1
+		switch {
+		case r == '\\' && unescape:
+			r, size = decodeEscape(data)
+			r = unicode.ToLower(r)
+		case r >= utf8.RuneSelf:
+			if r, size = utf8.DecodeRune(data); size > 1 { // binary data has no case
+				r = unicode.ToLower(r)
+			}
+		case 'A' <= r && r <= 'Z':
+			r += 'a' - 'A'
+		}
+		dst, data = utf8.AppendRune(dst, r), data[size:]
+	}
+	return dst
+}
+
+// decodeEscape decodes the JSON escape at the start of data, or else returns its backslash.
+func decodeEscape(data []byte) (r rune, size int) {
+	const unitSize = len(`\u0000`)
+	unit := func(b []byte) (rune, bool) {
+		if len(b) < unitSize || !bytes.HasPrefix(b, []byte(`\u`)) {
+			return 0, false
+		}
+		n, err := strconv.ParseUint(string(b[2:unitSize]), 16, 16)
+		return rune(n), err == nil
+	}
+	if r, ok := unit(data); ok {
+		if !utf16.IsSurrogate(r) {
+			return r, unitSize
+		}
+		if low, ok := unit(data[unitSize:]); ok {
+			return utf16.DecodeRune(r, low), 2 * unitSize
+		}
+	} else if len(data) > 1 {
+		if i := strings.IndexByte(`"\/nrt`, data[1]); i >= 0 {
+			return rune("\"\\/\n\r\t"[i]), 2
+		}
+	}
+	return '\\', 1
+}
