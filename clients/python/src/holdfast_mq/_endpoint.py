@@ -43,6 +43,7 @@ class Layout:
     max_batch: int
     max_expires: float
     workflows: bool
+    history: bool = False
 
 
 @dataclass(frozen=True)
@@ -146,6 +147,7 @@ class Endpoint:
             max_batch=reply.get("max_batch", 0),
             max_expires=reply.get("max_expires", 0) / 1e9,
             workflows=bool(handlers and reply.get("workflows")),
+            history=bool(reply.get("history")),
         )
 
     async def results(self, batch: str, tenant: str | None) -> tuple[list[dict[str, Any]], bool]:

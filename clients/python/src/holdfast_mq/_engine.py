@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from . import _clock as time
-from . import _io, _run
+from . import _collisions, _io, _run
 from ._endpoint import Handlers
 from ._health import parse_address
 from ._io import log
@@ -153,7 +153,7 @@ class Engine:
             if task is None:
                 self.limits.taken -= 1
                 text = f"this worker has no handler for the task {name!r} of {self._queue.name}"
-                self.leases.finish(lease, self._unknown.put_off(text, "-NAK UnknownTask"))
+                self.leases.finish(lease, self._put_off(lease, text, "-NAK UnknownTask"))
                 self.leases.wake()
                 continue
             timeout = lease.headers.get("Holdfast-Timeout") or task._headers.get("Holdfast-Timeout")
@@ -213,11 +213,16 @@ class Engine:
     def _handle_failure(self, job: Job, lease: Lease, ending: _run.Ending) -> _run.Ending:
         assert ending.error
         if isinstance(ending.error, _run.NotDeployed):
-            return _run.Ending(self._unknown.put_off(str(ending.error), ending.error.last_reply))
+            return _run.Ending(self._put_off(lease, str(ending.error), ending.error.last_reply))
         consequence = "permanently" if ending.body.startswith(b"+TERM") else f"in attempt {job.attempt}"
         log.error("job %d (%s) failed %s", job.seq, lease.subject, consequence, exc_info=ending.error)
         self._notify(ending.error, job)
         return ending
+
+    def _put_off(self, lease: Lease, problem: str, last_reply: str) -> bytes:
+        if _collisions.is_celery_job(lease.payload):
+            return _collisions.put_off(self._queue.name)
+        return self._unknown.put_off(problem, last_reply)
 
     def _report(self, error: Exception) -> None:
         log.error("worker of %s: %s", self._queue.name, error)

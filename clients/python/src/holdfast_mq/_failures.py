@@ -26,8 +26,8 @@ def message_of(error: BaseException) -> str:
         return "<str() failed>"
 
 
-def describe(error: BaseException, type_name: str = "") -> bytes:
+def describe(error: BaseException, type_name: str = "", stack: str = "") -> bytes:
     """Return an error's type, message and stack. The server keeps the start, so this keeps the end of a long stack."""
     head = f"{type_name or type(error).__name__}: {message_of(error)}".encode(errors="backslashreplace")[:2000]
-    frames = "".join(traceback.format_exception(error)[:-1]).rstrip().encode(errors="backslashreplace")
+    frames = (stack or "".join(traceback.format_exception(error)[:-1])).rstrip().encode(errors="backslashreplace")
     return (head + b"\n" + frames[len(head) - 8000 :]).decode(errors="ignore").rstrip().encode()
