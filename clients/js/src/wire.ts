@@ -30,7 +30,7 @@ export const toText = (bytes: Uint8Array) => decoder.decode(bytes);
 /** Shortens a text to at most so many bytes. */
 export const cut = (text: string, bytes: number) => text.slice(0, encoder.encodeInto(text, new Uint8Array(bytes)).read);
 
-/** Its base64 is many times faster than the portable one. Edge runtimes lack it. */
+/** Its conversions are several times faster than the portable ones. Edge runtimes lack it. */
 const nodeBuffer = (globalThis as { Buffer?: typeof Buffer }).Buffer;
 
 export function toBase64(text: string): string {
@@ -53,25 +53,32 @@ export function fromBase64(base64 = ""): string {
 export const fieldBound = (field: string) => 4 + 3 * field.length;
 
 export function encodeFields(fields: readonly string[]): Uint8Array {
-  const buffer = new Uint8Array(fields.reduce((size, field) => size + fieldBound(field), 0));
-  const view = new DataView(buffer.buffer);
+  const bound = fields.reduce((size, field) => size + fieldBound(field), 0);
+  const native = nodeBuffer?.allocUnsafe(bound);
+  const buffer = native ?? new Uint8Array(bound);
+  const view = new DataView(buffer.buffer, buffer.byteOffset, bound);
+  const write = (field: string, at: number) =>
+    native ? native.write(field, at) : encoder.encodeInto(field, buffer.subarray(at)).written;
   let end = 0;
   for (const field of fields) {
-    const length = field === "" ? 0 : encoder.encodeInto(field, buffer.subarray(end + 4)).written;
+    const length = field === "" ? 0 : write(field, end + 4);
     view.setUint32(end, length);
     end += 4 + length;
   }
-  return buffer.slice(0, end);
+  return new Uint8Array(buffer.subarray(0, end));
 }
 
 export function decodeFields(data: Uint8Array): string[] {
   const view = new DataView(data.buffer, data.byteOffset, data.byteLength);
+  const native = nodeBuffer?.from(data.buffer, data.byteOffset, data.byteLength);
+  const read = (start: number, end: number) =>
+    native ? native.toString(undefined, start, end) : toText(data.subarray(start, end));
   const fields: string[] = [];
   for (let end = 0; end < data.length;) {
     const start = end + 4;
     end = start + view.getUint32(end);
     if (end > data.length) throw new RangeError("a field of a coalesced message is incomplete");
-    fields.push(start === end ? "" : toText(data.subarray(start, end)));
+    fields.push(start === end ? "" : read(start, end));
   }
   return fields;
 }

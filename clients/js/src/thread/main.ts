@@ -10,6 +10,9 @@ import { NatsLink } from "./link.js";
 import { Probes } from "./probe.js";
 import type { Call, ConnectOptions, FromThread, ToThread } from "./protocol.js";
 
+// nats.js builds an error for every answered request. Only the messages of this thread's errors reach the application.
+Error.stackTraceLimit = 0;
+
 const options = workerData as ConnectOptions;
 const link = new NatsLink(options);
 const consumers = new Map<number, Consumer>();
@@ -17,9 +20,15 @@ const probes = new Probes();
 let sizes: Sizes = {};
 const outgoing: FromThread[] = [];
 
-/** The answers of a coalesced message cross to the application's thread together. */
+/** The answers of a coalesced message cross to the application's thread together. Jobs wait for nothing. */
 function post(message: FromThread): void {
-  if (outgoing.push(message) === 1) queueMicrotask(() => parentPort!.postMessage(outgoing.splice(0)));
+  outgoing.push(message);
+  if (message.op === "event" && message.event.op === "jobs") flush();
+  else if (outgoing.length === 1) void Promise.resolve().then(flush);
+}
+
+function flush(): void {
+  if (outgoing.length > 0) parentPort!.postMessage(outgoing.splice(0));
 }
 
 async function answer(call: Call): Promise<unknown> {

@@ -38,6 +38,7 @@ def _simplify(value: Any) -> Any:
     raise ValueError(f"a value of the type {type(value).__name__} has no JSON form{remedy}")
 
 
+_decoder = json.JSONDecoder()
 _encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_simplify)
 
 
@@ -76,7 +77,12 @@ def _key(key: object) -> str:
 def loads(data: bytes) -> Any:
     """Return the value of JSON, None for no bytes, or raise ValueError."""
     try:
-        return json.loads(data.decode()) if data else None
+        text = data.decode()
+        if text[:1] == "{":  # for short arguments, json.loads spends more time on whitespace than on parsing
+            value, end = _decoder.raw_decode(text)
+            if end == len(text):
+                return value
+        return json.loads(text) if text else None
     except RecursionError:
         raise ValueError("the JSON is nested too deeply") from None
 

@@ -101,7 +101,7 @@ class Lease:
     def pack(self, body: bytes, headers: bytes = b"") -> bytes:
         if self.progress is not None:
             headers += f"Holdfast-Progress: {self.progress}\r\n".encode()
-        return _wire.pack(self.ack, headers, body)
+        return _wire.pack_reply(self.ack, headers, body)
 
 
 class Runner(Protocol):
@@ -239,7 +239,7 @@ class LeaseLoop:
         """Have the recorded outcomes sent, from any thread."""
         if self._finished and not self._flush_due:
             self._flush_due = True
-            self._connection.loop.call_soon_threadsafe(self._flush)
+            self._connection.loop.call_soon_threadsafe(self.flush)
 
     async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes:
         """Send a reply for a running job, and return the server's answer."""
@@ -285,7 +285,8 @@ class LeaseLoop:
         self._held.update(leases)
         self._start(leases)
 
-    def _flush(self) -> None:
+    def flush(self) -> None:
+        """Send the recorded outcomes, and pull for the free slots."""
         self._flush_due = False
         replies = []
         for _ in range(len(self._finished)):
@@ -348,7 +349,7 @@ class LeaseLoop:
     def _tick(self, now: float) -> None:
         self._ticked = now
         if self._finished:
-            self._flush()
+            self.flush()
         if layout := self.layout:
             self._enforce_timeouts(now, layout.ack_wait)
             self._renew(now, min(layout.ack_wait / 3, 5))

@@ -69,6 +69,9 @@ class Replies:
     def _take(self, waiting: deque[Reply]) -> list[Reply]:
         room, limit = self._connection.message_size, self._connection.max_payload - _wire.MESSAGE_OVERHEAD
         replies: list[Reply] = []
+        if len(waiting) <= _wire.MAX_ENTRIES and sum([len(reply[0]) for reply in waiting]) <= min(room, limit):
+            replies.extend(waiting)
+            waiting.clear()
         while waiting and len(replies) < _wire.MAX_ENTRIES:
             size = len(waiting[0][0])
             if size > limit:
