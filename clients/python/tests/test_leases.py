@@ -97,7 +97,7 @@ async def test_a_lease_without_renewals_outlasts_an_election_but_not_a_partition
         await server.leases._pinging
         assert lease.cause is cause
         server.leases.finish(lease, b"+ACK")
-        server.leases._flush()
+        server.leases.flush()
 
 
 @scripted
