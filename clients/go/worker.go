@@ -68,12 +68,13 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	switch {
 	case err != nil:
 		return err
-	case c.isTestClient():
-		return invalidf("a TestClient runs jobs with Drain, not with Work")
 	case len(handlers) == 0 || settings.Concurrency < 0:
 		return invalidf("Work needs a handler, and a concurrency that is not negative")
 	case !printable(settings.Name) || len(settings.Name) > maxName:
 		return invalidf("the worker's name %.100q has a control character or over 255 bytes", settings.Name)
+	case c.isTestClient(): // the test runs the jobs, with Drain or Advance
+		<-ctx.Done()
+		return nil
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

@@ -19,23 +19,30 @@ import (
 const typeScriptExamples = "../../docs/examples/typescript"
 
 func TestTypeScriptTutorialQuotesItsExamples(t *testing.T) {
-	page, err := os.ReadFile("../../docs/guide/typescript.md")
-	check(t, err)
-	names, err := filepath.Glob(filepath.Join(typeScriptExamples, "*.ts"))
+	quotesExamples(t, "typescript.md", typeScriptExamples)
+}
+
+// quotesExamples requires that each block of TypeScript in a guide is a part of a file below dir.
+func quotesExamples(t *testing.T, guide, dir string) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/guide/" + guide)
 	check(t, err)
 	var sources [][]byte
-	for _, name := range names {
+	check(t, filepath.WalkDir(dir, func(name string, _ os.DirEntry, err error) error {
+		if err != nil || filepath.Ext(name) != ".ts" {
+			return err
+		}
 		source, err := os.ReadFile(name)
-		check(t, err)
 		sources = append(sources, source)
-	}
+		return err
+	}))
 	blocks := regexp.MustCompile("(?s)```(?:ts|typescript)\n(.*?)```").FindAllSubmatch(page, -1)
 	if len(blocks) == 0 {
 		t.Fatal("the tutorial has no TypeScript")
 	}
 	for _, block := range blocks {
 		if !slices.ContainsFunc(sources, func(source []byte) bool { return bytes.Contains(source, block[1]) }) {
-			t.Errorf("no file of %s contains:\n%s", typeScriptExamples, block[1])
+			t.Errorf("no file of %s contains:\n%s", dir, block[1])
 		}
 	}
 }
@@ -84,7 +91,7 @@ you said hello
 
 func TestTypeScriptTutorial(t *testing.T) {
 	t.Parallel()
-	p := newNodeProject(t)
+	p := newNodeProject(t, typeScriptExamples)
 	p.succeeds(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022",
 		"--types", "node", "mail.test.ts", "worker.ts", "main.ts", "workflows.test.ts", "edge.ts")
 
@@ -129,14 +136,14 @@ func TestTypeScriptTutorial(t *testing.T) {
 	})
 }
 
-// A nodeProject is a directory with the tutorial's files and the installed tarball, and a server for it.
+// A nodeProject is a directory with the files of an example and the installed tarball, and a server for it.
 type nodeProject struct {
 	server    cluster
 	dir       string
 	webSocket string
 }
 
-func newNodeProject(t *testing.T) nodeProject {
+func newNodeProject(t *testing.T, examples string) nodeProject {
 	t.Helper()
 	pattern := cmp.Or(os.Getenv("NPM_TARBALL"), filepath.Join(binDir, "dist", "*.tgz"))
 	tarballs, err := filepath.Glob(pattern)
@@ -148,7 +155,7 @@ func newNodeProject(t *testing.T) nodeProject {
 	check(t, err)
 
 	p := nodeProject{dir: t.TempDir()}
-	check(t, os.CopyFS(p.dir, os.DirFS(typeScriptExamples)))
+	check(t, os.CopyFS(p.dir, os.DirFS(examples)))
 	install := exec.CommandContext(bounded(t), "npm", "install", "--prefer-offline", "--no-audit", "--no-fund",
 		"--ignore-scripts", tarball, "typescript@5.9.3", "@types/node@20.19.43", "esbuild@0.28.2", "zod@4.6.7")
 	install.Dir = p.dir

@@ -118,6 +118,23 @@ console.log(await job.result());
 await holdfast.close();
 `, "200\n"},
 
+	{"clients and copies of the package share a thread and their errors", `
+let threads = 0;
+process.on("worker", () => threads++);
+const require = (await import("node:module")).createRequire(import.meta.url);
+for (const path in require.cache) delete require.cache[path];
+const copy = require("@holdfast-mq/client");
+queue.task("t", () => Promise.reject(new copy.PermanentError("no")));
+const clients = Array.from({ length: 20 }, () => new copy.Holdfast());
+const jobs = await Promise.all(clients.map((client) => client.queue(queue.name).task("t").enqueue()));
+const results = jobs.slice(0, 2).map((job) => job.result().catch((error) => error.reason ?? error.code));
+await clients[0].close();
+console.log(await results[0]);
+queue.work();
+console.log(await results[1], threads, copy.Holdfast === Holdfast);
+await holdfast.close();
+`, "closed\nterm 1 false\n"},
+
 	{"a key that a strict schema does not declare", `
 const { z } = await import("zod");
 queue.task("t", { schema: z.strictObject({ a: z.number() }) }, () => {});

@@ -7,15 +7,16 @@ import { Producer } from "./producer.js";
 import { call, type CallOptions, type Declared, RETRY_TIME } from "./requests.js";
 import { Sequences } from "./sequences.js";
 import type { Definition } from "./task.js";
-import type { Thread } from "./thread/host.js";
-import type { ConnectOptions } from "./thread/protocol.js";
+import { idleThread } from "./thread/idle.js";
+import type { ConnectOptions, WorkerThread } from "./thread/protocol.js";
+import type { SharedThread } from "./thread/shared.js";
 import { SuppliedTransport, type Transport } from "./transport.js";
 import { checkToken, type Headers } from "./wire.js";
 import type { Worker } from "./worker.js";
 
 /** Only the entry point for Node sets these. */
 export const platform: {
-  thread?: (options: ConnectOptions) => Thread;
+  thread?: (options: ConnectOptions) => SharedThread;
   /** Calls a function without the values of any AsyncLocalStorage. */
   inFreshContext?: <T>(work: () => T) => T;
   asyncHooks?: typeof import("node:async_hooks");
@@ -37,7 +38,7 @@ export class Client {
   fake: Transport | undefined;
   readonly #supplied: Transport | undefined;
   readonly #options: ConnectOptions;
-  #thread: Thread | undefined;
+  #thread: SharedThread | undefined;
   #closing: Promise<void> | undefined;
   #closed = false;
 
@@ -57,8 +58,8 @@ export class Client {
   }
 
   /** Returns the thread for a new worker. */
-  workerThread(): Thread {
-    if (this.fake) throw invalid("work() needs a server; in a test, call drain() of the TestClient");
+  workerThread(): WorkerThread {
+    if (this.fake) return idleThread();
     if (this.#closing) throw closed();
     if (this.#supplied && !this.#options.servers) {
       throw invalid("a worker needs a connection of its own; give the option servers beside connection");
@@ -66,7 +67,7 @@ export class Client {
     return this.#ownThread();
   }
 
-  #ownThread(): Thread {
+  #ownThread(): SharedThread {
     if (this.#closed) throw closed();
     if (!platform.thread) throw invalid("outside Node, a client needs the option connection, and cannot run workers");
     return (this.#thread ??= platform.thread(this.#options));
@@ -80,8 +81,10 @@ export class Client {
   }
 
   close(): Promise<void> {
+    // Under the test client, each test may start and close the same application.
+    const stopping = Promise.all([...this.workers].map((worker) => worker.stop()));
     return (this.#closing ??= (async () => {
-      await Promise.all([...this.workers].map((worker) => worker.stop()));
+      await stopping;
       await Promise.all([...this.queues.values()].map((queue) => queue.producer.idle()));
       this.#closed = true;
       await Promise.all([this.#supplied?.close(), this.#thread?.close()]);
@@ -98,6 +101,7 @@ export class QueueState {
   hasHistory = false;
   /** The server's spelling of the name, if that differs. */
   #stream: string | undefined;
+  readonly #justDefined = new Set<string>();
   #declared: Promise<Declared> | undefined;
   #description: Promise<Declared | undefined> | undefined;
 
@@ -118,6 +122,15 @@ export class QueueState {
 
   get patience(): number {
     return this.client.patience;
+  }
+
+  /** Replaces any earlier handler, as a hot reload needs. Two in one turn of the event loop are probably a mistake. */
+  setHandler(task: Definition): void {
+    if (this.#justDefined.has(task.name)) {
+      this.log.once(`task ${task.name} of queue ${this.name} got two handlers, and the last one runs; rename one task`);
+    }
+    if (this.#justDefined.add(task.name).size === 1) void Promise.resolve().then(() => this.#justDefined.clear());
+    this.tasks.set(task.name, task);
   }
 
   /** Subjects are in lower case, so the jobs of `emails` reach an existing `EMAILS`. Their handles must follow them. */

@@ -14,6 +14,18 @@ export type ErrorCode =
   | "lease_lost"
   | "closed";
 
+/** Makes `instanceof` also accept the errors of other copies of this package, which bundlers and npm create. */
+function matchAcrossCopies(type: { prototype: Error }, name: string): void {
+  const brand = Symbol.for(`holdfast.${name}`);
+  Object.defineProperty(type.prototype, brand, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, error: unknown) {
+      // Subclasses inherit this function, and keep the usual meaning.
+      return this === type ? brand in Object(error) : Function.prototype[Symbol.hasInstance].call(this, error);
+    },
+  });
+}
+
 /** An error of this library. */
 export class HoldfastError extends Error {
   override name = "HoldfastError";
@@ -93,6 +105,10 @@ export class StepFailedError extends Error {
     this.step = step;
     this.fields = fields ?? {};
   }
+}
+
+for (const [name, type] of Object.entries({ HoldfastError, JobFailedError, PermanentError, RetryError, StepFailedError })) {
+  matchAcrossCopies(type, name);
 }
 
 /** Unwinds middleware, and the handler of a plain task. */

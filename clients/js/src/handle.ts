@@ -1,5 +1,7 @@
+import { onAbort } from "./abort.js";
 import type { QueueState } from "./client.js";
 import { hasCode, HoldfastError, invalid, JobFailedError } from "./errors.js";
+import { randomUUID } from "./globals.js";
 import { fromJson, type Json, type Stored, toJson } from "./json.js";
 import { checkOptions, type Duration, toMillis } from "./options.js";
 import type { CallOptions } from "./requests.js";
@@ -170,7 +172,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
       timeout === undefined
         ? undefined
         : setTimeout(expire, Math.min(toMillis(timeout, "timeout", this.#queue.log.once), 2 ** 31 - 1));
-    signal?.addEventListener("abort", abort);
+    const unwatch = onAbort(signal, abort);
     try {
       const job = await this.#end(stop.signal);
       if (job.state === "dead" || job.state === "cancelled") {
@@ -186,7 +188,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
       return decodeResult(job) as Stored<Result>;
     } finally {
       clearTimeout(timer);
-      signal?.removeEventListener("abort", abort);
+      unwatch();
     }
   }
 
@@ -223,7 +225,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
   async send(topic: string, value: unknown, options: { id?: string | undefined } = {}): Promise<{ duplicate: boolean }> {
     checkOptions(options, ["id"]);
     const json = toJson(value ?? null, `the message for topic ${topic}`, true);
-    const sent = await this.#call("SIGNAL", { topic, value: toBase64(json), message_id: options.id ?? crypto.randomUUID() });
+    const sent = await this.#call("SIGNAL", { topic, value: toBase64(json), message_id: options.id ?? randomUUID() });
     return { duplicate: options.id !== undefined && sent.duplicate === true };
   }
 

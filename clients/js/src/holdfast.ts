@@ -64,7 +64,7 @@ export interface Middleware {
 
 /**
  * A client of a Holdfast server or cluster. It connects at its first use and reconnects for ever. An idle client does
- * not keep the process alive.
+ * not keep the process alive. Clients with the same options share one connection.
  *
  * @example
  * const emails = new Holdfast().queue("EMAILS");

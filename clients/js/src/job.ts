@@ -1,5 +1,5 @@
 import { invalid, type StepFailedError } from "./errors.js";
-import type { Json, Stored } from "./json.js";
+import { type Json, type Stored, toJson } from "./json.js";
 import type { Duration, StepOptions, WaitOptions } from "./options.js";
 import type { Run } from "./run.js";
 import type { Task } from "./task.js";
@@ -98,8 +98,12 @@ export class Job {
     return this.#run.suspension !== undefined;
   }
 
-  /** Reports up to 512 bytes of progress, which job info and the console show. It is cheap to call often. */
-  progress(text: string): void {
+  /**
+   * Reports up to 512 bytes of progress, which job info and the console show. A number or an object becomes its JSON.
+   * It is cheap to call often.
+   */
+  progress(value: string | number | object): void {
+    const text = typeof value === "object" ? toJson(value, "progress") : String(value);
     if (toBytes(text).length > 512) throw invalid("progress must not be longer than 512 bytes");
     this.#run.leases.progress(this.#run.delivery.lease, encodeHeaders({ "Holdfast-Progress": text.trim() }));
   }
@@ -149,7 +153,7 @@ export class Job {
   }
 
   /** Starts a workflow again with new arguments and no saved steps. The job keeps its ID, key and unread messages. */
-  restart(args: unknown): Promise<never> {
+  restart(args?: unknown): Promise<never> {
     return this.#run.workflow("job.restart").restart(args);
   }
 

@@ -1,8 +1,8 @@
 // The entry point for Node. It adds the parts that index.ts leaves out for edge runtimes.
 import { platform } from "./client.js";
 import "./context.js";
-import { Thread } from "./thread/host.js";
+import { SharedThread } from "./thread/shared.js";
 
-platform.thread = (options) => new Thread(options);
+platform.thread = (options) => new SharedThread(options);
 
 export * from "./index.js";

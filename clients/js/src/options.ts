@@ -12,7 +12,7 @@ export type Duration = number | Span | `${Span}${Span}` | LongSpan | `${LongSpan
 export interface TaskOptions {
   /** Higher priorities always run first. The names stand for 1, 4 (the default), 7 and 9, on a scale from 0 to 9. */
   priority?: "low" | "normal" | "high" | "urgent" | number | undefined;
-  /** The job runs no earlier than this long from now. With `"forever"` it waits for `runNow`. */
+  /** The job runs no earlier than this long from now, or at once if it is negative. With `"forever"` it waits for `runNow`. */
   delay?: Duration | "forever" | undefined;
   /** Jobs with the same key and tenant run one at a time, in order. */
   key?: string | undefined;
@@ -72,7 +72,7 @@ const LONG_UNIT = / |(s)ec(?:ond)?s?|(m)in(?:ute)?s?|(h)ours?|(d)ays?/g;
 const MAX_MILLIS = 2 ** 63 / 1e6;
 
 /** Reads the server's grammar of durations. It returns NaN for any other text. */
-function parseDuration(text: string, warn: Warn | undefined): number {
+export function parseDuration(text: string, warn?: Warn): number {
   const compact = text.toLowerCase().replace(LONG_UNIT, "$1$2$3$4").replace(/^\+/, "");
   const bare = /^[\d.]+$/.test(compact);
   const spans = bare ? `${compact}s` : compact;
@@ -89,6 +89,9 @@ export function toMillis(duration: number | string, what: string, warn?: Warn): 
   if (millis >= 0 && Number.isFinite(millis)) return Math.ceil(millis);
   throw invalid(`${what} must be milliseconds or a duration such as "90s", "2h" or "3d", not ${String(duration)}`);
 }
+
+/** Returns 0 for a negative delay, which results from subtracting the current time from one that has just passed. */
+export const orNow = (delay: Duration): Duration => (typeof delay === "number" && delay < 0 ? 0 : delay);
 
 /** Formats a duration for the server. */
 export function toSpan(duration: Duration, what: string, warn: Warn): string {
@@ -112,7 +115,7 @@ const HEADERS: { [Name in keyof EnqueueOptions]-?: (value: NonNullable<EnqueueOp
   maxAttempts: (count) => ({ "Holdfast-Max-Attempts": String(count) }),
   timeout: (timeout, warn) => ({ "Holdfast-Timeout": toSpan(timeout, "timeout", warn) }),
   ttl: (ttl, warn) => ({ "Nats-TTL": toSpan(ttl, "ttl", warn) }),
-  delay: (delay, warn) => ({ "Holdfast-Delay": delay === "forever" ? delay : toSpan(delay, "delay", warn) }),
+  delay: (delay, warn) => ({ "Holdfast-Delay": delay === "forever" ? delay : toSpan(orNow(delay), "delay", warn) }),
   batches: (names) => batchList("Holdfast-Batch", names),
   after: (names) => batchList("Holdfast-After", names),
   runOnFailure: (run): Headers => (run ? { "Holdfast-On-Failure": "run" } : {}),
@@ -133,7 +136,7 @@ const HEADERS: { [Name in keyof EnqueueOptions]-?: (value: NonNullable<EnqueueOp
   debounce: ({ name, delay, maxWait }, warn) => ({
     "Holdfast-Unique": name,
     "Holdfast-Replace": "true",
-    "Holdfast-Delay": toSpan(delay, "debounce.delay", warn),
+    "Holdfast-Delay": toSpan(orNow(delay), "debounce.delay", warn),
     ...(maxWait !== undefined && { "Holdfast-Max-Delay": toSpan(maxWait, "debounce.maxWait", warn) }),
   }),
 };

@@ -1,5 +1,6 @@
 // Stores jobs. Those that wait for the same subject share a coalesced message.
 import { HoldfastError, messageOf, unsent } from "./errors.js";
+import { performance, randomUUID } from "./globals.js";
 import { type ApiError, type Declared, isTransient, parseReply, Retry, toError } from "./requests.js";
 import type { Sizes, Transport } from "./transport.js";
 import { encodeFields, fieldBound, HEADER_ROOM, type Headers, MAX_COALESCED, MAX_ENTRIES, NO_TENANT } from "./wire.js";
@@ -72,7 +73,8 @@ export class Producer {
     const lane = this.#lanes.get(subject) ?? this.#open(subject);
     if (!lane.flushing) {
       lane.flushing = true;
-      queueMicrotask(() => {
+      // Fake timers replace queueMicrotask.
+      void Promise.resolve().then(() => {
         lane.flushing = false;
         if (lane.inFlight === 0) lane.progress = performance.now();
         this.#flush(lane);
@@ -174,7 +176,7 @@ export class Producer {
     const fields: string[] = [];
     for (const entry of entries) fields.push(entry.headers, entry.payload);
     const data = encodeFields(fields);
-    const headers: Headers = { "Holdfast-Jobs": String(entries.length), "Nats-Msg-Id": crypto.randomUUID() };
+    const headers: Headers = { "Holdfast-Jobs": String(entries.length), "Nats-Msg-Id": randomUUID() };
     if (!this.#takesBareSubjects && entries.every((entry) => entry.guessed)) headers[NO_TENANT] = "true";
     let declared: { denied?: HoldfastError } | undefined;
     let mayBeStored = false;

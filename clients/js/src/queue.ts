@@ -12,6 +12,8 @@ type Taking<Args> = { name: string; enqueue: (args: Args) => unknown };
 interface Options<Args> extends TaskOptions {
   /** A task of this queue that runs once if a job dies, expires or is cancelled. It gets its arguments, and `job.failure`. */
   onFailure?: Taking<void extends Args ? never : NoInfer<Args>> | Taking<void> | undefined;
+  /** Ignores what the handler returns, which then need not be JSON or small. The job's result is `null`. */
+  discardResult?: boolean | undefined;
 }
 
 type AnyHandler = Handler<unknown, unknown>;

@@ -1,5 +1,6 @@
 // Requests to the job API, with their retries and errors.
 import { HoldfastError } from "./errors.js";
+import { performance } from "./globals.js";
 import { abortable, pause, type Reply, type Transport } from "./transport.js";
 import { toBytes, toText } from "./wire.js";
 

@@ -13,7 +13,7 @@ import {
 } from "./errors.js";
 import { Job, type JobFailure } from "./job.js";
 import { fromJson, toJson, UndeclaredKeys, validate } from "./json.js";
-import { toSpan } from "./options.js";
+import { orNow, toSpan } from "./options.js";
 import { Steps } from "./steps.js";
 import type { Definition } from "./task.js";
 import type { StopCause } from "./thread/protocol.js";
@@ -213,10 +213,14 @@ export class Run implements Host {
     if (this.suspension) return { headers: "", body: "" };
     if (failure || this.#interrupted) return this.#fail(failure ? failure.error : this.#stopped?.error);
     try {
-      const result = toJson(value ?? undefined, "the handler succeeded, but its result");
+      const result = this.definition.discardResult
+        ? ""
+        : toJson(value ?? undefined, "the handler succeeded, but its result");
       return { headers: "", body: result === "" ? "+ACK" : `+ACK ${result}` };
     } catch (error) {
-      return this.#fail(new PermanentError(messageOf(error)));
+      return this.#fail(
+        new PermanentError(`${messageOf(error)}; if nobody reads it, give the task the option discardResult`),
+      );
     }
   }
 
@@ -247,7 +251,7 @@ export class Run implements Host {
     let headers = "";
     try {
       if (error instanceof RetryError)
-        headers = `Holdfast-Retry-After: ${toSpan(error.after, "RetryError.after", this.queue.log.once)}\r\n`;
+        headers = `Holdfast-Retry-After: ${toSpan(orNow(error.after), "RetryError.after", this.queue.log.once)}\r\n`;
     } catch (badDelay) {
       error = new HoldfastError("invalid", messageOf(badDelay), { cause: error });
     }

@@ -1,7 +1,8 @@
 // The steps of a plain task, and the checkpoint that holds them. Those of a workflow are in the directory workflow.
 import { orPermanent, PermanentError, Suspension } from "./errors.js";
+import { randomUUID } from "./globals.js";
 import { fromJson, parse, stringify, toJson } from "./json.js";
-import { type Duration, toSpan } from "./options.js";
+import { type Duration, orNow, toSpan } from "./options.js";
 import type { Run } from "./run.js";
 import { stepScope } from "./scope.js";
 import type { Definition } from "./task.js";
@@ -90,7 +91,7 @@ export class Steps {
     return this.#call(name, "map", async (saved) => {
       orPermanent(() => child.checkQueue(this.run.queue));
       if (!saved && items.length === 0) return [];
-      const batch = saved?.batch ?? crypto.randomUUID();
+      const batch = saved?.batch ?? randomUUID();
       const step: Step = { name, kind: "map", state: "starting", batch, count: saved?.count ?? items.length };
       if (saved?.state === "waiting") {
         const results = await batches.readResults(batch).catch((error: unknown) => {
@@ -154,7 +155,7 @@ export class Steps {
   }
 
   #span(duration: Duration, what: string): string {
-    return toSpan(duration, what, this.run.queue.log.once);
+    return toSpan(orNow(duration), what, this.run.queue.log.once);
   }
 
   #checkpoint(): Map<string, string> {

@@ -1,5 +1,6 @@
 import { type QueueState, through } from "./client.js";
 import { HoldfastError, invalid, messageOf, unsent } from "./errors.js";
+import { randomUUID } from "./globals.js";
 import { EnqueuedJob, JobHandle, type JobRef } from "./handle.js";
 import type { Job } from "./job.js";
 import { fromJson, type Schema, toJson, validate } from "./json.js";
@@ -37,12 +38,13 @@ export class Task<Args, Result, Parsed = Args> {
     this.definition = definition;
   }
 
-  /** Sets the handler of a task that was defined without one, so that producers need not import its code. */
+  /**
+   * Sets the handler of a task that was defined without one, so that producers need not import its code.
+   * The latest handler for a name wins, also in running workers.
+   */
   handle(handler: Handler<Parsed, Result>): this {
-    const { queue } = this.definition;
-    if (queue.tasks.has(this.name)) throw invalid(`task ${this.name} of queue ${queue.name} already has a handler`);
     this.definition.handler = handler as Handler<unknown, unknown>;
-    queue.tasks.set(this.name, this.definition);
+    this.definition.queue.setHandler(this.definition);
     return this;
   }
 
@@ -97,7 +99,7 @@ export class Task<Args, Result, Parsed = Args> {
       : [args: NoInfer<JoinArgs>, options?: Omit<EnqueueOptions, "after">]
   ): Promise<EnqueuedJob<JoinArgs, JoinResult>> {
     this.definition.checkQueue(join.definition.queue);
-    const batch = crypto.randomUUID();
+    const batch = randomUUID();
     const last = await join.definition.draft(args, { ...options, after: [batch] });
     if (items.length === 0) last.headers["Holdfast-Empty"] = batch;
     await this.definition.submitBatch(batch, items, last.headers["Holdfast-Tenant"]);
@@ -158,7 +160,11 @@ function bulkError(task: string, outcomes: PromiseSettledResult<unknown>[]): Hol
   return new HoldfastError(code, `${count}; the first cause: ${messageOf(first)}`, { cause: outcomes, notStored });
 }
 
-export type DefinitionOptions = TaskOptions & { schema?: Schema<unknown, unknown> | undefined; onFailure?: unknown };
+export type DefinitionOptions = TaskOptions & {
+  schema?: Schema<unknown, unknown> | undefined;
+  onFailure?: unknown;
+  discardResult?: boolean | undefined;
+};
 
 /** A job whose arguments are validated and encoded. */
 interface Draft {
@@ -180,17 +186,20 @@ export class Definition {
   /** Names the arguments in errors. */
   readonly what: string;
   readonly onFailure: Definition | undefined;
+  readonly discardResult: boolean;
   handler: Handler<unknown, unknown> | undefined;
   readonly #nameSize: number;
 
   constructor(
     readonly queue: QueueState,
     readonly name: string,
-    { schema, onFailure, ...options }: DefinitionOptions,
+    { schema, onFailure, discardResult = false, ...options }: DefinitionOptions,
     readonly isWorkflow: boolean,
   ) {
     this.what = `the input of task ${checkTaskName(name)}`;
     if (schema && !schema["~standard"]) throw invalid(`the schema of task ${name} does not implement Standard Schema`);
+    if (typeof discardResult !== "boolean") throw invalid("discardResult must be true or false");
+    this.discardResult = discardResult;
     this.schema = schema;
     this.defaults = toHeaders(options, queue.log.once);
     this.#nameSize = toBytes(name).length;

@@ -1,6 +1,7 @@
 import type { MsgHdrs, NatsConnection } from "@nats-io/nats-core";
 import { closed, HoldfastError, messageOf } from "./errors.js";
 import { FIRST_MESSAGE_SIZE, Flow } from "./flow.js";
+import { timers } from "./globals.js";
 import { checkToken, type Headers, toBytes } from "./wire.js";
 
 export interface Request {
@@ -40,7 +41,7 @@ export interface Transport extends Sizes {
   close(): Promise<void>;
 }
 
-export const pause = (millis: number) => new Promise<void>((resolve) => setTimeout(resolve, millis));
+export const pause = (millis: number) => new Promise<void>((resolve) => timers.setTimeout(resolve, millis));
 
 /** Returns the value of `promise`, or `undefined` once the time is up. */
 export function within<T>(millis: number, promise: Promise<T>): Promise<T | undefined> {

@@ -1,5 +1,6 @@
 // The formats of subjects, headers and coalesced messages.
 import { invalid } from "./errors.js";
+import { TextDecoder, TextEncoder } from "./globals.js";
 
 export type Headers = Record<string, string>;
 
@@ -24,7 +25,7 @@ export const RETURN = "+SNOOZE 0s";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-export const toBytes = (text: string) => encoder.encode(text);
+export const toBytes = (text: string): Uint8Array => encoder.encode(text);
 export const toText = (bytes: Uint8Array) => decoder.decode(bytes);
 
 /** Shortens a text to at most so many bytes. */

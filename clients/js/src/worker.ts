@@ -1,14 +1,15 @@
 // The half of a worker that runs handlers. The other half, which holds the leases, is in thread/consumer.ts.
+import { onAbort } from "./abort.js";
 import { platform, type QueueState } from "./client.js";
 import { describe, invalid, messageOf } from "./errors.js";
+import { performance, processWide, setImmediate } from "./globals.js";
 import type { Job } from "./job.js";
 import { checkOptions, type Duration, toMillis } from "./options.js";
 import { type Delivery, findHandler, type Leases, type Outcome, Run } from "./run.js";
 import { register } from "./signals.js";
 import { Exchange } from "./thread/exchange.js";
-import type { Thread } from "./thread/host.js";
 import { LoopReporter } from "./thread/loop.js";
-import type { ConsumerConfig, ConsumerEvent } from "./thread/protocol.js";
+import type { ConsumerConfig, ConsumerEvent, WorkerThread } from "./thread/protocol.js";
 import { checkToken, taskOf } from "./wire.js";
 
 /** The options of `Queue.work`. */
@@ -47,13 +48,13 @@ const QUICK = 2;
 const UNKNOWN_TASK_TIME = 3_600_000;
 const MAX_UNKNOWN_TASKS = 1000;
 
-let lastId = 0;
+const ids = processWide("workers", { last: 0 });
 let loop: LoopReporter | undefined;
 
 /** @internal */
 export class Worker implements Leases {
-  readonly #id = ++lastId;
-  readonly #thread: Thread;
+  readonly #id = ++ids.last;
+  readonly #thread: WorkerThread;
   readonly #config: ConsumerConfig;
   readonly #runs = new Map<number, Run>();
   readonly #unknown = new Map<string, { since: number; warned: number }>();
@@ -108,7 +109,7 @@ export class Worker implements Leases {
     workers.add(this);
     this.#done = this.#thread.work(this.#config, (event) => this.#receive(event));
     const stop = () => void this.stop();
-    signal?.addEventListener("abort", stop);
+    const unwatch = onAbort(signal, stop);
     const drain = (now: boolean) => {
       stopped.set(queue.name, `queue ${queue.name}: the worker is shutting down`);
       this.#thread.post({ op: now ? "abort" : "stop", worker: this.#id });
@@ -123,7 +124,7 @@ export class Worker implements Leases {
       throw error;
     } finally {
       workers.delete(this);
-      signal?.removeEventListener("abort", stop);
+      unwatch();
       unregister();
       for (const run of this.#runs.values()) run.stop("shutdown");
     }

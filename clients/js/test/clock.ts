@@ -1,8 +1,10 @@
 import type { TestContext } from "node:test";
+import { timers } from "../src/globals.js";
 
 /** Puts a test on virtual time, and returns the function that advances it. */
 export function virtualTime(t: TestContext): (millis: number) => Promise<void> {
   t.mock.timers.enable({ apis: ["setTimeout", "setInterval", "Date"] });
+  t.mock.method(timers, "setTimeout", setTimeout);
   // An own property, because a mock would record every call.
   performance.now = () => Date.now();
   t.after(() => Reflect.deleteProperty(performance, "now"));

@@ -41,7 +41,7 @@ test("options become headers, on top of the task's defaults", async () => {
 test("bad input stores nothing", async () => {
   const { jobs, queue, holdfast } = setUp();
   const task = queue.task<unknown>("t");
-  for (const options of [{ key: "a\r\nB: c" }, { delay: "soon" }, { delay: -1 }, { attempts: 3 }, { batches: ["a,b"] }]) {
+  for (const options of [{ key: "a\r\nB: c" }, { delay: "soon" }, { delay: NaN }, { attempts: 3 }, { batches: ["a,b"] }]) {
     await assert.rejects(task.enqueue(1, options as never), { code: "invalid" });
   }
   for (const args of [1n, () => 1, { set: new Set([1]) }, [NaN]]) await assert.rejects(task.enqueue(args), /is not JSON/);

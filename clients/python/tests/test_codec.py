@@ -126,7 +126,7 @@ def test_headers_of_options() -> None:
     [
         {"key": "a\r\nb: c"},
         {"headers": {"a: b": "c"}},
-        {"delay": -1},
+        {"timeout": -1},
         {"delay": "soon"},
         {"dealy": 1},
         {"priority": 10},

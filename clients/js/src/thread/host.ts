@@ -6,28 +6,33 @@ import type { Worker } from "node:worker_threads";
 import { platform } from "../client.js";
 import { closed, HoldfastError } from "../errors.js";
 import { FIRST_MESSAGE_SIZE } from "../flow.js";
-import { abortable, type Reply, type Request, type Transport } from "../transport.js";
+import { abortable, type Reply, type Request } from "../transport.js";
 import { LEASE_LOST } from "../wire.js";
-import type { Ask, Call, ConnectOptions, ConsumerConfig, ConsumerEvent, FromThread, Notice } from "./protocol.js";
+import type { Ask, Call, ConsumerConfig, ConsumerEvent, FromThread, Notice, ThreadData } from "./protocol.js";
 import { source } from "./source.js";
 
-export class Thread implements Transport {
+export class Thread {
   messageSize = FIRST_MESSAGE_SIZE;
   maxPayload: number | undefined;
-  readonly #calls = new Map<number, { resolve(value: unknown): void; reject(error: unknown): void }>();
+  readonly #calls = new Map<number, { resolve(value: unknown): void; reject(error: unknown): void; client?: object }>();
   readonly #listeners = new Map<number, (event: ConsumerEvent) => void>();
   #thread: Promise<Worker> | undefined;
   #lastId = 0;
   #closed = false;
 
-  constructor(private readonly options: ConnectOptions) {}
+  constructor(private readonly data: ThreadData) {}
 
-  request(request: Request, signal?: AbortSignal): Promise<Reply> {
-    return this.#call({ op: "request", request }, signal);
+  request(request: Request, signal: AbortSignal | undefined, client: object): Promise<Reply> {
+    return this.#call({ op: "request", request }, signal, client);
   }
 
-  problem(): Promise<string | undefined> {
-    return this.#call({ op: "problem" });
+  /** Ends the open requests of a client that has closed. */
+  rejectRequests(client: object): void {
+    for (const call of this.#calls.values()) if (call.client === client) call.reject(closed());
+  }
+
+  problem(workers: number[]): Promise<string | undefined> {
+    return this.#call({ op: "problem", workers });
   }
 
   /** Runs a consumer until it has shut down. */
@@ -53,10 +58,10 @@ export class Thread implements Transport {
   }
 
   /** The process stays alive exactly while a call is open. */
-  async #call<T>(call: Call, signal?: AbortSignal): Promise<T> {
+  async #call<T>(call: Call, signal?: AbortSignal, client?: object): Promise<T> {
     if (this.#closed) throw closed();
     const id = ++this.#lastId;
-    const answer = new Promise((resolve, reject) => this.#calls.set(id, { resolve, reject }));
+    const answer = new Promise((resolve, reject) => this.#calls.set(id, { resolve, reject, client }));
     this.#thread ??= this.#start();
     this.#use((thread) => {
       thread.ref();
@@ -77,7 +82,7 @@ export class Thread implements Transport {
   async #start(): Promise<Worker> {
     // A static require fails in an application that is bundled as an ES module, and import() fails under Jest.
     const { Worker } = process.getBuiltinModule?.("node:worker_threads") ?? (await import("node:worker_threads"));
-    const create = () => new Worker(source, { eval: true, workerData: this.options, execArgv: [] });
+    const create = () => new Worker(source, { eval: true, workerData: this.data, execArgv: [] });
     // The thread's messages, and so all handlers, would otherwise inherit the context of the client's first call.
     const thread = platform.inFreshContext?.(create) ?? create();
     let cause: unknown;

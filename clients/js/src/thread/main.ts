@@ -8,12 +8,13 @@ import { Consumer } from "./consumer.js";
 import { emergency } from "./emergency.js";
 import { NatsLink } from "./link.js";
 import { Probes } from "./probe.js";
-import type { Call, ConnectOptions, FromThread, ToThread } from "./protocol.js";
+import type { Call, FromThread, ThreadData, ToThread } from "./protocol.js";
 
 // nats.js builds an error for every answered request. Only the messages of this thread's errors reach the application.
 Error.stackTraceLimit = 0;
 
-const options = workerData as ConnectOptions;
+const { options, env } = workerData as ThreadData;
+Object.assign(process.env, env);
 const link = new NatsLink(options);
 const consumers = new Map<number, Consumer>();
 const probes = new Probes();
@@ -55,7 +56,7 @@ async function answer(call: Call): Promise<unknown> {
     case "ask":
       return consumers.get(call.worker)?.leases.ask(call.lease, call.headers, call.body, call.suspends) ?? LEASE_LOST;
     case "problem":
-      return (await link.problem()) ?? [...consumers.values()].find((consumer) => consumer.problem)?.problem;
+      return (await link.problem()) ?? call.workers.map((worker) => consumers.get(worker)?.problem).find(Boolean);
     case "close":
       return link.close();
   }

@@ -6,6 +6,12 @@ import type { Request, Sizes } from "../transport.js";
 
 export type ConnectOptions = Omit<HoldfastOptions, "connection" | "middleware" | "logger" | "requestTimeout">;
 
+/** What a thread starts with. It would not inherit the variables that a test has set in Jest's copy of `process.env`. */
+export interface ThreadData {
+  options: ConnectOptions;
+  env: Record<string, string | undefined>;
+}
+
 export type StopCause = "cancelled" | "timeout" | "lost" | "unrenewed" | "shutdown";
 
 export interface ConsumerConfig {
@@ -50,7 +56,11 @@ export type Ask = { op: "ask"; worker: number; lease: number; headers: string; b
 
 /** A message that the thread answers. */
 export type Call =
-  { op: "request"; request: Request } | { op: "work"; config: ConsumerConfig } | Ask | { op: "problem" } | { op: "close" };
+  | { op: "request"; request: Request }
+  | { op: "work"; config: ConsumerConfig }
+  | Ask
+  | { op: "problem"; workers: number[] }
+  | { op: "close" };
 
 /** A message without an answer. */
 export type Notice =
@@ -66,3 +76,11 @@ export type FromThread =
   | { op: "sizes"; sizes: Sizes }
   | { op: "throw"; id: number; code: ErrorCode | undefined; message: string }
   | { op: "event"; worker: number; event: ConsumerEvent };
+
+/** What a worker needs from the thread. */
+export interface WorkerThread {
+  /** Runs a consumer until it has shut down. */
+  work(config: ConsumerConfig, listener: (event: ConsumerEvent) => void): Promise<void>;
+  ask(ask: Ask): Promise<string>;
+  post(notice: Notice): void;
+}

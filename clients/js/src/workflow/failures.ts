@@ -1,7 +1,7 @@
 // Converts between errors and their saved form, and decides about a step's next try.
 import { hasFailedStep, PermanentError, RetryError, StepFailedError, summarize } from "../errors.js";
 import { parse, stringify } from "../json.js";
-import { checkOptions, type StepOptions, toMillis } from "../options.js";
+import { checkOptions, orNow, type StepOptions, toMillis } from "../options.js";
 import type { Warn } from "../log.js";
 import { cut, toBytes } from "../wire.js";
 
@@ -32,7 +32,7 @@ export const isPermanent = (error: unknown) => error instanceof PermanentError |
 export function retryDelay(error: unknown, tries: number, step: Partial<Policy>, job: Policy): number | undefined {
   const { attempts = job.attempts, base = job.base, max = Math.max(job.max, step.base ?? 0) } = step;
   if (attempts > 0 && tries >= attempts) return undefined;
-  if (error instanceof RetryError) return toMillis(error.after, "RetryError.after");
+  if (error instanceof RetryError) return toMillis(orNow(error.after), "RetryError.after");
   return Math.ceil((Math.min(base * 2 ** Math.min(tries - 1, 60), max) * (1 + Math.random())) / 2);
 }
 

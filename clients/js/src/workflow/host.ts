@@ -1,5 +1,6 @@
 // Everything that the workflow engine needs from outside.
 import type { Batches } from "../batches.js";
+import { performance, setImmediate, timers } from "../globals.js";
 
 export interface Clock {
   now(): number;
@@ -9,8 +10,7 @@ export interface Clock {
   turn(): Promise<void>;
 }
 
-// These are the real timers even if the application's tests replace them later.
-const { setTimeout, clearTimeout, setImmediate = setTimeout } = globalThis;
+const { setTimeout, clearTimeout } = timers;
 
 export const systemClock: Clock = {
   now: performance.now.bind(performance),

@@ -1,5 +1,6 @@
 // One call of `job.map` in a workflow.
 import { orPermanent, PermanentError, StepFailedError } from "../errors.js";
+import { randomUUID } from "../globals.js";
 import { decodeResult, type Member, toJobError } from "../results.js";
 import type { Definition } from "../task.js";
 import { cut } from "../wire.js";
@@ -25,7 +26,7 @@ export class MapCall {
 
   begin(saved: Saved | undefined, child: Definition, items: readonly unknown[]): void {
     const { engine, name } = this;
-    const { batch = crypto.randomUUID(), count = items.length } = saved ?? {};
+    const { batch = randomUUID(), count = items.length } = saved ?? {};
     const head: Head = { kind: "map", name, state: "waiting", batch, count };
     if (saved?.state === "waiting") return this.#wait(head, Boolean(saved.parts?.length));
     if (count !== items.length)

@@ -1,7 +1,7 @@
 // The durable calls of a workflow's handler: what each saves, waits for and returns.
 import { describe, messageOf, orPermanent, PermanentError, StepFailedError } from "../errors.js";
 import { fromJson, toJson } from "../json.js";
-import { checkOptions, type Duration, type StepOptions, toMillis, toSpan, type WaitOptions } from "../options.js";
+import { checkOptions, type Duration, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../options.js";
 import { stepScope } from "../scope.js";
 import type { Definition } from "../task.js";
 import { fromBase64, toBase64 } from "../wire.js";
@@ -118,7 +118,7 @@ export class Workflow {
   }
 
   snooze(delay: Duration): Promise<never> {
-    return this.#end("snooze", () => ({ reply: `+SNOOZE ${toSpan(delay, "its delay", this.#warn)}` }));
+    return this.#end("snooze", () => ({ reply: `+SNOOZE ${toSpan(orNow(delay), "its delay", this.#warn)}` }));
   }
 
   awaitJoin(batch: string): Promise<never> {
@@ -284,7 +284,7 @@ export class Workflow {
       if (!signals?.length && !topics?.length && timeout === undefined)
         throw new Error("it needs a signal, topic or timeout");
       if (saved?.state === "waiting") return this.#listen(kind, { name, signals, topics });
-      const ms = saved ? 0 : timeout === undefined ? undefined : toMillis(timeout, "its time", this.#warn);
+      const ms = saved ? 0 : timeout === undefined ? undefined : toMillis(orNow(timeout), "its time", this.#warn);
       this.#listen(kind, { name, signals, topics, timeout: ms }, { kind, name, state: "waiting", ms, signals, topics });
     });
   }

@@ -162,6 +162,7 @@ class Queue:
         cron: str | None = None,
         time_zone: str | None = None,
         on_failure: Task[..., Any] | None = None,
+        discard_result: bool = False,
         **options: Unpack[Options],
     ) -> _Decorator:
         """Return a decorator that makes a `def` or `async def` function the handler of a task.
@@ -169,8 +170,11 @@ class Queue:
         Its arguments and result are stored as JSON, and decoded by their annotations. Its first parameter may be a `Job`.
         `options` are the defaults of its jobs. With `cron`, each worker declares a schedule of this name when it starts.
         When a job dies, is cancelled or expires, `on_failure` is enqueued with the same arguments; see `Job.failure`.
+        With `discard_result`, what the handler returns is ignored, and the job's result is None.
         """
-        return self._registrar(name, options, cron, time_zone, on_failure, is_workflow=False)
+        return self._registrar(
+            name, self._declarer(name, options, discard_result), cron, time_zone, on_failure, is_workflow=False
+        )
 
     def workflow(
         self,
@@ -179,24 +183,26 @@ class Queue:
         cron: str | None = None,
         time_zone: str | None = None,
         on_failure: Task[..., Any] | None = None,
+        discard_result: bool = False,
         **options: Unpack[Options],
     ) -> _Decorator:
         """Like `task`, for a handler with steps, which behaves as if it ran once. It needs Holdfast 0.5.0 or later.
 
         Each run sees the same values and failures in the same order. `max_attempts` and `backoff` apply to each step.
         """
-        return self._registrar(name, options, cron, time_zone, on_failure, is_workflow=True)
+        return self._registrar(
+            name, self._declarer(name, options, discard_result), cron, time_zone, on_failure, is_workflow=True
+        )
 
     def _registrar(
         self,
         name: str,
-        options: Options,
+        declare: _Decorator,
         cron: str | None,
         time_zone: str | None,
         on_failure: Task[..., Any] | None,
         is_workflow: bool,
     ) -> _Decorator:
-        declare = self.declare(name, **options)
         if time_zone and not cron:
             raise InvalidError("time_zone needs cron")
 
@@ -217,11 +223,14 @@ class Queue:
 
     def declare(self, name: str, **options: Unpack[Options]) -> _Decorator:
         """Like `task`, for a task whose handler is in another program. Only the function's signature is used."""
+        return self._declarer(name, options, discard_result=False)
+
+    def _declarer(self, name: str, options: Options, discard_result: bool) -> _Decorator:
         if not isinstance(name, str):
             raise InvalidError('a task needs a name that stays the same across deploys: @queue.task("name")')
 
         def make(function: Callable[..., Any], /) -> Task[Any, Any]:
-            return Task(self, name, function, options)
+            return Task(self, name, function, options, discard_result)
 
         return make
 

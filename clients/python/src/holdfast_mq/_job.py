@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import json
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
@@ -17,7 +18,7 @@ from ._journal_link import Failure
 from ._leases import Lease
 from ._steps import Channel, Steps
 from ._task_steps import TaskSteps
-from ._wire import Duration, Seq, check_text, milliseconds, seconds
+from ._wire import Duration, Seq, check_text, milliseconds, or_now, seconds
 from ._workflow_run import WorkflowRun
 from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError
 
@@ -84,8 +85,10 @@ class Job:
         """The last progress report, also from an earlier attempt."""
         return self.headers.get("Holdfast-Progress") if self._lease.progress is None else self._lease.progress
 
-    def set_progress(self, text: str) -> None:
-        """Report progress in up to 512 bytes. It does not wait for the server."""
+    def set_progress(self, text: str | float | dict[str, Any]) -> None:
+        """Report progress in up to 512 bytes. A number or a dict becomes its JSON. It does not wait for the server."""
+        if isinstance(text, int | float | dict):
+            text = json.dumps(text, separators=(",", ":"), default=str)
         if len(check_text("progress", text).encode()) > MAX_PROGRESS:
             raise InvalidError(f"progress may have at most {MAX_PROGRESS} bytes")
         self._lease.progress = text
@@ -280,7 +283,7 @@ class Job:
             raise self._misuse(f"in an `async def` handler, use `await job.{twin}(...)`")
 
     def _span(self, span: Duration) -> int:
-        if (ms := milliseconds(span)) > MAX_WAIT:
+        if (ms := milliseconds(or_now(span))) > MAX_WAIT:
             raise self._misuse(f"a wait may last at most 366 days, not {span!r}; use several")
         return ms
 

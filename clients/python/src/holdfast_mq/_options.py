@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal, TypedDict
 
-from ._wire import Duration, duration, encode_headers
+from ._wire import Duration, duration, encode_headers, or_now
 from .errors import InvalidError
 
 PRIORITIES = {"low": 1, "normal": 4, "high": 7, "urgent": 9}
@@ -91,7 +91,7 @@ _HEADERS: dict[str, tuple[str, Callable[[Any], str | None]]] = {
     "id": ("Holdfast-Id", _name),
     "reuse_id": ("Holdfast-Reuse-Id", lambda on: "true" if on else None),
     "priority": ("Holdfast-Priority", _priority),
-    "delay": ("Holdfast-Delay", lambda delay: delay if delay == "forever" else duration(delay)),
+    "delay": ("Holdfast-Delay", lambda delay: delay if delay == "forever" else duration(or_now(delay))),
     "at": ("Holdfast-Deliver-At", _time),
     "key": ("Holdfast-Key", _name),
     "unique": ("Holdfast-Unique", _name),
@@ -121,7 +121,8 @@ def to_headers(options: Mapping[str, Any]) -> dict[str, str]:
     if debounce := options.get("debounce"):
         if any(options.get(other) is not None for other in ("unique", "delay", "at")):
             raise InvalidError("debounce sets the unique name and the delay, so it excludes unique, delay and at")
-        headers |= {"Holdfast-Unique": debounce.name, "Holdfast-Replace": "true", "Holdfast-Delay": duration(debounce.delay)}
+        headers |= {"Holdfast-Unique": debounce.name, "Holdfast-Replace": "true"}
+        headers["Holdfast-Delay"] = duration(or_now(debounce.delay))
         if debounce.max_wait is not None:
             headers["Holdfast-Max-Delay"] = duration(debounce.max_wait)
     encode_headers(headers)  # reject control characters where the option was written

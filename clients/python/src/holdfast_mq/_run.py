@@ -15,7 +15,7 @@ from ._failures import describe, follows_failed_step, is_permanent
 from ._job import Job
 from ._journal_link import FAILURE, JOURNAL, JournalLink, Released
 from ._leases import RETURN, Cause
-from ._wire import duration
+from ._wire import duration, or_now
 from ._workflow_run import WorkflowRun
 from .errors import Interrupted, InvalidError, PermanentError, RetryAfter, Snooze
 
@@ -130,13 +130,16 @@ async def _load_journals(job: Job) -> WorkflowRun | None:
 def _ack(job: Job, result: object) -> bytes:
     if result is None or (job._steps and job._steps.suspended):
         return b"+ACK"
+    if job.task._signature.discard_result and not inspect.iscoroutine(result):
+        return b"+ACK"
     try:
         return b"+ACK " + job.task._signature.encode_result(result)
     except ValueError as error:
         if inspect.iscoroutine(result):
             result.close()
             raise PermanentError("the handler returned a coroutine; await it in an `async def` handler") from None
-        raise PermanentError(f"the handler succeeded, but its result is not JSON that restores it: {error}") from None
+        cause = f"the handler succeeded, but its result is not JSON that restores it: {error}"
+        raise PermanentError(f"{cause}; if nobody reads it, give the task discard_result=True") from None
 
 
 def _failed(job: Job, error: BaseException) -> Ending:
@@ -157,8 +160,8 @@ def _failed(job: Job, error: BaseException) -> Ending:
         return Ending(b"-NAK " + describe(error), error=None if cause is Cause.CANCELLED else error)
     try:
         if isinstance(error, Snooze):
-            return Ending(f"+SNOOZE {duration(error.delay)}".encode())
-        headers = f"Holdfast-Retry-After: {duration(error.delay)}\r\n" if isinstance(error, RetryAfter) else ""
+            return Ending(f"+SNOOZE {duration(or_now(error.delay))}".encode())
+        headers = f"Holdfast-Retry-After: {duration(or_now(error.delay))}\r\n" if isinstance(error, RetryAfter) else ""
     except InvalidError as invalid:
         error, headers = invalid, ""
     permanent = is_permanent(error) or follows_failed_step(error)

@@ -34,8 +34,8 @@ HAS_FAILURE_TASK = {"X-Holdfast-Failure-Task": "true"}  # for a job that ends be
 class Signature:
     """Maps a function's parameters to the members of a JSON object."""
 
-    def __init__(self, function: Callable[..., Any]) -> None:
-        self.function = function
+    def __init__(self, function: Callable[..., Any], discard_result: bool = False) -> None:
+        self.function, self.discard_result = function, discard_result
         self.is_async = inspect.iscoroutinefunction(function)
         signature = inspect.signature(function)
         parameters = list(signature.parameters.values())
@@ -59,7 +59,7 @@ class Signature:
 
     @functools.cached_property
     def decode_result(self) -> _codec.Decoder:
-        return self._shape(self._signature.return_annotation).decode
+        return ANY.decode if self.discard_result else self._shape(self._signature.return_annotation).decode
 
     @functools.cached_property
     def encode_result(self) -> Callable[[object], bytes]:
@@ -128,7 +128,9 @@ class Task(Generic[P, R_co]):
     _warned = False
     _on_failure: Task[..., Any] | None = None
 
-    def __init__(self, queue: Queue, name: str, function: Callable[..., Any], options: Mapping[str, Any]) -> None:
+    def __init__(
+        self, queue: Queue, name: str, function: Callable[..., Any], options: Mapping[str, Any], discard_result: bool = False
+    ) -> None:
         for token in name.split("."):
             check_token(f"each part of the task name {name!r}", token)
         check_token("a task name", name.replace(".", "_"))
@@ -136,7 +138,7 @@ class Task(Generic[P, R_co]):
         self.function = function
         """The undecorated function."""
         self.__doc__ = function.__doc__
-        self._signature = Signature(function)
+        self._signature = Signature(function, discard_result)
         self._options, self._headers = options, to_headers(options)
 
     def __repr__(self) -> str:

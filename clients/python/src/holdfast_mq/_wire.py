@@ -127,6 +127,12 @@ def seconds(value: Duration, *, warn: bool = True) -> float:
     return result
 
 
+def or_now(delay: Duration) -> Duration:
+    """Return 0 for a negative delay, which results from subtracting the current time from one that has just passed."""
+    span = delay.total_seconds() if isinstance(delay, timedelta) else delay
+    return 0 if isinstance(span, int | float) and span < 0 else delay
+
+
 def milliseconds(value: Duration) -> int:
     return round(seconds(value) * 1000)
 

@@ -20,7 +20,7 @@ from ._failures import describe, is_permanent, message_of
 from ._io import log
 from ._journal import Entry, Journal, dump
 from ._journal_link import BatchChanged, JournalLink, Released
-from ._wire import milliseconds
+from ._wire import milliseconds, or_now
 from .errors import Interrupted, PermanentError, RetryAfter, Snooze
 
 LINGER_TIME = 0.02
@@ -414,12 +414,12 @@ def _take_append(unsaved: deque[Entry]) -> list[Entry]:
 def _failed_try(step: Step, error: BaseException, tries: int, policy: dict[str, int]) -> Entry:
     value = encode_error(error, message_of(error))
     if isinstance(error, Snooze):
-        return _entry(step, "retrying", value, tries=tries - 1, ms=milliseconds(error.delay))
+        return _entry(step, "retrying", value, tries=tries - 1, ms=milliseconds(or_now(error.delay)))
     if is_permanent(error) or 0 < policy["attempts"] <= tries:
         entry = _entry(step, "failed", value, tries=tries)
     else:
         longest = min(policy["base"] << min(tries - 1, 40), max(policy["max"], policy["base"]))
-        ms = milliseconds(error.delay) if isinstance(error, RetryAfter) else random.randint(longest // 2, longest)
+        ms = milliseconds(or_now(error.delay)) if isinstance(error, RetryAfter) else random.randint(longest // 2, longest)
         entry = _entry(step, "retrying", value, tries=tries, ms=ms)
     entry.options = {"errors": [f"step {step.name!r}: {describe(error).decode()}"]}
     return entry
