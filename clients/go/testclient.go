@@ -3,7 +3,6 @@ package holdfast
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,7 +20,8 @@ const maxTestRuns = 10_000
 //
 // Jobs go through the same JSON, middleware and steps as on a server, and follow its rules for IDs, unique names,
 // priorities, keys, fan-outs, workflows and failure tasks. Time is skipped: when no job is ready, the one that is due first
-// runs. Schedules never fire, and TTLs, timeouts and most size limits are not enforced.
+// runs. Invalid options and schedules are rejected. Unless it comes from [NewStrictTestClient], schedules never fire, and
+// TTLs, timeouts and size limits are not enforced. [Client.Work] runs no jobs, and returns when its context ends.
 type TestClient struct {
 	*Client
 
@@ -31,9 +31,18 @@ type TestClient struct {
 // NewTestClient returns a test client without jobs.
 func NewTestClient(options ...ClientOption) *TestClient {
 	c := newClient(options)
-	m := &memory{client: c, now: time.Now()}
+	m := &memory{client: c, now: time.Now(), batches: map[batchName][]member{}, batchRules: batchRules{}}
 	c.backend = m
 	return &TestClient{Client: c, memory: m}
+}
+
+// NewStrictTestClient returns a test client that follows the server where the default takes shortcuts. Failed attempts are
+// retried after their backoff, and only a job that dies stops [TestClient.Drain]. TTLs, timeouts and size limits apply, the
+// holder of a key inherits priority, and schedules fire in [TestClient.Advance].
+func NewStrictTestClient(options ...ClientOption) *TestClient {
+	c := NewTestClient(options...)
+	c.memory.strict = true
+	return c
 }
 
 // Drain runs jobs with the handlers, one at a time, until none can run. That includes jobs that they enqueue. Sleeps and
@@ -64,8 +73,7 @@ func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Han
 		if run == nil {
 			return nil
 		}
-		run.job.run()
-		if err = cmp.Or(run.err, ctx.Err()); err == nil && run.stored.runs >= maxTestRuns {
+		if err = cmp.Or(run.execute(), ctx.Err()); err == nil && run.stored.runs >= maxTestRuns {
 			err = fmt.Errorf("holdfast: job %d of task %s has not ended after %d runs",
 				run.job.Seq, run.job.Task, maxTestRuns)
 		}
@@ -73,13 +81,14 @@ func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Han
 	return err
 }
 
-// Enqueued returns the task's jobs in a test client, in the order in which they were enqueued and in any state.
+// Enqueued returns the task's jobs in a test client, in the order in which they were enqueued and in any state. A strict
+// test client lists only those that have not ended, as a queue does.
 func (t *Task[A, R]) Enqueued(c *TestClient) []*Info[A, R] {
 	c.memory.mu.Lock()
 	defer c.memory.mu.Unlock()
 	var jobs []*Info[A, R]
 	for _, job := range c.memory.jobs {
-		if job.queue == t.template.Queue && job.task == t.template.Task {
+		if job.queue == t.template.Queue && job.task == t.template.Task && (!c.memory.strict || !job.ended()) {
 			info := c.memory.describe(job)
 			job.addToInfo(info)
 			jobs = append(jobs, typedInfo[A, R](info))
@@ -91,12 +100,16 @@ func (t *Task[A, R]) Enqueued(c *TestClient) []*Info[A, R] {
 // memory is the backend of a test client. It answers the same requests and replies as a server.
 type memory struct {
 	client *Client
+	strict bool
 
 	mu      sync.Mutex
 	now     time.Time
 	jobs    []*memoryJob // by sequence
 	open    []*memoryJob // those that have not ended
 	batches map[batchName][]member
+
+	batchRules batchRules
+	schedules  memorySchedules
 }
 
 type batchName struct{ queue, tenant, name string }
@@ -117,7 +130,10 @@ type memoryJob struct {
 	suspended   bool     // so after is from Map, and it runs whatever becomes of the members
 	signal      string   // that it waits for
 	runs        int
-	forgiven    int // the attempts before a workflow's last progress
+	forgiven    int                     // the attempts before a workflow's last progress
+	expires     time.Time               // zero without a TTL
+	latest      time.Time               // when a chain of debounced jobs runs at the latest, or zero
+	stop        context.CancelCauseFunc // of its last run
 	onFailure   *Request
 	failed      *memoryJob // whose failure task this is
 }
@@ -125,6 +141,12 @@ type memoryJob struct {
 func (j *memoryJob) ended() bool { return j.State != "" && j.State != "running" }
 
 func (j *memoryJob) runsWith(h *Handler) bool { return h != nil && (h.workflow || len(j.lines) == 0) }
+
+func (j *memoryJob) policy() retryPolicy {
+	first, longest, _ := strings.Cut(cmp.Or(j.headers.get(hdrBackoff), testBackoff), ",")
+	base := parseDuration(first).Milliseconds()
+	return retryPolicy{j.MaxAttempts, base, max(base, parseDuration(cmp.Or(longest, testMaxBackoff)).Milliseconds())}
+}
 
 func splitNames(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
@@ -134,23 +156,50 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, request := range jobs {
-		job := m.newJob(request)
-		batches := splitNames(request.Header(hdrBatch))
-		position, _ := strconv.Atoi(request.Header(hdrPosition))
-		if original := m.original(job); original != nil {
-			job, request.duplicate = original, true
-		} else {
-			m.jobs, m.open = append(m.jobs, job), append(m.open, job)
+		if request.err = checkJobHeaders(request.headers); request.err == nil && m.strict {
+			request.err = checkJobSize(request)
 		}
-		for _, batch := range batches {
-			if m.batches == nil {
-				m.batches = map[batchName][]member{}
-			}
-			name := batchName{job.queue, job.Tenant, batch}
-			m.batches[name] = append(m.batches[name], member{job, position})
+		if request.err == nil {
+			m.store(request)
 		}
-		request.seq = job.Seq
 	}
+}
+
+func (m *memory) store(request *Request) {
+	job := m.newJob(request)
+	original, replaced := m.original(job)
+	err := m.batchRules.admit(job)
+	switch {
+	case original != nil:
+		job, request.duplicate = original, true
+	case err != nil:
+		request.err = err
+		return
+	default:
+		m.add(job, replaced)
+	}
+	if request.seq = job.Seq; err != nil {
+		return
+	}
+	position, _ := strconv.Atoi(request.Header(hdrPosition))
+	for _, batch := range splitNames(request.Header(hdrBatch)) {
+		name := batchName{job.queue, job.Tenant, batch}
+		m.batches[name] = append(m.batches[name], member{job, position})
+	}
+}
+
+// add stores a job, which takes the unique name of replaced unless that is nil.
+func (m *memory) add(job, replaced *memoryJob) {
+	if replaced != nil && replaced.State == "" {
+		if replaced.runs == 0 && !replaced.latest.IsZero() && replaced.latest.Before(job.latest) {
+			job.latest = replaced.latest
+		}
+		m.end(replaced, stateCancelled, "replaced")
+	}
+	if !job.latest.IsZero() && job.latest.Before(job.Due) {
+		job.Due = job.latest
+	}
+	m.jobs, m.open = append(m.jobs, job), append(m.open, job)
 }
 
 func (m *memory) newJob(r *Request) *memoryJob {
@@ -172,6 +221,13 @@ func (m *memory) newJob(r *Request) *memoryJob {
 		job.Priority = m.jobs[parent-1].Priority
 	}
 	job.MaxAttempts, _ = strconv.Atoi(r.Header(hdrMaxAttempts))
+	job.MaxAttempts = cmp.Or(job.MaxAttempts, testAttempts)
+	if ttl := parseDuration(r.Header(hdrTTL)); ttl > 0 && m.strict {
+		job.expires = m.now.Add(ttl)
+	}
+	if longest := r.Header(hdrMaxDelay); longest != "" {
+		job.latest = m.now.Add(parseDuration(longest))
+	}
 	if job.Due, _ = time.Parse(time.RFC3339, r.Header(hdrDeliverAt)); r.Header(hdrDelay) != "" {
 		m.delay(job, r.Header(hdrDelay))
 	}
@@ -185,27 +241,26 @@ func (m *memory) delay(job *memoryJob, text string) {
 	}
 }
 
-// original returns the job of which job is a duplicate, or nil. It cancels a job that job replaces.
-func (m *memory) original(job *memoryJob) *memoryJob {
+// original returns the job of which job is a duplicate, or else the one that it replaces.
+func (m *memory) original(job *memoryJob) (original, replaced *memoryJob) {
 	if other := m.find(job.queue, &apiRequest{ID: job.ID, Tenant: job.Tenant}); other != nil &&
 		(job.headers.get(hdrReuseID) == "" || !other.ended() || other.State == stateDone) {
-		return other
+		return other, nil
 	}
 	unique := job.headers.get(hdrUnique)
 	if unique == "" {
-		return nil
+		return nil, nil
 	}
-	for _, other := range m.open {
+	for _, other := range slices.Backward(m.open) {
 		if other.queue == job.queue && other.task == job.task && other.Tenant == job.Tenant &&
 			other.headers.get(hdrUnique) == unique {
 			if job.headers.get(hdrReplace) == "" {
-				return other
+				return other, nil
 			}
-			m.end(other, stateCancelled, "replaced")
-			break
+			return nil, other
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 func (m *memory) find(queue string, request *apiRequest) *memoryJob {
@@ -262,126 +317,6 @@ func (m *memory) describe(job *memoryJob) *jobInfo {
 	return &info
 }
 
-// next returns the job that runs next, or nil.
-func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
-	var best *memoryJob
-	for _, job := range m.open {
-		better := best == nil ||
-			cmp.Or(later(job.Due, m.now).Compare(later(best.Due, m.now)), cmp.Compare(best.Priority, job.Priority)) < 0
-		if !better || job.HeldBy != "" || !job.runsWith(handlers[job.queue][job.task]) {
-			continue
-		}
-		if state := m.describe(job).State; state != "ready" && state != "delayed" && job.waits == nil {
-			continue
-		}
-		if !job.suspended && job.headers.get(hdrOnFailure) != "run" &&
-			slices.ContainsFunc(m.members(job), func(other member) bool { return other.State != stateDone }) {
-			m.end(job, stateDead, "dependency")
-			return m.next(handlers)
-		}
-		best = job
-	}
-	return best
-}
-
-// start begins the next run, or returns nil. Unless end is zero, time passes only until then.
-func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Handler, end time.Time) *memoryRun {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	stored := m.next(handlers)
-	if stored == nil || !end.IsZero() && stored.Due.After(end) {
-		m.now = later(m.now, end)
-		return nil
-	}
-	m.now = later(m.now, stored.Due)
-	stored.State, stored.Started, stored.Due, stored.signal = "running", m.now, time.Time{}, ""
-	handler := handlers[stored.queue][stored.task]
-	stored.waits, stored.onFailure = nil, handler.task.onFailure
-	stored.Attempts++
-	stored.runs++
-	lines := append(slices.Clone(stored.headers),
-		header{hdrCheckpoint, base64.StdEncoding.EncodeToString(stored.Checkpoint)}, header{hdrProgress, stored.Progress})
-	if len(stored.lines) > 0 {
-		lines = append(lines, header{hdrJournal, strconv.Itoa(len(stored.lines))})
-	}
-	run := &memoryRun{memory: m, stored: stored, number: stored.runs, began: time.Now()}
-	run.job = &Job{
-		Queue: stored.queue, Task: stored.task, Seq: stored.Seq, Attempt: stored.Attempts, Enqueued: stored.Published,
-		Args: slices.Clone(stored.Data), client: m.client, owner: run, headers: string(lines.appendLines(nil)),
-		ackSubject: strconv.FormatUint(stored.Seq, 10), Failure: parseFailure(lines.get(hdrFailure)),
-	}
-	run.job.begin(ctx, handler, run.began)
-	return run
-}
-
-// A memoryRun owns one run of a job in a test client.
-type memoryRun struct {
-	*memory
-
-	stored *memoryJob
-	job    *Job
-	number int
-	began  time.Time // by the real clock
-	err    error
-}
-
-func (r *memoryRun) warn(job *Job, err error) {
-	r.client.log().Warn("holdfast: workflow problem", "task", job.Task, "seq", job.Seq, "error", err)
-}
-
-func (*memoryRun) draining() bool { return false }
-
-func (r *memoryRun) report(job *Job, err error) {
-	r.err = cmp.Or(r.err, fmt.Errorf("job %d of task %s: %w", job.Seq, job.Task, err))
-}
-
-func (r *memoryRun) send(sent *reply) {
-	r.mu.Lock()
-	sent.answer = r.applyToWorkflow(sent)
-	r.mu.Unlock()
-	sent.done(sent)
-}
-
-// apply changes the job as a reply says, and returns the answer.
-func (r *memoryRun) apply(sent *reply) string {
-	job := r.stored
-	if text := sent.headers.get(hdrCheckpoint); text != "" {
-		job.Checkpoint, _ = base64.StdEncoding.DecodeString(text)
-	}
-	verb, text, _ := strings.Cut(sent.body, " ")
-	switch verb {
-	case "+WPI":
-		return ""
-	case "+ACK":
-		job.Result = []byte(text)
-		r.end(job, stateDone, "")
-		return ""
-	case "-NAK", "+TERM":
-		reason := strings.ToLower(verb[1:])
-		job.State, job.Errors = "", append(job.Errors, attemptError{reason, text})
-		if r.delay(job, sent.headers.get(hdrRetryAfter)); verb == "+TERM" || job.Attempts-job.forgiven == job.MaxAttempts {
-			r.end(job, stateDead, reason)
-		}
-		return ""
-	case "+SIGNAL":
-		name, timeout, _ := strings.Cut(text, " ")
-		if i := job.findSignal(name); i >= 0 {
-			return answerValue + " " + string(job.inbox[i].Value)
-		} else if timeout == "0s" {
-			return answerNoSignal
-		}
-		job.signal = name
-		r.delay(job, timeout)
-	case "+WAIT":
-		job.after, job.suspended = []string{text}, true
-	default:
-		r.delay(job, text)
-	}
-	job.State = ""
-	job.Attempts--
-	return ""
-}
-
 func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest, reply any) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -390,6 +325,7 @@ func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest
 	case "DECLARE":
 		answer = queueInfo{Subjects: []string{">"}, TenantToken: request.TenantToken, History: true}
 	case "SCHEDULE":
+		return m.schedules.apply(queue, m.client.tenantTokens[queue], request, m.now)
 	case "RESULTS":
 		answer = m.results(batchName{queue, request.Tenant, request.Batch})
 	default:
@@ -434,9 +370,11 @@ func (m *memory) control(verb string, job *memoryJob, request *apiRequest) (answ
 		job.addToInfo(info)
 		answer = info
 	case verb == "CANCEL":
-		m.cancel(job)
+		m.cancel(job, "")
 	case job.ended():
 		err = fmt.Errorf("%w: job %d has ended", ErrRejected, job.Seq)
+	case verb == "RUN" && job.State != "":
+		err = rejectedf("job %d is running: only a waiting job can be moved", job.Seq)
 	case verb == "RUN":
 		if first := job.firstDeadline(); first.Until != 0 {
 			job.appendLine(m.now, (&journalEntry{Kind: kindWake, Name: first.Name, Until: m.now.UnixMilli()}).format())
@@ -446,19 +384,33 @@ func (m *memory) control(verb string, job *memoryJob, request *apiRequest) (answ
 		job.after = nil
 		m.makeReady(job)
 	default:
-		if answer = (signalReply{job.store(m.now, request)}); job.findSignal(job.signal) >= 0 {
-			m.makeReady(job)
-		}
-		m.wakeWorkflows()
+		return m.signal(job, request)
 	}
 	return answer, err
 }
 
-func (m *memory) cancel(job *memoryJob) {
-	m.end(job, stateCancelled, "")
+func (m *memory) signal(job *memoryJob, request *apiRequest) (answer signalReply, err error) {
+	if name := cmp.Or(request.Topic, request.Name); isBadName(name) || !isWord(name, "") {
+		return answer, rejectedf("invalid name %.64q: use 1 to 255 bytes without spaces", name)
+	}
+	if err := job.checkInputSize(request); err != nil && m.strict {
+		return answer, err
+	}
+	if answer = (signalReply{job.store(m.now, request)}); job.findSignal(job.signal) >= 0 {
+		m.makeReady(job)
+	}
+	m.wakeWorkflows()
+	return answer, nil
+}
+
+func (m *memory) cancel(job *memoryJob, reason string) {
+	if m.strict && job.State == "running" {
+		job.stop(ErrCancelled)
+	}
+	m.end(job, stateCancelled, reason)
 	for _, other := range m.open {
 		if other.headers.get(hdrParent) == strconv.FormatUint(job.Seq, 10) {
-			m.cancel(other)
+			m.cancel(other, "")
 		}
 	}
 }

@@ -60,3 +60,33 @@ func TestDrainEndsAnEndlessSnooze(t *testing.T) {
 	_, err = job.Result(t.Context())
 	wantError(t, err, ErrCancelled, "job 1")
 }
+
+func TestStrictBackoffDoublesAndOnlyTheLastErrorIsReturned(t *testing.T) {
+	ctx, c, broken := t.Context(), NewStrictTestClient(), errors.New("broken")
+	handler := numberTask.Handle(func(context.Context, *Job, int) (int, error) { return 0, broken })
+	must(numberTask.Enqueue(ctx, c.Client, 1, Backoff(time.Minute, 0), MaxAttempts(3)))
+	equal(t, c.Advance(ctx, 179*time.Second, handler), nil)
+	wantError(t, c.Advance(ctx, time.Second, handler), broken, "job 1")
+}
+
+func TestStrictScheduleFollowsItsZoneAndFiresOnlyInAdvance(t *testing.T) {
+	ctx, c := t.Context(), NewStrictTestClient()
+	c.memory.now = time.Date(2030, 3, 29, 0, 0, 0, 0, time.UTC)
+	var times []string
+	handler := numberTask.Handle(func(_ context.Context, job *Job, _ int) (int, error) {
+		times = append(times, job.Enqueued.UTC().Format("01-02T15:04"))
+		return 0, nil
+	})
+	equal(t, numberTask.Schedule(ctx, c.Client, Schedule{Name: "s", Pattern: "30 8 1 * fri", TimeZone: "Europe/Berlin"}, 1), nil)
+	equal(t, errors.Join(c.Drain(ctx, handler), c.Advance(ctx, 8*24*time.Hour, handler)), nil)
+	equal(t, times, "[03-29T07:30 04-01T06:30 04-05T06:30]")
+}
+
+func TestWorkIsIdleInATestClient(t *testing.T) {
+	c := NewTestClient()
+	must(numberTask.Enqueue(t.Context(), c.Client, 1))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	equal(t, c.Work(ctx, Worker{}, numberTask.Handle(untilStopped)), nil)
+	equal(t, []any{ctx.Err() != nil, numberTask.Enqueued(c)[0].State}, "[true ready]")
+}

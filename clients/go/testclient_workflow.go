@@ -13,8 +13,8 @@ import (
 // The retry settings of a new queue.
 const (
 	testAttempts   = 30
-	testBackoff    = time.Second
-	testMaxBackoff = 6 * time.Hour
+	testBackoff    = "1s"
+	testMaxBackoff = "6h"
 )
 
 // memoryWorkflow is the journal, the mailbox and the waits of a job in a test client.
@@ -135,7 +135,7 @@ func (m *memory) enqueueFailureTask(failed *memoryJob) {
 			job.headers = append(job.headers, h)
 		}
 	}
-	m.jobs, m.open = append(m.jobs, job), append(m.open, job)
+	m.add(job, nil)
 }
 
 // applyToWorkflow answers the replies that only workflows and failure tasks send, and passes on the others.
@@ -163,11 +163,7 @@ func (r *memoryRun) applyToWorkflow(sent *reply) string {
 		index, _ := strconv.Atoi(from)
 		return answerLines + strings.Join(lines[index:], "")
 	case "+POLICY":
-		base, longest, _ := strings.Cut(job.headers.get(hdrBackoff), ",")
-		return "+POLICY " + toJSON(retryPolicy{
-			cmp.Or(job.MaxAttempts, testAttempts), cmp.Or(parseDuration(base), testBackoff).Milliseconds(),
-			cmp.Or(parseDuration(longest), testMaxBackoff).Milliseconds(),
-		})
+		return "+POLICY " + toJSON(job.policy())
 	case "+WAKE":
 		if job.runs == r.number {
 			job.appendLine(r.now, (&journalEntry{Kind: kindBusy, MS: toMillis(parseDuration(text + "ms"))}).format())

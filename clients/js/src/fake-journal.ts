@@ -1,4 +1,5 @@
 // The journal, signals and mailbox of one job in the test client's server.
+import { isName } from "./fake-rules.js";
 import { toBytes, TOO_LARGE } from "./wire.js";
 import type { Effects, Wait, WaitEvent } from "./workflow/journal.js";
 
@@ -7,6 +8,7 @@ const MAX_ENTRY = 256 << 10;
 const MAX_ENTRIES = 10_000;
 const MAX_BYTES = 16 << 20;
 const MAX_UNREAD = 1000;
+const MAX_SIGNALS = 64;
 const MAX_VALUE = 16 << 10;
 
 /** A signal or message. Its value is in base64. */
@@ -53,12 +55,18 @@ export class FakeJournal {
     { name, topic, message_id: id, value = "" }: Partial<Record<"name" | "topic" | "message_id" | "value", string>>,
     time: number,
   ): { duplicate?: boolean; refused?: string } {
+    const word = topic ?? name ?? "";
+    if (!isName(word) || /[\s\p{Cc}]/u.test(word))
+      return { refused: `invalid name "${word}": use 1 to 255 bytes without spaces` };
     if (topic ? this.#messageIds.has(id) : this.signal(name)) return { duplicate: true };
     if (topic && (atob(value).length > MAX_VALUE || this.#messages().length >= MAX_UNREAD)) {
       return { refused: "a mailbox holds 1,000 unread messages of 16 KiB; send fewer or smaller ones" };
     }
+    if (!topic && (atob(value).length > MAX_VALUE || this.#inputs.length - this.#messages().length >= MAX_SIGNALS)) {
+      return { refused: "a job holds 64 signals of 16 KiB; send fewer or smaller ones" };
+    }
     if (id) this.#messageIds.add(id);
-    this.#inputs.push({ type: topic ? "message" : "signal", name: topic ?? name!, seq: ++this.#arrivals, time, value });
+    this.#inputs.push({ type: topic ? "message" : "signal", name: word, seq: ++this.#arrivals, time, value });
     return {};
   }
 

@@ -1,12 +1,14 @@
 // The server of the test client. It speaks the wire protocol, so that tests run the same code as a worker.
 import { type Client, platform, type QueueState } from "./client.js";
-import { describe, invalid } from "./errors.js";
+import { describe, hasCode, invalid, messageOf } from "./errors.js";
 import { FakeJournal } from "./fake-journal.js";
+import { BatchRules, checkJob } from "./fake-rules.js";
+import { FakeSchedules, type ScheduleRequest } from "./fake-schedules.js";
 import type { WireInfo } from "./handle.js";
 import { toMillis } from "./options.js";
 import type { Receipt } from "./producer.js";
 import type { ResultPage } from "./results.js";
-import { type Delivery, type Leases, Run } from "./run.js";
+import { type Delivery, type Leases, type Outcome, Run } from "./run.js";
 import type { Reply, Request, Transport } from "./transport.js";
 import * as wire from "./wire.js";
 import { type Clock, systemClock } from "./workflow/host.js";
@@ -31,7 +33,11 @@ interface FakeJob {
   published: string;
   /** On the virtual clock. */
   due: number;
+  /** When a chain of debounced jobs runs at the latest. */
+  latest: number;
   runs: number;
+  /** The failed attempts since its last progress. */
+  failures: number;
   /** The batches and the signal that it waits for. */
   after: string[];
   signal?: string;
@@ -51,9 +57,12 @@ type Body = Partial<Record<"id" | "tenant" | "batch" | "name" | "topic" | "messa
   seq?: number;
 };
 
+type Admission = Partial<Receipt> & { problem?: string };
+
 const list = (names: string | undefined) => names?.split(",") ?? [];
 const priority = (job: FakeJob) => Number(job.headers["Holdfast-Priority"] ?? 4);
-const ackOf = (job: FakeJob) => `$JS.ACK.${job.queue.name}.workers.1.${job.seq}.${job.runs}.0.0`;
+const ackOf = (job: FakeJob) =>
+  `$JS.ACK.${job.queue.name}.workers.${job.failures + 1}.${job.seq}.${job.runs}.${Date.parse(job.published)}000000.0`;
 const refusal = (code: number, description: string) => ({ error: { err_code: code, description } });
 
 /** Counts the waits of a reply that are more than a timer. */
@@ -78,10 +87,16 @@ export class FakeServer implements Transport, Leases {
   readonly #index = new Map<string, FakeJob[]>();
   readonly #open = new Set<FakeJob>();
   readonly #active = new Set<Promise<unknown>>();
-  /** The virtual clock. */
+  readonly #batches = new BatchRules();
+  readonly schedules = new FakeSchedules();
+  readonly #epoch = Date.now();
+  /** The virtual clock, which counts from the epoch. */
   now = 0;
 
-  constructor(readonly client: Client) {}
+  constructor(
+    readonly client: Client,
+    private readonly strict = false,
+  ) {}
 
   async request({ subject, data, headers }: Request): Promise<Reply> {
     const [, , , verb = "", name = ""] = subject.split(".");
@@ -104,6 +119,17 @@ export class FakeServer implements Transport, Leases {
     if (until < Infinity) this.now = Math.max(this.now, until);
   }
 
+  /** Like `drain`, but schedules fire too. */
+  async advance(until: number): Promise<void> {
+    for (let more = true; more;) {
+      await this.drain(this.now);
+      const firing = this.strict ? this.schedules.nextFiring - this.#epoch : Infinity;
+      await this.drain(Math.min(firing, until));
+      more = firing <= until;
+      if (more) for (const job of this.schedules.fire(this.#epoch + this.now)) this.#store(this.#create(...job));
+    }
+  }
+
   /** Returns when a job is due, which for a suspended workflow is the time of its first event. */
   dueAt(job: FakeJob): number {
     return job.waits ? this.#events(job, job.waits)[0]!.time : job.due;
@@ -118,7 +144,7 @@ export class FakeServer implements Transport, Leases {
 
   replyLate(ack: string, body: string): void {
     const job = this.jobs[wire.parseAck(ack).seq - 1]!;
-    if (ack !== ackOf(job)) return;
+    if (Number(ack.split(".").at(-3)) !== job.runs) return;
     job.journal.append([`{"kind":"busy","ms":${body.slice("+WAKE ".length)}}`], this.now);
     job.waits = undefined;
   }
@@ -159,10 +185,15 @@ export class FakeServer implements Transport, Leases {
 
   #append(job: FakeJob, body: string): string {
     const [first = "", ...lines] = body.split("\n");
-    const options = JSON.parse(first.slice("+JOURNAL ".length)) as Effects & { at: number; count: number };
+    const options = JSON.parse(first.slice("+JOURNAL ".length)) as Effects & {
+      at: number;
+      count: number;
+      progress?: boolean;
+    };
     if (options.at !== job.journal.lines.length) return `-ERR bad journal: the next index is not ${options.at}`;
     const error = job.journal.append(lines.splice(0, options.count), this.now, options);
     job.errors.push(...(options.errors ?? []));
+    if (options.progress) job.failures = 0;
     return error ?? (lines[0] || job.end ? this.#reply(job, {}, lines.join("\n")) : `+SAVED ${this.now}`);
   }
 
@@ -186,20 +217,23 @@ export class FakeServer implements Transport, Leases {
   #restart(job: FakeJob, request: string): void {
     const [options = "", payload = ""] = request.split("\n");
     job.journal.restart((JSON.parse(options) as { signals: string[] }).signals, this.now);
-    job.payload = payload;
+    Object.assign(job, { payload, failures: 0 });
     delete job.headers["Holdfast-Checkpoint"];
   }
 
-  #runNow(job: FakeJob): void {
-    Object.assign(job, { due: this.now, after: [] });
-    const first = job.waits?.reduce((a, b) => (b.until! < a.until! ? b : a));
-    if (!first || first.until === Infinity) return;
-    first.until = this.now;
-    job.journal.append([JSON.stringify({ kind: "wake", name: first.name, until: this.now })], this.now);
+  #runNow(job: FakeJob): object {
+    if (job.run) return refusal(10003, `job ${job.seq} is running: only a waiting job can be moved`);
+    const first = this.dueAt(job) > this.now && job.waits?.reduce((a, b) => (b.until! < a.until! ? b : a));
+    if (first) {
+      if (first.until === Infinity) return refusal(10003, `job ${job.seq} waits without a deadline: signal or cancel it`);
+      first.until = this.now;
+      job.journal.append([JSON.stringify({ kind: "wake", name: first.name, until: this.now })], this.now);
+    }
+    return this.#info(Object.assign(job, { due: this.now, after: [] }));
   }
 
   #after(delay = "0s"): number {
-    return delay === "forever" ? Infinity : this.now + toMillis(delay, "delay");
+    return delay === "forever" || delay === "never" ? Infinity : this.now + toMillis(delay, "delay");
   }
 
   /** Returns the jobs of a queue and tenant that have this value in a header. */
@@ -218,31 +252,35 @@ export class FakeServer implements Transport, Leases {
     const tokens = subject.split(".");
     const queues = [...this.client.queues.values()];
     const queue = queues.find(({ name, tenantToken }) => name.toLowerCase() === tokens[tenantToken === 1 ? 1 : 0])!;
-    const receipts: Receipt[] = [];
+    const receipts: Admission[] = [];
     for (let i = 0; i < fields.length; i += 2) {
       const headers = wire.decodeHeaders(fields[i]!);
-      if (queue.tenantToken) headers["Holdfast-Tenant"] = tokens[queue.tenantToken - 1]!;
       const parent = this.#parent(headers);
       const inherited = parent?.journal.lines[0] && parent.headers["Holdfast-Priority"];
       if (inherited) headers["Holdfast-Priority"] ??= inherited;
-      receipts.push(this.#store(this.#create(queue, subject, headers, fields[i + 1]!)));
+      const problem = checkJob(headers, fields[i + 1]!);
+      receipts.push(problem ? { problem } : this.#store(this.#create(queue, subject, headers, fields[i + 1]!)));
     }
     return {
       seqs: receipts.map(({ seq }) => seq),
       duplicates: receipts.flatMap(({ duplicate }, i) => (duplicate ? [i] : [])),
+      errors: receipts.flatMap(({ problem }, index) => (problem ? { index, ...refusal(10003, problem).error } : [])),
     };
   }
 
   #create(queue: QueueState, subject: string, headers: wire.Headers, payload: string): FakeJob {
+    if (queue.tenantToken) headers["Holdfast-Tenant"] = subject.split(".")[queue.tenantToken - 1]!;
     const at = headers["Holdfast-Deliver-At"];
     const due = at ? this.now + Math.max(Date.parse(at) - Date.now(), 0) : this.#after(headers["Holdfast-Delay"]);
     const task = wire.taskOf(subject, queue.tenantToken ?? 0);
     // The TTL of other jobs is ignored, so that drain can skip their delays.
     const { isWorkflow, onFailure } = queue.tasks.get(task) ?? {};
-    const expires = this.#after(((isWorkflow || onFailure) && headers["Nats-TTL"]) || "forever");
+    const expires = this.#after(((this.strict || isWorkflow || onFailure) && headers["Nats-TTL"]) || "forever");
     const job = { seq: this.jobs.length + 1, queue, subject, task, headers, payload, due, expires, runs: 0, errors: [] };
     return {
       ...job,
+      failures: 0,
+      latest: this.#after(headers["Holdfast-Max-Delay"] ?? "forever"),
       published: new Date().toISOString(),
       after: list(headers["Holdfast-After"]),
       journal: new FakeJournal(),
@@ -253,17 +291,21 @@ export class FakeServer implements Transport, Leases {
     return ack ? this.jobs[wire.parseAck(ack).seq - 1] : undefined;
   }
 
-  #store(job: FakeJob): Receipt {
+  #store(job: FakeJob): Admission {
     const { headers } = job;
     const place = headers["Holdfast-Position"] && `${headers["Holdfast-Batch"]} ${headers["Holdfast-Position"]}`;
     let named = this.#sharing(job, "Holdfast-Id").at(-1);
     if (headers["Holdfast-Reuse-Id"] && named?.end && named.end.state !== "done") named = undefined;
     const unique = this.#sharing(job, "Holdfast-Unique").findLast((other) => !other.end && other.task === job.task);
     const earlier = this.#sharing(job, "place", place)[0] ?? named ?? (headers["Holdfast-Replace"] ? undefined : unique);
+    const problem = this.#batches.admit(job.queue.name, headers);
+    if (problem) return earlier ? { seq: earlier.seq, duplicate: true } : { problem };
     for (const batch of list(headers["Holdfast-Batch"])) {
       if (!earlier || !place) this.#sharing(job, "Holdfast-Batch", batch).push(earlier ?? job);
     }
     if (earlier) return { seq: earlier.seq, duplicate: true };
+    if (unique?.runs === 0 && job.latest < Infinity) job.latest = Math.min(job.latest, unique.latest);
+    job.due = Math.min(job.due, job.latest);
     if (unique && !unique.run) this.#end(unique, { state: "cancelled", reason: "replaced" });
     for (const header of ["Holdfast-Id", "Holdfast-Unique", "Holdfast-Key"]) this.#sharing(job, header).push(job);
     this.#sharing(job, "place", place).push(job);
@@ -274,7 +316,7 @@ export class FakeServer implements Transport, Leases {
 
   async #answer(verb: string, queue: QueueState, body: Body): Promise<object> {
     if (verb === "DECLARE") return { tenant_token: queue.tenantToken };
-    if (verb === "SCHEDULE") return {};
+    if (verb === "SCHEDULE") return this.#schedule(queue, body as ScheduleRequest);
     if (verb === "RESULTS") {
       const members = this.#find(queue, body.tenant, "Holdfast-Batch", body.batch);
       const results = members.flatMap(({ seq, end }, position) => (end ? [{ position, seq, ...end }] : []));
@@ -284,7 +326,7 @@ export class FakeServer implements Transport, Leases {
     if (job?.queue !== queue) return refusal(10037, "job not found");
     if (job.end && (verb === "RUN" || verb === "SIGNAL")) return refusal(10003, "the job has ended");
     if (verb === "CANCEL") this.#cancel(job);
-    if (verb === "RUN") this.#runNow(job);
+    if (verb === "RUN") return this.#runNow(job);
     if (verb === "SIGNAL") {
       const { duplicate, refused } = job.journal.send(body, this.now);
       if (job.signal && job.signal === body.name) job.due = this.now;
@@ -299,21 +341,41 @@ export class FakeServer implements Transport, Leases {
     return this.#info(job);
   }
 
+  #schedule(queue: QueueState, request: ScheduleRequest): object {
+    try {
+      return this.schedules.apply(queue, request, this.#epoch + this.now);
+    } catch (error) {
+      return refusal(10003, messageOf(error));
+    }
+  }
+
+  #state(job: FakeJob): Pick<WireInfo, "state" | "held_by" | "due"> {
+    if (job.end ?? job.run) return { state: job.end?.state ?? "running" };
+    if (!this.#hasKey(job)) return { state: "blocked", held_by: "key" };
+    const [due, waits = []] = [this.dueAt(job), job.waits];
+    if (this.#members(job).some((member) => !member.end) || (due > this.now && waits.some(({ batch }) => batch))) {
+      return { state: "waiting", held_by: "batch" };
+    }
+    if (due <= this.now) return { state: "ready" };
+    const held_by = (job.signal ?? waits.some(({ signals, topics }) => signals ?? topics)) ? "signal" : "time";
+    return { state: "delayed", held_by, due: due < Infinity ? new Date(this.#epoch + due).toISOString() : undefined };
+  }
+
   #info(job: FakeJob): WireInfo {
     const { seq, subject, headers, published, end, journal } = job;
-    const waiting = this.#members(job).some((member) => !member.end) || job.waits?.some(({ batch }) => batch);
     return {
       seq,
       subject,
       published,
-      state: end?.state ?? (job.run ? "running" : waiting ? "waiting" : this.dueAt(job) > this.now ? "delayed" : "ready"),
+      ...this.#state(job),
       id: headers["Holdfast-Id"],
       key: headers["Holdfast-Key"],
       tenant: headers["Holdfast-Tenant"],
       progress: headers["Holdfast-Progress"],
       checkpoint: headers["Holdfast-Checkpoint"],
       priority: priority(job),
-      attempts: job.runs > 0 && (job.run ?? end) ? 1 : 0,
+      attempts: job.failures + (job.run || end?.state === "done" ? 1 : 0),
+      max_attempts: policy(job).attempts,
       data: wire.toBase64(job.payload),
       size: wire.toBytes(job.payload).length,
       result: end?.result,
@@ -357,19 +419,31 @@ export class FakeServer implements Transport, Leases {
       : job.after.flatMap((batch) => this.#sharing(job, "Holdfast-Batch", batch));
   }
 
+  #hasKey(job: FakeJob): boolean {
+    return (this.#sharing(job, "Holdfast-Key").find((other) => other.run ?? !other.end) ?? job) === job;
+  }
+
   /** Returns when a job can run, as far as that is known. */
   #startAt(job: FakeJob): number {
     if (job.failed?.run || !job.queue.tasks.has(job.task)) return Infinity;
-    const holder = this.#sharing(job, "Holdfast-Key").find((other) => !other.end) ?? job;
-    return holder === job && this.#members(job).every((member) => member.end) ? this.dueAt(job) : Infinity;
+    return this.#hasKey(job) && this.#members(job).every((member) => member.end) ? this.dueAt(job) : Infinity;
   }
 
   /** Returns the job that expires next, or that a single worker would run next. */
   #next(until = Infinity): FakeJob | undefined {
     let best: FakeJob | undefined;
     let earliest = Infinity;
+    // The holder of a key runs at the highest priority that waits behind it.
+    const ofKeys = new Map<FakeJob[], number>();
+    const rank = (job: FakeJob) => {
+      if (!this.strict || !job.headers["Holdfast-Key"]) return priority(job);
+      const line = this.#sharing(job, "Holdfast-Key");
+      const highest = ofKeys.get(line) ?? Math.max(...line.filter(({ end }) => !end).map(priority));
+      ofKeys.set(line, highest);
+      return highest;
+    };
     for (const job of this.#open) {
-      const outranked = !best || priority(best) >= priority(job);
+      const outranked = !best || rank(best) >= rank(job);
       if (job.run || (outranked && earliest === this.now)) continue;
       const time = Math.max(Math.min(this.#startAt(job), job.expires), this.now);
       if (time < earliest || (time === earliest && !outranked)) [best, earliest] = [job, time];
@@ -404,15 +478,32 @@ export class FakeServer implements Transport, Leases {
     const run = (job.run = new Run(job.queue.tasks.get(job.task)!, this.deliver(job), this, this.#clock(until)));
     const running = platform.inFreshContext?.(() => run.execute()) ?? run.execute();
     this.#active.add(running);
+    const timeout = this.strict && job.headers["Holdfast-Timeout"];
+    const cancelTimer =
+      timeout && systemClock.after(Math.min(toMillis(timeout, ""), 2 ** 31 - 1), () => run.stop("timeout"));
     const outcome = await running;
+    if (cancelTimer) cancelTimer();
     this.#active.delete(running);
     job.run = undefined;
+    return this.#finish(job, outcome, hasCode(run.stopped, "timeout"));
+  }
+
+  /** Applies the outcome of a run, and returns its failure if that has killed the job. */
+  #finish(job: FakeJob, outcome: Outcome, timedOut: boolean): Outcome["failure"] {
     const result = outcome.body.startsWith("+ACK") ? outcome.body.slice(5) : undefined;
     const tooLarge = wire.toBytes(result ?? "").length > MAX_RESULT;
     const failure = tooLarge ? { error: invalid("the handler succeeded, but its result is too large") } : outcome.failure;
-    const reason = tooLarge || outcome.body.startsWith("+TERM") ? "term" : "nak";
-    if (failure) this.#end(job, { state: "dead", reason, error: describe(failure.error) });
-    else if (result !== undefined) this.#end(job, { state: "done", result: wire.toBase64(result) });
+    if (!failure)
+      return result === undefined ? undefined : void this.#end(job, { state: "done", result: wire.toBase64(result) });
+    const reason = tooLarge || outcome.body.startsWith("+TERM") ? "term" : timedOut ? "timeout" : "nak";
+    const { attempts, base, max } = policy(job);
+    if (++job.failures < attempts && reason !== "term" && this.strict) {
+      const delay = wire.decodeHeaders(outcome.headers)["Holdfast-Retry-After"];
+      job.due = delay ? this.#after(delay) : this.now + Math.min(base * 2 ** Math.min(job.failures - 1, 60), max);
+      job.errors.push(describe(failure.error));
+      return undefined;
+    }
+    this.#end(job, { state: "dead", reason, error: describe(failure.error) });
     return failure;
   }
 }

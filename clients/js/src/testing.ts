@@ -2,11 +2,12 @@ import { FakeServer } from "./fake.js";
 import { EnqueuedJob } from "./handle.js";
 import type { Holdfast } from "./holdfast.js";
 import { fromJson, type Json } from "./json.js";
-import { type Duration, toMillis } from "./options.js";
+import { checkOptions, type Duration, toMillis } from "./options.js";
 import type { Task } from "./task.js";
 
 /**
  * Replaces the server of a client with an empty one in memory. Create one in each test; the latest one gets the jobs.
+ * It rejects what a server with default settings would. A worker that the application starts stays idle.
  *
  * @example
  * const jobs = new TestClient(holdfast);
@@ -17,8 +18,13 @@ import type { Task } from "./task.js";
 export class TestClient {
   readonly #server: FakeServer;
 
-  constructor(holdfast: Holdfast) {
-    holdfast.client.fake = this.#server = new FakeServer(holdfast.client);
+  /**
+   * @param options.strict Follows the server where the default takes shortcuts: failed attempts are retried after their
+   * backoff, TTLs and timeouts apply, the holder of a key inherits priority, and schedules fire in `advance`.
+   */
+  constructor(holdfast: Holdfast, options: { strict?: boolean | undefined } = {}) {
+    checkOptions(options, ["strict"]);
+    holdfast.client.fake = this.#server = new FakeServer(holdfast.client, options.strict);
   }
 
   /** Lists the jobs of a task that have not ended, oldest first. Each is a handle with its arguments and headers. */
@@ -39,7 +45,7 @@ export class TestClient {
    * middleware and steps as on a worker. Delays and sleeps are skipped, and a `waitFor` without a signal times out.
    * Jobs of a task without a handler stay enqueued, and schedules do not fire. Waiting for a result also runs jobs.
    *
-   * @throws The error of the first job that fails. That job is dead, without retries. A workflow's steps are retried.
+   * @throws The error of the first job that dies. Without `strict`, only a workflow's steps are retried before that.
    */
   drain(): Promise<void> {
     return this.#server.drain();
@@ -50,7 +56,7 @@ export class TestClient {
    * test can check a waiting workflow and then signal it. `advance(0)` runs only what is ready.
    */
   async advance(duration: Duration): Promise<void> {
-    await this.#server.drain(this.#server.now + toMillis(duration, "the time to advance"));
+    await this.#server.advance(this.#server.now + toMillis(duration, "the time to advance"));
   }
 
   /** Gives the client its real server back. */

@@ -42,6 +42,7 @@ interface Command {
   name: string;
   value: unknown;
   pattern: string;
+  time_zone?: string;
   tasks: string[];
   concurrency?: number;
   service?: string;
@@ -292,11 +293,22 @@ async function drain(command: Command): Promise<unknown> {
   return job.result();
 }
 
+const testClients = new Map<string, [Holdfast, TestClient]>();
+
+function testClient({ queue }: Command): [Holdfast, TestClient] {
+  if (!testClients.has(queue)) {
+    const holdfast = new Holdfast();
+    testClients.set(queue, [holdfast, new TestClient(holdfast, { strict: true })]);
+  }
+  return testClients.get(queue)!;
+}
+
 const handles = new Map<number, JobHandle>();
 const receipt = ({ seq, duplicate }: EnqueuedJob) => ({ seq, duplicate });
 
 async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
   if (command.do === "drain") return drain(command);
+  if (process.env.TEST_CLIENT === "1") [holdfast] = testClient(command);
   const queue = () => holdfast.queue(command.queue, { tenantToken: command.tenant_token });
   const task = (name = command.task) => queue().task<unknown>(name);
   const ref = command.number ?? (command.job_id === undefined ? { seq: command.seq } : { id: command.job_id });
@@ -333,9 +345,17 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
     case "send":
       return job().send(command.name, command.value, { id: command.message_id });
     case "schedule":
-      return void (await task().schedule(command.name, command.pattern, command.args));
+      return void (await task().schedule(command.name, command.pattern, command.args, {
+        ...toOptions(command.options),
+        timeZone: command.time_zone,
+      }));
     case "outbox_row":
       return task().outboxRow(command.args, toOptions(command.options));
+    case "advance":
+      await define(queue(), command.tasks, command);
+      return testClient(command)[1].advance(command.ms);
+    case "enqueued":
+      return testClient(command)[1].enqueued(task()).length;
     case "work":
       await define(queue(), command.tasks, command);
       if (command.linger) createServer().listen(0, "127.0.0.1");

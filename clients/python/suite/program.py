@@ -58,6 +58,7 @@ run_numbers = itertools.count(1)
 runs: dict[int, Callable[[Command], object]] = {}
 step_endings: dict[int, Future[Command]] = {}
 handles: dict[int, Handle[Any]] = {}
+test_clients: dict[str, tuple[Holdfast, TestClient]] = {}
 for_main_thread: queue.SimpleQueue[Command | None] = queue.SimpleQueue()
 
 
@@ -388,6 +389,11 @@ def drain(command: Command) -> Any:
         return handle.result()
 
 
+def test_client(command: Command) -> tuple[Holdfast, TestClient]:
+    own = Holdfast()
+    return test_clients.setdefault(command["queue"], (own, TestClient(own, strict=True).__enter__()))
+
+
 def work(jobs: Queue, command: Command) -> None:
     register(jobs, command["tasks"], command)
     options: dict[str, Any] = {name: command[name] for name in ("concurrency", "service") if command.get(name)}
@@ -401,7 +407,8 @@ def work(jobs: Queue, command: Command) -> None:
 def execute(command: Command) -> Any:
     if command["do"] == "drain":
         return drain(command)
-    jobs = client.queue(command["queue"], tenant_token=command.get("tenant_token") or None)
+    own = test_client(command)[0] if os.environ.get("TEST_CLIENT") == "1" else client
+    jobs = own.queue(command["queue"], tenant_token=command.get("tenant_token") or None)
     match command["do"]:
         case "enqueue":
             variable.set("producer")
@@ -420,10 +427,16 @@ def execute(command: Command) -> Any:
                 handles.setdefault(command["id"], invoke(jobs, "fan_out", members, then=to_call(jobs, "join", {})))
             )
         case "schedule":
-            return jobs.schedule(command["name"], command["pattern"], to_call(jobs, command["task"], command))
+            call = to_call(jobs, command["task"], command)
+            return jobs.schedule(command["name"], command["pattern"], call, time_zone=command.get("time_zone"))
         case "outbox_row":
             row = to_call(jobs, command["task"], command).outbox_row()
             return row | {"headers": json.loads(row["headers"])}
+        case "advance":
+            register(jobs, command["tasks"], command)
+            return invoke(test_client(command)[1], "advance", command["ms"] / 1000)
+        case "enqueued":
+            return len(test_client(command)[1].enqueued(jobs.declare(command["task"])(anything)))
         case "work":
             return work(jobs, command)
     if command.get("handle"):

@@ -17,8 +17,10 @@ from . import _codec, _wire
 from ._connection import Connection
 from ._journal import dump
 from ._journal_link import FAILURE, JOURNAL
-from ._leases import CANCELLED, Lease
+from ._leases import CANCELLED, Cause, Lease
 from ._memory_journal import MemoryJournal
+from ._memory_rules import BatchRules, Rejection, check_job
+from ._memory_schedules import MemorySchedules
 from ._replies import TOO_LARGE
 from ._settings import Settings
 from ._task import Task, declare_failure_task
@@ -31,7 +33,7 @@ MAX_RESULT = 64 << 10
 MAX_CHECKPOINT = 256 << 10
 
 
-@dataclass
+@dataclass(eq=False)
 class Record:
     seq: int
     subject: str
@@ -49,6 +51,11 @@ class Record:
     journal: MemoryJournal = field(default_factory=MemoryJournal)
     end_time: float = math.inf
     failure_of: Record | None = None
+    published: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+    expires: float = math.inf
+    latest: float = math.inf
+    """When a chain of debounced jobs runs at the latest."""
+    lease: Lease | None = None
 
     @property
     def ended(self) -> bool:
@@ -58,6 +65,11 @@ class Record:
     def priority(self) -> int:
         return int(self.headers.get("Holdfast-Priority", 4))
 
+    @property
+    def scope(self) -> tuple[str, str]:
+        """Its queue and tenant."""
+        return self.subject.partition(".")[0], self.headers.get("Holdfast-Tenant", "")
+
     def names(self, header: str) -> list[str]:
         return self.headers[header].split(",") if header in self.headers else []
 
@@ -65,11 +77,11 @@ class Record:
         """Return a header's value with the queue and tenant in which it is unique."""
         if header not in self.headers:
             return None
-        return header, self.subject.partition(".")[0], self.headers.get("Holdfast-Tenant", ""), self.headers[header]
+        return header, *self.scope, self.headers[header]
 
     def policy(self) -> dict[str, int]:
         base, longest, *_ = map(_wire.milliseconds, [*(self.names("Holdfast-Backoff") or ["1s"]), "6h"])
-        return {"attempts": int(self.headers.get("Holdfast-Max-Attempts", 30)), "base": base, "max": longest}
+        return {"attempts": int(self.headers.get("Holdfast-Max-Attempts", 30)), "base": base, "max": max(base, longest)}
 
     def saved_lines(self) -> list[bytes]:
         checkpoint = base64.b64decode(self.headers.get("Holdfast-Checkpoint", ""))
@@ -79,8 +91,10 @@ class Record:
 class Memory(Connection):
     stopping = False
 
-    def __init__(self) -> None:
+    def __init__(self, strict: bool = False) -> None:
         super().__init__(Settings())
+        self.strict = strict
+        self.schedules = MemorySchedules()
         self.jobs: list[Record] = []
         self.queues: dict[Queue, None] = {}
         """The queues that have used it."""
@@ -88,7 +102,10 @@ class Memory(Connection):
         """The virtual time in milliseconds."""
         self._epoch = datetime.now(timezone.utc)
         self._named: dict[tuple[str, ...], Record] = {}
-        self._batches: defaultdict[str, list[Record]] = defaultdict(list)
+        self._batches: defaultdict[tuple[tuple[str, str], str], list[Record]] = defaultdict(list)
+        self._batch_rules: defaultdict[tuple[str, str], BatchRules] = defaultdict(BatchRules)
+        self._keys: defaultdict[tuple[str, ...], list[Record]] = defaultdict(list)
+        """The jobs of each key that have not ended."""
 
     async def ready(self, timeout: float) -> None:
         pass
@@ -108,13 +125,26 @@ class Memory(Connection):
     async def request(self, subject: str, data: bytes, timeout: float, headers: dict[str, str] | None = None) -> Msg:
         if subject.startswith("$JS."):
             verb, queue = subject.split(".")[-2:]
-            reply = self._api(verb, queue.lower(), json.loads(data))
+            try:
+                reply = self._api(verb, queue.lower(), json.loads(data))
+            except Rejection as rejection:
+                reply = {"error": rejection.to_json()}
         else:
-            fields = _wire.unpack(data)
-            pairs = zip(fields[::2], fields[1::2], strict=True)
-            stored = [self._store(subject, _wire.decode_headers(h), payload) for h, payload in pairs]
-            reply = {"seqs": [job.seq for job, _ in stored], "duplicates": [i for i, (_, old) in enumerate(stored) if old]}
+            reply = self._enqueue(subject, _wire.unpack(data))
         return Msg(Client.__new__(Client), data=json.dumps(reply).encode())
+
+    def _enqueue(self, subject: str, fields: list[bytes]) -> dict[str, Any]:
+        seqs, duplicates, errors = [0] * (len(fields) // 2), [], []
+        for i, (headers, payload) in enumerate(zip(map(_wire.decode_headers, fields[::2]), fields[1::2], strict=True)):
+            try:
+                check_job(headers, payload)
+                job, duplicate = self._store(subject, headers, payload)
+            except Rejection as rejection:
+                errors.append({"index": i, **rejection.to_json()})
+            else:
+                seqs[i] = job.seq
+                duplicates += [i] * duplicate
+        return {"seqs": seqs, "duplicates": duplicates, "errors": errors}
 
     def handler(self, job: Record) -> Task[..., Any] | None:
         queue, _, name = job.subject.partition(".")
@@ -123,33 +153,57 @@ class Memory(Connection):
     def due(self, job: Record) -> float:
         if job.state != "ready" or not job.journal.waits:
             return job.due
-        return float(job.journal.events(self._batch_end)[0]["time"])
+        return float(self._events(job)[0]["time"])
 
     async def runnable(self, until: float) -> list[Record]:
         """Return the jobs that can run next, in order, and advance the clock to their time, but not past `until`."""
-        jobs, keys = [], set()
+        fires = self.strict and until < math.inf
+        while True:
+            for firing in self.schedules.fire(self._date(self.now)) if fires else ():
+                self._store(*firing)
+            jobs = self._unblocked()
+            if ready := sorted((job for job in jobs if job.due <= self.now), key=self._rank, reverse=True):
+                # The end of a job with others behind its key changes the order.
+                return ready[: next((i + 1 for i, job in enumerate(ready) if len(self._key_line(job)) > 1), None)]
+            times = [job.due for job in jobs] + [job.expires for job in self.jobs if not job.ended]
+            times += map(self._millis, self.schedules.firings() if fires else ())
+            if not self.now < (time := min([until, *times])) < math.inf:
+                return []
+            self.now = math.ceil(time)
+
+    def _unblocked(self) -> list[Record]:
+        """End the jobs that can no longer run, and return those with a handler that only time holds back."""
+        jobs, changed = [], False
         for job in [job for job in self.jobs if not job.ended]:
-            key, members = job.scoped("Holdfast-Key"), [m for batch in job.awaited for m in self._batches[batch]]
-            blocked = key is not None and key in keys
-            keys.add(key)
-            job.due = self.due(job)
-            if blocked or job.state == "running" or job.due == math.inf or not all(m.ended for m in members):
+            job.due, members = self.due(job), self._members(job)
+            if job.expires <= self.now:
+                self._cancel(job, "expired")
+            elif self._key_line(job)[0] is not job or job.state != "ready" or not all(m.ended for m in members):
                 continue
-            if not job.runs and "Holdfast-On-Failure" not in job.headers and any(m.state != "done" for m in members):
+            elif not job.runs and "Holdfast-On-Failure" not in job.headers and any(m.state != "done" for m in members):
                 self._end(job, "dead", "dependency")
-                return await self.runnable(until)
-            if self.handler(job):
+            elif self.handler(job):
                 jobs.append(job)
-        if (due := min([until, *(job.due for job in jobs)])) < math.inf:
-            self.now = max(self.now, math.ceil(due))
-        return sorted((job for job in jobs if job.due <= self.now), key=lambda job: -job.priority)
+            changed |= job.ended
+        return self._unblocked() if changed else jobs
+
+    def _key_line(self, job: Record) -> list[Record]:
+        return self._keys.get(job.scoped("Holdfast-Key") or ()) or [job]
+
+    def _rank(self, job: Record) -> int:
+        """The holder of a key runs at the highest priority that waits behind it."""
+        return max(other.priority for other in self._key_line(job)) if self.strict else job.priority
+
+    def _members(self, job: Record) -> list[Record]:
+        return [member for batch in job.awaited for member in self._batches[job.scope, batch]]
 
     def lease(self, job: Record) -> Lease:
         job.state, job.awaited, job.awaited_signal, job.journal.waits = "running", [], "", []
         job.runs += 1
-        ack = f"$JS.ACK.queue.workers.{job.failures + 1}.{job.seq}.{job.runs}.0.0"
+        ack = f"$JS.ACK.queue.workers.{job.failures + 1}.{job.seq}.{job.runs}.{job.published.timestamp() * 1e9:.0f}.0"
         journal = {JOURNAL: job.journal.header()} if job.journal.lines else {}
-        return Lease((job.subject, ack.encode(), job.headers | journal, job.payload), 0)
+        job.lease = Lease((job.subject, ack.encode(), job.headers | journal, job.payload), 0)
+        return job.lease
 
     def release(self, lease: Lease) -> None:
         lease.outcome = b""
@@ -176,11 +230,9 @@ class Memory(Connection):
             job.result = rest
             self._end(job, "done")
         elif verb in (b"-NAK", b"+TERM"):
-            job.failures += 1
             job.errors.append(text)
-            job.state = "ready"
-            if verb == b"+TERM" or job.failures >= float(job.headers.get("Holdfast-Max-Attempts", "inf")):
-                self._end(job, "dead", verb[1:].decode().lower())
+            reason = "timeout" if lease.cause is Cause.TIMEOUT else verb[1:].decode().lower()
+            self._fail(job, reason, given.get("Holdfast-Retry-After"))
         elif verb == b"+SNOOZE":
             job.state, job.due = "ready", self._after(text)
         elif verb == b"+WAIT":
@@ -193,6 +245,14 @@ class Memory(Connection):
                 return b"-ERR no signal"
             job.state, job.due, job.awaited_signal = "ready", self._after(timeout), name
         return self._answer_workflow(job, verb, text)
+
+    def _fail(self, job: Record, reason: str, delay: str | None) -> None:
+        policy = job.policy()
+        job.state, job.failures = "ready", job.failures + 1
+        if reason == "term" or job.failures >= policy["attempts"]:
+            self._end(job, "dead", reason)
+        elif self.strict:
+            job.due = self._after(delay) if delay else self.now + min(policy["base"] << (job.failures - 1), policy["max"])
 
     def _append(self, job: Record, lease: Lease, request: bytes) -> bytes:
         options = json.loads(request.partition(b"\n")[0])
@@ -216,7 +276,7 @@ class Memory(Connection):
             request = json.loads(text)
             if error := journal.open_waits(request["waits"], self.now):
                 return error
-            events = [event for event in journal.events(self._batch_end) if event["time"] <= self.now]
+            events = [event for event in self._events(job) if event["time"] <= self.now]
             if events or not request["suspend"]:
                 journal.waits = []
                 return b"+EVENTS " + dump({"now": self.now, "saved": self.now, "events": events})
@@ -232,11 +292,13 @@ class Memory(Connection):
             job.headers.pop("Holdfast-Checkpoint", None)
         return b""
 
-    def _batch_end(self, batch: str) -> float:
-        return max(member.end_time for member in self._batches[batch])
+    def _events(self, job: Record) -> list[dict[str, Any]]:
+        return job.journal.events(lambda batch: max(member.end_time for member in self._batches[job.scope, batch]))
 
     def _end(self, job: Record, state: str, reason: str = "") -> None:
         job.state, job.reason, job.end_time, job.journal.waits = state, reason, self.now, []
+        if key := job.scoped("Holdfast-Key"):
+            self._keys[key].remove(job)
         task = None if state == "done" or reason == "replaced" or job.failure_of else self.handler(job)
         if task and (declared := declare_failure_task(task)):
             failed = {"task": task.name, "seq": job.seq, "id": job.headers.get("Holdfast-Id")}
@@ -246,19 +308,29 @@ class Memory(Connection):
             headers |= declared.get("headers", {}) | {FAILURE: base64.b64encode(dump(failed)).decode()}
             self._store(f"{task.queue.name.lower()}.{declared['task']}", headers, job.payload)[0].failure_of = job
 
+    def _state(self, job: Record) -> tuple[str, str]:
+        """Return a job's state, and what holds it."""
+        if job.state != "ready":
+            return job.state, ""
+        if self._key_line(job)[0] is not job:
+            return "blocked", "key"
+        delayed, waits = self.due(job) > self.now, job.journal.waits
+        if any(not m.ended for m in self._members(job)) or (delayed and any("batch" in wait for wait in waits)):
+            return "waiting", "batch"
+        signalled = job.awaited_signal or any(wait.get("signals") or wait.get("topics") for wait in waits)
+        return ("delayed", "signal" if signalled else "time") if delayed else ("ready", "")
+
     def info(self, job: Record) -> dict[str, Any]:
-        state, due, journal = job.state, self.due(job), job.journal
-        if state == "ready" and any(not m.ended for batch in job.awaited for m in self._batches[batch]):
-            state = "waiting"
-        elif state == "ready" and due > self.now:
-            state = "delayed"
+        (state, held_by), due, journal = self._state(job), self.due(job), job.journal
         info = {
             "seq": job.seq,
             "subject": job.subject,
             "state": state,
+            "held_by": held_by,
+            "published": job.published.isoformat(),
             "priority": job.priority,
             "attempts": job.failures + (state in ("running", "done")),
-            "max_attempts": int(job.headers.get("Holdfast-Max-Attempts", 0)),
+            "max_attempts": job.policy()["attempts"],
             "errors": [{"text": text} for text in job.errors],
             "reason": job.reason,
             "waiting_for_signal": next((s for wait in journal.waits for s in wait.get("signals", ())), job.awaited_signal),
@@ -266,47 +338,71 @@ class Memory(Connection):
             "unread": Counter(message.name for message in journal.unread.values()),
             "data": base64.b64encode(job.payload).decode(),
             "result": base64.b64encode(job.result).decode(),
-            "due": self.now < due < math.inf and (self._epoch + timedelta(milliseconds=due)).isoformat(),
+            "due": self.now < due < math.inf and self._date(due).isoformat(),
         }
         info |= {
             name: job.headers.get(f"Holdfast-{name.title()}") for name in ("id", "tenant", "key", "progress", "checkpoint")
         }
         return {name: value for name, value in info.items() if value}
 
+    def _date(self, millis: float) -> datetime:
+        return self._epoch + timedelta(milliseconds=millis)
+
+    def _millis(self, date: datetime) -> float:
+        return (date - self._epoch) / timedelta(milliseconds=1)
+
     def _after(self, delay: str) -> float:
-        return math.inf if delay == "forever" else self.now + _wire.milliseconds(delay)
+        return math.inf if delay in ("forever", "never") else self.now + _wire.milliseconds(delay)
 
     def _store(self, subject: str, headers: dict[str, str], payload: bytes) -> tuple[Record, bool]:
         job = Record(len(self.jobs) + 1, subject, headers, payload, self._after(headers.get("Holdfast-Delay", "0s")), [])
         job.awaited = job.names("Holdfast-After")
         if at := headers.get("Holdfast-Deliver-At"):
-            job.due = (_codec.parse_time(at) - self._epoch).total_seconds() * 1000
+            job.due = self._millis(_codec.parse_time(at))
+        job.latest = self._after(headers.get("Holdfast-Max-Delay", "never"))
+        job.expires = self._after(headers.get("Nats-TTL", "never")) if self.strict else math.inf
         id_, unique = job.scoped("Holdfast-Id"), job.scoped("Holdfast-Unique")
         unique = unique and (*unique, subject)
         place = ("place", job.names("Holdfast-Batch")[0], at) if (at := headers.get("Holdfast-Position")) else None
         old = self._named.get(place or ()) or self._named.get(id_ or ())
         if old and "Holdfast-Reuse-Id" in headers and old.state in ("dead", "cancelled"):
             old = None
-        if not old and (same := self._named.get(unique or ())) and not same.ended:
-            if "Holdfast-Replace" not in headers:
-                old = same
-            elif same.state != "running":
-                self._end(same, "cancelled", "replaced")
+        same = None if old else self._named.get(unique or ())
+        if same and not same.ended and "Holdfast-Replace" not in headers:
+            old = same
+        try:
+            self._batch_rules[job.scope].admit(headers)
+        except Rejection:
+            if old:
+                return old, True
+            raise
         if not old:
-            self.jobs.append(job)
+            self._add(job, replaced=same)
             self._named.update({name: job for name in (id_, unique) if name})
         if place not in self._named:
             for batch in job.names("Holdfast-Batch"):
-                self._batches[batch].append(old or job)
+                self._batches[job.scope, batch].append(old or job)
         if place:
             self._named[place] = old or job
         return old or job, old is not None
 
+    def _add(self, job: Record, replaced: Record | None) -> None:
+        if replaced and replaced.state == "ready":
+            if not replaced.runs and job.latest < math.inf:
+                job.latest = min(job.latest, replaced.latest)
+            self._end(replaced, "cancelled", "replaced")
+        job.due = min(job.due, job.latest)
+        self.jobs.append(job)
+        if key := job.scoped("Holdfast-Key"):
+            self._keys[key].append(job)
+
     def _api(self, verb: str, queue: str, request: dict[str, Any]) -> dict[str, Any]:
+        if verb == "SCHEDULE":
+            self.schedules.apply(queue, request, self._date(self.now))
         if verb in ("DECLARE", "SCHEDULE"):
             return {"workflows": True}
         if verb == "RESULTS":
-            members = self._batches[request["batch"]]
+            members = self._batches[(queue, request.get("tenant") or ""), request["batch"]]
             results = [self.info(m) | {"error": "".join(m.errors[-1:]), "position": i} for i, m in enumerate(members)]
             return {"pending": sum(not m.ended for m in members), "results": results}
         job = self._named.get(("Holdfast-Id", queue, request.get("tenant", ""), request.get("id", "")))
@@ -317,18 +413,29 @@ class Memory(Connection):
         if "wait" in request and not job.ended:
             raise HoldfastError(f"job {job.seq} has not ended; the test client runs jobs only in drain()")
         if verb in ("SIGNAL", "RUN") and job.ended:
-            return {"error": {"err_code": 10003, "description": "the job has ended"}}
+            raise Rejection("the job has ended")
         if verb == "CANCEL":
             self._cancel(job)
-        elif verb == "RUN" and job.journal.waits:
-            job.journal.run_now(self.now)
-        elif verb == "RUN" or (verb == "SIGNAL" and request.get("name") == job.awaited_signal):
+        elif verb == "RUN":
+            self._run_now(job)
+        elif verb == "SIGNAL" and request.get("name") == job.awaited_signal:
             job.due = self.now
         return (job.journal.receive(request, self.now) if verb == "SIGNAL" else {}) | self.info(job)
 
-    def _cancel(self, job: Record) -> None:
+    def _run_now(self, job: Record) -> None:
+        if job.state == "running":
+            raise Rejection(f"job {job.seq} is running: only a waiting job can be moved")
+        if job.journal.waits and self.due(job) == math.inf:
+            raise Rejection(f"job {job.seq} waits without a deadline: signal or cancel it")
+        if job.journal.waits:
+            job.journal.run_now(self.now)
+        job.due, job.awaited = self.now, []
+
+    def _cancel(self, job: Record, reason: str = "") -> None:
+        if self.strict and job.lease and job.state == "running":
+            job.lease.stop(Cause.CANCELLED)
         if not job.ended:
-            self._end(job, "cancelled")
+            self._end(job, "cancelled", reason)
             for child in self.jobs:
                 if (parent := child.headers.get("Holdfast-Parent")) and int(parent.split(".")[-4]) == job.seq:
                     self._cancel(child)

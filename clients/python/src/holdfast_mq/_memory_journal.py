@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from ._journal import dump
+from ._memory_rules import Rejection, is_name
 
 MAX_ENTRY = 256 << 10
 MAX_ENTRIES = 10_000
@@ -16,6 +17,7 @@ MAX_BYTES = 16 << 20
 MAX_INLINE = 16 << 10
 MAX_WAITS = 64
 MAX_UNREAD = 1000
+MAX_SIGNALS = 64
 MAX_MESSAGE = 16 << 10
 
 
@@ -64,13 +66,16 @@ class MemoryJournal:
     def receive(self, request: dict[str, Any], now: int) -> dict[str, Any]:
         """Store a signal or a message, and return the fields that the reply gains."""
         value, seq = base64.b64decode(request["value"]), next(self._seqs)
+        if not is_name(name := request.get("topic") or request.get("name", "")) or " " in name:
+            raise Rejection(f'invalid name "{name}": use 1 to 255 bytes without spaces')
         if request.get("name") in self.signals or request.get("message_id") in self._message_ids:
             return {"duplicate": True}
         if "topic" not in request:
+            if len(value) > MAX_MESSAGE or len(self.signals) >= MAX_SIGNALS:
+                raise Rejection("a job may have 64 signals of 16 KiB; send fewer or smaller ones")
             self.signals[request["name"]] = Input(now, seq, "signal", request["name"], value)
         elif len(value) > MAX_MESSAGE or len(self.unread) >= MAX_UNREAD:
-            limit = "a job may have 1000 unread messages of 16 KiB; send a reference, or let it receive some"
-            return {"error": {"err_code": 10003, "description": limit}}
+            raise Rejection("a job may have 1000 unread messages of 16 KiB; send a reference, or let it receive some")
         else:
             self._message_ids.add(request["message_id"])
             self.unread[seq] = Input(now, seq, "message", request["topic"], value)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
 import math
+import threading
 from collections.abc import Iterator
 from typing import Any
 
@@ -13,10 +15,11 @@ from ._client import Holdfast
 from ._failures import describe
 from ._handle import Info, to_info
 from ._job import Job
+from ._leases import Cause
 from ._memory import Memory
 from ._replies import TOO_LARGE
 from ._task import Task
-from ._wire import Duration, milliseconds
+from ._wire import Duration, milliseconds, seconds
 from .errors import HoldfastError, PermanentError
 
 __all__ = ["TestClient"]
@@ -28,14 +31,18 @@ class TestClient:
     """Keeps jobs in memory while its `with` block lasts: those of `client`, or else of every client in the process.
 
     Jobs pass through real JSON, middleware and steps. IDs, unique names, keys, priorities, batches and failure tasks apply.
-    Schedules do not fire, and timeouts and TTLs do not expire.
+    It rejects what a server with default settings would.
+
+    With `strict`, it also follows the server where the default takes shortcuts: failed attempts are retried after their
+    backoff, TTLs and timeouts apply, the holder of a key inherits priority, and schedules fire in `advance`.
     """
 
     __test__ = False  # for pytest
 
-    def __init__(self, client: Holdfast | None = None) -> None:
+    def __init__(self, client: Holdfast | None = None, *, strict: bool = False) -> None:
         self._target: Any = client or Holdfast
-        self._memory = Memory()
+        self._memory = Memory(strict)
+        self._declared: set[Task[..., Any]] = set()
 
     def __enter__(self) -> TestClient:
         self._previous = vars(self._target).get("_stand_in")
@@ -57,6 +64,7 @@ class TestClient:
 
         Delays and sleeps are skipped. A `wait_for` without its signal times out, unless it has no timeout.
         A workflow's step is retried until its last try. Jobs of a task without a handler stay enqueued.
+        With `strict`, it continues through retries, and raises the error of the first job that dies.
         """
         self._run_until(math.inf)
 
@@ -77,17 +85,56 @@ class TestClient:
             is_async = job.task._signature.is_async
             if is_async and asyncio._get_running_loop():
                 raise HoldfastError("in an async test, use `await adrain()` or `await aadvance(...)`")
-            self._end(job, asyncio.run(_run.arun(job)) if is_async else contextvars.copy_context().run(_run.run, job))
+            with self._timeout(job):
+                ending = asyncio.run(self._arun(job)) if is_async else contextvars.copy_context().run(_run.run, job)
+            self._end(job, ending)
 
     async def _arun_until(self, time: float) -> None:
         for job in self._jobs(time):
-            run = _run.arun(job) if job.task._signature.is_async else asyncio.to_thread(_run.run, job)
-            self._end(job, await (_io.spawn(run) if job.task._is_workflow else run))  # a suspension cancels its task
+            run = self._arun(job) if job.task._signature.is_async else asyncio.to_thread(_run.run, job)
+            with self._timeout(job):  # a suspension or a stop cancels the task
+                ending = await (_io.spawn(run) if job.task._is_workflow or self._memory.strict else run)
+            self._end(job, ending)
+
+    async def _arun(self, job: Job) -> _run.Ending:
+        """Run an `async def` handler in this task, which a stop cancels."""
+        loop, task = asyncio.get_running_loop(), asyncio.current_task()
+        assert task
+
+        def cancel() -> None:
+            with contextlib.suppress(RuntimeError):  # the run has just ended, and its loop is closed
+                loop.call_soon_threadsafe(task.cancel)
+
+        if self._memory.strict:
+            job._lease.on_stop = cancel
+        return await _run.arun(job)
+
+    def _timeout(self, job: Job) -> contextlib.ExitStack:
+        stack = contextlib.ExitStack()
+        if self._memory.strict and (timeout := job.headers.get("Holdfast-Timeout")):
+            timer = threading.Timer(seconds(timeout), job._lease.stop, [Cause.TIMEOUT])
+            timer.start()
+            stack.callback(timer.cancel)
+        return stack
+
+    def _declare_crons(self) -> None:
+        """Declare the schedules of tasks with `cron`, as a worker does at its start."""
+        for queue in list(self._memory.queues if self._target is Holdfast else self._target._queues.values()):
+            for name, (pattern, time_zone) in queue._crons.items():
+                if (task := queue._handlers[name]) not in self._declared:
+                    queue.schedule(name, pattern, task.call(), time_zone=time_zone)
+                    self._declared.add(task)
 
     def _jobs(self, until: float) -> Iterator[Job]:
         memory = self._memory
+        self._declare_crons()
         while records := _io.call(memory.runnable(until)):
+            known = len(memory.jobs)
+            top = -1  # the highest priority of the jobs that these have enqueued
             for record in records:
+                top, known = max([top, *(job.priority for job in memory.jobs[known:])]), len(memory.jobs)
+                if top > record.priority:
+                    break
                 if record.runs >= _MAX_RUNS:
                     problem = f"has run {_MAX_RUNS} times without ending; test an endless one with advance()"
                     raise HoldfastError(f"job {record.seq} ({record.subject}) {problem}")
@@ -99,5 +146,5 @@ class TestClient:
         if job._lease.outcome is None and _io.call(self._memory.ask(job._lease, ending.body, ending.headers)) == TOO_LARGE:
             error = PermanentError(f"the handler succeeded, but its result of {len(ending.body) - 5} bytes is too large")
             _io.call(self._memory.ask(job._lease, b"+TERM " + describe(error)))
-        if error:
+        if error and (not self._memory.strict or self._memory.jobs[job.seq - 1].state == "dead"):
             raise error

@@ -41,6 +41,7 @@ type command struct {
 	Tenant        string
 	Seq           uint64
 	Name, Pattern string
+	TimeZone      string `json:"time_zone"`
 	Value         json.RawMessage
 
 	Tasks       []string
@@ -70,7 +71,8 @@ type millis int64
 func (m millis) duration() time.Duration { return time.Duration(m) * time.Millisecond }
 
 type program struct {
-	middleware []holdfast.Middleware
+	middleware  []holdfast.Middleware
+	testClients sync.Map // by queue
 
 	mu      sync.Mutex
 	out     *json.Encoder
@@ -127,8 +129,17 @@ func (p *program) settings(c *command) []holdfast.ClientOption {
 	return settings
 }
 
+func (p *program) testClient(c *command) *holdfast.TestClient {
+	stored, _ := p.testClients.LoadOrStore(c.Queue, holdfast.NewStrictTestClient(p.settings(c)...))
+	client, _ := stored.(*holdfast.TestClient)
+	return client
+}
+
 // client returns the client for the tenant token of a command.
 func (p *program) client(c *command) (*holdfast.Client, error) {
+	if os.Getenv("TEST_CLIENT") == "1" {
+		return p.testClient(c).Client, nil
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	key := ""

@@ -20,17 +20,18 @@ func newRawTask(queue, name string) *rawTask {
 }
 
 type options struct {
-	ID, Priority, Key, Unique, Tenant *string
-	At                                *time.Time
-	MaxAttempts                       *int    `json:"max_attempts"`
-	Delay                             *millis `json:"delay_ms"`
-	Timeout                           *millis `json:"timeout_ms"`
-	TTL                               *millis `json:"ttl_ms"`
-	Backoff                           *millis `json:"backoff_ms"`
-	ReuseID                           bool    `json:"reuse_id"`
-	RunOnFailure                      bool    `json:"run_on_failure"`
-	Batches, After                    []string
-	Debounce                          *debounce
+	Priority                any // a name or a number
+	ID, Key, Unique, Tenant *string
+	At                      *time.Time
+	MaxAttempts             *int    `json:"max_attempts"`
+	Delay                   *millis `json:"delay_ms"`
+	Timeout                 *millis `json:"timeout_ms"`
+	TTL                     *millis `json:"ttl_ms"`
+	Backoff                 *millis `json:"backoff_ms"`
+	ReuseID                 bool    `json:"reuse_id"`
+	RunOnFailure            bool    `json:"run_on_failure"`
+	Batches, After          []string
+	Debounce                *debounce
 }
 
 type debounce struct {
@@ -60,12 +61,15 @@ func (o *options) list() []holdfast.Option {
 	add(&list, o.Debounce, func(d debounce) holdfast.Option {
 		return holdfast.Debounce(d.Name, d.Delay.duration(), d.Max.duration())
 	})
-	add(&list, o.Priority, func(name string) holdfast.Option {
-		return map[string]holdfast.Priority{
+	switch priority := o.Priority.(type) {
+	case float64:
+		list = append(list, holdfast.Priority(priority))
+	case string:
+		list = append(list, map[string]holdfast.Priority{
 			"low": holdfast.PriorityLow, "normal": holdfast.PriorityNormal, "high": holdfast.PriorityHigh,
 			"urgent": holdfast.PriorityUrgent,
-		}[name]
-	})
+		}[priority])
+	}
 	if o.ReuseID {
 		list = append(list, holdfast.ReuseID())
 	}
@@ -101,7 +105,12 @@ func (p *program) execute(ctx context.Context, c *command) (any, error) {
 		job, err := newRawTask(c.Queue, "join").Enqueue(ctx, client, json.RawMessage("{}"), afterAll)
 		return p.keep(c, job), err
 	case "schedule":
-		return nil, task.Schedule(ctx, client, holdfast.Schedule{Name: c.Name, Pattern: c.Pattern}, c.Args)
+		schedule := holdfast.Schedule{Name: c.Name, Pattern: c.Pattern, TimeZone: c.TimeZone}
+		return nil, task.Schedule(ctx, client, schedule, c.Args, c.Options.list()...)
+	case "advance":
+		return nil, p.testClient(c).Advance(ctx, c.MS.duration(), p.handlers(c, c.Tasks)...)
+	case "enqueued":
+		return len(task.Enqueued(p.testClient(c))), nil
 	case "outbox_row":
 		row, err := task.OutboxRow(ctx, client, c.Args, c.Options.list()...)
 		return object{"subject": row.Subject, "headers": json.RawMessage(row.Headers), "payload_text": row.PayloadText}, err

@@ -1,0 +1,168 @@
+package holdfast
+
+import (
+	"cmp"
+	"fmt"
+	"net/textproto"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The limits of a server with default settings. The shared suite compares the checks in this file with the server's.
+const (
+	testMaxJob      = 1<<20 - 1<<10
+	testMaxHeaders  = 64_511
+	testMaxResult   = 64 << 10
+	testMaxEntry    = 256 << 10 // also of a checkpoint
+	testMaxEntries  = 10_000
+	testMaxJournal  = 16 << 20
+	testMaxValue    = 16 << 10 // of a signal or message
+	testMaxSignals  = 64
+	testMaxMessages = 1000
+)
+
+func rejectedf(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrRejected, fmt.Sprintf(format, args...))
+}
+
+func isBadName(name string) bool { return name == "" || len(name) > maxName }
+
+func isSpan(text string, least time.Duration) bool {
+	return parseDuration(text) >= least && parseDuration(text) <= maxDelay
+}
+
+// checkHeader reports whether the server accepts a header, and describes the values that it accepts.
+//
+//nolint:cyclop // one case per header
+func checkHeader(h header) (ok bool, accepts string) {
+	switch name := textproto.CanonicalMIMEHeaderKey(h.name); name {
+	case hdrDelay, hdrMaxDelay:
+		return isSpan(h.value, 0), "a duration from 0s to 8784h"
+	case hdrDeliverAt:
+		at, err := time.Parse(time.RFC3339, h.value)
+		return err == nil && time.Until(at) <= maxDelay, "a time at most 366 days ahead"
+	case hdrTimeout:
+		return isSpan(h.value, time.Second), "a duration from 1s to 8784h"
+	case hdrBackoff:
+		base, longest, _ := strings.Cut(h.value, ",")
+		return isSpan(base, 0) && isSpan(cmp.Or(longest, base), parseDuration(base)),
+			"a duration from 0s to 8784h, and a longest wait that is not shorter"
+	case hdrPriority:
+		return len(h.value) == 1 && h.value >= "0" && h.value <= "9", "a number from 0 to 9"
+	case hdrMaxAttempts:
+		count, _ := strconv.Atoi(h.value)
+		return count >= 1 && count <= 10_000, "a number from 1 to 10000"
+	case hdrBatch, hdrAfter:
+		names, most := splitNames(h.value), map[string]int{hdrBatch: 4, hdrAfter: 16}[name]
+		return len(names) <= most && !slices.ContainsFunc(names, isBadName),
+			fmt.Sprintf("up to %d batch names of 1 to 255 bytes", most)
+	case hdrID, hdrKey, hdrUnique, hdrTenant:
+		return !isBadName(h.value), "a name of 1 to 255 bytes"
+	case "Nats-Ttl":
+		return h.value == "never" || parseDuration(h.value) >= time.Second, "a duration of at least 1s"
+	case hdrReplace, hdrReuseID, hdrOnFailure, hdrParent, hdrPosition, hdrEmpty, "Holdfast-Ack":
+		return true, ""
+	default:
+		return !strings.HasPrefix(name, "Holdfast-"), "another prefix for this unknown header"
+	}
+}
+
+// checkJobHeaders returns the rejections that do not depend on what the queue holds.
+func checkJobHeaders(all headers) error {
+	needs := map[string]string{hdrReuseID: hdrID, hdrOnFailure: hdrAfter}
+	for _, h := range all {
+		if ok, accepts := checkHeader(h); !ok {
+			return rejectedf("invalid %s %.64q: use %s", h.name, h.value, accepts)
+		}
+		if other := needs[h.name]; other != "" && all.get(other) == "" {
+			return rejectedf("%s needs %s: add that, or remove the header", h.name, other)
+		}
+	}
+	at, _ := time.Parse(time.RFC3339, all.get(hdrDeliverAt))
+	if ttl := parseDuration(all.get(hdrTTL)); ttl > 0 && max(time.Until(at), parseDuration(all.get(hdrDelay))) >= ttl {
+		return rejectedf("the job would expire first: use a delay below its %s of %v", hdrTTL, ttl)
+	}
+	return nil
+}
+
+func checkJobSize(job *Request) error {
+	switch size := len(job.headers.appendLines(nil)); {
+	case size+len(job.Args) > testMaxJob:
+		return invalidf("the job has %d bytes, and max_payload allows %d; store large data elsewhere",
+			size+len(job.Args), testMaxJob)
+	case size > testMaxHeaders:
+		return rejectedf("the headers have %d bytes: use at most %d", size, testMaxHeaders)
+	}
+	return nil
+}
+
+// batchRules has the batches that exist, and whether a waiter has closed them.
+type batchRules map[batchName]bool
+
+// admit records the batches of a job, or rejects it.
+func (closed batchRules) admit(job *memoryJob) error {
+	key := func(batch string) batchName { return batchName{job.queue, job.Tenant, batch} }
+	joins := splitNames(job.headers.get(hdrBatch))
+	for _, batch := range joins {
+		if closed[key(batch)] && job.headers.get(hdrParent) == "" {
+			return rejectedf("batch %q is closed, because a job has waited for it: use new names for each run", batch)
+		}
+	}
+	for _, batch := range job.after {
+		if slices.Contains(joins, batch) {
+			return rejectedf("the job would wait for its own batch %q: use two names", batch)
+		}
+		if _, known := closed[key(batch)]; !known && !slices.Contains(splitNames(job.headers.get(hdrEmpty)), batch) {
+			return rejectedf("%s names the unknown batch %q: publish its members first, in the same queue and tenant",
+				hdrAfter, batch)
+		}
+	}
+	for _, batch := range slices.Concat(joins, job.after) {
+		closed[key(batch)] = closed[key(batch)] || slices.Contains(job.after, batch)
+	}
+	return nil
+}
+
+// checkInputSize rejects a signal or message that the job has no space for.
+func (w *memoryWorkflow) checkInputSize(request *apiRequest) error {
+	kind, most, count := eventSignal, testMaxSignals, 0
+	if request.Topic != "" {
+		kind, most = eventMessage, testMaxMessages
+	}
+	for _, e := range w.inbox {
+		if e.Type == kind && e.Name != request.Name {
+			count++
+		}
+	}
+	if len(request.Value) > testMaxValue || count >= most {
+		return rejectedf("a job holds %d %ss of 16 KiB; send fewer or smaller ones", most, kind)
+	}
+	return nil
+}
+
+// checkReplySize returns the answer to a reply that saves too much, or "".
+func (w *memoryWorkflow) checkReplySize(sent *reply) string {
+	if strings.HasPrefix(sent.body, "+ACK ") && len(sent.body) > len("+ACK ")+testMaxResult ||
+		len(strings.TrimRight(sent.headers.get(hdrCheckpoint), "="))*3/4 > testMaxEntry {
+		return answerTooLarge
+	}
+	text, ok := strings.CutPrefix(sent.body, "+JOURNAL ")
+	if !ok {
+		return ""
+	}
+	lines, size := strings.Split(text, "\n"), 0
+	options, _ := decode[appendOptions]([]byte(lines[0]))
+	entries := lines[1 : 1+options.Count]
+	if slices.ContainsFunc(entries, func(entry string) bool { return len(entry) > testMaxEntry }) {
+		return answerTooLarge + ": an entry holds 256 KiB; store large values elsewhere, and return a reference"
+	}
+	for _, line := range w.lines {
+		size += len(line)
+	}
+	if size+len(text) > testMaxJournal || len(w.lines)+len(entries) > testMaxEntries {
+		return answerTooLarge + ": a journal holds 16 MiB and 10,000 entries; call Restart in long loops"
+	}
+	return ""
+}

@@ -1,0 +1,208 @@
+package holdfast
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// next returns the job that runs next, or nil.
+func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
+	var best *memoryJob
+	rank := m.ranks()
+	for _, job := range m.open {
+		better := best == nil ||
+			cmp.Or(later(job.Due, m.now).Compare(later(best.Due, m.now)), cmp.Compare(rank(best), rank(job))) < 0
+		if !better || job.HeldBy != "" || !job.runsWith(handlers[job.queue][job.task]) {
+			continue
+		}
+		if state := m.describe(job).State; state != "ready" && state != "delayed" && job.waits == nil {
+			continue
+		}
+		if !job.suspended && job.headers.get(hdrOnFailure) != "run" &&
+			slices.ContainsFunc(m.members(job), func(other member) bool { return other.State != stateDone }) {
+			m.end(job, stateDead, "dependency")
+			return m.next(handlers)
+		}
+		best = job
+	}
+	return best
+}
+
+// ranks returns the priority at which a job runs. The holder of a key has the highest one that waits behind it.
+func (m *memory) ranks() func(*memoryJob) Priority {
+	highest := map[[3]string]Priority{}
+	for _, job := range m.open {
+		if key := [3]string{job.queue, job.Tenant, job.Key}; m.strict && job.Key != "" {
+			highest[key] = max(highest[key], job.Priority)
+		}
+	}
+	return func(job *memoryJob) Priority {
+		return max(job.Priority, highest[[3]string{job.queue, job.Tenant, job.Key}])
+	}
+}
+
+// fireTimer applies the first expiry or firing that precedes the job next and the time end, and reports whether there was
+// one. next may be nil. If end is zero, time has no limit, so schedules do not fire.
+func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
+	until := end
+	if next != nil && (end.IsZero() || next.Due.Before(end)) {
+		until = later(m.now, next.Due)
+	}
+	var expired *memoryJob
+	for _, job := range m.open {
+		if !job.expires.IsZero() && (until.IsZero() || !job.expires.After(until)) {
+			expired, until = job, job.expires
+		}
+	}
+	switch schedule := m.schedules.firstUntil(until); {
+	case schedule != nil && !end.IsZero() && (expired == nil || schedule.next.Before(until)):
+		m.now = later(m.now, schedule.next)
+		m.store(m.schedules.fire(schedule, m.now))
+	case expired != nil:
+		m.now = later(m.now, until)
+		m.cancel(expired, "expired")
+	default:
+		return false
+	}
+	return true
+}
+
+// start begins the next run, or returns nil. Unless end is zero, time passes only until then.
+func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Handler, end time.Time) *memoryRun {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	stored := m.next(handlers)
+	for m.strict && m.fireTimer(stored, end) {
+		stored = m.next(handlers)
+	}
+	if stored == nil || !end.IsZero() && stored.Due.After(end) {
+		m.now = later(m.now, end)
+		return nil
+	}
+	m.now = later(m.now, stored.Due)
+	stored.State, stored.Started, stored.Due, stored.signal = "running", m.now, time.Time{}, ""
+	handler := handlers[stored.queue][stored.task]
+	stored.waits, stored.onFailure = nil, handler.task.onFailure
+	stored.Attempts++
+	stored.runs++
+	lines := append(slices.Clone(stored.headers),
+		header{hdrCheckpoint, base64.StdEncoding.EncodeToString(stored.Checkpoint)}, header{hdrProgress, stored.Progress})
+	if len(stored.lines) > 0 {
+		lines = append(lines, header{hdrJournal, strconv.Itoa(len(stored.lines))})
+	}
+	run := &memoryRun{memory: m, stored: stored, number: stored.runs, began: time.Now()}
+	run.job = &Job{
+		Queue: stored.queue, Task: stored.task, Seq: stored.Seq, Attempt: stored.Attempts, Enqueued: stored.Published,
+		Args: slices.Clone(stored.Data), client: m.client, owner: run, headers: string(lines.appendLines(nil)),
+		ackSubject: strconv.FormatUint(stored.Seq, 10), Failure: parseFailure(lines.get(hdrFailure)),
+	}
+	run.job.begin(ctx, handler, run.began)
+	stored.stop = run.job.stop
+	return run
+}
+
+// A memoryRun owns one run of a job in a test client.
+type memoryRun struct {
+	*memory
+
+	stored *memoryJob
+	job    *Job
+	number int
+	began  time.Time // by the real clock
+	err    error
+}
+
+// execute runs the handler, and returns its error, unless a strict test client retries that.
+func (r *memoryRun) execute() error {
+	if deadline, _ := r.job.ctx.Deadline(); r.strict {
+		defer time.AfterFunc(time.Until(deadline), func() { r.job.stop(errTimeout) }).Stop()
+	}
+	r.job.run()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.strict && r.stored.State != stateDead {
+		return nil
+	}
+	return r.err
+}
+
+func (r *memoryRun) warn(job *Job, err error) {
+	r.client.log().Warn("holdfast: workflow problem", "task", job.Task, "seq", job.Seq, "error", err)
+}
+
+func (*memoryRun) draining() bool { return false }
+
+func (r *memoryRun) report(job *Job, err error) {
+	r.err = cmp.Or(r.err, fmt.Errorf("job %d of task %s: %w", job.Seq, job.Task, err))
+}
+
+func (r *memoryRun) send(sent *reply) {
+	r.mu.Lock()
+	if sent.answer = ""; r.strict {
+		sent.answer = r.stored.checkReplySize(sent)
+	}
+	if sent.answer == "" {
+		sent.answer = r.applyToWorkflow(sent)
+	}
+	r.mu.Unlock()
+	sent.done(sent)
+}
+
+// apply changes the job as a reply says, and returns the answer.
+func (r *memoryRun) apply(sent *reply) string {
+	job := r.stored
+	if text := sent.headers.get(hdrCheckpoint); text != "" {
+		job.Checkpoint, _ = base64.StdEncoding.DecodeString(text)
+	}
+	verb, text, _ := strings.Cut(sent.body, " ")
+	switch verb {
+	case "+WPI":
+		return ""
+	case "+ACK":
+		job.Result = []byte(text)
+		r.end(job, stateDone, "")
+		return ""
+	case "-NAK", "+TERM":
+		r.fail(strings.ToLower(verb[1:]), text, sent.headers.get(hdrRetryAfter))
+		return ""
+	case "+SIGNAL":
+		name, timeout, _ := strings.Cut(text, " ")
+		if i := job.findSignal(name); i >= 0 {
+			return answerValue + " " + string(job.inbox[i].Value)
+		} else if timeout == "0s" {
+			return answerNoSignal
+		}
+		job.signal = name
+		r.delay(job, timeout)
+	case "+WAIT":
+		job.after, job.suspended = []string{text}, true
+	default:
+		r.delay(job, text)
+	}
+	job.State = ""
+	job.Attempts--
+	return ""
+}
+
+// fail ends an attempt. delay is the handler's own, or "".
+func (r *memoryRun) fail(reason, text, delay string) {
+	job := r.stored
+	if errors.Is(context.Cause(&r.job.ctx), errTimeout) {
+		reason = "timeout"
+	}
+	job.State, job.Errors = "", append(job.Errors, attemptError{reason, text})
+	policy, failures := job.policy(), job.Attempts-job.forgiven
+	if delay == "" && r.strict {
+		delay = fmt.Sprint(min(policy.Base<<min(failures-1, 27), policy.Max), "ms") // more doublings could overflow
+	}
+	if r.delay(job, delay); reason == "term" || failures >= policy.Attempts {
+		r.end(job, stateDead, reason)
+	}
+}

@@ -1,0 +1,85 @@
+package holdfast
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+type memorySchedule struct {
+	Schedule
+
+	job     Request
+	firings pattern
+	next    time.Time
+}
+
+// memorySchedules are the schedules of a test client.
+type memorySchedules struct{ stored []*memorySchedule }
+
+func (s *memorySchedules) apply(queue string, tenantToken int, request *apiRequest, now time.Time) error {
+	same := func(other *memorySchedule) bool { return other.job.Queue == queue && other.Name == request.Name }
+	if isBadName(request.Name) {
+		return rejectedf("invalid name of a schedule: use 1 to 255 bytes")
+	}
+	if request.Action == "delete" {
+		s.stored = slices.DeleteFunc(s.stored, same)
+		return nil
+	}
+	job, err := scheduledJob(queue, tenantToken, request)
+	if err != nil {
+		return err
+	}
+	firings, err := parsePattern(strings.TrimSpace(request.Pattern), request.TimeZone)
+	if err != nil {
+		return err
+	}
+	schedule, next := Schedule{request.Name, request.Pattern, request.TimeZone, request.Overlap}, firings(now)
+	if i := slices.IndexFunc(s.stored, same); i >= 0 && s.stored[i].Schedule == schedule {
+		next = s.stored[i].next
+	}
+	if next.IsZero() {
+		return rejectedf("%.64q never fires: use a date that exists and is in the future", request.Pattern)
+	}
+	s.stored = append(slices.DeleteFunc(s.stored, same), &memorySchedule{schedule, job, firings, next})
+	return nil
+}
+
+func scheduledJob(queue string, tenantToken int, request *apiRequest) (Request, error) {
+	tokens := strings.Split(request.Subject, ".")
+	if tenantToken > 0 {
+		tokens = slices.Delete(tokens, tenantToken-1, tenantToken)
+	}
+	job := Request{
+		Queue: queue, Task: strings.Join(tokens[1:], "."), Args: request.Data,
+		subject: request.Subject, tenantInSubject: tenantToken > 0,
+	}
+	for name, value := range request.Headers {
+		if slices.Contains([]string{hdrID, hdrDelay, hdrDeliverAt, hdrBatch, hdrAfter}, name) {
+			return job, rejectedf("%s cannot be combined with a schedule: remove that option", name)
+		}
+		job.SetHeader(name, value)
+	}
+	if !request.Overlap && job.Header(hdrUnique) == "" {
+		job.SetHeader(hdrUnique, cutText("schedule-"+request.Name, maxName))
+	}
+	return job, checkJobHeaders(job.headers)
+}
+
+// firstUntil returns the schedule that fires next, or nil if none does until end.
+func (s *memorySchedules) firstUntil(end time.Time) (first *memorySchedule) {
+	for _, schedule := range s.stored {
+		if !schedule.next.After(end) && (first == nil || schedule.next.Before(first.next)) {
+			first = schedule
+		}
+	}
+	return first
+}
+
+// fire moves a schedule to its next firing, and returns its job.
+func (s *memorySchedules) fire(schedule *memorySchedule, now time.Time) *Request {
+	schedule.next = schedule.firings(now)
+	s.stored = slices.DeleteFunc(s.stored, func(other *memorySchedule) bool { return other.next.IsZero() })
+	job := schedule.job
+	return &job
+}

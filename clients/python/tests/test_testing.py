@@ -1,0 +1,57 @@
+"""The strict test client. The shared suite compares it with the server."""
+
+from datetime import datetime, timedelta, timezone
+
+import pytest
+
+from holdfast_mq import Holdfast, Job
+from holdfast_mq._memory_cron import parse_pattern
+from holdfast_mq.errors import RejectedError
+from holdfast_mq.testing import TestClient
+
+
+def test_numeric_progress_a_negative_sleep_a_bare_restart_and_a_discarded_result() -> None:
+    rounds: list[None] = []
+
+    @Holdfast().queue("Q").workflow("w", discard_result=True)
+    def flow(job: Job) -> TestClient:
+        job.set_progress(42)
+        job.sleep("late", timedelta(seconds=-5))
+        rounds.append(None)
+        return job.restart() if len(rounds) == 1 else test
+
+    with TestClient(strict=True) as test:
+        handle = flow.enqueue()
+        test.advance(0)
+        assert [handle.result(), handle.info().progress, len(rounds)] == [None, "42", 2]
+
+
+def test_the_backoff_doubles_and_only_the_last_error_is_raised() -> None:
+    @Holdfast().queue("Q").task("t", backoff="1m", max_attempts=3)
+    def broken(job: Job) -> None:
+        raise ValueError(job.attempt)
+
+    with TestClient(strict=True) as test:
+        broken.enqueue()
+        test.advance(179)
+        with pytest.raises(ValueError, match="3"):
+            test.advance(1)
+
+
+def test_the_cron_of_a_task_is_checked_and_fires_only_in_advance() -> None:
+    client, runs = Holdfast(), []
+    client.queue("Q").task("t", cron="@daily")(lambda: runs.append(1))
+    with TestClient(client, strict=True) as test:
+        test.drain()
+        test.advance("3d")
+        assert len(runs) == 3
+        client.queue("Q").task("u", cron="0 25 * * *")(lambda: None)
+        with pytest.raises(RejectedError, match="bad hour"):
+            test.drain()
+
+
+def test_a_pattern_follows_its_zone() -> None:
+    pattern, time = parse_pattern("30 8 1 * fri", "Europe/Berlin"), datetime(2030, 3, 29, tzinfo=timezone.utc)
+    for expected in ("03-29 07:30", "04-01 06:30", "04-05 06:30"):
+        time = pattern(time) or time
+        assert f"{time:%m-%d %H:%M}" == expected
