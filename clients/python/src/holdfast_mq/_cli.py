@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import contextlib
-import importlib
 import importlib.util
 import os
 import sys
@@ -14,6 +13,7 @@ from ._engine import Engine, WorkerOptions
 from ._flags import Flags, add_flags
 from ._io import log
 from ._link import FATAL, Link
+from ._orm import import_tasks
 from ._process import WorkerProcess
 from ._signals import ensure_exit
 from ._supervisor import configure_logging, own_command, supervise
@@ -52,7 +52,7 @@ def _locate_sources(targets: list[str]) -> list[str]:
 def find_queues(target: str) -> list[Queue]:
     name, _, variable = target.partition(":")
     try:
-        values = vars(importlib.import_module(name))
+        values = vars(import_tasks(name))
     except ModuleNotFoundError as error:
         if not f"{name}.".startswith(f"{error.name}."):
             raise

@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import inspect
+import sys
 import types
 import typing
 from collections import deque
@@ -26,6 +27,13 @@ Decoder = Callable[[Any], Any]
 
 _MASK = b'"**********"'  # Pydantic's JSON for a secret
 
+if sys.version_info >= (3, 14):  # which evaluates annotations when they are read, and fails for a later class
+    from annotationlib import Format
+
+    signature_of = functools.partial(inspect.signature, annotation_format=Format.FORWARDREF)
+else:
+    signature_of = inspect.signature
+
 
 def resolve(annotation: Any, function: Any, fallback: dict[str, Any] | None = None) -> Any:
     """Evaluate an annotation of a function, which is text under `from __future__ import annotations`."""
@@ -43,10 +51,17 @@ def return_type(function: Any) -> Any:
     if isinstance(function, type):
         return function
     try:
-        kind = resolve(function.__annotations__["return"], function)
+        kind = resolve(_return_annotation(function), function)
     except (AttributeError, KeyError, NameError):
         return Any
     return (Any, *typing.get_args(kind))[-1] if typing.get_origin(kind) in (Awaitable, Coroutine) else kind
+
+
+def _return_annotation(function: Any) -> Any:
+    try:
+        return function.__annotations__["return"]
+    except NameError:  # which may concern only a parameter
+        return signature_of(function).return_annotation
 
 
 def decoder(kind: Any) -> Decoder:

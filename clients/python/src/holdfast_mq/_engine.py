@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import concurrent.futures
+import contextlib
 import contextvars
+import copy
 import functools
 import math
 import queue as queues
@@ -12,8 +14,9 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from . import _clock as time
-from . import _collisions, _io, _run
+from . import _collisions, _io, _run, _sentry, _threads
 from ._endpoint import Handlers
+from ._frameworks import Frameworks
 from ._health import parse_address
 from ._io import log
 from ._job import Job
@@ -84,6 +87,8 @@ class Engine:
         self._unknown = _UnknownJobs()
         self._jobs: queues.SimpleQueue[Job | None] = queues.SimpleQueue()
         self._threads = 0
+        self._to_threads = _threads.relay(self._feed_threads)
+        self._frameworks: Frameworks | None = None
         self._in_threads: set[Job] = set()
         self._done: concurrent.futures.Future[None] | None = None
 
@@ -91,6 +96,7 @@ class Engine:
         """Start unless that has happened, and return the future of the worker's end."""
         if self._done is None:
             self._queue._client._workers.add(self)
+            self._frameworks = Frameworks.detect()
             self._done = _io.submit(self._main())
         return self._done
 
@@ -124,8 +130,7 @@ class Engine:
         finally:
             schedules.cancel()
             self._queue._client._workers.discard(self)
-            for _ in range(self._threads):
-                self._jobs.put(None)
+            self._to_threads([None] * self._threads)
 
     async def _declare_schedules(self) -> None:
         for name, (pattern, time_zone) in list(self._queue._crons.items()):
@@ -141,13 +146,13 @@ class Engine:
 
     def _dispatch(self, leases: list[Lease]) -> None:
         """Start jobs. It runs on the connection's loop."""
-        handlers, task_of, coroutines = self._handlers, self.endpoint.task_of, []
+        handlers, task_of, coroutines, blocking = self._handlers, self.endpoint.task_of, [], []
         if len(leases) > (allowed := self.limits.capacity()):  # the pulls of several queues can exceed a limit together
             self.leases.give_back(leases[allowed:])
             leases = leases[:allowed]
         self.limits.taken += len(leases)
         for lease in leases:
-            task = handlers.get(name := task_of(lease.subject)) or self._fallback
+            task = handlers.get(name := task_of(lease.subject)) or self._fallback_for(name)
             if task and FAILURE in lease.headers and failed_job(lease)["task"] == name:  # none was declared at its end
                 task, name = task._on_failure and handlers.get(task._on_failure.name), f"{name} (on_failure)"
             if task is None:
@@ -164,12 +169,20 @@ class Engine:
                 coroutines.append(job)
             else:
                 self._in_threads.add(job)
-                self._jobs.put(job)
-        self._add_threads()
+                blocking.append(job)
+        self._to_threads(blocking)
         if coroutines:
             self.guard.call_soon(self._start_coroutines, coroutines)
 
-    def _add_threads(self) -> None:
+    def _fallback_for(self, name: str) -> Task[..., Any] | None:
+        if task := copy.copy(self._fallback):
+            task.name = name  # for traces and error reports
+        return task
+
+    def _feed_threads(self, jobs: list[Job | None]) -> None:
+        """Queue jobs, and start a thread for each that lacks one. None ends a thread."""
+        for job in jobs:
+            self._jobs.put(job)
         try:
             while self._threads < len(self._in_threads):
                 HandlerThread(target=self._serve, name=f"holdfast-{self._queue.name}-{self._threads}", daemon=True).start()
@@ -181,19 +194,27 @@ class Engine:
         # Waking the connection's thread costs more than a short job, so only the thread that empties the queue does it.
         # Every queued job has an idle thread, so no outcome waits for another handler.
         jobs, wake = self._jobs, self.leases.wake
+        run = self._run_in_frameworks if self._frameworks else self._run_blocking
         while job := jobs.get():
             if jobs.empty():
                 wake()
             lease = job._lease
             lease.start()
-            ending = contextvars.Context().run(_run.run, job)
-            if ending.error:
-                ending = self._handle_failure(job, lease, ending)
+            ending = contextvars.Context().run(run, job, lease)
             self._in_threads.discard(job)
             self.leases.finish(lease, ending.body, ending.headers)
             del job, lease, ending
             if jobs.empty():
                 wake()
+
+    def _run_blocking(self, job: Job, lease: Lease) -> _run.Ending:
+        ending = _run.run(job)
+        return self._handle_failure(job, lease, ending) if ending.error else ending
+
+    def _run_in_frameworks(self, job: Job, lease: Lease) -> _run.Ending:
+        assert self._frameworks
+        with self._frameworks.enter(job, is_async=False):
+            return self._run_blocking(job, lease)
 
     def _start_coroutines(self, jobs: list[Job]) -> None:
         for job in jobs:
@@ -203,9 +224,10 @@ class Engine:
         lease = job._lease
         if not self.guard.enter(lease, lambda: event.set() if (event := job._stop_event) else None):
             return
-        ending = await _run.arun(job)
-        if ending.error:
-            ending = self._handle_failure(job, lease, ending)
+        with self._frameworks.enter(job, is_async=True) if self._frameworks else contextlib.nullcontext():
+            ending = await _run.arun(job)
+            if ending.error:
+                ending = self._handle_failure(job, lease, ending)
         await self.guard.leave(lease)
         self.leases.finish(lease, ending.body, ending.headers)
         self.leases.wake()
@@ -215,6 +237,7 @@ class Engine:
         if isinstance(ending.error, _run.NotDeployed):
             return _run.Ending(self._put_off(lease, str(ending.error), ending.error.last_reply))
         consequence = "permanently" if ending.body.startswith(b"+TERM") else f"in attempt {job.attempt}"
+        _sentry.capture(ending.error)
         log.error("job %d (%s) failed %s", job.seq, lease.subject, consequence, exc_info=ending.error)
         self._notify(ending.error, job)
         return ending
@@ -225,6 +248,7 @@ class Engine:
         return self._unknown.put_off(problem, last_reply)
 
     def _report(self, error: Exception) -> None:
+        _sentry.capture(error)
         log.error("worker of %s: %s", self._queue.name, error)
         if self._on_error:  # the hook may block, so it stays off the connection's loop
             self.endpoint.connection.loop.run_in_executor(None, self._notify, error, None)

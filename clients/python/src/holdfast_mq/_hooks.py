@@ -7,8 +7,10 @@ import inspect
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
 
+from ._codec import signature_of
 from ._io import log
 from ._loop import process_loop
+from ._threads import relay_future
 from .errors import InvalidError
 
 STOP_HOOK_TIME = 30.0
@@ -20,7 +22,7 @@ def check_hook(hook: Hook) -> Hook:
     if not callable(hook) or inspect.isgeneratorfunction(inner := inspect.unwrap(hook)) or inspect.isasyncgenfunction(inner):
         raise InvalidError(f"a hook must be a `def` or `async def` function without `yield`, not {hook!r}")
     try:
-        inspect.signature(hook, follow_wrapped=False).bind()
+        signature_of(hook, follow_wrapped=False).bind()
     except TypeError as error:
         raise InvalidError(f"the hook {_name(hook)} is called without arguments: {error}") from None
     except ValueError:  # some built-in functions have no signature
@@ -73,7 +75,7 @@ def _call(hook: Hook, timeout: float | None) -> None:
         await result
 
     if inspect.isawaitable(result := hook()):
-        future = asyncio.run_coroutine_threadsafe(wait(result), process_loop())
+        future = relay_future(asyncio.run_coroutine_threadsafe(wait(result), process_loop()))
         try:
             future.result(timeout)
         finally:

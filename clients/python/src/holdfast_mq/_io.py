@@ -10,19 +10,63 @@ import os
 import selectors
 import threading
 from collections.abc import Awaitable, Coroutine
-from concurrent.futures import Future
-from typing import Any, TypeVar
+from concurrent.futures import CancelledError, Future
+from typing import Any, Generic, TypeVar
 
+from . import _threads
 from ._logs import escape_record
 
 T = TypeVar("T")
 log = logging.getLogger("holdfast_mq")
 log.addFilter(escape_record)
 
+_TURNS_PER_POLL = 8
+
 _lock = threading.RLock()
-_current: tuple[asyncio.AbstractEventLoop, selectors.BaseSelector] | None = None
+_current: _Loop | None = None
 _tasks: set[asyncio.Task[Any]] = set()  # asyncio holds tasks only weakly
 _inherited: list[object] = []
+
+
+# Unlike epoll and kqueue, poll has no kernel state that a forked child would share.
+class _Selector(getattr(selectors, "PollSelector", selectors.SelectSelector)):  # type: ignore[misc]
+    """Skips most polls while callbacks are ready. A request takes ten turns, and each poll gives up the interpreter lock."""
+
+    _skipped = 0
+
+    def select(self, timeout: float | None = None) -> Any:
+        self._skipped = (self._skipped + 1) % _TURNS_PER_POLL if timeout == 0 else 0
+        return () if self._skipped else super().select(timeout)
+
+
+class _Loop(_threads.Loop):
+    def __init__(self) -> None:
+        self.selector = _Selector()
+        super().__init__(self.selector)
+
+
+class _Call(Generic[T]):
+    """Passes a coroutine's outcome to a blocked thread, at a fraction of the cost of a Future."""
+
+    _task: asyncio.Task[T]
+
+    def __init__(self, work: Coroutine[Any, Any, T]) -> None:
+        self._ended = threading.Lock()
+        self._ended.acquire()
+        loop().call_soon_threadsafe(self._start, work)
+
+    def result(self) -> T:
+        self._ended.acquire()
+        if self._task.cancelled():
+            raise CancelledError
+        return self._task.result()
+
+    def cancel(self) -> None:
+        loop().call_soon_threadsafe(lambda: self._task.cancel())
+
+    def _start(self, work: Coroutine[Any, Any, T]) -> None:
+        self._task = asyncio.create_task(work)
+        self._task.add_done_callback(lambda _: self._ended.release())
 
 
 @functools.lru_cache(maxsize=1024)
@@ -36,12 +80,8 @@ def loop() -> asyncio.AbstractEventLoop:
     if _current is None:
         with _lock:
             if _current is None:
-                # Unlike epoll and kqueue, poll has no kernel state that a forked child would share.
-                selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
-                new = asyncio.SelectorEventLoop(selector)
-                threading.Thread(target=new.run_forever, name="holdfast-io", daemon=True).start()
-                _current = new, selector
-    return _current[0]
+                _current = _threads.start_loop("holdfast-io", _Loop)
+    return _current
 
 
 def lock() -> threading.RLock:
@@ -51,12 +91,12 @@ def lock() -> threading.RLock:
 
 def submit(work: Coroutine[Any, Any, T]) -> Future[T]:
     """Start a coroutine on the loop from another thread."""
-    return asyncio.run_coroutine_threadsafe(work, loop())
+    return _threads.relay_future(asyncio.run_coroutine_threadsafe(work, loop()))
 
 
 def call(work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine on the loop, and block until it has ended."""
-    future = submit(work)
+    future = submit(work) if _threads.gevent() else _Call(work)
     try:
         return future.result()
     except BaseException:
@@ -66,7 +106,7 @@ def call(work: Coroutine[Any, Any, T]) -> T:
 
 async def acall(work: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine on the loop from another event loop."""
-    return await asyncio.wrap_future(submit(work))
+    return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, loop()))
 
 
 def spawn(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -107,12 +147,11 @@ def _after_fork() -> None:
     _lock = threading.RLock()
     if _current is None:
         return
-    old, selector = _current
-    _inherited.append(_current)
-    _current = None
+    old, _current = _current, None
+    _inherited.append(old)
     old.set_exception_handler(lambda *_: None)  # its tasks never finish here
     null = os.open(os.devnull, os.O_RDWR)
-    for key in list(selector.get_map().values()):
+    for key in list(old.selector.get_map().values()):
         os.dup2(null, key.fd, inheritable=False)
     os.close(null)
 

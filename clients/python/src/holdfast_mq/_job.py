@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, cast, overload
 
-from . import _io
+from . import _io, _threads
 from ._calls import Durable, Map, Received, Restart, Step, Wait
 from ._children import Children
 from ._handle import result_of
@@ -107,7 +107,7 @@ class Job:
             with _io.lock():
                 if self._stop_event is None:
                     self._stop_event = threading.Event()
-                    self._lease.on_stop = self._lease.on_stop or self._stop_event.set
+                    self._lease.on_stop = self._lease.on_stop or _threads.relay(self._stop_event.set)
             if not self.stopped:
                 self._stop_event.wait(seconds(wait))
         if cause := self._lease.cause:

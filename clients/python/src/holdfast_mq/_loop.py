@@ -11,7 +11,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
-from . import _io
+from . import _io, _orm, _threads
 from ._io import log
 from ._leases import STOP_TIME, Cause, Lease
 from ._signals import HandlerThread
@@ -34,7 +34,7 @@ class _Executor(ThreadPoolExecutor):
 
     def submit(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         self._max_workers = self._size + len(_leaked_calls)  # so that they cannot starve other jobs
-        future = super().submit(function, *args, **kwargs)
+        future = super().submit(_orm.connections()(function) if _orm.in_use() else function, *args, **kwargs)
         _thread_calls[future] = _current.get()
         future.add_done_callback(_thread_calls.pop)
         return future
@@ -44,10 +44,7 @@ def process_loop() -> asyncio.AbstractEventLoop:
     """Return the loop that all workers of this process share. It starts at its first use, and never ends."""
     with _io.lock():
         if (loop := _loops.get(os.getpid())) is None:
-            loop = _loops[os.getpid()] = asyncio.new_event_loop()
-            loop.set_default_executor(_Executor())
-            HandlerThread(target=_run_loop, args=[loop], name="holdfast-asyncio", daemon=True).start()
-            asyncio.run_coroutine_threadsafe(asyncio.sleep(0), loop).result()  # asgiref ignores a loop that is not running
+            loop = _loops[os.getpid()] = _threads.start_loop("holdfast-asyncio", _new_loop, HandlerThread)
         return loop
 
 
@@ -59,11 +56,10 @@ def adopt(task: asyncio.Task[Any]) -> asyncio.Task[Any]:
     return task
 
 
-def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
-    asyncio.set_event_loop(loop)
-    while True:
-        with contextlib.suppress(SystemExit, KeyboardInterrupt):  # from a task that a handler has started
-            loop.run_forever()
+def _new_loop() -> asyncio.AbstractEventLoop:
+    loop = _threads.Loop() if _threads.gevent() else asyncio.new_event_loop()
+    loop.set_default_executor(_Executor())
+    return loop
 
 
 class LoopGuard:

@@ -484,7 +484,8 @@ def _build_scalar(kind: Any) -> Shape:
     if issubclass(kind, str | int):
         return _Converted(kind, str if issubclass(kind, str) else int, kind)
     if issubclass(kind, date | time):
-        return _Converted(kind, str, _json.parse_time if kind is datetime else kind.fromisoformat)
+        is_datetime = issubclass(kind, datetime) and issubclass(datetime, kind)  # `is` fails under freezegun
+        return _Converted(kind, str, _json.parse_time if is_datetime else kind.fromisoformat)
     if issubclass(kind, UUID | Decimal | PurePath):
         return _Converted(kind, str | int | float if kind is Decimal else str, lambda value: kind(str(value)))
     if kind is timedelta:

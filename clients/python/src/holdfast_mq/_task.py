@@ -37,7 +37,7 @@ class Signature:
     def __init__(self, function: Callable[..., Any], discard_result: bool = False) -> None:
         self.function, self.discard_result = function, discard_result
         self.is_async = inspect.iscoroutinefunction(function)
-        signature = inspect.signature(function)
+        signature = _codec.signature_of(function)
         parameters = list(signature.parameters.values())
         self.takes_job = bool(parameters) and _is_job(parameters[0], function)
         self._signature = signature.replace(parameters=parameters[self.takes_job :])

@@ -15,6 +15,7 @@ import secrets
 from collections import deque
 from typing import Any, NamedTuple, Protocol
 
+from . import _sentry
 from ._calls import Durable, Map, Restart, Saved, Step, Wait, encode_error
 from ._failures import describe, is_permanent, message_of
 from ._io import log
@@ -318,6 +319,7 @@ class Workflow:
                 entry = _failed_try(call, result, tries, {**await self._link.policy(), **call.policy})
                 if not isinstance(result, Snooze):
                     when = "for good" if entry.is_outcome else f"in try {tries}"
+                    _sentry.capture(result)
                     log.error("the step %r of %s failed %s", call.name, self._link, when, exc_info=result)
                 self._save(entry)
 

@@ -13,7 +13,7 @@ from concurrent.futures import Future
 from queue import SimpleQueue
 from typing import Any, NamedTuple
 
-from . import _io, _loop
+from . import _io, _loop, _threads
 from ._activity import Activity, catch_up
 from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit
 from ._children import Children
@@ -40,14 +40,15 @@ class _Thread:
     def __init__(self, call: Durable) -> None:
         self.call, self.thread = call, threading.current_thread()
         self.inbox: SimpleQueue[Entry | bool] = SimpleQueue()
+        self.put = _threads.relay(self.inbox.put)
         self.resolved = False
 
     def start(self) -> None:
-        self.inbox.put(True)
+        self.put(True)
 
     def resolve(self, outcome: Entry) -> None:
         self.resolved = True
-        self.inbox.put(outcome)
+        self.put(outcome)
 
 
 class _Coroutine:
@@ -182,7 +183,7 @@ class WorkflowRun:
         self._interrupted.update(self._tasks)
         for caller in self._threads.values():
             if not caller.resolved:
-                caller.inbox.put(False)
+                caller.put(False)
         # From the top down, so that neither `wait` nor `gather(return_exceptions=True)` takes it for a result.
         activity = Activity([self._root] if self._root else [], self._futures)
         if self._root:
@@ -213,9 +214,9 @@ class WorkflowRun:
             self._threads[caller.thread] = caller
             self._workflow.open(caller)
         elif may_be_busy:
-            _io.spawn(self._workflow.wake()).add_done_callback(lambda _: caller.inbox.put(False))
+            _io.spawn(self._workflow.wake()).add_done_callback(lambda _: caller.put(False))
         else:
-            caller.inbox.put(False)
+            caller.put(False)
 
     async def _end(self, rules: Future[BaseException | None], succeeded: bool, may_be_busy: bool) -> BaseException | None:
         self._workflow.end(succeeded)
