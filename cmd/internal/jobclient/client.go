@@ -21,6 +21,7 @@ type Client struct {
 	Prefix string
 
 	maxData uint32 // see Previews
+	text    string // see Containing
 }
 
 // Call sends a request as JSON, or an empty one for nil. It fills in reply even if the server reports an error.
@@ -75,6 +76,9 @@ func (c Client) RequestBatch(ctx context.Context, verb jsapi.Verb, queue string,
 // ListJobs returns one page of the jobs that a request selects. With an older leader, it filters for
 // JobViewRetrying itself, and the jobs have no Data.
 func (c Client) ListJobs(ctx context.Context, queue string, request jsapi.JobListRequest) (jsapi.JobListResponse, error) {
+	if c.text != "" {
+		return c.listContaining(ctx, queue, request)
+	}
 	page, err := callStream[jsapi.JobListResponse](ctx, c, jsapi.VerbJobList, queue, request)
 	optional := request.View == jsapi.JobViewRetrying || request.View == "" && request.Data
 	if optional && jsapi.IsCode(err, jsapi.CodeInvalidJSON) {

@@ -12,14 +12,14 @@ import (
 const (
 	// GroupIDLength is the number of hex digits in the ID of an ErrorGroup.
 	GroupIDLength = 12
-	// maxComparedBytes is how much of an error decides its group, not counting its values. The rest is usually a stack.
+	// maxComparedBytes is how much of an error decides its group, not counting its values.
 	maxComparedBytes = 1 << 10
 	// minHexLength is the length from which a word of the letters a to f is an ID.
 	minHexLength = 8
 )
 
 // ErrorGroup describes failures that have the same reason, and errors that differ only in their values. A value is a word
-// with a digit, an email address, a URL or a hexadecimal ID.
+// with a digit, an email address, a URL or a hexadecimal ID, but not an HTTP status. Stacks are left out.
 type ErrorGroup struct {
 	// ID depends on nothing but the reason and the error, so it selects the same failures in any search.
 	ID     string `json:"id"`
@@ -85,13 +85,14 @@ func groupID(reason string, parts []string) string {
 
 // splitError returns the start of an error as fixed text at the even indexes, and the values between them at the odd ones.
 func splitError(text string) (parts []string) {
+	text = ErrorSummary(text)
 	compared, start, at := 0, 0, 0
 	for at < len(text) && compared < maxComparedBytes {
 		word := text[at:]
 		if end := strings.IndexFunc(word, separatesWords); end >= 0 {
 			word = word[:end]
 		}
-		if value := strings.TrimRight(word, ".:!?"); isValue(value) {
+		if value := strings.TrimRight(word, ".:!?"); isValue(value) && !isHTTPStatus(text, at, at+len(value)) {
 			parts = append(parts, text[start:at], value)
 			at += len(value)
 			start = at

@@ -28,6 +28,9 @@ type Scan struct {
 	NewestFirst bool
 	// MaxReadAhead, if set, lowers the number of messages that are read together and held in memory.
 	MaxReadAhead uint64
+	// Passed, if set, is called now and then with the oldest message that a search for a text has covered. It returns
+	// false to end the scan.
+	Passed func(*jsapi.StoredMsg) bool
 }
 
 // RecordReader is a Transport with a faster way to read a history stream that allows direct gets.
@@ -67,6 +70,9 @@ func (s *scanner) visitRange(ctx context.Context, from, end uint64) (more bool, 
 	first, err := s.client.GetNextMessage(ctx, s.Stream.Config.Name, s.Filter, from)
 	if err != nil || first == nil || first.Sequence >= end {
 		return err == nil, err
+	}
+	if s.client.text != "" {
+		return s.visitMatches(ctx, first, end)
 	}
 	if !s.NewestFirst && !s.visit(first) {
 		return false, nil

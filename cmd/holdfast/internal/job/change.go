@@ -3,6 +3,7 @@ package job
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -21,11 +22,21 @@ type change struct {
 }
 
 // Validate is called by the parser.
-func (c *cancelCmd) Validate() error { return checkTarget(c.Queue, len(c.Jobs), c.Batch, &c.Lookup) }
+func (c *cancelCmd) Validate() error {
+	if err := c.Bulk.check(&c.Lookup, len(c.Jobs) > 0 || c.Batch != "" || c.Children); err != nil || c.Bulk.All {
+		return err
+	}
+	return checkTarget(c.Queue, len(c.Jobs), c.Batch, &c.Lookup)
+}
 
 // Run cancels jobs or a batch.
 func (c *cancelCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
+	if c.Bulk.All {
+		return q.run(p, &c.Client, func(ctx context.Context) error {
+			return c.Bulk.changeAll(ctx, q, "cancel", c.Lookup.Tenant)
+		})
+	}
 	if c.Batch != "" {
 		return q.run(p, &c.Client, func(ctx context.Context) error {
 			req := jsapi.JobCancelRequest{JobRef: batchRequest(c.Batch, &c.Lookup).JobRef, Children: c.Children}
@@ -66,9 +77,27 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 	return q.run(p, &c.Client, func(ctx context.Context) error { return q.changeEach(ctx, c.Jobs, &c.Lookup, cancel) })
 }
 
+// Validate is called by the parser.
+func (c *runCmd) Validate() error {
+	switch err := c.Bulk.check(&c.Lookup, len(c.Jobs) > 0 || c.Delay != nil || !c.At.IsZero()); {
+	case err != nil:
+		return err
+	case c.Bulk.All && c.Bulk.State == nil:
+		return errors.New("--all needs a --state, such as retrying; with delayed, it also ends sleeps and planned delays")
+	case !c.Bulk.All && c.Queue != "" && len(c.Jobs) == 0:
+		return errors.New(`expected "<job> ...", which are sequences or IDs, or --all`)
+	}
+	return nil
+}
+
 // Run moves the time at which jobs are due.
 func (c *runCmd) Run(p *natsclient.Process) error {
 	q := &queue{name: c.Queue, scanLimit: c.Lookup.scanLimit()}
+	if c.Bulk.All {
+		return q.run(p, &c.Client, func(ctx context.Context) error {
+			return c.Bulk.changeAll(ctx, q, "run", c.Lookup.Tenant)
+		})
+	}
 	req := jsapi.JobRunRequest{At: c.At}
 	if c.Delay != nil {
 		req.Delay = c.Delay.String()

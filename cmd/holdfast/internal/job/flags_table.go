@@ -10,10 +10,10 @@ import (
 type Command struct {
 	Add    addCmd    `cmd:"" help:"Enqueue a job, or one for each line of standard input."`
 	Info   infoCmd   `cmd:"" help:"Show a job: its state, why it waits, its worker, errors, progress and result, and a workflow's timeline. Or show a batch."`
-	Ls     lsCmd     `cmd:"" aliases:"list" help:"List or count jobs by state, batch, tenant, key, ID, subject, error or time."`
+	Ls     lsCmd     `cmd:"" aliases:"list" help:"List or count jobs by state, batch, tenant, key, ID, subject, arguments, error or time."`
 	Wait   waitCmd   `cmd:"" help:"Wait until a job or a batch ends. Exits with 0 if it is done, 5 if dead, 6 if cancelled, 7 after --timeout, 8 if the outcome is unknown."`
-	Cancel cancelCmd `cmd:"" help:"Cancel jobs, schedules or a batch, without asking. The worker of a running job is told to stop."`
-	Run    runCmd    `cmd:"" aliases:"retry" help:"Run waiting jobs now, or at another time. Keys and limits still apply."`
+	Cancel cancelCmd `cmd:"" help:"Cancel jobs, schedules or a batch without asking, or with --all every job that matches. The worker of a running job is told to stop."`
+	Run    runCmd    `cmd:"" aliases:"retry" help:"Run waiting jobs now or at another time, or with --all every job that matches. Keys and limits still apply."`
 	Rerun  rerunCmd  `cmd:"" help:"Run jobs that have ended again, as new jobs."`
 	Finish finishCmd `cmd:"" help:"End jobs that are not running as done, for example to give an approval."`
 	Signal signalCmd `cmd:"" help:"Send a named value to a job, which continues if it waits for that signal. The first value stays."`
@@ -31,6 +31,17 @@ type lookupFlags struct {
 	BySeq  bool             `name:"by-seq" xor:"by" help:"Take a number as a sequence, even if another job has it as its ID."`
 	Tenant natsclient.Value `once:"" placeholder:"NAME" help:"The tenant of the batch, or of the job if several use its ID."`
 	Scan   int              `type:"limit" placeholder:"N" help:"If no index has the job, search at most this many dead letters and this many records, or unlimited (default: 250000; for an ID, info searches only briefly)."`
+}
+
+// bulkFlags select the jobs of run --all and cancel --all, together with --tenant.
+type bulkFlags struct {
+	All    bool             `help:"Count the stored jobs that match these flags and --tenant, ask, and then change them all. Schedules are left out."`
+	State  *string          `once:"" enum:"retrying,delayed,waiting,blocked,ready,running" placeholder:"STATE" help:"Only this state: retrying, delayed, waiting, blocked, ready or running."`
+	Filter natsclient.Value `once:"" aliases:"subject" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed. Also --subject."`
+	Key    natsclient.Value `once:"" placeholder:"KEY" help:"Only this key."`
+	Search natsclient.Value `once:"" placeholder:"TEXT" help:"Only if the arguments or an error contain this text, in any case."`
+	DryRun bool             `help:"Only count the jobs."`
+	Force  bool             `short:"f" help:"Do not ask for confirmation."`
 }
 
 // names are jobs on the command line. Unlike a []string, the parser does not split them, since an ID may contain anything.
@@ -53,10 +64,11 @@ type infoCmd struct {
 
 type lsCmd struct {
 	Queue   string           `arg:"" help:"Name of the queue."`
-	State   []string         `enum:"blocked,waiting,delayed,retrying,ready,running,schedule,dead,done,cancelled,all" placeholder:"STATE" help:"Only these states: blocked, waiting, delayed, retrying, ready, running, schedule, dead, done, cancelled or all (default: the stored jobs; all with --id, --batch or --after). Retrying jobs are those delayed after a failure. Jobs that have ended are listed newest first."`
+	State   []string         `enum:"blocked,waiting,delayed,retrying,ready,running,schedule,dead,done,cancelled,all" placeholder:"STATE" help:"Only these states: blocked, waiting, delayed, retrying, ready, running, schedule, dead, done, cancelled or all (default: the stored jobs; all with --id, --search, --batch or --after). Retrying jobs are those delayed after a failure. Jobs that have ended are listed newest first."`
 	Filter  natsclient.Value `once:"" aliases:"subject" placeholder:"SUBJECT" help:"Only these subjects; wildcards are allowed. Also --subject."`
 	Batch   natsclient.Value `xor:"batch" once:"" placeholder:"NAME" help:"Only the members of this batch, by sequence. Give --tenant if it has one."`
 	After   natsclient.Value `xor:"batch" once:"" placeholder:"NAME" help:"Only the jobs that wait, or have waited, for this batch."`
+	Search  natsclient.Value `xor:"batch" once:"" placeholder:"TEXT" help:"Only if the arguments or an error contain this text, in any case. The server compares them, and --scan counts only the matches."`
 	Match   natsclient.Match `embed:""`
 	Next    bool             `xor:"form" help:"List the ready jobs in the order in which they will probably run."`
 	CountBy string           `xor:"form" once:"" placeholder:"FIELD" help:"Count the jobs by state, tenant, key, subject, worker, held_by or error."`
@@ -86,15 +98,17 @@ type cancelCmd struct {
 	Jobs     names                  `arg:"" optional:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
 	Batch    natsclient.Value       `once:"" placeholder:"NAME" help:"Close this batch and cancel all its members."`
 	Children bool                   `help:"Also cancel the jobs that these have published as children or waited for in a step, to any depth."`
+	Bulk     bulkFlags              `embed:"" group:"All jobs that match"`
 	Lookup   lookupFlags            `embed:""`
 	Client   natsclient.ClientFlags `embed:""`
 }
 
 type runCmd struct {
 	Queue  string                 `arg:"" help:"Name of the queue."`
-	Jobs   names                  `arg:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
+	Jobs   names                  `arg:"" optional:"" name:"job" help:"Sequence, Holdfast-Id or Nats-Msg-Id of each job."`
 	Delay  *time.Duration         `type:"wait" xor:"when" placeholder:"DURATION" help:"Run them after this long (default: now)."`
 	At     time.Time              `xor:"when" placeholder:"TIME" help:"Run them at this time, such as 2027-01-02T08:00:00Z or '2027-01-02 08:00 +01:00'."`
+	Bulk   bulkFlags              `embed:"" group:"All jobs that match"`
 	Lookup lookupFlags            `embed:""`
 	Client natsclient.ClientFlags `embed:""`
 }

@@ -337,6 +337,7 @@ func summarizeOutcome(job *jsapi.JobInfo) (label, value string) {
 	case jobclient.IsSuspended(job) && !job.Retrying(): // it has got past its last error
 		return "", ""
 	}
-	withoutStack, _, _ := strings.Cut(errorText(natsclient.LastError(job)), "\n")
-	return "", withoutStack
+	last := natsclient.LastError(job)
+	last.Text = jobclient.ErrorSummary(last.Text)
+	return "", errorText(last)
 }

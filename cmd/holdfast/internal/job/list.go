@@ -46,13 +46,17 @@ func (c *lsCmd) Run(p *natsclient.Process) error {
 	switch {
 	case c.Next:
 		c.State = []string{string(jsapi.JobReady)}
-	case len(c.State) == 0 && c.Match.ID != "":
+	case len(c.State) == 0 && c.Match.ID+c.Search != "":
 		c.State = []string{allStates}
 	}
 	q := &queue{name: c.Queue, scanLimit: c.Scan}
 	return q.run(p, &c.Client, func(ctx context.Context) error {
 		if slices.Contains(c.State, retrying) && q.info.Config.History() == "" {
 			natsclient.Line(q.Stderr, "The errors of these jobs are not kept. %s", q.noHistory())
+		}
+		if c.Search != "" {
+			q.waitForLeaders()
+			q.Jobs = q.Jobs.Containing(string(c.Search))
 		}
 		if c.CountBy != "" {
 			return c.count(ctx, q)
@@ -82,7 +86,7 @@ func (c *lsCmd) list(ctx context.Context, q *queue) (*listing, error) {
 
 // selectsOnlyByTenant reports whether there is no condition besides --state and --tenant.
 func (c *lsCmd) selectsOnlyByTenant() bool {
-	return c.Filter+c.Batch+c.After == "" && c.From == 0 && c.Match == natsclient.Match{Tenant: c.Match.Tenant}
+	return c.Filter+c.Batch+c.After+c.Search == "" && c.From == 0 && c.Match == natsclient.Match{Tenant: c.Match.Tenant}
 }
 
 func (c *lsCmd) scan(ctx context.Context, q *queue) (*listing, error) {

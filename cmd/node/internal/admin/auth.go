@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/console"
 )
 
 // authorize requires a token if there is one, and a loopback Host header otherwise. Requests with the read-only token go
@@ -33,10 +34,15 @@ func (s *Server) authorize(next, readOnly http.Handler) http.Handler {
 			reply(w, http.StatusForbidden, Problem{
 				Error: "without " + config.TokenFlag + ", the Host header must be localhost or a loopback address",
 			})
-		case want == nil, bearsToken(header, &want.admin), isOpenMonitoring(s.cfg, r):
+		case want == nil, isOpenMonitoring(s.cfg, r):
 			next.ServeHTTP(w, r)
+		case bearsToken(header, &want.admin):
+			next.ServeHTTP(w, s.withProxyUser(r))
 		case bearsToken(header, &want.readOnly):
-			readOnly.ServeHTTP(w, r)
+			if s.cfg.AdminHidePayloads {
+				r = r.WithContext(console.WithHiddenPayloads(r.Context()))
+			}
+			readOnly.ServeHTTP(w, s.withProxyUser(r))
 		case isNATSMonitoring(r):
 			w.Header().Set("WWW-Authenticate", "Bearer")
 			http.Error(w, "send the admin token, or start the node with --monitoring-auth none", http.StatusUnauthorized)

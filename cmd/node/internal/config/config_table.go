@@ -96,6 +96,12 @@ type Config struct {
 	AdminTokenFile string `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"File with the bearer token for admin requests. Required unless --admin-listen is loopback." group:"Admin"`
 	// AdminReadOnlyTokenFile holds a second token, whose requests change nothing. It needs AdminTokenFile.
 	AdminReadOnlyTokenFile string `name:"admin-read-only-token-file" env:"HOLDFAST_ADMIN_READ_ONLY_TOKEN_FILE" placeholder:"FILE" help:"File with a second bearer token, which can read status, metrics and jobs, but change nothing. Needs --admin-token-file." group:"Admin"`
+	// AdminHidePayloads keeps the contents of messages and jobs from the read-only token.
+	AdminHidePayloads bool `name:"admin-hide-payloads" env:"HOLDFAST_ADMIN_HIDE_PAYLOADS" help:"Hide payloads, headers, results, errors and saved state from the read-only token, which then cannot search them either." group:"Admin"`
+	// AdminProxy has the addresses and CIDR ranges whose requests may name their user.
+	AdminProxy []string `name:"admin-proxy" env:"HOLDFAST_ADMIN_PROXY" sep:"," placeholder:"IP[/BITS]" help:"Addresses of a sign-on proxy that sends a token and names its user, for the log of actions. Needs --admin-token-file." group:"Admin"`
+	// AdminUserHeader has that user; empty means X-Forwarded-User.
+	AdminUserHeader string `name:"admin-user-header" env:"HOLDFAST_ADMIN_USER_HEADER" placeholder:"NAME" help:"Header in which --admin-proxy names the user (default: X-Forwarded-User)." group:"Admin"`
 	// AdminTLSCert and AdminTLSKey, given together, make AdminListen serve HTTPS only.
 	AdminTLSCert string `name:"admin-tls-cert" env:"HOLDFAST_ADMIN_TLS_CERT" placeholder:"FILE" help:"PEM certificate chain with which the admin listener serves HTTPS." group:"Admin"`
 	AdminTLSKey  string `name:"admin-tls-key" env:"HOLDFAST_ADMIN_TLS_KEY" placeholder:"FILE" help:"PEM private key for --admin-tls-cert." group:"Admin"`

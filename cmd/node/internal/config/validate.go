@@ -38,6 +38,7 @@ func (c *Config) validate() []error {
 	c.checkDisk(v)
 	c.checkMemory(v)
 	c.checkMonitoring(v)
+	c.checkConsoleAccess(v)
 	c.checkRecoveryWait(v)
 	if _, err := jsapi.ParseAckLevel(c.MinAck); err != nil {
 		v.add("--min-ack", fmt.Sprintf("%q is not an ack level", c.MinAck), "give none, leader or quorum")

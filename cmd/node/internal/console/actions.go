@@ -91,11 +91,9 @@ func (a *api) act(r *http.Request) (any, error) {
 			done.Skipped, done.Why, err = done.Skipped+1, cmp.Or(done.Why, err.Error()), nil
 		}
 	}
-	a.log.Info("console action", zap.String("action", name), zap.String("account", act.Account),
-		zap.String("stream", act.Stream), zap.String("consumer", act.Consumer), zap.Uint64("seq", act.Seq),
+	a.logAction(r, name, act.target, err, zap.String("consumer", act.Consumer), zap.Uint64("seq", act.Seq),
 		zap.Stringers("seqs", act.Seqs), zap.String("batch", act.Batch), zap.String("tenant", act.Tenant),
-		zap.String("name", act.Forget+act.Signal+act.Topic), zap.Bool("restart", act.Restart), zap.Bool("force", act.Force),
-		zap.String("client", r.RemoteAddr), zap.Error(err))
+		zap.String("name", act.Forget+act.Signal+act.Topic), zap.Bool("restart", act.Restart), zap.Bool("force", act.Force))
 	switch {
 	case err == nil:
 		return done, nil

@@ -89,11 +89,7 @@ type jobBuilder func(ctx context.Context, queue *jsapi.StreamConfig) (*ingress.M
 
 // enqueue publishes a job, and logs that as an action.
 func (a *api) enqueue(r *http.Request, action string, t target, build jobBuilder) (result added, err error) {
-	defer func() {
-		a.log.Info("console action", zap.String("action", action), zap.String("account", t.Account),
-			zap.String("stream", t.Stream), zap.Uint64("seq", result.Seq), zap.String("client", r.RemoteAddr),
-			zap.Error(err))
-	}()
+	defer func() { a.logAction(r, action, t, err, zap.Uint64("seq", result.Seq)) }()
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	report, err := a.reportOf(ctx, t)

@@ -65,6 +65,9 @@ func (a *api) endpoints() map[string]endpoint {
 		"GET letters":   a.unlocked(a.reading(a.letters)),
 		"GET reasons":   a.unlocked(a.reading(a.reasons)),
 		"GET payload":   a.unlocked(a.reading(a.payload)),
+		"GET matches":   a.unlocked(a.reading(a.matches)),
+		"POST matches":  a.unlocked(a.changeMatches),
+		"POST schedule": a.unlocked(a.changeSchedule),
 		"POST add":      a.unlocked(a.add),
 		"POST rerun":    a.unlocked(a.rerun),
 		"POST {action}": a.unlocked(a.act),
@@ -82,7 +85,7 @@ func NewAPI(backend Backend, log *zap.Logger) API {
 				respond(w, nil, errReadOnly())
 				return
 			}
-			body, err := e(r)
+			body, err := callHidingPayloads(e, r)
 			respond(w, body, err)
 		})
 	}
@@ -102,6 +105,7 @@ func NewAPI(backend Backend, log *zap.Logger) API {
 func (a *api) session(r *http.Request) (any, error) {
 	session := a.backend.Session()
 	session.ReadOnly = isReadOnly(r.Context())
+	session.HidesPayloads, session.User = hidesPayloads(r.Context()), userOf(r.Context())
 	return session, nil
 }
 

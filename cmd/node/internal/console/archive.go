@@ -26,7 +26,8 @@ type archive struct {
 	client        jobclient.Client
 	queue, stream *ingress.StreamReport
 	// oldest is the time in Unix nanoseconds of the oldest message that may match.
-	oldest int64
+	oldest      int64
+	hidesErrors bool
 }
 
 func (a *api) archive(ctx context.Context, q url.Values, kind jobclient.Companion) (*archive, error) {
@@ -38,7 +39,8 @@ func (a *api) archive(ctx context.Context, q url.Values, kind jobclient.Companio
 	if err != nil {
 		return nil, err
 	}
-	out := &archive{search: s, client: a.client(s.Account), queue: &report.Streams[0]}
+	out := &archive{search: s, client: a.client(s.Account).Containing(s.text), queue: &report.Streams[0]}
+	out.hidesErrors = hidesPayloads(ctx)
 	if kind == jobclient.DeadLetters { // a record can only be decoded whole
 		out.client = out.client.Previews()
 	}
@@ -57,6 +59,15 @@ func (r *archive) scan(ctx context.Context, filter string, visit func(*jsapi.Sto
 	scan := jobclient.Scan{
 		Stream: &jsapi.StreamInfo{Config: *r.stream.Config, State: r.stream.State}, Filter: filter,
 		From: r.letterSeq, To: cmp.Or(r.letterSeq, r.from), NewestFirst: true, MaxReadAhead: maxReadAhead,
+	}
+	scan.Passed = func(m *jsapi.StoredMsg) bool {
+		if m.Time.UnixNano() < r.oldest {
+			return false
+		}
+		if r.expired() {
+			next = m.Sequence - 1
+		}
+		return next == 0
 	}
 	visited := false
 	err = r.client.ScanStream(ctx, scan, func(m *jsapi.StoredMsg) bool {
@@ -110,21 +121,24 @@ func (a *api) records(ctx context.Context, q url.Values) (any, error) {
 		if json.Unmarshal(m.Data, &info) != nil || !r.matches(&info) {
 			return nil
 		}
-		info.Result = info.Result[:min(len(info.Result), textBytes)] // the job's page has all of it
-		return new(newJobPreview(&info))
+		return newListedJob(&info)
 	})
 	page.addIndexed(indexed, func(j *jsapi.JobInfo) *preview {
 		if j.Ended.IsZero() {
 			return nil
 		}
-		return new(newJobPreview(j))
+		return newListedJob(j)
 	})
 	return page, err
 }
 
 // deadJob returns the job in a dead letter, or nil if it does not match.
 func (r *archive) deadJob(m *jsapi.StoredMsg) *jsapi.JobInfo {
-	if info := jobclient.DecodeDeadLetter(r.queue.Config, m); r.matches(info) && r.matchesError(&info.Errors[0]) {
+	info := jobclient.DecodeDeadLetter(r.queue.Config, m)
+	if r.hidesErrors { // before grouping, because the ID of a group would confirm a guess of its error
+		info.Errors[0].Text = ""
+	}
+	if r.matches(info) && r.matchesError(&info.Errors[0]) {
 		return info
 	}
 	return nil

@@ -32,6 +32,9 @@ type Session struct {
 	Locked string `json:"locked,omitempty"`
 	// ReadOnly is set by the API for a request that must change nothing.
 	ReadOnly bool `json:"read_only,omitempty"`
+	// HidesPayloads and User are set by the API from WithHiddenPayloads and WithUser.
+	HidesPayloads bool   `json:"hides_payloads,omitempty"`
+	User          string `json:"user,omitempty"`
 }
 
 // Cluster is the state of all nodes and groups.

@@ -14,18 +14,21 @@
 //	GET  messages            a page of previews: account, stream, from, filter
 //	GET  job                 one job with its info, or null: account, stream, seq
 //	GET  jobs                a page of a queue's jobs: account, stream, from, state, job, key, tenant, filter, batch,
-//	                         after; the state may be "retrying"
+//	                         after, text; the state may be "retrying"
+//	GET  matches             the sequences of all those jobs, in parts: the same, and to
 //	GET  records             a page of its history, newest first: the same, and within
 //	GET  letters             a page of its dead letters, newest first: the same, and letter, group, error
 //	GET  reasons             the same dead letters, grouped by jobclient.ErrorGroups
 //	GET  workflow            a batch and the batches and jobs connected to it: account, stream, batch, tenant
 //	GET  payload             one whole payload, as a download: account, stream, seq
+//	POST matches             run or cancel such jobs: action, seqs, state
+//	POST schedule            run, pause or resume a schedule: action, name
 //	POST add, rerun          store a job: see newJob, or the seq of one that has ended
 //	POST redrive, cancel, cancel-job, cancel-batch, run, finish, purge, pause, resume    see action
 //
 // Counts come from the groups' leaders. Messages and actions go through the JetStream API of the stream's account, so
 // they work from any node and obey the stream's settings. They are rejected while Session.Locked is set. A request whose
-// context is from WithReadOnly can read messages, but change nothing.
+// context is from WithReadOnly can read messages, but change nothing. WithHiddenPayloads also hides their contents.
 //
 // The charts of 24 hours show what job queues store. Those of 15 minutes cover every kind of stream, in finer steps: with
 // the parameter history, a response includes the samples that RecordHistory has taken.

@@ -45,7 +45,7 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	if len(info.Result) > 0 {
 		j.Result = new(newContent(info.Result, jsapi.MaxJobResult))
 	}
-	j.Checkpoint, j.Signals = nil, nil
+	j.Checkpoint, j.Signals, j.Journal = nil, nil, nil
 	for _, seq := range info.RedrivenFrom {
 		j.RedrivenFrom = append(j.RedrivenFrom, strconv.FormatUint(seq, 10))
 	}
@@ -57,7 +57,22 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 	if len(info.Data) > 0 { // the list of an older leader has no payloads
 		p.Size = info.Size
 	}
+	if n := len(info.Errors); n > 0 {
+		p.Error = clip(jobclient.ErrorSummary(info.Errors[n-1].Text))
+	}
 	return p
+}
+
+// newListedJob is newJobPreview for a row of a list. The job's page has its whole result and errors.
+func newListedJob(info *jsapi.JobInfo) *preview {
+	p := newJobPreview(info)
+	if p.Job.Result != nil {
+		*p.Job.Result = newContent(info.Result, fieldBytes)
+	}
+	if n := len(info.Errors); n > 0 {
+		p.Job.Errors = []jsapi.JobError{{Time: info.Errors[n-1].Time, Reason: info.Errors[n-1].Reason, Text: p.Error}}
+	}
+	return &p
 }
 
 // info returns nil if the queue and its history do not know the job.
@@ -87,9 +102,9 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 	p := newJobPreview(info)
 	if info.Ended.IsZero() { // only the stored message has the headers
 		if m, err := a.client(t.Account).Previews().GetMessage(ctx, t.Stream, seq); err == nil && m != nil {
-			job := p.Job
+			job, summary := p.Job, p.Error
 			p = newPreview(m)
-			p.Job, p.Dead = job, nil
+			p.Job, p.Error, p.Dead = job, summary, nil
 		}
 	}
 	p.Job.Saved = savedEntries(info)
@@ -103,7 +118,7 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 // lookUp returns the jobs that the server's indexes have for the first page of a search by sequence or ID. If there are
 // any, it shortens the search for other jobs with that ID.
 func (a *api) lookUp(ctx context.Context, s *search) (found []jsapi.JobInfo, err error) {
-	if s.job == "" || s.from != 0 || s.letterSeq != 0 {
+	if s.job == "" || s.from != 0 || s.letterSeq != 0 || s.text != "" {
 		return nil, nil
 	}
 	listed, complete, err := a.client(s.Account).FindJobs(ctx, s.Stream, s.job, s.tenant)
@@ -144,7 +159,7 @@ func (a *api) jobs(ctx context.Context, q url.Values) (any, error) {
 		return nil, err
 	}
 	found, next, err := a.list(ctx, s)
-	if jsapi.IsCode(err, jsapi.CodeBadRequest) && s.job+s.key+s.tenant+s.batch+s.after+string(s.state) == "" {
+	if jsapi.IsCode(err, jsapi.CodeBadRequest) && s.job+s.key+s.tenant+s.batch+s.after+s.text+string(s.state) == "" {
 		return a.messages(ctx, q) // during an upgrade, the cluster has no JOB requests yet
 	}
 	if err != nil {
@@ -152,13 +167,13 @@ func (a *api) jobs(ctx context.Context, q url.Values) (any, error) {
 	}
 	page := messagePage{Messages: []preview{}, Next: next, Partial: next != 0 && len(found) < pageMessages}
 	for i := range found {
-		page.Messages = append(page.Messages, newJobPreview(&found[i]))
+		page.Messages = append(page.Messages, *newListedJob(&found[i]))
 	}
 	page.addIndexed(indexed, func(j *jsapi.JobInfo) *preview {
 		if !j.Ended.IsZero() {
 			return nil
 		}
-		return new(newJobPreview(j))
+		return newListedJob(j)
 	})
 	return page, nil
 }
@@ -175,18 +190,10 @@ func (page *messagePage) addIndexed(indexed []jsapi.JobInfo, describe func(*jsap
 }
 
 func (a *api) list(ctx context.Context, s *search) (found []jsapi.JobInfo, next uint64, err error) {
-	request := jsapi.JobListRequest{
-		State: s.state, ID: s.job, Key: s.key, Tenant: s.tenant, From: s.from, Limit: pageMessages + 1,
-		Batch: s.batch, After: s.after, Data: true,
-	}
-	if s.state == jsapi.JobState(jsapi.JobViewRetrying) {
-		request.State, request.View = "", jsapi.JobViewRetrying
-	}
-	if s.filter != ">" {
-		request.Filter = s.filter
-	}
+	request := s.conditions()
+	request.Limit, request.Data = pageMessages+1, true
 	for {
-		reply, err := a.client(s.Account).ListJobs(ctx, s.Stream, request)
+		reply, err := a.client(s.Account).Containing(s.text).ListJobs(ctx, s.Stream, request)
 		if err != nil {
 			return nil, 0, err
 		}

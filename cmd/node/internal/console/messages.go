@@ -51,6 +51,8 @@ type preview struct {
 	Schedule    bool   `json:"schedule"`
 	Dead        *death `json:"dead,omitempty"`
 	Job         *job   `json:"job,omitempty"`
+	// Error is the last error of Dead or Job, without its stack.
+	Error string `json:"error,omitempty"`
 }
 
 // content is the start of a payload or a result.
@@ -139,6 +141,8 @@ func newPreview(m *jsapi.StoredMsg) preview {
 	}
 	p.Size = jobclient.PayloadSize(m)
 	if reason := header(jsapi.HdrDeadReason); reason != "" {
+		detail, _ := jsapi.HeaderGet(m.Header, jsapi.HdrDeadDetail)
+		p.Error = clip(jobclient.ErrorSummary(string(detail)))
 		p.Dead = &death{
 			Reason: reason, Detail: header(jsapi.HdrDeadDetail), Job: header(jsapi.HdrDeadSequence),
 			Consumer: header(jsapi.HdrDeadConsumer), Deliveries: header(jsapi.HdrDeadDeliveries),

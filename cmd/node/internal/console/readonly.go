@@ -31,6 +31,7 @@ type readOnlyGuard struct{ Backend }
 func (g readOnlyGuard) Request(ctx context.Context, account, subject string, body []byte) ([]byte, error) {
 	reads := []jsapi.Verb{
 		jsapi.VerbStreamMsgGet, jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobStats, jsapi.VerbJobWorkers,
+		jsapi.VerbJobSearch,
 	}
 	requested := func(verb jsapi.Verb) bool { return strings.HasPrefix(subject, verb.String()+".") }
 	if isReadOnly(ctx) && !slices.ContainsFunc(reads, requested) {

@@ -30,6 +30,8 @@ type search struct {
 	batch, after string
 	// group is the ID of a group of dead letters. errorText, in lower case, is a part of their error.
 	group, errorText string
+	// text is a part of the payload or of an error. The server compares it.
+	text string
 	// within is the greatest age of a record or dead letter.
 	within   time.Duration
 	deadline time.Time
@@ -43,7 +45,7 @@ func searchOf(q url.Values) (*search, error) {
 	filter, filterErr := filterOf(q)
 	return &search{
 		target: t, from: from, state: jsapi.JobState(q.Get("state")), job: q.Get("job"), key: q.Get("key"),
-		tenant: q.Get("tenant"), filter: filter, group: q.Get("group"),
+		tenant: q.Get("tenant"), filter: filter, group: q.Get("group"), text: q.Get("text"),
 		errorText: strings.ToLower(q.Get("error")), within: time.Duration(min(within, math.MaxUint32)) * time.Second,
 		batch: q.Get("batch"), after: q.Get("after"), letterSeq: letter, deadline: time.Now().Add(searchTime),
 	}, cmp.Or(targetErr, fromErr, letterErr, withinErr, filterErr)
@@ -55,6 +57,23 @@ func filterOf(q url.Values) (string, error) {
 		return "", fail(http.StatusBadRequest, "%.64q is not a subject filter; give one such as emails.*", filter)
 	}
 	return filter, nil
+}
+
+// conditions returns the request for the stored jobs, without the text.
+func (s *search) conditions() jsapi.JobListRequest {
+	request := jsapi.JobListRequest{ID: s.job, Key: s.key, Tenant: s.tenant, From: s.from, Batch: s.batch, After: s.after}
+	if request.State, request.View = stateOrView(s.state); s.filter != ">" {
+		request.Filter = s.filter
+	}
+	return request
+}
+
+// stateOrView translates the state "retrying", which the server has as a view.
+func stateOrView(state jsapi.JobState) (jsapi.JobState, jsapi.JobView) {
+	if state == jsapi.JobState(jsapi.JobViewRetrying) {
+		return "", jsapi.JobViewRetrying
+	}
+	return state, ""
 }
 
 func (s *search) expired() bool { return time.Now().After(s.deadline) }

@@ -14,11 +14,33 @@ export const token = {
   clear: () => sessionStorage.removeItem(tokenKey),
 };
 
-/** Whether the token is the read-only one. The node enforces that; the page only explains it. */
-export const access = { readOnly: false };
+/** What the token may not do. The node enforces that; the page only explains it. */
+export const access = { readOnly: false, hidesPayloads: false };
 
 /** The node wants a token, or another one. The window also gets an "unauthorized" event. */
 export class Unauthorized extends Error {}
+
+/** The queue has no leader at the moment. */
+class Unavailable extends Error {}
+
+/**
+ * Repeats a request through a leader change, for up to a minute.
+ * @template T
+ * @param {() => Promise<T>} request
+ * @param {() => boolean} wanted whether the user still waits for it
+ * @returns {Promise<T>}
+ */
+export async function retrying(request, wanted) {
+  for (const deadline = Date.now() + 60_000; ;) {
+    try {
+      return await request();
+    } catch (error) {
+      if (!(error instanceof Unavailable) || Date.now() > deadline) throw error;
+      await new Promise((resolve) => setTimeout(resolve, 500));
+      if (!wanted()) throw error;
+    }
+  }
+}
 
 /**
  * @param {string} path
@@ -40,7 +62,8 @@ async function send(path, action) {
     throw new Unauthorized("the node rejected the admin token");
   }
   const problem = await response.json().catch(() => ({}));
-  throw new Error(problem.error ?? `the node replied with status ${response.status}`);
+  const Failure = response.status === 503 || response.status === 504 ? Unavailable : Error;
+  throw new Failure(problem.error ?? `the node replied with status ${response.status}`);
 }
 
 /**

@@ -10,7 +10,7 @@ import { jobView } from "./job.js";
 import { poll } from "./poll.js";
 import { queueView } from "./queue.js";
 import { queuesView } from "./queues.js";
-import { badge, button, notice } from "./widgets.js";
+import { badge, button, name, notice } from "./widgets.js";
 
 /** @import { Session } from "./types.js" */
 
@@ -67,7 +67,10 @@ function route(session, nav) {
   const [path] = location.hash.split("?");
   const view = views.get(path) ?? queuesView;
   main.replaceChildren(...view({ session, params: new URLSearchParams(location.hash.slice(path.length)), signal: visit.signal }));
-  if (access.readOnly) main.prepend(notice("plain", "This token is read-only. To change anything, sign in with the admin token."));
+  if (access.readOnly) {
+    main.prepend(notice("plain", "This token is read-only.", access.hidesPayloads && " Payloads, results, errors and saved state are hidden.",
+      !session.user && " To change anything, sign in with the admin token."));
+  }
   patch(nav,
     h("a", { href: "#/", "aria-current": view !== clusterView && "page" }, "Queues"),
     h("a", { href: "#/cluster", "aria-current": view === clusterView && "page" }, "Cluster"));
@@ -81,6 +84,7 @@ function route(session, nav) {
 function enter(session) {
   leave();
   access.readOnly = Boolean(session.read_only);
+  access.hidesPayloads = Boolean(session.hides_payloads);
   signedIn = new AbortController();
   const { signal } = signedIn;
   const nav = h("nav", { "aria-label": "Main" });
@@ -89,7 +93,8 @@ function enter(session) {
     token.clear();
     askForToken();
   }, { class: "link" });
-  header.append(nav, h("span", { class: "node muted", title: `Holdfast ${session.version}` }, session.node), health);
+  header.append(nav, h("span", { class: "node muted", title: `Holdfast ${session.version}` },
+    session.user && name(session.user), session.user && " on ", session.node), health);
   if (token.get() !== null) header.append(signOut);
   poll(signal, () => get("cluster").then(verdict), ({ label, tone }) => patch(health, badge(label, tone)),
     () => patch(health, badge("Disconnected", "bad")));

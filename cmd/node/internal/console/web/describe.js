@@ -72,6 +72,10 @@ export function situation(queue, job) {
   }
   if (job.held_by === "key" && job.holder) return ["Waits for ", jobLink(queue, job.holder), ", which holds its key"];
   if (job.held_by === "failed_job" && job.holder) return ["Waits for the last lease of ", jobLink(queue, job.holder), " to end"];
+  if (job.paused) return ["Paused"];
+  // The time has passed since the job was read.
+  const timed = job.held_by === "time" || job.held_by === "signal" || job.awaited || job.sleeping || job.state === "schedule";
+  if (timed && job.due && Date.parse(job.due) < Date.now()) return ["Became due ", moment(job.due)];
   if (job.awaited) return ["Waits for ", name(job.awaited), job.due && ", and is due ", job.due && moment(job.due)];
   if (job.waiting_for) return [`Waits for the batch${job.waiting_for.length > 1 ? "es" : ""} `, batchLinks(queue, job, job.waiting_for)];
   if (job.held_by === "signal") {

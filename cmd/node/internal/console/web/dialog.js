@@ -18,13 +18,16 @@ export function toast(text) {
   setTimeout(() => element.remove(), toastTime);
 }
 
+/** @typedef {(report: (text: string, share?: number) => void, closed: AbortSignal) => Promise<string>} Work */
+
 /**
  * @typedef {object} Question
  * @property {string} title
  * @property {Child[]} body
  * @property {string} verb the text of the confirming button
  * @property {boolean} [destructive]
- * @property {(report: (text: string) => void) => Promise<string>} run performs the action and describes the result
+ * @property {Work} [prepare] must succeed before the user can confirm, and returns the new text of that button
+ * @property {Work} run performs the action and describes the result
  */
 
 /**
@@ -32,18 +35,29 @@ export function toast(text) {
  * @param {Question} question
  * @returns {Promise<unknown>}
  */
-export function confirm({ title, body, verb, destructive, run }) {
+export function confirm({ title, body, verb, destructive, prepare, run }) {
   const problem = h("div");
   const submit = h("button", { class: destructive ? "primary danger" : "primary" }, verb);
+  const closed = new AbortController();
+  /** @type {Parameters<Work>[0]} */
+  const report = (text, share) => patch(problem, h("p", { class: "muted inline" },
+    share !== undefined && h("progress", { value: String(share), "aria-label": "Progress" }), text));
+  if (prepare) {
+    submit.ariaDisabled = "true";
+    prepare(report, closed.signal).then((text) => {
+      patch(problem);
+      patch(submit, text);
+      submit.ariaDisabled = null;
+    }, (error) => patch(problem, notice("bad", sentence(error))));
+  }
   /** @param {Event} event */
   async function onsubmit(event) {
     event.preventDefault();
     if (submit.ariaDisabled) return;
     submit.ariaDisabled = "true";
-    const report = (/** @type {string} */ text) => patch(problem, h("p", { class: "muted" }, text));
     report("Waiting for the result…");
     try {
-      toast(await run(report));
+      toast(await run(report, closed.signal));
       dialog.close();
     } catch (error) {
       if (dialog.open) patch(problem, notice("bad", sentence(error)));
@@ -53,7 +67,7 @@ export function confirm({ title, body, verb, destructive, run }) {
     submit.ariaDisabled = null;
   }
   /** @type {HTMLDialogElement} */
-  const dialog = h("dialog", { "aria-labelledby": "question" },
+  const dialog = h("dialog", { "aria-labelledby": "question", onclose: () => closed.abort() },
     h("form", { onsubmit },
       h("h2", { id: "question" }, title), ...body, problem,
       h("div", { class: "buttons" }, button("Close", () => dialog.close()), submit)));

@@ -2,12 +2,13 @@
 
 import { cancel, finish, mayFinish, mayRun, redrive, runNow } from "./actions.js";
 import { runAgain } from "./add.js";
-import { get } from "./api.js";
+import { access, get } from "./api.js";
 import { attempts, batchLinks, contents, dump, extent, failure, jobLink, related, situation, tones } from "./describe.js";
 import { h, patch } from "./dom.js";
 import { capital, plural, sentence } from "./format.js";
 import { forget, journalPager, journalSteps, pendingSteps } from "./journal.js";
 import { poll } from "./poll.js";
+import { scheduleButtons, skippedFirings } from "./schedules.js";
 import { actionButton, address, empty, moment, name, notice, setParams } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
@@ -130,10 +131,10 @@ function stepList(steps) {
 function details(queue, subject, job) {
   const schedule = job.state === "schedule";
   const rows = Object.entries({
-    Subject: subject, ID: job.id, "Message ID": job.msg_id, Tenant: related(queue, "tenant", job), Key: related(queue, "key", job),
+    Name: job.name, Subject: !job.name && subject, ID: job.id, "Message ID": job.msg_id, Tenant: related(queue, "tenant", job), Key: related(queue, "key", job),
     Batches: batchLinks(queue, job, job.batches), "Runs after": batchLinks(queue, job, job.after),
     "On failure": job.after && (job.on_failure ?? "die"), "Latest wait": batchLinks(queue, job, job.steps),
-    Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target,
+    Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target, "Skipped firings": schedule && skippedFirings(job),
     Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && attempts(job), Consumer: job.consumer,
     Backoff: job.backoff, Trace: job.traceparent, Parent: job.parent && jobLink(queue, job.parent),
     "Failure task": job.failure_seq && jobLink(queue, job.failure_seq), "Failure of": job.failure_of && jobLink(queue, job.failure_of),
@@ -209,10 +210,11 @@ export function jobView({ params, signal }) {
     const noun = job.state === "schedule" ? "schedule" : "job";
     patch(content,
       h("div", { class: `card verdict line ${tones[job.state]}` },
-        h("div", {}, h("h2", {}, capital(job.state)), last && h("p", { class: "clamp" }, failure(last.reason, last.text)),
+        h("div", {}, h("h2", {}, capital(job.state)), last && h("p", { class: "clamp" }, failure(last.reason, (m ?? message).error)),
           h("p", {}, ...situation(target, job), job.dead_seq && !letter && ". Its dead letter has been redriven or removed"),
           job.ended && !letter && job.payload_cut && h("p", {}, "It cannot run again, because its record has only the start of the payload.")),
         h("div", { class: "buttons" },
+          ...scheduleButtons(target, job, (done) => done.then(refresh)),
           mayRun(job) && action("Run now", () => runNow(target, [seq])),
           queue.records && mayFinish(job) && action("Finish", () => finish(target, [seq])),
           job.timeline && mayFinish(job) && action("Forget a step", () => forget(target, seq)),
@@ -227,7 +229,7 @@ export function jobView({ params, signal }) {
           stepCard("Waits and messages", [...pendingSteps(target, job, refresh), ...(job.timeline ? savedSteps(job, "signal") : [])]),
           h("section", { class: "card", "aria-label": "Details" }, h("h2", {}, "Details"), details(target, message.subject, job)),
           job.timeline && stepCard("Latest errors", errorSteps(job)))),
-      (message.size > 0 || message.headers.length > 0) &&
+      !access.hidesPayloads && (message.size > 0 || message.headers.length > 0) &&
         h("section", { class: "card" }, h("h2", {}, message.headers.length > 0 ? "Headers and payload" : "Payload"),
           h("div", { class: "padded" }, ...contents({ ...target, stream: (letter && queue.letters?.stream) ?? target.stream }, message))));
   }

@@ -1,7 +1,7 @@
 // The dead letters of a queue: their groups by reason, above the list.
 
 import { purge, redrive, remove } from "./actions.js";
-import { access, get } from "./api.js";
+import { access, get, retrying } from "./api.js";
 import { failure } from "./describe.js";
 import { h, patch } from "./dom.js";
 import { integer, plural, sentence } from "./format.js";
@@ -115,7 +115,8 @@ export function letterPanel(queue, query, refreshQueue, go) {
     running = true;
     do {
       showGroups();
-      const [result] = await Promise.allSettled([get("reasons", { ...target, ...query, from: found?.next ?? "" })]);
+      const older = () => get("reasons", { ...target, ...query, from: found?.next ?? "" });
+      const [result] = await Promise.allSettled([retrying(older, () => request === latest && groups.isConnected)]);
       if (request !== latest) return;
       if (result.status === "rejected") {
         patch(groups, notice("bad", sentence(result.reason), " ", button("Try again", () => count(found?.next ?? ""))));

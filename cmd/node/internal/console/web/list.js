@@ -1,10 +1,11 @@
 // A paged list with actions on a selection. Its rows change only on request, so that they can be read.
 
-import { access, get } from "./api.js";
+import { access, get, retrying } from "./api.js";
 import { toast } from "./dialog.js";
 import { h, patch } from "./dom.js";
 import { integer, sentence } from "./format.js";
 import { searched, searchProgress } from "./progress.js";
+import { scheduleButtons } from "./schedules.js";
 import { button, empty, notice, steps } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
@@ -28,7 +29,7 @@ import { button, empty, notice, steps } from "./widgets.js";
  * @property {(queue: QueueDetail) => string} version changes when the list is likely to have changed
  * @property {Operation[]} operations
  * @property {Child[]} nothing the title and the text of an empty list
- * @property {(queue: QueueDetail, after: (action: Promise<unknown>) => Promise<void>) => Child[]} [buttons] for the whole list
+ * @property {(queue: QueueDetail, after: (action: Promise<unknown>) => Promise<void>, listed: number) => Child[]} [buttons] for the whole list
  * @property {() => unknown} [onload] is called with each load of the first page
  */
 
@@ -82,7 +83,8 @@ export function pagedList(queue, source, refreshQueue) {
     return {
       m,
       box: possible.length > 0 && checkbox(`Select ${what}`, [m]),
-      buttons: possible.map((o) => button(o.verb, () => after(o.run([m.seq])), { "aria-label": `${o.verb} ${what}` })),
+      buttons: [...scheduleButtons(queue, m.job, after),
+        ...possible.map((o) => button(o.verb, () => after(o.run([m.seq])), { "aria-label": `${o.verb} ${what}` }))],
     };
   }
 
@@ -95,7 +97,7 @@ export function pagedList(queue, source, refreshQueue) {
     });
     const buttons = [
       listedVersion !== source.version(queue) && button("Show changes", load, { class: "link" }),
-      ...(chosen.length > 0 ? [] : (source.buttons?.(queue, after) ?? [])),
+      ...(chosen.length > 0 ? [] : (source.buttons?.(queue, after, page?.messages.length ?? 0) ?? [])),
     ];
     bar.hidden = selectable.length === 0 && !buttons.some(Boolean);
     patch(bar,
@@ -130,7 +132,11 @@ export function pagedList(queue, source, refreshQueue) {
   }
 
   /** @param {string} from */
-  const fetchPage = (from) => get(source.route, { account: queue.account, stream: queue.stream, ...source.query, from });
+  function fetchPage(from) {
+    const request = latest;
+    return retrying(() => get(source.route, { account: queue.account, stream: queue.stream, ...source.query, from }),
+      () => searching && request === latest && element.isConnected);
+  }
 
   function stop() {
     latest++;
@@ -183,7 +189,8 @@ export function pagedList(queue, source, refreshQueue) {
     update(current) {
       queue = current;
       const idle = page?.messages.length === 0 && !searching && !page.partial && !list.ariaBusy;
-      if (idle && listedVersion !== source.version(queue)) void load();
+      const fired = noun === "schedule" && !list.ariaBusy && page?.messages.some((m) => Date.parse(m.job?.due ?? "") < Date.now());
+      if (fired || (idle && listedVersion !== source.version(queue))) void load();
       else show();
     },
   };

@@ -1,9 +1,11 @@
 // The rows of the lists: messages, jobs, records and dead letters, and the table of schedules.
 
+import { access } from "./api.js";
 import { attempts, batchLinks, contents, failure, jobLink, related, situation, snippet, stateBadge } from "./describe.js";
 import { h } from "./dom.js";
 import { plural } from "./format.js";
 import { isJobQueue } from "./queues.js";
+import { skippedFirings } from "./schedules.js";
 import { badge, moment, name, table } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
@@ -50,18 +52,18 @@ function facts(queue, { job, dead, time }) {
  */
 function item(queue, target, { m, box, buttons }) {
   const ignored = isJobQueue(queue) || queue.kind === "dead letters" ? [] : jobHeaders(m);
-  const error = m.dead ? { reason: m.dead.reason, text: m.dead.detail } : m.job?.state !== "done" && m.job?.errors?.at(-1);
+  const error = m.dead ?? (m.job?.state !== "done" && m.job?.errors?.at(-1));
   return h("li", { "data-key": m.seq },
     h("div", { class: "line" },
       h("div", { class: "inline" }, box,
-        m.job ? jobLink(queue, m.seq, `#${m.seq}`) : h("span", { class: "muted" }, `#${m.seq}`), h("strong", {}, name(m.subject)),
+        m.job ? jobLink(queue, m.seq, `#${m.seq}`) : h("span", { class: "muted" }, `#${m.seq}`), h("strong", {}, name(m.job?.name ?? m.subject)),
         m.job ? stateBadge(m.job.state) : m.schedule && stateBadge("schedule"),
         ignored.length > 0 && badge(`${ignored.join(", ")} ignored: not a job queue`, "warn")),
       h("div", { class: "buttons" }, ...buttons)),
     error && h("p", { class: "clamp" },
-      h("span", { class: "muted" }, m.job?.started && m.job.state !== "dead" && "Earlier attempt · ", failure(error.reason, error.text))),
+      h("span", { class: "muted" }, m.job?.started && m.job.state !== "dead" && "Earlier attempt · ", failure(error.reason, m.error))),
     h("p", { class: "facts" }, ...facts(queue, m)),
-    (m.size > 0 || m.headers.length > 0) &&
+    !access.hidesPayloads && (m.size > 0 || m.headers.length > 0) &&
       h("details", {}, h("summary", {}, name(m.size === 0 ? "No payload" : snippet(m))), ...contents(target, m)));
 }
 
@@ -88,14 +90,15 @@ function firing(time, timeZone) {
 /** @type {Layout} */
 export const scheduleTable = (queue, _target, entries) =>
   h("div", { class: "schedules" },
-    table("Schedules", ["Schedule", "Pattern", "Zone", "Target", "Last firing", "Next firing", ""],
+    table("Schedules", ["Schedule", "Pattern", "Zone", "Target", "Last firing", "Next firing", "Skipped", ""],
       entries.map(({ m, box, buttons }) => {
         const zone = m.job?.time_zone ?? "UTC";
         return {
           key: m.seq,
           cells: [
-            h("div", { class: "inline" }, box, jobLink(queue, m.seq, m.subject)), h("code", {}, name(m.job?.pattern ?? "")),
-            name(zone), name(m.job?.target ?? ""), firing(m.job?.last_fired, zone), firing(m.job?.due, zone),
+            h("div", { class: "inline" }, box, jobLink(queue, m.seq, name(m.job?.name ?? m.subject)), m.job?.paused && badge("paused", "warn")),
+            h("code", {}, name(m.job?.pattern ?? "")),
+            name(zone), name(m.job?.target ?? ""), firing(m.job?.last_fired, zone), firing(m.job?.due, zone), skippedFirings(m.job),
             h("div", { class: "buttons" }, ...buttons),
           ],
         };

@@ -2,6 +2,8 @@
 
 import { cancel, finish, mayRun, purge, remove, runNow } from "./actions.js";
 import { runAgain } from "./add.js";
+import { access } from "./api.js";
+import { changeAll } from "./bulk.js";
 import { h, patch } from "./dom.js";
 import { capital, integer } from "./format.js";
 import { letterPanel, letterSource } from "./letters.js";
@@ -18,13 +20,13 @@ import { workerPanel } from "./workers.js";
 /** @typedef {Record<string, string>} Query */
 
 const labels = {
-  job: "Sequence or ID", key: "Key", tenant: "Tenant", batch: "Batch", filter: "Subject filter",
+  job: "Sequence or ID", text: "Text in arguments or errors", key: "Key", tenant: "Tenant", batch: "Batch", filter: "Subject filter",
   error: "Error contains", from: "From sequence",
 };
 const periods = { "Any time": "", "Last 15 minutes": "900", "Last hour": "3600", "Last 24 hours": "86400", "Last 7 days": "604800" };
 
-/** The parameters of each tab. With job, the page has the tab "found", which searches all the others. */
-const common = ["job", "key", "tenant", "filter"];
+/** The parameters of each tab. With job, or a text without a tab or state, the page has the tab "found", which searches all the others. */
+const common = ["job", "text", "key", "tenant", "filter"];
 const parameters = {
   messages: ["filter", "from"],
   stored: [...common, "state"],
@@ -49,6 +51,7 @@ export function storedSource(queue, query) {
   const schedules = query.state === "schedule";
   const noun = !isJobQueue(queue) ? "message" : schedules ? "schedule" : "job";
   const { may_delete: mayDelete } = queue.store;
+  const narrowed = Object.values(query).some(Boolean) && !(query.job || query.batch || query.after);
   return {
     route: isJobQueue(queue) ? "jobs" : "messages", query, noun, layout: schedules ? scheduleTable : messageList,
     store: (q) => q.store,
@@ -62,7 +65,11 @@ export function storedSource(queue, query) {
       { verb: "Cancel", applies: (m) => mayDelete && Boolean(m.job && !m.job.ended), run: (seqs) => cancel(target, seqs, noun) },
       { verb: "Delete", applies: (m) => mayDelete && !m.job, run: (seqs) => remove(target, seqs, noun) },
     ],
-    buttons: ({ store }, after) => [
+    buttons: ({ store }, after, listed) => [
+      ...(noun === "job" && listed > 0 && narrowed ? [
+        ["retrying", "delayed"].includes(query.state) && actionButton("Run all now", () => after(changeAll("run", target, query))),
+        mayDelete && actionButton("Cancel all", () => after(changeAll("cancel", target, query)), { class: "danger" }),
+      ] : []),
       store.may_purge && store.messages > 0 && !Object.values(query).some(Boolean) &&
         actionButton("Purge all", () => after(purge(queue.account, store, noun)), { class: "danger" }),
     ],
@@ -101,7 +108,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
   function currentTab() {
     const tab = params.get("tab");
     if (!isJobQueue(queue)) return "messages";
-    if (params.get("job")) return "found";
+    if (params.get("job") || (params.get("text") && !tab && !params.get("state"))) return "found";
     if (tab === "tasks" || tab === "workers") return tab;
     return tab === "schedules" || tab === "history" || (tab === "dead" && queue.letters) ? tab : "stored";
   }
@@ -114,7 +121,8 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
   }
 
   function showForm() {
-    const fields = parameters[currentTab()].filter((field) => field in labels || field === "within");
+    const fields = parameters[currentTab()].filter((field) => field in labels || field === "within")
+      .filter((field) => !access.hidesPayloads || (field !== "text" && field !== "error"));
     if (queue.records && currentTab() !== "schedules") fields.splice(fields.indexOf("tenant") + 1, 0, "batch");
     const control = (/** @type {string} */ field) => {
       const label = labels[/** @type {keyof typeof labels} */ (field)];
@@ -134,7 +142,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
       event.preventDefault();
       const query = Object.fromEntries([...new FormData(form)].map(([field, value]) => [field, String(value).trim()]));
       if (query.batch) location.hash = address("batch", queue, { batch: query.batch, tenant: query.tenant });
-      else go(query);
+      else go(query.text && currentTab() === "stored" && !params.get("state") ? { ...query, tab: "" } : query);
     };
   }
 
@@ -188,7 +196,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     // The counts are those of the whole queue, and would mislead beside a search.
     const whole = !common.some((field) => params.get(field));
     patch(chips, ...["", ...states].map((state) => counted(capital(state || "all"),
-      state === (params.get("state") ?? ""), { state }, whole ? counts[state] : undefined, state === "dead")));
+      state === (params.get("state") ?? ""), { state, ...(params.get("text") && { tab: current }) }, whole ? counts[state] : undefined, state === "dead")));
   }
 
   /** @param {QueueDetail} latest */

@@ -1,6 +1,6 @@
 // The responses of the API. The Go types of the same names describe the fields.
 
-/** @typedef {{ node: string, version: string, locked?: string, read_only?: boolean }} Session */
+/** @typedef {{ node: string, version: string, locked?: string, read_only?: boolean, hides_payloads?: boolean, user?: string }} Session */
 
 /**
  * @typedef {{ id: string, reachable: boolean, stopping: boolean, voter: boolean, clients: string, version: string,
@@ -65,7 +65,8 @@
  *   waiting_for?: string[], on_failure?: string, forever?: boolean, result_truncated?: boolean, backoff?: string,
  *   waiting_for_signal?: string, sleeping?: boolean, saved?: Saved[], checkpoint_truncated?: boolean,
  *   redriven_from?: string[], payload_cut?: boolean, parent?: string, failure_seq?: string, failure_of?: string,
- *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline }} Job
+ *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
+ *   skipped?: number, last_skipped?: string, skip_reason?: string }} Job
  * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
  *   retry?: boolean }} Wait
  * @typedef {{ time: string, kind: string, name?: string, state?: string, status: string, took_ms?: number, signal?: string,
@@ -78,15 +79,16 @@
  *   after?: string[] }} FlowJob
  * @typedef {{ batches: Batch[], jobs: FlowJob[], partial: boolean, more_dead: boolean }} Workflow
  * @typedef {Content & { seq: string, subject: string, time: string, headers: [string, string][], more_headers: number,
- *   schedule: boolean, dead?: Death, job?: Job }} Preview
+ *   schedule: boolean, dead?: Death, job?: Job, error?: string }} Preview
+ * @typedef {{ seqs: string[], next?: string, to: string }} MatchList
  * @typedef {{ messages: Preview[], next?: string, partial?: boolean, indexed?: boolean }} MessagePage
  * @typedef {{ id: string, reason: string, detail: string, seqs: string[] }} ReasonGroup
  * @typedef {{ seqs: string[], next?: string, groups: ReasonGroup[] }} ReasonList
  * @typedef {"redrive" | "cancel" | "cancel-job" | "cancel-batch" | "run" | "finish" | "purge" | "pause" | "resume" |
- *   "send" | "forget"} Verb
+ *   "send" | "forget" | "matches" | "schedule"} Verb
  * @typedef {Target & { seq?: string, seqs?: string[], filter?: string, consumer?: string, seconds?: number, batch?: string,
  *   tenant?: string, result?: string, restart?: boolean, force?: boolean, forget?: string, job?: string, value?: string,
- *   signal?: string, topic?: string, message_id?: string }} Action
+ *   signal?: string, topic?: string, message_id?: string, action?: string, state?: string, name?: string }} Action
  * @typedef {{ purged: number, redriven: number, skipped: number, changed: number, first_seq?: string, last_seq?: string,
  *   why?: string }} Outcome
  */
@@ -94,7 +96,7 @@
 /**
  * @typedef {{ session: Session, cluster: Cluster, queues: QueueList, queue: QueueDetail, messages: MessagePage,
  *   job: Preview | null, jobs: MessagePage, records: MessagePage, letters: MessagePage, reasons: ReasonList,
- *   workflow: Workflow, series: Series, tasks: Stats, workers: WorkerList }} Responses
+ *   workflow: Workflow, series: Series, tasks: Stats, workers: WorkerList, matches: MatchList }} Responses
  */
 
 /**

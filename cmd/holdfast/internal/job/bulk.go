@@ -1,0 +1,131 @@
+package job
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
+	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// bulkResult is the result of run --all and cancel --all.
+type bulkResult struct {
+	Matched uint64 `json:"matched"`
+	Changed uint64 `json:"changed"`
+	Skipped uint64 `json:"skipped"`
+	// Why is the server's reason for the first skipped job.
+	Why string `json:"why,omitempty"`
+}
+
+// check rejects the flags that would be ignored. conflicts is true if the command has a job, or an option for one.
+func (b *bulkFlags) check(lookup *lookupFlags, conflicts bool) error {
+	switch {
+	case !b.All && *b != bulkFlags{}:
+		return errors.New("--state, --filter, --key, --search, --dry-run and --force need --all")
+	case b.All && (conflicts || *lookup != lookupFlags{Tenant: lookup.Tenant}):
+		return errors.New("--all takes no job, and only --state, --filter, --tenant, --key, --search, --dry-run and --force")
+	}
+	return natsclient.CheckFilter(string(b.Filter))
+}
+
+func (b *bulkFlags) request(tenant natsclient.Value) jsapi.JobSearchRequest {
+	req := jsapi.JobSearchRequest{Text: string(b.Search)}
+	req.Filter, req.Tenant, req.Key = string(b.Filter), string(tenant), string(b.Key)
+	if b.State != nil && *b.State == retrying {
+		req.View = jsapi.JobViewRetrying
+	} else if b.State != nil {
+		req.State = jsapi.JobState(*b.State)
+	}
+	return req
+}
+
+// changeAll counts the selected jobs, asks, and then runs or cancels exactly those.
+func (b *bulkFlags) changeAll(ctx context.Context, q *queue, action string, tenant natsclient.Value) error {
+	transport, search := q.waitForLeaders(), b.request(tenant)
+	seqs, err := q.Jobs.SearchAll(ctx, q.name, search)
+	if err != nil {
+		return err
+	}
+	result := &bulkResult{Matched: uint64(len(seqs))}
+	plan := fmt.Sprintf("%s %s of %s", action, natsclient.Count(result.Matched, "job"), q.name)
+	switch {
+	case len(seqs) == 0:
+		return q.Print(result, func(w io.Writer) { natsclient.Line(w, "No jobs match.") })
+	case b.DryRun:
+		return q.Print(result, func(w io.Writer) { natsclient.Line(w, "This would %s.", plan) })
+	case !b.Force:
+		if err := q.Confirm(ctx, plan); err != nil {
+			return err
+		}
+	}
+	done := "Rescheduled"
+	if action == "cancel" { // so that no selected job is released by the end of an earlier one
+		done = "Cancelled"
+		slices.Reverse(seqs)
+	}
+	reported := time.Now()
+	for page := range slices.Chunk(seqs, jsapi.MaxJobListScan) {
+		if time.Since(reported) > time.Second {
+			natsclient.Line(q.Stderr, "%s %d of %d so far.", done, result.Changed, result.Matched)
+			reported = time.Now()
+		}
+		reply, err := q.Jobs.ChangeJobs(ctx, q.name,
+			jsapi.JobBulkRequest{Action: action, Seqs: page, State: search.State, View: search.View})
+		if err != nil {
+			return fmt.Errorf("stopped after at least %d of %d jobs: %w", result.Changed, result.Matched, err)
+		}
+		result.Changed, result.Skipped = result.Changed+reply.Changed, result.Skipped+reply.Skipped
+		result.Why = cmp.Or(result.Why, reply.Why)
+	}
+	if result.Skipped > 0 {
+		err = fmt.Errorf("skipped %s; the first because %s", natsclient.Count(result.Skipped, "job"), result.Why)
+	}
+	return cmp.Or(q.Print(result, func(w io.Writer) { result.describe(w, done, transport.repeated.Load()) }), err)
+}
+
+func (r *bulkResult) describe(w io.Writer, done string, repeated bool) {
+	natsclient.Line(w, "%s %s.", done, natsclient.Count(r.Changed, "job"))
+	if others := r.Matched - r.Changed - r.Skipped; others > 0 && repeated {
+		natsclient.Line(w, "%d more had changed already, probably by a request whose reply was lost.", others)
+	} else if others > 0 {
+		natsclient.Line(w, "%d more had changed already.", others)
+	}
+}
+
+// retryingTransport repeats requests during a leader change.
+type retryingTransport struct {
+	jobclient.Transport
+	repeated atomic.Bool
+}
+
+// waitForLeaders makes the command's further requests survive a leader change. They must be safe to repeat.
+func (q *queue) waitForLeaders() *retryingTransport {
+	t := &retryingTransport{Transport: q.Jobs.Transport}
+	q.Jobs.Transport = t
+	return t
+}
+
+// Send implements jobclient.Transport.
+func (t *retryingTransport) Send(ctx context.Context, subject string, body []byte) ([]byte, error) {
+	const patience, pause = 30 * time.Second, 200 * time.Millisecond
+	for began := time.Now(); ; t.repeated.Store(true) {
+		reply, err := t.Transport.Send(ctx, subject, body)
+		temporary := natsclient.IsUnanswered(err) ||
+			err == nil && jsapi.IsCode(jobclient.DecodeReply(reply, new(struct{})), jsapi.CodeClusterNotAvail)
+		if !temporary || time.Since(began) > patience {
+			return reply, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		case <-time.After(pause):
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"strconv"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// matchList is a part of the stored jobs that a search selects. Next and To are the parameters from and to of the rest.
+type matchList struct {
+	Seqs []string `json:"seqs"`
+	Next uint64   `json:"next,string,omitempty"`
+	To   uint64   `json:"to,string"`
+}
+
+func (a *api) matches(ctx context.Context, q url.Values) (any, error) {
+	s, searchErr := searchOf(q)
+	to, toErr := number(q, "to")
+	if err := cmp.Or(searchErr, toErr); err != nil {
+		return nil, err
+	}
+	request, seqs := jsapi.JobSearchRequest{JobListRequest: s.conditions(), Text: s.text, To: to}, []string{}
+	for {
+		page, err := a.client(s.Account).SearchJobs(ctx, s.Stream, request)
+		for _, seq := range page.Seqs {
+			seqs = append(seqs, strconv.FormatUint(seq, 10))
+		}
+		if request.From, request.To = page.Next, page.To; err != nil || page.Next == 0 || s.expired() {
+			return matchList{seqs, page.Next, page.To}, err
+		}
+	}
+}
+
+// changeMatches runs or cancels jobs of a matchList, if they are still in the state of its search.
+func (a *api) changeMatches(r *http.Request) (any, error) {
+	var act struct {
+		target
+		Action string         `json:"action"`
+		State  jsapi.JobState `json:"state"`
+		Seqs   []json.Number  `json:"seqs"`
+	}
+	if err := readAction(r, maxActionBytes, &act); err != nil {
+		return nil, err
+	}
+	request := jsapi.JobBulkRequest{Action: act.Action}
+	request.State, request.View = stateOrView(act.State)
+	for _, text := range act.Seqs {
+		seq, err := strconv.ParseUint(text.String(), 10, 64)
+		if err != nil {
+			return nil, fail(http.StatusBadRequest, "%.32q in seqs is not a sequence", text)
+		}
+		request.Seqs = append(request.Seqs, seq)
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
+	defer cancel()
+	reply, err := a.client(act.Account).ChangeJobs(ctx, act.Stream, request)
+	a.logAction(r, clip(act.Action)+"-all", act.target, err, zap.String("state", clip(string(act.State))),
+		zap.Uint64("changed", reply.Changed), zap.Stringers("seqs", act.Seqs))
+	return outcome{Changed: reply.Changed, Skipped: reply.Skipped, Why: reply.Why}, err
+}

@@ -1,0 +1,76 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+type hiddenKey struct{}
+
+// WithHiddenPayloads returns the context of a request that must not learn the payloads, headers, results, errors, progress
+// or saved state of any message.
+func WithHiddenPayloads(ctx context.Context) context.Context {
+	return context.WithValue(ctx, hiddenKey{}, true)
+}
+
+func hidesPayloads(ctx context.Context) bool { return ctx.Value(hiddenKey{}) != nil }
+
+// callHidingPayloads calls an endpoint. For such a request, it rejects a response of an unknown type, so that a new route is
+// closed until it is added here.
+func callHidingPayloads(next endpoint, r *http.Request) (any, error) {
+	if !hidesPayloads(r.Context()) {
+		return next(r)
+	}
+	denied := fail(http.StatusForbidden, "this token cannot read or search payloads and errors; use the admin token")
+	if q := r.URL.Query(); q.Get("text") != "" || q.Get("error") != "" { // the matches would reveal them
+		return nil, denied
+	}
+	body, err := next(r)
+	if err != nil {
+		return nil, err
+	}
+	switch b := body.(type) {
+	case preview:
+		b.hideContents()
+		return b, nil
+	case messagePage:
+		for i := range b.Messages {
+			b.Messages[i].hideContents()
+		}
+	case reasonList: // see archive.deadJob
+	case nil, Session, Cluster, matchList, queueList, queueDetail, series, workerList, workflow, jsapi.JobStatsResponse:
+	default:
+		return nil, denied
+	}
+	return body, nil
+}
+
+func (p *preview) hideContents() {
+	p.content, p.MoreHeaders, p.Error = content{}, 0, ""
+	// The page of a dead job needs these headers, which the server has written.
+	needed := []string{jsapi.HdrDeadPublished, jsapi.HdrDeadPrefix + "Journal", jsapi.HdrDeadPrefix + "Failure"}
+	p.Headers = slices.DeleteFunc(p.Headers, func(h [2]string) bool { return !slices.Contains(needed, h[0]) })
+	if p.Dead != nil {
+		p.Dead.Detail = ""
+	}
+	j := p.Job
+	if j == nil {
+		return
+	}
+	j.Result, j.Progress = nil, ""
+	for i := range j.Errors {
+		j.Errors[i].Text = ""
+	}
+	for i := range j.Saved {
+		j.Saved[i].Value = nil
+	}
+	if j.Timeline != nil {
+		for i := range j.Timeline.Events {
+			e := &j.Timeline.Events[i]
+			e.Value, e.Error = nil, ""
+		}
+	}
+}
