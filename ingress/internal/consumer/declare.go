@@ -12,7 +12,7 @@ import (
 func (st *Set) declareConsumer(ac *api.Call) {
 	req, bad := declare.Decode(ac.Body)
 	if bad == nil && !st.isJobQueue() {
-		bad = declare.NotAQueue(st.Row.Name)
+		bad = declare.NotAQueue(st.Config())
 	}
 	if bad != nil {
 		ac.Error(bad)

@@ -1,6 +1,7 @@
 package declare
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -39,7 +40,12 @@ func Parts(queue string, req *Request) jsapi.JobQueueParts {
 }
 
 // NotAQueue returns the error for a stream that has the name of the queue, but is no job queue.
-func NotAQueue(name string) *jsapi.Error {
+func NotAQueue(cfg *jsapi.StreamConfig) *jsapi.Error {
+	name := cfg.Name
+	if owner := cmp.Or(cfg.HistoryFor(), cfg.DeadLetterFor()); owner != "" {
+		return badRequest("stream %q is not a job queue: it has the history or dead letters of %q; choose another name",
+			name, owner)
+	}
 	return badRequest(
 		`stream %q is not a job queue; choose another name, or copy it into one with "holdfast import --job-queue"`, name)
 }

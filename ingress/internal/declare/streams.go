@@ -67,7 +67,8 @@ func (a Account) createPartner(queue string, want *jsapi.StreamConfig) *jsapi.Er
 	}
 	have, bad := a.call(jsapi.VerbStreamInfo, want.Name, nil)
 	if bad == nil && (have.DeadLetterFor() != want.DeadLetterFor() || have.HistoryFor() != want.HistoryFor()) {
-		return badRequest("stream %q exists and does not belong to %q", want.Name, queue)
+		return badRequest("stream %q exists and does not belong to %q, which needs that name for its history or dead "+
+			"letters: rename one of the two, or choose names with --history-stream and --dead-letter", want.Name, queue)
 	}
 	return bad
 }

@@ -83,7 +83,7 @@ func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
 		o.ack.Delay, o.ack.HasDelay = parseNakDelay(body[len(jsapi.ReplyNak):])
 	}
 	o.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
-	o.notes, rejection = o.j.q.history.ParseReply(&o.ack, header, body)
+	rejection = o.parseNotes(header, body)
 	if rejection == "" && o.ack.Kind == jsapi.AckUnknown && !o.snooze && o.wait == nil {
 		return jsapi.ReplyErrUnknown
 	}
@@ -146,6 +146,7 @@ type ackOp struct {
 	snooze           bool      // ack has no Kind, and its Delay is that of the snooze
 	blocked          bool      // see hdrBlocked
 	wait             []string  // the batches of a reply that suspends the job; ack then has no Kind
+	outcome          ackOutcome
 	worker           []byte
 	notes            history.Reply
 	steps            *steps.Reply   // nil without a checkpoint or a signal
@@ -258,7 +259,7 @@ func (o *ackOp) tooLate() bool {
 // Done implements plan.Op.
 func (o *ackOp) Done(*plan.Planner) {
 	q := o.j.q
-	if !o.silent && o.result.Outcome == jobs.Unknown {
+	if !o.silent && o.result.Outcome == jobs.Unknown && o.outcome == outcomeDone {
 		o.recall()
 		return
 	}

@@ -36,10 +36,10 @@ func (o *ackOp) takeNotes() {
 	if o.steps != nil && o.steps.Checkpoint != nil {
 		o.j.q.steps.Save(o.seq, o.steps.Checkpoint)
 	}
-	switch o.ack.Kind {
-	case jsapi.AckNak:
+	switch {
+	case o.ack.Kind == jsapi.AckNak, o.outcome != outcomeDone && o.notes.Error != "":
 		h.AddError(o.seq, jsapi.JobReasonNak, o.notes.Error)
-	case jsapi.AckTerm:
+	case o.ack.Kind == jsapi.AckTerm:
 		h.AddError(o.seq, jsapi.JobReasonTerm, o.notes.Error)
 	default:
 	}
@@ -47,7 +47,12 @@ func (o *ackOp) takeNotes() {
 
 // cause returns the cause for a reply that has finished its job. A term does so if there is no dead-letter stream.
 func (o *ackOp) cause() cause {
-	if o.ack.Kind == jsapi.AckTerm {
+	switch {
+	case o.outcome == outcomeCancelled:
+		return cause{state: jsapi.JobCancelled, attempt: o.attempt}
+	case o.outcome == outcomeReplaced:
+		return cause{state: jsapi.JobCancelled, attempt: o.attempt, reason: jsapi.JobReasonReplaced, retried: true}
+	case o.ack.Kind == jsapi.AckTerm:
 		return cause{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm}
 	}
 	return cause{

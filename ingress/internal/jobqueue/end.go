@@ -20,6 +20,7 @@ type cause struct {
 
 	ran     time.Duration // the length of the attempt that has finished the job, or 0
 	counted bool          // the statistics have counted the job as dead
+	retried bool          // they have counted a failed attempt, and another job is the next one
 
 	expired    bool   // by its TTL or by max_age
 	removed    bool   // by a limit, a purge or a delete request
@@ -65,6 +66,9 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 	m = q.journals.WithArguments(m)
 	q.stats.countEnd(m.Subject, why)
 	q.releaseNames(&job)
+	if job.Aliased {
+		q.passOnAlias(&job, why)
+	}
 	j := q.holderOf(m.Subject, &job)
 	var failureJob *record.Message
 	if why.fails() {

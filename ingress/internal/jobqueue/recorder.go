@@ -80,6 +80,7 @@ func (r *recorder) countJob(seq uint64, event stats.Event, d time.Duration) {
 // countEnd counts a job that leaves the queue. A job that waited for its dead letter was counted when it died.
 func (r *recorder) countEnd(subject string, why *cause) {
 	switch {
+	case why.retried:
 	case why.state == jsapi.JobDone:
 		r.count(subject, stats.Done, why.ran)
 	case why.state == jsapi.JobCancelled:
@@ -91,7 +92,7 @@ func (r *recorder) countEnd(subject string, why *cause) {
 
 // countFailure counts the attempt if the reply has made it fail. It precedes the removal of the job.
 func (o *ackOp) countFailure() {
-	fails := o.ack.Kind == jsapi.AckNak || o.ack.Kind == jsapi.AckTerm || o.tooLate()
+	fails := o.ack.Kind == jsapi.AckNak || o.ack.Kind == jsapi.AckTerm || o.tooLate() || o.outcome == outcomeReplaced
 	if fails && o.rejection == "" && o.result.Outcome != jobs.LeaseLost {
 		o.j.q.stats.countJob(o.seq, stats.Failed, o.result.Elapsed)
 	}

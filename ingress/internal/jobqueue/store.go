@@ -25,7 +25,9 @@ func (q *Queue) Stored(m *record.Message) {
 		q.replaceRunning(m.Subject, job.Unique)
 	}
 	q.unique.Claim(job.Unique, job.Seq)
-	q.unique.Claim(job.ID, job.Seq)
+	if !job.Aliased || q.g.hasLevel(leader.LostWorkerLevel) {
+		q.unique.Claim(job.ID, job.Seq)
+	}
 	if began != 0 {
 		q.debounces().Continue(&job, began)
 	}
@@ -130,11 +132,11 @@ func (j *jobConsumer) limitDelay(job *jobs.Job) {
 	}
 }
 
-// releaseNames frees the names of a job that has left the queue. Only a dead one can have lost its ID to another.
+// releaseNames frees the names of a job that has left the queue. Another may have taken an alias, or a dead job's ID.
 func (q *Queue) releaseNames(job *jobs.Job) {
 	q.unique.Release(job.Unique, job.Seq)
 	q.debounces().Remove(job)
-	if len(q.withDead) > 0 {
+	if len(q.withDead) > 0 || job.Aliased {
 		q.unique.Release(job.ID, job.Seq)
 	} else {
 		q.unique.Drop(job.ID)

@@ -96,7 +96,17 @@ func (q *Queue) AddError(seq uint64, reason, text string) {
 	if q.mayHaveNotes(seq) {
 		all = q.errors(seq)
 	}
-	all = append(all, jsapi.JobError{Time: time.Unix(0, q.st.Group.Clock.Now()), Reason: reason, Text: text})
+	q.putErrors(seq, append(all, jsapi.JobError{Time: time.Unix(0, q.st.Group.Clock.Now()), Reason: reason, Text: text}))
+}
+
+// InheritErrors puts the errors of the job earlier before those of the stored job seq.
+func (q *Queue) InheritErrors(seq, earlier uint64) {
+	if inherited := q.errors(earlier); len(inherited) > 0 {
+		q.putErrors(seq, append(inherited, q.errors(seq)...))
+	}
+}
+
+func (q *Queue) putErrors(seq uint64, all []jsapi.JobError) {
 	size := 0
 	for i, e := range slices.Backward(all) {
 		if size += len(e.Text); size > fullErrorBytes {

@@ -12,6 +12,10 @@ import (
 // idScope keeps IDs apart from unique names, whose scope is a subject. Both are held in Unique.
 const idScope = " "
 
+// hdrAlias is an ID that makes no publish a duplicate: it names the latest job that has it. It lacks the prefix of the
+// other job headers, because release 0.4.0 would then reject it.
+const hdrAlias = "X-Holdfast-Alias"
+
 // IDName returns the Job.ID of the job with a tenant, which may be empty, and an ID. It is zero for an empty ID.
 func IDName(tenant, id string) Name {
 	if id == "" {
@@ -57,7 +61,8 @@ func (r Rules) Tenant(subject string, header []byte) Name {
 func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	var h headers
 	h.parse(m.Header)
-	info.ID, info.Priority, info.Backoff = string(h.id), jsapi.DefaultJobPriority, string(h.backoff)
+	info.ID = cmp.Or(string(h.id), CutText(string(h.alias), maxNameLen))
+	info.Priority, info.Backoff = jsapi.DefaultJobPriority, string(h.backoff)
 	info.Timeout = string(h.timeout)
 	info.Batches, info.After, info.OnFailure = h.batches(), h.awaited(), string(h.onFailure)
 	if parent := h.lease(Name{}); parent != nil {

@@ -43,6 +43,8 @@ type Job struct {
 	Linked bool
 	// Replaces is set if it takes its unique name from an earlier job.
 	Replaces bool
+	// Aliased is set if ID comes from hdrAlias.
+	Aliased bool
 	// Latest is Time plus its longest delay, or 0 if it has none. See Debounces.
 	Latest int64
 }
@@ -138,6 +140,8 @@ func (r Rules) job(subject string, h *headers, now int64) Job {
 	}
 	if len(h.id) > 0 {
 		job.ID = hashName(job.Tenant, idScope, h.id)
+	} else if len(h.alias) > 0 {
+		job.ID, job.Aliased = hashName(job.Tenant, idScope, h.alias), true
 	}
 	return job
 }
@@ -232,7 +236,7 @@ type headers struct {
 	attempts, timeout, replace, backoff                  []byte
 	batch, after, onFailure                              []byte
 	parent, position, empty, reuseID, maxDelay           []byte
-	id, schedule, target, ttl                            []byte
+	id, alias, schedule, target, ttl                     []byte
 	// problem describes the first header that is unknown, empty or repeated.
 	problem string
 }
@@ -253,6 +257,8 @@ func (h *headers) parse(block []byte) {
 			h.target = trimLeft(value)
 		case string(name) == jsapi.HdrTTL && h.ttl == nil:
 			h.ttl = trimLeft(value)
+		case string(name) == hdrAlias && h.alias == nil:
+			h.alias = trimLeft(value)
 		}
 	}
 }

@@ -1,0 +1,60 @@
+package jobqueue
+
+import (
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// A framework with its own retries, such as Celery, publishes a job for each try of a task. These jobs share an alias,
+// and the ack of a failed try says that it was replaced.
+
+// hdrOutcome makes an ack end its job as cancelled. The ack's text is then an error. Release 0.4.0 ignores the header.
+const hdrOutcome = "X-Holdfast-Outcome"
+
+// ackOutcome is the value of hdrOutcome.
+type ackOutcome uint8
+
+const (
+	outcomeDone ackOutcome = iota
+	outcomeCancelled
+	outcomeReplaced
+)
+
+// parseNotes reads what a reply says about its job. It returns the answer to a reply that it rejects.
+func (o *ackOp) parseNotes(header, body []byte) (rejection string) {
+	q := o.j.q
+	switch string(jobs.HeaderValue(header, hdrOutcome)) {
+	case "":
+		o.notes, rejection = q.history.ParseReply(&o.ack, header, body)
+		return rejection
+	case string(jsapi.JobCancelled):
+		o.outcome = outcomeCancelled
+	case jsapi.JobReasonReplaced:
+		o.outcome = outcomeReplaced
+	}
+	verb, text, _ := strings.Cut(string(body), " ")
+	if o.outcome == outcomeDone || verb != jsapi.ReplyAck {
+		return jsapi.ReplyErrUnknown
+	}
+	o.ack.Kind = jsapi.AckAck
+	o.notes, rejection = q.history.ParseReply(&o.ack, header, body[:len(verb)])
+	o.notes.Error = jobs.CutText(strings.ToValidUTF8(text, "\uFFFD"), jsapi.MaxJobErrorBytes)
+	return rejection
+}
+
+// passOnAlias is called when a job with an alias has ended. If a later job has taken the alias, that one inherits the
+// errors of a failed try, and the record of this one must not take the alias back.
+func (q *Queue) passOnAlias(job *jobs.Job, why *cause) {
+	if !q.history.On() {
+		return
+	}
+	latest := q.history.SeqOfID(job.ID)
+	if latest <= job.Seq {
+		return
+	}
+	if job.ID = (jobs.Name{}); why.retried && q.s.Planned(latest) != nil {
+		q.history.InheritErrors(latest, job.Seq)
+	}
+}
