@@ -137,6 +137,8 @@ var ourImports = []importRow{
 	{pkg: "cmd/node/internal/monitor", may: []string{"ingress", "ingress/jsapi", "storage/record"}},
 	nodePart("sysreport", "monitor", "ingress", "ingress/jsapi", "replication"),
 	nodePart("task", ""),
+	nodePart("reload", ""),
+	nodePart("descriptors", ""),
 	nodePart("idle", "task"),
 	nodePart("outage", "task"),
 	nodePart("config", "secret task", "discovery", "ingress/...", "replication/...", "storage/..."),

@@ -13,11 +13,13 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/descriptors"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/metrics"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/outage"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/peerauth"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/reload"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/storage"
@@ -29,10 +31,12 @@ type Node struct {
 	state     *lifecycle.State
 	latencies *metrics.Latencies
 	log       *zap.Logger
+	files     *reload.Watcher
 
 	cfg         *config.Settings
 	auth        *peerauth.Auth
 	credentials *admin.Credentials
+	descriptors *descriptors.Guard
 
 	tasks   *task.Group
 	peers   *cluster.Peers
@@ -52,10 +56,9 @@ type Node struct {
 	member   *lifecycle.Member
 	admin    *admin.Server
 
-	wasReady  atomic.Bool // readiness has found nothing to wait for, at least once
-	reloading sync.Mutex
-	stopOnce  sync.Once
-	stopErr   error
+	wasReady atomic.Bool // readiness has found nothing to wait for, at least once
+	stopOnce sync.Once
+	stopErr  error
 }
 
 // Failed receives an error when the node cannot continue. The caller must then call Stop.

@@ -14,12 +14,14 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/controller"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/datadir"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/descriptors"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/frontend"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/idle"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/metrics"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/outage"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/recovery"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/reload"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/sysreport"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/replication"
@@ -32,6 +34,7 @@ import (
 // Start builds and starts a node. ctx bounds the start only. If a step fails, the earlier ones are undone.
 func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n := &Node{log: cfg.Logger, state: lifecycle.NewState(), latencies: metrics.NewLatencies()}
+	n.files = reload.NewWatcher(func() string { return fingerprintFiles(&cfg) }, n.loadFiles)
 	if err := n.preflight(cfg, zap.NewNop()); err != nil { // the hub logs its warnings when it starts
 		return nil, err
 	}
@@ -39,6 +42,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	n.outages = outage.NewFilter(n.log, n.peers.NodeAt)
 	n.log = n.outages.Logger()
 	n.cfg.Logger = n.log
+	n.descriptors = descriptors.NewGuard(n.log)
 	for _, step := range []func(context.Context) error{
 		n.cfg.AwaitAdvertisedName, n.claimDataDir, n.watchDisk,
 		n.startGroups, n.startFrontend, n.join, n.serveSystemAccount, n.startAdmin,
@@ -47,6 +51,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 			return nil, errors.Join(err, n.Stop(ctx))
 		}
 	}
+	n.tasks.Go(func(ctx context.Context) { n.files.Run(ctx, n.log) })
 	return n, nil
 }
 
@@ -75,7 +80,7 @@ func (n *Node) watchDisk(context.Context) error {
 // openCaches creates the caches that all groups share and returns the configuration of their stores.
 func (n *Node) openCaches() storage.Config {
 	n.caches = n.cfg.CacheSizes()
-	n.shared = storage.NewShared(n.caches.Total, 0)
+	n.shared = storage.NewShared(n.caches.Total, n.descriptors.TableFiles())
 	n.log.Debug("sized the storage caches", zap.Int64("block_bytes", n.caches.Blocks),
 		zap.Int64("memtable_bytes", n.caches.MemTable), zap.Int64("total_bytes", n.caches.Total))
 	return storage.Config{Shared: n.shared, MemTableSize: int(n.caches.MemTable)}
@@ -108,7 +113,7 @@ func (n *Node) startGroups(context.Context) error {
 	n.front = frontend.New(n.cfg, n.view, gate, n.tasks, frontend.Node{
 		Auth: n.auth, Clocks: n.clocks, Release: Version, Open: n.mayCreateStreams, DiskFull: n.disk.Refusing,
 		Fail: n.state.Fail, ObserveTurn: n.latencies.ObserveTurn, ObservePublish: n.latencies.ObservePublish,
-		DiskSpare: n.disk.Spare,
+		DiskSpare: n.disk.Spare, AdmitClient: n.descriptors.AdmitClient, MaxClients: n.descriptors.MaxClients(),
 	})
 	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))
 }
@@ -197,10 +202,11 @@ func (n *Node) startAdmin(ctx context.Context) (err error) {
 	registry := metrics.NewRegistry(&metrics.Sources{
 		Settings: n.cfg, Started: n.state.Started(), Ready: n.ready, View: n.view, Hub: n.front.Hub, Server: n.front.Server,
 		Disk: n.disk, Caches: n.shared, CacheSizes: n.caches, Rejections: n.auth.Rejections,
+		ReloadFailed: n.files.Failed, AdminCertificate: n.credentials.Certificate, RejectedConns: n.descriptors.Rejected,
 	}, n.latencies)
 	n.admin, err = admin.Start(ctx, n.cfg, n.credentials, n.tasks, &admin.Node{
 		View: n.view, Surveyor: n.surveyor, Clocks: n.clocks, Frontend: n.front, Backups: n.backups, Metrics: registry,
-		Member: n.member, Status: n, Recovery: operator,
+		Member: n.member, Status: n, Recovery: operator, Limit: n.descriptors.LimitAdmin,
 	})
 	return err
 }

@@ -49,7 +49,7 @@ func (h *Hub) ConnectClient(account string) (string, []nats.Option, error) {
 
 // ClientAccess is how our own client connection connects in one account.
 type ClientAccess struct {
-	// Dial opens a connection: TCP over loopback, or in-process if the listener has TLS. The INFO line is the
+	// Dial opens a connection: TCP over loopback, or in-process if the listener has TLS or is full. The INFO line is the
 	// first thing to read.
 	Dial func(ctx context.Context) (net.Conn, error)
 	// User and Password are for the CONNECT; empty where no credentials are needed.
@@ -66,7 +66,7 @@ func (h *Hub) Client(account string) (ClientAccess, error) {
 		return ClientAccess{}, fmt.Errorf("%w: %q", ErrNoAccount, account)
 	}
 	dial := func(ctx context.Context) (net.Conn, error) {
-		if h.opts.TLSConfig != nil {
+		if h.opts.TLSConfig != nil || h.listener.full.Load() {
 			return h.dialInProcess(ctx, l.user)
 		}
 		var d net.Dialer

@@ -66,6 +66,10 @@ type Config struct {
 	// HoldClients makes new clients wait, before the server greets them, until AdmitClients is called. Connections
 	// from Hub.Client, leafnodes and routes do not wait. Reload and SetRoutes do.
 	HoldClients bool
+	// Admit, if set, reports whether a new connection to the client port may stay open.
+	Admit func(net.Conn) bool
+	// MaxClients, if positive, caps max_connections if there is a WebSocket listener, whose connections Admit does not see.
+	MaxClients int
 
 	// RouteBacklog is how many bytes may wait for a connection from Hub.Client before the routes that feed it are slowed
 	// down, in both directions. Values below 16 MiB mean 16 MiB.

@@ -36,6 +36,8 @@ type Hub struct {
 	imports atomic.Pointer[map[string][]string]
 	gate    *gate
 
+	certificates atomic.Pointer[certificates] // as of the last reload
+
 	reloading sync.RWMutex // see KeepExempt
 	own       ownConns
 	room      room

@@ -13,8 +13,10 @@ import (
 type clientListener struct {
 	net.Listener
 
-	hub   *Hub
-	conns sync.Map // remote address to *pausableConn
+	hub    *Hub
+	admits func(net.Conn) bool // Config.Admit
+	conns  sync.Map            // remote address to *pausableConn
+	full   atomic.Bool         // the last connection was not admitted
 }
 
 // listenForClients opens the client port and hands it to the server, which must not have started. If the port cannot be
@@ -25,7 +27,7 @@ func (h *Hub) listenForClients(ctx context.Context) error {
 	if err != nil {
 		return nil //nolint:nilerr // see above
 	}
-	h.listener.Listener, h.listener.hub = l, h
+	h.listener.Listener, h.listener.hub, h.listener.admits = l, h, h.plan.cfg.Admit
 	return setListener(h.srv, &h.listener)
 }
 
@@ -42,6 +44,9 @@ func (h *Hub) abortStart() {
 // Accept implements net.Listener.
 func (l *clientListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
+	for err == nil && !l.admit(conn) {
+		conn, err = l.Listener.Accept()
+	}
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
 		return conn, err
@@ -49,6 +54,19 @@ func (l *clientListener) Accept() (net.Conn, error) {
 	c := &pausableConn{TCPConn: tcp, listener: l, changed: make(chan struct{}, 1)}
 	l.conns.Store(c.RemoteAddr().String(), c)
 	return c, nil
+}
+
+// admit closes a connection that Config.Admit rejects. A client that expects TLS could not read the reason.
+func (l *clientListener) admit(conn net.Conn) bool {
+	full := l.admits != nil && !l.admits(conn)
+	if l.full.Store(full); !full {
+		return true
+	}
+	if l.hub.opts.TLSConfig == nil {
+		_, _ = conn.Write([]byte(`INFO {"proto":1,"headers":true}` + "\r\n-ERR 'maximum connections exceeded'\r\n"))
+	}
+	_ = conn.Close()
+	return false
 }
 
 // find returns the connection from a remote address, or nil.

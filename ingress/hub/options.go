@@ -49,6 +49,8 @@ type plan struct {
 	leaf     leafListener
 	skipped  []string // accounts nobody can be in
 
+	certificates certificates
+
 	uplinked      []string // accounts with JetStream and an enabled remote
 	uplinkAccount string   // the one that Config.UplinkURLs attach
 	// attached is set if Config asks for an uplink. A file of an earlier release cannot, so it keeps its behavior.
@@ -75,7 +77,7 @@ func newPlan(cfg Config) (*plan, error) {
 	if p.text, err = render(f.raw); err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrConfig, f.path, err)
 	}
-	p.digest = digest(p.text, f.raw)
+	p.digest, p.certificates = readCertificates(p.text, f.raw)
 	p.makeLogins()
 	return p, nil
 }
@@ -250,6 +252,9 @@ func (p *plan) options(routes []*url.URL) (*server.Options, error) {
 	o.LameDuckDuration, o.LameDuckGracePeriod = c.LameDuck, cmp.Or(c.LameDuckGrace, c.LameDuck/10)
 	o.ServerName = cmp.Or(o.ServerName, c.ServerName)
 	p.advertise(o)
+	if o.Websocket.Port != 0 && c.MaxClients > 0 && c.MaxClients < cmp.Or(o.MaxConn, server.DEFAULT_MAX_CONNECTIONS) {
+		o.MaxConn = c.MaxClients
+	}
 	p.cluster(o, routes)
 	p.uplinkOptions(o)
 	keepCertificatesUnmapped(o)

@@ -1,27 +1,40 @@
 package hub
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash"
-	"maps"
-	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
 
 // Reload reads Config.ConfigFile and the certificates it names again, and applies them as nats-server does on
 // SIGHUP: clients that are no longer authorized are disconnected, the others stay. If the file is invalid, or
-// changes a setting that needs a restart, the error wraps ErrConfig and the old settings stay in force. Reload
-// applies nothing if the file and the certificates are unchanged.
+// changes a setting that needs a restart, the error wraps ErrConfig and the old settings stay in force, with
+// their certificates renewed. Reload applies nothing if the file and the certificates are unchanged.
 //
 // Whatever the file says, Reload then disconnects routed servers that Config.RouteTLS no longer accepts.
 func (h *Hub) Reload() error {
 	<-h.gate.opened // see SetRoutes
-	return errors.Join(h.reloadFile(), h.dropUnverifiedRoutes(h.ctx))
+	err := h.reloadFile()
+	if errors.Is(err, ErrConfig) {
+		h.renewCertificates()
+	}
+	return errors.Join(err, h.dropUnverifiedRoutes(h.ctx))
+}
+
+// renewCertificates loads the certificates of the settings in force, so that a mistake elsewhere in the file does not let
+// them expire. It ignores a broken one, which reloadFile reports once the file is valid.
+func (h *Hub) renewCertificates() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	next := *h.current
+	next.digest, next.certificates = readCertificates(next.text, next.file.raw)
+	if !h.stopped && next.digest != h.current.digest && h.applyPlan(&next) == nil {
+		h.usePlan(&next)
+	}
 }
 
 func (h *Hub) reloadFile() error {
@@ -52,6 +65,7 @@ func (h *Hub) reloadFile() error {
 // usePlan records the plan that is in force. The caller holds h.mu, or is Start.
 func (h *Hub) usePlan(p *plan) {
 	h.current = p
+	h.certificates.Store(&p.certificates)
 	h.quotas.Store(p.quotas())
 	h.imports.Store(p.apiImports())
 	h.uplinks.enabled.Store(&p.uplinked)
@@ -59,6 +73,9 @@ func (h *Hub) usePlan(p *plan) {
 
 // applyPlan gives nats-server the options of next. The caller holds h.mu.
 func (h *Hub) applyPlan(next *plan) error {
+	if err := h.current.certificates.checkRenewal(next.certificates, time.Now()); err != nil {
+		return err
+	}
 	if err := h.checkConnectionLimits(next); err != nil {
 		return err
 	}
@@ -162,30 +179,4 @@ func (h *Hub) checkConnectionLimits(next *plan) error {
 		}
 	}
 	return nil
-}
-
-// digest identifies a configuration together with the contents of its certificate files.
-func digest(text string, raw map[string]any) [sha256.Size]byte {
-	sum := sha256.New()
-	_, _ = sum.Write([]byte(text))
-	hashCertificates(sum, "", raw)
-	return [sha256.Size]byte(sum.Sum(nil))
-}
-
-func hashCertificates(sum hash.Hash, key string, value any) {
-	switch v := plain(value).(type) {
-	case map[string]any:
-		for _, k := range slices.Sorted(maps.Keys(v)) {
-			hashCertificates(sum, strings.ToLower(k), v[k])
-		}
-	case []any:
-		for _, e := range v {
-			hashCertificates(sum, key, e)
-		}
-	case string:
-		if key == "cert_file" || key == "key_file" || key == "ca_file" {
-			content, _ := os.ReadFile(v) // nats-server reports read errors
-			_, _ = sum.Write(content)
-		}
-	}
 }

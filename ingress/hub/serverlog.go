@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"syscall"
 
@@ -78,7 +79,7 @@ func (l serverLog) Errorf(format string, v ...any) {
 		l.logger.Debugf(format, v...) // one per connection of the route; keepRoute logs one line
 		return
 	}
-	if writeToClosedRoute(format, v) || l.hub.uplinkFailure(format, v) {
+	if writeToClosedRoute(format, v) || l.hub.uplinkFailure(format, v) || isHealthCheck(format, v) {
 		l.logger.Debugf(format, v...)
 		return
 	}
@@ -99,6 +100,16 @@ func (l serverLog) Errorf(format string, v ...any) {
 		}
 	}
 	l.logger.Errorf(format, v...)
+}
+
+// abandonedHandshake matches a line about a peer that has left before the end of the TLS handshake.
+var abandonedHandshake = regexp.MustCompile(
+	`TLS (\w+ )?handshake error.*: (EOF|connection reset by peer|broken pipe|i/o timeout)\s*$`)
+
+// isHealthCheck reports whether a line may be about a TCP health check on a TLS port for clients or leafnodes.
+func isHealthCheck(format string, v []any) bool {
+	return !aboutRoute(format) && !strings.Contains(format, " - gid:") &&
+		abandonedHandshake.MatchString(fmt.Sprintf(format, v...))
 }
 
 // writeToClosedRoute reports whether a line is about a write to a route that the peer has just closed, as it does when it

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"sync/atomic"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 )
@@ -97,8 +100,24 @@ func (c *Credentials) loadCertificate() error {
 	if err != nil {
 		return config.NewError(certFlag, err.Error(), "give a PEM certificate, and its unencrypted PEM key in "+keyFlag)
 	}
+	if old, next := c.Certificate(), pair.Leaf; old != nil && isCurrent(old) && !isCurrent(next) {
+		return config.NewError(certFlag, fmt.Sprintf("is valid only from %v to %v", next.NotBefore, next.NotAfter),
+			"install a current certificate")
+	}
 	c.cfg.WarnIfReadable(key)
 	c.certificate.Store(&pair)
+	return nil
+}
+
+func isCurrent(cert *x509.Certificate) bool {
+	return time.Since(cert.NotBefore) >= 0 && time.Until(cert.NotAfter) >= 0
+}
+
+// Certificate returns the certificate in use, or nil without TLS.
+func (c *Credentials) Certificate() *x509.Certificate {
+	if pair := c.certificate.Load(); pair != nil {
+		return pair.Leaf
+	}
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"net"
 	"net/http"
 	"time"
@@ -40,6 +41,7 @@ type Node struct {
 	Backups  *backup.Source
 	Recovery *recovery.Operator
 	Metrics  *prometheus.Registry
+	Limit    func(net.Listener) net.Listener // keeps the listener from using all file descriptors
 	Member   interface {
 		Leave(ctx context.Context) error
 		RemoveNode(ctx context.Context, id string) error
@@ -80,11 +82,11 @@ func Start(ctx context.Context, cfg *config.Settings, c *Credentials, tasks *tas
 		ReadHeaderTimeout: headerTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		IdleTimeout:       idleTimeout,
-		ErrorLog:          zap.NewStdLog(s.log.Named("admin")),
+		ErrorLog:          log.New(errorLog{s.log.Named("admin")}, "", 0),
 	}
 	go func() {
 		defer close(s.stopped)
-		if err := s.srv.Serve(c.secure(l)); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.srv.Serve(c.secure(node.Limit(l))); !errors.Is(err, http.ErrServerClosed) {
 			s.log.Error("the admin listener has failed", zap.Error(err))
 		}
 	}()

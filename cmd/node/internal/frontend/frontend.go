@@ -3,6 +3,7 @@ package frontend
 import (
 	"context"
 	"fmt"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,9 @@ type Node struct {
 
 	ObserveTurn    func(time.Duration)
 	ObservePublish func(jsapi.AckLevel, time.Duration)
+	// AdmitClient and MaxClients keep clients from using all file descriptors.
+	AdmitClient func(net.Conn) bool
+	MaxClients  int
 }
 
 // A Frontend is the NATS side of a node. Call StartHub, then StartIngress; Drain and Close also work after either failed.
@@ -73,6 +77,7 @@ const routeBacklogShare = 10
 func (f *Frontend) StartHub(ctx context.Context) error {
 	cfg := f.cfg.HubConfig(f.log, f.node.Auth.Keyring)
 	cfg.OnFatal, cfg.RouteBacklog = f.node.Fail, f.cfg.MemoryBudget()/routeBacklogShare
+	cfg.Admit, cfg.MaxClients = f.node.AdmitClient, f.node.MaxClients
 	cfg.HoldClients = f.host.ClusterID() != "" // only a restarted node has clients that are waiting to reconnect
 	if f.node.Auth.Keyring != nil {
 		cfg.ClusterID, cfg.OnRouteRejected = f.host.ClusterID, f.node.Auth.RouteRejected

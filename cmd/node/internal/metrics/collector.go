@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"crypto/x509"
 	"strconv"
 	"time"
 
@@ -28,6 +29,10 @@ type Sources struct {
 	Caches     *storage.Shared
 	CacheSizes config.CacheSizes
 	Rejections *secret.Rejections
+
+	ReloadFailed     func() bool
+	AdminCertificate func() *x509.Certificate
+	RejectedConns    func() uint64
 }
 
 // NewRegistry returns the registry of a node's own metrics. monitor.MetricsHandler adds those of the streams.
@@ -73,6 +78,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.collectTransport(e)
 	c.collectRejections(e)
 	c.collectConnections(e)
+	c.collectCredentials(e)
+	e.counter("connections_rejected_total", "Connections rejected because few file descriptors were left.",
+		float64(c.RejectedConns()))
 }
 
 func collectDisk(e emitter, s disk.Status) {
