@@ -6,11 +6,11 @@ import asyncio
 import contextlib
 import contextvars
 import math
+import queue
 import sys
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
-from queue import SimpleQueue
 from typing import Any, NamedTuple
 
 from . import _io, _loop, _threads
@@ -39,7 +39,7 @@ class _Thread:
 
     def __init__(self, call: Durable) -> None:
         self.call, self.thread = call, threading.current_thread()
-        self.inbox: SimpleQueue[Entry | bool] = SimpleQueue()
+        self.inbox: queue.SimpleQueue[Entry | bool] = queue.SimpleQueue()  # looked up late, since gevent replaces it
         self.put = _threads.relay(self.inbox.put)
         self.resolved = False
 
