@@ -3,6 +3,8 @@ package holdfastotel
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strconv"
 
 	"go.opentelemetry.io/otel"
@@ -33,7 +35,7 @@ func (t tracer) enqueue(ctx context.Context, jobs []*holdfast.Request, next func
 		span.SetAttributes(attribute.Int("messaging.batch.message_count", len(jobs)))
 	}
 	headers := propagation.MapCarrier{}
-	propagation.TraceContext{}.Inject(ctx, headers)
+	propagator().Inject(ctx, headers)
 	for name, value := range headers {
 		for _, job := range jobs {
 			job.SetHeader(name, value)
@@ -45,8 +47,7 @@ func (t tracer) enqueue(ctx context.Context, jobs []*holdfast.Request, next func
 }
 
 func (t tracer) run(ctx context.Context, job *holdfast.Job, next func(context.Context) error) error {
-	headers := propagation.MapCarrier{"traceparent": job.Header("traceparent"), "tracestate": job.Header("tracestate")}
-	traced, span := t.Start(propagation.TraceContext{}.Extract(ctx, headers), "process "+job.Task,
+	traced, span := t.Start(propagator().Extract(ctx, jobHeaders{job}), "process "+job.Task,
 		trace.WithSpanKind(trace.SpanKindConsumer), attributes("process", job.Queue, job.Task),
 		trace.WithAttributes(attribute.String("messaging.message.id", strconv.FormatUint(job.Seq, 10)),
 			attribute.Int("holdfast.attempt", job.Attempt)))
@@ -60,6 +61,25 @@ func (t tracer) run(ctx context.Context, job *holdfast.Job, next func(context.Co
 	return err
 }
 
+// propagator returns the application's propagator. OpenTelemetry's default one would carry nothing.
+func propagator() propagation.TextMapPropagator { //nolint:ireturn // OpenTelemetry's type
+	if global := otel.GetTextMapPropagator(); len(global.Fields()) > 0 {
+		return global
+	}
+	return propagation.NewCompositeTextMapPropagator(propagation.TraceContext{}, propagation.Baggage{})
+}
+
+// jobHeaders is a read-only carrier. A propagator may read other headers than the fields that it writes.
+type jobHeaders struct{ job *holdfast.Job }
+
+func (h jobHeaders) Get(name string) string { return h.job.Header(name) }
+
+func (jobHeaders) Set(string, string) {}
+
+func (h jobHeaders) Keys() []string {
+	return slices.DeleteFunc(slices.Clone(propagator().Fields()), func(name string) bool { return h.Get(name) == "" })
+}
+
 func attributes(operation, queue, task string) trace.SpanStartOption { //nolint:ireturn // OpenTelemetry's type
 	return trace.WithAttributes(attribute.String("messaging.system", "holdfast"),
 		attribute.String("messaging.operation.name", operation), attribute.String("messaging.operation.type", operation),
@@ -69,6 +89,7 @@ func attributes(operation, queue, task string) trace.SpanStartOption { //nolint:
 func record(span trace.Span, err error) {
 	if err != nil {
 		span.RecordError(err)
+		span.SetAttributes(attribute.String("error.type", fmt.Sprintf("%T", err)))
 		span.SetStatus(codes.Error, err.Error())
 	}
 }

@@ -12,7 +12,7 @@ import type { Middleware } from "./holdfast.js";
 
 /**
  * Returns middleware that records a span for each enqueue and each run, in one trace. It uses the application's
- * propagator, which by default sets the headers `traceparent` and `tracestate`.
+ * propagator, which by default sets the headers `traceparent`, `tracestate` and `baggage`.
  *
  * @example
  * const holdfast = new Holdfast({ middleware: [openTelemetry()] });
@@ -21,6 +21,7 @@ export function openTelemetry(options: { tracer?: Tracer } = {}): Middleware {
   const tracer = options.tracer ?? trace.getTracer("@holdfast-mq/client");
   const attributes = (job: { queue: string; task: string }, type: string) => ({
     "messaging.system": "holdfast",
+    "messaging.operation.name": type,
     "messaging.operation.type": type,
     "messaging.destination.name": job.queue,
     "holdfast.task": job.task,
@@ -28,7 +29,7 @@ export function openTelemetry(options: { tracer?: Tracer } = {}): Middleware {
   return {
     enqueue(job, next) {
       const start = { kind: SpanKind.PRODUCER, attributes: attributes(job, "send") };
-      return tracer.startActiveSpan(`enqueue ${job.task}`, start, (span) =>
+      return tracer.startActiveSpan(`send ${job.task}`, start, (span) =>
         record(span, async () => {
           propagation.inject(trace.setSpan(context.active(), span), job.headers);
           const stored = await next();
@@ -38,11 +39,11 @@ export function openTelemetry(options: { tracer?: Tracer } = {}): Middleware {
       );
     },
     run(job, next) {
-      const start = { kind: SpanKind.CONSUMER, attributes: attributes(job, "process") };
-      return tracer.startActiveSpan(`run ${job.task}`, start, propagation.extract(ROOT_CONTEXT, job.headers), (span) => {
-        span.setAttributes({ "messaging.message.id": String(job.seq), "holdfast.attempt": job.attempt });
-        return record(span, next, () => job.suspended);
-      });
+      const ofRun = { "messaging.message.id": String(job.seq), "holdfast.attempt": job.attempt };
+      const start = { kind: SpanKind.CONSUMER, attributes: { ...attributes(job, "process"), ...ofRun } };
+      const lowered = Object.fromEntries(Object.entries(job.headers).map(([name, value]) => [name.toLowerCase(), value]));
+      const parent = propagation.extract(ROOT_CONTEXT, { ...lowered, ...job.headers });
+      return tracer.startActiveSpan(`process ${job.task}`, start, parent, (span) => record(span, next, () => job.suspended));
     },
   };
 }
@@ -51,9 +52,12 @@ async function record<T>(span: Span, work: () => Promise<T>, suspended = () => f
   try {
     return await work();
   } catch (error) {
-    if (!suspended()) {
+    if (suspended()) {
+      span.setAttribute("holdfast.suspended", true);
+    } else {
       span.recordException(error instanceof Error ? error : String(error));
-      span.setStatus({ code: SpanStatusCode.ERROR });
+      span.setAttribute("error.type", error instanceof Error ? error.name : "_OTHER");
+      span.setStatus({ code: SpanStatusCode.ERROR, message: String(error) });
     }
     throw error;
   } finally {
