@@ -69,13 +69,18 @@ func failWith(t *testing.T, cmd *exec.Cmd, want string) {
 
 func TestCelery(t *testing.T) {
 	t.Parallel()
-	venv := newVenv(t, cmp.Or(os.Getenv("PYTHON"), "python3"), "celery,nkeys", "gevent")
+	venv := newVenv(t, cmp.Or(os.Getenv("PYTHON"), "python3"), "celery,nkeys")
 	app, err := os.ReadFile("../../clients/python/suite/celery_app.py")
 	check(t, err)
-	for name, test := range map[string]func(celeryTest){
+	tests := map[string]func(celeryTest){
 		"Kills": celeryTest.kills, "Features": celeryTest.features, "Outage": celeryTest.outage, "Logins": celeryTest.logins,
-		"Network": celeryTest.network, "Crash": celeryTest.crash,
-	} {
+		"Network": celeryTest.network, "Crash": celeryTest.crash, "Results": celeryTest.results,
+		"Sharing": celeryTest.sharing,
+	}
+	if os.Getenv("SOAK") == "1" {
+		tests["LargeChord"] = celeryTest.largeChord
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			x := celeryTest{t: t, pythonProject: pythonProject{dir: t.TempDir(), venv: venv}}
@@ -224,7 +229,7 @@ func (x celeryTest) features() {
 	x = x.on(startCluster(t, 1))
 	succeed(t, x.python("backlog()"))
 	checkOrder(t, x.holdfast(t, "job", "ls", "CELERY"), "celery.divide", "delayed", "celery.note", "acme")
-	checkOrder(t, x.holdfast(t, "job", "info", "CELERY", "1"), "celery.divide", "[17, 0]")
+	checkOrder(t, x.holdfast(t, "job", "info", "CELERY", "by-zero"), "celery.divide", "[17, 0]")
 	_, err := connect(t, x.url).Publish(bounded(t), "celery.foreign", []byte("not from Celery"))
 	check(t, err)
 
@@ -232,6 +237,7 @@ func (x celeryTest) features() {
 	runs := x.await("runs", "end priority-None", "end unique", "end compressed", "end topic")
 	checkOrder(t, runs, "priority-9", "priority-1", "priority-None")
 	x.awaitOutput(t, "queue dead CELERY", "celery.divide", "celery.foreign")
+	x.awaitOutput(t, "job info CELERY by-zero", "dead", "ZeroDivisionError", "return a // b")
 	x.holdfast(t, "job", "run", "CELERY", "2")
 	succeed(t, x.with("WORKER=solo").python("control()"))
 	stopBeat := x.background(t, x.celery("beat"))
@@ -246,11 +252,10 @@ func (x celeryTest) features() {
 		"broker_transport_options": {"visibility_timeout": 60}}`
 	x = x.with(defaults, "WORKER=threads")
 	_, stop = x.worker("threads", "--pool", "threads")
-	x.await("threads.log", "set task_acks_late = True", "set task_acks_on_failure = False", "visibility_timeout")
+	x.await("threads.log", "set task_acks_late = True", "visibility_timeout")
 	succeed(t, x.python("control()"))
 	x.await("runs", "end broadcast-threads")
 	check(t, stop())
-	failWith(t, x.celery("worker", "--pool", "gevent"), "holdfast:// does not work with gevent")
 }
 
 func (x celeryTest) outage() {

@@ -8,19 +8,18 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from celery import Celery, chord
+from celery import Celery, chord, group
 from kombu import Exchange, Queue
 from kombu.common import Broadcast
 from kombu.exceptions import OperationalError
 
-import holdfast_mq.celery  # noqa: F401
-
 app = Celery("celery_app")
-app.conf.result_backend = f"file://{os.getcwd()}"
+app.conf.result_backend = "holdfast://"
 app.conf.update(task_acks_late=True, task_acks_on_failure=False, task_ignore_result=True)
 app.conf.beat_schedule = {"tick": {"task": "note", "schedule": 0.5, "args": ["beat"]}}
 app.conf.task_queues = [Queue("celery"), Queue("eu.orders", Exchange("orders", "topic"), "eu.#"), Broadcast("all")]
@@ -71,6 +70,77 @@ def crash() -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
+@app.task(name="repeat", ignore_result=False)
+def repeat(text: str, times: int, fail: bool = False) -> str:
+    if fail:
+        raise ValueError(text * times)
+    return text * times
+
+
+@app.task(name="twice", bind=True)
+def twice(self: Any, number: int) -> int:
+    """Report to the chord twice, as a task does that runs again after its worker was lost."""
+    self.backend.on_chord_part_return(self.request, "SUCCESS", number)
+    return number
+
+
+@app.task(name="progress", bind=True, ignore_result=False)
+def progress(self: Any) -> None:
+    self.update_state(state="HALF")
+    until(Path("HALF").exists)
+
+
+@app.task(name="exhaust")
+def exhaust() -> None:
+    raise MemoryError("no more")
+
+
+def until(condition: Callable[[], object]) -> None:
+    while not condition():
+        time.sleep(0.05)
+
+
+def fails(result: Any, cause: str, timeout: float = 120) -> None:
+    try:
+        value = result.get(timeout=timeout)
+    except Exception as error:
+        assert cause in repr(error), repr(error)
+    else:
+        raise AssertionError(f"got {value!r} in place of {cause}")
+
+
+def results() -> None:
+    assert app.AsyncResult("unknown").state == "PENDING"
+    fails(app.AsyncResult("unknown"), "TimeoutError", 0.01)
+    brief = Celery(backend="holdfast://", set_as_current=False, changes={"result_expires": 1}).backend
+    brief.mark_as_done("brief", 1)
+
+    odd = repeat.apply_async(["x", 900_000], task_id="a.b *>ü")
+    assert len(odd.get()) == 900_000
+    odd.forget()
+    assert odd.state == "PENDING"
+    fails(repeat.delay("x", 2_000_000), "the result is too large")
+    fails(repeat.delay("x", 2_000_000, fail=True), "ValueError")
+    progress.delay().get(on_message=lambda meta: Path(meta["status"]).touch())
+    with ThreadPoolExecutor(4) as threads:
+        assert list(threads.map(lambda result: result.get(), [divide.delay(n, 1) for n in range(8)])) == list(range(8))
+
+    assert group(divide.s(n, 1) for n in range(5))().get() == list(range(5))
+    fails((divide.s(1, 0) | divide.s(1))(), "ZeroDivisionError")
+    assert chord(twice.s(n) for n in range(5))(repeat.s(1)).get() == list(range(5))
+    failed = chord([divide.s(1, 1), repeat.s("x", 2_000_000)])(repeat.s(1))
+    fails(app.AsyncResult(failed.id), "the result is too large")
+    until(lambda: brief.get_state("brief") == "PENDING")
+
+
+def large_chord() -> None:
+    header = chord(divide.s(n, 1) for n in range(2000))(total.s()).parent
+    record("sent")
+    header.results[700].get()
+    record("a third")
+    assert header.get() == list(range(2000))
+
+
 def supervise(*flags: str) -> None:
     """Run a worker until SIGTERM, and replace it when it exits."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
@@ -105,15 +175,16 @@ def backlog() -> None:
     with app.connection_for_write() as connection:
         assert connection.default_channel.queue_declare("spare", passive=True).message_count == 1
         assert connection.default_channel.queue_purge("spare") == 1
-    divide.delay(17, 0)
+    divide.apply_async([17, 0], task_id="by-zero")
     note.apply_async(["tomorrow"], countdown=86400, headers={"holdfast_key": "k", "holdfast_tenant": "acme"})
     for priority in None, 1, 9:
         note.apply_async([f"priority-{priority}"], priority=priority)
     for name in "unique", "duplicate":
         note.apply_async([name, 1], headers={"holdfast_unique": "u"})
     note.apply_async(["compressed"], compression="zlib")
-    note.apply_async(["topic"], exchange="orders", routing_key="eu.berlin")
+    note.apply_async(["topic"], exchange="orders", routing_key="eu")
     rejected("no durable queue", exchange="orders", routing_key="us.boston")
+    rejected("no durable queue", exchange="orders", routing_key="europe.x")
     rejected("control characters", headers={"holdfast_key": "a\r\nb"})
     rejected("366", countdown=400 * 86400)
 

@@ -6,14 +6,12 @@ import asyncio
 import atexit
 import dataclasses
 import os
-import re
-import time
 from collections import defaultdict
 from typing import Any
 
 from celery._state import _get_active_apps
-from kombu.transport.virtual.exchange import TopicExchange
 
+from .. import _clock as time
 from .. import _io, _wire
 from .._connection import Connection, Unavailable
 from .._endpoint import Endpoint
@@ -59,7 +57,12 @@ class Link:
 
     def producer(self, queue: str) -> Producer:
         if queue not in self._producers:
-            self._producers[queue] = Producer(Endpoint(self.connection, _wire.queue_for(queue)))
+            name = _wire.queue_for(queue)
+            if others := [other for other in list(self._producers) if _wire.queue_for(other) == name]:
+                log.warning(
+                    "the queues %s and %s share the job queue %s; rename one to separate them", others[0], queue, name
+                )
+            self._producers[queue] = Producer(Endpoint(self.connection, name))
         return self._producers[queue]
 
     async def connect(self, timeout: float) -> None:
@@ -123,7 +126,7 @@ class Broker:
 
     def route(self, fields: Fields, exchange: str, key: str) -> tuple[set[str], str | None]:
         """Return the job queues that store a message, and the subject on which mailboxes get it."""
-        is_task, subject = "task" in fields["headers"], _subject(exchange, key)
+        is_task = "task" in fields["headers"]
         if not exchange:
             is_reply = not is_task and "correlation_id" in fields["properties"] and key not in self.job_queues
             if not is_reply and key not in self.link.mailboxes:
@@ -134,13 +137,13 @@ class Broker:
             kind = self.exchanges.get(exchange, "direct")
             queues = {queue for pattern, queue in bindings if _matches(kind, pattern, key)}
             if kind == "fanout":
-                return queues, subject
+                return queues, _subject(exchange, key)
         if is_task and not queues:
             raise InvalidError(
                 f"no durable queue is bound to the exchange {exchange!r} with the key {key!r}; "
                 "add one to task_queues, without auto_delete or exclusive"
             )
-        return queues, None if is_task else subject
+        return queues, None if is_task else _subject(exchange, key)
 
     def filter(self, exchange: str, key: str) -> str:
         """Return the subscription for a binding of a mailbox."""
@@ -176,5 +179,14 @@ def _subject(exchange: str, key: str) -> str:
 
 def _matches(kind: str, pattern: str, key: str) -> bool:
     if kind == "topic":
-        return bool(re.match(TopicExchange(None).key_to_pattern(pattern), key))
+        return _matches_words(pattern.split("."), key.split(".") if key else []) or pattern == key
     return kind == "fanout" or pattern == key
+
+
+def _matches_words(pattern: list[str], words: list[str]) -> bool:
+    """As in AMQP, `*` stands for one word, and `#` for none or more."""
+    if not pattern:
+        return not words
+    if pattern[0] == "#":
+        return any(_matches_words(pattern[1:], words[skipped:]) for skipped in range(len(words) + 1))
+    return bool(words) and pattern[0] in ("*", words[0]) and _matches_words(pattern[1:], words[1:])

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import base64
 import contextlib
+import contextvars
+import functools
 import json
 import re
 from datetime import datetime, timezone
@@ -24,15 +26,21 @@ Fields = dict[str, Any]
 
 _BODY = '{"body":'
 _NOT_IN_TOKEN = re.compile(r"[\s*>\x00-\x1f\x7f-\x9f]")
+_CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 _JOB_HEADERS = {"holdfast_key": "Holdfast-Key", "holdfast_tenant": "Holdfast-Tenant", "holdfast_unique": "Holdfast-Unique"}
 _CLOCK_SKEW = 5.0  # seconds
 _scan = json.JSONDecoder().raw_decode
+_to_json = kombu_json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+
+fixed_publish_id: contextvars.ContextVar[str] = contextvars.ContextVar("holdfast_publish_id")
+"""Set while a process sends tasks that another one may have sent already."""
 
 
 def subject_part(name: str) -> str:
     return ".".join(token or "_" for token in _NOT_IN_TOKEN.sub("_", name[:255]).split("."))
 
 
+@functools.lru_cache(maxsize=1024)
 def _task_name(name: str) -> str:
     """Return at most 255 bytes. A worker reads the whole name from the payload."""
     return subject_part(name).encode()[:255].decode(errors="ignore").rstrip(".")
@@ -51,7 +59,7 @@ def encode(fields: Fields) -> bytes:
 
 
 def _dump(members: dict[str, Any]) -> bytes:
-    return str(kombu_json.dumps(members, ensure_ascii=False)).encode(errors="backslashreplace")
+    return str(_to_json(members)).encode(errors="backslashreplace")
 
 
 def decode(payload: bytes) -> Fields:
@@ -77,11 +85,12 @@ def decode(payload: bytes) -> Fields:
 
 
 def to_job(fields: Fields, message_id: str) -> Outgoing:
-    """Return a message's job. The task's ID cannot name it alone, because retries and `Task.replace` use that again."""
+    """Return a message's job. The task's ID is only its alias, because retries and `Task.replace` use that again."""
     headers = fields["headers"]
-    if task_id := headers.get("id"):
-        message_id = f"{subject_part(str(task_id)[:40])}/{message_id}"
     job = {"Nats-Msg-Id": message_id, "Holdfast-Priority": str(min(max(int(fields["properties"]["priority"]), 0), 9))}
+    if task_id := headers.get("id") or fields["properties"].get("correlation_id"):
+        alias = _CONTROL.sub("_", str(task_id))
+        job["Nats-Msg-Id"], job["X-Holdfast-Alias"] = f"{alias}/{message_id}", alias
     job.update((name, str(headers[source])) for source, name in _JOB_HEADERS.items() if headers.get(source) is not None)
     if headers.get("retries"):
         job.pop("Holdfast-Unique", None)  # the failed attempt still has the name, so the retry would be dropped

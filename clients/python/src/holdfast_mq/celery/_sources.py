@@ -5,38 +5,88 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
-import functools
 import math
 from collections import deque
 from collections.abc import Callable
+from typing import NamedTuple, Protocol
 
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
-from .. import _io
+from .. import _collisions, _io
 from .._connection import Connection, Unavailable, finishes
 from .._endpoint import Endpoint
 from .._io import log
-from .._leases import RETURN, Lease, LeaseLoop
+from .._leases import RETURN, Cause, Lease, LeaseLoop
 from . import _messages
 from ._messages import Fields
+from ._prefetch import Prefetch, Share
 
 MAX_BUFFERED = 100_000
 
-Delivery = tuple[Fields, Callable[[bytes], None]]
-"""A message, and the function that takes its outcome."""
+_STARTED = "started without acks_late"
+_NOT_REPEATED = b"+TERM WorkerLostError: the worker was lost or stopped during the task; set task_acks_late to run it again"
+
+
+class Receipt(Protocol):
+    def finish(self, outcome: bytes, headers: bytes = b"") -> None:
+        """Take the outcome of a message, from any thread."""
+
+
+Delivery = tuple[Fields, Receipt]
+
+
+class JobReceipt:
+    def __init__(self, feed: Feed, lease: Lease) -> None:
+        self._feed, self._lease, self._finished = feed, lease, False
+
+    @property
+    def cancelled(self) -> bool:
+        return self._lease.cause is Cause.CANCELLED
+
+    def forbid_rerun(self) -> bool:
+        """Mark the job as started, in place of an early acknowledgement. Return False if the job needs a real one."""
+        leases = self._feed.leases
+        if self._finished or not leases.layout or not leases.layout.history:
+            return False
+        if "Holdfast-Unique" in self._lease.headers:  # the name must be free from the start, as for a task that sends itself
+            return False
+        self._lease.progress = self._lease.progress_sent = _STARTED
+        _io.loop().call_soon_threadsafe(self._send_mark)
+        return True
+
+    def finish(self, outcome: bytes, headers: bytes = b"") -> None:
+        if not self._finished:
+            self._finished = True
+            if self._lease.progress:
+                self._lease.progress = self._lease.progress_sent = ""
+            self._feed.finish(self._lease, outcome, headers)
+
+    def _send_mark(self) -> None:
+        if not self._finished:
+            _io.spawn(self._feed.leases.ask(self._lease, b"+WPI"))
 
 
 class Feed:
     """The leased jobs of a job queue. Each lease is renewed until it has an outcome."""
 
-    def __init__(self, endpoint: Endpoint, wake: Callable[[], None]) -> None:
-        self.held: set[Lease] = set()
-        self._name, self._wake = endpoint.name, wake
+    def __init__(self, endpoint: Endpoint, prefetch: Prefetch, wake: Callable[[], None]) -> None:
+        self._name, self._prefetch, self._wake = endpoint.name, prefetch, wake
         self._waiting: deque[Lease] = deque()
-        self.leases = LeaseLoop(endpoint, self._receive, self._report, concurrency=0)
-        self.ended = _io.submit(self.leases.run())
+        self._held: set[Lease] = set()
+        self._release_due = False
+        self.leases = LeaseLoop(endpoint, self._receive, self._report, concurrency=prefetch.limit, runner=self)
+        self._share = Share(self.leases.flush)
+        self.ended = _io.submit(self._run())
         self.ended.add_done_callback(lambda _: wake())
+
+    def capacity(self) -> int:
+        return self._share.wanted
+
+    def check(self, now: float) -> None:
+        self.leases.concurrency = self._prefetch.limit
+        if self._prefetch.shares[:1] == [self._share]:  # one queue's timer is enough
+            self._prefetch.distribute()
 
     def take(self) -> Delivery | None:
         if self.ended.done():
@@ -44,44 +94,80 @@ class Feed:
         while self._waiting:
             lease = self._waiting.popleft()
             if lease.cause:
-                self._finish(lease, RETURN)
-                continue
-            try:
-                return _messages.from_job(lease), functools.partial(self._finish, lease)
-            except ValueError as error:
-                log.error("job %d (%s) becomes a dead letter: %s", lease.seq, lease.subject, error)
-                self._finish(lease, f"+TERM {error}".encode())
+                self.finish(lease, RETURN)
+            elif lease.headers.get("Holdfast-Progress") == _STARTED:
+                self.finish(lease, _NOT_REPEATED)
+            else:
+                try:
+                    return _messages.from_job(lease), JobReceipt(self, lease)
+                except ValueError as error:
+                    self.finish(lease, self._reject_foreign(lease, error))
         return None
+
+    def finish(self, lease: Lease, outcome: bytes, headers: bytes = b"") -> None:
+        if lease.cause:
+            log.warning("%s: %s", lease, lease.cause.value)
+        self.leases.finish(lease, outcome, headers)
+        self._held.discard(lease)
+        if not self._release_due:
+            self._release_due = True
+            _io.loop().call_soon_threadsafe(self._release)
 
     def cancel(self) -> None:
         """Stop pulling. The jobs that were taken keep their leases."""
 
         async def stop() -> None:
             self.leases.stop(math.inf)
+            self._prefetch.shares.remove(self._share)
             while self._waiting:
-                self._finish(self._waiting.popleft(), RETURN)
+                self.finish(self._waiting.popleft(), RETURN)
 
         _io.call(stop())
 
     def close(self) -> None:
         """Return the jobs that have no outcome, and wait for the server's confirmation."""
+        for lease in self._held.copy():
+            self.finish(lease, _NOT_REPEATED if lease.progress else RETURN)
         _io.loop().call_soon_threadsafe(self.leases.stop, 0)
         concurrent.futures.wait([self.ended])
 
+    async def _run(self) -> None:
+        self._prefetch.shares.append(self._share)
+        await self.leases.run()
+
     def _receive(self, leases: list[Lease]) -> None:
-        self.held.update(leases)
-        self._waiting.extend(leases)
+        if not leases:
+            return
+        taken = self._prefetch.admit(self._share, len(leases), backlog=int(leases[-1].ack.rpartition(b".")[2]))
+        self._held.update(leases[:taken])
+        self._waiting.extend(leases[:taken])
+        for lease in leases[taken:]:
+            self.finish(lease, RETURN)
         self._wake()
 
-    def _finish(self, lease: Lease, outcome: bytes) -> None:
-        if lease.cause:
-            log.warning("job %d (%s): %s", lease.seq, lease.subject, lease.cause.value)
-        self.held.discard(lease)
-        self.leases.finish(lease, outcome)
-        self.leases.wake()
+    def _release(self) -> None:
+        self._release_due = False
+        self._share.held = len(self._held)
+        self._prefetch.distribute()
+        self.leases.flush()
+
+    def _reject_foreign(self, lease: Lease, error: ValueError) -> bytes:
+        if _collisions.is_library_job(lease.payload):
+            return _collisions.put_off(self._name)
+        log.error("%s becomes a dead letter: %s", lease, error)
+        return f"+TERM {error}".encode()
 
     def _report(self, error: Exception) -> None:
         log.error("consumer of %s: %s", self._name, error)
+
+
+class _MailReceipt(NamedTuple):
+    mailbox: Mailbox
+    payload: bytes
+
+    def finish(self, outcome: bytes, headers: bytes = b"") -> None:
+        if not outcome.startswith((b"+ACK", b"+TERM")):
+            self.mailbox.put_back(self.payload)
 
 
 class Mailbox:
@@ -102,7 +188,7 @@ class Mailbox:
         while True:
             try:
                 payload = self.waiting.popleft()
-                return _messages.decode(payload), functools.partial(self._finish, payload)
+                return _messages.decode(payload), _MailReceipt(self, payload)
             except IndexError:
                 return None
             except ValueError as error:
@@ -134,10 +220,9 @@ class Mailbox:
         self.waiting.append(message.data)
         self._wake()
 
-    def _finish(self, payload: bytes, outcome: bytes) -> None:
-        if not outcome.startswith((b"+ACK", b"+TERM")):
-            self.waiting.appendleft(payload)
-            self._wake()
+    def put_back(self, payload: bytes) -> None:
+        self.waiting.appendleft(payload)
+        self._wake()
 
     def _wake(self) -> None:
         for wake in list(self.consumers.values()):

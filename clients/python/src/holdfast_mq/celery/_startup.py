@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import re
 import ssl
 from typing import Any
 
 from celery.exceptions import ImproperlyConfigured
+from kombu import Connection
 from kombu.utils.compat import detect_environment
 from kombu.utils.url import parse_url
 
-from .._io import log
+from .._io import log, warn_once
 from .._settings import Settings
 
 PROBE_OPTION = "health_listen"
+PREFIX_OPTION = "queue_prefix"
+_BACKEND_OPTIONS = ("stream", "timeout", "ssl", "global_keyprefix")
 _OPTIONS = ("creds", "nkey", "inbox_prefix", "js_domain", "tls_first")
 _KOMBU_OPTIONS = ("max_retries", "interval_start", "interval_step", "interval_max", "connect_retries_timeout")
 _TLS_FILES = {"ca_certs": "ca", "certfile": "cert", "keyfile": "key"}
@@ -23,7 +27,7 @@ def connection_settings(client: Any) -> Settings:
     own = {name: getattr(client, name) for name in ("hostname", "port", "userid", "password", "virtual_host")}
     servers = [parse_url(url) for url in client.alt] or [own]
     if any(server.get("transport", "holdfast") != "holdfast" for server in servers):
-        raise ImproperlyConfigured("every URL of broker_url must start with holdfast://")
+        raise ImproperlyConfigured("every URL in a list of nodes must start with holdfast://")
     if any(server["virtual_host"] not in (None, "/") for server in servers):
         raise ImproperlyConfigured("a holdfast:// URL has no path; use accounts to separate applications")
     settings = Settings(**{name: client.transport_options.get(name) for name in _OPTIONS})
@@ -47,11 +51,30 @@ def connection_settings(client: Any) -> Settings:
     return settings
 
 
+def backend_settings(app: Any, url: str) -> tuple[Settings, str, float]:
+    """Return the connection, the stream and the timeout of the result backend. It has the defaults of a Holdfast broker."""
+    check_environment()
+    options = dict(app.conf.result_backend_transport_options or {})
+    if unused := sorted(options.keys() - {*_OPTIONS, *_BACKEND_OPTIONS}):
+        warn_once(f"holdfast:// does not use these result_backend_transport_options: {', '.join(unused)}")
+    stream, timeout = options.get("stream", "celery-task-results"), options.get("timeout", 60)
+    if not isinstance(stream, str) or not re.fullmatch(r"[\w-]{1,255}", stream):
+        raise ImproperlyConfigured(f"the result backend's stream must have only letters, digits, - and _, not {stream!r}")
+    if not isinstance(timeout, int | float) or timeout <= 0:
+        raise ImproperlyConfigured(f"the result backend's timeout must be a positive number of seconds, not {timeout!r}")
+    if "holdfast://" in f"{app.conf.broker_write_url} {app.conf.broker_transport}://":
+        own_url = None if url.rstrip("/") == "holdfast:" else url
+        client = app.connection_for_write(own_url, ssl=options.get("ssl"), transport_options=options)
+    else:
+        client = Connection(url, ssl=options.get("ssl"), transport_options=options)
+    return connection_settings(client), stream, timeout
+
+
 def check_environment() -> None:
-    if (environment := detect_environment()) != "default":
+    if detect_environment() == "eventlet":
         raise ImproperlyConfigured(
-            f"holdfast:// does not work with {environment}, because it needs a real thread to renew leases; "
-            "use --pool threads, prefork or solo"
+            "holdfast:// does not work with eventlet, because it needs a real thread to renew leases; "
+            "use --pool gevent, threads, prefork or solo"
         )
 
 
@@ -73,11 +96,10 @@ def warn_of_settings(sender: Any, **_: object) -> None:
         return
     tasks = [task for name, task in app.tasks.items() if not name.startswith("celery.")]
     if early := [task.name for task in tasks if not task.acks_late]:
-        log.warning("a worker that is killed loses its running tasks (%s); set task_acks_late = True", _some(early))
-    setting = "acks_on_failure" if hasattr(app.Task, "acks_on_failure") else "acks_on_failure_or_timeout"  # before 5.7
-    if hidden := [task.name for task in tasks if getattr(task, setting)]:
-        log.warning("failed tasks show as done and leave no dead letter (%s); set task_%s = False", _some(hidden), setting)
-    if unused := sorted(app.conf.broker_transport_options.keys() - {PROBE_OPTION, *_OPTIONS, *_KOMBU_OPTIONS}):
+        log.warning("a worker that is killed fails its running tasks (%s); set task_acks_late = True", _some(early))
+    if unused := sorted(
+        app.conf.broker_transport_options.keys() - {PROBE_OPTION, PREFIX_OPTION, *_OPTIONS, *_KOMBU_OPTIONS}
+    ):
         log.warning("holdfast:// does not use these broker_transport_options: %s", ", ".join(unused))
 
 

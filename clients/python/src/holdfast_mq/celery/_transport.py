@@ -9,11 +9,9 @@ from __future__ import annotations
 import contextlib
 import importlib.metadata
 import itertools
-import math
 import os
 import secrets
 import socket
-import time
 from collections import deque
 from collections.abc import Callable, Coroutine
 from typing import Any, NamedTuple, TypeVar
@@ -22,18 +20,22 @@ from amqp.protocol import queue_declare_ok_t
 from kombu import exceptions
 from kombu.transport import base
 
+from .. import _clock as time
 from .. import _io
 from .._connection import Unavailable
+from .._endpoint import Endpoint
+from .._io import log
 from .._leases import RETURN
 from .._settings import DEFAULT_TIMEOUT
-from ..errors import HoldfastError, NoQueueError, UnconfirmedError
+from ..errors import HoldfastError, NoQueueError, RejectedError, UnconfirmedError
 from . import _broker, _messages, _startup
 from ._messages import Fields
+from ._outcomes import Message
+from ._prefetch import MAX_PREFETCH, Prefetch
 from ._sources import Delivery, Feed, Mailbox
 
 T = TypeVar("T")
 
-MAX_PREFETCH = 1000  # for a consumer without a limit
 TURN = 0.01  # how long deliveries may keep Celery's event loop from its other work
 PUBLISH_ID = "holdfast_publish_id"
 
@@ -43,6 +45,7 @@ class _Consumer(NamedTuple):
     source: Feed | Mailbox
     callback: Callable[[Any], object]
     no_ack: bool
+    tag: str
 
 
 class Channel(base.StdChannel):  # type: ignore[misc]
@@ -53,11 +56,10 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         self.channel_id = channel_id
         self._transport, self._broker = transport, transport.broker
         self._consumers: dict[str, _Consumer] = {}
-        self._feeds: list[Feed] = []
         self._cancelled: list[Feed] = []
-        self._unacked: dict[int, Callable[[bytes], None]] = {}
+        self._unacked: dict[int, Message] = {}
         self._tags = itertools.count(1)
-        self._prefetch = MAX_PREFETCH
+        self._prefetch = Prefetch()
 
     def exchange_declare(self, exchange: str, type: str = "direct", **_: object) -> None:
         if type not in Transport.implements.exchange_type:
@@ -93,7 +95,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
     def queue_purge(self, queue: str, **_: object) -> int:
         if mailbox := self._broker.link.mailboxes.get(queue):
             return sum(1 for _ in iter(mailbox.take, None))
-        subjects = f"{self._broker.link.producer(queue).endpoint.name.lower()}.>"  # a filter spares the schedules
+        subjects = f"{self._endpoint(queue).name.lower()}.>"  # a filter spares the schedules
         try:
             return int(self._stream_request(queue, "PURGE", {"filter": subjects}).get("purged", 0))
         except exceptions.ChannelError:
@@ -104,9 +106,12 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             raise exceptions.ChannelError(f"{queue} is not a temporary queue; delete it with `holdfast queue rm`")
         _call(mailbox.unbind())
 
+    def _endpoint(self, queue: str) -> Endpoint:
+        return self._broker.link.producer(self._transport.prefix + queue).endpoint
+
     def _stream_request(self, queue: str, verb: str, body: dict[str, Any]) -> dict[str, Any]:
         try:
-            return _call(self._broker.link.producer(queue).endpoint.request(verb, body, api="STREAM"))
+            return _call(self._endpoint(queue).request(verb, body, api="STREAM"))
         except exceptions.OperationalError as error:
             if isinstance(error.__cause__, NoQueueError):
                 raise exceptions.ChannelError(f"NOT_FOUND - {error}", (50, 10), "Channel.queue_declare", "404") from None
@@ -121,8 +126,8 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         headers: Any,
         properties: Any,
     ) -> Fields:
-        # kombu passes the same properties to each retry of a publish, so the server can recognize a repeat.
-        properties.setdefault(PUBLISH_ID, secrets.token_urlsafe(12))
+        # The server recognizes a repeat by this ID. kombu passes the same properties to each try of a publish.
+        properties.setdefault(PUBLISH_ID, _messages.fixed_publish_id.get("") or os.urandom(8).hex())
         return {
             "body": body,
             "content_type": content_type,
@@ -134,11 +139,17 @@ class Channel(base.StdChannel):  # type: ignore[misc]
     def basic_publish(self, message: Fields, exchange: str, routing_key: str, **options: Any) -> None:
         link, exchange, routing_key = self._broker.link, exchange or "", routing_key or ""
         timeout = options.get("confirm_timeout") or options.get("timeout") or self._transport.timeout
-        message_id = message["properties"].pop(PUBLISH_ID)
+        headers, message_id = message["headers"], message["properties"].pop(PUBLISH_ID)
+        message_id = headers.pop(PUBLISH_ID, message_id)
         message["properties"]["delivery_info"] = {"exchange": exchange, "routing_key": routing_key}
         queues, subject = self._broker.route(message, exchange, routing_key)
-        for queue in queues:
-            _call(link.store(queue, _messages.to_job(message, message_id), timeout))
+        try:
+            for queue in queues:
+                _call(link.store(self._transport.prefix + queue, _messages.to_job(message, message_id), timeout))
+        except exceptions.ConnectionError:
+            if "task" in headers:  # Celery's own retries, as for the next task of a chain, keep only the headers
+                headers[PUBLISH_ID] = message_id
+            raise
         if subject:
             _call(link.broadcast(subject, _messages.encode(message), timeout))
 
@@ -150,10 +161,8 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         if mailbox := link.mailboxes.get(queue):
             source, mailbox.consumers[consumer_tag] = mailbox, wake
         else:
-            self._feeds.append(source := Feed(link.producer(queue).endpoint, wake))
-            link.feeds.add(source)
-            self._share_prefetch()
-        self._consumers[consumer_tag] = _Consumer(self, source, callback, no_ack)
+            link.feeds.add(source := Feed(self._endpoint(queue), self._prefetch, wake))
+        self._consumers[consumer_tag] = _Consumer(self, source, callback, no_ack, consumer_tag)
         self._transport.consumers.append(self._consumers[consumer_tag])
         wake()
         return consumer_tag
@@ -163,11 +172,9 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             return
         self._transport.consumers.remove(consumer)
         if isinstance(source := consumer.source, Feed):
-            self._feeds.remove(source)
             self._broker.link.feeds.discard(source)
             self._cancelled = [source, *(feed for feed in self._cancelled if not feed.ended.done())]
             source.cancel()
-            self._share_prefetch()
         else:
             del source.consumers[consumer_tag]
             if source.auto_delete and not source.consumers and source.name in self._broker.link.mailboxes:
@@ -179,46 +186,34 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         return (delivery := mailbox.take()) and self.to_message(delivery, no_ack=no_ack)
 
     def basic_qos(self, prefetch_size: int = 0, prefetch_count: int = 0, apply_global: bool = False) -> None:
-        self._prefetch = prefetch_count or MAX_PREFETCH
-        self._share_prefetch()
+        self._prefetch.limit = prefetch_count or MAX_PREFETCH
 
-    def _share_prefetch(self) -> None:
-        """Let each queue use the slots that the others leave free, and at least an equal share, so that none starves."""
-        feeds = list(self._feeds)
-        free = self._prefetch - sum(len(feed.held) for feed in feeds)
-        for feed in feeds:
-            feed.leases.concurrency = max(len(feed.held) + free, math.ceil(self._prefetch / len(feeds)))
-
-    def to_message(self, delivery: Delivery, *, no_ack: bool) -> Any:
-        (fields, finish), tag = delivery, next(self._tags)
+    def to_message(self, delivery: Delivery, *, no_ack: bool) -> Message:
+        (fields, receipt), tag = delivery, next(self._tags)
+        message = Message(channel=self, delivery_tag=tag, **fields)
+        message.receipt = receipt
         if no_ack:
-            finish(b"+ACK")
+            receipt.finish(b"+ACK")
         else:
-            self._unacked[tag] = finish
-        if len(self._feeds) > 1:
-            self._share_prefetch()
-        return base.Message(channel=self, delivery_tag=tag, **fields)
+            self._unacked[tag] = message
+        return message
 
     def message_to_python(self, message: T) -> T:
         return message
 
     def basic_ack(self, delivery_tag: int, multiple: bool = False) -> None:
         for tag in [tag for tag in list(self._unacked) if tag <= delivery_tag] if multiple else [delivery_tag]:
-            self._finish(tag, b"+ACK")
+            if message := self._unacked.pop(tag, None):
+                message.on_ack()
 
     def basic_reject(self, delivery_tag: int, requeue: bool = False) -> None:
-        failed = b"+TERM the task failed or was rejected; the worker's log and the result backend have the cause"
-        self._finish(delivery_tag, b"-NAK the worker requeued the task" if requeue else failed)
+        if message := self._unacked.pop(delivery_tag, None):
+            message.on_reject(requeue)
 
     def basic_recover(self, requeue: bool = False) -> None:
         for tag in list(self._unacked):
-            self._finish(tag, RETURN)
-
-    def _finish(self, tag: int, outcome: bytes) -> None:
-        if finish := self._unacked.pop(tag, None):
-            finish(outcome)
-        if len(self._feeds) > 1:
-            self._share_prefetch()
+            if (message := self._unacked.pop(tag, None)) and not message.observed:
+                message.receipt.finish(RETURN)
 
     def close(self) -> None:
         """Return the unacknowledged jobs without using an attempt, and wait until all outcomes are confirmed."""
@@ -264,6 +259,7 @@ class Transport(base.Transport):  # type: ignore[misc]
         super().__init__(client)
         _startup.check_environment()
         self.broker = _broker.shared(_startup.connection_settings(client))
+        self.prefix: str = client.transport_options.get(_startup.PREFIX_OPTION) or ""
         self.timeout: float = client.connect_timeout or DEFAULT_TIMEOUT
         self.channels: set[Channel] = set()
         self.consumers: deque[_Consumer] = deque()
@@ -329,8 +325,16 @@ class Transport(base.Transport):  # type: ignore[misc]
 
     def _deliver(self) -> bool:
         """Pass one message to its consumer, if there is one. The consumers take turns."""
-        for turn, (channel, source, callback, no_ack) in enumerate(list(self.consumers), 1):
-            if delivery := source.take():
+        for turn, (channel, source, callback, no_ack, tag) in enumerate(list(self.consumers), 1):
+            try:
+                delivery = source.take()
+            except RejectedError as error:  # the queue cannot be created, as when another stream has its name
+                if sum(isinstance(consumer.source, Feed) for consumer in self.consumers) == 1:
+                    raise
+                log.error("this worker continues without one of its queues: %s", error)
+                channel.basic_cancel(tag)
+                continue
+            if delivery:
                 self.consumers.rotate(-turn)
                 callback(channel.to_message(delivery, no_ack=no_ack))
                 return True

@@ -1,0 +1,211 @@
+"""Celery's result backend. It keeps no state for a result that nobody waits for, so all threads share it."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import math
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+from celery import exceptions, states
+from celery.backends.base import KeyValueStoreBackend
+from celery.canvas import maybe_signature
+from celery.result import GroupResult, ResultSet, allow_join_result
+from kombu.exceptions import EncodeError
+from kombu.utils.encoding import ensure_bytes
+from kombu.utils.url import maybe_sanitize_url
+
+from .. import _clock as time
+from .. import _io
+from .._io import log
+from ..errors import UnconfirmedError
+from . import _broker, _messages, _startup
+from ._chords import Chord, Part
+from ._store import Store, token
+from ._watch import Watch
+
+MIN_CHORD_TTL = 30 * 86400  # of an unfinished chord, which may take much longer than result_expires
+
+# While get() waits, Celery keeps checking the earlier tasks of a chain for failures. The watch answers those reads.
+_watched: contextvars.ContextVar[dict[str, bytes | None]] = contextvars.ContextVar("holdfast_watched")
+
+
+class Backend(KeyValueStoreBackend):  # type: ignore[misc]
+    supports_autoexpire = supports_native_join = supports_result_compression = supports_failure_expires = True
+    is_async = True
+
+    def __init__(self, app: Any, url: str | None = None, **options: Any) -> None:
+        super().__init__(app, url=url or "holdfast://", **options)
+        settings, self._stream, self._timeout = _startup.backend_settings(app, self.url)
+        self._broker, self.thread_safe = _broker.shared(settings), True
+        self._failure_ttl = self.prepare_expires(app.conf.get("result_failure_expires"))
+        chord_ttl = self.prepare_expires(app.conf.get("result_chord_expires"))
+        self._chord_ttl = chord_ttl and max(chord_ttl, MIN_CHORD_TTL)
+
+    def __reduce__(self) -> Any:
+        return super().__reduce__((), {"url": self.url})
+
+    def as_uri(self, include_password: bool = False) -> str:
+        hide = not include_password
+        return ";".join(maybe_sanitize_url(url) if hide and "@" in url else url for url in self.url.split(";"))
+
+    def exception_safe_to_retry(self, exc: Exception) -> bool:
+        return isinstance(exc, UnconfirmedError)
+
+    def _store(self, timeout: float = 0) -> Store:
+        return Store(self._broker.link.connection, self._stream, timeout or self._timeout)
+
+    def get(self, key: bytes) -> bytes | None:
+        name, watched = token(key), _watched.get({})
+        return watched[name] if name in watched else _io.call(self._store().get(name))
+
+    def mget(self, keys: Sequence[bytes]) -> list[bytes | None]:
+        return [found.data if found else None for found in _io.call(self._store().read_many([token(key) for key in keys]))]
+
+    def set(self, key: bytes, value: str | bytes) -> None:
+        self._set_with_state(key, value, states.SUCCESS)
+
+    def delete(self, key: bytes) -> None:
+        _io.call(self._store().delete(token(key)))
+
+    def _set_with_state(self, key: bytes, value: str | bytes, state: str) -> None:
+        ttl = self._failure_ttl if state == states.FAILURE else self.expires
+        _io.call(self._store().put(token(key), ensure_bytes(value), ttl))
+
+    def store_result(self, task_id: str, result: Any, state: str, traceback: Any = None, *args: Any, **kwargs: Any) -> Any:
+        try:
+            return super().store_result(task_id, result, state, traceback, *args, **kwargs)
+        except EncodeError:
+            if state not in states.EXCEPTION_STATES:
+                raise
+        result = self._shorten(result)  # a failure must be stored, or its caller would wait for ever
+        meta = self._get_result_meta(result, state, traceback and traceback[:8000], None)
+        self._set_with_state(self.get_key_for_task(task_id), self.encode(meta | {"task_id": task_id, "children": []}), state)
+        return result
+
+    def _shorten(self, error: BaseException) -> Any:
+        return self.prepare_exception(EncodeError(f"the failure cannot be stored in full: {repr(error)[:2000]}"))
+
+    def wait_for_pending(self, result: Any, callback: Any = None, propagate: bool = True, **options: Any) -> Any:
+        parents = list(_ancestors(result.parent)) if propagate else []
+        list(self._await_results([result], parents, **options))
+        return result.maybe_throw(propagate=propagate, callback=callback)
+
+    def iter_native(self, result: Any, **options: Any) -> Iterator[tuple[str, Any]]:
+        yield from self._await_results([member for member in result if not isinstance(member, ResultSet)], [], **options)
+        yield from ((member.id, member.results) for member in result if isinstance(member, ResultSet))
+
+    def _await_results(
+        self,
+        results: list[Any],
+        parents: list[Any],
+        timeout: float | None = None,
+        interval: float | None = None,
+        on_message: Callable[[Any], object] | None = None,
+        on_interval: Callable[[], object] | None = None,
+        **_: object,
+    ) -> Iterator[tuple[str, Any]]:
+        """Yield the ID and the metadata of each result when it is ready."""
+        self._ensure_not_eager()
+        waiting: dict[str, list[Any]] = {}
+        for result in results:
+            if result._cache:
+                yield result.id, result._cache
+            else:
+                waiting.setdefault(token(self.get_key_for_task(result.id)), []).append(result)
+        known: dict[str, bytes | None] = {token(self.get_key_for_task(p.id)): None for p in parents if not p._cache}
+        tick, finished = time.monotonic(), list[str]()
+        deadline = math.inf if timeout is None else tick + timeout
+        with contextlib.closing(Watch(self._store(), [*waiting, *known])) as watch:
+            while waiting:
+                changes, finished = _io.call(watch.changes(min(tick, deadline) - time.monotonic(), finished)), []
+                for key, value in changes:
+                    if key not in waiting:
+                        known[key] = value
+                        continue
+                    meta = self.decode_result(value)
+                    if on_message:
+                        on_message(meta)
+                    if meta["status"] in states.READY_STATES:
+                        finished.append(key)
+                        yield from ((result.id, result._maybe_set_cache(dict(meta))) for result in waiting.pop(key))
+                if waiting and (now := time.monotonic()) >= min(tick, deadline):
+                    if on_interval:
+                        _call_with(_watched, known, on_interval)
+                    if now >= deadline:
+                        raise exceptions.TimeoutError("The operation timed out.")
+                    tick = time.monotonic() + (interval or 0.5)
+
+    def _chord(self, group_id: str) -> Chord:
+        return Chord(self._store(math.inf if self.always_retry else 0), self.get_key_for_chord(group_id), self._chord_ttl)
+
+    def apply_chord(self, header_result_args: Any, body: Any, **_: object) -> None:
+        """Save the structure of a header with nested groups. A generator is left unread, so that its tasks start at once."""
+        group_id, members = header_result_args[:2]
+        if type(members) in (list, tuple) and any(isinstance(member, GroupResult) for member in members):
+            header = ensure_bytes(self.encode({"result": self.app.GroupResult(*header_result_args).as_tuple()}))
+            _io.call(self._store().put(token(self.get_key_for_group(group_id)), header, self._chord_ttl))
+
+    def set_chord_size(self, group_id: str, chord_size: int) -> None:
+        _io.call(self._chord(group_id).set_size(chord_size))
+
+    def add_to_chord(self, chord_id: str, result: Any) -> None:
+        _io.call(self._chord(chord_id).add_member())
+
+    def on_chord_part_return(self, request: Any, state: str, result: Any, **_: object) -> None:
+        if not request.id or not request.group:
+            return
+        chord, failed = self._chord(request.group), state in states.PROPAGATE_STATES
+
+        def part(value: Any) -> Part:
+            return Part(str(request.id), request.group_index, failed, ensure_bytes(self.encode([value])))
+
+        try:
+            completed = _io.call(chord.finish_member(part(self.encode_result(result, state))))
+        except EncodeError:
+            if not failed:
+                raise
+            completed = _io.call(chord.finish_member(part(self._shorten(result))))
+        if not completed:
+            return
+        callback, step = maybe_signature(request.chord, app=self.app), "Join"
+        try:
+            values, step = self._join(request.group, completed.parts), "Callback"
+            _call_with(_messages.fixed_publish_id, completed.run, lambda: callback.delay(values))
+        except Exception as error:
+            log.exception("the chord %s has failed", request.group)
+            known = isinstance(error, exceptions.ChordError)
+            self.chord_error_from_stack(callback, error if known else exceptions.ChordError(f"{step} error: {error!r}"))
+        _io.call(chord.delete())
+
+    def _join(self, group_id: str, parts: list[Part]) -> Any:
+        """Return the argument of a chord's callback."""
+        header = self.restore_group(group_id, cache=False)
+        if header and any(isinstance(member, GroupResult) for member in header):
+            with allow_join_result():
+                return header.join_native(timeout=self.app.conf.result_chord_join_timeout)
+        for part in parts:
+            if part.failed:
+                cause = self.exception_to_python(self.decode(part.result)[0])
+                raise exceptions.ChordError(f"Dependency {part.task_id} raised {cause!r}") from cause
+        return [self.decode(part.result)[0] for part in parts]
+
+
+def _ancestors(result: Any) -> Iterator[Any]:
+    """Yield a result and all before it, with groups replaced by their members."""
+    while result:
+        nodes, result = [result], result.parent
+        for node in nodes:
+            if isinstance(node, ResultSet):
+                nodes.extend(node.results)
+            else:
+                yield node
+
+
+def _call_with(variable: contextvars.ContextVar[Any], value: object, function: Callable[[], object]) -> None:
+    previous = variable.set(value)
+    try:
+        function()
+    finally:
+        variable.reset(previous)

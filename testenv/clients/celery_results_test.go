@@ -1,0 +1,74 @@
+package clients
+
+import (
+	"strings"
+)
+
+// results uses the result backend, and compares the outcomes of tasks with their jobs. Tasks are acknowledged early, as
+// by default.
+func (x celeryTest) results() {
+	t := x.t
+	x = x.on(startCluster(t, 1)).with(`SETTINGS={"task_acks_late": false, "task_acks_on_failure": true}`)
+	_, stop := x.worker("w", "-c", "2", "--without-mingle")
+	succeed(t, x.python(`
+note.apply_async(["retried", 2], task_id="retried")
+note.apply_async(["expired"], task_id="expired", expires=-1)
+note.apply_async(["later"], task_id="later", countdown=3600)
+divide.apply_async([1, 0], task_id="failed")
+app.send_task("missing", task_id="missing")
+results()
+hold.apply_async(["slow"], task_id="slow", time_limit=0.5)`))
+	x.holdfast(t, "job", "cancel", "CELERY", "later")
+	x.awaitOutput(t, "job info CELERY retried", "done")
+	x.awaitOutput(t, "job info CELERY 1", "cancelled", "Retry in")
+	x.awaitOutput(t, "job info CELERY expired", "cancelled")
+	x.awaitOutput(t, "job info CELERY missing", "dead", "NotRegistered")
+	x.awaitOutput(t, "job info CELERY slow", "dead", "TimeLimitExceeded")
+	x.awaitOutput(t, "job info CELERY failed", "dead", "ZeroDivisionError", "return a // b")
+	check(t, stop())
+}
+
+// sharing has a worker with one slot and several queues, whose names collide with others.
+func (x celeryTest) sharing() {
+	t := x.t
+	x = x.on(startCluster(t, 1)).with(`SETTINGS={"broker_transport_options": {"queue_prefix": "shop-"}}`)
+	x.holdfast(t, "queue", "add", "SHOP-A", "--max-attempts", "1")
+	x.holdfast(t, "job", "add", "SHOP-A", "django", `{"args":[],"kwargs":{}}`)
+	_, stop := x.worker("w", "-P", "threads", "-c", "1", "--prefetch-multiplier", "1",
+		"-Q", "a,b,c,a.history", "--without-mingle")
+	x.await("w.log", "Celery shares the queue SHOP-A", `history or dead letters of "SHOP-A"`)
+	succeed(t, x.python(`
+hold.apply_async(["busy"], queue="a")
+until(lambda: "start busy" in Path("runs").read_text())
+for queue in "bc": note.apply_async([queue], queue=queue)
+exhaust.apply_async(queue="a", task_id="exhaust")`))
+	x.awaitOutput(t, "job info SHOP-B 1", "ready")
+	x.awaitOutput(t, "job info SHOP-C 1", "ready")
+	x.write(t, "w", "")
+	x.await("runs", "end b\n", "end c\n")
+	x.awaitOutput(t, "job info SHOP-A exhaust", "dead", "MemoryError: no more")
+	check(t, stop())
+	x.awaitOutput(t, "job ls SHOP-A", "shop-a.django")
+}
+
+func (x celeryTest) largeChord() {
+	t := x.t
+	x = x.on(startCluster(t, 3))
+	joined := make(chan error, 1)
+	caller := x.python("large_chord()")
+	caller.Stderr = t.Output()
+	go func() { joined <- caller.Run() }()
+	x.await("runs", "sent")
+	_, stop := x.worker("w", "-c", "4", "--without-mingle")
+	leader, err := x.Leader(bounded(t), streamGroup)
+	check(t, err)
+	x.await("runs", "a third")
+	check(t, leader.Kill())
+	check(t, receive(t, joined))
+	x.await("runs", "total 1999000")
+	awaitEmpty(t, cluster{url: x.URLs()}, "CELERY")
+	check(t, stop())
+	if runs := x.read("runs"); strings.Count(runs, "total") != 1 {
+		t.Errorf("the callback did not run once:\n%s", runs)
+	}
+}
