@@ -56,7 +56,7 @@ func (w *worker) abandon(job *Job) {
 	go w.log(slog.LevelError, "job failed", job, err) // the application's logger must not delay renewals
 }
 
-func (w *worker) maxAbandoned() int { return max(w.Concurrency, minAbandoned) }
+func (w *worker) maxAbandoned() int { return max(w.slots(), minAbandoned) }
 
 // setAbandoned records the abandoned handlers that still run. The caller holds w.mu.
 func (w *worker) setAbandoned(jobs []*Job) {

@@ -30,6 +30,7 @@ type Client struct {
 	queues         sync.Map // name to *queueInfo
 	workers        sync.Map // the *workerHealth of each running worker, to its queue
 	failedWorkers  sync.Map // queue to the error with which its last worker has stopped
+	localQueues    sync.Map // name to *localQueue
 	storedNames    sync.Map // name to that of the queue, where they differ in case
 	noWorker       sync.Map // the queues whose lack of a worker was logged, as keys
 	advised        sync.Map // the templates of the tasks whose need of a workflow was logged, as keys
@@ -167,7 +168,7 @@ func (c *Client) call(ctx context.Context, verb, queue string, request *apiReque
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	deadline := time.Now().Add(c.requestTimeout + parseDuration(request.Wait))
+	deadline := time.Now().Add(c.requestTimeout + parseDuration(request.Wait) + request.hold)
 	for try := 0; ; try++ {
 		if size := len(request.Value) + len(request.Data); size > 0 {
 			queued := time.Now()

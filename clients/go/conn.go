@@ -194,12 +194,24 @@ func status(m *nats.Msg) string {
 
 // call sends one request of the job API, and decodes its reply.
 func (c *conn) call(ctx context.Context, verb, queue string, request *apiRequest, reply any) error {
-	body, err := json.Marshal(request)
+	var fields any = request
+	if request.withData {
+		fields = struct {
+			*apiRequest
+
+			Data bool `json:"data"`
+		}{request, true}
+	}
+	body, err := json.Marshal(fields)
 	if err != nil {
 		return invalidf("%w", err)
 	}
-	m := &nats.Msg{Subject: c.api + "JOB." + verb + "." + queue, Data: body}
-	answer, err := c.request(ctx, m, answerTimeout+parseDuration(request.Wait), request.flight)
+	api := "JOB."
+	if verb == "REDRIVE" {
+		api = "STREAM."
+	}
+	m := &nats.Msg{Subject: c.api + api + verb + "." + queue, Data: body}
+	answer, err := c.request(ctx, m, answerTimeout+parseDuration(request.Wait)+request.hold, request.flight)
 	if err != nil {
 		return err
 	}
@@ -247,7 +259,22 @@ type apiRequest struct {
 	Data     []byte            `json:"data,omitempty"`
 	Overlap  bool              `json:"overlap,omitempty"`
 
-	flight *flight // of the current try, if the request carries the application's data
+	Unique string   `json:"unique,omitempty"`
+	Task   string   `json:"task,omitempty"`
+	State  string   `json:"state,omitempty"`
+	View   string   `json:"view,omitempty"`
+	To     int      `json:"to,omitempty"`
+	Limit  int      `json:"limit,omitempty"`
+	Seqs   []uint64 `json:"seqs,omitempty"`
+
+	Consumer map[string]any      `json:"consumer,omitempty"`
+	History  map[string]any      `json:"history,omitempty"`
+	Paused   *bool               `json:"paused,omitempty"`
+	Code     map[string][]string `json:"code,omitempty"`
+
+	withData bool          // sends "data":true, which a list takes in place of Data
+	hold     time.Duration // how much longer than usual the reply may take
+	flight   *flight       // of the current try, if the request carries the application's data
 }
 
 // backoff returns the pause after a failed try, which counts from 0.

@@ -3,6 +3,7 @@ package holdfast
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -173,6 +174,9 @@ var errTransient = errors.New("temporary failure")
 var errNoWorkflows = fmt.Errorf(
 	"%w: workflows and failure tasks need Holdfast 0.5.0 or later (feature level 12) on every node", ErrTooOld)
 
+// unknownToRelease matches the replies of Holdfast 0.4.0 to the fields that a [Queue] and [Task.ByUnique] send.
+var unknownToRelease = regexp.MustCompile(`unknown field "(task|unique)"|^invalid "view"`)
+
 // apiError is an error in a reply of the server.
 type apiError struct {
 	Code        int    `json:"err_code"`
@@ -205,6 +209,8 @@ func (e *apiError) classify(queue string) error {
 			ErrNoQueue, queue)
 	case strings.Contains(e.Description, `unknown field "topic"`), strings.Contains(e.Description, "feature level 12"):
 		return errNoWorkflows
+	case unknownToRelease.MatchString(e.Description):
+		return errNoManagement
 	case e.tooOld():
 		return fmt.Errorf("%w: this library needs Holdfast 0.4.0 or later (feature level 11) on every node: %s",
 			ErrTooOld, e.Description)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -52,6 +53,8 @@ type Job struct {
 	steps    steps
 	engine   *engine // nil unless the task is a workflow
 	lease    lease
+
+	queueAttempts int // see [Job.MaxAttempts]
 }
 
 // An owner runs jobs: it is a worker, or a [TestClient].
@@ -98,6 +101,15 @@ func (c *runContext) Err() error {
 
 // Header returns the value of a header of the job, or "".
 func (j *Job) Header(name string) string { return findHeader(j.headers, name) }
+
+// MaxAttempts returns the job's limit of attempts, or else its queue's. It is 0 without a limit.
+func (j *Job) MaxAttempts() int {
+	given, _ := strconv.Atoi(cmp.Or(j.Header(hdrMaxAttempts), j.Header("X-Holdfast-Queue-Attempts")))
+	return max(cmp.Or(given, j.queueAttempts), 0)
+}
+
+// LastAttempt reports whether the job is dead if this attempt fails. A workflow's attempts start again with each saved step.
+func (j *Job) LastAttempt() bool { return j.MaxAttempts() > 0 && j.Attempt >= j.MaxAttempts() }
 
 // Progress returns the text last given to [Job.SetProgress], in this run or an earlier one.
 func (j *Job) Progress() string {

@@ -51,6 +51,7 @@ type pullRequest struct {
 	Process   uint64        `json:"holdfast_process"`
 	MaxBytes  int           `json:"max_bytes,omitempty"`
 	Workflows bool          `json:"holdfast_workflows,omitempty"`
+	Attempts  int           `json:"holdfast_max_attempts,omitempty"`
 }
 
 // keepPulling asks for as many jobs as there are free slots, until ctx ends or the worker cannot continue.
@@ -137,7 +138,7 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 		asked += p.left
 	}
 	uncovered := w.freeSlots() - asked
-	if uncovered < max(asked, 1) || now.Before(w.pausedTo) || w.unanswered.Load() > int64(2*w.Concurrency+spareReplies) {
+	if uncovered < max(asked, 1) || now.Before(w.pausedTo) || w.unanswered.Load() > int64(2*w.slots()+spareReplies) {
 		return request, ""
 	}
 	if _, bytes := w.replyBacklog(); bytes > 2*w.conn.window.size() {
@@ -150,6 +151,7 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 	batch := atMost(uncovered, info.MaxBatch)
 	request = pullRequest{
 		batch, atMost(expiry, info.MaxExpires), true, w.Name, processID, w.budget.limit(batch, now), info.Workflows,
+		info.MaxAttempts,
 	}
 	w.pulled++
 	inbox = w.inbox + strconv.Itoa(w.pulled)
@@ -162,7 +164,7 @@ func (w *worker) freeSlots() int {
 	if w.closing || w.health.abandoned.isSet() {
 		return 0
 	}
-	return w.Concurrency - len(w.running)
+	return w.slots() - len(w.running)
 }
 
 // dropLostPulls forgets the pulls that have expired without a status.
@@ -251,7 +253,7 @@ func (w *worker) newJob(subject, ackSubject, headers string, payload []byte) *Jo
 	}
 	job := &Job{
 		Queue: w.queue, Task: taskOf(subject, w.info.Load().TenantToken), Attempt: int(numbers[0]), Seq: numbers[1],
-		Enqueued: time.Unix(0, int64(numbers[3])), Args: payload,
+		Enqueued: time.Unix(0, int64(numbers[3])), Args: payload, queueAttempts: w.info.Load().MaxAttempts,
 		client: w.client, owner: w, ackSubject: ackSubject, headers: headers,
 	}
 	job.lease.replies = w.replyLane(prefix)

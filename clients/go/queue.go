@@ -18,6 +18,7 @@ type queueInfo struct {
 	AckWait     time.Duration `json:"ack_wait"`
 	MaxBatch    int           `json:"max_batch"`
 	MaxExpires  time.Duration `json:"max_expires"`
+	MaxAttempts int           `json:"max_attempts"`
 
 	Workflows    bool                   `json:"workflows"`
 	FailureTasks map[string]failureTask `json:"failure_tasks"`

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -38,6 +39,21 @@ func (t *Task[A, R]) ByID(c *Client, id string, tenant ...Option) *Ref[A, R] {
 		name.err = invalidf("ByID needs an ID, and takes no option but Tenant")
 	}
 	return &Ref[A, R]{client: c, task: t, name: name}
+}
+
+// ByUnique finds the waiting or running job that has a [Unique] name or [Debounce], or returns [ErrUnknownJob]. If the job has
+// a [Tenant], pass that option.
+func (t *Task[A, R]) ByUnique(ctx context.Context, c *Client, name string, tenant ...Option) (*Ref[A, R], error) {
+	named := t.ByID(c, name, tenant...).name
+	if named.err != nil {
+		return nil, cmp.Or(t.template.err, invalidf("ByUnique needs a name, and takes no option but Tenant"))
+	}
+	var info jobInfo
+	request := apiRequest{Unique: name, Task: t.template.Task, Tenant: named.Header(hdrTenant)}
+	if err := c.call(ctx, "INFO", t.template.Queue, &request, &info); err != nil {
+		return nil, err
+	}
+	return t.BySeq(c, info.Seq), nil
 }
 
 // BySeq refers to the job with the sequence that [Ref.Seq] or [Job.Seq] had.
@@ -197,6 +213,8 @@ type Info[A, R any] struct {
 	// Args and Result are zero if they do not decode. The server reports only arguments of up to 4 KiB.
 	Args   A
 	Result R
+	// Task is set by [Queue.Jobs].
+	Task string
 }
 
 // StepInfo is a saved step of a job.

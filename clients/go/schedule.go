@@ -24,6 +24,7 @@ func (t *Task[A, R]) Schedule(ctx context.Context, c *Client, s Schedule, args A
 	if t.prepare(job, &args, options); job.err != nil {
 		return job.err
 	}
+	c.localQueue(job.Queue).addSchedule(s.Name)
 	info, err := c.declare(ctx, job.Queue, apiRequest{})
 	if err != nil {
 		return err

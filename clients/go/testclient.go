@@ -31,7 +31,7 @@ type TestClient struct {
 // NewTestClient returns a test client without jobs.
 func NewTestClient(options ...ClientOption) *TestClient {
 	c := newClient(options)
-	m := &memory{client: c, now: time.Now(), batches: map[batchName][]member{}, batchRules: batchRules{}}
+	m := &memory{client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{}}
 	c.backend = m
 	return &TestClient{Client: c, memory: m}
 }
@@ -108,6 +108,7 @@ type memory struct {
 	open    []*memoryJob // those that have not ended
 	batches map[batchName][]member
 
+	paused     map[string]bool
 	batchRules batchRules
 	schedules  memorySchedules
 }
@@ -136,6 +137,8 @@ type memoryJob struct {
 	stop        context.CancelCauseFunc // of its last run
 	onFailure   *Request
 	failed      *memoryJob // whose failure task this is
+
+	letterDeleted bool
 }
 
 func (j *memoryJob) ended() bool { return j.State != "" && j.State != "running" }
@@ -264,6 +267,9 @@ func (m *memory) original(job *memoryJob) (original, replaced *memoryJob) {
 }
 
 func (m *memory) find(queue string, request *apiRequest) *memoryJob {
+	if request.Unique != "" {
+		return memoryQueue{m, queue}.holder(request.Task, request.Tenant, request.Unique)
+	}
 	if request.Seq == 0 && request.ID == "" {
 		return nil
 	}
@@ -326,6 +332,11 @@ func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest
 		answer = queueInfo{Subjects: []string{">"}, TenantToken: request.TenantToken, History: true}
 	case "SCHEDULE":
 		return m.schedules.apply(queue, m.client.tenantTokens[queue], request, m.now)
+	case "CONFIGURE", "LIST", "SEARCH", "BULK", "REDRIVE":
+		var err error
+		if answer, err = (memoryQueue{m, queue}).answer(verb, request); err != nil {
+			return err
+		}
 	case "RESULTS":
 		answer = m.results(batchName{queue, request.Tenant, request.Batch})
 	default:
@@ -403,11 +414,15 @@ func (m *memory) signal(job *memoryJob, request *apiRequest) (answer signalReply
 	return answer, nil
 }
 
-func (m *memory) cancel(job *memoryJob, reason string) {
+func (m *memory) cancelOne(job *memoryJob, reason string) {
 	if m.strict && job.State == "running" {
 		job.stop(ErrCancelled)
 	}
 	m.end(job, stateCancelled, reason)
+}
+
+func (m *memory) cancel(job *memoryJob, reason string) {
+	m.cancelOne(job, reason)
 	for _, other := range m.open {
 		if other.headers.get(hdrParent) == strconv.FormatUint(job.Seq, 10) {
 			m.cancel(other, "")

@@ -19,7 +19,7 @@ func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
 	for _, job := range m.open {
 		better := best == nil ||
 			cmp.Or(later(job.Due, m.now).Compare(later(best.Due, m.now)), cmp.Compare(rank(best), rank(job))) < 0
-		if !better || job.HeldBy != "" || !job.runsWith(handlers[job.queue][job.task]) {
+		if !better || job.HeldBy != "" || m.paused[job.queue] || !job.runsWith(handlers[job.queue][job.task]) {
 			continue
 		}
 		if state := m.describe(job).State; state != "ready" && state != "delayed" && job.waits == nil {
@@ -102,6 +102,7 @@ func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Hand
 		Queue: stored.queue, Task: stored.task, Seq: stored.Seq, Attempt: stored.Attempts, Enqueued: stored.Published,
 		Args: slices.Clone(stored.Data), client: m.client, owner: run, headers: string(lines.appendLines(nil)),
 		ackSubject: strconv.FormatUint(stored.Seq, 10), Failure: parseFailure(lines.get(hdrFailure)),
+		queueAttempts: testAttempts,
 	}
 	run.job.begin(ctx, handler, run.began)
 	stored.stop = run.job.stop

@@ -29,7 +29,7 @@ const (
 
 // Worker has the settings of [Client.Work]. The zero value is ready to use.
 type Worker struct {
-	// Concurrency is the most jobs of each queue that run at once. The default is 10.
+	// Concurrency is the most jobs of each queue that run at once. The default is 10. [Queue.SetConcurrency] changes it.
 	Concurrency int
 	// Grace is how long running jobs may continue after the context of Work has ended. The default is 25 seconds; a
 	// negative value means none.
@@ -85,6 +85,7 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 			Worker: settings, client: c, conn: c.conn, queue: queue, handlers: tasks, values: context.WithoutCancel(ctx),
 			wake: make(chan struct{}, 1), handoff: make(chan *Job), stopped: make(chan struct{}),
 			running: map[*Job]struct{}{}, unknown: map[string]time.Time{}, warned: map[string]time.Time{},
+			local: c.localQueue(queue),
 			abort: func(err error) {
 				failure.CompareAndSwap(nil, &err)
 				fail(err)
@@ -111,6 +112,7 @@ type worker struct {
 	client   *Client
 	conn     *conn
 	queue    string
+	local    *localQueue
 	handlers map[string]*Handler
 	values   context.Context //nolint:containedctx // the parent of the handlers' contexts
 	// abort shuts down all workers of the call to Work, which returns the error.
@@ -168,6 +170,9 @@ func (w *worker) work(ctx context.Context) {
 	}
 	w.health.phase.set(nil)
 	go w.keepLeases()
+	if w.info.Load().Workflows {
+		go w.reportLeftovers(ctx)
+	}
 	if err := w.keepPulling(ctx); err != nil {
 		w.abort(err)
 	}
@@ -239,6 +244,8 @@ func (w *worker) shutDown(unsubscribe func(time.Duration)) {
 		w.report(nil, fmt.Errorf("%w: stopping with %d replies, whose jobs may run again", ErrUnconfirmed, count))
 	}
 }
+
+func (w *worker) slots() int { return cmp.Or(int(w.local.concurrency.Load()), w.Concurrency) }
 
 func (w *worker) draining() bool {
 	w.mu.Lock()

@@ -95,6 +95,8 @@ export class Client {
 export class QueueState {
   /** The tasks that have a handler. */
   readonly tasks = new Map<string, Definition>();
+  /** The names of the schedules that this process has declared. */
+  readonly schedules = new Set<string>();
   readonly producer = new Producer(this);
   readonly sequences = new Sequences();
   /** The record of a finished job has been seen. */

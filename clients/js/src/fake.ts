@@ -2,6 +2,7 @@
 import { type Client, platform, type QueueState } from "./client.js";
 import { describe, hasCode, invalid, messageOf } from "./errors.js";
 import { FakeJournal } from "./fake-journal.js";
+import { FakeManagement } from "./fake-manage.js";
 import { BatchRules, checkJob } from "./fake-rules.js";
 import { FakeSchedules, type ScheduleRequest } from "./fake-schedules.js";
 import type { WireInfo } from "./handle.js";
@@ -23,7 +24,7 @@ const MAX_WAITS = 64;
 /** The headers that a failure job does not take from the failed job. */
 const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Priority$)/;
 
-interface FakeJob {
+export interface FakeJob {
   seq: number;
   queue: QueueState;
   subject: string;
@@ -89,6 +90,20 @@ export class FakeServer implements Transport, Leases {
   readonly #active = new Set<Promise<unknown>>();
   readonly #batches = new BatchRules();
   readonly schedules = new FakeSchedules();
+  readonly maxAttempts = 30;
+  readonly #management = new FakeManagement({
+    jobs: this.jobs,
+    schedules: this.schedules,
+    info: (job) => this.#info(job),
+    cancel: (job) => {
+      this.#end(job, { state: "cancelled" });
+      job.run?.stop("cancelled");
+    },
+    revive: (job) => {
+      if (job.journal.lines.length > 0) job.journal.append(['{"kind":"redrive"}'], this.now);
+      this.#open.add(Object.assign(job, { end: undefined, endedAt: undefined, failures: 0, due: this.now }));
+    },
+  });
   readonly #epoch = Date.now();
   /** The virtual clock, which counts from the epoch. */
   now = 0;
@@ -316,13 +331,15 @@ export class FakeServer implements Transport, Leases {
 
   async #answer(verb: string, queue: QueueState, body: Body): Promise<object> {
     if (verb === "DECLARE") return { tenant_token: queue.tenantToken };
-    if (verb === "SCHEDULE") return this.#schedule(queue, body as ScheduleRequest);
+    const managed = this.#manage(verb, queue, body);
+    if (managed) return managed;
     if (verb === "RESULTS") {
       const members = this.#find(queue, body.tenant, "Holdfast-Batch", body.batch);
       const results = members.flatMap(({ seq, end }, position) => (end ? [{ position, seq, ...end }] : []));
       return { pending: members.length - results.length, results } satisfies ResultPage;
     }
-    const job = body.seq ? this.jobs[body.seq - 1] : this.#find(queue, body.tenant, "Holdfast-Id", body.id).at(-1);
+    const named = this.#management.holder(queue, body) ?? this.#find(queue, body.tenant, "Holdfast-Id", body.id).at(-1);
+    const job = body.seq ? this.jobs[body.seq - 1] : named;
     if (job?.queue !== queue) return refusal(10037, "job not found");
     if (job.end && (verb === "RUN" || verb === "SIGNAL")) return refusal(10003, "the job has ended");
     if (verb === "CANCEL") this.#cancel(job);
@@ -341,9 +358,10 @@ export class FakeServer implements Transport, Leases {
     return this.#info(job);
   }
 
-  #schedule(queue: QueueState, request: ScheduleRequest): object {
+  #manage(verb: string, queue: QueueState, body: Body): object | undefined {
     try {
-      return this.schedules.apply(queue, request, this.#epoch + this.now);
+      if (verb === "SCHEDULE") return this.schedules.apply(queue, body as ScheduleRequest, this.#epoch + this.now);
+      return this.#management.answer(verb, queue, body);
     } catch (error) {
       return refusal(10003, messageOf(error));
     }
@@ -425,7 +443,7 @@ export class FakeServer implements Transport, Leases {
 
   /** Returns when a job can run, as far as that is known. */
   #startAt(job: FakeJob): number {
-    if (job.failed?.run || !job.queue.tasks.has(job.task)) return Infinity;
+    if (job.failed?.run || !job.queue.tasks.has(job.task) || this.#management.paused.has(job.queue)) return Infinity;
     return this.#hasKey(job) && this.#members(job).every((member) => member.end) ? this.dueAt(job) : Infinity;
   }
 

@@ -95,6 +95,39 @@ function orUndefined<T>(decode: () => T): T | undefined {
 
 const toDate = (time: string | undefined) => (time === undefined ? undefined : new Date(time));
 
+/**
+ * Returns the info of a job without its result and steps.
+ *
+ * @internal
+ */
+export function toInfo<Args, Result>(queue: QueueState, job: WireInfo, tenantToken: number): JobInfo<Args, Result> {
+  const whole = atob(job.data ?? "").length === (job.size ?? 0);
+  return {
+    seq: queue.sequences.add(job.seq),
+    id: job.id,
+    task: taskOf(job.subject, tenantToken),
+    state: job.state,
+    heldBy: job.held_by,
+    args: orUndefined(() => (whole ? fromJson(fromBase64(job.data), "") : undefined)) as Json<Args>,
+    result: undefined,
+    tenant: job.tenant,
+    key: job.key,
+    priority: job.priority,
+    attempts: job.attempts,
+    maxAttempts: job.max_attempts,
+    errors: (job.errors ?? []).map(({ time, reason, text = "" }) => ({ time: new Date(time), reason, text })),
+    reason: job.reason,
+    progress: job.progress,
+    steps: [],
+    unread: job.unread,
+    worker: job.worker,
+    enqueuedAt: new Date(job.published),
+    dueAt: toDate(job.due),
+    startedAt: toDate(job.started),
+    endedAt: toDate(job.ended),
+  };
+}
+
 /** Says what a job is doing, and how its last attempt failed. */
 function describeState({ state, subject, held_by: heldBy, errors }: WireInfo): string {
   const why = heldBy === "no_worker" ? ", but no worker is running; start one, or check the queue's name" : "";
@@ -109,15 +142,21 @@ function describeState({ state, subject, held_by: heldBy, errors }: WireInfo): s
  */
 export class JobHandle<Args = unknown, Result = unknown> {
   readonly #queue: QueueState;
-  readonly #id: string | number;
+  #id: string | number;
+  /** While it is set, `#id` is a unique name of this task. */
+  #uniqueIn: string | undefined;
   readonly #tenant: string | undefined;
   /** The job was named by a number that may have been meant as an ID. */
   #doubtful: boolean;
 
   /** @internal */
-  constructor(queue: QueueState, ref: JobRef, tenant?: string) {
+  constructor(queue: QueueState, ref: JobRef | { unique: string }, tenant?: string, task?: string) {
+    if (typeof ref === "object" && ref && "unique" in ref && !("id" in ref || "seq" in ref)) {
+      if (!task || !ref.unique) throw invalid("a unique name belongs to a task, as in task.job({ unique: name })");
+      [this.#uniqueIn, ref] = [task, String(ref.unique)];
+    }
     this.#queue = queue;
-    this.#id = readRef(ref);
+    this.#id = readRef(ref as JobRef);
     this.#doubtful = typeof ref === "number" && !queue.sequences.has(ref);
     this.#tenant = tenant;
   }
@@ -128,30 +167,10 @@ export class JobHandle<Args = unknown, Result = unknown> {
     // The task's name depends on whether the subject holds the tenant.
     if (this.#queue.tenantToken === undefined && job.subject.split(".").includes(job.tenant ?? ""))
       await this.#queue.describe();
-    const whole = atob(job.data ?? "").length === (job.size ?? 0);
     return {
-      seq: this.#queue.sequences.add(job.seq),
-      id: job.id,
-      task: taskOf(job.subject, this.#queue.tenantToken ?? 0),
-      state: job.state,
-      heldBy: job.held_by,
-      args: orUndefined(() => (whole ? fromJson(fromBase64(job.data), "") : undefined)) as Json<Args>,
+      ...toInfo<Args, Result>(this.#queue, job, this.#queue.tenantToken ?? 0),
       result: orUndefined(() => (job.state === "done" ? decodeResult(job) : undefined)) as Stored<Result>,
-      tenant: job.tenant,
-      key: job.key,
-      priority: job.priority,
-      attempts: job.attempts,
-      maxAttempts: job.max_attempts,
-      errors: (job.errors ?? []).map(({ time, reason, text = "" }) => ({ time: new Date(time), reason, text })),
-      reason: job.reason,
-      progress: job.progress,
       steps: job.journal ? await this.#readSteps(job) : (orUndefined(() => decodeCheckpoint(job.checkpoint)) ?? []),
-      unread: job.unread,
-      worker: job.worker,
-      enqueuedAt: new Date(job.published),
-      dueAt: toDate(job.due),
-      startedAt: toDate(job.started),
-      endedAt: toDate(job.ended),
     };
   }
 
@@ -281,6 +300,11 @@ export class JobHandle<Args = unknown, Result = unknown> {
 
   async #call(verb: string, fields?: object, options?: CallOptions): Promise<WireInfo> {
     if (this.#doubtful) await this.#checkNumber(options?.signal);
+    if (this.#uniqueIn) {
+      const name = { unique: this.#id, task: this.#uniqueIn, tenant: this.#tenant };
+      this.#id = (await this.#queue.call<WireInfo>("INFO", name, { signal: options?.signal })).seq;
+      this.#uniqueIn = undefined;
+    }
     const job = typeof this.#id === "number" ? { seq: this.#id, follow: true } : { id: this.#id, tenant: this.#tenant };
     return this.#queue.call(verb, { ...job, ...fields }, options);
   }

@@ -5,10 +5,11 @@ export { HoldfastError, JobFailedError, PermanentError, RetryError, StepFailedEr
 export type { EnqueuedJob, JobHandle, JobInfo } from "./handle.js";
 export type { HoldfastOptions, Middleware } from "./holdfast.js";
 export type { Job } from "./job.js";
+export type { JobFilter, QueueCounts, QueueSettings, ScheduleInfo } from "./manage.js";
 export type { Duration, EnqueueOptions, TaskOptions } from "./options.js";
 export type { Queue } from "./queue.js";
 export type { Task } from "./task.js";
-export type { WorkOptions } from "./worker.js";
+export type { RunningWorker, WorkOptions } from "./worker.js";
 
 // With jsdom, Jest resolves packages as a browser would, although it runs in Node. It gives each module this variable.
 declare const jest: { requireActual(path: string): unknown } | undefined;

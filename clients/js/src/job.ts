@@ -59,6 +59,23 @@ export class Job {
     return parseAck(this.#run.delivery.ack).attempt;
   }
 
+  /** The job's limit of attempts, or else its queue's. It is undefined without a limit. */
+  get maxAttempts(): number | undefined {
+    const { headers, leases } = this.#run;
+    const limit = Number(headers["Holdfast-Max-Attempts"] ?? headers["X-Holdfast-Queue-Attempts"] ?? leases.maxAttempts);
+    return limit > 0 ? limit : undefined;
+  }
+
+  /** The job is dead if this attempt fails. A workflow's attempts start again with each saved step. */
+  get lastAttempt(): boolean {
+    return this.attempt >= (this.maxAttempts ?? Infinity);
+  }
+
+  /** When the job was stored, or redriven. */
+  get enqueuedAt(): Date {
+    return new Date(Number(this.#run.delivery.ack.split(".").at(-2)!.slice(0, -6)));
+  }
+
   get id(): string | undefined {
     return this.headers["Holdfast-Id"];
   }

@@ -1,10 +1,18 @@
 import type { QueueState } from "./client.js";
 import { invalid } from "./errors.js";
-import { JobHandle, type JobRef } from "./handle.js";
+import { JobHandle, type JobInfo, type JobRef } from "./handle.js";
 import type { Schema } from "./json.js";
+import {
+  type JobFilter,
+  Manager,
+  type QueueCounts,
+  type QueueSettings,
+  type ScheduleInfo,
+  type StoredState,
+} from "./manage.js";
 import type { TaskOptions } from "./options.js";
 import { Definition, type DefinitionOptions, type Handler, Task } from "./task.js";
-import { Worker, type WorkOptions } from "./worker.js";
+import { type RunningWorker, Worker, type WorkOptions } from "./worker.js";
 
 /** A task with any result that takes these arguments. The compiler checks options once before it has inferred them. */
 type Taking<Args> = { name: string; enqueue: (args: Args) => unknown };
@@ -22,11 +30,13 @@ type AnyHandler = Handler<unknown, unknown>;
 export class Queue {
   readonly name: string;
   readonly #state: QueueState;
+  readonly #manager: Manager;
 
   /** @internal */
   constructor(state: QueueState) {
     this.name = state.name;
     this.#state = state;
+    this.#manager = new Manager(state);
   }
 
   /**
@@ -94,6 +104,52 @@ export class Queue {
     return new JobHandle(this.#state, ref, options.tenant);
   }
 
+  /** Changes some settings at once, and keeps the others, also if another process changes those meanwhile. */
+  configure(settings: QueueSettings): Promise<void> {
+    return this.#manager.configure(settings);
+  }
+
+  /** Keeps all workers from getting jobs until `resume`. Running jobs finish, and enqueues continue. */
+  pause(): Promise<void> {
+    return this.#manager.setPaused(true);
+  }
+
+  /** Ends a pause. */
+  resume(): Promise<void> {
+    return this.#manager.setPaused(false);
+  }
+
+  /** Counts the jobs by state, including the dead letters. */
+  counts(): Promise<QueueCounts> {
+    return this.#manager.counts();
+  }
+
+  /**
+   * Lists jobs, oldest first and without their steps and results. Without a state, it lists those that have not ended.
+   * It reads them in pages, and is no snapshot.
+   */
+  jobs(filter: JobFilter = {}): AsyncIterable<JobInfo> {
+    return this.#manager.jobs(filter);
+  }
+
+  /** Gives dead jobs new attempts. It skips those whose failure was handled, or whose ID or unique name another job has. */
+  redrive(filter: Pick<JobFilter, "task"> = {}): Promise<{ redriven: number; skipped: number }> {
+    return this.#manager.redrive(filter);
+  }
+
+  /**
+   * Cancels jobs, or deletes dead ones, and returns their number. Without a state, it leaves running and dead jobs.
+   * Schedules stay, and so do the jobs that are enqueued meanwhile.
+   */
+  purge(filter: JobFilter<StoredState> = {}): Promise<number> {
+    return this.#manager.purge(filter);
+  }
+
+  /** Lists the schedules. */
+  schedules(): AsyncIterable<ScheduleInfo> {
+    return this.#manager.schedules();
+  }
+
   /** Removes a schedule that `Task.schedule` has declared. */
   async unschedule(name: string): Promise<void> {
     await this.#state.call("SCHEDULE", { action: "delete", name });
@@ -108,5 +164,11 @@ export class Queue {
    */
   async work(options: WorkOptions = {}): Promise<void> {
     await new Worker(this.#state, options).run();
+  }
+
+  /** Starts a worker like `work`, and returns it, so that you can change its concurrency or stop it. */
+  worker(options: WorkOptions = {}): RunningWorker {
+    const worker = new Worker(this.#state, options);
+    return Object.assign(worker, { done: worker.run() });
   }
 }

@@ -25,6 +25,7 @@ export interface Declared {
   ack_wait: number;
   max_batch?: number;
   max_expires?: number;
+  max_attempts?: number;
   workflows?: boolean;
   failure_tasks?: Record<string, FailureTask>;
 }
@@ -39,6 +40,7 @@ export const isTransient = (error: ApiError) => [10008, 10023, 10167].includes(e
 
 export function toError({ err_code: code, description }: ApiError, queue: string): HoldfastError {
   if (code === 10037) {
+    if (/\bunique name/.test(description)) return new HoldfastError("unknown_job", `queue ${queue}: ${description}`);
     const hint = `a finished job and its result are kept only in the queue's history ("holdfast queue edit ${queue} --history")`;
     return new HoldfastError("unknown_job", `queue ${queue}: ${description}; ${hint}`);
   }
@@ -48,7 +50,7 @@ export function toError({ err_code: code, description }: ApiError, queue: string
     const remedy = `check the name, which is case-sensitive, or run "holdfast queue add ${queue}"`;
     return new HoldfastError("no_queue", `there is no queue ${queue}; ${remedy}`);
   }
-  if (/unknown field "topic"|feature level 12/.test(description)) {
+  if (/unknown field "(topic|task|unique)"|^invalid "view"|feature level 12/.test(description)) {
     return new HoldfastError("too_old", `this request needs Holdfast 0.5.0 or later on every node: ${description}`);
   }
   if (TOO_OLD.test(description)) {
@@ -117,7 +119,7 @@ export async function call<Body>(
   body: object,
   { wait = 0, signal, patience = RETRY_TIME, deadline }: CallOptions = {},
 ): Promise<Body> {
-  const subject = `$JS.API.JOB.${verb}.${queue}`;
+  const subject = `$JS.API.${verb === "REDRIVE" ? "STREAM" : "JOB"}.${verb}.${queue}`;
   const data = toBytes(JSON.stringify(body));
   const retry = new Retry(patience, deadline);
   const bulk = data.length > BULK_SIZE;

@@ -35,6 +35,8 @@ export interface Delivery {
 
 /** Sends the replies of running jobs. */
 export interface Leases {
+  /** The queue's limit of attempts, which is negative for none. */
+  readonly maxAttempts?: number | undefined;
   /** Sends a reply until the server answers it. If it `suspends`, an empty answer ends the lease. */
   ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string>;
   /** Sends a reply for a lease that has ended. */

@@ -4,6 +4,7 @@ import { randomUUID } from "./globals.js";
 import { EnqueuedJob, JobHandle, type JobRef } from "./handle.js";
 import type { Job } from "./job.js";
 import { fromJson, type Schema, toJson, validate } from "./json.js";
+import { MAX_DECLARED } from "./leftovers.js";
 import { type EnqueueOptions, type TaskOptions, toHeaders } from "./options.js";
 import type { FailureTask } from "./requests.js";
 import { checkTaskName, encodeHeaders, type Headers, NO_TENANT, toBase64, toBytes } from "./wire.js";
@@ -117,6 +118,7 @@ export class Task<Args, Result, Parsed = Args> {
   async schedule(name: string, pattern: string, args: Args, options: ScheduleOptions = {}): Promise<Date[]> {
     const { timeZone, overlap, ...jobOptions } = options;
     const { queue } = this.definition;
+    if (queue.schedules.size < MAX_DECLARED) queue.schedules.add(name);
     const { headers, payload } = await this.definition.draft(args, jobOptions);
     encodeHeaders(headers);
     await queue.describe();
@@ -143,9 +145,17 @@ export class Task<Args, Result, Parsed = Args> {
     return { subject: queue.subject(this.name, headers), headers, payload_text: payload };
   }
 
-  /** Returns the handle of one of this task's jobs, by `{ id }` or `{ seq }`. */
-  job(ref: JobRef, options: { tenant?: string | undefined } = {}): JobHandle<Args, Result> {
-    return new JobHandle(this.definition.queue, ref, options.tenant ?? this.definition.defaults["Holdfast-Tenant"]);
+  /**
+   * Returns the handle of one of this task's jobs, by `{ id }` or `{ seq }`. With `{ unique }`, it is the waiting or
+   * running job that has this unique name or debounce at the handle's first use.
+   */
+  job(ref: JobRef | { unique: string }, options: { tenant?: string | undefined } = {}): JobHandle<Args, Result> {
+    return new JobHandle(
+      this.definition.queue,
+      ref,
+      options.tenant ?? this.definition.defaults["Holdfast-Tenant"],
+      this.name,
+    );
   }
 }
 

@@ -4,6 +4,7 @@ import { platform, type QueueState } from "./client.js";
 import { describe, invalid, messageOf } from "./errors.js";
 import { performance, processWide, setImmediate } from "./globals.js";
 import type { Job } from "./job.js";
+import { reportLeftovers } from "./leftovers.js";
 import { checkOptions, type Duration, toMillis } from "./options.js";
 import { type Delivery, findHandler, type Leases, type Outcome, Run } from "./run.js";
 import { register } from "./signals.js";
@@ -42,6 +43,20 @@ export interface WorkOptions {
   onError?: ((error: unknown, job?: Job) => unknown) | undefined;
 }
 
+/** A worker that `Queue.worker` has started. */
+export interface RunningWorker {
+  /** How many jobs run at once. If you lower it, the running jobs finish. */
+  concurrency: number;
+  /** Resolves after the shutdown, and rejects if the worker cannot work at all. */
+  readonly done: Promise<void>;
+  /** Shuts the worker down gracefully, and waits for that. */
+  stop(): Promise<void>;
+}
+
+function checkConcurrency(jobs: number): void {
+  if (!Number.isInteger(jobs) || jobs < 1) throw invalid(`concurrency must be 1 or more, not ${jobs}`);
+}
+
 /** The outcomes of handlers that are quicker than this share one message to the thread. */
 const QUICK = 2;
 /** How long the jobs of an unknown task are put off, as during a deploy, before they use attempts. */
@@ -53,6 +68,8 @@ let loop: LoopReporter | undefined;
 
 /** @internal */
 export class Worker implements Leases {
+  maxAttempts: number | undefined;
+  #stopReport: (() => void) | undefined;
   readonly #id = ++ids.last;
   readonly #thread: WorkerThread;
   readonly #config: ConsumerConfig;
@@ -73,8 +90,7 @@ export class Worker implements Leases {
   ) {
     checkOptions(options, ["concurrency", "service", "grace", "signal", "name", "healthListen", "exitOnHang", "onError"]);
     const { concurrency = 10, service, grace = "25s", name, exitOnHang = true } = options;
-    if (!Number.isInteger(concurrency) || concurrency < 1)
-      throw invalid(`concurrency must be 1 or more, not ${concurrency}`);
+    checkConcurrency(concurrency);
     if (queue.tasks.size === 0) throw invalid(`queue ${queue.name} has no task with a handler; import them before work()`);
     if (name !== undefined && /\p{Cc}/u.test(name)) throw invalid("a worker's name must not contain control characters");
     if (typeof exitOnHang !== "boolean") throw invalid("exitOnHang must be true or false");
@@ -98,6 +114,16 @@ export class Worker implements Leases {
       exchange: this.#exchange.memory,
       loop: this.#loop.cells,
     };
+  }
+
+  get concurrency(): number {
+    return this.#config.concurrency;
+  }
+
+  set concurrency(concurrency: number) {
+    checkConcurrency(concurrency);
+    this.#config.concurrency = concurrency;
+    this.#thread.post({ op: "resize", worker: this.#id, concurrency });
   }
 
   async run(): Promise<void> {
@@ -124,6 +150,7 @@ export class Worker implements Leases {
       throw error;
     } finally {
       workers.delete(this);
+      this.#stopReport?.();
       unwatch();
       unregister();
       for (const run of this.#runs.values()) run.stop("shutdown");
@@ -154,6 +181,10 @@ export class Worker implements Leases {
 
   #receive(event: ConsumerEvent): void {
     if (event.op === "pulse") return this.#loop.pulse();
+    if (event.op === "declared") {
+      this.maxAttempts = event.maxAttempts;
+      return void (this.#stopReport ??= reportLeftovers(this.queue, this.#config.service));
+    }
     if (event.op === "draining")
       return this.queue.log.write(
         "warn",

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Holdfast, HoldfastError, PermanentError, RetryError, StepFailedError } from "@holdfast-mq/client";
 import type { EnqueuedJob, EnqueueOptions, Job, JobHandle, Middleware, Queue, Task } from "@holdfast-mq/client";
 import { TestClient } from "@holdfast-mq/client/testing";
+import { manage, workers } from "./manage.js";
 
 interface Options extends Pick<EnqueueOptions, "id" | "priority" | "key" | "unique" | "tenant" | "batches" | "after"> {
   at?: string;
@@ -39,6 +40,9 @@ interface Command {
   strict?: boolean;
   health?: string;
   linger?: boolean;
+  resizable?: boolean;
+  call: string;
+  with?: Record<string, never>;
   name: string;
   value: unknown;
   pattern: string;
@@ -216,6 +220,8 @@ async function act(queue: Queue, command: Command, job: Job, remoteStep: () => u
     }
     case "map":
       return job.map(command.name, queue.task<unknown>(command.task), command.items ?? []);
+    case "attempts":
+      return { max: job.maxAttempts, last: job.lastAttempt, enqueued: job.enqueuedAt };
     case "progress":
       return job.progress(command.text);
     case "block":
@@ -349,6 +355,8 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
         ...toOptions(command.options),
         timeZone: command.time_zone,
       }));
+    case "manage":
+      return manage(queue(), command.call, command.with ?? {});
     case "outbox_row":
       return task().outboxRow(command.args, toOptions(command.options));
     case "advance":
@@ -359,6 +367,11 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
     case "work":
       await define(queue(), command.tasks, command);
       if (command.linger) createServer().listen(0, "127.0.0.1");
+      if (command.resizable) {
+        const worker = queue().worker({ concurrency: command.concurrency });
+        workers.set(command.queue, worker);
+        return worker.done;
+      }
       return queue().work({
         concurrency: command.concurrency,
         service: command.service,

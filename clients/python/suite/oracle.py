@@ -118,7 +118,7 @@ class Run:
         self.case, self.stopping, self.crashed = case, False, False
         self.lease = case.memory.lease(case.memory.jobs[0])
         self.job = Job(case.task, self.lease, self)
-        self.release = case.memory.release
+        self.release, self.max_attempts = case.memory.release, case.memory.max_attempts
 
     def record(self, event: str, **fields: str) -> None:
         if self.case.run is self and not self.crashed:

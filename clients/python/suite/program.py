@@ -30,6 +30,7 @@ from holdfast_mq import (
     RetryAfter,
     Snooze,
     Task,
+    Worker,
     errors,
 )
 from holdfast_mq.testing import TestClient
@@ -59,6 +60,7 @@ runs: dict[int, Callable[[Command], object]] = {}
 step_endings: dict[int, Future[Command]] = {}
 handles: dict[int, Handle[Any]] = {}
 test_clients: dict[str, tuple[Holdfast, TestClient]] = {}
+workers: dict[str, Worker] = {}
 for_main_thread: queue.SimpleQueue[Command | None] = queue.SimpleQueue()
 
 
@@ -169,6 +171,8 @@ def act(job: Job, action: Command) -> Any:
             return event and event._asdict()
         case "restart":
             job.restart(**action.get("args") or {})
+        case "attempts":
+            return {"max": job.max_attempts, "last": job.last_attempt, "enqueued": job.enqueued_at.isoformat()}
         case "progress":
             job.set_progress(action["text"])
         case "block":
@@ -401,7 +405,39 @@ def work(jobs: Queue, command: Command) -> None:
         options["grace"] = command["grace_ms"] / 1000
     if command.get("linger"):
         threading.Thread(target=hang, daemon=False).start()
-    jobs.work(health_listen=command.get("health"), **options)
+    if command.get("resizable"):
+        workers.setdefault(jobs.name, jobs.worker(**options)).run()
+    else:
+        jobs.work(health_listen=command.get("health"), **options)
+
+
+def collect(jobs: Queue, method: str, fields: Command) -> list[Any]:
+    async def gather() -> list[Any]:
+        return [item async for item in getattr(jobs, f"a{method}")(**fields)]
+
+    return asyncio.run(gather()) if ASYNC else list(getattr(jobs, method)(**fields))
+
+
+def manage(jobs: Queue, call: str, fields: Command) -> Any:
+    if "history_ms" in fields:
+        fields["history"] = fields.pop("history_ms") / 1000
+    match call:
+        case "counts":
+            return vars(invoke(jobs, call))
+        case "redrive":
+            return invoke(jobs, call, **fields)._asdict()
+        case "jobs":
+            return [{"task": job.task, "state": job.state, "args": job.args} for job in collect(jobs, call, fields)]
+        case "schedules":
+            found = collect(jobs, call, fields)
+            return [{"name": s.name, "task": s.task, "pattern": s.pattern, "next": len(s.next)} for s in found]
+        case "concurrency":
+            workers[jobs.name].concurrency = fields["jobs"]
+            return None
+        case "cancel_unique":
+            invoke(handle := jobs.declare(fields.pop("task"))(anything).handle(**fields), "cancel")
+            return invoke(handle, "info").seq
+    return invoke(jobs, call, **fields)
 
 
 def execute(command: Command) -> Any:
@@ -429,6 +465,8 @@ def execute(command: Command) -> Any:
         case "schedule":
             call = to_call(jobs, command["task"], command)
             return jobs.schedule(command["name"], command["pattern"], call, time_zone=command.get("time_zone"))
+        case "manage":
+            return manage(jobs, command["call"], command["with"] or {})
         case "outbox_row":
             row = to_call(jobs, command["task"], command).outbox_row()
             return row | {"headers": json.loads(row["headers"])}

@@ -122,6 +122,11 @@ export class Consumer {
     this.#update();
   }
 
+  resize(concurrency: number): void {
+    this.config.concurrency = concurrency;
+    this.#update();
+  }
+
   #fail(error: unknown, grace?: number): void {
     this.#failure ??= { error };
     this.stop(grace);
@@ -206,6 +211,7 @@ export class Consumer {
       throw invalid(`queue ${queue} has the tenant token ${actual || "none"}; correct or remove tenantToken`);
     }
     this.#declared = declared;
+    if (declared.max_attempts) this.emit({ op: "declared", maxAttempts: declared.max_attempts });
     this.leases.ackWait = declared.ack_wait / 1e6;
     this.leases.tenantToken = actual;
     this.#declareProblem = undefined;
@@ -221,7 +227,9 @@ export class Consumer {
 
   /** The number of jobs that the worker can start. */
   get #room(): number {
-    return this.#stopping.signal.aborted || this.#hangs.problem ? 0 : this.config.concurrency - this.leases.running;
+    return this.#stopping.signal.aborted || this.#hangs.problem
+      ? 0
+      : Math.max(this.config.concurrency - this.leases.running, 0);
   }
 
   /** The number of jobs to ask for. Those that would only wait for the event loop are left to other workers. */
@@ -255,6 +263,7 @@ export class Consumer {
         holdfast_coalesce: true,
         holdfast_worker: name,
         holdfast_process: PROCESS,
+        holdfast_max_attempts: declared.max_attempts,
         holdfast_workflows: declared.workflows,
       });
       this.#pulls.set(++this.#lastToken, { left: batch, lostAt: performance.now() + expires / 1e6 + PULL_MARGIN });

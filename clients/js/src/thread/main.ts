@@ -76,6 +76,7 @@ function receive(message: ToThread): void {
   else if (message.op === "finish") consumer?.leases.finish(message.outcomes);
   else if (message.op === "progress") consumer?.leases.progress(message.lease, message.header);
   else if (message.op === "late") consumer?.leases.replyWithoutLease(message.ack, message.body);
+  else if (message.op === "resize") consumer?.resize(message.concurrency);
   else if (message.op === "stop") consumer?.stop();
   else consumer?.stop(0);
 }

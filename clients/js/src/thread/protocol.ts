@@ -47,6 +47,7 @@ export type ConsumerEvent =
   | { op: "jobs"; firstLease: number; fields: string[]; tenantToken: number }
   | { op: "stop"; lease: number; cause: StopCause }
   | { op: "pulse" }
+  | { op: "declared"; maxAttempts: number }
   /** The shutdown has begun; it has taken long enough to be logged. */
   | { op: "stopping" }
   | { op: "draining" }
@@ -66,6 +67,7 @@ export type Call =
 export type Notice =
   | { op: "finish"; worker: number; outcomes: Outcomes }
   | { op: "progress"; worker: number; lease: number; header: string }
+  | { op: "resize"; worker: number; concurrency: number }
   | { op: "late"; worker: number; ack: string; body: string }
   | { op: "collect" | "stop" | "abort"; worker: number };
 

@@ -19,6 +19,7 @@ from ._client import Holdfast, Middleware, Queue
 from ._handle import Handle, Info
 from ._job import Job
 from ._journal_link import Failure
+from ._manage import Counts, ScheduleInfo
 from ._options import Debounce, Options
 from ._task import Call, Task
 from ._worker import Worker
@@ -26,6 +27,7 @@ from .errors import HoldfastError, PermanentError, RetryAfter, Snooze, StepFaile
 
 __all__ = [
     "Call",
+    "Counts",
     "Debounce",
     "Failure",
     "Handle",
@@ -39,6 +41,7 @@ __all__ = [
     "Queue",
     "Received",
     "RetryAfter",
+    "ScheduleInfo",
     "Snooze",
     "StepFailedError",
     "Task",

@@ -18,6 +18,7 @@ from ._engine import Engine, WorkerOptions
 from ._handle import Handle, reference
 from ._hooks import Hook, Hooks, check_hook
 from ._job import Job
+from ._manage import Management
 from ._options import Options
 from ._producer import Outcome, Outgoing, Producer
 from ._settings import DEFAULT_TIMEOUT, Settings
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R")
 H = TypeVar("H", bound=Hook)
+MAX_DECLARED = 1000  # the server checks no more schedules against a worker's code
 
 
 class Middleware:
@@ -140,7 +142,7 @@ class Holdfast:
         return own
 
 
-class Queue:
+class Queue(Management):
     """A named queue with its tasks. `Holdfast.queue` returns one."""
 
     def __init__(self, client: Holdfast, name: str) -> None:
@@ -150,6 +152,7 @@ class Queue:
         self._handlers: dict[str, Task[..., Any]] = {}
         self._hooks = Hooks()
         self._crons: dict[str, tuple[str, str | None]] = {}
+        self._schedules: set[str] = set()
         self._cached: Producer | None = None
 
     def __repr__(self) -> str:
@@ -373,6 +376,8 @@ class Queue:
     async def _put_schedule(
         self, name: str, pattern: str, call: Call[object], time_zone: str | None, fields: dict[str, Any]
     ) -> None:
+        if len(self._schedules) < MAX_DECLARED:
+            self._schedules.add(name)
         await self._endpoint.declare()
         subject, headers = await self._endpoint.route(call.task.name, call.headers)
         request = {"name": name, "pattern": pattern, "subject": subject, "headers": headers, **fields}

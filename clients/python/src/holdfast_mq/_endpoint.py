@@ -29,6 +29,7 @@ from .errors import (
 TRANSIENT = {10008, 10023, 10167}
 TENANT = "Holdfast-Tenant"
 NO_WORKFLOWS = "upgrade every node to Holdfast 0.5.0 or later, which workflows, messages and failure tasks need"
+NO_MANAGEMENT = "upgrade every node to Holdfast 0.5.0 or later, which this call needs"
 NO_TENANT = {"X-Holdfast-No-Tenant": "true"}
 """Has a queue with tenants in its subjects reject a job, instead of reading a part of the task's name as the tenant."""
 
@@ -43,6 +44,8 @@ class Layout:
     max_batch: int
     max_expires: float
     workflows: bool
+    max_attempts: int = 0
+    """It is negative for no limit, and 0 if the server does not report it."""
     history: bool = False
 
 
@@ -110,6 +113,8 @@ class Endpoint:
         code, text = error.get("err_code", 0), error.get("description", "")
         if code in TRANSIENT:
             return Unavailable(text)
+        if any(t in text for t in ('invalid "view"', 'unknown field "unique"')):
+            return ServerTooOldError(NO_MANAGEMENT)
         unknown_header = "Holdfast-Jobs" in text and not text.startswith("coalesced message")
         if unknown_header or any(t in text for t in ("feature level", "not supported by this version", "unknown field")):
             return ServerTooOldError(f"upgrade every node to Holdfast 0.4 or later: {text}")
@@ -147,8 +152,18 @@ class Endpoint:
             max_batch=reply.get("max_batch", 0),
             max_expires=reply.get("max_expires", 0) / 1e9,
             workflows=bool(handlers and reply.get("workflows")),
+            max_attempts=reply.get("max_attempts", 0) if handlers else 0,
             history=bool(reply.get("history")),
         )
+
+    async def find_leftovers(self, service: str | None, tasks: list[str], schedules: list[str]) -> list[str]:
+        """Return the server's warnings about the schedules and the tasks of a service that a worker no longer has."""
+        body: dict[str, Any] = {"code": {"tasks": tasks, "schedules": schedules}, "tenant_token": self._wanted_token}
+        try:
+            reply = await self.request("DECLARE", body | ({"service": service, "tasks": tasks} if service else {}))
+        except HoldfastError:  # an older server rejects it, and the worker's own declaration reports every other failure
+            return []
+        return list(reply.get("warnings") or ())
 
     async def results(self, batch: str, tenant: str | None) -> tuple[list[dict[str, Any]], bool]:
         """Return the members of a batch that have ended, by position, and whether others are pending."""
@@ -158,7 +173,7 @@ class Endpoint:
             pages.append(await self.request("RESULTS", request | {"from": position}))
         return [member for page in pages for member in page.get("results") or ()], any(p.get("pending") for p in pages)
 
-    async def _learn_tenant_token(self) -> None:
+    async def learn_tenant_token(self) -> None:
         deadline = time.monotonic() + self.connection.settings.timeout
         async with self._asking:
             try:
@@ -173,7 +188,7 @@ class Endpoint:
         """Return the subject and the headers of a job, with its tenant in the place that the queue uses."""
         tenant = headers.get(TENANT)
         if tenant is not None and self.tenant_token is None:
-            await self._learn_tenant_token()
+            await self.learn_tenant_token()
         subject = f"{self.name.lower()}.{task}"
         if not self.tenant_token:
             return subject, headers

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
 DEFAULT_TIMEOUT = 3600.0
 UNKNOWN_TASK_PATIENCE = 3600.0
 MAX_UNKNOWN_TASKS = 1000
+START_TIME = 3.0  # how long after a worker's start its process may still declare schedules
 STUCK_PATIENCE = 60.0
 HUNG_LOOP_PATIENCE = 5.0
 
@@ -54,15 +56,20 @@ class WorkerOptions(TypedDict, total=False):
     """Serve /readyz and /livez on this HOST:PORT or :PORT. The workers of a process can share one address."""
 
 
+def check_concurrency(jobs: int) -> int:
+    if not isinstance(jobs, int) or jobs < 1:
+        raise InvalidError(f"concurrency must be at least 1, not {jobs!r}")
+    return jobs
+
+
 class Engine:
     """The worker of one queue. `fallback` runs the jobs of all tasks that have no handler."""
 
     def __init__(self, queue: Queue, options: WorkerOptions, fallback: Task[..., Any] | None = None) -> None:
         if unknown := options.keys() - WorkerOptions.__annotations__.keys():
             raise InvalidError(f"{min(unknown)} is not an option of a worker: {', '.join(WorkerOptions.__annotations__)}")
-        concurrency, service = options.get("concurrency", 10), options.get("service")
-        if not isinstance(concurrency, int) or concurrency < 1:
-            raise InvalidError(f"concurrency must be at least 1, not {concurrency!r}")
+        concurrency = check_concurrency(options.get("concurrency", 10))
+        self._service = service = options.get("service")
         if address := options.get("health_listen"):
             parse_address(address)
         self._queue, self._handlers, self._fallback = queue, queue._handlers, fallback
@@ -143,6 +150,16 @@ class Engine:
                 except HoldfastError as error:
                     self.leases.fail(type(error)(f"the schedule of {name}: {error}"))
                     return
+        if not self._fallback:
+            await self._report_leftovers()
+
+    async def _report_leftovers(self) -> None:
+        declared = self._queue._schedules
+        if declared:  # the worker may not live until the second request
+            await self.endpoint.find_leftovers(self._service, list(self._handlers), list(declared))
+        await asyncio.sleep(START_TIME)
+        for warning in await self.endpoint.find_leftovers(self._service, list(self._handlers), list(declared)):
+            log.warning("queue %s: %s", self._queue.name, warning)
 
     def _dispatch(self, leases: list[Lease]) -> None:
         """Start jobs. It runs on the connection's loop."""

@@ -7,6 +7,7 @@ import base64
 import contextlib
 import math
 import secrets
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
@@ -72,9 +73,10 @@ class Info:
     ended: datetime | None
     unread: dict[str, int] = field(default_factory=dict)
     """How many messages of each topic the job has not received."""
+    task: str = field(default="", compare=False)
 
 
-def to_info(reply: dict[str, Any]) -> Info:
+def to_info(reply: dict[str, Any], task_of: Callable[[str], str] = lambda subject: subject.partition(".")[2]) -> Info:
     def value(name: str) -> Any:
         data = base64.b64decode(reply.get(name) or "")
         try:
@@ -97,6 +99,7 @@ def to_info(reply: dict[str, Any]) -> Info:
     return Info(
         seq=Seq(reply["seq"]),
         subject=reply["subject"],
+        task=task_of(reply["subject"]),
         state=reply["state"],
         args=value("data"),
         result=value("result"),
@@ -156,11 +159,11 @@ class Handle(Generic[R_co]):
 
     def info(self) -> Info:
         """Return the job's current state."""
-        return to_info(_io.call(self._info()))
+        return to_info(_io.call(self._info()), self._queue._endpoint.task_of)
 
     async def ainfo(self) -> Info:
         """Like `info`, for asyncio."""
-        return to_info(await _io.acall(self._info()))
+        return to_info(await _io.acall(self._info()), self._queue._endpoint.task_of)
 
     def cancel(self) -> None:
         """Cancel the job and its descendants. A running handler is told to stop within seconds."""
@@ -206,6 +209,8 @@ class Handle(Generic[R_co]):
     async def _info(self) -> dict[str, Any]:
         """Return the job's info with all lines of its journal."""
         job = await self._request("INFO")
+        if job.get("tenant") in job["subject"].split("."):  # the task's name depends on where the tenant is
+            await self._queue._endpoint.learn_tenant_token()
         pages, start = [], 0
         while "journal" in job:
             job = await self._request("INFO", journal_from=start)
@@ -292,6 +297,21 @@ class Handle(Generic[R_co]):
             last = errors[-1].get("text") or errors[-1]["reason"]
             text += "; its last error was " + last.partition("\n")[0]
         return text
+
+
+class UniqueHandle(Handle[R_co]):
+    """Refers to the job that holds a unique name when the handle is first used."""
+
+    __slots__ = ("_name",)
+
+    def __init__(self, queue: Queue, decode: Decoder, task: str, unique: str, tenant: str | None) -> None:
+        super().__init__(queue, decode, unique, tenant)
+        self.id, self._name = None, {"unique": unique, "task": task, "tenant": self._tenant or ""}
+
+    async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
+        if self.seq is None:
+            self.seq = Seq((await self._queue._endpoint.request("INFO", self._name))["seq"])
+        return await super()._request(verb, hold, **fields)
 
 
 def reference(job: object, id: object, seq: int | None) -> str | int:

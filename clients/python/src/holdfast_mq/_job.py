@@ -8,6 +8,7 @@ import json
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
+from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, cast, overload
 
 from . import _io, _threads
@@ -63,6 +64,22 @@ class Job:
     def attempt(self) -> int:
         """1 at first, and one more after each failure."""
         return self._lease.attempt
+
+    @property
+    def max_attempts(self) -> int | None:
+        """The job's limit of attempts, or else its queue's. It is None without a limit."""
+        given = self.headers.get("Holdfast-Max-Attempts") or self.headers.get("X-Holdfast-Queue-Attempts")
+        return max(int(given or self._channel.max_attempts), 0) or None
+
+    @property
+    def last_attempt(self) -> bool:
+        """Whether the job is dead if this attempt fails. A workflow's attempts start again with each saved step."""
+        return (limit := self.max_attempts) is not None and self.attempt >= limit
+
+    @property
+    def enqueued_at(self) -> datetime:
+        """When the job was stored, or redriven."""
+        return datetime.fromtimestamp(int(self._lease.ack.rsplit(b".", 2)[1]) // 1000 / 1e6, timezone.utc)
 
     @property
     def id(self) -> str | None:

@@ -266,6 +266,11 @@ class LeaseLoop:
         self._error = self._error or error
         self.stop(grace)
 
+    @property
+    def max_attempts(self) -> int:
+        """The queue's limit, as in `Layout`."""
+        return layout.max_attempts if (layout := self._pulls.layout) else 0
+
     def _free_slots(self) -> int:
         if self._stopping.is_set() or self._stuck.cause or self._unanswered > max(4 * self.concurrency, 256):
             return 0

@@ -19,6 +19,7 @@ from ._journal import dump
 from ._journal_link import FAILURE, JOURNAL
 from ._leases import CANCELLED, Cause, Lease
 from ._memory_journal import MemoryJournal
+from ._memory_manage import VERBS, MemoryManagement
 from ._memory_rules import BatchRules, Rejection, check_job
 from ._memory_schedules import MemorySchedules
 from ._replies import TOO_LARGE
@@ -90,12 +91,14 @@ class Record:
 
 class Memory(Connection):
     stopping = False
+    max_attempts = 30
 
     def __init__(self, strict: bool = False) -> None:
         super().__init__(Settings())
         self.strict = strict
         self.schedules = MemorySchedules()
         self.jobs: list[Record] = []
+        self._management = MemoryManagement(self.jobs, self.schedules, self.info, self._cancel_one, self._revive)
         self.queues: dict[Queue, None] = {}
         """The queues that have used it."""
         self.now = 0
@@ -182,7 +185,7 @@ class Memory(Connection):
                 continue
             elif not job.runs and "Holdfast-On-Failure" not in job.headers and any(m.state != "done" for m in members):
                 self._end(job, "dead", "dependency")
-            elif self.handler(job):
+            elif self.handler(job) and not self._management.paused.get(job.scope[0]):
                 jobs.append(job)
             changed |= job.ended
         return self._unblocked() if changed else jobs
@@ -401,11 +404,18 @@ class Memory(Connection):
             self.schedules.apply(queue, request, self._date(self.now))
         if verb in ("DECLARE", "SCHEDULE"):
             return {"workflows": True}
+        if verb in VERBS:
+            return self._management.answer(verb, queue, request)
         if verb == "RESULTS":
             members = self._batches[(queue, request.get("tenant") or ""), request["batch"]]
             results = [self.info(m) | {"error": "".join(m.errors[-1:]), "position": i} for i, m in enumerate(members)]
             return {"pending": sum(not m.ended for m in members), "results": results}
         job = self._named.get(("Holdfast-Id", queue, request.get("tenant", ""), request.get("id", "")))
+        if "unique" in request:
+            job = self._named.get(
+                ("Holdfast-Unique", queue, request["tenant"], request["unique"], f"{queue}.{request['task']}")
+            )
+            job = None if job and job.ended else job
         if 0 < request.get("seq", 0) <= len(self.jobs):
             job = self.jobs[request["seq"] - 1]
         if job is None or not job.subject.startswith(f"{queue}."):
@@ -431,11 +441,27 @@ class Memory(Connection):
             job.journal.run_now(self.now)
         job.due, job.awaited = self.now, []
 
-    def _cancel(self, job: Record, reason: str = "") -> None:
+    def _revive(self, job: Record) -> bool:
+        unique = job.scoped("Holdfast-Unique")
+        names = [name for name in (job.scoped("Holdfast-Id"), unique and (*unique, job.subject)) if name]
+        if any(not self._named[name].ended for name in names) or any(other.failure_of is job for other in self.jobs):
+            return False
+        job.state, job.reason, job.failures, job.due, job.end_time = "ready", "", 0, self.now, math.inf
+        self._named.update(dict.fromkeys(names, job))
+        if key := job.scoped("Holdfast-Key"):
+            self._keys[key].append(job)
+        if job.journal.lines:
+            job.journal.note(self.now, kind="redrive")
+        return True
+
+    def _cancel_one(self, job: Record, reason: str = "") -> None:
         if self.strict and job.lease and job.state == "running":
             job.lease.stop(Cause.CANCELLED)
+        self._end(job, "cancelled", reason)
+
+    def _cancel(self, job: Record, reason: str = "") -> None:
         if not job.ended:
-            self._end(job, "cancelled", reason)
+            self._cancel_one(job, reason)
             for child in self.jobs:
                 if (parent := child.headers.get("Holdfast-Parent")) and int(parent.split(".")[-4]) == job.seq:
                     self._cancel(child)

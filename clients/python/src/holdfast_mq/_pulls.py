@@ -141,6 +141,8 @@ class Pulls:
                 "holdfast_worker": self.worker,
                 "holdfast_process": self._process,
             }
+            if layout.max_attempts:
+                request["holdfast_max_attempts"] = layout.max_attempts
             if layout.workflows:
                 request["holdfast_workflows"] = True
             # A limit costs a status message per pull, so a backlog of small jobs goes without.

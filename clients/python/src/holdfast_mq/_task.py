@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
 from . import _codec, _io
 from ._endpoint import NO_TENANT
-from ._handle import Handle, reference
+from ._handle import Handle, UniqueHandle, reference
 from ._job import Job
 from ._options import Options, to_headers
 from ._shapes import ANY, Shape, shape_of
@@ -171,12 +171,24 @@ class Task(Generic[P, R_co]):
             raise InvalidError(f"invalid arguments for {self.name}: {error}{hint}") from None
 
     def handle(
-        self, job: str | int | None = None, *, id: str | int | None = None, seq: int | None = None, tenant: str | None = None
+        self,
+        job: str | int | None = None,
+        *,
+        id: str | int | None = None,
+        seq: int | None = None,
+        unique: str | None = None,
+        tenant: str | None = None,
     ) -> Handle[R_co]:
-        """Return the handle of a job of this task, by its ID or its sequence. See `Queue.handle`."""
-        return Handle(
-            self.queue, self._signature.decode_result, reference(job, id, seq), tenant or self._options.get("tenant")
-        )
+        """Return the handle of a job of this task, by its ID or its sequence. See `Queue.handle`.
+
+        With `unique`, it is the waiting or running job that has this unique name or debounce at the handle's first use.
+        """
+        decode, tenant = self._signature.decode_result, tenant or self._options.get("tenant")
+        if unique is None:
+            return Handle(self.queue, decode, reference(job, id, seq), tenant)
+        if (job, id, seq) != (None, None, None):
+            raise InvalidError("name the job by only one of id, seq and unique")
+        return UniqueHandle(self.queue, decode, self.name, str(unique), tenant)
 
     def _suggest_workflow(self, problem: str) -> None:
         if not self._warned:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from . import _clock as time
 from . import _health, _io
-from ._engine import Engine, WorkerOptions
+from ._engine import Engine, WorkerOptions, check_concurrency
 from ._health import Health
 from ._hooks import Hooks
 from ._leases import TICK
@@ -33,7 +33,17 @@ class Worker:
     """
 
     def __init__(self, queue: Queue, **options: Unpack[WorkerOptions]) -> None:
-        self._group = Group([Engine(queue, options)], options.get("health_listen"))
+        engine = Engine(queue, options)
+        self._group, self._leases = Group([engine], options.get("health_listen")), engine.leases
+
+    @property
+    def concurrency(self) -> int:
+        """How many jobs run at once. Any thread may change it. If it is lowered, the running jobs finish."""
+        return self._leases.concurrency
+
+    @concurrency.setter
+    def concurrency(self, jobs: int) -> None:
+        self._leases.concurrency = check_concurrency(jobs)
 
     @property
     def healthy(self) -> bool:

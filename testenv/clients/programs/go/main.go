@@ -44,6 +44,9 @@ type command struct {
 	TimeZone      string `json:"time_zone"`
 	Value         json.RawMessage
 
+	Call string
+	With arguments
+
 	Tasks       []string
 	Concurrency int
 	Service     string

@@ -111,6 +111,8 @@ func (p *program) execute(ctx context.Context, c *command) (any, error) {
 		return nil, p.testClient(c).Advance(ctx, c.MS.duration(), p.handlers(c, c.Tasks)...)
 	case "enqueued":
 		return len(task.Enqueued(p.testClient(c))), nil
+	case "manage":
+		return manage(ctx, client, c)
 	case "outbox_row":
 		row, err := task.OutboxRow(ctx, client, c.Args, c.Options.list()...)
 		return object{"subject": row.Subject, "headers": json.RawMessage(row.Headers), "payload_text": row.PayloadText}, err

@@ -204,6 +204,8 @@ func (c *command) act(ctx context.Context, job *holdfast.Job, remoteStep func() 
 		return object{"received": received, "value": value}, err
 	case "map":
 		return holdfast.Map(ctx, job, c.Name, newRawTask(job.Queue, c.Task), c.Items)
+	case "attempts":
+		return object{"max": job.MaxAttempts(), "last": job.LastAttempt(), "enqueued": job.Enqueued}, nil
 	case "progress":
 		return nil, job.SetProgress(c.Text)
 	case "block":

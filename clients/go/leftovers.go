@@ -1,0 +1,70 @@
+package holdfast
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// startTime is how long after a worker's start its client may still declare schedules.
+	startTime = 3 * time.Second
+	// maxDeclared is the most schedules that the server checks.
+	maxDeclared = 1000
+)
+
+// localQueue is what the application has told a client about a queue, for its workers.
+type localQueue struct {
+	concurrency atomic.Int64 // 0 until [Queue.SetConcurrency]
+
+	mu        sync.Mutex
+	schedules []string
+}
+
+func (c *Client) localQueue(name string) *localQueue {
+	value, _ := c.localQueues.LoadOrStore(name, &localQueue{})
+	local, _ := value.(*localQueue)
+	return local
+}
+
+func (l *localQueue) addSchedule(name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.schedules) < maxDeclared && !slices.Contains(l.schedules, name) {
+		l.schedules = append(l.schedules, name)
+	}
+}
+
+func (l *localQueue) scheduleNames() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.schedules)
+}
+
+// reportLeftovers warns of the schedules and the tasks of a service that the worker's code no longer has.
+func (w *worker) reportLeftovers(ctx context.Context) {
+	ask := func() []string {
+		tasks := slices.Sorted(maps.Keys(w.handlers))
+		request := apiRequest{
+			TenantToken: w.client.tenantTokens[w.queue],
+			Code:        map[string][]string{"tasks": tasks, "schedules": w.local.scheduleNames()},
+		}
+		if w.Service != "" {
+			request.Service, request.Tasks = w.Service, tasks
+		}
+		var reply struct{ Warnings []string }
+		_ = w.client.call(ctx, "DECLARE", w.queue, &request, &reply) // the worker reports an outage by itself
+		return reply.Warnings
+	}
+	if len(w.local.scheduleNames()) > 0 {
+		ask() // the worker may not live until the second request
+	}
+	if sleep(ctx, startTime) {
+		for _, warning := range ask() {
+			w.client.log().WarnContext(ctx, "holdfast: "+warning, "queue", w.queue)
+		}
+	}
+}

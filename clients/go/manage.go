@@ -1,0 +1,255 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"time"
+)
+
+const (
+	// longRequest is how long a request may take that changes many jobs.
+	longRequest = time.Minute
+	pageSize    = 256
+
+	viewEnded     = "ended"
+	viewPending   = "pending"
+	viewSummary   = "summary"
+	stateSchedule = "schedule"
+)
+
+// A Queue manages a queue, which it creates if that is missing. Its calls reach the jobs of all tenants, and need permissions
+// that producers and workers lack; [ErrPermission] names the subject to allow. They need Holdfast 0.5.0.
+type Queue struct {
+	client *Client
+	name   string
+}
+
+// Queue returns the queue with a name. It sends nothing.
+func (c *Client) Queue(name string) *Queue { return &Queue{client: c, name: name} }
+
+// QueueSettings are the changes of [Queue.Configure]. A field with its zero value leaves the setting as it is.
+type QueueSettings struct {
+	// Rate is how many jobs may start per period, such as "10/s" or "500/5m", and TenantRate the same for each tenant.
+	// "unlimited" removes the limit.
+	Rate, TenantRate string
+	// MaxRunning is how many jobs may run at once on all workers together, and TenantMaxRunning the same for each tenant.
+	// -1 removes the limit.
+	MaxRunning, TenantMaxRunning int
+	// History is how long the records and results of ended jobs are kept.
+	History time.Duration
+	// Each service counts towards the limits separately. With Service, only those of that one change.
+	Service string
+}
+
+// Configure changes some settings at once, and keeps the others, also if another process changes those meanwhile.
+func (q *Queue) Configure(ctx context.Context, s QueueSettings) error {
+	if min(s.MaxRunning, s.TenantMaxRunning) < -1 || s.History != 0 && s.History < time.Second {
+		return invalidf("a limit of running jobs must be 1 or more, or -1 for none, and History a second or more")
+	}
+	request := apiRequest{Service: s.Service, Consumer: map[string]any{}}
+	set := func(key, value, unset, unlimited string) {
+		if value == unlimited {
+			request.Consumer[key] = nil
+		} else if value != unset {
+			request.Consumer[key] = value
+		}
+	}
+	set("holdfast.rate", s.Rate, "", "unlimited")
+	set("holdfast.tenant_rate", s.TenantRate, "", "unlimited")
+	set("holdfast.tenant_max_running", strconv.Itoa(s.TenantMaxRunning), "0", "-1")
+	if s.MaxRunning != 0 {
+		request.Consumer["max_ack_pending"] = s.MaxRunning
+	}
+	if s.History != 0 {
+		request.History = map[string]any{"max_age": s.History}
+	}
+	return q.call(ctx, "CONFIGURE", request, nil)
+}
+
+// Pause keeps all workers from getting jobs until [Queue.Resume]. Running jobs finish, and enqueues continue.
+func (q *Queue) Pause(ctx context.Context) error {
+	paused := true
+	return q.call(ctx, "CONFIGURE", apiRequest{Paused: &paused}, nil)
+}
+
+// Resume ends a pause.
+func (q *Queue) Resume(ctx context.Context) error {
+	return q.call(ctx, "CONFIGURE", apiRequest{Paused: new(bool)}, nil)
+}
+
+// SetConcurrency replaces [Worker.Concurrency] for this client's running and later workers of the queue. If it is lowered, the
+// running jobs finish. It sends nothing.
+func (q *Queue) SetConcurrency(jobs int) error {
+	if jobs < 1 {
+		return invalidf("the concurrency must be 1 or more, not %d", jobs)
+	}
+	q.client.localQueue(q.name).concurrency.Store(int64(jobs))
+	return nil
+}
+
+// Counts has the number of jobs in each state of [Info], and whether the queue is paused.
+type Counts struct {
+	Blocked, Waiting, Delayed, Ready, Running, Dead int
+	Paused                                          bool
+}
+
+// Counts counts the queue's jobs, including its dead letters.
+func (q *Queue) Counts(ctx context.Context) (Counts, error) {
+	var reply struct {
+		Counts Counts
+		Paused bool
+	}
+	err := q.call(ctx, "LIST", apiRequest{View: viewSummary}, &reply)
+	reply.Counts.Paused = reply.Paused
+	return reply.Counts, err
+}
+
+// A Filter selects the jobs that match each of its fields that is not empty. State is one of those of [Info].
+type Filter struct{ State, Task, Tenant string }
+
+// requests returns one request for each place in which the jobs may be.
+func (f Filter) requests() []apiRequest {
+	stored := apiRequest{State: f.State, Task: f.Task, Tenant: f.Tenant}
+	ended := stored
+	switch ended.View = viewEnded; f.State {
+	case stateDead:
+		return []apiRequest{stored, ended}
+	case stateDone, stateCancelled:
+		return []apiRequest{ended}
+	}
+	return []apiRequest{stored}
+}
+
+// Jobs lists jobs, oldest first and without their steps and results. Without a state, it lists those that have not ended.
+// It reads them in pages, and is no snapshot. An error is the last item.
+func (q *Queue) Jobs(ctx context.Context, f Filter) iter.Seq2[*Info[json.RawMessage, json.RawMessage], error] {
+	return func(yield func(*Info[json.RawMessage, json.RawMessage], error) bool) {
+		err := q.list(ctx, f, func(job *listedJob, tenantToken int) bool {
+			info := typedInfo[json.RawMessage, json.RawMessage](&job.jobInfo)
+			info.Task = taskOf(job.Subject, tenantToken)
+			return job.State == stateSchedule || yield(info, nil)
+		})
+		if err != nil {
+			yield(nil, err)
+		}
+	}
+}
+
+// ScheduleInfo describes a stored schedule.
+type ScheduleInfo struct {
+	Name, Task, Pattern, TimeZone string
+	Paused                        bool
+	// Next has the next firings, up to three.
+	Next []time.Time
+}
+
+// Schedules lists the queue's schedules. An error is the last item.
+func (q *Queue) Schedules(ctx context.Context) iter.Seq2[*ScheduleInfo, error] {
+	return func(yield func(*ScheduleInfo, error) bool) {
+		err := q.list(ctx, Filter{State: stateSchedule}, func(s *listedJob, tenantToken int) bool {
+			return yield(&ScheduleInfo{s.Name, taskOf(s.Target, tenantToken), s.Pattern, s.TimeZone, s.Paused, s.Next}, nil)
+		})
+		if err != nil {
+			yield(nil, err)
+		}
+	}
+}
+
+// listedJob is a job or a schedule in a list.
+type listedJob struct {
+	jobInfo
+
+	Subject, Name, Target, Pattern string
+	TimeZone                       string `json:"time_zone"`
+	Paused                         bool
+	Next                           []time.Time
+}
+
+// page is the reply to a list or a search.
+type page struct {
+	Jobs        []listedJob
+	Seqs        []uint64
+	Next, To    int
+	TenantToken int `json:"tenant_token"`
+}
+
+func (q *Queue) list(ctx context.Context, f Filter, visit func(job *listedJob, tenantToken int) bool) error {
+	for _, request := range f.requests() {
+		request.Limit, request.withData = pageSize, true
+		for reply := (page{Next: 1}); reply.Next != 0; {
+			request.From, reply = reply.Next, page{TenantToken: q.client.tenantTokens[q.name]}
+			if err := q.call(ctx, "LIST", request, &reply); err != nil {
+				return err
+			}
+			for i := range reply.Jobs {
+				if !visit(&reply.Jobs[i], reply.TenantToken) {
+					return nil
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// Redrive gives the dead jobs of a task new attempts, or those of all tasks if it is empty. It skips those whose failure was
+// handled, or whose ID or unique name another job has.
+func (q *Queue) Redrive(ctx context.Context, task string) (redriven, skipped int, err error) {
+	var reply struct{ Redriven, Skipped int }
+	err = q.call(ctx, "REDRIVE", apiRequest{Task: task, hold: longRequest}, &reply)
+	return reply.Redriven, reply.Skipped, err
+}
+
+// Purge cancels jobs, or deletes dead ones, and returns their number. Without a state, it leaves running and dead jobs.
+// Schedules stay, and so do the jobs that are enqueued meanwhile.
+func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
+	for _, search := range f.requests() {
+		switch f.State {
+		case "":
+			search.View = viewPending
+		case stateDone, stateCancelled:
+			search.View = "" // for the server's error about the state
+		}
+		var found [][]uint64
+		for reply := (page{Next: 1}); reply.Next != 0; {
+			search.From, search.To, reply = reply.Next, reply.To, page{}
+			if err := q.call(ctx, "SEARCH", search, &reply); err != nil {
+				return purged, err
+			}
+			if len(reply.Seqs) > 0 {
+				found = append(found, reply.Seqs)
+			}
+		}
+		for _, seqs := range slices.Backward(found) { // so that no job is released from behind its key
+			var reply struct{ Changed int }
+			request := apiRequest{Action: "cancel", Seqs: seqs, State: f.State, View: search.View, hold: longRequest}
+			if err := q.call(ctx, "BULK", request, &reply); err != nil {
+				return purged, err
+			}
+			purged += reply.Changed
+		}
+	}
+	return purged, nil
+}
+
+func (q *Queue) call(ctx context.Context, verb string, request apiRequest, reply any) error {
+	if !isWord(q.name, `.*>/\`) {
+		return invalidf(`the queue name %.100q is empty, or has a space or one of . * > / \`, q.name)
+	}
+	err := q.client.call(ctx, verb, q.name, &request, reply)
+	if errors.Is(err, ErrNoQueue) {
+		if _, err = q.client.declare(ctx, q.name, apiRequest{}); err == nil {
+			err = q.client.call(ctx, verb, q.name, &request, reply)
+		}
+	}
+	if errors.Is(err, ErrTooOld) {
+		return errNoManagement
+	}
+	return err
+}
+
+var errNoManagement = fmt.Errorf("%w: this call needs Holdfast 0.5.0 or later on every node", ErrTooOld)

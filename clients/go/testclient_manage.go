@@ -1,0 +1,122 @@
+package holdfast
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// memoryQueue answers the requests of a [Queue] in a test client.
+type memoryQueue struct {
+	*memory
+
+	name string
+}
+
+func (q memoryQueue) answer(verb string, request *apiRequest) (any, error) {
+	const states = "blocked waiting delayed ready running dead schedule"
+	switch {
+	case request.State != "" && request.View != viewEnded && !slices.Contains(strings.Fields(states), request.State):
+		return nil, rejectedf(`invalid "state" %.64q: use one of %s`, request.State, states)
+	case verb == "CONFIGURE":
+		return nil, q.configure(request)
+	case verb == "REDRIVE":
+		return q.redrive(request.Task), nil
+	case verb == "BULK":
+		for _, seq := range slices.Backward(request.Seqs) {
+			job := q.jobs[seq-1]
+			job.letterDeleted = job.State == stateDead
+			q.cancelOne(job, "")
+		}
+		return map[string]int{"changed": len(request.Seqs)}, nil
+	case request.State == stateSchedule:
+		return q.listSchedules(), nil
+	}
+	var found page
+	counts := map[string]int{stateDead: len(q.letters(""))}
+	for _, job := range q.selectJobs(request) {
+		listed := listedJob{jobInfo: *q.describe(job), Subject: q.name + "." + job.task}
+		listed.Result, listed.Checkpoint = nil, nil
+		found.Jobs, found.Seqs = append(found.Jobs, listed), append(found.Seqs, job.Seq)
+		counts[listed.State]++
+	}
+	if request.View == viewSummary {
+		return map[string]any{"counts": counts, "paused": q.paused[q.name]}, nil
+	}
+	return found, nil
+}
+
+func (q memoryQueue) configure(request *apiRequest) error {
+	for key, value := range request.Consumer {
+		if rate, ok := value.(string); ok && strings.HasSuffix(key, "rate") {
+			number, unit, _ := strings.Cut(rate, "/")
+			count, _ := strconv.Atoi(number)
+			period := cmp.Or(parseDuration(unit), parseDuration("1"+unit))
+			if count < 1 || count > 1e6 || unit == "" || period < time.Second || period > 24*time.Hour {
+				return rejectedf("invalid rate %.64q: use count/period, such as 100/1s, with a period from 1s to 24h", rate)
+			}
+		}
+	}
+	if request.Paused != nil {
+		q.paused[q.name] = *request.Paused
+	}
+	return nil
+}
+
+func (q memoryQueue) selectJobs(request *apiRequest) (jobs []*memoryJob) {
+	meets := func(condition, value string) bool { return condition == "" || condition == value }
+	for _, job := range q.jobs {
+		inView := job.ended() == (request.View == viewEnded) && (request.View != viewPending || job.State == "")
+		if job.queue == q.name && inView && !job.letterDeleted && meets(request.Task, job.task) &&
+			meets(request.Tenant, job.Tenant) && meets(request.State, q.describe(job).State) {
+			jobs = append(jobs, job)
+		}
+	}
+	return jobs
+}
+
+func (q memoryQueue) letters(task string) []*memoryJob {
+	return q.selectJobs(&apiRequest{State: stateDead, View: viewEnded, Task: task})
+}
+
+// holder returns the job that has a unique name, or nil.
+func (q memoryQueue) holder(task, tenant, unique string) *memoryJob {
+	for _, job := range slices.Backward(q.selectJobs(&apiRequest{Task: task})) {
+		if unique != "" && job.Tenant == tenant && job.headers.get(hdrUnique) == unique {
+			return job
+		}
+	}
+	return nil
+}
+
+func (q memoryQueue) listSchedules() (found page) {
+	for _, s := range q.schedules.stored {
+		listed := listedJob{Name: s.Name, Target: q.name + "." + s.job.Task, Pattern: s.Pattern, TimeZone: s.TimeZone}
+		for at := s.next; !at.IsZero() && len(listed.Next) < 3; at = s.firings(at) {
+			listed.Next = append(listed.Next, at)
+		}
+		if s.job.Queue == q.name {
+			found.Jobs = append(found.Jobs, listed)
+		}
+	}
+	return found
+}
+
+func (q memoryQueue) redrive(task string) (counts struct{ Redriven, Skipped int }) {
+	for _, job := range q.letters(task) {
+		named := q.find(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
+		if named != nil && !named.ended() || q.holder(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil ||
+			slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failed == job }) {
+			counts.Skipped++
+			continue
+		}
+		counts.Redriven++
+		job.State, job.Reason, job.Ended, job.Due, job.Attempts, job.forgiven = "", "", time.Time{}, q.now, 0, 0
+		if q.open = append(q.open, job); len(job.lines) > 0 {
+			job.appendLine(q.now, (&journalEntry{Kind: kindRedrive}).format())
+		}
+	}
+	return counts
+}

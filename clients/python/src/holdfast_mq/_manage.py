@@ -1,0 +1,262 @@
+"""The calls with which an application manages a queue."""
+
+from __future__ import annotations
+
+import abc
+from collections.abc import AsyncIterator, Iterator
+from dataclasses import dataclass, fields
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict
+
+from . import _codec, _io
+from ._endpoint import NO_MANAGEMENT, Endpoint
+from ._handle import Info, to_info
+from ._task import Task
+from ._wire import Duration, seconds
+from .errors import InvalidError, NoQueueError, ServerTooOldError
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+Json = dict[str, Any]
+StoredState = Literal["blocked", "waiting", "delayed", "ready", "running", "dead"]
+State = Literal[StoredState, "done", "cancelled"]
+LONG = 60.0  # how long a request may take that changes many jobs
+PAGE = 256
+
+
+class QueueSettings(TypedDict, total=False):
+    rate: str | None
+    """How many jobs may start per period, such as "10/s" or "500/5m"."""
+    max_running: int | None
+    """How many jobs may run at once, on all workers together."""
+    tenant_rate: str | None
+    tenant_max_running: int | None
+    history: Duration
+    """How long the records and results of ended jobs are kept."""
+    service: str
+    """Each service counts towards the limits separately. With this, only those of one service change."""
+
+
+@dataclass(frozen=True)
+class Counts:
+    """The number of jobs in each state, and whether the queue is paused."""
+
+    blocked: int = 0
+    waiting: int = 0
+    delayed: int = 0
+    ready: int = 0
+    running: int = 0
+    dead: int = 0
+    paused: bool = False
+
+
+@dataclass(frozen=True)
+class ScheduleInfo:
+    """A stored schedule."""
+
+    name: str
+    task: str
+    pattern: str
+    time_zone: str | None
+    paused: bool
+    next: list[datetime]
+    """The next firings, up to three."""
+
+
+class Redriven(NamedTuple):
+    redriven: int
+    skipped: int
+
+
+class Management(abc.ABC):
+    """A part of `Queue`. Its calls reach the jobs of all tenants, and need permissions that producers and workers lack."""
+
+    @property
+    @abc.abstractmethod
+    def _endpoint(self) -> Endpoint: ...
+
+    def configure(self, **settings: Unpack[QueueSettings]) -> None:
+        """Change some settings at once, and keep the others, also if another process changes those meanwhile.
+
+        They are `rate`, `max_running`, `tenant_rate`, `tenant_max_running`, `history` and `service`. None removes a limit.
+        """
+        _io.call(_request(self._endpoint, "CONFIGURE", _to_changes(settings)))
+
+    async def aconfigure(self, **settings: Unpack[QueueSettings]) -> None:
+        """Like `configure`, for asyncio."""
+        await _io.acall(_request(self._endpoint, "CONFIGURE", _to_changes(settings)))
+
+    def pause(self) -> None:
+        """Keep all workers from getting jobs until `resume`. Running jobs finish, and enqueues continue."""
+        _io.call(_request(self._endpoint, "CONFIGURE", {"paused": True}))
+
+    async def apause(self) -> None:
+        """Like `pause`, for asyncio."""
+        await _io.acall(_request(self._endpoint, "CONFIGURE", {"paused": True}))
+
+    def resume(self) -> None:
+        """End a pause."""
+        _io.call(_request(self._endpoint, "CONFIGURE", {"paused": False}))
+
+    async def aresume(self) -> None:
+        """Like `resume`, for asyncio."""
+        await _io.acall(_request(self._endpoint, "CONFIGURE", {"paused": False}))
+
+    def counts(self) -> Counts:
+        """Count the jobs by state, including the dead letters."""
+        return _io.call(_count(self._endpoint))
+
+    async def acounts(self) -> Counts:
+        """Like `counts`, for asyncio."""
+        return await _io.acall(_count(self._endpoint))
+
+    def jobs(
+        self, *, state: State | None = None, task: Task[..., Any] | str | None = None, tenant: str | None = None
+    ) -> Iterator[Info]:
+        """List jobs, oldest first and without their steps and results. Without a state, list those that have not ended.
+
+        It reads them in pages, and is no snapshot.
+        """
+        listing = _Listing(self._endpoint, _conditions(state, task, tenant))
+        while listing.requests:
+            yield from _io.call(listing.jobs())
+
+    async def ajobs(
+        self, *, state: State | None = None, task: Task[..., Any] | str | None = None, tenant: str | None = None
+    ) -> AsyncIterator[Info]:
+        """Like `jobs`, for `async for`."""
+        listing = _Listing(self._endpoint, _conditions(state, task, tenant))
+        while listing.requests:
+            for info in await _io.acall(listing.jobs()):
+                yield info
+
+    def schedules(self) -> Iterator[ScheduleInfo]:
+        """List the schedules."""
+        listing = _Listing(self._endpoint, {"state": "schedule"})
+        while listing.requests:
+            yield from _io.call(listing.schedules())
+
+    async def aschedules(self) -> AsyncIterator[ScheduleInfo]:
+        """Like `schedules`, for `async for`."""
+        listing = _Listing(self._endpoint, {"state": "schedule"})
+        while listing.requests:
+            for info in await _io.acall(listing.schedules()):
+                yield info
+
+    def redrive(self, *, task: Task[..., Any] | str | None = None) -> Redriven:
+        """Give dead jobs new attempts. Skip those whose failure was handled, or whose ID or unique name another job has."""
+        return _io.call(_redrive(self._endpoint, _conditions(task=task)))
+
+    async def aredrive(self, *, task: Task[..., Any] | str | None = None) -> Redriven:
+        """Like `redrive`, for asyncio."""
+        return await _io.acall(_redrive(self._endpoint, _conditions(task=task)))
+
+    def purge(
+        self, *, state: StoredState | None = None, task: Task[..., Any] | str | None = None, tenant: str | None = None
+    ) -> int:
+        """Cancel jobs, or delete dead ones, and return their number. Without a state, leave running and dead jobs.
+
+        Schedules stay, and so do the jobs that are enqueued meanwhile.
+        """
+        return _io.call(_purge(self._endpoint, _conditions(state, task, tenant)))
+
+    async def apurge(
+        self, *, state: StoredState | None = None, task: Task[..., Any] | str | None = None, tenant: str | None = None
+    ) -> int:
+        """Like `purge`, for asyncio."""
+        return await _io.acall(_purge(self._endpoint, _conditions(state, task, tenant)))
+
+
+class _Listing:
+    """Reads one page per call, while `requests` is not empty."""
+
+    def __init__(self, endpoint: Endpoint, conditions: Json) -> None:
+        views = {"dead": ["", "ended"], "done": ["ended"], "cancelled": ["ended"]}.get(conditions.get("state", ""), [""])
+        self.requests = [conditions | {"view": view, "limit": PAGE, "data": True} for view in views]
+        self._endpoint = endpoint
+
+    async def jobs(self) -> list[Info]:
+        return [to_info(job, self._endpoint.task_of) for job in await self._read() if job["state"] != "schedule"]
+
+    async def schedules(self) -> list[ScheduleInfo]:
+        return [
+            ScheduleInfo(
+                name=entry.get("name", ""),
+                task=self._endpoint.task_of(entry["target"]),
+                pattern=entry["pattern"],
+                time_zone=entry.get("time_zone"),
+                paused=entry.get("paused", False),
+                next=[_codec.parse_time(time) for time in entry.get("next", ())],
+            )
+            for entry in await self._read()
+        ]
+
+    async def _read(self) -> list[Json]:
+        page = await _request(self._endpoint, "LIST", request := self.requests.pop(0))
+        if position := page.get("next"):
+            self.requests.insert(0, request | {"from": position})
+        self._endpoint.tenant_token = page.get("tenant_token", self._endpoint.tenant_token)
+        return list(page["jobs"])
+
+
+def _conditions(state: str | None = None, task: Task[..., Any] | str | None = None, tenant: str | None = None) -> Json:
+    given = {"state": state, "task": task.name if isinstance(task, Task) else task, "tenant": tenant}
+    if "" in given.values():  # the server would read it as no condition, and select all jobs
+        raise InvalidError("state, task and tenant must not be empty")
+    return {name: str(value) for name, value in given.items() if value is not None}
+
+
+def _to_changes(settings: QueueSettings) -> Json:
+    changes: Json = {"consumer": {}, "service": settings.get("service")}
+    for name, value in settings.items():
+        if name not in QueueSettings.__annotations__:
+            raise InvalidError(f"{name} is not a setting of a queue; those are {', '.join(QueueSettings.__annotations__)}")
+        if name.endswith("running") and value is not None and (type(value) is not int or value < 1):
+            raise InvalidError(f"{name} must be 1 or more, or None for no limit, not {value!r}")
+        if name == "history":
+            if (age := seconds(settings["history"] or 0)) < 1:
+                raise InvalidError("history must be a second or more")
+            changes["history"] = {"max_age": int(age * 1e9)}
+        elif name == "max_running":
+            changes["consumer"]["max_ack_pending"] = value or -1
+        elif name != "service":
+            changes["consumer"][f"holdfast.{name}"] = None if value is None else str(value)
+    return changes
+
+
+async def _count(endpoint: Endpoint) -> Counts:
+    reply = await _request(endpoint, "LIST", {"view": "summary"})
+    found = reply | reply.get("counts", {})
+    return Counts(**{field.name: found[field.name] for field in fields(Counts) if field.name in found})
+
+
+async def _redrive(endpoint: Endpoint, conditions: Json) -> Redriven:
+    reply = await _request(endpoint, "REDRIVE", conditions, LONG, "STREAM")
+    return Redriven(reply["redriven"], reply["skipped"])
+
+
+async def _purge(endpoint: Endpoint, conditions: Json) -> int:
+    purged, state = 0, conditions.get("state", "")
+    for view in {"": ["pending"], "dead": ["", "ended"]}.get(state, [""]):
+        search = conditions | {"view": view}
+        pages = [await _request(endpoint, "SEARCH", search)]
+        while position := pages[-1].get("next"):
+            pages.append(await _request(endpoint, "SEARCH", search | {"from": position, "to": pages[-1]["to"]}))
+        for page in reversed(pages):  # so that no job is released from behind its key
+            if page["seqs"]:
+                request = {"action": "cancel", "seqs": page["seqs"], "state": state, "view": view}
+                purged += (await _request(endpoint, "BULK", request, LONG))["changed"]
+    return purged
+
+
+async def _request(endpoint: Endpoint, verb: str, body: Json, wait: float = 0, api: str = "JOB") -> Json:
+    """Send a request, and first create the queue if that is missing."""
+    try:
+        try:
+            return await endpoint.request(verb, body, wait, api=api)
+        except NoQueueError:
+            await endpoint.declare()
+            return await endpoint.request(verb, body, wait, api=api)
+    except ServerTooOldError:
+        raise ServerTooOldError(NO_MANAGEMENT) from None

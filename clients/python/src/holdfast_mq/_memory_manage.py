@@ -1,0 +1,86 @@
+"""The test client's answers to the requests of `_manage`."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from ._memory_rules import Rejection, span
+from ._memory_schedules import MemorySchedules, StoredSchedule
+
+if TYPE_CHECKING:
+    from ._memory import Record
+
+Json = dict[str, Any]
+VERBS = ("CONFIGURE", "LIST", "SEARCH", "BULK", "REDRIVE")
+_PENDING = ("blocked", "waiting", "delayed", "ready")
+_LETTERS = {"state": "dead", "view": "ended"}
+
+
+@dataclass
+class MemoryManagement:
+    jobs: list[Record]
+    schedules: MemorySchedules
+    info: Callable[[Record], Json]
+    cancel: Callable[[Record], None]
+    revive: Callable[[Record], bool]
+    """Makes a dead job ready, unless a redrive would skip it."""
+    paused: dict[str, bool] = field(default_factory=dict)
+    _deleted_letters: set[Record] = field(default_factory=set)
+
+    def answer(self, verb: str, queue: str, request: Json) -> Json:
+        match verb:
+            case "CONFIGURE":
+                for key, value in request.get("consumer", {}).items():
+                    if key.endswith("rate") and value is not None:
+                        _check_rate(value)
+                self.paused[queue] = request.get("paused", self.paused.get(queue, False))
+                return {}
+            case "SEARCH":
+                return {"seqs": [job.seq for job in self._select(queue, request)]}
+            case "BULK":
+                for job in [self.jobs[seq - 1] for seq in reversed(request["seqs"])]:
+                    (self._deleted_letters.add if job.ended else self.cancel)(job)
+                return {"changed": len(request["seqs"])}
+            case "REDRIVE":
+                revived = [self.revive(job) for job in self._select(queue, request | _LETTERS)]
+                return {"redriven": revived.count(True), "skipped": revived.count(False)}
+        return self._list(queue, request)
+
+    def _list(self, queue: str, request: Json) -> Json:
+        if request.get("state") == "schedule":
+            return {"jobs": [_describe(schedule) for key, schedule in self.schedules.stored.items() if key[0] == queue]}
+        infos = [self.info(job) for job in self._select(queue, request)]
+        if request["view"] != "summary":
+            return {"jobs": [info | {"result": "", "checkpoint": "", "journal": {}} for info in infos]}
+        counts = Counter([info["state"] for info in infos] + ["dead"] * len(self._select(queue, _LETTERS)))
+        return {"counts": counts, "paused": self.paused.get(queue, False)}
+
+    def _select(self, queue: str, request: Json) -> list[Record]:
+        ended = request["view"] == "ended"
+        if not ended and request.get("state", "dead") not in (*_PENDING, "running", "dead"):
+            raise Rejection(f'invalid "state" "{request["state"]}": use {", ".join(_PENDING)}, running or dead')
+
+        def selects(job: Record) -> bool:
+            has = {"state": self.info(job)["state"], "task": job.subject.partition(".")[2], "tenant": job.scope[1]}
+            in_view = request["view"] != "pending" or has["state"] in _PENDING
+            return in_view and all(request.get(name, value) == value for name, value in has.items())
+
+        jobs = [job for job in self.jobs if job.scope[0] == queue and job.ended == ended]
+        return [job for job in jobs if job not in self._deleted_letters and selects(job)]
+
+
+def _describe(schedule: StoredSchedule) -> Json:
+    firings = [schedule.next]
+    while len(firings) < 3 and (following := schedule.pattern(firings[-1])):
+        firings.append(following)
+    return schedule.request | {"target": schedule.request["subject"], "next": [time.isoformat() for time in firings]}
+
+
+def _check_rate(rate: str) -> None:
+    parts = re.fullmatch(r"(\d+)/(\d*)(.+)", rate)
+    if not (parts and 1 <= int(parts[1]) <= 10**6 and 1 <= span((parts[2] or "1") + parts[3]) <= 86400):
+        raise Rejection(f'invalid rate "{rate}": use count/period, such as 100/1s, with a period from 1s to 24h')

@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	holdfast "github.com/holdfast-mq/holdfast/clients/go"
+)
+
+// arguments are the field "with" of the command manage. null stands for the value that removes a limit.
+type arguments map[string]any
+
+func (a arguments) text(name string) string {
+	value, given := a[name]
+	if given && value == nil {
+		return "unlimited"
+	}
+	text, _ := value.(string)
+	return text
+}
+
+func (a arguments) number(name string) int {
+	value, given := a[name]
+	if given && value == nil {
+		return -1
+	}
+	number, _ := value.(float64)
+	return int(number)
+}
+
+func manage(ctx context.Context, client *holdfast.Client, c *command) (any, error) {
+	queue, with := client.Queue(c.Queue), c.With
+	filter := holdfast.Filter{State: with.text("state"), Task: with.text("task"), Tenant: with.text("tenant")}
+	switch c.Call {
+	case "configure":
+		return nil, queue.Configure(ctx, holdfast.QueueSettings{
+			Rate: with.text("rate"), TenantRate: with.text("tenant_rate"), MaxRunning: with.number("max_running"),
+			TenantMaxRunning: with.number("tenant_max_running"), History: millis(with.number("history_ms")).duration(),
+		})
+	case "pause":
+		return nil, queue.Pause(ctx)
+	case "resume":
+		return nil, queue.Resume(ctx)
+	case "concurrency":
+		return nil, queue.SetConcurrency(with.number("jobs"))
+	case "counts":
+		n, err := queue.Counts(ctx)
+		return object{
+			"blocked": n.Blocked, "waiting": n.Waiting, "delayed": n.Delayed, "ready": n.Ready, "running": n.Running,
+			"dead": n.Dead, "paused": n.Paused,
+		}, err
+	case "jobs":
+		return listJobs(ctx, queue, filter)
+	case "schedules":
+		return listSchedules(ctx, queue)
+	case "redrive":
+		redriven, skipped, err := queue.Redrive(ctx, filter.Task)
+		return object{"redriven": redriven, "skipped": skipped}, err
+	case "purge":
+		return queue.Purge(ctx, filter)
+	case "cancel_unique":
+		job, err := newRawTask(c.Queue, filter.Task).ByUnique(ctx, client, with.text("unique"), holdfast.Tenant(filter.Tenant))
+		if err != nil {
+			return nil, err
+		}
+		return job.Seq, job.Cancel(ctx)
+	}
+	return nil, fmt.Errorf("unknown call %q", c.Call)
+}
+
+func listJobs(ctx context.Context, queue *holdfast.Queue, filter holdfast.Filter) ([]object, error) {
+	found := []object{}
+	for job, err := range queue.Jobs(ctx, filter) {
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, object{"task": job.Task, "state": job.State, "args": job.Args})
+	}
+	return found, nil
+}
+
+func listSchedules(ctx context.Context, queue *holdfast.Queue) ([]object, error) {
+	found := []object{}
+	for s, err := range queue.Schedules(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, object{"name": s.Name, "task": s.Task, "pattern": s.Pattern, "next": len(s.Next)})
+	}
+	return found, nil
+}
