@@ -23,6 +23,7 @@ type cli struct {
 	Import   importCmd             `cmd:"" help:"Copy streams and their consumers from a JetStream server. Safe to repeat."`
 	Demo     demo.Cmd              `cmd:"" help:"Run three nodes, publish and consume, kill leaders, and count what was lost."`
 	Cluster  clusterCmd            `cmd:"" help:"Inspect and manage a cluster."`
+	Health   operate.HealthCmd     `cmd:"" help:"Exit 0 only if the local node is ready. For the health checks of containers; needs no token."`
 	Leave    operate.LeaveCmd      `cmd:"" help:"Remove a node from its cluster permanently, and stop it."`
 	Backup   backup.Cmd            `cmd:"" help:"Write a backup of a running cluster to a file."`
 	Restore  backup.RestoreCmd     `cmd:"" help:"Build the first node of a new cluster from a backup, or one of several from a part of it."`

@@ -57,6 +57,7 @@
 //	cluster recover  continue with one node, in every group or in some, after the majority was lost for good
 //	cluster drop-group
 //	                 give up a group that has no survivor
+//	health           exit 0 only if the local node is ready
 //	leave            take the asked node out, and stop it
 //	backup           write a backup of a running cluster
 //	restore          build a node of a new cluster from a backup, or from a part of it

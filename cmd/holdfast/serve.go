@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/demo"
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
@@ -55,6 +56,7 @@ func (c *serveCmd) config() node.Config {
 	if secret := os.Getenv(secretVariable); trimValue(secret) != "" {
 		cfg.ClusterSecret = secret
 	}
+	cfg.AdminToken = trimValue(os.Getenv(operate.TokenVariable))
 	return cfg
 }
 

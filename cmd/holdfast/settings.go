@@ -102,6 +102,9 @@ func (c *serveCmd) AfterApply(ctx *kong.Context) error { //nolint:unparam // the
 			c.Node.ExplicitListeners = append(c.Node.ExplicitListeners, flag)
 		}
 	}
+	if c.Node.Container && given(ctx, "admin-listen") {
+		c.Node.ExplicitListeners = append(c.Node.ExplicitListeners, "admin-listen")
+	}
 	c.nodeIDGiven = given(ctx, "node-id")
 	c.disableListeners(ctx)
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work"
 )
 
@@ -38,7 +39,7 @@ func setByVariable(flag *kong.Flag) bool {
 
 // knownVariables lists the variables of all commands.
 func knownVariables(command *kong.Node) []string {
-	known := []string{secretVariable, work.SecretVariable}
+	known := []string{secretVariable, operate.TokenVariable, work.SecretVariable}
 	for _, flag := range command.Flags {
 		known = append(known, flag.Envs...)
 	}

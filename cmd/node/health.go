@@ -57,6 +57,17 @@ func (n *Node) Readiness() []string {
 
 func (n *Node) ready() bool { return len(n.readiness()) == 0 }
 
+// catchingUp is Readiness for an orchestrator. Once the node has been ready, only its own shutdown or fault counts, so that
+// an election or another node's failure does not take it out of its load balancer.
+func (n *Node) catchingUp() []string {
+	_, linkDown := n.front.Server.LinkDown()
+	corrupt := slices.ContainsFunc(n.host.Groups(), func(g *replication.Group) bool { return g.Damage() != nil })
+	if n.wasReady.Load() && !n.state.Stopping() && !linkDown && !corrupt {
+		return nil
+	}
+	return n.Readiness()
+}
+
 // readiness is Readiness without the hint about a mismatched cluster secret.
 func (n *Node) readiness() []string {
 	why := append(n.boot.WaitingFor(), n.boot.WaitingAfterRestore()...)

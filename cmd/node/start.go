@@ -206,7 +206,7 @@ func (n *Node) startAdmin(ctx context.Context) (err error) {
 	}, n.latencies)
 	n.admin, err = admin.Start(ctx, n.cfg, n.credentials, n.tasks, &admin.Node{
 		View: n.view, Surveyor: n.surveyor, Clocks: n.clocks, Frontend: n.front, Backups: n.backups, Metrics: registry,
-		Member: n.member, Status: n, Recovery: operator, Limit: n.descriptors.LimitAdmin,
+		Member: n.member, Status: n, Recovery: operator, CatchingUp: n.catchingUp, Limit: n.descriptors.LimitAdmin,
 	})
 	return err
 }

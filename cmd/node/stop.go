@@ -5,13 +5,15 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/lifecycle"
 )
 
-// Evacuate begins the graceful shutdown of a node in a cluster with a number of copies. The node keeps serving. The
-// channel is closed when the node may stop or ctx has ended, and Stop must follow. In any other cluster Evacuate does
-// nothing and returns nil.
+// Evacuate begins the graceful shutdown of a node with KeepQuorum, or in a cluster with a number of copies. The node keeps
+// serving. The channel is closed when the node may stop or ctx has ended, and Stop must follow. On any other node Evacuate
+// does nothing and returns nil.
 func (n *Node) Evacuate(ctx context.Context) <-chan struct{} {
-	if !n.view.Layout().Limited() {
+	if !n.view.Layout().Limited() && !n.cfg.KeepQuorum {
 		return nil
 	}
 	n.state.BeginStop()
@@ -22,12 +24,15 @@ func (n *Node) Evacuate(ctx context.Context) <-chan struct{} {
 		defer cancel()
 		context.AfterFunc(running, cancel)
 		n.member.Evacuate(ctx)
+		if n.cfg.KeepQuorum {
+			lifecycle.KeepQuorum(ctx, n.surveyor, n.state, n.log)
+		}
 	})
 	return done
 }
 
 // Stop shuts the node down gracefully. It is idempotent, and also undoes a start that failed. Unless Evacuate came first,
-// it waits as that does, for at most half of the time that ctx allows.
+// it waits for copies as that does, for at most half of the time that ctx allows.
 func (n *Node) Stop(ctx context.Context) error {
 	n.stopOnce.Do(func() { n.stopErr = n.stop(ctx) })
 	return n.stopErr

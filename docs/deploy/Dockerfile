@@ -1,11 +1,14 @@
 # Build from the root of a checkout: docker build -f docs/deploy/Dockerfile -t holdfast .
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
-WORKDIR /src
+# With the checkout's own path and no flags, a build can reuse a mounted Go build cache.
+ARG SOURCE_DIR=/src
+ARG BUILD_FLAGS=-trimpath
+WORKDIR $SOURCE_DIR
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG TARGETOS TARGETARCH
-RUN CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -ldflags='-s -w' -o /out/holdfast ./cmd/holdfast \
+RUN CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build $BUILD_FLAGS -ldflags='-s -w' -o /out/holdfast ./cmd/holdfast \
     && mkdir -p /out/root/data
 
 FROM scratch
@@ -15,9 +18,11 @@ COPY --from=build --chown=65532:65532 /out/root/ /
 USER 65532:65532
 ENV PATH=/usr/local/bin
 ENV HOLDFAST_DATA_DIR=/data
+# Defaults that suit a container. Unlike flags in CMD, they still apply when you give flags of your own.
+ENV HOLDFAST_CONTAINER=true
 VOLUME /data
 # Clients, routes, Raft, gossip and admin.
 EXPOSE 4222 6222 7222 7223 7223/udp 8222
+HEALTHCHECK --interval=10s --timeout=5s --start-period=5m CMD ["holdfast", "health"]
 ENTRYPOINT ["holdfast"]
-# A single node. Its id is fixed because a container's host name changes when the container is replaced.
-CMD ["serve", "--node-id", "n1", "--listen", "0.0.0.0:4222"]
+CMD ["serve"]

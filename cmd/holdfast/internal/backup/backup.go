@@ -29,6 +29,9 @@ type backupResult struct {
 
 // Run downloads a backup. The file gets its name only once it is complete, verified and fsynced.
 func (c *Cmd) Run(env *shell.Env) error {
+	if c.Keep != nil {
+		return c.addToSeries(env)
+	}
 	switch c.File {
 	case standardStream:
 		return c.stream(env)

@@ -28,6 +28,9 @@ func (c *RestoreCmd) Run(env *shell.Env) (err error) {
 	if c.File == standardStream {
 		return c.stream(env)
 	}
+	if series, _, _ := listSeries(c.File); len(series) > 0 { // any other path is checked below
+		c.File = series[len(series)-1]
+	}
 	info, err := os.Stat(c.File)
 	if err == nil && !info.Mode().IsRegular() {
 		err = fmt.Errorf("%s is not a regular file", c.File)

@@ -23,6 +23,9 @@ import (
 // maxReply limits the size of a reply, in bytes.
 const maxReply = 16 << 20
 
+// TokenVariable may hold the admin token in place of a file. It is no flag, because other users see those.
+const TokenVariable = "HOLDFAST_ADMIN_TOKEN" //nolint:gosec // the name of a variable
+
 // DefaultPort is the default port of admin listeners.
 const DefaultPort = "8222"
 
@@ -68,19 +71,19 @@ func (f *Flags) Send(ctx context.Context, method, admin, path string) (*http.Res
 	if err != nil {
 		return nil, shell.Usage(err)
 	}
-	client, err := f.httpClient()
-	if err != nil {
-		return nil, shell.Usage(err)
-	}
 	req, err := http.NewRequestWithContext(ctx, method, base+path, http.NoBody)
 	if err != nil {
 		return nil, shell.Usage(fmt.Errorf("--admin: %w", err))
 	}
-	if f.TokenFile != "" {
-		token, err := f.token()
-		if err != nil {
-			return nil, shell.Usage(err)
-		}
+	client, err := f.httpClient(localCertificate(admin), req.URL.Hostname())
+	if err != nil {
+		return nil, shell.Usage(err)
+	}
+	token, err := f.token()
+	if err != nil {
+		return nil, shell.Usage(err)
+	}
+	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	resp, err := client.Do(req)
@@ -126,6 +129,9 @@ func adminURL(admin string) (string, error) {
 // token reads the token file as a node does, but leaves it to the receiver to reject a short token: the receiver may
 // be a proxy.
 func (f *Flags) token() (string, error) {
+	if f.TokenFile == "" {
+		return strings.TrimSpace(os.Getenv(TokenVariable)), nil
+	}
 	token, err := node.ReadAdminToken(f.TokenFile)
 	if err == nil {
 		return token, nil

@@ -17,6 +17,13 @@ type StatusCmd struct {
 	Check  bool  `help:"Exit with code 1 if the node does not serve."`
 }
 
+// HealthCmd is "holdfast health".
+type HealthCmd struct {
+	Route   string        `arg:"" optional:"" default:"readyz" enum:"readyz,caught-up,healthz" help:"Route to ask: readyz (the default), caught-up or healthz."`
+	Admin   string        `env:"HOLDFAST_ADMIN_LISTEN,HOLDFAST_HEALTH_LISTEN" default:"127.0.0.1:8222" help:"Admin address of the node, or the health address of a worker."`
+	Timeout time.Duration `default:"4s" help:"How long to wait for the reply."`
+}
+
 // MembersCmd is "holdfast cluster members".
 type MembersCmd struct {
 	Client Flags `embed:""`

@@ -11,22 +11,26 @@ import (
 )
 
 // httpClient returns the client for admin listeners. It trusts --admin-tls-ca if that is set, else the system's roots.
-func (f *Flags) httpClient() (*http.Client, error) {
-	if f.TLSCA == "" {
+// It also trusts the local certificate, which may be nil.
+func (f *Flags) httpClient(local *x509.Certificate, host string) (*http.Client, error) {
+	if f.TLSCA == "" && local == nil {
 		return http.DefaultClient, nil
 	}
-	pem, err := os.ReadFile(f.TLSCA)
-	if err != nil {
-		return nil, fmt.Errorf("--admin-tls-ca: %w", err)
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
+	if f.TLSCA != "" {
+		pem, err := os.ReadFile(f.TLSCA)
+		if err != nil {
+			return nil, fmt.Errorf("--admin-tls-ca: %w", err)
+		}
+		if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("--admin-tls-ca: %s holds no PEM certificate", f.TLSCA)
+		}
 	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("--admin-tls-ca: %s holds no PEM certificate", f.TLSCA)
+	if local != nil {
+		trustLocal(cfg, local, host)
 	}
-	return &http.Client{Transport: &http.Transport{
-		Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true,
-		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
-	}}, nil
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: cfg}
+	return &http.Client{Transport: transport}, nil
 }
 
 // baseURL is adminURL with https as the default if the flags ask for TLS, so that a redirect to another node's bare
@@ -35,7 +39,7 @@ func (f *Flags) baseURL(admin string) (string, error) {
 	base, err := adminURL(admin)
 	rest, plain := strings.CutPrefix(base, "http://")
 	switch {
-	case !plain || f.TLSCA == "" && !strings.HasPrefix(strings.ToLower(f.Admin), "https://"):
+	case !plain || f.TLSCA == "" && !strings.HasPrefix(strings.ToLower(f.Admin), "https://") && localCertificate(f.Admin) == nil:
 		return base, err
 	case strings.Contains(admin, "://"):
 		return "", fmt.Errorf("--admin: %s is not encrypted, but --admin-tls-ca is set; use https://", admin)

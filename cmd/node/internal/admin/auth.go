@@ -14,7 +14,7 @@ import (
 )
 
 // authorize requires a token if there is one, and a loopback Host header otherwise. Requests with the read-only token go
-// to readOnly. A probe without credentials gets the status of /healthz or /readyz, without the reasons.
+// to readOnly. A probe without credentials gets the status of /healthz, /readyz or /caught-up, without the reasons.
 func (s *Server) authorize(next, readOnly http.Handler) http.Handler {
 	probes := http.NewServeMux()
 	probes.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
@@ -22,6 +22,9 @@ func (s *Server) authorize(next, readOnly http.Handler) http.Handler {
 	})
 	probes.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		replyHealth(w, Health{OK: len(s.node.Status.Readiness()) == 0})
+	})
+	probes.HandleFunc("GET /caught-up", func(w http.ResponseWriter, _ *http.Request) {
+		replyHealth(w, Health{OK: len(s.node.CatchingUp()) == 0})
 	})
 	probes.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { replyUnauthorized(w) })
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

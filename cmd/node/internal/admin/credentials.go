@@ -41,13 +41,16 @@ func (c *Credentials) Reload() error { return errors.Join(c.loadTokens(), c.load
 // loadTokens reads the tokens that are configured, and keeps their digests.
 func (c *Credentials) loadTokens() error {
 	switch {
-	case c.cfg.AdminListen == "" || c.cfg.AdminTokenFile == "" && c.cfg.AdminReadOnlyTokenFile == "":
+	case c.cfg.AdminListen == "" || !config.HasAdminToken(&c.cfg.Config) && c.cfg.AdminReadOnlyTokenFile == "":
 		return nil
-	case c.cfg.AdminTokenFile == "":
+	case !config.HasAdminToken(&c.cfg.Config):
 		return config.NewError(config.ReadOnlyTokenFlag,
 			"is set without "+config.TokenFlag+", so requests without a token could change everything", "give both")
 	}
 	next := *cmp.Or(c.tokens.Load(), &tokens{})
+	if c.cfg.AdminTokenFile == "" {
+		next.admin = sha256.Sum256([]byte(c.cfg.AdminToken))
+	}
 	err := errors.Join(c.readToken(config.TokenFlag, c.cfg.AdminTokenFile, &next.admin),
 		c.readToken(config.ReadOnlyTokenFlag, c.cfg.AdminReadOnlyTokenFile, &next.readOnly))
 	if next.readOnly == next.admin && next.admin != (digest{}) {

@@ -6,6 +6,7 @@
 //	                              notes say what breaks nothing (clocks that are off or not believed yet,
 //	                              founders with different numbers of groups)
 //	GET  /readyz                  200 if this node serves, else 503 and the reasons
+//	GET  /caught-up               like /readyz, but after its first 200 the failures of other nodes do not count
 //	GET  /ok-to-stop?node=ID      200 if every group keeps a majority without the node, else 503 and the reasons
 //	GET  /availability            which nodes reply, how many more may fail, where the groups live: Availability
 //	GET  /raft                    replication.Status of every replica on this node, the metadata group first
@@ -14,7 +15,7 @@
 //	GET  /jsz, /varz              as on the monitoring port of nats-server; /jsz covers the whole cluster
 //	GET  /debug/pprof/            Go profiles
 //	POST /transfer?group=N&to=ID  hands a group over, to the best node without to; 421 if another node leads it,
-//	                              unless both have the same admin address: then the request is forwarded
+//	                              unless both have the same admin address or use TLS: then the request is forwarded
 //	POST /move?stream=S&to=N      begins a move of streams (stream repeats; optional account), or with from=N of as many
 //	                              as one move takes: record.MoveRow, or null if nothing is left to move
 //	GET  /move?id=…               progress or outcome of that move, by the fields of its row: record.MoveStatus
@@ -27,7 +28,7 @@
 //	POST /leave                   this node leaves; returns when it is out, and the process then stops
 //
 // Replies are JSON, and errors a Problem. Off loopback AdminTokenFile is required. With that file every request needs
-// its bearer token, except that /healthz and /readyz give their status without it. Without the file the Host header
+// its bearer token, except that the three probes give their status without it. Without the file the Host header
 // must be loopback. A request that a browser sends for another site is rejected.
 //
 // The token in AdminReadOnlyTokenFile reaches the GET routes except /hash and /debug/pprof/, and gets 403 elsewhere. A new

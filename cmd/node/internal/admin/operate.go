@@ -92,7 +92,8 @@ func (s *Server) onTransfer(w http.ResponseWriter, r *http.Request) {
 			p.Admin = row.Admin
 		}
 		// On separate hosts every admin listener has the same loopback address, so a redirect would lead back here.
-		if p.Admin != s.cfg.AdminAddr() || p.Leader == s.cfg.NodeID {
+		// With TLS, the leader's certificate may not name its address, as in a pod.
+		if p.Admin != s.cfg.AdminAddr() && r.TLS == nil || p.Leader == s.cfg.NodeID {
 			reply(w, http.StatusMisdirectedRequest, p)
 			return
 		}

@@ -51,6 +51,8 @@ type Node struct {
 		// Readiness lists the reasons why the node does not serve.
 		Readiness() []string
 	}
+	// CatchingUp lists the reasons why a rollout must wait for the node.
+	CatchingUp func() []string
 }
 
 // Server is the admin listener.
@@ -126,6 +128,10 @@ func (s *Server) routes() *router {
 	routes.handleRead("/healthz", func(w http.ResponseWriter, _ *http.Request) { replyHealth(w, s.node.Status.Health()) })
 	routes.handleRead("/readyz", func(w http.ResponseWriter, _ *http.Request) {
 		why := s.node.Status.Readiness()
+		replyHealth(w, Health{OK: len(why) == 0, Reasons: why})
+	})
+	routes.handleRead("/caught-up", func(w http.ResponseWriter, _ *http.Request) {
+		why := s.node.CatchingUp()
 		replyHealth(w, Health{OK: len(why) == 0, Reasons: why})
 	})
 	s.handleMonitoring(routes)

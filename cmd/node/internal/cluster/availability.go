@@ -129,7 +129,9 @@ func (sv *Surveyor) Availability(ctx context.Context) Availability {
 			ID: id, Reachable: !s.Unreachable[id], Stopping: s.Stopping[id], LowDisk: s.lowDisk[id], Zone: zones[id],
 			Leaving: sv.view.Leaving(id), DiskUsed: s.Disk(id).Used, DiskFree: s.Disk(id).Free,
 		}
-		if n.Stopping {
+		if s.held[id] {
+			n.Needed = c.quorumNeeds(id)
+		} else if n.Stopping {
 			n.Needed = c.Needs(id)
 		}
 		a.Nodes = append(a.Nodes, n)

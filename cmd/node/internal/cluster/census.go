@@ -143,7 +143,7 @@ func (c *Census) Replacing(id string) string {
 
 // canRepair reports whether a staying node lacks a healthy vote in a group, and group 0 can decide to give it one.
 func (c *Census) canRepair(group uint32) bool {
-	return c.metadataMajorityRuns() &&
+	return c.majorityRuns(replication.Metadata) &&
 		slices.ContainsFunc(c.staying, func(id string) bool {
 			return c.survey.Unreachable[id] || !slices.ContainsFunc(c.members[group], func(m membership.Member) bool {
 				return m.Node == id && m.Voter && m.Problem(c.rules) == ""
@@ -151,9 +151,9 @@ func (c *Census) canRepair(group uint32) bool {
 		})
 }
 
-func (c *Census) metadataMajorityRuns() bool {
+func (c *Census) majorityRuns(group uint32) bool {
 	voters, running := 0, 0
-	for _, m := range c.members[replication.Metadata] {
+	for _, m := range c.members[group] {
 		if m.Voter {
 			voters++
 			if c.running[m.Node] {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
@@ -21,6 +22,7 @@ type Surveyor struct {
 
 	isStopping, isLowOnDisk func() bool
 	gauges                  Gauges
+	held                    atomic.Bool // see AwaitQuorum
 }
 
 // NewSurveyor returns a surveyor for a node that reports whether it is stopping, and whether it is low on disk space.
@@ -49,6 +51,8 @@ const SurveyTimeout = time.Second
 type report struct {
 	Stopping bool `json:"stopping,omitempty"`
 	LowDisk  bool `json:"low_disk,omitempty"`
+	// Held says that the node is stopping, but takes another census before it exits.
+	Held bool `json:"held,omitempty"`
 	// Disk is reported only where placement needs it.
 	Disk membership.Disk `json:"disk,omitzero"`
 	// Groups are the groups that the node leads with a valid lease.
@@ -69,6 +73,7 @@ type groupReport struct {
 type Survey struct {
 	groups      map[uint32]groupReport
 	Stopping    map[string]bool
+	held        map[string]bool
 	lowDisk     map[string]bool
 	disks       map[string]membership.Disk
 	Unreachable map[string]bool
@@ -77,7 +82,9 @@ type Survey struct {
 }
 
 func (sv *Surveyor) onReport(context.Context, string, uint32, []byte) ([]byte, error) {
-	r := report{Stopping: sv.isStopping(), LowDisk: sv.isLowOnDisk(), Groups: make(map[uint32]groupReport)}
+	r := report{
+		Stopping: sv.isStopping(), Held: sv.held.Load(), LowDisk: sv.isLowOnDisk(), Groups: make(map[uint32]groupReport),
+	}
 	for _, g := range sv.host.Groups() {
 		if t := g.Term(); t != nil && t.Check() == nil {
 			st := g.Status()
@@ -131,9 +138,11 @@ func (sv *Surveyor) Survey(ctx context.Context, ids []string) *Survey {
 	s := &Survey{
 		groups: make(map[uint32]groupReport), Stopping: make(map[string]bool), lowDisk: make(map[string]bool),
 		Unreachable: make(map[string]bool), outdated: make(map[string]bool), disks: make(map[string]membership.Disk),
+		held: make(map[string]bool),
 	}
 	for i, id := range ids {
 		s.Stopping[id], s.lowDisk[id], s.disks[id] = reports[i].Stopping, reports[i].LowDisk, reports[i].Disk
+		s.held[id] = reports[i].Held
 		s.outdated[id] = errors.Is(errs[i], transport.ErrRefused)
 		s.Unreachable[id] = errs[i] != nil && !s.outdated[id]
 		for group, r := range reports[i].Groups {

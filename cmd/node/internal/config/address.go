@@ -116,11 +116,15 @@ func (c *Config) expandShorthands() {
 	if validHost(c.Bind) {
 		host = c.Bind
 	}
-	c.Listen = expandAddress(c.Listen, host, defaultClientPort, "nats")
-	if c.Listen == "" && c.NATSConfig == "" && c.Bind != "" { // otherwise the hub reads the file first
-		c.Listen = net.JoinHostPort(host, defaultClientPort)
+	clientHost := host
+	if validHost(c.clientHost()) {
+		clientHost = c.clientHost()
 	}
-	c.AdminListen = expandAddress(c.AdminListen, loopbackHost, defaultAdminPort, "http")
+	c.Listen = expandAddress(c.Listen, clientHost, defaultClientPort, "nats")
+	if c.Listen == "" && c.NATSConfig == "" && c.clientHost() != "" { // otherwise the hub reads the file first
+		c.Listen = net.JoinHostPort(clientHost, defaultClientPort)
+	}
+	c.AdminListen = c.expandAdminListen()
 	for _, l := range []struct {
 		flag, port        string
 		schemes           []string

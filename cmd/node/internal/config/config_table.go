@@ -37,6 +37,8 @@ type Config struct {
 	Profile string `name:"profile" env:"HOLDFAST_PROFILE" default:"lan" help:"Raft timeouts: lan, fast (if fsync never takes 100 ms) or local (for tests). Must be the same on all nodes." group:"Node"`
 	// RecoveryWait is replication.Config.RecoveryWait; zero means its default. The flag's 0 sets one nanosecond.
 	RecoveryWait time.Duration `name:"recovery-wait" env:"HOLDFAST_RECOVERY_WAIT" placeholder:"DURATION" help:"After a crash, how long to wait for all voters before electing a leader without them (default 30s). 0 means no wait." group:"Node"`
+	// Container changes the defaults of NodeID, Listen and AdminListen. Every other setting overrides it.
+	Container bool `name:"container" env:"HOLDFAST_CONTAINER" help:"Use the defaults for a container: clients on every interface, the admin listener too if it has a token, and the ID n1 for a single node. The image sets it." group:"Node"`
 
 	// Listen is for NATS clients. If empty, NATSConfig sets it, or else it is hub.DefaultListen.
 	Listen string `name:"listen" env:"HOLDFAST_LISTEN" placeholder:"HOST:PORT" help:"Address for NATS clients. Default: the one in --nats-config, else port 4222 on --bind." group:"NATS"`
@@ -57,7 +59,7 @@ type Config struct {
 	// Advertise is the host at which other nodes and clients reach those listeners, on the same ports.
 	Advertise string `name:"advertise" env:"HOLDFAST_ADVERTISE" placeholder:"HOST" help:"Address or host name at which other nodes and clients reach this node; needed behind NAT and with --bind 0.0.0.0." group:"Cluster"`
 	// ExplicitListeners names the listeners, as flags without dashes, that keep their default value in spite
-	// of Bind and NATSConfig.
+	// of Bind, NATSConfig and Container.
 	ExplicitListeners []string `kong:"-"`
 	// RaftListen is the port of all groups; RaftAdvertise is where other nodes dial it, default RaftListen.
 	RaftListen    string `name:"raft-listen" env:"HOLDFAST_RAFT_LISTEN" default:"127.0.0.1:7222" help:"Address for Raft replication. The default host follows --bind." group:"Cluster"`
@@ -79,6 +81,8 @@ type Config struct {
 	MaxVoters int `name:"max-voters" env:"HOLDFAST_MAX_VOTERS" default:"5" help:"Maximum number of voters in a group; odd. Further nodes are non-voters." group:"Cluster"`
 	// Copies is how many nodes store each stream: 3, 5, or 0 for all. It takes effect once all nodes have the same.
 	Copies int `name:"copies" env:"HOLDFAST_COPIES" placeholder:"N" help:"How many nodes store each stream: all (the default), 3 or 5. With a number, capacity grows with the nodes. Takes effect once it is the same on all nodes." group:"Cluster"`
+	// KeepQuorum makes Evacuate wait even if no other node can take the place of this one.
+	KeepQuorum bool `name:"keep-quorum" env:"HOLDFAST_KEEP_QUORUM" help:"After SIGTERM, keep running while a group would lose its majority without this node, unless all nodes are stopping." group:"Cluster"`
 	// Zone names the failure domain of this node. A node without one is its own zone.
 	Zone string `name:"zone" env:"HOLDFAST_ZONE" placeholder:"NAME" help:"Failure domain of this node, such as a rack or availability zone. Copies and votes are spread over zones." group:"Cluster"`
 	// MoveRate limits the copies that this node sends for balance, in bytes per second; 0 = the default.
@@ -94,6 +98,8 @@ type Config struct {
 	AdminListen string `name:"admin-listen" env:"HOLDFAST_ADMIN_LISTEN" default:"127.0.0.1:8222" help:"Address for health checks, metrics and admin commands. Does not follow --bind." group:"Admin"`
 	// AdminTokenFile holds the token that requests to AdminListen must send. It is required unless that is on loopback.
 	AdminTokenFile string `name:"admin-token-file" env:"HOLDFAST_ADMIN_TOKEN_FILE" placeholder:"FILE" help:"File with the bearer token for admin requests. Required unless --admin-listen is loopback." group:"Admin"`
+	// AdminToken is the token itself. AdminTokenFile overrides it.
+	AdminToken string `kong:"-"`
 	// AdminReadOnlyTokenFile holds a second token, whose requests change nothing. It needs AdminTokenFile.
 	AdminReadOnlyTokenFile string `name:"admin-read-only-token-file" env:"HOLDFAST_ADMIN_READ_ONLY_TOKEN_FILE" placeholder:"FILE" help:"File with a second bearer token, which can read status, metrics and jobs, but change nothing. Needs --admin-token-file." group:"Admin"`
 	// AdminHidePayloads keeps the contents of messages and jobs from the read-only token.

@@ -54,6 +54,9 @@ func ReadSecrets(c *Config) ([]string, error) {
 	return secrets, nil
 }
 
+// HasAdminToken reports whether an admin token was given, valid or not.
+func HasAdminToken(c *Config) bool { return c.AdminTokenFile != "" || c.AdminToken != "" }
+
 // ReadAdminToken returns the token in an admin token file, or "" if path is empty.
 func ReadAdminToken(path string) (string, error) { return ReadToken(TokenFlag, path) }
 
@@ -106,8 +109,13 @@ func IsPipe(path string) bool {
 	return err == nil && info.Mode()&os.ModeNamedPipe != 0
 }
 
-// checkCredentials validates the cluster secret. A pipe is left for Start to read.
+// checkCredentials validates AdminToken and the cluster secret. A pipe is left for Start to read.
 func (c *Config) checkCredentials(v *problems) {
+	if n := len(c.AdminToken); n > 0 && c.AdminTokenFile == "" &&
+		(n < MinAdminToken || n > MaxAdminToken || strings.ContainsFunc(c.AdminToken, unicode.IsControl)) {
+		v.add("HOLDFAST_ADMIN_TOKEN", fmt.Sprintf("is not one line of %d to %d characters", MinAdminToken, MaxAdminToken),
+			"use the output of `holdfast secret new`")
+	}
 	if IsPipe(c.ClusterSecretFile) {
 		return
 	}

@@ -29,7 +29,7 @@ func (s *Settings) HubConfig(log *zap.Logger, keyring *secret.Keyring) hub.Confi
 	cfg := hub.Config{
 		UplinkURLs: uplinks, UplinkCredentials: s.NATSCreds, UplinkMaxPayload: s.NATSMaxPayload, Domain: s.JSDomain,
 		ServerName: s.NodeID, NodeID: nodeIDOf, Listen: s.Listen, ConfigFile: s.NATSConfig,
-		DefaultHost: s.Bind, AdvertiseHost: s.Advertise,
+		DefaultHost: s.clientHost(), AdvertiseHost: s.Advertise,
 		RouteListen: s.RouteListen, RouteAdvertise: s.RouteAdvertise,
 		Log:      log.Named("nats"),
 		LameDuck: lameDuckGrace + lameDuckSpread, LameDuckGrace: lameDuckGrace,

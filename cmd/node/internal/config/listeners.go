@@ -90,7 +90,7 @@ func (c *Config) checkListeners(v *problems) {
 		if l.advertise != "" {
 			c.checkPlane(v, l, a)
 		}
-		if l.setting == "--admin-listen" && !a.loopback() && c.AdminTokenFile == "" {
+		if l.setting == "--admin-listen" && !a.loopback() && !HasAdminToken(c) {
 			v.add(l.setting, l.value+" can be reached from the network, and anybody could remove nodes there",
 				"give --admin-token-file, or a loopback address such as 127.0.0.1:8222")
 		}

@@ -34,7 +34,8 @@ func nodeIDOf(serverName string) string {
 }
 
 // DefaultNodeID returns the id for a node whose operator gave none: the one under which DataDir joined a cluster, else
-// server_name of NATSConfig, else NodeID. Files that cannot be read are left for Start to report.
+// server_name of NATSConfig, else that of a Container, else NodeID.
+// Files that cannot be read are left for Start to report.
 func (c *Config) DefaultNodeID() string {
 	s := Settings{Config: *c}
 	stored, _ := s.StoredIdentity()
@@ -42,5 +43,5 @@ func (c *Config) DefaultNodeID() string {
 		stored.Node = ""
 	}
 	file, _ := c.inspectNATSConfig()
-	return cmp.Or(stored.Node, nodeIDOf(file.ServerName), c.NodeID)
+	return cmp.Or(stored.Node, nodeIDOf(file.ServerName), c.containerNodeID(), c.NodeID)
 }

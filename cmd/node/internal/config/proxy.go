@@ -35,7 +35,7 @@ func (c *Config) checkConsoleAccess(v *problems) {
 				"give the address from which the proxy connects, or a range such as 10.1.2.0/24")
 		}
 	}
-	if len(c.AdminProxy) > 0 && c.AdminTokenFile == "" {
+	if len(c.AdminProxy) > 0 && !HasAdminToken(c) {
 		v.add("--admin-proxy", "is set without "+TokenFlag, "give both, and let the proxy send the token")
 	}
 	if c.AdminUserHeader != "" && len(c.AdminProxy) == 0 {

@@ -1,0 +1,46 @@
+package operate
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"net"
+	"net/url"
+	"os"
+	"strings"
+)
+
+// localCertificate returns the certificate of the node whose environment this command shares, as under kubectl exec. It
+// returns nil if there is none, or if admin is not a loopback address that may use TLS.
+func localCertificate(admin string) *x509.Certificate {
+	base, _ := adminURL(admin) // baseURL reports the error
+	u, err := url.Parse(base)
+	if err != nil || strings.HasPrefix(strings.ToLower(admin), "http://") ||
+		u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback() {
+		return nil
+	}
+	text, _ := os.ReadFile(os.Getenv("HOLDFAST_ADMIN_TLS_CERT")) //nolint:gosec // the node's setting; it may be unreadable
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
+			return cert
+		}
+	}
+	return nil
+}
+
+// trustLocal accepts the local node's certificate under one of its own names, which rarely include loopback.
+func trustLocal(cfg *tls.Config, cert *x509.Certificate, host string) {
+	if cfg.RootCAs == nil {
+		if cfg.RootCAs, _ = x509.SystemCertPool(); cfg.RootCAs == nil {
+			cfg.RootCAs = x509.NewCertPool()
+		}
+	}
+	cfg.RootCAs.AddCert(cert)
+	switch {
+	case cert.VerifyHostname(host) == nil:
+	case len(cert.DNSNames) > 0:
+		cfg.ServerName = strings.Replace(cert.DNSNames[0], "*", "any", 1)
+	case len(cert.IPAddresses) > 0:
+		cfg.ServerName = cert.IPAddresses[0].String()
+	}
+}

@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"math/rand/v2"
+	"time"
+)
+
+// quorumTick is the shortest pause between two censuses of AwaitQuorum.
+const quorumTick = 250 * time.Millisecond
+
+// AwaitQuorum returns when this stopping node can exit without costing a group its majority, or when ctx ends. After each
+// census that forbids the exit, it calls waiting with the reason.
+//
+// Other stopping nodes count on a node while it reports that it is held here, or two would wait for each other. It
+// withdraws that report before its deciding census, so of two nodes that decide at once, at least one sees the other go.
+func (sv *Surveyor) AwaitQuorum(ctx context.Context, waiting func(why string)) {
+	defer sv.held.Store(false)
+	for {
+		why := sv.Census(ctx).quorumNeeds(sv.cfg.NodeID)
+		wasHeld := sv.held.Swap(why != "")
+		if ctx.Err() != nil || why == "" && !wasHeld {
+			return
+		}
+		if why == "" {
+			continue
+		}
+		waiting(why)
+		select {
+		case <-ctx.Done():
+		case <-time.After(quorumTick + rand.N(quorumTick)): //nolint:gosec // jitter, to break a tie
+		}
+	}
+}
+
+// quorumNeeds says why the exit of a node would cost a group its majority, or returns "". A majority that is lost already
+// needs no node, and neither does a cluster whose nodes are all stopping.
+func (c *Census) quorumNeeds(id string) string {
+	if c.AllStopping() {
+		return ""
+	}
+	withHeld := *c
+	withHeld.unavailable = maps.Clone(c.unavailable)
+	maps.DeleteFunc(withHeld.unavailable, func(node, _ string) bool { return c.survey.held[node] })
+	for _, group := range c.serving() {
+		if why := withHeld.obstacle(id, group); why != "" && c.votes(id, group) && c.majorityRuns(group) {
+			return why
+		}
+	}
+	return ""
+}
