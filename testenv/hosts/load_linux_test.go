@@ -59,6 +59,7 @@ type client struct {
 type load struct {
 	t          *testing.T
 	ledger     *ledger.Ledger
+	login      func(user string) []nats.Option
 	publishers []func() error // each stops one
 
 	clients []*client // used only by the test's goroutine
@@ -71,9 +72,10 @@ type load struct {
 	longPauses []byte // lines for pauses.log
 }
 
-// newLoad creates the queue. At the end of the test, each pause of a second or more is listed in a file in logs.
-func newLoad(t *testing.T, logs string) *load {
-	l := &load{t: t, ledger: ledger.New(ledger.Config{
+// newLoadWithoutQueue returns a load whose clients connect with the options of login. At the end of the test, each pause of a
+// second or more is listed in a file in logs.
+func newLoadWithoutQueue(t *testing.T, logs string, login func(user string) []nats.Option) *load {
+	l := &load{t: t, login: login, ledger: ledger.New(ledger.Config{
 		Subject: subject, Body: func(int) []byte { return []byte(marker) }, Every: publishEvery, Timeout: publishTimeout,
 	})}
 	t.Cleanup(func() {
@@ -82,7 +84,13 @@ func newLoad(t *testing.T, logs string) *load {
 		defer l.mu.Unlock()
 		must(t, os.WriteFile(filepath.Join(logs, "pauses.log"), l.longPauses, 0o600))
 	})
-	conn, js := l.connect(clusterName)
+	return l
+}
+
+// newLoad creates the queue, for anonymous clients.
+func newLoad(t *testing.T, logs string) *load {
+	l := newLoadWithoutQueue(t, logs, func(string) []nats.Option { return nil })
+	conn, js := l.connect(clusterName, "operator")
 	defer conn.Close()
 	queue, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
 		Name: stream, Subjects: []string{subject}, Retention: jetstream.WorkQueuePolicy, Replicas: 3,
@@ -93,8 +101,8 @@ func newLoad(t *testing.T, logs string) *load {
 	return l
 }
 
-func (l *load) connect(server string) (*nats.Conn, jetstream.JetStream) {
-	conn, err := nats.Connect("nats://" + server)
+func (l *load) connect(server, user string) (*nats.Conn, jetstream.JetStream) {
+	conn, err := nats.Connect("nats://"+server, l.login(user)...)
 	must(l.t, err)
 	l.t.Cleanup(conn.Close)
 	js, err := jetstream.New(conn)
@@ -119,7 +127,11 @@ func (l *load) attach(nodes ...*node) {
 }
 
 func (l *load) addClient(n *node, c *client) (*client, jetstream.JetStream) {
-	conn, js := l.connect(n.addr.String())
+	user := "producer"
+	if c.worker {
+		user = "worker"
+	}
+	conn, js := l.connect(n.addr.String(), user)
 	c.conn, c.last = conn, time.Now()
 	l.clients = append(l.clients, c)
 	return c, js
@@ -190,6 +202,15 @@ func (l *load) markCutOff(n *node) {
 		l.mu.Lock()
 		c.cutOff, c.healed = cutOff, time.Time{}
 		l.mu.Unlock()
+	}
+}
+
+// allowOutage notes that the whole cluster stops serving in this step, so that no pause counts as a stall.
+func (l *load) allowOutage() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.clients {
+		c.cutOff, c.healed = true, time.Time{}
 	}
 }
 
@@ -269,7 +290,7 @@ func (l *load) takePauses() (kept, lost pauses) {
 // drain stops the publishers and waits until the workers have emptied the queue.
 func (l *load) drain() {
 	l.stop()
-	_, js := l.connect(clusterName)
+	_, js := l.connect(clusterName, "operator")
 	poll.Within(l.t, ackWait+stall, "the queue to be empty", func() error {
 		queue, err := js.Stream(l.t.Context(), stream)
 		if err == nil && queue.CachedInfo().State.Msgs > 0 {

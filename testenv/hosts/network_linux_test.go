@@ -84,14 +84,19 @@ func (n *network) reconnect(h *host) { n.run("ip", "link", "set", h.name, "up") 
 
 // publishNames makes clusterName resolve to the given hosts.
 func (n *network) publishNames(hosts []*host) {
-	text := "127.0.0.1 localhost\n"
+	text := ""
 	for _, h := range hosts {
 		text += fmt.Sprintln(h.addr, clusterName)
 	}
-	// A mounted file cannot be replaced by a rename. One write of a fixed size never leaves it empty.
-	_, err := n.names.WriteAt(fmt.Appendf(nil, "%-1023s\n", text), 0)
-	must(n.t, err)
+	n.writeNames(text)
 	n.named = hosts
+}
+
+// writeNames replaces the lines of /etc/hosts that follow localhost.
+func (n *network) writeNames(lines string) {
+	// A mounted file cannot be replaced by a rename. One write of a fixed size never leaves it empty.
+	_, err := n.names.WriteAt(fmt.Appendf(nil, "%-1023s\n", "127.0.0.1 localhost\n"+lines), 0)
+	must(n.t, err)
 }
 
 // servers returns the addresses behind clusterName as a NATS server list. Go caches /etc/hosts for 5 s, so a lookup right

@@ -59,13 +59,32 @@ func enterSandbox(t *testing.T, releases ...string) *sandbox {
 		_, err = process.Build(t.Context(), source, filepath.Join(dir, release))
 		must(t, errors.Join(err, os.RemoveAll(source)))
 	}
+	runCopy(t, dir, inNamespaces)
+	return nil
+}
+
+// enterRootSandbox is enterSandbox for a test that runs programs as other users, and so needs root. It has a PID namespace
+// in place of the user namespace, and builds no binary.
+func enterRootSandbox(t *testing.T) *sandbox {
+	if dir := os.Getenv(dirVariable); dir != "" {
+		requireOwnNamespaces(t)
+		return &sandbox{dir: dir, logs: os.Getenv(logsVariable)}
+	}
+	runCopy(t, t.TempDir(), func(command ...string) *exec.Cmd {
+		return exec.Command("unshare", append([]string{"--net", "--mount", "--pid", "--kill-child", "--mount-proc"}, command...)...)
+	})
+	return nil
+}
+
+// runCopy runs the calling test through unshare, and waits for it.
+func runCopy(t *testing.T, dir string, unshare func(...string) *exec.Cmd) {
 	self, err := os.Executable()
 	must(t, err)
 	args := []string{self, "-test.v", "-test.run=^" + t.Name() + "$"}
 	if deadline, ok := t.Deadline(); ok {
 		args = append(args, "-test.timeout="+(time.Until(deadline)*9/10).String()) // the copy's stacks are the useful ones
 	}
-	cmd := inNamespaces(args...)
+	cmd := unshare(args...)
 	cmd.Env = append(withoutSettings(os.Environ()), dirVariable+"="+dir, logsVariable+"="+t.ArtifactDir())
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -74,7 +93,6 @@ func enterSandbox(t *testing.T, releases ...string) *sandbox {
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("the run inside the namespaces failed: %v", err)
 	}
-	return nil
 }
 
 func inNamespaces(command ...string) *exec.Cmd {
@@ -87,9 +105,10 @@ func requireOwnNamespaces(t *testing.T) {
 	must(t, err)
 	links, err := net.Interfaces()
 	must(t, err)
-	// unshare maps a single user and leaves every interface down.
+	// unshare maps a single user or makes this the first process, and leaves every interface down.
 	fields := strings.Fields(string(uids))
-	if len(fields) != 3 || fields[2] != "1" || slices.ContainsFunc(links, func(l net.Interface) bool { return l.Flags&net.FlagUp != 0 }) {
+	unshared := len(fields) == 3 && fields[2] == "1" || os.Getpid() == 1
+	if !unshared || slices.ContainsFunc(links, func(l net.Interface) bool { return l.Flags&net.FlagUp != 0 }) {
 		t.Fatalf("%s is set outside the test's namespaces; unset it", dirVariable)
 	}
 }
