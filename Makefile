@@ -54,7 +54,7 @@ CI_STAGES += check-libraries oldest-python oracle libraries clients console-test
 RELEASE_STAGES := chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts conformance planted
 
 SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-kills soak-full-disks soak-chaos chaos-scale
-SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts
+SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts kubernetes
 SOAK_STAGES += routine routine-short-leases routine-workers floods bench-smoke
 
 # Dozens of test nodes share one disk, and would elect new leaders whenever it stalls. They use memory if there is enough.
@@ -132,7 +132,7 @@ soak: ## the long and the random checks, for hours; resumes (STAGES="fuzz race";
 RUN_STAGES = MAKE='$(MAKE)' .ci/stages
 # A result counts only for the settings that it was obtained with.
 STAGE_SETTINGS := ARGS BACKLOG_MIB CORE FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS PROGRAMS RELEASE RUN SEED SHUFFLE SKIP
-STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS
+STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS STEPS
 given_settings = $(strip $(foreach name,$(STAGE_SETTINGS),$(if $(filter command environment,$(origin $(name))),$(name)=$($(name)))))
 KEEP_RESULTS = RESULTS=.cache/results SETTINGS='$(subst ',,$(given_settings))'
 
@@ -182,8 +182,17 @@ planted: ## builds with an injected bug must be caught
 	go test -count=1 -tags planted_earlyack -run '^TestPlanted' ./ingress/plan
 	go test -count=1 -tags planted_nosync -timeout 5m -run '^TestPlanted' ./testenv/chaos ./testenv/internal/ledger
 
-deploy-check: ## docs/deploy with the real tools (needs promtool, systemd-analyze and docker-compose)
+# Programs from conda-forge. A Helm on PATH is used as it is.
+HELM := $(or $(shell command -v helm),$(CURDIR)/.cache/helm/bin/helm)
+CONTROL_PLANE := $(CURDIR)/.cache/kubernetes/bin/kube-apiserver
+deploy-check manifest kubernetes: export PATH := $(dir $(CONTROL_PLANE)):$(PATH):$(dir $(HELM))
+
+deploy-check: $(HELM) ## docs/deploy with the real tools (needs promtool, systemd-analyze, docker-compose, and Helm or micromamba)
 	@.ci/deploy
+	@.ci/chart
+
+manifest: $(HELM) ## generate docs/deploy/kubernetes.yaml from the chart
+	@.ci/chart --write
 
 console-test: bin/holdfast testenv/clients/node_modules/.package-lock.json ## the web console in Chromium; screenshots in bin/console (needs Node)
 	rm -rf bin/console testenv/clients/console/_web && cp -R cmd/node/internal/console/web testenv/clients/console/_web
@@ -269,6 +278,12 @@ hosts: ## nodes in network namespaces: scaled, replaced, cut off and killed unde
 	@test "$$(go env GOOS)" = linux || { echo "make hosts: network namespaces need Linux; run it in a Linux VM" >&2; exit 2; }
 	@mkdir -p bin
 	HOSTS=1 go test -count=1 -v -timeout 60m -artifacts -outputdir $(CURDIR)/bin $(ARGS) ./testenv/hosts
+
+kubernetes: $(HELM) $(CONTROL_PLANE) ## the image and the chart under a real API server (Linux, as root; ARGS="-run Chart" STEPS="roll scale")
+	@hash buildah busybox && test "$$(id -u)" = 0 || { echo "make kubernetes: run as root, with buildah and busybox-static" >&2; exit 2; }
+	@mkdir -p bin
+	go mod download
+	KUBERNETES=1 go test -count=1 -v -timeout 60m -artifacts -outputdir $(CURDIR)/bin -run Kubernetes $(ARGS) ./testenv/hosts
 
 routine: bin/bench-compare ## running jobs through deploys, kills, restarts and disk stalls, beside JetStream (ARGS="--kills=1 --deploys=4 --stalls=2")
 	bin/bench-compare routine $(ARGS)
@@ -415,6 +430,13 @@ $(OLDEST_VENV)/installed: testenv/clients/requirements.txt | $(filter $(CURDIR)/
 	$(OLDEST_PYTHON) -m venv --clear $(OLDEST_VENV)
 	$(OLDEST_VENV)/bin/pip install --quiet --constraint $< celery nats-py nkeys opentelemetry-sdk pydantic pytest
 	touch $@
+
+$(CURDIR)/.cache/helm/bin/helm:
+	@command -v micromamba >/dev/null || { echo "make: install Helm or micromamba" >&2; exit 2; }
+	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/helm --channel conda-forge kubernetes-helm=4.2
+
+$(CONTROL_PLANE):
+	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/kubernetes --channel conda-forge kubernetes-{server,client}=1.34 etcd
 
 $(CURDIR)/.cache/python-%/bin/python:
 	@command -v micromamba >/dev/null || \

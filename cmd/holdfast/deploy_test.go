@@ -186,9 +186,6 @@ func TestStatefulSetStartsACluster(t *testing.T) {
 	if set.PodManagement != "Parallel" || len(set.Template.Spec.Containers) != 1 {
 		t.Fatalf("StatefulSet: %+v", set)
 	}
-	if set.Updates.Type != "OnDelete" {
-		t.Errorf("the update strategy is %q, which stops a pod while another is down", set.Updates.Type)
-	}
 	container := set.Template.Spec.Containers[0]
 	if r := container.Resources; r.Limits.Memory == "" || r.Limits != r.Requests {
 		t.Errorf("memory %+v: the node may use more than it requests, and is then evicted first", r)
@@ -208,6 +205,9 @@ func TestStatefulSetStartsACluster(t *testing.T) {
 	t.Setenv("HOLDFAST_PORT", "tcp://192.0.2.9:4222")
 	t.Setenv("HOLDFAST_SERVICE_HOST", "192.0.2.9")
 	cfg := d.config(t)
+	if set.Updates.Type != "RollingUpdate" || !cfg.KeepQuorum {
+		t.Errorf("update strategy %q, --keep-quorum=%t; want a rolling update that is safe", set.Updates.Type, cfg.KeepQuorum)
+	}
 	seeds := objects["Service/"+strings.Join(cfg.Join, ",")].Spec
 	if seeds.ClusterIP != "None" || !seeds.PublishNotReady {
 		t.Errorf("--join %v is not a headless Service that lists pods that are not ready", cfg.Join)

@@ -1,5 +1,15 @@
-# A Holdfast cluster of three or more nodes. Setup: docs/operations/install.md, "Kubernetes".
-
+# Generated from the Helm chart by `make manifest`. Setup: docs/operations/kubernetes.md, "Without Helm".
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: holdfast
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: holdfast
+---
 # For the nodes to find each other. It must list pods that are not ready: none is ready before three have met, and
 # a new pod must see every existing one so that it does not start a second cluster.
 apiVersion: v1
@@ -14,7 +24,7 @@ spec:
   ports:
     - {name: gossip, port: 7223}
 ---
-# For clients: nats://holdfast:4222
+# For clients.
 apiVersion: v1
 kind: Service
 metadata:
@@ -25,16 +35,6 @@ spec:
   ports:
     - {name: nats, port: 4222}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: holdfast
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: holdfast
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -44,9 +44,8 @@ spec:
   replicas: 3
   # With the default policy the second pod would wait for the first to be ready, which needs the second.
   podManagementPolicy: Parallel
-  # With Parallel, a rolling update stops a healthy pod even while another is down, and so loses the majority. Replace
-  # the pods as docs/operations/install.md describes. The null removes the setting from a StatefulSet that already has it.
-  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  # With an explicit partition, a broken pod that you delete during a rollout returns with the new settings.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   selector:
     matchLabels:
       app.kubernetes.io/name: holdfast
@@ -55,8 +54,8 @@ spec:
       labels:
         app.kubernetes.io/name: holdfast
     spec:
-      # A pod usually exits within seconds. When several stop at once, it stays until others have its data.
-      terminationGracePeriodSeconds: 3600
+      # A pod usually exits within seconds. It stays while the quorum or its data depends on it.
+      terminationGracePeriodSeconds: 86400
       # Otherwise a Service named holdfast-… would set variables that begin with HOLDFAST_.
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -85,8 +84,11 @@ spec:
               app.kubernetes.io/name: holdfast
       containers:
         - name: holdfast
-          # Replace with the image that you built from the Dockerfile and pushed.
           image: registry.example.com/holdfast:latest
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
           args:
             - serve
             - --node-id=$(POD_NAME)
@@ -98,7 +100,8 @@ spec:
             - --bootstrap-expect=3
             - --join=holdfast-peers
             - --copies=3
-            # The kubelet probes the pod's address, and off loopback the admin listener requires a token.
+            # A rolling update may stop this pod while another is down.
+            - --keep-quorum
             - --admin-listen=0.0.0.0:8222
           env:
             - name: POD_NAME
@@ -108,9 +111,8 @@ spec:
             # Kubernetes 1.35 and later copy this label from the host to the pod. Without it, each pod is its own zone.
             - name: HOLDFAST_ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-            # A variable rather than a flag, so that `kubectl exec … holdfast cluster status` uses it too.
-            - name: HOLDFAST_ADMIN_TOKEN_FILE
-              value: /etc/holdfast/admin-token
+            # Unlike flags, variables also apply to `kubectl exec … holdfast cluster status`.
+            - {name: HOLDFAST_ADMIN_TOKEN_FILE, value: /etc/holdfast/admin-token}
           ports:
             - {name: nats, containerPort: 4222}
             - {name: routes, containerPort: 6222}
@@ -118,28 +120,22 @@ spec:
             - {name: gossip, containerPort: 7223}
             - {name: gossip-udp, containerPort: 7223, protocol: UDP}
             - {name: admin, containerPort: 8222}
-          # /readyz needs no token. There is no liveness probe: a node that cannot continue exits by itself.
+          # The command works with and without TLS. There is no liveness probe: a node that cannot continue exits.
           readinessProbe:
-            httpGet: {path: /readyz, port: admin}
-            periodSeconds: 2
-            timeoutSeconds: 2
+            exec:
+              command: [holdfast, health, caught-up]
+            periodSeconds: 5
+            timeoutSeconds: 5
           resources:
-            # The node budgets 90% of the limit, and without one half of the host. A pod that exceeds its request is
-            # evicted first, whatever the PodDisruptionBudget says, so keep the two equal.
+            # A pod that exceeds its memory request is evicted first, whatever the PodDisruptionBudget says.
             requests: {cpu: 500m, memory: 2Gi}
             limits: {memory: 2Gi}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: secrets, mountPath: /etc/holdfast, readOnly: true}
       volumes:
         - name: secrets
-          secret:
-            secretName: holdfast
-            defaultMode: 288 # 0440
+          secret: {secretName: holdfast, defaultMode: 288} # 0440
   volumeClaimTemplates:
     - metadata:
         name: data

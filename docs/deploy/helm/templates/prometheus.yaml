@@ -1,0 +1,36 @@
+{{- if .Values.prometheus.podMonitor }}
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ toJson .Values.prometheus.labels }}
+spec:
+  selector:
+    matchLabels:
+      {{ include "holdfast.selector" . }}
+  podMetricsEndpoints:
+    - port: admin
+      authorization:
+        credentials: {name: {{ include "holdfast.secret" . }}, key: read-only-token}
+      {{- with include "holdfast.tlsSecret" . }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ include "holdfast.host" $ }}
+        ca:
+          secret: {name: {{ . }}, key: ca.crt}
+      {{- end }}
+      relabelings:
+        # The rules expect one job per cluster, with a name that starts with "holdfast".
+        - {targetLabel: job, replacement: holdfast/{{ .Release.Namespace }}/{{ .Release.Name }}}
+        - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+{{- end }}
+{{- if .Values.prometheus.rules }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ .Release.Name }}
+  labels: {{ toJson .Values.prometheus.labels }}
+spec:
+  {{- .Files.Get "alerts.yaml" | nindent 2 }}
+{{- end }}

@@ -1,0 +1,21 @@
+{{- if not .Values.existingSecret }}
+{{- $stored := (lookup "v1" "Secret" .Release.Namespace .Release.Name).data | default dict }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ .Release.Name }}
+  annotations:
+    # Like the volumes, it outlives the release.
+    helm.sh/resource-policy: keep
+data:
+  {{- range list "cluster-secret" "admin-token" "read-only-token" }}
+  {{ . }}: {{ get $stored . | default (randAlphaNum 43 | b64enc) }}
+  {{- end }}
+  {{- $passwords := "" }}
+  {{- range $user, $_ := include "holdfast.users" . | fromYaml }}
+  {{- $password := get $stored (print $user "-password") | b64dec | default (randAlphaNum 43) }}
+  {{- $passwords = printf "%s%s_PASSWORD=%q\n" $passwords (upper $user) $password }}
+  {{ $user }}-password: {{ b64enc $password }}
+  {{- end }}
+  passwords.conf: {{ b64enc $passwords | quote }}
+{{- end }}

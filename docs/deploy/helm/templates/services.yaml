@@ -1,0 +1,42 @@
+# For the nodes to find each other. It must list pods that are not ready: none is ready before three have met, and
+# a new pod must see every existing one so that it does not start a second cluster.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-peers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    {{ include "holdfast.selector" . }}
+  ports:
+    - {name: gossip, port: 7223}
+---
+# For clients.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+spec:
+  selector:
+    {{ include "holdfast.selector" . }}
+  ports:
+    - {name: nats, port: 4222}
+    {{- if .Values.backup.schedule }}
+    - {name: admin, port: 8222}
+    {{- end }}
+{{- if .Values.console.enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-console
+spec:
+  type: {{ .Values.console.type }}
+  # Each node records its own charts.
+  sessionAffinity: ClientIP
+  selector:
+    {{ include "holdfast.selector" . }}
+  ports:
+    - {name: admin, port: 8222}
+{{- end }}

@@ -1,0 +1,68 @@
+# The guide is docs/operations/kubernetes.md. Every object is named after the release.
+
+# The image that you built from the Dockerfile and pushed.
+image: registry.example.com/holdfast:latest
+imagePullSecrets: []
+
+# Three or more. Each stream is stored on three nodes.
+replicas: 3
+# The CPU request of a node, and its memory request and limit. A node budgets 90% of the memory.
+cpu: 500m
+memory: 2Gi
+# The volume of each node. Kubernetes does not allow an upgrade to change these.
+storage:
+  size: 20Gi
+  className: ""
+# A pod usually exits within seconds. It stays for up to this long while the quorum or its data depends on it.
+terminationGracePeriodSeconds: 86400
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+# Further flags of `holdfast serve`, such as --groups=4.
+extraArgs: []
+# Further lines of the NATS configuration, such as "max_payload: 8MB".
+natsConfig: ""
+
+# Your own Secret in place of the generated one. The guide lists its keys.
+existingSecret: ""
+
+auth:
+  # With false, clients need no credentials.
+  enabled: true
+  # The user app, who may do everything.
+  app: true
+  # Adds the users of docs/operations/production.md, with access to these queues.
+  # Example: [{name: EMAILS, subjects: ["emails.>"]}]. An entry may also list its consumers, by default [workers].
+  queues: []
+
+# TLS for clients and the admin listener. Set existingSecret or issuerRef.
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. The certificate must name RELEASE.NAMESPACE.svc.
+  existingSecret: ""
+  # A cert-manager issuer that supplies ca.crt, such as {name: internal-ca, kind: ClusterIssuer}.
+  issuerRef: {}
+  # Names to request besides those of the Services. kubectl port-forward needs localhost.
+  extraNames: [localhost]
+
+# The Service RELEASE-console, for the admin listener.
+console:
+  enabled: false
+  type: ClusterIP
+
+# Objects of the Prometheus Operator.
+prometheus:
+  podMonitor: false
+  # The rules cover all clusters that a Prometheus scrapes, so one release is enough.
+  rules: false
+  # The labels by which your Prometheus selects both.
+  labels: {}
+
+backup:
+  # A cron expression, such as "0 3 * * *", turns backups on.
+  schedule: ""
+  # Your PersistentVolumeClaim for the backups.
+  claim: ""
+  keep: 7
+
+# "latest", or the name of a file on backup.claim. While this is set, the release restores that backup and runs no node.
+restore: ""
