@@ -285,6 +285,11 @@ func TestEditsGoTogether(t *testing.T) {
 			t.Errorf("%s: together %s, later %s; want %s and %s", tc[0], show(batch), show(rest), tc[1], tc[2])
 		}
 	}
+	partnered := queue("A/a A/b A/c")
+	partnered[0].partner, partnered[1].partner, partnered[2].partner = "b", "a", "d"
+	if batch, _ := together(partnered); !slices.Equal(batch, []*edit{partnered[0], partnered[2]}) {
+		t.Errorf("together %s, want all but the partner of the first", show(batch))
+	}
 	batch, rest := together(queue(strings.Repeat("A/a ", 1)))
 	if len(batch) != 1 || len(rest) != 0 {
 		t.Error("one alone")

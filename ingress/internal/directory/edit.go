@@ -59,7 +59,7 @@ type edit struct {
 // If partner names a stream of the account, the row takes that stream's group. Of two streams that are reserved at once
 // and name each other, one sees the other.
 func (d *Directory) Reserve(ctx context.Context, row record.StreamRow, partner string) error {
-	return d.edit(ctx, &edit{row: row, partner: partner, alone: partner != ""})
+	return d.edit(ctx, &edit{row: row, partner: partner})
 }
 
 // Change rewrites the row of a stream, as long as it is the row of this id. A nil
@@ -134,7 +134,7 @@ func (d *Directory) writeNext(ctx context.Context) {
 }
 
 // together splits off the edits that are written with the first one: those of its account,
-// each of another name.
+// each of another name. A new row waits for an earlier edit of its partner, whose group it has to read.
 func together(waiting []*edit) (batch, rest []*edit) {
 	first := waiting[0]
 	if first.alone {
@@ -144,7 +144,7 @@ func together(waiting []*edit) (batch, rest []*edit) {
 	for _, e := range waiting {
 		fits := len(batch) < maxEdits && size+len(e.row.Name) <= maxEditNames && bytes+e.bytes <= maxEditBytes ||
 			len(batch) == 0
-		if !fits || e.alone || names[e.row.Name] || e.row.Account != first.row.Account {
+		if !fits || e.alone || names[e.row.Name] || names[e.partner] || e.row.Account != first.row.Account {
 			rest = append(rest, e)
 			names[e.row.Name] = names[e.row.Name] || e.row.Account == first.row.Account // later ones stay behind it
 			continue
