@@ -80,7 +80,7 @@ func (x jobIndex) Upcoming(tenant string, limit int) (seqs []uint64) {
 
 func (x jobIndex) NextRetry(from uint64) (first uint64, retry bool) {
 	for s := range x.schedulers {
-		if seq, is := s.NextRetry(from, x.q.g.Clock.Now()); seq != 0 && (first == 0 || seq < first) {
+		if seq, is := s.NextRetry(from, x.q.g.Clock.Now()); seq != 0 && (first == 0 || seq < first || seq == first && is) {
 			first, retry = seq, is
 		}
 	}

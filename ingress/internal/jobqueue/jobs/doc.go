@@ -55,7 +55,8 @@
 //
 // A job that needs a worker with support for workflows may wait in a reserved lane; see reserve.go.
 //
-// Buckets only serve the counts. Each holds the number of delayed entries that fall due in one second.
+// Buckets only serve the counts. Each holds the number of delayed entries that fall due in one second. Among
+// many buckets, an entry in the far future gets one of its own.
 //
 // # Cost
 //

@@ -11,7 +11,7 @@ import (
 const maxFind = 4096
 
 // Find returns the sequences of all indexed jobs in a state, in no order. It returns false if that would take more than
-// maxFind rows. It changes nothing.
+// maxFind rows, or pass many deleted ones. It changes nothing.
 func (s *Scheduler) Find(state jsapi.JobState, now int64) (seqs []uint64, ok bool) {
 	switch now = max(now, s.clock); state {
 	case jsapi.JobRunning:
@@ -59,9 +59,9 @@ func (s *Scheduler) findBlocked() (seqs []uint64, ok bool) {
 		return nil, false
 	}
 	for _, kind := range [...]byte{kindChain, kindJob, kindKey} {
-		from := []byte{kind}
+		from, rows := []byte{kind}, s.newSeeker(kind)
 		for budget := maxFind; uint64(len(seqs)) < s.blocked && budget > 0; budget-- {
-			key, block, found := s.rows.Seek(from, []byte{kind + 1})
+			key, block, found := rows.seek(from)
 			if !found {
 				break
 			}
@@ -84,14 +84,14 @@ func (s *Scheduler) findEntries(first, last int64, atMost uint64) (seqs []uint64
 	if atMost > maxFind {
 		return nil, false
 	}
-	from := []byte{kindEntry}
+	from, rows := []byte{kindEntry}, s.newSeeker(kindEntry)
 	for range maxFind {
 		if uint64(len(seqs)) >= atMost {
 			return seqs, true
 		}
-		key, value, found := s.rows.Seek(from, []byte{kindEntry + 1})
+		key, value, found := rows.seek(from)
 		if !found || len(key) <= posLen {
-			return seqs, true
+			return seqs, key == nil
 		}
 		if isPack(key) {
 			if from = append(append(from[:0], key...), 0); first > 0 { // its jobs are ready, like those of the next packs

@@ -155,7 +155,7 @@ func (s *Scheduler) enqueue(e *entry) {
 		s.putJobRow(e)
 	}
 	s.entries++
-	s.countDelayed(e, 1)
+	s.countDelayed(e)
 	s.place(l)
 }
 
@@ -176,7 +176,7 @@ func (s *Scheduler) dequeue(e *entry) *lane {
 		s.rows.Delete(s.numberKey(kindJob, e.seq))
 	}
 	s.entries--
-	s.countDelayed(e, -1)
+	s.uncountDelayed(e)
 	return l
 }
 
@@ -198,24 +198,66 @@ func (s *Scheduler) bucketSize(p pos) uint64 {
 	return n
 }
 
-func (s *Scheduler) countDelayed(e *entry, delta int64) {
+// Beyond manyBuckets, reading a bucket that is more than farAhead would miss the caches.
+const (
+	manyBuckets = 8192
+	farAhead    = int64(time.Hour)
+)
+
+// recentSeconds remembers some of the latest times of buckets.
+type recentSeconds [17]int64
+
+// add reports whether the time is new.
+func (r *recentSeconds) add(at int64) bool {
+	slot := &r[at%int64(len(r))]
+	was := *slot
+	*slot = at
+	return was != at
+}
+
+// countDelayed adds an entry to the bucket of its second, or to one of its own, which needs no read.
+func (s *Scheduler) countDelayed(e *entry) {
 	p, ok := s.bucketOf(e)
 	if !ok {
 		return
 	}
-	s.delayed += uint64(delta)
+	s.delayed++
+	cold := s.buckets.count >= manyBuckets && p.at-s.clock > farAhead && p.at < Waiting
+	if cold && s.recent.add(p.at) && s.owner.Level12() {
+		p.id = e.seq
+		s.rows.PutThrough(s.buckets.key(s.keyBuf[:0], p), appendUints(s.valueBuf[:0], 1))
+		s.inserted(&s.buckets, p)
+		return
+	}
 	old := s.bucketSize(p)
-	n := old + uint64(delta)
-	switch value := appendUints(s.valueBuf[:0], n); {
-	case old == 0 && delta < 0:
-		s.corrupt("bucket")
+	if s.putBucket(p, old+1); old == 0 {
+		s.inserted(&s.buckets, p)
+	}
+}
+
+func (s *Scheduler) uncountDelayed(e *entry) {
+	p, ok := s.bucketOf(e)
+	if !ok {
+		return
+	}
+	if own := (pos{p.at, e.seq}); p.at < Waiting && s.bucketSize(own) > 0 {
+		p = own
+	}
+	switch old := s.bucketSize(p); {
+	case old == 0 && p.at <= s.clock: // countDue has stopped among the buckets of this second
+		return
 	case old == 0:
-		s.insert(&s.buckets, p, value)
-	case n == 0:
+		s.corrupt("bucket")
+	case old == 1:
 		s.remove(&s.buckets, p)
 	default:
-		s.rows.Put(s.buckets.key(s.keyBuf[:0], p), value)
+		s.putBucket(p, old-1)
 	}
+	s.delayed--
+}
+
+func (s *Scheduler) putBucket(p pos, size uint64) {
+	s.rows.Put(s.buckets.key(s.keyBuf[:0], p), appendUints(s.valueBuf[:0], size))
 }
 
 // countDue counts the jobs of the buckets that have passed as ready.

@@ -23,9 +23,14 @@ func (s *Scheduler) Reviewing() bool { return s.review != 0 }
 // would wait longer than RetryMax.
 func (s *Scheduler) Review(now int64) {
 	s.advance(now)
+	rows := s.newSeeker(kindJob)
 	for n := 0; n < MaxStep && s.review != 0; n++ {
 		s.dirty = true
-		_, value, ok := s.rows.Seek(s.numberKey(kindJob, s.review), []byte{kindJob + 1})
+		key, value, ok := rows.seek(s.numberKey(kindJob, s.review))
+		if !ok && key != nil {
+			s.review = lastNumber(key)
+			return
+		}
 		d := decoder{rest: value}
 		e := d.entry()
 		if !ok || !s.decoded(&d, "job") {

@@ -142,6 +142,7 @@ type Scheduler struct {
 	finished       uint64        // the last job that the owner was asked to remove
 	replaced       []replacedJob // see Replaced
 
+	recent     recentSeconds
 	roster     roster
 	supporters supporters
 

@@ -9,11 +9,13 @@ import (
 // The methods in this file change nothing, and their cost does not grow with the number of waiting jobs.
 
 // NextRetry returns the first job at or above a sequence that has a job row, or 0. retry reports whether that job is delayed
-// after a failed attempt.
+// after a failed attempt. Behind many deleted rows, seq is only the last sequence that was searched.
 func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
-	_, value, ok := s.rows.Seek(s.numberKey(kindJob, from), []byte{kindJob + 1})
-	if !ok {
+	key, value, found := s.newSeeker(kindJob).seek(s.numberKey(kindJob, from))
+	if key == nil {
 		return 0, false
+	} else if !found {
+		return lastNumber(key) - 1, false
 	}
 	d := decoder{rest: value}
 	e := d.entry()
