@@ -63,7 +63,7 @@ func (p *Planner) AdmitOp(op *OpBase, reply string) bool {
 	if free < 0 {
 		return false
 	}
-	if p.backlog.Bytes(op.Lane) > free {
+	if p.backlog.Bytes(op.Lane) > free || op.Query && p.backlog.Bytes(queryLane(op.Lane)) > free {
 		from := sender{op.Lane, reply[:max(strings.LastIndexByte(reply, '.'), 0)]}
 		if p.reserve[from] || free < 3*op.Size { // large messages leave room for small ones
 			return false

@@ -97,6 +97,7 @@ func (s *Stream) apply(p *Planner, tick uint64, st *record.StreamState) {
 		p.hear.Removed(s, seq, subject)
 	})
 	s.untold = untold{}
+	s.loadOccupancy()
 }
 
 // jobTailFactor is how many times Config.TailBytes the tail of a job queue may take.
@@ -127,7 +128,7 @@ func (s *Stream) rebuild(p *Planner) bool {
 	s.dead, s.deadTick = s.dead || s.deadTick != 0, 0
 	s.subjects.Reset()
 	s.dedup.Reset()
-	s.generations = nil
+	s.generations, s.occupancy = nil, nil
 	s.deleted.Reset()
 	if s.jobIndex != nil {
 		*s.jobIndex, s.links = *newJobIndex(s), links{}

@@ -15,14 +15,43 @@ func (p *Planner) SetTimeLimit(overtime func() bool) { p.overtime = overtime }
 func (p *Planner) Submit(op Op) {
 	p.arrivals++
 	op.Base().n = p.arrivals
-	if p.backlog.Len() > 0 || p.overtime() || !p.room() {
+	if p.followsBacklog(op.Base()) || p.overtime() || !p.room() {
 		p.postpone(op)
 		return
 	}
 	p.plan(op)
 }
 
-func (p *Planner) postpone(op Op) { p.backlog.Push(op.Base().Lane, op, op.Base().Size) }
+// maxOrderedQueries is how many queries wait in order with the changes of their lanes. Further ones may overtake those.
+const maxOrderedQueries = 32
+
+// queryLane returns the lane of the queries that do not wait in their own.
+func queryLane(lane record.StreamID) record.StreamID { return lane ^ 1<<31 }
+
+// waitingLane returns the lane of the backlog that has the operation.
+func (b *OpBase) waitingLane() record.StreamID {
+	if b.Query && !b.ordered {
+		return queryLane(b.Lane)
+	}
+	return b.Lane
+}
+
+// followsBacklog reports whether an operation has to wait for others. A query waits only to keep its order, so that queries
+// are planned in the time of whoever submits them, and do not pile up.
+func (p *Planner) followsBacklog(b *OpBase) bool {
+	if b.Query {
+		return p.backlog.Has(b.Lane) && p.ordered < maxOrderedQueries
+	}
+	return p.backlog.Len() > 0
+}
+
+func (p *Planner) postpone(op Op) {
+	b := op.Base()
+	if b.ordered = b.Query && p.followsBacklog(b); b.ordered {
+		p.ordered++
+	}
+	p.backlog.Push(b.waitingLane(), op, b.Size)
+}
 
 // room reports whether an operation can be planned now. It proposes a full envelope if the window allows.
 func (p *Planner) room() bool { return p.phase == planning && (!p.full() || p.seal()) }
@@ -49,9 +78,12 @@ func (p *Planner) Flush() {
 func (p *Planner) drainBacklog() {
 	for p.backlog.Len() > 0 && p.room() {
 		op := p.backlog.Pop()
+		if op.Base().ordered {
+			p.ordered--
+		}
 		p.plan(op)
 		if p.overtime() {
-			p.backlog.Yield(op.Base().Lane)
+			p.backlog.Yield(op.Base().waitingLane())
 			return
 		}
 	}
@@ -60,6 +92,6 @@ func (p *Planner) drainBacklog() {
 // takeBacklog removes and returns the operations that wait.
 func (p *Planner) takeBacklog() []Op {
 	ops := slices.Collect(p.backlog.All())
-	p.backlog = fair.Queue[record.StreamID, Op]{}
+	p.backlog, p.ordered = fair.Queue[record.StreamID, Op]{}, 0
 	return ops
 }

@@ -14,7 +14,7 @@ const StepBytes = 4 << 20
 // cut plans that the messages below first leave without being named. The caller sets the counters.
 func (s *Stream) cut(first uint64) {
 	s.PutSweep(SweepDead, nil)
-	s.deadTick, s.cutTo = s.p.tick, max(s.cutTo, first)
+	s.deadTick, s.cutTo, s.occupancy = s.p.tick, max(s.cutTo, first), nil
 }
 
 // CutBelow returns a sequence at and above which the Listener is told of every removal.

@@ -7,6 +7,7 @@
 // order. Each validates itself against the planned state and writes its changes into the open envelope. Flush proposes
 // that envelope if fewer than Config.InFlight are in flight, so batching needs no timer. When that window is full or
 // the owner's turn is over, operations wait in one lane per stream, and the lanes take turns by bytes and count.
+// Queries have lanes of their own.
 //
 // The planned state is the applied state plus an Overlay of the changes in flight. An overlay entry hides the stored
 // row until its envelope is applied on this node.
@@ -28,6 +29,9 @@
 // take one bounded step. A Finder searches in such steps and switches to the subject index where matches are rare.
 // The counts, lists and searches that cannot stop halfway (AppliedCount, AppliedNext, NthFromEnd and the like) are
 // called inside a Read, which moves to a snapshot on another goroutine if it needs more than a few thousand rows.
+//
+// A removal has to find the stream's next message and its subject's previous one at once. A stream with many holes
+// therefore counts its messages by block (occupancy), and those searches skip the empty blocks.
 //
 // A lookup in the store costs as much as the rest of a publish. Recently read subject rows and job rows are therefore
 // cached (memo), and a stream that gets many new message IDs, job IDs or subjects has a Bloom filter of them (keyFilter).

@@ -13,13 +13,17 @@ type gap struct {
 func (s *Stream) prevStored(subject string, upTo, low uint64) uint64 {
 	found := uint64(0)
 	for at := upTo; at >= low && found == 0; {
-		floor := low
+		var floor uint64
+		if floor, at = s.occupancy.prev(subject, at); at < low {
+			break
+		}
+		floor = max(floor, low)
 		if g := &s.passed; g.subject == subject && at > g.low {
 			if at <= g.high {
 				at = g.low
 				continue
 			}
-			floor = max(low, g.high+1)
+			floor = max(floor, g.high+1)
 		}
 		seq, ok, err := s.p.store.PrevBySubject(s.ID, subject, floor, at)
 		if err != nil {

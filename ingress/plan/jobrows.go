@@ -30,6 +30,7 @@ func (s *Stream) SetIndexer(x Indexer) {
 	if s.jobIndex == nil {
 		s.jobIndex = newJobIndex(s)
 	}
+	s.loadOccupancy()
 }
 
 // rowWatcher is called before rows change, and may change other rows.

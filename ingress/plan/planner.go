@@ -137,7 +137,8 @@ type Planner struct {
 	b        *command.Builder
 	inflight []*envelope // oldest first; from ended ones on, nothing after is applied
 	failed   []Op
-	backlog  fair.Queue[record.StreamID, Op] // by OpBase.Lane
+	backlog  fair.Queue[record.StreamID, Op] // by OpBase.Lane, or its queryLane
+	ordered  int                             // the queries that wait there in their OpBase.Lane
 	streams  map[record.StreamID]*Stream
 
 	tails     list.List // of *Stream with messages in their tail, the one used last at the back
@@ -210,7 +211,7 @@ func (p *Planner) Idle() bool {
 // is open.
 func (p *Planner) Settled(id record.StreamID) bool {
 	s := p.streams[id]
-	return p.phase == planning && !p.backlog.Has(id) &&
+	return p.phase == planning && !p.backlog.Has(id) && !p.backlog.Has(queryLane(id)) &&
 		(s == nil || max(s.touchedAt, s.awaited) <= p.applied && len(s.reads) == 0 && !s.dead)
 }
 

@@ -106,7 +106,10 @@ type OpBase struct {
 	// Lane is the stream whose clients sent the operation, 0 for background work. Operations that have to wait are
 	// planned in order within a lane.
 	Lane record.StreamID
+	// Query marks a request for information. Any number of them delay their lane by at most maxOrderedQueries operations.
+	Query bool
 
+	ordered   bool    // a query that waits in its Lane
 	reserved  *sender // see AdmitOp
 	n         uint64
 	late      bool

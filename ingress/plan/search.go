@@ -19,7 +19,7 @@ func (s *Stream) Next(from uint64) *record.Message {
 func (s *Stream) next(from, last uint64) *record.Message {
 	var found *record.Message
 	for found == nil && from < s.tail.Base() && from <= last && s.p.err == nil {
-		found, from, _ = s.searchStore(from, nil, stepRows)
+		found, from, _ = s.searchStore(min(s.occupancy.next("", from), s.tail.Base()), nil, stepRows)
 		if found != nil && s.removing(found.Seq) {
 			found = nil
 		}
@@ -62,7 +62,7 @@ func (s *Stream) FirstOf(subject string, from uint64) uint64 {
 		}
 		from += tailProbe
 	}
-	for from <= s.applied.LastSeq {
+	for from = s.occupancy.next(subject, from); from <= s.applied.LastSeq; {
 		seq, ok, err := s.p.store.NextBySubject(s.ID, subject, from)
 		if s.failed(err) {
 			return 0

@@ -67,6 +67,8 @@ type Stream struct {
 	counted countMemo
 	passed  gap // of the last search of the index
 
+	occupancy *occupancy // see loadOccupancy
+
 	inTails *list.Element // in Planner.tails
 	tailed  int           // bytes of the tail as Planner.tailBytes counts them
 }
@@ -247,6 +249,7 @@ func (s *Stream) countStored(m *record.Message, size uint64) {
 		s.state.FirstSeq, s.state.FirstTime = m.Seq, m.Time
 	}
 	s.state.Messages++
+	s.occupancy.add(m.Seq, subject, 1)
 	s.state.Bytes += size
 	st := s.SubjectStat(subject)
 	if st.Count == 0 {
@@ -352,6 +355,7 @@ func (s *Stream) RemoveJob(seq uint64) *record.Message {
 	s.removed = append(s.removed, removal{seq, m.Subject, packed})
 	s.untold.add(m.Subject, seq)
 	s.links.remove(seq)
+	s.occupancy.add(seq, m.Subject, -1)
 	if s.timerOf != nil {
 		s.dropTimer(s.timerOf(m))
 	}
@@ -402,7 +406,7 @@ func (s *Stream) RemoveOldest(seq uint64) bool {
 // advance moves the first sequence to the first message at or above from.
 func (s *Stream) advance(from uint64) {
 	if s.state.Messages == 0 {
-		s.state.FirstSeq, s.state.FirstTime = s.state.LastSeq+1, 0
+		s.state.FirstSeq, s.state.FirstTime, s.occupancy = s.state.LastSeq+1, 0, nil
 		return
 	}
 	if _, r := s.nextPacked(from); r != nil {

@@ -107,8 +107,8 @@ func Index(s *plan.Stream) {
 		return
 	}
 	x := new(index)
-	s.SetIndexer(x)
 	s.UsePacks()
+	s.SetIndexer(x)
 	x.rows = s.JobRows(0)
 	x.rows.Filter(kindByID)
 	x.packed, x.tenants = segments{s: s, rows: x.rows}, tenants{s: s, rows: x.rows}
