@@ -15,6 +15,7 @@ import (
 type ReadProbe struct {
 	Direct   atomic.Int64 // without a limit, on the engine's goroutine
 	Passed   atomic.Int64 // sequences that searches for the next message of a subject went over
+	Lookups  atomic.Int64 // of single messages
 	Limited  atomic.Int64
 	Snapshot atomic.Int64
 	Gate     atomic.Pointer[chan struct{}] // if set, a snapshot read ends only when it is closed
@@ -28,6 +29,11 @@ func (v Store) probe() *ReadProbe {
 		return p
 	}
 	return new(ReadProbe)
+}
+
+func (v Store) Message(id record.StreamID, seq uint64) (record.Message, error) {
+	v.probe().Lookups.Add(1)
+	return v.Store.Message(id, seq)
 }
 
 func (v Store) Scan(id record.StreamID, from uint64, f func(uint64, []byte) bool) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -196,7 +197,7 @@ func TestJobWaitEndsWithTheJob(t *testing.T) {
 
 func TestJobWaitsAreLimited(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
+	inWorld(t, Config{Plan: plan.Config{Budget: 1 << 20}}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
 		n.CreateConsumer("W", nil)
 		n.PublishJob("s.a")
@@ -205,7 +206,16 @@ func TestJobWaitsAreLimited(t *testing.T) {
 			n.Hub.Client.Inject(Msg{Subject: "$JS.API.JOB.INFO.S", Reply: "_INBOX.waits", Data: []byte(`{"seq":1,"wait":"30s"}`)})
 			wait()
 		}
-		n.WantError(n.sendJobCall("INFO", `{"seq":2,"wait":"1s"}`), jsapi.CodeStreamTooManyRequests, "10000 requests are waiting")
+		many := slices.Repeat([]int{1}, 256)
+		n.WantNoReply(n.awaitOutcomes(many...), "memory is left")
+		for range 100 {
+			n.awaitOutcomes(many...)
+		}
+		for range 100 {
+			n.sendJobCall("INFO", `{"seq":1,"wait":"1s"}`)
+		}
+		n.WantError(n.awaitOutcomes(many...), jsapi.CodeStreamTooManyRequests, "too many requests are waiting")
+		n.WantError(n.sendJobCall("INFO", `{"seq":2,"wait":"1s"}`), jsapi.CodeStreamTooManyRequests, "--memory")
 		n.wantHeld(2, jsapi.JobReady, jsapi.HeldByNoWorker)
 		n.WantNoReply("_INBOX.waits", "the job is stored")
 		n.confirm(n.Fetch(1)[0], "+ACK", "")

@@ -1,6 +1,7 @@
 package jobqueue
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/control"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
@@ -20,8 +21,8 @@ type Group struct {
 	*leader.Group
 
 	cfg       Config
-	ackBytes  int                        // see maxAckBytes
-	waits     int                        // see control.Env
+	ackBytes  int // see maxAckBytes
+	waits     *control.Waits
 	rows      *writeback.Pool            // see indexPool
 	processes map[string]*jobs.Processes // by account
 
@@ -31,7 +32,10 @@ type Group struct {
 
 // NewGroup returns the Group of a term.
 func NewGroup(g *leader.Group, cfg Config) *Group {
-	return &Group{Group: g, cfg: cfg, unsaved: make(map[*recorder]struct{}), processes: map[string]*jobs.Processes{}}
+	return &Group{
+		Group: g, cfg: cfg, waits: control.NewWaits(g),
+		unsaved: make(map[*recorder]struct{}), processes: map[string]*jobs.Processes{},
+	}
 }
 
 // indexPool returns the memory for the job indexes of the group: half as much as for its recent messages.

@@ -65,7 +65,7 @@ func (j *jobConsumer) WhenCounted(ac *api.Call, consumers []consumer.Jobs, reply
 
 func (q *Queue) whenCounted(ac *api.Call, consumers []consumer.Jobs, deadline time.Time, reply func()) {
 	o := &countOp{q: q, ac: ac, consumers: consumers, deadline: deadline, reply: reply}
-	o.Size = leader.EventOverhead
+	o.Size, o.Query = leader.EventOverhead, true
 	if q.unplanned == 0 && o.indexing() == nil || !q.g.Planner.Admit(o.Size) {
 		reply()
 		return

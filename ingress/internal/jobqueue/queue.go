@@ -75,7 +75,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, stores, out.MaxPayload)
 	q.workflows = newWorkflows(q)
 	q.control = control.New(control.Env{
-		Stream: st, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: &g.waits, Batches: q.workflows.batches,
+		Stream: st, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: g.waits, Batches: q.workflows.batches,
 		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters,
 	})
 	st.ExpireJob, consumers.DeclareFailureTasks = q.expire, q.failures.declareTasks

@@ -4,7 +4,7 @@
 // state of a stored job comes from an Index, and that of a job that has ended from a History.
 //
 // An INFO that waits exists only in the leader's memory. The queue's owner reports the jobs that die or end, and the
-// request is then planned again.
+// request is then planned again. One with "seqs" waits for the first of many jobs, and returns only outcomes.
 //
 // The CANCEL of a batch only starts to end its members, and then waits like an INFO.
 //

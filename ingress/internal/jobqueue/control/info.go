@@ -1,8 +1,8 @@
 package control
 
 import (
+	"cmp"
 	"encoding/json"
-	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
@@ -12,14 +12,32 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
+type infoRequest struct {
+	jsapi.JobInfoRequest
+	// Seqs asks for the outcomes of many jobs, in place of the info of one.
+	Seqs []uint64 `json:"seqs"`
+}
+
+func (q *Queue) checkInfo(req *infoRequest) *jsapi.Error {
+	switch page := req.JournalFrom; {
+	case page != nil && (*page < 0 || req.Batch != "" || req.Seqs != nil):
+		return badRequest(`"journal_from" takes an index from 0, and needs a job`)
+	case req.Seqs == nil:
+		return q.checkRef(jsapi.VerbJobInfo, &req.JobRef)
+	case len(req.Seqs) == 0 || len(req.Seqs) > maxAwaited || req.JobRef != jsapi.JobRef{}:
+		return badRequest(`"seqs" takes 1 to %d sequences, and no other field but "wait"`, maxAwaited)
+	}
+	return nil
+}
+
 func (q *Queue) info(ac *api.Call) *jsapi.Error {
-	var req jsapi.JobInfoRequest
-	if err := q.decode(ac, &req, &req.JobRef); err != nil {
+	var req infoRequest
+	if err := cmp.Or(jsapi.DecodeStrict(ac.Body, &req), q.checkInfo(&req)); err != nil {
 		return err
 	}
 	o := &infoOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef, page: req.JournalFrom}}
-	if o.page != nil && (*o.page < 0 || req.Batch != "") {
-		return badRequest(`"journal_from" takes an index from 0, and needs a job`)
+	if req.Seqs != nil {
+		o.many = &outcomeSearch{q: q, asked: req.Seqs, limit: replyRoom(ac), watch: o.watch}
 	}
 	if req.Wait != "" {
 		wait, err := jsapi.ParseDuration(req.Wait)
@@ -41,11 +59,11 @@ type watched struct {
 type infoOp struct {
 	jobOp
 	until   int64
-	cancels bool // it is the CANCEL of a batch, until that is applied
-	tree    bool // that CANCEL includes the descendants
-	watched watched
+	cancels bool           // it is the CANCEL of a batch, until that is applied
+	tree    bool           // that CANCEL includes the descendants
+	many    *outcomeSearch // for a request with "seqs"
 
-	waiting  bool           // in Queue.waits
+	watched  []watched      // its keys in Queue.waits
 	idle     bool           // it waits, and neither the planner nor Queue.woken has it
 	outdated bool           // it was woken after its last Plan
 	closed   bool           // it has been answered, or left to the next leader
@@ -56,17 +74,18 @@ type infoOp struct {
 // Plan implements plan.Op. The wait begins here, so that no change after this state is missed.
 func (o *infoOp) Plan(p *plan.Planner) uint64 {
 	q := o.q
+	if o.many != nil {
+		return o.planMany(p)
+	}
 	pending := o.find()
-	o.outdated, o.again = false, !o.closed && pending && p.Now() < o.until
-	switch {
-	case !o.again || o.waiting:
-	case *q.env.Waits >= jsapi.MaxJobWaits && o.cancels:
-		o.again = false
-	case *q.env.Waits >= jsapi.MaxJobWaits:
-		o.again, o.err = false, jsapi.WithText(jsapi.CodeStreamTooManyRequests, fmt.Sprintf(
-			"%d requests are waiting for jobs already: try again, or follow the queue's history stream", jsapi.MaxJobWaits))
-	default:
-		o.startWaiting()
+	if o.outdated, o.again = false, !o.closed && pending && p.Now() < o.until; o.again && o.watched == nil {
+		if o.ref.Batch != "" {
+			o.watch(watched{batch: jobs.BatchName(o.ref.Tenant, o.ref.Batch)})
+		} else {
+			o.ref = jsapi.JobRef{Seq: o.info.Seq}
+			o.watch(watched{seq: o.info.Seq})
+		}
+		o.enforceLimit()
 	}
 	if o.page == nil || o.again || q.plan() == nil {
 		return q.env.History.DependsOn()
@@ -77,6 +96,28 @@ func (o *infoOp) Plan(p *plan.Planner) uint64 {
 		o.addPage(q.env.Journals, o.info.Seq)
 	}
 	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
+}
+
+// planMany takes a step of a request for outcomes. Only the last one waits until the state that was read is applied.
+func (o *infoOp) planMany(p *plan.Planner) uint64 {
+	q, s := o.q, o.q.plan()
+	if s == nil || o.closed {
+		o.again, o.err = false, jsapi.NewError(jsapi.CodeStreamNotFound)
+		return 0
+	}
+	if o.watched == nil {
+		for _, seq := range o.many.asked {
+			o.watch(watched{seq: seq})
+		}
+		if o.enforceLimit(); o.err != nil {
+			return 0
+		}
+	}
+	o.outdated = !o.many.step(s)
+	if o.again = o.outdated || len(o.many.outcomes) == 0 && p.Now() < o.until; o.again {
+		return 0
+	}
+	return q.env.History.DependsOn()
 }
 
 // findLetter returns the dead letter of the job, or nil. A long search has the request planned again.
@@ -111,39 +152,61 @@ func (o *infoOp) find() (pending bool) {
 	return o.err == nil && !o.info.State.Final()
 }
 
-func (o *infoOp) startWaiting() {
+// watch has the operation woken by a change of a job or batch, and when its time is up.
+func (o *infoOp) watch(w watched) {
 	q := o.q
-	if o.ref.Batch != "" {
-		o.watched.batch = jobs.BatchName(o.ref.Tenant, o.ref.Batch)
-	} else {
-		o.watched.seq, o.ref = o.info.Seq, jsapi.JobRef{Seq: o.info.Seq}
+	if o.watched == nil {
+		q.waiting++
+		q.env.Waits.bytes += requestBytes + len(o.ac.Body)
+		q.st.Group.Timers.Set(o, o.until)
 	}
-	if q.waits[o.watched] == nil {
-		q.waits[o.watched] = make(map[*infoOp]struct{})
+	if q.waits[w] == nil {
+		q.waits[w] = make(map[*infoOp]struct{})
 	}
-	q.waits[o.watched][o] = struct{}{}
-	*q.env.Waits++
-	o.waiting = true
-	q.st.Group.Timers.Set(o, o.until)
+	q.waits[w][o], o.watched = struct{}{}, append(o.watched, w)
+	q.env.Waits.bytes += watchBytes
+}
+
+// enforceLimit ends a wait that has just begun if the group has no memory for it.
+func (o *infoOp) enforceLimit() {
+	if q := o.q; q.waiting <= assuredWaits || !q.env.Waits.overLimit() {
+		return
+	}
+	o.unwatch()
+	if o.again = false; !o.cancels {
+		o.err = jsapi.WithText(jsapi.CodeStreamTooManyRequests,
+			"too many requests are waiting for jobs: try again, or raise the node's --memory")
+	}
+}
+
+func (o *infoOp) unwatch() {
+	q := o.q
+	if o.watched == nil {
+		return
+	}
+	for _, w := range o.watched {
+		if delete(q.waits[w], o); len(q.waits[w]) == 0 {
+			delete(q.waits, w)
+		}
+	}
+	q.waiting--
+	q.env.Waits.bytes -= requestBytes + len(o.ac.Body) + watchBytes*len(o.watched)
+	o.watched = nil
+	q.st.Group.Timers.Set(o, 0)
 }
 
 func (o *infoOp) close() {
-	q := o.q
-	if o.closed = true; !o.waiting {
-		return
-	}
-	if delete(q.waits[o.watched], o); len(q.waits[o.watched]) == 0 {
-		delete(q.waits, o.watched)
-	}
-	*q.env.Waits--
-	o.waiting = false
-	q.st.Group.Timers.Set(o, 0)
+	o.closed = true
+	o.unwatch()
 }
 
 // Done implements plan.Op.
 func (o *infoOp) Done(p *plan.Planner) {
 	switch {
 	case o.closed:
+	case !o.again && o.many != nil && o.err == nil:
+		o.close()
+		o.ac.Answer(outcomesResponse{jsapi.NewResponse(jsapi.VerbJobInfo), o.many.outcomes})
 	case !o.again:
 		o.close()
 		o.jobOp.Done(p)
@@ -191,7 +254,8 @@ func (q *Queue) submitWoken() {
 
 // Watches reports whether the owner must call Ended for a job.
 func (q *Queue) Watches(seq uint64) bool {
-	return len(q.waits[watched{seq: seq}]) > 0 || q.ending != nil && q.ending.info.Seq == seq
+	_, remembered := q.env.Waits.recall(q.key(seq))
+	return remembered || len(q.waits[watched{seq: seq}]) > 0 || q.ending != nil && q.ending.info.Seq == seq
 }
 
 // Ended takes the final info of a job whose removal has just been planned.
@@ -199,23 +263,33 @@ func (q *Queue) Ended(info *jsapi.JobInfo) {
 	if q.ending != nil && q.ending.info.Seq == info.Seq {
 		q.ending.info = info
 	}
+	_, remember := q.env.Waits.recall(q.key(info.Seq))
 	for o := range q.waits[watched{seq: info.Seq}] {
-		o.final = info
-		o.wake()
+		o.final, remember = info, remember || o.many != nil
 	}
+	if remember {
+		q.env.Waits.remember(q.key(info.Seq), outcomeOf(info))
+	}
+	q.wake(watched{seq: info.Seq})
 }
 
 // Changed is called when the death of a job or the removal of a schedule has been planned.
-func (q *Queue) Changed(seq uint64) { q.wake(watched{seq: seq}) }
+func (q *Queue) Changed(seq uint64) {
+	q.env.Waits.forget(q.key(seq))
+	q.wake(watched{seq: seq})
+}
 
 func (q *Queue) wake(w watched) {
 	for o := range q.waits[w] {
-		o.wake()
+		if o.wake(); o.many != nil {
+			o.many.changed = true
+		}
 	}
 }
 
 // Purged is called when the removal of all jobs has been planned.
 func (q *Queue) Purged() {
+	q.epoch = q.env.Waits.newEpoch()
 	for w := range q.waits {
 		q.wake(w)
 	}

@@ -17,11 +17,16 @@ const maxName = 255
 
 // decode reads the body of a request about one job into req, which contains ref.
 func (q *Queue) decode(ac *api.Call, req any, ref *jsapi.JobRef) *jsapi.Error {
-	switch err := jsapi.DecodeStrict(ac.Body, req); {
-	case err != nil:
+	if err := jsapi.DecodeStrict(ac.Body, req); err != nil {
 		return err
+	}
+	return q.checkRef(ac.Req.Verb, ref)
+}
+
+func (q *Queue) checkRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
+	switch {
 	case ref.Batch != "":
-		return q.checkBatchRef(ac.Req.Verb, ref)
+		return q.checkBatchRef(verb, ref)
 	case (ref.Seq == 0) == (ref.ID == "") || ref.Seq != 0 && ref.Tenant != "":
 		return badRequest(`name the job either by "seq", or by "id" and its "tenant" if it has one`)
 	case max(len(ref.ID), len(ref.Tenant)) > maxName:
@@ -60,8 +65,8 @@ func (o *jobOp) lookup() *record.Message {
 	}
 	if seq == 0 {
 		seq = q.env.History.SeqOfID(jobs.IDName(o.ref.Tenant, o.ref.ID))
-	} else if o.ref.Follow && s.Planned(seq) == nil {
-		seq = cmp.Or(q.env.Steps.Latest(seq), q.env.History.Latest(seq), seq)
+	} else if o.ref.Follow {
+		seq = q.followRedrives(s, seq)
 	}
 	if m := s.Planned(seq); m != nil {
 		o.info = q.details(s, m)
@@ -71,6 +76,14 @@ func (o *jobOp) lookup() *record.Message {
 		o.err = jsapi.WithText(jsapi.CodeNoMessageFound, o.whyUnknown(s))
 	}
 	return nil
+}
+
+// followRedrives returns the sequence of the latest job that redrives have made of a job, or else its own.
+func (q *Queue) followRedrives(s *plan.Stream, seq uint64) uint64 {
+	if s.Planned(seq) != nil {
+		return seq
+	}
+	return cmp.Or(q.env.Steps.Latest(seq), q.env.History.Latest(seq), seq)
 }
 
 func (o *jobOp) whyUnknown(s *plan.Stream) string {

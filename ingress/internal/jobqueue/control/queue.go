@@ -79,8 +79,7 @@ type Env struct {
 	Journals *journal.Store
 	// MaxPayload returns the account's largest message in bytes.
 	MaxPayload func() int
-	// Waits counts the waiting requests of all queues of the group.
-	Waits *int
+	Waits      *Waits
 }
 
 // Queue answers the requests about one loaded job queue for one leadership term.
@@ -89,6 +88,8 @@ type Queue struct {
 	st  *leader.Stream
 
 	waits     map[watched]map[*infoOp]struct{}
+	waiting   int       // the requests in waits
+	epoch     int       // see jobKey
 	woken     []*infoOp // to be planned again in the next turn
 	ending    *jobOp    // is being planned, and removes its job
 	schedules unlisted
@@ -97,11 +98,13 @@ type Queue struct {
 
 // New returns the Queue of a stream.
 func New(env Env) *Queue {
-	return &Queue{env: env, st: env.Stream, waits: make(map[watched]map[*infoOp]struct{})}
+	return &Queue{env: env, st: env.Stream, waits: make(map[watched]map[*infoOp]struct{}), epoch: env.Waits.newEpoch()}
 }
 
 // Rebuilt is called when the planned state has been discarded.
-func (q *Queue) Rebuilt() { q.rebuilds++ }
+func (q *Queue) Rebuilt() { q.rebuilds, q.epoch = q.rebuilds+1, q.env.Waits.newEpoch() }
+
+func (q *Queue) key(seq uint64) jobKey { return jobKey{q.epoch, seq} }
 
 // ErrNotAQueue is the reply to a JOB request about any other stream.
 func ErrNotAQueue(stream string) *jsapi.Error {
@@ -150,7 +153,7 @@ func badRequest(format string, args ...any) *jsapi.Error {
 // leader.Stream.SubmitCall it keeps the call's fence, because a deposed leader would read a stale state.
 func (q *Queue) submitRead(op plan.Op, ac *api.Call) *jsapi.Error {
 	b := op.Base()
-	b.Lane, b.Size = ^q.st.Row.ID, len(ac.Body)+leader.EventOverhead
+	b.Lane, b.Size, b.Query = ^q.st.Row.ID, len(ac.Body)+leader.EventOverhead, true
 	if !q.st.Group.Planner.AdmitOp(b, jsapi.DefaultPrefix) {
 		return jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	}

@@ -57,15 +57,20 @@ const (
 	escapedByte    = len(`\u0000`)
 )
 
+// replyRoom returns how many bytes the results in a reply may take.
+func replyRoom(ac *api.Call) int {
+	if ac.Limit != nil {
+		if limit, _ := ac.Limit(); limit > 0 {
+			return min(plan.StepBytes, limit-pageOverhead)
+		}
+	}
+	return plan.StepBytes
+}
+
 // fill adds results until the reply is full. It takes the first one in any case, so that a result which can never fit gets
 // the error that names the limit.
 func (o *resultsOp) fill(name jobs.Name) {
-	room, visited := int(plan.StepBytes), 0
-	if o.ac.Limit != nil {
-		if limit, _ := o.ac.Limit(); limit > 0 {
-			room = min(room, limit-pageOverhead)
-		}
-	}
+	room, visited := replyRoom(o.ac), 0
 	for r := range o.q.env.Batches.Results(name, o.req.From) {
 		if r.State != "" {
 			room -= resultOverhead + base64.StdEncoding.EncodedLen(len(r.Result)) + escapedByte*len(r.Error)

@@ -1,0 +1,136 @@
+package control
+
+import (
+	"bytes"
+	"encoding/base64"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+const (
+	// maxAwaited is how many jobs one request may name.
+	maxAwaited = 256
+	// lookupStep is how many jobs it reads in one step, unless they have listStepBytes before.
+	lookupStep = 32
+)
+
+// An outcome has the fields of a jsapi.JobInfo that tell how the job has ended. It has none of them if the job is unknown,
+// or they exceed a reply.
+type outcome struct {
+	// For is the sequence in the request. Seq differs after a redrive.
+	For             uint64           `json:"for"`
+	Seq             uint64           `json:"seq,omitempty"`
+	State           jsapi.JobState   `json:"state,omitempty"`
+	Result          []byte           `json:"result,omitempty"`
+	ResultTruncated bool             `json:"result_truncated,omitempty"`
+	Reason          string           `json:"reason,omitempty"`
+	Errors          []jsapi.JobError `json:"errors,omitempty"` // the last one, unless the job is done
+}
+
+func outcomeOf(info *jsapi.JobInfo) *outcome {
+	o := &outcome{
+		Seq: info.Seq, State: info.State, Reason: info.Reason,
+		Result: bytes.Clone(info.Result), ResultTruncated: info.ResultTruncated,
+	}
+	if n := len(info.Errors); n > 0 && info.State != jsapi.JobDone {
+		o.Errors = slices.Clone(info.Errors[n-1:])
+	}
+	return o
+}
+
+// size returns an upper bound of the outcome's JSON.
+func (o *outcome) size() int {
+	size := resultOverhead + base64.StdEncoding.EncodedLen(len(o.Result))
+	for _, e := range o.Errors {
+		size += pageOverhead + escapedByte*len(e.Text)
+	}
+	return size
+}
+
+type outcomesResponse struct {
+	jsapi.Response
+	Outcomes []outcome `json:"outcomes"`
+}
+
+// outcomeSearch is the part of an INFO with "seqs" that finds the jobs which have ended. It passes over them in steps.
+type outcomeSearch struct {
+	q     *Queue
+	asked []uint64
+	limit int // of the size of all outcomes
+	watch func(watched)
+
+	epoch    int      // of the queue, when the following were reset
+	latest   []uint64 // the sequences in asked, after their redrives
+	next     int      // the position of the pass
+	changed  bool     // a job may have ended since the pass began
+	outcomes []outcome
+	size     int
+}
+
+// step continues the search, and reports whether a pass is complete.
+func (x *outcomeSearch) step(s *plan.Stream) (complete bool) {
+	if x.epoch != x.q.epoch {
+		x.epoch, x.latest, x.outcomes = x.q.epoch, slices.Clone(x.asked), []outcome{}
+		x.next, x.size = 0, 0
+	}
+	if x.changed && x.next == len(x.asked) && len(x.outcomes) == 0 {
+		x.next, x.changed = 0, false
+	}
+	for work := 0; x.next < len(x.asked); x.next++ {
+		if work >= listStepBytes {
+			return false
+		}
+		ended, cost := x.find(s, &x.latest[x.next])
+		if work += cost; ended != nil && !x.add(*ended) {
+			x.next = len(x.asked)
+			break
+		}
+	}
+	return len(x.outcomes) > 0 || !x.changed
+}
+
+// add reports whether the reply has space for the outcome of the current job.
+func (x *outcomeSearch) add(ended outcome) bool {
+	if ended.size() > x.limit {
+		ended = outcome{}
+	}
+	if x.size += ended.size(); x.size > min(x.limit, maxListData) && len(x.outcomes) > 0 {
+		return false
+	}
+	ended.For = x.asked[x.next]
+	x.outcomes = append(x.outcomes, ended)
+	return true
+}
+
+// find returns the outcome of a job, or nil if it is pending, and the work in bytes. It moves seq through redrives.
+func (x *outcomeSearch) find(s *plan.Stream, seq *uint64) (ended *outcome, work int) {
+	q, waits := x.q, x.q.env.Waits
+	if waits.isPending(q.key(*seq)) {
+		return nil, 0
+	}
+	if ended, _ = waits.recall(q.key(*seq)); ended != nil && ended.State == jsapi.JobDone { // no redrive can follow
+		return ended, 0
+	}
+	work = listStepBytes / lookupStep
+	if latest := q.followRedrives(s, *seq); latest != *seq {
+		*seq = latest
+		x.watch(watched{seq: latest})
+	}
+	if m := s.Planned(*seq); m != nil {
+		work += len(m.Payload)
+		if info := q.describe(s, m); info.State.Final() {
+			return outcomeOf(info), work
+		}
+		waits.remember(q.key(*seq), nil)
+		return nil, work
+	}
+	if info := q.env.History.RecordIf(*seq, ""); info != nil {
+		return outcomeOf(info), work + len(info.Result)
+	}
+	if ended, _ = waits.recall(q.key(*seq)); ended == nil {
+		ended = &outcome{}
+	}
+	return ended, work
+}

@@ -1,0 +1,90 @@
+package control
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+)
+
+const (
+	// The memory of a waiting request, of each job that it watches, and of a job that Waits remembers.
+	requestBytes    = 1100
+	watchBytes      = 200
+	rememberedBytes = 64
+	// waitBudgets is how many times the planner's budget the waiting requests may take.
+	waitBudgets = 4
+	// minWaitBytes is enough for jsapi.MaxJobWaits requests.
+	minWaitBytes = 16 << 20
+	// assuredWaits is how many requests may wait in a queue however many wait in others.
+	assuredWaits = 16
+	// generationTime is the least time for which a job is remembered, unless memory is short.
+	generationTime = 30 * time.Second
+)
+
+// Waits is what the waiting requests of a group share. It bounds their memory, and remembers the jobs that requests for
+// outcomes have found pending. Clients repeat such a request whenever one of its jobs ends, which then costs no read.
+type Waits struct {
+	group *leader.Group
+	bytes int
+
+	epochs        int
+	recent, older map[jobKey]*outcome // nil for a job that is pending
+	recentBytes   int
+}
+
+// jobKey names a job. Each queue has its own epoch, and takes a new one to forget its jobs.
+type jobKey struct {
+	epoch int
+	seq   uint64
+}
+
+// NewWaits returns the Waits of a term.
+func NewWaits(g *leader.Group) *Waits { return &Waits{group: g} }
+
+func (w *Waits) overLimit() bool {
+	return w.bytes > max(waitBudgets*w.group.Planner.Config().Budget, minWaitBytes)
+}
+
+func (w *Waits) newEpoch() int {
+	w.epochs++
+	return w.epochs
+}
+
+// recall returns the outcome of a job that is remembered, or nil if it is pending.
+func (w *Waits) recall(job jobKey) (ended *outcome, remembered bool) {
+	if ended, remembered = w.recent[job]; !remembered {
+		ended, remembered = w.older[job]
+	}
+	return ended, remembered
+}
+
+// isPending ignores the older generation, so that a job which is still awaited is remembered again in time.
+func (w *Waits) isPending(job jobKey) bool {
+	ended, remembered := w.recent[job]
+	return remembered && ended == nil
+}
+
+func (w *Waits) remember(job jobKey, ended *outcome) {
+	if w.recent == nil || w.recentBytes > w.group.Planner.Config().Budget/4 {
+		w.Due(w.group.Clock.Now())
+	}
+	w.recent[job] = ended
+	if w.recentBytes += rememberedBytes; ended != nil {
+		w.recentBytes += ended.size()
+	}
+}
+
+func (w *Waits) forget(job jobKey) {
+	delete(w.recent, job)
+	delete(w.older, job)
+}
+
+// Due implements leader.Timer. It begins a new generation, or frees the memory after an empty one.
+func (w *Waits) Due(now int64) {
+	if w.recent != nil && w.recentBytes == 0 {
+		w.recent, w.older = nil, nil
+		return
+	}
+	w.recent, w.older, w.recentBytes = make(map[jobKey]*outcome), w.recent, 0
+	w.group.Timers.Set(w, now+int64(generationTime))
+}
