@@ -32,6 +32,7 @@ type Client struct {
 	failedWorkers  sync.Map // queue to the error with which its last worker has stopped
 	localQueues    sync.Map // name to *localQueue
 	storedNames    sync.Map // name to that of the queue, where they differ in case
+	waits          sync.Map // queue to *resultWaits
 	noWorker       sync.Map // the queues whose lack of a worker was logged, as keys
 	advised        sync.Map // the templates of the tasks whose need of a workflow was logged, as keys
 }

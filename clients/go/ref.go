@@ -80,23 +80,56 @@ func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, r
 // job was waiting for. A queue without a worker is also logged, once.
 func (r *Ref[A, R]) Result(ctx context.Context) (R, error) {
 	var none R
+	info, err := r.awaitEnd(ctx)
+	switch {
+	case errors.Is(err, ErrUnknownJob), err == nil && info.State == stateDone && len(info.Result) == 0:
+		return none, r.explainNoResult(ctx, err)
+	case err != nil:
+		return none, err
+	}
+	return resultOf[R](info.outcome())
+}
+
+// awaitShared is resultWaits.share for this job. It leaves the time to learn the job's state before the deadline of ctx.
+func (r *Ref[A, R]) awaitShared(ctx context.Context, waits *resultWaits) *jobInfo {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(time.Second, time.Until(deadline)/2)))
+		defer cancel()
+	}
+	job := struct{ Seq uint64 }{r.Seq}
+	if (r.name != nil || r.task.template.err != nil) && r.call(ctx, "INFO", apiRequest{}, &job) != nil {
+		return nil
+	}
+	return waits.share(ctx, job.Seq)
+}
+
+func (r *Ref[A, R]) awaitEnd(ctx context.Context) (*jobInfo, error) {
+	waits := r.client.waitsOf(r.task.template.Queue)
+	if waits.shouldShare() {
+		if info := r.awaitShared(ctx, waits); info != nil {
+			return info, nil
+		}
+	}
+	waits.alone.Add(1)
+	defer waits.alone.Add(-1)
+	return r.awaitAlone(ctx)
+}
+
+func (r *Ref[A, R]) awaitAlone(ctx context.Context) (*jobInfo, error) {
 	var last jobInfo
 	for wait := firstWait(ctx); ; wait = resultWait {
 		var info jobInfo
 		err := r.call(ctx, "INFO", apiRequest{Wait: wait.String()}, &info)
 		switch {
 		case err != nil && ctx.Err() != nil && last.State == "":
-			return none, ctx.Err()
+			return nil, ctx.Err()
 		case err != nil && ctx.Err() != nil:
-			return none, fmt.Errorf("holdfast: job %d of queue %s was last seen %s: %w",
+			return nil, fmt.Errorf("holdfast: job %d of queue %s was last seen %s: %w",
 				last.Seq, r.task.template.Queue, last.summary(), ctx.Err())
 		case errors.Is(err, ErrUnconfirmed):
-		case errors.Is(err, ErrUnknownJob), err == nil && info.State == stateDone && len(info.Result) == 0:
-			return none, r.explainNoResult(ctx, err)
-		case err != nil:
-			return none, err
-		case info.State == stateDone, info.State == stateDead, info.State == stateCancelled:
-			return resultOf[R](info.outcome())
+		case err != nil, info.State == stateDone, info.State == stateDead, info.State == stateCancelled:
+			return &info, err
 		default:
 			if last = info; info.lacksWorker() && wait == resultWait {
 				r.client.warnNoWorker(ctx, r.task.template.Queue)
@@ -265,6 +298,7 @@ type jobInfo struct {
 
 	Unread  map[string]int
 	Journal journalPage
+	For     uint64 // the sequence by which a shared request has named the job
 }
 
 type journalPage struct {

@@ -11,6 +11,7 @@ import { idleThread } from "./thread/idle.js";
 import type { ConnectOptions, WorkerThread } from "./thread/protocol.js";
 import type { SharedThread } from "./thread/shared.js";
 import { SuppliedTransport, type Transport } from "./transport.js";
+import { Waits } from "./waits.js";
 import { checkToken, type Headers } from "./wire.js";
 import type { Worker } from "./worker.js";
 
@@ -99,6 +100,7 @@ export class QueueState {
   readonly schedules = new Set<string>();
   readonly producer = new Producer(this);
   readonly sequences = new Sequences();
+  readonly waits = new Waits((body, options) => this.call("INFO", body, options));
   /** The record of a finished job has been seen. */
   hasHistory = false;
   /** The server's spelling of the name, if that differs. */

@@ -1,17 +1,16 @@
 import { onAbort } from "./abort.js";
 import type { QueueState } from "./client.js";
 import { hasCode, HoldfastError, invalid, JobFailedError } from "./errors.js";
-import { randomUUID } from "./globals.js";
+import { randomUUID, setImmediate } from "./globals.js";
 import { fromJson, type Json, type Stored, toJson } from "./json.js";
 import { checkOptions, type Duration, toMillis } from "./options.js";
 import type { CallOptions } from "./requests.js";
 import { decodeResult } from "./results.js";
 import { decodeCheckpoint } from "./steps.js";
+import { type Ending, WAIT } from "./waits.js";
 import { fromBase64, taskOf, toBase64 } from "./wire.js";
 import { History } from "./workflow/history.js";
 
-/** How long one request waits for a job to end. A request that a failed node has lost is repeated after that. */
-const WAIT = 10_000;
 /** How long a wait that has timed out asks for the job's state, to explain the timeout. */
 const EXPLAIN_TIME = 250;
 
@@ -184,16 +183,15 @@ export class JobHandle<Args = unknown, Result = unknown> {
   async result(options: { timeout?: Duration | undefined; signal?: AbortSignal | undefined } = {}): Promise<Stored<Result>> {
     const { timeout, signal } = options;
     signal?.throwIfAborted();
-    const stop = new AbortController();
-    const abort = () => stop.abort(signal?.reason);
-    const expire = () => void this.#timeoutError().then((error) => stop.abort(error));
+    const stop = signal || timeout !== undefined ? new AbortController() : undefined;
+    const expire = () => void this.#timeoutError().then((error) => stop?.abort(error));
     const timer =
       timeout === undefined
         ? undefined
         : setTimeout(expire, Math.min(toMillis(timeout, "timeout", this.#queue.log.once), 2 ** 31 - 1));
-    const unwatch = onAbort(signal, abort);
+    const unwatch = onAbort(signal, () => stop?.abort(signal?.reason));
     try {
-      const job = await this.#end(stop.signal);
+      const job = await this.#end(stop?.signal);
       if (job.state === "dead" || job.state === "cancelled") {
         throw new JobFailedError(job.state, {
           seq: this.#queue.sequences.add(job.seq),
@@ -202,7 +200,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
         });
       }
       // A queue without history reports the end of a job to a waiting request, but has dropped its result.
-      if (job.result === undefined && !this.#queue.hasHistory) await this.#call("INFO", {}, { signal: stop.signal });
+      if (job.result === undefined && !this.#queue.hasHistory) await this.#call("INFO", {}, { signal: stop?.signal });
       this.#queue.hasHistory = true;
       return decodeResult(job) as Stored<Result>;
     } finally {
@@ -269,7 +267,22 @@ export class JobHandle<Args = unknown, Result = unknown> {
     );
   }
 
-  async #end(signal: AbortSignal): Promise<WireInfo> {
+  async #end(signal: AbortSignal | undefined): Promise<Ending> {
+    const { waits, client } = this.#queue;
+    if (waits.shouldShare && !client.fake) {
+      const id = this.#id;
+      const seq = typeof id === "number" && !this.#doubtful ? id : (await this.#call("INFO", {}, { signal })).seq;
+      const ending = await waits.share(seq, signal);
+      if (ending) return ending;
+      signal?.throwIfAborted();
+    }
+    waits.alone++;
+    return this.#endAlone(signal).finally(() => waits.alone--);
+  }
+
+  async #endAlone(signal: AbortSignal | undefined): Promise<Ending> {
+    // A worker in this process then acks first, and the server handles the wait during that commit.
+    if (!this.#queue.client.fake) await new Promise((resolve) => setImmediate(resolve));
     for (let exists = this instanceof EnqueuedJob; ; exists = true) {
       try {
         const job = await this.#call("INFO", { wait: `${WAIT}ms` }, { wait: WAIT, signal });

@@ -13,6 +13,7 @@ from typing import Any
 from . import _clock as time
 from ._connection import Connection, Unavailable, backoff
 from ._io import log
+from ._waits import Waits
 from ._window import SMALL_MESSAGE
 from ._wire import check_token
 from .errors import (
@@ -66,6 +67,7 @@ class Endpoint:
         """The tenant's position in subjects, 0 if it is a header, or None if that is not known yet."""
         self.has_history = False
         """Set once a job's record has been seen."""
+        self.waits = Waits(self.request)
         self._wanted_token = tenant_token
         self._asking = asyncio.Lock()
 

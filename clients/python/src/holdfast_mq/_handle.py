@@ -17,6 +17,7 @@ from . import _codec, _io
 from ._codec import Decoder
 from ._endpoint import NO_WORKFLOWS
 from ._journal import Journal
+from ._waits import POLL, Waits
 from ._wire import Duration, Seq, duration, seconds
 from .errors import (
     HoldfastError,
@@ -35,7 +36,6 @@ if TYPE_CHECKING:
     from ._client import Queue
 
 R_co = TypeVar("R_co", covariant=True)
-POLL = 5.0  # the longest wait of one request, and so the delay after a leader fails without a word
 _NO_WORKER = ("no_worker", "no_consumer")
 
 
@@ -253,19 +253,14 @@ class Handle(Generic[R_co]):
     async def _ended(self, timeout: Duration | None) -> dict[str, Any]:
         """Return the info of the job once it is done."""
         deadline = math.inf if timeout is None else time.monotonic() + seconds(timeout)
-        job: dict[str, Any] = {}
-        warned = False
-        while job.get("state") not in ("done", "dead", "cancelled"):
-            left = max(deadline - time.monotonic(), 0)
-            hold = min(POLL, left)
-            with contextlib.suppress(UnconfirmedError, asyncio.TimeoutError):
-                request = self._request("INFO", hold, **({"wait": duration(hold)} if hold > 0.001 else {}))
-                job = await asyncio.wait_for(request, None if timeout is None else left + 1)
-            if time.monotonic() >= deadline and job.get("state") not in ("done", "dead", "cancelled"):
-                raise TimeoutError(self._unfinished(job))
-            if not warned and job.get("held_by") in _NO_WORKER:
-                warned = True
-                _io.log.warning("%s", self._unfinished(job))
+        waits = self._queue._endpoint.waits
+        job = await self._wait_shared(waits, deadline) if waits.should_share else {}
+        if "state" not in job:
+            waits.alone += 1
+            try:
+                job = await self._wait_alone(deadline)
+            finally:
+                waits.alone -= 1
         if job["state"] != "done":
             raise failure(job, (job.get("errors") or [{}])[-1].get("text", ""))
         if "result" not in job and not (endpoint := self._queue._endpoint).has_history:
@@ -275,6 +270,32 @@ class Handle(Generic[R_co]):
                 remedy = f"run `holdfast queue edit {endpoint.name} --history`"
                 raise UnknownJobError(f"job {job['seq']} is done, but its queue keeps no results; {remedy}") from None
             endpoint.has_history = True
+        return job
+
+    async def _wait_shared(self, waits: Waits, deadline: float) -> dict[str, Any]:
+        seq = self.seq
+        if seq is None or self._unchecked:
+            try:
+                limit = None if deadline == math.inf else deadline - time.monotonic()
+                seq = int((await asyncio.wait_for(self._request("INFO"), limit))["seq"])
+            except (UnconfirmedError, asyncio.TimeoutError):
+                return {}
+        return await waits.share(seq, deadline - time.monotonic())
+
+    async def _wait_alone(self, deadline: float) -> dict[str, Any]:
+        job: dict[str, Any] = {}
+        warned = False
+        while job.get("state") not in ("done", "dead", "cancelled"):
+            left = max(deadline - time.monotonic(), 0)
+            hold = min(POLL, left)
+            with contextlib.suppress(UnconfirmedError, asyncio.TimeoutError):
+                request = self._request("INFO", hold, **({"wait": duration(hold)} if hold > 0.001 else {}))
+                job = await asyncio.wait_for(request, None if deadline == math.inf else left + 1)
+            if time.monotonic() >= deadline and job.get("state") not in ("done", "dead", "cancelled"):
+                raise TimeoutError(self._unfinished(job))
+            if not warned and job.get("held_by") in _NO_WORKER:
+                warned = True
+                _io.log.warning("%s", self._unfinished(job))
         return job
 
     def _unfinished(self, job: dict[str, Any]) -> str:

@@ -1,0 +1,116 @@
+package holdfast
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// maxAlone is how many waits for the jobs of a queue have a request of their own.
+	maxAlone       = 16
+	jobsPerRequest = 256
+	// With manyRequests open, the next one collects waits for waitLinger.
+	manyRequests = 64
+	waitLinger   = 10 * time.Millisecond
+	// retrySharing is when a server that is too old for shared requests is tried again.
+	retrySharing = time.Minute
+)
+
+// resultWaits lets the waits for many jobs of a queue share requests.
+type resultWaits struct {
+	client *Client
+	queue  string
+	// alone counts the waits that have a request of their own, and requests the shared requests.
+	alone, requests atomic.Int32
+	tooOldAt        atomic.Pointer[time.Time]
+
+	mu     sync.Mutex
+	unsent []sharedWait
+}
+
+type sharedWait struct {
+	seq       uint64
+	abandoned func() error
+	ended     chan *jobInfo
+}
+
+func (c *Client) waitsOf(queue string) *resultWaits {
+	value, ok := c.waits.Load(queue)
+	if !ok {
+		value, _ = c.waits.LoadOrStore(queue, &resultWaits{client: c, queue: queue})
+	}
+	waits, _ := value.(*resultWaits)
+	return waits
+}
+
+func (w *resultWaits) shouldShare() bool {
+	tooOld := w.tooOldAt.Load()
+	return w.alone.Load() >= maxAlone && !w.client.isTestClient() && (tooOld == nil || time.Since(*tooOld) > retrySharing)
+}
+
+// share returns how a job has ended. It returns nil when ctx ends, or if the caller has to ask by itself.
+func (w *resultWaits) share(ctx context.Context, seq uint64) *jobInfo {
+	wait := sharedWait{seq, ctx.Err, make(chan *jobInfo, 1)}
+	w.add(context.WithoutCancel(ctx), wait)
+	select {
+	case info := <-wait.ended:
+		return info
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+func (w *resultWaits) add(ctx context.Context, waits ...sharedWait) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.unsent) == 0 && len(waits) > 0 {
+		go w.flush(ctx)
+	}
+	w.unsent = append(w.unsent, waits...)
+}
+
+func (w *resultWaits) flush(ctx context.Context) {
+	if w.requests.Load() >= manyRequests {
+		sleep(ctx, waitLinger)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for waits := range slices.Chunk(w.unsent, jobsPerRequest) {
+		w.requests.Add(1)
+		go w.ask(ctx, waits)
+	}
+	w.unsent = nil
+}
+
+func (w *resultWaits) ask(ctx context.Context, waits []sharedWait) {
+	request := apiRequest{Wait: resultWait.String()}
+	for _, wait := range waits {
+		request.Seqs = append(request.Seqs, wait.seq)
+	}
+	var reply struct{ Outcomes []*jobInfo }
+	err := w.client.call(ctx, "INFO", w.queue, &request, &reply)
+	w.requests.Add(-1)
+	if now := time.Now(); err != nil && strings.Contains(err.Error(), `unknown field "seqs"`) {
+		w.tooOldAt.Store(&now)
+	}
+	ended := make(map[uint64]*jobInfo, len(reply.Outcomes))
+	for _, info := range reply.Outcomes {
+		ended[info.For] = info
+	}
+	w.add(ctx, slices.DeleteFunc(waits, func(wait sharedWait) bool {
+		switch info := ended[wait.seq]; {
+		case info != nil && info.State != "":
+			wait.ended <- info
+		case info != nil, err != nil && !errors.Is(err, ErrUnconfirmed):
+			wait.ended <- nil
+		default:
+			return wait.abandoned() != nil
+		}
+		return true
+	})...)
+}

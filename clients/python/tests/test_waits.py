@@ -1,0 +1,39 @@
+import asyncio
+import math
+from typing import Any
+
+from holdfast_mq._waits import MAX_ALONE, Waits
+from holdfast_mq.errors import ServerTooOldError, UnconfirmedError
+
+
+def test_waits_share_requests_unless_the_server_is_too_old() -> None:
+    async def scenario() -> None:
+        sent: asyncio.Queue[tuple[int, asyncio.Future[dict[str, Any]]]] = asyncio.Queue()
+
+        async def request(_verb: str, body: dict[str, Any], _wait: float) -> dict[str, Any]:
+            reply: asyncio.Future[dict[str, Any]] = asyncio.Future()
+            sent.put_nowait((len(body["seqs"]), reply))
+            return await reply
+
+        async def next_request(jobs: int) -> asyncio.Future[dict[str, Any]]:
+            count, reply = await sent.get()
+            assert count == jobs
+            return reply
+
+        waits = Waits(request)
+        waits.alone = MAX_ALONE
+        calls = [asyncio.create_task(waits.share(seq, math.inf if seq else 0)) for seq in range(300)]
+        first, second = await next_request(256), await next_request(44)
+        second.set_result({"outcomes": [{"for": 299, "state": "done"}]})
+        assert (await calls[299])["state"] == "done"
+        await next_request(43)
+
+        assert await calls[0] == {}
+        calls[1].cancel()
+        first.set_exception(UnconfirmedError("no answer"))
+        shared = waits.should_share
+        (await next_request(254)).set_exception(ServerTooOldError('unknown field "seqs"'))
+        assert await calls[2] == {}
+        assert (shared, waits.should_share) == (True, False)
+
+    asyncio.run(asyncio.wait_for(scenario(), 60))
