@@ -48,7 +48,8 @@ func bounded(t *testing.T) context.Context {
 type cluster struct {
 	*process.Cluster
 	bin string
-	url string // of a node that does not lead the streams, if there is one
+	url string   // of a node that does not lead the streams, if there is one
+	env []string // further variables of its clients
 }
 
 func startCluster(t *testing.T, size int) cluster {
@@ -99,6 +100,7 @@ func (c cluster) command(t *testing.T, program string, args ...string) *exec.Cmd
 		"PATH=" + c.bin + string(os.PathListSeparator) + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home,
 		"NATS_URL=" + c.url, "NODES=" + strconv.Itoa(len(c.Nodes)), "OBJECT_BYTES=" + strconv.Itoa(objectBytes()),
 	}
+	cmd.Env = append(cmd.Env, c.env...)
 	return cmd
 }
 

@@ -77,13 +77,22 @@ func TestGoTutorialRuns(t *testing.T) {
 	dir := t.TempDir()
 	runGo(t, goExample, `go test ./...; go build -o "$OUT" ./...`, "OUT="+dir)
 	c := startCluster(t, 1)
+	runGoTutorial(t, dir, c, c)
+	t.Run("production", func(t *testing.T) {
+		server := startProduction(t, "APP")
+		runGoTutorial(t, dir, server.as("scheduler"), server.as("operator"))
+	})
+}
 
+func runGoTutorial(t *testing.T, dir string, c, operator cluster) {
+	t.Helper()
 	// The album does not depend on the email, so the program is stopped when it has printed both.
 	out := c.run(t, "bash", "-ec", "cd "+dir+`
 		./app > out 2>&1 &
 		until grep -q Lisbon out && grep -q 'sent Welcome' out; do kill -0 $!; sleep 0.05; done
 		kill $!; wait $!
-		cat out; holdfast job ls APP`)
+		cat out; rm out`)
+	out += operator.run(t, "sh", "-c", "holdfast job ls APP")
 	checkOrder(t, out, "the mail server is busy", "sent Welcome to ada", "delayed")
 	checkOrder(t, out, "Lisbon[320.jpg 1280.jpg] <nil>")
 

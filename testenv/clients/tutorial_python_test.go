@@ -106,6 +106,7 @@ func TestPythonTutorial(t *testing.T) {
 	p.serves(t, "sent a test to a child", "gunicorn", "--preload", "--workers=2", "--bind=fd://3", "preloaded:app")
 	p.serves(t, `"sent invitation to ada"`, "uvicorn", "--fd=3", "web:app")
 	check(t, stop())
+	t.Run("production", p.testInProduction)
 }
 
 // A pythonProject is a copy of the examples, with a new virtual environment that has the wheel.

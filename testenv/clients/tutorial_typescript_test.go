@@ -126,6 +126,7 @@ func TestTypeScriptTutorial(t *testing.T) {
 		})
 	}
 	t.Run("process", p.testProcess)
+	t.Run("production", p.testInProduction)
 	t.Run("WebSocket", func(t *testing.T) {
 		// For this platform, esbuild rejects any import of a Node module.
 		p.succeeds(t, "node_modules/.bin/esbuild", "edge.ts", "--bundle", "--platform=browser", "--format=esm",

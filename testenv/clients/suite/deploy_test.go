@@ -68,7 +68,7 @@ func TestProductionRecipe(t *testing.T) {
 		dir := t.TempDir()
 		writeCertificate(t, dir)
 		var passwords strings.Builder
-		for _, user := range []string{"producer", "caller", "worker", "parent", "operator"} {
+		for _, user := range []string{"producer", "caller", "worker", "parent", "scheduler", "operator"} {
 			fmt.Fprintf(&passwords, "%s_PASSWORD=\"secret-of-%s\"\n", strings.ToUpper(user), user)
 		}
 		writeFile(t, dir, "passwords.conf", passwords.String())
