@@ -2,6 +2,7 @@
 
 # mypy: disable-error-code="untyped-decorator"
 
+import contextlib
 import json
 import os
 import signal
@@ -128,6 +129,8 @@ def results() -> None:
     assert group(divide.s(n, 1) for n in range(5))().get() == list(range(5))
     fails((divide.s(1, 0) | divide.s(1))(), "ZeroDivisionError")
     assert chord(twice.s(n) for n in range(5))(repeat.s(1)).get() == list(range(5))
+    with contextlib.suppress(ZeroDivisionError):  # and not ChordError
+        raise AssertionError(chord([divide.s(1, 1), divide.s(1, 0)])(repeat.s(1)).get())
     failed = chord([divide.s(1, 1), repeat.s("x", 2_000_000)])(repeat.s(1))
     fails(app.AsyncResult(failed.id), "the result is too large")
     until(lambda: brief.get_state("brief") == "PENDING")

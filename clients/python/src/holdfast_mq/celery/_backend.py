@@ -90,6 +90,8 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
     def wait_for_pending(self, result: Any, callback: Any = None, propagate: bool = True, **options: Any) -> Any:
         parents = list(_ancestors(result.parent)) if propagate else []
         list(self._await_results([result], parents, **options))
+        if result.state != states.SUCCESS and (check_parents := options.get("on_interval")):
+            check_parents()  # raises the exception of a chord's member, in place of the ChordError that it has caused
         return result.maybe_throw(propagate=propagate, callback=callback)
 
     def iter_native(self, result: Any, **options: Any) -> Iterator[tuple[str, Any]]:
