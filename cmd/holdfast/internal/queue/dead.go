@@ -117,7 +117,7 @@ func (d *deadCmd) list(ctx context.Context, c *client, search letterSearch) (err
 	} else {
 		search.From = from
 	}
-	search.whole = true
+	search.whole = c.Flags.JSON
 	found, more := []*message{}, ""
 	err = search.run(ctx, c, func(m *jsapi.StoredMsg, job *jsapi.JobInfo) bool {
 		if job != nil && len(found) == d.Select.Limit {

@@ -32,12 +32,14 @@ type message struct {
 	Text string `json:"text,omitempty"`
 	// Schedule marks a message that creates jobs and is never delivered.
 	Schedule bool `json:"schedule,omitempty"`
+
+	size int // of the payload, of which a list in text reads only the start
 }
 
 func newMessage(stored *jsapi.StoredMsg) *message {
 	m := &message{
 		Seq: stored.Sequence, Subject: stored.Subject, Time: stored.Time, Headers: make(map[string][]string),
-		Data: append([]byte{}, stored.Data...),
+		Data: append([]byte{}, stored.Data...), size: jobclient.PayloadSize(stored),
 	}
 	if utf8.Valid(m.Data) {
 		m.Text = string(m.Data)
@@ -61,9 +63,12 @@ func (s *selection) show(ctx context.Context, c *client, stream, noun string) er
 	if len(s.Seq) > 0 {
 		return s.showSequences(ctx, c, stream, noun)
 	}
-	found := []*message{}
+	found, reader := []*message{}, c.Jobs
+	if !c.Flags.JSON {
+		reader = reader.Previews()
+	}
 	for from := uint64(cmp.Or(orZero(s.From), 1)); ; {
-		m, err := c.Jobs.GetNextMessage(ctx, stream, s.Filter, from)
+		m, err := reader.GetNextMessage(ctx, stream, s.Filter, from)
 		if err != nil {
 			return err
 		}
@@ -112,7 +117,7 @@ func (s *selection) describe(w io.Writer, noun string, messages []*message, more
 			title = "Schedule"
 		}
 		line(w, "%s %d  %s  %s", title, m.Seq, m.Subject, m.Time.UTC().Format(time.RFC3339))
-		m.describeDeath(w)
+		m.describeDeath(w, len(s.Seq) > 0)
 		for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 			if !strings.HasPrefix(name, jsapi.HdrDeadPrefix) {
 				line(w, "  %s: %s", name, strings.Join(m.Headers[name], ", "))
@@ -123,7 +128,7 @@ func (s *selection) describe(w io.Writer, noun string, messages []*message, more
 			line(w, "  (no payload)")
 		case len(m.Data) > previewBytes && len(s.Seq) == 0:
 			line(w, "  %s... (%s; --seq %d shows all)",
-				string(m.Data[:previewBytes]), natsclient.Size(uint64(len(m.Data))), m.Seq)
+				string(m.Data[:previewBytes]), natsclient.Size(uint64(m.size)), m.Seq)
 		default:
 			line(w, "  %s", string(m.Data))
 		}
@@ -136,12 +141,15 @@ func (s *selection) describe(w io.Writer, noun string, messages []*message, more
 	}
 }
 
-func (m *message) describeDeath(w io.Writer) {
+func (m *message) describeDeath(w io.Writer, withStack bool) {
 	reason := m.header(jsapi.HdrDeadReason)
 	if reason == "" {
 		return
 	}
 	if detail := m.header(jsapi.HdrDeadDetail); detail != "" {
+		if !withStack {
+			detail = jobclient.ErrorSummary(detail)
+		}
 		reason += " (" + detail + ")"
 	}
 	deliveries, _ := strconv.ParseUint(m.header(jsapi.HdrDeadDeliveries), 10, 64) // the server wrote it

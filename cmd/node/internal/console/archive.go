@@ -41,8 +41,10 @@ func (a *api) archive(ctx context.Context, q url.Values, kind jobclient.Companio
 	}
 	out := &archive{search: s, client: a.client(s.Account).Containing(s.text), queue: &report.Streams[0]}
 	out.hidesErrors = hidesPayloads(ctx)
-	if kind == jobclient.DeadLetters { // a record can only be decoded whole
+	if kind == jobclient.DeadLetters {
 		out.client = out.client.Previews()
+	} else {
+		out.client = out.client.RecordPreviews()
 	}
 	if s.within > 0 {
 		out.oldest = report.Now.Add(-s.within).UnixNano()
@@ -117,11 +119,18 @@ func (a *api) records(ctx context.Context, q url.Values) (any, error) {
 		return nil, err
 	}
 	page, err := r.page(ctx, cmp.Or(string(r.state), "*")+"."+r.filter, func(m *jsapi.StoredMsg) *preview {
-		var info jsapi.JobInfo
-		if json.Unmarshal(m.Data, &info) != nil || !r.matches(&info) {
+		info, whole := jobclient.DecodeRecord(m)
+		if info == nil || !r.matches(info) {
 			return nil
 		}
-		return newListedJob(&info)
+		if !whole && info.State == jsapi.JobDead && info.Errors == nil { // its row must show the last error
+			if all, err := a.client(r.Account).GetMessage(ctx, r.stream.Name, m.Sequence); err == nil && all != nil {
+				whole = json.Unmarshal(all.Data, info) == nil
+			}
+		}
+		p := newListedJob(info)
+		p.Job.Abridged, p.Job.PayloadCut = !whole, p.Job.PayloadCut || !whole
+		return p
 	})
 	page.addIndexed(indexed, func(j *jsapi.JobInfo) *preview {
 		if j.Ended.IsZero() {

@@ -158,3 +158,29 @@ func TestJobsAreListedAsMessagesBelowTheFeatureLevel(t *testing.T) {
 		t.Errorf("ready jobs: %v", got)
 	}
 }
+
+func TestHistoryPagesReadOnlyTheStartOfLargeResults(t *testing.T) {
+	t.Parallel()
+	f := newRecordingBackend().fakeBackend
+	f.report.Streams[2].State.LastSeq = 3
+	large := strings.Repeat("x", jsapi.MaxJobResult)
+	records := []jsapi.JobInfo{
+		{Seq: 1, Subject: "q.a", State: jsapi.JobDone, Result: []byte("small")},
+		{Seq: 2, Subject: "q.a", State: jsapi.JobDone, Result: []byte(large)},
+		{Seq: 3, Subject: "q.a", State: jsapi.JobDead, Errors: []jsapi.JobError{{Text: "failed\n" + large}}},
+	}
+	f.request = func(body []byte) (any, error) {
+		var get jsapi.MsgGetRequest
+		err := json.Unmarshal(body, &get)
+		m := &jsapi.StoredMsg{Sequence: get.Seq, Subject: "done.q.a", Time: time.Unix(1, 0)}
+		if m.Data, _ = json.Marshal(records[get.Seq-1]); get.MaxData > 0 {
+			m.Data, m.Size = m.Data[:min(len(m.Data), int(get.MaxData))], len(m.Data)
+		}
+		return jsapi.MsgGetResponse{Message: m}, err
+	}
+	got := ask[messagePage](t, f, http.MethodGet, "records?account=A&stream=Q", "").Messages
+	if len(got) != 3 || got[0].Job.Errors[0].Text != "failed" || !got[1].Job.Abridged || got[1].Job.State != jsapi.JobDone ||
+		got[2].Job.Result.Text != "small" {
+		t.Errorf("%+v", got)
+	}
+}

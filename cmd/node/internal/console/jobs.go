@@ -24,6 +24,8 @@ type job struct {
 	RedrivenFrom []string     `json:"redriven_from,omitempty"`
 	// PayloadCut is set if the info has only the start of the payload, so that the job's record cannot run again.
 	PayloadCut bool `json:"payload_cut,omitempty"`
+	// Abridged is set if a list has read only the start of the record.
+	Abridged bool `json:"abridged,omitempty"`
 
 	Parent     uint64 `json:"parent,string,omitempty"`
 	FailureSeq uint64 `json:"failure_seq,string,omitempty"`

@@ -39,6 +39,7 @@ function facts(queue, { job, dead, time }) {
     dead?.job && h("span", {}, isJobQueue(queue) ? jobLink(queue, dead.job, `Job ${dead.job}`) : name(`Job ${dead.job}`),
       `, after ${plural(Number(dead.deliveries), "attempt")} on `, name(dead.consumer)),
     fact("ID", id && name(id)), fact("Tenant", related(queue, "tenant", named)), fact("Key", related(queue, "key", named)),
+    job?.abridged && jobLink(queue, job.seq, "Open this large record"),
     job && fact("Batch", batchLinks(queue, job, job.batches)),
     job && job.attempts > 0 && fact("Attempt", attempts(job)),
     job && !job.ended && fact("Progress", job.progress && name(short(job.progress))), fact(job?.result_truncated ? "Truncated result" : "Result", result && name(result)),

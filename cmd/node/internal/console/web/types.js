@@ -66,7 +66,7 @@
  *   waiting_for_signal?: string, sleeping?: boolean, saved?: Saved[], checkpoint_truncated?: boolean,
  *   redriven_from?: string[], payload_cut?: boolean, parent?: string, failure_seq?: string, failure_of?: string,
  *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
- *   skipped?: number, last_skipped?: string, skip_reason?: string }} Job
+ *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean }} Job
  * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
  *   retry?: boolean }} Wait
  * @typedef {{ time: string, kind: string, name?: string, state?: string, status: string, took_ms?: number, signal?: string,
