@@ -96,6 +96,11 @@ def exhaust() -> None:
     raise MemoryError("no more")
 
 
+@app.task(name="unreported", on_failure=lambda *_: 1 / 0)
+def unreported() -> None:
+    raise ValueError("the handling of this failure fails too")
+
+
 def until(condition: Callable[[], object]) -> None:
     while not condition():
         time.sleep(0.05)

@@ -51,6 +51,8 @@ class Link:
         self.mailboxes: dict[str, Mailbox] = {}
         self.feeds: set[Feed] = set()
         """Those that are being consumed."""
+        self.publishing: set[str] = set()
+        """The IDs of the tasks whose publishers are waiting for the confirmation."""
         self._producers: dict[str, Producer] = {}
         self.connection.on_connected.add(self._subscribe)
         self.connection.on_denied.add(self._denied)

@@ -48,6 +48,13 @@ def observe(request: Any, **_: object) -> None:
         request.__class__ = _observed(request.__class__)
 
 
+def report_internal_error(task_id: str, exception: BaseException, **_: object) -> None:
+    """A pool without processes forgets a task whose failure cannot be stored, which would then keep its lease for ever."""
+    request = state.requests.get(task_id)
+    if request and request.time_start and isinstance(request.message, Message):  # a forked copy has not started
+        request.message.receipt.finish(b"+TERM " + describe(exception))
+
+
 @functools.lru_cache(maxsize=4096)  # each task has a class
 def _observed(request_class: Any) -> Any:
     class Request(request_class):  # type: ignore[misc]

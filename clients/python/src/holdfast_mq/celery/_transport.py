@@ -37,6 +37,7 @@ from ._sources import Delivery, Feed, Mailbox
 T = TypeVar("T")
 
 TURN = 0.01  # how long deliveries may keep Celery's event loop from its other work
+PUBLISHER_TIME = 0.1
 PUBLISH_ID = "holdfast_publish_id"
 
 
@@ -143,6 +144,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         message_id = headers.pop(PUBLISH_ID, message_id)
         message["properties"]["delivery_info"] = {"exchange": exchange, "routing_key": routing_key}
         queues, subject = self._broker.route(message, exchange, routing_key)
+        link.publishing.add(task_id := str(headers.get("id")))
         try:
             for queue in queues:
                 _call(link.store(self._transport.prefix + queue, _messages.to_job(message, message_id), timeout))
@@ -150,6 +152,8 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             if "task" in headers:  # Celery's own retries, as for the next task of a chain, keep only the headers
                 headers[PUBLISH_ID] = message_id
             raise
+        finally:
+            link.publishing.discard(task_id)
         if subject:
             _call(link.broadcast(subject, _messages.encode(message), timeout))
 
@@ -336,9 +340,16 @@ class Transport(base.Transport):  # type: ignore[misc]
                 continue
             if delivery:
                 self.consumers.rotate(-turn)
+                self._await_publisher(delivery[0]["headers"].get("id"))
                 callback(channel.to_message(delivery, no_ack=no_ack))
                 return True
         return False
+
+    def _await_publisher(self, task_id: object) -> None:
+        """Let delay() return before a worker in the same process gets the task, as tests with an embedded worker expect."""
+        deadline = time.monotonic() + PUBLISHER_TIME
+        while task_id and str(task_id) in self.broker.link.publishing and time.monotonic() < deadline:
+            self.waker().wait(0.001)
 
 
 def _call(work: Coroutine[Any, Any, T]) -> T:
