@@ -299,9 +299,9 @@ class Case:
 if __name__ == "__main__":
     logging.disable()
     patch("traceback.format_exception", lambda _: []).start()  # which would take a sixth of the time
-    _io._current = loop, clock
+    patch("holdfast_mq._io._current", loop).start()
     patch("holdfast_mq._io.call", lambda work: block_on(_io.submit(work))).start()
-    patch("holdfast_mq._workflow_run.SimpleQueue", Inbox).start()
+    patch("holdfast_mq._workflow_run.queue", SimpleQueue=Inbox).start()
     for line in sys.stdin:
         random.seed(0)
         print(json.dumps(loop.run_until_complete(Case(json.loads(line)).trace())), flush=True)
