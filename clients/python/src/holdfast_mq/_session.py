@@ -25,6 +25,7 @@ from .errors import PermissionDeniedError
 
 _VIOLATION = re.compile(r'permissions violation for (publish|subscription) to "(.*?)"')
 _NEVER = 10**8  # seconds
+_READ_SIZE = 96 << 10  # for asyncio's default, malloc maps and unmaps memory at each read
 
 
 class LimitLowered(Unavailable):
@@ -79,6 +80,8 @@ class Session(Client):
             if said := re.search(rb"-ERR (.*)\r", unread):
                 raise nats.errors.Error(said[1].decode(errors="replace")) from None
             raise
+        if writer := getattr(self._transport, "_bare_io_writer", None):
+            writer.transport.max_size = _READ_SIZE
         self.transit = self._parser.transit = Transit(self._window, self._ping_for_transit, self._end)
         self._reply_prefix, start = self.new_inbox(), time.monotonic()
         await self.subscribe(f"{self._reply_prefix}.*", cb=self._receive, pending_bytes_limit=0)
@@ -171,6 +174,12 @@ class Session(Client):
         if (request := self._requests.get(message.subject)) and not request.answer.done():
             request.answer.set_result(message)
             self.transit.arrived(request)
+
+    async def _process_msg(self, sid: int, subject: bytes, reply: bytes, data: bytes, headers: bytes) -> None:
+        if not headers and (name := subject.decode(errors="replace")) in self._requests:
+            await self._receive(Msg(self, name, reply.decode(), data))  # without the subscription's queue and task
+        else:
+            await super()._process_msg(sid, subject, reply, data, headers)
 
     async def _on_closed(self) -> None:
         self._end("")
