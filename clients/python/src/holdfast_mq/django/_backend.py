@@ -30,7 +30,7 @@ from ..errors import InvalidError, NoQueueError, UnknownJobError
 
 _CLIENT_OPTIONS = tuple(inspect.signature(Holdfast).parameters)
 _JOB_OPTIONS = ("max_attempts", "backoff", "timeout")
-_OPTIONS = (*_CLIENT_OPTIONS, *_JOB_OPTIONS, "database", "outbox", "on_start", "on_stop")
+_OPTIONS = (*_CLIENT_OPTIONS, *_JOB_OPTIONS, "database", "outbox", "queue_prefix", "on_start", "on_stop")
 _STATUS = {"running": "RUNNING", "done": "SUCCESSFUL", "dead": "FAILED", "cancelled": "FAILED"}
 
 _clients: dict[str, Holdfast] = {}  # Django makes a backend for each thread
@@ -43,7 +43,7 @@ def stored(args: list[Any], kwargs: dict[str, Any], priority: int = 0, run_after
 class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
     """Its OPTIONS are the arguments of `Holdfast`, and `max_attempts`, `backoff`, `timeout`, `database` and `outbox`.
 
-    `on_start` and `on_stop` are the hooks of its workers.
+    `on_start` and `on_stop` are the hooks of its workers. `queue_prefix` precedes the name of each job queue.
     """
 
     supports_defer = supports_async_task = supports_get_result = supports_priority = True
@@ -144,7 +144,7 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
         return dataclasses.replace(info, args=json.loads(payload), published=created)
 
     def _queue(self, name: str) -> Queue:
-        return self._client.queue(queue_for(name))
+        return self._client.queue(queue_for(self.options.get("queue_prefix", "") + name))
 
     def _find_task(self, subject: str, queue_name: str, priority: int, run_after: datetime | None) -> Any:
         """Return the task of a job, or raise ImportError."""

@@ -10,23 +10,26 @@ from datetime import datetime
 from typing import Any
 
 from asgiref.sync import SyncToAsync, async_to_sync
-from django.db import close_old_connections, reset_queries
 from django.tasks import TaskContext, TaskResultStatus
 from django.tasks.signals import task_finished, task_started
 from django.utils import timezone
 from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
+from .. import _codec, _io
 from .._engine import Engine, WorkerOptions
 from .._failures import describe
 from .._hooks import Hook, Hooks, check_hook
 from .._job import Job
-from .._leases import RETURN, Lease
+from .._leases import RETURN, Cause, Lease
+from .._replies import TOO_LARGE
 from .._run import Ended, Ending, NotDeployed
-from ..errors import InvalidError, PermanentError
+from .._wire import MESSAGE_OVERHEAD
+from ..errors import InvalidError, JobCancelledError, PermanentError
 from ._backend import HoldfastBackend, _error
 
 _FAIL = "+TERM PermanentError"
+_SAFE_RESULT = 64 << 10  # every server accepts this many bytes
 
 
 class Runner:
@@ -58,12 +61,7 @@ class Runner:
             raise NotDeployed(f"this worker cannot import the task of {lease.subject}: {error}", _FAIL) from None
         now, workers = timezone.now(), [backend._client._settings.worker_name()] * job.attempt
         state = {"status": TaskResultStatus.RUNNING, "started_at": now, "last_attempted_at": now, "worker_ids": workers}
-        close_old_connections()
-        try:
-            return self._attempt(lease, backend._result(task, job.id or "", args, kwargs, **state))
-        finally:
-            reset_queries()
-            close_old_connections()
+        return self._attempt(lease, backend._result(task, job.id or "", args, kwargs, enqueued_at=job.enqueued_at, **state))
 
     def _attempt(self, lease: Lease, result: Any) -> Any:
         task_started.send_robust(type(self._backend), task_result=result)
@@ -74,7 +72,7 @@ class Runner:
                 value = self._call_on_loop(lease, lambda: task.acall(*args, **result.kwargs))
             else:
                 value = task.call(*args, **result.kwargs)
-            value = normalize_json(value)
+            value = self._check_result(lease, value)
         except BaseException as error:
             if isinstance(error, Ended) or (lease.cause and isinstance(error, asyncio.CancelledError)):
                 raise
@@ -86,6 +84,19 @@ class Runner:
             self._finish(result, status=TaskResultStatus.FAILED, errors=[_error(text.decode())])
             raise Ended(Ending(b"+TERM " + text, error=error)) from None
         self._finish(result, status=TaskResultStatus.SUCCESSFUL, _return_value=value)
+        return value
+
+    def _check_result(self, lease: Lease, value: Any) -> Any:
+        """Return a task's value as JSON. Raise an error if its job will not be done, before Django announces a success."""
+        if lease.cause is Cause.CANCELLED:
+            raise JobCancelledError(lease.cause.value)
+        try:
+            data = _codec.encode(value := normalize_json(value))
+        except ValueError as error:
+            raise PermanentError(f"the task succeeded, but its return value is not JSON: {error}") from None
+        safe = min(_SAFE_RESULT, self.engine.endpoint.connection.max_payload - 2 * MESSAGE_OVERHEAD)
+        if len(data) > safe and _io.call(self.engine.leases.ask(lease, b"+ACK " + data)) == TOO_LARGE:
+            raise PermanentError(f"the task succeeded, but its result of {len(data)} bytes is too large; return a reference")
         return value
 
     def _call_on_loop(self, lease: Lease, function: Callable[[], Any]) -> Any:
@@ -122,7 +133,7 @@ def _is_unknown_argument(error: BaseException, function: Any, args: list[Any], k
     if type(error) is not TypeError or not any(f"{function.__name__}() {t}" in str(error) for t in ("got an", "takes")):
         return False
     try:
-        inspect.signature(function).bind_partial(*args, **kwargs)
+        _codec.signature_of(function).bind_partial(*args, **kwargs)
     except TypeError:
         return True
     return False
