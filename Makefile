@@ -67,6 +67,7 @@ JS_MODULES := clients/js/node_modules/.package-lock.json
 python_for = $(shell $(1) -c 'import sys; assert sys.version_info.minor >= $(subst 3.,,$(2)); print(sys.executable)' 2>/dev/null \
   || echo $(CURDIR)/.cache/python-$(3)/bin/python)
 DJANGO_PYTHON ?= $(call python_for,python3,3.12,3.13)
+NEWEST_PYTHON ?= $(call python_for,python3,3.14,3.14)
 OLDEST_PYTHON ?= $(call python_for,python3.10,3.10,3.10)
 
 # Every target without a slash is a command. Go decides whether the two binaries are up to date.
@@ -220,10 +221,10 @@ SUITE_VENV := $(VENV)
 libraries: bin/holdfast packages ## the shared suite with every client library (LANGUAGES=go,js; ARGS="-run Map")
 	PYTHON=$(SUITE_VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 12 -timeout 20m $(ARGS) ./suite
 
-clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON)) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
+clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON) $(if $(SOAK),$(NEWEST_PYTHON))) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
 	go build -C testenv/clients -o $(CURDIR)/bin/prometheus-nats-exporter github.com/nats-io/prometheus-nats-exporter
-	cd testenv/clients && npm run --silent check && PYTHON=$(VENV)/bin/python DJANGO_PYTHON=$(DJANGO_PYTHON) \
+	cd testenv/clients && npm run --silent check && PYTHON=$(VENV)/bin/python DJANGO_PYTHON=$(DJANGO_PYTHON) NEWEST_PYTHON=$(NEWEST_PYTHON) \
 	  go test -count=1 -parallel $(if $(SOAK),1,4) -timeout 20m $(ARGS) .
 
 clients-python: $(VENV)/installed ## install the Python packages of the tests (needs Python 3.11 and PyPI)
@@ -440,5 +441,5 @@ $(CONTROL_PLANE):
 
 $(CURDIR)/.cache/python-%/bin/python:
 	@command -v micromamba >/dev/null || \
-	  { echo "make: install micromamba, or set OLDEST_PYTHON to Python 3.10 and DJANGO_PYTHON to 3.12 or later" >&2; exit 2; }
+	  { echo "make: install micromamba, or set OLDEST_PYTHON to Python 3.10, and DJANGO_PYTHON and NEWEST_PYTHON to 3.14" >&2; exit 2; }
 	micromamba create --quiet --yes --prefix $(CURDIR)/.cache/python-$* --channel conda-forge python=$*

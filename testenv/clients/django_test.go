@@ -42,6 +42,18 @@ async def pooled():
     assert loops == [asyncio.get_running_loop()]
     assert (await sync_to_async(threading.current_thread)()).name.startswith("holdfast-DEFAULT"), "the thread of the ORM"
     return os.getpid()
+
+from django.tasks.signals import task_finished
+
+def announce(task_result, **_):
+    with open(task_result.id, "w") as file:
+        file.write(task_result.status)
+
+task_finished.connect(announce)
+
+@task(takes_context=True)
+def padded(context, size):
+    return [context.task_result.enqueued_at.timestamp(), "x" * size if size else float("nan")]
 `
 
 const djangoPrelude = `
@@ -49,7 +61,7 @@ import contextlib, datetime, time
 from django.db import connection, transaction
 from django.tasks.exceptions import TaskResultDoesNotExist
 from django.utils import timezone
-from shop.tasks import flaky, greet, pooled
+from shop.tasks import flaky, greet, padded, pooled
 
 def finished(result):
     while not result.is_finished:
@@ -79,6 +91,11 @@ failed = finished(flaky.enqueue(failures=1))
 assert failed.status == "FAILED" and error.exception_class is KeyError and "shop/tasks.py" in error.traceback, failed
 assert (fetched := flaky.get_result(failed.id)).kwargs == {"failures": 1} and fetched.task.priority == 100, fetched
 
+for size, status in (70_000, "FAILED"), (0, "FAILED"), (65_000, "SUCCESSFUL"):
+    result = finished(padded.enqueue(size))
+    assert result.status == open(result.id).read() == status, result.errors
+assert abs(result.return_value[0] - result.enqueued_at.timestamp()) < 0.002, result.enqueued_at
+
 tomorrow = timezone.now() + datetime.timedelta(days=1)
 later = greet.get_result(greet.using(run_after=tomorrow, priority=-1).enqueue("later").id)
 assert later.status == "READY" and later.task.run_after == tomorrow, later
@@ -104,6 +121,11 @@ for result in newer:
 result = pooled.enqueue()
 call_command("holdfast_work", burst=True)
 assert finished(result).return_value == os.getpid()
+
+from holdfast_mq import Holdfast
+from holdfast_mq.django import HoldfastBackend
+result = HoldfastBackend("default", {"OPTIONS": {"queue_prefix": "web_"}}).enqueue(greet, ["Ada"], {})
+assert Holdfast().queue("WEB_DEFAULT").handle(result.id).info().state == "ready"
 `
 
 const djangoOutbox = `
@@ -161,13 +183,14 @@ func TestDjangoGuide(t *testing.T) {
 	p.write(t, "shop/settings.py", settings+fmt.Sprintf(`TASKS["default"]["OPTIONS"].update(max_attempts=3, backoff="100ms")
 DATABASES["default"] = dict(ENGINE="django.db.backends.postgresql", HOST=%q, PORT=%d, NAME=%q, USER=%q, PASSWORD=%q)`,
 		c.Host, c.Port, c.Database, c.User, c.Password))
-	succeed(t, p.tool(t, "python", "manage.py", "migrate", "holdfast_mq"))
+	succeed(t, p.tool(t, "python", "manage.py", "migrate"))
 	stop = p.background(t, p.tool(t, work[0], work[1:]...))
 	id = shell(djangoOutbox)
 	p.start(t, []string{"HOLDFAST_POSTGRES=" + db.URL()}, "outbox")
 	p.awaitOutput(t, "job info DEFAULT --json "+id, `"done"`)
 	awaitJSON(t, site+"/results/"+id, "value", "Hello, committed")
 	check(t, stop())
+	p.testNativeTasks(t)
 }
 
 // awaitJSON repeats a request until a member of the reply starts with a text, and returns that member.

@@ -99,13 +99,14 @@ func TestPythonTutorial(t *testing.T) {
 		t.Errorf("the worker has not declared its schedule:\n%s", schedules)
 	}
 
-	p.install(t, "pytest", "gunicorn", "fastapi", "uvicorn")
+	p.install(t, "pytest", "gunicorn", "fastapi", "uvicorn", "gevent", "freezegun", "sentry-sdk")
 	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "5 passed") {
 		t.Errorf("pytest: %v\n%s", err, out)
 	}
 	p.serves(t, "sent a test to a child", "gunicorn", "--preload", "--workers=2", "--bind=fd://3", "preloaded:app")
 	p.serves(t, `"sent invitation to ada"`, "uvicorn", "--fd=3", "web:app")
 	check(t, stop())
+	t.Run("frameworks", p.testFrameworks)
 	t.Run("production", p.testInProduction)
 }
 

@@ -1,0 +1,20 @@
+module example.com/sentry
+
+go 1.26.0
+
+require (
+	github.com/getsentry/sentry-go v0.50.1
+	github.com/holdfast-mq/holdfast/clients/go v0.0.0
+)
+
+require (
+	github.com/klauspost/compress v1.18.5 // indirect
+	github.com/nats-io/nats.go v1.53.1 // indirect
+	github.com/nats-io/nkeys v0.4.15 // indirect
+	github.com/nats-io/nuid v1.0.1 // indirect
+	golang.org/x/crypto v0.49.0 // indirect
+	golang.org/x/sys v0.48.0 // indirect
+	golang.org/x/text v0.42.0 // indirect
+)
+
+replace github.com/holdfast-mq/holdfast/clients/go => ../../../clients/go

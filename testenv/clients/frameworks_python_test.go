@@ -1,0 +1,96 @@
+package clients
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestPythonRecipesQuoteTheirExamples(t *testing.T) {
+	var sources strings.Builder
+	for _, name := range strings.Fields(`python/service.py django/shop/jobs.py django/shop/views.py
+		sentry/billing.py sentry/billing.mjs sentry/main.go`) {
+		source, err := os.ReadFile("../../docs/examples/" + name)
+		check(t, err)
+		sources.Write(source)
+	}
+	for _, name := range []string{"python-frameworks.md", "observability.md"} {
+		page, err := os.ReadFile("../../docs/guide/" + name)
+		check(t, err)
+		blocks := regexp.MustCompile("(?s)```(?:python|js|go)\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+		if len(blocks) == 0 {
+			t.Errorf("%s has no code", name)
+		}
+		for _, block := range blocks {
+			if !strings.Contains(sources.String(), block[1]) {
+				t.Errorf("no example has this block of %s:\n%s", name, block[1])
+			}
+		}
+	}
+}
+
+// testFrameworks runs the programs of testdata/python, which check themselves. NEWEST_PYTHON names Python 3.14 or later.
+func (p pythonProject) testFrameworks(t *testing.T) {
+	check(t, os.CopyFS(p.dir, os.DirFS("testdata/python")))
+	p.serves(t, `"sent invitation to ada"`, "uvicorn", "--fd=3", "service:app")
+	programs := []string{"greenlets.py", "frozen_time.py", "sentry_scopes.py"}
+	for _, program := range programs {
+		succeed(t, p.tool(t, "python", program))
+	}
+	if os.Getenv("SOAK") != "1" {
+		return
+	}
+	p.venv = newVenv(t, cmp.Or(os.Getenv("NEWEST_PYTHON"), "python3.14"), "celery", "gevent", "freezegun", "sentry-sdk")
+	stop := p.background(t, p.tool(t, "celery", "-A", "green_celery", "worker", "--pool", "gevent", "--concurrency", "50"))
+	for _, program := range append(programs, "forward_annotations.py", "green_celery.py") {
+		succeed(t, p.tool(t, "python", program))
+	}
+	check(t, stop())
+}
+
+const djangoDroppedConnections = `
+from django.contrib.auth.models import User
+from django.db import connection
+from shop.jobs import count, welcome
+
+user = User.objects.create(username="ada")
+for _ in range(2):
+    assert welcome.using(max_attempts=1).enqueue(user.id).result() == "Welcome, ada"
+    assert count.using(max_attempts=1).enqueue().result() == 1
+    with connection.cursor() as cursor:
+        cursor.execute("""SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity
+            WHERE application_name = 'shop' AND pid <> pg_backend_pid()""")
+        assert cursor.fetchall(), "the worker keeps a connection"
+`
+
+const djangoNativeURLs = `
+from django.urls import path
+from django.views.decorators.csrf import csrf_exempt
+from shop.views import invite
+
+urlpatterns = [path("invite", csrf_exempt(invite))]
+`
+
+// testNativeTasks adds the recipe to a Django project that uses PostgreSQL.
+func (p pythonProject) testNativeTasks(t *testing.T) {
+	check(t, os.CopyFS(p.dir, os.DirFS("../../docs/examples/django")))
+	settings, err := os.ReadFile(filepath.Join(p.dir, "shop", "settings.py"))
+	check(t, err)
+	p.write(t, "shop/settings.py", string(settings)+`
+DATABASES["default"].update(CONN_MAX_AGE=None, OPTIONS={"application_name": "shop"})`)
+	stop := p.background(t, p.tool(t, "holdfast-mq", "shop.jobs", "--concurrency", "1"))
+	succeed(t, p.tool(t, "python", "manage.py", "shell", "-c", djangoDroppedConnections))
+	if os.Getenv("SOAK") == "1" {
+		p.install(t, "gunicorn[gevent]")
+		p.write(t, "shop/urls.py", djangoNativeURLs)
+		p.write(t, "site_app.py", "from shop.wsgi import application\nfrom shop.jobs import count\ncount.enqueue().result()")
+		p.serves(t, "invited", "gunicorn", "-k", "gevent", "--bind=fd://3", "site_app")
+		p.write(t, "early.py", "from gevent import monkey\nmonkey.patch_all()")
+		p.serves(t, "invited", "gunicorn", "-k", "gevent", "--bind=fd://3", "--preload", "--config=early.py", "site_app")
+		p.serves(t, "invited", "gunicorn", "-k", "gevent", "--bind=fd://3", "--preload", "site_app")
+	}
+	check(t, stop())
+}

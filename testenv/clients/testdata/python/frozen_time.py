@@ -1,0 +1,29 @@
+"""Uses a server while time stands still and jumps, also during the library's import."""
+
+from __future__ import annotations
+
+from datetime import date, datetime, timedelta, timezone
+from uuid import UUID
+
+from freezegun import freeze_time
+
+with freeze_time("2020-01-01") as clock:
+    from holdfast_mq import Holdfast, Job, errors
+
+    queue = Holdfast().queue("FROZEN")
+
+    @queue.task("later")
+    def later(job: Job, start: datetime, days: dict[UUID, timedelta], data: bytes) -> tuple[date, bytes, int]:
+        clock.tick(timedelta(days=1))
+        job.check(wait=0.2)
+        return (start + days[UUID(int=1)]).date(), data, job.attempt
+
+    handle = later.enqueue(datetime.now(timezone.utc), {UUID(int=1): timedelta(days=2)}, b"\xff")
+    with queue.worker():
+        assert handle.result() == (date(2020, 1, 3), b"\xff", 1)
+    try:
+        Holdfast(request_timeout=0.05, js_domain="missing").queue("FROZEN").handle(1).info()
+    except errors.UnconfirmedError:
+        pass
+    else:
+        raise AssertionError("the request should time out")
