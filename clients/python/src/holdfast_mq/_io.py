@@ -8,8 +8,9 @@ import functools
 import logging
 import os
 import selectors
+import sys
 import threading
-from collections.abc import Awaitable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import CancelledError, Future
 from typing import Any, Generic, TypeVar
 
@@ -115,6 +116,17 @@ def spawn(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
     _tasks.add(task)
     task.add_done_callback(_tasks.discard)
     return task
+
+
+def call_later(
+    target: asyncio.AbstractEventLoop, delay: float, function: Callable[[], object]
+) -> asyncio.TimerHandle | asyncio.Future[None]:
+    """Start a timer on a loop that may be the application's, whose own timers stand still under freezegun."""
+    if "freezegun" not in sys.modules:
+        return target.call_later(delay, function)
+    timer = asyncio.wrap_future(submit(asyncio.sleep(delay)), loop=target)
+    timer.add_done_callback(lambda _: timer.cancelled() or function())
+    return timer
 
 
 async def wait(event: asyncio.Event, timeout: float) -> bool:

@@ -15,7 +15,7 @@ import secrets
 from collections import deque
 from typing import Any, NamedTuple, Protocol
 
-from . import _sentry
+from . import _io, _sentry
 from ._calls import Durable, Map, Restart, Saved, Step, Wait, encode_error
 from ._failures import describe, is_permanent, message_of
 from ._io import log
@@ -82,7 +82,8 @@ class Workflow:
 
         self._changed = asyncio.Event()
         self._moves = 0  # counts the handler's calls, and the outcomes that it has seen
-        self._moved = self._suspended = loop.time()
+        self._now = _io.loop().time  # a test may freeze the clock of the handler's loop
+        self._moved = self._suspended = self._now()
         self._poll_due = -math.inf
         self._may_wake = False
         self._ended = False
@@ -153,7 +154,7 @@ class Workflow:
 
     def report(self, call: Saved, result: bytes | BaseException | None) -> None:
         """Take the value or error of a started call, or None if it has neither."""
-        now = self._loop.time()
+        now = self._now()
         took = int(1000 * (now - self._running.pop(call.name, now)))
         if isinstance(result, bytes) or (result is not None and call.name in self._open and not self._link.cause):
             self._finished.append(_Try(call, result, took))
@@ -166,7 +167,7 @@ class Workflow:
             self._note_move()
             if succeeded:
                 self._save_acted()
-                self._steps_deadline = self._loop.time() + PATIENCE
+                self._steps_deadline = self._now() + PATIENCE
 
     def fail(self, error: BaseException) -> None:
         """End the run with an error that the handler does not get to catch."""
@@ -178,7 +179,7 @@ class Workflow:
 
         A handler that reacts to its own suspension looks the same, except that lingering longer does not help.
         """
-        now, journal = self._loop.time(), self._journal
+        now, journal = self._now(), self._journal
         if self._may_wake and (certain or journal.busy_runs < 2 or now - self._suspended > journal.busy_time / 2):
             self._may_wake = False
             self._warn_of_busy_handler()
@@ -195,7 +196,7 @@ class Workflow:
                 caught_up = self._moves
             elif self._outcomes:
                 await self._deliver()
-            elif self._unsaved or (self._waiting and self._loop.time() >= self._poll_due):
+            elif self._unsaved or (self._waiting and self._now() >= self._poll_due):
                 await self._exchange()
             elif self._finished:
                 await self._save_tries()
@@ -206,7 +207,7 @@ class Workflow:
             elif (left := self._time_to_suspend()) <= 0:
                 await self._exchange()
             else:
-                await self._pause(min(left, self._poll_due - self._loop.time()) if self._waiting else left)
+                await self._pause(min(left, self._poll_due - self._now()) if self._waiting else left)
 
     async def _wind_down(self) -> None:
         """Take one step towards the end of the run."""
@@ -217,7 +218,7 @@ class Workflow:
             await self._save_tries()
         elif self._unsaved:
             await self._exchange()
-        elif self._running and (left := self._steps_deadline - self._loop.time()) > 0:
+        elif self._running and (left := self._steps_deadline - self._now()) > 0:
             await self._pause(left)
         elif self._running:
             log.warning("%s has ended before its steps %s, which are not saved", self._link, list(self._running))
@@ -227,17 +228,17 @@ class Workflow:
             await self._link.restart(sorted(consumed), self._restart.payload)
 
     async def _pause(self, seconds: float) -> None:
-        timer = self._loop.call_later(min(max(seconds, 0.001), POLL_TIME), self._changed.set)
+        timer = _io.call_later(self._loop, min(max(seconds, 0.001), POLL_TIME), self._changed.set)
         await self._changed.wait()
         timer.cancel()
 
     def _note_move(self) -> None:
-        self._moves, self._moved = self._moves + 1, self._loop.time()
+        self._moves, self._moved = self._moves + 1, self._now()
         self._changed.set()
 
     def _start_calls(self) -> None:
         for name, caller in self._startable.items():
-            self._running[name] = self._loop.time()
+            self._running[name] = self._now()
             caller.start()
         self._startable.clear()
 
@@ -272,7 +273,7 @@ class Workflow:
 
     def _may_reach_earlier(self, order: int) -> bool:
         """Report whether a busy branch may still be on its way to an outcome that was saved before this one."""
-        unreached, patient = self._unreached, self._loop.time() < self._moved + PATIENCE
+        unreached, patient = self._unreached, self._now() < self._moved + PATIENCE
         while unreached and unreached[0].order < order:
             if unreached[0].name not in self._reached and patient and (patient := self._handler.linger_time() == math.inf):
                 return True
@@ -283,7 +284,7 @@ class Workflow:
         """Return how long to wait before considering a suspension again, or at most 0 if it is due."""
         if not self._waiting or self._running or self._startable or self._finished or self._unsaved:
             return math.inf
-        journal, linger, silence = self._journal, self._handler.linger_time(), self._loop.time() - self._moved
+        journal, linger, silence = self._journal, self._handler.linger_time(), self._now() - self._moved
         if linger == math.inf:
             if silence > PATIENCE:
                 self._warn_of_busy_handler()
@@ -339,7 +340,7 @@ class Workflow:
             raise Released("a failed child was redriven") from None
         except Released:
             self._unsaved.clear()
-            self._may_wake, self._suspended, self._moved, self._ended = True, self._loop.time(), moved, True
+            self._may_wake, self._suspended, self._moved, self._ended = True, self._now(), moved, True
             if moves != self._moves:
                 await self.wake(certain=True)
             raise
@@ -353,7 +354,7 @@ class Workflow:
         else:
             spans = [w["until"] - answer["now"] if "until" in w else w.get("timeout", math.inf) for w in waits]
             span = max(min(spans), 1) / 1000
-            self._poll_due = self._loop.time() + (span if all(map(_is_timer, waits)) else min(span, POLL_TIME))
+            self._poll_due = self._now() + (span if all(map(_is_timer, waits)) else min(span, POLL_TIME))
 
     def _await_maps_again(self, rejected: list[Entry]) -> None:
         entries = [*rejected, *self._unsaved]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import date, datetime, timedelta, timezone
 from uuid import UUID
 
@@ -9,6 +10,7 @@ from freezegun import freeze_time
 
 with freeze_time("2020-01-01") as clock:
     from holdfast_mq import Holdfast, Job, errors
+    from holdfast_mq.testing import TestClient
 
     queue = Holdfast().queue("FROZEN")
 
@@ -17,6 +19,15 @@ with freeze_time("2020-01-01") as clock:
         clock.tick(timedelta(days=1))
         job.check(wait=0.2)
         return (start + days[UUID(int=1)]).date(), data, job.attempt
+
+    @queue.workflow("naps")
+    async def naps(job: Job) -> None:
+        await asyncio.gather(job.asleep("short", "1h"), job.asleep("long", "2h"))
+
+    with TestClient() as memory:
+        napping = naps.enqueue()
+        memory.drain()
+        assert napping.info().state == "done"
 
     handle = later.enqueue(datetime.now(timezone.utc), {UUID(int=1): timedelta(days=2)}, b"\xff")
     with queue.worker():
