@@ -1,7 +1,9 @@
 """Connects that fail, and the order of addresses. The shared suite covers connections to real servers."""
 
+import gc
 import socket
 import ssl
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -87,3 +89,15 @@ def test_an_announced_node_may_have_a_certificate_for_its_own_address(monkeypatc
     monkeypatch.setattr(Session, "open", verify)
     assert _io.call(Connection(Settings())._dial(Server("tls://127.0.0.2:1", "127.0.0.1"), {}))
     assert names == ["127.0.0.1", None]
+
+
+def test_a_forgotten_client_disconnects(monkeypatch: pytest.MonkeyPatch) -> None:
+    client, closed = Holdfast(), threading.Event()
+
+    async def close() -> None:
+        closed.set()
+
+    monkeypatch.setattr(client.queue("Q")._endpoint.connection, "close", close)
+    del client
+    gc.collect()
+    assert closed.wait(60)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import concurrent.futures
 import contextlib
 import copy
+import os
 import secrets
+import weakref
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
@@ -139,6 +142,7 @@ class Holdfast:
             with _io.lock():
                 if (own := self._own) is None or own.loop is not _io.loop():
                     own = self._own = Connection(self._settings)
+                    weakref.finalize(self, _disconnect, weakref.ref(own), os.getpid()).atexit = False
         return own
 
 
@@ -427,6 +431,12 @@ class _Batch(contextlib.ExitStack):
                 handle.duplicate = outcome.duplicate
                 results.append(handle)
         return results
+
+
+def _disconnect(reference: weakref.ref[Connection], pid: int) -> None:
+    """Close the connection of a client that was garbage collected, such as one that served a single request."""
+    if (connection := reference()) and pid == os.getpid():
+        asyncio.run_coroutine_threadsafe(connection.close(), connection.loop)
 
 
 def _origin(function: object) -> str:
