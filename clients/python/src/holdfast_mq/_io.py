@@ -7,7 +7,6 @@ import contextlib
 import functools
 import logging
 import os
-import selectors
 import sys
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
@@ -21,29 +20,10 @@ T = TypeVar("T")
 log = logging.getLogger("holdfast_mq")
 log.addFilter(escape_record)
 
-_TURNS_PER_POLL = 8
-
 _lock = threading.RLock()
-_current: _Loop | None = None
+_current: _threads.Loop | None = None
 _tasks: set[asyncio.Task[Any]] = set()  # asyncio holds tasks only weakly
 _inherited: list[object] = []
-
-
-# Unlike epoll and kqueue, poll has no kernel state that a forked child would share.
-class _Selector(getattr(selectors, "PollSelector", selectors.SelectSelector)):  # type: ignore[misc]
-    """Skips most polls while callbacks are ready. A request takes ten turns, and each poll gives up the interpreter lock."""
-
-    _skipped = 0
-
-    def select(self, timeout: float | None = None) -> Any:
-        self._skipped = (self._skipped + 1) % _TURNS_PER_POLL if timeout == 0 else 0
-        return () if self._skipped else super().select(timeout)
-
-
-class _Loop(_threads.Loop):
-    def __init__(self) -> None:
-        self.selector = _Selector()
-        super().__init__(self.selector)
 
 
 class _Call(Generic[T]):
@@ -81,7 +61,7 @@ def loop() -> asyncio.AbstractEventLoop:
     if _current is None:
         with _lock:
             if _current is None:
-                _current = _threads.start_loop("holdfast-io", _Loop)
+                _current = _threads.start_loop("holdfast-io", _threads.new_loop)
     return _current
 
 

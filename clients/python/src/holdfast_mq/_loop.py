@@ -57,7 +57,7 @@ def adopt(task: asyncio.Task[Any]) -> asyncio.Task[Any]:
 
 
 def _new_loop() -> asyncio.AbstractEventLoop:
-    loop = _threads.Loop() if _threads.gevent() else asyncio.new_event_loop()
+    loop = _threads.new_loop() if _threads.gevent() else asyncio.new_event_loop()
     loop.set_default_executor(_Executor())
     return loop
 

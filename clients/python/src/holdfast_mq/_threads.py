@@ -8,7 +8,11 @@ from __future__ import annotations
 
 import _thread
 import asyncio
+import atexit
 import contextlib
+import functools
+import os
+import selectors
 import sys
 import threading
 from collections.abc import Callable
@@ -20,6 +24,8 @@ from . import _clock
 T = TypeVar("T")
 L = TypeVar("L", bound=asyncio.AbstractEventLoop)
 
+_TURNS_PER_POLL = 8
+
 
 def gevent() -> Any:
     """Return the module gevent if it has patched threads. gunicorn --preload does so after the application's import."""
@@ -27,25 +33,73 @@ def gevent() -> Any:
     return sys.modules["gevent"] if monkey and monkey.is_module_patched("threading") else None
 
 
+def _unpatched(module: str, name: str) -> Any:
+    return gevent().monkey.get_original(module, name)
+
+
+# Unlike epoll and kqueue, poll has no kernel state that a forked child would share.
+class _Selector(getattr(selectors, "PollSelector", selectors.SelectSelector)):  # type: ignore[misc]
+    """Skips most polls while callbacks are ready. A request takes many turns, and a poll gives up the interpreter lock."""
+
+    _skipped = 0
+
+    def select(self, timeout: float | None = None) -> Any:
+        self._skipped = (self._skipped + 1) % _TURNS_PER_POLL if timeout == 0 else 0
+        return () if self._skipped else super().select(timeout)
+
+    def unpatch(self) -> None:
+        keys = [self.unregister(descriptor) for descriptor in list(self.get_map())]
+        self._selector = _unpatched("select", "poll")()
+        for key in keys:
+            self.register(key.fileobj, key.events, key.data)
+
+
 class Loop(asyncio.SelectorEventLoop):
-    """An event loop that works under freezegun and gevent."""
+    def __init__(self) -> None:
+        self.selector = _Selector()
+        super().__init__(self.selector)
 
     def time(self) -> float:
         return _clock.monotonic()
 
-    def run_in_executor(self, executor: Any, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:  # type: ignore[override]
-        if executor or not (green := gevent()):
+
+class _GeventLoop(Loop):
+    """It waits through gevent, so that the "threads" run which a log handler or an error reporter starts from it."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        atexit.register(self._leave_hub, os.getpid())
+
+    def run_in_executor(self, executor: Any, func: Callable[..., T], *args: Any) -> Any:  # type: ignore[override]
+        if executor:
             return super().run_in_executor(executor, func, *args)
-        # The default executor would have greenlets of this thread, which the main thread cannot join at its exit.
         future: Future[T] = Future()
-        green.spawn(green.get_hub().threadpool.spawn, _resolve, future, lambda: func(*args))
+        gevent().spawn(_resolve, future, lambda: func(*args))  # the main thread could not join a pool of these greenlets
         return asyncio.wrap_future(future, loop=self)
+
+    async def getaddrinfo(self, *args: Any, **kwargs: Any) -> Any:
+        future: Future[Any] = Future()
+        found = asyncio.wrap_future(future, loop=self)
+        lookup = functools.partial(_unpatched("socket", "getaddrinfo"), *args, **kwargs)
+        _unpatched("_thread", "start_new_thread")(_resolve, (future, lookup))
+        return await found
+
+    def _leave_hub(self, pid: int) -> None:
+        """Continue without gevent. A thread that wakes in a greenlet while the interpreter exits can crash the process."""
+        if pid == os.getpid():
+            (left := _unpatched("_thread", "allocate_lock")()).acquire()
+            self.call_soon_threadsafe(self.selector.unpatch)
+            self.call_soon_threadsafe(left.release)
+            left.acquire(timeout=5)
+
+
+def new_loop() -> Loop:
+    return _GeventLoop() if gevent() else Loop()
 
 
 def start_loop(name: str, make: Callable[[], L], kind: type[threading.Thread] = threading.Thread) -> L:
     """Return a running loop that never ends. Its own thread makes it, because gevent ties a selector to its thread."""
-    green = gevent()
-    started = green.monkey.get_original("_thread", "allocate_lock")() if green else _thread.allocate_lock()
+    started = _unpatched("_thread", "allocate_lock")() if gevent() else _thread.allocate_lock()
     made: Future[L] = Future()
 
     def run() -> None:
@@ -60,8 +114,8 @@ def start_loop(name: str, make: Callable[[], L], kind: type[threading.Thread] = 
                 loop.run_forever()
 
     started.acquire()
-    if green:
-        green.monkey.get_original("_thread", "start_new_thread")(run, ())
+    if gevent():
+        _unpatched("_thread", "start_new_thread")(run, ())
     else:
         kind(target=run, name=name, daemon=True).start()
     started.acquire()
