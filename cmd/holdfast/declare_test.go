@@ -177,6 +177,22 @@ func TestScheduleCommands(t *testing.T) {
 	schedule(0, "ls MAIL", "no schedules")
 }
 
+func TestEditKeepsConcurrentChanges(t *testing.T) {
+	t.Parallel()
+	q := startQueueTest(t, "")
+	q.want(0, "add M")
+	flags := []string{
+		"--rate 5/s", "--max-deliver 3", "--retry-max 2d", "--max-msgs 70", "--max-priority 6",
+		"--history-max-age 1m", "--history-max-msgs 9",
+	}
+	var edits sync.WaitGroup
+	for _, flag := range flags {
+		edits.Go(func() { q.want(0, "edit M "+flag) })
+	}
+	edits.Wait()
+	q.want(0, "edit M "+strings.Join(flags, " "), "already has these settings")
+}
+
 func TestServiceCommands(t *testing.T) {
 	t.Parallel()
 	q := startQueueTest(t, "")

@@ -184,7 +184,7 @@ func (c *Consumer) sendJobs(earlier []Action, letters []jobLetter, tag uint64) e
 			jobs = append(jobs, l.action(l.to))
 		}
 	}
-	d.pull = jsapi.NextRequest{Coalesce: r.coalesce, Worker: r.worker}
+	d.pull = jsapi.NextRequest{Coalesce: r.coalesce, Worker: r.worker, MaxAttempts: r.attempts}
 	sent, err := outlet.SendJobs(earlier, jobs, &d.pull)
 	for i := 0; sent > 0; i++ {
 		if l := &letters[i]; l.before.id == r.id && l.status == nil {

@@ -20,6 +20,7 @@ type request struct {
 	beat      int64 // when the next heartbeat is due
 	served    int   // messages delivered
 	noWait    bool
+	attempts  int // see jsapi.NextRequest.MaxAttempts
 	coalesce  bool
 	workflows bool
 	worker    string
@@ -154,7 +155,8 @@ func (c *Consumer) PullFrom(
 	r := request{
 		id: w.ids, reply: reply, origin: origin, batch: q.Batch, bytes: max(q.MaxBytes, 0), expires: Never,
 		received: now, noWait: q.NoWait, group: group, coalesce: q.Coalesce, worker: q.Worker, workflows: q.Workflows,
-		process: q.Process,
+		attempts: q.MaxAttempts,
+		process:  q.Process,
 	}
 	if q.Expires != 0 {
 		r.expires = jsapi.After(now, int64(q.Expires))

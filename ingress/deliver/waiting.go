@@ -15,7 +15,8 @@ func (c *Consumer) EachWaiting(f func(reply string, left jsapi.NextRequest)) {
 		r := c.reqs.at(i)
 		f(r.reply, jsapi.NextRequest{
 			Batch: r.batch, MaxBytes: r.bytes, Heartbeat: time.Duration(r.heartbeat), Coalesce: r.coalesce, Worker: r.worker,
-			Workflows: r.workflows,
+			MaxAttempts: r.attempts,
+			Workflows:   r.workflows,
 		})
 	}
 }

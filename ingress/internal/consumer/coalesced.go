@@ -2,6 +2,8 @@ package consumer
 
 import (
 	"errors"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
@@ -16,6 +18,8 @@ const (
 	maxCoalesced = 256 << 10
 	// headerRoom holds the header block of a coalesced delivery.
 	headerRoom = 40
+	// hdrQueueAttempts has the consumer's max_deliver, for a worker that knows an outdated one.
+	hdrQueueAttempts = "X-Holdfast-Queue-Attempts"
 )
 
 // SendJobs is deliver.Outlet.Send for the first of some jobs of one pull, and for as many others as fit in its message.
@@ -24,7 +28,11 @@ func (c *consumer) SendJobs(earlier, jobs []deliver.Action, pull *jsapi.NextRequ
 	c.act(e, earlier)
 	allowed := e.Features == nil || e.Features() >= leader.JobSafetyLevel
 	if pull.Coalesce && allowed && !c.cfg.HeadersOnly && jobs[0].Pin == nil {
-		sent = c.pack(jobs)
+		var added []byte
+		if pull.MaxAttempts != 0 && pull.MaxAttempts != c.cfg.MaxDeliver {
+			added = jsapi.AppendHeader(nil, hdrQueueAttempts, strconv.Itoa(c.cfg.MaxDeliver))
+		}
+		sent = c.pack(jobs, added)
 	}
 	if sent > 0 {
 		err = c.sendPacked(jobs[:sent])
@@ -44,7 +52,8 @@ func (c *consumer) SendJobs(earlier, jobs []deliver.Action, pull *jsapi.NextRequ
 }
 
 // pack writes the body of a coalesced delivery to Scheduler.packed, and returns how many of the jobs it holds.
-func (c *consumer) pack(jobs []deliver.Action) int {
+// Each job also gets the header lines in added.
+func (c *consumer) pack(jobs []deliver.Action, added []byte) int {
 	const fields = 4
 	e, limit := c.st.e, min(maxCoalesced, c.st.out.MaxPayload())-headerRoom
 	e.packed = e.packed[:0]
@@ -52,11 +61,15 @@ func (c *consumer) pack(jobs []deliver.Action) int {
 		m, reply := jobs[i].Message, c.m.AckReply(&jobs[i])
 		e.ackBuf = jsapi.AppendAckReply(e.ackBuf[:0], &reply)
 		size := fields*coalesce.FieldOverhead + len(m.Subject) + len(e.ackBuf) + len(m.Header) + len(m.Payload)
+		headers := coalesce.Headers(m.Header)
+		if added != nil {
+			headers, size = slices.Concat(added, headers), size+len(added)
+		}
 		if i == coalesce.MaxEntries || len(e.packed)+size > limit {
 			return i
 		}
 		e.packed = coalesce.AppendField(e.packed, m.Subject)
-		for _, field := range [...][]byte{e.ackBuf, coalesce.Headers(m.Header), m.Payload} {
+		for _, field := range [...][]byte{e.ackBuf, headers, m.Payload} {
 			e.packed = coalesce.AppendField(e.packed, field)
 		}
 	}

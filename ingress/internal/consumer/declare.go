@@ -34,6 +34,7 @@ type declareOp struct {
 	err  *jsapi.Error
 
 	failureTasks declare.FailureTasks
+	warnings     []string
 }
 
 // Plan implements plan.Op.
@@ -56,6 +57,9 @@ func (o *declareOp) Plan(p *plan.Planner) uint64 {
 	}
 	if o.err == nil {
 		o.failureTasks, o.err = st.DeclareFailureTasks(o.req.FailureTasks)
+	}
+	if o.err == nil && o.req.Code != nil && st.Group.Features.Require(leader.LostWorkerLevel, "") == nil {
+		o.warnings = o.is.jobs.FindLeftovers(o.req.Code)
 	}
 	return st.DependsOn()
 }
@@ -133,12 +137,14 @@ func (o *declareOp) Done(*plan.Planner) {
 		return
 	}
 	queue, cfg := o.st.Config(), o.is.cfg
-	o.ac.Answer(declare.Response{FailureTasks: o.failureTasks, DeclareResponse: jsapi.DeclareResponse{
+	reply := declare.Response{FailureTasks: o.failureTasks, MaxAttempts: cfg.MaxDeliver, Warnings: o.warnings}
+	reply.DeclareResponse = jsapi.DeclareResponse{
 		Response: jsapi.NewResponse(o.ac.Req.Verb), Created: created,
 		Subjects: queue.Subjects, TenantToken: queue.JobQueue().TenantToken, History: o.is.jobs.HasHistory(),
 		Consumer: cfg.Name, AckWait: cfg.AckWait, MaxBatch: cfg.MaxRequestBatch, MaxExpires: cfg.MaxRequestExpires,
 		Workflows: o.st.Group.Features.Require(leader.LostWorkerLevel, "") == nil,
-	}})
+	}
+	o.ac.Answer(reply)
 }
 
 // Fail implements plan.Op.

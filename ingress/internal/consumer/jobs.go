@@ -3,6 +3,7 @@ package consumer
 import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -17,6 +18,11 @@ type Jobs interface {
 	Configure()
 	// Rescan plans the search for the stored jobs that the consumer's new filters select.
 	Rescan()
+	// PrepareRelease finds a service's jobs that match some filters. Once the service's configuration is planned without those,
+	// move passes the jobs to the default consumer.
+	PrepareRelease(filters []string) (move func(), err *jsapi.Error)
+	// FindLeftovers returns a warning for each schedule and task that a worker's code no longer has. It may plan a row.
+	FindLeftovers(code *declare.Code) []string
 	// Drop plans the removal of the consumer's state.
 	Drop()
 	// Close releases the memory and the timer of a consumer that has ended.

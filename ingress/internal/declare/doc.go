@@ -6,4 +6,6 @@
 //
 // The queue is created after its dead-letter stream and its history. An existing queue is therefore complete except for its
 // consumer, and a missing stream beside it was removed on purpose.
+//
+// It also decodes the Changes of JOB.CONFIGURE, which the leader of the queue's group merges into the planned settings.
 package declare

@@ -15,10 +15,21 @@ type FailureTasks map[string]*FailureTask
 type Request struct {
 	jsapi.DeclareRequest
 	FailureTasks FailureTasks `json:"failure_tasks"`
+	Code         *Code        `json:"code"`
+}
+
+// Code names the tasks that a worker has handlers for, and the schedules that its process has declared.
+type Code struct {
+	Tasks     []string `json:"tasks"`
+	Schedules []string `json:"schedules"`
 }
 
 // Response answers JOB.DECLARE.
 type Response struct {
 	jsapi.DeclareResponse
 	FailureTasks FailureTasks `json:"failure_tasks,omitempty"`
+	// MaxAttempts is the consumer's max_deliver.
+	MaxAttempts int `json:"max_attempts,omitempty"`
+	// Warnings describe the schedules and tasks that the request's Code lacks.
+	Warnings []string `json:"warnings,omitempty"`
 }

@@ -44,6 +44,9 @@ func CheckTask(task string) *jsapi.Error {
 
 // FilterOf returns the subject of a task's jobs, with a wildcard for the tenant.
 func FilterOf(queue *jsapi.StreamConfig, task string) (string, *jsapi.Error) {
+	if bad := CheckTask(task); bad != nil {
+		return "", bad
+	}
 	tokens := strings.Split(strings.ToLower(queue.Name)+"."+task, ".")
 	if n := queue.JobQueue().TenantToken; n > len(tokens)+1 {
 		return "", badRequest("task %q has too few tokens for queue %s, whose tenant is token %d of the subject",
@@ -57,6 +60,16 @@ func FilterOf(queue *jsapi.StreamConfig, task string) (string, *jsapi.Error) {
 			`add it with "holdfast queue edit --subjects"`, queue.Name, filter, task)
 	}
 	return filter, nil
+}
+
+// TaskOf reverses FilterOf, also for the subject of a job.
+func TaskOf(queue *jsapi.StreamConfig, subject string) string {
+	tokens := strings.Split(subject, ".")
+	if n := queue.JobQueue().TenantToken; n > 0 && n <= len(tokens) {
+		tokens = slices.Delete(tokens, n-1, n)
+	}
+	_, task, _ := strings.Cut(strings.Join(tokens, "."), ".")
+	return task
 }
 
 // WithFilters returns the configuration of a service that has claimed more subjects. from is its present one or, for a new
@@ -79,8 +92,8 @@ func WithFilters(service string, from *jsapi.ConsumerConfig, filters []string) (
 
 // ErrClaimed returns the error for a task whose jobs another consumer takes.
 func ErrClaimed(queue, task, other string) *jsapi.Error {
-	return badRequest(`task %[2]q of queue %[1]s belongs to %[3]q: remove the task here, or stop the workers of %[3]q `+
-		`and run "holdfast queue service rm %[1]s %[3]s"`, queue, task, other)
+	return badRequest(`task %[2]q of queue %[1]s belongs to %[3]q: remove the task here, or deploy %[3]q without it `+
+		`and run "holdfast queue service rm %[1]s %[3]s %[2]s"`, queue, task, other)
 }
 
 // ErrNoDefault returns the error for a queue whose consumers leave no room for a default one.

@@ -68,6 +68,9 @@ func (e *Engine) handleJSONCall(c *request.Call) {
 //
 //nolint:cyclop // one case per verb
 func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
+	if st.queue != nil && readsDeadLetters(ac) && e.deferForDeadLetters(st, c) {
+		return
+	}
 	switch c.Req.Verb {
 	case jsapi.VerbStreamCreate:
 		e.mgr.Rules.AnswerCreate(ac, st.view(), &st.Row, e.Wall())
@@ -87,18 +90,15 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 		st.handlePurge(c, ac)
 	case jsapi.VerbStreamRedrive:
 		e.redriveDeadLetters(st, c, ac)
-	case jsapi.VerbJobSkip, jsapi.VerbJobInfo:
-		readsLetter := c.Req.Verb == jsapi.VerbJobSkip || bytes.Contains(ac.Body, []byte(`"journal_from"`))
-		if st.queue == nil || !readsLetter || !e.deferForDeadLetters(st, c) {
-			st.queue.Call(ac)
-		}
 	case jsapi.VerbJobSearch:
 		jobqueue.Search(&st.Stream, st.queue, ac)
+	case jsapi.VerbJobConfigure:
+		e.configureQueue(st, ac)
 	case jsapi.VerbJobStats:
 		e.answerJobStats(st, ac)
 	case jsapi.VerbStreamRelease, jsapi.VerbJobWorkers, jsapi.VerbJobSignal, jsapi.VerbJobSchedule, jsapi.VerbJobResults,
 		jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish,
-		jsapi.VerbJobBulk, jsapi.VerbJobForget:
+		jsapi.VerbJobBulk, jsapi.VerbJobForget, jsapi.VerbJobSkip, jsapi.VerbJobInfo:
 		st.queue.Call(ac)
 	case jsapi.VerbStreamSnapshot:
 		st.handleSnapshot(ac)
@@ -108,6 +108,18 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 		st.handleImport(ac)
 	default:
 		e.handleConsumerCall(st, ac)
+	}
+}
+
+// readsDeadLetters reports whether a JOB request may need the queue's dead-letter stream.
+func readsDeadLetters(ac *api.Call) bool {
+	switch ac.Req.Verb {
+	case jsapi.VerbJobInfo:
+		return bytes.Contains(ac.Body, []byte(`"journal_from"`))
+	case jsapi.VerbJobList, jsapi.VerbJobSearch, jsapi.VerbJobBulk:
+		return bytes.Contains(ac.Body, []byte(`"ended"`)) || bytes.Contains(ac.Body, []byte(`"summary"`))
+	default:
+		return ac.Req.Verb == jsapi.VerbJobSkip
 	}
 }
 

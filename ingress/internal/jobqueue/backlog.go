@@ -2,6 +2,7 @@ package jobqueue
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -27,7 +28,7 @@ func (j *jobConsumer) indexStep() {
 	j.scanned = last
 	for bytes := 0; left > 0 && from <= last && bytes < plan.StepBytes; left-- {
 		var m *record.Message
-		if m, from = j.nextStored(from); m == nil {
+		if m, from = j.nextStored(from, j.m.Config().Filters); m == nil {
 			if from <= s.Applied().LastSeq {
 				left -= IndexStep / 2 // the search has passed many rows
 			}
@@ -66,14 +67,14 @@ func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
 	}
 }
 
-// nextStored returns the consumer's next message, or nil after a bounded search, and the sequence to continue from.
+// nextStored returns the next message that the filters select, or nil after a bounded search, and the sequence to continue from.
 // The removal of the message may be planned.
-func (j *jobConsumer) nextStored(from uint64) (m *record.Message, next uint64) {
+func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Message, next uint64) {
 	s := j.q.s
 	if from = max(from, s.State().FirstSeq); from <= s.Applied().LastSeq {
-		return s.Search(from, j.m.Config().Filters, IndexStep)
+		return s.Search(from, filters, IndexStep)
 	}
-	if m = s.Planned(from); m != nil && j.m.Matches(m.Subject) {
+	if m = s.Planned(from); m != nil && (len(filters) == 0 || jsapi.SubjectListsOverlap(filters, []string{m.Subject})) {
 		return m, from + 1
 	}
 	return nil, from + 1

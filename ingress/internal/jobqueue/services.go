@@ -1,6 +1,12 @@
 package jobqueue
 
-import "github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+import (
+	"fmt"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
 
 // A service is a consumer with filters beside the queue's default consumer, which has none and takes all other subjects.
 // When a service claims a subject, the default consumer may have indexed jobs of it. Each of them stays in exactly one
@@ -82,6 +88,50 @@ func (j *jobConsumer) Rescan() {
 		j.sched.Rescan(state.FirstSeq, state.LastSeq)
 		j.indexStep()
 	}
+}
+
+// maxReleased bounds the jobs that leave a service with their tasks, because they move in one step.
+const maxReleased = 10_000
+
+// PrepareRelease implements consumer.Jobs.
+func (j *jobConsumer) PrepareRelease(filters []string) (move func(), err *jsapi.Error) {
+	q, to, now := j.q, j.q.defaultConsumer(), j.q.g.Clock.Now()
+	reject := func(format string, args ...any) (func(), *jsapi.Error) {
+		return nil, jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(format, args...))
+	}
+	if to == nil || to.Indexing() {
+		return reject("the queue's default consumer is missing or still indexing: try again once it takes jobs")
+	}
+	var found []jobs.Job
+	for from, work := uint64(1), 0; from <= q.s.State().LastSeq; {
+		var m *record.Message
+		if m, from = j.nextStored(from, filters); m == nil && from <= q.s.Applied().LastSeq {
+			work += IndexStep / 16 // the search has passed many rows
+		}
+		if work > maxReleased {
+			return reject("too many jobs would move at once: cancel those of the task, or remove the whole service")
+		}
+		if m == nil || q.s.Planned(m.Seq) == nil {
+			continue
+		}
+		work += 1 + len(m.Payload)/jsapi.MaxJobData
+		job, ok := q.rules.Read(m)
+		if !ok || to.sched.Has(&job) {
+			continue
+		}
+		var info jsapi.JobInfo
+		if j.sched.Describe(&job, &info, now); j.Indexing() || info.State == jsapi.JobRunning || info.State == jsapi.JobDead {
+			return reject("job %d is %s, and cannot move now: try again, or cancel it", m.Seq, info.State)
+		}
+		found = append(found, job)
+	}
+	return func() {
+		for i := range found {
+			j.sched.Transfer(&found[i], to.sched, now)
+		}
+		to.changed()
+		j.changed()
+	}, nil
 }
 
 // leaveJobs follows the deletion of the consumer. The default consumer takes the jobs of a service, and the services take

@@ -262,7 +262,11 @@ func (r *serviceRun) step(publish func(task int) (header, key string)) {
 		pass(time.Second)
 	case op < 91 && consumer != "W":
 		r.callAndReplan("JOB.DECLARE.S", fmt.Sprintf(`{"service":%q,"tasks":["%d"]}`, consumer, r.rng.IntN(6)))
-	case op < 96 && consumer != "W":
+	case op < 94 && consumer != "W":
+		for task := range 6 { // the service rejects those that it lacks
+			r.callAndReplan("JOB.CONFIGURE.S", fmt.Sprintf(`{"service":%q,"release":["%d"]}`, consumer, task))
+		}
+	case op < 97 && consumer != "W":
 		if !slices.ContainsFunc(r.running, func(job sent) bool { return strings.Contains(job.Reply, "."+consumer+".") }) {
 			r.callAndReplan("CONSUMER.DELETE.S."+consumer, "")
 		}

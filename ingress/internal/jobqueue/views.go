@@ -55,6 +55,18 @@ func (x jobIndex) Counts() (map[jsapi.JobState]uint64, bool) {
 	return counts, true
 }
 
+func (x jobIndex) Paused() (paused bool) {
+	now := x.q.g.Clock.Now()
+	for j := range x.q.allConsumers {
+		if !j.c.Gone() {
+			if paused = j.m.Config().PauseUntil > now; !paused {
+				break
+			}
+		}
+	}
+	return paused
+}
+
 // hasSchedules reports whether the queue is known to have at least n schedules.
 func (x jobIndex) hasSchedules(n uint64) bool {
 	ok := n <= maxCountedSchedules

@@ -84,7 +84,7 @@ func (r *Rules) CheckVerbLevel(verb jsapi.Verb) *jsapi.Error {
 		if err := r.Features.Require(leader.JobSafetyLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
-	case jsapi.VerbJobSearch, jsapi.VerbJobBulk, jsapi.VerbJobForget:
+	case jsapi.VerbJobSearch, jsapi.VerbJobBulk, jsapi.VerbJobForget, jsapi.VerbJobConfigure:
 		if err := r.Features.Require(leader.LostWorkerLevel, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}

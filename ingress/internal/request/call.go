@@ -101,7 +101,7 @@ func creates(v jsapi.Verb) bool {
 func changes(v jsapi.Verb) bool {
 	switch v {
 	case jsapi.VerbStreamDelete, jsapi.VerbStreamUpdate, jsapi.VerbConsumerDelete, jsapi.VerbConsumerPause,
-		jsapi.VerbConsumerReset:
+		jsapi.VerbConsumerReset, jsapi.VerbJobConfigure:
 		return true
 	default:
 		return false

@@ -49,6 +49,12 @@ func TestReleasedServerRunsTasksButNoWorkflows(t *testing.T) {
 		q.start(l).work(asWorkflow).fails("too_old", "0.5.0")
 		q.start(l).work(object{"on_failure": true}).fails("too_old", "0.5.0")
 		s := q.worker(l).newScript(nil)
+		for _, method := range []string{"configure", "pause", "counts", "purge"} {
+			s.job.p.manage(method, nil).fails("too_old", "0.5.0")
+		}
+		s.job.p.manage("jobs", object{"state": "dead"}).fails("too_old", "0.5.0")
+		s.job.p.manage("redrive", object{"task": "echo"}).fails("too_old", "0.5.0")
+		s.job.p.manage("cancel_unique", object{"task": "echo", "unique": "u"}).fails("too_old", "0.5.0")
 		s.step("charge", 1200)
 		s.nap(q, "cooling-off")
 		s.job.send("send", object{"name": "chat", "value": 1}).fails("too_old", "0.5.0")

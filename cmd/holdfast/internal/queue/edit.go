@@ -110,6 +110,10 @@ func (e *editCmd) planConsumer(ctx context.Context, c *client, plan *edit, queue
 		return err
 	}
 	plan.add(have.Durable, consumerChanges(have, want), func(ctx context.Context) error {
+		changes := map[string]any{"service": found[0].Name, "consumer": patch(have, want)}
+		if merged, err := c.merge(ctx, e.Name, changes); merged || err != nil {
+			return err
+		}
 		_, err := c.putConsumer(ctx, e.Name, want, jsapi.ActionUpdate)
 		return err
 	})
@@ -132,6 +136,15 @@ func (p *edit) updateStream(c *client, have *jsapi.StreamInfo, want *jsapi.Strea
 			count(have.State.Msgs, noun(have)), natsclient.Size(have.State.Bytes), want.Name))
 	}
 	p.add(want.Name, changes, func(ctx context.Context) error {
+		queue, part := want.Name, "queue"
+		if want.HistoryFor() != "" {
+			queue, part = want.HistoryFor(), "history"
+		}
+		if want.DeadLetterFor() == "" && want.History() == have.Config.History() {
+			if merged, err := c.merge(ctx, queue, map[string]any{part: patch(&have.Config, want)}); merged || err != nil {
+				return err
+			}
+		}
 		_, err := natsclient.Request[jsapi.StreamInfo](ctx, c.Client, c.Subject(jsapi.VerbStreamUpdate, want.Name), want)
 		return err
 	})

@@ -150,7 +150,7 @@ type schedulesCmd struct {
 
 type serviceCmd struct {
 	Add serviceAddCmd `cmd:"" help:"Create a service, or add tasks to it. It also takes their stored jobs. Safe to repeat."`
-	Rm  serviceRmCmd  `cmd:"" help:"Wait for the running jobs of a service, and remove it. Its jobs stay, and their attempts start again. Stop its workers first."`
+	Rm  serviceRmCmd  `cmd:"" help:"Take tasks from a service, or wait for its running jobs and remove it. Before a removal, stop its workers; its jobs stay, and their attempts start again."`
 }
 
 type serviceArgs struct {
@@ -166,6 +166,7 @@ type serviceAddCmd struct {
 
 type serviceRmCmd struct {
 	Args   serviceArgs            `embed:""`
+	Tasks  []string               `arg:"" optional:"" help:"Take only these tasks from the service, whose workers keep running. Their jobs keep their attempts."`
 	Force  bool                   `short:"f" help:"Do not wait for running jobs, which may then run twice at once."`
 	Client natsclient.ClientFlags `embed:""`
 }

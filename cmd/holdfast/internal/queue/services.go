@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -42,7 +43,7 @@ func (c *client) consumer(ctx context.Context, queue, name string) (*jsapi.Consu
 	return natsclient.Request[*jsapi.ConsumerInfo](ctx, c.Client, c.Subject(jsapi.VerbConsumerInfo, queue, name), nil)
 }
 
-// Run deletes the consumer of a service once it runs no job.
+// Run takes tasks from a service, or deletes its consumer once it runs no job.
 func (r *serviceRmCmd) Run(p *natsclient.Process) error {
 	return run(p, &r.Client, func(ctx context.Context, c *client) error {
 		queue, name := r.Args.Queue, r.Args.Service
@@ -55,6 +56,9 @@ func (r *serviceRmCmd) Run(p *natsclient.Process) error {
 		}
 		if len(found[0].Config.Filters()) == 0 {
 			return fmt.Errorf("%q is no service, but the consumer of all other tasks of %s", name, queue)
+		}
+		if len(r.Tasks) > 0 {
+			return r.releaseTasks(ctx, c)
 		}
 		if !r.Force {
 			if err := c.drain(ctx, found[0]); err != nil {
@@ -69,6 +73,20 @@ func (r *serviceRmCmd) Run(p *natsclient.Process) error {
 		return c.Print(reply, func(w io.Writer) {
 			line(w, "Removed service %s. Its jobs stay in %s, for the default consumer or another service.", name, queue)
 		})
+	})
+}
+
+func (r *serviceRmCmd) releaseTasks(ctx context.Context, c *client) error {
+	if r.Force {
+		return errors.New("--force removes only a whole service; leave it out, or name no task")
+	}
+	reply, err := c.configure(ctx, r.Args.Queue, map[string]any{"service": r.Args.Service, "release": r.Tasks})
+	if err != nil {
+		return err
+	}
+	return c.Print(reply, func(w io.Writer) {
+		line(w, "Service %s no longer takes %s. The jobs stay in %s, for the default consumer or another service.",
+			r.Args.Service, strings.Join(r.Tasks, ", "), r.Args.Queue)
 	})
 }
 

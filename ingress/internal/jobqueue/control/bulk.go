@@ -25,6 +25,8 @@ func (q *Queue) changeInBulk(ac *api.Call) *jsapi.Error {
 		return err
 	case req.Action != "run" && req.Action != "cancel":
 		return badRequest(`invalid "action" %.64q: use run or cancel`, req.Action)
+	case req.View == viewEnded && req.Action != "cancel":
+		return badRequest("dead letters cannot run: redrive them")
 	case len(req.Seqs) == 0 || len(req.Seqs) > jsapi.MaxJobListScan:
 		return badRequest(`"seqs" has %d sequences: send 1 to %d`, len(req.Seqs), jsapi.MaxJobListScan)
 	}
@@ -62,6 +64,9 @@ func (o *bulkOp) Plan(p *plan.Planner) uint64 {
 	if *step, o.err = o.applied, nil; s == nil {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
+	}
+	if o.wanted.req.View == viewEnded {
+		return o.removeLetters()
 	}
 	if o.cancels {
 		o.err = q.checkDeletable()

@@ -72,6 +72,7 @@ func (o *listOp) Plan(*plan.Planner) uint64 {
 	if o.source == nil || o.rebuilds != o.q.rebuilds {
 		o.listing = listing{rebuilds: o.q.rebuilds, page: jsapi.JobListResponse{
 			Response: jsapi.NewResponse(jsapi.VerbJobList), Jobs: []jsapi.JobInfo{}, Next: max(o.req.From, 1),
+			TenantToken: o.q.env.Rules.TenantToken,
 		}}
 		o.source = o.chooseSource(s)
 	}
@@ -105,7 +106,9 @@ func (o *listOp) chooseSource(s *plan.Stream) source {
 	switch req := &o.req; {
 	case req.Batch != "" || req.After != "":
 		return o.batchSource(s)
-	case req.View != "" && !o.retrying():
+	case req.View == viewEnded:
+		return o.endedSource
+	case req.View != "" && req.View != viewPending && !o.retrying():
 		return o.viewSource(s)
 	}
 	return o.q.storedSource(s, &o.req, func(seq uint64) { o.add(s, s.Planned(seq)) })

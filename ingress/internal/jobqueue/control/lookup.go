@@ -3,8 +3,10 @@ package control
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -25,6 +27,12 @@ func (q *Queue) decode(ac *api.Call, req any, ref *jsapi.JobRef) *jsapi.Error {
 
 func (q *Queue) checkRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
 	switch {
+	case ref.Unique+ref.Task != "":
+		if ref.Unique == "" || *ref != (jsapi.JobRef{Unique: ref.Unique, Task: ref.Task, Tenant: ref.Tenant}) {
+			return badRequest(`"unique" needs the job's "task", and otherwise takes only its "tenant"`)
+		}
+		_, err := declare.FilterOf(q.st.Config(), ref.Task)
+		return err
 	case ref.Batch != "":
 		return q.checkBatchRef(verb, ref)
 	case (ref.Seq == 0) == (ref.ID == "") || ref.Seq != 0 && ref.Tenant != "":
@@ -63,9 +71,14 @@ func (o *jobOp) lookup() *record.Message {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return nil
 	}
-	if seq == 0 {
-		seq = q.env.History.SeqOfID(jobs.IDName(o.ref.Tenant, o.ref.ID))
-	} else if o.ref.Follow {
+	switch ref := &o.ref; {
+	case ref.Unique != "":
+		filter, _ := declare.FilterOf(q.st.Config(), ref.Task) // see decode
+		name := jobs.UniqueName(ref.Tenant, strings.Replace(filter, "*", ref.Tenant, 1), ref.Unique)
+		seq, _ = jobs.Unique{Rows: s.JobRows(0)}.Holder(name)
+	case seq == 0:
+		seq = q.env.History.SeqOfID(jobs.IDName(ref.Tenant, ref.ID))
+	case ref.Follow:
 		seq = q.followRedrives(s, seq)
 	}
 	if m := s.Planned(seq); m != nil {
@@ -89,6 +102,9 @@ func (q *Queue) followRedrives(s *plan.Stream, seq uint64) uint64 {
 func (o *jobOp) whyUnknown(s *plan.Stream) string {
 	const byMsgID = " as its Holdfast-Id; JOB.LIST also finds a stored job by its Nats-Msg-Id"
 	switch ref, last := &o.ref, s.State().LastSeq; {
+	case ref.Unique != "":
+		return fmt.Sprintf("no job of task %q and this tenant holds the unique name %.255q, which is free once its job ends",
+			ref.Task, ref.Unique)
 	case ref.ID != "" && ref.Tenant != "":
 		return fmt.Sprintf("no job or record of tenant %q has the ID %q"+byMsgID, ref.Tenant, ref.ID)
 	case ref.ID != "":

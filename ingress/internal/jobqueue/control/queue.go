@@ -24,6 +24,8 @@ type Index interface {
 	Find(state jsapi.JobState) (seqs []uint64, ok bool)
 	// Counts returns the number of jobs in each state, or false if some are not indexed.
 	Counts() (counts map[jsapi.JobState]uint64, ok bool)
+	// Paused reports whether the queue has consumers, and all are paused.
+	Paused() bool
 	// Upcoming returns up to limit ready jobs in their probable order: those of a tenant, or of all if it is empty.
 	Upcoming(tenant string, limit int) []uint64
 	// NextRetry, NextTenant and ActiveTenants combine the methods of jobs.Scheduler for all consumers.
@@ -56,6 +58,7 @@ type Index interface {
 // History is what a queue keeps about its jobs besides their state, as planned. See history.Queue for the methods.
 type History interface {
 	On() bool
+	Plan() *plan.Stream
 	Describe(info *jsapi.JobInfo, m *record.Message)
 	Record(seq uint64) *jsapi.JobInfo
 	RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo

@@ -61,6 +61,9 @@ func (q *Queue) search(ac *api.Call) *jsapi.Error {
 		q.env.History.Describe(&info, m)
 		return wanted.selectsLabels(&info) && o.finder.inJob(m.Payload, info.Errors) && wanted.selectsJob(q.describe(s, m))
 	}
+	if o.req.View == viewEnded {
+		o.searchLetters(q, &wanted)
+	}
 	return q.submitRead(o, ac)
 }
 

@@ -28,7 +28,7 @@ func (q *Queue) newSelector(req *jsapi.JobListRequest) (_ selector, err *jsapi.E
 	case err != nil:
 	case req.Batch != "" && req.After != "":
 		err = badRequest(`"batch" and "after" cannot be combined: send only one of them`)
-	case !slices.Contains(states, req.State):
+	case !slices.Contains(states, req.State) && req.View != viewEnded:
 		err = badRequest(`invalid "state" %.64q: use blocked, waiting, delayed, ready, running, dead or schedule; `+
 			"jobs that have ended are in the history stream", req.State)
 	case req.Filter != "" && !jsapi.ValidSubject(req.Filter):
@@ -42,8 +42,10 @@ func (q *Queue) newSelector(req *jsapi.JobListRequest) (_ selector, err *jsapi.E
 
 // storedSelector is newSelector for the requests that reach only stored jobs.
 func (q *Queue) storedSelector(req *jsapi.JobListRequest) (selector, *jsapi.Error) {
-	if req.Batch+req.After != "" || req.Data || req.View != "" && req.View != jsapi.JobViewRetrying {
-		return selector{}, badRequest(`only JOB.LIST accepts "batch", "after", "data" and views other than "retrying"`)
+	stored := req.View == "" || req.View == jsapi.JobViewRetrying || req.View == viewPending ||
+		req.View == viewEnded && req.State == jsapi.JobDead
+	if req.Batch+req.After != "" || req.Data || !stored {
+		return selector{}, badRequest(`only JOB.LIST accepts "batch", "after", "data" and views that select no stored jobs`)
 	}
 	return q.newSelector(req)
 }
@@ -59,7 +61,8 @@ func (s *selector) selectsLabels(job *jsapi.JobInfo) bool {
 }
 
 func (s *selector) selectsState(job *jsapi.JobInfo) bool {
-	return meets(s.req.State, job.State) && (!s.retrying() || job.Retrying())
+	pending := job.State != jsapi.JobRunning && job.State != jsapi.JobSchedule && !job.State.Final()
+	return meets(s.req.State, job.State) && (pending || s.req.View != viewPending) && (!s.retrying() || job.Retrying())
 }
 
 // selectsJob is selectsState, except that it selects a schedule only if the request names that state.

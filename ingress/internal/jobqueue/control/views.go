@@ -17,10 +17,14 @@ const maxSearchedTenants = 20_000
 func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 	accepted := jsapi.JobListRequest{View: req.View, Tenant: req.Tenant, Limit: req.Limit, Data: req.Data}
 	switch req.View {
-	case "", jsapi.JobViewRetrying:
-	case jsapi.JobViewCounts:
+	case "", jsapi.JobViewRetrying, viewPending:
+	case viewEnded:
+		if !req.State.Final() || req.Batch+req.After != "" {
+			return badRequest(`the view "ended" needs the "state" done, dead or cancelled, and takes no batch`)
+		}
+	case jsapi.JobViewCounts, viewSummary:
 		if *req != (jsapi.JobListRequest{View: req.View}) {
-			return badRequest(`the view "counts" accepts no other field`)
+			return badRequest(`the view %q accepts no other field`, req.View)
 		}
 	case jsapi.JobViewNext:
 		if *req != accepted {
@@ -31,7 +35,7 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 			return badRequest(`the view "id" needs "id", and otherwise accepts only "tenant", "limit" and "data"`)
 		}
 	default:
-		return badRequest(`invalid "view" %.64q: use retrying, next, counts or id`, req.View)
+		return badRequest(`invalid "view" %.64q: use pending, ended, summary, retrying, next, counts or id`, req.View)
 	}
 	return nil
 }
@@ -45,7 +49,9 @@ func (o *listOp) viewSource(s *plan.Stream) source {
 	case jsapi.JobViewID:
 		return o.idSource(s)
 	default:
-		o.page.Counts = counts
+		if o.page.Counts = counts; o.req.View == viewSummary {
+			o.summarize()
+		}
 		return func(uint64) (uint64, int) { return 0, 0 }
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -26,6 +27,7 @@ const (
 type request struct {
 	jsapi.RedriveRequest
 	Forget []string `json:"forget"`
+	Task   string   `json:"task"`
 }
 
 func (r *request) options(features leader.Features) (options, *jsapi.Error) {
@@ -58,6 +60,11 @@ func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
 		return
 	}
 	how, err := req.options(q.st.Group.Features)
+	if req.Task != "" && req.Filter != "" {
+		err = badRequest(`send only one of "task" and "filter"`)
+	} else if req.Task != "" && err == nil {
+		req.Filter, err = declare.FilterOf(q.st.Config(), req.Task)
+	}
 	if err != nil {
 		call.Error(err)
 		return

@@ -2,7 +2,9 @@ package deadletter
 
 import (
 	"fmt"
+	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -32,6 +34,32 @@ func (q *Queue) Get(seq uint64) *Letter {
 		return nil
 	}
 	return &Letter{m, headerNumber(m.Header, jsapi.HdrDeadSequence), headerText(m.Header, jsapi.HdrDeadReason)}
+}
+
+// Stream returns the dead-letter stream, or nil unless it is loaded.
+func (q *Queue) Stream() *leader.Stream {
+	from, _ := q.target()
+	return from
+}
+
+// Plan returns the plan of Stream, or nil.
+func (q *Queue) Plan() *plan.Stream {
+	if from := q.Stream(); from != nil {
+		return from.Plan()
+	}
+	return nil
+}
+
+// Describe returns the info of a letter's job, except for its publish headers. Its Data shares the letter's memory.
+func (*Queue) Describe(m *record.Message) *jsapi.JobInfo {
+	ended, reason := time.Unix(0, m.Time).UTC(), headerText(m.Header, jsapi.HdrDeadReason)
+	published, _ := time.Parse(time.RFC3339Nano, headerText(m.Header, jsapi.HdrDeadPublished)) // the server wrote it
+	return &jsapi.JobInfo{
+		Seq: headerNumber(m.Header, jsapi.HdrDeadSequence), DeadSeq: m.Seq, Subject: m.Subject, State: jsapi.JobDead,
+		Published: published, Ended: ended, Attempts: headerNumber(m.Header, jsapi.HdrDeadDeliveries), Reason: reason,
+		Errors: []jsapi.JobError{{Time: ended, Reason: reason, Text: headerText(m.Header, jsapi.HdrDeadDetail)}},
+		Data:   m.Payload[:min(len(m.Payload), jsapi.MaxJobData)], Size: len(m.Payload),
+	}
 }
 
 // Search returns the sequence of a job's letter among the newest ones, or 0. Until it is complete, it must be repeated in

@@ -66,6 +66,12 @@ func (q *Queue) Recording() bool {
 	return to != nil
 }
 
+// Plan returns the plan of the history stream, or nil.
+func (q *Queue) Plan() *plan.Stream {
+	_, s := q.target()
+	return s
+}
+
 // target returns the history stream and its plan, or nils if it is missing or not paired with the queue.
 func (q *Queue) target() (*leader.Stream, *plan.Stream) {
 	if !q.On() {

@@ -11,6 +11,11 @@ const UniqueKind = kindUnique
 
 func uniqueKey(name Name) []byte { return append([]byte{kindUnique}, name[:]...) }
 
+// UniqueName returns the Job.Unique of a job on a subject.
+func UniqueName(tenant, subject, name string) Name {
+	return hashName(TenantName(tenant), subject, []byte(name))
+}
+
 // Holder returns the sequence of the job that holds a name.
 func (u Unique) Holder(name Name) (seq uint64, ok bool) {
 	if name == (Name{}) {

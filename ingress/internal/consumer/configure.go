@@ -1,0 +1,89 @@
+package consumer
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+)
+
+// pauseYears is the length of a pause without an end, which JetStream does not have.
+const pauseYears = 100
+
+// Edit is a validated change that a JOB.CONFIGURE makes to one consumer.
+type Edit struct {
+	c        *consumer
+	cfg      *jsapi.ConsumerConfig
+	moveJobs func() // those of the released tasks, or nil
+}
+
+// PrepareEdits merges changes into the planned configurations of a job queue's consumers. It plans nothing.
+func (st *Set) PrepareEdits(changes *declare.Changes) (edits []Edit, bad *jsapi.Error) {
+	if len(changes.Consumer)+len(changes.Release) == 0 && changes.Paused == nil {
+		return nil, nil
+	}
+	for name, c := range st.consumers {
+		if c.gone || name != cmp.Or(changes.Service, name) {
+			continue
+		}
+		edit := Edit{c: c, cfg: c.cfg.Clone()}
+		if bad = edit.merge(st, changes); bad != nil {
+			return nil, bad
+		}
+		edits = append(edits, edit)
+	}
+	switch {
+	case len(edits) > 0:
+		return edits, nil
+	case changes.Service != "":
+		return nil, jsapi.WithText(jsapi.CodeConsumerNotFound, fmt.Sprintf(
+			`there is no service %.64q: start one of its workers, or run "holdfast queue service add"`, changes.Service))
+	}
+	return nil, jsapi.WithText(jsapi.CodeStreamNotFound, "the queue has no consumer yet: send JOB.DECLARE first")
+}
+
+func (e *Edit) merge(st *Set, changes *declare.Changes) (bad *jsapi.Error) {
+	if bad = changes.Consumer.Apply(e.cfg, &e.cfg.Metadata); bad != nil {
+		return bad
+	}
+	if len(changes.Release) > 0 {
+		filters, bad := declare.ReleaseTasks(st.Config(), e.cfg, changes.Release)
+		if bad == nil {
+			e.moveJobs, bad = e.c.jobs.PrepareRelease(filters)
+		}
+		if bad != nil {
+			return bad
+		}
+	}
+	if changes.Paused != nil {
+		if e.cfg.PauseUntil = nil; *changes.Paused {
+			e.cfg.PauseUntil = new(st.e.Wall().AddDate(pauseYears, 0, 0))
+		}
+	}
+	env := st.Group.Quota.Limits().ConsumerEnv(st.Row.Account, st.Config())
+	env.StoredMetadata = e.c.cfg.Metadata
+	if e.cfg, bad = jsapi.CheckConsumerConfig(e.cfg, env); bad == nil {
+		e.cfg = e.cfg.WithStaticMetadata()
+	}
+	return bad
+}
+
+// Plan plans the change, in the same Op.Plan as PrepareEdits.
+func (e *Edit) Plan(p *plan.Planner) {
+	e.c.describe(p, &plan.ConsumerDescription{Config: e.cfg, Created: e.c.created, Nameless: e.c.nameless})
+	if e.moveJobs != nil {
+		e.moveJobs()
+	}
+}
+
+// Done follows the commit of the change.
+func (e *Edit) Done() {
+	end := func(cfg *jsapi.ConsumerConfig) time.Time { return *cmp.Or(cfg.PauseUntil, new(time.Time)) }
+	if until := end(e.cfg); e.c.shown != nil && !until.Equal(end(e.c.shown)) {
+		e.c.advisePause(until, !until.IsZero())
+	}
+	e.c.shown = e.cfg
+}

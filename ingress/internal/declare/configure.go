@@ -1,0 +1,96 @@
+package declare
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Changes is the body of JOB.CONFIGURE.
+type Changes struct {
+	Queue    Patch `json:"queue"`
+	History  Patch `json:"history"`
+	Consumer Patch `json:"consumer"`
+	Paused   *bool `json:"paused"`
+	// Service confines Consumer and Paused to one consumer, which also gives up the tasks in Release.
+	Service string   `json:"service"`
+	Release []string `json:"release"`
+}
+
+// A Patch has new values for fields and metadata keys of a configuration. null removes a metadata key.
+type Patch map[string]json.RawMessage
+
+// DecodeChanges reads the body of a JOB.CONFIGURE. It accepts no setting that reaches beyond the queue, such as its subjects.
+func DecodeChanges(body []byte) (*Changes, *jsapi.Error) {
+	c := new(Changes)
+	if bad := jsapi.DecodeStrict(body, c); bad != nil {
+		return nil, bad
+	}
+	if len(c.Release) > 0 && c.Service == "" || len(c.Release) > maxTasks {
+		return nil, badRequest(`"release" needs a "service", and takes up to %d tasks`, maxTasks)
+	}
+	return c, cmp.Or(
+		c.Queue.checkKeys("max_msgs", "max_bytes", "allow_atomic", jsapi.MetaMaxPriority, jsapi.MetaKeyPriority,
+			jsapi.MetaBatchKeep, jsapi.MetaMaxBatches),
+		c.History.checkKeys("max_age", "max_msgs", "max_bytes"),
+		c.Consumer.checkKeys("max_deliver", "ack_wait", "max_ack_pending", "max_waiting", jsapi.MetaRetryBase,
+			jsapi.MetaRetryMax, jsapi.MetaRate, jsapi.MetaTenantRate, jsapi.MetaTenantMaxRunning, jsapi.MetaASCIIHeaders))
+}
+
+func (p Patch) checkKeys(known ...string) *jsapi.Error {
+	for key := range p {
+		if !slices.Contains(known, key) {
+			return ErrNotMergeable(key, "use one of "+strings.Join(known, ", "))
+		}
+	}
+	return nil
+}
+
+// ErrNotMergeable returns the error for a setting that only an update of the whole configuration can change.
+func ErrNotMergeable(key, remedy string) *jsapi.Error {
+	return jsapi.WithText(jsapi.CodeInvalidJSON, fmt.Sprintf("%s cannot change %.64q: %s", jsapi.VerbJobConfigure, key, remedy))
+}
+
+// Apply changes cfg, whose metadata it replaces with a copy. The caller validates the result.
+func (p Patch) Apply(cfg any, metadata *map[string]string) *jsapi.Error {
+	*metadata = maps.Collect(maps.All(*metadata))
+	for key, value := range p {
+		format := `{%q:%s}`
+		if strings.HasPrefix(key, "holdfast.") {
+			if format = `{"metadata":{%q:%s}}`; string(value) == "null" {
+				delete(*metadata, key)
+				continue
+			}
+		}
+		if string(value) == "null" || json.Unmarshal(fmt.Appendf(nil, format, key, value), cfg) != nil {
+			return badRequest("invalid %s %.64s: metadata takes a string, and limits take a whole number", key, value)
+		}
+	}
+	return nil
+}
+
+// ReleaseTasks removes tasks from the configuration of a service, and returns their filters.
+func ReleaseTasks(queue *jsapi.StreamConfig, service *jsapi.ConsumerConfig, tasks []string) ([]string, *jsapi.Error) {
+	var released []string
+	for _, task := range tasks {
+		filter, bad := FilterOf(queue, task)
+		if bad != nil || !service.IsService() || !slices.Contains(service.FilterSubjects, filter) {
+			return nil, badRequest(`service %q has no task %.64q; "holdfast queue info %s" lists its subjects`,
+				service.Name, task, queue.Name)
+		}
+		released = append(released, filter)
+	}
+	service.FilterSubjects = slices.DeleteFunc(slices.Clone(service.FilterSubjects), func(filter string) bool {
+		return slices.Contains(released, filter)
+	})
+	if len(service.FilterSubjects) == 0 {
+		return nil, badRequest(`service %q would have no task left: remove it with "holdfast queue service rm %s %[1]s"`,
+			service.Name, queue.Name)
+	}
+	return released, nil
+}

@@ -1,0 +1,90 @@
+package control
+
+import (
+	"encoding/json"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// The views for the libraries' management of a queue.
+const (
+	// viewEnded reads the dead letters for the state dead, and otherwise the history. Its positions, and the sequences of a
+	// search, are those of that stream.
+	viewEnded jsapi.JobView = "ended"
+	// viewPending selects the jobs that are blocked, waiting, delayed or ready.
+	viewPending jsapi.JobView = "pending"
+	// viewSummary is jsapi.JobViewCounts with the dead letters and the pause. It is never partial.
+	viewSummary jsapi.JobView = "summary"
+)
+
+// endedSource is the source of viewEnded. It opens the stream for each candidate, because that may be deleted between steps.
+func (o *listOp) endedSource(from uint64) (next uint64, cost int) {
+	env := &o.q.env
+	s, decode := env.History.Plan(), decodeRecord
+	if o.req.State == jsapi.JobDead {
+		s, decode = env.Letters.Plan(), o.q.describeLetter
+	}
+	if s == nil {
+		return 0, 0
+	}
+	return scan(s, "", func(seq uint64) {
+		if m := s.Planned(seq); m != nil {
+			info := decode(m)
+			if o.bytes += len(m.Header) + len(m.Payload); o.selectsLabels(info) {
+				o.addInfo(info)
+			}
+		}
+	})(from)
+}
+
+func decodeRecord(m *record.Message) *jsapi.JobInfo {
+	info := new(jsapi.JobInfo)
+	_ = json.Unmarshal(m.Payload, info) // it then has no state, and is not selected
+	return info
+}
+
+func (q *Queue) describeLetter(m *record.Message) *jsapi.JobInfo {
+	info := q.env.Letters.Describe(m)
+	q.env.Rules.DescribeHeaders(info, m)
+	return info
+}
+
+// searchLetters turns a search of a queue into one of its dead letters.
+func (o *searchOp) searchLetters(q *Queue, wanted *selector) {
+	letters := q.env.Letters.Stream()
+	if letters == nil {
+		o.page.Next = 0
+		return
+	}
+	o.st = letters
+	o.open = func(s *plan.Stream, add func(uint64)) source { return scan(s, "", add) }
+	o.matches = func(s *plan.Stream, m *record.Message) bool {
+		return wanted.selectsLabels(q.describeLetter(m)) && o.matchesLetter(s, m)
+	}
+}
+
+// removeLetters is a step of a JOB.BULK with viewEnded.
+func (o *bulkOp) removeLetters() uint64 {
+	letters, step := o.q.env.Letters, &o.planned
+	for n, read := 0, 0; o.err == nil && len(step.left) > 0 && n < bulkStep && read < listStepBytes; n++ {
+		if letter := letters.Get(step.left[0]); letter != nil {
+			read, step.Changed = read+len(letter.Payload), step.Changed+1
+			o.err = letters.Remove(letter)
+		}
+		step.left = step.left[1:]
+	}
+	return letters.DependsOn()
+}
+
+// summarize completes the counts for viewSummary.
+func (o *listOp) summarize() {
+	env := &o.q.env
+	if o.page.Partial {
+		o.err = jsapi.WithText(jsapi.CodeClusterNotAvail, "no consumer has counted all jobs yet; repeat the request")
+	} else if letters := env.Letters.Plan(); letters != nil {
+		o.page.Counts[jsapi.JobDead] += letters.State().Messages
+	}
+	o.page.Paused = env.Index.Paused()
+}

@@ -1,0 +1,84 @@
+package jobqueue
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Leftovers are the schedules and the tasks of a service that a worker's code no longer has. A schedule may also come from a
+// producer or the command line, so it is missed only if a worker has once declared it.
+
+const (
+	// kindDeclared is the key of the queue's row with the sequences of the schedules that workers have declared.
+	kindDeclared = 65
+	// These bound the schedules that one request reads, and its warnings.
+	maxCheckedSchedules = 1000
+	maxLeftovers        = 20
+)
+
+// FindLeftovers implements consumer.Jobs.
+func (j *jobConsumer) FindLeftovers(code *declare.Code) (warnings []string) {
+	queue, cfg := j.q.st.Config(), j.c.Config()
+	for _, filter := range cfg.Filters() {
+		if task := declare.TaskOf(queue, filter); cfg.IsService() && !slices.Contains(code.Tasks, task) {
+			warnings = append(warnings, fmt.Sprintf("service %s still takes the jobs of task %q, for which this worker "+
+				"has no handler; if the task has moved or is gone, run: holdfast queue service rm %s",
+				cfg.Name, task, shellWords(queue.Name, cfg.Name, task)))
+		}
+	}
+	warnings = append(warnings, leftoverSchedules(j.q, j, code)...)
+	return warnings[:min(len(warnings), maxLeftovers)]
+}
+
+func leftoverSchedules(q *Queue, j *jobConsumer, code *declare.Code) (warnings []string) {
+	rows, key, queue := q.unique.Rows, []byte{kindDeclared}, q.st.Config()
+	before, _ := rows.Get(key)
+	before = bytes.Clone(before)
+	known := make(map[string]bool)
+	for entry := range slices.Chunk(before, 8) {
+		known[string(entry)] = true
+	}
+	var after []byte
+	seq, ok := q.schedules().Next(0)
+	for n := 0; ok && n < maxCheckedSchedules; n++ {
+		m, entry := q.s.Planned(seq), binary.BigEndian.AppendUint64(nil, seq)
+		if seq, ok = q.schedules().Next(seq + 1); m == nil || !schedule.IsNamed(m.Subject) {
+			continue
+		}
+		target, _ := jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTarget)
+		name, task := schedule.NameOf(m.Subject), declare.TaskOf(queue, string(target))
+		own, declared := q.consumerOf(string(target)) == j, slices.Contains(code.Schedules, name)
+		if known[string(entry)] || own && declared {
+			after = append(after, entry...)
+		}
+		if own && !declared && !schedule.IsPaused(m.Subject, m.Header) &&
+			(known[string(entry)] || !slices.Contains(code.Tasks, task)) {
+			warnings = append(warnings, fmt.Sprintf("schedule %q still enqueues task %q, but this worker does not declare "+
+				"it; if it is no longer wanted, run: holdfast schedule rm %s", name, task, shellWords(queue.Name, name)))
+		}
+	}
+	if !bytes.Equal(before, after) {
+		rows.Put(key, after)
+	}
+	return warnings
+}
+
+var plainWord = regexp.MustCompile(`^[\w.:@-]+$`)
+
+// shellWords joins arguments so that they can be pasted into a shell.
+func shellWords(words ...string) string {
+	for i, word := range words {
+		if !plainWord.MatchString(word) {
+			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(words, " ")
+}
