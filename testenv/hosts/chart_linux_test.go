@@ -45,12 +45,12 @@ func TestKubernetesChartLosesNothing(t *testing.T) {
 		return
 	}
 	steps := map[string]func(){
-		"operate": r.operate, "worker": r.runWorker, "roll": r.roll, "pod-down": r.rollWithPodDown,
+		"operate": r.operate, "worker": r.runWorker, "roll": r.roll, "pod-down": r.rollWithPodDown, "lost-volume": r.rollWithLostVolume,
 		"certificate": r.renewCertificate, "scale": r.scale, "restart": r.restartAll, "two-pods": r.loseTwoPods,
 	}
 	names := strings.Fields(os.Getenv("STEPS"))
 	if len(names) == 0 {
-		names = []string{"operate", "worker", "roll", "pod-down", "certificate", "scale", "restart", "two-pods"}
+		names = []string{"operate", "worker", "roll", "pod-down", "lost-volume", "certificate", "scale", "restart", "two-pods"}
 	}
 	r.install()
 	for _, name := range names {
@@ -160,6 +160,17 @@ func (r *helmRelease) rollWithPodDown() {
 	})
 	clear(r.down)
 	r.requireImage("holdfast:3")
+}
+
+// rollWithLostVolume ends such a wait by replacing the broken pod and its volume.
+func (r *helmRelease) rollWithLostVolume() {
+	r.crash("holdfast-0")
+	last := r.find("holdfast-2")
+	r.set("image=holdfast:4")
+	r.await("the controller to delete a second pod", func() bool { return last.signalled })
+	r.command("kubectl", "delete", "pvc/data-holdfast-0", "pod/holdfast-0")
+	clear(r.down)
+	r.requireImage("holdfast:4")
 }
 
 // serves reports whether new connections to both listeners of every node get the certificate with this expiry.

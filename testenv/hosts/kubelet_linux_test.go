@@ -85,7 +85,7 @@ func (k *kubelet) sync() {
 		if j := slices.IndexFunc(previous, func(p *pod) bool { return p.Metadata.UID == item.Metadata.UID }); j >= 0 {
 			previous[j].podObject = *item
 			k.pods = append(k.pods, previous[j])
-		} else if k.api.call(http.MethodPost, "bindings", object{
+		} else if k.hasClaims(item) && k.api.call(http.MethodPost, "bindings", object{
 			"metadata": object{"name": item.Metadata.Name}, "target": object{"name": "host"},
 		}, nil) == nil { // else it has just been deleted
 			p := &pod{podObject: *item, container: k.image.newContainer(k.network), files: make(map[string]map[string]string)}
@@ -98,6 +98,20 @@ func (k *kubelet) sync() {
 	}
 	k.services.update(k.api, k.pods)
 	k.fewestReady = min(k.fewestReady, k.readyNodes())
+}
+
+// hasClaims reports whether the claims of a pod exist, and are not being deleted. A scheduler waits for that.
+func (k *kubelet) hasClaims(p *podObject) bool {
+	return !slices.ContainsFunc(p.Spec.Volumes, func(v volume) bool {
+		if v.PersistentVolumeClaim == nil {
+			return false
+		}
+		var claim struct {
+			Metadata struct{ DeletionTimestamp string }
+		}
+		err := k.api.call(http.MethodGet, "persistentvolumeclaims/"+v.PersistentVolumeClaim.ClaimName, nil, &claim)
+		return err != nil || claim.Metadata.DeletionTimestamp != ""
+	})
 }
 
 func (k *kubelet) syncPod(p *pod) {

@@ -103,6 +103,7 @@ func TestKubernetesFirstSteps(t *testing.T) {
 	if s := enterSite(t); s != nil {
 		s.runImageAlone()
 		s.installDefaults()
+		s.addOptions()
 		s.applyPlainManifest()
 	}
 }
@@ -148,6 +149,17 @@ func (s *site) installDefaults() {
 		s.t.Error("the Secret has changed")
 	}
 	s.requireFirstJob(app)
+}
+
+// addOptions turns on TLS and further users in a running release, and then changes a password.
+func (s *site) addOptions() {
+	s.helm("upgrade", "--values", s.box.write(s.t, "values.yaml", chartValues), "--wait")
+	s.awaitRollout(3)
+	const password = `1 "quoted" $dollar\`
+	must(s.t, s.api.call(http.MethodPatch, "secrets/holdfast", object{"stringData": object{"operator-password": password}}, nil))
+	s.helm("upgrade", "--reuse-values")
+	operator := s.shell("NATS_URL="+serviceName, "NATS_CA=/ca.crt", "NATS_USER=operator", "NATS_PASSWORD="+password)
+	s.await("the new password", func() bool { return operator.succeeds("holdfast", "queue", "info", "EMAILS") })
 	s.command("helm", "uninstall", "holdfast")
 	s.awaitNoNodes()
 }
@@ -160,7 +172,7 @@ func (s *site) requireFirstJob(client *container) {
 }
 
 // applyPlainManifest applies today's manifest over that of 0.4.0, and adds TLS with the variables of the production recipe.
-// It uses the Secret and the volumes that installDefaults has left.
+// It uses the Secret and the volumes that the chart has left.
 func (s *site) applyPlainManifest() {
 	released := stdout(s.t, "git", "-c", "safe.directory=*", "show", "57e384f0:docs/deploy/kubernetes.yaml")
 	s.command("kubectl", "apply", "-f", s.box.write(s.t, "released.yaml", strings.Replace(released, "port: admin}", "port: 8222}", 1)))

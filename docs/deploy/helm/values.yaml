@@ -1,4 +1,7 @@
-# The guide is docs/operations/kubernetes.md. Every object is named after the release.
+# The guide is docs/operations/kubernetes.md.
+
+# Every object is named after the release, or after this value. Set it if this is a subchart.
+fullnameOverride: ""
 
 # The image that you built from the Dockerfile and pushed.
 image: registry.example.com/holdfast:latest

@@ -1,21 +1,25 @@
+{{- define "holdfast.name" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
 {{/* A StatefulSet's selector cannot change, so it stays that of the first plain manifest. */}}
 {{- define "holdfast.selector" -}}
-app.kubernetes.io/name: {{ .Release.Name }}
+app.kubernetes.io/name: {{ include "holdfast.name" $ }}
 {{- end }}
 
 {{- define "holdfast.host" -}}
-{{ .Release.Name }}.{{ .Release.Namespace }}.svc
+{{ include "holdfast.name" $ }}.{{ .Release.Namespace }}.svc
 {{- end }}
 
 {{- define "holdfast.secret" -}}
-{{ .Values.existingSecret | default .Release.Name }}
+{{ .Values.existingSecret | default (include "holdfast.name" $) }}
 {{- end }}
 
 {{/* The name of the certificate's Secret, or nothing without TLS. */}}
 {{- define "holdfast.tlsSecret" -}}
 {{- if and .Values.tls.existingSecret .Values.tls.issuerRef }}
 {{- fail "tls.existingSecret and tls.issuerRef are both set; give only one" }}
-{{- else if .Values.tls.issuerRef }}{{ .Release.Name }}-tls
+{{- else if .Values.tls.issuerRef }}{{ include "holdfast.name" $ }}-tls
 {{- else }}{{ .Values.tls.existingSecret }}
 {{- end }}
 {{- end }}

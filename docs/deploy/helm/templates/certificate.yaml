@@ -2,12 +2,12 @@
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
 spec:
   secretName: {{ include "holdfast.tlsSecret" . }}
   issuerRef: {{ toJson .Values.tls.issuerRef }}
   dnsNames:
-    {{- range list .Release.Name (print .Release.Name "-console") }}
+    {{- range list (include "holdfast.name" $) (print (include "holdfast.name" $) "-console") }}
     - {{ . }}.{{ $.Release.Namespace }}.svc
     - {{ . }}.{{ $.Release.Namespace }}.svc.cluster.local
     - {{ . }}.{{ $.Release.Namespace }}

@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $.Release.Name }}
+  name: {{ include "holdfast.name" $ }}
 data:
   nats.conf: |
     {{- trim . | nindent 4 }}

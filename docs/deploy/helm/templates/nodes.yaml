@@ -3,7 +3,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
 spec:
   maxUnavailable: 1
   selector:
@@ -13,9 +13,9 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
 spec:
-  serviceName: {{ .Release.Name }}-peers
+  serviceName: {{ include "holdfast.name" $ }}-peers
   replicas: {{ if .Values.restore }}0{{ else }}{{ .Values.replicas }}{{ end }}
   # With the default policy the second pod would wait for the first to be ready, which needs the second.
   podManagementPolicy: Parallel
@@ -66,7 +66,7 @@ spec:
             - --advertise=$(POD_IP)
             - --cluster-secret-file=/etc/holdfast/cluster-secret
             - --bootstrap-expect=3
-            - --join={{ .Release.Name }}-peers
+            - --join={{ include "holdfast.name" $ }}-peers
             - --copies=3
             # A rolling update may stop this pod while another is down.
             - --keep-quorum
@@ -126,7 +126,7 @@ spec:
           secret: {secretName: {{ include "holdfast.secret" . }}, defaultMode: 288} # 0440
         {{- if $config }}
         - name: config
-          configMap: {name: {{ .Release.Name }}}
+          configMap: {name: {{ include "holdfast.name" $ }}}
         {{- end }}
         {{- if $tls }}
         - name: tls

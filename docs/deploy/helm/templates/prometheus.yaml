@@ -2,7 +2,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
   labels: {{ toJson .Values.prometheus.labels }}
 spec:
   selector:
@@ -21,7 +21,7 @@ spec:
       {{- end }}
       relabelings:
         # The rules expect one job per cluster, with a name that starts with "holdfast".
-        - {targetLabel: job, replacement: holdfast/{{ .Release.Namespace }}/{{ .Release.Name }}}
+        - {targetLabel: job, replacement: holdfast/{{ .Release.Namespace }}/{{ include "holdfast.name" $ }}}
         - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
 {{- end }}
 {{- if .Values.prometheus.rules }}
@@ -29,8 +29,8 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
   labels: {{ toJson .Values.prometheus.labels }}
 spec:
-  {{- .Files.Get "alerts.yaml" | nindent 2 }}
+  {{- .Files.Get "alerts.yaml" | required "the chart lacks alerts.yaml; copy docs/deploy/prometheus-alerts.yaml there" | nindent 2 }}
 {{- end }}

@@ -3,7 +3,7 @@
 {{- fail "three empty nodes could start a cluster of their own; restore with replicas=3, and add nodes once it serves" }}
 {{- end }}
 {{- range until 3 }}
-{{- $claim := printf "data-%s-%d" $.Release.Name . }}
+{{- $claim := printf "data-%s-%d" (include "holdfast.name" $) . }}
 {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim }}
 {{- fail (printf "a restore needs new volumes, but %s exists; use another release name, or delete the old claims" $claim) }}
 {{- end }}
@@ -12,7 +12,7 @@
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: data-{{ .Release.Name }}-0
+  name: data-{{ include "holdfast.name" $ }}-0
   labels:
     {{ include "holdfast.selector" . }}
   annotations:
@@ -24,7 +24,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ .Release.Name }}-restore
+  name: {{ include "holdfast.name" $ }}-restore
 spec:
   backoffLimit: 0
   template:
@@ -38,7 +38,7 @@ spec:
             - restore
             - {{ eq .Values.restore "latest" | ternary "" .Values.restore | print "/backups/" | quote }}
             - --data-dir=/data
-            - --node-id={{ .Release.Name }}-0
+            - --node-id={{ include "holdfast.name" $ }}-0
           resources:
             requests: {cpu: {{ .Values.cpu }}, memory: {{ .Values.memory }}}
             limits: {memory: {{ .Values.memory }}}
@@ -48,5 +48,5 @@ spec:
       volumes:
         {{- include "holdfast.backupVolume" . | nindent 8 }}
         - name: data
-          persistentVolumeClaim: {claimName: data-{{ .Release.Name }}-0}
+          persistentVolumeClaim: {claimName: data-{{ include "holdfast.name" $ }}-0}
 {{- end }}

@@ -1,9 +1,9 @@
 {{- if not .Values.existingSecret }}
-{{- $stored := (lookup "v1" "Secret" .Release.Namespace .Release.Name).data | default dict }}
+{{- $stored := (lookup "v1" "Secret" .Release.Namespace (include "holdfast.name" $)).data | default dict }}
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
   annotations:
     # Like the volumes, it outlives the release.
     helm.sh/resource-policy: keep

@@ -3,7 +3,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-peers
+  name: {{ include "holdfast.name" $ }}-peers
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -16,7 +16,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "holdfast.name" $ }}
 spec:
   selector:
     {{ include "holdfast.selector" . }}
@@ -30,7 +30,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-console
+  name: {{ include "holdfast.name" $ }}-console
 spec:
   type: {{ .Values.console.type }}
   # Each node records its own charts.
