@@ -104,7 +104,8 @@ func (l serverLog) Errorf(format string, v ...any) {
 
 // abandonedHandshake matches a line about a peer that has left before the end of the TLS handshake.
 var abandonedHandshake = regexp.MustCompile(
-	`TLS (\w+ )?handshake error.*: (EOF|connection reset by peer|broken pipe|i/o timeout)\s*$`)
+	`TLS (\w+ )?handshake error.*: (EOF|connection reset by peer|broken pipe|i/o timeout)\s*$|` +
+		`lid:\d+ - Error flushing: .*: (connection reset by peer|broken pipe)$`)
 
 // isHealthCheck reports whether a line may be about a TCP health check on a TLS port for clients or leafnodes.
 func isHealthCheck(format string, v []any) bool {
