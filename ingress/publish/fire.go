@@ -25,6 +25,7 @@ const (
 	FiringStored                  // a message was appended
 	FiringDuplicate               // a stored job has the schedule's Holdfast-Unique
 	FiringRejected                // see the error
+	FiringRetried                 // the stored job with the schedule's Holdfast-Unique was in its backoff, and runs now
 )
 
 // firstTimer is the timer rule of a stream with schedules.
@@ -71,11 +72,13 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 	pattern, err := patternOf(dialectOf(a.target.Config), m)
 	if err != nil { // an earlier leader knew a time zone that this node does not
 		s.MoveTimer(nextTimer(m, now+retryFiring))
+		a.noteSkip(s, m.Seq, 0, err)
 		return FiringRejected, err
 	}
 	next := pattern.Next(due, now)
 	if a.target.Full != nil && a.target.Full() {
 		s.MoveTimer(nextTimer(m, cmp.Or(next, now+retryFiring)))
+		a.noteSkip(s, m.Seq, 0, jsapi.ErrLowDiskSpace())
 		return FiringRejected, jsapi.ErrLowDiskSpace()
 	}
 	o := a.compose(s, m, next, read)
@@ -84,7 +87,11 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 		a.target.removeSchedule(s, m.Seq) // first, so that a full queue has room for the job
 	}
 	outcome, err := a.appendFiring(s, o)
-	a.retryDuplicate(outcome, o.ack.Seq)
+	if a.retryDuplicate(outcome, o.ack.Seq) {
+		outcome = FiringRetried
+	} else if outcome != FiringStored {
+		a.noteSkip(s, m.Seq, o.ack.Seq, err)
+	}
 	switch {
 	case next != 0:
 		s.MoveTimer(nextTimer(m, next))

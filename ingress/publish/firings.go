@@ -2,6 +2,7 @@ package publish
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
@@ -12,8 +13,7 @@ import (
 
 // noteFiring records a firing of the schedule seq, and its next one, if the stream is a job queue.
 func (a *Appender) noteFiring(s *plan.Stream, seq uint64, outcome Firing, next int64) {
-	t := a.target
-	if t.jobs == nil || t.Require != nil && t.Require(jsapi.JobControlLevel, "") != nil || s.Planned(seq) == nil {
+	if !a.recordsFirings(s, seq, jsapi.JobControlLevel) {
 		return
 	}
 	rows := jobs.Schedules{Rows: s.JobRows(0)}
@@ -22,6 +22,29 @@ func (a *Appender) noteFiring(s *plan.Stream, seq uint64, outcome Firing, next i
 		firings.Last = a.p.Now()
 	}
 	rows.Put(seq, firings)
+}
+
+// skipsLevel is the feature level from which a schedule's row counts its skipped firings.
+const skipsLevel = 12
+
+// noteSkip records that a firing of the schedule seq ran no job, because of err or else of the stored job holder.
+func (a *Appender) noteSkip(s *plan.Stream, seq, holder uint64, err *jsapi.Error) {
+	if !a.recordsFirings(s, seq, skipsLevel) {
+		return
+	}
+	rows := jobs.Schedules{Rows: s.JobRows(0)}
+	firings := rows.Get(seq)
+	firings.Skipped++
+	firings.SkippedAt, firings.SkipReason = a.p.Now(), fmt.Sprintf("job %d had not finished", holder)
+	if err != nil {
+		firings.SkipReason = fmt.Sprintf("%.200s", err.Description)
+	}
+	rows.Put(seq, firings)
+}
+
+func (a *Appender) recordsFirings(s *plan.Stream, seq uint64, level int) bool {
+	t := a.target
+	return t.jobs != nil && (t.Require == nil || t.Require(level, "") == nil) && s.Planned(seq) != nil
 }
 
 // shownFirings is how many of its next firings describe a schedule.
@@ -37,6 +60,9 @@ func DescribeSchedule(info *jsapi.JobInfo, s *plan.Stream, m *record.Message, no
 	firings := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq)
 	if firings.Last != 0 {
 		info.LastFired = jobs.Timestamp(firings.Last)
+	}
+	if info.Skipped = firings.Skipped; info.Skipped > 0 {
+		info.LastSkipped, info.SkipReason = jobs.Timestamp(firings.SkippedAt), firings.SkipReason
 	}
 	next := NextFiring(m, firings.Next, now)
 	if next == 0 || info.Paused {

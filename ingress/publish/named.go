@@ -93,22 +93,22 @@ func (o *Op) checkNamedSchedule(s *plan.Stream) *jsapi.Error {
 	return err
 }
 
-// replaceSchedule stores a named schedule. It continues the rhythm of old, which may be nil, and keeps its last firing. It
+// replaceSchedule stores a named schedule. It continues the rhythm of old, which may be nil, and keeps its past firings. It
 // checks no limit, so that a schedule can be paused in a full queue.
 func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 	rows := jobs.Schedules{Rows: s.JobRows(0)}
-	var fired int64
+	var fired jobs.Firings
 	if old != nil {
 		pattern, _ := patternOf(schedule.Jobs, &record.Message{Header: o.header})
 		o.keepRhythm(old, pattern, s.NextTime())
-		fired = rows.Get(old.Seq).Last
+		fired = rows.Get(old.Seq)
 		s.Remove(old.Seq)
 	}
 	o.replaced, o.ack = 0, jsapi.PubAck{}
 	o.store(a.p, s)
 	o.meter(s)
-	if fired != 0 && s.Planned(o.ack.Seq) != nil {
-		rows.Put(o.ack.Seq, jobs.Firings{Last: fired})
+	if fired.Next = 0; fired != (jobs.Firings{}) && s.Planned(o.ack.Seq) != nil {
+		rows.Put(o.ack.Seq, fired)
 	}
 }
 

@@ -29,6 +29,8 @@ type jobConsumer struct {
 	// An operation of each kind waits for the planner.
 	dispatching, ticking, indexing, reviewing bool
 
+	counting bool // see continueCensus
+
 	readyAt  int64           // when the waiting pulls may get a job, or jobs.Never
 	timer    int64           // as set in the group's timers
 	lastRead uint64          // see message
@@ -80,6 +82,7 @@ func (j *jobConsumer) Configure() {
 		j.written() // the review is stored with the settings that started it
 	}
 	j.continueReview()
+	j.continueCensus()
 	j.UpdateTimer()
 }
 
@@ -114,6 +117,7 @@ func (j *jobConsumer) Load() {
 // resume starts the work that the rows call for.
 func (j *jobConsumer) resume() {
 	j.continueIndexing()
+	j.continueCensus()
 	j.continueReview()
 	j.UpdateTimer()
 }

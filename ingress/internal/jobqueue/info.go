@@ -46,12 +46,32 @@ func (j *jobConsumer) Describe(out *jsapi.ConsumerInfo) {
 	in, state := j.sched.Info(), j.q.s.State()
 	describePosition(out, &in, state.FirstSeq)
 	out.Holdfast = j.counts()
-	if since := j.sched.ReadySince(j.q.g.Clock.Now()); since != 0 {
+	census, now := j.sched.Census(), j.q.g.Clock.Now()
+	j.continueCensus()
+	out.Runnable = new(in.Running)
+	if until := j.c.Config().PauseUntil; until == nil || !until.After(jobs.Timestamp(now)) {
+		*out.Runnable += census.Startable(now)
+	}
+	if since := census.ReadySince(now); since != 0 {
 		out.ReadySince = jobs.Timestamp(since)
 	}
 	if j.Indexing() && j.q.consumers.Len() == 1 && len(j.c.Config().Filters()) == 0 {
 		out.NumPending = state.Messages - min(state.Messages, in.Delayed) // the rest counts as pending until it is indexed
 	}
+}
+
+// continueCensus takes one step of an incomplete census in each of the next turns.
+func (j *jobConsumer) continueCensus() {
+	if j.counting || j.sched.Census().Complete() {
+		return
+	}
+	j.counting = true
+	j.q.g.Post(func() {
+		if j.counting = false; j.live() {
+			j.sched.Census().Step()
+			j.continueCensus()
+		}
+	})
 }
 
 // indexWait bounds how long an info waits for a backlog to be indexed. Clients give up after 5 s.

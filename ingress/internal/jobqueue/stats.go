@@ -50,5 +50,7 @@ func (q *Queue) Totals() *stats.Totals {
 	if q == nil {
 		return nil
 	}
-	return q.stats.table.Totals()
+	totals := q.stats.table.Totals()
+	totals.SkippedFirings = q.st.SkippedFirings
+	return totals
 }

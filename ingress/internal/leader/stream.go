@@ -30,6 +30,8 @@ type Stream struct {
 	Detached bool
 	// ServedSince is when a move brought the stream here or gave it back, in cluster time, or 0.
 	ServedSince int64
+	// SkippedFirings counts the committed firings of schedules that had no effect.
+	SkippedFirings uint64
 
 	postponed  []plan.Op // see Postpone
 	background int       // open operations; see SubmitBackground

@@ -146,6 +146,9 @@ func TestMonitoring(t *testing.T) {
 				if strings.HasPrefix(name, "holdfast_outbox_") { // the relay exports these; see testenv/clients
 					continue
 				}
+				if strings.HasPrefix(name, "holdfast_certificate_") { // these need TLS; see cmd/holdfast
+					continue
+				}
 				if !strings.Contains(scrapes, "\n# TYPE "+name+" ") && !strings.Contains(scrapes, "\n"+name+"{") {
 					t.Errorf("%s names %s, which no node exports", file, name)
 				}

@@ -18,6 +18,13 @@ type schedule struct {
 	Queue string `json:"queue"`
 }
 
+func (s schedule) skips(now time.Time) string {
+	if s.Skipped == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%d (last %s: %s)", s.Skipped, natsclient.Relative(s.LastSkipped, now), s.SkipReason)
+}
+
 // Run lists the schedules of one queue or of all by their sequences and subjects.
 func (s *schedulesCmd) Run(p *natsclient.Process) error {
 	return listSchedules(p, &s.Client, s.Name, describeSchedules)
@@ -71,7 +78,7 @@ func (c *client) queueOrAll(ctx context.Context, name string) ([]*jsapi.StreamIn
 }
 
 func describeNamedSchedules(w io.Writer, schedules []schedule, now time.Time) {
-	line(w, "QUEUE\tNAME\tPATTERN\tZONE\tSUBJECT\tLAST\tNEXT")
+	line(w, "QUEUE\tNAME\tPATTERN\tZONE\tSUBJECT\tLAST\tNEXT\tSKIPPED")
 	for _, s := range schedules {
 		next := natsclient.When(s.Due, now)
 		for _, at := range s.Next[min(1, len(s.Next)):] {
@@ -80,15 +87,15 @@ func describeNamedSchedules(w io.Writer, schedules []schedule, now time.Time) {
 		if s.Paused {
 			next = "paused"
 		}
-		line(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, cmp.Or(s.Name, fmt.Sprintf("(message %d)", s.Seq)), s.Pattern,
-			cmp.Or(s.TimeZone, "UTC"), s.Target, natsclient.Relative(s.LastFired, now), next)
+		line(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, cmp.Or(s.Name, fmt.Sprintf("(message %d)", s.Seq)), s.Pattern,
+			cmp.Or(s.TimeZone, "UTC"), s.Target, natsclient.Relative(s.LastFired, now), next, s.skips(now))
 	}
 }
 
 func describeSchedules(w io.Writer, schedules []schedule, now time.Time) {
-	line(w, "QUEUE\tSEQ\tSUBJECT\tPATTERN\tZONE\tTARGET\tLAST\tNEXT")
+	line(w, "QUEUE\tSEQ\tSUBJECT\tPATTERN\tZONE\tTARGET\tLAST\tNEXT\tSKIPPED")
 	for _, s := range schedules {
-		line(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, s.Seq, s.Subject, s.Pattern, cmp.Or(s.TimeZone, "UTC"), s.Target,
-			natsclient.When(s.LastFired, now), natsclient.When(s.Due, now))
+		line(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, s.Seq, s.Subject, s.Pattern, cmp.Or(s.TimeZone, "UTC"),
+			s.Target, natsclient.When(s.LastFired, now), natsclient.When(s.Due, now), s.skips(now))
 	}
 }

@@ -29,6 +29,7 @@ const (
 	consumerDelayed
 	consumerDead
 	consumerReadyAge
+	consumerRunnable
 	jobsByState
 	seriesOmitted
 	groupsOmitted
@@ -95,6 +96,9 @@ func appendConsumer(samples []sample, c *ingress.ConsumerReport, now time.Time) 
 		sample{gauge: consumerRunning, value: float64(c.Running())},
 		sample{gauge: consumerRedelivered, value: float64(c.NumRedelivered)},
 		sample{gauge: consumerWaiting, value: float64(c.NumWaiting)})
+	if c.Runnable != nil {
+		samples = append(samples, sample{gauge: consumerRunnable, value: float64(*c.Runnable)})
+	}
 	j := c.Holdfast
 	if j == nil {
 		return samples

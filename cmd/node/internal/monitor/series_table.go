@@ -15,6 +15,7 @@ var gaugeTable = [gauges]description{
 	consumerDelayed:     {"holdfast_consumer_delayed", "Jobs that wait for their delay or retry time."},
 	consumerDead:        {"holdfast_consumer_dead", "Jobs that have failed permanently and are still in the queue."},
 	consumerReadyAge:    {"holdfast_consumer_oldest_ready_age_seconds", "How long the oldest ready job has waited for a worker; 0 if none is ready."},
+	consumerRunnable:    {"holdfast_consumer_runnable", "Jobs that run, or that keys, limits and pauses would let free workers start within a second."},
 	jobsByState:         {"holdfast_jobs", "Jobs of a consumer by state, for the job queues led here."},
 	seriesOmitted:       {"holdfast_metrics_omitted_series", "Stream and consumer series left out of this scrape because of --metrics-limit."},
 	groupsOmitted:       {"holdfast_metrics_omitted_groups", "Groups led here whose streams are missing from this scrape because they did not report in time."},
@@ -23,6 +24,7 @@ var gaugeTable = [gauges]description{
 
 var (
 	rejectedPublishes = description{"holdfast_stream_rejected_publishes_total", "Publishes that a job queue has rejected under this leader, with or without a reply subject."}
+	skippedFirings    = description{"holdfast_stream_skipped_firings_total", "Firings of a job queue's schedules that ran no job under this leader."}
 	taskEvents        = description{"holdfast_task_events_total", "Jobs of a task that were enqueued, done, dead or cancelled under this leader, and their failed attempts."}
 	taskWait          = description{"holdfast_task_wait_seconds", "Time from when a job was due until an attempt started."}
 	taskRun           = description{"holdfast_task_run_seconds", "Time from the start of an attempt until its worker replied that it was done or had failed."}

@@ -14,7 +14,7 @@ import (
 type statsBuilder struct {
 	budget
 
-	rejected, events, wait, run []*dto.Metric
+	rejected, skipped, events, wait, run []*dto.Metric
 }
 
 // histogram counts durations in seconds.
@@ -31,9 +31,10 @@ func (b *seriesBuilder) addStats(streams []ingress.StreamReport) []*dto.MetricFa
 	for i := range streams {
 		if q := &streams[i]; q.Totals != nil {
 			queues = append(queues, q)
-			if s.admit(1) {
+			if s.admit(2) {
 				account, stream := label("account", q.Account), label("stream", q.Name)
 				s.rejected = append(s.rejected, counter(q.Totals.Rejected, account, stream))
+				s.skipped = append(s.skipped, counter(q.Totals.SkippedFirings, account, stream))
 			}
 		}
 	}
@@ -47,6 +48,7 @@ func (b *seriesBuilder) addStats(streams []ingress.StreamReport) []*dto.MetricFa
 	return slices.DeleteFunc([]*dto.MetricFamily{
 		rejectedPublishes.family(dto.MetricType_COUNTER, s.rejected), taskEvents.family(dto.MetricType_COUNTER, s.events),
 		taskWait.family(dto.MetricType_HISTOGRAM, s.wait), taskRun.family(dto.MetricType_HISTOGRAM, s.run),
+		skippedFirings.family(dto.MetricType_COUNTER, s.skipped),
 	}, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 })
 }
 

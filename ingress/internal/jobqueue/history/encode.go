@@ -68,6 +68,7 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 		len(r.Signals) + len(r.Waits) + len(r.Unread)
 	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated
 	schedule := len(r.Pattern)+len(r.TimeZone)+len(r.Target)+len(r.Next)+len(r.Name) > 0 || r.Paused || !r.LastFired.IsZero()
+	schedule = schedule || r.Skipped > 0 || r.SkipReason != "" || !r.LastSkipped.IsZero()
 	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf
 	return required && texts+lists == 0 && !flags && !schedule && seqs == 0 && r.Position == nil &&
 		r.Due.IsZero() && r.LeaseEnd.IsZero() && r.Journal == nil

@@ -22,7 +22,7 @@
 //	Replace, Replaced          a newer job takes the place of one that runs
 //	Grants                     a lease may publish children
 //	Snooze, Move, RetryNow     change when a job runs
-//	Describe, Find, ReadySince inspect the jobs
+//	Describe, Find, Census     inspect the jobs
 //	Schedules                  the schedules of a queue and their firings
 //	Deadline, Tick, ReadyAt    timers
 //	Flush                      write the buffered rows, before every envelope is sealed
@@ -44,7 +44,8 @@
 // consumer has a lease on the key or an earlier job of it. The Owner carries these questions between the Schedulers.
 //
 // A lane that is served becomes resident: it gives up its turn row and is ranked in memory, until its tenant holds no
-// lease. So does a lane whose turn comes while its tenant is at the cap. Memory therefore follows the leases.
+// lease. So does a lane whose turn comes while its tenant is at the cap. Memory therefore follows the leases, except for a
+// few dozen bytes for each lane in the Census.
 //
 // No period has more deliveries than a rate allows, counted when they are sent; see the type rate.
 //

@@ -117,6 +117,7 @@ func (s *Scheduler) Purge(next uint64) {
 	s.rows.DeleteRange([]byte{kindJob}, []byte{kindDead + 1})
 	s.dirty, s.purged, s.backlog = true, next, 0
 	s.entries, s.delayed, s.blocked, s.redelivered = 0, 0, 0, 0
+	s.census = newCensus(s)
 	s.buckets.clear()
 	s.dead.clear()
 	for p := range s.turns {

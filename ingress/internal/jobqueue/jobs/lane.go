@@ -26,6 +26,8 @@ type lane struct {
 	touched bool // in Scheduler.touched
 	dirty   bool
 	stored  bool // it has a row
+
+	counted censusEntry // as of its row, or of the last Census.update
 }
 
 // tenant is a tenant that holds leases.
@@ -73,6 +75,14 @@ func (l *lane) startsWith(e *entry) bool {
 
 // due returns the time of the first job, or Never.
 func (l *lane) due() int64 { return min(l.firstNew().due(), l.resumed.due()) }
+
+// first returns the position of the first job of a lane that is not empty.
+func (l *lane) first() pos {
+	if fresh := l.firstNew(); fresh.due() <= l.resumed.due() {
+		return fresh.head
+	}
+	return l.resumed.head
+}
 
 func (l *lane) listOf(e *entry) *list {
 	if e.resumed {
@@ -123,6 +133,7 @@ func (s *Scheduler) decodeLane(l *lane, value []byte) {
 	d.list(&l.resumed)
 	d.packedList(&l.packed)
 	s.decoded(&d, "lane")
+	l.counted = l.censusEntry()
 }
 
 func (s *Scheduler) touch(l *lane) {
@@ -137,6 +148,7 @@ func (s *Scheduler) flushLanes() {
 	for _, l := range s.touched {
 		s.hintPassed(&l.fresh)
 		s.hintPassed(&l.resumed)
+		s.census.update(l)
 		switch {
 		case !l.dirty:
 		case !l.empty():
@@ -160,14 +172,10 @@ func (s *Scheduler) flushLanes() {
 // nextTurn returns the turn that a lane should have. A turn that has come is kept while the lane has a ready job,
 // and the tenant rate allows it.
 func (s *Scheduler) nextTurn(l *lane) pos {
-	fresh := l.firstNew()
-	first := fresh.head
-	if l.resumed.due() < fresh.due() {
-		first = l.resumed.head
-	}
 	if l.empty() {
 		return pos{}
 	}
+	first := l.first()
 	switch first.at = max(first.at, s.tenantAllowedAt(l.id.tenant)); {
 	case first.at > s.clock:
 		return first

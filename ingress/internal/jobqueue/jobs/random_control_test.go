@@ -84,7 +84,7 @@ func (r *trial) inspect() {
 			r.t.Fatalf("Find(%s) = %v, %t, want %v", state, got, ok, byState[state])
 		}
 	}
-	if got := r.ReadySince(r.now); got != since {
+	if got := r.Census().ReadySince(r.now); got != since {
 		r.t.Fatalf("ReadySince = %d, want %d", got, since)
 	}
 	for _, l := range r.m.leases {

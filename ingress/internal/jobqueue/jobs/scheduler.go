@@ -133,6 +133,7 @@ type Scheduler struct {
 	tenants  map[Name]*tenant
 	ready    [classes]ranking[*lane] // resident lanes that may deliver now
 	sleeping ranking[*lane]          // resident lanes whose first job is not due
+	census   Census
 
 	leases         map[uint64]*lease // by stream sequence
 	heldKeys       map[Name]*lease
@@ -167,7 +168,7 @@ func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job, spent: env.Spent,
 		supporters: supporters{pulls: env.WorkflowPulls},
 	}
-	s.sweep.at = Never
+	s.sweep.at, s.census = Never, newCensus(s)
 	s.roster = roster{pulls: env.Pulls, holders: map[uint64]*holder{}, window: int64(min(cfg.AckWait, maxWindow))}
 	if s.roster.processes = env.Processes; env.Processes == nil {
 		s.roster.processes = &Processes{}
@@ -232,6 +233,7 @@ func (s *Scheduler) load() {
 	value, _ := s.rows.Get([]byte{kindState})
 	d := decoder{rest: value}
 	leases, floor := s.decode(&d)
+	s.census = newCensus(s)
 	if s.decoded(&d, "state") {
 		s.loadLeases(leases, floor)
 		s.loadReview()
@@ -291,8 +293,11 @@ func (s *Scheduler) Configure(cfg Config) {
 		s.restartSweep()
 	}
 	s.roster.window = int64(min(cfg.AckWait, maxWindow))
-	changed := cfg.TenantMaxRunning != s.cfg.TenantMaxRunning
-	if s.cfg = cfg; changed {
+	old := s.cfg
+	if s.cfg = cfg; cfg.limitsTenants() != old.limitsTenants() {
+		s.census = newCensus(s)
+	}
+	if cfg.TenantMaxRunning != old.TenantMaxRunning {
 		for _, t := range s.tenants {
 			s.rankTenant(t)
 		}

@@ -7,20 +7,32 @@ import "encoding/binary"
 type Schedules struct{ Rows Rows }
 
 // Firings are the last firing of a schedule that appended a job, and the next firing. Each is 0 if unknown.
-type Firings struct{ Last, Next int64 }
+type Firings struct {
+	Last, Next int64
+	// Skipped counts the firings that ran no job, from feature level 12 on. The other fields describe the latest.
+	Skipped    uint64
+	SkippedAt  int64
+	SkipReason string
+}
 
 func scheduleKey(seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kindSchedule}, seq) }
 
 // Put adds or updates a schedule.
 func (s Schedules) Put(seq uint64, f Firings) {
-	s.Rows.Put(scheduleKey(seq), appendUints(nil, uint64(f.Last), uint64(f.Next)))
+	value := appendUints(nil, uint64(f.Last), uint64(f.Next))
+	if f.Skipped > 0 {
+		value = append(appendUints(value, f.Skipped, uint64(f.SkippedAt)), f.SkipReason...)
+	}
+	s.Rows.Put(scheduleKey(seq), value)
 }
 
 // Get returns the firings of a schedule.
 func (s Schedules) Get(seq uint64) Firings {
 	value, _ := s.Rows.Get(scheduleKey(seq))
 	d := decoder{rest: value}
-	return Firings{d.time(), d.time()}
+	f := Firings{Last: d.time(), Next: d.time(), Skipped: d.number(), SkippedAt: d.time()}
+	f.SkipReason = string(d.rest)
+	return f
 }
 
 // Has reports whether a schedule is listed.

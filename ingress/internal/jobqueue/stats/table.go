@@ -164,6 +164,8 @@ func (t *Table) promoteCandidates(now uint32) {
 type Totals struct {
 	Tasks    Tallies
 	Rejected uint64
+	// SkippedFirings is set by the owner of the Table.
+	SkippedFirings uint64
 }
 
 // Totals returns a copy of the counts.

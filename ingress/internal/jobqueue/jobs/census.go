@@ -1,0 +1,166 @@
+package jobs
+
+import (
+	"bytes"
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/google/btree"
+)
+
+// A Census sorts the lanes of a Scheduler in memory, for the figures that depend on all of them. It is not stored: after
+// Load, Step reads the lane rows, and until then the figures cover the lanes that were read or have changed.
+type Census struct {
+	sched  *Scheduler
+	firsts *btree.BTreeG[pos]
+	turns  *btree.BTreeG[laneTurn] // only under a limit per tenant
+	unread []byte                  // the key at which Step continues, or nil
+}
+
+// censusEntry is what a Census holds of a lane. It is zero for an empty one.
+type censusEntry struct {
+	first pos // the time of the first job, and a number that no other lane has
+	turn  laneTurn
+}
+
+// laneTurn says from when a lane may deliver, and how many jobs it has.
+type laneTurn struct {
+	at   int64
+	id   laneID
+	jobs uint32
+}
+
+func (t laneTurn) before(u laneTurn) bool {
+	return cmp.Or(cmp.Compare(t.at, u.at), bytes.Compare(t.id.tenant[:], u.id.tenant[:]),
+		cmp.Compare(t.id.class(), u.id.class())) < 0
+}
+
+func (l *lane) censusEntry() censusEntry {
+	if l.empty() {
+		return censusEntry{}
+	}
+	first, jobs := l.first(), min(l.fresh.count+l.packed.count+l.resumed.count, math.MaxUint32)
+	first.id = first.id*classes + uint64(l.id.class()) // a job can move between the lanes of its tenant
+	return censusEntry{first, laneTurn{l.turn.at, l.id, uint32(jobs)}}
+}
+
+func (c *Config) limitsTenants() bool { return c.TenantMaxRunning > 0 || c.TenantRateCount > 0 }
+
+// Census returns the Census of the Scheduler. Its methods change no rows.
+func (s *Scheduler) Census() *Census { return &s.census }
+
+// newCensus returns a Census that has yet to read the lanes.
+func newCensus(s *Scheduler) Census {
+	const degree = 16
+	c := Census{sched: s, firsts: btree.NewG(degree, pos.before)}
+	if s.cfg.limitsTenants() {
+		c.turns = btree.NewG(degree, laneTurn.before)
+	}
+	if s.entries > 0 {
+		c.unread = []byte{kindLane}
+	}
+	return c
+}
+
+// update records the state of a lane. It may be repeated.
+func (c *Census) update(l *lane) {
+	if old := l.counted; old.turn.jobs > 0 {
+		if c.firsts.Delete(old.first); c.turns != nil {
+			c.turns.Delete(old.turn)
+		}
+	}
+	if l.counted = l.censusEntry(); !l.empty() {
+		if c.firsts.ReplaceOrInsert(l.counted.first); c.turns != nil {
+			c.turns.ReplaceOrInsert(l.counted.turn)
+		}
+	}
+}
+
+// Complete reports whether all lanes have been read.
+func (c *Census) Complete() bool { return c.unread == nil }
+
+// Step records the lanes that have changed since the last Flush, and reads up to MaxStep unread ones.
+func (c *Census) Step() {
+	s := c.sched
+	for _, l := range s.touched {
+		c.update(l)
+	}
+	for n := 0; n < MaxStep && !c.Complete(); n++ {
+		key, value, ok := s.rows.Seek(c.unread, []byte{kindLane + 1})
+		if !ok || len(key) != 1+len(Name{})+1 {
+			c.unread = nil
+			return
+		}
+		id := laneOf(Name(key[1:]), key[len(key)-1])
+		c.unread = append(append(c.unread[:0], key...), 0)
+		l := s.lanes[id]
+		if l == nil {
+			l = &lane{id: id}
+			s.decodeLane(l, value)
+		}
+		c.update(l)
+	}
+}
+
+// ReadySince returns the earliest time from which a ready job could have run, or 0 if no job is ready.
+func (c *Census) ReadySince(now int64) int64 {
+	c.Step()
+	if first, ok := c.firsts.Min(); ok && first.at <= max(now, c.sched.clock) {
+		return first.at
+	}
+	return 0
+}
+
+// startHorizon is how far Startable looks ahead. At any one instant, a rate allows at most one job.
+const startHorizon = int64(time.Second)
+
+// Startable returns how many ready jobs the limits would let free workers start within startHorizon.
+func (c *Census) Startable(now int64) uint64 {
+	c.Step()
+	s := c.sched
+	now = max(now, s.clock)
+	most := min(int64(s.Info().Ready), freeSlots(s.cfg.MaxAckPending, len(s.leases)), s.cfg.rate().starts(s.allowedAt(), now))
+	if c.turns != nil {
+		most = c.startableByTenants(most, now)
+	}
+	return uint64(most)
+}
+
+// startableByTenants adds up what each tenant may start, and stops at most. Every tenant that it visits adds a job or holds
+// a lease, so Config.MaxAckPending bounds the work. The delayed jobs of a lane that has a ready one count too.
+func (c *Census) startableByTenants(most, now int64) (sum int64) {
+	s, counted := c.sched, map[Name]int64{}
+	tenantRate, until := s.cfg.tenantRate(), now
+	if tenantRate.count > 0 {
+		until += startHorizon - 1
+	}
+	c.turns.AscendLessThan(laneTurn{at: until + 1}, func(turn laneTurn) bool {
+		name, running := turn.id.tenant, 0
+		if t := s.tenants[name]; t != nil {
+			running = t.running
+		}
+		allowed := min(freeSlots(s.cfg.TenantMaxRunning, running), tenantRate.starts(turn.at, now))
+		if n := min(int64(turn.jobs), allowed-counted[name]); n > 0 {
+			counted[name] += n
+			sum += n
+		}
+		return sum < most
+	})
+	return min(sum, most)
+}
+
+func freeSlots(limit, running int) int64 {
+	if limit < 1 {
+		return math.MaxInt64
+	}
+	return int64(max(limit-running, 0))
+}
+
+// starts returns how many deliveries the rate allows within startHorizon, given the earliest time of the next.
+func (r rate) starts(next, now int64) int64 {
+	if r.count == 0 {
+		return math.MaxInt64
+	}
+	return (max(now+startHorizon-max(next, now), 0) + r.interval - 1) / r.interval
+}
