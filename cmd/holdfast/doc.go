@@ -77,7 +77,7 @@
 //
 // The first SIGTERM or SIGINT stops a node gracefully: its vote and leaderships move, every publish is answered.
 // The second one ends the process at once; if the node is waiting for its copies to be replaced, it ends only that wait.
-// SIGHUP reloads the cluster secret, the admin tokens and --nats-config.
+// A node reloads the cluster secret, the admin tokens, certificates and --nats-config when they change, and on SIGHUP.
 //
 //	0    done, or stopped in order
 //	1    failed

@@ -83,6 +83,29 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The p99 publish latency is {{ $value | humanizeDuration }}."
+      # Issuers usually renew when a third of the lifetime is left, so short-lived certificates fire no alert in normal use.
+      - alert: HoldfastCertificateExpiring
+        expr: holdfast_certificate_expiry_timestamp_seconds - time() < clamp_max(holdfast_certificate_lifetime_seconds / 5, 14 * 86400) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate that {{ $labels.instance }} loaded from {{ $labels.file }} expires in {{ $value | humanizeDuration }}. Renew it."
+      - alert: HoldfastCertificateExpired
+        expr: holdfast_certificate_expiry_timestamp_seconds <= time()
+        labels: {severity: critical}
+        annotations:
+          summary: "The certificate that {{ $labels.instance }} loaded from {{ $labels.file }} has expired, so new connections fail."
+      - alert: HoldfastReloadFailed
+        expr: holdfast_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load a changed file, and may fail to restart. Its log names the file."
+      - alert: HoldfastConnectionsRejected
+        expr: increase(holdfast_connections_rejected_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} rejects connections because few file descriptors are left. Look for a client that leaks them."
       - alert: HoldfastMetricsIncomplete
         expr: holdfast_metrics_omitted_series > 0 or holdfast_metrics_omitted_groups > 0
         for: 10m
@@ -102,6 +125,7 @@ groups:
         expr: >-
           max without (instance, pod) (holdfast_consumer_pending) > 0
           and max without (instance, pod) (holdfast_consumer_running + holdfast_consumer_waiting_pulls) == 0
+          unless max without (instance, pod) (holdfast_consumer_runnable) == 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -151,6 +175,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.stream }} has rejected publishes, so their jobs were not stored. holdfast queue info shows the last cause."
+      - alert: HoldfastScheduleSkipped
+        expr: sum without (instance, pod) (increase(holdfast_stream_skipped_firings_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A schedule of {{ $labels.stream }} has skipped firings. holdfast schedule ls shows which, and why."
       - alert: HoldfastSourceFailing
         expr: max without (instance, pod) (holdfast_source_errors) > 0
         for: 5m

@@ -185,3 +185,62 @@ tests:
           - {labels: '{alertname="HoldfastQueueBacklog"}', value: 1}
           - {labels: '{alertname="HoldfastDeadJobs"}', value: 2}
           - {labels: '{alertname="HoldfastSourceFailing"}', value: 1}
+
+  - name: a certificate for 100 minutes fires alerts in its last fifth and at its expiry, unless it is renewed
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{instance="n1",file="a.pem"}', values: 6000x110}
+      - {series: 'holdfast_certificate_lifetime_seconds{instance="n1",file="a.pem"}', values: 6000x110}
+      - {series: 'holdfast_certificate_expiry_timestamp_seconds{instance="n2",file="a.pem"}', values: 6000x66 10000x44}
+      - {series: 'holdfast_certificate_lifetime_seconds{instance="n2",file="a.pem"}', values: 6000x110}
+    alert_rule_test:
+      - {eval_time: 79m, alertname: HoldfastCertificateExpiring, exp_alerts: []}
+      - eval_time: 90m
+        alertname: HoldfastCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1, file: a.pem}
+            exp_annotations: {summary: "The certificate that n1 loaded from a.pem expires in 10m 0s. Renew it."}
+      - {eval_time: 99m, alertname: HoldfastCertificateExpired, exp_alerts: []}
+      - {eval_time: 101m, alertname: HoldfastCertificateExpiring, exp_alerts: []}
+      - eval_time: 101m
+        alertname: HoldfastCertificateExpired
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1, file: a.pem}
+            exp_annotations: {summary: "The certificate that n1 loaded from a.pem has expired, so new connections fail."}
+
+  - name: a file that stays broken, a rejected connection and a skipped firing each fire an alert
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_reload_failed{instance="n1"}', values: 1x30}
+      - {series: 'holdfast_reload_failed{instance="n2"}', values: 0x8 1 1 0x20}
+      - {series: 'holdfast_connections_rejected_total{instance="n1"}', values: 0x8 1x22}
+      - {series: 'holdfast_stream_skipped_firings_total{instance="n1",stream="Q"}', values: 0x5 1 stale}
+      - {series: 'holdfast_stream_skipped_firings_total{instance="n2",stream="Q"}', values: _x7 0x23}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: HoldfastReloadFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations: {summary: "n1 cannot load a changed file, and may fail to restart. Its log names the file."}
+      - eval_time: 10m
+        alertname: HoldfastConnectionsRejected
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations: {summary: "n1 rejects connections because few file descriptors are left. Look for a client that leaks them."}
+      - eval_time: 10m
+        alertname: HoldfastScheduleSkipped
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: Q}
+            exp_annotations: {summary: "A schedule of Q has skipped firings. holdfast schedule ls shows which, and why."}
+      - {eval_time: 25m, alertname: HoldfastConnectionsRejected, exp_alerts: []}
+      - {eval_time: 25m, alertname: HoldfastScheduleSkipped, exp_alerts: []}
+
+  - name: a queue whose jobs cannot start needs no workers
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_consumer_pending{stream="Q",consumer="W"}', values: 2000x20}
+      - {series: 'holdfast_consumer_runnable{stream="Q",consumer="W"}', values: 0x20}
+      - {series: 'holdfast_consumer_running{stream="Q",consumer="W"}', values: 0x20}
+      - {series: 'holdfast_consumer_waiting_pulls{stream="Q",consumer="W"}', values: 0x20}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: HoldfastQueueHasNoWorkers, exp_alerts: []}
