@@ -181,6 +181,14 @@ class Session(Client):
         else:
             await super()._process_msg(sid, subject, reply, data, headers)
 
+    async def _close(self, status: int, do_cbs: bool = True) -> None:
+        try:
+            await super()._close(status, do_cbs)
+        except OSError:  # nats-py flushes to the lost socket, and would then leave the task of each subscription behind
+            for subscription in self._subs.values():
+                subscription._stop_processing()
+            self._end("")
+
     async def _on_closed(self) -> None:
         self._end("")
 
