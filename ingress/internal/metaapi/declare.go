@@ -21,7 +21,9 @@ func (s *Service) declareQueue(ctx context.Context, c *request.Call, ac *api.Cal
 		bad = jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(`%.64q is not a queue name; leave out * > / and \`, name))
 	}
 	if bad == nil {
-		bad = s.createQueue(ctx, c.Account.Name, declare.Parts(name, req))
+		bad = s.declarations.share(fmt.Sprintf("%q %s %s", c.Account.Name, name, ac.Body), func() *jsapi.Error {
+			return s.createQueue(ctx, c.Account.Name, declare.Parts(name, req))
+		})
 	}
 	if bad == nil && c.Account.Conn.Publish(c.Msg.Subject, c.Msg.Reply, nil, c.Msg.Data) != nil {
 		bad = jsapi.NewError(jsapi.CodeClusterNotAvail)
@@ -36,16 +38,16 @@ func (s *Service) createQueue(ctx context.Context, account string, parts jsapi.J
 		return bad
 	}
 	maxStreams := s.cfg.Quota.Limits().Account(account).MaxStreams
-	if maxStreams > 0 { // queues that are declared together must not each take a part of the last streams
-		stored, _ := s.declaring.LoadOrStore(account, make(chan struct{}, 1))
-		turn, _ := stored.(chan struct{})
-		select {
-		case turn <- struct{}{}:
-			defer func() { <-turn }()
-		case <-ctx.Done():
-			return jsapi.NewError(jsapi.CodeClusterNotAvail)
-		}
+	endTurn, err := s.declarations.awaitTurn(ctx, account, func(streams int) bool {
+		have, _ := s.cfg.Dir.Load(account)
+		return maxStreams <= 0 || have+streams <= maxStreams
+	})
+	if err != nil {
+		return jsapi.WithText(jsapi.CodeClusterNotAvail, "other queues are being created; repeat the request")
 	}
+	defer endTurn()
+	ctx, cancel := context.WithTimeout(s.cfg.Scope.Ctx, s.cfg.HoldFor) // the wait must not use up the time
+	defer cancel()
 	return declare.Account{
 		Request: func(subject string, body []byte) ([]byte, error) { return s.cfg.Request(ctx, account, subject, body) },
 		Check:   func(queue *jsapi.StreamConfig) *jsapi.Error { return s.checkDeclared(account, queue) },

@@ -45,8 +45,8 @@ type Service struct {
 	// calls and bytes are the number and the size of the calls in progress.
 	calls atomic.Int32
 	bytes atomic.Int64
-	// declaring maps an account with max_streams to a semaphore, which is held while a queue is created there.
-	declaring sync.Map
+
+	declarations declarations
 }
 
 // New returns a service. The caller must make Admit the admission of the directory.
