@@ -105,7 +105,7 @@ type reportConfig struct {
 type jobsConfig struct {
 	reportConfig
 
-	Only     string   `placeholder:"REGEXP" help:"Only the matching tables: peers, history, timing, requests, lookups, backlog."`
+	Only     string   `placeholder:"REGEXP" help:"Only the matching tables: peers, history, timing, requests, lookups, cliffs, backlog."`
 	Jobs     int      `default:"100000" help:"Jobs in one measurement of the history table. A tenth as many run beside a backlog."`
 	Backlog  int      `default:"1000000" help:"Jobs in a backlog."`
 	Backlogs []string `default:"blocked,delayed,cancelled" enum:"blocked,delayed,cancelled" help:"Kinds of backlog."`

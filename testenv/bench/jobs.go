@@ -44,6 +44,7 @@ func jobsParts(c *jobsConfig) []jobsPart {
 		{"timing", oneTable((*jobsRun).timing, fmt.Sprintf("Backlog: %d jobs, scale: %v.", c.Backlog, c.Scale))},
 		{"requests", oneTable((*jobsRun).requests, fmt.Sprintf("Backlog: %d jobs.", c.Backlog))},
 		{"lookups", oneTable((*jobsRun).lookups, fmt.Sprintf("Backlog: %d jobs.", c.Backlog))},
+		{"cliffs", oneTable((*jobsRun).cliffs, "One node.")},
 		{"backlog", oneTable((*jobsRun).backlogs,
 			fmt.Sprintf("Rounds: %d, backlog: %d jobs, other jobs: %d.", c.Rounds, c.Backlog, c.otherJobs()))},
 	}
@@ -71,7 +72,8 @@ func (c *jobsConfig) parts() ([]jobsPart, error) {
 	}
 	parts := slices.DeleteFunc(jobsParts(c), func(p jobsPart) bool { return !only.MatchString(p.name) })
 	if len(parts) == 0 {
-		return nil, fmt.Errorf("--only: %q matches none of peers, history, timing, requests, lookups and backlog", c.Only)
+		return nil, fmt.Errorf("--only: %q matches none of peers, history, timing, requests, lookups, cliffs and backlog",
+			c.Only)
 	}
 	if c.Update != "" {
 		for _, p := range parts {

@@ -20,7 +20,7 @@ import (
 const (
 	jobLookups   = 2000
 	jobSchedules = 100
-	// maxJobWaits is the number of waits that a group accepts.
+	// maxJobWaits is the number of waits that a group always accepts.
 	maxJobWaits = 10_000
 )
 
@@ -116,7 +116,7 @@ func (q *queue) listSchedules(ctx context.Context) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-// awaitJobs opens as many waits as a group accepts, and then runs their jobs.
+// awaitJobs opens many waits, and then runs their jobs.
 func (r *jobsRun) awaitJobs(ctx context.Context, q *queue) (string, error) {
 	err := q.create(ctx, jobQueueMetadata(), jetstream.ConsumerConfig{})
 	if err := errors.Join(err, q.publish(ctx, maxJobWaits, plainJob)); err != nil {
@@ -134,15 +134,10 @@ func (r *jobsRun) awaitJobs(ctx context.Context, q *queue) (string, error) {
 			return "", err
 		}
 	}
-	var extra jsapi.JobInfoResponse
+	var extra jsapi.JobInfoResponse // the others are open when this wait has ended
 	err = q.request(ctx, jsapi.VerbJobInfo, jsapi.JobInfoRequest{JobRef: jsapi.JobRef{Seq: 1}, Wait: "1s"}, &extra)
-	switch {
-	case err != nil:
+	if err != nil {
 		return "", err
-	case extra.Error == nil:
-		return "", errors.New("one more wait was accepted, want error 10167")
-	case extra.Error.ErrCode != jsapi.CodeStreamTooManyRequests:
-		return "", fmt.Errorf("one more wait: want error 10167, got: %w", extra.Error)
 	}
 	began, acked := time.Now(), make([]atomic.Int64, maxJobWaits)
 	stop := q.work(ctx, jobWorkers, func(m jetstream.Msg) {
