@@ -46,11 +46,9 @@ func TestSentryRecipes(t *testing.T) {
 	if os.Getenv("SOAK") != "1" {
 		t.Skip("it installs three SDKs; set SOAK=1")
 	}
-	node := newNodeProject(t)
+	node := newNodeProject(t, sentryExamples)
 	venv := newVenv(t, cmp.Or(os.Getenv("PYTHON"), "python3"), "otel", "sentry-sdk")
 	p := pythonProject{cluster: node.server, dir: node.dir, venv: venv}
-	check(t, os.CopyFS(p.dir, os.DirFS(sentryExamples)))
-	runGo(t, p.dir, "npm install --prefer-offline --no-audit --no-fund --ignore-scripts @sentry/node@11.27.0")
 	runGo(t, sentryExamples, `go build -o "$OUT"`, "OUT="+p.dir)
 	p.holdfast(t, "queue", "add", "BILLING")
 	for _, worker := range []*exec.Cmd{

@@ -2,7 +2,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from fastapi import FastAPI
-
 from holdfast_mq import Holdfast
 
 queue = Holdfast().queue("INVITES")
