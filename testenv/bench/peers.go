@@ -95,7 +95,10 @@ func chosen(list []string, name string) bool { return len(list) == 0 || slices.C
 func (p *peerRun) round(ctx context.Context, round int, systems jobSystems) error {
 	for _, c := range p.contenders {
 		t := trialOf(&c, &jobWork{op: opRun}, systems)
-		if _, err := t.run(ctx, t.work.step(c.share(min(warmUpJobs, p.c.Size)), 0)); err != nil {
+		if c.name == "broker" { // it only enqueues
+			t.work = &jobWork{op: opEnqueue, parallel: 1}
+		}
+		if _, err := t.run(ctx, t.work.step(c.share(min(warmUpJobs, p.c.Size)), p.c.Duration)); err != nil {
 			return fmt.Errorf("warming up %s: %w\n%s", c.title, err, t.system.logs())
 		}
 		p.versions[c.name] = t.versions
@@ -179,7 +182,7 @@ func (t *jobTrial) measure(ctx context.Context, s step) (m jobMeasurement, jobs 
 	server, client, beforeErr := t.system.cpu()
 	began := time.Now()
 	res, err := t.system.do(ctx, s)
-	if err == nil && s.Op == opRun {
+	if err == nil && (s.Op == opRun || s.Op == opFlow) {
 		err = t.awaitCompletions(ctx)
 	}
 	took := time.Since(began)
@@ -189,7 +192,7 @@ func (t *jobTrial) measure(ctx context.Context, s step) (m jobMeasurement, jobs 
 		return m, 0, err
 	case res.Jobs == 0:
 		return m, 0, errors.New("no job was stored or run: raise --duration")
-	case !t.work.stores() && res.Jobs != s.Jobs:
+	case !t.work.stores() && s.Op != opFlow && res.Jobs != s.Jobs:
 		return m, 0, fmt.Errorf("%d of %d jobs ran", res.Jobs, s.Jobs)
 	}
 	perJob := func(d time.Duration) float64 { return d.Seconds() * 1e6 / float64(res.Jobs) }

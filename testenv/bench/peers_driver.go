@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 )
 
@@ -37,10 +38,10 @@ func buildDrivers(ctx context.Context, root string, all []contender) (map[string
 		case "graphile", "bullmq":
 			commands[c.name] = []string{"node", script + ".mjs", string(c.kind)}
 			builds = append(builds, "make testenv/clients/node_modules/.package-lock.json")
-		case "python", "celery":
+		case "python", "celery", "broker":
 			commands[c.name] = []string{
 				"env", "PYTHONPATH=" + filepath.Join(root, "clients", "python", "src"),
-				cmp.Or(python, filepath.Join(root, ".cache", "venv", "bin", "python")), script + ".py", string(c.kind),
+				cmp.Or(python, filepath.Join(root, ".cache", "venv", "bin", "python")), script + ".py", strings.Replace(c.name, "python", "holdfast", 1),
 			}
 			if python == "" {
 				builds = append(builds, "make clients-python")

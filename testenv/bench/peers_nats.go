@@ -31,12 +31,13 @@ func (c *holdfastClient) do(ctx context.Context, s step) (res stepResult, err er
 			return res, err
 		}
 		return stepResult{Jobs: int(info.State.Msgs)}, nil
-	case opRun, opLatency:
-		c.ran += s.Jobs
 	default:
 	}
 	if res, err = c.load(ctx, s); err == nil && s.Op == opClose {
 		err = errors.Join(c.q.checkRecords(ctx, c.ran), c.q.publisher.DeleteStream(ctx, jobStream))
+	}
+	if s.Op == opRun || s.Op == opLatency || s.Op == opFlow {
+		c.ran += res.Jobs
 	}
 	return res, err
 }

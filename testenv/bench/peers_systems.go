@@ -28,6 +28,7 @@ func contenders() []contender {
 		{"stock", "Holdfast, stock nats.go", holdfast, 1, nil},
 		{"typescript", "Holdfast, TypeScript", holdfast, 1, []string{"node", "npm"}},
 		{"python", "Holdfast, Python", holdfast, 1, []string{"python3"}},
+		{"broker", "Celery on Holdfast", holdfast, 1, []string{"python3"}},
 		{"river", "River", river, 1, []string{"initdb"}},
 		{"asynq", "asynq", asynq, 1, []string{redisServer}},
 		{"graphile", "Graphile Worker", graphile, 1, []string{"initdb", "node", "npm"}},
@@ -41,7 +42,7 @@ const celeryShare = 20
 
 // share returns how many jobs the contender gets where the others get size.
 func (c *contender) share(size int) int {
-	if c.kind == celery {
+	if c.kind == celery || c.name == "broker" {
 		return max(size/celeryShare, 1)
 	}
 	return size

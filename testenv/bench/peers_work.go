@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -10,6 +11,8 @@ const (
 	enqueueCallers = 64
 	// jobHandlers is how many jobs may run at once.
 	jobHandlers = 100
+	// smallWorkerShare divides the backlog of workers with few slots, which are slower in every system.
+	smallWorkerShare = 10
 	// latencyInterval separates the jobs of the latency row.
 	latencyInterval = 5 * time.Millisecond
 )
@@ -23,6 +26,7 @@ const (
 	opBulk    op = "bulk"
 	opRun     op = "run"
 	opLatency op = "latency"
+	opFlow    op = "flow"
 	opCount   op = "count"
 	opClose   op = "close"
 )
@@ -33,6 +37,8 @@ type step struct {
 	Jobs     int     `json:"jobs"`
 	Millis   float64 `json:"ms"` // for opLatency, the interval between jobs
 	Parallel int     `json:"parallel"`
+	Workers  int     `json:"workers"`
+	Callers  int     `json:"callers"` // of opFlow
 	Payload  int     `json:"payload"`
 	Mixed    bool    `json:"mixed"`
 	URL      string  `json:"url"`
@@ -53,6 +59,8 @@ type jobWork struct {
 	name, title string
 	op          op
 	mixed       bool // jobs have random priorities, tenants and keys
+	parallel    int  // the callers, or the slots of each worker, unless it has the usual number
+	workers     int  // 0 means one
 }
 
 func jobWorks() []jobWork {
@@ -62,6 +70,10 @@ func jobWorks() []jobWork {
 		{name: "enqueue", title: "Enqueue singly", op: opEnqueue},
 		{name: "bulk", title: "Enqueue in bulk", op: opBulk},
 		{name: "latency", title: "Enqueue to start, ms", op: opLatency},
+		{name: "serial", title: "Enqueue serially", op: opEnqueue, parallel: 1},
+		{name: "slots", title: "10 slots", op: opRun, parallel: 10},
+		{name: "workers", title: "200 workers", op: opRun, parallel: 1, workers: 200},
+		{name: "flow", title: "Enqueue and run", op: opFlow},
 	}
 }
 
@@ -93,6 +105,11 @@ func jobRows() []jobRow {
 		{"stock", "Run a backlog with stock nats.go", cell{"backlog", "stock"}, all("backlog"), 0, false},
 		{"typescript", "Run a backlog in TypeScript", cell{"backlog", "typescript"}, node, 1, false},
 		{"python", "Run a backlog in Python", cell{"backlog", "python"}, on("backlog", "celery"), 3, false},
+		{"serial", "Enqueue serially, one caller", cell{"serial", "go"}, all("serial"), 1, false},
+		{"delay", "Celery's delay() from one thread", cell{"serial", "broker"}, on("serial", "celery"), 0.9, false},
+		{"slots", "Run a backlog, one worker of 10 slots", cell{"slots", "go"}, all("slots"), 1, false},
+		{"workers", "Run a backlog, 200 workers of one slot", cell{"workers", "go"}, all("workers"), 1, false},
+		{"flow", "64 callers enqueue while 100 slots work", cell{"flow", "go"}, all("flow"), 1.5, false},
 	}
 }
 
@@ -101,10 +118,14 @@ func (w *jobWork) stores() bool { return w.op == opEnqueue || w.op == opBulk }
 
 // step returns the measured step of the work, for size jobs. Enqueues take at most length, and opLatency half of it.
 func (w *jobWork) step(size int, length time.Duration) step {
-	s := step{Op: w.op, Jobs: size, Parallel: jobHandlers, Payload: payloadSize, Mixed: w.mixed}
+	s := step{Op: w.op, Jobs: size, Parallel: jobHandlers, Workers: max(w.workers, 1), Payload: payloadSize, Mixed: w.mixed}
 	switch {
 	case w.stores():
-		s.Millis, s.Parallel = length.Seconds()*1e3, enqueueCallers
+		s.Millis, s.Parallel = length.Seconds()*1e3, cmp.Or(w.parallel, enqueueCallers)
+	case w.op == opFlow:
+		s.Millis, s.Callers = length.Seconds()*1e3, enqueueCallers
+	case w.parallel > 0:
+		s.Jobs, s.Parallel = max(size/smallWorkerShare, 1), w.parallel
 	case w.op == opLatency:
 		s.Jobs, s.Millis = max(int(length/2/latencyInterval), 1), latencyInterval.Seconds()*1e3
 	}

@@ -5,14 +5,15 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 
 /**
- * @typedef {{op: string, jobs: number, ms: number, parallel: number, payload: number, url: string}} Request
+ * @typedef {{op: string, jobs: number, ms: number, parallel: number, workers: number, callers: number, payload: number,
+ *   url: string}} Request
  * @typedef {{jobs?: number, median_ms?: number, versions?: string}} Reply
  * @typedef {object} System A job library with its server.
  * @property {(request: Request) => Promise<string>} reset Removes all jobs, and returns the versions.
  * @property {(payload: string) => Promise<unknown>} enqueue
  * @property {(payload: string, n: number) => Promise<unknown>} enqueueMany
  * @property {{jobsPerCall: number, callers: number}} bulk
- * @property {(concurrency: number, handle: (payload: string) => void) => Promise<() => Promise<unknown>>} work
+ * @property {(concurrency: number, handle: (payload: string) => void, workers: number) => Promise<() => Promise<unknown>>} work
  *   Starts handlers, and returns the function that stops them.
  * @property {() => Promise<number>} unfinished
  */
@@ -69,7 +70,7 @@ async function bullmq() {
   const { Redis } = await import("ioredis");
   const connect = () => new Redis(`redis://${process.argv[3]}`, { maxRetriesPerRequest: null });
   const redis = connect();
-  const connection = connect();
+  const connection = connect().setMaxListeners(0);
   const queue = new Queue("bench", { connection: redis, defaultJobOptions: { removeOnComplete: true } });
   return {
     async reset() {
@@ -81,10 +82,11 @@ async function bullmq() {
     enqueue: (payload) => queue.add("job", payload),
     enqueueMany: (data, n) => queue.addBulk(Array(n).fill({ name: "job", data })),
     bulk: { jobsPerCall: 250, callers: 8 },
-    async work(concurrency, handle) {
-      const worker = new Worker(queue.name, async (job) => handle(job.data), { connection, concurrency });
-      await worker.on("error", fail).waitUntilReady();
-      return () => worker.close();
+    async work(concurrency, handle, count) {
+      const start = () => new Worker(queue.name, async (job) => handle(job.data), { connection, concurrency });
+      const workers = Array.from({ length: count }, start);
+      await Promise.all(workers.map((worker) => worker.on("error", fail).waitUntilReady()));
+      return () => Promise.all(workers.map((worker) => worker.close()));
     },
     unfinished: () => queue.getJobCountByTypes("waiting", "active", "delayed", "failed"),
   };
@@ -120,9 +122,12 @@ async function graphile() {
     enqueue: (payload) => utils.addJob("bench", payload),
     enqueueMany: (payload, n) => utils.addJobs(Array(n).fill({ identifier: "bench", payload })),
     bulk: { jobsPerCall: 2000, callers: 4 },
-    async work(concurrency, handle) {
+    async work(slots, handle, workers) {
+      // Small workers are compared without prefetching. Each slot of a runner then fetches its own jobs.
+      const worker = slots < 100 ? { ...batching, localQueue: { size: -1 } } : batching;
+      const concurrency = slots * workers;
       const taskList = { bench: (/** @type {unknown} */ payload) => handle(String(payload)) };
-      const runner = await run({ ...shared, concurrency, taskList, noHandleSignals: true, preset: { worker: batching } });
+      const runner = await run({ ...shared, concurrency, taskList, noHandleSignals: true, preset: { worker } });
       runner.promise.catch(fail);
       return () => runner.stop();
     },
@@ -182,11 +187,25 @@ async function work(request, handle) {
   /** @type {(reply: Reply) => void} */
   let done;
   const ran = new Promise((resolve) => (done = resolve));
-  stopHandlers = await system.work(request.parallel, (payload) => {
+  const counted = (/** @type {string} */ payload) => {
     handle(payload);
     if (++jobs === request.jobs) done({ jobs });
-  });
+  };
+  stopHandlers = await system.work(request.parallel, counted, request.workers);
   return { ran };
+}
+
+/**
+ * Enqueues while handlers work.
+ * @param {Request} request
+ * @returns {Promise<Reply>}
+ */
+async function flow(request) {
+  let ran = 0;
+  await work(request, () => ran++);
+  const { jobs = 0 } = await fill(request, 1, request.callers, () => system.enqueue(payload(request)));
+  while (ran < jobs) await sleep(1);
+  return { jobs };
 }
 
 /**
@@ -223,6 +242,8 @@ async function serve(request) {
       return fill(request, system.bulk.jobsPerCall, system.bulk.callers, (n) => system.enqueueMany(payload(request), n));
     case "run":
       return (await work(request, () => {})).ran;
+    case "flow":
+      return flow(request);
     case "latency":
       return latency(request);
     case "count":

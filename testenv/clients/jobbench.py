@@ -1,4 +1,4 @@
-"""Runs backlogs for the job benchmark: python jobbench.py holdfast|celery ADDRESS.
+"""Loads the job benchmark: python jobbench.py holdfast|celery|broker ADDRESS. The last is Celery on Holdfast.
 
 ../bench/peerbench/doc.go describes the protocol. Both handlers are plain functions.
 """
@@ -37,7 +37,7 @@ class HoldfastSystem:
             if next(self.started) == self.jobs:
                 self.done.set()
 
-        self.task = bench
+        self.task, self.enqueue = bench, bench.enqueue
 
     def fill(self, jobs: int, payload: str) -> None:
         call = self.task.call(payload)
@@ -60,12 +60,19 @@ class CelerySystem:
         import celery  # type: ignore[import-untyped,unused-ignore]
         import redis
 
-        self.redis: Any = stack.enter_context(redis.Redis.from_url(f"redis://{address}"))
-        self.redis.flushall()
-        server = self.redis.info("server")["redis_version"]
-        self.versions = f"Celery {celery.__version__} on Redis {server} and Python {platform.python_version()}"
-        self.app = stack.enter_context(celery.Celery(broker=f"redis://{address}"))
+        import holdfast_mq.celery  # noqa: F401
+
+        if address.startswith("nats://"):
+            broker, self.versions = address.replace("nats", "holdfast", 1), ""
+        else:
+            broker = f"redis://{address}"
+            self.redis: Any = stack.enter_context(redis.Redis.from_url(broker))
+            self.redis.flushall()
+            server = self.redis.info("server")["redis_version"]
+            self.versions = f"Celery {celery.__version__} on Redis {server} and Python {platform.python_version()}"
+        self.app = stack.enter_context(celery.Celery(broker=broker))
         self.app.conf.update(
+            task_default_queue="jobs",
             task_acks_late=True,
             task_ignore_result=True,
             worker_prefetch_multiplier=CELERY_PREFETCH,
@@ -80,11 +87,14 @@ class CelerySystem:
             self.ran[self.index] += 1
 
         self.task = self.app.task(name="bench", shared=False)(bench)
+        self.stack, self.enqueue = stack, self.task.delay
+
+    def start_workers(self) -> None:
         for index in range(CELERY_WORKERS):
-            worker = context.Process(target=self.work, args=[index])
+            worker = multiprocessing.get_context("fork").Process(target=self.work, args=[index])
             worker.start()
-            stack.callback(worker.join)
-            stack.callback(worker.kill)
+            self.stack.callback(worker.join)
+            self.stack.callback(worker.kill)
         self.barrier.wait(timeout=60)
 
     def work(self, index: int) -> None:
@@ -112,6 +122,7 @@ class CelerySystem:
         self.barrier.wait()
 
     def fill(self, jobs: int, payload: str) -> None:
+        self.start_workers()
         with ThreadPoolExecutor(CELERY_WORKERS) as callers:
             list(callers.map(self.task.delay, [payload] * jobs))
 
@@ -121,7 +132,7 @@ class CelerySystem:
             time.sleep(0.005)
 
     def unfinished(self) -> int:
-        return int(self.redis.llen("celery") + self.redis.hlen("unacked"))
+        return int(self.redis.llen("jobs") + self.redis.hlen("unacked"))
 
 
 def main() -> None:
@@ -139,6 +150,11 @@ def main() -> None:
                     stack.close()
                 case "bulk":
                     system.fill(request["jobs"], "0" * request["payload"])
+                case "enqueue":  # from one caller
+                    end, reply["jobs"] = time.monotonic() + request["ms"] / 1000, 0
+                    while reply["jobs"] < request["jobs"] and time.monotonic() < end:
+                        system.enqueue("0" * request["payload"])
+                        reply["jobs"] += 1
                 case "run":
                     system.run(request["jobs"], request["parallel"])
                 case "count":

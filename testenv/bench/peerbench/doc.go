@@ -11,7 +11,8 @@
 //	open     empty the queue, and reply with the "versions" of the library and the server
 //	enqueue  add single jobs of "payload" bytes from "parallel" callers, for "ms" milliseconds
 //	bulk     add jobs in the fastest way, until there are "jobs" of them or "ms" have passed
-//	run      run "jobs" stored jobs on "parallel" handlers, and reply when the last handler was called
+//	run      run "jobs" stored jobs on "workers" workers of "parallel" handlers, and reply when the last handler was called
+//	flow     enqueue from "callers" callers while "parallel" handlers work, and reply when the last handler was called
 //	latency  add "jobs" jobs, one every "ms", and reply with the "median_ms" until a handler starts
 //	count    count the unfinished jobs on the server
 //	close    stop the handlers, and empty the queue

@@ -82,7 +82,12 @@ func (*holdfastSystem) bulkSizes() (jobsPerCall, callers int) {
 	return holdfastBatch, holdfastInserters
 }
 
+// work starts a worker on a connection of its own, as in a separate process.
 func (s *holdfastSystem) work(ctx context.Context, handlers int, handle func(string)) (func() error, error) {
+	conn, err := nats.Connect(s.conn.ConnectedUrl())
+	if err != nil {
+		return nil, err
+	}
 	ctx, stop := context.WithCancel(ctx)
 	handler := s.task.Handle(func(_ context.Context, _ *holdfast.Job, payload string) (any, error) {
 		handle(payload)
@@ -90,13 +95,14 @@ func (s *holdfastSystem) work(ctx context.Context, handlers int, handle func(str
 	})
 	var running sync.WaitGroup
 	running.Go(func() {
-		if err := s.client.Work(ctx, holdfast.Worker{Concurrency: handlers}, handler); err != nil {
+		if err := holdfast.New(conn).Work(ctx, holdfast.Worker{Concurrency: handlers}, handler); err != nil {
 			log.Fatal(err) // the main goroutine waits for jobs that will not run
 		}
 	})
 	return func() error {
 		stop()
 		running.Wait()
+		conn.Close()
 		return nil
 	}, nil
 }

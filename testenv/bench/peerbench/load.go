@@ -17,6 +17,8 @@ type request struct {
 	Jobs     int     `json:"jobs"`
 	Millis   float64 `json:"ms"`
 	Parallel int     `json:"parallel"`
+	Workers  int     `json:"workers"`
+	Callers  int     `json:"callers"`
 	Payload  int     `json:"payload"`
 	Mixed    bool    `json:"mixed"`
 	URL      string  `json:"url"`
@@ -38,16 +40,18 @@ type reply struct {
 // A load runs requests on one system.
 type load struct {
 	system
-	stop func() error // of the running handlers, if any
+	stops []func() error // of the running workers
 }
 
 func (l *load) do(ctx context.Context, req *request) (res reply, err error) {
 	switch req.Op {
 	case "open", "close":
-		if l.stop != nil {
-			if err, l.stop = l.stop(), nil; err != nil {
-				return res, err
-			}
+		var g errgroup.Group
+		for _, stop := range l.stops {
+			g.Go(stop)
+		}
+		if err, l.stops = g.Wait(), nil; err != nil {
+			return res, err
 		}
 		res.Versions, err = l.reset(ctx, req)
 	case "enqueue":
@@ -57,6 +61,8 @@ func (l *load) do(ctx context.Context, req *request) (res reply, err error) {
 		res.Jobs, err = fill(req, size, callers, func(n int) error { return l.enqueueMany(ctx, req.payload(), n) })
 	case "run":
 		res.Jobs, err = l.run(ctx, req)
+	case "flow":
+		res.Jobs, err = l.flow(ctx, req)
 	case "latency":
 		res.Jobs = req.Jobs
 		res.Median, err = l.latency(ctx, req)
@@ -91,10 +97,33 @@ func fill(req *request, size, callers int, store func(n int) error) (int, error)
 	return min(int(claimed.Load()), req.Jobs), err
 }
 
-func (l *load) run(ctx context.Context, req *request) (_ int, err error) {
+func (l *load) startWorkers(ctx context.Context, req *request, handle func(payload string)) error {
+	for range max(req.Workers, 1) {
+		stop, err := l.work(ctx, req.Parallel, handle)
+		if err != nil {
+			return err
+		}
+		l.stops = append(l.stops, stop)
+	}
+	return nil
+}
+
+func (l *load) flow(ctx context.Context, req *request) (int, error) {
+	var ran atomic.Int64
+	if err := l.startWorkers(ctx, req, func(string) { ran.Add(1) }); err != nil {
+		return 0, err
+	}
+	jobs, err := fill(req, 1, req.Callers, func(int) error { return l.enqueue(ctx, req.payload()) })
+	for err == nil && ran.Load() < int64(jobs) {
+		time.Sleep(time.Millisecond)
+	}
+	return jobs, err
+}
+
+func (l *load) run(ctx context.Context, req *request) (int, error) {
 	var ran atomic.Int64
 	done := make(chan struct{})
-	if l.stop, err = l.work(ctx, req.Parallel, func(string) {
+	if err := l.startWorkers(ctx, req, func(string) {
 		if ran.Add(1) == int64(req.Jobs) {
 			close(done)
 		}
@@ -106,9 +135,9 @@ func (l *load) run(ctx context.Context, req *request) (_ int, err error) {
 }
 
 // latency returns the median time from the call that enqueues a job to the start of its handler, in milliseconds.
-func (l *load) latency(ctx context.Context, req *request) (_ float64, err error) {
+func (l *load) latency(ctx context.Context, req *request) (float64, error) {
 	started := make(chan time.Duration, req.Jobs)
-	if l.stop, err = l.work(ctx, req.Parallel, func(payload string) {
+	if err := l.startWorkers(ctx, req, func(payload string) {
 		at, _ := strconv.ParseInt(payload, 10, 64) // written by request.payload
 		started <- time.Since(time.Unix(0, at))
 	}); err != nil {

@@ -90,10 +90,14 @@ func (s *riverSystem) work(ctx context.Context, handlers int, handle func(string
 	}))
 	client, err := river.NewClient(riverpgxv5.New(s.pool), &river.Config{
 		FetchCooldown: river.FetchCooldownMin, FetchPollInterval: riverPoll, Workers: workers,
-		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: handlers}},
+		PollOnly: handlers == 1, // each of the many small workers would otherwise keep a connection
+		Queues:   map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: handlers}},
 	})
 	if err != nil {
 		return nil, err
+	}
+	if handlers == 1 {
+		return func() error { return client.Stop(ctx) }, client.Start(ctx)
 	}
 	idle := s.producer
 	s.producer = client
