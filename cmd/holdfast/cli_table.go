@@ -61,6 +61,7 @@ type clusterCmd struct {
 	Members     operate.MembersCmd     `cmd:"" help:"List the nodes with their addresses and their roles in each group."`
 	OkToStop    operate.OkToStopCmd    `cmd:"" help:"Exit 0 only if every group keeps a majority of healthy voters without a node."`
 	Transfer    operate.TransferCmd    `cmd:"" help:"Transfer the leadership of a group to another node."`
+	Groups      operate.GroupsCmd      `cmd:"" help:"Show or change the number of groups. More groups let busy queues use more cores."`
 	Move        operate.MoveCmd        `cmd:"" help:"Move streams to another group while they are in use."`
 	AcceptClock operate.AcceptClockCmd `cmd:"" help:"Confirm that the wall clocks are correct. Cluster clocks that are behind catch up immediately, and expiry by age resumes."`
 	Remove      operate.RemoveCmd      `cmd:"" help:"Remove a node from the cluster permanently."`

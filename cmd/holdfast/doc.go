@@ -48,6 +48,7 @@
 //	cluster status   how the groups stand, as one node sees them
 //	cluster members  the nodes and what they are in the groups
 //	cluster transfer hand a group to another node
+//	cluster groups   show or change the number of groups
 //	cluster move     move streams to another group
 //	cluster accept-clock
 //	                 say that the wall clocks are right

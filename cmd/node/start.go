@@ -112,7 +112,7 @@ func (n *Node) startGroups(context.Context) error {
 	n.surveyor = cluster.NewSurveyor(n.view, n.state.Stopping, n.disk.Refusing)
 	n.front = frontend.New(n.cfg, n.view, gate, n.tasks, frontend.Node{
 		Auth: n.auth, Clocks: n.clocks, Release: Version, Open: n.mayCreateStreams, DiskFull: n.disk.Refusing,
-		Fail: n.state.Fail, ObserveTurn: n.latencies.ObserveTurn, ObservePublish: n.latencies.ObservePublish,
+		Fail: n.state.Fail, TurnObserver: n.latencies.TurnObserver, ObservePublish: n.latencies.ObservePublish,
 		DiskSpare: n.disk.Spare, AdmitClient: n.descriptors.AdmitClient, MaxClients: n.descriptors.MaxClients(),
 	})
 	return cmp.Or(n.cfg.CheckLevel(n.view.Level()), n.cfg.CheckGroups(n.view.ClusterRow().Groups))

@@ -34,7 +34,7 @@ func TestANodeWithLittleMemoryUnloadsIdleStreams(t *testing.T) {
 	each := func(call func(ctx context.Context, name string) error) {
 		g, ctx := errgroup.WithContext(t.Context())
 		g.SetLimit(32)
-		for i := range groups*n.cfg.SizeBuffers(ingress.Config{}, 0).MaxLoadedStreams + excess {
+		for i := range groups*n.cfg.SizeBuffers(ingress.Config{}, 0, 0).MaxLoadedStreams + excess {
 			g.Go(func() error { return call(ctx, "Q"+strconv.Itoa(i)) })
 		}
 		if err := g.Wait(); err != nil {

@@ -50,7 +50,7 @@ func (t *transit) arrive() *arrival {
 	if a := t.arrivals[id]; a != nil {
 		return a
 	}
-	a := &arrival{gate: handover.NewGate(e.mgr.cfg.QueueBytes, e.submitPassed), pulls: new(inboxes.Registry)}
+	a := &arrival{gate: handover.NewGate(e.cfg.QueueBytes, e.submitPassed), pulls: new(inboxes.Registry)}
 	t.arrivals[id] = a
 	e.tasks.Go(func() {
 		a.gate.Run(e.ctx, e.serving)

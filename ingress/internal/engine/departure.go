@@ -139,7 +139,7 @@ func (t *transit) divert(ev *event) bool {
 
 func (d *departure) park(ev *event) {
 	switch e := d.t.e; {
-	case d.parkedBytes+ev.size() <= e.mgr.cfg.QueueBytes:
+	case d.parkedBytes+ev.size() <= e.cfg.QueueBytes:
 		d.parked, d.parkedBytes = append(d.parked, *ev), d.parkedBytes+ev.size()
 	case ev.kind == evPublish && d.frozen: // the target may have stored it
 		e.mgr.addToLimbo(ev)

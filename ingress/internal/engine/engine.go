@@ -31,6 +31,7 @@ type Engine struct {
 	*leader.Group
 
 	mgr   *Manager
+	cfg   ports.Config // of this term
 	group uint32
 	ctx   context.Context //nolint:containedctx // the engine's scope; cancel ends it
 	q     *queue
@@ -89,9 +90,13 @@ const checkEvery = 250 * time.Millisecond
 func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term, store ports.Store) *Engine {
 	ctx, cancel := context.WithCancel(ctx)
 	log := mgr.cfg.Logger.With(zap.Uint32("group", group), zap.Uint64("term", term.Number()))
+	cfg := *mgr.cfg
+	if cfg.ForTerm != nil {
+		cfg = cfg.ForTerm(group, cfg)
+	}
 	e := &Engine{
-		Group: leader.NewGroup(log, term, store),
-		mgr:   mgr, cancel: cancel, serving: make(chan struct{}), group: group, ctx: ctx, q: newQueue(mgr.cfg.QueueBytes),
+		Group: leader.NewGroup(log, term, store), cfg: cfg,
+		mgr: mgr, cancel: cancel, serving: make(chan struct{}), group: group, ctx: ctx, q: newQueue(cfg.QueueBytes),
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
@@ -111,13 +116,13 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	e.noConsumers = e.consumers.NewSet(nil, nil)
 	e.gate, e.uploads, e.layout = newPullGate(e), newUploads(e), newTermLayout(e)
 	e.latencies = ackLatencies{group: e.Group, observe: mgr.cfg.ObservePublish}
-	e.unloader = unload.New(e.Group, mgr.cfg.MaxLoadedStreams)
+	e.unloader = unload.New(e.Group, cfg.MaxLoadedStreams)
 	e.gets = direct.NewScheduler(e.Group, mgr.Pacer)
 	e.seenGets.extendMemory()
-	e.sources = source.NewScheduler(e.Group, source.Config{Budget: mgr.cfg.QueueBytes, Go: e.tasks.Go})
+	e.sources = source.NewScheduler(e.Group, source.Config{Budget: cfg.QueueBytes, Go: e.tasks.Go})
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*Engine) { f() }}) }
 	e.Quota, e.rows, e.Outages.Detached = mgr.Quota, store, mgr.cfg.Detached
-	e.Planner = plan.New(mgr.cfg.Plan, e.Clock, store, e, plan.Notify{
+	e.Planner = plan.New(cfg.Plan, e.Clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
 		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
 		Background: func(work, done func()) {
@@ -215,7 +220,7 @@ func (e *Engine) runTurn(evs []event) {
 	e.notifyIfIdle()
 	e.checkDrained()
 	e.transit.departure.checkQuiet()
-	if observe := e.mgr.cfg.ObserveTurn; observe != nil {
+	if observe := e.cfg.ObserveTurn; observe != nil {
 		observe(time.Since(began))
 	}
 }

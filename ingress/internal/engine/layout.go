@@ -41,7 +41,7 @@ const layoutLag = 1500 * time.Millisecond
 // FollowLayout adapts the engines to a cluster that has got a second group. Call it periodically, from one goroutine.
 //
 // Exchanging wildcards for the subscriptions of each stream would lose or repeat the pulls that arrive meanwhile. A
-// leadership transfer does neither, so that is how they end.
+// leadership transfer does neither, so that is how they end. An only voter keeps them, which is harmless.
 func (mgr *Manager) FollowLayout() {
 	if l := mgr.cfg.Layout(); !l.Placed || len(l.Groups) == 1 {
 		return
@@ -53,7 +53,8 @@ func (mgr *Manager) FollowLayout() {
 		if e.layout.resignAt.IsZero() {
 			e.layout.resignAt = time.Now().Add(layoutLag)
 		}
-		if e.hasWildcards() && mgr.cfg.Resign != nil && time.Now().After(e.layout.resignAt) {
+		if e.hasWildcards() && mgr.cfg.Resign != nil && time.Now().After(e.layout.resignAt) &&
+			(mgr.cfg.Voters == nil || mgr.cfg.Voters(e.group) != 1) {
 			e.layout.resignAt = time.Now().Add(resignEvery)
 			e.Log.Info("the cluster has a second group; transferring leadership to end the wildcard subscriptions")
 			mgr.cfg.Resign(e.group)

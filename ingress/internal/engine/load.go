@@ -160,7 +160,7 @@ func (e *Engine) deferUntilLoaded(st *stream, ev *event) bool {
 	if st.loaded || st.Gone || e.loadStream(st) || st.loading == nil {
 		return false
 	}
-	if size := ev.size(); e.loader.bytes+size <= e.mgr.cfg.QueueBytes {
+	if size := ev.size(); e.loader.bytes+size <= e.cfg.QueueBytes {
 		e.loader.bytes += size
 		e.loader.all[st] = struct{}{}
 		st.loading.waiting = append(st.loading.waiting, *ev)

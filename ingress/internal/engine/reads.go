@@ -41,7 +41,7 @@ func (e *Engine) scheduleCall(c *request.Call) {
 		e.handleCall(c)
 	case q.Len() == 0 && !e.Overtime():
 		e.answerRead(c)
-	case q.Bytes(c.StreamKey()) < maxReads && q.Total() < e.mgr.cfg.QueueBytes:
+	case q.Bytes(c.StreamKey()) < maxReads && q.Total() < e.cfg.QueueBytes:
 		q.Push(c.StreamKey(), c, ports.Size(c.Msg))
 	default:
 		e.mgr.rejectOverloaded(e.Term, &event{kind: evAPI, call: c})

@@ -54,7 +54,7 @@ func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(co
 	}
 	drained := make(chan struct{})
 	e.q.push(event{kind: evRun, fn: func(e *Engine) {
-		e.handoff = &handoff{parked: newQueue(mgr.cfg.QueueBytes), drained: drained}
+		e.handoff = &handoff{parked: newQueue(e.cfg.QueueBytes), drained: drained}
 	}})
 	select {
 	case <-drained:
@@ -242,7 +242,7 @@ func newHandover(e *Engine) *handover.Gate {
 	if !mgr.expected.Begin(e.group, e.Term.Number()) {
 		return nil
 	}
-	return handover.NewGate(mgr.cfg.QueueBytes, e.submitPassed)
+	return handover.NewGate(e.cfg.QueueBytes, e.submitPassed)
 }
 
 // submitPassed takes a request that a gate lets through. It may be called from any goroutine.

@@ -124,6 +124,8 @@ type Config struct {
 	// ReadIndex returns when this replica of a group has applied what its leader had, under its
 	// lease, at the time of the call; nil = at once.
 	ReadIndex func(ctx context.Context, group uint32) error
+	// ForTerm may adapt Plan, QueueBytes, MaxLoadedStreams and ObserveTurn to a group whose term begins.
+	ForTerm func(group uint32, cfg Config) Config
 	// ObserveTurn is called with the duration of each turn of an engine, during which its group does nothing else.
 	ObserveTurn func(time.Duration)
 	// ObservePublish is called on an engine's goroutine for each successful PubAck, with the level that was reached and

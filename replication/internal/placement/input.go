@@ -97,8 +97,10 @@ type Group struct {
 // A Cluster is the input of Place.
 type Cluster struct {
 	Now time.Time
-	// Copies is the agreed number of copies, or 0 for all. MinGroups is the setting of --groups.
+	// Copies is the agreed number of copies, or 0 for all. MinGroups is the least number of groups.
 	Copies, MinGroups int
+	// SpreadByRate evens out the message rates of the groups even if every node holds all of them.
+	SpreadByRate bool
 	// LastGroup is the highest group number ever used.
 	LastGroup uint32
 	// Voters and Followers are the desired members of the metadata group, sorted.

@@ -35,7 +35,7 @@ func (m measure) of(g *group) float64 {
 // significant reports whether a group has enough of a measure for a move to be worth its cost.
 func (r *round) significant(g *group, m measure) bool {
 	if m == byBytes {
-		return g.Load.Bytes >= r.MinBytes
+		return r.scaledOut() && g.Load.Bytes >= r.MinBytes
 	}
 	return g.Load.Rate >= r.MinRate && r.Now.Sub(g.memory.ledSince) >= r.Window/sampleDivisor
 }
@@ -63,7 +63,7 @@ func (r *round) moveStreams() {
 			emptying = r.empty(g, open) || emptying
 		}
 	}
-	if r.scaledOut() && !emptying {
+	if (r.scaledOut() || r.SpreadByRate) && !emptying {
 		r.evenStreams(open)
 	}
 }

@@ -16,6 +16,8 @@
 //	GET  /debug/pprof/            Go profiles
 //	POST /transfer?group=N&to=ID  hands a group over, to the best node without to; 421 if another node leads it,
 //	                              unless both have the same admin address or use TLS: then the request is forwarded
+//	GET  /groups                  the wanted number of stream groups, and those that are open
+//	POST /groups?count=N          sets that number
 //	POST /move?stream=S&to=N      begins a move of streams (stream repeats; optional account), or with from=N of as many
 //	                              as one move takes: record.MoveRow, or null if nothing is left to move
 //	GET  /move?id=…               progress or outcome of that move, by the fields of its row: record.MoveStatus

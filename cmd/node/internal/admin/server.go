@@ -142,6 +142,7 @@ func (s *Server) routes() *router {
 	routes.handle("GET /hash", s.onHash) // it reads the whole disk
 	routes.handle("POST /backup", s.backupHandler())
 	routes.handle("POST /transfer", s.onTransfer)
+	groupRoutes{s.node.View}.register(routes)
 	moveRoutes{s.node.View}.register(routes)
 	routes.handle("POST /remove", s.onRemove)
 	routes.handle("POST /recover", s.groupAction(s.recoverGroup))

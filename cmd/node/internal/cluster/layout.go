@@ -17,6 +17,8 @@ type Layout struct {
 	Placed bool
 	// Copies is the setting on which the nodes last agreed; 0 means all.
 	Copies int
+	// Wanted is the number of SetGroups, or 0.
+	Wanted int
 	// Groups are the stream groups that exist, and Open those that take new streams. Both are ascending.
 	Groups, Open []uint32
 
@@ -88,10 +90,13 @@ func readLayout(meta *replication.Meta, groups int) (*Layout, error) {
 	// The cluster row comes first: were it newer than the placement rows, a new group would appear retired.
 	cluster, at, clusterErr := replication.Row[replication.ClusterRow](meta, replication.ClusterKey)
 	desired, desiredAt, desiredErr := replication.Row[membership.Desired](meta, MembershipKey)
+	wanted, wantedAt, wantedErr := replication.Row[int](meta, wantedGroupsKey)
 	l := &Layout{
-		Placed: cluster.LastGroup != 0, Copies: cluster.Copies, last: cluster.LastGroup, metadata: desired,
-		rows:     make(map[uint32]replication.PlacementRow),
-		versions: map[string]uint64{replication.ClusterKey: at.Version, MembershipKey: desiredAt.Version},
+		Placed: cluster.LastGroup != 0, Copies: cluster.Copies, Wanted: wanted, last: cluster.LastGroup, metadata: desired,
+		rows: make(map[uint32]replication.PlacementRow),
+		versions: map[string]uint64{
+			replication.ClusterKey: at.Version, MembershipKey: desiredAt.Version, wantedGroupsKey: wantedAt.Version,
+		},
 	}
 	var scanErr, rowErr error
 	if l.Placed {
@@ -114,5 +119,5 @@ func readLayout(meta *replication.Meta, groups int) (*Layout, error) {
 			l.Open = append(l.Open, group)
 		}
 	}
-	return l, errors.Join(clusterErr, desiredErr, scanErr, rowErr)
+	return l, errors.Join(clusterErr, desiredErr, wantedErr, scanErr, rowErr)
 }

@@ -29,7 +29,7 @@ type Config struct {
 	Memory int `name:"memory" env:"HOLDFAST_MEMORY" placeholder:"BYTES" help:"Memory budget of the node, at least 256MiB. Default: the lowest of 90% of the container's limit, half the machine's memory and GOMEMLIMIT." group:"Node"`
 	// Groups is the number of stream groups, 1 to replication.MaxGroups, or their minimum with a number of Copies. It is the
 	// same on all nodes and cannot change.
-	Groups int `name:"groups" env:"HOLDFAST_GROUPS" default:"1" help:"Number of Raft groups that streams are spread over, 1 to 64; with --copies, the minimum. Must be the same on all nodes, and cannot be changed." group:"Node"`
+	Groups int `name:"groups" env:"HOLDFAST_GROUPS" default:"1" help:"Number of Raft groups that streams are spread over, 1 to 64; with --copies, the minimum. Must stay the same on all nodes; 'holdfast cluster groups' adds groups later." group:"Node"`
 	// MinAck is the weakest acknowledgement level that any publish may ask for: none, leader or quorum.
 	MinAck string `name:"min-ack" env:"HOLDFAST_MIN_ACK" default:"none" help:"Weakest ack level that a publish may ask for: none, leader or quorum." group:"Node"`
 	// Profile chooses the Raft timeouts: lan, fast (disks whose fsync never takes 100 ms) or local (virtual

@@ -142,10 +142,12 @@ func loadedStreams(memory int64, groups int) int {
 	return int(min(max(room/int64(groups)/streamBytes, least), math.MaxInt32))
 }
 
-// SizeBuffers scales the buffers of cfg down for a node with little memory or many groups.
-func (s *Settings) SizeBuffers(cfg ingress.Config, maxPayload int) ingress.Config {
-	size := bufferBytes(s.MemoryBudget(), s.plannedReplicas(), maxPayload)
-	cfg.QueueBytes, cfg.MaxLoadedStreams = size, loadedStreams(s.MemoryBudget(), s.plannedReplicas())
+// SizeBuffers scales the buffers of cfg down for a node with little memory or many groups. An operator may have set more
+// groups than the flags say.
+func (s *Settings) SizeBuffers(cfg ingress.Config, maxPayload, wantedGroups int) ingress.Config {
+	groups := max(s.plannedReplicas(), wantedGroups)
+	size := bufferBytes(s.MemoryBudget(), groups, maxPayload)
+	cfg.QueueBytes, cfg.MaxLoadedStreams = size, loadedStreams(s.MemoryBudget(), groups)
 	cfg.Plan.Budget, cfg.Plan.TailsBytes = size, size
 	cfg.Plan.TailBytes, cfg.Plan.AheadBytes = min(size, plan.DefaultTailBytes), min(size, plan.DefaultAheadBytes)
 	return cfg

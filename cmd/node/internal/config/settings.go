@@ -140,6 +140,6 @@ func (s *Settings) CheckGroups(groups int) error {
 	}
 	return NewError(
 		"--groups", fmt.Sprintf("is %d, but the cluster of %s has %d", s.Groups, s.DataDir, groups),
-		fmt.Sprintf("give %d: it must be the same on all nodes, and cannot be changed", groups),
+		fmt.Sprintf(`give %d: the flag stays as the cluster was created; "holdfast cluster groups" adds groups`, groups),
 	)
 }

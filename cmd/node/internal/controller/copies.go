@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -49,19 +48,10 @@ func (p *placer) reviewCopies(layout *cluster.Layout, s *cluster.Survey) copiesC
 	return change
 }
 
-// adoptCopies records this node's --copies as the cluster's. The first time, it also writes a row for each group that
-// describes the layout as it is.
+// adoptCopies records this node's --copies as the cluster's.
 func (p *placer) adoptCopies(ctx context.Context, layout *cluster.Layout, row replication.ClusterRow, version uint64) error {
-	b := &batch{}
-	if row.LastGroup == 0 {
-		for _, group := range layout.Groups {
-			b.put(replication.PlacementKey(group), 0, layout.Placement(group))
-		}
-		row.LastGroup = slices.Max(layout.Groups)
-	}
 	row.Copies = p.cfg.Copies
-	b.put(replication.ClusterKey, version, row)
-	if err := b.commit(ctx, p.view.Meta); err != nil {
+	if err := p.writePlaced(ctx, layout, row, version); err != nil {
 		return err
 	}
 	p.log.Info("all nodes agree on --copies; it now applies", zap.String("copies", config.DescribeCopies(row.Copies)))

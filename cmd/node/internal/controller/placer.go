@@ -67,7 +67,7 @@ func (b *batch) commit(ctx context.Context, meta *cluster.Meta) error {
 
 // round adopts a changed --copies, or else places the groups. A conflict is no error: the next round sees the newer rows.
 func (p *placer) round(ctx context.Context, nodes []membership.Node, s *cluster.Survey) error {
-	if p.view.Level() < replication.PlacementLevel || p.cfg.Copies == 0 && !p.view.Layout().Placed && p.noNotes() {
+	if p.view.Level() < replication.PlacementLevel || !p.needed() {
 		return nil
 	}
 	row, at, err := replication.Row[replication.ClusterRow](p.view.Host.Meta(), replication.ClusterKey)
@@ -82,10 +82,13 @@ func (p *placer) round(ctx context.Context, nodes []membership.Node, s *cluster.
 	switch {
 	case change.adopt:
 		err = p.adoptCopies(ctx, layout, row, at.Version)
+	case !layout.Placed && layout.Wanted > 1 && !p.view.Restoring():
+		err = p.writePlaced(ctx, layout, row, at.Version)
 	case layout.Placed && (!p.view.Restoring() || row.Copies == p.cfg.Copies):
 		// A restored cluster first needs its number of copies, lest every node receive every group.
 		in := p.observe(layout, nodes, s)
-		in.LastGroup, in.MinGroups, in.RepairOnly = row.LastGroup, row.Groups, change.disputed || p.view.Restoring()
+		in.LastGroup, in.RepairOnly = row.LastGroup, change.disputed || p.view.Restoring()
+		in.MinGroups, in.SpreadByRate = max(row.Groups, layout.Wanted), layout.Wanted > 1
 		err = p.place(ctx, layout, &in, at.Version)
 	}
 	if err == nil {
@@ -97,7 +100,24 @@ func (p *placer) round(ctx context.Context, nodes []membership.Node, s *cluster.
 	return err
 }
 
-func (p *placer) noNotes() bool { return p.view.PlacementNotes() == cluster.PlacementNotes{} }
+// needed reports whether the cluster has or wants placement rows, or has notes to remove.
+func (p *placer) needed() bool {
+	layout := p.view.Layout()
+	return p.cfg.Copies != 0 || layout.Placed || layout.Wanted > 1 || p.view.PlacementNotes() != cluster.PlacementNotes{}
+}
+
+// writePlaced writes the cluster row. The first time, it also writes a row for each group that describes it as it is.
+func (p *placer) writePlaced(ctx context.Context, layout *cluster.Layout, row replication.ClusterRow, version uint64) error {
+	b := &batch{}
+	if row.LastGroup == 0 {
+		for _, group := range layout.Groups {
+			b.put(replication.PlacementKey(group), 0, layout.Placement(group))
+		}
+		row.LastGroup = slices.Max(layout.Groups)
+	}
+	b.put(replication.ClusterKey, version, row)
+	return b.commit(ctx, p.view.Meta)
+}
 
 // place writes the rows that Place changes, and then starts its stream moves. clusterVersion is that of the cluster row
 // on which the input depends.

@@ -33,7 +33,7 @@ type Node struct {
 	// Fail reports an error after which the node cannot continue.
 	Fail func(error)
 
-	ObserveTurn    func(time.Duration)
+	TurnObserver   func(group uint32) func(time.Duration)
 	ObservePublish func(jsapi.AckLevel, time.Duration)
 	// AdmitClient and MaxClients keep clients from using all file descriptors.
 	AdmitClient func(net.Conn) bool
@@ -127,8 +127,8 @@ func (f *Frontend) StartIngress(context.Context) error {
 		BehindUplink: f.Hub.BehindUplink, Detached: f.isDetached, Receivers: receivers,
 		Quotas: f.Quotas(), Backlog: backlog.measure, Open: f.node.Open, GroupFull: announcer.GroupFull,
 		AgesTrusted: f.node.Clocks.AgesTrusted, Now: f.node.Clocks.Now, DiskSpare: f.node.DiskSpare,
-		ObserveTurn: f.node.ObserveTurn, ObservePublish: f.node.ObservePublish, Logger: f.log.Named("ingress"),
-	}, f.Hub.MaxPayload()), natsHub{f.Hub, f.cfg.NodeID, f.log}, f.view.Meta, f.readReplica)
+		ForTerm: f.configureTerm, ObservePublish: f.node.ObservePublish, Logger: f.log.Named("ingress"),
+	}, f.Hub.MaxPayload(), 0), natsHub{f.Hub, f.cfg.NodeID, f.log}, f.view.Meta, f.readReplica)
 	if err != nil {
 		return err
 	}

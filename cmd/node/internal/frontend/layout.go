@@ -43,6 +43,12 @@ func (a *layoutAdapter) current() *ingress.Layout {
 	return &out.Layout
 }
 
+// configureTerm implements ingress.Config.ForTerm.
+func (f *Frontend) configureTerm(group uint32, cfg ingress.Config) ingress.Config {
+	cfg.ObserveTurn = f.node.TurnObserver(group)
+	return f.cfg.SizeBuffers(cfg, f.Hub.MaxPayload(), f.view.Layout().Wanted)
+}
+
 // servingGroups returns the stream groups that may have streams.
 func (f *Frontend) servingGroups() []uint32 {
 	l := f.view.Layout()

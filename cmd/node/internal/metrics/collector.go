@@ -41,7 +41,7 @@ func NewRegistry(sources *Sources, l *Latencies) *prometheus.Registry {
 	r.MustRegister(
 		promcollectors.NewGoCollector(),
 		promcollectors.NewProcessCollector(promcollectors.ProcessCollectorOpts{}),
-		collector{sources}, l.fsync, l.turn, l.publish,
+		collector{sources}, l.fsync, l.turn, l.busy, l.publish,
 	)
 	return r
 }

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -11,6 +12,7 @@ import (
 // Latencies are the histograms of the write path.
 type Latencies struct {
 	turn    prometheus.Histogram // of the engines
+	busy    *prometheus.CounterVec
 	fsync   prometheus.Histogram
 	publish *prometheus.HistogramVec
 	byLevel [jsapi.LevelQuorum + 1]prometheus.Observer // of publish
@@ -28,6 +30,10 @@ func NewLatencies() *Latencies {
 			Help:    "Duration of one turn of a group's leader. Requests for every stream of the group wait that long.",
 			Buckets: []float64{.0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5},
 		}),
+		busy: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "holdfast_engine_busy_seconds_total",
+			Help: "Time that a group's leader has worked. It uses one core, so a rate near 1 means that it is the limit.",
+		}, []string{"group"}),
 		publish: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "holdfast_publish_duration_seconds", Buckets: buckets,
 			Help: "Time from a publish's arrival at its leader to a successful PubAck, by the ack level reached.",
@@ -43,8 +49,14 @@ func NewLatencies() *Latencies {
 // ObserveFsync records an fsync of a Raft log.
 func (l *Latencies) ObserveFsync(d time.Duration) { l.fsync.Observe(d.Seconds()) }
 
-// ObserveTurn records a turn of a group's engine.
-func (l *Latencies) ObserveTurn(d time.Duration) { l.turn.Observe(d.Seconds()) }
+// TurnObserver returns the function that records the turns of a group's engine.
+func (l *Latencies) TurnObserver(group uint32) func(time.Duration) {
+	busy := l.busy.WithLabelValues(strconv.FormatUint(uint64(group), 10))
+	return func(d time.Duration) {
+		l.turn.Observe(d.Seconds())
+		busy.Add(d.Seconds())
+	}
+}
 
 // ObservePublish records a successful publish.
 func (l *Latencies) ObservePublish(level jsapi.AckLevel, d time.Duration) {
