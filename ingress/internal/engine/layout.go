@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -38,10 +39,14 @@ func (mgr *Manager) all() []*Engine {
 // layoutLag lets the other replicas of group 0 apply a change. A successor that has not would take wildcards again.
 const layoutLag = 1500 * time.Millisecond
 
+// errSecondGroup ends an engine that is replaced within its term.
+var errSecondGroup = errors.New("the cluster has a second group")
+
 // FollowLayout adapts the engines to a cluster that has got a second group. Call it periodically, from one goroutine.
 //
 // Exchanging wildcards for the subscriptions of each stream would lose or repeat the pulls that arrive meanwhile. A
-// leadership transfer does neither, so that is how they end. An only voter keeps them, which is harmless.
+// leadership transfer does neither, so that is how they end. An only voter restarts its engine instead, which
+// clients see as a short leader change.
 func (mgr *Manager) FollowLayout() {
 	if l := mgr.cfg.Layout(); !l.Placed || len(l.Groups) == 1 {
 		return
@@ -53,9 +58,13 @@ func (mgr *Manager) FollowLayout() {
 		if e.layout.resignAt.IsZero() {
 			e.layout.resignAt = time.Now().Add(layoutLag)
 		}
-		if e.hasWildcards() && mgr.cfg.Resign != nil && time.Now().After(e.layout.resignAt) &&
-			(mgr.cfg.Voters == nil || mgr.cfg.Voters(e.group) != 1) {
-			e.layout.resignAt = time.Now().Add(resignEvery)
+		if !e.hasWildcards() || mgr.cfg.Resign == nil || time.Now().Before(e.layout.resignAt) {
+			continue
+		}
+		e.layout.resignAt = time.Now().Add(resignEvery)
+		if mgr.cfg.Voters != nil && mgr.cfg.Voters(e.group) == 1 {
+			e.Post(func() { e.Planner.Fatal(errSecondGroup) })
+		} else {
 			e.Log.Info("the cluster has a second group; transferring leadership to end the wildcard subscriptions")
 			mgr.cfg.Resign(e.group)
 		}

@@ -112,7 +112,8 @@ func (mgr *Manager) Lead(ctx context.Context, group uint32, term ports.Term, sto
 			delete(mgr.mu.engines, group)
 		}
 		mgr.mu.Unlock()
-		again = err != nil && mgr.resignAfterFailure(ctx, e, err)
+		replace := errors.Is(err, errSecondGroup) && term.Barrier(ctx) == nil
+		again = replace || err != nil && mgr.resignAfterFailure(ctx, e, err)
 	}
 }
 
