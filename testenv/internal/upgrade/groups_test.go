@@ -86,6 +86,7 @@ func TestUpgradedClusterGetsMoreGroups(t *testing.T) {
 		if out := setGroups(); !strings.Contains(out, "Groups wanted: 4") {
 			t.Errorf("after the restore: %s", out)
 		}
+		runCommand(t, current, "cluster", "accept-clock", "--admin", first.Admin) // no stream moves just after a restore
 		t.Log(setGroups("2"))
 		awaitGroups(t, first, 2, len(queues))
 		js = connect(t, c.URLs())
