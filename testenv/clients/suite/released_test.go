@@ -64,6 +64,12 @@ func TestReleasedServerRunsTasksButNoWorkflows(t *testing.T) {
 	})
 }
 
+func TestReleasedServerAnswersManyWaits(t *testing.T) {
+	t.Parallel()
+	c := startReleasedNode(t)
+	inEachLanguage(t, func(t *testing.T, l language) { awaitManyJobs(newQueueOn(t, c), l) })
+}
+
 // suspendedJobs are one job in each kind of suspension, in a paused queue.
 type suspendedJobs struct {
 	queue
