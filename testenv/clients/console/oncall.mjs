@@ -1,7 +1,7 @@
 // The questions of an on-call engineer.
 import assert from "node:assert/strict";
 
-import { confirm, inspectBoth, markup, open, options, questions, sees } from "./page.mjs";
+import { confirm, inspectBoth, markup, open, options, questions, sees, times } from "./page.mjs";
 
 /** @import { JsMsg } from "@nats-io/jetstream" */
 
@@ -9,15 +9,6 @@ const size = process.env.SOAK ? { queues: 50, backlog: 1_000_000, dead: 3000 } :
 
 /** The errors of six dead letters in a row. */
 const errors = ["550 no mailbox user#", "550 no mailbox user#", "550 no mailbox user#", "template # missing", "template # missing", markup];
-
-/**
- * Calls f for 0 to n-1, some hundred at a time.
- * @param {number} n
- * @param {(i: number) => Promise<unknown>} f
- */
-async function times(n, f) {
-  for (let i = 0; i < n; i += 500) await Promise.all(Array.from({ length: Math.min(500, n - i) }, (_, k) => f(i + k)));
-}
 
 /**
  * Fills the queue EMAILS with jobs in every state, and returns their sequences.

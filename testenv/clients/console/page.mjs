@@ -26,16 +26,26 @@ export function options(fields) {
 }
 
 /**
+ * Calls f for 0 to n-1, some hundred at a time.
+ * @param {number} n
+ * @param {(i: number) => Promise<unknown>} f
+ */
+export async function times(n, f) {
+  for (let i = 0; i < n; i += 500) await Promise.all(Array.from({ length: Math.min(500, n - i) }, (_, k) => f(i + k)));
+}
+
+/**
  * Opens the console of a node, and a NATS connection to it.
  * @param {TestContext} t
  * @param {import("playwright-core").Browser} browser
  * @param {string} variable
+ * @param {Record<string, string>} [extraHTTPHeaders] what a proxy would add
  */
-export async function open(t, browser, variable) {
+export async function open(t, browser, variable, extraHTTPHeaders) {
   const [admin, servers] = env(variable).split(",");
   const nc = await connect({ servers, user: "u", pass: "p", name: "mailer-1", reconnect: false });
   t.after(() => nc.close());
-  const page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
+  const page = await browser.newPage({ viewport: { width: 1200, height: 760 }, extraHTTPHeaders });
   page.setDefaultTimeout(30_000);
   /** @type {string[]} */
   const errors = [];

@@ -8,7 +8,7 @@ import { h, patch } from "./dom.js";
 import { capital, plural, sentence } from "./format.js";
 import { forget, journalPager, journalSteps, pendingSteps } from "./journal.js";
 import { poll } from "./poll.js";
-import { scheduleButtons, skippedFirings } from "./schedules.js";
+import { skippedFirings } from "./schedules.js";
 import { actionButton, address, empty, moment, name, notice, setParams } from "./widgets.js";
 
 /** @import { Child } from "./dom.js" */
@@ -214,7 +214,7 @@ export function jobView({ params, signal }) {
           h("p", {}, ...situation(target, job), job.dead_seq && !letter && ". Its dead letter has been redriven or removed"),
           job.ended && !letter && job.payload_cut && h("p", {}, "It cannot run again, because its record has only the start of the payload.")),
         h("div", { class: "buttons" },
-          ...scheduleButtons(target, job, (done) => done.then(refresh)),
+          job.name && h("a", { href: address("queue", target, { tab: "schedules" }) }, "Run, pause or resume it"),
           mayRun(job) && action("Run now", () => runNow(target, [seq])),
           queue.records && mayFinish(job) && action("Finish", () => finish(target, [seq])),
           job.timeline && mayFinish(job) && action("Forget a step", () => forget(target, seq)),
