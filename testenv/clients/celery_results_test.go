@@ -9,7 +9,7 @@ import (
 func (x celeryTest) results() {
 	t := x.t
 	x = x.on(startCluster(t, 1)).with(`SETTINGS={"task_acks_late": false, "task_acks_on_failure": true}`)
-	_, stop := x.worker("w", "-c", "2", "--without-mingle")
+	kill, _ := x.worker("w", "-c", "2", "--without-mingle")
 	succeed(t, x.python(`
 note.apply_async(["retried", 2], task_id="retried")
 note.apply_async(["expired"], task_id="expired", expires=-1)
@@ -25,7 +25,7 @@ hold.apply_async(["slow"], task_id="slow", time_limit=0.5)`))
 	x.awaitOutput(t, "job info CELERY missing", "dead", "NotRegistered")
 	x.awaitOutput(t, "job info CELERY slow", "dead", "TimeLimitExceeded")
 	x.awaitOutput(t, "job info CELERY failed", "dead", "ZeroDivisionError", "return a // b")
-	check(t, stop())
+	check(t, kill())
 }
 
 // sharing has a worker with one slot and several queues, whose names collide with others.
