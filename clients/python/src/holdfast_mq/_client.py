@@ -142,7 +142,7 @@ class Holdfast:
             with _io.lock():
                 if (own := self._own) is None or own.loop is not _io.loop():
                     own = self._own = Connection(self._settings)
-                    weakref.finalize(self, _disconnect, weakref.ref(own), os.getpid()).atexit = False
+                    weakref.finalize(self, _disconnect, weakref.ref(own), os.getpid()).atexit = False  # type: ignore[misc]
         return own
 
 
