@@ -22,7 +22,7 @@ const (
 	stateSchedule = "schedule"
 )
 
-// A Queue manages a queue, which it creates if that is missing. Its calls reach the jobs of all tenants, and need permissions
+// A Queue manages a queue, and creates it if it is missing. Its calls reach the jobs of all tenants, and need permissions
 // that producers and workers lack; [ErrPermission] names the subject to allow. They need Holdfast 0.5.0.
 type Queue struct {
 	client *Client
@@ -82,8 +82,8 @@ func (q *Queue) Resume(ctx context.Context) error {
 	return q.call(ctx, "CONFIGURE", apiRequest{Paused: new(bool)}, nil)
 }
 
-// SetConcurrency replaces [Worker.Concurrency] for this client's running and later workers of the queue. If it is lowered, the
-// running jobs finish. It sends nothing.
+// SetConcurrency replaces [Worker.Concurrency] for this client's running and later workers of the queue. If it is lowered,
+// the running jobs finish. It sends nothing.
 func (q *Queue) SetConcurrency(jobs int) error {
 	if jobs < 1 {
 		return invalidf("the concurrency must be 1 or more, not %d", jobs)

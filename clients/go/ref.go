@@ -41,8 +41,8 @@ func (t *Task[A, R]) ByID(c *Client, id string, tenant ...Option) *Ref[A, R] {
 	return &Ref[A, R]{client: c, task: t, name: name}
 }
 
-// ByUnique finds the waiting or running job that has a [Unique] name or [Debounce], or returns [ErrUnknownJob]. If the job has
-// a [Tenant], pass that option.
+// ByUnique finds the waiting or running job that has a [Unique] name or [Debounce], or returns [ErrUnknownJob]. If the job
+// has a [Tenant], pass that option.
 func (t *Task[A, R]) ByUnique(ctx context.Context, c *Client, name string, tenant ...Option) (*Ref[A, R], error) {
 	named := t.ByID(c, name, tenant...).name
 	if named.err != nil {

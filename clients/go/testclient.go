@@ -31,7 +31,9 @@ type TestClient struct {
 // NewTestClient returns a test client without jobs.
 func NewTestClient(options ...ClientOption) *TestClient {
 	c := newClient(options)
-	m := &memory{client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{}}
+	m := &memory{
+		client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{},
+	}
 	c.backend = m
 	return &TestClient{Client: c, memory: m}
 }

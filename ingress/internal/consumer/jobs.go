@@ -18,7 +18,7 @@ type Jobs interface {
 	Configure()
 	// Rescan plans the search for the stored jobs that the consumer's new filters select.
 	Rescan()
-	// PrepareRelease finds a service's jobs that match some filters. Once the service's configuration is planned without those,
+	// PrepareRelease finds a service's jobs that match some filters. Once its configuration is planned without those,
 	// move passes the jobs to the default consumer.
 	PrepareRelease(filters []string) (move func(), err *jsapi.Error)
 	// FindLeftovers returns a warning for each schedule and task that a worker's code no longer has. It may plan a row.

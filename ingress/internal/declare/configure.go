@@ -25,7 +25,7 @@ type Changes struct {
 // A Patch has new values for fields and metadata keys of a configuration. null removes a metadata key.
 type Patch map[string]json.RawMessage
 
-// DecodeChanges reads the body of a JOB.CONFIGURE. It accepts no setting that reaches beyond the queue, such as its subjects.
+// DecodeChanges reads the body of a JOB.CONFIGURE. It accepts no setting that reaches beyond the queue, such as subjects.
 func DecodeChanges(body []byte) (*Changes, *jsapi.Error) {
 	c := new(Changes)
 	if bad := jsapi.DecodeStrict(body, c); bad != nil {
@@ -53,7 +53,7 @@ func (p Patch) checkKeys(known ...string) *jsapi.Error {
 
 // ErrNotMergeable returns the error for a setting that only an update of the whole configuration can change.
 func ErrNotMergeable(key, remedy string) *jsapi.Error {
-	return jsapi.WithText(jsapi.CodeInvalidJSON, fmt.Sprintf("%s cannot change %.64q: %s", jsapi.VerbJobConfigure, key, remedy))
+	return jsapi.WithText(jsapi.CodeInvalidJSON, fmt.Sprintf("JOB.CONFIGURE cannot change %.64q: %s", key, remedy))
 }
 
 // Apply changes cfg, whose metadata it replaces with a copy. The caller validates the result.

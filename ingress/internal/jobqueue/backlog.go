@@ -67,7 +67,7 @@ func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
 	}
 }
 
-// nextStored returns the next message that the filters select, or nil after a bounded search, and the sequence to continue from.
+// nextStored returns the next message that the filters select, or nil after a bounded search, and where to continue.
 // The removal of the message may be planned.
 func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Message, next uint64) {
 	s := j.q.s

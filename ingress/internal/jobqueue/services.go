@@ -120,7 +120,8 @@ func (j *jobConsumer) PrepareRelease(filters []string) (move func(), err *jsapi.
 			continue
 		}
 		var info jsapi.JobInfo
-		if j.sched.Describe(&job, &info, now); j.Indexing() || info.State == jsapi.JobRunning || info.State == jsapi.JobDead {
+		j.sched.Describe(&job, &info, now)
+		if j.Indexing() || info.State == jsapi.JobRunning || info.State == jsapi.JobDead {
 			return reject("job %d is %s, and cannot move now: try again, or cancel it", m.Seq, info.State)
 		}
 		found = append(found, job)

@@ -59,7 +59,8 @@ func manage(ctx context.Context, client *holdfast.Client, c *command) (any, erro
 	case "purge":
 		return queue.Purge(ctx, filter)
 	case "cancel_unique":
-		job, err := newRawTask(c.Queue, filter.Task).ByUnique(ctx, client, with.text("unique"), holdfast.Tenant(filter.Tenant))
+		task := newRawTask(c.Queue, filter.Task)
+		job, err := task.ByUnique(ctx, client, with.text("unique"), holdfast.Tenant(filter.Tenant))
 		if err != nil {
 			return nil, err
 		}
