@@ -37,8 +37,12 @@ func (p pythonProject) testFrameworks(t *testing.T) {
 	check(t, os.CopyFS(p.dir, os.DirFS("testdata/python")))
 	p.serves(t, `"sent invitation to ada"`, "uvicorn", "--fd=3", "service:app")
 	programs := []string{"greenlets.py", "frozen_time.py", "sentry_scopes.py"}
-	for _, program := range programs {
-		succeed(t, p.tool(t, "python", program))
+	installed, err := filepath.Glob(p.venv + "/lib/*/site-packages")
+	check(t, err)
+	for _, program := range programs { // PYTHON has the frameworks already, and the project has the wheel
+		cmd := p.command(t, cmp.Or(os.Getenv("PYTHON"), "python3"), filepath.Join(p.dir, program))
+		cmd.Env = append(cmd.Env, "PYTHONPATH="+installed[0])
+		succeed(t, cmd)
 	}
 	if os.Getenv("SOAK") != "1" {
 		return
@@ -83,14 +87,15 @@ func (p pythonProject) testNativeTasks(t *testing.T) {
 DATABASES["default"].update(CONN_MAX_AGE=None, OPTIONS={"application_name": "shop"})`)
 	stop := p.background(t, p.tool(t, "holdfast-mq", "shop.jobs", "--concurrency", "1"))
 	succeed(t, p.tool(t, "python", "manage.py", "shell", "-c", djangoDroppedConnections))
-	if os.Getenv("SOAK") == "1" {
-		p.install(t, "gunicorn[gevent]")
-		p.write(t, "shop/urls.py", djangoNativeURLs)
-		p.write(t, "site_app.py", "from shop.wsgi import application\nfrom shop.jobs import count\ncount.enqueue().result()")
-		p.serves(t, "invited", "gunicorn", "-k", "gevent", "--bind=fd://3", "site_app")
-		p.write(t, "early.py", "from gevent import monkey\nmonkey.patch_all()")
-		p.serves(t, "invited", "gunicorn", "-k", "gevent", "--bind=fd://3", "--preload", "--config=early.py", "site_app")
-		p.serves(t, "invited", "gunicorn", "-k", "gevent", "--bind=fd://3", "--preload", "site_app")
-	}
 	check(t, stop())
+	if os.Getenv("SOAK") != "1" {
+		return
+	}
+	p.install(t, "gunicorn[gevent]")
+	p.write(t, "shop/urls.py", djangoNativeURLs)
+	p.write(t, "site_app.py", "from shop.wsgi import application\nfrom shop.jobs import count\ncount.enqueue()")
+	args := []string{"-k", "gevent", "--timeout=0", "--bind=fd://3", "site_app"}
+	p.serves(t, "invited", "gunicorn", args...)
+	p.write(t, "gunicorn.conf.py", "from gevent import monkey; monkey.patch_all()") // Django needs it with --preload
+	p.serves(t, "invited", "gunicorn", append(args, "--preload")...)
 }

@@ -99,7 +99,7 @@ func TestPythonTutorial(t *testing.T) {
 		t.Errorf("the worker has not declared its schedule:\n%s", schedules)
 	}
 
-	p.install(t, "pytest", "gunicorn", "fastapi", "uvicorn", "gevent", "freezegun", "sentry-sdk")
+	p.install(t, "pytest", "gunicorn", "fastapi", "uvicorn")
 	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "5 passed") {
 		t.Errorf("pytest: %v\n%s", err, out)
 	}
