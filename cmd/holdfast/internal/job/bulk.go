@@ -22,6 +22,8 @@ type bulkResult struct {
 	Skipped uint64 `json:"skipped"`
 	// Why is the server's reason for the first skipped job.
 	Why string `json:"why,omitempty"`
+
+	repeated bool // a request was sent twice
 }
 
 // check rejects the flags that would be ignored. conflicts is true if the command has a job, or an option for one.
@@ -87,12 +89,13 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, action string, tena
 	if result.Skipped > 0 {
 		err = fmt.Errorf("skipped %s; the first because %s", natsclient.Count(result.Skipped, "job"), result.Why)
 	}
-	return cmp.Or(q.Print(result, func(w io.Writer) { result.describe(w, done, transport.repeated.Load()) }), err)
+	result.repeated = transport.repeated.Load()
+	return cmp.Or(q.Print(result, func(w io.Writer) { result.describe(w, done) }), err)
 }
 
-func (r *bulkResult) describe(w io.Writer, done string, repeated bool) {
+func (r *bulkResult) describe(w io.Writer, done string) {
 	natsclient.Line(w, "%s %s.", done, natsclient.Count(r.Changed, "job"))
-	if others := r.Matched - r.Changed - r.Skipped; others > 0 && repeated {
+	if others := r.Matched - r.Changed - r.Skipped; others > 0 && r.repeated {
 		natsclient.Line(w, "%d more had changed already, probably by a request whose reply was lost.", others)
 	} else if others > 0 {
 		natsclient.Line(w, "%d more had changed already.", others)

@@ -117,7 +117,7 @@ func (s *selection) describe(w io.Writer, noun string, messages []*message, more
 			title = "Schedule"
 		}
 		line(w, "%s %d  %s  %s", title, m.Seq, m.Subject, m.Time.UTC().Format(time.RFC3339))
-		m.describeDeath(w, len(s.Seq) > 0)
+		s.describeDeath(w, m)
 		for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 			if !strings.HasPrefix(name, jsapi.HdrDeadPrefix) {
 				line(w, "  %s: %s", name, strings.Join(m.Headers[name], ", "))
@@ -141,13 +141,13 @@ func (s *selection) describe(w io.Writer, noun string, messages []*message, more
 	}
 }
 
-func (m *message) describeDeath(w io.Writer, withStack bool) {
+func (s *selection) describeDeath(w io.Writer, m *message) {
 	reason := m.header(jsapi.HdrDeadReason)
 	if reason == "" {
 		return
 	}
 	if detail := m.header(jsapi.HdrDeadDetail); detail != "" {
-		if !withStack {
+		if len(s.Seq) == 0 {
 			detail = jobclient.ErrorSummary(detail)
 		}
 		reason += " (" + detail + ")"
