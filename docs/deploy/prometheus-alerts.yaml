@@ -71,6 +71,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} rejects requests because it is overloaded."
+      - alert: HoldfastEngineSaturated
+        expr: sum by (job, group) (rate(holdfast_engine_busy_seconds_total[5m])) > 0.8
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Group {{ $labels.group }} uses {{ $value | humanizePercentage }} of its core. Add groups with holdfast cluster groups N."
       - alert: HoldfastSlowFsync
         expr: histogram_quantile(0.99, rate(holdfast_log_fsync_duration_seconds_bucket[5m])) > 0.25
         for: 10m

@@ -244,3 +244,16 @@ tests:
       - {series: 'holdfast_consumer_waiting_pulls{stream="Q",consumer="W"}', values: 0x20}
     alert_rule_test:
       - {eval_time: 15m, alertname: HoldfastQueueHasNoWorkers, exp_alerts: []}
+
+  - name: only a group that keeps its core busy fires an alert
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_engine_busy_seconds_total{instance="n1",group="1"}', values: 0+54x30}
+      - {series: 'holdfast_engine_busy_seconds_total{instance="n1",group="2"}', values: 0+30x30}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: HoldfastEngineSaturated, exp_alerts: []}
+      - eval_time: 25m
+        alertname: HoldfastEngineSaturated
+        exp_alerts:
+          - exp_labels: {severity: warning, group: "1"}
+            exp_annotations: {summary: "Group 1 uses 90% of its core. Add groups with holdfast cluster groups N."}
