@@ -50,17 +50,24 @@ func (c *Config) limitsTenants() bool { return c.TenantMaxRunning > 0 || c.Tenan
 // Census returns the Census of the Scheduler. Its methods change no rows.
 func (s *Scheduler) Census() *Census { return &s.census }
 
+const treeDegree = 16
+
 // newCensus returns a Census that has yet to read the lanes.
 func newCensus(s *Scheduler) Census {
-	const degree = 16
-	c := Census{sched: s, firsts: btree.NewG(degree, pos.before)}
-	if s.cfg.limitsTenants() {
-		c.turns = btree.NewG(degree, laneTurn.before)
+	c := Census{sched: s, firsts: btree.NewG(treeDegree, pos.before)}
+	c.restartTurns()
+	return c
+}
+
+// restartTurns discards the turns, and makes Step read all lanes again.
+func (c *Census) restartTurns() {
+	s := c.sched
+	if c.turns = nil; s.cfg.limitsTenants() {
+		c.turns = btree.NewG(treeDegree, laneTurn.before)
 	}
 	if s.entries > 0 {
 		c.unread = []byte{kindLane}
 	}
-	return c
 }
 
 // update records the state of a lane. It may be repeated.

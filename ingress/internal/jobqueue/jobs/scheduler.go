@@ -295,7 +295,7 @@ func (s *Scheduler) Configure(cfg Config) {
 	s.roster.window = int64(min(cfg.AckWait, maxWindow))
 	old := s.cfg
 	if s.cfg = cfg; cfg.limitsTenants() != old.limitsTenants() {
-		s.census = newCensus(s)
+		s.census.restartTurns()
 	}
 	if cfg.TenantMaxRunning != old.TenantMaxRunning {
 		for _, t := range s.tenants {
