@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 func (q queueTest) dial(options ...nats.Option) *nats.Conn {
@@ -175,6 +176,14 @@ func TestScheduleCommands(t *testing.T) {
 	schedule(0, "rm MAIL digest", "is deleted")
 	schedule(shell.ExitFailed, "rm MAIL digest", `no schedule "digest"`)
 	schedule(0, "ls MAIL", "no schedules")
+
+	q.want(0, "add BUSY")
+	if code, _, stderr := try(t, "schedule", "add", "BUSY", "tick", "@every 1s", "--server", q.url); code != 0 {
+		t.Fatal(stderr)
+	}
+	poll.For(t, "a skipped firing is listed", func() bool {
+		return strings.Contains(q.wantOf("schedule", 0, "ls BUSY", "SKIPPED"), "job 2 had not finished")
+	})
 }
 
 func TestEditKeepsConcurrentChanges(t *testing.T) {

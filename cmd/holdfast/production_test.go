@@ -148,7 +148,7 @@ func TestProductionRecipe(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	operator := r.block("As the operator")
-	r.shell(ctx, operator, "EMAILS_DEAD", "serves", "3d")
+	r.shell(ctx, operator, "EMAILS_DEAD", "serves", "retries last about 3d")
 
 	producer, producerErrors := r.connect("producer")
 	js, err := jetstream.New(producer)

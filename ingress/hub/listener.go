@@ -2,6 +2,7 @@ package hub
 
 import (
 	"context"
+	"io"
 	"net"
 	"strconv"
 	"sync"
@@ -17,6 +18,8 @@ type clientListener struct {
 	admits func(net.Conn) bool // Config.Admit
 	conns  sync.Map            // remote address to *pausableConn
 	full   atomic.Bool         // the last connection was not admitted
+
+	rejecting atomic.Int32 // see maxRejecting
 }
 
 // listenForClients opens the client port and hands it to the server, which must not have started. If the port cannot be
@@ -56,16 +59,27 @@ func (l *clientListener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
+// maxRejecting bounds the rejected connections that stay open until their clients have read the reason.
+const maxRejecting = 4
+
 // admit closes a connection that Config.Admit rejects. A client that expects TLS could not read the reason.
 func (l *clientListener) admit(conn net.Conn) bool {
 	full := l.admits != nil && !l.admits(conn)
 	if l.full.Store(full); !full {
 		return true
 	}
-	if l.hub.opts.TLSConfig == nil {
-		_, _ = conn.Write([]byte(`INFO {"proto":1,"headers":true}` + "\r\n-ERR 'maximum connections exceeded'\r\n"))
+	if l.hub.opts.TLSConfig != nil || l.rejecting.Load() >= maxRejecting {
+		_ = conn.Close()
+		return false
 	}
-	_ = conn.Close()
+	l.rejecting.Add(1)
+	go func() {
+		defer l.rejecting.Add(-1)
+		_ = conn.SetDeadline(time.Now().Add(time.Second))
+		_, _ = conn.Write([]byte(`INFO {"proto":1,"headers":true}` + "\r\n-ERR 'maximum connections exceeded'\r\n"))
+		_, _ = io.Copy(io.Discard, conn) // a client reads the error only if it could send its CONNECT
+		_ = conn.Close()
+	}()
 	return false
 }
 
