@@ -127,7 +127,8 @@ func (c *Census) Startable(now int64) uint64 {
 	c.Step()
 	s := c.sched
 	now = max(now, s.clock)
-	most := min(int64(s.Info().Ready), freeSlots(s.cfg.MaxAckPending, len(s.leases)), s.cfg.rate().starts(s.allowedAt(), now))
+	most := min(int64(s.Info().Ready), freeSlots(s.cfg.MaxAckPending, len(s.leases)),
+		s.cfg.rate().starts(s.allowedAt(), now))
 	if c.turns != nil {
 		most = c.startableByTenants(most, now)
 	}
