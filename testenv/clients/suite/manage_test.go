@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// patientCalls keeps a program that gets little CPU time from giving up on its first connection.
+const patientCalls = "TIMEOUT_MS=100000"
+
 func (p *program) manage(method string, with object) call {
 	p.t.Helper()
 	return p.send("manage", object{"call": method, "with": with})
@@ -49,7 +52,7 @@ func TestManagement(t *testing.T) {
 	}
 	together(t, backends, func(t *testing.T, b backend) {
 		q := newQueue(t)
-		var env []string
+		env := []string{patientCalls}
 		if b.inMemory {
 			env = []string{"TEST_CLIENT=1", "NATS_URL=not a URL"}
 		}
@@ -205,7 +208,7 @@ func TestManagementNeedsItsOwnPermissions(t *testing.T) {
 	together(t, libraries(), func(t *testing.T, l language) {
 		q := queue{t: t, name: "EMAILS", url: "nats://" + address}
 		// This user has every permission of the producer and the worker.
-		p := q.start(l, "NATS_USER=parent", "NATS_PASSWORD=secret", "NATS_INBOX_PREFIX=_INBOX_parent")
+		p := q.start(l, patientCalls, "NATS_USER=parent", "NATS_PASSWORD=secret", "NATS_INBOX_PREFIX=_INBOX_parent")
 		for method, verb := range managementVerbs {
 			p.manage(method, nil).fails("permission", "$JS.API."+verb+".EMAILS")
 		}
@@ -223,7 +226,7 @@ func TestWorkerWarnsOfLeftovers(t *testing.T) {
 		q := newQueue(t)
 		q.request("$JS.API.JOB.DECLARE."+q.name, `{"service":"mail","tasks":["echo","retired"]}`)
 		deploy := func(schedule string) (*program, call) {
-			p := q.start(l)
+			p := q.start(l, patientCalls)
 			p.send("schedule", object{"task": "echo", "args": object{}, "name": schedule, "pattern": "@every 100h"}).ok()
 			return p, p.work(object{"service": "mail", "tasks": list{"echo"}})
 		}
