@@ -39,7 +39,8 @@ func (f *Flags) baseURL(admin string) (string, error) {
 	base, err := adminURL(admin)
 	rest, plain := strings.CutPrefix(base, "http://")
 	switch {
-	case !plain || f.TLSCA == "" && !strings.HasPrefix(strings.ToLower(f.Admin), "https://") && localCertificate(f.Admin) == nil:
+	case !plain || f.TLSCA == "" && !strings.HasPrefix(strings.ToLower(f.Admin), "https://") &&
+		localCertificate(f.Admin) == nil:
 		return base, err
 	case strings.Contains(admin, "://"):
 		return "", fmt.Errorf("--admin: %s is not encrypted, but --admin-tls-ca is set; use https://", admin)

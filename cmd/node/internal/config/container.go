@@ -22,7 +22,8 @@ func (c *Config) expandAdminListen() string {
 	value, host := c.AdminListen, loopbackHost
 	if c.Container && HasAdminToken(c) {
 		host = everyInterface
-		if value == net.JoinHostPort(loopbackHost, defaultAdminPort) && !slices.Contains(c.ExplicitListeners, "admin-listen") {
+		if value == net.JoinHostPort(loopbackHost, defaultAdminPort) &&
+			!slices.Contains(c.ExplicitListeners, "admin-listen") {
 			value = defaultAdminPort
 		}
 	}
