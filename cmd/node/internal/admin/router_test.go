@@ -53,7 +53,7 @@ func TestSecurityReadOnlyTokenReachesOnlyTheListedRoutes(t *testing.T) {
 	// Before you add a route, check that it changes nothing and reveals no credential. The console tests its own routes.
 	reads := []string{
 		"/availability", "/console/api/", "/healthz", "/jsz", "/members", "/metrics", "/move", "/moves", "/ok-to-stop",
-		"/raft", "/readyz", "/varz", "/caught-up",
+		"/raft", "/readyz", "/varz", "/caught-up", "/groups",
 	}
 	s := serverWithTokens(t)
 	handler, routes := s.handler(), s.routes().readable
