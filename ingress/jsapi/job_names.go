@@ -67,7 +67,7 @@ const (
 	MaxJobErrors    = 10
 	// MaxJobData is the number of payload bytes in JobInfo.Data.
 	MaxJobData = 4 << 10
-	// MaxJobWait is the longest JobInfoRequest.Wait, and MaxJobWaits the most such requests in one Raft group.
+	// MaxJobWait is the longest JobInfoRequest.Wait, and a Raft group takes at least MaxJobWaits such requests.
 	MaxJobWait  = 30 * time.Second
 	MaxJobWaits = 10_000
 	// DefaultJobListLimit and MaxJobListLimit apply to JobListRequest.Limit.
