@@ -178,6 +178,7 @@ func (s *site) applyPlainManifest() {
 	s.command("kubectl", "apply", "-f", s.box.write(s.t, "released.yaml", strings.Replace(released, "port: admin}", "port: 8222}", 1)))
 	s.await("the released pods", func() bool { return s.readyNodes() == 3 })
 	s.command("kubectl", "apply", "-f", deployDir+"/kubernetes.yaml")
+	s.awaitRollout(3)
 	s.command("kubectl", "patch", "statefulset/holdfast", "--patch", `spec: {template: {spec: {
   volumes: [{name: tls, secret: {secretName: holdfast-tls}}],
   containers: [{name: holdfast, volumeMounts: [{name: tls, mountPath: /tls}], env: [
