@@ -3,6 +3,7 @@ package clients
 import (
 	"bufio"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -94,4 +95,20 @@ func TestJobGuide(t *testing.T) {
 func TestWorkerGuide(t *testing.T) {
 	t.Parallel()
 	checkOrder(t, startCluster(t, 1).runGuide(t, "docs/guide/workers.md"), "HELLO", "shipped as T1")
+}
+
+func TestPlainNATSGuide(t *testing.T) {
+	t.Parallel()
+	const guide = "docs/guide/plain-nats.md"
+	c := startCluster(t, 1)
+	path := "PATH=" + c.bin + ":" + filepath.Dir(os.Getenv("PYTHON")) + ":" + os.Getenv("PATH")
+	checkOrder(t, c.runGuide(t, guide, path, "NATS_TIMEOUT=1m"),
+		"\nada\n", `{"stream":"EVENTS","seq":2}`, `{"stream":"EVENTS","seq":3}`, `{"stream":"EVENTS","seq":0}`,
+		`{"stream":"ORDERS","seq":1}`, "shipping lamp", "confirmed", `"state":"done"`, "InNoaXBwZWQi", "Messages: 2")
+
+	page, err := os.ReadFile("../../" + guide)
+	check(t, err)
+	embedded, err := os.ReadFile("../embedded_test.go")
+	check(t, err)
+	checkOrder(t, string(page), "```go\n"+string(embedded)+"```")
 }
