@@ -2,8 +2,10 @@ import asyncio
 import math
 from typing import Any
 
+import pytest
+
 from holdfast_mq._waits import MAX_ALONE, Waits
-from holdfast_mq.errors import ServerTooOldError, UnconfirmedError
+from holdfast_mq.errors import HoldfastError, ServerTooOldError, UnconfirmedError
 
 
 def test_waits_share_requests_unless_the_server_is_too_old() -> None:
@@ -37,3 +39,11 @@ def test_waits_share_requests_unless_the_server_is_too_old() -> None:
         assert (shared, waits.should_share) == (True, False)
 
     asyncio.run(asyncio.wait_for(scenario(), 60))
+
+
+def test_a_shared_wait_fails_when_its_client_closes() -> None:
+    async def request(_verb: str, _body: dict[str, Any], _wait: float) -> dict[str, Any]:
+        raise HoldfastError("the client is closed")
+
+    with pytest.raises(HoldfastError, match="closed"):
+        asyncio.run(Waits(request).share(1, 60))

@@ -10,7 +10,7 @@ from typing import Any
 from . import _clock as time
 from . import _io
 from ._wire import duration
-from .errors import ServerTooOldError, UnconfirmedError
+from .errors import HoldfastError, ServerTooOldError, UnconfirmedError
 
 POLL = 5.0  # the longest wait of one request, and so the delay after a leader fails without a word
 MAX_ALONE = 16  # how many waits have a request of their own
@@ -68,6 +68,10 @@ class Waits:
             ended = {seq: {} for seq in seqs}
             if isinstance(error, ServerTooOldError):
                 self._too_old_at = time.monotonic()
+            elif type(error) is HoldfastError:  # the client is closed, and such a request would connect it again
+                for _, future in waits:
+                    if not future.done():
+                        future.set_exception(HoldfastError(*error.args))
         self._requests -= 1
         for seq, future in waits:
             if seq in ended:
