@@ -59,9 +59,11 @@ async function startNeighbour(t, { nc, js, addQueue }) {
  * Returns the process of the queue's leader, once that is not the node of the console.
  * @param {Session} session
  */
-async function otherLeader({ nc, jsm }) {
+async function otherLeader({ nc }) {
   for (const pids = JSON.parse(env("PIDS")); ; await sleep(50)) {
-    const pid = pids[(await jsm.streams.info("ORDERS")).cluster?.leader ?? ""];
+    const info = JSON.parse((await nc.request("$JS.API.STREAM.INFO.ORDERS", "", options({}))).string());
+    if (info.error?.code === 503) continue; // the leadership is still moving
+    const pid = pids[info.cluster.leader];
     if (pid) return Number(pid);
     await nc.request("$JS.API.STREAM.LEADER.STEPDOWN.ORDERS", "", options({}));
   }
