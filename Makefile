@@ -98,6 +98,9 @@ demo: bin/holdfast ## three nodes under load, two leaders killed with SIGKILL; c
 fmt: ## format the tree (gofumpt, import order)
 	$(TOOL) golangci-lint fmt
 
+reference: ## rewrite the commands, metrics, headers and settings in docs/reference from the code
+	WRITE_REFERENCE=1 go test -vet=off -count=1 -run '^TestReference' ./cmd/holdfast
+
 # The other Go modules that are vetted and linted.
 MODULES := clients/go clients/go/otel docs/examples/go testenv/clients testenv/lazyfs testenv/bench/peerbench
 in_modules = for module in $(1); do (cd $$module && $(2)) || exit; done

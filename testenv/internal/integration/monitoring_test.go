@@ -156,6 +156,24 @@ func TestMonitoring(t *testing.T) {
 		}
 	})
 
+	t.Run("the reference has every metric with its type and labels", func(t *testing.T) {
+		page, err := os.ReadFile("../../../docs/reference/metrics.md")
+		noError(t, err)
+		labelName := regexp.MustCompile(`[{,](\w+)="`)
+		for _, family := range regexp.MustCompile(`# TYPE (holdfast_\w+) (\w+)\n(.*)`).FindAllStringSubmatch(scrapes, -1) {
+			var labels []string
+			for _, label := range labelName.FindAllStringSubmatch(family[3], -1) {
+				if label[1] != "le" {
+					labels = append(labels, "`"+label[1]+"`")
+				}
+			}
+			row := "| `" + family[1] + "` | " + family[2] + " | " + strings.Join(labels, ", ") + " |"
+			if !strings.Contains(string(page), row) {
+				t.Errorf("metrics.md has no row that starts with %s", row)
+			}
+		}
+	})
+
 	t.Run("jsz decodes as JetStream's on every node", func(t *testing.T) {
 		for _, n := range c.Nodes {
 			var body string
