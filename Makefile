@@ -60,6 +60,8 @@ SOAK_STAGES += routine routine-short-leases routine-workers floods bench-smoke
 # Dozens of test nodes share one disk, and would elect new leaders whenever it stalls. They use memory if there is enough.
 IN_MEMORY := .ci/in-memory
 
+# Helm comes from conda-forge, unless there is one on PATH.
+HELM := $(or $(shell command -v helm),$(CURDIR)/.cache/helm/bin/helm)
 VENV := $(CURDIR)/.cache/venv
 OLDEST_VENV := $(CURDIR)/.cache/venv-3.10
 JS_MODULES := clients/js/node_modules/.package-lock.json
@@ -148,6 +150,19 @@ packages: $(JS_MODULES) clients-python ## the npm tarball and the wheel, into bi
 	cd clients/js && npm pack --silent --pack-destination ../../bin/dist
 	$(VENV)/bin/python -m build --no-isolation --wheel --outdir bin/dist clients/python | tail -1
 
+VERSION = $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' cmd/node/version.go)
+IMAGE = $(or $(REGISTRY),$(error set REGISTRY, as in REGISTRY=registry.example.com/team))/holdfast:$(VERSION)
+chart: $(HELM) ## package the chart into bin/chart, with the image in REGISTRY as its default
+	rm -rf bin/chart && mkdir -p bin/chart && cp -RL docs/deploy/helm bin/chart/holdfast
+	sed 's|^image: .*|image: $(IMAGE)|' docs/deploy/helm/values.yaml >bin/chart/holdfast/values.yaml
+	$(HELM) package bin/chart/holdfast --version $(VERSION) --app-version $(VERSION) --destination bin/chart
+
+push-chart: chart ## push that chart to REGISTRY/charts
+	$(HELM) push bin/chart/holdfast-$(VERSION).tgz oci://$(REGISTRY)/charts
+
+push-image: ## build the image for amd64 and arm64, and push it to REGISTRY (needs Docker with buildx)
+	docker buildx build --file docs/deploy/Dockerfile --platform linux/amd64,linux/arm64 --tag $(IMAGE) --push .
+
 cross: ## compile for every release platform
 	@.ci/dist --check $(PLATFORMS)
 
@@ -186,8 +201,6 @@ planted: ## builds with an injected bug must be caught
 	go test -count=1 -tags planted_earlyack -run '^TestPlanted' ./ingress/plan
 	go test -count=1 -tags planted_nosync -timeout 5m -run '^TestPlanted' ./testenv/chaos ./testenv/internal/ledger
 
-# Programs from conda-forge. A Helm on PATH is used as it is.
-HELM := $(or $(shell command -v helm),$(CURDIR)/.cache/helm/bin/helm)
 CONTROL_PLANE := $(CURDIR)/.cache/kubernetes/bin/kube-apiserver
 deploy-check manifest kubernetes: export PATH := $(dir $(CONTROL_PLANE)):$(PATH):$(dir $(HELM))
 

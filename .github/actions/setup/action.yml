@@ -1,0 +1,20 @@
+name: Set up the tools
+description: Installs the tools of CI, the release check and the soak in a Debian container that has Node.
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-go@v6
+      with:
+        go-version-file: go.mod
+        cache-dependency-path: "**/go.sum"
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none
+    - shell: bash
+      run: |
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"
+        apt-get update -q
+        apt-get install -qy --no-install-recommends buildah busybox-static e2fsprogs fuse3 iproute2
+    # The script installs the remaining tools before it runs a stage.
+    - shell: bash
+      run: STAGES=vet .ci/run
