@@ -51,7 +51,7 @@ SOAK_ALL   ?= 2
 CI_STAGES := vet lint test test-slow ci-sim ci-race ci-kills ci-differential ci-conformance apidiff deploy-check
 CI_STAGES += check-libraries oldest-python oracle libraries clients console-test
 
-RELEASE_STAGES := chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts conformance planted
+RELEASE_STAGES := docs chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts conformance planted
 
 SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-kills soak-full-disks soak-chaos chaos-scale
 SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts kubernetes
@@ -118,7 +118,7 @@ lint: ## golangci-lint, as .golangci.yml says
 	  $(call in_modules,$(filter-out testenv/lazyfs,$(MODULES)),"$$lint" run --allow-parallel-runners))
 
 clean: ## remove what the targets above made
-	rm -rf bin data .cache testenv/clients/node_modules clients/js/node_modules clients/js/build clients/js/dist testenv/clients/console/_web
+	rm -rf bin data .cache .ci/site/node_modules testenv/clients/node_modules clients/js/node_modules clients/js/build clients/js/dist testenv/clients/console/_web
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^## / { printf "%s%s\n", gap, substr($$0, 4); gap = "\n" } \
@@ -149,6 +149,11 @@ packages: $(JS_MODULES) clients-python ## the npm tarball and the wheel, into bi
 	mkdir -p bin/dist && rm -f bin/dist/*.tgz bin/dist/*.whl
 	cd clients/js && npm pack --silent --pack-destination ../../bin/dist
 	$(VENV)/bin/python -m build --no-isolation --wheel --outdir bin/dist clients/python | tail -1
+
+SITE_TOOLS := .cache/site/venv/installed .ci/site/node_modules/.package-lock.json
+docs: $(SITE_TOOLS) $(JS_MODULES) ## the manual and the libraries' APIs as a site in bin/site; fails on a broken link (needs Node and Python)
+	cd .ci/site && node_modules/.bin/typedoc
+	.cache/site/venv/bin/mkdocs build --config-file .ci/site/mkdocs.yml
 
 VERSION = $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' cmd/node/version.go)
 IMAGE = $(or $(REGISTRY),$(error set REGISTRY, as in REGISTRY=registry.example.com/team))/holdfast:$(VERSION)
@@ -440,6 +445,11 @@ bin/bench-compare:
 $(VENV)/installed: testenv/clients/requirements.txt
 	python3 -m venv --clear $(VENV)
 	$(VENV)/bin/pip install --quiet -r $<
+	touch $@
+
+.cache/site/venv/installed: .ci/site/requirements.txt
+	python3 -m venv --clear $(@D)
+	$(@D)/bin/pip install --quiet -r $<
 	touch $@
 
 # Some of the pinned tools need a later Python, so this has only the packages that the library and its tests import.
