@@ -19,6 +19,8 @@ jobs:
           persist-credentials: false
       - name: Check that the tag is the version of the source
         run: grep -Fx "const Version = \"${GITHUB_REF_NAME#v}\"" cmd/node/version.go
+      - if: vars.REGISTRY_HOST == ''
+        run: echo "Set the repository variable REGISTRY_HOST; see CONTRIBUTING.md" && exit 1
       - uses: ./.github/actions/setup
       - run: make ci
       - run: make release-check
@@ -55,10 +57,12 @@ jobs:
       # Helm reads Docker's credentials too.
       - uses: docker/login-action@v3
         with:
-          registry: ghcr.io
+          registry: ${{ vars.REGISTRY_HOST }}
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - run: make push-image push-chart REGISTRY="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
+      - run: make push-image push-chart REGISTRY="$REGISTRY_HOST/${GITHUB_REPOSITORY_OWNER,,}"
+        env:
+          REGISTRY_HOST: ${{ vars.REGISTRY_HOST }}
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." bin/dist/* bin/chart/*.tgz
         env:
           GH_TOKEN: ${{ github.token }}
