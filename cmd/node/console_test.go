@@ -101,6 +101,7 @@ func TestSecurityConsoleWithoutATokenRejectsOtherSitesAndBadInput(t *testing.T) 
 		{path: "purge", post: purge, header: map[string]string{"Origin": "http://other.example"}, status: 403},
 		{path: "purge", post: purge, header: map[string]string{"Content-Type": "text/plain"}, status: 415},
 		{path: "purge" + query, status: 405},
+		{path: "jobs?account=$G&stream=Q&job=1&text=a", status: 400, contains: "clear one of the two"},
 		{path: "purge", post: `{"account":"$G","stream":"Q"}`, status: 400, contains: "needs the sequence"},
 		{path: "purge", post: `{"account":"$G","stream":"Q","seq":"18446744073709551615"}`, status: 400},
 		{path: "purge", post: `{"account":"$G","stream":"Q","seq":"1","filter":"a"}`, status: 400, contains: "only a redrive"},

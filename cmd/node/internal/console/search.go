@@ -43,6 +43,9 @@ func searchOf(q url.Values) (*search, error) {
 	letter, letterErr := number(q, "letter")
 	within, withinErr := number(q, "within")
 	filter, filterErr := filterOf(q)
+	if q.Get("job") != "" && q.Get("text") != "" {
+		return nil, fail(http.StatusBadRequest, "search either by sequence or ID, or by text; clear one of the two")
+	}
 	return &search{
 		target: t, from: from, state: jsapi.JobState(q.Get("state")), job: q.Get("job"), key: q.Get("key"),
 		tenant: q.Get("tenant"), filter: filter, group: q.Get("group"), text: q.Get("text"),
