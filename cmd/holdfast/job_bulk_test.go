@@ -10,8 +10,13 @@ func TestJobsAreSearchedAndChangedByFilter(t *testing.T) {
 	t.Parallel()
 	j := newJobTest(startQueueTest(t, ""), "--retry-base 1h --ack-wait 1h")
 	for _, job := range [][2]string{
-		{"4711", "+ACK"}, {"4711", "+TERM gone"}, {"4711", "-NAK timeout"}, {"17", "-NAK timeout"}, {"18", "-NAK full"},
-		{"19", "+ACK"}, {"20", "+WPI"},
+		{"4711", "+ACK"},
+		{"4711", "+TERM gone"},
+		{"4711", "-NAK timeout"},
+		{"17", "-NAK timeout"},
+		{"18", "-NAK full"},
+		{"19", "+ACK"},
+		{"20", "+WPI"},
 	} {
 		j.job(shell.ExitOK, "add Q send "+job[0])
 		j.reply(j.take(), job[1])

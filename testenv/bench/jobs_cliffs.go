@@ -146,7 +146,8 @@ func (c *cliff) besideWaits(ctx context.Context, jobs int, openWaits func()) str
 		return ""
 	}
 	c.consumer = consumer
-	defer c.work(ctx, 1, func(jetstream.Msg) {})()
+	stopWorker := c.work(ctx, 1, func(jetstream.Msg) {})
+	defer stopWorker()
 	seq, info := 0, jsapi.JobSubject(jsapi.DefaultPrefix, jsapi.VerbJobInfo, neighbourStream)
 	median := func(samples int) float64 {
 		took := make([]time.Duration, samples)

@@ -41,7 +41,8 @@ func buildDrivers(ctx context.Context, root string, all []contender) (map[string
 		case "python", "celery", "broker":
 			commands[c.name] = []string{
 				"env", "PYTHONPATH=" + filepath.Join(root, "clients", "python", "src"),
-				cmp.Or(python, filepath.Join(root, ".cache", "venv", "bin", "python")), script + ".py", strings.Replace(c.name, "python", "holdfast", 1),
+				cmp.Or(python, filepath.Join(root, ".cache", "venv", "bin", "python")), script + ".py",
+				strings.Replace(c.name, "python", "holdfast", 1),
 			}
 			if python == "" {
 				builds = append(builds, "make clients-python")

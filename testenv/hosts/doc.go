@@ -12,5 +12,6 @@
 // the machine's network, and leaves no interface or mount behind. It needs Linux, util-linux and iproute2.
 //
 // `make kubernetes` builds the image and installs the Helm chart with a real API server and controllers. A stand-in for the
-// kubelet runs each pod on such a host. These tests run pods as another user, so they need root in place of the user namespace.
+// kubelet runs each pod on such a host. These tests run pods as another user, so they need root
+// in place of the user namespace.
 package hosts

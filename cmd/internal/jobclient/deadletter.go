@@ -31,7 +31,8 @@ func DecodeDeadLetter(queue *jsapi.StreamConfig, letter *jsapi.StoredMsg) *jsapi
 	}
 	header := func(name string) string { return headers[strings.ToLower(name)] }
 	job := &jsapi.JobInfo{
-		ID: cmp.Or(header(jsapi.HdrJobID), header("X-Holdfast-Alias")), MsgID: header(jsapi.HdrMsgID), Subject: letter.Subject,
+		ID:    cmp.Or(header(jsapi.HdrJobID), header("X-Holdfast-Alias")),
+		MsgID: header(jsapi.HdrMsgID), Subject: letter.Subject,
 		Tenant: header(jsapi.HdrJobTenant), Key: header(jsapi.HdrJobKey), Priority: jsapi.DefaultJobPriority,
 		State: jsapi.JobDead, Consumer: header(jsapi.HdrDeadConsumer), Ended: letter.Time,
 		Reason: header(jsapi.HdrDeadReason), DeadSeq: letter.Sequence, TraceParent: header(jsapi.HdrTraceParent),

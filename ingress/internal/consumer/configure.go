@@ -30,7 +30,7 @@ func (st *Set) PrepareEdits(changes *declare.Changes) (edits []Edit, bad *jsapi.
 			continue
 		}
 		edit := Edit{c: c, cfg: c.cfg.Clone()}
-		if bad = edit.merge(st, changes); bad != nil {
+		if bad := edit.merge(st, changes); bad != nil {
 			return nil, bad
 		}
 		edits = append(edits, edit)
@@ -46,7 +46,7 @@ func (st *Set) PrepareEdits(changes *declare.Changes) (edits []Edit, bad *jsapi.
 }
 
 func (e *Edit) merge(st *Set, changes *declare.Changes) (bad *jsapi.Error) {
-	if bad = changes.Consumer.Apply(e.cfg, &e.cfg.Metadata); bad != nil {
+	if bad := changes.Consumer.Apply(e.cfg, &e.cfg.Metadata); bad != nil {
 		return bad
 	}
 	if len(changes.Release) > 0 {

@@ -46,7 +46,7 @@ func (s *Service) createQueue(ctx context.Context, account string, parts jsapi.J
 		return jsapi.WithText(jsapi.CodeClusterNotAvail, "other queues are being created; repeat the request")
 	}
 	defer endTurn()
-	ctx, cancel := context.WithTimeout(s.cfg.Scope.Ctx, s.cfg.HoldFor) // the wait must not use up the time
+	ctx, cancel := context.WithTimeout(s.cfg.Scope.Ctx, s.cfg.HoldFor) //nolint:contextcheck // a new time limit
 	defer cancel()
 	return declare.Account{
 		Request: func(subject string, body []byte) ([]byte, error) { return s.cfg.Request(ctx, account, subject, body) },

@@ -141,7 +141,7 @@ func startBusyQueue(t *testing.T, js jetstream.JetStream, name string) *busyQueu
 
 // produce repeats each job until it is confirmed.
 func (q *busyQueue) produce() {
-	for ; q.t.Context().Err() == nil; time.Sleep(100 * time.Millisecond) {
+	for pace := time.Tick(100 * time.Millisecond); q.t.Context().Err() == nil; <-pace {
 		id := fmt.Sprint(q.stored.Load())
 		ctx, cancel := context.WithTimeout(q.t.Context(), time.Second)
 		_, err := q.js.Publish(ctx, strings.ToLower(q.name)+".task", []byte(id), jetstream.WithMsgID(id))
@@ -156,10 +156,10 @@ func (q *busyQueue) produce() {
 
 func (q *busyQueue) work() {
 	saved := map[string]int{} // the confirmed steps of each job; its checkpoint has one byte for each
-	for nc := q.js.Conn(); q.t.Context().Err() == nil; {
+	for nc, pace := q.js.Conn(), time.Tick(20*time.Millisecond); q.t.Context().Err() == nil; {
 		job, err := q.next()
 		if err != nil || job.Reply == "" {
-			time.Sleep(20 * time.Millisecond)
+			<-pace
 			continue
 		}
 		steps, _ := base64.StdEncoding.DecodeString(job.Header.Get("Holdfast-Checkpoint"))

@@ -24,7 +24,7 @@ import (
 const maxReply = 16 << 20
 
 // TokenVariable may hold the admin token in place of a file. It is no flag, because other users see those.
-const TokenVariable = "HOLDFAST_ADMIN_TOKEN" //nolint:gosec // the name of a variable
+const TokenVariable = "HOLDFAST_ADMIN_TOKEN"
 
 // DefaultPort is the default port of admin listeners.
 const DefaultPort = "8222"

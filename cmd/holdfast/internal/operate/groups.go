@@ -59,7 +59,10 @@ func (c *GroupsCmd) set(env *shell.Env, groups *groupCount) error {
 			return fmt.Errorf("only %d of %d groups are open after %v; the setting stays, and the others open once every "+
 				`node is up; see "holdfast cluster status"`, len(groups.Open), *c.Count, c.Client.Timeout)
 		}
-		time.Sleep(movePoll)
+		select {
+		case <-time.After(movePoll):
+		case <-env.Context.Done():
+		}
 		if err := c.Client.Get(env.Context, "/groups", groups); err != nil {
 			return fmt.Errorf("%w; the setting stays, and the cluster continues to open its groups", err)
 		}

@@ -164,7 +164,7 @@ func respond(w http.ResponseWriter, body any, err error) {
 	if b, ok := body.(download); ok {
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Disposition", "attachment")
-		_, _ = w.Write(b) // the client has gone
+		_, _ = w.Write(b) //nolint:gosec // an attachment is not displayed; an error means that the client has gone
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

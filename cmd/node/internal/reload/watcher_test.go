@@ -25,7 +25,7 @@ func TestWatcherLoadsCompleteChangesOnceAndRetriesFailures(t *testing.T) {
 			return err
 		})
 		go w.Run(t.Context(), zap.NewNop())
-		time.Sleep(pollEvery / 2)
+		time.Sleep(pollEvery / 2) //nolint:forbidigo // virtual time
 		for _, step := range []struct {
 			text, want string
 			polls      int
@@ -39,7 +39,7 @@ func TestWatcherLoadsCompleteChangesOnceAndRetriesFailures(t *testing.T) {
 			if err := os.WriteFile(path, []byte(step.text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Duration(step.polls) * pollEvery)
+			time.Sleep(time.Duration(step.polls) * pollEvery) //nolint:forbidigo // virtual time
 			var got []string
 			for len(loads) > 0 {
 				got = append(got, <-loads)

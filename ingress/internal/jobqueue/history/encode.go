@@ -67,11 +67,14 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 	lists := len(r.After) + len(r.Steps) + len(r.WaitingFor) + len(r.Errors) + len(r.RedrivenFrom) + len(r.Checkpoint) +
 		len(r.Signals) + len(r.Waits) + len(r.Unread)
 	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated
-	schedule := len(r.Pattern)+len(r.TimeZone)+len(r.Target)+len(r.Next)+len(r.Name) > 0 || r.Paused || !r.LastFired.IsZero()
-	schedule = schedule || r.Skipped > 0 || r.SkipReason != "" || !r.LastSkipped.IsZero()
 	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf
-	return required && texts+lists == 0 && !flags && !schedule && seqs == 0 && r.Position == nil &&
+	return required && texts+lists == 0 && !flags && !describesSchedule(r) && seqs == 0 && r.Position == nil &&
 		r.Due.IsZero() && r.LeaseEnd.IsZero() && r.Journal == nil
+}
+
+func describesSchedule(r *jsapi.JobInfo) bool {
+	return len(r.Pattern)+len(r.TimeZone)+len(r.Target)+len(r.Next)+len(r.Name)+len(r.SkipReason) > 0 ||
+		r.Paused || r.Skipped > 0 || !r.LastFired.IsZero() || !r.LastSkipped.IsZero()
 }
 
 func (e *encoder) number(key string, value uint64) {
