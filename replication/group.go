@@ -171,6 +171,17 @@ func (g *Group) recreate(reason string) {
 	}
 }
 
+// silentTarget is an ordinary reason for a restart when all nodes stop at once. An unexpected silence has its own warning.
+const silentTarget = "a leadership transfer failed and its target has not acknowledged anything since"
+
+func (g *Group) logRestart(reason string) {
+	level := zap.WarnLevel
+	if reason == silentTarget {
+		level = zap.InfoLevel
+	}
+	g.log.Log(level, "restarting the Raft instance", zap.String("reason", reason))
+}
+
 // supervise creates instances anew until ctx ends, and then ends the last one.
 func (g *Group) supervise(ctx context.Context) {
 	tick := time.NewTicker(g.cfg.Timeouts.Election / 2)
@@ -188,7 +199,7 @@ func (g *Group) supervise(ctx context.Context) {
 		case <-mend.C:
 			err = g.mend(ctx)
 		case reason := <-g.recreats:
-			g.log.Warn("restarting the Raft instance", zap.String("reason", reason))
+			g.logRestart(reason)
 			if err = g.replace(ctx); err != nil {
 				err = fmt.Errorf("group %d: restart the Raft instance: %w", g.id, err)
 			}
@@ -262,7 +273,7 @@ func (g *Group) look() {
 	}
 	lease := in.trans.Lease()
 	if lease.Void && in.leads() && g.host.cfg.Clock.Boottime()-lease.Since > 2*g.cfg.Timeouts.Election {
-		g.recreate("a leadership transfer failed and its target has not acknowledged anything since")
+		g.recreate(silentTarget)
 	}
 }
 
