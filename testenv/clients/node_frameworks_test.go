@@ -63,7 +63,7 @@ func TestNodeFrameworks(t *testing.T) {
 		p.succeeds(t, "env", "NEXT_TELEMETRY_DISABLED=1", next, "build", "next")
 		awaitPost(t, p.serve(t, next, "start", "next", "--hostname=127.0.0.1")+"/api/greet", "Hello, Ada")
 	})
-	tasks, err := os.ReadFile(filepath.Join(p.dir, "next/lib/tasks.ts"))
+	tasks, err := os.ReadFile(filepath.Join(p.dir, "next", "lib", "tasks.ts"))
 	check(t, err)
 	for _, bundler := range []string{"turbopack", "webpack"} {
 		t.Run("Next.js in development with "+bundler, func(t *testing.T) {

@@ -114,8 +114,8 @@ func (l *load) flow(ctx context.Context, req *request) (int, error) {
 		return 0, err
 	}
 	jobs, err := fill(req, 1, req.Callers, func(int) error { return l.enqueue(ctx, req.payload()) })
-	for err == nil && ran.Load() < int64(jobs) {
-		time.Sleep(time.Millisecond)
+	for poll := time.Tick(time.Millisecond); err == nil && ran.Load() < int64(jobs); {
+		<-poll
 	}
 	return jobs, err
 }

@@ -228,7 +228,8 @@ func TestWorkerWarnsOfLeftovers(t *testing.T) {
 		deploy := func(schedule string) (*program, call) {
 			p := q.start(l, patientCalls)
 			p.send("schedule", object{"task": "echo", "args": object{}, "name": schedule, "pattern": "@every 100h"}).ok()
-			return p, p.work(object{"service": "mail", "tasks": list{"echo"}})
+			worker := p.work(object{"service": "mail", "tasks": list{"echo"}})
+			return p, worker
 		}
 		old, stopped := deploy("digest")
 		old.awaitLog("holdfast queue service rm " + q.name + " mail retired")
