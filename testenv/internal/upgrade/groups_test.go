@@ -71,6 +71,9 @@ func TestUpgradedClusterGetsMoreGroups(t *testing.T) {
 			restart(n, n.Stop)
 		}
 		for _, q := range queues {
+			q.stopping.Store(true)
+		}
+		for _, q := range queues {
 			q.finish()
 		}
 
@@ -198,7 +201,6 @@ func (q *busyQueue) awaitProgress() {
 }
 
 func (q *busyQueue) finish() {
-	q.stopping.Store(true)
 	q.producer.Wait()
 	q.awaitRecords(q.js)
 	q.t.Logf("%s has finished %d jobs", q.name, q.stored.Load())
