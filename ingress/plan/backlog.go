@@ -37,7 +37,7 @@ func (b *OpBase) waitingLane() record.StreamID {
 }
 
 // followsBacklog reports whether an operation has to wait for others. A query waits only to keep its order, so that queries
-// are planned in the time of whoever submits them, and do not pile up.
+// are planned in the time slice of their caller, and do not accumulate.
 func (p *Planner) followsBacklog(b *OpBase) bool {
 	if b.Query {
 		return p.backlog.Has(b.Lane) && p.ordered < maxOrderedQueries
