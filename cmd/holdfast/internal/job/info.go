@@ -315,6 +315,9 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 	case job.Forever:
 		add("", "waits to be finished")
 	case job.State == jsapi.JobReady:
+		if job.Due.After(now) { // the estimate of the server's clock lags by the time that a reply takes
+			now = job.Due
+		}
 		add("due", natsclient.Relative(job.Due, now))
 		add("held by", string(job.HeldBy))
 	case job.DeadSeq != 0:

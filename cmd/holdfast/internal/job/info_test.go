@@ -46,3 +46,12 @@ func TestEveryReasonAndHoldHasAText(t *testing.T) {
 		t.Errorf("found %d reasons and %d holds; JobReasons lists %q", reasons, len(constants)-reasons, jsapi.JobReasons())
 	}
 }
+
+func TestReadyJobIsNotDueInTheFuture(t *testing.T) {
+	t.Parallel()
+	now := time.Unix(1_800_000_000, 0)
+	job := &jsapi.JobInfo{State: jsapi.JobReady, Due: now.Add(time.Millisecond)}
+	if got, want := summarize(job, now), "due 1s ago"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
