@@ -179,6 +179,7 @@ func (w *worker) logHealth() {
 			err = fmt.Errorf("%w; the worker continues when it is back", err)
 		}
 		switch err = cmp.Or(err, w.health.readiness()); {
+		case isClosed(w.stopped): // Work has returned meanwhile, and its caller may have closed the connection
 		case err == nil && log.recovered():
 			w.client.log().InfoContext(w.values, "holdfast: the worker is ready again", "queue", w.queue)
 		case err == nil, errors.Is(err, errStarting), errors.Is(err, errStopping):

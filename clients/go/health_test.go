@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -185,5 +186,26 @@ func TestWorkerWithItsOwnConnectionWaitsAtItsStart(t *testing.T) {
 		s.set(func() { s.status = nats.CONNECTED })
 		pass(time.Second)
 		wantProbes(t, c, "ok", "ok")
+	})
+}
+
+// closingTransport stops a worker and closes its connection in the middle of a health check.
+type closingTransport struct {
+	transport
+
+	stop func()
+}
+
+func (c closingTransport) Status() nats.Status {
+	c.stop()
+	return nats.CLOSED
+}
+
+func TestStoppedWorkerDoesNotReportTheClosedConnection(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		w := &worker{client: c, values: t.Context(), stopped: make(chan struct{})}
+		w.conn = &conn{transport: closingTransport{s, sync.OnceFunc(func() { close(w.stopped) })}}
+		w.logHealth()
+		equal(t, s.logged("connection closed"), 0)
 	})
 }
