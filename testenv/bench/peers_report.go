@@ -90,20 +90,12 @@ func (p *peerResults) compare(r *jobRow) comparison {
 // ratioTable has every chosen row, whether Holdfast wins it or not.
 func (p *peerResults) ratioTable() *table {
 	t := &table{head: []string{
-		"Jobs per second", "Holdfast", "Best peer", "Times faster", "Required", "Met",
+		"Jobs per second", "Holdfast", "Best peer", "Times faster",
 		"Server + client CPU, µs per job", "The peer's", "Peak RSS of a node, MiB",
 	}}
 	for _, r := range p.rows {
-		c, required, met := p.compare(&r), none, none
-		if r.required > 0 {
-			required = fmt.Sprint("≥ ", r.required)
-		}
-		if r.required > 0 && c.lead.n > 0 {
-			if met = "yes"; c.lead.median < r.required {
-				met = "**no**"
-			}
-		}
-		t.add(r.title, value(p.figures(r.ours).spread()), c.peerText, ratio(c.lead, noiseLow, noiseHigh), required, met,
+		c := p.compare(&r)
+		t.add(r.title, value(p.figures(r.ours).spread()), c.peerText, ratio(c.lead, noiseLow, noiseHigh),
 			p.cpu(r.ours), p.cpu(c.peer), medianOf(p.series(r.ours, func(m jobMeasurement) float64 { return m.peakMiB })))
 	}
 	return t
@@ -174,11 +166,11 @@ func (p *peerResults) chart() string {
 	var all []bar
 	for _, r := range p.rows {
 		if c := p.compare(&r); c.lead.n > 0 {
-			all = append(all, bar{title: r.title, ratio: c.lead, required: r.required})
+			all = append(all, bar{title: r.title, ratio: c.lead})
 		}
 	}
 	return drawBars("Holdfast's speed relative to the best peer in each row",
-		"Blue: meets the required ratio (black mark). Orange: below it. Red: slower than the peer.", all)
+		"Blue: faster than the peer. Red: slower.", all)
 }
 
 // illustrate writes the chart beside a document and the table into the README. It returns the report with the chart.

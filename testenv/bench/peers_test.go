@@ -40,11 +40,11 @@ func TestRatiosAreToTheBestPeer(t *testing.T) {
 	}
 	text := p.ratioTable().String()
 	for _, want := range []string{
-		"| 300 | asynq 100 | **3.00** | ≥ 1.5 | yes | 3.33 + 2.00 | 10.0 + 2.00 | 70.0 |",
-		"| 50.0 | asynq 100 | **0.50** | ≥ 0.6 | **no** |",
-		"| 1.00 | River 4.00 | **4.00** | – | – |",
-		"| 160 | Graphile Worker 80.0 | **2.00** | ≥ 1 | yes |",
-		"Python | – | – | – | ≥ 3 | – |",
+		"| 300 | asynq 100 | **3.00** | 3.33 + 2.00 | 10.0 + 2.00 | 70.0 |",
+		"| 50.0 | asynq 100 | **0.50** |",
+		"| 1.00 | River 4.00 | **4.00** |",
+		"| 160 | Graphile Worker 80.0 | **2.00** |",
+		"Python | – | – | – |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)

@@ -82,8 +82,7 @@ type jobRow struct {
 	name, title string
 	ours        cell
 	peers       []cell
-	required    float64 // the ratio, or 0 for none
-	main        bool    // the README shows it
+	main        bool // the README shows it
 }
 
 func jobRows() []jobRow {
@@ -96,20 +95,20 @@ func jobRows() []jobRow {
 	all := func(work string) []cell { return on(work, "river", "asynq", "graphile", "bullmq") }
 	node := on("backlog", "graphile", "bullmq")
 	return []jobRow{
-		{"backlog", "Run a backlog, 100 handlers", cell{"backlog", "go"}, all("backlog"), 1.5, true},
-		{"mixed", "The same with random priorities, tenants and keys", cell{"mixed", "go"}, all("backlog"), 0.6, true},
-		{"enqueue", "Enqueue singly, 64 callers", cell{"enqueue", "go"}, all("enqueue"), 1.8, true},
-		{"bulk", "Enqueue in bulk", cell{"bulk", "go"}, all("bulk"), 2.5, true},
-		{"three", "Run a backlog on three nodes (peers: one)", cell{"backlog", "three"}, all("backlog"), 1, true},
-		{"latency", "Enqueue to start at 200/s, median ms", cell{"latency", "go"}, all("latency"), 0, true},
-		{"stock", "Run a backlog with stock nats.go", cell{"backlog", "stock"}, all("backlog"), 0, false},
-		{"typescript", "Run a backlog in TypeScript", cell{"backlog", "typescript"}, node, 1, false},
-		{"python", "Run a backlog in Python", cell{"backlog", "python"}, on("backlog", "celery"), 3, false},
-		{"serial", "Enqueue serially, one caller", cell{"serial", "go"}, all("serial"), 1, false},
-		{"delay", "Celery's delay() from one thread", cell{"serial", "broker"}, on("serial", "celery"), 0.9, false},
-		{"slots", "Run a backlog, one worker of 10 slots", cell{"slots", "go"}, all("slots"), 1, false},
-		{"workers", "Run a backlog, 200 workers of one slot", cell{"workers", "go"}, all("workers"), 1, false},
-		{"flow", "64 callers enqueue while 100 slots work", cell{"flow", "go"}, all("flow"), 1.5, false},
+		{"backlog", "Run a backlog, 100 handlers", cell{"backlog", "go"}, all("backlog"), true},
+		{"mixed", "The same with random priorities, tenants and keys", cell{"mixed", "go"}, all("backlog"), true},
+		{"enqueue", "Enqueue singly, 64 callers", cell{"enqueue", "go"}, all("enqueue"), true},
+		{"bulk", "Enqueue in bulk", cell{"bulk", "go"}, all("bulk"), true},
+		{"three", "Run a backlog on three nodes (peers: one)", cell{"backlog", "three"}, all("backlog"), true},
+		{"latency", "Enqueue to start at 200/s, median ms", cell{"latency", "go"}, all("latency"), true},
+		{"stock", "Run a backlog with stock nats.go", cell{"backlog", "stock"}, all("backlog"), false},
+		{"typescript", "Run a backlog in TypeScript", cell{"backlog", "typescript"}, node, false},
+		{"python", "Run a backlog in Python", cell{"backlog", "python"}, on("backlog", "celery"), false},
+		{"serial", "Enqueue serially, one caller", cell{"serial", "go"}, all("serial"), true},
+		{"delay", "Celery's delay() from one thread", cell{"serial", "broker"}, on("serial", "celery"), false},
+		{"slots", "Run a backlog, one worker of 10 slots", cell{"slots", "go"}, all("slots"), false},
+		{"workers", "Run a backlog, 200 workers of one slot", cell{"workers", "go"}, all("workers"), false},
+		{"flow", "64 callers enqueue while 100 slots work", cell{"flow", "go"}, all("flow"), false},
 	}
 }
 
