@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
@@ -99,7 +100,7 @@ func (e *Engine) handleStreamCall(st *stream, c *request.Call, ac *api.Call) {
 	case jsapi.VerbStreamRelease, jsapi.VerbJobWorkers, jsapi.VerbJobSignal, jsapi.VerbJobSchedule, jsapi.VerbJobResults,
 		jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun, jsapi.VerbJobFinish,
 		jsapi.VerbJobBulk, jsapi.VerbJobForget, jsapi.VerbJobSkip, jsapi.VerbJobInfo:
-		st.queue.Call(ac)
+		st.queue.Call(ac, time.Since(c.At))
 	case jsapi.VerbStreamSnapshot:
 		st.handleSnapshot(ac)
 	case jsapi.VerbStreamRestore:

@@ -142,3 +142,23 @@ func TestEndOfAnOldJobSkipsTheFinishedOnes(t *testing.T) {
 		}
 	})
 }
+
+func TestAWaitCountsFromItsArrival(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(t *testing.T, n *node) {
+		n.CreateJobQueue(nil, nil)
+		n.PublishJob("s.a")
+		resume := n.Stall()
+		short, long := n.sendJobCall("INFO", `{"seq":1,"wait":"500ms"}`), n.awaitOutcomes(1)
+		pass(900 * time.Millisecond)
+		resume()
+		pass(time.Millisecond)
+		if body := n.Reply(short).Body; !strings.Contains(body, `"state":"ready"`) {
+			t.Errorf("the wait that expired in the queue got %s", body)
+		}
+		pass(19 * time.Second)
+		n.WantNoReply(long, "its time is not up")
+		pass(200 * time.Millisecond)
+		n.wantOutcomes(long)
+	})
+}

@@ -3,6 +3,7 @@ package jobqueue
 import (
 	"cmp"
 	"strings"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/control"
@@ -11,8 +12,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Call answers a JOB request or STREAM.RELEASE about a stream.
-func (q *Queue) Call(ac *api.Call) {
+// Call answers a JOB request or STREAM.RELEASE about a stream. age is the time since the request arrived.
+func (q *Queue) Call(ac *api.Call, age time.Duration) {
 	switch {
 	case ac.Req.Verb == jsapi.VerbStreamRelease:
 		q.release(ac)
@@ -21,7 +22,7 @@ func (q *Queue) Call(ac *api.Call) {
 	case ac.Req.Verb == jsapi.VerbJobWorkers:
 		q.answerWorkers(ac)
 	default:
-		q.control.Call(ac)
+		q.control.Call(ac, age)
 	}
 }
 
@@ -31,7 +32,7 @@ func Search(st *leader.Stream, q *Queue, ac *api.Call) {
 		control.SearchCompanion(st, ac)
 		return
 	}
-	q.Call(ac)
+	q.Call(ac, 0)
 }
 
 // jobIndex implements control.Index.

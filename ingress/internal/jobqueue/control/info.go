@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"encoding/json"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
@@ -30,7 +31,7 @@ func (q *Queue) checkInfo(req *infoRequest) *jsapi.Error {
 	return nil
 }
 
-func (q *Queue) info(ac *api.Call) *jsapi.Error {
+func (q *Queue) info(ac *api.Call, age time.Duration) *jsapi.Error {
 	var req infoRequest
 	if err := cmp.Or(jsapi.DecodeStrict(ac.Body, &req), q.checkInfo(&req)); err != nil {
 		return err
@@ -44,7 +45,8 @@ func (q *Queue) info(ac *api.Call) *jsapi.Error {
 		if err != nil || wait < 0 || wait > jsapi.MaxJobWait {
 			return badRequest(`invalid "wait" %.64q: use a duration from 0s to %v`, req.Wait, jsapi.MaxJobWait)
 		}
-		o.until = q.st.Group.Clock.Now() + int64(wait)
+		// The timeout of the client also ran while the request was queued.
+		o.until = q.st.Group.Clock.Now() + int64(wait-age)
 	}
 	return q.submitRead(o, ac)
 }

@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
@@ -114,12 +115,12 @@ func ErrNotAQueue(stream string) *jsapi.Error {
 	return badRequest("stream %q is not a job queue, which is created with the metadata %s=true", stream, jsapi.MetaJobs)
 }
 
-// Call answers a JOB request. The cluster has reached jsapi.JobControlLevel.
-func (q *Queue) Call(ac *api.Call) {
+// Call answers a JOB request. The cluster has reached jsapi.JobControlLevel. age is the time since the request arrived.
+func (q *Queue) Call(ac *api.Call, age time.Duration) {
 	var err *jsapi.Error
 	switch ac.Req.Verb {
 	case jsapi.VerbJobInfo:
-		err = q.info(ac)
+		err = q.info(ac, age)
 	case jsapi.VerbJobSchedule:
 		err = q.changeSchedule(ac)
 	case jsapi.VerbJobList:
