@@ -48,6 +48,13 @@ func (c *coalescer[T]) backlog() (entries []T, bytes int) {
 	return c.waiting, c.bytes
 }
 
+// aboutToSend reports whether send will be called without waiting for an earlier message.
+func (c *coalescer[T]) aboutToSend() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.gathering
+}
+
 func (c *coalescer[T]) startSender() {
 	if len(c.waiting) > 0 && !c.gathering && c.senders < maxInFlight {
 		c.senders++

@@ -46,3 +46,24 @@ func TestRunningHandlersDoNotHoldBackReplies(t *testing.T) {
 		}
 	})
 }
+
+func TestCancelledWorkerDoesNotPullWithItsLastReply(t *testing.T) {
+	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		stopped := make(chan error)
+		handler := briefTask.Handle(func(_ context.Context, _ *Job, n int) (int, error) {
+			if n == 2 {
+				cancel()
+			}
+			return 0, nil
+		})
+		go func() { stopped <- c.Work(ctx, Worker{Concurrency: 1}, handler) }()
+		synctest.Wait()
+		s.deliver("brief", 1)
+		equal(t, len(locked(s, &s.pulls)), 2)
+		s.deliver("brief", 2)
+		equal(t, <-stopped, nil)
+		equal(t, len(locked(s, &s.pulls)), 2)
+	})
+}

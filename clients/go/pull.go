@@ -280,6 +280,7 @@ func (w *worker) accept(inbox string, jobs []*Job) {
 		}
 	}
 	w.starting.add(len(w.running) - before)
+	full := w.freeSlots() <= 0
 	w.mu.Unlock()
 	for _, job := range jobs {
 		switch {
@@ -291,7 +292,9 @@ func (w *worker) accept(inbox string, jobs []*Job) {
 			w.putOff(job)
 		}
 	}
-	w.notify()
+	if !full || !w.hasFewSlots() {
+		w.notify()
+	}
 }
 
 // charge counts jobs against their pull. An ordinary delivery does not name its pull, and counts against the oldest.

@@ -12,9 +12,11 @@ import (
 // answerAbandoned stands for the answer to a reply that the worker has stopped repeating.
 const answerAbandoned = "the worker has stopped"
 
-// manyReplies is from how many replies on their sender also pulls, so that the server commits both together. Fewer go first,
-// because they may release the jobs that should run next.
+// manyReplies is from how many replies on their sender also pulls, so that the server commits both together.
 const manyReplies = 16
+
+// hasFewSlots reports whether the worker pulls with every message of replies. That saves a write for each job or two.
+func (w *worker) hasFewSlots() bool { return w.slots() < manyReplies }
 
 // A replyLane coalesces the replies under one ack prefix.
 type replyLane struct {
@@ -39,7 +41,7 @@ func (w *worker) replyLane(prefix string) *replyLane {
 		lane.renewals.send = func(replies []*reply) { w.deliver(subject, replies) }
 		lane.others.limit, lane.others.woken = w.conn.packLimit, &w.starting
 		lane.others.send = func(replies []*reply) {
-			if len(replies) >= manyReplies && w.conn.ready() == nil {
+			if (len(replies) >= manyReplies || w.hasFewSlots()) && !isClosed(w.cancelled) && w.conn.ready() == nil {
 				_ = w.sendPulls() // keepPulling repeats them
 			}
 			w.deliver(subject, replies)

@@ -85,7 +85,7 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 			Worker: settings, client: c, conn: c.conn, queue: queue, handlers: tasks, values: context.WithoutCancel(ctx),
 			wake: make(chan struct{}, 1), handoff: make(chan *Job), stopped: make(chan struct{}),
 			running: map[*Job]struct{}{}, unknown: map[string]time.Time{}, warned: map[string]time.Time{},
-			local: c.localQueue(queue),
+			local: c.localQueue(queue), cancelled: ctx.Done(),
 			abort: func(err error) {
 				failure.CompareAndSwap(nil, &err)
 				fail(err)
@@ -124,7 +124,9 @@ type worker struct {
 	wake chan struct{}
 	// handoff passes a job to an idle goroutine, whose stack has grown already.
 	handoff chan *Job
-	stopped chan struct{}
+	// cancelled is closed when the shutdown begins, and stopped when it has ended.
+	cancelled <-chan struct{}
+	stopped   chan struct{}
 	// starting counts the jobs that have a slot, and whose goroutines have not run yet.
 	starting latch
 	// pulling is held while pulls are sent, so that they leave in the order of worker.pulls.
@@ -315,7 +317,9 @@ func (w *worker) run(job *Job) {
 			w.setAbandoned(slices.DeleteFunc(w.abandoned, func(other *Job) bool { return other == job }))
 		}
 		w.mu.Unlock()
-		w.notify()
+		if !w.hasFewSlots() || !job.lease.replies.others.aboutToSend() { // otherwise that sender pulls for the slot
+			w.notify()
+		}
 	}()
 	w.starting.add(-1)
 	job.run()
