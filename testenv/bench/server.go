@@ -81,6 +81,7 @@ func build(ctx context.Context, root, dir string) (binaries, error) {
 		*out = filepath.Join(dir, filepath.Base(pkg))
 		cmd := exec.CommandContext(ctx, "go", "build", "-o", *out, pkg)
 		cmd.Dir = root
+		cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0") // as in a release; cgo moves Pebble's memory out of the Go heap
 		if text, err := cmd.CombinedOutput(); err != nil {
 			return b, fmt.Errorf("building %s: %w\n%s", pkg, err, text)
 		}
