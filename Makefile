@@ -18,8 +18,8 @@ vet lint test test-slow race install bin/holdfast: export GOGC ?= 300
 # Tools are pinned in their own module, so that go.mod stays free of them.
 TOOL := go tool -modfile=.ci/tools/go.mod
 
-# The commits of all releases, oldest first: 0.1.0, 0.2.0, 0.3.0, 0.4.0.
-RELEASES := 712a4be 1cea2d1 014a114 57e384f0
+# The commits of all releases, oldest first: 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0.
+RELEASES := 712a4be 1cea2d1 014a114 57e384f0 c63cfddc
 releases_from = $(wordlist $(1),$(words $(RELEASES)),$(RELEASES))
 
 # Settings, all of which can be given on the command line.

@@ -37,7 +37,7 @@ func StreamKey(account, name string) string { return StreamPrefix + account + "/
 
 // FeatureLevel is the highest feature level that this build can do. It rises with every kind of entry, or format
 // on disk, that a build before it does not know; leaders propose only what the level of the cluster allows.
-const FeatureLevel = 12
+const FeatureLevel = 13
 
 // ClusterRow describes the cluster.
 type ClusterRow struct {
