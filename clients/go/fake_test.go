@@ -197,7 +197,11 @@ func (s *fakeServer) confirm(m *nats.Msg) *nats.Msg {
 	case m.Subject == "$JS.ACK.Q.workers.many":
 		answer := &nats.Msg{Header: m.Header}
 		for _, reply := range entries(m, 3) {
-			s.replies = append(s.replies, strings.Split(string(reply[0]), ".")[5]+" "+string(reply[2]))
+			line := strings.Split(string(reply[0]), ".")[5] + " " + string(reply[2])
+			if strings.Contains(string(reply[1]), "X-Holdfast-Unstarted: true") {
+				line += " (unstarted)"
+			}
+			s.replies = append(s.replies, line)
 			answer.Data = appendField(answer.Data, s.answers[string(reply[2])])
 		}
 		return answer

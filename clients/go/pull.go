@@ -287,7 +287,7 @@ func (w *worker) accept(inbox string, jobs []*Job) {
 		case job.lease.hasSlot:
 			w.dispatch(job)
 		case job.handler != nil:
-			job.reply("+SNOOZE 0s", nil, job.checkOutcome)
+			job.returnUnstarted("+SNOOZE 0s")
 		default:
 			w.putOff(job)
 		}
@@ -326,7 +326,12 @@ func (w *worker) putOff(job *Job) {
 		return
 	}
 	w.warn(job, fmt.Errorf("unknown task %q: its jobs are put off; %s", job.Task, remedy))
-	job.reply(unknownSnooze, nil, job.checkOutcome)
+	job.returnUnstarted(unknownSnooze)
+}
+
+// returnUnstarted sends the snooze of a job whose handler was never called, which therefore uses no rate.
+func (j *Job) returnUnstarted(snooze string) {
+	j.reply(snooze, headers{{hdrUnstarted, "true"}}, j.checkOutcome)
 }
 
 // endPull handles the status that ends a pull.

@@ -32,6 +32,7 @@ const (
 	hdrPosition    = "Holdfast-Position"
 	hdrPriority    = "Holdfast-Priority"
 	hdrProgress    = "Holdfast-Progress"
+	hdrUnstarted   = "X-Holdfast-Unstarted"
 	hdrReplace     = "Holdfast-Replace"
 	hdrRetryAfter  = "Holdfast-Retry-After"
 	hdrReuseID     = "Holdfast-Reuse-Id"

@@ -90,7 +90,7 @@ func TestPullsCoverOnlyFreeSlots(t *testing.T) {
 			return sizes
 		}
 		s.deliver("number", 1, 2, 3, 4, 5)
-		s.wantReplies("5 +SNOOZE 0s")
+		s.wantReplies("5 +SNOOZE 0s (unstarted)")
 		for range 4 {
 			finish <- struct{}{}
 			synctest.Wait()

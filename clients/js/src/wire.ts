@@ -21,6 +21,8 @@ export const OVER_QUOTA = "-ERR quota";
 export const NO_HISTORY = "-ERR no history";
 /** Returns a job to its queue without using an attempt. */
 export const RETURN = "+SNOOZE 0s";
+/** Marks the snooze of a job whose handler was never called, which therefore uses no rate. */
+export const UNSTARTED = "X-Holdfast-Unstarted: true\r\n";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });

@@ -11,7 +11,7 @@ import { register } from "./signals.js";
 import { Exchange } from "./thread/exchange.js";
 import { LoopReporter } from "./thread/loop.js";
 import type { ConsumerConfig, ConsumerEvent, WorkerThread } from "./thread/protocol.js";
-import { checkToken, taskOf } from "./wire.js";
+import { checkToken, taskOf, UNSTARTED } from "./wire.js";
 
 /** The options of `Queue.work`. */
 export interface WorkOptions {
@@ -268,7 +268,10 @@ export class Worker implements Leases {
       const consequence = overdue ? "its jobs fail" : "its jobs are put off for another worker";
       this.#report("warn", `queue ${this.queue.name}: ${message}; ${consequence}`, new Error(message));
     }
-    this.#finish(lease, { headers: "", body: overdue ? `-NAK Error: ${message}` : "+SNOOZE 15s" });
+    this.#finish(
+      lease,
+      overdue ? { headers: "", body: `-NAK Error: ${message}` } : { headers: UNSTARTED, body: "+SNOOZE 15s" },
+    );
   }
 
   #report(level: "warn" | "error", message: string, error: unknown, job?: Job): void {

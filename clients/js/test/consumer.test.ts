@@ -15,6 +15,7 @@ async function setUp(t: TestContext, exitOnHang = true) {
   const server = {
     pulls: [] as number[],
     replies: [] as string[],
+    unstarted: 0,
     stops: [] as string[],
     warnings: [] as string[],
     reachable: true,
@@ -33,6 +34,7 @@ async function setUp(t: TestContext, exitOnHang = true) {
       }
       const bodies = decodeFields(data).filter((_, i) => i % 3 === 2);
       server.replies.push(...bodies);
+      server.unstarted += decodeFields(data).filter((field) => field.includes("X-Holdfast-Unstarted: true")).length;
       return Promise.resolve({ data: encodeFields(bodies.map(server.answer)), coalesced: true });
     },
     inbox(given) {
@@ -124,6 +126,7 @@ test("it pulls only for free slots, and returns jobs beyond them", async (t) => 
   const { server, deliver, finish, outcomes } = await setUp(t);
   await deliver(5);
   assert.deepEqual([server.pulls, outcomes()], [[4], ["+SNOOZE 0s"]]);
+  assert.equal(server.unstarted, 1);
   for (const lease of [0, 1, 2, 3]) await finish(lease);
   assert.deepEqual(server.pulls, [4, 1, 1, 2]);
 });
@@ -199,6 +202,7 @@ test("a shutdown waits for the grace period, and then returns the rest", async (
   await advance(4000);
   await done;
   assert.deepEqual([server.stops, outcomes()], [["shutdown"], ["+ACK", "+SNOOZE 0s"]]);
+  assert.equal(server.unstarted, 0);
 });
 
 test("unanswered pulls fail readiness, but not liveness", async (t) => {
@@ -244,6 +248,7 @@ test("a blocked event loop holds neither outcomes nor waiting jobs, and the work
   exchange.put(0, "+ACK 1");
   await advance(700);
   assert.deepEqual(outcomes(), ["+ACK 1", "+SNOOZE 0s", "+SNOOZE 0s"]);
+  assert.equal(server.unstarted, 2);
   await advance(12_000);
   const pulls = server.pulls.length;
   unblock();

@@ -20,12 +20,14 @@ class Scripted(Connection):
     def __init__(self) -> None:
         super().__init__(Settings())
         self.sent: asyncio.Queue[list[bytes]] = asyncio.Queue()
+        self.headers: list[bytes] = []
         self.answers: list[bytes] = []
         self.started: list[Lease] = []
         self.leases = LeaseLoop(Endpoint(self, "Q"), self.started.extend, lambda _: None, concurrency=1)
 
     async def request(self, subject: str, data: bytes, timeout: float, headers: Any = None) -> Any:
         assert subject == "$JS.ACK.Q.workers.many"
+        self.headers += _wire.unpack(data)[1::3]
         self.sent.put_nowait(_wire.unpack(data)[2::3])
         return SimpleNamespace(headers=headers, data=_wire.pack(self.answers.pop(0) if self.answers else b""))
 
@@ -43,6 +45,18 @@ class Scripted(Connection):
 
 def scripted(test: Callable[[Scripted], Awaitable[None]]) -> Callable[[], None]:
     return lambda: _io.submit(test(Scripted())).result(60)
+
+
+@scripted
+async def test_only_a_job_whose_handler_was_never_called_is_returned_as_unstarted(server: Scripted) -> None:
+    lease = server.deliver()
+    lease.start()
+    server.deliver()  # finds no slot
+    await server.sent.get()
+    server.leases.finish(lease, b"+SNOOZE 0s")
+    server.tick()
+    await server.sent.get()
+    assert server.headers == [b"X-Holdfast-Unstarted: true\r\n", b""]
 
 
 @scripted

@@ -22,6 +22,9 @@ const maxAckBytes = 64 << 20
 // hdrBlocked marks the snooze of a job whose thread another job has blocked. Its timeout is then not its own failure.
 const hdrBlocked = "X-Holdfast-Blocked"
 
+// hdrUnstarted marks the snooze of a job whose handler was never called. Its delivery then uses no rate.
+const hdrUnstarted = "X-Holdfast-Unstarted"
+
 // Ack implements consumer.Jobs.
 func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string) {
 	g := j.q.g
@@ -68,6 +71,7 @@ func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
 		o.ack.Delay, valid = jobs.ParseExtension(arg)
 	} else if arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplySnooze)); ok && o.j.q.controllable() {
 		o.snooze, o.blocked = true, string(jobs.HeaderValue(header, hdrBlocked)) == "true"
+		o.unstarted = string(jobs.HeaderValue(header, hdrUnstarted)) == "true"
 		o.ack.Delay, valid = jobs.ParseDelay(string(bytes.TrimSpace(arg)))
 	}
 	if rejection = o.parseWait(body); rejection != "" {
@@ -145,6 +149,7 @@ type ackOp struct {
 	ack              jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
 	snooze           bool      // ack has no Kind, and its Delay is that of the snooze
 	blocked          bool      // see hdrBlocked
+	unstarted        bool      // see hdrUnstarted
 	wait             []string  // the batches of a reply that suspends the job; ack then has no Kind
 	outcome          ackOutcome
 	worker           []byte
@@ -223,6 +228,9 @@ func (o *ackOp) apply(now int64) jobs.Result {
 		return o.suspend(now)
 	}
 	o.takeNotes()
+	if o.unstarted {
+		sched.RefundRate(o.seq, o.consumerSeq, now)
+	}
 	switch {
 	case o.tooLate():
 		return sched.Nak(o.seq, o.consumerSeq, jobs.Backoff, now)

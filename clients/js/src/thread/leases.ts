@@ -1,6 +1,16 @@
 // Holds the leases of a worker: renews them, enforces their timeouts, and reports their outcomes.
 import { toMillis } from "../options.js";
-import { CANCELLED, decodeHeaders, LEASE_LOST, NO_HISTORY, parseAck, RETURN, taskOf, TOO_LARGE } from "../wire.js";
+import {
+  CANCELLED,
+  decodeHeaders,
+  LEASE_LOST,
+  NO_HISTORY,
+  parseAck,
+  RETURN,
+  taskOf,
+  TOO_LARGE,
+  UNSTARTED,
+} from "../wire.js";
 import { Exchange } from "./exchange.js";
 import { type Hangs, OVERRUN } from "./hangs.js";
 import type { Link } from "./link.js";
@@ -95,7 +105,7 @@ export class Leases {
   /** Passes up to `room` delivered jobs to the handlers, and returns the others to the queue. */
   start(fields: string[], room: number): void {
     const excess = fields.splice(4 * room);
-    for (let i = 1; i < excess.length; i += 4) this.replyWithoutLease(excess[i]!, RETURN);
+    for (let i = 1; i < excess.length; i += 4) this.replyWithoutLease(excess[i]!, RETURN, UNSTARTED);
     if (fields.length === 0) return;
     this.listener.emit({ op: "jobs", firstLease: this.#nextId, fields, tenantToken: this.tenantToken });
     const now = performance.now();
@@ -121,8 +131,8 @@ export class Leases {
     }
   }
 
-  replyWithoutLease(ack: string, body: string): void {
-    this.replies.add({ lease: { ack, progress: "" }, headers: "", body, answered() {} });
+  replyWithoutLease(ack: string, body: string, headers = ""): void {
+    this.replies.add({ lease: { ack, progress: "" }, headers, body, answered() {} });
   }
 
   progress(id: number, header: string): void {
@@ -208,7 +218,7 @@ export class Leases {
 
   #returnUnstarted(): void {
     for (let id = this.#nextId - this.#exchange.revoke(this.#nextId); id < this.#nextId; id++) {
-      this.#end(this.#running.get(id)!, BLOCKED, RETURN);
+      this.#end(this.#running.get(id)!, BLOCKED + UNSTARTED, RETURN);
       this.#running.delete(id);
     }
   }

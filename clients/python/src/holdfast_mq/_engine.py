@@ -260,6 +260,7 @@ class Engine:
         return ending
 
     def _put_off(self, lease: Lease, problem: str, last_reply: str) -> bytes:
+        lease.started = False  # at most its arguments were decoded
         if _collisions.is_celery_job(lease.payload):
             return _collisions.put_off(self._queue.name)
         return self._unknown.put_off(problem, last_reply)

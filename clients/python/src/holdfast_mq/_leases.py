@@ -29,6 +29,7 @@ MIN_ABANDONED_LIMIT = 10
 
 RETURN = b"+SNOOZE 0s"
 BLOCKED = b"X-Holdfast-Blocked: true\r\n"
+UNSTARTED = b"X-Holdfast-Unstarted: true\r\n"
 LEASE_LOST = b"-ERR lease lost"
 CANCELLED = b"-ERR cancelled"
 NO_HISTORY = b"-ERR no history"
@@ -55,6 +56,8 @@ class Lease:
     """The monotonic time at which the handler is stopped."""
     revoked: tuple[float, Cause] | None = None
     """When and why the run lost its right to continue. An outage alone does not take that right."""
+    started = False
+    """A job that is snoozed before its handler was called uses no rate."""
     abandoned = False
     cause: Cause | None = None
     on_stop: Callable[[], object] | None = None
@@ -81,6 +84,7 @@ class Lease:
 
     def start(self) -> None:
         """Start the timeout, in the handler's thread."""
+        self.started = True
         self.deadline = time.monotonic() + self.timeout
 
     def is_near_timeout(self, now: float) -> bool:
@@ -310,6 +314,8 @@ class LeaseLoop:
 
     def _end(self, lease: Lease, body: bytes, headers: bytes = b"") -> Reply:
         lease.outcome = body
+        if not lease.started and body.startswith(b"+SNOOZE"):
+            headers += UNSTARTED
         self._unanswered += 1
         return lease.pack(body, headers), self._ended, lease
 

@@ -80,6 +80,7 @@ func (s *Scheduler) chargeTenant(tenant Name) {
 func (s *Scheduler) refundTenant(l *lease) {
 	if p := s.paceOf(l.lane.tenant); p.next == l.start+p.interval {
 		s.putPace(l.lane.tenant, pace{l.start, p.interval})
+		s.windows[l.lane.tenant].uncountLast()
 		s.wakeLanes(l.lane.tenant)
 	}
 }

@@ -80,6 +80,18 @@ func (w *window) expire(now int64) (empty bool) {
 	return w == nil || len(w.late) == 0
 }
 
+// uncountLast forgets the last delivery, if it has been sent. w may be nil.
+func (w *window) uncountLast() {
+	if w == nil || w.taken == 0 || w.sent < w.taken {
+		return
+	}
+	if n := len(w.late); n > 0 && w.late[n-1].number == w.taken {
+		w.late = w.late[:n-1]
+	}
+	w.taken--
+	w.sent--
+}
+
 // unsent is a delivery that a window has counted.
 type unsent struct {
 	consumerSeq, number uint64
@@ -118,10 +130,20 @@ func (s *Scheduler) charge() {
 	}
 }
 
+// RefundRate frees the slots that a running job has used of the consumer's rate and of its tenant's. The caller must end
+// the lease next. A slot that another has followed stays used, because two jobs would otherwise start too close together.
+func (s *Scheduler) RefundRate(seq, consumerSeq uint64, now int64) {
+	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
+		s.refund(l)
+		s.refundTenant(l)
+	}
+}
+
 // refund reverses charge for a delivery whose slot is still the last one.
 func (s *Scheduler) refund(l *lease) {
 	if s.paced == l.start {
 		s.paced = max(s.paced-s.cfg.rate().interval, 0)
+		s.window.uncountLast()
 	}
 }
 

@@ -39,6 +39,7 @@ Delivery = tuple[Fields, Receipt]
 class JobReceipt:
     def __init__(self, feed: Feed, lease: Lease) -> None:
         self._feed, self._lease, self._finished = feed, lease, False
+        lease.started = True  # from here on, Celery may start it at any time
 
     @property
     def cancelled(self) -> bool:
