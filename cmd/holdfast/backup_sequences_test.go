@@ -99,7 +99,8 @@ func TestClientsCannotMistakeWorkFromBeforeARestore(t *testing.T) {
 			t.Errorf("the fencing token fell from %d to %d", lostJob.Consumer, job.Consumer)
 		}
 		reply := value(now.js.Conn().Request("$JS.API.JOB.CANCEL.JOBS", fmt.Appendf(nil, `{"seq":%d}`, lostJob.Stream), time.Minute))(t)
-		if !strings.Contains(string(reply.Data), "restored from a backup") {
+		if text := string(reply.Data); !strings.Contains(text, "restored from a backup") ||
+			!strings.Contains(text, `"reason":"lost_in_restore"`) {
 			t.Errorf("cancelling the lost job: %s", reply.Data)
 		}
 		wantRun(t, shell.ExitFailed, []string{"job", "info", "JOBS", strconv.FormatUint(lostJob.Stream, 10), "--server", now.url},

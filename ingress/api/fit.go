@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/reason"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -30,7 +32,19 @@ func (c *Call) encode(v any) (body []byte, fits bool) {
 
 // ErrorBody returns the reply that Error would send.
 func (c *Call) ErrorBody(e *jsapi.Error) []byte {
+	if c.isOwnRequest() {
+		e = reason.Add(e)
+	}
 	return marshal(failure(jsapi.NewErrorResponse(c.Req.Verb, e), c.Req.Verb))
+}
+
+// isOwnRequest reports whether the call is a request of the job protocol, which no stock client sends.
+func (c *Call) isOwnRequest() bool {
+	name := c.Req.Verb.String()
+	if c.Req.Verb == jsapi.VerbUnknown {
+		name = c.Req.Rest
+	}
+	return strings.HasPrefix(name, "JOB.") || c.Req.Verb == jsapi.VerbStreamRedrive
 }
 
 func marshal(v any) []byte {

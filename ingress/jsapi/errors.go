@@ -18,6 +18,9 @@ type Error struct {
 	ErrCode ErrCode `json:"err_code,omitempty"`
 	// Description is for people; some clients match its text.
 	Description string `json:"description,omitempty"`
+	// Reason tells some errors from others with the same ErrCode. Only replies to Holdfast's own requests have it;
+	// docs/reference/job-protocol.md lists the values.
+	Reason string `json:"reason,omitempty"`
 }
 
 // Error returns the description and the reason's number.
@@ -43,6 +46,10 @@ func (e *Error) AppendJSON(dst []byte) []byte {
 	if e.Description != "" {
 		dst = append(dst, `,"description":`...)
 		dst = appendJSONString(dst, e.Description)
+	}
+	if e.Reason != "" {
+		dst = append(dst, `,"reason":`...)
+		dst = appendJSONString(dst, e.Reason)
 	}
 	return append(dst, '}')
 }

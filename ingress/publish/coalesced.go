@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/coalesce"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/reason"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -118,6 +119,12 @@ func (c *Coalesced) Refuse(e *jsapi.Error) {
 		c.message.err = e
 	}
 	c.countRejected()
+	c.replyWithError()
+}
+
+// replyWithError rejects the whole message, unless it has had a reply.
+func (c *Coalesced) replyWithError() {
+	c.message.err = reason.Add(c.message.err)
 	c.message.answer()
 }
 
@@ -291,7 +298,7 @@ func (c *Coalesced) Done(*plan.Planner) {
 		m.republish()
 	}
 	if m.err != nil || m.replied {
-		m.answer()
+		c.replyWithError()
 		return
 	}
 	m.replied = true

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"strconv"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/reason"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -49,7 +50,7 @@ func Reply(stream string, outcomes []Outcome) []byte {
 			duplicates = append(strconv.AppendInt(duplicates, int64(i), 10), ',')
 		}
 		if o.Err != nil {
-			rejections = append(appendRejection(rejections, i, *o.Err), ',')
+			rejections = append(appendRejection(rejections, i, *reason.Add(o.Err)), ',')
 		}
 	})
 	b[len(b)-1] = ']'

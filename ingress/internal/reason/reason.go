@@ -1,0 +1,43 @@
+// Package reason gives a stable name to the errors that a client must tell apart from others with the same code.
+//
+// The name is derived from the description when a reply is written, because a description is all that remains of an error
+// that was wrapped, or stored with the outcomes of a coalesced message. Whoever rewords one of these errors changes its rule
+// here, and keeps the phrase that released libraries match. TestErrorsKeepTheirReasonsAndPhrases checks both.
+//
+// Only Holdfast's own requests get a reason. A stock client may fail on an unknown field in an error, as nats.py does.
+package reason
+
+import (
+	"regexp"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// rules are anchored, so that a user's text in another error cannot match. docs/reference/job-protocol.md lists the reasons.
+var rules = []struct {
+	reason      string
+	description *regexp.Regexp
+}{
+	{"tenant_required", regexp.MustCompile(`^queue \S+ takes the tenant from token`)},
+	{"lease_lost", regexp.MustCompile(`^lease lost:`)},
+	{"queue_case", regexp.MustCompile(`^queue "\S+" differs only in case`)},
+	{"unique_not_held", regexp.MustCompile(`^no job of task ".*" and this tenant holds the unique name`)},
+	{"lost_in_restore", regexp.MustCompile(`^there is no job \d+: the queue was restored`)},
+	{"feature_level", regexp.MustCompile(` needs cluster feature level \d+, but the cluster is at level \d+: [^"]*$`)},
+	{"unsupported", regexp.MustCompile(`^(invalid JSON: json: unknown field |invalid "view" |the JetStream API call )`)},
+}
+
+// Add returns a copy of an error with its reason, or the error itself if it has none. It accepts nil.
+func Add(e *jsapi.Error) *jsapi.Error {
+	if e == nil {
+		return nil
+	}
+	for _, rule := range rules {
+		if rule.description.MatchString(e.Description) {
+			named := *e
+			named.Reason = rule.reason
+			return &named
+		}
+	}
+	return e
+}
