@@ -8,15 +8,17 @@ import importlib.util
 import os
 import sys
 
+from . import _compat
 from ._client import Holdfast, Queue
 from ._engine import Engine, WorkerOptions
+from ._exit import ensure_exit
 from ._flags import Flags, add_flags
 from ._io import log
+from ._launch import become_supervisor, wants_supervisor
 from ._link import FATAL, Link
 from ._orm import import_tasks
-from ._process import WorkerProcess
-from ._signals import ensure_exit
-from ._supervisor import configure_logging, own_command, supervise
+from ._process import WorkerProcess, work_alone
+from ._supervisor import configure_logging
 from ._task import Task
 from .errors import HoldfastError
 
@@ -32,11 +34,15 @@ def main() -> None:
     args = parser.parse_args()
     flags = Flags.pick(vars(args))
     sys.path.insert(0, os.getcwd())
-    if link := Link.inherit():
-        with contextlib.suppress(KeyboardInterrupt):  # during the start
-            sys.exit(_work(args.modules, args.service, flags, link))
-    else:
-        sys.exit(supervise(flags, own_command(), _locate_sources(args.modules)))
+    try:
+        _compat.selected()
+    except HoldfastError as error:
+        sys.exit(f"{parser.prog}: {error}")
+    link = Link.inherit()
+    if not link and wants_supervisor(flags):
+        become_supervisor(flags, _locate_sources(args.modules), has_loaded_application=False)
+    with contextlib.suppress(KeyboardInterrupt):  # during the start
+        sys.exit(_work(args.modules, args.service, flags, link))
 
 
 def _locate_sources(targets: list[str]) -> list[str]:
@@ -72,7 +78,7 @@ def find_queues(target: str) -> list[Queue]:
     return queues
 
 
-def _work(targets: list[str], service: str | None, flags: Flags, link: Link) -> int:
+def _work(targets: list[str], service: str | None, flags: Flags, link: Link | None) -> int:
     options: WorkerOptions = {"concurrency": flags.concurrency, "grace": flags.grace, "service": service}
     try:
         queues = dict.fromkeys(queue for target in targets for queue in find_queues(target))
@@ -80,9 +86,17 @@ def _work(targets: list[str], service: str | None, flags: Flags, link: Link) -> 
     except Exception as error:
         configure_logging()
         log.error("cannot start: %s", error, exc_info=not isinstance(error, HoldfastError))
-        ensure_exit(FATAL)
-        return FATAL
+        code = FATAL if link else 1
+        ensure_exit(code)
+        return code
     configure_logging()
     for queue in queues:
         log.info("working on %s: %s", queue.name, ", ".join(queue._handlers))
-    return WorkerProcess(engines, flags, link).run()
+    if link:
+        return WorkerProcess(engines, flags, link).run()
+    try:
+        work_alone(engines, flags)
+    except HoldfastError as error:
+        log.error("exiting: %s", error)
+        return 1
+    return 0

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
-import contextvars
 import copy
 import functools
 import math
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 
 from . import _clock as time
 from . import _collisions, _io, _run, _sentry, _threads
+from ._context import RunContexts
 from ._endpoint import Handlers
 from ._frameworks import Frameworks
 from ._health import parse_address
@@ -91,7 +91,7 @@ class Engine:
         )
         self.guard = LoopGuard(queue.name, self.leases.give_back)
         self.grace, self._on_error = seconds(options.get("grace", 25)), options.get("on_error")
-        self._unknown = _UnknownJobs()
+        self._unknown, self._contexts = _UnknownJobs(), RunContexts()
         self._jobs: queues.SimpleQueue[Job | None] = queues.SimpleQueue()
         self._threads = 0
         self._to_threads = _threads.relay(self._feed_threads)
@@ -104,6 +104,7 @@ class Engine:
         if self._done is None:
             self._queue._client._workers.add(self)
             self._frameworks = Frameworks.detect()
+            self._contexts.capture()
             self._done = _io.submit(self._main())
         return self._done
 
@@ -217,7 +218,7 @@ class Engine:
                 wake()
             lease = job._lease
             lease.start()
-            ending = contextvars.Context().run(run, job, lease)
+            ending = self._contexts.new().run(run, job, lease)
             self._in_threads.discard(job)
             self.leases.finish(lease, ending.body, ending.headers)
             del job, lease, ending
@@ -235,7 +236,7 @@ class Engine:
 
     def _start_coroutines(self, jobs: list[Job]) -> None:
         for job in jobs:
-            _io.spawn(self._run_coroutine(job))
+            self._contexts.new().run(_io.spawn, self._run_coroutine(job))
 
     async def _run_coroutine(self, job: Job) -> None:
         lease = job._lease
@@ -256,6 +257,7 @@ class Engine:
         consequence = "permanently" if ending.body.startswith(b"+TERM") else f"in attempt {job.attempt}"
         _sentry.capture(ending.error)
         log.error("job %d (%s) failed %s", job.seq, lease.subject, consequence, exc_info=ending.error)
+        self._contexts.explain(ending.error)
         self._notify(ending.error, job)
         return ending
 

@@ -22,6 +22,7 @@ class Flags:
     grace: float = 25
     max_jobs: int | None = None
     max_memory: int | None = None
+    max_draining: int | None = None
     health_listen: str | None = None
     reload: bool = False
     burst: bool = False
@@ -44,6 +45,12 @@ def add_flags(parser: argparse.ArgumentParser) -> None:
         type=_size,
         metavar="SIZE",
         help="replace a process whose resident memory exceeds this, such as 512MiB",
+    )
+    add(
+        "--max-draining",
+        type=_count,
+        metavar="N",
+        help="replaced processes that may finish their jobs beside their successors (default: --processes)",
     )
     add(
         "--health-listen",

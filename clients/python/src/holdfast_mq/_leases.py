@@ -10,7 +10,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from . import _clock as time
-from . import _io, _wire
+from . import _compat, _io, _wire
 from ._endpoint import Endpoint, Handlers, Layout
 from ._health import Health, Obstacle
 from ._io import log
@@ -134,6 +134,10 @@ class LeaseLoop:
         runner: Runner | None = None,
     ) -> None:
         self.concurrency, self._runner = concurrency, runner
+        self.grace_end = math.inf
+        self.unfinished = False
+        """Whether handlers still ran at the end of the shutdown's grace period, including abandoned ones."""
+        self._abandons = not _compat.restores("abandon")
         self._connection, self._start, self._report = endpoint.connection, start, report
         name = _wire.check_text("a worker's name", name or self._connection.settings.worker_name())
         name = name.encode()[:255].decode(errors="ignore")
@@ -152,7 +156,6 @@ class LeaseLoop:
         self._finished: deque[tuple[Lease, bytes, bytes]] = deque()
         self._flush_due = False
         self._stopping = asyncio.Event()
-        self._grace_end = math.inf
         self._error: HoldfastError | None = None
         self._pinging: asyncio.Task[None] | None = None
         self._warned_of_history = False
@@ -211,9 +214,10 @@ class LeaseLoop:
         try:
             await self._stopping.wait()
             await self._pulls.close()
-            if self._running and 0 < (left := self._grace_end - time.monotonic()) < math.inf:
+            if self._running and 0 < (left := self.grace_end - time.monotonic()) < math.inf:
                 _io.log.info("shutting down: waiting up to %.0f s for running jobs (%d)", left, len(self._running))
-            await _until(lambda: not self._running or time.monotonic() >= self._grace_end)
+            await _until(lambda: not self._running or time.monotonic() >= self.grace_end)
+            self.unfinished = bool(self._running or self._abandoned)
             if self._running:
                 _io.log.info("shutting down: returning unfinished jobs (%d) to the queue", len(self._running))
             for lease in list(self._running):
@@ -232,7 +236,7 @@ class LeaseLoop:
 
     def stop(self, grace: float) -> None:
         """Stop pulling, and return the jobs that still run after `grace` seconds."""
-        self._grace_end = min(self._grace_end, time.monotonic() + grace)
+        self.grace_end = min(self.grace_end, time.monotonic() + grace)
         self._stopping.set()
 
     def finish(self, lease: Lease, body: bytes, headers: bytes = b"") -> None:
@@ -387,8 +391,13 @@ class LeaseLoop:
             if lease.revoked:
                 since, cause = lease.revoked
                 # With a short ack_wait, the server would end the lease just before the nak that explains it.
-                if now >= since + STOP_TIME or lease.is_near_timeout(now - max(ack_wait, STOP_TIME)):
+                lease_ends = lease.is_near_timeout(now - max(ack_wait, STOP_TIME))
+                if self._abandons and (lease_ends or now >= since + STOP_TIME):
                     self._abandon(lease, cause)
+                elif lease.outcome is None and (lease_ends or now >= lease.deadline + STOP_TIME):
+                    text = f"{Cause.TIMEOUT.value}, and its handler did not return"
+                    self._report(TimeoutError(f"{lease}: {text}; it uses a slot until it does"))
+                    self._replies.send([self._end(lease, f"-NAK TimeoutError: {text}".encode())])
 
     def _abandon(self, lease: Lease, cause: Cause) -> None:
         lease.abandoned = True
@@ -396,7 +405,8 @@ class LeaseLoop:
         self._abandoned.add(lease)
         kind, event = (TimeoutError, "the job timed out") if cause is Cause.TIMEOUT else (HoldfastError, cause.value)
         text = f"{event}, and its handler did not stop within {STOP_TIME:.0f} s"
-        self._report(kind(f"{lease}: {text}; the handler is abandoned, and its slot is free"))
+        effect = "the handler is abandoned, and its slot is free (with HOLDFAST_COMPAT=abandon, it would keep the slot)"
+        self._report(kind(f"{lease}: {text}; {effect}"))
         if lease.outcome is None:
             self._replies.send([self._end(lease, f"-NAK {kind.__name__}: {text}".encode())])
 

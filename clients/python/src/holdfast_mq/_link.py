@@ -1,4 +1,4 @@
-"""A worker process sends its status to the supervisor, and gets a grace period when it must stop."""
+"""A worker process sends its status to the supervisor, and gets a grace period or `STOP_WHEN_IDLE` when it must stop."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from typing import Any
 
 LINK_VARIABLE = "HOLDFAST_SUPERVISOR_SOCKET"
 FATAL = 78  # the exit code of a worker process that a restart would not help
+STOP_WHEN_IDLE = "idle"
 
 
 @dataclass
@@ -23,8 +24,16 @@ class Status:
     limit: str | None = None
     """The limit for which the process takes no more jobs."""
     full: bool = False
-    """Whether a queue uses all of its slots."""
+    """Whether a queue uses all of its slots, while a limit is reached."""
+    busy: bool = False
+    """The same for every queue."""
+    signal: int = 0
+    """The signal that has started its shutdown because the application has no handler for it."""
     drained: bool = False
+    unfinished: bool = False
+    """Whether its shutdown has left handlers unfinished."""
+    mark: int | None = None
+    """The mark of its subprocesses."""
     ack_wait: float = 30
     idle: tuple[float, float] | None = None
     """With --burst, the first and the last monotonic time at which it had no work."""

@@ -17,7 +17,7 @@ from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
 from . import _clock as time
-from . import _io, _wire
+from . import _compat, _io, _wire
 from ._connection import Connection, Unavailable, finishes, publish_denied, status
 from ._endpoint import Endpoint, Layout
 from ._health import Obstacle
@@ -173,9 +173,12 @@ class Pulls:
             self._report_once(UnconfirmedError(f"the queue {self.endpoint.name} {state}; retrying: {error}"))
             self.recheck(0.5)
         except HoldfastError as error:
-            denied = isinstance(error, PermissionDeniedError) and self._connection.connected
-            if self.layout and not denied:  # the credentials and the queue worked before, and may again
+            rejected = self._connection.connected
+            final = rejected and (isinstance(error, PermissionDeniedError) or _compat.restores("outages"))
+            if self.layout and not final:  # the credentials and the queue worked before, and may again
                 self._report_once(error)
+                if rejected:
+                    _io.warn_once("the worker keeps trying; with HOLDFAST_COMPAT=outages, it would stop")
                 self.recheck(1)
             else:
                 self.fail(error)

@@ -86,7 +86,7 @@ class _GeventLoop(Loop):
 
     def _leave_hub(self, pid: int) -> None:
         """Continue without gevent. A thread that wakes in a greenlet while the interpreter exits can crash the process."""
-        if pid == os.getpid():
+        if pid == os.getpid() and self.is_running():
             (left := _unpatched("_thread", "allocate_lock")()).acquire()
             self.call_soon_threadsafe(self.selector.unpatch)
             self.call_soon_threadsafe(left.release)
@@ -97,8 +97,13 @@ def new_loop() -> Loop:
     return _GeventLoop() if gevent() else Loop()
 
 
-def start_loop(name: str, make: Callable[[], L], kind: type[threading.Thread] = threading.Thread) -> L:
-    """Return a running loop that never ends. Its own thread makes it, because gevent ties a selector to its thread."""
+def start_loop(
+    name: str,
+    make: Callable[[], L],
+    kind: type[threading.Thread] = threading.Thread,
+    may_end: Callable[[], bool] = lambda: False,
+) -> L:
+    """Return a running loop. Its own thread makes it, because gevent ties a selector to its thread."""
     started = _unpatched("_thread", "allocate_lock")() if gevent() else _thread.allocate_lock()
     made: Future[L] = Future()
 
@@ -109,9 +114,11 @@ def start_loop(name: str, make: Callable[[], L], kind: type[threading.Thread] = 
             return
         asyncio.set_event_loop(loop := made.result())
         loop.call_soon(started.release)
-        while True:
+        while not may_end():
             with contextlib.suppress(SystemExit, KeyboardInterrupt):  # from a task that a handler has started
                 loop.run_forever()
+        if not asyncio.all_tasks(loop):
+            loop.close()
 
     started.acquire()
     if gevent():

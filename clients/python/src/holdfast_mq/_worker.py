@@ -5,17 +5,19 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextlib
+import math
 import threading
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
 from . import _clock as time
-from . import _health, _io
+from . import _compat, _health, _io, _subprocesses
 from ._engine import Engine, WorkerOptions, check_concurrency
+from ._exit import ensure_exit
 from ._health import Health
-from ._hooks import Hooks
+from ._hooks import Hook, Hooks
 from ._leases import TICK
-from ._signals import StopSignals, ensure_exit
+from ._signals import StopSignals
 from ._wire import Duration, seconds
 from .errors import HoldfastError
 
@@ -83,20 +85,28 @@ class Worker:
 class Group:
     """The workers of several queues, which start and stop together."""
 
-    def __init__(self, engines: Sequence[Engine], health_listen: str | None = None) -> None:
-        self.engines, self._address = engines, health_listen
+    def __init__(self, engines: Sequence[Engine], health_listen: str | None = None, *, supervised: bool = False) -> None:
+        self.engines, self._address, self.supervised = engines, health_listen, supervised
+        self.signals: StopSignals | None = None
+        self.mark: int | None = None
+        """The mark of the subprocesses, if the workers run in the main thread."""
+        self._drained = math.inf
         self._hooks: Hooks | None = None  # set from the end of the start hooks until the stop hooks
         self._probe = contextlib.ExitStack()
 
     def health(self) -> Health:
         return _health.combine(engine.leases.health for engine in self.engines)
 
+    def grace_end(self) -> float:
+        """Return the monotonic end of the grace period. If the jobs had no deadline, it starts after the last of them."""
+        return min(min(engine.leases.grace_end, self._drained + engine.grace) for engine in self.engines)
+
     def open(self) -> None:
         """Serve the probe, and run the start hooks."""
         if self._hooks is None:
             with self._listen() as probe:
                 hooks = Hooks.merge(engine.hooks for engine in self.engines)
-                hooks.run_start()
+                hooks.run_start(self._loop_of)
                 self._hooks, self._probe = hooks, probe.pop_all()
 
     async def aopen(self) -> None:
@@ -120,9 +130,12 @@ class Group:
         """Wait for the workers, run the stop hooks, and raise the error that has stopped a worker."""
         with self._probe:
             concurrent.futures.wait(futures := self.start())
+            self._drained = time.monotonic()
             hooks, self._hooks = self._hooks, None
             if hooks:
-                hooks.run_stop(loop_hung=any(engine.guard.hung for engine in self.engines))
+                hooks.run_stop(self._loop_of, loop_hung=any(engine.guard.hung for engine in self.engines))
+            for engine in self.engines:
+                engine.guard.close()
         for future in futures:
             future.result()
 
@@ -135,11 +148,14 @@ class Group:
         for future in futures:
             future.result()
 
-    def run(self, poll: Callable[[], object] = lambda: None, *, supervised: bool = False) -> None:
+    def run(self, poll: Callable[[], object] = lambda: None) -> None:
         """Work until a signal arrives or a worker ends. `poll` is called before the first job, and then at every tick."""
         self.open()
-        may_exit = not supervised and threading.current_thread() is threading.main_thread()
-        with StopSignals(self.stop, lambda: self.stop(0)):
+        owns_process = threading.current_thread() is threading.main_thread()
+        may_exit = owns_process and not self.supervised and not _compat.restores("abandon")
+        self.mark = _subprocesses.mark() if owns_process else None
+        self.signals = StopSignals(self.stop, lambda: self.stop(0), self.grace_end)
+        with self.signals:
             poll()
             running, alive = set(self.start()), time.monotonic()
             while running:
@@ -153,14 +169,23 @@ class Group:
                     self._give_up(cause)
                     may_exit = False
                 poll()
+            if self.mark and not self.supervised and any(engine.leases.unfinished for engine in self.engines):
+                _subprocesses.kill_at_exit(self.mark)
             self.close()
+
+    def _loop_of(self, hook: Hook) -> asyncio.AbstractEventLoop:
+        engine = next(engine for engine in self.engines if hook in engine.hooks.start + engine.hooks.stop)
+        return engine.guard.choose_loop()
 
     def _all_stopping(self) -> bool:
         return all(engine.leases.stopping for engine in self.engines)
 
     def _give_up(self, cause: str) -> None:
-        ensure_exit(1)
-        error = HoldfastError(f"{cause}; restart the process, or use the command holdfast-mq, which replaces it")
+        ensure_exit(1, grace_end=self.grace_end)
+        error = HoldfastError(
+            f"{cause}; restart the process, or use the command holdfast-mq, which replaces it "
+            "(with HOLDFAST_COMPAT=abandon, the worker would wait)"
+        )
         for engine in self.engines:
             _io.loop().call_soon_threadsafe(engine.leases.fail, error, engine.grace)
 

@@ -16,7 +16,7 @@ from django.utils import timezone
 from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
-from .. import _codec, _io
+from .. import _codec, _compat, _io
 from .._engine import Engine, WorkerOptions
 from .._failures import describe
 from .._hooks import Hook, Hooks, check_hook
@@ -37,6 +37,7 @@ class Runner:
 
     def __init__(self, backend: HoldfastBackend, queue_name: str, options: WorkerOptions) -> None:
         self._backend, self._queue_name = backend, queue_name
+        self._shares_loop = not _compat.restores("event-loop")
         queue = backend._queue(queue_name)
         self.engine = Engine(queue, options, queue.declare("django")(self._run))
         self.engine.hooks = Hooks(self._import_hooks("on_start"), self._import_hooks("on_stop"))
@@ -68,7 +69,7 @@ class Runner:
         task = result.task
         args = [TaskContext(task_result=result), *result.args] if task.takes_context else result.args
         try:
-            if inspect.iscoroutinefunction(task.func):
+            if self._shares_loop and inspect.iscoroutinefunction(task.func):
                 value = self._call_on_loop(lease, lambda: task.acall(*args, **result.kwargs))
             else:
                 value = task.call(*args, **result.kwargs)
@@ -110,6 +111,10 @@ class Runner:
                 if lease.cause:
                     raise asyncio.CancelledError
                 return await function()
+            except asyncio.CancelledError:
+                if lease.cause is Cause.TIMEOUT:
+                    _io.warn_once("an async task was cancelled at its timeout; HOLDFAST_COMPAT=event-loop lets it continue")
+                raise
             finally:
                 await guard.leave(lease)
 

@@ -9,11 +9,12 @@ from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, task_backends
 
+from .... import _compat
 from ...._flags import Flags, add_flags
 from ...._io import log
+from ...._launch import become_supervisor, needs_supervisor, wants_supervisor
 from ...._link import Link
 from ...._process import WorkerProcess, work_alone
-from ...._supervisor import become_supervisor
 from ....errors import HoldfastError
 from ..._backend import HoldfastBackend
 from ..._runner import Runner
@@ -36,6 +37,10 @@ class Command(BaseCommand):  # type: ignore[misc]
         super().run_from_argv(argv)
 
     def handle(self, queues: list[str], backend: str, **options: Any) -> None:
+        try:
+            _compat.selected()
+        except HoldfastError as error:
+            raise CommandError(str(error)) from None
         if backend not in task_backends or not isinstance(chosen := task_backends[backend], HoldfastBackend):
             raise CommandError(f'set TASKS["{backend}"]["BACKEND"] to "holdfast_mq.django.HoldfastBackend"')
         if not (names := sorted(set(queues) or chosen.queues)):
@@ -43,9 +48,9 @@ class Command(BaseCommand):  # type: ignore[misc]
         if chosen.queues and (unknown := set(names) - chosen.queues):
             raise CommandError(f"{min(unknown)} is not in the backend's QUEUES: {', '.join(sorted(chosen.queues))}")
         flags, link = Flags.pick(options), Link.inherit()
-        if not link and self._owns_process:
-            become_supervisor(flags, [os.getcwd(), str(getattr(settings, "BASE_DIR", "."))])
-        if not link and (flags.processes > 1 or flags.max_jobs or flags.max_memory or flags.reload):
+        if not link and self._owns_process and wants_supervisor(flags):
+            become_supervisor(flags, [os.getcwd(), str(getattr(settings, "BASE_DIR", "."))], has_loaded_application=True)
+        if not link and needs_supervisor(flags):
             raise CommandError(
                 "call_command works in the calling process; "
                 "for --processes, --max-jobs, --max-memory or --reload, run `manage.py holdfast_work`"

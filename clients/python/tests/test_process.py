@@ -1,0 +1,99 @@
+"""What a worker's process inherits at its start, and what it waits for at its exit."""
+
+import asyncio
+import contextvars
+import os
+import queue
+import socket
+import socketserver
+import sys
+import threading
+import time
+from collections.abc import Callable
+from pathlib import Path
+from types import SimpleNamespace
+from unittest.mock import patch
+
+import pytest
+
+from holdfast_mq import Holdfast, Queue
+from holdfast_mq._context import RunContexts
+from holdfast_mq._exit import is_idle
+from holdfast_mq._launch import start_environment
+
+
+def looks_idle(function: Callable[[], object], innermost: str, release: Callable[[], object]) -> bool:
+    thread = threading.Thread(target=function, daemon=True)
+    thread.start()
+    deadline = time.monotonic() + 120
+    while (frame := sys._current_frames()[thread.ident]).f_code.co_name != innermost:
+        assert time.monotonic() < deadline
+        time.sleep(0.001)
+    idle = is_idle(frame)
+    release()
+    thread.join()
+    return idle
+
+
+def test_threads_that_only_wait_for_new_work_are_idle() -> None:
+    with socketserver.TCPServer(("127.0.0.1", 0), socketserver.BaseRequestHandler) as server:
+        assert looks_idle(lambda: server.serve_forever(0.01), "select", server.shutdown)
+    with socket.create_server(("127.0.0.1", 0)) as port:
+        address = port.getsockname()
+        assert looks_idle(lambda: port.accept()[0].close(), "accept", lambda: socket.create_connection(address).close())
+    items: queue.Queue[None] = queue.Queue()
+    assert looks_idle(items.get, "wait", lambda: items.put(None))
+
+
+def test_a_timer_is_pending_work() -> None:
+    timer = threading.Timer(3600, print)
+    assert not looks_idle(timer.run, "wait", timer.cancel)
+
+
+@pytest.mark.parametrize("has_timer", [False, True])
+def test_an_event_loop_is_idle_if_it_only_has_a_server(has_timer: bool) -> None:
+    loop = asyncio.new_event_loop()
+    server = loop.run_until_complete(asyncio.start_server(print, "127.0.0.1", 0))
+    if has_timer:
+        loop.call_later(3600, print)
+    assert looks_idle(loop.run_forever, "select", lambda: loop.call_soon_threadsafe(loop.stop)) != has_timer
+    server.close()
+    loop.close()
+
+
+def test_a_wrapper_is_found_without_proc(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTHONPATH", "/app")
+    monkeypatch.setattr(sys, "path", ["/agent", "/app", *sys.path, "/site-packages"])
+    for directory, paths in [("/agent", ["/agent", "/app"]), ("/app", ["/app"]), ("/site-packages", ["/app"])]:
+        monkeypatch.setitem(sys.modules, "sitecustomize", SimpleNamespace(__file__=f"{directory}/sitecustomize.py"))
+        with patch.object(Path, "read_bytes", side_effect=FileNotFoundError):
+            assert start_environment()["PYTHONPATH"].split(os.pathsep) == paths
+
+
+def test_a_failure_for_lack_of_the_starting_context_names_the_setting(caplog: pytest.LogCaptureFixture) -> None:
+    user, other, flask = (contextvars.ContextVar(name) for name in ("user", "other", "flask.app_ctx"))
+    contexts = RunContexts()
+    contextvars.Context().run(lambda: (user.set("ada"), flask.set("shop"), contexts.capture()))
+    for variable in (other, user):
+        with pytest.raises(LookupError) as failure:
+            contexts.new().run(variable.get)
+        contexts.explain(failure.value)
+    contexts.explain(RuntimeError("Working outside of application context."))
+    assert [text.split()[7] for text in caplog.messages if "HOLDFAST_COMPAT=context" in text] == ["user,", "flask.app_ctx,"]
+
+
+def test_with_a_loop_for_each_worker_its_hooks_run_there_and_it_ends(queue: Queue, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOLDFAST_COMPAT", "event-loop")
+    threads: list[threading.Thread] = []
+
+    async def note() -> None:
+        threads.append(threading.current_thread())
+
+    for each in (queue, Holdfast().queue("OTHER")):
+        each.task("t")(note)
+        each.on_stop(each.on_start(note))
+        with each.worker():
+            pass
+        threads[-1].join(120)
+    assert [thread.name for thread in threads] == ["holdfast-Q-asyncio"] * 2 + ["holdfast-OTHER-asyncio"] * 2
+    assert not any(thread.is_alive() for thread in threads)
