@@ -17,6 +17,9 @@ const (
 	giveUpAfter = time.Minute
 )
 
+// errHung fails the attempt of a handler that keeps its slot. It stands for the error that the handler has not returned.
+var errHung = errors.New("nothing, although it was told to stop; it still uses a slot of the worker")
+
 // ignoresStop reports whether the job's handler has had its time to return. An outage never makes that so: a lease that
 // merely cannot be renewed may still be valid, and a step cannot return before the server answers.
 func (j *Job) ignoresStop(now time.Time) bool {
@@ -53,6 +56,7 @@ func (w *worker) abandon(job *Job) {
 		job.reply("-NAK "+describe(err), nil, job.checkOutcome)
 	}
 	w.notify()
+	err = fmt.Errorf("%w; HOLDFAST_COMPAT=abandon keeps its slot instead", err)
 	go w.log(slog.LevelError, "job failed", job, err) // the application's logger must not delay renewals
 }
 
@@ -82,6 +86,7 @@ func (w *worker) giveUpIfHung(now time.Time) {
 		}
 	}
 	if hung >= w.maxAbandoned() {
-		w.abort(fmt.Errorf("holdfast: the worker of %s cannot take jobs: %w", w.queue, err))
+		w.abort(fmt.Errorf("holdfast: the worker of %s cannot take jobs: %w (with HOLDFAST_COMPAT=abandon it would wait)",
+			w.queue, err))
 	}
 }

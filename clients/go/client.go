@@ -34,7 +34,8 @@ type Client struct {
 	storedNames    sync.Map // name to that of the queue, where they differ in case
 	waits          sync.Map // queue to *resultWaits
 	noWorker       sync.Map // the queues whose lack of a worker was logged, as keys
-	advised        sync.Map // the templates of the tasks whose need of a workflow was logged, as keys
+	advised        sync.Map // a key for each warning that is logged only once
+	strict         bool     // true in a strict test client
 }
 
 func (c *Client) isTestClient() bool { return c.conn.transport == nil }
@@ -88,7 +89,7 @@ func (c *Client) checkOptions() error {
 	case c.requestTimeout < time.Millisecond:
 		return invalidf("the request timeout is %s; give WithRequestTimeout a millisecond or more", c.requestTimeout)
 	}
-	return nil
+	return checkCompat()
 }
 
 func newClient(options []ClientOption) *Client {

@@ -2,24 +2,13 @@ package holdfast
 
 import (
 	"bytes"
-	"encoding"
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"runtime"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 )
-
-// encode returns the JSON of a value, or an error if encoding/json would silently change the value.
-func encode(value any) ([]byte, error) {
-	data, err := json.Marshal(value)
-	// Each loss leaves one of these traces, so most values need no inspection.
-	if err == nil && (bytes.Contains(data, []byte(`\ufffd`)) || bytes.Contains(data, []byte("{}"))) {
-		err = findLoss(reflect.ValueOf(value), 0)
-	}
-	return data, err
-}
 
 // decodeCheckOf returns a function that rejects the JSON of a value in a field such as a fmt.Stringer, for which a decoder
 // knows no type. It costs nothing unless T has such a field.
@@ -36,52 +25,37 @@ func decodeCheckOf[T any]() func([]byte) error {
 	}
 }
 
-// maxDepth ends the inspection of a cycle through fields that encoding/json leaves out.
-const maxDepth = 64
-
-// findLoss returns an error for a string that is not UTF-8, and for a struct whose content is all in unexported fields.
-func findLoss(v reflect.Value, depth int) (err error) {
-	if !v.IsValid() || depth > maxDepth || implements[json.Marshaler](v.Type()) ||
-		implements[encoding.TextMarshaler](v.Type()) {
-		return nil
-	}
-	check := func(element reflect.Value) {
-		if err == nil {
-			err = findLoss(element, depth+1)
-		}
-	}
-	switch v.Kind() {
-	case reflect.String:
-		if !utf8.ValidString(v.String()) {
-			return fmt.Errorf("a string of %d bytes is not UTF-8; use []byte, or strings.ToValidUTF8", v.Len())
-		}
-	case reflect.Map:
-		for key, value := range v.Seq2() {
-			check(key)
-			check(value)
-		}
-	case reflect.Struct:
-		if err := checkFields(v.Type()); err != nil && !v.IsZero() {
-			return err
-		}
-	default:
-	}
-	eachElement(v, check)
-	return err
-}
-
 func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
+// A selector leads from a value to one of its elements. The zero value leads through a pointer or an interface.
+type selector struct {
+	field    string
+	key      reflect.Value
+	position int // counts from 1
+}
+
+func (s selector) String() string {
+	switch {
+	case s.field != "":
+		return "." + s.field
+	case s.key.IsValid():
+		return fmt.Sprintf("[%.40q]", fmt.Sprint(s.key))
+	case s.position > 0:
+		return fmt.Sprintf("[%d]", s.position-1)
+	}
+	return ""
+}
+
 // eachElement visits what a pointer, an interface, a list or a struct contributes to JSON.
-func eachElement(v reflect.Value, visit func(reflect.Value)) {
+func eachElement(v reflect.Value, visit func(reflect.Value, selector)) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
-		visit(v.Elem())
+		visit(v.Elem(), selector{})
 	case reflect.Slice, reflect.Array:
 		for i := 0; i < v.Len() && v.Type().Elem().Kind() != reflect.Uint8; i++ {
-			visit(v.Index(i))
+			visit(v.Index(i), selector{position: i + 1})
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
@@ -90,7 +64,7 @@ func eachElement(v reflect.Value, visit func(reflect.Value)) {
 			case field.Anonymous && field.Type.Kind() == reflect.Struct: // its fields count as those of v
 				eachElement(v.Field(i), visit)
 			case field.Anonymous, field.IsExported():
-				visit(v.Field(i))
+				visit(v.Field(i), selector{field: field.Name})
 			}
 		}
 	default:
@@ -104,7 +78,8 @@ func decode[T any](data []byte) (T, error) {
 	if len(data) == 0 {
 		return value, nil
 	}
-	if !hasLongNumber(data) || !holdsInterface(reflect.TypeFor[T](), 0, map[reflect.Type]bool{}) || !json.Valid(data) {
+	if !hasLongNumber(data) || !holdsInterface(reflect.TypeFor[T](), 0, map[reflect.Type]bool{}) ||
+		restores(compatLargeIntegers) || !json.Valid(data) {
 		err := json.Unmarshal(data, &value)
 		return value, err
 	}
@@ -113,6 +88,15 @@ func decode[T any](data []byte) (T, error) {
 	err := decoder.Decode(&value)
 	convertNumbers(reflect.ValueOf(&value))
 	return value, err
+}
+
+// largeIntegerHint explains the panic of a handler that takes every number in an any for a float64.
+func largeIntegerHint(panicked any) string {
+	if err, ok := panicked.(*runtime.TypeAssertionError); ok && (strings.HasSuffix(err.Error(), "is int64, not float64") ||
+		strings.HasSuffix(err.Error(), "is json.Number, not float64")) && !restores(compatLargeIntegers) {
+		return " (an integer that a float64 would round keeps its value; HOLDFAST_COMPAT=large-integers rounds it)"
+	}
+	return ""
 }
 
 // hasLongNumber reports whether data has more digits in a row than a float64 always holds.
@@ -164,7 +148,7 @@ func convertNumbers(v reflect.Value) {
 			v.SetMapIndex(key, settable)
 		}
 	default:
-		eachElement(v, convertNumbers)
+		eachElement(v, func(element reflect.Value, _ selector) { convertNumbers(element) })
 	}
 }
 

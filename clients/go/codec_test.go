@@ -28,7 +28,7 @@ func TestDurationSpellings(t *testing.T) {
 	}
 }
 
-func TestValuesThatJSONWouldChangeAreRejected(t *testing.T) {
+func TestStrictClientRejectsValuesThatJSONWouldChange(t *testing.T) {
 	type secret struct{ text string }
 	task := NewTask[any, any]("Q", "any")
 	for want, value := range map[string]any{
@@ -38,7 +38,7 @@ func TestValuesThatJSONWouldChangeAreRejected(t *testing.T) {
 		"secret has no exported": struct{ Password *secret }{&secret{"a"}},
 		"errorString has no":     map[string]any{"cause": errors.New("a")},
 	} {
-		ctx, c := t.Context(), NewTestClient()
+		ctx, c := t.Context(), NewStrictTestClient()
 		_, err := task.Enqueue(ctx, c.Client, value)
 		wantError(t, err, ErrInvalid, want)
 		job := must(task.Enqueue(ctx, c.Client, nil))
@@ -51,7 +51,7 @@ func TestValuesThatJSONWouldChangeAreRejected(t *testing.T) {
 		_, err = job.Result(ctx)
 		wantError(t, err, ErrDead, want)
 	}
-	must(encode([]any{
+	must(NewStrictTestClient().encodeValue(nil, "", []any{
 		"\ufffd", `\ufffd`, json.RawMessage(`"\ufffd"`),
 		[]byte{255},
 		time.Now(),
@@ -83,10 +83,10 @@ func TestNumbersKeepTheirValues(t *testing.T) {
 		sent := map[string]entry{strings.Repeat("k", random.IntN(20)): {
 			[]any{integer, map[string]any{"a": -integer, "b": nil}, float, 1e18, 7.0, json.Number("18446744073709551615")}, "1",
 		}}
-		if got := must(decode[map[string]entry](must(encode(sent)))); !reflect.DeepEqual(got, sent) {
+		if got := must(decode[map[string]entry](must(json.Marshal(sent)))); !reflect.DeepEqual(got, sent) {
 			t.Fatalf("got %v, want %v", got, sent)
 		}
-		padded := strings.Repeat(" ", random.IntN(40)) + string(must(encode(integer)))
+		padded := strings.Repeat(" ", random.IntN(40)) + string(must(json.Marshal(integer)))
 		equal(t, must(decode[any]([]byte(padded))), integer)
 	}
 }

@@ -37,7 +37,7 @@ func (r *Request) SetHeader(name, value string) { r.headers = r.headers.with(nam
 // If the job is a duplicate by its [ID] or [Unique] name, there is no error, and the Ref is that of the stored job.
 func (t *Task[A, R]) Enqueue(ctx context.Context, c *Client, args A, options ...Option) (*Ref[A, R], error) {
 	job := &Request{}
-	t.prepare(job, &args, options)
+	t.prepare(c, job, &args, options)
 	if err := c.submit(ctx, []*Request{job}, c.store); err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (t *Task[A, R]) EnqueueMany(
 ) ([]Outcome[A, R], error) {
 	jobs := newRequests(len(items))
 	for i := range items {
-		t.prepare(jobs[i], &items[i].Args, options, items[i].Options)
+		t.prepare(c, jobs[i], &items[i].Args, options, items[i].Options)
 	}
 	err := c.submit(ctx, jobs, c.store)
 	outcomes, refs := make([]Outcome[A, R], len(jobs)), make([]Ref[A, R], len(jobs))
@@ -94,7 +94,7 @@ type OutboxRow struct{ Subject, Headers, PayloadText string }
 // commits.
 func (t *Task[A, R]) OutboxRow(ctx context.Context, c *Client, args A, options ...Option) (OutboxRow, error) {
 	job := &Request{}
-	t.prepare(job, &args, options)
+	t.prepare(c, job, &args, options)
 	if err := c.submit(ctx, []*Request{job}, func(context.Context, []*Request) {}); err != nil {
 		return OutboxRow{}, err
 	}

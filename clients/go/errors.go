@@ -181,7 +181,18 @@ var unknownToRelease = regexp.MustCompile(`unknown field "(task|unique)"|^invali
 type apiError struct {
 	Code        int    `json:"err_code"`
 	Description string `json:"description"`
+	Reason      string `json:"reason"`
 }
+
+// has reports whether the error has a reason. A server before 0.6.0 sends none, so there the phrase decides.
+func (e *apiError) has(reason, phrase string) bool {
+	return e.Reason == reason || e.Reason == "" && strings.Contains(e.Description, phrase)
+}
+
+// A parentEndedError rejects the children of a run that has lost its lease.
+type parentEndedError string
+
+func (e parentEndedError) Error() string { return string(e) }
 
 const (
 	codeBadRequest      = 10003
@@ -200,13 +211,26 @@ func (e *apiError) classify(queue string) error {
 		return fmt.Errorf("%w: %s", errTransient, e.Description)
 	case e.Code == codeNotFound:
 		return fmt.Errorf("%w in queue %s: %s", ErrUnknownJob, queue, e.Description)
-	case e.Code == codeBadRequest && strings.Contains(e.Description, "each job needs a tenant"):
+	case e.Code == codeBadRequest && e.has("tenant_required", "each job needs a tenant"):
 		return invalidf("%s", e.Description)
-	case e.Code == codeNoStream && strings.Contains(e.Description, "differs only in case"):
+	case e.Code == codeBadRequest && e.has("lease_lost", "lease lost"):
+		return fmt.Errorf("%w: %w", ErrRejected, parentEndedError(e.Description))
+	case e.Code == codeNoStream && e.has("queue_case", "differs only in case"):
 		return fmt.Errorf("%w: %s", ErrNoQueue, e.Description)
 	case e.Code == codeNoStream:
 		return fmt.Errorf(`%w is named %s (case matters); enqueue a job, or run "holdfast queue add %[2]s"`,
 			ErrNoQueue, queue)
+	case e.Reason == "feature_level", e.Reason == "unsupported":
+		return fmt.Errorf("%w: %s", ErrTooOld, e.Description)
+	case e.Reason == "":
+		return e.classifyByPhrase()
+	}
+	return fmt.Errorf("%w: %s", ErrRejected, e.Description)
+}
+
+// classifyByPhrase recognizes the ways in which a server before 0.6.0 says that it is too old.
+func (e *apiError) classifyByPhrase() error {
+	switch {
 	case strings.Contains(e.Description, `unknown field "topic"`), strings.Contains(e.Description, "feature level 12"):
 		return errNoWorkflows
 	case unknownToRelease.MatchString(e.Description):

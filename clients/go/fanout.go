@@ -72,7 +72,7 @@ func (t *Task[A, R]) prepareChildren(parent *Job, step savedStep, items []A, opt
 		return nil, permanentf("step %q began with %d items, and now has %d; compute them in a Step",
 			step.Name, step.Count, len(items))
 	}
-	children, err := t.members(step.Batch, items, append(options, optionFunc(func(child *Request) {
+	children, err := t.members(parent.client, step.Batch, items, append(options, optionFunc(func(child *Request) {
 		if child.headers = child.headers.with(hdrParent, parent.ackSubject).without(hdrTenant); parent.Tenant != "" {
 			child.SetHeader(hdrTenant, parent.Tenant)
 		}
@@ -88,7 +88,7 @@ func (j *Job) enqueueChildren(ctx context.Context, step string, children []*Requ
 	switch {
 	case errors.Is(err, ErrInvalid):
 		return permanentf("step %q: %w", step, err)
-	case errors.Is(err, ErrRejected) && strings.Contains(err.Error(), "lease lost"):
+	case errors.As(err, new(parentEndedError)):
 		j.stopFor(answerLeaseLost)
 		return context.Cause(&j.ctx)
 	}
@@ -96,13 +96,13 @@ func (j *Job) enqueueChildren(ctx context.Context, step string, children []*Requ
 }
 
 // members returns the jobs of a fan-out, or an error if any is invalid.
-func (t *Task[A, R]) members(batch string, items []A, options []Option) ([]*Request, error) {
+func (t *Task[A, R]) members(c *Client, batch string, items []A, options []Option) ([]*Request, error) {
 	if len(items) > maxMembers {
 		return nil, invalidf("a fan-out has %d items; the limit is %d", len(items), maxMembers)
 	}
 	jobs := newRequests(len(items))
 	for i, job := range jobs {
-		t.prepare(job, &items[i], options)
+		t.prepare(c, job, &items[i], options)
 		job.SetHeader(hdrBatch, strings.TrimSuffix(batch+","+job.Header(hdrBatch), ","))
 		job.SetHeader(hdrPosition, strconv.Itoa(i))
 	}
@@ -115,7 +115,7 @@ func (t *Task[A, R]) members(batch string, items []A, options []Option) ([]*Requ
 // Inside a handler, use [Map].
 func (t *Task[A, R]) FanOut(ctx context.Context, c *Client, items []A, options ...Option) (Option, error) {
 	batch := rand.Text()
-	jobs, err := t.members(batch, items, options)
+	jobs, err := t.members(c, batch, items, options)
 	if err != nil {
 		return nil, err
 	}

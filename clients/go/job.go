@@ -224,7 +224,9 @@ type panicError struct {
 	stack []byte
 }
 
-func (e panicError) Error() string { return fmt.Sprintf("panic: %v\n%s", e.value, e.stack) }
+func (e panicError) Error() string {
+	return fmt.Sprintf("panic: %v%s\n%s", e.value, largeIntegerHint(e.value), e.stack)
+}
 
 // finish sends the outcome of the run, unless it has one.
 func (j *Job) finish(result []byte, err error) {

@@ -39,6 +39,7 @@ type lease struct {
 // keepLeases renews the leases of all running jobs and enforces their timeouts, until the worker has stopped. It never
 // calls the connection, which blocks while it dials.
 func (w *worker) keepLeases() {
+	keepsSlots := restores(compatAbandon)
 	for {
 		ackWait := w.info.Load().AckWait
 		select {
@@ -51,9 +52,13 @@ func (w *worker) keepLeases() {
 			if now.After(job.ctx.deadline) {
 				job.stop(errTimeout)
 			}
-			if job.ignoresStop(now) {
+			switch {
+			case !keepsSlots && job.ignoresStop(now):
 				w.abandon(job)
-			} else if !job.ended.Load() {
+			case job.ended.Load():
+			case keepsSlots && now.Sub(job.ctx.deadline) > abandonAfter:
+				go job.finish(nil, errHung) // the application's logger must not delay renewals
+			default:
 				w.keepLease(job, ackWait)
 			}
 		}

@@ -206,7 +206,13 @@ func (q *Queue) Redrive(ctx context.Context, task string) (redriven, skipped int
 
 // Purge cancels jobs, or deletes dead ones, and returns their number. Without a state, it leaves running and dead jobs.
 // Schedules stay, and so do the jobs that are enqueued meanwhile.
+//
+// An empty field selects every job, so check a Tenant or Task that comes from a variable. The first Purge of a queue without
+// either logs a warning.
 func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
+	if f.Task == "" && f.Tenant == "" {
+		q.warnOfEmptyFilter()
+	}
 	for _, search := range f.requests() {
 		switch f.State {
 		case "":
@@ -234,6 +240,15 @@ func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
 		}
 	}
 	return purged, nil
+}
+
+// warnOfEmptyFilter can only warn, because a field that was left out looks the same as an empty variable.
+func (q *Queue) warnOfEmptyFilter() {
+	type purgedQueue string
+	if _, repeated := q.client.advised.LoadOrStore(purgedQueue(q.name), true); !repeated {
+		q.client.log().Warn("holdfast: the filter of Purge has an empty Tenant and Task, so it selects the jobs of all tenants",
+			"queue", q.name)
+	}
 }
 
 func (q *Queue) call(ctx context.Context, verb string, request apiRequest, reply any) error {

@@ -206,8 +206,9 @@ func (r *Ref[A, R]) Send(ctx context.Context, topic string, value any, id ...Opt
 }
 
 func (r *Ref[A, R]) sendValue(ctx context.Context, request apiRequest, value any) (duplicate bool, err error) {
-	if request.Value, err = encode(value); err != nil {
-		return false, invalidf("the value for %q: %w", request.Name+request.Topic, err)
+	name := request.Name + request.Topic
+	if request.Value, err = r.client.encodeValue(&r.task.template, "the value for "+name, value); err != nil {
+		return false, invalidf("the value for %q: %w", name, err)
 	}
 	var reply signalReply
 	err = r.call(ctx, "SIGNAL", request, &reply)

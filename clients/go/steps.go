@@ -43,7 +43,7 @@ func Step[T any](ctx context.Context, job *Job, name string, run func() (T, erro
 				job.steps.failed.Store(true)
 				return err
 			}
-			if step.Value, err = encode(&value); err != nil {
+			if step.Value, err = job.encodeStep(name, &value); err != nil {
 				return permanentf("step %q succeeded, but its value is not JSON: %w", name, err)
 			}
 			return job.save(step)

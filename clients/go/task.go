@@ -16,8 +16,12 @@ import (
 // A Task is a kind of job, with arguments of type A and a result of type R. Both are encoded with encoding/json. For a
 // task without a result, let R be any, and return nil.
 //
-// A value that JSON would change is an error: a string that is not UTF-8, or a struct whose content is all unexported. In a
-// value of type any, an integer that a float64 would round arrives as an int64, or beyond that range as a [json.Number].
+// JSON changes some values: the invalid bytes of a string become U+FFFD, and a struct whose content is all unexported, such
+// as most errors, becomes {}. The client warns of that once per task. In arguments it rejects such a struct, unless that is
+// an error, a lock, a logger, a context or a database handle. A strict test client rejects every value that JSON changes.
+//
+// In a value of type any, an integer that a float64 would round arrives as an int64, or beyond that range as a
+// [json.Number].
 //
 // If A has the method Validate() error, an enqueue calls it, and so does a worker before the handler.
 type Task[A, R any] struct {
@@ -106,13 +110,13 @@ func (t *Task[A, R]) Handle(run func(ctx context.Context, job *Job, args A) (R, 
 		if err != nil || any(result) == nil || any(result) == struct{}{} {
 			return nil, err
 		}
-		return encodeResult(result)
+		return encodeResult(job, result)
 	}
 	return h
 }
 
-func encodeResult[R any](result R) ([]byte, error) {
-	data, err := encode(&result)
+func encodeResult[R any](job *Job, result R) ([]byte, error) {
+	data, err := job.client.encodeValue(job.handler.task, "the result", &result)
 	if err != nil {
 		return nil, permanentf("the handler succeeded, but its result is not JSON: %w", err)
 	}
@@ -166,7 +170,7 @@ func (t *Task[A, R]) with(options []Option) *Request {
 }
 
 // prepare fills in a new job. If it is invalid, its err is set.
-func (t *Task[A, R]) prepare(job *Request, args *A, options ...[]Option) {
+func (t *Task[A, R]) prepare(c *Client, job *Request, args *A, options ...[]Option) {
 	*job = t.template
 	job.headers = slices.Clone(job.headers)
 	for _, list := range options {
@@ -179,10 +183,7 @@ func (t *Task[A, R]) prepare(job *Request, args *A, options ...[]Option) {
 	}
 	err := t.validate(args)
 	if err == nil {
-		job.Args, err = encode(args)
-	}
-	if err == nil {
-		err = t.checkDecodes(job.Args)
+		job.Args, err = t.encodeArgs(c, args)
 	}
 	if err != nil {
 		job.err = fmt.Errorf("%w: the arguments of %s: %w", ErrInvalid, job.Task, err)

@@ -34,16 +34,17 @@ func NewTestClient(options ...ClientOption) *TestClient {
 	m := &memory{
 		client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{},
 	}
-	c.backend = m
+	c.backend, c.conn.invalid = m, checkCompat()
 	return &TestClient{Client: c, memory: m}
 }
 
 // NewStrictTestClient returns a test client that follows the server where the default takes shortcuts. Failed attempts are
 // retried after their backoff, and only a job that dies stops [TestClient.Drain]. TTLs, timeouts and size limits apply, the
-// holder of a key inherits priority, and schedules fire in [TestClient.Advance].
+// holder of a key inherits priority, and schedules fire in [TestClient.Advance]. It rejects every value that JSON changes,
+// where other clients only warn.
 func NewStrictTestClient(options ...ClientOption) *TestClient {
 	c := NewTestClient(options...)
-	c.memory.strict = true
+	c.strict, c.memory.strict = true, true
 	return c
 }
 
@@ -70,6 +71,7 @@ func (c *TestClient) Advance(ctx context.Context, d time.Duration, handlers ...H
 
 func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Handler) error {
 	queues, err := indexHandlers(handlers)
+	err = cmp.Or(c.conn.invalid, err)
 	for err == nil {
 		run := c.memory.start(ctx, queues, end)
 		if run == nil {
@@ -161,7 +163,7 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, request := range jobs {
-		if request.err = checkJobHeaders(request.headers); request.err == nil && m.strict {
+		if request.err = cmp.Or(m.client.conn.invalid, checkJobHeaders(request.headers)); request.err == nil && m.strict {
 			request.err = checkJobSize(request)
 		}
 		if request.err == nil {
@@ -326,6 +328,9 @@ func (m *memory) describe(job *memoryJob) *jobInfo {
 }
 
 func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest, reply any) error {
+	if err := m.client.conn.invalid; err != nil {
+		return err
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var answer any

@@ -54,7 +54,7 @@ type Worker struct {
 //
 // A handler that has not returned 15 seconds after a timeout, a cancellation or the loss of its lease is abandoned: its
 // attempt fails, and its slot is free again. While as many abandoned handlers of a queue are running as the concurrency,
-// and at least 10, that queue gets no slots.
+// and at least 10, that queue gets no slots. With the variable HOLDFAST_COMPAT=abandon, a handler keeps its slot instead.
 //
 // Work keeps running through outages. It returns an error if its login or its queue is rejected at the start, it lacks
 // a permission, or the connection is closed. It also does after a minute with too many abandoned handlers that are past
@@ -66,8 +66,8 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	settings.Concurrency = cmp.Or(settings.Concurrency, defaultConcurrency)
 	settings.Grace = cmp.Or(settings.Grace, defaultGrace)
 	switch {
-	case err != nil:
-		return err
+	case err != nil || c.conn.invalid != nil:
+		return cmp.Or(err, c.conn.invalid)
 	case len(handlers) == 0 || settings.Concurrency < 0:
 		return invalidf("Work needs a handler, and a concurrency that is not negative")
 	case !printable(settings.Name) || len(settings.Name) > maxName:

@@ -99,7 +99,7 @@ func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, 
 			return permanentf("step %q: %w", name, err)
 		}
 		for err == nil && !c.saved().isOutcome() {
-			err = c.tryStep(policy, func() (any, error) {
+			err = c.tryStep(policy, job.encodeStep, func() (any, error) {
 				value, err := run()
 				return &value, err
 			})
@@ -166,7 +166,9 @@ func (e *engine) completePolicy(own retryPolicy) (retryPolicy, error) {
 }
 
 // tryStep waits for the step's backoff, calls its function once, and saves the result.
-func (c *durableCall) tryStep(policy retryPolicy, run func() (any, error)) error {
+func (c *durableCall) tryStep(
+	policy retryPolicy, encodeStep func(name string, value any) ([]byte, error), run func() (any, error),
+) error {
 	err := c.stopped()
 	if err == nil && c.saved().State == stepRetrying {
 		err = c.awaitEvent(&openWait{waitSpec: waitSpec{Retry: true}}, nil)
@@ -183,7 +185,7 @@ func (c *durableCall) tryStep(policy retryPolicy, run func() (any, error)) error
 		err = callStepFunction(func() error {
 			value, err := run()
 			if err == nil {
-				entry.value, invalid = encode(value)
+				entry.value, invalid = encodeStep(c.name, value)
 			}
 			return err
 		})
@@ -317,7 +319,7 @@ func (t *Task[A, R]) Restart(ctx context.Context, job *Job, args A) error {
 		return errNeedsWorkflow("Restart")
 	}
 	var next Request
-	switch t.prepare(&next, &args); {
+	switch t.prepare(job.client, &next, &args); {
 	case next.Queue != job.Queue || next.Task != job.Task:
 		next.err = fmt.Errorf("a job of %s cannot restart as %s; enqueue that task in a step", job.Task, next.Task)
 	case findCaller() == fromStep:

@@ -1,0 +1,154 @@
+package holdfast
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"unicode/utf8"
+)
+
+// encodeArgs returns the JSON of a job's arguments. It rejects those whose content would be lost, or that a worker could
+// not decode.
+func (t *Task[A, R]) encodeArgs(c *Client, args *A) ([]byte, error) {
+	data, changed, err := encode(args)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.checkDecodes(data); err != nil {
+		changed = &change{cause: err, losesContent: true}
+	}
+	switch {
+	case changed == nil:
+	case c.strict, changed.losesContent && !restores(compatValues):
+		return nil, c.rejection(changed)
+	default:
+		c.warnOfChange(&t.template, "the arguments", changed)
+	}
+	return data, nil
+}
+
+// encodeValue returns the JSON of a task's result, step, signal or message, which what names. Only a strict test client
+// rejects one that JSON changes: a job must not die, and repeat its work, for the form of a value.
+func (c *Client) encodeValue(task *Request, what string, value any) ([]byte, error) {
+	data, changed, err := encode(value)
+	switch {
+	case changed == nil:
+	case c.strict:
+		return nil, c.rejection(changed)
+	default:
+		c.warnOfChange(task, what, changed)
+	}
+	return data, err
+}
+
+func (j *Job) encodeStep(name string, value any) ([]byte, error) {
+	return j.client.encodeValue(j.handler.task, "the value of step "+name, value)
+}
+
+func (c *Client) rejection(changed *change) error {
+	if c.strict {
+		return changed.explain()
+	}
+	return fmt.Errorf("%w; HOLDFAST_COMPAT=values sends them anyway", changed.explain())
+}
+
+func (c *Client) warnOfChange(task *Request, what string, changed *change) {
+	type changedTask struct{ queue, name string }
+	if _, repeated := c.advised.LoadOrStore(changedTask{task.Queue, task.Task}, true); !repeated {
+		c.log().Warn("holdfast: JSON changes "+what, "queue", task.Queue, "task", task.Task, "change", changed.explain())
+	}
+}
+
+// A change is a part of a value that does not arrive as it was sent.
+type change struct {
+	// path leads from the value to the part, as in .Items[2].Name.
+	path         string
+	cause        error
+	losesContent bool
+}
+
+func (c *change) explain() error {
+	if c.path == "" {
+		return c.cause
+	}
+	return fmt.Errorf("at %s, %w", c.path, c.cause)
+}
+
+// encode returns the JSON of a value, and what encoding/json has silently changed, if anything.
+func encode(value any) ([]byte, *change, error) {
+	data, err := json.Marshal(value)
+	// Each change leaves one of these traces, so most values need no inspection.
+	if err == nil && (bytes.Contains(data, []byte(`\ufffd`)) || bytes.Contains(data, []byte("{}"))) {
+		return data, findChange(reflect.ValueOf(value), 0), nil
+	}
+	return data, nil, err
+}
+
+// maxDepth ends the inspection of a cycle through fields that encoding/json leaves out.
+const maxDepth = 64
+
+// findChange finds a string that is not UTF-8, or a struct whose content is all in unexported fields. It prefers a change
+// that loses content.
+func findChange(v reflect.Value, depth int) (found *change) {
+	if !v.IsValid() || depth > maxDepth || implements[json.Marshaler](v.Type()) ||
+		implements[encoding.TextMarshaler](v.Type()) {
+		return nil
+	}
+	check := func(element reflect.Value, at selector) {
+		if found != nil && found.losesContent {
+			return
+		}
+		if next := findChange(element, depth+1); next != nil && (found == nil || next.losesContent) {
+			next.path = at.String() + next.path
+			found = next
+		}
+	}
+	switch v.Kind() {
+	case reflect.String:
+		return changeOfString(v.String())
+	case reflect.Map:
+		for key, value := range v.Seq2() {
+			check(key, selector{})
+			check(value, selector{key: key})
+		}
+	case reflect.Struct:
+		found = changeOfStruct(v)
+	default:
+	}
+	eachElement(v, check)
+	if found != nil && holdsNoData(v.Type()) {
+		found.losesContent = false
+	}
+	return found
+}
+
+func changeOfString(text string) *change {
+	if utf8.ValidString(text) {
+		return nil
+	}
+	return &change{cause: fmt.Errorf("a string of %d bytes is not UTF-8, so its invalid bytes become U+FFFD; "+
+		"use []byte, or strings.ToValidUTF8", len(text))}
+}
+
+func changeOfStruct(v reflect.Value) *change {
+	err := checkFields(v.Type())
+	switch {
+	case err == nil || v.IsZero():
+		return nil
+	case implements[error](v.Type()):
+		err = fmt.Errorf("the error %s has no exported field, so it becomes {}; send the text of its Error method", v.Type())
+	case holdsNoData(v.Type()):
+		err = fmt.Errorf(`%s has no exported field, so it becomes {}; tag its field with json:"-"`, v.Type())
+	}
+	return &change{cause: err, losesContent: true}
+}
+
+// holdsNoData reports whether a type is one that travels beside a job's data, such as an error, a lock or a logger.
+func holdsNoData(t reflect.Type) bool {
+	return implements[error](t) || t.PkgPath() == "sync" && implements[sync.Locker](t) ||
+		slices.Contains([]string{"context", "database/sql", "log", "log/slog"}, t.PkgPath())
+}

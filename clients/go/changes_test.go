@@ -1,0 +1,159 @@
+package holdfast
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"math/rand/v2"
+	"reflect"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+func loggingClient(create func(...ClientOption) *TestClient) (*TestClient, *strings.Builder) {
+	log := &strings.Builder{}
+	return create(WithLogger(slog.New(slog.NewTextHandler(log, nil)))), log
+}
+
+// A valueMaker makes random values that release 0.4.0 could send, and notes what JSON does to them.
+type valueMaker struct {
+	*rand.Rand
+
+	changed, losesContent bool
+}
+
+func (m *valueMaker) value(depth int) any {
+	switch kind := m.IntN(10); {
+	case depth > 0 && kind < 2:
+		return []any{m.value(depth - 1), m.value(depth - 1)}
+	case depth > 0 && kind < 4:
+		return map[string]any{"a": m.value(depth - 1), "b": m.value(depth - 1)}
+	case depth > 0 && kind < 6:
+		return &struct{ Field, hidden any }{m.value(depth - 1), "\xff"}
+	case kind == 6:
+		m.changed = true
+		locked := &sync.Mutex{}
+		locked.Lock()
+		return []any{
+			"caf\xe9", map[string]int{"\xff": 1}, errors.New("a"), fmt.Errorf("b: %w", fs.ErrExist),
+			&fs.PathError{Op: "open", Err: errors.New("c")}, locked, slog.Default(),
+		}[m.IntN(7)]
+	case kind == 7 && m.IntN(2) == 0:
+		m.changed, m.losesContent = true, true
+		return []any{struct{ password string }{"a"}, strings.NewReader("content")}[m.IntN(2)]
+	}
+	return []any{
+		nil, true, "\ufffd {}", m.Float64(), m.Int64() >> m.IntN(64), m.Uint64(), []byte{255}, time.Unix(m.Int64N(1<<32), 0),
+		struct{}{}, &sync.Mutex{},
+	}[m.IntN(10)]
+}
+
+// travel sends a value in one way, and returns what arrives. The error is that of the sender, or of the job.
+func travel(ctx context.Context, c *TestClient, way string, value any) (arrived any, err error) {
+	task := NewWorkflow[any, any]("Q", "travel")
+	if way == "step" || way == "signal" {
+		task = NewTask[any, any]("Q", "travel")
+	}
+	job, err := task.Enqueue(ctx, c.Client, map[string]any{"arguments": value}[way])
+	switch {
+	case err != nil:
+	case way == "signal":
+		err = job.Signal(ctx, "name", value)
+	case way == "message":
+		_, err = job.Send(ctx, "name", value)
+	}
+	if err != nil {
+		return nil, err
+	}
+	err = c.Drain(ctx, task.Handle(func(ctx context.Context, job *Job, args any) (result any, err error) {
+		switch way {
+		case "arguments":
+			arrived = args
+		case "result":
+			result = value
+		case "step", "workflow step":
+			arrived, err = Step(ctx, job, "name", func() (any, error) { return value, nil })
+		case "signal":
+			arrived, _, err = WaitFor[any](ctx, job, "name", time.Hour)
+		case "message":
+			arrived, _, err = Receive[any](ctx, job, "read", "name", time.Hour)
+		}
+		return result, err
+	}))
+	if err == nil && way == "result" {
+		return job.Result(ctx)
+	}
+	return arrived, err
+}
+
+// Release 0.4.0 used json.Marshal and json.Unmarshal and nothing else. Release 0.5.0 differs only in large integers.
+func TestValuesArriveAsOnAnEarlierRelease(t *testing.T) {
+	ways := []string{"arguments", "result", "step", "workflow step", "signal", "message"}
+	for seed := range 900 {
+		compat, way := []string{"", "values", "0.4"}[seed/len(ways)%3], ways[seed%len(ways)]
+		t.Setenv("HOLDFAST_COMPAT", compat)
+		m := &valueMaker{Rand: rand.New(rand.NewPCG(uint64(seed), 0))}
+		value := m.value(3)
+		data := must(json.Marshal(value))
+		if way == "result" && value == (struct{}{}) { // every release takes it for no result
+			data = []byte("null")
+		}
+		var want any
+		equal(t, json.Unmarshal(data, &want), nil)
+		if compat != "0.4" {
+			want = withExactIntegers(data)
+		}
+
+		c, log := loggingClient(NewTestClient)
+		for range 2 {
+			got, err := travel(t.Context(), c, way, value)
+			if way == "arguments" && m.losesContent && compat == "" {
+				wantError(t, err, ErrInvalid, "HOLDFAST_COMPAT=values")
+				continue
+			}
+			warnings := strings.Count(log.String(), "JSON changes")
+			if err != nil || !reflect.DeepEqual(got, want) || warnings > 1 || (warnings == 1) != m.changed {
+				t.Fatalf("seed %d, %s: got %#v and %v, want %#v; the log:\n%s", seed, way, got, err, want, log)
+			}
+		}
+		strict, _ := loggingClient(NewStrictTestClient)
+		if _, err := travel(t.Context(), strict, way, value); (err != nil) != m.changed {
+			t.Fatalf("seed %d, %s: a strict client returned %v for %s", seed, way, err, data)
+		}
+	}
+}
+
+// withExactIntegers decodes JSON as release 0.5.0 did.
+func withExactIntegers(data []byte) (value any) {
+	decoder := json.NewDecoder(strings.NewReader(string(data)))
+	decoder.UseNumber()
+	must(0, decoder.Decode(&value))
+	convertNumbers(reflect.ValueOf(&value))
+	return value
+}
+
+func TestWarningNamesTheChangeOfEachTask(t *testing.T) {
+	type item struct{ Notes map[string]any }
+	type order struct{ Items []item }
+	c, log := loggingClient(NewTestClient)
+	args := order{[]item{{}, {map[string]any{"cause": errors.New("a")}}}}
+	for _, name := range []string{"first", "second", "first"} {
+		must(NewTask[order, any]("Q", name).Enqueue(t.Context(), c.Client, args))
+	}
+	const want = `change="at .Items[1].Notes[\"cause\"], the error errors.errorString has no exported field`
+	equal(t, strings.Count(log.String(), want), 2)
+}
+
+func TestCompatSendsArgumentsThatOnlyAnotherTypeCanDecode(t *testing.T) {
+	t.Setenv("HOLDFAST_COMPAT", "values")
+	type args struct{ Label fmt.Stringer }
+	c, log := loggingClient(NewTestClient)
+	must(NewTask[args, any]("Q", "label").Enqueue(t.Context(), c.Client, args{time.Second}))
+	equal(t, NewTask[map[string]int, any]("Q", "label").Enqueued(c)[0].Args["Label"], int(time.Second))
+	equal(t, strings.Count(log.String(), "a worker could not decode"), 1)
+}
