@@ -1,4 +1,7 @@
-"""An annotated value arrives unchanged, or its sender fails: as an argument, a result, a step's value and a signal."""
+"""Under a strict test client, an annotated value arrives unchanged, or its sender fails.
+
+That holds for an argument, a result, a step's value and a signal. test_changed_values.py has the default.
+"""
 
 import dataclasses
 import enum
@@ -18,10 +21,10 @@ from zoneinfo import ZoneInfo
 import pydantic
 import pytest
 
-from holdfast_mq import Holdfast, Job, PermanentError, _codec
+import holdfast_mq.testing
+from holdfast_mq import PermanentError, _codec
 from holdfast_mq._task import Signature
 from holdfast_mq.errors import InvalidError
-from holdfast_mq.testing import TestClient
 
 T = TypeVar("T")
 
@@ -113,12 +116,12 @@ def annotated(function: Any, annotations: dict[str, Any]) -> Any:
     return function
 
 
-def carry(route: str, kind: Any, sent: Any) -> Any:
+def carry(route: str, kind: Any, sent: Any, *, strict: bool = True, library: Any = holdfast_mq) -> Any:
     """Return what the receiver gets."""
-    queue, got = Holdfast().queue("Q"), list[Any]()
+    queue, got = library.Holdfast().queue("Q"), list[Any]()
     produce = annotated(lambda: sent, {"return": kind})
 
-    def workflow(job: Job) -> None:
+    def workflow(job: library.Job) -> None:
         if route == "message":
             value = job.receive("value", "topic", type=kind)
         else:
@@ -126,7 +129,7 @@ def carry(route: str, kind: Any, sent: Any) -> Any:
         job.sleep("so that the value is read from the checkpoint", 1)
         got.append(value)
 
-    with TestClient() as client:
+    with library.testing.TestClient(**{"strict": True} if strict else {}) as client:
         if route == "argument":
             handle = queue.task("t")(annotated(lambda value: got.append(value), {"value": kind})).enqueue(sent)
         else:
@@ -309,12 +312,14 @@ RECORDS: dict[Any, list[Any]] = {
 }
 
 
-def generate(rng: random.Random, depth: int, unions: bool) -> tuple[Any, Callable[[], Any]]:
+def generate(
+    rng: random.Random, depth: int, unions: bool, leaves: Sequence[dict[Any, list[Any]]] = (KEYS, RECORDS)
+) -> tuple[Any, Callable[[], Any]]:
     """Return a type, and a function that makes its values."""
     if not depth:
-        leaf, values = rng.choice(list(rng.choice([KEYS, RECORDS]).items()))
+        leaf, values = rng.choice(list(rng.choice(leaves).items()))
         return leaf, lambda: rng.choice(values)
-    (a, make_a), (b, make_b) = (generate(rng, rng.randrange(depth), unions) for _ in range(2))
+    (a, make_a), (b, make_b) = (generate(rng, rng.randrange(depth), unions, leaves) for _ in range(2))
     if unions and rng.random() < 0.5:
         return a | b, lambda: rng.choice([make_a, make_b])()
     (key, keys), (other, others) = rng.sample(list(KEYS.items()), 2)

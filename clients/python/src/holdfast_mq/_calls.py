@@ -10,8 +10,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _codec
+from ._changes import Guard
 from ._handle import Handle, failure, result_of
 from ._journal import Entry, dump
+from ._sequences import Sequences
 from ._shapes import is_record, shape_of
 from .errors import JobFailedError, PermanentError, StepFailedError
 
@@ -37,11 +39,13 @@ class Step:
     kind = "step"
     name: str
     function: Callable[[], Any]
+    guard: Guard
     policy: Mapping[str, int] = field(default_factory=dict)
     """The step's own retry settings, named as in the answer to +POLICY."""
 
     def __post_init__(self) -> None:
         self._type = _codec.return_type(self.function)
+        self._what = f"the value of the step {self.name!r}"
 
     async def await_function(self) -> Any:
         value = self.function()
@@ -49,7 +53,7 @@ class Step:
 
     def encode(self, value: object, *, subclasses: bool = False) -> bytes:
         try:
-            data = _codec.encode_as(shape_of(self._type), value, subclasses=subclasses)
+            data = _codec.encode_work(shape_of(self._type), self.guard, self._what, value, subclasses=subclasses)
         except ValueError as error:
             problem = f"its value is not JSON that restores it: {error}"
             if isinstance(value, Handle):
@@ -61,10 +65,11 @@ class Step:
         return data
 
     def decode(self, entry: Entry) -> Any:
-        value = _codec.loads(entry.value)
         if entry.state == "failed":
+            value = _codec.loads(entry.value)
             raise StepFailedError(self.name, value["type"], value["message"], value.get("fields"))
-        return _codec.decoder(self._type)(value)
+        data = entry.value + _codec.LOOSE if entry.head.get("loose") else entry.value  # a checkpoint keeps no whitespace
+        return _codec.read(shape_of(self._type), self.guard, self._what, data)
 
 
 @dataclass
@@ -76,6 +81,9 @@ class Wait:
     """The type of each signal's value."""
     topics: Mapping[str, Any] = field(default_factory=dict)
     default: Any = None
+    guard: Guard = field(default_factory=Guard)
+    quarantines: bool = False
+    """Whether a value that does not fit leaves the job waiting, as in a workflow."""
 
     def sources(self) -> dict[str, list[str]]:
         return {key: list(names) for key, names in [("signals", self.signals), ("topics", self.topics)] if names}
@@ -85,7 +93,8 @@ class Wait:
             return self.default
         source = entry.head.get("topic") or entry.head.get("signal", self.name)
         types = self.topics if "topic" in entry.head else self.signals
-        value = _codec.decode_signal(types.get(source, Any), _codec.loads(entry.value))
+        what = f"the value for the wait {self.name!r}"
+        value = _codec.read_signal(types.get(source, Any), self.guard, what, entry.value, exact=self.quarantines)
         return Received(source, value) if self.kind == "any" else value
 
 
@@ -95,6 +104,7 @@ class Map:
     name: str
     children: list[Call[Any]]
     settled: bool
+    sequences: Sequences
     members: list[dict[str, Any]] | None = None
     """The children that have ended, as RESULTS lists them."""
 
@@ -105,16 +115,16 @@ class Map:
             raise results[min(results)]
         for member in self.members or ():
             if (position := member.get("position", 0)) not in results:
-                results[position] = result_of(member, self._decoder(position))
+                results[position] = result_of(member, self._reader(position))
         return [results[position] for position in sorted(results)]
 
-    def _decoder(self, position: int) -> _codec.Decoder:
+    def _reader(self, position: int) -> _codec.Reader:
         if not self.children:  # the list has changed since the map was saved
-            return _codec.decoder(Any)
-        return self.children[min(position, len(self.children) - 1)].task._signature.decode_result
+            return _codec.loads
+        return self.children[min(position, len(self.children) - 1)].task._signature.read_result
 
     def _error(self, member: dict[str, Any]) -> ChildFailedError:
-        cause = failure(member, member.get("error", ""))
+        cause = failure(member, member.get("error", ""), self.sequences)
         error = ChildFailedError(self.name, type(cause).__name__, str(cause), member)
         error.seq, error.reason, error.last_error, error.__cause__ = cause.seq, cause.reason, cause.last_error, cause
         return error

@@ -10,7 +10,7 @@ from . import _io
 from ._calls import Map
 from ._endpoint import TENANT
 from ._leases import Cause, Lease
-from .errors import HoldfastError, Interrupted, InvalidError, PermanentError
+from .errors import HoldfastError, Interrupted, InvalidError, PermanentError, RejectedError
 
 if TYPE_CHECKING:
     from ._client import Queue
@@ -53,7 +53,7 @@ class Children:
         try:
             yield
         except HoldfastError as error:
-            if "lease lost" in str(error):
+            if isinstance(error, RejectedError) and error._reason == "lease_lost":
                 _io.call(self._stop())
                 raise Interrupted(Cause.LOST.value) from None
             if isinstance(error, InvalidError) or (self._of_workflow and getattr(error, "code", 0) == BAD_REQUEST):

@@ -14,7 +14,8 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
 
-from . import _codec, _io
+from . import _codec, _compat, _io
+from ._changes import Guard
 from ._connection import Connection
 from ._endpoint import TENANT, Endpoint
 from ._engine import Engine, WorkerOptions
@@ -24,9 +25,10 @@ from ._job import Job
 from ._manage import Management
 from ._options import Options
 from ._producer import Outcome, Outgoing, Producer
+from ._sequences import Sequences
 from ._settings import DEFAULT_TIMEOUT, Settings
 from ._task import Call, Task, check_failure_task
-from ._wire import Duration, Seq, check_token, seconds
+from ._wire import Duration, check_token, seconds
 from ._worker import Worker
 from .errors import HoldfastError, InvalidError
 
@@ -97,6 +99,7 @@ class Holdfast:
         request_timeout: Duration = DEFAULT_TIMEOUT,
         middleware: Sequence[Middleware] = (),
     ) -> None:
+        _compat.selected()
         if not (timeout := seconds(request_timeout)):
             raise InvalidError("request_timeout must be more than zero")
         self._settings = Settings(
@@ -158,6 +161,8 @@ class Queue(Management):
         self._crons: dict[str, tuple[str, str | None]] = {}
         self._schedules: set[str] = set()
         self._cached: Producer | None = None
+        self._sequences = Sequences()
+        self._guard = Guard(f"the queue {name}", self._is_strict)
 
     def __repr__(self) -> str:
         return f"<Queue {self.name}>"
@@ -299,9 +304,9 @@ class Queue(Management):
         """Return the handle of a job by its ID or its sequence. Its result is plain JSON; `Task.handle` decodes it.
 
         As the first argument, text is an ID and a number is a sequence. The handle's methods raise InvalidError if that
-        number is also the ID of another job, unless it is a `seq` that the library has returned.
+        number is also the ID of another job, unless this client has returned it as a `seq`.
         """
-        return Handle(self, _codec.decoder(Any), reference(job, id, seq), tenant)
+        return Handle(self, _codec.loads, reference(job, id, seq), tenant, is_seq=seq is not None)
 
     def on_start(self, hook: H) -> H:
         """A decorator for a function that each worker process calls before its first job. An exception prevents the start.
@@ -331,15 +336,20 @@ class Queue(Management):
     def _producer(self) -> Producer:
         connection, producer = self._client._connection(), self._cached
         if producer is None or producer.endpoint.connection is not connection:
-            token = self._tenant_token
+            token, sequences = self._tenant_token, self._sequences
             if memory := self._client._stand_in:
                 memory.queues[self], token = None, None  # the test client keeps tenants in headers
-            producer = self._cached = Producer(Endpoint(connection, self.name, token))
+                sequences = Sequences()  # and has its own numbers
+            producer = self._cached = Producer(Endpoint(connection, self.name, token, sequences))
         return producer
 
     @property
     def _endpoint(self) -> Endpoint:
         return self._producer.endpoint
+
+    def _is_strict(self) -> bool:
+        """Report whether a strict test client has the jobs."""
+        return bool(self._client._stand_in and self._client._stand_in.strict)
 
     def _report_failures(self, results: list[R], strict: bool) -> list[R]:
         if not (errors := [result for result in results if isinstance(result, HoldfastError)]):
@@ -427,7 +437,8 @@ class _Batch(contextlib.ExitStack):
             if isinstance(outcome, HoldfastError):
                 results.append(outcome)
             else:
-                handle: Handle[Any] = Handle(self._queue, call.task._signature.decode_result, Seq(outcome.seq))
+                read, guard = call.task._signature.read_result, call.task._signature.guard
+                handle: Handle[Any] = Handle(self._queue, read, outcome.seq, guard=guard, is_seq=True)
                 handle.duplicate = outcome.duplicate
                 results.append(handle)
         return results

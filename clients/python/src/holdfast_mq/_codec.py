@@ -1,10 +1,11 @@
 """Converts between Python values and plain JSON, guided by type annotations.
 
-The sender of a value decodes its own JSON and compares the two, so an annotated value arrives unchanged or is not sent.
+The sender of a value decodes its own JSON and compares the two, and its task's `Guard` decides about the changes.
 """
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import functools
 import inspect
@@ -12,18 +13,21 @@ import sys
 import types
 import typing
 from collections import deque
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from typing import Any
 
-from ._io import warn_once
+from ._changes import Change, Guard, Harm, cost
 from ._json import encode as encode
 from ._json import loads as loads
 from ._json import parse_time as parse_time
 from ._json import to_plain
-from ._shapes import ANY, LostSubclass, Shape, Union, is_record, shape_of
+from ._shapes import ANY, Shape, Union, is_record, shape_of
 from ._shapes import UnknownArgument as UnknownArgument
 
-Decoder = Callable[[Any], Any]
+Reader = Callable[[bytes], Any]
+
+LOOSE = b" \t "
+"""Follows JSON that must be decoded with `loose`, such as text that would pass for base64. Other readers see whitespace."""
 
 _MASK = b'"**********"'  # Pydantic's JSON for a secret
 
@@ -64,20 +68,80 @@ def _return_annotation(function: Any) -> Any:
         return signature_of(function).return_annotation
 
 
-def decoder(kind: Any) -> Decoder:
+def decoder(kind: Any) -> Callable[[Any], Any]:
     """Return a function that converts parsed JSON to the type, or raises ValueError."""
     return shape_of(kind).decode
 
 
-def dump(value: object) -> tuple[bytes, bool]:
-    """Return a value as JSON, and the argument `extended` of `Shape.compare`."""
+def read(shape: Shape, guard: Guard, what: str, data: bytes) -> Any:
+    """Return the value of stored JSON, or raise ValueError if release 0.4.0 could not read it either."""
+    if data.endswith(LOOSE):
+        return shape.decode(loads(data), True)
+    try:
+        return shape.decode(loads(data))
+    except UnknownArgument:
+        raise
+    except Exception as error:
+        if not guard.is_strict():
+            with contextlib.suppress(Exception):
+                value = shape.decode(loads(data), True)
+                guard.warn(what, [_stays_plain(str(error))])
+                return value
+        raise
+
+
+def encode_arguments(shape: Shape, guard: Guard, named: dict[str, Any]) -> bytes:
+    """Return arguments as JSON, or raise ValueError, so that the producer fails instead of making a dead letter."""
+    data, extended = _dump(named)
+    changes = _secrets(named, data)
+    try:
+        changes += _compare(shape, named, data, extended)
+    except Exception as error:
+        loose = None if extended or isinstance(error, UnknownArgument) else _compare_loosely(shape, named, data)
+        if loose is None:
+            raise
+        changes += [_stays_plain(str(error)), *loose]
+    else:
+        if changes and not extended:
+            data, changes = _choose_reading(shape, named, data, changes)
+    guard.check("the arguments", changes)
+    return data
+
+
+def encode_work(shape: Shape, guard: Guard, what: str, value: object, *, subclasses: bool = False) -> bytes:
+    """Return a result or a step's value as JSON, or raise ValueError.
+
+    With `subclasses`, even a strict guard lets an instance arrive as the base class that its reader was promised.
+    """
     data, extended = _dump(value)
-    if _MASK in data:  # a secret is lost also where no annotation names its model
-        _check_records(value)
-    return data, extended
+    changes = _secrets(value, data)
+    if extended or not shape.plain:
+        changes += _compare_readable(shape, value, data, extended)
+    if subclasses and changes and changes[0].is_subclass:
+        guard.warn(what, changes)
+        return data
+    if changes and not extended:
+        data, changes = _choose_reading(shape, value, data, changes)
+    guard.check(what, changes, Harm.LOST)
+    return data
+
+
+def encode_signal(value: object, guard: Guard | None = None, what: str = "a signal") -> bytes:
+    """Return a value as JSON for a reader whose annotation is not known."""
+    data, _ = _dump(value)
+    (guard or Guard()).check(what, list(_compare_records(value)))
+    return data
+
+
+def read_signal(kind: Any, guard: Guard, what: str, data: bytes, *, exact: bool) -> Any:
+    """Return the value of a signal or message. With `exact`, one that does not fit its type is never read loosely."""
+    if isinstance(shape := shape_of(kind), Union):
+        guard.check(what, list(shape.ambiguity(loads(data))))  # which the sender could not check
+    return shape.decode(loads(data)) if exact else read(shape, guard, what, data)
 
 
 def _dump(value: object) -> tuple[bytes, bool]:
+    """Return a value as JSON, and the argument `extended` of `Shape.compare`."""
     try:
         return encode(value), False
     except ValueError:
@@ -87,49 +151,66 @@ def _dump(value: object) -> tuple[bytes, bool]:
             raise ValueError("the value contains itself, or is nested too deeply") from None
 
 
-def encode_as(shape: Shape, value: object, *, subclasses: bool = False) -> bytes:
-    """Return a result or a step's value as JSON, or raise ValueError if its reader would get another value.
-
-    With `subclasses`, an instance may arrive as its annotated base class, which is all that its reader was promised.
-    """
-    data, extended = dump(value)
+def _compare(shape: Shape, value: object, data: bytes, extended: bool, loose: bool = False) -> list[Change]:
+    """Decode a value's JSON, and return how the value has changed. It raises only the errors of decoding."""
+    got = shape.decode(loads(data), loose)
+    changes: list[Change] = []
     if extended or not shape.plain:
         try:
-            _compare(shape, value, data, extended)
-        except LostSubclass as error:
-            if not subclasses:
-                raise
-            warn_once(f"a result or a step's value is stored, although {error}")
-    return data
+            changes.extend(shape.compare(value, got, extended))
+        except Exception as error:  # of the application's __eq__, for example
+            summary = f"the comparison of the value with its copy has raised {type(error).__name__}"
+            changes.append(Change(Harm.NO_JSON if extended else Harm.ALTERED, summary, f"{summary}: {error}"))
+    return changes
 
 
-def _compare(shape: Shape, value: object, data: bytes, extended: bool) -> None:
+def _compare_readable(shape: Shape, value: object, data: bytes, extended: bool) -> list[Change]:
     try:
-        got = shape.decode(loads(data))
+        return _compare(shape, value, data, extended)
     except Exception:  # a reader gets this error instead of a wrong value, so work that is done need not fail
-        shape, got = ANY, None
-    shape.compare(value, got, extended)
+        return list(ANY.compare(value, None, extended))
 
 
-def encode_signal(value: object) -> bytes:
-    """Return a value as JSON for a reader whose annotation is not known."""
-    data, _ = _dump(value)
-    _check_records(value)
-    return data
+def _compare_loosely(shape: Shape, value: object, data: bytes) -> list[Change] | None:
+    try:
+        return _compare(shape, value, data, False, loose=True)
+    except Exception:
+        return None
 
 
-def decode_signal(kind: Any, value: Any) -> Any:
-    if isinstance(shape := shape_of(kind), Union):
-        shape.check_unambiguous(value)  # which the sender could not check
-    return shape.decode(value)
+def _choose_reading(shape: Shape, value: object, data: bytes, changes: list[Change]) -> tuple[bytes, list[Change]]:
+    """Mark the JSON as loose if that reading changes the value less."""
+    if (loose := _compare_loosely(shape, value, data)) is None:
+        return data, changes
+    loose += _secrets(value, data)
+    if cost(loose) >= cost(changes):
+        return data, changes
+    avoided = next((change for change in changes if change not in loose), changes[0])
+    summary = "the annotation would change the value, so it stays plain JSON"
+    return data + LOOSE, [
+        avoided._replace(harm=Harm.ALTERED, summary=summary, detail=avoided.detail or avoided.summary),
+        *loose,
+    ]
 
 
-def _check_records(value: Any) -> None:
-    """Raise ValueError unless the dataclasses and models in a value survive as their own classes."""
+def _stays_plain(problem: str) -> Change:
+    without_value = problem.partition("\n")[0].partition(", got ")[0]
+    return Change(Harm.ALTERED, f"{without_value}; the value stays plain JSON", problem)
+
+
+def _secrets(value: object, data: bytes) -> list[Change]:
+    """Return the changes to a value that has a secret, which is lost also where no annotation names its model."""
+    if _MASK not in data:
+        return []
+    return [change._replace(harm=min(change.harm, Harm.LOST), is_subclass=False) for change in _compare_records(value)]
+
+
+def _compare_records(value: Any) -> Iterator[Change]:
+    """Yield the changes to the dataclasses and models in a value, if each is read as its own class."""
     if is_record(value):
-        _compare(shape_of(type(value)), value, _dump(value)[0], False)
+        yield from _compare_readable(shape_of(type(value)), value, _dump(value)[0], False)
     if dataclasses.is_dataclass(value):
         value = [getattr(value, field.name) for field in dataclasses.fields(value) if field.init]
     if isinstance(value, Mapping | list | tuple | set | frozenset | deque):
         for item in value.values() if isinstance(value, Mapping) else value:
-            _check_records(item)
+            yield from _compare_records(item)

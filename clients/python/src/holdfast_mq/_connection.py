@@ -123,7 +123,9 @@ class Connection:
         session = self._live(len(data) + (MESSAGE_OVERHEAD if headers else 0))
         message = await session.ask(Request(subject, len(data), timeout, self.loop.create_future()), data, headers)
         if problem := status(message):
-            raise NoResponders("no responders") if problem.startswith("503") else Unavailable(f"status {problem}")
+            if problem.startswith("503"):
+                raise NoResponders(f"no responders{self.settings.variable_hint('js_domain')}")
+            raise Unavailable(f"status {problem}")
         return message
 
     async def ping(self, timeout: float) -> bool:
@@ -165,6 +167,8 @@ class Connection:
             causes = []
             for target, error in errors.items():
                 cause, kind = _explain(error)
+                if isinstance(error, ssl.SSLError):
+                    cause += self.settings.variable_hint("tls_first")
                 at = "" if target == server else f" at {target.address}"
                 causes.append(f"connecting to {server.address}{at}: {cause}")
                 refusal = refusal or kind

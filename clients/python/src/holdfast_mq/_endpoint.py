@@ -13,6 +13,7 @@ from typing import Any
 from . import _clock as time
 from ._connection import Connection, Unavailable, backoff
 from ._io import log
+from ._sequences import Sequences
 from ._waits import Waits
 from ._window import SMALL_MESSAGE
 from ._wire import check_token
@@ -33,6 +34,14 @@ NO_WORKFLOWS = "upgrade every node to Holdfast 0.5.0 or later, which workflows, 
 NO_MANAGEMENT = "upgrade every node to Holdfast 0.5.0 or later, which this call needs"
 NO_TENANT = {"X-Holdfast-No-Tenant": "true"}
 """Has a queue with tenants in its subjects reject a job, instead of reading a part of the task's name as the tenant."""
+
+_PHRASES = {  # by which the errors of servers before 0.6.0, which have no reason, are recognised
+    "feature_level": ["feature level"],
+    "unsupported": ["not supported by this version", "unknown field", 'invalid "view"'],
+    "tenant_required": ["so each job needs a tenant"],
+    "queue_case": ["differs only in case"],
+    "lease_lost": ["lease lost"],
+}
 
 
 @dataclass(frozen=True)
@@ -60,13 +69,16 @@ class Handlers:
 
 
 class Endpoint:
-    def __init__(self, connection: Connection, name: str, tenant_token: int | None = None) -> None:
+    def __init__(
+        self, connection: Connection, name: str, tenant_token: int | None = None, sequences: Sequences | None = None
+    ) -> None:
         self.connection = connection
         self.name = name
         self.tenant_token = tenant_token
         """The tenant's position in subjects, 0 if it is a header, or None if that is not known yet."""
         self.has_history = False
         """Set once a job's record has been seen."""
+        self.sequences = sequences or Sequences()
         self.waits = Waits(self.request)
         self._wanted_token = tenant_token
         self._asking = asyncio.Lock()
@@ -115,18 +127,22 @@ class Endpoint:
         code, text = error.get("err_code", 0), error.get("description", "")
         if code in TRANSIENT:
             return Unavailable(text)
-        if any(t in text for t in ('invalid "view"', 'unknown field "unique"')):
-            return ServerTooOldError(NO_MANAGEMENT)
-        unknown_header = "Holdfast-Jobs" in text and not text.startswith("coalesced message")
-        if unknown_header or any(t in text for t in ("feature level", "not supported by this version", "unknown field")):
+        reason = _reason(error)
+        if reason == "unsupported" and any(t in text for t in ('invalid "view"', 'unknown field "unique"')):
+            return ServerTooOldError(NO_MANAGEMENT)  # the phrases of release 0.4.0
+        if reason in ("feature_level", "unsupported"):
             return ServerTooOldError(f"upgrade every node to Holdfast 0.4 or later: {text}")
-        if "so each job needs a tenant" in text:
+        if reason == "tenant_required":
             return InvalidError(text)
-        if code == 10059 and "differs only in case" in text:
+        if code == 10059 and reason == "queue_case":
             return NoQueueError(text)
         if code == 10059:
             return NoQueueError(f"there is no queue {self.name}; create it with `holdfast queue add {self.name}`")
-        return UnknownJobError(text) if code == 10037 else RejectedError(text, code)
+        if code == 10037:
+            return UnknownJobError(text)
+        rejection = RejectedError(text, code)
+        rejection._reason = reason
+        return rejection
 
     async def declare(self, service: str | None = None, handlers: Handlers | None = None, deadline: float = 0) -> Layout:
         """Create the queue, and the consumer of a service, unless they exist. Bring failure tasks up to date."""
@@ -208,6 +224,16 @@ class Endpoint:
         tokens = subject.split(".")
         del tokens[self.tenant_token - 1 : self.tenant_token]
         return ".".join(tokens[1:])
+
+
+def _reason(error: dict[str, Any]) -> str:
+    """Return the reason of an error of the server, or an empty string."""
+    if reason := error.get("reason"):
+        return str(reason)
+    text = error.get("description", "")
+    if "Holdfast-Jobs" in text and not text.startswith("coalesced message"):  # the header is unknown
+        return "unsupported"
+    return next((reason for reason, phrases in _PHRASES.items() if any(phrase in text for phrase in phrases)), "")
 
 
 def try_timeout(tries: int, deadline: float) -> float:

@@ -7,18 +7,19 @@ import base64
 import contextlib
 import math
 import secrets
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from . import _clock as time
-from . import _codec, _io
-from ._codec import Decoder
-from ._endpoint import NO_WORKFLOWS
+from . import _codec, _compat, _io
+from ._changes import Guard
+from ._codec import Reader
+from ._endpoint import NO_WORKFLOWS, Endpoint
 from ._journal import Journal
+from ._sequences import Sequences
 from ._waits import POLL, Waits
-from ._wire import Duration, Seq, duration, seconds
+from ._wire import Duration, duration, seconds
 from .errors import (
     HoldfastError,
     InvalidError,
@@ -76,7 +77,7 @@ class Info:
     task: str = field(default="", compare=False)
 
 
-def to_info(reply: dict[str, Any], task_of: Callable[[str], str] = lambda subject: subject.partition(".")[2]) -> Info:
+def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
     def value(name: str) -> Any:
         data = base64.b64decode(reply.get(name) or "")
         try:
@@ -97,9 +98,9 @@ def to_info(reply: dict[str, Any], task_of: Callable[[str], str] = lambda subjec
     for name in ("published", "due", "started", "ended"):
         optional[name] = _codec.parse_time(reply[name]) if name in reply else None
     return Info(
-        seq=Seq(reply["seq"]),
+        seq=endpoint.sequences.add(reply["seq"]) if endpoint else reply["seq"],
         subject=reply["subject"],
-        task=task_of(reply["subject"]),
+        task=endpoint.task_of(reply["subject"]) if endpoint else reply["subject"].partition(".")[2],
         state=reply["state"],
         args=value("data"),
         result=value("result"),
@@ -112,18 +113,18 @@ def to_info(reply: dict[str, Any], task_of: Callable[[str], str] = lambda subjec
     )
 
 
-def failure(job: dict[str, Any], last_error: str) -> JobFailedError:
+def failure(job: dict[str, Any], last_error: str, sequences: Sequences) -> JobFailedError:
     """Return the error for a job that has ended without a result."""
-    seq, state, reason = Seq(job.get("seq", 0)), job["state"], job.get("reason", "")
+    seq, state, reason = sequences.add(job.get("seq", 0)), job["state"], job.get("reason", "")
     message = f"job {seq} is {state}" + (f" ({reason})" if reason else "") + (f": {last_error}" if last_error else "")
     return (JobDeadError if state == "dead" else JobCancelledError)(message, seq, reason, last_error)
 
 
-def result_of(job: dict[str, Any], decode: Decoder) -> Any:
+def result_of(job: dict[str, Any], read: Reader) -> Any:
     try:
         if job.get("result_truncated"):
             raise ValueError("its worker has cut it")
-        return decode(_codec.loads(base64.b64decode(job.get("result") or "")))
+        return read(base64.b64decode(job.get("result") or ""))
     except ValueError as error:
         raise HoldfastError(f"job {job.get('seq')} is done, but its result does not decode: {error}") from None
 
@@ -131,39 +132,55 @@ def result_of(job: dict[str, Any], decode: Decoder) -> Any:
 class Handle(Generic[R_co]):
     """A stored job, which it follows through redrives. `Task.enqueue`, `Task.handle` and `Queue.handle` return one."""
 
-    __slots__ = ("_decode", "_queue", "_tenant", "_unchecked", "duplicate", "id", "seq")
+    __slots__ = ("_guard", "_queue", "_read", "_seq", "_tenant", "_unchecked", "duplicate", "id")
 
-    def __init__(self, queue: Queue, decode: Decoder, job: str | int, tenant: str | None = None) -> None:
-        self._queue, self._decode, self._tenant = queue, decode, None if tenant is None else str(tenant)
-        self.seq = job if isinstance(job, int) else None
-        """The job's number in its queue. It is None in a handle that was made from an ID."""
+    def __init__(
+        self,
+        queue: Queue,
+        read: Reader,
+        job: str | int,
+        tenant: str | None = None,
+        *,
+        guard: Guard | None = None,
+        is_seq: bool = False,
+    ) -> None:
+        self._queue, self._read, self._tenant = queue, read, None if tenant is None else str(tenant)
+        self._guard = guard or queue._guard
+        self._seq = job if isinstance(job, int) else None
         self.id = None if isinstance(job, int) else job
         """The ID that this handle was made from, if any."""
-        self._unchecked = self.seq is not None and type(job) is not Seq
+        self._unchecked = self._seq is not None and not is_seq
         self.duplicate = False
         """Whether the enqueue stored nothing, because this job had its ID or unique name already."""
 
     def __repr__(self) -> str:
-        return f"<Handle {self._queue.name} {self.seq or self.id!r}>"
+        return f"<Handle {self._queue.name} {self._seq or self.id!r}>"
+
+    @property
+    def seq(self) -> int | None:
+        """The job's number in its queue. It is None in a handle that was made from an ID."""
+        if self._seq is None or self._unchecked:
+            return self._seq
+        return self._queue._endpoint.sequences.add(self._seq)
 
     def result(self, timeout: Duration | None = None) -> R_co:
         """Wait until the job has ended, also through outages, and return its result.
 
         Raises JobDeadError, JobCancelledError or UnknownJobError, or TimeoutError after `timeout`.
         """
-        return cast(R_co, result_of(_io.call(self._ended(timeout)), self._decode))
+        return cast(R_co, result_of(_io.call(self._ended(timeout)), self._read))
 
     async def aresult(self, timeout: Duration | None = None) -> R_co:
         """Like `result`, for asyncio."""
-        return cast(R_co, result_of(await _io.acall(self._ended(timeout)), self._decode))
+        return cast(R_co, result_of(await _io.acall(self._ended(timeout)), self._read))
 
     def info(self) -> Info:
         """Return the job's current state."""
-        return to_info(_io.call(self._info()), self._queue._endpoint.task_of)
+        return to_info(_io.call(self._info()), self._queue._endpoint)
 
     async def ainfo(self) -> Info:
         """Like `info`, for asyncio."""
-        return to_info(await _io.acall(self._info()), self._queue._endpoint.task_of)
+        return to_info(await _io.acall(self._info()), self._queue._endpoint)
 
     def cancel(self) -> None:
         """Cancel the job and its descendants. A running handler is told to stop within seconds."""
@@ -183,20 +200,27 @@ class Handle(Generic[R_co]):
 
     def signal(self, name: str, value: object = True) -> bool:
         """Give the job a value for `Job.wait_for`, before or during that wait. Return False if the name has one already."""
-        return not _io.call(self._request("SIGNAL", name=name, value=_encode("signal", name, value))).get("duplicate")
+        return not _io.call(self._request("SIGNAL", name=name, value=self._encode("signal", name, value))).get("duplicate")
 
     async def asignal(self, name: str, value: object = True) -> bool:
         """Like `signal`, for asyncio."""
-        reply = await _io.acall(self._request("SIGNAL", name=name, value=_encode("signal", name, value)))
+        reply = await _io.acall(self._request("SIGNAL", name=name, value=self._encode("signal", name, value)))
         return not reply.get("duplicate")
 
     def send(self, topic: str, value: object, *, id: str | None = None) -> bool:
         """Send a workflow a message for `Job.receive`. Return False, and send nothing, if it has had one with this ID."""
-        return _io.call(self._send(topic, _encode("message to", topic, value), id))
+        return _io.call(self._send(topic, self._encode("message to", topic, value), id))
 
     async def asend(self, topic: str, value: object, *, id: str | None = None) -> bool:
         """Like `send`, for asyncio."""
-        return await _io.acall(self._send(topic, _encode("message to", topic, value), id))
+        return await _io.acall(self._send(topic, self._encode("message to", topic, value), id))
+
+    def _encode(self, kind: str, name: str, value: object) -> str:
+        what = f"the value of the {kind} {name!r}"
+        try:
+            return base64.b64encode(_codec.encode_signal(value, self._guard, what)).decode()
+        except ValueError as error:
+            raise InvalidError(f"{what} is not JSON that restores it: {error}") from None
 
     async def _send(self, topic: str, value: str, id: str | None) -> bool:
         message_id = secrets.token_hex(12) if id is None else str(id)
@@ -221,26 +245,30 @@ class Handle(Generic[R_co]):
         return job
 
     async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
-        if self._unchecked:
+        if self._may_be_id():
             await self._check_not_an_id()
-        job: dict[str, object] = {"id": self.id} if self.seq is None else {"seq": self.seq, "follow": True}
-        if self.seq is None and self._tenant:
+        job: dict[str, object] = {"id": self.id} if self._seq is None else {"seq": self._seq, "follow": True}
+        if self._seq is None and self._tenant:
             job["tenant"] = self._tenant
         try:
             return await self._queue._endpoint.request(verb, job | fields, hold)
         except UnknownJobError as error:
             hint = "a job that has ended is known only while the queue's history has its record"
-            raise UnknownJobError(f"{self._queue.name} has no job {self.seq or self.id!r} ({error}); {hint}") from None
+            raise UnknownJobError(f"{self._queue.name} has no job {self._seq or self.id!r} ({error}); {hint}") from None
+
+    def _may_be_id(self) -> bool:
+        return self._unchecked and self._seq not in self._queue._endpoint.sequences and not _compat.restores("handles")
 
     async def _check_not_an_id(self) -> None:
         """Raise an error if the number that this handle was made from is also the ID of another job."""
-        number, remedy = self.seq, f"use handle(id={self.seq}) or handle(seq={self.seq})"
+        number, remedy = self._seq, f"use handle(id={self._seq}) or handle(seq={self._seq})"
         by_seq = await self._find(seq=number, follow=True)
         for tenant in dict.fromkeys([self._tenant or "", by_seq.get("tenant", "")]):
             by_id = await self._find(id=str(number), tenant=tenant)
             if by_id and not by_seq:
                 raise UnknownJobError(f"no job has the sequence {number}, but job {by_id['seq']} has it as its ID; {remedy}")
             if by_id and by_id["seq"] != by_seq["seq"]:
+                remedy += ", or set HOLDFAST_COMPAT=handles to read every number as a sequence"
                 raise InvalidError(f"{number} is ambiguous: it is a sequence, and the ID of job {by_id['seq']}; {remedy}")
         self._unchecked = False
 
@@ -262,7 +290,7 @@ class Handle(Generic[R_co]):
             finally:
                 waits.alone -= 1
         if job["state"] != "done":
-            raise failure(job, (job.get("errors") or [{}])[-1].get("text", ""))
+            raise failure(job, (job.get("errors") or [{}])[-1].get("text", ""), self._queue._endpoint.sequences)
         if "result" not in job and not (endpoint := self._queue._endpoint).has_history:
             try:  # a result of None looks like one that was dropped, but then the job has no record either
                 await self._request("INFO")
@@ -273,8 +301,8 @@ class Handle(Generic[R_co]):
         return job
 
     async def _wait_shared(self, waits: Waits, deadline: float) -> dict[str, Any]:
-        seq = self.seq
-        if seq is None or self._unchecked:
+        seq = self._seq
+        if seq is None or self._may_be_id():
             try:
                 limit = None if deadline == math.inf else deadline - time.monotonic()
                 seq = int((await asyncio.wait_for(self._request("INFO"), limit))["seq"])
@@ -300,7 +328,7 @@ class Handle(Generic[R_co]):
 
     def _unfinished(self, job: dict[str, Any]) -> str:
         """Say what a job waits for."""
-        text = f"job {self.seq or self.id!r} of {self._queue.name} has not ended; it is {job.get('state', 'not reachable')}"
+        text = f"job {self._seq or self.id!r} of {self._queue.name} has not ended; it is {job.get('state', 'not reachable')}"
         held_by, errors = job.get("held_by"), job.get("errors")
         if held_by in _NO_WORKER:
             text += ", but no worker takes it: start one, or check the queue's name"
@@ -325,28 +353,21 @@ class UniqueHandle(Handle[R_co]):
 
     __slots__ = ("_name",)
 
-    def __init__(self, queue: Queue, decode: Decoder, task: str, unique: str, tenant: str | None) -> None:
-        super().__init__(queue, decode, unique, tenant)
+    def __init__(self, queue: Queue, read: Reader, guard: Guard, task: str, unique: str, tenant: str | None) -> None:
+        super().__init__(queue, read, unique, tenant, guard=guard)
         self.id, self._name = None, {"unique": unique, "task": task, "tenant": self._tenant or ""}
 
     async def _request(self, verb: str, hold: float = 0, **fields: object) -> dict[str, Any]:
-        if self.seq is None:
-            self.seq = Seq((await self._queue._endpoint.request("INFO", self._name))["seq"])
+        if self._seq is None:
+            self._seq = (await self._queue._endpoint.request("INFO", self._name))["seq"]
         return await super()._request(verb, hold, **fields)
 
 
 def reference(job: object, id: object, seq: int | None) -> str | int:
-    """Return the job that the arguments of `handle` name: an ID as text, a `Seq`, or a number that may be either."""
+    """Return the job that the arguments of `handle` name: an ID as text, or a number."""
     given = [value for value in (job, id, seq) if value is not None]
     if len(given) != 1 or isinstance(given[0], bool) or not isinstance(seq, int | None):
         raise InvalidError(f'name one job, as in handle(id="order-17") or handle(seq=17), not {given!r}')
     if seq is not None:
-        return Seq(seq)
+        return seq
     return job if isinstance(job, int | str) else str(given[0])
-
-
-def _encode(what: str, name: str, value: object) -> str:
-    try:
-        return base64.b64encode(_codec.encode_signal(value)).decode()
-    except ValueError as error:
-        raise InvalidError(f"the value of the {what} {name!r} is not JSON that restores it: {error}") from None

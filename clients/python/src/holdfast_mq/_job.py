@@ -13,13 +13,14 @@ from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, ca
 
 from . import _io, _threads
 from ._calls import Durable, Map, Received, Restart, Step, Wait
+from ._changes import Guard
 from ._children import Children
 from ._handle import result_of
 from ._journal_link import Failure
 from ._leases import Lease
 from ._steps import Channel, Steps
 from ._task_steps import TaskSteps
-from ._wire import Duration, Seq, check_text, milliseconds, or_now, seconds
+from ._wire import Duration, check_text, milliseconds, or_now, seconds
 from ._workflow_run import WorkflowRun
 from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError
 
@@ -58,7 +59,7 @@ class Job:
     @property
     def seq(self) -> int:
         """The job's number in its queue."""
-        return Seq(self._lease.seq)
+        return self.task.queue._endpoint.sequences.add(self._lease.seq)
 
     @property
     def attempt(self) -> int:
@@ -136,7 +137,7 @@ class Job:
         The value passes through JSON, and is decoded to the function's return annotation. A lambda has none, so its
         value stays plain JSON. A workflow retries a function that fails, and raises StepFailedError after the last try.
         """
-        return Retrying(self._call, self._acall, {}).step(name, function, *args, **kwargs)
+        return Retrying(self._call, self._acall, self.task._signature.guard, {}).step(name, function, *args, **kwargs)
 
     @overload
     async def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
@@ -144,7 +145,7 @@ class Job:
     async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     async def astep(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Like `step`, for an `async def` handler. Steps may run concurrently, as with `asyncio.gather`."""
-        return await self._acall(Step(name, functools.partial(function, *args, **kwargs)))
+        return await self._acall(Step(name, functools.partial(function, *args, **kwargs), self.task._signature.guard))
 
     def retrying(
         self, *, attempts: int | None = None, backoff: Duration | tuple[Duration, Duration] | None = None
@@ -156,7 +157,7 @@ class Job:
             if type(attempts) is not int or attempts < 1:
                 raise self._misuse(f"attempts must be at least 1, not {attempts!r}")
             policy["attempts"] = attempts
-        return Retrying(self._call, self._acall, policy)
+        return Retrying(self._call, self._acall, self.task._signature.guard, policy)
 
     def sleep(self, name: str, delay: Duration) -> None:
         """Suspend the job for up to 366 days. `Handle.run_now` ends the sleep."""
@@ -308,7 +309,8 @@ class Job:
         self, kind: str, name: str, timeout: Duration | None, signals: Sources, topics: Sources, default: Any = None
     ) -> Wait:
         ms = None if timeout is None or timeout == "forever" else self._span(timeout)
-        wait = Wait(kind, name, ms, self._types(signals), self._types(topics), default)
+        guard, quarantines = self.task._signature.guard, self.task._is_workflow
+        wait = Wait(kind, name, ms, self._types(signals), self._types(topics), default, guard, quarantines)
         if not wait.sources():
             raise self._misuse(f"{name!r} needs at least one signal or topic")
         return wait
@@ -326,7 +328,7 @@ class Job:
         children = list(calls)
         if any(child.task.queue.name != self.task.queue.name for child in children):
             raise self._misuse(f"the children of the map {name!r} must be tasks of the queue {self.task.queue.name}")
-        return Map(name, children, settled)
+        return Map(name, children, settled, self.task.queue._endpoint.sequences)
 
     def _restart(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Restart:
         try:
@@ -341,11 +343,14 @@ class Retrying:
 
     _call: Callable[[str, Step], Any]
     _acall: Callable[[Step], Awaitable[Any]]
+    _guard: Guard
     _policy: Mapping[str, int]
 
     def step(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """See `Job.step`."""
-        return cast(T, self._call("astep", Step(name, functools.partial(function, *args, **kwargs), self._policy)))
+        return cast(
+            T, self._call("astep", Step(name, functools.partial(function, *args, **kwargs), self._guard, self._policy))
+        )
 
     @overload
     async def astep(self, name: str, function: Callable[P, Awaitable[T]], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
@@ -353,11 +358,11 @@ class Retrying:
     async def astep(self, name: str, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T: ...
     async def astep(self, name: str, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """See `Job.astep`."""
-        return await self._acall(Step(name, functools.partial(function, *args, **kwargs), self._policy))
+        return await self._acall(Step(name, functools.partial(function, *args, **kwargs), self._guard, self._policy))
 
 
 def _results(members: list[dict[str, Any]], task: Task[..., T]) -> list[T]:
     try:
-        return [result_of(member, task._signature.decode_result) for member in members]
+        return [result_of(member, task._signature.read_result) for member in members]
     except HoldfastError as error:
         raise PermanentError(str(error)) from None

@@ -17,7 +17,6 @@ from ._journal import Entry, Journal, dump
 from ._leases import LEASE_LOST, NO_HISTORY, Cause, Lease
 from ._replies import TOO_LARGE
 from ._steps import STOPS, Channel, ask_within_quota
-from ._wire import Seq
 from .errors import HoldfastError, Interrupted, PermanentError
 
 T = TypeVar("T")
@@ -99,7 +98,8 @@ class JournalLink:
             while page := await self._read(b"+READ %d failure" % journal.length):
                 journal.read(page)
         state, reason, error = (job.get(name, "") for name in ("state", "reason", "error"))
-        return Failure(job["task"], Seq(job["seq"]), job.get("id") or None, state, reason, error, journal.values())
+        seq = self._endpoint.sequences.add(job["seq"])
+        return Failure(job["task"], seq, job.get("id") or None, state, reason, error, journal.values())
 
     async def append(
         self, entries: list[Entry], progress: bool, waits: list[dict[str, Any]], suspend: bool

@@ -25,6 +25,14 @@ LONG = 60.0  # how long a request may take that changes many jobs
 PAGE = 256
 
 
+class _Omitted:
+    def __repr__(self) -> str:
+        return "..."
+
+
+_OMITTED: Any = _Omitted()
+
+
 class QueueSettings(TypedDict, total=False):
     rate: str | None
     """How many jobs may start per period, such as "10/s" or "500/5m"."""
@@ -76,6 +84,9 @@ class Management(abc.ABC):
     @abc.abstractmethod
     def _endpoint(self) -> Endpoint: ...
 
+    @abc.abstractmethod
+    def _is_strict(self) -> bool: ...
+
     def configure(self, **settings: Unpack[QueueSettings]) -> None:
         """Change some settings at once, and keep the others, also if another process changes those meanwhile.
 
@@ -112,21 +123,21 @@ class Management(abc.ABC):
         return await _io.acall(_count(self._endpoint))
 
     def jobs(
-        self, *, state: State | None = None, task: Task[..., Any] | str | None = None, tenant: str | None = None
+        self, *, state: State | None = _OMITTED, task: Task[..., Any] | str | None = _OMITTED, tenant: str | None = _OMITTED
     ) -> Iterator[Info]:
         """List jobs, oldest first and without their steps and results. Without a state, list those that have not ended.
 
         It reads them in pages, and is no snapshot.
         """
-        listing = _Listing(self._endpoint, _conditions(state, task, tenant))
+        listing = _Listing(self._endpoint, self._conditions("jobs", state=state, task=task, tenant=tenant))
         while listing.requests:
             yield from _io.call(listing.jobs())
 
     async def ajobs(
-        self, *, state: State | None = None, task: Task[..., Any] | str | None = None, tenant: str | None = None
+        self, *, state: State | None = _OMITTED, task: Task[..., Any] | str | None = _OMITTED, tenant: str | None = _OMITTED
     ) -> AsyncIterator[Info]:
         """Like `jobs`, for `async for`."""
-        listing = _Listing(self._endpoint, _conditions(state, task, tenant))
+        listing = _Listing(self._endpoint, self._conditions("jobs", state=state, task=task, tenant=tenant))
         while listing.requests:
             for info in await _io.acall(listing.jobs()):
                 yield info
@@ -144,28 +155,51 @@ class Management(abc.ABC):
             for info in await _io.acall(listing.schedules()):
                 yield info
 
-    def redrive(self, *, task: Task[..., Any] | str | None = None) -> Redriven:
+    def redrive(self, *, task: Task[..., Any] | str | None = _OMITTED) -> Redriven:
         """Give dead jobs new attempts. Skip those whose failure was handled, or whose ID or unique name another job has."""
-        return _io.call(_redrive(self._endpoint, _conditions(task=task)))
+        return _io.call(_redrive(self._endpoint, self._conditions("redrive", task=task)))
 
-    async def aredrive(self, *, task: Task[..., Any] | str | None = None) -> Redriven:
+    async def aredrive(self, *, task: Task[..., Any] | str | None = _OMITTED) -> Redriven:
         """Like `redrive`, for asyncio."""
-        return await _io.acall(_redrive(self._endpoint, _conditions(task=task)))
+        return await _io.acall(_redrive(self._endpoint, self._conditions("redrive", task=task)))
 
     def purge(
-        self, *, state: StoredState | None = None, task: Task[..., Any] | str | None = None, tenant: str | None = None
+        self,
+        *,
+        state: StoredState | None = _OMITTED,
+        task: Task[..., Any] | str | None = _OMITTED,
+        tenant: str | None = _OMITTED,
     ) -> int:
         """Cancel jobs, or delete dead ones, and return their number. Without a state, leave running and dead jobs.
 
-        Schedules stay, and so do the jobs that are enqueued meanwhile.
+        Schedules stay, and so do the jobs that are enqueued meanwhile. A filter that is None is ignored, with a warning.
         """
-        return _io.call(_purge(self._endpoint, _conditions(state, task, tenant)))
+        return _io.call(_purge(self._endpoint, self._conditions("purge", state=state, task=task, tenant=tenant)))
 
     async def apurge(
-        self, *, state: StoredState | None = None, task: Task[..., Any] | str | None = None, tenant: str | None = None
+        self,
+        *,
+        state: StoredState | None = _OMITTED,
+        task: Task[..., Any] | str | None = _OMITTED,
+        tenant: str | None = _OMITTED,
     ) -> int:
         """Like `purge`, for asyncio."""
-        return await _io.acall(_purge(self._endpoint, _conditions(state, task, tenant)))
+        return await _io.acall(_purge(self._endpoint, self._conditions("purge", state=state, task=task, tenant=tenant)))
+
+    def _conditions(self, call: str, **filters: object) -> Json:
+        """Return the filters of a request. One that is None is usually a missing value, so it is reported."""
+        given = {name: value.name if isinstance(value, Task) else value for name, value in filters.items()}
+        if "" in given.values():  # the server would read it as no condition, and select all jobs
+            raise InvalidError("state, task and tenant must not be empty")
+        for name in [name for name, value in given.items() if value is None]:
+            if call == "jobs" and name != "tenant":  # a longer list of the same tenant's jobs does no harm
+                continue
+            problem = f"{call}({name}=None) on {self._endpoint.name} does not filter by {name}, so it selects more jobs"
+            problem += "; check the value first, or leave the argument out"
+            if self._is_strict():
+                raise InvalidError(problem)
+            _io.warn_once(problem)
+        return {name: str(value) for name, value in given.items() if value is not None and value is not _OMITTED}
 
 
 class _Listing:
@@ -177,7 +211,7 @@ class _Listing:
         self._endpoint = endpoint
 
     async def jobs(self) -> list[Info]:
-        return [to_info(job, self._endpoint.task_of) for job in await self._read() if job["state"] != "schedule"]
+        return [to_info(job, self._endpoint) for job in await self._read() if job["state"] != "schedule"]
 
     async def schedules(self) -> list[ScheduleInfo]:
         return [
@@ -198,13 +232,6 @@ class _Listing:
             self.requests.insert(0, request | {"from": position})
         self._endpoint.tenant_token = page.get("tenant_token", self._endpoint.tenant_token)
         return list(page["jobs"])
-
-
-def _conditions(state: str | None = None, task: Task[..., Any] | str | None = None, tenant: str | None = None) -> Json:
-    given = {"state": state, "task": task.name if isinstance(task, Task) else task, "tenant": tenant}
-    if "" in given.values():  # the server would read it as no condition, and select all jobs
-        raise InvalidError("state, task and tenant must not be empty")
-    return {name: str(value) for name, value in given.items() if value is not None}
 
 
 def _to_changes(settings: QueueSettings) -> Json:

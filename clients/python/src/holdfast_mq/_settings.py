@@ -13,11 +13,13 @@ from urllib.parse import unquote, urlsplit
 
 from nats.aio.client import RawCredentials
 
+from . import _compat
 from ._wire import check_token
 from .errors import InvalidError
 
 DEFAULT_TIMEOUT = 15.0
 
+_NEWER_VARIABLES = ("js_domain", "tls_first")  # release 0.4.0 ignored them
 _CREDENTIALS = re.compile(r"BEGIN NATS USER JWT.*\n.+\n(?s:.*)BEGIN USER NKEY SEED.*\n\w{58}\n")
 
 
@@ -42,7 +44,15 @@ class Settings:
     """How long a call is retried without progress."""
 
     def get(self, name: str) -> str | None:
-        return getattr(self, name) or os.environ.get(f"NATS_{name.upper()}") or None
+        return getattr(self, name) or _variable(name)
+
+    def variable_hint(self, name: str) -> str:
+        """Return advice for an error that the setting may have caused, if it comes from its variable."""
+        if getattr(self, name) is not None or (_variable(name) or "false").lower() in ("false", "0"):
+            return ""
+        return (
+            f"; NATS_{name.upper()} is set, and if it is meant for other programs, HOLDFAST_COMPAT=nats-variables ignores it"
+        )
 
     def urls(self) -> list[str]:
         urls = [url.strip() for url in (self.get("url") or "127.0.0.1").split(",")]
@@ -95,6 +105,11 @@ class Settings:
             kind = InvalidError if isinstance(error, FileNotFoundError) else OSError
             raise kind(f"reading the certificate files {files}: {error}") from None
         return context
+
+
+def _variable(name: str) -> str | None:
+    value = os.environ.get(f"NATS_{name.upper()}") or None
+    return None if value and name in _NEWER_VARIABLES and _compat.restores("nats-variables") else value
 
 
 def _read_credentials(path: str) -> RawCredentials:

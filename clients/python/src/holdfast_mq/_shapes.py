@@ -15,7 +15,7 @@ import sys
 import types
 import typing
 from collections import abc
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import PurePath
@@ -23,11 +23,20 @@ from typing import Any
 from uuid import UUID
 
 from . import _json
+from ._changes import Change, Harm, are_related, changed, cost, without_json
 from ._json import SCALARS
 
 _MAPPINGS = (dict, abc.Mapping, abc.MutableMapping, collections.OrderedDict, collections.Counter)
 _COLLECTIONS = (list, tuple, set, frozenset, collections.deque)
 _ABSTRACT_COLLECTIONS = (abc.Iterable, abc.Collection, abc.Sequence, abc.MutableSequence, abc.Set, abc.MutableSet)
+_NEWER_CONTAINERS = (
+    collections.OrderedDict,
+    collections.Counter,
+    collections.deque,
+    abc.MutableSequence,
+    abc.Set,
+    abc.MutableSet,
+)
 
 
 class UnknownArgument(ValueError):
@@ -38,15 +47,11 @@ class UnknownArgument(ValueError):
         self.name = name
 
 
-class LostSubclass(ValueError):
-    """A value has the annotated class, but would not arrive as its own subclass of it."""
-
-
 def located(name: object, error: ValueError) -> ValueError:
     """Return the error of a part of a value, with the name of that part."""
     if isinstance(error, UnknownArgument):
         return UnknownArgument(f"{name}.{error.name}")
-    return (LostSubclass if isinstance(error, LostSubclass) else ValueError)(f"{name}: {error}")
+    return ValueError(f"{name}: {error}")
 
 
 class Shape:
@@ -57,13 +62,16 @@ class Shape:
         self.plain = plain
         """Whether JSON keeps every value of this type, so that a comparison is needless."""
 
-    def decode(self, value: Any) -> Any:
-        """Convert parsed JSON to the type, or raise ValueError."""
+    def decode(self, value: Any, loose: bool = False) -> Any:
+        """Convert parsed JSON to the type, or raise ValueError.
+
+        `loose` reads as release 0.4.0 did: `newer` types stay plain JSON, and a union takes the first member that fits.
+        """
         return value
 
-    def decode_part(self, name: object, value: Any) -> Any:
+    def decode_part(self, name: object, value: Any, loose: bool) -> Any:
         try:
-            return self.decode(value)
+            return self.decode(value, loose)
         except ValueError as error:
             raise located(name, error) from None
 
@@ -71,31 +79,26 @@ class Shape:
         """Report whether a value has this type, whatever its parts are."""
         return False
 
-    def compare(self, sent: Any, got: Any, extended: bool) -> None:
-        """Raise ValueError if a value of this type has changed. One of another type, as text for a UUID, is converted.
+    def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
+        """Yield the changes to a value of this type. One of another type, as text for a UUID, is converted.
 
         `extended` says that the JSON came from `to_plain`, so that it may have parts which need their annotation.
         """
         if self.accepts(sent):
             if type(sent) not in (type(got), self.kind) and _field_names(type(sent)) and not self.plain:
-                raise LostSubclass(_changed(sent, got))
-            self._compare_accepted(sent, got, extended)
-        elif extended:
-            try:
-                _json.encode(sent)
-            except ValueError as error:
-                raise ValueError(f"{error}, unless the annotation names that type") from None
+                yield changed(sent, got, extended)._replace(is_subclass=True)
+            yield from self._compare_accepted(sent, got, extended)
+        elif extended and (change := without_json(sent)):
+            yield change
 
-    def compare_part(self, name: object, sent: Any, got: Any, extended: bool) -> None:
-        if type(sent) not in SCALARS or type(sent) is not type(got) or sent != got:
-            try:
-                self.compare(sent, got, extended)
-            except ValueError as error:
-                raise located(name, error) from None
+    def compare_part(self, name: object, sent: Any, got: Any, extended: bool) -> Iterable[Change]:
+        if type(sent) in SCALARS and type(sent) is type(got) and sent == got:
+            return ()
+        return (change.within(name) for change in self.compare(sent, got, extended))
 
-    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> None:
+    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         if not self.accepts(got) or not _equal(sent, got):
-            raise _changed(sent, got)
+            yield changed(sent, got, extended)
 
     def _mismatch(self, value: Any) -> ValueError:
         name = self.kind.__name__ if isinstance(self.kind, type) else self.kind
@@ -113,18 +116,20 @@ class _Instance(Shape):
 
 
 class _Exact(_Instance):
-    def decode(self, value: Any) -> Any:
+    def decode(self, value: Any, loose: bool = False) -> Any:
         if type(value) is not self.kind:
             raise self._mismatch(value)
         return value
 
 
 class _Converted(_Instance):
-    def __init__(self, kind: Any, source: Any, convert: Callable[[Any], Any]) -> None:
+    def __init__(self, kind: Any, source: Any, convert: Callable[[Any], Any], *, newer: bool = False) -> None:
         super().__init__(kind)
-        self._source, self._convert = source, convert
+        self._source, self._convert, self._newer = source, convert, newer
 
-    def decode(self, value: Any) -> Any:
+    def decode(self, value: Any, loose: bool = False) -> Any:
+        if loose and self._newer:
+            return value
         try:
             if isinstance(value, self._source) and (self._source is object or not isinstance(value, bool)):
                 return self._convert(value)
@@ -139,9 +144,11 @@ class _Float(_Converted):
 
 
 class _Bytes(_Converted):
-    def compare(self, sent: Any, got: Any, extended: bool) -> None:
-        if sent != got:  # also for text, which would be read as base64
-            raise _changed(sent, got)
+    def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
+        if sent != got:
+            change = changed(sent, got, extended)
+            is_misread = isinstance(sent, str) and self.accepts(got)  # as base64
+            yield change._replace(harm=Harm.WRONG_CLASS) if is_misread else change
 
 
 class _Literal(Shape):
@@ -149,7 +156,7 @@ class _Literal(Shape):
         super().__init__(kind)
         self._choices = [(choice, getattr(choice, "value", choice)) for choice in typing.get_args(kind)]
 
-    def decode(self, value: Any) -> Any:
+    def decode(self, value: Any, loose: bool = False) -> Any:
         equal = [choice for choice, plain in self._choices if plain == value]
         if not equal:
             raise self._mismatch(value)
@@ -162,18 +169,22 @@ class _Literal(Shape):
 class _Alias(Shape):
     """It finds its target late, because an alias may refer to itself."""
 
+    def __init__(self, kind: Any, *, newer: bool = False) -> None:
+        super().__init__(kind)
+        self._newer = newer
+
     @functools.cached_property
     def _target(self) -> Shape:
         return shape_of(self.kind)
 
-    def decode(self, value: Any) -> Any:
-        return self._target.decode(value)
+    def decode(self, value: Any, loose: bool = False) -> Any:
+        return value if loose and self._newer else self._target.decode(value, loose)
 
     def accepts(self, value: Any) -> bool:
         return self._target.accepts(value)
 
-    def compare(self, sent: Any, got: Any, extended: bool) -> None:
-        self._target.compare(sent, got, extended)
+    def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
+        return self._target.compare(sent, got, extended)
 
 
 class _Collection(_Instance):
@@ -186,32 +197,41 @@ class _Collection(_Instance):
     def _shapes(self, count: int) -> list[Shape]:
         return self._items if self._fixed else self._items * count
 
-    def decode(self, value: Any) -> Any:
+    def decode(self, value: Any, loose: bool = False) -> Any:
+        if loose and self.kind in _NEWER_CONTAINERS:
+            return value
         if not isinstance(value, list):
             raise self._mismatch(value)
         if len(shapes := self._shapes(len(value))) != len(value):
             raise ValueError(f"expected {len(shapes)} items, got {len(value)}")
         try:
-            return self._make([shapes[i].decode_part(i, item) for i, item in enumerate(value)])
+            return self._make([shapes[i].decode_part(i, item, loose) for i, item in enumerate(value)])
         except TypeError as error:  # an item of a set is not hashable
             raise ValueError(str(error)) from None
 
-    def compare(self, sent: Any, got: Any, extended: bool) -> None:
+    def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         if not isinstance(sent, _COLLECTIONS):
-            super().compare(sent, got, extended)
+            yield from super().compare(sent, got, extended)
         elif not self.accepts(got):
-            raise _changed(sent, got)
+            yield changed(sent, got, extended)
         elif isinstance(got, abc.Set):
-            members, shape = {item: item for item in got}, self._items[0]
-            for item in sent:
-                if shape.accepts(item) and item not in members:
-                    raise _changed(sent, got)
-                shape.compare(item, members[item] if shape.accepts(item) else None, extended)
+            yield from self._compare_set(sent, got, extended)
         elif len(sent) != len(got):
-            raise _changed(sent, got)
+            yield changed(sent, got, extended)
         else:
             for i, (shape, before, after) in enumerate(zip(self._shapes(len(sent)), sent, got, strict=False)):
-                shape.compare_part(i, before, after, extended)
+                yield from shape.compare_part(i, before, after, extended)
+
+    def _compare_set(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
+        members, shape = {item: item for item in got}, self._items[0]
+        for item in sent:
+            if not shape.accepts(item):
+                yield from shape.compare(item, None, extended)
+            elif item in members:
+                yield from shape.compare(item, members[item], extended)
+            else:
+                yield from shape.compare(item, shape.decode(_json.to_plain(item)), extended)
+                yield changed(sent, got, False)
 
 
 class _Mapping(_Instance):
@@ -220,31 +240,34 @@ class _Mapping(_Instance):
         self._make = dict if inspect.isabstract(kind) else kind
         super().__init__(kind, plain=self._key.kind in (str, Any) and self._item.plain)
 
-    def decode(self, value: Any) -> Any:
+    def decode(self, value: Any, loose: bool = False) -> Any:
+        if loose and self.kind in _NEWER_CONTAINERS:
+            return value
         if not isinstance(value, dict):
             raise self._mismatch(value)
         if self.plain and self._item is ANY:
             return self._make(value)
-        return self._make({self._decode_key(key): self._item.decode_part(key, item) for key, item in value.items()})
+        return self._make({self._decode_key(k, loose): self._item.decode_part(k, item, loose) for k, item in value.items()})
 
-    def _decode_key(self, text: str) -> Any:
+    def _decode_key(self, text: str, loose: bool) -> Any:
         try:
-            return int(text) if self._key.kind is int else self._key.decode(text)
+            return int(text) if self._key.kind is int else self._key.decode(text, loose)
         except ValueError:
             with contextlib.suppress(ValueError):
                 if type(scalar := json.loads(text)) in SCALARS:
                     return self._key.decode(scalar)
             raise
 
-    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> None:
+    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         if not self.accepts(got) or len(sent) != len(got):
-            raise _changed(sent, got)
+            yield changed(sent, got, extended)
+            return
         for (key, before), (new_key, after) in zip(sent.items(), got.items(), strict=True):
             if self._key.accepts(key):
-                self._key.compare_part("a key", key, new_key, extended)
+                yield from self._key.compare_part("a key", key, new_key, extended)
             elif extended:
-                ANY.compare({key: None}, None, extended)
-            self._item.compare_part(key, before, after, extended)
+                yield from ANY.compare({key: None}, None, extended)
+            yield from self._item.compare_part(key, before, after, extended)
 
 
 class _Record(_Instance):
@@ -256,8 +279,14 @@ class _Record(_Instance):
 
     @functools.cached_property
     def _fields(self) -> dict[str, Shape]:  # built late, because a class may refer to itself
+        return self._build_fields(_variables(self.kind, self._args))
+
+    @functools.cached_property
+    def _loose_fields(self) -> dict[str, Shape]:
+        return self._build_fields({})
+
+    def _build_fields(self, variables: dict[Any, Any]) -> dict[str, Shape]:
         hints = typing.get_type_hints(self.kind, include_extras=dataclasses.is_dataclass(self.kind))
-        variables = _variables(self.kind, self._args)
         names = hints if typing.is_typeddict(self.kind) else _field_names(self.kind)
         return {name: shape_of(_substitute(hints.get(name, Any), variables)) for name in names}
 
@@ -266,56 +295,66 @@ class _Record(_Instance):
         fields = dataclasses.fields(self.kind) if dataclasses.is_dataclass(self.kind) else ()
         return [field.name for field in fields if field.compare and not field.init]
 
-    def decode(self, value: Any) -> Any:
+    def decode(self, value: Any, loose: bool = False) -> Any:
         if not isinstance(value, dict):
             raise self._mismatch(value)
         try:
-            return self.kind(**{n: shape.decode_part(n, value[n]) for n, shape in self._fields.items() if n in value})
+            fields = self._loose_fields if loose else self._fields
+            return self.kind(**{n: shape.decode_part(n, value[n], loose) for n, shape in fields.items() if n in value})
         except TypeError as error:  # a missing field
             raise ValueError(str(error)) from None
 
-    def compare(self, sent: Any, got: Any, extended: bool) -> None:
+    def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         if self.accepts(got) and not self.accepts(sent):
-            self._check_known(_field_names(type(sent)))
-        super().compare(sent, got, extended)
+            harm = Harm.ALTERED if isinstance(got, dict) or are_related(type(sent), type(got)) else Harm.LOST
+            yield from self._unknown(_field_names(type(sent)), harm)
+        yield from super().compare(sent, got, extended)
 
-    def _check_known(self, names: Iterable[object]) -> None:
+    def _unknown(self, names: Iterable[object], harm: Harm) -> Iterator[Change]:
         if lost := [str(name) for name in names if name not in self._fields]:
-            raise ValueError(f"{self.kind.__name__} would lose {', '.join(lost)}; annotate a type that has every field")
+            summary = f"{self.kind.__name__} would lose {', '.join(lost)}"
+            yield Change(harm, summary, f"{summary}; annotate a type that has every field")
 
-    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> None:
+    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         if type(sent) is not type(got):
-            raise _changed(sent, got)
-        for name, shape in self._fields.items():
-            shape.compare_part(name, getattr(sent, name, None), getattr(got, name, None), extended)
+            yield changed(sent, got, extended)
+        if not self.accepts(got):
+            return
+        for name in self._fields:
+            yield from self._compare_field(name, sent, got, extended)
         for name in self._unstored:
             if not _equal(getattr(sent, name, None), getattr(got, name, None)):
-                raise ValueError(f"{name}: a field with init=False is not stored; remove that, or add compare=False")
+                summary = "a field with init=False is not stored"
+                yield Change(Harm.ALTERED, summary, f"{summary}; remove that, or add compare=False").within(name)
+
+    def _compare_field(self, name: str, sent: Any, got: Any, extended: bool) -> Iterable[Change]:
+        return self._fields[name].compare_part(name, getattr(sent, name, None), getattr(got, name, None), extended)
 
 
 class _NamedTuple(_Record):
-    def decode(self, value: Any) -> Any:
+    def decode(self, value: Any, loose: bool = False) -> Any:
         if not isinstance(value, list):
             raise self._mismatch(value)
-        return super().decode(dict(zip(self._fields, value, strict=False)))
+        return super().decode(dict(zip(self._fields, value, strict=False)), loose)
 
 
 class _TypedDict(_Record):
-    def decode(self, value: Any) -> Any:
+    def decode(self, value: Any, loose: bool = False) -> Any:
         if isinstance(value, dict) and (missing := self.kind.__required_keys__ - value.keys()):
             raise ValueError(f"{self.kind.__name__} needs {', '.join(sorted(missing))}")
-        return super().decode(value)
+        return super().decode(value, loose)
 
     def accepts(self, value: Any) -> bool:
         return isinstance(value, dict)
 
-    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> None:
+    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         if not isinstance(got, dict):
-            raise _changed(sent, got)
-        self._check_known(name for name in sent if name not in got)
+            yield changed(sent, got, extended)
+            return
+        yield from self._unknown((name for name in sent if name not in got), Harm.ALTERED)
         for name, shape in self._fields.items():
             if name in sent:
-                shape.compare_part(name, sent[name], got.get(name), extended)
+                yield from shape.compare_part(name, sent[name], got.get(name), extended)
 
 
 class _Model(_Record):
@@ -325,12 +364,24 @@ class _Model(_Record):
     def _fields(self) -> dict[str, Shape]:
         return {name: shape_of(field.annotation) for name, field in self.kind.model_fields.items()}
 
-    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> None:
+    def _compare_accepted(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         try:
-            super()._compare_accepted(sent, got, False)  # Pydantic has encoded the fields
+            yield from super()._compare_accepted(sent, got, False)  # Pydantic has encoded the fields
         except NameError:  # a field is a local dataclass, whose annotations only Pydantic can resolve
             if sent != got:
-                raise _changed(sent, got) from None
+                yield changed(sent, got, False)
+
+    def _compare_field(self, name: str, sent: Any, got: Any, extended: bool) -> Iterable[Change]:
+        changes = super()._compare_field(name, sent, got, extended)
+        if name in got.model_fields_set:
+            return changes
+        field = self.kind.model_fields[name]
+        if not field.exclude and (field.serialization_alias or field.validation_alias):
+            harm, cause = Harm.LOST, "the field is written and read under different names"
+        else:
+            harm, cause = Harm.ALTERED, "the field is excluded"
+        summary = f"{cause}, so {self.kind.__name__}.{name} would arrive with its default"
+        return [Change(harm, summary, str(change)) for change in changes]
 
 
 class _Validated(Shape):
@@ -344,7 +395,7 @@ class _Validated(Shape):
     def _adapter(self) -> Any:
         return sys.modules["pydantic"].TypeAdapter(self.kind)
 
-    def decode(self, value: Any) -> Any:
+    def decode(self, value: Any, loose: bool = False) -> Any:
         try:
             return self._adapter.validate_json(json.dumps(value))
         except sys.modules["pydantic"].ValidationError as error:
@@ -355,8 +406,8 @@ class _Validated(Shape):
     def accepts(self, value: Any) -> bool:
         return self._inner.accepts(value)
 
-    def compare(self, sent: Any, got: Any, extended: bool) -> None:
-        self._inner.compare(sent, got, extended)
+    def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
+        return self._inner.compare(sent, got, extended)
 
 
 class Union(Shape):
@@ -366,7 +417,7 @@ class Union(Shape):
         self._has_rivals = sum(not isinstance(member, _Exact) for member in self._members) > 1
         super().__init__(kind, plain=all(member.plain for member in self._members))
 
-    def decode(self, value: Any) -> Any:
+    def decode(self, value: Any, loose: bool = False) -> Any:
         """Decode the member that fits best, and among equals the first."""
         if type(value) in self._scalars:
             return value
@@ -376,11 +427,11 @@ class Union(Shape):
             if isinstance(member, _Mapping) and any(not lost and not isinstance(fit, dict) for (lost, _), fit in fits):
                 continue  # a dict fits every object, but an earlier class that only adds its defaults is what was meant
             try:
-                decoded = member.decode(value)
+                decoded = member.decode(value, loose)
             except ValueError as error:
                 problems.append(error)
                 continue
-            if not self._has_rivals or not any(misfit := _misfit(value, decoded)):
+            if loose or not self._has_rivals or not any(misfit := _misfit(value, decoded)):
                 return decoded
             fits.append((misfit, decoded))
         if fits:
@@ -388,28 +439,57 @@ class Union(Shape):
         unknown = [problem for problem in problems if isinstance(problem, UnknownArgument)]
         raise unknown[0] if unknown else ValueError("; or ".join(map(str, problems)))
 
-    def check_unambiguous(self, value: Any) -> None:
-        """Raise ValueError if the JSON is exactly that of several classes."""
+    def ambiguity(self, value: Any) -> Iterator[Change]:
+        """Yield a change if the JSON is exactly that of several classes."""
         classes = set()
         for member in self._members:
             with contextlib.suppress(ValueError):
                 if is_record(decoded := member.decode(value)) and not any(_misfit(value, decoded)):
-                    classes.add(type(decoded).__name__)
+                    classes.add(type(decoded))
         if len(classes) > 1:
-            raise ValueError(f"{' and '.join(sorted(classes))} have the same JSON; give each a field with its own Literal")
+            read_as = type(self.decode(value))
+            harm = Harm.ALTERED if all(are_related(read_as, other) for other in classes) else Harm.WRONG_CLASS
+            summary = f"{' and '.join(sorted(kind.__name__ for kind in classes))} have the same JSON"
+            yield Change(harm, summary, f"{summary}; give each a field with its own Literal")
 
     def accepts(self, value: Any) -> bool:
         return any(member.accepts(value) for member in self._members)
 
-    def compare(self, sent: Any, got: Any, extended: bool) -> None:
+    def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
         members = [m for m in self._members if m.accepts(sent)] or [m for m in self._members if m.accepts(got)] or [ANY]
-        if len(members) > 1:
-            for member in members:
-                member.compare(sent, got, False)
-            for member in members[1:]:  # it is enough that one member names the types that need an annotation
-                with contextlib.suppress(ValueError):
-                    return member.compare(sent, got, True) if extended else None
-        members[0].compare(sent, got, extended)
+        if len(members) == 1:
+            yield from members[0].compare(sent, got, extended)
+            return
+        for member in members:
+            yield from member.compare(sent, got, False)
+        if extended:  # it is enough that one member names the types that need an annotation
+            yield from min((list(member.compare(sent, got, True)) for member in members), key=cost)
+
+
+class Arguments(Shape):
+    """The parameters of a function, whose values are the members of an object. `rest` names that of `**kwargs`."""
+
+    def __init__(self, shapes: dict[str, Shape], required: set[str], rest: str) -> None:
+        super().__init__(dict, plain=all(shape.plain for shape in shapes.values()))
+        self._shapes, self._required, self._rest = shapes, required, rest
+
+    def decode(self, value: Any, loose: bool = False) -> Any:
+        if value is None:
+            value = {}
+        elif type(value) is not dict:
+            raise ValueError(f"expected a JSON object with the arguments by name, got {json.dumps(value):.80}")
+        shapes = self._shapes
+        if not self._rest and not value.keys() <= shapes.keys():
+            raise UnknownArgument(min(value.keys() - shapes.keys()))
+        if not self._required <= value.keys():
+            raise ValueError(f"{', '.join(sorted(self._required - value.keys()))}: missing")
+        for name, item in value.items():
+            value[name] = (shapes.get(name) or shapes[self._rest]).decode_part(name, item, loose)
+        return value
+
+    def compare(self, sent: Any, got: Any, extended: bool) -> Iterator[Change]:
+        for name, value in sent.items():
+            yield from (self._shapes.get(name) or self._shapes[self._rest]).compare_part(name, value, got[name], extended)
 
 
 ANY = Shape(Any, plain=True)
@@ -435,7 +515,7 @@ def _build(kind: Any) -> Shape:
     if "pydantic" in sys.modules and hasattr(origin, "__get_pydantic_core_schema__"):
         return _Validated(kind, _Model(origin, ()) if hasattr(origin, "model_fields") else _build_class(origin, args))
     if origin is typing.Final and args:
-        return shape_of(args[0])
+        return _Alias(args[0], newer=True)
     if inner := getattr(kind, "__supertype__", None) or getattr(kind, "__value__", None):  # NewType, or a type statement
         return _Alias(_substitute(inner, _variables(origin, args)))
     if origin in (typing.Union, types.UnionType):
@@ -445,7 +525,7 @@ def _build(kind: Any) -> Shape:
     if kind in (None, type(None), str, int, bool):
         return _Exact(kind or type(None), plain=True)
     if isinstance(kind, typing.TypeVar) and kind.__bound__:
-        return _Alias(kind.__bound__)
+        return _Alias(kind.__bound__, newer=True)
     return _build_class(origin, args) if isinstance(origin, type) and origin not in (Any, object) else ANY
 
 
@@ -480,18 +560,18 @@ def _build_scalar(kind: Any) -> Shape:
     if issubclass(kind, enum.Enum):
         return _Converted(kind, object, kind)
     if issubclass(kind, float):
-        return _Float(kind, int | float, kind)
+        return _Float(kind, int | float, kind, newer=kind is not float)
     if issubclass(kind, str | int):
-        return _Converted(kind, str if issubclass(kind, str) else int, kind)
+        return _Converted(kind, str if issubclass(kind, str) else int, kind, newer=True)
     if issubclass(kind, date | time):
         is_datetime = issubclass(kind, datetime) and issubclass(datetime, kind)  # `is` fails under freezegun
         return _Converted(kind, str, _json.parse_time if is_datetime else kind.fromisoformat)
     if issubclass(kind, UUID | Decimal | PurePath):
         return _Converted(kind, str | int | float if kind is Decimal else str, lambda value: kind(str(value)))
     if kind is timedelta:
-        return _Converted(kind, str | int | float, _json.parse_timedelta)
+        return _Converted(kind, str | int | float, _json.parse_timedelta, newer=True)
     if kind in (bytes, bytearray):
-        return _Bytes(kind, str, lambda text: kind(base64.b64decode(text, validate=True)))
+        return _Bytes(kind, str, lambda text: kind(base64.b64decode(text, validate=True)), newer=True)
     return _Instance(kind)
 
 
@@ -551,15 +631,3 @@ def _equal(sent: Any, got: Any) -> bool:
         return bool(sent == got or (sent != sent and got != got))
     except (ValueError, ArithmeticError):  # an array, or a signalling NaN
         return repr(sent) == repr(got)
-
-
-def _changed(sent: Any, got: Any) -> ValueError:
-    if hasattr(sent, "get_secret_value"):
-        return ValueError(f"a {type(sent).__name__} would arrive as asterisks; {_json.SECRET_REMEDY}")
-    if type(sent) is type(got) or got is None:
-        remedy = "check the annotation, and the class's validators, aliases and excluded fields"
-        return ValueError(f"{reprlib.repr(sent)} would arrive as {reprlib.repr(got)}; {remedy}")
-    return ValueError(
-        f"a value of the type {type(sent).__name__} would arrive as {type(got).__name__}; convert it, or annotate its "
-        "exact type. The members of a union must differ in JSON, as classes do by a field with a Literal"
-    )

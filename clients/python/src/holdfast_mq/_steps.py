@@ -130,7 +130,7 @@ class Steps:
             return None
         for member in members:
             if member["state"] != "done":
-                error = failure(member, member.get("error", ""))
+                error = failure(member, member.get("error", ""), self._endpoint.sequences)
                 error._permanent = True
                 raise error
         return members

@@ -11,11 +11,12 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
 from . import _codec, _io
+from ._changes import Guard
 from ._endpoint import NO_TENANT
 from ._handle import Handle, UniqueHandle, reference
 from ._job import Job
 from ._options import Options, to_headers
-from ._shapes import ANY, Shape, shape_of
+from ._shapes import ANY, Arguments, Shape, shape_of
 from ._wire import check_token
 from .errors import InvalidError
 
@@ -34,8 +35,8 @@ HAS_FAILURE_TASK = {"X-Holdfast-Failure-Task": "true"}  # for a job that ends be
 class Signature:
     """Maps a function's parameters to the members of a JSON object."""
 
-    def __init__(self, function: Callable[..., Any], discard_result: bool = False) -> None:
-        self.function, self.discard_result = function, discard_result
+    def __init__(self, function: Callable[..., Any], discard_result: bool = False, guard: Guard | None = None) -> None:
+        self.function, self.discard_result, self.guard = function, discard_result, guard or Guard()
         self.is_async = inspect.iscoroutinefunction(function)
         signature = _codec.signature_of(function)
         parameters = list(signature.parameters.values())
@@ -50,16 +51,14 @@ class Signature:
                 self._required.add(parameter.name)
 
     @functools.cached_property
-    def _shapes(self) -> dict[str, Shape]:  # built late, because annotations may name later classes
-        return {name: self._shape(p.annotation) for name, p in self._signature.parameters.items()}
+    def _arguments(self) -> Arguments:  # built late, because annotations may name later classes
+        shapes = {name: self._shape(p.annotation) for name, p in self._signature.parameters.items()}
+        return Arguments(shapes, self._required, self._rest)
 
     @functools.cached_property
-    def _is_plain(self) -> bool:
-        return all(shape.plain for shape in self._shapes.values())
-
-    @functools.cached_property
-    def decode_result(self) -> _codec.Decoder:
-        return ANY.decode if self.discard_result else self._shape(self._signature.return_annotation).decode
+    def read_result(self) -> _codec.Reader:
+        shape = ANY if self.discard_result else self._shape(self._signature.return_annotation)
+        return functools.partial(_codec.read, shape, self.guard, "the result")
 
     @functools.cached_property
     def encode_result(self) -> Callable[[object], bytes]:
@@ -67,7 +66,7 @@ class Signature:
             shape = self._shape(self._signature.return_annotation)
         except (TypeError, AttributeError):  # only a reader of the result needs its annotation
             shape = ANY
-        return functools.partial(_codec.encode_as, shape, subclasses=True)
+        return functools.partial(_codec.encode_work, shape, self.guard, "the result", subclasses=True)
 
     def _shape(self, annotation: object) -> Shape:
         try:
@@ -88,28 +87,12 @@ class Signature:
             raise ValueError(str(error)) from None
         if args and self._rest:
             named.update(named.pop(self._rest, {}))
-        payload, extended = _codec.dump(named)
-        got = self.decode(payload)  # fail in the producer instead of making a dead letter
-        _ = self.decode_result  # and for a bad annotation, before the job is stored
-        if extended or not self._is_plain:
-            for name, value in named.items():
-                (self._shapes.get(name) or self._shapes[self._rest]).compare_part(name, value, got[name], extended)
+        payload = _codec.encode_arguments(self._arguments, self.guard, named)
+        _ = self.read_result  # fail for a bad annotation before the job is stored
         return payload
 
     def decode(self, payload: bytes) -> dict[str, Any]:
-        named = _codec.loads(payload)
-        if named is None:
-            named = {}
-        elif type(named) is not dict:
-            raise ValueError(f"expected a JSON object with the arguments by name, got {payload[:80]!r}")
-        shapes = self._shapes
-        if not self._rest and not named.keys() <= shapes.keys():
-            raise _codec.UnknownArgument(min(named.keys() - shapes.keys()))
-        if not self._required <= named.keys():
-            raise ValueError(f"{', '.join(sorted(self._required - named.keys()))}: missing")
-        for name, value in named.items():
-            named[name] = (shapes.get(name) or shapes[self._rest]).decode_part(name, value)
-        return named
+        return _codec.read(self._arguments, self.guard, "the arguments", payload)  # type: ignore[no-any-return]
 
 
 def _is_job(parameter: inspect.Parameter, function: object) -> bool:
@@ -138,7 +121,7 @@ class Task(Generic[P, R_co]):
         self.function = function
         """The undecorated function."""
         self.__doc__ = function.__doc__
-        self._signature = Signature(function, discard_result)
+        self._signature = Signature(function, discard_result, Guard(f"the task {name} of {queue.name}", queue._is_strict))
         self._options, self._headers = options, to_headers(options)
 
     def __repr__(self) -> str:
@@ -183,12 +166,13 @@ class Task(Generic[P, R_co]):
 
         With `unique`, it is the waiting or running job that has this unique name or debounce at the handle's first use.
         """
-        decode, tenant = self._signature.decode_result, tenant or self._options.get("tenant")
+        read, guard = self._signature.read_result, self._signature.guard
+        tenant = tenant or self._options.get("tenant")
         if unique is None:
-            return Handle(self.queue, decode, reference(job, id, seq), tenant)
+            return Handle(self.queue, read, reference(job, id, seq), tenant, guard=guard, is_seq=seq is not None)
         if (job, id, seq) != (None, None, None):
             raise InvalidError("name the job by only one of id, seq and unique")
-        return UniqueHandle(self.queue, decode, self.name, str(unique), tenant)
+        return UniqueHandle(self.queue, read, guard, self.name, str(unique), tenant)
 
     def _suggest_workflow(self, problem: str) -> None:
         if not self._warned:

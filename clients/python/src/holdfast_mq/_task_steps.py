@@ -124,7 +124,9 @@ async def _uninterrupted(work: Coroutine[Any, Any, T]) -> T:
 
 
 def _step_entry(step: Step, value: object) -> dict[str, Any]:
-    return {"name": step.name, "kind": "step", "value": _codec.loads(step.encode(value, subclasses=True))}
+    data = step.encode(value, subclasses=True)
+    entry = {"name": step.name, "kind": "step", "value": _codec.loads(data)}
+    return entry | {"loose": True} if data.endswith(_codec.LOOSE) else entry
 
 
 def _decode(call: Saved, saved: dict[str, Any]) -> Any:

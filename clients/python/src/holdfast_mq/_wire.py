@@ -90,15 +90,6 @@ def decode_headers(field: bytes) -> dict[str, str]:
     return headers
 
 
-class Seq(int):
-    """A job's sequence that came from the library, and so cannot be meant as an ID."""
-
-    __slots__ = ()
-
-    def __reduce__(self) -> tuple[type[int], tuple[int]]:
-        return int, (int(self),)
-
-
 @functools.lru_cache(maxsize=256)  # which also keeps a warning from repeating
 def _parse_duration(text: str, warn: bool) -> float:
     """Return seconds, or -1."""

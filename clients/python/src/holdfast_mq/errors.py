@@ -20,6 +20,8 @@ class InvalidError(HoldfastError, ValueError):
 class RejectedError(HoldfastError):
     """The server rejected a job or a request. `code` is its error code."""
 
+    _reason = ""
+
     def __init__(self, message: str, code: int = 0) -> None:
         super().__init__(message)
         self.code = code

@@ -8,7 +8,7 @@ from typing import Any
 
 from opentelemetry import context, propagate, trace
 
-from . import Call, Job, Middleware, Snooze
+from . import Call, Job, Middleware, Snooze, _compat
 from ._run import Ended
 
 __all__ = ["Tracing"]
@@ -24,7 +24,8 @@ class Tracing(Middleware):
     def enqueue(self, call: Call[Any]) -> Iterator[None]:
         # The span does not become the current one, because the jobs of one enqueue_many are siblings.
         attributes = _attributes("send", call.task.queue.name, call.task.name)
-        span = self._tracer.start_span(f"send {call.task.name}", kind=trace.SpanKind.PRODUCER, attributes=attributes)
+        verb = "enqueue" if _compat.restores("span-names") else "send"
+        span = self._tracer.start_span(f"{verb} {call.task.name}", kind=trace.SpanKind.PRODUCER, attributes=attributes)
         try:
             propagate.inject(call.headers, trace.set_span_in_context(span))
             yield
@@ -41,7 +42,8 @@ class Tracing(Middleware):
             "holdfast.attempt": job.attempt,
         }
         parent = propagate.extract({**{name.lower(): value for name, value in job.headers.items()}, **job.headers})
-        span = self._tracer.start_span(f"process {job.task.name}", parent, trace.SpanKind.CONSUMER, attributes)
+        verb = "run" if _compat.restores("span-names") else "process"
+        span = self._tracer.start_span(f"{verb} {job.task.name}", parent, trace.SpanKind.CONSUMER, attributes)
         token = context.attach(trace.set_span_in_context(span, parent))
         try:
             yield

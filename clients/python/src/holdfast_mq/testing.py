@@ -10,7 +10,7 @@ import threading
 from collections.abc import Iterator
 from typing import Any
 
-from . import _io, _run
+from . import _compat, _io, _run
 from ._client import Holdfast
 from ._failures import describe
 from ._handle import Info, to_info
@@ -35,11 +35,13 @@ class TestClient:
 
     With `strict`, it also follows the server where the default takes shortcuts: failed attempts are retried after their
     backoff, TTLs and timeouts apply, the holder of a key inherits priority, and schedules fire in `advance`.
+    It also rejects what otherwise gets a warning: a value that JSON changes, and a filter that is None.
     """
 
     __test__ = False  # for pytest
 
     def __init__(self, client: Holdfast | None = None, *, strict: bool = False) -> None:
+        _compat.selected()
         self._target: Any = client or Holdfast
         self._memory = Memory(strict)
         self._declared: set[Task[..., Any]] = set()
@@ -57,7 +59,8 @@ class TestClient:
     def enqueued(self, task: Task[..., Any]) -> list[Info]:
         """Return the jobs of a task that have not ended, oldest first."""
         subject = f"{task.queue.name.lower()}.{task.name}"
-        return [to_info(self._memory.info(job)) for job in self._memory.jobs if job.subject == subject and not job.ended]
+        jobs = [job for job in self._memory.jobs if job.subject == subject and not job.ended]
+        return [to_info(self._memory.info(job), task.queue._endpoint) for job in jobs]
 
     def drain(self) -> None:
         """Run jobs in this thread until none can run, and raise the first error. The next drain retries that job.

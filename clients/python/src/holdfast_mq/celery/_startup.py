@@ -11,8 +11,10 @@ from kombu import Connection
 from kombu.utils.compat import detect_environment
 from kombu.utils.url import parse_url
 
+from .. import _compat
 from .._io import log, warn_once
 from .._settings import Settings
+from ..errors import InvalidError
 
 PROBE_OPTION = "health_listen"
 PREFIX_OPTION = "queue_prefix"
@@ -71,6 +73,10 @@ def backend_settings(app: Any, url: str) -> tuple[Settings, str, float]:
 
 
 def check_environment() -> None:
+    try:
+        _compat.selected()
+    except InvalidError as error:
+        raise ImproperlyConfigured(str(error)) from None
     if detect_environment() == "eventlet":
         raise ImproperlyConfigured(
             "holdfast:// does not work with eventlet, because it needs a real thread to renew leases; "

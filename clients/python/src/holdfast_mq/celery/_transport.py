@@ -21,14 +21,14 @@ from kombu import exceptions
 from kombu.transport import base
 
 from .. import _clock as time
-from .. import _io
+from .. import _compat, _io
 from .._connection import Unavailable
 from .._endpoint import Endpoint
 from .._io import log
 from .._leases import RETURN
 from .._settings import DEFAULT_TIMEOUT
 from ..errors import HoldfastError, NoQueueError, RejectedError, UnconfirmedError
-from . import _broker, _messages, _startup
+from . import _broker, _keys, _messages, _startup
 from ._messages import Fields
 from ._outcomes import Message
 from ._prefetch import MAX_PREFETCH, Prefetch
@@ -39,6 +39,12 @@ T = TypeVar("T")
 TURN = 0.01  # how long deliveries may keep Celery's event loop from its other work
 PUBLISHER_TIME = 0.1
 PUBLISH_ID = "holdfast_publish_id"
+
+_QUOTA_EXCEEDED = 10002
+_DEAD_LETTERS = (
+    "; failed tasks stay as dead letters, which count towards the quota: "
+    "redrive or purge them, or prevent new ones with HOLDFAST_COMPAT=celery-dead-letters on the workers"
+)
 
 
 class _Consumer(NamedTuple):
@@ -144,6 +150,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         message_id = headers.pop(PUBLISH_ID, message_id)
         message["properties"]["delivery_info"] = {"exchange": exchange, "routing_key": routing_key}
         queues, subject = self._broker.route(message, exchange, routing_key)
+        _keys.watch(headers, routing_key)
         link.publishing.add(task_id := str(headers.get("id")))
         try:
             for queue in queues:
@@ -359,4 +366,6 @@ def _call(work: Coroutine[Any, Any, T]) -> T:
     except (Unavailable, UnconfirmedError) as error:
         raise exceptions.ConnectionError(str(error)) from None
     except HoldfastError as error:
-        raise exceptions.OperationalError(str(error)) from error
+        is_full = isinstance(error, RejectedError) and error.code == _QUOTA_EXCEEDED
+        advice = _DEAD_LETTERS if is_full and not _compat.restores("celery-dead-letters") else ""
+        raise exceptions.OperationalError(f"{error}{advice}") from error

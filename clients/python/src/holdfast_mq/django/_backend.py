@@ -21,7 +21,7 @@ from django.tasks.signals import task_enqueued
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
-from .. import _task
+from .. import _compat, _task
 from .._client import Holdfast, Queue
 from .._handle import Info, to_info
 from .._options import to_headers
@@ -56,6 +56,7 @@ class HoldfastBackend(BaseTaskBackend):  # type: ignore[misc]
         self._database = self.options.get("database", DEFAULT_DB_ALIAS)
         self._job_options = {name: self.options.get(name) for name in _JOB_OPTIONS}
         try:
+            _compat.selected()
             to_headers(self._job_options)
             if type(self._max_attempts) is not int or not 1 <= self._max_attempts <= 10000:
                 raise InvalidError(f"max_attempts must be 1 to 10000, not {self._max_attempts!r}")

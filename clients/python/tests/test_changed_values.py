@@ -1,0 +1,348 @@
+"""A value that JSON changes travels as it did in release 0.4.0, with a warning, unless the change is a stated rejection."""
+
+import dataclasses
+import enum
+import importlib
+import importlib.util
+import io
+import logging
+import os
+import random
+import subprocess
+import sys
+import tarfile
+from collections import OrderedDict, defaultdict, deque
+from collections.abc import Iterator, Mapping, MutableSequence
+from dataclasses import dataclass, field
+from datetime import date, timedelta
+from pathlib import Path
+from types import UnionType
+from typing import Any, Protocol, Union, get_args, get_origin
+from uuid import UUID
+
+import pydantic
+import pytest
+from test_values import (
+    CHECKED_ROUTES,
+    ID,
+    KEYS,
+    NOON,
+    RECORDS,
+    Box,
+    Cents,
+    Charge,
+    Color,
+    Fee,
+    Login,
+    Order,
+    Refund,
+    Row,
+    Void,
+    annotated,
+    carry,
+    exact,
+    generate,
+)
+
+from holdfast_mq import Holdfast, Job, PermanentError, Queue
+from holdfast_mq._codec import encode
+from holdfast_mq.errors import InvalidError
+from holdfast_mq.testing import TestClient
+
+SIGNAL_ROUTES = ["signal", "message"]
+WORK_ROUTES = ["result", "step", "workflow step"]
+LOGIN = Login(password=pydantic.SecretStr("s3cret"))
+REPLY = {"order": 7, "cents": 500}
+
+
+class Shade(enum.Enum):
+    RED = "red"
+
+
+class HasOrder(Protocol):
+    order: int
+
+
+class Account(pydantic.BaseModel):
+    token: pydantic.SecretStr | None = pydantic.Field(default=None, exclude=True)
+    password: str = pydantic.Field(default="", exclude=True, alias="pass")
+
+
+@dataclass
+class Cached:
+    hits: int = field(init=False, default=0)
+
+
+@dataclass
+class LateVoid(Void):
+    pass
+
+
+@dataclass
+class Envelope:
+    row: Row
+    payment: Charge | Void
+
+
+def cached() -> Cached:
+    value = Cached()
+    value.hits = 3
+    return value
+
+
+@pytest.mark.parametrize("route", CHECKED_ROUTES)
+@pytest.mark.parametrize(
+    ("kind", "sent", "got", "change"),
+    [
+        (Row, REPLY, {"order": 7}, "Row would lose cents"),
+        (Row, Refund(7, 500), {"order": 7}, "Row would lose cents"),
+        (UUID | str, ID, str(ID), "UUID would arrive as str"),
+        (dict[str, str | date], {"a": NOON.date()}, {"a": "2030-01-02"}, "a: a value of the type date"),
+        (list[Charge], [Fee(7)], [Charge(7)], "Fee would arrive as Charge"),
+        (Order, Order(order=7, hidden=1), Order(order=7), "Order.hidden"),
+        (Account, Account(token=LOGIN.password, **{"pass": "s3cret"}), Account(), "Account.password"),
+        (Cached, cached(), Cached(), "hits: a field with init=False"),
+        (Cents, Cents(1), Cents(100), "amount: the int"),
+        (defaultdict[str, int], defaultdict(int, a=1), {"a": 1}, "defaultdict would arrive as dict"),
+        (HasOrder, Charge(7), {"order": 7}, "Charge would arrive as dict"),
+        (float, 2**60 + 1, float(2**60), "int would arrive as float"),
+        (bytes, "text", "text", "stays plain JSON"),
+        (bytes, "no base64", "no base64", "expected bytes; the value stays plain JSON"),
+        (timedelta, None, None, "expected timedelta"),
+        (Box[Row], Box([REPLY]), Box([REPLY]), "stays plain JSON"),
+        (tuple[bytes, Row], (b"\xff", REPLY), (b"\xff", {"order": 7}), "Row would lose cents"),
+    ],
+)
+def test_a_changed_value_travels(
+    route: str, kind: Any, sent: Any, got: Any, change: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    if sent is None and route == "result":
+        sent = got = "soon"
+    assert exact(carry(route, kind, sent, strict=False)) == exact(got)
+    [warning] = caplog.messages
+    assert "the task t of Q" in warning and change in warning and "s3cret" not in warning
+
+
+@pytest.mark.parametrize("route", SIGNAL_ROUTES)
+@pytest.mark.parametrize(
+    ("kind", "sent", "got"),
+    [(Order, Order(order=7, hidden=1), Order(order=7)), (Cents, Cents(1), Cents(100)), (Charge | Fee, Fee(7), Charge(7))],
+)
+def test_a_changed_signal_travels(route: str, kind: Any, sent: Any, got: Any, caplog: pytest.LogCaptureFixture) -> None:
+    assert exact(carry(route, kind, sent, strict=False)) == exact(got)
+    assert len(caplog.messages) == 1
+
+
+@pytest.mark.parametrize(
+    ("routes", "kind", "sent", "got"),
+    [
+        ([*CHECKED_ROUTES, "signal"], Charge | Void, Void(7), Charge(7)),
+        (CHECKED_ROUTES, Color | Shade, Shade.RED, Color.RED),
+        (CHECKED_ROUTES, Envelope, Envelope(REPLY, Void(7)), Envelope({"order": 7}, Charge(7))),
+        (["argument", "workflow step"], Charge | Void, LateVoid(7), Charge(7)),
+        (["argument"], Charge, Refund(7, 500), Charge(7)),
+        (["argument", *SIGNAL_ROUTES], Order, Order(order=7, hidden=1, renamed=1), Order(order=7)),
+        (["argument", *SIGNAL_ROUTES], Any, [LOGIN], [{"password": "*" * 10}]),
+        (["argument"], tuple[Row, Login], (REPLY, LOGIN), ({"order": 7}, Login(password=pydantic.SecretStr("*" * 10)))),
+    ],
+)
+def test_a_rejection_names_the_setting_that_lifts_it(
+    routes: list[str], kind: Any, sent: Any, got: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for route in routes:
+        with pytest.raises((InvalidError, PermanentError), match="HOLDFAST_COMPAT=values"):
+            carry(route, kind, sent, strict=False)
+    monkeypatch.setenv("HOLDFAST_COMPAT", "values")
+    for route in routes:
+        assert exact(carry(route, kind, sent, strict=False)) == exact(got)
+        with pytest.raises((InvalidError, PermanentError)):
+            carry(route, kind, sent, strict=True)
+
+
+@pytest.mark.parametrize("route", WORK_ROUTES)
+def test_finished_work_is_saved_although_content_is_lost(route: str) -> None:
+    assert carry(route, Login, LOGIN, strict=False).password.get_secret_value() == "*" * 10
+    assert carry(route, Order, Order(order=7, renamed=1), strict=False) == Order(order=7)
+    assert carry(route, Charge, Refund(7, 500), strict=False) == Charge(7)
+
+
+@pytest.mark.parametrize("route", CHECKED_ROUTES)
+@pytest.mark.parametrize(("kind", "sent"), [(str | bytes, b"text"), (tuple[Row, Any], (REPLY, timedelta(1)))])
+def test_a_value_without_json_in_0_4_0_stays_rejected(
+    route: str, kind: Any, sent: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HOLDFAST_COMPAT", "values")
+    with pytest.raises((InvalidError, PermanentError), match=r"bytes|timedelta"):
+        carry(route, kind, sent, strict=False)
+
+
+def test_a_workflow_still_quarantines_a_signal_that_does_not_fit(memory: TestClient, queue: Queue) -> None:
+    @queue.workflow("upload")
+    def upload(job: Job) -> bytes | None:
+        return job.receive("file", "files", type=bytes)
+
+    handle = upload.enqueue()
+    handle.send("files", "no base64")
+    handle.send("files", b"\xff")
+    memory.drain()
+    assert handle.result() == b"\xff"
+
+
+def test_each_task_warns_once(memory: TestClient, queue: Queue, caplog: pytest.LogCaptureFixture) -> None:
+    for name in "ab":
+        task = queue.task(name)(annotated(lambda rows: REPLY, {"rows": list[Row], "return": Row}))
+        for count in range(1, 4):
+            task.using(priority=count).enqueue([REPLY] * count)
+    memory.drain()
+    assert [message.partition(":")[0] for message in caplog.messages] == ["the task a of Q", "the task b of Q"]
+
+
+def test_a_step_stays_loose_when_its_task_becomes_a_workflow() -> None:
+    def download(job: Job) -> str:
+        text = job.step("fetch", annotated(lambda: "text", {"return": bytes}))
+        job.sleep("pause", "1h")
+        return repr(text)
+
+    queue = Holdfast().queue("Q")
+    with TestClient() as client:
+        handle = queue.task("download")(download).enqueue()
+        client.advance("1m")
+        queue.workflow("download")(download)
+        client.drain()
+        assert handle.result() == "'text'"
+
+
+@pytest.fixture(scope="module")
+def releases(tmp_path_factory: pytest.TempPathFactory) -> list[Any]:
+    """Return the libraries of 0.4.0 and 0.5.0, from the git history."""
+    libraries, log = [], logging.getLogger("holdfast_mq")
+    filters = list(log.filters)
+    for commit in ("57e384f0", "c63cfddc"):
+        name, directory = f"holdfast_mq_{commit}", tmp_path_factory.mktemp(commit)
+        command = ["git", "archive", f"{commit}:clients/python/src/holdfast_mq"]
+        archive = subprocess.run(command, cwd=Path(__file__).parents[3], stdout=subprocess.PIPE)
+        assert not archive.returncode, "if this clone is shallow, run `git fetch --unshallow`"
+        with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:
+            for member in files:
+                if "/" not in member.name and (file := files.extractfile(member)):
+                    (directory / member.name).write_bytes(file.read())
+        spec = importlib.util.spec_from_file_location(name, directory / "__init__.py")
+        assert spec and spec.loader
+        sys.modules[name] = importlib.util.module_from_spec(spec)
+        spec.loader.exec_module(sys.modules[name])
+        importlib.import_module(f"{name}.testing")
+        libraries.append(sys.modules[name])
+    log.filters = filters  # each copy adds its own
+    return libraries
+
+
+CHANGING: dict[Any, list[Any]] = {
+    Row: [REPLY, Refund(7, 500)],
+    Charge: [Fee(7), Refund(7, 500), REPLY],
+    Void: [LateVoid(7)],
+    Order: [Order(order=7, hidden=1), Order(order=7, renamed=1)],
+    Login: [LOGIN],
+    Cents: [Cents(1)],
+    Cached: [cached()],
+    Shade: [Shade.RED],
+    HasOrder: [Charge(7)],
+    Box[Row]: [Box([REPLY])],
+    Box[int]: [Box([1]), Box(["one"])],
+    defaultdict[str, int]: [defaultdict(int, a=1)],
+    OrderedDict[str, Row]: [OrderedDict(a=REPLY)],
+    MutableSequence[int]: [[1], ["one"]],
+    UUID | str: [ID, "text"],
+    float: [2**60 + 1],
+    bytes: ["text", "no base64"],
+    timedelta: [90, "5m"],
+    Any: [LOGIN, Charge(7), NOON],
+}
+FAILED = object()
+SEEDS = range(5_000 if os.environ.get("SOAK") else 60)
+
+
+def arrival(route: str, kind: Any, value: Any, **options: Any) -> Any:
+    try:
+        return carry(route, kind, value, **{"strict": False, **options})
+    except Exception:
+        return FAILED
+
+
+def parts(value: Any) -> list[Any]:
+    if isinstance(value, Mapping):
+        return [part for pair in value.items() for part in pair]
+    if isinstance(value, list | tuple | deque):
+        return list(value)
+    if isinstance(value, set | frozenset):
+        return list(value)
+    return parts(vars(value)) if dataclasses.is_dataclass(value) or isinstance(value, pydantic.BaseModel) else []
+
+
+def classes(value: Any) -> Iterator[type]:
+    """Yield the classes in a value, except those of plain JSON and of collections."""
+    if type(value).__module__ not in ("builtins", "collections"):
+        yield type(value)
+    for part in parts(value):
+        yield from classes(part)
+
+
+def has_unrelated_class(sent: Any, got: Any) -> bool:
+    if isinstance(sent, set | frozenset) and isinstance(got, set | frozenset):
+        return any(has_unrelated_class(missing, item) for missing in sent - got for item in got)
+    one, other = type(sent), type(got)
+    if (one, other) == (str, bytes):
+        return True
+    if one in classes(sent) and other in classes(got) and not issubclass(one, other) and not issubclass(other, one):
+        return True
+    return any(map(has_unrelated_class, parts(sent), parts(got)))
+
+
+def loses_content(value: Any) -> bool:
+    return value == LOGIN or (isinstance(value, Order) and value.renamed != 0) or any(map(loses_content, parts(value)))
+
+
+@pytest.mark.filterwarnings("ignore:the step 'value' returns a dict")
+@pytest.mark.parametrize("route", [*CHECKED_ROUTES, *SIGNAL_ROUTES])
+def test_random_values_arrive_as_in_a_release(route: str, releases: list[Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    old, new = releases
+    old_route = {"workflow step": "step", "message": "signal"}.get(route, route)
+    restored = 0
+    for seed in SEEDS:
+        rng = random.Random(f"{route} {seed}")
+        kind, make = generate(rng, rng.randrange(4), unions=True, leaves=(KEYS, RECORDS, CHANGING, CHANGING))
+        value = make()
+        case = (seed, kind, value)
+        in_old, in_new = arrival(old_route, kind, value, library=old), arrival(route, kind, value, library=new)
+        today = arrival(route, kind, value)
+        assert exact(arrival(route, kind, value, strict=True)) == exact(in_new), case
+        if in_new is not FAILED:
+            assert exact(today) == exact(in_new), case
+        elif in_old is not FAILED:
+            # Where the releases read the same JSON differently, as for `Charge | Refund`, either reading is allowed.
+            allowed = [in_old, new_reading(old, new, kind, value)]
+            if today is FAILED:
+                if route == "message" and allowed[1] is FAILED:  # 0.4.0 had no workflows, which quarantine such a value
+                    continue
+                assert is_stated_rejection(route, kind, value, allowed), case
+                with monkeypatch.context() as patch:
+                    patch.setenv("HOLDFAST_COMPAT", "values")
+                    today = arrival(route, kind, value)
+            assert exact(today) in map(exact, allowed), case
+            restored += 1
+    assert restored
+
+
+def new_reading(old: Any, new: Any, kind: Any, value: Any) -> Any:
+    try:
+        return new._codec.decoder(kind)(old._codec.loads(old._codec.encode(value)))
+    except ValueError:
+        return FAILED
+
+
+def is_stated_rejection(route: str, kind: Any, value: Any, readings: list[Any]) -> bool:
+    if route in SIGNAL_ROUTES:  # the reader cannot tell which member of a union was sent
+        members = [member for member in get_args(kind) if member in RECORDS and get_origin(kind) in (Union, UnionType)]
+        rivals = [rival for member in members for rival in RECORDS[member] if encode(rival) == encode(value)]
+        if any(has_unrelated_class(one, other) for one in rivals for other in rivals):
+            return True
+    return any(has_unrelated_class(value, got) for got in readings) or (route not in WORK_ROUTES and loses_content(value))
