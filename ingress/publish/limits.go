@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -25,11 +24,7 @@ func (o *Op) checkRoom(s *plan.Stream) *jsapi.Error {
 		return o.checkLimits(s)
 	}
 	size := plan.StoredSize(o.subject, o.header, o.payload)
-	admit := o.target.Quota.Admit
-	if o.moved || o.target.jobs != nil && len(jobs.HeaderValue(o.header, jsapi.HdrJobParent)) > 0 {
-		admit = o.target.Quota.AdmitFollowUp
-	}
-	if err := admit(o.target.Config, s.State().Bytes, size); err != nil {
+	if err := o.admit(s.State().Bytes, size); err != nil {
 		return err
 	}
 	err := o.checkLimits(s)

@@ -268,11 +268,13 @@ func TestMovesNeedQuotaOnlyForTheirHeaders(t *testing.T) {
 		n.setTarget("CREATE", nil)
 		small, large := strings.Repeat("x", 700), strings.Repeat("y", 200)
 		first, second := n.take("s.a", "", small), n.take("s.a", "", large)
+		n.Server.SetQuotas(maxFile(800)) // moves may exceed it by a quarter
 		n.Ack(first, "-NAK")
 		n.wantWaiting(1, "resource limits")
 		n.Ack(second, "+ACK")
 		pass(time.Second)
 		n.wantPayloads("D", small)
+		n.Server.SetQuotas(maxFile(1000))
 		n.wantRedriven(n.Send(redriveS, "", ""), 1, 0, 0)
 		n.WantSpaceFor(2)
 	})

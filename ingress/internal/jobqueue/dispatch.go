@@ -94,7 +94,7 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 }
 
 // next returns the next delivery and its job. It parks the jobs whose keys another consumer holds, passes on those that
-// a service has claimed, and reserves those that no free worker supports.
+// a service has claimed, reserves those that no free worker supports, and postpones those that a quota holds back.
 func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
 	for range jobs.MaxStep {
 		d, status := j.sched.Peek(now)
@@ -105,6 +105,9 @@ func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Stat
 		if m == nil {
 			j.fail(fmt.Errorf("%w: job %d is not in the stream", jobs.ErrCorrupt, d.Seq))
 			return d, nil, status
+		}
+		if j.postponeForQuota(m, now) {
+			continue
 		}
 		shared, workflow := j.q.sharesKeys(), j.needsRouting(m)
 		if !shared && !workflow {

@@ -82,6 +82,9 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 	}
 	q.steps.End(m.Seq)
 	q.failures.dropJournal(m, why)
+	if why.state == jsapi.JobDone { // otherwise a dead letter or a failure job may keep the state
+		q.quota.Release(m.Seq)
+	}
 	if j != nil {
 		j.sched.Remove(&job, q.g.Clock.Now())
 		j.changed()

@@ -30,7 +30,7 @@ type Queue struct {
 	journals    *journal.Store
 	suspensions suspensions
 	history     *history.Queue
-	saved       *saved.Counter
+	quota       *saved.Gate
 	deadLetters *deadletter.Queue
 	control     *control.Queue
 	workflows   *workflows

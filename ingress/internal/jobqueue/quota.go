@@ -1,19 +1,49 @@
 package jobqueue
 
 import (
+	"slices"
+
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/saved"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // UseCounter follows Open. The engine owns the Counter, because dead-letter streams have one too.
 func (q *Queue) UseCounter(c *saved.Counter) {
 	if q != nil {
-		q.saved = c
+		q.quota = saved.NewGate(c)
 	}
 }
 
-func (x jobIndex) Admit(seq uint64, size int) *jsapi.Error { return x.q.saved.Admit(seq, size) }
+func (x jobIndex) Admit(seq uint64, req *jsapi.JobSignalRequest) *jsapi.Error {
+	q := x.q
+	return q.quota.AdmitEvent(seq, len(req.Name)+len(req.Topic)+len(req.Value), func() bool {
+		now := q.g.Clock.Now()
+		return q.steps.Awaits(seq, req.Name, now) || slices.ContainsFunc(q.journals.Waits(seq, now), func(w jsapi.JobWait) bool {
+			return slices.Contains(w.Signals, req.Name) || slices.Contains(w.Topics, req.Topic)
+		})
+	})
+}
+
+// hasSaved reports whether a run of a job has saved a journal or a checkpoint.
+func (q *Queue) hasSaved(seq uint64) bool {
+	return q.journals.Entries(seq) > 0 || q.steps.CheckpointSize(seq) > 0
+}
+
+// postponeForQuota follows a Peek. It delays a new job that a full quota holds back, and reports whether it did.
+func (j *jobConsumer) postponeForQuota(m *record.Message, now int64) bool {
+	q := j.q
+	if !q.quota.On() || q.hasSaved(m.Seq) {
+		return false
+	}
+	due := q.quota.Postpone(m.Seq, q.stats.table.Name(m.Subject))
+	if due == 0 {
+		return false
+	}
+	job, _ := q.rules.Read(m)
+	return j.sched.Move(&job, due, now)
+}
 
 // checkQuota returns the answer if a reply must wait before it saves its checkpoint and size more bytes. An ack frees them.
 func (o *ackOp) checkQuota(size int) (rejection string) {
@@ -24,7 +54,14 @@ func (o *ackOp) checkQuota(size int) (rejection string) {
 	if o.steps != nil && o.steps.Checkpoint != nil {
 		size += len(o.steps.Checkpoint) - q.steps.CheckpointSize(o.seq)
 	}
-	if err := q.saved.Admit(o.seq, size); err != nil {
+	if size <= 0 || !q.quota.On() {
+		return ""
+	}
+	save := saved.Save{Seq: o.seq, Run: o.consumerSeq, Size: size, Started: q.hasSaved(o.seq)}
+	if m := q.s.Planned(o.seq); m != nil {
+		save.Task = q.stats.table.Name(m.Subject)
+	}
+	if err := q.quota.AdmitSave(&save); err != nil {
 		return jsapi.ReplyErrPrefix + "quota: " + err.Description
 	}
 	return ""

@@ -1,6 +1,7 @@
 package jobqueue_test
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -86,10 +87,19 @@ func TestEachKindOfSavedStateFillsAQuota(t *testing.T) {
 	}
 }
 
+// The bounds of docs/operations/quotas.md.
+const (
+	reserve      = 512 << 10
+	bytesPerHour = 4 << 10 * 3600
+)
+
+var twoHundredKB = strings.Repeat(tenKB, 20)
+
 // No time passes here, so only the end of a job can let another one continue.
 func TestWorkflowsThatOutgrowAQuotaTogetherAllFinish(t *testing.T) {
 	t.Parallel()
-	const limit, count, steps = 100_000, 12, 6
+	const limit, count, steps, size = 1_000_000, 12, 6, 100_000
+	entry := twoHundredKB[:size]
 	withHistory(t, Config{Quotas: maxFile(limit)}, nil, func(t *testing.T, n *node) {
 		for range count {
 			n.PublishJob("s.a")
@@ -99,14 +109,14 @@ func TestWorkflowsThatOutgrowAQuotaTogetherAllFinish(t *testing.T) {
 			i := rng.IntN(len(running))
 			job := running[i]
 			if at[job.Reply] == steps {
-				n.confirm(job, appending(steps, "", tenKB)+"+ACK", "")
+				n.confirm(job, appending(steps, "", entry)+"+ACK", "")
 				running = slices.Delete(running, i, i+1)
-			} else if got := n.wantAnswer(job, appending(at[job.Reply], "", tenKB), ""); strings.HasPrefix(got, "+SAVED") {
+			} else if got := n.wantAnswer(job, appending(at[job.Reply], "", entry), ""); strings.HasPrefix(got, "+SAVED") {
 				at[job.Reply]++
-			} else if !strings.HasPrefix(got, "-ERR quota: max_file of 100000 bytes") {
+			} else if !strings.HasPrefix(got, "-ERR quota: max_file of 1000000 bytes") {
 				t.Fatalf("an append got %q", got)
 			}
-			if saved := n.savedBytes(); saved > limit+limit/8+steps*10_100 || tries == 1000 {
+			if saved := n.savedBytes(); saved > limit+limit/8+2*reserve+steps*(size+100) || tries == 1000 {
 				t.Fatalf("after %d replies, %d jobs are left with %d bytes", tries, len(running), saved)
 			}
 		}
@@ -120,27 +130,218 @@ func TestAJobThatWaitsAboveAQuotaDelaysOthersForALimitedTime(t *testing.T) {
 		n.PublishJob("s.a")
 		parent := n.wantWorkflows(1)[0]
 		n.wantAnswer(parent, appending(0, "", tenKB), "+SAVED")
-		n.Server.SetQuotas(maxFile(5000))
-		n.PublishJob("s.a", jsapi.HdrJobParent, parent.Reply, hdrBatch, "b")
-		n.confirm(parent, appending(1, "", tenKB)+"+WAIT b", "")
-		child := n.WantJobs(2)[0]
-		pass(2 * time.Second)
-		n.WantError(n.sendSignal(2, "go", "v"), jsapi.CodeAccountResourcesExceeded, "raise the limit")
-		n.WantError(n.sendMessage(2, "chat", "id", "v"), jsapi.CodeAccountResourcesExceeded, "raise the limit")
-		refusal := "-ERR quota" + n.wantAnswer(child, "+RESTART {}\n"+tenKB, "-ERR quota")
-		n.replyWith(child, "+SNOOZE 1h", refusal, saving("c")...)
-		n.wantAnswers(n.SendReplies("W", child.Reply, ingresstest.Lines(saving("c")...), "+WPI"), "-ERR again")
+		n.Server.SetQuotas(maxFile(50_000))
+		n.PublishJob("s.b", jsapi.HdrJobParent, parent.Reply, hdrBatch, "b")
+		n.confirm(parent, appending(1, "", twoHundredKB, twoHundredKB)+"+WAIT b", "") // it takes the turn for 98 s
+		pass(96 * time.Second)
+		child, large := n.WantJobs(2)[0], strings.Repeat("c", jsapi.MaxJobCheckpoint)
+		refusal := "-ERR quota" + n.wantAnswer(child, "+RESTART {}\n"+large, "-ERR quota")
+		n.replyWith(child, "+SNOOZE 1h", refusal, saving(large)...)
+		n.wantAnswers(n.SendReplies("W", child.Reply, ingresstest.Lines(saving(large)...), "+WPI"), "-ERR again")
 		n.replyWith(child, "+WPI", "", saving("")...)
-		pass(time.Second)
-		n.replyWith(child, "+WPI", "", saving("c")...)
+		pass(2 * time.Second)
+		n.replyWith(child, "+WPI", "", saving(large)...)
 		n.confirm(child, "+ACK", "")
 		if info := n.jobCall("INFO", m{"seq": 2}); info.State != jsapi.JobDone {
 			t.Errorf("the child's record is %+v", info)
 		}
 		parent = n.wantWorkflows(1)[0]
-		n.PublishJob("s.a", jsapi.HdrJobParent, parent.Reply)
-		n.confirm(parent, appending(2, "", tenKB)+"+TERM", "")
-		n.wantAnswer(n.WantJobs(3)[0], appending(0, "", "a"), "-ERR quota") // the dead letter keeps the space
+		n.PublishJob("s.c", jsapi.HdrJobParent, parent.Reply)
+		n.confirm(parent, appending(3, "", twoHundredKB, twoHundredKB)+"+TERM", "")
+		n.replyWith(n.WantJobs(3)[0], "+WPI", refusal, saving(large)...) // the dead letter keeps the space
+	})
+}
+
+// approvalWorker has ten slots for workflows that save 200 kB, await a signal, save that, and finish. As in the libraries,
+// a job keeps its slot while it repeats a save.
+type approvalWorker struct {
+	n       *node
+	running []sent
+	waiting map[uint64]bool
+	done    int
+}
+
+func (w *approvalWorker) runFor(seconds int) {
+	n := w.n
+	for range seconds {
+		for progress := true; progress; {
+			if free := 10 - len(w.running); free > 0 {
+				pull := fmt.Sprintf(`{"batch":%d,"no_wait":true,"holdfast_workflows":true}`, free)
+				w.running = append(w.running, n.Deliveries(n.Pull("W", pull))...)
+			}
+			before := len(w.running)
+			w.running = slices.DeleteFunc(w.running, w.advance)
+			progress = len(w.running) < before
+		}
+		pass(time.Second)
+	}
+}
+
+// advance reports whether a job has freed its slot.
+func (w *approvalWorker) advance(job sent) bool {
+	n := w.n
+	seq := n.Seqs([]sent{job})[0]
+	if !w.waiting[seq] {
+		answer := n.wantAnswer(job, appending(0, "", twoHundredKB)+awaiting(`{"name":"w","signals":["ok"]}`), "")
+		if strings.HasPrefix(answer, "-ERR quota") {
+			n.confirm(job, "+WPI", "")
+			return false
+		}
+		if w.waiting[seq] = true; answer == "" {
+			return true
+		}
+	}
+	n.wantAnswer(job, appending(1, "", "approved"), "+SAVED")
+	n.confirm(job, "+ACK", "")
+	w.done++
+	return true
+}
+
+func (n *node) isAdmitted(inbox string) bool {
+	n.T.Helper()
+	body := n.Reply(inbox).Body
+	if strings.Contains(body, `"error"`) && !strings.Contains(body, `"err_code":10002`) {
+		n.T.Fatalf("got %s", body)
+	}
+	return !strings.Contains(body, `"error"`)
+}
+
+func TestAtAFullQuotaApprovedWorkflowsGetTheSlots(t *testing.T) {
+	t.Parallel()
+	const count = 40
+	withHistory(t, Config{Quotas: maxFile(4_000_000)}, nil, func(t *testing.T, n *node) {
+		for range count {
+			n.PublishJob("s.order")
+		}
+		n.PublishJob("s.plain")
+		w := &approvalWorker{n: n, waiting: map[uint64]bool{}}
+		for len(w.running) < 10 { // the first jobs save freely
+			w.running = n.Deliveries(n.Pull("W", `{"batch":10,"no_wait":true,"holdfast_workflows":true}`))
+			if len(w.waiting) < 20 {
+				w.running = slices.DeleteFunc(w.running, w.advance)
+			}
+		}
+		w.running = slices.DeleteFunc(w.running, w.advance)
+		n.confirm(n.wantWorkflows(count + 1)[0], "+ACK", "") // a task that saves nothing passes the new workflows
+		w.runFor(3)
+		if n.wantQuotaFull(); len(w.running) == 0 || len(w.running) == 10 {
+			t.Fatalf("%d saves wait, want some, and a free slot", len(w.running))
+		}
+		for seq := range uint64(count) {
+			if !n.isAdmitted(n.sendSignal(seq+1, "ok", "true")) {
+				t.Fatalf("the approval of job %d was rejected", seq+1)
+			}
+		}
+		if w.runFor(3); w.done != count {
+			t.Fatalf("%d of %d workflows are done", w.done, count)
+		}
+	})
+}
+
+func TestAtAFullQuotaSendersStayWithinTheBound(t *testing.T) {
+	t.Parallel()
+	const limit, count = 1_000_000, 60
+	value := twoHundredKB[:jsapi.MaxJobSignal]
+	for name, send := range map[string]func(n *node, seq uint64, i int) string{
+		"awaited signals":  func(n *node, seq uint64, _ int) string { return n.sendSignal(seq, "ok", value) },
+		"other signals":    func(n *node, seq uint64, i int) string { return n.sendSignal(seq, fmt.Sprint("s", i), value) },
+		"awaited messages": func(n *node, seq uint64, i int) string { return n.sendMessage(seq, "chat", fmt.Sprint(i), value) },
+		"other messages":   func(n *node, seq uint64, i int) string { return n.sendMessage(seq, "spam", fmt.Sprint(i), value) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withHistory(t, Config{Quotas: maxFile(limit)}, nil, func(t *testing.T, n *node) {
+				for range count + 2 {
+					n.PublishJob("s.a")
+				}
+				running := n.fetchWorkflows()
+				for _, job := range running[:count+1] {
+					n.confirm(job, appending(0, "", "a")+awaiting(`{"name":"w","signals":["ok"],"topics":["chat"]}`), "")
+				}
+				n.replyWith(running[count+1], "+SIGNAL ok forever", "", saving("c")...)
+				for i := 0; n.savedBytes() < limit+limit/8; i++ {
+					n.Reply(n.sendMessage(1, "fill", fmt.Sprint("fill", i), value))
+				}
+				// The rounds are a minute apart, so that the rate matters.
+				for round := range 4 {
+					rejected := 0
+					for seq := range uint64(count) {
+						if !n.isAdmitted(send(n, seq+1, round)) {
+							rejected++
+						}
+					}
+					bound := limit + limit/8 + 2*reserve + round*bytesPerHour/60
+					if saved := n.savedBytes(); saved > uint64(bound) || round == 0 && rejected == 0 && name[0] == 'o' {
+						t.Fatalf("round %d: %d bytes are saved, and %d were rejected; the bound is %d", round, saved, rejected, bound)
+					}
+					pass(time.Minute)
+				}
+				for size := len(value); size > 0; size /= 2 {
+					for n.isAdmitted(n.sendMessage(2, "spam", "", value[:size])) { //nolint:revive // it uses up the reserve
+					}
+				}
+				for seq := uint64(count + 1); seq <= count+2; seq++ {
+					if n.isAdmitted(n.sendSignal(seq, "other", "true")) || !n.isAdmitted(n.sendSignal(seq, "ok", "true")) {
+						t.Errorf("job %d must receive only the signal that it awaits", seq)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestAtAFullQuotaChildrenAndCeleryResultsStayWithinTheBound(t *testing.T) {
+	t.Parallel()
+	const limit = 160_000
+	withHistory(t, Config{Quotas: maxFile(limit)}, nil, func(t *testing.T, n *node) {
+		n.Call("STREAM.CREATE.R", `{"name":"R","subjects":["_CELERY_RESULTS.R.data.>","plain"]}`)
+		n.PublishJob("s.a")
+		parent := n.WantJobs(1)[0]
+		for _, c := range []struct {
+			what, subject, header string
+			size                  int
+			bound                 uint64
+		}{
+			{"jobs", "s.a", "", 1000, limit},
+			{"the header outside a job queue", "plain", header("X-Holdfast-Follow-Up", "true"), 1000, limit},
+			{"children", "s.a", header(jsapi.HdrJobParent, parent.Reply), 10_000, limit + limit/8},
+			{"large results", "_CELERY_RESULTS.R.data.a", "", 5000, limit + limit/8},
+			{"follow-ups", "s.a", header("X-Holdfast-Follow-Up", "true"), 500, limit + limit/8},
+			{"small results", "_CELERY_RESULTS.R.data.a", "", 4000, limit + limit/4},
+		} {
+			for admitted := true; admitted; {
+				admitted = n.isAdmitted(n.Publish(c.subject, c.header, twoHundredKB[:c.size]))
+				used := must[jsapi.AccountInfoResponse](n, "INFO", nil).Store
+				if used > c.bound || !admitted && used+uint64(c.size)+200 < c.bound {
+					t.Fatalf("%s: the account uses %d bytes, want just below %d", c.what, used, c.bound)
+				}
+			}
+		}
+	})
+}
+
+func TestAWorkflowEndsAlthoughProducersKeepAQuotaFull(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{Quotas: maxFile(100_000)}, nil, func(t *testing.T, n *node) {
+		n.PublishJob("s.a")
+		parent := n.wantWorkflows(1)[0]
+		n.Call("STREAM.CREATE.P", `{"name":"P","subjects":["p"]}`)
+		for size := 10_000; size > 0; {
+			if !n.isAdmitted(n.Publish("p", "", tenKB[:size])) {
+				size /= 2
+			}
+		}
+		for range 2 {
+			n.PublishJob("s.a", jsapi.HdrJobParent, parent.Reply, hdrBatch, "b")
+		}
+		n.confirm(parent, appending(0, "", "a")+"+WAIT b", "")
+		children := n.WantJobs(2, 3)
+		n.confirm(children[0], "+TERM", "")
+		n.confirm(children[1], "+ACK", "")
+		n.confirm(n.wantWorkflows(1)[0], "+ACK shipped", "")
+		if info := n.jobCall("INFO", m{"seq": 1}); string(info.Result) != "shipped" {
+			t.Errorf("the parent's record is %+v", info)
+		}
 	})
 }
 

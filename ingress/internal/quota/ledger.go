@@ -71,7 +71,8 @@ type balance struct {
 	reserved sum
 }
 
-func (b *balance) total() int64 { return b.used + b.saved }
+func (b *balance) total() int64    { return b.used + b.saved }
+func (b *balance) messages() int64 { return b.used }
 
 // books are the balances of an account or of the server.
 type books struct {

@@ -32,16 +32,35 @@ func (m *Meter) On() bool { return m.ledger != nil && m.ledger.metering.Load() }
 // As in JetStream, the server rejects once it is above its limit, and the account rejects the message that would
 // take it there, even if storing it would remove others.
 func (m *Meter) Admit(cfg *jsapi.StreamConfig, planned, size uint64) *jsapi.Error {
-	return m.admit(cfg, planned, size, (*balance).total)
+	return m.admit(cfg, planned, size, 0, (*balance).total)
 }
 
-// AdmitFollowUp is Admit for a message that a stored job needs in order to end: a child, a dead letter or a record. It
-// ignores saved state, because ending frees that.
+// AdmitFollowUp is Admit for a message that takes the place of another, such as a dead letter or a record. A job needs it in
+// order to end, so it may use two margins. It ignores saved state, because the end of a job frees that.
 func (m *Meter) AdmitFollowUp(cfg *jsapi.StreamConfig, planned, size uint64) *jsapi.Error {
-	return m.admit(cfg, planned, size, func(b *balance) int64 { return b.used })
+	return m.admit(cfg, planned, size, 2, (*balance).messages)
 }
 
-func (m *Meter) admit(cfg *jsapi.StreamConfig, planned, size uint64, used func(*balance) int64) *jsapi.Error {
+// AdmitChild is AdmitFollowUp for a job that a running job publishes. It may use one margin.
+func (m *Meter) AdmitChild(cfg *jsapi.StreamConfig, planned, size uint64) *jsapi.Error {
+	return m.admit(cfg, planned, size, 1, (*balance).messages)
+}
+
+// smallResult is the largest result that may use a second margin. The report of a failure usually fits.
+const smallResult = 4 << 10
+
+// AdmitResult is AdmitChild for the outcome of a job that is kept in a stream.
+func (m *Meter) AdmitResult(cfg *jsapi.StreamConfig, planned, size uint64) *jsapi.Error {
+	if size > smallResult {
+		return m.AdmitChild(cfg, planned, size)
+	}
+	return m.AdmitFollowUp(cfg, planned, size)
+}
+
+// admit lets usage exceed each limit by a number of margins.
+func (m *Meter) admit(
+	cfg *jsapi.StreamConfig, planned, size uint64, margins int64, used func(*balance) int64,
+) *jsapi.Error {
 	l := m.ledger
 	limits := l.limits.Load()
 	if limits == nil {
@@ -53,11 +72,12 @@ func (m *Meter) admit(cfg *jsapi.StreamConfig, planned, size uint64, used func(*
 	defer l.mu.Unlock()
 	e := l.entry(m.account, l.group(m.group), m.id, cfg)
 	l.plan(e, planned)
+	account := used(&e.account.of[k]) + chargeOf(int64(size), e.replicas).account
 	switch {
-	case limit.server >= 0 && used(&l.server.of[k]) > limit.server:
+	case limit.server >= 0 && used(&l.server.of[k])-limit.server > limit.server/marginDivisor*margins:
 		m.warn(&l.server, k.serverSetting(), limit.server)
 		return jsapi.NewError(jsapi.CodeInsufficientResources)
-	case limit.account >= 0 && used(&e.account.of[k])+chargeOf(int64(size), e.replicas).account > limit.account:
+	case limit.account >= 0 && account-limit.account > limit.account/marginDivisor*margins:
 		m.warn(e.account, k.accountSetting(), limit.account)
 		return jsapi.NewError(jsapi.CodeAccountResourcesExceeded)
 	}

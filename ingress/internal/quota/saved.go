@@ -11,7 +11,7 @@ import (
 // SavedKind is the key of the job row, under consumer 0, that begins with the size of a stream's saved state.
 const SavedKind = 224
 
-// marginDivisor sets the part of a limit by which saved state may exceed it. Publishes stop at the limit itself, so a
+// marginDivisor sets the margin, which is the part of a limit by which stored jobs may exceed it. Publishes stop at the limit itself, so a
 // backlog that fills a quota leaves room for its jobs to run.
 const marginDivisor = 8
 
@@ -83,7 +83,7 @@ func (m *Meter) CheckSaved(cfg *jsapi.StreamConfig, planned, saved, size uint64)
 			return nil
 		}
 		m.warn(b, setting, limit)
-		return jsapi.WithText(code, fmt.Sprintf("%s of %d bytes is used up, so jobs save their state one at a time: "+
+		return jsapi.WithText(code, fmt.Sprintf("%s of %d bytes is used up, so the state of jobs can grow only slowly: "+
 			"repeat the request, remove jobs or dead letters, or raise the limit", setting, limit))
 	}
 	limit, more := limits.bytes(m.account, k), chargeOf(int64(size), e.replicas)

@@ -27,7 +27,9 @@ func TestSavedStateOfAnotherGroupCountsOncePerReplica(t *testing.T) {
 		m, cfg := l.Meter(&record.StreamRow{ID: 9, Group: 1, Account: "A"}), onFile(-1, 1)
 		wantCode(t, what, m.Admit(cfg, 0, 10), 0)
 		wantCode(t, what, m.Admit(cfg, 0, 11), jsapi.CodeAccountResourcesExceeded)
-		wantCode(t, what, m.AdmitFollowUp(cfg, 0, 40), 0)
-		wantCode(t, what, m.AdmitFollowUp(cfg, 0, 41), jsapi.CodeAccountResourcesExceeded)
+		wantCode(t, what, m.AdmitChild(cfg, 0, 52), 0)
+		wantCode(t, what, m.AdmitChild(cfg, 0, 53), jsapi.CodeAccountResourcesExceeded)
+		wantCode(t, what, m.AdmitFollowUp(cfg, 0, 64), 0)
+		wantCode(t, what, m.AdmitFollowUp(cfg, 0, 65), jsapi.CodeAccountResourcesExceeded)
 	}
 }

@@ -39,8 +39,8 @@ type Index interface {
 	Cancel(subject string, seq uint64)
 	// Finish removes a job that is not running as done.
 	Finish(seq uint64, result []byte)
-	// Admit returns an error if a quota keeps a job from saving size more bytes now.
-	Admit(seq uint64, size int) *jsapi.Error
+	// Admit returns an error if a quota keeps a job from receiving a signal or message now.
+	Admit(seq uint64, req *jsapi.JobSignalRequest) *jsapi.Error
 	// Signal stores a signal that a job does not have, and ends the job's wait for it. The error names a limit.
 	Signal(m *record.Message, name string, value []byte) error
 	// Send is Signal for a message whose ID the job has not seen.

@@ -80,7 +80,7 @@ func (o *signalOp) store(m *record.Message) *jsapi.Error {
 	case q.st.Config().Sealed:
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
-	if err := q.env.Index.Admit(m.Seq, len(req.Name)+len(req.Topic)+len(req.Value)); err != nil {
+	if err := q.env.Index.Admit(m.Seq, req); err != nil {
 		return err
 	}
 	var err error

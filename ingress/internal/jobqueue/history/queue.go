@@ -156,8 +156,8 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 	if limit := to.Config().MaxBytes; limit > 0 && size > limit {
 		return q.drop("the record exceeds the stream's max_bytes") // it would evict all others, and then itself
 	}
-	if free < math.MaxInt64 {
-		q.fitQuota(to, s, size, free, quota)
+	if free < math.MaxInt64 && !q.fitQuota(to, s, size, free, quota) {
+		return q.drop("the record does not fit the storage quota")
 	}
 	if err := q.store(to, s, r); err != nil {
 		return q.drop(err.Description)
@@ -217,11 +217,13 @@ func (q *Queue) freeQuota(to *leader.Stream) (free, limit int64) {
 }
 
 // fitQuota removes the oldest records if a new one of size bytes would not fit a quota. It also keeps a history without
-// max_bytes from growing against the Watcher's rule, because a small quota can fill between two of its checks.
-func (q *Queue) fitQuota(to *leader.Stream, s *plan.Stream, size, free, quota int64) {
+// max_bytes from growing against the Watcher's rule, because a small quota can fill between two of its checks. It
+// reports whether the record fits. The newest records stay even above the limit, because callers read outcomes from them.
+func (q *Queue) fitQuota(to *leader.Stream, s *plan.Stream, size, free, quota int64) bool {
 	before := int64(s.State().Bytes)
+	free = max(free, keptUnder(quota)-before)
 	if size > free+before {
-		return // it cannot fit, so the others stay
+		return false // the others stay
 	}
 	need := size - free
 	if to.Config().MaxBytes <= 0 && before+size > max(free-size, keptUnder(quota)) {
@@ -236,6 +238,7 @@ func (q *Queue) fitQuota(to *leader.Stream, s *plan.Stream, size, free, quota in
 		q.env.Evictor.note(s, removed, causeQuota)
 		q.env.Evictor.report(to, removed, causeQuota)
 	}
+	return true
 }
 
 // warnEvery is how often a queue logs that it loses records.

@@ -39,10 +39,9 @@ func sizeOf(key, value []byte) uint64 {
 
 // Counter follows the size of the saved state of one led stream. A nil Counter stands for a stream without jobs.
 type Counter struct {
-	st        *leader.Stream
-	rows      *plan.JobRows
-	scanning  bool // a scanOp is pending
-	overdraft overdraft
+	st       *leader.Stream
+	rows     *plan.JobRows
+	scanning bool // a scanOp is pending
 
 	// The row.
 	total  uint64

@@ -1,43 +1,100 @@
 package saved
 
-import (
-	"time"
+import "time"
 
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+const (
+	// overdraftRate is the bytes per second by which the jobs of a queue can lastingly exceed a quota.
+	overdraftRate = 4 << 10
+	// reserveBytes is the size of each reserve.
+	reserveBytes = 512 << 10
+	// rowOverhead is added to each loan for the keys and timestamps of its rows.
+	rowOverhead = 160
 )
 
-// overdraftRate is the bytes per second by which the jobs of a queue can lastingly exceed a quota.
-const overdraftRate = 4 << 10
+// A reserve is space above a quota for one kind of write, so that no kind can use up the space of another.
+type reserve uint8
 
-// overdraft lets the jobs of a queue exceed a quota one at a time. The turn passes on once its job has returned the space,
-// which it does by ending. A job may instead sleep, die, or wait for one of those that it holds up, so time also pays off
-// what it took. It is not stored: a new leader begins a new turn.
+const (
+	forFirstRuns reserve = iota
+	forLaterRuns
+	forAwaitedEvents
+	forOtherEvents
+	reserves
+)
+
+// A loan is what one job has taken from the reserves.
+type loan struct {
+	bytes    [reserves]int
+	firstRun uint64 // the consumer sequence of the run that has used forFirstRuns
+}
+
+// overdraft bounds how far the jobs of a queue exceed a quota. Writes that fit take a loan from a reserve. For larger
+// saves, one job at a time has the turn. A job returns its loan and the turn when it is done.
+//
+// A job may instead sleep, die, or wait for one of those that it holds up. A new round therefore begins once the growth
+// of the current one is paid off, by freed space or by time. Nothing is stored: a new leader begins a new round.
 type overdraft struct {
-	holder uint64
-	since  int64
-	before uint64 // the saved bytes under the quota when the turn began
+	since  int64  // when the round began, or 0 if there is none
+	before uint64 // the saved bytes under the quota at that time
+
+	holder uint64 // the job that has the turn, or 0
+	lent   [reserves]int
+	loans  map[uint64]loan
 }
 
-// admit reports whether a job may save more, while that many bytes are saved under the quota.
-func (o *overdraft) admit(seq, saved uint64, now int64) bool {
+// settle begins a new round if the current one is paid off. saved is the saved bytes under the quota.
+func (o *overdraft) settle(saved uint64, now int64) {
 	paid := uint64(max(time.Duration(now-o.since).Seconds(), 0) * overdraftRate)
-	if seq != o.holder && (o.holder == 0 || saved <= o.before+paid) {
-		*o = overdraft{holder: seq, since: now, before: saved}
+	if o.since == 0 || saved <= o.before+paid {
+		*o = overdraft{since: now, before: saved}
 	}
-	return seq == o.holder
 }
 
-// Admit returns an error that names the quota if a job must wait before it saves size more bytes.
-func (c *Counter) Admit(seq uint64, size int) *jsapi.Error {
-	meter := &c.st.Target.Quota
-	if size <= 0 || !meter.On() || seq <= c.exempt {
-		return nil
+// fits reports whether a write takes at most half of the rest of a reserve. Large writes thus leave room for small ones.
+func (o *overdraft) fits(from reserve, size int) bool {
+	return size+rowOverhead <= (reserveBytes-o.lent[from])/2
+}
+
+// lend charges a write to a reserve, and reports whether it fits.
+func (o *overdraft) lend(from reserve, seq, run uint64, size int) bool {
+	if !o.fits(from, size) {
+		return false
 	}
-	all, err := meter.CheckSaved(c.st.Config(), c.st.Plan().State().Bytes, c.total, uint64(size))
-	if err == nil {
-		c.overdraft = overdraft{}
-	} else if c.overdraft.admit(seq, all, c.st.Group.Clock.Now()) {
-		return nil
+	if o.loans == nil {
+		o.loans = make(map[uint64]loan)
 	}
-	return err
+	l := o.loans[seq]
+	l.bytes[from] += size + rowOverhead
+	if from == forFirstRuns {
+		l.firstRun = run
+	}
+	o.loans[seq] = l
+	o.lent[from] += size + rowOverhead
+	return true
+}
+
+// admitSave reports whether a save fits its reserve, or its job has or gets the turn.
+func (o *overdraft) admitSave(s *Save) bool {
+	from := forFirstRuns
+	if s.Started && o.loans[s.Seq].firstRun != s.Run {
+		from = forLaterRuns
+	}
+	if s.Seq == o.holder || o.lend(from, s.Seq, s.Run, s.Size) {
+		return true
+	}
+	if o.holder == 0 {
+		o.holder = s.Seq
+	}
+	return s.Seq == o.holder
+}
+
+// release takes back the loan and the turn of a job whose state is gone.
+func (o *overdraft) release(seq uint64) {
+	if o.holder == seq {
+		o.holder = 0
+	}
+	for from, size := range o.loans[seq].bytes {
+		o.lent[from] -= size
+	}
+	delete(o.loans, seq)
 }

@@ -167,6 +167,12 @@ func (s *Store) Suspend(seq uint64, awaited string, until int64) {
 	}
 }
 
+// Awaits reports whether a job is suspended until it has a signal.
+func (s *Store) Awaits(seq uint64, name string, now int64) bool {
+	h, _ := s.head(seq)
+	return name != "" && h.awaited == name && h.until > now
+}
+
 // Reschedule changes the end of a job's wait, if it waits.
 func (s *Store) Reschedule(seq uint64, until, now int64) {
 	if h, _ := s.head(seq); h.until > now {

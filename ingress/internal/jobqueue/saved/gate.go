@@ -1,0 +1,103 @@
+package saved
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// retryWithin is how soon a worker repeats a rejected save.
+	retryWithin = 2 * time.Second
+	// A new job is postponed by at least postponeBy. The postponed jobs of a queue are due postponeGap apart, which keeps
+	// their order, and bounds the work for a large backlog.
+	postponeBy, postponeGap = time.Second, time.Millisecond
+	// maxTasks bounds Gate.largestSave.
+	maxTasks = 1024
+)
+
+// A Save is a worker's request to add to the state of its job.
+type Save struct {
+	Seq, Run uint64 // Run is the consumer sequence
+	Task     string
+	Size     int
+	// Started is set if the job has a journal or a checkpoint already.
+	Started bool
+}
+
+// Gate decides which writes to the saved state of a queue a full quota admits, and which new jobs it holds back.
+type Gate struct {
+	counter     *Counter
+	overdraft   overdraft
+	largestSave map[string]int // by task
+	rejectedAt  int64          // the last save that has to wait
+	lastDue     int64          // of the last postponed job
+}
+
+// NewGate returns the Gate of the queue that a Counter follows.
+func NewGate(c *Counter) *Gate { return &Gate{counter: c, largestSave: make(map[string]int)} }
+
+// On reports whether a byte limit is set. Otherwise everything is admitted.
+func (g *Gate) On() bool { return g.counter.st.Target.Quota.On() }
+
+// check returns the quota's error if a job needs the overdraft for size more bytes.
+func (g *Gate) check(seq uint64, size int) *jsapi.Error {
+	c := g.counter
+	if !g.On() || seq <= c.exempt {
+		return nil
+	}
+	all, err := c.st.Target.Quota.CheckSaved(c.st.Config(), c.st.Plan().State().Bytes, c.total, uint64(size))
+	if err == nil {
+		g.overdraft = overdraft{}
+	} else {
+		g.overdraft.settle(all, g.now())
+	}
+	return err
+}
+
+func (g *Gate) now() int64 { return g.counter.st.Group.Clock.Now() }
+
+// AdmitSave returns an error that names the quota if a job must wait before it saves.
+func (g *Gate) AdmitSave(s *Save) *jsapi.Error {
+	if len(g.largestSave) == maxTasks && g.largestSave[s.Task] == 0 {
+		clear(g.largestSave)
+	}
+	g.largestSave[s.Task] = max(g.largestSave[s.Task], s.Size)
+	err := g.check(s.Seq, s.Size)
+	if err == nil || g.overdraft.admitSave(s) {
+		return nil
+	}
+	g.rejectedAt = g.now()
+	return err
+}
+
+// AdmitEvent returns an error that names the quota if a job cannot receive a signal or message now. awaited reports
+// whether the job is suspended until it comes. An event never gets the turn, which would let a sender fill a mailbox.
+func (g *Gate) AdmitEvent(seq uint64, size int, awaited func() bool) *jsapi.Error {
+	err := g.check(seq, size)
+	if err == nil ||
+		awaited() && g.overdraft.lend(forAwaitedEvents, seq, 0, size) ||
+		g.overdraft.lend(forOtherEvents, seq, 0, size) {
+		return nil
+	}
+	return err
+}
+
+// Release follows the end of a job that has left no state behind.
+func (g *Gate) Release(seq uint64) { g.overdraft.release(seq) }
+
+// Postpone returns when to try again to start a job that has saved nothing, or 0 if it can start now. It holds back a job
+// whose save would probably wait, because that job would keep a worker's slot from those that can finish. The job that has
+// the turn frees its slot, so at least that one stays available.
+func (g *Gate) Postpone(seq uint64, task string) (due int64) {
+	size := g.largestSave[task]
+	if size == 0 || g.check(seq, size) == nil || g.overdraft.fits(forFirstRuns, size) {
+		return 0
+	}
+	now := g.now()
+	if g.overdraft.holder == 0 && now-g.rejectedAt > int64(retryWithin) {
+		return 0
+	}
+	g.lastDue = max(now+int64(postponeBy), g.lastDue+int64(postponeGap))
+	return g.lastDue
+}

@@ -1,0 +1,33 @@
+package publish
+
+import (
+	"strings"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+const (
+	// hdrFollowUp marks a job that continues a running one, from a framework that cannot name its parent's lease.
+	hdrFollowUp = "X-Holdfast-Follow-Up"
+	// celeryResults begins the subjects of Celery's result backend. They identify a result in every release of the library.
+	celeryResults = "_CELERY_RESULTS."
+)
+
+// admit charges the message to the quotas. Those that a stored job needs in order to finish pass a full one.
+func (o *Op) admit(planned, size uint64) *jsapi.Error {
+	meter, cfg := &o.target.Quota, o.target.Config
+	switch {
+	case o.moved:
+		return meter.AdmitFollowUp(cfg, planned, size)
+	case o.target.jobs != nil && isChild(o.header):
+		return meter.AdmitChild(cfg, planned, size)
+	case strings.HasPrefix(o.subject, celeryResults):
+		return meter.AdmitResult(cfg, planned, size)
+	}
+	return meter.Admit(cfg, planned, size)
+}
+
+func isChild(header []byte) bool {
+	return len(jobs.HeaderValue(header, jsapi.HdrJobParent)) > 0 || string(jobs.HeaderValue(header, hdrFollowUp)) == "true"
+}
