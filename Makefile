@@ -230,7 +230,7 @@ check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests o
 	cd clients/python && ruff check && ruff format --diff && mypy && pytest -q
 	cd docs/examples/python && ruff check --no-cache && ruff format --no-cache --diff && \
 	  MYPYPATH=../../../clients/python/src mypy --strict --cache-dir $(VENV)/mypy .
-	cd clients/python && ruff check ../../testenv/clients/*.py --config pyproject.toml
+	cd clients/python && ruff check ../../testenv/clients/{.,corpus/python}/*.py --config pyproject.toml
 
 oldest-python: $(OLDEST_VENV)/installed ## the Python library's unit tests on Python 3.10
 	cd clients/python && $(OLDEST_VENV)/bin/pytest -q -p no:cacheprovider
@@ -239,8 +239,9 @@ oracle: $(JS_MODULES) clients-python ## generated workflows in every library, in
 	PYTHON=$(VENV)/bin/python go test -C testenv/clients -count=1 -timeout 30m $(ARGS) ./oracle
 
 SUITE_VENV := $(VENV)
-libraries: bin/holdfast packages ## the shared suite with every client library (LANGUAGES=go,js; ARGS="-run Map")
-	PYTHON=$(SUITE_VENV)/bin/python $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 12 -timeout 20m $(ARGS) ./suite
+libraries: bin/holdfast packages ## the shared suite with every client library, and the corpus of users' programs (LANGUAGES=go,js; ARGS="-run Map")
+	PYTHON=$(SUITE_VENV)/bin/python CORPUS_PYTHON=$(VENV)/bin/python \
+	  $(IN_MEMORY) go test -C testenv/clients -count=1 -parallel 12 -timeout 20m $(ARGS) ./suite
 
 clients: bin/holdfast testenv/clients/node_modules/.package-lock.json packages $(filter $(CURDIR)/.cache/%,$(DJANGO_PYTHON) $(if $(SOAK),$(NEWEST_PYTHON))) ## the nats CLI, nats.js, the manual's examples, Celery and Django against the binary (ARGS="-run CLI")
 	go build -C testenv/clients -o $(CURDIR)/bin/nats github.com/nats-io/natscli/nats
@@ -256,11 +257,17 @@ clients-python: $(VENV)/installed ## install the Python packages of the tests (n
 apidiff: ## the exported API of the server and the Go library is compatible with every release from 0.2.0 on
 	@.ci/apidiff $(call releases_from,2)
 
-released-programs: bin/holdfast packages ## the libraries' suite of each release from 0.4.0 on, with today's server and libraries
-	PYTHON=$(VENV)/bin/python $(IN_MEMORY) .ci/released-programs $(call releases_from,4)
+RELEASED_PROGRAMS = PYTHON=$(VENV)/bin/python ARGS='$(ARGS)' $(IN_MEMORY) .ci/released-programs
+WITH_LIBRARIES = $(filter $(RELEASE),$(call releases_from,4))
+released-programs: bin/holdfast packages ## the whole corpus today and on each release from 0.4.0 on, and those releases' suites on today's code
+	CORPUS_SLOW=1 $(MAKE) libraries ARGS="-run Corpus"
+	$(RELEASED_PROGRAMS) $(WITH_LIBRARIES)
 
-upgrade: ## build each release from git history and upgrade a running cluster of it (RELEASE=commit; RECORD=1 keeps its fixture)
-	RELEASE="$(RELEASE)" go test -count=1 -v -timeout 20m ./testenv/internal/upgrade
+corpus: $(JS_MODULES) clients-python ## only the corpus of users' programs, on the releases themselves (RELEASE=commit ARGS="-run Corpus/js")
+	$(RELEASED_PROGRAMS) --corpus $(WITH_LIBRARIES)
+
+upgrade: $(if $(RECORD),clients-python) ## build each release from git history and upgrade a running cluster of it (RELEASE=commit; RECORD=1 keeps its fixture)
+	RELEASE="$(RELEASE)" PYTHON=$(VENV)/bin/python go test -count=1 -v -timeout 20m $(ARGS) ./testenv/internal/upgrade
 
 conformance: ## nats.go's suites against Holdfast, by testenv/conformance/expected.tsv (CORE=1, ARGS="-run X -jobs 4")
 	cd testenv/conformance && go vet ./... && go test -count=1 ./... && \

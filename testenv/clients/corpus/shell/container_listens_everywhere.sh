@@ -1,0 +1,8 @@
+# In the image, clients can connect on every interface also if `serve` has flags. HOLDFAST_CONTAINER=false keeps loopback.
+# Since: 0.5.0
+# Output:
+# 0.0.0.0:4222
+# 127.0.0.1:4222
+for container in true false; do
+  HOLDFAST_CONTAINER=$container holdfast serve --check-config --data-dir data | grep -o '[0-9.]*:4222' | sort -u
+done
