@@ -9,7 +9,7 @@ from unittest.mock import Mock, patch
 import pytest
 
 from holdfast_mq._flags import Flags
-from holdfast_mq._link import FATAL, STOP_WHEN_IDLE, Status
+from holdfast_mq._link import FATAL, PAUSE, STOP_WHEN_IDLE, Status
 from holdfast_mq._supervisor import MAX_SUCCESSOR_WAIT, Child, Supervisor
 
 LIMIT = "has reached --max-jobs 20"
@@ -65,9 +65,9 @@ def test_a_faulty_process_works_until_its_successor_is_ready() -> None:
     supervisor.report(supervisor.first, abandoned=True)
     supervisor.report(supervisor.newest, unready="no connection")
     supervisor.advance(60)
-    assert (orders(supervisor.first), supervisor._unready, len(supervisor._children)) == ([], None, 2)
+    assert (orders(supervisor.first), supervisor._unready, len(supervisor._children)) == ([PAUSE], None, 2)
     supervisor.report(supervisor.newest)
-    assert orders(supervisor.first) == [math.inf]
+    assert orders(supervisor.first) == [PAUSE, math.inf]
 
 
 @pytest.mark.parametrize("burst", [False, True])
@@ -77,7 +77,7 @@ def test_a_successor_that_cannot_start_follows_as_soon_as_its_predecessor_is_idl
     for _ in range(5):
         supervisor.advance(10)
         supervisor.exit(supervisor.newest, FATAL)
-    assert (orders(supervisor.first), supervisor._unready) == ([STOP_WHEN_IDLE], None)
+    assert (orders(supervisor.first), supervisor._unready) == ([PAUSE, STOP_WHEN_IDLE], None)
     supervisor.report(supervisor.first, drained=True, unready="the worker is stopping")
     supervisor.exit(supervisor.first, 0)
     assert len(supervisor._children) == 1 and supervisor._grace is None
@@ -87,9 +87,9 @@ def test_a_successor_that_hangs_in_its_start_is_awaited_for_a_stated_time() -> N
     supervisor = Scripted()
     supervisor.report(supervisor.first, abandoned=True)
     supervisor.advance(MAX_SUCCESSOR_WAIT)
-    assert orders(supervisor.first) == [STOP_WHEN_IDLE]
+    assert orders(supervisor.first) == [PAUSE, STOP_WHEN_IDLE]
     supervisor.advance(1)
-    assert orders(supervisor.first) == [STOP_WHEN_IDLE, math.inf]
+    assert orders(supervisor.first) == [PAUSE, STOP_WHEN_IDLE, math.inf]
 
 
 @pytest.mark.parametrize("max_draining", [None, 2])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import mmap
 import sys
 
+from . import _clock as time
 from .errors import InvalidError
 
 
@@ -15,6 +16,7 @@ class Limits:
         self.taken = 0
         self.reached: str | None = None
         """The limit that `capacity` has found to be reached."""
+        self.paused_until = 0.0
         self._jobs, self._memory = jobs or sys.maxsize, memory
 
     def capacity(self) -> int:
@@ -24,7 +26,8 @@ class Limits:
                 self.reached = f"has reached --max-jobs {self._jobs}"
             elif self._memory and self.taken and (used := resident_memory()) > self._memory:
                 self.reached = f"uses {used >> 20} MiB, more than --max-memory {self._memory >> 20}MiB"
-        return 0 if self.reached else self._jobs - self.taken
+        paused = self.paused_until and time.monotonic() < self.paused_until
+        return 0 if self.reached or paused else self._jobs - self.taken
 
 
 def resident_memory() -> int:

@@ -1,4 +1,4 @@
-"""A worker process sends its status to the supervisor, and gets a grace period or `STOP_WHEN_IDLE` when it must stop."""
+"""A worker process sends its status to the supervisor, and gets orders: a grace period in which to stop, or a word."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from typing import Any
 
 LINK_VARIABLE = "HOLDFAST_SUPERVISOR_SOCKET"
 FATAL = 78  # the exit code of a worker process that a restart would not help
-STOP_WHEN_IDLE = "idle"
+PAUSE = "pause"  # take no jobs for a while, since a successor is starting
+STOP_WHEN_IDLE = "idle"  # take jobs again, and stop when none runs
 
 
 @dataclass

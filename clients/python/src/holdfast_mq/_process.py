@@ -15,10 +15,12 @@ from ._exit import ensure_exit
 from ._flags import Flags
 from ._io import log
 from ._limits import Limits, resident_memory
-from ._link import FATAL, STOP_WHEN_IDLE, Link, Status
+from ._link import FATAL, PAUSE, STOP_WHEN_IDLE, Link, Status
 from ._signals import APPLICATION_SIGNALS
 from ._worker import Group
 from .errors import HoldfastError
+
+PAUSE_TIME = 10.0  # how long a faulty process leaves jobs to its successor, since its fault could make them hang too
 
 
 def work_alone(engines: Sequence[Engine], flags: Flags) -> None:
@@ -83,8 +85,10 @@ class WorkerProcess:
         if (orders := self._link.receive()) is None:
             self._lose_supervisor()
         for order in orders or ():
-            if order == STOP_WHEN_IDLE:
-                self._stops_when_idle = True
+            if order == PAUSE:
+                self._limits.paused_until = time.monotonic() + PAUSE_TIME
+            elif order == STOP_WHEN_IDLE:
+                self._limits.paused_until, self._stops_when_idle = 0, True
             else:
                 self._group.stop(order)
 

@@ -20,7 +20,7 @@ from ._health import Health
 from ._hooks import STOP_HOOK_TIME
 from ._io import log
 from ._leases import CONFIRM_TIME, TICK
-from ._link import FATAL, LINK_VARIABLE, STOP_WHEN_IDLE, Link, Status
+from ._link import FATAL, LINK_VARIABLE, PAUSE, STOP_WHEN_IDLE, Link, Status
 from ._reload import Sources
 from ._signals import APPLICATION_SIGNALS, StopSignals
 from .errors import HoldfastError
@@ -65,7 +65,7 @@ class Child:
         self.overlaps = overlaps
         """Whether it has started beside a predecessor, which may hold a port or a lock that it needs."""
         self.faulty_since = math.inf
-        """When it was found to need a successor. It works on until one is ready."""
+        """When it was found to need a successor. After a pause, it works on until one is ready."""
         self.stops_when_idle = False
         self.worked = False
         self.grace: float | None = None
@@ -297,6 +297,7 @@ class Supervisor:
     def _note_fault(self, child: Child, event: str | None) -> None:
         self._note_loss(f"{event}; replacing it (with HOLDFAST_COMPAT=abandon, it would stay)")
         child.faulty_since = self._now
+        child.link.send(PAUSE)
 
     def _relieve_faulty(self) -> None:
         """Stop a faulty process when its successor is ready. If none starts, stop it at the moment that costs least."""
