@@ -200,3 +200,11 @@ def test_reload_sees_only_the_sources_of_the_application(tmp_path: Path) -> None
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text("pass")
     assert sources.poll() == [str(tmp_path / name) for name in ("edited.py", "removed.py", "shop/new.py")]
+
+
+def test_the_probe_of_a_failed_worker_does_not_stay_live(queue: Queue) -> None:
+    queue.task("t")(lambda: None)
+    queue.on_start(lambda: 1 / 0)
+    with pytest.raises(ZeroDivisionError), queue.worker(health_listen="127.0.0.1:0"):
+        pass
+    assert not _health._listeners

@@ -20,6 +20,7 @@ from ._connection import Connection
 from ._endpoint import TENANT, Endpoint
 from ._engine import Engine, WorkerOptions
 from ._handle import Handle, reference
+from ._health import KeptProbes
 from ._hooks import Hook, Hooks, check_hook
 from ._job import Job
 from ._manage import Management
@@ -108,6 +109,7 @@ class Holdfast:
         self._middleware = tuple(middleware)
         self._queues: dict[str, Queue] = {}
         self._workers: set[Engine] = set()
+        self._probes = KeptProbes()
         self._own: Connection | None = None
 
     def queue(self, name: str, *, tenant_token: int | None = None) -> Queue:
@@ -128,6 +130,7 @@ class Holdfast:
         for worker in workers:
             worker.stop()
         concurrent.futures.wait([worker.start() for worker in workers])
+        self._probes.close()
         connection, self._own = self._own, None
         if connection and connection.loop is _io.loop():
             _io.call(connection.close())

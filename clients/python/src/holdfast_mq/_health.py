@@ -56,13 +56,19 @@ class Obstacle:
         self.cause = cause
 
 
-def serve(address: str, check: Callable[[], Health]) -> Callable[[], None]:
-    """Answer /readyz and /livez until the returned function is called. Checks with one address share its listener."""
+def serve(address: str, check: Callable[[], Health] | None) -> Callable[[], None]:
+    """Answer /readyz and /livez until the returned function is called. Checks with one address share its listener.
+
+    Without a check, it only keeps the listener open.
+    """
     key, token = parse_address(address), object()
     with _io.lock():
         if listener := _listeners.get(key):
             listener.checks[token] = check
         else:
+            for other, idle in list(_listeners.items()):
+                if other[1] == key[1] and not any(idle.checks.values()):  # the same port with another host
+                    _close(other)
             try:
                 listener = _listeners[key] = _Listener(*key, {token: check})
             except OSError as error:
@@ -74,11 +80,35 @@ def serve(address: str, check: Callable[[], Health]) -> Callable[[], None]:
         with _io.lock():
             listener.checks.pop(token, None)
             if _listeners.get(key) is listener and not listener.checks:
-                del _listeners[key]
-                listener.shutdown()
-                listener.server_close()
+                _close(key)
 
     return close
+
+
+def _close(key: tuple[str, int]) -> None:
+    listener = _listeners.pop(key)
+    listener.shutdown()
+    listener.server_close()
+
+
+class KeptProbes:
+    """Keeps a client's probes open, so that its process stays live between one worker's stop and the next one's start."""
+
+    def __init__(self) -> None:
+        self._closers: dict[str, Callable[[], None]] = {}
+
+    def keep(self, address: str) -> None:
+        close = serve(address, None)
+        self.release(address)
+        self._closers[address] = close
+
+    def release(self, address: str) -> None:
+        if close := self._closers.pop(address, None):
+            close()
+
+    def close(self) -> None:
+        for address in list(self._closers):
+            self.release(address)
 
 
 def parse_address(address: str) -> tuple[str, int]:
@@ -91,7 +121,7 @@ def parse_address(address: str) -> tuple[str, int]:
 class _Listener(socketserver.ThreadingTCPServer):
     daemon_threads = True
 
-    def __init__(self, host: str, port: int, checks: dict[object, Callable[[], Health]]) -> None:
+    def __init__(self, host: str, port: int, checks: dict[object, Callable[[], Health] | None]) -> None:
         super().__init__((host, port), _Request, bind_and_activate=False)
         self.checks = checks
         self.socket.close()
@@ -109,7 +139,8 @@ class _Request(BaseHTTPRequestHandler):
     timeout = 10
 
     def do_GET(self) -> None:
-        health = combine([check() for check in list(self.server.checks.values())] or [Health("the worker has stopped")])
+        checks = filter(None, list(self.server.checks.values()))
+        health = combine([check() for check in checks] or [Health("the worker has stopped")])
         causes = {"/readyz": health.unready, "/livez": health.dead}
         if (path := self.path.partition("?")[0]) not in causes:
             code, text = 404, "use /readyz or /livez"

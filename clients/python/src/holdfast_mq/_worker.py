@@ -14,7 +14,7 @@ from . import _clock as time
 from . import _compat, _health, _io, _subprocesses
 from ._engine import Engine, WorkerOptions, check_concurrency
 from ._exit import ensure_exit
-from ._health import Health
+from ._health import Health, KeptProbes
 from ._hooks import Hook, Hooks
 from ._leases import TICK
 from ._signals import StopSignals
@@ -36,7 +36,7 @@ class Worker:
 
     def __init__(self, queue: Queue, **options: Unpack[WorkerOptions]) -> None:
         engine = Engine(queue, options)
-        self._group, self._leases = Group([engine], options.get("health_listen")), engine.leases
+        self._group, self._leases = Group([engine], options.get("health_listen"), queue._client._probes), engine.leases
 
     @property
     def concurrency(self) -> int:
@@ -85,8 +85,16 @@ class Worker:
 class Group:
     """The workers of several queues, which start and stop together."""
 
-    def __init__(self, engines: Sequence[Engine], health_listen: str | None = None, *, supervised: bool = False) -> None:
-        self.engines, self._address, self.supervised = engines, health_listen, supervised
+    def __init__(
+        self,
+        engines: Sequence[Engine],
+        health_listen: str | None = None,
+        kept_probes: KeptProbes | None = None,
+        *,
+        supervised: bool = False,
+    ) -> None:
+        self.engines, self.supervised = engines, supervised
+        self._address, self._kept_probes = health_listen, kept_probes
         self.signals: StopSignals | None = None
         self.mark: int | None = None
         """The mark of the subprocesses, if the workers run in the main thread."""
@@ -193,4 +201,12 @@ class Group:
         probe = contextlib.ExitStack()
         if self._address:
             probe.callback(_health.serve(self._address, self.health))
+            if self._kept_probes:
+                self._kept_probes.keep(self._address)
+                probe.push(self._release_after_failure)
         return probe
+
+    def _release_after_failure(self, raised: object, *_: object) -> None:
+        """Close the probe of a worker that has failed, so that the liveness check fails too."""
+        if self._kept_probes and self._address and (raised or self.health().dead):
+            self._kept_probes.release(self._address)
