@@ -1,0 +1,28 @@
+# With Celery's default settings, a failed task leaves no dead letter.
+# Since: 0.4.0
+# Broken: 0.5.0
+# Compat: celery-dead-letters
+# Output:
+# ValueError('bad address')
+# dead letters: 0
+import json
+import os
+import subprocess
+
+import holdfast_mq.celery  # noqa: F401
+from celery import Celery
+from celery.contrib.testing.worker import start_worker
+
+QUEUE = os.environ["QUEUE"]
+app = Celery(broker=os.environ["NATS_URL"].replace("nats://", "holdfast://"), backend="cache+memory://")
+app.conf.task_default_queue = QUEUE
+
+
+@app.task
+def send() -> None:
+    raise ValueError("bad address")
+
+
+with start_worker(app, perform_ping_check=False):
+    print(repr(send.delay().get(timeout=60, interval=0.02, propagate=False)))
+print("dead letters:", len(json.loads(subprocess.check_output(["holdfast", "queue", "dead", QUEUE.upper(), "--json"]))))

@@ -1,0 +1,13 @@
+# A filter that is None selects the jobs of every tenant.
+# Since: 0.5.0
+# Output:
+# 2
+import os
+
+from holdfast_mq import Holdfast
+
+queue = Holdfast().queue(os.environ["QUEUE"])
+order = queue.task("order")(lambda: None)
+for tenant in ("acme", "globex"):
+    order.using(tenant=tenant).enqueue()
+print(queue.purge(tenant=None))

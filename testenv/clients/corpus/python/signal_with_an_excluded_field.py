@@ -1,0 +1,28 @@
+# A signal may be a model with an excluded field.
+# Since: 0.4.0
+# Broken: 0.5.0
+# Output:
+# approved by ada
+import os
+
+import pydantic
+from holdfast_mq import Holdfast, Job
+
+queue = Holdfast().queue(os.environ["QUEUE"])
+
+
+class Approval(pydantic.BaseModel):
+    name: str
+    session: str = pydantic.Field(default="", exclude=True)
+
+
+@queue.task("refund")
+def refund(job: Job) -> str:
+    approval = job.wait_for("approval", type=Approval)
+    return f"approved by {approval and approval.name}"
+
+
+with queue.worker():
+    handle = refund.enqueue()
+    handle.signal("approval", Approval(name="ada", session="s1"))
+    print(handle.result(timeout=60))
