@@ -164,7 +164,7 @@ class Queue(Management):
         self._crons: dict[str, tuple[str, str | None]] = {}
         self._schedules: set[str] = set()
         self._cached: Producer | None = None
-        self._sequences = Sequences()
+        self._own_sequences = Sequences()
         self._guard = Guard(f"the queue {name}", self._is_strict)
 
     def __repr__(self) -> str:
@@ -339,7 +339,7 @@ class Queue(Management):
     def _producer(self) -> Producer:
         connection, producer = self._client._connection(), self._cached
         if producer is None or producer.endpoint.connection is not connection:
-            token, sequences = self._tenant_token, self._sequences
+            token, sequences = self._tenant_token, self._own_sequences
             if memory := self._client._stand_in:
                 memory.queues[self], token = None, None  # the test client keeps tenants in headers
                 sequences = Sequences()  # and has its own numbers
@@ -349,6 +349,11 @@ class Queue(Management):
     @property
     def _endpoint(self) -> Endpoint:
         return self._producer.endpoint
+
+    @property
+    def _sequences(self) -> Sequences:
+        """Those of the endpoint, but without creating a connection, as after `close` or a fork."""
+        return self._endpoint.sequences if self._client._stand_in else self._own_sequences
 
     def _is_strict(self) -> bool:
         """Report whether a strict test client has the jobs."""

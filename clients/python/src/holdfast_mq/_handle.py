@@ -161,7 +161,7 @@ class Handle(Generic[R_co]):
         """The job's number in its queue. It is None in a handle that was made from an ID."""
         if self._seq is None or self._unchecked:
             return self._seq
-        return self._queue._endpoint.sequences.add(self._seq)
+        return self._queue._sequences.add(self._seq)
 
     def result(self, timeout: Duration | None = None) -> R_co:
         """Wait until the job has ended, also through outages, and return its result.
@@ -257,7 +257,7 @@ class Handle(Generic[R_co]):
             raise UnknownJobError(f"{self._queue.name} has no job {self._seq or self.id!r} ({error}); {hint}") from None
 
     def _may_be_id(self) -> bool:
-        return self._unchecked and self._seq not in self._queue._endpoint.sequences and not _compat.restores("handles")
+        return self._unchecked and self._seq not in self._queue._sequences and not _compat.restores("handles")
 
     async def _check_not_an_id(self) -> None:
         """Raise an error if the number that this handle was made from is also the ID of another job."""
@@ -290,7 +290,7 @@ class Handle(Generic[R_co]):
             finally:
                 waits.alone -= 1
         if job["state"] != "done":
-            raise failure(job, (job.get("errors") or [{}])[-1].get("text", ""), self._queue._endpoint.sequences)
+            raise failure(job, (job.get("errors") or [{}])[-1].get("text", ""), self._queue._sequences)
         if "result" not in job and not (endpoint := self._queue._endpoint).has_history:
             try:  # a result of None looks like one that was dropped, but then the job has no record either
                 await self._request("INFO")

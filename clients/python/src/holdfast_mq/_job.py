@@ -59,7 +59,7 @@ class Job:
     @property
     def seq(self) -> int:
         """The job's number in its queue."""
-        return self.task.queue._endpoint.sequences.add(self._lease.seq)
+        return self.task.queue._sequences.add(self._lease.seq)
 
     @property
     def attempt(self) -> int:
@@ -328,7 +328,7 @@ class Job:
         children = list(calls)
         if any(child.task.queue.name != self.task.queue.name for child in children):
             raise self._misuse(f"the children of the map {name!r} must be tasks of the queue {self.task.queue.name}")
-        return Map(name, children, settled, self.task.queue._endpoint.sequences)
+        return Map(name, children, settled, self.task.queue._sequences)
 
     def _restart(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Restart:
         try:

@@ -7,6 +7,7 @@
 import os
 
 import pydantic
+
 from holdfast_mq import Holdfast
 
 queue = Holdfast().queue(os.environ["QUEUE"])

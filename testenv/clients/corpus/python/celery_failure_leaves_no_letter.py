@@ -9,9 +9,10 @@ import json
 import os
 import subprocess
 
-import holdfast_mq.celery  # noqa: F401
 from celery import Celery
 from celery.contrib.testing.worker import start_worker
+
+import holdfast_mq.celery  # noqa: F401
 
 QUEUE = os.environ["QUEUE"]
 app = Celery(broker=os.environ["NATS_URL"].replace("nats://", "holdfast://"), backend="cache+memory://")

@@ -6,9 +6,10 @@
 # 500
 import os
 
-import holdfast_mq.celery  # noqa: F401
 from celery import Celery
 from celery.contrib.testing.worker import start_worker
+
+import holdfast_mq.celery  # noqa: F401
 
 QUEUE = os.environ["QUEUE"]
 app = Celery(broker=os.environ["NATS_URL"].replace("nats://", "holdfast://"), backend="cache+memory://")

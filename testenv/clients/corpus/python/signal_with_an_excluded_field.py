@@ -6,6 +6,7 @@
 import os
 
 import pydantic
+
 from holdfast_mq import Holdfast, Job
 
 queue = Holdfast().queue(os.environ["QUEUE"])

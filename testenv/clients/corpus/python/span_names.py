@@ -6,11 +6,12 @@
 # ['enqueue ship', 'run ship']
 import os
 
-from holdfast_mq import Holdfast
-from holdfast_mq.otel import Tracing
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+
+from holdfast_mq import Holdfast
+from holdfast_mq.otel import Tracing
 
 spans, provider = InMemorySpanExporter(), TracerProvider()
 provider.add_span_processor(SimpleSpanProcessor(spans))

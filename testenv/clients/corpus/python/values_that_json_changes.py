@@ -18,6 +18,7 @@ from typing import Any
 from uuid import UUID
 
 import pydantic
+
 from holdfast_mq import Holdfast, Job
 
 queue = Holdfast().queue(os.environ["QUEUE"])
