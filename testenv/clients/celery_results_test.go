@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"os/exec"
+	"path/filepath"
 	"strings"
 )
 
@@ -26,6 +28,24 @@ hold.apply_async(["slow"], task_id="slow", time_limit=0.5)`))
 	x.awaitOutput(t, "job info CELERY slow", "dead", "TimeLimitExceeded")
 	x.awaitOutput(t, "job info CELERY failed", "dead", "ZeroDivisionError", "return a // b")
 	check(t, kill())
+}
+
+// resultsOfRelease reads the results that the library of 0.5.0 has stored in its fixture, and finishes its chord.
+func (x celeryTest) resultsOfRelease() {
+	t, dir := x.t, x.t.TempDir()
+	succeed(t, exec.CommandContext(bounded(t), filepath.Join(binDir, "holdfast"), "restore",
+		"../internal/upgrade/testdata/c63cfddc.backup", "--data-dir", filepath.Join(dir, "n1"), "--node-id", "n1"))
+	x = x.on(startClusterIn(t, dir, 1, "--groups", "2", "--copies", "3"))
+	program, err := filepath.Abs("stored_results.py")
+	check(t, err)
+	const want = `größe.1 SUCCESS {'cents': 1200} None
+failed FAILURE KeyError('no rooms') line 7
+started STARTED None None
+total [10, 11]
+`
+	if got := succeed(t, x.tool(t, "python", program, "read")); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
 }
 
 // sharing has a worker with one slot and several queues, whose names collide with others.

@@ -75,7 +75,7 @@ func TestCelery(t *testing.T) {
 	tests := map[string]func(celeryTest){
 		"Kills": celeryTest.kills, "Features": celeryTest.features, "Outage": celeryTest.outage, "Logins": celeryTest.logins,
 		"Network": celeryTest.network, "Crash": celeryTest.crash, "Results": celeryTest.results,
-		"Sharing": celeryTest.sharing,
+		"Sharing": celeryTest.sharing, "ResultsOfRelease": celeryTest.resultsOfRelease,
 	}
 	if os.Getenv("SOAK") == "1" {
 		tests["LargeChord"] = celeryTest.largeChord

@@ -3,8 +3,11 @@ package upgrade
 import (
 	"context"
 	"encoding/json"
+	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -16,6 +19,7 @@ import (
 	"github.com/holdfast-mq/holdfast/cmd/node"
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/internal/harness"
 )
 
 func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
@@ -88,6 +92,12 @@ func checkDirectory(t *testing.T, want *manifest, dir string) {
 	for _, set := range want.Steps {
 		set.check(t, js)
 	}
+	for _, set := range want.Journals {
+		set.check(t, js)
+	}
+	if want.RaisedGroups > 0 {
+		checkRaisedGroups(t, n, want.RaisedGroups)
+	}
 	checkWrites(t, js, want.Streams)
 	if want.Mirrors {
 		checkMirrors(t, js)
@@ -96,6 +106,16 @@ func checkDirectory(t *testing.T, want *manifest, dir string) {
 	written := readStreams(t, js)
 	must(t, n.Restart(bounded(t)))
 	compareStreams(t, "after a restart", written, readStreams(t, connect(t, n.URL(), nats.NoReconnect())))
+}
+
+// checkRaisedGroups expects the queue that was moved to an added group to be there.
+func checkRaisedGroups(t *testing.T, n *testenv.Node, group int) {
+	report, err := harness.Request(bounded(t), http.MethodGet, "http://"+n.Config().AdminListen+"/jsz?streams=1&raft=1")
+	must(t, err)
+	found := regexp.MustCompile(`(?s)"name": ?"journals1".*?"stream_raft_group": ?"(\d+)"`).FindSubmatch(report)
+	if found == nil || string(found[1]) != strconv.Itoa(group) {
+		t.Errorf("the moved queue is not in group %d: %.1000q", group, found)
+	}
 }
 
 // startNode starts a node with the default settings on free ports.

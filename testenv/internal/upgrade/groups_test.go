@@ -57,8 +57,10 @@ func TestUpgradedClusterGetsMoreGroups(t *testing.T) {
 			return fmt.Sprintf("%s%v", out, err)
 		}
 		for _, n := range c.Nodes {
-			if out := setGroups("4"); !strings.Contains(out, "upgrade every node") {
-				t.Fatalf("before the upgrade of %s: %s", n.ID, out)
+			if levelOf(t, release) < journalLevel {
+				if out := setGroups("4"); !strings.Contains(out, "upgrade every node") {
+					t.Fatalf("before the upgrade of %s: %s", n.ID, out)
+				}
 			}
 			restart(n, n.Stop)
 		}

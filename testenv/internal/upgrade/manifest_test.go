@@ -29,6 +29,9 @@ type manifest struct {
 	Archived  string       `json:",omitempty"`
 	// Steps is set from 0.4.0 on.
 	Steps []stepSet `json:",omitempty"`
+	// These are set from 0.5.0 on. RaisedGroups is the number of groups after `cluster groups`.
+	Journals     []journalSet `json:",omitempty"`
+	RaisedGroups int          `json:",omitempty"`
 }
 
 // A stream is everything that a client can read about a stream without changing it.

@@ -66,6 +66,9 @@ func record(t *testing.T, release, base string) {
 		if level >= stepsLevel {
 			m.Steps = append(m.Steps, writeSteps(t, w.js, fmt.Sprint("steps", round)))
 		}
+		if level >= journalLevel {
+			m.Journals = append(m.Journals, writeJournals(t, w.js, fmt.Sprint("journals", round)))
+		}
 		if level >= historyLevel {
 			m.Histories = append(m.Histories, writeHistory(t, w.js, fmt.Sprint("FLOW", round)))
 			w.writeMirrors(round)
@@ -76,6 +79,14 @@ func record(t *testing.T, release, base string) {
 		if round == 0 {
 			must(t, n.Stop())
 			snapshot(t, n, dir)
+		}
+	}
+	if level >= journalLevel {
+		m.RaisedGroups = groups + 1
+		runCommand(t, bin, "cluster", "groups", fmt.Sprint(m.RaisedGroups), "--admin", n.Admin)
+		runCommand(t, bin, "cluster", "move", "journals1", "--to", fmt.Sprint(m.RaisedGroups), "--admin", n.Admin)
+		if os.Getenv("RECORD") == "1" {
+			writeCeleryResults(t, release, w.js)
 		}
 	}
 	m.NodeID, m.Streams = n.ID, readStreams(t, w.js)

@@ -29,6 +29,7 @@ const (
 	jobsLevel    = 5  // 0.2.0: job queues, TTLs and backups
 	historyLevel = 10 // 0.3.0: histories, batches, mirrors, sources, stream archives, --copies and stream moves
 	stepsLevel   = 11 // 0.4.0: checkpoints, signals, children, services, named schedules and packed rows
+	journalLevel = 12 // 0.5.0: journals, mailboxes, failure tasks, Celery results and `cluster groups`
 )
 
 // levelOf returns the feature level of a revision from git history.

@@ -45,6 +45,7 @@ type rollout struct {
 	jobs      []jobSet
 	histories []historySet
 	steps     []stepSet
+	journals  []journalSet
 }
 
 func (r *rollout) upgradeTo(current string) {
@@ -88,6 +89,9 @@ func (r *rollout) start() {
 	if r.level >= stepsLevel {
 		r.steps = append(r.steps, writeSteps(t, r.clients[0].js, "oldsteps"))
 	}
+	if r.level >= journalLevel {
+		r.journals = append(r.journals, writeJournals(t, r.clients[0].js, "oldjournals"))
+	}
 }
 
 // checkMixed begins with the leader that was upgraded last, and ends with an old one, which is the next to stop.
@@ -111,9 +115,16 @@ func (r *rollout) checkMixed(last int, state string) {
 		}
 	default:
 		history, steps := writeHistory(t, cl.js, fmt.Sprint("MIXED", last)), writeSteps(t, cl.js, fmt.Sprint("steps", last))
+		var journals []journalSet
+		if r.level >= journalLevel {
+			journals = append(journals, writeJournals(t, cl.js, fmt.Sprint("journals", last)))
+		}
 		onOldLeader = func() {
 			history.check(t, cl.js)
 			steps.check(t, cl.js)
+			for _, set := range journals {
+				set.check(t, cl.js)
+			}
 		}
 	}
 	r.checkService(r.c.Nodes[last+1], state)
@@ -147,6 +158,9 @@ func (r *rollout) checkUpgraded() {
 		first.checkSteps(t, &set)
 	}
 	for _, set := range r.steps {
+		set.check(t, first.js)
+	}
+	for _, set := range r.journals {
 		set.check(t, first.js)
 	}
 	for _, cl := range r.clients {
