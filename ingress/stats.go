@@ -80,6 +80,9 @@ func (s *Server) JobRecordsDropped() uint64 { return s.engines.RecordsDropped() 
 // disk or a quota to jobs.
 func (s *Server) JobRecordsEvicted() uint64 { return s.engines.RecordsEvicted() }
 
+// QuotaUsage returns every byte limit with the usage of the whole cluster, as this node knows it.
+func (s *Server) QuotaUsage() []jsapi.QuotaUsage { return s.quota.Report() }
+
 // UnservedSubjects describes each stream led by this node that has a subject which cannot be subscribed.
 func (s *Server) UnservedSubjects() []string {
 	return s.engines.UnservedSubjects()

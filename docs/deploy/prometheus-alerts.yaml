@@ -65,6 +65,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} rejects publishes because its disk is full."
+      - alert: HoldfastQuotaLow
+        expr: max without (instance, pod) (holdfast_quota_used_bytes / (holdfast_quota_limit_bytes > 0)) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The quota {{ $labels.setting }}{{ with $labels.account }} of account {{ . }}{{ end }} is {{ $value | humanizePercentage }} used. A full quota rejects new jobs."
       - alert: HoldfastOverloaded
         expr: rate(holdfast_refused_total[5m]) > 0
         for: 10m

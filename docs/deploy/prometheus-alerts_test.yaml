@@ -154,6 +154,12 @@ tests:
       - {series: 'holdfast_disk_free_bytes{instance="n3"}', values: 10000-100x60}
       - {series: 'holdfast_disk_min_free_bytes{instance="n3"}', values: 256x60}
       - {series: 'holdfast_disk_refusing{instance="n2"}', values: 1x60}
+      - {series: 'holdfast_quota_used_bytes{instance="n2",account="A"}', values: 91x60}
+      - {series: 'holdfast_quota_limit_bytes{instance="n2",account="A"}', values: 100x60}
+      - {series: 'holdfast_quota_used_bytes{instance="n3",account="A"}', values: 92x60}
+      - {series: 'holdfast_quota_limit_bytes{instance="n3",account="A"}', values: 100x60}
+      - {series: 'holdfast_quota_used_bytes{instance="n3",account="B"}', values: 89x60}
+      - {series: 'holdfast_quota_limit_bytes{instance="n3",account="B"}', values: 100x60}
       - {series: 'holdfast_refused_total{instance="n2"}', values: 0+1x60}
       - {series: 'holdfast_log_fsync_duration_seconds_bucket{le="0.5"}', values: 0+90x60}
       - {series: 'holdfast_log_fsync_duration_seconds_bucket{le="+Inf"}', values: 0+100x60}
@@ -177,6 +183,7 @@ tests:
           - {labels: '{alertname="HoldfastReplicaCorrupt"}', value: 1}
           - {labels: '{alertname="HoldfastDiskLow"}', value: 2}
           - {labels: '{alertname="HoldfastDiskFull"}', value: 1}
+          - {labels: '{alertname="HoldfastQuotaLow"}', value: 1}
           - {labels: '{alertname="HoldfastOverloaded"}', value: 1}
           - {labels: '{alertname="HoldfastSlowFsync"}', value: 1}
           - {labels: '{alertname="HoldfastSlowPublishes"}', value: 1}

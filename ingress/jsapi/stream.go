@@ -204,6 +204,18 @@ type StreamNotes struct {
 	// RejectedPublishes counts the publishes that a job queue has ever rejected, and LastRejection is the latest.
 	RejectedPublishes uint64        `json:"rejected_publishes,omitempty"`
 	LastRejection     *JobRejection `json:"last_rejection,omitempty"`
+	// Quota is the byte limit that leaves a job queue the least space, or nil if none applies.
+	Quota *QuotaUsage `json:"quota,omitempty"`
+}
+
+// QuotaUsage is a byte limit and what counts against it.
+type QuotaUsage struct {
+	// Account is empty for a limit of the server.
+	Account string `json:"account,omitempty"`
+	// Setting is the limit's name in the NATS configuration, such as max_file.
+	Setting string `json:"setting"`
+	Used    int64  `json:"used"`
+	Limit   int64  `json:"limit"`
 }
 
 // StreamSourceInfo is the state of one source. Active is the time since the last contact, -1

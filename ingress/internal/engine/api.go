@@ -164,7 +164,8 @@ func (st *stream) answerInfo(ac *api.Call) {
 		return
 	}
 	info := st.view().Info(st.e.Wall())
-	info.Holdfast, info.Alternates = st.notes(), st.alternates(info.Cluster)
+	info.Holdfast = st.e.Quota.Annotate(st.notes(), st.Row.Account, &info.Config)
+	info.Alternates = st.alternates(info.Cluster)
 	ac.AnswerFrom(st.Plan(), func(s *plan.Stream) any {
 		info.State = api.State(s.Applied(), info.State.Consumers)
 		page := api.Details(s, &req, &info.State)

@@ -355,7 +355,8 @@ func (c *collection) readStream(i int, now int64) {
 	if out.Config != nil {
 		out.Mirror, out.Sources = st.sources.Infos(out.Config)
 	}
-	out.StreamName, out.Group, out.Notes = nameOf(&c.rows[i]), c.e.group, st.ignored.notes()
+	out.StreamName, out.Group = nameOf(&c.rows[i]), c.e.group
+	out.Notes = c.e.Quota.Annotate(st.ignored.notes(), out.Account, out.Config)
 }
 
 func (c *collection) readConsumer(p *probe, now int64) {

@@ -149,6 +149,9 @@ func TestMonitoring(t *testing.T) {
 				if strings.HasPrefix(name, "holdfast_certificate_") { // these need TLS; see cmd/holdfast
 					continue
 				}
+				if strings.HasPrefix(name, "holdfast_quota_") { // these need a quota; see testenv/clients/suite
+					continue
+				}
 				if !strings.Contains(scrapes, "\n# TYPE "+name+" ") && !strings.Contains(scrapes, "\n"+name+"{") {
 					t.Errorf("%s names %s, which no node exports", file, name)
 				}

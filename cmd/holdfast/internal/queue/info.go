@@ -37,7 +37,9 @@ type summary struct {
 	// RejectedPublishes and LastRejection are those of jsapi.StreamNotes. Only info has them.
 	RejectedPublishes uint64              `json:"rejected_publishes,omitempty"`
 	LastRejection     *jsapi.JobRejection `json:"last_rejection,omitempty"`
-	// Warnings are those of the history and of all consumers.
+	// Quota is that of jsapi.StreamNotes. Only info has it.
+	Quota *jsapi.QuotaUsage `json:"quota,omitempty"`
+	// Warnings are those of the history and of all consumers, and in info also those of the queue.
 	Warnings []string `json:"warnings,omitempty"`
 
 	Config        *jsapi.StreamConfig   `json:"config,omitempty"`
@@ -194,8 +196,17 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 		}
 		notes := orZero(queue.Holdfast)
 		s.RejectedPublishes, s.LastRejection = notes.RejectedPublishes, notes.LastRejection
+		s.Quota = notes.Quota
+		s.Warnings = append(s.Warnings, notes.Warnings...)
 		return c.Print(s, func(w io.Writer) {
 			s.describe(w)
+			if q := s.Quota; q != nil {
+				line(w, "Quota\t%s of %s used (%s)",
+					natsclient.Size(uint64(q.Used)), natsclient.Size(uint64(q.Limit)), q.Setting)
+			}
+			for _, warning := range notes.Warnings {
+				line(w, "Warning\t%s", warning)
+			}
 			if last := s.LastRejection; last != nil {
 				line(w, "Rejected publishes\t%d; the last %s", s.RejectedPublishes, describeRejection(last, queue.TimeStamp))
 			}

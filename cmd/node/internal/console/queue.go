@@ -26,6 +26,7 @@ type queueDetail struct {
 	Page     []consumer `json:"page"`
 	// LastRejection is the latest of the publishes that Rejected counts.
 	LastRejection *jsapi.JobRejection `json:"last_rejection,omitempty"`
+	Quota         *jsapi.QuotaUsage   `json:"quota,omitempty"`
 }
 
 // store is what the page needs to list and remove the messages of a stream.
@@ -103,6 +104,9 @@ func (a *api) queue(ctx context.Context, q url.Values) (any, error) {
 	}
 	if q.Get("history") != "" {
 		d.History = a.history.of(t)
+	}
+	if s.Notes != nil {
+		d.Quota = s.Notes.Quota
 	}
 	d.LastRejection = a.lastRejection(ctx, &d.row)
 	page, paging := pageOf(s.Consumers, offset)

@@ -20,6 +20,11 @@ func (c collector) collectIngress(e emitter) {
 	e.gauge("held_bytes", "Requests that wait for the groups led here.", float64(s.QueuedBytes))
 	_, down := c.Server.LinkDown()
 	e.gauge("hub_link_up", "Whether every account's link to the hub is up.", boolValue(!down))
+	for _, q := range c.Server.QuotaUsage() {
+		of := e.of("account", q.Account, "setting", q.Setting)
+		of.gauge("quota_limit_bytes", "A byte limit of an account, or without one of the server.", float64(q.Limit))
+		of.gauge("quota_used_bytes", "What counts against that limit in the whole cluster.", float64(q.Used))
+	}
 }
 
 func (c collector) collectConnections(e emitter) {

@@ -41,6 +41,7 @@ const facts = (queue) => [
   h("span", { class: "inline" }, ...(queue.subjects ?? []).map((s) => h("code", {}, name(s)))),
   h("span", {}, `${bytes(queue.bytes)} stored`),
   queue.records && h("span", {}, "History in ", name(queue.records.stream), ` (${bytes(queue.records.bytes)})`),
+  queue.quota && h("span", {}, `${bytes(queue.quota.used)} of the quota of ${bytes(queue.quota.limit)} used (${queue.quota.setting})`),
   h("span", {}, `Led by ${queue.leader}`),
 ];
 

@@ -34,7 +34,8 @@
  * @typedef {Counts & { name: string, filters?: string[], counting: boolean, redelivered: number, pulls: number,
  *   no_worker: boolean, paused_for: number, dead_waiting_for?: string }} Consumer
  * @typedef {Row & Paging & { now: string, subjects: string[] | null, leader: string, store: Store, letters?: Store,
- *   records?: Store, page: Consumer[], last_rejection?: Rejection }} QueueDetail
+ *   records?: Store, page: Consumer[], last_rejection?: Rejection,
+ *   quota?: { setting: string, used: number, limit: number } }} QueueDetail
  */
 
 /**
