@@ -53,6 +53,11 @@
 // A reload restores the limits for a moment. It closes a client connection that has max_subscriptions or more, which
 // then reconnects.
 //
+// # Observing clients
+//
+// ObserveClients reports the subjects that each client publishes and subscribes to, so that a node without leaders can tell
+// its JetStream clients from the others. It too uses unexported fields (activity.go).
+//
 // # Leafnode listener
 //
 //	the file has                       our link connects

@@ -1,6 +1,8 @@
 package inboxes
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -186,6 +188,13 @@ func (r *Registry) Moved(w Worker, subscription any, now time.Time) (moved, know
 	before := e.led
 	e.led = subscription
 	return before != nil && before != subscription, before != nil
+}
+
+// Inboxes returns all remembered inboxes.
+func (r *Registry) Inboxes() []Inbox {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.entries))
 }
 
 // Led returns the workers whose subscription Moved has remembered.

@@ -24,6 +24,7 @@ func (s *Server) authorize(next, readOnly http.Handler) http.Handler {
 		replyHealth(w, Health{OK: len(s.node.Status.Readiness()) == 0})
 	})
 	probes.HandleFunc("GET /caught-up", func(w http.ResponseWriter, _ *http.Request) {
+		s.markCutOff(w)
 		replyHealth(w, Health{OK: len(s.node.CatchingUp()) == 0})
 	})
 	probes.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { replyUnauthorized(w) })

@@ -131,6 +131,7 @@ func (s *Server) routes() *router {
 		replyHealth(w, Health{OK: len(why) == 0, Reasons: why})
 	})
 	routes.handleRead("/caught-up", func(w http.ResponseWriter, _ *http.Request) {
+		s.markCutOff(w)
 		why := s.node.CatchingUp()
 		replyHealth(w, Health{OK: len(why) == 0, Reasons: why})
 	})
@@ -154,4 +155,11 @@ func (s *Server) routes() *router {
 	routes.handleRead(console.APIPrefix, consoleAPI.ServeHTTP)
 	routes.handle(console.APIPrefix, consoleAPI.ServeHTTP)
 	return routes
+}
+
+// markCutOff sets the header that "holdfast health" reads. The status stays, because the whole cluster may lack a quorum.
+func (s *Server) markCutOff(w http.ResponseWriter) {
+	if s.node.Frontend.CutOff() {
+		w.Header().Set("X-Cut-Off", "true")
+	}
 }

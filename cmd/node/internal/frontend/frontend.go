@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/cutoff"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/monitor"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/peerauth"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
@@ -59,6 +60,7 @@ type Frontend struct {
 
 	routes       *routeKeeper
 	groups       *groupInfo
+	cutOff       *cutoff.Watcher
 	linkUnstable atomic.Bool // see watchLinks
 }
 
@@ -137,6 +139,7 @@ func (f *Frontend) StartIngress(context.Context) error {
 	f.Reports = f.serveReports()
 	f.tasks.Go(f.watchLinks)
 	f.startUplinkWatch()
+	f.startCutOffWatch()
 	f.tasks.Go(func(ctx context.Context) { announcer.Run(ctx, f.Server) })
 	f.gate.open(f.view, f.Server, announcer)
 	return nil
