@@ -110,6 +110,20 @@ func TestReconnectsPreferConfiguredServersAndSurviveAnyError(t *testing.T) {
 	wantError(t, err, nats.ErrConnectionClosed, "")
 }
 
+func TestAClientLeavesANodeThatIsCutOff(t *testing.T) {
+	n := newNetwork(t)
+	connected := n.connect("first.test,second.test")
+	server, _ := n.accept("first.test:4222", "PONG")
+	c := <-connected
+	must(c.conn.listen("jobs", func(*nats.Msg) {}))
+	must(fmt.Fprint(server, `INFO {"ldm":true,"max_payload":1000,"connect_urls":["first.test:4222"]}`+"\r\n"))
+	n.refuse("second.test:4222")
+	n.refuse("announced.test:4222") // which the node has withdrawn
+	equal(t, c.Health(), nil)       // until there is another connection
+	_, await := n.accept("first.test:4222", "PONG")
+	equal(t, strings.Fields(await("SUB"))[0], "jobs")
+}
+
 func TestRefusalsAreNamedAndRetried(t *testing.T) {
 	n := newNetwork(t)
 	connected := n.connect("ada:secret@a.test:1, b.test:2")

@@ -27,6 +27,10 @@ type dialer struct {
 	origin *url.URL
 }
 
+// leaveAfter is how long a client stays after the notice of lame duck mode. A stopping node sends its last replies and closes
+// the connection sooner.
+const leaveAfter = time.Second
+
 // A session is a NATS connection that never reconnects.
 type session struct {
 	*nats.Conn
@@ -34,13 +38,18 @@ type session struct {
 	server *url.URL
 	socket *socket
 	ended  chan struct{}
+	// advised gets a value leaveAfter after the server has advised its client to leave.
+	advised chan struct{}
+	// known has the servers as of the latest addition. A node withdraws those that it is cut off from.
+	known atomic.Pointer[[]string]
 	// cause, if set, says more about the end than LastError does.
 	cause atomic.Pointer[error]
 }
 
 // dial tries all configured servers, and then announced ones. Unreachable announced servers take turns, so that they never
-// keep the client from a configured one for long. onError gets the errors that do not end the connection.
-func (d *dialer) dial(onError func(error)) (*session, error) {
+// keep the client from a configured one for long. The server that the client is leaving, if any, comes last: a balancer may
+// lead elsewhere this time. onError gets the errors that do not end the connection.
+func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
 	o, err := d.options()
 	if err != nil {
 		return nil, err
@@ -49,13 +58,22 @@ func (d *dialer) dial(onError func(error)) (*session, error) {
 		shuffle(d.configured)
 	}
 	var failures []error
-	for _, server := range d.configured {
-		s, err := d.connect(o, server, onError)
-		if err == nil {
-			d.origin = server
-			return s, nil
+	tryConfigured := func(last bool) *session {
+		for _, server := range d.configured {
+			if (server == leaving) != last {
+				continue
+			}
+			s, err := d.connect(o, server, onError)
+			if err == nil {
+				d.origin = server
+				return s
+			}
+			failures = append(failures, err)
 		}
-		failures = append(failures, err)
+		return nil
+	}
+	if s := tryConfigured(false); s != nil {
+		return s, nil
 	}
 	for tried, start := 0, time.Now(); tried < len(d.announced) && time.Since(start) < time.Second; tried++ {
 		server := d.announced[0]
@@ -65,6 +83,9 @@ func (d *dialer) dial(onError func(error)) (*session, error) {
 			return s, nil
 		}
 		failures = append(failures, err)
+	}
+	if s := tryConfigured(true); s != nil {
+		return s, nil
 	}
 	if slices.ContainsFunc(failures, isLoginFailure) {
 		return nil, loginError{joinFailures(failures)}
@@ -101,15 +122,27 @@ func (d *dialer) forAnnounced(o nats.Options, server *url.URL) nats.Options {
 
 // learnFrom takes the servers that an ended session has announced. Its own server is tried last among its kind.
 func (d *dialer) learnFrom(s *session) {
-	d.announced = nil
-	for _, text := range s.Servers() {
-		if u, err := url.Parse(text); err == nil && !slices.ContainsFunc(d.configured, sameHost(u)) {
-			u.Scheme, u.User = d.origin.Scheme, d.origin.User
-			d.announced = append(d.announced, u)
-		}
-	}
+	d.announced = d.parseAnnounced(s.Servers())
 	moveToEnd(d.configured, s.server)
 	moveToEnd(d.announced, s.server)
+}
+
+// learnOthers takes the servers that a session's node has lost contact with.
+func (d *dialer) learnOthers(s *session) {
+	sameSide := s.Servers()
+	withdrawn := slices.DeleteFunc(slices.Clone(*s.known.Load()), func(text string) bool { return slices.Contains(sameSide, text) })
+	d.announced = d.parseAnnounced(withdrawn)
+	moveToEnd(d.configured, s.server)
+}
+
+func (d *dialer) parseAnnounced(servers []string) (list []*url.URL) {
+	for _, text := range servers {
+		if u, err := url.Parse(text); err == nil && !slices.ContainsFunc(d.configured, sameHost(u)) {
+			u.Scheme, u.User = d.origin.Scheme, d.origin.User
+			list = append(list, u)
+		}
+	}
+	return list
 }
 
 func sameHost(a *url.URL) func(*url.URL) bool {
@@ -150,7 +183,9 @@ func (d *dialer) open(o nats.Options, server *url.URL, onError func(error)) (*se
 	if sockets.dialer == nil {
 		sockets.dialer = cmp.Or(o.Dialer, &net.Dialer{Timeout: o.Timeout})
 	}
-	s := &session{server: server, ended: make(chan struct{})}
+	s := &session{server: server, ended: make(chan struct{}), advised: make(chan struct{}, 1)}
+	o.DiscoveredServersCB = chainHandlers(s.noteServers, o.DiscoveredServersCB)
+	o.LameDuckModeHandler = chainHandlers(s.noteAdvice, o.LameDuckModeHandler)
 	o.Url, o.CustomDialer, o.AllowReconnect, o.RetryOnFailedConnect = server.String(), sockets, false, false
 	// As in nats.go, one secure URL requires TLS of all servers.
 	secure := func(u *url.URL) bool { return u.Scheme == "tls" || u.Scheme == "wss" }
@@ -166,6 +201,7 @@ func (d *dialer) open(o nats.Options, server *url.URL, onError func(error)) (*se
 	if err == nil {
 		// The limits of the account follow the handshake, and so may its refusal.
 		if err = nc.FlushTimeout(nc.Opts.Timeout); err == nil {
+			s.noteServers(nc)
 			return s, nil
 		}
 		err = cmp.Or(nc.LastError(), err)
@@ -175,6 +211,30 @@ func (d *dialer) open(o nats.Options, server *url.URL, onError func(error)) (*se
 		_ = s.socket.Close() // nats.go may have closed it
 	}
 	return nil, fmt.Errorf("%s: %w%s", server.Host, err, handshakeHint(err, s.socket))
+}
+
+// chainHandlers calls the application's handler, which may be nil, after ours.
+func chainHandlers(ours, theirs nats.ConnHandler) nats.ConnHandler {
+	return func(nc *nats.Conn) {
+		ours(nc)
+		if theirs != nil {
+			theirs(nc)
+		}
+	}
+}
+
+func (s *session) noteServers(nc *nats.Conn) {
+	servers := nc.Servers()
+	s.known.Store(&servers)
+}
+
+func (s *session) noteAdvice(*nats.Conn) {
+	time.AfterFunc(leaveAfter, func() {
+		select {
+		case s.advised <- struct{}{}:
+		default:
+		}
+	})
 }
 
 func handshakeHint(err error, s *socket) string {

@@ -57,6 +57,9 @@ func (c *ownedConn) keepConnected(s *session) {
 		if since := time.Now(); s != nil {
 			select {
 			case <-s.ended:
+			case <-s.advised:
+				s = c.leave(s)
+				continue
 			case <-c.closed:
 				return
 			}
@@ -78,7 +81,7 @@ func (c *ownedConn) keepConnected(s *session) {
 
 // connect returns a new session with all subscriptions, or nil.
 func (c *ownedConn) connect() *session {
-	s, err := c.dialer.dial(func(err error) { c.logger().Warn("holdfast: NATS reported an error", "error", err) })
+	s, err := c.dialer.dial(nil, c.logError)
 	if err != nil {
 		c.setDown(err)
 	} else if !c.setUp(s) {
@@ -88,6 +91,33 @@ func (c *ownedConn) connect() *session {
 		c.changed(err)
 	}
 	return s
+}
+
+// leave replaces a session whose server is cut off from its cluster or about to stop. It keeps that session if no server
+// accepts another.
+func (c *ownedConn) leave(old *session) *session {
+	c.dialer.learnOthers(old)
+	s, err := c.dialer.dial(old.server, c.logError)
+	if err != nil {
+		return old
+	}
+	old.drop(errors.New("the server is cut off from its cluster, or about to stop"))
+	select {
+	case <-old.ended:
+	case <-c.closed:
+	}
+	c.setDown(old.failure())
+	if !c.setUp(s) {
+		s.Close()
+		return s
+	}
+	c.logger().Warn("holdfast: replaced the NATS connection", "server", s.server.Host, "cause", old.failure())
+	c.changed(nil)
+	return s
+}
+
+func (c *ownedConn) logError(err error) {
+	c.logger().Warn("holdfast: NATS reported an error", "error", err)
 }
 
 func (c *ownedConn) setUp(s *session) bool {

@@ -78,6 +78,12 @@ def test_silent_announced_addresses_do_not_keep_a_client_from_its_balancer(monke
     assert tried == ["balancer", "a", "balancer", "b"]
 
 
+def test_a_node_that_is_cut_off_comes_after_those_that_it_has_withdrawn() -> None:
+    servers, leaving = Servers(["nats://a", "nats://b"]), Server("nats://a")
+    servers.announce(leaving, ["nats://same-side", "nats://withdrawn"])
+    assert [server.address for server in servers.instead_of(leaving, ["withdrawn"])] == ["b", "withdrawn", "a"]
+
+
 def test_an_announced_node_may_have_a_certificate_for_its_own_address(monkeypatch: pytest.MonkeyPatch) -> None:
     names = []
 

@@ -37,12 +37,31 @@ export class Dialer {
     this.#announced = announced.filter((other) => URL.canParse(`nats://${other}`));
   }
 
+  /**
+   * Tries the other addresses, and then the one that is being left if it is configured: a balancer may lead elsewhere this time.
+   * @param withdrawn The nodes that the server no longer announces, because it is cut off from them.
+   */
+  async dialInstead(settings: Settings, leaving: string, withdrawn: string[]): Promise<Connection | undefined> {
+    this.lost(leaving, withdrawn);
+    const configured = await this.#resolve(settings.urls, []);
+    const others = configured.filter(({ address }) => address !== leaving);
+    const same = configured.filter(({ address }) => address === leaving);
+    return (
+      (await this.#tryEach(others, settings, FIRST_TIMEOUT, Infinity)) ??
+      (await this.#tryAnnounced(settings, configured)) ??
+      this.#tryEach(same, settings, FIRST_TIMEOUT, Infinity)
+    );
+  }
+
   /** Tries all configured addresses, and then some announced ones. */
   async dial(settings: Settings): Promise<Connection | undefined> {
     const timeout = this.#rounds++ === 0 ? FIRST_TIMEOUT : TIMEOUT;
     const configured = await this.#resolve(settings.urls, []);
     const connection = await this.#tryEach(configured, settings, timeout, Infinity);
-    if (connection) return connection;
+    return connection ?? this.#tryAnnounced(settings, configured);
+  }
+
+  async #tryAnnounced(settings: Settings, configured: Target[]): Promise<Connection | undefined> {
     const names = settings.urls.map(hostOf).filter((host) => !isIP(host));
     const announced = await this.#resolve(this.#announced.map(toUrl), names);
     const others = announced.filter(({ address }) => !configured.some((target) => target.address === address));

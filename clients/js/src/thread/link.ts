@@ -12,6 +12,8 @@ const PING_INTERVAL = 3000;
 /** How long a connection may be silent after a ping. A worker waits longer, because it would lose the deliveries on it. */
 const PATIENCE = 2000;
 const WORKER_PATIENCE = 5000;
+/** How long it stays after the advice to leave. A stopping node sends its last replies and closes the connection sooner. */
+const LEAVE_AFTER = 1000;
 
 export type Message = Pick<nats.Msg, "subject" | "reply" | "headers" | "data">;
 
@@ -170,8 +172,27 @@ export class NatsLink implements Link {
       return;
     }
     const connection = await this.#dialer.dial(settings);
-    if (this.#closed) connection?.destroy();
-    else if (connection) void this.#use(connection);
+    if (connection) this.#adopt(connection);
+  }
+
+  #adopt(connection: Connection): void {
+    if (this.#closed) connection.destroy();
+    else void this.#use(connection);
+  }
+
+  /** Ends a connection whose server is cut off from its cluster or about to stop, once it has a successor. */
+  async #leave(connection: Connection, known: string[]): Promise<Connection | undefined> {
+    const { nc, address } = connection;
+    const withdrawn = known.filter((other) => !nc.info?.connect_urls?.includes(other));
+    await within(LEAVE_AFTER, nc.closed());
+    if (nc.isClosed()) return;
+    try {
+      const successor = await this.#dialer.dialInstead(readSettings(this.options), address, withdrawn);
+      if (successor) connection.destroy();
+      return successor;
+    } catch {
+      return; // the settings are invalid, which the next dial reports
+    }
   }
 
   /** Uses a connection until it ends, and then dials until there is another. */
@@ -191,13 +212,22 @@ export class NatsLink implements Link {
       },
     };
     const flow = new Flow(wire, connection.roundTrip);
-    const pings = setInterval(() => flow.probe(), PING_INTERVAL);
+    let known = announced ?? []; // as of the latest addition
+    const pings = setInterval(() => {
+      flow.probe();
+      if (nc.info?.connect_urls?.some((other) => !known.includes(other))) known = nc.info.connect_urls;
+    }, PING_INTERVAL);
+    let successor: Promise<Connection | undefined> | undefined;
     this.#current = { ...connection, flow };
     this.#hasConnected = true;
     for (const watch of [...this.#watchers]) watch();
 
     for await (const status of nc.status()) {
       announced = nc.info?.connect_urls ?? announced;
+      if (status.type === "ldm") {
+        cause = "the server is cut off from its cluster, or about to stop";
+        successor ??= this.#leave(connection, known);
+      }
       if (status.type !== "error") continue;
       if (status.error instanceof nats.PermissionViolationError) {
         const denied = { subject: status.error.subject.replace(this.#api, () => "$JS.API."), error: denial(status.error)! };
@@ -212,9 +242,11 @@ export class NatsLink implements Link {
     connection.destroy();
     this.#current = undefined;
     this.#lost = `the connection to ${address} is lost${cause ? `: ${cause}` : ""}`;
-    this.#dialer.lost(address, announced ?? []);
     flow.close(this.#lost);
     for (const watch of [...this.#watchers]) watch();
+    const next = await successor; // dials must not overlap
+    if (next) return this.#adopt(next);
+    this.#dialer.lost(address, announced ?? []);
     for (let wait = performance.now() - opened < 1000; !this.connected && !this.#closed; wait = true) {
       if (wait) await pause(250 + Math.random() * 100);
       await this.#dial();

@@ -28,6 +28,7 @@ from .errors import HoldfastError, InvalidError, PermissionDeniedError
 
 DEFAULT_MAX_PAYLOAD = 1 << 20
 WARN_EVERY = 30.0
+LEAVE_AFTER = 1.0  # after the advice to leave; a stopping node sends its last replies and closes the connection sooner
 
 
 class NoResponders(Unavailable):
@@ -148,9 +149,9 @@ class Connection:
         servers, failed_rounds = Servers(self.settings.urls()), 0
         while True:
             if found := await self._try_servers(servers):
-                (server, session), start = found, time.monotonic()
-                await self._use(server, session)
-                servers.announce(server, [uri.geturl() for uri in session.discovered_servers])
+                start = time.monotonic()
+                while found:
+                    found = await self._use(servers, *found)
                 if time.monotonic() - start > 1:
                     failed_rounds = 0
                     continue
@@ -184,13 +185,15 @@ class Connection:
             self._warn()
         return None
 
-    async def _dial(self, server: Server, errors: dict[Server, Exception]) -> Session | None:
+    async def _dial(self, server: Server, errors: dict[Server, Exception], *, shuffle: bool = False) -> Session | None:
         """Return a session with one of a server's IP addresses, and record the errors of the others."""
         try:
             options, targets = self.settings.options(), await server.resolve()
         except Exception as error:
             errors[server] = error
             return None
+        if shuffle:
+            random.shuffle(targets)
         for target in targets:
             async with contextlib.AsyncExitStack() as cleanup:
                 session = Session(self.window, self._denied)
@@ -206,7 +209,8 @@ class Connection:
                     return session
         return None
 
-    async def _use(self, server: Server, session: Session) -> None:
+    async def _use(self, servers: Servers, server: Server, session: Session) -> tuple[Server, Session] | None:
+        """Use a session until it ends, or return its successor if the server advises its client to leave."""
         if self._warned:
             log.info("connected to %s", server.address)
             self._warned.clear()
@@ -218,12 +222,24 @@ class Connection:
         try:
             for callback in list(self.on_connected):
                 callback()
+            advised = await session.advised_or_ended() and not await _io.finishes(session.ended(), LEAVE_AFTER)
+            servers.announce(server, [uri.geturl() for uri in session.discovered_servers])
+            if advised and (successor := await self._find_successor(servers, server, session)):
+                log.warning("leaving %s, which is cut off from its cluster or about to stop", server.address)
+                return successor
             self._problem += f": {await session.ended()}"
             self._warn()
+            return None
         finally:
             self.generation += 1
             self._decided.clear()
             await session.discard()
+
+    async def _find_successor(self, servers: Servers, leaving: Server, session: Session) -> tuple[Server, Session] | None:
+        for server in servers.instead_of(leaving, session.withdrawn):
+            if successor := await self._dial(server, {}, shuffle=True):  # a name may resolve to the same node first
+                return server, successor
+        return None
 
     def _warn(self) -> None:
         if (now := time.monotonic()) - self._warned.get(self._problem, -math.inf) > WARN_EVERY:

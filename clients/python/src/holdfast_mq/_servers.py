@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import random
 import re
 import socket
@@ -49,12 +50,15 @@ class Servers:
 
     def round(self) -> Iterator[Server]:
         """Yield the servers to try next. Each goes to the end of its list, so one that is lost is tried last."""
-        for servers, limit in (self._configured, float("inf")), (self._announced, ANNOUNCED_TIME):
-            start = time.monotonic()
-            for _ in range(len(servers)):
-                if time.monotonic() - start < limit:
-                    servers.append(servers.pop(0))
-                    yield servers[-1]
+        yield from _rotate(self._configured, math.inf)
+        yield from _rotate(self._announced, ANNOUNCED_TIME)
+
+    def instead_of(self, leaving: Server, withdrawn: list[str]) -> Iterator[Server]:
+        """Yield the other servers, and then a configured one that is being left: a balancer may lead elsewhere this time."""
+        yield from (server for server in _rotate(self._configured, math.inf) if server != leaving)
+        yield from (server for server in _rotate(self._announced, ANNOUNCED_TIME) if server.address in withdrawn)
+        if leaving in self._configured:
+            yield leaving
 
     def announce(self, source: Server, urls: list[str]) -> None:
         """Add the other nodes that a server has named."""
@@ -62,6 +66,14 @@ class Servers:
         configured = {server.address for server in self._configured}
         named = [Server(url, hostname if _is_ip(urlsplit(url).hostname) else None) for url in urls]
         self._announced = [server for server in dict.fromkeys(named + self._announced) if server.address not in configured]
+
+
+def _rotate(servers: list[Server], limit: float) -> Iterator[Server]:
+    start = time.monotonic()
+    for _ in range(len(servers)):
+        if time.monotonic() - start < limit:
+            servers.append(servers.pop(0))
+            yield servers[-1]
 
 
 def _is_ip(host: str | None) -> bool:

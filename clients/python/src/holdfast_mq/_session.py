@@ -55,10 +55,19 @@ class Session(Client):
         self._inbox_denied = False
         self._ended = asyncio.Event()
         self._cause = ""
+        self._advised = False
+        self._known: list[str] = []  # the announced addresses as of the latest addition
+        self._changed = asyncio.Event()  # set at the advice to leave, or at the end
+        self._announced: list[str] = []
 
     @property
     def usable(self) -> bool:
         return self.is_connected and not self._ended.is_set()
+
+    @property
+    def withdrawn(self) -> list[str]:
+        """The addresses that the server no longer announces, because it is cut off from those nodes."""
+        return [address for address in self._known if address not in self._announced]
 
     async def open(self, server: Server, options: dict[str, Any]) -> None:
         try:
@@ -98,6 +107,12 @@ class Session(Client):
         while self.usable:  # nats-py omits its callback if closing the socket fails or hangs
             await _io.wait(self._ended, 1)
         return self._cause or str(self.last_error or "the server closed the connection")
+
+    async def advised_or_ended(self) -> bool:
+        """Wait until the server advises its client to leave, or return False once the socket is lost."""
+        while self.usable and not self._advised:
+            await _io.wait(self._changed, 1)
+        return self.usable
 
     async def discard(self) -> None:
         """Fail the open requests, and close the socket."""
@@ -165,6 +180,7 @@ class Session(Client):
     def _end(self, cause: str) -> None:
         self._cause = self._cause or cause
         self._ended.set()
+        self._changed.set()
         if self._parser.transit:
             self.transit.close()
         kind = LimitLowered if "maximum payload" in str(self.last_error).lower() else Unavailable
@@ -208,4 +224,10 @@ class Session(Client):
             info["tls_required"] = True  # otherwise nats-py uses plain text whenever the server allows it
         if info.get("max_payload", 0) > 0:  # the limit of an account comes in a later INFO, which nats-py ignores
             self._max_payload = info["max_payload"]
+        self._announced = info.get("connect_urls") or []
+        if not set(self._announced) <= set(self._known):
+            self._known = self._announced
+        if info.get("ldm"):
+            self._advised = True
+            self._changed.set()
         await super()._process_info(info, initial_connection)
