@@ -5,7 +5,9 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
@@ -53,6 +55,24 @@ func TestCommandsWorkInTheEnvironmentOfANodeWithTLS(t *testing.T) {
 	other, _ := writeCertificate(t, t.TempDir())
 	t.Setenv("HOLDFAST_ADMIN_TLS_CERT", other)
 	wantRun(t, shell.ExitFailed, members, "certificate")
+}
+
+func TestTheProbeOfACutOffNodeFailsOnlyIfAnotherMayServe(t *testing.T) {
+	t.Parallel()
+	var cutOff atomic.Int32 // how many more replies say so
+	admin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("X-Cut-Off", strconv.FormatBool(cutOff.Add(-1) >= 0))
+	}))
+	defer admin.Close()
+	check := func(replies int32, readyNodes string, code int, want string) {
+		t.Helper()
+		cutOff.Store(replies)
+		wantRun(t, code, []string{"health", "caught-up", "--timeout=1m", "--admin", admin.URL, "--ready-nodes=" + readyNodes}, want)
+	}
+	check(0, "127.0.0.1", shell.ExitOK, "ok")
+	check(1, "", shell.ExitOK, "ok")
+	check(1, "127.0.0.1", shell.ExitFailed, "lists 127.0.0.1 as ready")
+	check(2, "127.0.0.1", shell.ExitOK, "ok") // the listed node has no leader either
 }
 
 func TestARolloutWithOneNodeDownKeepsTheQuorum(t *testing.T) {

@@ -63,6 +63,8 @@ func (d deployment) config(t *testing.T) node.Config {
 		t.Fatalf("the command is %q, want serve", d.args)
 	}
 	_, flags, _ := try(t, "serve", "--help")
+	_, probeFlags, _ := try(t, "health", "--help")
+	flags += probeFlags
 	for name, value := range d.env {
 		if name != secretVariable && !strings.Contains(flags, "($"+name+")") {
 			t.Errorf("%s is not a setting", name)
@@ -207,6 +209,10 @@ func TestStatefulSetStartsACluster(t *testing.T) {
 	cfg := d.config(t)
 	if set.Updates.Type != "RollingUpdate" || !cfg.KeepQuorum {
 		t.Errorf("update strategy %q, --keep-quorum=%t; want a rolling update that is safe", set.Updates.Type, cfg.KeepQuorum)
+	}
+	ready := objects["Service/"+d.env["HOLDFAST_READY_NODES"]].Spec
+	if ready.ClusterIP != "None" || ready.PublishNotReady {
+		t.Error("HOLDFAST_READY_NODES is not a headless Service that lists only the ready pods")
 	}
 	seeds := objects["Service/"+strings.Join(cfg.Join, ",")].Spec
 	if seeds.ClusterIP != "None" || !seeds.PublishNotReady {

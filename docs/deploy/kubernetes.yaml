@@ -24,6 +24,18 @@ spec:
   ports:
     - {name: gossip, port: 7223}
 ---
+# For the readiness probe of a node that has lost its leaders. It lists only the ready pods.
+apiVersion: v1
+kind: Service
+metadata:
+  name: holdfast-ready
+spec:
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: holdfast
+  ports:
+    - {name: gossip, port: 7223}
+---
 # For clients.
 apiVersion: v1
 kind: Service
@@ -113,6 +125,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             # Unlike flags, variables also apply to `kubectl exec … holdfast cluster status`.
             - {name: HOLDFAST_ADMIN_TOKEN_FILE, value: /etc/holdfast/admin-token}
+            # The probe fails on a node that is cut off from these pods, but not in a cluster without a quorum.
+            - {name: HOLDFAST_READY_NODES, value: holdfast-ready}
           ports:
             - {name: nats, containerPort: 4222}
             - {name: routes, containerPort: 6222}

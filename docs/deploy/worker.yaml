@@ -74,7 +74,8 @@ spec:
       metadata:
         serverAddress: http://prometheus-operated.monitoring.svc:9090
         # Jobs that run or could start. More workers would not help those that are delayed, blocked or rate-limited.
-        query: max(holdfast_consumer_runnable{stream="EMAILS",consumer="workers"})
+        # The label job names the cluster, as holdfast/NAMESPACE/RELEASE.
+        query: max(holdfast_consumer_runnable{job="holdfast/default/holdfast",stream="EMAILS",consumer="workers"})
         # The concurrency of one pod.
         threshold: "10"
         # Without a leader the series is absent, which must not read as an empty queue.

@@ -2,6 +2,8 @@
 
 # Every object is named after the release, or after this value. Set it if this is a subchart.
 fullnameOverride: ""
+# For an optional subchart, whose dependency has "condition: holdfast.enabled".
+enabled: true
 
 # The image that you built from the Dockerfile and pushed.
 image: registry.example.com/holdfast:latest
@@ -21,6 +23,8 @@ terminationGracePeriodSeconds: 86400
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
+# Further labels of all pods, including those of backups and restores.
+podLabels: {}
 # Further flags of `holdfast serve`, such as --groups=4.
 extraArgs: []
 # Further lines of the NATS configuration, such as "max_payload: 8MB".
@@ -66,6 +70,8 @@ backup:
   # Your PersistentVolumeClaim for the backups.
   claim: ""
   keep: 7
+  # A backup that has not ended after this time fails, so that the next one can start.
+  deadlineSeconds: 21600
 
 # "latest", or the name of a file on backup.claim. While this is set, the release restores that backup and runs no node.
 restore: ""

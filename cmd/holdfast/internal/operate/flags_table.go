@@ -22,6 +22,8 @@ type HealthCmd struct {
 	Route   string        `arg:"" optional:"" default:"readyz" enum:"readyz,caught-up,healthz" help:"Route to ask: readyz (the default), caught-up or healthz."`
 	Admin   string        `env:"HOLDFAST_ADMIN_LISTEN,HOLDFAST_HEALTH_LISTEN" default:"127.0.0.1:8222" help:"Admin address of the node, or the health address of a worker."`
 	Timeout time.Duration `default:"4s" help:"How long to wait for the reply."`
+
+	ReadyNodes string `env:"HOLDFAST_READY_NODES" placeholder:"NAME" help:"DNS name of the nodes that pass this probe. With it, caught-up also fails on a node that is cut off from them."`
 }
 
 // MembersCmd is "holdfast cluster members".

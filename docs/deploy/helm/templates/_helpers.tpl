@@ -7,6 +7,18 @@
 app.kubernetes.io/name: {{ include "holdfast.name" $ }}
 {{- end }}
 
+{{/* Without --namespace, helm template leaves the choice to kubectl. */}}
+{{- define "holdfast.namespace" -}}
+{{- if ne .Release.Namespace "default" }}
+  namespace: {{ quote .Release.Namespace }}
+{{- end }}
+{{- end }}
+
+{{/* The metadata of a Job's pod. It lacks the selector, or the Services would lead to it. */}}
+{{- define "holdfast.jobPodMetadata" -}}
+{{- with .Values.podLabels }}metadata: {labels: {{ toJson . }}}{{ end }}
+{{- end }}
+
 {{- define "holdfast.host" -}}
 {{ include "holdfast.name" $ }}.{{ .Release.Namespace }}.svc
 {{- end }}

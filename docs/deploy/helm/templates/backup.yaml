@@ -4,12 +4,16 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: {{ include "holdfast.name" $ }}-backup
+  {{- include "holdfast.namespace" $ }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
+      # A pod that stays pending or hangs would otherwise block all later backups.
+      activeDeadlineSeconds: {{ .Values.backup.deadlineSeconds | default 21600 | int }}
       template:
+        {{- include "holdfast.jobPodMetadata" . | nindent 8 }}
         spec:
           restartPolicy: Never
           {{- include "holdfast.pod" . | nindent 10 }}

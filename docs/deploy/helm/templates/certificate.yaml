@@ -3,6 +3,7 @@ apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
   name: {{ include "holdfast.name" $ }}
+  {{- include "holdfast.namespace" $ }}
 spec:
   secretName: {{ include "holdfast.tlsSecret" . }}
   issuerRef: {{ toJson .Values.tls.issuerRef }}

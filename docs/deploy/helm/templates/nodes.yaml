@@ -1,9 +1,16 @@
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
+{{- fail "enabled is false, but Helm renders the chart; add \"condition: holdfast.enabled\" to its entry under dependencies" }}
+{{- end }}
+{{- if hasKey (.Values.podLabels | default dict) "app.kubernetes.io/name" }}
+{{- fail "podLabels sets app.kubernetes.io/name, by which the chart selects its pods; use fullnameOverride" }}
+{{- end }}
 {{- $tls := include "holdfast.tlsSecret" . }}
 {{- $config := include "holdfast.natsConfig" . -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ include "holdfast.name" $ }}
+  {{- include "holdfast.namespace" $ }}
 spec:
   maxUnavailable: 1
   selector:
@@ -14,6 +21,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "holdfast.name" $ }}
+  {{- include "holdfast.namespace" $ }}
 spec:
   serviceName: {{ include "holdfast.name" $ }}-peers
   replicas: {{ if .Values.restore }}0{{ else }}{{ .Values.replicas }}{{ end }}
@@ -28,6 +36,7 @@ spec:
     metadata:
       labels:
         {{ include "holdfast.selector" . }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       {{- if or $config .Values.podAnnotations }}
       annotations:
         # Nodes reload users and certificates, but these settings may need a restart.
@@ -90,6 +99,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             # Unlike flags, variables also apply to `kubectl exec … holdfast cluster status`.
             - {name: HOLDFAST_ADMIN_TOKEN_FILE, value: /etc/holdfast/admin-token}
+            # The probe fails on a node that is cut off from these pods, but not in a cluster without a quorum.
+            - {name: HOLDFAST_READY_NODES, value: {{ include "holdfast.name" $ }}-ready}
             {{- if $tls }}
             - {name: HOLDFAST_ADMIN_TLS_CERT, value: /etc/tls/tls.crt}
             - {name: HOLDFAST_ADMIN_TLS_KEY, value: /etc/tls/tls.key}

@@ -3,6 +3,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "holdfast.name" $ }}
+  {{- include "holdfast.namespace" $ }}
   labels: {{ toJson .Values.prometheus.labels }}
 spec:
   selector:
@@ -30,6 +31,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ include "holdfast.name" $ }}
+  {{- include "holdfast.namespace" $ }}
   labels: {{ toJson .Values.prometheus.labels }}
 spec:
   {{- .Files.Get "alerts.yaml" | required "the chart lacks alerts.yaml; copy docs/deploy/prometheus-alerts.yaml there" | nindent 2 }}

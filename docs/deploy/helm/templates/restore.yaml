@@ -13,6 +13,7 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: data-{{ include "holdfast.name" $ }}-0
+  {{- include "holdfast.namespace" $ }}
   labels:
     {{ include "holdfast.selector" . }}
   annotations:
@@ -25,9 +26,11 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ include "holdfast.name" $ }}-restore
+  {{- include "holdfast.namespace" $ }}
 spec:
   backoffLimit: 0
   template:
+    {{- include "holdfast.jobPodMetadata" . | nindent 4 }}
     spec:
       restartPolicy: Never
       {{- include "holdfast.pod" . | nindent 6 }}

@@ -4,6 +4,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   name: {{ include "holdfast.name" $ }}
+  {{- include "holdfast.namespace" $ }}
   annotations:
     # Like the volumes, it outlives the release.
     helm.sh/resource-policy: keep

@@ -4,9 +4,23 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "holdfast.name" $ }}-peers
+  {{- include "holdfast.namespace" $ }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
+  selector:
+    {{ include "holdfast.selector" . }}
+  ports:
+    - {name: gossip, port: 7223}
+---
+# For the readiness probe of a node that has lost its leaders. It lists only the ready pods.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "holdfast.name" $ }}-ready
+  {{- include "holdfast.namespace" $ }}
+spec:
+  clusterIP: None
   selector:
     {{ include "holdfast.selector" . }}
   ports:
@@ -17,6 +31,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "holdfast.name" $ }}
+  {{- include "holdfast.namespace" $ }}
 spec:
   selector:
     {{ include "holdfast.selector" . }}
@@ -31,6 +46,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "holdfast.name" $ }}-console
+  {{- include "holdfast.namespace" $ }}
 spec:
   type: {{ .Values.console.type }}
   # Each node records its own charts.
