@@ -51,7 +51,7 @@ SOAK_ALL   ?= 2
 CI_STAGES := vet lint test test-slow ci-sim ci-race ci-kills ci-differential ci-conformance apidiff deploy-check
 CI_STAGES += check-libraries oldest-python oracle libraries clients console-test
 
-RELEASE_STAGES := docs chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts conformance planted
+RELEASE_STAGES := docs chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts cut-off conformance planted
 
 SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-kills soak-full-disks soak-chaos chaos-scale
 SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts kubernetes
@@ -307,6 +307,10 @@ hosts: ## nodes in network namespaces: scaled, replaced, cut off and killed unde
 	@test "$$(go env GOOS)" = linux || { echo "make hosts: network namespaces need Linux; run it in a Linux VM" >&2; exit 2; }
 	@mkdir -p bin
 	HOSTS=1 go test -count=1 -v -timeout 60m -artifacts -outputdir $(CURDIR)/bin $(ARGS) ./testenv/hosts
+
+cut-off: packages ## nats.go and the libraries leave a node that is cut off from its peers (Linux; logs in bin/_artifacts)
+	go build -C testenv/clients -o $(CURDIR)/bin/suite-program ./programs/go
+	CUT_OFF=1 PYTHON=$(VENV)/bin/python go test -count=1 -v -timeout 20m -artifacts -outputdir $(CURDIR)/bin -run CutOff $(ARGS) ./testenv/hosts
 
 kubernetes: $(HELM) $(CONTROL_PLANE) ## the image and the chart under a real API server (Linux, as root; ARGS="-run Chart" STEPS="roll scale")
 	@hash buildah busybox && test "$$(id -u)" = 0 || { echo "make kubernetes: run as root, with buildah and busybox-static" >&2; exit 2; }

@@ -42,7 +42,13 @@ func (s *services) forward(conn net.Conn, port uint16, turn int) {
 	if len(ready) == 0 {
 		return
 	}
-	backend, err := net.DialTimeout("tcp", netip.AddrPortFrom(ready[turn%len(ready)], port).String(), 5*time.Second)
+	relay(conn, netip.AddrPortFrom(ready[turn%len(ready)], port))
+}
+
+// relay connects a client to a backend, until either closes.
+func relay(conn net.Conn, to netip.AddrPort) {
+	defer conn.Close()
+	backend, err := net.DialTimeout("tcp", to.String(), 5*time.Second)
 	if err != nil {
 		return
 	}
