@@ -84,15 +84,17 @@ func groupID(reason string, parts []string) string {
 }
 
 // splitError returns the start of an error as fixed text at the even indexes, and the values between them at the odd ones.
-func splitError(text string) (parts []string) {
-	text = ErrorSummary(text)
+func splitError(text string) []string { return splitValues(ErrorSummary(text), isHTTPStatus) }
+
+// splitValues is splitError for any text. isFixed tells which words count as fixed text although they look like values.
+func splitValues(text string, isFixed func(text string, start, end int) bool) (parts []string) {
 	compared, start, at := 0, 0, 0
 	for at < len(text) && compared < maxComparedBytes {
 		word := text[at:]
 		if end := strings.IndexFunc(word, separatesWords); end >= 0 {
 			word = word[:end]
 		}
-		if value := strings.TrimRight(word, ".:!?"); isValue(value) && !isHTTPStatus(text, at, at+len(value)) {
+		if value := strings.TrimRight(word, ".:!?"); isValue(value) && !isFixed(text, at, at+len(value)) {
 			parts = append(parts, text[start:at], value)
 			at += len(value)
 			start = at

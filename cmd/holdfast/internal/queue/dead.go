@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -34,10 +35,6 @@ func (g *groupID) UnmarshalText(text []byte) error {
 	return nil
 }
 
-func (g groupID) selects(job *jsapi.JobInfo) bool {
-	return g == "" || string(g) == jobclient.ErrorGroupID(job.Reason, natsclient.LastError(job).Text)
-}
-
 // letterSearch selects dead letters.
 type letterSearch struct {
 	jobclient.Scan
@@ -54,15 +51,18 @@ func (s letterSearch) run(ctx context.Context, c *client, visit func(m *jsapi.St
 	if !s.whole {
 		reader = reader.Previews()
 	}
-	return reader.ScanStream(ctx, s.Scan, func(m *jsapi.StoredMsg) bool {
+	group := c.Jobs.Previews().GroupFilter(ctx, string(s.group), jobclient.Scan{Stream: s.Stream})
+	err := reader.ScanStream(ctx, s.Scan, func(m *jsapi.StoredMsg) bool {
 		if s.NewestFirst && s.match.TooOld(m.Time, now) {
 			return false
 		}
-		if job := jobclient.DecodeDeadLetter(s.queue, m); s.match.Selects(job, now) && s.group.selects(job) {
+		job := jobclient.DecodeDeadLetter(s.queue, m)
+		if s.match.Selects(job, now) && group.Selects(job.Reason, natsclient.LastError(job).Text) {
 			return visit(m, job)
 		}
 		return visit(m, nil)
 	})
+	return cmp.Or(err, group.Err())
 }
 
 // Run shows the dead letters of a queue, also after the queue was deleted.

@@ -28,6 +28,7 @@ type archive struct {
 	// oldest is the time in Unix nanoseconds of the oldest message that may match.
 	oldest      int64
 	hidesErrors bool
+	groupFilter *jobclient.GroupFilter
 }
 
 func (a *api) archive(ctx context.Context, q url.Values, kind jobclient.Companion) (*archive, error) {
@@ -52,6 +53,11 @@ func (a *api) archive(ctx context.Context, q url.Values, kind jobclient.Companio
 	if out.stream, err = a.companionOf(ctx, out.queue, kind); out.stream == nil {
 		return nil, cmp.Or(err, fail(http.StatusNotFound, "the stream in the setting %s of %s is missing", kind, s.Stream))
 	}
+	newest := jobclient.Scan{ // a page must not wait for a scan of all letters
+		Stream: &jsapi.StreamInfo{Config: *out.stream.Config, State: out.stream.State},
+		From:   max(out.stream.State.LastSeq, maxGrouped) - maxGrouped, NewestFirst: true, MaxReadAhead: maxReadAhead,
+	}
+	out.groupFilter = out.client.GroupFilter(ctx, s.group, newest)
 	return out, nil
 }
 
@@ -82,7 +88,7 @@ func (r *archive) scan(ctx context.Context, filter string, visit func(*jsapi.Sto
 		visited = true
 		return next == 0
 	})
-	return next, err
+	return next, cmp.Or(err, r.groupFilter.Err())
 }
 
 // describer returns the preview of a message, or nil if it does not match.
@@ -147,7 +153,7 @@ func (r *archive) deadJob(m *jsapi.StoredMsg) *jsapi.JobInfo {
 	if r.hidesErrors { // before grouping, because the ID of a group would confirm a guess of its error
 		info.Errors[0].Text = ""
 	}
-	if r.matches(info) && r.matchesError(&info.Errors[0]) {
+	if e := &info.Errors[0]; r.matches(info) && r.matchesError(e) && r.groupFilter.Selects(e.Reason, e.Text) {
 		return info
 	}
 	return nil

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -88,6 +87,5 @@ func (s *search) matches(j *jsapi.JobInfo) bool {
 }
 
 func (s *search) matchesError(e *jsapi.JobError) bool {
-	return (s.group == "" || s.group == jobclient.ErrorGroupID(e.Reason, e.Text)) &&
-		strings.Contains(strings.ToLower(e.Text), s.errorText)
+	return strings.Contains(strings.ToLower(e.Text), s.errorText)
 }
