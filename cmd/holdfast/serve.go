@@ -77,7 +77,18 @@ func (c *serveCmd) Run(env *shell.Env) error {
 	if err != nil || n == nil {
 		return err
 	}
+	if l := n.ClientListener(); isOpenByDefault(&cfg, l) {
+		log.Warn("clients need no login, and in a container the node listens on every interface by default; "+
+			"configure users with --nats-config, or choose an interface with --listen", zap.String("address", l.Addr))
+	}
 	return attend(env, n, log, cfg.DataDir)
+}
+
+// isOpenByDefault reports whether a container's default, and no flag, lets anonymous clients in from every interface.
+func isOpenByDefault(cfg *node.Config, l node.ClientListener) bool {
+	bound, _, _ := net.SplitHostPort(l.Addr)
+	given, _, _ := net.SplitHostPort(cfg.Listen)
+	return cfg.Container && l.Open && net.ParseIP(bound).IsUnspecified() && cfg.Bind == "" && given == ""
 }
 
 // start starts the node; a signal meanwhile stops it: n is nil then.
