@@ -19,6 +19,7 @@ func main() {
 		signal.Notify(reloads, syscall.SIGHUP)
 	}
 	if len(os.Args) > 1 && os.Args[1] == "work" {
+		signal.Notify(signals, syscall.SIGQUIT) // the runtime would exit at once, which kills the running jobs
 		stops = shell.WithoutCopies(signals)
 		if !signal.Ignored(syscall.SIGHUP) { // as under nohup
 			signal.Notify(reloads, syscall.SIGHUP)

@@ -16,7 +16,7 @@ var ErrInterrupted = errors.New("interrupted")
 // Env is the process that a command runs in.
 type Env struct {
 	Context context.Context  //nolint:containedctx // the process's own
-	Signals <-chan os.Signal // SIGINT and SIGTERM
+	Signals <-chan os.Signal // SIGINT and SIGTERM, and for a worker SIGQUIT
 	Reloads <-chan os.Signal // SIGHUP
 	Stdin   io.Reader
 	Stdout  io.Writer

@@ -9,10 +9,17 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/ingress/worker"
+)
+
+const (
+	// predecessorTimeout bounds the request to the process that has the probes' address.
+	predecessorTimeout = 2 * time.Second
+	listenPause        = 100 * time.Millisecond
 )
 
 var (
@@ -71,23 +78,73 @@ func (p *probe) checkLive() error {
 	return nil
 }
 
-// listen serves HTTP on an address until the server is closed.
-func (p *probe) listen(ctx context.Context, address string) (*http.Server, error) {
+// listen serves HTTP on an address until stop is called. If a worker that is stopping still has the address, it takes the
+// address over once that is free.
+func (p *probe) listen(ctx context.Context, address string) (stop func(), err error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
-	if err != nil {
+	stopping := errors.Is(err, syscall.EADDRINUSE) && isAboutToBeFree(ctx, address)
+	if err != nil && !stopping { // a worker may have exited meanwhile
+		listener, err = new(net.ListenConfig).Listen(ctx, "tcp", address)
+	}
+	switch {
+	case err == nil:
+		p.log("Serving /readyz and /livez on http://%s", listener.Addr())
+	case stopping:
+		p.log("A worker that is stopping still has --health-listen %s; the probes start when it has exited.", address)
+	default:
 		return nil, fmt.Errorf("--health-listen: %w; give a free HOST:PORT or :PORT", err)
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /readyz", serveCheck(p.checkReady))
 	mux.Handle("GET /livez", serveCheck(p.checkLive))
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute}
+	ctx, cancel := context.WithCancel(ctx)
 	go func() {
+		if listener == nil {
+			if listener = p.awaitAddress(ctx, address); listener == nil {
+				return
+			}
+		}
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 			p.log("Warning: --health-listen: %s", err.Error())
 		}
 	}()
-	p.log("Serving /readyz and /livez on http://%s", listener.Addr())
-	return server, nil
+	return func() {
+		cancel()
+		_ = server.Close() // the process exits
+	}, nil
+}
+
+// isAboutToBeFree reports whether an address belongs to a worker that is stopping.
+func isAboutToBeFree(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, predecessorTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/readyz", http.NoBody)
+	if err != nil {
+		return false
+	}
+	reply, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = reply.Body.Close() }() // it was only read
+	text, _ := io.ReadAll(io.LimitReader(reply.Body, int64(len(errStopping.Error()))))
+	return string(text) == errStopping.Error()
+}
+
+// awaitAddress listens on an address once it is free. It returns nil if ctx ends first.
+func (p *probe) awaitAddress(ctx context.Context, address string) net.Listener {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(listenPause):
+		}
+		if listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address); err == nil {
+			p.log("Serving /readyz and /livez on http://%s", listener.Addr())
+			return listener
+		}
+	}
 }
 
 func serveCheck(check func() error) http.HandlerFunc {

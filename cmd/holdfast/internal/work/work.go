@@ -74,11 +74,11 @@ func (c *Command) Run(p *natsclient.Process) error {
 		probe.require(hook.endpoint.check)
 	}
 	if c.HealthListen != "" {
-		server, err := probe.listen(p.Context, c.HealthListen)
+		stop, err := probe.listen(p.Context, c.HealthListen)
 		if err != nil {
 			return err
 		}
-		defer func() { _ = server.Close() }() // the process exits
+		defer stop()
 	}
 	host, _ := os.Hostname() // only for the name that job info shows
 	name := fmt.Sprintf("holdfast work %s:%d", host, os.Getpid())
@@ -145,6 +145,8 @@ func (r *runner) awaitSecondSignal(untilSignal context.Context, signals <-chan o
 
 // fatalError shuts the worker down, and is the command's error.
 type fatalError struct{ error }
+
+func (e fatalError) Unwrap() error { return e.error }
 
 // logWriter lets concurrent jobs share a writer. It returns no errors, so that a job never depends on the log.
 type logWriter struct {
