@@ -43,6 +43,7 @@ func (c *cli) AfterApply(ctx *kong.Context) error {
 		c.Serve.warnings, c.Serve.variables = append(c.Serve.warnings, warnings...), known
 		return nil
 	}
+	warnings = append(warnings, emptySelections(ctx)...)
 	for _, name := range unknownVariables(os.Environ(), known) {
 		if readsVariables {
 			warnings = append(warnings, fmt.Sprintf("ignoring the unknown variable %s; did you mean %s?",
@@ -72,6 +73,24 @@ func checkRepeats(ctx *kong.Context) (warnings []string, err error) {
 		warnings = append(warnings, "--"+p.Flag.Name+" is repeated; only its last value is used")
 	}
 	return warnings, nil
+}
+
+// emptySelections warns of each list, and each flag with the tag "once", that is given but empty. An unset shell variable
+// must not silently widen what a command acts on. Released commands accept these, so they are no error.
+func emptySelections(ctx *kong.Context) (warnings []string) {
+	for _, p := range ctx.Path {
+		v := p.Positional
+		if p.Flag != nil {
+			v = p.Flag.Value
+		}
+		if v == nil || p.Resolved || !v.Target.IsZero() {
+			continue
+		}
+		if v.Target.Type() == reflect.TypeFor[[]string]() || v.Target.Kind() == reflect.String && v.Tag.Has("once") {
+			warnings = append(warnings, v.ShortSummary()+" is empty, which is the same as leaving it out")
+		}
+	}
+	return slices.Compact(warnings)
 }
 
 // normalize rewrites a parsed value into the form that the commands expect.
