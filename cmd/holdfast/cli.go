@@ -12,6 +12,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/internal/compat"
 	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
@@ -50,7 +51,7 @@ func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong,
 // otherCommands returns a pattern of the commands that args do not name, because building their parsers takes longer than
 // most commands run. All are needed to tell whether a variable of Holdfast is mistyped, which serve always checks.
 func otherCommands(args []string) []string {
-	if len(args) == 0 || args[0] == "serve" || len(unknownVariables(os.Environ(), nil)) > 0 {
+	if len(args) == 0 || args[0] == "serve" || len(unknownVariables(os.Environ(), []string{compat.Variable})) > 0 {
 		return nil
 	}
 	var others []string
@@ -105,6 +106,9 @@ func run(env *shell.Env) (code int) {
 	if err != nil {
 		_, _ = fmt.Fprintf(env.Stderr, "holdfast: %s\nSee holdfast --help.\n", redactURLs(err.Error()))
 		return shell.ExitUsage
+	}
+	if err := compat.Check(); err != nil {
+		return exitCode(env, shell.Usage(err))
 	}
 	return exitCode(env, ctx.Run(env, clientProcess(env)))
 }

@@ -9,20 +9,23 @@ import (
 	"github.com/alecthomas/kong"
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/operate"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/work"
+	"github.com/holdfast-mq/holdfast/cmd/internal/compat"
 )
 
 // injectedVariable matches what Kubernetes and Docker links set for a service whose name begins with holdfast.
 var injectedVariable = regexp.MustCompile(`_(PORT|PORT_\d+_\w+|SERVICE_HOST|SERVICE_PORT_\w+)$`)
 
-// ignoreEmptyVariables makes the parser treat an empty variable as not set, since templates often leave them so.
+// ignoreEmptyVariables makes the parser treat an empty variable as not set, since templates often leave them so. It also
+// hides the variables that HOLDFAST_COMPAT turns off.
 func ignoreEmptyVariables(parser *kong.Kong) error {
 	return kong.Visit(parser.Model, func(v kong.Visitable, next kong.Next) error {
 		if flag, ok := v.(*kong.Flag); ok {
 			flag.Tag.Envs = slices.DeleteFunc(slices.Clone(flag.Tag.Envs), func(name string) bool {
 				value, set := os.LookupEnv(name)
-				return set && trimValue(value) == ""
+				return set && trimValue(value) == "" || natsclient.IgnoresVariable(name)
 			})
 		}
 		return next(nil)
@@ -39,7 +42,7 @@ func setByVariable(flag *kong.Flag) bool {
 
 // knownVariables lists the variables of all commands.
 func knownVariables(command *kong.Node) []string {
-	known := []string{secretVariable, operate.TokenVariable, work.SecretVariable}
+	known := []string{secretVariable, operate.TokenVariable, work.SecretVariable, compat.Variable}
 	for _, flag := range command.Flags {
 		known = append(known, flag.Envs...)
 	}

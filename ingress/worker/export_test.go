@@ -7,7 +7,10 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-var LogText = logText
+var (
+	LogText    = logText
+	ReadCompat = readCompat
+)
 
 // RunAbandoningAfter is Run with less patience for handlers that do not stop.
 func RunAbandoningAfter(ctx context.Context, wait time.Duration, nc *nats.Conn, cfg Config, handle Handler) error {

@@ -145,6 +145,7 @@ type worker struct {
 	inbox        string // begins the reply subject of each pull, by which the server recognizes the worker
 	pulls        int
 	abandonAfter time.Duration
+	neverAbandon bool
 	sender       *sender
 	readiness    *readiness
 
@@ -172,16 +173,20 @@ func newWorker(nc *nats.Conn, cfg Config, handle Handler) (*worker, error) {
 	case cfg.Concurrency < 0:
 		return nil, fmt.Errorf("the concurrency is %d; it must be at least 1", cfg.Concurrency)
 	}
+	neverAbandon, err := readCompat()
+	if err != nil {
+		return nil, err
+	}
 	w := &worker{
 		Config: cfg, nc: nc, handle: handle, name: nc.Opts.Name, inbox: nc.NewInbox(), abandonAfter: abandonAfter,
 		readiness: newReadiness(&cfg), freed: make(chan struct{}, 1), suspect: make(chan struct{}, 1),
 	}
+	w.neverAbandon = neverAbandon
 	w.sender = newSender(nc, w.recheckConsumer)
 	if w.name == "" {
 		host, _ := os.Hostname() // the process ID alone is a name too
 		w.name = fmt.Sprintf("%s:%d", host, os.Getpid())
 	}
-	var err error
 	w.nameJSON, err = json.Marshal(w.name)
 	return w, err
 }

@@ -55,7 +55,9 @@ func (q *queue) findSeq(ctx context.Context, req jsapi.JobInfoRequest) (*jsapi.J
 	if !jsapi.IsCode(err, jsapi.CodeNoMessageFound) {
 		return job, err
 	}
-	if _, backup, lost := strings.Cut(err.Error(), "restored from a backup"); lost { // only the server knows
+	// Only the server knows of a restore. Before release 0.6.0 it sends no reason.
+	_, backup, lost := strings.Cut(err.Error(), "restored from a backup")
+	if missing, ok := errors.AsType[*jsapi.Error](err); lost || ok && missing.Reason == "lost_in_restore" {
 		return nil, fmt.Errorf("job %d %w, which was restored from a backup%s; if it is still needed, publish it again",
 			req.Seq, errLeft, backup)
 	}

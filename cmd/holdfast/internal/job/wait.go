@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/internal/compat"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -57,10 +58,11 @@ func (c *waitCmd) Run(p *natsclient.Process) error {
 // persistentFlags describe the connection of a command that repeats its requests. It buffers none during a reconnect, so a
 // request that fails then is known not to have been sent.
 func persistentFlags(server string, access natsclient.Flags) *natsclient.ClientFlags {
-	return &natsclient.ClientFlags{
-		Server: server, Access: access, Timeout: replyTimeout,
-		Persistent: true, Options: []nats.Option{nats.ReconnectBufSize(-1)},
+	options := []nats.Option{nats.ReconnectBufSize(-1)}
+	if compat.Restores(compat.Outages) {
+		options = append(options, nats.MaxReconnects(nats.DefaultMaxReconnect), nats.ReconnectWait(nats.DefaultReconnectWait))
 	}
+	return &natsclient.ClientFlags{Server: server, Access: access, Timeout: replyTimeout, Persistent: true, Options: options}
 }
 
 // awaitJob prints the job or its result when it has ended. Its error has the exit code of the outcome.
@@ -152,10 +154,7 @@ func (c *waitCmd) await(ctx context.Context, q *queue, poll func(context.Context
 		case !isTemporary(err):
 			return err
 		default:
-			warning := "The server is unavailable or busy; still waiting."
-			if outage := q.Outage(); outage != nil {
-				warning += " The command is " + outage.Error()
-			}
+			warning := c.describeOutage(q.Outage())
 			if warning != warned {
 				natsclient.Line(q.Stderr, "%s", warning)
 			}
@@ -167,6 +166,18 @@ func (c *waitCmd) await(ctx context.Context, q *queue, poll func(context.Context
 }
 
 // isTemporary recognizes the errors of a leader change and of an overload.
+func (c *waitCmd) describeOutage(outage error) string {
+	text := "The server is unavailable or busy; still waiting."
+	if outage == nil {
+		return text
+	}
+	text += " The command is " + outage.Error()
+	if c.Timeout == nil && !compat.Restores(compat.Outages) {
+		text += " (to end such a wait, give it a timeout, or set HOLDFAST_COMPAT=outages)"
+	}
+	return text
+}
+
 func isTemporary(err error) bool {
 	return natsclient.IsUnanswered(err) || jsapi.IsCode(err, jsapi.CodeClusterNotAvail) ||
 		jsapi.IsCode(err, jsapi.CodeStreamTooManyRequests) || jsapi.IsCode(err, jsapi.CodeInsufficientResources)

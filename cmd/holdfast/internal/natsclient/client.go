@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/internal/compat"
 	"github.com/holdfast-mq/holdfast/cmd/internal/jobclient"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -53,7 +54,7 @@ func (p *Process) Run(name string, flags *ClientFlags, command func(context.Cont
 	if err == nil {
 		return nil
 	}
-	printable := errors.New(Printable(err.Error()))
+	printable := errors.New(Printable(flags.Access.blameVariable(err, c.Conn != nil).Error()))
 	if exit, ok := errors.AsType[*shell.ExitError](err); ok {
 		return shell.Exit(exit.Code, printable)
 	}
@@ -71,7 +72,8 @@ func (c *Client) connect(ctx context.Context, onError func(error)) error {
 		d.Options = append(append(persistentOptions(), d.Options...),
 			nats.DisconnectErrHandler(c.outage.noteDisconnect), nats.ReconnectHandler(c.outage.noteReconnect))
 		d.OnError = func(err error) {
-			if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, nats.ErrMaxSubscriptionsExceeded) {
+			if errors.Is(err, nats.ErrPermissionViolation) || errors.Is(err, nats.ErrMaxSubscriptionsExceeded) ||
+				compat.Restores(compat.Outages) {
 				onError(err) // a reconnect may cure the others
 			}
 		}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/holdfast-mq/holdfast/cmd/internal/compat"
 )
 
 const reconnectWait = 250 * time.Millisecond
@@ -21,11 +23,15 @@ func (f *ServiceFlags) Client() *ClientFlags {
 
 // persistentOptions leave it to the socket to decide when pings have gone unanswered, or a write has blocked, for too long.
 func persistentOptions() []nats.Option {
-	return []nats.Option{
-		nats.MaxReconnects(-1), nats.ReconnectWait(reconnectWait), nats.IgnoreAuthErrorAbort(),
+	options := []nats.Option{
+		nats.MaxReconnects(-1), nats.ReconnectWait(reconnectWait),
 		nats.PingInterval(pingEvery), nats.MaxPingsOutstanding(math.MaxInt), nats.FlusherTimeout(maxTransfer),
 		nats.NoCallbacksAfterClientClose(),
 	}
+	if !compat.Restores(compat.Outages) {
+		options = append(options, nats.IgnoreAuthErrorAbort())
+	}
+	return options
 }
 
 // Watch logs the outages of a persistent connection, with each new cause, and the errors that the server reports on its own.

@@ -1,0 +1,26 @@
+package worker
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+// compatNames are the names in HOLDFAST_COMPAT. Only the first has an effect here, but one variable serves a whole deployment.
+const compatNames = "abandon, celery-dead-letters, celery-keys, context, event-loop, handles, " +
+	"large-integers, nats-variables, outages, span-names, supervisor, values"
+
+// readCompat reports whether HOLDFAST_COMPAT makes the worker wait for every handler, as release 0.4.0 did.
+func readCompat() (neverAbandon bool, err error) {
+	for word := range strings.SplitSeq(os.Getenv("HOLDFAST_COMPAT"), ",") {
+		switch word = strings.ToLower(strings.TrimSpace(word)); {
+		case word == "0.4", word == "0.4.0", word == "abandon":
+			neverAbandon = true
+		case word != "" && !slices.Contains(strings.Split(compatNames, ", "), word):
+			return false, fmt.Errorf("HOLDFAST_COMPAT has the unknown name %.100q; use 0.4, or any of these, separated by commas: %s",
+				word, compatNames)
+		}
+	}
+	return neverAbandon, nil
+}
