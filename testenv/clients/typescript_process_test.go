@@ -9,7 +9,7 @@ import (
 // nodePrelude begins each script of testProcess. The name of the script's queue is its argument.
 const nodePrelude = `
 import { AsyncLocalStorage } from "node:async_hooks";
-import { execFile, execSync } from "node:child_process";
+import { execFile, execSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -36,7 +36,7 @@ await queue.task("t", async (_, job) => {
   await sleep(1500);
   console.log("aborted", job.abortSignal.aborted);
 }).enqueue();
-await queue.work();
+await queue.work({ grace: "7s" }); // the interval gets all of it
 console.log("healthy", (await holdfast.health()).ok);
 await sleep(2000);
 execFile("sleep", ["2"], () => console.log("cleaned up"));
@@ -85,6 +85,29 @@ console.log("stopped");
 await queue.task("t", () => signal()).enqueue();
 for (;;) console.log("stopped", await queue.work());
 `, "stopped undefined\n"},
+
+	{"a restarting loop leaves time for a pending timer", `
+await listen();
+await queue.task("t", () => {
+  setTimeout(console.log, 2500, "written");
+  signal();
+}).enqueue();
+for (;;) await queue.work({ grace: "1h" });
+`, "written\n"},
+
+	{"a passive listener, as of signal-exit, does not handle a signal", `
+globalThis[Symbol.for("signal-exit emitter")] = { count: 1 };
+process.on("SIGHUP", () => {});
+await queue.task("t", () => signal("SIGHUP")).enqueue();
+await queue.work();
+console.log("stopped");
+`, "stopped\n"},
+
+	{"a domain from the environment is named when nothing answers", `
+process.env.NATS_JS_DOMAIN = "elsewhere";
+const error = await new Holdfast({ requestTimeout: "5s" }).queue(queue.name).counts().catch(String);
+console.log(error.includes("HOLDFAST_COMPAT=nats-variables"));
+`, "true\n"},
 
 	{"each run has a fresh context", `
 const task = queue.task("t", (name) => {
@@ -154,6 +177,7 @@ const first = !process.argv[3];
 let waiting = 0;
 const wait = queue.task("wait", () => (first ? new Promise(() => waiting++) : "done"));
 const hang = queue.task("hang", async () => {
+  spawn("sh", ["-c", "sleep 60; echo the subprocess has survived"], { stdio: "inherit" });
   do await sleep(1); while (waiting < 2);
   for (;;) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
 });
@@ -180,11 +204,11 @@ func (p nodeProject) testProcess(t *testing.T) {
 	}
 	t.Run("a hung event loop", func(t *testing.T) {
 		t.Parallel()
-		_, log, err := run(t, hangingScript)
-		if err == nil || !strings.Contains(log, "abandoned handler of job 3 of task hang; the process exits") {
-			t.Fatalf("the worker ended with %v and logged:\n%s", err, log)
+		out, log, err := run(t, hangingScript)
+		if err == nil || out != "" || !strings.Contains(log, "abandoned handler of job 3 of task hang; the process exits") {
+			t.Fatalf("the worker ended with %v and printed:\n%s%s", err, out, log)
 		}
-		out, log, err := run(t, hangingScript, "again")
+		out, log, err = run(t, hangingScript, "again")
 		if err != nil || !strings.HasPrefix(out, "done\ndone\n") || !strings.Contains(out, "timed out") {
 			t.Errorf("the next worker ended with %v and printed:\n%s%s", err, out, log)
 		}

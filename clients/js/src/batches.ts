@@ -1,5 +1,6 @@
 // The batches of one run: the children of its maps, and the jobs that it joins.
 import { HoldfastError, invalid, orPermanent, PermanentError } from "./errors.js";
+import { ParentLost } from "./requests.js";
 import { decodeResult, type Member, type ResultPage, toJobError } from "./results.js";
 import type { Run } from "./run.js";
 import type { Definition } from "./task.js";
@@ -22,7 +23,7 @@ export class Batches {
       await child.submitBatch(batch, items, tenant, delivery.ack);
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error;
-      if (error.code === "rejected" && error.message.includes("lease lost")) {
+      if (error instanceof ParentLost) {
         this.run.stop("lost");
         this.run.check();
       }

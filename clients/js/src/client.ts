@@ -1,4 +1,5 @@
 // The state behind a Holdfast object and its queues.
+import { readCompat } from "./compat.js";
 import { closed, hasCode, invalid } from "./errors.js";
 import type { HoldfastOptions, Middleware } from "./holdfast.js";
 import { Log } from "./log.js";
@@ -11,6 +12,7 @@ import { idleThread } from "./thread/idle.js";
 import type { ConnectOptions, WorkerThread } from "./thread/protocol.js";
 import type { SharedThread } from "./thread/shared.js";
 import { SuppliedTransport, type Transport } from "./transport.js";
+import { Values } from "./values.js";
 import { Waits } from "./waits.js";
 import { checkToken, type Headers } from "./wire.js";
 import type { Worker } from "./worker.js";
@@ -20,6 +22,10 @@ export const platform: {
   thread?: (options: ConnectOptions) => SharedThread;
   /** Calls a function without the values of any AsyncLocalStorage. */
   inFreshContext?: <T>(work: () => T) => T;
+  /** Calls a function with the current values, which it cannot change for its caller. */
+  inCopyOfContext?: <T>(work: () => T) => T;
+  /** Reports whether any AsyncLocalStorage has a value. */
+  hasContext?: () => boolean;
   asyncHooks?: typeof import("node:async_hooks");
   /** Follows a step's function through its awaits. */
   stepScope?: { run<T>(scope: object, work: () => T): T; getStore(): object | undefined };
@@ -36,7 +42,7 @@ export class Client {
   /** Why workers have ended without the application asking for it, by queue. */
   readonly stopped = new Map<string, string>();
   /** Replaces the server in tests. */
-  fake: Transport | undefined;
+  fake: (Transport & { readonly strict: boolean }) | undefined;
   readonly #supplied: Transport | undefined;
   readonly #options: ConnectOptions;
   #thread: SharedThread | undefined;
@@ -44,6 +50,7 @@ export class Client {
   #closed = false;
 
   constructor({ connection, middleware = [], logger = console, requestTimeout = RETRY_TIME, ...options }: HoldfastOptions) {
+    readCompat();
     this.aroundEnqueue = middleware.flatMap((layer) => layer.enqueue?.bind(layer) ?? []);
     this.aroundRun = middleware.flatMap((layer) => layer.run?.bind(layer) ?? []);
     this.log = new Log(logger);
@@ -100,6 +107,7 @@ export class QueueState {
   readonly schedules = new Set<string>();
   readonly producer = new Producer(this);
   readonly sequences = new Sequences();
+  readonly signalValues = new Values(this, "a signal or message");
   readonly waits = new Waits((body, options) => this.call("INFO", body, options));
   /** The record of a finished job has been seen. */
   hasHistory = false;

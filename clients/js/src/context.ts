@@ -1,15 +1,25 @@
 // Gives each run a fresh context, and lets it notice that it is inside a step's function. Only for Node.
 import { platform } from "./client.js";
 
+/** Returns the keys under which a resource holds the values of AsyncLocalStorage. Node has no API for them. */
+const contextKeys = (resource: object) =>
+  Object.getOwnPropertySymbols(resource).filter((key) =>
+    ["kResourceStore", "context_frame"].includes(key.description ?? ""),
+  );
+
 function install(hooks: NonNullable<typeof platform.asyncHooks>): void {
   platform.asyncHooks = hooks;
   platform.stepScope = new hooks.AsyncLocalStorage();
   const root = new hooks.AsyncResource("holdfast");
-  // If the library is first imported during a request, the resource has that context. Node has no API for an empty one.
-  for (const key of Object.getOwnPropertySymbols(root)) {
-    if (key.description === "kResourceStore" || key.description === "context_frame") Reflect.set(root, key, undefined);
-  }
-  platform.inFreshContext = (work) => root.runInAsyncScope(() => new hooks.AsyncResource("holdfast").runInAsyncScope(work));
+  // If the library is first imported during a request, the resource has that context.
+  for (const key of contextKeys(root)) Reflect.set(root, key, undefined);
+  const inCopy = <T>(work: () => T) => new hooks.AsyncResource("holdfast").runInAsyncScope(work);
+  platform.inCopyOfContext = inCopy;
+  platform.inFreshContext = (work) => root.runInAsyncScope(() => inCopy(work));
+  platform.hasContext = () => {
+    const current = new hooks.AsyncResource("holdfast");
+    return contextKeys(current).some((key) => Reflect.get(current, key) !== undefined);
+  };
 }
 
 // A static import would become a require call, which fails in an ES module bundle. Node has this function from 20.16 on.

@@ -1,5 +1,6 @@
 // The server of the test client. It speaks the wire protocol, so that tests run the same code as a worker.
 import { type Client, platform, type QueueState } from "./client.js";
+import { restores } from "./compat.js";
 import { describe, hasCode, invalid, messageOf } from "./errors.js";
 import { FakeJournal } from "./fake-journal.js";
 import { FakeManagement } from "./fake-manage.js";
@@ -110,7 +111,7 @@ export class FakeServer implements Transport, Leases {
 
   constructor(
     readonly client: Client,
-    private readonly strict = false,
+    readonly strict = false,
   ) {}
 
   async request({ subject, data, headers }: Request): Promise<Reply> {
@@ -494,7 +495,8 @@ export class FakeServer implements Transport, Leases {
     if (job.runs === MAX_RUNS)
       throw invalid(`job ${job.seq} of task ${job.task} was suspended ${MAX_RUNS} times in this test`);
     const run = (job.run = new Run(job.queue.tasks.get(job.task)!, this.deliver(job), this, this.#clock(until)));
-    const running = platform.inFreshContext?.(() => run.execute()) ?? run.execute();
+    const inContext = restores("context") ? platform.inCopyOfContext : platform.inFreshContext;
+    const running = inContext?.(() => run.execute()) ?? run.execute();
     this.#active.add(running);
     const timeout = this.strict && job.headers["Holdfast-Timeout"];
     const cancelTimer =

@@ -1,8 +1,9 @@
 import { onAbort } from "./abort.js";
 import type { QueueState } from "./client.js";
+import { restores } from "./compat.js";
 import { hasCode, HoldfastError, invalid, JobFailedError } from "./errors.js";
 import { randomUUID, setImmediate } from "./globals.js";
-import { fromJson, type Json, type Stored, toJson } from "./json.js";
+import { fromJson, type Json, type Stored } from "./json.js";
 import { checkOptions, type Duration, toMillis } from "./options.js";
 import type { CallOptions } from "./requests.js";
 import { decodeResult } from "./results.js";
@@ -156,7 +157,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
     }
     this.#queue = queue;
     this.#id = readRef(ref as JobRef);
-    this.#doubtful = typeof ref === "number" && !queue.sequences.has(ref);
+    this.#doubtful = typeof ref === "number" && !queue.sequences.has(ref) && !restores("handles");
     this.#tenant = tenant;
   }
 
@@ -228,7 +229,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
   async signal(name: string, value: unknown = true): Promise<SignalReceipt> {
     const { duplicate = false } = await this.#call("SIGNAL", {
       name,
-      value: toBase64(toJson(value, `the value of signal ${name}`, true)),
+      value: toBase64(this.#queue.signalValues.encodeInput(value, `the value of signal ${name}`)),
     });
     return { duplicate } as SignalReceipt;
   }
@@ -241,7 +242,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
    */
   async send(topic: string, value: unknown, options: { id?: string | undefined } = {}): Promise<{ duplicate: boolean }> {
     checkOptions(options, ["id"]);
-    const json = toJson(value ?? null, `the message for topic ${topic}`, true);
+    const json = this.#queue.signalValues.encodeInput(value ?? null, `the message for topic ${topic}`);
     const sent = await this.#call("SIGNAL", { topic, value: toBase64(json), message_id: options.id ?? randomUUID() });
     return { duplicate: options.id !== undefined && sent.duplicate === true };
   }
@@ -306,7 +307,8 @@ export class JobHandle<Args = unknown, Result = unknown> {
     const bySeq = byId && (await find({ seq: number, follow: true }));
     if (bySeq && bySeq.seq !== byId.seq) {
       const cause = `${number} is ambiguous: it is a sequence number, and the ID of job ${byId.seq}`;
-      throw invalid(`queue ${this.#queue.name}: ${cause}; use job({ seq: ${number} }) or job({ id: "${number}" })`);
+      const remedy = `use job({ seq: ${number} }) or job({ id: "${number}" })`;
+      throw invalid(`queue ${this.#queue.name}: ${cause}; ${remedy}, or set HOLDFAST_COMPAT=handles to mean the sequence`);
     }
     this.#doubtful = byId !== undefined && !bySeq;
   }

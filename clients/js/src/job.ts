@@ -1,5 +1,5 @@
 import { invalid, type StepFailedError } from "./errors.js";
-import { type Json, type Stored, toJson } from "./json.js";
+import type { Json, Stored } from "./json.js";
 import type { Duration, StepOptions, WaitOptions } from "./options.js";
 import type { Run } from "./run.js";
 import type { Task } from "./task.js";
@@ -120,7 +120,7 @@ export class Job {
    * It is cheap to call often.
    */
   progress(value: string | number | object): void {
-    const text = typeof value === "object" ? toJson(value, "progress") : String(value);
+    const text = typeof value === "object" ? this.#run.values.encodeOutput(value, "progress") : String(value);
     if (toBytes(text).length > 512) throw invalid("progress must not be longer than 512 bytes");
     this.#run.leases.progress(this.#run.delivery.lease, encodeHeaders({ "Holdfast-Progress": text.trim() }));
   }

@@ -28,10 +28,13 @@ export class Log {
   }
 
   /** Logs a warning, unless it has been logged before. */
-  readonly once: Warn = (message) => {
-    if (this.#warned.has(message)) return;
+  readonly once: Warn = (message) => this.onceFor(message, message);
+
+  /** Logs a warning, unless one with this key has been logged before. */
+  onceFor(key: string, message: string): void {
+    if (this.#warned.has(key)) return;
     if (this.#warned.size === MAX_REMEMBERED) this.#warned.clear();
-    this.#warned.add(message);
+    this.#warned.add(key);
     this.write("warn", message);
-  };
+  }
 }

@@ -22,7 +22,7 @@ export interface QueueSettings {
   service?: string | undefined;
 }
 
-/** Selects the jobs that meet every condition. */
+/** Selects the jobs that meet every condition. An undefined one is none, so check a value that may be missing. */
 export interface JobFilter<State = JobInfo["state"]> {
   state?: State | undefined;
   /** A task or its name. */
@@ -103,6 +103,7 @@ export class Manager {
 
   async *jobs(filter: JobFilter): AsyncGenerator<JobInfo> {
     checkOptions(filter, ["state", "task", "tenant"]);
+    this.#checkDefined("jobs", filter, ["tenant"]);
     const { state } = filter;
     const views =
       state === "dead" ? [undefined, "ended"] : [state === "done" || state === "cancelled" ? "ended" : undefined];
@@ -122,12 +123,14 @@ export class Manager {
 
   async redrive(filter: Pick<JobFilter, "task">): Promise<{ redriven: number; skipped: number }> {
     checkOptions(filter, ["task"]);
+    this.#checkDefined("redrive", filter, ["task"]);
     const reply = await this.#call<{ redriven: number; skipped: number }>("REDRIVE", toConditions(filter), LONG);
     return { redriven: reply.redriven, skipped: reply.skipped };
   }
 
   async purge(filter: JobFilter<StoredState>): Promise<number> {
     checkOptions(filter, ["state", "task", "tenant"]);
+    this.#checkDefined("purge", filter, ["state", "task", "tenant"]);
     const { state } = filter;
     let purged = 0;
     for (const view of state === "dead" ? [undefined, "ended"] : [state ? undefined : "pending"]) {
@@ -141,6 +144,16 @@ export class Manager {
       }
     }
     return purged;
+  }
+
+  /** An undefined condition is none, so a value that is missing by mistake widens the call to other tenants' jobs. */
+  #checkDefined(call: string, filter: JobFilter, conditions: (keyof JobFilter)[]): void {
+    for (const name of conditions.filter((name) => name in filter && filter[name] === undefined)) {
+      const cause = `${call} got { ${name}: undefined }, which does not restrict it to any ${name}`;
+      const message = `queue ${this.queue.name}: ${cause}; check the value first, or leave the key out`;
+      if (this.queue.client.fake?.strict) throw invalid(message);
+      this.queue.log.once(message);
+    }
   }
 
   /** Yields each entry of a list with the queue's tenant token. */

@@ -8,6 +8,7 @@ import {
   trace,
   type Tracer,
 } from "@opentelemetry/api";
+import { restores } from "./compat.js";
 import type { Middleware } from "./holdfast.js";
 
 /**
@@ -29,7 +30,8 @@ export function openTelemetry(options: { tracer?: Tracer } = {}): Middleware {
   return {
     enqueue(job, next) {
       const start = { kind: SpanKind.PRODUCER, attributes: attributes(job, "send") };
-      return tracer.startActiveSpan(`send ${job.task}`, start, (span) =>
+      const verb = restores("span-names") ? "enqueue" : "send";
+      return tracer.startActiveSpan(`${verb} ${job.task}`, start, (span) =>
         record(span, async () => {
           propagation.inject(trace.setSpan(context.active(), span), job.headers);
           const stored = await next();
@@ -43,7 +45,8 @@ export function openTelemetry(options: { tracer?: Tracer } = {}): Middleware {
       const start = { kind: SpanKind.CONSUMER, attributes: { ...attributes(job, "process"), ...ofRun } };
       const lowered = Object.fromEntries(Object.entries(job.headers).map(([name, value]) => [name.toLowerCase(), value]));
       const parent = propagation.extract(ROOT_CONTEXT, { ...lowered, ...job.headers });
-      return tracer.startActiveSpan(`process ${job.task}`, start, parent, (span) => record(span, next, () => job.suspended));
+      const verb = restores("span-names") ? "run" : "process";
+      return tracer.startActiveSpan(`${verb} ${job.task}`, start, parent, (span) => record(span, next, () => job.suspended));
     },
   };
 }

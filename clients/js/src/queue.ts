@@ -159,6 +159,7 @@ export class Queue {
    * Runs the jobs of this queue until SIGTERM, SIGINT or `Holdfast.close`, and resolves after a graceful shutdown.
    * It continues through outages, and rejects only if it cannot work at all, as when a permission is denied.
    * After a signal the process ends, once the code behind this call and your own signal handlers have finished.
+   * Other pending work, such as a timer, gets the rest of the grace period.
    *
    * Leases are renewed by another thread, so a handler that blocks the event loop keeps its job.
    */

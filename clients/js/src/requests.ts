@@ -10,11 +10,24 @@ export const RETRY_TIME = 15_000;
 /** A larger request waits its turn with the enqueues. */
 const BULK_SIZE = 4096;
 
-const TOO_OLD = /feature level|not supported by this version|unknown field "follow"|^(?!coalesced message).*Holdfast-Jobs/;
+/** The errors of requests that release 0.5.0 has added. */
+const SINCE_0_5 = /unknown field "(topic|task|unique)"|^invalid "view"|feature level 12/;
+
+/** The phrases that stand for a `reason` in the errors of servers before 0.6.0. */
+const PHRASES: [reason: string, RegExp][] = [
+  ["tenant_required", /each job needs a tenant/],
+  ["queue_case", /differs only in case/],
+  ["feature_level", /feature level/],
+  ["unsupported", SINCE_0_5],
+  ["unsupported", /not supported by this version|unknown field "follow"|^(?!coalesced message).*Holdfast-Jobs/],
+  ["unique_not_held", /\bunique name/],
+  ["lease_lost", /lease lost/],
+];
 
 export interface ApiError {
   err_code: number;
   description: string;
+  reason?: string;
 }
 
 /** The reply to DECLARE. */
@@ -38,25 +51,28 @@ export interface FailureTask {
 /** Reports whether an error comes from a leader change or overload. */
 export const isTransient = (error: ApiError) => [10008, 10023, 10167].includes(error.err_code);
 
-export function toError({ err_code: code, description }: ApiError, queue: string): HoldfastError {
+/** The run that a child names as its parent has ended. */
+export class ParentLost extends HoldfastError {}
+
+export function toError(error: ApiError, queue: string): HoldfastError {
+  const { err_code: code, description } = error;
+  const reason = error.reason ?? PHRASES.find(([, phrase]) => phrase.test(description))?.[0];
   if (code === 10037) {
-    if (/\bunique name/.test(description)) return new HoldfastError("unknown_job", `queue ${queue}: ${description}`);
+    if (reason === "unique_not_held") return new HoldfastError("unknown_job", `queue ${queue}: ${description}`);
     const hint = `a finished job and its result are kept only in the queue's history ("holdfast queue edit ${queue} --history")`;
     return new HoldfastError("unknown_job", `queue ${queue}: ${description}; ${hint}`);
   }
-  if (description.includes("each job needs a tenant")) return new HoldfastError("invalid", description);
+  if (reason === "tenant_required") return new HoldfastError("invalid", description);
   if (code === 10059) {
-    if (description.includes("differs only in case")) return new HoldfastError("no_queue", description);
+    if (reason === "queue_case") return new HoldfastError("no_queue", description);
     const remedy = `check the name, which is case-sensitive, or run "holdfast queue add ${queue}"`;
     return new HoldfastError("no_queue", `there is no queue ${queue}; ${remedy}`);
   }
-  if (/unknown field "(topic|task|unique)"|^invalid "view"|feature level 12/.test(description)) {
-    return new HoldfastError("too_old", `this request needs Holdfast 0.5.0 or later on every node: ${description}`);
+  if (reason === "feature_level" || reason === "unsupported") {
+    const need = SINCE_0_5.test(description) ? "this request needs Holdfast 0.5.0" : "this library needs Holdfast 0.4.0";
+    return new HoldfastError("too_old", `${need} or later on every node: ${description}`);
   }
-  if (TOO_OLD.test(description)) {
-    return new HoldfastError("too_old", `this library needs Holdfast 0.4.0 or later on every node: ${description}`);
-  }
-  return new HoldfastError("rejected", `queue ${queue}: ${description}`);
+  return new (reason === "lease_lost" ? ParentLost : HoldfastError)("rejected", `queue ${queue}: ${description}`);
 }
 
 export function parseReply<Body>(data: Uint8Array, subject: string): Body & { error?: ApiError } {

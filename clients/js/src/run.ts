@@ -9,14 +9,16 @@ import {
   messageOf,
   PermanentError,
   RetryError,
+  summarize,
   Suspension,
 } from "./errors.js";
 import { Job, type JobFailure } from "./job.js";
-import { fromJson, toJson, UndeclaredKeys, validate } from "./json.js";
+import { fromJson, hasBigInts, UndeclaredKeys, validate } from "./json.js";
 import { orNow, toSpan } from "./options.js";
 import { Steps } from "./steps.js";
 import type { Definition } from "./task.js";
 import type { StopCause } from "./thread/protocol.js";
+import type { Values } from "./values.js";
 import { CANCELLED, decodeHeaders, fromBase64, type Headers, LEASE_LOST, OVER_QUOTA, RETURN } from "./wire.js";
 import { History } from "./workflow/history.js";
 import { type Host, systemClock } from "./workflow/host.js";
@@ -68,6 +70,8 @@ const STOPS: Record<StopCause, [ErrorCode, string]> = {
 const rareHeader = ({ headers }: Delivery, name: string) =>
   headers.includes(name) ? decodeHeaders(headers)[name] : undefined;
 
+const blamesBigInt = (error: unknown) => /bigint/i.test(summarize(error).message);
+
 function failureOf(delivery: Delivery): Omit<JobFailure, "steps"> | undefined {
   const header = rareHeader(delivery, "Holdfast-Failure");
   return header ? (JSON.parse(fromBase64(header)) as JobFailure) : undefined;
@@ -111,6 +115,10 @@ export class Run implements Host {
   ) {
     this.queue = definition.queue;
     this.task = definition.name;
+  }
+
+  get values(): Values {
+    return this.definition.values;
   }
 
   get headers(): Headers {
@@ -176,6 +184,14 @@ export class Run implements Host {
 
   reportTry(text: string, error: unknown): void {
     this.leases.reportFailure(this.job, text, error);
+    if (blamesBigInt(error)) this.#warnOfBigInts();
+  }
+
+  /** Names a likely cause of a failure. */
+  #warnOfBigInts(): void {
+    if (!hasBigInts(this.delivery.payload)) return;
+    const remedy = "if it needs a rounded number, as in release 0.4.0, set HOLDFAST_COMPAT=large-integers";
+    this.warn(`a job has failed whose arguments have a large integer, which arrives as a bigint; ${remedy}`);
   }
 
   /** Throws if the job is suspended or was told to stop. */
@@ -196,6 +212,7 @@ export class Run implements Host {
       if (schema) this.args = await validate(schema, this.args, what);
     } catch (error) {
       const permanent = error instanceof HoldfastError && error.code === "invalid";
+      if (permanent) this.#warnOfBigInts();
       const outcome = this.#fail(permanent ? new PermanentError(error.message) : error);
       return error instanceof UndeclaredKeys ? { ...outcome, undeclared: error.message } : outcome;
     }
@@ -210,6 +227,7 @@ export class Run implements Host {
       value = await (layers.length === 0 ? inner() : through(layers, job, inner));
     } catch (error) {
       failure = { error };
+      if (blamesBigInt(error)) this.#warnOfBigInts();
     }
     if (this.#steps) await this.#steps.settled(!failure);
     if (this.suspension) return { headers: "", body: "" };
@@ -217,7 +235,7 @@ export class Run implements Host {
     try {
       const result = this.definition.discardResult
         ? ""
-        : toJson(value ?? undefined, "the handler succeeded, but its result");
+        : this.values.encodeOutput(value ?? undefined, "its result", "the handler succeeded, but its result");
       return { headers: "", body: result === "" ? "+ACK" : `+ACK ${result}` };
     } catch (error) {
       return this.#fail(

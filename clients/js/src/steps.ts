@@ -1,7 +1,7 @@
 // The steps of a plain task, and the checkpoint that holds them. Those of a workflow are in the directory workflow.
 import { orPermanent, PermanentError, Suspension } from "./errors.js";
 import { randomUUID } from "./globals.js";
-import { fromJson, parse, stringify, toJson } from "./json.js";
+import { fromJson, parse, stringify } from "./json.js";
 import { type Duration, orNow, toSpan } from "./options.js";
 import type { Run } from "./run.js";
 import { stepScope } from "./scope.js";
@@ -50,7 +50,9 @@ export class Steps {
         ? Promise.resolve(saved.value)
         : this.#work(async () => {
             const result = await this.#enter(name, work);
-            const value = orPermanent(() => fromJson(toJson(result, `the value of step "${name}"`), name));
+            const value = orPermanent(() =>
+              fromJson(this.run.values.encodeOutput(result, `the value of step "${name}"`), name),
+            );
             await this.#save({ name, kind: "step", value });
             return value;
           }),

@@ -3,10 +3,11 @@ import { HoldfastError, invalid, messageOf, unsent } from "./errors.js";
 import { randomUUID } from "./globals.js";
 import { EnqueuedJob, JobHandle, type JobRef } from "./handle.js";
 import type { Job } from "./job.js";
-import { fromJson, type Schema, toJson, validate } from "./json.js";
+import { fromJson, type Schema, validate } from "./json.js";
 import { MAX_DECLARED } from "./leftovers.js";
 import { type EnqueueOptions, type TaskOptions, toHeaders } from "./options.js";
 import type { FailureTask } from "./requests.js";
+import { Values } from "./values.js";
 import { checkTaskName, encodeHeaders, type Headers, NO_TENANT, toBase64, toBytes } from "./wire.js";
 
 const MAX_NAME = 255;
@@ -197,6 +198,7 @@ export class Definition {
   readonly what: string;
   readonly onFailure: Definition | undefined;
   readonly discardResult: boolean;
+  readonly values: Values;
   handler: Handler<unknown, unknown> | undefined;
   readonly #nameSize: number;
 
@@ -211,6 +213,7 @@ export class Definition {
     if (typeof discardResult !== "boolean") throw invalid("discardResult must be true or false");
     this.discardResult = discardResult;
     this.schema = schema;
+    this.values = new Values(queue, `task ${name}`);
     this.defaults = toHeaders(options, queue.log.once);
     this.#nameSize = toBytes(name).length;
     if (onFailure === undefined) return;
@@ -242,7 +245,7 @@ export class Definition {
     // A worker may still define such a task, for the jobs that are stored.
     if (this.#nameSize > MAX_NAME)
       throw invalid(`the task name has ${this.#nameSize} bytes; shorten it to at most ${MAX_NAME}`);
-    const payload = toJson(args, this.what, true);
+    const payload = this.values.encodeInput(args, this.what);
     const headers = toHeaders(options, this.queue.log.once, this.defaults);
     const draft = { queue: this.queue.name, task: this.name, args, headers, payload };
     // The schema checks what a worker will decode, in which a Date has become a string.

@@ -1,3 +1,4 @@
+import { readCompat } from "./compat.js";
 import { FakeServer } from "./fake.js";
 import { EnqueuedJob } from "./handle.js";
 import type { Holdfast } from "./holdfast.js";
@@ -20,10 +21,12 @@ export class TestClient {
 
   /**
    * @param options.strict Follows the server where the default takes shortcuts: failed attempts are retried after their
-   * backoff, TTLs and timeouts apply, the holder of a key inherits priority, and schedules fire in `advance`.
+   * backoff, TTLs and timeouts apply, the holder of a key inherits priority, and schedules fire in `advance`. It also
+   * rejects what would only get a warning: a value that JSON changes, and a filter with an undefined condition.
    */
   constructor(holdfast: Holdfast, options: { strict?: boolean | undefined } = {}) {
     checkOptions(options, ["strict"]);
+    readCompat();
     holdfast.client.fake = this.#server = new FakeServer(holdfast.client, options.strict);
   }
 

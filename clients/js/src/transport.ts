@@ -1,4 +1,5 @@
 import type { MsgHdrs, NatsConnection } from "@nats-io/nats-core";
+import { restores } from "./compat.js";
 import { closed, HoldfastError, messageOf } from "./errors.js";
 import { FIRST_MESSAGE_SIZE, Flow } from "./flow.js";
 import { timers } from "./globals.js";
@@ -74,9 +75,17 @@ export function denial(error: unknown): HoldfastError | undefined {
 
 const API = "$JS.API.";
 
+/** Returns a variable that release 0.4.0 ignored. */
+export function natsVariable(name: "NATS_JS_DOMAIN" | "NATS_TLS_FIRST"): string | undefined {
+  return restores("nats-variables") ? undefined : globalThis.process?.env?.[name];
+}
+
+/** Returns the end of an error that such a variable may have caused. */
+export const variableHint = (name: string) => `; ${name} is set, and HOLDFAST_COMPAT=nats-variables ignores it`;
+
 /** Returns the prefix of the JetStream API, for the domain of the option or the environment. */
 export function apiPrefix(option: string | undefined): string {
-  const domain = option ?? globalThis.process?.env?.NATS_JS_DOMAIN;
+  const domain = option ?? natsVariable("NATS_JS_DOMAIN");
   return domain ? `$JS.${checkToken("the JetStream domain", domain)}.API.` : API;
 }
 
@@ -103,7 +112,9 @@ export async function send(nc: NatsConnection, newHeaders: () => MsgHdrs, reques
     const cause = ((error as Error).cause ?? error) as Error;
     const fatal = denial(cause);
     if (fatal) throw fatal;
-    return { failure: cause.name === "NoResponders" ? "no_responders" : "no_reply", detail: messageOf(cause) };
+    if (cause.name !== "NoResponders") return { failure: "no_reply", detail: messageOf(cause) };
+    const hint = api === `$JS.${natsVariable("NATS_JS_DOMAIN")}.API.` ? variableHint("NATS_JS_DOMAIN") : "";
+    return { failure: "no_responders", detail: messageOf(cause) + hint };
   }
 }
 

@@ -1,13 +1,14 @@
 // The half of a worker that runs handlers. The other half, which holds the leases, is in thread/consumer.ts.
 import { onAbort } from "./abort.js";
 import { platform, type QueueState } from "./client.js";
+import { restores } from "./compat.js";
 import { describe, invalid, messageOf } from "./errors.js";
 import { performance, processWide, setImmediate } from "./globals.js";
 import type { Job } from "./job.js";
 import { reportLeftovers } from "./leftovers.js";
 import { checkOptions, type Duration, toMillis } from "./options.js";
 import { type Delivery, findHandler, type Leases, type Outcome, Run } from "./run.js";
-import { register } from "./signals.js";
+import { isHeldByShutdown, register } from "./signals.js";
 import { Exchange } from "./thread/exchange.js";
 import { LoopReporter } from "./thread/loop.js";
 import type { ConsumerConfig, ConsumerEvent, WorkerThread } from "./thread/protocol.js";
@@ -24,13 +25,13 @@ export interface WorkOptions {
   service?: string | undefined;
   /** How long a shutdown waits for running jobs. The rest return to the queue and use no attempt. The default is 25 s. */
   grace?: Duration | undefined;
-  /** Starts the shutdown, in place of SIGTERM and SIGINT. The library then leaves the end of the process to you. */
+  /** Starts the shutdown, in place of SIGTERM and other signals. The library then leaves the end of the process to you. */
   signal?: AbortSignal | undefined;
   /** The name that job info shows. The default is the client's name, or else the host and process ID. */
   name?: string | undefined;
   /**
-   * Serves `/readyz` and `/livez` on `"HOST:PORT"` or `":PORT"`. The workers of one client may share an address.
-   * The default is the variable `HOLDFAST_HEALTH_LISTEN`, and `""` turns the probe off.
+   * Serves `/readyz` and `/livez` on `"HOST:PORT"` or `":PORT"`. The workers of one process, or of one `node:cluster`,
+   * may share an address. The default is the variable `HOLDFAST_HEALTH_LISTEN`, and `""` turns the probe off.
    */
   healthListen?: string | undefined;
   /**
@@ -82,6 +83,8 @@ export class Worker implements Leases {
   /** When the handler was called that has not yet given the event loop back. */
   #entered = Infinity;
   #uncollected = false;
+  /** The worker was started with values in an AsyncLocalStorage. */
+  #hidesContext = false;
   #done: Promise<unknown> | undefined;
 
   constructor(
@@ -94,6 +97,7 @@ export class Worker implements Leases {
     if (queue.tasks.size === 0) throw invalid(`queue ${queue.name} has no task with a handler; import them before work()`);
     if (name !== undefined && /\p{Cc}/u.test(name)) throw invalid("a worker's name must not contain control characters");
     if (typeof exitOnHang !== "boolean") throw invalid("exitOnHang must be true or false");
+    const compat = { abandon: restores("abandon"), outages: restores("outages") };
     this.#thread = queue.client.workerThread();
     this.#exchange = new Exchange();
     this.#loop = loop ??= new LoopReporter();
@@ -110,6 +114,7 @@ export class Worker implements Leases {
       name,
       healthListen: (options.healthListen ?? process.env.HOLDFAST_HEALTH_LISTEN) || undefined,
       exitOnHang,
+      compat,
       worker: this.#id,
       exchange: this.#exchange.memory,
       loop: this.#loop.cells,
@@ -130,17 +135,25 @@ export class Worker implements Leases {
     const { signal } = this.options;
     if (signal?.aborted) return;
     const { queue } = this;
+    if (!signal && isHeldByShutdown(queue)) return new Promise(() => {});
     const { workers, stopped } = queue.client;
     stopped.delete(queue.name);
     workers.add(this);
-    this.#done = this.#thread.work(this.#config, (event) => this.#receive(event));
+    this.#done = this.#thread.work(this.#config, this.#listener());
     const stop = () => void this.stop();
     const unwatch = onAbort(signal, stop);
     const drain = (now: boolean) => {
       stopped.set(queue.name, `queue ${queue.name}: the worker is shutting down`);
       this.#thread.post({ op: now ? "abort" : "stop", worker: this.#id });
     };
-    const unregister = register({ queue, grace: this.#config.grace, ignoresSignals: Boolean(signal), drain });
+    const unregister = register({
+      queue,
+      grace: this.#config.grace,
+      ignoresSignals: Boolean(signal),
+      warn: queue.log.once,
+      drain,
+      hasHandlers: () => this.#runs.size > 0,
+    });
     try {
       await this.#done;
     } catch (error) {
@@ -177,6 +190,14 @@ export class Worker implements Leases {
   progress(lease: number, header: string): void {
     if (this.#runs.has(lease)) this.#reporting.add(lease);
     this.#thread.post({ op: "progress", worker: this.#id, lease, header });
+  }
+
+  /** Returns the receiver of the thread's events. Each run starts with a copy of its context, which is normally empty. */
+  #listener(): (event: ConsumerEvent) => void {
+    const receive = (event: ConsumerEvent) => this.#receive(event);
+    if (restores("context")) return platform.asyncHooks?.AsyncResource.bind(receive) ?? receive;
+    this.#hidesContext = platform.hasContext?.() ?? false;
+    return receive;
   }
 
   #receive(event: ConsumerEvent): void {
@@ -277,6 +298,10 @@ export class Worker implements Leases {
   #report(level: "warn" | "error", message: string, error: unknown, job?: Job): void {
     const { log } = this.queue;
     log.write(level, message);
+    if (job && this.#hidesContext) {
+      const cause = "handlers do not see the values that an AsyncLocalStorage had at the worker's start";
+      log.once(`queue ${job.queue}: ${cause}; if they need them, set them in middleware, or set HOLDFAST_COMPAT=context`);
+    }
     const report = async () => await this.options.onError?.(error, job);
     report().catch((thrown: unknown) => log.write("error", `onError failed: ${describe(thrown)}`));
   }

@@ -10,7 +10,7 @@ import type { Reply } from "../src/transport.js";
 import { decodeFields, encodeFields, toBytes } from "../src/wire.js";
 import { virtualTime } from "./clock.js";
 
-async function setUp(t: TestContext, exitOnHang = true) {
+async function setUp(t: TestContext, exitOnHang = true, compat = { abandon: false, outages: false }) {
   const advance = virtualTime(t);
   const server = {
     pulls: [] as number[],
@@ -18,10 +18,16 @@ async function setUp(t: TestContext, exitOnHang = true) {
     unstarted: 0,
     stops: [] as string[],
     warnings: [] as string[],
+    /** The requests in each write. Like nats.js, the link writes in a microtask. */
+    writes: [] as string[][],
+    declared: '{"consumer":"workers","ack_wait":30e9}',
     reachable: true,
     servesPulls: true,
     answer: (() => "") as (body: string) => string,
   };
+  const unwritten: string[] = [];
+  const write = (request: string) =>
+    unwritten.push(request) === 1 && queueMicrotask(() => server.writes.push(unwritten.splice(0)));
   let listener: InboxListener;
   const link: Link = {
     connected: true,
@@ -30,9 +36,10 @@ async function setUp(t: TestContext, exitOnHang = true) {
     request({ subject, data }): Promise<Reply> {
       if (!server.reachable) return Promise.resolve({ failure: "no_reply", detail: "timeout" });
       if (!subject.endsWith(".many")) {
-        return Promise.resolve({ data: toBytes('{"consumer":"workers","ack_wait":30e9}'), coalesced: false });
+        return Promise.resolve({ data: toBytes(server.declared), coalesced: false });
       }
       const bodies = decodeFields(data).filter((_, i) => i % 3 === 2);
+      write("replies");
       server.replies.push(...bodies);
       server.unstarted += decodeFields(data).filter((field) => field.includes("X-Holdfast-Unstarted: true")).length;
       return Promise.resolve({ data: encodeFields(bodies.map(server.answer)), coalesced: true });
@@ -42,6 +49,7 @@ async function setUp(t: TestContext, exitOnHang = true) {
       const request = (_: string, token: number, body: string) => {
         const { batch, expires } = JSON.parse(body) as { batch: number; expires: number };
         const status = { subject: `inbox.${token}`, headers: headers(408, "Request Timeout"), data: new Uint8Array() };
+        write("pull");
         server.pulls.push(batch);
         setTimeout(() => server.servesPulls && listener.message(status), expires / 1e6);
       };
@@ -68,6 +76,7 @@ async function setUp(t: TestContext, exitOnHang = true) {
     name: "w",
     healthListen: undefined,
     exitOnHang,
+    compat,
     worker: 1,
     exchange: exchange.memory,
     loop: loop.cells,
@@ -292,3 +301,45 @@ test("a handler that was abandoned after a lost lease still reports its success"
   await finish(0);
   assert.match(outcomes().join("|"), /^-NAK .*lost its lease.*\|\+ACK$/);
 });
+
+test("a reply and the pull for its slot share a write", async (t) => {
+  const { server, deliver, finish } = await setUp(t);
+  await deliver(4);
+  await finish(0);
+  assert.deepEqual(server.writes, [["pull"], ["replies", "pull"]]);
+});
+
+test("a worker that has stopped reports nothing about its closed connection", async (t) => {
+  const { server, consumer, done, advance, reconnect } = await setUp(t);
+  server.reachable = false;
+  reconnect(); // Its declare is still under way at the end.
+  consumer.stop();
+  await done;
+  await advance(60_000);
+  assert.deepEqual(server.warnings, []);
+});
+
+test("with the name abandon, a handler keeps its slot, and a hang does not end the process", async (t) => {
+  const { server, app, consumer, deliver, advance, outcomes } = await setUp(t, true, { abandon: true, outages: false });
+  app.blocker = 3;
+  await deliver(4, "slow");
+  await advance(120_000);
+  assert.deepEqual([consumer.leases.running, server.pulls, app.exited], [4, [4], false]);
+  assert.deepEqual(
+    outcomes(),
+    Array(4).fill("-NAK HoldfastError: the job exceeded its timeout, and its handler did not stop"),
+  );
+});
+
+for (const outages of [false, true]) {
+  test(`a declare that is rejected after the start ends the worker only with the name outages (${outages})`, async (t) => {
+    const { server, done, advance, reconnect } = await setUp(t, true, { abandon: false, outages });
+    let failure = "";
+    done.catch((error: Error) => (failure = error.message));
+    server.declared = '{"error":{"err_code":10077,"description":"a limit is reached"}}';
+    reconnect();
+    await advance(5000);
+    assert.equal(failure, outages ? "queue Q: a limit is reached" : "");
+    assert.equal(server.warnings.join().includes("HOLDFAST_COMPAT=outages"), !outages);
+  });
+}

@@ -10,11 +10,11 @@ import { toLogEntry } from "../src/log.js";
 import { toMillis } from "../src/options.js";
 import { TestClient } from "../src/testing.js";
 
-function setUp() {
+function setUp(strict = false) {
   const logged: string[] = [];
   const log = (line: string) => void logged.push(line);
   const holdfast = new Holdfast({ logger: { warn: log, error: log } });
-  return { holdfast, logged, jobs: new TestClient(holdfast), queue: holdfast.queue("Q") };
+  return { holdfast, logged, jobs: new TestClient(holdfast, { strict }), queue: holdfast.queue("Q") };
 }
 
 test("durations have the spellings of the shared table", () => {
@@ -36,8 +36,8 @@ test("an ambiguous duration is logged once", async () => {
   assert.match(logged.join("\n"), /^holdfast: the duration "3M" is ambiguous.*minutes.*$/);
 });
 
-test("a value arrives unchanged as argument, step and result, or its enqueue fails", async () => {
-  const task = setUp().queue.task("t", async (value: unknown, job) => {
+test("a value arrives unchanged as argument, step and result, or a strict test client rejects it", async () => {
+  const task = setUp(true).queue.task("t", async (value: unknown, job) => {
     const saved = await job.step("save", () => value);
     await job.sleep("reload", 1);
     return saved;
@@ -95,7 +95,10 @@ test("a number that names two jobs is rejected, unless the client has returned i
   const { seq } = await queue.task("t").enqueue();
   assert.equal((await queue.job(seq).info()).seq, 2);
   t.mock.method(holdfast.client.queues.get("Q")!.sequences, "has", () => false);
-  await assert.rejects(queue.job(2).cancel(), { code: "invalid", message: /2 is ambiguous.*\{ seq: 2 \}/ });
+  await assert.rejects(queue.job(2).cancel(), {
+    code: "invalid",
+    message: /2 is ambiguous.*\{ seq: 2 \}.*HOLDFAST_COMPAT=handles/,
+  });
   const found = await Promise.all([1, "2", { id: 2 }, { seq: 2 }].map((ref) => queue.job(ref).info()));
   assert.deepEqual(
     found.map(({ seq, state }) => `${seq} ${state}`),

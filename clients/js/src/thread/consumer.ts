@@ -193,8 +193,10 @@ export class Consumer {
       } catch (error) {
         if (signal.aborted) break;
         // At the start, a rejection is a mistake of the program. Later it is the server's state, which may change again.
-        if (this.#declared && (hasCode(error, "rejected") || hasCode(error, "no_queue") || hasCode(error, "too_old"))) {
-          this.#declareProblem = `the queue cannot be declared (${messageOf(error)})`;
+        const rejected = hasCode(error, "rejected") || hasCode(error, "no_queue") || hasCode(error, "too_old");
+        if (this.#declared && rejected && !this.config.compat.outages) {
+          const consequence = "the worker keeps trying, whereas HOLDFAST_COMPAT=outages ends it";
+          this.#declareProblem = `the queue cannot be declared (${messageOf(error)}); ${consequence}`;
           await pause(1500);
         } else if (!(error instanceof HoldfastError) || error.code !== "unconfirmed") this.#fail(error);
         else if (this.link.connected) this.#declareProblem = `${NO_LEADER} (${messageOf(error.cause)})`;

@@ -207,7 +207,8 @@ export class Leases {
         this.#end(lease, BLOCKED, RETURN);
       }
       if (now >= (lease.deadline ?? Infinity)) this.#stop(lease, "timeout");
-      if (lease.ending && now >= lease.ending.since + OVERRUN + lease.delayed) this.#abandon(lease, lease.ending.text);
+      if (this.config.compat.abandon) this.#failIfOverdue(lease, now);
+      else if (lease.ending && now >= lease.ending.since + OVERRUN + lease.delayed) this.#abandon(lease, lease.ending.text);
       if (lease.ended) continue;
       this.#renewIfDue(lease, now);
       if (!this.#overdue(lease)) continue;
@@ -223,6 +224,16 @@ export class Leases {
     }
   }
 
+  /** Fails a job whose handler has ignored its timeout, and leaves it the slot. */
+  #failIfOverdue(lease: Lease, now: number): void {
+    if (lease.ended || now < (lease.deadline ?? Infinity) + OVERRUN) return;
+    this.#problem(
+      lease,
+      `has not stopped ${OVERRUN / 1000} s after its timeout; the attempt has failed, and its slot stays in use`,
+    );
+    this.#end(lease, "", "-NAK HoldfastError: the job exceeded its timeout, and its handler did not stop");
+  }
+
   /** Fails a job without its handler, and frees its slot. */
   #abandon(lease: Lease, ending: string): void {
     const task = `of task ${taskOf(lease.subject, this.tenantToken)}`;
@@ -231,7 +242,10 @@ export class Leases {
     this.#running.delete(lease.id);
     const ack = ending === ENDINGS.lost ? lease.ack : undefined;
     this.hangs.abandoned.set(lease.id, { job, ack, since: performance.now(), deadline: lease.deadline ?? Infinity });
-    this.#problem(lease, `${task} ${event}; the handler is abandoned, and its slot is free`);
+    this.#problem(
+      lease,
+      `${task} ${event}; the handler is abandoned, and its slot is free (HOLDFAST_COMPAT=abandon keeps it in use)`,
+    );
     this.#end(lease, "", `-NAK HoldfastError: the job ${event}`);
   }
 

@@ -13,11 +13,11 @@ import type { Call, FromThread, ThreadData, ToThread } from "./protocol.js";
 // nats.js builds an error for every answered request. Only the messages of this thread's errors reach the application.
 Error.stackTraceLimit = 0;
 
-const { options, env } = workerData as ThreadData;
+const { options, env, family } = workerData as ThreadData;
 Object.assign(process.env, env);
 const link = new NatsLink(options);
 const consumers = new Map<number, Consumer>();
-const probes = new Probes();
+const probes = new Probes(family);
 let sizes: Sizes = {};
 const outgoing: FromThread[] = [];
 

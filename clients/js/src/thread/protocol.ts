@@ -10,6 +10,8 @@ export type ConnectOptions = Omit<HoldfastOptions, "connection" | "middleware" |
 export interface ThreadData {
   options: ConnectOptions;
   env: Record<string, string | undefined>;
+  /** The ID of the process that has forked this one, as node:cluster does, or else its own. */
+  family: number;
 }
 
 export type StopCause = "cancelled" | "timeout" | "lost" | "unrenewed" | "shutdown";
@@ -28,6 +30,8 @@ export interface ConsumerConfig {
   name: string | undefined;
   healthListen: string | undefined;
   exitOnHang: boolean;
+  /** As in release 0.4.0, a handler keeps its slot until it returns, and a rejected declare always ends the worker. */
+  compat: { abandon: boolean; outages: boolean };
   /** The worker's number in this process. */
   worker: number;
   /** The memory of its `Exchange`, and the cells of the `LoopReporter`. */

@@ -1,6 +1,7 @@
 // Reads the connection's options, variables and files. It runs for each connect, so renewed files take effect.
 import { readFileSync } from "node:fs";
 import * as nats from "@nats-io/transport-node";
+import { natsVariable } from "../transport.js";
 import type { ConnectOptions } from "./protocol.js";
 
 export interface Settings {
@@ -15,8 +16,8 @@ function file(path: string | undefined, variable: string): Buffer | undefined {
   return name === undefined ? undefined : readFileSync(name);
 }
 
-function flag(variable: string): boolean {
-  const text = process.env[variable] || "false";
+function flag(variable: "NATS_TLS_FIRST"): boolean {
+  const text = natsVariable(variable) || "false";
   if (!/^(true|1|false|0)$/i.test(text)) throw new Error(`${variable} must be true or false, not ${JSON.stringify(text)}`);
   return /^(true|1)$/i.test(text);
 }

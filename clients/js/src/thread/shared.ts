@@ -13,9 +13,10 @@ class Pool {
 
   /** Returns a thread, which ends when all its clients have released it or were garbage collected. */
   acquire(client: object, options: ConnectOptions): [Thread, release: () => Promise<void>] {
-    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => name.startsWith("NATS_")));
+    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => /^NATS_|^HOLDFAST_COMPAT$/.test(name)));
     const key = JSON.stringify([options, env]);
-    const entry = this.#threads.get(key) ?? { thread: new Thread({ options, env }), clients: 0 };
+    const family = process.send ? process.ppid : process.pid;
+    const entry = this.#threads.get(key) ?? { thread: new Thread({ options, env, family }), clients: 0 };
     this.#threads.set(key, entry);
     entry.clients++;
     this.#unclosed.register(client, key, client);

@@ -5,7 +5,7 @@ import { checkServerIdentity, type PeerCertificate, type TLSSocket } from "node:
 import * as nats from "@nats-io/transport-node";
 // The build embeds the version of the lock file, so an application cannot change this class.
 import { NodeTransport } from "@nats-io/transport-node/lib/node_transport.js";
-import { within } from "../transport.js";
+import { natsVariable, variableHint, within } from "../transport.js";
 
 export interface Target {
   /** An IP address with a port. */
@@ -105,7 +105,8 @@ export async function open(
     transport.destroy();
     if (transport.refusal) throw new Error(transport.refusal);
     const { code = "", message, reason = message } = error as Error & { code?: string; reason?: string };
-    if (code.startsWith("ERR_SSL")) throw new Error(`TLS failed: ${reason}; check the certificates and tlsFirst`);
+    const hint = options.tls?.handshakeFirst && natsVariable("NATS_TLS_FIRST") ? variableHint("NATS_TLS_FIRST") : "";
+    if (code.startsWith("ERR_SSL")) throw new Error(`TLS failed: ${reason}; check the certificates and tlsFirst${hint}`);
     if (message !== "timeout" || !transport.socket || transport.connected || options.tls?.handshakeFirst) throw error;
     throw new Error("the server sent no greeting; it is frozen, or needs tlsFirst (NATS_TLS_FIRST)");
   }

@@ -1,6 +1,6 @@
 // The durable calls of a workflow's handler: what each saves, waits for and returns.
 import { describe, messageOf, orPermanent, PermanentError, StepFailedError } from "../errors.js";
-import { fromJson, toJson } from "../json.js";
+import { fromJson } from "../json.js";
 import { checkOptions, type Duration, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../options.js";
 import { stepScope } from "../scope.js";
 import type { Definition } from "../task.js";
@@ -226,7 +226,7 @@ export class Workflow {
     const took = Math.floor(clock.now() - started) || undefined;
     this.#engine.save({
       head: { kind: "step", name, state: "done", tries: step.tries > 1 ? step.tries : undefined, took },
-      value: orPermanent(() => toJson(result, `the value of step "${name}"`)),
+      value: orPermanent(() => this.definition.values.encodeOutput(result, `the value of step "${name}"`)),
     });
   }
 
@@ -270,7 +270,7 @@ export class Workflow {
     outer.inner.push(name);
     if (saved?.state === "done") return readStep(saved);
     const result = await work();
-    const value = orAbort(() => toJson(result, "its value"));
+    const value = orAbort(() => this.definition.values.encodeOutput(result, `the value of step "${name}"`, "its value"));
     await this.#engine.saveAndWait({ kind: "step", name, state: "done" }, value);
     return fromJson(value, name);
   }
