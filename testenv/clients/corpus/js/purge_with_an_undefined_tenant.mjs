@@ -1,0 +1,9 @@
+// An undefined condition of a purge is none.
+// Since: 0.5.0
+// Output:
+// 2
+import { Holdfast } from "@holdfast-mq/client";
+
+const queue = new Holdfast().queue(process.env.QUEUE);
+for (const tenant of ["acme", "globex"]) await queue.task("t").enqueue(undefined, { tenant });
+console.log(await queue.purge({ tenant: undefined }));
