@@ -73,6 +73,22 @@ exhaust.apply_async(queue="a", task_id="exhaust")`))
 	x.awaitOutput(t, "job ls SHOP-A", "shop-a.django")
 }
 
+// fullQuota runs stored tasks after another producer has used up the quota.
+func (x celeryTest) fullQuota() {
+	t := x.t
+	x = x.on(startClusterIn(t, t.TempDir(), 1, "--nats-config", "suite/testdata/quota.conf"))
+	succeed(t, x.python("fill_quota()"))
+	_, stop := x.worker("w", "-c", "2", "--without-mingle")
+	succeed(t, x.python("outcomes_at_a_full_quota()"))
+	x.holdfast(t, "job", "run", "CELERY", "first")
+	succeed(t, x.python(`assert len(app.AsyncResult("first").get()) == 300_000`))
+	x.holdfast(t, "job", "run", "CELERY", "second")
+	x.await("w.log", "the task second waits for space")
+	x.holdfast(t, "queue", "purge", "FILLER", "--force")
+	succeed(t, x.python(`assert len(app.AsyncResult("second").get()) == 300_000`))
+	check(t, stop())
+}
+
 func (x celeryTest) largeChord() {
 	t := x.t
 	x = x.on(startCluster(t, 3))

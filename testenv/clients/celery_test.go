@@ -79,6 +79,7 @@ func TestCelery(t *testing.T) {
 	}
 	if os.Getenv("SOAK") == "1" {
 		tests["LargeChord"] = celeryTest.largeChord
+		tests["Quota"] = celeryTest.fullQuota
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -115,6 +115,29 @@ def fails(result: Any, cause: str, timeout: float = 120) -> None:
         raise AssertionError(f"got {value!r} in place of {cause}")
 
 
+def fill_quota() -> None:
+    """Store tasks, and then use up a quota of 4 MiB, whose margin takes one result of 300 kB."""
+    divide.apply_async([6, 2], task_id="done")
+    divide.apply_async([1, 0], task_id="failed")
+    (divide.s(8, 2) | divide.s(2).set(task_id="chained"))()
+    chord([divide.s(1, 1), divide.s(2, 1)])(repeat.s(1).set(task_id="joined"))
+    note.apply_async(["retried", 1], task_id="retried", ignore_result=False)
+    repeat.apply_async(["x", 600_000], task_id="impatient", soft_time_limit=0.5)
+    for name in ("first", "second"):
+        repeat.apply_async(["x", 300_000], task_id=name, countdown=3600)
+    for size in (500_000, 50_000, 5000, 0):
+        with contextlib.suppress(OperationalError):
+            while True:
+                weigh.apply_async([0, "x" * size], queue="filler")
+
+
+def outcomes_at_a_full_quota() -> None:
+    for name, value in {"done": 3, "chained": 2, "joined": [1, 2], "retried": None}.items():
+        assert app.AsyncResult(name).get(timeout=60) == value, name
+    fails(app.AsyncResult("failed"), "ZeroDivisionError")
+    fails(app.AsyncResult("impatient"), "SoftTimeLimitExceeded")
+
+
 def results() -> None:
     assert app.AsyncResult("unknown").state == "PENDING"
     fails(app.AsyncResult("unknown"), "TimeoutError", 0.01)

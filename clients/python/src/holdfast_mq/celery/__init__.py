@@ -10,7 +10,7 @@ from celery.app.backends import BACKEND_ALIASES
 from celery.worker.consumer import Gossip, Mingle
 from kombu.transport import TRANSPORT_ALIASES
 
-from . import _outcomes, _probe, _startup
+from . import _outcomes, _probe, _quota, _startup
 
 __all__: list[str] = []
 
@@ -24,3 +24,4 @@ signals.worker_init.connect(_probe.start)
 signals.worker_ready.connect(_startup.warn_of_settings)
 signals.task_received.connect(_outcomes.observe)
 signals.task_internal_error.connect(_outcomes.report_internal_error)
+signals.task_internal_error.connect(_quota.store_failure)

@@ -20,8 +20,8 @@ from .. import _clock as time
 from .. import _io
 from .._io import log
 from ..errors import UnconfirmedError
-from . import _broker, _messages, _startup
-from ._chords import Chord, Part
+from . import _broker, _messages, _quota, _startup
+from ._chords import Chord, Completed, Part
 from ._store import Store, token
 from ._watch import Watch
 
@@ -71,7 +71,7 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
 
     def _set_with_state(self, key: bytes, value: str | bytes, state: str) -> None:
         ttl = self._failure_ttl if state == states.FAILURE else self.expires
-        _io.call(self._store().put(token(key), ensure_bytes(value), ttl))
+        _quota.write_patiently(lambda: _io.call(self._store().put(token(key), ensure_bytes(value), ttl)))
 
     def store_result(self, task_id: str, result: Any, state: str, traceback: Any = None, *args: Any, **kwargs: Any) -> Any:
         try:
@@ -160,15 +160,16 @@ class Backend(KeyValueStoreBackend):  # type: ignore[misc]
             return
         chord, failed = self._chord(request.group), state in states.PROPAGATE_STATES
 
-        def part(value: Any) -> Part:
-            return Part(str(request.id), request.group_index, failed, ensure_bytes(self.encode([value])))
+        def finish(value: Any) -> Completed | None:
+            part = Part(str(request.id), request.group_index, failed, ensure_bytes(self.encode([value])))
+            return _quota.write_patiently(lambda: _io.call(chord.finish_member(part)))
 
         try:
-            completed = _io.call(chord.finish_member(part(self.encode_result(result, state))))
+            completed = finish(self.encode_result(result, state))
         except EncodeError:
             if not failed:
                 raise
-            completed = _io.call(chord.finish_member(part(self._shorten(result))))
+            completed = finish(self._shorten(result))
         if not completed:
             return
         callback, step = maybe_signature(request.chord, app=self.app), "Join"

@@ -28,7 +28,7 @@ from .._io import log
 from .._leases import RETURN
 from .._settings import DEFAULT_TIMEOUT
 from ..errors import HoldfastError, NoQueueError, RejectedError, UnconfirmedError
-from . import _broker, _keys, _messages, _startup
+from . import _broker, _keys, _messages, _quota, _startup
 from ._messages import Fields
 from ._outcomes import Message
 from ._prefetch import MAX_PREFETCH, Prefetch
@@ -40,7 +40,6 @@ TURN = 0.01  # how long deliveries may keep Celery's event loop from its other w
 PUBLISHER_TIME = 0.1
 PUBLISH_ID = "holdfast_publish_id"
 
-_QUOTA_EXCEEDED = 10002
 _DEAD_LETTERS = (
     "; failed tasks stay as dead letters, which count towards the quota: "
     "redrive or purge them, or prevent new ones with HOLDFAST_COMPAT=celery-dead-letters on the workers"
@@ -154,7 +153,7 @@ class Channel(base.StdChannel):  # type: ignore[misc]
         link.publishing.add(task_id := str(headers.get("id")))
         try:
             for queue in queues:
-                _call(link.store(self._transport.prefix + queue, _messages.to_job(message, message_id), timeout))
+                self._store(self._transport.prefix + queue, message, message_id, timeout)
         except exceptions.ConnectionError:
             if "task" in headers:  # Celery's own retries, as for the next task of a chain, keep only the headers
                 headers[PUBLISH_ID] = message_id
@@ -163,6 +162,21 @@ class Channel(base.StdChannel):  # type: ignore[misc]
             link.publishing.discard(task_id)
         if subject:
             _call(link.broadcast(subject, _messages.encode(message), timeout))
+
+    def _store(self, queue: str, message: Fields, message_id: str, timeout: float) -> None:
+        request = _quota.running_task()
+
+        def send() -> None:
+            job = _messages.to_job(message, message_id)
+            if request:
+                job.headers["X-Holdfast-Follow-Up"] = "true"
+            _call(self._broker.link.store(queue, job, timeout))
+
+        # A retry takes the place of its task. Other tasks must not wait, because they may hold the slots that free space.
+        if request and request.id == message["headers"].get("id"):
+            _quota.write_patiently(send)
+        else:
+            send()
 
     def basic_consume(
         self, queue: str, no_ack: bool, callback: Callable[[Any], object], consumer_tag: str, **_: object
@@ -366,6 +380,6 @@ def _call(work: Coroutine[Any, Any, T]) -> T:
     except (Unavailable, UnconfirmedError) as error:
         raise exceptions.ConnectionError(str(error)) from None
     except HoldfastError as error:
-        is_full = isinstance(error, RejectedError) and error.code == _QUOTA_EXCEEDED
+        is_full = isinstance(error, RejectedError) and error.code == _quota.ACCOUNT_LIMIT
         advice = _DEAD_LETTERS if is_full and not _compat.restores("celery-dead-letters") else ""
         raise exceptions.OperationalError(f"{error}{advice}") from error
