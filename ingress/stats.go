@@ -83,6 +83,10 @@ func (s *Server) JobRecordsEvicted() uint64 { return s.engines.RecordsEvicted() 
 // QuotaUsage returns every byte limit with the usage of the whole cluster, as this node knows it.
 func (s *Server) QuotaUsage() []jsapi.QuotaUsage { return s.quota.Report() }
 
+// JobIndexFaults describes each consumer of a job queue led by this node whose index is inconsistent, and each whose index
+// was rebuilt in the last 15 minutes.
+func (s *Server) JobIndexFaults() (inconsistent, rebuilt []string) { return s.engines.IndexFaults() }
+
 // UnservedSubjects describes each stream led by this node that has a subject which cannot be subscribed.
 func (s *Server) UnservedSubjects() []string {
 	return s.engines.UnservedSubjects()

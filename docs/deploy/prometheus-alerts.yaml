@@ -54,6 +54,17 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Group {{ $labels.group }} is corrupt on {{ $labels.instance }} and has not been repaired. See /healthz."
+      - alert: HoldfastJobIndexInconsistent
+        expr: holdfast_job_indexes_inconsistent > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "A job index on {{ $labels.instance }} is inconsistent, so its consumer may start no job. /healthz names the queue."
+      - alert: HoldfastJobIndexRebuilt
+        expr: holdfast_job_indexes_rebuilt > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has rebuilt an inconsistent job index. /healthz names the queue, and the log has the cause."
       - alert: HoldfastDiskLow
         expr: holdfast_disk_free_bytes < 4 * holdfast_disk_min_free_bytes or predict_linear(holdfast_disk_free_bytes[1h], 4 * 3600) < 0
         for: 15m

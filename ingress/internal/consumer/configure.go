@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -77,6 +78,17 @@ func (e *Edit) Plan(p *plan.Planner) {
 	if e.moveJobs != nil {
 		e.moveJobs()
 	}
+}
+
+// WhenMoved calls reply once the jobs of the tasks that some edits release have moved, or that has taken long.
+func (st *Set) WhenMoved(ac *api.Call, edits []Edit, reply func()) {
+	for _, e := range edits {
+		if e.moveJobs != nil {
+			st.whenCounted(ac, []*consumer{e.c}, reply)
+			return
+		}
+	}
+	reply()
 }
 
 // Done follows the commit of the change.

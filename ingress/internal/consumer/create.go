@@ -191,10 +191,13 @@ func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.Con
 // describe plans a changed description of c.
 func (c *consumer) describe(p *plan.Planner, d *plan.ConsumerDescription) uint64 {
 	p.Builder().PutConsumer(c.st.Row.ID, c.id, d.Encode())
-	refiltered := !slices.Equal(c.cfg.Filters(), d.Config.Filters())
+	old := c.cfg.Filters()
+	refiltered := !slices.Equal(old, d.Config.Filters())
 	c.use(p, d.Config)
 	if refiltered && c.jobs != nil && c.cfg.IsService() { // other consumers of a job queue can only reorder their filters
-		c.jobs.Rescan()
+		if slices.ContainsFunc(c.cfg.Filters(), func(filter string) bool { return !slices.Contains(old, filter) }) {
+			c.jobs.Rescan()
+		}
 	} else if refiltered {
 		c.st.releaseFrom(c.lowestNeeded())
 	}

@@ -18,8 +18,8 @@ type Jobs interface {
 	Configure()
 	// Rescan plans the search for the stored jobs that the consumer's new filters select.
 	Rescan()
-	// PrepareRelease finds a service's jobs that match some filters. Once its configuration is planned without those,
-	// move passes the jobs to the default consumer.
+	// PrepareRelease checks that a service can give up some filters. Once its configuration is planned without those,
+	// move starts to pass their jobs to the default consumer. WhenCounted waits for that.
 	PrepareRelease(filters []string) (move func(), err *jsapi.Error)
 	// FindLeftovers returns a warning for each schedule and task that a worker's code no longer has. It may plan a row.
 	FindLeftovers(code *declare.Code) []string

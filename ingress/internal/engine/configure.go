@@ -106,7 +106,9 @@ func (o *configureOp) Done(p *plan.Planner) {
 	for _, edit := range o.consumers {
 		edit.Done()
 	}
-	o.ac.Answer(jsapi.SuccessResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), Success: true})
+	o.st.consumers.WhenMoved(o.ac, o.consumers, func() {
+		o.ac.Answer(jsapi.SuccessResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), Success: true})
+	})
 }
 
 // Fail implements plan.Op.

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -200,6 +201,19 @@ func (mgr *Manager) Stats() Stats {
 		out.QueuedBytes += e.q.size()
 	}
 	return out
+}
+
+// IndexFaults describes the job indexes of the groups led here; see ingress.Server.JobIndexFaults.
+func (mgr *Manager) IndexFaults() (inconsistent, rebuilt []string) {
+	mgr.mu.RLock()
+	defer mgr.mu.RUnlock()
+	for _, e := range mgr.mu.engines {
+		open, ended := e.jobQueues.Faults.Describe()
+		inconsistent, rebuilt = append(inconsistent, open...), append(rebuilt, ended...)
+	}
+	slices.Sort(inconsistent)
+	slices.Sort(rebuilt)
+	return inconsistent, rebuilt
 }
 
 // Firings returns the counters of schedules; see ingress.Server.Firings.

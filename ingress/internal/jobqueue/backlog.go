@@ -1,6 +1,8 @@
 package jobqueue
 
 import (
+	"time"
+
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -14,43 +16,87 @@ const (
 	maxIndexStep = 16 * IndexStep
 )
 
-// indexStep plans the indexing of the next part of the backlog, if there is one.
-func (j *jobConsumer) indexStep() {
-	from, ok := j.sched.Backlog()
-	if !ok {
-		return
+// hasStep reports whether indexStep has work to do now.
+func (j *jobConsumer) hasStep() bool {
+	if rebuild := j.sched.Rebuild(); rebuild.Collecting() {
+		return rebuild.NotBefore() <= j.q.g.Clock.Now()
 	}
-	s, now := j.q.s, j.q.g.Clock.Now()
-	last, left := s.State().LastSeq, IndexStep
+	return j.Indexing() || j.release.active()
+}
+
+// indexStep plans the next step that the index needs to be complete, if there is one. A release precedes the backlog,
+// because the end of a rebuild would forget the attempts of its jobs.
+func (j *jobConsumer) indexStep() {
+	if j.hasStep() {
+		switch rebuild := j.sched.Rebuild(); {
+		case rebuild.Collecting():
+			rebuild.Collect(j.q.s.State().LastSeq, j.q.g.Planner.Full, j.q.g.Clock.Now())
+		case j.release.active():
+			j.release.step()
+		default:
+			j.backlogStep()
+		}
+		j.changed()
+	}
+	j.continueIndexing()
+}
+
+func (j *jobConsumer) backlogStep() {
+	from, _ := j.sched.Backlog()
+	last, limit, now := j.q.s.State().LastSeq, IndexStep, j.q.g.Clock.Now()
 	if j.scanned != 0 && last > j.scanned {
-		left += int(min(last-j.scanned, maxIndexStep-IndexStep))
+		limit += int(min(last-j.scanned, maxIndexStep-IndexStep))
 	}
 	j.scanned = last
-	for bytes := 0; left > 0 && from <= last && bytes < plan.StepBytes; left-- {
+	rebuilding := j.sched.Rebuild().Active()
+	next := j.scan(from, last, j.m.Config().Filters, limit, func(m *record.Message) {
+		if job, ok := j.q.rules.Read(m); ok {
+			j.index(m, &job, now)
+		} else if rebuilding && !j.q.schedules().Has(m.Seq) { // it is from release 0.2.0, and verifyCounts would miss it again
+			j.q.schedules().Put(m.Seq, jobs.Firings{})
+		}
+	})
+	j.sched.Indexed(next, last)
+	j.noteAdoptedDead()
+	if j.Indexing() {
+		return
+	}
+	j.reviewPeers()
+	if rebuilding {
+		j.repair.finish()
+	}
+}
+
+// scan is one step through the planned messages from one sequence to another. It visits up to limit that the filters
+// select, and returns where to continue.
+func (j *jobConsumer) scan(from, last uint64, filters []string, limit int, visit func(*record.Message)) (next uint64) {
+	s, bytes := j.q.s, 0
+	for ; limit > 0 && from <= last && bytes < plan.StepBytes; limit-- {
 		var m *record.Message
-		if m, from = j.nextStored(from, j.m.Config().Filters); m == nil {
+		if m, from = j.nextStored(from, filters); m == nil {
 			if from <= s.Applied().LastSeq {
-				left -= IndexStep / 2 // the search has passed many rows
+				limit -= IndexStep / 2 // the search has passed many rows
 			}
 			continue
 		}
 		bytes += len(m.Header) + len(m.Payload)
-		if job, ok := j.q.rules.Read(m); ok && s.Planned(m.Seq) != nil {
-			j.index(m, &job, now)
+		if s.Planned(m.Seq) != nil {
+			visit(m)
+		}
+		if j.q.g.Planner.Full() {
+			break
 		}
 	}
-	j.sched.Indexed(from, last)
-	if _, more := j.sched.Backlog(); !more {
-		j.reviewPeers()
-	}
-	j.changed()
-	j.continueIndexing()
+	return from
 }
 
-// index adds a job of the backlog, unless a service has claimed it. It takes a job that the default consumer has from there.
+// index adds a job of the backlog, unless a service has claimed it. It takes a job that another consumer has from there.
 func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
 	if subject := m.Subject; j.q.consumers.Len() > 1 {
 		if j.q.consumerOf(subject) != j {
+			if j.sched.Rebuild().Restore(job, now) { // it runs, is dead, or has not moved yet
+				j.passOn(subject, job)
+			}
 			return
 		}
 		if holder := j.q.holderOf(subject, job); holder != j {
@@ -59,7 +105,7 @@ func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
 			return
 		}
 	}
-	if j.sched.Index(job, now) {
+	if !j.sched.Rebuild().Restore(job, now) && j.sched.Index(job, now) {
 		j.limitDelay(job)
 		j.resumeWait(job, now)
 		j.q.workflows.indexed(job, j)
@@ -82,13 +128,19 @@ func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Messa
 
 // continueIndexing plans the next step in a later turn.
 func (j *jobConsumer) continueIndexing() {
-	if _, ok := j.sched.Backlog(); ok && !j.indexing {
-		j.indexing = true
-		j.q.g.Post(func() { j.q.submitTask(&indexOp{j: j}) })
+	if j.indexing || !j.Indexing() && !j.release.active() {
+		return
+	}
+	j.indexing = true
+	submit := func() { j.q.submitTask(&indexOp{j: j}) }
+	if wait := j.sched.Rebuild().NotBefore() - j.q.g.Clock.Now(); wait > 0 {
+		j.q.g.Later(min(time.Duration(wait), repairPoll), submit)
+	} else {
+		j.q.g.Post(submit)
 	}
 }
 
-// indexOp is one step through a backlog.
+// indexOp plans one indexStep.
 type indexOp struct {
 	plan.OpBase
 	j *jobConsumer

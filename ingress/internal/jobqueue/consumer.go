@@ -1,7 +1,6 @@
 package jobqueue
 
 import (
-	"fmt"
 	"math"
 	"math/rand/v2"
 
@@ -23,6 +22,8 @@ type jobConsumer struct {
 	sched *jobs.Scheduler
 
 	workflowPulls jobs.WorkflowPulls
+	repair        indexRepair
+	release       taskRelease
 
 	changedAt uint64 // tick of the last envelope that changes the scheduler
 	unflushed bool   // in queue.unflushed
@@ -33,6 +34,7 @@ type jobConsumer struct {
 
 	readyAt  int64           // when the waiting pulls may get a job, or jobs.Never
 	timer    int64           // as set in the group's timers
+	peeked   jobs.Job        // see next
 	lastRead uint64          // see message
 	scanned  uint64          // the stream's last sequence at the last step through the backlog
 	sampled  int             // see sample
@@ -47,6 +49,7 @@ type jobConsumer struct {
 
 func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {
 	j := &jobConsumer{c: c, m: c.Machine(), q: q, rows: q.s.JobRows(c.ID()), readyAt: jobs.Never}
+	j.repair.j, j.release.j = j, j
 	j.m.ServeJobs(j)
 	return j
 }
@@ -102,15 +105,12 @@ func (j *jobConsumer) Load() {
 	if j.sched != nil {
 		j.sched.Close()
 	}
-	sched, err := jobs.Load(j.env(), j.config())
-	if err != nil {
-		j.fail(err)
-		sched = jobs.Create(j.env(), j.config(), 0) // until the term has ended; nothing is planned any more
-	}
-	j.sched = sched
-	if sched.Info().Dead > 0 {
+	j.sched, _ = jobs.Load(j.env(), j.config()) // check finds the error
+	if j.sched.Info().Dead > 0 {
 		j.q.withDead[j] = struct{}{}
 	}
+	j.release.loaded()
+	j.repair.loaded()
 	j.resume()
 }
 
@@ -131,14 +131,16 @@ func (j *jobConsumer) Drop() {
 	j.changedAt, j.unflushed = j.q.g.Planner.Tick(), false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
 	j.q.stats.changed()
-	j.q.failures.releaseWaiting()
 	j.leaveJobs()
+	j.q.failures.releaseWaiting()
 	j.reviewPeers()
 }
 
 // Close implements consumer.Jobs.
 func (j *jobConsumer) Close() {
 	j.sched.Close()
+	j.repair.close()
+	delete(j.q.releasing, j)
 	j.UpdateTimer()
 }
 
@@ -147,13 +149,10 @@ func (j *jobConsumer) live() bool {
 	return !j.c.Gone() && j.q.live()
 }
 
-func (j *jobConsumer) fail(err error) {
-	j.q.g.Planner.Fatal(fmt.Errorf("consumer %s of job queue %s: %w", j.c.Config().Name, j.q.st.Row.Name, err))
-}
-
+// check must follow every call that has read the scheduler's rows.
 func (j *jobConsumer) check() {
 	if err := j.sched.Err(); err != nil {
-		j.fail(err)
+		j.repair.fail(err)
 	}
 }
 

@@ -59,6 +59,14 @@ func (j *jobConsumer) markDead(seq uint64) {
 	j.q.control.Changed(seq)
 }
 
+// noteAdoptedDead follows a step in which the consumer may have got jobs that were dead already.
+func (j *jobConsumer) noteAdoptedDead() {
+	if _, known := j.q.withDead[j]; !known && j.sched.Info().Dead > 0 {
+		j.q.withDead[j] = struct{}{}
+		j.q.g.Post(j.q.notifyDead)
+	}
+}
+
 // notifyDead starts to move the dead jobs to the dead-letter stream.
 func (q *Queue) notifyDead() {
 	if !q.st.Gone && len(q.withDead) > 0 {

@@ -2,7 +2,6 @@ package jobqueue
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"time"
 
@@ -70,10 +69,8 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	d, m, status := j.next(now)
 	switch status {
 	case jobs.Found:
-		if m != nil {
-			if m = j.q.forWorker(m); j.asciiHeaders {
-				m = jobs.WithASCIIHeaders(m)
-			}
+		if m = j.q.forWorker(m); j.asciiHeaders {
+			m = jobs.WithASCIIHeaders(m)
 		}
 		a = deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending}
 		return a, false
@@ -103,19 +100,18 @@ func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Stat
 		}
 		m := j.message(d.Seq)
 		if m == nil {
-			j.fail(fmt.Errorf("%w: job %d is not in the stream", jobs.ErrCorrupt, d.Seq))
-			return d, nil, status
+			j.repair.report(fmt.Errorf("%w: job %d is not in the stream", jobs.ErrCorrupt, d.Seq))
+			return d, nil, jobs.Indexing
+		}
+		job := &j.peeked
+		if *job, _ = j.q.rules.Read(m); !j.sched.Confirm(job) {
+			return d, nil, jobs.Indexing
 		}
 		if j.postponeForQuota(m, now) {
 			continue
 		}
-		shared, workflow := j.q.sharesKeys(), j.needsRouting(m)
-		if !shared && !workflow {
-			return d, m, status
-		}
-		job, _ := j.q.rules.Read(m)
-		moved := shared && (j.hasServices() && j.passOn(m.Subject, &job) || j.sched.Park(&job))
-		if !moved && (!workflow || !j.sched.Reserve(&job)) {
+		moved := (j.hasServices() || j.release.active()) && j.passOn(m.Subject, job) || j.sched.Park(job)
+		if !moved && (!j.needsRouting(m) || !j.sched.Reserve(job)) {
 			return d, m, status
 		}
 	}
@@ -148,13 +144,8 @@ func (j *jobConsumer) message(seq uint64) *record.Message {
 
 // Take implements deliver.JobSource.
 func (j *jobConsumer) Take(a *deliver.Action, now int64) {
-	m := a.Message
-	if j.asciiHeaders { // the index knows the names as they are stored
-		m = cmp.Or(j.q.s.Planned(a.Seq), m)
-	}
-	job, _ := j.q.rules.Read(m)
-	a.Pending = j.sched.Take(&job, now).Pending
-	j.q.suspensions.resume(&job)
+	a.Pending = j.sched.Take(&j.peeked, now).Pending
+	j.q.suspensions.resume(&j.peeked)
 	j.q.stats.count(a.Message.Subject, stats.Started, j.sched.Waited())
 }
 

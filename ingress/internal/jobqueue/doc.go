@@ -12,7 +12,7 @@
 //     members.go). The outcomes of a coalesced message are kept, so that its repeat stores nothing (enqueues.go).
 //  2. The stream stores the message and calls Queue.Stored, which claims the job's ID and unique name, joins its batches
 //     (workflows.go) and adds it to the scheduler of its consumer. A consumer that is created later finds it in backlog.go,
-//     and a service that claims its task takes it over (services.go).
+//     and a service that claims its task takes it over (services.go), until it releases that task (release.go).
 //  3. A worker pulls. The scheduler picks the next job by time, priority, key and tenant, and records a lease. The job
 //     is sent with its checkpoint once the lease is committed (dispatch.go), coalesced if the pull asked for that.
 //  4. The holder of the lease may save a checkpoint, and suspend the job until a time or a signal (ack_steps.go), or until
@@ -29,6 +29,8 @@
 //
 // JOB requests read and change jobs at any step (requests.go). After a dead job was skipped, the jobs that died because of
 // it are redriven (resume.go).
+//
+// An index that turns out to be inconsistent stops only its consumer, and is rebuilt (repair.go).
 //
 // Each step is counted for the statistics once it is applied (recorder.go).
 //

@@ -26,6 +26,9 @@ type Group struct {
 	rows      *writeback.Pool            // see indexPool
 	processes map[string]*jobs.Processes // by account
 
+	// Faults lists the indexes that are inconsistent, or were.
+	Faults IndexFaults
+
 	events  []plannedEvent         // of the envelopes that are not applied, in order
 	unsaved map[*recorder]struct{} // have a timer for their next save
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
@@ -26,6 +27,9 @@ func (j *jobConsumer) counts() *jsapi.JobCounts {
 		counts.DeadWaitingFor = j.q.deadWaitingFor
 	}
 	counts.Warnings = j.warnings()
+	if text := j.repair.warning(); text != "" {
+		counts.Warnings = jsapi.Warnings(strings.Join(append(counts.Warnings.List(), text), "\n"))
+	}
 	return counts
 }
 
@@ -103,10 +107,10 @@ type countOp struct {
 	reply     func()
 }
 
-// indexing returns a consumer whose backlog the call still waits for, or nil.
+// indexing returns a consumer whose steps the call still waits for, or nil.
 func (o *countOp) indexing() *jobConsumer {
 	for _, c := range o.consumers {
-		if j, ok := c.(*jobConsumer); ok && j.Indexing() && j.live() && !time.Now().After(o.deadline) {
+		if j, ok := c.(*jobConsumer); ok && j.hasStep() && j.live() && !time.Now().After(o.deadline) {
 			return j
 		}
 	}

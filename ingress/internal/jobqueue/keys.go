@@ -25,9 +25,9 @@ func (j *jobConsumer) peers() iter.Seq[*jobConsumer] {
 }
 
 // sharesKeys reports whether jobs of one key can belong to several consumers. Those of one subject can only
-// while they move to a service.
+// while they move to or from a service.
 func (q *Queue) sharesKeys() bool {
-	return q.consumers.Len() > 1 && (!q.rules.KeyFromSubject || q.defaultConsumer() != nil)
+	return q.consumers.Len() > 1 && (!q.rules.KeyFromSubject || q.defaultConsumer() != nil || len(q.releasing) > 0)
 }
 
 // KeyHeld implements jobs.Owner.

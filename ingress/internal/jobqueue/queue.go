@@ -46,6 +46,7 @@ type Queue struct {
 
 	unflushed []*jobConsumer            // changed by the forming envelope
 	withDead  map[*jobConsumer]struct{} // may have dead jobs
+	releasing map[*jobConsumer]struct{} // may have jobs of tasks that they have released
 	unplanned int                       // acks that wait for the planner
 }
 
@@ -58,7 +59,8 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	}
 	q := &Queue{
 		g: g, st: st, s: s, consumers: consumers, out: out, withDead: make(map[*jobConsumer]struct{}),
-		rules: jobs.Rules{KeyFromSubject: settings.KeyFromSubject, TenantToken: settings.TenantToken},
+		releasing: make(map[*jobConsumer]struct{}),
+		rules:     jobs.Rules{KeyFromSubject: settings.KeyFromSubject, TenantToken: settings.TenantToken},
 	}
 	s.SetIndexer(q)
 	q.enqueues.q, q.stats.q = q, q
@@ -115,6 +117,7 @@ func (q *Queue) SetUnloaded(consumers int) {
 	for j := range q.allConsumers {
 		j.resume()
 	}
+	verifyCounts(q)
 	q.workflows.changed()
 	q.enqueues.updateTimer()
 	q.stats.depth = q.depth()
@@ -164,6 +167,9 @@ func (q *Queue) Detach() {
 		q.g.Timers.Set(q.workflows, 0)
 		q.g.Timers.Set(&q.enqueues, 0)
 		q.stats.cancelSave()
+		for j := range q.allConsumers {
+			j.repair.close()
+		}
 	}
 }
 

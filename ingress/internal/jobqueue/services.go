@@ -1,12 +1,6 @@
 package jobqueue
 
-import (
-	"fmt"
-
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/storage/record"
-)
+import "github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 
 // A service is a consumer with filters beside the queue's default consumer, which has none and takes all other subjects.
 // When a service claims a subject, the default consumer may have indexed jobs of it. Each of them stays in exactly one
@@ -15,6 +9,8 @@ import (
 //   - The service finds it in its backlog.
 //   - The default consumer would deliver it.
 //   - Its lease ends. A running job cannot move, because its worker replies to the default consumer.
+//
+// The jobs of a task that a service releases move the other way; see taskRelease.
 
 // defaultConsumer returns the consumer without filters, or nil.
 func (q *Queue) defaultConsumer() *jobConsumer {
@@ -27,6 +23,11 @@ func (q *Queue) holderOf(subject string, job *jobs.Job) *jobConsumer {
 	j := q.consumerOf(subject)
 	if d := q.defaultConsumer(); d != nil && d != j && !j.sched.Runs(job.Seq) && d.sched.Has(job) {
 		return d
+	}
+	for service := range q.releasing {
+		if service != j && service.release.active() && service.sched.Has(job) {
+			return service
+		}
 	}
 	return j
 }
@@ -44,14 +45,19 @@ func (j *jobConsumer) hasServices() bool {
 	return j.q.consumers.Len() > 1 && j.q.defaultConsumer() == j
 }
 
-// passOn moves a job of this consumer to the service that has claimed its subject, and reports whether there is one.
+// passOn moves a job of this consumer to the one that takes its subject, and reports whether that is not this one.
 func (j *jobConsumer) passOn(subject string, job *jobs.Job) bool {
 	to := j.q.consumerOf(subject)
-	if to == j {
+	switch to {
+	case j:
 		return false
+	case nil:
+		j.sched.Remove(job, j.q.g.Clock.Now())
+	default:
+		j.sched.Transfer(job, to.sched, j.q.g.Clock.Now())
+		to.noteAdoptedDead()
+		to.changed()
 	}
-	j.sched.Transfer(job, to.sched, j.q.g.Clock.Now())
-	to.changed()
 	return true
 }
 
@@ -88,51 +94,6 @@ func (j *jobConsumer) Rescan() {
 		j.sched.Rescan(state.FirstSeq, state.LastSeq)
 		j.indexStep()
 	}
-}
-
-// maxReleased bounds the jobs that leave a service with their tasks, because they move in one step.
-const maxReleased = 10_000
-
-// PrepareRelease implements consumer.Jobs.
-func (j *jobConsumer) PrepareRelease(filters []string) (move func(), err *jsapi.Error) {
-	q, to, now := j.q, j.q.defaultConsumer(), j.q.g.Clock.Now()
-	reject := func(format string, args ...any) (func(), *jsapi.Error) {
-		return nil, jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(format, args...))
-	}
-	if to == nil || to.Indexing() {
-		return reject("the queue's default consumer is missing or still indexing: try again once it takes jobs")
-	}
-	var found []jobs.Job
-	for from, work := uint64(1), 0; from <= q.s.State().LastSeq; {
-		var m *record.Message
-		if m, from = j.nextStored(from, filters); m == nil && from <= q.s.Applied().LastSeq {
-			work += IndexStep / 16 // the search has passed many rows
-		}
-		if work > maxReleased {
-			return reject("too many jobs would move at once: cancel those of the task, or remove the whole service")
-		}
-		if m == nil || q.s.Planned(m.Seq) == nil {
-			continue
-		}
-		work += 1 + len(m.Payload)/jsapi.MaxJobData
-		job, ok := q.rules.Read(m)
-		if !ok || to.sched.Has(&job) {
-			continue
-		}
-		var info jsapi.JobInfo
-		j.sched.Describe(&job, &info, now)
-		if j.Indexing() || info.State == jsapi.JobRunning || info.State == jsapi.JobDead {
-			return reject("job %d is %s, and cannot move now: try again, or cancel it", m.Seq, info.State)
-		}
-		found = append(found, job)
-	}
-	return func() {
-		for i := range found {
-			j.sched.Transfer(&found[i], to.sched, now)
-		}
-		to.changed()
-		j.changed()
-	}, nil
 }
 
 // leaveJobs follows the deletion of the consumer. The default consumer takes the jobs of a service, and the services take

@@ -69,11 +69,7 @@ func (x jobIndex) Paused() (paused bool) {
 
 // hasSchedules reports whether the queue is known to have at least n schedules.
 func (x jobIndex) hasSchedules(n uint64) bool {
-	ok := n <= maxCountedSchedules
-	for seq := uint64(0); ok && n > 0; n-- {
-		seq, ok = x.q.schedules().Next(seq + 1)
-	}
-	return ok
+	return n <= maxCountedSchedules && x.q.schedules().Count(n) == n
 }
 
 func (x jobIndex) Upcoming(tenant string, limit int) (seqs []uint64) {

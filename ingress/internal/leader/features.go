@@ -12,6 +12,9 @@ const JobSafetyLevel = 11
 // LostWorkerLevel is the feature level of the job queue's rows that release 0.4.0 cannot read.
 const LostWorkerLevel = 12
 
+// IndexRepairLevel is the feature level of the rows with which a job index is rebuilt, or hands over jobs, in steps.
+const IndexRepairLevel = 13
+
 // Features returns the feature level of the cluster. If it is nil, every feature may be used.
 type Features func() int
 

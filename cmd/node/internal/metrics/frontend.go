@@ -55,6 +55,11 @@ func (c collector) collectConnections(e emitter) {
 	e.counter("job_records_evicted_total",
 		"Records that were removed from a history early, to leave the space of a disk or a quota to jobs.",
 		float64(c.Server.JobRecordsEvicted()))
+	inconsistent, rebuilt := c.Server.JobIndexFaults()
+	e.gauge("job_indexes_inconsistent", "Consumers of job queues led here whose index is inconsistent and not rebuilt yet.",
+		float64(len(inconsistent)))
+	e.gauge("job_indexes_rebuilt", "Consumers of job queues led here whose index was rebuilt in the last 15 minutes.",
+		float64(len(rebuilt)))
 	e.gauge("streams_with_unserved_subjects", "Streams led here that have a subject which cannot be subscribed.",
 		float64(len(c.Server.UnservedSubjects())))
 	for _, g := range c.View.Host.Groups() {

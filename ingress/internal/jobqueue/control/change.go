@@ -137,7 +137,7 @@ func (q *Queue) moveJob(m *record.Message, info *jsapi.JobInfo, due, now int64) 
 			info.Seq, jobs.Timestamp(expiry).Format(time.RFC3339), setting)
 	}
 	if job, _ := q.env.Rules.Read(m); !q.env.Index.Move(m.Subject, &job, due) {
-		return badRequest("consumer %q is new and has not indexed job %d yet: try again", info.Consumer, info.Seq)
+		return badRequest("consumer %q has not indexed job %d yet: try again", info.Consumer, info.Seq)
 	}
 	return nil
 }

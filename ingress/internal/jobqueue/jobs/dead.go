@@ -69,20 +69,55 @@ func (s *Scheduler) Dead(limit int) []DeadJob {
 func (s *Scheduler) deadJob(p pos) (DeadJob, bool) {
 	value, _ := s.get(&s.dead, p)
 	d := decoder{rest: value}
-	job := DeadJob{Seq: p.id, Reason: Reason(d.upTo(uint64(ReasonDependency))), Deliveries: d.number()}
-	if job.Detail = string(d.rest); d.bad {
+	job := d.deadJob(p.id)
+	if d.bad {
 		s.corrupt("dead")
 	}
 	return job, !d.bad
+}
+
+func (d *decoder) deadJob(seq uint64) DeadJob {
+	job := DeadJob{Seq: seq, Reason: Reason(d.upTo(uint64(ReasonDependency))), Deliveries: d.number()}
+	job.Detail = string(d.rest)
+	return job
+}
+
+func (job *DeadJob) append(b []byte) []byte {
+	return append(appendUints(b, uint64(job.Reason), job.Deliveries), job.Detail...)
+}
+
+// deathOf returns why a job has died, or the zero DeadJob if it is not dead.
+func (s *Scheduler) deathOf(e *entry) (death DeadJob) {
+	if !e.dead {
+		return death
+	}
+	if value, _ := s.rebuild.keptRow(e.seq); e.kept && len(value) > 0 {
+		d := decoder{rest: value}
+		d.entry()
+		return d.deadJob(e.seq)
+	}
+	death, _ = s.deadJob(e.pos())
+	death.Deliveries = e.deliveries
+	return death
 }
 
 // kill makes a job dead after its lease has ended.
 func (s *Scheduler) kill(e entry, reason Reason, detail string) {
 	s.releaseKey(&e)
 	s.unique.Release(e.unique, e.seq)
-	e.dead, e.at, e.key, e.unique = true, s.clock, Name{}, Name{}
+	e.at = s.clock
+	s.bury(e, DeadJob{Reason: reason, Deliveries: e.deliveries, Detail: cleanDetail(detail)})
+}
+
+// bury adds a job that holds no key to the dead list.
+func (s *Scheduler) bury(e entry, death DeadJob) {
+	e.dead, e.key, e.unique, s.dirty = true, Name{}, Name{}, true
+	if s.rebuild.takes(&e) {
+		s.rebuild.keep(e, death)
+		return
+	}
 	s.putJobRow(&e)
-	s.insert(&s.dead, e.pos(), append(appendUints(s.valueBuf[:0], uint64(reason), e.deliveries), cleanDetail(detail)...))
+	s.insert(&s.dead, e.pos(), death.append(s.valueBuf[:0]))
 }
 
 func cleanDetail(text string) string {

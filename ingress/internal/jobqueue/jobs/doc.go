@@ -9,11 +9,14 @@
 //	Create, Load               a Scheduler for one consumer
 //	Backlog, Index, Indexed    index the jobs that were stored before the consumer was created
 //	Add, Remove, Purge         the stream changed
-//	Peek, Park, Reserve, Take  deliver a job
+//	Peek, Confirm, Take        deliver a job
+//	Park, Reserve              pass it over instead
 //	Pulled                     a worker is alive
 //	Sent, Return               the delivery has left, or could not
 //	Holds, Unpark              share keys with the other consumers of the queue
 //	Rescan, Has, Transfer      subjects pass from one consumer of the queue to another
+//	Handover                   the search for the jobs of subjects that the consumer has given up
+//	Err, Rebuild               replace an inconsistent index
 //	Reviewing, Review          revisit the waiting jobs after a change that affects many
 //	Release, ReleaseAll        end the leases of removed jobs
 //	Ack, Nak, Term, Extend     a worker replied
@@ -22,7 +25,7 @@
 //	Replace, Replaced          a newer job takes the place of one that runs
 //	Grants                     a lease may publish children
 //	Snooze, Move, RetryNow     change when a job runs
-//	Describe, Find, Census     inspect the jobs
+//	Describe, Find, Census     inspect the jobs, and verify their counts
 //	Schedules                  the schedules of a queue and their firings
 //	Deadline, Tick, ReadyAt    timers
 //	Flush                      write the buffered rows, before every envelope is sealed
@@ -62,8 +65,9 @@
 // # Cost
 //
 // A call does a constant number of row operations, with these exceptions: Peek, Tick, Review and Dead do up to MaxStep
-// steps, Find reads up to maxFind rows, Flush writes the lanes that changed, and Load reads the leases and the lanes of
-// their tenants. A job with a key also costs a few reads in each other consumer that has jobs.
+// steps, Find reads up to maxFind rows, Rebuild.Collect up to collectStep, Flush writes the lanes that changed, and Load
+// reads the leases and the lanes of their tenants. A job with a key also costs a few reads in each other consumer that has
+// jobs.
 //
 // Seeking across deleted rows is slow. A list therefore stores its first position, so that consumed rows are never
 // visited again, and the gaps that it has already crossed, so that cancelled rows are not.

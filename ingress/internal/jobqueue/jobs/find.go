@@ -13,6 +13,9 @@ const maxFind = 4096
 // Find returns the sequences of all indexed jobs in a state, in no order. It returns false if that would take more than
 // maxFind rows, or pass many deleted ones. It changes nothing.
 func (s *Scheduler) Find(state jsapi.JobState, now int64) (seqs []uint64, ok bool) {
+	if s.rebuild.active && state != jsapi.JobRunning {
+		return nil, false
+	}
 	switch now = max(now, s.clock); state {
 	case jsapi.JobRunning:
 		for seq, l := range s.leases {

@@ -140,7 +140,10 @@ func (s *Scheduler) Explain(seq uint64, detail string) {
 	if !ok || !e.dead {
 		return
 	}
-	dead, _ := s.deadJob(e.pos())
-	value := append(appendUints(s.valueBuf[:0], uint64(dead.Reason), dead.Deliveries), cleanDetail(detail)...)
-	s.rows.Put(s.dead.key(s.keyBuf[:0], e.pos()), value)
+	death := s.deathOf(&e)
+	if death.Detail = cleanDetail(detail); e.kept {
+		s.rebuild.keep(e, death)
+		return
+	}
+	s.rows.Put(s.dead.key(s.keyBuf[:0], e.pos()), death.append(s.valueBuf[:0]))
 }

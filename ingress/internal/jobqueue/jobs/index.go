@@ -21,6 +21,7 @@ func (s *Scheduler) Index(job *Job, now int64) bool {
 		return false
 	}
 	s.backlog = job.Seq + 1
+	s.rebuild.forget(job.Seq)
 	if _, taken := s.unique.Holder(job.Unique); !taken { // it was dead under an earlier consumer
 		s.unique.Claim(job.Unique, job.Seq)
 	}
@@ -36,12 +37,17 @@ func (s *Scheduler) Indexed(next, last uint64) {
 	if s.backlog, s.dirty = max(s.backlog, next), true; s.backlog > last {
 		s.backlog = 0
 	}
+	if s.backlog == 0 && s.rebuild.active {
+		s.rebuild.end()
+	}
 }
 
 func (s *Scheduler) add(e entry, now int64) {
 	s.advance(now)
 	s.dirty = true
 	switch {
+	case s.rebuild.Collecting():
+		s.rebuild.keep(e, DeadJob{})
 	case !s.acquireKey(&e):
 	case s.heldElsewhere(&e):
 		s.park(e)
@@ -55,7 +61,11 @@ func (s *Scheduler) add(e entry, now int64) {
 // Remove takes a job out of the index, in whatever state it is. The owner calls it for every job of this consumer that
 // leaves the stream. A lease on the job continues and keeps its key. A job that is not indexed is ignored.
 func (s *Scheduler) Remove(job *Job, now int64) {
-	if job.Seq == s.finished || s.unindexed(job) {
+	if job.Seq == s.finished {
+		return
+	}
+	if s.unindexed(job) {
+		s.rebuild.forget(job.Seq)
 		return
 	}
 	s.advance(now)
@@ -89,6 +99,10 @@ func (s *Scheduler) hasNew(l *lane, e *entry) bool {
 
 // discard removes a job that is in a lane, parked or dead.
 func (s *Scheduler) discard(e *entry) {
+	if e.kept {
+		s.rebuild.forget(e.seq)
+		return
+	}
 	s.dirty = true
 	s.uncountRedelivered(e)
 	if e.dead {
@@ -115,7 +129,20 @@ func (s *Scheduler) uncountRedelivered(e *entry) {
 // Leases continue and keep their keys. The owner purges the unique names.
 func (s *Scheduler) Purge(next uint64) {
 	s.rows.DeleteRange([]byte{kindJob}, []byte{kindDead + 1})
-	s.dirty, s.purged, s.backlog = true, next, 0
+	if s.purged = next; s.rebuild.active {
+		s.rebuild.dropKept()
+	} else {
+		s.backlog = 0
+	}
+	s.clearCounts()
+	for _, l := range s.leases {
+		l.gone = true
+	}
+}
+
+// clearCounts empties the lists and the lanes in memory.
+func (s *Scheduler) clearCounts() {
+	s.dirty = true
 	s.entries, s.delayed, s.blocked, s.redelivered = 0, 0, 0, 0
 	s.census = newCensus(s)
 	s.buckets.clear()
@@ -130,9 +157,6 @@ func (s *Scheduler) Purge(next uint64) {
 		l.turn, l.resumedNext, l.listed, l.stored = pos{}, false, false, false
 		s.rank(l)
 	}
-	for _, l := range s.leases {
-		l.gone = true
-	}
 }
 
 // A new job that waits behind longList others, or for longDelay, would outlast the journal. Its row is not buffered.
@@ -143,6 +167,10 @@ const (
 
 // enqueue puts a job into its lane.
 func (s *Scheduler) enqueue(e *entry) {
+	if s.rebuild.takes(e) {
+		s.rebuild.keep(*e, DeadJob{})
+		return
+	}
 	l := s.lane(e.lane)
 	switch to := l.listOf(e); {
 	case s.pack(&l.packed, e):
@@ -170,6 +198,9 @@ func (s *Scheduler) resume(e entry, due int64) {
 // dequeue takes a job out of its lane. The caller places that lane.
 func (s *Scheduler) dequeue(e *entry) *lane {
 	l := s.lane(e.lane)
+	if e.kept {
+		return l
+	}
 	if !s.unpack(&l.packed, e) {
 		s.remove(l.listOf(e), e.pos())
 	}

@@ -13,8 +13,8 @@ import (
 type location uint8
 
 const (
-	inBacklog location = iota
-	inLane
+	notIndexed location = iota
+	inLane              // or kept by a Rebuild
 	inChain
 	inParking
 	inLease
@@ -23,25 +23,29 @@ const (
 
 // locate returns the entry of a stored job.
 func (s *Scheduler) locate(job *Job) (entry, location) {
-	if s.unindexed(job) {
-		return newEntry(job), inBacklog
-	}
 	if l := s.leases[job.Seq]; l != nil {
 		return l.entry, inLease
 	}
-	fresh := newEntry(job)
-	e, ok := s.jobRow(job.Seq)
-	where := inLane
-	switch {
-	case ok && e.dead:
-		where = inDeadList
-	case ok && e.parked:
-		where = inParking
-	case !ok:
-		if e, ok = s.chained(&fresh); !ok {
-			return fresh, inLane
+	fresh, where := newEntry(job), inLane
+	var e entry
+	var ok bool
+	if s.unindexed(job) {
+		e, ok = s.rebuild.find(job)
+	} else if e, ok = s.jobRow(job.Seq); !ok {
+		if e, ok = s.chained(&fresh); ok {
+			where = inChain
+		} else {
+			l := cmp.Or(s.lanes[fresh.lane], newLane(fresh.lane))
+			e, ok = fresh, l.startsWith(&fresh) || s.hasNew(l, &fresh)
 		}
-		where = inChain
+	}
+	switch {
+	case !ok:
+		return fresh, notIndexed
+	case e.dead:
+		where = inDeadList
+	case e.parked:
+		where = inParking
 	}
 	e.at = cmp.Or(e.at, job.Due)
 	return e, where
@@ -72,7 +76,7 @@ func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
 		l := s.leases[job.Seq]
 		info.State, info.Started, info.LeaseEnd = jsapi.JobRunning, Timestamp(l.start), Timestamp(l.end)
 	case inDeadList:
-		dead, _ := s.deadJob(e.pos())
+		dead := s.deathOf(&e)
 		if info.State, info.Reason = jsapi.JobDead, dead.Reason.String(); len(info.Errors) == 0 {
 			info.Errors = []jsapi.JobError{{Time: Timestamp(e.at), Reason: info.Reason, Text: dead.Detail}}
 		}

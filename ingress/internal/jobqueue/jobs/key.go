@@ -20,12 +20,17 @@ func (s *Scheduler) keyRow(key Name) (keyRow, bool) {
 		return keyRow{}, false
 	}
 	d := decoder{rest: value}
+	row := d.keyRow()
+	return row, s.decoded(&d, "key")
+}
+
+func (d *decoder) keyRow() keyRow {
 	row := keyRow{owner: d.number(), chain: chain{waiting: d.number()}}
 	if len(d.rest) > 0 {
 		d.inline(&row.chain)
 		row.urgency = d.urgency()
 	}
-	return row, s.decoded(&d, "key")
+	return row
 }
 
 // putKeyRow writes nothing of feature level 11 that is not in use, so that earlier nodes can read the row.
@@ -73,7 +78,7 @@ func (s *Scheduler) chain(e *entry, row *keyRow) (raises bool) {
 
 // releaseKey passes the key that a job owns to the first job in its chain.
 func (s *Scheduler) releaseKey(e *entry) {
-	if e.key == (Name{}) {
+	if e.key == (Name{}) || s.rebuild.Collecting() {
 		return
 	}
 	row, _ := s.keyRow(e.key)

@@ -55,6 +55,7 @@ func (s *Scheduler) endAttempt(l *lease) (stays bool) {
 		l.gone = true
 		s.uncountRedelivered(&l.entry)
 	}
+	s.rebuild.restoreKey(l)
 	if s.endLease(l); !l.gone && s.requeued != nil {
 		s.requeued(l.seq)
 	}

@@ -47,6 +47,9 @@ const (
 	kindUnique
 	kindReview
 	kindSchedule
+	kindRebuild
+	kindKept
+	kindHandover
 )
 
 // The key functions share one buffer, so a key is valid until the next one is built.
@@ -67,8 +70,9 @@ func (s *Scheduler) chainKey(key Name, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(s.nameKey(kindChain, key), seq)
 }
 
+// corrupt records an error, unless the row is part of an old index that a Rebuild still reads.
 func (s *Scheduler) corrupt(row string) {
-	if s.err == nil {
+	if s.err == nil && !s.rebuild.Collecting() {
 		s.err = fmt.Errorf("%w: %s row is missing or invalid", ErrCorrupt, row)
 	}
 }
@@ -146,6 +150,7 @@ type entry struct {
 	parked      bool  // it owns its key here, but another consumer holds it
 	snoozed     bool  // a delivery has ended without using an attempt
 	counted     bool  // it is in a chain, and in the urgency of its key
+	kept        bool  // a Rebuild has it, outside of the index; not stored
 	raised      uint8 // how far the priority of its lane is above its own
 }
 
@@ -235,11 +240,12 @@ func (d *decoder) entry() (e entry) {
 	return e
 }
 
-// jobRow returns the entry of a job that is resumed, parked or dead. Other jobs have no job row.
+// jobRow returns the entry of a job that is resumed, parked or dead. Other jobs have no job row, but a Rebuild may keep
+// their entries.
 func (s *Scheduler) jobRow(seq uint64) (entry, bool) {
 	value, ok := s.rows.Get(s.numberKey(kindJob, seq))
-	if !ok {
-		return entry{}, false
+	if !ok || s.rebuild.Collecting() {
+		return s.rebuild.entryOf(seq)
 	}
 	d := decoder{rest: value}
 	e := d.entry()

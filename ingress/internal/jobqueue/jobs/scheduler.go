@@ -84,7 +84,7 @@ type Env struct {
 	Stopped func(seq uint64)
 	// Requeued, if set, is called when a lease ends and its job stays in the index. It must not call the Scheduler.
 	Requeued func(seq uint64)
-	// Job returns a stored job, or the zero Job. Only Rescan, Transfer and Config.KeyPriority need it.
+	// Job returns a stored job, or the zero Job. Only Rescan, Transfer, Rebuild and Config.KeyPriority need it.
 	Job func(seq uint64) Job
 }
 
@@ -134,6 +134,8 @@ type Scheduler struct {
 	ready    [classes]ranking[*lane] // resident lanes that may deliver now
 	sleeping ranking[*lane]          // resident lanes whose first job is not due
 	census   Census
+	rebuild  Rebuild
+	handover Handover
 
 	leases         map[uint64]*lease // by stream sequence
 	heldKeys       map[Name]*lease
@@ -162,17 +164,22 @@ type Scheduler struct {
 
 func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 	s := &Scheduler{
-		cfg: cfg, rows: rows, store: env.Rows,
+		state: newState(), cfg: cfg, rows: rows, store: env.Rows,
 		unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired, stopped: env.Stopped,
 		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
 		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job, spent: env.Spent,
 		supporters: supporters{pulls: env.WorkflowPulls},
 	}
 	s.sweep.at, s.census = Never, newCensus(s)
+	s.rebuild.sched, s.handover.sched = s, s
 	s.roster = roster{pulls: env.Pulls, holders: map[uint64]*holder{}, window: int64(min(cfg.AckWait, maxWindow))}
 	if s.roster.processes = env.Processes; env.Processes == nil {
 		s.roster.processes = &Processes{}
 	}
+	return s
+}
+
+func newState() (s state) {
 	s.buckets.prefix, s.dead.prefix = []byte{kindBucket}, []byte{kindDead}
 	for p := range s.turns {
 		s.turns[p].prefix = []byte{kindTurn, byte(p)}
@@ -188,18 +195,19 @@ func Create(env Env, cfg Config, first uint64) *Scheduler {
 	return s
 }
 
-// Load returns the Scheduler of an existing consumer.
+// Load returns the Scheduler of an existing consumer, and its Err. After an error, it has the leases that could be read.
 func Load(env Env, cfg Config) (*Scheduler, error) {
 	rows, err := writeback.Load(env.Rows, env.Pool)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+		rows = writeback.New(env.Rows, env.Pool)
 	}
 	s := newScheduler(env, cfg, rows)
-	if s.load(); s.err != nil {
-		s.Close()
-		return nil, s.err
+	if err != nil {
+		s.err, s.rebuild.lostJournal = fmt.Errorf("%w: %w", ErrCorrupt, err), true
 	}
-	return s, nil
+	s.load()
+	s.rebuild.lostRows = s.err != nil
+	return s, s.err
 }
 
 // Close returns the memory of a Scheduler that is no longer used to its Pool, and leaves its Processes.
@@ -233,24 +241,28 @@ func (s *Scheduler) load() {
 	value, _ := s.rows.Get([]byte{kindState})
 	d := decoder{rest: value}
 	leases, floor := s.decode(&d)
+	if !s.decoded(&d, "state") {
+		s.state = newState()
+	}
 	s.census = newCensus(s)
-	if s.decoded(&d, "state") {
-		s.loadLeases(leases, floor)
-		s.loadReview()
-		s.loadSweep()
-		s.loadRates()
-	}
-	if s.err != nil {
-		return
-	}
+	s.loadLeases(leases, floor)
+	s.loadReview()
+	s.loadSweep()
+	s.loadRates()
+	s.handover.load()
+	s.rebuild.load()
 	for name, t := range s.tenants {
 		s.loadResident(name, t)
 	}
 	s.flushLanes()
 }
 
+// loadLeases reads count leases above a consumer sequence. After an error it trusts neither number, and reads all.
 func (s *Scheduler) loadLeases(count, floor uint64) {
-	for range count {
+	if s.err != nil {
+		floor = 0
+	}
+	for uint64(len(s.leases)) < count || s.err != nil {
 		key, value, ok := s.rows.Seek(s.numberKey(kindLease, floor+1), []byte{kindLease + 1})
 		if !ok || len(key) != 1+8 {
 			s.corrupt("lease")
@@ -259,11 +271,10 @@ func (s *Scheduler) loadLeases(count, floor uint64) {
 		floor = binary.BigEndian.Uint64(key[1:])
 		d := decoder{rest: value}
 		l := d.lease(floor, &s.roster)
-		if !s.decoded(&d, "lease") {
-			return
+		if d.bad = d.bad || s.leases[l.seq] != nil; s.decoded(&d, "lease") {
+			l.gone = l.gone || l.seq < s.purged
+			s.track(l)
 		}
-		l.gone = l.gone || l.seq < s.purged
-		s.track(l)
 	}
 }
 
@@ -304,8 +315,8 @@ func (s *Scheduler) Configure(cfg Config) {
 	}
 }
 
-// Err returns an error that wraps ErrCorrupt once a row was missing or invalid. The owner must then not commit the
-// changes.
+// Err returns an error that wraps ErrCorrupt once a row was missing or invalid. The Scheduler then delivers nothing,
+// and the owner may commit the changes only together with Rebuild.Begin.
 func (s *Scheduler) Err() error { return s.err }
 
 // Dirty reports whether Flush has rows to write.
@@ -324,6 +335,7 @@ func (s *Scheduler) Flush() {
 func (s *Scheduler) flushState() {
 	s.dirty = false
 	s.flushReview()
+	s.handover.flush()
 	b := appendUints(s.valueBuf[:0], uint64(s.clock), s.backlog, s.purged, s.ordinal, uint64(s.counted), uint64(s.paced),
 		s.entries, s.delayed, s.blocked, s.redelivered,
 		s.deliveredConsumer, s.deliveredStream, uint64(s.deliveredTime), uint64(s.ackTime),

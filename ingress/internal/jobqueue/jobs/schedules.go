@@ -50,6 +50,17 @@ func (s Schedules) Next(from uint64) (seq uint64, ok bool) {
 	return binary.BigEndian.Uint64(key[1:]), true
 }
 
+// Count returns the number of listed schedules, but at most limit.
+func (s Schedules) Count(limit uint64) (count uint64) {
+	for seq := uint64(0); count < limit; count++ {
+		var ok bool
+		if seq, ok = s.Next(seq + 1); !ok {
+			break
+		}
+	}
+	return count
+}
+
 // Remove forgets a schedule that has left the stream.
 func (s Schedules) Remove(seq uint64) {
 	if s.Has(seq) {

@@ -15,7 +15,7 @@ const (
 	WindowFull
 	// RateLimited means that a job is ready, but the rate delays it until ReadyAt.
 	RateLimited
-	// Indexing means that the backlog is not indexed yet.
+	// Indexing means that the backlog is not indexed yet, or that the index must be rebuilt.
 	Indexing
 	// Unfinished means that the search used up its steps. The owner calls Peek again in its next turn.
 	Unfinished
@@ -37,7 +37,7 @@ type Delivery struct {
 func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 	s.advance(now)
 	switch {
-	case s.backlog != 0:
+	case s.backlog != 0 || s.err != nil:
 		return Delivery{}, Indexing
 	case s.windowFull():
 		return Delivery{}, WindowFull
@@ -162,11 +162,20 @@ func (s *Scheduler) peeked(job *Job) (entry, bool) {
 		return e, true
 	}
 	e, ok := s.jobRow(job.Seq)
-	if !ok || e.dead || e.parked {
+	if !ok || e.dead || e.parked || e.at > s.clock && !e.suspect() {
 		s.corrupt("job")
 		return e, false
 	}
 	return e, true
+}
+
+// Confirm reports whether the index agrees with the stored job that Peek has just returned. Otherwise Err is set, and the
+// job must not be delivered.
+func (s *Scheduler) Confirm(job *Job) bool {
+	if s.peeked(job); s.leases[job.Seq] != nil {
+		s.corrupt("entry")
+	}
+	return s.err == nil
 }
 
 // Take leases the job that Peek has just returned. Only a Park or Reserve that returns false may come between the two.

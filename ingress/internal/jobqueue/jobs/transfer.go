@@ -10,7 +10,13 @@ func (s *Scheduler) unindexed(job *Job) bool {
 }
 
 // Has reports whether a job is in the index, or its lease has just finished it. It changes nothing.
-func (s *Scheduler) Has(job *Job) bool { return s.Runs(job.Seq) || s.has(job) }
+func (s *Scheduler) Has(job *Job) bool {
+	if s.Runs(job.Seq) || s.has(job) {
+		return true
+	}
+	_, kept := s.rebuild.find(job)
+	return kept
+}
 
 // Runs is Has for a job that has a lease or has just been finished. It reads no rows.
 func (s *Scheduler) Runs(seq uint64) bool { return s.leases[seq] != nil || s.finished == seq }
@@ -18,6 +24,9 @@ func (s *Scheduler) Runs(seq uint64) bool { return s.leases[seq] != nil || s.fin
 func (s *Scheduler) has(job *Job) bool {
 	if s.leases[job.Seq] != nil {
 		return true
+	}
+	if s.rebuild.Collecting() {
+		return false
 	}
 	e := newEntry(job)
 	ok := s.hasNew(newLane(e.lane), &e)
@@ -31,20 +40,32 @@ func (s *Scheduler) has(job *Job) bool {
 }
 
 // Transfer moves a job that it Has to another consumer of the queue, with its attempts and its time. It leaves a job that is
-// running or dead.
+// running, and except in a Handover one that is dead.
 func (s *Scheduler) Transfer(job *Job, to *Scheduler, now int64) {
 	old, where := s.locate(job)
-	if where == inLease || where == inDeadList {
+	if where == notIndexed || where == inLease || where == inDeadList && !s.handover.Active() {
 		return
 	}
-	e := newEntry(job)
-	e.resumed, e.suspicion = old.resumed || old.at != e.at, old.suspicion
-	e.at, e.deliveries, e.backoff, e.snoozed = old.at, old.deliveries, old.backoff, old.snoozed
-	if to.overlap = max(to.overlap, job.Seq); e.deliveries > 1 {
-		to.redelivered++
+	if !to.Has(job) {
+		to.adopt(job, old, s.deathOf(&old), now) // first, so that the key is held throughout
 	}
-	to.add(e, max(now, job.Time)) // first, so that the key is held throughout
 	s.Remove(job, now)
+}
+
+// adopt adds a job with the attempts and the time of its entry in another index.
+func (s *Scheduler) adopt(job *Job, e entry, death DeadJob, now int64) {
+	fresh := newEntry(job)
+	e.lane, e.key, e.unique = fresh.lane, fresh.key, fresh.unique
+	e.resumed, e.delayed = e.resumed || e.at != fresh.at, fresh.delayed
+	e.parked, e.counted, e.kept, e.raised = false, false, false, 0
+	s.overlap = max(s.overlap, job.Seq)
+	s.redelivered += bit(e.deliveries > 1, 1)
+	s.rebuild.forget(job.Seq)
+	if e.dead {
+		s.bury(e, death)
+	} else {
+		s.add(e, max(now, job.Time))
+	}
 }
 
 // precedeOwner makes a job the owner of its key if the owner is a later job that is not running, and reports whether it did.
@@ -55,11 +76,15 @@ func (s *Scheduler) precedeOwner(e *entry, row *keyRow) bool {
 	}
 	job := s.readJob(row.owner)
 	later, where := s.locate(&job)
-	if where == inParking {
+	switch where {
+	case inParking:
 		s.blocked--
 		s.rows.Delete(s.numberKey(kindJob, later.seq))
-	} else {
+	case inLane:
 		s.place(s.dequeue(&later))
+	default:
+		s.corrupt("key")
+		return false
 	}
 	row.owner, row.floor, e.resumed = e.seq, s.floorOf(e), true // only a resumed job inherits a priority
 	later.parked, later.lane.priority, later.raised = false, job.Priority, 0

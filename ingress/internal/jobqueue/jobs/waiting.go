@@ -21,7 +21,7 @@ func (s *Scheduler) CountWaiting() uint64 {
 // Abandon makes a job dead without a delivery. It returns false if the job is running, dead or not indexed.
 func (s *Scheduler) Abandon(job *Job, reason Reason, detail string, now int64) bool {
 	_, where := s.locate(job)
-	if where == inBacklog || where == inLease || where == inDeadList {
+	if where == notIndexed || where == inLease || where == inDeadList {
 		return false
 	}
 	s.Remove(job, now)

@@ -172,6 +172,9 @@ func Load(store Store, pool *Pool) (*Buffer, error) {
 	return b, nil
 }
 
+// Discard deletes a journal that Load cannot read. The other rows may then be missing or outdated.
+func Discard(store Store) { store.DeleteRange([]byte{kindHead}, []byte{kindRecord + 1}) }
+
 // replay restores the dirty rows of the next record, and reports whether that is valid.
 func (c *contents) replay(recordKey, record []byte) bool {
 	if len(recordKey) != 1+8 {
