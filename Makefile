@@ -45,6 +45,7 @@ SHUFFLE  ?=
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 SOAK_SEEDS ?= 20
 SOAK_KILLS ?= 3
+QUEUE_SEEDS ?= 2000
 SOAK_ALL   ?= 2
 
 # The stages of `make ci`, `make release-check` and `make soak`, in order. STAGES="a b" runs only those.
@@ -53,7 +54,7 @@ CI_STAGES += check-libraries oldest-python oracle libraries clients console-test
 
 RELEASE_STAGES := docs chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts cut-off conformance planted
 
-SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-kills soak-full-disks soak-chaos chaos-scale
+SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-queue soak-kills soak-full-disks soak-chaos chaos-scale
 SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts kubernetes
 SOAK_STAGES += routine routine-short-leases routine-workers floods bench-smoke
 
@@ -138,7 +139,7 @@ soak: ## the long and the random checks, for hours; resumes (STAGES="fuzz race";
 RUN_STAGES = MAKE='$(MAKE)' .ci/stages
 # A result counts only for the settings that it was obtained with.
 STAGE_SETTINGS := ARGS BACKLOG_MIB CORE FIRST FUZZTIME LANGUAGES MINUTES ONLY PKG PLATFORMS PROGRAMS RELEASE RUN SEED SHUFFLE SKIP
-STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS STEPS
+STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS STEPS QUEUE_SEEDS
 given_settings = $(strip $(foreach name,$(STAGE_SETTINGS),$(if $(filter command environment,$(origin $(name))),$(name)=$($(name)))))
 KEEP_RESULTS = RESULTS=.cache/results SETTINGS='$(subst ',,$(given_settings))'
 
@@ -429,6 +430,8 @@ soak-chaos ci-chaos:
 	$(MAKE) chaos SEED=$(if $(filter file,$(origin SEED)),$(shell git rev-list --count HEAD),$(SEED)) MINUTES=60 ARGS="--once --must-run all $(ARGS)"
 soak-sim:
 	$(MAKE) sim SEEDS=$(SOAK_SEEDS)
+soak-queue:
+	QUEUE_SEEDS=$(QUEUE_SEEDS) go test -count=1 -timeout 60m -run '^TestWholeQueue' ./ingress/internal/jobqueue
 soak-differential:
 	$(MAKE) differential SEEDS=$(SOAK_SEEDS)
 soak-libraries: $(OLDEST_VENV)/installed

@@ -1,6 +1,7 @@
 package ingresstest
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ type ReadProbe struct {
 	Limited  atomic.Int64
 	Snapshot atomic.Int64
 	Gate     atomic.Pointer[chan struct{}] // if set, a snapshot read ends only when it is closed
+	Corrupt  atomic.Bool                   // reads of job rows fail
 }
 
 var ReadProbes sync.Map // by *storage.Store
@@ -34,6 +36,22 @@ func (v Store) probe() *ReadProbe {
 func (v Store) Message(id record.StreamID, seq uint64) (record.Message, error) {
 	v.probe().Lookups.Add(1)
 	return v.Store.Message(id, seq)
+}
+
+var errChecksum = errors.New("checksum mismatch")
+
+func (v Store) JobRow(id record.StreamID, key []byte) ([]byte, bool, error) {
+	if v.probe().Corrupt.Load() {
+		return nil, false, errChecksum
+	}
+	return v.Store.JobRow(id, key)
+}
+
+func (v Store) JobRows(id record.StreamID, from, to []byte, rows int, f func(key, value []byte) bool) ([]byte, error) {
+	if v.probe().Corrupt.Load() {
+		return nil, errChecksum
+	}
+	return v.Store.JobRows(id, from, to, rows, f)
 }
 
 func (v Store) Scan(id record.StreamID, from uint64, f func(uint64, []byte) bool) error {
