@@ -66,9 +66,12 @@ def _awaited_threads() -> list[threading.Thread]:
 
 
 def _has_pending_work() -> bool:
-    frames = sys._current_frames()
-    wanted = [thread for thread in _awaited_threads() if not unwanted.get(thread, bool)()]
-    return not all(is_idle(frames.get(thread.ident or 0)) for thread in wanted)
+    try:
+        frames = sys._current_frames()
+        wanted = [thread for thread in _awaited_threads() if not unwanted.get(thread, bool)()]
+        return not all(is_idle(frames.get(thread.ident or 0)) for thread in wanted)
+    except Exception:  # a running thread has changed what was being read
+        return True
 
 
 def is_idle(frame: FrameType | None) -> bool:
