@@ -206,6 +206,22 @@ func TestInconsistentIndexIsRebuiltWithAllItKnew(t *testing.T) {
 	}
 }
 
+func TestStoredJobThatNoIndexHasIsFound(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		n.CreateJobQueue(nil, nil)
+		n.CreateConsumer("W", nil)
+		n.declareService("V", "a")
+		n.changeSchedule(everyMinute(nil))
+		n.damage(func(s *plan.Stream) {
+			s.SetIndexer(nil)
+			s.Store("s.a", nil, []byte("x"), "")
+		})
+		n.wantFaults(0, 2) // the sum of the counts does not show which consumer lacks the job
+		n.wantJobsOf("V", 2)
+	})
+}
+
 func TestJobOfALostLeaseWaitsUntilItsWorkerHasStopped(t *testing.T) {
 	t.Parallel()
 	inWorld(t, Config{}, func(_ *testing.T, n *node) {

@@ -5,16 +5,20 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -169,12 +173,24 @@ func (r *queueTrial) publish() { r.send("s."+pick(r, trialTasks[:3]...), r.jobHe
 
 // publishMany stores several jobs in one envelope.
 func (r *queueTrial) publishMany() {
-	if r.oneIn(2) {
-		r.note("an atomic publish")
-		r.Atomically(r.jobHeaders(), r.jobHeaders(), r.jobHeaders())
-		return
+	a, b, c := r.jobHeaders(), r.jobHeaders(), r.jobHeaders()
+	switch r.rng.IntN(3) {
+	case 0:
+		r.note("an atomic publish of %q, %q and %q", a, b, c)
+		r.Atomically(a, b, c)
+	case 1:
+		body := ingresstest.Fields(ingresstest.Lines(a...), "x", ingresstest.Lines(b...), "x", ingresstest.Lines(c...), "x")
+		r.send("s."+pick(r, trialTasks[:3]...), []string{"Holdfast-Jobs", "3", jsapi.HdrMsgID, fmt.Sprint(len(r.log))}, body)
+	default:
+		r.together(r.publish, r.publish, r.publish, r.publish)
 	}
-	r.together(r.publish, r.publish, r.publish, r.publish)
+}
+
+// makeBusy stores and removes so many jobs at once that the default consumer keeps its next changes in a journal.
+func (r *queueTrial) makeBusy() {
+	r.note("a burst of jobs")
+	r.Burst(300, func(i int) (string, string) { return "s.burst", header(jsapi.HdrJobTenant, strconv.Itoa(i)) })
+	r.request("STREAM.PURGE.S", m{"filter": "s.burst"})
 }
 
 // together lets the engine receive the messages of some actions in one turn.
@@ -240,7 +256,7 @@ func (r *queueTrial) replyTo(job sent) (keeps bool) {
 	if r.metadata[jsapi.MetaHistory] != nil {
 		switch r.rng.IntN(8) {
 		case 0:
-			headers = saving("{}")
+			headers = saving(strings.Repeat("v", pick(r, 2, 2000)))
 		case 1:
 			headers = []string{"X-Holdfast-Outcome", pick(r, "cancelled", "replaced"), jsapi.HdrJobProgress, "half"}
 		case 2, 3:
@@ -248,7 +264,12 @@ func (r *queueTrial) replyTo(job sent) (keeps bool) {
 			r.entries[job.Reply]++
 		}
 	}
-	r.send(job.Reply, headers, body)
+	if ack, _ := jsapi.ParseAckReply(job.Reply); r.oneIn(6) {
+		coalesced := ingresstest.Fields(job.Reply, ingresstest.Lines(headers...), body)
+		r.send("$JS.ACK.S."+ack.Consumer+".many", []string{"Holdfast-Jobs", "1"}, coalesced)
+	} else {
+		r.send(job.Reply, headers, body)
+	}
 	return keeps
 }
 
@@ -681,13 +702,29 @@ func runTrials(t *testing.T, quick uint64, extra func(*queueTrial)) {
 			if seed%2 == 0 || extra != nil {
 				cfg.Plan.MaxBytes = 200 // work in steps then takes many envelopes
 			}
+			if seed%5 == 0 {
+				cfg.Quotas = maxFile(20_000)
+			}
+			var upgraded atomic.Bool
+			if seed%7 == 0 && extra == nil { // the first half runs at the feature level of release 0.5.0
+				cfg.FeatureLevel = func() int {
+					if upgraded.Load() {
+						return math.MaxInt
+					}
+					return leader.LostWorkerLevel
+				}
+			}
 			inWorld(t, cfg, func(_ *testing.T, n *node) {
 				r := &queueTrial{
 					node: n, rng: rand.New(rand.NewPCG(seed, 4)), injects: extra != nil,
 					entries: map[string]int{}, moved: map[uint64]bool{}, suspended: map[uint64]bool{},
 				}
 				r.begin()
-				for range trialSteps {
+				for step := range trialSteps {
+					upgraded.Store(step >= trialSteps/2)
+					if step == trialSteps/2 && seed%16 == 1 {
+						r.makeBusy()
+					}
 					if extra != nil && r.oneIn(12) {
 						extra(r)
 					}
