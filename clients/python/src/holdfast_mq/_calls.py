@@ -68,8 +68,7 @@ class Step:
         if entry.state == "failed":
             value = _codec.loads(entry.value)
             raise StepFailedError(self.name, value["type"], value["message"], value.get("fields"))
-        data = entry.value + _codec.LOOSE if entry.head.get("loose") else entry.value  # a checkpoint keeps no whitespace
-        return _codec.read(shape_of(self._type), self.guard, self._what, data)
+        return _codec.read(shape_of(self._type), self.guard, self._what, _marked(entry))
 
 
 @dataclass
@@ -94,7 +93,7 @@ class Wait:
         source = entry.head.get("topic") or entry.head.get("signal", self.name)
         types = self.topics if "topic" in entry.head else self.signals
         what = f"the value for the wait {self.name!r}"
-        value = _codec.read_signal(types.get(source, Any), self.guard, what, entry.value, exact=self.quarantines)
+        value = _codec.read_signal(types.get(source, Any), self.guard, what, _marked(entry), exact=self.quarantines)
         return Received(source, value) if self.kind == "any" else value
 
 
@@ -138,6 +137,11 @@ class Restart:
 
 Saved = Step | Wait | Map
 Durable = Saved | Restart
+
+
+def _marked(entry: Entry) -> bytes:
+    """Return an entry's value with the mark that `to_checkpoint` has moved into a field."""
+    return entry.value + _codec.LOOSE if entry.head.get("loose") else entry.value
 
 
 def inside_step(name: str) -> PermanentError:

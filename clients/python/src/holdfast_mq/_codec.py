@@ -73,6 +73,11 @@ def decoder(kind: Any) -> Callable[[Any], Any]:
     return shape_of(kind).decode
 
 
+def to_checkpoint(data: bytes) -> dict[str, Any]:
+    """Return the fields of a checkpoint's entry that hold a value. They keep no whitespace, so `LOOSE` becomes a field."""
+    return {"value": loads(data), "loose": True} if data.endswith(LOOSE) else {"value": loads(data)}
+
+
 def read(shape: Shape, guard: Guard, what: str, data: bytes) -> Any:
     """Return the value of stored JSON, or raise ValueError if release 0.4.0 could not read it either."""
     if data.endswith(LOOSE):
@@ -103,7 +108,7 @@ def encode_arguments(shape: Shape, guard: Guard, named: dict[str, Any]) -> bytes
         changes += [_stays_plain(str(error)), *loose]
     else:
         if changes and not extended:
-            data, changes = _choose_reading(shape, named, data, changes)
+            data, changes = _choose_reading(data, changes, _compare_loosely(shape, named, data))
     guard.check("the arguments", changes)
     return data
 
@@ -121,23 +126,26 @@ def encode_work(shape: Shape, guard: Guard, what: str, value: object, *, subclas
         guard.warn(what, changes)
         return data
     if changes and not extended:
-        data, changes = _choose_reading(shape, value, data, changes)
+        data, changes = _choose_reading(data, changes, _compare_loosely(shape, value, data))
     guard.check(what, changes, Harm.LOST)
     return data
 
 
 def encode_signal(value: object, guard: Guard | None = None, what: str = "a signal") -> bytes:
     """Return a value as JSON for a reader whose annotation is not known."""
-    data, _ = _dump(value)
-    (guard or Guard()).check(what, list(_compare_records(value)))
+    data, extended = _dump(value)
+    changes = list(_compare_records(value))
+    if changes and not extended:
+        data, changes = _choose_reading(data, changes, list(_compare_records(value, loose=True)))
+    (guard or Guard()).check(what, changes)
     return data
 
 
 def read_signal(kind: Any, guard: Guard, what: str, data: bytes, *, exact: bool) -> Any:
-    """Return the value of a signal or message. With `exact`, one that does not fit its type is never read loosely."""
+    """Return the value of a signal or message. With `exact`, only its sender can ask for a loose reading."""
     if isinstance(shape := shape_of(kind), Union):
         guard.check(what, list(shape.ambiguity(loads(data))))  # which the sender could not check
-    return shape.decode(loads(data)) if exact else read(shape, guard, what, data)
+    return shape.decode(loads(data)) if exact and not data.endswith(LOOSE) else read(shape, guard, what, data)
 
 
 def _dump(value: object) -> tuple[bytes, bool]:
@@ -164,33 +172,28 @@ def _compare(shape: Shape, value: object, data: bytes, extended: bool, loose: bo
     return changes
 
 
-def _compare_readable(shape: Shape, value: object, data: bytes, extended: bool) -> list[Change]:
+def _compare_readable(shape: Shape, value: object, data: bytes, extended: bool, loose: bool = False) -> list[Change]:
     try:
-        return _compare(shape, value, data, extended)
+        return _compare(shape, value, data, extended, loose)
     except Exception:  # a reader gets this error instead of a wrong value, so work that is done need not fail
         return list(ANY.compare(value, None, extended))
 
 
 def _compare_loosely(shape: Shape, value: object, data: bytes) -> list[Change] | None:
     try:
-        return _compare(shape, value, data, False, loose=True)
+        return _secrets(value, data) + _compare(shape, value, data, False, loose=True)
     except Exception:
         return None
 
 
-def _choose_reading(shape: Shape, value: object, data: bytes, changes: list[Change]) -> tuple[bytes, list[Change]]:
-    """Mark the JSON as loose if that reading changes the value less."""
-    if (loose := _compare_loosely(shape, value, data)) is None:
-        return data, changes
-    loose += _secrets(value, data)
-    if cost(loose) >= cost(changes):
+def _choose_reading(data: bytes, changes: list[Change], loose: list[Change] | None) -> tuple[bytes, list[Change]]:
+    """Mark the JSON as loose if that reading is possible, and changes the value less."""
+    if loose is None or cost(loose) >= cost(changes):
         return data, changes
     avoided = next((change for change in changes if change not in loose), changes[0])
     summary = "the annotation would change the value, so it stays plain JSON"
-    return data + LOOSE, [
-        avoided._replace(harm=Harm.ALTERED, summary=summary, detail=avoided.detail or avoided.summary),
-        *loose,
-    ]
+    first = Change(Harm.ALTERED, summary, avoided.detail or avoided.summary, avoided.path)
+    return data + LOOSE, [first, *loose]
 
 
 def _stays_plain(problem: str) -> Change:
@@ -205,12 +208,12 @@ def _secrets(value: object, data: bytes) -> list[Change]:
     return [change._replace(harm=min(change.harm, Harm.LOST), is_subclass=False) for change in _compare_records(value)]
 
 
-def _compare_records(value: Any) -> Iterator[Change]:
+def _compare_records(value: Any, loose: bool = False) -> Iterator[Change]:
     """Yield the changes to the dataclasses and models in a value, if each is read as its own class."""
     if is_record(value):
-        yield from _compare_readable(shape_of(type(value)), value, _dump(value)[0], False)
+        yield from _compare_readable(shape_of(type(value)), value, _dump(value)[0], False, loose)
     if dataclasses.is_dataclass(value):
         value = [getattr(value, field.name) for field in dataclasses.fields(value) if field.init]
     if isinstance(value, Mapping | list | tuple | set | frozenset | deque):
         for item in value.values() if isinstance(value, Mapping) else value:
-            yield from _compare_records(item)
+            yield from _compare_records(item, loose)

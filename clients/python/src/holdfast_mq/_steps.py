@@ -101,7 +101,7 @@ class Steps:
         entry["state"] = "received" if answer.startswith(b"+VALUE") else "timeout"
         if entry["state"] == "received":
             try:
-                entry["value"] = _codec.loads(answer[len(b"+VALUE ") :])
+                entry |= _codec.to_checkpoint(answer[len(b"+VALUE ") :])
             except ValueError as error:
                 raise PermanentError(f"the value of the signal {name!r} is not JSON: {error}") from None
         await self.save(entry)

@@ -124,9 +124,7 @@ async def _uninterrupted(work: Coroutine[Any, Any, T]) -> T:
 
 
 def _step_entry(step: Step, value: object) -> dict[str, Any]:
-    data = step.encode(value, subclasses=True)
-    entry = {"name": step.name, "kind": "step", "value": _codec.loads(data)}
-    return entry | {"loose": True} if data.endswith(_codec.LOOSE) else entry
+    return {"name": step.name, "kind": "step", **_codec.to_checkpoint(step.encode(value, subclasses=True))}
 
 
 def _decode(call: Saved, saved: dict[str, Any]) -> Any:
