@@ -3,6 +3,7 @@
 // Each release has a fixture in testdata: a data directory that its binary wrote (NAME.tar.gz) and what a
 // stock client read from it just before the node was killed (NAME.json). From 0.2.0 on, it also has
 // a backup of the same state (NAME.backup), and from 0.3.0 on the archive of one stream (NAME.stream).
+// A further directory of 0.5.0 has inconsistent job indexes (NAME-inconsistent.tar.gz).
 // `make test-all` opens every fixture and restores every backup and archive.
 // `make upgrade` builds each release from git history and upgrades a running cluster of it.
 // docs/contributing/testing.md explains how to add a fixture.
