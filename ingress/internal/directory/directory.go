@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -309,6 +310,14 @@ func (d *Directory) Rows(account string, keep func(*record.StreamRow) bool) []re
 		}
 	}
 	return out
+}
+
+// Accounts returns the accounts that have ever had a stream, in order.
+func (d *Directory) Accounts() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.refresh()
+	return slices.Sorted(maps.Keys(d.mu.accounts))
 }
 
 // sorted returns the names of the streams, in order. What came since the last call is

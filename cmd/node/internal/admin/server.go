@@ -137,7 +137,9 @@ func (s *Server) routes() *router {
 	})
 	s.handleMonitoring(routes)
 	routes.handleRead("/availability", func(w http.ResponseWriter, r *http.Request) {
-		reply(w, http.StatusOK, s.node.Surveyor.Availability(r.Context()))
+		availability := s.node.Surveyor.Availability(r.Context())
+		availability.Notes = append(availability.Notes, s.node.Frontend.Server.UnreachableStreams()...)
+		reply(w, http.StatusOK, availability)
 	})
 	routes.handleRead("/ok-to-stop", s.onOKToStop)
 	routes.handle("GET /hash", s.onHash) // it reads the whole disk

@@ -140,6 +140,7 @@ func (f *Frontend) StartIngress(context.Context) error {
 	f.tasks.Go(f.watchLinks)
 	f.startUplinkWatch()
 	f.startCutOffWatch()
+	f.tasks.Go(f.logUnreachableStreams)
 	f.tasks.Go(func(ctx context.Context) { announcer.Run(ctx, f.Server) })
 	f.gate.open(f.view, f.Server, announcer)
 	return nil

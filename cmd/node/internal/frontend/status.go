@@ -76,6 +76,7 @@ func (f *Frontend) Notes() []string {
 			notes = append(notes, fmt.Sprintf("the hub rejected a subscription of account %q: %s", account, text))
 		}
 	}
+	notes = append(notes, f.Server.UnreachableStreams()...)
 	inconsistent, rebuilt := f.Server.JobIndexFaults()
 	streams := slices.Concat(inconsistent, f.Server.UnservedSubjects(), rebuilt)
 	return append(notes, streams[:min(len(streams), maxStreamNotes)]...)
