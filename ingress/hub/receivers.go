@@ -93,16 +93,21 @@ func (r *Receivers) Received(subscription any) uint64 {
 }
 
 // Name returns the connection name of a subscription's client. It is empty unless the client connected to this server.
-func (r *Receivers) Name(subscription any) string {
+func (r *Receivers) Name(subscription any) string { return r.clientOptions(subscription).Name }
+
+// Language is Name for the language of the client's library.
+func (r *Receivers) Language(subscription any) string { return r.clientOptions(subscription).Lang }
+
+func (r *Receivers) clientOptions(subscription any) server.ClientOpts {
 	sub, _ := subscription.(unsafe.Pointer)
 	client := *at[unsafe.Pointer](sub, r.client)
 	if *at[int](client, r.kind) != server.CLIENT {
-		return ""
+		return server.ClientOpts{}
 	}
 	mu := at[sync.RWMutex](client, r.lock)
 	mu.RLock()
 	defer mu.RUnlock()
-	return at[server.ClientOpts](client, r.options).Name
+	return *at[server.ClientOpts](client, r.options)
 }
 
 // Server returns the ID of the server that a subscription comes from: this one for a client's, or the other end of a

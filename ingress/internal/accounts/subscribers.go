@@ -71,6 +71,14 @@ func (a *Account) ReceiverName(subscription any) string {
 	return ""
 }
 
+// ReceiverLanguage implements consumer.Receivers, as ReceiverName does.
+func (a *Account) ReceiverLanguage(subscription any) string {
+	if r, ok := a.set.cfg.Receivers.(interface{ Language(subscription any) string }); ok {
+		return r.Language(subscription)
+	}
+	return ""
+}
+
 // Routed implements consumer.Receivers.
 func (a *Account) Routed(subscription any) bool {
 	_, routed := a.set.cfg.Receivers.Server(subscription)

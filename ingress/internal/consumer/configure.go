@@ -98,4 +98,8 @@ func (e *Edit) Done() {
 		e.c.advisePause(until, !until.IsZero())
 	}
 	e.c.shown = e.cfg
+	e.c.logUnitWarnings()
 }
+
+// Warnings describes the likely mistakes in the changed configuration.
+func (e *Edit) Warnings() []string { return UnitWarnings(e.cfg) }

@@ -223,6 +223,7 @@ func (o *createConsumerOp) applied() {
 	e, st := o.st.e, o.st
 	if o.cfg != nil {
 		o.is.shown = o.cfg
+		o.is.logUnitWarnings()
 		o.is.nameless = o.made && o.generated // whoever changes it names it
 		o.is.watchInactive(e)
 	}

@@ -138,6 +138,7 @@ func (o *declareOp) Done(*plan.Planner) {
 	}
 	queue, cfg := o.st.Config(), o.is.cfg
 	reply := declare.Response{FailureTasks: o.failureTasks, MaxAttempts: cfg.MaxDeliver, Warnings: o.warnings}
+	reply.Warnings = append(reply.Warnings, UnitWarnings(cfg)...)
 	reply.DeclareResponse = jsapi.DeclareResponse{
 		Response: jsapi.NewResponse(o.ac.Req.Verb), Created: created,
 		Subjects: queue.Subjects, TenantToken: queue.JobQueue().TenantToken, History: o.is.jobs.HasHistory(),

@@ -31,6 +31,8 @@ type Jobs interface {
 	// Dispatch leases jobs to the waiting pulls. Dispatching reports whether that still waits for the planner.
 	Dispatch()
 	Dispatching() bool
+	// ForStockClient returns a job in a form that the client at an inbox can read.
+	ForStockClient(m *record.Message, inbox string) *record.Message
 	// UpdateTimer follows every call into the deliver.Consumer.
 	UpdateTimer()
 	// SetReceiver records the subscription that a delivery is sent to, or the name of its worker.

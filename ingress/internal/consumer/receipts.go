@@ -14,6 +14,8 @@ type Receivers interface {
 	Received(subscription any) uint64
 	// ReceiverName returns the name of a subscription's connection, where known.
 	ReceiverName(subscription any) string
+	// ReceiverLanguage returns the language of its client library, where known.
+	ReceiverLanguage(subscription any) string
 	// Routed reports whether a subscription stands for one on another node, which Config.AskReceived can ask.
 	Routed(subscription any) bool
 	// AfterFlush calls done on another goroutine, with whether the hub has processed everything sent since a time.

@@ -57,6 +57,9 @@ func (c *consumer) Room(to string, origin *deliver.Origin) bool {
 // Send implements deliver.Outlet.
 func (c *consumer) Send(earlier []deliver.Action, act deliver.Action) error {
 	c.act(c.st.e, earlier)
+	if c.jobs != nil { // the pulls of Holdfast's own workers are served by SendJobs
+		act.Message = c.jobs.ForStockClient(act.Message, act.To)
+	}
 	return c.send(&act)
 }
 

@@ -3,6 +3,7 @@ package engine
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
@@ -103,12 +104,17 @@ func (o *configureOp) Done(p *plan.Planner) {
 	for _, update := range o.streams {
 		update.Done(p)
 	}
+	var reply struct {
+		jsapi.SuccessResponse
+		Warnings []string `json:"warnings,omitempty"`
+	}
+	reply.Response, reply.Success = jsapi.NewResponse(o.ac.Req.Verb), true
 	for _, edit := range o.consumers {
 		edit.Done()
+		reply.Warnings = append(reply.Warnings, edit.Warnings()...)
 	}
-	o.st.consumers.WhenMoved(o.ac, o.consumers, func() {
-		o.ac.Answer(jsapi.SuccessResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), Success: true})
-	})
+	reply.Warnings = slices.Compact(reply.Warnings)
+	o.st.consumers.WhenMoved(o.ac, o.consumers, func() { o.ac.Answer(reply) })
 }
 
 // Fail implements plan.Op.

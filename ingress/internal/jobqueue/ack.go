@@ -2,6 +2,8 @@ package jobqueue
 
 import (
 	"bytes"
+	"encoding/json"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -29,6 +31,7 @@ const hdrUnstarted = "X-Holdfast-Unstarted"
 func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string) {
 	g := j.q.g
 	j.m.Used(g.Clock.Now())
+	delete(j.nonASCII.unanswered, tok.StreamSeq)
 	o := &ackOp{j: j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, ack: jsapi.ParseAck(body), reply: reply}
 	o.deliveries, o.published = tok.Delivered, tok.Timestamp
 	if rejection := o.parse(header, body); rejection != "" {
@@ -83,11 +86,14 @@ func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
 	if !valid {
 		return jsapi.ReplyErrBadDuration
 	}
-	if o.ack.Kind == jsapi.AckNak && !o.ack.HasDelay {
-		o.ack.Delay, o.ack.HasDelay = parseNakDelay(body[len(jsapi.ReplyNak):])
+	var delayed, isText bool
+	if o.ack.Kind == jsapi.AckNak {
+		delayed, isText = o.parseNak(bytes.TrimSpace(body[len(jsapi.ReplyNak):]))
 	}
 	o.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
+	o.ack.HasDelay = delayed && !isText // the notes take the argument of a nak without a delay as its error
 	rejection = o.parseNotes(header, body)
+	o.ack.HasDelay = delayed
 	if rejection == "" && o.ack.Kind == jsapi.AckUnknown && !o.snooze && o.wait == nil {
 		return jsapi.ReplyErrUnknown
 	}
@@ -97,6 +103,23 @@ func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
 		}
 	}
 	return rejection
+}
+
+// parseNak reports whether the argument of a nak gives a delay, and whether it is the text of an error. JetStream's parser
+// takes any JSON object for a delay, of zero if it names none.
+func (o *ackOp) parseNak(arg []byte) (delayed, isText bool) {
+	if !o.ack.HasDelay {
+		o.ack.Delay, delayed = parseNakDelay(arg)
+		return delayed, !delayed
+	}
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(arg, &fields) != nil {
+		return true, false
+	}
+	for key, value := range fields {
+		delayed = delayed || strings.EqualFold(key, "delay") && string(value) != "null"
+	}
+	return delayed, !delayed || len(fields) > 1
 }
 
 // parseNakDelay reads the delays that JetStream's parser does not know. A number alone is the text of an error, such as an

@@ -2,11 +2,14 @@ package jobqueue
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -157,6 +160,11 @@ func (j *jobConsumer) lateRemedy() string {
 }
 
 func (j *jobConsumer) warnings() jsapi.Warnings {
+	all := append(consumer.UnitWarnings(j.c.Config()), j.nonASCIIWarning(), j.lateWarning())
+	return jsapi.Warnings(strings.Join(slices.DeleteFunc(all, func(text string) bool { return text == "" }), "\n"))
+}
+
+func (j *jobConsumer) lateWarning() string {
 	if j.late.count == 0 || j.q.g.Clock.Now()-j.late.last >= warnFor {
 		return ""
 	}
@@ -164,5 +172,5 @@ func (j *jobConsumer) warnings() jsapi.Warnings {
 	if j.late.count > 1 {
 		jobs = fmt.Sprintf("%d jobs were", j.late.count)
 	}
-	return jsapi.Warnings(jobs + " acknowledged after the lease had ended, and may have run twice. " + j.lateRemedy())
+	return jobs + " acknowledged after the lease had ended, and may have run twice. " + j.lateRemedy()
 }

@@ -41,6 +41,7 @@ type jobConsumer struct {
 	unsent   []jobs.Delivery // see Return
 	requeued []uint64        // see noteRequeued
 	late     lateAcks
+	nonASCII nonASCIIJobs
 	dying    int // see countDeath
 
 	asciiHeaders  bool // the setting, as of the last dispatch
@@ -251,6 +252,7 @@ func (o *tickOp) Fail(bool) {}
 // noteExpiry implements jobs.Env.Expired.
 func (j *jobConsumer) noteExpiry(seq uint64, reason jobs.Reason, text string) {
 	j.q.stats.countJob(seq, stats.Failed, 0)
+	text = j.explainSilence(seq, text)
 	if j.q.history.On() {
 		j.q.history.AddError(seq, reason.String(), text)
 	}

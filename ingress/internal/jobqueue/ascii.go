@@ -1,0 +1,79 @@
+package jobqueue
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"unicode"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// maxUnanswered bounds nonASCIIJobs.unanswered, from which a cancelled job is never removed.
+const maxUnanswered = 4096
+
+// nonASCIIJobs follows the deliveries that stop Java's jnats: it reads nothing after a header that is not ASCII, but keeps
+// pulling. Only a worker's own node knows its language, so the leader encodes headers for its own clients, and explains the
+// expired leases of the others.
+type nonASCIIJobs struct {
+	unanswered map[uint64]struct{} // the jobs that went to a client of unknown language
+	problem    string              // the latest, which happened at the time last
+	last       int64
+}
+
+// ForStockClient implements consumer.Jobs.
+func (j *jobConsumer) ForStockClient(m *record.Message, inbox string) *record.Message {
+	if j.asciiHeaders || !slices.ContainsFunc(m.Header, func(c byte) bool { return c > unicode.MaxASCII }) {
+		return m
+	}
+	language := ""
+	if subscription, _ := j.q.out.FindReceiver(inbox); subscription != nil {
+		language = j.q.out.ReceiverLanguage(subscription)
+	}
+	switch n := &j.nonASCII; language {
+	case "java":
+		j.noteNonASCII("Headers that are not ASCII were encoded for a Java worker, which is automatic only on the leader's node.")
+		return jobs.WithASCIIHeaders(m)
+	case "":
+		if n.unanswered == nil || len(n.unanswered) == maxUnanswered {
+			n.unanswered = make(map[uint64]struct{})
+		}
+		n.unanswered[m.Seq] = struct{}{}
+	}
+	return m
+}
+
+// explainSilence extends the error text of an expired lease, if the job's headers may be the cause.
+func (j *jobConsumer) explainSilence(seq uint64, text string) string {
+	if _, suspect := j.nonASCII.unanswered[seq]; !suspect {
+		return text
+	}
+	delete(j.nonASCII.unanswered, seq)
+	j.noteNonASCII("A worker did not reply to a job with a header that is not ASCII, which stops Java's jnats.")
+	return cmp.Or(text, "the worker did not reply") + "; a header is not ASCII, which stops Java's jnats: " + j.asciiRemedy()
+}
+
+func (j *jobConsumer) noteNonASCII(problem string) {
+	now := j.q.g.Clock.Now()
+	if j.nonASCIIWarning() == "" {
+		j.q.g.Log.Warn("a job has a header that is not ASCII, which Java workers cannot read",
+			zap.String("account", j.q.st.Row.Account), zap.String("stream", j.q.st.Row.Name),
+			zap.String("consumer", j.c.Config().Name), zap.String("event", problem), zap.String("remedy", j.asciiRemedy()))
+	}
+	j.nonASCII.problem, j.nonASCII.last = problem, now
+}
+
+func (j *jobConsumer) nonASCIIWarning() string {
+	if j.asciiHeaders || j.nonASCII.problem == "" || j.q.g.Clock.Now()-j.nonASCII.last >= warnFor {
+		return ""
+	}
+	return j.nonASCII.problem + " For Java workers, " + j.asciiRemedy() + "."
+}
+
+func (j *jobConsumer) asciiRemedy() string {
+	return fmt.Sprintf(`run "holdfast queue edit %s --consumer %s --ascii-headers", and restart the worker`,
+		j.q.st.Row.Name, j.c.Config().Name)
+}
