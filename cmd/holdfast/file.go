@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/shell"
+	"github.com/holdfast-mq/holdfast/cmd/node"
 )
 
 const maxSettingsFile = 1 << 20
@@ -110,14 +112,23 @@ func parseSettings(r io.Reader, known []string) (map[string]string, error) {
 
 func isNull(value *yaml.Node) bool { return value.Kind == yaml.ScalarNode && value.Tag == "!!null" }
 
+// takesList reports whether a setting has several values.
+func takesList(key string) bool {
+	for field := range reflect.TypeFor[node.Config]().Fields() {
+		if field.Tag.Get("name") == key && field.Type.Kind() == reflect.Slice {
+			return true
+		}
+	}
+	return key == "nats-leaf-url" // a string with commas
+}
+
 // settingText writes a value as on the command line: lists with commas, the mapping of peers as id=address.
 func settingText(key string, value *yaml.Node) (string, error) {
 	var parts []string
 	switch {
 	case value.Kind == yaml.ScalarNode:
 		return value.Value, nil
-	case value.Kind == yaml.SequenceNode && len(value.Content) > 1 &&
-		!slices.Contains([]string{"join", "peers", "nats-leaf-url"}, key):
+	case value.Kind == yaml.SequenceNode && len(value.Content) > 1 && !takesList(key):
 		return "", fmt.Errorf("line %d: %q is a list; give one value", value.Line, key)
 	case value.Kind == yaml.SequenceNode:
 		for _, v := range slices.DeleteFunc(slices.Clone(value.Content), isNull) {

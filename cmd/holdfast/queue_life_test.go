@@ -109,9 +109,9 @@ func TestQueueEditChangesOnlyTheNamedSettings(t *testing.T) {
 
 	q.publish("q.a", "q.a", "q.a")
 	q.want(shell.ExitOK, "edit Q --max-msgs 3")
-	q.want(shell.ExitFailed, "edit Q --max-msgs 1", "remove the oldest of 3 jobs", "--force")
+	q.want(shell.ExitOK, "edit Q --max-msgs 2", "below the 3 jobs", "Nothing is removed")
 	q.want(shell.ExitOK, "info Q", "Stored 3 messages")
-	q.want(shell.ExitOK, "edit Q --max-msgs 1 --force --json", `"from": "3", "to": "1"`)
+	q.want(shell.ExitOK, "edit Q --max-msgs 1 --force --json", `"from": "2", "to": "1"`)
 
 	q.want(shell.ExitOK, "edit Q --dead-letter GRAVE")
 	q.want(shell.ExitOK, "info Q", "0 in GRAVE")

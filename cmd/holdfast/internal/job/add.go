@@ -158,12 +158,10 @@ func (c *addCmd) report(ctx context.Context, q *queue, job *enqueued) error {
 // If one of them is rejected, it reads no more.
 func addLines(ctx context.Context, out *enqueuer) (err error) {
 	in := &lineReader{Reader: decodeLines(readAhead(ctx, out.Stdin), out.maxPayload()+len(byteOrderMark+"\r\n"))}
+	in.checker = lineChecker{out: out.Stderr, warned: make(map[string]bool)}
 	jobs := []enqueued{}
 	for err == nil {
 		payloads, numbers, readErr := in.next(out)
-		if len(jobs) == 0 {
-			warnOfBrokenJSON(out.Stderr, payloads, numbers)
-		}
 		var outcomes []enqueued
 		outcomes, err = out.enqueue(ctx, payloads)
 		if err != nil {
@@ -191,7 +189,8 @@ func addLines(ctx context.Context, out *enqueuer) (err error) {
 type lineReader struct {
 	*bufio.Reader
 	// number is that of the last line that was read.
-	number int
+	number  int
+	checker lineChecker
 }
 
 // next waits for a line, and returns it with the following ones that have arrived. It also returns their line numbers. An
@@ -207,6 +206,9 @@ func (r *lineReader) next(out *enqueuer) (payloads [][]byte, numbers []int, err 
 		line = linePayload(line)
 		switch {
 		case len(line) > limit:
+			if bytes.ContainsRune(line, '\r') {
+				r.checker.check(line, r.number+1)
+			}
 			return payloads, numbers, out.tooLarge(fmt.Sprint("stopped at line ", r.number+1, ", which"))
 		case err != nil && !errors.Is(err, io.EOF):
 			return payloads, numbers, fmt.Errorf("reading standard input after line %d: %w", r.number, err)
@@ -214,6 +216,7 @@ func (r *lineReader) next(out *enqueuer) (payloads [][]byte, numbers []int, err 
 			r.number++
 		}
 		if len(bytes.TrimSpace(line)) > 0 {
+			r.checker.check(line, r.number)
 			payloads, numbers = append(payloads, bytes.Clone(line)), append(numbers, r.number)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,8 @@ type bulkResult struct {
 	Matched uint64 `json:"matched"`
 	Changed uint64 `json:"changed"`
 	Skipped uint64 `json:"skipped"`
+	// TimedOut counts the matched jobs whose wait for a signal or a message a run times out.
+	TimedOut uint64 `json:"timed_out,omitempty"`
 	// Why is the server's reason for the first skipped job.
 	Why string `json:"why,omitempty"`
 
@@ -57,6 +60,14 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, action string, tena
 	}
 	result := &bulkResult{Matched: uint64(len(seqs))}
 	plan := fmt.Sprintf("%s %s of %s", action, natsclient.Count(result.Matched, "job"), q.name)
+	if action == "run" && len(seqs) > 0 && search.State == jsapi.JobDelayed {
+		if result.TimedOut, err = q.countTimeouts(ctx, search.JobListRequest, seqs); err != nil {
+			return err
+		}
+	}
+	if result.TimedOut > 0 {
+		plan += ", and time out " + natsclient.Count(result.TimedOut, "wait") + " for a signal or a message"
+	}
 	switch {
 	case len(seqs) == 0:
 		return q.Print(result, func(w io.Writer) { natsclient.Line(w, "No jobs match.") })
@@ -93,8 +104,34 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, action string, tena
 	return cmp.Or(q.Print(result, func(w io.Writer) { result.describe(w, done) }), err)
 }
 
+// countTimeouts counts the jobs among the sorted seqs for which timesOut holds.
+func (q *queue) countTimeouts(ctx context.Context, list jsapi.JobListRequest, seqs []uint64) (count uint64, _ error) {
+	list.From = seqs[0]
+	err := q.Jobs.ScanJobs(ctx, q.name, list, func(job *jsapi.JobInfo) bool {
+		if _, selected := slices.BinarySearch(seqs, job.Seq); selected && timesOut(job) {
+			count++
+		}
+		return job.Seq < seqs[len(seqs)-1]
+	})
+	return count, err
+}
+
+// timesOut reports whether running a job now times out its wait for a signal or a message. In a workflow, only the earliest
+// deadline passes.
+func timesOut(job *jsapi.JobInfo) bool {
+	if job.State != jsapi.JobDelayed || len(job.Waits) == 0 {
+		return job.State == jsapi.JobDelayed && job.WaitingForSignal != ""
+	}
+	deadline := func(wait jsapi.JobWait) int64 { return cmp.Or(wait.Until, math.MaxInt64) }
+	first := slices.MinFunc(job.Waits, func(a, b jsapi.JobWait) int { return cmp.Compare(deadline(a), deadline(b)) })
+	return first.Until != 0 && len(first.Signals)+len(first.Topics) > 0
+}
+
 func (r *bulkResult) describe(w io.Writer, done string) {
 	natsclient.Line(w, "%s %s.", done, natsclient.Count(r.Changed, "job"))
+	if r.TimedOut > 0 {
+		natsclient.Line(w, "This timed out %s for a signal or a message.", natsclient.Count(r.TimedOut, "wait"))
+	}
 	if others := r.Matched - r.Changed - r.Skipped; others > 0 && r.repeated {
 		natsclient.Line(w, "%d more had changed already, probably by a request whose reply was lost.", others)
 	} else if others > 0 {

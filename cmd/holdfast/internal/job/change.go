@@ -83,7 +83,8 @@ func (c *runCmd) Validate() error {
 	case err != nil:
 		return err
 	case c.Bulk.All && c.Bulk.State == nil:
-		return errors.New("--all needs a --state, such as retrying; with delayed, it also ends sleeps and planned delays")
+		return errors.New("--all needs a --state, such as retrying; with delayed, it also ends sleeps and planned delays, " +
+			"and times out waits for signals and messages")
 	case !c.Bulk.All && c.Queue != "" && len(c.Jobs) == 0:
 		return errors.New(`expected "<job> ...", which are sequences or IDs, or --all`)
 	}
@@ -102,7 +103,7 @@ func (c *runCmd) Run(p *natsclient.Process) error {
 	if c.Delay != nil {
 		req.Delay = c.Delay.String()
 	}
-	move := change{done: "rescheduled"}
+	move, timedOut := change{done: "rescheduled"}, make(map[uint64]bool)
 	move.apply = func(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInfo, error) {
 		switch {
 		case job.DeadSeq != 0:
@@ -111,11 +112,15 @@ func (c *runCmd) Run(p *natsclient.Process) error {
 			return nil, fmt.Errorf("it has already ended as %s. To run it again: %s", job.State,
 				q.CommandLine("holdfast", "job", "rerun", q.name, fmt.Sprint(job.Seq), "--by-seq"))
 		}
-		req.Seq = job.Seq
+		req.Seq, timedOut[job.Seq] = job.Seq, timesOut(job)
 		return q.request(ctx, jsapi.VerbJobRun, req)
 	}
 	move.describe = func(job *jsapi.JobInfo) string {
-		return fmt.Sprintf("Job %d is %s: %s.", job.Seq, job.State, summarize(job, q.now()))
+		text := fmt.Sprintf("Job %d is %s: %s.", job.Seq, job.State, summarize(job, q.now()))
+		if timedOut[job.Seq] && c.Delay == nil && c.At.IsZero() {
+			text += " Its wait for a signal or a message has timed out."
+		}
+		return text
 	}
 	return q.run(p, &c.Client, func(ctx context.Context) error { return q.changeEach(ctx, c.Jobs, &c.Lookup, move) })
 }

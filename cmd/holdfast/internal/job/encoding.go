@@ -5,7 +5,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
-	"slices"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -44,13 +44,38 @@ func linePayload(line []byte) []byte {
 	return bytes.TrimPrefix(line, []byte(byteOrderMark))
 }
 
-// warnOfBrokenJSON names the first line that is not JSON, if any begins like an object or an array. It is no error,
-// because a program behind "holdfast work" may take any text.
-func warnOfBrokenJSON(w io.Writer, lines [][]byte, numbers []int) {
-	beginsJSON := func(line []byte) bool { return bytes.IndexAny(bytes.TrimSpace(line), "{[") == 0 }
-	broken := slices.IndexFunc(lines, func(line []byte) bool { return !json.Valid(line) })
-	if broken >= 0 && slices.ContainsFunc(lines, beginsJSON) {
-		natsclient.Line(w, "Warning: line %d is not valid JSON, which the libraries' workers need. Each line becomes a "+
-			`job; "jq -c" writes one value per line.`, numbers[broken])
+// A lineChecker warns once of each sign that the lines are not the intended jobs. None is an error, because a program behind
+// "holdfast work" may take any bytes.
+type lineChecker struct {
+	out    io.Writer
+	warned map[string]bool
+	// The number of the first line that is not JSON, and whether any begins like an object or an array.
+	firstText  int
+	beginsJSON bool
+}
+
+func (c *lineChecker) check(line []byte, number int) {
+	switch {
+	case bytes.Contains(bytes.TrimSpace(line), []byte("\r")) && !json.Valid(line):
+		c.warn(number, `has carriage returns, which do not end a line, so it becomes one job; "tr '\r' '\n'" converts them`)
+		return
+	case !utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0:
+		c.warn(number, `is not text in UTF-8, which the libraries' workers need; "iconv -t UTF-8" converts it`)
+		return
+	}
+	if c.firstText == 0 && !json.Valid(line) {
+		c.firstText = number
+	}
+	c.beginsJSON = c.beginsJSON || bytes.IndexAny(bytes.TrimSpace(line), "{[") == 0
+	if c.firstText != 0 && c.beginsJSON {
+		c.warn(c.firstText, `is not valid JSON, which the libraries' workers need. Each line becomes a job; `+
+			`"jq -c" writes one value per line`)
+	}
+}
+
+func (c *lineChecker) warn(number int, problem string) {
+	if !c.warned[problem] {
+		c.warned[problem] = true
+		natsclient.Line(c.out, "Warning: line %d %s.", number, problem)
 	}
 }

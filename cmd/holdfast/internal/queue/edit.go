@@ -13,6 +13,8 @@ import (
 // edit is the updates that one command makes, in order.
 type edit struct {
 	Changed []changed `json:"changed"`
+	// Notes describe the effects that a change does not show.
+	Notes   []string `json:"notes,omitempty"`
 	updates []update
 	// losses describe the stored messages that lower limits remove.
 	losses []string
@@ -130,10 +132,14 @@ func (p *edit) updateStream(c *client, have *jsapi.StreamInfo, want *jsapi.Strea
 	exceeds := func(stored uint64, old, limit int64) bool { return limit != old && limit > 0 && stored > uint64(limit) }
 	expires := want.MaxAge != have.Config.MaxAge && want.MaxAge > 0 && have.State.Msgs > 0 &&
 		have.TimeStamp.Sub(have.State.FirstTime) > want.MaxAge
-	if expires || exceeds(have.State.Msgs, have.Config.MaxMsgs, want.MaxMsgs) ||
-		exceeds(have.State.Bytes, have.Config.MaxBytes, want.MaxBytes) {
-		p.losses = append(p.losses, fmt.Sprintf("%s (%s) in %s, which exceed the new limit",
-			count(have.State.Msgs, noun(have)), natsclient.Size(have.State.Bytes), want.Name))
+	full := exceeds(have.State.Msgs, have.Config.MaxMsgs, want.MaxMsgs) ||
+		exceeds(have.State.Bytes, have.Config.MaxBytes, want.MaxBytes)
+	stored := fmt.Sprintf("%s (%s) in %s", count(have.State.Msgs, noun(have)), natsclient.Size(have.State.Bytes), want.Name)
+	switch {
+	case expires || full && want.Discard == jsapi.DiscardOld:
+		p.losses = append(p.losses, stored+", which exceed the new limit")
+	case full:
+		p.Notes = append(p.Notes, "The new limit is below the "+stored+". Nothing is removed, and it takes no more until there is room.")
 	}
 	p.add(want.Name, changes, func(ctx context.Context) error {
 		queue, part := want.Name, "queue"
@@ -173,5 +179,8 @@ func (p *edit) describe(w io.Writer) {
 	}
 	for _, c := range p.Changed {
 		line(w, "%s\t%s\t%s -> %s", c.Name, c.Flag, c.From, c.To)
+	}
+	for _, note := range p.Notes {
+		line(w, "%s", note)
 	}
 }
