@@ -62,7 +62,8 @@
 // The system is built with Overlay, if the set has the nemesis clock: time.Now of the
 // standard library then adds what a file says. So the wall clock of one process moves for
 // all that is compiled into it, and the product's own source has no hook for it. While the
-// clocks move, messages with an age, ids, ack waits and delayed naks are looked at (probe).
+// clocks move, messages with an age, ids, ack waits and delayed naks are looked at (probe). The variant clock:boot also
+// changes the boot ID that the nodes read, as a reboot of all machines would, and join-clock adds nodes with wrong clocks.
 //
 // # Verdict
 //

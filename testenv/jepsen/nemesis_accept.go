@@ -17,19 +17,20 @@ const (
 	behindMetric = "holdfast_clock_behind_seconds"
 	// waitMetric tells for how much longer nothing is deleted by age.
 	waitMetric = "holdfast_clock_age_wait_seconds"
-	// acceptedAge is the max_age of a message that is too old when the clock has gone forward by aheadBy.
-	acceptedAge = aheadBy / 2
+	// acceptedAge is the max_age of a message that looks too old when the clock has gone forward by aheadBy.
+	acceptedAge = aheadBy / 6
 )
 
 // accepted moves all wall clocks forward: every node must say that the cluster's clock is behind, and nothing
 // may change, until an operator tells any node that they are right. Then it must go forward at once, for all, and
-// messages be deleted by age; a leader that is killed then must not change it, nor must wall clocks that go back.
+// messages be deleted at their true age; a leader that is killed then must not change it, nor must wall clocks that go back.
 func accepted(ctx context.Context, w *world, s Step) error {
 	c := &watchedClock{w: w}
 	if err := c.open(ctx, acceptedAge); err != nil {
 		return fmt.Errorf("watching the clock: %w", err)
 	}
 	defer c.nc.Close()
+	before := time.Now()
 	was, old, err := c.offset(ctx)
 	if err != nil {
 		return err
@@ -53,8 +54,12 @@ func accepted(ctx context.Context, w *world, s Step) error {
 		return err
 	}), c.stays(ctx, goal, "the wall clocks were accepted"))
 	gone := func() bool { return c.gone(ctx, old) }
-	if err == nil && !await(ctx, deletesWithin, gone) && ctx.Err() == nil {
-		w.broken("a message past its max_age is still there %v after the wall clocks were accepted", deletesWithin)
+	switch {
+	case err != nil:
+	case !await(ctx, acceptedAge+deletesWithin, gone) && ctx.Err() == nil:
+		w.broken("a message is still there %v after its max_age, although the wall clocks were accepted", deletesWithin)
+	case time.Since(before) < acceptedAge-clockSlack && ctx.Err() == nil:
+		w.broken("a message with a max_age of %v was deleted after %v", acceptedAge, time.Since(before))
 	}
 	n = w.leader(ctx, s)
 	w.say("killing the leader %s", n.ID)

@@ -23,6 +23,8 @@ func clocks(ctx context.Context, w *world, s Step) error {
 	switch s.Variant {
 	case clockCorrect:
 		return corrected(ctx, w, s)
+	case clockBoot:
+		return bootAhead(ctx, w, s)
 	case clockAccept:
 		return accepted(ctx, w, s)
 	case clockFrozen:

@@ -35,6 +35,10 @@ func scalingFaults() map[string]nemesis {
 			what: "with --copies: two nodes join, take copies, and get SIGTERM together",
 			run:  scaleOut, foreign: foreign,
 		},
+		"join-clock": {
+			what: "with --copies: scale-out, with one new node an hour ahead and the other a year behind",
+			run:  joinWithWrongClocks, foreign: foreign, wall: true,
+		},
 		"scale-in": {
 			what: "with --copies: all nodes but as many as there are copies get SIGTERM together, and new ones join",
 			run:  scaleIn, foreign: foreign,
@@ -96,18 +100,29 @@ func (w *world) leave(ctx context.Context, nodes ...*Node) error {
 }
 
 func scaleOut(ctx context.Context, w *world, s Step) error {
+	return w.addNodes(ctx, s, make([]time.Duration, grownBy), func(context.Context) error { return nil })
+}
+
+// addNodes adds a node for each error of a wall clock, calls check while they serve, and removes them.
+func (w *world) addNodes(ctx context.Context, s Step, walls []time.Duration, check func(context.Context) error) error {
 	var more []*Node
-	for k := range grownBy {
+	for k, wall := range walls {
 		slot := fmt.Sprintf("n%d", len(w.c.Nodes)+1+k)
 		n, err := w.c.extra(ctx, slot, fmt.Sprintf("%s-at-%d", slot, w.h.now()/time.Second))
 		if err != nil {
+			return err
+		}
+		if err := w.c.setWall(n, wall); err != nil {
 			return err
 		}
 		more = append(more, n)
 	}
 	err := errors.Join(w.join(ctx, more...), hold(ctx, 2*s.Hold))
 	if err == nil {
-		err = w.leave(ctx, more...)
+		err = errors.Join(check(ctx), w.leave(ctx, more...))
+	}
+	for _, n := range more { // later nodes take the same slots
+		err = errors.Join(err, w.c.setWall(n, 0))
 	}
 	return errors.Join(err, each(more, w.c.Kill), each(more, w.c.wipe), w.awaitTolerance(ctx))
 }

@@ -56,6 +56,7 @@ const (
 	clockAccept  = "accept"
 	clockFrozen  = "frozen"
 	clockCorrect = "correct"
+	clockBoot    = "boot"
 )
 
 // nemesis is one named fault.
@@ -146,7 +147,7 @@ func coreFaults() map[string]nemesis {
 		"clock": {
 			what:   "wall clocks of one node and of all moved by 1 h or 1 year, and back, or still, with restarts in between",
 			common: true, wall: true, alone: true, run: clocks,
-			variants: []string{clockJump, clockStop, clockYield, clockAccept, clockFrozen}, asked: []string{clockCorrect},
+			variants: []string{clockJump, clockStop, clockYield, clockAccept, clockFrozen}, asked: []string{clockCorrect, clockBoot},
 		},
 	}
 }

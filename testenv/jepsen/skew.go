@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -104,7 +105,7 @@ var errNoAccept = errors.New("jepsen: " + acceptFile + " does not say " + accept
 
 // Overlay writes, below dir, what makes go build -overlay compile a program whose wall
 // clock can be moved, and returns the file to name. The program's own source is untouched,
-// unless it is to believe wall clocks after another time than it does: accept, 0 for the
+// except that its boot ID can be changed, and unless it is to believe wall clocks after another time than it does: accept, 0 for the
 // product's own, in place of that constant in the module.
 func Overlay(ctx context.Context, dir, module string, accept time.Duration) (string, error) {
 	root, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
@@ -121,6 +122,13 @@ func Overlay(ctx context.Context, dir, module string, accept time.Duration) (str
 	}
 	now, offset := filepath.Join(dir, "time.go.txt"), filepath.Join(dir, "skew.go.txt")
 	files := map[string]string{filepath.Join(lib, "time.go"): now, filepath.Join(lib, "holdfast_skew.go"): offset}
+	if module != "" && runtime.GOOS == "linux" {
+		from, to, err := bootOverlay(dir, module)
+		if err != nil {
+			return "", err
+		}
+		files[from] = to
+	}
 	if accept > 0 {
 		from, to, err := acceptOverlay(dir, module, accept)
 		if err != nil {
@@ -155,6 +163,36 @@ func acceptOverlay(dir, module string, accept time.Duration) (from, to string, e
 	to = filepath.Join(dir, "accept.go.txt")
 	changed := strings.Replace(string(text), acceptsAfter, fmt.Sprintf("DefaultAcceptAfter = time.Duration(%d)", accept), 1)
 	return from, to, os.WriteFile(to, []byte(changed), 0o600)
+}
+
+// bootFile is where the product reads the ID of the machine's boot. With the overlay, a file beside the offset adds to it.
+const (
+	bootFile   = "replication/clock/boottime_linux.go"
+	bootSuffix = ".boot"
+	readsBoot  = "\treturn strings.TrimSpace(string(b)), nil\n"
+	otherBoot  = "\tsuffix, _ := os.ReadFile(os.Getenv(\"" + offsetVariable + "\") + \"" + bootSuffix + "\")\n" +
+		"\tb = append(suffix, b...)\n" + readsBoot
+)
+
+// bootOverlay writes the product's file with a boot ID that can be changed, and returns both names.
+func bootOverlay(dir, module string) (from, to string, err error) {
+	if from, err = filepath.Abs(filepath.Join(module, bootFile)); err != nil {
+		return "", "", err
+	}
+	text, err := os.ReadFile(from)
+	if err != nil {
+		return "", "", err
+	}
+	if strings.Count(string(text), readsBoot) != 1 {
+		return "", "", fmt.Errorf("jepsen: %s does not return the boot ID in the known way", bootFile)
+	}
+	to = filepath.Join(dir, "boot.go.txt")
+	return from, to, os.WriteFile(to, []byte(strings.Replace(string(text), readsBoot, otherBoot, 1)), 0o600)
+}
+
+// reboot makes a node that is down find another boot of its machine, so that its cluster clock does not continue.
+func (c *Cluster) reboot(n *Node) error {
+	return os.WriteFile(c.wallFile(n)+bootSuffix, []byte(strconv.FormatInt(time.Now().UnixNano(), 10)), 0o600)
 }
 
 // wallFile is where the node of a place reads the offset of its wall clock.
