@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -48,6 +49,10 @@ type groupClock struct {
 
 	cfg     clock.Config
 	payload *logstore.SealPayload // nil for a replica without files
+	changed chan struct{}         // see Term.TimelineChanged
+
+	loading sync.Mutex // guards version
+	version uint64     // of the timeline's row
 
 	mu      sync.Mutex // guards what follows
 	running bool
@@ -66,7 +71,21 @@ func newGroupClock(cfg clock.Config, payload *logstore.SealPayload, stored int64
 		return nil, damaged("clock in the log: %v", err)
 	}
 	c.Stored(stored)
-	return &groupClock{Clock: c, cfg: cfg, payload: payload}, nil
+	return &groupClock{Clock: c, cfg: cfg, payload: payload, changed: make(chan struct{}, 1)}, nil
+}
+
+func (c *groupClock) timelineVersion() uint64 {
+	c.loading.Lock()
+	defer c.loading.Unlock()
+	return c.version
+}
+
+func (c *groupClock) acceptAfter() time.Duration {
+	return cmp.Or(c.cfg.AcceptAfter, clock.DefaultAcceptAfter)
+}
+
+func (c *groupClock) tolerance() time.Duration {
+	return cmp.Or(c.cfg.Tolerance, clock.DefaultTolerance)
 }
 
 // persist hands the clock to the log, which keeps it with its next seal, if it is
@@ -112,15 +131,15 @@ func (c *groupClock) follow(b transport.Beat) { c.Observe(b.Clock, time.Duration
 // Clock is the cluster clock of this replica: its health, and an operator's word on it.
 func (g *Group) Clock() *clock.Clock { return g.rep.Load().clock.Clock }
 
-// tendClock corrects the leader's clock, keeps every replica's, and hands the
+// tendClock keeps every replica's clock, and hands the
 // leadership over if this node's wall clock stays off the others'.
 func (g *Group) tendClock(off *time.Duration) {
 	in := g.inst.Load()
 	if in == nil {
 		return
 	}
-	if by := g.leaderTick(in); by != 0 {
-		g.log.Warn("the cluster clock was behind the wall clocks and has been moved forward", zap.Duration("by", by))
+	if in.term.Load() == nil {
+		_, _ = in.rep.loadTimeline() // a follower needs it only for reports
 	}
 	if err := in.rep.clock.persist(); err != nil {
 		g.log.Warn("cannot persist the cluster clock", zap.Error(err))
@@ -137,14 +156,4 @@ func (g *Group) tendClock(off *time.Duration) {
 		g.log.Warn("this node's wall clock differs from the median of the voters; transferring leadership")
 		in.yield()
 	}
-}
-
-func (g *Group) leaderTick(in *instance) time.Duration {
-	if in.term.Load() == nil {
-		return 0
-	}
-	if g.host.sparse.Load() { // streams move only between groups whose clocks agree
-		in.rep.clock.Slew()
-	}
-	return in.rep.clock.Tick()
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // notifyBuffer is how many changes of leadership may wait to be seen. Raft's main
@@ -115,12 +117,14 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 		return
 	}
 	in.trans.ConfirmTail(t.number)
-	a := in.rep.store.Applied()
-	in.rep.clock.Stored(a.Time)
-	in.rep.clock.Lead(a.Time == 0)
-	if in.g.host.sparse.Load() { // streams move between the groups, whose clocks must therefore agree
-		in.rep.clock.CatchUp()
+	t.clock = newClockKeeper(t)
+	if err := t.clock.start(ctx); err != nil {
+		if ctx.Err() == nil && !errors.Is(err, record.ErrNotLeader) {
+			log.Warn("cannot start the cluster clock; trying again", zap.Error(err))
+		}
+		return
 	}
+	in.routines.Go(func() { t.clock.run(ctx) })
 	// Before the first write: a restart that finds messages but no clock suspends expiry.
 	if err := in.rep.clock.persist(); err != nil {
 		log.Warn("cannot persist the cluster clock", zap.Error(err))

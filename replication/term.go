@@ -31,6 +31,7 @@ const barrierRetry = 10 * time.Millisecond
 type Term struct {
 	inst   *instance
 	number uint64
+	clock  *clockKeeper
 	cancel context.CancelFunc
 	over   <-chan struct{}
 	ended  atomic.Bool

@@ -48,7 +48,8 @@ var ourImports = []importRow{
 	{pkg: "storage/pack", may: []string{"storage/record"}},
 	{pkg: "storage", may: []string{"storage/pack", "storage/record", "storage/seglog"}},
 	{pkg: "discovery"},
-	{pkg: "replication/clock"},
+	{pkg: timelinePkg},
+	{pkg: "replication/clock", may: []string{timelinePkg}},
 	{pkg: "replication/lease"},
 	{pkg: "replication/marks"},
 	{pkg: "replication/internal/placement"},
@@ -57,11 +58,11 @@ var ourImports = []importRow{
 	{pkg: "replication/transport", may: transportParts},
 	{pkg: "replication/transport/memnet"},
 	{pkg: "replication/fsmtest", may: []string{"replication/command", "replication/internal/fsm", "storage"}},
-	{pkg: "replication", may: []string{"storage", "storage/seglog", "storage/record", "replication/..."}},
+	{pkg: "replication", may: []string{timelinePkg, "storage", "storage/seglog", "storage/record", "replication/..."}},
 	{pkg: "ingress/jsapi", may: []string{"ingress/internal/duration", "ingress/internal/subjecttree"}},
 	{pkg: "ingress/worker", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/plan", may: []string{
-		"ingress/jsapi", "ingress/internal/fair", "storage/pack", "storage/record", "replication/command",
+		"ingress/jsapi", "ingress/internal/fair", "storage/pack", "storage/record", "replication/command", timelinePkg,
 	}},
 	{pkg: "ingress/internal/quota", may: []string{"ingress/jsapi", "ingress/plan", "storage/record"}},
 	{pkg: "ingress/link", may: []string{"ingress/jsapi", "storage/record"}},
@@ -73,13 +74,13 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/subjecttree"},
 	{pkg: "ingress/internal/duration"},
 	{pkg: "ingress/internal/reason", may: []string{"ingress/jsapi"}},
-	{pkg: "ingress/internal/schedule", may: []string{"ingress/jsapi"}},
+	{pkg: "ingress/internal/schedule", may: []string{"ingress/jsapi", timelinePkg}},
 	{pkg: "ingress/internal/declare", may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/writeback", listsSiblings: true},
 	{pkg: jobQueue + "/coalesce", listsSiblings: true, may: []string{"ingress/internal/reason", "ingress/jsapi"}},
 	{pkg: jobQueue + "/stats", listsSiblings: true, may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{
-		jobQueue + "/writeback", "ingress/internal/duration", "ingress/jsapi", "storage/record",
+		jobQueue + "/writeback", "ingress/internal/duration", "ingress/jsapi", "storage/record", timelinePkg,
 	}},
 	{pkg: jobQueue + "/steps", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
 	{pkg: jobQueue + "/workflow", listsSiblings: true, may: []string{
@@ -126,7 +127,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/internal/move", may: append([]string{"ingress/internal/inboxes"}, serverShared...)},
 	{pkg: "ingress/internal/unload", may: []string{"ingress/internal/leader"}},
 	{pkg: "ingress/internal/engine", may: append([]string{"ingress/internal/...", "ingress/deliver"}, serverShared...)},
-	{pkg: ingressTest, may: []string{"ingress/...", "storage", "storage/record", "replication/command", "replication/fsmtest"}},
+	{pkg: ingressTest, may: []string{"ingress/...", "storage", "storage/record", "replication/command", "replication/fsmtest", timelinePkg}},
 	{pkg: "ingress", may: []string{"ingress/...", "storage/record", "replication/command"}},
 	{pkg: "cmd/internal/archive"},
 	{pkg: "cmd/internal/compat"},
@@ -146,7 +147,7 @@ var ourImports = []importRow{
 	nodePart("config", "secret task", "discovery", "ingress/...", "replication/...", "storage/..."),
 	nodePart("datadir", "config task", "replication/...", "storage/..."),
 	nodePart("peerauth", "config secret", "discovery", "ingress/...", "replication/..."),
-	nodePart("cluster", "config task", "discovery", "replication/...", "storage/..."),
+	nodePart("cluster", "config task", "discovery", "replication/...", "storage/...", timelinePkg),
 	nodePart("bootstrap", "cluster config secret task", "discovery", "replication/...", "storage/..."),
 	nodePart("lifecycle", "bootstrap cluster config peerauth task", "discovery", "replication/...", "storage/..."),
 	nodePart("controller", "cluster config task", "discovery", "replication/...", "storage/..."),
@@ -184,6 +185,7 @@ var ourImports = []importRow{
 
 const (
 	jobQueue    = "ingress/internal/jobqueue"
+	timelinePkg = "internal/timeline"
 	jobClient   = "cmd/internal/jobclient"
 	ingressTest = "ingress/internal/ingresstest"
 )
@@ -203,7 +205,7 @@ var transportParts = []string{"storage/record", "replication/command", "replicat
 // engineShared is what all parts of an engine may import. The consumer and maintenance packages never import each other.
 var engineShared = []string{
 	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/publish", "ingress/internal/quota", "ingress/internal/fair",
-	"storage/pack", "storage/record", "replication/command",
+	"storage/pack", "storage/record", "replication/command", timelinePkg,
 }
 
 // serverShared is what all parts of ingress.Server may import. Among themselves they form layers, in the order of their rows.
@@ -215,7 +217,7 @@ var serverShared = append([]string{
 // ingressPart is what publish, deliver and api may import: never each other, they meet in ingress.
 var ingressPart = []string{
 	"ingress/jsapi", "ingress/plan", "ingress/link", "ingress/conn", "storage/record", "replication/command",
-	"ingress/internal/...", "storage/pack",
+	"ingress/internal/...", "storage/pack", timelinePkg,
 }
 
 // A thirdPartyRow says where a library may be imported directly, in code that is not a test.
@@ -294,7 +296,7 @@ var bans = []banRow{
 
 // topLevel is the fixed top level; names with a leading dot and what .gitignore names are free.
 var topLevel = []string{
-	"cmd", "ingress", "replication", "discovery", "storage", "clients", "testenv", "docs",
+	"cmd", "ingress", "replication", "discovery", "storage", "internal", "clients", "testenv", "docs",
 	"go.mod", "go.sum", "Makefile", "README.md", "LICENSE", "CHANGELOG.md",
 }
 

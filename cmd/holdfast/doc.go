@@ -51,7 +51,7 @@
 //	cluster groups   show or change the number of groups
 //	cluster move     move streams to another group
 //	cluster accept-clock
-//	                 say that the wall clocks are right
+//	                 say that the wall clocks are right; --backwards repairs a clock that is ahead
 //	cluster ok-to-stop
 //	                 exit 0 only if every group keeps a majority without a node
 //	cluster remove   take a node out

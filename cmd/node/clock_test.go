@@ -5,12 +5,18 @@ import (
 	"encoding/json"
 	"net/http"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/holdfast-mq/holdfast/internal/timeline"
+	"github.com/holdfast-mq/holdfast/testenv/poll"
 )
 
 // TestAgesWaitForTheClock: while the group's clock says that nothing may be deleted by age,
@@ -116,5 +122,41 @@ func TestAcceptClock(t *testing.T) {
 	}
 	if h := health(); len(h.Notes) > 0 || !n.clocks.AgesTrusted(1) {
 		t.Errorf("afterwards: notes %q, trusted %t", h.Notes, n.clocks.AgesTrusted(1))
+	}
+}
+
+func TestAClockThatIsAheadIsReportedUntilItIsRewound(t *testing.T) {
+	t.Parallel()
+	core, logs := observer.New(zap.WarnLevel)
+	n := startNode(t, func(cfg *Config) { cfg.Logger = zap.New(core) })
+	now, _ := n.host.Group(1).Clock().Now()
+	n.host.Group(1).Clock().Observe(now+int64(time.Hour), 0)
+	const warning = "group 1: its clock is 1h0m0s ahead of the wall clocks"
+	reports := func() (count int) {
+		for path, text := range map[string]string{
+			"/healthz": warning, "/availability": warning, "/metrics": "\nholdfast_clock_warnings 1\n",
+		} {
+			if _, body := ask(t, n, http.MethodGet, path); strings.Contains(body, text) {
+				count++
+			}
+		}
+		return count
+	}
+	if got := reports(); got != 3 {
+		t.Errorf("%d of 3 routes report the clock", got)
+	}
+	poll.For(t, "a warning in the log", func() bool { return logs.FilterMessage("a clock is wrong").Len() == 1 })
+
+	poll.For(t, "the feature level", func() bool { return n.view.Level() >= timeline.Level })
+	status, body := ask(t, n, http.MethodPost, "/accept-clock/backwards")
+	var accepted []AcceptedClock
+	if err := json.Unmarshal([]byte(body), &accepted); err != nil || status != http.StatusOK || len(accepted) != 2 {
+		t.Fatalf("/accept-clock/backwards: %d %s", status, body)
+	}
+	if accepted[0].OffsetNS != 0 || time.Duration(accepted[1].OffsetNS).Round(time.Minute) != time.Hour {
+		t.Errorf("got %+v, want an offset of an hour for group 1 alone", accepted)
+	}
+	if got := reports(); got != 0 {
+		t.Errorf("%d routes still report the clock", got)
 	}
 }

@@ -144,6 +144,7 @@ func (n *Node) join(ctx context.Context) error {
 	control.HandleCalls()
 	n.front.Transfers.HandleCalls()
 	n.clocks.HandleCalls()
+	n.tasks.Go(n.clocks.LogWarnings)
 	if len(n.cfg.Peers) == 0 && n.cfg.SerfListen != "" {
 		if err := n.member.StartGossip(n.tasks, n.auth, n.boot); err != nil {
 			return err

@@ -42,6 +42,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disks are over 80% full on average, or a change of --copies is not complete. See holdfast cluster status."
+      - alert: HoldfastClockWrong
+        expr: max by (job, instance) (holdfast_clock_warnings) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The wall clock of {{ $labels.instance }}, or the clock of a group that it leads, is wrong. See holdfast cluster status."
       - alert: HoldfastReplicaLagging
         expr: max by (job, group, replica) (holdfast_raft_peer_lag_entries) > 512
         for: 5m

@@ -148,6 +148,8 @@ tests:
       - {series: 'holdfast_ready{job="holdfast",instance="n2"}', values: 0x60}
       - {series: 'holdfast_raft_leader{job="holdfast",instance="n2",group="1"}', values: 0x60}
       - {series: 'holdfast_raft_peer_lag_entries{group="2",replica="n1"}', values: 513x60}
+      - {series: 'holdfast_clock_warnings{instance="n2"}', values: 1x60}
+      - {series: 'holdfast_clock_warnings{instance="n3"}', values: 0x38 1x22}
       - {series: 'holdfast_group_damaged{instance="n2",group="1"}', values: 1x60}
       - {series: 'holdfast_job_indexes_inconsistent{instance="n2"}', values: 1x60}
       - {series: 'holdfast_job_indexes_rebuilt{instance="n2"}', values: 0x35 1x15}
@@ -185,6 +187,7 @@ tests:
           - {labels: '{alertname="HoldfastReplicaCorrupt"}', value: 1}
           - {labels: '{alertname="HoldfastJobIndexInconsistent"}', value: 1}
           - {labels: '{alertname="HoldfastJobIndexRebuilt"}', value: 1}
+          - {labels: '{alertname="HoldfastClockWrong"}', value: 1}
           - {labels: '{alertname="HoldfastDiskLow"}', value: 2}
           - {labels: '{alertname="HoldfastDiskFull"}', value: 1}
           - {labels: '{alertname="HoldfastQuotaLow"}', value: 1}

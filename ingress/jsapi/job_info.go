@@ -111,6 +111,8 @@ type JobInfo struct {
 	Published time.Time `json:"published"`
 	// Due is the time from which a waiting job may run, or the next firing of a schedule.
 	Due time.Time `json:"due,omitzero"`
+	// ClockOffset is how far the other times are known to be ahead of wall time. Due and Next are wall times.
+	ClockOffset time.Duration `json:"clock_offset,omitempty"`
 	// Started is the start of the current lease, or of the lease in which the job ended.
 	Started time.Time `json:"started,omitzero"`
 	// LeaseEnd is when the lease of a running job expires, unless it is extended.

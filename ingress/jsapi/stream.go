@@ -189,6 +189,8 @@ type StreamInfo struct {
 	Sources    []StreamSourceInfo `json:"sources,omitempty"`
 	Alternates []StreamAlternate  `json:"alternates,omitempty"`
 	TimeStamp  time.Time          `json:"ts"`
+	// ClockOffset is how far the timestamps are known to be ahead of wall time. Only STREAM.INFO reports it.
+	ClockOffset time.Duration `json:"holdfast_clock_offset,omitempty"`
 	// Holdfast is set only in the reply to STREAM.INFO, and only if there is something to report.
 	Holdfast *StreamNotes `json:"holdfast,omitempty"`
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -115,6 +116,20 @@ func (s *Stream) MoveTimer(timer record.Timer) {
 	}
 	t.unapplied = slices.DeleteFunc(t.unapplied, func(e earliestPut) bool { return e.tick <= s.p.applied })
 	t.unapplied = append(t.unapplied, earliestPut{s.p.tick, timer})
+}
+
+// ReplaceTimer plans a movable timer in place of an applied one, like FireTimers and MoveTimer together.
+func (s *Stream) ReplaceTimer(old, timer record.Timer) {
+	s.dropTimer(old)
+	s.MoveTimer(timer)
+}
+
+// Timeline returns the corrections of the cluster clock, or nil if the planner's Term has none.
+func (s *Stream) Timeline() *timeline.Timeline {
+	if source, ok := s.p.term.(timeline.Source); ok {
+		return source.Timeline()
+	}
+	return nil
 }
 
 // dropTimer plans the removal of a timer, unless that was the last thing planned: a handler that removes the message

@@ -266,7 +266,7 @@ func (v *preview) checkJob(o *Op) *jsapi.Error {
 	if o.ack.Duplicate {
 		return reject(duplicate, fmt.Sprintf("it duplicates job %d, so the batch was not stored", o.ack.Seq))
 	}
-	unique, _ := t.jobs.rules.Check(o.subject, o.header, v.s.NextTime())
+	unique, _ := t.jobs.rules.Check(o.subject, o.header, v.s.NextTime()-v.s.Timeline().Ahead())
 	for _, name := range [...]jobs.Name{unique, t.idOf(o.subject, o.header)} {
 		if earlier, repeated := v.names[name]; repeated {
 			return reject(duplicate, fmt.Sprintf("it has the %s or %s of message %d; remove one of them",

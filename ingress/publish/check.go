@@ -217,7 +217,7 @@ func (o *Op) duplicate(s *plan.Stream) bool {
 		return false
 	}
 	seq, at, ok := o.findID(s)
-	if !ok || at <= o.target.IDsExpired || jsapi.After(at, window) <= s.NextTime() {
+	if !ok || at <= o.target.IDsExpired || jsapi.After(s.Timeline().Shift(at), window) <= s.NextTime() {
 		return false
 	}
 	o.ack.Seq, o.ack.Duplicate = seq, true

@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -29,7 +30,7 @@ const (
 )
 
 // firstTimer is the timer rule of a stream with schedules.
-func firstTimer(d schedule.Dialect, m *record.Message) record.Timer {
+func firstTimer(t *timeline.Timeline, d schedule.Dialect, m *record.Message) record.Timer {
 	if !isSchedule(m) || schedule.IsPaused(m.Subject, m.Header) {
 		return ttlTimer(m)
 	}
@@ -37,15 +38,15 @@ func firstTimer(d schedule.Dialect, m *record.Message) record.Timer {
 	case err != nil:
 		return ttlTimer(m)
 	case d == schedule.Jobs:
-		return nextTimer(m, firstFiring(pattern, m))
+		return nextTimer(t, m, firstFiring(t, pattern, m))
 	default:
-		return nextTimer(m, pattern.First(m.Time))
+		return nextTimer(t, m, timetableOf(t, pattern, m.Time).First())
 	}
 }
 
 // nextTimer returns the timer of a firing (0 for none) or that of the message's TTL, whichever is earlier.
-func nextTimer(m *record.Message, firing int64) record.Timer {
-	if expiry := ttlTimer(m); firing == 0 || expiry.At != 0 && expiry.At <= firing {
+func nextTimer(t *timeline.Timeline, m *record.Message, firing int64) record.Timer {
+	if expiry := correctedTTL(t, m); firing == 0 || expiry.At != 0 && expiry.At <= firing {
 		return expiry
 	}
 	return record.Timer{At: firing, Seq: m.Seq, Kind: TimerSchedule}
@@ -65,19 +66,20 @@ func patternOf(d schedule.Dialect, m *record.Message) (schedule.Pattern, *jsapi.
 // is told of any other message that it reads.
 func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(*record.Message)) (Firing, *jsapi.Error) {
 	now := a.p.Now()
+	t := s.Timeline()
 	if !a.active(s, m, now) {
-		s.MoveTimer(nextTimer(m, 0))
+		s.MoveTimer(nextTimer(t, m, 0))
 		return FiringStopped, nil
 	}
 	pattern, err := patternOf(dialectOf(a.target.Config), m)
 	if err != nil { // an earlier leader knew a time zone that this node does not
-		s.MoveTimer(nextTimer(m, now+retryFiring))
+		s.MoveTimer(nextTimer(t, m, now+retryFiring))
 		a.noteSkip(s, m.Seq, 0, err)
 		return FiringRejected, err
 	}
-	next := pattern.Next(due, now)
+	next := timetableOf(t, pattern, m.Time).Next(due, now)
 	if a.target.Full != nil && a.target.Full() {
-		s.MoveTimer(nextTimer(m, cmp.Or(next, now+retryFiring)))
+		s.MoveTimer(nextTimer(t, m, cmp.Or(next, now+retryFiring)))
 		a.noteSkip(s, m.Seq, 0, jsapi.ErrLowDiskSpace())
 		return FiringRejected, jsapi.ErrLowDiskSpace()
 	}
@@ -94,11 +96,11 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 	}
 	switch {
 	case next != 0:
-		s.MoveTimer(nextTimer(m, next))
+		s.MoveTimer(nextTimer(t, m, next))
 		a.noteFiring(s, m.Seq, outcome, next)
 	case queue:
 	case err != nil: // JetStream keeps such a schedule too
-		s.MoveTimer(nextTimer(m, now+retryFiring))
+		s.MoveTimer(nextTimer(t, m, now+retryFiring))
 	default:
 		a.target.removeSchedule(s, m.Seq)
 	}
@@ -109,7 +111,7 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 // its subject ends it, as in JetStream.
 func (a *Appender) active(s *plan.Stream, m *record.Message, now int64) bool {
 	cfg := a.target.Config
-	if expiry := ttlTimer(m).At; cfg.Sealed || expiry != 0 && expiry <= now {
+	if expiry := correctedTTL(s.Timeline(), m).At; cfg.Sealed || expiry != 0 && expiry <= now {
 		return false
 	}
 	if cfg.IsJobQueue() || s.SubjectStat(m.Subject).Last == m.Seq {
@@ -139,7 +141,7 @@ func (a *Appender) compose(s *plan.Stream, m *record.Message, next int64, read f
 	}
 	following := jsapi.ScheduleNextPurge
 	if next != 0 {
-		following = time.Unix(0, next).In(zoneOf(&h)).Format(time.RFC3339Nano)
+		following = time.Unix(0, next-s.Timeline().Ahead()).In(zoneOf(&h)).Format(time.RFC3339Nano)
 	}
 	header = jsapi.BeginHeader(make([]byte, 0, len(header)+len(m.Subject)+64), jsapi.FiredHeader(header))
 	header = jsapi.AppendHeader(header, jsapi.HdrScheduler, m.Subject)

@@ -3,11 +3,13 @@ package publish
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -64,29 +66,40 @@ func DescribeSchedule(info *jsapi.JobInfo, s *plan.Stream, m *record.Message, no
 	if info.Skipped = firings.Skipped; info.Skipped > 0 {
 		info.LastSkipped, info.SkipReason = jobs.Timestamp(firings.SkippedAt), firings.SkipReason
 	}
-	next := NextFiring(m, firings.Next, now)
+	t := s.Timeline()
+	info.ClockOffset = time.Duration(t.Ahead())
+	next := nextFiring(t, m, firings, now)
 	if next == 0 || info.Paused {
 		return
 	}
-	info.Due = jobs.Timestamp(next)
+	info.Due = jobs.Timestamp(next - t.Ahead())
 	pattern, _ := patternOf(schedule.Jobs, m)
-	for ; len(info.Next) < shownFirings && nextTimer(m, next).Kind == TimerSchedule; next = pattern.Next(next, next) {
-		info.Next = append(info.Next, jobs.Timestamp(next))
+	times := timetableOf(t, pattern, m.Time)
+	for ; len(info.Next) < shownFirings && nextTimer(t, m, next).Kind == TimerSchedule; next = times.Next(next, next) {
+		info.Next = append(info.Next, jobs.Timestamp(next-t.Ahead()))
 	}
 }
 
 // NextFiring estimates when the schedule m of a job queue fires next, and returns 0 if it never does. known is the time
 // that its last firing has computed, or 0.
 func NextFiring(m *record.Message, known, now int64) int64 {
+	return nextFiring(nil, m, jobs.Firings{Next: known}, now)
+}
+
+func nextFiring(t *timeline.Timeline, m *record.Message, firings jobs.Firings, now int64) int64 {
 	pattern, err := patternOf(schedule.Jobs, m)
 	if err != nil {
-		return known
+		return firings.Next
 	}
-	next := cmp.Or(known, firstFiring(pattern, m))
+	times := timetableOf(t, pattern, m.Time)
+	next := cmp.Or(firings.Next, firstFiring(t, pattern, m))
+	if next != 0 {
+		next = times.Corrected(next, max(firings.Last, firings.SkippedAt))
+	}
 	if next != 0 && next < now {
-		next = cmp.Or(pattern.Next(next, now), next)
+		next = cmp.Or(times.Next(next, now), next)
 	}
-	if nextTimer(m, next).Kind != TimerSchedule {
+	if nextTimer(t, m, next).Kind != TimerSchedule {
 		return 0
 	}
 	return next

@@ -94,7 +94,7 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 	if t.jobs == nil {
 		return 0, nil
 	}
-	name, err := t.jobs.rules.Check(subject, header, s.NextTime())
+	name, err := t.jobs.rules.Check(subject, header, s.NextTime()-s.Timeline().Ahead())
 	if err != nil {
 		return 0, err
 	}

@@ -82,11 +82,12 @@ func (o *Op) checkNamedSchedule(s *plan.Stream) *jsapi.Error {
 	if err != nil {
 		return err
 	}
-	if now := s.NextTime(); pattern.First(now) <= now { // an application that declares it at each start would repeat it
+	times := timetableOf(s.Timeline(), pattern, s.NextTime())
+	if times.First() <= times.Stored { // an application that declares it at each start would repeat it
 		return schedule.Jobs.Error(jsapi.CodeMessageSchedulesPatternInvalid,
 			"%.64q has passed: use a later time, or enqueue a job", o.h.Schedule)
 	}
-	if err := o.checkScheduleWait(pattern.Wait(s.NextTime())); err != nil {
+	if err := o.checkScheduleWait(times.Wait()); err != nil {
 		return err
 	}
 	_, err = o.target.CheckJob(s, o.subject, o.header, o.payload)
@@ -117,10 +118,10 @@ func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (seq uint64, r
 	if a.target.Full != nil && a.target.Full() {
 		return 0, false, jsapi.ErrLowDiskSpace()
 	}
-	known := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq).Next
-	o := a.compose(s, m, NextFiring(m, known, a.p.Now()), nil)
+	firings := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq)
+	o := a.compose(s, m, nextFiring(s.Timeline(), m, firings, a.p.Now()), nil)
 	outcome, err := a.appendFiring(s, o)
-	a.noteFiring(s, m.Seq, outcome, known)
+	a.noteFiring(s, m.Seq, outcome, firings.Next)
 	return o.ack.Seq, a.retryDuplicate(outcome, o.ack.Seq), err
 }
 

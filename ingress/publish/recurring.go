@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -44,7 +45,7 @@ func (o *Op) checkRecurringJob(s *plan.Stream, pattern schedule.Pattern) *jsapi.
 	if err := o.target.checkPatternLevel(string(o.h.Schedule)); err != nil {
 		return err
 	}
-	if err := o.checkScheduleWait(pattern.Wait(s.NextTime())); err != nil {
+	if err := o.checkScheduleWait(timetableOf(s.Timeline(), pattern, s.NextTime()).Wait()); err != nil {
 		return err
 	}
 	o.keepRhythm(last, pattern, s.NextTime())
@@ -102,7 +103,7 @@ func (o *Op) keepRhythm(old *record.Message, pattern schedule.Pattern, now int64
 	if before, err := patternOf(schedule.Jobs, old); err != nil || before.Interval() != pattern.Interval() {
 		return
 	}
-	next := firstFiring(pattern, old)
+	next := firstFiring(nil, pattern, old) // an interval has no offset
 	if next <= now {
 		next = jsapi.After(now, every-(now-next)%every)
 	}
@@ -110,13 +111,13 @@ func (o *Op) keepRhythm(old *record.Message, pattern schedule.Pattern, now int64
 }
 
 // firstFiring returns the first firing of a job queue's stored schedule, or 0.
-func firstFiring(pattern schedule.Pattern, m *record.Message) int64 {
+func firstFiring(t *timeline.Timeline, pattern schedule.Pattern, m *record.Message) int64 {
 	if value, ok := jsapi.HeaderGet(m.Header, hdrScheduleFirst); ok {
 		if first, err := time.Parse(time.RFC3339Nano, string(value)); err == nil {
 			return max(first.UnixNano(), m.Time)
 		}
 	}
-	return pattern.First(m.Time)
+	return timetableOf(t, pattern, m.Time).First()
 }
 
 // unchangedSchedule returns the sequence of the planned schedule that the message declares again, or 0. Leaving that

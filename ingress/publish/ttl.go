@@ -6,6 +6,8 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -14,16 +16,26 @@ const TimerTTL uint8 = 1
 
 // TimerRule returns the argument of plan.Stream.SetTimerRule for a configuration.
 func TimerRule(cfg *jsapi.StreamConfig) func(*record.Message) record.Timer {
+	return timerRule(cfg, func() *timeline.Timeline { return nil })
+}
+
+// TimerRule is the function TimerRule for a stream whose schedules follow the corrections of the clock. A correction can
+// change its result for a schedule, whose old timer is then dropped when it falls due.
+func (t *Target) TimerRule(s *plan.Stream) func(*record.Message) record.Timer {
+	return timerRule(t.Config, s.Timeline)
+}
+
+func timerRule(cfg *jsapi.StreamConfig, current func() *timeline.Timeline) func(*record.Message) record.Timer {
 	switch {
 	case cfg.AllowSchedules:
 		dialect := dialectOf(cfg)
-		return func(m *record.Message) record.Timer { return firstTimer(dialect, m) }
+		return func(m *record.Message) record.Timer { return firstTimer(current(), dialect, m) }
 	case cfg.IsJobQueue():
 		hasTTLs := cfg.AllowMsgTTL
 		return func(m *record.Message) record.Timer {
 			switch {
 			case schedule.IsNamed(m.Subject):
-				return firstTimer(schedule.Jobs, m)
+				return firstTimer(current(), schedule.Jobs, m)
 			case hasTTLs:
 				return ttlTimer(m)
 			}

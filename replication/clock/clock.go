@@ -7,7 +7,10 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 )
 
 // Defaults of Config.
@@ -45,7 +48,8 @@ type reading struct {
 
 // Clock is the cluster clock of one replica. It is safe for concurrent use.
 type Clock struct {
-	cfg Config
+	cfg      Config
+	timeline atomic.Pointer[timeline.Timeline] // changed only while mu is held
 
 	mu      sync.Mutex
 	running bool
@@ -177,6 +181,20 @@ func (c *Clock) Tick() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
+	if lag := c.overdue(now); lag != 0 {
+		return c.correct(now, lag)
+	}
+	return 0
+}
+
+// Overdue is Tick for a leader that makes the correction with SetTimeline. It only returns its size.
+func (c *Clock) Overdue() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.overdue(c.cfg.Boottime())
+}
+
+func (c *Clock) overdue(now time.Duration) time.Duration {
 	lag := c.lag(now)
 	if !c.running || lag <= c.cfg.Tolerance {
 		c.waiting = false
@@ -188,7 +206,7 @@ func (c *Clock) Tick() time.Duration {
 	if now-c.ahead < c.cfg.AcceptAfter {
 		return 0
 	}
-	return c.correct(now, lag)
+	return lag
 }
 
 // correct moves the clock forward by lag; c.mu is held.
@@ -223,15 +241,21 @@ func (c *Clock) lag(now time.Duration) time.Duration {
 // median returns the lower median of the wall clocks heard, and how many those are.
 // The own one always is.
 func (c *Clock) median(now time.Duration) (int64, int) {
-	walls := []int64{c.cfg.Wall().UnixNano()}
+	walls := c.heard(now)
+	return walls[(len(walls)-1)/2], len(walls)
+}
+
+// heard returns the wall clocks of the voters as cluster times, in ascending order.
+func (c *Clock) heard(now time.Duration) []int64 {
+	walls := []int64{c.wall()}
 	for _, v := range c.voters {
 		r, ok := c.walls[v]
 		if v != c.self && ok && now-r.at <= Fresh {
-			walls = append(walls, r.wall+int64(now-r.at))
+			walls = append(walls, r.wall+int64(now-r.at)+c.Timeline().Ahead())
 		}
 	}
 	slices.Sort(walls)
-	return walls[(len(walls)-1)/2], len(walls)
+	return walls
 }
 
 // AgeTrusted says whether messages may be deleted by age.
@@ -253,11 +277,11 @@ func (c *Clock) wait(now time.Duration) time.Duration { return max(c.hold-now, 0
 // Health is the state of a clock for people.
 type Health struct {
 	Running bool
-	// Now is the cluster time, Median the lower median of the wall clocks heard.
+	// Now is the cluster time, Median the lower median of the wall clocks heard, plus Offset.
 	Now, Median int64
 	// Heard is how many wall clocks the median is of.
 	Heard int
-	// Ahead: the clock is ahead of the median by more than Tolerance. It stays so.
+	// Ahead: the clock is ahead of the median by more than Tolerance. It stays so until an operator raises Offset.
 	Ahead bool
 	// Behind: the clock is behind by more than Tolerance; see AcceptIn.
 	Behind bool
@@ -267,6 +291,14 @@ type Health struct {
 	WallOff bool
 	// AgeWait is for how much longer nothing is deleted by age.
 	AgeWait time.Duration
+	// Offset is by how much an operator has confirmed that the clock is ahead.
+	Offset time.Duration
+	// Split: the wall clocks heard have no median, because the two in the middle differ by more than Tolerance.
+	Split bool
+	// Spread is how far the earliest and the latest wall clock heard differ.
+	Spread time.Duration
+	// WallLead is how far the own wall clock, plus Offset, is ahead of the clock.
+	WallLead time.Duration
 }
 
 // Health reports how the clock stands.
@@ -276,7 +308,11 @@ func (c *Clock) Health() Health {
 	now := c.cfg.Boottime()
 	h := Health{Running: c.running, Now: c.now(now), AgeWait: c.wait(now)}
 	h.Median, h.Heard = c.median(now)
-	own := time.Duration(c.cfg.Wall().UnixNano() - h.Median)
+	walls := c.heard(now)
+	h.Split = time.Duration(walls[len(walls)/2]-walls[(len(walls)-1)/2]) > c.cfg.Tolerance
+	h.Spread, h.WallLead = time.Duration(walls[len(walls)-1]-walls[0]), time.Duration(c.wall()-h.Now)
+	h.Offset = time.Duration(c.Timeline().Ahead())
+	own := time.Duration(c.wall() - h.Median)
 	h.WallOff = own.Abs() > c.cfg.Tolerance
 	if lag := time.Duration(h.Median - h.Now); c.running {
 		h.Ahead = lag < -c.cfg.Tolerance

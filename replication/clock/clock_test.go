@@ -395,7 +395,7 @@ func TestAcceptIn(t *testing.T) {
 	got := c.Health()
 	want := Health{
 		Running: true, Now: t0.Add(time.Minute).UnixNano(), Median: m.wall.UnixNano(), Heard: 1,
-		Behind: true, AcceptIn: acceptAfter - time.Minute,
+		Behind: true, AcceptIn: acceptAfter - time.Minute, WallLead: time.Hour,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("health (-want +got):\n%s", diff)

@@ -13,11 +13,12 @@
 //     persisted time is a lower bound.
 //   - Wall time is the lower median of the voters heard within Fresh, including this one. It is used in two cases. A
 //     term that starts without a running clock adopts it (Lead). A leader jumps forward to it once it has been more
-//     than Tolerance ahead for AcceptAfter (Tick), or on an operator's command (Accept). A jump ages older messages by
-//     its size.
+//     than Tolerance ahead for AcceptAfter (Tick), or on an operator's command (Accept). A leader that records
+//     the jump as a gap first (Overdue, SetTimeline) shortens no wait.
 //   - After either case, unless the store is empty at the start of the term, nothing may expire by age for AcceptAfter
 //     (AgeTrusted). Followers inherit that wait, so a failover does not shorten it. Accept ends it.
-//   - A clock that is ahead of wall time stays ahead, and Health reports it.
+//   - A clock that is ahead of wall time stays ahead, and Health reports it. Once its Timeline has that offset, every
+//     wall clock is read with the offset added.
 //   - Where streams move between groups, followers discount late heartbeats (Track), and leaders gradually remove a
 //     difference from wall time that is within Tolerance (Slew). A new leader regains up to 200 ms at once (CatchUp).
 //   - Health.WallOff reports a node whose own wall clock differs from the median by more than Tolerance. It should not

@@ -59,6 +59,6 @@ func (c *Clock) offset(now time.Duration) time.Duration {
 	case lag < -maxLateness:
 		return lag + maxLateness
 	}
-	own := time.Duration(c.cfg.Wall().UnixNano() - c.now(c.cfg.Boottime()))
+	own := time.Duration(c.wall() - c.now(c.cfg.Boottime()))
 	return max(min(own, lag+maxLateness), lag-maxLateness, 0)
 }

@@ -59,7 +59,7 @@
 // value length u16, value. Changes apply in order.
 // MessageIDs ID: sequence u64, time u64, id length u8, id.
 //
-// # MetaBatch (entry type 2, metadata group)
+// # MetaBatch (entry type 2; the metadata group, and from feature level 13 a stream group's row "clock")
 //
 //	0   1   version, 1
 //	1   1   entry type, 2

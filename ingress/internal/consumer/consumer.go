@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -21,6 +22,7 @@ type consumer struct {
 	cfg, shown *jsapi.ConsumerConfig
 	nameless   bool // the server made the name, so the configuration that is shown has none
 	created    time.Time
+	timeline   *timeline.Timeline // as of the last sync
 	// before is the consumer of the same name whose removal is planned, until this one is applied.
 	before   *consumer
 	m        *deliver.Consumer
@@ -57,6 +59,9 @@ func (c *consumer) config() deliver.Config {
 	cfg.Domain, cfg.Account = c.st.out.AckScope()
 	cfg.Settles = c.st.settles()
 	cfg.InactiveThreshold = c.inactive()
+	if cfg.PauseUntil > 0 {
+		cfg.PauseUntil = jsapi.After(cfg.PauseUntil, c.st.e.Clock.Timeline().Ahead())
+	}
 	cfg.AckAnyDelivery = true
 	if copies(c.cfg) {
 		cfg.MaxFlowWindow = copyWindow
@@ -107,6 +112,11 @@ func (c *consumer) Due(now int64) {
 // when the consumer has something to do, not when the sequence moves: that would
 // cost a step for every consumer of the stream.
 func (c *consumer) sync(e *Scheduler) {
+	if t := e.Clock.Timeline(); t != c.timeline { // a jump of the clock is no inactivity, and a pause ends by wall time
+		c.timeline = t
+		c.m.Used(e.Clock.Now())
+		c.m.Update(c.config(), e.Clock.Now())
+	}
 	if c.jobs != nil {
 		return
 	}

@@ -166,6 +166,7 @@ func (st *stream) answerInfo(ac *api.Call) {
 	info := st.view().Info(st.e.Wall())
 	info.Holdfast = st.e.Quota.Annotate(st.notes(), st.Row.Account, &info.Config)
 	info.Alternates = st.alternates(info.Cluster)
+	info.ClockOffset = time.Duration(st.e.Clock.Timeline().Ahead())
 	ac.AnswerFrom(st.Plan(), func(s *plan.Stream) any {
 		info.State = api.State(s.Applied(), info.State.Consumers)
 		page := api.Details(s, &req, &info.State)

@@ -101,8 +101,8 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
 	e.Features, e.reporter, e.handover = mgr.cfg.FeatureLevel, newReporter(), newHandover(e)
-	agesTrusted := func() bool { return mgr.cfg.AgesTrusted == nil || mgr.cfg.AgesTrusted(group) }
-	e.runner = maintenance.NewRunner(e.Group, agesTrusted, &mgr.counts.firings)
+	e.AgesTrusted = func() bool { return mgr.cfg.AgesTrusted == nil || mgr.cfg.AgesTrusted(group) }
+	e.runner = maintenance.NewRunner(e.Group, e.AgesTrusted, &mgr.counts.firings)
 	e.evictor = history.NewEvictor(e.Group, e.findEvictable, &mgr.counts.recordsEvicted)
 	e.consumers = consumer.NewScheduler(e.Group, consumer.Config{
 		Pacer: mgr.Pacer, AskReceived: e.askReceived,
@@ -180,6 +180,7 @@ func (e *Engine) run() error {
 			changed = e.mgr.Meta.Changed()
 			e.syncDirectory()
 		case <-e.q.wake:
+		case <-e.Clock.TimelineChanged():
 		case <-timer.C:
 		}
 		evs = e.q.take(evs)
@@ -206,6 +207,7 @@ func (e *Engine) runTurn(evs []event) {
 	e.gets.Continue()
 	if e.handoff == nil {
 		e.BeginSlice()
+		e.runner.FollowOffset()
 		e.Tick()
 		e.BeginSlice()
 		e.consumers.WakeReady()

@@ -97,7 +97,7 @@ func (st *stream) useDescription(d *plan.StreamDescription) {
 	st.batches.Configure(d.Config)
 	if s := st.Plan(); s != nil {
 		s.Skipped = d.Skipped
-		s.SetTimerRule(publish.TimerRule(d.Config))
+		s.SetTimerRule(st.Target.TimerRule(s))
 		if st.isHistory() {
 			history.Index(s)
 		} else if d.Config.DeadLetterFor() != "" {

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -23,6 +22,7 @@ import (
 type Group struct {
 	t     *testing.T
 	Store *storage.Store
+	Clock Clock
 	ids   uint64
 
 	mu sync.Mutex
@@ -45,7 +45,7 @@ func NewGroup(t *testing.T) *Group {
 			t.Errorf("closing the store: %v", err)
 		}
 	})
-	return &Group{t: t, Store: s}
+	return &Group{t: t, Store: s, Clock: Clock{changed: make(chan struct{}, 1)}}
 }
 
 // Apply applies a committed entry of a term; record.ErrStalePlan if the fence does not admit it.
@@ -126,7 +126,7 @@ func (t *Term) Number() uint64 { return t.number }
 
 func (t *Term) Base() record.Fence { return t.Group.Store.Applied().Fence }
 
-func (t *Term) Now() int64 { return time.Now().UnixNano() }
+func (t *Term) Now() int64 { return t.Group.Clock.now() }
 
 func (t *Term) NextID() record.ProposalID {
 	t.Group.mu.Lock()

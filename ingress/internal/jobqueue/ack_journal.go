@@ -202,6 +202,7 @@ func (a *journalAck) readLines() {
 func (a *journalAck) awaitEvents() jobs.Result {
 	q, await := a.q, &a.journal.Await
 	waits := await.Begin(cmp.Or(a.saved, a.now))
+	waits.Shift(q.g.Clock.Timeline(), a.sched.Attempt(a.seq).Start)
 	sources := journal.Sources{
 		Signals: q.steps.Signals(a.seq), Mailbox: q.journals.Mailbox(a.seq),
 		Ended: q.workflows.batches.Poll(a.seq, a.awaited.batches), Now: a.now,

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 )
 
 // jobConsumer runs the scheduler of one consumer of the queue. It implements consumer.Jobs, deliver.JobSource and
@@ -60,6 +61,7 @@ func (j *jobConsumer) env() jobs.Env {
 		Rows: j.rows, Pool: j.q.g.indexPool(), Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry,
 		Stopped: j.noteStopped, Spent: j.countDeath, Requeued: j.noteRequeued, Job: j.q.readJob,
 		Pulls: j.pulls, WorkflowPulls: j.workflowPulls, Processes: j.q.g.processesOf(j.q.st.Row.Account),
+		Timeline: j.q.g.Clock.Timeline, Level13: func() bool { return j.q.g.hasLevel(timeline.Level) },
 	}
 }
 

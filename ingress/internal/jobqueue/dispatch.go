@@ -91,7 +91,8 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 }
 
 // next returns the next delivery and its job. It parks the jobs whose keys another consumer holds, passes on those that
-// a service has claimed, reserves those that no free worker supports, and postpones those that a quota holds back.
+// a service has claimed, reserves those that no free worker supports, and postpones those that are early or that a quota
+// holds back.
 func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
 	for range jobs.MaxStep {
 		d, status := j.sched.Peek(now)
@@ -107,7 +108,7 @@ func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Stat
 		if *job, _ = j.q.rules.Read(m); !j.sched.Confirm(job) {
 			return d, nil, jobs.Indexing
 		}
-		if j.postponeForQuota(m, now) {
+		if j.postpone(m) || j.postponeForQuota(m, now) {
 			continue
 		}
 		moved := (j.hasServices() || j.release.active()) && j.passOn(m.Subject, job) || j.sched.Park(job)

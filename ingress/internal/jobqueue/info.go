@@ -53,7 +53,7 @@ func (j *jobConsumer) Describe(out *jsapi.ConsumerInfo) {
 	census, now := j.sched.Census(), j.q.g.Clock.Now()
 	j.continueCensus()
 	out.Runnable = new(in.Running)
-	if until := j.c.Config().PauseUntil; until == nil || !until.After(jobs.Timestamp(now)) {
+	if until := j.c.Config().PauseUntil; until == nil || !until.After(jobs.Timestamp(now-j.q.g.Clock.Timeline().Ahead())) {
 		*out.Runnable += census.Startable(now)
 	}
 	if since := census.ReadySince(now); since != 0 {

@@ -70,6 +70,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	rows.Filter(journal.HeadKind)
 	q.unique.Rows = rows
 	q.journals, q.suspensions.q = journal.Load(rows), q
+	q.journals.UseTimeline(g.Clock.Timeline)
 	q.steps = steps.Load(q.unique.Rows)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
 	q.failures = newFailures(q)

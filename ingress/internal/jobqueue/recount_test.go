@@ -46,6 +46,7 @@ const (
 	isBackingOff, wasSnoozed                                   = 64, 256
 	isParked, hasLimits, hasBackoff                            = 128, 512, 1024
 	isCounted, isRaised, isSuspect, isReserved                 = 2048, 4096, 8192, 16384
+	hasWait                                                    = 32768
 )
 
 // fields reads the value of a row. It panics if that is too short.
@@ -121,7 +122,7 @@ func (f *fields) job(place string) *indexedJob {
 	if j.flags&hasUnique != 0 {
 		f.take(16)
 	}
-	for _, extra := range [...][2]int{{hasLimits, 2}, {hasBackoff, 2}, {isRaised, 1}, {isSuspect, 2}} {
+	for _, extra := range [...][2]int{{hasLimits, 2}, {hasBackoff, 2}, {isRaised, 1}, {isSuspect, 2}, {hasWait, 2}} {
 		if j.flags&uint64(extra[0]) != 0 {
 			f.skip(extra[1])
 		}

@@ -44,7 +44,7 @@ func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	x.q.steps.Describe(info, now)
 	j := x.q.holderOf(info.Subject, job)
 	if j == nil {
-		job.Due = cmp.Or(x.q.journals.Due(job.Seq), x.q.steps.Due(job.Seq), job.Due)
+		job.Due = cmp.Or(x.q.journals.Due(job.Seq), x.q.steps.Due(job.Seq), job.CorrectedDue(x.q.g.Clock.Timeline()))
 		job.Describe(info, now)
 		x.q.workflows.describe(info, job)
 		x.q.suspensions.describe(info, now)
@@ -127,13 +127,19 @@ func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 	return all, indexed || state != jsapi.JobReady && state != jsapi.JobDelayed
 }
 
-func (x jobIndex) Move(subject string, job *jobs.Job, due int64) bool {
+func (x jobIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
 	q := x.q
 	j, now := q.holderOf(subject, job), q.g.Clock.Now()
+	if m := q.s.Planned(job.Seq); m != nil {
+		j.postpone(m) // its wait may only seem to be over
+	}
 	moved := j.sched.Move(job, due, now)
 	if moved && q.journals.Waits(job.Seq, now) != nil {
 		j.sched.Move(job, q.journals.MoveDeadline(job.Seq, due, now), now)
 	} else if moved {
+		if at != 0 {
+			j.sched.MoveTo(job, at, now)
+		}
 		q.workflows.endWait(job)
 		q.steps.Reschedule(job.Seq, due, now)
 	}

@@ -28,6 +28,7 @@ func (j *jobConsumer) fenceRuns() {
 
 func (x jobIndex) Signal(m *record.Message, name string, value []byte) error {
 	q, now := x.q, x.q.g.Clock.Now()
+	q.postpone(m) // its wait may only seem to be over
 	wakes, err := q.steps.Signal(m.Seq, steps.Signal{Name: name, Value: value, Time: q.suspensions.stampArrival()}, now)
 	if wakes {
 		q.suspensions.wake(m)

@@ -33,6 +33,9 @@ func (q *Queue) Stored(m *record.Message) {
 	}
 	if j != nil {
 		j.sched.Add(&job, q.g.Clock.Now())
+		if job.At != 0 {
+			j.postpone(m)
+		}
 		j.limitDelay(&job)
 		q.failures.holdBack(m, &job, j)
 	}

@@ -30,6 +30,7 @@ func newWorkflows(q *Queue) *workflows {
 	w := &workflows{q: q, batches: workflow.New(workflow.Env{
 		Rows: q.s.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.deadLetters.Has,
 		Require: func(feature string) *jsapi.Error { return q.g.Features.Require(leader.JobSafetyLevel, feature) },
+		AgeFrom: q.batchAgeFrom,
 	})}
 	w.reader.Rules = q.rules
 	w.batches.Keep, w.batches.Max = q.st.Config().BatchLimits()

@@ -1,5 +1,7 @@
 package leader
 
+import "github.com/holdfast-mq/holdfast/internal/timeline"
+
 // turnReads is how often a turn's clock is read before it looks at the time again.
 const turnReads = 64
 
@@ -12,6 +14,33 @@ type Clock struct {
 
 	now  int64
 	left int
+
+	source   timeline.Source // nil if the term has no corrections
+	timeline *timeline.Timeline
+}
+
+func newClock(term Term) *Clock {
+	source, _ := term.(timeline.Source)
+	return &Clock{Term: term, source: source}
+}
+
+// Timeline returns the corrections of the cluster clock. Call it after Now, so that it covers every jump in that time.
+func (c *Clock) Timeline() *timeline.Timeline {
+	if c.source == nil {
+		return nil
+	}
+	if current := c.source.Timeline(); current != c.timeline {
+		c.timeline, c.left = current, 0
+	}
+	return c.timeline
+}
+
+// TimelineChanged receives a value after the Timeline has changed.
+func (c *Clock) TimelineChanged() <-chan struct{} {
+	if c.source == nil {
+		return nil
+	}
+	return c.source.TimelineChanged()
 }
 
 // Now implements Term: the cluster time of at most turnReads reads ago, in this turn.

@@ -25,7 +25,9 @@ type Group struct {
 	Quota    *quota.Ledger
 	Features Features
 	Outages  Outages
-	Began    time.Time // see Arrived
+	// AgesTrusted reports whether something may expire by age now. nil means always.
+	AgesTrusted func() bool
+	Began       time.Time // see Arrived
 	// Post runs a function on the engine's goroutine, after the events that wait now. Any goroutine may call it.
 	Post func(func())
 
@@ -36,7 +38,7 @@ type Group struct {
 // NewGroup returns a group whose term begins now. The caller sets Planner and Post.
 func NewGroup(log *zap.Logger, term Term, store Store) *Group {
 	return &Group{
-		Log: log, Term: term, Clock: &Clock{Term: term}, Store: store,
+		Log: log, Term: term, Clock: newClock(term), Store: store,
 		Timers: &Timers{at: make(map[Timer]int)}, Began: time.Now(),
 	}
 }

@@ -18,6 +18,15 @@ type Timer interface{ Due(now int64) }
 // Len returns the number of timers that are set.
 func (d *Timers) Len() int { return len(d.heap) }
 
+// All returns the timers that are set, in no order.
+func (d *Timers) All() []Timer {
+	all := make([]Timer, len(d.heap))
+	for i := range d.heap {
+		all[i] = d.heap[i].item
+	}
+	return all
+}
+
 // Set makes item fall due at a time; 0 removes it.
 func (d *Timers) Set(item Timer, due int64) {
 	i, ok := d.at[item]

@@ -47,7 +47,7 @@ func (m *trimmer) Due(now int64) {
 		m.active = false
 		return
 	}
-	t.st.SubmitBackground(&trimOp{t: t, until: now - window})
+	t.st.SubmitBackground(&trimOp{t: t, until: t.g.Clock.Timeline().Unshift(now - window)})
 }
 
 type trimOp struct {
@@ -81,7 +81,7 @@ func (o *trimOp) Done(*plan.Planner) {
 	case o.n >= TrimStep:
 		t.st.SubmitBackground(&trimOp{t: t, until: o.until})
 	default:
-		t.g.Timers.Set(&t.ids, max(jsapi.After(o.next, int64(t.st.Config().Duplicates)), t.g.Term.Now()+TrimEvery))
+		t.g.Timers.Set(&t.ids, max(t.expiry(o.next, int64(t.st.Config().Duplicates)), t.g.Term.Now()+TrimEvery))
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
 )
@@ -41,7 +40,7 @@ func (t *Tasks) watchAge() {
 	if oldest := t.aged.oldest(s.Applied()); oldest == 0 {
 		t.g.Timers.Set(t, 0)
 	} else if !t.expiring {
-		t.g.Timers.Set(t, jsapi.After(oldest, age))
+		t.g.Timers.Set(t, t.expiry(oldest, age))
 	}
 	// What is planned counts here: its envelope has no due row if there was one at that time.
 	if due := t.nextAge(s, t.g.Term.Now()); due != 0 && (t.ageDue == 0 || due < t.ageDue) && t.g.Planner.Planning() {
@@ -68,7 +67,7 @@ func (t *Tasks) nextAge(s *plan.Stream, now int64) int64 {
 	if oldest == 0 {
 		return 0
 	}
-	return max(jsapi.After(oldest, age), now+minAgeDue)
+	return max(t.expiry(oldest, age), now+minAgeDue)
 }
 
 // Age implements publish.Ages: a message comes with the due row that brings the next leader back to it.
@@ -127,7 +126,7 @@ func (o *expireOp) Plan(p *plan.Planner) uint64 {
 		return s.Rests()
 	}
 	now, step := p.Now(), newStep(s, expireStep)
-	for st := s.State(); st.Messages > 0 && jsapi.After(st.FirstTime, age) <= now; st = s.State() {
+	for st := s.State(); st.Messages > 0 && o.t.expiry(st.FirstTime, age) <= now; st = s.State() {
 		if o.more = step.spent(); o.more || !o.expireFirst(s, step) {
 			break
 		}

@@ -41,7 +41,7 @@ func (o *expireOp) expireAround(s *plan.Stream, until int64) {
 		}
 		c.seq, c.time = m.Seq, m.Time
 		if !o.t.st.Target.Exempt(m) {
-			if m.Time > until {
+			if s.Timeline().Shift(m.Time) > until {
 				return
 			}
 			o.t.expire(s, m, &o.out, step)

@@ -20,6 +20,7 @@ type Runner struct {
 	firstTimers map[record.StreamID]int64
 	look        func(*leader.DueRow) bool // see Start
 	firings     *Firings
+	offset      int64 // see FollowOffset
 }
 
 // NewRunner returns the runner of a term.

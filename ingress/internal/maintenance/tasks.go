@@ -32,7 +32,11 @@ type Tasks struct {
 func (r *Runner) NewTasks(st *leader.Stream) *Tasks {
 	t := &Tasks{runner: r, g: r.g, st: st}
 	t.ids.tasks, t.timers.tasks = t, t
-	t.timers.set(r.firstTimers[st.Row.ID])
+	first := r.firstTimers[st.Row.ID]
+	if t.timers.needsReview() {
+		first = min(first, 1)
+	}
+	t.timers.set(first)
 	delete(r.firstTimers, st.Row.ID)
 	return t
 }

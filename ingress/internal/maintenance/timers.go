@@ -23,6 +23,7 @@ type messageTimers struct {
 	at        int64 // as set in the group's timers
 	running   bool  // a step is on its way
 	notBefore int64
+	review    review
 }
 
 func (m *messageTimers) set(at int64) {
@@ -38,6 +39,9 @@ func (m *messageTimers) watch(s *plan.Stream) {
 		return
 	}
 	at := s.NextTimer()
+	if at != 0 && m.needsReview() {
+		at = 1
+	}
 	if at != 0 {
 		at = max(at, m.notBefore)
 	}
@@ -52,7 +56,7 @@ func (m *messageTimers) Due(now int64) {
 	case t.st.Gone:
 	case !t.loaded:
 		t.load()
-	case t.timersWait(now):
+	case t.timersWait(now) && !m.needsReview():
 		m.notBefore = now + untrustedWait
 		m.set(m.notBefore)
 	default:
@@ -94,11 +98,12 @@ func (t *Tasks) timersWait(now int64) bool {
 // timerOp fires a bounded number of timers.
 type timerOp struct {
 	plan.OpBase
-	t     *Tasks
-	out   publish.Appender
-	now   int64
-	moved bool
-	fired [outcomes]uint64
+	t      *Tasks
+	out    publish.Appender
+	now    int64
+	moved  bool
+	review review
+	fired  [outcomes]uint64
 }
 
 // Plan implements plan.Op.
@@ -106,13 +111,23 @@ func (o *timerOp) Plan(p *plan.Planner) uint64 {
 	t := o.t
 	o.out.Begin(p, t.st.Target)
 	o.now, o.moved, o.fired = p.Now(), false, [outcomes]uint64{}
+	o.review = t.timers.review
 	s := t.st.Plan()
 	if s == nil || t.st.Gone {
 		return 0
 	}
-	before, step := s.NextTimer(), newStep(s, timerStep)
-	s.FireTimers(t.fireUntil(o.now), step.spent, func(timer record.Timer, m *record.Message) {
+	before, step, until := s.NextTimer(), newStep(s, timerStep), t.fireUntil(o.now)
+	if before > until && t.timers.needsReview() {
+		o.reviewSchedules(s, step)
+		o.moved = true
+		return s.Rests()
+	}
+	s.FireTimers(until, step.spent, func(timer record.Timer, m *record.Message) {
 		step.count(m)
+		if corrected := o.out.CorrectTimer(s, m, timer); corrected != timer {
+			s.MoveTimer(corrected)
+			return
+		}
 		switch timer.Kind {
 		case publish.TimerTTL:
 			if t.st.Config().AllowMsgTTL { // a stream with schedules also has timers for imported and restored TTLs
@@ -134,7 +149,8 @@ func (o *timerOp) Done(p *plan.Planner) {
 	o.out.Done(p)
 	o.countFirings()
 	s := t.st.Plan()
-	if s != nil && o.moved && s.NextTimer() != 0 && s.NextTimer() <= o.now {
+	t.timers.review = o.review
+	if s != nil && o.moved && s.NextTimer() != 0 && (s.NextTimer() <= o.now || t.timers.needsReview()) {
 		t.st.Yield(&timerOp{t: t})
 		return
 	}

@@ -26,6 +26,9 @@ type incoming struct {
 func (m *Mover) Serve(ctx context.Context, payload []byte) ([]byte, error) {
 	var s step
 	err := decode(payload, &s)
+	if err == nil {
+		err = m.checkOffset(&s)
+	}
 	switch {
 	case err != nil:
 	case s.Kind == stepBegin:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -29,7 +30,9 @@ type step struct {
 	Number uint64
 	Rows   []byte
 	// Now is the source's cluster time.
-	Now      int64
+	Now int64
+	// Offset is that of the source's timeline.
+	Offset   int64
 	Handover Handover
 }
 
@@ -44,7 +47,7 @@ const (
 func (m *Mover) call(ctx context.Context, to uint32, s *step) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	s.Now = m.cfg.Leader.Term.Now()
+	s.Now, s.Offset = m.cfg.Leader.Term.Now(), m.offset()
 	reply, err := m.cfg.CallMover(ctx, to, encode(s))
 	if err != nil {
 		return err
@@ -56,7 +59,24 @@ func (m *Mover) call(ctx context.Context, to uint32, s *step) error {
 	skew := time.Duration(max(s.Now-theirs, theirs-m.cfg.Leader.Term.Now()))
 	if skew > maxSkew && s.Kind <= stepComplete {
 		return fmt.Errorf(`the clocks of groups %d and %d differ by %v; correct the wall clocks and run `+
-			`"holdfast cluster accept-clock"`, m.cfg.Group, to, skew.Round(time.Millisecond))
+			`"holdfast cluster accept-clock --backwards"`, m.cfg.Group, to, skew.Round(time.Millisecond))
+	}
+	return nil
+}
+
+// offset returns how far the group's clock is known to be ahead of wall time.
+func (m *Mover) offset() int64 {
+	if source, ok := m.cfg.Leader.Term.(timeline.Source); ok {
+		return source.Timeline().Ahead()
+	}
+	return 0
+}
+
+// checkOffset rejects the streams of a group with another offset, whose set times would change their meaning.
+func (m *Mover) checkOffset(s *step) error {
+	if own := m.offset(); s.Offset != own && s.Kind <= stepComplete {
+		return fmt.Errorf("the clock of group %d is ahead of the wall clocks by %v, and that of the source by %v; "+
+			"choose a group with the same offset", m.cfg.Group, time.Duration(own), time.Duration(s.Offset))
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Worker", job.Worker)
 	row("Published", natsclient.When(job.Published, now))
 	row("Last fired", natsclient.When(job.LastFired, now))
-	row("Due", natsclient.When(job.Due, now))
+	row("Due", natsclient.When(job.Due, now.Add(-job.ClockOffset)))
 	row("Started", natsclient.When(job.Started, now))
 	row("Lease ends", natsclient.When(job.LeaseEnd, now))
 	row("Ended", natsclient.When(job.Ended, now))
@@ -208,7 +208,7 @@ func (q *queue) describeDelay(job *jsapi.JobInfo) string {
 	case job.Attempts > 0:
 		cause = "It waits for a retry"
 	}
-	return fmt.Sprintf("%s, and is due %s. To run it now: %s", cause, natsclient.Relative(job.Due, q.now()), command("run"))
+	return fmt.Sprintf("%s, and is due %s. To run it now: %s", cause, natsclient.Relative(job.Due, q.now().Add(-job.ClockOffset)), command("run"))
 }
 
 func (q *queue) describeWait(job *jsapi.JobInfo) string {
@@ -302,7 +302,7 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 		add("progress", job.Progress)
 	case jobclient.IsSuspended(job):
 		add("waits for", jobclient.DescribeWaits(job.Waits...))
-		add("due", natsclient.Relative(job.Due, now))
+		add("due", natsclient.Relative(job.Due, now.Add(-job.ClockOffset)))
 	case job.HeldBy == jsapi.HeldByFailedJob:
 		add("waits for the lease of job", strconv.FormatUint(job.Holder, 10))
 	case job.Holder != 0:
@@ -311,19 +311,20 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 		add("waits for", strings.Join(job.WaitingFor, ","))
 	case job.WaitingForSignal != "":
 		add("waits for signal", job.WaitingForSignal)
-		add("times out", natsclient.Relative(job.Due, now))
+		add("times out", natsclient.Relative(job.Due, now.Add(-job.ClockOffset)))
 	case job.Forever:
 		add("", "waits to be finished")
 	case job.State == jsapi.JobReady:
-		if job.Due.After(now) { // the estimate of the server's clock lags by the time that a reply takes
-			now = job.Due
+		wall := now.Add(-job.ClockOffset)
+		if job.Due.After(wall) { // the estimate of the server's clock lags by the time that a reply takes
+			wall = job.Due
 		}
-		add("due", natsclient.Relative(job.Due, now))
+		add("due", natsclient.Relative(job.Due, wall))
 		add("held by", string(job.HeldBy))
 	case job.DeadSeq != 0:
 		add("letter", strconv.FormatUint(job.DeadSeq, 10))
 	case !job.State.Final():
-		add("due", natsclient.Relative(job.Due, now))
+		add("due", natsclient.Relative(job.Due, now.Add(-job.ClockOffset)))
 	}
 	add("batch", strings.Join(job.Batches, ","))
 	add(summarizeOutcome(job))

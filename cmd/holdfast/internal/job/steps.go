@@ -42,7 +42,7 @@ func describeSteps(job *jsapi.JobInfo, row func(name, value string)) {
 func (q *queue) describeSignalWait(job *jsapi.JobInfo) string {
 	limit := "without a timeout"
 	if !job.Forever {
-		limit = "and times out " + natsclient.Relative(job.Due, q.now())
+		limit = "and times out " + natsclient.Relative(job.Due, q.now().Add(-job.ClockOffset))
 	}
 	seq := strconv.FormatUint(job.Seq, 10)
 	return fmt.Sprintf("It waits for the signal %s, %s. To send it: %s", job.WaitingForSignal, limit,

@@ -94,7 +94,15 @@ func (c *TransferCmd) Run(env *shell.Env) error {
 // Run confirms to all groups that the wall clocks are correct.
 func (c *AcceptClockCmd) Run(env *shell.Env) error {
 	var groups []node.AcceptedClock
-	if err := c.Client.call(env.Context, http.MethodPost, c.Client.Admin, "/accept-clock", &groups); err != nil {
+	path := "/accept-clock"
+	if c.Backwards {
+		path += "/backwards"
+	}
+	err := c.Client.call(env.Context, http.MethodPost, c.Client.Admin, path, &groups)
+	if c.Backwards && isUnknownRoute(err) {
+		return errors.New("this node's version has no --backwards: upgrade every node first")
+	}
+	if err != nil {
 		return err
 	}
 	if printed, err := c.Client.Print(env, groups); printed {
@@ -103,6 +111,10 @@ func (c *AcceptClockCmd) Run(env *shell.Env) error {
 	for _, g := range groups {
 		if g.CorrectedNS > 0 {
 			env.Line("The clock of group %d was corrected forward by %v.", g.Group, time.Duration(g.CorrectedNS))
+		}
+		if g.OffsetNS > 0 {
+			env.Line("Set times and schedules of group %d follow the wall clocks. Its timestamps stay %v ahead.",
+				g.Group, time.Duration(g.OffsetNS).Round(time.Second))
 		}
 	}
 	env.Line("All %d groups accept the wall clocks.", len(groups))

@@ -46,7 +46,8 @@ type TransferCmd struct {
 
 // AcceptClockCmd is "holdfast cluster accept-clock".
 type AcceptClockCmd struct {
-	Client Flags `embed:""`
+	Client    Flags `embed:""`
+	Backwards bool  `help:"Also repair cluster clocks that are ahead: set times and schedules follow the wall clocks again. This cannot be undone."`
 }
 
 // RemoveCmd is "holdfast cluster remove".

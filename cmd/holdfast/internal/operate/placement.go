@@ -112,7 +112,7 @@ func (s *clusterStatus) printChanges(env *shell.Env) {
 			env.Line("%s cannot exit yet: %s.", n.ID, n.Needed)
 		}
 	}
-	for _, note := range a.Notes {
+	for _, note := range slices.Concat(a.Notes, a.Clocks) {
 		env.Line("Warning: %s.", note)
 	}
 }

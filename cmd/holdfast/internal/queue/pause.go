@@ -49,7 +49,7 @@ func (c *client) pause(ctx context.Context, queue string, names []string, length
 	}
 	var body jsapi.PauseRequest
 	if length > 0 {
-		body.PauseUntil = info.TimeStamp.Add(length) // the server's clock decides when a pause ends
+		body.PauseUntil = info.TimeStamp.Add(length - info.ClockOffset) // the server's clock decides when a pause ends
 	}
 	var states []pauseState
 	for _, consumer := range consumers {

@@ -114,7 +114,7 @@ func (s *scheduleRef) change(
 			line(w, "Schedule %s of %s %s.", reply.Name, s.Queue, text)
 			label := "Next"
 			for _, at := range reply.Next {
-				line(w, "%s\t%s", label, natsclient.When(at, queue.TimeStamp))
+				line(w, "%s\t%s", label, natsclient.When(at, queue.TimeStamp.Add(-queue.ClockOffset)))
 				label = "Then"
 			}
 		})

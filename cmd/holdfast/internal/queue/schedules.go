@@ -80,9 +80,9 @@ func (c *client) queueOrAll(ctx context.Context, name string) ([]*jsapi.StreamIn
 func describeNamedSchedules(w io.Writer, schedules []schedule, now time.Time) {
 	line(w, "QUEUE\tNAME\tPATTERN\tZONE\tSUBJECT\tLAST\tNEXT\tSKIPPED")
 	for _, s := range schedules {
-		next := natsclient.When(s.Due, now)
+		next := natsclient.When(s.Due, now.Add(-s.ClockOffset))
 		for _, at := range s.Next[min(1, len(s.Next)):] {
-			next += ", " + natsclient.Relative(at, now)
+			next += ", " + natsclient.Relative(at, now.Add(-s.ClockOffset))
 		}
 		if s.Paused {
 			next = "paused"
@@ -96,6 +96,6 @@ func describeSchedules(w io.Writer, schedules []schedule, now time.Time) {
 	line(w, "QUEUE\tSEQ\tSUBJECT\tPATTERN\tZONE\tTARGET\tLAST\tNEXT\tSKIPPED")
 	for _, s := range schedules {
 		line(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s", s.Queue, s.Seq, s.Subject, s.Pattern, cmp.Or(s.TimeZone, "UTC"),
-			s.Target, natsclient.When(s.LastFired, now), natsclient.When(s.Due, now), s.skips(now))
+			s.Target, natsclient.When(s.LastFired, now), natsclient.When(s.Due, now.Add(-s.ClockOffset)), s.skips(now))
 	}
 }

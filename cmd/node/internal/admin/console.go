@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/cluster"
@@ -76,6 +77,14 @@ func (b consoleBackend) Cluster(ctx context.Context) console.Cluster {
 	c := console.Cluster{
 		Majority: availability.Majority, MayFail: availability.MayFail, Problems: health.Reasons, Notes: health.Notes,
 		Copies: availability.Copies, StreamMoves: availability.StreamMoves,
+	}
+	own := b.s.node.View.ClockWarnings()
+	for _, warning := range availability.Clocks {
+		// The notes have this node's own. Their figures may differ, because they were read at another moment.
+		subject, _, _ := strings.Cut(warning, " is ")
+		if !slices.ContainsFunc(own, func(text string) bool { return strings.HasPrefix(text, subject+" is ") }) {
+			c.Notes = append(c.Notes, warning)
+		}
 	}
 	for _, why := range b.s.node.Status.Readiness() {
 		if !slices.Contains(c.Problems, why) {

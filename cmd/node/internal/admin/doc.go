@@ -23,6 +23,7 @@
 //	GET  /move?id=…               progress or outcome of that move, by the fields of its row: record.MoveStatus
 //	GET  /moves                   the moves in progress: []record.MoveStatus
 //	POST /accept-clock            tells the leaders of all groups that the wall clocks are right: []AcceptedClock
+//	POST /accept-clock/backwards  the same, also for clocks that are ahead of them: []AcceptedClock
 //	POST /remove?node=ID          the node is to leave; returns when that is decided
 //	POST /recover?group=N&survivor=ID
 //	                              makes a node the only voter of a group that has lost its majority: recovery.Recovered

@@ -42,9 +42,17 @@ func (s *Server) onLeave(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) onAcceptClock(w http.ResponseWriter, r *http.Request) {
+	confirmClocks(w, r, s.node.Clocks.Accept)
+}
+
+func (s *Server) onRewindClock(w http.ResponseWriter, r *http.Request) {
+	confirmClocks(w, r, s.node.Clocks.Rewind)
+}
+
+func confirmClocks(w http.ResponseWriter, r *http.Request, confirm func(context.Context) ([]cluster.AcceptedClock, error)) {
 	ctx, cancel := context.WithTimeout(r.Context(), operateTimeout)
 	defer cancel()
-	accepted, err := s.node.Clocks.Accept(ctx)
+	accepted, err := confirm(ctx)
 	if err != nil {
 		replyResult(w, err)
 		return

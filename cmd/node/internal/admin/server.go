@@ -151,6 +151,7 @@ func (s *Server) routes() *router {
 	routes.handle("POST /recover", s.groupAction(s.recoverGroup))
 	routes.handle("POST /drop-group", s.groupAction(s.dropGroup))
 	routes.handle("POST /accept-clock", s.onAcceptClock)
+	routes.handle("POST /accept-clock/backwards", s.onRewindClock)
 	routes.handle("POST /leave", s.onLeave)
 	consoleAPI := console.NewAPI(consoleBackend{s}, s.log.Named("console"))
 	s.tasks.Go(consoleAPI.RecordHistory)

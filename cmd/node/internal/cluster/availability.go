@@ -27,6 +27,8 @@ type Availability struct {
 	StreamMoves []record.MoveStatus `json:"stream_moves,omitempty"`
 	// Notes report a disagreement on --copies, a change of it that waits, and a high mean disk use.
 	Notes []string `json:"notes,omitempty"`
+	// Clocks report the nodes and groups whose clocks are wrong.
+	Clocks []string `json:"clocks,omitempty"`
 }
 
 // Reachability is the state of one node, as seen from the node that was asked.
@@ -119,7 +121,7 @@ func (sv *Surveyor) Availability(ctx context.Context) Availability {
 	moves := make(chan []record.MoveStatus, 1)
 	go func() { moves <- sv.view.Moves(ctx) }()
 	c := sv.takeCensus(ctx, ids)
-	a := Availability{Copies: c.layout.Copies, Notes: sv.view.PlacementWarnings()}
+	a := Availability{Copies: c.layout.Copies, Notes: sv.view.PlacementWarnings(), Clocks: c.survey.clocks}
 	if m := <-moves; len(m) > 0 {
 		a.StreamMoves = m
 	}

@@ -70,6 +70,8 @@ const (
 	CallLeads = replication.FirstFreeKind + 120
 	// CallQuery asks a group's leader about its streams. See ingress.Server.ServeQuery.
 	CallQuery = replication.FirstFreeKind + 121
+	// CallRewindClock is CallAcceptClock for a clock that is ahead. See Clocks.Rewind.
+	CallRewindClock = replication.FirstFreeKind + 177
 )
 
 // CallTimeout bounds the wait for one peer.

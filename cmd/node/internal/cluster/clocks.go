@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/replication"
 	"github.com/holdfast-mq/holdfast/replication/clock"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -21,8 +22,11 @@ type Clocks struct {
 // NewClocks returns the clocks of the groups in a view.
 func NewClocks(v *View) *Clocks { return &Clocks{host: v.Host, view: v, self: v.cfg.NodeID} }
 
-// HandleCalls serves CallAcceptClock.
-func (c *Clocks) HandleCalls() { c.host.Transport().Handle(CallAcceptClock, c.onAcceptClock) }
+// HandleCalls serves CallAcceptClock and CallRewindClock.
+func (c *Clocks) HandleCalls() {
+	c.host.Transport().Handle(CallAcceptClock, c.onAcceptClock)
+	c.host.Transport().Handle(CallRewindClock, c.onRewindClock)
+}
 
 // clockOf returns the cluster clock of a group, or nil if there is no such group.
 func (c *Clocks) clockOf(group uint32) *clock.Clock {
@@ -53,6 +57,8 @@ type AcceptedClock struct {
 	Group uint32 `json:"group"`
 	// CorrectedNS is how far the group's clock moved forward, in nanoseconds. It is usually 0.
 	CorrectedNS int64 `json:"corrected_ns"`
+	// OffsetNS is how far the clock stays ahead of the wall clocks. Only --backwards reports it.
+	OffsetNS int64 `json:"offset_ns,omitempty"`
 }
 
 // Accept confirms to every group's leader that the wall clocks are right. A clock that is behind jumps forward, and
@@ -60,30 +66,62 @@ type AcceptedClock struct {
 func (c *Clocks) Accept(ctx context.Context) ([]AcceptedClock, error) {
 	var out []AcceptedClock
 	for _, group := range c.view.Layout().AllGroups() {
-		var b []byte
-		var err error
-		switch leader, _ := c.view.Meta.GroupLeader(group); leader {
-		case "":
-			err = fmt.Errorf("%w: the group has no leader at the moment", record.ErrNotLeader)
-		case c.self:
-			b, err = c.onAcceptClock(ctx, leader, group, nil)
-		default:
-			b, err = c.host.Transport().Call(ctx, leader, group, CallAcceptClock, nil)
-		}
-		if err == nil && len(b) != 8 {
-			err = fmt.Errorf("%w: a reply of %d bytes", record.ErrFormat, len(b))
-		}
+		by, err := c.askLeader(ctx, group, CallAcceptClock, c.onAcceptClock, nil)
 		if err != nil {
-			return out, fmt.Errorf("leader of group %d: %w", group, err)
+			return out, err
 		}
-		by := int64(binary.BigEndian.Uint64(b))
 		out = append(out, AcceptedClock{Group: group, CorrectedNS: by})
 	}
 	return out, nil
 }
 
-// onAcceptClock serves CallAcceptClock. The reply is how far the clock moved forward, in nanoseconds.
-func (c *Clocks) onAcceptClock(_ context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
+// Rewind is Accept for clocks that may be ahead. Each of those gets an offset, so that set times follow the wall clocks.
+func (c *Clocks) Rewind(ctx context.Context) ([]AcceptedClock, error) {
+	if level := c.view.Level(); level < timeline.Level {
+		return nil, fmt.Errorf("--backwards needs cluster feature level %d, but the cluster is at level %d: "+
+			"upgrade every node, or remove the old ones", timeline.Level, level)
+	}
+	offsets := make(map[uint32]int64)
+	var known []byte
+	for _, group := range c.view.Layout().AllGroups() {
+		offset, err := c.askLeader(ctx, group, CallRewindClock, c.onRewindClock, known)
+		if err != nil {
+			return nil, err
+		}
+		offsets[group], known = offset, binary.BigEndian.AppendUint64(known, uint64(offset))
+	}
+	out, err := c.Accept(ctx)
+	for i := range out {
+		out[i].OffsetNS = offsets[out[i].Group]
+	}
+	return out, err
+}
+
+type clockHandler func(ctx context.Context, from string, group uint32, payload []byte) ([]byte, error)
+
+// askLeader makes a call whose reply is one number. local serves it if this node leads the group.
+func (c *Clocks) askLeader(ctx context.Context, group uint32, kind uint8, local clockHandler, payload []byte) (int64, error) {
+	var b []byte
+	var err error
+	switch leader, _ := c.view.Meta.GroupLeader(group); leader {
+	case "":
+		err = fmt.Errorf("%w: the group has no leader at the moment", record.ErrNotLeader)
+	case c.self:
+		b, err = local(ctx, leader, group, payload)
+	default:
+		b, err = c.host.Transport().Call(ctx, leader, group, kind, payload)
+	}
+	if err == nil && len(b) != 8 {
+		err = fmt.Errorf("%w: a reply of %d bytes", record.ErrFormat, len(b))
+	}
+	if err != nil {
+		return 0, fmt.Errorf("leader of group %d: %w", group, err)
+	}
+	return int64(binary.BigEndian.Uint64(b)), nil
+}
+
+// termOf returns the term in which this node leads a group.
+func (c *Clocks) termOf(group uint32) (*replication.Term, error) {
 	g := c.host.Group(group)
 	if g == nil {
 		return nil, fmt.Errorf("group %d: %w", group, record.ErrNotFound)
@@ -92,9 +130,29 @@ func (c *Clocks) onAcceptClock(_ context.Context, _ string, group uint32, _ []by
 	if t == nil {
 		return nil, fmt.Errorf("%w: of group %d", record.ErrNotLeader, group)
 	}
-	if err := t.Check(); err != nil {
+	return t, nil
+}
+
+// onAcceptClock serves CallAcceptClock. The reply is how far the clock moved forward, in nanoseconds.
+func (c *Clocks) onAcceptClock(ctx context.Context, _ string, group uint32, _ []byte) ([]byte, error) {
+	t, err := c.termOf(group)
+	if err != nil {
 		return nil, err
 	}
-	by := g.Clock().Accept()
-	return binary.BigEndian.AppendUint64(nil, uint64(by)), nil
+	by, err := t.AcceptClock(ctx)
+	return binary.BigEndian.AppendUint64(nil, uint64(by)), err
+}
+
+// onRewindClock serves CallRewindClock. The payload lists the offsets of other groups, and the reply is this group's.
+func (c *Clocks) onRewindClock(ctx context.Context, _ string, group uint32, payload []byte) ([]byte, error) {
+	t, err := c.termOf(group)
+	if err != nil {
+		return nil, err
+	}
+	var known []time.Duration
+	for ; len(payload) >= 8; payload = payload[8:] {
+		known = append(known, time.Duration(binary.BigEndian.Uint64(payload)))
+	}
+	err = t.RewindClock(ctx, known)
+	return binary.BigEndian.AppendUint64(nil, uint64(t.Timeline().Ahead())), err
 }

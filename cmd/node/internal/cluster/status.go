@@ -154,35 +154,6 @@ func describeForcedElection(group uint32, e *replication.ForcedElection) string 
 		group, e.Term, e.At.Format(time.RFC3339), strings.Join(e.Skipped, ", "))
 }
 
-// clockNotes reports the clocks that differ from the wall clocks, and pauses of expiry by age.
-func (v *View) clockNotes() []string {
-	var notes []string
-	round := func(d time.Duration) time.Duration { return d.Abs().Round(time.Second) }
-	for _, g := range v.Host.Groups() {
-		h := g.Clock().Health()
-		note := func(format string, args ...any) {
-			notes = append(notes, fmt.Sprintf("group %d: ", g.ID())+fmt.Sprintf(format, args...))
-		}
-		lag := time.Duration(h.Median - h.Now)
-		switch {
-		case h.Behind:
-			note("its clock is %v behind the wall clocks; it will be corrected in %v, "+
-				"or now by holdfast cluster accept-clock",
-				round(lag), round(h.AcceptIn))
-		case h.Ahead:
-			note("its clock is %v ahead of the wall clocks; it is never set back", round(lag))
-		}
-		if h.AgeWait > 0 {
-			note("expiry by age is paused for %v, or until holdfast cluster accept-clock confirms the wall clocks",
-				round(h.AgeWait))
-		}
-		if h.WallOff && g.ID() == replication.Metadata {
-			notes = append(notes, "the wall clock of this node differs from those of the other nodes")
-		}
-	}
-	return notes
-}
-
 // voterNotes warns of a cluster in which no voter may fail, or whose last node adds no fault tolerance.
 func (v *View) voterNotes() []string {
 	nodes, voters := len(v.Host.Group(replication.Metadata).Status().Members), v.Voters(replication.Metadata)

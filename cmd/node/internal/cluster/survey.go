@@ -51,6 +51,8 @@ const SurveyTimeout = time.Second
 type report struct {
 	Stopping bool `json:"stopping,omitempty"`
 	LowDisk  bool `json:"low_disk,omitempty"`
+	// Clocks are its ClockWarnings.
+	Clocks []string `json:"clocks,omitempty"`
 	// Held says that the node is stopping, but takes another census before it exits.
 	Held bool `json:"held,omitempty"`
 	// Disk is reported only where placement needs it.
@@ -79,11 +81,13 @@ type Survey struct {
 	Unreachable map[string]bool
 	// outdated are the nodes that run a version without CallReport.
 	outdated map[string]bool
+	clocks   []string // the ClockWarnings of all nodes
 }
 
 func (sv *Surveyor) onReport(context.Context, string, uint32, []byte) ([]byte, error) {
 	r := report{
 		Stopping: sv.isStopping(), Held: sv.held.Load(), LowDisk: sv.isLowOnDisk(), Groups: make(map[uint32]groupReport),
+		Clocks: sv.view.ClockWarnings(),
 	}
 	for _, g := range sv.host.Groups() {
 		if t := g.Term(); t != nil && t.Check() == nil {
@@ -143,6 +147,7 @@ func (sv *Surveyor) Survey(ctx context.Context, ids []string) *Survey {
 	for i, id := range ids {
 		s.Stopping[id], s.lowDisk[id], s.disks[id] = reports[i].Stopping, reports[i].LowDisk, reports[i].Disk
 		s.held[id] = reports[i].Held
+		s.clocks = append(s.clocks, reports[i].Clocks...)
 		s.outdated[id] = errors.Is(errs[i], transport.ErrRefused)
 		s.Unreachable[id] = errs[i] != nil && !s.outdated[id]
 		for group, r := range reports[i].Groups {

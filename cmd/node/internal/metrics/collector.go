@@ -70,6 +70,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		c.collectCopies(e, g)
 	}
 	e.gauge("groups_without_leader", "Stream groups for which this node knows no leader.", float64(len(c.View.Leaderless())))
+	e.gauge("clock_warnings", "Wrong clocks: this node's wall clock, and those of the groups that it leads; see /healthz.",
+		float64(len(c.View.ClockWarnings())))
 	e.gauge("placement_warnings", "Warnings about --copies and the mean disk use; see /healthz.",
 		float64(len(c.View.PlacementWarnings())))
 	collectDisk(e, c.Disk.Status())

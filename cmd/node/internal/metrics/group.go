@@ -72,5 +72,7 @@ func collectClock(e emitter, g *replication.Group) {
 		e.gauge("clock_behind_seconds", "How far the median of the wall clocks is ahead of the group's clock.",
 			time.Duration(h.Median-h.Now).Seconds())
 	}
+	e.gauge("clock_offset_seconds", "How far accept-clock --backwards has confirmed that the group's clock is ahead.",
+		h.Offset.Seconds())
 	e.gauge("clock_age_wait_seconds", "Time until expiry by age resumes.", h.AgeWait.Seconds())
 }

@@ -98,7 +98,7 @@ func (o *bulkOp) changeJob(m *record.Message, info *jsapi.JobInfo, now int64) *j
 	case o.wanted.retrying() && len(info.Waits) > 0 && !journal.Waits(info.Waits).Earliest().Retry:
 		return badRequest("job %d has a deadline before its retry, which would pass instead: run it by itself", m.Seq)
 	default:
-		return q.moveJob(m, info, now, now)
+		return q.moveJob(m, info, now, 0, now)
 	}
 	return nil
 }

@@ -75,6 +75,7 @@ func (q *Queue) run(ac *api.Call) *jsapi.Error {
 		return err
 	}
 	now := q.st.Group.Clock.Now()
+	offset := q.st.Group.Clock.Timeline().Ahead()
 	o := &runOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, due: now}
 	switch {
 	case req.Delay != "" && !req.At.IsZero():
@@ -85,10 +86,12 @@ func (q *Queue) run(ac *api.Call) *jsapi.Error {
 			return badRequest(`invalid "delay" %.64q: use a duration from 0s to 8784h, such as 90s`, req.Delay)
 		}
 		o.due += int64(delay)
-	case req.At.Sub(time.Unix(0, now)) > jsapi.MaxJobDelay:
+	case req.At.Sub(time.Unix(0, now-offset)) > jsapi.MaxJobDelay:
 		return badRequest(`invalid "at" %s: use a time at most 366 days ahead`, req.At.Format(time.RFC3339))
+	case !req.At.IsZero():
+		o.at = max(jsapi.UnixNano(req.At), 1)
+		o.due = max(o.at+offset, now)
 	default:
-		o.due = max(jsapi.UnixNano(req.At), now)
 	}
 	q.st.SubmitCall(o, ac)
 	return nil
@@ -97,13 +100,13 @@ func (q *Queue) run(ac *api.Call) *jsapi.Error {
 // runOp is JOB.RUN.
 type runOp struct {
 	jobOp
-	due int64
+	due, at int64 // see Index.Move
 }
 
 // Plan implements plan.Op.
 func (o *runOp) Plan(p *plan.Planner) uint64 {
 	if m := o.lookup(); o.err == nil {
-		if o.err = o.q.moveJob(m, o.info, o.due, p.Now()); o.err == nil {
+		if o.err = o.q.moveJob(m, o.info, o.due, o.at, p.Now()); o.err == nil {
 			o.info = o.q.details(o.q.plan(), m)
 		}
 	}
@@ -111,7 +114,7 @@ func (o *runOp) Plan(p *plan.Planner) uint64 {
 }
 
 // moveJob changes the time of the job that info describes. m is nil if that has ended.
-func (q *Queue) moveJob(m *record.Message, info *jsapi.JobInfo, due, now int64) *jsapi.Error {
+func (q *Queue) moveJob(m *record.Message, info *jsapi.JobInfo, due, at, now int64) *jsapi.Error {
 	switch {
 	case info.State == jsapi.JobDead:
 		return badRequest("job %d is dead: redrive its dead letter to run it again", info.Seq)
@@ -132,11 +135,11 @@ func (q *Queue) moveJob(m *record.Message, info *jsapi.JobInfo, due, now int64) 
 		return jsapi.WithText(jsapi.CodeConsumerNotFound,
 			"no consumer of the queue selects the job's subject: create one first")
 	}
-	if expiry, setting := expiryOf(q.st.Config(), m); due >= expiry && due > now {
+	if expiry, setting := expiryOf(q.st.Config(), m); due-q.st.Group.Clock.Timeline().Skipped(m.Time) >= expiry && due > now {
 		return badRequest("job %d would expire first, at %s by %s: use an earlier time",
 			info.Seq, jobs.Timestamp(expiry).Format(time.RFC3339), setting)
 	}
-	if job, _ := q.env.Rules.Read(m); !q.env.Index.Move(m.Subject, &job, due) {
+	if job, _ := q.env.Rules.Read(m); !q.env.Index.Move(m.Subject, &job, due, at) {
 		return badRequest("consumer %q has not indexed job %d yet: try again", info.Consumer, info.Seq)
 	}
 	return nil

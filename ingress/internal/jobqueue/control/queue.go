@@ -34,7 +34,8 @@ type Index interface {
 	NextTenant(after jobs.Name) (tenant jobs.Name, ok bool)
 	ActiveTenants() (tenants []jobs.Name, complete bool)
 	// Move changes the due time of a waiting job. It returns false while the job's consumer has not indexed it.
-	Move(subject string, job *jobs.Job, due int64) bool
+	// at is the wall time from which due follows, or 0 if it follows from a delay.
+	Move(subject string, job *jobs.Job, due, at int64) bool
 	// Cancel removes a job, and lets its worker know.
 	Cancel(subject string, seq uint64)
 	// Finish removes a job that is not running as done.
@@ -179,6 +180,9 @@ func (q *Queue) describe(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 	q.env.History.Describe(info, m)
 	if job, ok := q.env.Rules.Read(m); ok {
 		q.env.Index.Describe(info, &job)
+		if info.ClockOffset = time.Duration(s.Timeline().Ahead()); !info.Due.IsZero() {
+			info.Due = info.Due.Add(-info.ClockOffset)
+		}
 	} else {
 		publish.DescribeSchedule(info, s, m, q.st.Group.Clock.Now())
 	}

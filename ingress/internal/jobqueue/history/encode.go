@@ -69,7 +69,7 @@ func isOrdinary(r *jsapi.JobInfo) bool {
 	flags := r.Sleeping || r.Forever || r.CheckpointTruncated || r.ResultTruncated
 	seqs := r.Holder | r.Parent | r.DeadSeq | r.FailureSeq | r.FailureOf
 	return required && texts+lists == 0 && !flags && !describesSchedule(r) && seqs == 0 && r.Position == nil &&
-		r.Due.IsZero() && r.LeaseEnd.IsZero() && r.Journal == nil
+		r.Due.IsZero() && r.LeaseEnd.IsZero() && r.Journal == nil && r.ClockOffset == 0
 }
 
 func describesSchedule(r *jsapi.JobInfo) bool {

@@ -27,7 +27,7 @@ func TestRecordsAreEncodedAsByMarshal(t *testing.T) {
 	}
 	samples := []any{
 		"text", `a"b`, `a\b`, "<", ">", "&", "\n", "\x7f", "\xff", "é\u2028", strings.Repeat("long", 1000),
-		true, -1, uint64(1 << 63), at.Truncate(time.Second), at.Add(-time.Hour + 1e8), new(uint64),
+		true, -1, time.Hour, uint64(1 << 63), at.Truncate(time.Second), at.Add(-time.Hour + 1e8), new(uint64),
 		[]byte{},
 		bytes.Repeat([]byte{0xff}, 5000),
 		[]string{"a"},

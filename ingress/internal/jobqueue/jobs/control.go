@@ -18,7 +18,7 @@ func (s *Scheduler) Snooze(seq, consumerSeq uint64, delay time.Duration, now int
 	e := l.entry
 	s.refundAttempt(&e)
 	e.suspicion, e.backoff = suspicion{}, false
-	s.resume(e, jsapi.After(s.clock, int64(delay)))
+	s.resumeAfter(e, int64(delay))
 	s.offerKey(e.key)
 	return s.result(l, Retrying)
 }
@@ -39,7 +39,16 @@ func ParseDelay(arg string) (time.Duration, bool) {
 // running, dead or not indexed.
 func (s *Scheduler) Move(job *Job, due, now int64) bool {
 	s.advance(now)
+	if due == job.Due { // the time follows from its message again
+		return s.move(job, due, wait{})
+	}
+	return s.move(job, due, s.waitUntil(due))
+}
+
+func (s *Scheduler) move(job *Job, due int64, w wait) bool {
 	e, where := s.locate(job)
+	keepsPlace := e.resumed && s.correctedDue(job, &e) <= s.clock
+	e.wait = w
 	switch due = max(due, s.clock); where {
 	case inChain:
 		e.at, s.dirty = due, true
@@ -48,7 +57,7 @@ func (s *Scheduler) Move(job *Job, due, now int64) bool {
 		e.at, e.backoff, s.dirty = due, false, true
 		s.putJobRow(&e)
 	case inLane:
-		if e.resumed && e.at <= due && due == s.clock {
+		if keepsPlace && due == s.clock {
 			break // it would only lose its place
 		}
 		s.dequeue(&e)
@@ -75,6 +84,7 @@ func (s *Scheduler) RetryNow(seq uint64, now int64) bool {
 	if s.dequeue(&e); due > s.clock {
 		due = s.roster.offerTrial(seq, s.clock)
 	}
+	e.wait = s.waitUntil(due)
 	s.resume(e, due)
 	return true
 }

@@ -25,6 +25,7 @@
 //	Replace, Replaced          a newer job takes the place of one that runs
 //	Grants                     a lease may publish children
 //	Snooze, Move, RetryNow     change when a job runs
+//	MoveTo, Postpone           follow the corrections of the clock
 //	Describe, Find, Census     inspect the jobs, and verify their counts
 //	Schedules                  the schedules of a queue and their firings
 //	Deadline, Tick, ReadyAt    timers

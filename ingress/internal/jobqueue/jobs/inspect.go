@@ -81,9 +81,9 @@ func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
 			info.Errors = []jsapi.JobError{{Time: Timestamp(e.at), Reason: info.Reason, Text: dead.Detail}}
 		}
 	case inChain, inParking:
-		info.State, info.Due = jsapi.JobBlocked, Timestamp(e.at)
+		info.State, info.Due = jsapi.JobBlocked, Timestamp(s.correctedDue(job, &e))
 	default:
-		describeWait(info, e.at, max(now, s.clock, job.Time))
+		describeWait(info, s.correctedDue(job, &e), max(now, s.clock, job.Time))
 	}
 }
 

@@ -35,7 +35,9 @@ type Job struct {
 	Seq uint64
 	// Time is when the job was stored, and Due when it may run. Due is never before Time.
 	Time, Due int64
-	Priority  uint8
+	// At is the wall time that its header sets, or 0.
+	At       int64
+	Priority uint8
 	// Key and ID cover the tenant, and Unique the tenant and the subject.
 	Tenant, Key, Unique, ID Name
 	Limits                  Limits
@@ -116,7 +118,11 @@ func (r Rules) tenant(subject string, h *headers) []byte {
 func (r Rules) job(subject string, h *headers, now int64) Job {
 	job := Job{Time: now, Due: now, Priority: jsapi.DefaultJobPriority, Limits: h.limits(), Linked: h.linked()}
 	job.Replaces = h.replace != nil
-	if d, ok := h.wait(now); ok && d > 0 {
+	d, ok := h.wait(now)
+	if ok && h.delay == nil {
+		job.At = max(jsapi.After(now, int64(d)), 1)
+	}
+	if ok && d > 0 {
 		job.Due = jsapi.After(now, int64(d))
 	} else if h.forever() {
 		job.Due = Forever

@@ -13,6 +13,7 @@ type lease struct {
 
 	consumerSeq uint64
 	start, end  int64
+	skipped     int64  // by how much the clock has jumped since start
 	gone        bool   // the job has left the stream
 	cancelled   bool   // see Cancel
 	replaced    bool   // see Replace
@@ -258,7 +259,7 @@ func (s *Scheduler) fail(l *lease, reason Reason, detail string, delay time.Dura
 	case l.backoff:
 		delay = s.backoff(&l.entry)
 	}
-	s.resume(l.entry, jsapi.After(s.clock, int64(max(delay, 0))))
+	s.resumeAfter(l.entry, int64(max(delay, 0)))
 	s.offerKey(l.key)
 	return s.result(l, Retrying)
 }

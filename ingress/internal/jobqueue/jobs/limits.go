@@ -132,7 +132,7 @@ func (l *lease) deadline() int64 {
 	if l.limits.Timeout == 0 {
 		return Never
 	}
-	return jsapi.After(l.start, int64(l.limits.Timeout))
+	return jsapi.After(l.start+l.skipped, int64(l.limits.Timeout))
 }
 
 // overran reports whether a lease was renewed after its timeout. Its attempt has then failed, whatever became of its worker.

@@ -47,7 +47,7 @@ func (s *Scheduler) Review(now int64) {
 			s.unpark(e)
 		case e.backoff && !e.dead && e.at > jsapi.After(s.clock, int64(longest)):
 			s.dequeue(&e)
-			s.resume(e, jsapi.After(s.clock, int64(s.backoff(&e))))
+			s.resumeAfter(e, int64(s.backoff(&e)))
 		}
 	}
 }

@@ -143,6 +143,7 @@ type entry struct {
 	at          int64
 	deliveries  uint64 // without those that ended in a snooze
 	limits      Limits
+	wait        wait
 	resumed     bool
 	delayed     bool  // at was in the future when the entry was made
 	dead        bool  // at is its position in the dead list
@@ -171,6 +172,7 @@ const (
 	flagRaised
 	flagSuspect
 	flagReserved
+	flagWait
 )
 
 func newEntry(job *Job) entry {
@@ -188,6 +190,7 @@ func (e *entry) append(b []byte) []byte {
 		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) | bit(e.lane.reserved, flagReserved) |
 		bit(e.snoozed, flagSnoozed) | bit(e.limits != Limits{}, flagLimits) | bit(e.limits.Retry.Set, flagRetry) |
 		bit(e.counted, flagCounted) | bit(e.raised > 0, flagRaised) | bit(e.suspect(), flagSuspect) |
+		bit(e.wait != wait{}, flagWait) |
 		bit(e.lane.tenant != none, flagTenant) | bit(e.key != none, flagKey) | bit(e.unique != none, flagUnique)
 	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
@@ -206,6 +209,9 @@ func (e *entry) append(b []byte) []byte {
 	}
 	if e.suspect() {
 		b = appendUints(b, uint64(e.losses), uint64(e.share))
+	}
+	if flags&flagWait != 0 {
+		b = appendUints(b, uint64(e.wait.since), uint64(e.wait.until-e.wait.since))
 	}
 	return b
 }
@@ -236,6 +242,10 @@ func (d *decoder) entry() (e entry) {
 	}
 	if flags&flagSuspect != 0 {
 		e.suspicion = suspicion{uint32(d.upTo(math.MaxUint32)), uint32(d.upTo(math.MaxUint32))}
+	}
+	if flags&flagWait != 0 {
+		e.wait.since = d.time()
+		e.wait.until = e.wait.since + d.time()
 	}
 	return e
 }

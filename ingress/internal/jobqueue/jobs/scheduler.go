@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 )
 
 const (
@@ -86,6 +87,9 @@ type Env struct {
 	Requeued func(seq uint64)
 	// Job returns a stored job, or the zero Job. Only Rescan, Transfer, Rebuild and Config.KeyPriority need it.
 	Job func(seq uint64) Job
+	// Timeline, if set, returns the corrections of the clock. Level13 then reports whether every node can read waits.
+	Timeline func() *timeline.Timeline
+	Level13  func() bool
 }
 
 // state is the value of the state row.
@@ -128,6 +132,10 @@ type Scheduler struct {
 	spent    func(seq uint64) bool // may be nil
 	readJob  func(seq uint64) Job
 
+	timeline     *timeline.Timeline        // as of the last advance
+	readTimeline func() *timeline.Timeline // may be nil
+	level13      func() bool               // may be nil
+
 	lanes    map[laneID]*lane
 	touched  []*lane
 	tenants  map[Name]*tenant
@@ -168,7 +176,7 @@ func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
 		unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired, stopped: env.Stopped,
 		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
 		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job, spent: env.Spent,
-		supporters: supporters{pulls: env.WorkflowPulls},
+		supporters: supporters{pulls: env.WorkflowPulls}, readTimeline: env.Timeline, level13: env.Level13,
 	}
 	s.sweep.at, s.census = Never, newCensus(s)
 	s.rebuild.sched, s.handover.sched = s, s
@@ -356,6 +364,11 @@ func (s *Scheduler) flushState() {
 
 func (s *Scheduler) advance(now int64) {
 	s.clock = max(s.clock, now)
+	if s.readTimeline != nil {
+		if t := s.readTimeline(); t != s.timeline {
+			s.followTimeline(t)
+		}
+	}
 	s.counted = max(s.counted, min(s.clock, s.buckets.due()-1))
 }
 

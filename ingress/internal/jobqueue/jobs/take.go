@@ -186,6 +186,7 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 		return Delivery{}
 	}
 	ln := s.dequeue(&e)
+	s.endWait(&e)
 	if e.deliveries++; e.deliveries == 2 {
 		s.redelivered++
 	}

@@ -105,7 +105,7 @@ func (s *Store) Read(dst []byte, seq uint64, from, room int) []byte {
 	s.eachLine(&h, from, max(room, 0), func(line []byte) bool {
 		fits := len(dst) == start || len(dst)+len(line) <= room
 		if fits {
-			dst = append(dst, line...)
+			dst = s.appendShifted(dst, line)
 		}
 		return fits
 	})

@@ -6,6 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -60,7 +61,8 @@ func (h *head) size() uint64 { return h.bytes + h.mailBytes + h.argumentBytes + 
 
 // Store holds the workflows of one queue.
 type Store struct {
-	rows Rows
+	rows     Rows
+	timeline func() *timeline.Timeline // may be nil
 
 	// The state row.
 	count, highest uint64 // of the heads; no job above highest has one

@@ -10,7 +10,9 @@ import (
 
 // Env connects a Set to its queue. Its functions must not call the Set.
 type Env struct {
-	Rows Rows
+	// AgeFrom, if set, corrects the time since which a batch is idle. A later time never has an earlier result.
+	AgeFrom func(idleSince int64) int64
+	Rows    Rows
 	// Settled is called when the last pending member of a batch ends.
 	Settled func(jobs.Name)
 	// HasLetter reports whether the dead-letter stream has a sequence.

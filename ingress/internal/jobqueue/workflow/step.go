@@ -71,7 +71,7 @@ func (s *Set) Deadline() int64 {
 	case s.idle == 0:
 		return jobs.Never
 	}
-	return (int64(s.idleFloor) + int64(s.Keep) + second - 1) / second * second // so that one step forgets many
+	return (s.ageFrom(s.idleFloor) + int64(s.Keep) + second - 1) / second * second // so that one step forgets many
 }
 
 // An Apply carries out a verdict, and may call the Set. It returns false if the rest must wait for the next step.
@@ -97,8 +97,16 @@ func (s *Set) Step(now int64, apply Apply) {
 	}
 }
 
+// ageFrom returns the time from which Keep counts for a batch that became idle at the given time.
+func (s *Set) ageFrom(idleSince uint64) int64 {
+	if s.env.AgeFrom == nil {
+		return int64(idleSince)
+	}
+	return s.env.AgeFrom(int64(idleSince))
+}
+
 func (s *Set) mayForget(limit int64) bool {
-	return s.idle > 0 && int64(s.idleFloor) <= limit && s.nextTask-s.firstTask < maxQueuedTasks && s.err == nil
+	return s.idle > 0 && s.ageFrom(s.idleFloor) <= limit && s.nextTask-s.firstTask < maxQueuedTasks && s.err == nil
 }
 
 // work advances a task within a budget, and returns the rest of that.
@@ -188,12 +196,12 @@ func (s *Set) visitIdle(limit, now int64) {
 		s.corrupt()
 		return
 	}
-	if s.idleFloor = binary.BigEndian.Uint64(key[1:]); int64(s.idleFloor) > limit {
+	if s.idleFloor = binary.BigEndian.Uint64(key[1:]); s.ageFrom(s.idleFloor) > limit {
 		return
 	}
 	name := jobs.Name(key[1+8:])
 	b, _ := s.batch(name)
-	if b.letter != 0 && b.isIdle() && int64(b.idleSince) <= limit {
+	if b.letter != 0 && b.isIdle() && s.ageFrom(b.idleSince) <= limit {
 		if !s.env.HasLetter(b.letter) { // the next visit checks the next one
 			b.letter = s.nextLetter(&b)
 			s.putBatch(&b)
@@ -206,7 +214,7 @@ func (s *Set) visitIdle(limit, now int64) {
 	switch b.flags &^= flagListed; {
 	case !b.isIdle():
 		s.putBatch(&b)
-	case int64(b.idleSince) > limit:
+	case s.ageFrom(b.idleSince) > limit:
 		s.listIdle(&b)
 		s.putBatch(&b)
 	default:

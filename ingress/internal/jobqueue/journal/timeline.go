@@ -1,0 +1,34 @@
+package journal
+
+import (
+	"bytes"
+	"strconv"
+
+	"github.com/holdfast-mq/holdfast/internal/timeline"
+)
+
+// UseTimeline makes Read return the times of lines as the current timeline shifts them. A worker adds the length of a wait
+// to the time of its line, so the wait keeps its length.
+func (s *Store) UseTimeline(current func() *timeline.Timeline) { s.timeline = current }
+
+// appendShifted appends a line with its corrected time.
+func (s *Store) appendShifted(dst, line []byte) []byte {
+	if s.timeline == nil || s.timeline().LastGap().To == 0 {
+		return append(dst, line...)
+	}
+	text, _, _ := bytes.Cut(line, []byte{'\t'})
+	saved, _ := strconv.ParseInt(string(text), 10, 64) // putLines wrote it
+	shifted := (s.timeline().Shift(saved*millisecond) + millisecond - 1) / millisecond
+	return append(strconv.AppendInt(dst, shifted, 10), line[len(text):]...)
+}
+
+// Shift corrects the deadlines of a run that read its journal at the given time, if the clock has since jumped past them.
+// The later ones are corrected by the next run.
+func (ws Waits) Shift(t *timeline.Timeline, started int64) {
+	skipped, jumpedTo := t.Skipped(started), t.LastGap().To
+	for i := range ws {
+		if until := ws[i].Until; skipped > 0 && until != 0 && until < jumpedTo/millisecond {
+			ws[i].Until += (skipped + millisecond - 1) / millisecond
+		}
+	}
+}

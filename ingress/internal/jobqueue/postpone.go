@@ -1,0 +1,45 @@
+package jobqueue
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// postpone moves a waiting job that a correction of the clock has made due too early, and reports whether it did.
+func (j *jobConsumer) postpone(m *record.Message) bool {
+	q := j.q
+	// A suspended workflow runs instead: it computes its deadlines again from the corrected times of its journal.
+	if !q.g.Clock.Timeline().Affects(m.Time) || q.journals.Due(m.Seq) != 0 {
+		return false
+	}
+	job, _ := q.rules.Read(m)
+	from, to, moved := j.sched.Postpone(&job, q.g.Clock.Now())
+	if moved {
+		q.steps.Reschedule(m.Seq, to, from-1)
+	}
+	return moved
+}
+
+// postpone lets the consumer of a job postpone it.
+func (q *Queue) postpone(m *record.Message) {
+	if !q.g.Clock.Timeline().Affects(m.Time) {
+		return
+	}
+	job, _ := q.rules.Read(m)
+	if j := q.holderOf(m.Subject, &job); j != nil && j.postpone(m) {
+		j.changed()
+	}
+}
+
+// untrustedWait is the pause between two attempts to forget batches while nothing may expire by age.
+const untrustedWait = time.Second
+
+// batchAgeFrom implements workflow.Env.AgeFrom.
+func (q *Queue) batchAgeFrom(idleSince int64) int64 {
+	from := q.g.Clock.Timeline().Shift(idleSince)
+	if trusted := q.g.AgesTrusted; trusted != nil && !trusted() {
+		from = max(from, q.g.Clock.Now()-int64(q.workflows.batches.Keep-untrustedWait))
+	}
+	return from
+}

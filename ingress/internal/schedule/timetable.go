@@ -1,0 +1,80 @@
+package schedule
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/internal/timeline"
+)
+
+// Timetable gives the firings of a stored schedule in cluster time. Cron expressions and @at name wall times, which differ
+// from it by the offset of the timeline.
+type Timetable struct {
+	Pattern Pattern
+	// Stored is the time of the schedule's message.
+	Stored   int64
+	Timeline *timeline.Timeline
+}
+
+// First is Pattern.First. A cron schedule from before the offset last rose starts again at that time.
+func (t Timetable) First() int64 {
+	offset := t.Timeline.Ahead()
+	switch p := t.Pattern; {
+	case offset == 0 || p.every > 0:
+		return p.First(t.Stored)
+	case p.cron == nil:
+		return min(max(jsapi.After(nanos(p.at), offset), t.Stored), never)
+	default:
+		return t.unfired(p.First(max(t.Stored, t.Timeline.Rewind.At) - offset))
+	}
+}
+
+// Next is Pattern.Next.
+func (t Timetable) Next(due, now int64) int64 {
+	offset := t.Timeline.Ahead()
+	if offset == 0 || t.Pattern.cron == nil {
+		return t.Pattern.Next(due, now)
+	}
+	return t.unfired(t.Pattern.Next(due-offset, now-offset))
+}
+
+// unfired returns the cluster time of the first match from the given wall time on that has not fired while the clock was
+// ahead. It returns 0 for no match.
+func (t Timetable) unfired(match int64) int64 {
+	p, rewind := t.Pattern, t.Timeline.Rewind
+	if match != 0 && t.Stored < rewind.At {
+		before := t.Timeline.Offset - rewind.By
+		from, to := max(rewind.Jump.To, t.Stored)-before, rewind.At-before
+		if match <= from && match == p.First(max(rewind.Jump.From, t.Stored)-before) { // the jump fired it
+			match = p.First(match)
+		}
+		if from < match && match <= to {
+			match = p.First(to)
+		}
+	}
+	if match == 0 {
+		return 0
+	}
+	return min(jsapi.After(match, t.Timeline.Offset), never)
+}
+
+// Corrected returns when the firing is due for which a timer was set at the given time, or 0 if it never is. last is the
+// schedule's last firing, or 0 if that is unknown.
+func (t Timetable) Corrected(due, last int64) int64 {
+	offset := t.Timeline.Ahead()
+	switch p := t.Pattern; {
+	case p.every > 0:
+		if began := max(t.Stored, last); t.Timeline.Skipped(began) > 0 {
+			return max(due, p.First(t.Timeline.Shift(began)))
+		}
+	case offset == 0:
+	case p.cron == nil:
+		return max(due, t.First())
+	case (due-offset)%int64(time.Second) != 0: // it was set for an earlier offset
+		return t.First()
+	}
+	return due
+}
+
+// Wait is Pattern.Wait from the time Stored.
+func (t Timetable) Wait() time.Duration { return t.Pattern.Wait(t.Stored - t.Timeline.Ahead()) }

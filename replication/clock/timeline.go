@@ -1,0 +1,29 @@
+package clock
+
+import (
+	"time"
+
+	"github.com/holdfast-mq/holdfast/internal/timeline"
+)
+
+// Timeline returns the corrections of the clock, or nil if it has none.
+func (c *Clock) Timeline() *timeline.Timeline { return c.timeline.Load() }
+
+// SetTimeline applies corrections that are committed. A running clock that has not yet made the jump of the last gap makes
+// it now. It returns the size of that jump.
+func (c *Clock) SetTimeline(t *timeline.Timeline) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.timeline.Store(t)
+	now, gap := c.cfg.Boottime(), t.LastGap()
+	switch {
+	case !c.running:
+		c.stored = max(c.stored, gap.To)
+	case c.now(now) < gap.To:
+		return c.correct(now, time.Duration(max(gap.Length, gap.To-c.now(now))))
+	}
+	return 0
+}
+
+// wall returns this node's wall clock as a cluster time.
+func (c *Clock) wall() int64 { return c.cfg.Wall().UnixNano() + c.Timeline().Ahead() }

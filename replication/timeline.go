@@ -1,0 +1,361 @@
+package replication
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/holdfast-mq/holdfast/internal/timeline"
+	"github.com/holdfast-mq/holdfast/replication/clock"
+	"github.com/holdfast-mq/holdfast/replication/command"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+const (
+	// timelineKey is the row in which each group, and not only the metadata group, stores its timeline.
+	timelineKey = "clock"
+	// sameOffset is how far two groups' clocks may differ and still get one offset.
+	sameOffset = time.Second
+	// clockWait is how long a leader without a clock waits for better sources than its own wall clock, and clockPoll how
+	// often it checks.
+	clockWait = 2 * time.Second
+	clockPoll = 10 * time.Millisecond
+)
+
+// loadTimeline gives the clock the replica's stored timeline if that has changed. It returns by how much the clock jumped.
+func (r *replica) loadTimeline() (time.Duration, error) {
+	c := r.clock
+	c.loading.Lock()
+	defer c.loading.Unlock()
+	row, err := r.store.Meta(timelineKey)
+	if err != nil || row.Version == c.version {
+		return 0, err
+	}
+	var stored *timeline.Timeline
+	if row.Version != 0 {
+		if err := json.Unmarshal(row.Value, &stored); err != nil {
+			return 0, fmt.Errorf("%w: row %s: %w", record.ErrFormat, timelineKey, err)
+		}
+	}
+	c.version = row.Version
+	jumped := c.SetTimeline(stored)
+	select {
+	case c.changed <- struct{}{}:
+	default:
+	}
+	return jumped, nil
+}
+
+// storesTimelines reports whether the cluster's feature level allows the row.
+func (h *Host) storesTimelines() bool {
+	if h.meta.group.Load() == nil {
+		return false
+	}
+	row, _, _ := Row[ClusterRow](h.meta, ClusterKey) // an unreadable row allows nothing
+	return row.Feature >= timeline.Level
+}
+
+// A clockKeeper starts and corrects the clock of a group for one leadership term. It commits each correction before the
+// clock and the timers follow it, so the next leader knows every correction that has had an effect.
+type clockKeeper struct {
+	term  *Term
+	group *Group
+	rep   *replica
+	// turn is held by the goroutine that changes the timeline.
+	turn chan struct{}
+	// unsaved is the timeline of the clock's start while the feature level is too low or not known yet.
+	unsaved *timeline.Timeline
+}
+
+func newClockKeeper(t *Term) *clockKeeper {
+	return &clockKeeper{term: t, group: t.inst.g, rep: t.inst.rep, turn: make(chan struct{}, 1)}
+}
+
+// commit stores a timeline and applies it. It returns by how much the clock jumped.
+func (k *clockKeeper) commit(ctx context.Context, next *timeline.Timeline) (time.Duration, error) {
+	value, err := json.Marshal(next)
+	if err != nil {
+		return 0, err
+	}
+	id := k.term.NextID()
+	entry, err := command.AppendMetaBatch(nil, &command.MetaBatch{
+		Proposal: id, Writes: []record.MetaWrite{{Key: timelineKey, Value: value}},
+		Conditions: []record.MetaCond{{Key: timelineKey, Version: k.rep.clock.timelineVersion()}},
+	})
+	if err != nil {
+		return 0, err
+	}
+	done := make(chan error, 1)
+	k.term.Propose(&record.Proposal{ID: id, Entry: entry, Done: func(err error) { done <- err }})
+	select {
+	case err = <-done:
+	case <-ctx.Done():
+		err = fmt.Errorf("%w: %w", record.ErrUnknownOutcome, ctx.Err())
+	}
+	if err != nil {
+		return 0, err
+	}
+	k.unsaved = nil
+	return k.rep.loadTimeline()
+}
+
+// clusterClock returns this node's clock of the metadata group, or nil if that is the group's own or is not running.
+func (k *clockKeeper) clusterClock() *clock.Clock {
+	meta := k.group.host.meta.group.Load()
+	if meta == nil || k.group.id == Metadata || !meta.Clock().Running() {
+		return nil
+	}
+	_, _ = meta.rep.Load().loadTimeline() // the group reports its own errors
+	return meta.Clock()
+}
+
+// wallTime returns what time it is by a clock, without its offset.
+func wallTime(c *clock.Clock) int64 {
+	now, _ := c.Now()
+	return now - c.Timeline().Ahead()
+}
+
+// start precedes all service of the term. It continues the clock, or starts it if none runs.
+func (k *clockKeeper) start(ctx context.Context) error {
+	c, applied := k.rep.clock, k.rep.store.Applied().Time
+	c.Stored(applied)
+	if _, err := k.rep.loadTimeline(); err != nil {
+		return err
+	}
+	c.SetTimeline(c.Timeline()) // the last leader may have committed a jump without making it
+	isNew := applied == 0 && k.group.id != Metadata
+	k.awaitSources(ctx, isNew)
+	stopped, running := c.Now()
+	var err error
+	switch cluster := k.clusterClock(); {
+	case running:
+	case isNew && cluster != nil:
+		err = k.copyClock(ctx, cluster)
+	case stopped != 0:
+		err = k.restart(ctx, cluster)
+	}
+	if err != nil {
+		return err
+	}
+	c.Lead(applied == 0)
+	if k.group.host.sparse.Load() { // streams move between the groups, whose clocks must therefore agree
+		c.CatchUp()
+	}
+	return ctx.Err()
+}
+
+// awaitSources waits briefly until one wrong wall clock cannot decide the time at which the clock starts.
+func (k *clockKeeper) awaitSources(ctx context.Context, isNew bool) { //nolint:revive // a fact about the group, not a mode
+	c := k.rep.clock
+	for waited := time.Duration(0); waited < clockWait && ctx.Err() == nil && !c.Running(); waited += clockPoll {
+		joins := isNew && k.group.host.sparse.Load() // its first voter is alone
+		if !c.Health().Split && (!joins || k.clusterClock() != nil) {
+			return
+		}
+		sleep(ctx, clockPoll)
+	}
+}
+
+// copyClock starts the clock of a group without data from that of the metadata group.
+func (k *clockKeeper) copyClock(ctx context.Context, cluster *clock.Clock) error {
+	c := k.rep.clock
+	if copied := cluster.Timeline(); copied != nil {
+		now, _ := cluster.Now()
+		c.Stored(now)
+		if _, err := k.commit(ctx, copied); err != nil {
+			return err
+		}
+	}
+	now, _ := cluster.Now()
+	c.Observe(now, 0)
+	return nil
+}
+
+// restart starts the clock after a reboot or a restore, and records the jump in case the wall clocks turn out to be ahead.
+func (k *clockKeeper) restart(ctx context.Context, cluster *clock.Clock) error {
+	c := k.rep.clock
+	health, began := c.Health(), c.cfg.Boottime()
+	start := health.Median
+	if cluster != nil { // it may never have stopped
+		if shared := wallTime(cluster) + c.Timeline().Ahead(); time.Duration(start-shared) > c.tolerance() {
+			start = shared
+		}
+	}
+	start = max(start, health.Now)
+	k.unsaved = c.Timeline().Restarted(health.Now, start)
+	if k.group.host.storesTimelines() {
+		if _, err := k.commit(ctx, k.unsaved); err != nil {
+			return err
+		}
+	}
+	var pause time.Duration
+	if k.rep.store.Applied().Time != 0 {
+		pause = c.acceptAfter()
+	}
+	c.Adopt(start+int64(c.cfg.Boottime()-began), pause)
+	return nil
+}
+
+// run corrects the clock until the term ends.
+func (k *clockKeeper) run(ctx context.Context) {
+	ticker := time.NewTicker(clockTick)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		err := k.exclusively(ctx, func() error { return k.tick(ctx) })
+		if err != nil && ctx.Err() == nil {
+			k.group.log.Warn("cannot correct the cluster clock; trying again", zap.Error(err))
+		}
+	}
+}
+
+func (k *clockKeeper) exclusively(ctx context.Context, change func() error) error {
+	select {
+	case k.turn <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-k.turn }()
+	if _, err := k.rep.loadTimeline(); err != nil { // a commit of unknown outcome may have been applied
+		return err
+	}
+	if k.unsaved != nil && k.group.host.storesTimelines() {
+		if _, err := k.commit(ctx, k.unsaved); err != nil {
+			return err
+		}
+	}
+	return change()
+}
+
+func (k *clockKeeper) tick(ctx context.Context) error {
+	c := k.rep.clock
+	if k.group.host.sparse.Load() { // streams move only between groups whose clocks agree
+		c.Slew()
+	}
+	if lag := c.Overdue(); lag != 0 && k.clusterAgrees() {
+		by, err := k.jump(ctx, lag)
+		if by != 0 {
+			k.group.log.Warn("the cluster clock was behind the wall clocks and has been moved forward", zap.Duration("by", by))
+		}
+		return err
+	}
+	health, current := c.Health(), c.Timeline()
+	if current == nil || !health.Ahead || time.Duration(health.Now-current.Started) > c.acceptAfter()+c.tolerance() {
+		return nil
+	}
+	next := current.Overshot(health.Now-health.Median, int64(c.tolerance()))
+	if next == current {
+		return nil
+	}
+	k.group.log.Warn("the wall clocks were ahead when the cluster clock started; earlier messages and waits keep their time",
+		zap.Duration("by", time.Duration(next.LastGap().Length)))
+	_, err := k.commit(ctx, next)
+	return err
+}
+
+// clusterAgrees reports whether the clock is also behind that of the metadata group. The few voters of a stream group may
+// all be wrong.
+func (k *clockKeeper) clusterAgrees() bool {
+	cluster := k.clusterClock()
+	return cluster == nil || time.Duration(wallTime(cluster)-wallTime(k.rep.clock.Clock)) > sameOffset
+}
+
+// jump moves the clock forward by lag, without shortening a wait.
+func (k *clockKeeper) jump(ctx context.Context, lag time.Duration) (time.Duration, error) {
+	c := k.rep.clock
+	if !k.group.host.storesTimelines() {
+		return c.Tick(), nil
+	}
+	current, now := c.Timeline(), c.time()
+	var since int64
+	// If the clock started too early, the jump is downtime, which counts for the waits from before.
+	if current != nil && time.Duration(now-current.Started) <= 2*c.acceptAfter()+c.tolerance() {
+		since = current.Started
+	}
+	return k.commit(ctx, current.Jumped(since, now, int64(lag)))
+}
+
+// accept corrects a clock that is behind, and ends the pause of expiry.
+func (k *clockKeeper) accept(ctx context.Context) (by time.Duration, err error) {
+	c := k.rep.clock
+	switch health := c.Health(); {
+	case !k.group.host.storesTimelines():
+	case health.Behind:
+		by, err = k.jump(ctx, time.Duration(health.Median-health.Now))
+	case health.Ahead && health.AgeWait > 0: // tick may not have noticed it yet
+		err = k.tick(ctx)
+	}
+	if err != nil {
+		return 0, err
+	}
+	return by + c.Accept(), nil
+}
+
+var (
+	errTimelineLevel = fmt.Errorf("%w: --backwards needs cluster feature level %d: upgrade every node, or remove the old ones",
+		record.ErrRefused, timeline.Level)
+	errWallsDiffer = fmt.Errorf("%w: the wall clocks of the group's voters disagree: correct them first", record.ErrRefused)
+)
+
+// rewind gives a clock that is ahead an offset, which is one of known if that is close enough.
+func (k *clockKeeper) rewind(ctx context.Context, known []time.Duration) error {
+	c := k.rep.clock
+	health, current := c.Health(), c.Timeline()
+	offset := time.Duration(current.Ahead() + health.Now - health.Median)
+	needed := health.Ahead
+	for _, other := range known {
+		if (other-offset).Abs() <= sameOffset && int64(other) > current.Ahead() {
+			offset, needed = other, true
+			break
+		}
+	}
+	switch {
+	case !needed:
+		return nil
+	case !k.group.host.storesTimelines():
+		return errTimelineLevel
+	case health.Spread > c.tolerance():
+		return errWallsDiffer
+	}
+	next := current.Rewound(health.Now, int64(offset), int64(c.tolerance()))
+	if _, err := k.commit(ctx, next); err != nil {
+		return err
+	}
+	k.group.log.Info("set times and schedules follow the wall clocks again", zap.Duration("offset", offset))
+	return nil
+}
+
+// AcceptClock confirms that the wall clocks are right. A clock that is behind jumps forward, and expiry by age resumes. It
+// returns the size of the jump.
+func (t *Term) AcceptClock(ctx context.Context) (by time.Duration, err error) {
+	if err := t.Check(); err != nil {
+		return 0, err
+	}
+	err = t.clock.exclusively(ctx, func() (err error) {
+		by, err = t.clock.accept(ctx)
+		return err
+	})
+	return by, err
+}
+
+// RewindClock confirms that the wall clocks are right although the clock is ahead of them. Set times and schedules follow
+// them from then on. Streams move only between groups with one offset, so known lists those of the other groups.
+func (t *Term) RewindClock(ctx context.Context, known []time.Duration) error {
+	if err := t.Check(); err != nil {
+		return err
+	}
+	return t.clock.exclusively(ctx, func() error { return t.clock.rewind(ctx, known) })
+}
+
+// Timeline returns the corrections of the cluster clock, or nil if it has none.
+func (t *Term) Timeline() *timeline.Timeline { return t.inst.rep.clock.Timeline() }
+
+// TimelineChanged receives a value after the Timeline has changed. It is for the term's Handler alone.
+func (t *Term) TimelineChanged() <-chan struct{} { return t.inst.rep.clock.changed }
