@@ -7,6 +7,7 @@
 // of the cluster, whichever nodes store it. A stream that is moving counts in the group that owns it.
 //
 // The saved state of jobs counts with their stream. Package jobqueue/saved keeps its size in a row (SavedBytes).
+// New messages stop at a limit. What stored jobs need in order to finish may exceed it by one or two margins; see Meter.
 //
 // # Usage
 //
