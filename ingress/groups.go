@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/engine"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -18,6 +19,9 @@ func (s *Server) ServeQuery(group uint32, query []byte) ([]byte, error) {
 	}
 	if err := e.Term.Check(); err != nil {
 		return nil, err
+	}
+	if engine.IsProcessQuery(query) {
+		return engine.ServeProcessQuery(s.scope.Ctx, e, query)
 	}
 	if r := history.DecodeRequest(query); r != nil {
 		s.engines.EvictRecords(group, r)

@@ -111,7 +111,7 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	})
 	e.jobQueues = jobqueue.NewGroup(e.Group, jobqueue.Config{
 		History: history.Env{Find: e.findHistory, Dropped: &mgr.counts.recordsDropped, Evictor: e.evictor},
-		Streams: siblings{e},
+		Streams: siblings{e}, Peers: processPeers{e},
 	})
 	e.noConsumers = e.consumers.NewSet(nil, nil)
 	e.gate, e.uploads, e.layout = newPullGate(e), newUploads(e), newTermLayout(e)

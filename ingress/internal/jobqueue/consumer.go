@@ -60,7 +60,7 @@ func (j *jobConsumer) env() jobs.Env {
 	return jobs.Env{
 		Rows: j.rows, Pool: j.q.g.indexPool(), Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry,
 		Stopped: j.noteStopped, Spent: j.countDeath, Requeued: j.noteRequeued, Job: j.q.readJob,
-		Pulls: j.pulls, WorkflowPulls: j.workflowPulls, Processes: j.q.g.processesOf(j.q.st.Row.Account),
+		Pulls: j.pulls, WorkflowPulls: j.workflowPulls, Processes: j.q.g.Processes.of(j.q.st.Row.Account),
 		Timeline: j.q.g.Clock.Timeline, Level13: func() bool { return j.q.g.hasLevel(timeline.Level) },
 	}
 }

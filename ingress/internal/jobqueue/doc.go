@@ -32,6 +32,9 @@
 //
 // An index that turns out to be inconsistent stops only its consumer, and is rebuilt (repair.go).
 //
+// A full quota limits what jobs save, and postpones new ones (quota.go). The leaders of different groups exchange what their
+// workers run, so that a crash is blamed on the right job (processes.go).
+//
 // Each step is counted for the statistics once it is applied (recorder.go).
 //
 // # Packages

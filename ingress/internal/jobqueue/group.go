@@ -14,17 +14,18 @@ import (
 type Config struct {
 	History history.Env
 	Streams deadletter.Streams
+	Peers   Peers
 }
 
 // Group holds what the job queues of one Raft group share for one leadership term.
 type Group struct {
 	*leader.Group
+	Processes *WorkerProcesses
 
-	cfg       Config
-	ackBytes  int // see maxAckBytes
-	waits     *control.Waits
-	rows      *writeback.Pool            // see indexPool
-	processes map[string]*jobs.Processes // by account
+	cfg      Config
+	ackBytes int // see maxAckBytes
+	waits    *control.Waits
+	rows     *writeback.Pool // see indexPool
 
 	// Faults lists the indexes that are inconsistent, or were.
 	Faults IndexFaults
@@ -37,7 +38,8 @@ type Group struct {
 func NewGroup(g *leader.Group, cfg Config) *Group {
 	return &Group{
 		Group: g, cfg: cfg, waits: control.NewWaits(g),
-		unsaved: make(map[*recorder]struct{}), processes: map[string]*jobs.Processes{},
+		unsaved:   make(map[*recorder]struct{}),
+		Processes: &WorkerProcesses{group: g, peers: cfg.Peers, byAccount: map[string]*jobs.Processes{}},
 	}
 }
 
@@ -50,14 +52,6 @@ func (g *Group) indexPool() *writeback.Pool {
 		})
 	}
 	return g.rows
-}
-
-// processesOf returns the worker processes of an account's queues.
-func (g *Group) processesOf(account string) *jobs.Processes {
-	if g.processes[account] == nil {
-		g.processes[account] = &jobs.Processes{}
-	}
-	return g.processes[account]
 }
 
 // hasLevel reports whether every node supports a feature level.

@@ -19,6 +19,8 @@ import (
 //     the third loss on in ever smaller groups of suspects.
 //   - A loss in company does not use the last attempt of a job, or any attempt of a fresh job beside a suspect.
 //
+// groups.go extends these rules to a process that serves several groups.
+//
 // A job with a single attempt must never start twice, so it dies with its worker. While such jobs are being delivered,
 // suspects have a trial after their first loss too. The jobs of unnamed workers use all their attempts, because stock
 // clients fail a job by letting its lease expire.
@@ -49,6 +51,7 @@ type loss struct {
 	suspicion // before it
 	company
 	named          bool
+	unsure         bool // jobs of other groups may have run beside it, because only suspects are reported
 	attempt, limit uint64
 }
 
@@ -61,12 +64,17 @@ func (r *roster) lossOf(l *lease, limit int, now int64) loss {
 	} else if p.loss.at <= l.heard {
 		p.loss, p.lostSuspects = consumerEvent{r, now}, p.suspects
 	}
-	return loss{suspicion: l.suspicion, named: l.holder.named(), attempt: l.deliveries, limit: uint64(limit), company: with}
+	elsewhere := p.elsewhere.since(l.heard)
+	return loss{
+		suspicion: l.suspicion, named: l.holder.named(), attempt: l.deliveries, limit: uint64(limit),
+		company: company{with.jobs + elsewhere.jobs, with.suspects + elsewhere.suspects},
+		unsure:  !l.suspect() && r.processes.others.exist(),
+	}
 }
 
 func (l loss) usesAttempt() bool {
 	switch {
-	case !l.named || l.limit == 1 || l.jobs == 0:
+	case !l.named || l.limit == 1 || l.jobs == 0 && !l.unsure:
 		return true
 	case l.limit > 0 && l.attempt >= l.limit:
 		return l.suspects == 0 && l.losses+1 >= guiltyLosses
@@ -100,7 +108,7 @@ func (l loss) describe(worker string) string {
 	}
 	text := workerPhrase(worker) + " was lost"
 	switch {
-	case !l.named:
+	case !l.named, l.jobs == 0 && l.unsure:
 	case l.jobs == 0:
 		text += " while it ran only this job"
 	default:
@@ -212,9 +220,11 @@ func (s *Scheduler) dueTrial() (entry, Status) {
 // it postpones the job, so that those behind it can run.
 func (s *Scheduler) chooseWorker(e *entry, draining *workerProcess) Status {
 	r := &s.roster
+	// The suspects of several groups would all start when a worker returns, before any report can enforce their shares.
+	yields := e.share != 0 && r.processes.others.exist() && s.random(2) == 0
 	switch {
 	case !e.suspect() && draining == nil && !r.processes.restricted(s.clock),
-		r.choose(r.pulls, e.suspicion, draining, s.clock):
+		!yields && r.choose(r.pulls, e.suspicion, draining, s.clock):
 		return Found
 	case !e.suspect() || !r.choose(r.pulls, suspicion{}, draining, s.clock):
 		return Withheld

@@ -8,6 +8,7 @@ type Processes struct {
 	// drains has the consumer that waits for a process to become idle, until a time. drainUntil is the latest of these.
 	drains     map[uint64]consumerEvent
 	drainUntil int64
+	others     otherGroups
 }
 
 // workerProcess is a process that holds leases. The unnamed workers of a consumer count as one.
@@ -16,7 +17,9 @@ type workerProcess struct {
 	running, suspects uint64
 	shares            map[uint32]int // how many of its suspects have each suspicion.share, except 0
 	trial             *lease         // of the suspect that it has started alone
-	longJobAt         int64          // its last renewal of a long job
+	trialEnd          int64          // when the window of that trial ends
+	elsewhere         sighting
+	longJobAt         int64 // its last renewal of a long job
 
 	// loss is the first expiry of a lease since its last renewal, and lostSuspects how many suspects it ran then.
 	loss         consumerEvent
@@ -45,9 +48,12 @@ func (ps *Processes) open(id uint64) *workerProcess {
 	return p
 }
 
-func (ps *Processes) add(p *workerProcess, l *lease) {
+func (ps *Processes) add(p *workerProcess, l *lease, window int64) {
 	if p.running++; !l.suspect() {
 		return
+	}
+	if p.id != 0 && ps.others.exist() {
+		ps.others.groups.Exchange()
 	}
 	if p.suspects++; l.share != 0 {
 		if p.shares == nil {
@@ -59,7 +65,7 @@ func (ps *Processes) add(p *workerProcess, l *lease) {
 		if p.trial == nil {
 			ps.onTrial++
 		}
-		p.trial = l
+		p.trial, p.trialEnd = l, l.start+window
 	}
 }
 
@@ -93,17 +99,32 @@ func (ps *Processes) drain(id uint64, consumer *roster, now int64) {
 }
 
 // restricted reports whether some process may be closed to jobs that are not suspects.
-func (ps *Processes) restricted(now int64) bool { return ps.onTrial > 0 || ps.drainUntil > now }
+func (ps *Processes) restricted(now int64) bool {
+	return ps.onTrial > 0 || ps.drainUntil > now || ps.others.restrict(now)
+}
 
-// admits reports whether the process can add a job without exceeding the share of any suspect.
-func (p *workerProcess) admits(job suspicion) bool {
-	if !job.suspect() {
-		return true
-	}
+func (p *workerProcess) inTrial(now int64) bool { return p.trial != nil && now < p.trialEnd }
+
+// lowestShare returns the lowest share among the suspects, or 0 if none has one.
+func (p *workerProcess) lowestShare() (least uint32) {
 	for share, count := range p.shares {
-		if count > 0 && p.suspects >= uint64(share) {
-			return false
+		if count > 0 {
+			least = lowest(least, share)
 		}
 	}
-	return job.share == 0 || p.suspects < uint64(job.share)
+	return least
+}
+
+// admits reports whether a process can add a job that is not on trial. No trial may need the process, in any group, and no
+// suspect's share may be exceeded.
+func (ps *Processes) admits(id uint64, job suspicion, now int64) bool {
+	a := ps.others.activity(id, now)
+	if p := ps.byID[id]; p != nil {
+		a = a.plus(p.activity(now))
+	}
+	if a.Trial || a.ClaimedBy != 0 || ps.others.hasClaimed(id, now) {
+		return false
+	}
+	share := lowest(a.Share, job.share)
+	return !job.suspect() || share == 0 || a.Suspects < uint64(share)
 }

@@ -85,7 +85,7 @@ func (r *roster) holderOf(worker uint64, name string) *holder {
 
 func (r *roster) add(l *lease) {
 	l.holder.leases++
-	r.processes.add(l.holder.process, l)
+	r.processes.add(l.holder.process, l, r.window)
 }
 
 func (r *roster) remove(l *lease) {
@@ -106,23 +106,23 @@ func (r *roster) close(oldest *lease) {
 	r.closed = true
 }
 
-func (r *roster) inTrial(p *workerProcess, now int64) bool {
-	return p.trial != nil && now-p.trial.start < r.window
-}
-
 // chooseIdle chooses the worker of a trial. Unnamed workers cannot be told apart, so they only run one trial at a time.
 func (r *roster) chooseIdle(among Pulls, now int64) bool {
 	return among.Choose(func(worker uint64) bool {
 		if h := r.holders[worker]; h != nil && !h.named() {
-			return !r.inTrial(h.process, now)
+			return !h.process.inTrial(now)
 		}
-		return r.processes.byID[worker] == nil
+		return r.processes.byID[worker] == nil && r.processes.others.allowTrial(worker, now)
 	}, now)
 }
 
 // drainLeastBusy returns the process that is drained for a trial, or nil if none is likely to become idle in time. Other
 // consumers give it no job while the calls continue.
 func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
+	if r.processes.others.exist() {
+		r.claimLeastBusy(now)
+		return nil
+	}
 	var p *workerProcess
 	better := func(worker uint64) bool {
 		p = r.processes.byID[worker]
@@ -143,7 +143,7 @@ func (r *roster) choose(among Pulls, job suspicion, draining *workerProcess, now
 	return among.Choose(func(worker uint64) bool {
 		p := r.processes.byID[worker]
 		return !r.processes.drains[worker].byOtherAfter(r, now) &&
-			(p == nil || p != draining && !r.inTrial(p, now) && p.admits(job))
+			(p == nil || p != draining) && r.processes.admits(worker, job, now)
 	}, now)
 }
 

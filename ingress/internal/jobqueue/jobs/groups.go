@@ -1,0 +1,226 @@
+package jobs
+
+import (
+	"cmp"
+	"maps"
+	"time"
+)
+
+// A worker process may serve queues of several groups, whose leaders share no memory. While a group has suspects, it
+// exchanges reports with the others, so that the rules of lost.go see the whole process. A report arrives late, so a trial
+// first claims its process, which closes it to the jobs of all groups, and then waits for the news of their jobs.
+
+const (
+	// ReportEvery is the pause between two exchanges of reports.
+	ReportEvery = 500 * time.Millisecond
+	// reportLife is how long a report counts if no newer one arrives.
+	reportLife = int64(6 * ReportEvery)
+	// claimDelay is how old a claim must be for every group to have replied to it.
+	claimDelay = int64(5 * ReportEvery / 2)
+	// claimLife is how long a claim lasts after its trial has last polled.
+	claimLife = int64(time.Second)
+)
+
+// A Report has what the consumers of one group and account run, by process.
+type Report map[uint64]Activity
+
+// Activity is what one process runs for other groups.
+type Activity struct {
+	Running  uint64 `json:"running,omitempty"`
+	Suspects uint64 `json:"suspects,omitempty"`
+	// Share is the lowest suspicion.share among the suspects, or 0.
+	Share uint32 `json:"share,omitempty"`
+	// Trial is set during the window of a trial, and Long if the process runs a long job.
+	Trial bool `json:"trial,omitempty"`
+	Long  bool `json:"long,omitempty"`
+	// ClaimedBy is the lowest group that wants the process for a trial, or 0. That group goes first.
+	ClaimedBy uint32 `json:"claimed_by,omitempty"`
+}
+
+func (a Activity) plus(b Activity) Activity {
+	return Activity{
+		Running: a.Running + b.Running, Suspects: a.Suspects + b.Suspects, Share: lowest(a.Share, b.Share),
+		Trial: a.Trial || b.Trial, Long: a.Long || b.Long, ClaimedBy: lowest(a.ClaimedBy, b.ClaimedBy),
+	}
+}
+
+// lowest returns the lower of two numbers, where 0 stands for none.
+func lowest(a, b uint32) uint32 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
+// Groups connects Processes to the other groups of a cluster.
+type Groups interface {
+	// Own returns the number of this group, and whether there are others.
+	Own() (group uint32, shared bool)
+	// Exchange starts to exchange reports every ReportEvery, until Processes.Report needs no more.
+	Exchange()
+}
+
+// otherGroups is the part of Processes that concerns other groups.
+type otherGroups struct {
+	groups  Groups // nil stands for a cluster with one group
+	reports map[uint32]receivedReport
+	claims  map[uint64]claim
+	// asked has the processes that another group has shown interest in, each until a time.
+	asked map[uint64]int64
+}
+
+type receivedReport struct {
+	Report
+
+	at int64
+}
+
+type claim struct{ since, until int64 }
+
+// sighting is when a process was last reported to run jobs and suspects for other groups.
+type sighting struct {
+	jobsAt, suspectsAt int64
+	suspects           uint64
+}
+
+// since returns the company that was reported after a time.
+func (s sighting) since(at int64) company {
+	return company{jobs: bit(s.jobsAt > at, 1), suspects: bit(s.suspectsAt > at, s.suspects)}
+}
+
+// NewProcesses returns the Processes of one group in a cluster that may have several.
+func NewProcesses(groups Groups) *Processes {
+	return &Processes{others: otherGroups{
+		groups: groups, reports: map[uint32]receivedReport{}, claims: map[uint64]claim{}, asked: map[uint64]int64{},
+	}}
+}
+
+func (o *otherGroups) exist() bool {
+	if o.groups == nil {
+		return false
+	}
+	_, shared := o.groups.Own()
+	return shared
+}
+
+// activity returns what a process runs for all other groups.
+func (o *otherGroups) activity(id uint64, now int64) (sum Activity) {
+	for _, r := range o.reports {
+		if now-r.at < reportLife {
+			sum = sum.plus(r.Report[id])
+		}
+	}
+	return sum
+}
+
+// restrict reports whether a claim or another group may close some process. It drops what has expired.
+func (o *otherGroups) restrict(now int64) bool {
+	if len(o.reports)+len(o.claims) == 0 {
+		return false
+	}
+	o.expire(now)
+	return len(o.reports)+len(o.claims) > 0
+}
+
+func (o *otherGroups) expire(now int64) {
+	maps.DeleteFunc(o.reports, func(_ uint32, r receivedReport) bool { return now-r.at >= reportLife })
+	maps.DeleteFunc(o.claims, func(_ uint64, c claim) bool { return c.until <= now })
+}
+
+// outranks reports whether another group's claim in an Activity precedes those of this group.
+func (o *otherGroups) outranks(a Activity) bool {
+	own, _ := o.groups.Own()
+	return a.ClaimedBy != 0 && a.ClaimedBy < own
+}
+
+func (o *otherGroups) hasClaimed(id uint64, now int64) bool { return o.claims[id].until > now }
+
+// claim closes a process for a trial, until that trial has had time to poll again.
+func (o *otherGroups) claim(id uint64, now int64) {
+	c := o.claims[id]
+	if c.until <= now {
+		c.since = now
+	}
+	c.until = now + claimLife
+	o.claims[id] = c
+	o.groups.Exchange()
+}
+
+// allowTrial reports whether a process is known to be idle in the other groups, and to stay so.
+func (o *otherGroups) allowTrial(id uint64, now int64) bool {
+	if id == 0 || !o.exist() {
+		return true
+	}
+	a := o.activity(id, now)
+	return o.hasClaimed(id, now) && now-o.claims[id].since >= claimDelay && a.Running == 0 && !o.outranks(a)
+}
+
+// Report returns the processes that run suspects or are claimed, here or in another group. needed is set while the group
+// has such processes itself.
+func (ps *Processes) Report(now int64) (report Report, needed bool) {
+	o := &ps.others
+	o.expire(now)
+	maps.DeleteFunc(o.asked, func(_ uint64, until int64) bool { return until <= now })
+	report = Report{}
+	for id, p := range ps.byID {
+		if p.suspects > 0 || o.asked[id] != 0 || o.hasClaimed(id, now) {
+			report[id] = p.activity(now)
+			needed = needed || p.suspects > 0
+		}
+	}
+	for id := range o.claims {
+		a := report[id]
+		a.ClaimedBy, _ = o.groups.Own()
+		report[id] = a
+	}
+	return report, needed || len(o.claims) > 0
+}
+
+func (p *workerProcess) activity(now int64) Activity {
+	return Activity{
+		Running: p.running, Suspects: p.suspects, Share: p.lowestShare(),
+		Trial: p.inTrial(now), Long: now-p.longJobAt <= int64(maxWindow/2),
+	}
+}
+
+// Receive replaces the report of another group.
+func (ps *Processes) Receive(group uint32, report Report, now int64) {
+	o := &ps.others
+	if len(report) == 0 {
+		delete(o.reports, group)
+		return
+	}
+	o.reports[group] = receivedReport{report, now}
+	for id, a := range report {
+		if a.Suspects > 0 || a.ClaimedBy != 0 {
+			o.asked[id] = now + int64(maxWindow)
+		}
+		p := ps.byID[id]
+		if p != nil && a.Running > 0 {
+			p.elsewhere.jobsAt = now
+		}
+		if p != nil && a.Suspects > 0 {
+			p.elsewhere.suspectsAt = now
+			p.elsewhere.suspects = o.activity(id, now).Suspects
+		}
+	}
+}
+
+// claimLeastBusy is drainLeastBusy in a cluster with several groups. It also claims a process that is idle in this one,
+// and keeps a claim for as long as it may succeed.
+func (r *roster) claimLeastBusy(now int64) {
+	o := &r.processes.others
+	var best, bestLoad, candidate, candidateLoad uint64
+	better := func(worker uint64) bool {
+		a := o.activity(worker, now)
+		if p := r.processes.byID[worker]; p != nil {
+			a.Running += p.running
+			a.Long = a.Long || now-p.longJobAt <= r.window/2
+		}
+		candidate = worker
+		candidateLoad = bit(!o.hasClaimed(worker, now), a.Running+1)
+		return worker != 0 && !a.Long && !o.outranks(a) &&
+			(best == 0 || candidateLoad < bestLoad || candidateLoad == bestLoad && worker < best)
+	}
+	for r.pulls.Choose(better, now) {
+		best, bestLoad = candidate, candidateLoad
+	}
+	if best != 0 {
+		o.claim(best, now)
+	}
+}
