@@ -52,7 +52,8 @@ func (j *jobConsumer) backlogStep() {
 	next := j.scan(from, last, j.m.Config().Filters, limit, func(m *record.Message) {
 		if job, ok := j.q.rules.Read(m); ok {
 			j.index(m, &job, now)
-		} else if rebuilding && !j.q.schedules().Has(m.Seq) { // it is from release 0.2.0, and verifyCounts would miss it again
+		} else if rebuilding && !j.q.schedules().Has(m.Seq) {
+			// It is from release 0.2.0, and verifyCounts would take it for a lost job again.
 			j.q.schedules().Put(m.Seq, jobs.Firings{})
 		}
 	})

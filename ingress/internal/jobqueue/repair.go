@@ -145,8 +145,8 @@ func (r *indexRepair) warning() string {
 }
 
 func (r *indexRepair) describe() string {
-	row := &r.j.q.st.Row
-	return fmt.Sprintf("consumer %q of job queue %q in account %q: %s", r.j.c.Config().Name, row.Name, row.Account, r.warning())
+	row, name := &r.j.q.st.Row, r.j.c.Config().Name
+	return fmt.Sprintf("consumer %q of job queue %q in account %q: %s", name, row.Name, row.Account, r.warning())
 }
 
 // repairOp begins a rebuild, unless an envelope with other changes of the scheduler has done so.

@@ -56,7 +56,7 @@ func rewriting(kind byte, rewrite func(value []byte) []byte) func(*plan.Stream) 
 			} else {
 				rows.Put(key, value)
 			}
-			from = append(key, 0)
+			from = slices.Concat(key, []byte{0})
 		}
 	}
 }

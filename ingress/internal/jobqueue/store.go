@@ -67,9 +67,9 @@ func (q *Queue) Purged() {
 
 // Seal implements plan.Indexer.
 func (q *Queue) Seal() {
-	for i := 0; i < len(q.unflushed); i++ { // the list can grow
-		if j := q.unflushed[i]; j.unflushed {
-			j.repair.beforeFlush()
+	for _, j := range q.unflushed {
+		if j.unflushed {
+			j.repair.beforeFlush() // it can add other consumers to the list
 		}
 	}
 	for _, j := range q.unflushed {

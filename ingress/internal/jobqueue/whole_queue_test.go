@@ -614,7 +614,9 @@ func (r *queueTrial) begin() {
 		percent    int
 		key, value string
 	}{
-		{85, jsapi.MetaHistory, "H"}, {85, jsapi.MetaDeadLetter, "D"}, {60, jsapi.MetaKeyPriority, "true"},
+		{85, jsapi.MetaHistory, "H"},
+		{85, jsapi.MetaDeadLetter, "D"},
+		{60, jsapi.MetaKeyPriority, "true"},
 		{15, jsapi.MetaKeyFrom, "subject"},
 	} {
 		if r.rng.IntN(100) < setting.percent {

@@ -106,7 +106,7 @@ func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
 		case found:
 			key = bytes.Clone(key)
 			read += 1 + r.collectRow(key, bytes.Clone(value))
-			r.next = append(key, 0)
+			r.next = slices.Concat(key, []byte{0})
 		case key != nil: // the seeker has passed many deleted rows
 			r.next = bytes.Clone(key)
 			return
