@@ -143,6 +143,8 @@ func changeOfStruct(v reflect.Value) *change {
 		err = fmt.Errorf("the error %s has no exported field, so it becomes {}; send the text of its Error method", v.Type())
 	case holdsNoData(v.Type()):
 		err = fmt.Errorf(`%s has no exported field, so it becomes {}; tag its field with json:"-"`, v.Type())
+	default:
+		err = fmt.Errorf(`%w, or tag the field that holds it with json:"-"`, err)
 	}
 	return &change{cause: err, losesContent: true}
 }

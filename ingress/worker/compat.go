@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// compatNames are the names in HOLDFAST_COMPAT. Only the first has an effect here, but one variable serves a whole deployment.
+// compatNames are the names in HOLDFAST_COMPAT. Only the first has an effect here, but all libraries share the variable.
 const compatNames = "abandon, celery-dead-letters, celery-keys, context, event-loop, handles, " +
 	"large-integers, nats-variables, outages, span-names, supervisor, values"
 
@@ -18,7 +18,8 @@ func readCompat() (neverAbandon bool, err error) {
 		case word == "0.4", word == "0.4.0", word == "abandon":
 			neverAbandon = true
 		case word != "" && !slices.Contains(strings.Split(compatNames, ", "), word):
-			return false, fmt.Errorf("HOLDFAST_COMPAT has the unknown name %.100q; use 0.4, or any of these, separated by commas: %s",
+			return false, fmt.Errorf(
+				"HOLDFAST_COMPAT has the unknown name %.100q; use 0.4, or any of these, separated by commas: %s",
 				word, compatNames)
 		}
 	}

@@ -42,7 +42,7 @@
 // A handler that is still running 15 s after a timeout, a cancellation or a lost lease is abandoned: the worker fails the
 // attempt, tells [Config.OnError] and frees the slot. Go cannot stop the handler, so it may run beside the job's retry.
 // While as many abandoned handlers are running as the worker has slots, and at least ten, the worker takes no jobs, and
-// [Config.OnReady] gets [ErrAbandoned]. With the variable HOLDFAST_COMPAT=abandon, the worker waits for every handler instead.
+// [Config.OnReady] gets [ErrAbandoned]. With HOLDFAST_COMPAT=abandon, the worker waits for every handler instead.
 //
 // # Slow links
 //

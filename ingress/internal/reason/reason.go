@@ -7,7 +7,7 @@ import (
 )
 
 // rules are anchored, so that a user's text in another error cannot match. docs/reference/job-protocol.md lists the reasons.
-var rules = []struct {
+var rules = []struct { //nolint:gochecknoglobals // a constant table
 	reason      string
 	description *regexp.Regexp
 }{

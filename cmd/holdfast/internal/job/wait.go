@@ -60,7 +60,8 @@ func (c *waitCmd) Run(p *natsclient.Process) error {
 func persistentFlags(server string, access natsclient.Flags) *natsclient.ClientFlags {
 	options := []nats.Option{nats.ReconnectBufSize(-1)}
 	if compat.Restores(compat.Outages) {
-		options = append(options, nats.MaxReconnects(nats.DefaultMaxReconnect), nats.ReconnectWait(nats.DefaultReconnectWait))
+		options = append(options,
+			nats.MaxReconnects(nats.DefaultMaxReconnect), nats.ReconnectWait(nats.DefaultReconnectWait))
 	}
 	return &natsclient.ClientFlags{Server: server, Access: access, Timeout: replyTimeout, Persistent: true, Options: options}
 }
