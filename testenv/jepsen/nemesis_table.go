@@ -105,6 +105,10 @@ func coreFaults() map[string]nemesis {
 			what:   "one node cut off, another loses power, then both are the majority against the third",
 			common: true, disk: true, alone: true, run: partKill,
 		},
+		"cut-off": {
+			what:  "a node cut off from its peers until a stock client has left it for the majority",
+			alone: true, run: cutOffWithClients, foreign: "it keeps its clients",
+		},
 		"pause-kill": {
 			what:   "the same with SIGSTOP in place of the cuts",
 			common: true, disk: true, alone: true, run: pauseKill,
