@@ -31,8 +31,8 @@ func (s *Server) UnreachableStreams() (warnings []string) {
 		if account == "$G" {
 			remedy = "remove the accounts block from --nats-config (users can be listed under authorization)"
 		}
-		warnings = append(warnings, fmt.Sprintf("no client can reach the streams %s, because their account %s has no JetStream; "+
-			"they are still stored: %s, and restart the nodes", list, account, remedy))
+		warnings = append(warnings, fmt.Sprintf("no client can reach the streams %s, because their account %s has no "+
+			"JetStream; they are still stored: %s, and restart the nodes", list, account, remedy))
 	}
 	return warnings
 }

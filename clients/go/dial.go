@@ -27,8 +27,8 @@ type dialer struct {
 	origin *url.URL
 }
 
-// leaveAfter is how long a client stays after the notice of lame duck mode. A stopping node sends its last replies and closes
-// the connection sooner.
+// leaveAfter is how long a client stays after the notice of lame duck mode. A stopping node sends its last replies and
+// closes the connection sooner.
 const leaveAfter = time.Second
 
 // A session is a NATS connection that never reconnects.
@@ -130,8 +130,8 @@ func (d *dialer) learnFrom(s *session) {
 // learnOthers takes the servers that a session's node has lost contact with.
 func (d *dialer) learnOthers(s *session) {
 	sameSide := s.Servers()
-	withdrawn := slices.DeleteFunc(slices.Clone(*s.known.Load()), func(text string) bool { return slices.Contains(sameSide, text) })
-	d.announced = d.parseAnnounced(withdrawn)
+	isOnSameSide := func(server string) bool { return slices.Contains(sameSide, server) }
+	d.announced = d.parseAnnounced(slices.DeleteFunc(slices.Clone(*s.known.Load()), isOnSameSide))
 	moveToEnd(d.configured, s.server)
 }
 

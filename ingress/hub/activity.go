@@ -67,7 +67,7 @@ func (h *Hub) DisconnectClient(id uint64) {
 
 // recordPublishes returns the subjects in a connection's cache of permitted publishes. That cache is the only record of who
 // published a message without a subscriber; a subscription of ours would suppress the "no responders" reply. The server
-// fills it only if publishes are restricted, so an unrestricted connection gets an empty deny list, which changes no permission.
+// fills it only if publishes are restricted, so an unrestricted connection gets an empty deny list, which denies nothing.
 func recordPublishes(connection any) (subjects []string, err error) {
 	client := fieldsOf(connection)
 	mu := field[sync.RWMutex](client, "mu")

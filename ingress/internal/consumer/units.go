@@ -16,8 +16,8 @@ const implausiblyShort = 5 * time.Millisecond
 func UnitWarnings(cfg *jsapi.ConsumerConfig) (warnings []string) {
 	check := func(key string, d time.Duration) {
 		if d > 0 && d < implausiblyShort {
-			warnings = append(warnings, fmt.Sprintf("%s is only %v, because JSON gives it in nanoseconds: 30 seconds are %d.",
-				key, d, 30*time.Second))
+			warnings = append(warnings, fmt.Sprintf(
+				"%s is only %v, because JSON gives it in nanoseconds: 30 seconds are %d.", key, d, 30*time.Second))
 		}
 	}
 	if len(cfg.BackOff) > 0 { // its first entry replaces ack_wait

@@ -35,7 +35,8 @@ func (j *jobConsumer) ForStockClient(m *record.Message, inbox string) *record.Me
 	}
 	switch n := &j.nonASCII; language {
 	case "java":
-		j.noteNonASCII("Headers that are not ASCII were encoded for a Java worker, which is automatic only on the leader's node.")
+		j.noteNonASCII("Headers that are not ASCII were encoded for a Java worker, " +
+			"which is automatic only on the leader's node.")
 		return jobs.WithASCIIHeaders(m)
 	case "":
 		if n.unanswered == nil || len(n.unanswered) == maxUnanswered {

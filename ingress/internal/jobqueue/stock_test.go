@@ -52,7 +52,7 @@ func TestSilenceAfterANonASCIIHeaderNamesTheSetting(t *testing.T) {
 		if got := n.ConsumerInfo("W").Holdfast.Warnings; got != "" {
 			t.Errorf("warnings before any lease has expired: %s", got)
 		}
-		time.Sleep(time.Minute)
+		<-time.After(time.Minute)
 		for seq, want := range map[uint64]bool{1: true, 2: false, 3: false} {
 			if text := n.jobCall("INFO", m{"seq": seq}).Errors[0].Text; strings.Contains(text, remedy) != want {
 				t.Errorf("job %d has the error %q", seq, text)

@@ -36,8 +36,8 @@ func (c *HealthCmd) Run(env *shell.Env) error {
 	return err
 }
 
-// checkNoBetterNode tells a node's isolation from a cluster without a quorum, which the node alone cannot do. The name service
-// is the witness: a node that it lists as ready, and that is silent or serves, may be part of a majority.
+// checkNoBetterNode tells a node's isolation from a cluster without a quorum, which the node alone cannot do. The name
+// service is the witness: a node that it lists as ready, and that is silent or serves, may be part of a majority.
 func (c *HealthCmd) checkNoBetterNode(ctx context.Context, base string) error {
 	admin, err := url.Parse(base)
 	if err != nil {

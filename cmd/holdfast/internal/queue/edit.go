@@ -139,7 +139,8 @@ func (p *edit) updateStream(c *client, have *jsapi.StreamInfo, want *jsapi.Strea
 	case expires || full && want.Discard == jsapi.DiscardOld:
 		p.losses = append(p.losses, stored+", which exceed the new limit")
 	case full:
-		p.Notes = append(p.Notes, "The new limit is below the "+stored+". Nothing is removed, and it takes no more until there is room.")
+		p.Notes = append(p.Notes,
+			"The new limit is below the "+stored+". Nothing is removed, and it takes no more until there is room.")
 	}
 	p.add(want.Name, changes, func(ctx context.Context) error {
 		queue, part := want.Name, "queue"

@@ -36,7 +36,7 @@ func startNode(t *testing.T) *fakeNode {
 		},
 	}
 	go w.Run(t.Context())
-	time.Sleep(tick / 2) // the test acts between the ticks
+	<-time.After(tick / 2) // the test acts between the ticks
 	return n
 }
 
@@ -53,7 +53,7 @@ func (n *fakeNode) run(problem string, d time.Duration) {
 	n.mu.Lock()
 	n.problem = problem
 	n.mu.Unlock()
-	time.Sleep(d)
+	<-time.After(d)
 }
 
 func (n *fakeNode) ObserveClients() ([]hub.ClientActivity, error) {
