@@ -20,7 +20,10 @@ func (x jobIndex) Admit(seq uint64, req *jsapi.JobSignalRequest) *jsapi.Error {
 	q := x.q
 	return q.quota.AdmitEvent(seq, len(req.Name)+len(req.Topic)+len(req.Value), func() bool {
 		now := q.g.Clock.Now()
-		return q.steps.Awaits(seq, req.Name, now) || slices.ContainsFunc(q.journals.Waits(seq, now), func(w jsapi.JobWait) bool {
+		if q.steps.Awaits(seq, req.Name, now) {
+			return true
+		}
+		return slices.ContainsFunc(q.journals.Waits(seq, now), func(w jsapi.JobWait) bool {
 			return slices.Contains(w.Signals, req.Name) || slices.Contains(w.Topics, req.Topic)
 		})
 	})

@@ -11,8 +11,8 @@ import (
 // SavedKind is the key of the job row, under consumer 0, that begins with the size of a stream's saved state.
 const SavedKind = 224
 
-// marginDivisor sets the margin, which is the part of a limit by which stored jobs may exceed it. Publishes stop at the limit itself, so a
-// backlog that fills a quota leaves room for its jobs to run.
+// marginDivisor sets the margin, which is the part of a limit by which stored jobs may exceed it. Publishes stop at the
+// limit itself, so a backlog that fills a quota leaves room for its jobs to run.
 const marginDivisor = 8
 
 // HasSaved reports whether a stream can hold the saved state of jobs.

@@ -42,6 +42,10 @@ func TestCrashHarmsNoJobOfAnotherGroup(t *testing.T) {
 			queues = append(queues, q)
 		}
 		crashing, sound := queues[0], queues[1:]
+		if sound[0].leader() == crashing.leader() { // reports must also travel between nodes
+			crashing.request("$JS.API.STREAM.LEADER.STEPDOWN."+sound[0].name, "")
+			eventually(t, func() error { return expect(sound[0].leader() == crashing.leader(), false) })
+		}
 		p := crashing.start(languages[0])
 		p.enqueueMany("crash", 1, object{}, object{"delay_ms": 8000})
 		for _, q := range sound {
@@ -66,4 +70,10 @@ func TestCrashHarmsNoJobOfAnotherGroup(t *testing.T) {
 			equal(t, "the sound job", q.info(1).State, "done")
 		}
 	})
+}
+
+func (q queue) leader() string {
+	q.t.Helper()
+	reply := q.request("$JS.API.STREAM.INFO."+q.name, "")
+	return decode[struct{ Cluster struct{ Leader string } }](q.t, reply).Cluster.Leader
 }
