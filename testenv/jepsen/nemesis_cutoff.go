@@ -19,7 +19,9 @@ func cutOffWithClients(ctx context.Context, w *world, s Step) error {
 	n := w.victim(ctx, s)
 	urls := []string{n.Client}
 	for _, other := range w.c.Nodes {
-		urls = append(urls, other.Client)
+		if other != n {
+			urls = append(urls, other.Client)
+		}
 	}
 	mover, err := nats.Connect(strings.Join(urls, ","), nats.Name("mover"), nats.DontRandomize())
 	if err != nil {
