@@ -23,6 +23,7 @@ type request struct {
 	attempts  int // see jsapi.NextRequest.MaxAttempts
 	coalesce  bool
 	workflows bool
+	versions  string // see jsapi.NextRequest.Versions
 	worker    string
 	process   uint64
 	workerID  uint64 // see workerID; 0 without a name
@@ -157,6 +158,7 @@ func (c *Consumer) PullFrom(
 		received: now, noWait: q.NoWait, group: group, coalesce: q.Coalesce, worker: q.Worker, workflows: q.Workflows,
 		attempts: q.MaxAttempts,
 		process:  q.Process,
+		versions: q.Versions,
 	}
 	if q.Expires != 0 {
 		r.expires = jsapi.After(now, int64(q.Expires))

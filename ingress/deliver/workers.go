@@ -28,6 +28,8 @@ type workflowPulls = interface {
 	workerPulls
 	// Count returns their number, and that of the other pulls.
 	Count() (supporting, others int)
+	// WithVersions returns those whose jsapi.NextRequest.Versions match.
+	WithVersions(match func(versions string) bool) workerPulls
 }
 
 // workerIDBits keeps the ID of a worker short, because every lease stores one.
@@ -62,6 +64,16 @@ type jobPulls struct {
 	*Consumer
 
 	workflows bool
+	match     func(versions string) bool // nil for any
+}
+
+func (c jobPulls) WithVersions(match func(versions string) bool) workerPulls {
+	c.match = match
+	return c
+}
+
+func (c jobPulls) includes(r *request) bool {
+	return (r.workflows || !c.workflows) && (c.match == nil || c.match(r.versions))
 }
 
 func (c jobPulls) Count() (supporting, others int) {
@@ -73,7 +85,7 @@ func (c jobPulls) Choose(accept func(worker uint64) bool, now int64) bool {
 	w := c.waiting()
 	for range w.n {
 		switch r := w.at(0); {
-		case now >= r.expires || c.workflows && !r.workflows || !accept(r.workerID) || !c.outlet.Room(r.reply, r.origin):
+		case now >= r.expires || !c.includes(r) || !accept(r.workerID) || !c.outlet.Room(r.reply, r.origin):
 			w.turn()
 		case !c.listening(r.reply, r.origin, r.received):
 			w.pop()

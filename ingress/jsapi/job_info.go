@@ -1,6 +1,7 @@
 package jsapi
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -30,11 +31,17 @@ type JobHold string
 
 // The reasons. JobInfo.HeldBy is the first that applies.
 const (
-	HeldByNoConsumer       JobHold = "no_consumer"
-	HeldByKey              JobHold = "key"
-	HeldByBatch            JobHold = "batch"
-	HeldByFailedJob        JobHold = "failed_job"
-	HeldBySignal           JobHold = "signal"
+	HeldByNoConsumer JobHold = "no_consumer"
+	HeldByKey        JobHold = "key"
+	HeldByBatch      JobHold = "batch"
+	HeldByFailedJob  JobHold = "failed_job"
+	HeldBySignal     JobHold = "signal"
+	// HeldByVersion means that no free worker had code of the workflow's version, and HeldByUnreadable that a worker could
+	// not read its saved state. JobInfo.PutOff has the details.
+	HeldByVersion    JobHold = "version"
+	HeldByUnreadable JobHold = "unreadable"
+	// HeldByChildren means that a failure job waits until the descendants of the job Holder have stopped.
+	HeldByChildren         JobHold = "children"
 	HeldByTime             JobHold = "time"
 	HeldByPaused           JobHold = "paused"
 	HeldByMaxAckPending    JobHold = "max_ack_pending"
@@ -69,6 +76,22 @@ type JobError struct {
 	Time   time.Time `json:"time"`
 	Reason string    `json:"reason"`
 	Text   string    `json:"text,omitempty"`
+	// Fields is set only for the last error of a job.
+	Fields ErrorFields `json:"fields,omitempty"`
+}
+
+// ErrorFields is the text of a JSON object that a worker has sent with an error, or empty. It is encoded as that object.
+type ErrorFields string
+
+// MarshalJSON implements json.Marshaler.
+func (f ErrorFields) MarshalJSON() ([]byte, error) { return []byte(cmp.Or(f, "null")), nil }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (f *ErrorFields) UnmarshalJSON(text []byte) error {
+	if string(text) != "null" {
+		*f = ErrorFields(text)
+	}
+	return nil
 }
 
 // JobInfo describes a job or a schedule. It is also the body of a history record, whose subject is the outcome, a dot
@@ -151,6 +174,12 @@ type JobInfo struct {
 	Waits   []JobWait   `json:"waits,omitempty"`
 	// Unread counts the messages that the job has not received, by topic.
 	Unread map[string]int `json:"unread,omitempty"`
+	// UnreadMessages are as many of those as the record of a job has space for, oldest first.
+	UnreadMessages []JobMessage `json:"unread_messages,omitempty"`
+	// Version is that of the code which began the workflow's journal. Code of a lower version does not get the job.
+	Version int `json:"version,omitempty"`
+	// PutOff says why the job was put off, until its next delivery.
+	PutOff string `json:"put_off,omitempty"`
 
 	Progress    string `json:"progress,omitempty"`
 	TraceParent string `json:"traceparent,omitempty"`
@@ -182,5 +211,5 @@ func (j *JobInfo) Retrying() bool {
 	if len(j.Waits) > 0 {
 		return j.State == JobDelayed && slices.ContainsFunc(j.Waits, func(w JobWait) bool { return w.Retry })
 	}
-	return j.State == JobDelayed && j.Attempts > 0 && !j.Sleeping && !j.Forever && j.WaitingForSignal == ""
+	return j.State == JobDelayed && j.Attempts > 0 && !j.Sleeping && !j.Forever && j.WaitingForSignal == "" && j.PutOff == ""
 }

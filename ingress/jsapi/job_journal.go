@@ -1,5 +1,7 @@
 package jsapi
 
+import "time"
+
 // JobJournal describes the entries that a workflow has saved.
 type JobJournal struct {
 	// Entries and Bytes are the size of the whole journal.
@@ -24,6 +26,13 @@ type JobWait struct {
 	Until int64 `json:"until,omitempty"`
 	// Retry marks the backoff of a step that has failed.
 	Retry bool `json:"retry,omitempty"`
+}
+
+// JobMessage is a message that a job has not received.
+type JobMessage struct {
+	Topic string    `json:"topic"`
+	Time  time.Time `json:"time"`
+	Value []byte    `json:"value,omitempty"`
 }
 
 // JobForgetRequest is the body of JOB.FORGET, which makes a workflow that is not running repeat a step.

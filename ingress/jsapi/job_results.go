@@ -39,4 +39,6 @@ type JobResult struct {
 	Reason          string   `json:"reason,omitempty"`
 	// Error is the text of the last error of a dead job.
 	Error string `json:"error,omitempty"`
+	// ErrorFields are those of that error.
+	ErrorFields ErrorFields `json:"error_fields,omitempty"`
 }

@@ -33,6 +33,8 @@ type NextRequest struct {
 	Worker string
 	// Workflows lets a job queue deliver jobs with a journal, and failure jobs. It is the field holdfast_workflows.
 	Workflows bool
+	// Versions is the field holdfast_versions as encoding/json writes it, or empty: the versions of the worker's workflows.
+	Versions string
 	// Process is a random number that all pulls of one process share. It is the field holdfast_process.
 	Process uint64
 	// MaxAttempts is the max_deliver that the worker knows, or 0. It is the field holdfast_max_attempts.
@@ -41,6 +43,11 @@ type NextRequest struct {
 
 // maxWorkerName is how many bytes of NextRequest.Worker are kept.
 const maxWorkerName = 255
+
+// maxVersionsBytes bounds NextRequest.Versions, which every waiting pull keeps.
+const maxVersionsBytes = 32 << 10
+
+var errTooManyVersions = errors.New("holdfast_versions exceeds 32 KiB: give some workflows to another service")
 
 // PriorityGroup holds the fields of a pull request for a priority group.
 type PriorityGroup struct {
@@ -94,12 +101,22 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Workflows bool          `json:"holdfast_workflows,omitempty"`
 		Process   uint64        `json:"holdfast_process,omitempty"`
 		Attempts  int           `json:"holdfast_max_attempts,omitempty"`
+
+		Versions map[string]uint32 `json:"holdfast_versions,omitempty"`
 	}
 	var req JSApiConsumerGetNextRequest
 	if err := json.Unmarshal(body, &req); err != nil {
 		return NextRequest{}, err //nolint:wrapcheck // The text goes over the wire as it is.
 	}
+	var versions []byte
+	if len(req.Versions) > 0 {
+		versions, _ = json.Marshal(req.Versions) // texts and numbers
+	}
+	if len(versions) > maxVersionsBytes {
+		return NextRequest{}, errTooManyVersions
+	}
 	return NextRequest{
+		Versions:    string(versions),
 		Batch:       req.Batch,
 		MaxBytes:    req.MaxBytes,
 		Expires:     req.Expires,

@@ -145,6 +145,7 @@ func (o *declareOp) Done(*plan.Planner) {
 		Consumer: cfg.Name, AckWait: cfg.AckWait, MaxBatch: cfg.MaxRequestBatch, MaxExpires: cfg.MaxRequestExpires,
 		Workflows: o.st.Group.Features.Require(leader.LostWorkerLevel, "") == nil,
 	}
+	reply.WorkflowOptions = o.st.Group.Features.Require(leader.WorkflowOptionsLevel, "") == nil
 	o.ac.Answer(reply)
 }
 

@@ -30,6 +30,8 @@ type Response struct {
 	FailureTasks FailureTasks `json:"failure_tasks,omitempty"`
 	// MaxAttempts is the consumer's max_deliver.
 	MaxAttempts int `json:"max_attempts,omitempty"`
+	// WorkflowOptions is true if the cluster supports the versions and options of workflows.
+	WorkflowOptions bool `json:"workflow_options,omitempty"`
 	// Warnings describe the schedules and tasks that the request's Code lacks.
 	Warnings []string `json:"warnings,omitempty"`
 }

@@ -64,7 +64,11 @@ func (o *ackOp) parse(header, body []byte) (rejection string) {
 	if body, rejection = o.parseJournal(body); rejection != "" {
 		return rejection
 	}
-	return o.parseOrdinary(header, body)
+	rejection = o.parseOrdinary(header, body)
+	if o.journal != nil && o.journal.Verb == journal.VerbDone {
+		o.notes.Result = o.journal.Result
+	}
+	return rejection
 }
 
 func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
@@ -75,6 +79,7 @@ func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
 	} else if arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplySnooze)); ok && o.j.q.controllable() {
 		o.snooze, o.blocked = true, string(jobs.HeaderValue(header, hdrBlocked)) == "true"
 		o.unstarted = string(jobs.HeaderValue(header, hdrUnstarted)) == "true"
+		o.unreadable = o.j.q.parseUnreadable(header)
 		o.ack.Delay, valid = jobs.ParseDelay(string(bytes.TrimSpace(arg)))
 	}
 	if rejection = o.parseWait(body); rejection != "" {
@@ -173,6 +178,7 @@ type ackOp struct {
 	snooze           bool      // ack has no Kind, and its Delay is that of the snooze
 	blocked          bool      // see hdrBlocked
 	unstarted        bool      // see hdrUnstarted
+	unreadable       string    // see hdrUnreadable
 	wait             []string  // the batches of a reply that suspends the job; ack then has no Kind
 	outcome          ackOutcome
 	worker           []byte
@@ -184,13 +190,14 @@ type ackOp struct {
 	size             int         // in Group.ackBytes
 	planned          bool
 	// What Plan decided.
-	result    jobs.Result
-	silent    bool
-	rejection string       // the answer if the reply has no effect
-	signal    []byte       // the answer to a request that does not suspend the job, such as the value of a signal
-	timedOut  bool         // the attempt had exceeded its timeout
-	cancelled bool         // it extends the lease of a job that its worker should stop
-	attempt   jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
+	result     jobs.Result
+	silent     bool
+	rejection  string       // the answer if the reply has no effect
+	signal     []byte       // the answer to a request that does not suspend the job, such as the value of a signal
+	timedOut   bool         // the attempt had exceeded its timeout
+	cancelled  bool         // it extends the lease of a job that its worker should stop
+	diesUnread bool         // it would finish the job, which dies instead because of its unread messages
+	attempt    jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
 }
 
 // Plan implements plan.Op.
@@ -207,7 +214,8 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	if len(o.worker) > 0 {
 		j.sched.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
 	}
-	switch o.rejection, o.signal, o.timedOut, o.cancelled = "", nil, false, false; {
+	o.rejection, o.signal, o.timedOut, o.cancelled, o.diesUnread = "", nil, false, false, false
+	switch {
 	case o.journal != nil:
 		o.result = o.applyJournal(p.Now())
 	case o.steps != nil:
@@ -224,7 +232,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 			j.sched.Explain(o.seq, o.notes.Error)
 		}
 		j.markDead(o.seq)
-		j.q.failures.enqueueForDead(o.seq)
+		j.q.died(o.seq, o.succeeded())
 	case jobs.Unknown:
 		o.checkUnknownJob()
 	default:
@@ -257,6 +265,8 @@ func (o *ackOp) apply(now int64) jobs.Result {
 	switch {
 	case o.tooLate():
 		return sched.Nak(o.seq, o.consumerSeq, jobs.Backoff, now)
+	case o.unreadable != "":
+		return o.putOff(now)
 	case o.snooze:
 		return o.sleep(now)
 	}

@@ -29,7 +29,7 @@ func (o *ackOp) takeNotes() {
 	}
 	if o.timedOut { // its progress may belong to a wait that will not happen
 		if o.ack.Kind == jsapi.AckNak || o.tooLate() {
-			h.AddError(o.seq, jsapi.JobReasonTimeout, o.notes.Error)
+			h.AddReplyError(o.seq, jsapi.JobReasonTimeout, &o.notes)
 		}
 		return
 	}
@@ -41,9 +41,9 @@ func (o *ackOp) takeNotes() {
 	}
 	switch {
 	case o.ack.Kind == jsapi.AckNak, o.outcome != outcomeDone && o.notes.Error != "":
-		h.AddError(o.seq, jsapi.JobReasonNak, o.notes.Error)
+		h.AddReplyError(o.seq, jsapi.JobReasonNak, &o.notes)
 	case o.ack.Kind == jsapi.AckTerm:
-		h.AddError(o.seq, jsapi.JobReasonTerm, o.notes.Error)
+		h.AddReplyError(o.seq, jsapi.JobReasonTerm, &o.notes)
 	default:
 	}
 }
@@ -55,14 +55,17 @@ func (o *ackOp) cause() cause {
 		return cause{state: jsapi.JobCancelled, attempt: o.attempt}
 	case o.outcome == outcomeReplaced:
 		return cause{state: jsapi.JobCancelled, attempt: o.attempt, reason: jsapi.JobReasonReplaced, retried: true}
-	case o.ack.Kind == jsapi.AckTerm:
-		return cause{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm}
+	case o.ack.Kind == jsapi.AckTerm || o.diesUnread:
+		return cause{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm, succeeded: o.succeeded()}
 	}
 	return cause{
 		state: jsapi.JobDone, attempt: o.attempt, result: o.notes.Result, truncated: o.notes.Truncated,
 		ran: o.result.Elapsed,
 	}
 }
+
+// succeeded reports whether the handler of a job that this reply has killed had returned a result.
+func (o *ackOp) succeeded() bool { return o.notes.Succeeded || o.diesUnread }
 
 // finishRecord corrects the record and the batches of a dead job whose letter this ack removes.
 func (o *ackOp) finishRecord(letter *record.Message) {
@@ -103,6 +106,8 @@ func (o *ackOp) advise() {
 	kind := o.ack.Kind
 	if o.tooLate() {
 		kind = jsapi.AckNak
+	} else if o.diesUnread {
+		kind = jsapi.AckTerm
 	}
 	switch kind {
 	case jsapi.AckNak:

@@ -2,6 +2,7 @@ package jobqueue
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"time"
@@ -21,7 +22,8 @@ func (o *ackOp) parseJournal(body []byte) (rest []byte, rejection string) {
 		return rest, rejection
 	}
 	switch o.ack = jsapi.ParseAck(rest); {
-	case !q.g.hasLevel(leader.LostWorkerLevel) || o.ack.Kind == jsapi.AckNext:
+	case !q.g.hasLevel(leader.LostWorkerLevel) || o.ack.Kind == jsapi.AckNext,
+		o.journal.UsesOptions() && !q.g.hasLevel(leader.WorkflowOptionsLevel):
 		return nil, jsapi.ReplyErrUnknown
 	case !q.history.On():
 		return nil, jsapi.ReplyErrNoHistory
@@ -81,8 +83,10 @@ func (a *journalAck) applyWithoutLease() jobs.Result {
 			a.q.suspensions.interrupt(m, journal.Note{Kind: "busy", MS: int64(a.journal.Number)})
 		}
 	case suspended && repeats && a.journal.Await.Suspend:
+	case a.journal.RestartsIfUnread:
+		return a.confirmEnded()
 	case repeats || a.q.s.Planned(a.seq) == nil && !journals.Has(a.seq):
-		return a.apply(a.now)
+		return a.applyLate()
 	default: // a late ack must not finish the job without its entries
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
@@ -101,6 +105,8 @@ func (a *journalAck) checkRest() (rejection string) {
 		a.awaited, rejection = q.workflows.stepOf(a.seq, a.journal.Await.Batches)
 	case a.journal.Verb == journal.VerbRestart:
 		return a.checkRestart()
+	case a.journal.Verb == journal.VerbResults:
+		return a.checkResults()
 	}
 	if a.steps == nil || rejection != "" {
 		return rejection
@@ -134,6 +140,9 @@ func (a *journalAck) checkAppend(entries *journal.Append) (rejection string) {
 func (a *journalAck) saveAppend(entries *journal.Append) {
 	q := a.q
 	q.journals.Append(a.seq, a.consumerSeq, entries, a.now)
+	if entries.At == 0 && entries.Count > 0 && !a.gone && q.steps.CheckpointSize(a.seq) == 0 {
+		q.journals.SetVersion(a.seq, entries.Version)
+	}
 	if a.saved = a.now; a.gone {
 		return
 	}
@@ -150,6 +159,9 @@ func (a *journalAck) saveAppend(entries *journal.Append) {
 }
 
 func (a *journalAck) applyRest() jobs.Result {
+	if a.journal.Verb == journal.VerbDone && !a.gone {
+		return a.finishWorkflow()
+	}
 	if a.stopping {
 		result := a.apply(a.now)
 		a.cancelled = a.gone && (a.ack.Kind == jsapi.AckProgress || a.snooze || a.wait != nil)
@@ -160,9 +172,9 @@ func (a *journalAck) applyRest() jobs.Result {
 		return a.awaitEvents()
 	case journal.VerbRestart:
 		return a.restartJob()
-	case journal.VerbRead:
+	case journal.VerbRead, journal.VerbResults:
 		if a.silent = a.entry != nil && a.entry.noRoom; !a.silent { // the worker asks again
-			a.readLines()
+			a.readPage()
 		}
 	case journal.VerbPolicy:
 		attempts, base, longest := a.sched.RetryPolicy(a.q.readJob(a.seq).Limits)
@@ -191,7 +203,21 @@ func (a *journalAck) answerRoom() int {
 	return room
 }
 
-func (a *journalAck) readLines() {
+func (a *journalAck) checkResults() (rejection string) {
+	w := a.q.workflows
+	if !w.batches.KeepsResultsFor(a.seq, w.batchOf(a.seq, a.journal.Batch)) {
+		return fmt.Sprintf("%s: batch %.255q keeps no results for this job", jsapi.ReplyErrBadBatch, a.journal.Batch)
+	}
+	return ""
+}
+
+func (a *journalAck) readPage() {
+	if a.journal.Verb == journal.VerbResults {
+		name := a.q.workflows.batchOf(a.seq, a.journal.Batch)
+		page, _ := json.Marshal(a.q.control.ResultsPage(name, uint64(a.journal.Number), a.answerRoom())) // its fields are valid
+		a.signal = append([]byte("+RESULTS "), page...)
+		return
+	}
 	if a.signal = []byte("+LINES\n"); a.journal.OfFailure {
 		a.signal = a.q.failures.links.Read(a.signal, a.seq, a.journal.Number, a.answerRoom())
 	} else {
@@ -228,12 +254,21 @@ func (a *journalAck) restartJob() jobs.Result {
 	a.takeNotes()
 	a.sched.RestartAttempts(a.seq)
 	result := a.sched.Snooze(a.seq, a.consumerSeq, 0, a.now)
-	if result.Outcome == jobs.Retrying {
-		q.journals.Restart(a.seq, a.journal.Arguments, a.now)
-		q.steps.Save(a.seq, nil)
-		q.steps.Discard(a.seq, a.journal.Consumed)
-		q.workflows.batches.Restart(a.seq, a.now)
-		q.workflows.changed()
+	if result.Outcome != jobs.Retrying {
+		return result
 	}
+	round := &a.journal.Round
+	if a.journal.Verb == journal.VerbDone {
+		q.journals.RestartForUnread(a.seq, round.Version, a.now)
+	} else {
+		q.journals.Restart(a.seq, a.journal.Arguments, round.Version, a.now)
+	}
+	q.steps.Save(a.seq, nil)
+	q.steps.Discard(a.seq, round.Consumed)
+	if q.g.hasLevel(leader.WorkflowOptionsLevel) {
+		q.workflows.batches.RememberChildren(a.seq)
+	}
+	q.workflows.batches.Restart(a.seq, a.now)
+	q.workflows.changed()
 	return result
 }

@@ -224,7 +224,12 @@ func TestTheFirstBatchWakesAWorkflowAndARestartReleasesIt(t *testing.T) {
 		n.confirm(job, appending(0, "", "maps")+both, "")
 		disturb()
 		n.wantHeld(1, jsapi.JobWaiting, jsapi.HeldByBatch)
-		n.WantError(n.sendJobCall("RUN", `{"seq":1}`), jsapi.CodeBadRequest, "without a deadline")
+		n.WantError(n.sendJobCall("RUN", `{"seq":1,"delay":"1m"}`), jsapi.CodeBadRequest, "without a deadline")
+		n.jobCall("RUN", m{"seq": 1})
+		disturb()
+		job = n.wantWorkflows(1)[0]
+		n.wantJournal(job, "maps")
+		n.confirm(job, both, "")
 		n.jobCall("FINISH", m{"seq": 3})
 		disturb()
 		job = n.wantWorkflows(1)[0]

@@ -58,6 +58,9 @@ func (w members) AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error
 }
 
 func (x jobIndex) CancelChildren(seq uint64) {
+	if x.q.journals.CancelsChildren(seq) { // its end does that; see Queue.beginEnd
+		return
+	}
 	x.q.workflows.batches.CancelChildren(seq)
 	x.q.workflows.changed()
 }

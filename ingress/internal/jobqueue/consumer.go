@@ -230,7 +230,7 @@ func (o *tickOp) Plan(p *plan.Planner) uint64 {
 		o.died = j.sched.Tick(nil, p.Now())
 		for _, d := range o.died {
 			j.markDead(d.Seq)
-			j.q.failures.enqueueForDead(d.Seq)
+			j.q.died(d.Seq, false)
 		}
 		j.changed()
 		j.c.Run(nil) // for the timers, also of the pulls that Tick has ended

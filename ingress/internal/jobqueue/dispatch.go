@@ -91,7 +91,7 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 }
 
 // next returns the next delivery and its job. It parks the jobs whose keys another consumer holds, passes on those that
-// a service has claimed, reserves those that no free worker supports, and postpones those that are early or that a quota
+// a service has claimed, passes over those that no free worker can run, and postpones those that are early or that a quota
 // holds back.
 func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
 	for range jobs.MaxStep {
@@ -112,7 +112,7 @@ func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Stat
 			continue
 		}
 		moved := (j.hasServices() || j.release.active()) && j.passOn(m.Subject, job) || j.sched.Park(job)
-		if !moved && (!j.needsRouting(m) || !j.sched.Reserve(job)) {
+		if !moved && j.route(m, job, now) {
 			return d, m, status
 		}
 	}

@@ -27,6 +27,9 @@
 //
 // The envelope of a death, a cancel or an expiry also stores the job's failure job, if it has one (failures.go).
 //
+// A workflow is put off while no worker's code can run it (versions.go). Its unread messages may restart it in place of its
+// end (ack_unread.go), and its descendants may end with it (end.go).
+//
 // JOB requests read and change jobs at any step (requests.go). After a dead job was skipped, the jobs that died because of
 // it are redriven (resume.go).
 //

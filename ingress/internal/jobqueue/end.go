@@ -24,6 +24,8 @@ type cause struct {
 
 	expired    bool   // by its TTL or by max_age
 	removed    bool   // by a limit, a purge or a delete request
+	cascaded   bool   // it is cancelled with its descendants, because an ancestor has ended
+	succeeded  bool   // it has died although its handler had returned
 	failureSeq uint64 // its failure job, or 0; Queue.ended sets it
 }
 
@@ -54,6 +56,30 @@ func (q *Queue) expire(seq uint64) (stored uint64) {
 	return q.failures.written - before
 }
 
+// died follows the death of a job that stays in the queue until it is moved to the dead letters.
+func (q *Queue) died(seq uint64, succeeded bool) {
+	if m := q.s.Planned(seq); m != nil {
+		q.failures.store(q.beginEnd(m, &cause{state: jsapi.JobDead, succeeded: succeeded}))
+	}
+}
+
+// beginEnd cancels the descendants of a job that will not run again, if its option asks for that. It returns the job's
+// failure job for failures.store, or nil.
+func (q *Queue) beginEnd(m *record.Message, why *cause) (failureJob *record.Message) {
+	if why.fails() {
+		failureJob = q.failures.prepare(m, why)
+	}
+	cascades := why.letter == 0 && q.journals.CancelsChildren(m.Seq)
+	if why.cascaded { // the ancestor's cascade cancels them, but a failure job needs its own to wait for
+		cascades = failureJob != nil
+	}
+	if cascades {
+		q.workflows.batches.Cascade(m.Seq)
+		q.workflows.changed()
+	}
+	return failureJob
+}
+
 // ended plans everything that follows from the removal of a job or a schedule. Only a full purge bypasses it.
 func (q *Queue) ended(m *record.Message, why *cause) {
 	q.steps.Trim(q.s.State().FirstSeq)
@@ -70,10 +96,7 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 		q.passOnAlias(&job, why)
 	}
 	j := q.holderOf(m.Subject, &job)
-	var failureJob *record.Message
-	if why.fails() {
-		failureJob = q.failures.prepare(m, why)
-	}
+	failureJob := q.beginEnd(m, why)
 	if why.state != jsapi.JobDone || why.attempt.Start == 0 { // a request can finish a dead job
 		why.failureSeq = q.failures.links.FailureSeq(m.Seq)
 	}
@@ -105,6 +128,9 @@ func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why 
 	q.workflows.ended(m, job, j, &info)
 	q.steps.Summarize(m.Seq, &info)
 	q.journals.Summarize(m.Seq, &info, q.g.Planner.Tick())
+	if why.state == jsapi.JobDone {
+		q.stats.countUnread(info.Unread)
+	}
 	if j != nil {
 		attempt := why.attempt
 		if attempt.Number == 0 {

@@ -75,12 +75,17 @@ func (f *failures) prepare(m *record.Message, why *cause) *record.Message {
 		return nil
 	}
 	r := &failure.Record{Task: task, Seq: m.Seq, ID: string(jobs.HeaderValue(m.Header, jsapi.HdrJobID)), State: why.state}
+	r.Version, r.Succeeded = q.journals.Version(m.Seq), why.succeeded
 	if why.expired {
 		r.Reason = failure.ReasonExpired
 	} else if why.state == jsapi.JobDead {
-		r.Reason, r.Error = q.history.LastError(m.Seq)
+		last := q.history.LastError(m.Seq)
+		r.Reason, r.Error, r.ErrorFields = last.Reason, last.Text, last.Fields
 	}
 	f.links.Add(q.s.NextSeq(), r, checkpoint)
+	if q.g.hasLevel(leader.WorkflowOptionsLevel) {
+		q.workflows.batches.ShareResults(m.Seq, q.s.NextSeq())
+	}
 	f.written += uint64(len(next.Header) + len(next.Payload) + len(checkpoint))
 	if j := q.runnerOf(m.Subject, m.Seq); j != nil && j.sched.Running(m.Seq) {
 		f.links.MarkStopping(m.Seq)
@@ -101,13 +106,6 @@ func (f *failures) store(next *record.Message) {
 	target.Ages.Age(s, 0)
 }
 
-// enqueueForDead follows the death of a job that stays in the queue until it is moved to the dead letters.
-func (f *failures) enqueueForDead(seq uint64) {
-	if m := f.q.s.Planned(seq); m != nil {
-		f.store(f.prepare(m, &cause{state: jsapi.JobDead}))
-	}
-}
-
 // dropJournal follows the removal of any job. It keeps the journal that a failure job needs.
 func (f *failures) dropJournal(m *record.Message, why *cause) {
 	q := f.q
@@ -120,9 +118,20 @@ func (f *failures) dropJournal(m *record.Message, why *cause) {
 	}
 }
 
-// holdBack makes a failure job that a consumer has just added wait while its failed job has a lease.
+// holdOf returns why the failure job of a failed job must wait, or "".
+func (f *failures) holdOf(failed uint64) jsapi.JobHold {
+	switch {
+	case f.links.Stopping(failed):
+		return jsapi.HeldByFailedJob
+	case f.q.workflows.batches.Cascading(failed):
+		return jsapi.HeldByChildren
+	}
+	return ""
+}
+
+// holdBack makes a failure job that a consumer has just added wait while it has a hold.
 func (f *failures) holdBack(m *record.Message, job *jobs.Job, j *jobConsumer) {
-	if r := f.links.RecordOf(m); r != nil && f.links.Stopping(r.Seq) {
+	if r := f.links.RecordOf(m); r != nil && f.holdOf(r.Seq) != "" {
 		j.sched.Move(job, jobs.Waiting, f.q.g.Clock.Now())
 	}
 }
@@ -133,7 +142,7 @@ func (f *failures) indexed(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	if f.holdBack(m, job, j); f.links.FailureSeq(m.Seq) == 0 {
 		return
 	}
-	if reason, text := q.history.LastError(m.Seq); j.sched.Abandon(job, jobs.ParseReason(reason), text, q.g.Clock.Now()) {
+	if last := q.history.LastError(m.Seq); j.sched.Abandon(job, jobs.ParseReason(last.Reason), last.Text, q.g.Clock.Now()) {
 		q.withDead[j] = struct{}{}
 		q.g.Post(q.notifyDead)
 	}
@@ -146,12 +155,19 @@ func (f *failures) noteStopped(failed uint64) {
 	}
 }
 
+// noteCascaded implements workflow.Env.Cascaded. releaseWaiting follows.
+func (f *failures) noteCascaded(failed uint64) {
+	if seq := f.links.FailureSeq(failed); seq != 0 {
+		f.released = append(f.released, seq)
+	}
+}
+
 func (f *failures) releaseWaiting() {
 	q, released := f.q, f.released
 	f.released = nil
 	for _, seq := range released {
 		m := q.s.Planned(seq)
-		if m == nil {
+		if r := f.links.Record(seq); m == nil || r == nil || f.holdOf(r.Seq) != "" {
 			continue
 		}
 		job, _ := q.rules.Read(m)
@@ -172,8 +188,9 @@ func (f *failures) describe(info *jsapi.JobInfo) {
 		return
 	}
 	if r := f.links.RecordOf(m); r != nil {
-		if info.FailureOf = r.Seq; f.links.Stopping(r.Seq) {
-			info.State, info.HeldBy, info.Holder, info.Due = jsapi.JobWaiting, jsapi.HeldByFailedJob, r.Seq, time.Time{}
+		info.FailureOf = r.Seq
+		if hold := f.holdOf(r.Seq); hold != "" {
+			info.State, info.HeldBy, info.Holder, info.Due = jsapi.JobWaiting, hold, r.Seq, time.Time{}
 		}
 	}
 }

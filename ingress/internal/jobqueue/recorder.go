@@ -22,6 +22,9 @@ type plannedEvent struct {
 	duration time.Duration
 	tick     uint64
 	event    stats.Event
+	// If count is not 0, the event is one of the whole queue.
+	counter stats.Counter
+	count   uint32
 }
 
 // Applied counts the events of the envelopes up to a tick.
@@ -29,6 +32,10 @@ func (g *Group) Applied(tick uint64) {
 	applied := 0
 	for ; applied < len(g.events) && g.events[applied].tick <= tick; applied++ {
 		e := &g.events[applied]
+		if e.count > 0 {
+			e.recorder.table.Add(e.counter, uint64(e.count))
+			continue
+		}
 		e.recorder.table.Count(e.subject, e.event, e.duration)
 		e.recorder.changed()
 	}
@@ -67,7 +74,20 @@ type recorder struct {
 // count notes an event of the forming envelope.
 func (r *recorder) count(subject string, event stats.Event, d time.Duration) {
 	g := r.q.g
-	g.events = append(g.events, plannedEvent{r, subject, d, g.Planner.Tick(), event})
+	g.events = append(g.events, plannedEvent{recorder: r, subject: subject, duration: d, tick: g.Planner.Tick(), event: event})
+}
+
+// countQueue is count for a counter that only the metrics have.
+func (r *recorder) countQueue(counter stats.Counter, count int) {
+	g := r.q.g
+	g.events = append(g.events, plannedEvent{recorder: r, tick: g.Planner.Tick(), counter: counter, count: uint32(count)})
+}
+
+// countUnread counts the messages, given by topic, that a job leaves behind.
+func (r *recorder) countUnread(unread map[string]int) {
+	for _, count := range unread {
+		r.countQueue(stats.Unread, count)
+	}
 }
 
 // countJob is count for a stored job whose subject the caller does not have. Only failures need that.
@@ -92,7 +112,8 @@ func (r *recorder) countEnd(subject string, why *cause) {
 
 // countFailure counts the attempt if the reply has made it fail. It precedes the removal of the job.
 func (o *ackOp) countFailure() {
-	fails := o.ack.Kind == jsapi.AckNak || o.ack.Kind == jsapi.AckTerm || o.tooLate() || o.outcome == outcomeReplaced
+	fails := o.ack.Kind == jsapi.AckNak || o.ack.Kind == jsapi.AckTerm || o.tooLate() ||
+		o.outcome == outcomeReplaced || o.diesUnread
 	if fails && o.rejection == "" && o.result.Outcome != jobs.LeaseLost {
 		o.j.q.stats.countJob(o.seq, stats.Failed, o.result.Elapsed)
 	}

@@ -70,6 +70,7 @@ func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	default:
 	}
 	x.q.suspensions.describe(info, now)
+	j.describePutOff(info)
 	j.check()
 }
 
@@ -134,9 +135,13 @@ func (x jobIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
 		j.postpone(m) // its wait may only seem to be over
 	}
 	moved := j.sched.Move(job, due, now)
-	if moved && q.journals.Waits(job.Seq, now) != nil {
+	switch waits := q.journals.Waits(job.Seq, now); {
+	case !moved:
+	case waits != nil && waits.Earliest().Until == 0: // its next run registers its waits again
+		q.journals.Wake(job.Seq, now)
+	case waits != nil:
 		j.sched.Move(job, q.journals.MoveDeadline(job.Seq, due, now), now)
-	} else if moved {
+	default:
 		if at != 0 {
 			j.sched.MoveTo(job, at, now)
 		}
@@ -147,9 +152,12 @@ func (x jobIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
 	return moved
 }
 
-func (x jobIndex) Cancel(subject string, seq uint64) {
-	x.q.end(seq, cause{state: jsapi.JobCancelled})
-	if j := x.q.runnerOf(subject, seq); j != nil {
+func (x jobIndex) Cancel(subject string, seq uint64) { x.q.cancel(subject, seq, false) }
+
+// cancel removes a job, and tells its worker. For cascaded, see the type cause.
+func (q *Queue) cancel(subject string, seq uint64, cascaded bool) {
+	q.end(seq, cause{state: jsapi.JobCancelled, cascaded: cascaded})
+	if j := q.runnerOf(subject, seq); j != nil {
 		j.sched.Cancel(seq)
 		j.written()
 	}

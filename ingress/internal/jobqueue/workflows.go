@@ -30,7 +30,7 @@ func newWorkflows(q *Queue) *workflows {
 	w := &workflows{q: q, batches: workflow.New(workflow.Env{
 		Rows: q.s.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.deadLetters.Has,
 		Require: func(feature string) *jsapi.Error { return q.g.Features.Require(leader.JobSafetyLevel, feature) },
-		AgeFrom: q.batchAgeFrom,
+		AgeFrom: q.batchAgeFrom, Cascaded: q.failures.noteCascaded,
 	})}
 	w.reader.Rules = q.rules
 	w.batches.Keep, w.batches.Max = q.st.Config().BatchLimits()
@@ -259,6 +259,7 @@ func (o *workflowOp) Plan(p *plan.Planner) uint64 {
 	o.bytes = 0
 	if o.w.q.live() {
 		o.w.batches.Step(p.Now(), o.apply)
+		o.w.q.failures.releaseWaiting()
 		o.w.changed()
 	}
 	return o.w.q.history.DependsOn()
@@ -276,8 +277,8 @@ func (o *workflowOp) apply(seq uint64, v workflow.Verdict) (more bool) {
 		q.journals.Wake(seq, w.now())
 	}
 	switch j := q.holderOf(m.Subject, &job); {
-	case v == workflow.Cancel || w.batches.Cancelled(w.links(m)):
-		jobIndex{q}.Cancel(m.Subject, seq)
+	case v == workflow.Cancel || v == workflow.CancelDescendant || w.batches.Cancelled(w.links(m)):
+		q.cancel(m.Subject, seq, v == workflow.CancelDescendant)
 	case v == workflow.Kill:
 		w.kill(&job, j)
 	case j != nil:
@@ -305,7 +306,7 @@ func (w *workflows) kill(job *jobs.Job, j *jobConsumer) {
 		w.abandon(job, j, detail)
 		j.changed()
 	}
-	w.q.failures.enqueueForDead(job.Seq)
+	w.q.died(job.Seq, false)
 }
 
 // Done implements plan.Op.

@@ -15,6 +15,9 @@ const LostWorkerLevel = 12
 // IndexRepairLevel is the feature level of the rows with which a job index is rebuilt, or hands over jobs, in steps.
 const IndexRepairLevel = 13
 
+// WorkflowOptionsLevel is the feature level of the versions and options of workflows, and of the fields of errors.
+const WorkflowOptionsLevel = 13
+
 // Features returns the feature level of the cluster. If it is nil, every feature may be used.
 type Features func() int
 

@@ -124,13 +124,15 @@ func (q *Queue) moveJob(m *record.Message, info *jsapi.JobInfo, due, at, now int
 		return badRequest("job %d is running: only a waiting job can be moved", info.Seq)
 	case info.HeldBy == jsapi.HeldByFailedJob:
 		return badRequest("job %d waits until the worker of job %d has stopped: try again then", info.Seq, info.Holder)
+	case info.HeldBy == jsapi.HeldByChildren:
+		return badRequest("job %d waits until the descendants of job %d have stopped: try again then", info.Seq, info.Holder)
 	case info.Name != "":
 		return badRequest(`message %d is the schedule %q: run it with "holdfast schedule run"`, info.Seq, info.Name)
 	case info.State == jsapi.JobSchedule:
 		return badRequest("message %d is a schedule: publish on its target to run a job outside of it", info.Seq)
-	case len(info.Waits) > 0 && journal.Waits(info.Waits).Earliest().Until == 0:
-		return badRequest("job %d waits at %.64q without a deadline: send its signal or message, end its children, "+
-			"or cancel it", info.Seq, info.Waits[0].Name)
+	case len(info.Waits) > 0 && journal.Waits(info.Waits).Earliest().Until == 0 && due > now:
+		return badRequest("job %d waits at %.64q without a deadline, so it has no time to move: run it now to let it "+
+			"register its waits again", info.Seq, info.Waits[0].Name)
 	case info.Consumer == "":
 		return jsapi.WithText(jsapi.CodeConsumerNotFound,
 			"no consumer of the queue selects the job's subject: create one first")

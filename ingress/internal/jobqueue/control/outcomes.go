@@ -44,7 +44,7 @@ func outcomeOf(info *jsapi.JobInfo) *outcome {
 func (o *outcome) size() int {
 	size := resultOverhead + base64.StdEncoding.EncodedLen(len(o.Result))
 	for _, e := range o.Errors {
-		size += pageOverhead + escapedByte*len(e.Text)
+		size += pageOverhead + escapedByte*(len(e.Text)+len(e.Fields))
 	}
 	return size
 }

@@ -35,17 +35,15 @@ type resultsOp struct {
 // Plan implements plan.Op.
 func (o *resultsOp) Plan(*plan.Planner) uint64 {
 	q, name := o.q, jobs.BatchName(o.req.Tenant, o.req.Batch)
-	var batch *jsapi.BatchInfo
-	switch batch, o.err = q.findBatch(o.req.Tenant, o.req.Batch); {
+	_, o.err = q.findBatch(o.req.Tenant, o.req.Batch)
+	switch {
 	case o.err != nil:
 	case !q.env.Batches.HasResults(name):
 		o.err = jsapi.WithText(jsapi.CodeNoMessageFound, fmt.Sprintf("batch %q keeps no results: its members had no %s, "+
 			"or the jobs that waited for it have ended", o.req.Batch, jsapi.HdrJobPosition))
 	default:
-		o.page = jsapi.JobResultsResponse{
-			Response: jsapi.NewResponse(o.ac.Req.Verb), Pending: batch.Pending, Results: []jsapi.JobResult{},
-		}
-		o.fill(name)
+		o.page = q.ResultsPage(name, o.req.From, replyRoom(o.ac))
+		o.page.Response = jsapi.NewResponse(o.ac.Req.Verb)
 	}
 	return q.st.DependsOn()
 }
@@ -67,22 +65,24 @@ func replyRoom(ac *api.Call) int {
 	return plan.StepBytes
 }
 
-// fill adds results until the reply is full. It takes the first one in any case, so that a result which can never fit gets
-// the error that names the limit.
-func (o *resultsOp) fill(name jobs.Name) {
-	room, visited := replyRoom(o.ac), 0
-	for r := range o.q.env.Batches.Results(name, o.req.From) {
+// ResultsPage returns the results that fit room bytes, of a batch that keeps them. It takes the first one in any case, so
+// that a result which can never fit gets the error that names the limit.
+func (q *Queue) ResultsPage(name jobs.Name, from uint64, room int) jsapi.JobResultsResponse {
+	page := jsapi.JobResultsResponse{Pending: q.env.Batches.Info(name).Pending, Results: []jsapi.JobResult{}}
+	visited := 0
+	for r := range q.env.Batches.Results(name, from) {
 		if r.State != "" {
-			room -= resultOverhead + base64.StdEncoding.EncodedLen(len(r.Result)) + escapedByte*len(r.Error)
+			room -= resultOverhead + base64.StdEncoding.EncodedLen(len(r.Result)) + escapedByte*(len(r.Error)+len(r.ErrorFields))
 		}
-		if visited++; visited > jsapi.MaxJobListScan || room < 0 && len(o.page.Results) > 0 {
-			o.page.Next = r.Position
-			return
+		if visited++; visited > jsapi.MaxJobListScan || room < 0 && len(page.Results) > 0 {
+			page.Next = r.Position
+			break
 		}
 		if r.State != "" {
-			o.page.Results = append(o.page.Results, r)
+			page.Results = append(page.Results, r)
 		}
 	}
+	return page
 }
 
 // Done implements plan.Op.

@@ -42,6 +42,12 @@ type Record struct {
 	State  jsapi.JobState `json:"state"`
 	Reason string         `json:"reason,omitempty"`
 	Error  string         `json:"error,omitempty"`
+
+	// From feature level 13.
+	ErrorFields jsapi.ErrorFields `json:"error_fields,omitempty"`
+	Version     int               `json:"version,omitempty"`
+	// Succeeded is set if the job died after its handler had returned.
+	Succeeded bool `json:"succeeded,omitempty"`
 }
 
 // Store links the failure jobs of a queue, or of its dead-letter stream, to their failed jobs. The journal of a failed job
@@ -204,7 +210,7 @@ func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 	}
 	checkpoint := s.checkpoint(seq).Get()
 	to.putRecord(next, r, checkpoint)
-	return uint64(len(r.Error)+len(checkpoint)) + s.journals.CopyTo(to.journals, s.journalOf(seq, r), copiedJournal|next)
+	return uint64(len(r.Error)+len(r.ErrorFields)+len(checkpoint)) + s.journals.CopyTo(to.journals, s.journalOf(seq, r), copiedJournal|next)
 }
 
 // Deliver returns a job as it is delivered: m itself, or a copy with the header of its Record.
@@ -214,9 +220,15 @@ func (s *Store) Deliver(m *record.Message, maxPayload func() int) *record.Messag
 		return m
 	}
 	room := maxPayload() - len(m.Payload) - len(m.Header) - journal.DeliveryRoom
-	for ; ; r.Error = jobs.CutText(r.Error, len(r.Error)/2) {
-		if value, _ := json.Marshal(r); r.Error == "" || base64.StdEncoding.EncodedLen(len(value)) <= room {
+	for {
+		value, _ := json.Marshal(r) // it was decoded from JSON
+		switch {
+		case r.Error+string(r.ErrorFields) == "" || base64.StdEncoding.EncodedLen(len(value)) <= room:
 			return jobs.WithHeader(m, hdrFailure, base64.StdEncoding.EncodeToString(value))
+		case r.ErrorFields != "":
+			r.ErrorFields = ""
+		default:
+			r.Error = jobs.CutText(r.Error, len(r.Error)/2)
 		}
 	}
 }

@@ -115,15 +115,7 @@ func (t *Tasks) Compose(m *record.Message) (task string, job *record.Message) {
 	if len(t.declared) == 0 && !wanted {
 		return "", nil
 	}
-	cfg := t.config()
-	tokens, tenant := strings.Split(m.Subject, "."), ""
-	at := cfg.JobQueue().TenantToken - 1
-	if at >= 0 && at < len(tokens) {
-		tenant = tokens[at]
-		tokens = slices.Delete(tokens, at, at+1)
-	}
-	prefix := strings.ToLower(cfg.Name) + "."
-	task, isTask := strings.CutPrefix(strings.Join(tokens, "."), prefix)
+	task, tenant, isTask := declare.SplitSubject(t.config(), m.Subject)
 	onFailure := t.declared[task]
 	if !isTask || onFailure == nil && !wanted {
 		return "", nil
@@ -131,10 +123,8 @@ func (t *Tasks) Compose(m *record.Message) (task string, job *record.Message) {
 	if onFailure == nil { // the task's worker knows which handler to run
 		onFailure = &declare.FailureTask{Task: task}
 	}
-	if tokens = strings.Split(prefix+onFailure.Task, "."); tenant != "" {
-		tokens = slices.Insert(tokens, at, tenant)
-	}
-	return task, &record.Message{Subject: strings.Join(tokens, "."), Header: headerOf(m, onFailure.Headers)}
+	subject := declare.JoinSubject(t.config(), onFailure.Task, tenant)
+	return task, &record.Message{Subject: subject, Header: headerOf(m, onFailure.Headers)}
 }
 
 // headerOf returns the header block of the failure job of m. Besides the declared headers, it has m's tenant, priority and

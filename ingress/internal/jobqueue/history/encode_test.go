@@ -37,6 +37,7 @@ func TestRecordsAreEncodedAsByMarshal(t *testing.T) {
 		&jsapi.JobJournal{Entries: 1},
 		[]jsapi.JobWait{{Name: "w"}},
 		map[string]int{"t": 1},
+		[]jsapi.JobMessage{{Topic: "t", Time: at}},
 		[]uint64{1},
 		[]time.Time{at},
 	}

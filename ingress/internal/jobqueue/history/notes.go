@@ -92,11 +92,17 @@ const fullErrorBytes = 32 << 10
 
 // AddError notes a failed attempt of a stored job. Only the last jsapi.MaxJobErrors are kept.
 func (q *Queue) AddError(seq uint64, reason, text string) {
+	q.AddReplyError(seq, reason, &Reply{Error: text})
+}
+
+// AddReplyError is AddError for the error of a worker's reply, which may have fields.
+func (q *Queue) AddReplyError(seq uint64, reason string, r *Reply) {
 	var all []jsapi.JobError
 	if q.mayHaveNotes(seq) {
 		all = q.errors(seq)
 	}
-	q.putErrors(seq, append(all, jsapi.JobError{Time: time.Unix(0, q.st.Group.Clock.Now()), Reason: reason, Text: text}))
+	now := time.Unix(0, q.st.Group.Clock.Now())
+	q.putErrors(seq, append(all, jsapi.JobError{Time: now, Reason: reason, Text: r.Error, Fields: r.Fields}))
 }
 
 // InheritErrors puts the errors of the job earlier before those of the stored job seq.
@@ -118,15 +124,18 @@ func (q *Queue) putErrors(seq uint64, all []jsapi.JobError) {
 		value = binary.AppendUvarint(value, uint64(e.Time.UnixNano()))
 		value = appendText(appendText(value, e.Reason), e.Text)
 	}
+	if fields := all[len(all)-1].Fields; fields != "" {
+		value = append(append(value, 0), fields...) // no error has the time 0
+	}
 	q.putNote(kindErrors, seq, value)
 }
 
 // LastError returns the latest error of a stored job. The reason is empty if it has none.
-func (q *Queue) LastError(seq uint64) (reason, text string) {
+func (q *Queue) LastError(seq uint64) jsapi.JobError {
 	if all := q.errors(seq); len(all) > 0 {
-		return all[len(all)-1].Reason, all[len(all)-1].Text
+		return all[len(all)-1]
 	}
-	return "", ""
+	return jsapi.JobError{}
 }
 
 // errors returns the errors of a job, oldest first. It ignores the rest of a row that it cannot decode.
@@ -135,6 +144,10 @@ func (q *Queue) errors(seq uint64) (all []jsapi.JobError) {
 	for {
 		at, n := binary.Uvarint(value)
 		if n <= 0 {
+			return all
+		}
+		if at == 0 && len(all) > 0 {
+			all[len(all)-1].Fields = jsapi.ErrorFields(value[n:])
 			return all
 		}
 		e := jsapi.JobError{Time: time.Unix(0, int64(at)).UTC()}
@@ -156,14 +169,17 @@ func cutText(b []byte) (text string, rest []byte) {
 	return string(b[n:][:size]), b[n:][size:]
 }
 
-// Abridge drops the checkpoint, the signals and the journal's lines of an info, and cuts its errors to
-// jsapi.MaxJobErrorText.
+// Abridge drops the checkpoint, the signals, the messages and the journal's lines of an info. It cuts its errors to
+// jsapi.MaxJobErrorText, and drops fields above that size.
 func Abridge(info *jsapi.JobInfo) {
-	info.Checkpoint, info.CheckpointTruncated, info.Signals = nil, false, nil
+	info.Checkpoint, info.CheckpointTruncated, info.Signals, info.UnreadMessages = nil, false, nil, nil
 	if j := info.Journal; j != nil && j.Lines != "" {
 		j.Lines, j.Omitted = "", j.Entries
 	}
 	for i := range info.Errors {
 		info.Errors[i].Text = jobs.CutText(info.Errors[i].Text, jsapi.MaxJobErrorText)
+		if len(info.Errors[i].Fields) > jsapi.MaxJobErrorText {
+			info.Errors[i].Fields = ""
+		}
 	}
 }

@@ -2,6 +2,8 @@ package history
 
 import (
 	"bytes"
+	"encoding/base64"
+	"encoding/json"
 	"strings"
 	"unicode/utf8"
 
@@ -10,7 +12,13 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-const crlf = "\r\n"
+const (
+	crlf = "\r\n"
+	// hdrErrorFields has the fields of the error of a nak or term, as a JSON object in base64.
+	hdrErrorFields = "X-Holdfast-Error-Fields"
+	// hdrSucceeded marks the term of a job whose handler has returned a result that cannot be saved.
+	hdrSucceeded = "X-Holdfast-Succeeded"
+)
 
 // Reply is what a worker's reply says about its job.
 type Reply struct {
@@ -20,6 +28,10 @@ type Reply struct {
 	Truncated bool
 	// Error is that of a nak or term: valid UTF-8 of at most jsapi.MaxJobErrorBytes.
 	Error string
+	// Fields are those of the error.
+	Fields jsapi.ErrorFields
+	// Succeeded is set if the job fails although its handler has succeeded.
+	Succeeded bool
 	// Progress is nil if the reply has none. An empty one removes the job's progress.
 	Progress []byte
 }
@@ -45,8 +57,22 @@ func (q *Queue) ParseReply(ack *jsapi.Ack, header, body []byte) (r Reply, reject
 	}
 	if ack.Kind == jsapi.AckNak || ack.Kind == jsapi.AckTerm {
 		r.Error = q.errorText(ack, header, body)
+		if q.st.Group.Features.Require(leader.WorkflowOptionsLevel, "") == nil {
+			r.Fields = parseErrorFields(jobs.HeaderValue(header, hdrErrorFields))
+			r.Succeeded = string(jobs.HeaderValue(header, hdrSucceeded)) == "true"
+		}
 	}
 	return r, ""
+}
+
+// parseErrorFields returns nothing for an invalid value, because the failure must be recorded in any case.
+func parseErrorFields(value []byte) jsapi.ErrorFields {
+	text, err := base64.StdEncoding.AppendDecode(nil, value)
+	if err != nil || len(text) > jsapi.MaxJobErrorBytes || !bytes.HasPrefix(text, []byte("{")) ||
+		!utf8.Valid(text) || !json.Valid(text) {
+		return ""
+	}
+	return jsapi.ErrorFields(text)
 }
 
 // errorText returns the error of a nak or term. The header takes precedence over the body.

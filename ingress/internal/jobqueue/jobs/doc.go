@@ -10,7 +10,7 @@
 //	Backlog, Index, Indexed    index the jobs that were stored before the consumer was created
 //	Add, Remove, Purge         the stream changed
 //	Peek, Confirm, Take        deliver a job
-//	Park, Reserve              pass it over instead
+//	Park, Reserve, Route       pass it over instead
 //	Pulled                     a worker is alive
 //	Sent, Return               the delivery has left, or could not
 //	Holds, Unpark              share keys with the other consumers of the queue

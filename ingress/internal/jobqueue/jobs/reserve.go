@@ -10,6 +10,8 @@ type WorkflowPulls = interface {
 	Pulls
 	// Count returns their number, and that of the other pulls.
 	Count() (supporting, others int)
+	// WithVersions returns those whose jsapi.NextRequest.Versions match.
+	WithVersions(match func(versions string) bool) Pulls
 }
 
 // classes is the number of lanes that a tenant can have: an ordinary and a reserved one for each priority.
@@ -37,10 +39,14 @@ func (w supporters) waiting() (supporting int) {
 
 // choose chooses the worker of a job by the rules of a roster, and reports whether there is one.
 func (w supporters) choose(r *roster, e *entry, now int64) bool {
+	return w.chooseAmong(w.pulls, r, e, now)
+}
+
+func (w supporters) chooseAmong(pulls Pulls, r *roster, e *entry, now int64) bool {
 	if e.suspect() && e.at > now {
-		return r.chooseIdle(w.pulls, now)
+		return r.chooseIdle(pulls, now)
 	}
-	return r.choose(w.pulls, e.suspicion, w.draining, now)
+	return r.choose(pulls, e.suspicion, w.draining, now)
 }
 
 // Reserve follows a Peek whose job needs a worker that supports workflows. It chooses such a worker for Take. If none is

@@ -10,6 +10,8 @@ type mixedPulls struct{ fakePulls }
 
 func (p *mixedPulls) Count() (supporting, others int) { return len(p.waiting), 1 }
 
+func (p *mixedPulls) WithVersions(func(string) bool) Pulls { return p }
+
 // changeFleet decides whether a worker that supports workflows is free for the next delivery.
 func (r *trial) changeFleet() {
 	r.supporting.waiting = nil

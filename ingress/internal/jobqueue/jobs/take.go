@@ -178,7 +178,8 @@ func (s *Scheduler) Confirm(job *Job) bool {
 	return s.err == nil
 }
 
-// Take leases the job that Peek has just returned. Only a Park or Reserve that returns false may come between the two.
+// Take leases the job that Peek has just returned. Only a Park, Reserve or Route that leaves the job in its place may come
+// between the two.
 func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	s.advance(now)
 	e, ok := s.peeked(job)

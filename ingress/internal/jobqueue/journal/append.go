@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"hash/crc32"
 	"unicode/utf8"
 )
@@ -11,6 +12,7 @@ const (
 	MaxBytes   = 16 << 20
 	MaxEntries = 10_000
 	MaxEntry   = 256 << 10
+	MaxResult  = MaxEntry
 )
 
 // Append is a worker's request to add entries, with the changes that belong to them.
@@ -33,6 +35,10 @@ type Append struct {
 		Batch  string `json:"batch"`
 		Failed uint64 `json:"failed"`
 	} `json:"acted"`
+	// Version is that of the worker's code.
+	Version uint32 `json:"version"`
+	// Children is empty, or "cancel" if the job's descendants end with it.
+	Children string `json:"children"`
 
 	// Entries each end with a line feed.
 	Entries []byte `json:"-"`
@@ -43,6 +49,9 @@ type Append struct {
 func (a *Append) parse(text []byte) (rest []byte, rejection string) {
 	options, entries, _ := bytes.Cut(text, []byte{'\n'})
 	if rejection = decodeOptions(options, a); rejection != "" {
+		return nil, rejection
+	}
+	if rejection = cmp.Or(checkVersion(a.Version), checkOption("children", a.Children, "cancel")); rejection != "" {
 		return nil, rejection
 	}
 	rest = entries
@@ -96,6 +105,9 @@ func (s *Store) Check(seq uint64, a *Append) (rejection string) {
 // Append stores the entries and takes the messages of an append that has passed Check. The owner applies its other options.
 func (s *Store) Append(seq, run uint64, a *Append, now int64) {
 	h := s.head(seq)
+	if a.Children != "" {
+		h.flags |= flagCancelsChildren
+	}
 	s.putLines(&h, a.Entries, now)
 	h.lastRun, h.lastSum, h.lastNow = run, a.sum, uint64(now)
 	if len(a.Take) > 0 {
@@ -103,7 +115,7 @@ func (s *Store) Append(seq, run uint64, a *Append, now int64) {
 		for _, t := range a.Take {
 			box.Take(t.Topic)
 		}
-		h.mailBytes = uint64(box.Bytes())
+		h.flags, h.mailBytes = h.flags&^flagUnreadRound, uint64(box.Bytes())
 	}
 	s.putHead(seq, &h)
 }

@@ -13,7 +13,10 @@ func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 	if from.journal == 0 && from.mailbox == 0 {
 		return 0
 	}
-	h := head{flags: from.flags & flagSplit, entries: from.entries, bytes: from.bytes, mailBytes: from.mailBytes}
+	h := head{
+		flags: from.flags & (flagSplit | flagCancelsChildren), version: from.version,
+		entries: from.entries, bytes: from.bytes, mailBytes: from.mailBytes,
+	}
 	h.journal, h.mailbox = s.copyRows(to, kindLine, from.journal), s.copyRows(to, mailbox.Kind, from.mailbox)
 	to.putHead(next, &h)
 	return h.size()

@@ -16,6 +16,8 @@ const (
 	recordReads   = 1 << 20
 	// envelopeReads is after how many bytes an envelope reads little for each record, as when many jobs expire at once.
 	envelopeReads = 32 << 20
+	// recordMessages is how many bytes of unread messages a record holds.
+	recordMessages = 32 << 10
 	// shortValue is the size up to which a record keeps every value.
 	shortValue = 16
 )
@@ -23,6 +25,7 @@ const (
 // Describe adds the size of the journal, the unread messages and the latest arguments to the info of a job.
 func (s *Store) Describe(info *jsapi.JobInfo) {
 	h := s.head(info.Seq)
+	info.Version = int(h.version)
 	if h.entries > 0 {
 		info.Journal = &jsapi.JobJournal{Entries: int(h.entries), Bytes: int(h.bytes)}
 	}
@@ -69,11 +72,16 @@ func appendAbridged(dst, line []byte, limit int) []byte {
 // and then its first entries. envelope is the number of the forming one. It precedes Drop.
 func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo, envelope uint64) {
 	info.Seq = seq
-	if s.Describe(info); info.Journal == nil {
-		return
-	}
+	s.Describe(info)
 	if s.envelope != envelope {
 		s.envelope, s.summarized = envelope, 0
+	}
+	if info.Unread != nil && s.summarized <= envelopeReads {
+		info.UnreadMessages = s.Mailbox(seq).Oldest(recordMessages)
+		s.summarized += recordMessages
+	}
+	if info.Journal == nil {
+		return
 	}
 	h, j, budget := s.head(seq), info.Journal, recordReads
 	if s.summarized > envelopeReads {

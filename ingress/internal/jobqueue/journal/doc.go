@@ -10,6 +10,7 @@
 //	Events, Suspend, Resume      a run waits
 //	Mailbox, Send                a client sends a message
 //	Restart, WithArguments       a workflow begins again
+//	Version, PutOff, Routing     a job waits for code that can run it
 //	Describe, Page, Summarize    inspect
 //	Keep, Drop, Purge            jobs leave the queue
 //

@@ -28,6 +28,7 @@ const (
 	DeliveryRoom = 1 << 10
 
 	hdrJournal  = "Holdfast-Journal"
+	hdrVersion  = "Holdfast-Journal-Version"
 	millisecond = int64(time.Millisecond)
 )
 
@@ -119,6 +120,9 @@ func (s *Store) Deliver(m *record.Message, maxPayload func() int) *record.Messag
 		return m
 	}
 	m = s.WithArguments(m)
+	if h.version != 0 {
+		m = jobs.WithHeader(m, hdrVersion, strconv.FormatUint(h.version, 10))
+	}
 	value := strconv.AppendUint(nil, h.entries, 10)
 	size := len(m.Header) + len(m.Payload) + DeliveryRoom + base64.StdEncoding.EncodedLen(int(h.bytes))
 	if h.bytes <= inlineBytes && size <= maxPayload() {

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strconv"
 
@@ -18,6 +19,8 @@ const (
 	VerbWake    Verb = "+WAKE"
 	VerbPolicy  Verb = "+POLICY"
 	VerbRestart Verb = "+RESTART"
+	VerbDone    Verb = "+DONE"
+	VerbResults Verb = "+RESULTS"
 )
 
 // Reply is what a worker's reply says about its workflow. It shares the memory of the body.
@@ -27,14 +30,34 @@ type Reply struct {
 	// Verb is empty if an ordinary reply follows the append.
 	Verb Verb
 
-	// Number is the index of VerbRead, or the milliseconds of VerbWake.
+	// Number is the index of VerbRead, the position of VerbResults, or the milliseconds of VerbWake.
 	Number int
+	// Batch is that of VerbResults.
+	Batch string
 	// OfFailure is set if VerbRead asks for the journal of the job whose failure this job handles.
 	OfFailure bool
 	Await     Await
-	// Consumed and Arguments are those of VerbRestart.
-	Consumed  []string
+	// Round describes the restart of VerbRestart, or the one that VerbDone may cause.
+	Round Round
+	// Arguments are those of VerbRestart.
 	Arguments []byte
+	// Result and RestartsIfUnread are those of VerbDone.
+	Result           []byte
+	RestartsIfUnread bool
+}
+
+// Round holds the options of a restart.
+type Round struct {
+	// Consumed are the signals to remove.
+	Consumed []string `json:"signals"`
+	// Version is that of the worker's code.
+	Version uint32 `json:"version"`
+}
+
+// UsesOptions reports whether the reply needs feature level 13.
+func (r *Reply) UsesOptions() bool {
+	return r.Verb == VerbDone || r.Verb == VerbResults || r.Round.Version != 0 ||
+		r.Append != nil && (r.Append.Version != 0 || r.Append.Children != "")
 }
 
 func badJournal(format string, args ...any) string {
@@ -64,7 +87,14 @@ func ParseReply(body []byte) (r *Reply, rest []byte, rejection string) {
 	}
 	word, args, _ := bytes.Cut(body, []byte{' '})
 	switch Verb(word) {
-	case VerbRead, VerbAwait, VerbWake, VerbPolicy, VerbRestart:
+	case VerbDone:
+		if len(args) == 0 { // it stays an unknown reply
+			break
+		}
+		r = &Reply{Append: entries, Verb: VerbDone}
+		rejection = r.parseDone(args)
+		return r, []byte(jsapi.ReplyAck), rejection
+	case VerbRead, VerbAwait, VerbWake, VerbPolicy, VerbRestart, VerbResults:
 		r = &Reply{Append: entries, Verb: Verb(word)}
 		rejection = r.parseArguments(args)
 		return r, []byte(jsapi.ReplyProgress), rejection
@@ -83,13 +113,12 @@ func (r *Reply) parseArguments(args []byte) (rejection string) {
 	case VerbAwait:
 		return r.Await.parse(args)
 	case VerbRestart:
-		var options struct {
-			Signals []string `json:"signals"`
-		}
 		args, r.Arguments, _ = bytes.Cut(args, []byte{'\n'})
-		rejection = decodeOptions(args, &options)
-		r.Consumed = options.Signals
-		return rejection
+		rejection = decodeOptions(args, &r.Round)
+		return cmp.Or(rejection, checkVersion(r.Round.Version))
+	case VerbResults:
+		position, batch, _ := bytes.Cut(args, []byte{' '})
+		args, r.Batch = position, string(batch)
 	case VerbPolicy:
 		return ""
 	case VerbRead:
@@ -104,6 +133,23 @@ func (r *Reply) parseArguments(args []byte) (rejection string) {
 		return badJournal("%s takes a whole number from 0, not %.64q", r.Verb, args)
 	}
 	return ""
+}
+
+func (r *Reply) parseDone(args []byte) (rejection string) {
+	var options struct {
+		Round
+		OnUnread string `json:"on_unread"`
+	}
+	args, r.Result, _ = bytes.Cut(args, []byte{'\n'})
+	if rejection = decodeOptions(args, &options); rejection != "" {
+		return rejection
+	}
+	if len(r.Result) > MaxResult {
+		return tooLarge("the result has %d bytes, and the limit is %d: store it elsewhere, and return a reference",
+			len(r.Result), MaxResult)
+	}
+	r.Round, r.RestartsIfUnread = options.Round, options.OnUnread != ""
+	return cmp.Or(checkVersion(options.Version), checkOption("on_unread", options.OnUnread, "restart"))
 }
 
 // maxArguments bounds the arguments of a restart.

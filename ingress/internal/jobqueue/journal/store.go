@@ -18,6 +18,7 @@ const (
 	kindLine
 	kindWaits
 	kindArguments
+	kindPutOff
 )
 
 // Rows is the planned state of a queue's own rows.
@@ -35,6 +36,10 @@ func key(kind byte, n uint64) []byte {
 const (
 	flagSplit     = 1 << iota // a line has several rows
 	flagArguments             // a restart has replaced the payload
+	flagCancelsChildren
+	flagUnreadRound // unread messages have restarted the job, and it has taken none since
+	flagUnreadable  // a worker has put the job off, and it has not been delivered since
+	flagNoVersion   // likewise, because no free worker had its version
 )
 
 // head is the row of a job that has any state.
@@ -46,6 +51,11 @@ type head struct {
 	lastRun, lastSum, lastNow uint64 // the consumer sequence, checksum and time of a worker's last append
 	suspendedBy, due          uint64 // the consumer sequence of the run that has suspended the job, and when that ends
 
+	// From feature level 13.
+	version                  uint64
+	putOffSince, putOffUntil uint64 // the start of a series of delays, and the end of its latest
+	putOffBy, putOffBytes    uint64 // the worker that could not read the job, and the size of its text
+
 	stored  bool
 	counted uint64 // its part of Store.bytes
 }
@@ -54,10 +64,22 @@ func (h *head) fields() []*uint64 {
 	return []*uint64{
 		&h.flags, &h.journal, &h.entries, &h.bytes, &h.mailbox, &h.mailBytes, &h.argumentBytes, &h.waitBytes,
 		&h.lastRun, &h.lastSum, &h.lastNow, &h.suspendedBy, &h.due,
+		&h.version, &h.putOffSince, &h.putOffUntil, &h.putOffBy, &h.putOffBytes,
 	}
 }
 
-func (h *head) size() uint64 { return h.bytes + h.mailBytes + h.argumentBytes + h.waitBytes }
+// storedFields leaves out the last fields of a head that are 0 and belong to feature level 13.
+func storedFields(fields []*uint64) []*uint64 {
+	const level12 = 13
+	for len(fields) > level12 && *fields[len(fields)-1] == 0 {
+		fields = fields[:len(fields)-1]
+	}
+	return fields
+}
+
+func (h *head) size() uint64 {
+	return h.bytes + h.mailBytes + h.argumentBytes + h.waitBytes + h.putOffBytes
+}
 
 // Store holds the workflows of one queue.
 type Store struct {
@@ -124,7 +146,7 @@ func (s *Store) putHead(seq uint64, h *head) {
 		s.count, s.highest = s.count+1, max(s.highest, seq)
 	}
 	s.bytes += h.size() - h.counted
-	s.putNumbers(key(HeadKind, seq), h.fields()...)
+	s.putNumbers(key(HeadKind, seq), storedFields(h.fields())...)
 	s.saveState()
 }
 
@@ -173,12 +195,18 @@ func (s *Store) Send(seq uint64, topic, id string, value []byte, now int64) erro
 }
 
 // Restart begins a new journal for a stored job, and replaces its payload. The mailbox stays.
-func (s *Store) Restart(seq uint64, arguments []byte, now int64) {
+func (s *Store) Restart(seq uint64, arguments []byte, version uint32, now int64) {
 	h := s.head(seq)
-	s.dropLines(&h)
 	s.blob(kindArguments, seq).Put(arguments)
-	h.flags, h.argumentBytes = flagArguments, uint64(len(arguments))
-	s.putHead(seq, &h)
+	h.flags, h.argumentBytes = h.flags|flagArguments, uint64(len(arguments))
+	s.beginRound(seq, &h, version, now)
+}
+
+func (s *Store) beginRound(seq uint64, h *head, version uint32, now int64) {
+	s.dropLines(h)
+	h.endSeries()
+	h.version = max(h.version, uint64(version))
+	s.putHead(seq, h)
 	s.Note(seq, Note{Kind: "restart"}, now)
 }
 
@@ -198,6 +226,7 @@ func (s *Store) Keep(seq uint64) {
 	h := s.head(seq)
 	s.dropWaits(seq, &h)
 	s.dropArguments(seq, &h)
+	s.dropPutOff(seq, &h)
 	s.putHead(seq, &h)
 }
 
@@ -209,6 +238,7 @@ func (s *Store) Drop(seq uint64) {
 	}
 	s.dropLines(&h)
 	s.dropWaits(seq, &h)
+	s.dropPutOff(seq, &h)
 	if s.dropArguments(seq, &h); h.mailbox != 0 {
 		mailbox.Open(s.rows, h.mailbox).Delete()
 	}

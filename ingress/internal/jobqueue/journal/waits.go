@@ -137,6 +137,7 @@ func (s *Store) Suspend(seq, run uint64, waits Waits) (due int64) {
 	h := s.head(seq)
 	value, _ := json.Marshal(waits) // texts and numbers
 	s.blob(kindWaits, seq).Put(value)
+	h.endSeries()
 	h.waitBytes, h.suspendedBy, h.due = uint64(len(value)), run, uint64(dueOf(waits.Earliest()))
 	s.putHead(seq, &h)
 	return int64(h.due)
@@ -186,13 +187,14 @@ func (s *Store) Wake(seq uint64, now int64) {
 	}
 }
 
-// Resume forgets the suspension of a job, and reports whether it had one.
-func (s *Store) Resume(seq uint64) bool {
+// Resume forgets the suspension of a job and why it was put off. It reports whether the job was suspended.
+func (s *Store) Resume(seq uint64) (suspended bool) {
 	h := s.head(seq)
-	if h.due == 0 {
-		return false
+	suspended = h.due != 0
+	if suspended || h.flags&(flagUnreadable|flagNoVersion) != 0 {
+		s.dropWaits(seq, &h)
+		s.dropPutOff(seq, &h)
+		s.putHead(seq, &h)
 	}
-	s.dropWaits(seq, &h)
-	s.putHead(seq, &h)
-	return true
+	return suspended
 }

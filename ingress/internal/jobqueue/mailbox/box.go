@@ -1,13 +1,17 @@
 package mailbox
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 const (
@@ -165,6 +169,25 @@ func (b *Box) Peek(topic string, skip uint64) (m Message, ok bool) {
 		return m, false
 	}
 	return Message{Seq: unread.First + skip, Time: int64(binary.BigEndian.Uint64(row)), Value: row[timeSize:]}, true
+}
+
+// Oldest returns as many unread messages as fit room bytes, in the order of their arrival. If some do not fit, it prefers
+// the topics that have had unread messages for longest.
+func (b *Box) Oldest(room int) (messages []jsapi.JobMessage) {
+	topics := slices.SortedFunc(maps.Keys(b.index.Topics), func(x, y string) int {
+		return cmp.Or(cmp.Compare(b.index.Topics[x].First, b.index.Topics[y].First), cmp.Compare(x, y))
+	})
+	for _, topic := range topics {
+		for skip := uint64(0); skip < b.index.Topics[topic].Count && room > 0; skip++ {
+			m, _ := b.Peek(topic, skip)
+			room -= rowOverhead + len(topic) + len(m.Value)
+			if room >= 0 {
+				messages = append(messages, jsapi.JobMessage{Topic: topic, Time: jobs.Timestamp(m.Time), Value: slices.Clone(m.Value)})
+			}
+		}
+	}
+	slices.SortStableFunc(messages, func(x, y jsapi.JobMessage) int { return x.Time.Compare(y.Time) })
+	return messages
 }
 
 // Take removes the oldest message of a topic, if it has one.

@@ -40,7 +40,25 @@ type Table struct {
 
 	rejected, rejectedTaken uint64
 	rejection               *jsapi.JobRejection // the latest since the last Take
+	counters                [counterKinds]uint64
 }
+
+// Counter is an event of a whole queue that is not stored.
+type Counter uint8
+
+// The counters.
+const (
+	// Unreadable counts the deliveries that a worker has returned because it could not read the job's saved state.
+	Unreadable Counter = iota
+	// NoVersion counts the delays of jobs that have long found no worker with their version.
+	NoVersion
+	// Unread counts the messages of jobs that were done without receiving them.
+	Unread
+	counterKinds
+)
+
+// Add raises a counter.
+func (t *Table) Add(c Counter, count uint64) { t.counters[c] += count }
 
 // SetNamer names the tasks of later events.
 func (t *Table) SetNamer(n Namer) { t.namer = n }
@@ -164,6 +182,8 @@ func (t *Table) promoteCandidates(now uint32) {
 type Totals struct {
 	Tasks    Tallies
 	Rejected uint64
+	// These are the values of the Counters.
+	Unreadable, NoVersion, Unread uint64
 	// SkippedFirings is set by the owner of the Table.
 	SkippedFirings uint64
 }
@@ -171,6 +191,7 @@ type Totals struct {
 // Totals returns a copy of the counts.
 func (t *Table) Totals() *Totals {
 	totals := &Totals{Rejected: t.rejectedTaken + t.rejected, Tasks: make(Tallies, len(t.tasks))}
+	totals.Unreadable, totals.NoVersion, totals.Unread = t.counters[Unreadable], t.counters[NoVersion], t.counters[Unread]
 	for name, known := range t.all {
 		sum := totals.Tasks.of(name)
 		sum.add(&known.taken)

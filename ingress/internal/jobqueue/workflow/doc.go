@@ -14,7 +14,9 @@
 //	Stopping, Stopped             a member leaves the queue while it runs; its lease ends
 //	Adopt                         a running job has published a child
 //	CancelChildren, CancelTree    end the descendants of a job or a batch
+//	RememberChildren, Cascade     end them with the job, and learn when all have stopped
 //	At, Conclude, Results         the member at a position; it ends; read what the batch has kept
+//	ShareResults, KeepsResultsFor a failure job reads those of its failed job
 //	AddLetter                     a job has become a dead letter
 //	CanRevive, Revive, Correct    a dead letter is redriven, or removed by a late ack
 //	CanAct, MarkHandled, Handled  a parent acts on the failures of its children

@@ -79,7 +79,7 @@ func ResultOf(info *jsapi.JobInfo) jsapi.JobResult {
 		Seq: info.Seq, State: info.State, Result: info.Result, ResultTruncated: info.ResultTruncated, Reason: info.Reason,
 	}
 	if n := len(info.Errors); n > 0 && info.State == jsapi.JobDead {
-		r.Error = info.Errors[n-1].Text
+		r.Error, r.ErrorFields = info.Errors[n-1].Text, info.Errors[n-1].Fields
 	}
 	return r
 }
@@ -102,6 +102,12 @@ func (s *Set) putResults(links jobs.Links, r *jsapi.JobResult) {
 	}
 }
 
+// The flags of a result row.
+const (
+	resultTruncated = 1 << iota
+	resultHasFields // the fields of a dead job's error take the place of the result
+)
+
 // storedStates returns the outcomes in the order of their stored numbers.
 func storedStates() []jsapi.JobState {
 	return []jsapi.JobState{jsapi.JobDone, jsapi.JobDead, jsapi.JobCancelled}
@@ -112,12 +118,16 @@ func (s *Set) putResult(name jobs.Name, position uint64, r *jsapi.JobResult) {
 	if !b.hasResults() || s.memberAt(&b, position) != r.Seq {
 		return
 	}
-	var truncated uint64
+	var flags uint64
+	rest := r.Result
 	if r.ResultTruncated {
-		truncated = 1
+		flags = resultTruncated
 	}
-	value := s.encode(uint64(slices.Index(storedStates(), r.State)), truncated, uint64(len(r.Reason)), uint64(len(r.Error)))
-	s.resultAt(b.id, position).Put(append(append(append(value, r.Reason...), r.Error...), r.Result...))
+	if r.ErrorFields != "" {
+		flags, rest = resultHasFields, []byte(r.ErrorFields)
+	}
+	value := s.encode(uint64(slices.Index(storedStates(), r.State)), flags, uint64(len(r.Reason)), uint64(len(r.Error)))
+	s.resultAt(b.id, position).Put(append(append(append(value, r.Reason...), r.Error...), rest...))
 }
 
 // HasResults reports whether a batch has positions or was declared empty, and still keeps its results.
@@ -148,16 +158,41 @@ func (s *Set) result(b *batch, position uint64) jsapi.JobResult {
 		}
 		return r
 	}
-	var state, truncated, reason, text uint64
-	value = s.decode(value, &state, &truncated, &reason, &text)
+	var state, flags, reason, text uint64
+	value = s.decode(value, &state, &flags, &reason, &text)
 	if size := uint64(len(value)); state >= uint64(len(storedStates())) || reason > size || text > size-reason {
 		s.corrupt()
 		return r
 	}
-	r.State, r.ResultTruncated = storedStates()[state], truncated != 0
+	r.State, r.ResultTruncated = storedStates()[state], flags&resultTruncated != 0
 	r.Reason, r.Error = string(value[:reason]), string(value[reason:][:text])
-	if rest := value[reason+text:]; len(rest) > 0 {
+	if rest := value[reason+text:]; flags&resultHasFields != 0 {
+		r.ErrorFields = jsapi.ErrorFields(rest)
+	} else if len(rest) > 0 {
 		r.Result = rest
 	}
 	return r
+}
+
+// ShareResults lets the job next, which has no ties, read the results that the stored job seq can.
+func (s *Set) ShareResults(seq, next uint64) {
+	var shared []tie
+	for _, t := range s.ties(seq) {
+		if b, ok := s.batchOf(t); ok && t.flags&tieResults != 0 {
+			b.holders++
+			b.readers++
+			s.putBatch(&b)
+			shared = append(shared, tie{name: t.name, id: t.id, flags: tieResults})
+		}
+	}
+	if shared != nil {
+		s.putTies(next, shared)
+	}
+}
+
+// KeepsResultsFor reports whether a batch keeps its results for a stored job.
+func (s *Set) KeepsResultsFor(seq uint64, name jobs.Name) bool {
+	ties := s.ties(seq)
+	i := indexOfHold(ties, name)
+	return i >= 0 && ties[i].flags&tieResults != 0 && s.HasResults(name)
 }

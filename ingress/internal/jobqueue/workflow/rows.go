@@ -30,6 +30,9 @@ const (
 	kindTies
 	kindResult
 	kindResume
+	kindEarlier
+	kindCascade
+	kindBlocks
 	kindEnd
 )
 
@@ -53,6 +56,8 @@ const (
 	tagStopping                           // a member that has ended, but whose worker still holds a lease
 	tagPosition                           // a position; the row has the sequence of its member
 	tagTied                               // a job that has ended, and may still have ties to the batch
+	tagEarlier                            // a job that had its members as children before a restart
+	tagVisited                            // the root of a cascade that has reached the batch
 	tagValue    uint64 = 1<<56 - 1
 )
 

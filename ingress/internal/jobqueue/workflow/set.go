@@ -15,6 +15,8 @@ type Env struct {
 	Rows    Rows
 	// Settled is called when the last pending member of a batch ends.
 	Settled func(jobs.Name)
+	// Cascaded is called when the last descendant of a job that was passed to Cascade has stopped.
+	Cascaded func(root uint64)
 	// HasLetter reports whether the dead-letter stream has a sequence.
 	HasLetter func(seq uint64) bool
 	// Require returns an error that names a feature while some node cannot read tags and joined rows.

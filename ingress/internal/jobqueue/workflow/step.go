@@ -28,6 +28,8 @@ const (
 	Kill
 	// Cancel removes the job. It may have left the queue already.
 	Cancel
+	// CancelDescendant is Cancel for a job whose own descendants are being cancelled by a Cascade.
+	CancelDescendant
 )
 
 // The kinds of task.
@@ -40,11 +42,14 @@ const (
 	taskUnlinkTags // precedes taskUnlinkMembers
 	taskCancelTree // cancel the members and their children
 	taskDropResults
-	taskMarkHandled // mark the batches of the members' children
+	taskMarkHandled    // mark the batches of the members' children
+	taskCascade        // cancel the members and their descendants for a root
+	taskCascadeEarlier // continue with the batches that the job id held before its restarts
 )
 
-// task is the value of a task row: work on the links of the batch id, from a sequence on.
-type task struct{ kind, id, from uint64 }
+// task is the value of a task row: work on the links of the batch id, from a sequence on. Only those of a cascade
+// have a root.
+type task struct{ kind, id, from, root uint64 }
 
 func (t *task) role() Role {
 	switch t.kind {
@@ -57,7 +62,7 @@ func (t *task) role() Role {
 }
 
 func (s *Set) addTask(t task) {
-	s.rows.Put(s.numberKey(kindTask, s.nextTask), s.encode(t.kind, t.id, t.from))
+	s.rows.Put(s.numberKey(kindTask, s.nextTask), extend(s.encode(t.kind, t.id, t.from), t.root))
 	s.nextTask++
 	s.saveState()
 }
@@ -86,7 +91,9 @@ func (s *Set) Step(now int64, apply Apply) {
 	for left > 0 && s.firstTask != s.nextTask && s.err == nil {
 		var t task
 		value, _ := s.rows.Get(s.numberKey(kindTask, s.firstTask))
-		s.decode(value, &t.kind, &t.id, &t.from)
+		if rest := s.decode(value, &t.kind, &t.id, &t.from); len(rest) > 0 {
+			s.decode(rest, &t.root)
+		}
 		var finished bool
 		if left, finished = s.work(&t, left, now, apply); !finished {
 			s.addTask(t)
@@ -113,6 +120,9 @@ func (s *Set) mayForget(limit int64) bool {
 //
 //nolint:cyclop // one case per kind of task
 func (s *Set) work(t *task, budget int, now int64, apply Apply) (left int, finished bool) {
+	if t.root != 0 {
+		return s.continueCascade(t, budget, now, apply)
+	}
 	if t.kind == taskDecideOne {
 		if !s.decide(t.from, now, apply) {
 			return 0, true
@@ -164,6 +174,8 @@ func (s *Set) unlink(id uint64, role Role, seq uint64) {
 		s.resultAt(id, value).Put(nil)
 	case tag == tagTied:
 		s.untie(value, id)
+	case tag == tagEarlier:
+		s.rows.Delete(s.pairKey(kindEarlier, value, id))
 	}
 	s.rows.Delete(s.linkKey(id, role, seq))
 }

@@ -46,6 +46,9 @@ func (s *Set) Stopped(seq uint64) (changed bool) {
 		_, _, s.anyStopping = s.rows.Seek([]byte{kindStopping}, []byte{kindStopping + 1})
 		changed = true
 	}
+	if changed {
+		s.unblockCascades(seq)
+	}
 	return changed
 }
 

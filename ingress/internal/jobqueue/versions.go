@@ -1,0 +1,141 @@
+package jobqueue
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
+	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/record"
+)
+
+// A workflow waits for code that can run it. It goes only to a pull that names at least its version, and a worker that
+// cannot read its saved state returns it. In both cases the job is put off; see journal.PutOff.
+
+const (
+	// hdrUnreadable marks the snooze of a job whose saved state the worker cannot read, and says why.
+	hdrUnreadable = "X-Holdfast-Unreadable"
+	// maxUnreadableText is how many bytes of that are kept.
+	maxUnreadableText = 1 << 10
+	// stuckAfter is for how long a job must have been put off until the metrics count that. Shorter delays are normal while
+	// old and new code run together.
+	stuckAfter = 30 * time.Second
+)
+
+// requirement is the lowest version of a task's code that a job needs.
+type requirement struct {
+	task    string
+	version int
+}
+
+// matcher returns a test of jsapi.NextRequest.Versions.
+func (r requirement) matcher() func(versions string) bool {
+	name, _ := json.Marshal(r.task) // a string always encodes
+	first, later := "{"+string(name)+":", ","+string(name)+":"
+	return func(versions string) bool {
+		rest, ok := strings.CutPrefix(versions, first)
+		if !ok {
+			_, rest, _ = strings.Cut(versions, later)
+		}
+		version, _ := strconv.Atoi(rest[:max(strings.IndexAny(rest, ",}"), 0)]) // 0 if the task has none
+		return version >= r.version
+	}
+}
+
+// requirementsOf returns those of a job that has saved a version, which may be 0. A failure job must also understand the
+// steps of its failed job, unless another service runs that: its workers then know nothing of the failed task.
+func (j *jobConsumer) requirementsOf(m *record.Message, version int) (needs []requirement) {
+	q := j.q
+	failed := q.failures.links.RecordOf(m)
+	if version == 0 && (failed == nil || failed.Version == 0) {
+		return nil
+	}
+	task, tenant, _ := declare.SplitSubject(q.st.Config(), m.Subject)
+	if version > 0 {
+		needs = append(needs, requirement{task, version})
+	}
+	if failed != nil && failed.Version > 0 && q.consumerOf(declare.JoinSubject(q.st.Config(), failed.Task, tenant)) == j {
+		needs = append(needs, requirement{failed.Task, failed.Version})
+	}
+	return needs
+}
+
+// route follows a Peek, and chooses among the pulls that can run the job. If none is free, it moves the job out of the way
+// and returns false.
+func (j *jobConsumer) route(m *record.Message, job *jobs.Job, now int64) bool {
+	version, avoid := j.q.journals.Routing(m.Seq)
+	needs := j.requirementsOf(m, version)
+	if needs == nil {
+		if avoid != 0 && j.sched.Route(job, j.workflowPulls, avoid) {
+			return true
+		}
+		return !j.needsRouting(m) || !j.sched.Reserve(job)
+	}
+	first, last := needs[0].matcher(), needs[len(needs)-1].matcher()
+	capable := j.workflowPulls.WithVersions(func(versions string) bool { return first(versions) && last(versions) })
+	if j.sched.Route(job, capable, avoid) {
+		return true
+	}
+	j.putOff(job, journal.PutOff{}, now)
+	return false
+}
+
+// putOff delays a job that is not running.
+func (j *jobConsumer) putOff(job *jobs.Job, why journal.PutOff, now int64) {
+	due, age := j.q.journals.PutOff(job.Seq, why, now, rand.Int64N)
+	j.sched.Move(job, due, now)
+	switch {
+	case why.Unreadable != "":
+		j.q.stats.countQueue(stats.Unreadable, 1)
+	case age >= stuckAfter:
+		j.q.stats.countQueue(stats.NoVersion, 1)
+	}
+}
+
+// describePutOff completes the info of a stored job.
+func (j *jobConsumer) describePutOff(info *jsapi.JobInfo) {
+	hold, text := j.q.journals.PutOffFor(info.Seq)
+	if hold == "" {
+		return
+	}
+	if m := j.q.s.Planned(info.Seq); hold == jsapi.HeldByVersion && m != nil {
+		text = "no free worker had its version"
+		if needs := j.requirementsOf(m, info.Version); needs != nil {
+			need := needs[len(needs)-1]
+			text = fmt.Sprintf("no free worker had version %d or higher of %q", need.version, need.task)
+		}
+	}
+	info.PutOff = text
+	if info.State == jsapi.JobDelayed {
+		info.HeldBy = hold
+	}
+}
+
+// parseUnreadable returns the text of hdrUnreadable, or "" if the reply is an ordinary snooze.
+func (q *Queue) parseUnreadable(header []byte) string {
+	text := jobs.HeaderValue(header, hdrUnreadable)
+	if len(text) == 0 || !q.history.On() || !q.g.hasLevel(leader.WorkflowOptionsLevel) {
+		return ""
+	}
+	return jobs.CutText(strings.ToValidUTF8(string(text), "\uFFFD"), maxUnreadableText)
+}
+
+// putOff ends the lease of a snooze with hdrUnreadable.
+func (o *ackOp) putOff(now int64) jobs.Result {
+	j := o.j
+	worker := j.sched.WorkerID(o.seq)
+	result := j.sched.Snooze(o.seq, o.consumerSeq, 0, now)
+	if result.Outcome == jobs.Retrying {
+		job := j.q.readJob(o.seq)
+		j.putOff(&job, journal.PutOff{Unreadable: o.unreadable, By: worker}, now)
+	}
+	return result
+}

@@ -1,0 +1,165 @@
+package workflow
+
+import (
+	"encoding/binary"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
+)
+
+// A cascade cancels the descendants of a job that has ended, its root, and tells the owner when none of them can run any
+// more. Its row counts what it still waits for: its tasks, and the leases of descendants that have left the queue. It visits
+// each batch once, including those that were cancelled before, because their members may still have leases. A batch without
+// pending members is not marked as cancelled, so its dead letters can still be redriven. This needs feature level 13.
+
+func (s *Set) pairKey(kind byte, first, second uint64) []byte {
+	return binary.BigEndian.AppendUint64(s.numberKey(kind, first), second)
+}
+
+// nextPair returns the first row of a kind and a first number whose second number is at least from.
+func (s *Set) nextPair(kind byte, first, from uint64) (second uint64, value []byte, ok bool) {
+	end := append(s.valueBuf[:0], s.numberKey(kind, first+1)...)
+	key, value, ok := s.rows.Seek(s.pairKey(kind, first, from), end)
+	if !ok {
+		return 0, nil, false
+	}
+	return binary.BigEndian.Uint64(key[len(key)-8:]), value, true
+}
+
+// RememberChildren precedes Restart. A later Cascade finds the job's present children until their batches are forgotten.
+func (s *Set) RememberChildren(seq uint64) {
+	for _, b := range s.childrenOf(seq) {
+		s.putTag(&b, tagEarlier, seq, nil)
+		s.putBatch(&b)
+		s.rows.Put(s.pairKey(kindEarlier, seq, b.id), b.name[:])
+	}
+}
+
+// childrenOf returns the batches of a job's children and of its latest step. One may occur twice.
+func (s *Set) childrenOf(seq uint64) []batch {
+	batches := s.latestStep(seq)
+	for _, t := range s.ties(seq) {
+		if b, ok := s.batchOf(t); ok && t.flags&tieChildren != 0 {
+			batches = append(batches, b)
+		}
+	}
+	return batches
+}
+
+// Cascade has Step cancel the descendants of a job. It precedes the job's End.
+func (s *Set) Cascade(root uint64) { s.visitChildren(root, root) }
+
+// Cascading reports whether Env.Cascaded has yet to be called for a job.
+func (s *Set) Cascading(root uint64) bool {
+	_, ok := s.rows.Get(s.numberKey(kindCascade, root))
+	return ok
+}
+
+// countOpen changes the number of tasks and leases that a cascade waits for.
+func (s *Set) countOpen(root uint64, delta int) {
+	var open uint64
+	if value, ok := s.rows.Get(s.numberKey(kindCascade, root)); ok {
+		s.decode(value, &open)
+	}
+	switch left := int(open) + delta; {
+	case left < 0:
+		s.corrupt()
+	case left > 0:
+		s.rows.Put(s.numberKey(kindCascade, root), s.encode(uint64(left)))
+	default:
+		s.rows.Delete(s.numberKey(kindCascade, root))
+		s.env.Cascaded(root)
+	}
+}
+
+func (s *Set) addCascadeTask(t task) {
+	s.addTask(t)
+	s.countOpen(t.root, 1)
+}
+
+// visitChildren adds the tasks for the children of the job seq, and returns the number of batches that it has read.
+func (s *Set) visitChildren(root, seq uint64) int {
+	batches := s.childrenOf(seq)
+	for _, b := range batches {
+		s.visitBatch(root, b.name, b.id)
+	}
+	if id, _, ok := s.nextPair(kindEarlier, seq, 0); ok {
+		s.addCascadeTask(task{kind: taskCascadeEarlier, id: seq, from: id, root: root})
+	}
+	return len(batches)
+}
+
+func (s *Set) visitBatch(root uint64, name jobs.Name, id uint64) {
+	b, ok := s.batchOf(tie{name: name, id: id})
+	if !ok || s.tagged(&b, tagVisited, root) {
+		return
+	}
+	if b.pending > 0 {
+		s.close(&b)
+		b.flags |= flagCancelled
+	}
+	s.putTag(&b, tagVisited, root, nil)
+	s.putBatch(&b)
+	s.addCascadeTask(task{kind: taskCascade, id: id, root: root})
+}
+
+// continueCascade is work for a task of a cascade.
+func (s *Set) continueCascade(t *task, budget int, now int64, apply Apply) (left int, finished bool) {
+	for left = budget; left > 0 && !finished; left-- {
+		if t.kind == taskCascadeEarlier {
+			finished = !s.visitEarlier(t)
+			continue
+		}
+		seq := s.nextLink(t.id, Member, t.from)
+		t.from, finished = seq+1, seq == 0
+		if finished || s.withdraw(t.id, seq, now) {
+			continue
+		}
+		left -= s.visitChildren(t.root, seq)
+		more := apply(seq, CancelDescendant)
+		s.awaitLease(t.root, seq)
+		if !more {
+			return 0, false
+		}
+	}
+	if finished {
+		s.countOpen(t.root, -1)
+	}
+	return left, finished
+}
+
+// visitEarlier visits the next batch of a taskCascadeEarlier, and reports whether there was one.
+func (s *Set) visitEarlier(t *task) bool {
+	id, name, ok := s.nextPair(kindEarlier, t.id, t.from)
+	if ok && len(name) != len(jobs.Name{}) {
+		s.corrupt()
+		return false
+	}
+	if ok {
+		t.from = id + 1
+		s.visitBatch(t.root, jobs.Name(name), id)
+	}
+	return ok
+}
+
+// awaitLease makes a cascade wait for a descendant if that is Stopping.
+func (s *Set) awaitLease(root, seq uint64) {
+	if !s.anyStopping {
+		return
+	}
+	end := append(s.valueBuf[:0], s.numberKey(kindStopping, seq+1)...)
+	if _, _, stopping := s.rows.Seek(s.numberKey(kindStopping, seq), end); !stopping {
+		return
+	}
+	if _, counted := s.rows.Get(s.pairKey(kindBlocks, seq, root)); !counted {
+		s.rows.Put(s.pairKey(kindBlocks, seq, root), nil)
+		s.countOpen(root, 1)
+	}
+}
+
+// unblockCascades follows the end of the lease of a job that was Stopping.
+func (s *Set) unblockCascades(seq uint64) {
+	for root, _, ok := s.nextPair(kindBlocks, seq, 0); ok; root, _, ok = s.nextPair(kindBlocks, seq, root+1) {
+		s.rows.Delete(s.pairKey(kindBlocks, seq, root))
+		s.countOpen(root, -1)
+	}
+}
