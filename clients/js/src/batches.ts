@@ -1,7 +1,7 @@
 // The batches of one run: the children of its maps, and the jobs that it joins.
 import { HoldfastError, invalid, orPermanent, PermanentError } from "./errors.js";
 import { ParentLost } from "./requests.js";
-import { decodeResult, type Member, type ResultPage, toJobError } from "./results.js";
+import { decodeResult, readBatch, toJobError } from "./results.js";
 import type { Run } from "./run.js";
 import type { Definition } from "./task.js";
 
@@ -31,16 +31,9 @@ export class Batches {
     }
   }
 
-  async read(batch: string) {
+  read(batch: string) {
     const { queue, job } = this.run;
-    const found = { pending: false, members: [] as Member[] };
-    for (let from: number | undefined = 0; from !== undefined;) {
-      const page: ResultPage = await queue.call("RESULTS", { batch, tenant: job.tenant, from });
-      if (page.pending) found.pending = true;
-      for (const member of page.results ?? []) found.members.push(member);
-      from = page.next || undefined;
-    }
-    return found;
+    return readBatch((from) => queue.call("RESULTS", { batch, tenant: job.tenant, from }));
   }
 
   /** Returns the results of a batch, or nothing while it has pending members. It throws the first failure. */

@@ -103,6 +103,8 @@ export class Client {
 export class QueueState {
   /** The tasks that have a handler. */
   readonly tasks = new Map<string, Definition>();
+  /** They are called when a task gets a handler. */
+  readonly handlerListeners = new Set<() => void>();
   /** The names of the schedules that this process has declared. */
   readonly schedules = new Set<string>();
   readonly producer = new Producer(this);
@@ -143,6 +145,7 @@ export class QueueState {
     }
     if (this.#justDefined.add(task.name).size === 1) void Promise.resolve().then(() => this.#justDefined.clear());
     this.tasks.set(task.name, task);
+    for (const listener of this.handlerListeners) listener();
   }
 
   /** Subjects are in lower case, so the jobs of `emails` reach an existing `EMAILS`. Their handles must follow them. */

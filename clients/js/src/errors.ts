@@ -63,14 +63,20 @@ export class JobFailedError extends HoldfastError {
   readonly reason: string | undefined;
   /** The error of its last attempt, with the stack. */
   readonly lastError: string | undefined;
+  /** That error's own properties, as in {@link StepFailedError.fields}. A server before 0.6.0 keeps none. */
+  readonly fields: Readonly<Record<string, unknown>>;
 
-  constructor(code: "dead" | "cancelled", job: { seq: number; reason?: string; lastError?: string }) {
+  constructor(
+    code: "dead" | "cancelled",
+    job: { seq: number; reason?: string; lastError?: string; fields?: Record<string, unknown> },
+  ) {
     const state = code === "dead" ? "is dead" : "was cancelled";
     const reason = job.reason ? ` (${job.reason})` : "";
     super(code, `job ${job.seq} ${state}${reason}${job.lastError ? `: ${job.lastError.split("\n", 1)[0]}` : ""}`);
     this.seq = job.seq;
     this.reason = job.reason;
     this.lastError = job.lastError;
+    this.fields = job.fields ?? {};
   }
 }
 
@@ -115,6 +121,18 @@ for (const [name, type] of Object.entries({ HoldfastError, JobFailedError, Perma
 export class Suspension extends Error {
   override name = "Suspension";
   override message = "the job is suspended, and continues in a later run";
+}
+
+/** This code cannot read what a workflow's job has saved. The job is put off, and the handler never sees this error. */
+export class Unreadable extends Error {}
+
+/** Runs `read`, which decodes something that a job has saved. */
+export function orUnreadable<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new Unreadable(messageOf(error));
+  }
 }
 
 /** Reports whether an error is, or was caused by, a `StepFailedError`. `Promise.any` throws a list of causes. */

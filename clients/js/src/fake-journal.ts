@@ -18,6 +18,8 @@ const byArrival = (a: WaitEvent, b: WaitEvent) => a.time - b.time || (a.seq ?? I
 
 export class FakeJournal {
   lines: string[] = [];
+  /** The job has restarted for unread messages, and has taken none since. */
+  ignoresMessages = false;
   #bytes = 0;
   #inputs: Input[] = [];
   #arrivals = 0;
@@ -34,6 +36,7 @@ export class FakeJournal {
       return `${TOO_LARGE}: a journal holds 16 MiB and 10,000 entries; call restart in long loops`;
     }
     this.#bytes = bytes;
+    if (take.length > 0) this.ignoresMessages = false;
     this.lines.push(...entries.map((entry) => `${now}\t${entry}\n`));
     this.#inputs = this.#inputs.filter(({ type, name, seq }) =>
       type === "signal" ? !discard.includes(name) : !take.some((taken) => taken.seq === seq),
@@ -42,7 +45,7 @@ export class FakeJournal {
   }
 
   restart(signals: string[], now: number): void {
-    [this.lines, this.#bytes] = [[], 0];
+    [this.lines, this.#bytes, this.ignoresMessages] = [[], 0, false];
     this.append(['{"kind":"restart"}'], now, { discard: signals });
   }
 

@@ -10,9 +10,10 @@ import type { WireInfo } from "./handle.js";
 import { toMillis } from "./options.js";
 import type { Receipt } from "./producer.js";
 import type { ResultPage } from "./results.js";
-import { type Delivery, type Leases, type Outcome, Run } from "./run.js";
+import { type Delivery, findHandler, hasJournal, type Leases, type Outcome, Run } from "./run.js";
 import type { Reply, Request, Transport } from "./transport.js";
 import * as wire from "./wire.js";
+import { describeJob, describePutOff, describeUnread, putOff, splitSuccess, type Unread } from "./workflow/ending.js";
 import { type Clock, systemClock } from "./workflow/host.js";
 import type { Effects, Wait } from "./workflow/journal.js";
 
@@ -20,6 +21,7 @@ import type { Effects, Wait } from "./workflow/journal.js";
 const MAX_RUNS = 10_000;
 /** The server's limits, so that a test finds a value that is too large. */
 const MAX_RESULT = 64 << 10;
+const MAX_WORKFLOW_RESULT = 256 << 10;
 const MAX_CHECKPOINT = 256 << 10;
 const MAX_WAITS = 64;
 /** The headers that a failure job does not take from the failed job. */
@@ -48,11 +50,26 @@ export interface FakeJob {
   journal: FakeJournal;
   /** The job whose failure it handles. */
   failed?: FakeJob;
+  version?: number;
+  /** Why the code could not read it in its last run. */
+  putOff?: string;
+  children: FakeJob[];
+  /** Its end cancels its descendants, by its own option or that of an ancestor which has ended. */
+  cancelsChildren?: boolean;
   errors: string[];
+  /** The fields of its last error. */
+  errorFields?: Record<string, unknown>;
   expires: number;
   endedAt?: number;
   run?: Run;
-  end?: { state: "done" | "dead" | "cancelled"; result?: string; reason?: string; error?: string };
+  end?: { state: "done" | "dead" | "cancelled"; result?: string; reason?: string; error?: string; succeeded?: boolean };
+}
+
+/** The options of `+RESTART` and `+DONE`. */
+interface NextRound {
+  signals?: string[];
+  version?: number;
+  on_unread?: "restart";
 }
 
 type Body = Partial<Record<"id" | "tenant" | "batch" | "name" | "topic" | "message_id" | "value" | "wait", string>> & {
@@ -65,6 +82,11 @@ const list = (names: string | undefined) => names?.split(",") ?? [];
 const priority = (job: FakeJob) => Number(job.headers["Holdfast-Priority"] ?? 4);
 const ackOf = (job: FakeJob) =>
   `$JS.ACK.${job.queue.name}.workers.${job.failures + 1}.${job.seq}.${job.runs}.${Date.parse(job.published)}000000.0`;
+const descendants = (job: FakeJob): FakeJob[] => job.children.flatMap((child) => [child, ...descendants(child)]);
+const isNewerThanCode = ({ queue, task, version = 0 }: FakeJob) =>
+  version > (queue.tasks.get(task)?.workflowOptions.version ?? 0);
+const awaitsChildren = ({ failed }: FakeJob) => failed?.cancelsChildren && descendants(failed).some(({ run }) => run);
+const nameOf = ({ seq, task, queue }: FakeJob) => describeJob(seq, task, queue.name);
 const refusal = (code: number, description: string) => ({ error: { err_code: code, description } });
 
 /** Counts the waits of a reply that are more than a timer. */
@@ -92,6 +114,9 @@ export class FakeServer implements Transport, Leases {
   readonly #batches = new BatchRules();
   readonly schedules = new FakeSchedules();
   readonly maxAttempts = 30;
+  readonly hasWorkflowOptions = true;
+  /** The jobs that were put off since the test last asked to run jobs. */
+  readonly #putOff = new Set<FakeJob>();
   readonly #management = new FakeManagement({
     jobs: this.jobs,
     schedules: this.schedules,
@@ -125,6 +150,11 @@ export class FakeServer implements Transport, Leases {
   problem = () => Promise.resolve(undefined);
   close = () => Promise.resolve();
 
+  /** Lets the jobs that were put off run again, because the test may have replaced their code. */
+  retryPutOff(): void {
+    this.#putOff.clear();
+  }
+
   /** Runs the jobs that are due until this time. */
   async drain(until = Infinity): Promise<void> {
     await Promise.all([...this.client.queues.values()].map((queue) => queue.producer.idle()));
@@ -153,9 +183,17 @@ export class FakeServer implements Transport, Leases {
 
   deliver(job: FakeJob): Delivery {
     const { seq, headers, payload, journal } = job;
-    Object.assign(job, { runs: job.runs + 1, due: this.now, after: [], signal: undefined, waits: undefined });
+    Object.assign(job, {
+      runs: job.runs + 1,
+      due: this.now,
+      after: [],
+      signal: undefined,
+      waits: undefined,
+      putOff: undefined,
+    });
     const count = journal.lines.length > 0 ? `Holdfast-Journal: ${journal.lines.length}\r\n` : "";
-    return { lease: seq, ack: ackOf(job), headers: wire.encodeHeaders(headers) + count, payload };
+    const version = job.version ? `Holdfast-Journal-Version: ${job.version}\r\n` : "";
+    return { lease: seq, ack: ackOf(job), headers: wire.encodeHeaders(headers) + count + version, payload };
   }
 
   replyLate(ack: string, body: string): void {
@@ -187,7 +225,12 @@ export class FakeServer implements Transport, Leases {
     if (verb === "+READ")
       return `+LINES\n${(second ? linesWithCheckpoint(job.failed!) : job.journal.lines).slice(Number(first)).join("")}`;
     if (verb === "+POLICY") return `+POLICY ${JSON.stringify(policy(job))}`;
-    if (verb === "+RESTART") this.#restart(job, body.slice("+RESTART ".length));
+    if (verb === "+RESULTS")
+      return `+RESULTS ${JSON.stringify(this.#results(this.#sharing(job, "Holdfast-Batch", second)))}`;
+    if (verb === "+RESTART") {
+      const [options = "", payload = ""] = body.slice("+RESTART ".length).split("\n");
+      this.#restart(job, JSON.parse(options) as NextRound, payload);
+    }
     if (verb === "+SNOOZE") job.due = this.#after(first);
     if (verb === "+WAIT") job.after = [first];
     if (verb !== "+SIGNAL") return "";
@@ -205,9 +248,14 @@ export class FakeServer implements Transport, Leases {
       at: number;
       count: number;
       progress?: boolean;
+      version?: number;
+      children?: "cancel";
     };
     if (options.at !== job.journal.lines.length) return `-ERR bad journal: the next index is not ${options.at}`;
     const error = job.journal.append(lines.splice(0, options.count), this.now, options);
+    if (!error && options.at === 0 && !job.headers["Holdfast-Checkpoint"]) job.version = options.version;
+    if (!error && options.children) job.cancelsChildren = true;
+    if (options.errors) job.errorFields = undefined;
     job.errors.push(...(options.errors ?? []));
     if (options.progress) job.failures = 0;
     return error ?? (lines[0] || job.end ? this.#reply(job, {}, lines.join("\n")) : `+SAVED ${this.now}`);
@@ -230,18 +278,24 @@ export class FakeServer implements Transport, Leases {
     );
   }
 
-  #restart(job: FakeJob, request: string): void {
-    const [options = "", payload = ""] = request.split("\n");
-    job.journal.restart((JSON.parse(options) as { signals: string[] }).signals, this.now);
-    Object.assign(job, { payload, failures: 0 });
+  #results(members: FakeJob[]): ResultPage {
+    const results = members.flatMap(({ seq, end, errorFields }, position) =>
+      end ? [{ position, seq, ...end, error_fields: errorFields }] : [],
+    );
+    return { pending: members.length - results.length, results };
+  }
+
+  #restart(job: FakeJob, { signals = [], version = 0 }: NextRound, payload: string): void {
+    job.journal.restart(signals, this.now);
+    Object.assign(job, { payload, failures: 0, version: Math.max(job.version ?? 0, version) });
     delete job.headers["Holdfast-Checkpoint"];
   }
 
   #runNow(job: FakeJob): object {
     if (job.run) return refusal(10003, `job ${job.seq} is running: only a waiting job can be moved`);
     const first = this.dueAt(job) > this.now && job.waits?.reduce((a, b) => (b.until! < a.until! ? b : a));
-    if (first) {
-      if (first.until === Infinity) return refusal(10003, `job ${job.seq} waits without a deadline: signal or cancel it`);
+    if (first && first.until === Infinity) job.waits = undefined;
+    else if (first) {
       first.until = this.now;
       job.journal.append([JSON.stringify({ kind: "wake", name: first.name, until: this.now })], this.now);
     }
@@ -274,7 +328,7 @@ export class FakeServer implements Transport, Leases {
       const parent = this.#parent(headers);
       const inherited = parent?.journal.lines[0] && parent.headers["Holdfast-Priority"];
       if (inherited) headers["Holdfast-Priority"] ??= inherited;
-      const problem = checkJob(headers, fields[i + 1]!);
+      const problem = parent?.end ? "the parent has ended: lease lost" : checkJob(headers, fields[i + 1]!);
       receipts.push(problem ? { problem } : this.#store(this.#create(queue, subject, headers, fields[i + 1]!)));
     }
     return {
@@ -296,6 +350,7 @@ export class FakeServer implements Transport, Leases {
     return {
       ...job,
       failures: 0,
+      children: [],
       latest: this.#after(headers["Holdfast-Max-Delay"] ?? "forever"),
       published: new Date().toISOString(),
       after: list(headers["Holdfast-After"]),
@@ -325,6 +380,7 @@ export class FakeServer implements Transport, Leases {
     if (unique && !unique.run) this.#end(unique, { state: "cancelled", reason: "replaced" });
     for (const header of ["Holdfast-Id", "Holdfast-Unique", "Holdfast-Key"]) this.#sharing(job, header).push(job);
     this.#sharing(job, "place", place).push(job);
+    this.#parent(headers)?.children.push(job);
     this.jobs.push(job);
     this.#open.add(job);
     return { seq: job.seq, duplicate: false };
@@ -334,11 +390,7 @@ export class FakeServer implements Transport, Leases {
     if (verb === "DECLARE") return { tenant_token: queue.tenantToken };
     const managed = this.#manage(verb, queue, body);
     if (managed) return managed;
-    if (verb === "RESULTS") {
-      const members = this.#find(queue, body.tenant, "Holdfast-Batch", body.batch);
-      const results = members.flatMap(({ seq, end }, position) => (end ? [{ position, seq, ...end }] : []));
-      return { pending: members.length - results.length, results } satisfies ResultPage;
-    }
+    if (verb === "RESULTS") return this.#results(this.#find(queue, body.tenant, "Holdfast-Batch", body.batch));
     const named = this.#management.holder(queue, body) ?? this.#find(queue, body.tenant, "Holdfast-Id", body.id).at(-1);
     const job = body.seq ? this.jobs[body.seq - 1] : named;
     if (job?.queue !== queue) return refusal(10037, "job not found");
@@ -350,13 +402,21 @@ export class FakeServer implements Transport, Leases {
       if (job.signal && job.signal === body.name) job.due = this.now;
       return refused ? refusal(10003, refused) : { duplicate };
     }
+    if (body.wait) this.retryPutOff();
     while (body.wait && !job.end) {
       const next = this.#next();
       if (next) await this.#run(next);
       else if (this.#active.size > 0) await Promise.race(this.#active);
-      else throw invalid(`job ${job.seq} cannot end in this test: it lacks a handler, or waits for a signal or another job`);
+      else throw invalid(`job ${job.seq} cannot end in this test: ${this.#obstacle(job)}`);
     }
     return this.#info(job);
+  }
+
+  #obstacle(job: FakeJob): string {
+    const unreadable = [job, ...descendants(job)].find((other) => this.#putOff.has(other));
+    return unreadable
+      ? describePutOff(nameOf(unreadable), unreadable.putOff!)
+      : "it lacks a handler, or waits for a signal or another job";
   }
 
   #manage(verb: string, queue: QueueState, body: Body): object | undefined {
@@ -368,9 +428,14 @@ export class FakeServer implements Transport, Leases {
     }
   }
 
-  #state(job: FakeJob): Pick<WireInfo, "state" | "held_by" | "due"> {
+  #state(job: FakeJob): Pick<WireInfo, "state" | "held_by" | "due" | "put_off"> {
     if (job.end ?? job.run) return { state: job.end?.state ?? "running" };
     if (!this.#hasKey(job)) return { state: "blocked", held_by: "key" };
+    if (job.putOff !== undefined) {
+      return { state: "delayed", held_by: isNewerThanCode(job) ? "version" : "unreadable", put_off: job.putOff };
+    }
+    if (job.failed && isNewerThanCode(job.failed)) return { state: "delayed", held_by: "version" };
+    if (awaitsChildren(job)) return { state: "waiting", held_by: "children" };
     const [due, waits = []] = [this.dueAt(job), job.waits];
     if (this.#members(job).some((member) => !member.end) || (due > this.now && waits.some(({ batch }) => batch))) {
       return { state: "waiting", held_by: "batch" };
@@ -399,9 +464,12 @@ export class FakeServer implements Transport, Leases {
       size: wire.toBytes(job.payload).length,
       result: end?.result,
       reason: end?.reason,
-      errors: job.errors
-        .slice(-10)
-        .map((text) => ({ time: published, reason: text === end?.error ? end.reason! : "nak", text })),
+      errors: job.errors.slice(-10).map((text, i, all) => ({
+        time: published,
+        reason: text === end?.error ? end.reason! : "nak",
+        text,
+        fields: i === all.length - 1 ? job.errorFields : undefined,
+      })),
       unread: journal.unread(),
       journal: journal.lines.length > 0 ? { lines: journal.lines.join("") } : undefined,
     };
@@ -410,7 +478,7 @@ export class FakeServer implements Transport, Leases {
   #cancel(job: FakeJob, reason?: string): void {
     this.#end(job, { state: "cancelled", reason });
     job.run?.stop("cancelled");
-    for (const other of this.#open) if (this.#parent(other.headers) === job) this.#cancel(other);
+    for (const child of job.children) if (!child.end) this.#cancel(child);
   }
 
   #end(job: FakeJob, end: NonNullable<FakeJob["end"]>): void {
@@ -419,6 +487,11 @@ export class FakeServer implements Transport, Leases {
     job.endedAt = this.now;
     if (end.error) job.errors.push(end.error);
     if (end.state !== "done" && end.reason !== "replaced" && !job.failed) this.#enqueueFailureTask(job);
+    if (!job.cancelsChildren) return;
+    for (const descendant of descendants(job)) {
+      descendant.cancelsChildren = true;
+      if (!descendant.end) this.#cancel(descendant);
+    }
   }
 
   #enqueueFailureTask(failed: FakeJob): void {
@@ -445,6 +518,7 @@ export class FakeServer implements Transport, Leases {
   /** Returns when a job can run, as far as that is known. */
   #startAt(job: FakeJob): number {
     if (job.failed?.run || !job.queue.tasks.has(job.task) || this.#management.paused.has(job.queue)) return Infinity;
+    if (this.#putOff.has(job) || awaitsChildren(job) || (job.failed && isNewerThanCode(job.failed))) return Infinity;
     return this.#hasKey(job) && this.#members(job).every((member) => member.end) ? this.dueAt(job) : Infinity;
   }
 
@@ -494,7 +568,10 @@ export class FakeServer implements Transport, Leases {
     }
     if (job.runs === MAX_RUNS)
       throw invalid(`job ${job.seq} of task ${job.task} was suspended ${MAX_RUNS} times in this test`);
-    const run = (job.run = new Run(job.queue.tasks.get(job.task)!, this.deliver(job), this, this.#clock(until)));
+    const delivery = this.deliver(job);
+    const mismatch = hasJournal(delivery) && findHandler(job.queue, job.task, delivery);
+    if (typeof mismatch === "string") return this.finish(job, putOff(mismatch));
+    const run = (job.run = new Run(job.queue.tasks.get(job.task)!, delivery, this, this.#clock(until)));
     const inContext = restores("context") ? platform.inCopyOfContext : platform.inFreshContext;
     const running = inContext?.(() => run.execute()) ?? run.execute();
     this.#active.add(running);
@@ -505,25 +582,55 @@ export class FakeServer implements Transport, Leases {
     if (cancelTimer) cancelTimer();
     this.#active.delete(running);
     job.run = undefined;
-    return this.#finish(job, outcome, hasCode(run.stopped, "timeout"));
+    return this.finish(job, outcome, hasCode(run.stopped, "timeout"));
   }
 
   /** Applies the outcome of a run, and returns its failure if that has killed the job. */
-  #finish(job: FakeJob, outcome: Outcome, timedOut: boolean): Outcome["failure"] {
-    const result = outcome.body.startsWith("+ACK") ? outcome.body.slice(5) : undefined;
-    const tooLarge = wire.toBytes(result ?? "").length > MAX_RESULT;
-    const failure = tooLarge ? { error: invalid("the handler succeeded, but its result is too large") } : outcome.failure;
-    if (!failure)
-      return result === undefined ? undefined : void this.#end(job, { state: "done", result: wire.toBase64(result) });
-    const reason = tooLarge || outcome.body.startsWith("+TERM") ? "term" : timedOut ? "timeout" : "nak";
+  finish(job: FakeJob, outcome: Outcome, timedOut = false): Outcome["failure"] {
+    const { failure, unreadable } = outcome;
+    const success = splitSuccess(outcome.body);
+    if (success) return this.#succeed(job, ...success);
+    if (unreadable !== undefined) {
+      job.putOff = unreadable;
+      this.#putOff.add(job);
+      job.queue.log.once(describePutOff(nameOf(job), unreadable));
+    }
+    if (!failure) return undefined;
+    const headers = wire.decodeHeaders(outcome.headers);
+    job.errorFields = JSON.parse(wire.fromBase64(headers["X-Holdfast-Error-Fields"]) || "{}") as Record<string, unknown>;
+    const reason = outcome.body.startsWith("+TERM") ? "term" : timedOut ? "timeout" : "nak";
     const { attempts, base, max } = policy(job);
     if (++job.failures < attempts && reason !== "term" && this.strict) {
-      const delay = wire.decodeHeaders(outcome.headers)["Holdfast-Retry-After"];
+      const delay = headers["Holdfast-Retry-After"];
       job.due = delay ? this.#after(delay) : this.now + Math.min(base * 2 ** Math.min(job.failures - 1, 60), max);
       job.errors.push(describe(failure.error));
       return undefined;
     }
-    this.#end(job, { state: "dead", reason, error: describe(failure.error) });
+    this.#end(job, { state: "dead", reason, error: describe(failure.error), succeeded: "X-Holdfast-Succeeded" in headers });
     return failure;
+  }
+
+  #succeed(job: FakeJob, reply: string, result: string): Outcome["failure"] {
+    const die = (cause: string) => {
+      const error = invalid(cause);
+      job.errorFields = undefined;
+      this.#end(job, { state: "dead", reason: "term", error: describe(error), succeeded: true });
+      return { error };
+    };
+    const options = reply === "+ACK" ? undefined : (JSON.parse(reply.slice("+DONE ".length)) as NextRound);
+    if (wire.toBytes(result).length > (options ? MAX_WORKFLOW_RESULT : MAX_RESULT)) {
+      return die("the handler succeeded, but its result is too large");
+    }
+    const topics = options && !job.end ? job.journal.unread() : undefined;
+    if (topics && options?.on_unread && !job.journal.ignoresMessages) {
+      this.#restart(job, options, job.payload);
+      job.journal.ignoresMessages = true;
+      return undefined;
+    }
+    const outcome: Unread["outcome"] = topics && options?.on_unread ? "dead" : "done";
+    const line = topics && describeUnread(nameOf(job), { outcome, topics });
+    if (line) job.queue.log.write(...line);
+    if (outcome === "dead") return die("unread messages: the job restarted for them, and received none");
+    return void this.#end(job, { state: "done", result: wire.toBase64(result) });
   }
 }

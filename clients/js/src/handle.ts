@@ -37,7 +37,7 @@ export interface JobInfo<Args = unknown, Result = unknown> {
   task: string;
   /** `blocked` is behind another job of its key, `waiting` for other jobs, and `delayed` for a time. */
   state: "blocked" | "waiting" | "delayed" | "ready" | "running" | "done" | "dead" | "cancelled";
-  /** Why it is not running, such as `time`, `key`, `signal` or `no_worker`. */
+  /** Why it is not running, such as `time`, `key`, `signal`, `no_worker` or `unreadable`. */
   heldBy: string | undefined;
   /** Missing if they are longer than 4 KiB, or not JSON. */
   args: Json<Args> | undefined;
@@ -70,7 +70,7 @@ type SignalReceipt = void & { duplicate: boolean };
 type Texts = "id" | "held_by" | "tenant" | "key" | "reason" | "progress" | "worker" | "due" | "started" | "ended";
 
 /** @internal */
-export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "checkpoint", string>> {
+export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "checkpoint" | "put_off", string>> {
   seq: number;
   subject: string;
   state: JobInfo["state"];
@@ -82,7 +82,7 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   duplicate?: boolean;
   unread?: Record<string, number>;
   journal?: { lines?: string; next?: number };
-  errors?: { time: string; reason: string; text?: string }[];
+  errors?: { time: string; reason: string; text?: string; fields?: Record<string, unknown> }[];
 }
 
 function orUndefined<T>(decode: () => T): T | undefined {
@@ -129,9 +129,9 @@ export function toInfo<Args, Result>(queue: QueueState, job: WireInfo, tenantTok
 }
 
 /** Says what a job is doing, and how its last attempt failed. */
-function describeState({ state, subject, held_by: heldBy, errors }: WireInfo): string {
+function describeState({ state, subject, held_by: heldBy, put_off: putOff, errors }: WireInfo): string {
   const why = heldBy === "no_worker" ? ", but no worker is running; start one, or check the queue's name" : "";
-  const hold = heldBy && !why ? ` (held by: ${heldBy})` : "";
+  const hold = heldBy && !why ? ` (held by: ${putOff ? `${heldBy}: ${putOff}` : heldBy})` : "";
   const error = errors?.at(-1)?.text?.split("\n", 1)[0];
   return `${subject} is ${state}${hold}${why}${error ? `; its last error was ${error}` : ""}`;
 }
@@ -198,6 +198,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
           seq: this.#queue.sequences.add(job.seq),
           reason: job.reason,
           lastError: job.errors?.at(-1)?.text,
+          fields: job.errors?.at(-1)?.fields,
         });
       }
       // A queue without history reports the end of a job to a waiting request, but has dropped its result.
@@ -215,7 +216,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
     await this.#call("CANCEL", { children: true });
   }
 
-  /** Ends the job's delay, backoff or sleep. */
+  /** Ends the job's delay, backoff or sleep. A workflow that waits without a deadline runs again, and renews its waits. */
   async runNow(): Promise<void> {
     await this.#call("RUN");
   }

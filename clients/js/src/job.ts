@@ -15,8 +15,15 @@ export interface JobFailure {
   reason?: string;
   /** Its last error. */
   error?: string;
-  /** The values of its finished steps, and the signals and messages that it has received, by the call's name. */
+  /** Its handler had returned, so its work is complete. It died of its result, or of messages that it did not receive. */
+  succeeded: boolean;
+  /**
+   * The values of its finished steps, the signals and messages that it has received, and the results of each map whose
+   * children are all done, by the call's name.
+   */
   steps: Record<string, unknown>;
+  /** For each of its other maps, the results of the children that are done, by the position of their items. */
+  children: Record<string, Record<number, unknown>>;
 }
 
 type Settled<Value> = { status: "fulfilled"; value: Value } | { status: "rejected"; reason: StepFailedError };
@@ -95,6 +102,14 @@ export class Job {
   /** In a task that runs as another's `onFailure`, the job that has failed. */
   get failure(): JobFailure | undefined {
     return this.#run.failure;
+  }
+
+  /**
+   * The `version` that a workflow had when this job began or last restarted, or else 0. Branch on it to keep old jobs on
+   * their old path.
+   */
+  get version(): number {
+    return this.#run.version;
   }
 
   /** The last progress that an earlier run has reported. */

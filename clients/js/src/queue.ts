@@ -13,11 +13,13 @@ import {
 import type { TaskOptions } from "./options.js";
 import { Definition, type DefinitionOptions, type Handler, Task } from "./task.js";
 import { type RunningWorker, Worker, type WorkOptions } from "./worker.js";
+import type { WorkflowOptions } from "./workflow/options.js";
 
 /** A task with any result that takes these arguments. The compiler checks options once before it has inferred them. */
 type Taking<Args> = { name: string; enqueue: (args: Args) => unknown };
 
-interface Options<Args> extends TaskOptions {
+/** Tasks and workflows share this type, so that a program can call `queue[kind]`. A task rejects the options of workflows. */
+interface Options<Args> extends TaskOptions, WorkflowOptions {
   /** A task of this queue that runs once if a job dies, expires or is cancelled. It gets its arguments, and `job.failure`. */
   onFailure?: Taking<void extends Args ? never : NoInfer<Args>> | Taking<void> | undefined;
   /** Ignores what the handler returns, which then need not be JSON or small. The job's result is `null`. */
@@ -71,7 +73,8 @@ export class Queue {
 
   /**
    * Defines a workflow: a task whose handler behaves as if it ran once, without interruption. Each run sees the same
-   * values and failures of its steps and waits, in the same order. Its workers need Holdfast 0.5.0.
+   * values and failures of its steps and waits, in the same order. Its workers need Holdfast 0.5.0, and 0.6.0 for
+   * the options `version`, `children` and `onUnread`.
    */
   workflow<Args = void, Result = void>(name: string, handler: Handler<Args, Result>): Task<Args, Result>;
   /** Defines a workflow whose arguments are checked by a Standard Schema. */

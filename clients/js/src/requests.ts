@@ -40,6 +40,7 @@ export interface Declared {
   max_expires?: number;
   max_attempts?: number;
   workflows?: boolean;
+  workflow_options?: boolean;
   failure_tasks?: Record<string, FailureTask>;
 }
 

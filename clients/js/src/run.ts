@@ -11,6 +11,7 @@ import {
   RetryError,
   summarize,
   Suspension,
+  Unreadable,
 } from "./errors.js";
 import { Job, type JobFailure } from "./job.js";
 import { fromJson, hasBigInts, UndeclaredKeys, validate } from "./json.js";
@@ -20,12 +21,18 @@ import type { Definition } from "./task.js";
 import type { StopCause } from "./thread/protocol.js";
 import type { Values } from "./values.js";
 import { CANCELLED, decodeHeaders, fromBase64, type Headers, LEASE_LOST, OVER_QUOTA, RETURN } from "./wire.js";
-import { History } from "./workflow/history.js";
+import { describeOpenMap, putOff, SUCCEEDED } from "./workflow/ending.js";
+import { readFailedWork } from "./workflow/failed.js";
+import { fieldsHeader } from "./workflow/failures.js";
 import { type Host, systemClock } from "./workflow/host.js";
-import { Journal, readPage } from "./workflow/journal.js";
+import { Journal } from "./workflow/journal.js";
+import { needOfNewServer } from "./workflow/options.js";
 import { outsideHandler, Workflow } from "./workflow/workflow.js";
 
 const QUOTA_PAUSE = 1000;
+const OUTSIDE_CALLS =
+  "the job exceeded its timeout outside any durable call; the handler waits for something else, such as a lock or a " +
+  "concurrency limiter that a suspended run still holds; use those inside a step";
 
 export interface Delivery {
   /** Identifies the lease to `Leases`. */
@@ -39,6 +46,8 @@ export interface Delivery {
 export interface Leases {
   /** The queue's limit of attempts, which is negative for none. */
   readonly maxAttempts?: number | undefined;
+  /** The server has the workflow features of release 0.6.0. */
+  readonly hasWorkflowOptions?: boolean | undefined;
   /** Sends a reply until the server answers it. If it `suspends`, an empty answer ends the lease. */
   ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string>;
   /** Sends a reply for a lease that has ended. */
@@ -56,6 +65,8 @@ export interface Outcome {
   failure?: { error: unknown };
   /** The arguments have keys that only a newer version of the task may know. */
   undeclared?: string;
+  /** Why this code cannot read the job, which is put off. */
+  unreadable?: string;
 }
 
 const STOPS: Record<StopCause, [ErrorCode, string]> = {
@@ -72,9 +83,13 @@ const rareHeader = ({ headers }: Delivery, name: string) =>
 
 const blamesBigInt = (error: unknown) => /bigint/i.test(summarize(error).message);
 
-function failureOf(delivery: Delivery): Omit<JobFailure, "steps"> | undefined {
+export const hasJournal = (delivery: Delivery) => rareHeader(delivery, "Holdfast-Journal") !== undefined;
+
+type FailureHeader = Omit<JobFailure, "steps" | "children" | "succeeded"> & { succeeded?: boolean };
+
+function failureOf(delivery: Delivery): FailureHeader | undefined {
   const header = rareHeader(delivery, "Holdfast-Failure");
-  return header ? (JSON.parse(fromBase64(header)) as JobFailure) : undefined;
+  return header ? (JSON.parse(fromBase64(header)) as FailureHeader) : undefined;
 }
 
 /** Returns the task that handles a delivery, or why this worker cannot. */
@@ -84,7 +99,7 @@ export function findHandler(queue: QueueState, task: string, delivery: Delivery)
   // The job has ended before any worker declared its failure task.
   if (failureOf(delivery)?.task === task) definition = definition.onFailure && queue.tasks.get(definition.onFailure.name);
   if (!definition) return `this worker has no handler for the onFailure of task ${task}`;
-  if (definition.isWorkflow || !rareHeader(delivery, "Holdfast-Journal")) return definition;
+  if (definition.isWorkflow || !hasJournal(delivery)) return definition;
   return `task ${task} has jobs that began as a workflow, but this worker declares it with queue.task`;
 }
 
@@ -100,6 +115,8 @@ export class Run implements Host {
   #stopped: { cause: StopCause; error: HoldfastError } | undefined;
   /** A step was refused after the stop, so the job is incomplete even if the handler returns. */
   #interrupted = false;
+  /** Why the workflow's code cannot read the job. */
+  #unreadable: string | undefined;
   // Most handlers use none of these, so they are created on demand.
   #headers: Headers | undefined;
   #controller: AbortController | undefined;
@@ -123,6 +140,19 @@ export class Run implements Host {
 
   get headers(): Headers {
     return (this.#headers ??= decodeHeaders(this.delivery.headers));
+  }
+
+  get hasWorkflowOptions(): boolean {
+    return this.leases.hasWorkflowOptions ?? false;
+  }
+
+  get version(): number {
+    const { version = 0 } = this.definition.workflowOptions;
+    return Number(this.headers["Holdfast-Journal-Version"] ?? (this.#hasEntries ? 0 : version));
+  }
+
+  get #hasEntries(): boolean {
+    return this.definition.isWorkflow && (hasJournal(this.delivery) || Boolean(this.headers["Holdfast-Checkpoint"]));
   }
 
   get batches(): Batches {
@@ -152,7 +182,10 @@ export class Run implements Host {
 
   /** Tells the handler to stop. The first cause wins. */
   stop(cause: StopCause): void {
-    this.#stopped ??= { cause, error: new HoldfastError(...STOPS[cause]) };
+    const [code, message] = STOPS[cause];
+    const stuck = cause === "timeout" && !this.#stopped && this.#workflow?.outsideCalls;
+    if (stuck) this.warn(OUTSIDE_CALLS);
+    this.#stopped ??= { cause, error: new HoldfastError(code, stuck ? OUTSIDE_CALLS : message) };
     this.#controller?.abort(this.#stopped.error);
     this.#workflow?.notify();
   }
@@ -178,8 +211,9 @@ export class Run implements Host {
     this.leases.replyLate(this.delivery.ack, `+WAKE ${busy}`);
   }
 
-  warn(message: string): void {
-    this.queue.log.once(`task ${this.task} in queue ${this.queue.name}: ${message}`);
+  warn(message: string, kind = message, task = this.task): void {
+    const owner = `task ${task} in queue ${this.queue.name}`;
+    this.queue.log.onceFor(`${owner}: ${kind}`, `${owner}: ${message}`);
   }
 
   reportTry(text: string, error: unknown): void {
@@ -204,7 +238,9 @@ export class Run implements Host {
 
   /** Runs the handler. It never rejects. */
   async execute(): Promise<Outcome> {
-    const { schema, what, handler, isWorkflow } = this.definition;
+    const { schema, what, handler, isWorkflow, workflowOptions } = this.definition;
+    const mismatch = isWorkflow && this.#mismatch();
+    if (mismatch) return putOff(mismatch);
     let value: unknown;
     let failure: Outcome["failure"];
     try {
@@ -213,6 +249,8 @@ export class Run implements Host {
     } catch (error) {
       const permanent = error instanceof HoldfastError && error.code === "invalid";
       if (permanent) this.#warnOfBigInts();
+      // A schema's own code, such as a transform, may throw any error for the arguments of an older job.
+      if (this.#hasEntries) return putOff(messageOf(error));
       const outcome = this.#fail(permanent ? new PermanentError(error.message) : error);
       return error instanceof UndeclaredKeys ? { ...outcome, undeclared: error.message } : outcome;
     }
@@ -220,34 +258,49 @@ export class Run implements Host {
       const layers = this.queue.client.aroundRun;
       const { args, job } = this;
       const failed = failureOf(this.delivery);
-      if (failed) this.failure = { ...failed, steps: await this.#readFailedSteps() };
-      const journal = isWorkflow && (await Journal.load(this, this.headers));
+      if (failed) this.failure = await this.#readFailure(failed);
+      const journal = isWorkflow && (await Journal.load(this, this.headers, workflowOptions));
       const handle = () => handler!(args, job);
       const inner = journal ? () => this.#runWorkflow(journal, handle) : handle;
       value = await (layers.length === 0 ? inner() : through(layers, job, inner));
     } catch (error) {
       failure = { error };
+      if (error instanceof Unreadable) this.#unreadable = error.message;
       if (blamesBigInt(error)) this.#warnOfBigInts();
     }
     if (this.#steps) await this.#steps.settled(!failure);
+    if (this.#unreadable !== undefined) return this.#stopped ? this.#fail(this.#stopped.error) : putOff(this.#unreadable);
     if (this.suspension) return { headers: "", body: "" };
     if (failure || this.#interrupted) return this.#fail(failure ? failure.error : this.#stopped?.error);
     try {
       const result = this.definition.discardResult
         ? ""
         : this.values.encodeOutput(value ?? undefined, "its result", "the handler succeeded, but its result");
-      return { headers: "", body: result === "" ? "+ACK" : `+ACK ${result}` };
+      if (!isWorkflow || !this.hasWorkflowOptions) return { headers: "", body: result === "" ? "+ACK" : `+ACK ${result}` };
+      return { headers: "", body: `+DONE ${JSON.stringify(this.#workflow?.doneOptions() ?? {})}${result && `\n${result}`}` };
     } catch (error) {
-      return this.#fail(
+      const outcome = this.#fail(
         new PermanentError(`${messageOf(error)}; if nobody reads it, give the task the option discardResult`),
       );
+      return outcome.body.startsWith("+TERM") ? { ...outcome, headers: SUCCEEDED } : outcome;
     }
   }
 
-  async #readFailedSteps(): Promise<Record<string, unknown>> {
-    const history = new History();
-    for (let from = 0, added = 1; added > 0; from += added) added = await readPage(this, history, `+READ ${from} failure`);
-    return history.values();
+  /** Returns why this workflow must not run the job. A worker meets that only if it got the handler after its start. */
+  #mismatch(): string | undefined {
+    const { workflowOptions } = this.definition;
+    const { version = 0 } = workflowOptions;
+    if (this.version > version) return `the job has version ${this.version}, and this code has version ${version}`;
+    return this.hasWorkflowOptions ? undefined : needOfNewServer(this.task, workflowOptions);
+  }
+
+  async #readFailure({ task, seq, id, state, reason, error, succeeded = false }: FailureHeader): Promise<JobFailure> {
+    const { steps, children, openMap } = await readFailedWork(this);
+    const parent = this.queue.tasks.get(task);
+    if (openMap !== undefined && parent?.isWorkflow && !parent.workflowOptions.children) {
+      this.warn(describeOpenMap(openMap), undefined, task);
+    }
+    return { task, seq, id, state, reason, error, succeeded, steps, children };
   }
 
   /** The handler of a suspended workflow never returns, but the middleware around it must. */
@@ -256,7 +309,8 @@ export class Run implements Host {
     const ending = await (this.#workflow = new Workflow(this, journal, this.definition)).run(handler);
     if ("value" in ending) return ending.value;
     this.#interrupted = this.#stopped !== undefined;
-    throw "error" in ending ? ending.error : (this.suspension = new Suspension());
+    if ("error" in ending && ending.error instanceof Unreadable) this.#unreadable = ending.error.message;
+    throw "error" in ending && this.#unreadable === undefined ? ending.error : (this.suspension = new Suspension());
   }
 
   #fail(error: unknown): Outcome {
@@ -277,6 +331,6 @@ export class Run implements Host {
     }
     const verb =
       error instanceof PermanentError || this.#batches?.failures.has(error) || hasFailedStep(error) ? "+TERM" : "-NAK";
-    return { headers, body: `${verb} ${describe(error).slice(0, 8192)}`, failure: { error } };
+    return { headers: headers + fieldsHeader(error), body: `${verb} ${describe(error).slice(0, 8192)}`, failure: { error } };
   }
 }

@@ -9,6 +9,7 @@ import { type EnqueueOptions, type TaskOptions, toHeaders } from "./options.js";
 import type { FailureTask } from "./requests.js";
 import { Values } from "./values.js";
 import { checkTaskName, encodeHeaders, type Headers, NO_TENANT, toBase64, toBytes } from "./wire.js";
+import { checkWorkflowOptions, type WorkflowOptions } from "./workflow/options.js";
 
 const MAX_NAME = 255;
 const FAILURE_HEADERS = ["Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"];
@@ -171,11 +172,12 @@ function bulkError(task: string, outcomes: PromiseSettledResult<unknown>[]): Hol
   return new HoldfastError(code, `${count}; the first cause: ${messageOf(first)}`, { cause: outcomes, notStored });
 }
 
-export type DefinitionOptions = TaskOptions & {
-  schema?: Schema<unknown, unknown> | undefined;
-  onFailure?: unknown;
-  discardResult?: boolean | undefined;
-};
+export type DefinitionOptions = TaskOptions &
+  WorkflowOptions & {
+    schema?: Schema<unknown, unknown> | undefined;
+    onFailure?: unknown;
+    discardResult?: boolean | undefined;
+  };
 
 /** A job whose arguments are validated and encoded. */
 interface Draft {
@@ -198,6 +200,7 @@ export class Definition {
   readonly what: string;
   readonly onFailure: Definition | undefined;
   readonly discardResult: boolean;
+  readonly workflowOptions: WorkflowOptions;
   readonly values: Values;
   handler: Handler<unknown, unknown> | undefined;
   readonly #nameSize: number;
@@ -205,13 +208,14 @@ export class Definition {
   constructor(
     readonly queue: QueueState,
     readonly name: string,
-    { schema, onFailure, discardResult = false, ...options }: DefinitionOptions,
+    { schema, onFailure, discardResult = false, version, children, onUnread, ...options }: DefinitionOptions,
     readonly isWorkflow: boolean,
   ) {
     this.what = `the input of task ${checkTaskName(name)}`;
     if (schema && !schema["~standard"]) throw invalid(`the schema of task ${name} does not implement Standard Schema`);
     if (typeof discardResult !== "boolean") throw invalid("discardResult must be true or false");
     this.discardResult = discardResult;
+    this.workflowOptions = checkWorkflowOptions(name, isWorkflow, { version, children, onUnread });
     this.schema = schema;
     this.values = new Values(queue, `task ${name}`);
     this.defaults = toHeaders(options, queue.log.once);

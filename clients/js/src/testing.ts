@@ -47,10 +47,12 @@ export class TestClient {
    * Runs jobs, and those that they enqueue, one at a time until none can run. They pass through JSON, schemas,
    * middleware and steps as on a worker. Delays and sleeps are skipped, and a `waitFor` without a signal times out.
    * Jobs of a task without a handler stay enqueued, and schedules do not fire. Waiting for a result also runs jobs.
+   * A workflow's job that the code cannot read is put off until the next call.
    *
    * @throws The error of the first job that dies. Without `strict`, only a workflow's steps are retried before that.
    */
   drain(): Promise<void> {
+    this.#server.retryPutOff();
     return this.#server.drain();
   }
 
@@ -59,6 +61,7 @@ export class TestClient {
    * test can check a waiting workflow and then signal it. `advance(0)` runs only what is ready.
    */
   async advance(duration: Duration): Promise<void> {
+    this.#server.retryPutOff();
     await this.#server.advance(this.#server.now + toMillis(duration, "the time to advance"));
   }
 

@@ -7,12 +7,14 @@ import { performance, processWide, setImmediate } from "./globals.js";
 import type { Job } from "./job.js";
 import { reportLeftovers } from "./leftovers.js";
 import { checkOptions, type Duration, toMillis } from "./options.js";
-import { type Delivery, findHandler, type Leases, type Outcome, Run } from "./run.js";
+import { type Delivery, findHandler, hasJournal, type Leases, type Outcome, Run } from "./run.js";
 import { isHeldByShutdown, register } from "./signals.js";
 import { Exchange } from "./thread/exchange.js";
 import { LoopReporter } from "./thread/loop.js";
 import type { ConsumerConfig, ConsumerEvent, WorkerThread } from "./thread/protocol.js";
-import { checkToken, taskOf, UNSTARTED } from "./wire.js";
+import { checkToken, parseAck, taskOf, UNSTARTED } from "./wire.js";
+import { describeJob, describePutOff, describeUnread, putOff } from "./workflow/ending.js";
+import { needOfNewServer } from "./workflow/options.js";
 
 /** The options of `Queue.work`. */
 export interface WorkOptions {
@@ -64,18 +66,33 @@ const QUICK = 2;
 const UNKNOWN_TASK_TIME = 3_600_000;
 const MAX_UNKNOWN_TASKS = 1000;
 
+function versionsOf({ tasks }: QueueState): Record<string, number> | undefined {
+  const versions = [...tasks].flatMap(
+    ([
+      name,
+      {
+        workflowOptions: { version },
+      },
+    ]) => (version ? [[name, version] as const] : []),
+  );
+  return versions.length > 0 ? Object.fromEntries(versions) : undefined;
+}
+
 const ids = processWide("workers", { last: 0 });
 let loop: LoopReporter | undefined;
 
 /** @internal */
 export class Worker implements Leases {
   maxAttempts: number | undefined;
+  hasWorkflowOptions: boolean | undefined;
   #stopReport: (() => void) | undefined;
   readonly #id = ++ids.last;
   readonly #thread: WorkerThread;
   readonly #config: ConsumerConfig;
   readonly #runs = new Map<number, Run>();
   readonly #unknown = new Map<string, { since: number; warned: number }>();
+  /** When an unreadable job of each task was last logged. */
+  readonly #unreadable = new Map<string, number>();
   readonly #exchange: Exchange;
   readonly #loop: LoopReporter;
   /** The running jobs that have reported progress. */
@@ -108,6 +125,8 @@ export class Worker implements Leases {
       service: service === undefined ? undefined : checkToken("the service", service),
       timeouts: new Map([...queue.tasks].map(([task, { defaults }]) => [task, defaults["Holdfast-Timeout"]])),
       hasWorkflows: tasks.some((task) => task.isWorkflow),
+      versions: versionsOf(queue),
+      needOfNewServer: tasks.map((task) => needOfNewServer(task.name, task.workflowOptions)).find(Boolean),
       failureTasks: new Map(tasks.flatMap((task) => (task.onFailure ? [[task.name, task.onFailure.asFailureTask()]] : []))),
       concurrency,
       grace: toMillis(grace, "grace", queue.log.once),
@@ -140,6 +159,8 @@ export class Worker implements Leases {
     stopped.delete(queue.name);
     workers.add(this);
     this.#done = this.#thread.work(this.#config, this.#listener());
+    const announce = () => this.#thread.post({ op: "versions", worker: this.#id, versions: versionsOf(queue) });
+    queue.handlerListeners.add(announce);
     const stop = () => void this.stop();
     const unwatch = onAbort(signal, stop);
     const drain = (now: boolean) => {
@@ -163,6 +184,7 @@ export class Worker implements Leases {
       throw error;
     } finally {
       workers.delete(this);
+      queue.handlerListeners.delete(announce);
       this.#stopReport?.();
       unwatch();
       unregister();
@@ -204,6 +226,7 @@ export class Worker implements Leases {
     if (event.op === "pulse") return this.#loop.pulse();
     if (event.op === "declared") {
       this.maxAttempts = event.maxAttempts;
+      this.hasWorkflowOptions = event.hasWorkflowOptions;
       return void (this.#stopReport ??= reportLeftovers(this.queue, this.#config.service));
     }
     if (event.op === "draining")
@@ -216,6 +239,12 @@ export class Worker implements Leases {
     if (event.op === "stopping") return void setImmediate(() => this.#runs.forEach((run) => run.drain()));
     if (event.op === "problem")
       return this.#report("warn", `queue ${this.queue.name}: ${event.message}`, new Error(event.message));
+    if (event.op === "unread") {
+      const task = taskOf(event.subject, this.queue.tenantToken ?? 0);
+      const [level, message = ""] =
+        describeUnread(describeJob(parseAck(event.ack).seq, task, this.queue.name), event.unread) ?? [];
+      return level && this.#report(level, message, new Error(message));
+    }
     const { fields, tenantToken } = event;
     this.queue.tenantToken = tenantToken;
     for (let i = 0, lease = event.firstLease; i < fields.length; i += 4, lease++) {
@@ -233,7 +262,11 @@ export class Worker implements Leases {
   readonly #start = (task: string, delivery: Delivery): void => {
     if (!this.#exchange.claim(delivery.lease)) return;
     const definition = findHandler(this.queue, task, delivery);
-    if (typeof definition === "string") return this.#putOff(delivery.lease, task, definition);
+    if (typeof definition === "string") {
+      return hasJournal(delivery)
+        ? this.#putOffUnreadable(delivery, task, definition)
+        : this.#putOff(delivery.lease, task, definition);
+    }
     // Once jobs have different timeouts, it matters which of them blocks the event loop.
     if (
       !this.#loop.following &&
@@ -247,6 +280,7 @@ export class Worker implements Leases {
     this.#runs.set(delivery.lease, run);
     void run.execute().then((outcome) => {
       this.#runs.delete(delivery.lease);
+      if (outcome.unreadable !== undefined) return this.#putOffUnreadable(delivery, task, outcome.unreadable);
       if (outcome.undeclared) return this.#putOff(delivery.lease, task, outcome.undeclared);
       this.#finish(delivery.lease, outcome);
       if (!outcome.failure) return;
@@ -275,6 +309,17 @@ export class Worker implements Leases {
   #notify(): void {
     if (this.#uncollected) this.#thread.post({ op: "collect", worker: this.#id });
     this.#uncollected = false;
+  }
+
+  /** Leaves a workflow's job to other code, however long that takes. */
+  #putOffUnreadable({ lease, ack }: Delivery, task: string, why: string): void {
+    this.#finish(lease, putOff(why));
+    const now = performance.now();
+    if (now - (this.#unreadable.get(task) ?? -Infinity) < 60_000) return;
+    if (this.#unreadable.size === MAX_UNKNOWN_TASKS) this.#unreadable.clear();
+    this.#unreadable.set(task, now);
+    const message = describePutOff(describeJob(parseAck(ack).seq, task, this.queue.name), why);
+    this.#report("warn", message, new Error(message));
   }
 
   /** Leaves a job to a worker with newer code. */

@@ -95,6 +95,7 @@ async function setUp(t: TestContext, exitOnHang = true, compat = { abandon: fals
       if (app.blocked) loop.enter(1, app.blocker);
     }
     if (event.op === "stop") server.stops.push(event.cause);
+    if (event.op === "unread") server.warnings.push(`${event.subject}: ${event.unread.outcome}`);
     if (event.op === "problem") server.warnings.push(event.message);
   });
   const done = consumer.run();
@@ -148,6 +149,17 @@ test("an outcome is repeated until it is answered, and replaced if its result is
   await finish(0, "+ACK 1");
   await advance(1000);
   assert.match(outcomes().join("|"), /^\+ACK 1\|\+ACK 1\|\+TERM .*handler succeeded[^|]*$/);
+});
+
+test("a workflow's success reports its unread messages, or is replaced if its result is too large", async (t) => {
+  const { server, deliver, finish, outcomes } = await setUp(t);
+  const answers = ['+UNREAD {"outcome":"done","topics":{"chat":2}}', "-ERR too large"];
+  server.answer = () => answers.shift() ?? "";
+  await deliver(2);
+  await finish(0, "+DONE {}");
+  assert.deepEqual(server.warnings, ["q.t: done"]);
+  await finish(1, "+DONE {}\n123");
+  assert.match(outcomes().slice(2).join("|"), /^\+TERM .*handler succeeded, but its result of 3 bytes[^|]*$/);
 });
 
 test("a lost lease is no failure for a repeated snooze", async (t) => {

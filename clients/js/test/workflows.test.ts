@@ -78,7 +78,7 @@ test("a refunded order never ships, also after a redrive, unless its step is for
   assert.match(await runOnce(), /^\+TERM/);
   assert.deepEqual(ran, ["refund"]);
   append({ kind: "forget", name: "ship" });
-  assert.deepEqual([await runOnce(), ran], ["+ACK", ["refund", "ship"]]);
+  assert.deepEqual([await runOnce(), ran], ["+DONE {}", ["refund", "ship"]]);
 });
 
 test("a redrive retries a failure on which the handler did not act", async () => {
@@ -87,7 +87,7 @@ test("a redrive retries a failure on which the handler did not act", async () =>
   await start((job) => job.step("ship", () => tries++ || fail()));
   assert.match(await runOnce(), /^\+TERM StepFailedError: step "ship" failed: PermanentError: no/);
   append({ kind: "redrive" });
-  assert.equal(await runOnce(), "+ACK 1");
+  assert.equal(await runOnce(), "+DONE {}\n1");
 });
 
 test("a parent closes its dead child to redrives before it refunds, and waits again if a redrive came first", async () => {
@@ -314,7 +314,6 @@ test("mistakes and limits kill the job without its catch blocks", async () => {
     [/step "a" is not JSON/, (job) => job.step("a", () => new Map())],
     [/"a" cannot be saved: too large.*256 KiB/, (job) => job.step("a", () => "x".repeat(300_000))],
     [/inside step "a"/, (job) => job.step("a", () => job.sleep("b", 1))],
-    [/saved as a sleep/, (job) => (job.headers["Holdfast-Journal"] ? job.step("a", () => 1) : job.sleep("a", 1))],
     [/unknown option "maxAttempts"/, (job) => job.step("a", () => 1, { maxAttempts: 1 } as never)],
     [/needs a function/, (job) => job.step("a", Promise.resolve() as never)],
     [/must be milliseconds/, (job) => job.sleep("a", "soon" as never)],

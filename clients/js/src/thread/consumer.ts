@@ -127,6 +127,11 @@ export class Consumer {
     this.#update();
   }
 
+  /** Makes the next pulls announce these versions. */
+  setVersions(versions: ConsumerConfig["versions"]): void {
+    this.config.versions = versions;
+  }
+
   #fail(error: unknown, grace?: number): void {
     this.#failure ??= { error };
     this.stop(grace);
@@ -213,7 +218,8 @@ export class Consumer {
       throw invalid(`queue ${queue} has the tenant token ${actual || "none"}; correct or remove tenantToken`);
     }
     this.#declared = declared;
-    if (declared.max_attempts) this.emit({ op: "declared", maxAttempts: declared.max_attempts });
+    if (declared.max_attempts)
+      this.emit({ op: "declared", maxAttempts: declared.max_attempts, hasWorkflowOptions: declared.workflow_options });
     this.leases.ackWait = declared.ack_wait / 1e6;
     this.leases.tenantToken = actual;
     this.#declareProblem = undefined;
@@ -267,6 +273,7 @@ export class Consumer {
         holdfast_process: PROCESS,
         holdfast_max_attempts: declared.max_attempts,
         holdfast_workflows: declared.workflows,
+        holdfast_versions: declared.workflow_options ? this.config.versions : undefined,
       });
       this.#pulls.set(++this.#lastToken, { left: batch, lostAt: performance.now() + expires / 1e6 + PULL_MARGIN });
       this.#inbox!.request(`$JS.API.CONSUMER.MSG.NEXT.${queue}.${declared.consumer}`, this.#lastToken, body);

@@ -11,6 +11,9 @@ export async function declare(config: ConsumerConfig, send: (request: object) =>
   const tasks = [...timeouts.keys()];
   const request = { tenant_token: tenantToken || undefined, service, tasks: service && tasks };
   const declared = await send(request);
+  if (!declared.workflow_options && config.needOfNewServer) {
+    throw new HoldfastError("too_old", `queue ${queue}: ${config.needOfNewServer}; upgrade the cluster first`);
+  }
   if (!declared.workflows && (hasWorkflows || failureTasks.size > 0)) {
     const remedy = "need Holdfast 0.5.0 or later on every node; upgrade the cluster first";
     throw new HoldfastError("too_old", `queue ${queue}: workflows and failure tasks ${remedy}`);

@@ -13,6 +13,7 @@ const RECOVERY_TIME = 60_000;
 interface Abandoned {
   /** Names its job and task. */
   readonly job: string;
+  readonly subject: string;
   readonly since: number;
   /** When its timeout ends or has ended. Until then it may only be slow, and never ends the worker. */
   readonly deadline: number;

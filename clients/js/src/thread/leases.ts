@@ -11,6 +11,7 @@ import {
   TOO_LARGE,
   UNSTARTED,
 } from "../wire.js";
+import { splitSuccess, SUCCEEDED, type Unread } from "../workflow/ending.js";
 import { Exchange } from "./exchange.js";
 import { type Hangs, OVERRUN } from "./hangs.js";
 import type { Link } from "./link.js";
@@ -241,7 +242,13 @@ export class Leases {
     const job = `job ${parseAck(lease.ack).seq} ${task}`;
     this.#running.delete(lease.id);
     const ack = ending === ENDINGS.lost ? lease.ack : undefined;
-    this.hangs.abandoned.set(lease.id, { job, ack, since: performance.now(), deadline: lease.deadline ?? Infinity });
+    this.hangs.abandoned.set(lease.id, {
+      job,
+      subject: lease.subject,
+      ack,
+      since: performance.now(),
+      deadline: lease.deadline ?? Infinity,
+    });
     this.#problem(
       lease,
       `${task} ${event}; the handler is abandoned, and its slot is free (HOLDFAST_COMPAT=abandon keeps it in use)`,
@@ -251,10 +258,10 @@ export class Leases {
 
   /** Handles the return of an abandoned handler. */
   #finishLate(id: number, body: string): void {
-    const ack = this.hangs.abandoned.get(id)?.ack;
+    const { ack, subject } = this.hangs.abandoned.get(id) ?? {};
     this.hangs.abandoned.delete(id);
-    if (!ack || !body.startsWith("+ACK")) return;
-    this.replies.add({ lease: { ack, progress: "" }, headers: "", body, answered: this.#confirmed });
+    if (!ack || !splitSuccess(body)) return;
+    this.replies.add({ lease: { ack, subject, progress: "" }, headers: "", body, answered: this.#confirmed });
   }
 
   #timeout({ headers, subject }: Lease): number {
@@ -321,21 +328,27 @@ export class Leases {
   readonly #confirmed = (answer: string, { lease, headers, body, repeated }: Pending): void => {
     if (this.#uploading.size > 0) this.#uploading.delete(lease);
     if (answer === "" || answer === CANCELLED) return;
-    const instead = (other: string) => this.replies.add({ lease, headers: "", body: other, answered: this.#confirmed });
+    const instead = (other: string, headers = "") =>
+      this.replies.add({ lease, headers, body: other, answered: this.#confirmed });
     const { queue } = this.config;
-    if (answer === LEASE_LOST) {
-      if (!repeated && body.startsWith("+ACK")) this.#problem(lease, "finished after its lease was lost, and may run again");
-    } else if (answer === NO_HISTORY && body.startsWith("+ACK ")) {
+    const [bare = "", result] = splitSuccess(body) ?? [];
+    if (answer.startsWith("+UNREAD ")) {
+      const unread = JSON.parse(answer.slice("+UNREAD ".length)) as Unread;
+      this.listener.emit({ op: "unread", subject: lease.subject ?? "", ack: lease.ack, unread });
+    } else if (answer === LEASE_LOST) {
+      if (!repeated && bare) this.#problem(lease, "finished after its lease was lost, and may run again");
+    } else if (answer === NO_HISTORY && result) {
       const remedy = `run "holdfast queue edit ${queue} --history" to keep results`;
       if (!this.#warnedOfHistory) this.#problem(lease, `is done, but the queue has no history for its result; ${remedy}`);
       this.#warnedOfHistory = true;
-      instead("+ACK");
-    } else if (answer === TOO_LARGE && body.startsWith("+ACK ")) {
-      const text = `the handler succeeded, but its result of ${Buffer.byteLength(body) - 5} bytes is too large`;
+      instead(bare);
+    } else if (answer.startsWith(TOO_LARGE) && result) {
+      const text = `the handler succeeded, but its result of ${Buffer.byteLength(result)} bytes is too large`;
       this.#problem(lease, `is dead: ${text}`);
-      instead(`+TERM PermanentError: ${text}`);
+      instead(`+TERM PermanentError: ${text}`, SUCCEEDED);
     } else {
       this.#problem(lease, `got "${answer}" for its outcome ${body.split(" ", 1)[0]}`);
+      if (bare.startsWith("+DONE")) return; // A part of it would be invalid, or finish the job with a part of its result.
       if (headers !== "" || body.length > 256) instead(body.slice(0, 256));
     }
   };

@@ -3,6 +3,7 @@ import type { ErrorCode } from "../errors.js";
 import type { HoldfastOptions } from "../holdfast.js";
 import type { FailureTask } from "../requests.js";
 import type { Request, Sizes } from "../transport.js";
+import type { Unread } from "../workflow/ending.js";
 
 export type ConnectOptions = Omit<HoldfastOptions, "connection" | "middleware" | "logger" | "requestTimeout">;
 
@@ -23,6 +24,10 @@ export interface ConsumerConfig {
   /** The tasks that have a handler, each with its timeout if it has one. */
   timeouts: Map<string, string | undefined>;
   hasWorkflows: boolean;
+  /** The versions of the workflows that have one. */
+  versions?: Record<string, number> | undefined;
+  /** Why a server before 0.6.0 cannot run these workflows. */
+  needOfNewServer?: string | undefined;
   /** The `onFailure` of the tasks that have one. */
   failureTasks: Map<string, FailureTask>;
   concurrency: number;
@@ -51,7 +56,8 @@ export type ConsumerEvent =
   | { op: "jobs"; firstLease: number; fields: string[]; tenantToken: number }
   | { op: "stop"; lease: number; cause: StopCause }
   | { op: "pulse" }
-  | { op: "declared"; maxAttempts: number }
+  | { op: "declared"; maxAttempts: number; hasWorkflowOptions: boolean | undefined }
+  | { op: "unread"; subject: string; ack: string; unread: Unread }
   /** The shutdown has begun; it has taken long enough to be logged. */
   | { op: "stopping" }
   | { op: "draining" }
@@ -72,6 +78,7 @@ export type Notice =
   | { op: "finish"; worker: number; outcomes: Outcomes }
   | { op: "progress"; worker: number; lease: number; header: string }
   | { op: "resize"; worker: number; concurrency: number }
+  | { op: "versions"; worker: number; versions: ConsumerConfig["versions"] }
   | { op: "late"; worker: number; ack: string; body: string }
   | { op: "collect" | "stop" | "abort"; worker: number };
 

@@ -19,7 +19,7 @@ const SHORT = 128;
 const AGAIN = "-ERR again";
 
 export interface Pending {
-  readonly lease: { readonly ack: string; readonly progress: string };
+  readonly lease: { readonly ack: string; readonly progress: string; readonly subject?: string };
   readonly headers: string;
   readonly body: string;
   /** An earlier try may have taken effect. */
@@ -44,7 +44,7 @@ export class Replies {
   open = 0;
   readonly #short: Lane = { bulk: false, waiting: [], inFlight: 0 };
   readonly #long: Lane = { bulk: true, waiting: [], inFlight: 0 };
-  /** The answers of a message share its size, so each request for a journal's page travels alone. */
+  /** The answers of a message share its size, so each request for a page of a journal or batch travels alone. */
   readonly #reads: Lane = { bulk: false, waiting: [], inFlight: 0 };
   #bytes = 0;
   #flushing = false;
@@ -66,7 +66,7 @@ export class Replies {
   add(reply: Pending): void {
     this.open++;
     this.#bytes += lengthOf(reply);
-    (isBulk(reply) ? this.#long : reply.body.startsWith("+READ") ? this.#reads : this.#short).waiting.push(reply);
+    (isBulk(reply) ? this.#long : /^\+(READ|RESULTS) /.test(reply.body) ? this.#reads : this.#short).waiting.push(reply);
     if (this.#flushing) return;
     this.#flushing = true;
     queueMicrotask(() => {

@@ -62,6 +62,11 @@ export class Engine {
     return this.#ending !== undefined;
   }
 
+  /** Whether the handler is running, and waits for no durable call. */
+  get outsideCalls(): boolean {
+    return !this.ended && this.#open.size === 0;
+  }
+
   /** Makes the loop decide again. */
   notify(): void {
     this.#resume?.();

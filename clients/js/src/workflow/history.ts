@@ -1,12 +1,13 @@
 // The entries of a journal, and the state that they add up to.
 import { fromJson, parse, stringify } from "../json.js";
+import type { Member } from "../results.js";
 import { decodeCheckpoint, type Step } from "../steps.js";
 
 const KINDS = ["step", "sleep", "signal", "receive", "any", "map"] as const;
 export type Kind = (typeof KINDS)[number];
 
 export interface Head {
-  kind: Kind | "acted" | "quarantined" | "redrive" | "forget" | "wake" | "busy" | "checkpoint";
+  kind: Kind | "acted" | "quarantined" | "results" | "redrive" | "forget" | "wake" | "busy" | "checkpoint";
   name?: string;
   state?: string;
   tries?: number;
@@ -43,6 +44,12 @@ export class History {
   /** The longest time that the handler was busy outside a step, and whether it was so after the last outcome. */
   busy = 0;
   busyAtEnd = false;
+  /** An operator has made the job forget a call, so it may take another path. */
+  forgot = false;
+  /** The size of all `results` entries. */
+  resultBytes = 0;
+  /** Their values, by batch. */
+  readonly #results = new Map<string | undefined, string>();
   #order = 0;
 
   constructor(checkpoint?: string) {
@@ -71,7 +78,8 @@ export class History {
       if (isOutcome(head)) this.busyAtEnd = false;
     } else if (kind === "acted") for (const failed of head.names ?? []) this.#change(failed, { acted: true });
     else if (kind === "wake") this.#change(name, { until: head.until });
-    else if (kind === "forget") this.calls.delete(name);
+    else if (kind === "forget") this.#forget(name);
+    else if (kind === "results") this.#addResults(head.batch, value);
     else if (kind === "redrive") this.#dropFailures();
     else if (kind === "busy") [this.busy, this.busyAtEnd] = [Math.max(this.busy, ms ?? 0), true];
     else if (kind === "checkpoint") this.#addCheckpoint((parse(value) as { steps?: Step[] }).steps ?? []);
@@ -79,6 +87,16 @@ export class History {
 
   outcomes(): Saved[] {
     return [...this.calls.values()].filter(isOutcome);
+  }
+
+  maps(): Saved[] {
+    return [...this.calls.values()].filter(({ kind }) => kind === "map");
+  }
+
+  /** Returns the children of a map, if the journal has their results. */
+  members(batch: string): Member[] | undefined {
+    const results = JSON.parse(this.#results.get(batch) ?? "null") as string[] | null;
+    return results?.map((result, position) => ({ position, seq: 0, state: "done", result }));
   }
 
   /** Returns the values of the finished steps and waits. */
@@ -100,6 +118,16 @@ export class History {
   #change(name: string, fields: Partial<Saved>): void {
     const saved = this.calls.get(name);
     if (saved) Object.assign(saved, fields);
+  }
+
+  #forget(name: string): void {
+    this.calls.delete(name);
+    this.forgot = true;
+  }
+
+  #addResults(batch: string | undefined, value: string): void {
+    this.#results.set(batch, value);
+    this.resultBytes += value.length;
   }
 
   #dropFailures(): void {

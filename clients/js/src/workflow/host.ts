@@ -25,6 +25,8 @@ export const systemClock: Clock = {
 export interface Host {
   readonly clock: Clock;
   readonly batches: Pick<Batches, "startChildren" | "read">;
+  /** The server has the workflow features of release 0.6.0. */
+  readonly hasWorkflowOptions: boolean;
   /** Why the handler must stop, if it must. */
   readonly stopped: Error | undefined;
   /** The worker is shutting down, and lets running steps finish. */
@@ -34,6 +36,6 @@ export interface Host {
   /** Makes the job ready that this run has suspended. */
   wake(busy: number): void;
   reportTry(text: string, error: unknown): void;
-  /** Logs a warning once per task. */
-  warn(message: string): void;
+  /** Logs a warning once per task, or once per task and `kind`. */
+  warn(message: string, kind?: string): void;
 }

@@ -1,8 +1,9 @@
 // Reads a job's journal, and appends to it.
-import { orPermanent, PermanentError } from "../errors.js";
+import { orPermanent, PermanentError, Unreadable } from "../errors.js";
 import { CANCELLED, fromBase64, type Headers, LEASE_LOST, NO_HISTORY, TOO_LARGE } from "../wire.js";
 import { type Head, History, isOutcome } from "./history.js";
 import type { Host } from "./host.js";
+import type { WorkflowOptions } from "./options.js";
 
 export const BATCH_CHANGED = "-ERR batch changed";
 /** The characters of one append. An entry above the server's limit travels alone, and so fails alone. */
@@ -63,18 +64,28 @@ export class Journal {
   readonly pending: Entry[] = [];
   /** The name of the newest outcome of earlier runs, until this run reaches it. */
   unreached: string | undefined;
+  /** The name of the newest call of earlier runs, until this run reaches it. */
+  #replayEnd: string | undefined;
   #progressed = false;
   #appendSize = APPEND_SIZE;
 
   private constructor(
     private readonly host: Host,
     readonly history: History,
-    private length: number,
+    public length: number,
+    private readonly options: WorkflowOptions,
   ) {
     this.unreached = history.outcomes().at(-1)?.name;
+    this.#replayEnd = [...history.calls.keys()].at(-1);
   }
 
-  static async load(host: Host, headers: Headers): Promise<Journal> {
+  static load(host: Host, headers: Headers, options: WorkflowOptions): Promise<Journal> {
+    return Journal.#read(host, headers, options).catch((error: unknown) => {
+      throw error instanceof PermanentError ? new Unreadable(error.message) : error;
+    });
+  }
+
+  static async #read(host: Host, headers: Headers, options: WorkflowOptions): Promise<Journal> {
     const [count = 0, lines] = headers["Holdfast-Journal"]?.split(" ") ?? [];
     const history = orPermanent(() => new History(headers["Holdfast-Checkpoint"]), FOREIGN);
     let length = lines ? orPermanent(() => history.addLines(fromBase64(lines)), FOREIGN) : 0;
@@ -83,7 +94,18 @@ export class Journal {
       if (added === 0) throw new Error(`the server returned only ${length} of the journal's ${count} entries`);
       length += added;
     }
-    return new Journal(host, history, length);
+    return new Journal(host, history, length, options);
+  }
+
+  /** Whether an earlier run got further than this one has. */
+  get replaying(): boolean {
+    return this.#replayEnd !== undefined;
+  }
+
+  /** Records that this run has begun a call. */
+  reach(name: string): void {
+    if (name === this.unreached) this.unreached = undefined;
+    if (name === this.#replayEnd) this.#replayEnd = undefined;
   }
 
   /** Appends the pending entries. */
@@ -125,7 +147,9 @@ export class Journal {
       lines += value ? `${JSON.stringify(head)}\t${value}\n` : `${JSON.stringify(head)}\n`;
       for (const name in effects) (lists[name] ??= []).push(...effects[name as keyof Effects]!);
     }
-    const options = { at: this.length, count: entries.length, progress: progress || undefined, ...lists };
+    const { version, children } = this.options;
+    const declared = { version: version || undefined, children: children === "cancel" ? children : undefined };
+    const options = { at: this.length, count: entries.length, progress: progress || undefined, ...lists, ...declared };
     const body = lines ? `+JOURNAL ${JSON.stringify(options)}\n${lines}${reply}` : reply;
     const answer = await this.host.ask(body, suspends);
     if (progress && !answer.startsWith("-ERR")) this.#progressed = true;

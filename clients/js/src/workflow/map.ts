@@ -1,17 +1,37 @@
 // One call of `job.map` in a workflow.
-import { orPermanent, PermanentError, StepFailedError } from "../errors.js";
+import { orUnreadable, PermanentError, StepFailedError, Unreadable } from "../errors.js";
 import { randomUUID } from "../globals.js";
 import { decodeResult, type Member, toJobError } from "../results.js";
 import type { Definition } from "../task.js";
-import { cut } from "../wire.js";
+import { cut, toBytes } from "../wire.js";
 import type { Engine } from "./engine.js";
 import type { Head, Saved } from "./history.js";
 import type { Host } from "./host.js";
-import type { Entry } from "./journal.js";
+import type { Entry, Journal } from "./journal.js";
 
 const MAX_ERROR = 512;
 /** So many failures fit into an entry even if each byte of their errors needs an escape. */
 const FAILURES_PER_ENTRY = 64;
+/** The bytes that the fields of one map's failures may have in all. */
+const MAX_FIELDS = 32 << 10;
+/** Saved results only spare requests, so they may use no more than a small part of a journal's limits. */
+const RESULTS = { bytes: 128 << 10, totalBytes: 1 << 20, journalLength: 2000 };
+
+/** Returns the failures as the journal keeps them. */
+function toSaved(failed: Member[]): Member[] {
+  let free = MAX_FIELDS;
+  return failed.map(({ position, seq, state, reason, error, error_fields: fields }) => {
+    if (fields) free -= toBytes(JSON.stringify(fields)).length;
+    return {
+      position,
+      seq,
+      state,
+      reason,
+      error: error && cut(error, MAX_ERROR),
+      error_fields: free >= 0 ? fields : undefined,
+    };
+  });
+}
 
 export class MapCall {
   /** The children, if this run has read them. */
@@ -19,6 +39,7 @@ export class MapCall {
 
   constructor(
     private readonly engine: Engine,
+    private readonly journal: Journal,
     private readonly batches: Host["batches"],
     private readonly name: string,
     private readonly settled: boolean,
@@ -30,7 +51,7 @@ export class MapCall {
     const head: Head = { kind: "map", name, state: "waiting", batch, count };
     if (saved?.state === "waiting") return this.#wait(head, Boolean(saved.parts?.length));
     if (count !== items.length)
-      throw new Error(`it began with ${count} items and now has ${items.length}; get them in a step`);
+      throw new Unreadable(`it began with ${count} items and now has ${items.length}; get them in a step`);
     engine.prepare(name, async () => {
       if (count === 0) return engine.save({ head: { ...head, state: "done" } });
       if (!saved) await engine.saveAndWait({ ...head, state: "starting" });
@@ -41,16 +62,17 @@ export class MapCall {
 
   /** Returns what the handler gets. Failures come from the journal, because a redrive may have changed the batch. */
   async read({ batch, count = 0, parts = [], value }: Saved): Promise<unknown[] | StepFailedError> {
-    const toError = (member: Member) => new StepFailedError(this.name, toJobError(member));
+    const toError = (member: Member) => new StepFailedError(this.name, toJobError(member), member.error_fields);
     const failures = [...parts, value].flatMap((list) => (JSON.parse(list || "[]") as Member[] | null) ?? []);
     if (failures[0] && !this.settled) return toError(failures[0]);
-    const members = this.#members ?? (count === 0 ? [] : (await this.batches.read(batch!)).members);
+    const known = failures.length === count ? [] : (this.#members ?? this.journal.history.members(batch!));
+    const members = known ?? (await this.batches.read(batch!)).members;
     const byPosition = new Map([...members, ...failures].map((member) => [member.position, member]));
     return Array.from({ length: count }, (_, position) => {
       const member = byPosition.get(position);
       if (!member) throw new PermanentError(`map "${this.name}": batch ${batch} has no result for item ${position}`);
       if (member.state !== "done") return { status: "rejected", reason: toError(member) };
-      const value = orPermanent(() => decodeResult(member));
+      const value = orUnreadable(() => decodeResult(member));
       return this.settled ? { status: "fulfilled", value } : value;
     });
   }
@@ -68,19 +90,23 @@ export class MapCall {
     }
     this.#members = members;
     const failed = members.filter(({ state }) => state !== "done");
-    const kept = failed.slice(0, this.settled ? undefined : 1).map(({ position, seq, state, reason, error }) => ({
-      position,
-      seq,
-      state,
-      reason,
-      error: error && cut(error, MAX_ERROR),
-    }));
+    if (failed.length === 0) return [...this.#resultsEntry(head, members), { head: { ...head, state: "done" } }];
+    const kept = toSaved(failed.slice(0, this.settled ? undefined : 1));
     const entries: Entry[] = [];
     while (kept.length > FAILURES_PER_ENTRY) {
       entries.push({ head: { ...head, state: "part" }, value: JSON.stringify(kept.splice(0, FAILURES_PER_ENTRY)) });
     }
-    if (failed.length === 0) return [{ head: { ...head, state: "done" } }];
     const state = this.settled ? "done" : "failed";
     return [...entries, { head: { ...head, state, failed: failed.length }, value: JSON.stringify(kept) }];
+  }
+
+  /** Returns the entry that spares later runs their requests for these results, if it fits. */
+  #resultsEntry({ name, batch, count }: Head, members: Member[]): Entry[] {
+    const { history, length } = this.journal;
+    const value = JSON.stringify(members.map(({ result = "" }) => result));
+    const fits = value.length <= Math.min(RESULTS.bytes, RESULTS.totalBytes - history.resultBytes);
+    return fits && length < RESULTS.journalLength && members.length === count
+      ? [{ head: { kind: "results", name, batch }, value }]
+      : [];
   }
 }

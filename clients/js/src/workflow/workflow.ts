@@ -1,13 +1,14 @@
 // The durable calls of a workflow's handler: what each saves, waits for and returns.
-import { describe, messageOf, orPermanent, PermanentError, StepFailedError } from "../errors.js";
+import { describe, messageOf, orPermanent, orUnreadable, PermanentError, StepFailedError, Unreadable } from "../errors.js";
 import { fromJson } from "../json.js";
 import { checkOptions, type Duration, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../options.js";
 import { stepScope } from "../scope.js";
 import type { Definition } from "../task.js";
 import { fromBase64, toBase64 } from "../wire.js";
+import { describeOpenMap } from "./ending.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
 import { decodeError, encodeError, isPermanent, type Policy, retryDelay, toPolicy } from "./failures.js";
-import type { Head, Kind, Saved } from "./history.js";
+import { type Head, isOutcome, type Kind, type Saved } from "./history.js";
 import type { Host } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
 import { MapCall } from "./map.js";
@@ -50,6 +51,7 @@ export class Workflow {
   readonly #tries = new Set<object | undefined>();
   readonly #warn = (message: string) => this.host.warn(message);
   #policy: Promise<string> | undefined;
+  #unreadable = false;
 
   constructor(
     private readonly host: Host,
@@ -66,9 +68,24 @@ export class Workflow {
       (error: unknown) => this.#engine.end({ error }),
     );
     const ending = await this.#engine.run();
-    const reply = "restart" in ending ? this.#restartReply(ending.restart) : "reply" in ending && ending.reply;
+    if ("error" in ending ? isPermanent(ending.error) : !("reply" in ending)) this.#warnOfChildren();
+    const reply =
+      "restart" in ending
+        ? `+RESTART ${JSON.stringify(this.#nextRound())}\n${ending.restart}`
+        : "reply" in ending && ending.reply;
     if (reply) await this.journal.append([], () => reply, true);
     return ending;
+  }
+
+  /** Whether the handler is running, and waits for no durable call. */
+  get outsideCalls(): boolean {
+    return this.#engine.outsideCalls;
+  }
+
+  /** Returns the options of the `+DONE` that follows the handler's success. */
+  doneOptions(): object {
+    const { onUnread } = this.definition.workflowOptions;
+    return onUnread ? { on_unread: onUnread, ...this.#nextRound() } : {};
   }
 
   /** Reacts to a change of the host's `stopped` or `draining`. */
@@ -104,7 +121,7 @@ export class Workflow {
   }
 
   map(name: string, child: Definition, items: readonly unknown[], options: { settled?: boolean } = {}): Promise<unknown> {
-    const call = new MapCall(this.#engine, this.host.batches, name, options.settled ?? false);
+    const call = new MapCall(this.#engine, this.journal, this.host.batches, name, options.settled ?? false);
     const begin = (saved: Saved | undefined) => {
       checkOptions(options, ["settled"]);
       child.checkQueue(this.definition.queue);
@@ -125,9 +142,28 @@ export class Workflow {
     return this.#end("job.results", () => ({ reply: `+WAIT ${batch}` }));
   }
 
-  #restartReply(args: string): string {
+  /** Returns the options of a restart. */
+  #nextRound(): object {
     const consumed = new Set(this.journal.history.outcomes().flatMap(({ signal }) => signal ?? []));
-    return `+RESTART ${JSON.stringify({ signals: [...consumed] })}\n${args}`;
+    return { signals: [...consumed], version: this.definition.workflowOptions.version || undefined };
+  }
+
+  #warnOfChildren(): void {
+    if (this.definition.workflowOptions.children) return;
+    const open = this.journal.history.maps().find((map) => !isOutcome(map));
+    if (open) this.host.warn(describeOpenMap(open.name));
+  }
+
+  /** At the end of a step's first try, the steps inside it have been reached too. */
+  #warnOfPassedSteps(name: string): void {
+    const { unreached, history } = this.journal;
+    if (unreached === undefined || history.forgot) return;
+    const risk = "if a deploy has renamed or added a step, old jobs may repeat work";
+    const remedy = "raise the option version, and branch on job.version";
+    this.host.warn(
+      `step "${name}" ran although the saved "${unreached}" was passed over; ${risk}; ${remedy}`,
+      "passed over",
+    );
   }
 
   #currentTry(): Try | undefined {
@@ -135,9 +171,10 @@ export class Workflow {
     return this.#tries.has(scope) ? (scope as Try) : undefined;
   }
 
-  /** Kills the job for a mistake in a call. */
-  #misuse(what: string, cause: unknown): PermanentError {
-    const error = new PermanentError(`${what}: ${messageOf(cause)}`);
+  /** Kills the job for a mistake in a call, or puts it off if the call does not match what is saved. */
+  #misuse(what: string, cause: unknown): Error {
+    const error = new (cause instanceof Unreadable ? Unreadable : PermanentError)(`${what}: ${messageOf(cause)}`);
+    this.#unreadable ||= error instanceof Unreadable;
     this.#engine.abort(error);
     return error;
   }
@@ -173,12 +210,12 @@ export class Workflow {
     if (typeof name !== "string" || name === "") throw new TypeError("its first argument must be a name");
     if (this.#used.has(name)) {
       const remedy = kind === "signal" ? "use waitForAny with a new name" : "in a loop, add the round's number";
-      throw new Error(`the name is used twice in one run; ${remedy}`);
+      throw new (journal.replaying ? Unreadable : Error)(`the name is used twice in one run; ${remedy}`);
     }
     this.#used.add(name);
-    if (name === journal.unreached) journal.unreached = undefined;
+    journal.reach(name);
     const saved = journal.history.calls.get(name);
-    if (saved && saved.kind !== kind) throw new Error(`it was saved as a ${saved.kind}; give it a new name`);
+    if (saved && saved.kind !== kind) throw new Unreadable(`it was saved as a ${saved.kind}; give it a new name`);
     return saved;
   }
 
@@ -194,7 +231,7 @@ export class Workflow {
           reject(value);
         };
         const deliver = (saved: Saved) => {
-          const value = read(saved);
+          const value = orUnreadable(() => read(saved));
           return value instanceof Promise ? value.then(settle) : settle(value);
         };
         try {
@@ -222,6 +259,7 @@ export class Workflow {
       return this.#saveFailure(step, error);
     } finally {
       this.#tries.delete(scope);
+      if (step.tries === 1) this.#warnOfPassedSteps(name);
     }
     const took = Math.floor(clock.now() - started) || undefined;
     this.#engine.save({
@@ -233,6 +271,7 @@ export class Workflow {
   async #saveFailure(step: StepCall, error: unknown): Promise<void> {
     const { host } = this;
     const { name, tries } = step;
+    if (this.#unreadable) return; // The error may be that of an inner step which this code cannot read.
     const final = host.stopped !== undefined || isPermanent(error) || tries === step.policy.attempts;
     const answer = final ? undefined : await (this.#policy ??= host.ask("+POLICY"));
     if (host.stopped) return;
@@ -268,7 +307,7 @@ export class Workflow {
     if (this.host.stopped) throw this.host.stopped;
     const saved = orAbort(() => this.#claim("step", name));
     outer.inner.push(name);
-    if (saved?.state === "done") return readStep(saved);
+    if (saved?.state === "done") return orAbort(() => orUnreadable(() => readStep(saved)));
     const result = await work();
     const value = orAbort(() => this.definition.values.encodeOutput(result, `the value of step "${name}"`, "its value"));
     await this.#engine.saveAndWait({ kind: "step", name, state: "done" }, value);

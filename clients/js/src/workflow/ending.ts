@@ -1,0 +1,43 @@
+// The replies that finish a job or put it off, and the log lines about them.
+import { cut, encodeHeaders, UNSTARTED } from "../wire.js";
+
+/** Marks the `+TERM` of a job whose handler has returned. */
+export const SUCCEEDED = "X-Holdfast-Succeeded: true\r\n";
+
+/** Splits the reply of a successful run into the reply without its result, and that result. */
+export function splitSuccess(body: string): [bare: string, result: string] | undefined {
+  if (body.startsWith("+ACK")) return ["+ACK", body.slice("+ACK ".length)];
+  if (!body.startsWith("+DONE")) return undefined;
+  const [bare = ""] = body.split("\n", 1);
+  return [bare, body.slice(bare.length + 1)];
+}
+
+/** Returns the outcome that leaves a job to other code. It uses no attempt. */
+export function putOff(why: string): { headers: string; body: string; unreadable: string } {
+  const line = cut(why.replace(/\p{Cc}+/gu, " "), 1024).trim();
+  return { headers: UNSTARTED + encodeHeaders({ "X-Holdfast-Unreadable": line }), body: "+SNOOZE 15s", unreadable: why };
+}
+
+export const describeJob = (seq: number, task: string, queue: string) => `job ${seq} of task ${task} in queue ${queue}`;
+
+export const describePutOff = (job: string, why: string) =>
+  `${job} is put off, because this code cannot read it: ${why}; it continues after a rollback or a fix`;
+
+export const describeOpenMap = (map: string) =>
+  `a job has ended or restarted while children of its map "${map}" were unfinished, and they continue; ` +
+  'set the option children to "cancel" to stop them when the job ends, or to "keep"';
+
+/** What the server has done with a job that had unread messages at its end. */
+export interface Unread {
+  outcome: "done" | "restarted" | "dead";
+  topics: Record<string, number>;
+}
+
+export function describeUnread(job: string, { outcome, topics }: Unread): ["warn" | "error", string] | undefined {
+  const counts = Object.entries(topics).map(([topic, count]) => `${topic}: ${count}`);
+  const messages = `unread messages (${counts.join(", ")})`;
+  if (outcome === "restarted") return undefined;
+  if (outcome === "dead") return ["error", `${job} is dead, because it restarted for ${messages} and received none of them`];
+  const remedy = 'to receive them, set the option onUnread to "restart"';
+  return ["warn", `${job} has ended with ${messages}, which its record keeps; ${remedy}`];
+}

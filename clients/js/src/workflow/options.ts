@@ -1,0 +1,37 @@
+// The options that only workflows have.
+import { invalid } from "../errors.js";
+
+const MAX_VERSION = 1_000_000;
+
+export interface WorkflowOptions {
+  /**
+   * For a workflow: the version of its code, a whole number. A job saves it with its first step or wait, and reads it as `job.version`.
+   * Code of a lower version does not run that job. The default is 0.
+   */
+  version?: number | undefined;
+  /**
+   * With `"cancel"`, any end of a workflow's job cancels its unfinished descendants, and its failure task waits until they have
+   * stopped. With `"keep"`, the default, only its expiry and a cancel through its handle cancel them.
+   */
+  children?: "cancel" | "keep" | undefined;
+  /** With `"restart"`, a workflow whose handler returns while it has unread messages starts again with its arguments. */
+  onUnread?: "restart" | undefined;
+}
+
+export function checkWorkflowOptions(task: string, isWorkflow: boolean, options: WorkflowOptions): WorkflowOptions {
+  const { version = 0, children = "keep", onUnread = "restart" } = options;
+  const given = Object.entries(options).find(([, value]) => value !== undefined)?.[0];
+  if (given && !isWorkflow) throw invalid(`the option ${given} needs a workflow; declare ${task} with queue.workflow`);
+  if (!Number.isInteger(version) || version < 0 || version > MAX_VERSION) {
+    throw invalid(`the version of workflow ${task} must be a whole number from 0 to ${MAX_VERSION}`);
+  }
+  if (!["cancel", "keep"].includes(children)) throw invalid(`children of workflow ${task} must be "cancel" or "keep"`);
+  if (onUnread !== "restart") throw invalid(`onUnread of workflow ${task} must be "restart", or be left out`);
+  return options;
+}
+
+/** Returns why a server before 0.6.0 cannot run a workflow, if it cannot. */
+export function needOfNewServer(task: string, { version, children, onUnread }: WorkflowOptions): string | undefined {
+  const option = version ? "version" : children === "cancel" ? "children" : onUnread && "onUnread";
+  return option && `workflow ${task} uses the option ${option}, which needs Holdfast 0.6.0 on every node`;
+}
