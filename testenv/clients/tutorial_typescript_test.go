@@ -87,6 +87,9 @@ charged ada-1
 1
 [ 'hello', 'you said hello' ]
 you said hello
+screened O1
+charged O1
+[ 'parcel with book', 'parcel with lamp' ]
 `
 
 func TestTypeScriptTutorial(t *testing.T) {
@@ -96,7 +99,7 @@ func TestTypeScriptTutorial(t *testing.T) {
 		"--types", "node", "mail.test.ts", "worker.ts", "main.ts", "workflows.test.ts", "edge.ts")
 
 	t.Run("tests", func(t *testing.T) {
-		for file, want := range map[string]string{"mail.test.js": "# pass 2\n", "workflows.test.js": "# pass 3\n"} {
+		for file, want := range map[string]string{"mail.test.js": "# pass 2\n", "workflows.test.js": "# pass 6\n"} {
 			if out := p.succeeds(t, "node", "--test-reporter=tap", file); !strings.Contains(out, want) {
 				t.Errorf("%s should print %q:\n%s", file, want, out)
 			}

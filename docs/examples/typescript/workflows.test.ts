@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TestClient } from "@holdfast-mq/client/testing";
-import { expense, holdfast, subscription, trip } from "./workflows.js";
+import { agent, expense, holdfast, order, say, subscription, trip } from "./workflows.js";
 
 test("an expense is approved after a reminder", async () => {
   const jobs = new TestClient(holdfast);
@@ -33,4 +33,36 @@ test("a cancelled trip gives its flight back", async (t) => {
   await jobs.drain();
   const lines = log.mock.calls.flatMap((call) => call.arguments);
   assert.deepEqual(lines, ["cancelled flight T3"]);
+});
+
+test("an order that fails recalls its parcels and is refunded", async (t) => {
+  const log = t.mock.method(console, "log", () => {});
+  const jobs = new TestClient(holdfast);
+  const purchase = await order.enqueue({ id: "O2", items: ["piano", "book"] });
+  await assert.rejects(purchase.result(), /too heavy/);
+  await jobs.drain();
+  const lines = log.mock.calls.flatMap((call) => call.arguments);
+  assert.deepEqual(lines, ["screened O2", "charged O2", "recalled parcel with book", "refunded O2"]);
+});
+
+test("empty and false values count as answers", async (t) => {
+  t.mock.method(console, "log", () => {});
+  for (const value of ["", false, 0, null]) {
+    new TestClient(holdfast);
+    const plan = await subscription.enqueue({ customer: "ada", month: 1 });
+    await plan.signal("cancel", value);
+    assert.equal(await plan.result(), 1);
+    const request = await expense.enqueue({ amount: 0 });
+    await request.signal("reject", value);
+    assert.equal(await request.result(), `rejected by ${value}`);
+  }
+  assert.deepEqual(await (await say("ada", "", "m1")).result(), ["", "you said "]);
+});
+
+test("a message for a chat that has just ended starts another", async (t) => {
+  const jobs = new TestClient(holdfast);
+  const ended = await agent.enqueue(undefined, { unique: "ada" });
+  await jobs.drain();
+  t.mock.method(agent, "enqueue", async () => ended, { times: 1 });
+  assert.deepEqual(await (await say("ada", "hello", "m1")).result(), ["hello", "you said hello"]);
 });

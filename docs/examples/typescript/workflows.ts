@@ -6,6 +6,14 @@ const cancelFlight = async (flight: string) => console.log(`cancelled ${flight}`
 const notify = async (text: string) => console.log(text);
 const pay = async (amount: number) => console.log(`paid ${amount}`);
 const charge = async (idempotencyKey: string) => console.log(`charged ${idempotencyKey}`);
+const refund = async (idempotencyKey: string) => console.log(`refunded ${idempotencyKey}`);
+const screenForFraud = async (id: string) => console.log(`screened ${id}`);
+const recall = async (parcel: string) => console.log(`recalled ${parcel}`);
+
+async function sendParcel(item: string) {
+  if (item === "piano") throw new PermanentError("too heavy");
+  return `parcel with ${item}`;
+}
 
 async function bookHotel(city: string) {
   if (city === "Atlantis") throw new PermanentError("no such city");
@@ -22,8 +30,9 @@ export const flows = holdfast.queue("FLOWS");
 
 type Trip = { id: string; city: string };
 
-const undoTrip = flows.task("undo-trip", async (_: Trip, job) => {
-  const steps = job.failure?.steps ?? {};
+const undoTrip = flows.task("undo-trip", async (_: Trip, { failure }) => {
+  if (!failure || failure.succeeded) return;
+  const { steps } = failure;
   if ("flight" in steps && !("cancel-flight" in steps)) await cancelFlight(steps.flight as string);
 });
 
@@ -38,6 +47,27 @@ export const trip = flows.workflow("trip", { onFailure: undoTrip }, async ({ id,
     return `no hotel in ${city}`;
   }
 });
+
+type Order = { id: string; items: string[] };
+
+const ship = flows.task("ship", (item: string) => sendParcel(item));
+
+const undoOrder = flows.task("undo-order", async ({ id }: Order, { failure }) => {
+  if (!failure || failure.succeeded) return;
+  const parcels = failure.steps.parcels ?? failure.children.parcels ?? []; // all of them, or the finished ones
+  for (const parcel of Object.values(parcels)) await recall(parcel as string);
+  if ("charge" in failure.steps) await refund(id);
+});
+
+export const order = flows.workflow(
+  "order",
+  { version: 1, children: "cancel", onFailure: undoOrder },
+  async ({ id, items }: Order, job) => {
+    if (job.version >= 1) await job.step("screen", () => screenForFraud(id)); // version 1 added this step
+    await job.step("charge", () => charge(id));
+    return job.map("parcels", ship, items);
+  },
+);
 
 export const expense = flows.workflow("expense", async ({ amount }: { amount: number }, job) => {
   const signals = ["approve", "reject"];
@@ -61,22 +91,35 @@ export const subscription = flows.workflow("subscription", async ({ customer, mo
   return job.restart({ customer, month: month + 1 });
 });
 
-export const agent = flows.workflow("agent", async (_: void, job) => {
+export const agent = flows.workflow("agent", { onUnread: "restart" }, async (_: void, job) => {
   const history: string[] = [];
   for (let turn = 0; ; turn++) {
     const question = await job.receive<string>(`question-${turn}`, "chat", "1h");
-    if (question === undefined || question === "bye") return history;
+    if (question === undefined || question === "bye") return history.slice(-20);
     const answer = await job.step(`answer-${turn}`, async () => {
       let text = "";
       for await (const word of askModel([...history, question])) {
         text += word;
-        job.progress(text.slice(-150).replace(/\s/g, " ")); // one line of up to 512 bytes
+        job.progress(text.slice(-150).replace(/[\s\p{Cc}]/gu, " ")); // one line of up to 512 bytes
       }
       return text;
     });
     history.push(question, answer);
   }
 });
+
+export async function say(user: string, text: string, id: string) {
+  for (;;) {
+    const chat = await agent.enqueue(undefined, { unique: user });
+    try {
+      await chat.send("chat", text, { id });
+      return chat;
+    } catch (error) {
+      const { state } = await chat.info();
+      if (!["done", "dead", "cancelled"].includes(state)) throw error;
+    }
+  }
+}
 
 async function main() {
   const worker = flows.work();
@@ -93,11 +136,12 @@ async function main() {
   await plan.signal("cancel");
   console.log(await plan.result());
 
-  const chat = await agent.enqueue();
-  await chat.send("chat", "hello", { id: "m1" });
-  await chat.send("chat", "bye");
+  await say("ada", "hello", "m1");
+  const chat = await say("ada", "bye", "m2");
   console.log(await chat.result());
   console.log((await chat.info()).progress); // a page would poll this during the chat
+
+  console.log(await (await order.enqueue({ id: "O1", items: ["book", "lamp"] })).result());
 
   await holdfast.close();
   await worker;
