@@ -209,6 +209,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A schedule of {{ $labels.stream }} has skipped firings. holdfast schedule ls shows which, and why."
+      - alert: HoldfastJobsPutOff
+        expr: sum without (instance, pod) (increase(holdfast_stream_put_off_total[3m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Workflows of {{ $labels.stream }} wait for code that can run them ({{ $labels.cause }}). Roll back or deploy a fix; holdfast job ls shows which, and why."
       - alert: HoldfastSourceFailing
         expr: max without (instance, pod) (holdfast_source_errors) > 0
         for: 5m

@@ -249,6 +249,19 @@ tests:
       - {eval_time: 25m, alertname: HoldfastConnectionsRejected, exp_alerts: []}
       - {eval_time: 25m, alertname: HoldfastScheduleSkipped, exp_alerts: []}
 
+  - name: jobs stay put off after a bad deploy, but not during a good one
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_stream_put_off_total{instance="n1",stream="BAD",cause="unreadable"}', values: 0+5x12 60x15}
+      - {series: 'holdfast_stream_put_off_total{instance="n1",stream="GOOD",cause="version"}', values: 0x5 1 2x20}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: HoldfastJobsPutOff
+        exp_alerts:
+          - exp_labels: {severity: warning, stream: BAD, cause: unreadable}
+            exp_annotations: {summary: "Workflows of BAD wait for code that can run them (unreadable). Roll back or deploy a fix; holdfast job ls shows which, and why."}
+      - {eval_time: 17m, alertname: HoldfastJobsPutOff, exp_alerts: []}
+
   - name: a queue whose jobs cannot start needs no workers
     interval: 1m
     input_series:

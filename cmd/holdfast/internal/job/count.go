@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/cmd/holdfast/internal/natsclient"
@@ -45,10 +46,20 @@ func countedField(name string, job *jsapi.JobInfo) (value string, known bool) {
 		return job.Worker, true
 	case "held_by":
 		return string(job.HeldBy), true
+	case "version":
+		return versionOf(job), true
 	case "error":
 		return errorText(natsclient.LastError(job)), true
 	}
 	return "", false
+}
+
+// versionOf returns the version of a job's saved steps. It is empty for a job without any, which takes that of its worker.
+func versionOf(job *jsapi.JobInfo) string {
+	if job.Journal == nil && !job.Sleeping && job.WaitingForSignal == "" {
+		return ""
+	}
+	return strconv.Itoa(job.Version)
 }
 
 // countFromIndex returns the groups of --count-by state, or false if the server's counts do not apply.

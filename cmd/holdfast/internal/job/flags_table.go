@@ -71,7 +71,7 @@ type lsCmd struct {
 	Search  natsclient.Value `xor:"batch" once:"" placeholder:"TEXT" help:"Only if the arguments or an error contain this text, in any case. The server compares them, and --scan counts only the matches."`
 	Match   natsclient.Match `embed:""`
 	Next    bool             `xor:"form" help:"List the ready jobs in the order in which they will probably run."`
-	CountBy string           `xor:"form" once:"" placeholder:"FIELD" help:"Count the jobs by state, tenant, key, subject, worker, held_by or error."`
+	CountBy string           `xor:"form" once:"" placeholder:"FIELD" help:"Count the jobs by state, tenant, key, subject, worker, held_by, version or error."`
 	From    uint64           `placeholder:"N" help:"Start the stored jobs at this sequence."`
 	Limit   int              `type:"limit" default:"25" placeholder:"N" help:"Show at most this many stored jobs, dead letters and records each, or unlimited (default: 25)."`
 	Scan    int              `type:"limit" default:"250000" placeholder:"N" help:"Read at most this many of each, or unlimited (default: 250000)."`

@@ -65,6 +65,7 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Job", fmt.Sprint(job.Seq, " in ", q.name))
 	row("State", string(job.State))
 	row("Why", q.explain(ctx, job))
+	row("Put off", job.PutOff)
 	row("Subject", job.Subject)
 	row("ID", job.ID)
 	row("Message ID", job.MsgID)
@@ -130,6 +131,7 @@ func describeError(e jsapi.JobError, now time.Time, row func(name, value string)
 		row(name, strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
 		name = ""
 	}
+	row("Error fields", string(e.Fields))
 }
 
 func attempts(job *jsapi.JobInfo) string {
@@ -190,6 +192,12 @@ func (q *queue) explainHold(ctx context.Context, job *jsapi.JobInfo) string {
 		return "The workers that ask for jobs do not support workflows. Start one with a library of 0.5.0 or later."
 	case jsapi.HeldByFailedJob:
 		return fmt.Sprintf("It is the failure task of job %d, and waits for that job's last lease to end.", job.Holder)
+	case jsapi.HeldByChildren:
+		return fmt.Sprintf("It is the failure task of job %d, and waits until that job's descendants have stopped.", job.Holder)
+	case jsapi.HeldByVersion:
+		return "It is put off until a worker with its version is free. After a rollback, deploy that version or a higher one."
+	case jsapi.HeldByUnreadable:
+		return "It is put off, because a worker's code cannot read it. It continues soon after a rollback or a fix."
 	case jsapi.HeldByBacklog:
 		return "The workers are busy, or other jobs are ahead of it."
 	default: // from a later release
@@ -305,6 +313,10 @@ func summarize(job *jsapi.JobInfo, now time.Time) string {
 		add("due", natsclient.Relative(job.Due, now.Add(-job.ClockOffset)))
 	case job.HeldBy == jsapi.HeldByFailedJob:
 		add("waits for the lease of job", strconv.FormatUint(job.Holder, 10))
+	case job.HeldBy == jsapi.HeldByChildren:
+		add("waits for the descendants of job", strconv.FormatUint(job.Holder, 10))
+	case job.PutOff != "":
+		add("put off:", job.PutOff)
 	case job.Holder != 0:
 		add("key held by job", strconv.FormatUint(job.Holder, 10))
 	case job.State == jsapi.JobWaiting:

@@ -129,6 +129,9 @@ func (q *queue) resendCommand(seq uint64, e *jobclient.Event) string {
 
 // describeWorkflow writes the rows of a job's checkpoint, signals, waits, unread messages and failure job.
 func (q *queue) describeWorkflow(job *jsapi.JobInfo, row func(name, value string)) {
+	if job.Version != 0 {
+		row("Version", strconv.Itoa(job.Version))
+	}
 	describeSteps(job, row)
 	for _, wait := range job.Waits[:min(len(job.Waits), shownWaits)] {
 		text := wait.Name + ": for " + jobclient.DescribeWaits(wait)
@@ -142,6 +145,9 @@ func (q *queue) describeWorkflow(job *jsapi.JobInfo, row func(name, value string
 	}
 	for _, topic := range slices.Sorted(maps.Keys(job.Unread)) {
 		row("Unread", natsclient.Count(uint64(job.Unread[topic]), "message")+" on "+topic)
+	}
+	for _, m := range job.UnreadMessages {
+		row("Message", fmt.Sprintf("%s on %s: %s", m.Time.Format(time.RFC3339), m.Topic, natsclient.Clip(string(m.Value), shownValue)))
 	}
 	if job.FailureSeq != 0 {
 		row("Failure task", fmt.Sprintf("job %d. See: %s", job.FailureSeq, q.jobCommand("info", job.FailureSeq)))

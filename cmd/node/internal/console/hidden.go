@@ -60,7 +60,7 @@ func (p *preview) hideContents() {
 	if j == nil {
 		return
 	}
-	j.Result, j.Progress = nil, ""
+	j.Result, j.Progress, j.UnreadMessages, j.ErrorFields, j.PutOff = nil, "", nil, "", ""
 	for i := range j.Errors {
 		j.Errors[i].Text = ""
 	}

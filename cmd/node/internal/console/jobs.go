@@ -34,6 +34,16 @@ type job struct {
 	Awaited  string    `json:"awaited,omitempty"`
 	Waits    []wait    `json:"waits,omitempty"`
 	Timeline *timeline `json:"timeline,omitempty"`
+	// UnreadMessages and ErrorFields, which are those of the last error, are not set in a list.
+	UnreadMessages []unreadMessage `json:"unread_messages,omitempty"`
+	ErrorFields    string          `json:"error_fields,omitempty"`
+}
+
+// unreadMessage is a message in the record of a job.
+type unreadMessage struct {
+	Topic string    `json:"topic"`
+	Time  time.Time `json:"time"`
+	Value content   `json:"value"`
 }
 
 // newJobPreview describes a job from its info alone, so without headers.
@@ -45,9 +55,12 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 		j.Awaited = clip(jobclient.DescribeWaits(info.Waits...))
 	}
 	if len(info.Result) > 0 {
-		j.Result = new(newContent(info.Result, jsapi.MaxJobResult))
+		j.Result = new(newContent(info.Result, len(info.Result)))
 	}
-	j.Checkpoint, j.Signals, j.Journal = nil, nil, nil
+	j.Checkpoint, j.Signals, j.Journal, j.JobInfo.UnreadMessages = nil, nil, nil, nil
+	for _, m := range info.UnreadMessages {
+		j.UnreadMessages = append(j.UnreadMessages, unreadMessage{m.Topic, m.Time, newContent(m.Value, len(m.Value))})
+	}
 	for _, seq := range info.RedrivenFrom {
 		j.RedrivenFrom = append(j.RedrivenFrom, strconv.FormatUint(seq, 10))
 	}
@@ -60,7 +73,9 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 		p.Size = info.Size
 	}
 	if n := len(info.Errors); n > 0 {
-		p.Error = clip(jobclient.ErrorSummary(info.Errors[n-1].Text))
+		p.Error, j.ErrorFields = clip(jobclient.ErrorSummary(info.Errors[n-1].Text)), string(info.Errors[n-1].Fields)
+		j.Errors = slices.Clone(info.Errors)
+		j.Errors[n-1].Fields = "" // the page would round large numbers
 	}
 	return p
 }
@@ -68,6 +83,7 @@ func newJobPreview(info *jsapi.JobInfo) preview {
 // newListedJob is newJobPreview for a row of a list. The job's page has its whole result and errors.
 func newListedJob(info *jsapi.JobInfo) *preview {
 	p := newJobPreview(info)
+	p.Job.UnreadMessages, p.Job.ErrorFields = nil, ""
 	if p.Job.Result != nil {
 		*p.Job.Result = newContent(info.Result, fieldBytes)
 	}

@@ -14,7 +14,7 @@ import (
 type statsBuilder struct {
 	budget
 
-	rejected, skipped, events, wait, run []*dto.Metric
+	rejected, skipped, putOff, unread, events, wait, run []*dto.Metric
 }
 
 // histogram counts durations in seconds.
@@ -31,11 +31,7 @@ func (b *seriesBuilder) addStats(streams []ingress.StreamReport) []*dto.MetricFa
 	for i := range streams {
 		if q := &streams[i]; q.Totals != nil {
 			queues = append(queues, q)
-			if s.admit(2) {
-				account, stream := label("account", q.Account), label("stream", q.Name)
-				s.rejected = append(s.rejected, counter(q.Totals.Rejected, account, stream))
-				s.skipped = append(s.skipped, counter(q.Totals.SkippedFirings, account, stream))
-			}
+			s.addCounters(q)
 		}
 	}
 	for _, q := range queues {
@@ -48,8 +44,22 @@ func (b *seriesBuilder) addStats(streams []ingress.StreamReport) []*dto.MetricFa
 	return slices.DeleteFunc([]*dto.MetricFamily{
 		rejectedPublishes.family(dto.MetricType_COUNTER, s.rejected), taskEvents.family(dto.MetricType_COUNTER, s.events),
 		taskWait.family(dto.MetricType_HISTOGRAM, s.wait), taskRun.family(dto.MetricType_HISTOGRAM, s.run),
-		skippedFirings.family(dto.MetricType_COUNTER, s.skipped),
+		skippedFirings.family(dto.MetricType_COUNTER, s.skipped), putOff.family(dto.MetricType_COUNTER, s.putOff),
+		unreadMessages.family(dto.MetricType_COUNTER, s.unread),
 	}, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 })
+}
+
+func (s *statsBuilder) addCounters(q *ingress.StreamReport) {
+	const series = 5
+	if !s.admit(series) {
+		return
+	}
+	account, stream := label("account", q.Account), label("stream", q.Name)
+	s.rejected = append(s.rejected, counter(q.Totals.Rejected, account, stream))
+	s.skipped = append(s.skipped, counter(q.Totals.SkippedFirings, account, stream))
+	s.putOff = append(s.putOff, counter(q.Totals.Unreadable, account, label("cause", "unreadable"), stream),
+		counter(q.Totals.NoVersion, account, label("cause", "version"), stream))
+	s.unread = append(s.unread, counter(q.Totals.Unread, account, stream))
 }
 
 func (s *statsBuilder) addEvents(q *ingress.StreamReport) {

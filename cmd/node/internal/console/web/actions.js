@@ -88,8 +88,8 @@ export function redrive(queue, seqs, note, workflow) {
  * Whether a job waits for a time or a batch.
  * @param {Job} [job]
  */
-export const mayRun = (job) => job?.awaited ? job.due !== undefined
-  : job?.state === "delayed" || job?.state === "waiting" || (job?.state === "blocked" && Date.parse(job.due ?? "") > Date.now());
+export const mayRun = (job) => job?.held_by !== "children" && job?.held_by !== "failed_job" &&
+  (job?.state === "delayed" || job?.state === "waiting" || (job?.state === "blocked" && Date.parse(job.due ?? "") > Date.now()));
 
 /**
  * @param {Target} queue

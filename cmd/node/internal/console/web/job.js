@@ -136,6 +136,7 @@ function details(queue, subject, job) {
     "On failure": job.after && (job.on_failure ?? "die"), "Latest wait": batchLinks(queue, job, job.steps),
     Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target, "Skipped firings": schedule && skippedFirings(job),
     Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && attempts(job), Consumer: job.consumer,
+    Version: job.version !== undefined && String(job.version), "Error fields": job.error_fields,
     Backoff: job.backoff, Trace: job.traceparent, Parent: job.parent && jobLink(queue, job.parent),
     "Failure task": job.failure_seq && jobLink(queue, job.failure_seq), "Failure of": job.failure_of && jobLink(queue, job.failure_of),
     "Redriven from": job.redriven_from && h("span", {}, ...job.redriven_from.flatMap((seq, i) => [i > 0 && ", ", jobLink(queue, seq)])),

@@ -96,6 +96,7 @@ export const pendingSteps = (queue, job, refresh) => [
   })),
   ...Object.entries(job.unread ?? {}).map(([topic, n]) => ({
     time: "", tone: job.ended ? "warn" : "plain", title: h("span", {}, plural(n, "unread message"), " on ", name(topic)),
+    body: (job.unread_messages ?? []).filter((message) => message.topic === topic).map(({ value }) => dump(value)),
   })),
 ];
 
