@@ -274,13 +274,15 @@ func (n *node) recount() *recount {
 		r.indexes[x.name] = x
 		return true
 	}))
-	r.checkQueueRows(rows[0])
+	queueRows := rows[0]
+	r.checkQueueRows(queueRows)
 	delete(rows, 0)
 	r.expect(len(rows) == 0, "deleted consumers have left rows: %v", rows)
 	for _, x := range r.indexes {
 		x.read()
 	}
 	r.checkHolders()
+	r.checkCascades(queueRows)
 	return r
 }
 

@@ -158,6 +158,21 @@ func TestOldAndNewCodeTogetherDelayNoJobMuch(t *testing.T) {
 	})
 }
 
+func TestANewJobDoesNotWaitUntilAllDueJobsArePutOff(t *testing.T) {
+	t.Parallel()
+	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
+		const count = 20
+		n.Burst(count+2, func(int) (string, string) { return "s.trip", "" })
+		for _, job := range n.Fetch(count) {
+			n.confirm(job, appending(0, `,"version":2`, "a")+"+SNOOZE 0s", "")
+		}
+		if got := n.Seqs(n.Deliveries(n.awaitJob("old", "", 2))); !slices.Equal(got, []uint64{count + 1, count + 2}) {
+			t.Fatalf("the old worker got %v", got)
+		}
+		n.WantCounts(jsapi.JobCounts{Running: 2, Delayed: 2, Ready: count - 2})
+	})
+}
+
 func TestARolledBackVersionIsCountedAndContinuesSoon(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {

@@ -38,6 +38,7 @@ type queueTrial struct {
 
 	running, ended []sent         // deliveries
 	entries        map[string]int // the length of the journal, by ack subject
+	versions       map[string]int // that a pull has named for all tasks, by inbox
 	batch          int            // the number of the newest one
 	// The jobs whose times the unfinished requests may change, and those whose events may at any time.
 	moved, suspended map[uint64]bool
@@ -62,6 +63,7 @@ var trialActions = []struct {
 	{14, (*queueTrial).pull},
 	{20, (*queueTrial).reply},
 	{2, (*queueTrial).replyLate},
+	{6, (*queueTrial).replyWithOptions},
 	{10, (*queueTrial).changeJob},
 	{3, (*queueTrial).inspect},
 	{2, (*queueTrial).changeSchedule},
@@ -214,7 +216,7 @@ func (r *queueTrial) pull() {
 	if !r.oneIn(3) {
 		body["holdfast_worker"] = pick(r, "ada", "bob")
 	}
-	r.request("CONSUMER.MSG.NEXT.S."+r.consumer(), body)
+	r.pullWithVersion(r.consumer(), body, pick(r, 0, 1, newestVersion))
 }
 
 func (r *queueTrial) reply() {
@@ -241,6 +243,7 @@ func (r *queueTrial) replyTo(job sent) (keeps bool) {
 	timeout := pick(r, 0, 500, 60000)
 	body := pick(r, "+ACK", "+ACK", "+ACK done", "-NAK", "-NAK", "-NAK failed", "-NAK "+delay, "+TERM", "+SNOOZE "+delay,
 		"+WPI", "+WPI 1m", "+WAIT "+r.batchName(), "+SIGNAL go "+pick(r, "1s", "forever"), "+RESTART {}\ny", "+WAKE 5",
+		doneOrRestart,
 		fmt.Sprintf(`+AWAIT {"suspend":true,"waits":[{"name":"w","signals":["go"],"topics":["t"],"timeout":%d,"retry":%v}]}`,
 			timeout, r.oneIn(2)),
 		fmt.Sprintf(`+AWAIT {"suspend":true,"waits":[{"name":"w","batch":%q,"timeout":%d}]}`, r.batchName(), timeout),
@@ -482,6 +485,7 @@ func (r *queueTrial) observe() {
 		}
 		r.note("    delivered %s", s.Reply)
 		r.running = append(r.running, s)
+		r.checkVersion(s)
 		length, _ := jsapi.HeaderGet([]byte(s.Header), "Holdfast-Journal")
 		count, _, _ := strings.Cut(string(length), " ")
 		r.entries[s.Reply], _ = strconv.Atoi(count)
@@ -659,7 +663,7 @@ func (r *queueTrial) drain() {
 					r.request("JOB.CANCEL.S", m{"seq": seq})
 				}
 			}
-			r.request("CONSUMER.MSG.NEXT.S."+name, m{"batch": 100, "expires": time.Second, "holdfast_workflows": true})
+			r.pullWithVersion(name, m{"batch": 100, "expires": time.Second, "holdfast_workflows": true}, newestVersion)
 		}
 		for r.observe(); len(r.running) > 0; r.observe() {
 			r.send(r.running[0].Reply, nil, "+ACK")
@@ -719,7 +723,7 @@ func runTrials(t *testing.T, quick uint64, extra func(*queueTrial)) {
 			inWorld(t, cfg, func(_ *testing.T, n *node) {
 				r := &queueTrial{
 					node: n, rng: rand.New(rand.NewPCG(seed, 4)), injects: extra != nil,
-					entries: map[string]int{}, moved: map[uint64]bool{}, suspended: map[uint64]bool{},
+					entries: map[string]int{}, versions: map[string]int{}, moved: map[uint64]bool{}, suspended: map[uint64]bool{},
 				}
 				r.begin()
 				for step := range trialSteps {

@@ -12,6 +12,7 @@ func (s *Scheduler) Route(job *Job, among Pulls, avoid uint64) bool {
 		return true
 	}
 	s.roster.useOffer(&e, s.clock)
+	s.lane(e.lane).resumedNext = !e.resumed // it has had its turn, so many such jobs do not hold up the new ones
 	return false
 }
 
