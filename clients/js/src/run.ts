@@ -54,6 +54,8 @@ export interface Leases {
   replyLate(ack: string, body: string): void;
   /** Reports a failure that does not end the run. */
   reportFailure(job: Job, text: string, error: unknown): void;
+  /** Gives the job this error, if its handler ignores its timeout. */
+  explainTimeout?(lease: number, text: string): void;
   /** Adds this header to the lease's next replies. */
   progress(lease: number, header: string): void;
 }
@@ -184,7 +186,10 @@ export class Run implements Host {
   stop(cause: StopCause): void {
     const [code, message] = STOPS[cause];
     const stuck = cause === "timeout" && !this.#stopped && this.#workflow?.outsideCalls;
-    if (stuck) this.warn(OUTSIDE_CALLS);
+    if (stuck) {
+      this.warn(OUTSIDE_CALLS);
+      this.leases.explainTimeout?.(this.delivery.lease, OUTSIDE_CALLS);
+    }
     this.#stopped ??= { cause, error: new HoldfastError(code, stuck ? OUTSIDE_CALLS : message) };
     this.#controller?.abort(this.#stopped.error);
     this.#workflow?.notify();

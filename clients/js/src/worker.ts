@@ -209,6 +209,10 @@ export class Worker implements Leases {
     this.#report("error", `job ${job.seq} of task ${job.task} in queue ${job.queue}: ${text}`, error, job);
   }
 
+  explainTimeout(lease: number, text: string): void {
+    this.#thread.post({ op: "explain", worker: this.#id, lease, text });
+  }
+
   progress(lease: number, header: string): void {
     if (this.#runs.has(lease)) this.#reporting.add(lease);
     this.#thread.post({ op: "progress", worker: this.#id, lease, header });

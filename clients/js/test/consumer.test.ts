@@ -172,6 +172,15 @@ test("a lost lease is no failure for a repeated snooze", async (t) => {
   assert.equal(await answer, "");
 });
 
+test("the job of an abandoned handler gets the known cause of its timeout", async (t) => {
+  const { consumer, deliver, advance, outcomes } = await setUp(t);
+  await deliver(1, "slow");
+  await advance(11_000);
+  consumer.leases.explainTimeout(0, "outside any durable call");
+  await advance(16_000);
+  assert.deepEqual(outcomes(), ["-NAK HoldfastError: outside any durable call"]);
+});
+
 test("a handler that ignores its timeout is abandoned 15 s later", async (t) => {
   const { server, consumer, deliver, finish, advance, outcomes } = await setUp(t);
   await deliver(1, "slow");

@@ -42,7 +42,7 @@ interface Lease {
   /** Computed at the first tick after the handler's start, which most jobs never see. */
   deadline: number | undefined;
   /** Why and since when its handler must stop. */
-  ending: { text: string; since: number } | undefined;
+  ending: { text: string; since: number; error?: string } | undefined;
   /** How long other jobs have blocked its handler. */
   delayed: number;
   /** The header with the handler's progress, and whether that is newer than the last renewal. */
@@ -141,6 +141,12 @@ export class Leases {
     if (lease) Object.assign(lease, { progress: header, changed: true });
   }
 
+  /** Gives the job this error, if its handler ignores its timeout. */
+  explainTimeout(id: number, error: string): void {
+    const ending = this.#running.get(id)?.ending;
+    if (ending) ending.error = error;
+  }
+
   /** Sends a reply of a running handler, and returns the answer. */
   ask(id: number, headers: string, body: string, suspends: boolean): Promise<string> | string {
     const lease = this.#running.get(id);
@@ -232,7 +238,11 @@ export class Leases {
       lease,
       `has not stopped ${OVERRUN / 1000} s after its timeout; the attempt has failed, and its slot stays in use`,
     );
-    this.#end(lease, "", "-NAK HoldfastError: the job exceeded its timeout, and its handler did not stop");
+    this.#end(
+      lease,
+      "",
+      `-NAK HoldfastError: ${lease.ending?.error ?? "the job exceeded its timeout, and its handler did not stop"}`,
+    );
   }
 
   /** Fails a job without its handler, and frees its slot. */
@@ -253,7 +263,7 @@ export class Leases {
       lease,
       `${task} ${event}; the handler is abandoned, and its slot is free (HOLDFAST_COMPAT=abandon keeps it in use)`,
     );
-    this.#end(lease, "", `-NAK HoldfastError: the job ${event}`);
+    this.#end(lease, "", `-NAK HoldfastError: ${lease.ending?.error ?? `the job ${event}`}`);
   }
 
   /** Handles the return of an abandoned handler. */
