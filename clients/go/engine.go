@@ -46,8 +46,9 @@ type engineHost interface {
 // whether the handler's other goroutines are blocked too. The engine assumes so after a short time, and wakes the job if
 // a late call proves it wrong.
 type engine struct {
-	host engineHost
-	ctx  context.Context //nolint:containedctx // the run's
+	host    engineHost
+	ctx     context.Context //nolint:containedctx // the run's
+	options workflowOptions
 
 	mu sync.Mutex
 	// changed is broadcast after each change of the fields below, and when a context or a timer ends.
@@ -60,6 +61,8 @@ type engine struct {
 	// newest is the last outcome of earlier runs, until this run reaches it. Only then are new outcomes progress.
 	newest     string
 	progressed bool
+	// lastBegun is the call with the newest entry of earlier runs, until this run reaches it.
+	lastBegun string
 	// unacted has the failures that the handler has seen, until its next new call. acting is the entry that saves them.
 	unacted []string
 	acting  *pendingEntry
@@ -83,7 +86,9 @@ type engine struct {
 }
 
 func newEngine(ctx context.Context, host engineHost, saved *journal, linger time.Duration) *engine {
-	e := &engine{host: host, ctx: ctx, journal: saved, entered: map[string]bool{}, newest: saved.newestOutcome()}
+	e := &engine{host: host, ctx: ctx, journal: saved, entered: map[string]bool{}}
+	e.newest = saved.newestCall((*journalEntry).isOutcome)
+	e.lastBegun = saved.newestCall(func(*journalEntry) bool { return true })
 	e.changed.L, e.linger = &e.mu, linger
 	for _, busy := range saved.busy {
 		e.linger = 2 * max(e.linger, busy, lingerTime)
@@ -134,12 +139,21 @@ func (e *engine) runHandler(handler func() error) error {
 	e.unlocked(func() { err = catchPanic(handler) })
 	e.waitUntil(func() bool { return !e.suspending })
 	if !e.suspended {
-		return e.endRun(cmp.Or(e.halted, err))
+		return e.endRun(cmp.Or(e.halted, e.explainTimeout(err)))
 	}
 	if !e.unwinding && !errors.Is(err, ErrSuspended) {
 		e.wakeJob()
 	}
 	return cmp.Or(err, ErrSuspended)
+}
+
+// explainTimeout adds to a handler's error that its run has timed out while it was in no durable call.
+func (e *engine) explainTimeout(err error) error {
+	deadline, _ := e.ctx.Deadline()
+	if err == nil || !errors.Is(context.Cause(e.ctx), errTimeout) || e.active > 0 || e.lastCall.After(deadline) {
+		return err
+	}
+	return fmt.Errorf("%w; the run timed out outside any durable call, so move slow work and locks into steps", err)
 }
 
 // endRun saves the running steps, and restarts the job if the handler has asked for that.
@@ -156,15 +170,26 @@ func (e *engine) endRun(err error) error {
 	if e.closed = true; e.active > 0 {
 		e.warnf("the handler has returned while a step runs, whose value is not saved; wait for its goroutine")
 	}
+	if errors.As(err, new(*StepFailedError)) {
+		err = Permanent(err)
+	}
+	if succeeded || errors.As(err, new(permanentError)) {
+		e.warnOfOpenMap()
+	}
 	switch {
-	case errors.As(err, new(*StepFailedError)):
-		return Permanent(err)
 	case succeeded && e.acting != nil && e.acting.err != nil:
 		return e.acting.err
 	case errors.Is(err, errRestarting):
 		return e.sendRestart()
 	}
 	return err
+}
+
+func (e *engine) warnOfOpenMap() {
+	open := e.journal.newestCall(func(entry *journalEntry) bool { return entry.Kind == kindMap && !entry.isOutcome() })
+	if open != "" && e.options.children == "" {
+		e.unlocked(func() { e.host.warn(openMapAdvice(open)) })
+	}
 }
 
 func (e *engine) warnf(format string, args ...any) {
@@ -181,14 +206,30 @@ func (e *engine) restart(args []byte, invalid error) error {
 	return asSuspension(e.halt(cmp.Or(invalid, errRestarting)))
 }
 
-func (e *engine) sendRestart() (err error) {
-	var consumed restartOptions
+// nextRound returns the options of a restart.
+func (e *engine) nextRound() roundOptions {
+	round := roundOptions{Version: e.options.version}
 	for _, c := range e.journal.calls {
-		if c.Signal != "" && !slices.Contains(consumed.Signals, c.Signal) {
-			consumed.Signals = append(consumed.Signals, c.Signal)
+		if c.Signal != "" && !slices.Contains(round.Signals, c.Signal) {
+			round.Signals = append(round.Signals, c.Signal)
 		}
 	}
-	answer, err := e.sendWithinQuota(e.host.release, "+RESTART "+toJSON(consumed)+"\n"+string(e.restartArgs))
+	return round
+}
+
+// doneOptions returns the options of the +DONE that follows the handler's success.
+func (e *engine) doneOptions() (round roundOptions) {
+	if e.options.onUnread != "" {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		round = e.nextRound()
+		round.OnUnread = e.options.onUnread
+	}
+	return round
+}
+
+func (e *engine) sendRestart() (err error) {
+	answer, err := e.sendWithinQuota(e.host.release, "+RESTART "+toJSON(e.nextRound())+"\n"+string(e.restartArgs))
 	if err == nil && answer != "" {
 		err = rejection("the restart", answer)
 	}
@@ -304,10 +345,19 @@ func (c *durableCall) claimName() error {
 	if c.name == c.newest {
 		c.newest = ""
 	}
-	if c.kind == kindSignal && c.entered[c.name] {
-		return permanentf("the step name %q is used twice in one run; use WaitForAny with a new name", c.name)
+	if c.name == c.lastBegun {
+		c.lastBegun = ""
 	}
-	return claimName(c.entered, c.name, c.kind, c.saved().Kind)
+	repeated, savedKind := c.entered[c.name], c.saved().Kind
+	err := claimName(c.entered, c.name, c.kind, savedKind)
+	if repeated && c.kind == kindSignal {
+		err = permanentf("the step name %q is used twice in one run; use WaitForAny with a new name", c.name)
+	}
+	// An earlier run got past this place, or saved another kind of call, so the code has changed.
+	if repeated && c.lastBegun != "" || !repeated && savedKind != "" {
+		return asUnreadable(err)
+	}
+	return err
 }
 
 func (c *durableCall) whileActive(perform func(*durableCall) error) error {
@@ -353,7 +403,8 @@ func (c *durableCall) stopped() error {
 
 // interrupt halts the run, and returns the error for the handler.
 func (c *durableCall) interrupt(cause error) error {
-	if cause = c.halt(cause); errors.Is(cause, errDraining) && c.from != fromStep {
+	cause = c.halt(cause)
+	if (errors.Is(cause, errDraining) || errors.As(cause, new(unreadableError))) && c.from != fromStep {
 		c.waitUntil(func() bool { return c.active == 0 || c.ctx.Err() != nil }) // an errgroup would cancel the other steps
 	}
 	c.unwinding = c.unwinding || c.from == fromHandler

@@ -96,7 +96,10 @@ func (e *engine) writeLoop() {
 
 // nextAppend returns as many pending entries as fit one reply.
 func (e *engine) nextAppend() (options appendOptions, lines []byte) {
-	options.At = e.journal.length
+	options.At, options.Version = e.journal.length, e.options.version
+	if e.options.children == childrenCancel {
+		options.Children = childrenCancel
+	}
 	for _, p := range e.pending {
 		if options.Count > 0 && len(lines)+len(p.line) > e.host.appendLimit()/2 { // failed tries travel twice
 			break

@@ -1,6 +1,8 @@
 package holdfast
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -58,7 +60,13 @@ type JobError struct {
 	Reason string
 	// LastError is the error of the last attempt that failed, with its stack if it has one.
 	LastError string
+
+	fields string
 }
+
+// Fields returns the JSON object of the job's last error, like [StepFailedError.Fields], but without members that hold
+// credentials. It is {} if there are none, and on a server before 0.6.0.
+func (e *JobError) Fields() json.RawMessage { return json.RawMessage(cmp.Or(e.fields, noFields)) }
 
 func (e *JobError) Error() string {
 	text := fmt.Sprintf("holdfast: job %d is %s", e.Seq, e.State)
@@ -111,6 +119,15 @@ type permanentError struct{ error }
 func (e permanentError) Unwrap() error { return e.error }
 
 func permanentf(format string, args ...any) error { return permanentError{fmt.Errorf(format, args...)} }
+
+// An unsavedResultError says that a handler has succeeded, but that its result cannot be saved.
+type unsavedResultError struct{ error }
+
+func (e unsavedResultError) Unwrap() error { return e.error }
+
+func unsavedResultf(format string, args ...any) error {
+	return unsavedResultError{permanentf("the handler succeeded, but its result "+format, args...)}
+}
 
 type retryError struct {
 	error

@@ -3,7 +3,10 @@ package holdfast
 import (
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"maps"
+	"strconv"
+	"strings"
 )
 
 // OnFailure is an option of [NewTask] and [NewWorkflow]. When a job dies, is cancelled or expires, the server enqueues one
@@ -47,18 +50,26 @@ type Failure struct {
 	Reason string
 	// Error is the job's last error, if it had one.
 	Error string
-	// Steps has the JSON of the saved values, by the names of their steps and waits.
+	// Steps has the JSON of the saved values, by the names of their steps and waits. A map whose children are all done has
+	// the list of their results.
 	Steps map[string]json.RawMessage
+	// Children has the other maps, each with the results of its finished children by position.
+	Children map[string]map[int]json.RawMessage
+	// Succeeded says that the handler had succeeded, and that the job died only because its result could not be saved, or
+	// because of unread messages.
+	Succeeded bool
 }
 
-// parseFailure returns nil unless a job is a failure job.
-func parseFailure(header string) *Failure {
-	if header == "" {
-		return nil
+// readFailure sets [Job.Failure] if the job is a failure job.
+func (j *Job) readFailure(handlers map[string]*Handler) {
+	data, _ := base64.StdEncoding.DecodeString(j.Header(hdrFailure)) // only the server sets it
+	if len(data) == 0 {
+		return
 	}
-	data, _ := base64.StdEncoding.DecodeString(header) // only the server sets it
-	failure, _ := decode[*Failure](data)
-	return failure
+	j.Failure, _ = decode[*Failure](data)
+	if j.Failure != nil && handlers[j.Failure.Task] != nil {
+		j.failedOptions = handlers[j.Failure.Task].options
+	}
 }
 
 func (f *Failure) readSteps(host jobHost) (err error) {
@@ -66,15 +77,62 @@ func (f *Failure) readSteps(host jobHost) (err error) {
 	for more := true; more; {
 		more, err = host.readPage(saved, " failure")
 	}
-	f.Steps = map[string]json.RawMessage{}
-	for _, step := range saved.listSteps() {
-		if step.State == stepDone && step.Kind != kindSleep && step.Kind != kindMap {
-			if f.Steps[step.Name] = step.Value; step.Value == nil {
-				f.Steps[step.Name] = json.RawMessage("null")
-			}
+	f.Steps, f.Children = map[string]json.RawMessage{}, map[string]map[int]json.RawMessage{}
+	for name, call := range saved.calls {
+		switch {
+		case err != nil:
+		case call.Kind == kindMap:
+			err = f.readMap(host, saved, &call)
+		case call.State == stepDone && call.Kind != kindSleep:
+			f.Steps[name] = orNull(call.value)
 		}
 	}
 	return err
+}
+
+// orNull replaces a value that is missing or not JSON, which must not keep a failure task from undoing the rest.
+func orNull(value []byte) json.RawMessage {
+	if !json.Valid(value) {
+		return json.RawMessage("null")
+	}
+	return value
+}
+
+func (f *Failure) readMap(host jobHost, saved *journal, call *savedCall) (err error) {
+	page := resultsPage{Results: saved.savedResults(call.Batch)}
+	if page.Results == nil && call.Count > 0 && host.hasWorkflowOptions {
+		page, err = host.readFailedBatch(call.Batch)
+	}
+	if page.Pending > 0 && host.failedOptions.children == "" {
+		host.warn(openMapAdvice(call.Name))
+	}
+	finished, list := map[int]json.RawMessage{}, []json.RawMessage{}
+	for _, member := range page.Results {
+		if member.State == stateDone {
+			finished[member.Position] = orNull(member.Result)
+			list = append(list, finished[member.Position])
+		}
+	}
+	if len(list) == call.Count {
+		f.Steps[call.Name] = json.RawMessage(toJSON(list))
+	} else {
+		f.Children[call.Name] = finished
+	}
+	return err
+}
+
+// readFailedBatch returns the children of the failed job. It asks on the lease, which needs no permission.
+func (h jobHost) readFailedBatch(batch string) (resultsPage, error) {
+	return readPages(func(from int) (resultsPage, error) {
+		answer, err := h.request(answerResults + strconv.Itoa(from) + " " + batch)
+		if text, ok := strings.CutPrefix(answer, answerResults); ok {
+			return decode[resultsPage]([]byte(text))
+		}
+		if err == nil && !strings.HasPrefix(answer, answerBadBatch) { // otherwise no results are kept
+			err = fmt.Errorf("%w: reading the failed job's children: %.200s", ErrRejected, answer)
+		}
+		return resultsPage{}, err
+	})
 }
 
 // A failureTask is a worker's declaration of the task that follows another's failure.

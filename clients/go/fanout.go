@@ -69,8 +69,7 @@ func (t *Task[A, R]) prepareChildren(parent *Job, step savedStep, items []A, opt
 			step.Name, t.template.Queue, parent.Queue)
 	}
 	if len(items) != step.Count {
-		return nil, permanentf("step %q began with %d items, and now has %d; compute them in a Step",
-			step.Name, step.Count, len(items))
+		return nil, errChangedItems(step.Name, step.Count, len(items))
 	}
 	children, err := t.members(parent.client, step.Batch, items, append(options, optionFunc(func(child *Request) {
 		if child.headers = child.headers.with(hdrParent, parent.ackSubject).without(hdrTenant); parent.Tenant != "" {
@@ -81,6 +80,10 @@ func (t *Task[A, R]) prepareChildren(parent *Job, step savedStep, items []A, opt
 		return nil, permanentf("step %q: %w", step.Name, err)
 	}
 	return children, nil
+}
+
+func errChangedItems(step string, saved, given int) error {
+	return permanentf("step %q began with %d items, and now has %d; compute them in a Step", step, saved, given)
 }
 
 func (j *Job) enqueueChildren(ctx context.Context, step string, children []*Request) error {
@@ -158,16 +161,25 @@ type resultsPage struct {
 }
 
 // readBatch returns the outcomes of a batch in the queue and tenant of job, as one page.
-func readBatch(ctx context.Context, job *Job, batch string) (all resultsPage, err error) {
-	for request := (apiRequest{Batch: batch, Tenant: job.Tenant}); ; {
-		var page resultsPage
-		if err := job.client.call(ctx, "RESULTS", job.Queue, &request, &page); err != nil {
+func readBatch(ctx context.Context, job *Job, batch string) (resultsPage, error) {
+	return readPages(func(from int) (page resultsPage, err error) {
+		err = job.client.call(ctx, "RESULTS", job.Queue, &apiRequest{Batch: batch, Tenant: job.Tenant, From: from}, &page)
+		return page, err
+	})
+}
+
+// readPages joins the pages of a batch's results.
+func readPages(read func(from int) (resultsPage, error)) (all resultsPage, err error) {
+	for from := 0; ; {
+		page, err := read(from)
+		if err != nil {
 			return all, err
 		}
 		all.Pending, all.Results = max(all.Pending, page.Pending), append(all.Results, page.Results...)
-		if request.From = page.Next; page.Next == 0 {
+		if page.Next == 0 {
 			return all, nil
 		}
+		from = page.Next
 	}
 }
 

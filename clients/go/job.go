@@ -3,6 +3,7 @@ package holdfast
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -39,6 +40,8 @@ type Job struct {
 	Args json.RawMessage
 	// Failure is nil unless the job runs as another's failure task; see [OnFailure].
 	Failure *Failure
+	// Version is that of the code with which a workflow's job began; see [Version]. It is 0 for a task.
+	Version int
 
 	client     *Client
 	owner      owner
@@ -55,6 +58,10 @@ type Job struct {
 	lease    lease
 
 	queueAttempts int // see [Job.MaxAttempts]
+	// hasWorkflowOptions says that the server knows the replies +DONE and +RESULTS.
+	hasWorkflowOptions bool
+	// failedOptions are those of the workflow whose failure this job handles.
+	failedOptions workflowOptions
 }
 
 // An owner runs jobs: it is a worker, or a [TestClient].
@@ -135,7 +142,8 @@ func (j *Job) findHandler(handlers map[string]*Handler) *Handler {
 	if handler == nil || j.headers == "" {
 		return handler
 	}
-	if j.Failure = parseFailure(j.Header(hdrFailure)); j.Failure != nil && j.Failure.Task == j.Task {
+	j.readFailure(handlers)
+	if j.Failure != nil && j.Failure.Task == j.Task {
 		// The job failed before any worker had declared its failure task.
 		if handler.task.onFailure == nil {
 			return nil
@@ -160,6 +168,9 @@ func (j *Job) begin(ctx context.Context, handler *Handler, now time.Time) {
 	}
 	if timeout <= 0 {
 		timeout = defaultTimeout
+	}
+	if handler.workflow {
+		j.Version = j.savedVersion(handler.options.version)
 	}
 	j.handler, j.ctx.deadline = handler, now.Add(timeout)
 	j.ctx.Context, j.stop = context.WithCancelCause(ctx) //nolint:fatcontext // each job has its own
@@ -242,7 +253,10 @@ func (j *Job) finish(result []byte, err error) {
 	}
 	var snooze snoozeError
 	snoozed := errors.As(err, &snooze)
+	var unreadable unreadableError
 	switch cause := context.Cause(&j.ctx); {
+	case cause == nil && errors.As(err, &unreadable):
+		j.putOff(unreadable)
 	case errors.Is(cause, ErrShutdown), cause == nil && snoozed:
 		j.reply("+SNOOZE "+formatDelay(snooze.delay), nil, j.checkOutcome)
 	case errors.Is(cause, errNotRenewed): // after an outage of the cluster, the lease is still valid
@@ -260,20 +274,41 @@ func (j *Job) finish(result []byte, err error) {
 var errNoHistory = errors.New(`the queue has no history; add one with "holdfast queue edit --history"`)
 
 func (j *Job) ack(result []byte) {
-	if len(result) == 0 || string(result) == "null" {
-		j.reply("+ACK", nil, checkAck)
-		return
+	if string(result) == "null" {
+		result = nil
 	}
-	j.reply("+ACK "+string(result), nil, checkAck)
+	switch {
+	case j.engine != nil && j.hasWorkflowOptions:
+		j.reply("+DONE "+toJSON(j.engine.doneOptions())+"\n"+string(result), nil, checkAck)
+	case len(result) == 0:
+		j.reply("+ACK", nil, checkAck)
+	default:
+		j.reply("+ACK "+string(result), nil, checkAck)
+	}
+}
+
+// ackedResult returns the result in the body of an +ACK or a +DONE.
+func ackedResult(body string) string {
+	if strings.HasPrefix(body, "+DONE ") {
+		_, result, _ := strings.Cut(body, "\n")
+		return result
+	}
+	_, result, _ := strings.Cut(body, " ")
+	return result
 }
 
 func checkAck(r *reply) {
 	switch j := r.job; {
+	case r.answer == "":
 	case r.answer == answerNoHistory && r.body != "+ACK":
-		j.owner.report(j, fmt.Errorf("the job is done, but its result is dropped: %w", errNoHistory))
-		j.ack(nil)
-	case r.answer == answerTooLarge:
-		j.fail(permanentf("the handler succeeded, but its result of %d bytes is too large", len(r.body)-len("+ACK ")))
+		if ackedResult(r.body) != "" {
+			j.owner.report(j, fmt.Errorf("the job is done, but its result is dropped: %w", errNoHistory))
+		}
+		j.reply("+ACK", nil, checkAck)
+	case strings.HasPrefix(r.answer, answerTooLarge):
+		j.fail(unsavedResultf("of %d bytes is too large", len(ackedResult(r.body))))
+	case strings.HasPrefix(r.answer, answerUnread):
+		j.reportUnread(strings.TrimPrefix(r.answer, answerUnread))
 	case r.answer == answerLeaseLost && !r.repeated:
 		j.owner.report(j, fmt.Errorf("the handler succeeded too late: %w", ErrLeaseLost))
 	default:
@@ -283,14 +318,20 @@ func checkAck(r *reply) {
 
 func (j *Job) fail(err error) {
 	j.owner.report(j, err)
+	var details headers
+	if errors.As(err, new(unsavedResultError)) {
+		details = details.with(hdrSucceeded, "true")
+	} else if fields := jobErrorFields(err); fields != nil {
+		details = details.with(hdrErrorFields, base64.StdEncoding.EncodeToString(fields))
+	}
 	var retry retryError
 	switch text := describe(err); {
 	case errors.As(err, new(permanentError)):
-		j.reply("+TERM "+text, nil, j.checkOutcome)
+		j.reply("+TERM "+text, details, j.checkOutcome)
 	case errors.As(err, &retry):
-		j.reply("-NAK "+text, headers{{hdrRetryAfter, formatDelay(retry.delay)}}, j.checkOutcome)
+		j.reply("-NAK "+text, details.with(hdrRetryAfter, formatDelay(retry.delay)), j.checkOutcome)
 	default:
-		j.reply("-NAK "+text, nil, j.checkOutcome)
+		j.reply("-NAK "+text, details, j.checkOutcome)
 	}
 }
 

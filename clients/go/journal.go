@@ -22,6 +22,8 @@ const (
 	kindForget      = "forget"
 	kindQuarantined = "quarantined"
 	kindRedrive     = "redrive"
+	kindRestart     = "restart"
+	kindResults     = "results"
 	kindWake        = "wake"
 
 	stepDone     = "done"
@@ -107,10 +109,15 @@ type journal struct {
 	order     int
 	// busy has the spans of the busy entries at the journal's end.
 	busy []time.Duration
+	// results has the values of the entries of that kind by batch, and resultBytes their size.
+	results     map[string]json.RawMessage
+	resultBytes int
+	// edited is set after a forget or a redrive, which let steps run before the newest outcome.
+	edited bool
 }
 
 func newJournal() *journal {
-	return &journal{calls: map[string]savedCall{}, droppedBy: map[string]string{}}
+	return &journal{calls: map[string]savedCall{}, droppedBy: map[string]string{}, results: map[string]json.RawMessage{}}
 }
 
 // addCheckpoint adds the steps that the job saved as a task. It reports whether data has that format.
@@ -159,10 +166,15 @@ func (j *journal) add(e *journalEntry, at int64) {
 		j.update(e.Names, func(c *savedCall) { c.dropped, j.droppedBy[e.Name] = append(c.dropped, e.Name), c.Name })
 	case kindWake:
 		j.update([]string{e.Name}, func(c *savedCall) { c.Until = e.Until })
+	case kindResults:
+		j.results[e.Batch] = e.value
+		j.resultBytes += len(e.value)
 	case kindForget:
+		j.edited = true
 		delete(j.calls, e.Name)
 		delete(j.droppedBy, e.Name)
 	case kindRedrive:
+		j.edited = true
 		j.dropFailures()
 	}
 }
@@ -208,15 +220,24 @@ func (e *journalEntry) mapEntry(state string) *journalEntry {
 	return &journalEntry{Kind: kindMap, Name: e.Name, State: state, Batch: e.Batch, Count: e.Count}
 }
 
-// newestOutcome returns the name of the call that has ended last, or "".
-func (j *journal) newestOutcome() string {
+// newestCall returns the name of the matching call whose entry is the newest, or "".
+func (j *journal) newestCall(matches func(*journalEntry) bool) string {
 	var newest savedCall
 	for _, c := range j.calls {
-		if c.isOutcome() && c.order > newest.order {
+		if matches(&c.journalEntry) && c.order > newest.order {
 			newest = c
 		}
 	}
 	return newest.Name
+}
+
+// savedResults returns the children of a finished map, or nil if the journal lacks them.
+func (j *journal) savedResults(batch string) (members []outcome) {
+	results, _ := decode[[][]byte](j.results[batch])
+	for position, result := range results {
+		members = append(members, outcome{Position: position, State: stateDone, Result: result})
+	}
+	return members
 }
 
 func (j *journal) listSteps() (steps []StepInfo) {
@@ -235,6 +256,8 @@ type appendOptions struct {
 	Take     []messageRef `json:"take,omitempty"`
 	Discard  []string     `json:"discard,omitempty"`
 	Acted    []actedBatch `json:"acted,omitempty"`
+	Version  int          `json:"version,omitempty"`
+	Children string       `json:"children,omitempty"`
 }
 
 type messageRef struct {
@@ -279,8 +302,4 @@ type waitEvent struct {
 	Seq              uint64
 	Time             int64
 	Value            []byte
-}
-
-type restartOptions struct {
-	Signals []string `json:"signals,omitempty"`
 }

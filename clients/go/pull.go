@@ -44,14 +44,15 @@ type pull struct {
 }
 
 type pullRequest struct {
-	Batch     int           `json:"batch"`
-	Expires   time.Duration `json:"expires"`
-	Coalesce  bool          `json:"holdfast_coalesce"`
-	Worker    string        `json:"holdfast_worker"`
-	Process   uint64        `json:"holdfast_process"`
-	MaxBytes  int           `json:"max_bytes,omitempty"`
-	Workflows bool          `json:"holdfast_workflows,omitempty"`
-	Attempts  int           `json:"holdfast_max_attempts,omitempty"`
+	Batch     int            `json:"batch"`
+	Expires   time.Duration  `json:"expires"`
+	Coalesce  bool           `json:"holdfast_coalesce"`
+	Worker    string         `json:"holdfast_worker"`
+	Process   uint64         `json:"holdfast_process"`
+	MaxBytes  int            `json:"max_bytes,omitempty"`
+	Workflows bool           `json:"holdfast_workflows,omitempty"`
+	Attempts  int            `json:"holdfast_max_attempts,omitempty"`
+	Versions  map[string]int `json:"holdfast_versions,omitempty"`
 }
 
 // keepPulling asks for as many jobs as there are free slots, until ctx ends or the worker cannot continue.
@@ -151,7 +152,7 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 	batch := atMost(uncovered, info.MaxBatch)
 	request = pullRequest{
 		batch, atMost(expiry, info.MaxExpires), true, w.Name, processID, w.budget.limit(batch, now), info.Workflows,
-		info.MaxAttempts,
+		info.MaxAttempts, w.versions,
 	}
 	w.pulled++
 	inbox = w.inbox + strconv.Itoa(w.pulled)
@@ -251,10 +252,11 @@ func (w *worker) newJob(subject, ackSubject, headers string, payload []byte) *Jo
 		numbers[i], _ = strconv.ParseUint(prefix[dot+1:], 10, 64)
 		prefix = prefix[:max(dot, 0)]
 	}
+	info := w.info.Load()
 	job := &Job{
-		Queue: w.queue, Task: taskOf(subject, w.info.Load().TenantToken), Attempt: int(numbers[0]), Seq: numbers[1],
-		Enqueued: time.Unix(0, int64(numbers[3])), Args: payload, queueAttempts: w.info.Load().MaxAttempts,
-		client: w.client, owner: w, ackSubject: ackSubject, headers: headers,
+		Queue: w.queue, Task: taskOf(subject, info.TenantToken), Attempt: int(numbers[0]), Seq: numbers[1],
+		Enqueued: time.Unix(0, int64(numbers[3])), Args: payload, queueAttempts: info.MaxAttempts,
+		hasWorkflowOptions: info.WorkflowOptions, client: w.client, owner: w, ackSubject: ackSubject, headers: headers,
 	}
 	job.lease.replies = w.replyLane(prefix)
 	return job
@@ -311,6 +313,10 @@ func (w *worker) charge(inbox string, count int) {
 
 // putOff returns a job whose task has no handler here. During a deploy, a newer worker has one.
 func (w *worker) putOff(job *Job) {
+	if job.Header(hdrJournal) != "" {
+		job.putOff(errors.New("it has a journal, but this worker does not declare its task with NewWorkflow"))
+		return
+	}
 	w.mu.Lock()
 	since, seen := w.unknown[job.Task]
 	if !seen && len(w.unknown) < maxUnknown {

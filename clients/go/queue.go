@@ -20,8 +20,9 @@ type queueInfo struct {
 	MaxExpires  time.Duration `json:"max_expires"`
 	MaxAttempts int           `json:"max_attempts"`
 
-	Workflows    bool                   `json:"workflows"`
-	FailureTasks map[string]failureTask `json:"failure_tasks"`
+	Workflows       bool                   `json:"workflows"`
+	WorkflowOptions bool                   `json:"workflow_options"`
+	FailureTasks    map[string]failureTask `json:"failure_tasks"`
 
 	assumed bool // because the user may not declare the queue
 }

@@ -325,7 +325,10 @@ func (j *jobInfo) summary() string {
 	return text
 }
 
-type attemptError struct{ Reason, Text string }
+type attemptError struct {
+	Reason, Text string
+	Fields       json.RawMessage `json:",omitempty"`
+}
 
 func (e attemptError) String() string {
 	if e.Text == "" {
@@ -368,13 +371,15 @@ type outcome struct {
 	Seq                  uint64
 	State, Reason, Error string
 	Result               []byte
-	Truncated            bool `json:"result_truncated"`
+	Truncated            bool            `json:"result_truncated"`
+	ErrorFields          json.RawMessage `json:"error_fields,omitempty"`
 }
 
 func (j *jobInfo) outcome() outcome {
 	o := outcome{Seq: j.Seq, State: j.State, Reason: j.Reason, Result: j.Result, Truncated: j.ResultTruncated}
 	if len(j.Errors) > 0 {
-		o.Error = j.Errors[len(j.Errors)-1].String()
+		last := j.Errors[len(j.Errors)-1]
+		o.Error, o.ErrorFields = last.String(), last.Fields
 	}
 	return o
 }
@@ -382,7 +387,7 @@ func (j *jobInfo) outcome() outcome {
 func resultOf[R any](o outcome) (R, error) {
 	var none R
 	if o.State != stateDone {
-		return none, &JobError{Seq: o.Seq, State: o.State, Reason: o.Reason, LastError: o.Error}
+		return none, &JobError{Seq: o.Seq, State: o.State, Reason: o.Reason, LastError: o.Error, fields: string(o.ErrorFields)}
 	}
 	if o.Truncated {
 		return none, fmt.Errorf("holdfast: job %d is done, but its worker has cut the result", o.Seq)

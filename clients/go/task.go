@@ -31,6 +31,7 @@ type Task[A, R any] struct {
 	validate     func(*A) error
 	checkDecodes func([]byte) error
 	workflow     bool
+	options      workflowOptions
 }
 
 // NewTask declares a task. It contacts no server, so it suits a package-level variable. An invalid name fails each use, and
@@ -88,6 +89,7 @@ func checkFields(t reflect.Type) error {
 type Handler struct {
 	task     *Request
 	workflow bool
+	options  workflowOptions
 	timeout  time.Duration // 0 unless the task has one
 	run      func(context.Context, *Job) ([]byte, error)
 }
@@ -97,13 +99,15 @@ type Handler struct {
 // If run returns an error or panics, the job is retried; [Permanent], [RetryAfter] and [Snooze] change that. It should
 // return soon after its context has ended.
 func (t *Task[A, R]) Handle(run func(ctx context.Context, job *Job, args A) (R, error)) Handler {
-	h := Handler{task: &t.template, workflow: t.workflow, timeout: parseDuration(t.template.Header(hdrTimeout))}
+	h := Handler{task: &t.template, workflow: t.workflow, options: t.options, timeout: parseDuration(t.template.Header(hdrTimeout))}
 	h.run = func(ctx context.Context, job *Job) ([]byte, error) {
 		args, err := decode[A](job.Args)
 		if err == nil {
 			err = t.validate(&args)
 		}
-		if err != nil {
+		if err != nil && t.workflow && job.hasEntries() {
+			return nil, unreadablef("the arguments are invalid: %w", err)
+		} else if err != nil {
 			return nil, permanentf("the arguments are invalid: %w", err)
 		}
 		result, err := run(ctx, job, args)
@@ -118,7 +122,7 @@ func (t *Task[A, R]) Handle(run func(ctx context.Context, job *Job, args A) (R, 
 func encodeResult[R any](job *Job, result R) ([]byte, error) {
 	data, err := job.client.encodeValue(job.handler.task, "the result", &result)
 	if err != nil {
-		return nil, permanentf("the handler succeeded, but its result is not JSON: %w", err)
+		return nil, unsavedResultf("is not JSON: %w", err)
 	}
 	return data, nil
 }

@@ -52,7 +52,7 @@ func NewStrictTestClient(options ...ClientOption) *TestClient {
 // delays are skipped, and a [WaitFor] times out unless its signal was sent. Jobs of other tasks stay enqueued.
 //
 // It stops at the first error of a handler, and returns it. Another call retries that job, if it has attempts left. The
-// failed tries of a workflow's steps are only logged.
+// failed tries of a workflow's steps are only logged. So is a job that the handlers cannot read, which waits for the next call.
 func (c *TestClient) Drain(ctx context.Context, handlers ...Handler) error {
 	return c.runUntil(ctx, time.Time{}, handlers)
 }
@@ -72,6 +72,7 @@ func (c *TestClient) Advance(ctx context.Context, d time.Duration, handlers ...H
 func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Handler) error {
 	queues, err := indexHandlers(handlers)
 	err = cmp.Or(c.conn.invalid, err)
+	c.memory.retryPutOff()
 	for err == nil {
 		run := c.memory.start(ctx, queues, end)
 		if run == nil {
@@ -290,6 +291,9 @@ func (m *memory) end(job *memoryJob, state, reason string) {
 	if !job.ended() {
 		job.State, job.Reason, job.Ended, job.HeldBy = state, reason, m.now, ""
 		m.open = slices.DeleteFunc(slices.Clone(m.open), (*memoryJob).ended)
+		if job.cancelsChildren {
+			m.cancelDescendants(job)
+		}
 		if m.wakeWorkflows(); job.onFailure != nil && job.failed == nil && state != stateDone && reason != "replaced" {
 			m.enqueueFailureTask(job)
 		}
@@ -319,6 +323,8 @@ func (m *memory) describe(job *memoryJob) *jobInfo {
 		info.State, info.HeldBy = "waiting", "batch"
 	case job.signal != "", slices.ContainsFunc(job.waits, func(w waitSpec) bool { return len(w.Signals)+len(w.Topics) > 0 }):
 		info.State, info.HeldBy = "delayed", "signal"
+	case job.putOff != "":
+		info.State = "delayed"
 	case job.HeldBy != "" || job.Due.After(m.now):
 		info.State, info.HeldBy = "delayed", "time"
 	default:
@@ -381,6 +387,8 @@ func (m *memory) results(batch batchName) resultsPage {
 
 func (m *memory) control(verb string, job *memoryJob, request *apiRequest) (answer any, err error) {
 	switch {
+	case verb == "INFO" && request.Wait != "" && !job.ended() && job.putOff != "":
+		err = errors.New("holdfast: the job is put off, because the handler cannot read it: " + job.putOff)
 	case verb == "INFO" && request.Wait != "" && !job.ended():
 		err = errors.New("holdfast: the job has not ended; call Drain with its handler before Result")
 	case verb == "INFO":
@@ -396,8 +404,6 @@ func (m *memory) control(verb string, job *memoryJob, request *apiRequest) (answ
 	case verb == "RUN":
 		if first := job.firstDeadline(); first.Until != 0 {
 			job.appendLine(m.now, (&journalEntry{Kind: kindWake, Name: first.Name, Until: m.now.UnixMilli()}).format())
-		} else if job.waits != nil {
-			return nil, fmt.Errorf("%w: job %d waits without a deadline; signal or cancel it", ErrRejected, job.Seq)
 		}
 		job.after = nil
 		m.makeReady(job)

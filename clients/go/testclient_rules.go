@@ -15,7 +15,7 @@ const (
 	testMaxJob      = 1<<20 - 1<<10
 	testMaxHeaders  = 64_511
 	testMaxResult   = 64 << 10
-	testMaxEntry    = 256 << 10 // also of a checkpoint
+	testMaxEntry    = 256 << 10 // also of a checkpoint, and of a workflow's result
 	testMaxEntries  = 10_000
 	testMaxJournal  = 16 << 20
 	testMaxValue    = 16 << 10 // of a signal or message
@@ -145,6 +145,7 @@ func (w *memoryWorkflow) checkInputSize(request *apiRequest) error {
 // checkReplySize returns the answer to a reply that saves too much, or "".
 func (w *memoryWorkflow) checkReplySize(sent *reply) string {
 	if strings.HasPrefix(sent.body, "+ACK ") && len(sent.body) > len("+ACK ")+testMaxResult ||
+		strings.HasPrefix(sent.body, "+DONE ") && len(ackedResult(sent.body)) > testMaxEntry ||
 		len(strings.TrimRight(sent.headers.get(hdrCheckpoint), "="))*3/4 > testMaxEntry {
 		return answerTooLarge
 	}

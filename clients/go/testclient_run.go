@@ -25,6 +25,10 @@ func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
 		if state := m.describe(job).State; state != "ready" && state != "delayed" && job.waits == nil {
 			continue
 		}
+		if code := handlers[job.queue][job.task].options.version; job.version > code {
+			job.HeldBy, job.putOff = "version", fmt.Sprintf("it has version %d, and the code %d", job.version, code)
+			continue
+		}
 		if !job.suspended && job.headers.get(hdrOnFailure) != "run" &&
 			slices.ContainsFunc(m.members(job), func(other member) bool { return other.State != stateDone }) {
 			m.end(job, stateDead, "dependency")
@@ -95,15 +99,15 @@ func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Hand
 	lines := append(slices.Clone(stored.headers),
 		header{hdrCheckpoint, base64.StdEncoding.EncodeToString(stored.Checkpoint)}, header{hdrProgress, stored.Progress})
 	if len(stored.lines) > 0 {
-		lines = append(lines, header{hdrJournal, strconv.Itoa(len(stored.lines))})
+		lines = append(lines, header{hdrJournal, strconv.Itoa(len(stored.lines))}, header{hdrVersion, strconv.Itoa(stored.version)})
 	}
 	run := &memoryRun{memory: m, stored: stored, number: stored.runs, began: time.Now()}
 	run.job = &Job{
 		Queue: stored.queue, Task: stored.task, Seq: stored.Seq, Attempt: stored.Attempts, Enqueued: stored.Published,
 		Args: slices.Clone(stored.Data), client: m.client, owner: run, headers: string(lines.appendLines(nil)),
-		ackSubject: strconv.FormatUint(stored.Seq, 10), Failure: parseFailure(lines.get(hdrFailure)),
-		queueAttempts: testAttempts,
+		ackSubject: strconv.FormatUint(stored.Seq, 10), queueAttempts: testAttempts, hasWorkflowOptions: true,
 	}
+	run.job.readFailure(handlers[stored.queue])
 	run.job.begin(ctx, handler, run.began)
 	stored.stop = run.job.stop
 	return run
@@ -171,7 +175,9 @@ func (r *memoryRun) apply(sent *reply) string {
 		r.end(job, stateDone, "")
 		return ""
 	case "-NAK", "+TERM":
-		r.fail(strings.ToLower(verb[1:]), text, sent.headers.get(hdrRetryAfter))
+		fields, _ := base64.StdEncoding.DecodeString(sent.headers.get(hdrErrorFields))
+		job.succeeded = sent.headers.get(hdrSucceeded) != ""
+		r.fail(attemptError{strings.ToLower(verb[1:]), text, fields}, sent.headers.get(hdrRetryAfter))
 		return ""
 	case "+SIGNAL":
 		name, timeout, _ := strings.Cut(text, " ")
@@ -186,6 +192,9 @@ func (r *memoryRun) apply(sent *reply) string {
 		job.after, job.suspended = []string{text}, true
 	default:
 		r.delay(job, text)
+		if job.putOff = sent.headers.get(hdrUnreadable); job.putOff != "" {
+			job.Due, job.HeldBy = r.now, "unreadable"
+		}
 	}
 	job.State = ""
 	job.Attempts--
@@ -193,17 +202,17 @@ func (r *memoryRun) apply(sent *reply) string {
 }
 
 // fail ends an attempt. delay is the handler's own, or "".
-func (r *memoryRun) fail(reason, text, delay string) {
+func (r *memoryRun) fail(failure attemptError, delay string) {
 	job := r.stored
 	if errors.Is(context.Cause(&r.job.ctx), errTimeout) {
-		reason = "timeout"
+		failure.Reason = "timeout"
 	}
-	job.State, job.Errors = "", append(job.Errors, attemptError{reason, text})
+	job.State, job.Errors = "", append(job.Errors, failure)
 	policy, failures := job.policy(), job.Attempts-job.forgiven
 	if delay == "" && r.strict {
 		delay = fmt.Sprint(min(policy.Base<<min(failures-1, 27), policy.Max), "ms") // more doublings could overflow
 	}
-	if r.delay(job, delay); reason == "term" || failures >= policy.Attempts {
-		r.end(job, stateDead, reason)
+	if r.delay(job, delay); failure.Reason == "term" || failures >= policy.Attempts {
+		r.end(job, stateDead, failure.Reason)
 	}
 }

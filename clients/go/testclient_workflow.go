@@ -25,6 +25,13 @@ type memoryWorkflow struct {
 	arrivals   uint64
 	messageIDs map[string]bool
 	waits      []waitSpec // while they suspend the job
+
+	version         int
+	putOff          string // why the handlers of this Drain or Advance cannot run the job
+	cancelsChildren bool
+	succeeded       bool // although it is dead
+	// ignoresMessages says that the job has restarted for unread messages, and has taken none since.
+	ignoresMessages bool
 }
 
 func (w *memoryWorkflow) appendLine(now time.Time, line string) {
@@ -59,14 +66,20 @@ func (w *memoryWorkflow) remove(signals []string, messages []messageRef) {
 // addToInfo adds the unread messages and the whole journal, so that no further pages are needed.
 func (w *memoryWorkflow) addToInfo(info *jobInfo) {
 	info.Journal.Lines = strings.Join(w.lines, "")
+	info.Unread = w.countUnread()
+}
+
+// countUnread returns the numbers of unread messages by topic, or nil.
+func (w *memoryWorkflow) countUnread() (unread map[string]int) {
 	for _, e := range w.inbox {
 		if e.Type == eventMessage {
-			if info.Unread == nil {
-				info.Unread = map[string]int{}
+			if unread == nil {
+				unread = map[string]int{}
 			}
-			info.Unread[e.Name]++
+			unread[e.Name]++
 		}
 	}
+	return unread
 }
 
 // firstDeadline returns the wait that times out first. Its Until is 0 if none does.
@@ -114,14 +127,35 @@ func (m *memory) wakeWorkflows() {
 }
 
 func (m *memory) makeReady(job *memoryJob) {
-	job.waits, job.signal = nil, ""
+	job.waits, job.signal, job.putOff = nil, "", ""
 	m.delay(job, "0s")
+}
+
+// retryPutOff lets the jobs that were put off run again, because the test may have other handlers now.
+func (m *memory) retryPutOff() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, job := range m.open {
+		if job.putOff != "" {
+			job.putOff, job.HeldBy = "", ""
+		}
+	}
+}
+
+// cancelDescendants also reaches those below a child that has ended.
+func (m *memory) cancelDescendants(parent *memoryJob) {
+	for _, job := range m.jobs[parent.Seq:] {
+		if job.headers.get(hdrParent) == strconv.FormatUint(parent.Seq, 10) {
+			m.cancelDescendants(job)
+			m.cancelOne(job, "")
+		}
+	}
 }
 
 func (m *memory) enqueueFailureTask(failed *memoryJob) {
 	failure := Failure{
 		Task: failed.task, Seq: failed.Seq, ID: failed.ID, State: failed.State, Reason: failed.Reason,
-		Error: failed.outcome().Error,
+		Error: failed.outcome().Error, Succeeded: failed.succeeded && failed.State == stateDead,
 	}
 	request := *failed.onFailure
 	request.Args, request.headers = failed.Data, append(slices.Clone(request.headers), header{hdrTenant, failed.Tenant},
@@ -171,14 +205,50 @@ func (r *memoryRun) applyToWorkflow(sent *reply) string {
 		}
 	case "+RESTART":
 		head, args, _ := strings.Cut(text, "\n")
-		consumed, _ := decode[restartOptions]([]byte(head))
-		job.remove(consumed.Signals, nil)
-		job.Data, job.Size, job.lines, job.Checkpoint = []byte(args), len(args), nil, nil
-		job.State, job.Attempts, job.forgiven = "", 0, 0
+		round, _ := decode[roundOptions]([]byte(head))
+		job.Data, job.Size = []byte(args), len(args)
+		r.restart(round)
+	case "+DONE":
+		return r.finishWorkflow(text)
+	case "+RESULTS":
+		_, batch, _ := strings.Cut(text, " ")
+		return answerResults + toJSON(r.results(batchName{job.queue, job.Tenant, batch}))
 	default:
 		return r.apply(sent)
 	}
 	return ""
+}
+
+func (r *memoryRun) restart(round roundOptions) {
+	job := r.stored
+	job.remove(round.Signals, nil)
+	job.lines, job.Checkpoint = nil, nil
+	job.appendLine(r.now, (&journalEntry{Kind: kindRestart}).format())
+	job.State, job.Attempts, job.forgiven = "", 0, 0
+	job.version, job.ignoresMessages = max(job.version, round.Version), round.OnUnread != ""
+}
+
+// finishWorkflow applies the text of a +DONE, and returns the answer.
+func (r *memoryRun) finishWorkflow(text string) string {
+	job := r.stored
+	head, result, _ := strings.Cut(text, "\n")
+	round, _ := decode[roundOptions]([]byte(head))
+	answer := unreadAnswer{Outcome: stateDone, Topics: job.countUnread()}
+	switch {
+	case answer.Topics == nil || round.OnUnread == "":
+		job.Result = []byte(result)
+		r.end(job, stateDone, "")
+	case job.ignoresMessages:
+		answer.Outcome, job.succeeded = stateDead, true
+		r.fail(attemptError{Reason: "term", Text: "unread messages: the job has restarted for them, and received none"}, "")
+	default:
+		answer.Outcome = "restarted"
+		r.restart(round)
+	}
+	if answer.Topics == nil {
+		return ""
+	}
+	return answerUnread + toJSON(answer)
 }
 
 // appendEntries applies the text of a +JOURNAL, and returns the reply that follows its entries.
@@ -186,12 +256,17 @@ func (r *memoryRun) appendEntries(text string) string {
 	job := r.stored
 	line, text, _ := strings.Cut(text, "\n")
 	options, _ := decode[appendOptions]([]byte(line))
+	if len(job.lines) == 0 && job.Checkpoint == nil {
+		job.version = options.Version
+	}
+	job.cancelsChildren = job.cancelsChildren || options.Children != ""
+	job.ignoresMessages = job.ignoresMessages && len(options.Take) == 0
 	for range options.Count {
 		line, text, _ = strings.Cut(text, "\n")
 		job.appendLine(r.now, line+"\n")
 	}
 	for _, failure := range options.Errors {
-		job.Errors = append(job.Errors, attemptError{"step", failure})
+		job.Errors = append(job.Errors, attemptError{Reason: "step", Text: failure})
 	}
 	if job.remove(options.Discard, options.Take); options.Progress {
 		job.forgiven = job.Attempts - 1

@@ -41,6 +41,10 @@ const (
 	hdrUnique      = "Holdfast-Unique"
 	hdrWorker      = "Holdfast-Worker"
 	hdrFailureTask = "X-Holdfast-Failure-Task"
+	hdrErrorFields = "X-Holdfast-Error-Fields"
+	hdrSucceeded   = "X-Holdfast-Succeeded"
+	hdrUnreadable  = "X-Holdfast-Unreadable"
+	hdrVersion     = "Holdfast-Journal-Version"
 	hdrNoTenant    = "X-Holdfast-No-Tenant"
 	hdrTTL         = "Nats-TTL"
 )
@@ -60,6 +64,9 @@ const (
 	answerQuota        = "-ERR quota"
 	answerEvents       = "+EVENTS"
 	answerLines        = "+LINES\n"
+	answerBadBatch     = "-ERR bad batch"
+	answerResults      = "+RESULTS "
+	answerUnread       = "+UNREAD "
 	answerSaved        = "+SAVED"
 )
 

@@ -85,7 +85,7 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 			Worker: settings, client: c, conn: c.conn, queue: queue, handlers: tasks, values: context.WithoutCancel(ctx),
 			wake: make(chan struct{}, 1), handoff: make(chan *Job), stopped: make(chan struct{}),
 			running: map[*Job]struct{}{}, unknown: map[string]time.Time{}, warned: map[string]time.Time{},
-			local: c.localQueue(queue), cancelled: ctx.Done(),
+			versions: versionsOf(tasks), local: c.localQueue(queue), cancelled: ctx.Done(),
 			abort: func(err error) {
 				failure.CompareAndSwap(nil, &err)
 				fail(err)
@@ -114,6 +114,7 @@ type worker struct {
 	queue    string
 	local    *localQueue
 	handlers map[string]*Handler
+	versions map[string]int
 	values   context.Context //nolint:containedctx // the parent of the handlers' contexts
 	// abort shuts down all workers of the call to Work, which returns the error.
 	abort  func(error)
@@ -206,7 +207,10 @@ func (w *worker) declare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, h := range w.handlers {
+	for task, h := range w.handlers {
+		if err := h.options.checkOldServer(task); err != nil && !info.WorkflowOptions {
+			return err
+		}
 		if !info.Workflows && (h.workflow || h.task.onFailure != nil) {
 			return errNoWorkflows
 		}

@@ -24,9 +24,14 @@ import (
 // between runs; only [WaitForAny] saves the winner of a race. If the handler cancels the context of an unfinished call, as
 // an errgroup does, the call returns the context's cause. If that is a StepFailedError, it also does in later runs.
 // A context's deadline ends no call, so set it inside the step's function.
+//
+// A job whose saved arguments or values this code cannot read is put off until a rollback or a fix. Besides the defaults of
+// its jobs, a workflow takes the options [Version], [Children] and [OnUnread].
 func NewWorkflow[A, R any](queue, name string, defaults ...Option) *Task[A, R] {
+	options, defaults := splitWorkflowOptions(defaults)
 	task := NewTask[A, R](queue, name, defaults...)
-	task.workflow = true
+	task.workflow, task.options = true, options
+	task.template.err = cmp.Or(task.template.err, options.validate(name))
 	return task
 }
 
@@ -38,6 +43,7 @@ type StepFailedError struct {
 	Type    string
 	Message string
 	// Fields is the JSON object of the cause. It is {} if the cause has no exported fields, or over 3 KiB of them.
+	// For a map, it has those of the child's [JobError], and those of the child's own error.
 	Fields json.RawMessage
 
 	child error
@@ -48,10 +54,7 @@ func (e *StepFailedError) Error() string { return fmt.Sprintf("step %q failed: %
 // Unwrap returns the [*JobError] of a map's failed child, or nil.
 func (e *StepFailedError) Unwrap() error { return e.child }
 
-const (
-	maxErrorFields = 3 << 10
-	maxShortError  = 512
-)
+const maxShortError = 512
 
 type savedError struct {
 	Type    string          `json:"type"`
@@ -61,11 +64,7 @@ type savedError struct {
 
 func encodeError(err error) json.RawMessage {
 	name, cause := errorType(err)
-	fields, invalid := json.Marshal(cause)
-	if invalid != nil || fields[0] != '{' || len(fields) > maxErrorFields {
-		fields = []byte("{}")
-	}
-	return json.RawMessage(toJSON(savedError{name, cutText(fmt.Sprint(err), maxErrorText/2), fields}))
+	return json.RawMessage(toJSON(savedError{name, cutText(fmt.Sprint(err), maxErrorText/2), ownFields(cause)}))
 }
 
 func (c *savedCall) stepError() error {
@@ -73,7 +72,7 @@ func (c *savedCall) stepError() error {
 		child := c.children[0]
 		return &StepFailedError{
 			Step: c.Name, Type: "holdfast.JobError", Message: fmt.Sprintf("item %d: %v", child.Position, child.jobError()),
-			Fields: json.RawMessage(toJSON(child.jobError())), child: child.jobError(),
+			Fields: mergeFields(child.Fields, json.RawMessage(toJSON(child.jobError()))), child: child.jobError(),
 		}
 	}
 	cause, _ := decode[savedError](c.value)
@@ -98,6 +97,7 @@ func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, 
 		if err = cmp.Or(err, checkExported[T]()); err != nil {
 			return permanentf("step %q: %w", name, err)
 		}
+		replayed := c.saved().isOutcome()
 		for err == nil && !c.saved().isOutcome() {
 			err = c.tryStep(policy, job.encodeStep, func() (any, error) {
 				value, err := run()
@@ -106,6 +106,9 @@ func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, 
 		}
 		if err == nil && c.saved().State == stepDone {
 			result, err = stepValue[T](name, c.saved().value)
+		}
+		if replayed {
+			return asUnreadable(err)
 		}
 		return err
 	})
@@ -190,6 +193,10 @@ func (c *durableCall) tryStep(
 			return err
 		})
 	})
+	if entry.Tries == 1 && c.from == fromHandler && c.newest != "" && !c.journal.edited {
+		passed := passedStepAdvice(c.name, c.newest)
+		c.unlocked(func() { c.host.warn(passed) })
+	}
 	switch {
 	case invalid != nil:
 		return permanentf("step %q succeeded, but its value is not JSON: %w", c.name, invalid)
@@ -285,6 +292,7 @@ func waitDurably[T any](
 		if saved := c.saved(); err == nil && saved.State == stepDone {
 			event.Value, err = stepValue[T](c.name, saved.value)
 			event.Name, received = cmp.Or(saved.Signal, saved.Topic), err == nil
+			return asUnreadable(err)
 		}
 		return err
 	})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -21,7 +22,7 @@ func (h jobHost) runWorkflow(ctx context.Context) (result []byte, err error) {
 	saved := newJournal()
 	data, err := base64.StdEncoding.DecodeString(h.Header(hdrCheckpoint))
 	if err != nil || !saved.addCheckpoint(data) {
-		return nil, permanentf("the job's checkpoint does not hold steps: %.100q", data)
+		return nil, unreadablef("the job's checkpoint does not hold steps: %.100q", data)
 	}
 	count, inline, _ := strings.Cut(h.Header(hdrJournal), " ")
 	if lines, err := base64.StdEncoding.DecodeString(inline); err == nil {
@@ -36,7 +37,8 @@ func (h jobHost) runWorkflow(ctx context.Context) (result []byte, err error) {
 	if h.client.isTestClient() {
 		linger = testLinger
 	}
-	h.engine = newEngine(h.ctx.Context, h, saved, linger)
+	h.engine = newEngine(&h.ctx, h, saved, linger)
+	h.engine.options = h.handler.options
 	err = h.engine.runHandler(func() (err error) {
 		result, err = h.handler.run(ctx, h.Job)
 		return err
@@ -87,4 +89,12 @@ func (h jobHost) appendLimit() int { return h.client.conn.packLimit() }
 
 func (h jobHost) draining() bool { return h.owner.draining() }
 
-func (h jobHost) warn(err error) { h.owner.warn(h.Job, err) }
+func (h jobHost) warn(err error) {
+	type taskTopic struct{ queue, task, topic string }
+	if advice := (adviceError{}); errors.As(err, &advice) {
+		if _, repeated := h.client.advised.LoadOrStore(taskTopic{h.Queue, h.Task, advice.topic}, true); repeated {
+			return
+		}
+	}
+	h.owner.warn(h.Job, err)
+}

@@ -3,13 +3,24 @@ package holdfast
 import (
 	"context"
 	"crypto/rand"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"slices"
 )
 
-// failuresPerEntry keeps the entries of a map small enough, even if JSON escapes each byte of their errors.
-const failuresPerEntry = 75
+// failuresPerEntry keeps the entries of a map small enough, even if JSON escapes each byte of their errors, and with their fields.
+const failuresPerEntry = 65
+
+// maxMapFields bounds the error fields that the failures of one map keep.
+const maxMapFields = 32 << 10
+
+// A journal keeps the results of its maps within these bounds, which leave its limits to the handler.
+const (
+	maxSavedResults    = 128 << 10
+	maxAllSavedResults = 1 << 20
+	saveResultsBelow   = 2000 // entries
+)
 
 // MapWith is [Map] for a workflow, with options for the children.
 //
@@ -45,15 +56,16 @@ func MapSettled[A, R any](
 
 // A childFailure is saved in the parent's journal, because a redrive could change the child.
 type childFailure struct {
-	Position int    `json:"position"`
-	Seq      uint64 `json:"seq"`
-	State    string `json:"state"`
-	Reason   string `json:"reason,omitempty"`
-	Error    string `json:"error,omitempty"`
+	Position int             `json:"position"`
+	Seq      uint64          `json:"seq"`
+	State    string          `json:"state"`
+	Reason   string          `json:"reason,omitempty"`
+	Error    string          `json:"error,omitempty"`
+	Fields   json.RawMessage `json:"error_fields,omitempty"`
 }
 
-func (f childFailure) jobError() error {
-	return &JobError{Seq: f.Seq, State: f.State, Reason: f.Reason, LastError: f.Error}
+func (f *childFailure) jobError() error {
+	return &JobError{Seq: f.Seq, State: f.State, Reason: f.Reason, LastError: f.Error, fields: string(f.Fields)}
 }
 
 // A mapCall runs the children of a workflow.
@@ -79,7 +91,9 @@ func (m *mapCall[A, R]) run(ctx context.Context, name string) (results []Settled
 		case !saved.isOutcome():
 			page, err = m.awaitChildren(c)
 		case saved.State == stepDone && saved.Count > saved.Failed:
-			c.unlocked(func() { page, err = readBatch(c.ctx, m.job, saved.Batch) })
+			if page.Results = c.journal.savedResults(saved.Batch); page.Results == nil {
+				c.unlocked(func() { page, err = readBatch(c.ctx, m.job, saved.Batch) })
+			}
 		}
 		if saved = c.saved(); err == nil && saved.State == stepDone {
 			results, err = settleChildren[R](saved, page.Results)
@@ -100,6 +114,9 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 	entry := c.saved().mapEntry(stepStarting)
 	if entry.Batch == "" {
 		entry.Name, entry.Batch, entry.Count = c.name, rand.Text(), len(m.items)
+	}
+	if entry.Count != len(m.items) {
+		return asUnreadable(errChangedItems(c.name, entry.Count, len(m.items)))
 	}
 	checkKey := optionFunc(func(child *Request) {
 		if m.job.Key != "" && child.Header(hdrKey) == m.job.Key {
@@ -147,11 +164,14 @@ func (m *mapCall[A, R]) awaitChildren(c *durableCall) (page resultsPage, err err
 			return page, err
 		}
 	}
-	var failures []childFailure
-	for _, o := range page.Results {
-		if o.State != stateDone {
-			failures = append(failures, childFailure{o.Position, o.Seq, o.State, o.Reason, cutText(o.Error, maxShortError)})
-		}
+	return page, m.saveOutcome(c, page.Results)
+}
+
+// saveOutcome saves how the children have ended.
+func (m *mapCall[A, R]) saveOutcome(c *durableCall, members []outcome) error {
+	saved, failures := c.saved(), failuresOf(members)
+	if len(failures) == 0 {
+		c.queueResults(members)
 	}
 	entry := saved.mapEntry(stepDone)
 	if entry.Failed = len(failures); entry.Failed > 0 && !m.settled {
@@ -161,13 +181,47 @@ func (m *mapCall[A, R]) awaitChildren(c *durableCall) (page resultsPage, err err
 		part := saved.mapEntry(stepPart)
 		part.value = json.RawMessage(toJSON(failures[:failuresPerEntry]))
 		if err := c.saveEntry(part); err != nil {
-			return page, err
+			return err
 		}
 	}
 	if len(failures) > 0 {
 		entry.value = json.RawMessage(toJSON(failures))
 	}
-	return page, c.saveEntry(entry)
+	return c.saveEntry(entry)
+}
+
+func failuresOf(members []outcome) (failures []childFailure) {
+	free := maxMapFields
+	for _, o := range members {
+		if o.State == stateDone {
+			continue
+		}
+		free -= len(o.ErrorFields)
+		if free < 0 {
+			o.ErrorFields = nil
+		}
+		failures = append(failures, childFailure{o.Position, o.Seq, o.State, o.Reason, cutText(o.Error, maxShortError), o.ErrorFields})
+	}
+	return failures
+}
+
+// queueResults saves the results of a map if they are small, so that later runs need no request for them.
+func (c *durableCall) queueResults(members []outcome) {
+	saved := c.saved()
+	free := min(maxSavedResults, maxAllSavedResults-c.journal.resultBytes, c.host.appendLimit()/2)
+	if len(members) != saved.Count || c.journal.length >= saveResultsBelow {
+		return
+	}
+	var results []string
+	for _, o := range members {
+		free -= base64.StdEncoding.EncodedLen(len(o.Result)) + len(`"",`)
+		if free <= 0 || o.Truncated {
+			return
+		}
+		results = append(results, base64.StdEncoding.EncodeToString(o.Result))
+	}
+	entry := &journalEntry{Kind: kindResults, Name: c.name, Batch: saved.Batch, value: json.RawMessage(toJSON(results))}
+	c.queueEntry(entry, appendOptions{})
 }
 
 // settleChildren combines a map's saved failures with the results of its other children. Both are sorted by position.
@@ -180,6 +234,9 @@ func settleChildren[R any](saved *savedCall, members []outcome) ([]Settled[R], e
 			results[i].Err, failures = failures[0].jobError(), failures[1:]
 		case found:
 			results[i].Value, err = resultOf[R](members[at])
+			if err != nil && members[at].State == stateDone && !members[at].Truncated {
+				return nil, unreadablef("step %q, item %d: %w", saved.Name, i, err)
+			}
 		default:
 			err = errors.New("it has no result")
 		}

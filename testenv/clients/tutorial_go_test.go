@@ -98,5 +98,5 @@ func runGoTutorial(t *testing.T, dir string, c, operator cluster) {
 
 	out = c.run(t, "bash", "-ec", dir+"/workflows")
 	checkOrder(t, out, "flight-1, hotel-Lisbon", "cancelling flight-2", "no hotel in Atlantis", "paying 120", "approved by Ada",
-		"charging ada-1", "months: 1", "[you said hello]")
+		"charging ada-1", "months: 1", "[you said hello]", "screening O1", "[parcel with book parcel with lamp]")
 }

@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"iter"
 	"log"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	holdfast "github.com/holdfast-mq/holdfast/clients/go"
 )
@@ -45,6 +48,25 @@ func pay(amount int) (any, error) { return call("paying", amount) }
 
 func charge(key string) (any, error) { return call("charging", key) }
 
+func refund(key string) (any, error) { return call("refunding", key) }
+
+func screenForFraud(id string) (any, error) { return call("screening", id) }
+
+func recall(parcel string) (any, error) { return call("recalling", parcel) }
+
+func sendParcel(item string) (string, error) {
+	if item == "piano" {
+		return "", holdfast.Permanent(errors.New("too heavy"))
+	}
+	return "parcel with " + item, nil
+}
+
+// lastLine returns the end of a text as one line of up to 512 bytes.
+func lastLine(text string) string {
+	line := []rune(strings.Join(strings.FieldsFunc(text, unicode.IsControl), " "))
+	return strings.TrimSpace(string(line[max(len(line)-120, 0):]))
+}
+
 func askModel(question string) iter.Seq[string] {
 	return strings.SplitAfterSeq("you said "+question, " ")
 }
@@ -77,14 +99,62 @@ func trip(ctx context.Context, job *holdfast.Job, b Booking) (string, error) {
 }
 
 func undoTrip(_ context.Context, job *holdfast.Job, _ Booking) (any, error) {
-	if job.Failure == nil || job.Failure.Steps["flight"] == nil || job.Failure.Steps["cancel-flight"] != nil {
+	failure := job.Failure
+	if failure == nil || failure.Succeeded || failure.Steps["flight"] == nil || failure.Steps["cancel-flight"] != nil {
 		return nil, nil
 	}
 	var flight string
-	if err := json.Unmarshal(job.Failure.Steps["flight"], &flight); err != nil {
+	if err := json.Unmarshal(failure.Steps["flight"], &flight); err != nil {
 		return nil, err
 	}
 	return cancelFlight(flight)
+}
+
+type Purchase struct {
+	ID    string
+	Items []string
+}
+
+var (
+	Ship      = holdfast.NewTask[string, string]("FLOWS", "ship")
+	UndoOrder = holdfast.NewTask[Purchase, any]("FLOWS", "undo-order")
+	Order     = holdfast.NewWorkflow[Purchase, []string]("FLOWS", "order",
+		holdfast.Version(1), holdfast.Children("cancel"), holdfast.OnFailure(UndoOrder))
+)
+
+func ship(_ context.Context, _ *holdfast.Job, item string) (string, error) { return sendParcel(item) }
+
+func order(ctx context.Context, job *holdfast.Job, p Purchase) ([]string, error) {
+	if job.Version >= 1 { // version 1 added this step
+		if _, err := holdfast.Step(ctx, job, "screen", func() (any, error) { return screenForFraud(p.ID) }); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := holdfast.Step(ctx, job, "charge", func() (any, error) { return charge(p.ID) }); err != nil {
+		return nil, err
+	}
+	return holdfast.Map(ctx, job, "parcels", Ship, p.Items)
+}
+
+func undoOrder(_ context.Context, job *holdfast.Job, p Purchase) (any, error) {
+	failure := job.Failure
+	if failure == nil || failure.Succeeded || failure.Steps["charge"] == nil {
+		return nil, nil
+	}
+	list := failure.Steps["parcels"] // all of them, or else the finished ones
+	if list == nil {
+		list, _ = json.Marshal(slices.Collect(maps.Values(failure.Children["parcels"])))
+	}
+	var parcels []string
+	if err := json.Unmarshal(list, &parcels); err != nil {
+		return nil, err
+	}
+	for _, parcel := range parcels {
+		if _, err := recall(parcel); err != nil {
+			return nil, err
+		}
+	}
+	return refund(p.ID)
 }
 
 type Claim struct{ Amount int }
@@ -135,20 +205,20 @@ func subscription(ctx context.Context, job *holdfast.Job, p Period) (int, error)
 	return 0, Subscription.Restart(ctx, job, Period{p.Customer, p.Month + 1})
 }
 
-var Agent = holdfast.NewWorkflow[struct{}, []string]("FLOWS", "agent")
+var Agent = holdfast.NewWorkflow[struct{}, []string]("FLOWS", "agent", holdfast.OnUnread("restart"))
 
 func agent(ctx context.Context, job *holdfast.Job, _ struct{}) ([]string, error) {
 	var history []string
 	for turn := 0; ; turn++ {
 		question, ok, err := holdfast.Receive[string](ctx, job, fmt.Sprint("question-", turn), "chat", time.Hour)
 		if err != nil || !ok || question == "bye" {
-			return history, err
+			return history[max(len(history)-20, 0):], err
 		}
 		answer, err := holdfast.Step(ctx, job, fmt.Sprint("answer-", turn), func() (string, error) {
 			var text strings.Builder
 			for word := range askModel(question) {
 				text.WriteString(word)
-				_ = job.SetProgress(text.String()) // takes one line of up to 512 bytes
+				_ = job.SetProgress(lastLine(text.String())) // takes one line of up to 512 bytes
 			}
 			return text.String(), nil
 		})
@@ -181,11 +251,25 @@ func subscribe(ctx context.Context, c *holdfast.Client) {
 	fmt.Println("months:", must(job.Result(ctx)))
 }
 
+func say(ctx context.Context, c *holdfast.Client, user, text, id string) (*holdfast.Ref[struct{}, []string], error) {
+	for {
+		chat, err := Agent.Enqueue(ctx, c, struct{}{}, holdfast.Unique(user))
+		if err != nil {
+			return nil, err
+		}
+		if _, err = chat.Send(ctx, "chat", text, holdfast.ID(id)); err == nil {
+			return chat, nil
+		}
+		if info, unknown := chat.Info(ctx); unknown != nil || info.Ended.IsZero() {
+			return nil, err
+		}
+	}
+}
+
 func chat(ctx context.Context, c *holdfast.Client) {
-	job := must(Agent.Enqueue(ctx, c, struct{}{}))
-	must(job.Send(ctx, "chat", "hello", holdfast.ID("m1")))
+	job := must(say(ctx, c, "ada", "hello", "m1"))
 	fmt.Println("so far:", must(job.Info(ctx)).Progress)
-	must(job.Send(ctx, "chat", "bye"))
+	job = must(say(ctx, c, "ada", "bye", "m2"))
 	fmt.Println(must(job.Result(ctx)))
 }
 
@@ -196,12 +280,14 @@ func main() {
 	var worker sync.WaitGroup
 	worker.Go(func() {
 		check(c.Work(ctx, holdfast.Worker{}, Trip.Handle(trip), UndoTrip.Handle(undoTrip),
+			Order.Handle(order), Ship.Handle(ship), UndoOrder.Handle(undoOrder),
 			Expense.Handle(expense), Subscription.Handle(subscription), Agent.Handle(agent)))
 	})
 	bookTrips(ctx, c)
 	approveExpense(ctx, c)
 	subscribe(ctx, c)
 	chat(ctx, c)
+	fmt.Println(must(must(Order.Enqueue(ctx, c, Purchase{"O1", []string{"book", "lamp"}})).Result(ctx)))
 	stop()
 	worker.Wait()
 }

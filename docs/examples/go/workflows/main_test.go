@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,4 +56,41 @@ func Example_agentProgress() {
 	check(c.Advance(ctx, time.Minute, Agent.Handle(agent)))
 	fmt.Println(must(job.Info(ctx)).Progress)
 	// Output: you said hello
+}
+
+func Example_failedOrder() {
+	ctx, c := context.Background(), holdfast.NewStrictTestClient()
+	must(Order.Enqueue(ctx, c.Client, Purchase{"O2", []string{"book", "piano"}}))
+	for c.Drain(ctx, Order.Handle(order), Ship.Handle(ship), UndoOrder.Handle(undoOrder)) != nil {
+		fmt.Println("a job has died")
+	}
+	// Output:
+	// screening O2
+	// charging O2
+	// a job has died
+	// a job has died
+	// recalling parcel with book
+	// refunding O2
+}
+
+func TestEmptyValuesCount(t *testing.T) {
+	for _, value := range []any{nil, "", false, 0} {
+		ctx, c := t.Context(), holdfast.NewStrictTestClient()
+		plan := must(Subscription.Enqueue(ctx, c.Client, Period{"ada", 1}))
+		check(plan.Signal(ctx, "cancel", value))
+		check(c.Advance(ctx, 75*day, Subscription.Handle(subscription)))
+		if months := must(plan.Result(ctx)); months != 1 {
+			t.Errorf("a cancel with %#v ends after %d months", value, months)
+		}
+	}
+}
+
+func TestAgentAnswersEmptyAndLongMessages(t *testing.T) {
+	ctx, c := t.Context(), holdfast.NewStrictTestClient()
+	must(say(ctx, c.Client, "ada", "", "m1"))
+	chat := must(say(ctx, c.Client, "ada", strings.Repeat("größe\n", 200)+"end", "m2"))
+	check(c.Drain(ctx, Agent.Handle(agent)))
+	if progress := must(chat.Info(ctx)).Progress; len(must(chat.Result(ctx))) != 2 || !strings.HasSuffix(progress, "end") {
+		t.Errorf("got %q with the progress %q", must(chat.Result(ctx)), progress)
+	}
 }

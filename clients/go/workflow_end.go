@@ -1,0 +1,96 @@
+package holdfast
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+)
+
+// maxPutOffReason is the most bytes that the server keeps.
+const maxPutOffReason = 1 << 10
+
+// An unreadableError says that this code cannot read what a workflow's job has saved. The job is put off, because a rollback
+// or a fix lets it continue.
+type unreadableError struct{ error }
+
+func unreadablef(format string, args ...any) error {
+	return unreadableError{fmt.Errorf(format, args...)}
+}
+
+// asUnreadable turns an error that would kill the job into one that puts it off. It keeps nil.
+func asUnreadable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return unreadableError{errors.New(err.Error())}
+}
+
+// hasEntries reports whether an earlier run has saved something.
+func (j *Job) hasEntries() bool { return j.Header(hdrJournal) != "" || j.Header(hdrCheckpoint) != "" }
+
+// savedVersion returns the job's version, given that of the code.
+func (j *Job) savedVersion(code int) int {
+	saved, _ := strconv.Atoi(j.Header(hdrVersion))
+	if saved == 0 && !j.hasEntries() {
+		return code
+	}
+	return saved
+}
+
+// putOff returns a job that this code cannot read. That uses no attempt.
+func (j *Job) putOff(cause error) {
+	j.owner.warn(j, fmt.Errorf("jobs of task %s are put off, because this code cannot read them: %w; "+
+		"they continue after a rollback or a fix", j.Task, cause))
+	words := strings.FieldsFunc(cause.Error(), func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) })
+	reason := strings.TrimSpace(cutText(strings.Join(words, " "), maxPutOffReason))
+	j.reply(unknownSnooze, headers{{hdrUnstarted, "true"}, {hdrUnreadable, reason}}, j.checkOutcome)
+}
+
+// roundOptions are the options of +RESTART and +DONE.
+type roundOptions struct {
+	Signals  []string `json:"signals,omitempty"`
+	Version  int      `json:"version,omitempty"`
+	OnUnread string   `json:"on_unread,omitempty"`
+}
+
+// unreadAnswer is the answer to a +DONE that has met unread messages.
+type unreadAnswer struct {
+	Outcome string         `json:"outcome"`
+	Topics  map[string]int `json:"topics"`
+}
+
+func (j *Job) reportUnread(text string) {
+	answer, _ := decode[unreadAnswer]([]byte(text))
+	var counts []string
+	for _, topic := range slices.Sorted(maps.Keys(answer.Topics)) {
+		counts = append(counts, fmt.Sprintf("%s: %d", topic, answer.Topics[topic]))
+	}
+	switch list := strings.Join(counts, ", "); answer.Outcome {
+	case stateDone:
+		j.owner.warn(j, fmt.Errorf("job %d has ended with unread messages (%s), which its record keeps; "+
+			`to receive them, set the option OnUnread to "restart"`, j.Seq, list))
+	case stateDead:
+		j.owner.report(j, fmt.Errorf("the job is dead, because it restarted for unread messages (%s) and received none of them", list))
+	}
+}
+
+// An adviceError is a warning about a task's code. A client logs each topic once per task.
+type adviceError struct {
+	error
+
+	topic string
+}
+
+func openMapAdvice(name string) error {
+	return adviceError{fmt.Errorf("a job has ended or restarted while children of its map %q were unfinished, and they continue; "+
+		`set the option Children to "cancel" to stop them when the job ends, or to "keep"`, name), "children"}
+}
+
+func passedStepAdvice(step, saved string) error {
+	return adviceError{fmt.Errorf("step %q ran although the saved %q was passed over; if a deploy has renamed or added a step, "+
+		"old jobs may repeat work; raise the option Version, and branch on job.Version", step, saved), "passed over"}
+}

@@ -1,0 +1,99 @@
+package holdfast
+
+import (
+	"cmp"
+	"fmt"
+)
+
+const (
+	maxVersion      = 1_000_000
+	childrenCancel  = "cancel"
+	childrenKeep    = "keep"
+	onUnreadRestart = "restart"
+)
+
+// workflowOptions are the options that only [NewWorkflow] takes.
+type workflowOptions struct {
+	version            int
+	children, onUnread string
+}
+
+type workflowOption struct {
+	name string
+	set  func(*workflowOptions)
+}
+
+func (o *workflowOption) apply(job *Request) {
+	job.err = invalidf("%s is an option of NewWorkflow, not of a task or a single job", o.name)
+}
+
+// Version is an option of [NewWorkflow]: the version of its code, from 0 to 1,000,000. A job saves it with its first durable
+// call, and finds it in [Job.Version] in all its runs. Code of a lower version does not run that job. [Task.Restart] takes
+// the current version. A version above 0 needs Holdfast 0.6.0.
+func Version(version int) Option {
+	return &workflowOption{"Version", func(o *workflowOptions) { o.version = version }}
+}
+
+// Children is an option of [NewWorkflow]. With "cancel", any end of a job cancels its unfinished descendants, and its failure
+// task waits until they have stopped; that needs Holdfast 0.6.0. With "keep", the default, only its expiry and [Ref.Cancel]
+// cancel them.
+func Children(rule string) Option {
+	return &workflowOption{"Children", func(o *workflowOptions) { o.children = cmp.Or(rule, `""`) }}
+}
+
+// OnUnread is an option of [NewWorkflow]. With "restart", a job whose handler succeeds while it has unread messages starts
+// again with its arguments. If that round receives none, the job becomes a dead letter. It needs Holdfast 0.6.0.
+func OnUnread(rule string) Option {
+	return &workflowOption{"OnUnread", func(o *workflowOptions) { o.onUnread = cmp.Or(rule, `""`) }}
+}
+
+// splitWorkflowOptions separates the options of a workflow from the defaults of its jobs.
+func splitWorkflowOptions(all []Option) (options workflowOptions, defaults []Option) {
+	for _, option := range all {
+		if own, ok := option.(*workflowOption); ok {
+			own.set(&options)
+		} else {
+			defaults = append(defaults, option)
+		}
+	}
+	return options, defaults
+}
+
+func (o workflowOptions) validate(task string) error {
+	switch {
+	case o.version < 0 || o.version > maxVersion:
+		return invalidf("the version of workflow %s must be from 0 to %d", task, maxVersion)
+	case o.children != "" && o.children != childrenCancel && o.children != childrenKeep:
+		return invalidf(`Children of workflow %s must be "cancel" or "keep"`, task)
+	case o.onUnread != "" && o.onUnread != onUnreadRestart:
+		return invalidf(`OnUnread of workflow %s must be "restart", or be left out`, task)
+	}
+	return nil
+}
+
+// checkOldServer returns an error if the workflow cannot run on a server before 0.6.0.
+func (o workflowOptions) checkOldServer(task string) error {
+	var option string
+	switch {
+	case o.version > 0:
+		option = "Version"
+	case o.children == childrenCancel:
+		option = "Children"
+	case o.onUnread != "":
+		option = "OnUnread"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%w: workflow %s uses the option %s, which needs Holdfast 0.6.0 on every node", ErrTooOld, task, option)
+}
+
+// versionsOf returns the versions above 0, by task.
+func versionsOf(handlers map[string]*Handler) map[string]int {
+	versions := map[string]int{}
+	for task, h := range handlers {
+		if h.options.version > 0 {
+			versions[task] = h.options.version
+		}
+	}
+	return versions
+}
