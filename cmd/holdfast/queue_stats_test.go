@@ -56,6 +56,8 @@ func TestQueueStatsWorkersAndMetrics(t *testing.T) {
 	q.must(err)
 	for _, series := range []string{
 		`holdfast_stream_rejected_publishes_total{account="$G",stream="M"} 1`,
+		`holdfast_stream_put_off_total{account="$G",cause="version",stream="M"} 0`,
+		`holdfast_stream_unread_messages_total{account="$G",stream="M"} 0`,
 		`holdfast_task_events_total{account="$G",event="failed",stream="M",task="bad"} 1`,
 		`holdfast_task_events_total{account="$G",event="enqueued",stream="M",task="` + hostile + "\uFFFD\"} 2",
 		`holdfast_task_run_seconds_bucket{account="$G",stream="M",task="good",le="4096"} 1`,

@@ -214,8 +214,9 @@ func (a *journalAck) checkResults() (rejection string) {
 func (a *journalAck) readPage() {
 	if a.journal.Verb == journal.VerbResults {
 		name := a.q.workflows.batchOf(a.seq, a.journal.Batch)
-		page, _ := json.Marshal(a.q.control.ResultsPage(name, uint64(a.journal.Number), a.answerRoom())) // its fields are valid
-		a.signal = append([]byte("+RESULTS "), page...)
+		page := a.q.control.ResultsPage(name, uint64(a.journal.Number), a.answerRoom())
+		text, _ := json.Marshal(page) // the fields of its errors were validated
+		a.signal = append([]byte("+RESULTS "), text...)
 		return
 	}
 	if a.signal = []byte("+LINES\n"); a.journal.OfFailure {

@@ -46,8 +46,8 @@ func (a *journalAck) applyLate() jobs.Result {
 	return a.apply(a.now)
 }
 
-// confirmEnded answers a journal.VerbDone that may restart its job, after its lease. Unlike an ack it changes nothing: it may
-// be the repeat of one that has restarted the job, and a dead letter may hold messages.
+// confirmEnded answers a journal.VerbDone that may restart its job, after its lease. Unlike an ack it changes nothing:
+// it may be the repeat of one that has restarted the job, and a dead letter may hold messages.
 func (a *journalAck) confirmEnded() jobs.Result {
 	q := a.q
 	if q.s.Planned(a.seq) != nil || q.failures.links.FailureSeq(a.seq) != 0 {

@@ -74,7 +74,8 @@ type recorder struct {
 // count notes an event of the forming envelope.
 func (r *recorder) count(subject string, event stats.Event, d time.Duration) {
 	g := r.q.g
-	g.events = append(g.events, plannedEvent{recorder: r, subject: subject, duration: d, tick: g.Planner.Tick(), event: event})
+	planned := plannedEvent{recorder: r, subject: subject, duration: d, tick: g.Planner.Tick(), event: event}
+	g.events = append(g.events, planned)
 }
 
 // countQueue is count for a counter that only the metrics have.

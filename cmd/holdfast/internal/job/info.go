@@ -193,9 +193,9 @@ func (q *queue) explainHold(ctx context.Context, job *jsapi.JobInfo) string {
 	case jsapi.HeldByFailedJob:
 		return fmt.Sprintf("It is the failure task of job %d, and waits for that job's last lease to end.", job.Holder)
 	case jsapi.HeldByChildren:
-		return fmt.Sprintf("It is the failure task of job %d, and waits until that job's descendants have stopped.", job.Holder)
+		return fmt.Sprintf("It is the failure task of job %d, and waits for that job's descendants to stop.", job.Holder)
 	case jsapi.HeldByVersion:
-		return "It is put off until a worker with its version is free. After a rollback, deploy that version or a higher one."
+		return "It is put off until a worker with its version is free. After a rollback, deploy at least that version."
 	case jsapi.HeldByUnreadable:
 		return "It is put off, because a worker's code cannot read it. It continues soon after a rollback or a fix."
 	case jsapi.HeldByBacklog:

@@ -33,8 +33,8 @@ type listing struct {
 func (c *lsCmd) Validate() error {
 	switch _, known := countedField(c.CountBy, &jsapi.JobInfo{}); {
 	case c.CountBy != "" && !known:
-		return fmt.Errorf("--count-by: %.64q is unknown; give state, tenant, key, subject, worker, held_by, version or error",
-			c.CountBy)
+		return fmt.Errorf("--count-by: %.64q is unknown; give state, tenant, key, subject, worker, held_by, "+
+			"version or error", c.CountBy)
 	case c.Next && slices.ContainsFunc(c.State, func(s string) bool { return s != string(jsapi.JobReady) }):
 		return errors.New("--next lists ready jobs; leave --state out")
 	}

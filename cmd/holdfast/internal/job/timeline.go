@@ -147,7 +147,8 @@ func (q *queue) describeWorkflow(job *jsapi.JobInfo, row func(name, value string
 		row("Unread", natsclient.Count(uint64(job.Unread[topic]), "message")+" on "+topic)
 	}
 	for _, m := range job.UnreadMessages {
-		row("Message", fmt.Sprintf("%s on %s: %s", m.Time.Format(time.RFC3339), m.Topic, natsclient.Clip(string(m.Value), shownValue)))
+		value := natsclient.Clip(string(m.Value), shownValue)
+		row("Message", fmt.Sprintf("%s on %s: %s", m.Time.Format(time.RFC3339), m.Topic, value))
 	}
 	if job.FailureSeq != 0 {
 		row("Failure task", fmt.Sprintf("job %d. See: %s", job.FailureSeq, q.jobCommand("info", job.FailureSeq)))

@@ -72,7 +72,8 @@ func (q *Queue) ResultsPage(name jobs.Name, from uint64, room int) jsapi.JobResu
 	visited := 0
 	for r := range q.env.Batches.Results(name, from) {
 		if r.State != "" {
-			room -= resultOverhead + base64.StdEncoding.EncodedLen(len(r.Result)) + escapedByte*(len(r.Error)+len(r.ErrorFields))
+			texts := len(r.Error) + len(r.ErrorFields)
+			room -= resultOverhead + base64.StdEncoding.EncodedLen(len(r.Result)) + escapedByte*texts
 		}
 		if visited++; visited > jsapi.MaxJobListScan || room < 0 && len(page.Results) > 0 {
 			page.Next = r.Position

@@ -210,7 +210,8 @@ func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 	}
 	checkpoint := s.checkpoint(seq).Get()
 	to.putRecord(next, r, checkpoint)
-	return uint64(len(r.Error)+len(r.ErrorFields)+len(checkpoint)) + s.journals.CopyTo(to.journals, s.journalOf(seq, r), copiedJournal|next)
+	size := len(r.Error) + len(r.ErrorFields) + len(checkpoint)
+	return uint64(size) + s.journals.CopyTo(to.journals, s.journalOf(seq, r), copiedJournal|next)
 }
 
 // Deliver returns a job as it is delivered: m itself, or a copy with the header of its Record.

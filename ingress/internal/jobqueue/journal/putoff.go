@@ -23,7 +23,8 @@ type PutOff struct {
 	By         uint64
 }
 
-// delay returns the longest delay of a job that has been put off for some time. An unreadable job costs a delivery each time.
+// delay returns the longest delay of a job that has been put off for some time. An unreadable job costs a
+// delivery each time, so its delay grows faster.
 func (p PutOff) delay(age time.Duration) time.Duration {
 	if p.Unreadable != "" {
 		return min(max(age, 250*time.Millisecond), MaxPutOff)
@@ -31,8 +32,8 @@ func (p PutOff) delay(age time.Duration) time.Duration {
 	return min(max(age/8, 100*time.Millisecond), MaxPutOff)
 }
 
-// PutOff records the cause for a stored job that is not running. It returns when the job is due, and for how long it has been
-// put off. random returns a number below its argument.
+// PutOff records the cause for a stored job that is not running. It returns when the job is due, and for how long it has
+// been put off. random returns a number below its argument.
 func (s *Store) PutOff(seq uint64, cause PutOff, now int64, random func(int64) int64) (due int64, age time.Duration) {
 	h := s.head(seq)
 	s.dropPutOff(seq, &h)

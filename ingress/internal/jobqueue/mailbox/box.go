@@ -182,7 +182,8 @@ func (b *Box) Oldest(room int) (messages []jsapi.JobMessage) {
 			m, _ := b.Peek(topic, skip)
 			room -= rowOverhead + len(topic) + len(m.Value)
 			if room >= 0 {
-				messages = append(messages, jsapi.JobMessage{Topic: topic, Time: jobs.Timestamp(m.Time), Value: slices.Clone(m.Value)})
+				message := jsapi.JobMessage{Topic: topic, Time: jobs.Timestamp(m.Time), Value: slices.Clone(m.Value)}
+				messages = append(messages, message)
 			}
 		}
 	}
