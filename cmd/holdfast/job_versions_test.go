@@ -46,4 +46,8 @@ func TestJobCommandsShowVersionsAndWhyAJobIsPutOff(t *testing.T) {
 	j.replyAsVersion2("+TERM no van", nats.Header{"X-Holdfast-Error-Fields": {fields}})
 	j.job(5, "wait Q 2", "job 2 is dead")
 	j.job(shell.ExitOK, "info Q 2", `Error fields {"code":7}`, "on chat: 42")
+	j.job(shell.ExitOK, "run Q 1")
+	j.replyAsVersion2("+TERM", nil)
+	j.job(5, "wait Q 1", "job 1 is dead")
+	j.job(shell.ExitOK, "ls Q --state dead --count-by version", "0 1 1 dead", "2 1 1 dead")
 }

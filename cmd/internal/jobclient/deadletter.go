@@ -39,7 +39,8 @@ func DecodeDeadLetter(queue *jsapi.StreamConfig, letter *jsapi.StoredMsg) *jsapi
 		Data: letter.Data[:min(len(letter.Data), jsapi.MaxJobData)], Size: PayloadSize(letter),
 	}
 	job.Errors = []jsapi.JobError{{Time: letter.Time, Reason: job.Reason, Text: header(jsapi.HdrDeadDetail)}}
-	// The server wrote these four headers.
+	// The server wrote these five headers.
+	job.Version, _ = strconv.Atoi(header(jsapi.HdrDeadPrefix + "Version"))
 	job.FailureSeq, _ = strconv.ParseUint(header(jsapi.HdrDeadPrefix+"Failure"), 10, 64)
 	job.Seq, _ = strconv.ParseUint(header(jsapi.HdrDeadSequence), 10, 64)
 	job.Attempts, _ = strconv.ParseUint(header(jsapi.HdrDeadDeliveries), 10, 64)

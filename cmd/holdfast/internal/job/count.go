@@ -55,8 +55,9 @@ func countedField(name string, job *jsapi.JobInfo) (value string, known bool) {
 }
 
 // versionOf returns the version of a job's saved steps. It is empty for a job without any, which takes that of its worker.
+// A list does not show whether a dead letter has any, so one without a version counts as 0.
 func versionOf(job *jsapi.JobInfo) string {
-	if job.Journal == nil && !job.Sleeping && job.WaitingForSignal == "" {
+	if job.Journal == nil && !job.Sleeping && job.WaitingForSignal == "" && job.State != jsapi.JobDead {
 		return ""
 	}
 	return strconv.Itoa(job.Version)

@@ -20,6 +20,7 @@ type Job struct {
 	saved   []byte // see Jobs.Export
 	journal bool   // it has rows in the queue's Stores
 	failure uint64 // its failure job, or 0
+	version int    // of its journal
 }
 
 const crlf = "\r\n"
@@ -44,6 +45,9 @@ func letterHeader(job *Job, m *record.Message) []byte {
 	}
 	if job.failure != 0 {
 		h = jsapi.AppendHeaderUint(h, hdrFailure, job.failure)
+	}
+	if job.version != 0 {
+		h = jsapi.AppendHeaderUint(h, hdrVersion, uint64(job.version))
 	}
 	_, own, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(m)), []byte(crlf))
 	return jsapi.EndHeader(append(h, own...))

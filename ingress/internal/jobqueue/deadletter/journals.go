@@ -13,6 +13,8 @@ const (
 	hdrJournal = jsapi.HdrDeadPrefix + "Journal"
 	// hdrFailure has the sequence of the job's failure job.
 	hdrFailure = jsapi.HdrDeadPrefix + "Failure"
+	// hdrVersion has the version of a workflow, unless that is 0.
+	hdrVersion = jsapi.HdrDeadPrefix + "Version"
 )
 
 // Stores hold the journals, mailboxes and failure records of one stream. A letter has a copy of its job's, because it

@@ -75,7 +75,7 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 		}
 		m = stores.Journals.WithArguments(m)
 		job.journal = stores.Journals.Has(m.Seq) || stores.Failures.IsFailureJob(m)
-		job.failure = stores.Failures.FailureSeq(m.Seq)
+		job.failure, job.version = stores.Failures.FailureSeq(m.Seq), stores.Journals.Version(m.Seq)
 		room := int64(o.q.maxPayload() - len(m.Payload))
 		if target.MaxBytes > 0 {
 			room = min(room, target.MaxBytes-int64(plan.StoredSize(m.Subject, []byte(crlf), m.Payload)))

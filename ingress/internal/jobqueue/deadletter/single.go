@@ -59,6 +59,7 @@ func (*Queue) Describe(m *record.Message) *jsapi.JobInfo {
 		Published: published, Ended: ended, Attempts: headerNumber(m.Header, jsapi.HdrDeadDeliveries), Reason: reason,
 		Errors: []jsapi.JobError{{Time: ended, Reason: reason, Text: headerText(m.Header, jsapi.HdrDeadDetail)}},
 		Data:   m.Payload[:min(len(m.Payload), jsapi.MaxJobData)], Size: len(m.Payload),
+		Version: int(headerNumber(m.Header, hdrVersion)),
 	}
 }
 
