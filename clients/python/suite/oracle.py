@@ -114,6 +114,8 @@ class Failed(Exception):
 class Run:
     """One run of the handler, and its channel to the server."""
 
+    workflow_options = True
+
     def __init__(self, case: "Case") -> None:
         self.case, self.stopping, self.crashed = case, False, False
         self.lease = case.memory.lease(case.memory.jobs[0])

@@ -7,6 +7,8 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
+import pytest
+
 from holdfast_mq import _io, _wire
 from holdfast_mq._connection import Connection, Settings
 from holdfast_mq._endpoint import Endpoint
@@ -116,6 +118,25 @@ async def test_an_outcome_is_repeated_and_corrected(server: Scripted) -> None:
     server.leases.finish(server.deliver(), b"+ACK 1")
     server.leases.wake()
     assert [await server.sent.get() for _ in range(3)] == [[b"+ACK 1"], [b"+ACK 1"], [b"+ACK"]]
+
+
+@scripted
+async def test_a_result_that_is_too_large_is_reported_as_a_success_of_the_handler(server: Scripted) -> None:
+    server.answers = [b"-ERR too large"]
+    server.leases.finish(server.deliver(), b"+DONE {}\n123")
+    server.leases.wake()
+    await server.sent.get()
+    assert (await server.sent.get())[0].startswith(b"+TERM PermanentError: the handler succeeded, but its result of 3 bytes")
+    assert server.headers == [b"", b"X-Holdfast-Succeeded: true\r\n"]
+
+
+def test_unread_messages_are_logged_and_need_no_other_reply(caplog: pytest.LogCaptureFixture) -> None:
+    @scripted
+    async def finish(server: Scripted) -> None:
+        assert server.leases._correct(server.deliver(), b'+UNREAD {"outcome":"done","topics":{"chat":2}}') is None
+
+    finish()
+    assert "job 7 of task t in queue Q has ended with unread messages (chat: 2)" in caplog.text
 
 
 @scripted

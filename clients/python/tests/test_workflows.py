@@ -11,7 +11,6 @@ from workflow_harness import Harness
 
 from holdfast_mq import Job, PermanentError, Queue, RetryAfter, Snooze, StepFailedError, _steps
 from holdfast_mq._leases import LEASE_LOST
-from holdfast_mq._run import NotDeployed
 from holdfast_mq.errors import Interrupted, InvalidError, JobFailedError
 from holdfast_mq.testing import TestClient
 
@@ -260,9 +259,8 @@ def test_a_task_becomes_a_workflow_but_not_the_reverse(h: Harness) -> None:
     h.client.drain()
     h.deploy(order, as_task=True)
     handle.signal("c", 3)
-    with pytest.raises(NotDeployed):
-        h.client.drain()
-    h.redrive()
+    h.client.drain()
+    assert handle.info().held_by == "unreadable"
     h.deploy(order)
     h.client.drain()
     assert (handle.result(), h.effects, h.server.now) == (["p", None, 1, None, 3], ["p"], 3_601_000)

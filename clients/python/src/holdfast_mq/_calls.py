@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import inspect
+import re
 import warnings
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -15,12 +17,14 @@ from ._handle import Handle, failure, result_of
 from ._journal import Entry, dump
 from ._sequences import Sequences
 from ._shapes import is_record, shape_of
-from .errors import JobFailedError, PermanentError, StepFailedError
+from .errors import HoldfastError, JobFailedError, PermanentError, RetryAfter, StepFailedError
 
 if TYPE_CHECKING:
     from ._task import Call
 
 MAX_ERROR = 8 << 10
+# The errors of HTTP clients hold the whole request.
+_CREDENTIALS = re.compile(rb'(authorization|cookie|password|api[-_]?key)":', re.IGNORECASE)
 
 
 class Received(NamedTuple):
@@ -123,8 +127,9 @@ class Map:
         return self.children[min(position, len(self.children) - 1)].task._signature.read_result
 
     def _error(self, member: dict[str, Any]) -> ChildFailedError:
-        cause = failure(member, member.get("error", ""), self.sequences)
-        error = ChildFailedError(self.name, type(cause).__name__, str(cause), member)
+        cause = failure(member, self.sequences)
+        place = {key: value for key, value in member.items() if key != "error_fields"}  # as in release 0.5.0
+        error = ChildFailedError(self.name, type(cause).__name__, str(cause), cause.fields | place)
         error.seq, error.reason, error.last_error, error.__cause__ = cause.seq, cause.reason, cause.last_error, cause
         return error
 
@@ -154,12 +159,34 @@ def misfit(name: str, error: Exception) -> PermanentError:
 
 def encode_error(error: BaseException, message: str) -> bytes:
     """Return an error's type, its message, and those public attributes that are JSON and fit."""
-    fields: dict[str, Any] = {}
-    saved = {"type": type(error).__name__, "message": message, "fields": fields}
+    saved = {"type": type(error).__name__, "message": message, "fields": {}}
     while len(dump(saved)) > MAX_ERROR:
         saved["message"] = message = message[: len(message) // 2]
-    for name, value in vars(error).items():
+    return dump(saved | {"fields": _json_fields(vars(error), MAX_ERROR - len(dump(saved)))})
+
+
+def fields_header(error: BaseException) -> bytes:
+    """Return the header that passes the fields of a job's error to its parent and its callers, if it has any."""
+    if isinstance(error, ChildFailedError) and error.__cause__:
+        error = error.__cause__
+    attributes = dict(vars(error))
+    if isinstance(error, StepFailedError | JobFailedError):
+        attributes = attributes.get("fields", {})
+    elif isinstance(error, HoldfastError):
+        return b""
+    elif isinstance(error, RetryAfter):
+        attributes.pop("delay", None)
+    fields = _json_fields(attributes, MAX_ERROR, _CREDENTIALS.search)
+    return b"X-Holdfast-Error-Fields: %b\r\n" % base64.b64encode(dump(fields)) if fields else b""
+
+
+def _json_fields(
+    attributes: Mapping[str, Any], room: int, is_secret: Callable[[bytes], object] = lambda _: False
+) -> dict[str, Any]:
+    fields: dict[str, Any] = {}
+    for name, value in attributes.items():
         with contextlib.suppress(Exception):
-            if not name.startswith("_") and len(dump(saved) + (data := _codec.encode({name: value}))) <= MAX_ERROR:
+            if not name.startswith("_") and len(data := _codec.encode({name: value})) <= room and not is_secret(data):
                 fields |= _codec.loads(data)
-    return dump(saved)
+                room -= len(data) - 1
+    return fields

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import _io
 from ._calls import Map
+from ._endings import Unreadable
 from ._endpoint import TENANT
 from ._leases import Cause, Lease
 from .errors import HoldfastError, Interrupted, InvalidError, PermanentError, RejectedError
@@ -36,7 +37,8 @@ class Children:
     def _members(self, call: Map, saved: dict[str, Any]) -> Iterator[Call[Any]]:
         if (count := len(call.children)) != saved["count"]:
             problem = f"began with {saved['count']} items, but now has {count}"
-            raise PermanentError(f"the map {call.name!r} {problem}; list them in a step")
+            kind = Unreadable if self._of_workflow else PermanentError
+            raise kind(f"the map {call.name!r} {problem}; list them in a step")
         parent = self._lease.headers
         for position, child in enumerate(call.children):
             headers = {"Holdfast-Parent": self._lease.ack.decode()}

@@ -31,6 +31,7 @@ from ._settings import DEFAULT_TIMEOUT, Settings
 from ._task import Call, Task, check_failure_task
 from ._wire import Duration, check_token, seconds
 from ._worker import Worker
+from ._workflow_options import WorkflowOptions
 from .errors import HoldfastError, InvalidError
 
 if TYPE_CHECKING:
@@ -160,6 +161,7 @@ class Queue(Management):
         self._client, self._middleware = client, client._middleware
         self._tenant_token: int | None = None
         self._handlers: dict[str, Task[..., Any]] = {}
+        self._versions: dict[str, int] = {}  # of the workflows that have one
         self._hooks = Hooks()
         self._crons: dict[str, tuple[str, str | None]] = {}
         self._schedules: set[str] = set()
@@ -187,9 +189,7 @@ class Queue(Management):
         When a job dies, is cancelled or expires, `on_failure` is enqueued with the same arguments; see `Job.failure`.
         With `discard_result`, what the handler returns is ignored, and the job's result is None.
         """
-        return self._registrar(
-            name, self._declarer(name, options, discard_result), cron, time_zone, on_failure, is_workflow=False
-        )
+        return self._registrar(name, self._declarer(name, options, discard_result), cron, time_zone, on_failure, None)
 
     def workflow(
         self,
@@ -199,15 +199,27 @@ class Queue(Management):
         time_zone: str | None = None,
         on_failure: Task[..., Any] | None = None,
         discard_result: bool = False,
+        version: int | None = None,
+        children: Literal["cancel", "keep"] | None = None,
+        on_unread: Literal["restart"] | None = None,
+        suspend: Literal["always"] | None = None,
         **options: Unpack[Options],
     ) -> _Decorator:
         """Like `task`, for a handler with steps, which behaves as if it ran once. It needs Holdfast 0.5.0 or later.
 
         Each run sees the same values and failures in the same order. `max_attempts` and `backoff` apply to each step.
+
+        A job saves the code's `version` with its first step or wait, and code of a lower version does not run it; see
+        `Job.version`. With `children="cancel"`, any end of a job cancels its descendants, and `on_failure` waits until
+        they have stopped. With `on_unread="restart"`, a job whose handler returns while it has unread messages starts
+        again. These three need Holdfast 0.6.0.
+
+        With `suspend="always"`, a waiting job is suspended once no step runs, which cancels all other work of its handler.
+        Use it for waits inside a Pydantic AI tool, `asyncio.shield` or `asyncio.wait_for`, which otherwise keep their slot.
         """
-        return self._registrar(
-            name, self._declarer(name, options, discard_result), cron, time_zone, on_failure, is_workflow=True
-        )
+        declare = self._declarer(name, options, discard_result)
+        workflow = WorkflowOptions(version, children, on_unread, suspend)
+        return self._registrar(name, declare, cron, time_zone, on_failure, workflow)
 
     def _registrar(
         self,
@@ -216,20 +228,25 @@ class Queue(Management):
         cron: str | None,
         time_zone: str | None,
         on_failure: Task[..., Any] | None,
-        is_workflow: bool,
+        workflow: WorkflowOptions | None,
     ) -> _Decorator:
         if time_zone and not cron:
             raise InvalidError("time_zone needs cron")
 
         def register(function: Callable[..., Any], /) -> Task[Any, Any]:
             task: Task[Any, Any] = declare(function)
-            task._is_workflow, task._on_failure = is_workflow, on_failure
+            task._is_workflow, task._on_failure = workflow is not None, on_failure
+            task._workflow_options = workflow or WorkflowOptions()
             if on_failure is not None:
                 check_failure_task(task, on_failure)
             other = self._handlers.get(name)
             if other and _origin(other.function) != _origin(function):  # a reloaded module may replace its own task
                 raise InvalidError(f"the task {name} of {self.name} has a handler already: {_origin(other.function)}")
             self._handlers[name] = task
+            if workflow and workflow.version:
+                self._versions[name] = workflow.version
+            else:
+                self._versions.pop(name, None)
             if cron:
                 self._crons[name] = cron, time_zone
             return task

@@ -7,7 +7,7 @@ import contextlib
 import itertools
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from . import _clock as time
@@ -57,6 +57,8 @@ class Layout:
     max_attempts: int = 0
     """It is negative for no limit, and 0 if the server does not report it."""
     history: bool = False
+    workflow_options: bool = False
+    """Whether the server has the workflow features of release 0.6.0."""
 
 
 @dataclass(frozen=True)
@@ -66,6 +68,10 @@ class Handlers:
     failure_tasks: Mapping[str, dict[str, Any] | None]
     """Has each task, with its failure task or None."""
     has_workflow: bool
+    versions: Mapping[str, int] = field(default_factory=dict)
+    """Those of the workflows that have one. It follows the handlers that are added later."""
+    need_of_new_server: str | None = None
+    """Why a server before 0.6.0 cannot run them."""
 
 
 class Endpoint:
@@ -153,6 +159,8 @@ class Endpoint:
         reply = await self.request("DECLARE", body, deadline=deadline)
         declared = reply.get("failure_tasks") or {}
         changes = {name: wanted for name, wanted in tasks.items() if declared.get(name) != wanted}
+        if not reply.get("workflow_options") and handlers and handlers.need_of_new_server:
+            raise ServerTooOldError(f"{handlers.need_of_new_server}; upgrade the cluster first")
         if not reply.get("workflows") and handlers and (handlers.has_workflow or changes):
             raise ServerTooOldError(NO_WORKFLOWS)
         if changes:
@@ -172,6 +180,7 @@ class Endpoint:
             workflows=bool(handlers and reply.get("workflows")),
             max_attempts=reply.get("max_attempts", 0) if handlers else 0,
             history=bool(reply.get("history")),
+            workflow_options=bool(reply.get("workflow_options")),
         )
 
     async def find_leftovers(self, service: str | None, tasks: list[str], schedules: list[str]) -> list[str]:

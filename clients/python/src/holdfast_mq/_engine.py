@@ -16,12 +16,13 @@ from typing import TYPE_CHECKING, Any, TypedDict
 from . import _clock as time
 from . import _collisions, _io, _run, _sentry, _threads
 from ._context import RunContexts
+from ._endings import Unreadable, describe_job, describe_put_off
 from ._endpoint import Handlers
 from ._frameworks import Frameworks
 from ._health import parse_address
 from ._io import log
 from ._job import Job
-from ._journal_link import FAILURE, failed_job
+from ._journal_link import FAILURE, JOURNAL, failed_job
 from ._leases import Lease, LeaseLoop
 from ._limits import Limits
 from ._loop import LoopGuard
@@ -76,6 +77,7 @@ class Engine:
         if not self._handlers and not fallback:
             raise InvalidError(f"the queue {queue.name} has no tasks; import the modules that define them first")
         self.endpoint, self.hooks, self.limits = queue._endpoint, queue._hooks, Limits()
+        needs = [task._workflow_options.need_of_new_server(name) for name, task in self._handlers.items()]
         self.leases = LeaseLoop(
             self.endpoint,
             self._dispatch,
@@ -86,12 +88,15 @@ class Engine:
             handlers=Handlers(
                 {name: declare_failure_task(task) for name, task in self._handlers.items()},
                 any(task._is_workflow for task in self._handlers.values()),
+                queue._versions,
+                next(filter(None, needs), None),
             ),
             runner=self,
         )
         self.guard = LoopGuard(queue.name, self.leases.give_back)
         self.grace, self._on_error = seconds(options.get("grace", 25)), options.get("on_error")
         self._unknown, self._contexts = _UnknownJobs(), RunContexts()
+        self._unreadable: dict[str, float] = {}  # when an unreadable job of each task was last logged
         self._jobs: queues.SimpleQueue[Job | None] = queues.SimpleQueue()
         self._threads = 0
         self._to_threads = _threads.relay(self._feed_threads)
@@ -176,7 +181,11 @@ class Engine:
             if task is None:
                 self.limits.taken -= 1
                 text = f"this worker has no handler for the task {name!r} of {self._queue.name}"
-                self.leases.finish(lease, self._put_off(lease, text, "-NAK UnknownTask"))
+                if JOURNAL in lease.headers:
+                    self._note_unreadable(lease, error := Unreadable(text))
+                    self.leases.finish(lease, _run.PUT_OFF, error.header())
+                else:
+                    self.leases.finish(lease, self._put_off(lease, text, "-NAK UnknownTask"))
                 self.leases.wake()
                 continue
             timeout = lease.headers.get("Holdfast-Timeout") or task._headers.get("Holdfast-Timeout")
@@ -252,6 +261,9 @@ class Engine:
 
     def _handle_failure(self, job: Job, lease: Lease, ending: _run.Ending) -> _run.Ending:
         assert ending.error
+        if isinstance(ending.error, Unreadable):
+            self._note_unreadable(lease, ending.error)
+            return ending
         if isinstance(ending.error, _run.NotDeployed):
             return _run.Ending(self._put_off(lease, str(ending.error), ending.error.last_reply))
         consequence = "permanently" if ending.body.startswith(b"+TERM") else f"in attempt {job.attempt}"
@@ -266,6 +278,15 @@ class Engine:
         if _collisions.is_celery_job(lease.payload):
             return _collisions.put_off(self._queue.name)
         return self._unknown.put_off(problem, last_reply)
+
+    def _note_unreadable(self, lease: Lease, error: Unreadable) -> None:
+        lease.started = False  # so the job uses no rate
+        task, now = self.endpoint.task_of(lease.subject), time.monotonic()
+        if now - self._unreadable.get(task, -math.inf) > 60:
+            if len(self._unreadable) >= MAX_UNKNOWN_TASKS:
+                self._unreadable.clear()
+            self._unreadable[task] = now
+            log.warning("%s", describe_put_off(describe_job(lease.seq, task, self._queue.name), error))
 
     def _report(self, error: Exception) -> None:
         _sentry.capture(error)
@@ -300,7 +321,7 @@ class _UnknownJobs:
         expired = now - first > UNKNOWN_TASK_PATIENCE
         if due:
             log.warning("%s; its jobs %s", problem, "now fail" if expired else "are put off")
-        return f"{last_reply}: {problem}".encode(errors="backslashreplace") if expired else b"+SNOOZE 15s"
+        return f"{last_reply}: {problem}".encode(errors="backslashreplace") if expired else _run.PUT_OFF
 
 
 @functools.lru_cache(maxsize=256)

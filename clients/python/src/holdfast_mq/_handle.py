@@ -113,11 +113,15 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
     )
 
 
-def failure(job: dict[str, Any], last_error: str, sequences: Sequences) -> JobFailedError:
-    """Return the error for a job that has ended without a result."""
+def failure(job: dict[str, Any], sequences: Sequences) -> JobFailedError:
+    """Return the error for a job that has ended without a result, from its info or its place in a batch."""
+    last = (job.get("errors") or [{"text": job.get("error", ""), "fields": job.get("error_fields")}])[-1]
+    last_error = last.get("text", "")
     seq, state, reason = sequences.add(job.get("seq", 0)), job["state"], job.get("reason", "")
     message = f"job {seq} is {state}" + (f" ({reason})" if reason else "") + (f": {last_error}" if last_error else "")
-    return (JobDeadError if state == "dead" else JobCancelledError)(message, seq, reason, last_error)
+    error = (JobDeadError if state == "dead" else JobCancelledError)(message, seq, reason, last_error)
+    error.fields = last.get("fields") or {}
+    return error
 
 
 def result_of(job: dict[str, Any], read: Reader) -> Any:
@@ -191,7 +195,7 @@ class Handle(Generic[R_co]):
         await _io.acall(self._request("CANCEL", children=True))
 
     def run_now(self) -> None:
-        """End the job's delay, backoff or sleep."""
+        """End the job's delay, backoff or sleep. A workflow that waits without a deadline runs, and renews its waits."""
         _io.call(self._request("RUN"))
 
     async def arun_now(self) -> None:
@@ -290,7 +294,7 @@ class Handle(Generic[R_co]):
             finally:
                 waits.alone -= 1
         if job["state"] != "done":
-            raise failure(job, (job.get("errors") or [{}])[-1].get("text", ""), self._queue._sequences)
+            raise failure(job, self._queue._sequences)
         if "result" not in job and not (endpoint := self._queue._endpoint).has_history:
             try:  # a result of None looks like one that was dropped, but then the job has no record either
                 await self._request("INFO")
@@ -332,6 +336,8 @@ class Handle(Generic[R_co]):
         held_by, errors = job.get("held_by"), job.get("errors")
         if held_by in _NO_WORKER:
             text += ", but no worker takes it: start one, or check the queue's name"
+        elif put_off := job.get("put_off"):
+            text += f", and is put off: {put_off}"
         elif signal := job.get("waiting_for_signal"):
             text += f", and waits for the signal {signal!r}"
         elif waits := job.get("waits"):

@@ -16,7 +16,7 @@ from ._calls import Durable, Map, Received, Restart, Step, Wait
 from ._changes import Guard
 from ._children import Children
 from ._handle import result_of
-from ._journal_link import Failure
+from ._journal_link import JOURNAL, VERSION, Failure, JournalLink
 from ._leases import Lease
 from ._steps import Channel, Steps
 from ._task_steps import TaskSteps
@@ -46,6 +46,8 @@ class Job:
     failure: Failure | None = None
     """The job that has failed, if this one runs as its `on_failure`."""
     _calls: WorkflowRun | TaskSteps | None = None
+    _link: JournalLink | None = None  # of a workflow
+    _succeeded = False  # the handler has returned a result that cannot be saved
     _steps: Steps | None = None
     _stop_event: threading.Event | None = None
 
@@ -76,6 +78,16 @@ class Job:
     def last_attempt(self) -> bool:
         """Whether the job is dead if this attempt fails. A workflow's attempts start again with each saved step."""
         return (limit := self.max_attempts) is not None and self.attempt >= limit
+
+    @property
+    def version(self) -> int:
+        """The workflow's `version` when this job began or last restarted, or 0. Branch on it to keep old jobs on course."""
+        return int(self.headers.get(VERSION, 0)) if self._has_entries else self.task._workflow_options.version or 0
+
+    @property
+    def _has_entries(self) -> bool:
+        """Whether the job has saved something that a workflow would read."""
+        return JOURNAL in self.headers or (self.task._is_workflow and bool(self.headers.get("Holdfast-Checkpoint")))
 
     @property
     def enqueued_at(self) -> datetime:

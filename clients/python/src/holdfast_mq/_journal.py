@@ -48,6 +48,13 @@ class Journal:
         """The longest time for which the handler was busy outside a step, in seconds."""
         self.busy_runs = 0
         """How many runs have reported such a time since the last outcome."""
+        self.names: set[str] = set()
+        """All that have ever had an entry."""
+        self.forgot = False
+        """Whether an operator has made the job forget a call, so that it may take another path."""
+        self.result_bytes = 0
+        """The size of all entries of the kind results."""
+        self._results: dict[str, bytes] = {}  # by batch
         self._parts: dict[str, list[Any]] = {}
 
     def read(self, lines: bytes) -> None:
@@ -77,7 +84,11 @@ class Journal:
                     entry.value = dump(parts + (_plain(entry.value) or []))
                 self.calls.pop(name, None)
                 self.calls[name] = entry
+                self.names.add(name)
                 self.busy_runs = 0 if entry.is_outcome else self.busy_runs
+            case "results":
+                self._results[entry.head["batch"]] = entry.value
+                self.result_bytes += len(entry.value)
             case "checkpoint":
                 self.read_checkpoint(entry.value)
             case "acted":
@@ -85,6 +96,7 @@ class Journal:
             case "forget":
                 self.calls.pop(name, None)
                 self.acted.discard(name)
+                self.forgot = True
             case "wake" if name in self.calls:
                 self.calls[name].head["until"] = entry.head["until"]
             case "busy":
@@ -96,6 +108,18 @@ class Journal:
     def values(self) -> dict[str, Any]:
         """Return the values of the calls that are done, as plain JSON."""
         return {name: _plain(entry.value) for name, entry in self.calls.items() if entry.state == "done"}
+
+    def maps(self) -> list[Entry]:
+        return [entry for entry in self.calls.values() if entry.kind == "map"]
+
+    def members(self, batch: str) -> list[dict[str, Any]] | None:
+        """Return the children of a map as RESULTS lists them, if their results are saved."""
+        if batch not in self._results:
+            return None
+        return [{"position": i, "state": "done", "result": result} for i, result in enumerate(loads(self._results[batch]))]
+
+    def consumed_signals(self) -> list[str]:
+        return sorted({entry.head["signal"] for entry in self.calls.values() if "signal" in entry.head})
 
     def _drop_failures(self) -> None:
         for name, entry in list(self.calls.items()):

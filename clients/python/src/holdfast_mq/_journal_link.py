@@ -8,21 +8,31 @@ import contextlib
 import json
 import math
 from collections.abc import Coroutine
-from dataclasses import dataclass
-from typing import Any, TypeVar
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _io
-from ._endpoint import TENANT, Endpoint
+from ._endings import Unreadable
+from ._endpoint import TENANT
 from ._journal import Entry, Journal, dump
+from ._json import loads
 from ._leases import LEASE_LOST, NO_HISTORY, Cause, Lease
 from ._replies import TOO_LARGE
 from ._steps import STOPS, Channel, ask_within_quota
 from .errors import HoldfastError, Interrupted, PermanentError
 
+if TYPE_CHECKING:
+    from ._task import Task
+
 T = TypeVar("T")
 
 JOURNAL = "Holdfast-Journal"
+VERSION = "Holdfast-Journal-Version"
 FAILURE = "Holdfast-Failure"
+OUTSIDE_CALLS = (
+    " outside any durable call; the handler waits for something else, such as a lock or a concurrency limiter that a "
+    "suspended run still holds; use those inside a step"
+)
 
 
 @dataclass(frozen=True)
@@ -39,7 +49,14 @@ class Failure:
     error: str
     """The error of its last attempt, if any."""
     steps: dict[str, Any]
-    """The saved values by name, as plain JSON. Steps that failed or did not finish are missing."""
+    """The saved values by name, as plain JSON. Steps that failed or did not finish are missing.
+
+    A map is here, with the list of its results, if all its children are done.
+    """
+    children: dict[str, dict[int, Any]] = field(default_factory=dict)
+    """For each other map, the results of the children that are done, by their position."""
+    succeeded: bool = False
+    """Whether its handler had returned. It then died of its result, or of messages that it did not receive."""
 
 
 class Released(Interrupted):
@@ -55,9 +72,9 @@ def failed_job(lease: Lease) -> dict[str, Any]:
 
 
 class JournalLink:
-    def __init__(self, lease: Lease, channel: Channel, endpoint: Endpoint) -> None:
-        self.journal = Journal()
-        self._lease, self._channel, self._endpoint = lease, channel, endpoint
+    def __init__(self, lease: Lease, channel: Channel, task: Task[..., Any]) -> None:
+        self.journal, self.options, self.warn_once = Journal(), task._workflow_options, task._warn_once
+        self._lease, self._channel, self._task, self._endpoint = lease, channel, task, task.queue._endpoint
         self._policy: dict[str, int] = {}
         self._warned = False
 
@@ -73,6 +90,21 @@ class JournalLink:
     def stopping(self) -> bool:
         """Whether the worker's shutdown has begun."""
         return self._channel.stopping
+
+    @property
+    def max_payload(self) -> int:
+        return self._endpoint.connection.max_payload
+
+    def warn_of_open_map(self) -> None:
+        """Call it when the job ends or restarts."""
+        for entry in self.journal.maps():
+            if not entry.is_outcome:
+                self._task._warn_of_children(entry.name)
+
+    def note_stop_outside_calls(self) -> None:
+        if self._lease.cause is Cause.TIMEOUT:
+            self._lease.timeout_detail = OUTSIDE_CALLS
+            self.warn_once("timeout", Cause.TIMEOUT.value + OUTSIDE_CALLS)
 
     def warn(self, problem: str) -> None:
         if not self._warned:
@@ -90,16 +122,46 @@ class JournalLink:
                     raise HoldfastError(f"the job's journal ends after {journal.length} of {length} entries")
                 journal.read(page)
         except (ValueError, TypeError, KeyError) as error:
-            raise PermanentError(f"the job's saved steps are not readable; redrive it with a restart: {error!r}") from None
+            raise Unreadable(f"the job's saved steps are not readable; redrive it with a restart: {error!r}") from None
 
     async def load_failure(self) -> Failure:
         job, journal = failed_job(self._lease), Journal()
         with contextlib.suppress(ValueError, TypeError, KeyError):  # another kind of worker may save anything
             while page := await self._read(b"+READ %d failure" % journal.length):
                 journal.read(page)
+        steps, children = journal.values(), {}
+        for entry in journal.maps():
+            members, pending = await self._failed_children(journal, entry)
+            if pending and (parent := self._task.queue._handlers.get(job["task"])):
+                parent._warn_of_children(entry.name)
+            done = {member.get("position", 0): _result_or_none(member) for member in members if member["state"] == "done"}
+            if len(done) == entry.head.get("count", 0):
+                steps[entry.name] = list(done.values())
+            elif entry.state != "done" or entry.is_failure:  # else its results are gone, and it stays None, as in 0.5.0
+                steps.pop(entry.name, None)
+                children[entry.name] = done
         state, reason, error = (job.get(name, "") for name in ("state", "reason", "error"))
         seq = self._endpoint.sequences.add(job["seq"])
-        return Failure(job["task"], seq, job.get("id") or None, state, reason, error, journal.values())
+        return Failure(
+            job["task"], seq, job.get("id") or None, state, reason, error, steps, children, bool(job.get("succeeded"))
+        )
+
+    async def _failed_children(self, journal: Journal, entry: Entry) -> tuple[list[dict[str, Any]], bool]:
+        """Like `results`, for a map of the failed job. It needs no permission beyond the ack subject."""
+        members, pending, position = journal.members(entry.head["batch"]) or [], False, 0
+        if members or not entry.head.get("count") or not self._channel.workflow_options:
+            return members, False
+        while True:
+            answer = await _on_io_loop(self._send(b"+RESULTS %d %b" % (position, entry.head["batch"].encode()), False))
+            if answer.startswith(b"-ERR bad batch"):  # no results are kept
+                return [], False
+            if not answer.startswith(b"+RESULTS "):
+                raise HoldfastError(f"the children of the map {entry.name!r} were not read: {answer!r}")
+            page = json.loads(answer.partition(b" ")[2])
+            members += page.get("results") or ()
+            pending = pending or bool(page.get("pending"))
+            if not (position := page.get("next", 0)):
+                return members, pending
 
     async def append(
         self, entries: list[Entry], progress: bool, waits: list[dict[str, Any]], suspend: bool
@@ -108,6 +170,7 @@ class JournalLink:
         body = b"+AWAIT " + dump({"suspend": suspend, "waits": waits}) if waits else b""
         if entries:
             options: dict[str, Any] = {"at": self.journal.length, "count": len(entries), "progress": progress}
+            options |= self._version() | ({"children": "cancel"} if self.options.children == "cancel" else {})
             for entry in entries:
                 for name, items in entry.options.items():
                     options.setdefault(name, []).extend(items)
@@ -132,11 +195,23 @@ class JournalLink:
     async def results(self, batch: str) -> tuple[list[dict[str, Any]], bool]:
         return await _on_io_loop(self._endpoint.results(batch, self._lease.headers.get(TENANT)))
 
-    async def restart(self, signals: list[str], payload: bytes) -> None:
-        await self._ask(b"+RESTART %b\n%b" % (dump({"signals": signals}), payload), "the job was not restarted", True)
+    async def restart(self, payload: bytes) -> None:
+        self.warn_of_open_map()
+        await self._ask(b"+RESTART %b\n%b" % (dump(self._next_round()), payload), "the job was not restarted", True)
+
+    def done(self, result: bytes) -> bytes:
+        """Return the reply that finishes the job, for a server with `workflow_options`."""
+        options = {"on_unread": self.options.on_unread} | self._next_round() if self.options.on_unread else {}
+        return b"+DONE " + dump(options) + (result and b"\n" + result)
 
     async def wake(self, busy_time: float) -> None:
         await _on_io_loop(self._channel.ask(self._lease, b"+WAKE %d" % max(math.ceil(1000 * busy_time), 1)))
+
+    def _version(self) -> dict[str, Any]:
+        return {"version": self.options.version} if self.options.version else {}
+
+    def _next_round(self) -> dict[str, Any]:
+        return {"signals": self.journal.consumed_signals()} | self._version()
 
     async def _read(self, body: bytes) -> bytes:
         return (await self._ask(body, "the journal was not read")).partition(b"\n")[2]
@@ -164,6 +239,14 @@ class JournalLink:
             lease.stop(cause)
             raise Interrupted(self.cause)
         return answer
+
+
+def _result_or_none(member: dict[str, Any]) -> Any:
+    """A result that is not JSON must not keep the failure task from undoing the rest."""
+    try:
+        return loads(base64.b64decode(member.get("result") or ""))
+    except ValueError:
+        return None
 
 
 async def _on_io_loop(work: Coroutine[Any, Any, T]) -> T:

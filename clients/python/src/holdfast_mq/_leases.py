@@ -11,6 +11,7 @@ from typing import Protocol
 
 from . import _clock as time
 from . import _compat, _io, _wire
+from ._endings import SUCCEEDED, UNREAD, describe_job, log_unread, split_success
 from ._endpoint import Endpoint, Handlers, Layout
 from ._health import Health, Obstacle
 from ._io import log
@@ -54,6 +55,8 @@ class Lease:
     """It stays 0 for a handler that cannot be told to stop, which is never abandoned."""
     deadline = math.inf
     """The monotonic time at which the handler is stopped."""
+    timeout_detail = ""
+    """Follows the text of a timeout's error."""
     revoked: tuple[float, Cause] | None = None
     """When and why the run lost its right to continue. An outage alone does not take that right."""
     started = False
@@ -142,8 +145,16 @@ class LeaseLoop:
         name = _wire.check_text("a worker's name", name or self._connection.settings.worker_name())
         name = name.encode()[:255].decode(errors="ignore")
         self._replies = Replies(self._connection, name, self.fail)
+        self._task_of = endpoint.task_of
         self._pulls = Pulls(
-            endpoint, lambda: endpoint.declare(service, handlers), name, self._free_slots, self._deliver, report, self.fail
+            endpoint,
+            lambda: endpoint.declare(service, handlers),
+            name,
+            self._free_slots,
+            self._deliver,
+            report,
+            self.fail,
+            handlers.versions if handlers else {},
         )
         self._running: set[Lease] = set()  # those that use a slot
         self._held: set[Lease] = set()  # those that are renewed, until their outcome is confirmed
@@ -279,6 +290,11 @@ class LeaseLoop:
         """The queue's limit, as in `Layout`."""
         return layout.max_attempts if (layout := self._pulls.layout) else 0
 
+    @property
+    def workflow_options(self) -> bool:
+        """As in `Layout`."""
+        return layout.workflow_options if (layout := self._pulls.layout) else False
+
     def _free_slots(self) -> int:
         if self._stopping.is_set() or self._stuck.cause or self._unanswered > max(4 * self.concurrency, 256):
             return 0
@@ -311,7 +327,7 @@ class LeaseLoop:
             elif lease.abandoned:
                 self._abandoned.discard(lease)
                 log.info("the abandoned handler of %s has returned", lease)
-                if lease.cause in (Cause.LOST, Cause.NOT_RENEWED) and body.startswith(b"+ACK"):
+                if lease.cause in (Cause.LOST, Cause.NOT_RENEWED) and split_success(body)[0]:
                     replies.append(self._end(lease, body, headers))  # a late ack still finishes the job
         self._replies.send(replies)
         self._pulls.pull()
@@ -326,31 +342,33 @@ class LeaseLoop:
     def _ended(self, lease: Lease, answer: bytes) -> None:
         self._unanswered -= 1
         if answer and (instead := self._correct(lease, answer)):
-            self._replies.send([self._end(lease, instead)])
+            self._replies.send([self._end(lease, *instead)])
         else:
             self._held.discard(lease)
 
-    def _correct(self, lease: Lease, answer: bytes) -> bytes | None:
-        """Return the reply to send in place of an outcome that the server did not accept."""
+    def _correct(self, lease: Lease, answer: bytes) -> tuple[bytes, bytes] | None:
+        """Return the body and the headers to send in place of an outcome that the server did not accept."""
         outcome, job = lease.outcome or b"", str(lease)
         if answer in (LEASE_LOST, CANCELLED, AGAIN):  # also the answer to a repeat of an outcome that took effect
             return None
-        if answer == NO_HISTORY and outcome.startswith(b"+ACK "):
+        if answer.startswith(UNREAD):
+            log_unread(describe_job(lease.seq, self._task_of(lease.subject), self._queue), answer)
+            return None
+        bare, result = split_success(outcome)
+        if answer == NO_HISTORY and result:
             if not self._warned_of_history:
                 self._warned_of_history = True
                 log.warning(
                     "the result of %s is dropped: its queue has no history; see `holdfast queue edit --history`", job
                 )
-            return b"+ACK"
-        if answer == TOO_LARGE and outcome.startswith(b"+ACK "):
-            text = (
-                f"the handler succeeded, but its result of {len(outcome) - 5} bytes is too large; return a reference to it"
-            )
+            return bare, b""
+        if answer.startswith(TOO_LARGE) and result:
+            text = f"the handler succeeded, but its result of {len(result)} bytes is too large; return a reference to it"
             self._report(PermanentError(f"{job}: {text}"))
-            return f"+TERM PermanentError: {text}".encode()
+            return f"+TERM PermanentError: {text}".encode(), SUCCEEDED
         text = f"the server answered {answer.decode(errors='replace')!r} to {outcome[:40].decode(errors='replace')!r}"
         self._report(InvalidError(f"{job}: {text}"))
-        return None if outcome.startswith(b"-NAK InvalidError: the server") else f"-NAK InvalidError: {text}".encode()
+        return None if outcome.startswith(b"-NAK InvalidError: the server") else (f"-NAK InvalidError: {text}".encode(), b"")
 
     async def _keep_time(self) -> None:
         try:
@@ -395,7 +413,7 @@ class LeaseLoop:
                 if self._abandons and (lease_ends or now >= since + STOP_TIME):
                     self._abandon(lease, cause)
                 elif lease.outcome is None and (lease_ends or now >= lease.deadline + STOP_TIME):
-                    text = f"{Cause.TIMEOUT.value}, and its handler did not return"
+                    text = f"{Cause.TIMEOUT.value}{lease.timeout_detail}, and its handler did not return"
                     self._report(TimeoutError(f"{lease}: {text}; it uses a slot until it does"))
                     self._replies.send([self._end(lease, f"-NAK TimeoutError: {text}".encode())])
 
@@ -404,7 +422,7 @@ class LeaseLoop:
         self._running.discard(lease)
         self._abandoned.add(lease)
         kind, event = (TimeoutError, "the job timed out") if cause is Cause.TIMEOUT else (HoldfastError, cause.value)
-        text = f"{event}, and its handler did not stop within {STOP_TIME:.0f} s"
+        text = f"{event}{lease.timeout_detail}, and its handler did not stop within {STOP_TIME:.0f} s"
         effect = "the handler is abandoned, and its slot is free (with HOLDFAST_COMPAT=abandon, it would keep the slot)"
         self._report(kind(f"{lease}: {text}; {effect}"))
         if lease.outcome is None:

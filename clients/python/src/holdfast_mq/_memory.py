@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import math
-from collections import Counter, defaultdict
+from collections import defaultdict
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
@@ -15,8 +15,9 @@ from nats.aio.msg import Msg
 
 from . import _codec, _wire
 from ._connection import Connection
+from ._endings import UNREAD, UNREADABLE, describe_job, describe_put_off, split_success
 from ._journal import dump
-from ._journal_link import FAILURE, JOURNAL
+from ._journal_link import FAILURE, JOURNAL, VERSION
 from ._leases import CANCELLED, Cause, Lease
 from ._memory_journal import MemoryJournal
 from ._memory_manage import VERBS, MemoryManagement
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from ._client import Queue
 
 MAX_RESULT = 64 << 10
+MAX_WORKFLOW_RESULT = 256 << 10
 MAX_CHECKPOINT = 256 << 10
 
 
@@ -57,6 +59,13 @@ class Record:
     latest: float = math.inf
     """When a chain of debounced jobs runs at the latest."""
     lease: Lease | None = None
+    version: int = 0
+    put_off: str = ""
+    """Why the code could not read it in its last run."""
+    children: list[Record] = field(default_factory=list)
+    cancels_children: bool = False
+    error_fields: dict[str, Any] = field(default_factory=dict)
+    """Those of its last error."""
 
     @property
     def ended(self) -> bool:
@@ -70,6 +79,12 @@ class Record:
     def scope(self) -> tuple[str, str]:
         """Its queue and tenant."""
         return self.subject.partition(".")[0], self.headers.get("Holdfast-Tenant", "")
+
+    def descendants(self) -> list[Record]:
+        found = list(self.children)
+        for job in found:
+            found += job.children
+        return found
 
     def names(self, header: str) -> list[str]:
         return self.headers[header].split(",") if header in self.headers else []
@@ -92,6 +107,7 @@ class Record:
 class Memory(Connection):
     stopping = False
     max_attempts = 30
+    workflow_options = True
 
     def __init__(self, strict: bool = False) -> None:
         super().__init__(Settings())
@@ -101,6 +117,8 @@ class Memory(Connection):
         self._management = MemoryManagement(self.jobs, self.schedules, self.info, self._cancel_one, self._revive)
         self.queues: dict[Queue, None] = {}
         """The queues that have used it."""
+        self.put_off: set[Record] = set()
+        """The jobs that do not run again until the test asks for it, since it may then have replaced their code."""
         self.now = 0
         """The virtual time in milliseconds."""
         self._epoch = datetime.now(timezone.utc)
@@ -185,10 +203,16 @@ class Memory(Connection):
                 continue
             elif not job.runs and "Holdfast-On-Failure" not in job.headers and any(m.state != "done" for m in members):
                 self._end(job, "dead", "dependency")
+            elif job in self.put_off or (job.failure_of and self._is_newer_than_code(job.failure_of)):
+                continue
             elif self.handler(job) and not self._management.paused.get(job.scope[0]):
                 jobs.append(job)
             changed |= job.ended
         return self._unblocked() if changed else jobs
+
+    def _is_newer_than_code(self, job: Record) -> bool:
+        task = self.handler(job)
+        return task is not None and job.version > (task._workflow_options.version or 0)
 
     def _key_line(self, job: Record) -> list[Record]:
         return self._keys.get(job.scoped("Holdfast-Key") or ()) or [job]
@@ -202,9 +226,10 @@ class Memory(Connection):
 
     def lease(self, job: Record) -> Lease:
         job.state, job.awaited, job.awaited_signal, job.journal.waits = "running", [], "", []
-        job.runs += 1
+        job.runs, job.put_off = job.runs + 1, ""
         ack = f"$JS.ACK.queue.workers.{job.failures + 1}.{job.seq}.{job.runs}.{job.published.timestamp() * 1e9:.0f}.0"
         journal = {JOURNAL: job.journal.header()} if job.journal.lines else {}
+        journal |= {VERSION: str(job.version)} if job.version else {}
         job.lease = Lease((job.subject, ack.encode(), job.headers | journal, job.payload), 0)
         return job.lease
 
@@ -223,19 +248,26 @@ class Memory(Connection):
         if job.ended:
             return CANCELLED
         checkpoint = base64.b64decode(given.get("Holdfast-Checkpoint", ""))
-        if len(checkpoint) > MAX_CHECKPOINT or (verb == b"+ACK" and len(rest) > MAX_RESULT):
+        success, result = split_success(body)
+        if len(checkpoint) > MAX_CHECKPOINT or len(result) > (MAX_RESULT if verb == b"+ACK" else MAX_WORKFLOW_RESULT):
             return TOO_LARGE
         if checkpoint:
             job.headers["Holdfast-Checkpoint"] = given["Holdfast-Checkpoint"]
         if lease.progress is not None:
             job.headers["Holdfast-Progress"] = lease.progress
+        if verb == b"+DONE":
+            return self._finish_workflow(job, json.loads(success.partition(b" ")[2]), result)
         if verb == b"+ACK":
             job.result = rest
             self._end(job, "done")
         elif verb in (b"-NAK", b"+TERM"):
             job.errors.append(text)
+            job.error_fields = json.loads(base64.b64decode(given.get("X-Holdfast-Error-Fields", "")) or "{}")
             reason = "timeout" if lease.cause is Cause.TIMEOUT else verb[1:].decode().lower()
-            self._fail(job, reason, given.get("Holdfast-Retry-After"))
+            self._fail(job, reason, given.get("Holdfast-Retry-After"), "X-Holdfast-Succeeded" in given)
+        elif UNREADABLE in given:
+            job.state, job.put_off = "ready", given[UNREADABLE]
+            self.put_off.add(job)
         elif verb == b"+SNOOZE":
             job.state, job.due = "ready", self._after(text)
         elif verb == b"+WAIT":
@@ -249,11 +281,31 @@ class Memory(Connection):
             job.state, job.due, job.awaited_signal = "ready", self._after(timeout), name
         return self._answer_workflow(job, verb, text)
 
-    def _fail(self, job: Record, reason: str, delay: str | None) -> None:
+    def _finish_workflow(self, job: Record, options: dict[str, Any], result: bytes) -> bytes:
+        outcome, topics = "done", job.journal.count_unread()
+        if not topics or "on_unread" not in options:
+            job.result = result
+            self._end(job, "done")
+        elif job.journal.ignores_messages:
+            outcome, job.error_fields = "dead", {}
+            job.errors.append("unread messages: the job restarted for them, and received none")
+            self._fail(job, "term", None, succeeded=True)
+        else:
+            self._restart(job, options, job.payload)
+            outcome, job.journal.ignores_messages = "restarted", True
+        return UNREAD + dump({"outcome": outcome, "topics": topics}) if topics else b""
+
+    def _restart(self, job: Record, options: dict[str, Any], payload: bytes) -> None:
+        job.journal.restart(options["signals"], self.now)
+        job.state, job.failures, job.payload = "ready", 0, payload
+        job.version = max(job.version, options.get("version", 0))
+        job.headers.pop("Holdfast-Checkpoint", None)
+
+    def _fail(self, job: Record, reason: str, delay: str | None, succeeded: bool) -> None:
         policy = job.policy()
         job.state, job.failures = "ready", job.failures + 1
         if reason == "term" or job.failures >= policy["attempts"]:
-            self._end(job, "dead", reason)
+            self._end(job, "dead", reason, succeeded)
         elif self.strict:
             job.due = self._after(delay) if delay else self.now + min(policy["base"] << (job.failures - 1), policy["max"])
 
@@ -262,7 +314,11 @@ class Memory(Connection):
         _, *entries, reply = request.split(b"\n", options["count"] + 1)
         if error := job.journal.append(entries, options, self.now):
             return error
-        job.errors += options.get("errors", ())
+        if not options["at"] and "Holdfast-Checkpoint" not in job.headers:
+            job.version = options.get("version", 0)
+        job.cancels_children |= "children" in options
+        if errors := options.get("errors"):
+            job.errors, job.error_fields = job.errors + errors, {}
         job.failures = 0 if options["progress"] else job.failures
         answer = self._answer(lease, reply or b"+WPI", b"")
         return answer if answer or reply else b"+SAVED %d" % self.now
@@ -273,6 +329,8 @@ class Memory(Connection):
             start, _, of_failure = text.partition(" ")
             lines = job.failure_of.saved_lines() if job.failure_of and of_failure else journal.lines
             return b"+LINES\n" + b"".join(lines[int(start) :])
+        if verb == b"+RESULTS":
+            return b"+RESULTS " + dump(self._results(job.scope, text.partition(" ")[2]))
         if verb == b"+POLICY":
             return b"+POLICY " + dump(job.policy())
         if verb == b"+AWAIT":
@@ -289,27 +347,35 @@ class Memory(Connection):
             journal.waits, job.due = [], self.now
         elif verb == b"+RESTART":
             options, _, arguments = text.partition("\n")
-            journal.lines.clear()
-            journal.append([b'{"kind":"restart"}'], {"discard": json.loads(options)["signals"]}, self.now)
-            job.state, job.failures, job.payload = "ready", 0, arguments.encode()
-            job.headers.pop("Holdfast-Checkpoint", None)
+            self._restart(job, json.loads(options), arguments.encode())
         return b""
+
+    def _results(self, scope: tuple[str, str], batch: str) -> dict[str, Any]:
+        members = self._batches[scope, batch]
+        results = [
+            self.info(member) | {"error": "".join(member.errors[-1:]), "error_fields": member.error_fields, "position": i}
+            for i, member in enumerate(members)
+        ]
+        return {"pending": sum(not member.ended for member in members), "results": results}
 
     def _events(self, job: Record) -> list[dict[str, Any]]:
         return job.journal.events(lambda batch: max(member.end_time for member in self._batches[job.scope, batch]))
 
-    def _end(self, job: Record, state: str, reason: str = "") -> None:
+    def _end(self, job: Record, state: str, reason: str = "", succeeded: bool = False) -> None:
         job.state, job.reason, job.end_time, job.journal.waits = state, reason, self.now, []
         if key := job.scoped("Holdfast-Key"):
             self._keys[key].remove(job)
         task = None if state == "done" or reason == "replaced" or job.failure_of else self.handler(job)
         if task and (declared := declare_failure_task(task)):
             failed = {"task": task.name, "seq": job.seq, "id": job.headers.get("Holdfast-Id")}
-            failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:])}
+            failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:]), "succeeded": succeeded}
             kept = ("Holdfast-Tenant", "Holdfast-Priority")
             headers = {k: v for k, v in job.headers.items() if k in kept or not k.startswith(("Holdfast-", "Nats-"))}
             headers |= declared.get("headers", {}) | {FAILURE: base64.b64encode(dump(failed)).decode()}
             self._store(f"{task.queue.name.lower()}.{declared['task']}", headers, job.payload)[0].failure_of = job
+        for descendant in job.descendants() if job.cancels_children else ():
+            if not descendant.ended:
+                self._cancel_one(descendant)
 
     def _state(self, job: Record) -> tuple[str, str]:
         """Return a job's state, and what holds it."""
@@ -317,6 +383,8 @@ class Memory(Connection):
             return job.state, ""
         if self._key_line(job)[0] is not job:
             return "blocked", "key"
+        if job.put_off or (job.failure_of and self._is_newer_than_code(job.failure_of)):
+            return "delayed", "unreadable" if job.put_off and not self._is_newer_than_code(job) else "version"
         delayed, waits = self.due(job) > self.now, job.journal.waits
         if any(not m.ended for m in self._members(job)) or (delayed and any("batch" in wait for wait in waits)):
             return "waiting", "batch"
@@ -334,11 +402,12 @@ class Memory(Connection):
             "priority": job.priority,
             "attempts": job.failures + (state in ("running", "done")),
             "max_attempts": job.policy()["attempts"],
-            "errors": [{"text": text} for text in job.errors],
+            "errors": [{"text": text} for text in job.errors[:-1]]
+            + [{"text": text, "fields": job.error_fields} for text in job.errors[-1:]],
             "reason": job.reason,
             "waiting_for_signal": next((s for wait in journal.waits for s in wait.get("signals", ())), job.awaited_signal),
             "journal": journal.lines and {"lines": b"".join(journal.lines).decode()},
-            "unread": Counter(message.name for message in journal.unread.values()),
+            "unread": journal.count_unread(),
             "data": base64.b64encode(job.payload).decode(),
             "result": base64.b64encode(job.result).decode(),
             "due": self.now < due < math.inf and self._date(due).isoformat(),
@@ -396,6 +465,8 @@ class Memory(Connection):
             self._end(replaced, "cancelled", "replaced")
         job.due = min(job.due, job.latest)
         self.jobs.append(job)
+        if parent := job.headers.get("Holdfast-Parent"):
+            self.jobs[int(parent.split(".")[-4]) - 1].children.append(job)
         if key := job.scoped("Holdfast-Key"):
             self._keys[key].append(job)
 
@@ -403,13 +474,11 @@ class Memory(Connection):
         if verb == "SCHEDULE":
             self.schedules.apply(queue, request, self._date(self.now))
         if verb in ("DECLARE", "SCHEDULE"):
-            return {"workflows": True}
+            return {"workflows": True, "workflow_options": True}
         if verb in VERBS:
             return self._management.answer(verb, queue, request)
         if verb == "RESULTS":
-            members = self._batches[(queue, request.get("tenant") or ""), request["batch"]]
-            results = [self.info(m) | {"error": "".join(m.errors[-1:]), "position": i} for i, m in enumerate(members)]
-            return {"pending": sum(not m.ended for m in members), "results": results}
+            return self._results((queue, request.get("tenant") or ""), request["batch"])
         job = self._named.get(("Holdfast-Id", queue, request.get("tenant", ""), request.get("id", "")))
         if "unique" in request:
             job = self._named.get(
@@ -421,7 +490,7 @@ class Memory(Connection):
         if job is None or not job.subject.startswith(f"{queue}."):
             return {"error": {"err_code": 10037, "description": "job not found"}}
         if "wait" in request and not job.ended:
-            raise HoldfastError(f"job {job.seq} has not ended; the test client runs jobs only in drain()")
+            raise HoldfastError(f"job {job.seq} has not ended; {self._obstacle(job)}")
         if verb in ("SIGNAL", "RUN") and job.ended:
             raise Rejection("the job has ended")
         if verb == "CANCEL":
@@ -432,11 +501,17 @@ class Memory(Connection):
             job.due = self.now
         return (job.journal.receive(request, self.now) if verb == "SIGNAL" else {}) | self.info(job)
 
+    def _obstacle(self, job: Record) -> str:
+        for other in [job, *job.descendants()]:
+            if other.put_off and not other.ended and (task := self.handler(other)):
+                return describe_put_off(describe_job(other.seq, task.name, task.queue.name), other.put_off)
+        return "the test client runs jobs only in drain()"
+
     def _run_now(self, job: Record) -> None:
         if job.state == "running":
             raise Rejection(f"job {job.seq} is running: only a waiting job can be moved")
-        if job.journal.waits and self.due(job) == math.inf:
-            raise Rejection(f"job {job.seq} waits without a deadline: signal or cancel it")
+        if self.due(job) == math.inf:
+            job.journal.waits = []  # its next run registers them again
         if job.journal.waits:
             job.journal.run_now(self.now)
         job.due, job.awaited = self.now, []
@@ -462,6 +537,5 @@ class Memory(Connection):
     def _cancel(self, job: Record, reason: str = "") -> None:
         if not job.ended:
             self._cancel_one(job, reason)
-            for child in self.jobs:
-                if (parent := child.headers.get("Holdfast-Parent")) and int(parent.split(".")[-4]) == job.seq:
-                    self._cancel(child)
+            for child in job.children:
+                self._cancel(child)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import itertools
 import math
+from collections import Counter
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
@@ -37,6 +38,8 @@ class MemoryJournal:
         self.waits: list[dict[str, Any]] = []
         self.signals: dict[str, Input] = {}
         self.unread: dict[int, Input] = {}
+        self.ignores_messages = False
+        """Whether the job has restarted for unread messages, and has taken none since."""
         self._message_ids: set[str] = set()
         self._seqs = itertools.count(1)
 
@@ -51,9 +54,17 @@ class MemoryJournal:
         self.lines += [b"%d\t%b\n" % (now, entry) for entry in entries]
         for message in options.get("take", ()):
             del self.unread[message["seq"]]
+            self.ignores_messages = False
         for name in options.get("discard", ()):
             self.signals.pop(name, None)
         return b""
+
+    def restart(self, signals: list[str], now: int) -> None:
+        self.lines, self.ignores_messages = [], False
+        self.append([b'{"kind":"restart"}'], {"discard": signals}, now)
+
+    def count_unread(self) -> dict[str, int]:
+        return Counter(message.name for message in self.unread.values())
 
     def header(self) -> str:
         lines = b"".join(self.lines)

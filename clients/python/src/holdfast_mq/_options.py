@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any, Literal, TypedDict
 
 from ._wire import Duration, duration, encode_headers, or_now
+from ._workflow_options import WorkflowOptions
 from .errors import InvalidError
 
 PRIORITIES = {"low": 1, "normal": 4, "high": 7, "urgent": 9}
@@ -109,6 +110,8 @@ _HEADERS: dict[str, tuple[str, Callable[[Any], str | None]]] = {
 def to_headers(options: Mapping[str, Any]) -> dict[str, str]:
     headers = dict(options.get("headers") or {})
     for option, value in options.items():
+        if option in WorkflowOptions.__annotations__:
+            raise InvalidError(f"{option} is not an option of a job, but of a workflow; give it to @queue.workflow")
         if option not in Options.__annotations__:
             raise InvalidError(f"{option} is not an option of a job; those are {', '.join(Options.__annotations__)}")
         if value is not None and option in _HEADERS:

@@ -10,8 +10,8 @@ import json
 import math
 import os
 import secrets
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field
 
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
@@ -56,6 +56,7 @@ class Pulls:
     deliver: Callable[[list[Delivery]], None]
     report: Callable[[Exception], None]
     fail: Callable[[HoldfastError], None]
+    versions: Mapping[str, int] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.layout: Layout | None = None
@@ -145,6 +146,8 @@ class Pulls:
                 request["holdfast_max_attempts"] = layout.max_attempts
             if layout.workflows:
                 request["holdfast_workflows"] = True
+            if layout.workflow_options and self.versions:
+                request["holdfast_versions"] = dict(self.versions)
             # A limit costs a status message per pull, so a backlog of small jobs goes without.
             if self._max_bytes and batch > 1 and (now - self._delivered > 1 or batch * self._job_size > MAX_BYTES // 4):
                 request["max_bytes"] = self._max_bytes

@@ -10,8 +10,10 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from . import _codec, _io
+from ._calls import fields_header
 from ._children import Children
-from ._failures import describe, follows_failed_step, is_permanent
+from ._endings import SUCCEEDED, Unreadable
+from ._failures import describe, follows_failed_step, is_permanent, message_of
 from ._job import Job
 from ._journal_link import FAILURE, JOURNAL, JournalLink, Released
 from ._leases import RETURN, Cause
@@ -24,7 +26,7 @@ class Ending(NamedTuple):
     body: bytes
     headers: bytes = b""
     error: BaseException | None = None
-    """Set if the attempt has failed."""
+    """Set if the attempt has failed, or the job is `Unreadable`."""
 
 
 class Ended(Exception):
@@ -42,6 +44,7 @@ class NotDeployed(PermanentError):
         self.last_reply = last_reply
 
 
+PUT_OFF = b"+SNOOZE 15s"
 _DONE = Ending(b"+ACK")
 _RETURNED = Ending(RETURN)
 
@@ -51,32 +54,32 @@ def run(job: Job) -> Ending:
     try:
         try:
             if job.task.queue._middleware:
-                body = b"+ACK"  # if middleware suppresses the handler's exception
+                result = b""  # if middleware suppresses the handler's exception
                 with _middleware(job):
-                    body = _ack(job, _call(job))
+                    result = _encode_result(job, _call(job))
             else:
-                body = _ack(job, _call(job))
+                result = _encode_result(job, _call(job))
         finally:
             if job._steps and not job.stopped:
                 _io.call(job._steps.settle())
     except BaseException as error:
         return _failed(job, error)
-    return _DONE if body == b"+ACK" else Ending(body)
+    return _succeeded(job, result)
 
 
 async def arun(job: Job) -> Ending:
     """Run an `async def` handler in this task."""
     try:
         try:
-            body = b"+ACK"
+            result = b""
             with _middleware(job):
-                body = _ack(job, await _call(job))
+                result = _encode_result(job, await _call(job))
         finally:
             if job._steps and not job.stopped:  # after one step of a gather has failed, the others are still saved
                 await _io.acall(job._steps.settle())
     except BaseException as error:
         return _failed(job, error)
-    return Ending(body)
+    return _succeeded(job, result)
 
 
 def _middleware(job: Job) -> contextlib.ExitStack:
@@ -90,16 +93,34 @@ def _call(job: Job) -> Any:
     signature = job.task._signature
     if job._lease.cause:
         job.check()
+    if (job.task._is_workflow or JOURNAL in job._lease.headers) and (mismatch := _mismatch(job)):
+        raise Unreadable(mismatch)
     try:
         arguments = signature.decode(job._lease.payload)
-    except _codec.UnknownArgument as error:
-        raise NotDeployed(f"invalid arguments for {job.task.name}: {error.name}: no such parameter in this worker") from None
-    except ValueError as error:
-        raise PermanentError(f"invalid arguments for {job.task.name}: {error}") from None
-    if job.task._is_workflow or FAILURE in (headers := job._lease.headers) or JOURNAL in headers:
+    except Exception as error:
+        unknown = f"{error.name}: no such parameter in this worker" if isinstance(error, _codec.UnknownArgument) else ""
+        problem = f"invalid arguments for {job.task.name}: {unknown or message_of(error)}"
+        if job._has_entries:
+            raise Unreadable(problem) from None
+        if unknown:
+            raise NotDeployed(problem) from None
+        if isinstance(error, ValueError):
+            raise PermanentError(problem) from None
+        raise
+    if job.task._is_workflow or FAILURE in job._lease.headers:
         handler = functools.partial(signature.function, *[job] * signature.takes_job, **arguments)
         return (_acall_with_journal if signature.is_async else _call_with_journal)(job, handler)
     return signature.function(job, **arguments) if signature.takes_job else signature.function(**arguments)
+
+
+def _mismatch(job: Job) -> str | None:
+    """Return why this handler must not run a workflow's job."""
+    task, options = job.task, job.task._workflow_options
+    if not task._is_workflow:
+        return f"this worker has {task.name} as a task, but gets jobs of a workflow"
+    if job.version > (version := options.version or 0):
+        return f"the job has version {job.version}, and this code has version {version}"
+    return None if job._channel.workflow_options else options.need_of_new_server(task.name)  # for a handler added later
 
 
 def _call_with_journal(job: Job, handler: Callable[[], Any]) -> Any:
@@ -115,29 +136,37 @@ async def _acall_with_journal(job: Job, handler: Callable[[], Any]) -> Any:
 async def _load_journals(job: Job) -> WorkflowRun | None:
     """Read the job's own journal, and that of the job whose failure it handles."""
     task, lease = job.task, job._lease
-    link = JournalLink(lease, job._channel, task.queue._endpoint)
+    link = JournalLink(lease, job._channel, task)
     if FAILURE in job.headers:
         job.failure = await link.load_failure()
     if task._is_workflow:
         await link.load()
+        job._link = link
         job._calls = WorkflowRun(link, Children(task.queue, lease, of_workflow=True), asyncio.get_running_loop())
         return job._calls
-    if JOURNAL in job.headers:
-        raise NotDeployed(f"this worker has {task.name} as a task, but gets jobs of a workflow", "-NAK UnknownTask")
     return None
 
 
-def _ack(job: Job, result: object) -> bytes:
+def _succeeded(job: Job, result: bytes) -> Ending:
+    if job._link:
+        job._link.warn_of_open_map()
+        if job._channel.workflow_options:
+            return Ending(job._link.done(result))
+    return Ending(b"+ACK " + result) if result else _DONE
+
+
+def _encode_result(job: Job, result: object) -> bytes:
     if result is None or (job._steps and job._steps.suspended):
-        return b"+ACK"
+        return b""
     if job.task._signature.discard_result and not inspect.iscoroutine(result):
-        return b"+ACK"
+        return b""
     try:
-        return b"+ACK " + job.task._signature.encode_result(result)
+        return job.task._signature.encode_result(result)
     except ValueError as error:
         if inspect.iscoroutine(result):
             result.close()
             raise PermanentError("the handler returned a coroutine; await it in an `async def` handler") from None
+        job._succeeded = True
         cause = f"the handler succeeded, but its result is not JSON that restores it: {error}"
         raise PermanentError(f"{cause}; if nobody reads it, give the task discard_result=True") from None
 
@@ -155,9 +184,12 @@ def _failed(job: Job, error: BaseException) -> Ending:
         return _RETURNED  # a suspended job's outcome is not sent
     if cause:
         if isinstance(error, Interrupted | asyncio.CancelledError):
-            stopped = TimeoutError(cause.value) if cause is Cause.TIMEOUT else Interrupted(cause.value)
+            text = cause.value + job._lease.timeout_detail
+            stopped = TimeoutError(text) if cause is Cause.TIMEOUT else Interrupted(text)
             error = stopped.with_traceback(error.__traceback__)
         return Ending(b"-NAK " + describe(error), error=None if cause is Cause.CANCELLED else error)
+    if isinstance(error, Unreadable):
+        return Ending(PUT_OFF, error.header(), error)
     try:
         if isinstance(error, Snooze):
             return Ending(f"+SNOOZE {duration(or_now(error.delay))}".encode())
@@ -165,4 +197,7 @@ def _failed(job: Job, error: BaseException) -> Ending:
     except InvalidError as invalid:
         error, headers = invalid, ""
     permanent = is_permanent(error) or follows_failed_step(error)
-    return Ending((b"+TERM " if permanent else b"-NAK ") + describe(error), headers.encode(), error)
+    if permanent and job._link:
+        job._link.warn_of_open_map()
+    marks = fields_header(error) + (SUCCEEDED if permanent and job._succeeded else b"")
+    return Ending((b"+TERM " if permanent else b"-NAK ") + describe(error), headers.encode() + marks, error)

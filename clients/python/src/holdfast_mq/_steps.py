@@ -30,6 +30,8 @@ class Channel(Protocol):
     def stopping(self) -> bool: ...
     @property
     def max_attempts(self) -> int: ...
+    @property
+    def workflow_options(self) -> bool: ...
     async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes: ...
     def release(self, lease: Lease) -> None: ...
 
@@ -130,7 +132,7 @@ class Steps:
             return None
         for member in members:
             if member["state"] != "done":
-                error = failure(member, member.get("error", ""), self._endpoint.sequences)
+                error = failure(member, self._endpoint.sequences)
                 error._permanent = True
                 raise error
         return members

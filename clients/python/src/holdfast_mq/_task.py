@@ -18,6 +18,7 @@ from ._job import Job
 from ._options import Options, to_headers
 from ._shapes import ANY, Arguments, Shape, shape_of
 from ._wire import check_token
+from ._workflow_options import WorkflowOptions
 from .errors import InvalidError
 
 if TYPE_CHECKING:
@@ -108,7 +109,7 @@ class Task(Generic[P, R_co]):
     """A kind of job, with the parameters `P` and the result `R_co`. The decorators of `Queue` make one."""
 
     _is_workflow = False
-    _warned = False
+    _workflow_options = WorkflowOptions()
     _on_failure: Task[..., Any] | None = None
 
     def __init__(
@@ -123,6 +124,7 @@ class Task(Generic[P, R_co]):
         self.__doc__ = function.__doc__
         self._signature = Signature(function, discard_result, Guard(f"the task {name} of {queue.name}", queue._is_strict))
         self._options, self._headers = options, to_headers(options)
+        self._warned: set[str] = set()
 
     def __repr__(self) -> str:
         return f"<Task {self.queue.name} {self.name}>"
@@ -175,9 +177,20 @@ class Task(Generic[P, R_co]):
         return UniqueHandle(self.queue, read, guard, self.name, str(unique), tenant)
 
     def _suggest_workflow(self, problem: str) -> None:
-        if not self._warned:
-            self._warned = True
+        if "workflow" not in self._warned:
+            self._warned.add("workflow")
             _io.log.warning("the task %s of %s %s; declare it with @queue.workflow", self.name, self.queue.name, problem)
+
+    def _warn_once(self, kind: str, text: str) -> None:
+        if kind not in self._warned:
+            self._warned.add(kind)
+            _io.log.warning("task %s in queue %s: %s", self.name, self.queue.name, text)
+
+    def _warn_of_children(self, map_name: str) -> None:
+        if self._is_workflow and not self._workflow_options.children:
+            problem = f"a job has ended or restarted while children of its map {map_name!r} were unfinished"
+            remedy = 'set the option children to "cancel" to stop them when the job ends, or to "keep"'
+            self._warn_once("children", f"{problem}, and they continue; {remedy}")
 
 
 def check_failure_task(task: Task[..., Any], other: object) -> None:

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple, Protocol
 
 from . import _io, _sentry
 from ._calls import Durable, Map, Restart, Saved, Step, Wait, encode_error
+from ._endings import Unreadable
 from ._failures import describe, is_permanent, message_of
 from ._io import log
 from ._journal import Entry, Journal, dump
@@ -27,9 +28,13 @@ from .errors import Interrupted, PermanentError, RetryAfter, Snooze
 LINGER_TIME = 0.02
 POLL_TIME = 1.0
 PATIENCE = 5.0  # for a handler that is busy outside a step, and for steps that outlast a successful handler
+BUSY = "is busy outside a step while a wait is open, which delays its suspension"
 MAX_APPEND = 64 << 10
 MAX_TIMERS = 100  # later ones cannot end a suspension
 FAILURES_PER_ENTRY = 64
+MAX_MAP_FIELDS = 32 << 10  # for the error fields of all failures of one map
+# Saved results only spare requests, so they may use no more than a small part of a journal's limits.
+MAX_RESULTS, MAX_ALL_RESULTS, MAX_ENTRIES_WITH_RESULTS = 128 << 10, 1 << 20, 2000
 
 
 class Caller(Protocol):
@@ -69,6 +74,8 @@ class Workflow:
         self._reached: dict[str, tuple[str, object]] = {}
         self._unreached = deque(entry for entry in journal.calls.values() if entry.is_outcome)
         self._newest = next((entry.name for entry in reversed(self._unreached) if entry.is_value), None)
+        self._last_outcome = self._unreached[-1].name if self._unreached else None
+        self._last_call = next(reversed(journal.calls), None)
         self._seen_failures: list[Entry] = []
 
         # An open call moves through these, in the order that its latest entry determines.
@@ -86,7 +93,7 @@ class Workflow:
         self._moved = self._suspended = self._now()
         self._poll_due = -math.inf
         self._may_wake = False
-        self._ended = False
+        self._ended = self._stop_noted = False
         self._steps_deadline = math.inf
         self._restart: Restart | None = None
         self._error: BaseException | None = None
@@ -112,11 +119,12 @@ class Workflow:
             raise PermanentError(f"the name of a step must be text, not {name!r}")
         if (old := self._reached.get(name)) and (old[0] != outer or old == owner):
             remedy = "use wait_for_any with a new name" if call.kind == "signal" else "in a loop, add the index to it"
-            raise PermanentError(f"the step name {name!r} is used twice in one run; {remedy}")
+            kind = Unreadable if self._is_behind(self._last_call) else PermanentError  # an earlier run got past this place
+            raise kind(f"the step name {name!r} is used twice in one run; {remedy}")
         self._reached[name] = owner
         saved = self._journal.calls.get(name)
         if saved and saved.kind != call.kind:
-            raise PermanentError(f"{name!r} was saved as a {saved.kind}, but is now a {call.kind}; give it a new name")
+            raise Unreadable(f"{name!r} was saved as a {saved.kind}, but is now a {call.kind}; give it a new name")
         return saved
 
     def open(self, caller: Caller) -> None:
@@ -130,7 +138,7 @@ class Workflow:
             return
         try:
             saved = self.reach(call)
-        except PermanentError as error:
+        except (PermanentError, Unreadable) as error:
             self.fail(error)
             return
         self._save_acted()
@@ -147,16 +155,19 @@ class Workflow:
 
     def drop(self, name: str) -> None:
         """Close a call whose task was cancelled."""
-        for calls in (self._open, self._startable, self._waiting):
-            calls.pop(name, None)
         if not self._ended:
             self._note_move()
+        for calls in (self._open, self._startable, self._waiting):
+            calls.pop(name, None)
 
     def report(self, call: Saved, result: bytes | BaseException | None) -> None:
         """Take the value or error of a started call, or None if it has neither."""
         now = self._now()
+        if isinstance(call, Step) and call.name in self._running and result is not None:
+            self._warn_of_passed_steps(call.name)
         took = int(1000 * (now - self._running.pop(call.name, now)))
-        if isinstance(result, bytes) or (result is not None and call.name in self._open and not self._link.cause):
+        interrupted = self._link.cause or isinstance(self._error, Unreadable)
+        if isinstance(result, bytes) or (result is not None and call.name in self._open and not interrupted):
             self._finished.append(_Try(call, result, took))
             self._poll_due = -math.inf  # an event that came while the step ran precedes it
         self._changed.set()
@@ -182,7 +193,7 @@ class Workflow:
         now, journal = self._now(), self._journal
         if self._may_wake and (certain or journal.busy_runs < 2 or now - self._suspended > journal.busy_time / 2):
             self._may_wake = False
-            self._warn_of_busy_handler()
+            self._link.warn(f"{BUSY}; move that into a step")
             await self._link.wake(now - self._moved)
 
     async def _serve(self) -> None:
@@ -190,6 +201,7 @@ class Workflow:
         while not self._ended:
             self._changed.clear()
             if cause := self._link.cause:
+                self._note_stop()
                 raise Interrupted(cause)
             if caught_up != self._moves:
                 await self._handler.catch_up()
@@ -224,15 +236,33 @@ class Workflow:
             log.warning("%s has ended before its steps %s, which are not saved", self._link, list(self._running))
             self._running.clear()
         elif self._restart:
-            consumed = {entry.head["signal"] for entry in self._journal.calls.values() if "signal" in entry.head}
-            await self._link.restart(sorted(consumed), self._restart.payload)
+            await self._link.restart(self._restart.payload)
 
     async def _pause(self, seconds: float) -> None:
         timer = _io.call_later(self._loop, min(max(seconds, 0.001), POLL_TIME), self._changed.set)
         await self._changed.wait()
         timer.cancel()
 
+    def _is_behind(self, name: str | None) -> bool:
+        """Report whether this run has yet to begin a call of earlier runs."""
+        return name is not None and name not in self._reached
+
+    def _warn_of_passed_steps(self, name: str) -> None:
+        """At the end of a step's try, the steps inside it have been reached too."""
+        if self._is_behind(self._last_outcome) and name not in self._journal.names and not self._journal.forgot:
+            problem = f"step {name!r} ran although the saved {self._last_outcome!r} was passed over"
+            risk = "if a deploy has renamed or added a step, old jobs may repeat work"
+            self._link.warn_once("version", f"{problem}; {risk}; raise the option version, and branch on job.version")
+
+    def _note_stop(self) -> None:
+        """Find out where a stop has met the handler, before its calls change."""
+        if self._link.cause and not self._stop_noted:
+            self._stop_noted = True
+            if not self._open:
+                self._link.note_stop_outside_calls()
+
     def _note_move(self) -> None:
+        self._note_stop()
         self._moves, self._moved = self._moves + 1, self._now()
         self._changed.set()
 
@@ -260,15 +290,16 @@ class Workflow:
             return
         (call, caller), outcome = self._open[name], self._journal.calls[name]
         if isinstance(call, Map) and call.members is None and outcome.state == "done" and outcome.head.get("count"):
-            call.members, _ = await self._link.results(outcome.head["batch"])
+            batch, all_failed = outcome.head["batch"], outcome.head.get("failed") == outcome.head["count"]
+            call.members = [] if all_failed else self._journal.members(batch) or (await self._link.results(batch))[0]
         elif self._may_reach_earlier(order):
             await self._pause(LINGER_TIME)
         else:
             heapq.heappop(self._outcomes)
+            self._note_move()
             del self._open[name]
             if outcome.is_failure and name not in self._journal.acted:
                 self._seen_failures.append(outcome)
-            self._note_move()
             caller.resolve(outcome)
 
     def _may_reach_earlier(self, order: int) -> bool:
@@ -285,16 +316,19 @@ class Workflow:
         if not self._waiting or self._running or self._startable or self._finished or self._unsaved:
             return math.inf
         journal, linger, silence = self._journal, self._handler.linger_time(), self._now() - self._moved
-        if linger == math.inf:
+        if linger == math.inf and self._link.options.suspend:
+            # A busy branch may be on its way to a saved wait, which a suspension without it would no longer await.
+            saved = [self._last_call, *(name for name, entry in journal.calls.items() if not entry.is_outcome)]
+            linger = PATIENCE if any(map(self._is_behind, saved)) else LINGER_TIME
+        elif linger == math.inf:
             if silence > PATIENCE:
-                self._warn_of_busy_handler()
+                hidden = "if the wait is inside a Pydantic AI tool, asyncio.shield or asyncio.wait_for"
+                remedy = f'move that into a step, or {hidden}, set the option suspend="always"'
+                self._link.warn_once("suspend", f"a job {BUSY}; {remedy}")
             return max(LINGER_TIME, silence / 4)
         if journal.busy_time and (journal.busy_runs or not journal.calls.keys() <= self._reached.keys()):
             linger = max(linger, 2 * journal.busy_time)
         return linger - silence
-
-    def _warn_of_busy_handler(self) -> None:
-        self._link.warn("is busy outside a step while a wait is open, which delays its suspension; move that into a step")
 
     def _save(self, entry: Entry) -> None:
         self._unsaved.append(entry)
@@ -375,12 +409,22 @@ class Workflow:
             elif isinstance(call, Map):
                 members, pending = await self._link.results(waiting.head["batch"])
                 call.members = members
+                if not pending:
+                    self._save_results(waiting, members)
                 for entry in [waiting.with_batch("waiting")] if pending else _map_outcome(waiting, members, call.settled):
                     self._save(entry)
             elif event["type"] == "timeout":
                 self._save(_entry(call, "done" if call.kind == "sleep" else "timeout"))
             else:
                 await self._receive(call, waiting, event)
+
+    def _save_results(self, waiting: Entry, members: list[dict[str, Any]]) -> None:
+        """Spare later runs their requests for the results of a map without failures, if those fit."""
+        results = [m.get("result") or "" for m in members if m["state"] == "done" and not m.get("result_truncated")]
+        journal, value = self._journal, dump(results)
+        room = min(MAX_RESULTS, MAX_ALL_RESULTS - journal.result_bytes, self._link.max_payload // 2)
+        if len(results) == waiting.head["count"] and len(value) <= room and journal.length < MAX_ENTRIES_WITH_RESULTS:
+            self._save(Entry({"kind": "results", "name": waiting.name, "batch": waiting.head["batch"]}, value))
 
     async def _receive(self, call: Wait, waiting: Entry, event: dict[str, Any]) -> None:
         name, is_message = event["name"], event["type"] == "message"
@@ -428,13 +472,20 @@ def _failed_try(step: Step, error: BaseException, tries: int, policy: dict[str, 
     return entry
 
 
+def _failures(members: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Return the failed children as the journal keeps them."""
+    failures, room = [], MAX_MAP_FIELDS
+    for member in (member for member in members if member["state"] != "done"):
+        saved = {key: member.get(key, empty) for key, empty in [("position", 0), ("seq", 0), ("state", ""), ("reason", "")]}
+        saved["error"] = member.get("error", "").encode()[:512].decode(errors="ignore")
+        if (fields := member.get("error_fields")) and (room := room - len(dump(fields))) >= 0:
+            saved["error_fields"] = fields
+        failures.append(saved)
+    return failures
+
+
 def _map_outcome(waiting: Entry, members: list[dict[str, Any]], settled: bool) -> list[Entry]:
-    failures = [
-        {key: member.get(key, empty) for key, empty in [("position", 0), ("seq", 0), ("state", ""), ("reason", "")]}
-        | {"error": member.get("error", "").encode()[:512].decode(errors="ignore")}
-        for member in members
-        if member["state"] != "done"
-    ]
+    failures = _failures(members)
     if not failures:
         return [waiting.with_batch("done")]
     if not settled:

@@ -17,6 +17,7 @@ from . import _io, _loop, _threads
 from ._activity import Activity, catch_up
 from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit
 from ._children import Children
+from ._endings import Unreadable
 from ._journal import Entry
 from ._journal_link import JournalLink
 from ._workflow import LINGER_TIME, Workflow
@@ -112,7 +113,7 @@ class WorkflowRun:
     def call(self, call: Durable) -> Any:
         if outer := self._outer_step(call):
             assert isinstance(call, Step)
-            return call.decode(self._saved_inner(call, outer) or self._save_inner(call, call.function()))
+            return self._decode(call, self._saved_inner(call, outer) or self._save_inner(call, call.function()))
         caller = _Thread(call)
         self._post(self._open_blocking, caller, self._may_be_busy())
         while (message := caller.inbox.get()) is True:
@@ -127,7 +128,7 @@ class WorkflowRun:
     async def acall(self, call: Durable) -> Any:
         if outer := self._outer_step(call):
             assert isinstance(call, Step)
-            return call.decode(self._saved_inner(call, outer) or self._save_inner(call, await call.await_function()))
+            return self._decode(call, self._saved_inner(call, outer) or self._save_inner(call, await call.await_function()))
         task = asyncio.current_task()
         if task is None or task.get_loop() is not self._loop:
             raise self.abort(PermanentError(f"{call.name!r} is awaited on another event loop; use an `async def` handler"))
@@ -262,7 +263,7 @@ class WorkflowRun:
     def _aborting(self) -> Iterator[None]:
         try:
             yield
-        except Exception as error:
+        except (Exception, Unreadable) as error:
             raise self.abort(error) from None
 
     def _encode(self, step: Step, value: object) -> bytes:
@@ -276,7 +277,7 @@ class WorkflowRun:
         except StepFailedError:
             raise
         except Exception as error:
-            raise self.abort(misfit(call.name, error)) from None
+            raise self.abort(Unreadable(str(misfit(call.name, error)))) from None
 
     def _outer_step(self, call: Durable) -> _InStep | None:
         """Return the step whose function makes this call. An inner step runs at once, and fails as a part of that one."""

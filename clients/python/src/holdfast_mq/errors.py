@@ -51,13 +51,17 @@ class UnknownJobError(HoldfastError):
 
 
 class JobFailedError(HoldfastError):
-    """A job ended without a result. `reason` is the server's, and `last_error` that of the last failed attempt."""
+    """A job ended without a result. `reason` is the server's, and `last_error` that of the last failed attempt.
+
+    `fields` has the public attributes of that attempt's exception that are JSON. A server before 0.6.0 keeps none.
+    """
 
     _permanent = False
 
     def __init__(self, message: str, seq: int = 0, reason: str = "", last_error: str = "") -> None:
         super().__init__(message)
         self.seq, self.reason, self.last_error = seq, reason, last_error
+        self.fields: dict[str, _typing.Any] = {}
 
 
 class JobDeadError(JobFailedError):

@@ -12,6 +12,7 @@ from typing import Any
 
 from . import _compat, _io, _run
 from ._client import Holdfast
+from ._endings import SUCCEEDED, UNREAD, Unreadable, describe_job, describe_put_off, log_unread, split_success
 from ._failures import describe
 from ._handle import Info, to_info
 from ._job import Job
@@ -67,6 +68,7 @@ class TestClient:
 
         Delays and sleeps are skipped. A `wait_for` without its signal times out, unless it has no timeout.
         A workflow's step is retried until its last try. Jobs of a task without a handler stay enqueued.
+        A workflow's job that the code cannot read is put off until the next call, with a warning.
         With `strict`, it continues through retries, and raises the error of the first job that dies.
         """
         self._run_until(math.inf)
@@ -130,6 +132,7 @@ class TestClient:
 
     def _jobs(self, until: float) -> Iterator[Job]:
         memory = self._memory
+        memory.put_off.clear()
         self._declare_crons()
         while records := _io.call(memory.runnable(until)):
             known = len(memory.jobs)
@@ -145,9 +148,17 @@ class TestClient:
                     yield Job(task, memory.lease(record), memory)
 
     def _end(self, job: Job, ending: _run.Ending) -> None:
-        error = ending.error
-        if job._lease.outcome is None and _io.call(self._memory.ask(job._lease, ending.body, ending.headers)) == TOO_LARGE:
-            error = PermanentError(f"the handler succeeded, but its result of {len(ending.body) - 5} bytes is too large")
-            _io.call(self._memory.ask(job._lease, b"+TERM " + describe(error)))
-        if error and (not self._memory.strict or self._memory.jobs[job.seq - 1].state == "dead"):
+        memory, lease, error = self._memory, job._lease, ending.error
+        record, name = memory.jobs[job.seq - 1], describe_job(job.seq, job.task.name, job.task.queue.name)
+        answer = _io.call(memory.ask(lease, ending.body, ending.headers)) if lease.outcome is None else b""
+        if answer == TOO_LARGE:
+            size = len(split_success(ending.body)[1])
+            error = PermanentError(f"the handler succeeded, but its result of {size} bytes is too large")
+            _io.call(memory.ask(lease, b"+TERM " + describe(error), SUCCEEDED))
+        elif answer.startswith(UNREAD):
+            log_unread(name, answer)
+            error = PermanentError(record.errors[-1]) if record.state == "dead" else None
+        if isinstance(error, Unreadable):
+            _io.log.warning("%s", describe_put_off(name, error))
+        elif error and (not memory.strict or record.state == "dead"):
             raise error
