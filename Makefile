@@ -413,6 +413,7 @@ ci-cross:
 
 release-oracle:
 	$(MAKE) oracle PROGRAMS=$(or $(PROGRAMS),1000)
+	$(MAKE) libraries PROGRAMS=$(or $(PROGRAMS),1000) ARGS="-run Oracle"
 release-upgrade:
 	$(MAKE) upgrade RELEASE=$(lastword $(RELEASES))
 release-race:

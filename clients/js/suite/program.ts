@@ -60,6 +60,9 @@ interface Command {
   catch?: boolean;
   workflow?: boolean;
   on_failure?: boolean;
+  version?: number;
+  children?: "cancel" | "keep";
+  on_unread?: "restart";
   message_id?: string;
   remote?: boolean;
   attempts?: number;
@@ -161,7 +164,8 @@ async function remote(queue: Queue, value: unknown, job: Job): Promise<unknown> 
   const run = ++lastRun;
   const inbox: { commands: Command[]; wake?: () => void } = { commands: [] };
   runs.set(run, inbox);
-  print({ event: "run", run, seq: job.seq, attempt: job.attempt, value: value ?? null, failure: job.failure });
+  const { seq, attempt, version } = job;
+  print({ event: "run", run, seq, attempt, version, value: value ?? null, failure: job.failure });
   const next = async () => {
     if (inbox.commands.length === 0) await new Promise<void>((resolve) => (inbox.wake = resolve));
     return inbox.commands.shift()!;
@@ -280,7 +284,8 @@ async function define(queue: Queue, names: string[], command: Command): Promise<
   const kind = command.workflow ? "workflow" : "task";
   const handler = (args: { value?: unknown } | undefined, job: Job) => remote(queue, args?.value, job);
   const onFailure = command.on_failure ? queue[kind]("undo", handler) : undefined;
-  if (names.includes("remote")) queue[kind]("remote", { onFailure }, handler);
+  const { version, children, on_unread: onUnread } = command;
+  if (names.includes("remote")) queue[kind]("remote", { onFailure, version, children, onUnread }, handler);
   for (const [name, handler] of Object.entries(HANDLERS)) if (names.includes(name)) queue.task(name, handler);
   if (names.includes("double")) {
     const { z } = await import("zod");

@@ -239,7 +239,8 @@ def announce_step(action: Command) -> Future[Command]:
 def announce(job: Job, value: Any, deliver: Callable[[Command], object]) -> None:
     runs[run := next(run_numbers)] = deliver
     failure = {"failure": vars(job.failure)} if job.failure else {}
-    emit({"event": "run", "run": run, "seq": job.seq, "attempt": job.attempt, "value": value, **failure})
+    facts = {"seq": job.seq, "attempt": job.attempt, "version": job.version}
+    emit({"event": "run", "run": run, "value": value, **facts, **failure})
 
 
 def report(action: Command, error: BaseException) -> None:
@@ -356,7 +357,8 @@ def register(jobs: Queue, names: list[str], command: Command) -> None:
     for name in names:
         declare = jobs.workflow if name == "remote" and command.get("workflow") else jobs.task
         undo = declare("undo")(handlers[name]) if name == "remote" and command.get("on_failure") else None
-        declare(name, on_failure=undo)(handlers[name])
+        options = {key: command[key] for key in ("version", "children", "on_unread") if key in command and name == "remote"}
+        declare(name, on_failure=undo, **options)(handlers[name])
 
 
 def stored(outcome: Handle[Any] | Exception) -> dict[str, Any]:

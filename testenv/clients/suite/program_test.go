@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 )
 
 const root = "../../.."
@@ -27,6 +28,8 @@ type language struct {
 	name    string
 	command []string
 	env     []string
+	// ignoresVersions is set for a library before 0.6.0.
+	ignoresVersions bool
 }
 
 // languages is set by TestMain.
@@ -107,12 +110,15 @@ type line struct {
 
 	Event               string
 	Run, Attempt        int
+	Version             int
 	Seq                 uint64
 	Value               json.RawMessage
 	Trace, Span, Parent string
+	read                time.Time // when the suite has read it
 	Failure             struct {
-		State, Reason string
-		Steps         object
+		State, Reason   string
+		Steps, Children object
+		Succeeded       bool
 	}
 }
 
@@ -195,7 +201,7 @@ func (p *program) read(stdout io.Reader) {
 	defer close(p.exited)
 	lines := bufio.NewScanner(stdout)
 	for lines.Buffer(nil, 16<<20); lines.Scan(); {
-		var l line
+		l := line{read: time.Now()}
 		switch err := json.Unmarshal(lines.Bytes(), &l); {
 		case err != nil:
 			if p.t.Context().Err() == nil {
@@ -264,6 +270,14 @@ type call struct {
 
 func (p *program) send(do string, fields ...object) call {
 	p.t.Helper()
+	c, err := p.trySend(do, fields...)
+	check(p.t, err)
+	return c
+}
+
+// trySend is send for a program that may have exited.
+func (p *program) trySend(do string, fields ...object) (call, error) {
+	p.t.Helper()
 	p.mu.Lock()
 	p.lastID++
 	c := call{p: p, id: p.lastID, reply: make(chan line, 1)}
@@ -276,8 +290,7 @@ func (p *program) send(do string, fields ...object) call {
 	text := encode(p.t, command)
 	c.text = text[:min(len(text), 300)]
 	_, err := io.WriteString(p.stdin, text+"\n")
-	check(p.t, err)
-	return c
+	return c, err
 }
 
 func (c call) wait() line {

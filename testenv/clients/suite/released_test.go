@@ -12,10 +12,10 @@ import (
 	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
-// releasedTree is the source of 0.4.0, in which `make released-programs` has built bin/holdfast, bin/program and clients/js.
+// releasedTree is the source of a release, in which `make released-programs` has built bin/holdfast, bin/program and clients/js.
 var releasedTree = os.Getenv("RELEASED_TREE")
 
-// released returns the language's program and library of 0.4.0.
+// released returns the language's program and library of that release.
 func (l language) released() language {
 	relocate := func(words []string) (moved []string) {
 		for _, word := range words {
@@ -26,7 +26,7 @@ func (l language) released() language {
 	if l.name == "go" {
 		l.command = []string{releasedTree + "/bin/program"}
 	}
-	return language{name: l.name + " of 0.4.0", command: relocate(l.command), env: relocate(l.env)}
+	return language{name: l.name + " of the release", command: relocate(l.command), env: relocate(l.env), ignoresVersions: true}
 }
 
 func startReleasedNode(t *testing.T) *process.Cluster {
@@ -78,12 +78,12 @@ type suspendedJobs struct {
 
 var twoChildren = object{"name": "children", "task": "echo", "items": arguments(2)}
 
-// suspendOnRelease lets a worker of 0.4.0 suspend jobs on a node of 0.4.0, stops the worker, and upgrades the node.
-func suspendOnRelease(t *testing.T, l language) suspendedJobs {
+// suspendOnRelease lets the release's worker suspend jobs on the release's node, stops the worker, and upgrades the node.
+func suspendOnRelease(t *testing.T, l language, settings ...object) suspendedJobs {
 	c := startReleasedNode(t)
 	q := newQueueOn(t, c)
 	caller, worker := q.start(l), q.start(l.released())
-	stopped := worker.work()
+	stopped := worker.work(settings...)
 	begin := func() *script {
 		s := caller.newScript(nil)
 		s.moveTo(worker)
@@ -108,7 +108,7 @@ func suspendOnRelease(t *testing.T, l language) suspendedJobs {
 	c.Nodes[0].SetBinary(binary)
 	check(t, boot(t.Context(), c))
 	eventually(t, func() error {
-		return match("the declare", string(q.request("$JS.API.JOB.DECLARE."+q.name, "{}")), `"workflows":true`)
+		return match("the declare", string(q.request("$JS.API.JOB.DECLARE."+q.name, "{}")), `"workflow_options":true`)
 	})
 	return jobs
 }
@@ -175,4 +175,53 @@ func TestReleasedWorkerGetsNoJournal(t *testing.T) {
 		s.finish()
 		equal(t, "runs on the old worker", len(old.runs), 0)
 	})
+}
+
+// The remaining tests are for 0.5.0.
+
+func TestFirstWorkflowsFinishAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
+	inEachLanguage(t, func(t *testing.T, l language) {
+		old, current := l.released(), l
+		for name, workers := range map[string][]language{"old": {old}, "new": {current}, "both": {old, current}} {
+			t.Run(name, func(t *testing.T) {
+				jobs := suspendOnRelease(t, l, asWorkflow)
+				var rival *program
+				if len(workers) > 1 {
+					rival = jobs.worker(workers[1], asWorkflow)
+				}
+				jobs.finishOn(jobs.worker(workers[0], asWorkflow), rival)
+			})
+		}
+	})
+}
+
+func TestFirstWorkflowsWorkerGetsNoVersionedJob(t *testing.T) {
+	t.Parallel()
+	inEachLanguage(t, func(t *testing.T, l language) {
+		q, versioned := newQueue(t), object{"version": 1}
+		old := q.start(l.released())
+		s := old.newScript(nil)
+		s.moveTo(q.start(l))
+		stopped := s.worker.work(asWorkflow, versioned)
+		s.step("charge", 1200)
+		s.suspend(q, "wait_for", forAnHour("packed"))
+		s.worker.signal(syscall.SIGTERM)
+		stopped.ok()
+
+		old.work(asWorkflow)
+		s.job.deliver("signal", "packed", "T1")
+		eventually(t, func() error { return expect(q.info(s.job.Seq).HeldBy, "version") })
+		s.moveTo(q.worker(l, asWorkflow, versioned))
+		s.do("wait_for", forAnHour("packed")).is(arrived("T1"))
+		s.finish()
+		equal(t, "runs on the old worker", len(old.runs), 0)
+	})
+}
+
+func TestFirstWorkflowsFailTheOracle(t *testing.T) {
+	t.Parallel()
+	q := newQueueOn(t, startReleasedNode(t))
+	violations := strings.Join(playGenerated(q.newPlayer(languages[0].released()), 600), "\n")
+	contains(t, violations, "a step started after the failure job", "was confirmed, and not answered", "ran 2 times", "it is dead")
 }

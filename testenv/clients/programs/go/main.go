@@ -61,7 +61,10 @@ type command struct {
 	Text           string
 
 	Workflow, Remote bool
-	OnFailure        bool    `json:"on_failure"`
+	OnFailure        bool `json:"on_failure"`
+	Version          int
+	Children         string
+	OnUnread         string  `json:"on_unread"`
 	MessageID        *string `json:"message_id"`
 	Attempts         *int
 	BackoffMS        *millis `json:"backoff_ms"`

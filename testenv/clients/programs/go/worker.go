@@ -43,15 +43,29 @@ func (p *program) work(ctx context.Context, c *command) error {
 	return client.Work(ctx, settings, p.handlers(c, c.Tasks)...)
 }
 
+func (c *command) workflowOptions() (options []holdfast.Option) {
+	if c.Version != 0 {
+		options = append(options, holdfast.Version(c.Version))
+	}
+	if c.Children != "" {
+		options = append(options, holdfast.Children(c.Children))
+	}
+	if c.OnUnread != "" {
+		options = append(options, holdfast.OnUnread(c.OnUnread))
+	}
+	return options
+}
+
 func (p *program) handlers(c *command, tasks []string) (handlers []holdfast.Handler) {
 	queue, declare := c.Queue, holdfast.NewTask[valueArgs, any]
 	if c.Workflow {
 		declare = holdfast.NewWorkflow[valueArgs, any]
 	}
-	remote := declare(queue, "remote")
+	options := c.workflowOptions()
 	if undo := declare(queue, "undo"); c.OnFailure {
-		remote, handlers = declare(queue, "remote", holdfast.OnFailure(undo)), append(handlers, undo.Handle(p.remote))
+		options, handlers = append(options, holdfast.OnFailure(undo)), append(handlers, undo.Handle(p.remote))
 	}
+	remote := declare(queue, "remote", options...)
 	echo := holdfast.NewTask[valueArgs, json.RawMessage](queue, "echo")
 	all := map[string]holdfast.Handler{
 		"echo": echo.Handle(func(_ context.Context, _ *holdfast.Job, args valueArgs) (json.RawMessage, error) {
@@ -108,9 +122,11 @@ func (p *program) remote(ctx context.Context, job *holdfast.Job, args valueArgs)
 	run := len(p.runs) + 1
 	p.runs[run] = commands
 	p.mu.Unlock()
-	event := object{"event": "run", "run": run, "seq": job.Seq, "attempt": job.Attempt, "value": args.Value}
+	event := object{"event": "run", "run": run, "seq": job.Seq, "attempt": job.Attempt, "value": args.Value, "version": job.Version}
 	if f := job.Failure; f != nil {
-		event["failure"] = object{"state": f.State, "reason": f.Reason, "error": f.Error, "steps": f.Steps}
+		event["failure"] = object{
+			"state": f.State, "reason": f.Reason, "error": f.Error, "steps": f.Steps, "children": f.Children, "succeeded": f.Succeeded,
+		}
 	}
 	p.print(event)
 	remoteStep := func() (any, error) {
