@@ -239,12 +239,14 @@ var parityCases = []struct {
 		c.start()
 		c.finishInOrder(waiter)
 	}},
-	{"run now needs a deadline", func(c *trial) {
+	{"run now runs a workflow that waits without a deadline", func(c *trial) {
 		j := c.add(nil)
 		c.start(asWorkflow, object{"tasks": list{"remote"}})
 		c.runOf(j, 1).send("map", object{"name": "m", "task": "echo", "items": list{object{}}})
 		c.becomes(j, "waiting")
-		j.send("run_now").fails("rejected", "without a deadline")
+		j.send("run_now").ok()
+		c.runOf(j, 1).send("map", object{"name": "m", "task": "echo", "items": list{object{}}})
+		c.becomes(j, "waiting")
 		j.send("cancel").ok()
 	}},
 	{"a job that has ended", func(c *trial) {
