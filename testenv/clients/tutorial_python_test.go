@@ -75,6 +75,9 @@ charging ada-1
 cancelled in month 1
 ['hello', 'you said hello']
 you said hello
+screening O1
+charging O1
+['parcel with book', 'parcel with lamp']
 `
 
 func TestPythonTutorial(t *testing.T) {
@@ -100,7 +103,7 @@ func TestPythonTutorial(t *testing.T) {
 	}
 
 	p.install(t, "pytest", "gunicorn", "fastapi", "uvicorn")
-	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "5 passed") {
+	if out, err := p.tool(t, "pytest").CombinedOutput(); err != nil || !strings.Contains(string(out), "15 passed") {
 		t.Errorf("pytest: %v\n%s", err, out)
 	}
 	p.serves(t, "sent a test to a child", "gunicorn", "--preload", "--workers=2", "--bind=fd://3", "preloaded:app")

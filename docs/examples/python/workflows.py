@@ -2,7 +2,8 @@ import asyncio
 import itertools
 from collections.abc import AsyncIterator
 
-from holdfast_mq import Holdfast, Job, PermanentError, StepFailedError
+from holdfast_mq import Handle, Holdfast, Job, PermanentError, StepFailedError
+from holdfast_mq.errors import RejectedError
 
 queue = Holdfast().queue("FLOWS")
 
@@ -36,6 +37,24 @@ def charge(idempotency_key: str) -> None:
     print(f"charging {idempotency_key}")
 
 
+def refund(idempotency_key: str) -> None:
+    print(f"refunding {idempotency_key}")
+
+
+def screen_for_fraud(id: str) -> None:
+    print(f"screening {id}")
+
+
+def send_parcel(item: str) -> str:
+    if item == "piano":
+        raise PermanentError("too heavy")
+    return f"parcel with {item}"
+
+
+def recall(parcel: str) -> None:
+    print(f"recalling {parcel}")
+
+
 async def ask_model(history: list[str]) -> AsyncIterator[str]:
     for word in ("you ", "said ", history[-1]):
         await asyncio.sleep(0.01)
@@ -44,7 +63,9 @@ async def ask_model(history: list[str]) -> AsyncIterator[str]:
 
 @queue.task("undo-trip")
 def undo_trip(job: Job, id: str, city: str) -> None:
-    steps = job.failure.steps if job.failure else {}
+    if job.failure is None or job.failure.succeeded:
+        return
+    steps = job.failure.steps
     if "flight" in steps and "cancel-flight" not in steps:
         cancel_flight(steps["flight"])
 
@@ -58,6 +79,30 @@ def trip(job: Job, id: str, city: str) -> str:
         job.step("cancel-flight", cancel_flight, flight)
         return f"no hotel in {city}"
     return f"{flight}, {hotel}"
+
+
+@queue.task("ship")
+def ship(item: str) -> str:
+    return send_parcel(item)
+
+
+@queue.task("undo-order")
+def undo_order(job: Job, id: str, items: list[str]) -> None:
+    if job.failure is None or job.failure.succeeded:
+        return
+    steps, children = job.failure.steps, job.failure.children
+    for parcel in steps.get("parcels") or children.get("parcels", {}).values():  # all of them, or the finished ones
+        recall(parcel)
+    if "charge" in steps:
+        refund(id)
+
+
+@queue.workflow("order", version=1, children="cancel", on_failure=undo_order)
+def order(job: Job, id: str, items: list[str]) -> list[str]:
+    if job.version >= 1:  # version 1 added this step
+        job.step("screen", screen_for_fraud, id)
+    job.step("charge", charge, id)
+    return job.map("parcels", [ship.call(item) for item in items])
 
 
 @queue.workflow("expense")
@@ -78,12 +123,12 @@ def expense(job: Job, amount: int) -> str:
 @queue.workflow("subscription")
 def subscription(job: Job, customer: str, month: int) -> int:
     job.step("charge", charge, idempotency_key=f"{customer}-{month}")
-    if job.wait_for("cancel", "30d"):
+    if job.wait_for_any("period", signals=["cancel"], timeout="30d") is not None:
         return month
     job.restart(customer, month + 1)
 
 
-@queue.workflow("agent")
+@queue.workflow("agent", on_unread="restart")
 async def agent(job: Job) -> list[str]:
     history: list[str] = []
 
@@ -91,7 +136,7 @@ async def agent(job: Job) -> list[str]:
         text = ""
         async for word in ask_model(history):
             text += word
-            job.set_progress(" ".join(text.split())[-120:])  # one line of at most 512 bytes
+            job.set_progress("".join(filter(str.isprintable, text[-120:])))  # one line of at most 512 bytes
         return text
 
     for turn in itertools.count():
@@ -100,7 +145,18 @@ async def agent(job: Job) -> list[str]:
             break
         history.append(question)
         history.append(await job.astep(f"answer-{turn}", answer))
-    return history
+    return history[-20:]
+
+
+def say(user: str, text: str, id: str) -> Handle[list[str]]:
+    while True:
+        chat = agent.using(unique=user).enqueue()
+        try:
+            chat.send("chat", text, id=id)
+            return chat
+        except RejectedError:
+            if chat.info().state not in ("done", "dead", "cancelled"):
+                raise
 
 
 def main() -> None:
@@ -116,11 +172,12 @@ def main() -> None:
     plan.signal("cancel")
     print(f"cancelled in month {plan.result()}")
 
-    chat = agent.enqueue()
-    chat.send("chat", "hello", id="m1")
-    chat.send("chat", "bye")
+    say("ada", "hello", "m1")
+    chat = say("ada", "bye", "m2")
     print(chat.result())
     print(chat.info().progress)
+
+    print(order.enqueue("O1", ["book", "lamp"]).result())
 
 
 if __name__ == "__main__":
