@@ -55,6 +55,18 @@ func (p pythonProject) testFrameworks(t *testing.T) {
 	check(t, stop())
 }
 
+func TestPydanticAIAgentsAwaitApprovals(t *testing.T) {
+	if os.Getenv("SOAK") != "1" {
+		t.Skip("it installs Pydantic AI, and outlasts a timeout; set SOAK=1")
+	}
+	p := newPythonProject(t)
+	check(t, os.CopyFS(p.dir, os.DirFS("testdata/python")))
+	p.install(t, "pydantic-ai-slim==2.85.0")
+	out, err := p.tool(t, "python", "agents.py").CombinedOutput()
+	t.Logf("%s", out)
+	check(t, err)
+}
+
 const djangoDroppedConnections = `
 from django.contrib.auth.models import User
 from django.db import connection
