@@ -276,8 +276,9 @@ func TestAtAFullQuotaSendersStayWithinTheBound(t *testing.T) {
 					}
 					pass(time.Minute)
 				}
-				for size := len(value); size > 0; size /= 2 {
-					for n.isAdmitted(n.sendMessage(2, "spam", "", value[:size])) { //nolint:revive // it uses up the reserve
+				for size := len(value); size > 0; { // uses up the reserve for other events
+					if !n.isAdmitted(n.sendMessage(2, "spam", "", value[:size])) {
+						size /= 2
 					}
 				}
 				for seq := uint64(count + 1); seq <= count+2; seq++ {

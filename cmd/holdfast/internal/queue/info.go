@@ -204,13 +204,7 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 		s.Warnings = append(s.Warnings, notes.Warnings...)
 		return c.Print(s, func(w io.Writer) {
 			s.describe(w)
-			if q := s.Quota; q != nil {
-				line(w, "Quota\t%s of %s used (%s)",
-					natsclient.Size(uint64(q.Used)), natsclient.Size(uint64(q.Limit)), q.Setting)
-			}
-			for _, warning := range notes.Warnings {
-				line(w, "Warning\t%s", warning)
-			}
+			describeQuota(w, &notes)
 			if last := s.LastRejection; last != nil {
 				line(w, "Rejected publishes\t%d; the last %s", s.RejectedPublishes, describeRejection(last, queue.TimeStamp))
 			}
@@ -223,6 +217,16 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 			}
 		})
 	})
+}
+
+// describeQuota also prints the queue's warnings, which concern its quota.
+func describeQuota(w io.Writer, notes *jsapi.StreamNotes) {
+	if q := notes.Quota; q != nil {
+		line(w, "Quota\t%s of %s used (%s)", natsclient.Size(uint64(q.Used)), natsclient.Size(uint64(q.Limit)), q.Setting)
+	}
+	for _, warning := range notes.Warnings {
+		line(w, "Warning\t%s", warning)
+	}
 }
 
 func (s *summary) describe(w io.Writer) {
