@@ -138,8 +138,7 @@ class JournalLink:
             if len(done) == entry.head.get("count", 0):
                 steps[entry.name] = list(done.values())
             elif entry.state != "done" or entry.is_failure:  # else its results are gone, and it stays None, as in 0.5.0
-                steps.pop(entry.name, None)
-                children[entry.name] = done
+                children[entry.name] = done  # a settled map also keeps its list of failures in the steps, as in 0.5.0
         state, reason, error = (job.get(name, "") for name in ("state", "reason", "error"))
         seq = self._endpoint.sequences.add(job["seq"])
         return Failure(
