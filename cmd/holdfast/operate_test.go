@@ -136,6 +136,19 @@ func TestTransferFailsIfAnotherNodeWinsTheElection(t *testing.T) {
 	}
 }
 
+func TestAcceptClockBackwards(t *testing.T) {
+	t.Parallel()
+	addr, _ := fakeAdmin(t, map[string]any{"/accept-clock/backwards": []node.AcceptedClock{
+		{Group: 0}, {Group: 1, OffsetNS: int64(time.Hour + 1)},
+	}})
+	code, out, errs := try(t, "cluster", "accept-clock", "--backwards", "--admin", addr)
+	want := "Set times and schedules of group 1 follow the wall clocks. Its timestamps stay 1h0m0s ahead.\n" +
+		"All 2 groups accept the wall clocks.\n"
+	if code != shell.ExitOK || out != want {
+		t.Errorf("code %d, %q %q", code, out, errs)
+	}
+}
+
 func TestAcceptClock(t *testing.T) {
 	t.Parallel()
 	addr, asked := fakeAdmin(t, map[string]any{"/accept-clock": []node.AcceptedClock{
