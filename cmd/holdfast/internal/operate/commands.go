@@ -109,7 +109,7 @@ func (c *AcceptClockCmd) Run(env *shell.Env) error {
 		return err
 	}
 	for _, g := range groups {
-		if g.CorrectedNS > 0 {
+		if g.CorrectedNS > 0 && (!c.Backwards || g.CorrectedNS >= int64(time.Second)) {
 			env.Line("The clock of group %d was corrected forward by %v.", g.Group, time.Duration(g.CorrectedNS))
 		}
 		if g.OffsetNS > 0 {
