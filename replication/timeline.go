@@ -148,7 +148,7 @@ func (k *clockKeeper) start(ctx context.Context) error {
 }
 
 // awaitSources waits briefly until one wrong wall clock cannot decide the time at which the clock starts.
-func (k *clockKeeper) awaitSources(ctx context.Context, isNew bool) { //nolint:revive // a fact about the group, not a mode
+func (k *clockKeeper) awaitSources(ctx context.Context, isNew bool) {
 	c := k.rep.clock
 	for waited := time.Duration(0); waited < clockWait && ctx.Err() == nil && !c.Running(); waited += clockPoll {
 		joins := isNew && k.group.host.sparse.Load() // its first voter is alone
@@ -242,7 +242,8 @@ func (k *clockKeeper) tick(ctx context.Context) error {
 	if lag := c.Overdue(); lag != 0 && k.clusterAgrees() {
 		by, err := k.jump(ctx, lag)
 		if by != 0 {
-			k.group.log.Warn("the cluster clock was behind the wall clocks and has been moved forward", zap.Duration("by", by))
+			k.group.log.Warn("the cluster clock was behind the wall clocks and has been moved forward",
+				zap.Duration("by", by))
 		}
 		return err
 	}
@@ -299,7 +300,8 @@ func (k *clockKeeper) accept(ctx context.Context) (by time.Duration, err error) 
 }
 
 var (
-	errTimelineLevel = fmt.Errorf("%w: --backwards needs cluster feature level %d: upgrade every node, or remove the old ones",
+	errTimelineLevel = fmt.Errorf(
+		"%w: --backwards needs cluster feature level %d: upgrade every node, or remove the old ones",
 		record.ErrRefused, timeline.Level)
 	errWallsDiffer = fmt.Errorf("%w: the wall clocks of the group's voters disagree: correct them first", record.ErrRefused)
 )

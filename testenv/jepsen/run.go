@@ -231,7 +231,8 @@ func foreign(kind Kind, name string) string {
 	switch {
 	case kind.Ours():
 		return ""
-	case name == "clock"+variantSep+clockCorrect, name == "clock"+variantSep+clockAccept, name == "clock"+variantSep+clockBoot:
+	case name == "clock"+variantSep+clockCorrect, name == "clock"+variantSep+clockAccept,
+		name == "clock"+variantSep+clockBoot:
 		return "its only clocks are those of the machines"
 	case oldFile(name) != "":
 		return "it has no such file"

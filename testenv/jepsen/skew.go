@@ -105,8 +105,8 @@ var errNoAccept = errors.New("jepsen: " + acceptFile + " does not say " + accept
 
 // Overlay writes, below dir, what makes go build -overlay compile a program whose wall
 // clock can be moved, and returns the file to name. The program's own source is untouched,
-// except that its boot ID can be changed, and unless it is to believe wall clocks after another time than it does: accept, 0 for the
-// product's own, in place of that constant in the module.
+// except that its boot ID can be changed. accept replaces the module's time after which wall clocks are believed, unless
+// it is 0.
 func Overlay(ctx context.Context, dir, module string, accept time.Duration) (string, error) {
 	root, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
 	if err != nil {

@@ -43,7 +43,9 @@ func (c *Clock) NoticeOvershoot() {
 }
 
 // Rewind is "holdfast cluster accept-clock --backwards".
-func (c *Clock) Rewind() { c.set(c.timeline.Load().Rewound(c.now(), c.ahead.Load(), clockTolerance), 0) }
+func (c *Clock) Rewind() {
+	c.set(c.timeline.Load().Rewound(c.now(), c.ahead.Load(), clockTolerance), 0)
+}
 
 // SkewClock moves the clock between two terms and leaves no record of it, as a first start or release 0.5.0 does.
 func (n *Node) SkewClock(by time.Duration) {

@@ -152,8 +152,8 @@ func TestOneCommandRepairsTheDataOfAReleaseWhoseClockIsAhead(t *testing.T) {
 	}
 	c.setWall(c.Nodes[2], 0)
 	due := time.Now().Add(90 * time.Second)
-	for i := range time.Duration(20) {
-		broken.enqueueAt(due.Add(1 + i*time.Millisecond))
+	for i := range 20 {
+		broken.enqueueAt(due.Add(time.Duration(i+1) * time.Millisecond))
 		broken.enqueueAfter(90 * time.Second)
 	}
 	broken.scheduleAt(due)

@@ -146,7 +146,7 @@ func (q *queue) keep() {
 func (q *queue) load() (stop func()) {
 	ctx, cancel := context.WithCancel(q.t.Context())
 	var running sync.WaitGroup
-	running.Go(func() {
+	running.Go(func() { //nolint:contextcheck // an enqueue that has begun must end, because its job is expected
 		for tick := time.Tick(200 * time.Millisecond); ctx.Err() == nil; <-tick {
 			q.enqueueAfter(delay)
 			q.enqueueAt(time.Now().Add(delay))

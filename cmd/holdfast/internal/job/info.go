@@ -216,7 +216,8 @@ func (q *queue) describeDelay(job *jsapi.JobInfo) string {
 	case job.Attempts > 0:
 		cause = "It waits for a retry"
 	}
-	return fmt.Sprintf("%s, and is due %s. To run it now: %s", cause, natsclient.Relative(job.Due, q.now().Add(-job.ClockOffset)), command("run"))
+	due := natsclient.Relative(job.Due, q.now().Add(-job.ClockOffset))
+	return fmt.Sprintf("%s, and is due %s. To run it now: %s", cause, due, command("run"))
 }
 
 func (q *queue) describeWait(job *jsapi.JobInfo) string {

@@ -32,7 +32,8 @@ func (v *View) clockWarnings() []clockWarning {
 		case (h.Behind || h.Ahead) && !h.Split && g.Term() == nil: // only the leader hears every voter
 		case h.Behind && !h.Split:
 			warnings = append(warnings, clockWarning{name + " behind", fmt.Sprintf(
-				"%s: its clock is %v behind the wall clocks; it will be corrected in %v, or now by holdfast cluster accept-clock",
+				"%s: its clock is %v behind the wall clocks; it will be corrected in %v, "+
+					"or now by holdfast cluster accept-clock",
 				name, lag, roundSeconds(h.AcceptIn))})
 		case h.Ahead && !h.Split:
 			warnings = append(warnings, clockWarning{name + " ahead", fmt.Sprintf(

@@ -100,16 +100,16 @@ func (c *Clocks) Rewind(ctx context.Context) ([]AcceptedClock, error) {
 type clockHandler func(ctx context.Context, from string, group uint32, payload []byte) ([]byte, error)
 
 // askLeader makes a call whose reply is one number. local serves it if this node leads the group.
-func (c *Clocks) askLeader(ctx context.Context, group uint32, kind uint8, local clockHandler, payload []byte) (int64, error) {
+func (c *Clocks) askLeader(ctx context.Context, group uint32, kind uint8, local clockHandler, body []byte) (int64, error) {
 	var b []byte
 	var err error
 	switch leader, _ := c.view.Meta.GroupLeader(group); leader {
 	case "":
 		err = fmt.Errorf("%w: the group has no leader at the moment", record.ErrNotLeader)
 	case c.self:
-		b, err = local(ctx, leader, group, payload)
+		b, err = local(ctx, leader, group, body)
 	default:
-		b, err = c.host.Transport().Call(ctx, leader, group, kind, payload)
+		b, err = c.host.Transport().Call(ctx, leader, group, kind, body)
 	}
 	if err == nil && len(b) != 8 {
 		err = fmt.Errorf("%w: a reply of %d bytes", record.ErrFormat, len(b))

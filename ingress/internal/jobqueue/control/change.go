@@ -137,7 +137,8 @@ func (q *Queue) moveJob(m *record.Message, info *jsapi.JobInfo, due, at, now int
 		return jsapi.WithText(jsapi.CodeConsumerNotFound,
 			"no consumer of the queue selects the job's subject: create one first")
 	}
-	if expiry, setting := expiryOf(q.st.Config(), m); due-q.st.Group.Clock.Timeline().Skipped(m.Time) >= expiry && due > now {
+	skipped := q.st.Group.Clock.Timeline().Skipped(m.Time)
+	if expiry, setting := expiryOf(q.st.Config(), m); due-skipped >= expiry && due > now {
 		return badRequest("job %d would expire first, at %s by %s: use an earlier time",
 			info.Seq, jobs.Timestamp(expiry).Format(time.RFC3339), setting)
 	}
