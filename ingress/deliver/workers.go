@@ -67,7 +67,7 @@ type jobPulls struct {
 	match     func(versions string) bool // nil for any
 }
 
-func (c jobPulls) WithVersions(match func(versions string) bool) workerPulls {
+func (c jobPulls) WithVersions(match func(versions string) bool) workerPulls { //nolint:ireturn // the interface's method
 	c.match = match
 	return c
 }

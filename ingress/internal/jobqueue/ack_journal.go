@@ -182,16 +182,21 @@ func (a *journalAck) applyRest() jobs.Result {
 			attempts, base.Milliseconds(), longest.Milliseconds())
 	case journal.VerbWake: // the job has not been suspended
 	default:
-		if a.steps != nil && a.steps.Signal != "" {
-			return a.applySteps(a.now)
-		}
-		if a.ack.Kind == jsapi.AckProgress {
-			a.signal = strconv.AppendInt([]byte("+SAVED "), a.saved/int64(time.Millisecond), 10)
-		}
-		return a.apply(a.now)
+		return a.applyPlainReply()
 	}
 	a.takeNotes()
 	return jobs.Result{Outcome: jobs.Retrying}
+}
+
+// applyPlainReply applies a reply that a task could also send, behind an append.
+func (a *journalAck) applyPlainReply() jobs.Result {
+	if a.steps != nil && a.steps.Signal != "" {
+		return a.applySteps(a.now)
+	}
+	if a.ack.Kind == jsapi.AckProgress {
+		a.signal = strconv.AppendInt([]byte("+SAVED "), a.saved/int64(time.Millisecond), 10)
+	}
+	return a.apply(a.now)
 }
 
 // answerRoom returns the size up to which an answer takes further lines or events.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -21,7 +20,7 @@ func writeCeleryResults(t *testing.T, release string, js jetstream.JetStream) {
 	must(t, err)
 	defer func() { must(t, os.RemoveAll(source)) }()
 	cmd := exec.CommandContext(bounded(t), cmp.Or(os.Getenv("PYTHON"), "python3"), moduleRoot+"/testenv/clients/stored_results.py", "write")
-	cmd.Env = append(os.Environ(), "NATS_URL="+js.Conn().ConnectedUrl(), "PYTHONPATH="+filepath.Join(source, "clients/python/src"))
+	cmd.Env = append(os.Environ(), "NATS_URL="+js.Conn().ConnectedUrl(), "PYTHONPATH="+source+"/clients/python/src")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", cmd, err, out)
 	}

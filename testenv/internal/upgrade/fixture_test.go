@@ -113,7 +113,7 @@ func checkRaisedGroups(t *testing.T, n *testenv.Node, group int) {
 	report, err := harness.Request(bounded(t), http.MethodGet, "http://"+n.Config().AdminListen+"/jsz?streams=1&raft=1")
 	must(t, err)
 	found := regexp.MustCompile(`(?s)"name": ?"journals1".*?"stream_raft_group": ?"(\d+)"`).FindSubmatch(report)
-	if found == nil || string(found[1]) != strconv.Itoa(group) {
+	if len(found) < 2 || string(found[1]) != strconv.Itoa(group) {
 		t.Errorf("the moved queue is not in group %d: %.1000q", group, found)
 	}
 }

@@ -111,12 +111,15 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 		row("Result truncated", fmt.Sprintf("yes; its worker kept only the first %d bytes", len(job.Result)))
 	}
 	row("Trace", job.TraceParent)
-	payload := string(job.Data)
-	if job.Size > len(job.Data) {
-		payload += "... (" + natsclient.Size(uint64(job.Size)) + " in all)"
-	}
-	row("Payload", payload)
+	row("Payload", describePayload(job))
 	row("Dead letter", q.describeLetter(ctx, job))
+}
+
+func describePayload(job *jsapi.JobInfo) string {
+	if job.Size > len(job.Data) {
+		return string(job.Data) + "... (" + natsclient.Size(uint64(job.Size)) + " in all)"
+	}
+	return string(job.Data)
 }
 
 // describeError writes one row for each line of an error.
@@ -178,6 +181,14 @@ func (q *queue) explainHold(ctx context.Context, job *jsapi.JobInfo) string {
 		return q.describeDelay(job)
 	case jsapi.HeldByPaused:
 		return "Its consumer is paused. To resume it: " + queueCommand("resume", "--consumer", job.Consumer)
+	default:
+		return explainOtherHold(job)
+	}
+}
+
+// explainOtherHold explains the holds that need nothing but the job.
+func explainOtherHold(job *jsapi.JobInfo) string {
+	switch job.HeldBy {
 	case jsapi.HeldByMaxAckPending:
 		return `The limit of running jobs is reached; "holdfast queue edit --max-running" raises it.`
 	case jsapi.HeldByTenantMaxRunning:

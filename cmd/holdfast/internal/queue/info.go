@@ -208,15 +208,18 @@ func (i *infoCmd) Run(p *natsclient.Process) error {
 			if last := s.LastRejection; last != nil {
 				line(w, "Rejected publishes\t%d; the last %s", s.RejectedPublishes, describeRejection(last, queue.TimeStamp))
 			}
-			for _, consumer := range s.Consumers {
-				describeConsumer(w, consumer)
-			}
-			if len(s.Consumers) == 0 {
-				line(w, "\nThe queue has no consumer. Create one with: %s",
-					c.CommandLine("holdfast", "queue", "add", s.Name))
-			}
+			c.describeConsumers(w, s)
 		})
 	})
+}
+
+func (c *client) describeConsumers(w io.Writer, s *summary) {
+	for _, consumer := range s.Consumers {
+		describeConsumer(w, consumer)
+	}
+	if len(s.Consumers) == 0 {
+		line(w, "\nThe queue has no consumer. Create one with: %s", c.CommandLine("holdfast", "queue", "add", s.Name))
+	}
 }
 
 // describeQuota also prints the queue's warnings, which concern its quota.

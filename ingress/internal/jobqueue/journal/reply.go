@@ -119,7 +119,7 @@ func (r *Reply) parseArguments(args []byte) (rejection string) {
 	case VerbResults:
 		position, batch, _ := bytes.Cut(args, []byte{' '})
 		args, r.Batch = position, string(batch)
-	case VerbPolicy:
+	case VerbPolicy, VerbDone: // the options of +DONE are parsed with its result
 		return ""
 	case VerbRead:
 		args, r.OfFailure = bytes.CutSuffix(args, []byte(" failure"))
