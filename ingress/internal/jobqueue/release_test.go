@@ -106,3 +106,24 @@ func TestReleaseTakesOneStepWhileAnOlderNodeMayLead(t *testing.T) {
 		n.Term.Release()
 	})
 }
+
+func TestRetryYieldsItsKeyToAnEarlierJobThatCameDuringItsRun(t *testing.T) {
+	t.Parallel()
+	inWorld(t, Config{}, func(_ *testing.T, n *node) {
+		n.CreateJobQueue(nil, nil)
+		n.declareService("V", "c")
+		must[jsapi.SuccessResponse](n, "CONSUMER.DELETE.S.workers", nil)
+		for _, subject := range []string{"s.a", "s.b", "s.c"} {
+			n.PublishJob(subject, jsapi.HdrJobKey, "k")
+		}
+		running := n.wantJobsOf("V", 3)[0] // no consumer has the earlier jobs
+		n.declareService("V", "a")
+		n.confirm(running, "-NAK 0s", "")
+		n.wantJobsOf("workers")
+		n.confirm(n.wantJobsOf("V", 1)[0], "", "")
+		n.wantJobsOf("V")
+		n.confirm(n.wantJobsOf("workers", 2)[0], "", "")
+		n.wantJobsOf("V", 3)
+		n.wantRecountToMatch()
+	})
+}

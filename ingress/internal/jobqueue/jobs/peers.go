@@ -64,9 +64,10 @@ func (s *Scheduler) park(e entry) {
 	s.putJobRow(&e)
 }
 
-// offerKey follows the end of a lease whose job waits again. Another consumer may have an earlier job of its key.
+// offerKey follows the end of a lease whose job waits again. Any consumer may have an earlier job of its key.
 func (s *Scheduler) offerKey(key Name) {
 	if key != (Name{}) {
+		s.yieldKey(key)
 		s.owner.KeyReleased(key)
 	}
 }

@@ -68,6 +68,31 @@ func (s *Scheduler) adopt(job *Job, e entry, death DeadJob, now int64) {
 	}
 }
 
+// yieldKey passes a key from a job whose lease has ended to an earlier one that joined the chain during that lease.
+func (s *Scheduler) yieldKey(key Name) {
+	if s.overlap == 0 || s.blocked == 0 {
+		return
+	}
+	row, _ := s.keyRow(key)
+	if row.waiting == 0 || row.owner > s.overlap {
+		return
+	}
+	first := link{block: row.head}
+	if len(row.head) == 0 && row.waiting == row.inline {
+		first.block = row.tail
+	} else if len(row.head) == 0 {
+		first.block, _ = s.seekBlock(key, 0)
+	}
+	if !s.nextLink(&first, &entry{}) || first.seq > row.owner {
+		return
+	}
+	job := s.readJob(first.seq)
+	if e, where := s.locate(&job); where == inChain {
+		s.Remove(&job, s.clock)
+		s.adopt(&job, e, DeadJob{}, s.clock)
+	}
+}
+
 // precedeOwner makes a job the owner of its key if the owner is a later job that is not running, and reports whether it did.
 // Only a Rescan or a Transfer adds jobs out of order.
 func (s *Scheduler) precedeOwner(e *entry, row *keyRow) bool {
