@@ -185,7 +185,7 @@ var ourImports = []importRow{
 
 const (
 	jobQueue    = "ingress/internal/jobqueue"
-	timelinePkg = "internal/timeline"
+	timelinePkg = "storage/timeline"
 	jobClient   = "cmd/internal/jobclient"
 	ingressTest = "ingress/internal/ingresstest"
 )

@@ -40,7 +40,9 @@ func (m *valueMaker) value(depth int) any {
 		locked := &sync.Mutex{}
 		locked.Lock()
 		return []any{
-			"caf\xe9", map[string]int{"\xff": 1}, errors.New("a"), fmt.Errorf("b: %w", fs.ErrExist),
+			"caf\xe9",
+			map[string]int{"\xff": 1},
+			errors.New("a"), fmt.Errorf("b: %w", fs.ErrExist),
 			&fs.PathError{Op: "open", Err: errors.New("c")}, locked, slog.Default(),
 		}[m.IntN(7)]
 	case kind == 7 && m.IntN(2) == 0:
@@ -48,8 +50,11 @@ func (m *valueMaker) value(depth int) any {
 		return []any{struct{ password string }{"a"}, strings.NewReader("content")}[m.IntN(2)]
 	}
 	return []any{
-		nil, true, "\ufffd {}", m.Float64(), m.Int64() >> m.IntN(64), m.Uint64(), []byte{255}, time.Unix(m.Int64N(1<<32), 0),
-		struct{}{}, &sync.Mutex{},
+		nil, true, "\ufffd {}", m.Float64(), m.Int64() >> m.IntN(64), m.Uint64(),
+		[]byte{255},
+		time.Unix(m.Int64N(1<<32), 0),
+		struct{}{},
+		&sync.Mutex{},
 	}[m.IntN(10)]
 }
 

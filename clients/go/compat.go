@@ -14,7 +14,7 @@ const (
 )
 
 // compatNames includes those of the other libraries, because one variable serves a whole deployment.
-var compatNames = []string{
+var compatNames = []string{ //nolint:gochecknoglobals // a constant list
 	compatAbandon, "celery-dead-letters", "celery-keys", "context", "event-loop", "handles",
 	compatLargeIntegers, "nats-variables", "outages", "span-names", "supervisor", compatValues,
 }

@@ -246,7 +246,8 @@ func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
 func (q *Queue) warnOfEmptyFilter() {
 	type purgedQueue string
 	if _, repeated := q.client.advised.LoadOrStore(purgedQueue(q.name), true); !repeated {
-		q.client.log().Warn("holdfast: the filter of Purge has an empty Tenant and Task, so it selects the jobs of all tenants",
+		q.client.log().Warn(
+			"holdfast: the filter of Purge has an empty Tenant and Task, so it selects the jobs of all tenants",
 			"queue", q.name)
 	}
 }

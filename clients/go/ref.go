@@ -387,7 +387,9 @@ func (j *jobInfo) outcome() outcome {
 func resultOf[R any](o outcome) (R, error) {
 	var none R
 	if o.State != stateDone {
-		return none, &JobError{Seq: o.Seq, State: o.State, Reason: o.Reason, LastError: o.Error, fields: string(o.ErrorFields)}
+		return none, &JobError{
+			Seq: o.Seq, State: o.State, Reason: o.Reason, LastError: o.Error, fields: string(o.ErrorFields),
+		}
 	}
 	if o.Truncated {
 		return none, fmt.Errorf("holdfast: job %d is done, but its worker has cut the result", o.Seq)

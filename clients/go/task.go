@@ -99,7 +99,8 @@ type Handler struct {
 // If run returns an error or panics, the job is retried; [Permanent], [RetryAfter] and [Snooze] change that. It should
 // return soon after its context has ended.
 func (t *Task[A, R]) Handle(run func(ctx context.Context, job *Job, args A) (R, error)) Handler {
-	h := Handler{task: &t.template, workflow: t.workflow, options: t.options, timeout: parseDuration(t.template.Header(hdrTimeout))}
+	h := Handler{task: &t.template, workflow: t.workflow, options: t.options}
+	h.timeout = parseDuration(t.template.Header(hdrTimeout))
 	h.run = func(ctx context.Context, job *Job) ([]byte, error) {
 		args, err := decode[A](job.Args)
 		if err == nil {

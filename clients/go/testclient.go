@@ -52,7 +52,8 @@ func NewStrictTestClient(options ...ClientOption) *TestClient {
 // delays are skipped, and a [WaitFor] times out unless its signal was sent. Jobs of other tasks stay enqueued.
 //
 // It stops at the first error of a handler, and returns it. Another call retries that job, if it has attempts left. The
-// failed tries of a workflow's steps are only logged. So is a job that the handlers cannot read, which waits for the next call.
+// failed tries of a workflow's steps are only logged. So is a job that the handlers cannot read, which waits for the
+// next call.
 func (c *TestClient) Drain(ctx context.Context, handlers ...Handler) error {
 	return c.runUntil(ctx, time.Time{}, handlers)
 }

@@ -74,7 +74,8 @@ func (j *Job) reportUnread(text string) {
 		j.owner.warn(j, fmt.Errorf("job %d has ended with unread messages (%s), which its record keeps; "+
 			`to receive them, set the option OnUnread to "restart"`, j.Seq, list))
 	case stateDead:
-		j.owner.report(j, fmt.Errorf("the job is dead, because it restarted for unread messages (%s) and received none of them", list))
+		j.owner.report(j, fmt.Errorf("the job is dead, because it restarted for unread messages (%s) "+
+			"and received none of them", list))
 	}
 }
 
@@ -86,11 +87,12 @@ type adviceError struct {
 }
 
 func openMapAdvice(name string) error {
-	return adviceError{fmt.Errorf("a job has ended or restarted while children of its map %q were unfinished, and they continue; "+
-		`set the option Children to "cancel" to stop them when the job ends, or to "keep"`, name), "children"}
+	return adviceError{fmt.Errorf("a job has ended or restarted while children of its map %q were unfinished, "+
+		`and they continue; set the option Children to "cancel" to stop them when the job ends, or to "keep"`, name), "children"}
 }
 
 func passedStepAdvice(step, saved string) error {
-	return adviceError{fmt.Errorf("step %q ran although the saved %q was passed over; if a deploy has renamed or added a step, "+
-		"old jobs may repeat work; raise the option Version, and branch on job.Version", step, saved), "passed over"}
+	return adviceError{fmt.Errorf("step %q ran although the saved %q was passed over; "+
+		"if a deploy has renamed or added a step, old jobs may repeat work; "+
+		"raise the option Version, and branch on job.Version", step, saved), "passed over"}
 }

@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// failuresPerEntry keeps the entries of a map small enough, even if JSON escapes each byte of their errors, and with their fields.
+// failuresPerEntry keeps the entries of a map small enough with their fields, even if JSON escapes each byte of their errors.
 const failuresPerEntry = 65
 
 // maxMapFields bounds the error fields that the failures of one map keep.
@@ -200,7 +200,8 @@ func failuresOf(members []outcome) (failures []childFailure) {
 		if free < 0 {
 			o.ErrorFields = nil
 		}
-		failures = append(failures, childFailure{o.Position, o.Seq, o.State, o.Reason, cutText(o.Error, maxShortError), o.ErrorFields})
+		text := cutText(o.Error, maxShortError)
+		failures = append(failures, childFailure{o.Position, o.Seq, o.State, o.Reason, text, o.ErrorFields})
 	}
 	return failures
 }

@@ -34,9 +34,9 @@ func Version(version int) Option {
 	return &workflowOption{"Version", func(o *workflowOptions) { o.version = version }}
 }
 
-// Children is an option of [NewWorkflow]. With "cancel", any end of a job cancels its unfinished descendants, and its failure
-// task waits until they have stopped; that needs Holdfast 0.6.0. With "keep", the default, only its expiry and [Ref.Cancel]
-// cancel them.
+// Children is an option of [NewWorkflow]. With "cancel", any end of a job cancels its unfinished descendants, and its
+// failure task waits until they have stopped; that needs Holdfast 0.6.0. With "keep", the default, only its expiry and
+// [Ref.Cancel] cancel them.
 func Children(rule string) Option {
 	return &workflowOption{"Children", func(o *workflowOptions) { o.children = cmp.Or(rule, `""`) }}
 }
@@ -84,7 +84,8 @@ func (o workflowOptions) checkOldServer(task string) error {
 	default:
 		return nil
 	}
-	return fmt.Errorf("%w: workflow %s uses the option %s, which needs Holdfast 0.6.0 on every node", ErrTooOld, task, option)
+	return fmt.Errorf("%w: workflow %s uses the option %s, which needs Holdfast 0.6.0 on every node",
+		ErrTooOld, task, option)
 }
 
 // versionsOf returns the versions above 0, by task.

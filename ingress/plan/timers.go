@@ -7,9 +7,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // timerStore is a Store that holds timers, as storage.Store does.

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // noteFiring records a firing of the schedule seq, and its next one, if the stream is a job queue.

@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // hdrScheduleFirst is set by the server on an @every schedule that replaces one with the same interval. It holds the

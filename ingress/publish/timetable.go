@@ -5,8 +5,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 func timetableOf(t *timeline.Timeline, pattern schedule.Pattern, stored int64) schedule.Timetable {

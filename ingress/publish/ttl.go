@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // TimerTTL is the kind of the timer that removes a message when its Nats-TTL has passed. It is stored.

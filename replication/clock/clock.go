@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/internal/timeline"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // Defaults of Config.

@@ -3,7 +3,7 @@ package clock
 import (
 	"time"
 
-	"github.com/holdfast-mq/holdfast/internal/timeline"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // Timeline returns the corrections of the clock, or nil if it has none.

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/internal/timeline"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // jobConsumer runs the scheduler of one consumer of the queue. It implements consumer.Jobs, deliver.JobSource and

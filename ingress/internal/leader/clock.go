@@ -1,6 +1,6 @@
 package leader
 
-import "github.com/holdfast-mq/holdfast/internal/timeline"
+import "github.com/holdfast-mq/holdfast/storage/timeline"
 
 // turnReads is how often a turn's clock is read before it looks at the time again.
 const turnReads = 64

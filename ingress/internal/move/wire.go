@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // stepKind is what the source asks of the target.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/internal/timeline"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // Timetable gives the firings of a stored schedule in cluster time. Cron expressions and @at name wall times, which differ

@@ -87,8 +87,8 @@ func TestEmptyValuesCount(t *testing.T) {
 
 func TestAgentAnswersEmptyAndLongMessages(t *testing.T) {
 	ctx, c := t.Context(), holdfast.NewStrictTestClient()
-	must(say(ctx, c.Client, "ada", "", "m1"))
-	chat := must(say(ctx, c.Client, "ada", strings.Repeat("größe\n", 200)+"end", "m2"))
+	must(say(ctx, c.Client, "bob", "", "m1"))
+	chat := must(say(ctx, c.Client, "bob", strings.Repeat("größe\n", 200)+"end", "m2"))
 	check(c.Drain(ctx, Agent.Handle(agent)))
 	if progress := must(chat.Info(ctx)).Progress; len(must(chat.Result(ctx))) != 2 || !strings.HasSuffix(progress, "end") {
 		t.Errorf("got %q with the progress %q", must(chat.Result(ctx)), progress)

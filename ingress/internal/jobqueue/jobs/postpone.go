@@ -2,7 +2,7 @@ package jobs
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/internal/timeline"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // wait says why an entry has its time, so that a correction of the clock can be applied when it falls due. It is zero if

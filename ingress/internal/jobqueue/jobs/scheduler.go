@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
-	"github.com/holdfast-mq/holdfast/internal/timeline"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 const (

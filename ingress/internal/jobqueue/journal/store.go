@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
-	"github.com/holdfast-mq/holdfast/internal/timeline"
 	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
 // The first byte of a key. A purge deletes them as one range that ends with mailbox.Kind.
