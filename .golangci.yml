@@ -165,8 +165,12 @@ linters:
       # The harness starts processes and files of its own.
       - path: ^testenv/
         linters: [gosec]
-      - path: cmd/.*/main\.go|^docs/examples/|^testenv/clients/(programs/.*/main|suite/cluster_test)\.go
+      - path: cmd/.*/main\.go|^docs/examples/|^testenv/clients/((programs|corpus)/.*/main|suite/cluster_test)\.go
         linters: [forbidigo]
+      # The header of a user's program is data for the runner, which gofmt would rewrite as a package comment.
+      - path: ^testenv/clients/corpus/
+        text: ^package-comments
+        linters: [revive]
       - path: ^cmd/
         text: zap\.
         linters: [forbidigo]

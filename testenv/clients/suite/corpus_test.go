@@ -132,7 +132,7 @@ func TestCorpus(t *testing.T) {
 }
 
 func (k corpusKind) runAll(t *testing.T) {
-	paths, err := filepath.Glob(filepath.Join("../corpus", k.name, k.files))
+	paths, err := filepath.Glob(filepath.Join("..", "corpus", k.name, k.files))
 	check(t, err)
 	var programs []userProgram
 	for _, path := range paths {
@@ -166,7 +166,7 @@ func (k corpusKind) runAll(t *testing.T) {
 // run runs a copy of the program below the directory of its library, and compares its output.
 func (k corpusKind) run(t *testing.T, installed string, p *userProgram, compat string) error {
 	t.Helper()
-	dir, err := os.MkdirTemp(installed, "run")
+	dir, err := os.MkdirTemp(installed, "run") //nolint:usetesting // Node finds the library in a parent directory
 	check(t, err)
 	file := filepath.Join(dir, filepath.Base(p.path))
 	check(t, os.WriteFile(file, p.source, 0o600))
@@ -243,7 +243,7 @@ func installWheel(dir string, _ []userProgram) error {
 }
 
 func runTool(command ...string) error {
-	if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil { //nolint:noctx // it serves many tests
+	if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", command, err, out)
 	}
 	return nil

@@ -122,10 +122,12 @@ func (p *program) remote(ctx context.Context, job *holdfast.Job, args valueArgs)
 	run := len(p.runs) + 1
 	p.runs[run] = commands
 	p.mu.Unlock()
-	event := object{"event": "run", "run": run, "seq": job.Seq, "attempt": job.Attempt, "value": args.Value, "version": job.Version}
+	event := object{"event": "run", "run": run, "seq": job.Seq, "attempt": job.Attempt, "value": args.Value}
+	event["version"] = job.Version
 	if f := job.Failure; f != nil {
 		event["failure"] = object{
-			"state": f.State, "reason": f.Reason, "error": f.Error, "steps": f.Steps, "children": f.Children, "succeeded": f.Succeeded,
+			"state": f.State, "reason": f.Reason, "error": f.Error, "steps": f.Steps,
+			"children": f.Children, "succeeded": f.Succeeded,
 		}
 	}
 	p.print(event)
