@@ -30,7 +30,7 @@ func bootAhead(ctx context.Context, w *world, _ Step) error {
 		return fmt.Errorf("watching the clock: %w", err)
 	}
 	defer c.nc.Close()
-	was, old, err := c.offset(ctx)
+	_, old, err := c.offset(ctx)
 	if err != nil {
 		return err
 	}
@@ -41,13 +41,20 @@ func bootAhead(ctx context.Context, w *world, _ Step) error {
 	if err := errors.Join(err, w.setWalls(ctx, 0, w.c.Nodes...)); err != nil {
 		return err
 	}
+	ahead, _, err := c.offset(ctx)
+	if err != nil {
+		return err
+	}
+	if ahead < time.Hour-clockSlack {
+		return fmt.Errorf("the reboot has put the cluster's clock only %v ahead", ahead)
+	}
 	bound, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	err = process.Until(bound, func() error {
 		_, err := w.c.Nodes[0].request(bound, http.MethodPost, "/accept-clock/backwards")
 		return err
 	})
-	if err := errors.Join(err, c.stays(ctx, was+time.Hour, "accept-clock --backwards"), c.firesOnTime(ctx)); err != nil {
+	if err := errors.Join(err, c.stays(ctx, ahead, "accept-clock --backwards"), c.firesOnTime(ctx)); err != nil {
 		return err
 	}
 	if c.gone(ctx, old) {
