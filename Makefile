@@ -285,12 +285,13 @@ chaos: ## real processes under every kind of fault, histories judged (SEED= MINU
 chaos-jobs: ## the same with job queues and the Go library's steps, under kills, power cuts and partitions (SEED= MINUTES=)
 	$(MAKE) chaos ARGS="--jobs --library --nemesis kill,kill-all,power,power-all,part,part-kill --must-run all $(ARGS)"
 
-SCALING := scale-out,join-clock,scale-in,crash
+SCALING := scale-out,scale-in,crash
 chaos-scale: ## seven nodes with three copies, which join, leave and lose power while streams move (SEED= MINUTES=)
 	$(MAKE) chaos ARGS="--nodes 7 --copies 3 --jobs --rate 100 --disk none --tags powerloss --nemesis $(SCALING) --must-run all $(ARGS)"
 
 chaos-clocks: ## wrong wall clocks at a boot and at a join, and the repair of a release's data
 	$(MAKE) chaos ARGS="--disk none --nemesis clock:boot --once --must-run all $(ARGS)"
+	$(MAKE) chaos ARGS="--disk none --nodes 4 --copies 3 --rate 50 --nemesis join-clock --once --must-run all $(ARGS)"
 	SOAK=1 go test -count=1 -v -timeout 40m ./testenv/internal/clocks
 
 kills: ## kills only: KILLS of the leader, ALL of everybody
