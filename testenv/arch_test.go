@@ -296,7 +296,7 @@ var bans = []banRow{
 
 // topLevel is the fixed top level; names with a leading dot and what .gitignore names are free.
 var topLevel = []string{
-	"cmd", "ingress", "replication", "discovery", "storage", "internal", "clients", "testenv", "docs",
+	"cmd", "ingress", "replication", "discovery", "storage", "clients", "testenv", "docs",
 	"go.mod", "go.sum", "Makefile", "README.md", "LICENSE", "CHANGELOG.md",
 }
 

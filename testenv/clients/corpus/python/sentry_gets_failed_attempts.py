@@ -6,6 +6,7 @@ import os
 from typing import Any
 
 import sentry_sdk
+
 from holdfast_mq import Holdfast, Job
 
 reported = []
