@@ -67,6 +67,7 @@ var streamMetricLabels = []struct{ prefix, labels string }{
 	{"holdfast_jobs", "account consumer state stream"},
 	{"holdfast_metrics_", ""},
 	{"holdfast_source_", "account origin stream"},
+	{"holdfast_stream_put_off_", "account cause stream"},
 	{"holdfast_stream_", "account stream"},
 	{"holdfast_task_events_", "account event stream task"},
 	{"holdfast_task_", "account stream task"},
