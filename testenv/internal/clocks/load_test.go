@@ -146,10 +146,10 @@ func (q *queue) keep() {
 func (q *queue) load() (stop func()) {
 	ctx, cancel := context.WithCancel(q.t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { //nolint:contextcheck // an enqueue that has begun must end, because its job is expected
+	running.Go(func() {
 		for tick := time.Tick(200 * time.Millisecond); ctx.Err() == nil; <-tick {
-			q.enqueueAfter(delay)
-			q.enqueueAt(time.Now().Add(delay))
+			q.enqueueAfter(delay)              //nolint:contextcheck // an enqueue that has begun must end, because its job is expected
+			q.enqueueAt(time.Now().Add(delay)) //nolint:contextcheck // likewise
 		}
 	})
 	stop = func() {

@@ -14,7 +14,7 @@ import asyncio, os, nats
 
 async def main():
     for user, verb, body in [("all", "CONFIGURE", b'{"paused":true}'), ("all", "SEARCH", b"{}"),
-                             ("lister", "LIST", b'{"view":"ended"}'), ("lister", "SEARCH", b"{}")]:
+                             ("lister", "LIST", b'{"view":"ended","state":"dead"}'), ("lister", "SEARCH", b"{}")]:
         outcomes = asyncio.Queue()
         async def denied(_):
             await outcomes.put("denied")
