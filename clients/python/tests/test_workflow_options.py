@@ -246,7 +246,8 @@ def test_the_fields_of_an_error_pass_up_without_credentials(
     with pytest.raises(JobFailedError) as raised:
         handle.result()
     assert raised.value.fields == {"code": 402} == h.effects[1] and h.effects[-1] == (402, 0)
-    assert (failures[0].steps, failures[0].children) == ({}, {"settled": {0: "book"}, "parcels": {}})
+    assert failures[0].children == {"settled": {0: "book"}, "parcels": {}}
+    assert {name: value[0]["position"] for name, value in failures[0].steps.items()} == {"settled": 1}  # as in 0.5.0
 
 
 def test_the_delay_of_a_retry_is_no_field(queue: Queue, memory: TestClient) -> None:
