@@ -126,8 +126,13 @@ func (q queue) sendMessage(text string) bool {
 func (q queue) takeWorkflow(payload string) (job *nats.Msg) {
 	q.t.Helper()
 	pull := []byte(`{"batch":1,"expires":5000000000,"holdfast_workflows":true,"holdfast_worker":"worker"}`)
+	nc := q.js.Conn()
+	inbox, err := nc.SubscribeSync(nc.NewInbox()) // a request could not tell a delivery from other replies
+	must(q.t, err)
+	defer func() { must(q.t, inbox.Unsubscribe()) }()
 	poll.Until(q.t, func() (err error) {
-		job, err = q.js.Conn().RequestWithContext(bounded(q.t), "$JS.API.CONSUMER.MSG.NEXT."+q.name+".workers", pull)
+		must(q.t, nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+q.name+".workers", inbox.Subject, pull))
+		job, err = inbox.NextMsgWithContext(bounded(q.t))
 		if err == nil && job.Reply == "" {
 			err = fmt.Errorf("a pull from %s ended with %v", q.name, job.Header)
 		}
