@@ -99,8 +99,8 @@ func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Hand
 	lines := append(slices.Clone(stored.headers),
 		header{hdrCheckpoint, base64.StdEncoding.EncodeToString(stored.Checkpoint)}, header{hdrProgress, stored.Progress})
 	if len(stored.lines) > 0 {
-		lines = append(lines, header{hdrJournal, strconv.Itoa(len(stored.lines))})
-		lines = append(lines, header{hdrVersion, strconv.Itoa(stored.version)})
+		lines = append(lines, header{hdrJournal, strconv.Itoa(len(stored.lines))},
+			header{hdrVersion, strconv.Itoa(stored.version)})
 	}
 	run := &memoryRun{memory: m, stored: stored, number: stored.runs, began: time.Now()}
 	run.job = &Job{

@@ -88,7 +88,8 @@ type adviceError struct {
 
 func openMapAdvice(name string) error {
 	return adviceError{fmt.Errorf("a job has ended or restarted while children of its map %q were unfinished, "+
-		`and they continue; set the option Children to "cancel" to stop them when the job ends, or to "keep"`, name), "children"}
+		`and they continue; set the option Children to "cancel" to stop them when the job ends, or to "keep"`,
+		name), "children"}
 }
 
 func passedStepAdvice(step, saved string) error {

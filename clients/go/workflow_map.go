@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// failuresPerEntry keeps the entries of a map small enough with their fields, even if JSON escapes each byte of their errors.
+// failuresPerEntry keeps the entries of a map small enough with their fields, even if JSON escapes their whole errors.
 const failuresPerEntry = 65
 
 // maxMapFields bounds the error fields that the failures of one map keep.
