@@ -21,7 +21,8 @@ type Schedule struct {
 // schedule stays as it is, and fires once however many processes declare it.
 func (t *Task[A, R]) Schedule(ctx context.Context, c *Client, s Schedule, args A, options ...Option) error {
 	job := &Request{}
-	if t.prepare(c, job, &args, options); job.err != nil {
+	t.prepare(c, job, &args, options)
+	if job.err != nil {
 		return job.err
 	}
 	c.localQueue(job.Queue).addSchedule(s.Name)

@@ -213,7 +213,8 @@ func (r *memoryRun) fail(failure attemptError, delay string) {
 	if delay == "" && r.strict {
 		delay = fmt.Sprint(min(policy.Base<<min(failures-1, 27), policy.Max), "ms") // more doublings could overflow
 	}
-	if r.delay(job, delay); failure.Reason == "term" || failures >= policy.Attempts {
+	r.delay(job, delay)
+	if failure.Reason == "term" || failures >= policy.Attempts {
 		r.end(job, stateDead, failure.Reason)
 	}
 }

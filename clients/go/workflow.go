@@ -327,7 +327,8 @@ func (t *Task[A, R]) Restart(ctx context.Context, job *Job, args A) error {
 		return errNeedsWorkflow("Restart")
 	}
 	var next Request
-	switch t.prepare(job.client, &next, &args); {
+	t.prepare(job.client, &next, &args)
+	switch {
 	case next.Queue != job.Queue || next.Task != job.Task:
 		next.err = fmt.Errorf("a job of %s cannot restart as %s; enqueue that task in a step", job.Task, next.Task)
 	case findCaller() == fromStep:

@@ -29,14 +29,16 @@ func TestLeadersExchangeReportsWhileASuspectRuns(t *testing.T) {
 		}
 		n.PublishJob("s.a")
 		pull(1)
-		if pass(pastLease); lastQuery.Load() != nil {
+		pass(pastLease)
+		if lastQuery.Load() != nil {
 			t.Fatalf("sent %q before a suspect ran", lastQuery.Load())
 		}
 		pull(2)
 		if pass(time.Second); lastQuery.Load() != prefix+`{"group":1,"accounts":{"A":{"2":{"running":1,"suspects":1}}}}` {
 			t.Fatalf("sent %q", lastQuery.Load())
 		}
-		if pass(pastLease); lastQuery.Load() != prefix+`{"group":1}` {
+		pass(pastLease)
+		if lastQuery.Load() != prefix+`{"group":1}` {
 			t.Fatalf("the last report is %q", lastQuery.Load())
 		}
 		errors := n.jobCall("INFO", m{"seq": 1}).Errors

@@ -75,7 +75,8 @@ func (q *Queue) ResultsPage(name jobs.Name, from uint64, room int) jsapi.JobResu
 			texts := len(r.Error) + len(r.ErrorFields)
 			room -= resultOverhead + base64.StdEncoding.EncodedLen(len(r.Result)) + escapedByte*texts
 		}
-		if visited++; visited > jsapi.MaxJobListScan || room < 0 && len(page.Results) > 0 {
+		visited++
+		if visited > jsapi.MaxJobListScan || room < 0 && len(page.Results) > 0 {
 			page.Next = r.Position
 			break
 		}

@@ -135,7 +135,8 @@ func TestFirstLossInSeveralGroupsUsesNoLastAttempt(t *testing.T) {
 	g.Nak(1, g.processes[0].running[0].ConsumerSeq, 0, g.now)
 	g.runFor(time.Second)
 	g.restart(g.processes[0])
-	if g.runFor(40 * time.Second); g.Info().Dead != 0 || g.starts[1] != 3 {
+	g.runFor(40 * time.Second)
+	if g.Info().Dead != 0 || g.starts[1] != 3 {
 		t.Errorf("%+v after %d starts, want a third one", g.Info(), g.starts[1])
 	}
 }

@@ -127,7 +127,8 @@ func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
 	case kindLease:
 		r.checkLease(key, value)
 	case kindPace:
-		if d.pos(); d.bad || len(d.rest) > 0 {
+		d.pos()
+		if d.bad || len(d.rest) > 0 {
 			s.rows.Delete(key)
 		}
 	case kindKey:

@@ -172,7 +172,8 @@ func (s *Scheduler) peeked(job *Job) (entry, bool) {
 // Confirm reports whether the index agrees with the stored job that Peek has just returned. Otherwise Err is set, and the
 // job must not be delivered.
 func (s *Scheduler) Confirm(job *Job) bool {
-	if s.peeked(job); s.leases[job.Seq] != nil {
+	s.peeked(job)
+	if s.leases[job.Seq] != nil {
 		s.corrupt("entry")
 	}
 	return s.err == nil
