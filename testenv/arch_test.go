@@ -83,7 +83,7 @@ var ourImports = []importRow{
 		jobQueue + "/writeback", "ingress/internal/duration", "ingress/jsapi", "storage/record", timelinePkg,
 	}},
 	{pkg: jobQueue + "/steps", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
-	{pkg: jobQueue + "/workflow", listsSiblings: true, may: []string{
+	{pkg: jobQueue + "/batches", listsSiblings: true, may: []string{
 		jobQueue + "/steps", jobQueue + "/jobs", "ingress/jsapi", "storage/record",
 	}},
 	{pkg: "ingress/internal/directory", may: []string{"ingress/internal/subjecttree", "ingress/jsapi", "storage/record"}},

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -162,7 +162,7 @@ func TestTheOriginalOfADuplicateFillsItsPosition(t *testing.T) {
 		n.wantResults("b", 1, "0 1 done early", "1 2 dead term broken")
 		n.wantRedriven(1, 0)
 		n.finishJobs("+ACK again", 4)
-		for i := range workflow.MaxStandIns - 1 {
+		for i := range batches.MaxStandIns - 1 {
 			n.wantID("stored", 3, true, hdrBatch, "many", hdrPosition, fmt.Sprint(i))
 		}
 		n.wantRejected("limit of 64 positions", jsapi.HdrJobID, "stored", hdrBatch, "many", hdrPosition, "100")
@@ -215,7 +215,7 @@ func TestCancellingAJobCancelsItsDescendants(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
-				const many = 2 * workflow.MaxStep
+				const many = 2 * batches.MaxStep
 				n.PublishJob("s.root", hdrBatch, "root")
 				root := n.WantJobs(1)[0]
 				n.PublishJob("s.a", child(root, "children", 0)...)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -133,7 +133,7 @@ func TestAWaitPastTheLimitOfBatchesNamesIt(t *testing.T) {
 	withHistory(t, Config{}, nil, func(_ *testing.T, n *node) {
 		n.PublishJob("s.parent")
 		parent := n.WantJobs(1)[0]
-		children := make([]string, workflow.MaxHeld)
+		children := make([]string, batches.MaxHeld)
 		for i := range children {
 			children[i] = headerLines(child(parent, fmt.Sprint(i), 0)...)
 		}

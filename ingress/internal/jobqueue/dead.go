@@ -1,9 +1,9 @@
 package jobqueue
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -37,7 +37,7 @@ func (d deadJobs) End(job *deadletter.Job, letter uint64) {
 
 func (d deadJobs) SetWaiting(reason string) { d.q.deadWaitingFor = reason }
 
-func (d deadJobs) CanRedrive(seq uint64, job *record.Message) workflow.Revival {
+func (d deadJobs) CanRedrive(seq uint64, job *record.Message) batches.Revival {
 	w := d.q.workflows
 	return w.batches.CanRevive(seq, w.links(job))
 }

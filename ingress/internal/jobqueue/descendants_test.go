@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -95,7 +95,7 @@ func TestEveryEndOfAParentCancelsItsDescendantsBeforeItsFailureJob(t *testing.T)
 func TestACascadeTakesStepsAndOutlastsItsLeader(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		const count = 3 * workflow.MaxStep
+		const count = 3 * batches.MaxStep
 		n.declareUndo(nil)
 		n.PublishJob("s.trip")
 		parent := n.wantWorkflows(1)[0]
@@ -105,7 +105,7 @@ func TestACascadeTakesStepsAndOutlastsItsLeader(t *testing.T) {
 		n.Send(parent.Reply, "", "+TERM")
 		n.Term.Commit()
 		n.Term.Commit()
-		if left := len(n.recount().jobs); left < workflow.MaxStep {
+		if left := len(n.recount().jobs); left < batches.MaxStep {
 			t.Fatalf("only %d jobs are left after two commits", left)
 		}
 		n.FailOver()

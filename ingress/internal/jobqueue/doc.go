@@ -43,7 +43,7 @@
 // # Packages
 //
 //	jobs        headers, and which job runs next; no I/O
-//	workflow    batches, their waiters and results, and the children of jobs; no I/O
+//	batches     batches, their waiters and results, and the children of jobs; no I/O
 //	steps       checkpoints, signals and the earlier sequences of redriven jobs; no I/O
 //	failure     failure tasks, and the jobs that run them; no I/O
 //	saved       the size of all saved state, and who may save more at a full quota

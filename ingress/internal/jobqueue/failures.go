@@ -155,7 +155,7 @@ func (f *failures) noteStopped(failed uint64) {
 	}
 }
 
-// noteCascaded implements workflow.Env.Cascaded. releaseWaiting follows.
+// noteCascaded implements batches.Env.Cascaded. releaseWaiting follows.
 func (f *failures) noteCascaded(failed uint64) {
 	if seq := f.links.FailureSeq(failed); seq != 0 {
 		f.released = append(f.released, seq)

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -17,8 +17,8 @@ const maxRejectOps = 4096
 // members accounts for the publishes that name batches and are not stored. It is the argument of publish.Target.UseMembers.
 type members struct{ *workflows }
 
-func (w *workflows) publishOf(m *record.Message) workflow.Publish {
-	return workflow.Publish{Links: w.links(m), Message: *m}
+func (w *workflows) publishOf(m *record.Message) batches.Publish {
+	return batches.Publish{Links: w.links(m), Message: *m}
 }
 
 // Check returns the job that a publish duplicates, or 0, and why its batches reject it.
@@ -41,7 +41,7 @@ func (w members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Err
 		return 0, err
 	}
 	defer w.changed()
-	original := &workflow.Original{Seq: duplicateOf}
+	original := &batches.Original{Seq: duplicateOf}
 	if placed == 0 || len(p.Batches) > 1 { // otherwise it has no batch to join
 		original = w.original(duplicateOf)
 	}
@@ -74,8 +74,8 @@ func (w *workflows) lacks(links jobs.Links) bool {
 }
 
 // original describes a job that is stored or has ended. One without a record is not known to be done, so it has failed.
-func (w *workflows) original(seq uint64) *workflow.Original {
-	o := &workflow.Original{Seq: seq, Outcome: jsapi.JobCancelled}
+func (w *workflows) original(seq uint64) *batches.Original {
+	o := &batches.Original{Seq: seq, Outcome: jsapi.JobCancelled}
 	if m := w.q.s.Planned(seq); m != nil {
 		if _, isJob := w.q.rules.Read(m); isJob {
 			o.Links, o.Outcome, o.Identity = w.links(m), "", jobs.Identities(m)[0]
@@ -92,7 +92,7 @@ func (w *workflows) original(seq uint64) *workflow.Original {
 		}
 	}
 	o.Links, o.Outcome, o.Letter = jobs.RecordLinks(info), info.State, info.DeadSeq
-	o.Result = workflow.ResultOf(info)
+	o.Result = batches.ResultOf(info)
 	return o
 }
 
@@ -101,7 +101,7 @@ func (w members) CheckAtomic(messages []record.Message) *jsapi.Error {
 	if !w.batches.HasRejected() {
 		return nil
 	}
-	all := make([]workflow.Publish, len(messages))
+	all := make([]batches.Publish, len(messages))
 	for i := range messages {
 		all[i] = w.publishOf(&messages[i])
 	}
@@ -126,10 +126,10 @@ func (w members) Rejected(messages ...record.Message) (member bool) {
 	var awaited map[jobs.Name]bool
 	for i := range slices.Backward(messages) {
 		links := w.links(&messages[i])
-		batches := slices.DeleteFunc(slices.Clone(links.Batches), func(b jobs.Batch) bool { return awaited[b.Name] })
-		if len(batches) > 0 && w.lacks(links) {
+		unawaited := slices.DeleteFunc(slices.Clone(links.Batches), func(b jobs.Batch) bool { return awaited[b.Name] })
+		if len(unawaited) > 0 && w.lacks(links) {
 			member = true
-			w.batches.Reject(batches, jobs.Identities(&messages[i])[0], w.now())
+			w.batches.Reject(unawaited, jobs.Identities(&messages[i])[0], w.now())
 			w.changed()
 		}
 		for _, b := range links.After {

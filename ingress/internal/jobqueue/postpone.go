@@ -35,7 +35,7 @@ func (q *Queue) postpone(m *record.Message) {
 // untrustedWait is the pause between two attempts to forget batches while nothing may expire by age.
 const untrustedWait = time.Second
 
-// batchAgeFrom implements workflow.Env.AgeFrom.
+// batchAgeFrom implements batches.Env.AgeFrom.
 func (q *Queue) batchAgeFrom(idleSince int64) int64 {
 	from := q.g.Clock.Timeline().Shift(idleSince)
 	if trusted := q.g.AgesTrusted; trusted != nil && !trusted() {

@@ -3,9 +3,9 @@ package jobqueue
 import (
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/ingress/publish"
@@ -47,7 +47,7 @@ func (o *resumeOp) Plan(p *plan.Planner) uint64 {
 	if !w.q.live() {
 		return 0
 	}
-	for left := workflow.MaxStep; left > 0 && w.batches.Resuming() && o.bytes < plan.StepBytes && !p.Full(); left-- {
+	for left := batches.MaxStep; left > 0 && w.batches.Resuming() && o.bytes < plan.StepBytes && !p.Full(); left-- {
 		v, ok := w.batches.NextVisit()
 		if !ok {
 			continue
@@ -61,7 +61,7 @@ func (o *resumeOp) Plan(p *plan.Planner) uint64 {
 	return w.q.deadLetters.DependsOn()
 }
 
-func (o *resumeOp) visit(p *plan.Planner, v workflow.Visit) *jsapi.Error {
+func (o *resumeOp) visit(p *plan.Planner, v batches.Visit) *jsapi.Error {
 	w := o.w
 	letter := w.q.deadLetters.Get(v.Letter)
 	if letter == nil {
@@ -69,7 +69,7 @@ func (o *resumeOp) visit(p *plan.Planner, v workflow.Visit) *jsapi.Error {
 	}
 	o.bytes += len(letter.Header) + len(letter.Payload)
 	links := w.links(letter.Message)
-	dead := &workflow.Casualty{Seq: letter.Job, Links: links, Dependency: letter.Reason == jsapi.JobReasonDependency}
+	dead := &batches.Casualty{Seq: letter.Job, Links: links, Dependency: letter.Reason == jsapi.JobReasonDependency}
 	if !w.batches.Blocked(v, dead) {
 		return nil
 	}

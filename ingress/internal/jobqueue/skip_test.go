@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -68,7 +68,7 @@ func TestSkippingAChildWithoutARecordResumesItsParent(t *testing.T) {
 func TestResumingContinuesUnderANewLeaderAndInAFullQueue(t *testing.T) {
 	t.Parallel()
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
-		const many, room = 2 * workflow.MaxStep, 200
+		const many, room = 2 * batches.MaxStep, 200
 		n.PublishJob("s.a", hdrBatch, "a")
 		n.Burst(many, func(int) (string, string) { return "s.b", header(hdrAfter, "a") })
 		n.finishJobs("+TERM", 1)

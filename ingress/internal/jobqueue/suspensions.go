@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -53,7 +53,7 @@ func (s *suspensions) interrupt(m *record.Message, note journal.Note) {
 	job, _ := q.rules.Read(m)
 	q.journals.Note(m.Seq, note, q.g.Clock.Now())
 	s.resume(&job)
-	if status, _ := q.workflows.batches.Status(m.Seq); status == workflow.Free {
+	if status, _ := q.workflows.batches.Status(m.Seq); status == batches.Free {
 		s.wake(m)
 	}
 }

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -17,7 +17,7 @@ import (
 // scheduler only keeps such a job at the time jobs.Waiting, so a new consumer learns the waits as it indexes its backlog.
 type workflows struct {
 	q       *Queue
-	batches *workflow.Set
+	batches *batches.Set
 	reader  jobs.LinkReader
 
 	stepping  bool  // a workflowOp is in flight
@@ -27,7 +27,7 @@ type workflows struct {
 }
 
 func newWorkflows(q *Queue) *workflows {
-	w := &workflows{q: q, batches: workflow.New(workflow.Env{
+	w := &workflows{q: q, batches: batches.New(batches.Env{
 		Rows: q.s.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.deadLetters.Has,
 		Require: func(feature string) *jsapi.Error { return q.g.Features.Require(leader.JobSafetyLevel, feature) },
 		AgeFrom: q.batchAgeFrom, Cascaded: q.failures.noteCascaded,
@@ -135,12 +135,12 @@ func (w *workflows) indexed(job *jobs.Job, j *jobConsumer) {
 		return
 	}
 	switch status, detail := w.batches.Status(job.Seq); status {
-	case workflow.Waiting:
+	case batches.Waiting:
 		j.sched.Move(job, jobs.Waiting, w.now())
-	case workflow.Failed:
+	case batches.Failed:
 		w.abandon(job, j, detail)
 		w.q.g.Post(w.q.notifyDead)
-	case workflow.Free:
+	case batches.Free:
 	}
 }
 
@@ -164,7 +164,7 @@ func (w *workflows) ended(m *record.Message, job *jobs.Job, j *jobConsumer, info
 		if final.Seq = m.Seq; final.State == jsapi.JobDead {
 			w.q.history.Describe(&final, m) // for its last error
 		}
-		result := workflow.ResultOf(&final)
+		result := batches.ResultOf(&final)
 		w.batches.Conclude(links, &result, info.DeadSeq, w.now())
 		if info.Reason == jsapi.JobReasonDependency {
 			w.batches.ResumeLate(links, info.DeadSeq)
@@ -210,7 +210,7 @@ func (w *workflows) describe(info *jsapi.JobInfo, job *jobs.Job) {
 			job.Describe(info, w.now())
 		}
 	}
-	if w.knows(job) && w.batches.Describe(info) != workflow.Free && info.State != jsapi.JobDead {
+	if w.knows(job) && w.batches.Describe(info) != batches.Free && info.State != jsapi.JobDead {
 		if info.Due = (time.Time{}); job.Due > max(w.now(), job.Time) && len(info.Steps) == 0 {
 			info.Due = jobs.Timestamp(job.Due)
 		}
@@ -242,12 +242,12 @@ func (w *workflows) stepOf(seq uint64, names []string) (s step, rejection string
 		return s, jsapi.ReplyErrBadBatch
 	case !w.batches.CanHold(seq, s.batches):
 		return s, fmt.Sprintf("%s: a job may hold %d batches of children or results",
-			jsapi.ReplyErrBadBatch, workflow.MaxHeld)
+			jsapi.ReplyErrBadBatch, batches.MaxHeld)
 	}
 	return s, ""
 }
 
-// workflowOp is one step of the work on batches; see workflow.Set.Step.
+// workflowOp is one step of the work on batches; see batches.Set.Step.
 type workflowOp struct {
 	plan.OpBase
 	w     *workflows
@@ -265,25 +265,25 @@ func (o *workflowOp) Plan(p *plan.Planner) uint64 {
 	return o.w.q.history.DependsOn()
 }
 
-// apply implements workflow.Apply.
-func (o *workflowOp) apply(seq uint64, v workflow.Verdict) (more bool) {
+// apply implements batches.Apply.
+func (o *workflowOp) apply(seq uint64, v batches.Verdict) (more bool) {
 	w, q := o.w, o.w.q
 	m := q.s.Planned(seq)
 	if m == nil {
 		return true
 	}
 	job, _ := q.rules.Read(m)
-	if v == workflow.Resume {
+	if v == batches.Resume {
 		q.journals.Wake(seq, w.now())
 	}
 	switch j := q.holderOf(m.Subject, &job); {
-	case v == workflow.Cancel || v == workflow.CancelDescendant || w.batches.Cancelled(w.links(m)):
-		q.cancel(m.Subject, seq, v == workflow.CancelDescendant)
-	case v == workflow.Kill:
+	case v == batches.Cancel || v == batches.CancelDescendant || w.batches.Cancelled(w.links(m)):
+		q.cancel(m.Subject, seq, v == batches.CancelDescendant)
+	case v == batches.Kill:
 		w.kill(&job, j)
 	case j != nil:
 		due := q.debounces().Due(&job)
-		if v == workflow.Resume {
+		if v == batches.Resume {
 			due = 0
 		}
 		j.sched.Move(&job, due, w.now())

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -112,7 +112,7 @@ func TestADuplicateThatCannotStandInIsRejected(t *testing.T) {
 		n.wantRejected("which does not wait for batch", jsapi.HdrJobUnique, "callback", hdrAfter, "b")
 		n.PublishJob("s.b", hdrAfter, "b")
 		n.wantRejected("is closed", jsapi.HdrJobUnique, "u", hdrBatch, "b")
-		n.Burst(workflow.MaxJoined, func(i int) (string, string) { return "s.a", header(jsapi.HdrJobUnique, "u", hdrBatch, fmt.Sprint(i)) })
+		n.Burst(batches.MaxJoined, func(i int) (string, string) { return "s.a", header(jsapi.HdrJobUnique, "u", hdrBatch, fmt.Sprint(i)) })
 		n.wantRejected("has joined 1000 batches", jsapi.HdrJobUnique, "u", hdrBatch, "more")
 	})
 }

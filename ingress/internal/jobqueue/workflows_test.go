@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -303,7 +303,7 @@ func TestRunExpiryAndPurgeEndAWait(t *testing.T) {
 
 func TestReleasesAndCancelsContinueUnderTheNextLeader(t *testing.T) {
 	t.Parallel()
-	const count = 3 * workflow.MaxStep
+	const count = 3 * batches.MaxStep
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		interrupt := func(request func()) {
 			n.Term.Hold()
@@ -331,7 +331,7 @@ func TestReleasesAndCancelsContinueUnderTheNextLeader(t *testing.T) {
 
 func TestACancelEndsMembersThatWaitForEachOtherAsCancelled(t *testing.T) {
 	t.Parallel()
-	const count = 2 * workflow.MaxStep
+	const count = 2 * batches.MaxStep
 	withHistory(t, Config{}, nil, func(t *testing.T, n *node) {
 		n.PublishJob("s.a", hdrBatch, "all,first")
 		n.Burst(count, func(int) (string, string) { return "s.a", header(hdrBatch, "all") })

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -85,9 +85,9 @@ func (q *Queue) Settled(name jobs.Name) { q.wake(watched{batch: name}) }
 
 // batchSource is the source of the members or waiters of a batch. It sets err if there is no such batch.
 func (o *listOp) batchSource(s *plan.Stream) source {
-	q, req, role := o.q, &o.req, workflow.Member
+	q, req, role := o.q, &o.req, batches.Member
 	if req.After != "" {
-		role = workflow.Waiter
+		role = batches.Waiter
 	}
 	text := cmp.Or(req.Batch, req.After)
 	_, o.err = q.findBatch(req.Tenant, text)

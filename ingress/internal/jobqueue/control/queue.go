@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -78,7 +78,7 @@ type Env struct {
 	History History
 	Letters *deadletter.Queue
 	// Batches is only read.
-	Batches *workflow.Set
+	Batches *batches.Set
 	// Steps and Journals are only read.
 	Steps    *steps.Store
 	Journals *journal.Store

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -24,7 +24,7 @@ type Jobs interface {
 	SetWaiting(reason string)
 	// CanRedrive reports whether the batches of a letter allow its redrive. seq is the sequence that the letter's job
 	// had, and job is what the letter becomes.
-	CanRedrive(seq uint64, job *record.Message) workflow.Revival
+	CanRedrive(seq uint64, job *record.Message) batches.Revival
 	// Handled reports whether a parent has acted on the failure of that job.
 	Handled(seq uint64, job *record.Message) bool
 	// Redriven follows the planning of that job.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/workflow"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -48,14 +48,14 @@ func (q *Queue) jobOf(letter *record.Message, was uint64, how options) (*record.
 		return nil, skipFailureTask
 	}
 	revival := q.jobs.CanRedrive(was, job)
-	if revival == workflow.Forgotten && headerText(letter.Header, jsapi.HdrDeadReason) != jsapi.JobReasonDependency {
+	if revival == batches.Forgotten && headerText(letter.Header, jsapi.HdrDeadReason) != jsapi.JobReasonDependency {
 		job.Header = withoutWait(job.Header) // it has run, so its wait was over
 		revival = q.jobs.CanRedrive(was, job)
 	}
 	switch revival {
-	case workflow.Forgotten:
+	case batches.Forgotten:
 		return nil, skipForgotten
-	case workflow.Cancelled:
+	case batches.Cancelled:
 		return nil, skipCancelled
 	default:
 		return job, checkAccepted(q.st, job)

@@ -1,4 +1,4 @@
-package workflow
+package batches
 
 import "github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 

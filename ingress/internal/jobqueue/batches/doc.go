@@ -1,4 +1,4 @@
-// Package workflow keeps the batches of a job queue and the jobs that wait for them. It is a pure state machine over ordered
+// Package batches keeps the batches of a job queue and the jobs that wait for them. It is a pure state machine over ordered
 // rows: it has no goroutine, clock or I/O, and knows nothing of consumers.
 //
 // # Use
@@ -50,4 +50,4 @@
 //
 // Step does about MaxStep row operations, and every other call a few for each batch that its job is in or holds. A queue
 // without batches has no rows, and its jobs read none. The rows are described in docs/contributing/formats.md.
-package workflow
+package batches
