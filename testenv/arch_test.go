@@ -27,6 +27,8 @@ import (
 
 const modulePath = "github.com/holdfast-mq/holdfast"
 
+const featurePkg = "ingress/internal/feature"
+
 // An importRow says which packages of ours a package may import, in code that is not a test. Patterns are
 // relative to the module: "a/b" is that package, "a/..." is a and everything below it.
 type importRow struct {
@@ -59,7 +61,7 @@ var ourImports = []importRow{
 	{pkg: "replication/transport/memnet"},
 	{pkg: "replication/fsmtest", may: []string{"replication/command", "replication/internal/fsm", "storage"}},
 	{pkg: "replication", may: []string{timelinePkg, "storage", "storage/seglog", "storage/record", "replication/..."}},
-	{pkg: "ingress/jsapi", may: []string{"ingress/internal/duration", "ingress/internal/subjecttree"}},
+	{pkg: "ingress/jsapi", may: []string{featurePkg, "ingress/internal/duration", "ingress/internal/subjecttree"}},
 	{pkg: "ingress/worker", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/plan", may: []string{
 		"ingress/jsapi", "ingress/internal/fair", "storage/pack", "storage/record", "replication/command", timelinePkg,
@@ -73,6 +75,7 @@ var ourImports = []importRow{
 	{pkg: "ingress/api", may: ingressPart},
 	{pkg: "ingress/internal/subjecttree"},
 	{pkg: "ingress/internal/duration"},
+	{pkg: featurePkg},
 	{pkg: "ingress/internal/reason", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/internal/schedule", may: []string{"ingress/jsapi", timelinePkg}},
 	{pkg: "ingress/internal/declare", may: []string{"ingress/jsapi"}},
@@ -80,7 +83,7 @@ var ourImports = []importRow{
 	{pkg: jobQueue + "/coalesce", listsSiblings: true, may: []string{"ingress/internal/reason", "ingress/jsapi"}},
 	{pkg: jobQueue + "/stats", listsSiblings: true, may: []string{"ingress/jsapi"}},
 	{pkg: jobQueue + "/jobs", listsSiblings: true, may: []string{
-		jobQueue + "/writeback", "ingress/internal/duration", "ingress/jsapi", "storage/record", timelinePkg,
+		jobQueue + "/writeback", "ingress/internal/duration", "ingress/jsapi", "storage/record", timelinePkg, featurePkg,
 	}},
 	{pkg: jobQueue + "/steps", listsSiblings: true, may: []string{jobQueue + "/jobs", "ingress/jsapi", "storage/record"}},
 	{pkg: jobQueue + "/batches", listsSiblings: true, may: []string{
@@ -205,7 +208,7 @@ var transportParts = []string{"storage/record", "replication/command", "replicat
 // engineShared is what all parts of an engine may import. The consumer and maintenance packages never import each other.
 var engineShared = []string{
 	"ingress/jsapi", "ingress/plan", "ingress/api", "ingress/publish", "ingress/internal/quota", "ingress/internal/fair",
-	"storage/pack", "storage/record", "replication/command", timelinePkg,
+	"storage/pack", "storage/record", "replication/command", timelinePkg, featurePkg,
 }
 
 // serverShared is what all parts of ingress.Server may import. Among themselves they form layers, in the order of their rows.

@@ -3,10 +3,12 @@ package jsapi
 import (
 	"cmp"
 	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 )
 
 // WorkflowLevel is the cluster feature level that batches, HdrJobReplace and the names in this file need.
-const WorkflowLevel = 8
+const WorkflowLevel = feature.Batches
 
 // What a job does if a member of a batch that it waits for did not end as done.
 const (

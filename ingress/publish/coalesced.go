@@ -8,6 +8,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/coalesce"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/reason"
@@ -15,9 +16,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// coalesceLevel is the feature level from which every leader recognizes the repeat of a coalesced message.
-const coalesceLevel = 11
 
 // jobOverhead is what a job of a coalesced message costs beside its bytes.
 const jobOverhead = 192
@@ -60,7 +58,7 @@ func NewCoalesced(target *Target, out Replier, m *record.Message, reply string, 
 // checkOwnHeaders rejects a header of the message that would have an effect on a single job.
 func (c *Coalesced) checkOwnHeaders() *jsapi.Error {
 	if require := c.message.target.Require; require != nil {
-		if err := require(coalesceLevel, coalesce.Header); err != nil {
+		if err := require(feature.Coalescing, coalesce.Header); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
 	}

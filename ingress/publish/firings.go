@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -26,12 +27,9 @@ func (a *Appender) noteFiring(s *plan.Stream, seq uint64, outcome Firing, next i
 	rows.Put(seq, firings)
 }
 
-// skipsLevel is the feature level from which a schedule's row counts its skipped firings.
-const skipsLevel = 12
-
 // noteSkip records that a firing of the schedule seq ran no job, because of err or else of the stored job holder.
 func (a *Appender) noteSkip(s *plan.Stream, seq, holder uint64, err *jsapi.Error) {
-	if !a.recordsFirings(s, seq, skipsLevel) {
+	if !a.recordsFirings(s, seq, feature.SkippedFirings) {
 		return
 	}
 	rows := jobs.Schedules{Rows: s.JobRows(0)}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -24,9 +25,6 @@ type jobTarget struct {
 
 	rejections rejections
 }
-
-// syntaxLevel is the feature level from which every node reads days in a delay, and the dialect schedule.Jobs.
-const syntaxLevel = 6
 
 // UseJobs prepares the checks of a job queue, if t.Config describes one. Its plan.Stream must have an Indexer.
 // maxPayload returns the account's largest message in bytes.
@@ -80,12 +78,12 @@ func (t *Target) HoldsID(s *plan.Stream, subject string, header []byte) bool {
 	return held
 }
 
-// requireSyntax returns an error that names the syntax while the cluster is below syntaxLevel.
+// requireSyntax returns an error that names the syntax while the cluster is below feature.ScheduleSyntax.
 func (t *Target) requireSyntax(syntax string) *jsapi.Error {
 	if t.Require == nil {
 		return nil
 	}
-	return t.Require(syntaxLevel, syntax)
+	return t.Require(feature.ScheduleSyntax, syntax)
 }
 
 // CheckJob validates the headers and the size of a job, and returns the sequence of the planned job that has its unique

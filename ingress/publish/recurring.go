@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/duration"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/schedule"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -57,9 +58,9 @@ func (t *Target) checkPatternLevel(pattern string) *jsapi.Error {
 	if _, err := schedule.JetStream.Parse(pattern, nil); err == nil || t.Require == nil {
 		return nil
 	}
-	level := syntaxLevel
+	level := feature.ScheduleSyntax
 	if every, ok := strings.CutPrefix(pattern, "@every "); ok && duration.Compact(every) != every {
-		level = duration.Level
+		level = feature.DurationSyntax
 	}
 	return t.Require(level, fmt.Sprintf("%s %.64q", jsapi.HdrSchedule, pattern))
 }

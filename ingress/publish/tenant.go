@@ -3,6 +3,7 @@ package publish
 import (
 	"fmt"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -11,9 +12,6 @@ import (
 // hdrNoTenant states that a publisher has put no tenant into the subject. It lacks the prefix of the other job headers,
 // because release 0.4.0 would then reject it.
 const hdrNoTenant = "X-Holdfast-No-Tenant"
-
-// tenantIDLevel is the feature level from which each tenant of a job queue has its own message IDs.
-const tenantIDLevel = 12
 
 // checkNoTenant rejects a job with hdrNoTenant if a part of its task would pass for a tenant. Otherwise it removes that
 // header.
@@ -44,7 +42,7 @@ func (t *Target) idScope(subject string, header []byte) jobs.Name {
 		return jobs.Name{}
 	}
 	tenant := t.jobs.rules.Tenant(subject, header)
-	if tenant != (jobs.Name{}) && t.Require != nil && t.Require(tenantIDLevel, "") != nil {
+	if tenant != (jobs.Name{}) && t.Require != nil && t.Require(feature.TenantIDs, "") != nil {
 		return jobs.Name{}
 	}
 	return tenant
@@ -55,8 +53,8 @@ func (o *Op) dedupKey() string {
 	return DedupKey(o.target.idScope(o.subject, o.header).MsgID(o.h.MsgID))
 }
 
-// findID is plan.Stream.Dedup for the message's ID. A retry may follow a publish from below tenantIDLevel, whose row does
-// not name its tenant.
+// findID is plan.Stream.Dedup for the message's ID. A retry may follow a publish from below feature.TenantIDs, whose row
+// does not name its tenant.
 func (o *Op) findID(s *plan.Stream) (seq uint64, at int64, ok bool) {
 	tenant := o.target.idScope(o.subject, o.header)
 	if seq, at, ok = s.Dedup(DedupKey(tenant.MsgID(o.h.MsgID))); ok || tenant == (jobs.Name{}) {

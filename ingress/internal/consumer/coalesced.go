@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/coalesce"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/link"
 )
@@ -26,7 +26,7 @@ const (
 func (c *consumer) SendJobs(earlier, jobs []deliver.Action, pull *jsapi.NextRequest) (sent int, err error) {
 	e := c.st.e
 	c.act(e, earlier)
-	allowed := e.Features == nil || e.Features() >= leader.JobSafetyLevel
+	allowed := e.Features == nil || e.Features() >= feature.Coalescing
 	if pull.Coalesce && allowed && !c.cfg.HeadersOnly && jobs[0].Pin == nil {
 		var added []byte
 		if pull.MaxAttempts != 0 && pull.MaxAttempts != c.cfg.MaxDeliver {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -112,7 +113,7 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 func (o *createConsumerOp) checkLevel(cfg *jsapi.ConsumerConfig) (bad *jsapi.Error) {
 	features := o.st.e.Features
 	if copies(cfg) {
-		bad = features.Require(jsapi.StreamFeaturesLevel, "the consumer of a mirror or source")
+		bad = features.Require(feature.StreamFeatures, "the consumer of a mirror or source")
 	}
 	if cfg.PriorityPolicy != jsapi.PriorityNone {
 		bad = cmp.Or(bad, features.Require(2, "priority_policy"))

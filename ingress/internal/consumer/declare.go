@@ -3,7 +3,7 @@ package consumer
 import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -58,7 +58,7 @@ func (o *declareOp) Plan(p *plan.Planner) uint64 {
 	if o.err == nil {
 		o.failureTasks, o.err = st.DeclareFailureTasks(o.req.FailureTasks)
 	}
-	if o.err == nil && o.req.Code != nil && st.Group.Features.Require(leader.LostWorkerLevel, "") == nil {
+	if o.err == nil && o.req.Code != nil && st.Group.Features.Require(feature.Workflows, "") == nil {
 		o.warnings = o.is.jobs.FindLeftovers(o.req.Code)
 	}
 	return st.DependsOn()
@@ -143,9 +143,9 @@ func (o *declareOp) Done(*plan.Planner) {
 		Response: jsapi.NewResponse(o.ac.Req.Verb), Created: created,
 		Subjects: queue.Subjects, TenantToken: queue.JobQueue().TenantToken, History: o.is.jobs.HasHistory(),
 		Consumer: cfg.Name, AckWait: cfg.AckWait, MaxBatch: cfg.MaxRequestBatch, MaxExpires: cfg.MaxRequestExpires,
-		Workflows: o.st.Group.Features.Require(leader.LostWorkerLevel, "") == nil,
+		Workflows: o.st.Group.Features.Require(feature.Workflows, "") == nil,
 	}
-	reply.WorkflowOptions = o.st.Group.Features.Require(leader.WorkflowOptionsLevel, "") == nil
+	reply.WorkflowOptions = o.st.Group.Features.Require(feature.WorkflowOptions, "") == nil
 	o.ac.Answer(reply)
 }
 

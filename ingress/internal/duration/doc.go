@@ -7,5 +7,5 @@
 //   - A number alone is seconds.
 //
 // Outside its flags, release 0.3.0 reads only the first addition. Text that such a node may parse later must be stored in
-// its [Compact] spelling, or be gated by [Level].
+// its [Compact] spelling, or be gated by feature.DurationSyntax.
 package duration

@@ -9,9 +9,6 @@ import (
 	"time"
 )
 
-// Level is the cluster feature level from which every node reads every spelling.
-const Level = 11
-
 // maxSpelledOut is the longest text that Compact rewrites, in bytes. The text of a nak may be a whole stack trace.
 const maxSpelledOut = 64
 

@@ -6,13 +6,11 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// jobImportLevel is the feature level of an import into a job queue. An older leader would not validate the jobs.
-const jobImportLevel = 6
 
 // handleImport serves STREAM.IMPORT.
 func (st *stream) handleImport(ac *api.Call) {
@@ -90,7 +88,7 @@ func (o *importOp) check(s *plan.Stream) *jsapi.Error {
 	case !o.st.consumers.Empty():
 		text = `the stream has consumers; delete them before the import with "nats consumer rm"`
 	case cfg.IsJobQueue():
-		return o.st.e.Features.Require(jobImportLevel, "importing into a job queue")
+		return o.st.e.Features.Require(feature.JobImport, "importing into a job queue")
 	}
 	if text != "" {
 		return jsapi.WithText(jsapi.CodeBadRequest, text)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/accounts"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/maintenance"
 	"github.com/holdfast-mq/holdfast/ingress/internal/metaapi"
@@ -171,7 +172,7 @@ func (mgr *Manager) Wait() { mgr.releasing.Wait() }
 // allowsIDGenerations reports whether every node can apply the MessageIDs command. Unlike a feature that a client asks for,
 // it is off without Config.FeatureLevel.
 func (mgr *Manager) allowsIDGenerations() bool {
-	return mgr.cfg.FeatureLevel != nil && mgr.cfg.FeatureLevel() >= 5
+	return mgr.cfg.FeatureLevel != nil && mgr.cfg.FeatureLevel() >= feature.IDGenerations
 }
 
 // counters are shared by all engines.

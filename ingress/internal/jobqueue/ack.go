@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
@@ -145,7 +146,7 @@ func (o *ackOp) parseWait(body []byte) (rejection string) {
 	switch {
 	case !ok:
 		return ""
-	case len(arg) > 0 && arg[0] != ' ' || !q.g.hasLevel(jsapi.WorkflowLevel):
+	case len(arg) > 0 && arg[0] != ' ' || !q.g.hasLevel(feature.Batches):
 		return jsapi.ReplyErrUnknown
 	case !q.history.On():
 		return jsapi.ReplyErrNoHistory

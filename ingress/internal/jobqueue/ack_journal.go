@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -22,8 +22,8 @@ func (o *ackOp) parseJournal(body []byte) (rest []byte, rejection string) {
 		return rest, rejection
 	}
 	switch o.ack = jsapi.ParseAck(rest); {
-	case !q.g.hasLevel(leader.LostWorkerLevel) || o.ack.Kind == jsapi.AckNext,
-		o.journal.UsesOptions() && !q.g.hasLevel(leader.WorkflowOptionsLevel):
+	case !q.g.hasLevel(feature.Workflows) || o.ack.Kind == jsapi.AckNext,
+		o.journal.UsesOptions() && !q.g.hasLevel(feature.WorkflowOptions):
 		return nil, jsapi.ReplyErrUnknown
 	case !q.history.On():
 		return nil, jsapi.ReplyErrNoHistory
@@ -271,7 +271,7 @@ func (a *journalAck) restartJob() jobs.Result {
 	}
 	q.steps.Save(a.seq, nil)
 	q.steps.Discard(a.seq, round.Consumed)
-	if q.g.hasLevel(leader.WorkflowOptionsLevel) {
+	if q.g.hasLevel(feature.WorkflowOptions) {
 		q.workflows.batches.RememberChildren(a.seq)
 	}
 	q.workflows.batches.Restart(a.seq, a.now)

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -151,7 +151,7 @@ func TestARejectedReplyOfAWorkflowHasNoEffect(t *testing.T) {
 		n.WantCounts(jsapi.JobCounts{Running: 1})
 		n.wantJobRows(2) // state and lease
 	})
-	withHistory(t, Config{FeatureLevel: func() int { return leader.JobSafetyLevel }}, nil, func(_ *testing.T, n *node) {
+	withHistory(t, Config{FeatureLevel: func() int { return feature.Checkpoints }}, nil, func(_ *testing.T, n *node) {
 		n.PublishJob("s.a")
 		n.confirm(n.WantJobs(1)[0], appending(0, "", "a"), jsapi.ReplyErrUnknown)
 		n.WantError(n.sendMessage(1, "t", "", ""), jsapi.CodeBadRequest, "feature level 12")

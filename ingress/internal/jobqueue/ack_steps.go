@@ -1,9 +1,9 @@
 package jobqueue
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -13,7 +13,7 @@ func (o *ackOp) parseSteps(header, body []byte) (rejection string) {
 	switch o.steps, rejection = steps.ParseReply(header, body); {
 	case o.steps == nil:
 		return rejection
-	case !q.g.hasLevel(leader.JobSafetyLevel):
+	case !q.g.hasLevel(feature.Checkpoints):
 		return jsapi.ReplyErrUnknown
 	case o.steps.Checkpoint != nil && !q.history.On():
 		return jsapi.ReplyErrNoHistory

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -161,7 +161,7 @@ func TestBulkAndSearchRejectBadRequests(t *testing.T) {
 			n.WantError(n.sendJobCall(verb, body), jsapi.CodeInvalidJSON, "unknown field")
 		}
 	})
-	withHistory(t, Config{FeatureLevel: func() int { return leader.JobSafetyLevel }}, nil, func(_ *testing.T, n *node) {
+	withHistory(t, Config{FeatureLevel: func() int { return feature.Checkpoints }}, nil, func(_ *testing.T, n *node) {
 		n.WantError(n.sendJobCall("SEARCH", "{}"), jsapi.CodeBadRequest, "feature level 12")
 		n.WantError(n.sendJobCall("BULK", "{}"), jsapi.CodeBadRequest, "feature level 12")
 	})

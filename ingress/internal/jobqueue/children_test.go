@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -288,7 +288,7 @@ func TestAChainOfReplacementsRunsAfterItsLongestDelay(t *testing.T) {
 func TestBadWorkflowHeadersStoreNothing(t *testing.T) {
 	t.Parallel()
 	var level atomic.Int32
-	level.Store(leader.JobSafetyLevel - 1)
+	level.Store(feature.Children - 1)
 	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
 		n.PublishJob("s.parent")
 		parent := n.WantJobs(1)[0]
@@ -304,7 +304,7 @@ func TestBadWorkflowHeadersStoreNothing(t *testing.T) {
 		}
 		n.WantError(n.sendJobCall("RESULTS", `{"batch":"b"}`), jsapi.CodeBadRequest, old)
 		n.WantError(n.sendJobCall("CANCEL", `{"seq":1,"children":true}`), jsapi.CodeBadRequest, old)
-		level.Store(leader.JobSafetyLevel)
+		level.Store(feature.Children)
 		for text, kv := range map[string][]string{
 			"invalid Holdfast-Parent":                   {hdrParent, "1"},
 			`a job of queue \"T\"`:                      {hdrParent, strings.Replace(parent.Reply, ".S.W.", ".T.W.", 1)},

@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -53,7 +53,7 @@ func TestOrdinaryJobsGainNoRowsWithTheFeatureLevel(t *testing.T) {
 		})
 		return counts
 	}
-	before, after := rowsAt(leader.JobSafetyLevel-1), rowsAt(leader.JobSafetyLevel)
+	before, after := rowsAt(feature.Checkpoints-1), rowsAt(feature.Checkpoints)
 	for i := range before {
 		if after[i] > before[i] {
 			t.Fatalf("the numbers of rows have risen from %v to %v", before, after)
@@ -64,7 +64,7 @@ func TestOrdinaryJobsGainNoRowsWithTheFeatureLevel(t *testing.T) {
 // An older leader cannot read the index of a consumer that has searched for the jobs of new filters.
 func TestReorderingFiltersLeavesTheIndexAsItIs(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return leader.JobSafetyLevel - 1 }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{FeatureLevel: func() int { return feature.Checkpoints - 1 }}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
 		n.CreateConsumer("W", m{"filter_subjects": []string{"s.a", "s.b"}})
 		n.PublishJob("s.a")

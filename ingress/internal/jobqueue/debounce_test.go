@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -171,7 +172,7 @@ func TestRaisingTheTenantRateServesAWaitingPull(t *testing.T) {
 
 func TestReplaceAndTenantRateAreValidated(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return jsapi.WorkflowLevel - 1 }}, func(_ *testing.T, n *node) {
+	inWorld(t, Config{FeatureLevel: func() int { return feature.Replace - 1 }}, func(_ *testing.T, n *node) {
 		const text = " needs cluster feature level 8"
 		n.CreateJobQueue(nil, nil)
 		n.WantError(n.Publish("s.a", header(replacing()...), ""), jsapi.CodeBadRequest, jsapi.HdrJobReplace+text)

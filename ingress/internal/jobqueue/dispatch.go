@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/deliver"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -201,7 +201,7 @@ func (o *returnOp) Fail(bool) {}
 func (q *Queue) forWorker(m *record.Message) *record.Message {
 	header := jobs.Readable(m)
 	// An older leader would reject the added headers if a worker copied them to a new job.
-	if q.g.hasLevel(leader.JobSafetyLevel) {
+	if q.g.hasLevel(feature.SubjectHeaders) {
 		header = q.rules.WithNames(m.Subject, header)
 	}
 	if !bytes.Equal(header, m.Header) {

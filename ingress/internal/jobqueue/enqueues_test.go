@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -90,7 +90,7 @@ func TestACoalescedJobStaysWithinItsSubject(t *testing.T) {
 func TestAMalformedCoalescedMessageHasNoEffect(t *testing.T) {
 	t.Parallel()
 	var level atomic.Int32
-	level.Store(leader.JobSafetyLevel - 1)
+	level.Store(feature.Coalescing - 1)
 	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
 		n.WantError(n.Enqueue("s.a", "m", ""), jsapi.CodeBadRequest, `Holdfast-Jobs needs cluster feature level 11`)

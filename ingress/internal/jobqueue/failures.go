@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/failure"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -35,7 +35,7 @@ func (f *failures) reload() {
 
 // declareTasks implements consumer.Set.DeclareFailureTasks.
 func (f *failures) declareTasks(changes declare.FailureTasks) (declare.FailureTasks, *jsapi.Error) {
-	if err := f.q.g.Features.Require(leader.LostWorkerLevel, "a failure task"); err != nil && len(changes) > 0 {
+	if err := f.q.g.Features.Require(feature.FailureTasks, "a failure task"); err != nil && len(changes) > 0 {
 		return nil, jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 	}
 	declared, err := f.tasks.Declare(changes)
@@ -48,7 +48,7 @@ func (f *failures) declareTasks(changes declare.FailureTasks) (declare.FailureTa
 // compose returns the failure job that a job would get now, or nil, and the job's task and checkpoint.
 func (f *failures) compose(m *record.Message) (next *record.Message, task string, checkpoint []byte) {
 	q := f.q
-	if task, next = f.tasks.Compose(m); next == nil || !q.history.On() || !q.g.hasLevel(leader.LostWorkerLevel) ||
+	if task, next = f.tasks.Compose(m); next == nil || !q.history.On() || !q.g.hasLevel(feature.FailureTasks) ||
 		q.st.Config().Sealed || f.links.FailureSeq(m.Seq) != 0 || f.links.RecordOf(m) != nil {
 		return nil, "", nil
 	}
@@ -83,7 +83,7 @@ func (f *failures) prepare(m *record.Message, why *cause) *record.Message {
 		r.Reason, r.Error, r.ErrorFields = last.Reason, last.Text, last.Fields
 	}
 	f.links.Add(q.s.NextSeq(), r, checkpoint)
-	if q.g.hasLevel(leader.WorkflowOptionsLevel) {
+	if q.g.hasLevel(feature.WorkflowOptions) {
 		q.workflows.batches.ShareResults(m.Seq, q.s.NextSeq())
 	}
 	f.written += uint64(len(next.Header) + len(next.Payload) + len(checkpoint))

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/coalesce"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/failure"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -213,7 +213,7 @@ func TestFailureTasksAreDeclaredAndRemoved(t *testing.T) {
 		n.CreateJobQueue(nil, nil)
 		n.WantError(n.sendJobCall("DECLARE", undo), jsapi.CodeBadRequest, "needs a queue with history")
 	})
-	withHistory(t, Config{FeatureLevel: func() int { return leader.JobSafetyLevel }}, nil, func(t *testing.T, n *node) {
+	withHistory(t, Config{FeatureLevel: func() int { return feature.Checkpoints }}, nil, func(t *testing.T, n *node) {
 		n.WantError(n.sendJobCall("DECLARE", undo), jsapi.CodeBadRequest, "feature level 12")
 		n.WantError(n.Send(redriveS, "", `{"forget":["a"]}`), jsapi.CodeBadRequest, "feature level 12")
 		n.PublishJob("s.trip", "X-Holdfast-Failure-Task", "true")

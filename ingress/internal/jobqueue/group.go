@@ -1,13 +1,13 @@
 package jobqueue
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/control"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
 // Config connects the job queues of a group to their engine.
@@ -48,7 +48,7 @@ func (g *Group) indexPool() *writeback.Pool {
 	if g.rows == nil {
 		g.rows = writeback.NewPool(writeback.Config{
 			Bytes:   g.Planner.Config().TailsBytes / 2,
-			Allowed: func() bool { return g.hasLevel(jsapi.WorkflowLevel) },
+			Allowed: func() bool { return g.hasLevel(feature.IndexJournal) },
 		})
 	}
 	return g.rows

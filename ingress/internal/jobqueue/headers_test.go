@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/nats-io/nats.go"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/testseed"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -217,7 +217,7 @@ func TestDeliveryNamesTheTenantAndKeyOfItsSubject(t *testing.T) {
 			t.Errorf("delivered %q, and its copy with %v", job.Header, h)
 		}
 	})
-	inWorld(t, Config{FeatureLevel: func() int { return leader.JobSafetyLevel - 1 }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{FeatureLevel: func() int { return feature.SubjectHeaders - 1 }}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(nil, fromSubject)
 		n.CreateConsumer("W", nil)
 		n.Publish("s.acme.a", "", "x")

@@ -15,8 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/pack"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -60,7 +60,7 @@ type historyReads struct {
 
 func readRandomHistory(t *testing.T, seed uint64, packFrom int) (seen []string) {
 	var level atomic.Int64
-	level.Store(leader.JobSafetyLevel - 1)
+	level.Store(feature.PackedRows - 1)
 	cfg := Config{FeatureLevel: func() int { return int(level.Load()) }}
 	if seed%3 == 2 {
 		cfg.Quotas = maxFile(1 << 20)
@@ -75,7 +75,7 @@ func readRandomHistory(t *testing.T, seed uint64, packFrom int) (seen []string) 
 		h.createConsumer("F", m{"filter_subjects": []string{"dead.>", "*.s.b"}})
 		for step := range historySteps {
 			if step == packFrom {
-				level.Store(leader.JobSafetyLevel)
+				level.Store(feature.PackedRows)
 			}
 			h.change()
 			h.checkRows()

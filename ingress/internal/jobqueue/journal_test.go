@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -121,7 +122,7 @@ func TestDeletingAConsumerDeletesItsJournal(t *testing.T) {
 
 func TestJournalWaitsForItsFeatureLevel(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{FeatureLevel: func() int { return jsapi.WorkflowLevel - 1 }}, func(t *testing.T, n *node) {
+	inWorld(t, Config{FeatureLevel: func() int { return feature.IndexJournal - 1 }}, func(t *testing.T, n *node) {
 		n.busyQueue()
 		if ran, _ := n.runAll(); ran != busyJobs || n.journalRows() != 0 {
 			t.Errorf("%d jobs ran, and the journal has %d rows", ran, n.journalRows())

@@ -4,8 +4,8 @@ import (
 	"iter"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -58,13 +58,13 @@ func (j *jobConsumer) Grace(due, heard, wait int64) (until, began int64) {
 }
 
 // Level6 implements jobs.Owner.
-func (j *jobConsumer) Level6() bool { return j.q.g.hasLevel(6) }
+func (j *jobConsumer) Level6() bool { return j.q.g.hasLevel(feature.SharedKeys) }
 
 // Level11 implements jobs.Owner.
-func (j *jobConsumer) Level11() bool { return j.q.g.hasLevel(leader.JobSafetyLevel) }
+func (j *jobConsumer) Level11() bool { return j.q.g.hasLevel(feature.PackedRows) }
 
 // Level12 implements jobs.Owner.
-func (j *jobConsumer) Level12() bool { return j.q.g.hasLevel(leader.LostWorkerLevel) }
+func (j *jobConsumer) Level12() bool { return j.q.g.hasLevel(feature.LostWorkers) }
 
 // reviewPeers has the other consumers look for the jobs that waited for this one.
 func (j *jobConsumer) reviewPeers() {

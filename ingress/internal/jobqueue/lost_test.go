@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -90,7 +90,7 @@ func TestAPullThatCannotTakeASuspectDoesNotPassItToABusyWorker(t *testing.T) {
 
 func TestLostJobsReturnTogetherWhileANodeIsOld(t *testing.T) {
 	t.Parallel()
-	withHistory(t, Config{FeatureLevel: func() int { return leader.LostWorkerLevel - 1 }}, nil, func(_ *testing.T, n *node) {
+	withHistory(t, Config{FeatureLevel: func() int { return feature.LostWorkers - 1 }}, nil, func(_ *testing.T, n *node) {
 		n.PublishJob("s.a")
 		n.PublishJob("s.a")
 		for i := range 3 {

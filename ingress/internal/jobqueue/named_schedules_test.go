@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -136,7 +136,7 @@ func TestPublishersCannotChangeNamedSchedules(t *testing.T) {
 
 func TestInvalidScheduleRequestsChangeNothing(t *testing.T) {
 	t.Parallel()
-	level := leader.JobSafetyLevel
+	level := feature.Services
 	inWorld(t, Config{FeatureLevel: func() int { return level }}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
 		reject := func(req m, want string) {

@@ -2,6 +2,7 @@ package jobqueue
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/control"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/deadletter"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
@@ -11,7 +12,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
-	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
@@ -204,6 +204,6 @@ func (q *Queue) submitTask(op plan.Op) {
 }
 
 // controllable reports whether every node knows the rows and replies of job control.
-func (q *Queue) controllable() bool { return q.g.hasLevel(jsapi.JobControlLevel) }
+func (q *Queue) controllable() bool { return q.g.hasLevel(feature.JobControl) }
 
 func (q *Queue) schedules() jobs.Schedules { return jobs.Schedules{Rows: q.unique.Rows} }

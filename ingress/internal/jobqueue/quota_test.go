@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -350,7 +350,7 @@ func TestStateFromBeforeTheUpgradeIsCountedAndItsJobsFinish(t *testing.T) {
 	t.Parallel()
 	const count = 140 // more rows than one step reads
 	var level atomic.Int64
-	level.Store(leader.JobSafetyLevel)
+	level.Store(feature.Checkpoints)
 	cfg := Config{Quotas: maxFile(100_000), FeatureLevel: func() int { return int(level.Load()) }}
 	withHistory(t, cfg, nil, func(t *testing.T, n *node) {
 		for i := range count + 1 {
@@ -358,7 +358,7 @@ func TestStateFromBeforeTheUpgradeIsCountedAndItsJobsFinish(t *testing.T) {
 			n.replyWith(n.Fetch(1)[0], []string{"+SNOOZE 70s", "+TERM"}[i/count], "", saving(tenKB)...)
 		}
 		n.wantLetterRows(1)
-		level.Store(leader.LostWorkerLevel)
+		level.Store(feature.SavedStateSize)
 		n.Replan(func() { n.sendSignal(count, "go", "v") })
 		pass(80 * time.Second)
 		n.FailOver()

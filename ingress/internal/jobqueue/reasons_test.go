@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -65,7 +65,7 @@ func TestErrorsKeepTheirReasonsAndPhrases(t *testing.T) {
 			"tenant_required", "so each job needs a tenant")
 	})
 	var level atomic.Int32
-	level.Store(leader.JobSafetyLevel)
+	level.Store(feature.Checkpoints)
 	withHistory(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, nil, func(_ *testing.T, n *node) {
 		n.wantReason(n.sendJobCall("SEARCH", "{}"), bad, "feature_level", "needs cluster feature level 12")
 		level.Add(-1)

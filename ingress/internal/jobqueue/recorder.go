@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
@@ -170,7 +171,7 @@ func (o *saveStatsOp) Plan(*plan.Planner) uint64 {
 	if !o.taken {
 		o.taken, o.part = true, o.r.take()
 	}
-	if o.part == nil || !q.live() || !q.g.hasLevel(leader.JobSafetyLevel) {
+	if o.part == nil || !q.live() || !q.g.hasLevel(feature.Statistics) {
 		return 0
 	}
 	stats.Save(q.unique.Rows, o.part)

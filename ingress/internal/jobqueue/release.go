@@ -3,7 +3,7 @@ package jobqueue
 import (
 	"fmt"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -31,7 +31,7 @@ func (j *jobConsumer) PrepareRelease(filters []string) (move func(), err *jsapi.
 	return func() { j.release.begin(filters) }, nil
 }
 
-func (r *taskRelease) inSteps() bool { return r.j.q.g.hasLevel(leader.IndexRepairLevel) }
+func (r *taskRelease) inSteps() bool { return r.j.q.g.hasLevel(feature.IndexRepair) }
 
 // check returns why the service cannot release the jobs that some filters select, or "".
 func (r *taskRelease) check(filters []string) (problem string) {

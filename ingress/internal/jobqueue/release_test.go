@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -95,7 +95,7 @@ func TestReleaseRepliesOnceItsJobsHaveMoved(t *testing.T) {
 
 func TestReleaseTakesOneStepWhileAnOlderNodeMayLead(t *testing.T) {
 	t.Parallel()
-	cfg := Config{FeatureLevel: func() int { return leader.IndexRepairLevel - 1 }}
+	cfg := Config{FeatureLevel: func() int { return feature.IndexRepair - 1 }}
 	withServiceBacklog(t, cfg, 600, func(t *testing.T, n *node) {
 		n.Term.Hold()
 		n.Call("JOB.CONFIGURE.S", releaseOld)

@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
@@ -56,7 +56,7 @@ func (r *indexRepair) report(cause error) {
 	}
 }
 
-func (r *indexRepair) allowed() bool { return r.j.q.g.hasLevel(leader.IndexRepairLevel) }
+func (r *indexRepair) allowed() bool { return r.j.q.g.hasLevel(feature.IndexRepair) }
 
 // due reports whether a rebuild must begin, or begin again.
 func (r *indexRepair) due() bool {

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
@@ -283,7 +283,7 @@ func TestLargeIndexIsRebuiltInStepsWhileOthersWork(t *testing.T) {
 func TestIndexIsRebuiltOnlyOnceEveryNodeIsUpgraded(t *testing.T) {
 	t.Parallel()
 	var level atomic.Int64
-	level.Store(leader.IndexRepairLevel - 1)
+	level.Store(feature.IndexRepair - 1)
 	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
 		n.CreateJobQueue(nil, nil)
 		n.CreateConsumer("W", nil)

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -160,7 +160,7 @@ func TestClaimedJobsThatRunCanBeCancelledAndReplaced(t *testing.T) {
 
 func TestDeclareRejectsConflictingServices(t *testing.T) {
 	t.Parallel()
-	level := leader.JobSafetyLevel
+	level := feature.Services
 	inWorld(t, Config{FeatureLevel: func() int { return level }}, func(t *testing.T, n *node) {
 		reject := func(body, want string) {
 			t.Helper()

@@ -2,9 +2,9 @@ package jobqueue
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/control"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -39,7 +39,7 @@ func (q *Queue) PrepareStats(ac *api.Call) (reply func()) {
 
 // Summary returns the recent counts and the rejected publishes of the queue. They are empty for a nil Queue.
 func (q *Queue) Summary() *stats.Summary {
-	if q == nil || !q.g.hasLevel(leader.JobSafetyLevel) {
+	if q == nil || !q.g.hasLevel(feature.Statistics) {
 		return new(stats.Summary)
 	}
 	return stats.ReadSummary(q.unique.Rows, q.stats.peek())

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -21,7 +21,7 @@ func (j *jobConsumer) resumeWait(job *jobs.Job, now int64) {
 // fenceRuns precedes the deletion of the consumer. It keeps the earlier runs of stored jobs from writing checkpoints.
 func (j *jobConsumer) fenceRuns() {
 	q, in := j.q, j.sched.Info()
-	if q.history.On() && in.DeliveredStream >= q.s.State().FirstSeq && q.g.hasLevel(leader.JobSafetyLevel) {
+	if q.history.On() && in.DeliveredStream >= q.s.State().FirstSeq && q.g.hasLevel(feature.Checkpoints) {
 		q.steps.RaiseFence(in.DeliveredConsumer, in.DeliveredStream)
 	}
 }
@@ -42,7 +42,7 @@ func (d deadJobs) Export(seq uint64) []byte { return d.q.steps.Export(seq) }
 
 func (d deadJobs) Import(seq, letter uint64, from steps.Origin) {
 	q := d.q
-	if !q.g.hasLevel(leader.JobSafetyLevel) {
+	if !q.g.hasLevel(feature.Checkpoints) {
 		return
 	}
 	// The letter may be from an earlier queue of the same name, whose sequences now belong to other jobs.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -95,7 +95,7 @@ func TestStepsNeedHistoryAndTheirFeatureLevel(t *testing.T) {
 		n.replyWith(job, "+SIGNAL go forever", "")
 		n.wantReplyState(n.sendSignal(1, "go", "v"), jsapi.JobReady)
 	})
-	withHistory(t, Config{FeatureLevel: func() int { return leader.JobSafetyLevel - 1 }}, nil, func(t *testing.T, n *node) {
+	withHistory(t, Config{FeatureLevel: func() int { return feature.Checkpoints - 1 }}, nil, func(t *testing.T, n *node) {
 		const text = "needs cluster feature level 11"
 		n.WantError(n.Publish("s.a", header(jsapi.HdrJobBackoff, "1s"), "x"), jsapi.CodeBadRequest, text)
 		n.PublishJob("s.a")

@@ -1,9 +1,9 @@
 package jobqueue
 
 import (
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -25,7 +25,7 @@ func (q *Queue) Stored(m *record.Message) {
 		q.replaceRunning(m.Subject, job.Unique)
 	}
 	q.unique.Claim(job.Unique, job.Seq)
-	if !job.Aliased || q.g.hasLevel(leader.LostWorkerLevel) {
+	if !job.Aliased || q.g.hasLevel(feature.JobAliases) {
 		q.unique.Claim(job.ID, job.Seq)
 	}
 	if began != 0 {
@@ -157,7 +157,7 @@ func (q *Queue) endReplaced(seq uint64, attempt jobs.Attempt) {
 
 // replaceRunning precedes the claim of a unique name by a job that replaces its holder. If there still is one, it runs.
 func (q *Queue) replaceRunning(subject string, name jobs.Name) {
-	if holder, ok := q.unique.Holder(name); ok && q.g.hasLevel(leader.JobSafetyLevel) {
+	if holder, ok := q.unique.Holder(name); ok && q.g.hasLevel(feature.ReplaceRunning) {
 		j := q.runnerOf(subject, holder)
 		j.sched.Replace(holder)
 		j.written()

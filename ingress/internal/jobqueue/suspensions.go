@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -21,7 +21,7 @@ type suspensions struct {
 // stampArrival returns the time of a new signal or message. Each is later than the one before, although the clock stands
 // still during a turn. It is 0 while some node cannot read such times.
 func (s *suspensions) stampArrival() int64 {
-	if g := s.q.g; g.hasLevel(leader.LostWorkerLevel) {
+	if g := s.q.g; g.hasLevel(feature.Workflows) {
 		s.lastArrival = max(s.lastArrival+1, g.Clock.Now())
 	}
 	return s.lastArrival

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -71,12 +71,12 @@ func TestEachTenantHasItsOwnMessageIDs(t *testing.T) {
 func TestMessageIDsOfTenantsSurviveAnUpgrade(t *testing.T) {
 	t.Parallel()
 	var level atomic.Int32
-	level.Store(leader.LostWorkerLevel - 1)
+	level.Store(feature.TenantIDs - 1)
 	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
 		n.CreateJobQueue(nil, m{jsapi.MetaTenantToken: "2"})
 		n.CreateConsumer("W", nil)
 		n.PublishJob("s.a", jsapi.HdrMsgID, "id")
-		level.Store(leader.LostWorkerLevel)
+		level.Store(feature.TenantIDs)
 		n.wantDuplicate(1, jsapi.HdrMsgID, "id")
 		n.PublishJob("s.b", jsapi.HdrMsgID, "id")
 		n.wantFound("id", 1, 2)

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/stats"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -122,7 +122,7 @@ func (j *jobConsumer) describePutOff(info *jsapi.JobInfo) {
 // parseUnreadable returns the text of hdrUnreadable, or "" if the reply is an ordinary snooze.
 func (q *Queue) parseUnreadable(header []byte) string {
 	text := jobs.HeaderValue(header, hdrUnreadable)
-	if len(text) == 0 || !q.history.On() || !q.g.hasLevel(leader.WorkflowOptionsLevel) {
+	if len(text) == 0 || !q.history.On() || !q.g.hasLevel(feature.WorkflowOptions) {
 		return ""
 	}
 	return jobs.CutText(strings.ToValidUTF8(string(text), "\uFFFD"), maxUnreadableText)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -255,7 +255,7 @@ func TestWorkflowOptionsAreValidatedAndNeedTheirLevel(t *testing.T) {
 			t.Errorf("a pull with a bad version got %+v", got)
 		}
 	})
-	withHistory(t, Config{FeatureLevel: func() int { return leader.LostWorkerLevel }}, nil, func(t *testing.T, n *node) {
+	withHistory(t, Config{FeatureLevel: func() int { return feature.Workflows }}, nil, func(t *testing.T, n *node) {
 		if must[declare.Response](n, "JOB.DECLARE.S", m{}).WorkflowOptions {
 			t.Error("the options are announced")
 		}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -112,7 +112,7 @@ func TestCountsAndRetryingViews(t *testing.T) {
 func TestIDViewSearchesEveryTenant(t *testing.T) {
 	t.Parallel()
 	var level atomic.Int64
-	level.Store(leader.JobSafetyLevel - 1)
+	level.Store(feature.Statistics - 1)
 	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(t *testing.T, n *node) {
 		n.createQueueWithHistory()
 		publish := func(tenant string, kv ...string) {
@@ -120,7 +120,7 @@ func TestIDViewSearchesEveryTenant(t *testing.T) {
 		}
 		publish("old")
 		n.finishJobs("+ACK", 1)
-		level.Store(leader.JobSafetyLevel)
+		level.Store(feature.Statistics)
 		publish("done")
 		n.finishJobs("+ACK", 2)
 		if !n.wantFound("x", 2) {

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -717,7 +717,7 @@ func runTrials(t *testing.T, quick uint64, extra func(*queueTrial)) {
 					if upgraded.Load() {
 						return math.MaxInt
 					}
-					return leader.LostWorkerLevel
+					return feature.Workflows
 				}
 			}
 			inWorld(t, cfg, func(_ *testing.T, n *node) {

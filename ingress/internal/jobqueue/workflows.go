@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -29,7 +29,7 @@ type workflows struct {
 func newWorkflows(q *Queue) *workflows {
 	w := &workflows{q: q, batches: batches.New(batches.Env{
 		Rows: q.s.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.deadLetters.Has,
-		Require: func(feature string) *jsapi.Error { return q.g.Features.Require(leader.JobSafetyLevel, feature) },
+		Require: func(what string) *jsapi.Error { return q.g.Features.Require(feature.Children, what) },
 		AgeFrom: q.batchAgeFrom, Cascaded: q.failures.noteCascaded,
 	})}
 	w.reader.Rules = q.rules

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
@@ -502,7 +503,7 @@ func (n *node) wantWorkflowsRejected(job sent, text, reply string) {
 func TestWorkflowsNeedHistoryAndTheirFeatureLevel(t *testing.T) {
 	t.Parallel()
 	var level atomic.Int32
-	level.Store(jsapi.WorkflowLevel - 1)
+	level.Store(feature.Batches - 1)
 	inWorld(t, Config{FeatureLevel: func() int { return int(level.Load()) }}, func(_ *testing.T, n *node) {
 		const text = "needs cluster feature level 8"
 		n.CreateJobQueue(nil, nil)
@@ -515,7 +516,7 @@ func TestWorkflowsNeedHistoryAndTheirFeatureLevel(t *testing.T) {
 			body := fmt.Sprintf(`{"name":"X","retention":"workqueue","metadata":{"holdfast.jobs":"true",%q:%q}}`, key, value)
 			n.WantError(n.Send("$JS.API.STREAM.CREATE.X", "", body), jsapi.CodeStreamInvalidConfig, text)
 		}
-		level.Store(jsapi.WorkflowLevel)
+		level.Store(feature.Batches)
 		n.wantWorkflowsRejected(job, "needs a queue with history", jsapi.ReplyErrNoHistory)
 		n.PublishJob("s.a", jsapi.HdrJobDelay, jsapi.DelayForever)
 		n.WantJobs()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
@@ -63,33 +64,29 @@ func (r *Rules) Precheck(ac *api.Call, group uint32) *jsapi.Error {
 	return api.Precheck(ac)
 }
 
-// importLevel is the feature level of STREAM.IMPORT. An older leader would ignore the acks of imported messages, and
-// accept publishes in the middle of an import.
-const importLevel = 4
-
 // CheckVerbLevel rejects a request that older nodes of the cluster do not know. The metadata leader replies, because
 // that is who replies on such a node.
 func (r *Rules) CheckVerbLevel(verb jsapi.Verb) *jsapi.Error {
 	switch verb {
 	case jsapi.VerbStreamImport:
-		return r.Features.Require(importLevel, "importing a stream")
+		return r.Features.Require(feature.StreamImport, "importing a stream")
 	case jsapi.VerbStreamRestore: // an older leader would activate the stream before its archive is stored
-		return r.Features.Require(jsapi.StreamFeaturesLevel, "restoring a stream")
+		return r.Features.Require(feature.StreamFeatures, "restoring a stream")
 	case jsapi.VerbJobInfo, jsapi.VerbJobList, jsapi.VerbJobCancel, jsapi.VerbJobRun:
-		if err := r.Features.Require(jsapi.JobControlLevel, verb.String()); err != nil {
+		if err := r.Features.Require(feature.JobControl, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
 	case jsapi.VerbJobDeclare, jsapi.VerbJobSchedule, jsapi.VerbJobSignal, jsapi.VerbJobResults, jsapi.VerbJobSkip,
 		jsapi.VerbJobStats, jsapi.VerbJobWorkers:
-		if err := r.Features.Require(leader.JobSafetyLevel, verb.String()); err != nil {
+		if err := r.Features.Require(feature.Services, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
 	case jsapi.VerbJobSearch, jsapi.VerbJobBulk, jsapi.VerbJobForget, jsapi.VerbJobConfigure:
-		if err := r.Features.Require(leader.LostWorkerLevel, verb.String()); err != nil {
+		if err := r.Features.Require(feature.BulkControl, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
 	case jsapi.VerbJobFinish:
-		if err := r.Features.Require(jsapi.WorkflowLevel, verb.String()); err != nil {
+		if err := r.Features.Require(feature.Batches, verb.String()); err != nil {
 			return jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 		}
 	default:
@@ -167,10 +164,10 @@ func (r *Rules) checkNewStream(account string, group uint32, cfg *jsapi.StreamCo
 
 // checkFeatures rejects a stream configuration that a node of an earlier release would not honor as leader.
 func (r *Rules) checkFeatures(cfg *jsapi.StreamConfig) *jsapi.Error {
-	highest, feature := 0, ""
+	highest, setting := 0, ""
 	for level, name := range jsapi.JobSettingLevels(cfg.Metadata) {
 		if level > highest {
-			highest, feature = level, name
+			highest, setting = level, name
 		}
 	}
 	for _, gated := range []struct {
@@ -178,23 +175,23 @@ func (r *Rules) checkFeatures(cfg *jsapi.StreamConfig) *jsapi.Error {
 		level int
 		name  string
 	}{
-		{cfg.Mirror != nil, jsapi.StreamFeaturesLevel, "mirror"},
-		{len(cfg.Sources) > 0, jsapi.StreamFeaturesLevel, "sources"},
-		{cfg.AllowAtomic, jsapi.StreamFeaturesLevel, "allow_atomic"},
-		{cfg.AllowBatched, jsapi.StreamFeaturesLevel, "allow_batched"},
-		{cfg.AllowMsgCounter, jsapi.StreamFeaturesLevel, "allow_msg_counter"},
-		{cfg.AllowSchedules, 3, "allow_msg_schedules"},
-		{cfg.Retention == jsapi.InterestPolicy, 2, "interest retention"},
-		{cfg.SubjectTransform != nil, 2, "subject_transform"},
-		{cfg.RePublish != nil, 2, "republish"},
-		{cfg.DeleteMarkerTTL > 0, 2, "subject_delete_marker_ttl"}, // which turns allow_msg_ttl on
-		{cfg.AllowMsgTTL, 2, "allow_msg_ttl"},
+		{cfg.Mirror != nil, feature.StreamFeatures, "mirror"},
+		{len(cfg.Sources) > 0, feature.StreamFeatures, "sources"},
+		{cfg.AllowAtomic, feature.StreamFeatures, "allow_atomic"},
+		{cfg.AllowBatched, feature.StreamFeatures, "allow_batched"},
+		{cfg.AllowMsgCounter, feature.StreamFeatures, "allow_msg_counter"},
+		{cfg.AllowSchedules, feature.Schedules, "allow_msg_schedules"},
+		{cfg.Retention == jsapi.InterestPolicy, feature.StreamSettings, "interest retention"},
+		{cfg.SubjectTransform != nil, feature.StreamSettings, "subject_transform"},
+		{cfg.RePublish != nil, feature.StreamSettings, "republish"},
+		{cfg.DeleteMarkerTTL > 0, feature.StreamSettings, "subject_delete_marker_ttl"}, // which turns allow_msg_ttl on
+		{cfg.AllowMsgTTL, feature.StreamSettings, "allow_msg_ttl"},
 	} {
 		if gated.used && gated.level > highest {
-			highest, feature = gated.level, gated.name
+			highest, setting = gated.level, gated.name
 		}
 	}
-	return r.Features.Require(highest, feature)
+	return r.Features.Require(highest, setting)
 }
 
 // checkPlacement rejects a new placement in a cluster, where it would promise that some nodes do not store the stream.

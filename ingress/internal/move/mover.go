@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/inboxes"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
@@ -19,9 +20,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-// Level is the feature level of stream moves.
-const Level = 10
 
 // Streams identifies a move and its streams.
 type Streams struct {
@@ -219,7 +217,7 @@ func (m *Mover) errLeaderChanged() error {
 }
 
 func (m *Mover) checkLevel() error {
-	if err := m.cfg.Leader.Features.Require(Level, "moving streams"); err != nil {
+	if err := m.cfg.Leader.Features.Require(feature.StreamMoves, "moving streams"); err != nil {
 		return errors.New(err.Description)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/batches"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -15,12 +16,12 @@ import (
 const cancelWait = 2 * time.Second
 
 // requireWorkflows returns why a part of workflows cannot be used on this queue, or nil.
-func (q *Queue) requireWorkflows(feature string) *jsapi.Error {
-	if err := q.st.Group.Features.Require(jsapi.WorkflowLevel, feature); err != nil {
+func (q *Queue) requireWorkflows(what string) *jsapi.Error {
+	if err := q.st.Group.Features.Require(feature.Batches, what); err != nil {
 		return badRequest("%s", err.Description)
 	}
 	if !q.env.History.On() {
-		return badRequest("%s needs a queue with history: set the queue's metadata %s", feature, jsapi.MetaHistory)
+		return badRequest("%s needs a queue with history: set the queue's metadata %s", what, jsapi.MetaHistory)
 	}
 	return nil
 }

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -18,7 +18,7 @@ func (q *Queue) cancelJob(ac *api.Call) *jsapi.Error {
 		return err
 	}
 	if req.Children {
-		if err := q.st.Group.Features.Require(leader.JobSafetyLevel, `"children"`); err != nil {
+		if err := q.st.Group.Features.Require(feature.Children, `"children"`); err != nil {
 			return badRequest("%s", err.Description)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -43,7 +43,7 @@ func (q *Queue) checkRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
 		return badRequest(`"id" needs a queue with history: name the job by "seq", or set the queue's metadata %s`,
 			jsapi.MetaHistory)
 	case ref.Follow:
-		if err := q.st.Group.Features.Require(leader.JobSafetyLevel, `"follow"`); err != nil {
+		if err := q.st.Group.Features.Require(feature.Checkpoints, `"follow"`); err != nil {
 			return badRequest("%s", err.Description)
 		}
 	}

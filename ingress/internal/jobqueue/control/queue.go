@@ -116,7 +116,7 @@ func ErrNotAQueue(stream string) *jsapi.Error {
 	return badRequest("stream %q is not a job queue, which is created with the metadata %s=true", stream, jsapi.MetaJobs)
 }
 
-// Call answers a JOB request. The cluster has reached jsapi.JobControlLevel. age is the time since the request arrived.
+// Call answers a JOB request. The cluster has reached feature.JobControl. age is the time since the request arrived.
 func (q *Queue) Call(ac *api.Call, age time.Duration) {
 	var err *jsapi.Error
 	switch ac.Req.Verb {

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// unlisted finds the schedules that were stored below jsapi.JobControlLevel, and so may be missing from jobs.Schedules.
+// unlisted finds the schedules that were stored below feature.JobControl, and so may be missing from jobs.Schedules.
 // It reads the queue's timers once per term.
 type unlisted struct {
 	from record.Timer

@@ -2,8 +2,8 @@ package control
 
 import (
 	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
-	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -30,7 +30,7 @@ func (q *Queue) signal(ac *api.Call) *jsapi.Error {
 }
 
 func (q *Queue) checkMessage(req *jsapi.JobSignalRequest) *jsapi.Error {
-	switch err := q.st.Group.Features.Require(leader.LostWorkerLevel, `"topic"`); {
+	switch err := q.st.Group.Features.Require(feature.Workflows, `"topic"`); {
 	case err != nil:
 		return badRequest("%s", err.Description)
 	case req.Name != "":

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress/api"
 	"github.com/holdfast-mq/holdfast/ingress/internal/declare"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -31,7 +32,7 @@ type request struct {
 }
 
 func (r *request) options(features leader.Features) (options, *jsapi.Error) {
-	tooOld := features.Require(leader.LostWorkerLevel, `"forget"`)
+	tooOld := features.Require(feature.Workflows, `"forget"`)
 	switch {
 	case len(r.Forget) == 0:
 	case tooOld != nil:
@@ -42,7 +43,7 @@ func (r *request) options(features leader.Features) (options, *jsapi.Error) {
 		return options{}, badRequest(`invalid "forget": use names of steps, with up to %d bytes in all`, maxForget)
 	}
 	// Below its level a flag would change nothing, and an older leader could not read it.
-	restart := r.Restart && features.Require(leader.JobSafetyLevel, "") == nil
+	restart := r.Restart && features.Require(feature.Checkpoints, "") == nil
 	return options{restart: restart, force: r.Force && tooOld == nil, forget: r.Forget}, nil
 }
 

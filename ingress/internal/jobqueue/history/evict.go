@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
@@ -92,7 +93,7 @@ func (v *Evictor) Handle(r *Request) {
 
 // note adds planned removals to the stream's row that Warning reads.
 func (v *Evictor) note(s *plan.Stream, records uint64, why cause) {
-	if v.g.Features.Require(leader.JobSafetyLevel, "") != nil {
+	if v.g.Features.Require(feature.Statistics, "") != nil {
 		return
 	}
 	rows, key := s.JobRows(0), []byte{kindEvicted}

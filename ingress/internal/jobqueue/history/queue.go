@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -171,7 +172,7 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 // packs reports whether every node can read packed records and the rows of their tenants.
 func (q *Queue) packs() bool {
 	features := q.st.Group.Features
-	return features == nil || features() >= leader.JobSafetyLevel
+	return features == nil || features() >= feature.PackedRows
 }
 
 // store plans a record: packed, or rendered if a node may not know packs.

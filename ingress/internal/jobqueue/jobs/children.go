@@ -5,11 +5,9 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
-
-// flowLevel is leader.JobSafetyLevel, which the headers that checkFlow validates need.
-const flowLevel = 11
 
 // Lease is the delivery that a job names as its parent.
 type Lease struct {
@@ -87,7 +85,7 @@ func (r Rules) checkFlow(h *headers) string {
 		case !header.valid:
 			return fmt.Sprintf("invalid %s %.64q: use %s", header.name, header.value, jsapi.JobHeaderAccepts(header.name))
 		case r.RequireLevel != nil:
-			if err := r.RequireLevel(flowLevel, header.name); err != nil {
+			if err := r.RequireLevel(feature.Children, header.name); err != nil {
 				return err.Description
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/duration"
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -183,7 +184,7 @@ func (r Rules) checkSpelling(name string, value []byte) string {
 		return ""
 	}
 	spelling := fmt.Sprintf("%s %.64q, unlike %.64q,", name, value, duration.Compact(string(value)))
-	if err := r.RequireLevel(duration.Level, spelling); err != nil {
+	if err := r.RequireLevel(feature.DurationSyntax, spelling); err != nil {
 		return err.Description
 	}
 	return ""

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -53,9 +54,6 @@ func (s *Scheduler) retryRange(l Limits) (base, longest time.Duration) {
 	}
 }
 
-// retryLevel is the feature level from which every node reads a Retry.
-const retryLevel = 11
-
 func (r Rules) checkRetry(h *headers) string {
 	switch {
 	case h.backoff == nil:
@@ -63,7 +61,7 @@ func (r Rules) checkRetry(h *headers) string {
 		return fmt.Sprintf("invalid %s %.64q: use %s, such as 10s,1h", jsapi.HdrJobBackoff, h.backoff,
 			jsapi.JobHeaderAccepts(jsapi.HdrJobBackoff))
 	case r.RequireLevel != nil:
-		if err := r.RequireLevel(retryLevel, jsapi.HdrJobBackoff); err != nil {
+		if err := r.RequireLevel(feature.JobBackoff, jsapi.HdrJobBackoff); err != nil {
 			return err.Description
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
@@ -182,7 +183,7 @@ func (r Rules) checkLinks(h *headers) string {
 		return ""
 	}
 	if r.RequireLevel != nil {
-		if err := r.RequireLevel(jsapi.WorkflowLevel, name); err != nil {
+		if err := r.RequireLevel(feature.Batches, name); err != nil {
 			return err.Description
 		}
 	}

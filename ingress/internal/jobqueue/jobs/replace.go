@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
@@ -23,7 +24,7 @@ func (r Rules) checkReplace(h *headers) string {
 	case h.unique == nil:
 		return jsapi.HdrJobReplace + " needs " + jsapi.HdrJobUnique + ", which names the job to replace"
 	case r.RequireLevel != nil:
-		if err := r.RequireLevel(jsapi.WorkflowLevel, jsapi.HdrJobReplace); err != nil {
+		if err := r.RequireLevel(feature.Replace, jsapi.HdrJobReplace); err != nil {
 			return err.Description
 		}
 	}

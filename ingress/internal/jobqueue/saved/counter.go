@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/internal/quota"
@@ -150,7 +151,7 @@ func (c *Counter) Deleting(from, to []byte) {
 
 func (c *Counter) enabled() bool {
 	level := c.st.Group.Features
-	return level == nil || level() >= leader.LostWorkerLevel
+	return level == nil || level() >= feature.SavedStateSize
 }
 
 // scan counts the next rows that were stored without being counted.
