@@ -170,6 +170,7 @@ var ourImports = []importRow{
 	{pkg: "cmd/holdfast/internal/backup", may: []string{"cmd/internal/archive", "cmd/node", "storage", "storage/pack"}},
 	{pkg: "cmd/holdfast/internal/offline", may: []string{"cmd/node", "replication/...", "storage/..."}},
 	{pkg: "cmd/holdfast/internal/demo", may: []string{"cmd/node", "replication"}},
+	{pkg: "cmd/holdfast/internal/dev", may: []string{"cmd/node", "replication"}},
 	{pkg: "cmd/holdfast/internal/natsclient", may: []string{"cmd/internal/compat", "ingress/jsapi", jobClient}},
 	{pkg: "cmd/holdfast/internal/queue", may: []string{"ingress/jsapi", jobClient, "cmd/holdfast/internal/natsclient"}},
 	{

@@ -51,7 +51,11 @@ func newParser(c *cli, env *shell.Env, host string, exit func(int)) (*kong.Kong,
 // otherCommands returns a pattern of the commands that args do not name, because building their parsers takes longer than
 // most commands run. All are needed to tell whether a variable of Holdfast is mistyped, which serve always checks.
 func otherCommands(args []string) []string {
-	if len(args) == 0 || args[0] == "serve" || len(unknownVariables(os.Environ(), []string{compat.Variable})) > 0 {
+	if len(args) == 0 || args[0] == "serve" {
+		return nil
+	}
+	// dev reads no variables, and must not fail on those of other commands.
+	if args[0] != "dev" && len(unknownVariables(os.Environ(), []string{compat.Variable})) > 0 {
 		return nil
 	}
 	var others []string

@@ -15,6 +15,7 @@ import (
 // cli is the command line.
 type cli struct {
 	Serve    serveCmd              `cmd:"" help:"Run a node."`
+	Dev      devCmd                `cmd:"" help:"Run a throwaway node on loopback, for development and tests. Its data is deleted when it exits."`
 	Queue    queue.Command         `cmd:"" help:"Create, inspect, change and delete job queues, and redrive their dead letters."`
 	Work     work.Command          `cmd:"" help:"Run a program, or call a URL, for each job of a queue."`
 	Job      job.Command           `cmd:"" help:"Add, find, inspect, wait for, cancel, finish and reschedule jobs and batches."`

@@ -3,6 +3,7 @@
 // # Commands
 //
 //	serve            a node, until a signal
+//	dev              a throwaway node for development and tests
 //	queue add        create a job queue with its dead-letter stream and a consumer
 //	queue edit       change the settings of a queue and its consumer
 //	queue ls         list the job queues

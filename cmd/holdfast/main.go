@@ -27,6 +27,13 @@ func main() {
 		// Writing to a closed log then returns an error. Ignoring the signal would be inherited by the jobs.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	}
+	if len(os.Args) > 1 && os.Args[1] == "dev" {
+		stops = shell.WithoutCopies(signals)
+		if !signal.Ignored(syscall.SIGHUP) {
+			signal.Notify(signals, syscall.SIGHUP)
+		}
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a test runner may close the output
+	}
 	os.Exit(run(&shell.Env{
 		Context: context.Background(), Signals: stops, Reloads: reloads,
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Args: os.Args[1:],

@@ -42,7 +42,7 @@ func setByVariable(flag *kong.Flag) bool {
 
 // knownVariables lists the variables of all commands.
 func knownVariables(command *kong.Node) []string {
-	known := []string{secretVariable, operate.TokenVariable, work.SecretVariable, compat.Variable}
+	known := []string{secretVariable, operate.TokenVariable, work.SecretVariable, compat.Variable, binaryVariable}
 	for _, flag := range command.Flags {
 		known = append(known, flag.Envs...)
 	}

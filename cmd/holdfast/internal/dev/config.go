@@ -1,0 +1,101 @@
+package dev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/cmd/node"
+	"github.com/holdfast-mq/holdfast/replication"
+)
+
+const (
+	defaultPort        = 4222
+	defaultConsolePort = 8222
+
+	memoryBytes = 256 << 20
+	// segmentBytes holds the largest message twice. The log switches to larger files if an entry needs them.
+	segmentBytes = 2 << 20
+	// logBytes is the size of the Raft log at which it is cut. No follower ever reads it.
+	logBytes        = 16 << 20
+	trailingEntries = 16
+
+	dialTimeout = time.Second
+)
+
+// Config returns the configuration of a single node on loopback, except for its data directory and logger. The node has no
+// gossip, routes, ballast or reserve of disk space. Config fails if a port is invalid or in use.
+func (o *Options) Config(ctx context.Context) (node.Config, error) {
+	port := o.choosePort(o.Port, defaultPort)
+	consolePort := o.choosePort(o.ConsolePort, defaultConsolePort)
+	if port == consolePort && port != 0 {
+		return node.Config{}, portError("--console-port", fmt.Sprintf("%d is also the port for clients", port))
+	}
+	if err := checkPort(ctx, "--port", port); err != nil {
+		return node.Config{}, err
+	}
+	if err := checkPort(ctx, "--console-port", consolePort); err != nil {
+		return node.Config{}, err
+	}
+
+	cfg := node.DefaultConfig()
+	cfg.NodeID = "dev"
+	cfg.Listen = loopback(port)
+	cfg.AdminListen = loopback(consolePort)
+	cfg.RaftListen = loopback(0)
+	cfg.SerfListen, cfg.RouteListen = "", ""
+	cfg.DiskMinFree, cfg.DiskBallast = 0, 0
+	cfg.Memory = memoryBytes
+	cfg.SegmentSize = segmentBytes
+	cfg.Retention = replication.DefaultRetention()
+	cfg.Retention.LogMaxBytes = logBytes
+	cfg.Retention.TrailingBytes = segmentBytes
+	cfg.Retention.MinTrailing = trailingEntries
+	return cfg, nil
+}
+
+func (o *Options) choosePort(given *int, standard int) int {
+	switch {
+	case given != nil:
+		return *given
+	case o.FreePorts:
+		return 0
+	}
+	return standard
+}
+
+// checkPort reports a port that cannot be used. The node's own check would wait for seconds, and name the flags of serve.
+func checkPort(ctx context.Context, flag string, port int) error {
+	if port == 0 {
+		return nil
+	}
+	if port < 0 || port > math.MaxUint16 {
+		return portError(flag, fmt.Sprintf("%d is not a port from 0 to 65535", port))
+	}
+	address := loopback(port)
+	inUse := portError(flag, address+" is in use by another process")
+	// On macOS, listening on loopback succeeds beside a server on every interface, and would take its local clients.
+	dialer := net.Dialer{Timeout: dialTimeout}
+	if conn, err := dialer.DialContext(ctx, "tcp", address); err == nil {
+		return errors.Join(inUse, conn.Close())
+	}
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return inUse
+	case err != nil:
+		return portError(flag, err.Error())
+	}
+	return listener.Close()
+}
+
+func portError(flag, problem string) error {
+	return &node.ConfigError{Setting: flag, Problem: problem, Cure: "give another port, or use --free-ports"}
+}
+
+func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -1,0 +1,11 @@
+package dev
+
+// Options are the flags of "holdfast dev". They have no variables, so that the settings of a real node cannot reach it.
+type Options struct {
+	Port           *int   `placeholder:"N" help:"Port for NATS clients (default 4222); 0 chooses a free one."`
+	ConsolePort    *int   `placeholder:"N" help:"Port of the console and the admin API (default 8222); 0 chooses a free one."`
+	FreePorts      bool   `xor:"port,console" help:"Choose free ports instead of the default ones."`
+	JSON           bool   `name:"json" help:"When the node is ready, print only one line of JSON, with url, console, dir, pid and version."`
+	ExitWithParent bool   `help:"Exit when the parent process ends or standard input is closed. For test runners."`
+	LogLevel       string `name:"log-level" default:"error" help:"Minimum level of the log on standard error: debug, info, warn or error."`
+}
