@@ -19,7 +19,7 @@ from typing import Any
 from unittest.mock import patch
 
 from holdfast_mq import Holdfast, Job, PermanentError, StepFailedError, _io, _run
-from holdfast_mq._leases import LEASE_LOST, Cause, Lease
+from holdfast_mq._lease import LEASE_LOST, Cause, Lease
 from holdfast_mq._memory import Memory
 from holdfast_mq.errors import RejectedError
 

@@ -13,7 +13,8 @@ from holdfast_mq import _io, _wire
 from holdfast_mq._connection import Connection, Settings
 from holdfast_mq._endpoint import Endpoint
 from holdfast_mq._engine import _timeout, _UnknownJobs
-from holdfast_mq._leases import Cause, Lease, LeaseLoop
+from holdfast_mq._lease import Cause, Lease
+from holdfast_mq._leases import LeaseLoop
 
 
 class Scripted(Connection):

@@ -17,7 +17,7 @@ import pytest
 from holdfast_mq import Holdfast, Queue, _health
 from holdfast_mq._flags import add_flags
 from holdfast_mq._health import Health
-from holdfast_mq._leases import Cause, Lease
+from holdfast_mq._lease import Cause, Lease
 from holdfast_mq._loop import LoopGuard
 from holdfast_mq._reload import Sources
 from holdfast_mq.errors import InvalidError

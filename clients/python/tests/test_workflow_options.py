@@ -11,7 +11,7 @@ from workflow_harness import Harness
 from holdfast_mq import Job, PermanentError, Queue, RetryAfter, StepFailedError, Task, _io, _workflow
 from holdfast_mq._engine import Engine
 from holdfast_mq._journal_link import JOURNAL, Failure
-from holdfast_mq._leases import Cause, Lease
+from holdfast_mq._lease import Cause, Lease
 from holdfast_mq.errors import HoldfastError, InvalidError, JobFailedError, ServerTooOldError
 from holdfast_mq.testing import TestClient
 

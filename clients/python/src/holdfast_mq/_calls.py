@@ -7,20 +7,17 @@ import contextlib
 import inspect
 import re
 import warnings
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from . import _codec
 from ._changes import Guard
-from ._handle import Handle, failure, result_of
 from ._journal import Entry, dump
+from ._results import failure, result_of
 from ._sequences import Sequences
 from ._shapes import is_record, shape_of
 from .errors import HoldfastError, JobFailedError, PermanentError, RetryAfter, StepFailedError
-
-if TYPE_CHECKING:
-    from ._task import Call
 
 MAX_ERROR = 8 << 10
 # The errors of HTTP clients hold the whole request.
@@ -60,8 +57,8 @@ class Step:
             data = _codec.encode_work(shape_of(self._type), self.guard, self._what, value, subclasses=subclasses)
         except ValueError as error:
             problem = f"its value is not JSON that restores it: {error}"
-            if isinstance(value, Handle):
-                problem += "; return the job's number, as in lambda: task.enqueue(...).seq"
+            if remedy := getattr(type(value), "_step_remedy", ""):
+                problem += f"; {remedy}"
             raise PermanentError(f"the step {self.name!r} ran, but {problem}") from None
         if self._type is Any and is_record(value):
             remedy = f"for a {type(value).__name__}, pass a function with a return annotation"
@@ -101,11 +98,21 @@ class Wait:
         return Received(source, value) if self.kind == "any" else value
 
 
+class Child(Protocol):
+    """The part of `Call` that a map uses."""
+
+    @property
+    def headers(self) -> Mapping[str, str]: ...
+    @property
+    def _read_result(self) -> _codec.Reader: ...
+    def _member(self, batch: str, position: int, headers: dict[str, str]) -> Child: ...
+
+
 @dataclass
 class Map:
     kind = "map"
     name: str
-    children: list[Call[Any]]
+    children: Sequence[Child]
     settled: bool
     sequences: Sequences
     members: list[dict[str, Any]] | None = None
@@ -124,7 +131,7 @@ class Map:
     def _reader(self, position: int) -> _codec.Reader:
         if not self.children:  # the list has changed since the map was saved
             return _codec.loads
-        return self.children[min(position, len(self.children) - 1)].task._signature.read_result
+        return self.children[min(position, len(self.children) - 1)]._read_result
 
     def _error(self, member: dict[str, Any]) -> ChildFailedError:
         cause = failure(member, self.sequences)

@@ -3,27 +3,30 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Iterator
+from typing import Any, Protocol
 
 from . import _io
-from ._calls import Map
+from ._calls import Child, Map
 from ._endings import Unreadable
 from ._endpoint import TENANT
-from ._leases import Cause, Lease
+from ._lease import Cause, Lease
 from .errors import HoldfastError, Interrupted, InvalidError, PermanentError, RejectedError
-
-if TYPE_CHECKING:
-    from ._client import Queue
-    from ._task import Call
 
 BAD_REQUEST = 10003
 KEY = "Holdfast-Key"
 PRIORITY = "Holdfast-Priority"
 
 
+class Enqueuer(Protocol):
+    """Stores children, with the application's middleware around each."""
+
+    def enqueue_many(self, calls: Iterable[Any], *, strict: bool) -> object: ...
+    async def aenqueue_many(self, calls: Iterable[Any], *, strict: bool) -> object: ...
+
+
 class Children:
-    def __init__(self, queue: Queue, lease: Lease, *, of_workflow: bool) -> None:
+    def __init__(self, queue: Enqueuer, lease: Lease, *, of_workflow: bool) -> None:
         self._queue, self._lease, self._of_workflow = queue, lease, of_workflow
 
     def enqueue(self, call: Map, saved: dict[str, Any]) -> None:
@@ -34,7 +37,7 @@ class Children:
         with self._translating_errors():
             await self._queue.aenqueue_many(self._members(call, saved), strict=True)
 
-    def _members(self, call: Map, saved: dict[str, Any]) -> Iterator[Call[Any]]:
+    def _members(self, call: Map, saved: dict[str, Any]) -> Iterator[Child]:
         if (count := len(call.children)) != saved["count"]:
             problem = f"began with {saved['count']} items, but now has {count}"
             kind = Unreadable if self._of_workflow else PermanentError

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R = TypeVar("R")
 H = TypeVar("H", bound=Hook)
+_ErrorHook = Callable[[BaseException, Job | None], object]
 MAX_DECLARED = 1000  # the server checks no more schedules against a worker's code
 
 
@@ -159,6 +160,7 @@ class Queue(Management):
     def __init__(self, client: Holdfast, name: str) -> None:
         self.name = check_token("a queue name", name)
         self._client, self._middleware = client, client._middleware
+        self._workers, self._probes = client._workers, client._probes
         self._tenant_token: int | None = None
         self._handlers: dict[str, Task[..., Any]] = {}
         self._versions: dict[str, int] = {}  # of the workflows that have one
@@ -341,16 +343,17 @@ class Queue(Management):
         self._hooks.stop.append(check_hook(hook))
         return hook
 
-    def work(self, **options: Unpack[WorkerOptions]) -> None:
+    def work(self, *, on_error: _ErrorHook | None = None, **options: Unpack[WorkerOptions]) -> None:
         """Run this queue's jobs until SIGTERM or Ctrl-C, and then shut down gracefully.
 
-        The options are `concurrency` (10), `grace` (25 s), `service`, `name`, `on_error` and `health_listen`.
+        The options are `concurrency` (10), `grace` (25 s), `service`, `name` and `health_listen`.
+        `on_error` is called after each failed attempt, and with None for a problem of the worker itself.
         """
-        self.worker(**options).run()
+        self.worker(on_error=on_error, **options).run()
 
-    def worker(self, **options: Unpack[WorkerOptions]) -> Worker:
+    def worker(self, *, on_error: _ErrorHook | None = None, **options: Unpack[WorkerOptions]) -> Worker:
         """Return a worker for a `with` or `async with` block, to run jobs beside other code. See `work`."""
-        return Worker(self, **options)
+        return Worker(self, on_error=on_error, **options)
 
     @property
     def _producer(self) -> Producer:
@@ -411,6 +414,10 @@ class Queue(Management):
         if not members:
             headers["Holdfast-Empty"] = batch
         return [call._member(batch, position, {}) for position, call in enumerate(members)], then._with(headers)
+
+    async def _declare_cron(self, name: str) -> None:
+        pattern, time_zone = self._crons[name]
+        await self._put_schedule(name, pattern, self._handlers[name].call(), time_zone, {})
 
     async def _put_schedule(
         self, name: str, pattern: str, call: Call[object], time_zone: str | None, fields: dict[str, Any]

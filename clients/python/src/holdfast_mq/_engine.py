@@ -11,7 +11,7 @@ import math
 import queue as queues
 import threading
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypedDict
+from typing import Any, TypedDict
 
 from . import _clock as time
 from . import _collisions, _io, _run, _sentry, _threads
@@ -19,20 +19,17 @@ from ._context import RunContexts
 from ._endings import Unreadable, describe_job, describe_put_off
 from ._endpoint import Handlers
 from ._frameworks import Frameworks
+from ._handler import Handler, Registry, Run, declare_failure_task
 from ._health import parse_address
 from ._io import log
-from ._job import Job
 from ._journal_link import FAILURE, JOURNAL, failed_job
-from ._leases import Lease, LeaseLoop
+from ._lease import Lease
+from ._leases import LeaseLoop
 from ._limits import Limits
 from ._loop import LoopGuard
 from ._signals import HandlerThread
-from ._task import Task, declare_failure_task
 from ._wire import Duration, check_token, seconds
 from .errors import HoldfastError, InvalidError, UnconfirmedError
-
-if TYPE_CHECKING:
-    from ._client import Queue
 
 DEFAULT_TIMEOUT = 3600.0
 UNKNOWN_TASK_PATIENCE = 3600.0
@@ -40,6 +37,10 @@ MAX_UNKNOWN_TASKS = 1000
 START_TIME = 3.0  # how long after a worker's start its process may still declare schedules
 STUCK_PATIENCE = 60.0
 HUNG_LOOP_PATIENCE = 5.0
+
+
+ErrorHook = Callable[[BaseException, Any], object]
+"""Gets the error and the `Job` of each failed attempt, and None for a problem of the worker itself."""
 
 
 class WorkerOptions(TypedDict, total=False):
@@ -51,8 +52,6 @@ class WorkerOptions(TypedDict, total=False):
     """Take only the jobs of this process's tasks, so that several services can share the queue."""
     name: str | None
     """What job info shows as the worker. The default is the client's name, or the host and process ID."""
-    on_error: Callable[[BaseException, Job | None], object] | None
-    """Called after each failed attempt, and with None for a problem of the worker itself. Both are logged anyway."""
     health_listen: str | None
     """Serve /readyz and /livez on this HOST:PORT or :PORT. The workers of a process can share one address."""
 
@@ -66,9 +65,12 @@ def check_concurrency(jobs: int) -> int:
 class Engine:
     """The worker of one queue. `fallback` runs the jobs of all tasks that have no handler."""
 
-    def __init__(self, queue: Queue, options: WorkerOptions, fallback: Task[..., Any] | None = None) -> None:
+    def __init__(
+        self, queue: Registry, options: WorkerOptions, fallback: Handler | None = None, on_error: ErrorHook | None = None
+    ) -> None:
         if unknown := options.keys() - WorkerOptions.__annotations__.keys():
-            raise InvalidError(f"{min(unknown)} is not an option of a worker: {', '.join(WorkerOptions.__annotations__)}")
+            known = ", ".join([*WorkerOptions.__annotations__, "on_error"])
+            raise InvalidError(f"{min(unknown)} is not an option of a worker: {known}")
         concurrency = check_concurrency(options.get("concurrency", 10))
         self._service = service = options.get("service")
         if address := options.get("health_listen"):
@@ -94,20 +96,20 @@ class Engine:
             runner=self,
         )
         self.guard = LoopGuard(queue.name, self.leases.give_back)
-        self.grace, self._on_error = seconds(options.get("grace", 25)), options.get("on_error")
+        self.grace, self._on_error = seconds(options.get("grace", 25)), on_error
         self._unknown, self._contexts = _UnknownJobs(), RunContexts()
         self._unreadable: dict[str, float] = {}  # when an unreadable job of each task was last logged
-        self._jobs: queues.SimpleQueue[Job | None] = queues.SimpleQueue()
+        self._jobs: queues.SimpleQueue[Run | None] = queues.SimpleQueue()
         self._threads = 0
         self._to_threads = _threads.relay(self._feed_threads)
         self._frameworks: Frameworks | None = None
-        self._in_threads: set[Job] = set()
+        self._in_threads: set[Run] = set()
         self._done: concurrent.futures.Future[None] | None = None
 
     def start(self) -> concurrent.futures.Future[None]:
         """Start unless that has happened, and return the future of the worker's end."""
         if self._done is None:
-            self._queue._client._workers.add(self)
+            self._queue._workers.add(self)
             self._frameworks = Frameworks.detect()
             self._contexts.capture()
             self._done = _io.submit(self._main())
@@ -142,14 +144,14 @@ class Engine:
             raise
         finally:
             schedules.cancel()
-            self._queue._client._workers.discard(self)
+            self._queue._workers.discard(self)
             self._to_threads([None] * self._threads)
 
     async def _declare_schedules(self) -> None:
-        for name, (pattern, time_zone) in list(self._queue._crons.items()):
+        for name in list(self._queue._crons):
             while True:
                 try:
-                    await self._queue._put_schedule(name, pattern, self._handlers[name].call(), time_zone, {})
+                    await self._queue._declare_cron(name)
                     break
                 except UnconfirmedError as error:
                     self._report(error)
@@ -190,7 +192,7 @@ class Engine:
                 continue
             timeout = lease.headers.get("Holdfast-Timeout") or task._headers.get("Holdfast-Timeout")
             lease.timeout = _timeout(timeout) if timeout else DEFAULT_TIMEOUT
-            job = Job(task, lease, self.leases)
+            job = task._job_class(task, lease, self.leases)
             if task._signature.is_async:
                 self.guard.expect(lease)
                 coroutines.append(job)
@@ -201,12 +203,12 @@ class Engine:
         if coroutines:
             self.guard.call_soon(self._start_coroutines, coroutines)
 
-    def _fallback_for(self, name: str) -> Task[..., Any] | None:
+    def _fallback_for(self, name: str) -> Handler | None:
         if task := copy.copy(self._fallback):
             task.name = name  # for traces and error reports
         return task
 
-    def _feed_threads(self, jobs: list[Job | None]) -> None:
+    def _feed_threads(self, jobs: list[Run | None]) -> None:
         """Queue jobs, and start a thread for each that lacks one. None ends a thread."""
         for job in jobs:
             self._jobs.put(job)
@@ -234,20 +236,20 @@ class Engine:
             if jobs.empty():
                 wake()
 
-    def _run_blocking(self, job: Job, lease: Lease) -> _run.Ending:
+    def _run_blocking(self, job: Run, lease: Lease) -> _run.Ending:
         ending = _run.run(job)
         return self._handle_failure(job, lease, ending) if ending.error else ending
 
-    def _run_in_frameworks(self, job: Job, lease: Lease) -> _run.Ending:
+    def _run_in_frameworks(self, job: Run, lease: Lease) -> _run.Ending:
         assert self._frameworks
         with self._frameworks.enter(job, is_async=False):
             return self._run_blocking(job, lease)
 
-    def _start_coroutines(self, jobs: list[Job]) -> None:
+    def _start_coroutines(self, jobs: list[Run]) -> None:
         for job in jobs:
             self._contexts.new().run(_io.spawn, self._run_coroutine(job))
 
-    async def _run_coroutine(self, job: Job) -> None:
+    async def _run_coroutine(self, job: Run) -> None:
         lease = job._lease
         if not self.guard.enter(lease, lambda: event.set() if (event := job._stop_event) else None):
             return
@@ -259,7 +261,7 @@ class Engine:
         self.leases.finish(lease, ending.body, ending.headers)
         self.leases.wake()
 
-    def _handle_failure(self, job: Job, lease: Lease, ending: _run.Ending) -> _run.Ending:
+    def _handle_failure(self, job: Run, lease: Lease, ending: _run.Ending) -> _run.Ending:
         assert ending.error
         if isinstance(ending.error, Unreadable):
             self._note_unreadable(lease, ending.error)
@@ -294,7 +296,7 @@ class Engine:
         if self._on_error:  # the hook may block, so it stays off the connection's loop
             self.endpoint.connection.loop.run_in_executor(None, self._notify, error, None)
 
-    def _notify(self, error: BaseException, job: Job | None) -> None:
+    def _notify(self, error: BaseException, job: Run | None) -> None:
         try:
             if self._on_error:
                 self._on_error(error, job)

@@ -17,15 +17,11 @@ from ._changes import Guard
 from ._codec import Reader
 from ._endpoint import NO_WORKFLOWS, Endpoint
 from ._journal import Journal
-from ._sequences import Sequences
+from ._results import failure, result_of
 from ._waits import POLL, Waits
 from ._wire import Duration, duration, seconds
 from .errors import (
-    HoldfastError,
     InvalidError,
-    JobCancelledError,
-    JobDeadError,
-    JobFailedError,
     PermissionDeniedError,
     RejectedError,
     ServerTooOldError,
@@ -113,30 +109,11 @@ def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
     )
 
 
-def failure(job: dict[str, Any], sequences: Sequences) -> JobFailedError:
-    """Return the error for a job that has ended without a result, from its info or its place in a batch."""
-    last = (job.get("errors") or [{"text": job.get("error", ""), "fields": job.get("error_fields")}])[-1]
-    last_error = last.get("text", "")
-    seq, state, reason = sequences.add(job.get("seq", 0)), job["state"], job.get("reason", "")
-    message = f"job {seq} is {state}" + (f" ({reason})" if reason else "") + (f": {last_error}" if last_error else "")
-    error = (JobDeadError if state == "dead" else JobCancelledError)(message, seq, reason, last_error)
-    error.fields = last.get("fields") or {}
-    return error
-
-
-def result_of(job: dict[str, Any], read: Reader) -> Any:
-    try:
-        if job.get("result_truncated"):
-            raise ValueError("its worker has cut it")
-        return read(base64.b64decode(job.get("result") or ""))
-    except ValueError as error:
-        raise HoldfastError(f"job {job.get('seq')} is done, but its result does not decode: {error}") from None
-
-
 class Handle(Generic[R_co]):
     """A stored job, which it follows through redrives. `Task.enqueue`, `Task.handle` and `Queue.handle` return one."""
 
     __slots__ = ("_guard", "_queue", "_read", "_seq", "_tenant", "_unchecked", "duplicate", "id")
+    _step_remedy = "return the job's number, as in lambda: task.enqueue(...).seq"  # for a step that returns a handle
 
     def __init__(
         self,

@@ -14,14 +14,10 @@ from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, ca
 from . import _io, _threads
 from ._calls import Durable, Map, Received, Restart, Step, Wait
 from ._changes import Guard
-from ._children import Children
-from ._handle import result_of
-from ._journal_link import JOURNAL, VERSION, Failure, JournalLink
-from ._leases import Lease
-from ._steps import Channel, Steps
-from ._task_steps import TaskSteps
+from ._handler import Run
+from ._results import result_of
+from ._steps import Steps
 from ._wire import Duration, check_text, milliseconds, or_now, seconds
-from ._workflow_run import WorkflowRun
 from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError
 
 if TYPE_CHECKING:
@@ -36,37 +32,17 @@ MAX_WAIT = 366 * 86_400_000
 Sources = Iterable[str] | Mapping[str, Any]
 
 
-class Job:
+class Job(Run):
     """One run of a job. A handler gets it if its first parameter has this type.
 
     A workflow starts from the top in every run, so put its side effects into steps. Sleeps, waits and maps suspend the job,
     which frees the worker and uses no attempt. Each of these needs a name that is unique within the handler.
     """
 
-    failure: Failure | None = None
-    """The job that has failed, if this one runs as its `on_failure`."""
-    _calls: WorkflowRun | TaskSteps | None = None
-    _link: JournalLink | None = None  # of a workflow
-    _succeeded = False  # the handler has returned a result that cannot be saved
-    _steps: Steps | None = None
-    _stop_event: threading.Event | None = None
-
-    def __init__(self, task: Task[..., Any], lease: Lease, channel: Channel) -> None:
-        self.task = task
-        self._lease, self._channel = lease, channel
+    task: Task[..., Any]
 
     def __repr__(self) -> str:
         return f"<Job {self.task.queue.name} {self.task.name} {self.seq}>"
-
-    @property
-    def seq(self) -> int:
-        """The job's number in its queue."""
-        return self.task.queue._sequences.add(self._lease.seq)
-
-    @property
-    def attempt(self) -> int:
-        """1 at first, and one more after each failure."""
-        return self._lease.attempt
 
     @property
     def max_attempts(self) -> int | None:
@@ -80,35 +56,13 @@ class Job:
         return (limit := self.max_attempts) is not None and self.attempt >= limit
 
     @property
-    def version(self) -> int:
-        """The workflow's `version` when this job began or last restarted, or 0. Branch on it to keep old jobs on course."""
-        return int(self.headers.get(VERSION, 0)) if self._has_entries else self.task._workflow_options.version or 0
-
-    @property
-    def _has_entries(self) -> bool:
-        """Whether the job has saved something that a workflow would read."""
-        return JOURNAL in self.headers or (self.task._is_workflow and bool(self.headers.get("Holdfast-Checkpoint")))
-
-    @property
     def enqueued_at(self) -> datetime:
         """When the job was stored, or redriven."""
         return datetime.fromtimestamp(int(self._lease.ack.rsplit(b".", 2)[1]) // 1000 / 1e6, timezone.utc)
 
     @property
-    def id(self) -> str | None:
-        return self.headers.get("Holdfast-Id")
-
-    @property
-    def tenant(self) -> str | None:
-        return self.headers.get("Holdfast-Tenant")
-
-    @property
     def key(self) -> str | None:
         return self.headers.get("Holdfast-Key")
-
-    @property
-    def headers(self) -> Mapping[str, str]:
-        return self._lease.headers
 
     @property
     def progress(self) -> str | None:
@@ -122,14 +76,6 @@ class Job:
         if len(check_text("progress", text).encode()) > MAX_PROGRESS:
             raise InvalidError(f"progress may have at most {MAX_PROGRESS} bytes")
         self._lease.progress = text
-
-    @property
-    def stopped(self) -> bool:
-        """Whether the handler should stop, after a cancel, a timeout, a lost lease or a shutdown.
-
-        An `async def` handler is cancelled then. A thread gets `Interrupted` from its next step or `check`.
-        """
-        return self._lease.cause is not None
 
     def check(self, wait: Duration = 0) -> None:
         """Raise `Interrupted` if the handler should stop, now or within `wait`, for which it blocks the thread."""
@@ -284,19 +230,6 @@ class Job:
         if (members := await steps.results(batch)) is None:
             raise HoldfastError("some jobs of the fan-out have not ended")
         return members
-
-    def _load(self) -> Steps:
-        with _io.lock():
-            if self._steps is None:
-                self._steps = Steps(self._lease, self._channel, self.task.queue._endpoint)
-            return self._steps
-
-    def _durable(self) -> WorkflowRun | TaskSteps:
-        with _io.lock():
-            if self._calls is None:
-                children = Children(self.task.queue, self._lease, of_workflow=False)
-                self._calls = TaskSteps(self._load(), children, self.task._suggest_workflow)
-            return self._calls
 
     def _call(self, twin: str, call: Durable) -> Any:
         self._check_may_block(twin)

@@ -7,22 +7,20 @@ import base64
 import contextlib
 import json
 import math
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from . import _io
 from ._endings import Unreadable
-from ._endpoint import TENANT
+from ._endpoint import TENANT, Endpoint
 from ._journal import Entry, Journal, dump
 from ._json import loads
-from ._leases import LEASE_LOST, NO_HISTORY, Cause, Lease
+from ._lease import LEASE_LOST, NO_HISTORY, Cause, Lease
 from ._replies import TOO_LARGE
 from ._steps import STOPS, Channel, ask_within_quota
+from ._workflow_options import WorkflowOptions
 from .errors import HoldfastError, Interrupted, PermanentError
-
-if TYPE_CHECKING:
-    from ._task import Task
 
 T = TypeVar("T")
 
@@ -71,10 +69,19 @@ def failed_job(lease: Lease) -> dict[str, Any]:
     return dict(json.loads(base64.b64decode(lease.headers[FAILURE])))
 
 
+class WorkflowTask(Protocol):
+    """The part of a task that the runs of its workflow share: the options, and warnings that are logged once."""
+
+    _workflow_options: WorkflowOptions
+
+    def _warn_once(self, kind: str, text: str) -> None: ...
+    def _warn_of_children(self, map_name: str) -> None: ...
+
+
 class JournalLink:
-    def __init__(self, lease: Lease, channel: Channel, task: Task[..., Any]) -> None:
+    def __init__(self, lease: Lease, channel: Channel, endpoint: Endpoint, task: WorkflowTask) -> None:
         self.journal, self.options, self.warn_once = Journal(), task._workflow_options, task._warn_once
-        self._lease, self._channel, self._task, self._endpoint = lease, channel, task, task.queue._endpoint
+        self._lease, self._channel, self._task, self._endpoint = lease, channel, task, endpoint
         self._policy: dict[str, int] = {}
         self._warned = False
 
@@ -124,7 +131,8 @@ class JournalLink:
         except (ValueError, TypeError, KeyError) as error:
             raise Unreadable(f"the job's saved steps are not readable; redrive it with a restart: {error!r}") from None
 
-    async def load_failure(self) -> Failure:
+    async def load_failure(self, tasks: Mapping[str, WorkflowTask]) -> Failure:
+        """Read the job that has failed. `tasks` are those of the queue, by name."""
         job, journal = failed_job(self._lease), Journal()
         with contextlib.suppress(ValueError, TypeError, KeyError):  # another kind of worker may save anything
             while page := await self._read(b"+READ %d failure" % journal.length):
@@ -132,7 +140,7 @@ class JournalLink:
         steps, children = journal.values(), {}
         for entry in journal.maps():
             members, pending = await self._failed_children(journal, entry)
-            if pending and (parent := self._task.queue._handlers.get(job["task"])):
+            if pending and (parent := tasks.get(job["task"])):
                 parent._warn_of_children(entry.name)
             done = {member.get("position", 0): _result_or_none(member) for member in members if member["state"] == "done"}
             if len(done) == entry.head.get("count", 0):

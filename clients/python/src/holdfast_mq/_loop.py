@@ -14,7 +14,8 @@ from typing import Any
 
 from . import _compat, _exit, _io, _orm, _threads
 from ._io import log
-from ._leases import STOP_TIME, Cause, Lease
+from ._lease import Cause, Lease
+from ._leases import STOP_TIME
 from ._signals import HandlerThread
 
 BLOCKED_TIME = 0.5  # a loop that runs no callback for this long is blocked
@@ -58,12 +59,11 @@ def process_loop() -> asyncio.AbstractEventLoop:
         return loop
 
 
-def adopt(task: asyncio.Task[Any]) -> asyncio.Task[Any]:
+def adopt(task: asyncio.Task[Any]) -> None:
     """Have the current job blamed if this task blocks the loop."""
     if lease := _current.get():
         _runs[task] = lease
         task.add_done_callback(_runs.pop)
-    return task
 
 
 def _new_loop() -> asyncio.AbstractEventLoop:

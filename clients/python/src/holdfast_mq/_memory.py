@@ -8,7 +8,7 @@ import math
 from collections import defaultdict
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from nats.aio.client import Client
 from nats.aio.msg import Msg
@@ -16,20 +16,17 @@ from nats.aio.msg import Msg
 from . import _codec, _wire
 from ._connection import Connection
 from ._endings import UNREAD, UNREADABLE, describe_job, describe_put_off, split_success
+from ._handler import Handler, Registry, declare_failure_task
 from ._journal import dump
 from ._journal_link import FAILURE, JOURNAL, VERSION
-from ._leases import CANCELLED, Cause, Lease
+from ._lease import CANCELLED, Cause, Lease
 from ._memory_journal import MemoryJournal
 from ._memory_manage import VERBS, MemoryManagement
 from ._memory_rules import BatchRules, Rejection, check_job
 from ._memory_schedules import MemorySchedules
 from ._replies import TOO_LARGE
 from ._settings import Settings
-from ._task import Task, declare_failure_task
 from .errors import HoldfastError
-
-if TYPE_CHECKING:
-    from ._client import Queue
 
 MAX_RESULT = 64 << 10
 MAX_WORKFLOW_RESULT = 256 << 10
@@ -115,7 +112,7 @@ class Memory(Connection):
         self.schedules = MemorySchedules()
         self.jobs: list[Record] = []
         self._management = MemoryManagement(self.jobs, self.schedules, self.info, self._cancel_one, self._revive)
-        self.queues: dict[Queue, None] = {}
+        self.queues: dict[Registry, None] = {}
         """The queues that have used it."""
         self.put_off: set[Record] = set()
         """The jobs that do not run again until the test asks for it, since it may then have replaced their code."""
@@ -167,7 +164,7 @@ class Memory(Connection):
                 duplicates += [i] * duplicate
         return {"seqs": seqs, "duplicates": duplicates, "errors": errors}
 
-    def handler(self, job: Record) -> Task[..., Any] | None:
+    def handler(self, job: Record) -> Handler | None:
         queue, _, name = job.subject.partition(".")
         return next((q._handlers[name] for q in self.queues if q.name.lower() == queue and name in q._handlers), None)
 

@@ -13,11 +13,11 @@ from ._burst import IdleWatch, is_over, overlap
 from ._engine import Engine
 from ._exit import ensure_exit
 from ._flags import Flags
+from ._group import Group
 from ._io import log
 from ._limits import Limits, resident_memory
 from ._link import FATAL, PAUSE, STOP_WHEN_IDLE, Link, Status
 from ._signals import APPLICATION_SIGNALS
-from ._worker import Group
 from .errors import HoldfastError
 
 PAUSE_TIME = 10.0  # how long a faulty process leaves jobs to its successor, since its fault could make them hang too

@@ -21,6 +21,7 @@ from . import _compat, _io, _wire
 from ._connection import Connection, Unavailable, finishes, publish_denied, status
 from ._endpoint import Endpoint, Layout
 from ._health import Obstacle
+from ._lease import Delivery
 from .errors import HoldfastError, PermissionDeniedError, UnconfirmedError
 
 EXPIRY = 10.0  # its status is an idle worker's evidence that the queue has a leader
@@ -29,9 +30,6 @@ EXPIRY_MARGIN = 2.0
 FAILOVER_TIME = 5.0  # pulls may fail for this long without failing readiness
 DECLARE_TIME = 15.0
 MAX_BYTES = 2 << 20  # leases run during a download, and the answers to renewals wait behind it
-
-Delivery = tuple[str, bytes, dict[str, str], bytes]
-"""A job's subject, ack subject, headers and payload."""
 
 
 @functools.cache

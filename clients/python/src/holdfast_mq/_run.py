@@ -9,14 +9,14 @@ import inspect
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from . import _codec, _io
+from . import _codec, _io, _loop
 from ._calls import fields_header
 from ._children import Children
 from ._endings import SUCCEEDED, Unreadable
 from ._failures import describe, follows_failed_step, is_permanent, message_of
-from ._job import Job
+from ._handler import Run
 from ._journal_link import FAILURE, JOURNAL, JournalLink, Released
-from ._leases import RETURN, Cause
+from ._lease import RETURN, Cause
 from ._wire import duration, or_now
 from ._workflow_run import WorkflowRun
 from .errors import Interrupted, InvalidError, PermanentError, RetryAfter, Snooze
@@ -49,7 +49,7 @@ _DONE = Ending(b"+ACK")
 _RETURNED = Ending(RETURN)
 
 
-def run(job: Job) -> Ending:
+def run(job: Run) -> Ending:
     """Run a `def` handler in this thread."""
     try:
         try:
@@ -67,7 +67,7 @@ def run(job: Job) -> Ending:
     return _succeeded(job, result)
 
 
-async def arun(job: Job) -> Ending:
+async def arun(job: Run) -> Ending:
     """Run an `async def` handler in this task."""
     try:
         try:
@@ -82,17 +82,17 @@ async def arun(job: Job) -> Ending:
     return _succeeded(job, result)
 
 
-def _middleware(job: Job) -> contextlib.ExitStack:
+def _middleware(job: Run) -> contextlib.ExitStack:
     with contextlib.ExitStack() as stack:
         for middleware in job.task.queue._middleware:
             stack.enter_context(middleware.run(job))
         return stack.pop_all()
 
 
-def _call(job: Job) -> Any:
+def _call(job: Run) -> Any:
     signature = job.task._signature
-    if job._lease.cause:
-        job.check()
+    if cause := job._lease.cause:
+        raise Interrupted(cause.value)
     if (job.task._is_workflow or JOURNAL in job._lease.headers) and (mismatch := _mismatch(job)):
         raise Unreadable(mismatch)
     try:
@@ -113,7 +113,7 @@ def _call(job: Job) -> Any:
     return signature.function(job, **arguments) if signature.takes_job else signature.function(**arguments)
 
 
-def _mismatch(job: Job) -> str | None:
+def _mismatch(job: Run) -> str | None:
     """Return why this handler must not run a workflow's job."""
     task, options = job.task, job.task._workflow_options
     if not task._is_workflow:
@@ -123,31 +123,32 @@ def _mismatch(job: Job) -> str | None:
     return None if job._channel.workflow_options else options.need_of_new_server(task.name)  # for a handler added later
 
 
-def _call_with_journal(job: Job, handler: Callable[[], Any]) -> Any:
+def _call_with_journal(job: Run, handler: Callable[[], Any]) -> Any:
     workflow = _io.call(_load_journals(job))
     return workflow.run(handler) if workflow else handler()
 
 
-async def _acall_with_journal(job: Job, handler: Callable[[], Any]) -> Any:
+async def _acall_with_journal(job: Run, handler: Callable[[], Any]) -> Any:
     workflow = await _load_journals(job)
     return await (workflow.arun(handler) if workflow else handler())
 
 
-async def _load_journals(job: Job) -> WorkflowRun | None:
+async def _load_journals(job: Run) -> WorkflowRun | None:
     """Read the job's own journal, and that of the job whose failure it handles."""
     task, lease = job.task, job._lease
-    link = JournalLink(lease, job._channel, task)
+    link = JournalLink(lease, job._channel, task.queue._endpoint, task)
     if FAILURE in job.headers:
-        job.failure = await link.load_failure()
+        job.failure = await link.load_failure(task.queue._handlers)
     if task._is_workflow:
         await link.load()
         job._link = link
-        job._calls = WorkflowRun(link, Children(task.queue, lease, of_workflow=True), asyncio.get_running_loop())
+        children = Children(task.queue, lease, of_workflow=True)
+        job._calls = WorkflowRun(link, children, asyncio.get_running_loop(), _loop.adopt)
         return job._calls
     return None
 
 
-def _succeeded(job: Job, result: bytes) -> Ending:
+def _succeeded(job: Run, result: bytes) -> Ending:
     if job._link:
         job._link.warn_of_open_map()
         if job._channel.workflow_options:
@@ -155,7 +156,7 @@ def _succeeded(job: Job, result: bytes) -> Ending:
     return Ending(b"+ACK " + result) if result else _DONE
 
 
-def _encode_result(job: Job, result: object) -> bytes:
+def _encode_result(job: Run, result: object) -> bytes:
     if result is None or (job._steps and job._steps.suspended):
         return b""
     if job.task._signature.discard_result and not inspect.iscoroutine(result):
@@ -171,7 +172,7 @@ def _encode_result(job: Job, result: object) -> bytes:
         raise PermanentError(f"{cause}; if nobody reads it, give the task discard_result=True") from None
 
 
-def _failed(job: Job, error: BaseException) -> Ending:
+def _failed(job: Run, error: BaseException) -> Ending:
     if isinstance(error, Ended):
         return error.ending
     stack = error.__traceback__

@@ -10,11 +10,11 @@ from typing import Any, Protocol
 
 from . import _codec
 from ._endpoint import Endpoint
-from ._handle import failure
 from ._io import log
 from ._journal import dump
-from ._leases import CANCELLED, LEASE_LOST, NO_HISTORY, Cause, Lease
+from ._lease import CANCELLED, LEASE_LOST, NO_HISTORY, Cause, Lease
 from ._replies import AGAIN, TOO_LARGE
+from ._results import failure
 from .errors import Interrupted, PermanentError
 
 Entry = dict[str, Any]

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import copy
-import functools
-import inspect
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
@@ -14,11 +12,11 @@ from . import _codec, _io
 from ._changes import Guard
 from ._endpoint import NO_TENANT
 from ._handle import Handle, UniqueHandle, reference
+from ._handler import FAILURE_HEADERS, Handler
 from ._job import Job
 from ._options import Options, to_headers
-from ._shapes import ANY, Arguments, Shape, shape_of
+from ._signature import Signature
 from ._wire import check_token
-from ._workflow_options import WorkflowOptions
 from .errors import InvalidError
 
 if TYPE_CHECKING:
@@ -29,74 +27,13 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)
 
-_FAILURE_HEADERS = {"Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"}
 HAS_FAILURE_TASK = {"X-Holdfast-Failure-Task": "true"}  # for a job that ends before any worker has declared that task
 
 
-class Signature:
-    """Maps a function's parameters to the members of a JSON object."""
-
-    def __init__(self, function: Callable[..., Any], discard_result: bool = False, guard: Guard | None = None) -> None:
-        self.function, self.discard_result, self.guard = function, discard_result, guard or Guard()
-        self.is_async = inspect.iscoroutinefunction(function)
-        signature = _codec.signature_of(function)
-        parameters = list(signature.parameters.values())
-        self.takes_job = bool(parameters) and _is_job(parameters[0], function)
-        self._signature = signature.replace(parameters=parameters[self.takes_job :])
-        self._rest = next((p.name for p in parameters if p.kind is p.VAR_KEYWORD), "")
-        self._required = set()
-        for parameter in self._signature.parameters.values():
-            if parameter.kind in (parameter.POSITIONAL_ONLY, parameter.VAR_POSITIONAL):
-                raise InvalidError(f"arguments are stored by name, so {parameter} of {function} cannot be positional-only")
-            if parameter.default is parameter.empty and parameter.name != self._rest:
-                self._required.add(parameter.name)
-
-    @functools.cached_property
-    def _arguments(self) -> Arguments:  # built late, because annotations may name later classes
-        shapes = {name: self._shape(p.annotation) for name, p in self._signature.parameters.items()}
-        return Arguments(shapes, self._required, self._rest)
-
-    @functools.cached_property
-    def read_result(self) -> _codec.Reader:
-        shape = ANY if self.discard_result else self._shape(self._signature.return_annotation)
-        return functools.partial(_codec.read, shape, self.guard, "the result")
-
-    @functools.cached_property
-    def encode_result(self) -> Callable[[object], bytes]:
-        try:
-            shape = self._shape(self._signature.return_annotation)
-        except (TypeError, AttributeError):  # only a reader of the result needs its annotation
-            shape = ANY
-        return functools.partial(_codec.encode_work, shape, self.guard, "the result", subclasses=True)
-
-    def _shape(self, annotation: object) -> Shape:
-        try:
-            return shape_of(_codec.resolve(annotation, self.function))
-        except NameError as error:
-            raise TypeError(
-                f"the annotations of {self.function} must be defined in its module at run time: {error}"
-            ) from None
-
-    def accepts_arguments_of(self, other: Signature) -> bool:
-        names = other._signature.parameters.keys()
-        return self._required <= other._required and (bool(self._rest) or names <= self._signature.parameters.keys())
-
-    def encode(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
-        try:
-            named = self._signature.bind(*args, **kwargs).arguments if args else kwargs
-        except TypeError as error:
-            raise ValueError(str(error)) from None
-        if args and self._rest:
-            named.update(named.pop(self._rest, {}))
-        payload = _codec.encode_arguments(self._arguments, self.guard, named)
-        _ = self.read_result  # fail for a bad annotation before the job is stored
-        return payload
-
-    def decode(self, payload: bytes) -> dict[str, Any]:
-        return _codec.read(self._arguments, self.guard, "the arguments", payload)  # type: ignore[no-any-return]
-
-
-def _is_job(parameter: inspect.Parameter, function: object) -> bool:
+def _takes_job(function: Callable[..., Any]) -> bool:
+    parameter = next(iter(_codec.signature_of(function).parameters.values()), None)
+    if parameter is None:
+        return False
     if parameter.annotation is parameter.empty:
         return parameter.name == "job"
     try:
@@ -105,12 +42,11 @@ def _is_job(parameter: inspect.Parameter, function: object) -> bool:
         return False
 
 
-class Task(Generic[P, R_co]):
+class Task(Handler, Generic[P, R_co]):
     """A kind of job, with the parameters `P` and the result `R_co`. The decorators of `Queue` make one."""
 
-    _is_workflow = False
-    _workflow_options = WorkflowOptions()
-    _on_failure: Task[..., Any] | None = None
+    queue: Queue
+    _job_class = Job
 
     def __init__(
         self, queue: Queue, name: str, function: Callable[..., Any], options: Mapping[str, Any], discard_result: bool = False
@@ -122,7 +58,8 @@ class Task(Generic[P, R_co]):
         self.function = function
         """The undecorated function."""
         self.__doc__ = function.__doc__
-        self._signature = Signature(function, discard_result, Guard(f"the task {name} of {queue.name}", queue._is_strict))
+        guard = Guard(f"the task {name} of {queue.name}", queue._is_strict)
+        self._signature = Signature(function, discard_result, guard, _takes_job(function))
         self._options, self._headers = options, to_headers(options)
         self._warned: set[str] = set()
 
@@ -176,38 +113,14 @@ class Task(Generic[P, R_co]):
             raise InvalidError("name the job by only one of id, seq and unique")
         return UniqueHandle(self.queue, read, guard, self.name, str(unique), tenant)
 
-    def _suggest_workflow(self, problem: str) -> None:
-        if "workflow" not in self._warned:
-            self._warned.add("workflow")
-            _io.log.warning("the task %s of %s %s; declare it with @queue.workflow", self.name, self.queue.name, problem)
-
-    def _warn_once(self, kind: str, text: str) -> None:
-        if kind not in self._warned:
-            self._warned.add(kind)
-            _io.log.warning("task %s in queue %s: %s", self.name, self.queue.name, text)
-
-    def _warn_of_children(self, map_name: str) -> None:
-        if self._is_workflow and not self._workflow_options.children:
-            problem = f"a job has ended or restarted while children of its map {map_name!r} were unfinished"
-            remedy = 'set the option children to "cancel" to stop them when the job ends, or to "keep"'
-            self._warn_once("children", f"{problem}, and they continue; {remedy}")
-
 
 def check_failure_task(task: Task[..., Any], other: object) -> None:
     if not isinstance(other, Task) or other.queue.name != task.queue.name or other.name == task.name:
         raise InvalidError(f"on_failure must be another task of the queue {task.queue.name}, not {other!r}")
     if not other._signature.accepts_arguments_of(task._signature):
         raise InvalidError(f"{other.name} gets the arguments of {task.name}, so it needs the same parameters and defaults")
-    if other._headers.keys() - _FAILURE_HEADERS:
+    if other._headers.keys() - FAILURE_HEADERS:
         _io.warn_once(f"as a failure task, {other.name} uses only its options max_attempts, backoff, timeout and priority")
-
-
-def declare_failure_task(task: Task[..., Any]) -> dict[str, Any] | None:
-    """Return a task's failure task in the form of DECLARE."""
-    if not (other := task._on_failure):
-        return None
-    headers = {name: value for name, value in other._headers.items() if name in _FAILURE_HEADERS}
-    return {"task": other.name, "headers": headers} if headers else {"task": other.name}
 
 
 @dataclass(frozen=True)
@@ -230,6 +143,10 @@ class Call(Generic[R_co]):
                 headers = headers | NO_TENANT
             to_headers({"headers": headers})
         return {"subject": subject, "headers": json.dumps(headers), "payload_text": self.payload.decode()}
+
+    @property
+    def _read_result(self) -> _codec.Reader:
+        return self.task._signature.read_result
 
     def _with(self, headers: dict[str, str]) -> Call[R_co]:
         return replace(self, headers=self.headers | headers)

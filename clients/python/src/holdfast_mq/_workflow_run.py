@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
 from typing import Any, NamedTuple
 
-from . import _io, _loop, _threads
+from . import _io, _threads
 from ._activity import Activity, catch_up
 from ._calls import Durable, Map, Restart, Step, Wait, inside_step, misfit
 from ._children import Children
@@ -69,10 +69,20 @@ class _Coroutine:
 
 
 class WorkflowRun:
-    """The rules run on `loop`: that of an `async def` handler, or else that of `_io`."""
+    """The rules run on `loop`: that of an `async def` handler, or else that of `_io`.
 
-    def __init__(self, link: JournalLink, children: Children, loop: asyncio.AbstractEventLoop) -> None:
+    `adopt` gets each asyncio task in which a step's function runs, so that the worker knows its job.
+    """
+
+    def __init__(
+        self,
+        link: JournalLink,
+        children: Children,
+        loop: asyncio.AbstractEventLoop,
+        adopt: Callable[[asyncio.Task[Any]], None],
+    ) -> None:
         self._link, self._children, self._loop = link, children, loop
+        self._adopt = adopt
         self._workflow = Workflow(link.journal, link, self, loop)
         self._root: asyncio.Task[Any] | None = None  # while an `async def` handler runs
         self._root_thread: threading.Thread | None = None  # of a `def` handler
@@ -248,7 +258,8 @@ class WorkflowRun:
 
     def _spawn_try(self, call: Step | Map) -> asyncio.Task[Any]:
         _scope.set(_InStep(self, call.name, object()))
-        task = _loop.adopt(_io.spawn(self._atry(call)))
+        task = _io.spawn(self._atry(call))
+        self._adopt(task)
         task.add_done_callback(lambda _: self._workflow.report(call, None if task.cancelled() else task.result()))
         return task
 

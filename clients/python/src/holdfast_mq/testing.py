@@ -15,8 +15,8 @@ from ._client import Holdfast
 from ._endings import SUCCEEDED, UNREAD, Unreadable, describe_job, describe_put_off, log_unread, split_success
 from ._failures import describe
 from ._handle import Info, to_info
-from ._job import Job
-from ._leases import Cause
+from ._handler import Handler, Run
+from ._lease import Cause
 from ._memory import Memory
 from ._replies import TOO_LARGE
 from ._task import Task
@@ -45,7 +45,7 @@ class TestClient:
         _compat.selected()
         self._target: Any = client or Holdfast
         self._memory = Memory(strict)
-        self._declared: set[Task[..., Any]] = set()
+        self._declared: set[Handler] = set()
 
     def __enter__(self) -> TestClient:
         self._previous = vars(self._target).get("_stand_in")
@@ -101,7 +101,7 @@ class TestClient:
                 ending = await (_io.spawn(run) if job.task._is_workflow or self._memory.strict else run)
             self._end(job, ending)
 
-    async def _arun(self, job: Job) -> _run.Ending:
+    async def _arun(self, job: Run) -> _run.Ending:
         """Run an `async def` handler in this task, which a stop cancels."""
         loop, task = asyncio.get_running_loop(), asyncio.current_task()
         assert task
@@ -114,7 +114,7 @@ class TestClient:
             job._lease.on_stop = cancel
         return await _run.arun(job)
 
-    def _timeout(self, job: Job) -> contextlib.ExitStack:
+    def _timeout(self, job: Run) -> contextlib.ExitStack:
         stack = contextlib.ExitStack()
         if self._memory.strict and (timeout := job.headers.get("Holdfast-Timeout")):
             timer = threading.Timer(seconds(timeout), job._lease.stop, [Cause.TIMEOUT])
@@ -125,12 +125,12 @@ class TestClient:
     def _declare_crons(self) -> None:
         """Declare the schedules of tasks with `cron`, as a worker does at its start."""
         for queue in list(self._memory.queues if self._target is Holdfast else self._target._queues.values()):
-            for name, (pattern, time_zone) in queue._crons.items():
+            for name in queue._crons:
                 if (task := queue._handlers[name]) not in self._declared:
-                    queue.schedule(name, pattern, task.call(), time_zone=time_zone)
+                    _io.call(queue._declare_cron(name))
                     self._declared.add(task)
 
-    def _jobs(self, until: float) -> Iterator[Job]:
+    def _jobs(self, until: float) -> Iterator[Run]:
         memory = self._memory
         memory.put_off.clear()
         self._declare_crons()
@@ -145,9 +145,9 @@ class TestClient:
                     problem = f"has run {_MAX_RUNS} times without ending; test an endless one with advance()"
                     raise HoldfastError(f"job {record.seq} ({record.subject}) {problem}")
                 if not record.ended and (task := memory.handler(record)):
-                    yield Job(task, memory.lease(record), memory)
+                    yield task._job_class(task, memory.lease(record), memory)
 
-    def _end(self, job: Job, ending: _run.Ending) -> None:
+    def _end(self, job: Run, ending: _run.Ending) -> None:
         memory, lease, error = self._memory, job._lease, ending.error
         record, name = memory.jobs[job.seq - 1], describe_job(job.seq, job.task.name, job.task.queue.name)
         answer = _io.call(memory.ask(lease, ending.body, ending.headers)) if lease.outcome is None else b""

@@ -18,7 +18,7 @@ from typing import Any
 from kombu.utils import json as kombu_json
 
 from .. import _codec
-from .._leases import Lease
+from .._lease import Lease
 from .._producer import Outgoing
 
 Fields = dict[str, Any]

@@ -17,7 +17,8 @@ from .. import _collisions, _compat, _io
 from .._connection import Connection, Unavailable, finishes
 from .._endpoint import Endpoint
 from .._io import log
-from .._leases import RETURN, Cause, Lease, LeaseLoop
+from .._lease import RETURN, Cause, Lease
+from .._leases import LeaseLoop
 from . import _messages
 from ._messages import Fields
 from ._prefetch import Prefetch, Share

@@ -25,7 +25,7 @@ from .. import _compat, _io
 from .._connection import Unavailable
 from .._endpoint import Endpoint
 from .._io import log
-from .._leases import RETURN
+from .._lease import RETURN
 from .._settings import DEFAULT_TIMEOUT
 from ..errors import HoldfastError, NoQueueError, RejectedError, UnconfirmedError
 from . import _broker, _keys, _messages, _quota, _startup

@@ -21,7 +21,7 @@ from .._engine import Engine, WorkerOptions
 from .._failures import describe
 from .._hooks import Hook, Hooks, check_hook
 from .._job import Job
-from .._leases import RETURN, Cause, Lease
+from .._lease import RETURN, Cause, Lease
 from .._replies import TOO_LARGE
 from .._run import Ended, Ending, NotDeployed
 from .._wire import MESSAGE_OVERHEAD
