@@ -408,7 +408,8 @@ func (x celeryTest) logins() {
 	// The embedded server has no operator mode, so a stock server checks the credentials file.
 	operator, token := x.operatorServer(), startStock(t, &server.Options{Authorization: "s3cret"})
 	succeed(t, x.python(fmt.Sprintf(`
-from holdfast_mq import Holdfast, _io
+from holdfast_mq import Holdfast
+from holdfast_mq._runtime import _io
 def ping() -> None: ...
 Holdfast(%q, nkey="user.nk", ca="cert.pem", cert="cert.pem", key="cert.pem").queue("Q").task("ping")(ping).enqueue()
 _io.call(Holdfast(%[2]q, creds="user.creds")._connection().ready(60))

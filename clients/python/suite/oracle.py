@@ -18,9 +18,11 @@ from concurrent.futures import Future
 from typing import Any
 from unittest.mock import patch
 
-from holdfast_mq import Holdfast, Job, PermanentError, StepFailedError, _io, _run
-from holdfast_mq._lease import LEASE_LOST, Cause, Lease
-from holdfast_mq._memory import Memory
+from holdfast_mq import Holdfast, Job, PermanentError, StepFailedError
+from holdfast_mq._runtime import _io
+from holdfast_mq._testing._memory import Memory
+from holdfast_mq._transport._lease import LEASE_LOST, Cause, Lease
+from holdfast_mq._worker import _run
 from holdfast_mq.errors import RejectedError
 
 Node = dict[str, Any]
@@ -301,9 +303,9 @@ class Case:
 if __name__ == "__main__":
     logging.disable()
     patch("traceback.format_exception", lambda _: []).start()  # which would take a sixth of the time
-    patch("holdfast_mq._io._current", loop).start()
-    patch("holdfast_mq._io.call", lambda work: block_on(_io.submit(work))).start()
-    patch("holdfast_mq._workflow_run.queue", SimpleQueue=Inbox).start()
+    patch("holdfast_mq._runtime._io._current", loop).start()
+    patch("holdfast_mq._runtime._io.call", lambda work: block_on(_io.submit(work))).start()
+    patch("holdfast_mq._workflow._workflow_run.queue", SimpleQueue=Inbox).start()
     for line in sys.stdin:
         random.seed(0)
         print(json.dumps(loop.run_until_complete(Case(json.loads(line)).trace())), flush=True)

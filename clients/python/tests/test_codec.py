@@ -12,8 +12,9 @@ from uuid import UUID
 import pydantic
 import pytest
 
-from holdfast_mq import Debounce, _codec, _wire
+from holdfast_mq import Debounce, _codec
 from holdfast_mq._options import to_headers
+from holdfast_mq._transport import _wire
 from holdfast_mq.errors import InvalidError
 
 

@@ -13,8 +13,10 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
 import holdfast_mq.celery  # noqa: F401  # registers holdfast://
-from holdfast_mq import Holdfast, Job, Queue, _compat, _io, _sequences, errors
-from holdfast_mq._settings import Settings
+from holdfast_mq import Holdfast, Job, Queue, errors
+from holdfast_mq._runtime import _compat, _io
+from holdfast_mq._transport import _sequences
+from holdfast_mq._transport._settings import Settings
 from holdfast_mq.otel import Tracing
 from holdfast_mq.testing import TestClient
 

@@ -11,11 +11,12 @@ from typing import Any
 
 import pytest
 
-from holdfast_mq import Holdfast, HoldfastError, _io
-from holdfast_mq._connection import Connection
-from holdfast_mq._servers import Server, Servers
-from holdfast_mq._session import Session
-from holdfast_mq._settings import Settings
+from holdfast_mq import Holdfast, HoldfastError
+from holdfast_mq._runtime import _io
+from holdfast_mq._transport._connection import Connection
+from holdfast_mq._transport._servers import Server, Servers
+from holdfast_mq._transport._session import Session
+from holdfast_mq._transport._settings import Settings
 from holdfast_mq.errors import InvalidError, UnconfirmedError
 
 
@@ -71,7 +72,7 @@ def test_silent_announced_addresses_do_not_keep_a_client_from_its_balancer(monke
     servers, tried = Servers(["nats://balancer"]), list[str]()
     servers.announce(Server("nats://balancer"), ["nats://a", "nats://balancer", "nats://b"])
     assert [server.address for server in servers.round()] == ["balancer", "a", "b"]
-    monkeypatch.setattr("holdfast_mq._servers.time", SimpleNamespace(monotonic=lambda: 2 * len(tried)))
+    monkeypatch.setattr("holdfast_mq._transport._servers.time", SimpleNamespace(monotonic=lambda: 2 * len(tried)))
     for _ in range(2):
         for server in servers.round():
             tried.append(server.address)

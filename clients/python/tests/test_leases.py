@@ -9,12 +9,13 @@ from unittest.mock import patch
 
 import pytest
 
-from holdfast_mq import _io, _wire
-from holdfast_mq._connection import Connection, Settings
-from holdfast_mq._endpoint import Endpoint
-from holdfast_mq._engine import _timeout, _UnknownJobs
-from holdfast_mq._lease import Cause, Lease
-from holdfast_mq._leases import LeaseLoop
+from holdfast_mq._runtime import _io
+from holdfast_mq._transport import _wire
+from holdfast_mq._transport._connection import Connection, Settings
+from holdfast_mq._transport._endpoint import Endpoint
+from holdfast_mq._transport._lease import Cause, Lease
+from holdfast_mq._worker._engine import _timeout, _UnknownJobs
+from holdfast_mq._worker._leases import LeaseLoop
 
 
 class Scripted(Connection):
@@ -173,7 +174,7 @@ def test_a_timeout_in_an_unknown_spelling_is_left_to_the_server() -> None:
 
 def test_an_unknown_argument_is_put_off_for_an_hour() -> None:
     unknown = _UnknownJobs()
-    with patch("holdfast_mq._engine.time") as clock:
+    with patch("holdfast_mq._worker._engine.time") as clock:
         clock.monotonic.side_effect = [0, 3600, 3601]
         replies = [unknown.put_off("cc", "-NAK UnknownArgument") for _ in range(3)]
     assert replies == [b"+SNOOZE 15s", b"+SNOOZE 15s", b"-NAK UnknownArgument: cc"]

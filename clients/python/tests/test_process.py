@@ -17,9 +17,9 @@ from unittest.mock import patch
 import pytest
 
 from holdfast_mq import Holdfast, Queue
-from holdfast_mq._context import RunContexts
-from holdfast_mq._exit import is_idle
-from holdfast_mq._launch import start_environment
+from holdfast_mq._supervisor._launch import start_environment
+from holdfast_mq._worker._context import RunContexts
+from holdfast_mq._worker._exit import is_idle
 
 
 def looks_idle(function: Callable[[], object], innermost: str, release: Callable[[], object]) -> bool:

@@ -7,13 +7,14 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
-from holdfast_mq import _io, _wire
-from holdfast_mq._connection import Connection, NoResponders, Unavailable
-from holdfast_mq._endpoint import NO_TENANT, Endpoint
-from holdfast_mq._producer import MAX_IN_FLIGHT, Outgoing, Producer, Stored
-from holdfast_mq._session import LimitLowered
-from holdfast_mq._settings import Settings
-from holdfast_mq._transit import NoReply
+from holdfast_mq._runtime import _io
+from holdfast_mq._transport import _wire
+from holdfast_mq._transport._connection import Connection, NoResponders, Unavailable
+from holdfast_mq._transport._endpoint import NO_TENANT, Endpoint
+from holdfast_mq._transport._producer import MAX_IN_FLIGHT, Outgoing, Producer, Stored
+from holdfast_mq._transport._session import LimitLowered
+from holdfast_mq._transport._settings import Settings
+from holdfast_mq._transport._transit import NoReply
 from holdfast_mq.errors import InvalidError, PermissionDeniedError
 
 
@@ -151,7 +152,7 @@ async def test_the_server_checks_for_a_forgotten_tenant_until_a_job_is_stored(se
 
 @scripted
 async def test_a_message_is_not_repeated_once_the_server_may_have_forgotten_it(server: Scripted) -> None:
-    with patch("holdfast_mq._producer.REPEAT_WINDOW", 0):
+    with patch("holdfast_mq._transport._producer.REPEAT_WINDOW", 0):
         call = server.enqueue(1)
         (await server.requests.get()).reply.set_exception(Unavailable("the connection was lost"))
         [error] = await call

@@ -8,9 +8,9 @@ from unittest.mock import Mock, patch
 
 import pytest
 
-from holdfast_mq._flags import Flags
-from holdfast_mq._link import FATAL, PAUSE, STOP_WHEN_IDLE, Status
-from holdfast_mq._supervisor import MAX_SUCCESSOR_WAIT, Child, Supervisor
+from holdfast_mq._supervisor._flags import Flags
+from holdfast_mq._supervisor._link import FATAL, PAUSE, STOP_WHEN_IDLE, Status
+from holdfast_mq._supervisor._supervisor import MAX_SUCCESSOR_WAIT, Child, Supervisor
 
 LIMIT = "has reached --max-jobs 20"
 
@@ -55,7 +55,7 @@ def orders(child: Child) -> list[object]:
 def imitated_processes() -> Iterator[None]:
     with (
         patch("subprocess.Popen", lambda *_, **__: Mock(pid=7)),
-        patch("holdfast_mq._supervisor.Link", lambda end: end.close() or Mock()),
+        patch("holdfast_mq._supervisor._supervisor.Link", lambda end: end.close() or Mock()),
     ):
         yield
 

@@ -10,7 +10,9 @@ from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 
-from holdfast_mq import Call, Debounce, Holdfast, HoldfastError, Job, Middleware, PermanentError, Queue, _io, _run, errors
+from holdfast_mq import Call, Debounce, Holdfast, HoldfastError, Job, Middleware, PermanentError, Queue, errors
+from holdfast_mq._runtime import _io
+from holdfast_mq._worker import _run
 from holdfast_mq.otel import Tracing
 from holdfast_mq.testing import TestClient
 

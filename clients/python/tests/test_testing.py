@@ -5,7 +5,7 @@ from datetime import datetime, timedelta, timezone
 import pytest
 
 from holdfast_mq import Holdfast, Job
-from holdfast_mq._memory_cron import parse_pattern
+from holdfast_mq._testing._memory_cron import parse_pattern
 from holdfast_mq.errors import RejectedError
 from holdfast_mq.testing import TestClient
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from holdfast_mq._transit import NoReply, Request, Transit, Unavailable
-from holdfast_mq._window import Window
+from holdfast_mq._transport._transit import NoReply, Request, Transit, Unavailable
+from holdfast_mq._transport._window import Window
 
 
 class Clock(selectors.SelectSelector):

@@ -23,7 +23,7 @@ import pytest
 
 import holdfast_mq.testing
 from holdfast_mq import PermanentError, _codec
-from holdfast_mq._signature import Signature
+from holdfast_mq._codec._signature import Signature
 from holdfast_mq.errors import InvalidError
 
 T = TypeVar("T")

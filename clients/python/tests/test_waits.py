@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from holdfast_mq._waits import MAX_ALONE, Waits
+from holdfast_mq._transport._waits import MAX_ALONE, Waits
 from holdfast_mq.errors import HoldfastError, ServerTooOldError, UnconfirmedError
 
 

@@ -14,12 +14,13 @@ from pathlib import Path
 
 import pytest
 
-from holdfast_mq import Holdfast, Queue, _health
-from holdfast_mq._flags import add_flags
-from holdfast_mq._health import Health
-from holdfast_mq._lease import Cause, Lease
-from holdfast_mq._loop import LoopGuard
-from holdfast_mq._reload import Sources
+from holdfast_mq import Holdfast, Queue
+from holdfast_mq._supervisor._flags import add_flags
+from holdfast_mq._supervisor._reload import Sources
+from holdfast_mq._transport._lease import Cause, Lease
+from holdfast_mq._worker import _health
+from holdfast_mq._worker._health import Health
+from holdfast_mq._worker._loop import LoopGuard
 from holdfast_mq.errors import InvalidError
 
 
@@ -87,7 +88,7 @@ def test_the_probe_combines_the_checks_of_an_address(caplog: pytest.LogCaptureFi
 SIGNALLED = """
 import atexit, signal, sys, threading
 from concurrent.futures import ThreadPoolExecutor
-from holdfast_mq import _signals
+from holdfast_mq._worker import _signals
 
 _signals.REPEAT_TIME, _signals.HANDLED_EXIT_TIME = 3600, 0
 signal.signal(signal.SIGTERM, lambda *_: sys.exit(print("handler")))

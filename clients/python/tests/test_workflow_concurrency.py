@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 from workflow_harness import Harness, race
 
-from holdfast_mq import Job, Queue, StepFailedError, _workflow
+from holdfast_mq import Job, Queue, StepFailedError
+from holdfast_mq._workflow import _rules
 from holdfast_mq.testing import TestClient
 
 
@@ -126,7 +127,7 @@ def test_a_branch_that_is_busy_outside_a_step_wins_in_each_run(h: Harness, monke
         h.do(await race(job.asleep("limit", 1), busy(job), cancel=False))
         await job.asleep("rest", 2)
 
-    monkeypatch.setattr(_workflow, "PATIENCE", 3600)
+    monkeypatch.setattr(_rules, "PATIENCE", 3600)
     h.run(flow)
     assert h.effects == ["busy"] * 3
 
@@ -204,7 +205,7 @@ def test_a_losing_step_does_not_spoil_a_success(h: Harness, cancel: bool, monkey
     async def flow(job: Job) -> Any:
         return await race(job.astep("slow", asyncio.Event().wait), job.astep("fast", int), cancel=cancel)
 
-    monkeypatch.setattr(_workflow, "PATIENCE", 3600 if cancel else 0)
+    monkeypatch.setattr(_rules, "PATIENCE", 3600 if cancel else 0)
     info = h.run(flow).info()
     assert (info.result, info.errors) == (0, [])
 

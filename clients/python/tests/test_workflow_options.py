@@ -8,10 +8,12 @@ from typing import Any
 import pytest
 from workflow_harness import Harness
 
-from holdfast_mq import Job, PermanentError, Queue, RetryAfter, StepFailedError, Task, _io, _workflow
-from holdfast_mq._engine import Engine
-from holdfast_mq._journal_link import JOURNAL, Failure
-from holdfast_mq._lease import Cause, Lease
+from holdfast_mq import Job, PermanentError, Queue, RetryAfter, StepFailedError, Task
+from holdfast_mq._runtime import _io
+from holdfast_mq._transport._lease import Cause, Lease
+from holdfast_mq._worker._engine import Engine
+from holdfast_mq._workflow import _rules
+from holdfast_mq._workflow._journal_link import JOURNAL, Failure
 from holdfast_mq.errors import HoldfastError, InvalidError, JobFailedError, ServerTooOldError
 from holdfast_mq.testing import TestClient
 
@@ -273,7 +275,7 @@ def test_children_in_sequence_need_one_request_each_if_their_results_are_small(
         return sum([len((await job.amap(f"map-{i}", [child.call()]))[0]) for i in range(20)])
 
     asked, results = [], h.server._results
-    monkeypatch.setattr(_workflow, "MAX_RESULTS", 1000)
+    monkeypatch.setattr(_rules, "MAX_RESULTS", 1000)
     monkeypatch.setattr(h.server, "_results", lambda *batch: (asked.append(batch), results(*batch))[1])  # type: ignore[func-returns-value]
     assert (h.run(flow).result(), len(asked)) == (20 * size, requests)
 
@@ -389,7 +391,7 @@ def test_a_hidden_wait_without_the_option_gets_one_warning(
             await asyncio.sleep(0.01)
         wait.cancel()
 
-    monkeypatch.setattr(_workflow, "PATIENCE", 0)
+    monkeypatch.setattr(_rules, "PATIENCE", 0)
     flow.enqueue()
     flow.enqueue()
     memory.drain()

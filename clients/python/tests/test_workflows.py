@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 from workflow_harness import Harness
 
-from holdfast_mq import Job, PermanentError, Queue, RetryAfter, Snooze, StepFailedError, _steps
-from holdfast_mq._lease import LEASE_LOST
+from holdfast_mq import Job, PermanentError, Queue, RetryAfter, Snooze, StepFailedError
+from holdfast_mq._transport._lease import LEASE_LOST
+from holdfast_mq._workflow import _steps
 from holdfast_mq.errors import Interrupted, InvalidError, JobFailedError
 from holdfast_mq.testing import TestClient
 

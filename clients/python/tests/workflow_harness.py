@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from holdfast_mq import Handle, Job, PermanentError, Queue, Task
-from holdfast_mq._lease import LEASE_LOST, Lease
+from holdfast_mq._transport._lease import LEASE_LOST, Lease
 from holdfast_mq.testing import TestClient
 
 

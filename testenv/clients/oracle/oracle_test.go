@@ -80,11 +80,11 @@ var (
 	forgetFailures = map[string]patch{
 		"go":     {"journal.go", "j.add(&e, at)", "if e.State == stepFailed { e.Kind = kindForget }; j.add(&e, at)"},
 		"js":     {"src/workflow/history.ts", "this.add(JSON.parse(head)", `if (!head.includes('"failed"')) this.add(JSON.parse(head)`},
-		"python": {"src/holdfast_mq/_journal.py", "dict(json.loads(head))", `json.loads(head) | ({"kind": "forget"} if b'"failed"' in head else {})`},
+		"python": {"src/holdfast_mq/_workflow/_journal.py", "dict(json.loads(head))", `json.loads(head) | ({"kind": "forget"} if b'"failed"' in head else {})`},
 	}
 	forgetOrder = map[string]patch{
 		"js":     {"src/workflow/engine.ts", "order < saved.order", "true"},
-		"python": {"src/holdfast_mq/_workflow.py", "(saved.order, saved.name)", "(0, saved.name)"},
+		"python": {"src/holdfast_mq/_workflow/_rules.py", "(saved.order, saved.name)", "(0, saved.name)"},
 	}
 )
 

@@ -8,18 +8,18 @@ import importlib.util
 import os
 import sys
 
-from . import _compat
 from ._client import Holdfast, Queue
-from ._engine import Engine, WorkerOptions
-from ._exit import ensure_exit
-from ._flags import Flags, add_flags
-from ._io import log
-from ._launch import become_supervisor, wants_supervisor
-from ._link import FATAL, Link
-from ._orm import import_tasks
-from ._process import WorkerProcess, work_alone
-from ._supervisor import configure_logging
+from ._runtime import _compat
+from ._runtime._io import log
+from ._supervisor._flags import Flags, add_flags
+from ._supervisor._launch import become_supervisor, wants_supervisor
+from ._supervisor._link import FATAL, Link
+from ._supervisor._process import WorkerProcess, work_alone
+from ._supervisor._supervisor import configure_logging
 from ._task import Task
+from ._worker._engine import Engine, WorkerOptions
+from ._worker._exit import ensure_exit
+from ._worker._orm import import_tasks
 from .errors import HoldfastError
 
 

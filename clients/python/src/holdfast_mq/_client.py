@@ -14,30 +14,31 @@ from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
 
-from . import _codec, _compat, _io
-from ._changes import Guard
-from ._connection import Connection
-from ._endpoint import TENANT, Endpoint
-from ._engine import Engine, WorkerOptions
+from . import _codec
+from ._codec._changes import Guard
 from ._handle import Handle, reference
-from ._health import KeptProbes
-from ._hooks import Hook, Hooks, check_hook
 from ._job import Job
 from ._manage import Management
 from ._options import Options
-from ._producer import Outcome, Outgoing, Producer
-from ._sequences import Sequences
-from ._settings import DEFAULT_TIMEOUT, Settings
+from ._runtime import _compat, _io
 from ._task import Call, Task, check_failure_task
-from ._wire import Duration, check_token, seconds
+from ._transport._connection import Connection
+from ._transport._endpoint import TENANT, Endpoint
+from ._transport._producer import Outcome, Outgoing, Producer
+from ._transport._sequences import Sequences
+from ._transport._settings import DEFAULT_TIMEOUT, Settings
+from ._transport._wire import Duration, check_token, seconds
 from ._worker import Worker
-from ._workflow_options import WorkflowOptions
+from ._worker._engine import Engine, WorkerOptions
+from ._worker._health import KeptProbes
+from ._worker._hooks import Hook, Hooks, check_hook
+from ._workflow._workflow_options import WorkflowOptions
 from .errors import HoldfastError, InvalidError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ._memory import Memory
+    from ._testing._memory import Memory
 
 P = ParamSpec("P")
 R = TypeVar("R")

@@ -11,15 +11,16 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
-from . import _clock as time
-from . import _codec, _compat, _io
-from ._changes import Guard
+from . import _codec
 from ._codec import Reader
-from ._endpoint import NO_WORKFLOWS, Endpoint
-from ._journal import Journal
-from ._results import failure, result_of
-from ._waits import POLL, Waits
-from ._wire import Duration, duration, seconds
+from ._codec._changes import Guard
+from ._runtime import _clock as time
+from ._runtime import _compat, _io
+from ._transport._endpoint import NO_WORKFLOWS, Endpoint
+from ._transport._results import failure, result_of
+from ._transport._waits import POLL, Waits
+from ._transport._wire import Duration, duration, seconds
+from ._workflow._journal import Journal
 from .errors import (
     InvalidError,
     PermissionDeniedError,

@@ -8,11 +8,12 @@ from dataclasses import dataclass, fields
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict
 
-from . import _codec, _io
-from ._endpoint import NO_MANAGEMENT, Endpoint
+from . import _codec
 from ._handle import Info, to_info
+from ._runtime import _io
 from ._task import Task
-from ._wire import Duration, seconds
+from ._transport._endpoint import NO_MANAGEMENT, Endpoint
+from ._transport._wire import Duration, seconds
 from .errors import InvalidError, NoQueueError, ServerTooOldError
 
 if TYPE_CHECKING:

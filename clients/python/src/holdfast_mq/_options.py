@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal, TypedDict
 
-from ._wire import Duration, duration, encode_headers, or_now
-from ._workflow_options import WorkflowOptions
+from ._transport._wire import Duration, duration, encode_headers, or_now
+from ._workflow._workflow_options import WorkflowOptions
 from .errors import InvalidError
 
 PRIORITIES = {"low": 1, "normal": 4, "high": 7, "urgent": 9}

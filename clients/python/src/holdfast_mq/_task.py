@@ -8,15 +8,16 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
-from . import _codec, _io
-from ._changes import Guard
-from ._endpoint import NO_TENANT
+from . import _codec
+from ._codec._changes import Guard
+from ._codec._signature import Signature
 from ._handle import Handle, UniqueHandle, reference
-from ._handler import FAILURE_HEADERS, Handler
 from ._job import Job
 from ._options import Options, to_headers
-from ._signature import Signature
-from ._wire import check_token
+from ._runtime import _io
+from ._transport._endpoint import NO_TENANT
+from ._transport._wire import check_token
+from ._worker._handler import FAILURE_HEADERS, Handler
 from .errors import InvalidError
 
 if TYPE_CHECKING:

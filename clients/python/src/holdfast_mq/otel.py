@@ -8,8 +8,9 @@ from typing import Any
 
 from opentelemetry import context, propagate, trace
 
-from . import Call, Job, Middleware, Snooze, _compat
-from ._run import Ended
+from . import Call, Job, Middleware, Snooze
+from ._runtime import _compat
+from ._worker._run import Ended
 
 __all__ = ["Tracing"]
 

@@ -10,17 +10,18 @@ import threading
 from collections.abc import Iterator
 from typing import Any
 
-from . import _compat, _io, _run
 from ._client import Holdfast
-from ._endings import SUCCEEDED, UNREAD, Unreadable, describe_job, describe_put_off, log_unread, split_success
-from ._failures import describe
 from ._handle import Info, to_info
-from ._handler import Handler, Run
-from ._lease import Cause
-from ._memory import Memory
-from ._replies import TOO_LARGE
+from ._runtime import _compat, _io
 from ._task import Task
-from ._wire import Duration, milliseconds, seconds
+from ._testing._memory import Memory
+from ._transport._endings import SUCCEEDED, UNREAD, Unreadable, describe_job, describe_put_off, log_unread, split_success
+from ._transport._lease import Cause
+from ._transport._replies import TOO_LARGE
+from ._transport._wire import Duration, milliseconds, seconds
+from ._worker import _run
+from ._worker._handler import Handler, Run
+from ._workflow._failures import describe
 from .errors import HoldfastError, PermanentError
 
 __all__ = ["TestClient"]

@@ -16,9 +16,9 @@ from kombu.exceptions import EncodeError
 from kombu.utils.encoding import ensure_bytes
 from kombu.utils.url import maybe_sanitize_url
 
-from .. import _clock as time
-from .. import _io
-from .._io import log
+from .._runtime import _clock as time
+from .._runtime import _io
+from .._runtime._io import log
 from ..errors import UnconfirmedError
 from . import _broker, _messages, _quota, _startup
 from ._chords import Chord, Completed, Part

@@ -11,13 +11,14 @@ from typing import Any
 
 from celery._state import _get_active_apps
 
-from .. import _clock as time
-from .. import _io, _wire
-from .._connection import Connection, Unavailable
-from .._endpoint import Endpoint
-from .._io import log
-from .._producer import NOT_STORED, Outgoing, Producer
-from .._settings import Settings
+from .._runtime import _clock as time
+from .._runtime import _io
+from .._runtime._io import log
+from .._transport import _wire
+from .._transport._connection import Connection, Unavailable
+from .._transport._endpoint import Endpoint
+from .._transport._producer import NOT_STORED, Outgoing, Producer
+from .._transport._settings import Settings
 from ..errors import HoldfastError, InvalidError, UnconfirmedError
 from ._messages import Fields, subject_part
 from ._sources import Feed, Mailbox

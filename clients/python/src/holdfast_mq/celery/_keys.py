@@ -6,7 +6,7 @@ from typing import Any
 
 from celery import current_task, signals
 
-from .. import _compat, _io
+from .._runtime import _compat, _io
 
 PATIENCE = 3.0  # seconds
 

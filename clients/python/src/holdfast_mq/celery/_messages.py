@@ -18,8 +18,8 @@ from typing import Any
 from kombu.utils import json as kombu_json
 
 from .. import _codec
-from .._lease import Lease
-from .._producer import Outgoing
+from .._transport._lease import Lease
+from .._transport._producer import Outgoing
 
 Fields = dict[str, Any]
 """The arguments of kombu's Message: body, content_type, content_encoding, headers and properties."""

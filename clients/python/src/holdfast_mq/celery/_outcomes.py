@@ -11,7 +11,7 @@ from celery.worker import state
 from kombu.exceptions import DecodeError
 from kombu.transport import base
 
-from .._failures import describe
+from .._workflow._failures import describe
 from ._sources import JobReceipt, Receipt, final_failure
 
 _REPLACED = b"X-Holdfast-Outcome: replaced\r\n"

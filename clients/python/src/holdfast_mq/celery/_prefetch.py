@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from .. import _clock as time
+from .._runtime import _clock as time
 
 MAX_PREFETCH = 1000  # for a consumer without a limit
 TURN_TIME = 0.15  # after which a backlog counts as taken by other workers

@@ -8,8 +8,8 @@ from typing import Any
 from celery import signals
 from celery.exceptions import ImproperlyConfigured
 
-from .. import _health
-from .._health import Health
+from .._worker import _health
+from .._worker._health import Health
 from ..errors import InvalidError
 from ._broker import Broker
 from ._startup import PROBE_OPTION, uses_holdfast

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 from celery._state import get_current_worker_task
 from celery.app.task import Context
 
-from .._io import log
+from .._runtime._io import log
 from ..errors import RejectedError
 
 T = TypeVar("T")

@@ -13,12 +13,13 @@ from typing import NamedTuple, Protocol
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
-from .. import _collisions, _compat, _io
-from .._connection import Connection, Unavailable, finishes
-from .._endpoint import Endpoint
-from .._io import log
-from .._lease import RETURN, Cause, Lease
-from .._leases import LeaseLoop
+from .._runtime import _compat, _io
+from .._runtime._io import log
+from .._transport._connection import Connection, Unavailable, finishes
+from .._transport._endpoint import Endpoint
+from .._transport._lease import RETURN, Cause, Lease
+from .._worker import _collisions
+from .._worker._leases import LeaseLoop
 from . import _messages
 from ._messages import Fields
 from ._prefetch import Prefetch, Share

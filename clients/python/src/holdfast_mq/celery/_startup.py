@@ -11,9 +11,9 @@ from kombu import Connection
 from kombu.utils.compat import detect_environment
 from kombu.utils.url import parse_url
 
-from .. import _compat
-from .._io import log, warn_once
-from .._settings import Settings
+from .._runtime import _compat
+from .._runtime._io import log, warn_once
+from .._transport._settings import Settings
 from ..errors import InvalidError
 
 PROBE_OPTION = "health_listen"

@@ -19,11 +19,12 @@ from urllib.parse import quote
 from kombu.exceptions import EncodeError
 from nats.aio.msg import Msg
 
-from .. import _clock as time
-from .. import _io, _wire
-from .._connection import Connection, Unavailable, backoff, status
-from .._endpoint import Endpoint, parse_reply, try_timeout
-from .._window import SMALL_MESSAGE
+from .._runtime import _clock as time
+from .._runtime import _io
+from .._transport import _wire
+from .._transport._connection import Connection, Unavailable, backoff, status
+from .._transport._endpoint import Endpoint, parse_reply, try_timeout
+from .._transport._window import SMALL_MESSAGE
 from ..errors import NoQueueError, RejectedError, UnconfirmedError
 
 T = TypeVar("T")

@@ -20,13 +20,13 @@ from amqp.protocol import queue_declare_ok_t
 from kombu import exceptions
 from kombu.transport import base
 
-from .. import _clock as time
-from .. import _compat, _io
-from .._connection import Unavailable
-from .._endpoint import Endpoint
-from .._io import log
-from .._lease import RETURN
-from .._settings import DEFAULT_TIMEOUT
+from .._runtime import _clock as time
+from .._runtime import _compat, _io
+from .._runtime._io import log
+from .._transport._connection import Unavailable
+from .._transport._endpoint import Endpoint
+from .._transport._lease import RETURN
+from .._transport._settings import DEFAULT_TIMEOUT
 from ..errors import HoldfastError, NoQueueError, RejectedError, UnconfirmedError
 from . import _broker, _keys, _messages, _quota, _startup
 from ._messages import Fields

@@ -10,8 +10,8 @@ import nats.errors
 from nats.aio.msg import Msg
 from nats.aio.subscription import Subscription
 
-from .. import _io
-from .._connection import Unavailable
+from .._runtime import _io
+from .._transport._connection import Unavailable
 from ..errors import PermissionDeniedError, UnconfirmedError
 from ._store import Store, sequence
 

@@ -21,11 +21,12 @@ from django.tasks.signals import task_enqueued
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
-from .. import _compat, _task
+from .. import _task
 from .._client import Holdfast, Queue
 from .._handle import Info, to_info
 from .._options import to_headers
-from .._wire import queue_for
+from .._runtime import _compat
+from .._transport._wire import queue_for
 from ..errors import InvalidError, NoQueueError, UnknownJobError
 
 _CLIENT_OPTIONS = tuple(inspect.signature(Holdfast).parameters)

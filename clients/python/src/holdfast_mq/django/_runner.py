@@ -16,15 +16,16 @@ from django.utils import timezone
 from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
-from .. import _codec, _compat, _io
-from .._engine import Engine, WorkerOptions
-from .._failures import describe
-from .._hooks import Hook, Hooks, check_hook
+from .. import _codec
 from .._job import Job
-from .._lease import RETURN, Cause, Lease
-from .._replies import TOO_LARGE
-from .._run import Ended, Ending, NotDeployed
-from .._wire import MESSAGE_OVERHEAD
+from .._runtime import _compat, _io
+from .._transport._lease import RETURN, Cause, Lease
+from .._transport._replies import TOO_LARGE
+from .._transport._wire import MESSAGE_OVERHEAD
+from .._worker._engine import Engine, WorkerOptions
+from .._worker._hooks import Hook, Hooks, check_hook
+from .._worker._run import Ended, Ending, NotDeployed
+from .._workflow._failures import describe
 from ..errors import InvalidError, JobCancelledError, PermanentError
 from ._backend import HoldfastBackend, _error
 

@@ -9,12 +9,12 @@ from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 from django.tasks import DEFAULT_TASK_BACKEND_ALIAS, task_backends
 
-from .... import _compat
-from ...._flags import Flags, add_flags
-from ...._io import log
-from ...._launch import become_supervisor, needs_supervisor, wants_supervisor
-from ...._link import Link
-from ...._process import WorkerProcess, work_alone
+from ...._runtime import _compat
+from ...._runtime._io import log
+from ...._supervisor._flags import Flags, add_flags
+from ...._supervisor._launch import become_supervisor, needs_supervisor, wants_supervisor
+from ...._supervisor._link import Link
+from ...._supervisor._process import WorkerProcess, work_alone
 from ....errors import HoldfastError
 from ..._backend import HoldfastBackend
 from ..._runner import Runner

@@ -1,0 +1,81 @@
+"""Repeats the command as it was given, so that its wrappers apply to the worker processes and not to the supervisor."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import sys
+import threading
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NoReturn
+
+from .._runtime import _compat
+from .._runtime._io import log
+from ._flags import Flags
+from ._supervisor import configure_logging, supervise
+
+
+def needs_supervisor(flags: Flags) -> bool:
+    return bool(flags.processes > 1 or flags.max_jobs or flags.max_memory or flags.reload)
+
+
+def wants_supervisor(flags: Flags) -> bool:
+    return needs_supervisor(flags) or not _compat.restores("supervisor")
+
+
+def become_supervisor(flags: Flags, sources: Sequence[str], *, has_loaded_application: bool) -> NoReturn:
+    """Supervise this process's command. First replace the process, if that frees memory, threads or ports."""
+    if (variables := {"NOTIFY_SOCKET", "LISTEN_PID"} & os.environ.keys()) and not needs_supervisor(flags):
+        configure_logging()
+        log.warning(
+            "%s is set, but the application runs in a child process; if it notifies systemd or takes its sockets, "
+            "set HOLDFAST_COMPAT=supervisor",
+            min(variables),
+        )
+    environment = start_environment()
+    if compat := os.environ.get("HOLDFAST_COMPAT"):  # the application may have loaded it from a file
+        environment["HOLDFAST_COMPAT"] = compat
+    if sys.platform == "win32" or not (has_loaded_application or _is_wrapped()):  # Windows's exec starts another process
+        sys.exit(supervise(flags, _own_command(), environment, sources))
+    code = (
+        "import json, os, sys; sys.path[:], flags, command, sources = json.loads(sys.argv[1]); "
+        f"from {supervise.__module__} import Flags, supervise; "
+        "sys.exit(supervise(Flags(**flags), command, os.environ, sources))"
+    )
+    sys.stdout.flush()
+    sys.stderr.flush()
+    # -S leaves out sitecustomize, and the import hook of an editable installation.
+    plan = json.dumps([[*sys.path, str(Path(__file__).parents[2])], vars(flags), _own_command(), sources], default=str)
+    os.execve(sys.executable, [sys.executable, "-S", "-c", code, plan, *sys.argv], environment)  # ps shows the command
+
+
+def start_environment() -> dict[str, str]:
+    """Return the variables with which this process has started. A wrapper may have changed them, to apply only once."""
+    with contextlib.suppress(OSError):
+        entries = os.fsdecode(Path("/proc/self/environ").read_bytes()).removesuffix("\0").split("\0")
+        if all(entry.find("=") > 0 for entry in entries):  # setproctitle overwrites them
+            return dict(entry.split("=", 1) for entry in entries)
+    environment = dict(os.environ)
+    directory = os.path.dirname(getattr(sys.modules.get("sitecustomize"), "__file__", None) or "")
+    paths = [path for path in environment.get("PYTHONPATH", "").split(os.pathsep) if path]
+    standard_library = os.path.dirname(contextlib.__file__)
+    before_it = sys.path[: sys.path.index(standard_library)] if standard_library in sys.path else []
+    if directory and directory in before_it and directory not in paths:
+        environment["PYTHONPATH"] = os.pathsep.join([directory, *paths])
+    return environment
+
+
+def _is_wrapped() -> bool:
+    """Report whether other code has run first, as with `opentelemetry-instrument` or `python -m cProfile`."""
+    has_options = len(sys.orig_argv) - len(sys.argv) > 2  # more than `python -m`
+    return has_options or "sitecustomize" in sys.modules or threading.active_count() > 1
+
+
+def _own_command() -> list[str]:
+    """Return the command that starts this program again, also if it has changed its directory."""
+    arguments, main = sys.orig_argv[1:], sys.modules["__main__"]
+    if sys.argv[0] in arguments and not getattr(main, "__spec__", None) and (script := getattr(main, "__file__", None)):
+        arguments[arguments.index(sys.argv[0])] = script
+    return [sys.executable, *arguments]

@@ -1,0 +1,539 @@
+"""The test client's stand-in for a server. It keeps jobs in memory, has a virtual clock, and runs on the loop of `_io`."""
+
+from __future__ import annotations
+
+import base64
+import json
+import math
+from collections import defaultdict
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+from nats.aio.client import Client
+from nats.aio.msg import Msg
+
+from .. import _codec
+from .._transport import _wire
+from .._transport._connection import Connection
+from .._transport._endings import UNREAD, UNREADABLE, describe_job, describe_put_off, split_success
+from .._transport._lease import CANCELLED, Cause, Lease
+from .._transport._replies import TOO_LARGE
+from .._transport._settings import Settings
+from .._worker._handler import Handler, Registry, declare_failure_task
+from .._workflow._journal import dump
+from .._workflow._journal_link import FAILURE, JOURNAL, VERSION
+from ..errors import HoldfastError
+from ._memory_journal import MemoryJournal
+from ._memory_manage import VERBS, MemoryManagement
+from ._memory_rules import BatchRules, Rejection, check_job
+from ._memory_schedules import MemorySchedules
+
+MAX_RESULT = 64 << 10
+MAX_WORKFLOW_RESULT = 256 << 10
+MAX_CHECKPOINT = 256 << 10
+
+
+@dataclass(eq=False)
+class Record:
+    seq: int
+    subject: str
+    headers: dict[str, str]
+    payload: bytes
+    due: float
+    awaited: list[str]
+    state: str = "ready"
+    failures: int = 0
+    runs: int = 0
+    reason: str = ""
+    result: bytes = b""
+    awaited_signal: str = ""
+    errors: list[str] = field(default_factory=list)
+    journal: MemoryJournal = field(default_factory=MemoryJournal)
+    end_time: float = math.inf
+    failure_of: Record | None = None
+    published: datetime = field(default_factory=lambda: datetime.now(timezone.utc))
+    expires: float = math.inf
+    latest: float = math.inf
+    """When a chain of debounced jobs runs at the latest."""
+    lease: Lease | None = None
+    version: int = 0
+    put_off: str = ""
+    """Why the code could not read it in its last run."""
+    children: list[Record] = field(default_factory=list)
+    cancels_children: bool = False
+    error_fields: dict[str, Any] = field(default_factory=dict)
+    """Those of its last error."""
+
+    @property
+    def ended(self) -> bool:
+        return self.state in ("done", "dead", "cancelled")
+
+    @property
+    def priority(self) -> int:
+        return int(self.headers.get("Holdfast-Priority", 4))
+
+    @property
+    def scope(self) -> tuple[str, str]:
+        """Its queue and tenant."""
+        return self.subject.partition(".")[0], self.headers.get("Holdfast-Tenant", "")
+
+    def descendants(self) -> list[Record]:
+        found = list(self.children)
+        for job in found:
+            found += job.children
+        return found
+
+    def names(self, header: str) -> list[str]:
+        return self.headers[header].split(",") if header in self.headers else []
+
+    def scoped(self, header: str) -> tuple[str, ...] | None:
+        """Return a header's value with the queue and tenant in which it is unique."""
+        if header not in self.headers:
+            return None
+        return header, *self.scope, self.headers[header]
+
+    def policy(self) -> dict[str, int]:
+        base, longest, *_ = map(_wire.milliseconds, [*(self.names("Holdfast-Backoff") or ["1s"]), "6h"])
+        return {"attempts": int(self.headers.get("Holdfast-Max-Attempts", 30)), "base": base, "max": max(base, longest)}
+
+    def saved_lines(self) -> list[bytes]:
+        checkpoint = base64.b64decode(self.headers.get("Holdfast-Checkpoint", ""))
+        return [b'0\t{"kind":"checkpoint"}\t%b\n' % checkpoint] * bool(checkpoint) + self.journal.lines
+
+
+class Memory(Connection):
+    stopping = False
+    max_attempts = 30
+    workflow_options = True
+
+    def __init__(self, strict: bool = False) -> None:
+        super().__init__(Settings())
+        self.strict = strict
+        self.schedules = MemorySchedules()
+        self.jobs: list[Record] = []
+        self._management = MemoryManagement(self.jobs, self.schedules, self.info, self._cancel_one, self._revive)
+        self.queues: dict[Registry, None] = {}
+        """The queues that have used it."""
+        self.put_off: set[Record] = set()
+        """The jobs that do not run again until the test asks for it, since it may then have replaced their code."""
+        self.now = 0
+        """The virtual time in milliseconds."""
+        self._epoch = datetime.now(timezone.utc)
+        self._named: dict[tuple[str, ...], Record] = {}
+        self._batches: defaultdict[tuple[tuple[str, str], str], list[Record]] = defaultdict(list)
+        self._batch_rules: defaultdict[tuple[str, str], BatchRules] = defaultdict(BatchRules)
+        self._keys: defaultdict[tuple[str, ...], list[Record]] = defaultdict(list)
+        """The jobs of each key that have not ended."""
+
+    async def ready(self, timeout: float) -> None:
+        pass
+
+    # A worker that the application starts during a test stays idle.
+    connected = True
+
+    def new_inbox(self) -> str:
+        return "inbox"
+
+    async def subscribe(self, *_: Any, **__: Any) -> Any:
+        pass
+
+    async def publish(self, *_: Any, **__: Any) -> None:
+        pass
+
+    async def request(self, subject: str, data: bytes, timeout: float, headers: dict[str, str] | None = None) -> Msg:
+        if subject.startswith("$JS."):
+            verb, queue = subject.split(".")[-2:]
+            try:
+                reply = self._api(verb, queue.lower(), json.loads(data))
+            except Rejection as rejection:
+                reply = {"error": rejection.to_json()}
+        else:
+            reply = self._enqueue(subject, _wire.unpack(data))
+        return Msg(Client.__new__(Client), data=json.dumps(reply).encode())
+
+    def _enqueue(self, subject: str, fields: list[bytes]) -> dict[str, Any]:
+        seqs, duplicates, errors = [0] * (len(fields) // 2), [], []
+        for i, (headers, payload) in enumerate(zip(map(_wire.decode_headers, fields[::2]), fields[1::2], strict=True)):
+            try:
+                check_job(headers, payload)
+                job, duplicate = self._store(subject, headers, payload)
+            except Rejection as rejection:
+                errors.append({"index": i, **rejection.to_json()})
+            else:
+                seqs[i] = job.seq
+                duplicates += [i] * duplicate
+        return {"seqs": seqs, "duplicates": duplicates, "errors": errors}
+
+    def handler(self, job: Record) -> Handler | None:
+        queue, _, name = job.subject.partition(".")
+        return next((q._handlers[name] for q in self.queues if q.name.lower() == queue and name in q._handlers), None)
+
+    def due(self, job: Record) -> float:
+        if job.state != "ready" or not job.journal.waits:
+            return job.due
+        return float(self._events(job)[0]["time"])
+
+    async def runnable(self, until: float) -> list[Record]:
+        """Return the jobs that can run next, in order, and advance the clock to their time, but not past `until`."""
+        fires = self.strict and until < math.inf
+        while True:
+            for firing in self.schedules.fire(self._date(self.now)) if fires else ():
+                self._store(*firing)
+            jobs = self._unblocked()
+            if ready := sorted((job for job in jobs if job.due <= self.now), key=self._rank, reverse=True):
+                # The end of a job with others behind its key changes the order.
+                return ready[: next((i + 1 for i, job in enumerate(ready) if len(self._key_line(job)) > 1), None)]
+            times = [job.due for job in jobs] + [job.expires for job in self.jobs if not job.ended]
+            times += map(self._millis, self.schedules.firings() if fires else ())
+            if not self.now < (time := min([until, *times])) < math.inf:
+                return []
+            self.now = math.ceil(time)
+
+    def _unblocked(self) -> list[Record]:
+        """End the jobs that can no longer run, and return those with a handler that only time holds back."""
+        jobs, changed = [], False
+        for job in [job for job in self.jobs if not job.ended]:
+            job.due, members = self.due(job), self._members(job)
+            if job.expires <= self.now:
+                self._cancel(job, "expired")
+            elif self._key_line(job)[0] is not job or job.state != "ready" or not all(m.ended for m in members):
+                continue
+            elif not job.runs and "Holdfast-On-Failure" not in job.headers and any(m.state != "done" for m in members):
+                self._end(job, "dead", "dependency")
+            elif job in self.put_off or (job.failure_of and self._is_newer_than_code(job.failure_of)):
+                continue
+            elif self.handler(job) and not self._management.paused.get(job.scope[0]):
+                jobs.append(job)
+            changed |= job.ended
+        return self._unblocked() if changed else jobs
+
+    def _is_newer_than_code(self, job: Record) -> bool:
+        task = self.handler(job)
+        return task is not None and job.version > (task._workflow_options.version or 0)
+
+    def _key_line(self, job: Record) -> list[Record]:
+        return self._keys.get(job.scoped("Holdfast-Key") or ()) or [job]
+
+    def _rank(self, job: Record) -> int:
+        """The holder of a key runs at the highest priority that waits behind it."""
+        return max(other.priority for other in self._key_line(job)) if self.strict else job.priority
+
+    def _members(self, job: Record) -> list[Record]:
+        return [member for batch in job.awaited for member in self._batches[job.scope, batch]]
+
+    def lease(self, job: Record) -> Lease:
+        job.state, job.awaited, job.awaited_signal, job.journal.waits = "running", [], "", []
+        job.runs, job.put_off = job.runs + 1, ""
+        ack = f"$JS.ACK.queue.workers.{job.failures + 1}.{job.seq}.{job.runs}.{job.published.timestamp() * 1e9:.0f}.0"
+        journal = {JOURNAL: job.journal.header()} if job.journal.lines else {}
+        journal |= {VERSION: str(job.version)} if job.version else {}
+        job.lease = Lease((job.subject, ack.encode(), job.headers | journal, job.payload), 0)
+        return job.lease
+
+    def release(self, lease: Lease) -> None:
+        lease.outcome = b""
+
+    async def ask(self, lease: Lease, body: bytes, headers: bytes = b"") -> bytes:
+        return self._answer(lease, body, headers)
+
+    def _answer(self, lease: Lease, body: bytes, headers: bytes) -> bytes:
+        job, given = self.jobs[lease.seq - 1], _wire.decode_headers(headers)
+        verb, _, rest = body.partition(b" ")
+        if verb == b"+JOURNAL":
+            return self._append(job, lease, rest)
+        text = rest.decode()
+        if job.ended:
+            return CANCELLED
+        checkpoint = base64.b64decode(given.get("Holdfast-Checkpoint", ""))
+        success, result = split_success(body)
+        if len(checkpoint) > MAX_CHECKPOINT or len(result) > (MAX_RESULT if verb == b"+ACK" else MAX_WORKFLOW_RESULT):
+            return TOO_LARGE
+        if checkpoint:
+            job.headers["Holdfast-Checkpoint"] = given["Holdfast-Checkpoint"]
+        if lease.progress is not None:
+            job.headers["Holdfast-Progress"] = lease.progress
+        if verb == b"+DONE":
+            return self._finish_workflow(job, json.loads(success.partition(b" ")[2]), result)
+        if verb == b"+ACK":
+            job.result = rest
+            self._end(job, "done")
+        elif verb in (b"-NAK", b"+TERM"):
+            job.errors.append(text)
+            job.error_fields = json.loads(base64.b64decode(given.get("X-Holdfast-Error-Fields", "")) or "{}")
+            reason = "timeout" if lease.cause is Cause.TIMEOUT else verb[1:].decode().lower()
+            self._fail(job, reason, given.get("Holdfast-Retry-After"), "X-Holdfast-Succeeded" in given)
+        elif UNREADABLE in given:
+            job.state, job.put_off = "ready", given[UNREADABLE]
+            self.put_off.add(job)
+        elif verb == b"+SNOOZE":
+            job.state, job.due = "ready", self._after(text)
+        elif verb == b"+WAIT":
+            job.state, job.awaited = "ready", [text]
+        elif verb == b"+SIGNAL":
+            name, timeout = text.split(" ")
+            if name in job.journal.signals:
+                return b"+VALUE " + job.journal.signals[name].value
+            if timeout == "0s":
+                return b"-ERR no signal"
+            job.state, job.due, job.awaited_signal = "ready", self._after(timeout), name
+        return self._answer_workflow(job, verb, text)
+
+    def _finish_workflow(self, job: Record, options: dict[str, Any], result: bytes) -> bytes:
+        outcome, topics = "done", job.journal.count_unread()
+        if not topics or "on_unread" not in options:
+            job.result = result
+            self._end(job, "done")
+        elif job.journal.ignores_messages:
+            outcome, job.error_fields = "dead", {}
+            job.errors.append("unread messages: the job restarted for them, and received none")
+            self._fail(job, "term", None, succeeded=True)
+        else:
+            self._restart(job, options, job.payload)
+            outcome, job.journal.ignores_messages = "restarted", True
+        return UNREAD + dump({"outcome": outcome, "topics": topics}) if topics else b""
+
+    def _restart(self, job: Record, options: dict[str, Any], payload: bytes) -> None:
+        job.journal.restart(options["signals"], self.now)
+        job.state, job.failures, job.payload = "ready", 0, payload
+        job.version = max(job.version, options.get("version", 0))
+        job.headers.pop("Holdfast-Checkpoint", None)
+
+    def _fail(self, job: Record, reason: str, delay: str | None, succeeded: bool) -> None:
+        policy = job.policy()
+        job.state, job.failures = "ready", job.failures + 1
+        if reason == "term" or job.failures >= policy["attempts"]:
+            self._end(job, "dead", reason, succeeded)
+        elif self.strict:
+            job.due = self._after(delay) if delay else self.now + min(policy["base"] << (job.failures - 1), policy["max"])
+
+    def _append(self, job: Record, lease: Lease, request: bytes) -> bytes:
+        options = json.loads(request.partition(b"\n")[0])
+        _, *entries, reply = request.split(b"\n", options["count"] + 1)
+        if error := job.journal.append(entries, options, self.now):
+            return error
+        if not options["at"] and "Holdfast-Checkpoint" not in job.headers:
+            job.version = options.get("version", 0)
+        job.cancels_children |= "children" in options
+        if errors := options.get("errors"):
+            job.errors, job.error_fields = job.errors + errors, {}
+        job.failures = 0 if options["progress"] else job.failures
+        answer = self._answer(lease, reply or b"+WPI", b"")
+        return answer if answer or reply else b"+SAVED %d" % self.now
+
+    def _answer_workflow(self, job: Record, verb: bytes, text: str) -> bytes:
+        journal = job.journal
+        if verb == b"+READ":
+            start, _, of_failure = text.partition(" ")
+            lines = job.failure_of.saved_lines() if job.failure_of and of_failure else journal.lines
+            return b"+LINES\n" + b"".join(lines[int(start) :])
+        if verb == b"+RESULTS":
+            return b"+RESULTS " + dump(self._results(job.scope, text.partition(" ")[2]))
+        if verb == b"+POLICY":
+            return b"+POLICY " + dump(job.policy())
+        if verb == b"+AWAIT":
+            request = json.loads(text)
+            if error := journal.open_waits(request["waits"], self.now):
+                return error
+            events = [event for event in self._events(job) if event["time"] <= self.now]
+            if events or not request["suspend"]:
+                journal.waits = []
+                return b"+EVENTS " + dump({"now": self.now, "saved": self.now, "events": events})
+            job.state = "ready"
+        elif verb == b"+WAKE" and journal.waits:
+            journal.note(self.now, kind="busy", ms=int(text))
+            journal.waits, job.due = [], self.now
+        elif verb == b"+RESTART":
+            options, _, arguments = text.partition("\n")
+            self._restart(job, json.loads(options), arguments.encode())
+        return b""
+
+    def _results(self, scope: tuple[str, str], batch: str) -> dict[str, Any]:
+        members = self._batches[scope, batch]
+        results = [
+            self.info(member) | {"error": "".join(member.errors[-1:]), "error_fields": member.error_fields, "position": i}
+            for i, member in enumerate(members)
+        ]
+        return {"pending": sum(not member.ended for member in members), "results": results}
+
+    def _events(self, job: Record) -> list[dict[str, Any]]:
+        return job.journal.events(lambda batch: max(member.end_time for member in self._batches[job.scope, batch]))
+
+    def _end(self, job: Record, state: str, reason: str = "", succeeded: bool = False) -> None:
+        job.state, job.reason, job.end_time, job.journal.waits = state, reason, self.now, []
+        if key := job.scoped("Holdfast-Key"):
+            self._keys[key].remove(job)
+        task = None if state == "done" or reason == "replaced" or job.failure_of else self.handler(job)
+        if task and (declared := declare_failure_task(task)):
+            failed = {"task": task.name, "seq": job.seq, "id": job.headers.get("Holdfast-Id")}
+            failed |= {"state": state, "reason": reason, "error": "".join(job.errors[-1:]), "succeeded": succeeded}
+            kept = ("Holdfast-Tenant", "Holdfast-Priority")
+            headers = {k: v for k, v in job.headers.items() if k in kept or not k.startswith(("Holdfast-", "Nats-"))}
+            headers |= declared.get("headers", {}) | {FAILURE: base64.b64encode(dump(failed)).decode()}
+            self._store(f"{task.queue.name.lower()}.{declared['task']}", headers, job.payload)[0].failure_of = job
+        for descendant in job.descendants() if job.cancels_children else ():
+            if not descendant.ended:
+                self._cancel_one(descendant)
+
+    def _state(self, job: Record) -> tuple[str, str]:
+        """Return a job's state, and what holds it."""
+        if job.state != "ready":
+            return job.state, ""
+        if self._key_line(job)[0] is not job:
+            return "blocked", "key"
+        if job.put_off or (job.failure_of and self._is_newer_than_code(job.failure_of)):
+            return "delayed", "unreadable" if job.put_off and not self._is_newer_than_code(job) else "version"
+        delayed, waits = self.due(job) > self.now, job.journal.waits
+        if any(not m.ended for m in self._members(job)) or (delayed and any("batch" in wait for wait in waits)):
+            return "waiting", "batch"
+        signalled = job.awaited_signal or any(wait.get("signals") or wait.get("topics") for wait in waits)
+        return ("delayed", "signal" if signalled else "time") if delayed else ("ready", "")
+
+    def info(self, job: Record) -> dict[str, Any]:
+        (state, held_by), due, journal = self._state(job), self.due(job), job.journal
+        info = {
+            "seq": job.seq,
+            "subject": job.subject,
+            "state": state,
+            "held_by": held_by,
+            "published": job.published.isoformat(),
+            "priority": job.priority,
+            "attempts": job.failures + (state in ("running", "done")),
+            "max_attempts": job.policy()["attempts"],
+            "errors": [{"text": text} for text in job.errors[:-1]]
+            + [{"text": text, "fields": job.error_fields} for text in job.errors[-1:]],
+            "reason": job.reason,
+            "waiting_for_signal": next((s for wait in journal.waits for s in wait.get("signals", ())), job.awaited_signal),
+            "journal": journal.lines and {"lines": b"".join(journal.lines).decode()},
+            "unread": journal.count_unread(),
+            "data": base64.b64encode(job.payload).decode(),
+            "result": base64.b64encode(job.result).decode(),
+            "due": self.now < due < math.inf and self._date(due).isoformat(),
+        }
+        info |= {
+            name: job.headers.get(f"Holdfast-{name.title()}") for name in ("id", "tenant", "key", "progress", "checkpoint")
+        }
+        return {name: value for name, value in info.items() if value}
+
+    def _date(self, millis: float) -> datetime:
+        return self._epoch + timedelta(milliseconds=millis)
+
+    def _millis(self, date: datetime) -> float:
+        return (date - self._epoch) / timedelta(milliseconds=1)
+
+    def _after(self, delay: str) -> float:
+        return math.inf if delay in ("forever", "never") else self.now + _wire.milliseconds(delay)
+
+    def _store(self, subject: str, headers: dict[str, str], payload: bytes) -> tuple[Record, bool]:
+        job = Record(len(self.jobs) + 1, subject, headers, payload, self._after(headers.get("Holdfast-Delay", "0s")), [])
+        job.awaited = job.names("Holdfast-After")
+        if at := headers.get("Holdfast-Deliver-At"):
+            job.due = self._millis(_codec.parse_time(at))
+        job.latest = self._after(headers.get("Holdfast-Max-Delay", "never"))
+        job.expires = self._after(headers.get("Nats-TTL", "never")) if self.strict else math.inf
+        id_, unique = job.scoped("Holdfast-Id"), job.scoped("Holdfast-Unique")
+        unique = unique and (*unique, subject)
+        place = ("place", job.names("Holdfast-Batch")[0], at) if (at := headers.get("Holdfast-Position")) else None
+        old = self._named.get(place or ()) or self._named.get(id_ or ())
+        if old and "Holdfast-Reuse-Id" in headers and old.state in ("dead", "cancelled"):
+            old = None
+        same = None if old else self._named.get(unique or ())
+        if same and not same.ended and "Holdfast-Replace" not in headers:
+            old = same
+        try:
+            self._batch_rules[job.scope].admit(headers)
+        except Rejection:
+            if old:
+                return old, True
+            raise
+        if not old:
+            self._add(job, replaced=same)
+            self._named.update({name: job for name in (id_, unique) if name})
+        if place not in self._named:
+            for batch in job.names("Holdfast-Batch"):
+                self._batches[job.scope, batch].append(old or job)
+        if place:
+            self._named[place] = old or job
+        return old or job, old is not None
+
+    def _add(self, job: Record, replaced: Record | None) -> None:
+        if replaced and replaced.state == "ready":
+            if not replaced.runs and job.latest < math.inf:
+                job.latest = min(job.latest, replaced.latest)
+            self._end(replaced, "cancelled", "replaced")
+        job.due = min(job.due, job.latest)
+        self.jobs.append(job)
+        if parent := job.headers.get("Holdfast-Parent"):
+            self.jobs[int(parent.split(".")[-4]) - 1].children.append(job)
+        if key := job.scoped("Holdfast-Key"):
+            self._keys[key].append(job)
+
+    def _api(self, verb: str, queue: str, request: dict[str, Any]) -> dict[str, Any]:
+        if verb == "SCHEDULE":
+            self.schedules.apply(queue, request, self._date(self.now))
+        if verb in ("DECLARE", "SCHEDULE"):
+            return {"workflows": True, "workflow_options": True}
+        if verb in VERBS:
+            return self._management.answer(verb, queue, request)
+        if verb == "RESULTS":
+            return self._results((queue, request.get("tenant") or ""), request["batch"])
+        job = self._named.get(("Holdfast-Id", queue, request.get("tenant", ""), request.get("id", "")))
+        if "unique" in request:
+            job = self._named.get(
+                ("Holdfast-Unique", queue, request["tenant"], request["unique"], f"{queue}.{request['task']}")
+            )
+            job = None if job and job.ended else job
+        if 0 < request.get("seq", 0) <= len(self.jobs):
+            job = self.jobs[request["seq"] - 1]
+        if job is None or not job.subject.startswith(f"{queue}."):
+            return {"error": {"err_code": 10037, "description": "job not found"}}
+        if "wait" in request and not job.ended:
+            raise HoldfastError(f"job {job.seq} has not ended; {self._obstacle(job)}")
+        if verb in ("SIGNAL", "RUN") and job.ended:
+            raise Rejection("the job has ended")
+        if verb == "CANCEL":
+            self._cancel(job)
+        elif verb == "RUN":
+            self._run_now(job)
+        elif verb == "SIGNAL" and request.get("name") == job.awaited_signal:
+            job.due = self.now
+        return (job.journal.receive(request, self.now) if verb == "SIGNAL" else {}) | self.info(job)
+
+    def _obstacle(self, job: Record) -> str:
+        for other in [job, *job.descendants()]:
+            if other.put_off and not other.ended and (task := self.handler(other)):
+                return describe_put_off(describe_job(other.seq, task.name, task.queue.name), other.put_off)
+        return "the test client runs jobs only in drain()"
+
+    def _run_now(self, job: Record) -> None:
+        if job.state == "running":
+            raise Rejection(f"job {job.seq} is running: only a waiting job can be moved")
+        if self.due(job) == math.inf:
+            job.journal.waits = []  # its next run registers them again
+        if job.journal.waits:
+            job.journal.run_now(self.now)
+        job.due, job.awaited = self.now, []
+
+    def _revive(self, job: Record) -> bool:
+        unique = job.scoped("Holdfast-Unique")
+        names = [name for name in (job.scoped("Holdfast-Id"), unique and (*unique, job.subject)) if name]
+        if any(not self._named[name].ended for name in names) or any(other.failure_of is job for other in self.jobs):
+            return False
+        job.state, job.reason, job.failures, job.due, job.end_time = "ready", "", 0, self.now, math.inf
+        self._named.update(dict.fromkeys(names, job))
+        if key := job.scoped("Holdfast-Key"):
+            self._keys[key].append(job)
+        if job.journal.lines:
+            job.journal.note(self.now, kind="redrive")
+        return True
+
+    def _cancel_one(self, job: Record, reason: str = "") -> None:
+        if self.strict and job.lease and job.state == "running":
+            job.lease.stop(Cause.CANCELLED)
+        self._end(job, "cancelled", reason)
+
+    def _cancel(self, job: Record, reason: str = "") -> None:
+        if not job.ended:
+            self._cancel_one(job, reason)
+            for child in job.children:
+                self._cancel(child)

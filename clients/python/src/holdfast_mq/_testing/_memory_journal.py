@@ -1,0 +1,121 @@
+"""The journal, the mailbox and the waits of one job in the test client. Times are in milliseconds."""
+
+from __future__ import annotations
+
+import base64
+import itertools
+import math
+from collections import Counter
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from .._workflow._journal import dump
+from ._memory_rules import Rejection, is_name
+
+MAX_ENTRY = 256 << 10
+MAX_ENTRIES = 10_000
+MAX_BYTES = 16 << 20
+MAX_INLINE = 16 << 10
+MAX_WAITS = 64
+MAX_UNREAD = 1000
+MAX_SIGNALS = 64
+MAX_MESSAGE = 16 << 10
+
+
+class Input(NamedTuple):
+    """A signal or a message. `seq` is the order of their arrival."""
+
+    time: int
+    seq: int
+    type: str
+    name: str
+    value: bytes
+
+
+class MemoryJournal:
+    def __init__(self) -> None:
+        self.lines: list[bytes] = []
+        self.waits: list[dict[str, Any]] = []
+        self.signals: dict[str, Input] = {}
+        self.unread: dict[int, Input] = {}
+        self.ignores_messages = False
+        """Whether the job has restarted for unread messages, and has taken none since."""
+        self._message_ids: set[str] = set()
+        self._seqs = itertools.count(1)
+
+    def append(self, entries: list[bytes], options: dict[str, Any], now: int) -> bytes:
+        """Return the error, if any."""
+        if options.get("at", 0) != len(self.lines):
+            return b"-ERR bad journal: the append is not at its end"
+        if any(len(entry) > MAX_ENTRY for entry in entries):
+            return b"-ERR too large: a journal's entry may have 256 KiB; save a reference instead"
+        if len(lines := self.lines + entries) > MAX_ENTRIES or sum(map(len, lines)) > MAX_BYTES:
+            return b"-ERR too large: a journal may have 10000 entries and 16 MiB; use restart, or child jobs"
+        self.lines += [b"%d\t%b\n" % (now, entry) for entry in entries]
+        for message in options.get("take", ()):
+            del self.unread[message["seq"]]
+            self.ignores_messages = False
+        for name in options.get("discard", ()):
+            self.signals.pop(name, None)
+        return b""
+
+    def restart(self, signals: list[str], now: int) -> None:
+        self.lines, self.ignores_messages = [], False
+        self.append([b'{"kind":"restart"}'], {"discard": signals}, now)
+
+    def count_unread(self) -> dict[str, int]:
+        return Counter(message.name for message in self.unread.values())
+
+    def header(self) -> str:
+        lines = b"".join(self.lines)
+        return f"{len(self.lines)} {base64.b64encode(lines).decode()}" if len(lines) <= MAX_INLINE else str(len(self.lines))
+
+    def note(self, now: int, **head: object) -> None:
+        """Append an entry of the server's own."""
+        self.lines.append(b"%d\t%b\n" % (now, dump(head)))
+
+    def receive(self, request: dict[str, Any], now: int) -> dict[str, Any]:
+        """Store a signal or a message, and return the fields that the reply gains."""
+        value, seq = base64.b64decode(request["value"]), next(self._seqs)
+        if not is_name(name := request.get("topic") or request.get("name", "")) or " " in name:
+            raise Rejection(f'invalid name "{name}": use 1 to 255 bytes without spaces')
+        if request.get("name") in self.signals or request.get("message_id") in self._message_ids:
+            return {"duplicate": True}
+        if "topic" not in request:
+            if len(value) > MAX_MESSAGE or len(self.signals) >= MAX_SIGNALS:
+                raise Rejection("a job may have 64 signals of 16 KiB; send fewer or smaller ones")
+            self.signals[request["name"]] = Input(now, seq, "signal", request["name"], value)
+        elif len(value) > MAX_MESSAGE or len(self.unread) >= MAX_UNREAD:
+            raise Rejection("a job may have 1000 unread messages of 16 KiB; send a reference, or let it receive some")
+        else:
+            self._message_ids.add(request["message_id"])
+            self.unread[seq] = Input(now, seq, "message", request["topic"], value)
+        return {}
+
+    def open_waits(self, waits: list[dict[str, Any]], now: int) -> bytes:
+        """Return the error, if any."""
+        if sum(not wait.keys().isdisjoint(("signals", "topics", "batch")) for wait in waits) > MAX_WAITS:
+            return b"-ERR too large: a job may have 64 open waits for signals, topics and batches; open fewer at once"
+        self.waits = [{"until": now + wait.get("timeout", math.inf)} | wait for wait in waits]
+        return b""
+
+    def events(self, batch_end: Callable[[str], float]) -> list[dict[str, Any]]:
+        """Return the earliest event of each wait, oldest first. That of a timeout may be in the future."""
+        events, unread = [], dict(self.unread)
+        for wait in self.waits:
+            inputs = [self.signals[name] for name in wait.get("signals", ()) if name in self.signals]
+            inputs += [message for message in unread.values() if message.name in wait.get("topics", ())]
+            if "batch" in wait:
+                event = {"type": "batch", "time": batch_end(wait["batch"])}
+            elif inputs and (first := min(inputs)).time <= wait["until"]:
+                unread.pop(first.seq, None)
+                event = first._asdict() | {"value": base64.b64encode(first.value).decode()}
+            else:
+                event = {"type": "timeout", "time": wait["until"]}
+            events.append(event | {"wait": wait["name"]})
+        return sorted(events, key=lambda event: (event["time"], event.get("seq", math.inf)))
+
+    def run_now(self, now: int) -> None:
+        if now < (wait := min(self.waits, key=lambda wait: wait["until"]))["until"] < math.inf:
+            wait["until"] = now
+            self.note(now, kind="wake", name=wait["name"], until=now)

@@ -1,0 +1,49 @@
+"""The replies that finish a job or put it off, and the log lines about them."""
+
+from __future__ import annotations
+
+import json
+
+from .._runtime._io import log
+from .._runtime._logs import escape
+from ..errors import Interrupted
+
+SUCCEEDED = b"X-Holdfast-Succeeded: true\r\n"
+"""Marks the +TERM of a job whose handler has returned."""
+UNREAD = b"+UNREAD "
+UNREADABLE = "X-Holdfast-Unreadable"
+
+
+class Unreadable(Interrupted):
+    """This code cannot read what a workflow's job has saved, so the job is left to other code without using an attempt."""
+
+    def header(self) -> bytes:
+        line = escape(" ".join(str(self).split())).encode()[:1024].decode(errors="ignore")
+        return f"{UNREADABLE}: {line}\r\n".encode()
+
+
+def describe_job(seq: int, task: str, queue: str) -> str:
+    return f"job {seq} of task {task} in queue {queue}"
+
+
+def describe_put_off(job: str, why: object) -> str:
+    return f"{job} is put off, because this code cannot read it: {why}; it continues after a rollback or a fix"
+
+
+def split_success(body: bytes) -> tuple[bytes, bytes]:
+    """Split the reply of a successful run into the reply without its result, and that result. Other replies have neither."""
+    if not body.startswith((b"+ACK", b"+DONE ")):
+        return b"", b""
+    bare, _, result = body.partition(b" " if body.startswith(b"+ACK") else b"\n")
+    return bare, result
+
+
+def log_unread(job: str, answer: bytes) -> None:
+    """Log what the server has done with a job that had unread messages at its end."""
+    unread = json.loads(answer.removeprefix(UNREAD))
+    counts = ", ".join(f"{topic}: {count}" for topic, count in unread["topics"].items())
+    if unread["outcome"] == "dead":
+        log.error("%s is dead, because it restarted for unread messages (%s) and received none of them", job, counts)
+    elif unread["outcome"] == "done":
+        remedy = 'to receive them, set the option on_unread to "restart"'
+        log.warning("%s has ended with unread messages (%s), which its record keeps; %s", job, counts, remedy)

@@ -1,0 +1,257 @@
+"""The subjects and the requests of one queue. Coroutines run on the loop of `_io`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from .._runtime import _clock as time
+from .._runtime._io import log
+from ..errors import (
+    HoldfastError,
+    InvalidError,
+    NoQueueError,
+    PermissionDeniedError,
+    RejectedError,
+    ServerTooOldError,
+    UnconfirmedError,
+    UnknownJobError,
+)
+from ._connection import Connection, Unavailable, backoff
+from ._sequences import Sequences
+from ._waits import Waits
+from ._window import SMALL_MESSAGE
+from ._wire import check_token
+
+TRANSIENT = {10008, 10023, 10167}
+TENANT = "Holdfast-Tenant"
+NO_WORKFLOWS = "upgrade every node to Holdfast 0.5.0 or later, which workflows, messages and failure tasks need"
+NO_MANAGEMENT = "upgrade every node to Holdfast 0.5.0 or later, which this call needs"
+NO_TENANT = {"X-Holdfast-No-Tenant": "true"}
+"""Has a queue with tenants in its subjects reject a job, instead of reading a part of the task's name as the tenant."""
+
+_PHRASES = {  # by which the errors of servers before 0.6.0, which have no reason, are recognised
+    "feature_level": ["feature level"],
+    "unsupported": ["not supported by this version", "unknown field", 'invalid "view"'],
+    "tenant_required": ["so each job needs a tenant"],
+    "queue_case": ["differs only in case"],
+    "lease_lost": ["lease lost"],
+}
+
+
+@dataclass(frozen=True)
+class Layout:
+    """The server's description of a queue and of one consumer. Times are in seconds, and 0 means no limit."""
+
+    subjects: list[str]
+    consumer: str
+    ack_wait: float
+    max_batch: int
+    max_expires: float
+    workflows: bool
+    max_attempts: int = 0
+    """It is negative for no limit, and 0 if the server does not report it."""
+    history: bool = False
+    workflow_options: bool = False
+    """Whether the server has the workflow features of release 0.6.0."""
+
+
+@dataclass(frozen=True)
+class Handlers:
+    """The tasks of a worker."""
+
+    failure_tasks: Mapping[str, dict[str, Any] | None]
+    """Has each task, with its failure task or None."""
+    has_workflow: bool
+    versions: Mapping[str, int] = field(default_factory=dict)
+    """Those of the workflows that have one. It follows the handlers that are added later."""
+    need_of_new_server: str | None = None
+    """Why a server before 0.6.0 cannot run them."""
+
+
+class Endpoint:
+    def __init__(
+        self, connection: Connection, name: str, tenant_token: int | None = None, sequences: Sequences | None = None
+    ) -> None:
+        self.connection = connection
+        self.name = name
+        self.tenant_token = tenant_token
+        """The tenant's position in subjects, 0 if it is a header, or None if that is not known yet."""
+        self.has_history = False
+        """Set once a job's record has been seen."""
+        self.sequences = sequences or Sequences()
+        self.waits = Waits(self.request)
+        self._wanted_token = tenant_token
+        self._asking = asyncio.Lock()
+
+    @property
+    def api(self) -> str:
+        """The prefix of the subjects of requests."""
+        return self.connection.settings.api_prefix()
+
+    def adopt_name(self, stream: str) -> None:
+        """Use the name of the queue that has stored a job, if this one is a misspelling of it."""
+        if stream != self.name and stream.lower() == self.name.lower():
+            log.warning(
+                "the name %s differs only in case from the queue %s, which has its jobs; use that name", self.name, stream
+            )
+            self.name = stream
+
+    async def request(
+        self, verb: str, body: dict[str, Any], wait: float = 0, deadline: float = 0, api: str = "JOB"
+    ) -> dict[str, Any]:
+        """Send a request until it is answered. `wait` is how long the server may hold it."""
+        subject, data = f"{self.api}.{api}.{verb}.{self.name}", json.dumps(body).encode()
+        deadline = deadline or time.monotonic() + self.connection.settings.timeout
+        effect = "it was not sent"
+        for tries in itertools.count():
+            try:
+                await self.connection.ready(deadline - time.monotonic())
+                if len(data) > SMALL_MESSAGE:
+                    start = time.monotonic()
+                    await self.connection.window.wait_for_room()
+                    deadline += 0 if tries else time.monotonic() - start
+                effect = "it may have taken effect"
+                message = await self.connection.request(subject, data, wait + try_timeout(tries, deadline))
+                reply = parse_reply(message.data)
+                if "error" in reply:
+                    raise self.error(reply["error"])
+                return reply
+            except Unavailable as problem:
+                await asyncio.sleep(min(backoff(tries), deadline - time.monotonic()))
+                if time.monotonic() >= deadline:
+                    raise UnconfirmedError(f"no answer to {subject} ({problem}); {effect}") from None
+        raise AssertionError
+
+    def error(self, error: dict[str, Any]) -> HoldfastError | Unavailable:
+        """Return the exception for an error of the server."""
+        code, text = error.get("err_code", 0), error.get("description", "")
+        if code in TRANSIENT:
+            return Unavailable(text)
+        reason = _reason(error)
+        if reason == "unsupported" and any(t in text for t in ('invalid "view"', 'unknown field "unique"')):
+            return ServerTooOldError(NO_MANAGEMENT)  # the phrases of release 0.4.0
+        if reason in ("feature_level", "unsupported"):
+            return ServerTooOldError(f"upgrade every node to Holdfast 0.4 or later: {text}")
+        if reason == "tenant_required":
+            return InvalidError(text)
+        if code == 10059 and reason == "queue_case":
+            return NoQueueError(text)
+        if code == 10059:
+            return NoQueueError(f"there is no queue {self.name}; create it with `holdfast queue add {self.name}`")
+        if code == 10037:
+            return UnknownJobError(text)
+        rejection = RejectedError(text, code)
+        rejection._reason = reason
+        return rejection
+
+    async def declare(self, service: str | None = None, handlers: Handlers | None = None, deadline: float = 0) -> Layout:
+        """Create the queue, and the consumer of a service, unless they exist. Bring failure tasks up to date."""
+        tasks = handlers.failure_tasks if handlers else {}
+        body: dict[str, Any] = {"service": service, "tasks": list(tasks)} if service else {}
+        if self._wanted_token:
+            body["tenant_token"] = self._wanted_token
+        reply = await self.request("DECLARE", body, deadline=deadline)
+        declared = reply.get("failure_tasks") or {}
+        changes = {name: wanted for name, wanted in tasks.items() if declared.get(name) != wanted}
+        if not reply.get("workflow_options") and handlers and handlers.need_of_new_server:
+            raise ServerTooOldError(f"{handlers.need_of_new_server}; upgrade the cluster first")
+        if not reply.get("workflows") and handlers and (handlers.has_workflow or changes):
+            raise ServerTooOldError(NO_WORKFLOWS)
+        if changes:
+            await self.request("DECLARE", body | {"failure_tasks": changes}, deadline=deadline)
+        token = reply.get("tenant_token", 0)
+        if self._wanted_token not in (None, token):
+            raise InvalidError(
+                f"the queue {self.name} has tenant_token={token}, not {self._wanted_token}, and cannot change"
+            )
+        self.tenant_token = token
+        return Layout(
+            subjects=reply.get("subjects") or [],
+            consumer=reply.get("consumer") or service or "workers",
+            ack_wait=reply.get("ack_wait", 0) / 1e9 or 30,
+            max_batch=reply.get("max_batch", 0),
+            max_expires=reply.get("max_expires", 0) / 1e9,
+            workflows=bool(handlers and reply.get("workflows")),
+            max_attempts=reply.get("max_attempts", 0) if handlers else 0,
+            history=bool(reply.get("history")),
+            workflow_options=bool(reply.get("workflow_options")),
+        )
+
+    async def find_leftovers(self, service: str | None, tasks: list[str], schedules: list[str]) -> list[str]:
+        """Return the server's warnings about the schedules and the tasks of a service that a worker no longer has."""
+        body: dict[str, Any] = {"code": {"tasks": tasks, "schedules": schedules}, "tenant_token": self._wanted_token}
+        try:
+            reply = await self.request("DECLARE", body | ({"service": service, "tasks": tasks} if service else {}))
+        except HoldfastError:  # an older server rejects it, and the worker's own declaration reports every other failure
+            return []
+        return list(reply.get("warnings") or ())
+
+    async def results(self, batch: str, tenant: str | None) -> tuple[list[dict[str, Any]], bool]:
+        """Return the members of a batch that have ended, by position, and whether others are pending."""
+        request = {"batch": batch} | ({"tenant": tenant} if tenant else {})
+        pages = [await self.request("RESULTS", request)]
+        while position := pages[-1].get("next"):
+            pages.append(await self.request("RESULTS", request | {"from": position}))
+        return [member for page in pages for member in page.get("results") or ()], any(p.get("pending") for p in pages)
+
+    async def learn_tenant_token(self) -> None:
+        deadline = time.monotonic() + self.connection.settings.timeout
+        async with self._asking:
+            try:
+                if self.tenant_token is None:
+                    await self.declare(deadline=deadline)
+            except PermissionDeniedError:
+                if not self.connection.connected:
+                    raise
+                self.tenant_token = 0
+
+    async def route(self, task: str, headers: dict[str, str]) -> tuple[str, dict[str, str]]:
+        """Return the subject and the headers of a job, with its tenant in the place that the queue uses."""
+        tenant = headers.get(TENANT)
+        if tenant is not None and self.tenant_token is None:
+            await self.learn_tenant_token()
+        subject = f"{self.name.lower()}.{task}"
+        if not self.tenant_token:
+            return subject, headers
+        if tenant is None:
+            raise InvalidError(f"the queue {self.name} has the tenant in its subjects, so each job needs the option tenant")
+        tokens = subject.split(".")
+        if self.tenant_token > len(tokens) + 1:
+            raise InvalidError(f"the subject {subject} is too short for a tenant at position {self.tenant_token}")
+        tokens.insert(self.tenant_token - 1, check_token("a tenant in a subject", tenant))
+        return ".".join(tokens), {name: value for name, value in headers.items() if name != TENANT}
+
+    def task_of(self, subject: str) -> str:
+        if not self.tenant_token:
+            return subject.partition(".")[2]
+        tokens = subject.split(".")
+        del tokens[self.tenant_token - 1 : self.tenant_token]
+        return ".".join(tokens[1:])
+
+
+def _reason(error: dict[str, Any]) -> str:
+    """Return the reason of an error of the server, or an empty string."""
+    if reason := error.get("reason"):
+        return str(reason)
+    text = error.get("description", "")
+    if "Holdfast-Jobs" in text and not text.startswith("coalesced message"):  # the header is unknown
+        return "unsupported"
+    return next((reason for reason, phrases in _PHRASES.items() if any(phrase in text for phrase in phrases)), "")
+
+
+def try_timeout(tries: int, deadline: float) -> float:
+    """Return how long one try waits for its answer: briefly at first, since a failed leader never answers."""
+    return max(min(2 + tries, deadline - time.monotonic()), 0.25)
+
+
+def parse_reply(data: bytes) -> dict[str, Any]:
+    with contextlib.suppress(ValueError):
+        if isinstance(reply := json.loads(data), dict):
+            return reply
+    raise NoQueueError(f"the reply {data[:80]!r} is not from a job queue; see `holdfast queue ls` and `holdfast queue add`")

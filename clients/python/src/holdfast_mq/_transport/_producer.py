@@ -1,0 +1,355 @@
+"""Stores jobs once, in coalesced messages. It runs on the loop of `_io`."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import copy
+import itertools
+import math
+import secrets
+from collections import deque
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from .._runtime import _clock as time
+from .._runtime import _io
+from ..errors import HoldfastError, InvalidError, NoQueueError, PermissionDeniedError, UnconfirmedError
+from . import _wire
+from ._connection import NoResponders, Unavailable, backoff
+from ._endpoint import NO_TENANT, TENANT, Endpoint, parse_reply, try_timeout
+from ._session import LimitLowered
+from ._transit import NoReply
+
+MAX_IN_FLIGHT = 4  # messages per subject; further jobs gather meanwhile
+DEADLINE_SPREAD = 1.0  # jobs share a message, and so a deadline, only if their own deadlines are this close
+MAX_WAVE_BYTES = 8 << 20
+REPEAT_WINDOW = 100.0  # the server recognizes a repeated message for two minutes
+MESSAGE_TOO_LARGE = 10054
+NOT_STORED = "the job was not stored: "
+UNSENT = "the server did not confirm an earlier job of the same call"
+
+
+class Outgoing(NamedTuple):
+    task: str
+    headers: dict[str, str]
+    payload: bytes
+
+
+class Stored(NamedTuple):
+    seq: int
+    duplicate: bool
+
+
+Outcome = Stored | HoldfastError
+
+
+class _Entry(NamedTuple):
+    data: bytes
+    started: float
+    timeout: float
+    outcome: asyncio.Future[Outcome]
+    previous: asyncio.Future[Outcome] | None  # of the call's previous job with the same key
+
+    def end(self, outcome: Outcome) -> None:
+        if not self.outcome.done():
+            self.outcome.set_result(outcome)
+
+
+@dataclass
+class _Lane:
+    """The jobs that can share a message."""
+
+    subject: str
+    has_tenant: bool
+    waiting: deque[_Entry] = field(default_factory=deque)
+    senders: int = 0
+    progressed: float = -math.inf
+    """When the server last stored a message, or the lane last got its turn on a busy link."""
+    stalled: bool = False
+    """Whether a try has failed since the last stored message. Waiting behind repeats is no progress."""
+
+    def deadline(self, entry: _Entry) -> float:
+        return max(entry.started, self.progressed) + entry.timeout
+
+    def fail_until(self, deadline: float, problem: Exception) -> None:
+        error = _not_stored(problem)
+        while self.waiting and self.deadline(self.waiting[0]) <= deadline:
+            self.waiting.popleft().end(error)
+
+
+@dataclass
+class _Message:
+    entries: list[_Entry]
+    deadline: float
+    unanswered: int = 0
+    """How many tries may have stored it."""
+
+
+class _Split(Exception):
+    """A message is too large, and none of its jobs is stored."""
+
+
+class Producer:
+    def __init__(self, endpoint: Endpoint) -> None:
+        self.endpoint = endpoint
+        self._lanes: dict[tuple[str, bool], _Lane] = {}
+        self._queue_exists = False
+        self._needs_no_tenant = False  # set once the queue has stored a job that had NO_TENANT
+        self._node_limit = MAX_WAVE_BYTES  # lowered if the node takes less than the server in front of it
+
+    async def enqueue(self, jobs: Sequence[Outgoing], retry_for: float = 0) -> list[Outcome]:
+        """Return one outcome per job. Cancelling the call drops the jobs that are not in a message yet."""
+        outcomes: dict[int, Outcome] = {}
+        timeout = retry_for or self.endpoint.connection.settings.timeout
+        for wave in _waves(jobs):
+            pending: dict[int, asyncio.Future[Outcome]] = {}
+            latest: dict[tuple[str | None, str], asyncio.Future[Outcome]] = {}
+            started = time.monotonic()
+            try:
+                for i in wave:
+                    try:
+                        key = _key(jobs[i].headers)
+                        pending[i] = await self._add(jobs[i], started, timeout, latest.get(key) if key else None)
+                        if key:
+                            latest[key] = pending[i]
+                    except InvalidError as error:
+                        outcomes[i] = _not_stored(error)
+                    except HoldfastError as error:  # the queue's layout is not known, which affects all that follow
+                        outcomes.update((j, _not_stored(error)) for j in wave if j not in outcomes)
+                        break
+                for i, future in pending.items():
+                    outcomes[i] = await future
+            finally:
+                for future in pending.values():
+                    future.cancel()
+            if any(isinstance(outcomes[i], UnconfirmedError) for i in wave):
+                break
+        return [outcomes.get(i) or _not_stored(Unavailable(UNSENT)) for i in range(len(jobs))]
+
+    async def _add(
+        self, job: Outgoing, started: float, timeout: float, previous: asyncio.Future[Outcome] | None
+    ) -> asyncio.Future[Outcome]:
+        subject, headers = await self.endpoint.route(job.task, job.headers)
+        data = _wire.pack(_wire.encode_headers(headers), job.payload)
+        entry = _Entry(data, started, timeout, self.endpoint.connection.loop.create_future(), previous)
+        key = subject, bool(self.endpoint.tenant_token)
+        lane = self._lanes.get(key) or self._lanes.setdefault(key, _Lane(*key))
+        if lane.senders < MAX_IN_FLIGHT and len(lane.waiting) % _wire.MAX_ENTRIES == 0:
+            lane.senders += 1
+            _io.spawn(self._drain(lane))
+        lane.waiting.append(entry)
+        return entry.outcome
+
+    async def _drain(self, lane: _Lane) -> None:
+        connection = self.endpoint.connection
+        while await self._wait_for_turn(lane):
+            room = min(connection.message_size, self._node_limit)
+            entries = _take(lane.waiting, room, connection.max_payload - _wire.MESSAGE_OVERHEAD)
+            if not entries:
+                break  # any job that is left waits for the message of another sender
+            message = _Message(entries, lane.deadline(entries[-1]))
+            try:
+                await self._store(lane, message)
+            except _Split:
+                lane.waiting.extendleft(reversed(message.entries))
+            except Exception as problem:
+                error = _unconfirmed(lane.subject, problem) if message.unanswered else _not_stored(problem)
+                for entry in entries:
+                    entry.end(error)
+                lane.fail_until(time.monotonic(), problem)
+        lane.senders -= 1
+        if not lane.senders:
+            del self._lanes[lane.subject, lane.has_tenant]
+
+    async def _wait_for_turn(self, lane: _Lane) -> bool:
+        """Wait until a message can be sent, and fail the jobs whose time ends first. Return False if none is left."""
+        while lane.waiting:
+            deadline = lane.deadline(lane.waiting[0])
+            try:
+                if await self._wait_for_link(deadline) and not lane.stalled:
+                    lane.progressed = time.monotonic()
+                return True
+            except (Unavailable, HoldfastError) as problem:
+                if isinstance(problem, Unavailable) and time.monotonic() < deadline:
+                    await asyncio.sleep(backoff(0))
+                else:
+                    lane.fail_until(deadline, problem)
+        return False
+
+    async def _wait_for_link(self, deadline: float) -> bool:
+        """Wait for a connection with room for a message. Report whether other messages had to arrive first."""
+        connection = self.endpoint.connection
+        await connection.ready(deadline - time.monotonic())
+        if (waited := await connection.window.wait_for_room()) and not connection.connected:
+            raise Unavailable(f"no connection: {connection.problem}")
+        return waited
+
+    async def _store(self, lane: _Lane, message: _Message) -> None:
+        """Send jobs until each is stored or rejected."""
+        for tries in itertools.count():
+            message.entries = [entry for entry in message.entries if not entry.outcome.done()]
+            if not message.entries or (reply := await self._send(lane, message, has_turn=not tries)) is None:
+                return
+            duplicates = set(reply.get("duplicates") or ())
+            errors = {error["index"]: self.endpoint.error(error) for error in reply.get("errors") or ()}
+            again = None
+            for i, (entry, seq) in enumerate(zip(message.entries, reply["seqs"], strict=True)):
+                if isinstance(error := errors.get(i), Unavailable):
+                    again = error
+                elif error:
+                    error.not_stored = True
+                    entry.end(error)
+                else:
+                    entry.end(Stored(seq, i in duplicates))
+            if len(errors) + len(duplicates) < len(message.entries) and not lane.has_tenant:
+                self._needs_no_tenant = True
+            lane.stalled = bool(again)
+            if not again:
+                lane.progressed = time.monotonic()
+                return
+            await _pause(tries, message.deadline, again)
+
+    async def _send(self, lane: _Lane, message: _Message, *, has_turn: bool) -> dict[str, Any] | None:
+        """Repeat one message until it is answered. Return None if it should not be repeated for a cancelled caller."""
+        body = b"".join([entry.data for entry in message.entries])
+        headers = {_wire.COUNT: str(len(message.entries)), "Nats-Msg-Id": secrets.token_urlsafe(16)}
+        if not lane.has_tenant and not self._needs_no_tenant:
+            headers |= NO_TENANT
+        denied, violations = None, 0
+        first_sent, unanswered_before = time.monotonic(), message.unanswered
+        for tries in itertools.count():
+            try:
+                if (tries or not has_turn) and await self._wait_for_link(message.deadline):
+                    message.deadline = lane.deadline(message.entries[-1])
+                if message.unanswered == unanswered_before:
+                    first_sent = time.monotonic()
+                elif time.monotonic() - first_sent > REPEAT_WINDOW:
+                    raise UnconfirmedError("a repeat after this long could store it twice")
+                if all(entry.outcome.done() for entry in message.entries):
+                    break
+                if len(body) + _wire.MESSAGE_OVERHEAD > self.endpoint.connection.max_payload:
+                    # Parts would have new IDs, so the server would not recognize them as repeats.
+                    raise _Split if message.unanswered <= violations else UnconfirmedError("max_payload has been lowered")
+                return await self._request(lane.subject, message, body, headers, try_timeout(tries, message.deadline))
+            except Unavailable as problem:
+                lane.stalled, untaken = True, isinstance(problem, NoResponders)
+                violations += isinstance(problem, LimitLowered)
+                if untaken and not denied:
+                    denied = await self._declare(lane.subject, message.deadline, problem)
+                elif isinstance(problem, NoReply) and not denied and (tries or not self._queue_exists):
+                    # A subscriber to the subject suppresses "no responders", so a missing queue may also cause a timeout.
+                    harmless = (NoReply, HoldfastError) if self._queue_exists else (NoReply,)
+                    with contextlib.suppress(*harmless):
+                        denied = await self._declare(lane.subject, min(message.deadline, time.monotonic() + 1), problem)
+                # To a user who may only publish, an election looks like a missing queue until the time is up.
+                await _pause(tries, message.deadline, denied if denied and untaken and not self._queue_exists else problem)
+        return None
+
+    async def _request(
+        self, subject: str, message: _Message, body: bytes, headers: dict[str, str], timeout: float
+    ) -> dict[str, Any]:
+        message.unanswered += 1
+        try:
+            reply = parse_reply((await self.endpoint.connection.request(subject, body, timeout, headers)).data)
+        except (NoResponders, PermissionDeniedError):
+            message.unanswered -= 1
+            raise
+        if error := reply.get("error"):
+            if error.get("err_code") == MESSAGE_TOO_LARGE and len(message.entries) > 1:
+                self._node_limit = min(self._node_limit, len(body) // 2)
+                raise _Split
+            if isinstance(problem := self.endpoint.error(error), HoldfastError):
+                message.unanswered -= 1
+            raise problem
+        if "seqs" not in reply:
+            raise NoQueueError(f"the stream that takes {subject} is not a job queue; see `holdfast queue add --help`")
+        self._queue_exists = True
+        self.endpoint.adopt_name(reply.get("stream", ""))
+        return reply
+
+    async def _declare(self, subject: str, deadline: float, problem: Unavailable) -> NoQueueError | None:
+        """Create the queue. Return an error if this user may not."""
+        name = self.endpoint.name
+        try:
+            layout = await self.endpoint.declare(deadline=deadline)
+        except UnconfirmedError:
+            raise problem from None
+        except PermissionDeniedError as error:
+            remedy = f"create the queue with `holdfast queue add {name}`"
+            return NoQueueError(f"no queue takes {subject}: {remedy}. Declaring it failed: {error}")
+        if not any(_wire.matches(pattern, subject) for pattern in layout.subjects):
+            if subject.count(".") < (self.endpoint.tenant_token or 0):
+                raise NoQueueError(f"{name} does not take {subject}: give the job a tenant")
+            subjects = ",".join([*layout.subjects, f"{name.lower()}.>"])
+            raise NoQueueError(f"{name} does not take {subject}: run `holdfast queue edit {name} --subjects '{subjects}'`")
+        return None
+
+
+async def _pause(tries: int, deadline: float, problem: Exception) -> None:
+    await asyncio.sleep(min(backoff(tries), deadline - time.monotonic()))
+    if time.monotonic() >= deadline:
+        raise problem
+
+
+def _unconfirmed(subject: str, problem: Exception) -> HoldfastError:
+    return _failure(problem, f"the server did not confirm a job on {subject} ({problem}); it may be stored", False)
+
+
+def _not_stored(problem: Exception) -> HoldfastError:
+    return _failure(problem, f"{NOT_STORED}{problem}", True)
+
+
+def _failure(problem: Exception, text: str, not_stored: bool) -> HoldfastError:
+    error = copy.copy(problem) if isinstance(problem, HoldfastError) else UnconfirmedError()
+    error.args, error.not_stored = (text,), not_stored
+    return error
+
+
+def _take(waiting: deque[_Entry], room: int, limit: int) -> list[_Entry]:
+    """Remove and return the jobs of the next message: those that fit `room`, or one that fits `limit`."""
+    entries: list[_Entry] = []
+    taken: set[asyncio.Future[Outcome]] = set()
+    while waiting and len(entries) < _wire.MAX_ENTRIES:
+        data, started, timeout, _, previous = waiting[0]
+        size = len(data)
+        if size > limit:
+            waiting.popleft().end(InvalidError(f"the job has {size} bytes, but the server's max_payload allows {limit}"))
+        elif entries and (size > room or started > entries[0].started + DEADLINE_SPREAD or timeout != entries[0].timeout):
+            break
+        elif previous and previous not in taken and not previous.done():
+            break  # the server keeps a key in order only within one message
+        elif previous and previous.done() and not previous.cancelled() and isinstance(previous.result(), UnconfirmedError):
+            waiting.popleft().end(_not_stored(Unavailable(UNSENT)))
+        else:
+            entries.append(waiting.popleft())
+            taken.add(entries[-1].outcome)
+            room -= size
+    return entries
+
+
+def _key(headers: dict[str, str]) -> tuple[str | None, str] | None:
+    return (headers.get(TENANT), headers["Holdfast-Key"]) if "Holdfast-Key" in headers else None
+
+
+def _waves(jobs: Sequence[Outgoing]) -> Iterator[range]:
+    """Split a call into parts that are stored one after the other, each within a time limit of its own.
+
+    A part ends when it is large, or before a job that must follow one that may travel in another subject's message.
+    """
+    start = size = 0
+    tasks: dict[tuple[str | None, str], str] = {}
+    batches: set[str] = set()
+    for i, (task, headers, payload) in enumerate(jobs):
+        key, after = _key(headers), headers.get("Holdfast-After")
+        follows = (key and tasks.get(key, task) != task) or (after and not batches.isdisjoint(after.split(",")))
+        if follows or size > MAX_WAVE_BYTES or i - start == MAX_IN_FLIGHT * _wire.MAX_ENTRIES:
+            yield range(start, i)
+            start, size, tasks, batches = i, 0, {}, set()
+        size += len(payload)
+        if key:
+            tasks[key] = task
+        if joined := headers.get("Holdfast-Batch"):
+            batches.update(joined.split(","))
+    yield range(start, len(jobs))

@@ -1,0 +1,160 @@
+"""Queues, tasks and jobs as a worker sees them. The public classes `Queue`, `Task` and `Job` add the application's side."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager
+from typing import Any, ClassVar, Protocol
+
+from .._codec._signature import Signature
+from .._runtime import _io
+from .._transport._endpoint import Endpoint
+from .._transport._lease import Lease
+from .._transport._sequences import Sequences
+from .._workflow._children import Children, Enqueuer
+from .._workflow._journal_link import JOURNAL, VERSION, Failure, JournalLink
+from .._workflow._steps import Channel, Steps
+from .._workflow._task_steps import TaskSteps
+from .._workflow._workflow_options import WorkflowOptions
+from .._workflow._workflow_run import WorkflowRun
+from ._health import KeptProbes
+from ._hooks import Hooks
+
+FAILURE_HEADERS = {"Holdfast-Max-Attempts", "Holdfast-Backoff", "Holdfast-Timeout", "Holdfast-Priority"}
+
+
+class RunMiddleware(Protocol):
+    def run(self, job: Any) -> AbstractContextManager[object]: ...
+
+
+class Registry(Enqueuer, Protocol):
+    """The part of `Queue` that workers and the test client use: what the application has registered, and its endpoint."""
+
+    name: str
+    _hooks: Hooks
+    _versions: dict[str, int]
+    _crons: dict[str, tuple[str, str | None]]
+    _schedules: set[str]
+    _probes: KeptProbes
+
+    @property
+    def _handlers(self) -> Mapping[str, Handler]: ...
+    @property
+    def _middleware(self) -> Sequence[RunMiddleware]: ...
+    @property
+    def _workers(self) -> set[Any]:
+        """The client's running engines, which it stops when it is closed."""
+
+    @property
+    def _endpoint(self) -> Endpoint: ...
+    @property
+    def _sequences(self) -> Sequences: ...
+    async def _declare_cron(self, name: str) -> None: ...
+
+
+class Handler:
+    """The base of `Task`: a function with the settings by which its jobs run."""
+
+    queue: Registry
+    name: str
+    _signature: Signature
+    _headers: dict[str, str]
+    _warned: set[str]
+    _job_class: ClassVar[type[Run]]
+    _is_workflow = False
+    _workflow_options = WorkflowOptions()
+    _on_failure: Handler | None = None
+
+    def _suggest_workflow(self, problem: str) -> None:
+        if "workflow" not in self._warned:
+            self._warned.add("workflow")
+            _io.log.warning("the task %s of %s %s; declare it with @queue.workflow", self.name, self.queue.name, problem)
+
+    def _warn_once(self, kind: str, text: str) -> None:
+        if kind not in self._warned:
+            self._warned.add(kind)
+            _io.log.warning("task %s in queue %s: %s", self.name, self.queue.name, text)
+
+    def _warn_of_children(self, map_name: str) -> None:
+        if self._is_workflow and not self._workflow_options.children:
+            problem = f"a job has ended or restarted while children of its map {map_name!r} were unfinished"
+            remedy = 'set the option children to "cancel" to stop them when the job ends, or to "keep"'
+            self._warn_once("children", f"{problem}, and they continue; {remedy}")
+
+
+class Run:
+    """The base of `Job`: the state of one run, which the worker and the handler's durable calls share."""
+
+    failure: Failure | None = None
+    """The job that has failed, if this one runs as its `on_failure`."""
+    _calls: WorkflowRun | TaskSteps | None = None
+    _link: JournalLink | None = None  # of a workflow
+    _succeeded = False  # the handler has returned a result that cannot be saved
+    _steps: Steps | None = None
+    _stop_event: threading.Event | None = None
+
+    def __init__(self, task: Handler, lease: Lease, channel: Channel) -> None:
+        self.task = task
+        self._lease, self._channel = lease, channel
+
+    @property
+    def seq(self) -> int:
+        """The job's number in its queue."""
+        return self.task.queue._sequences.add(self._lease.seq)
+
+    @property
+    def attempt(self) -> int:
+        """1 at first, and one more after each failure."""
+        return self._lease.attempt
+
+    @property
+    def id(self) -> str | None:
+        return self.headers.get("Holdfast-Id")
+
+    @property
+    def tenant(self) -> str | None:
+        return self.headers.get("Holdfast-Tenant")
+
+    @property
+    def headers(self) -> Mapping[str, str]:
+        return self._lease.headers
+
+    @property
+    def version(self) -> int:
+        """The workflow's `version` when this job began or last restarted, or 0. Branch on it to keep old jobs on course."""
+        return int(self.headers.get(VERSION, 0)) if self._has_entries else self.task._workflow_options.version or 0
+
+    @property
+    def _has_entries(self) -> bool:
+        """Whether the job has saved something that a workflow would read."""
+        return JOURNAL in self.headers or (self.task._is_workflow and bool(self.headers.get("Holdfast-Checkpoint")))
+
+    @property
+    def stopped(self) -> bool:
+        """Whether the handler should stop, after a cancel, a timeout, a lost lease or a shutdown.
+
+        An `async def` handler is cancelled then. A thread gets `Interrupted` from its next step or `check`.
+        """
+        return self._lease.cause is not None
+
+    def _load(self) -> Steps:
+        with _io.lock():
+            if self._steps is None:
+                self._steps = Steps(self._lease, self._channel, self.task.queue._endpoint)
+            return self._steps
+
+    def _durable(self) -> WorkflowRun | TaskSteps:
+        with _io.lock():
+            if self._calls is None:
+                children = Children(self.task.queue, self._lease, of_workflow=False)
+                self._calls = TaskSteps(self._load(), children, self.task._suggest_workflow)
+            return self._calls
+
+
+def declare_failure_task(task: Handler) -> dict[str, Any] | None:
+    """Return a task's failure task in the form of DECLARE."""
+    if not (other := task._on_failure):
+        return None
+    headers = {name: value for name, value in other._headers.items() if name in FAILURE_HEADERS}
+    return {"task": other.name, "headers": headers} if headers else {"task": other.name}

@@ -1,0 +1,206 @@
+"""Runs a handler, and turns the way it ends into a reply. Workers and the test client share it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import inspect
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from .. import _codec
+from .._runtime import _io
+from .._transport._endings import SUCCEEDED, Unreadable
+from .._transport._lease import RETURN, Cause
+from .._transport._wire import duration, or_now
+from .._workflow._calls import fields_header
+from .._workflow._children import Children
+from .._workflow._failures import describe, follows_failed_step, is_permanent, message_of
+from .._workflow._journal_link import FAILURE, JOURNAL, JournalLink, Released
+from .._workflow._workflow_run import WorkflowRun
+from ..errors import Interrupted, InvalidError, PermanentError, RetryAfter, Snooze
+from . import _loop
+from ._handler import Run
+
+
+class Ending(NamedTuple):
+    body: bytes
+    headers: bytes = b""
+    error: BaseException | None = None
+    """Set if the attempt has failed, or the job is `Unreadable`."""
+
+
+class Ended(Exception):
+    """Raised by the handler of a framework that has its own rules for failures."""
+
+    def __init__(self, ending: Ending) -> None:
+        self.ending = ending
+
+
+class NotDeployed(PermanentError):
+    """This process lacks a job's task or one of its parameters. A worker puts the job off, and later sends `last_reply`."""
+
+    def __init__(self, message: str, last_reply: str = "-NAK UnknownArgument") -> None:
+        super().__init__(message)
+        self.last_reply = last_reply
+
+
+PUT_OFF = b"+SNOOZE 15s"
+_DONE = Ending(b"+ACK")
+_RETURNED = Ending(RETURN)
+
+
+def run(job: Run) -> Ending:
+    """Run a `def` handler in this thread."""
+    try:
+        try:
+            if job.task.queue._middleware:
+                result = b""  # if middleware suppresses the handler's exception
+                with _middleware(job):
+                    result = _encode_result(job, _call(job))
+            else:
+                result = _encode_result(job, _call(job))
+        finally:
+            if job._steps and not job.stopped:
+                _io.call(job._steps.settle())
+    except BaseException as error:
+        return _failed(job, error)
+    return _succeeded(job, result)
+
+
+async def arun(job: Run) -> Ending:
+    """Run an `async def` handler in this task."""
+    try:
+        try:
+            result = b""
+            with _middleware(job):
+                result = _encode_result(job, await _call(job))
+        finally:
+            if job._steps and not job.stopped:  # after one step of a gather has failed, the others are still saved
+                await _io.acall(job._steps.settle())
+    except BaseException as error:
+        return _failed(job, error)
+    return _succeeded(job, result)
+
+
+def _middleware(job: Run) -> contextlib.ExitStack:
+    with contextlib.ExitStack() as stack:
+        for middleware in job.task.queue._middleware:
+            stack.enter_context(middleware.run(job))
+        return stack.pop_all()
+
+
+def _call(job: Run) -> Any:
+    signature = job.task._signature
+    if cause := job._lease.cause:
+        raise Interrupted(cause.value)
+    if (job.task._is_workflow or JOURNAL in job._lease.headers) and (mismatch := _mismatch(job)):
+        raise Unreadable(mismatch)
+    try:
+        arguments = signature.decode(job._lease.payload)
+    except Exception as error:
+        unknown = f"{error.name}: no such parameter in this worker" if isinstance(error, _codec.UnknownArgument) else ""
+        problem = f"invalid arguments for {job.task.name}: {unknown or message_of(error)}"
+        if job._has_entries:
+            raise Unreadable(problem) from None
+        if unknown:
+            raise NotDeployed(problem) from None
+        if isinstance(error, ValueError):
+            raise PermanentError(problem) from None
+        raise
+    if job.task._is_workflow or FAILURE in job._lease.headers:
+        handler = functools.partial(signature.function, *[job] * signature.takes_job, **arguments)
+        return (_acall_with_journal if signature.is_async else _call_with_journal)(job, handler)
+    return signature.function(job, **arguments) if signature.takes_job else signature.function(**arguments)
+
+
+def _mismatch(job: Run) -> str | None:
+    """Return why this handler must not run a workflow's job."""
+    task, options = job.task, job.task._workflow_options
+    if not task._is_workflow:
+        return f"this worker has {task.name} as a task, but gets jobs of a workflow"
+    if job.version > (version := options.version or 0):
+        return f"the job has version {job.version}, and this code has version {version}"
+    return None if job._channel.workflow_options else options.need_of_new_server(task.name)  # for a handler added later
+
+
+def _call_with_journal(job: Run, handler: Callable[[], Any]) -> Any:
+    workflow = _io.call(_load_journals(job))
+    return workflow.run(handler) if workflow else handler()
+
+
+async def _acall_with_journal(job: Run, handler: Callable[[], Any]) -> Any:
+    workflow = await _load_journals(job)
+    return await (workflow.arun(handler) if workflow else handler())
+
+
+async def _load_journals(job: Run) -> WorkflowRun | None:
+    """Read the job's own journal, and that of the job whose failure it handles."""
+    task, lease = job.task, job._lease
+    link = JournalLink(lease, job._channel, task.queue._endpoint, task)
+    if FAILURE in job.headers:
+        job.failure = await link.load_failure(task.queue._handlers)
+    if task._is_workflow:
+        await link.load()
+        job._link = link
+        children = Children(task.queue, lease, of_workflow=True)
+        job._calls = WorkflowRun(link, children, asyncio.get_running_loop(), _loop.adopt)
+        return job._calls
+    return None
+
+
+def _succeeded(job: Run, result: bytes) -> Ending:
+    if job._link:
+        job._link.warn_of_open_map()
+        if job._channel.workflow_options:
+            return Ending(job._link.done(result))
+    return Ending(b"+ACK " + result) if result else _DONE
+
+
+def _encode_result(job: Run, result: object) -> bytes:
+    if result is None or (job._steps and job._steps.suspended):
+        return b""
+    if job.task._signature.discard_result and not inspect.iscoroutine(result):
+        return b""
+    try:
+        return job.task._signature.encode_result(result)
+    except ValueError as error:
+        if inspect.iscoroutine(result):
+            result.close()
+            raise PermanentError("the handler returned a coroutine; await it in an `async def` handler") from None
+        job._succeeded = True
+        cause = f"the handler succeeded, but its result is not JSON that restores it: {error}"
+        raise PermanentError(f"{cause}; if nobody reads it, give the task discard_result=True") from None
+
+
+def _failed(job: Run, error: BaseException) -> Ending:
+    if isinstance(error, Ended):
+        return error.ending
+    stack = error.__traceback__
+    while stack and stack.tb_frame.f_globals is globals():  # so that the stack starts at the handler
+        stack = stack.tb_next
+    BaseException.with_traceback(error, stack)  # an assignment fails for a frozen dataclass
+    cause = job._lease.cause
+    suspended = isinstance(error, Released) or (job._steps and job._steps.suspended)
+    if suspended or cause in (Cause.SHUTDOWN, Cause.NOT_RENEWED, Cause.BLOCKED):
+        return _RETURNED  # a suspended job's outcome is not sent
+    if cause:
+        if isinstance(error, Interrupted | asyncio.CancelledError):
+            text = cause.value + job._lease.timeout_detail
+            stopped = TimeoutError(text) if cause is Cause.TIMEOUT else Interrupted(text)
+            error = stopped.with_traceback(error.__traceback__)
+        return Ending(b"-NAK " + describe(error), error=None if cause is Cause.CANCELLED else error)
+    if isinstance(error, Unreadable):
+        return Ending(PUT_OFF, error.header(), error)
+    try:
+        if isinstance(error, Snooze):
+            return Ending(f"+SNOOZE {duration(or_now(error.delay))}".encode())
+        headers = f"Holdfast-Retry-After: {duration(or_now(error.delay))}\r\n" if isinstance(error, RetryAfter) else ""
+    except InvalidError as invalid:
+        error, headers = invalid, ""
+    permanent = is_permanent(error) or follows_failed_step(error)
+    if permanent and job._link:
+        job._link.warn_of_open_map()
+    marks = fields_header(error) + (SUCCEEDED if permanent and job._succeeded else b"")
+    return Ending((b"+TERM " if permanent else b"-NAK ") + describe(error), headers.encode() + marks, error)

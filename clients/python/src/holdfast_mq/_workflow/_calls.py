@@ -1,0 +1,199 @@
+"""A handler's durable calls, each with the conversion of its value to and from a saved entry."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import inspect
+import re
+import warnings
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple, Protocol
+
+from .. import _codec
+from .._codec._changes import Guard
+from .._codec._shapes import is_record, shape_of
+from .._transport._results import failure, result_of
+from .._transport._sequences import Sequences
+from ..errors import HoldfastError, JobFailedError, PermanentError, RetryAfter, StepFailedError
+from ._journal import Entry, dump
+
+MAX_ERROR = 8 << 10
+# The errors of HTTP clients hold the whole request.
+_CREDENTIALS = re.compile(rb'(authorization|cookie|password|api[-_]?key)":', re.IGNORECASE)
+
+
+class Received(NamedTuple):
+    """The event that has ended `Job.wait_for_any`. `name` is that of its signal or topic."""
+
+    name: str
+    value: Any
+
+
+class ChildFailedError(StepFailedError, JobFailedError):
+    """The failure of a map, which a handler catches as either class."""
+
+
+@dataclass
+class Step:
+    kind = "step"
+    name: str
+    function: Callable[[], Any]
+    guard: Guard
+    policy: Mapping[str, int] = field(default_factory=dict)
+    """The step's own retry settings, named as in the answer to +POLICY."""
+
+    def __post_init__(self) -> None:
+        self._type = _codec.return_type(self.function)
+        self._what = f"the value of the step {self.name!r}"
+
+    async def await_function(self) -> Any:
+        value = self.function()
+        return await value if inspect.isawaitable(value) else value
+
+    def encode(self, value: object, *, subclasses: bool = False) -> bytes:
+        try:
+            data = _codec.encode_work(shape_of(self._type), self.guard, self._what, value, subclasses=subclasses)
+        except ValueError as error:
+            problem = f"its value is not JSON that restores it: {error}"
+            if remedy := getattr(type(value), "_step_remedy", ""):
+                problem += f"; {remedy}"
+            raise PermanentError(f"the step {self.name!r} ran, but {problem}") from None
+        if self._type is Any and is_record(value):
+            remedy = f"for a {type(value).__name__}, pass a function with a return annotation"
+            warnings.warn(f"the step {self.name!r} returns a dict; {remedy}", stacklevel=5)
+        return data
+
+    def decode(self, entry: Entry) -> Any:
+        if entry.state == "failed":
+            value = _codec.loads(entry.value)
+            raise StepFailedError(self.name, value["type"], value["message"], value.get("fields"))
+        return _codec.read(shape_of(self._type), self.guard, self._what, _marked(entry))
+
+
+@dataclass
+class Wait:
+    kind: str
+    name: str
+    ms: int | None
+    signals: Mapping[str, Any] = field(default_factory=dict)
+    """The type of each signal's value."""
+    topics: Mapping[str, Any] = field(default_factory=dict)
+    default: Any = None
+    guard: Guard = field(default_factory=Guard)
+    quarantines: bool = False
+    """Whether a value that does not fit leaves the job waiting, as in a workflow."""
+
+    def sources(self) -> dict[str, list[str]]:
+        return {key: list(names) for key, names in [("signals", self.signals), ("topics", self.topics)] if names}
+
+    def decode(self, entry: Entry) -> Any:
+        if entry.state == "timeout" or self.kind == "sleep":
+            return self.default
+        source = entry.head.get("topic") or entry.head.get("signal", self.name)
+        types = self.topics if "topic" in entry.head else self.signals
+        what = f"the value for the wait {self.name!r}"
+        value = _codec.read_signal(types.get(source, Any), self.guard, what, _marked(entry), exact=self.quarantines)
+        return Received(source, value) if self.kind == "any" else value
+
+
+class Child(Protocol):
+    """The part of `Call` that a map uses."""
+
+    @property
+    def headers(self) -> Mapping[str, str]: ...
+    @property
+    def _read_result(self) -> _codec.Reader: ...
+    def _member(self, batch: str, position: int, headers: dict[str, str]) -> Child: ...
+
+
+@dataclass
+class Map:
+    kind = "map"
+    name: str
+    children: Sequence[Child]
+    settled: bool
+    sequences: Sequences
+    members: list[dict[str, Any]] | None = None
+    """The children that have ended, as RESULTS lists them."""
+
+    def decode(self, entry: Entry) -> list[Any]:
+        failures = _codec.loads(entry.value) or ()
+        results: dict[int, Any] = {m.get("position", 0): self._error(m) for m in failures}
+        if results and (entry.state == "failed" or not self.settled):
+            raise results[min(results)]
+        for member in self.members or ():
+            if (position := member.get("position", 0)) not in results:
+                results[position] = result_of(member, self._reader(position))
+        return [results[position] for position in sorted(results)]
+
+    def _reader(self, position: int) -> _codec.Reader:
+        if not self.children:  # the list has changed since the map was saved
+            return _codec.loads
+        return self.children[min(position, len(self.children) - 1)]._read_result
+
+    def _error(self, member: dict[str, Any]) -> ChildFailedError:
+        cause = failure(member, self.sequences)
+        place = {key: value for key, value in member.items() if key != "error_fields"}  # as in release 0.5.0
+        error = ChildFailedError(self.name, type(cause).__name__, str(cause), cause.fields | place)
+        error.seq, error.reason, error.last_error, error.__cause__ = cause.seq, cause.reason, cause.last_error, cause
+        return error
+
+
+@dataclass
+class Restart:
+    kind = name = "restart"
+    payload: bytes
+
+
+Saved = Step | Wait | Map
+Durable = Saved | Restart
+
+
+def _marked(entry: Entry) -> bytes:
+    """Return an entry's value with the mark that `to_checkpoint` has moved into a field."""
+    return entry.value + _codec.LOOSE if entry.head.get("loose") else entry.value
+
+
+def inside_step(name: str) -> PermanentError:
+    return PermanentError(f"{name!r} would suspend the job inside a step; move it out of the step's function")
+
+
+def misfit(name: str, error: Exception) -> PermanentError:
+    return PermanentError(f"the saved value of {name!r} does not fit its type: {error}")
+
+
+def encode_error(error: BaseException, message: str) -> bytes:
+    """Return an error's type, its message, and those public attributes that are JSON and fit."""
+    saved = {"type": type(error).__name__, "message": message, "fields": {}}
+    while len(dump(saved)) > MAX_ERROR:
+        saved["message"] = message = message[: len(message) // 2]
+    return dump(saved | {"fields": _json_fields(vars(error), MAX_ERROR - len(dump(saved)))})
+
+
+def fields_header(error: BaseException) -> bytes:
+    """Return the header that passes the fields of a job's error to its parent and its callers, if it has any."""
+    if isinstance(error, ChildFailedError) and error.__cause__:
+        error = error.__cause__
+    attributes = dict(vars(error))
+    if isinstance(error, StepFailedError | JobFailedError):
+        attributes = attributes.get("fields", {})
+    elif isinstance(error, HoldfastError):
+        return b""
+    elif isinstance(error, RetryAfter):
+        attributes.pop("delay", None)
+    fields = _json_fields(attributes, MAX_ERROR, _CREDENTIALS.search)
+    return b"X-Holdfast-Error-Fields: %b\r\n" % base64.b64encode(dump(fields)) if fields else b""
+
+
+def _json_fields(
+    attributes: Mapping[str, Any], room: int, is_secret: Callable[[bytes], object] = lambda _: False
+) -> dict[str, Any]:
+    fields: dict[str, Any] = {}
+    for name, value in attributes.items():
+        with contextlib.suppress(Exception):
+            if not name.startswith("_") and len(data := _codec.encode({name: value})) <= room and not is_secret(data):
+                fields |= _codec.loads(data)
+                room -= len(data) - 1
+    return fields

@@ -1,0 +1,69 @@
+"""Enqueues the children of a map."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable, Iterator
+from typing import Any, Protocol
+
+from .._runtime import _io
+from .._transport._endings import Unreadable
+from .._transport._endpoint import TENANT
+from .._transport._lease import Cause, Lease
+from ..errors import HoldfastError, Interrupted, InvalidError, PermanentError, RejectedError
+from ._calls import Child, Map
+
+BAD_REQUEST = 10003
+KEY = "Holdfast-Key"
+PRIORITY = "Holdfast-Priority"
+
+
+class Enqueuer(Protocol):
+    """Stores children, with the application's middleware around each."""
+
+    def enqueue_many(self, calls: Iterable[Any], *, strict: bool) -> object: ...
+    async def aenqueue_many(self, calls: Iterable[Any], *, strict: bool) -> object: ...
+
+
+class Children:
+    def __init__(self, queue: Enqueuer, lease: Lease, *, of_workflow: bool) -> None:
+        self._queue, self._lease, self._of_workflow = queue, lease, of_workflow
+
+    def enqueue(self, call: Map, saved: dict[str, Any]) -> None:
+        with self._translating_errors():
+            self._queue.enqueue_many(self._members(call, saved), strict=True)
+
+    async def aenqueue(self, call: Map, saved: dict[str, Any]) -> None:
+        with self._translating_errors():
+            await self._queue.aenqueue_many(self._members(call, saved), strict=True)
+
+    def _members(self, call: Map, saved: dict[str, Any]) -> Iterator[Child]:
+        if (count := len(call.children)) != saved["count"]:
+            problem = f"began with {saved['count']} items, but now has {count}"
+            kind = Unreadable if self._of_workflow else PermanentError
+            raise kind(f"the map {call.name!r} {problem}; list them in a step")
+        parent = self._lease.headers
+        for position, child in enumerate(call.children):
+            headers = {"Holdfast-Parent": self._lease.ack.decode()}
+            if tenant := parent.get(TENANT):
+                headers[TENANT] = tenant
+            if self._of_workflow and PRIORITY in parent and PRIORITY not in child.headers:
+                headers[PRIORITY] = parent[PRIORITY]
+            if self._of_workflow and KEY in parent and child.headers.get(KEY) == parent[KEY]:
+                raise InvalidError(f"it has its parent's key {parent[KEY]!r}, and so could never start; give it another")
+            yield child._member(saved["batch"], position, headers)
+
+    @contextlib.contextmanager
+    def _translating_errors(self) -> Iterator[None]:
+        try:
+            yield
+        except HoldfastError as error:
+            if isinstance(error, RejectedError) and error._reason == "lease_lost":
+                _io.call(self._stop())
+                raise Interrupted(Cause.LOST.value) from None
+            if isinstance(error, InvalidError) or (self._of_workflow and getattr(error, "code", 0) == BAD_REQUEST):
+                raise PermanentError(f"a child job is not valid: {error}") from None
+            raise
+
+    async def _stop(self) -> None:
+        self._lease.stop(Cause.LOST)

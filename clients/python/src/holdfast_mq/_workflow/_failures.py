@@ -1,0 +1,33 @@
+"""Classifies and describes the errors of handlers and steps."""
+
+from __future__ import annotations
+
+import traceback
+
+from ..errors import JobFailedError, PermanentError, StepFailedError
+
+
+def is_permanent(error: BaseException) -> bool:
+    if type(error).__name__ == "ExceptionGroup":  # from asyncio.TaskGroup
+        return any(map(is_permanent, getattr(error, "exceptions", ())))
+    return isinstance(error, PermanentError) or (isinstance(error, JobFailedError) and error._permanent)
+
+
+def follows_failed_step(error: BaseException, depth: int = 20) -> bool:
+    """Report whether an error is a StepFailedError, was raised from one, or is a group that has one."""
+    causes = [error.__cause__, *(getattr(error, "exceptions", ()) if type(error).__name__ == "ExceptionGroup" else ())]
+    return isinstance(error, StepFailedError) or any(follows_failed_step(c, depth - 1) for c in causes if c and depth)
+
+
+def message_of(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:
+        return "<str() failed>"
+
+
+def describe(error: BaseException, type_name: str = "", stack: str = "") -> bytes:
+    """Return an error's type, message and stack. The server keeps the start, so this keeps the end of a long stack."""
+    head = f"{type_name or type(error).__name__}: {message_of(error)}".encode(errors="backslashreplace")[:2000]
+    frames = (stack or "".join(traceback.format_exception(error)[:-1])).rstrip().encode(errors="backslashreplace")
+    return (head + b"\n" + frames[len(head) - 8000 :]).decode(errors="ignore").rstrip().encode()

@@ -1,0 +1,138 @@
+"""The entries of a workflow's journal, which all libraries write alike, and the state that they add up to."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field
+from typing import Any
+
+from .._codec._json import loads
+
+_CALLS = ("step", "sleep", "signal", "receive", "any", "map")
+
+
+@dataclass(eq=False)
+class Entry:
+    head: dict[str, Any]
+    value: bytes = b""
+    options: dict[str, list[Any]] = field(default_factory=dict)
+    """The changes that the server commits together with the entry."""
+    time: int | None = None
+    """The server's time of the append, in milliseconds."""
+    order: int = 0
+
+    def __post_init__(self) -> None:
+        self.kind: str = self.head.get("kind", "")
+        self.name: str = self.head.get("name", "")
+        self.state: str = self.head.get("state", "")
+        self.is_outcome = self.state in ("done", "failed", "timeout")
+        self.is_value = self.state in ("done", "timeout")
+        self.is_failure = self.state == "failed" or bool(self.head.get("failed"))
+
+    def encode(self) -> bytes:
+        return dump(self.head) + (self.value and b"\t" + self.value.replace(b"\n", b" ")) + b"\n"
+
+    def with_batch(self, state: str, value: bytes = b"", **fields: object) -> Entry:
+        """Return another entry of the same map."""
+        return Entry({key: self.head[key] for key in ("kind", "name", "batch", "count")} | fields | {"state": state}, value)
+
+
+class Journal:
+    def __init__(self) -> None:
+        self.length = 0
+        self.calls: dict[str, Entry] = {}
+        """The latest entry of each name, oldest first."""
+        self.acted: set[str] = set()
+        """The failures that a redrive keeps."""
+        self.busy_time = 0.0
+        """The longest time for which the handler was busy outside a step, in seconds."""
+        self.busy_runs = 0
+        """How many runs have reported such a time since the last outcome."""
+        self.names: set[str] = set()
+        """All that have ever had an entry."""
+        self.forgot = False
+        """Whether an operator has made the job forget a call, so that it may take another path."""
+        self.result_bytes = 0
+        """The size of all entries of the kind results."""
+        self._results: dict[str, bytes] = {}  # by batch
+        self._parts: dict[str, list[Any]] = {}
+
+    def read(self, lines: bytes) -> None:
+        for line in lines.split(b"\n")[:-1]:
+            time, head, *value = line.split(b"\t", 2)
+            self.add(Entry(dict(json.loads(head)), b"".join(value), time=int(time)))
+
+    def read_checkpoint(self, checkpoint: bytes) -> None:
+        """Take over the steps that the job has saved as a task."""
+        steps = (json.loads(checkpoint)["steps"] or []) if checkpoint else []
+        for order, step in enumerate(steps, -len(steps)):
+            value = dump(step.pop("value")) if "value" in step else b""
+            if step.get("state", "received") == "received":
+                step["state"] = "done"
+            if step["kind"] == "signal":
+                step |= {"signal": step["name"]} if step["state"] == "done" else {"ms": 0}
+            self.calls[step["name"]] = Entry(step, value, order=order)
+
+    def add(self, entry: Entry) -> None:
+        entry.order, name = self.length, entry.name
+        self.length += 1
+        match entry.kind:
+            case "map" if entry.state == "part":
+                self._parts.setdefault(name, []).extend(_plain(entry.value) or ())
+            case kind if kind in _CALLS:
+                if (parts := self._parts.pop(name, None)) and entry.is_outcome:
+                    entry.value = dump(parts + (_plain(entry.value) or []))
+                self.calls.pop(name, None)
+                self.calls[name] = entry
+                self.names.add(name)
+                self.busy_runs = 0 if entry.is_outcome else self.busy_runs
+            case "results":
+                self._results[entry.head["batch"]] = entry.value
+                self.result_bytes += len(entry.value)
+            case "checkpoint":
+                self.read_checkpoint(entry.value)
+            case "acted":
+                self.acted.update(entry.head["names"])
+            case "forget":
+                self.calls.pop(name, None)
+                self.acted.discard(name)
+                self.forgot = True
+            case "wake" if name in self.calls:
+                self.calls[name].head["until"] = entry.head["until"]
+            case "busy":
+                self.busy_time = max(self.busy_time, entry.head["ms"] / 1000)
+                self.busy_runs += 1
+            case "redrive":
+                self._drop_failures()
+
+    def values(self) -> dict[str, Any]:
+        """Return the values of the calls that are done, as plain JSON."""
+        return {name: _plain(entry.value) for name, entry in self.calls.items() if entry.state == "done"}
+
+    def maps(self) -> list[Entry]:
+        return [entry for entry in self.calls.values() if entry.kind == "map"]
+
+    def members(self, batch: str) -> list[dict[str, Any]] | None:
+        """Return the children of a map as RESULTS lists them, if their results are saved."""
+        if batch not in self._results:
+            return None
+        return [{"position": i, "state": "done", "result": result} for i, result in enumerate(loads(self._results[batch]))]
+
+    def consumed_signals(self) -> list[str]:
+        return sorted({entry.head["signal"] for entry in self.calls.values() if "signal" in entry.head})
+
+    def _drop_failures(self) -> None:
+        for name, entry in list(self.calls.items()):
+            if entry.state == "retrying" or (entry.is_failure and name not in self.acted):
+                del self.calls[name]
+                if entry.kind == "map":
+                    self.calls[name] = entry.with_batch("waiting")
+
+
+def dump(value: object) -> bytes:
+    # Half of a surrogate pair, which UTF-8 cannot hold, becomes the escape that JSON has for it.
+    return json.dumps(value, ensure_ascii=False, separators=(",", ":")).encode(errors="backslashreplace")
+
+
+def _plain(value: bytes) -> Any:
+    return None if value.startswith(b"#") else loads(value)  # a record keeps only the size of a large value

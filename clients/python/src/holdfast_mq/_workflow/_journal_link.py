@@ -1,0 +1,260 @@
+"""The replies of a workflow's run, over the channel of a worker or of the test client. Any event loop can use it."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import contextlib
+import json
+import math
+from collections.abc import Coroutine, Mapping
+from dataclasses import dataclass, field
+from typing import Any, Protocol, TypeVar
+
+from .._codec._json import loads
+from .._runtime import _io
+from .._transport._endings import Unreadable
+from .._transport._endpoint import TENANT, Endpoint
+from .._transport._lease import LEASE_LOST, NO_HISTORY, Cause, Lease
+from .._transport._replies import TOO_LARGE
+from ..errors import HoldfastError, Interrupted, PermanentError
+from ._journal import Entry, Journal, dump
+from ._steps import STOPS, Channel, ask_within_quota
+from ._workflow_options import WorkflowOptions
+
+T = TypeVar("T")
+
+JOURNAL = "Holdfast-Journal"
+VERSION = "Holdfast-Journal-Version"
+FAILURE = "Holdfast-Failure"
+OUTSIDE_CALLS = (
+    " outside any durable call; the handler waits for something else, such as a lock or a concurrency limiter that a "
+    "suspended run still holds; use those inside a step"
+)
+
+
+@dataclass(frozen=True)
+class Failure:
+    """The job whose end has enqueued a failure task."""
+
+    task: str
+    seq: int
+    id: str | None
+    state: str
+    """Either dead or cancelled."""
+    reason: str
+    """The server's reason, such as term, ack_wait or expired."""
+    error: str
+    """The error of its last attempt, if any."""
+    steps: dict[str, Any]
+    """The saved values by name, as plain JSON. Steps that failed or did not finish are missing.
+
+    A map is here, with the list of its results, if all its children are done.
+    """
+    children: dict[str, dict[int, Any]] = field(default_factory=dict)
+    """For each other map, the results of the children that are done, by their position."""
+    succeeded: bool = False
+    """Whether its handler had returned. It then died of its result, or of messages that it did not receive."""
+
+
+class Released(Interrupted):
+    """The run is over, and the job continues in a later one without using an attempt."""
+
+
+class BatchChanged(Exception):
+    """A failed child was redriven before the handler acted on its failure."""
+
+
+def failed_job(lease: Lease) -> dict[str, Any]:
+    return dict(json.loads(base64.b64decode(lease.headers[FAILURE])))
+
+
+class WorkflowTask(Protocol):
+    """The part of a task that the runs of its workflow share: the options, and warnings that are logged once."""
+
+    _workflow_options: WorkflowOptions
+
+    def _warn_once(self, kind: str, text: str) -> None: ...
+    def _warn_of_children(self, map_name: str) -> None: ...
+
+
+class JournalLink:
+    def __init__(self, lease: Lease, channel: Channel, endpoint: Endpoint, task: WorkflowTask) -> None:
+        self.journal, self.options, self.warn_once = Journal(), task._workflow_options, task._warn_once
+        self._lease, self._channel, self._task, self._endpoint = lease, channel, task, endpoint
+        self._policy: dict[str, int] = {}
+        self._warned = False
+
+    def __str__(self) -> str:
+        return str(self._lease)
+
+    @property
+    def cause(self) -> str | None:
+        """Why the handler must stop now."""
+        return self._lease.cause.value if self._lease.cause else None
+
+    @property
+    def stopping(self) -> bool:
+        """Whether the worker's shutdown has begun."""
+        return self._channel.stopping
+
+    @property
+    def max_payload(self) -> int:
+        return self._endpoint.connection.max_payload
+
+    def warn_of_open_map(self) -> None:
+        """Call it when the job ends or restarts."""
+        for entry in self.journal.maps():
+            if not entry.is_outcome:
+                self._task._warn_of_children(entry.name)
+
+    def note_stop_outside_calls(self) -> None:
+        if self._lease.cause is Cause.TIMEOUT:
+            self._lease.timeout_detail = OUTSIDE_CALLS
+            self.warn_once("timeout", Cause.TIMEOUT.value + OUTSIDE_CALLS)
+
+    def warn(self, problem: str) -> None:
+        if not self._warned:
+            self._warned = True
+            _io.log.warning("%s %s", self, problem)
+
+    async def load(self) -> None:
+        journal, headers = self.journal, self._lease.headers
+        length, _, lines = headers.get(JOURNAL, "0").partition(" ")
+        try:
+            journal.read_checkpoint(base64.b64decode(headers.get("Holdfast-Checkpoint", "")))
+            journal.read(base64.b64decode(lines))
+            while journal.length < int(length):
+                if not (page := await self._read(b"+READ %d" % journal.length)):
+                    raise HoldfastError(f"the job's journal ends after {journal.length} of {length} entries")
+                journal.read(page)
+        except (ValueError, TypeError, KeyError) as error:
+            raise Unreadable(f"the job's saved steps are not readable; redrive it with a restart: {error!r}") from None
+
+    async def load_failure(self, tasks: Mapping[str, WorkflowTask]) -> Failure:
+        """Read the job that has failed. `tasks` are those of the queue, by name."""
+        job, journal = failed_job(self._lease), Journal()
+        with contextlib.suppress(ValueError, TypeError, KeyError):  # another kind of worker may save anything
+            while page := await self._read(b"+READ %d failure" % journal.length):
+                journal.read(page)
+        steps, children = journal.values(), {}
+        for entry in journal.maps():
+            members, pending = await self._failed_children(journal, entry)
+            if pending and (parent := tasks.get(job["task"])):
+                parent._warn_of_children(entry.name)
+            done = {member.get("position", 0): _result_or_none(member) for member in members if member["state"] == "done"}
+            if len(done) == entry.head.get("count", 0):
+                steps[entry.name] = list(done.values())
+            elif entry.state != "done" or entry.is_failure:  # else its results are gone, and it stays None, as in 0.5.0
+                children[entry.name] = done  # a settled map also keeps its list of failures in the steps, as in 0.5.0
+        state, reason, error = (job.get(name, "") for name in ("state", "reason", "error"))
+        seq = self._endpoint.sequences.add(job["seq"])
+        return Failure(
+            job["task"], seq, job.get("id") or None, state, reason, error, steps, children, bool(job.get("succeeded"))
+        )
+
+    async def _failed_children(self, journal: Journal, entry: Entry) -> tuple[list[dict[str, Any]], bool]:
+        """Like `results`, for a map of the failed job. It needs no permission beyond the ack subject."""
+        members, pending, position = journal.members(entry.head["batch"]) or [], False, 0
+        if members or not entry.head.get("count") or not self._channel.workflow_options:
+            return members, False
+        while True:
+            answer = await _on_io_loop(self._send(b"+RESULTS %d %b" % (position, entry.head["batch"].encode()), False))
+            if answer.startswith(b"-ERR bad batch"):  # no results are kept
+                return [], False
+            if not answer.startswith(b"+RESULTS "):
+                raise HoldfastError(f"the children of the map {entry.name!r} were not read: {answer!r}")
+            page = json.loads(answer.partition(b" ")[2])
+            members += page.get("results") or ()
+            pending = pending or bool(page.get("pending"))
+            if not (position := page.get("next", 0)):
+                return members, pending
+
+    async def append(
+        self, entries: list[Entry], progress: bool, waits: list[dict[str, Any]], suspend: bool
+    ) -> dict[str, Any]:
+        """Save entries, and return the answer for the waits. Raise `Released` if the job is now suspended."""
+        body = b"+AWAIT " + dump({"suspend": suspend, "waits": waits}) if waits else b""
+        if entries:
+            options: dict[str, Any] = {"at": self.journal.length, "count": len(entries), "progress": progress}
+            options |= self._version() | ({"children": "cancel"} if self.options.children == "cancel" else {})
+            for entry in entries:
+                for name, items in entry.options.items():
+                    options.setdefault(name, []).extend(items)
+            body = b"+JOURNAL %b\n%b%b" % (dump(options), b"".join([entry.encode() for entry in entries]), body)
+        try:
+            answer = await self._ask(body, f"{entries[-1].name!r} was not saved" if entries else "a wait failed", suspend)
+        except Interrupted:
+            self.journal.length += len(entries)  # the server keeps them for a failure task
+            raise
+        parsed = json.loads(answer.partition(b" ")[2])
+        events: dict[str, Any] = parsed if waits else {"saved": parsed}
+        for entry in entries:
+            entry.time = events["saved"]
+            self.journal.add(entry)
+        return events
+
+    async def policy(self) -> dict[str, int]:
+        if not self._policy:
+            self._policy = json.loads((await self._ask(b"+POLICY", "the retry settings were not read")).partition(b" ")[2])
+        return self._policy
+
+    async def results(self, batch: str) -> tuple[list[dict[str, Any]], bool]:
+        return await _on_io_loop(self._endpoint.results(batch, self._lease.headers.get(TENANT)))
+
+    async def restart(self, payload: bytes) -> None:
+        self.warn_of_open_map()
+        await self._ask(b"+RESTART %b\n%b" % (dump(self._next_round()), payload), "the job was not restarted", True)
+
+    def done(self, result: bytes) -> bytes:
+        """Return the reply that finishes the job, for a server with `workflow_options`."""
+        options = {"on_unread": self.options.on_unread} | self._next_round() if self.options.on_unread else {}
+        return b"+DONE " + dump(options) + (result and b"\n" + result)
+
+    async def wake(self, busy_time: float) -> None:
+        await _on_io_loop(self._channel.ask(self._lease, b"+WAKE %d" % max(math.ceil(1000 * busy_time), 1)))
+
+    def _version(self) -> dict[str, Any]:
+        return {"version": self.options.version} if self.options.version else {}
+
+    def _next_round(self) -> dict[str, Any]:
+        return {"signals": self.journal.consumed_signals()} | self._version()
+
+    async def _read(self, body: bytes) -> bytes:
+        return (await self._ask(body, "the journal was not read")).partition(b"\n")[2]
+
+    async def _ask(self, body: bytes, failure: str, releases: bool = False) -> bytes:
+        answer = await _on_io_loop(self._send(body, releases))
+        if answer.startswith(b"+"):
+            return answer
+        if answer == b"-ERR batch changed":
+            raise BatchChanged
+        problem = {
+            TOO_LARGE: f"{len(body)} bytes are too large for the connection's max_payload; save a reference instead",
+            NO_HISTORY: f"the queue has no history; run `holdfast queue edit {self._endpoint.name} --history`",
+        }.get(answer, answer.decode(errors="replace").removeprefix("-ERR "))
+        raise PermanentError(f"{failure}: {problem}")
+
+    async def _send(self, body: bytes, releases: bool) -> bytes:
+        lease = self._lease
+        answer = await ask_within_quota(self._channel, lease, body)
+        # The repeat of a suspension finds its lease lost.
+        if releases and (not answer or (answer == LEASE_LOST and lease.cause is not Cause.TIMEOUT)):
+            self._channel.release(lease)
+            raise Released("the job is suspended")
+        if cause := STOPS.get(answer):
+            lease.stop(cause)
+            raise Interrupted(self.cause)
+        return answer
+
+
+def _result_or_none(member: dict[str, Any]) -> Any:
+    """A result that is not JSON must not keep the failure task from undoing the rest."""
+    try:
+        return loads(base64.b64decode(member.get("result") or ""))
+    except ValueError:
+        return None
+
+
+async def _on_io_loop(work: Coroutine[Any, Any, T]) -> T:
+    return await (work if asyncio.get_running_loop() is _io.loop() else _io.acall(work))

@@ -1,0 +1,518 @@
+"""The rules of a workflow's run: which outcome the handler sees next, what is saved, and when the job is suspended.
+
+It does no I/O and calls no handler. Unless they say otherwise, its methods are called on one event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import heapq
+import itertools
+import math
+import random
+import secrets
+from collections import deque
+from typing import Any, NamedTuple, Protocol
+
+from .._runtime import _io, _sentry
+from .._runtime._io import log
+from .._transport._endings import Unreadable
+from .._transport._wire import milliseconds, or_now
+from ..errors import Interrupted, PermanentError, RetryAfter, Snooze
+from ._calls import Durable, Map, Restart, Saved, Step, Wait, encode_error
+from ._failures import describe, is_permanent, message_of
+from ._journal import Entry, Journal, dump
+from ._journal_link import BatchChanged, JournalLink, Released
+
+LINGER_TIME = 0.02
+POLL_TIME = 1.0
+PATIENCE = 5.0  # for a handler that is busy outside a step, and for steps that outlast a successful handler
+BUSY = "is busy outside a step while a wait is open, which delays its suspension"
+MAX_APPEND = 64 << 10
+MAX_TIMERS = 100  # later ones cannot end a suspension
+FAILURES_PER_ENTRY = 64
+MAX_MAP_FIELDS = 32 << 10  # for the error fields of all failures of one map
+# Saved results only spare requests, so they may use no more than a small part of a journal's limits.
+MAX_RESULTS, MAX_ALL_RESULTS, MAX_ENTRIES_WITH_RESULTS = 128 << 10, 1 << 20, 2000
+
+
+class Caller(Protocol):
+    """The thread or asyncio task that waits in a durable call."""
+
+    call: Durable
+
+    def start(self) -> None:
+        """Run the step's function or enqueue the map's children, and then call `Workflow.report`."""
+
+    def resolve(self, outcome: Entry) -> None: ...
+
+
+class Handler(Protocol):
+    async def catch_up(self) -> None:
+        """Wait until the handler has reacted to all that it has seen."""
+
+    def linger_time(self) -> float:
+        """Return how long the handler must be silent to count as waiting. It is infinite while it is known to be busy."""
+
+    async def check(self, wait: Wait, entry: Entry) -> None:
+        """Raise an error if a received value does not decode."""
+
+    async def unwind(self) -> None:
+        """Interrupt the handler and its open calls. It may be called again."""
+
+
+class _Try(NamedTuple):
+    call: Saved
+    result: bytes | BaseException
+    took: int
+
+
+class Workflow:
+    def __init__(self, journal: Journal, link: JournalLink, handler: Handler, loop: asyncio.AbstractEventLoop) -> None:
+        self._journal, self._link, self._handler, self._loop = journal, link, handler, loop
+        self._reached: dict[str, tuple[str, object]] = {}
+        self._unreached = deque(entry for entry in journal.calls.values() if entry.is_outcome)
+        self._newest = next((entry.name for entry in reversed(self._unreached) if entry.is_value), None)
+        self._last_outcome = self._unreached[-1].name if self._unreached else None
+        self._last_call = next(reversed(journal.calls), None)
+        self._seen_failures: list[Entry] = []
+
+        # An open call moves through these, in the order that its latest entry determines.
+        self._open: dict[str, tuple[Saved, Caller]] = {}
+        self._startable: dict[str, Caller] = {}
+        self._running: dict[str, float] = {}
+        self._finished: deque[_Try] = deque()
+        self._unsaved: deque[Entry] = deque()
+        self._waiting: dict[str, Entry] = {}
+        self._outcomes: list[tuple[int, str]] = []  # a heap
+
+        self._changed = asyncio.Event()
+        self._moves = 0  # counts the handler's calls, and the outcomes that it has seen
+        self._now = _io.loop().time  # a test may freeze the clock of the handler's loop
+        self._moved = self._suspended = self._now()
+        self._poll_due = -math.inf
+        self._may_wake = False
+        self._ended = self._stop_noted = False
+        self._steps_deadline = math.inf
+        self._restart: Restart | None = None
+        self._error: BaseException | None = None
+
+    async def run(self) -> BaseException | None:
+        """Serve calls until the run is over. Return the exception that replaces the handler's own ending, if any."""
+        try:
+            await self._serve()
+        except (Exception, Interrupted) as error:
+            self.fail(error)
+        while self._running or self._finished or self._unsaved or self._restart:
+            try:
+                await self._wind_down()
+            except (Exception, Interrupted) as error:
+                self.fail(error)
+        await self._handler.unwind()
+        return self._error
+
+    def reach(self, call: Saved, outer: str = "", outer_try: object = None) -> Entry | None:
+        """Reserve a name, from any thread, and return its entry. Each try of an outer step may use its inner names again."""
+        name, owner = call.name, (outer, outer_try)
+        if not isinstance(name, str) or not name:
+            raise PermanentError(f"the name of a step must be text, not {name!r}")
+        if (old := self._reached.get(name)) and (old[0] != outer or old == owner):
+            remedy = "use wait_for_any with a new name" if call.kind == "signal" else "in a loop, add the index to it"
+            kind = Unreadable if self._is_behind(self._last_call) else PermanentError  # an earlier run got past this place
+            raise kind(f"the step name {name!r} is used twice in one run; {remedy}")
+        self._reached[name] = owner
+        saved = self._journal.calls.get(name)
+        if saved and saved.kind != call.kind:
+            raise Unreadable(f"{name!r} was saved as a {saved.kind}, but is now a {call.kind}; give it a new name")
+        return saved
+
+    def open(self, caller: Caller) -> None:
+        call = caller.call
+        if self._ended:
+            return
+        self._note_move()
+        if isinstance(call, Restart):
+            self._restart = call
+            self.end(succeeded=True)
+            return
+        try:
+            saved = self.reach(call)
+        except (PermanentError, Unreadable) as error:
+            self.fail(error)
+            return
+        self._save_acted()
+        self._open[call.name] = call, caller
+        if saved:
+            self._place(saved)
+        elif isinstance(call, Step):
+            self._startable[call.name] = caller
+        elif isinstance(call, Wait):
+            self._save(_entry(call, "waiting", **call.sources(), ms=call.ms))
+        else:
+            state = "starting" if call.children else "done"
+            self._save(_entry(call, state, batch=secrets.token_hex(12), count=len(call.children)))
+
+    def drop(self, name: str) -> None:
+        """Close a call whose task was cancelled."""
+        if not self._ended:
+            self._note_move()
+        for calls in (self._open, self._startable, self._waiting):
+            calls.pop(name, None)
+
+    def report(self, call: Saved, result: bytes | BaseException | None) -> None:
+        """Take the value or error of a started call, or None if it has neither."""
+        now = self._now()
+        if isinstance(call, Step) and call.name in self._running and result is not None:
+            self._warn_of_passed_steps(call.name)
+        took = int(1000 * (now - self._running.pop(call.name, now)))
+        interrupted = self._link.cause or isinstance(self._error, Unreadable)
+        if isinstance(result, bytes) or (result is not None and call.name in self._open and not interrupted):
+            self._finished.append(_Try(call, result, took))
+            self._poll_due = -math.inf  # an event that came while the step ran precedes it
+        self._changed.set()
+
+    def end(self, succeeded: bool) -> None:
+        if not self._ended:
+            self._ended = True
+            self._note_move()
+            if succeeded:
+                self._save_acted()
+                self._steps_deadline = self._now() + PATIENCE
+
+    def fail(self, error: BaseException) -> None:
+        """End the run with an error that the handler does not get to catch."""
+        self._error, self._restart, self._ended = self._error or error, None, True
+        self._changed.set()
+
+    async def wake(self, *, certain: bool = False) -> None:
+        """Resume the suspended job, because its handler seems to have been busy.
+
+        A handler that reacts to its own suspension looks the same, except that lingering longer does not help.
+        """
+        now, journal = self._now(), self._journal
+        if self._may_wake and (certain or journal.busy_runs < 2 or now - self._suspended > journal.busy_time / 2):
+            self._may_wake = False
+            self._link.warn(f"{BUSY}; move that into a step")
+            await self._link.wake(now - self._moved)
+
+    async def _serve(self) -> None:
+        caught_up = -1
+        while not self._ended:
+            self._changed.clear()
+            if cause := self._link.cause:
+                self._note_stop()
+                raise Interrupted(cause)
+            if caught_up != self._moves:
+                await self._handler.catch_up()
+                caught_up = self._moves
+            elif self._outcomes:
+                await self._deliver()
+            elif self._unsaved or (self._waiting and self._now() >= self._poll_due):
+                await self._exchange()
+            elif self._finished:
+                await self._save_tries()
+            elif self._link.stopping and self._open and not self._running and self._time_to_suspend() > 0:
+                raise Released("the worker is shutting down")
+            elif self._startable and not self._link.stopping and self._running.keys() <= self._open.keys():
+                self._start_calls()  # only after cancelled steps have returned, as a TaskGroup promises
+            elif (left := self._time_to_suspend()) <= 0:
+                await self._exchange()
+            else:
+                await self._pause(min(left, self._poll_due - self._now()) if self._waiting else left)
+
+    async def _wind_down(self) -> None:
+        """Take one step towards the end of the run."""
+        self._changed.clear()
+        if self._link.cause:
+            await self._handler.unwind()
+        if self._finished:
+            await self._save_tries()
+        elif self._unsaved:
+            await self._exchange()
+        elif self._running and (left := self._steps_deadline - self._now()) > 0:
+            await self._pause(left)
+        elif self._running:
+            log.warning("%s has ended before its steps %s, which are not saved", self._link, list(self._running))
+            self._running.clear()
+        elif self._restart:
+            await self._link.restart(self._restart.payload)
+
+    async def _pause(self, seconds: float) -> None:
+        timer = _io.call_later(self._loop, min(max(seconds, 0.001), POLL_TIME), self._changed.set)
+        await self._changed.wait()
+        timer.cancel()
+
+    def _is_behind(self, name: str | None) -> bool:
+        """Report whether this run has yet to begin a call of earlier runs."""
+        return name is not None and name not in self._reached
+
+    def _warn_of_passed_steps(self, name: str) -> None:
+        """At the end of a step's try, the steps inside it have been reached too."""
+        if self._is_behind(self._last_outcome) and name not in self._journal.names and not self._journal.forgot:
+            problem = f"step {name!r} ran although the saved {self._last_outcome!r} was passed over"
+            risk = "if a deploy has renamed or added a step, old jobs may repeat work"
+            self._link.warn_once("version", f"{problem}; {risk}; raise the option version, and branch on job.version")
+
+    def _note_stop(self) -> None:
+        """Find out where a stop has met the handler, before its calls change."""
+        if self._link.cause and not self._stop_noted:
+            self._stop_noted = True
+            if not self._open:
+                self._link.note_stop_outside_calls()
+
+    def _note_move(self) -> None:
+        self._note_stop()
+        self._moves, self._moved = self._moves + 1, self._now()
+        self._changed.set()
+
+    def _start_calls(self) -> None:
+        for name, caller in self._startable.items():
+            self._running[name] = self._now()
+            caller.start()
+        self._startable.clear()
+
+    def _place(self, saved: Entry) -> None:
+        """Move an open call to the stage that follows its saved entry."""
+        if saved.is_outcome:
+            self._waiting.pop(saved.name, None)
+            heapq.heappush(self._outcomes, (saved.order, saved.name))
+        elif saved.state == "starting":
+            self._startable[saved.name] = self._open[saved.name][1]
+        elif saved.state in ("waiting", "retrying"):
+            self._waiting[saved.name], self._poll_due = saved, -math.inf
+
+    async def _deliver(self) -> None:
+        """Let the handler see the earliest outcome of its open calls."""
+        order, name = self._outcomes[0]
+        if name not in self._open:
+            heapq.heappop(self._outcomes)
+            return
+        (call, caller), outcome = self._open[name], self._journal.calls[name]
+        if isinstance(call, Map) and call.members is None and outcome.state == "done" and outcome.head.get("count"):
+            batch, all_failed = outcome.head["batch"], outcome.head.get("failed") == outcome.head["count"]
+            call.members = [] if all_failed else self._journal.members(batch) or (await self._link.results(batch))[0]
+        elif self._may_reach_earlier(order):
+            await self._pause(LINGER_TIME)
+        else:
+            heapq.heappop(self._outcomes)
+            self._note_move()
+            del self._open[name]
+            if outcome.is_failure and name not in self._journal.acted:
+                self._seen_failures.append(outcome)
+            caller.resolve(outcome)
+
+    def _may_reach_earlier(self, order: int) -> bool:
+        """Report whether a busy branch may still be on its way to an outcome that was saved before this one."""
+        unreached, patient = self._unreached, self._now() < self._moved + PATIENCE
+        while unreached and unreached[0].order < order:
+            if unreached[0].name not in self._reached and patient and (patient := self._handler.linger_time() == math.inf):
+                return True
+            unreached.popleft()
+        return False
+
+    def _time_to_suspend(self) -> float:
+        """Return how long to wait before considering a suspension again, or at most 0 if it is due."""
+        if not self._waiting or self._running or self._startable or self._finished or self._unsaved:
+            return math.inf
+        journal, linger, silence = self._journal, self._handler.linger_time(), self._now() - self._moved
+        if linger == math.inf and self._link.options.suspend:
+            # A busy branch may be on its way to a saved wait, which a suspension without it would no longer await.
+            saved = [self._last_call, *(name for name, entry in journal.calls.items() if not entry.is_outcome)]
+            linger = PATIENCE if any(map(self._is_behind, saved)) else LINGER_TIME
+        elif linger == math.inf:
+            if silence > PATIENCE:
+                hidden = "if the wait is inside a Pydantic AI tool, asyncio.shield or asyncio.wait_for"
+                remedy = f'move that into a step, or {hidden}, set the option suspend="always"'
+                self._link.warn_once("suspend", f"a job {BUSY}; {remedy}")
+            return max(LINGER_TIME, silence / 4)
+        if journal.busy_time and (journal.busy_runs or not journal.calls.keys() <= self._reached.keys()):
+            linger = max(linger, 2 * journal.busy_time)
+        return linger - silence
+
+    def _save(self, entry: Entry) -> None:
+        self._unsaved.append(entry)
+        if entry.state in ("waiting", "retrying") and entry.name in self._open:
+            self._waiting[entry.name] = entry
+
+    def _save_acted(self) -> None:
+        if failures := self._seen_failures:
+            maps = [{"batch": f.head["batch"], "failed": f.head["failed"]} for f in failures if f.kind == "map"]
+            self._save(Entry({"kind": "acted", "names": [f.name for f in failures]}, options={"acted": maps}))
+            self._seen_failures = []
+
+    async def _save_tries(self) -> None:
+        while self._finished:
+            call, result, took = self._finished.popleft()
+            saved = self._journal.calls.get(call.name)
+            tries = saved.head.get("tries", 0) + 1 if saved else 1
+            if not isinstance(call, Step):
+                self._save(self._journal.calls[call.name].with_batch("waiting"))
+            elif isinstance(result, bytes):
+                self._save(_entry(call, "done", result, tries=tries if tries > 1 else None, took=took or None))
+            else:
+                entry = _failed_try(call, result, tries, {**await self._link.policy(), **call.policy})
+                if not isinstance(result, Snooze):
+                    when = "for good" if entry.is_outcome else f"in try {tries}"
+                    _sentry.capture(result)
+                    log.error("the step %r of %s failed %s", call.name, self._link, when, exc_info=result)
+                self._save(entry)
+
+    async def _exchange(self) -> None:
+        """Append unsaved entries. Unless the handler can continue with those, also ask for events, or suspend the job."""
+        entries = _take_append(self._unsaved)
+        asks = not (self._ended or self._unsaved or any(e.is_outcome or e.state == "starting" for e in entries))
+        asked = dict(self._waiting) if asks else {}
+        waits = [_wait(self._open[name][0], entry) for name, entry in asked.items()]
+        # A handler whose names change from run to run makes no progress.
+        progress = any(e.is_value for e in entries) and (self._newest is None or self._newest in self._reached)
+        moves, moved = self._moves, self._moved
+        try:
+            answer = await self._link.append(entries, progress, _nearest(waits), asks and self._time_to_suspend() <= 0)
+        except BatchChanged:
+            self._await_maps_again(entries)
+            raise Released("a failed child was redriven") from None
+        except Released:
+            self._unsaved.clear()
+            self._may_wake, self._suspended, self._moved, self._ended = True, self._now(), moved, True
+            if moves != self._moves:
+                await self.wake(certain=True)
+            raise
+        for entry in entries:
+            if entry.name in self._open:
+                self._place(entry)
+        if not waits or self._ended or not self._waiting.keys() <= asked.keys():
+            return
+        if events := answer.get("events"):
+            await self._take_events(events)
+        else:
+            spans = [w["until"] - answer["now"] if "until" in w else w.get("timeout", math.inf) for w in waits]
+            span = max(min(spans), 1) / 1000
+            self._poll_due = self._now() + (span if all(map(_is_timer, waits)) else min(span, POLL_TIME))
+
+    def _await_maps_again(self, rejected: list[Entry]) -> None:
+        entries = [*rejected, *self._unsaved]
+        failures = [self._journal.calls[name] for entry in entries for name in entry.head.get("names", ())]
+        self._unsaved = deque(entry for entry in entries if entry.kind == "step")
+        self._unsaved.extend(entry.with_batch("waiting") for entry in failures if entry.kind == "map")
+
+    async def _take_events(self, events: list[dict[str, Any]]) -> None:
+        """Take the first event, and timeouts that tie with it. Its branch may open a wait that precedes the others."""
+        self._poll_due = -math.inf
+        ties = itertools.takewhile(lambda e: e["type"] == "timeout" and e["time"] == events[0]["time"], events[1:])
+        for event in [events[0], *ties]:
+            if (waiting := self._waiting.pop(event["wait"], None)) is None:
+                continue
+            call, caller = self._open[waiting.name]
+            if isinstance(call, Step):
+                self._startable[call.name] = caller
+            elif isinstance(call, Map):
+                members, pending = await self._link.results(waiting.head["batch"])
+                call.members = members
+                if not pending:
+                    self._save_results(waiting, members)
+                for entry in [waiting.with_batch("waiting")] if pending else _map_outcome(waiting, members, call.settled):
+                    self._save(entry)
+            elif event["type"] == "timeout":
+                self._save(_entry(call, "done" if call.kind == "sleep" else "timeout"))
+            else:
+                await self._receive(call, waiting, event)
+
+    def _save_results(self, waiting: Entry, members: list[dict[str, Any]]) -> None:
+        """Spare later runs their requests for the results of a map without failures, if those fit."""
+        results = [m.get("result") or "" for m in members if m["state"] == "done" and not m.get("result_truncated")]
+        journal, value = self._journal, dump(results)
+        room = min(MAX_RESULTS, MAX_ALL_RESULTS - journal.result_bytes, self._link.max_payload // 2)
+        if len(results) == waiting.head["count"] and len(value) <= room and journal.length < MAX_ENTRIES_WITH_RESULTS:
+            self._save(Entry({"kind": "results", "name": waiting.name, "batch": waiting.head["batch"]}, value))
+
+    async def _receive(self, call: Wait, waiting: Entry, event: dict[str, Any]) -> None:
+        name, is_message = event["name"], event["type"] == "message"
+        source = {"topic" if is_message else "signal": name}
+        entry = _entry(call, "done", base64.b64decode(event.get("value") or ""), **source)
+        entry.options = {"take": [{"topic": name, "seq": event["seq"]}]} if is_message else {}
+        try:
+            await self._handler.check(call, entry)
+        except ValueError as error:
+            log.warning("%s has quarantined a value for %r, and waits for a valid one: %s", self._link, name, error)
+            head = {"kind": "quarantined", "name": call.name, **source, "error": str(error)[:512]}
+            entry = Entry(head, dump(event.get("value") or ""), entry.options or {"discard": [name]})
+            self._place(waiting)
+        self._save(entry)
+
+
+def _entry(call: Saved, state: str, value: bytes = b"", /, **fields: object) -> Entry:
+    head = {"kind": call.kind, "name": call.name, "state": state, **fields}
+    return Entry({key: field for key, field in head.items() if field is not None}, value)
+
+
+def _take_append(unsaved: deque[Entry]) -> list[Entry]:
+    """Take the entries of one append. A large one travels alone, so that its rejection loses no other."""
+    entries: list[Entry] = []
+    size = 0
+    while unsaved:
+        size += len(unsaved[0].encode()) + sum(map(len, unsaved[0].options.get("errors", ())))
+        if entries and size > MAX_APPEND:
+            break
+        entries.append(unsaved.popleft())
+    return entries
+
+
+def _failed_try(step: Step, error: BaseException, tries: int, policy: dict[str, int]) -> Entry:
+    value = encode_error(error, message_of(error))
+    if isinstance(error, Snooze):
+        return _entry(step, "retrying", value, tries=tries - 1, ms=milliseconds(or_now(error.delay)))
+    if is_permanent(error) or 0 < policy["attempts"] <= tries:
+        entry = _entry(step, "failed", value, tries=tries)
+    else:
+        longest = min(policy["base"] << min(tries - 1, 40), max(policy["max"], policy["base"]))
+        ms = milliseconds(or_now(error.delay)) if isinstance(error, RetryAfter) else random.randint(longest // 2, longest)
+        entry = _entry(step, "retrying", value, tries=tries, ms=ms)
+    entry.options = {"errors": [f"step {step.name!r}: {describe(error).decode()}"]}
+    return entry
+
+
+def _failures(members: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Return the failed children as the journal keeps them."""
+    failures, room = [], MAX_MAP_FIELDS
+    for member in (member for member in members if member["state"] != "done"):
+        saved = {key: member.get(key, empty) for key, empty in [("position", 0), ("seq", 0), ("state", ""), ("reason", "")]}
+        saved["error"] = member.get("error", "").encode()[:512].decode(errors="ignore")
+        if (fields := member.get("error_fields")) and (room := room - len(dump(fields))) >= 0:
+            saved["error_fields"] = fields
+        failures.append(saved)
+    return failures
+
+
+def _map_outcome(waiting: Entry, members: list[dict[str, Any]], settled: bool) -> list[Entry]:
+    failures = _failures(members)
+    if not failures:
+        return [waiting.with_batch("done")]
+    if not settled:
+        return [waiting.with_batch("failed", dump(failures[:1]), failed=len(failures))]
+    *parts, last = [dump(failures[i : i + FAILURES_PER_ENTRY]) for i in range(0, len(failures), FAILURES_PER_ENTRY)]
+    fresh = [waiting.with_batch("waiting")] if parts else []  # which drops the parts that a crashed run has left
+    outcome = waiting.with_batch("done", last, failed=len(failures))
+    return [*fresh, *(waiting.with_batch("part", part) for part in parts), outcome]
+
+
+def _wait(call: Saved, entry: Entry) -> dict[str, Any]:
+    head, wait = entry.head, dict[str, Any](name=call.name)
+    if isinstance(call, Map):
+        return wait | {"batch": head["batch"]}
+    wait |= call.sources() if isinstance(call, Wait) else {"retry": True}
+    if "until" in head:
+        wait["until"] = head["until"]
+    elif "ms" in head:
+        wait |= {"timeout": head["ms"]} if entry.time is None else {"until": entry.time + head["ms"]}
+    return wait
+
+
+def _is_timer(wait: dict[str, Any]) -> bool:
+    return wait.keys().isdisjoint(("signals", "topics", "batch"))
+
+
+def _nearest(waits: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    timers = sorted((wait for wait in waits if "until" in wait and _is_timer(wait)), key=lambda wait: wait["until"])
+    late = {wait["name"] for wait in timers[MAX_TIMERS:]}
+    return [wait for wait in waits if wait["name"] not in late]
