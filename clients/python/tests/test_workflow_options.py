@@ -9,11 +9,12 @@ import pytest
 from workflow_harness import Harness
 
 from holdfast_mq import Job, PermanentError, Queue, RetryAfter, StepFailedError, Task
+from holdfast_mq._journal_link import Failure
 from holdfast_mq._runtime import _io
 from holdfast_mq._transport._lease import Cause, Lease
 from holdfast_mq._worker._engine import Engine
 from holdfast_mq._workflow import _rules
-from holdfast_mq._workflow._journal_link import JOURNAL, Failure
+from holdfast_mq._workflow._journal_link import JOURNAL
 from holdfast_mq.errors import HoldfastError, InvalidError, JobFailedError, ServerTooOldError
 from holdfast_mq.testing import TestClient
 

@@ -14,15 +14,15 @@ A method that waits for the server has a twin for asyncio whose name starts with
 `holdfast_mq.celery` is a broker for Celery, and `holdfast_mq.django` a backend for `django.tasks`.
 """
 
+from ._calls import Received
 from ._client import Holdfast, Middleware, Queue
 from ._handle import Handle, Info
 from ._job import Job
+from ._journal_link import Failure
 from ._manage import Counts, ScheduleInfo
 from ._options import Debounce, Options
 from ._task import Call, Task
 from ._worker import Worker
-from ._workflow._calls import Received
-from ._workflow._journal_link import Failure
 from .errors import HoldfastError, PermanentError, RetryAfter, Snooze, StepFailedError
 
 __all__ = [

@@ -73,6 +73,9 @@ class Info:
     """How many messages of each topic the job has not received."""
     task: str = field(default="", compare=False)
 
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update({"unread": {}} | state)  # a pickle of release 0.4.0 lacks it
+
 
 def to_info(reply: dict[str, Any], endpoint: Endpoint | None = None) -> Info:
     def value(name: str) -> Any:

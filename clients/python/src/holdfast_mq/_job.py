@@ -11,12 +11,13 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Literal, NoReturn, ParamSpec, TypeVar, cast, overload
 
+from ._calls import Received
 from ._codec._changes import Guard
 from ._runtime import _io, _threads
 from ._transport._results import result_of
 from ._transport._wire import Duration, check_text, milliseconds, or_now, seconds
 from ._worker._handler import Run
-from ._workflow._calls import Durable, Map, Received, Restart, Step, Wait
+from ._workflow._calls import Durable, Map, Restart, Step, Wait
 from ._workflow._steps import Steps
 from .errors import HoldfastError, Interrupted, InvalidError, JobFailedError, PermanentError
 

@@ -8,12 +8,13 @@ from contextlib import AbstractContextManager
 from typing import Any, ClassVar, Protocol
 
 from .._codec._signature import Signature
+from .._journal_link import Failure
 from .._runtime import _io
 from .._transport._endpoint import Endpoint
 from .._transport._lease import Lease
 from .._transport._sequences import Sequences
 from .._workflow._children import Children, Enqueuer
-from .._workflow._journal_link import JOURNAL, VERSION, Failure, JournalLink
+from .._workflow._journal_link import JOURNAL, VERSION, JournalLink
 from .._workflow._steps import Channel, Steps
 from .._workflow._task_steps import TaskSteps
 from .._workflow._workflow_options import WorkflowOptions

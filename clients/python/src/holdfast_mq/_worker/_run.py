@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from .. import _codec
+from .._journal_link import Released
 from .._runtime import _io
 from .._transport._endings import SUCCEEDED, Unreadable
 from .._transport._lease import RETURN, Cause
@@ -17,7 +18,7 @@ from .._transport._wire import duration, or_now
 from .._workflow._calls import fields_header
 from .._workflow._children import Children
 from .._workflow._failures import describe, follows_failed_step, is_permanent, message_of
-from .._workflow._journal_link import FAILURE, JOURNAL, JournalLink, Released
+from .._workflow._journal_link import FAILURE, JOURNAL, JournalLink
 from .._workflow._workflow_run import WorkflowRun
 from ..errors import Interrupted, InvalidError, PermanentError, RetryAfter, Snooze
 from . import _loop

@@ -9,9 +9,10 @@ import re
 import warnings
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple, Protocol
+from typing import Any, Protocol
 
 from .. import _codec
+from .._calls import ChildFailedError, Received
 from .._codec._changes import Guard
 from .._codec._shapes import is_record, shape_of
 from .._transport._results import failure, result_of
@@ -22,17 +23,6 @@ from ._journal import Entry, dump
 MAX_ERROR = 8 << 10
 # The errors of HTTP clients hold the whole request.
 _CREDENTIALS = re.compile(rb'(authorization|cookie|password|api[-_]?key)":', re.IGNORECASE)
-
-
-class Received(NamedTuple):
-    """The event that has ended `Job.wait_for_any`. `name` is that of its signal or topic."""
-
-    name: str
-    value: Any
-
-
-class ChildFailedError(StepFailedError, JobFailedError):
-    """The failure of a map, which a handler catches as either class."""
 
 
 @dataclass

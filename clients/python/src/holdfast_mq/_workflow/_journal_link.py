@@ -8,10 +8,10 @@ import contextlib
 import json
 import math
 from collections.abc import Coroutine, Mapping
-from dataclasses import dataclass, field
 from typing import Any, Protocol, TypeVar
 
 from .._codec._json import loads
+from .._journal_link import Failure, Released
 from .._runtime import _io
 from .._transport._endings import Unreadable
 from .._transport._endpoint import TENANT, Endpoint
@@ -31,34 +31,6 @@ OUTSIDE_CALLS = (
     " outside any durable call; the handler waits for something else, such as a lock or a concurrency limiter that a "
     "suspended run still holds; use those inside a step"
 )
-
-
-@dataclass(frozen=True)
-class Failure:
-    """The job whose end has enqueued a failure task."""
-
-    task: str
-    seq: int
-    id: str | None
-    state: str
-    """Either dead or cancelled."""
-    reason: str
-    """The server's reason, such as term, ack_wait or expired."""
-    error: str
-    """The error of its last attempt, if any."""
-    steps: dict[str, Any]
-    """The saved values by name, as plain JSON. Steps that failed or did not finish are missing.
-
-    A map is here, with the list of its results, if all its children are done.
-    """
-    children: dict[str, dict[int, Any]] = field(default_factory=dict)
-    """For each other map, the results of the children that are done, by their position."""
-    succeeded: bool = False
-    """Whether its handler had returned. It then died of its result, or of messages that it did not receive."""
-
-
-class Released(Interrupted):
-    """The run is over, and the job continues in a later one without using an attempt."""
 
 
 class BatchChanged(Exception):

@@ -15,6 +15,7 @@ import secrets
 from collections import deque
 from typing import Any, NamedTuple, Protocol
 
+from .._journal_link import Released
 from .._runtime import _io, _sentry
 from .._runtime._io import log
 from .._transport._endings import Unreadable
@@ -23,7 +24,7 @@ from ..errors import Interrupted, PermanentError, RetryAfter, Snooze
 from ._calls import Durable, Map, Restart, Saved, Step, Wait, encode_error
 from ._failures import describe, is_permanent, message_of
 from ._journal import Entry, Journal, dump
-from ._journal_link import BatchChanged, JournalLink, Released
+from ._journal_link import BatchChanged, JournalLink
 
 LINGER_TIME = 0.02
 POLL_TIME = 1.0
