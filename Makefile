@@ -228,7 +228,7 @@ console-test: bin/holdfast testenv/clients/node_modules/.package-lock.json ## th
 check-libraries: export PATH := $(VENV)/bin:$(PATH)
 check-libraries: $(JS_MODULES) clients-python ## types, linters and unit tests of the TypeScript and Python libraries
 	cd clients/js && npm run --silent check && npm test --silent
-	cd clients/python && ruff check && ruff format --diff && mypy && pytest -q
+	cd clients/python && ruff check && ruff format --diff && mypy && PYTHONPATH=src lint-imports --no-cache && pytest -q
 	cd docs/examples/python && ruff check --no-cache && ruff format --no-cache --diff && \
 	  MYPYPATH=../../../clients/python/src mypy --strict --cache-dir $(VENV)/mypy .
 	cd clients/python && ruff check ../../testenv/clients/{.,corpus/python}/*.py --config pyproject.toml
