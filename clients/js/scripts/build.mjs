@@ -11,12 +11,12 @@ execFileSync(execPath, ["node_modules/typescript/bin/tsc", "-p", "tsconfig.build
 const node = { bundle: true, platform: "node", target: "node20" };
 const thread = buildSync({
   ...node,
-  entryPoints: ["src/thread/main.ts"],
+  entryPoints: ["src/worker/thread/main.ts"],
   minifyWhitespace: true,
   write: false,
   metafile: true,
 });
-writeFileSync("dist/thread/source.js", `exports.source = ${JSON.stringify(thread.outputFiles[0].text)};\n`);
+writeFileSync("dist/worker/thread/source.js", `exports.source = ${JSON.stringify(thread.outputFiles[0].text)};\n`);
 
 const inputs = Object.keys(thread.metafile.inputs);
 const embedded = new Set(inputs.flatMap((path) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []));
@@ -24,7 +24,7 @@ const notices = [...embedded].map((directory) => {
   const { name, version, license } = JSON.parse(readFileSync(`${directory}/package.json`, "utf8"));
   return `${name} ${version} (${license})\n`;
 });
-writeFileSync("dist/NOTICE", `thread/source.js contains these packages:\n\n${notices.join("")}`);
+writeFileSync("dist/NOTICE", `worker/thread/source.js contains these packages:\n\n${notices.join("")}`);
 copyFileSync("../../LICENSE", "dist/LICENSE");
 
 // Without the paths of tsconfig.json, the program loads the built package by its name.

@@ -1,4 +1,4 @@
-import type { Duration } from "./options.js";
+import type { Duration } from "./codec/options.js";
 
 export type ErrorCode =
   | "invalid"

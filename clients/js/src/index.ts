@@ -1,15 +1,15 @@
-import { platform } from "./client.js";
+import { platform } from "./api/client.js";
 
-export { Holdfast } from "./holdfast.js";
+export { Holdfast } from "./api/holdfast.js";
 export { HoldfastError, JobFailedError, PermanentError, RetryError, StepFailedError } from "./errors.js";
-export type { EnqueuedJob, JobHandle, JobInfo } from "./handle.js";
-export type { HoldfastOptions, Middleware } from "./holdfast.js";
-export type { Job } from "./job.js";
-export type { JobFilter, QueueCounts, QueueSettings, ScheduleInfo } from "./manage.js";
-export type { Duration, EnqueueOptions, TaskOptions } from "./options.js";
-export type { Queue } from "./queue.js";
-export type { Task } from "./task.js";
-export type { RunningWorker, WorkOptions } from "./worker.js";
+export type { EnqueuedJob, JobHandle, JobInfo } from "./api/handle.js";
+export type { HoldfastOptions, Middleware } from "./api/holdfast.js";
+export type { Job } from "./api/job.js";
+export type { JobFilter, QueueCounts, QueueSettings, ScheduleInfo } from "./api/manage.js";
+export type { Duration, EnqueueOptions, TaskOptions } from "./codec/options.js";
+export type { Queue } from "./api/queue.js";
+export type { Task } from "./api/task.js";
+export type { RunningWorker, WorkOptions } from "./worker/worker.js";
 
 // With jsdom, Jest resolves packages as a browser would, although it runs in Node. It gives each module this variable.
 declare const jest: { requireActual(path: string): unknown } | undefined;

@@ -1,7 +1,7 @@
 // The entry point for Node. It adds the parts that index.ts leaves out for edge runtimes.
-import { platform } from "./client.js";
-import "./context.js";
-import { SharedThread } from "./thread/shared.js";
+import { platform } from "./api/client.js";
+import "./runtime/context.js";
+import { SharedThread } from "./worker/thread/shared.js";
 
 platform.thread = (options) => new SharedThread(options);
 

@@ -1,10 +1,10 @@
-import { readCompat } from "./compat.js";
-import { FakeServer } from "./fake.js";
-import { EnqueuedJob } from "./handle.js";
-import type { Holdfast } from "./holdfast.js";
-import { fromJson, type Json } from "./json.js";
-import { checkOptions, type Duration, toMillis } from "./options.js";
-import type { Task } from "./task.js";
+import { readCompat } from "./runtime/compat.js";
+import { FakeServer } from "./testing/server.js";
+import { EnqueuedJob } from "./api/handle.js";
+import type { Holdfast } from "./api/holdfast.js";
+import { fromJson, type Json } from "./codec/json.js";
+import { checkOptions, type Duration, toMillis } from "./codec/options.js";
+import type { Task } from "./api/task.js";
 
 /**
  * Replaces the server of a client with an empty one in memory. Create one in each test; the latest one gets the jobs.

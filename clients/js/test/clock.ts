@@ -1,5 +1,5 @@
 import type { TestContext } from "node:test";
-import { timers } from "../src/globals.js";
+import { timers } from "../src/runtime/globals.js";
 
 /** Puts a test on virtual time, and returns the function that advances it. */
 export function virtualTime(t: TestContext): (millis: number) => Promise<void> {

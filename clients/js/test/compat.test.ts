@@ -6,13 +6,13 @@ import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { buildSync } from "esbuild";
 import { z } from "zod";
-import { readCompat, restores } from "../src/compat.js";
-import "../src/context.js";
+import { readCompat, restores } from "../src/runtime/compat.js";
+import "../src/runtime/context.js";
 import { Holdfast } from "../src/index.js";
-import { ParentLost, toError } from "../src/requests.js";
+import { ParentLost, toError } from "../src/transport/requests.js";
 import { TestClient } from "../src/testing.js";
-import { readSettings } from "../src/thread/settings.js";
-import { apiPrefix } from "../src/transport.js";
+import { readSettings } from "../src/transport/settings.js";
+import { apiPrefix } from "../src/transport/transport.js";
 import { setCompat } from "./compat.js";
 
 function setUp(strict = false) {
@@ -44,7 +44,7 @@ test("the variable has the names and spellings of the shared table", async (t) =
 });
 
 test("a runtime without process selects no name", () => {
-  const { outputFiles } = buildSync({ entryPoints: ["src/compat.ts"], bundle: true, write: false, globalName: "compat" });
+  const { outputFiles } = buildSync({ entryPoints: ["src/runtime/compat.ts"], bundle: true, write: false, globalName: "compat" });
   assert.equal(runInNewContext(`${outputFiles[0]!.text}; compat.restores("values")`), false);
 });
 

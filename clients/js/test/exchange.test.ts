@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Exchange } from "../src/thread/exchange.js";
+import { Exchange } from "../src/worker/thread/exchange.js";
 
 test("a job is either claimed or revoked, also where the counter wraps", () => {
   for (const first of [0, 2 ** 31 - 1, 2 ** 32 - 2]) {

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
 import { Holdfast, type HoldfastOptions, type Job } from "../src/index.js";
-import "../src/context.js";
+import "../src/runtime/context.js";
 import { TestClient } from "../src/testing.js";
-import { abortable } from "../src/transport.js";
-import { toBytes, toText } from "../src/wire.js";
+import { abortable } from "../src/transport/transport.js";
+import { toBytes, toText } from "../src/codec/wire.js";
 
 function setUp(options?: HoldfastOptions) {
   const holdfast = new Holdfast(options);

@@ -21,7 +21,7 @@ function loadRelease(commit: string): Library {
   try {
     const archive = execFileSync("git", ["archive", commit, "src"], { maxBuffer: 1 << 26 });
     execFileSync("tar", ["-x", "-C", directory], { input: archive });
-    const contents = 'export * from "./src/index.ts"; export * from "./src/testing.ts";';
+    const contents = 'export * from "./src/index.js"; export * from "./src/testing.js";';
     const outfile = join(directory, "library.cjs");
     buildSync({ stdin: { contents, resolveDir: directory }, bundle: true, packages: "external", platform: "node", outfile });
     return createRequire(outfile)(outfile) as Library;

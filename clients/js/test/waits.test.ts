@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { test } from "node:test";
 import { HoldfastError } from "../src/errors.js";
-import { Waits } from "../src/waits.js";
+import { Waits } from "../src/transport/waits.js";
 
 const settled = () => new Promise(setImmediate).then(() => new Promise(setImmediate));
 

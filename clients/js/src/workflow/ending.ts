@@ -1,5 +1,5 @@
 // The replies that finish a job or put it off, and the log lines about them.
-import { cut, encodeHeaders, UNSTARTED } from "../wire.js";
+import { cut, encodeHeaders, UNSTARTED } from "../codec/wire.js";
 
 /** Marks the `+TERM` of a job whose handler has returned. */
 export const SUCCEEDED = "X-Holdfast-Succeeded: true\r\n";

@@ -2,7 +2,7 @@
 //
 // One loop makes all these decisions, and only while the handler is quiet. The handler gets one outcome at a time, after
 // it is saved, so each later run can repeat their order.
-import { RETURN } from "../wire.js";
+import { RETURN } from "../codec/wire.js";
 import { type Head, isFailure, isOutcome, type Saved } from "./history.js";
 import type { Host } from "./host.js";
 import { BATCH_CHANGED, type Entry, type Journal, parseEvents, type Wait, type WaitEvent } from "./journal.js";

@@ -1,5 +1,5 @@
 // Reads what a failed job has saved, for its failure job.
-import { decodeResult, readBatch, type ResultPage } from "../results.js";
+import { decodeResult, readBatch, type ResultPage } from "../codec/results.js";
 import { History, type Saved } from "./history.js";
 import type { Host } from "./host.js";
 import { readPage } from "./journal.js";

@@ -8,10 +8,10 @@ import {
   StepFailedError,
   summarize,
 } from "../errors.js";
-import { parse, stringify } from "../json.js";
-import { checkOptions, orNow, type StepOptions, toMillis } from "../options.js";
-import type { Warn } from "../log.js";
-import { cut, toBase64, toBytes } from "../wire.js";
+import { parse, stringify } from "../codec/json.js";
+import { checkOptions, orNow, type StepOptions, toMillis } from "../codec/options.js";
+import type { Warn } from "../runtime/log.js";
+import { cut, toBase64, toBytes } from "../codec/wire.js";
 
 const MAX_MESSAGE = 4096;
 const MAX_FIELDS = 3072;

@@ -1,6 +1,6 @@
 // Everything that the workflow engine needs from outside.
-import type { Batches } from "../batches.js";
-import { performance, setImmediate, timers } from "../globals.js";
+import type { Batches } from "../worker/batches.js";
+import { performance, setImmediate, timers } from "../runtime/globals.js";
 
 export interface Clock {
   now(): number;

@@ -1,9 +1,9 @@
 // One call of `job.map` in a workflow.
 import { orUnreadable, PermanentError, StepFailedError, Unreadable } from "../errors.js";
-import { randomUUID } from "../globals.js";
-import { decodeResult, type Member, toJobError } from "../results.js";
-import type { Definition } from "../task.js";
-import { cut, toBytes } from "../wire.js";
+import { randomUUID } from "../runtime/globals.js";
+import { decodeResult, type Member, toJobError } from "../codec/results.js";
+import type { Definition } from "../api/task.js";
+import { cut, toBytes } from "../codec/wire.js";
 import type { Engine } from "./engine.js";
 import type { Head, Saved } from "./history.js";
 import type { Host } from "./host.js";

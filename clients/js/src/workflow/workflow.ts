@@ -1,10 +1,10 @@
 // The durable calls of a workflow's handler: what each saves, waits for and returns.
 import { describe, messageOf, orPermanent, orUnreadable, PermanentError, StepFailedError, Unreadable } from "../errors.js";
-import { fromJson } from "../json.js";
-import { checkOptions, type Duration, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../options.js";
-import { stepScope } from "../scope.js";
-import type { Definition } from "../task.js";
-import { fromBase64, toBase64 } from "../wire.js";
+import { fromJson } from "../codec/json.js";
+import { checkOptions, type Duration, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../codec/options.js";
+import { stepScope } from "./scope.js";
+import type { Definition } from "../api/task.js";
+import { fromBase64, toBase64 } from "../codec/wire.js";
 import { describeOpenMap } from "./ending.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
 import { decodeError, encodeError, isPermanent, type Policy, retryDelay, toPolicy } from "./failures.js";

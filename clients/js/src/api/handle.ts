@@ -1,0 +1,342 @@
+import { onAbort } from "../runtime/abort.js";
+import type { QueueState } from "./client.js";
+import { restores } from "../runtime/compat.js";
+import { hasCode, HoldfastError, invalid, JobFailedError } from "../errors.js";
+import { randomUUID, setImmediate } from "../runtime/globals.js";
+import { fromJson, type Json, type Stored } from "../codec/json.js";
+import { checkOptions, type Duration, toMillis } from "../codec/options.js";
+import type { CallOptions } from "../transport/requests.js";
+import { decodeResult } from "../codec/results.js";
+import { decodeCheckpoint } from "../worker/steps.js";
+import { type Ending, WAIT } from "../transport/waits.js";
+import { fromBase64, taskOf, toBase64 } from "../codec/wire.js";
+import { History } from "../workflow/history.js";
+
+/** How long a wait that has timed out asks for the job's state, to explain the timeout. */
+const EXPLAIN_TIME = 250;
+
+/**
+ * Names a job by its ID or its sequence number. A bare string is an ID. A bare number is a sequence number, but is
+ * rejected if it is also the ID of another job, unless this client has returned it as a `seq`.
+ */
+export type JobRef = string | number | { id: string | number; seq?: undefined } | { seq: number; id?: undefined };
+
+/** Returns an ID as a string, and a sequence number as a number. */
+function readRef(ref: JobRef): string | number {
+  if (typeof ref === "string" || typeof ref === "number") return ref;
+  const { id, seq } = ref ?? {};
+  if (id === undefined && typeof seq === "number") return seq;
+  if (seq === undefined && (typeof id === "string" || typeof id === "number")) return String(id);
+  throw invalid("name a job either by { id }, or by { seq } with a number");
+}
+
+/** The state of a job at one moment. */
+export interface JobInfo<Args = unknown, Result = unknown> {
+  seq: number;
+  id: string | undefined;
+  task: string;
+  /** `blocked` is behind another job of its key, `waiting` for other jobs, and `delayed` for a time. */
+  state: "blocked" | "waiting" | "delayed" | "ready" | "running" | "done" | "dead" | "cancelled";
+  /** Why it is not running, such as `time`, `key`, `signal`, `no_worker` or `unreadable`. */
+  heldBy: string | undefined;
+  /** Missing if they are longer than 4 KiB, or not JSON. */
+  args: Json<Args> | undefined;
+  /** Missing until the job is done, or if it is not JSON. */
+  result: Stored<Result> | undefined;
+  tenant: string | undefined;
+  key: string | undefined;
+  priority: number;
+  attempts: number;
+  maxAttempts: number | undefined;
+  /** The last ten failures, oldest first. */
+  errors: { time: Date; reason: string; text: string }[];
+  /** Why it is dead or was cancelled. */
+  reason: string | undefined;
+  progress: string | undefined;
+  /** The saved steps, sleeps, waits and maps. A `receive` and a `waitForAny` have the kind `signal`. */
+  steps: { name: string; kind: "step" | "sleep" | "signal" | "map"; state?: string; value?: unknown }[];
+  /** The number of messages that it has not received, by topic. */
+  unread?: Record<string, number> | undefined;
+  worker: string | undefined;
+  enqueuedAt: Date;
+  dueAt: Date | undefined;
+  startedAt: Date | undefined;
+  endedAt: Date | undefined;
+}
+
+/** It includes `void`, so that callers may keep using `signal` as a function without a result. */
+type SignalReceipt = void & { duplicate: boolean };
+
+type Texts = "id" | "held_by" | "tenant" | "key" | "reason" | "progress" | "worker" | "due" | "started" | "ended";
+
+/** @internal */
+export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "checkpoint" | "put_off", string>> {
+  seq: number;
+  subject: string;
+  state: JobInfo["state"];
+  priority: number;
+  attempts: number;
+  max_attempts?: number;
+  published: string;
+  size?: number;
+  duplicate?: boolean;
+  unread?: Record<string, number>;
+  journal?: { lines?: string; next?: number };
+  errors?: { time: string; reason: string; text?: string; fields?: Record<string, unknown> }[];
+}
+
+function orUndefined<T>(decode: () => T): T | undefined {
+  try {
+    return decode();
+  } catch {
+    return undefined;
+  }
+}
+
+const toDate = (time: string | undefined) => (time === undefined ? undefined : new Date(time));
+
+/**
+ * Returns the info of a job without its result and steps.
+ *
+ * @internal
+ */
+export function toInfo<Args, Result>(queue: QueueState, job: WireInfo, tenantToken: number): JobInfo<Args, Result> {
+  const whole = atob(job.data ?? "").length === (job.size ?? 0);
+  return {
+    seq: queue.sequences.add(job.seq),
+    id: job.id,
+    task: taskOf(job.subject, tenantToken),
+    state: job.state,
+    heldBy: job.held_by,
+    args: orUndefined(() => (whole ? fromJson(fromBase64(job.data), "") : undefined)) as Json<Args>,
+    result: undefined,
+    tenant: job.tenant,
+    key: job.key,
+    priority: job.priority,
+    attempts: job.attempts,
+    maxAttempts: job.max_attempts,
+    errors: (job.errors ?? []).map(({ time, reason, text = "" }) => ({ time: new Date(time), reason, text })),
+    reason: job.reason,
+    progress: job.progress,
+    steps: [],
+    unread: job.unread,
+    worker: job.worker,
+    enqueuedAt: new Date(job.published),
+    dueAt: toDate(job.due),
+    startedAt: toDate(job.started),
+    endedAt: toDate(job.ended),
+  };
+}
+
+/** Says what a job is doing, and how its last attempt failed. */
+function describeState({ state, subject, held_by: heldBy, put_off: putOff, errors }: WireInfo): string {
+  const why = heldBy === "no_worker" ? ", but no worker is running; start one, or check the queue's name" : "";
+  const hold = heldBy && !why ? ` (held by: ${putOff ? `${heldBy}: ${putOff}` : heldBy})` : "";
+  const error = errors?.at(-1)?.text?.split("\n", 1)[0];
+  return `${subject} is ${state}${hold}${why}${error ? `; its last error was ${error}` : ""}`;
+}
+
+/**
+ * Refers to a stored job, and follows it through a redrive. Its requests reach every tenant of the queue, so it is for
+ * trusted applications.
+ */
+export class JobHandle<Args = unknown, Result = unknown> {
+  readonly #queue: QueueState;
+  #id: string | number;
+  /** While it is set, `#id` is a unique name of this task. */
+  #uniqueIn: string | undefined;
+  readonly #tenant: string | undefined;
+  /** The job was named by a number that may have been meant as an ID. */
+  #doubtful: boolean;
+
+  /** @internal */
+  constructor(queue: QueueState, ref: JobRef | { unique: string }, tenant?: string, task?: string) {
+    if (typeof ref === "object" && ref && "unique" in ref && !("id" in ref || "seq" in ref)) {
+      if (!task || !ref.unique) throw invalid("a unique name belongs to a task, as in task.job({ unique: name })");
+      [this.#uniqueIn, ref] = [task, String(ref.unique)];
+    }
+    this.#queue = queue;
+    this.#id = readRef(ref as JobRef);
+    this.#doubtful = typeof ref === "number" && !queue.sequences.has(ref) && !restores("handles");
+    this.#tenant = tenant;
+  }
+
+  /** Returns the job's current state. */
+  async info(): Promise<JobInfo<Args, Result>> {
+    const job = await this.#call("INFO");
+    // The task's name depends on whether the subject holds the tenant.
+    if (this.#queue.tenantToken === undefined && job.subject.split(".").includes(job.tenant ?? ""))
+      await this.#queue.describe();
+    return {
+      ...toInfo<Args, Result>(this.#queue, job, this.#queue.tenantToken ?? 0),
+      result: orUndefined(() => (job.state === "done" ? decodeResult(job) : undefined)) as Stored<Result>,
+      steps: job.journal ? await this.#readSteps(job) : (orUndefined(() => decodeCheckpoint(job.checkpoint)) ?? []),
+    };
+  }
+
+  /**
+   * Waits until the job has ended, through its retries and through outages, and returns its result.
+   * `timeout` and `signal` end only the wait, not the job. The error of a timeout says what the job is doing, which
+   * takes up to 250 ms more.
+   *
+   * @throws {JobFailedError} If the job is dead or was cancelled.
+   */
+  async result(options: { timeout?: Duration | undefined; signal?: AbortSignal | undefined } = {}): Promise<Stored<Result>> {
+    const { timeout, signal } = options;
+    signal?.throwIfAborted();
+    const stop = signal || timeout !== undefined ? new AbortController() : undefined;
+    const expire = () => void this.#timeoutError().then((error) => stop?.abort(error));
+    const timer =
+      timeout === undefined
+        ? undefined
+        : setTimeout(expire, Math.min(toMillis(timeout, "timeout", this.#queue.log.once), 2 ** 31 - 1));
+    const unwatch = onAbort(signal, () => stop?.abort(signal?.reason));
+    try {
+      const job = await this.#end(stop?.signal);
+      if (job.state === "dead" || job.state === "cancelled") {
+        throw new JobFailedError(job.state, {
+          seq: this.#queue.sequences.add(job.seq),
+          reason: job.reason,
+          lastError: job.errors?.at(-1)?.text,
+          fields: job.errors?.at(-1)?.fields,
+        });
+      }
+      // A queue without history reports the end of a job to a waiting request, but has dropped its result.
+      if (job.result === undefined && !this.#queue.hasHistory) await this.#call("INFO", {}, { signal: stop?.signal });
+      this.#queue.hasHistory = true;
+      return decodeResult(job) as Stored<Result>;
+    } finally {
+      clearTimeout(timer);
+      unwatch();
+    }
+  }
+
+  /** Cancels the job and its children, to any depth. A running handler is told through `job.abortSignal`. */
+  async cancel(): Promise<void> {
+    await this.#call("CANCEL", { children: true });
+  }
+
+  /** Ends the job's delay, backoff or sleep. A workflow that waits without a deadline runs again, and renews its waits. */
+  async runNow(): Promise<void> {
+    await this.#call("RUN");
+  }
+
+  /**
+   * Stores a value for the job's `waitFor`, before or during that wait. The first value for a name wins.
+   *
+   * @param value Up to 16 KiB of JSON. The default is `true`.
+   * @returns Whether the job had this signal already, so that the value was ignored.
+   */
+  async signal(name: string, value: unknown = true): Promise<SignalReceipt> {
+    const { duplicate = false } = await this.#call("SIGNAL", {
+      name,
+      value: toBase64(this.#queue.signalValues.encodeInput(value, `the value of signal ${name}`)),
+    });
+    return { duplicate } as SignalReceipt;
+  }
+
+  /**
+   * Stores a message for a workflow's `receive` or `waitForAny`, which get a topic's messages once each and in order.
+   *
+   * @param value Up to 16 KiB of JSON.
+   * @returns Whether the job has had a message with this `id`, so that this one was ignored.
+   */
+  async send(topic: string, value: unknown, options: { id?: string | undefined } = {}): Promise<{ duplicate: boolean }> {
+    checkOptions(options, ["id"]);
+    const json = this.#queue.signalValues.encodeInput(value ?? null, `the message for topic ${topic}`);
+    const sent = await this.#call("SIGNAL", { topic, value: toBase64(json), message_id: options.id ?? randomUUID() });
+    return { duplicate: options.id !== undefined && sent.duplicate === true };
+  }
+
+  async #readSteps(job: WireInfo): Promise<JobInfo["steps"]> {
+    const history = orUndefined(() => new History(job.checkpoint)) ?? new History();
+    for (let from: number | undefined = 0; from !== undefined;) {
+      const { journal }: WireInfo = await this.#call("INFO", { journal_from: from });
+      orUndefined(() => history.addLines(journal?.lines ?? ""));
+      from = journal?.next;
+    }
+    return orUndefined(() => history.list()) ?? [];
+  }
+
+  async #timeoutError(): Promise<HoldfastError> {
+    const state = await this.#call("INFO", {}, { signal: AbortSignal.timeout(EXPLAIN_TIME) }).then(
+      (job) => `: ${describeState(job)}`,
+      () => "",
+    );
+    return new HoldfastError(
+      "timeout",
+      `job ${this.#id} in queue ${this.#queue.name} has not ended within the timeout${state}`,
+    );
+  }
+
+  async #end(signal: AbortSignal | undefined): Promise<Ending> {
+    const { waits, client } = this.#queue;
+    if (waits.shouldShare && !client.fake) {
+      const id = this.#id;
+      const seq = typeof id === "number" && !this.#doubtful ? id : (await this.#call("INFO", {}, { signal })).seq;
+      const ending = await waits.share(seq, signal);
+      if (ending) return ending;
+      signal?.throwIfAborted();
+    }
+    waits.alone++;
+    return this.#endAlone(signal).finally(() => waits.alone--);
+  }
+
+  async #endAlone(signal: AbortSignal | undefined): Promise<Ending> {
+    // A worker in this process then acks first, and the server handles the wait during that commit.
+    if (!this.#queue.client.fake) await new Promise((resolve) => setImmediate(resolve));
+    for (let exists = this instanceof EnqueuedJob; ; exists = true) {
+      try {
+        const job = await this.#call("INFO", { wait: `${WAIT}ms` }, { wait: WAIT, signal });
+        if (job.state === "done" || job.state === "dead" || job.state === "cancelled") return job;
+      } catch (error) {
+        // Without any answer so far, the address is more likely wrong than the server down.
+        if (!hasCode(error, "unconfirmed") || !exists) throw error;
+      }
+    }
+  }
+
+  /** Rejects a number that is the sequence number of one job and the ID of another. */
+  async #checkNumber(signal: AbortSignal | undefined): Promise<void> {
+    const find = (job: object) =>
+      this.#queue.call<WireInfo>("INFO", job, { signal }).catch((error: unknown) => {
+        if (hasCode(error, "unknown_job") || hasCode(error, "rejected") || hasCode(error, "permission")) return undefined;
+        throw error;
+      });
+    const number = this.#id;
+    const byId = await find({ id: String(number), tenant: this.#tenant });
+    const bySeq = byId && (await find({ seq: number, follow: true }));
+    if (bySeq && bySeq.seq !== byId.seq) {
+      const cause = `${number} is ambiguous: it is a sequence number, and the ID of job ${byId.seq}`;
+      const remedy = `use job({ seq: ${number} }) or job({ id: "${number}" })`;
+      throw invalid(`queue ${this.#queue.name}: ${cause}; ${remedy}, or set HOLDFAST_COMPAT=handles to mean the sequence`);
+    }
+    this.#doubtful = byId !== undefined && !bySeq;
+  }
+
+  async #call(verb: string, fields?: object, options?: CallOptions): Promise<WireInfo> {
+    if (this.#doubtful) await this.#checkNumber(options?.signal);
+    if (this.#uniqueIn) {
+      const name = { unique: this.#id, task: this.#uniqueIn, tenant: this.#tenant };
+      this.#id = (await this.#queue.call<WireInfo>("INFO", name, { signal: options?.signal })).seq;
+      this.#uniqueIn = undefined;
+    }
+    const job = typeof this.#id === "number" ? { seq: this.#id, follow: true } : { id: this.#id, tenant: this.#tenant };
+    return this.#queue.call(verb, { ...job, ...fields }, options);
+  }
+}
+
+/** The handle that an enqueue returns. */
+export class EnqueuedJob<Args = unknown, Result = unknown> extends JobHandle<Args, Result> {
+  /** The job's sequence number in its queue. */
+  readonly seq: number;
+  /** Another job had the same `id` or `unique` name, so nothing was stored. The handle refers to that job. */
+  readonly duplicate: boolean;
+
+  /** @internal */
+  constructor(queue: QueueState, seq: number, duplicate: boolean) {
+    super(queue, { seq });
+    this.seq = queue.sequences.add(seq);
+    this.duplicate = duplicate;
+  }
+}

@@ -1,0 +1,235 @@
+import { invalid, type StepFailedError } from "../errors.js";
+import type { Json, Stored } from "../codec/json.js";
+import type { Duration, StepOptions, WaitOptions } from "../codec/options.js";
+import type { Run } from "../worker/run.js";
+import type { Task } from "./task.js";
+import { encodeHeaders, parseAck, toBytes } from "../codec/wire.js";
+
+/** The job whose end has started a failure task. */
+export interface JobFailure {
+  task: string;
+  seq: number;
+  id?: string;
+  state: "dead" | "cancelled";
+  /** Such as `term`, `nak`, `ack_wait` or `expired`. */
+  reason?: string;
+  /** Its last error. */
+  error?: string;
+  /** Its handler had returned, so its work is complete. It died of its result, or of messages that it did not receive. */
+  succeeded: boolean;
+  /**
+   * The values of its finished steps, the signals and messages that it has received, and the results of each map whose
+   * children are all done, by the call's name.
+   */
+  steps: Record<string, unknown>;
+  /** For each of its other maps, the results of the children that are done, by the position of their items. */
+  children: Record<string, Record<number, unknown>>;
+}
+
+type Settled<Value> = { status: "fulfilled"; value: Value } | { status: "rejected"; reason: StepFailedError };
+
+/**
+ * The running job, which a handler gets as its second argument.
+ *
+ * A handler starts from the top in every run. Steps, waits and maps are saved under their names, which must be unique in
+ * a run, and later runs pass through them. Waits and maps may suspend the job, which frees the worker and uses no attempt,
+ * so do not call them inside a step's function. In a workflow their promises then stay pending; in a plain task they throw.
+ */
+export class Job {
+  readonly #run: Run;
+
+  /** @internal */
+  constructor(run: Run) {
+    this.#run = run;
+  }
+
+  get queue(): string {
+    return this.#run.queue.name;
+  }
+
+  get task(): string {
+    return this.#run.task;
+  }
+
+  /** The arguments that the handler gets. */
+  get args(): unknown {
+    return this.#run.args;
+  }
+
+  /** The job's sequence number in its queue. A redrive gives it a new one. */
+  get seq(): number {
+    return this.#run.queue.sequences.add(parseAck(this.#run.delivery.ack).seq);
+  }
+
+  /** The number of this attempt, from 1. */
+  get attempt(): number {
+    return parseAck(this.#run.delivery.ack).attempt;
+  }
+
+  /** The job's limit of attempts, or else its queue's. It is undefined without a limit. */
+  get maxAttempts(): number | undefined {
+    const { headers, leases } = this.#run;
+    const limit = Number(headers["Holdfast-Max-Attempts"] ?? headers["X-Holdfast-Queue-Attempts"] ?? leases.maxAttempts);
+    return limit > 0 ? limit : undefined;
+  }
+
+  /** The job is dead if this attempt fails. A workflow's attempts start again with each saved step. */
+  get lastAttempt(): boolean {
+    return this.attempt >= (this.maxAttempts ?? Infinity);
+  }
+
+  /** When the job was stored, or redriven. */
+  get enqueuedAt(): Date {
+    return new Date(Number(this.#run.delivery.ack.split(".").at(-2)!.slice(0, -6)));
+  }
+
+  get id(): string | undefined {
+    return this.headers["Holdfast-Id"];
+  }
+
+  get tenant(): string | undefined {
+    return this.headers["Holdfast-Tenant"];
+  }
+
+  get key(): string | undefined {
+    return this.headers["Holdfast-Key"];
+  }
+
+  get headers(): Readonly<Record<string, string>> {
+    return this.#run.headers;
+  }
+
+  /** In a task that runs as another's `onFailure`, the job that has failed. */
+  get failure(): JobFailure | undefined {
+    return this.#run.failure;
+  }
+
+  /**
+   * The `version` that a workflow had when this job began or last restarted, or else 0. Branch on it to keep old jobs on
+   * their old path.
+   */
+  get version(): number {
+    return this.#run.version;
+  }
+
+  /** The last progress that an earlier run has reported. */
+  get lastProgress(): string | undefined {
+    return this.headers["Holdfast-Progress"];
+  }
+
+  /**
+   * Aborted when the handler should stop. The reason is a `HoldfastError` with the code `cancelled`, `timeout`,
+   * `lease_lost` or `closed`. Stop by throwing: a handler that returns has finished its job.
+   */
+  get abortSignal(): AbortSignal {
+    return this.#run.signal;
+  }
+
+  /** Whether the job is suspended. The error that then unwinds middleware, or a plain task, is no failure. */
+  get suspended(): boolean {
+    return this.#run.suspension !== undefined;
+  }
+
+  /**
+   * Reports up to 512 bytes of progress, which job info and the console show. A number or an object becomes its JSON.
+   * It is cheap to call often.
+   */
+  progress(value: string | number | object): void {
+    const text = typeof value === "object" ? this.#run.values.encodeOutput(value, "progress") : String(value);
+    if (toBytes(text).length > 512) throw invalid("progress must not be longer than 512 bytes");
+    this.#run.leases.progress(this.#run.delivery.lease, encodeHeaders({ "Holdfast-Progress": text.trim() }));
+  }
+
+  /**
+   * Returns the value that is saved under `name`, or else calls `work` and saves its value. `work` runs at least once:
+   * a crash just before the save repeats it. Steps may run concurrently.
+   *
+   * @returns The value as it is read from JSON, in every run.
+   * @throws {StepFailedError} In a workflow, after a `PermanentError` or the last try. Other errors are retried unseen.
+   */
+  step<Value>(name: string, work: () => Value | Promise<Value>, options?: StepOptions): Promise<Json<Value>> {
+    const steps = options ? this.#run.workflow("a step with options") : this.#run.steps;
+    return steps.step(name, work, options) as Promise<Json<Value>>;
+  }
+
+  /** Suspends the job for this long, once. */
+  sleep(name: string, duration: Duration): Promise<void> {
+    return this.#run.steps.sleep(name, duration);
+  }
+
+  /** Suspends the job until `JobHandle.signal` has stored a value under `name`, and returns that value. */
+  waitFor<Value = unknown>(name: string): Promise<Json<Value>>;
+  /** Suspends the job until it has a signal of this name. It returns the value, or `undefined` after the timeout. */
+  waitFor<Value = unknown>(name: string, timeout: Duration | undefined): Promise<Json<Value> | undefined>;
+  waitFor(name: string, timeout?: Duration): Promise<unknown> {
+    return this.#run.steps.waitFor(name, timeout);
+  }
+
+  /** In a workflow, takes the oldest message that `JobHandle.send` has stored for `topic`, or waits for one. */
+  receive<Value = unknown>(name: string, topic: string): Promise<Json<Value>>;
+  /** Returns `undefined` after the timeout. Do not race it, because a loser still takes a message; use `waitForAny`. */
+  receive<Value = unknown>(name: string, topic: string, timeout: Duration | undefined): Promise<Json<Value> | undefined>;
+  receive(name: string, topic: string, timeout?: Duration): Promise<unknown> {
+    return this.#run.workflow("job.receive").receive(name, topic, timeout);
+  }
+
+  /** In a workflow, waits for the first of several signals and messages, and returns its signal's or topic's name. */
+  waitForAny<Value = unknown>(
+    name: string,
+    options: WaitOptions & { timeout?: undefined },
+  ): Promise<{ name: string; value: Json<Value> }>;
+  /** Returns `undefined` after the timeout. */
+  waitForAny<Value = unknown>(name: string, options: WaitOptions): Promise<{ name: string; value: Json<Value> } | undefined>;
+  waitForAny(name: string, options: WaitOptions): Promise<unknown> {
+    return this.#run.workflow("job.waitForAny").waitForAny(name, options);
+  }
+
+  /** Starts a workflow again with new arguments and no saved steps. The job keeps its ID, key and unread messages. */
+  restart(args?: unknown): Promise<never> {
+    return this.#run.workflow("job.restart").restart(args);
+  }
+
+  /** In a workflow, runs a job for each item, and returns their failures beside their results, like `Promise.allSettled`. */
+  map<Args, Result, Parsed>(
+    name: string,
+    task: Task<Args, Result, Parsed>,
+    items: readonly NoInfer<Args>[],
+    options: { settled: true },
+  ): Promise<Settled<Stored<Result>>[]>;
+  /**
+   * Runs a job of `task`, which must be in the same queue, for each item, and suspends this job until all have ended.
+   *
+   * @returns Their results, in the order of the items.
+   * @throws {StepFailedError} If one has failed. Unless you catch it, this job dies too, and one redrive resumes both.
+   * A plain task gets its cause, the `JobFailedError`.
+   */
+  map<Args, Result, Parsed>(
+    name: string,
+    task: Task<Args, Result, Parsed>,
+    items: readonly NoInfer<Args>[],
+    options?: { settled?: false },
+  ): Promise<Stored<Result>[]>;
+  map(
+    name: string,
+    task: Task<unknown, unknown>,
+    items: readonly unknown[],
+    options?: { settled?: boolean },
+  ): Promise<unknown> {
+    const steps = options ? this.#run.workflow("a map with options") : this.#run.steps;
+    return steps.map(name, task.definition, items, options);
+  }
+
+  /**
+   * In the join of `task.fanOut`, returns the results of the other jobs, in the order of the items.
+   *
+   * @throws {JobFailedError} If one has failed, and the join has `runOnFailure`.
+   */
+  results<Args, Result, Parsed>(task: Task<Args, Result, Parsed>): Promise<Stored<Result>[]> {
+    return this.#run.batches.joined(task.definition) as Promise<Stored<Result>[]>;
+  }
+
+  /** Ends this run, and runs the job again after `delay` without using an attempt. Unlike `sleep`, it does so every time. */
+  snooze(delay: Duration): Promise<never> {
+    return this.#run.steps.snooze(delay);
+  }
+}

@@ -1,0 +1,189 @@
+// The requests with which an application manages a queue.
+import type { QueueState } from "./client.js";
+import { hasCode, HoldfastError, invalid } from "../errors.js";
+import { performance } from "../runtime/globals.js";
+import { type JobInfo, toInfo, type WireInfo } from "./handle.js";
+import { checkOptions, type Duration, toMillis } from "../codec/options.js";
+import type { CallOptions } from "../transport/requests.js";
+import { taskOf } from "../codec/wire.js";
+
+/** The settings of `Queue.configure`. One that is left out keeps its value, and `null` removes a limit. */
+export interface QueueSettings {
+  /** How many jobs may start per period, such as `"10/s"` or `"500/5m"`. */
+  rate?: string | null | undefined;
+  /** How many jobs may run at once, on all workers together. */
+  maxRunning?: number | null | undefined;
+  /** The same two limits for each tenant. */
+  tenantRate?: string | null | undefined;
+  tenantMaxRunning?: number | null | undefined;
+  /** How long the records and results of ended jobs are kept. */
+  history?: Duration | undefined;
+  /** Each service counts towards the limits separately. With this, only those of one service change. */
+  service?: string | undefined;
+}
+
+/** Selects the jobs that meet every condition. An undefined one is none, so check a value that may be missing. */
+export interface JobFilter<State = JobInfo["state"]> {
+  state?: State | undefined;
+  /** A task or its name. */
+  task?: string | { name: string } | undefined;
+  tenant?: string | undefined;
+}
+
+export type StoredState = Exclude<JobInfo["state"], "done" | "cancelled">;
+
+/** The number of jobs in each state, and whether the queue is paused. */
+export type QueueCounts = Record<StoredState, number> & { paused: boolean };
+
+/** A stored schedule. */
+export interface ScheduleInfo {
+  name: string;
+  task: string;
+  pattern: string;
+  timeZone: string | undefined;
+  paused: boolean;
+  /** The next firings, up to three. */
+  next: Date[];
+}
+
+/** @internal */
+export interface WireSchedule {
+  name?: string;
+  target: string;
+  pattern: string;
+  time_zone?: string;
+  paused?: boolean;
+  next?: string[];
+}
+
+/** How long a request may take that changes many jobs. */
+const LONG = { wait: 60_000 };
+const PAGE = 256;
+
+function toConditions({ state, task, tenant }: JobFilter) {
+  const conditions = { state, task: (task as { name?: string } | undefined)?.name ?? task, tenant };
+  // The server would read an empty condition as none, and select all jobs.
+  for (const [name, value] of Object.entries(conditions)) {
+    if (value !== undefined && (typeof value !== "string" || value === "")) throw invalid(`${name} must be a name`);
+  }
+  return conditions;
+}
+
+/** @internal */
+export class Manager {
+  constructor(private readonly queue: QueueState) {}
+
+  async configure(settings: QueueSettings): Promise<void> {
+    checkOptions(settings, ["rate", "maxRunning", "tenantRate", "tenantMaxRunning", "history", "service"]);
+    const { rate, maxRunning, tenantRate, tenantMaxRunning, history, service } = settings;
+    for (const [name, limit] of Object.entries({ maxRunning, tenantMaxRunning })) {
+      if (!Number.isInteger(limit ?? 1) || (limit ?? 1) < 1)
+        throw invalid(`${name} must be 1 or more, or null for no limit`);
+    }
+    const age = history === undefined ? undefined : toMillis(history ?? 0, "history", this.queue.log.once);
+    if (age !== undefined && age < 1000) throw invalid("history must be a second or more");
+    const consumer = {
+      max_ack_pending: maxRunning === null ? -1 : maxRunning,
+      "holdfast.rate": rate,
+      "holdfast.tenant_rate": tenantRate,
+      "holdfast.tenant_max_running": tenantMaxRunning && String(tenantMaxRunning),
+    };
+    await this.#call("CONFIGURE", { service, consumer, history: { max_age: age && age * 1e6 } });
+  }
+
+  async setPaused(paused: boolean): Promise<void> {
+    await this.#call("CONFIGURE", { paused });
+  }
+
+  async counts(): Promise<QueueCounts> {
+    const reply = await this.#call<{ counts?: Partial<QueueCounts>; paused?: boolean }>("LIST", { view: "summary" });
+    const { blocked = 0, waiting = 0, delayed = 0, ready = 0, running = 0, dead = 0 } = reply.counts ?? {};
+    return { blocked, waiting, delayed, ready, running, dead, paused: reply.paused ?? false };
+  }
+
+  async *jobs(filter: JobFilter): AsyncGenerator<JobInfo> {
+    checkOptions(filter, ["state", "task", "tenant"]);
+    this.#checkDefined("jobs", filter, ["tenant"]);
+    const { state } = filter;
+    const views =
+      state === "dead" ? [undefined, "ended"] : [state === "done" || state === "cancelled" ? "ended" : undefined];
+    for (const view of views) {
+      for await (const [job, token] of this.#list<WireInfo>({ ...toConditions(filter), view, data: true })) {
+        if ((job.state as string) !== "schedule") yield toInfo(this.queue, job, token);
+      }
+    }
+  }
+
+  async *schedules(): AsyncGenerator<ScheduleInfo> {
+    for await (const [schedule, token] of this.#list<WireSchedule>({ state: "schedule" })) {
+      const { name = "", target, pattern, time_zone: timeZone, paused = false, next = [] } = schedule;
+      yield { name, task: taskOf(target, token), pattern, timeZone, paused, next: next.map((time) => new Date(time)) };
+    }
+  }
+
+  async redrive(filter: Pick<JobFilter, "task">): Promise<{ redriven: number; skipped: number }> {
+    checkOptions(filter, ["task"]);
+    this.#checkDefined("redrive", filter, ["task"]);
+    const reply = await this.#call<{ redriven: number; skipped: number }>("REDRIVE", toConditions(filter), LONG);
+    return { redriven: reply.redriven, skipped: reply.skipped };
+  }
+
+  async purge(filter: JobFilter<StoredState>): Promise<number> {
+    checkOptions(filter, ["state", "task", "tenant"]);
+    this.#checkDefined("purge", filter, ["state", "task", "tenant"]);
+    const { state } = filter;
+    let purged = 0;
+    for (const view of state === "dead" ? [undefined, "ended"] : [state ? undefined : "pending"]) {
+      const found: number[][] = [];
+      for await (const { seqs } of this.#pages<{ seqs: number[] }>("SEARCH", { ...toConditions(filter), view })) {
+        if (seqs.length > 0) found.push(seqs);
+      }
+      // The newest go first, so that no job is released from behind its key.
+      for (const seqs of found.reverse()) {
+        purged += (await this.#call<{ changed: number }>("BULK", { action: "cancel", seqs, state, view }, LONG)).changed;
+      }
+    }
+    return purged;
+  }
+
+  /** An undefined condition is none, so a value that is missing by mistake widens the call to other tenants' jobs. */
+  #checkDefined(call: string, filter: JobFilter, conditions: (keyof JobFilter)[]): void {
+    for (const name of conditions.filter((name) => name in filter && filter[name] === undefined)) {
+      const cause = `${call} got { ${name}: undefined }, which does not restrict it to any ${name}`;
+      const message = `queue ${this.queue.name}: ${cause}; check the value first, or leave the key out`;
+      if (this.queue.client.fake?.strict) throw invalid(message);
+      this.queue.log.once(message);
+    }
+  }
+
+  /** Yields each entry of a list with the queue's tenant token. */
+  async *#list<Entry>(request: object): AsyncGenerator<[Entry, number]> {
+    for await (const page of this.#pages<{ jobs: Entry[]; tenant_token?: number }>("LIST", { ...request, limit: PAGE })) {
+      for (const entry of page.jobs) yield [entry, page.tenant_token ?? this.queue.tenantToken ?? 0];
+    }
+  }
+
+  async *#pages<Page>(verb: string, request: object) {
+    for (let position = {}; ;) {
+      const page = await this.#call<Page & { next?: number; to?: number }>(verb, { ...request, ...position });
+      yield page;
+      if (!page.next) return;
+      position = { from: page.next, to: page.to };
+    }
+  }
+
+  /** Sends a request, and first creates the queue if that is missing. */
+  async #call<Reply>(verb: string, request: object, options?: CallOptions): Promise<Reply> {
+    const send = () => this.queue.call<Reply>(verb, request, options);
+    try {
+      return await send().catch(async (error: unknown) => {
+        if (!hasCode(error, "no_queue")) throw error;
+        await this.queue.declare(performance.now() + this.queue.patience);
+        return send();
+      });
+    } catch (error) {
+      if (!hasCode(error, "too_old")) throw error;
+      throw new HoldfastError("too_old", "this call needs Holdfast 0.5.0 or later on every node", { cause: error });
+    }
+  }
+}

@@ -1,0 +1,178 @@
+import type { QueueState } from "./client.js";
+import { invalid } from "../errors.js";
+import { JobHandle, type JobInfo, type JobRef } from "./handle.js";
+import type { Schema } from "../codec/json.js";
+import {
+  type JobFilter,
+  Manager,
+  type QueueCounts,
+  type QueueSettings,
+  type ScheduleInfo,
+  type StoredState,
+} from "./manage.js";
+import type { TaskOptions } from "../codec/options.js";
+import { Definition, type DefinitionOptions, type Handler, Task } from "./task.js";
+import { type RunningWorker, Worker, type WorkOptions } from "../worker/worker.js";
+import type { WorkflowOptions } from "../workflow/options.js";
+
+/** A task with any result that takes these arguments. The compiler checks options once before it has inferred them. */
+type Taking<Args> = { name: string; enqueue: (args: Args) => unknown };
+
+/** Tasks and workflows share this type, so that a program can call `queue[kind]`. A task rejects the options of workflows. */
+interface Options<Args> extends TaskOptions, WorkflowOptions {
+  /** A task of this queue that runs once if a job dies, expires or is cancelled. It gets its arguments, and `job.failure`. */
+  onFailure?: Taking<void extends Args ? never : NoInfer<Args>> | Taking<void> | undefined;
+  /** Ignores what the handler returns, which then need not be JSON or small. The job's result is `null`. */
+  discardResult?: boolean | undefined;
+}
+
+type AnyHandler = Handler<unknown, unknown>;
+
+/** A job queue. Get one from `Holdfast.queue`. */
+export class Queue {
+  readonly name: string;
+  readonly #state: QueueState;
+  readonly #manager: Manager;
+
+  /** @internal */
+  constructor(state: QueueState) {
+    this.name = state.name;
+    this.#state = state;
+    this.#manager = new Manager(state);
+  }
+
+  /**
+   * Defines a task. The types of its arguments and result come from the handler. Both travel as JSON.
+   *
+   * A job runs at least once. If its handler throws, it is retried.
+   */
+  task<Args = void, Result = void>(name: string, handler: Handler<Args, Result>): Task<Args, Result>;
+  /**
+   * Defines a task whose arguments are checked by a Standard Schema, such as one of Zod, Valibot or ArkType.
+   * `enqueue` rejects invalid ones, and a worker makes them a dead letter. The handler gets the schema's output.
+   */
+  task<Args, Result = unknown, Parsed = Args>(
+    name: string,
+    options: Options<Args> & { schema: Schema<Args, Parsed> },
+    handler?: Handler<Parsed, Result>,
+  ): Task<Args, Result, Parsed>;
+  /**
+   * Defines a task with defaults for its jobs. A producer leaves out the handler and states the types.
+   *
+   * @example
+   * const resize = images.task<{ url: string }, string>("resize");
+   */
+  task<Args = void, Result = unknown>(
+    name: string,
+    options?: Options<Args> & { schema?: undefined },
+    handler?: Handler<Args, Result>,
+  ): Task<Args, Result>;
+  task(name: string, second?: AnyHandler | DefinitionOptions, third?: AnyHandler): Task<unknown, unknown> {
+    return this.#define("task", name, second, third);
+  }
+
+  /**
+   * Defines a workflow: a task whose handler behaves as if it ran once, without interruption. Each run sees the same
+   * values and failures of its steps and waits, in the same order. Its workers need Holdfast 0.5.0, and 0.6.0 for
+   * the options `version`, `children` and `onUnread`.
+   */
+  workflow<Args = void, Result = void>(name: string, handler: Handler<Args, Result>): Task<Args, Result>;
+  /** Defines a workflow whose arguments are checked by a Standard Schema. */
+  workflow<Args, Result = unknown, Parsed = Args>(
+    name: string,
+    options: Options<Args> & { schema: Schema<Args, Parsed> },
+    handler?: Handler<Parsed, Result>,
+  ): Task<Args, Result, Parsed>;
+  /** Defines a workflow with defaults for its jobs. `maxAttempts` and `backoff` also apply to each of its steps. */
+  workflow<Args = void, Result = unknown>(
+    name: string,
+    options?: Options<Args> & { schema?: undefined },
+    handler?: Handler<Args, Result>,
+  ): Task<Args, Result>;
+  workflow(name: string, second?: AnyHandler | DefinitionOptions, third?: AnyHandler): Task<unknown, unknown> {
+    return this.#define("workflow", name, second, third);
+  }
+
+  #define(kind: "task" | "workflow", name: string, second: AnyHandler | DefinitionOptions = {}, third?: AnyHandler) {
+    if (typeof second === "function" && third !== undefined) {
+      throw invalid(`the options of ${kind} ${name} must come before its handler: ${kind}(name, options, handler)`);
+    }
+    const [options, handler] = typeof second === "function" ? [{}, second] : [second, third];
+    const task = new Task(new Definition(this.#state, name, options, kind === "workflow"));
+    return handler ? task.handle(handler) : task;
+  }
+
+  /** Returns the handle of a job of any task, by `{ id }` or `{ seq }`. `Task.job` has the task's types. */
+  job(ref: JobRef, options: { tenant?: string | undefined } = {}): JobHandle {
+    return new JobHandle(this.#state, ref, options.tenant);
+  }
+
+  /** Changes some settings at once, and keeps the others, also if another process changes those meanwhile. */
+  configure(settings: QueueSettings): Promise<void> {
+    return this.#manager.configure(settings);
+  }
+
+  /** Keeps all workers from getting jobs until `resume`. Running jobs finish, and enqueues continue. */
+  pause(): Promise<void> {
+    return this.#manager.setPaused(true);
+  }
+
+  /** Ends a pause. */
+  resume(): Promise<void> {
+    return this.#manager.setPaused(false);
+  }
+
+  /** Counts the jobs by state, including the dead letters. */
+  counts(): Promise<QueueCounts> {
+    return this.#manager.counts();
+  }
+
+  /**
+   * Lists jobs, oldest first and without their steps and results. Without a state, it lists those that have not ended.
+   * It reads them in pages, and is no snapshot.
+   */
+  jobs(filter: JobFilter = {}): AsyncIterable<JobInfo> {
+    return this.#manager.jobs(filter);
+  }
+
+  /** Gives dead jobs new attempts. It skips those whose failure was handled, or whose ID or unique name another job has. */
+  redrive(filter: Pick<JobFilter, "task"> = {}): Promise<{ redriven: number; skipped: number }> {
+    return this.#manager.redrive(filter);
+  }
+
+  /**
+   * Cancels jobs, or deletes dead ones, and returns their number. Without a state, it leaves running and dead jobs.
+   * Schedules stay, and so do the jobs that are enqueued meanwhile.
+   */
+  purge(filter: JobFilter<StoredState> = {}): Promise<number> {
+    return this.#manager.purge(filter);
+  }
+
+  /** Lists the schedules. */
+  schedules(): AsyncIterable<ScheduleInfo> {
+    return this.#manager.schedules();
+  }
+
+  /** Removes a schedule that `Task.schedule` has declared. */
+  async unschedule(name: string): Promise<void> {
+    await this.#state.call("SCHEDULE", { action: "delete", name });
+  }
+
+  /**
+   * Runs the jobs of this queue until SIGTERM, SIGINT or `Holdfast.close`, and resolves after a graceful shutdown.
+   * It continues through outages, and rejects only if it cannot work at all, as when a permission is denied.
+   * After a signal the process ends, once the code behind this call and your own signal handlers have finished.
+   * Other pending work, such as a timer, gets the rest of the grace period.
+   *
+   * Leases are renewed by another thread, so a handler that blocks the event loop keeps its job.
+   */
+  async work(options: WorkOptions = {}): Promise<void> {
+    await new Worker(this.#state, options).run();
+  }
+
+  /** Starts a worker like `work`, and returns it, so that you can change its concurrency or stop it. */
+  worker(options: WorkOptions = {}): RunningWorker {
+    const worker = new Worker(this.#state, options);
+    return Object.assign(worker, { done: worker.run() });
+  }
+}

@@ -1,0 +1,178 @@
+import { restores } from "../runtime/compat.js";
+import { HoldfastError, invalid, messageOf } from "../errors.js";
+
+type Plain = string | number | boolean | null | undefined | void | readonly Plain[] | { readonly [key: string]: Plain };
+
+/** The type of a value after it was stored as JSON and read again. A `Date`, for example, becomes a string. */
+export type Json<T> = unknown extends T
+  ? T
+  : T extends Plain
+    ? T
+    : T extends { toJSON(): infer Encoded }
+      ? Encoded
+      : T extends bigint | symbol | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | ((...args: never[]) => unknown)
+        ? never
+        : { [Key in keyof T]: Json<T[Key]> };
+
+/** The result of a job whose handler returned `T`. No value becomes `null`. */
+export type Stored<T> = unknown extends T ? T : T extends undefined | void ? null : Json<T>;
+
+/** The built-in types whose data JSON drops or garbles. */
+const LOSSY =
+  /^(Map|Set|Promise|RegExp|Blob|File|FormData|URLSearchParams|DataView|\w*ArrayBuffer|\w+\d\w*Array|.*Iterator|\w*Generator)$/;
+/** Further types that a handler gets only for their content. */
+const CONTAINER = /^(Headers|ReadableStream|CryptoKey|KeyObject)$/;
+/** The types that JSON keeps, if need be as a primitive. */
+const KEPT = /^(Object|Array|Number|String|Boolean)$/;
+/** Matches each string and number of a JSON text. */
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
+/** Precedes the digits of a big integer while it passes through the JSON functions as a string. */
+const BIG = `bigint${Math.random().toString(36).slice(2)}`;
+
+/** Reports whether a `number` would change these digits of an integer. */
+const needsBigInt = (digits: string) => /^-?\d{16,}$/.test(digits) && String(Number(digits)) !== digits;
+
+const typeOf = (value: unknown) => Object.prototype.toString.call(value).slice(8, -1);
+
+/** What JSON does to an object. */
+export interface Change {
+  /** Such as "a Blob". */
+  name: string;
+  arrival: string;
+  /** `lost` is the content of an object that has no other purpose. Even strict test clients accept a `minor` change. */
+  harm: "minor" | "altered" | "lost";
+}
+
+/**
+ * Describes an object that JSON changes. `original` is that object before its `toJSON`.
+ *
+ * @param input The object is sent to a handler, as arguments and signals are.
+ */
+export function describeChange(value: object | null, original: unknown, input: boolean): Change | undefined {
+  const type = typeOf(value ?? original);
+  if (value === null) return type === "Date" ? { name: "an invalid Date", arrival: "null", harm: "altered" } : undefined;
+  if (KEPT.test(type)) return undefined;
+  const name = `${/^[AEIO]/.test(type) ? "an" : "a"} ${type}`;
+  if (ArrayBuffer.isView(value) && "length" in value) return { name, arrival: "an object of indexes", harm: "altered" };
+  if (Object.keys(value).length > 0)
+    return LOSSY.test(type) ? { name, arrival: "a plain object", harm: "altered" } : undefined;
+  if (LOSSY.test(type) || (input && CONTAINER.test(type))) return { name, arrival: "{}", harm: "lost" };
+  if (input) return { name, arrival: "{}", harm: "altered" };
+  // A handler or step often returns an object such as a Response only in passing.
+  return type === "Error" ? { name, arrival: "{}", harm: "minor" } : undefined;
+}
+
+/** Names a value that no release has sent. */
+function describeUnsendable(value: unknown): string | undefined {
+  if (typeof value === "number") return Number.isFinite(value) ? undefined : String(value);
+  if (typeof value === "bigint") return "a BigInt";
+  if (!(value instanceof Map || value instanceof Set || value instanceof Promise)) return undefined;
+  return LOSSY.test(typeOf(value)) && Object.keys(value).length === 0 ? `a ${typeOf(value)}` : undefined;
+}
+
+export const rejection = (key: string, name: string, alternative = "") =>
+  new TypeError(`${key} is ${name}; convert it to a string or plain data${alternative}`);
+
+/** Sees each object of a value that JSON may change, and may throw. `key` is quoted, or "it" for the whole value. */
+type Inspect = (key: string, value: object | null, original: unknown) => void;
+
+const rejectChanges: Inspect = (key, value, original) => {
+  const change = describeChange(value, original, false);
+  if (change && change.harm !== "minor") throw rejection(key, change.name);
+};
+
+/** Like `JSON.stringify`, but it checks each value, and writes the big integers that `parse` returns. */
+function stringifyChecked(root: unknown, inspect: Inspect): string {
+  const quote = (key: string) => (key ? JSON.stringify(key) : "it");
+  const text = JSON.stringify(root, function (this: Record<string, unknown>, key, value: unknown) {
+    if (typeof value === "bigint" && needsBigInt(String(value))) return `${BIG}${value}`;
+    const unsendable = describeUnsendable(value);
+    if (unsendable) throw rejection(quote(key), unsendable);
+    if (typeof value === "object") inspect(quote(key), value, this[key]);
+    return value;
+  });
+  return text.includes(BIG) ? text.replace(new RegExp(`"${BIG}(-?\\d+)"`, "g"), "$1") : text;
+}
+
+export function stringify(value: unknown, inspect = rejectChanges): string {
+  let text: string | undefined;
+  try {
+    text = JSON.stringify(value);
+  } catch {
+    return stringifyChecked(value, inspect);
+  }
+  if (text === undefined) throw new TypeError(`it is a ${typeof value}`);
+  // A replacer is slow, and the values that JSON changes leave one of these traces.
+  return text.includes("{}") || text.includes("null") || text.includes('{"0":') ? stringifyChecked(value, inspect) : text;
+}
+
+const mayHaveBigInts = (text: string) => /(?:^|[\s:,[])-?\d{16}/.test(text) && !restores("large-integers");
+
+/** Reports whether `parse` finds a `bigint` in a text. */
+export const hasBigInts = (text: string) => mayHaveBigInts(text) && (text.match(TOKEN) ?? []).some(needsBigInt);
+
+/** Like `JSON.parse`, but an integer that a `number` would round, as other languages send them, becomes a `bigint`. */
+export function parse(text: string): unknown {
+  const value: unknown = JSON.parse(text);
+  if (typeof value === "string" || !mayHaveBigInts(text)) return value;
+  const marked = text.replace(TOKEN, (token) => (needsBigInt(token) ? `"${BIG}${token}"` : token));
+  return JSON.parse(marked, (_, item: unknown) =>
+    typeof item === "string" && item.startsWith(BIG) ? BigInt(item.slice(BIG.length)) : item,
+  );
+}
+
+/**
+ * Encodes a value, or `undefined` as the empty string.
+ *
+ * @param what Names the value in the error.
+ */
+export function toJson(value: unknown, what: string, inspect?: Inspect): string {
+  try {
+    return value === undefined ? "" : stringify(value, inspect);
+  } catch (error) {
+    throw invalid(`${what} is not JSON: ${messageOf(error)}`);
+  }
+}
+
+export function fromJson(text: string, what: string): unknown {
+  try {
+    return text === "" ? undefined : parse(text);
+  } catch (error) {
+    throw invalid(`${what} is not JSON: ${messageOf(error)}`);
+  }
+}
+
+/** A validator that implements Standard Schema, as those of Zod, Valibot and ArkType do. */
+export interface Schema<Input, Output> {
+  readonly "~standard": {
+    readonly validate: (value: unknown) => Validation<Output> | Promise<Validation<Output>>;
+    readonly types?: { readonly input: Input; readonly output: Output } | undefined;
+  };
+}
+
+type Validation<Output> = { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
+
+interface Issue {
+  readonly message: string;
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
+}
+
+/** A strict schema has rejected a value only for keys that it does not declare. */
+export class UndeclaredKeys extends HoldfastError {}
+
+/** Standard Schema has no kinds of issues, so this knows the forms of Zod, Valibot and ArkType. */
+function isUndeclaredKey(issue: Issue): boolean {
+  const { code, type, expected } = issue as { code?: unknown; type?: unknown; expected?: unknown };
+  return code === "unrecognized_keys" || (type === "strict_object" && expected === "never") || expected === "removed";
+}
+
+export async function validate(schema: Schema<unknown, unknown>, value: unknown, what: string): Promise<unknown> {
+  const result = await schema["~standard"].validate(value);
+  if (!result.issues) return result.value;
+  const issues = result.issues.map(({ message, path = [] }) => {
+    const keys = path.map((part) => String(typeof part === "object" ? part.key : part));
+    return keys.length > 0 ? `${keys.join(".")}: ${message}` : message;
+  });
+  const message = `${what} is invalid: ${issues.join("; ")}`;
+  throw result.issues.every(isUndeclaredKey) ? new UndeclaredKeys("invalid", message) : invalid(message);
+}

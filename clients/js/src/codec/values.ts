@@ -1,0 +1,50 @@
+// Decides what happens to a value that JSON changes: it travels with a warning, or it is rejected.
+import type { QueueState } from "../api/client.js";
+import { restores } from "../runtime/compat.js";
+import { type Change, describeChange, rejection, toJson } from "./json.js";
+
+/** How many changes a warning names. */
+const MAX_NAMED = 3;
+
+/** Encodes the values of one task, or the signals and messages of one queue. It logs at most one warning for them. */
+export class Values {
+  constructor(
+    private readonly queue: QueueState,
+    private readonly owner: string,
+  ) {}
+
+  /** Encodes arguments, a signal or a message. Their sender can still react, so a loss of content is an error. */
+  encodeInput(value: unknown, what: string): string {
+    return this.#encode(value, what, what, true);
+  }
+
+  /** Encodes the value of finished work, which a rejection would only repeat. `subject` replaces `what` in an error. */
+  encodeOutput(value: unknown, what: string, subject = what): string {
+    return this.#encode(value, what, subject, false);
+  }
+
+  #encode(value: unknown, what: string, subject: string, input: boolean): string {
+    let changes: Map<string, string> | undefined;
+    const text = toJson(value, subject, (key, item, original) => {
+      const change = describeChange(item, original, input);
+      if (!change) return;
+      this.#check(key, change, input);
+      changes ??= new Map();
+      if (changes.size === MAX_NAMED || changes.has(change.name)) return;
+      changes.set(change.name, `${key} is ${change.name}, which arrives as ${change.arrival}`);
+    });
+    if (changes) {
+      const owner = `${this.owner} in queue ${this.queue.name}`;
+      const advice = "It is accepted, and further changes are not logged. Convert it to a string or plain data";
+      this.queue.log.onceFor(owner, `${owner}: JSON changes ${what} (${[...changes.values()].join("; ")}). ${advice}`);
+    }
+    return text;
+  }
+
+  #check(key: string, { name, harm }: Change, input: boolean): void {
+    if (harm !== "minor" && this.queue.client.fake?.strict) throw rejection(key, name);
+    if (harm === "lost" && input && !restores("values")) {
+      throw rejection(key, name, ", or set HOLDFAST_COMPAT=values to send {} in its place, as release 0.4.0 did");
+    }
+  }
+}

@@ -1,0 +1,28 @@
+// Gives each run a fresh context, and lets it notice that it is inside a step's function. Only for Node.
+import { platform } from "../api/client.js";
+
+/** Returns the keys under which a resource holds the values of AsyncLocalStorage. Node has no API for them. */
+const contextKeys = (resource: object) =>
+  Object.getOwnPropertySymbols(resource).filter((key) =>
+    ["kResourceStore", "context_frame"].includes(key.description ?? ""),
+  );
+
+function install(hooks: NonNullable<typeof platform.asyncHooks>): void {
+  platform.asyncHooks = hooks;
+  platform.stepScope = new hooks.AsyncLocalStorage();
+  const root = new hooks.AsyncResource("holdfast");
+  // If the library is first imported during a request, the resource has that context.
+  for (const key of contextKeys(root)) Reflect.set(root, key, undefined);
+  const inCopy = <T>(work: () => T) => new hooks.AsyncResource("holdfast").runInAsyncScope(work);
+  platform.inCopyOfContext = inCopy;
+  platform.inFreshContext = (work) => root.runInAsyncScope(() => inCopy(work));
+  platform.hasContext = () => {
+    const current = new hooks.AsyncResource("holdfast");
+    return contextKeys(current).some((key) => Reflect.get(current, key) !== undefined);
+  };
+}
+
+// A static import would become a require call, which fails in an ES module bundle. Node has this function from 20.16 on.
+const hooks = process.getBuiltinModule?.("node:async_hooks");
+if (hooks) install(hooks);
+else void import("node:async_hooks").then(install);

@@ -1,0 +1,100 @@
+// The journal, signals and mailbox of one job in the test client's server.
+import { isName } from "./rules.js";
+import { toBytes, TOO_LARGE } from "../codec/wire.js";
+import type { Effects, Wait, WaitEvent } from "../workflow/journal.js";
+
+/** The server's limits, so that a test finds a workflow that exceeds them. */
+const MAX_ENTRY = 256 << 10;
+const MAX_ENTRIES = 10_000;
+const MAX_BYTES = 16 << 20;
+const MAX_UNREAD = 1000;
+const MAX_SIGNALS = 64;
+const MAX_VALUE = 16 << 10;
+
+/** A signal or message. Its value is in base64. */
+type Input = Required<Omit<WaitEvent, "wait">>;
+
+const byArrival = (a: WaitEvent, b: WaitEvent) => a.time - b.time || (a.seq ?? Infinity) - (b.seq ?? Infinity) || 0;
+
+export class FakeJournal {
+  lines: string[] = [];
+  /** The job has restarted for unread messages, and has taken none since. */
+  ignoresMessages = false;
+  #bytes = 0;
+  #inputs: Input[] = [];
+  #arrivals = 0;
+  readonly #messageIds = new Set<string | undefined>();
+
+  /** Appends entries, or returns the error. */
+  append(entries: string[], now: number, { take = [], discard = [] }: Effects = {}): string | undefined {
+    const sizes = entries.map((entry) => toBytes(entry).length);
+    const bytes = sizes.reduce((sum, size) => sum + size, this.#bytes);
+    if (sizes.some((size) => size > MAX_ENTRY)) {
+      return `${TOO_LARGE}: an entry holds 256 KiB; store large values elsewhere, and return a reference`;
+    }
+    if (bytes > MAX_BYTES || this.lines.length + entries.length > MAX_ENTRIES) {
+      return `${TOO_LARGE}: a journal holds 16 MiB and 10,000 entries; call restart in long loops`;
+    }
+    this.#bytes = bytes;
+    if (take.length > 0) this.ignoresMessages = false;
+    this.lines.push(...entries.map((entry) => `${now}\t${entry}\n`));
+    this.#inputs = this.#inputs.filter(({ type, name, seq }) =>
+      type === "signal" ? !discard.includes(name) : !take.some((taken) => taken.seq === seq),
+    );
+    return undefined;
+  }
+
+  restart(signals: string[], now: number): void {
+    [this.lines, this.#bytes, this.ignoresMessages] = [[], 0, false];
+    this.append(['{"kind":"restart"}'], now, { discard: signals });
+  }
+
+  signal(name: string | undefined): Input | undefined {
+    return this.#inputs.find((input) => input.type === "signal" && input.name === name);
+  }
+
+  /** Stores a signal or message. */
+  send(
+    { name, topic, message_id: id, value = "" }: Partial<Record<"name" | "topic" | "message_id" | "value", string>>,
+    time: number,
+  ): { duplicate?: boolean; refused?: string } {
+    const word = topic ?? name ?? "";
+    if (!isName(word) || /[\s\p{Cc}]/u.test(word))
+      return { refused: `invalid name "${word}": use 1 to 255 bytes without spaces` };
+    if (topic ? this.#messageIds.has(id) : this.signal(name)) return { duplicate: true };
+    if (topic && (atob(value).length > MAX_VALUE || this.#messages().length >= MAX_UNREAD)) {
+      return { refused: "a mailbox holds 1,000 unread messages of 16 KiB; send fewer or smaller ones" };
+    }
+    if (!topic && (atob(value).length > MAX_VALUE || this.#inputs.length - this.#messages().length >= MAX_SIGNALS)) {
+      return { refused: "a job holds 64 signals of 16 KiB; send fewer or smaller ones" };
+    }
+    if (id) this.#messageIds.add(id);
+    this.#inputs.push({ type: topic ? "message" : "signal", name: word, seq: ++this.#arrivals, time, value });
+    return {};
+  }
+
+  unread(): Record<string, number> | undefined {
+    const counts = new Map<string, number>();
+    for (const { name } of this.#messages()) counts.set(name, (counts.get(name) ?? 0) + 1);
+    return counts.size > 0 ? Object.fromEntries(counts) : undefined;
+  }
+
+  /** Returns each wait's earliest event, oldest first. The time of a timeout may be in the future. */
+  events(waits: Wait[], batchEnd: (batch: string) => number): WaitEvent[] {
+    const taken = new Set<Input>();
+    const first = ({ name: wait, signals, topics, batch, until = Infinity }: Wait): WaitEvent => {
+      if (batch) return { wait, type: "batch", time: batchEnd(batch) };
+      const input = this.#inputs.find(
+        (it) => (it.type === "signal" ? signals : topics)?.includes(it.name) && !taken.has(it),
+      );
+      if (!input || input.time > until) return { wait, type: "timeout", time: until };
+      if (input.type === "message") taken.add(input);
+      return { wait, ...input };
+    };
+    return waits.map(first).sort(byArrival);
+  }
+
+  #messages(): Input[] {
+    return this.#inputs.filter(({ type }) => type === "message");
+  }
+}

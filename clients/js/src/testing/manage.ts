@@ -1,0 +1,106 @@
+// The test client's answers to the requests of manage.ts.
+import type { QueueState } from "../api/client.js";
+import type { FakeJob } from "./server.js";
+import type { FakeSchedules } from "./schedules.js";
+import type { WireInfo } from "../api/handle.js";
+import type { WireSchedule } from "../api/manage.js";
+import { toMillis } from "../codec/options.js";
+
+const PENDING = ["blocked", "waiting", "delayed", "ready"];
+
+export interface ManageRequest extends Partial<Record<"state" | "view" | "task" | "tenant" | "unique", string | undefined>> {
+  seqs?: number[];
+  paused?: boolean;
+  consumer?: Record<string, unknown>;
+}
+
+interface Store {
+  jobs: FakeJob[];
+  schedules: FakeSchedules;
+  info(job: FakeJob): WireInfo;
+  cancel(job: FakeJob): void;
+  revive(job: FakeJob): void;
+}
+
+function checkRate(rate: string): void {
+  const [, count = 0, period = "0"] = /^(\d+)\/(.+)$/.exec(rate) ?? [];
+  const millis = toMillis(period.replace(/^(?=[a-z])/i, "1"), "the period of a rate");
+  if (+count < 1 || +count > 1e6 || millis < 1000 || millis > 86_400_000) {
+    throw new Error(`invalid rate "${rate}": use count/period, such as 100/1s, with a period from 1s to 24h`);
+  }
+}
+
+export class FakeManagement {
+  readonly paused = new Set<QueueState>();
+  readonly #deletedLetters = new Set<FakeJob>();
+
+  constructor(private readonly store: Store) {}
+
+  /** Returns nothing for another request, and throws if the server would reject it. */
+  answer(verb: string, queue: QueueState, request: ManageRequest): object | undefined {
+    if (verb === "CONFIGURE") return this.#configure(queue, request);
+    if (verb === "LIST") return this.#list(queue, request);
+    if (verb === "SEARCH") return { seqs: this.#select(queue, request).map(({ seq }) => seq) };
+    if (verb === "REDRIVE") return this.#redrive(queue, request);
+    if (verb !== "BULK") return undefined;
+    const jobs = request.seqs!.map((seq) => this.store.jobs[seq - 1]!).reverse();
+    jobs.forEach((job) => (job.end ? this.#deletedLetters.add(job) : this.store.cancel(job)));
+    return { changed: jobs.length };
+  }
+
+  /** Returns the job that holds a unique name. */
+  holder(queue: QueueState, { task, tenant, unique }: ManageRequest): FakeJob | undefined {
+    const holds = ({ headers }: FakeJob) => headers["Holdfast-Unique"] === unique && headers["Holdfast-Tenant"] === tenant;
+    return unique ? this.#select(queue, { task }).findLast(holds) : undefined;
+  }
+
+  #configure(queue: QueueState, { paused, consumer = {} }: ManageRequest): object {
+    for (const [key, value] of Object.entries(consumer))
+      if (key.endsWith("rate") && value !== null) checkRate(value as string);
+    if (paused !== undefined) this.paused[paused ? "add" : "delete"](queue);
+    return {};
+  }
+
+  #select(queue: QueueState, { state, view, task, tenant }: ManageRequest): FakeJob[] {
+    if (state && view !== "ended" && ![...PENDING, "running", "dead"].includes(state)) {
+      throw new Error(`invalid "state" "${state}": use ${PENDING.join(", ")}, running or dead`);
+    }
+    return this.store.jobs.filter((job) => {
+      if (job.queue !== queue || !job.end === (view === "ended") || this.#deletedLetters.has(job)) return false;
+      const info = this.store.info(job);
+      const inState = view === "pending" ? PENDING.includes(info.state) : (state ?? info.state) === info.state;
+      return inState && (task ?? job.task) === job.task && (tenant ?? info.tenant) === info.tenant;
+    });
+  }
+
+  #list(queue: QueueState, request: ManageRequest): object {
+    if (request.state === "schedule") return { jobs: [...this.#schedules(queue)] };
+    const infos = this.#select(queue, request).map((job) => this.store.info(job));
+    if (request.view !== "summary") return { jobs: infos };
+    const counts: Record<string, number> = { dead: this.#select(queue, { state: "dead", view: "ended" }).length };
+    for (const { state } of infos) counts[state] = (counts[state] ?? 0) + 1;
+    return { counts, paused: this.paused.has(queue) };
+  }
+
+  *#schedules(queue: QueueState): Iterable<WireSchedule> {
+    for (const schedule of this.store.schedules.stored.values()) {
+      const next: string[] = [];
+      for (let at = schedule.next; at < Infinity && next.length < 3; at = schedule.pattern(at))
+        next.push(new Date(at).toISOString());
+      if (schedule.queue === queue) yield { ...schedule.request, target: schedule.request.subject, next };
+    }
+  }
+
+  #redrive(queue: QueueState, { task }: ManageRequest): object {
+    const counts = { redriven: 0, skipped: 0 };
+    for (const job of this.#select(queue, { state: "dead", view: "ended", task })) {
+      const { "Holdfast-Tenant": tenant, "Holdfast-Unique": unique, "Holdfast-Id": id } = job.headers;
+      const hasId = ({ headers }: FakeJob) => headers["Holdfast-Id"] === id && headers["Holdfast-Tenant"] === tenant;
+      const taken = this.holder(queue, { task: job.task, tenant, unique }) ?? (id && this.#select(queue, {}).some(hasId));
+      const skip = Boolean(taken) || this.store.jobs.some(({ failed }) => failed === job);
+      if (!skip) this.store.revive(job);
+      counts[skip ? "skipped" : "redriven"]++;
+    }
+    return counts;
+  }
+}

@@ -1,0 +1,84 @@
+// The server's checks of a job, for the test client. The shared suite compares the two.
+import { parseDuration } from "../codec/options.js";
+import { encodeHeaders, type Headers, toBytes } from "../codec/wire.js";
+
+const MAX_DELAY = 366 * 86_400_000;
+const MAX_JOB = (1 << 20) - 1024;
+const MAX_HEADERS = 64_511;
+
+type Rule = [accepts: string, test: (value: string) => boolean];
+
+export const isName = (text: string) => text !== "" && toBytes(text).length <= 255;
+const isSpan = (text: string, least = 0) => parseDuration(text) >= least && parseDuration(text) <= MAX_DELAY;
+
+const NAME: Rule = ["a name of 1 to 255 bytes", isName];
+const SET_BY_LIBRARY: Rule = ["a value", Boolean];
+const batches = (most: number): Rule => [
+  `up to ${most} batch names of 1 to 255 bytes`,
+  (names) => names.split(",").length <= most && names.split(",").every(isName),
+];
+
+const RULES: Record<string, Rule> = {
+  "holdfast-delay": ["a duration from 0s to 8784h", (delay) => delay === "forever" || isSpan(delay)],
+  "holdfast-deliver-at": ["a time at most 366 days ahead", (at) => Date.parse(at) - Date.now() <= MAX_DELAY],
+  "holdfast-max-delay": ["a duration from 0s to 8784h", isSpan],
+  "holdfast-timeout": ["a duration from 1s to 8784h", (timeout) => isSpan(timeout, 1000)],
+  "holdfast-backoff": [
+    "a duration from 0s to 8784h, and a longest wait that is not shorter",
+    (spans) => spans.split(",").every((span, _, [base]) => isSpan(span, parseDuration(base!))),
+  ],
+  "holdfast-priority": ["a number from 0 to 9", (priority) => /^\d$/.test(priority)],
+  "holdfast-max-attempts": ["a number from 1 to 10000", (count) => /^([1-9]\d{0,3}|10000)$/.test(count)],
+  "holdfast-batch": batches(4),
+  "holdfast-after": batches(16),
+  "nats-ttl": ["a duration of at least 1s", (ttl) => ttl === "never" || parseDuration(ttl) >= 1000],
+};
+for (const name of ["id", "key", "unique", "tenant"]) RULES[`holdfast-${name}`] = NAME;
+for (const name of ["replace", "reuse-id", "on-failure", "parent", "position", "empty", "ack"]) {
+  RULES[`holdfast-${name}`] = SET_BY_LIBRARY;
+}
+
+const NEEDS: Headers = { "Holdfast-Reuse-Id": "Holdfast-Id", "Holdfast-On-Failure": "Holdfast-After" };
+
+/** Returns why the server would reject a job, whatever its queue holds. */
+export function checkJob(headers: Headers, payload: string): string | undefined {
+  for (const [name, value] of Object.entries(headers)) {
+    if (!/^(holdfast[-_.]|nats-ttl$)/i.test(name)) continue;
+    const [accepts, test] = RULES[name.toLowerCase()] ?? [];
+    if (!test) return `unknown header "${name}": give your own headers another prefix`;
+    if (!test(value)) return `invalid ${name} "${value.slice(0, 64)}": use ${accepts}`;
+    if (NEEDS[name] && !headers[NEEDS[name]]) return `${name} needs ${NEEDS[name]}: add that, or remove the header`;
+  }
+  const { "Holdfast-Delay": delay = "0s", "Holdfast-Deliver-At": at, "Nats-TTL": ttl = "never" } = headers;
+  if (delay !== "0s" && at) return "Holdfast-Delay and Holdfast-Deliver-At cannot be combined: send only one of them";
+  if ((at ? Date.parse(at) - Date.now() : parseDuration(delay)) >= parseDuration(ttl)) {
+    return `the job would expire first: use a delay below its Nats-TTL of ${ttl}`;
+  }
+  const size = toBytes(encodeHeaders(headers)).length;
+  if (size <= MAX_HEADERS && size + toBytes(payload).length <= MAX_JOB) return undefined;
+  return `the job is too large: max_payload allows ${MAX_JOB} bytes, ${MAX_HEADERS} of them in headers; send a reference`;
+}
+
+/** Knows which batches exist, and which of them a waiter has closed. */
+export class BatchRules {
+  readonly #closed = new Map<string, boolean>();
+
+  /** Records the batches of a job, or returns why the server would reject it. */
+  admit(queue: string, headers: Headers): string | undefined {
+    const key = (batch: string) => JSON.stringify([queue, headers["Holdfast-Tenant"], batch]);
+    const [joins = [], awaits = [], empty = []] = ["Batch", "After", "Empty"].map((name) =>
+      headers[`Holdfast-${name}`]?.split(","),
+    );
+    const closed = joins.find((batch) => this.#closed.get(key(batch)) && !headers["Holdfast-Parent"]);
+    if (closed) return `batch "${closed}" is closed, because a job has waited for it: use new names for each run`;
+    for (const batch of awaits) {
+      if (joins.includes(batch)) return `the job would wait for its own batch "${batch}": use two names`;
+      if (!this.#closed.has(key(batch)) && !empty.includes(batch)) {
+        return `Holdfast-After names the unknown batch "${batch}": publish its members first, in the same queue and tenant`;
+      }
+    }
+    for (const batch of joins) if (!this.#closed.has(key(batch))) this.#closed.set(key(batch), false);
+    for (const batch of awaits) this.#closed.set(key(batch), true);
+    return undefined;
+  }
+}

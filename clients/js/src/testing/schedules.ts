@@ -1,0 +1,70 @@
+// The schedules of the test client's server.
+import type { QueueState } from "../api/client.js";
+import { parsePattern, type Pattern } from "./cron.js";
+import { checkJob, isName } from "./rules.js";
+import { fromBase64, type Headers } from "../codec/wire.js";
+
+export interface ScheduleRequest {
+  action?: string;
+  name: string;
+  pattern: string;
+  time_zone?: string;
+  overlap?: boolean;
+  subject: string;
+  headers: Headers;
+  data: string;
+}
+
+interface Schedule {
+  queue: QueueState;
+  request: ScheduleRequest;
+  pattern: Pattern;
+  /** In Unix milliseconds. */
+  next: number;
+}
+
+export class FakeSchedules {
+  readonly stored = new Map<string, Schedule>();
+
+  /** Answers a request. It throws if the server would reject that. */
+  apply(queue: QueueState, request: ScheduleRequest, now: number): { next?: Date[] } {
+    const key = `${queue.name}.${request.name}`;
+    if (!isName(request.name)) throw new Error("invalid name of a schedule: use 1 to 255 bytes");
+    if (request.action === "delete") {
+      this.stored.delete(key);
+      return {};
+    }
+    const single = Object.keys(request.headers).find((name) => /^Holdfast-(Id|Delay|Deliver-At|Batch|After)$/.test(name));
+    if (single) throw new Error(`${single} cannot be combined with a schedule: remove that option`);
+    const problem = checkJob(request.headers, fromBase64(request.data));
+    if (problem) throw new Error(problem);
+    const pattern = parsePattern(request.pattern.trim(), request.time_zone);
+    const old = this.stored.get(key);
+    const unchanged = old?.request.pattern === request.pattern && old.request.time_zone === request.time_zone;
+    const first = unchanged ? old.next : pattern(now);
+    if (first === Infinity) throw new Error(`"${request.pattern}" never fires: use a date that exists and is in the future`);
+    this.stored.set(key, { queue, request, pattern, next: first });
+    const next: Date[] = [];
+    for (let at = first; at < Infinity && next.length < 3; at = pattern(at)) next.push(new Date(at));
+    return { next };
+  }
+
+  get nextFiring(): number {
+    return Math.min(...Array.from(this.stored.values(), ({ next }) => next));
+  }
+
+  /** Returns a job for each schedule that is due. */
+  *fire(now: number): Iterable<[queue: QueueState, subject: string, headers: Headers, payload: string]> {
+    for (const [key, schedule] of this.stored) {
+      if (schedule.next > now) continue;
+      if ((schedule.next = schedule.pattern(now)) === Infinity) this.stored.delete(key);
+      const { name, overlap, subject, headers, data } = schedule.request;
+      yield [
+        schedule.queue,
+        subject,
+        { ...(!overlap && { "Holdfast-Unique": `schedule-${name}` }), ...headers },
+        fromBase64(data),
+      ];
+    }
+  }
+}

@@ -1,0 +1,636 @@
+// The server of the test client. It speaks the wire protocol, so that tests run the same code as a worker.
+import { type Client, platform, type QueueState } from "../api/client.js";
+import { restores } from "../runtime/compat.js";
+import { describe, hasCode, invalid, messageOf } from "../errors.js";
+import { FakeJournal } from "./journal.js";
+import { FakeManagement } from "./manage.js";
+import { BatchRules, checkJob } from "./rules.js";
+import { FakeSchedules, type ScheduleRequest } from "./schedules.js";
+import type { WireInfo } from "../api/handle.js";
+import { toMillis } from "../codec/options.js";
+import type { Receipt } from "../transport/producer.js";
+import type { ResultPage } from "../codec/results.js";
+import { type Delivery, findHandler, hasJournal, type Leases, type Outcome, Run } from "../worker/run.js";
+import type { Reply, Request, Transport } from "../transport/transport.js";
+import * as wire from "../codec/wire.js";
+import { describeJob, describePutOff, describeUnread, putOff, splitSuccess, type Unread } from "../workflow/ending.js";
+import { type Clock, systemClock } from "../workflow/host.js";
+import type { Effects, Wait } from "../workflow/journal.js";
+
+/** Ends a test whose job snoozes for ever. */
+const MAX_RUNS = 10_000;
+/** The server's limits, so that a test finds a value that is too large. */
+const MAX_RESULT = 64 << 10;
+const MAX_WORKFLOW_RESULT = 256 << 10;
+const MAX_CHECKPOINT = 256 << 10;
+const MAX_WAITS = 64;
+/** The headers that a failure job does not take from the failed job. */
+const NOT_INHERITED = /^(Nats|X-Holdfast|Holdfast)-(?!Tenant$|Priority$)/;
+
+export interface FakeJob {
+  seq: number;
+  queue: QueueState;
+  subject: string;
+  task: string;
+  headers: wire.Headers;
+  payload: string;
+  published: string;
+  /** On the virtual clock. */
+  due: number;
+  /** When a chain of debounced jobs runs at the latest. */
+  latest: number;
+  runs: number;
+  /** The failed attempts since its last progress. */
+  failures: number;
+  /** The batches and the signal that it waits for. */
+  after: string[];
+  signal?: string;
+  /** The open waits of a suspended workflow. */
+  waits?: Wait[];
+  journal: FakeJournal;
+  /** The job whose failure it handles. */
+  failed?: FakeJob;
+  version?: number;
+  /** Why the code could not read it in its last run. */
+  putOff?: string;
+  children: FakeJob[];
+  /** Its end cancels its descendants, by its own option or that of an ancestor which has ended. */
+  cancelsChildren?: boolean;
+  errors: string[];
+  /** The fields of its last error. */
+  errorFields?: Record<string, unknown>;
+  expires: number;
+  endedAt?: number;
+  run?: Run;
+  end?: { state: "done" | "dead" | "cancelled"; result?: string; reason?: string; error?: string; succeeded?: boolean };
+}
+
+/** The options of `+RESTART` and `+DONE`. */
+interface NextRound {
+  signals?: string[];
+  version?: number;
+  on_unread?: "restart";
+}
+
+type Body = Partial<Record<"id" | "tenant" | "batch" | "name" | "topic" | "message_id" | "value" | "wait", string>> & {
+  seq?: number;
+};
+
+type Admission = Partial<Receipt> & { problem?: string };
+
+const list = (names: string | undefined) => names?.split(",") ?? [];
+const priority = (job: FakeJob) => Number(job.headers["Holdfast-Priority"] ?? 4);
+const ackOf = (job: FakeJob) =>
+  `$JS.ACK.${job.queue.name}.workers.${job.failures + 1}.${job.seq}.${job.runs}.${Date.parse(job.published)}000000.0`;
+const descendants = (job: FakeJob): FakeJob[] => job.children.flatMap((child) => [child, ...descendants(child)]);
+const isNewerThanCode = ({ queue, task, version = 0 }: FakeJob) =>
+  version > (queue.tasks.get(task)?.workflowOptions.version ?? 0);
+const awaitsChildren = ({ failed }: FakeJob) => failed?.cancelsChildren && descendants(failed).some(({ run }) => run);
+const nameOf = ({ seq, task, queue }: FakeJob) => describeJob(seq, task, queue.name);
+const refusal = (code: number, description: string) => ({ error: { err_code: code, description } });
+
+/** Counts the waits of a reply that are more than a timer. */
+function countWaits(body: string): number {
+  const { waits = [] } = JSON.parse(/(?:^|\n)\+AWAIT (.*)/s.exec(body)?.[1] ?? "{}") as { waits?: Wait[] };
+  return waits.filter(({ signals, topics, batch }) => signals ?? topics ?? batch).length;
+}
+
+function policy({ headers }: FakeJob) {
+  const [base = 1000, max = 21_600_000] = list(headers["Holdfast-Backoff"]).map((span) => toMillis(span, "backoff"));
+  return { attempts: Number(headers["Holdfast-Max-Attempts"] ?? 30), base, max: Math.max(base, max) };
+}
+
+function linesWithCheckpoint({ headers, journal }: FakeJob): string[] {
+  const checkpoint = wire.fromBase64(headers["Holdfast-Checkpoint"]);
+  return checkpoint ? [`0\t{"kind":"checkpoint"}\t${checkpoint}\n`, ...journal.lines] : journal.lines;
+}
+
+export class FakeServer implements Transport, Leases {
+  readonly jobs: FakeJob[] = [];
+  /** The jobs by ID, unique name, key and batch. */
+  readonly #index = new Map<string, FakeJob[]>();
+  readonly #open = new Set<FakeJob>();
+  readonly #active = new Set<Promise<unknown>>();
+  readonly #batches = new BatchRules();
+  readonly schedules = new FakeSchedules();
+  readonly maxAttempts = 30;
+  readonly hasWorkflowOptions = true;
+  /** The jobs that were put off since the test last asked to run jobs. */
+  readonly #putOff = new Set<FakeJob>();
+  readonly #management = new FakeManagement({
+    jobs: this.jobs,
+    schedules: this.schedules,
+    info: (job) => this.#info(job),
+    cancel: (job) => {
+      this.#end(job, { state: "cancelled" });
+      job.run?.stop("cancelled");
+    },
+    revive: (job) => {
+      if (job.journal.lines.length > 0) job.journal.append(['{"kind":"redrive"}'], this.now);
+      this.#open.add(Object.assign(job, { end: undefined, endedAt: undefined, failures: 0, due: this.now }));
+    },
+  });
+  readonly #epoch = Date.now();
+  /** The virtual clock, which counts from the epoch. */
+  now = 0;
+
+  constructor(
+    readonly client: Client,
+    readonly strict = false,
+  ) {}
+
+  async request({ subject, data, headers }: Request): Promise<Reply> {
+    const [, , , verb = "", name = ""] = subject.split(".");
+    const answer = headers
+      ? this.#enqueue(subject, wire.decodeFields(data))
+      : await this.#answer(verb, this.client.queues.get(name)!, JSON.parse(wire.toText(data)) as Body);
+    return { data: wire.toBytes(JSON.stringify(answer)), coalesced: false };
+  }
+
+  problem = () => Promise.resolve(undefined);
+  close = () => Promise.resolve();
+
+  /** Lets the jobs that were put off run again, because the test may have replaced their code. */
+  retryPutOff(): void {
+    this.#putOff.clear();
+  }
+
+  /** Runs the jobs that are due until this time. */
+  async drain(until = Infinity): Promise<void> {
+    await Promise.all([...this.client.queues.values()].map((queue) => queue.producer.idle()));
+    for (let job; (job = this.#next(until)) ?? this.#active.size > 0;) {
+      const failure = job ? await this.#run(job, until) : void (await Promise.race(this.#active));
+      if (failure) throw failure.error;
+    }
+    if (until < Infinity) this.now = Math.max(this.now, until);
+  }
+
+  /** Like `drain`, but schedules fire too. */
+  async advance(until: number): Promise<void> {
+    for (let more = true; more;) {
+      await this.drain(this.now);
+      const firing = this.strict ? this.schedules.nextFiring - this.#epoch : Infinity;
+      await this.drain(Math.min(firing, until));
+      more = firing <= until;
+      if (more) for (const job of this.schedules.fire(this.#epoch + this.now)) this.#store(this.#create(...job));
+    }
+  }
+
+  /** Returns when a job is due, which for a suspended workflow is the time of its first event. */
+  dueAt(job: FakeJob): number {
+    return job.waits ? this.#events(job, job.waits)[0]!.time : job.due;
+  }
+
+  deliver(job: FakeJob): Delivery {
+    const { seq, headers, payload, journal } = job;
+    Object.assign(job, {
+      runs: job.runs + 1,
+      due: this.now,
+      after: [],
+      signal: undefined,
+      waits: undefined,
+      putOff: undefined,
+    });
+    const count = journal.lines.length > 0 ? `Holdfast-Journal: ${journal.lines.length}\r\n` : "";
+    const version = job.version ? `Holdfast-Journal-Version: ${job.version}\r\n` : "";
+    return { lease: seq, ack: ackOf(job), headers: wire.encodeHeaders(headers) + count + version, payload };
+  }
+
+  replyLate(ack: string, body: string): void {
+    const job = this.jobs[wire.parseAck(ack).seq - 1]!;
+    if (Number(ack.split(".").at(-3)) !== job.runs) return;
+    job.journal.append([`{"kind":"busy","ms":${body.slice("+WAKE ".length)}}`], this.now);
+    job.waits = undefined;
+  }
+
+  /** Failed tries are in the job's errors, and stay out of a test's output. */
+  reportFailure(): void {}
+
+  progress(lease: number, header: string): void {
+    Object.assign(this.jobs[lease - 1]!.headers, wire.decodeHeaders(header));
+  }
+
+  ask(lease: number, headers: string, body: string): Promise<string> {
+    return Promise.resolve(this.#reply(this.jobs[lease - 1]!, wire.decodeHeaders(headers), body));
+  }
+
+  #reply(job: FakeJob, headers: wire.Headers, body: string): string {
+    if (countWaits(body) > MAX_WAITS) return `${wire.TOO_LARGE}: a job has at most ${MAX_WAITS} open waits; use waitForAny`;
+    if (body.startsWith("+JOURNAL")) return this.#append(job, body);
+    if (job.end) return wire.CANCELLED;
+    if (atob(headers["Holdfast-Checkpoint"] ?? "").length > MAX_CHECKPOINT) return wire.TOO_LARGE;
+    Object.assign(job.headers, headers);
+    const [verb, first = "", second = ""] = body.split(" ");
+    if (verb === "+AWAIT") return this.#await(job, body.slice("+AWAIT ".length));
+    if (verb === "+READ")
+      return `+LINES\n${(second ? linesWithCheckpoint(job.failed!) : job.journal.lines).slice(Number(first)).join("")}`;
+    if (verb === "+POLICY") return `+POLICY ${JSON.stringify(policy(job))}`;
+    if (verb === "+RESULTS")
+      return `+RESULTS ${JSON.stringify(this.#results(this.#sharing(job, "Holdfast-Batch", second)))}`;
+    if (verb === "+RESTART") {
+      const [options = "", payload = ""] = body.slice("+RESTART ".length).split("\n");
+      this.#restart(job, JSON.parse(options) as NextRound, payload);
+    }
+    if (verb === "+SNOOZE") job.due = this.#after(first);
+    if (verb === "+WAIT") job.after = [first];
+    if (verb !== "+SIGNAL") return "";
+    const signal = job.journal.signal(first);
+    if (signal) return `+VALUE ${wire.fromBase64(signal.value)}`;
+    if (second === "0s") return "-ERR no signal";
+    job.signal = first;
+    job.due = this.#after(second);
+    return "";
+  }
+
+  #append(job: FakeJob, body: string): string {
+    const [first = "", ...lines] = body.split("\n");
+    const options = JSON.parse(first.slice("+JOURNAL ".length)) as Effects & {
+      at: number;
+      count: number;
+      progress?: boolean;
+      version?: number;
+      children?: "cancel";
+    };
+    if (options.at !== job.journal.lines.length) return `-ERR bad journal: the next index is not ${options.at}`;
+    const error = job.journal.append(lines.splice(0, options.count), this.now, options);
+    if (!error && options.at === 0 && !job.headers["Holdfast-Checkpoint"]) job.version = options.version;
+    if (!error && options.children) job.cancelsChildren = true;
+    if (options.errors) job.errorFields = undefined;
+    job.errors.push(...(options.errors ?? []));
+    if (options.progress) job.failures = 0;
+    return error ?? (lines[0] || job.end ? this.#reply(job, {}, lines.join("\n")) : `+SAVED ${this.now}`);
+  }
+
+  #await(job: FakeJob, json: string): string {
+    const { now } = this;
+    const { suspend, waits } = JSON.parse(json) as { suspend: boolean; waits: Wait[] };
+    for (const wait of waits) wait.until ??= now + (wait.timeout ?? Infinity);
+    const events = this.#events(job, waits).filter(({ time }) => time <= now);
+    if (events.length > 0 || !suspend) return `+EVENTS ${JSON.stringify({ now, saved: now, events })}`;
+    job.waits = waits;
+    return "";
+  }
+
+  #events(job: FakeJob, waits: Wait[]) {
+    const members = (batch: string) => this.#sharing(job, "Holdfast-Batch", batch);
+    return job.journal.events(waits, (batch) =>
+      members(batch).reduce((last, { endedAt = Infinity }) => Math.max(last, endedAt), 0),
+    );
+  }
+
+  #results(members: FakeJob[]): ResultPage {
+    const results = members.flatMap(({ seq, end, errorFields }, position) =>
+      end ? [{ position, seq, ...end, error_fields: errorFields }] : [],
+    );
+    return { pending: members.length - results.length, results };
+  }
+
+  #restart(job: FakeJob, { signals = [], version = 0 }: NextRound, payload: string): void {
+    job.journal.restart(signals, this.now);
+    Object.assign(job, { payload, failures: 0, version: Math.max(job.version ?? 0, version) });
+    delete job.headers["Holdfast-Checkpoint"];
+  }
+
+  #runNow(job: FakeJob): object {
+    if (job.run) return refusal(10003, `job ${job.seq} is running: only a waiting job can be moved`);
+    const first = this.dueAt(job) > this.now && job.waits?.reduce((a, b) => (b.until! < a.until! ? b : a));
+    if (first && first.until === Infinity) job.waits = undefined;
+    else if (first) {
+      first.until = this.now;
+      job.journal.append([JSON.stringify({ kind: "wake", name: first.name, until: this.now })], this.now);
+    }
+    return this.#info(Object.assign(job, { due: this.now, after: [] }));
+  }
+
+  #after(delay = "0s"): number {
+    return delay === "forever" || delay === "never" ? Infinity : this.now + toMillis(delay, "delay");
+  }
+
+  /** Returns the jobs of a queue and tenant that have this value in a header. */
+  #find(queue: QueueState, tenant: string | undefined, header: string, value: string | undefined): FakeJob[] {
+    if (value === undefined) return [];
+    const key = JSON.stringify([queue.name, tenant, header, value]);
+    if (!this.#index.has(key)) this.#index.set(key, []);
+    return this.#index.get(key)!;
+  }
+
+  #sharing(job: FakeJob, header: string, value = job.headers[header]): FakeJob[] {
+    return this.#find(job.queue, job.headers["Holdfast-Tenant"], header, value);
+  }
+
+  #enqueue(subject: string, fields: string[]): object {
+    const tokens = subject.split(".");
+    const queues = [...this.client.queues.values()];
+    const queue = queues.find(({ name, tenantToken }) => name.toLowerCase() === tokens[tenantToken === 1 ? 1 : 0])!;
+    const receipts: Admission[] = [];
+    for (let i = 0; i < fields.length; i += 2) {
+      const headers = wire.decodeHeaders(fields[i]!);
+      const parent = this.#parent(headers);
+      const inherited = parent?.journal.lines[0] && parent.headers["Holdfast-Priority"];
+      if (inherited) headers["Holdfast-Priority"] ??= inherited;
+      const problem = parent?.end ? "the parent has ended: lease lost" : checkJob(headers, fields[i + 1]!);
+      receipts.push(problem ? { problem } : this.#store(this.#create(queue, subject, headers, fields[i + 1]!)));
+    }
+    return {
+      seqs: receipts.map(({ seq }) => seq),
+      duplicates: receipts.flatMap(({ duplicate }, i) => (duplicate ? [i] : [])),
+      errors: receipts.flatMap(({ problem }, index) => (problem ? { index, ...refusal(10003, problem).error } : [])),
+    };
+  }
+
+  #create(queue: QueueState, subject: string, headers: wire.Headers, payload: string): FakeJob {
+    if (queue.tenantToken) headers["Holdfast-Tenant"] = subject.split(".")[queue.tenantToken - 1]!;
+    const at = headers["Holdfast-Deliver-At"];
+    const due = at ? this.now + Math.max(Date.parse(at) - Date.now(), 0) : this.#after(headers["Holdfast-Delay"]);
+    const task = wire.taskOf(subject, queue.tenantToken ?? 0);
+    // The TTL of other jobs is ignored, so that drain can skip their delays.
+    const { isWorkflow, onFailure } = queue.tasks.get(task) ?? {};
+    const expires = this.#after(((this.strict || isWorkflow || onFailure) && headers["Nats-TTL"]) || "forever");
+    const job = { seq: this.jobs.length + 1, queue, subject, task, headers, payload, due, expires, runs: 0, errors: [] };
+    return {
+      ...job,
+      failures: 0,
+      children: [],
+      latest: this.#after(headers["Holdfast-Max-Delay"] ?? "forever"),
+      published: new Date().toISOString(),
+      after: list(headers["Holdfast-After"]),
+      journal: new FakeJournal(),
+    };
+  }
+
+  #parent({ "Holdfast-Parent": ack }: wire.Headers): FakeJob | undefined {
+    return ack ? this.jobs[wire.parseAck(ack).seq - 1] : undefined;
+  }
+
+  #store(job: FakeJob): Admission {
+    const { headers } = job;
+    const place = headers["Holdfast-Position"] && `${headers["Holdfast-Batch"]} ${headers["Holdfast-Position"]}`;
+    let named = this.#sharing(job, "Holdfast-Id").at(-1);
+    if (headers["Holdfast-Reuse-Id"] && named?.end && named.end.state !== "done") named = undefined;
+    const unique = this.#sharing(job, "Holdfast-Unique").findLast((other) => !other.end && other.task === job.task);
+    const earlier = this.#sharing(job, "place", place)[0] ?? named ?? (headers["Holdfast-Replace"] ? undefined : unique);
+    const problem = this.#batches.admit(job.queue.name, headers);
+    if (problem) return earlier ? { seq: earlier.seq, duplicate: true } : { problem };
+    for (const batch of list(headers["Holdfast-Batch"])) {
+      if (!earlier || !place) this.#sharing(job, "Holdfast-Batch", batch).push(earlier ?? job);
+    }
+    if (earlier) return { seq: earlier.seq, duplicate: true };
+    if (unique?.runs === 0 && job.latest < Infinity) job.latest = Math.min(job.latest, unique.latest);
+    job.due = Math.min(job.due, job.latest);
+    if (unique && !unique.run) this.#end(unique, { state: "cancelled", reason: "replaced" });
+    for (const header of ["Holdfast-Id", "Holdfast-Unique", "Holdfast-Key"]) this.#sharing(job, header).push(job);
+    this.#sharing(job, "place", place).push(job);
+    this.#parent(headers)?.children.push(job);
+    this.jobs.push(job);
+    this.#open.add(job);
+    return { seq: job.seq, duplicate: false };
+  }
+
+  async #answer(verb: string, queue: QueueState, body: Body): Promise<object> {
+    if (verb === "DECLARE") return { tenant_token: queue.tenantToken };
+    const managed = this.#manage(verb, queue, body);
+    if (managed) return managed;
+    if (verb === "RESULTS") return this.#results(this.#find(queue, body.tenant, "Holdfast-Batch", body.batch));
+    const named = this.#management.holder(queue, body) ?? this.#find(queue, body.tenant, "Holdfast-Id", body.id).at(-1);
+    const job = body.seq ? this.jobs[body.seq - 1] : named;
+    if (job?.queue !== queue) return refusal(10037, "job not found");
+    if (job.end && (verb === "RUN" || verb === "SIGNAL")) return refusal(10003, "the job has ended");
+    if (verb === "CANCEL") this.#cancel(job);
+    if (verb === "RUN") return this.#runNow(job);
+    if (verb === "SIGNAL") {
+      const { duplicate, refused } = job.journal.send(body, this.now);
+      if (job.signal && job.signal === body.name) job.due = this.now;
+      return refused ? refusal(10003, refused) : { duplicate };
+    }
+    if (body.wait) this.retryPutOff();
+    while (body.wait && !job.end) {
+      const next = this.#next();
+      if (next) await this.#run(next);
+      else if (this.#active.size > 0) await Promise.race(this.#active);
+      else throw invalid(`job ${job.seq} cannot end in this test: ${this.#obstacle(job)}`);
+    }
+    return this.#info(job);
+  }
+
+  #obstacle(job: FakeJob): string {
+    const unreadable = [job, ...descendants(job)].find((other) => this.#putOff.has(other));
+    return unreadable
+      ? describePutOff(nameOf(unreadable), unreadable.putOff!)
+      : "it lacks a handler, or waits for a signal or another job";
+  }
+
+  #manage(verb: string, queue: QueueState, body: Body): object | undefined {
+    try {
+      if (verb === "SCHEDULE") return this.schedules.apply(queue, body as ScheduleRequest, this.#epoch + this.now);
+      return this.#management.answer(verb, queue, body);
+    } catch (error) {
+      return refusal(10003, messageOf(error));
+    }
+  }
+
+  #state(job: FakeJob): Pick<WireInfo, "state" | "held_by" | "due" | "put_off"> {
+    if (job.end ?? job.run) return { state: job.end?.state ?? "running" };
+    if (!this.#hasKey(job)) return { state: "blocked", held_by: "key" };
+    if (job.putOff !== undefined) {
+      return { state: "delayed", held_by: isNewerThanCode(job) ? "version" : "unreadable", put_off: job.putOff };
+    }
+    if (job.failed && isNewerThanCode(job.failed)) return { state: "delayed", held_by: "version" };
+    if (awaitsChildren(job)) return { state: "waiting", held_by: "children" };
+    const [due, waits = []] = [this.dueAt(job), job.waits];
+    if (this.#members(job).some((member) => !member.end) || (due > this.now && waits.some(({ batch }) => batch))) {
+      return { state: "waiting", held_by: "batch" };
+    }
+    if (due <= this.now) return { state: "ready" };
+    const held_by = (job.signal ?? waits.some(({ signals, topics }) => signals ?? topics)) ? "signal" : "time";
+    return { state: "delayed", held_by, due: due < Infinity ? new Date(this.#epoch + due).toISOString() : undefined };
+  }
+
+  #info(job: FakeJob): WireInfo {
+    const { seq, subject, headers, published, end, journal } = job;
+    return {
+      seq,
+      subject,
+      published,
+      ...this.#state(job),
+      id: headers["Holdfast-Id"],
+      key: headers["Holdfast-Key"],
+      tenant: headers["Holdfast-Tenant"],
+      progress: headers["Holdfast-Progress"],
+      checkpoint: headers["Holdfast-Checkpoint"],
+      priority: priority(job),
+      attempts: job.failures + (job.run || end?.state === "done" ? 1 : 0),
+      max_attempts: policy(job).attempts,
+      data: wire.toBase64(job.payload),
+      size: wire.toBytes(job.payload).length,
+      result: end?.result,
+      reason: end?.reason,
+      errors: job.errors.slice(-10).map((text, i, all) => ({
+        time: published,
+        reason: text === end?.error ? end.reason! : "nak",
+        text,
+        fields: i === all.length - 1 ? job.errorFields : undefined,
+      })),
+      unread: journal.unread(),
+      journal: journal.lines.length > 0 ? { lines: journal.lines.join("") } : undefined,
+    };
+  }
+
+  #cancel(job: FakeJob, reason?: string): void {
+    this.#end(job, { state: "cancelled", reason });
+    job.run?.stop("cancelled");
+    for (const child of job.children) if (!child.end) this.#cancel(child);
+  }
+
+  #end(job: FakeJob, end: NonNullable<FakeJob["end"]>): void {
+    if (!this.#open.delete(job)) return;
+    job.end = end;
+    job.endedAt = this.now;
+    if (end.error) job.errors.push(end.error);
+    if (end.state !== "done" && end.reason !== "replaced" && !job.failed) this.#enqueueFailureTask(job);
+    if (!job.cancelsChildren) return;
+    for (const descendant of descendants(job)) {
+      descendant.cancelsChildren = true;
+      if (!descendant.end) this.#cancel(descendant);
+    }
+  }
+
+  #enqueueFailureTask(failed: FakeJob): void {
+    const { queue, task, seq, end, errors } = failed;
+    const id = failed.headers["Holdfast-Id"];
+    const onFailure = queue.tasks.get(task)?.onFailure?.asFailureTask();
+    if (!onFailure) return;
+    const kept = Object.entries(failed.headers).filter(([name]) => !NOT_INHERITED.test(name));
+    const headers = { ...Object.fromEntries(kept), ...onFailure.headers };
+    headers["Holdfast-Failure"] = wire.toBase64(JSON.stringify({ task, seq, id, error: errors.at(-1), ...end }));
+    this.#store({ ...this.#create(queue, queue.subject(onFailure.task, { ...headers }), headers, failed.payload), failed });
+  }
+
+  #members(job: FakeJob): FakeJob[] {
+    return job.after.length === 1
+      ? this.#sharing(job, "Holdfast-Batch", job.after[0])
+      : job.after.flatMap((batch) => this.#sharing(job, "Holdfast-Batch", batch));
+  }
+
+  #hasKey(job: FakeJob): boolean {
+    return (this.#sharing(job, "Holdfast-Key").find((other) => other.run ?? !other.end) ?? job) === job;
+  }
+
+  /** Returns when a job can run, as far as that is known. */
+  #startAt(job: FakeJob): number {
+    if (job.failed?.run || !job.queue.tasks.has(job.task) || this.#management.paused.has(job.queue)) return Infinity;
+    if (this.#putOff.has(job) || awaitsChildren(job) || (job.failed && isNewerThanCode(job.failed))) return Infinity;
+    return this.#hasKey(job) && this.#members(job).every((member) => member.end) ? this.dueAt(job) : Infinity;
+  }
+
+  /** Returns the job that expires next, or that a single worker would run next. */
+  #next(until = Infinity): FakeJob | undefined {
+    let best: FakeJob | undefined;
+    let earliest = Infinity;
+    // The holder of a key runs at the highest priority that waits behind it.
+    const ofKeys = new Map<FakeJob[], number>();
+    const rank = (job: FakeJob) => {
+      if (!this.strict || !job.headers["Holdfast-Key"]) return priority(job);
+      const line = this.#sharing(job, "Holdfast-Key");
+      const highest = ofKeys.get(line) ?? Math.max(...line.filter(({ end }) => !end).map(priority));
+      ofKeys.set(line, highest);
+      return highest;
+    };
+    for (const job of this.#open) {
+      const outranked = !best || rank(best) >= rank(job);
+      if (job.run || (outranked && earliest === this.now)) continue;
+      const time = Math.max(Math.min(this.#startAt(job), job.expires), this.now);
+      if (time < earliest || (time === earliest && !outranked)) [best, earliest] = [job, time];
+    }
+    return earliest <= Math.max(until, this.now) ? best : undefined;
+  }
+
+  /** Returns a run's clock. While a step takes real time, so does the virtual clock, and a deadline can beat the step. */
+  #clock(until: number): Clock {
+    const after: Clock["after"] = (millis, callback, besideStep) => {
+      const end = Math.min(this.now + Math.ceil(millis), until);
+      return systemClock.after(millis, () => {
+        if (besideStep) this.now = Math.max(this.now, end);
+        callback();
+      });
+    };
+    return { ...systemClock, after };
+  }
+
+  async #run(job: FakeJob, until = Infinity): Promise<{ error: unknown } | undefined> {
+    this.now = Math.max(Math.min(this.#startAt(job), job.expires), this.now);
+    if (this.now >= job.expires) return void this.#cancel(job, "expired");
+    if (
+      job.runs === 0 &&
+      !job.headers["Holdfast-On-Failure"] &&
+      this.#members(job).some(({ end }) => end?.state !== "done")
+    ) {
+      return void this.#end(job, { state: "dead", reason: "dependency" });
+    }
+    if (job.runs === MAX_RUNS)
+      throw invalid(`job ${job.seq} of task ${job.task} was suspended ${MAX_RUNS} times in this test`);
+    const delivery = this.deliver(job);
+    const mismatch = hasJournal(delivery) && findHandler(job.queue, job.task, delivery);
+    if (typeof mismatch === "string") return this.finish(job, putOff(mismatch));
+    const run = (job.run = new Run(job.queue.tasks.get(job.task)!, delivery, this, this.#clock(until)));
+    const inContext = restores("context") ? platform.inCopyOfContext : platform.inFreshContext;
+    const running = inContext?.(() => run.execute()) ?? run.execute();
+    this.#active.add(running);
+    const timeout = this.strict && job.headers["Holdfast-Timeout"];
+    const cancelTimer =
+      timeout && systemClock.after(Math.min(toMillis(timeout, ""), 2 ** 31 - 1), () => run.stop("timeout"));
+    const outcome = await running;
+    if (cancelTimer) cancelTimer();
+    this.#active.delete(running);
+    job.run = undefined;
+    return this.finish(job, outcome, hasCode(run.stopped, "timeout"));
+  }
+
+  /** Applies the outcome of a run, and returns its failure if that has killed the job. */
+  finish(job: FakeJob, outcome: Outcome, timedOut = false): Outcome["failure"] {
+    const { failure, unreadable } = outcome;
+    const success = splitSuccess(outcome.body);
+    if (success) return this.#succeed(job, ...success);
+    if (unreadable !== undefined) {
+      job.putOff = unreadable;
+      this.#putOff.add(job);
+      job.queue.log.once(describePutOff(nameOf(job), unreadable));
+    }
+    if (!failure) return undefined;
+    const headers = wire.decodeHeaders(outcome.headers);
+    job.errorFields = JSON.parse(wire.fromBase64(headers["X-Holdfast-Error-Fields"]) || "{}") as Record<string, unknown>;
+    const reason = outcome.body.startsWith("+TERM") ? "term" : timedOut ? "timeout" : "nak";
+    const { attempts, base, max } = policy(job);
+    if (++job.failures < attempts && reason !== "term" && this.strict) {
+      const delay = headers["Holdfast-Retry-After"];
+      job.due = delay ? this.#after(delay) : this.now + Math.min(base * 2 ** Math.min(job.failures - 1, 60), max);
+      job.errors.push(describe(failure.error));
+      return undefined;
+    }
+    this.#end(job, { state: "dead", reason, error: describe(failure.error), succeeded: "X-Holdfast-Succeeded" in headers });
+    return failure;
+  }
+
+  #succeed(job: FakeJob, reply: string, result: string): Outcome["failure"] {
+    const die = (cause: string) => {
+      const error = invalid(cause);
+      job.errorFields = undefined;
+      this.#end(job, { state: "dead", reason: "term", error: describe(error), succeeded: true });
+      return { error };
+    };
+    const options = reply === "+ACK" ? undefined : (JSON.parse(reply.slice("+DONE ".length)) as NextRound);
+    if (wire.toBytes(result).length > (options ? MAX_WORKFLOW_RESULT : MAX_RESULT)) {
+      return die("the handler succeeded, but its result is too large");
+    }
+    const topics = options && !job.end ? job.journal.unread() : undefined;
+    if (topics && options?.on_unread && !job.journal.ignoresMessages) {
+      this.#restart(job, options, job.payload);
+      job.journal.ignoresMessages = true;
+      return undefined;
+    }
+    const outcome: Unread["outcome"] = topics && options?.on_unread ? "dead" : "done";
+    const line = topics && describeUnread(nameOf(job), { outcome, topics });
+    if (line) job.queue.log.write(...line);
+    if (outcome === "dead") return die("unread messages: the job restarted for them, and received none");
+    return void this.#end(job, { state: "done", result: wire.toBase64(result) });
+  }
+}

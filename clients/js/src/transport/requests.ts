@@ -1,0 +1,163 @@
+// Requests to the job API, with their retries and errors.
+import { HoldfastError } from "../errors.js";
+import { performance } from "../runtime/globals.js";
+import { abortable, pause, type Reply, type Transport } from "./transport.js";
+import { toBytes, toText } from "../codec/wire.js";
+
+/** How long a request is repeated without an answer, unless the client has a `requestTimeout`. */
+export const RETRY_TIME = 15_000;
+
+/** A larger request waits its turn with the enqueues. */
+const BULK_SIZE = 4096;
+
+/** The errors of requests that release 0.5.0 has added. */
+const SINCE_0_5 = /unknown field "(topic|task|unique)"|^invalid "view"|feature level 12/;
+
+/** The phrases that stand for a `reason` in the errors of servers before 0.6.0. */
+const PHRASES: [reason: string, RegExp][] = [
+  ["tenant_required", /each job needs a tenant/],
+  ["queue_case", /differs only in case/],
+  ["feature_level", /feature level/],
+  ["unsupported", SINCE_0_5],
+  ["unsupported", /not supported by this version|unknown field "follow"|^(?!coalesced message).*Holdfast-Jobs/],
+  ["unique_not_held", /\bunique name/],
+  ["lease_lost", /lease lost/],
+];
+
+export interface ApiError {
+  err_code: number;
+  description: string;
+  reason?: string;
+}
+
+/** The reply to DECLARE. */
+export interface Declared {
+  subjects?: string[];
+  tenant_token?: number;
+  consumer: string;
+  ack_wait: number;
+  max_batch?: number;
+  max_expires?: number;
+  max_attempts?: number;
+  workflows?: boolean;
+  workflow_options?: boolean;
+  failure_tasks?: Record<string, FailureTask>;
+}
+
+export interface FailureTask {
+  task: string;
+  headers?: Record<string, string>;
+}
+
+/** Reports whether an error comes from a leader change or overload. */
+export const isTransient = (error: ApiError) => [10008, 10023, 10167].includes(error.err_code);
+
+/** The run that a child names as its parent has ended. */
+export class ParentLost extends HoldfastError {}
+
+export function toError(error: ApiError, queue: string): HoldfastError {
+  const { err_code: code, description } = error;
+  const reason = error.reason ?? PHRASES.find(([, phrase]) => phrase.test(description))?.[0];
+  if (code === 10037) {
+    if (reason === "unique_not_held") return new HoldfastError("unknown_job", `queue ${queue}: ${description}`);
+    const hint = `a finished job and its result are kept only in the queue's history ("holdfast queue edit ${queue} --history")`;
+    return new HoldfastError("unknown_job", `queue ${queue}: ${description}; ${hint}`);
+  }
+  if (reason === "tenant_required") return new HoldfastError("invalid", description);
+  if (code === 10059) {
+    if (reason === "queue_case") return new HoldfastError("no_queue", description);
+    const remedy = `check the name, which is case-sensitive, or run "holdfast queue add ${queue}"`;
+    return new HoldfastError("no_queue", `there is no queue ${queue}; ${remedy}`);
+  }
+  if (reason === "feature_level" || reason === "unsupported") {
+    const need = SINCE_0_5.test(description) ? "this request needs Holdfast 0.5.0" : "this library needs Holdfast 0.4.0";
+    return new HoldfastError("too_old", `${need} or later on every node: ${description}`);
+  }
+  return new (reason === "lease_lost" ? ParentLost : HoldfastError)("rejected", `queue ${queue}: ${description}`);
+}
+
+export function parseReply<Body>(data: Uint8Array, subject: string): Body & { error?: ApiError } {
+  try {
+    return { ...(JSON.parse(toText(data)) as Body & { error?: ApiError }) };
+  } catch {
+    throw new HoldfastError("no_queue", `${subject} was answered by a subscriber that is not Holdfast`);
+  }
+}
+
+/** Paces the tries of one request. */
+export class Retry {
+  /** A try was written to a connection. */
+  sent = false;
+  #tries = 0;
+
+  constructor(
+    /** How long the request may go without progress. */
+    readonly patience: number,
+    public deadline = performance.now() + patience,
+  ) {}
+
+  /** How long the next try may take in all. */
+  get limit(): number {
+    return Math.max(this.deadline - performance.now(), 250);
+  }
+
+  /** How long the next try waits for its reply. */
+  get timeout(): number {
+    return Math.min(2000 + 500 * this.#tries, 4000, this.patience / 2, this.limit);
+  }
+
+  /** Moves the deadline by the time that the first try has spent on a slow link. Repeats are no progress. */
+  record({ failure, transit = 0 }: Reply): void {
+    if (!this.sent) this.deadline += transit;
+    this.sent ||= failure !== "offline";
+  }
+
+  /** Waits before the next try, and reports whether there is time for one. */
+  async again(): Promise<boolean> {
+    const backoff = Math.min(25 * 2 ** this.#tries++, 500) * (0.5 + Math.random());
+    await pause(Math.max(Math.min(backoff, this.deadline - performance.now()), 0));
+    return performance.now() < this.deadline;
+  }
+}
+
+export interface CallOptions {
+  /** How long the server may hold the request. */
+  wait?: number;
+  signal?: AbortSignal | undefined;
+  patience?: number;
+  deadline?: number;
+}
+
+/** Sends `$JS.API.JOB.<verb>.<queue>` until it is answered. */
+export async function call<Body>(
+  transport: Transport,
+  verb: string,
+  queue: string,
+  body: object,
+  { wait = 0, signal, patience = RETRY_TIME, deadline }: CallOptions = {},
+): Promise<Body> {
+  const subject = `$JS.API.${verb === "REDRIVE" ? "STREAM" : "JOB"}.${verb}.${queue}`;
+  const data = toBytes(JSON.stringify(body));
+  const retry = new Retry(patience, deadline);
+  const bulk = data.length > BULK_SIZE;
+  let detail: string;
+  do {
+    const reply = await transport.request(
+      { subject, data, bulk, timeout: wait + retry.timeout, limit: wait + retry.limit },
+      signal,
+    );
+    retry.record(reply);
+    if (reply.failure === "too_large") throw new HoldfastError("rejected", `queue ${queue}: ${reply.detail}`);
+    if (reply.failure) {
+      detail = reply.detail;
+      continue;
+    }
+    const answer = parseReply<Body>(reply.data, subject);
+    if (!answer.error) return answer;
+    if (!isTransient(answer.error)) throw toError(answer.error, queue);
+    detail = answer.error.description;
+  } while (await abortable(retry.again(), signal));
+  const effect = retry.sent ? "it may have taken effect" : "it was not sent";
+  const message = `no answer to ${subject} for ${patience / 1000} s (${detail}); ${effect}`;
+  throw new HoldfastError("unconfirmed", message, { cause: detail, notStored: !retry.sent });
+}

@@ -1,0 +1,92 @@
+// Lets the waits for many jobs of a queue share requests.
+import { onAbort } from "../runtime/abort.js";
+import { hasCode, messageOf } from "../errors.js";
+import { performance, setImmediate, timers } from "../runtime/globals.js";
+import type { WireInfo } from "../api/handle.js";
+import type { CallOptions } from "./requests.js";
+
+/** How long one request waits for a job to end. A request that a failed node has lost is repeated after that. */
+export const WAIT = 10_000;
+/** How many waits have a request of their own. */
+const MAX_ALONE = 16;
+const JOBS_PER_REQUEST = 256;
+/** With this many open requests, the next one collects waits for `LINGER` milliseconds. */
+const MANY_REQUESTS = 64;
+const LINGER = 10;
+/** When a server that is too old for shared requests is tried again. */
+const RETRY_SHARING = 60_000;
+
+/** How a job has ended. */
+export type Ending = Pick<WireInfo, "seq" | "state" | "result" | "reason" | "errors">;
+
+type Send = (body: object, options: CallOptions) => Promise<{ outcomes: (Partial<Ending> & { for: number })[] }>;
+
+interface Wait {
+  seq: number;
+  signal: AbortSignal | undefined;
+  settle: (ending?: Ending) => void;
+}
+
+export class Waits {
+  /** The number of waits that have a request of their own. */
+  alone = 0;
+  #shared = 0;
+  readonly #unsent: Wait[] = [];
+  #answered = false;
+  #tooOldAt = -Infinity;
+  /** Ends the requests when nothing waits for them, because they keep the process alive. */
+  readonly #stops = new Set<AbortController>();
+
+  constructor(private readonly send: Send) {}
+
+  get shouldShare(): boolean {
+    return this.alone >= MAX_ALONE && performance.now() > this.#tooOldAt + RETRY_SHARING;
+  }
+
+  /** Waits until a job has ended. Returns nothing after an abort, or if the caller has to ask by itself. */
+  share(seq: number, signal: AbortSignal | undefined): Promise<Ending | undefined> {
+    return new Promise((resolve) => {
+      if (signal?.aborted) return resolve(undefined);
+      const settle = (ending?: Ending) => {
+        unwatch();
+        if (--this.#shared === 0) this.#stops.forEach((stop) => stop.abort());
+        resolve(ending);
+      };
+      const unwatch = onAbort(signal, settle);
+      this.#shared++;
+      this.#add({ seq, signal, settle });
+    });
+  }
+
+  #add(wait: Wait): void {
+    if (this.#unsent.push(wait) > 1) return;
+    const flush = () => {
+      const waits = this.#unsent.splice(0).filter(({ signal }) => !signal?.aborted);
+      for (let i = 0; i < waits.length; i += JOBS_PER_REQUEST) void this.#ask(waits.slice(i, i + JOBS_PER_REQUEST));
+    };
+    if (this.#stops.size < MANY_REQUESTS) setImmediate(flush);
+    else timers.setTimeout(flush, LINGER);
+  }
+
+  async #ask(waits: Wait[]): Promise<void> {
+    const stop = new AbortController();
+    const ended = new Map<number, Ending | undefined>();
+    let failed = false;
+    this.#stops.add(stop);
+    try {
+      const body = { seqs: [...new Set(waits.map(({ seq }) => seq))], wait: `${WAIT}ms` };
+      const { outcomes } = await this.send(body, { wait: WAIT, signal: stop.signal });
+      for (const outcome of outcomes) ended.set(outcome.for, outcome.state && (outcome as Ending));
+      this.#answered = true;
+    } catch (error) {
+      failed = !this.#answered || !hasCode(error, "unconfirmed");
+      if (messageOf(error).includes('unknown field "seqs"')) this.#tooOldAt = performance.now();
+    }
+    this.#stops.delete(stop);
+    for (const wait of waits) {
+      if (wait.signal?.aborted) continue;
+      if (failed || ended.has(wait.seq)) wait.settle(ended.get(wait.seq));
+      else this.#add(wait);
+    }
+  }
+}

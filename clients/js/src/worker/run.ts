@@ -1,0 +1,341 @@
+// One run of a handler, from its delivery to its outcome. Workers and the test client share it.
+import { Batches } from "./batches.js";
+import { type QueueState, through } from "../api/client.js";
+import {
+  describe,
+  type ErrorCode,
+  hasFailedStep,
+  HoldfastError,
+  messageOf,
+  PermanentError,
+  RetryError,
+  summarize,
+  Suspension,
+  Unreadable,
+} from "../errors.js";
+import { Job, type JobFailure } from "../api/job.js";
+import { fromJson, hasBigInts, UndeclaredKeys, validate } from "../codec/json.js";
+import { orNow, toSpan } from "../codec/options.js";
+import { Steps } from "./steps.js";
+import type { Definition } from "../api/task.js";
+import type { StopCause } from "./thread/protocol.js";
+import type { Values } from "../codec/values.js";
+import { CANCELLED, decodeHeaders, fromBase64, type Headers, LEASE_LOST, OVER_QUOTA, RETURN } from "../codec/wire.js";
+import { describeOpenMap, putOff, SUCCEEDED } from "../workflow/ending.js";
+import { readFailedWork } from "../workflow/failed.js";
+import { fieldsHeader } from "../workflow/failures.js";
+import { type Host, systemClock } from "../workflow/host.js";
+import { Journal } from "../workflow/journal.js";
+import { needOfNewServer } from "../workflow/options.js";
+import { outsideHandler, Workflow } from "../workflow/workflow.js";
+
+const QUOTA_PAUSE = 1000;
+const OUTSIDE_CALLS =
+  "the job exceeded its timeout outside any durable call; the handler waits for something else, such as a lock or a " +
+  "concurrency limiter that a suspended run still holds; use those inside a step";
+
+export interface Delivery {
+  /** Identifies the lease to `Leases`. */
+  lease: number;
+  ack: string;
+  headers: string;
+  payload: string;
+}
+
+/** Sends the replies of running jobs. */
+export interface Leases {
+  /** The queue's limit of attempts, which is negative for none. */
+  readonly maxAttempts?: number | undefined;
+  /** The server has the workflow features of release 0.6.0. */
+  readonly hasWorkflowOptions?: boolean | undefined;
+  /** Sends a reply until the server answers it. If it `suspends`, an empty answer ends the lease. */
+  ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string>;
+  /** Sends a reply for a lease that has ended. */
+  replyLate(ack: string, body: string): void;
+  /** Reports a failure that does not end the run. */
+  reportFailure(job: Job, text: string, error: unknown): void;
+  /** Gives the job this error, if its handler ignores its timeout. */
+  explainTimeout?(lease: number, text: string): void;
+  /** Adds this header to the lease's next replies. */
+  progress(lease: number, header: string): void;
+}
+
+/** The last reply of a run. Its body is empty if the job is suspended. */
+export interface Outcome {
+  headers: string;
+  body: string;
+  failure?: { error: unknown };
+  /** The arguments have keys that only a newer version of the task may know. */
+  undeclared?: string;
+  /** Why this code cannot read the job, which is put off. */
+  unreadable?: string;
+}
+
+const STOPS: Record<StopCause, [ErrorCode, string]> = {
+  cancelled: ["cancelled", "the job was cancelled"],
+  timeout: ["timeout", "the job exceeded its timeout"],
+  lost: ["lease_lost", "the job's lease is lost, so it may be running elsewhere"],
+  unrenewed: ["lease_lost", "the job's lease could not be renewed"],
+  shutdown: ["closed", "the worker is shutting down"],
+};
+
+/** Returns a header without decoding those of the many jobs that lack it. */
+const rareHeader = ({ headers }: Delivery, name: string) =>
+  headers.includes(name) ? decodeHeaders(headers)[name] : undefined;
+
+const blamesBigInt = (error: unknown) => /bigint/i.test(summarize(error).message);
+
+export const hasJournal = (delivery: Delivery) => rareHeader(delivery, "Holdfast-Journal") !== undefined;
+
+type FailureHeader = Omit<JobFailure, "steps" | "children" | "succeeded"> & { succeeded?: boolean };
+
+function failureOf(delivery: Delivery): FailureHeader | undefined {
+  const header = rareHeader(delivery, "Holdfast-Failure");
+  return header ? (JSON.parse(fromBase64(header)) as FailureHeader) : undefined;
+}
+
+/** Returns the task that handles a delivery, or why this worker cannot. */
+export function findHandler(queue: QueueState, task: string, delivery: Delivery): Definition | string {
+  let definition = queue.tasks.get(task);
+  if (!definition) return `unknown task ${JSON.stringify(task)}: this worker has no handler for it`;
+  // The job has ended before any worker declared its failure task.
+  if (failureOf(delivery)?.task === task) definition = definition.onFailure && queue.tasks.get(definition.onFailure.name);
+  if (!definition) return `this worker has no handler for the onFailure of task ${task}`;
+  if (definition.isWorkflow || !hasJournal(delivery)) return definition;
+  return `task ${task} has jobs that began as a workflow, but this worker declares it with queue.task`;
+}
+
+export class Run implements Host {
+  readonly job = new Job(this);
+  readonly queue: QueueState;
+  readonly task: string;
+  args: unknown;
+  failure: JobFailure | undefined;
+  draining = false;
+  /** The error that unwinds the handler, once the job is suspended. */
+  suspension: Error | undefined;
+  #stopped: { cause: StopCause; error: HoldfastError } | undefined;
+  /** A step was refused after the stop, so the job is incomplete even if the handler returns. */
+  #interrupted = false;
+  /** Why the workflow's code cannot read the job. */
+  #unreadable: string | undefined;
+  // Most handlers use none of these, so they are created on demand.
+  #headers: Headers | undefined;
+  #controller: AbortController | undefined;
+  #batches: Batches | undefined;
+  #steps: Steps | undefined;
+  #workflow: Workflow | undefined;
+
+  constructor(
+    private readonly definition: Definition,
+    readonly delivery: Delivery,
+    readonly leases: Leases,
+    readonly clock = systemClock,
+  ) {
+    this.queue = definition.queue;
+    this.task = definition.name;
+  }
+
+  get values(): Values {
+    return this.definition.values;
+  }
+
+  get headers(): Headers {
+    return (this.#headers ??= decodeHeaders(this.delivery.headers));
+  }
+
+  get hasWorkflowOptions(): boolean {
+    return this.leases.hasWorkflowOptions ?? false;
+  }
+
+  get version(): number {
+    const { version = 0 } = this.definition.workflowOptions;
+    return Number(this.headers["Holdfast-Journal-Version"] ?? (this.#hasEntries ? 0 : version));
+  }
+
+  get #hasEntries(): boolean {
+    return this.definition.isWorkflow && (hasJournal(this.delivery) || Boolean(this.headers["Holdfast-Checkpoint"]));
+  }
+
+  get batches(): Batches {
+    return (this.#batches ??= new Batches(this));
+  }
+
+  get steps(): Steps | Workflow {
+    return this.definition.isWorkflow ? this.workflow("") : (this.#steps ??= new Steps(this));
+  }
+
+  /** Returns the calls of a workflow, for a `feature` that plain tasks lack. */
+  workflow(feature: string): Workflow {
+    if (this.#workflow) return this.#workflow;
+    if (this.definition.isWorkflow) throw outsideHandler();
+    throw new PermanentError(`${feature} needs a workflow; declare ${this.task} with queue.workflow instead of queue.task`);
+  }
+
+  get stopped(): Error | undefined {
+    return this.#stopped?.error;
+  }
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#stopped) this.#controller.abort(this.#stopped.error);
+    return this.#controller.signal;
+  }
+
+  /** Tells the handler to stop. The first cause wins. */
+  stop(cause: StopCause): void {
+    const [code, message] = STOPS[cause];
+    const stuck = cause === "timeout" && !this.#stopped && this.#workflow?.outsideCalls;
+    if (stuck) {
+      this.warn(OUTSIDE_CALLS);
+      this.leases.explainTimeout?.(this.delivery.lease, OUTSIDE_CALLS);
+    }
+    this.#stopped ??= { cause, error: new HoldfastError(code, stuck ? OUTSIDE_CALLS : message) };
+    this.#controller?.abort(this.#stopped.error);
+    this.#workflow?.notify();
+  }
+
+  /** Tells a workflow to start no more steps. */
+  drain(): void {
+    this.draining = true;
+    this.#workflow?.notify();
+  }
+
+  async ask(body: string, suspends = false, headers = ""): Promise<string> {
+    for (;;) {
+      const answer = await this.leases.ask(this.delivery.lease, headers, body, suspends);
+      if (answer === LEASE_LOST || answer === CANCELLED) this.stop(answer === CANCELLED ? "cancelled" : "lost");
+      if (!answer.startsWith(OVER_QUOTA) || this.#stopped) return answer;
+      this.warn(`a step cannot be saved yet, so its job waits: ${answer.slice("-ERR ".length)}`);
+      await new Promise<void>((resolve) => this.clock.after(QUOTA_PAUSE, resolve));
+    }
+  }
+
+  wake(busy: number): void {
+    this.warn("its handler was busy outside a step when its job suspended, so it runs again; move that work into a step");
+    this.leases.replyLate(this.delivery.ack, `+WAKE ${busy}`);
+  }
+
+  warn(message: string, kind = message, task = this.task): void {
+    const owner = `task ${task} in queue ${this.queue.name}`;
+    this.queue.log.onceFor(`${owner}: ${kind}`, `${owner}: ${message}`);
+  }
+
+  reportTry(text: string, error: unknown): void {
+    this.leases.reportFailure(this.job, text, error);
+    if (blamesBigInt(error)) this.#warnOfBigInts();
+  }
+
+  /** Names a likely cause of a failure. */
+  #warnOfBigInts(): void {
+    if (!hasBigInts(this.delivery.payload)) return;
+    const remedy = "if it needs a rounded number, as in release 0.4.0, set HOLDFAST_COMPAT=large-integers";
+    this.warn(`a job has failed whose arguments have a large integer, which arrives as a bigint; ${remedy}`);
+  }
+
+  /** Throws if the job is suspended or was told to stop. */
+  check(): void {
+    if (this.suspension) throw this.suspension;
+    if (!this.#stopped) return;
+    this.#interrupted = true;
+    throw this.#stopped.error;
+  }
+
+  /** Runs the handler. It never rejects. */
+  async execute(): Promise<Outcome> {
+    const { schema, what, handler, isWorkflow, workflowOptions } = this.definition;
+    const mismatch = isWorkflow && this.#mismatch();
+    if (mismatch) return putOff(mismatch);
+    let value: unknown;
+    let failure: Outcome["failure"];
+    try {
+      this.args = fromJson(this.delivery.payload, what);
+      if (schema) this.args = await validate(schema, this.args, what);
+    } catch (error) {
+      const permanent = error instanceof HoldfastError && error.code === "invalid";
+      if (permanent) this.#warnOfBigInts();
+      // A schema's own code, such as a transform, may throw any error for the arguments of an older job.
+      if (this.#hasEntries) return putOff(messageOf(error));
+      const outcome = this.#fail(permanent ? new PermanentError(error.message) : error);
+      return error instanceof UndeclaredKeys ? { ...outcome, undeclared: error.message } : outcome;
+    }
+    try {
+      const layers = this.queue.client.aroundRun;
+      const { args, job } = this;
+      const failed = failureOf(this.delivery);
+      if (failed) this.failure = await this.#readFailure(failed);
+      const journal = isWorkflow && (await Journal.load(this, this.headers, workflowOptions));
+      const handle = () => handler!(args, job);
+      const inner = journal ? () => this.#runWorkflow(journal, handle) : handle;
+      value = await (layers.length === 0 ? inner() : through(layers, job, inner));
+    } catch (error) {
+      failure = { error };
+      if (error instanceof Unreadable) this.#unreadable = error.message;
+      if (blamesBigInt(error)) this.#warnOfBigInts();
+    }
+    if (this.#steps) await this.#steps.settled(!failure);
+    if (this.#unreadable !== undefined) return this.#stopped ? this.#fail(this.#stopped.error) : putOff(this.#unreadable);
+    if (this.suspension) return { headers: "", body: "" };
+    if (failure || this.#interrupted) return this.#fail(failure ? failure.error : this.#stopped?.error);
+    try {
+      const result = this.definition.discardResult
+        ? ""
+        : this.values.encodeOutput(value ?? undefined, "its result", "the handler succeeded, but its result");
+      if (!isWorkflow || !this.hasWorkflowOptions) return { headers: "", body: result === "" ? "+ACK" : `+ACK ${result}` };
+      return { headers: "", body: `+DONE ${JSON.stringify(this.#workflow?.doneOptions() ?? {})}${result && `\n${result}`}` };
+    } catch (error) {
+      const outcome = this.#fail(
+        new PermanentError(`${messageOf(error)}; if nobody reads it, give the task the option discardResult`),
+      );
+      return outcome.body.startsWith("+TERM") ? { ...outcome, headers: SUCCEEDED } : outcome;
+    }
+  }
+
+  /** Returns why this workflow must not run the job. A worker meets that only if it got the handler after its start. */
+  #mismatch(): string | undefined {
+    const { workflowOptions } = this.definition;
+    const { version = 0 } = workflowOptions;
+    if (this.version > version) return `the job has version ${this.version}, and this code has version ${version}`;
+    return this.hasWorkflowOptions ? undefined : needOfNewServer(this.task, workflowOptions);
+  }
+
+  async #readFailure({ task, seq, id, state, reason, error, succeeded = false }: FailureHeader): Promise<JobFailure> {
+    const { steps, children, openMap } = await readFailedWork(this);
+    const parent = this.queue.tasks.get(task);
+    if (openMap !== undefined && parent?.isWorkflow && !parent.workflowOptions.children) {
+      this.warn(describeOpenMap(openMap), undefined, task);
+    }
+    return { task, seq, id, state, reason, error, succeeded, steps, children };
+  }
+
+  /** The handler of a suspended workflow never returns, but the middleware around it must. */
+  async #runWorkflow(journal: Journal, handler: () => unknown): Promise<unknown> {
+    if (this.suspension) throw this.suspension;
+    const ending = await (this.#workflow = new Workflow(this, journal, this.definition)).run(handler);
+    if ("value" in ending) return ending.value;
+    this.#interrupted = this.#stopped !== undefined;
+    if ("error" in ending && ending.error instanceof Unreadable) this.#unreadable = ending.error.message;
+    throw "error" in ending && this.#unreadable === undefined ? ending.error : (this.suspension = new Suspension());
+  }
+
+  #fail(error: unknown): Outcome {
+    const stopped = this.#stopped;
+    if (stopped?.cause === "shutdown") return { headers: "", body: RETURN };
+    // After an outage of the cluster the lease is still valid, and the job has not failed.
+    if (stopped?.cause === "unrenewed") return { headers: "", body: RETURN, failure: { error: stopped.error } };
+    if (stopped?.cause === "cancelled") return { headers: "", body: `-NAK ${stopped.error.message}` };
+    if (stopped && error !== stopped.error) {
+      error = new HoldfastError(stopped.error.code, stopped.error.message, { cause: error });
+    }
+    let headers = "";
+    try {
+      if (error instanceof RetryError)
+        headers = `Holdfast-Retry-After: ${toSpan(orNow(error.after), "RetryError.after", this.queue.log.once)}\r\n`;
+    } catch (badDelay) {
+      error = new HoldfastError("invalid", messageOf(badDelay), { cause: error });
+    }
+    const verb =
+      error instanceof PermanentError || this.#batches?.failures.has(error) || hasFailedStep(error) ? "+TERM" : "-NAK";
+    return { headers: headers + fieldsHeader(error), body: `${verb} ${describe(error).slice(0, 8192)}`, failure: { error } };
+  }
+}

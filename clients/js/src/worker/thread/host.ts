@@ -1,0 +1,109 @@
+// The application's end of the connection thread.
+//
+// The whole NATS connection lives in that thread. It therefore answers pings, takes deliveries and renews leases while
+// a handler blocks the event loop, and it can be left open without keeping the process alive.
+import type { Worker } from "node:worker_threads";
+import { platform } from "../../api/client.js";
+import { closed, HoldfastError } from "../../errors.js";
+import { FIRST_MESSAGE_SIZE } from "../../transport/flow.js";
+import { abortable, type Reply, type Request } from "../../transport/transport.js";
+import { LEASE_LOST } from "../../codec/wire.js";
+import type { Ask, Call, ConsumerConfig, ConsumerEvent, FromThread, Notice, ThreadData } from "./protocol.js";
+import { source } from "./source.js";
+
+export class Thread {
+  messageSize = FIRST_MESSAGE_SIZE;
+  maxPayload: number | undefined;
+  readonly #calls = new Map<number, { resolve(value: unknown): void; reject(error: unknown): void; client?: object }>();
+  readonly #listeners = new Map<number, (event: ConsumerEvent) => void>();
+  #thread: Promise<Worker> | undefined;
+  #lastId = 0;
+  #closed = false;
+
+  constructor(private readonly data: ThreadData) {}
+
+  request(request: Request, signal: AbortSignal | undefined, client: object): Promise<Reply> {
+    return this.#call({ op: "request", request }, signal, client);
+  }
+
+  /** Ends the open requests of a client that has closed. */
+  rejectRequests(client: object): void {
+    for (const call of this.#calls.values()) if (call.client === client) call.reject(closed());
+  }
+
+  problem(workers: number[]): Promise<string | undefined> {
+    return this.#call({ op: "problem", workers });
+  }
+
+  /** Runs a consumer until it has shut down. */
+  async work(config: ConsumerConfig, listener: (event: ConsumerEvent) => void): Promise<void> {
+    const { worker } = config;
+    this.#listeners.set(worker, listener);
+    await this.#call({ op: "work", config }).finally(() => this.#listeners.delete(worker));
+  }
+
+  ask(ask: Ask): Promise<string> {
+    return this.#call<string>(ask).catch(() => LEASE_LOST);
+  }
+
+  post(notice: Notice): void {
+    this.#use((thread) => thread.postMessage(notice));
+  }
+
+  async close(): Promise<void> {
+    const closing = this.#thread && this.#call({ op: "close" });
+    this.#closed = true;
+    await closing;
+    await (await this.#thread)?.terminate();
+  }
+
+  /** The process stays alive exactly while a call is open. */
+  async #call<T>(call: Call, signal?: AbortSignal, client?: object): Promise<T> {
+    if (this.#closed) throw closed();
+    const id = ++this.#lastId;
+    const answer = new Promise((resolve, reject) => this.#calls.set(id, { resolve, reject, client }));
+    this.#thread ??= this.#start();
+    this.#use((thread) => {
+      thread.ref();
+      thread.postMessage({ op: "call", id, call });
+    });
+    try {
+      return (await abortable(answer, signal)) as T;
+    } finally {
+      this.#calls.delete(id);
+      this.#use((thread) => this.#calls.size === 0 && !this.#closed && thread.unref());
+    }
+  }
+
+  #use(action: (thread: Worker) => unknown): void {
+    this.#thread?.then(action).catch((error: unknown) => this.#fail(error));
+  }
+
+  async #start(): Promise<Worker> {
+    // A static require fails in an application that is bundled as an ES module, and import() fails under Jest.
+    const { Worker } = process.getBuiltinModule?.("node:worker_threads") ?? (await import("node:worker_threads"));
+    const create = () => new Worker(source, { eval: true, workerData: this.data, execArgv: [] });
+    // The thread's messages, and so all handlers, would otherwise inherit the context of the client's first call.
+    const thread = platform.inFreshContext?.(create) ?? create();
+    let cause: unknown;
+    thread.on("message", (messages: FromThread[]) => messages.forEach((message) => this.#receive(message)));
+    thread.on("error", (error) => (cause = error));
+    thread.on("exit", () => {
+      this.#thread = undefined;
+      this.#fail(this.#closed ? closed() : new HoldfastError("closed", "the connection thread has failed", { cause }));
+    });
+    return thread;
+  }
+
+  #receive(message: FromThread): void {
+    if (message.op === "event") return this.#listeners.get(message.worker)?.(message.event);
+    if (message.op === "sizes") return void Object.assign(this, message.sizes);
+    const call = this.#calls.get(message.id);
+    if (message.op === "return") call?.resolve(message.value);
+    else call?.reject(message.code ? new HoldfastError(message.code, message.message) : new Error(message.message));
+  }
+
+  #fail(error: unknown): void {
+    for (const call of this.#calls.values()) call.reject(error);
+  }
+}

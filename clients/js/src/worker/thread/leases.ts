@@ -1,0 +1,369 @@
+// Holds the leases of a worker: renews them, enforces their timeouts, and reports their outcomes.
+import { toMillis } from "../../codec/options.js";
+import {
+  CANCELLED,
+  decodeHeaders,
+  LEASE_LOST,
+  NO_HISTORY,
+  parseAck,
+  RETURN,
+  taskOf,
+  TOO_LARGE,
+  UNSTARTED,
+} from "../../codec/wire.js";
+import { splitSuccess, SUCCEEDED, type Unread } from "../../workflow/ending.js";
+import { Exchange } from "./exchange.js";
+import { type Hangs, OVERRUN } from "./hangs.js";
+import type { Link } from "../../transport/link.js";
+import { BLOCK_TIME, type LoopMonitor } from "./loop.js";
+import type { ConsumerConfig, ConsumerEvent, Outcomes, StopCause } from "./protocol.js";
+import { isBulk, type Pending, Replies } from "./replies.js";
+
+const DEFAULT_TIMEOUT = 3_600_000;
+/** Tells the server that another job has blocked this one, which therefore uses no attempt even after its timeout. */
+const BLOCKED = "X-Holdfast-Blocked: true\r\n";
+/** The causes after which a handler must stop. After an outage, its job may still be its own. */
+const ENDINGS: Partial<Record<StopCause, string>> = {
+  timeout: "timed out",
+  cancelled: "was cancelled",
+  lost: "lost its lease",
+};
+/** How long a job continues without renewals, whatever its ack_wait, while a server answers pings. */
+const ELECTION_TIME = 15_000;
+
+interface Lease {
+  readonly id: number;
+  readonly subject: string;
+  readonly ack: string;
+  readonly headers: string;
+  readonly arrived: number;
+  /** When the last confirmed renewal was sent. */
+  renewed: number;
+  /** Computed at the first tick after the handler's start, which most jobs never see. */
+  deadline: number | undefined;
+  /** Why and since when its handler must stop. */
+  ending: { text: string; since: number; error?: string } | undefined;
+  /** How long other jobs have blocked its handler. */
+  delayed: number;
+  /** The header with the handler's progress, and whether that is newer than the last renewal. */
+  progress: string;
+  changed: boolean;
+  renewing: boolean;
+  /** A reply that may end the lease is in flight, so the answer to a renewal means nothing. */
+  suspending: boolean;
+  stopped: boolean;
+  /** It needs no more replies. Its slot stays in use until the handler returns. */
+  ended: boolean;
+}
+
+export interface LeaseListener {
+  emit(event: ConsumerEvent): void;
+  /** Slots were freed, or replies were answered. */
+  changed(): void;
+  /** Jobs have waited too long for the event loop. */
+  overloaded(): void;
+  /** The consumer's settings may have changed. */
+  lost(): void;
+  failed(error: unknown): void;
+}
+
+export class Leases {
+  ackWait = 30_000;
+  tenantToken = 0;
+  readonly replies: Replies;
+  readonly #running = new Map<number, Lease>();
+  /** Finished jobs whose outcomes may be waiting for a slow link. */
+  readonly #uploading = new Map<object, Lease>();
+  readonly #exchange: Exchange;
+  #nextId = 0;
+  #pinging = false;
+  #warnedOfHistory = false;
+
+  constructor(
+    private readonly link: Link,
+    private readonly config: ConsumerConfig,
+    private readonly loop: LoopMonitor,
+    private readonly hangs: Hangs,
+    private readonly listener: LeaseListener,
+  ) {
+    this.#exchange = new Exchange(config.exchange);
+    this.replies = new Replies(link, config.name ?? "", {
+      answered: () => listener.changed(),
+      failed: (error) => listener.failed(error),
+    });
+  }
+
+  /** The number of slots in use. */
+  get running(): number {
+    return this.#running.size;
+  }
+
+  /** The number of jobs whose handlers have yet to start. */
+  get unstarted(): number {
+    return this.#exchange.unclaimed(this.#nextId);
+  }
+
+  /** Passes up to `room` delivered jobs to the handlers, and returns the others to the queue. */
+  start(fields: string[], room: number): void {
+    const excess = fields.splice(4 * room);
+    for (let i = 1; i < excess.length; i += 4) this.replyWithoutLease(excess[i]!, RETURN, UNSTARTED);
+    if (fields.length === 0) return;
+    this.listener.emit({ op: "jobs", firstLease: this.#nextId, fields, tenantToken: this.tenantToken });
+    const now = performance.now();
+    for (let i = 0; i < fields.length; i += 4) {
+      const id = this.#nextId++;
+      this.#running.set(id, {
+        id,
+        subject: fields[i]!,
+        ack: fields[i + 1]!,
+        headers: fields[i + 2]!,
+        arrived: now,
+        renewed: now,
+        deadline: undefined,
+        ending: undefined,
+        delayed: 0,
+        progress: "",
+        changed: false,
+        renewing: false,
+        suspending: false,
+        stopped: false,
+        ended: false,
+      });
+    }
+  }
+
+  replyWithoutLease(ack: string, body: string, headers = ""): void {
+    this.replies.add({ lease: { ack, progress: "" }, headers, body, answered() {} });
+  }
+
+  progress(id: number, header: string): void {
+    const lease = this.#running.get(id);
+    if (lease) Object.assign(lease, { progress: header, changed: true });
+  }
+
+  /** Gives the job this error, if its handler ignores its timeout. */
+  explainTimeout(id: number, error: string): void {
+    const ending = this.#running.get(id)?.ending;
+    if (ending) ending.error = error;
+  }
+
+  /** Sends a reply of a running handler, and returns the answer. */
+  ask(id: number, headers: string, body: string, suspends: boolean): Promise<string> | string {
+    const lease = this.#running.get(id);
+    if (!lease || lease.ended) return LEASE_LOST;
+    lease.suspending = suspends;
+    return new Promise((resolve) => {
+      const answered = (answer: string, reply: Pending) => {
+        lease.suspending = false;
+        // An earlier try has suspended the job, which ended the lease.
+        if (suspends && reply.repeated && answer === LEASE_LOST) answer = "";
+        if (suspends && answer === "") lease.ended = true;
+        resolve(answer);
+      };
+      this.replies.add({ lease, headers, body, answered });
+    });
+  }
+
+  /** Finishes the jobs whose outcomes are in the shared memory. */
+  collect(): void {
+    this.finish(this.#exchange.take());
+  }
+
+  /** Frees the slots of handlers that have returned, and sends their outcomes. */
+  finish({ leases, headers, bodies }: Outcomes): void {
+    leases.forEach((id, i) => {
+      const lease = this.#running.get(id);
+      this.#running.delete(id);
+      if (lease) this.#end(lease, headers[i]!, bodies[i]!);
+      else this.#finishLate(id, bodies[i]!);
+    });
+    // The outcomes go out before the next pull, so that the server can commit both at once.
+    queueMicrotask(() => this.listener.changed());
+  }
+
+  stopAll(): void {
+    this.#returnUnstarted();
+    for (const lease of this.#running.values()) this.#stop(lease, "shutdown");
+  }
+
+  /** Returns the jobs whose handlers have not stopped to the queue. */
+  returnAll(): void {
+    this.collect();
+    for (const lease of this.#running.values()) this.#end(lease, "", RETURN);
+  }
+
+  /** Does everything that depends on time, for all leases. */
+  tick(): void {
+    const { loop } = this;
+    const now = performance.now();
+    const elapsed = loop.sample();
+    this.collect();
+    const oldest = this.#running.get(this.#nextId - this.unstarted);
+    const late = oldest !== undefined && now - oldest.arrived >= BLOCK_TIME;
+    if (late) this.#returnUnstarted();
+    if (late || loop.blocked) this.listener.overloaded();
+    this.hangs.check(this.#running);
+    const [hung, identified] = [loop.is("hung"), loop.is("identified")];
+    const firstUnstarted = this.#nextId - this.unstarted;
+    for (const lease of this.#uploading.values()) this.#renewIfDue(lease, now);
+    for (const lease of this.#running.values()) {
+      if (lease.id < firstUnstarted) lease.deadline ??= now + this.#timeout(lease);
+      if (identified && lease.id !== loop.holder) lease.delayed += elapsed;
+      if (hung && lease.id < firstUnstarted && lease.id !== loop.holder) {
+        this.#stop(lease, "lost");
+        this.#end(lease, BLOCKED, RETURN);
+      }
+      if (now >= (lease.deadline ?? Infinity)) this.#stop(lease, "timeout");
+      if (this.config.compat.abandon) this.#failIfOverdue(lease, now);
+      else if (lease.ending && now >= lease.ending.since + OVERRUN + lease.delayed) this.#abandon(lease, lease.ending.text);
+      if (lease.ended) continue;
+      this.#renewIfDue(lease, now);
+      if (!this.#overdue(lease)) continue;
+      if (now - lease.renewed >= ELECTION_TIME) this.#stop(lease, "unrenewed");
+      else void this.#ping();
+    }
+  }
+
+  #returnUnstarted(): void {
+    for (let id = this.#nextId - this.#exchange.revoke(this.#nextId); id < this.#nextId; id++) {
+      this.#end(this.#running.get(id)!, BLOCKED + UNSTARTED, RETURN);
+      this.#running.delete(id);
+    }
+  }
+
+  /** Fails a job whose handler has ignored its timeout, and leaves it the slot. */
+  #failIfOverdue(lease: Lease, now: number): void {
+    if (lease.ended || now < (lease.deadline ?? Infinity) + OVERRUN) return;
+    this.#problem(
+      lease,
+      `has not stopped ${OVERRUN / 1000} s after its timeout; the attempt has failed, and its slot stays in use`,
+    );
+    this.#end(
+      lease,
+      "",
+      `-NAK HoldfastError: ${lease.ending?.error ?? "the job exceeded its timeout, and its handler did not stop"}`,
+    );
+  }
+
+  /** Fails a job without its handler, and frees its slot. */
+  #abandon(lease: Lease, ending: string): void {
+    const task = `of task ${taskOf(lease.subject, this.tenantToken)}`;
+    const event = `${ending}, and its handler did not stop within ${OVERRUN / 1000} s`;
+    const job = `job ${parseAck(lease.ack).seq} ${task}`;
+    this.#running.delete(lease.id);
+    const ack = ending === ENDINGS.lost ? lease.ack : undefined;
+    this.hangs.abandoned.set(lease.id, {
+      job,
+      subject: lease.subject,
+      ack,
+      since: performance.now(),
+      deadline: lease.deadline ?? Infinity,
+    });
+    this.#problem(
+      lease,
+      `${task} ${event}; the handler is abandoned, and its slot is free (HOLDFAST_COMPAT=abandon keeps it in use)`,
+    );
+    this.#end(lease, "", `-NAK HoldfastError: ${lease.ending?.error ?? `the job ${event}`}`);
+  }
+
+  /** Handles the return of an abandoned handler. */
+  #finishLate(id: number, body: string): void {
+    const { ack, subject } = this.hangs.abandoned.get(id) ?? {};
+    this.hangs.abandoned.delete(id);
+    if (!ack || !splitSuccess(body)) return;
+    this.replies.add({ lease: { ack, subject, progress: "" }, headers: "", body, answered: this.#confirmed });
+  }
+
+  #timeout({ headers, subject }: Lease): number {
+    const timeout =
+      decodeHeaders(headers)["Holdfast-Timeout"] ?? this.config.timeouts.get(taskOf(subject, this.tenantToken));
+    try {
+      return timeout === undefined ? DEFAULT_TIMEOUT : toMillis(timeout, "timeout");
+    } catch {
+      return Infinity; // The server has accepted this form, and enforces it.
+    }
+  }
+
+  #renewIfDue(lease: Lease, now: number): void {
+    const interval = Math.min(this.ackWait / 3, 5000);
+    if (lease.renewing || (!lease.changed && now - lease.renewed < interval * 0.9)) return;
+    lease.renewing = true;
+    lease.changed = false;
+    const answered = (answer: string, reply: Pending) => {
+      lease.renewing = false;
+      lease.renewed = reply.sent!;
+      if (lease.suspending || lease.ended || lease.ending) return;
+      if (answer === CANCELLED) this.#stop(lease, "cancelled");
+      if (answer !== LEASE_LOST) return;
+      // The server's timeout starts a little earlier than this one, and is the better cause.
+      this.#stop(lease, (lease.deadline ?? Infinity) - performance.now() < 2 * BLOCK_TIME ? "timeout" : "lost");
+      this.listener.lost();
+    };
+    this.replies.add({ lease, headers: "", body: "+WPI", answered });
+  }
+
+  /** Reports whether the handler must stop now to be done before its lease can end. */
+  #overdue(lease: Lease): boolean {
+    const limit = this.ackWait - Math.min(this.ackWait / 3, 10_000);
+    return !lease.stopped && !lease.ended && performance.now() - lease.renewed >= limit;
+  }
+
+  /** Stops the overdue jobs if this worker is cut off. If a server answers, it is probably electing a leader. */
+  async #ping(): Promise<void> {
+    if (this.#pinging) return;
+    this.#pinging = true;
+    const answered = await this.link.ping(Math.max(this.ackWait / 4, 1000));
+    this.#pinging = false;
+    if (!answered) for (const lease of this.#running.values()) if (this.#overdue(lease)) this.#stop(lease, "unrenewed");
+  }
+
+  #stop(lease: Lease, cause: StopCause): void {
+    if (!lease.stopped) this.listener.emit({ op: "stop", lease: lease.id, cause });
+    lease.stopped = true;
+    const text = ENDINGS[cause];
+    if (text) lease.ending ??= { text, since: performance.now() };
+  }
+
+  #end(lease: Lease, headers: string, body: string): void {
+    if (!lease.ended && body !== "") {
+      const reply = { lease, headers, body, answered: this.#confirmed };
+      this.replies.add(reply);
+      if (isBulk(reply)) this.#uploading.set(lease, lease);
+      lease.changed = false;
+    }
+    lease.ended = true;
+  }
+
+  /** Replaces an outcome that the server has not accepted. */
+  readonly #confirmed = (answer: string, { lease, headers, body, repeated }: Pending): void => {
+    if (this.#uploading.size > 0) this.#uploading.delete(lease);
+    if (answer === "" || answer === CANCELLED) return;
+    const instead = (other: string, headers = "") =>
+      this.replies.add({ lease, headers, body: other, answered: this.#confirmed });
+    const { queue } = this.config;
+    const [bare = "", result] = splitSuccess(body) ?? [];
+    if (answer.startsWith("+UNREAD ")) {
+      const unread = JSON.parse(answer.slice("+UNREAD ".length)) as Unread;
+      this.listener.emit({ op: "unread", subject: lease.subject ?? "", ack: lease.ack, unread });
+    } else if (answer === LEASE_LOST) {
+      if (!repeated && bare) this.#problem(lease, "finished after its lease was lost, and may run again");
+    } else if (answer === NO_HISTORY && result) {
+      const remedy = `run "holdfast queue edit ${queue} --history" to keep results`;
+      if (!this.#warnedOfHistory) this.#problem(lease, `is done, but the queue has no history for its result; ${remedy}`);
+      this.#warnedOfHistory = true;
+      instead(bare);
+    } else if (answer.startsWith(TOO_LARGE) && result) {
+      const text = `the handler succeeded, but its result of ${Buffer.byteLength(result)} bytes is too large`;
+      this.#problem(lease, `is dead: ${text}`);
+      instead(`+TERM PermanentError: ${text}`, SUCCEEDED);
+    } else {
+      this.#problem(lease, `got "${answer}" for its outcome ${body.split(" ", 1)[0]}`);
+      if (bare.startsWith("+DONE")) return; // A part of it would be invalid, or finish the job with a part of its result.
+      if (headers !== "" || body.length > 256) instead(body.slice(0, 256));
+    }
+  };
+
+  #problem(lease: { ack: string }, text: string): void {
+    this.listener.emit({ op: "problem", message: `job ${parseAck(lease.ack).seq} ${text}` });
+  }
+}

@@ -1,0 +1,143 @@
+// Sends the replies of a worker in coalesced messages, and repeats each until it is answered.
+import { pause, type Transport } from "../../transport/transport.js";
+import {
+  decodeFields,
+  encodeFields,
+  fieldBound,
+  HEADER_ROOM,
+  MAX_COALESCED,
+  MAX_ENTRIES,
+  parseAck,
+  TOO_LARGE,
+  toText,
+} from "../../codec/wire.js";
+
+const MAX_IN_FLIGHT = 8;
+const TIMEOUT = 2000;
+/** A longer reply, such as a checkpoint, waits its turn on a slow link. Shorter ones, such as renewals, overtake it. */
+const SHORT = 128;
+const AGAIN = "-ERR again";
+
+export interface Pending {
+  readonly lease: { readonly ack: string; readonly progress: string; readonly subject?: string };
+  readonly headers: string;
+  readonly body: string;
+  /** An earlier try may have taken effect. */
+  repeated?: boolean;
+  /** When the last try was sent. */
+  sent?: number;
+  answered(answer: string, reply: Pending): void;
+}
+
+interface Lane {
+  readonly bulk: boolean;
+  waiting: Pending[];
+  inFlight: number;
+}
+
+const lengthOf = (reply: { headers: string; body: string }) => reply.headers.length + reply.body.length;
+
+export const isBulk = (reply: { headers: string; body: string }) => lengthOf(reply) > SHORT;
+
+export class Replies {
+  /** The number of replies without an answer. */
+  open = 0;
+  readonly #short: Lane = { bulk: false, waiting: [], inFlight: 0 };
+  readonly #long: Lane = { bulk: true, waiting: [], inFlight: 0 };
+  /** The answers of a message share its size, so each request for a page of a journal or batch travels alone. */
+  readonly #reads: Lane = { bulk: false, waiting: [], inFlight: 0 };
+  #bytes = 0;
+  #flushing = false;
+  #maxPayload = MAX_COALESCED;
+  /** Nothing more is sent. */
+  closed = false;
+
+  constructor(
+    private readonly transport: Transport,
+    private readonly worker: string,
+    private readonly listener: { answered(): void; failed(error: unknown): void },
+  ) {}
+
+  /** Whether the link needs seconds for the replies that are open. */
+  get congested(): boolean {
+    return !this.closed && this.#bytes > MAX_IN_FLIGHT * (this.transport.messageSize ?? Infinity);
+  }
+
+  add(reply: Pending): void {
+    this.open++;
+    this.#bytes += lengthOf(reply);
+    (isBulk(reply) ? this.#long : /^\+(READ|RESULTS) /.test(reply.body) ? this.#reads : this.#short).waiting.push(reply);
+    if (this.#flushing) return;
+    this.#flushing = true;
+    queueMicrotask(() => {
+      this.#flushing = false;
+      this.#flush(this.#short);
+      this.#flush(this.#long);
+      this.#flush(this.#reads);
+    });
+  }
+
+  #flush(lane: Lane): void {
+    while (!this.closed && lane.waiting.length > 0 && lane.inFlight < MAX_IN_FLIGHT) {
+      lane.inFlight++;
+      this.#send(lane).then(
+        () => {
+          lane.inFlight--;
+          this.#flush(lane);
+          this.listener.answered();
+        },
+        (error: unknown) => {
+          this.closed = true;
+          this.listener.failed(error);
+        },
+      );
+    }
+  }
+
+  async #send(lane: Lane): Promise<void> {
+    const { prefix } = parseAck(lane.waiting[0]!.lease.ack);
+    const fields: string[] = [];
+    const maxPayload = Math.min(this.#maxPayload, this.transport.maxPayload ?? Infinity);
+    let room = this.transport.messageSize ?? Infinity;
+    let size = HEADER_ROOM + fieldBound(this.worker);
+    for (const { lease, headers, body } of lane.waiting) {
+      const all = headers + lease.progress;
+      size += fieldBound(lease.ack) + fieldBound(all) + fieldBound(body);
+      room -= all.length + body.length;
+      if (fields.length === 3 * MAX_ENTRIES || (fields.length > 0 && (size > maxPayload || room < 0))) break;
+      if (!lease.ack.startsWith(prefix)) break;
+      fields.push(lease.ack, all, body);
+      if (lane === this.#reads) break;
+    }
+    const replies = lane.waiting.splice(0, fields.length / 3);
+    const sent = performance.now();
+    const reply = await this.transport.request({
+      subject: `${prefix}.many`,
+      data: encodeFields(fields),
+      headers: { "Holdfast-Jobs": String(replies.length), "Holdfast-Worker": this.worker },
+      timeout: TIMEOUT,
+      bulk: lane.bulk,
+    });
+
+    let answers: string[] = [];
+    if (reply.failure === "too_large") {
+      this.#maxPayload = Math.min(this.#maxPayload, reply.limit);
+      if (replies.length > 1) return void lane.waiting.unshift(...replies);
+      answers = [TOO_LARGE];
+    } else if (!reply.failure) {
+      answers = reply.coalesced ? decodeFields(reply.data) : replies.map(() => toText(reply.data) || AGAIN);
+    }
+    const again = replies.filter((pending, i) => {
+      const answer = answers[i] ?? AGAIN;
+      if (answer === AGAIN) return (pending.repeated = true);
+      this.open--;
+      this.#bytes -= lengthOf(pending);
+      pending.sent = sent;
+      pending.answered(answer, pending);
+      return false;
+    });
+    if (again.length === 0) return;
+    await pause(100 + Math.random() * 200);
+    lane.waiting = again.concat(lane.waiting);
+  }
+}

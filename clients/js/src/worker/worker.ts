@@ -1,0 +1,357 @@
+// The half of a worker that runs handlers. The other half, which holds the leases, is in thread/consumer.ts.
+import { onAbort } from "../runtime/abort.js";
+import { platform, type QueueState } from "../api/client.js";
+import { restores } from "../runtime/compat.js";
+import { describe, invalid, messageOf } from "../errors.js";
+import { performance, processWide, setImmediate } from "../runtime/globals.js";
+import type { Job } from "../api/job.js";
+import { reportLeftovers } from "./leftovers.js";
+import { checkOptions, type Duration, toMillis } from "../codec/options.js";
+import { type Delivery, findHandler, hasJournal, type Leases, type Outcome, Run } from "./run.js";
+import { isHeldByShutdown, register } from "../supervisor/signals.js";
+import { Exchange } from "./thread/exchange.js";
+import { LoopReporter } from "./thread/loop.js";
+import type { ConsumerConfig, ConsumerEvent, WorkerThread } from "./thread/protocol.js";
+import { checkToken, parseAck, taskOf, UNSTARTED } from "../codec/wire.js";
+import { describeJob, describePutOff, describeUnread, putOff } from "../workflow/ending.js";
+import { needOfNewServer } from "../workflow/options.js";
+
+/** The options of `Queue.work`. */
+export interface WorkOptions {
+  /** How many jobs run at once. The default is 10. */
+  concurrency?: number | undefined;
+  /**
+   * Lets several services share a queue. The workers of a service take only the tasks that they have handlers for,
+   * and workers without a service take all others.
+   */
+  service?: string | undefined;
+  /** How long a shutdown waits for running jobs. The rest return to the queue and use no attempt. The default is 25 s. */
+  grace?: Duration | undefined;
+  /** Starts the shutdown, in place of SIGTERM and other signals. The library then leaves the end of the process to you. */
+  signal?: AbortSignal | undefined;
+  /** The name that job info shows. The default is the client's name, or else the host and process ID. */
+  name?: string | undefined;
+  /**
+   * Serves `/readyz` and `/livez` on `"HOST:PORT"` or `":PORT"`. The workers of one process, or of one `node:cluster`,
+   * may share an address. The default is the variable `HOLDFAST_HEALTH_LISTEN`, and `""` turns the probe off.
+   */
+  healthListen?: string | undefined;
+  /**
+   * By default a worker that cannot recover ends, so that its supervisor replaces it. It kills the process if a handler
+   * still blocks the event loop 20 s after its timeout, and `work` rejects after a minute at the limit of abandoned
+   * handlers. With `false`, only its health checks fail.
+   */
+  exitOnHang?: boolean | undefined;
+  /** Called for each failed attempt or try of a step, and without `job` for a problem of the worker. Both are also logged. */
+  onError?: ((error: unknown, job?: Job) => unknown) | undefined;
+}
+
+/** A worker that `Queue.worker` has started. */
+export interface RunningWorker {
+  /** How many jobs run at once. If you lower it, the running jobs finish. */
+  concurrency: number;
+  /** Resolves after the shutdown, and rejects if the worker cannot work at all. */
+  readonly done: Promise<void>;
+  /** Shuts the worker down gracefully, and waits for that. */
+  stop(): Promise<void>;
+}
+
+function checkConcurrency(jobs: number): void {
+  if (!Number.isInteger(jobs) || jobs < 1) throw invalid(`concurrency must be 1 or more, not ${jobs}`);
+}
+
+/** The outcomes of handlers that are quicker than this share one message to the thread. */
+const QUICK = 2;
+/** How long the jobs of an unknown task are put off, as during a deploy, before they use attempts. */
+const UNKNOWN_TASK_TIME = 3_600_000;
+const MAX_UNKNOWN_TASKS = 1000;
+
+function versionsOf({ tasks }: QueueState): Record<string, number> | undefined {
+  const versions = [...tasks].flatMap(
+    ([
+      name,
+      {
+        workflowOptions: { version },
+      },
+    ]) => (version ? [[name, version] as const] : []),
+  );
+  return versions.length > 0 ? Object.fromEntries(versions) : undefined;
+}
+
+const ids = processWide("workers", { last: 0 });
+let loop: LoopReporter | undefined;
+
+/** @internal */
+export class Worker implements Leases {
+  maxAttempts: number | undefined;
+  hasWorkflowOptions: boolean | undefined;
+  #stopReport: (() => void) | undefined;
+  readonly #id = ++ids.last;
+  readonly #thread: WorkerThread;
+  readonly #config: ConsumerConfig;
+  readonly #runs = new Map<number, Run>();
+  readonly #unknown = new Map<string, { since: number; warned: number }>();
+  /** When an unreadable job of each task was last logged. */
+  readonly #unreadable = new Map<string, number>();
+  readonly #exchange: Exchange;
+  readonly #loop: LoopReporter;
+  /** The running jobs that have reported progress. */
+  readonly #reporting = new Set<number>();
+  /** When the handler was called that has not yet given the event loop back. */
+  #entered = Infinity;
+  #uncollected = false;
+  /** The worker was started with values in an AsyncLocalStorage. */
+  #hidesContext = false;
+  #done: Promise<unknown> | undefined;
+
+  constructor(
+    private readonly queue: QueueState,
+    private readonly options: WorkOptions,
+  ) {
+    checkOptions(options, ["concurrency", "service", "grace", "signal", "name", "healthListen", "exitOnHang", "onError"]);
+    const { concurrency = 10, service, grace = "25s", name, exitOnHang = true } = options;
+    checkConcurrency(concurrency);
+    if (queue.tasks.size === 0) throw invalid(`queue ${queue.name} has no task with a handler; import them before work()`);
+    if (name !== undefined && /\p{Cc}/u.test(name)) throw invalid("a worker's name must not contain control characters");
+    if (typeof exitOnHang !== "boolean") throw invalid("exitOnHang must be true or false");
+    const compat = { abandon: restores("abandon"), outages: restores("outages") };
+    this.#thread = queue.client.workerThread();
+    this.#exchange = new Exchange();
+    this.#loop = loop ??= new LoopReporter();
+    const tasks = [...queue.tasks.values()];
+    this.#config = {
+      queue: queue.name,
+      tenantToken: queue.tenantToken,
+      service: service === undefined ? undefined : checkToken("the service", service),
+      timeouts: new Map([...queue.tasks].map(([task, { defaults }]) => [task, defaults["Holdfast-Timeout"]])),
+      hasWorkflows: tasks.some((task) => task.isWorkflow),
+      versions: versionsOf(queue),
+      needOfNewServer: tasks.map((task) => needOfNewServer(task.name, task.workflowOptions)).find(Boolean),
+      failureTasks: new Map(tasks.flatMap((task) => (task.onFailure ? [[task.name, task.onFailure.asFailureTask()]] : []))),
+      concurrency,
+      grace: toMillis(grace, "grace", queue.log.once),
+      name,
+      healthListen: (options.healthListen ?? process.env.HOLDFAST_HEALTH_LISTEN) || undefined,
+      exitOnHang,
+      compat,
+      worker: this.#id,
+      exchange: this.#exchange.memory,
+      loop: this.#loop.cells,
+    };
+  }
+
+  get concurrency(): number {
+    return this.#config.concurrency;
+  }
+
+  set concurrency(concurrency: number) {
+    checkConcurrency(concurrency);
+    this.#config.concurrency = concurrency;
+    this.#thread.post({ op: "resize", worker: this.#id, concurrency });
+  }
+
+  async run(): Promise<void> {
+    const { signal } = this.options;
+    if (signal?.aborted) return;
+    const { queue } = this;
+    if (!signal && isHeldByShutdown(queue)) return new Promise(() => {});
+    const { workers, stopped } = queue.client;
+    stopped.delete(queue.name);
+    workers.add(this);
+    this.#done = this.#thread.work(this.#config, this.#listener());
+    const announce = () => this.#thread.post({ op: "versions", worker: this.#id, versions: versionsOf(queue) });
+    queue.handlerListeners.add(announce);
+    const stop = () => void this.stop();
+    const unwatch = onAbort(signal, stop);
+    const drain = (now: boolean) => {
+      stopped.set(queue.name, `queue ${queue.name}: the worker is shutting down`);
+      this.#thread.post({ op: now ? "abort" : "stop", worker: this.#id });
+    };
+    const unregister = register({
+      queue,
+      grace: this.#config.grace,
+      ignoresSignals: Boolean(signal),
+      warn: queue.log.once,
+      drain,
+      hasHandlers: () => this.#runs.size > 0,
+    });
+    try {
+      await this.#done;
+    } catch (error) {
+      const problem = `queue ${queue.name}: the worker has stopped: ${messageOf(error)}`;
+      stopped.set(queue.name, problem);
+      queue.log.write("error", problem);
+      throw error;
+    } finally {
+      workers.delete(this);
+      queue.handlerListeners.delete(announce);
+      this.#stopReport?.();
+      unwatch();
+      unregister();
+      for (const run of this.#runs.values()) run.stop("shutdown");
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.#thread.post({ op: "stop", worker: this.#id });
+    await this.#done?.catch(() => {}); // The caller of run gets the error.
+  }
+
+  ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string> {
+    return this.#thread.ask({ op: "ask", worker: this.#id, lease, headers, body, suspends });
+  }
+
+  replyLate(ack: string, body: string): void {
+    this.#thread.post({ op: "late", worker: this.#id, ack, body });
+  }
+
+  reportFailure(job: Job, text: string, error: unknown): void {
+    this.#report("error", `job ${job.seq} of task ${job.task} in queue ${job.queue}: ${text}`, error, job);
+  }
+
+  explainTimeout(lease: number, text: string): void {
+    this.#thread.post({ op: "explain", worker: this.#id, lease, text });
+  }
+
+  progress(lease: number, header: string): void {
+    if (this.#runs.has(lease)) this.#reporting.add(lease);
+    this.#thread.post({ op: "progress", worker: this.#id, lease, header });
+  }
+
+  /** Returns the receiver of the thread's events. Each run starts with a copy of its context, which is normally empty. */
+  #listener(): (event: ConsumerEvent) => void {
+    const receive = (event: ConsumerEvent) => this.#receive(event);
+    if (restores("context")) return platform.asyncHooks?.AsyncResource.bind(receive) ?? receive;
+    this.#hidesContext = platform.hasContext?.() ?? false;
+    return receive;
+  }
+
+  #receive(event: ConsumerEvent): void {
+    if (event.op === "pulse") return this.#loop.pulse();
+    if (event.op === "declared") {
+      this.maxAttempts = event.maxAttempts;
+      this.hasWorkflowOptions = event.hasWorkflowOptions;
+      return void (this.#stopReport ??= reportLeftovers(this.queue, this.#config.service));
+    }
+    if (event.op === "draining")
+      return this.queue.log.write(
+        "warn",
+        `queue ${this.queue.name}: the worker is shutting down, and waits for its running jobs`,
+      );
+    // These wait for their turn, because a job may not have started yet.
+    if (event.op === "stop") return void setImmediate(() => this.#runs.get(event.lease)?.stop(event.cause));
+    if (event.op === "stopping") return void setImmediate(() => this.#runs.forEach((run) => run.drain()));
+    if (event.op === "problem")
+      return this.#report("warn", `queue ${this.queue.name}: ${event.message}`, new Error(event.message));
+    if (event.op === "unread") {
+      const task = taskOf(event.subject, this.queue.tenantToken ?? 0);
+      const [level, message = ""] =
+        describeUnread(describeJob(parseAck(event.ack).seq, task, this.queue.name), event.unread) ?? [];
+      return level && this.#report(level, message, new Error(message));
+    }
+    const { fields, tenantToken } = event;
+    this.queue.tenantToken = tenantToken;
+    for (let i = 0, lease = event.firstLease; i < fields.length; i += 4, lease++) {
+      const delivery = { lease, ack: fields[i + 1]!, headers: fields[i + 2]!, payload: fields[i + 3]! };
+      // Each job has its own callback, and so its own context. One that does not wait ends before the next one starts.
+      setImmediate(this.#start, taskOf(fields[i]!, tenantToken), delivery);
+    }
+    setImmediate(() => {
+      this.#loop.leave();
+      this.#entered = Infinity;
+      this.#notify();
+    });
+  }
+
+  readonly #start = (task: string, delivery: Delivery): void => {
+    if (!this.#exchange.claim(delivery.lease)) return;
+    const definition = findHandler(this.queue, task, delivery);
+    if (typeof definition === "string") {
+      return hasJournal(delivery)
+        ? this.#putOffUnreadable(delivery, task, definition)
+        : this.#putOff(delivery.lease, task, definition);
+    }
+    // Once jobs have different timeouts, it matters which of them blocks the event loop.
+    if (
+      !this.#loop.following &&
+      (definition.defaults["Holdfast-Timeout"] || delivery.headers.includes("Holdfast-Timeout:"))
+    ) {
+      this.#loop.follow(platform.asyncHooks!);
+    }
+    this.#loop.enter(this.#id, delivery.lease);
+    this.#entered = performance.now();
+    const run = new Run(definition, delivery, this);
+    this.#runs.set(delivery.lease, run);
+    void run.execute().then((outcome) => {
+      this.#runs.delete(delivery.lease);
+      if (outcome.unreadable !== undefined) return this.#putOffUnreadable(delivery, task, outcome.unreadable);
+      if (outcome.undeclared) return this.#putOff(delivery.lease, task, outcome.undeclared);
+      this.#finish(delivery.lease, outcome);
+      if (!outcome.failure) return;
+      const { job } = run;
+      const what = `job ${job.seq} of task ${task} in queue ${job.queue}`;
+      const how = outcome.body.startsWith("+TERM") ? "permanently" : `in attempt ${job.attempt}`;
+      this.#report("error", `${what} failed ${how}: ${describe(outcome.failure.error)}`, outcome.failure.error, job);
+    });
+  };
+
+  /** Passes an outcome to the thread, which also finds it if the next handler blocks the event loop. */
+  #finish(lease: number, { headers, body }: Outcome): void {
+    // In the shared memory, an outcome could overtake the message with its job's progress.
+    if (this.#reporting.delete(lease) || headers !== "" || !this.#exchange.put(lease, body)) {
+      return this.#thread.post({
+        op: "finish",
+        worker: this.#id,
+        outcomes: { leases: [lease], headers: [headers], bodies: [body] },
+      });
+    }
+    if (!this.#uncollected && this.#entered === Infinity) setImmediate(() => this.#notify());
+    this.#uncollected = true;
+    if (performance.now() - this.#entered >= QUICK) this.#notify();
+  }
+
+  #notify(): void {
+    if (this.#uncollected) this.#thread.post({ op: "collect", worker: this.#id });
+    this.#uncollected = false;
+  }
+
+  /** Leaves a workflow's job to other code, however long that takes. */
+  #putOffUnreadable({ lease, ack }: Delivery, task: string, why: string): void {
+    this.#finish(lease, putOff(why));
+    const now = performance.now();
+    if (now - (this.#unreadable.get(task) ?? -Infinity) < 60_000) return;
+    if (this.#unreadable.size === MAX_UNKNOWN_TASKS) this.#unreadable.clear();
+    this.#unreadable.set(task, now);
+    const message = describePutOff(describeJob(parseAck(ack).seq, task, this.queue.name), why);
+    this.#report("warn", message, new Error(message));
+  }
+
+  /** Leaves a job to a worker with newer code. */
+  #putOff(lease: number, task: string, message: string): void {
+    const now = performance.now();
+    const seen = this.#unknown.get(task) ?? { since: now, warned: -Infinity };
+    this.#unknown.set(task, seen);
+    if (this.#unknown.size > MAX_UNKNOWN_TASKS) this.#unknown.delete(this.#unknown.keys().next().value!);
+    const overdue = now - seen.since >= UNKNOWN_TASK_TIME;
+    if (now - seen.warned >= 60_000) {
+      seen.warned = now;
+      const consequence = overdue ? "its jobs fail" : "its jobs are put off for another worker";
+      this.#report("warn", `queue ${this.queue.name}: ${message}; ${consequence}`, new Error(message));
+    }
+    this.#finish(
+      lease,
+      overdue ? { headers: "", body: `-NAK Error: ${message}` } : { headers: UNSTARTED, body: "+SNOOZE 15s" },
+    );
+  }
+
+  #report(level: "warn" | "error", message: string, error: unknown, job?: Job): void {
+    const { log } = this.queue;
+    log.write(level, message);
+    if (job && this.#hidesContext) {
+      const cause = "handlers do not see the values that an AsyncLocalStorage had at the worker's start";
+      log.once(`queue ${job.queue}: ${cause}; if they need them, set them in middleware, or set HOLDFAST_COMPAT=context`);
+    }
+    const report = async () => await this.options.onError?.(error, job);
+    report().catch((thrown: unknown) => log.write("error", `onError failed: ${describe(thrown)}`));
+  }
+}
