@@ -1,4 +1,4 @@
-import type { Duration } from "./codec/options.js";
+import type { Duration } from "./runtime/duration.js";
 
 export type ErrorCode =
   | "invalid"

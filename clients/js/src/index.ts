@@ -1,20 +1,21 @@
-import { platform } from "./api/client.js";
+import { threads } from "./api/client.js";
 
 export { Holdfast } from "./api/holdfast.js";
 export { HoldfastError, JobFailedError, PermanentError, RetryError, StepFailedError } from "./errors.js";
 export type { EnqueuedJob, JobHandle, JobInfo } from "./api/handle.js";
-export type { HoldfastOptions, Middleware } from "./api/holdfast.js";
+export type { HoldfastOptions, Middleware } from "./api/options.js";
 export type { Job } from "./api/job.js";
 export type { JobFilter, QueueCounts, QueueSettings, ScheduleInfo } from "./api/manage.js";
-export type { Duration, EnqueueOptions, TaskOptions } from "./codec/options.js";
-export type { Queue } from "./api/queue.js";
+export type { EnqueueOptions, TaskOptions } from "./codec/options.js";
+export type { Duration } from "./runtime/duration.js";
+export type { Queue, WorkOptions } from "./api/queue.js";
 export type { Task } from "./api/task.js";
-export type { RunningWorker, WorkOptions } from "./worker/worker.js";
+export type { RunningWorker } from "./worker/options.js";
 
 // With jsdom, Jest resolves packages as a browser would, although it runs in Node. It gives each module this variable.
 declare const jest: { requireActual(path: string): unknown } | undefined;
 try {
-  if (typeof jest === "object" && !platform.thread) jest.requireActual("./node.js");
+  if (typeof jest === "object" && !threads.open) jest.requireActual("./node.js");
 } catch {
   // The test has loaded a bundle for an edge runtime.
 }

@@ -1,8 +1,8 @@
 // The entry point for Node. It adds the parts that index.ts leaves out for edge runtimes.
-import { platform } from "./api/client.js";
+import { threads } from "./api/client.js";
 import "./runtime/context.js";
 import { SharedThread } from "./worker/thread/shared.js";
 
-platform.thread = (options) => new SharedThread(options);
+threads.open = (options) => new SharedThread(options);
 
 export * from "./index.js";

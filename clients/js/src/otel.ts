@@ -8,8 +8,8 @@ import {
   trace,
   type Tracer,
 } from "@opentelemetry/api";
+import type { Middleware } from "./api/options.js";
 import { restores } from "./runtime/compat.js";
-import type { Middleware } from "./api/holdfast.js";
 
 /**
  * Returns middleware that records a span for each enqueue and each run, in one trace. It uses the application's

@@ -1,10 +1,12 @@
-import { readCompat } from "./runtime/compat.js";
-import { FakeServer } from "./testing/server.js";
+import type { Client } from "./api/client.js";
 import { EnqueuedJob } from "./api/handle.js";
 import type { Holdfast } from "./api/holdfast.js";
-import { fromJson, type Json } from "./codec/json.js";
-import { checkOptions, type Duration, toMillis } from "./codec/options.js";
 import type { Task } from "./api/task.js";
+import { fromJson, type Json } from "./codec/json.js";
+import { checkOptions, toMillis } from "./codec/options.js";
+import { readCompat } from "./runtime/compat.js";
+import type { Duration } from "./runtime/duration.js";
+import { FakeServer } from "./testing/server.js";
 
 /**
  * Replaces the server of a client with an empty one in memory. Create one in each test; the latest one gets the jobs.
@@ -17,6 +19,7 @@ import type { Task } from "./api/task.js";
  * await jobs.drain();
  */
 export class TestClient {
+  readonly #client: Client;
   readonly #server: FakeServer;
 
   /**
@@ -27,7 +30,9 @@ export class TestClient {
   constructor(holdfast: Holdfast, options: { strict?: boolean | undefined } = {}) {
     checkOptions(options, ["strict"]);
     readCompat();
-    holdfast.client.fake = this.#server = new FakeServer(holdfast.client, options.strict);
+    this.#client = holdfast.client;
+    this.#server = new FakeServer(this.#client, options.strict);
+    this.#client.fake = this.#server;
   }
 
   /** Lists the jobs of a task that have not ended, oldest first. Each is a handle with its arguments and headers. */
@@ -67,7 +72,6 @@ export class TestClient {
 
   /** Gives the client its real server back. */
   restore(): void {
-    const { client } = this.#server;
-    if (client.fake === this.#server) client.fake = undefined;
+    if (this.#client.fake === this.#server) this.#client.fake = undefined;
   }
 }

@@ -1,8 +1,8 @@
 // The driver of testenv/clients/oracle. It runs each case on the engine and the test client's server, in virtual time.
 import { createInterface } from "node:readline";
 import "../src/runtime/context.js";
-import { FakeServer } from "../src/testing/server.js";
 import { Holdfast, type Job, PermanentError, StepFailedError } from "../src/index.js";
+import { FakeServer } from "../src/testing/server.js";
 import { type Leases, Run } from "../src/worker/run.js";
 import type { Clock } from "../src/workflow/host.js";
 

@@ -9,8 +9,8 @@ import { z } from "zod";
 import { readCompat, restores } from "../src/runtime/compat.js";
 import "../src/runtime/context.js";
 import { Holdfast } from "../src/index.js";
-import { ParentLost, toError } from "../src/transport/requests.js";
 import { TestClient } from "../src/testing.js";
+import { ParentLost, toError } from "../src/transport/requests.js";
 import { readSettings } from "../src/transport/settings.js";
 import { apiPrefix } from "../src/transport/transport.js";
 import { setCompat } from "./compat.js";
@@ -44,7 +44,12 @@ test("the variable has the names and spellings of the shared table", async (t) =
 });
 
 test("a runtime without process selects no name", () => {
-  const { outputFiles } = buildSync({ entryPoints: ["src/runtime/compat.ts"], bundle: true, write: false, globalName: "compat" });
+  const { outputFiles } = buildSync({
+    entryPoints: ["src/runtime/compat.ts"],
+    bundle: true,
+    write: false,
+    globalName: "compat",
+  });
   assert.equal(runInNewContext(`${outputFiles[0]!.text}; compat.restores("values")`), false);
 });
 

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
 import { headers } from "@nats-io/nats-core";
+import { decodeFields, encodeFields, toBytes } from "../src/codec/wire.js";
+import type { InboxListener, Link } from "../src/transport/link.js";
+import type { Reply } from "../src/transport/transport.js";
 import { Consumer } from "../src/worker/thread/consumer.js";
 import { Exchange } from "../src/worker/thread/exchange.js";
-import type { InboxListener, Link } from "../src/transport/link.js";
 import { LoopReporter } from "../src/worker/thread/loop.js";
-import type { Reply } from "../src/transport/transport.js";
-import { decodeFields, encodeFields, toBytes } from "../src/codec/wire.js";
 import { virtualTime } from "./clock.js";
 
 async function setUp(t: TestContext, exitOnHang = true, compat = { abandon: false, outages: false }) {

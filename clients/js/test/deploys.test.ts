@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
 import "../src/runtime/context.js";
-import type { FakeServer } from "../src/testing/server.js";
+import { toBase64 } from "../src/codec/wire.js";
 import { Holdfast, type Job, type JobFailedError, PermanentError, RetryError, type StepFailedError } from "../src/index.js";
-import type { DefinitionOptions } from "../src/api/task.js";
 import { TestClient } from "../src/testing.js";
+import type { FakeServer } from "../src/testing/server.js";
+import type { DefinitionOptions } from "../src/worker/definition.js";
 import { declare } from "../src/worker/thread/declare.js";
 import type { ConsumerConfig } from "../src/worker/thread/protocol.js";
-import { toBase64 } from "../src/codec/wire.js";
 import { needOfNewServer } from "../src/workflow/options.js";
 
 type Handler = (job: Job) => unknown;

@@ -1,10 +1,10 @@
 // Flow control and the producer, on a simulated link and virtual time.
 import assert from "node:assert/strict";
 import { test, type TestContext } from "node:test";
+import { toBytes } from "../src/codec/wire.js";
 import { Flow } from "../src/transport/flow.js";
 import { Producer } from "../src/transport/producer.js";
 import type { Request } from "../src/transport/transport.js";
-import { toBytes } from "../src/codec/wire.js";
 import { virtualTime } from "./clock.js";
 
 function setUp(t: TestContext, bytesPerSecond: number) {

@@ -4,9 +4,9 @@ import { test } from "node:test";
 import { z } from "zod";
 import { Holdfast, type HoldfastOptions, type Job } from "../src/index.js";
 import "../src/runtime/context.js";
+import { toBytes, toText } from "../src/codec/wire.js";
 import { TestClient } from "../src/testing.js";
 import { abortable } from "../src/transport/transport.js";
-import { toBytes, toText } from "../src/codec/wire.js";
 
 function setUp(options?: HoldfastOptions) {
   const holdfast = new Holdfast(options);

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { decodeFields, toBytes } from "../src/codec/wire.js";
 import { Producer } from "../src/transport/producer.js";
 import type { Reply, Request } from "../src/transport/transport.js";
-import { decodeFields, toBytes } from "../src/codec/wire.js";
 import { virtualTime } from "./clock.js";
 
 const json = (body: object): Reply => ({ data: toBytes(JSON.stringify(body)), coalesced: false });

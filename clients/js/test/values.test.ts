@@ -4,10 +4,10 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import "../src/runtime/context.js";
-import { Holdfast } from "../src/index.js";
 import { fromJson, toJson } from "../src/codec/json.js";
-import { toLogEntry } from "../src/runtime/log.js";
 import { toMillis } from "../src/codec/options.js";
+import { Holdfast } from "../src/index.js";
+import { toLogEntry } from "../src/runtime/log.js";
 import { TestClient } from "../src/testing.js";
 
 function setUp(strict = false) {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { test } from "node:test";
 import "../src/runtime/context.js";
-import type { FakeServer } from "../src/testing/server.js";
+import { LEASE_LOST, toBase64 } from "../src/codec/wire.js";
 import {
   Holdfast,
   type Job,
@@ -14,9 +14,9 @@ import {
   StepFailedError,
 } from "../src/index.js";
 import type { TaskOptions } from "../src/index.js";
-import { findHandler, Run } from "../src/worker/run.js";
 import { TestClient } from "../src/testing.js";
-import { LEASE_LOST, toBase64 } from "../src/codec/wire.js";
+import type { FakeServer } from "../src/testing/server.js";
+import { findHandler, Run } from "../src/worker/run.js";
 
 const HOUR = 3_600_000;
 const range = (count: number) => [...Array(count).keys()];

@@ -1,15 +1,17 @@
-import { onAbort } from "../runtime/abort.js";
-import type { QueueState } from "./client.js";
-import { restores } from "../runtime/compat.js";
-import { hasCode, HoldfastError, invalid, JobFailedError } from "../errors.js";
-import { randomUUID, setImmediate } from "../runtime/globals.js";
+import { decodeCheckpoint } from "../codec/checkpoint.js";
+import type { WireInfo } from "../codec/info.js";
 import { fromJson, type Json, type Stored } from "../codec/json.js";
-import { checkOptions, type Duration, toMillis } from "../codec/options.js";
-import type { CallOptions } from "../transport/requests.js";
+import { checkOptions, toMillis } from "../codec/options.js";
 import { decodeResult } from "../codec/results.js";
-import { decodeCheckpoint } from "../worker/steps.js";
-import { type Ending, WAIT } from "../transport/waits.js";
 import { fromBase64, taskOf, toBase64 } from "../codec/wire.js";
+import { hasCode, HoldfastError, invalid, JobFailedError } from "../errors.js";
+import { onAbort } from "../runtime/abort.js";
+import { restores } from "../runtime/compat.js";
+import type { Duration } from "../runtime/duration.js";
+import { randomUUID, setImmediate } from "../runtime/globals.js";
+import type { RemoteQueue } from "../transport/queue.js";
+import type { CallOptions } from "../transport/requests.js";
+import { type Ending, WAIT } from "../transport/waits.js";
 import { History } from "../workflow/history.js";
 
 /** How long a wait that has timed out asks for the job's state, to explain the timeout. */
@@ -67,24 +69,6 @@ export interface JobInfo<Args = unknown, Result = unknown> {
 /** It includes `void`, so that callers may keep using `signal` as a function without a result. */
 type SignalReceipt = void & { duplicate: boolean };
 
-type Texts = "id" | "held_by" | "tenant" | "key" | "reason" | "progress" | "worker" | "due" | "started" | "ended";
-
-/** @internal */
-export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "checkpoint" | "put_off", string>> {
-  seq: number;
-  subject: string;
-  state: JobInfo["state"];
-  priority: number;
-  attempts: number;
-  max_attempts?: number;
-  published: string;
-  size?: number;
-  duplicate?: boolean;
-  unread?: Record<string, number>;
-  journal?: { lines?: string; next?: number };
-  errors?: { time: string; reason: string; text?: string; fields?: Record<string, unknown> }[];
-}
-
 function orUndefined<T>(decode: () => T): T | undefined {
   try {
     return decode();
@@ -100,7 +84,7 @@ const toDate = (time: string | undefined) => (time === undefined ? undefined : n
  *
  * @internal
  */
-export function toInfo<Args, Result>(queue: QueueState, job: WireInfo, tenantToken: number): JobInfo<Args, Result> {
+export function toInfo<Args, Result>(queue: RemoteQueue, job: WireInfo, tenantToken: number): JobInfo<Args, Result> {
   const whole = atob(job.data ?? "").length === (job.size ?? 0);
   return {
     seq: queue.sequences.add(job.seq),
@@ -141,7 +125,7 @@ function describeState({ state, subject, held_by: heldBy, put_off: putOff, error
  * trusted applications.
  */
 export class JobHandle<Args = unknown, Result = unknown> {
-  readonly #queue: QueueState;
+  readonly #queue: RemoteQueue;
   #id: string | number;
   /** While it is set, `#id` is a unique name of this task. */
   #uniqueIn: string | undefined;
@@ -150,7 +134,7 @@ export class JobHandle<Args = unknown, Result = unknown> {
   #doubtful: boolean;
 
   /** @internal */
-  constructor(queue: QueueState, ref: JobRef | { unique: string }, tenant?: string, task?: string) {
+  constructor(queue: RemoteQueue, ref: JobRef | { unique: string }, tenant?: string, task?: string) {
     if (typeof ref === "object" && ref && "unique" in ref && !("id" in ref || "seq" in ref)) {
       if (!task || !ref.unique) throw invalid("a unique name belongs to a task, as in task.job({ unique: name })");
       [this.#uniqueIn, ref] = [task, String(ref.unique)];
@@ -334,7 +318,7 @@ export class EnqueuedJob<Args = unknown, Result = unknown> extends JobHandle<Arg
   readonly duplicate: boolean;
 
   /** @internal */
-  constructor(queue: QueueState, seq: number, duplicate: boolean) {
+  constructor(queue: RemoteQueue, seq: number, duplicate: boolean) {
     super(queue, { seq });
     this.seq = queue.sequences.add(seq);
     this.duplicate = duplicate;

@@ -1,66 +1,10 @@
-import type { NatsConnection } from "@nats-io/nats-core";
-import { Client, QueueState } from "./client.js";
-import { invalid, messageOf } from "../errors.js";
-import type { EnqueuedJob } from "./handle.js";
-import type { Job } from "./job.js";
-import { checkOptions, type Duration } from "../codec/options.js";
-import { Queue } from "./queue.js";
+import { checkOptions } from "../codec/options.js";
 import { checkToken } from "../codec/wire.js";
-
-/**
- * The options of a client. A missing one is read from the environment variable that its comment names.
- * Files are read at each connect.
- */
-export interface HoldfastOptions {
-  /** The URLs of one or more nodes. `NATS_URL`, or else `nats://127.0.0.1:4222`. */
-  servers?: string | string[] | undefined;
-  /** `NATS_USER` */
-  user?: string | undefined;
-  /** `NATS_PASSWORD` */
-  password?: string | undefined;
-  /** `NATS_TOKEN` */
-  token?: string | undefined;
-  /** The path of a credentials file. `NATS_CREDS` */
-  credsFile?: string | undefined;
-  /** The path of an NKey seed. `NATS_NKEY` */
-  nkeyFile?: string | undefined;
-  /** The path of the certificate authority for TLS. `NATS_CA` */
-  caFile?: string | undefined;
-  /** The path of the client's certificate. `NATS_CERT` */
-  certFile?: string | undefined;
-  /** The path of that certificate's key. `NATS_KEY` */
-  keyFile?: string | undefined;
-  /** Starts TLS before the server's greeting, for a server with `handshake_first`. `NATS_TLS_FIRST` */
-  tlsFirst?: boolean | undefined;
-  /** The JetStream domain of a Holdfast that is attached to other NATS servers. `NATS_JS_DOMAIN` */
-  jsDomain?: string | undefined;
-  /** How long an enqueue or another request is repeated without any progress. The default is 15 s. */
-  requestTimeout?: Duration | undefined;
-  /** The prefix of reply subjects, for a user who may not subscribe to `_INBOX.>`. `NATS_INBOX_PREFIX` */
-  inboxPrefix?: string | undefined;
-  /** The name of the connection, and by default of its workers. */
-  name?: string | undefined;
-  /**
-   * A nats.js connection of your own, such as a WebSocket in an edge function. The client enqueues on it, and does not
-   * close it. Workers cannot use it, and need `servers`.
-   */
-  connection?: NatsConnection | undefined;
-  /** Wraps every enqueue and every run. The first is outermost. */
-  middleware?: readonly Middleware[] | undefined;
-  /** Receives warnings and the failures of jobs. The default is `console`. */
-  logger?: { warn(message: string): void; error(message: string): void } | undefined;
-}
-
-/** Code around enqueues and runs. Each function calls `next` and returns its value. */
-export interface Middleware {
-  /** Wraps the enqueue of one job. It may change `job.headers` before it calls `next`. */
-  enqueue?(
-    job: { readonly queue: string; readonly task: string; readonly args: unknown; readonly headers: Record<string, string> },
-    next: () => Promise<EnqueuedJob>,
-  ): Promise<EnqueuedJob>;
-  /** Wraps one run of a handler. `next` also throws when the job is suspended; `job.suspended` is then true. */
-  run?(job: Job, next: () => Promise<unknown>): Promise<unknown>;
-}
+import { invalid, messageOf } from "../errors.js";
+import { QueueState } from "../worker/queue.js";
+import { Client } from "./client.js";
+import type { HoldfastOptions } from "./options.js";
+import { Queue } from "./queue.js";
 
 /**
  * A client of a Holdfast server or cluster. It connects at its first use and reconnects for ever. An idle client does
@@ -101,7 +45,7 @@ export class Holdfast {
       throw invalid(`queue ${name} is already in use with the tenant token ${state.tenantToken || "none"}`);
     }
     this.client.queues.set(name, state);
-    return new Queue(state);
+    return new Queue(state, this.client.aroundEnqueue);
   }
 
   /** Checks within a few seconds that a server answers, and that this client's workers can get jobs. It never throws. */

@@ -1,30 +1,11 @@
-import { invalid, type StepFailedError } from "../errors.js";
 import type { Json, Stored } from "../codec/json.js";
-import type { Duration, StepOptions, WaitOptions } from "../codec/options.js";
+import type { StepOptions, WaitOptions } from "../codec/options.js";
+import type { JobFailure } from "../codec/results.js";
+import { encodeHeaders, parseAck, toBytes } from "../codec/wire.js";
+import { invalid, type StepFailedError } from "../errors.js";
+import type { Duration } from "../runtime/duration.js";
 import type { Run } from "../worker/run.js";
 import type { Task } from "./task.js";
-import { encodeHeaders, parseAck, toBytes } from "../codec/wire.js";
-
-/** The job whose end has started a failure task. */
-export interface JobFailure {
-  task: string;
-  seq: number;
-  id?: string;
-  state: "dead" | "cancelled";
-  /** Such as `term`, `nak`, `ack_wait` or `expired`. */
-  reason?: string;
-  /** Its last error. */
-  error?: string;
-  /** Its handler had returned, so its work is complete. It died of its result, or of messages that it did not receive. */
-  succeeded: boolean;
-  /**
-   * The values of its finished steps, the signals and messages that it has received, and the results of each map whose
-   * children are all done, by the call's name.
-   */
-  steps: Record<string, unknown>;
-  /** For each of its other maps, the results of the children that are done, by the position of their items. */
-  children: Record<string, Record<number, unknown>>;
-}
 
 type Settled<Value> = { status: "fulfilled"; value: Value } | { status: "rejected"; reason: StepFailedError };
 
@@ -216,7 +197,7 @@ export class Job {
     options?: { settled?: boolean },
   ): Promise<unknown> {
     const steps = options ? this.#run.workflow("a map with options") : this.#run.steps;
-    return steps.map(name, task.definition, items, options);
+    return steps.map(name, task.enqueuer, items, options);
   }
 
   /**

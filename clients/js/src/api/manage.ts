@@ -1,11 +1,13 @@
 // The requests with which an application manages a queue.
-import type { QueueState } from "./client.js";
-import { hasCode, HoldfastError, invalid } from "../errors.js";
-import { performance } from "../runtime/globals.js";
-import { type JobInfo, toInfo, type WireInfo } from "./handle.js";
-import { checkOptions, type Duration, toMillis } from "../codec/options.js";
-import type { CallOptions } from "../transport/requests.js";
+import type { WireInfo, WireSchedule } from "../codec/info.js";
+import { checkOptions, toMillis } from "../codec/options.js";
 import { taskOf } from "../codec/wire.js";
+import { hasCode, HoldfastError, invalid } from "../errors.js";
+import type { Duration } from "../runtime/duration.js";
+import { performance } from "../runtime/globals.js";
+import type { RemoteQueue } from "../transport/queue.js";
+import type { CallOptions } from "../transport/requests.js";
+import { type JobInfo, toInfo } from "./handle.js";
 
 /** The settings of `Queue.configure`. One that is left out keeps its value, and `null` removes a limit. */
 export interface QueueSettings {
@@ -46,16 +48,6 @@ export interface ScheduleInfo {
   next: Date[];
 }
 
-/** @internal */
-export interface WireSchedule {
-  name?: string;
-  target: string;
-  pattern: string;
-  time_zone?: string;
-  paused?: boolean;
-  next?: string[];
-}
-
 /** How long a request may take that changes many jobs. */
 const LONG = { wait: 60_000 };
 const PAGE = 256;
@@ -71,7 +63,7 @@ function toConditions({ state, task, tenant }: JobFilter) {
 
 /** @internal */
 export class Manager {
-  constructor(private readonly queue: QueueState) {}
+  constructor(private readonly queue: RemoteQueue) {}
 
   async configure(settings: QueueSettings): Promise<void> {
     checkOptions(settings, ["rate", "maxRunning", "tenantRate", "tenantMaxRunning", "history", "service"]);
@@ -151,7 +143,7 @@ export class Manager {
     for (const name of conditions.filter((name) => name in filter && filter[name] === undefined)) {
       const cause = `${call} got { ${name}: undefined }, which does not restrict it to any ${name}`;
       const message = `queue ${this.queue.name}: ${cause}; check the value first, or leave the key out`;
-      if (this.queue.client.fake?.strict) throw invalid(message);
+      if (this.queue.strict) throw invalid(message);
       this.queue.log.once(message);
     }
   }

@@ -1,7 +1,15 @@
-import type { QueueState } from "./client.js";
-import { invalid } from "../errors.js";
-import { JobHandle, type JobInfo, type JobRef } from "./handle.js";
 import type { Schema } from "../codec/json.js";
+import type { TaskOptions } from "../codec/options.js";
+import { invalid } from "../errors.js";
+import { supervisor } from "../supervisor/signals.js";
+import { Definition, type DefinitionOptions } from "../worker/definition.js";
+import type { RunningWorker, WorkerOptions } from "../worker/options.js";
+import type { QueueState } from "../worker/queue.js";
+import { Worker } from "../worker/worker.js";
+import type { WorkflowOptions } from "../workflow/options.js";
+import { type AroundEnqueue, Enqueuer } from "./enqueuer.js";
+import { JobHandle, type JobInfo, type JobRef } from "./handle.js";
+import type { Job } from "./job.js";
 import {
   type JobFilter,
   Manager,
@@ -10,10 +18,7 @@ import {
   type ScheduleInfo,
   type StoredState,
 } from "./manage.js";
-import type { TaskOptions } from "../codec/options.js";
-import { Definition, type DefinitionOptions, type Handler, Task } from "./task.js";
-import { type RunningWorker, Worker, type WorkOptions } from "../worker/worker.js";
-import type { WorkflowOptions } from "../workflow/options.js";
+import { type Handler, Task } from "./task.js";
 
 /** A task with any result that takes these arguments. The compiler checks options once before it has inferred them. */
 type Taking<Args> = { name: string; enqueue: (args: Args) => unknown };
@@ -26,6 +31,12 @@ interface Options<Args> extends TaskOptions, WorkflowOptions {
   discardResult?: boolean | undefined;
 }
 
+/** The options of `Queue.work`. */
+export interface WorkOptions extends WorkerOptions {
+  /** Called for each failed attempt or try of a step, and without `job` for a problem of the worker. Both are also logged. */
+  onError?: ((error: unknown, job?: Job) => unknown) | undefined;
+}
+
 type AnyHandler = Handler<unknown, unknown>;
 
 /** A job queue. Get one from `Holdfast.queue`. */
@@ -33,12 +44,14 @@ export class Queue {
   readonly name: string;
   readonly #state: QueueState;
   readonly #manager: Manager;
+  readonly #aroundEnqueue: AroundEnqueue;
 
   /** @internal */
-  constructor(state: QueueState) {
+  constructor(state: QueueState, aroundEnqueue: AroundEnqueue) {
     this.name = state.name;
     this.#state = state;
     this.#manager = new Manager(state);
+    this.#aroundEnqueue = aroundEnqueue;
   }
 
   /**
@@ -98,7 +111,8 @@ export class Queue {
       throw invalid(`the options of ${kind} ${name} must come before its handler: ${kind}(name, options, handler)`);
     }
     const [options, handler] = typeof second === "function" ? [{}, second] : [second, third];
-    const task = new Task(new Definition(this.#state, name, options, kind === "workflow"));
+    const definition = new Definition(this.#state, name, options, kind === "workflow");
+    const task = new Task(new Enqueuer(definition, this.#aroundEnqueue));
     return handler ? task.handle(handler) : task;
   }
 
@@ -167,12 +181,12 @@ export class Queue {
    * Leases are renewed by another thread, so a handler that blocks the event loop keeps its job.
    */
   async work(options: WorkOptions = {}): Promise<void> {
-    await new Worker(this.#state, options).run();
+    await new Worker(this.#state, options, supervisor).run();
   }
 
   /** Starts a worker like `work`, and returns it, so that you can change its concurrency or stop it. */
   worker(options: WorkOptions = {}): RunningWorker {
-    const worker = new Worker(this.#state, options);
+    const worker = new Worker(this.#state, options, supervisor);
     return Object.assign(worker, { done: worker.run() });
   }
 }

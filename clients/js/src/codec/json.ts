@@ -1,5 +1,5 @@
-import { restores } from "../runtime/compat.js";
 import { HoldfastError, invalid, messageOf } from "../errors.js";
+import { restores } from "../runtime/compat.js";
 
 type Plain = string | number | boolean | null | undefined | void | readonly Plain[] | { readonly [key: string]: Plain };
 

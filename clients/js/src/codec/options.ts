@@ -1,12 +1,7 @@
 import { invalid } from "../errors.js";
+import type { Duration } from "../runtime/duration.js";
 import type { Warn } from "../runtime/log.js";
 import type { Headers } from "./wire.js";
-
-type Span = `${number}${"ms" | "s" | "m" | "h" | "d"}`;
-type LongSpan = `${number}${"sec" | "second" | "min" | "minute" | "hour" | "day"}${"" | "s"}`;
-
-/** Milliseconds, or a text such as `"90s"`, `"5min"`, `"2 hours"` or `"1d12h"`. */
-export type Duration = number | Span | `${Span}${Span}` | LongSpan | `${LongSpan} ${string}`;
 
 /** The defaults for the jobs of a task. Each enqueue can override them. */
 export interface TaskOptions {

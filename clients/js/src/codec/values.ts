@@ -1,15 +1,22 @@
 // Decides what happens to a value that JSON changes: it travels with a warning, or it is rejected.
-import type { QueueState } from "../api/client.js";
 import { restores } from "../runtime/compat.js";
+import type { Log } from "../runtime/log.js";
 import { type Change, describeChange, rejection, toJson } from "./json.js";
 
 /** How many changes a warning names. */
 const MAX_NAMED = 3;
 
+/** The queue that values are sent to. A strict test client rejects what would otherwise get a warning. */
+interface ValueQueue {
+  readonly name: string;
+  readonly log: Log;
+  readonly strict: boolean;
+}
+
 /** Encodes the values of one task, or the signals and messages of one queue. It logs at most one warning for them. */
 export class Values {
   constructor(
-    private readonly queue: QueueState,
+    private readonly queue: ValueQueue,
     private readonly owner: string,
   ) {}
 
@@ -42,7 +49,7 @@ export class Values {
   }
 
   #check(key: string, { name, harm }: Change, input: boolean): void {
-    if (harm !== "minor" && this.queue.client.fake?.strict) throw rejection(key, name);
+    if (harm !== "minor" && this.queue.strict) throw rejection(key, name);
     if (harm === "lost" && input && !restores("values")) {
       throw rejection(key, name, ", or set HOLDFAST_COMPAT=values to send {} in its place, as release 0.4.0 did");
     }

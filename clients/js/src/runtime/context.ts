@@ -1,5 +1,5 @@
 // Gives each run a fresh context, and lets it notice that it is inside a step's function. Only for Node.
-import { platform } from "../api/client.js";
+import { platform } from "./platform.js";
 
 /** Returns the keys under which a resource holds the values of AsyncLocalStorage. Node has no API for them. */
 const contextKeys = (resource: object) =>

@@ -1,6 +1,5 @@
 // The log of a client.
 import { describe } from "../errors.js";
-import type { HoldfastOptions } from "../api/holdfast.js";
 
 export type Warn = (message: string) => void;
 
@@ -16,7 +15,7 @@ export function toLogEntry(message: string): string {
 export class Log {
   readonly #warned = new Set<string>();
 
-  constructor(private readonly logger: NonNullable<HoldfastOptions["logger"]>) {}
+  constructor(private readonly logger: Record<"warn" | "error", Warn>) {}
 
   /** It never throws. */
   write(level: "warn" | "error", message: string): void {

@@ -2,12 +2,12 @@
 //
 // A listener takes away Node's default action, so a process with an HTTP server would outlive its workers. This module
 // therefore ends it, if it does not end by itself.
-import { Cleanup } from "./cleanup.js";
-import { platform } from "../api/client.js";
 import { processWide } from "../runtime/globals.js";
-import type { Warn } from "../runtime/log.js";
-import { PendingWork } from "./pending.js";
+import { platform } from "../runtime/platform.js";
 import { killSubprocesses } from "../worker/subprocesses.js";
+import type { Drainable, Supervisor } from "../worker/worker.js";
+import { Cleanup } from "./cleanup.js";
+import { PendingWork } from "./pending.js";
 
 const STOP_SIGNALS: NodeJS.Signals[] = ["SIGTERM", "SIGINT"];
 /** These start a shutdown only if the application gives them no meaning. Node uses SIGUSR1 for its debugger. */
@@ -19,17 +19,6 @@ const REPEAT_TIME = 1000;
 const SETTLE_TIME = 1000;
 /** The shortest wait for cleanup that cannot be followed. */
 const MIN_PATIENCE = 5000;
-
-export interface Drainable {
-  readonly queue: object;
-  readonly grace: number;
-  /** It has its own abort signal. */
-  readonly ignoresSignals: boolean;
-  readonly warn: Warn;
-  /** Takes no more jobs, and with `now` ends the grace period. */
-  drain(now: boolean): void;
-  hasHandlers(): boolean;
-}
 
 const workers = new Set<Drainable>();
 /** The workers that have ended while some of their handlers were still running. */
@@ -142,11 +131,7 @@ function onExit(): void {
   if (hasUnfinishedHandlers()) killSubprocesses();
 }
 
-/** Reports whether a new worker of this queue must neither start nor return, because the process is about to end. */
-export const isHeldByShutdown = (queue: object): boolean => shutdown?.holds(queue) ?? false;
-
-/** Registers a running worker. Call the returned function just before the code behind `work` continues. */
-export function register(worker: Drainable): () => void {
+function register(worker: Drainable): () => void {
   workers.add(worker);
   if (!worker.ignoresSignals) {
     if (shutdown) worker.drain(false);
@@ -162,3 +147,5 @@ export function register(worker: Drainable): () => void {
     if (!shutdown && signalled().length === 0) for (const name of SIGNALS) process.off(name, onSignal);
   };
 }
+
+export const supervisor: Supervisor = { register, isHeldByShutdown: (queue) => shutdown?.holds(queue) ?? false };

@@ -1,7 +1,7 @@
 // The journal, signals and mailbox of one job in the test client's server.
-import { isName } from "./rules.js";
 import { toBytes, TOO_LARGE } from "../codec/wire.js";
 import type { Effects, Wait, WaitEvent } from "../workflow/journal.js";
+import { isName } from "./rules.js";
 
 /** The server's limits, so that a test finds a workflow that exceeds them. */
 const MAX_ENTRY = 256 << 10;

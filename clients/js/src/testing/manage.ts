@@ -1,10 +1,9 @@
-// The test client's answers to the requests of manage.ts.
-import type { QueueState } from "../api/client.js";
-import type { FakeJob } from "./server.js";
-import type { FakeSchedules } from "./schedules.js";
-import type { WireInfo } from "../api/handle.js";
-import type { WireSchedule } from "../api/manage.js";
+// The test client's answers to the requests of api/manage.ts.
+import type { WireInfo, WireSchedule } from "../codec/info.js";
 import { toMillis } from "../codec/options.js";
+import type { QueueState } from "../worker/queue.js";
+import type { FakeSchedules } from "./schedules.js";
+import type { FakeJob } from "./server.js";
 
 const PENDING = ["blocked", "waiting", "delayed", "ready"];
 

@@ -1,8 +1,8 @@
 // The schedules of the test client's server.
-import type { QueueState } from "../api/client.js";
+import { fromBase64, type Headers } from "../codec/wire.js";
+import type { QueueState } from "../worker/queue.js";
 import { parsePattern, type Pattern } from "./cron.js";
 import { checkJob, isName } from "./rules.js";
-import { fromBase64, type Headers } from "../codec/wire.js";
 
 export interface ScheduleRequest {
   action?: string;

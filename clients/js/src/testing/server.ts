@@ -1,21 +1,23 @@
 // The server of the test client. It speaks the wire protocol, so that tests run the same code as a worker.
-import { type Client, platform, type QueueState } from "../api/client.js";
-import { restores } from "../runtime/compat.js";
+import type { WireInfo } from "../codec/info.js";
+import { toMillis } from "../codec/options.js";
+import type { ResultPage } from "../codec/results.js";
+import * as wire from "../codec/wire.js";
 import { describe, hasCode, invalid, messageOf } from "../errors.js";
+import { restores } from "../runtime/compat.js";
+import { platform } from "../runtime/platform.js";
+import type { Receipt } from "../transport/producer.js";
+import type { Reply, Request, Transport } from "../transport/transport.js";
+import type { QueueState } from "../worker/queue.js";
+import { type Delivery, findHandler, hasJournal, type Leases, type Outcome, Run } from "../worker/run.js";
+import { describeJob, describePutOff, describeUnread, putOff, splitSuccess, type Unread } from "../workflow/ending.js";
+import { type Clock, systemClock } from "../workflow/host.js";
+import type { Effects, Wait } from "../workflow/journal.js";
+import { idleThread } from "./idle.js";
 import { FakeJournal } from "./journal.js";
 import { FakeManagement } from "./manage.js";
 import { BatchRules, checkJob } from "./rules.js";
 import { FakeSchedules, type ScheduleRequest } from "./schedules.js";
-import type { WireInfo } from "../api/handle.js";
-import { toMillis } from "../codec/options.js";
-import type { Receipt } from "../transport/producer.js";
-import type { ResultPage } from "../codec/results.js";
-import { type Delivery, findHandler, hasJournal, type Leases, type Outcome, Run } from "../worker/run.js";
-import type { Reply, Request, Transport } from "../transport/transport.js";
-import * as wire from "../codec/wire.js";
-import { describeJob, describePutOff, describeUnread, putOff, splitSuccess, type Unread } from "../workflow/ending.js";
-import { type Clock, systemClock } from "../workflow/host.js";
-import type { Effects, Wait } from "../workflow/journal.js";
 
 /** Ends a test whose job snoozes for ever. */
 const MAX_RUNS = 10_000;
@@ -135,7 +137,7 @@ export class FakeServer implements Transport, Leases {
   now = 0;
 
   constructor(
-    readonly client: Client,
+    private readonly client: { readonly queues: ReadonlyMap<string, QueueState> },
     readonly strict = false,
   ) {}
 
@@ -149,6 +151,7 @@ export class FakeServer implements Transport, Leases {
 
   problem = () => Promise.resolve(undefined);
   close = () => Promise.resolve();
+  workerThread = idleThread;
 
   /** Lets the jobs that were put off run again, because the test may have replaced their code. */
   retryPutOff(): void {

@@ -1,12 +1,12 @@
 // The NATS connection of the thread, which is replaced whenever it ends or stops responding.
 import * as nats from "@nats-io/transport-node";
 import { HoldfastError, invalid, messageOf } from "../errors.js";
-import { FIRST_MESSAGE_SIZE, Flow } from "./flow.js";
-import { apiPrefix, denial, inDomain, pause, type Reply, type Request, send, type Transport, within } from "./transport.js";
 import { Dialer } from "./dialer.js";
-import type { ConnectOptions } from "../worker/thread/protocol.js";
+import { FIRST_MESSAGE_SIZE, Flow } from "./flow.js";
+import type { ConnectOptions } from "./options.js";
 import { readSettings, type Settings } from "./settings.js";
 import type { Connection } from "./socket.js";
+import { apiPrefix, denial, inDomain, pause, type Reply, type Request, send, type Transport, within } from "./transport.js";
 
 const PING_INTERVAL = 3000;
 /** How long a connection may be silent after a ping. A worker waits longer, because it would lose the deliveries on it. */

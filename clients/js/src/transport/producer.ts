@@ -1,9 +1,17 @@
 // Stores jobs. Those that wait for the same subject share a coalesced message.
+import {
+  encodeFields,
+  fieldBound,
+  HEADER_ROOM,
+  type Headers,
+  MAX_COALESCED,
+  MAX_ENTRIES,
+  NO_TENANT,
+} from "../codec/wire.js";
 import { HoldfastError, messageOf, unsent } from "../errors.js";
 import { performance, randomUUID } from "../runtime/globals.js";
 import { type ApiError, type Declared, isTransient, parseReply, Retry, toError } from "./requests.js";
 import type { Sizes, Transport } from "./transport.js";
-import { encodeFields, fieldBound, HEADER_ROOM, type Headers, MAX_COALESCED, MAX_ENTRIES, NO_TENANT } from "../codec/wire.js";
 
 const MAX_IN_FLIGHT = 4;
 /** The error of a node whose `max_payload` is below that of the NATS server in front of it. */

@@ -1,8 +1,8 @@
 // Requests to the job API, with their retries and errors.
+import { toBytes, toText } from "../codec/wire.js";
 import { HoldfastError } from "../errors.js";
 import { performance } from "../runtime/globals.js";
 import { abortable, pause, type Reply, type Transport } from "./transport.js";
-import { toBytes, toText } from "../codec/wire.js";
 
 /** How long a request is repeated without an answer, unless the client has a `requestTimeout`. */
 export const RETRY_TIME = 15_000;

@@ -1,8 +1,8 @@
 // Reads the connection's options, variables and files. It runs for each connect, so renewed files take effect.
 import { readFileSync } from "node:fs";
 import * as nats from "@nats-io/transport-node";
+import type { ConnectOptions } from "./options.js";
 import { natsVariable } from "./transport.js";
-import type { ConnectOptions } from "../worker/thread/protocol.js";
 
 export interface Settings {
   urls: URL[];

@@ -1,9 +1,9 @@
 import type { MsgHdrs, NatsConnection } from "@nats-io/nats-core";
-import { restores } from "../runtime/compat.js";
-import { closed, HoldfastError, messageOf } from "../errors.js";
-import { FIRST_MESSAGE_SIZE, Flow } from "./flow.js";
-import { timers } from "../runtime/globals.js";
 import { checkToken, type Headers, toBytes } from "../codec/wire.js";
+import { closed, HoldfastError, messageOf } from "../errors.js";
+import { restores } from "../runtime/compat.js";
+import { timers } from "../runtime/globals.js";
+import { FIRST_MESSAGE_SIZE, Flow } from "./flow.js";
 
 export interface Request {
   subject: string;

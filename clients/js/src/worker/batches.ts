@@ -1,21 +1,21 @@
 // The batches of one run: the children of its maps, and the jobs that it joins.
+import { decodeResult, readBatch, toJobError } from "../codec/results.js";
 import { HoldfastError, invalid, orPermanent, PermanentError } from "../errors.js";
 import { ParentLost } from "../transport/requests.js";
-import { decodeResult, readBatch, toJobError } from "../codec/results.js";
+import type { Children, ChildTask, TaskDefinition } from "../workflow/host.js";
 import type { Run } from "./run.js";
-import type { Definition } from "../api/task.js";
 
-export class Batches {
+export class Batches implements Children {
   /** The errors of failed members, which make the job a dead letter if the handler lets them pass. */
   readonly failures = new Set<unknown>();
 
   constructor(private readonly run: Run) {}
 
-  async startChildren(name: string, child: Definition, batch: string, items: readonly unknown[]): Promise<void> {
+  async startChildren(name: string, child: ChildTask, batch: string, items: readonly unknown[]): Promise<void> {
     const { job, delivery } = this.run;
     const { key, tenant } = job;
     try {
-      if (key !== undefined && key === child.defaults["Holdfast-Key"]) {
+      if (key !== undefined && key === child.definition.defaults["Holdfast-Key"]) {
         throw invalid(
           `its children have their parent's key "${key}", and would wait for it for ever; give them another key`,
         );
@@ -49,7 +49,7 @@ export class Batches {
     });
   }
 
-  async joined(member: Definition): Promise<unknown[]> {
+  async joined(member: TaskDefinition): Promise<unknown[]> {
     orPermanent(() => member.checkQueue(this.run.queue));
     const { "Holdfast-After": batch, "Holdfast-Empty": empty } = this.run.headers;
     if (!batch || batch.includes(",")) throw new PermanentError("job.results needs a job that is the join of a fanOut");

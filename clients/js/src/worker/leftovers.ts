@@ -1,6 +1,6 @@
 // Warns of the schedules and the tasks of a service that a worker's code no longer has.
-import type { QueueState } from "../api/client.js";
 import { timers } from "../runtime/globals.js";
+import type { QueueState } from "./queue.js";
 
 /** How long after a worker's start its process may still declare schedules. */
 const START_TIME = 3000;

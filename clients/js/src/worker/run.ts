@@ -1,6 +1,9 @@
 // One run of a handler, from its delivery to its outcome. Workers and the test client share it.
-import { Batches } from "./batches.js";
-import { type QueueState, through } from "../api/client.js";
+import { fromJson, hasBigInts, UndeclaredKeys, validate } from "../codec/json.js";
+import { orNow, toSpan } from "../codec/options.js";
+import type { JobFailure } from "../codec/results.js";
+import type { Values } from "../codec/values.js";
+import { CANCELLED, decodeHeaders, fromBase64, type Headers, LEASE_LOST, OVER_QUOTA, RETURN } from "../codec/wire.js";
 import {
   describe,
   type ErrorCode,
@@ -13,14 +16,6 @@ import {
   Suspension,
   Unreadable,
 } from "../errors.js";
-import { Job, type JobFailure } from "../api/job.js";
-import { fromJson, hasBigInts, UndeclaredKeys, validate } from "../codec/json.js";
-import { orNow, toSpan } from "../codec/options.js";
-import { Steps } from "./steps.js";
-import type { Definition } from "../api/task.js";
-import type { StopCause } from "./thread/protocol.js";
-import type { Values } from "../codec/values.js";
-import { CANCELLED, decodeHeaders, fromBase64, type Headers, LEASE_LOST, OVER_QUOTA, RETURN } from "../codec/wire.js";
 import { describeOpenMap, putOff, SUCCEEDED } from "../workflow/ending.js";
 import { readFailedWork } from "../workflow/failed.js";
 import { fieldsHeader } from "../workflow/failures.js";
@@ -28,6 +23,11 @@ import { type Host, systemClock } from "../workflow/host.js";
 import { Journal } from "../workflow/journal.js";
 import { needOfNewServer } from "../workflow/options.js";
 import { outsideHandler, Workflow } from "../workflow/workflow.js";
+import { Batches } from "./batches.js";
+import type { Definition } from "./definition.js";
+import type { QueueState } from "./queue.js";
+import { Steps } from "./steps.js";
+import type { StopCause } from "./thread/protocol.js";
 
 const QUOTA_PAUSE = 1000;
 const OUTSIDE_CALLS =
@@ -42,6 +42,16 @@ export interface Delivery {
   payload: string;
 }
 
+/** The parts of the public `Job` that a worker reads. Handlers and middleware get the same object. */
+export interface JobView {
+  readonly queue: string;
+  readonly task: string;
+  readonly seq: number;
+  readonly attempt: number;
+  readonly tenant: string | undefined;
+  readonly key: string | undefined;
+}
+
 /** Sends the replies of running jobs. */
 export interface Leases {
   /** The queue's limit of attempts, which is negative for none. */
@@ -53,7 +63,7 @@ export interface Leases {
   /** Sends a reply for a lease that has ended. */
   replyLate(ack: string, body: string): void;
   /** Reports a failure that does not end the run. */
-  reportFailure(job: Job, text: string, error: unknown): void;
+  reportFailure(job: JobView, text: string, error: unknown): void;
   /** Gives the job this error, if its handler ignores its timeout. */
   explainTimeout?(lease: number, text: string): void;
   /** Adds this header to the lease's next replies. */
@@ -106,7 +116,7 @@ export function findHandler(queue: QueueState, task: string, delivery: Delivery)
 }
 
 export class Run implements Host {
-  readonly job = new Job(this);
+  readonly job: JobView;
   readonly queue: QueueState;
   readonly task: string;
   args: unknown;
@@ -134,6 +144,7 @@ export class Run implements Host {
   ) {
     this.queue = definition.queue;
     this.task = definition.name;
+    this.job = this.queue.client.createJob(this);
   }
 
   get values(): Values {
@@ -260,14 +271,13 @@ export class Run implements Host {
       return error instanceof UndeclaredKeys ? { ...outcome, undeclared: error.message } : outcome;
     }
     try {
-      const layers = this.queue.client.aroundRun;
       const { args, job } = this;
       const failed = failureOf(this.delivery);
       if (failed) this.failure = await this.#readFailure(failed);
       const journal = isWorkflow && (await Journal.load(this, this.headers, workflowOptions));
       const handle = () => handler!(args, job);
       const inner = journal ? () => this.#runWorkflow(journal, handle) : handle;
-      value = await (layers.length === 0 ? inner() : through(layers, job, inner));
+      value = await this.queue.client.wrapRun(job, inner);
     } catch (error) {
       failure = { error };
       if (error instanceof Unreadable) this.#unreadable = error.message;

@@ -1,29 +1,15 @@
-// The steps of a plain task, and the checkpoint that holds them. Those of a workflow are in the directory workflow.
-import { orPermanent, PermanentError, Suspension } from "../errors.js";
-import { randomUUID } from "../runtime/globals.js";
+// The steps of a plain task, which are saved in its checkpoint. Those of a workflow are in the directory workflow.
+import { decodeCheckpoint, type Step } from "../codec/checkpoint.js";
 import { fromJson, parse, stringify } from "../codec/json.js";
-import { type Duration, orNow, toSpan } from "../codec/options.js";
-import type { Run } from "./run.js";
-import { stepScope } from "../workflow/scope.js";
-import type { Definition } from "../api/task.js";
+import { orNow, toSpan } from "../codec/options.js";
+import { CANCELLED, LEASE_LOST, NO_HISTORY, toBase64, TOO_LARGE } from "../codec/wire.js";
+import { orPermanent, PermanentError, Suspension } from "../errors.js";
+import type { Duration } from "../runtime/duration.js";
+import { randomUUID } from "../runtime/globals.js";
 import { abortable } from "../transport/transport.js";
-import { CANCELLED, fromBase64, LEASE_LOST, NO_HISTORY, toBase64, TOO_LARGE } from "../codec/wire.js";
-
-export interface Step {
-  name: string;
-  kind: "step" | "sleep" | "signal" | "map";
-  state?: string;
-  value?: unknown;
-  batch?: string;
-  count?: number;
-}
-
-export function decodeCheckpoint(base64: string | undefined): Step[] {
-  if (!base64) return [];
-  const { steps } = parse(fromBase64(base64)) as { steps: Step[] };
-  if (!Array.isArray(steps)) throw new TypeError("it has no list of steps");
-  return steps;
-}
+import type { ChildTask } from "../workflow/host.js";
+import { stepScope } from "../workflow/scope.js";
+import type { Run } from "./run.js";
 
 const ignore = () => {};
 
@@ -88,10 +74,10 @@ export class Steps {
     });
   }
 
-  map(name: string, child: Definition, items: readonly unknown[]): Promise<unknown[]> {
+  map(name: string, child: ChildTask, items: readonly unknown[]): Promise<unknown[]> {
     const { batches } = this.run;
     return this.#call(name, "map", async (saved) => {
-      orPermanent(() => child.checkQueue(this.run.queue));
+      orPermanent(() => child.definition.checkQueue(this.run.queue));
       if (!saved && items.length === 0) return [];
       const batch = saved?.batch ?? randomUUID();
       const step: Step = { name, kind: "map", state: "starting", batch, count: saved?.count ?? items.length };

@@ -1,59 +1,40 @@
 // The half of a worker that runs handlers. The other half, which holds the leases, is in thread/consumer.ts.
-import { onAbort } from "../runtime/abort.js";
-import { platform, type QueueState } from "../api/client.js";
-import { restores } from "../runtime/compat.js";
+import { checkOptions, toMillis } from "../codec/options.js";
+import { checkToken, parseAck, taskOf, UNSTARTED } from "../codec/wire.js";
 import { describe, invalid, messageOf } from "../errors.js";
+import { onAbort } from "../runtime/abort.js";
+import { restores } from "../runtime/compat.js";
 import { performance, processWide, setImmediate } from "../runtime/globals.js";
-import type { Job } from "../api/job.js";
+import type { Warn } from "../runtime/log.js";
+import { platform } from "../runtime/platform.js";
+import { describeJob, describePutOff, describeUnread, putOff } from "../workflow/ending.js";
+import { needOfNewServer } from "../workflow/options.js";
 import { reportLeftovers } from "./leftovers.js";
-import { checkOptions, type Duration, toMillis } from "../codec/options.js";
-import { type Delivery, findHandler, hasJournal, type Leases, type Outcome, Run } from "./run.js";
-import { isHeldByShutdown, register } from "../supervisor/signals.js";
+import type { WorkerOptions } from "./options.js";
+import type { QueueState } from "./queue.js";
+import { type Delivery, findHandler, hasJournal, type JobView, type Leases, type Outcome, Run } from "./run.js";
 import { Exchange } from "./thread/exchange.js";
 import { LoopReporter } from "./thread/loop.js";
 import type { ConsumerConfig, ConsumerEvent, WorkerThread } from "./thread/protocol.js";
-import { checkToken, parseAck, taskOf, UNSTARTED } from "../codec/wire.js";
-import { describeJob, describePutOff, describeUnread, putOff } from "../workflow/ending.js";
-import { needOfNewServer } from "../workflow/options.js";
 
-/** The options of `Queue.work`. */
-export interface WorkOptions {
-  /** How many jobs run at once. The default is 10. */
-  concurrency?: number | undefined;
-  /**
-   * Lets several services share a queue. The workers of a service take only the tasks that they have handlers for,
-   * and workers without a service take all others.
-   */
-  service?: string | undefined;
-  /** How long a shutdown waits for running jobs. The rest return to the queue and use no attempt. The default is 25 s. */
-  grace?: Duration | undefined;
-  /** Starts the shutdown, in place of SIGTERM and other signals. The library then leaves the end of the process to you. */
-  signal?: AbortSignal | undefined;
-  /** The name that job info shows. The default is the client's name, or else the host and process ID. */
-  name?: string | undefined;
-  /**
-   * Serves `/readyz` and `/livez` on `"HOST:PORT"` or `":PORT"`. The workers of one process, or of one `node:cluster`,
-   * may share an address. The default is the variable `HOLDFAST_HEALTH_LISTEN`, and `""` turns the probe off.
-   */
-  healthListen?: string | undefined;
-  /**
-   * By default a worker that cannot recover ends, so that its supervisor replaces it. It kills the process if a handler
-   * still blocks the event loop 20 s after its timeout, and `work` rejects after a minute at the limit of abandoned
-   * handlers. With `false`, only its health checks fail.
-   */
-  exitOnHang?: boolean | undefined;
-  /** Called for each failed attempt or try of a step, and without `job` for a problem of the worker. Both are also logged. */
-  onError?: ((error: unknown, job?: Job) => unknown) | undefined;
+/** Stops the workers of a process after a signal. */
+export interface Supervisor {
+  /** Reports whether a new worker of this queue must neither start nor return, because the process is about to end. */
+  isHeldByShutdown(queue: object): boolean;
+  /** Registers a running worker. Call the returned function just before the code behind `work` continues. */
+  register(worker: Drainable): () => void;
 }
 
-/** A worker that `Queue.worker` has started. */
-export interface RunningWorker {
-  /** How many jobs run at once. If you lower it, the running jobs finish. */
-  concurrency: number;
-  /** Resolves after the shutdown, and rejects if the worker cannot work at all. */
-  readonly done: Promise<void>;
-  /** Shuts the worker down gracefully, and waits for that. */
-  stop(): Promise<void>;
+/** A running worker, as its supervisor sees it. */
+export interface Drainable {
+  readonly queue: object;
+  readonly grace: number;
+  /** It has its own abort signal. */
+  readonly ignoresSignals: boolean;
+  readonly warn: Warn;
+  /** Takes no more jobs, and with `now` ends the grace period. */
+  drain(now: boolean): void;
+  hasHandlers(): boolean;
 }
 
 function checkConcurrency(jobs: number): void {
@@ -81,7 +62,6 @@ function versionsOf({ tasks }: QueueState): Record<string, number> | undefined {
 const ids = processWide("workers", { last: 0 });
 let loop: LoopReporter | undefined;
 
-/** @internal */
 export class Worker implements Leases {
   maxAttempts: number | undefined;
   hasWorkflowOptions: boolean | undefined;
@@ -106,7 +86,8 @@ export class Worker implements Leases {
 
   constructor(
     private readonly queue: QueueState,
-    private readonly options: WorkOptions,
+    private readonly options: WorkerOptions & { onError?(error: unknown, job?: JobView): unknown },
+    private readonly supervisor: Supervisor,
   ) {
     checkOptions(options, ["concurrency", "service", "grace", "signal", "name", "healthListen", "exitOnHang", "onError"]);
     const { concurrency = 10, service, grace = "25s", name, exitOnHang = true } = options;
@@ -154,7 +135,7 @@ export class Worker implements Leases {
     const { signal } = this.options;
     if (signal?.aborted) return;
     const { queue } = this;
-    if (!signal && isHeldByShutdown(queue)) return new Promise(() => {});
+    if (!signal && this.supervisor.isHeldByShutdown(queue)) return new Promise(() => {});
     const { workers, stopped } = queue.client;
     stopped.delete(queue.name);
     workers.add(this);
@@ -167,7 +148,7 @@ export class Worker implements Leases {
       stopped.set(queue.name, `queue ${queue.name}: the worker is shutting down`);
       this.#thread.post({ op: now ? "abort" : "stop", worker: this.#id });
     };
-    const unregister = register({
+    const unregister = this.supervisor.register({
       queue,
       grace: this.#config.grace,
       ignoresSignals: Boolean(signal),
@@ -205,7 +186,7 @@ export class Worker implements Leases {
     this.#thread.post({ op: "late", worker: this.#id, ack, body });
   }
 
-  reportFailure(job: Job, text: string, error: unknown): void {
+  reportFailure(job: JobView, text: string, error: unknown): void {
     this.#report("error", `job ${job.seq} of task ${job.task} in queue ${job.queue}: ${text}`, error, job);
   }
 
@@ -344,7 +325,7 @@ export class Worker implements Leases {
     );
   }
 
-  #report(level: "warn" | "error", message: string, error: unknown, job?: Job): void {
+  #report(level: "warn" | "error", message: string, error: unknown, job?: JobView): void {
     const { log } = this.queue;
     log.write(level, message);
     if (job && this.#hidesContext) {

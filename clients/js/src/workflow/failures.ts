@@ -1,4 +1,7 @@
 // Converts between errors and their saved form, and decides about a step's next try.
+import { parse, stringify } from "../codec/json.js";
+import { checkOptions, orNow, type StepOptions, toMillis } from "../codec/options.js";
+import { cut, toBase64, toBytes } from "../codec/wire.js";
 import {
   hasFailedStep,
   HoldfastError,
@@ -8,10 +11,7 @@ import {
   StepFailedError,
   summarize,
 } from "../errors.js";
-import { parse, stringify } from "../codec/json.js";
-import { checkOptions, orNow, type StepOptions, toMillis } from "../codec/options.js";
 import type { Warn } from "../runtime/log.js";
-import { cut, toBase64, toBytes } from "../codec/wire.js";
 
 const MAX_MESSAGE = 4096;
 const MAX_FIELDS = 3072;

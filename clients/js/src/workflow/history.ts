@@ -1,7 +1,7 @@
 // The entries of a journal, and the state that they add up to.
+import { decodeCheckpoint, type Step } from "../codec/checkpoint.js";
 import { fromJson, parse, stringify } from "../codec/json.js";
 import type { Member } from "../codec/results.js";
-import { decodeCheckpoint, type Step } from "../worker/steps.js";
 
 const KINDS = ["step", "sleep", "signal", "receive", "any", "map"] as const;
 export type Kind = (typeof KINDS)[number];

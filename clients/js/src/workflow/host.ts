@@ -1,6 +1,9 @@
 // Everything that the workflow engine needs from outside.
-import type { Batches } from "../worker/batches.js";
+import type { BatchResults } from "../codec/results.js";
+import type { Values } from "../codec/values.js";
+import type { Headers } from "../codec/wire.js";
 import { performance, setImmediate, timers } from "../runtime/globals.js";
+import type { WorkflowOptions } from "./options.js";
 
 export interface Clock {
   now(): number;
@@ -21,10 +24,34 @@ export const systemClock: Clock = {
   turn: () => new Promise((resolve) => setImmediate(resolve)),
 };
 
+/** The task of a workflow, or of its children. */
+export interface TaskDefinition {
+  readonly queue: { readonly name: string };
+  readonly defaults: Headers;
+  readonly workflowOptions: WorkflowOptions;
+  readonly values: Values;
+  /** Throws unless the task is in this queue. */
+  checkQueue(queue: { name: string }): void;
+  /** Validates and encodes arguments. */
+  draft(args: unknown): { payload: string } | Promise<{ payload: string }>;
+}
+
+/** The task that a map runs for each item. */
+export interface ChildTask {
+  readonly definition: TaskDefinition;
+  submitBatch(batch: string, items: readonly unknown[], tenant: string | undefined, parent: string): Promise<void>;
+}
+
+/** Starts the children of maps, and reads their results. */
+export interface Children {
+  startChildren(name: string, child: ChildTask, batch: string, items: readonly unknown[]): Promise<void>;
+  read(batch: string): Promise<BatchResults>;
+}
+
 /** One run of a job, on a worker or in the test client. */
 export interface Host {
   readonly clock: Clock;
-  readonly batches: Pick<Batches, "startChildren" | "read">;
+  readonly batches: Children;
   /** The server has the workflow features of release 0.6.0. */
   readonly hasWorkflowOptions: boolean;
   /** Why the handler must stop, if it must. */

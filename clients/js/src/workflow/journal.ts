@@ -1,6 +1,6 @@
 // Reads a job's journal, and appends to it.
-import { orPermanent, PermanentError, Unreadable } from "../errors.js";
 import { CANCELLED, fromBase64, type Headers, LEASE_LOST, NO_HISTORY, TOO_LARGE } from "../codec/wire.js";
+import { orPermanent, PermanentError, Unreadable } from "../errors.js";
 import { type Head, History, isOutcome } from "./history.js";
 import type { Host } from "./host.js";
 import type { WorkflowOptions } from "./options.js";

@@ -1,12 +1,11 @@
 // One call of `job.map` in a workflow.
+import { decodeResult, type Member, toJobError } from "../codec/results.js";
+import { cut, toBytes } from "../codec/wire.js";
 import { orUnreadable, PermanentError, StepFailedError, Unreadable } from "../errors.js";
 import { randomUUID } from "../runtime/globals.js";
-import { decodeResult, type Member, toJobError } from "../codec/results.js";
-import type { Definition } from "../api/task.js";
-import { cut, toBytes } from "../codec/wire.js";
 import type { Engine } from "./engine.js";
 import type { Head, Saved } from "./history.js";
-import type { Host } from "./host.js";
+import type { Children, ChildTask } from "./host.js";
 import type { Entry, Journal } from "./journal.js";
 
 const MAX_ERROR = 512;
@@ -40,12 +39,12 @@ export class MapCall {
   constructor(
     private readonly engine: Engine,
     private readonly journal: Journal,
-    private readonly batches: Host["batches"],
+    private readonly batches: Children,
     private readonly name: string,
     private readonly settled: boolean,
   ) {}
 
-  begin(saved: Saved | undefined, child: Definition, items: readonly unknown[]): void {
+  begin(saved: Saved | undefined, child: ChildTask, items: readonly unknown[]): void {
     const { engine, name } = this;
     const { batch = randomUUID(), count = items.length } = saved ?? {};
     const head: Head = { kind: "map", name, state: "waiting", batch, count };

@@ -1,5 +1,5 @@
 // Tells a durable call whether it is inside a step's function.
-import { platform } from "../api/client.js";
+import { platform } from "../runtime/platform.js";
 
 let currentScope: object | undefined;
 

@@ -1,17 +1,17 @@
 // The durable calls of a workflow's handler: what each saves, waits for and returns.
-import { describe, messageOf, orPermanent, orUnreadable, PermanentError, StepFailedError, Unreadable } from "../errors.js";
 import { fromJson } from "../codec/json.js";
-import { checkOptions, type Duration, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../codec/options.js";
-import { stepScope } from "./scope.js";
-import type { Definition } from "../api/task.js";
+import { checkOptions, orNow, type StepOptions, toMillis, toSpan, type WaitOptions } from "../codec/options.js";
 import { fromBase64, toBase64 } from "../codec/wire.js";
+import { describe, messageOf, orPermanent, orUnreadable, PermanentError, StepFailedError, Unreadable } from "../errors.js";
+import type { Duration } from "../runtime/duration.js";
 import { describeOpenMap } from "./ending.js";
 import { type Ending, Engine, type OpenWait } from "./engine.js";
 import { decodeError, encodeError, isPermanent, type Policy, retryDelay, toPolicy } from "./failures.js";
 import { type Head, isOutcome, type Kind, type Saved } from "./history.js";
-import type { Host } from "./host.js";
+import type { ChildTask, Host, TaskDefinition } from "./host.js";
 import type { Entry, Journal, Wait, WaitEvent } from "./journal.js";
 import { MapCall } from "./map.js";
+import { stepScope } from "./scope.js";
 
 interface StepCall {
   name: string;
@@ -56,7 +56,7 @@ export class Workflow {
   constructor(
     private readonly host: Host,
     private readonly journal: Journal,
-    private readonly definition: Definition,
+    private readonly definition: TaskDefinition,
   ) {
     this.#engine = new Engine(host, journal);
   }
@@ -120,11 +120,11 @@ export class Workflow {
     return this.#wait("any", name, options);
   }
 
-  map(name: string, child: Definition, items: readonly unknown[], options: { settled?: boolean } = {}): Promise<unknown> {
+  map(name: string, child: ChildTask, items: readonly unknown[], options: { settled?: boolean } = {}): Promise<unknown> {
     const call = new MapCall(this.#engine, this.journal, this.host.batches, name, options.settled ?? false);
     const begin = (saved: Saved | undefined) => {
       checkOptions(options, ["settled"]);
-      child.checkQueue(this.definition.queue);
+      child.definition.checkQueue(this.definition.queue);
       call.begin(saved, child, [...items]);
     };
     return this.#call("map", name, (saved) => call.read(saved), begin);

@@ -1,13 +1,13 @@
 // The half of a worker that talks to the server: it declares the queue, pulls for free slots, and shuts down.
+import { decodeFields, toText } from "../../codec/wire.js";
 import { hasCode, HoldfastError, invalid, messageOf } from "../../errors.js";
+import type { Inbox, Link, Message } from "../../transport/link.js";
 import { call, type Declared } from "../../transport/requests.js";
 import { abortable, pause } from "../../transport/transport.js";
-import { decodeFields, toText } from "../../codec/wire.js";
 import { declare } from "./declare.js";
 import { Downloads } from "./downloads.js";
 import { type Emergency, Hangs } from "./hangs.js";
 import { Leases } from "./leases.js";
-import type { Inbox, Link, Message } from "../../transport/link.js";
 import { BLOCK_TIME, LoopMonitor } from "./loop.js";
 import type { ConsumerConfig, ConsumerEvent } from "./protocol.js";
 

@@ -3,11 +3,11 @@
 // The whole NATS connection lives in that thread. It therefore answers pings, takes deliveries and renews leases while
 // a handler blocks the event loop, and it can be left open without keeping the process alive.
 import type { Worker } from "node:worker_threads";
-import { platform } from "../../api/client.js";
+import { LEASE_LOST } from "../../codec/wire.js";
 import { closed, HoldfastError } from "../../errors.js";
+import { platform } from "../../runtime/platform.js";
 import { FIRST_MESSAGE_SIZE } from "../../transport/flow.js";
 import { abortable, type Reply, type Request } from "../../transport/transport.js";
-import { LEASE_LOST } from "../../codec/wire.js";
 import type { Ask, Call, ConsumerConfig, ConsumerEvent, FromThread, Notice, ThreadData } from "./protocol.js";
 import { source } from "./source.js";
 

@@ -11,10 +11,10 @@ import {
   TOO_LARGE,
   UNSTARTED,
 } from "../../codec/wire.js";
+import type { Link } from "../../transport/link.js";
 import { splitSuccess, SUCCEEDED, type Unread } from "../../workflow/ending.js";
 import { Exchange } from "./exchange.js";
 import { type Hangs, OVERRUN } from "./hangs.js";
-import type { Link } from "../../transport/link.js";
 import { BLOCK_TIME, type LoopMonitor } from "./loop.js";
 import type { ConsumerConfig, ConsumerEvent, Outcomes, StopCause } from "./protocol.js";
 import { isBulk, type Pending, Replies } from "./replies.js";

@@ -1,12 +1,12 @@
 // The program of the connection thread.
 import { hostname } from "node:os";
 import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
-import { HoldfastError, messageOf } from "../../errors.js";
-import type { Sizes } from "../../transport/transport.js";
 import { LEASE_LOST, MAX_ENTRIES } from "../../codec/wire.js";
+import { HoldfastError, messageOf } from "../../errors.js";
+import { NatsLink } from "../../transport/link.js";
+import type { Sizes } from "../../transport/transport.js";
 import { Consumer } from "./consumer.js";
 import { emergency } from "./emergency.js";
-import { NatsLink } from "../../transport/link.js";
 import { Probes } from "./probe.js";
 import type { Call, FromThread, ThreadData, ToThread } from "./protocol.js";
 

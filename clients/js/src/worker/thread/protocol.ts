@@ -1,11 +1,9 @@
 // The messages between the application's thread and the connection thread.
 import type { ErrorCode } from "../../errors.js";
-import type { HoldfastOptions } from "../../api/holdfast.js";
+import type { ConnectOptions } from "../../transport/options.js";
 import type { FailureTask } from "../../transport/requests.js";
 import type { Request, Sizes } from "../../transport/transport.js";
 import type { Unread } from "../../workflow/ending.js";
-
-export type ConnectOptions = Omit<HoldfastOptions, "connection" | "middleware" | "logger" | "requestTimeout">;
 
 /** What a thread starts with. It would not inherit the variables that a test has set in Jest's copy of `process.env`. */
 export interface ThreadData {

@@ -1,5 +1,4 @@
 // Sends the replies of a worker in coalesced messages, and repeats each until it is answered.
-import { pause, type Transport } from "../../transport/transport.js";
 import {
   decodeFields,
   encodeFields,
@@ -11,6 +10,7 @@ import {
   TOO_LARGE,
   toText,
 } from "../../codec/wire.js";
+import { pause, type Transport } from "../../transport/transport.js";
 
 const MAX_IN_FLIGHT = 8;
 const TIMEOUT = 2000;

@@ -1,9 +1,10 @@
 // Clients with the same settings share a thread and its connection, so a client per request or hot reload costs little.
 import { closed } from "../../errors.js";
 import { processWide } from "../../runtime/globals.js";
+import type { ConnectOptions } from "../../transport/options.js";
 import type { Reply, Request, Transport } from "../../transport/transport.js";
 import { Thread } from "./host.js";
-import type { Ask, ConnectOptions, ConsumerConfig, ConsumerEvent, Notice, WorkerThread } from "./protocol.js";
+import type { Ask, ConsumerConfig, ConsumerEvent, Notice, WorkerThread } from "./protocol.js";
 import { source } from "./source.js";
 
 /** The threads of one version of this package, by their settings. */

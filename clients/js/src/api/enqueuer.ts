@@ -1,0 +1,82 @@
+// Stores the jobs of one task, through the client's middleware.
+import type { EnqueueOptions } from "../codec/options.js";
+import { encodeHeaders } from "../codec/wire.js";
+import { unsent } from "../errors.js";
+import { type Layer, through } from "../runtime/middleware.js";
+import type { Definition, Draft } from "../worker/definition.js";
+import type { ChildTask } from "../workflow/host.js";
+import { EnqueuedJob } from "./handle.js";
+
+export type AroundEnqueue = readonly Layer<Draft, EnqueuedJob>[];
+
+export class Enqueuer implements ChildTask {
+  constructor(
+    readonly definition: Definition,
+    private readonly layers: AroundEnqueue,
+  ) {}
+
+  submit(draft: Draft): Promise<EnqueuedJob> {
+    const { layers } = this;
+    return layers.length === 0 ? this.#store(draft) : through(layers, draft, () => this.#store(draft));
+  }
+
+  /** Returns a `submit` that keeps the order of its calls, however long the middleware takes for each. */
+  inOrder(): (draft: Draft) => Promise<EnqueuedJob> {
+    const { layers } = this;
+    if (layers.length === 0) return (draft) => this.#store(draft);
+    let previous: Promise<unknown> = Promise.resolve();
+    return (draft) => {
+      const turn = previous;
+      let pass: () => void;
+      previous = new Promise((resolve) => (pass = () => resolve(turn)));
+      const store = async () => {
+        await turn;
+        pass();
+        return this.#store(draft);
+      };
+      return through(layers, draft, store).finally(() => pass());
+    };
+  }
+
+  async submitEach<Args, Result>(
+    jobs: Iterable<{ args: Args; options?: EnqueueOptions | undefined }>,
+  ): Promise<PromiseSettledResult<EnqueuedJob<Args, Result>>[]> {
+    const drafts = await Promise.allSettled(Array.from(jobs, async (job) => this.definition.draft(job.args, job.options)));
+    const submit = this.inOrder();
+    const stored = drafts.map((draft) =>
+      draft.status === "fulfilled" ? submit(draft.value) : Promise.reject(draft.reason as Error),
+    );
+    return Promise.allSettled(stored as Promise<EnqueuedJob<Args, Result>>[]);
+  }
+
+  /** Stores the members of a batch that keeps their results. Invalid arguments of one store none. */
+  async submitBatch(batch: string, items: readonly unknown[], tenant: string | undefined, parent?: string): Promise<void> {
+    const drafts = await Promise.all(items.map(async (item) => this.definition.draft(item)));
+    const submit = this.inOrder();
+    const stored = drafts.map((draft, position) => {
+      const { headers } = draft;
+      headers["Holdfast-Batch"] = batch;
+      headers["Holdfast-Position"] = String(position);
+      if (parent) headers["Holdfast-Parent"] = parent;
+      if (tenant === undefined) delete headers["Holdfast-Tenant"];
+      else headers["Holdfast-Tenant"] = tenant;
+      return submit(draft);
+    });
+    for (const outcome of await Promise.allSettled(stored)) if (outcome.status === "rejected") throw outcome.reason;
+  }
+
+  async #store(draft: Draft): Promise<EnqueuedJob> {
+    const { queue, name } = this.definition;
+    if (queue.needsLayout(draft.headers)) {
+      encodeHeaders(draft.headers); // Invalid headers fail before anything is sent.
+      await queue.describe().catch((error: unknown) => {
+        throw unsent(error, queue.name);
+      });
+    }
+    const headers = queue.tenantToken ? { ...draft.headers } : draft.headers;
+    const subject = queue.subject(name, headers);
+    const guessed = queue.tenantToken === undefined;
+    const { seq, duplicate } = await queue.producer.store(subject, encodeHeaders(headers), draft.payload, guessed);
+    return new EnqueuedJob(queue, seq, duplicate);
+  }
+}

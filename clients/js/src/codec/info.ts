@@ -1,0 +1,27 @@
+// The server's descriptions of a job and of a schedule.
+
+type Texts = "id" | "held_by" | "tenant" | "key" | "reason" | "progress" | "worker" | "due" | "started" | "ended";
+
+export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "checkpoint" | "put_off", string>> {
+  seq: number;
+  subject: string;
+  state: "blocked" | "waiting" | "delayed" | "ready" | "running" | "done" | "dead" | "cancelled";
+  priority: number;
+  attempts: number;
+  max_attempts?: number;
+  published: string;
+  size?: number;
+  duplicate?: boolean;
+  unread?: Record<string, number>;
+  journal?: { lines?: string; next?: number };
+  errors?: { time: string; reason: string; text?: string; fields?: Record<string, unknown> }[];
+}
+
+export interface WireSchedule {
+  name?: string;
+  target: string;
+  pattern: string;
+  time_zone?: string;
+  paused?: boolean;
+  next?: string[];
+}

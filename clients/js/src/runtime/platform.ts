@@ -1,0 +1,12 @@
+/** The asynchronous context of Node. context.ts sets these, so they are missing in edge runtimes. */
+export const platform: {
+  /** Calls a function without the values of any AsyncLocalStorage. */
+  inFreshContext?: <T>(work: () => T) => T;
+  /** Calls a function with the current values, which it cannot change for its caller. */
+  inCopyOfContext?: <T>(work: () => T) => T;
+  /** Reports whether any AsyncLocalStorage has a value. */
+  hasContext?: () => boolean;
+  asyncHooks?: typeof import("node:async_hooks");
+  /** Follows a step's function through its awaits. */
+  stepScope?: { run<T>(scope: object, work: () => T): T; getStore(): object | undefined };
+} = {};
