@@ -8,33 +8,34 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// shortRange is up to how many rows a range is deleted by points: many range
-// tombstones cost every reader more than a few point tombstones.
+// shortRange is the longest range of sequences that is deleted row by row. Many range tombstones slow every reader
+// more than a few point tombstones do.
 const shortRange = 8
 
-// maxBatch bounds the keys and fixed values of one batch, bytes.
+// maxBatch limits the bytes in a batch's arena, because offsets into it have 32 bits.
 const maxBatch = math.MaxUint32
 
-// Batch gathers the changes of one apply and commits them as one. Changes of the
-// same row count in the order they were made; see Commit for what is written.
-// Byte slices given to it must not change before Commit returns. It is empty
-// again after Commit and may be used further. Not safe for concurrent use.
+// Batch collects the row changes of one or more Raft entries and commits them atomically. Changes of the same row take
+// effect in the order in which they were made. Byte slices passed to it must not change before Commit returns. After
+// Commit it is empty and can be reused. It is not safe for concurrent use.
 type Batch struct {
 	s *Store
 
-	// arena holds keys and fixed values; ops refer to it by offset, since it moves as it grows.
+	// arena holds the keys, and the values that this package encodes. Operations refer to it by offset, because it
+	// moves as it grows.
 	arena  []byte
-	ops    [len(prefixOrder)][]op
+	ops    [len(prefixOrder)][]op // one list for each key prefix
 	ranges []rangeOp
-	order  uint32  // changes so far
-	values int     // bytes of the caller's slices
-	places []place // reused by inOrder
-	rows   map[string]record.MetaRow
-	err    error // the first misuse; Commit returns it
+	order  uint32                    // number of changes so far
+	values int                       // total size of the values outside the arena
+	places []place                   // reused by sortedByKey
+	rows   map[string]record.MetaRow // the changed rows of group 0, for Meta
+	err    error                     // the first invalid call; Commit returns it
 
-	newMessages bool // no message was stored before; see CommitDeferred
-	rewrites    bool // it may put a message row again: by ApplyRow, or as the rest of a pack
+	newMessages bool // every put of a message row creates that row; see CommitDeferred
+	rewrites    bool // a put may overwrite a message row: from ApplyRow, or with the remainder of a pack
 
+	// Set by SetApplied and SetConf.
 	index, term uint64
 	fence       record.Fence
 	time        int64
@@ -42,19 +43,19 @@ type Batch struct {
 	conf        []byte
 }
 
-// op is a put or a delete of one row.
+// rowOp is a put or a delete of one row.
 type op struct {
-	key, val, end uint32 // arena[key:val] is the key, arena[val:end] the value unless ext is set
-	order         uint32
+	key, val, end uint32 // offsets in the arena; the value directly follows the key
+	order         uint32 // position among all changes of the batch, from 1
 	del           bool
-	ext           []byte // the caller's
+	ext           []byte // the caller's slice; if it is set, it is the value
 }
 
-// rangeOp deletes the keys from start to before end.
+// rangeOp deletes a range of keys.
 type rangeOp struct {
-	start, mid, end uint32 // arena[start:mid] and arena[mid:end]
-	order           uint32
-	// whole marks the removal of a consumer or a stream, which often has few rows or none.
+	start, mid, end uint32 // arena[start:mid] is the lower bound, and arena[mid:end] the exclusive upper bound
+	order           uint32 // as in rowOp
+	// wholePrefix marks a delete of all keys with a prefix, as for a stream or consumer. It often has few rows or none.
 	whole bool
 }
 
@@ -70,9 +71,11 @@ func (b *Batch) fail(err error) {
 	}
 }
 
-// put ends an op whose key starts at arena[start:] and whose value starts at val.
+// addPut adds a put. The caller has appended the key to the arena at start, and then the value at val, unless the value
+// is external.
 func (b *Batch) put(start, val int, ext []byte) { b.add(start, val, ext, false) }
 
+// addDelete adds a delete of the key that the caller has appended to the arena at start.
 func (b *Batch) del(start int) { b.add(start, len(b.arena), nil, true) }
 
 func (b *Batch) add(start, val int, ext []byte, del bool) {
@@ -88,6 +91,7 @@ func (b *Batch) add(start, val int, ext []byte, del bool) {
 	})
 }
 
+// addRangeDelete adds a delete of the keys from arena[start:mid] up to, but excluding, arena[mid:].
 func (b *Batch) delRange(start, mid int) {
 	if len(b.arena) > maxBatch {
 		b.fail(fmt.Errorf("storage: batch of more than %d bytes of keys", uint64(maxBatch)))
@@ -99,7 +103,7 @@ func (b *Batch) delRange(start, mid int) {
 	})
 }
 
-// delPrefix deletes every row whose key starts with arena[start:].
+// deletePrefix deletes every row whose key starts with arena[start:].
 func (b *Batch) delPrefix(start int) {
 	mid := len(b.arena)
 	b.arena = appendSuccessor(b.arena, b.arena[start:mid])
@@ -112,7 +116,7 @@ func (b *Batch) delWhole(start, mid int) {
 	}
 }
 
-// delSeqs deletes the rows whose keys are arena[start:] followed by a sequence of first to last.
+// deleteSequences deletes the rows whose keys are arena[start:] followed by a sequence from first to last, inclusive.
 func (b *Batch) delSeqs(start int, first, last uint64) {
 	prefix := len(b.arena) - start
 	switch {
@@ -166,7 +170,7 @@ func (b *Batch) note(row record.MetaRow) {
 	b.rows[row.Key] = row
 }
 
-// Meta returns a row of group 0 as it is after the changes of this batch; Version 0 = no such row.
+// Meta returns a row of group 0, including the changes of this batch. Version is 0 if the row does not exist.
 func (b *Batch) Meta(key string) (record.MetaRow, error) {
 	if row, ok := b.rows[key]; ok {
 		return row, nil
@@ -174,14 +178,13 @@ func (b *Batch) Meta(key string) (record.MetaRow, error) {
 	return b.s.Meta(key)
 }
 
-// SetApplied says which entry the batch reaches. Every batch needs it, with a
-// higher index than the one before. time is the cluster time of the last
-// envelope; the highest one is kept.
+// SetApplied sets the last Raft entry that the batch includes. Every batch needs it, with a higher index than the
+// previous batch. time is the cluster time of the last envelope; the store keeps the highest time.
 func (b *Batch) SetApplied(index, term uint64, fence record.Fence, time int64) {
 	b.index, b.term, b.fence, b.time = index, term, fence, max(b.time, time)
 }
 
-// SetConf stores the group's configuration, written by the entry index.
+// SetConf stores the group's configuration, and the index of the Raft entry that contains it.
 func (b *Batch) SetConf(index uint64, conf []byte) { b.confIndex, b.conf = index, conf }
 
 // Reset empties the batch without committing it.
@@ -192,7 +195,7 @@ func (b *Batch) Reset() {
 	}
 	ops := b.ops
 	for i := range ops {
-		clear(ops[i]) // lets go of the caller's slices
+		clear(ops[i]) // releases the caller's slices
 		ops[i] = ops[i][:0]
 		if arena == nil {
 			ops[i] = nil
@@ -201,9 +204,10 @@ func (b *Batch) Reset() {
 	*b = Batch{s: b.s, arena: arena, ops: ops, ranges: ranges, places: b.places[:0]}
 }
 
-// keepArena is up to which size a batch keeps its memory for the next use.
+// maxKeptArena is the arena size up to which Reset keeps a batch's memory for reuse.
 const keepArena = 4 << 20
 
+// putApplied adds the "applied" row, and the "conf" row if the batch changes the configuration.
 func (b *Batch) putApplied(a *Applied) {
 	at := len(b.arena)
 	b.arena = metaKey(b.arena, metaApplied)

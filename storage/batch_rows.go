@@ -27,15 +27,14 @@ func (b *Batch) PutMessage(stream record.StreamID, seq uint64, serialized []byte
 	return nil
 }
 
-// DeleteMessage removes a message row. Its subject row is another change: see DeleteSubject.
+// DeleteMessage removes a message row. DeleteSubject removes its subject row.
 func (b *Batch) DeleteMessage(stream record.StreamID, seq uint64) {
 	at := len(b.arena)
 	b.arena = messageKey(b.arena, stream, seq)
 	b.del(at)
 }
 
-// DeleteMessages removes the message rows of first to last, both included.
-// Ranges of one batch that meet are written as one.
+// DeleteMessages removes the message rows from first to last, inclusive. Adjacent ranges of one batch are merged.
 func (b *Batch) DeleteMessages(stream record.StreamID, first, last uint64) {
 	at := len(b.arena)
 	b.arena = appendStream(b.arena, prefixMessage, stream)
@@ -65,9 +64,8 @@ func (b *Batch) DeleteSubjectStat(stream record.StreamID, subject string) {
 	b.del(at)
 }
 
-// PutDedup stores that a message id was used for a sequence at a time, and the
-// time-ordered twin of that row. Whoever replaces an expired row deletes that one
-// first (DeleteDedup with its time): its twin has another key.
+// PutDedup records the sequence and time at which a message ID was used, in one row keyed by ID and one keyed by time.
+// To replace an expired ID, call DeleteDedup with its old time first, or the row keyed by that time remains.
 func (b *Batch) PutDedup(stream record.StreamID, id string, seq uint64, time int64) {
 	at := len(b.arena)
 	b.arena = dedupKey(b.arena, stream, id)
@@ -81,7 +79,7 @@ func (b *Batch) PutDedup(stream record.StreamID, id string, seq uint64, time int
 	b.put(at, val, nil)
 }
 
-// DeleteDedup removes a message id that was used at the given time, and its twin.
+// DeleteDedup removes both rows of a message ID that was used at the given time.
 func (b *Batch) DeleteDedup(stream record.StreamID, id string, time int64) {
 	at := len(b.arena)
 	b.arena = dedupKey(b.arena, stream, id)
@@ -91,7 +89,8 @@ func (b *Batch) DeleteDedup(stream record.StreamID, id string, time int64) {
 	b.del(at)
 }
 
-// PutDue stores that something of the given kind falls due in a bucket of time.
+// PutDue records that an item of a stream is due in a time bucket. The ticket identifies the item; for a message it is
+// the sequence.
 func (b *Batch) PutDue(bucket uint64, stream record.StreamID, ticket uint64, kind uint8) {
 	at := len(b.arena)
 	b.arena = dueKey(b.arena, bucket, stream, ticket)
@@ -107,7 +106,7 @@ func (b *Batch) DeleteDue(bucket uint64, stream record.StreamID, ticket uint64) 
 	b.del(at)
 }
 
-// PutStream stores the description of a stream, opaque here.
+// PutStream stores the description of a stream, which this package does not interpret.
 func (b *Batch) PutStream(stream record.StreamID, description []byte) {
 	at := len(b.arena)
 	b.arena = streamKey(b.arena, stream, partDescription)
@@ -123,9 +122,8 @@ func (b *Batch) PutStreamState(stream record.StreamID, state *record.StreamState
 	b.put(at, val, nil)
 }
 
-// DeleteStream removes every row of a stream except its due rows, which lie
-// between those of others; they are dropped when they fall due, since a stream id
-// is never used again.
+// DeleteStream removes every row of a stream except its due rows, which are interleaved with those of other streams.
+// Those are dropped when they are due. That is safe because a stream ID is never reused.
 func (b *Batch) DeleteStream(stream record.StreamID) {
 	for i := range len(streamPrefixes) {
 		at := len(b.arena)
@@ -134,7 +132,7 @@ func (b *Batch) DeleteStream(stream record.StreamID) {
 	}
 }
 
-// PutConsumer stores the description of a consumer, opaque here.
+// PutConsumer stores the description of a consumer, which this package does not interpret.
 func (b *Batch) PutConsumer(stream record.StreamID, consumer record.ConsumerID, description []byte) {
 	at := len(b.arena)
 	b.arena = consumerKey(b.arena, stream, consumer, partDescription)
@@ -180,21 +178,21 @@ func (b *Batch) DeletePending(stream record.StreamID, consumer record.ConsumerID
 	b.del(at)
 }
 
-// DeletePendings removes the pending rows of first to last, both included.
+// DeletePendings removes the pending rows from first to last, inclusive.
 func (b *Batch) DeletePendings(stream record.StreamID, consumer record.ConsumerID, first, last uint64) {
 	at := len(b.arena)
 	b.arena = pendingPrefix(b.arena, stream, consumer)
 	b.delSeqs(at, first, last)
 }
 
-// PutSweep stores where unfinished long work of a stream has come to.
+// PutSweep stores the cursor of an unfinished background task of a stream.
 func (b *Batch) PutSweep(stream record.StreamID, kind uint8, cursor []byte) {
 	at := len(b.arena)
 	b.arena = sweepKey(b.arena, stream, kind)
 	b.put(at, len(b.arena), cursor)
 }
 
-// DeleteSweep removes the cursor of finished work.
+// DeleteSweep removes the cursor of a finished background task.
 func (b *Batch) DeleteSweep(stream record.StreamID, kind uint8) {
 	at := len(b.arena)
 	b.arena = sweepKey(b.arena, stream, kind)

@@ -7,21 +7,22 @@ import (
 	"slices"
 )
 
-// place is where an op comes in key order. head is some bytes of its key.
+// sortEntry stands for one operation during a sort.
 type place struct {
-	head uint64
-	op   uint32
+	head uint64 // the eight bytes of its key that are being compared
+	op   uint32 // index of the operation
 }
 
 const (
 	headSize = 8
-	// Fewer places than this are sorted by their whole keys.
+	// Fewer entries than this are sorted by their whole keys.
 	minHeadSort = 8
-	// From this many places on, a radix sort is faster than comparisons.
+	// From this many entries on, a radix sort is faster than comparisons.
 	minRadixSort = 128
 )
 
-// inOrder returns the order of ops by key, those of one row as they were made.
+// sortedByKey returns entries for ops in key order. Operations on the same row keep their order. The result is valid
+// until the next call. The second half of its buffer is scratch space for sortByHead.
 func (b *Batch) inOrder(ops []op) []place {
 	b.places = slices.Grow(b.places[:0], 2*len(ops))
 	for i := range ops {
@@ -31,8 +32,8 @@ func (b *Batch) inOrder(ops []op) []place {
 	return b.places
 }
 
-// sort orders places whose keys agree in the first skip bytes, and keeps the order of equal keys. It sorts by the eight
-// bytes after the common prefix, and then each run in which those are equal.
+// sortEntries sorts entries whose keys agree in the first skip bytes, and keeps the order of equal keys. It sorts by the
+// eight bytes after the common prefix, and then sorts each run of entries in which those are equal.
 func (b *Batch) sort(ops []op, places []place, skip int) {
 	byKey := func(x, y place) int { return bytes.Compare(b.key(&ops[x.op])[skip:], b.key(&ops[y.op])[skip:]) }
 	if len(places) < minHeadSort {
@@ -56,19 +57,21 @@ func (b *Batch) sort(ops []op, places []place, skip int) {
 		case n == 1:
 		case shortest == headSize:
 			b.sort(ops, places[:n], skip+headSize)
-		case !slices.IsSortedFunc(places[:n], byKey): // the padding of a head equals a NUL
+		case !slices.IsSortedFunc(places[:n], byKey): // a short key's padding compares equal to NUL, so compare whole keys
 			slices.SortStableFunc(places[:n], byKey)
 		}
 		places = places[n:]
 	}
 }
 
-// sortByHead is a stable sort of places that are in the order of their ops. scratch is at least as long.
+// sortByHead sorts entries by head, and keeps the order of equal heads. The entries must be in the order of their
+// operations. scratch must be at least as long.
 func sortByHead(places, scratch []place) {
 	if len(places) < minRadixSort {
 		slices.SortFunc(places, func(x, y place) int { return cmp.Or(cmp.Compare(x.head, y.head), cmp.Compare(x.op, y.op)) })
 		return
 	}
+	// Radix sort, from the least significant byte, skipping the bytes that are equal in all heads.
 	var differing uint64
 	for _, p := range places {
 		differing |= p.head ^ places[0].head
@@ -96,7 +99,7 @@ func sortByHead(places, scratch []place) {
 	copy(places, from)
 }
 
-// commonPrefix returns how many bytes all keys start with, which is at least skip.
+// commonPrefix returns the length of the prefix that all keys share, which is at least skip.
 func (b *Batch) commonPrefix(ops []op, places []place, skip int) int {
 	common := b.key(&ops[places[0].op])
 	for i := 1; i < len(places) && len(common) > skip; i++ {
@@ -109,7 +112,7 @@ func (b *Batch) commonPrefix(ops []op, places []place, skip int) int {
 	return len(common)
 }
 
-// head returns the first eight bytes as a word that sorts as they do, padded with zeros.
+// keyHead returns the first eight bytes, padded with zeros, as an integer that sorts as they do.
 func head(b []byte) uint64 {
 	if len(b) >= headSize {
 		return binary.BigEndian.Uint64(b)

@@ -11,13 +11,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// write lays the batch out: first every range delete, then for each row the last
-// change that no later range delete covers, in key order.
+// writeTo copies the batch into a Pebble batch. It writes every range delete first. Then it writes, in key order, the last
+// change of each row, unless a later range delete covers that row.
 //
-// This is the same state as the changes in the order they were made: a row is
-// what its last change says, and a range delete is the last change of the rows
-// it covers that have no later one. Sorted keys cost a third in the memtable,
-// and rows that every envelope of an apply rewrites are written once.
+// This yields the same state as applying the changes in their original order, because only the last change of a row
+// matters. Inserting sorted keys into the memtable costs a third as much, and a row that every envelope rewrites is
+// written only once.
 func (b *Batch) write(pb *pebble.Batch, h *handle) error {
 	slices.SortFunc(b.ranges, func(x, y rangeOp) int {
 		return bytes.Compare(b.arena[x.start:x.mid], b.arena[y.start:y.mid])
@@ -57,6 +56,7 @@ func (b *Batch) createsRow(key []byte) bool {
 
 func (b *Batch) key(o *op) []byte { return b.arena[o.key:o.val] }
 
+// writeOp writes one operation. Deletes of subject rows are collected in run, which is written before any other operation.
 func (b *Batch) writeOp(pb *pebble.Batch, o *op, run *subjectRun) error {
 	if o.del && b.arena[o.key] == prefixSubject {
 		return run.add(pb, b.key(o))
@@ -74,16 +74,16 @@ func (b *Batch) writeOp(pb *pebble.Batch, o *op, run *subjectRun) error {
 	}
 }
 
-// minSubjectRun is from how many rows on a subjectRun is deleted as a range.
+// minSubjectRun is the number of rows from which a subjectRun is deleted as a range.
 const minSubjectRun = 1024
 
-// A subjectRun collects deletes of the rows of one subject that have consecutive sequences, and so no row between them.
+// A subjectRun collects deletes of one subject's rows with consecutive sequences. No other row can lie between them.
 type subjectRun struct {
 	first []byte
 	rows  uint64
 }
 
-// add takes the keys in ascending order.
+// addKey extends the run, or writes it and starts a new one. Keys must be added in ascending order.
 func (r *subjectRun) add(pb *pebble.Batch, key []byte) error {
 	if r.rows > 0 && lastWord(key) == lastWord(r.first)+r.rows && bytes.Equal(key[:len(key)-8], r.first[:len(r.first)-8]) {
 		r.rows++
@@ -94,7 +94,7 @@ func (r *subjectRun) add(pb *pebble.Batch, key []byte) error {
 	return err
 }
 
-// write deletes the rows and empties the run.
+// writeDeletes deletes the rows and empties the run.
 func (r *subjectRun) write(pb *pebble.Batch) error {
 	rows := r.rows
 	if rows == 0 {
@@ -114,7 +114,7 @@ func (r *subjectRun) write(pb *pebble.Batch) error {
 	return nil
 }
 
-// writeRanges writes the ranges, those that overlap or meet as one.
+// writeRanges writes the range deletes, which must be sorted. It merges those that overlap or are adjacent.
 func (b *Batch) writeRanges(pb *pebble.Batch, h *handle) error {
 	for i := 0; i < len(b.ranges); {
 		start := b.arena[b.ranges[i].start:b.ranges[i].mid]
@@ -146,8 +146,8 @@ const (
 	fewIDs  = 1024
 )
 
-// deleteByPoints deletes the rows of a range one by one if it has few, and reports whether it did. After each new range
-// tombstone, the next read has to sort all those of the memtable.
+// deleteByPoints deletes the rows of a range one by one if it has few, and reports whether it did. This avoids a range
+// tombstone: after each new one, the next read has to sort all range tombstones of the memtable.
 func (h *handle) deleteByPoints(pb *pebble.Batch, start, end []byte) bool {
 	m := &meter{h: h, rows: h.db, limit: seekCost + fewRows}
 	if start[0] == prefixID {
@@ -159,12 +159,12 @@ func (h *handle) deleteByPoints(pb *pebble.Batch, start, end []byte) bool {
 		return true, nil
 	})
 	if errors.Join(err, m.closeIterators()) != nil {
-		return false // a range tombstone needs no read
+		return false // too many rows, or a read error; a range tombstone works in both cases
 	}
 	return !slices.ContainsFunc(keys, func(key []byte) bool { return pb.Delete(key, nil) != nil })
 }
 
-// size estimates the batch's serialized form, so that it is allocated once.
+// encodedSize estimates the size of the Pebble batch, so that its buffer is allocated once.
 func (b *Batch) size() int {
 	const perOp = 12
 	return batchHeader + len(b.arena) + b.values + perOp*int(b.order)
@@ -172,15 +172,14 @@ func (b *Batch) size() int {
 
 const batchHeader = 64
 
-// coverage answers for ascending keys which range delete that covers a key was
-// made last. active is a heap of the ranges that start at or before the key,
-// the last made on top; those that end before it are dropped when they get there.
+// rangeCoverage finds the range deletes of a batch that cover a key. Keys must be looked up in ascending order.
 type coverage struct {
 	b      *Batch
-	next   int
-	active rangeHeap
+	next   int       // index of the first range that starts after the previous key
+	active rangeHeap // the ranges before next; one that ends before the key is dropped when it reaches the top
 }
 
+// lastCovering returns the order of the latest range delete that covers key, and whether there is one.
 func (c *coverage) at(key []byte) (order uint32, ok bool) {
 	for c.next < len(c.b.ranges) {
 		r := c.b.ranges[c.next]
@@ -199,7 +198,7 @@ func (c *coverage) at(key []byte) (order uint32, ok bool) {
 	return 0, false
 }
 
-// rangeHeap has the range that was made last on top.
+// rangeHeap is a heap with the latest range delete on top.
 type rangeHeap []rangeOp
 
 func (h *rangeHeap) Len() int           { return len(*h) }

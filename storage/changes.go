@@ -32,7 +32,7 @@ func (s *Store) TakeChangedStreams() (ids []record.StreamID, known bool) {
 	return ids, known
 }
 
-// note records the streams of a batch that readers can already see.
+// recordBatch records the streams that a batch has changed. The batch must already be visible to readers.
 func (c *streamChanges) note(b *Batch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -28,7 +28,7 @@ const (
 	streamHeadSize = 4 + 4 + 4 + 8
 	fileHeadSize   = 2 + 8
 
-	// maxStreamFiles and maxFileName bound what a receiver believes.
+	// maxStreamFiles and maxFileName limit the values that a receiver accepts.
 	maxStreamFiles = 1 << 20
 	maxFileName    = 255
 
@@ -41,14 +41,14 @@ type CheckpointFile struct {
 	Size int64
 }
 
-// Checkpoint is a copy of a state at one moment, to be sent to another replica.
-// Its files are hard links: it costs no space until the store compacts them away.
-// It does not change and outlives the store's database; Close removes it.
+// Checkpoint is an immutable copy of a state, which can be read as a byte stream and sent to another replica. Its files
+// are hard links, so it takes no space until the store compacts the originals. It stays valid after the store's database
+// is closed or replaced. Close removes it.
 type Checkpoint struct {
 	s       *Store
 	id      CheckpointID
-	name    string
-	origin  string // the database it was taken of
+	name    string // of its directory
+	origin  string // path of the source database
 	applied Applied
 	meta    SnapshotMeta
 	files   []CheckpointFile
@@ -60,8 +60,7 @@ type Checkpoint struct {
 	sums []fileSum // guarded by mu
 }
 
-// segment is a part of the stream: either bytes, a file, or a checksum that is
-// computed when it is first read.
+// segment is a part of the byte stream: literal bytes, a file, or a checksum that is computed when it is first read.
 type segment struct {
 	off, size int64
 	kind      segmentKind
@@ -83,8 +82,8 @@ type fileSum struct {
 	sum   [sha256.Size]byte
 }
 
-// Checkpoint flushes and takes a checkpoint of the newest state. ErrOvertaken
-// between the publication of an installed snapshot and Activate.
+// Checkpoint flushes and takes a checkpoint of the newest state. It returns ErrOvertaken between Install.Commit and
+// Activate.
 func (s *Store) Checkpoint() (*Checkpoint, error) {
 	if err := s.writable(); err != nil {
 		return nil, err
@@ -115,8 +114,8 @@ func (s *Store) Checkpoint() (*Checkpoint, error) {
 	return c, nil
 }
 
-// unread marks files that a checkpoint could not be made of as damage, as wrap does, and also
-// those that are gone and a manifest that does not verify: the database in force needs them.
+// wrapCheckpointError is wrapCorruption for a failed checkpoint. It also treats a missing file and an invalid manifest as
+// corruption, because the active database needs the same files.
 func (h *handle) unread(err error) error {
 	bad := []error{fs.ErrNotExist, chunks.ErrInvalidChunk, chunks.ErrZeroedChunk, chunks.ErrUnexpectedEOF}
 	if !slices.ContainsFunc(bad, func(e error) bool { return errors.Is(err, e) }) {
@@ -131,8 +130,7 @@ func (h *handle) unread(err error) error {
 	return record.Damaged(file, "%w", err)
 }
 
-// ofOrigin makes damage of the checkpoint's files that of the files they are links to, or
-// copies of, in the database that it was taken of.
+// attributeToOrigin rewrites a corruption error of a checkpoint's file to name the original file in the source database.
 func (c *Checkpoint) ofOrigin(err error) error {
 	file := record.DamagedFile(err)
 	if file == "" {
@@ -145,9 +143,8 @@ func (c *Checkpoint) ofOrigin(err error) error {
 	return &record.FileError{File: origin, Cause: err}
 }
 
-// Verify reads every row of the checkpoint, and with them the checksum of every block, from
-// the disk. What does not verify is damage of the database that the checkpoint was taken of, and is named
-// as that. It ends early when it is not wanted any more.
+// Verify reads every row of the checkpoint from disk, which checks the checksum of every block. It reports corruption as
+// that of the source database. It stops early, without an error, when wanted returns false.
 func (c *Checkpoint) Verify(wanted func() bool) error {
 	h, err := c.s.openDB(c.name, modeVerify)
 	if err == nil {
@@ -156,7 +153,7 @@ func (c *Checkpoint) Verify(wanted func() bool) error {
 	return c.ofOrigin(err)
 }
 
-// readAll reads every row, as long as that is wanted.
+// readAll reads every row, and stops early when wanted returns false.
 func (h *handle) readAll(wanted func() bool) error {
 	rows := 0
 	return h.scan([]byte{0}, []byte{0xff}, func(it *pebble.Iterator) (bool, error) {
@@ -168,8 +165,8 @@ func (h *handle) readAll(wanted func() bool) error {
 	})
 }
 
-// describe reads what the checkpoint holds. Applies went on since the flush and
-// some of them may be in it, so its own rows say how far it has come.
+// loadContents reads the checkpoint's position and lists its files. The position comes from the checkpoint's own rows,
+// because it may include commits made after the flush.
 func (c *Checkpoint) describe(ptr *Pointer) error {
 	h, err := c.s.openDB(c.name, modeVerify)
 	if err != nil {
@@ -208,6 +205,7 @@ func (c *Checkpoint) describe(ptr *Pointer) error {
 	return nil
 }
 
+// buildSegments computes the layout and size of the byte stream.
 func (c *Checkpoint) layout() {
 	add := func(s segment) {
 		s.off = c.size
@@ -230,27 +228,27 @@ func (c *Checkpoint) layout() {
 	c.sums = make([]fileSum, len(c.files))
 }
 
-// streamHead starts a stream.
+// streamHead encodes the header of a checkpoint stream.
 func streamHead(files uint32, length uint64) []byte {
 	b := binary.BigEndian.AppendUint32([]byte(streamMagic), streamVersion)
 	b = binary.BigEndian.AppendUint32(b, files)
 	return binary.BigEndian.AppendUint64(b, length)
 }
 
-// fileHead stands before the data of a file.
+// fileHead encodes the header that precedes the data of a file.
 func fileHead(name string, size uint64) []byte {
 	b := binary.BigEndian.AppendUint16(nil, uint16(len(name)))
 	return append(binary.BigEndian.AppendUint64(b, size), name...)
 }
 
-// ID names the stream.
+// ID returns the checkpoint's random identifier.
 func (c *Checkpoint) ID() CheckpointID { return c.id }
 
-// Applied returns how far the state in the checkpoint has come.
+// Applied returns the position of the checkpoint's state in the Raft log.
 func (c *Checkpoint) Applied() Applied { return c.applied }
 
-// Meta returns the snapshot that the checkpoint is: its index is at least that of
-// the snapshot in force when it was taken.
+// Meta describes the checkpoint as a Raft snapshot. Its index is at least that of the store's latest snapshot at the time
+// of the checkpoint.
 func (c *Checkpoint) Meta() SnapshotMeta { return c.meta }
 
 // Size returns the exact length of the stream.
@@ -277,8 +275,7 @@ func (c *Checkpoint) WriteTo(w io.Writer) (int64, error) {
 	return io.Copy(w, io.NewSectionReader(c, 0, c.size))
 }
 
-// ReadAt reads the stream at an offset, so that a transfer can go on where it
-// was cut. Safe for concurrent use.
+// ReadAt reads the stream at an offset, so that an interrupted transfer can resume. It is safe for concurrent use.
 func (c *Checkpoint) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 {
 		return 0, fmt.Errorf("storage: checkpoint read at %d", off)
@@ -335,7 +332,7 @@ func (c *Checkpoint) readFile(file int, p []byte, at int64) (int, error) {
 	}
 	n, err := f.ReadAt(p, at)
 	if n == len(p) {
-		err = nil // a full read that ends at the end of the file may say so
+		err = nil // a complete read that ends at the end of the file may return io.EOF
 	} else if err == nil || errors.Is(err, io.EOF) {
 		err = record.Damaged(c.path(file), "ends at %d", at+int64(n))
 	}
@@ -366,7 +363,7 @@ func (c *Checkpoint) sumLocked(file int) (out [sha256.Size]byte, err error) {
 	return out, nil
 }
 
-// trailer covers every part of the stream that is not file data.
+// trailerChecksum returns the checksum of all parts of the stream except the file data.
 func (c *Checkpoint) trailer() (out [sha256.Size]byte, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,10 +15,9 @@ const (
 	deferredShare      = 8
 )
 
-// Commit writes the batch as one, to memory: a power cut after it may lose it
-// and every later one, never one before it. An error means that the state is
-// unknown until the store is opened again, except for a batch that was misused
-// (nothing is written then).
+// Commit writes the batch atomically to the memtable, without a sync. A power failure may lose it and all later batches,
+// but never leaves a later batch without an earlier one. If a call on the batch was invalid, Commit returns an error and
+// writes nothing. After any other error the state is unknown until the store is reopened.
 func (b *Batch) Commit() error {
 	return b.commit(func(h *handle) error {
 		if err := h.writeDeferred(); err != nil {
@@ -29,8 +28,8 @@ func (b *Batch) Commit() error {
 }
 
 // CommitDeferred is Commit for a state that is rarely read. It is cheaper, but the next read may first have to write
-// the deferred commits. The byte slices given to the batch must never change, and only ApplyRow and the rest of a pack may
-// store a sequence twice.
+// the deferred commits. The byte slices passed to the batch must never change. A sequence may be stored twice only by
+// ApplyRow or as the remainder of a pack (pack.AppendRest).
 func (b *Batch) CommitDeferred() error {
 	return b.commit(func(h *handle) error {
 		if changes, size := h.deferred.add(b); changes < maxDeferredChanges && size < b.s.cfg.MemTableSize/deferredShare {
@@ -40,6 +39,7 @@ func (b *Batch) CommitDeferred() error {
 	})
 }
 
+// commitWith validates the batch, adds the "applied" row, calls write, and then publishes the store's new position.
 func (b *Batch) commit(write func(*handle) error) error {
 	defer b.Reset()
 	s := b.s
@@ -73,7 +73,7 @@ func (b *Batch) commit(write func(*handle) error) error {
 	s.changes.note(b)
 	s.copying.note(b)
 	s.mu.Lock()
-	// Covered is written by another goroutine.
+	// PublishLocal may have changed Covered meanwhile, on another goroutine.
 	next.Covered = s.applied.Covered
 	s.applied = next
 	s.mu.Unlock()
@@ -83,7 +83,7 @@ func (b *Batch) commit(write func(*handle) error) error {
 // maxKeptBatch is the size up to which Pebble reuses the buffer of a batch.
 const maxKeptBatch = 2 * DefaultMemTableSize / deferredShare
 
-// write applies a batch to the database.
+// applyBatch writes a batch to Pebble's memtable.
 func (h *handle) write(b *Batch) error {
 	pb := h.db.NewBatchWithSize(b.size(), pebble.WithMaxRetainedSizeBytes(maxKeptBatch))
 	if err := b.write(pb, h); err != nil {
@@ -99,12 +99,12 @@ func (h *handle) write(b *Batch) error {
 type deferredBatch struct {
 	waiting atomic.Bool // batch is not empty, or err is set
 
-	mu    sync.Mutex // guards what follows
+	mu    sync.Mutex // guards the fields below
 	batch Batch
-	err   error // of a failed write; the database lacks commits from then on
+	err   error // of a failed write; it is permanent, because the database lacks those commits
 }
 
-// add appends the changes of b, and returns the number and size of all deferred changes.
+// appendBatch appends the changes of b, and returns the number and size of all deferred changes.
 func (d *deferredBatch) add(b *Batch) (changes, size int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

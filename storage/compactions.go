@@ -6,31 +6,33 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// compactions decides when one database compacts: as many at a time as Pebble
-// thinks its backlog needs (GetAllowedWithoutPermission), and none before the
-// database is open, since an open that fails would pull the files away from under
-// them. Unlike Pebble's own scheduler it has no goroutine that looks every 100 ms:
-// what is allowed changes only with a flush or a compaction, and both tell. After a
-// failure of the store there are none, since Pebble would try each again and again.
-// Nor are there any during a pause.
+// compactionScheduler decides when one database compacts. It allows as many concurrent compactions as Pebble asks for
+// (GetAllowedWithoutPermission), and none at these times:
 //
-// It implements pebble.CompactionScheduler and the grant that goes with it. Its
-// lock is never held over a call that takes the database's.
+//   - before the database is open, because a failed open would remove the files that they use;
+//   - after the store has failed, because Pebble would retry each of them forever;
+//   - during a compactionPause.
+//
+// Unlike Pebble's own scheduler, it does not poll every 100 ms. The allowed number changes only after a flush or a
+// compaction, and Pebble reports both.
+//
+// It implements pebble.CompactionScheduler and pebble.CompactionGrantHandle. It never holds its lock during a call that
+// takes the database's lock.
 type compactions struct {
-	stopped func() error           // says whether the store has failed
+	stopped func() error           // returns an error once the store has failed
 	db      pebble.DBForCompaction // set before any other call
-	metrics func() *pebble.Metrics // set by start
-	waiting sync.WaitGroup         // grants on their way
+	metrics func() *pebble.Metrics // set by startScheduling
+	waiting sync.WaitGroup         // goroutines in grantWaiting
 	pause   pause                  // its lock is taken after mu
 
 	mu           sync.Mutex
 	open, closed bool // guarded by mu
 	running      int  // guarded by mu
-	granting     bool // guarded by mu; a goroutine is at it
-	again        bool // guarded by mu; and has to look once more
+	granting     bool // guarded by mu; grantWaiting is running
+	again        bool // guarded by mu; grantWaiting must ask Pebble once more before it returns
 }
 
-// start allows compactions, those that were held back first.
+// startScheduling allows compactions once the database is open, and starts those that are waiting.
 func (c *compactions) start(db *pebble.DB) {
 	c.mu.Lock()
 	c.open, c.metrics, c.pause.resume = true, db.Metrics, c.grantSoon
@@ -41,7 +43,7 @@ func (c *compactions) start(db *pebble.DB) {
 // Register remembers the database.
 func (c *compactions) Register(_ int, db pebble.DBForCompaction) { c.db = db }
 
-// Unregister ends granting; no call to the database is left when it returns.
+// Unregister stops scheduling. When it returns, no call to the database is in progress.
 func (c *compactions) Unregister() {
 	c.mu.Lock()
 	c.closed = true
@@ -50,7 +52,7 @@ func (c *compactions) Unregister() {
 	c.pause.end()
 }
 
-// TrySchedule allows a compaction if there is room. Pebble holds its lock.
+// TrySchedule allows a compaction if another may start now. Pebble holds its lock.
 //
 //nolint:ireturn // Pebble's interface
 func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
@@ -63,19 +65,19 @@ func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	return true, c
 }
 
-// UpdateGetAllowedWithoutPermission comes after each flush. Pebble holds its lock.
+// UpdateGetAllowedWithoutPermission is called after each flush. Pebble holds its lock.
 func (c *compactions) UpdateGetAllowedWithoutPermission() {
 	c.pause.flushed()
 	c.grantSoon()
 }
 
-// Started is part of a grant.
+// Started implements pebble.CompactionGrantHandle.
 func (c *compactions) Started() {}
 
-// MeasureCPU is part of a grant.
+// MeasureCPU implements pebble.CompactionGrantHandle.
 func (c *compactions) MeasureCPU(pebble.CompactionGoroutineKind) {}
 
-// CumulativeStats is part of a grant; it could slow a compaction down.
+// CumulativeStats implements pebble.CompactionGrantHandle. Compactions are not throttled.
 func (c *compactions) CumulativeStats(pebble.CompactionGrantHandleStats) {}
 
 // Done ends a compaction and lets the next one begin.
@@ -91,8 +93,8 @@ func (c *compactions) roomLocked() bool {
 		c.running < c.db.GetAllowedWithoutPermission()
 }
 
-// grantSoon has what is waiting scheduled, by a goroutine that ends before
-// Unregister returns: the caller may hold the database's lock.
+// grantSoon starts waiting compactions. It uses another goroutine, because the caller may hold the database's lock.
+// Unregister waits for that goroutine.
 func (c *compactions) grantSoon() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -104,6 +106,7 @@ func (c *compactions) grantSoon() {
 	c.waiting.Go(c.grant)
 }
 
+// grantWaiting lets Pebble start compactions until it has none waiting or no more may start.
 func (c *compactions) grant() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

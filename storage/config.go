@@ -11,8 +11,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// FS is the file system that everything of a store goes through. Tests pass an
-// in-memory one that can lose what was not synced.
+// FS is the file system for all files of a store. Tests pass an in-memory one that can lose unsynced data.
 type FS = vfs.FS
 
 // DefaultFS returns the operating system's file system.
@@ -22,13 +21,13 @@ func DefaultFS() FS { return vfs.Default }
 
 // Defaults of Config and limits of its fields.
 const (
-	// DefaultMemTableSize is what a group gathers in memory before it is written out.
+	// DefaultMemTableSize is how many bytes a group collects in memory before they are flushed.
 	DefaultMemTableSize = 64 << 20
 	// MinMemTableSize is the smallest Config.MemTableSize.
 	MinMemTableSize = 4 << 10
 	// MaxMemTableSize is the largest Config.MemTableSize; Pebble's arenas end at 4 GiB.
 	MaxMemTableSize = 1 << 30
-	// DefaultMemTables is how many of them may wait before writes stop.
+	// DefaultMemTables is how many memtables may await a flush before commits block.
 	DefaultMemTables = 4
 	// DefaultFlushDelay is how long a range delete stays in memory before it is
 	// written out, so that disk space comes back on an idle group too.
@@ -42,43 +41,38 @@ const (
 	fileCacheShards   = 4
 )
 
-// Config says how to open a store. The zero value of a field without "required"
-// means its default.
+// Config configures a store. Only Dir is required; the zero value of any other field selects its default.
 type Config struct {
 	// FS is the file system; default DefaultFS().
 	FS FS
-	// Dir is the group's state directory: required, made if missing, used by
-	// nothing else. Files in it that the store does not know are left alone.
+	// Dir is the group's state directory. It is created if it is missing, and nothing else may use it. The store leaves
+	// unknown files in it alone.
 	Dir string
 	// Shared holds the caches that all stores of a process share; default: small private ones.
 	Shared *Shared
-	// MemTableSize, bytes; default DefaultMemTableSize. Small in simulation.
+	// MemTableSize is in bytes; default DefaultMemTableSize. Simulations use a small one.
 	MemTableSize int
 	// MemTables, at least 2; default DefaultMemTables.
 	MemTables int
 	// FlushDelay bounds how long a range delete stays in memory; default DefaultFlushDelay.
 	FlushDelay time.Duration
-	// InstallSync is how many bytes of a checkpoint's stream an install takes between two
-	// times that it makes them durable; default InstallSyncBytes.
+	// InstallSync is how many bytes of a checkpoint an Install receives between syncs; default InstallSyncBytes.
 	InstallSync uint64
-	// ReadOnly opens for offline tools: nothing is written or removed, Commit and
-	// every snapshot operation fail. The store must have been opened for writing once.
+	// ReadOnly is for offline tools. Nothing is written or removed, and Commit and every snapshot operation fail. The
+	// store must have been opened for writing before.
 	ReadOnly bool
-	// DB, with ReadOnly, is the database directory to open where the pointer file does not
-	// verify or is gone, for salvage: what it holds is some state of the group, perhaps an
-	// old one, perhaps one that was never in force. Empty = the one that the pointer names.
+	// DB, with ReadOnly, names the database directory to open instead of the one in the pointer file. It is for salvage
+	// when that file is corrupt or missing. The directory may hold an old state, or one that was never active.
 	DB string
-	// Logger; default: silent.
+	// Logger receives the store's log; by default it is discarded.
 	Logger *zap.Logger
-	// Damaged is told of every corruption that Pebble finds, by a read or in the
-	// background; the error wraps record.ErrDamaged and names the file. It is
-	// called with Pebble's locks held: it must neither block nor call the store.
+	// Damaged is called for every corruption that Pebble finds, in a read or in the background. The error wraps
+	// record.ErrDamaged and names the file. Pebble's locks are held, so it must neither block nor call the store.
 	// Default: Fatal.
 	Damaged func(error)
-	// Fatal is told of failures after which this process must not go on: a failed
-	// write of the manifest, a background write error other than a full disk. It must
-	// not call the store, and it should not return; if it does, the store takes no
-	// more writes. Default: an error in the log.
+	// Fatal is called for failures after which the process must exit: a failed write of the manifest, or a background
+	// write error other than a full disk. It must not call the store, and it should not return. If it does, the store
+	// rejects all further writes. Default: log the error.
 	Fatal func(error)
 }
 
@@ -142,7 +136,7 @@ func (s *Shared) EvictBlocks() {
 	release()
 }
 
-// Close gives the caches back. Every store that uses them must be closed before.
+// Close releases the caches. Every store that uses them must be closed first.
 func (s *Shared) Close() {
 	s.files.Unref()
 	s.cache.Unref()

@@ -1,7 +1,38 @@
-// Package storage holds the state of a group in a Pebble database: messages and their indexes, streams, consumers and
-// metadata rows. The databases of a process share caches. It is the only package that uses Pebble, and it knows neither
-// Raft nor NATS: an entry is an index and a term, and a configuration is opaque bytes. All its goroutines have ended
-// when Close returns.
+// Package storage holds the state of a Raft group in a Pebble database: messages and their indexes, streams, consumers
+// and metadata rows. The databases of a process share caches. It is the only package that opens Pebble, and it knows
+// neither Raft nor NATS: an entry is an index and a term, and a configuration is opaque bytes. All its goroutines have
+// exited when Close returns.
+//
+// # From a committed entry into Pebble
+//
+// The state machine (replication/internal/fsm) decodes the commands of committed Raft entries into calls on a Batch:
+//
+//  1. Each message of a StoreBatch command becomes Batch.PutMessage (batch_rows.go), which adds a message row and a
+//     subject row. A due time adds PutDue, and a message ID adds PutDedup.
+//  2. A DeleteBatch command becomes DeleteMessage for single messages, DeleteMessages for ranges, and DeleteSubject,
+//     DeleteDedup and DeleteDue for their index rows.
+//  3. These methods only encode a key (keys.go) and append an operation to the batch, in memory (batch.go).
+//  4. After the last entry that Raft delivered together, the state machine calls SetApplied and Commit (commit.go).
+//     Commit adds the "applied" row, and waits if Pebble is too far behind (backpressure.go).
+//  5. handle.applyBatch has Batch.writeTo (batch_write.go) sort the operations and drop the superseded ones, and applies
+//     the result to Pebble's memtable as one atomic batch. Readers (reader.go, reader_message.go) see it from then on.
+//
+// Commit does not sync, because the Raft log is the only write-ahead log. Pebble flushes whole batches in order, so
+// after a crash the state is exactly that of the earlier index in "applied", and the log replays the rest.
+// DurableApplied is the last index that a crash cannot lose; the log must not be compacted beyond it.
+//
+// Followers use CommitDeferred, which merges consecutive batches in memory until they are large or the state is read.
+// docs/contributing/architecture.md explains this, and how tables are split (spans.go) and compactions paused (pause.go).
+//
+// # Terms
+//
+//   - The active database is the one that serves reads and commits. A handle (handle.go) is an open database with a
+//     reference count, so that a snapshot can replace it while reads are running.
+//   - The reach of a state is the index up to which it includes every Raft entry.
+//   - An envelope is the set of commands in one Raft entry (package replication/command).
+//   - Group 0 is the Raft group that holds the cluster's metadata, as record.MetaRow.
+//   - A sweep is a background task of a stream that works in steps and stores its cursor in a row.
+//   - The stream of a Checkpoint is its files serialized as one byte stream. It is unrelated to streams of messages.
 //
 // # Rows
 //
@@ -18,9 +49,9 @@
 //	M       stream u32, sequence u64                serialized message, or a pack (feature level 11)
 //	J       stream u32, subject (escaped), seq u64  –, or the sequences in a pack
 //	N       stream u32, subject                     record.SubjectStat
-//	B       bucket u64, stream u32, ticket u64      u8 kind of what falls due
+//	B       bucket u64, stream u32, ticket u64      u8 kind of the item that is due
 //	D       stream u32, message id                  u64 sequence, u64 time
-//	E       stream u32, time u64, message id        u64 sequence (time-ordered twin of D; sign bit flipped)
+//	E       stream u32, time u64, message id        u64 sequence (indexes D by time; sign bit flipped)
 //	F       stream u32                              list of the generations in G (opaque; feature level 5)
 //	G       stream u32, generation u64, message id  u64 sequence, u64 time (replaces D and E; feature level 5)
 //	C       stream u32, consumer u32, 0             description of the consumer (opaque)
@@ -31,7 +62,7 @@
 //	W       stream u32, kind u8                     cursor of an unfinished sweep
 //	R       key of a row of group 0                 u64 version, author (16 B), value
 //
-// J, N, B and D to G are derived rows. Those below their stream's first sequence are dead, and sweeps remove them in
+// J, N, B and D to G are derived rows. Those below their stream's first sequence are obsolete, and sweeps remove them in
 // steps. Readers are given a start position, because skipping the tombstones at the start of a prefix is slow.
 //
 // A pack holds several messages (see package pack). All reads of messages and subjects expand it, except ScanRows and
@@ -42,16 +73,6 @@
 //
 // CopyRows reads all rows of some streams while they change, for a move to another group, and Batch.ApplyRow writes them.
 // A new kind of row must start with its stream's ID and be listed in streamPrefixes, or rowStream must know it.
-//
-// # Batches
-//
-// A Batch commits the changes of some entries atomically, together with their last index. The Raft log is the only
-// write-ahead log. Pebble flushes whole batches in order, so after a crash the state is exactly that of the earlier
-// index in "applied", and the log replays the rest. DurableApplied is the last index that a crash cannot lose; the log
-// must not be compacted beyond it.
-//
-// CommitDeferred merges consecutive batches in memory, until they are large or the state is read.
-// docs/contributing/architecture.md explains this, and how tables are split and compactions paused.
 //
 // # Files
 //
@@ -98,7 +119,7 @@
 //
 //	0   4  "HFIN"
 //	4   4  version, 1
-//	8   16 id of the stream, random, of the checkpoint that it is of
+//	8   16 ID of the checkpoint, random
 //	24  8  snapshot index, not 0
 //	32  8  snapshot term
 //	40  8  index of the configuration's entry
@@ -107,12 +128,12 @@
 //	…   2  length of the directory's name, and the name
 //	…   4  number of files in the stream
 //	…   8  length of the stream
-//	…   8  bytes of the stream that are held
-//	…   1  what comes next: 1 head of a file, 2 its name, 3 its data, 4 its checksum, 5 the last checksum
+//	…   8  bytes of the stream that were received
+//	…   1  next part: 1 head of a file, 2 its name, 3 its data, 4 its checksum, 5 the last checksum
 //	…   2  length of that part (0 for data)
-//	…   2  length of what is there of it (0 for data), and the bytes
+//	…   2  length of its received bytes (0 for data), and those bytes
 //	…   8  bytes of the last file that are missing (before a name: its size)
-//	…   4  number of files whose names came; for each: u16 length of the name, name, u64
+//	…   4  number of files whose names were received; for each: u16 length of the name, name, u64
 //	       size, SHA-256 (zero if it is not complete), u8 1 if it is complete
 //	…   4  CRC32C of all before it
 //

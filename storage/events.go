@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// listener counts flushes and passes failures on. Pebble calls it with its locks held.
+// newEventListener returns a listener that counts flushes and reports failures. Pebble calls it with its locks held.
 func (s *Store) listener(h *handle, mode openMode) *pebble.EventListener {
 	return &pebble.EventListener{
 		FlushEnd: func(info pebble.FlushInfo) {
@@ -25,7 +25,7 @@ func (s *Store) listener(h *handle, mode openMode) *pebble.EventListener {
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
 			h.corrupt.Store(&info.Path)
 			if mode == modeVerify {
-				return // of another replica: what is in force here is not damaged
+				return // the files belong to a checkpoint or an install, and the reader gets the error
 			}
 			s.cfg.Damaged(record.Damaged(info.Path, "%w", info.Details))
 		},
@@ -34,14 +34,14 @@ func (s *Store) listener(h *handle, mode openMode) *pebble.EventListener {
 			switch {
 			case errors.Is(err, syscall.ENOSPC):
 				h.flushed.ended(err)
-			case !pebble.IsCorruptionError(err): // that has its own event
+			case !pebble.IsCorruptionError(err): // DataCorruption reports those
 				s.fatal(fmt.Errorf("background write in %s: %w", h.path, err))
 			}
 		},
 	}
 }
 
-// ease wakes who waits in room.
+// signalProgress wakes a commit that is blocked in waitForCapacity.
 func (h *handle) ease() {
 	select {
 	case h.eased <- struct{}{}:
@@ -49,19 +49,19 @@ func (h *handle) ease() {
 	}
 }
 
-// logger adapts Pebble's log. Its fatal messages end the process elsewhere than in a library.
+// pebbleLogger passes Pebble's log to zap. Fatal messages go to a callback, because a library must not exit the process.
 type logger struct {
 	log   *zap.Logger
 	fatal func(error)
 }
 
-// Infof logs what Pebble finds worth telling, which is little with our listener.
+// Infof logs at the debug level. With a custom event listener, Pebble has few such messages.
 func (l logger) Infof(format string, args ...any) { l.log.Debug(fmt.Sprintf(format, args...)) }
 
-// Errorf logs an error that Pebble goes on after.
+// Errorf logs an error that Pebble can recover from.
 func (l logger) Errorf(format string, args ...any) { l.log.Error(fmt.Sprintf(format, args...)) }
 
-// Fatalf hands over an error that Pebble cannot go on after.
+// Fatalf reports an error that Pebble cannot recover from. Unlike Pebble's own logger, it returns.
 func (l logger) Fatalf(format string, args ...any) {
 	e := &fatalError{text: "pebble: " + fmt.Sprintf(format, args...)}
 	for _, a := range args {
@@ -72,7 +72,7 @@ func (l logger) Fatalf(format string, args ...any) {
 	l.fatal(e)
 }
 
-// fatalError is what Pebble cannot go on after, with the error it told of.
+// fatalError is a fatal message of Pebble, with the error among its arguments, if any.
 type fatalError struct {
 	text  string
 	cause error
@@ -81,5 +81,5 @@ type fatalError struct {
 // Error implements error.
 func (e *fatalError) Error() string { return e.text }
 
-// Unwrap returns the error that Pebble told of.
+// Unwrap returns the error that Pebble reported.
 func (e *fatalError) Unwrap() error { return e.cause }

@@ -18,8 +18,8 @@ import (
 // importFile is the table that ImportRows is writing, in the group's directory.
 const importFile = "import.sst"
 
-// Open opens the checkpoint for reading, with small caches of its own. The result does not depend on the store that the
-// checkpoint was taken of. It must be closed before the checkpoint.
+// Open opens the checkpoint for reading, with small caches of its own. The result does not depend on the source store.
+// It must be closed before the checkpoint.
 func (c *Checkpoint) Open() (*Store, error) {
 	ignore := func(error) {} // the read that finds corruption also returns it
 	return Open(Config{FS: c.s.fs, Dir: c.s.cfg.Dir, DB: c.name, ReadOnly: true, Damaged: ignore, Fatal: ignore})
@@ -61,8 +61,9 @@ func (s *Store) ExportStreams(omit []record.StreamID, f func(key, value []byte) 
 	})
 }
 
-// ImportRows fills an empty store with the rows of an ExportRows, which rows passes to put in the same order. It writes
-// finished tables, so it needs neither a memtable nor compactions. The rows are durable when it returns.
+// ImportRows fills an empty store with the rows of an ExportRows. The function rows must call put for each, in the
+// exported order. The import writes finished tables, so it needs neither a memtable nor compactions. The rows are
+// durable when it returns.
 func (s *Store) ImportRows(ctx context.Context, rows func(put func(key, value []byte) error) error) error {
 	if err := s.writable(); err != nil {
 		return err
@@ -85,8 +86,8 @@ func (s *Store) ImportRows(ctx context.Context, rows func(put func(key, value []
 	})
 }
 
-// RewriteDescriptions returns a put for the rows of an ExportRows. It passes them on, with each stream's description
-// replaced by the result of rewrite.
+// RewriteDescriptions wraps a put function for the rows of an ExportRows. The wrapper replaces each stream's description
+// with the result of rewrite, and passes all other rows unchanged.
 func RewriteDescriptions(
 	put func(key, value []byte) error, rewrite func(description []byte, state record.StreamState) ([]byte, error),
 ) func(key, value []byte) error {

@@ -35,7 +35,7 @@ func makeDir(fsys FS, dir string) error {
 	return syncDir(fsys, parent)
 }
 
-// writeFile writes a file and syncs it; its directory entry is the caller's.
+// writeFile writes a file and syncs it. The caller must sync the directory.
 func writeFile(fsys FS, name string, data []byte) error {
 	f, err := fsys.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -51,7 +51,7 @@ func writeFile(fsys FS, name string, data []byte) error {
 	return nil
 }
 
-// errNotReplaced says of a failed replaceFile that the old file is surely the one in force.
+// errNotReplaced marks an error of replaceFile after which the old file is certain to be unchanged.
 var errNotReplaced = errors.New("not replaced")
 
 // replaceFile replaces dir/name durably and atomically.

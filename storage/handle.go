@@ -19,25 +19,25 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// handle is one open database. The store replaces it as a whole when a snapshot
-// is installed; readers that are at work keep the one they started with.
+// handle is one open database. The store switches to a new handle when a snapshot is installed. Running reads keep the
+// handle that they started with.
 type handle struct {
 	db          *pebble.DB
 	lock        *pebble.Lock
 	compactions *compactions
 	name        string // within the group's directory
 	path        string
-	lists       string // the file that listed the tables when it was opened
+	lists       string // the newest manifest at the time of the open, for error messages
 	opened      atomic.Bool
 
 	refs   int  // guarded by Store.mu; the store itself holds one
-	remove bool // guarded by Store.mu; the files go when it is closed
+	remove bool // guarded by Store.mu
 
 	deferred deferredBatch
 	busy     busyStreams
 
-	unseen  int           // bytes committed since room looked; guarded by Store.commitMu
-	eased   chan struct{} // a flush or a compaction has ended; cap 1
+	unseen  int           // committed since waitForCapacity last checked; guarded by Store.commitMu
+	eased   chan struct{} // signals the end of a flush or a compaction; capacity 1
 	flushed flushes
 	flushes atomic.Uint64          // completed flushes
 	corrupt atomic.Pointer[string] // file of the last corruption found
@@ -46,10 +46,10 @@ type handle struct {
 	durable   durable // guarded by durableMu
 }
 
-// durable is the reach of the tables as it was last read.
+// durableCache caches the result of durableReach.
 type durable struct {
 	known bool
-	at    uint64 // value of flushes that reach belongs to
+	at    uint64 // handle.flushCount when reach was read
 	reach uint64
 }
 
@@ -62,8 +62,8 @@ const (
 	modeVerify // read-only, outside of the shared caches
 )
 
-// pebbleFormat is pinned: a newer library must not raise the format of the files
-// by itself, since an older replica has to open a checkpoint of them.
+// pebbleFormat is pinned. A newer Pebble must not upgrade the files automatically, because a replica that runs an older
+// release has to open checkpoints of them.
 const pebbleFormat = pebble.FormatTableFormatV6
 
 const (
@@ -77,7 +77,7 @@ const (
 	l0TableSize = 8 << 20
 )
 
-// openDB opens or makes a database. The caller closes it by retire, release or closeHandle.
+// openDB opens or creates a database. The caller closes it with retire, release or closeHandle.
 func (s *Store) openDB(name string, mode openMode) (*handle, error) {
 	h := &handle{
 		name: name, path: s.fs.PathJoin(s.cfg.Dir, name), refs: 1, compactions: &compactions{stopped: s.failed},
@@ -92,7 +92,7 @@ func (s *Store) openDB(name string, mode openMode) (*handle, error) {
 		return nil, err
 	}
 	var err error
-	// Locked here and not by Pebble, so that "in use" is never taken for damage.
+	// Take the lock here instead of in pebble.Open, so that openError never mistakes "in use" for corruption.
 	if h.lock, err = pebble.LockDirectory(h.path, s.fs); err != nil {
 		return nil, fmt.Errorf("lock %s: %w", h.path, err)
 	}
@@ -111,8 +111,8 @@ func (s *Store) openDB(name string, mode openMode) (*handle, error) {
 	return h, nil
 }
 
-// dropLogs removes write-ahead logs, which hold nothing. Pebble would flush what it reads there before it is open: on a
-// full disk it would try that for ever, without a pause.
+// removeWALs removes Pebble's write-ahead logs, which are always empty. If it found one, Pebble would flush during the
+// open, and on a full disk it would retry that forever in a tight loop.
 func (h *handle) dropLogs(fsys FS) error {
 	names, err := fsys.List(h.path)
 	if err != nil {
@@ -128,8 +128,8 @@ func (h *handle) dropLogs(fsys FS) error {
 	return nil
 }
 
-// openError says damage unless the operating system failed: a database that the
-// pointer names was complete once, so all that Pebble may complain of is wrong in its files.
+// openError classifies a failure of pebble.Open as corruption, unless it is an operating system error other than a
+// missing file. The pointer file only names databases that were complete, so any other failure means corrupt files.
 func openError(fsys FS, h *handle, err error) error {
 	var errno syscall.Errno
 	if errors.As(err, &errno) && !errors.Is(err, fs.ErrNotExist) {
@@ -141,8 +141,8 @@ func openError(fsys FS, h *handle, err error) error {
 	}
 }
 
-// fileIn finds the file of a directory that a text of Pebble names: a file name, or
-// the number of a table. Without one it is the directory.
+// fileNamedIn returns the file in dir that an error text of Pebble mentions, by name or by table number. If there is
+// none, it returns dir.
 func fileIn(fsys FS, dir, text string) string {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -160,7 +160,7 @@ func fileIn(fsys FS, dir, text string) string {
 	return dir
 }
 
-// tableNumber finds the number of a table in a text, six digits at least, "" if there is none.
+// tableNumber returns the first number of at least six digits in text, or "" if there is none.
 func tableNumber(text string) string {
 	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return r < '0' || r > '9' }) {
 		if len(word) >= 6 {
@@ -170,11 +170,13 @@ func tableNumber(text string) string {
 	return ""
 }
 
-// formatMarker starts the name of the file that says Pebble's format; it ends in the number.
+// formatMarker starts the name of Pebble's format marker file. The name ends in the format's number.
 const formatMarker = "marker.format-version."
 
-// checkFormat refuses the files of a newer Pebble: they are not damaged. It notes what lists the tables: Pebble takes the
-// damaged end of that for a torn write, so that what it lists there is missing without an error.
+// checkFormat rejects the files of a newer Pebble with record.ErrFormat, so that they are not reported as corrupt.
+//
+// It also sets manifestPath. Pebble treats a corrupt end of the manifest as a torn write and silently omits the tables
+// listed there, so errors about missing rows name the manifest.
 func (h *handle) checkFormat(fsys FS) error {
 	names, err := fsys.List(h.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -238,7 +240,8 @@ func (s *Store) options(h *handle, mode openMode) *pebble.Options {
 	return o
 }
 
-// wrap marks corruption as damage and names the file.
+// wrapCorruption converts a corruption error of Pebble into one that wraps record.ErrDamaged and names the file. It
+// returns other errors, and nil, unchanged.
 func (h *handle) wrap(err error) error {
 	if err == nil || !pebble.IsCorruptionError(err) {
 		return err
@@ -248,18 +251,18 @@ func (h *handle) wrap(err error) error {
 		path = *p
 	}
 	if info := pebble.ExtractDataCorruptionInfo(err); info != nil {
-		path, err = info.Path, info.Details // err has a line of Pebble's own about them
+		path, err = info.Path, info.Details // omits the line that Pebble adds to the details
 	}
 	return record.Damaged(path, "%w", err)
 }
 
-// badRow says that a row does not have its form: the checksum of its block was
-// right, so it was written wrong or by a build that did not raise the format version.
+// malformedRow returns the error for a row that cannot be decoded. The checksum of its block was valid, so the row was
+// written incorrectly, or by a build that changed the format without raising its version.
 func (h *handle) badRow(key []byte, err error) error {
 	return record.Damaged(h.path, "row %q: %w", key, err)
 }
 
-// get calls f with the value of a key, valid during the call; ok says that there is one.
+// get calls f with the value of a key, which is valid during the call. ok reports whether the key exists.
 func (h *handle) get(key []byte, f func(val []byte) error) (ok bool, err error) {
 	return h.getFrom(h.db, key, f)
 }
@@ -278,15 +281,15 @@ func (h *handle) getFrom(rows pebble.Reader, key []byte, f func(val []byte) erro
 	return true, h.wrap(closer.Close())
 }
 
-// putMeta writes one of the store's own rows outside of a batch.
+// putStoreRow writes one of the store's own rows outside of a batch.
 func (h *handle) putMeta(name string, val []byte) error {
-	if err := h.writeDeferred(); err != nil { // the row may vouch for earlier commits
+	if err := h.writeDeferred(); err != nil { // the row may claim that earlier commits are present
 		return err
 	}
 	return h.wrap(h.db.Set(metaKey(nil, name), val, pebble.NoSync))
 }
 
-// touch writes the row of the format version once more, as it is: so there is something to flush.
+// rewriteFormatRow writes the format row again, unchanged, so that the memtable is not empty.
 func (h *handle) touch() error {
 	var version []byte
 	_, err := h.get(metaKey(nil, metaFormat), func(v []byte) error {
@@ -299,7 +302,7 @@ func (h *handle) touch() error {
 	return h.putMeta(metaFormat, version)
 }
 
-// load checks the format version and reads how far the state has come.
+// loadApplied checks the format version and reads the state's position in the Raft log.
 func (h *handle) load() (Applied, error) {
 	var a Applied
 	ok, err := h.get(metaKey(nil, metaFormat), func(v []byte) error {
@@ -375,12 +378,11 @@ func parseWord(v []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(v), nil
 }
 
-// durableReach reads the reach of the state from tables only. The result is kept
-// until another flush is done.
+// durableReach returns the reach of the flushed tables, ignoring the memtables. The result is cached until the next flush.
 func (h *handle) durableReach() (uint64, error) {
 	h.durableMu.Lock()
 	defer h.durableMu.Unlock()
-	// Counted before it is read: a flush in between costs one more read, not a stale value.
+	// Load the count before the read. A flush in between then causes one more read, and never a stale result.
 	at := h.flushes.Load()
 	if h.durable.known && h.durable.at == at {
 		return h.durable.reach, nil

@@ -10,21 +10,21 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// StateHash sums up a state, to compare replicas: equal at equal Index if and only
-// if the rows are.
+// StateHash is a digest of a state, for comparing replicas. Two hashes with the same Index are equal if and only if the
+// rows are equal.
 type StateHash struct {
 	Index uint64
 	Rows  uint64
 	Sum   [sha256.Size]byte
 }
 
-// String gives index, rows and the first bytes of the sum, for a log.
+// String returns the index, the number of rows and the first bytes of the sum, for a log.
 func (h StateHash) String() string {
 	return fmt.Sprintf("%d/%d/%x", h.Index, h.Rows, h.Sum[:8])
 }
 
-// StateHash reads every row. Left out is what replicas may differ in: the index
-// covered by the last local snapshot, and the format version.
+// StateHash hashes every row except the two in which replicas may differ: the index of the last local snapshot, and the
+// format version.
 func (s *Store) StateHash(ctx context.Context) (StateHash, error) {
 	var out StateHash
 	err := s.view(func(h *handle) (err error) {
@@ -34,7 +34,7 @@ func (s *Store) StateHash(ctx context.Context) (StateHash, error) {
 	return out, err
 }
 
-// hashCheck is after how many rows a long read looks whether it is still wanted.
+// cancelCheckRows is the number of rows after which a long read checks for cancellation.
 const hashCheck = 4096
 
 func (h *handle) stateHash(ctx context.Context) (StateHash, error) {

@@ -20,7 +20,7 @@ func generationPrefix(dst []byte, stream record.StreamID, generation uint64) []b
 	return binary.BigEndian.AppendUint64(appendStream(dst, prefixID, stream), generation)
 }
 
-// PutID stores a message ID in a generation of its stream.
+// PutID stores a message ID in a generation of its stream. A generation is a set of IDs that are deleted together.
 func (b *Batch) PutID(stream record.StreamID, generation uint64, row DedupRow) {
 	at := len(b.arena)
 	b.arena = append(generationPrefix(b.arena, stream, generation), row.ID...)
@@ -43,7 +43,7 @@ func (b *Batch) PutIDIndex(stream record.StreamID, index []byte) {
 	b.put(at, len(b.arena), index)
 }
 
-// IDIndex returns what PutIDIndex stored, or nil.
+// IDIndex returns the list that PutIDIndex stored, or nil.
 func (s *Store) IDIndex(stream record.StreamID) (index []byte, err error) {
 	_, err = s.get(appendStream(nil, prefixIDIndex, stream), func(v []byte) error {
 		index = bytes.Clone(v)
@@ -57,7 +57,7 @@ func (s *Store) IDIndex(stream record.StreamID) (index []byte, err error) {
 func (s *Store) FindID(stream record.StreamID, generations []uint64, id string) (seq uint64, at int64, err error) {
 	err = s.view(func(h *handle) error {
 		lower := appendStream(nil, prefixID, stream)
-		// Get would read a block of the last level for every generation.
+		// Get ignores the Bloom filters of the last level, and would read a block there for every generation.
 		it, err := h.db.NewIter(&pebble.IterOptions{
 			LowerBound: lower, UpperBound: appendSuccessor(nil, lower), UseL6Filters: true,
 		})

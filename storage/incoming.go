@@ -14,24 +14,23 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// CheckpointID names the stream of one checkpoint: no two checkpoints have the same,
-// whoever made them. Zero names none.
+// CheckpointID identifies a checkpoint. It is random, and so unique across nodes. The zero value means no checkpoint.
 type CheckpointID [16]byte
 
 const (
-	// incomingFile says how far the install of a snapshot has come; see the package comment.
+	// incomingFile records the progress of a snapshot install; see the package comment.
 	incomingFile    = "INCOMING"
 	incomingMagic   = "HFIN"
 	incomingVersion = 1
 
-	// InstallSyncBytes is how much of a stream an install takes between two times that it
-	// makes it durable: what a power cut can make it ask for again.
+	// InstallSyncBytes is how many bytes an install receives between syncs. At most that much is sent again after a
+	// power failure.
 	InstallSyncBytes = 8 << 20
 )
 
 const maxConfSize = 1 << 24
 
-// readIncoming returns the unfinished install of a group's directory, nil without one.
+// readIncoming returns the record of the unfinished install in a group's directory, or nil if there is none.
 func readIncoming(fsys FS, dir string) (*incoming, error) {
 	b, err := readFile(fsys, fsys.PathJoin(dir, incomingFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -43,8 +42,9 @@ func readIncoming(fsys FS, dir string) (*incoming, error) {
 	return parseIncoming(b)
 }
 
-// keepIncoming decides at an open what of an unfinished install stays. Only a record that
-// this build can go on from counts: whatever else is there was never promised to anybody.
+// recoverInstall runs in Open. It keeps an unfinished install if its record is valid, its files are present and its
+// snapshot is ahead of the state. Otherwise it removes the record, which is safe because the install was never
+// reported as complete.
 func (s *Store) keepIncoming(ptr *Pointer, applied *Applied) error {
 	r, err := readIncoming(s.fs, s.cfg.Dir)
 	switch {
@@ -60,7 +60,7 @@ func (s *Store) keepIncoming(ptr *Pointer, applied *Applied) error {
 	return s.removeRecord()
 }
 
-// holds says that the files that a record names are there.
+// hasInstallFiles reports whether the files that a record lists exist, with at least the recorded bytes.
 func (s *Store) holds(r *incoming) bool {
 	for i := range r.have {
 		f := &r.have[i]
@@ -80,7 +80,7 @@ func (r *incoming) leftOf(i int) uint64 {
 	return r.left
 }
 
-// removeRecord removes INCOMING, durably and before what it names.
+// removeInstallRecord durably removes INCOMING. That must precede the removal of the directory that it names.
 func (s *Store) removeRecord() error {
 	err := s.fs.Remove(s.fs.PathJoin(s.cfg.Dir, incomingFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -92,8 +92,8 @@ func (s *Store) removeRecord() error {
 	return syncDir(s.fs, s.cfg.Dir)
 }
 
-// Held returns how many bytes of a checkpoint's stream an interrupted install has made
-// durable; 0 if it is of another stream. ContinueInstall goes on from there.
+// Held returns how many bytes of a checkpoint an interrupted install has made durable, or 0 if there is no such install
+// of this checkpoint. ContinueInstall resumes at that offset.
 func (s *Store) Held(id CheckpointID) int64 {
 	s.in.mu.Lock()
 	defer s.in.mu.Unlock()
@@ -103,8 +103,7 @@ func (s *Store) Held(id CheckpointID) int64 {
 	return 0
 }
 
-// dropHeld forgets an interrupted install and removes its files, unless it goes on at the
-// moment or keep says otherwise.
+// dropSavedInstall removes an interrupted install and its files, unless an install is running or keep returns true.
 func (s *Store) dropHeld(keep func(r *incoming) bool) error {
 	s.in.mu.Lock()
 	r := s.in.held
@@ -117,7 +116,7 @@ func (s *Store) dropHeld(keep func(r *incoming) bool) error {
 	return s.removeInstall(r.db)
 }
 
-// removeInstall removes a directory that is not in force, the record that names it first.
+// removeInstall removes INCOMING, and then the directory of an unfinished install.
 func (s *Store) removeInstall(db string) error {
 	if err := s.removeRecord(); err != nil {
 		return err
@@ -125,9 +124,9 @@ func (s *Store) removeInstall(db string) error {
 	return removeTree(s.fs, s.cfg.Dir, db)
 }
 
-// ContinueInstall is BeginInstall for the stream that id names: it goes on where an
-// interrupted install of the same stream has come to (Held), also after a restart. What
-// is left of an install of another stream is removed. Suspend makes it one to go on with.
+// ContinueInstall is BeginInstall for a transfer that can resume. If an install of the same checkpoint was interrupted,
+// even before a restart, it resumes at the offset that Held returns. Otherwise it starts a new install, and removes the
+// files of any other. Call Suspend if the transfer is interrupted.
 func (s *Store) ContinueInstall(id CheckpointID, meta SnapshotMeta) (*Install, error) {
 	s.in.mu.Lock()
 	r := s.in.held
@@ -155,8 +154,8 @@ func (s *Store) ContinueInstall(id CheckpointID, meta SnapshotMeta) (*Install, e
 	return i, nil
 }
 
-// resume rebuilds an install from its record. The part of a file that is there is read
-// again, so that its checksum covers what the disk holds.
+// resumeInstall rebuilds an install from its record. It rereads the partial file, so that the file's checksum covers the
+// bytes that are really on disk.
 func (s *Store) resume(r *incoming) (*Install, error) {
 	if err := s.writable(); err != nil {
 		return nil, err
@@ -180,7 +179,7 @@ func (s *Store) resume(r *incoming) (*Install, error) {
 	case stepFileName:
 		i.all.Write(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(r.need)), r.left))
 	case stepFileData, stepFileSum:
-		i.files++ // it is one of those still to come
+		i.files++ // the partial file is in r.received, but is not complete
 		if err := i.reopen(&r.have[len(r.have)-1]); err != nil {
 			return nil, err
 		}
@@ -189,7 +188,7 @@ func (s *Store) resume(r *incoming) (*Install, error) {
 	return i, nil
 }
 
-// reopen opens the file that was being written and reads what is there.
+// reopenFile opens the partial file and hashes the bytes that were already received.
 func (i *Install) reopen(f *heldFile) error {
 	path := i.s.fs.PathJoin(i.path, f.name)
 	file, err := i.s.fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
@@ -208,7 +207,7 @@ func (i *Install) reopen(f *heldFile) error {
 	return nil
 }
 
-// save makes durable what was received so far, and then the record that says so.
+// saveProgress syncs the bytes received so far, and then records them in INCOMING.
 func (i *Install) save() error {
 	if i.id == (CheckpointID{}) || i.step <= stepHead || i.step >= stepEnd || i.written == i.synced {
 		return nil
@@ -239,8 +238,8 @@ func (i *Install) save() error {
 	return nil
 }
 
-// Suspend ends an install whose stream was cut, and keeps what came of it: Held says how
-// much that is. One that failed by itself, or that has no id, is aborted.
+// Suspend ends an install whose transfer was interrupted, and keeps the received bytes; Held returns their number. An
+// install that has failed, or that was started by BeginInstall, is aborted instead.
 func (i *Install) Suspend() error {
 	if i.done {
 		return nil
@@ -261,8 +260,8 @@ func (i *Install) Suspend() error {
 	return err
 }
 
-// leave makes room for another install; held says that this one is to be gone on with.
-func (i *Install) leave(held bool) { //nolint:revive // what becomes of the record
+// releaseSlot allows another install to start. If resumable is set, the store keeps the record of this one.
+func (i *Install) leave(held bool) { //nolint:revive // the flag is the outcome of the install
 	i.s.in.mu.Lock()
 	defer i.s.in.mu.Unlock()
 	i.s.in.busy = false

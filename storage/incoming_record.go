@@ -8,29 +8,31 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// incoming is the content of the file INCOMING: an unfinished install.
+// installRecord is the content of the file INCOMING: the progress of an unfinished Install.
 type incoming struct {
 	id   CheckpointID
 	meta SnapshotMeta
-	db   string // its directory
-	// what the stream said at its head
-	files  uint32 // all of them
+	db   string // the directory that receives the files
+
+	// From the header of the checkpoint stream.
+	files  uint32
 	length uint64
-	// where it is
+
+	// The state of the parser; see the same fields of Install.
 	written uint64
 	step    installStep
 	need    int
-	buf     []byte // of the part that step is at
-	left    uint64 // bytes of the last file still to come
+	buf     []byte
+	left    uint64
 	have    []heldFile
 }
 
-// heldFile is a file of an install; only the last one can be incomplete.
+// receivedFile is a file of an install. Only the last one can be incomplete.
 type heldFile struct {
 	name string
 	size uint64
 	done bool
-	sum  [sha256.Size]byte // of a complete one
+	sum  [sha256.Size]byte // set once done is
 }
 
 func (r *incoming) marshal() []byte {
@@ -67,7 +69,7 @@ func (r *incoming) marshal() []byte {
 	return binary.BigEndian.AppendUint32(b, castagnoliSum(b))
 }
 
-// cursor reads fixed words; what is too short sets bad.
+// fieldReader decodes consecutive big-endian fields. A read past the end returns zeros and sets malformed.
 type cursor struct {
 	b   []byte
 	bad bool
@@ -89,8 +91,8 @@ func (c *cursor) u32() uint32 { return binary.BigEndian.Uint32(c.take(4)) }
 
 func (c *cursor) u64() uint64 { return binary.BigEndian.Uint64(c.take(8)) }
 
-// parseIncoming reads what marshal wrote; anything else is record.ErrDamaged, a version
-// of another build record.ErrFormat.
+// parseIncoming decodes the output of marshal. The error wraps record.ErrFormat for an unknown version, and
+// record.ErrDamaged for any other invalid input.
 func parseIncoming(b []byte) (*incoming, error) {
 	if len(b) < 12 || string(b[:4]) != incomingMagic ||
 		castagnoliSum(b[:len(b)-4]) != binary.BigEndian.Uint32(b[len(b)-4:]) {
@@ -135,10 +137,10 @@ func badIncoming(format string, args ...any) error {
 	return fmt.Errorf("%w: record of an install: %s", record.ErrDamaged, fmt.Sprintf(format, args...))
 }
 
-// open says that a file is being received.
+// inFile reports whether the last file is still being received.
 func (r *incoming) open() bool { return r.step == stepFileData || r.step == stepFileSum }
 
-// check says that the parts of a record agree: a resumed install counts on it.
+// validate checks that the fields of a record are consistent, which resumeInstall relies on.
 func (r *incoming) check() error {
 	_, named := generation(r.db, dbPrefix)
 	have := uint64(len(r.have))
@@ -167,7 +169,7 @@ func (r *incoming) check() error {
 	return nil
 }
 
-// checkFiles returns where in the stream the files end that are there.
+// checkFiles validates the received files, and returns the stream offset at which their bytes end.
 func (r *incoming) checkFiles() (uint64, error) {
 	at := uint64(streamHeadSize)
 	names := make(map[string]bool, len(r.have))
@@ -191,8 +193,8 @@ func (r *incoming) checkFiles() (uint64, error) {
 	return at, nil
 }
 
-// size is how long the part of a step is, that of a name is what it says; -1 for a step
-// that an install is not interrupted at.
+// partSize returns the valid size of the part that a step reads. For a file name it is the given length, limited to the
+// valid range. It returns -1 for a step at which progress is never saved.
 func (step installStep) size(name int) int {
 	switch step {
 	case stepFileHead:

@@ -14,38 +14,40 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Install receives the stream of a checkpoint into a database directory of its
-// own. Nothing of the state in force changes before Commit. Not safe for
-// concurrent use.
+// Install receives the byte stream of a checkpoint into a new database directory. The active state does not change before
+// Commit. It is not safe for concurrent use.
 type Install struct {
 	s          *Store
-	id         CheckpointID // zero: nothing is kept of one that is cut
+	id         CheckpointID // zero if the install cannot resume
 	meta       SnapshotMeta
-	name, path string
+	name, path string // of the new directory
 
+	// The parser buffers each part of the stream (a header, name or checksum) until it is complete. File data is written
+	// directly.
 	step    installStep
-	buf     []byte // of a part that is gathered before it is read
-	need    int
-	files   uint32 // still to come
-	count   uint32 // all of them
-	length  uint64 // of the stream, as it says
-	written uint64
+	buf     []byte // the received bytes of the current part
+	need    int    // the full size of the current part
+	files   uint32 // files that are not complete yet
+	count   uint32 // from the stream's header
+	length  uint64 // from the stream's header
+	written uint64 // bytes of the stream received so far
 	names   map[string]bool
-	have    []heldFile // those that came, the one being written included
+	have    []heldFile // including the file that is being written
 
-	synced   uint64 // what of written the record says
-	recorded bool   // there is a record
+	synced   uint64 // the value of written in INCOMING
+	recorded bool   // INCOMING exists for this install
 
-	file vfs.File // being written
-	at   int64    // where in it
-	left uint64   // bytes of it still to come
-	sum  hash.Hash
-	all  hash.Hash
+	file vfs.File // the file that is being written
+	at   int64
+	left uint64
+	sum  hash.Hash // of the current file's data
+	all  hash.Hash // of the stream without file data, for the trailer
 
-	err  error // the first failure; everything but Abort returns it
-	done bool  // committed or aborted
+	err  error // the first failure; Write and Commit return it
+	done bool  // committed, suspended or aborted
 }
 
+// installStep is the part of the stream that the parser expects next. The values are stored in INCOMING.
 type installStep int
 
 const (
@@ -58,9 +60,9 @@ const (
 	stepEnd
 )
 
-// BeginInstall starts to receive a snapshot of another replica. meta is what the
-// sender says of it (Checkpoint.Meta). One of Commit, Abort and Suspend ends it. There
-// is one at a time; what an interrupted one has left is removed.
+// BeginInstall starts to receive a snapshot from another replica. meta is the sender's Checkpoint.Meta. The caller must
+// end the install with Commit, Abort or Suspend, and may run only one at a time. The files of an interrupted install are
+// removed.
 func (s *Store) BeginInstall(meta SnapshotMeta) (*Install, error) {
 	if err := s.writable(); err != nil {
 		return nil, err
@@ -96,10 +98,10 @@ func (i *Install) begin() {
 	i.expect(stepHead, streamHeadSize)
 }
 
-// Written returns how many bytes of the stream were taken: where the next Write goes on.
+// Written returns how many bytes of the stream were received, which is the offset of the next Write.
 func (i *Install) Written() int64 { return int64(i.written) }
 
-// Write takes the next bytes of the stream. After an error only Abort is left.
+// Write receives the next bytes of the stream. After an error, the install can only be aborted.
 func (i *Install) Write(p []byte) (int, error) {
 	if i.done {
 		return 0, fmt.Errorf("storage: install %w", record.ErrClosed)
@@ -121,7 +123,7 @@ func (i *Install) expect(step installStep, need int) {
 	i.step, i.need, i.buf = step, need, i.buf[:0]
 }
 
-// take consumes some bytes: data of a file as it comes, other parts when they are complete.
+// consumeBytes consumes p up to the end of the current part, and parses that part if it is complete.
 func (i *Install) take(p []byte) (int, error) {
 	switch i.step {
 	case stepFileData:
@@ -154,7 +156,7 @@ func (i *Install) takeData(p []byte) (int, error) {
 	return n, nil
 }
 
-// part reads a complete part.
+// parsePart handles a complete part and advances to the next step.
 func (i *Install) part() error {
 	if i.step != stepTrailer {
 		i.all.Write(i.buf)
@@ -216,7 +218,7 @@ func (i *Install) create(name string) error {
 	return nil
 }
 
-// plainName says that a name stays within its directory on every system.
+// isSafeFileName reports whether a received file name stays within its directory on every system, and is not the lock file.
 func plainName(name string) bool {
 	for _, c := range []byte(name) {
 		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
@@ -256,11 +258,11 @@ func (i *Install) end() error {
 	return nil
 }
 
-// Commit checks the received state (complete, every row readable, reaching
-// meta.Index) and publishes it: from then on the pointer names it, also after a
-// crash. Activate puts it in use. After an error the install is aborted and the
-// state in force is as before. Interrupt ends it with ErrInterrupted, and what was
-// received is kept as by Suspend.
+// Commit checks that the received state is complete, is readable and reaches meta.Index. It then names the state in the
+// pointer file, which survives a crash. Activate switches the store to it.
+//
+// After an error the active state is unchanged, and the install has ended. If Interrupt is called during the check, Commit
+// returns ErrInterrupted and keeps the received bytes as Suspend does.
 func (i *Install) Commit() error {
 	if i.done {
 		return fmt.Errorf("storage: install %w", record.ErrClosed)
@@ -289,20 +291,20 @@ func (i *Install) Commit() error {
 	}
 	err = s.publish(Pointer{DB: i.name, Snapshot: i.meta, Installed: true})
 	if notPublished(err) && !i.recorded {
-		return errors.Join(err, i.Abort()) // nothing can go on with it
+		return errors.Join(err, i.Abort()) // it cannot resume without a record
 	}
-	// From here on the directory may be the group's state, or be gone on with: it is not removed on an error.
+	// From here on, an error must not remove the directory: the pointer file may name it, or the install may resume.
 	i.done = true
 	i.leave(err != nil)
 	if err != nil {
 		return err
 	}
-	// The snapshot is the group's state, whatever becomes of the leftovers: Open removes them, too.
+	// The snapshot is now the group's state. A failed cleanup is only logged, because Open also removes leftovers.
 	if i.recorded {
 		err = s.removeRecord()
 	}
 	if ptr.DB != h.name {
-		// An earlier install was never put in use.
+		// An earlier install was committed but never activated.
 		err = errors.Join(err, removeTree(s.fs, s.cfg.Dir, ptr.DB))
 	}
 	if err != nil {
@@ -311,6 +313,7 @@ func (i *Install) Commit() error {
 	return nil
 }
 
+// checkAndSync checks that the whole stream was received, and syncs the directories.
 func (i *Install) complete() error {
 	switch {
 	case i.err != nil:
@@ -324,8 +327,7 @@ func (i *Install) complete() error {
 	return syncDir(i.s.fs, i.s.cfg.Dir)
 }
 
-// verify reads every row, and with them the checksum of every block: a damaged
-// sender must not pass its damage on.
+// verifyRows reads every row, which checks the checksum of every block, so that a sender's corruption does not spread.
 func (i *Install) verify() error {
 	h, err := i.s.openDB(i.name, modeVerify)
 	if err != nil {
@@ -354,7 +356,7 @@ func (i *Install) wanted() bool {
 	}
 }
 
-// Abort drops what was received. It does nothing after Commit.
+// Abort removes the received files. It does nothing after Commit or Suspend.
 func (i *Install) Abort() error {
 	if i.done {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// jobPrefixSize is the length of what precedes the caller's key in a row of a job index.
+// jobPrefixSize is the length of the prefix byte and stream ID that precede the caller's key in a row of a job index.
 const jobPrefixSize = 1 + 4
 
 func jobKey(dst []byte, stream record.StreamID, key []byte) []byte {
@@ -30,7 +30,7 @@ func (b *Batch) DeleteJobRow(stream record.StreamID, key []byte) {
 	b.del(at)
 }
 
-// DeleteJobRows removes the rows of the index of a job queue from one key to before another.
+// DeleteJobRows removes the rows of the index of a job queue with keys in [from, to).
 func (b *Batch) DeleteJobRows(stream record.StreamID, from, to []byte) {
 	if bytes.Compare(from, to) >= 0 {
 		return
@@ -42,7 +42,7 @@ func (b *Batch) DeleteJobRows(stream record.StreamID, from, to []byte) {
 	b.delRange(at, mid)
 }
 
-// JobRow returns a copy of a row of the index of a job queue; ok says that there is one.
+// JobRow returns a copy of a row of the index of a job queue. ok reports whether the row exists.
 func (s *Store) JobRow(stream record.StreamID, key []byte) (value []byte, ok bool, err error) {
 	ok, err = s.get(jobKey(make([]byte, 0, jobPrefixSize+len(key)), stream, key), func(v []byte) error {
 		value = bytes.Clone(v)
@@ -51,9 +51,9 @@ func (s *Store) JobRow(stream record.StreamID, key []byte) (value []byte, ok boo
 	return value, ok, err
 }
 
-// JobRows calls f for the rows of the index of a job queue from one key to before another, in order, until f returns
-// false. The bytes are valid during the call only. It passes at most about this many rows, deleted ones included. If
-// that ends the scan, resume is the last key that was passed; f may have seen its row.
+// JobRows calls f for the rows of the index of a job queue with keys in [from, to), in order, until f returns false. The
+// bytes are valid during the call only. The scan visits at most about the given number of rows, deleted ones included.
+// If it reaches that limit, resume is the last key that it visited; f may already have seen that row.
 func (s *Store) JobRows(
 	stream record.StreamID, from, to []byte, rows int, f func(key, value []byte) bool,
 ) (resume []byte, err error) {

@@ -33,19 +33,18 @@ const prefixOrder = string(prefixMeta) + string(prefixDue) + string(prefixConsum
 	string(prefixStat) + string(prefixPending) + string(prefixJob) + string(prefixRow) + string(prefixStream) +
 	string(prefixTimer) + string(prefixSweep)
 
-// streamPrefixes are the prefixes whose keys start with a stream id: all that
-// DeleteStream removes.
+// streamPrefixes are the prefixes that a stream ID directly follows. DeleteStream removes the rows of all of them.
 const streamPrefixes = string(prefixConsumer) + string(prefixDedup) + string(prefixDedupTime) +
 	string(prefixIDIndex) + string(prefixID) + string(prefixSubject) + string(prefixMessage) + string(prefixStat) +
 	string(prefixPending) + string(prefixJob) + string(prefixStream) + string(prefixTimer) + string(prefixSweep)
 
-// Parts of a stream's or consumer's rows.
+// The last byte of a stream's or consumer's key selects one of its two rows.
 const (
 	partDescription = 0
 	partState       = 1
 )
 
-// Lengths of keys that have a fixed one.
+// Lengths of the fixed-size keys.
 const (
 	streamKeySize   = 1 + 4 + 1
 	messageKeySize  = 1 + 4 + 8
@@ -55,7 +54,7 @@ const (
 	sweepKeySize    = 1 + 4 + 1
 )
 
-// Names of the rows under prefixMeta.
+// Names of the store's own rows, under prefixStore.
 const (
 	metaApplied = "applied"
 	metaConf    = "conf"
@@ -63,9 +62,8 @@ const (
 	metaFormat  = "format"
 )
 
-// Order-preserving escape of a byte string that more key follows: a NUL becomes
-// NUL 0xFF, and NUL 0x01 ends the string. The end sorts below every escaped
-// byte, so a string sorts before all that it is a prefix of.
+// A string in the middle of a key is escaped in a way that preserves the order. A NUL becomes NUL 0xFF, and NUL 0x01 ends
+// the string. The terminator sorts below every other byte, so a string sorts before the strings that it is a prefix of.
 const (
 	escByte = 0x00
 	escNUL  = 0xff
@@ -83,7 +81,7 @@ func appendEscaped[T string | []byte](dst []byte, s T) []byte {
 	return append(dst, escByte, escEnd)
 }
 
-// cutEscaped reads an escaped string and returns it with what follows it.
+// cutEscaped decodes the escaped string at the start of b, and returns it with the remaining bytes.
 func cutEscaped(b []byte) (s, rest []byte, err error) {
 	for i := 0; i < len(b); i++ {
 		if b[i] != escByte {
@@ -129,7 +127,7 @@ func subjectKey[T string | []byte](dst []byte, stream record.StreamID, subject T
 	return binary.BigEndian.AppendUint64(subjectPrefix(dst, stream, subject), seq)
 }
 
-// parseSubjectKey reads what subjectKey wrote.
+// parseSubjectKey is the inverse of subjectKey.
 func parseSubjectKey(key []byte) (subject []byte, seq uint64, err error) {
 	subject, rest, err := cutEscaped(key[5:])
 	if err == nil && len(rest) != 8 {
@@ -155,7 +153,7 @@ func dedupKey(dst []byte, stream record.StreamID, id string) []byte {
 	return append(appendStream(dst, prefixDedup, stream), id...)
 }
 
-// orderedTime maps a signed time to a word that sorts like it.
+// orderedTime maps a signed time to an unsigned integer with the same order.
 func orderedTime(t int64) uint64 { return uint64(t) ^ 1<<63 }
 
 func timeOf(word uint64) int64 { return int64(word ^ 1<<63) }
@@ -183,7 +181,7 @@ func sweepKey(dst []byte, stream record.StreamID, kind uint8) []byte {
 }
 
 // appendSuccessor appends the smallest key greater than every key that starts
-// with prefix. The first byte of a key is never 0xFF, so there is one.
+// with prefix. The first byte of a key is never 0xFF, so that key exists.
 func appendSuccessor(dst, prefix []byte) []byte {
 	n := len(prefix)
 	for n > 1 && prefix[n-1] == 0xff {
@@ -194,7 +192,7 @@ func appendSuccessor(dst, prefix []byte) []byte {
 	return dst
 }
 
-// lastWord returns the trailing 64-bit word of a key.
+// trailingUint64 returns the integer in the last eight bytes of a key, which is usually a sequence.
 func lastWord(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-8:]) }
 
 // keyStream returns the stream of a key whose prefix is one of streamPrefixes.

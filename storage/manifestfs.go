@@ -12,7 +12,7 @@ import (
 // exit. If it continued after the error, it could panic before the node has shut down.
 //
 // Pebble therefore completes an update that is not on disk. stopFS keeps it from deleting the replaced tables, and
-// whatever reports durability must check Store.failed after Pebble has returned.
+// code that reports durability must call Store.checkFailed after Pebble has returned.
 type manifestFS struct {
 	stopFS
 
@@ -35,8 +35,8 @@ func (m manifestFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 	return manifestFile{File: f, fs: m, name: name}, nil
 }
 
-// hide reports an error as fatal and returns nil. While the database is being opened it returns the error, which fails
-// the open.
+// hideError reports an error as fatal and returns nil. While the database is being opened it returns the error, which
+// fails the open.
 func (m manifestFS) hide(op, name string, err error) error {
 	if err == nil || !m.h.opened.Load() {
 		return err

@@ -12,7 +12,7 @@ import (
 // and a database that does not open.
 type markerFS struct{ vfs.FS }
 
-// isMarker tells Pebble's markers by their names.
+// isMarker reports whether name is one of Pebble's marker files, such as the one that names the current manifest.
 func isMarker(name string) bool { return strings.HasPrefix(name, "marker.") }
 
 // Create creates a file, after a sync of its directory if it is a marker.

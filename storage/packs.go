@@ -9,7 +9,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// putPack stores a pack, and for each of its subjects one row that lists how far its sequences are below the key.
+// putPack stores a pack under key, its highest sequence. For each subject in the pack it adds one subject row, whose value
+// has one byte per message: the distance of its sequence below key.
 func (b *Batch) putPack(stream record.StreamID, key uint64, row []byte) error {
 	lists := make(map[string][]byte)
 	err := pack.Each(key, row, func(r pack.Record) bool {
@@ -40,11 +41,11 @@ func (s *Store) ScanRows(stream record.StreamID, first, last uint64, f func(key 
 	})
 }
 
-// packEnd returns the highest key of a pack that can hold seq.
+// maxPackKey returns the highest key of a pack that can hold seq. The max guards against overflow.
 func packEnd(seq uint64) uint64 { return max(seq, seq+pack.MaxRecords-1) }
 
-// An unpacker shows one read the sequences of packs from a lower bound on. A pack is deleted only with its last record, so
-// the unpacker also hides those below the stream's first sequence.
+// An unpacker expands packs into their messages for one read, and skips the sequences below from. A pack is deleted only
+// with its last record, so the unpacker also skips those below the stream's first sequence.
 type unpacker struct {
 	s       *Store
 	stream  record.StreamID
@@ -52,6 +53,7 @@ type unpacker struct {
 	bounded bool // from is at least the stream's first sequence
 }
 
+// raiseLowerBound raises from to the stream's first sequence. Only the first call reads the store.
 func (u *unpacker) bound() (err error) {
 	if u.bounded {
 		return nil
@@ -63,7 +65,7 @@ func (u *unpacker) bound() (err error) {
 		u.from = max(u.from, state.FirstSeq)
 		return err
 	}
-	if m := u.s.meter; m != nil { // which must not stop a read within a row
+	if m := u.s.meter; m != nil { // bypass the meter, which must not stop a read in the middle of a row
 		_, err = m.h.getFrom(m.rows, key, raise)
 	} else {
 		_, err = u.s.get(key, raise)
@@ -71,7 +73,7 @@ func (u *unpacker) bound() (err error) {
 	return err
 }
 
-// records calls f for the records of a pack, and reports whether f wants more.
+// eachRecord calls f for the records of a pack, and reports whether f wants more.
 func (u *unpacker) records(key, row []byte, f func(pack.Record) bool) (more bool, err error) {
 	if err := u.bound(); err != nil {
 		return false, err
@@ -87,7 +89,7 @@ func (u *unpacker) records(key, row []byte, f func(pack.Record) bool) (more bool
 	return more, err
 }
 
-// messages is records with the serialized form of each, which is valid during the call only.
+// eachMessage is eachRecord with each record rendered as a serialized message, which is valid during the call only.
 func (u *unpacker) messages(key, row []byte, f func(seq uint64, serialized []byte) bool) (more bool, err error) {
 	var b []byte
 	var failed error
@@ -101,7 +103,8 @@ func (u *unpacker) messages(key, row []byte, f func(seq uint64, serialized []byt
 	return more, err
 }
 
-// listed calls f for the sequences of a subject row, and reports whether f wants more.
+// eachListedSeq calls f for the sequences of a subject row, and reports whether f wants more. An empty list means that the
+// row belongs to an ordinary message.
 func (u *unpacker) listed(key, list []byte, f func(seq uint64) bool) (more bool, err error) {
 	if len(list) == 0 {
 		seq := lastWord(key)
@@ -120,7 +123,7 @@ func (u *unpacker) listed(key, list []byte, f func(seq uint64) bool) (more bool,
 	return true, nil
 }
 
-// charge counts a sequence of a pack as a row.
+// chargeRow counts one message of a pack as a row, if the read is metered.
 func (u *unpacker) charge(key []byte) {
 	if u.s.meter != nil {
 		u.s.meter.charge(1, key)

@@ -14,7 +14,7 @@ const (
 	maxPause     = 30 * time.Second
 )
 
-// A pause holds compactions back for some flushes each time they have brought level 0 below l0Tables.
+// A compactionPause suspends compactions for some flushes each time they have brought level 0 below l0Tables.
 //
 // Tables of appended rows overlap nothing, so they collect in level 0 and keep it at that limit. Pebble then compacts
 // after every flush, and starts with the tables that overlap most. Without the pause it would rewrite the rows in
@@ -24,8 +24,8 @@ type pause struct {
 
 	mu      sync.Mutex
 	full    bool // level 0 has reached l0Tables since the last pause
-	left    int  // flushes until the pause ends; 0 outside of one
-	blocked int  // callers that allow no pause
+	left    int  // until the pause ends; 0 if no pause is active
+	blocked int  // callers of block that have not unblocked yet
 	timer   *time.Timer
 }
 
@@ -35,7 +35,7 @@ func (p *pause) active() bool {
 	return p.left > 0
 }
 
-// observe is given the shape of level 0 after flushes and compactions.
+// observeLevel0 is called after flushes and compactions. It starts a pause if level 0 has dropped below its limit.
 func (p *pause) observe(tables int64, sublevels int32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -48,7 +48,7 @@ func (p *pause) observe(tables int64, sublevels int32) {
 	}
 }
 
-// flushed counts a flush.
+// countFlush counts a flush, and ends the pause at the last one.
 func (p *pause) flushed() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -2,6 +2,6 @@
 
 package storage
 
-// plantedNoFlush is a planted bug: publish a local snapshot without the flush
-// that makes the state durable. The crash tests must catch it.
+// plantedNoFlush injects a bug if it is true: PublishLocal skips the flush that makes the state durable. The crash tests
+// must detect it.
 const plantedNoFlush = false

@@ -12,24 +12,23 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// SnapshotMeta says what a snapshot of a group stands for: every entry up to
-// Index. Conf is the group's configuration at that point, opaque here, written
-// by the entry ConfIndex.
+// SnapshotMeta describes a snapshot, which includes every Raft entry up to Index. Conf is the group's configuration at
+// that point, which this package does not interpret, and ConfIndex is the entry that contains it.
 type SnapshotMeta struct {
 	Index, Term uint64
 	ConfIndex   uint64
 	Conf        []byte
 }
 
-// Pointer is the content of the pointer file: the database directory in force
-// and the newest snapshot. It is the only commit point of snapshots.
+// Pointer is the content of the pointer file, which names the current database directory and the newest snapshot. A
+// snapshot is committed when that file is replaced.
 type Pointer struct {
 	// DB is the name of the database directory within the group's directory.
 	DB string
-	// Snapshot has Index 0 before the first one.
+	// Snapshot has Index 0 until the first snapshot.
 	Snapshot SnapshotMeta
-	// Installed: the snapshot came from another replica, so the local log may end
-	// below it or disagree with it. After a local one it may not.
+	// Installed is true if the snapshot came from another replica. Only then may the local log end below the snapshot or
+	// conflict with it.
 	Installed bool
 
 	creating bool // the database is not complete yet: nothing was ever applied
@@ -73,8 +72,8 @@ func marshalPointer(p *Pointer) []byte {
 
 const pointerFixed = 4 + 4 + 4 + 3*8 + 4 + 2 + 4
 
-// parsePointer reads what marshalPointer wrote. Anything that does not verify is
-// record.ErrDamaged, a version of another build is record.ErrFormat.
+// parsePointer decodes the output of marshalPointer. The error wraps record.ErrFormat for an unknown version or flag, and
+// record.ErrDamaged for any other invalid input.
 func parsePointer(b []byte) (Pointer, error) {
 	if len(b) < pointerFixed || string(b[:4]) != pointerMagic {
 		return Pointer{}, fmt.Errorf("%w: %d bytes are not a pointer file", record.ErrDamaged, len(b))
@@ -115,7 +114,7 @@ func parsePointer(b []byte) (Pointer, error) {
 	return p, nil
 }
 
-// readPointer returns the pointer of a group's directory; ok says that there is one.
+// readPointer reads the pointer file of a group's directory. ok reports whether the file exists.
 func readPointer(fsys FS, dir string) (p Pointer, ok bool, err error) {
 	path := fsys.PathJoin(dir, pointerFile)
 	b, err := readFile(fsys, path)
@@ -132,9 +131,8 @@ func readPointer(fsys FS, dir string) (p Pointer, ok bool, err error) {
 	return p, true, nil
 }
 
-// InForce returns the name of the database directory that the pointer file of a state
-// names. An error wraps record.ErrDamaged if that file does not verify, record.ErrNotFound
-// if there is none.
+// InForce returns the name of the current database directory, from the pointer file in dir. The error wraps
+// record.ErrDamaged if that file is corrupt, and record.ErrNotFound if it is missing.
 func InForce(fsys FS, dir string) (string, error) {
 	p, ok, err := readPointer(fsys, dir)
 	if err == nil && !ok {
@@ -147,7 +145,7 @@ func writePointer(fsys FS, dir string, p *Pointer) error {
 	return replaceFile(fsys, dir, pointerFile, marshalPointer(p))
 }
 
-// generation reads the number of a directory named prefix plus a decimal number.
+// parseDirNumber is the inverse of dirName. It reports whether name consists of prefix and a decimal number.
 func generation(name, prefix string) (uint64, bool) {
 	digits, ok := strings.CutPrefix(name, prefix)
 	if !ok {

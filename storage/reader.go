@@ -11,9 +11,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// scan calls f for the rows from lower to before upper, in key order, until it
-// returns false. Key and value are valid during the call. It sees the state as it
-// was when it began.
+// scan calls f for the rows with keys in [lower, upper), in order, until f returns false. Key and value are valid during
+// the call. It reads the state as of its start. An error of f is reported as a malformed row.
 func (h *handle) scan(lower, upper []byte, f func(it *pebble.Iterator) (bool, error)) error {
 	it, err := h.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
@@ -31,7 +30,7 @@ func (h *handle) scan(lower, upper []byte, f func(it *pebble.Iterator) (bool, er
 	return h.wrap(errors.Join(it.Error(), it.Close()))
 }
 
-// view runs f on the database in force, which stays open meanwhile.
+// withHandle calls f with the active database, and keeps that open during the call.
 func (s *Store) view(f func(h *handle) error) error {
 	h, err := s.acquire()
 	if err != nil {
@@ -41,6 +40,7 @@ func (s *Store) view(f func(h *handle) error) error {
 	return f(h)
 }
 
+// scan is handle.scan on the active database, or through the meter of a view.
 func (s *Store) scan(lower, upper []byte, f func(it *pebble.Iterator) (bool, error)) error {
 	return s.iterate(lower, upper, func(c walker) error {
 		at := c.seek(lower)
@@ -57,6 +57,7 @@ func (s *Store) scan(lower, upper []byte, f func(it *pebble.Iterator) (bool, err
 	})
 }
 
+// get is handle.get on the active database, or through the meter of a view.
 func (s *Store) get(key []byte, f func(val []byte) error) (ok bool, err error) {
 	if s.meter != nil {
 		return s.meter.get(key, f)
@@ -69,7 +70,7 @@ func (s *Store) get(key []byte, f func(val []byte) error) (ok bool, err error) {
 	return h.get(key, f)
 }
 
-// StreamRow is what a store holds of a stream itself.
+// StreamRow is the stored description and state of a stream.
 type StreamRow struct {
 	ID          record.StreamID
 	Description []byte // opaque here
@@ -99,6 +100,7 @@ func (s *Store) Streams(f func(StreamRow) bool) error {
 	return s.scanStreams(lower, appendSuccessor(nil, lower), func(row *StreamRow) bool { return f(*row) })
 }
 
+// scanStreams combines the description row and the state row of each stream, and calls f with the result.
 func (s *Store) scanStreams(lower, upper []byte, f func(*StreamRow) bool) error {
 	var row *StreamRow
 	stopped := false
@@ -129,7 +131,7 @@ func (s *Store) scanStreams(lower, upper []byte, f func(*StreamRow) bool) error 
 	return err
 }
 
-// ConsumerRow is what a store holds of a consumer itself.
+// ConsumerRow is the stored description and state of a consumer.
 type ConsumerRow struct {
 	Stream      record.StreamID
 	ID          record.ConsumerID
@@ -167,6 +169,7 @@ func (s *Store) AllConsumers(f func(ConsumerRow) bool) error {
 	return s.scanConsumers(lower, appendSuccessor(nil, lower), func(row *ConsumerRow) bool { return f(*row) })
 }
 
+// scanConsumers combines the description row and the state row of each consumer, and calls f with the result.
 func (s *Store) scanConsumers(lower, upper []byte, f func(*ConsumerRow) bool) error {
 	var row *ConsumerRow
 	stopped := false
@@ -198,9 +201,8 @@ func (s *Store) scanConsumers(lower, upper []byte, f func(*ConsumerRow) bool) er
 	return err
 }
 
-// Pendings calls f for the pending rows of a consumer from a stream sequence
-// on, in order, until it returns false. from is the consumer's ack floor + 1,
-// never 0 on a long-lived consumer: what was removed below it costs time to skip.
+// Pendings calls f for the pending rows of a consumer, in order, starting at the stream sequence from, until f returns
+// false. Pass the consumer's ack floor + 1 rather than 0, because skipping the deleted rows below it is slow.
 func (s *Store) Pendings(
 	stream record.StreamID, consumer record.ConsumerID, from uint64, f func(record.Pending) bool,
 ) error {
@@ -214,7 +216,7 @@ func (s *Store) Pendings(
 	})
 }
 
-// Pending returns the pending row of a sequence; ok says that there is one.
+// Pending returns the pending row of a sequence. ok reports whether it exists.
 func (s *Store) Pending(
 	stream record.StreamID, consumer record.ConsumerID, seq uint64,
 ) (p record.Pending, ok bool, err error) {
@@ -225,8 +227,8 @@ func (s *Store) Pending(
 	return p, ok, err
 }
 
-// DueRow says that something of a stream falls due. Rows of a deleted stream
-// remain until then.
+// DueRow records that an item of a stream is due in a time bucket; see Batch.PutDue. The rows of a deleted stream remain
+// until they are due.
 type DueRow struct {
 	Bucket uint64
 	Stream record.StreamID
@@ -252,7 +254,7 @@ func (s *Store) Due(from uint64, f func(DueRow) bool) error {
 	})
 }
 
-// SweepRow is the cursor of unfinished long work.
+// SweepRow is the cursor of an unfinished background task.
 type SweepRow struct {
 	Stream record.StreamID
 	Kind   uint8
@@ -271,7 +273,7 @@ func (s *Store) Sweeps(f func(SweepRow) bool) error {
 	})
 }
 
-// Meta returns a row of group 0; Version 0 = no such row.
+// Meta returns a row of group 0. Version is 0 if the row does not exist.
 func (s *Store) Meta(key string) (record.MetaRow, error) {
 	row := record.MetaRow{Key: key}
 	_, err := s.get(rowKey(nil, key), func(v []byte) (err error) {

@@ -12,8 +12,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Message returns a copy of a message, or an error that wraps record.ErrNotFound.
-// The caller knows the first sequence of the stream: rows below it are dead.
+// Message returns a copy of a message, or an error that wraps record.ErrNotFound. The caller must not ask for a sequence
+// below the stream's first, because obsolete rows may remain there.
 func (s *Store) Message(stream record.StreamID, seq uint64) (record.Message, error) {
 	var m record.Message
 	ok := false
@@ -32,10 +32,9 @@ func (s *Store) Message(stream record.StreamID, seq uint64) (record.Message, err
 	return m, err
 }
 
-// Scan calls f for the serialized messages of a stream from a sequence on, in
-// order, until it returns false. The bytes are valid during the call only. from is
-// at least the first sequence of the stream: what was deleted before it costs
-// time to skip.
+// Scan calls f for the serialized messages of a stream, in order, starting at from, until f returns false. The bytes are
+// valid during the call only. from must be at least the stream's first sequence, because skipping the deleted rows below
+// it is slow.
 func (s *Store) Scan(stream record.StreamID, from uint64, f func(seq uint64, serialized []byte) bool) error {
 	u := unpacker{s: s, stream: stream, from: from}
 	return s.scanSeqs(messageKey(nil, stream, from), messageKeySize, func(it *pebble.Iterator) (bool, error) {
@@ -58,9 +57,8 @@ func (s *Store) ScanKeys(stream record.StreamID, from uint64, f func(seq uint64)
 	})
 }
 
-// ScanSubject calls f for the sequences of a subject from one on, in order, until
-// it returns false. from is at least the first sequence of the stream: rows below
-// it are dead.
+// ScanSubject calls f for the sequences of a subject, in order, starting at from, until f returns false. from must be at
+// least the stream's first sequence, because obsolete rows may remain below it.
 func (s *Store) ScanSubject(
 	stream record.StreamID, subject string, from uint64, f func(seq uint64) bool,
 ) error {
@@ -70,7 +68,7 @@ func (s *Store) ScanSubject(
 	})
 }
 
-// scanSeqs scans from a key that ends in a sequence to the last one with the same beginning.
+// scanSeqs scans from lower, a key of size bytes that ends in a sequence, through all keys that differ only in the sequence.
 func (s *Store) scanSeqs(lower []byte, size int, f func(it *pebble.Iterator) (bool, error)) error {
 	upper := appendSuccessor(nil, lower[:size-8])
 	return s.scan(lower, upper, func(it *pebble.Iterator) (bool, error) {
@@ -81,11 +79,11 @@ func (s *Store) scanSeqs(lower []byte, size int, f func(it *pebble.Iterator) (bo
 	})
 }
 
-// SubjectRows calls f for the subject rows of a stream from one on, in the order of
-// subject and sequence, until it returns false: those of sequences below below, and
-// the first other one of each subject, behind which it goes on with the next subject.
-// So it finds what is dead whatever became of the subject, and a subject of many
-// messages costs a seek. The row of a pack has the key of that pack as its sequence.
+// SubjectRows lets a sweep find obsolete subject rows. It calls f for the subject rows of a stream, ordered by subject and
+// sequence, starting at (subject, from), until f returns false. For each subject it visits the rows with a sequence less
+// than below and the first row after those, and then seeks to the next subject. It therefore also finds the rows of
+// subjects that have no messages left, and a subject with many messages costs one seek. For the row of a pack, seq is
+// the pack's key.
 func (s *Store) SubjectRows(
 	stream record.StreamID, subject string, from, below uint64, f func(subject string, seq uint64) bool,
 ) error {
@@ -114,8 +112,8 @@ func (s *Store) SubjectRows(
 	})
 }
 
-// NextBySubject returns the first sequence of a subject at or after from; ok says
-// that there is one. from is at least the first sequence of the stream.
+// NextBySubject returns the first sequence of a subject at or after from. ok reports whether there is one. from must be
+// at least the stream's first sequence.
 func (s *Store) NextBySubject(
 	stream record.StreamID, subject string, from uint64,
 ) (seq uint64, ok bool, err error) {
@@ -126,8 +124,8 @@ func (s *Store) NextBySubject(
 	return seq, ok, err
 }
 
-// PrevBySubject returns the last sequence of a subject that is at most upTo and
-// at least floor, the first sequence of the stream; ok says that there is one.
+// PrevBySubject returns the last sequence of a subject in [floor, upTo]. ok reports whether there is one. floor is the
+// stream's first sequence.
 func (s *Store) PrevBySubject(
 	stream record.StreamID, subject string, floor, upTo uint64,
 ) (seq uint64, ok bool, err error) {
@@ -159,7 +157,7 @@ func (s *Store) PrevBySubject(
 	return seq, ok && err == nil, err
 }
 
-// SubjectStat returns the counters of a subject; ok says that it has some.
+// SubjectStat returns the counters of a subject. ok reports whether they exist.
 func (s *Store) SubjectStat(
 	stream record.StreamID, subject string,
 ) (stat record.SubjectStat, ok bool, err error) {
@@ -170,9 +168,8 @@ func (s *Store) SubjectStat(
 	return stat, ok, err
 }
 
-// Subjects calls f for the counters of every subject of a stream that starts
-// with prefix (the literal part of a wildcard filter) and sorts after after
-// ("" = from the first), in byte order, until it returns false.
+// Subjects calls f for the counters of a stream's subjects, in byte order, until f returns false. It visits the subjects
+// that start with prefix (the literal part of a wildcard filter) and are greater than after, which may be empty.
 func (s *Store) Subjects(
 	stream record.StreamID, prefix, after string, f func(subject string, stat record.SubjectStat) bool,
 ) error {
@@ -193,15 +190,15 @@ func (s *Store) Subjects(
 	})
 }
 
-// DedupRow says which message a message id was used for, and when.
+// DedupRow records the message that used a message ID, and its time.
 type DedupRow struct {
 	ID   string
 	Seq  uint64
 	Time int64 // nanoseconds of cluster time
 }
 
-// Dedup returns what a message id was used for; ok says that it was. The caller
-// judges whether its time is still within the window.
+// Dedup returns the row of a message ID. ok reports whether it exists. The caller checks whether its time is still within
+// the duplicate window.
 func (s *Store) Dedup(stream record.StreamID, id string) (row DedupRow, ok bool, err error) {
 	ok, err = s.get(dedupKey(nil, stream, id), func(v []byte) error {
 		if len(v) != 16 {
@@ -213,10 +210,8 @@ func (s *Store) Dedup(stream record.StreamID, id string) (row DedupRow, ok bool,
 	return row, ok, err
 }
 
-// DedupUntil calls f for the message ids of a stream that were used from one time
-// up to another, both included, oldest first, until it returns false. from is the
-// time of the oldest id that may still be there: what was removed before it costs
-// time to skip.
+// DedupUntil calls f for the message IDs of a stream with times in [from, until], oldest first, until f returns false.
+// from should be the time of the oldest ID that may remain, because skipping the deleted rows before it is slow.
 func (s *Store) DedupUntil(stream record.StreamID, from, until int64, f func(DedupRow) bool) error {
 	if from > until {
 		return nil

@@ -22,14 +22,15 @@ import (
 // rebuildBatch is how many bytes Rebuild writes at a time.
 const rebuildBatch = 1 << 20
 
-// Rebuild makes a state in cfg.Dir, which must be empty, of what can be read of the tables
-// in a database directory whose manifest cannot: for salvage, since nobody knows then which
-// tables were in force. Of the versions of a row, the one with the highest internal sequence
-// number wins, then the one of the newer table; deletes and range deletes count. A table
-// that was to be removed and still is there may bring back rows that were deleted. What lies
-// in a damaged block is left out, as are tables that cannot be opened; the second result
-// names them. from is on fsys and is not changed. A stream whose own rows are lost gets
-// bounds that hold all its messages. The first error is of the new state.
+// Rebuild salvages a database whose manifest is unreadable, so that it is unknown which tables were live. It merges all
+// tables of the directory from, on fsys, into a new state in cfg.Dir, which must be empty. It does not change from.
+//
+// Of the versions of a row, the one with the highest internal sequence number wins, and then the one in the newer table.
+// Deletes and range deletes are applied, but an obsolete table that still exists may bring deleted rows back. A stream
+// that has lost its state row gets one that spans all its messages.
+//
+// Corrupt blocks and tables that cannot be opened are skipped, and the second result lists them. The last result is the
+// error that prevented the rebuild, if any.
 func Rebuild(ctx context.Context, fsys FS, from string, cfg Config) (*Store, []error, error) {
 	r := &rebuild{fs: fsys, dir: from}
 	if err := r.open(ctx); err != nil {
@@ -47,31 +48,32 @@ func Rebuild(ctx context.Context, fsys FS, from string, cfg Config) (*Store, []e
 	if err := errors.Join(s.Flush(), s.Close()); err != nil {
 		return nil, nil, err
 	}
-	s, err = Open(cfg) // it knows what it holds only now
+	s, err = Open(cfg) // reopen to load the copied "applied" row
 	return s, r.damage, err
 }
 
-// rebuild merges tables. It implements heap.Interface over their next rows.
+// tableMerger merges tables in key order. It is a heap of the tables, ordered by their current rows.
 type rebuild struct {
 	fs      FS
 	dir     string
 	tables  []*looseTable
 	damage  []error
-	deletes []rangeDelete // by start
+	deletes []rangeDelete // those that start after the current key, sorted by start
 	active  []rangeDelete // those that began before the current key
 	streams map[record.StreamID]*looseStream
 }
 
-// looseTable is a table that is read by itself.
+// salvagedTable reads one table file directly, without a database.
 type looseTable struct {
 	path   string
-	number int
+	number int // higher for a newer table
 	reader *sstable.Reader
 	iter   sstable.Iterator
 	r      *rebuild
 
-	key    []byte // the next row
-	seq    uint64
+	// The current row.
+	key    []byte
+	seq    uint64 // Pebble's internal sequence number
 	delete bool
 	value  []byte
 }
@@ -81,9 +83,9 @@ type rangeDelete struct {
 	seq        uint64
 }
 
-// looseStream is what the messages say of a stream.
+// salvagedStream is the state of a stream, as far as its message rows show it.
 type looseStream struct {
-	state              bool // its own row is there
+	state              bool // its state row was found
 	first, last, count uint64
 }
 
@@ -142,7 +144,7 @@ func (t *looseTable) open(ctx context.Context) error {
 }
 
 func (t *looseTable) close() {
-	// Nothing was written, and what could not be read is in the list of damage.
+	// Ignore errors: nothing was written, and read errors are already reported.
 	if t.iter != nil {
 		_ = t.iter.Close()
 	}
@@ -169,7 +171,7 @@ func (t *looseTable) rangeDeletes(ctx context.Context) error {
 	return err
 }
 
-// next reads the next row, behind what cannot be read of the table; false at its end.
+// nextRow advances to the next row, skipping corrupt blocks. It returns false at the end of the table.
 func (t *looseTable) next() bool {
 	if t.move(nil) {
 		return true
@@ -183,8 +185,8 @@ func (t *looseTable) next() bool {
 	return false
 }
 
-// move goes to the next row, the first one, or the first one from a key on, and reads it.
-// Without one it is the iterator that knows why.
+// readRow moves to the first row at or after from, or to the next row if from is nil, and reads it. If it returns false,
+// t.iter.Error distinguishes corruption from the end of the table.
 func (t *looseTable) move(from []byte) bool {
 	step := t.iter.Next
 	switch {
@@ -207,7 +209,7 @@ func (t *looseTable) move(from []byte) bool {
 	return false
 }
 
-// seek is a call of f with a key and no flags, whose types the library keeps to itself.
+// bindSeek binds a seek function to a key and zero flags. It is generic because Pebble does not export those types.
 func seek[F, T any](f func([]byte, F) T, key []byte) func() T {
 	return func() T {
 		var none F
@@ -215,13 +217,12 @@ func seek[F, T any](f func([]byte, F) T, key []byte) func() T {
 	}
 }
 
-// seekWidth is how many bytes of a key tell where in a table it is: prefix, stream and
-// sequence of a message.
+// seekWidth is how many leading bytes of a key skipCorruptBlock searches over: the prefix, stream and sequence of a message.
 const seekWidth = messageKeySize
 
-// skip goes behind a block that cannot be read, to the first row of the next one that can.
-// Which keys that has is not known: a key from which on there are readable rows is found by
-// steps that double, and then the lowest such key between it and the last one that failed.
+// skipCorruptBlock moves to the first readable row after a corrupt block. That row's key is unknown, so it treats keys as
+// integers: it doubles the distance until a seek succeeds, and then bisects for the lowest key at which one does. row
+// reports that it found a row, and end that no seek succeeded.
 func (t *looseTable) skip() (row, end bool) {
 	var at [seekWidth]byte
 	copy(at[:], t.key)
@@ -255,12 +256,10 @@ func (t *looseTable) skip() (row, end bool) {
 	return t.move(high.FillBytes(at[:])), false
 }
 
-// Heap of tables by their next rows: by key, newest first.
-
 // Len implements heap.Interface.
 func (r *rebuild) Len() int { return len(r.tables) }
 
-// Less implements heap.Interface.
+// Less implements heap.Interface. It orders tables by key, and the versions of one row from newest to oldest.
 func (r *rebuild) Less(i, j int) bool {
 	a, b := r.tables[i], r.tables[j]
 	return cmp.Or(bytes.Compare(a.key, b.key), cmp.Compare(b.seq, a.seq), cmp.Compare(b.number, a.number)) < 0
@@ -279,7 +278,7 @@ func (r *rebuild) Pop() any {
 	return t
 }
 
-// copy writes the newest version of every row to a state.
+// copyRows writes the newest version of every row to s.
 func (r *rebuild) copy(s *Store) error {
 	r.tables = slices.DeleteFunc(r.tables, func(t *looseTable) bool {
 		if t.next() {
@@ -326,7 +325,7 @@ func (r *rebuild) copy(s *Store) error {
 	return errors.Join(err, batch.Close())
 }
 
-// deleted says that a range delete covers a row. Keys come in order.
+// isRangeDeleted reports whether a newer range delete covers a row. Keys must be passed in ascending order.
 func (r *rebuild) deleted(key []byte, seq uint64) bool {
 	for len(r.deletes) > 0 && bytes.Compare(r.deletes[0].start, key) <= 0 {
 		r.active = append(r.active, r.deletes[0])
@@ -336,7 +335,7 @@ func (r *rebuild) deleted(key []byte, seq uint64) bool {
 	return slices.ContainsFunc(r.active, func(d rangeDelete) bool { return d.seq > seq })
 }
 
-// note keeps what a row says of its stream.
+// trackStream updates a stream's salvagedStream from one of its message rows or its state row.
 func (r *rebuild) note(key, value []byte) {
 	message := len(key) == messageKeySize && key[0] == prefixMessage
 	state := len(key) == streamKeySize && key[0] == prefixStream && key[streamKeySize-1] == partState
@@ -366,7 +365,7 @@ func (r *rebuild) note(key, value []byte) {
 	}
 }
 
-// bounds makes rows for streams that have messages and lost their own.
+// writeMissingStates adds a state row for each stream that has messages but has lost that row.
 func (r *rebuild) bounds(b *pebble.Batch) error {
 	for id, st := range r.streams {
 		if st.state {

@@ -11,23 +11,23 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// The bounds of Reclaim follow Config.MemTableSize, as the sizes of new tables do.
+// The limits of Reclaim scale with Config.MemTableSize, as the sizes of new tables do.
 const (
-	// reclaimLeastPart: less than this part of a memtable is not worth a compaction.
+	// A compaction must free at least 1/reclaimMinShare of a memtable.
 	reclaimLeastPart = 32
-	// reclaimMostTables: a span with more memtables of live messages is not compacted as a whole. They are written anew
-	// before any room comes back, on a disk that has little.
+	// A span with more than reclaimMaxMemTables memtables of live messages is not compacted at once. A compaction rewrites
+	// them before it frees any space, and the disk is nearly full.
 	reclaimMostTables = 2
-	// jobRowBytes estimates what the index of a job queue takes for each stored job.
+	// jobRowBytes estimates the size of a job queue's index for each stored job.
 	jobRowBytes = 128
 )
 
-// Reclaim gives the room of deleted messages back to the disk. Pebble does that by itself only when much more is written,
-// which a disk that is short of space does not allow.
+// Reclaim frees the disk space of deleted messages. Pebble does that automatically only after many more writes, which a
+// nearly full disk does not allow.
 //
-// It compacts the spans of messages whose tables take more than twice what the streams' counters say is left in them.
-// Nothing is remembered for that, so it is no matter how messages were deleted, or by which process. Reclaim ends early
-// with ctx, and then has done a part.
+// It compacts the key spans whose tables take more than twice the live bytes that the streams' counters show. It keeps no
+// state, so it does not matter how or when the messages were deleted. If ctx ends, Reclaim stops early, and the space
+// freed so far stays free.
 func (s *Store) Reclaim(ctx context.Context) error {
 	if err := s.writable(); err != nil {
 		return err
@@ -52,19 +52,19 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	return h.wrap(errors.Join(r.between(ctx, messages), r.between(ctx, jobs)))
 }
 
-// edge is a place among the message rows, or the rows of job indexes, where those of a stream begin or end.
+// boundary is a key at which the message rows or job index rows of a stream begin or end.
 type edge struct {
 	prefix byte
 	stream record.StreamID
 	seq    uint64
-	live   uint64 // bytes of the messages before it, of all streams
+	live   uint64 // live bytes before it under this prefix, summed over all streams
 }
 
 func (e edge) key() []byte {
 	return binary.BigEndian.AppendUint64(appendStream(nil, e.prefix, e.stream), e.seq)
 }
 
-// edges returns all of them in the order of keys, between the lowest and the highest place there can be.
+// streamBoundaries returns the boundaries of all non-empty streams in key order, between the lowest and highest possible key.
 func (s *Store) edges(prefix byte) ([]edge, error) {
 	edges, live := []edge{{prefix: prefix}}, uint64(0)
 	err := s.Streams(func(r StreamRow) bool {
@@ -80,17 +80,17 @@ func (s *Store) edges(prefix byte) ([]edge, error) {
 	return append(edges, edge{prefix, math.MaxUint32, math.MaxUint64, live}), err
 }
 
-// reclaim looks for spans that are worth a compaction.
+// reclaimer finds and compacts the spans that are worth a compaction.
 type reclaim struct {
 	db    *pebble.DB
-	least uint64 // bytes that one must give back
-	most  uint64 // bytes that may be alive in one
+	least uint64 // bytes that a compaction must free
+	most  uint64 // live bytes that a compaction may rewrite
 }
 
 func (r reclaim) worth(used, live uint64) bool { return live <= r.most && used >= 2*live+r.least }
 
-// between compacts from the first edge to the last, or else looks at each half: many small queues are one compaction, and
-// the dead head of a large one is found all the same.
+// compactBetween compacts from the first boundary to the last if that is worthwhile, and otherwise tries each half. Many
+// small queues thus share one compaction, and the deleted rows at the start of a large queue are still found.
 func (r reclaim) between(ctx context.Context, edges []edge) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -113,8 +113,8 @@ func (r reclaim) between(ctx context.Context, edges []edge) error {
 	return errors.Join(r.between(ctx, edges[:mid+1]), r.between(ctx, edges[mid:]))
 }
 
-// inParts compacts the messages of a large stream in parts that fit the disk. Its dead messages lie between live ones, as
-// they do behind a delayed job.
+// compactInParts compacts the messages of a large stream in parts that fit on the disk. It is for deleted messages that
+// lie between live ones, as they do after a delayed job.
 func (r reclaim) inParts(ctx context.Context, from, to edge) error {
 	used, err := r.db.EstimateDiskUsage(from.key(), to.key())
 	if err = errors.Join(err, ctx.Err()); err != nil || used == 0 {

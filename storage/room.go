@@ -11,26 +11,26 @@ import (
 	"go.uber.org/zap"
 )
 
-// Pebble waits by itself, with its locks held, while too much is in memory or in tables of the top level: on a full
-// disk for ever, and nothing ends that, not even a close. So it is told never to, and Store.room waits instead.
+// Pebble stalls writes, with its locks held, while it has too many memtables or level 0 tables. On a full disk that stall
+// lasts forever, and not even Close ends it. These thresholds disable it, and Store.waitForCapacity waits instead.
 const (
 	neverMemTables = math.MaxInt16
 	neverL0        = math.MaxInt32
 )
 
-// roomShare: what is in memory is looked at whenever that part of a memtable was committed.
+// waitForCapacity checks the backlog each time 1/backlogCheckShare of a memtable has been committed.
 const roomShare = 4
 
-// flushes is what is known of the flushes of a database. One for which there is no room is tried by Pebble until there
-// is: nobody waits for that, and no other one is asked for meanwhile.
+// flushTracker lets Store.flush fail on a full disk. Pebble retries such a flush until there is free space. Callers do
+// not wait for that, and no further flush is requested meanwhile.
 type flushes struct {
-	mu      sync.Mutex      // guards what follows; never taken with a call of Pebble
-	pending <-chan struct{} // of the last one that was asked for
-	full    error           // why background work failed, nil again after a flush
-	failed  chan struct{}   // closed when full is set
+	mu      sync.Mutex      // guards the fields below; never held during a call to Pebble
+	pending <-chan struct{} // closed when the last requested flush completes
+	full    error           // the ENOSPC error of a flush or compaction; nil again after a successful flush
+	failed  chan struct{}   // closed when diskFull is set
 }
 
-// ended is told how background work ended; nil is a flush that was done.
+// setResult records a background write that found the disk full or, if err is nil, a successful flush.
 func (f *flushes) ended(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -41,7 +41,8 @@ func (f *flushes) ended(err error) {
 	}
 }
 
-// waits is why the last flush has not ended, nil if it has, or may soon.
+// blockedError returns the error that blocks the last requested flush. It returns nil if that flush has completed or can
+// still make progress.
 func (f *flushes) waits() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -56,7 +57,7 @@ func (f *flushes) waits() error {
 	return f.full
 }
 
-// failure is closed when background work fails from now on.
+// nextFailure returns a channel that is closed when a background write next finds the disk full.
 func (f *flushes) failure() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -78,8 +79,8 @@ func (f *flushes) why() error {
 	return f.full
 }
 
-// flush makes everything committed so far durable. It fails on a full disk, and after a fatal error, since what Pebble
-// then calls done may not be.
+// flush makes everything committed so far durable. It fails on a full disk. It also fails after a fatal error, because
+// Pebble may then report a flush as complete that is not on disk (see manifestFS).
 func (s *Store) flush(h *handle) error {
 	if err := h.writeDeferred(); err != nil {
 		return err
@@ -88,7 +89,7 @@ func (s *Store) flush(h *handle) error {
 	failure := h.flushed.failure()
 	var done <-chan struct{}
 	if err == nil {
-		err = h.touch() // a flush of nothing that the manifest cannot take would be tried again without a pause
+		err = h.touch() // Pebble would retry an empty flush in a tight loop if it cannot write the manifest
 	}
 	if err == nil {
 		done, err = h.db.AsyncFlush()
@@ -108,13 +109,13 @@ func (s *Store) flush(h *handle) error {
 		if err := h.flushed.why(); err != nil {
 			return fmt.Errorf("flush %s: %w", h.path, err)
 		}
-		failure = h.flushed.failure() // there was room again, for this flush or for one before
+		failure = h.flushed.failure() // a flush has succeeded since the failure, so keep waiting
 	}
 }
 
-// Interrupt ends the waits of commits for room on the disk, and lets none begin before Resume: they go into memory,
-// whatever is there. Whoever is about to stop what commits calls it, since on a full disk nothing else may end that
-// wait. Close does it, too.
+// Interrupt wakes commits that wait for flushes or compactions, and keeps later commits from waiting until Resume. They
+// go to memory regardless of the backlog. Call it before stopping the goroutine that commits, because on a full disk the
+// wait may never end otherwise. Close calls it too.
 func (s *Store) Interrupt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,14 +135,14 @@ func (s *Store) Resume() {
 	}
 }
 
-// interrupted is closed by Interrupt.
+// interrupted returns a channel that Interrupt closes.
 func (s *Store) interrupted() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.hurry
 }
 
-// room waits until size bytes more may be committed; the caller holds commitMu.
+// waitForCapacity blocks a commit of size bytes while the database is backlogged. The caller holds commitMu.
 func (s *Store) room(h *handle, size int) {
 	if h.unseen += size; h.unseen < s.cfg.MemTableSize/roomShare {
 		return
@@ -159,16 +160,15 @@ func (s *Store) room(h *handle, size int) {
 	}
 }
 
-// crowded says that too much waits to be written out or merged. Level 0 counts only while a compaction runs or is due:
-// tables that each overlap just the next one add sublevels, but Pebble leaves them until there are l0Tables.
+// isBacklogged reports whether too much data awaits a flush or a compaction. Level 0 counts only while a compaction runs
+// or is due: tables that each overlap just the next one add sublevels, but Pebble leaves them until there are l0Tables.
 func (s *Store) crowded(h *handle) bool {
 	m := h.db.Metrics()
 	return m.MemTable.Size > uint64(s.cfg.MemTables)*uint64(s.cfg.MemTableSize) ||
 		m.Levels[0].Sublevels >= l0StopWrites && (m.Levels[0].FillFactor >= 1 || m.Compact.NumInProgress > 0)
 }
 
-// closeHandle closes a database. All that Pebble writes then is the end of a write-ahead log that holds nothing: a full
-// disk is no failure.
+// closeHandle closes a database. It ignores a full disk, because Pebble then writes only the end of an empty write-ahead log.
 func (s *Store) closeHandle(h *handle) error {
 	defer s.handles.Done()
 	err := h.db.Close()
@@ -179,14 +179,14 @@ func (s *Store) closeHandle(h *handle) error {
 	return errors.Join(err, h.lock.Close())
 }
 
-// finish closes a database that nobody uses any more, and removes it if another one has taken its place.
+// closeRetired closes a database after its last reference is released, and removes it if a snapshot has replaced it.
 func (s *Store) finish(h *handle) error {
 	err := s.closeHandle(h)
 	if !h.remove || err != nil {
 		return err
 	}
 	err = removeTree(s.fs, s.cfg.Dir, h.name)
-	if errors.Is(err, syscall.ENOSPC) { // what is left of it goes at the next open
+	if errors.Is(err, syscall.ENOSPC) { // the next Open removes the rest
 		s.log.Warn("the disk is too full to remove a replaced database; the next start removes it",
 			zap.String("db", h.name), zap.Error(err))
 		return nil

@@ -55,8 +55,8 @@ func (b *Batch) ApplyRow(c record.RowChange) error {
 	return nil
 }
 
-// CopyRows begins a copy of the rows of some streams. It fails once more than maxUnsent bytes of changes wait for
-// Changes. A store has one copy at a time, so this ends an earlier one.
+// CopyRows starts a copy of the rows of some streams, for a move to another group. The copy fails once more than maxUnsent
+// bytes of changes have not been fetched with Changes. A store has one copy at a time, so this call fails an earlier one.
 //
 //nolint:ireturn // the caller cannot import this package
 func (s *Store) CopyRows(streams []record.StreamID, maxUnsent int) record.RowCopy {
@@ -74,7 +74,7 @@ func (s *Store) CopyRows(streams []record.StreamID, maxUnsent int) record.RowCop
 	return c
 }
 
-// keySpan is the keys from one to before another.
+// keySpan is the keys in [from, to).
 type keySpan struct {
 	from, to []byte
 	narrowed bool // to follows the last row that existed when the scan began
@@ -87,27 +87,28 @@ func spanOf(prefix byte, id record.StreamID) keySpan {
 
 // rowCopy implements record.RowCopy.
 //
-// Next reads the current state, which may be ahead of the changes returned so far. That is harmless: every change is a
-// blind write and follows later, so each row ends up as its last change left it. A change is recorded only once it can be
-// read, so a row from Next is never older than a change that was returned before.
+// Next reads the current state, which may be ahead of the changes returned so far. That is harmless: those changes are
+// returned later and overwrite rows unconditionally, so each row ends with the value of its last change. A change is
+// recorded only once it can be read, so a row from Next is never older than a change that was returned before.
 type rowCopy struct {
 	s         *Store
 	streams   []record.StreamID // sorted
-	spans     []keySpan         // that Next has still to read
+	spans     []keySpan         // not yet read by Next
 	maxUnsent int
 
-	mu      sync.Mutex // guards what follows
-	changes [][]byte   // of each commit, oldest first
-	unsent  int
+	mu      sync.Mutex // guards the fields below
+	changes [][]byte   // encoded changes that Changes has not returned yet, oldest first
+	unsent  int        // their total size
 	err     error
 }
 
+// coversKey reports whether Next and Changes include a row. Only Heads returns the descriptions and states of streams.
 func (c *rowCopy) covers(key []byte) bool {
 	_, found := slices.BinarySearch(c.streams, rowStream(key))
 	return found && key[0] != prefixStream
 }
 
-// note records the changes of a batch that readers can already see. c may be nil.
+// recordBatch queues the changes of a batch for Changes. The batch must already be visible to readers. c may be nil.
 func (c *rowCopy) note(b *Batch) {
 	if c == nil {
 		return
@@ -164,7 +165,7 @@ func (c *rowCopy) add(encoded []byte) {
 	}
 }
 
-// fail makes all later calls of Changes return err. c may be nil.
+// failWith makes all later calls of Changes return err. c may be nil.
 func (c *rowCopy) fail(err error) {
 	if c != nil {
 		c.mu.Lock()
@@ -219,8 +220,8 @@ func (c *rowCopy) Next(limit int) (rows []byte, more bool, err error) {
 	return rows, len(c.spans) > 0, err
 }
 
-// narrow ends the span behind its last row, once. Later rows are among the changes, so the scan does not have to catch
-// up with a growing stream.
+// trimToLastRow ends the span after its current last row, on the first call only. Rows added later are among the changes,
+// so the scan does not have to catch up with a growing stream.
 func (s *keySpan) narrow(h *handle) error {
 	if s.narrowed {
 		return nil
@@ -276,7 +277,8 @@ func (c *rowCopy) Close() {
 	}
 }
 
-// ChangedMessages returns the stream and the sequences, both included, of a change of message rows.
+// ChangedMessages returns the stream and the first and last sequence that a change affects. ok is false unless it changes
+// message rows.
 func ChangedMessages(c record.RowChange) (stream record.StreamID, seqs [2]uint64, ok bool) {
 	if !IsMessageRow(c.Key) {
 		return 0, seqs, false
@@ -290,7 +292,7 @@ func ChangedMessages(c record.RowChange) (stream record.StreamID, seqs [2]uint64
 	return keyStream(c.Key), seqs, true
 }
 
-// ChangedDescription returns the stream whose description a change puts.
+// ChangedDescription returns the stream whose description a change stores. ok is false for any other change.
 func ChangedDescription(c record.RowChange) (stream record.StreamID, ok bool) {
 	if c.Op != record.RowPut || len(c.Key) != streamKeySize || c.Key[0] != prefixStream {
 		return 0, false

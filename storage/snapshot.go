@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// acquirePointer is acquire with the pointer that was in force at the same moment.
+// acquirePointer is acquireWithoutDeferred that also returns the pointer as of the same moment.
 func (s *Store) acquirePointer() (*handle, Pointer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -25,11 +25,9 @@ func (s *Store) acquirePointer() (*handle, Pointer, error) {
 	return s.h, s.ptr, nil
 }
 
-// PublishLocal makes the state a snapshot of itself: it notes that the state
-// reaches meta.Index, flushes, and publishes that in the pointer file. Every
-// entry up to meta.Index that comes to the state machine must have been
-// committed before. Only then may the log be cut. ErrOvertaken if a newer
-// snapshot was installed meanwhile.
+// PublishLocal makes the current state the group's snapshot. It records that the state reaches meta.Index, flushes, and
+// updates the pointer file. The caller must first commit every entry up to meta.Index that goes to the state machine, and
+// may truncate the log only afterwards. It returns ErrOvertaken if a newer snapshot was installed meanwhile.
 func (s *Store) PublishLocal(meta SnapshotMeta) error {
 	if err := s.writable(); err != nil {
 		return err
@@ -55,7 +53,7 @@ func (s *Store) PublishLocal(meta SnapshotMeta) error {
 			return err
 		}
 	}
-	s.pointerMu.Lock() // not before: a flush takes its time
+	s.pointerMu.Lock() // only now, because the flush is slow
 	defer s.pointerMu.Unlock()
 	ptr = s.Pointer()
 	if err := overtaken(h, &ptr, &meta); err != nil {
@@ -64,11 +62,11 @@ func (s *Store) PublishLocal(meta SnapshotMeta) error {
 	if err := s.publish(Pointer{DB: h.name, Snapshot: meta}); err != nil {
 		return err
 	}
-	// Whoever has come so far by the log has no use for an unfinished install.
+	// An unfinished install is useless once the state has caught up with it from the log.
 	return s.dropHeld(func(r *incoming) bool { return r.meta.Index > meta.Index })
 }
 
-// overtaken says that a snapshot of h is older than what the pointer names.
+// checkNotOvertaken returns ErrOvertaken if the pointer names another database than h, or a newer snapshot than meta.
 func overtaken(h *handle, ptr *Pointer, meta *SnapshotMeta) error {
 	if ptr.DB != h.name || ptr.Snapshot.Index > meta.Index {
 		return fmt.Errorf("publish snapshot %d: %w (%d)", meta.Index, ErrOvertaken, ptr.Snapshot.Index)
@@ -76,20 +74,20 @@ func overtaken(h *handle, ptr *Pointer, meta *SnapshotMeta) error {
 	return nil
 }
 
-// notPublished says of an error of publish that a full disk has kept the old pointer in force.
+// isPointerUnchanged reports whether publishPointer failed on a full disk before it replaced the pointer file.
 func notPublished(err error) bool {
 	return errors.Is(err, errNotReplaced) && errors.Is(err, syscall.ENOSPC)
 }
 
-// publish replaces the pointer file; the caller holds pointerMu.
+// publishPointer replaces the pointer file. The caller holds pointerMu.
 func (s *Store) publish(ptr Pointer) error {
 	ptr.Snapshot.Conf = append([]byte(nil), ptr.Snapshot.Conf...)
 	if err := writePointer(s.fs, s.cfg.Dir, &ptr); err != nil {
 		err = fmt.Errorf("publish snapshot %d: %w", ptr.Snapshot.Index, err)
 		if notPublished(err) {
-			return err // tried again when there is room
+			return err // the caller can retry when there is free space
 		}
-		// Which of the two is on disk is not known: only a new start can tell.
+		// Either pointer may be on disk now, and only a restart can find out which.
 		s.fatal(err)
 		return err
 	}
@@ -107,17 +105,16 @@ func (s *Store) newGeneration() uint64 {
 	return n
 }
 
-// NeedsActivate says that an installed snapshot is published and its state not in use yet.
+// NeedsActivate reports whether an install was committed and its database is not active yet.
 func (s *Store) NeedsActivate() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.h != nil && s.ptr.DB != s.h.name
 }
 
-// Activate puts the state of an installed snapshot in use: it opens the database
-// that the pointer names; the old one is closed and removed when the last reader
-// that is at work on it is done. Without such a snapshot it does nothing. After
-// an error the process must stop, since the old state is no longer the group's.
+// Activate switches to the database of a committed install, and does nothing if there is none. The old database is closed
+// and removed when its last reader finishes. After an error the process must exit, because the old state is no longer
+// the group's.
 func (s *Store) Activate() error {
 	if err := s.writable(); err != nil {
 		return err

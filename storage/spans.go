@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// A stream is busy once its messages have taken this share of one memtable's worth of messages.
+	// A stream is busy once it has written 1/busyShare of a memtable within one round.
 	busyShare = 8
 	// maxBusyStreams bounds the additional tables of a flush.
 	maxBusyStreams = 2 * busyShare
@@ -20,7 +20,7 @@ const (
 // busyStreams decides where tables are split. A table that holds a stream's newest messages together with rows of a lower
 // key spans all its older messages, and every compaction of that table would rewrite them.
 type busyStreams struct {
-	// Of the current round, which lasts for one memtable of messages; guarded by Store.commitMu.
+	// Message bytes of the current round, which lasts until they total one memtable; guarded by Store.commitMu.
 	written map[record.StreamID]int
 	total   int
 
@@ -28,7 +28,7 @@ type busyStreams struct {
 	ids []record.StreamID // guarded by mu; the most recently busy one last
 }
 
-// note counts the messages of a batch.
+// countMessages adds the messages of a batch to the current round, and marks the streams that have become busy.
 func (s *busyStreams) note(b *Batch, memTable int) {
 	if s.written == nil || s.total > memTable {
 		s.written, s.total = make(map[record.StreamID]int), 0
@@ -57,7 +57,7 @@ func (s *busyStreams) add(stream record.StreamID) {
 // and message IDs do from one generation to the next.
 const growingPrefixes = string(prefixID) + string(prefixSubject) + string(prefixMessage)
 
-// span implements pebble.SpanPolicyFunc: a table that begins at start ends at the next edge of a busy stream's
+// spanPolicy implements pebble.SpanPolicyFunc: a table that begins at start ends at the next edge of a busy stream's
 // growingPrefixes.
 func (s *busyStreams) span(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	s.mu.Lock()

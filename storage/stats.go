@@ -1,9 +1,9 @@
 package storage
 
-// Stats are the numbers of one store for metrics and health.
+// Stats describes one store, for metrics and health checks.
 type Stats struct {
 	DiskBytes      uint64 // files of the database
-	MemTableBytes  uint64 // not written out yet
+	MemTableBytes  uint64 // not flushed yet
 	CompactionDebt uint64 // bytes that compactions still have to move
 	Flushes        int64
 	Compactions    int64
@@ -11,7 +11,7 @@ type Stats struct {
 	ReadAmp        int // tables that a read may have to look at
 }
 
-// Stats reads the numbers; zeros once the store is closed.
+// Stats returns the current statistics, or zeros once the store is closed.
 func (s *Store) Stats() Stats {
 	h, err := s.hold()
 	if err != nil {
@@ -30,13 +30,13 @@ func (s *Store) Stats() Stats {
 	}
 }
 
-// CacheStats are the numbers of a shared block cache.
+// CacheStats describes a shared block cache.
 type CacheStats struct {
 	Hits, Misses int64
 	Bytes        int64 // of cached blocks
 }
 
-// Stats reads the numbers of the block cache. It must not be called after Close.
+// Stats returns the current statistics of the block cache. It must not be called after Close.
 func (s *Shared) Stats() CacheStats {
 	m := s.cache.Metrics()
 	return CacheStats{Hits: m.Hits, Misses: m.Misses, Bytes: m.Size}

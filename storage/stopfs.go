@@ -9,20 +9,19 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// stopPause is how long a new file is refused after a failure, and the open of another one takes: Pebble tries a flush
-// again at once, and for ever, and to read a table for its statistics, too.
+// failureDelay slows Create and Open after the store has failed. Without it Pebble would spin, because it retries a flush,
+// and the read of a table's statistics, immediately and forever.
 const stopPause = 100 * time.Millisecond
 
-// stopFS lets nothing be changed after a failure. Pebble 2.1 expects its process to end
-// where it calls Logger.Fatalf: what it was writing may be on disk or not. Here that call
-// returns, for ending a process takes a while, and Pebble tries the same again: a manifest
-// whose sync failed once would name the outcome of one flush twice, and never be read again.
+// stopFS rejects all writes after the store has failed. Pebble 2.1 expects the process to exit in Logger.Fatalf, when it
+// is unknown whether its last write is on disk. Here that call returns, because a shutdown takes a while, and Pebble
+// retries the write. A manifest whose sync failed once would then record the same flush twice, and become unreadable.
 type stopFS struct {
 	vfs.FS
 
-	stopped func() error // why nothing may be changed any more, nil while it may
-	fatal   func(error)  // ends the process
-	moving  *sync.Map    // directories in which there is a new marker that is not synced
+	stopped func() error // returns an error once the store has failed
+	fatal   func(error)  // fails the store and calls Config.Fatal
+	moving  *sync.Map    // set of the directories with a new marker file that is not synced yet
 }
 
 func (s stopFS) guard(f vfs.File, err error) (vfs.File, error) {
@@ -94,7 +93,7 @@ func (s stopFS) Rename(oldname, newname string) error {
 	return s.FS.Rename(oldname, newname)
 }
 
-// Remove implements vfs.FS. What is obsolete after a failure is in force if it did not get to disk.
+// Remove implements vfs.FS. After a failure, the manifest on disk may still need a file that Pebble considers obsolete.
 func (s stopFS) Remove(name string) error {
 	if err := s.stopped(); err != nil {
 		return err
@@ -152,7 +151,7 @@ func (f stopFile) Preallocate(off, length int64) error {
 	return f.File.Preallocate(off, length)
 }
 
-// Sync implements vfs.File: what was written before the failure stays unsynced, too.
+// Sync implements vfs.File. After a failure, even earlier writes are not synced.
 func (f stopFile) Sync() error {
 	if err := f.stopped(); err != nil {
 		return err
@@ -184,9 +183,9 @@ type stopDir struct {
 	name string
 }
 
-// Sync implements vfs.File. Pebble panics if it cannot sync a marker that it has moved, and the process would exit without
-// its reason and with another code. That error is therefore reported as fatal and hidden from Pebble, as is every error
-// once the store has failed; no flush counts any more.
+// Sync implements vfs.File. Pebble panics if it cannot sync a marker that it has moved, and the process would exit with
+// the wrong message and exit code. That error is therefore reported as fatal and hidden from Pebble. Once the store has
+// failed, every error is hidden; no flush is reported as durable from then on.
 func (d stopDir) Sync() error {
 	err := d.stopFile.Sync()
 	_, moving := d.fs.moving.LoadAndDelete(d.name)

@@ -14,29 +14,28 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// FormatVersion is the version of the rows; a database of another one is refused.
+// FormatVersion is the version of the row format. Open rejects a database with another version.
 const FormatVersion = 1
 
-// ErrOvertaken says that an installed snapshot made the operation pointless; the
-// caller drops it and goes on with the installed state.
+// ErrOvertaken means that an installed snapshot has made the operation obsolete. The caller should abandon it and
+// continue with the installed state.
 var ErrOvertaken = errors.New("overtaken by an installed snapshot")
 
-// ErrInterrupted says that Interrupt ended what would have taken long.
+// ErrInterrupted means that Interrupt stopped a long operation.
 var ErrInterrupted = errors.New("storage: interrupted")
 
-// Applied is how far a state has come. It is part of every batch.
+// Applied is the position of a state in the Raft log. Every batch stores it.
 type Applied struct {
 	Index, Term uint64
 	// Fence is that of the last envelope applied.
 	Fence record.Fence
 	// Time is the highest cluster time of an envelope so far, nanoseconds.
 	Time int64
-	// Conf is the newest group configuration, opaque, written by entry ConfIndex.
+	// Conf is the newest group configuration, which is opaque here, and ConfIndex the entry that contains it.
 	ConfIndex uint64
 	Conf      []byte
-	// Covered is the index up to which the last local snapshot says the state
-	// reaches: entries that never come to a state machine (no-ops, barriers) lift
-	// it above Index.
+	// Covered is the index of the last local snapshot. It exceeds Index if the last entries did not go to the state
+	// machine (no-ops, barriers).
 	Covered uint64
 }
 
@@ -49,14 +48,14 @@ type Store struct {
 	cfg Config
 	fs  FS
 	log *zap.Logger
-	// meter is set, and nothing else, in the Store behind a view: see ReadLimited.
+	// meter is set only in the Store inside a view, and is its only field that is set; see ReadLimited.
 	meter *meter
 
 	// commitMu makes Commit and Activate exclude each other.
 	commitMu sync.Mutex
-	// pointerMu is held over every change of the pointer file and of what it names.
+	// pointerMu is held during every change of the pointer file, and during the switch to the database that it names.
 	pointerMu sync.Mutex
-	// failure is the first thing told to Config.Fatal. Nothing is written after it.
+	// failure is the first error passed to Config.Fatal. Nothing is written after it.
 	failure atomic.Pointer[error]
 	broken  chan struct{} // closed with the first failure
 	// handles counts databases that are not closed yet.
@@ -66,26 +65,24 @@ type Store struct {
 
 	in struct {
 		mu   sync.Mutex
-		held *incoming // guarded by mu; the unfinished install that is durable
+		held *incoming // guarded by mu; the content of INCOMING, or nil
 		busy bool      // guarded by mu; an install is in progress
 	}
 
 	mu      sync.Mutex
-	gone    error   // why there is no state at all; see Unavailable
-	h       *handle // guarded by mu; the database in force, nil once closed
+	gone    error   // set in a store without a state; see Unavailable
+	h       *handle // guarded by mu; nil once the store is closed
 	ptr     Pointer // guarded by mu
 	applied Applied // guarded by mu
-	nextGen uint64  // guarded by mu
-	// hurry is closed while hurrying; see Interrupt.
+	nextGen uint64  // guarded by mu; for the next db-<n> or out-<n>
+	// interrupt is closed from Interrupt until Resume.
 	hurry    chan struct{} // guarded by mu
 	hurrying bool          // guarded by mu
 }
 
-// Open opens the state of a group, or makes an empty one if Dir has none. It
-// removes what a crash left behind, and checks that the state reaches the
-// snapshot that the pointer file names. Local data that fails a check gives an
-// error that wraps record.ErrDamaged and names the file; nothing is changed then.
-// A format version of another build gives record.ErrFormat.
+// Open opens the state of a group, or creates an empty one if Dir has none. It checks that the state reaches the snapshot
+// in the pointer file, and removes the leftovers of a crash. If the data is corrupt, the error wraps record.ErrDamaged and
+// names the file, and nothing is changed. For an unknown format version it wraps record.ErrFormat.
 func Open(cfg Config) (*Store, error) {
 	cfg.defaults()
 	if err := cfg.validate(); err != nil {
@@ -108,7 +105,7 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Only now: beside a damaged state nothing is touched.
+	// Clean up only after the check, so that all files next to a corrupt state are preserved.
 	if !cfg.ReadOnly {
 		err = s.keepIncoming(&ptr, &applied)
 		if err == nil {
@@ -122,8 +119,8 @@ func Open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// establish reads the pointer, and makes an empty state or makes it again where
-// there is none or a half made one. It returns the names in the directory, too.
+// loadOrCreatePointer reads the pointer file. It creates an empty state if there is none, or if a crash interrupted its
+// creation. It also returns the names in the directory.
 func (s *Store) establish() (Pointer, []string, error) {
 	if s.cfg.ReadOnly && s.cfg.DB != "" {
 		return Pointer{DB: s.cfg.DB}, nil, nil
@@ -162,8 +159,8 @@ func (s *Store) establish() (Pointer, []string, error) {
 	return ptr, names, err
 }
 
-// noteGenerations makes new directories get numbers that none of the names has:
-// a crash may bring a removed one back.
+// initDirNumber sets nextDirNumber above the numbers of all existing directories. Even a leftover's number is not reused,
+// because a crash may bring a removed directory back.
 func (s *Store) noteGenerations(names []string) {
 	s.nextGen = 2
 	for _, name := range names {
@@ -175,8 +172,7 @@ func (s *Store) noteGenerations(names []string) {
 	}
 }
 
-// removeLeftovers removes databases that are not in force and not of an unfinished
-// install, checkpoints that were not closed, and unfinished files.
+// removeLeftovers removes checkpoints, temporary files, and databases that neither POINTER nor INCOMING names.
 func (s *Store) removeLeftovers(ptr *Pointer, names []string) error {
 	for _, name := range names {
 		_, isDB := generation(name, dbPrefix)
@@ -194,7 +190,7 @@ func (s *Store) removeLeftovers(ptr *Pointer, names []string) error {
 	return nil
 }
 
-// create makes the first database, complete and durable before the pointer says so.
+// createFirstDB creates an empty database and makes it durable. Only then does it clear the pointer's creating flag.
 func (s *Store) create(ptr Pointer) (Pointer, error) {
 	if err := removeTree(s.fs, s.cfg.Dir, ptr.DB); err != nil {
 		return Pointer{}, err
@@ -215,8 +211,7 @@ func (s *Store) create(ptr Pointer) (Pointer, error) {
 	return ptr, err
 }
 
-// openChecked opens the database that ptr names and checks that it reaches the
-// snapshot ptr stands for.
+// openChecked opens the database that ptr names, and checks that it reaches the snapshot in ptr.
 func (s *Store) openChecked(ptr *Pointer) (*handle, Applied, error) {
 	mode := modeOpen
 	if s.cfg.ReadOnly {
@@ -237,9 +232,8 @@ func (s *Store) openChecked(ptr *Pointer) (*handle, Applied, error) {
 	return h, applied, nil
 }
 
-// Close ends the store and waits for the readers that are at work; it must not
-// be called by one. It does not flush: what the log holds is applied again. On a full disk it takes as long as a
-// table's creation may be held up there (disk.RetryAfter).
+// Close closes the store and waits for running reads, so a read's callback must not call it. It does not flush, because
+// the Raft log replays the lost commits. On a full disk it may take up to disk.RetryAfter, the delay of a new table.
 func (s *Store) Close() error {
 	s.Interrupt()
 	s.commitMu.Lock()
@@ -256,7 +250,7 @@ func (s *Store) Close() error {
 	return err
 }
 
-// Applied returns how far the state has come.
+// Applied returns the position of the state in the Raft log.
 func (s *Store) Applied() Applied {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -265,9 +259,8 @@ func (s *Store) Applied() Applied {
 	return a
 }
 
-// DurableApplied returns the index up to which the state survives a power cut:
-// the reach of what the last completed flush wrote. The log is never cut beyond
-// it. It is 0, which cuts nothing, if that cannot be read.
+// DurableApplied returns the index up to which the state survives a power failure, which is the reach of the last
+// completed flush. The log must not be truncated beyond it. If it cannot be read the result is 0, which truncates nothing.
 func (s *Store) DurableApplied() uint64 {
 	h, err := s.hold()
 	if err != nil {
@@ -298,7 +291,7 @@ func (s *Store) Flush() error {
 	return s.flush(h)
 }
 
-// Pointer returns the pointer file's content in force.
+// Pointer returns the current content of the pointer file.
 func (s *Store) Pointer() Pointer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -307,7 +300,7 @@ func (s *Store) Pointer() Pointer {
 	return p
 }
 
-// fatal tells that the process must end, and fails the store in case it goes on.
+// reportFatal marks the store as failed, which stops all writes, and calls Config.Fatal.
 func (s *Store) fatal(err error) {
 	if s.failure.CompareAndSwap(nil, &err) {
 		close(s.broken)
@@ -315,7 +308,7 @@ func (s *Store) fatal(err error) {
 	s.cfg.Fatal(err)
 }
 
-// writable says why the store may not be written to.
+// checkWritable returns an error if the store is read-only or has failed.
 func (s *Store) writable() error {
 	if s.cfg.ReadOnly {
 		return fmt.Errorf("storage: %s is open read-only", s.cfg.Dir)
@@ -323,7 +316,7 @@ func (s *Store) writable() error {
 	return s.failed()
 }
 
-// failed is what the store failed by, nil if it has not.
+// checkFailed returns an error if the store has failed.
 func (s *Store) failed() error {
 	if err := s.failure.Load(); err != nil {
 		return fmt.Errorf("storage: failed before: %w", *err)
@@ -331,7 +324,8 @@ func (s *Store) failed() error {
 	return nil
 }
 
-// acquire returns the database in force, with everything that was committed, and keeps it open until release.
+// acquire returns the active database and keeps it open until release. It first writes the deferred commits, so that
+// reads see them.
 func (s *Store) acquire() (*handle, error) {
 	h, err := s.hold()
 	if err != nil {
@@ -344,7 +338,7 @@ func (s *Store) acquire() (*handle, error) {
 	return h, nil
 }
 
-// hold is acquire for callers that do not need deferred commits.
+// acquireWithoutDeferred is acquire for callers that do not need to see deferred commits.
 func (s *Store) hold() (*handle, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -358,7 +352,7 @@ func (s *Store) hold() (*handle, error) {
 	return s.h, nil
 }
 
-// release gives a handle back; the last user of a retired one closes it.
+// release drops a reference to a handle, and closes the database if that was the last one.
 func (s *Store) release(h *handle) {
 	s.mu.Lock()
 	h.refs--
@@ -371,8 +365,8 @@ func (s *Store) release(h *handle) {
 	}
 }
 
-// retire drops the store's own reference of a handle that is no longer in force.
-// The files go with the last reader if remove is set.
+// retire drops the store's own reference to a handle that is no longer active. If remove is set, the files are removed
+// when the last reference is dropped.
 func (s *Store) retire(h *handle, remove bool) error {
 	s.mu.Lock()
 	h.remove = remove
@@ -385,10 +379,9 @@ func (s *Store) retire(h *handle, remove bool) error {
 	return s.finish(h)
 }
 
-// SetAside moves a group's state directory out of the way instead of deleting
-// it: dir becomes "damaged-<name>-<n>" in the same parent, with the reason in a
-// file REASON. It returns the new path. The store must be closed. A missing
-// directory gives record.ErrNotFound.
+// SetAside quarantines a group's state directory. It renames dir to "damaged-<name>-<n>" in the same parent, with the
+// reason in a file REASON, and returns the new path. The store must be closed. If dir is missing, the error wraps
+// record.ErrNotFound.
 func SetAside(fsys FS, dir, reason string) (string, error) {
 	if _, err := fsys.Stat(dir); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {

@@ -44,8 +44,9 @@ func (b *Batch) DeleteTimers(stream record.StreamID) {
 	b.delPrefix(at)
 }
 
-// Timers calls f for the timers of a stream from one on, in order, until f returns false. It passes at most about this
-// many rows, deleted ones included. If that ends the scan, resume is where to continue; f may have seen that timer.
+// Timers calls f for the timers of a stream, in order, starting at from, until f returns false. The scan visits at most
+// about the given number of rows, deleted ones included. If it reaches that limit, resume is where to continue; f may
+// already have seen that timer.
 func (s *Store) Timers(
 	stream record.StreamID, from record.Timer, rows int, f func(record.Timer) bool,
 ) (resume *record.Timer, err error) {
@@ -67,7 +68,7 @@ func (s *Store) Timers(
 	return resume, errors.Join(err, view.Close())
 }
 
-// SweepCursor returns the cursor of one kind of unfinished long work; ok says that there is one.
+// SweepCursor returns the cursor of a stream's unfinished background task of one kind. ok reports whether it exists.
 func (s *Store) SweepCursor(stream record.StreamID, kind uint8) (cursor []byte, ok bool, err error) {
 	ok, err = s.get(sweepKey(nil, stream, kind), func(v []byte) error {
 		cursor = bytes.Clone(v)

@@ -1,7 +1,7 @@
 package storage
 
-// Unavailable returns a store without a state: whatever it is asked for gives an
-// error that wraps reason. It stands for one that is set aside.
+// Unavailable returns a store without a state, as a placeholder for a quarantined one. Its reads and commits return an
+// error that wraps reason.
 func Unavailable(reason error) *Store {
 	s := &Store{gone: reason, broken: make(chan struct{}), hurry: make(chan struct{})}
 	s.cfg.defaults()

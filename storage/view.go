@@ -11,10 +11,10 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// The cost of a read, in rows: every key passed counts one, deleted keys included.
+// The cost of a read is measured in rows. Every visited key counts as one row, deleted keys included.
 const (
 	seekCost    = 8       // a lookup, or the start of a scan
-	bytesPerRow = 1 << 10 // of values
+	bytesPerRow = 1 << 10 // this many bytes of a value count as one more row
 	// yieldEvery is how often a snapshot read lets other goroutines run and checks for cancellation.
 	yieldEvery = 1024
 )
@@ -62,7 +62,7 @@ func (v meteredView) ReadStream(id record.StreamID) (description []byte, st reco
 	return row.Description, row.State, err
 }
 
-// ReadConsumers is Consumers for those callers.
+// ReadConsumers is Consumers for callers that cannot import this package.
 func (v meteredView) ReadConsumers(id record.StreamID, f func(record.ConsumerID, []byte, record.ConsumerState) bool) error {
 	return v.Consumers(id, func(c ConsumerRow) bool { return f(c.ID, c.Description, c.State) })
 }
@@ -80,9 +80,9 @@ func (v meteredView) Close() error {
 
 // meter counts the rows that a view reads and stops its iterators.
 //
-// Pebble skips any number of tombstones in one step and can limit a step by key only. It does show each key to
-// SkipPoint, and compares the next one with the caller's limit. So the limits start beyond all keys, and charge moves
-// them to the other end.
+// Pebble skips any number of tombstones in one step, and can limit a step only by key. However, it passes each key to
+// SkipPoint, and compares the next key with the caller's limit slice. The meter therefore counts keys in SkipPoint, with
+// limits that lie beyond all keys. To stop the iterator in the middle of a step, it overwrites them with the opposite end.
 type meter struct {
 	owner  *Store
 	h      *handle
@@ -91,8 +91,8 @@ type meter struct {
 	cancel <-chan struct{}
 	idle   []*pebble.Iterator // for reuse: a seek costs a fraction of a new iterator
 
-	used, limit, yielded int
-	forward, backward    [1]byte
+	used, limit, yielded int     // in rows
+	forward, backward    [1]byte // the key limits that the iterators share
 	stopped              error
 }
 
@@ -103,7 +103,7 @@ func (m *meter) closeIterators() (err error) {
 	return err
 }
 
-// charge counts rows; key is the row that was passed, nil for none.
+// charge adds to the cost, and stops the meter at its limit or on cancellation. key is the visited row, or nil.
 func (m *meter) charge(rows int, key []byte) {
 	m.used += rows
 	switch {
@@ -125,6 +125,7 @@ func (m *meter) stop(err error) {
 	m.stopped, m.forward[0], m.backward[0] = err, 0, math.MaxUint8
 }
 
+// limitErrorAt returns the record.LimitError that tells the caller to continue after key.
 func limitAt(key []byte) error {
 	switch {
 	case len(key) == messageKeySize && key[0] == prefixMessage:
@@ -176,7 +177,7 @@ func (m *meter) iterate(lower, upper []byte, f func(c walker) error) (err error)
 	return errors.Join(err, m.h.wrap(c.it.Error()))
 }
 
-// walker is an iterator that a meter can stop. Without a meter the limits are nil.
+// rowIterator is an iterator that a meter can stop. Without a meter the limits are nil.
 type walker struct {
 	it                *pebble.Iterator
 	h                 *handle
@@ -199,7 +200,7 @@ func (c walker) next() pebble.IterValidityState {
 	return c.it.NextWithLimit(c.forward)
 }
 
-// end returns why the meter stopped the walker, nil if it did not.
+// stopError returns the meter's error if the iterator stopped at its limit, and otherwise nil.
 func (c walker) end(at pebble.IterValidityState) error {
 	if at == pebble.IterAtLimit {
 		return c.meter.stopped
@@ -207,7 +208,7 @@ func (c walker) end(at pebble.IterValidityState) error {
 	return nil
 }
 
-// iterate calls f with a walker over the rows from lower to before upper.
+// iterate calls f with an iterator over the rows with keys in [lower, upper).
 func (s *Store) iterate(lower, upper []byte, f func(c walker) error) error {
 	if s.meter != nil {
 		return s.meter.iterate(lower, upper, f)

@@ -5,8 +5,7 @@ import (
 	"fmt"
 )
 
-// FileError is damage with the file it was found in. It matches ErrDamaged if its
-// cause does; its text is that of the cause.
+// FileError adds the name of a corrupt file to an error. It matches ErrDamaged if its cause does, and has the same text.
 type FileError struct {
 	File  string
 	Cause error
@@ -18,7 +17,7 @@ func (e *FileError) Error() string { return e.Cause.Error() }
 // Unwrap returns the cause.
 func (e *FileError) Unwrap() error { return e.Cause }
 
-// Damaged makes an error that says what is wrong with a file.
+// Damaged returns a FileError that wraps ErrDamaged and describes the corruption of a file.
 func Damaged(file, format string, args ...any) error {
 	text := fmt.Errorf(format, args...)
 	return &FileError{File: file, Cause: fmt.Errorf("%w: %s: %w", ErrDamaged, file, text)}

@@ -15,7 +15,7 @@ type MoveRow struct {
 	To      uint32   `json:"to"`
 	Account string   `json:"account"`
 	Streams []string `json:"streams"`
-	// Load is that of the streams when the move began.
+	// Load is the load of the streams when the move began.
 	Load Load `json:"load"`
 	// Began is in nanoseconds of cluster time.
 	Began int64 `json:"began"`
@@ -35,10 +35,10 @@ type MoveRequest struct {
 	// Streams names the streams of Account to move.
 	Account string   `json:"account,omitempty"`
 	Streams []string `json:"streams,omitempty"`
-	// Empty asks for as many streams as one move takes.
+	// Empty asks for as many streams as fit in one move, in order to empty the group.
 	Empty bool `json:"empty,omitempty"`
-	// Shed asks for about this many bytes or, if Bytes is 0, this rate. Target is the load that group To has. Only
-	// streams whose move lowers the larger load of the two groups are taken.
+	// Shed asks to move about this many bytes or, if Bytes is 0, this rate. Target is the current load of group To. A
+	// stream is chosen only if moving it lowers the larger load of the two groups.
 	Shed   Load `json:"shed,omitzero"`
 	Target Load `json:"target,omitzero"`
 	// Rest is how many nanoseconds must have passed since a stream's last move before Shed takes it.
@@ -47,7 +47,7 @@ type MoveRequest struct {
 	MaxBytes uint64 `json:"max_bytes,omitempty"`
 }
 
-// MovePhase is how far a move has come.
+// MovePhase is the stage that a move has reached.
 type MovePhase string
 
 // The phases of a move.
@@ -56,7 +56,7 @@ const (
 	MoveCopying MovePhase = "copying"
 	// MoveSwitching means that requests wait for the new owner.
 	MoveSwitching MovePhase = "switching"
-	// MoveInterrupted means that the source's leader is unreachable or has changed. The move ends by itself.
+	// MoveInterrupted means that the source's leader is unreachable or has changed. The move ends automatically.
 	MoveInterrupted MovePhase = "interrupted"
 	// MoveDone means that the target serves the streams.
 	MoveDone MovePhase = "done"

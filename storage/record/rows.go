@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// RowOp is what a RowChange does.
+// RowOp is the operation of a RowChange.
 type RowOp uint8
 
 // The operations of a RowChange.
 const (
 	RowDelete RowOp = iota
 	RowPut
-	// RowDeleteRange deletes the rows from Key to before Value.
+	// RowDeleteRange deletes the rows with keys in [Key, Value).
 	RowDeleteRange
 )
 
@@ -54,12 +54,12 @@ func EachRowChange(b []byte, f func(RowChange) error) error {
 // RowCopy yields the rows of some streams while they keep changing. Its results are encoded RowChanges. A store that
 // applies them in the order of the calls ends up with the same rows of those streams. One goroutine may use it.
 type RowCopy interface {
-	// Next returns about limit bytes of the rows that have not been returned yet, and whether more follow. It leaves out
-	// the descriptions and counters of the streams, without which a store does not list them.
+	// Next returns about limit bytes of the rows that have not been returned yet, and whether more follow. It omits the
+	// descriptions and counters of the streams, so the receiving store does not list the streams yet.
 	Next(limit int) (rows []byte, more bool, err error)
-	// Changes returns the oldest changes since the copy began, about limit bytes at most, and the size of the others.
+	// Changes returns up to about limit bytes of the oldest changes not returned yet, and the size of the remaining ones.
 	Changes(limit int) (changes []byte, left int, err error)
-	// Heads returns the rows that Next leaves out. Changes leaves them out too, so the streams must not change any more.
+	// Heads returns the rows that Next omits. Changes omits them too, so call it only once the streams no longer change.
 	Heads() ([]byte, error)
 	// Close ends the copy.
 	Close()

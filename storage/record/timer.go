@@ -2,7 +2,7 @@ package record
 
 import "cmp"
 
-// Timer says that something is to be done about a message at a time. The three fields together are its key.
+// Timer schedules an action on a message, which Kind selects. The three fields together are its key.
 type Timer struct {
 	At   int64 // nanoseconds since 1970, not negative
 	Seq  uint64

@@ -30,8 +30,8 @@ type SubjectView interface {
 	SubjectRows(stream StreamID, subject string, from, below uint64, f func(subject string, seq uint64) bool) error
 }
 
-// LimitError ends a read of a View that has used up its rows. It names the last row that was passed, which may be a
-// deleted one; a scan continues behind it. Message rows have no Subject and subject counters have no Seq.
+// LimitError ends a read of a View that has reached its row limit. It names the last row that was visited, which may be a
+// deleted one; the caller continues after it. Message rows have no Subject, and subject counters have no Seq.
 type LimitError struct {
 	Subject string
 	Seq     uint64
