@@ -107,11 +107,8 @@ func (b *Batch) delRange(start, mid int) {
 func (b *Batch) delPrefix(start int) {
 	mid := len(b.arena)
 	b.arena = appendSuccessor(b.arena, b.arena[start:mid])
-	b.delWhole(start, mid)
-}
-
-func (b *Batch) delWhole(start, mid int) {
-	if b.delRange(start, mid); b.err == nil {
+	b.delRange(start, mid)
+	if b.err == nil {
 		b.ranges[len(b.ranges)-1].whole = true
 	}
 }
@@ -181,7 +178,9 @@ func (b *Batch) Meta(key string) (record.MetaRow, error) {
 // SetApplied sets the last Raft entry that the batch includes. Every batch needs it, with a higher index than the
 // previous batch. time is the cluster time of the last envelope; the store keeps the highest time.
 func (b *Batch) SetApplied(index, term uint64, fence record.Fence, time int64) {
-	b.index, b.term, b.fence, b.time = index, term, fence, max(b.time, time)
+	b.index, b.term = index, term
+	b.fence = fence
+	b.time = max(b.time, time)
 }
 
 // SetConf stores the group's configuration, and the index of the Raft entry that contains it.

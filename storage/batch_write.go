@@ -36,9 +36,12 @@ func (b *Batch) write(pb *pebble.Batch, h *handle) error {
 			}
 			o := &ops[order[n-1].op]
 			order = order[n:]
-			last, covered := cover.at(key)
-			// A delete needs no tombstone within a range that is deleted anyway, or if the row never reached the database.
-			if covered && (o.del || o.order < last) || o.del && !first.del && b.createsRow(key) {
+			rangeOrder, covered := cover.at(key)
+			// A range delete makes an earlier put of its rows unnecessary, and any delete of them.
+			superseded := covered && (o.del || o.order < rangeOrder)
+			// A row that this batch creates and deletes never reaches the database, so it needs no tombstone.
+			transient := o.del && !first.del && b.createsRow(key)
+			if superseded || transient {
 				continue
 			}
 			if err := b.writeOp(pb, o, &run); err != nil {

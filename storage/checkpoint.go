@@ -157,7 +157,8 @@ func (c *Checkpoint) Verify(wanted func() bool) error {
 func (h *handle) readAll(wanted func() bool) error {
 	rows := 0
 	return h.scan([]byte{0}, []byte{0xff}, func(it *pebble.Iterator) (bool, error) {
-		if rows++; rows%hashCheck == 0 && !wanted() {
+		rows++
+		if rows%hashCheck == 0 && !wanted() {
 			return false, nil
 		}
 		_, err := it.ValueAndErr()

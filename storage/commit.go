@@ -32,7 +32,8 @@ func (b *Batch) Commit() error {
 // ApplyRow or as the remainder of a pack (pack.AppendRest).
 func (b *Batch) CommitDeferred() error {
 	return b.commit(func(h *handle) error {
-		if changes, size := h.deferred.add(b); changes < maxDeferredChanges && size < b.s.cfg.MemTableSize/deferredShare {
+		changes, size := h.deferred.add(b)
+		if changes < maxDeferredChanges && size < b.s.cfg.MemTableSize/deferredShare {
 			return nil
 		}
 		return h.writeDeferred()
@@ -60,7 +61,9 @@ func (b *Batch) commit(write func(*handle) error) error {
 	case b.index <= next.Index:
 		return fmt.Errorf("storage: commit of entry %d after %d", b.index, next.Index)
 	}
-	next.Index, next.Term, next.Fence, next.Time = b.index, b.term, b.fence, max(next.Time, b.time)
+	next.Index, next.Term = b.index, b.term
+	next.Fence = b.fence
+	next.Time = max(next.Time, b.time)
 	if b.conf != nil {
 		next.ConfIndex, next.Conf = b.confIndex, append([]byte(nil), b.conf...)
 	}
@@ -114,15 +117,23 @@ func (d *deferredBatch) add(b *Batch) (changes, size int) {
 	all.arena = append(all.arena, b.arena...)
 	for i := range b.ops {
 		for _, o := range b.ops[i] {
-			o.key, o.val, o.end, o.order = o.key+offset, o.val+offset, o.end+offset, o.order+order
+			o.key += offset
+			o.val += offset
+			o.end += offset
+			o.order += order
 			all.ops[i] = append(all.ops[i], o)
 		}
 	}
 	for _, r := range b.ranges {
-		r.start, r.mid, r.end, r.order = r.start+offset, r.mid+offset, r.end+offset, r.order+order
+		r.start += offset
+		r.mid += offset
+		r.end += offset
+		r.order += order
 		all.ranges = append(all.ranges, r)
 	}
-	all.order, all.values, all.index = order+b.order, all.values+b.values, b.index
+	all.order += b.order
+	all.values += b.values
+	all.index = b.index
 	all.rewrites = all.rewrites || b.rewrites
 	all.newMessages = !all.rewrites
 	return all.Len(), all.size()

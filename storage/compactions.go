@@ -35,7 +35,9 @@ type compactions struct {
 // startScheduling allows compactions once the database is open, and starts those that are waiting.
 func (c *compactions) start(db *pebble.DB) {
 	c.mu.Lock()
-	c.open, c.metrics, c.pause.resume = true, db.Metrics, c.grantSoon
+	c.open = true
+	c.metrics = db.Metrics
+	c.pause.resume = c.grantSoon
 	c.mu.Unlock()
 	c.grantSoon()
 }
@@ -115,10 +117,11 @@ func (c *compactions) grant() {
 		c.mu.Unlock()
 		level0 := &c.metrics().Levels[0]
 		c.pause.observe(level0.TablesCount, level0.Sublevels)
-		if c.mu.Lock(); !c.roomLocked() {
+		c.mu.Lock()
+		if !c.roomLocked() {
 			break
 		}
-		c.running++ // taken first, or two could take the same room
+		c.running++ // counted before the unlock, or TrySchedule could take the same slot
 		c.mu.Unlock()
 		accepted := c.db.Schedule(c)
 		c.mu.Lock()

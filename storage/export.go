@@ -135,7 +135,8 @@ func (t *tableImport) put(ctx context.Context, key, value []byte) error {
 	if err := t.w.Set(key, value); err != nil {
 		return err
 	}
-	if t.size += len(key) + len(value); t.size >= t.limit {
+	t.size += len(key) + len(value)
+	if t.size >= t.limit {
 		return t.ingest(ctx)
 	}
 	return nil

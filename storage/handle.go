@@ -149,8 +149,8 @@ func fileIn(fsys FS, dir, text string) string {
 		return dir
 	}
 	for _, name := range names {
-		if number, table := strings.CutSuffix(name, ".sst"); strings.Contains(text, name) ||
-			table && strings.Contains(text, number) {
+		number, isTable := strings.CutSuffix(name, ".sst")
+		if strings.Contains(text, name) || isTable && strings.Contains(text, number) {
 			return fsys.PathJoin(dir, name)
 		}
 	}
@@ -330,7 +330,7 @@ func (h *handle) load() (Applied, error) {
 	}{
 		{metaApplied, a.parseApplied},
 		{metaConf, a.parseConf},
-		{metaCovered, func(v []byte) (err error) { a.Covered, err = parseWord(v); return err }},
+		{metaCovered, a.parseCovered},
 	} {
 		if _, err := h.get(metaKey(nil, row.name), row.parse); err != nil {
 			return a, err
@@ -371,6 +371,11 @@ func (a *Applied) parseConf(v []byte) error {
 	return nil
 }
 
+func (a *Applied) parseCovered(v []byte) (err error) {
+	a.Covered, err = parseWord(v)
+	return err
+}
+
 func parseWord(v []byte) (uint64, error) {
 	if len(v) != 8 {
 		return 0, fmt.Errorf("%w: word of %d bytes", record.ErrFormat, len(v))
@@ -400,12 +405,12 @@ func (h *handle) durableReach() (uint64, error) {
 		case metaApplied:
 			err = a.parseApplied(it.Value())
 		case metaCovered:
-			a.Covered, err = parseWord(it.Value())
+			err = a.parseCovered(it.Value())
 		}
 	}
 	if err = errors.Join(err, it.Close()); err != nil {
 		return 0, h.wrap(err)
 	}
-	h.durable.known, h.durable.at, h.durable.reach = true, at, a.Reach()
+	h.durable = durable{known: true, at: at, reach: a.Reach()}
 	return h.durable.reach, nil
 }

@@ -66,7 +66,8 @@ func (s *Store) FindID(stream record.StreamID, generations []uint64, id string) 
 		}
 		key := make([]byte, 0, generationSize+len(id))
 		for i := 0; i < len(generations) && seq == 0 && it.Error() == nil; i++ {
-			if key = append(generationPrefix(key[:0], stream, generations[i]), id...); !it.SeekPrefixGE(key) {
+			key = append(generationPrefix(key[:0], stream, generations[i]), id...)
+			if !it.SeekPrefixGE(key) {
 				continue
 			}
 			v := it.Value()

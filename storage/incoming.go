@@ -163,7 +163,8 @@ func (s *Store) resume(r *incoming) (*Install, error) {
 	i := &Install{s: s, id: r.id, meta: r.meta, name: r.db, path: s.fs.PathJoin(s.cfg.Dir, r.db), recorded: true}
 	i.begin()
 	i.all.Write(streamHead(r.files, r.length))
-	i.count, i.files, i.length = r.files, r.files-uint32(len(r.have)), r.length
+	i.count, i.length = r.files, r.length
+	i.files = r.files - uint32(len(r.have))
 	i.written, i.synced = r.written, r.written
 	i.have = append(i.have, r.have...)
 	for k := range r.have {
@@ -174,7 +175,9 @@ func (s *Store) resume(r *incoming) (*Install, error) {
 			i.all.Write(f.sum[:])
 		}
 	}
-	i.step, i.need, i.buf, i.left = r.step, r.need, append(i.buf[:0], r.buf...), r.left
+	i.expect(r.step, r.need)
+	i.buf = append(i.buf, r.buf...)
+	i.left = r.left
 	switch r.step {
 	case stepFileName:
 		i.all.Write(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(r.need)), r.left))
@@ -195,7 +198,8 @@ func (i *Install) reopen(f *heldFile) error {
 	if err != nil {
 		return err
 	}
-	i.file, i.sum, i.at = file, sha256.New(), int64(f.size-i.left)
+	i.file, i.sum = file, sha256.New()
+	i.at = int64(f.size - i.left)
 	n, err := io.Copy(i.sum, io.NewSectionReader(file, 0, i.at))
 	if err == nil && n != i.at {
 		err = record.Damaged(path, "has %d bytes instead of %d", n, i.at)

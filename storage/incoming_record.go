@@ -105,15 +105,20 @@ func parseIncoming(b []byte) (*incoming, error) {
 	}
 	r := &incoming{}
 	copy(r.id[:], c.take(len(r.id)))
-	r.meta.Index, r.meta.Term, r.meta.ConfIndex = c.u64(), c.u64(), c.u64()
+	r.meta.Index = c.u64()
+	r.meta.Term = c.u64()
+	r.meta.ConfIndex = c.u64()
 	if n := c.u32(); n > 0 && n <= maxConfSize {
 		r.meta.Conf = append([]byte(nil), c.take(int(n))...)
 	} else if n > 0 {
 		c.bad = true
 	}
 	r.db = string(c.take(c.u16()))
-	r.files, r.length, r.written = c.u32(), c.u64(), c.u64()
-	r.step, r.need = installStep(c.take(1)[0]), c.u16()
+	r.files = c.u32()
+	r.length = c.u64()
+	r.written = c.u64()
+	r.step = installStep(c.take(1)[0])
+	r.need = c.u16()
 	if n := c.u16(); n > 0 {
 		r.buf = append([]byte(nil), c.take(n)...)
 	}
@@ -163,7 +168,8 @@ func (r *incoming) check() error {
 	if r.step == stepFileName {
 		at += fileHeadSize
 	}
-	if at += uint64(len(r.buf)); at != r.written || r.written >= r.length {
+	at += uint64(len(r.buf))
+	if at != r.written || r.written >= r.length {
 		return badIncoming("at %d of %d, its files say %d", r.written, r.length, at)
 	}
 	return nil

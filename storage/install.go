@@ -120,7 +120,8 @@ func (i *Install) Write(p []byte) (int, error) {
 }
 
 func (i *Install) expect(step installStep, need int) {
-	i.step, i.need, i.buf = step, need, i.buf[:0]
+	i.step, i.need = step, need
+	i.buf = i.buf[:0]
 }
 
 // consumeBytes consumes p up to the end of the current part, and parses that part if it is complete.
@@ -150,7 +151,8 @@ func (i *Install) takeData(p []byte) (int, error) {
 		return 0, fmt.Errorf("write to %s: %w", i.path, err)
 	}
 	i.at += int64(n)
-	if i.left -= uint64(n); i.left == 0 {
+	i.left -= uint64(n)
+	if i.left == 0 {
 		i.expect(stepFileSum, sha256.Size)
 	}
 	return n, nil
@@ -209,7 +211,8 @@ func (i *Install) create(name string) error {
 	if err != nil {
 		return fmt.Errorf("install: %w", err)
 	}
-	i.file, i.sum, i.at = f, sha256.New(), 0
+	i.file, i.sum = f, sha256.New()
+	i.at = 0
 	i.have = append(i.have, heldFile{name: name, size: i.left})
 	i.expect(stepFileData, 0)
 	if i.left == 0 {
@@ -242,7 +245,8 @@ func (i *Install) endFile() error {
 	f := &i.have[len(i.have)-1]
 	f.done = true
 	copy(f.sum[:], i.buf)
-	if i.files--; i.files > 0 {
+	i.files--
+	if i.files > 0 {
 		i.expect(stepFileHead, fileHeadSize)
 	} else {
 		i.expect(stepTrailer, sha256.Size)

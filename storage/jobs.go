@@ -65,7 +65,7 @@ func (s *Store) JobRows(
 	err = view.scan(jobKey(nil, stream, from), jobKey(nil, stream, to), func(it *pebble.Iterator) (bool, error) {
 		return f(it.Key()[jobPrefixSize:], it.Value()), nil
 	})
-	if limit := (*record.LimitError)(nil); errors.As(err, &limit) {
+	if limit, ok := errors.AsType[*record.LimitError](err); ok {
 		resume, err = []byte(limit.JobKey), nil
 	}
 	return resume, errors.Join(err, view.Close())

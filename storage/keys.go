@@ -88,7 +88,8 @@ func cutEscaped(b []byte) (s, rest []byte, err error) {
 			s = append(s, b[i])
 			continue
 		}
-		if i++; i == len(b) {
+		i++
+		if i == len(b) {
 			break
 		}
 		switch b[i] {

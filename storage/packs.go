@@ -114,10 +114,13 @@ func (u *unpacker) listed(key, list []byte, f func(seq uint64) bool) (more bool,
 		return false, err
 	}
 	for _, below := range list {
-		if seq := lastWord(key) - uint64(below); seq >= u.from {
-			if u.charge(key); !f(seq) {
-				return false, nil
-			}
+		seq := lastWord(key) - uint64(below)
+		if seq < u.from {
+			continue
+		}
+		u.charge(key)
+		if !f(seq) {
+			return false, nil
 		}
 	}
 	return true, nil

@@ -53,7 +53,8 @@ func (p *pause) flushed() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.left > 0 {
-		if p.left--; p.left == 0 {
+		p.left--
+		if p.left == 0 {
 			p.timer.Stop()
 		}
 	}

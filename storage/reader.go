@@ -110,7 +110,8 @@ func (s *Store) scanStreams(lower, upper []byte, f func(*StreamRow) bool) error 
 			return false, fmt.Errorf("%w: key of %d bytes", record.ErrFormat, len(key))
 		}
 		if row != nil && row.ID != keyStream(key) {
-			if stopped = !f(row); stopped {
+			stopped = !f(row)
+			if stopped {
 				return false, nil
 			}
 			row = nil
@@ -180,7 +181,8 @@ func (s *Store) scanConsumers(lower, upper []byte, f func(*ConsumerRow) bool) er
 		}
 		stream, id := keyStream(key), record.ConsumerID(binary.BigEndian.Uint32(key[5:]))
 		if row != nil && (row.ID != id || row.Stream != stream) {
-			if stopped = !f(row); stopped {
+			stopped = !f(row)
+			if stopped {
 				return false, nil
 			}
 			row = nil

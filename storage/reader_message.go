@@ -18,7 +18,8 @@ func (s *Store) Message(stream record.StreamID, seq uint64) (record.Message, err
 	var m record.Message
 	ok := false
 	_, err := s.get(messageKey(nil, stream, seq), func(v []byte) (err error) {
-		if ok = !pack.Is(v); ok {
+		ok = !pack.Is(v)
+		if ok {
 			m, err = record.ParseMessage(seq, bytes.Clone(v))
 		}
 		return err
@@ -149,7 +150,8 @@ func (s *Store) PrevBySubject(
 		if err != nil || ok || at == pebble.IterAtLimit {
 			return cmp.Or(err, c.end(at))
 		}
-		if at = c.seekBelow(key); at == pebble.IterValid {
+		at = c.seekBelow(key)
+		if at == pebble.IterValid {
 			_, err = u.listed(c.it.Key(), c.it.Value(), take)
 		}
 		return cmp.Or(err, c.end(at))

@@ -234,7 +234,8 @@ func (t *looseTable) skip() (row, end bool) {
 	}
 	high := new(big.Int)
 	for {
-		if high.Add(low, step); high.Cmp(top) >= 0 {
+		high.Add(low, step)
+		if high.Cmp(top) >= 0 {
 			return false, true
 		}
 		if try(high) {
@@ -243,8 +244,11 @@ func (t *looseTable) skip() (row, end bool) {
 		low.Set(high)
 		step.Lsh(step, 1)
 	}
-	for mid := new(big.Int); ; {
-		if mid.Add(low, high).Rsh(mid, 1); mid.Cmp(low) == 0 {
+	mid := new(big.Int)
+	for {
+		mid.Add(low, high)
+		mid.Rsh(mid, 1)
+		if mid.Cmp(low) == 0 {
 			break
 		}
 		if try(mid) {
@@ -354,7 +358,8 @@ func (r *rebuild) note(key, value []byte) {
 	}
 	seq := binary.BigEndian.Uint64(key[messageKeySize-8:])
 	add := func(m pack.Record) bool {
-		if st.count++; st.count == 1 {
+		st.count++
+		if st.count == 1 {
 			st.first = m.Seq
 		}
 		st.last = m.Seq

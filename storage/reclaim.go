@@ -68,13 +68,18 @@ func (e edge) key() []byte {
 func (s *Store) edges(prefix byte) ([]edge, error) {
 	edges, live := []edge{{prefix: prefix}}, uint64(0)
 	err := s.Streams(func(r StreamRow) bool {
-		if st := &r.State; st.Messages > 0 {
-			from, to := edge{prefix, r.ID, st.FirstSeq, live}, edge{prefix, r.ID, st.LastSeq + 1, live + st.Bytes}
-			if prefix == prefixJob {
-				from.seq, to.seq, to.live = 0, math.MaxUint64, live+st.Messages*jobRowBytes
-			}
-			edges, live = append(edges, from, to), to.live
+		state := &r.State
+		if state.Messages == 0 {
+			return true
 		}
+		from := edge{prefix: prefix, stream: r.ID, seq: state.FirstSeq, live: live}
+		to := edge{prefix: prefix, stream: r.ID, seq: state.LastSeq + 1, live: live + state.Bytes}
+		if prefix == prefixJob {
+			from.seq, to.seq = 0, math.MaxUint64
+			to.live = live + state.Messages*jobRowBytes
+		}
+		edges = append(edges, from, to)
+		live = to.live
 		return true
 	})
 	return append(edges, edge{prefix, math.MaxUint32, math.MaxUint64, live}), err
@@ -100,10 +105,12 @@ func (r reclaim) between(ctx context.Context, edges []edge) error {
 	if err != nil {
 		return err
 	}
-	if r.worth(used, to.live-from.live) {
+	live := to.live - from.live
+	if r.worth(used, live) {
 		return r.db.Compact(ctx, from.key(), to.key(), false)
 	}
-	if len(edges) == 2 && from.prefix == prefixMessage && from.stream == to.stream && used >= 2*(to.live-from.live)+r.least {
+	withinStream := len(edges) == 2 && from.prefix == prefixMessage && from.stream == to.stream
+	if withinStream && used >= 2*live+r.least {
 		return r.inParts(ctx, from, to)
 	}
 	if used < r.least || len(edges) == 2 {

@@ -144,7 +144,8 @@ func (s *Store) interrupted() <-chan struct{} {
 
 // waitForCapacity blocks a commit of size bytes while the database is backlogged. The caller holds commitMu.
 func (s *Store) room(h *handle, size int) {
-	if h.unseen += size; h.unseen < s.cfg.MemTableSize/roomShare {
+	h.unseen += size
+	if h.unseen < s.cfg.MemTableSize/roomShare {
 		return
 	}
 	h.unseen = 0

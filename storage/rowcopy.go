@@ -123,7 +123,9 @@ func (c *rowCopy) note(b *Batch) {
 	}
 	for _, ops := range &b.ops {
 		for i := range ops {
-			switch o, key := &ops[i], b.key(&ops[i]); {
+			o := &ops[i]
+			key := b.key(o)
+			switch {
 			case !c.covers(key):
 			case o.del:
 				add(record.RowDelete, key, nil, o.order)
@@ -142,7 +144,8 @@ func (c *rowCopy) note(b *Batch) {
 	slices.SortFunc(all, func(x, y ordered) int { return cmp.Compare(x.order, y.order) })
 	var encoded []byte
 	for _, change := range all {
-		if encoded = record.AppendRowChange(encoded, change.RowChange); len(encoded) >= changesPiece {
+		encoded = record.AppendRowChange(encoded, change.RowChange)
+		if len(encoded) >= changesPiece {
 			c.add(encoded)
 			encoded = nil
 		}
@@ -160,7 +163,8 @@ func (c *rowCopy) add(encoded []byte) {
 		return
 	}
 	c.changes = append(c.changes, encoded)
-	if c.unsent += len(encoded); c.unsent > c.maxUnsent {
+	c.unsent += len(encoded)
+	if c.unsent > c.maxUnsent {
 		c.changes, c.err = nil, fmt.Errorf("the streams change faster than they are copied: %d bytes are unsent", c.unsent)
 	}
 }
@@ -184,7 +188,8 @@ func (c *rowCopy) Changes(limit int) (changes []byte, left int, err error) {
 	}
 	taken := slices.Clone(c.changes[:n])
 	clear(c.changes[:n])
-	c.changes, left, err = c.changes[n:], c.unsent, c.err
+	c.changes = c.changes[n:]
+	left, err = c.unsent, c.err
 	c.mu.Unlock()
 	return slices.Concat(taken...), left, err
 }
@@ -211,7 +216,8 @@ func (c *rowCopy) Next(limit int) (rows []byte, more bool, err error) {
 			if err != nil {
 				return err
 			}
-			if span.from = next; next == nil {
+			span.from = next
+			if next == nil {
 				c.spans = c.spans[1:]
 			}
 		}
@@ -285,7 +291,8 @@ func ChangedMessages(c record.RowChange) (stream record.StreamID, seqs [2]uint64
 	}
 	seqs = [2]uint64{lastWord(c.Key), lastWord(c.Key)}
 	if c.Op == record.RowDeleteRange {
-		if seqs[1] = math.MaxUint64; IsMessageRow(c.Value) {
+		seqs[1] = math.MaxUint64
+		if IsMessageRow(c.Value) {
 			seqs[1] = lastWord(c.Value) - 1
 		}
 	}

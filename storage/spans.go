@@ -39,7 +39,8 @@ func (s *busyStreams) note(b *Batch, memTable int) {
 			size += messageKeySize + len(ops[0].ext)
 		}
 		s.total += size
-		if s.written[stream] += size; s.written[stream] >= memTable/busyShare {
+		s.written[stream] += size
+		if s.written[stream] >= memTable/busyShare {
 			delete(s.written, stream)
 			s.add(stream)
 		}

@@ -115,7 +115,8 @@ func Open(cfg Config) (*Store, error) {
 			return nil, errors.Join(err, s.closeHandle(h))
 		}
 	}
-	s.h, s.ptr, s.applied = h, ptr, applied
+	s.h, s.ptr = h, ptr
+	s.applied = applied
 	return s, nil
 }
 

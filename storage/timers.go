@@ -62,7 +62,7 @@ func (s *Store) Timers(
 		}
 		return f(parseTimerKey(it.Key())), nil
 	})
-	if limit := (*record.LimitError)(nil); errors.As(err, &limit) {
+	if limit, ok := errors.AsType[*record.LimitError](err); ok {
 		resume, err = &limit.Timer, nil
 	}
 	return resume, errors.Join(err, view.Close())

@@ -122,7 +122,8 @@ func (m *meter) charge(rows int, key []byte) {
 }
 
 func (m *meter) stop(err error) {
-	m.stopped, m.forward[0], m.backward[0] = err, 0, math.MaxUint8
+	m.stopped = err
+	m.forward[0], m.backward[0] = 0, math.MaxUint8
 }
 
 // limitErrorAt returns the record.LimitError that tells the caller to continue after key.
@@ -147,7 +148,8 @@ func limitAt(key []byte) error {
 }
 
 func (m *meter) get(key []byte, f func(val []byte) error) (ok bool, err error) {
-	if m.charge(seekCost, nil); m.stopped != nil {
+	m.charge(seekCost, nil)
+	if m.stopped != nil {
 		return false, m.stopped
 	}
 	return m.h.getFrom(m.rows, key, func(val []byte) error {
@@ -157,20 +159,23 @@ func (m *meter) get(key []byte, f func(val []byte) error) (ok bool, err error) {
 }
 
 func (m *meter) iterate(lower, upper []byte, f func(c walker) error) (err error) {
-	if m.charge(seekCost, nil); m.stopped != nil {
+	m.charge(seekCost, nil)
+	if m.stopped != nil {
 		return m.stopped
 	}
 	c := walker{h: m.h, meter: m, forward: m.forward[:], backward: m.backward[:]}
 	if n := len(m.idle); n > 0 {
 		c.it, m.idle = m.idle[n-1], m.idle[:n-1]
 		c.it.SetBounds(lower, upper)
-	} else if c.it, err = m.rows.NewIter(&pebble.IterOptions{
-		LowerBound: lower, UpperBound: upper, SkipPoint: func(key []byte) bool {
+	} else {
+		chargeKey := func(key []byte) (skip bool) {
 			m.charge(1, key)
 			return false
-		},
-	}); err != nil {
-		return m.h.wrap(err)
+		}
+		c.it, err = m.rows.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, SkipPoint: chargeKey})
+		if err != nil {
+			return m.h.wrap(err)
+		}
 	}
 	err = f(c)
 	m.idle = append(m.idle, c.it)
