@@ -19,18 +19,18 @@ const maxBatch = math.MaxUint32
 // effect in the order in which they were made. Byte slices passed to it must not change before Commit returns. After
 // Commit it is empty and can be reused. It is not safe for concurrent use.
 type Batch struct {
-	s *Store
+	store *Store
 
 	// arena holds the keys, and the values that this package encodes. Operations refer to it by offset, because it
 	// moves as it grows.
-	arena  []byte
-	ops    [len(prefixOrder)][]op // one list for each key prefix
-	ranges []rangeOp
-	order  uint32                    // number of changes so far
-	values int                       // total size of the values outside the arena
-	places []place                   // reused by sortedByKey
-	rows   map[string]record.MetaRow // the changed rows of group 0, for Meta
-	err    error                     // the first invalid call; Commit returns it
+	arena         []byte
+	ops           [len(prefixOrder)][]rowOp // one list for each key prefix
+	ranges        []rangeOp
+	changeCount   uint32                    // number of changes so far
+	externalBytes int                       // total size of the values outside the arena
+	sortBuffer    []sortEntry               // reused by sortedByKey
+	metaRows      map[string]record.MetaRow // the changed rows of group 0, for Meta
+	err           error                     // the first invalid call; Commit returns it
 
 	newMessages bool // every put of a message row creates that row; see CommitDeferred
 	rewrites    bool // a put may overwrite a message row: from ApplyRow, or with the remainder of a pack
@@ -44,11 +44,11 @@ type Batch struct {
 }
 
 // rowOp is a put or a delete of one row.
-type op struct {
-	key, val, end uint32 // offsets in the arena; the value directly follows the key
-	order         uint32 // position among all changes of the batch, from 1
-	del           bool
-	ext           []byte // the caller's slice; if it is set, it is the value
+type rowOp struct {
+	keyStart, valueStart, valueEnd uint32 // offsets in the arena; the value directly follows the key
+	order                          uint32 // position among all changes of the batch, from 1
+	isDelete                       bool
+	external                       []byte // the caller's slice; if it is set, it is the value
 }
 
 // rangeOp deletes a range of keys.
@@ -56,16 +56,16 @@ type rangeOp struct {
 	start, mid, end uint32 // arena[start:mid] is the lower bound, and arena[mid:end] the exclusive upper bound
 	order           uint32 // as in rowOp
 	// wholePrefix marks a delete of all keys with a prefix, as for a stream or consumer. It often has few rows or none.
-	whole bool
+	wholePrefix bool
 }
 
 // NewBatch returns an empty batch.
-func (s *Store) NewBatch() *Batch { return &Batch{s: s} }
+func (s *Store) NewBatch() *Batch { return &Batch{store: s} }
 
 // Len returns the number of changes so far.
-func (b *Batch) Len() int { return int(b.order) }
+func (b *Batch) Len() int { return int(b.changeCount) }
 
-func (b *Batch) fail(err error) {
+func (b *Batch) setError(err error) {
 	if b.err == nil {
 		b.err = err
 	}
@@ -73,58 +73,59 @@ func (b *Batch) fail(err error) {
 
 // addPut adds a put. The caller has appended the key to the arena at start, and then the value at val, unless the value
 // is external.
-func (b *Batch) put(start, val int, ext []byte) { b.add(start, val, ext, false) }
+func (b *Batch) addPut(start, val int, external []byte) { b.addOp(start, val, external, false) }
 
 // addDelete adds a delete of the key that the caller has appended to the arena at start.
-func (b *Batch) del(start int) { b.add(start, len(b.arena), nil, true) }
+func (b *Batch) addDelete(start int) { b.addOp(start, len(b.arena), nil, true) }
 
-func (b *Batch) add(start, val int, ext []byte, del bool) {
+func (b *Batch) addOp(start, val int, external []byte, isDelete bool) {
 	if len(b.arena) > maxBatch {
-		b.fail(fmt.Errorf("storage: batch of more than %d bytes of keys", uint64(maxBatch)))
+		b.setError(fmt.Errorf("storage: batch of more than %d bytes of keys", uint64(maxBatch)))
 		return
 	}
 	i := prefixIndex(b.arena[start])
-	b.order++
-	b.values += len(ext)
-	b.ops[i] = append(b.ops[i], op{
-		key: uint32(start), val: uint32(val), end: uint32(len(b.arena)), order: b.order, del: del, ext: ext,
+	b.changeCount++
+	b.externalBytes += len(external)
+	b.ops[i] = append(b.ops[i], rowOp{
+		keyStart: uint32(start), valueStart: uint32(val), valueEnd: uint32(len(b.arena)),
+		order: b.changeCount, isDelete: isDelete, external: external,
 	})
 }
 
 // addRangeDelete adds a delete of the keys from arena[start:mid] up to, but excluding, arena[mid:].
-func (b *Batch) delRange(start, mid int) {
+func (b *Batch) addRangeDelete(start, mid int) {
 	if len(b.arena) > maxBatch {
-		b.fail(fmt.Errorf("storage: batch of more than %d bytes of keys", uint64(maxBatch)))
+		b.setError(fmt.Errorf("storage: batch of more than %d bytes of keys", uint64(maxBatch)))
 		return
 	}
-	b.order++
+	b.changeCount++
 	b.ranges = append(b.ranges, rangeOp{
-		start: uint32(start), mid: uint32(mid), end: uint32(len(b.arena)), order: b.order,
+		start: uint32(start), mid: uint32(mid), end: uint32(len(b.arena)), order: b.changeCount,
 	})
 }
 
 // deletePrefix deletes every row whose key starts with arena[start:].
-func (b *Batch) delPrefix(start int) {
+func (b *Batch) deletePrefix(start int) {
 	mid := len(b.arena)
 	b.arena = appendSuccessor(b.arena, b.arena[start:mid])
-	b.delRange(start, mid)
+	b.addRangeDelete(start, mid)
 	if b.err == nil {
-		b.ranges[len(b.ranges)-1].whole = true
+		b.ranges[len(b.ranges)-1].wholePrefix = true
 	}
 }
 
 // deleteSequences deletes the rows whose keys are arena[start:] followed by a sequence from first to last, inclusive.
-func (b *Batch) delSeqs(start int, first, last uint64) {
+func (b *Batch) deleteSequences(start int, first, last uint64) {
 	prefix := len(b.arena) - start
 	switch {
 	case first > last:
-		b.fail(fmt.Errorf("storage: range from %d to %d", first, last))
+		b.setError(fmt.Errorf("storage: range from %d to %d", first, last))
 	case last-first < shortRange:
 		for seq := first; ; seq++ {
 			at := len(b.arena)
 			b.arena = append(b.arena, b.arena[start:start+prefix]...)
 			b.arena = binary.BigEndian.AppendUint64(b.arena, seq)
-			b.del(at)
+			b.addDelete(at)
 			if seq == last {
 				return
 			}
@@ -138,41 +139,41 @@ func (b *Batch) delSeqs(start int, first, last uint64) {
 			b.arena = append(b.arena, b.arena[start:start+prefix]...)
 			b.arena = binary.BigEndian.AppendUint64(b.arena, last+1)
 		}
-		b.delRange(start, mid)
+		b.addRangeDelete(start, mid)
 	}
 }
 
 // PutMeta stores a row of group 0.
 func (b *Batch) PutMeta(row record.MetaRow) {
 	at := len(b.arena)
-	b.arena = rowKey(b.arena, row.Key)
+	b.arena = metaRowKey(b.arena, row.Key)
 	val := len(b.arena)
-	b.arena = appendRow(b.arena, &row)
-	b.put(at, val, nil)
-	b.note(row)
+	b.arena = appendMetaRow(b.arena, &row)
+	b.addPut(at, val, nil)
+	b.rememberMetaRow(row)
 }
 
 // DeleteMeta removes a row of group 0.
 func (b *Batch) DeleteMeta(key string) {
 	at := len(b.arena)
-	b.arena = rowKey(b.arena, key)
-	b.del(at)
-	b.note(record.MetaRow{Key: key})
+	b.arena = metaRowKey(b.arena, key)
+	b.addDelete(at)
+	b.rememberMetaRow(record.MetaRow{Key: key})
 }
 
-func (b *Batch) note(row record.MetaRow) {
-	if b.rows == nil {
-		b.rows = make(map[string]record.MetaRow)
+func (b *Batch) rememberMetaRow(row record.MetaRow) {
+	if b.metaRows == nil {
+		b.metaRows = make(map[string]record.MetaRow)
 	}
-	b.rows[row.Key] = row
+	b.metaRows[row.Key] = row
 }
 
 // Meta returns a row of group 0, including the changes of this batch. Version is 0 if the row does not exist.
 func (b *Batch) Meta(key string) (record.MetaRow, error) {
-	if row, ok := b.rows[key]; ok {
+	if row, ok := b.metaRows[key]; ok {
 		return row, nil
 	}
-	return b.s.Meta(key)
+	return b.store.Meta(key)
 }
 
 // SetApplied sets the last Raft entry that the batch includes. Every batch needs it, with a higher index than the
@@ -189,7 +190,7 @@ func (b *Batch) SetConf(index uint64, conf []byte) { b.confIndex, b.conf = index
 // Reset empties the batch without committing it.
 func (b *Batch) Reset() {
 	arena, ranges := b.arena[:0], b.ranges[:0]
-	if cap(arena) > keepArena {
+	if cap(arena) > maxKeptArena {
 		arena, ranges = nil, nil
 	}
 	ops := b.ops
@@ -200,43 +201,43 @@ func (b *Batch) Reset() {
 			ops[i] = nil
 		}
 	}
-	*b = Batch{s: b.s, arena: arena, ops: ops, ranges: ranges, places: b.places[:0]}
+	*b = Batch{store: b.store, arena: arena, ops: ops, ranges: ranges, sortBuffer: b.sortBuffer[:0]}
 }
 
 // maxKeptArena is the arena size up to which Reset keeps a batch's memory for reuse.
-const keepArena = 4 << 20
+const maxKeptArena = 4 << 20
 
 // putApplied adds the "applied" row, and the "conf" row if the batch changes the configuration.
 func (b *Batch) putApplied(a *Applied) {
 	at := len(b.arena)
-	b.arena = metaKey(b.arena, metaApplied)
+	b.arena = storeKey(b.arena, rowApplied)
 	val := len(b.arena)
 	b.arena = appendApplied(b.arena, a)
-	b.put(at, val, nil)
+	b.addPut(at, val, nil)
 	if b.conf == nil {
 		return
 	}
 	at = len(b.arena)
-	b.arena = metaKey(b.arena, metaConf)
+	b.arena = storeKey(b.arena, rowConf)
 	val = len(b.arena)
 	b.arena = append(binary.BigEndian.AppendUint64(b.arena, a.ConfIndex), a.Conf...)
-	b.put(at, val, nil)
+	b.addPut(at, val, nil)
 }
 
-const rowFixed = 8 + record.ProposalIDSize
+const metaRowFixedSize = 8 + record.ProposalIDSize
 
-func appendRow(dst []byte, row *record.MetaRow) []byte {
+func appendMetaRow(dst []byte, row *record.MetaRow) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, row.Version)
 	dst = append(dst, row.Author[:]...)
 	return append(dst, row.Value...)
 }
 
-func parseRow(key string, v []byte) (record.MetaRow, error) {
-	if len(v) < rowFixed {
+func parseMetaRow(key string, v []byte) (record.MetaRow, error) {
+	if len(v) < metaRowFixedSize {
 		return record.MetaRow{}, fmt.Errorf("%w: row of %d bytes", record.ErrFormat, len(v))
 	}
 	row := record.MetaRow{Key: key, Version: binary.BigEndian.Uint64(v)}
-	row.Value = append([]byte{}, v[rowFixed:]...)
+	row.Value = append([]byte{}, v[metaRowFixedSize:]...)
 	copy(row.Author[:], v[8:])
 	return row, nil
 }

@@ -20,10 +20,10 @@ func (b *Batch) PutMessage(stream record.StreamID, seq uint64, serialized []byte
 	}
 	at := len(b.arena)
 	b.arena = messageKey(b.arena, stream, seq)
-	b.put(at, len(b.arena), serialized)
+	b.addPut(at, len(b.arena), serialized)
 	at = len(b.arena)
 	b.arena = subjectKey(b.arena, stream, subject, seq)
-	b.put(at, len(b.arena), nil)
+	b.addPut(at, len(b.arena), nil)
 	return nil
 }
 
@@ -31,21 +31,21 @@ func (b *Batch) PutMessage(stream record.StreamID, seq uint64, serialized []byte
 func (b *Batch) DeleteMessage(stream record.StreamID, seq uint64) {
 	at := len(b.arena)
 	b.arena = messageKey(b.arena, stream, seq)
-	b.del(at)
+	b.addDelete(at)
 }
 
 // DeleteMessages removes the message rows from first to last, inclusive. Adjacent ranges of one batch are merged.
 func (b *Batch) DeleteMessages(stream record.StreamID, first, last uint64) {
 	at := len(b.arena)
 	b.arena = appendStream(b.arena, prefixMessage, stream)
-	b.delSeqs(at, first, last)
+	b.deleteSequences(at, first, last)
 }
 
 // DeleteSubject removes the subject row of a message.
 func (b *Batch) DeleteSubject(stream record.StreamID, subject string, seq uint64) {
 	at := len(b.arena)
 	b.arena = subjectKey(b.arena, stream, subject, seq)
-	b.del(at)
+	b.addDelete(at)
 }
 
 // PutSubjectStat stores the counters of a subject.
@@ -54,14 +54,14 @@ func (b *Batch) PutSubjectStat(stream record.StreamID, subject string, stat reco
 	b.arena = statKey(b.arena, stream, subject)
 	val := len(b.arena)
 	b.arena = record.AppendSubjectStat(b.arena, stat)
-	b.put(at, val, nil)
+	b.addPut(at, val, nil)
 }
 
 // DeleteSubjectStat removes the counters of a subject.
 func (b *Batch) DeleteSubjectStat(stream record.StreamID, subject string) {
 	at := len(b.arena)
 	b.arena = statKey(b.arena, stream, subject)
-	b.del(at)
+	b.addDelete(at)
 }
 
 // PutDedup records the sequence and time at which a message ID was used, in one row keyed by ID and one keyed by time.
@@ -71,22 +71,22 @@ func (b *Batch) PutDedup(stream record.StreamID, id string, seq uint64, time int
 	b.arena = dedupKey(b.arena, stream, id)
 	val := len(b.arena)
 	b.arena = appendDedup(b.arena, seq, time)
-	b.put(at, val, nil)
+	b.addPut(at, val, nil)
 	at = len(b.arena)
 	b.arena = dedupTimeKey(b.arena, stream, time, id)
 	val = len(b.arena)
 	b.arena = binary.BigEndian.AppendUint64(b.arena, seq)
-	b.put(at, val, nil)
+	b.addPut(at, val, nil)
 }
 
 // DeleteDedup removes both rows of a message ID that was used at the given time.
 func (b *Batch) DeleteDedup(stream record.StreamID, id string, time int64) {
 	at := len(b.arena)
 	b.arena = dedupKey(b.arena, stream, id)
-	b.del(at)
+	b.addDelete(at)
 	at = len(b.arena)
 	b.arena = dedupTimeKey(b.arena, stream, time, id)
-	b.del(at)
+	b.addDelete(at)
 }
 
 // PutDue records that an item of a stream is due in a time bucket. The ticket identifies the item; for a message it is
@@ -96,21 +96,21 @@ func (b *Batch) PutDue(bucket uint64, stream record.StreamID, ticket uint64, kin
 	b.arena = dueKey(b.arena, bucket, stream, ticket)
 	val := len(b.arena)
 	b.arena = append(b.arena, kind)
-	b.put(at, val, nil)
+	b.addPut(at, val, nil)
 }
 
 // DeleteDue removes a due row.
 func (b *Batch) DeleteDue(bucket uint64, stream record.StreamID, ticket uint64) {
 	at := len(b.arena)
 	b.arena = dueKey(b.arena, bucket, stream, ticket)
-	b.del(at)
+	b.addDelete(at)
 }
 
 // PutStream stores the description of a stream, which this package does not interpret.
 func (b *Batch) PutStream(stream record.StreamID, description []byte) {
 	at := len(b.arena)
 	b.arena = streamKey(b.arena, stream, partDescription)
-	b.put(at, len(b.arena), description)
+	b.addPut(at, len(b.arena), description)
 }
 
 // PutStreamState stores the counters of a stream.
@@ -119,7 +119,7 @@ func (b *Batch) PutStreamState(stream record.StreamID, state *record.StreamState
 	b.arena = streamKey(b.arena, stream, partState)
 	val := len(b.arena)
 	b.arena = record.AppendStreamState(b.arena, state)
-	b.put(at, val, nil)
+	b.addPut(at, val, nil)
 }
 
 // DeleteStream removes every row of a stream except its due rows, which are interleaved with those of other streams.
@@ -128,7 +128,7 @@ func (b *Batch) DeleteStream(stream record.StreamID) {
 	for i := range len(streamPrefixes) {
 		at := len(b.arena)
 		b.arena = appendStream(b.arena, streamPrefixes[i], stream)
-		b.delPrefix(at)
+		b.deletePrefix(at)
 	}
 }
 
@@ -136,7 +136,7 @@ func (b *Batch) DeleteStream(stream record.StreamID) {
 func (b *Batch) PutConsumer(stream record.StreamID, consumer record.ConsumerID, description []byte) {
 	at := len(b.arena)
 	b.arena = consumerKey(b.arena, stream, consumer, partDescription)
-	b.put(at, len(b.arena), description)
+	b.addPut(at, len(b.arena), description)
 }
 
 // PutConsumerState stores the cursors of a consumer.
@@ -147,7 +147,7 @@ func (b *Batch) PutConsumerState(
 	b.arena = consumerKey(b.arena, stream, consumer, partState)
 	val := len(b.arena)
 	b.arena = record.AppendConsumerState(b.arena, state)
-	b.put(at, val, nil)
+	b.addPut(at, val, nil)
 }
 
 // DeleteConsumer removes every row of a consumer.
@@ -155,11 +155,11 @@ func (b *Batch) DeleteConsumer(stream record.StreamID, consumer record.ConsumerI
 	for _, part := range []byte{partDescription, partState} {
 		at := len(b.arena)
 		b.arena = consumerKey(b.arena, stream, consumer, part)
-		b.del(at)
+		b.addDelete(at)
 	}
 	at := len(b.arena)
 	b.arena = pendingPrefix(b.arena, stream, consumer)
-	b.delPrefix(at)
+	b.deletePrefix(at)
 }
 
 // PutPending stores a pending row; p.Seq is its key.
@@ -168,35 +168,35 @@ func (b *Batch) PutPending(stream record.StreamID, consumer record.ConsumerID, p
 	b.arena = pendingKey(b.arena, stream, consumer, p.Seq)
 	val := len(b.arena)
 	b.arena = record.AppendPending(b.arena, p)
-	b.put(at, val, nil)
+	b.addPut(at, val, nil)
 }
 
 // DeletePending removes a pending row.
 func (b *Batch) DeletePending(stream record.StreamID, consumer record.ConsumerID, seq uint64) {
 	at := len(b.arena)
 	b.arena = pendingKey(b.arena, stream, consumer, seq)
-	b.del(at)
+	b.addDelete(at)
 }
 
 // DeletePendings removes the pending rows from first to last, inclusive.
 func (b *Batch) DeletePendings(stream record.StreamID, consumer record.ConsumerID, first, last uint64) {
 	at := len(b.arena)
 	b.arena = pendingPrefix(b.arena, stream, consumer)
-	b.delSeqs(at, first, last)
+	b.deleteSequences(at, first, last)
 }
 
 // PutSweep stores the cursor of an unfinished background task of a stream.
 func (b *Batch) PutSweep(stream record.StreamID, kind uint8, cursor []byte) {
 	at := len(b.arena)
 	b.arena = sweepKey(b.arena, stream, kind)
-	b.put(at, len(b.arena), cursor)
+	b.addPut(at, len(b.arena), cursor)
 }
 
 // DeleteSweep removes the cursor of a finished background task.
 func (b *Batch) DeleteSweep(stream record.StreamID, kind uint8) {
 	at := len(b.arena)
 	b.arena = sweepKey(b.arena, stream, kind)
-	b.del(at)
+	b.addDelete(at)
 }
 
 func appendDedup(dst []byte, seq uint64, time int64) []byte {

@@ -17,39 +17,39 @@ import (
 // This yields the same state as applying the changes in their original order, because only the last change of a row
 // matters. Inserting sorted keys into the memtable costs a third as much, and a row that every envelope rewrites is
 // written only once.
-func (b *Batch) write(pb *pebble.Batch, h *handle) error {
+func (b *Batch) writeTo(pb *pebble.Batch, h *handle) error {
 	slices.SortFunc(b.ranges, func(x, y rangeOp) int {
 		return bytes.Compare(b.arena[x.start:x.mid], b.arena[y.start:y.mid])
 	})
 	if err := b.writeRanges(pb, h); err != nil {
 		return err
 	}
-	cover, run := coverage{b: b}, subjectRun{}
+	cover, run := rangeCoverage{batch: b}, subjectRun{}
 	for i := range b.ops {
 		ops := b.ops[i]
-		order := b.inOrder(ops)
-		for len(order) > 0 {
-			first, n := &ops[order[0].op], 1
-			key := b.key(first)
-			for n < len(order) && bytes.Equal(key, b.key(&ops[order[n].op])) {
+		sorted := b.sortedByKey(ops)
+		for len(sorted) > 0 {
+			first, n := &ops[sorted[0].op], 1
+			key := b.keyOf(first)
+			for n < len(sorted) && bytes.Equal(key, b.keyOf(&ops[sorted[n].op])) {
 				n++
 			}
-			o := &ops[order[n-1].op]
-			order = order[n:]
-			rangeOrder, covered := cover.at(key)
+			last := &ops[sorted[n-1].op]
+			sorted = sorted[n:]
+			rangeOrder, covered := cover.lastCovering(key)
 			// A range delete makes an earlier put of its rows unnecessary, and any delete of them.
-			superseded := covered && (o.del || o.order < rangeOrder)
+			superseded := covered && (last.isDelete || last.order < rangeOrder)
 			// A row that this batch creates and deletes never reaches the database, so it needs no tombstone.
-			transient := o.del && !first.del && b.createsRow(key)
+			transient := last.isDelete && !first.isDelete && b.createsRow(key)
 			if superseded || transient {
 				continue
 			}
-			if err := b.writeOp(pb, o, &run); err != nil {
+			if err := b.writeOp(pb, last, &run); err != nil {
 				return err
 			}
 		}
 	}
-	return run.write(pb)
+	return run.writeDeletes(pb)
 }
 
 // createsRow reports whether a put of this key always creates its row.
@@ -57,23 +57,23 @@ func (b *Batch) createsRow(key []byte) bool {
 	return b.newMessages && (key[0] == prefixMessage || key[0] == prefixSubject)
 }
 
-func (b *Batch) key(o *op) []byte { return b.arena[o.key:o.val] }
+func (b *Batch) keyOf(o *rowOp) []byte { return b.arena[o.keyStart:o.valueStart] }
 
 // writeOp writes one operation. Deletes of subject rows are collected in run, which is written before any other operation.
-func (b *Batch) writeOp(pb *pebble.Batch, o *op, run *subjectRun) error {
-	if o.del && b.arena[o.key] == prefixSubject {
-		return run.add(pb, b.key(o))
+func (b *Batch) writeOp(pb *pebble.Batch, o *rowOp, run *subjectRun) error {
+	if o.isDelete && b.arena[o.keyStart] == prefixSubject {
+		return run.addKey(pb, b.keyOf(o))
 	}
-	if err := run.write(pb); err != nil {
+	if err := run.writeDeletes(pb); err != nil {
 		return err
 	}
 	switch {
-	case o.del:
-		return pb.Delete(b.key(o), nil)
-	case o.ext != nil:
-		return pb.Set(b.key(o), o.ext, nil)
+	case o.isDelete:
+		return pb.Delete(b.keyOf(o), nil)
+	case o.external != nil:
+		return pb.Set(b.keyOf(o), o.external, nil)
 	default:
-		return pb.Set(b.key(o), b.arena[o.val:o.end], nil)
+		return pb.Set(b.keyOf(o), b.arena[o.valueStart:o.valueEnd], nil)
 	}
 }
 
@@ -87,24 +87,25 @@ type subjectRun struct {
 }
 
 // addKey extends the run, or writes it and starts a new one. Keys must be added in ascending order.
-func (r *subjectRun) add(pb *pebble.Batch, key []byte) error {
-	if r.rows > 0 && lastWord(key) == lastWord(r.first)+r.rows && bytes.Equal(key[:len(key)-8], r.first[:len(r.first)-8]) {
+func (r *subjectRun) addKey(pb *pebble.Batch, key []byte) error {
+	if r.rows > 0 && trailingUint64(key) == trailingUint64(r.first)+r.rows &&
+		bytes.Equal(key[:len(key)-8], r.first[:len(r.first)-8]) {
 		r.rows++
 		return nil
 	}
-	err := r.write(pb)
+	err := r.writeDeletes(pb)
 	r.first, r.rows = append(r.first[:0], key...), 1
 	return err
 }
 
 // writeDeletes deletes the rows and empties the run.
-func (r *subjectRun) write(pb *pebble.Batch) error {
+func (r *subjectRun) writeDeletes(pb *pebble.Batch) error {
 	rows := r.rows
 	if rows == 0 {
 		return nil
 	}
 	r.rows = 0
-	subject, seq := r.first[:len(r.first)-8], lastWord(r.first)
+	subject, seq := r.first[:len(r.first)-8], trailingUint64(r.first)
 	if rows >= minSubjectRun {
 		last := binary.BigEndian.AppendUint64(bytes.Clone(subject), seq+rows-1)
 		return pb.DeleteRange(r.first, append(last, 0), nil)
@@ -122,7 +123,7 @@ func (b *Batch) writeRanges(pb *pebble.Batch, h *handle) error {
 	for i := 0; i < len(b.ranges); {
 		start := b.arena[b.ranges[i].start:b.ranges[i].mid]
 		end := b.arena[b.ranges[i].mid:b.ranges[i].end]
-		whole := b.ranges[i].whole
+		whole := b.ranges[i].wholePrefix
 		for i++; i < len(b.ranges); i++ {
 			r := &b.ranges[i]
 			if bytes.Compare(b.arena[r.start:r.mid], end) > 0 {
@@ -152,7 +153,7 @@ const (
 // deleteByPoints deletes the rows of a range one by one if it has few, and reports whether it did. This avoids a range
 // tombstone: after each new one, the next read has to sort all range tombstones of the memtable.
 func (h *handle) deleteByPoints(pb *pebble.Batch, start, end []byte) bool {
-	m := &meter{h: h, rows: h.db, limit: seekCost + fewRows}
+	m := &meter{handle: h, reader: h.db, limit: seekCost + fewRows}
 	if start[0] == prefixID {
 		m.limit = seekCost + fewIDs
 	}
@@ -168,32 +169,32 @@ func (h *handle) deleteByPoints(pb *pebble.Batch, start, end []byte) bool {
 }
 
 // encodedSize estimates the size of the Pebble batch, so that its buffer is allocated once.
-func (b *Batch) size() int {
+func (b *Batch) encodedSize() int {
 	const perOp = 12
-	return batchHeader + len(b.arena) + b.values + perOp*int(b.order)
+	return batchHeader + len(b.arena) + b.externalBytes + perOp*int(b.changeCount)
 }
 
 const batchHeader = 64
 
 // rangeCoverage finds the range deletes of a batch that cover a key. Keys must be looked up in ascending order.
-type coverage struct {
-	b      *Batch
+type rangeCoverage struct {
+	batch  *Batch
 	next   int       // index of the first range that starts after the previous key
 	active rangeHeap // the ranges before next; one that ends before the key is dropped when it reaches the top
 }
 
 // lastCovering returns the order of the latest range delete that covers key, and whether there is one.
-func (c *coverage) at(key []byte) (order uint32, ok bool) {
-	for c.next < len(c.b.ranges) {
-		r := c.b.ranges[c.next]
-		if bytes.Compare(c.b.arena[r.start:r.mid], key) > 0 {
+func (c *rangeCoverage) lastCovering(key []byte) (order uint32, ok bool) {
+	for c.next < len(c.batch.ranges) {
+		r := c.batch.ranges[c.next]
+		if bytes.Compare(c.batch.arena[r.start:r.mid], key) > 0 {
 			break
 		}
 		heap.Push(&c.active, r)
 		c.next++
 	}
 	for len(c.active) > 0 {
-		if top := c.active[0]; bytes.Compare(c.b.arena[top.mid:top.end], key) > 0 {
+		if top := c.active[0]; bytes.Compare(c.batch.arena[top.mid:top.end], key) > 0 {
 			return top.order, true
 		}
 		heap.Pop(&c.active)

@@ -109,7 +109,7 @@ func BenchmarkDedup(b *testing.B) {
 		})
 	}
 	must(b, s.Flush())
-	must(b, s.h.db.Compact(b.Context(), []byte{prefixMeta}, []byte{0xff}, true))
+	must(b, s.active.db.Compact(b.Context(), []byte{prefixStore}, []byte{0xff}, true))
 	for name, from := range map[string]uint64{"hit": 0, "miss": 1 << 40} {
 		b.Run(name, func(b *testing.B) {
 			n := from

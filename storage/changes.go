@@ -33,14 +33,14 @@ func (s *Store) TakeChangedStreams() (ids []record.StreamID, known bool) {
 }
 
 // recordBatch records the streams that a batch has changed. The batch must already be visible to readers.
-func (c *streamChanges) note(b *Batch) {
+func (c *streamChanges) recordBatch(b *Batch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ids == nil {
 		return
 	}
 	for _, o := range b.ops[prefixIndex(prefixStream)] {
-		c.ids[keyStream(b.arena[o.key:o.val])] = struct{}{}
+		c.ids[keyStream(b.arena[o.keyStart:o.valueStart])] = struct{}{}
 	}
 	for _, r := range b.ranges {
 		if b.arena[r.start] == prefixStream {
@@ -52,7 +52,7 @@ func (c *streamChanges) note(b *Batch) {
 	}
 }
 
-func (c *streamChanges) forget() {
+func (c *streamChanges) stopTracking() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ids = nil

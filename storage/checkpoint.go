@@ -45,7 +45,7 @@ type CheckpointFile struct {
 // are hard links, so it takes no space until the store compacts the originals. It stays valid after the store's database
 // is closed or replaced. Close removes it.
 type Checkpoint struct {
-	s       *Store
+	store   *Store
 	id      CheckpointID
 	name    string // of its directory
 	origin  string // path of the source database
@@ -62,10 +62,10 @@ type Checkpoint struct {
 
 // segment is a part of the byte stream: literal bytes, a file, or a checksum that is computed when it is first read.
 type segment struct {
-	off, size int64
-	kind      segmentKind
-	bytes     []byte
-	file      int
+	offset, size int64
+	kind         segmentKind
+	bytes        []byte
+	file         int
 }
 
 type segmentKind int
@@ -85,7 +85,7 @@ type fileSum struct {
 // Checkpoint flushes and takes a checkpoint of the newest state. It returns ErrOvertaken between Install.Commit and
 // Activate.
 func (s *Store) Checkpoint() (*Checkpoint, error) {
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return nil, err
 	}
 	h, ptr, err := s.acquirePointer()
@@ -99,27 +99,27 @@ func (s *Store) Checkpoint() (*Checkpoint, error) {
 	if err := s.flush(h); err != nil {
 		return nil, err
 	}
-	c := &Checkpoint{s: s, name: dirName(outPrefix, s.newGeneration())}
+	c := &Checkpoint{store: s, name: dirName(outPrefix, s.newDirNumber())}
 	if _, err := rand.Read(c.id[:]); err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
 	path := s.fs.PathJoin(s.cfg.Dir, c.name)
 	c.origin = h.path
 	if err := h.db.Checkpoint(path); err != nil {
-		return nil, h.unread(fmt.Errorf("checkpoint %s: %w", path, err))
+		return nil, h.wrapCheckpointError(fmt.Errorf("checkpoint %s: %w", path, err))
 	}
-	if err := c.describe(&ptr); err != nil {
-		return nil, errors.Join(c.ofOrigin(err), c.Close())
+	if err := c.loadContents(&ptr); err != nil {
+		return nil, errors.Join(c.attributeToOrigin(err), c.Close())
 	}
 	return c, nil
 }
 
 // wrapCheckpointError is wrapCorruption for a failed checkpoint. It also treats a missing file and an invalid manifest as
 // corruption, because the active database needs the same files.
-func (h *handle) unread(err error) error {
+func (h *handle) wrapCheckpointError(err error) error {
 	bad := []error{fs.ErrNotExist, chunks.ErrInvalidChunk, chunks.ErrZeroedChunk, chunks.ErrUnexpectedEOF}
 	if !slices.ContainsFunc(bad, func(e error) bool { return errors.Is(err, e) }) {
-		return h.wrap(err)
+		return h.wrapCorruption(err)
 	}
 	file := h.path
 	if p, ok := errors.AsType[*os.PathError](err); ok {
@@ -131,14 +131,14 @@ func (h *handle) unread(err error) error {
 }
 
 // attributeToOrigin rewrites a corruption error of a checkpoint's file to name the original file in the source database.
-func (c *Checkpoint) ofOrigin(err error) error {
+func (c *Checkpoint) attributeToOrigin(err error) error {
 	file := record.DamagedFile(err)
 	if file == "" {
 		return err
 	}
 	origin := c.origin
-	if c.s.fs.PathBase(file) != c.name {
-		origin = c.s.fs.PathJoin(c.origin, c.s.fs.PathBase(file))
+	if c.store.fs.PathBase(file) != c.name {
+		origin = c.store.fs.PathJoin(c.origin, c.store.fs.PathBase(file))
 	}
 	return &record.FileError{File: origin, Cause: err}
 }
@@ -146,11 +146,11 @@ func (c *Checkpoint) ofOrigin(err error) error {
 // Verify reads every row of the checkpoint from disk, which checks the checksum of every block. It reports corruption as
 // that of the source database. It stops early, without an error, when wanted returns false.
 func (c *Checkpoint) Verify(wanted func() bool) error {
-	h, err := c.s.openDB(c.name, modeVerify)
+	h, err := c.store.openDB(c.name, modeVerify)
 	if err == nil {
-		err = errors.Join(h.readAll(wanted), c.s.closeHandle(h))
+		err = errors.Join(h.readAll(wanted), c.store.closeHandle(h))
 	}
-	return c.ofOrigin(err)
+	return c.attributeToOrigin(err)
 }
 
 // readAll reads every row, and stops early when wanted returns false.
@@ -158,7 +158,7 @@ func (h *handle) readAll(wanted func() bool) error {
 	rows := 0
 	return h.scan([]byte{0}, []byte{0xff}, func(it *pebble.Iterator) (bool, error) {
 		rows++
-		if rows%hashCheck == 0 && !wanted() {
+		if rows%cancelCheckRows == 0 && !wanted() {
 			return false, nil
 		}
 		_, err := it.ValueAndErr()
@@ -168,13 +168,13 @@ func (h *handle) readAll(wanted func() bool) error {
 
 // loadContents reads the checkpoint's position and lists its files. The position comes from the checkpoint's own rows,
 // because it may include commits made after the flush.
-func (c *Checkpoint) describe(ptr *Pointer) error {
-	h, err := c.s.openDB(c.name, modeVerify)
+func (c *Checkpoint) loadContents(ptr *Pointer) error {
+	h, err := c.store.openDB(c.name, modeVerify)
 	if err != nil {
 		return err
 	}
-	applied, err := h.load()
-	if err := errors.Join(err, c.s.closeHandle(h)); err != nil {
+	applied, err := h.loadApplied()
+	if err := errors.Join(err, c.store.closeHandle(h)); err != nil {
 		return err
 	}
 	c.applied = applied
@@ -186,7 +186,7 @@ func (c *Checkpoint) describe(ptr *Pointer) error {
 	if a.ConfIndex > c.meta.ConfIndex {
 		c.meta.ConfIndex, c.meta.Conf = a.ConfIndex, a.Conf
 	}
-	fsys, dir := c.s.fs, c.s.fs.PathJoin(c.s.cfg.Dir, c.name)
+	fsys, dir := c.store.fs, c.store.fs.PathJoin(c.store.cfg.Dir, c.name)
 	names, err := fsys.List(dir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", dir, err)
@@ -202,14 +202,14 @@ func (c *Checkpoint) describe(ptr *Pointer) error {
 		}
 		c.files = append(c.files, CheckpointFile{Name: name, Size: st.Size()})
 	}
-	c.layout()
+	c.buildSegments()
 	return nil
 }
 
 // buildSegments computes the layout and size of the byte stream.
-func (c *Checkpoint) layout() {
+func (c *Checkpoint) buildSegments() {
 	add := func(s segment) {
-		s.off = c.size
+		s.offset = c.size
 		c.segments = append(c.segments, s)
 		c.size += s.size
 	}
@@ -264,7 +264,7 @@ func (c *Checkpoint) Retained() (bytes int64) {
 		if !strings.HasSuffix(f.Name, ".sst") {
 			continue
 		}
-		if _, err := c.s.fs.Stat(c.s.fs.PathJoin(c.origin, f.Name)); errors.Is(err, fs.ErrNotExist) {
+		if _, err := c.store.fs.Stat(c.store.fs.PathJoin(c.origin, f.Name)); errors.Is(err, fs.ErrNotExist) {
 			bytes += f.Size
 		}
 	}
@@ -282,10 +282,10 @@ func (c *Checkpoint) ReadAt(p []byte, off int64) (int, error) {
 		return 0, fmt.Errorf("storage: checkpoint read at %d", off)
 	}
 	n := 0
-	i := sort.Search(len(c.segments), func(i int) bool { return c.segments[i].off+c.segments[i].size > off })
+	i := sort.Search(len(c.segments), func(i int) bool { return c.segments[i].offset+c.segments[i].size > off })
 	for ; i < len(c.segments) && n < len(p); i++ {
 		seg := &c.segments[i]
-		at := off + int64(n) - seg.off
+		at := off + int64(n) - seg.offset
 		k, err := c.readSegment(seg, p[n:min(len(p), n+int(seg.size-at))], at)
 		n += k
 		if err != nil {
@@ -303,13 +303,13 @@ func (c *Checkpoint) readSegment(seg *segment, p []byte, at int64) (int, error) 
 	case segmentFile:
 		return c.readFile(seg.file, p, at)
 	case segmentSum:
-		sum, err := c.sum(seg.file)
+		sum, err := c.fileChecksum(seg.file)
 		if err != nil {
 			return 0, err
 		}
 		return copy(p, sum[at:]), nil
 	case segmentTrailer:
-		sum, err := c.trailer()
+		sum, err := c.trailerChecksum()
 		if err != nil {
 			return 0, err
 		}
@@ -319,15 +319,15 @@ func (c *Checkpoint) readSegment(seg *segment, p []byte, at int64) (int, error) 
 	return copy(p, seg.bytes[at:]), nil
 }
 
-func (c *Checkpoint) path(file int) string {
-	return c.s.fs.PathJoin(c.s.cfg.Dir, c.name, c.files[file].Name)
+func (c *Checkpoint) filePath(file int) string {
+	return c.store.fs.PathJoin(c.store.cfg.Dir, c.name, c.files[file].Name)
 }
 
 func (c *Checkpoint) readFile(file int, p []byte, at int64) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
-	f, err := c.s.fs.Open(c.path(file))
+	f, err := c.store.fs.Open(c.filePath(file))
 	if err != nil {
 		return 0, err
 	}
@@ -335,22 +335,22 @@ func (c *Checkpoint) readFile(file int, p []byte, at int64) (int, error) {
 	if n == len(p) {
 		err = nil // a complete read that ends at the end of the file may return io.EOF
 	} else if err == nil || errors.Is(err, io.EOF) {
-		err = record.Damaged(c.path(file), "ends at %d", at+int64(n))
+		err = record.Damaged(c.filePath(file), "ends at %d", at+int64(n))
 	}
 	return n, errors.Join(err, f.Close())
 }
 
-func (c *Checkpoint) sum(file int) ([sha256.Size]byte, error) {
+func (c *Checkpoint) fileChecksum(file int) ([sha256.Size]byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.sumLocked(file)
+	return c.fileChecksumLocked(file)
 }
 
-func (c *Checkpoint) sumLocked(file int) (out [sha256.Size]byte, err error) {
+func (c *Checkpoint) fileChecksumLocked(file int) (out [sha256.Size]byte, err error) {
 	if c.sums[file].known {
 		return c.sums[file].sum, nil
 	}
-	f, err := c.s.fs.Open(c.path(file))
+	f, err := c.store.fs.Open(c.filePath(file))
 	if err != nil {
 		return out, err
 	}
@@ -365,7 +365,7 @@ func (c *Checkpoint) sumLocked(file int) (out [sha256.Size]byte, err error) {
 }
 
 // trailerChecksum returns the checksum of all parts of the stream except the file data.
-func (c *Checkpoint) trailer() (out [sha256.Size]byte, err error) {
+func (c *Checkpoint) trailerChecksum() (out [sha256.Size]byte, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	sum := sha256.New()
@@ -374,7 +374,7 @@ func (c *Checkpoint) trailer() (out [sha256.Size]byte, err error) {
 		case segmentBytes:
 			sum.Write(seg.bytes)
 		case segmentSum:
-			s, err := c.sumLocked(seg.file)
+			s, err := c.fileChecksumLocked(seg.file)
 			if err != nil {
 				return out, err
 			}
@@ -387,4 +387,4 @@ func (c *Checkpoint) trailer() (out [sha256.Size]byte, err error) {
 }
 
 // Close removes the checkpoint's files.
-func (c *Checkpoint) Close() error { return removeTree(c.s.fs, c.s.cfg.Dir, c.name) }
+func (c *Checkpoint) Close() error { return removeTree(c.store.fs, c.store.cfg.Dir, c.name) }

@@ -19,11 +19,11 @@ const (
 // but never leaves a later batch without an earlier one. If a call on the batch was invalid, Commit returns an error and
 // writes nothing. After any other error the state is unknown until the store is reopened.
 func (b *Batch) Commit() error {
-	return b.commit(func(h *handle) error {
+	return b.commitWith(func(h *handle) error {
 		if err := h.writeDeferred(); err != nil {
 			return err
 		}
-		return h.write(b)
+		return h.applyBatch(b)
 	})
 }
 
@@ -31,9 +31,9 @@ func (b *Batch) Commit() error {
 // the deferred commits. The byte slices passed to the batch must never change. A sequence may be stored twice only by
 // ApplyRow or as the remainder of a pack (pack.AppendRest).
 func (b *Batch) CommitDeferred() error {
-	return b.commit(func(h *handle) error {
-		changes, size := h.deferred.add(b)
-		if changes < maxDeferredChanges && size < b.s.cfg.MemTableSize/deferredShare {
+	return b.commitWith(func(h *handle) error {
+		changes, size := h.deferred.appendBatch(b)
+		if changes < maxDeferredChanges && size < b.store.cfg.MemTableSize/deferredShare {
 			return nil
 		}
 		return h.writeDeferred()
@@ -41,15 +41,15 @@ func (b *Batch) CommitDeferred() error {
 }
 
 // commitWith validates the batch, adds the "applied" row, calls write, and then publishes the store's new position.
-func (b *Batch) commit(write func(*handle) error) error {
+func (b *Batch) commitWith(write func(*handle) error) error {
 	defer b.Reset()
-	s := b.s
+	s := b.store
 	s.commitMu.Lock()
 	defer s.commitMu.Unlock()
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
-	h, err := s.hold()
+	h, err := s.acquireWithoutDeferred()
 	if err != nil {
 		return err
 	}
@@ -68,13 +68,13 @@ func (b *Batch) commit(write func(*handle) error) error {
 		next.ConfIndex, next.Conf = b.confIndex, append([]byte(nil), b.conf...)
 	}
 	b.putApplied(&next)
-	s.room(h, b.size())
-	h.busy.note(b, s.cfg.MemTableSize)
+	s.waitForCapacity(h, b.encodedSize())
+	h.busy.countMessages(b, s.cfg.MemTableSize)
 	if err := write(h); err != nil {
 		return err
 	}
-	s.changes.note(b)
-	s.copying.note(b)
+	s.changes.recordBatch(b)
+	s.copying.recordBatch(b)
 	s.mu.Lock()
 	// PublishLocal may have changed Covered meanwhile, on another goroutine.
 	next.Covered = s.applied.Covered
@@ -87,20 +87,20 @@ func (b *Batch) commit(write func(*handle) error) error {
 const maxKeptBatch = 2 * DefaultMemTableSize / deferredShare
 
 // applyBatch writes a batch to Pebble's memtable.
-func (h *handle) write(b *Batch) error {
-	pb := h.db.NewBatchWithSize(b.size(), pebble.WithMaxRetainedSizeBytes(maxKeptBatch))
-	if err := b.write(pb, h); err != nil {
+func (h *handle) applyBatch(b *Batch) error {
+	pb := h.db.NewBatchWithSize(b.encodedSize(), pebble.WithMaxRetainedSizeBytes(maxKeptBatch))
+	if err := b.writeTo(pb, h); err != nil {
 		return errors.Join(err, pb.Close())
 	}
 	if err := h.db.Apply(pb, pebble.NoSync); err != nil {
-		return h.wrap(fmt.Errorf("apply entry %d: %w", b.index, err))
+		return h.wrapCorruption(fmt.Errorf("apply entry %d: %w", b.index, err))
 	}
 	return pb.Close()
 }
 
 // deferredBatch holds the commits that are not in the database yet. Like a memtable, it is lost when the store closes.
 type deferredBatch struct {
-	waiting atomic.Bool // batch is not empty, or err is set
+	pending atomic.Bool // batch is not empty, or err is set
 
 	mu    sync.Mutex // guards the fields below
 	batch Batch
@@ -108,20 +108,20 @@ type deferredBatch struct {
 }
 
 // appendBatch appends the changes of b, and returns the number and size of all deferred changes.
-func (d *deferredBatch) add(b *Batch) (changes, size int) {
+func (d *deferredBatch) appendBatch(b *Batch) (changes, size int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.waiting.Store(true)
-	all := &d.batch
-	offset, order := uint32(len(all.arena)), all.order
-	all.arena = append(all.arena, b.arena...)
+	d.pending.Store(true)
+	merged := &d.batch
+	offset, order := uint32(len(merged.arena)), merged.changeCount
+	merged.arena = append(merged.arena, b.arena...)
 	for i := range b.ops {
 		for _, o := range b.ops[i] {
-			o.key += offset
-			o.val += offset
-			o.end += offset
+			o.keyStart += offset
+			o.valueStart += offset
+			o.valueEnd += offset
 			o.order += order
-			all.ops[i] = append(all.ops[i], o)
+			merged.ops[i] = append(merged.ops[i], o)
 		}
 	}
 	for _, r := range b.ranges {
@@ -129,28 +129,28 @@ func (d *deferredBatch) add(b *Batch) (changes, size int) {
 		r.mid += offset
 		r.end += offset
 		r.order += order
-		all.ranges = append(all.ranges, r)
+		merged.ranges = append(merged.ranges, r)
 	}
-	all.order += b.order
-	all.values += b.values
-	all.index = b.index
-	all.rewrites = all.rewrites || b.rewrites
-	all.newMessages = !all.rewrites
-	return all.Len(), all.size()
+	merged.changeCount += b.changeCount
+	merged.externalBytes += b.externalBytes
+	merged.index = b.index
+	merged.rewrites = merged.rewrites || b.rewrites
+	merged.newMessages = !merged.rewrites
+	return merged.Len(), merged.encodedSize()
 }
 
 // writeDeferred writes the deferred commits as one batch. It never waits for the disk.
 func (h *handle) writeDeferred() error {
 	d := &h.deferred
-	if !d.waiting.Load() {
+	if !d.pending.Load() {
 		return nil
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.err == nil && d.batch.Len() > 0 {
-		d.err = h.write(&d.batch)
+		d.err = h.applyBatch(&d.batch)
 	}
 	d.batch.Reset()
-	d.waiting.Store(d.err != nil)
+	d.pending.Store(d.err != nil)
 	return d.err
 }

@@ -110,10 +110,10 @@ func TestBatchSortsAnyKeys(t *testing.T) {
 		}
 		ops := b.ops[prefixIndex(prefixJob)]
 		want := slices.Clone(ops)
-		slices.SortStableFunc(want, func(x, y op) int { return bytes.Compare(b.key(&x), b.key(&y)) })
-		for i, at := range b.inOrder(ops) {
+		slices.SortStableFunc(want, func(x, y rowOp) int { return bytes.Compare(b.keyOf(&x), b.keyOf(&y)) })
+		for i, at := range b.sortedByKey(ops) {
 			if ops[at.op].order != want[i].order {
-				t.Fatalf("seed %d: key %d is %q, want %q", seed, i, b.key(&ops[at.op]), b.key(&want[i]))
+				t.Fatalf("seed %d: key %d is %q, want %q", seed, i, b.keyOf(&ops[at.op]), b.keyOf(&want[i]))
 			}
 		}
 	}
@@ -137,11 +137,11 @@ func TestMessagesOfABusyStreamGetTablesOfTheirOwn(t *testing.T) {
 			b.PutStreamState(2, &record.StreamState{LastSeq: seq})
 		})
 		if seq == 5 { // the first tables were written before the stream was busy
-			must(t, s.h.db.Compact(context.Background(), []byte{0}, []byte{0xff}, false))
+			must(t, s.active.db.Compact(context.Background(), []byte{0}, []byte{0xff}, false))
 		}
 	}
 	must(t, s.Flush())
-	levels, err := s.h.db.SSTables()
+	levels, err := s.active.db.SSTables()
 	must(t, err)
 	busy := func(key pebble.InternalKey) int {
 		return bytes.Compare(key.UserKey[:min(len(key.UserKey), 5)], appendStream(nil, prefixMessage, 2))
@@ -169,7 +169,7 @@ func TestSmallConsumersLeaveNoRangeTombstones(t *testing.T) {
 			}
 		})
 		must(t, s.Flush())
-		snapshot := s.h.db.NewSnapshot() // keeps compactions from dropping the tombstone
+		snapshot := s.active.db.NewSnapshot() // keeps compactions from dropping the tombstone
 		commit(t, s, func(b *Batch) { b.DeleteConsumer(1, 1) })
 		must(t, s.Flush())
 		ranges := rangeTombstones(t, s)
@@ -199,7 +199,7 @@ func TestLongRunOfSubjectRowsIsDeletedAsARange(t *testing.T) {
 			must(t, b.PutMessage(1, last+1, serialized("b", 1)))
 		})
 		must(t, s.Flush())
-		snapshot := s.h.db.NewSnapshot() // keeps compactions from dropping the tombstone
+		snapshot := s.active.db.NewSnapshot() // keeps compactions from dropping the tombstone
 		commit(t, s, func(b *Batch) {
 			for seq := uint64(2); seq < last; seq++ {
 				if seq != c.middle {
@@ -228,7 +228,7 @@ func TestLongRunOfSubjectRowsIsDeletedAsARange(t *testing.T) {
 
 func rangeTombstones(t *testing.T, s *Store) (n uint64) {
 	t.Helper()
-	levels, err := s.h.db.SSTables(pebble.WithProperties())
+	levels, err := s.active.db.SSTables(pebble.WithProperties())
 	must(t, err)
 	for _, table := range slices.Concat(levels...) {
 		n += table.Properties.NumRangeDeletions

@@ -18,22 +18,22 @@ import (
 //
 // It implements pebble.CompactionScheduler and pebble.CompactionGrantHandle. It never holds its lock during a call that
 // takes the database's lock.
-type compactions struct {
-	stopped func() error           // returns an error once the store has failed
-	db      pebble.DBForCompaction // set before any other call
-	metrics func() *pebble.Metrics // set by startScheduling
-	waiting sync.WaitGroup         // goroutines in grantWaiting
-	pause   pause                  // its lock is taken after mu
+type compactionScheduler struct {
+	stopped  func() error           // returns an error once the store has failed
+	db       pebble.DBForCompaction // set before any other call
+	metrics  func() *pebble.Metrics // set by startScheduling
+	granters sync.WaitGroup         // goroutines in grantWaiting
+	pause    compactionPause        // its lock is taken after mu
 
 	mu           sync.Mutex
 	open, closed bool // guarded by mu
 	running      int  // guarded by mu
 	granting     bool // guarded by mu; grantWaiting is running
-	again        bool // guarded by mu; grantWaiting must ask Pebble once more before it returns
+	recheck      bool // guarded by mu; grantWaiting must ask Pebble once more before it returns
 }
 
 // startScheduling allows compactions once the database is open, and starts those that are waiting.
-func (c *compactions) start(db *pebble.DB) {
+func (c *compactionScheduler) startScheduling(db *pebble.DB) {
 	c.mu.Lock()
 	c.open = true
 	c.metrics = db.Metrics
@@ -43,24 +43,24 @@ func (c *compactions) start(db *pebble.DB) {
 }
 
 // Register remembers the database.
-func (c *compactions) Register(_ int, db pebble.DBForCompaction) { c.db = db }
+func (c *compactionScheduler) Register(_ int, db pebble.DBForCompaction) { c.db = db }
 
 // Unregister stops scheduling. When it returns, no call to the database is in progress.
-func (c *compactions) Unregister() {
+func (c *compactionScheduler) Unregister() {
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
-	c.waiting.Wait()
+	c.granters.Wait()
 	c.pause.end()
 }
 
 // TrySchedule allows a compaction if another may start now. Pebble holds its lock.
 //
 //nolint:ireturn // Pebble's interface
-func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
+func (c *compactionScheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.roomLocked() {
+	if !c.canStartLocked() {
 		return false, nil
 	}
 	c.running++
@@ -68,57 +68,57 @@ func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 }
 
 // UpdateGetAllowedWithoutPermission is called after each flush. Pebble holds its lock.
-func (c *compactions) UpdateGetAllowedWithoutPermission() {
-	c.pause.flushed()
+func (c *compactionScheduler) UpdateGetAllowedWithoutPermission() {
+	c.pause.countFlush()
 	c.grantSoon()
 }
 
 // Started implements pebble.CompactionGrantHandle.
-func (c *compactions) Started() {}
+func (c *compactionScheduler) Started() {}
 
 // MeasureCPU implements pebble.CompactionGrantHandle.
-func (c *compactions) MeasureCPU(pebble.CompactionGoroutineKind) {}
+func (c *compactionScheduler) MeasureCPU(pebble.CompactionGoroutineKind) {}
 
 // CumulativeStats implements pebble.CompactionGrantHandle. Compactions are not throttled.
-func (c *compactions) CumulativeStats(pebble.CompactionGrantHandleStats) {}
+func (c *compactionScheduler) CumulativeStats(pebble.CompactionGrantHandleStats) {}
 
 // Done ends a compaction and lets the next one begin.
-func (c *compactions) Done() {
+func (c *compactionScheduler) Done() {
 	c.mu.Lock()
 	c.running--
 	c.mu.Unlock()
 	c.grantSoon()
 }
 
-func (c *compactions) roomLocked() bool {
-	return c.open && !c.closed && c.stopped() == nil && !c.pause.active() &&
+func (c *compactionScheduler) canStartLocked() bool {
+	return c.open && !c.closed && c.stopped() == nil && !c.pause.isActive() &&
 		c.running < c.db.GetAllowedWithoutPermission()
 }
 
 // grantSoon starts waiting compactions. It uses another goroutine, because the caller may hold the database's lock.
 // Unregister waits for that goroutine.
-func (c *compactions) grantSoon() {
+func (c *compactionScheduler) grantSoon() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.granting || !c.roomLocked() {
-		c.again = c.granting
+	if c.granting || !c.canStartLocked() {
+		c.recheck = c.granting
 		return
 	}
 	c.granting = true
-	c.waiting.Go(c.grant)
+	c.granters.Go(c.grantWaiting)
 }
 
 // grantWaiting lets Pebble start compactions until it has none waiting or no more may start.
-func (c *compactions) grant() {
+func (c *compactionScheduler) grantWaiting() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.roomLocked() {
-		c.again = false
+	for c.canStartLocked() {
+		c.recheck = false
 		c.mu.Unlock()
 		level0 := &c.metrics().Levels[0]
-		c.pause.observe(level0.TablesCount, level0.Sublevels)
+		c.pause.observeLevel0(level0.TablesCount, level0.Sublevels)
 		c.mu.Lock()
-		if !c.roomLocked() {
+		if !c.canStartLocked() {
 			break
 		}
 		c.running++ // counted before the unlock, or TrySchedule could take the same slot
@@ -129,7 +129,7 @@ func (c *compactions) grant() {
 			continue
 		}
 		c.running--
-		if !c.again {
+		if !c.recheck {
 			break
 		}
 	}

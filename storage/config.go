@@ -76,7 +76,7 @@ type Config struct {
 	Fatal func(error)
 }
 
-func (c *Config) defaults() {
+func (c *Config) applyDefaults() {
 	if c.FS == nil {
 		c.FS = DefaultFS()
 	}

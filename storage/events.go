@@ -12,18 +12,18 @@ import (
 )
 
 // newEventListener returns a listener that counts flushes and reports failures. Pebble calls it with its locks held.
-func (s *Store) listener(h *handle, mode openMode) *pebble.EventListener {
+func (s *Store) newEventListener(h *handle, mode openMode) *pebble.EventListener {
 	return &pebble.EventListener{
 		FlushEnd: func(info pebble.FlushInfo) {
 			if info.Err == nil {
-				h.flushes.Add(1)
-				h.flushed.ended(nil)
+				h.flushCount.Add(1)
+				h.flushState.setResult(nil)
 			}
-			h.ease()
+			h.signalProgress()
 		},
-		CompactionEnd: func(pebble.CompactionInfo) { h.ease() },
+		CompactionEnd: func(pebble.CompactionInfo) { h.signalProgress() },
 		DataCorruption: func(info pebble.DataCorruptionInfo) {
-			h.corrupt.Store(&info.Path)
+			h.corruptFile.Store(&info.Path)
 			if mode == modeVerify {
 				return // the files belong to a checkpoint or an install, and the reader gets the error
 			}
@@ -33,36 +33,36 @@ func (s *Store) listener(h *handle, mode openMode) *pebble.EventListener {
 			s.log.Error("a background flush or compaction failed", zap.Error(err))
 			switch {
 			case errors.Is(err, syscall.ENOSPC):
-				h.flushed.ended(err)
+				h.flushState.setResult(err)
 			case !pebble.IsCorruptionError(err): // DataCorruption reports those
-				s.fatal(fmt.Errorf("background write in %s: %w", h.path, err))
+				s.reportFatal(fmt.Errorf("background write in %s: %w", h.path, err))
 			}
 		},
 	}
 }
 
 // signalProgress wakes a commit that is blocked in waitForCapacity.
-func (h *handle) ease() {
+func (h *handle) signalProgress() {
 	select {
-	case h.eased <- struct{}{}:
+	case h.progress <- struct{}{}:
 	default:
 	}
 }
 
 // pebbleLogger passes Pebble's log to zap. Fatal messages go to a callback, because a library must not exit the process.
-type logger struct {
+type pebbleLogger struct {
 	log   *zap.Logger
 	fatal func(error)
 }
 
 // Infof logs at the debug level. With a custom event listener, Pebble has few such messages.
-func (l logger) Infof(format string, args ...any) { l.log.Debug(fmt.Sprintf(format, args...)) }
+func (l pebbleLogger) Infof(format string, args ...any) { l.log.Debug(fmt.Sprintf(format, args...)) }
 
 // Errorf logs an error that Pebble can recover from.
-func (l logger) Errorf(format string, args ...any) { l.log.Error(fmt.Sprintf(format, args...)) }
+func (l pebbleLogger) Errorf(format string, args ...any) { l.log.Error(fmt.Sprintf(format, args...)) }
 
 // Fatalf reports an error that Pebble cannot recover from. Unlike Pebble's own logger, it returns.
-func (l logger) Fatalf(format string, args ...any) {
+func (l pebbleLogger) Fatalf(format string, args ...any) {
 	e := &fatalError{text: "pebble: " + fmt.Sprintf(format, args...)}
 	for _, a := range args {
 		if err, ok := a.(error); ok {

@@ -22,7 +22,7 @@ const importFile = "import.sst"
 // It must be closed before the checkpoint.
 func (c *Checkpoint) Open() (*Store, error) {
 	ignore := func(error) {} // the read that finds corruption also returns it
-	return Open(Config{FS: c.s.fs, Dir: c.s.cfg.Dir, DB: c.name, ReadOnly: true, Damaged: ignore, Fatal: ignore})
+	return Open(Config{FS: c.store.fs, Dir: c.store.cfg.Dir, DB: c.name, ReadOnly: true, Damaged: ignore, Fatal: ignore})
 }
 
 // IsMessageRow reports whether a key of ExportRows is that of a message.
@@ -32,8 +32,8 @@ func IsMessageRow(key []byte) bool { return len(key) == messageKeySize && key[0]
 // configuration. Key and value are valid during the call. An error of f ends the export and is returned unchanged.
 func (s *Store) ExportRows(f func(key, value []byte) error) error {
 	var failed error
-	err := s.view(func(h *handle) error {
-		return h.scan([]byte{prefixMeta + 1}, []byte{0xff}, func(it *pebble.Iterator) (bool, error) {
+	err := s.withHandle(func(h *handle) error {
+		return h.scan([]byte{prefixStore + 1}, []byte{0xff}, func(it *pebble.Iterator) (bool, error) {
 			value, err := it.ValueAndErr()
 			if err != nil {
 				return false, err
@@ -65,22 +65,22 @@ func (s *Store) ExportStreams(omit []record.StreamID, f func(key, value []byte) 
 // exported order. The import writes finished tables, so it needs neither a memtable nor compactions. The rows are
 // durable when it returns.
 func (s *Store) ImportRows(ctx context.Context, rows func(put func(key, value []byte) error) error) error {
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
-	return s.view(func(h *handle) error {
-		options := s.options(h, modeOpen)
+	return s.withHandle(func(h *handle) error {
+		options := s.pebbleOptions(h, modeOpen)
 		options.EnsureDefaults()
 		t := &tableImport{
 			fs: s.fs, db: h.db, path: s.fs.PathJoin(s.cfg.Dir, importFile), limit: s.cfg.MemTableSize,
 			options: options.MakeWriterOptions(len(options.Levels)-1, h.db.TableFormat()),
 		}
-		err := rows(func(key, value []byte) error { return t.put(ctx, key, value) })
+		err := rows(func(key, value []byte) error { return t.addRow(ctx, key, value) })
 		if err == nil {
-			return cmp.Or(t.ingest(ctx), s.failed()) // see manifestFS
+			return cmp.Or(t.ingestTable(ctx), s.checkFailed()) // see manifestFS
 		}
-		if t.w != nil {
-			_ = t.w.Close() // the import has failed already
+		if t.writer != nil {
+			_ = t.writer.Close() // the import has failed already
 		}
 		return err
 	})
@@ -117,37 +117,37 @@ type tableImport struct {
 	db          *pebble.DB
 	path        string
 	options     sstable.WriterOptions
-	w           *sstable.Writer // nil between tables
+	writer      *sstable.Writer // nil between tables
 	size, limit int
 }
 
-func (t *tableImport) put(ctx context.Context, key, value []byte) error {
-	if len(key) == 0 || key[0] <= prefixMeta {
+func (t *tableImport) addRow(ctx context.Context, key, value []byte) error {
+	if len(key) == 0 || key[0] <= prefixStore {
 		return fmt.Errorf("%w: cannot import the row %q", record.ErrFormat, key)
 	}
-	if t.w == nil {
+	if t.writer == nil {
 		f, err := t.fs.Create(t.path, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			return err
 		}
-		t.w, t.size = sstable.NewWriter(objstorageprovider.NewFileWritable(f), t.options), 0
+		t.writer, t.size = sstable.NewWriter(objstorageprovider.NewFileWritable(f), t.options), 0
 	}
-	if err := t.w.Set(key, value); err != nil {
+	if err := t.writer.Set(key, value); err != nil {
 		return err
 	}
 	t.size += len(key) + len(value)
 	if t.size >= t.limit {
-		return t.ingest(ctx)
+		return t.ingestTable(ctx)
 	}
 	return nil
 }
 
-func (t *tableImport) ingest(ctx context.Context) error {
-	if t.w == nil {
+func (t *tableImport) ingestTable(ctx context.Context) error {
+	if t.writer == nil {
 		return nil
 	}
-	err := t.w.Close() // it syncs the file
-	t.w = nil
+	err := t.writer.Close() // it syncs the file
+	t.writer = nil
 	if err != nil {
 		return errors.Join(fmt.Errorf("write %s: %w", t.path, err), t.fs.Remove(t.path))
 	}

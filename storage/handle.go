@@ -22,35 +22,35 @@ import (
 // handle is one open database. The store switches to a new handle when a snapshot is installed. Running reads keep the
 // handle that they started with.
 type handle struct {
-	db          *pebble.DB
-	lock        *pebble.Lock
-	compactions *compactions
-	name        string // within the group's directory
-	path        string
-	lists       string // the newest manifest at the time of the open, for error messages
-	opened      atomic.Bool
+	db           *pebble.DB
+	lock         *pebble.Lock
+	compactions  *compactionScheduler
+	name         string // within the group's directory
+	path         string
+	manifestPath string // the newest manifest at the time of the open, for error messages
+	opened       atomic.Bool
 
-	refs   int  // guarded by Store.mu; the store itself holds one
-	remove bool // guarded by Store.mu
+	refs          int  // guarded by Store.mu; the store itself holds one
+	removeOnClose bool // guarded by Store.mu
 
 	deferred deferredBatch
 	busy     busyStreams
 
-	unseen  int           // committed since waitForCapacity last checked; guarded by Store.commitMu
-	eased   chan struct{} // signals the end of a flush or a compaction; capacity 1
-	flushed flushes
-	flushes atomic.Uint64          // completed flushes
-	corrupt atomic.Pointer[string] // file of the last corruption found
+	uncheckedBytes int           // committed since waitForCapacity last checked; guarded by Store.commitMu
+	progress       chan struct{} // signals the end of a flush or a compaction; capacity 1
+	flushState     flushTracker
+	flushCount     atomic.Uint64          // completed flushes
+	corruptFile    atomic.Pointer[string] // file of the last corruption found
 
 	durableMu sync.Mutex
-	durable   durable // guarded by durableMu
+	durable   durableCache // guarded by durableMu
 }
 
 // durableCache caches the result of durableReach.
-type durable struct {
-	known bool
-	at    uint64 // handle.flushCount when reach was read
-	reach uint64
+type durableCache struct {
+	known      bool
+	flushCount uint64 // handle.flushCount when reach was read
+	reach      uint64
 }
 
 type openMode int
@@ -80,10 +80,10 @@ const (
 // openDB opens or creates a database. The caller closes it with retire, release or closeHandle.
 func (s *Store) openDB(name string, mode openMode) (*handle, error) {
 	h := &handle{
-		name: name, path: s.fs.PathJoin(s.cfg.Dir, name), refs: 1, compactions: &compactions{stopped: s.failed},
-		eased: make(chan struct{}, 1),
+		name: name, path: s.fs.PathJoin(s.cfg.Dir, name), refs: 1, compactions: &compactionScheduler{stopped: s.checkFailed},
+		progress: make(chan struct{}, 1),
 	}
-	h.lists = h.path
+	h.manifestPath = h.path
 	if mode == modeCreate {
 		if err := makeDir(s.fs, h.path); err != nil {
 			return nil, err
@@ -97,23 +97,23 @@ func (s *Store) openDB(name string, mode openMode) (*handle, error) {
 		return nil, fmt.Errorf("lock %s: %w", h.path, err)
 	}
 	if mode == modeOpen {
-		err = h.dropLogs(s.fs)
+		err = h.removeWALs(s.fs)
 	}
 	if err == nil {
-		h.db, err = pebble.Open(h.path, s.options(h, mode))
+		h.db, err = pebble.Open(h.path, s.pebbleOptions(h, mode))
 	}
 	if err != nil {
 		return nil, errors.Join(openError(s.fs, h, err), h.lock.Close())
 	}
 	h.opened.Store(true)
-	h.compactions.start(h.db)
+	h.compactions.startScheduling(h.db)
 	s.handles.Add(1)
 	return h, nil
 }
 
 // removeWALs removes Pebble's write-ahead logs, which are always empty. If it found one, Pebble would flush during the
 // open, and on a full disk it would retry that forever in a tight loop.
-func (h *handle) dropLogs(fsys FS) error {
+func (h *handle) removeWALs(fsys FS) error {
 	names, err := fsys.List(h.path)
 	if err != nil {
 		return err
@@ -136,14 +136,14 @@ func openError(fsys FS, h *handle, err error) error {
 		return fmt.Errorf("open %s: %w", h.path, err)
 	}
 	return &record.FileError{
-		File:  fileIn(fsys, h.path, err.Error()),
+		File:  fileNamedIn(fsys, h.path, err.Error()),
 		Cause: fmt.Errorf("%w: open %s: %w", record.ErrDamaged, h.path, err),
 	}
 }
 
 // fileNamedIn returns the file in dir that an error text of Pebble mentions, by name or by table number. If there is
 // none, it returns dir.
-func fileIn(fsys FS, dir, text string) string {
+func fileNamedIn(fsys FS, dir, text string) string {
 	names, err := fsys.List(dir)
 	if err != nil {
 		return dir
@@ -186,8 +186,8 @@ func (h *handle) checkFormat(fsys FS) error {
 		return fmt.Errorf("list %s: %w", h.path, err)
 	}
 	for _, name := range names {
-		if file := fsys.PathJoin(h.path, name); strings.HasPrefix(name, "MANIFEST-") && file > h.lists {
-			h.lists = file
+		if file := fsys.PathJoin(h.path, name); strings.HasPrefix(name, "MANIFEST-") && file > h.manifestPath {
+			h.manifestPath = file
 		}
 		rest, ok := strings.CutPrefix(name, formatMarker)
 		if !ok {
@@ -202,10 +202,10 @@ func (h *handle) checkFormat(fsys FS) error {
 	return nil
 }
 
-func (s *Store) options(h *handle, mode openMode) *pebble.Options {
-	stop := stopFS{FS: markerFS{s.fs}, stopped: s.failed, fatal: s.fatal, moving: &sync.Map{}}
+func (s *Store) pebbleOptions(h *handle, mode openMode) *pebble.Options {
+	stop := stopFS{FS: markerFS{s.fs}, stopped: s.checkFailed, fatal: s.reportFatal, unsyncedMarkers: &sync.Map{}}
 	o := &pebble.Options{
-		FS:                          &manifestFS{stopFS: stop, h: h},
+		FS:                          &manifestFS{stopFS: stop, handle: h},
 		DisableWAL:                  true,
 		ErrorIfNotExists:            mode != modeCreate,
 		ErrorIfExists:               mode == modeCreate,
@@ -219,13 +219,13 @@ func (s *Store) options(h *handle, mode openMode) *pebble.Options {
 		L0StopWritesThreshold:       neverL0,
 		FlushDelayDeleteRange:       s.cfg.FlushDelay,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },
-		Logger:                      logger{log: s.log.WithOptions(zap.AddCallerSkip(1)), fatal: s.fatal},
-		EventListener:               s.listener(h, mode),
+		Logger:                      pebbleLogger{log: s.log.WithOptions(zap.AddCallerSkip(1)), fatal: s.reportFatal},
+		EventListener:               s.newEventListener(h, mode),
 		CacheSize:                   privateCacheBytes,
 	}
 	o.TargetFileSizes[0], o.TargetFileSizes[1] = l0TableSize, l0TableSize/2 // Pebble doubles it for each further level
 	o.Experimental.CompactionScheduler = h.compactions
-	o.Experimental.SpanPolicyFunc = h.busy.span
+	o.Experimental.SpanPolicyFunc = h.busy.spanPolicy
 	// In a queue every flush is dense with tombstones. Compacting for that reason alone rewrites the live rows around them
 	// again and again; the ordinary compactions already weigh the space that tombstones free.
 	o.Experimental.TombstoneDenseCompactionThreshold = -1
@@ -242,12 +242,12 @@ func (s *Store) options(h *handle, mode openMode) *pebble.Options {
 
 // wrapCorruption converts a corruption error of Pebble into one that wraps record.ErrDamaged and names the file. It
 // returns other errors, and nil, unchanged.
-func (h *handle) wrap(err error) error {
+func (h *handle) wrapCorruption(err error) error {
 	if err == nil || !pebble.IsCorruptionError(err) {
 		return err
 	}
 	path := h.path
-	if p := h.corrupt.Load(); p != nil {
+	if p := h.corruptFile.Load(); p != nil {
 		path = *p
 	}
 	if info := pebble.ExtractDataCorruptionInfo(err); info != nil {
@@ -258,7 +258,7 @@ func (h *handle) wrap(err error) error {
 
 // malformedRow returns the error for a row that cannot be decoded. The checksum of its block was valid, so the row was
 // written incorrectly, or by a build that changed the format without raising its version.
-func (h *handle) badRow(key []byte, err error) error {
+func (h *handle) malformedRow(key []byte, err error) error {
 	return record.Damaged(h.path, "row %q: %w", key, err)
 }
 
@@ -273,39 +273,39 @@ func (h *handle) getFrom(rows pebble.Reader, key []byte, f func(val []byte) erro
 		return false, nil
 	}
 	if err != nil {
-		return false, h.wrap(err)
+		return false, h.wrapCorruption(err)
 	}
 	if err := f(val); err != nil {
-		return true, errors.Join(h.badRow(key, err), closer.Close())
+		return true, errors.Join(h.malformedRow(key, err), closer.Close())
 	}
-	return true, h.wrap(closer.Close())
+	return true, h.wrapCorruption(closer.Close())
 }
 
 // putStoreRow writes one of the store's own rows outside of a batch.
-func (h *handle) putMeta(name string, val []byte) error {
+func (h *handle) putStoreRow(name string, val []byte) error {
 	if err := h.writeDeferred(); err != nil { // the row may claim that earlier commits are present
 		return err
 	}
-	return h.wrap(h.db.Set(metaKey(nil, name), val, pebble.NoSync))
+	return h.wrapCorruption(h.db.Set(storeKey(nil, name), val, pebble.NoSync))
 }
 
 // rewriteFormatRow writes the format row again, unchanged, so that the memtable is not empty.
-func (h *handle) touch() error {
+func (h *handle) rewriteFormatRow() error {
 	var version []byte
-	_, err := h.get(metaKey(nil, metaFormat), func(v []byte) error {
+	_, err := h.get(storeKey(nil, rowFormat), func(v []byte) error {
 		version = slices.Clone(v)
 		return nil
 	})
 	if err != nil || version == nil {
 		return err
 	}
-	return h.putMeta(metaFormat, version)
+	return h.putStoreRow(rowFormat, version)
 }
 
 // loadApplied checks the format version and reads the state's position in the Raft log.
-func (h *handle) load() (Applied, error) {
+func (h *handle) loadApplied() (Applied, error) {
 	var a Applied
-	ok, err := h.get(metaKey(nil, metaFormat), func(v []byte) error {
+	ok, err := h.get(storeKey(nil, rowFormat), func(v []byte) error {
 		if len(v) != 4 {
 			return fmt.Errorf("%w: format version of %d bytes", record.ErrFormat, len(v))
 		}
@@ -322,17 +322,17 @@ func (h *handle) load() (Applied, error) {
 	case err != nil:
 		return a, err
 	case !ok:
-		return a, record.Damaged(h.lists, "lists no table that contains the format version")
+		return a, record.Damaged(h.manifestPath, "lists no table that contains the format version")
 	}
 	for _, row := range []struct {
 		name  string
 		parse func([]byte) error
 	}{
-		{metaApplied, a.parseApplied},
-		{metaConf, a.parseConf},
-		{metaCovered, a.parseCovered},
+		{rowApplied, a.parseApplied},
+		{rowConf, a.parseConf},
+		{rowCovered, a.parseCovered},
 	} {
-		if _, err := h.get(metaKey(nil, row.name), row.parse); err != nil {
+		if _, err := h.get(storeKey(nil, row.name), row.parse); err != nil {
 			return a, err
 		}
 	}
@@ -372,11 +372,11 @@ func (a *Applied) parseConf(v []byte) error {
 }
 
 func (a *Applied) parseCovered(v []byte) (err error) {
-	a.Covered, err = parseWord(v)
+	a.Covered, err = parseUint64(v)
 	return err
 }
 
-func parseWord(v []byte) (uint64, error) {
+func parseUint64(v []byte) (uint64, error) {
 	if len(v) != 8 {
 		return 0, fmt.Errorf("%w: word of %d bytes", record.ErrFormat, len(v))
 	}
@@ -388,29 +388,29 @@ func (h *handle) durableReach() (uint64, error) {
 	h.durableMu.Lock()
 	defer h.durableMu.Unlock()
 	// Load the count before the read. A flush in between then causes one more read, and never a stale result.
-	at := h.flushes.Load()
-	if h.durable.known && h.durable.at == at {
+	flushCount := h.flushCount.Load()
+	if h.durable.known && h.durable.flushCount == flushCount {
 		return h.durable.reach, nil
 	}
-	lower := metaKey(nil, "")
+	lower := storeKey(nil, "")
 	it, err := h.db.NewIter(&pebble.IterOptions{
 		LowerBound: lower, UpperBound: appendSuccessor(nil, lower), OnlyReadGuaranteedDurable: true,
 	})
 	if err != nil {
-		return 0, h.wrap(err)
+		return 0, h.wrapCorruption(err)
 	}
 	var a Applied
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		switch string(it.Key()[1:]) {
-		case metaApplied:
+		case rowApplied:
 			err = a.parseApplied(it.Value())
-		case metaCovered:
+		case rowCovered:
 			err = a.parseCovered(it.Value())
 		}
 	}
 	if err = errors.Join(err, it.Close()); err != nil {
-		return 0, h.wrap(err)
+		return 0, h.wrapCorruption(err)
 	}
-	h.durable = durable{known: true, at: at, reach: a.Reach()}
+	h.durable = durableCache{known: true, flushCount: flushCount, reach: a.Reach()}
 	return h.durable.reach, nil
 }

@@ -27,7 +27,7 @@ func (h StateHash) String() string {
 // format version.
 func (s *Store) StateHash(ctx context.Context) (StateHash, error) {
 	var out StateHash
-	err := s.view(func(h *handle) (err error) {
+	err := s.withHandle(func(h *handle) (err error) {
 		out, err = h.stateHash(ctx)
 		return err
 	})
@@ -35,21 +35,21 @@ func (s *Store) StateHash(ctx context.Context) (StateHash, error) {
 }
 
 // cancelCheckRows is the number of rows after which a long read checks for cancellation.
-const hashCheck = 4096
+const cancelCheckRows = 4096
 
 func (h *handle) stateHash(ctx context.Context) (StateHash, error) {
 	sum := sha256.New()
 	var out StateHash
-	err := h.scan([]byte{prefixMeta}, []byte{0xff}, func(it *pebble.Iterator) (bool, error) {
-		if out.Rows%hashCheck == 0 && ctx.Err() != nil {
+	err := h.scan([]byte{prefixStore}, []byte{0xff}, func(it *pebble.Iterator) (bool, error) {
+		if out.Rows%cancelCheckRows == 0 && ctx.Err() != nil {
 			return false, nil
 		}
 		key := it.Key()
-		if key[0] == prefixMeta {
+		if key[0] == prefixStore {
 			switch string(key[1:]) {
-			case metaCovered, metaFormat:
+			case rowCovered, rowFormat:
 				return true, nil
-			case metaApplied:
+			case rowApplied:
 				var a Applied
 				if err := a.parseApplied(it.Value()); err != nil {
 					return false, err

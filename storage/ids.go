@@ -26,21 +26,21 @@ func (b *Batch) PutID(stream record.StreamID, generation uint64, row DedupRow) {
 	b.arena = append(generationPrefix(b.arena, stream, generation), row.ID...)
 	val := len(b.arena)
 	b.arena = appendDedup(b.arena, row.Seq, row.Time)
-	b.put(at, val, nil)
+	b.addPut(at, val, nil)
 }
 
 // DeleteIDs removes a generation of message IDs.
 func (b *Batch) DeleteIDs(stream record.StreamID, generation uint64) {
 	at := len(b.arena)
 	b.arena = generationPrefix(b.arena, stream, generation)
-	b.delPrefix(at)
+	b.deletePrefix(at)
 }
 
 // PutIDIndex stores a stream's list of generations, which is opaque here.
 func (b *Batch) PutIDIndex(stream record.StreamID, index []byte) {
 	at := len(b.arena)
 	b.arena = appendStream(b.arena, prefixIDIndex, stream)
-	b.put(at, len(b.arena), index)
+	b.addPut(at, len(b.arena), index)
 }
 
 // IDIndex returns the list that PutIDIndex stored, or nil.
@@ -55,14 +55,14 @@ func (s *Store) IDIndex(stream record.StreamID) (index []byte, err error) {
 // FindID returns the sequence and time of a message ID in the first of these generations that has it. The sequence is 0 if
 // none has.
 func (s *Store) FindID(stream record.StreamID, generations []uint64, id string) (seq uint64, at int64, err error) {
-	err = s.view(func(h *handle) error {
+	err = s.withHandle(func(h *handle) error {
 		lower := appendStream(nil, prefixID, stream)
 		// Get ignores the Bloom filters of the last level, and would read a block there for every generation.
 		it, err := h.db.NewIter(&pebble.IterOptions{
 			LowerBound: lower, UpperBound: appendSuccessor(nil, lower), UseL6Filters: true,
 		})
 		if err != nil {
-			return h.wrap(err)
+			return h.wrapCorruption(err)
 		}
 		key := make([]byte, 0, generationSize+len(id))
 		for i := 0; i < len(generations) && seq == 0 && it.Error() == nil; i++ {
@@ -72,11 +72,12 @@ func (s *Store) FindID(stream record.StreamID, generations []uint64, id string) 
 			}
 			v := it.Value()
 			if len(v) != idValueSize {
-				return errors.Join(h.badRow(key, fmt.Errorf("%w: ID row of %d bytes", record.ErrFormat, len(v))), it.Close())
+				err := fmt.Errorf("%w: ID row of %d bytes", record.ErrFormat, len(v))
+				return errors.Join(h.malformedRow(key, err), it.Close())
 			}
 			seq, at = binary.BigEndian.Uint64(v), int64(binary.BigEndian.Uint64(v[8:]))
 		}
-		return h.wrap(it.Close())
+		return h.wrapCorruption(it.Close())
 	})
 	return seq, at, err
 }

@@ -35,7 +35,7 @@ func TestIDIsFoundInTheFirstGenerationThatHasIt(t *testing.T) {
 				t.Errorf("%s: found %d at %d, %v, want %+v", place, seq, at, err, want)
 			}
 		}
-		must(t, s.h.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
+		must(t, s.active.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
 	}
 }
 

@@ -31,7 +31,7 @@ const (
 const maxConfSize = 1 << 24
 
 // readIncoming returns the record of the unfinished install in a group's directory, or nil if there is none.
-func readIncoming(fsys FS, dir string) (*incoming, error) {
+func readIncoming(fsys FS, dir string) (*installRecord, error) {
 	b, err := readFile(fsys, fsys.PathJoin(dir, incomingFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil //nolint:nilnil // there is none
@@ -45,43 +45,43 @@ func readIncoming(fsys FS, dir string) (*incoming, error) {
 // recoverInstall runs in Open. It keeps an unfinished install if its record is valid, its files are present and its
 // snapshot is ahead of the state. Otherwise it removes the record, which is safe because the install was never
 // reported as complete.
-func (s *Store) keepIncoming(ptr *Pointer, applied *Applied) error {
+func (s *Store) recoverInstall(ptr *Pointer, applied *Applied) error {
 	r, err := readIncoming(s.fs, s.cfg.Dir)
 	switch {
 	case err != nil && !errors.Is(err, record.ErrDamaged) && !errors.Is(err, record.ErrFormat):
 		return err
 	case err == nil && r == nil:
 		return nil
-	case err == nil && r.db != ptr.DB && r.meta.Index > applied.Reach() && s.holds(r):
-		s.in.held = r
+	case err == nil && r.dbName != ptr.DB && r.meta.Index > applied.Reach() && s.hasInstallFiles(r):
+		s.install.saved = r
 		return nil
 	}
 	s.log.Info("dropping an unfinished install", zap.Error(err))
-	return s.removeRecord()
+	return s.removeInstallRecord()
 }
 
 // hasInstallFiles reports whether the files that a record lists exist, with at least the recorded bytes.
-func (s *Store) holds(r *incoming) bool {
-	for i := range r.have {
-		f := &r.have[i]
-		st, err := s.fs.Stat(s.fs.PathJoin(s.cfg.Dir, r.db, f.name))
-		if err != nil || f.done && st.Size() != int64(f.size) || st.Size() < int64(f.size-r.leftOf(i)) {
+func (s *Store) hasInstallFiles(r *installRecord) bool {
+	for i := range r.received {
+		f := &r.received[i]
+		st, err := s.fs.Stat(s.fs.PathJoin(s.cfg.Dir, r.dbName, f.name))
+		if err != nil || f.done && st.Size() != int64(f.size) || st.Size() < int64(f.size-r.missingBytes(i)) {
 			return false
 		}
 	}
-	_, err := s.fs.Stat(s.fs.PathJoin(s.cfg.Dir, r.db))
+	_, err := s.fs.Stat(s.fs.PathJoin(s.cfg.Dir, r.dbName))
 	return err == nil
 }
 
-func (r *incoming) leftOf(i int) uint64 {
-	if r.have[i].done {
+func (r *installRecord) missingBytes(i int) uint64 {
+	if r.received[i].done {
 		return 0
 	}
-	return r.left
+	return r.fileBytesLeft
 }
 
 // removeInstallRecord durably removes INCOMING. That must precede the removal of the directory that it names.
-func (s *Store) removeRecord() error {
+func (s *Store) removeInstallRecord() error {
 	err := s.fs.Remove(s.fs.PathJoin(s.cfg.Dir, incomingFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -95,30 +95,30 @@ func (s *Store) removeRecord() error {
 // Held returns how many bytes of a checkpoint an interrupted install has made durable, or 0 if there is no such install
 // of this checkpoint. ContinueInstall resumes at that offset.
 func (s *Store) Held(id CheckpointID) int64 {
-	s.in.mu.Lock()
-	defer s.in.mu.Unlock()
-	if r := s.in.held; r != nil && !s.in.busy && r.id == id && id != (CheckpointID{}) {
+	s.install.mu.Lock()
+	defer s.install.mu.Unlock()
+	if r := s.install.saved; r != nil && !s.install.running && r.id == id && id != (CheckpointID{}) {
 		return int64(r.written)
 	}
 	return 0
 }
 
 // dropSavedInstall removes an interrupted install and its files, unless an install is running or keep returns true.
-func (s *Store) dropHeld(keep func(r *incoming) bool) error {
-	s.in.mu.Lock()
-	r := s.in.held
-	if r == nil || s.in.busy || keep(r) {
-		s.in.mu.Unlock()
+func (s *Store) dropSavedInstall(keep func(r *installRecord) bool) error {
+	s.install.mu.Lock()
+	r := s.install.saved
+	if r == nil || s.install.running || keep(r) {
+		s.install.mu.Unlock()
 		return nil
 	}
-	s.in.held = nil
-	s.in.mu.Unlock()
-	return s.removeInstall(r.db)
+	s.install.saved = nil
+	s.install.mu.Unlock()
+	return s.removeInstall(r.dbName)
 }
 
 // removeInstall removes INCOMING, and then the directory of an unfinished install.
 func (s *Store) removeInstall(db string) error {
-	if err := s.removeRecord(); err != nil {
+	if err := s.removeInstallRecord(); err != nil {
 		return err
 	}
 	return removeTree(s.fs, s.cfg.Dir, db)
@@ -128,62 +128,63 @@ func (s *Store) removeInstall(db string) error {
 // even before a restart, it resumes at the offset that Held returns. Otherwise it starts a new install, and removes the
 // files of any other. Call Suspend if the transfer is interrupted.
 func (s *Store) ContinueInstall(id CheckpointID, meta SnapshotMeta) (*Install, error) {
-	s.in.mu.Lock()
-	r := s.in.held
-	fits := r != nil && !s.in.busy && r.id == id && id != (CheckpointID{}) &&
+	s.install.mu.Lock()
+	r := s.install.saved
+	resumable := r != nil && !s.install.running && r.id == id && id != (CheckpointID{}) &&
 		r.meta.Index == meta.Index && r.meta.Term == meta.Term && r.meta.ConfIndex == meta.ConfIndex
-	if fits {
-		s.in.busy = true
+	if resumable {
+		s.install.running = true
 	}
-	s.in.mu.Unlock()
-	if !fits {
+	s.install.mu.Unlock()
+	if !resumable {
 		i, err := s.BeginInstall(meta)
 		if err == nil {
 			i.id = id
 		}
 		return i, err
 	}
-	i, err := s.resume(r)
+	i, err := s.resumeInstall(r)
 	if err != nil {
-		s.in.mu.Lock()
-		s.in.held, s.in.busy = nil, false
-		s.in.mu.Unlock()
+		s.install.mu.Lock()
+		s.install.saved, s.install.running = nil, false
+		s.install.mu.Unlock()
 		err = fmt.Errorf("resume the install of snapshot %d at %d: %w", r.meta.Index, r.written, err)
-		return nil, errors.Join(err, s.removeInstall(r.db))
+		return nil, errors.Join(err, s.removeInstall(r.dbName))
 	}
 	return i, nil
 }
 
 // resumeInstall rebuilds an install from its record. It rereads the partial file, so that the file's checksum covers the
 // bytes that are really on disk.
-func (s *Store) resume(r *incoming) (*Install, error) {
-	if err := s.writable(); err != nil {
+func (s *Store) resumeInstall(r *installRecord) (*Install, error) {
+	if err := s.checkWritable(); err != nil {
 		return nil, err
 	}
-	i := &Install{s: s, id: r.id, meta: r.meta, name: r.db, path: s.fs.PathJoin(s.cfg.Dir, r.db), recorded: true}
-	i.begin()
-	i.all.Write(streamHead(r.files, r.length))
-	i.count, i.length = r.files, r.length
-	i.files = r.files - uint32(len(r.have))
+	i := &Install{store: s, id: r.id, meta: r.meta, name: r.dbName, path: s.fs.PathJoin(s.cfg.Dir, r.dbName), recorded: true}
+	i.initParser()
+	i.streamHash.Write(streamHead(r.fileCount, r.length))
+	i.fileCount, i.length = r.fileCount, r.length
+	i.filesLeft = r.fileCount - uint32(len(r.received))
 	i.written, i.synced = r.written, r.written
-	i.have = append(i.have, r.have...)
-	for k := range r.have {
-		f := &r.have[k]
+	i.received = append(i.received, r.received...)
+	for k := range r.received {
+		f := &r.received[k]
 		i.names[f.name] = true
-		i.all.Write(fileHead(f.name, f.size))
+		i.streamHash.Write(fileHead(f.name, f.size))
 		if f.done {
-			i.all.Write(f.sum[:])
+			i.streamHash.Write(f.sum[:])
 		}
 	}
-	i.expect(r.step, r.need)
-	i.buf = append(i.buf, r.buf...)
-	i.left = r.left
+	i.expectPart(r.step, r.partSize)
+	i.partBytes = append(i.partBytes, r.partBytes...)
+	i.fileBytesLeft = r.fileBytesLeft
 	switch r.step {
 	case stepFileName:
-		i.all.Write(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(r.need)), r.left))
+		nameLength := binary.BigEndian.AppendUint16(nil, uint16(r.partSize))
+		i.streamHash.Write(binary.BigEndian.AppendUint64(nameLength, r.fileBytesLeft)) // the file's header, without the name
 	case stepFileData, stepFileSum:
-		i.files++ // the partial file is in r.received, but is not complete
-		if err := i.reopen(&r.have[len(r.have)-1]); err != nil {
+		i.filesLeft++ // the partial file is in r.received, but is not complete
+		if err := i.reopenFile(&r.received[len(r.received)-1]); err != nil {
 			return nil, err
 		}
 	default:
@@ -192,17 +193,17 @@ func (s *Store) resume(r *incoming) (*Install, error) {
 }
 
 // reopenFile opens the partial file and hashes the bytes that were already received.
-func (i *Install) reopen(f *heldFile) error {
-	path := i.s.fs.PathJoin(i.path, f.name)
-	file, err := i.s.fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
+func (i *Install) reopenFile(f *receivedFile) error {
+	path := i.store.fs.PathJoin(i.path, f.name)
+	file, err := i.store.fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
-	i.file, i.sum = file, sha256.New()
-	i.at = int64(f.size - i.left)
-	n, err := io.Copy(i.sum, io.NewSectionReader(file, 0, i.at))
-	if err == nil && n != i.at {
-		err = record.Damaged(path, "has %d bytes instead of %d", n, i.at)
+	i.file, i.fileHash = file, sha256.New()
+	i.fileOffset = int64(f.size - i.fileBytesLeft)
+	n, err := io.Copy(i.fileHash, io.NewSectionReader(file, 0, i.fileOffset))
+	if err == nil && n != i.fileOffset {
+		err = record.Damaged(path, "has %d bytes instead of %d", n, i.fileOffset)
 	}
 	if err != nil {
 		i.file = nil
@@ -212,7 +213,7 @@ func (i *Install) reopen(f *heldFile) error {
 }
 
 // saveProgress syncs the bytes received so far, and then records them in INCOMING.
-func (i *Install) save() error {
+func (i *Install) saveProgress() error {
 	if i.id == (CheckpointID{}) || i.step <= stepHead || i.step >= stepEnd || i.written == i.synced {
 		return nil
 	}
@@ -221,24 +222,24 @@ func (i *Install) save() error {
 			return fmt.Errorf("sync a file of %s: %w", i.path, err)
 		}
 	}
-	if err := syncDir(i.s.fs, i.path); err != nil {
+	if err := syncDir(i.store.fs, i.path); err != nil {
 		return err
 	}
-	r := &incoming{
-		id: i.id, meta: i.meta, db: i.name, files: i.count, length: i.length, written: i.written,
-		step: i.step, need: i.need, buf: append([]byte(nil), i.buf...), left: i.left,
-		have: append([]heldFile(nil), i.have...),
+	r := &installRecord{
+		id: i.id, meta: i.meta, dbName: i.name, fileCount: i.fileCount, length: i.length, written: i.written,
+		step: i.step, partSize: i.partSize, partBytes: append([]byte(nil), i.partBytes...), fileBytesLeft: i.fileBytesLeft,
+		received: append([]receivedFile(nil), i.received...),
 	}
 	if i.step == stepFileHead || i.step == stepTrailer {
-		r.left = 0
+		r.fileBytesLeft = 0
 	}
-	if err := replaceFile(i.s.fs, i.s.cfg.Dir, incomingFile, r.marshal()); err != nil {
+	if err := replaceFile(i.store.fs, i.store.cfg.Dir, incomingFile, r.marshal()); err != nil {
 		return err
 	}
 	i.recorded, i.synced = true, i.written
-	i.s.in.mu.Lock()
-	i.s.in.held = r
-	i.s.in.mu.Unlock()
+	i.store.install.mu.Lock()
+	i.store.install.saved = r
+	i.store.install.mu.Unlock()
 	return nil
 }
 
@@ -251,7 +252,7 @@ func (i *Install) Suspend() error {
 	if i.err != nil {
 		return i.Abort()
 	}
-	err := i.save()
+	err := i.saveProgress()
 	if err != nil || !i.recorded {
 		return errors.Join(err, i.Abort())
 	}
@@ -260,16 +261,16 @@ func (i *Install) Suspend() error {
 		err = i.file.Close()
 		i.file = nil
 	}
-	i.leave(true)
+	i.releaseSlot(true)
 	return err
 }
 
 // releaseSlot allows another install to start. If resumable is set, the store keeps the record of this one.
-func (i *Install) leave(held bool) { //nolint:revive // the flag is the outcome of the install
-	i.s.in.mu.Lock()
-	defer i.s.in.mu.Unlock()
-	i.s.in.busy = false
-	if !held {
-		i.s.in.held = nil
+func (i *Install) releaseSlot(resumable bool) { //nolint:revive // the flag is the outcome of the install
+	i.store.install.mu.Lock()
+	defer i.store.install.mu.Unlock()
+	i.store.install.running = false
+	if !resumable {
+		i.store.install.saved = nil
 	}
 }

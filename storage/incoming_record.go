@@ -9,33 +9,33 @@ import (
 )
 
 // installRecord is the content of the file INCOMING: the progress of an unfinished Install.
-type incoming struct {
-	id   CheckpointID
-	meta SnapshotMeta
-	db   string // the directory that receives the files
+type installRecord struct {
+	id     CheckpointID
+	meta   SnapshotMeta
+	dbName string // the directory that receives the files
 
 	// From the header of the checkpoint stream.
-	files  uint32
-	length uint64
+	fileCount uint32
+	length    uint64
 
 	// The state of the parser; see the same fields of Install.
-	written uint64
-	step    installStep
-	need    int
-	buf     []byte
-	left    uint64
-	have    []heldFile
+	written       uint64
+	step          installStep
+	partSize      int
+	partBytes     []byte
+	fileBytesLeft uint64
+	received      []receivedFile
 }
 
 // receivedFile is a file of an install. Only the last one can be incomplete.
-type heldFile struct {
+type receivedFile struct {
 	name string
 	size uint64
 	done bool
 	sum  [sha256.Size]byte // set once done is
 }
 
-func (r *incoming) marshal() []byte {
+func (r *installRecord) marshal() []byte {
 	b := binary.BigEndian.AppendUint32([]byte(incomingMagic), incomingVersion)
 	b = append(b, r.id[:]...)
 	for _, v := range [...]uint64{r.meta.Index, r.meta.Term, r.meta.ConfIndex} {
@@ -43,19 +43,19 @@ func (r *incoming) marshal() []byte {
 	}
 	b = binary.BigEndian.AppendUint32(b, uint32(len(r.meta.Conf)))
 	b = append(b, r.meta.Conf...)
-	b = binary.BigEndian.AppendUint16(b, uint16(len(r.db)))
-	b = append(b, r.db...)
-	b = binary.BigEndian.AppendUint32(b, r.files)
+	b = binary.BigEndian.AppendUint16(b, uint16(len(r.dbName)))
+	b = append(b, r.dbName...)
+	b = binary.BigEndian.AppendUint32(b, r.fileCount)
 	b = binary.BigEndian.AppendUint64(b, r.length)
 	b = binary.BigEndian.AppendUint64(b, r.written)
 	b = append(b, byte(r.step))
-	b = binary.BigEndian.AppendUint16(b, uint16(r.need))
-	b = binary.BigEndian.AppendUint16(b, uint16(len(r.buf)))
-	b = append(b, r.buf...)
-	b = binary.BigEndian.AppendUint64(b, r.left)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(r.have)))
-	for i := range r.have {
-		f := &r.have[i]
+	b = binary.BigEndian.AppendUint16(b, uint16(r.partSize))
+	b = binary.BigEndian.AppendUint16(b, uint16(len(r.partBytes)))
+	b = append(b, r.partBytes...)
+	b = binary.BigEndian.AppendUint64(b, r.fileBytesLeft)
+	b = binary.BigEndian.AppendUint32(b, uint32(len(r.received)))
+	for i := range r.received {
+		f := &r.received[i]
 		b = binary.BigEndian.AppendUint16(b, uint16(len(f.name)))
 		b = append(b, f.name...)
 		b = binary.BigEndian.AppendUint64(b, f.size)
@@ -70,69 +70,69 @@ func (r *incoming) marshal() []byte {
 }
 
 // fieldReader decodes consecutive big-endian fields. A read past the end returns zeros and sets malformed.
-type cursor struct {
-	b   []byte
-	bad bool
+type fieldReader struct {
+	data      []byte
+	malformed bool
 }
 
-func (c *cursor) take(n int) []byte {
-	if n < 0 || n > len(c.b) {
-		c.bad, c.b = true, nil
+func (c *fieldReader) readBytes(n int) []byte {
+	if n < 0 || n > len(c.data) {
+		c.malformed, c.data = true, nil
 		return make([]byte, max(0, min(n, sha256.Size)))
 	}
-	out := c.b[:n]
-	c.b = c.b[n:]
+	out := c.data[:n]
+	c.data = c.data[n:]
 	return out
 }
 
-func (c *cursor) u16() int { return int(binary.BigEndian.Uint16(c.take(2))) }
+func (c *fieldReader) readUint16() int { return int(binary.BigEndian.Uint16(c.readBytes(2))) }
 
-func (c *cursor) u32() uint32 { return binary.BigEndian.Uint32(c.take(4)) }
+func (c *fieldReader) readUint32() uint32 { return binary.BigEndian.Uint32(c.readBytes(4)) }
 
-func (c *cursor) u64() uint64 { return binary.BigEndian.Uint64(c.take(8)) }
+func (c *fieldReader) readUint64() uint64 { return binary.BigEndian.Uint64(c.readBytes(8)) }
 
 // parseIncoming decodes the output of marshal. The error wraps record.ErrFormat for an unknown version, and
 // record.ErrDamaged for any other invalid input.
-func parseIncoming(b []byte) (*incoming, error) {
+func parseIncoming(b []byte) (*installRecord, error) {
 	if len(b) < 12 || string(b[:4]) != incomingMagic ||
 		castagnoliSum(b[:len(b)-4]) != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return nil, fmt.Errorf("%w: %d bytes are not a snapshot install record", record.ErrDamaged, len(b))
 	}
-	c := &cursor{b: b[4 : len(b)-4]}
-	if v := c.u32(); v != incomingVersion {
+	c := &fieldReader{data: b[4 : len(b)-4]}
+	if v := c.readUint32(); v != incomingVersion {
 		return nil, fmt.Errorf("%w: record of an install of version %d, this build knows %d",
 			record.ErrFormat, v, incomingVersion)
 	}
-	r := &incoming{}
-	copy(r.id[:], c.take(len(r.id)))
-	r.meta.Index = c.u64()
-	r.meta.Term = c.u64()
-	r.meta.ConfIndex = c.u64()
-	if n := c.u32(); n > 0 && n <= maxConfSize {
-		r.meta.Conf = append([]byte(nil), c.take(int(n))...)
+	r := &installRecord{}
+	copy(r.id[:], c.readBytes(len(r.id)))
+	r.meta.Index = c.readUint64()
+	r.meta.Term = c.readUint64()
+	r.meta.ConfIndex = c.readUint64()
+	if n := c.readUint32(); n > 0 && n <= maxConfSize {
+		r.meta.Conf = append([]byte(nil), c.readBytes(int(n))...)
 	} else if n > 0 {
-		c.bad = true
+		c.malformed = true
 	}
-	r.db = string(c.take(c.u16()))
-	r.files = c.u32()
-	r.length = c.u64()
-	r.written = c.u64()
-	r.step = installStep(c.take(1)[0])
-	r.need = c.u16()
-	if n := c.u16(); n > 0 {
-		r.buf = append([]byte(nil), c.take(n)...)
+	r.dbName = string(c.readBytes(c.readUint16()))
+	r.fileCount = c.readUint32()
+	r.length = c.readUint64()
+	r.written = c.readUint64()
+	r.step = installStep(c.readBytes(1)[0])
+	r.partSize = c.readUint16()
+	if n := c.readUint16(); n > 0 {
+		r.partBytes = append([]byte(nil), c.readBytes(n)...)
 	}
-	r.left = c.u64()
-	for n := c.u32(); n > 0 && !c.bad; n-- {
-		f := heldFile{name: string(c.take(c.u16())), size: c.u64()}
-		copy(f.sum[:], c.take(len(f.sum)))
-		f.done = c.take(1)[0] == 1
-		r.have = append(r.have, f)
+	r.fileBytesLeft = c.readUint64()
+	for n := c.readUint32(); n > 0 && !c.malformed; n-- {
+		f := receivedFile{name: string(c.readBytes(c.readUint16())), size: c.readUint64()}
+		copy(f.sum[:], c.readBytes(len(f.sum)))
+		f.done = c.readBytes(1)[0] == 1
+		r.received = append(r.received, f)
 	}
-	if c.bad || len(c.b) != 0 {
+	if c.malformed || len(c.data) != 0 {
 		return nil, fmt.Errorf("%w: record of an install has a wrong length", record.ErrDamaged)
 	}
-	if err := r.check(); err != nil {
+	if err := r.validate(); err != nil {
 		return nil, err
 	}
 	return r, nil
@@ -143,23 +143,23 @@ func badIncoming(format string, args ...any) error {
 }
 
 // inFile reports whether the last file is still being received.
-func (r *incoming) open() bool { return r.step == stepFileData || r.step == stepFileSum }
+func (r *installRecord) inFile() bool { return r.step == stepFileData || r.step == stepFileSum }
 
 // validate checks that the fields of a record are consistent, which resumeInstall relies on.
-func (r *incoming) check() error {
-	_, named := generation(r.db, dbPrefix)
-	have := uint64(len(r.have))
+func (r *installRecord) validate() error {
+	_, named := parseDirNumber(r.dbName, dbPrefix)
+	received := uint64(len(r.received))
 	switch {
 	case !named, r.meta.Index == 0, r.id == CheckpointID{}:
-		return badIncoming("directory %q, index %d, id %x", r.db, r.meta.Index, r.id)
-	case r.need != r.step.size(r.need):
-		return badIncoming("step %d of %d bytes", r.step, r.need)
-	case r.files == 0 || r.files > maxStreamFiles || have > uint64(r.files):
-		return badIncoming("%d of %d files", have, r.files)
-	case len(r.buf) > 0 && len(r.buf) >= r.need, r.open() && have == 0:
-		return badIncoming("%d of %d bytes of a part, %d files", len(r.buf), r.need, have)
-	case (r.step == stepTrailer) != (!r.open() && have == uint64(r.files)):
-		return badIncoming("step %d with %d of %d files", r.step, have, r.files)
+		return badIncoming("directory %q, index %d, id %x", r.dbName, r.meta.Index, r.id)
+	case r.partSize != r.step.partSize(r.partSize):
+		return badIncoming("step %d of %d bytes", r.step, r.partSize)
+	case r.fileCount == 0 || r.fileCount > maxStreamFiles || received > uint64(r.fileCount):
+		return badIncoming("%d of %d files", received, r.fileCount)
+	case len(r.partBytes) > 0 && len(r.partBytes) >= r.partSize, r.inFile() && received == 0:
+		return badIncoming("%d of %d bytes of a part, %d files", len(r.partBytes), r.partSize, received)
+	case (r.step == stepTrailer) != (!r.inFile() && received == uint64(r.fileCount)):
+		return badIncoming("step %d with %d of %d files", r.step, received, r.fileCount)
 	}
 	at, err := r.checkFiles()
 	if err != nil {
@@ -168,7 +168,7 @@ func (r *incoming) check() error {
 	if r.step == stepFileName {
 		at += fileHeadSize
 	}
-	at += uint64(len(r.buf))
+	at += uint64(len(r.partBytes))
 	if at != r.written || r.written >= r.length {
 		return badIncoming("at %d of %d, its files say %d", r.written, r.length, at)
 	}
@@ -176,13 +176,13 @@ func (r *incoming) check() error {
 }
 
 // checkFiles validates the received files, and returns the stream offset at which their bytes end.
-func (r *incoming) checkFiles() (uint64, error) {
+func (r *installRecord) checkFiles() (uint64, error) {
 	at := uint64(streamHeadSize)
-	names := make(map[string]bool, len(r.have))
-	for i := range r.have {
-		f := &r.have[i]
-		writing := i == len(r.have)-1 && r.open()
-		if !plainName(f.name) || names[f.name] || f.size > r.length || f.done == writing {
+	names := make(map[string]bool, len(r.received))
+	for i := range r.received {
+		f := &r.received[i]
+		writing := i == len(r.received)-1 && r.inFile()
+		if !isSafeFileName(f.name) || names[f.name] || f.size > r.length || f.done == writing {
 			return 0, badIncoming("file %q", f.name)
 		}
 		names[f.name] = true
@@ -190,10 +190,10 @@ func (r *incoming) checkFiles() (uint64, error) {
 		switch {
 		case f.done:
 			at += sha256.Size
-		case r.left > f.size || r.step == stepFileSum && r.left != 0:
-			return 0, badIncoming("%d bytes of %d missing of file %q", r.left, f.size, f.name)
+		case r.fileBytesLeft > f.size || r.step == stepFileSum && r.fileBytesLeft != 0:
+			return 0, badIncoming("%d bytes of %d missing of file %q", r.fileBytesLeft, f.size, f.name)
 		default:
-			at -= r.left
+			at -= r.fileBytesLeft
 		}
 	}
 	return at, nil
@@ -201,12 +201,12 @@ func (r *incoming) checkFiles() (uint64, error) {
 
 // partSize returns the valid size of the part that a step reads. For a file name it is the given length, limited to the
 // valid range. It returns -1 for a step at which progress is never saved.
-func (step installStep) size(name int) int {
+func (step installStep) partSize(nameLength int) int {
 	switch step {
 	case stepFileHead:
 		return fileHeadSize
 	case stepFileName:
-		return min(max(name, 1), maxFileName)
+		return min(max(nameLength, 1), maxFileName)
 	case stepFileSum, stepTrailer:
 		return sha256.Size
 	case stepFileData:

@@ -277,7 +277,7 @@ func TestInstallStartsAnew(t *testing.T) {
 			return flipBit(fs, testDir+"/INCOMING", 7)
 		}, file: "[POINTER db-1]"},
 		"file gone": {edit: func(fs *vfs.MemFS, s *Store) error {
-			return fs.Remove(testDir + "/db-2/" + s.in.held.have[0].name)
+			return fs.Remove(testDir + "/db-2/" + s.install.saved.received[0].name)
 		}, file: "[POINTER db-1]"},
 		"directory gone": {edit: func(fs *vfs.MemFS, _ *Store) error {
 			return fs.RemoveAll(testDir + "/db-2")
@@ -320,12 +320,12 @@ func TestHeldPartIsChecked(t *testing.T) {
 	in, err := s.ContinueInstall(o.id, o.meta)
 	must(t, err)
 	to := 0
-	for in.step != stepFileData || in.at < 500 { // within a file
+	for in.step != stepFileData || in.fileOffset < 500 { // within a file
 		_, err = in.Write(o.data[to : to+100])
 		must(t, err)
 		to += 100
 	}
-	name, at := in.have[len(in.have)-1].name, in.at
+	name, at := in.received[len(in.received)-1].name, in.fileOffset
 	must(t, in.Suspend())
 	must(t, flipBit(fs, testDir+"/db-2/"+name, at/2))
 	if err := o.finish(t, s); !errors.Is(err, record.ErrFormat) {
@@ -338,17 +338,17 @@ func TestHeldPartIsChecked(t *testing.T) {
 }
 
 func FuzzParseIncoming(f *testing.F) {
-	for _, r := range []incoming{
+	for _, r := range []installRecord{
 		{
-			id: CheckpointID{1}, meta: SnapshotMeta{Index: 5, Term: 2, Conf: []byte("c")}, db: "db-2", files: 1, length: 1000,
-			written: streamHeadSize + fileHeadSize + 1 + 7, step: stepFileData, left: 3, have: []heldFile{{name: "a", size: 10}},
+			id: CheckpointID{1}, meta: SnapshotMeta{Index: 5, Term: 2, Conf: []byte("c")}, dbName: "db-2", fileCount: 1, length: 1000,
+			written: streamHeadSize + fileHeadSize + 1 + 7, step: stepFileData, fileBytesLeft: 3, received: []receivedFile{{name: "a", size: 10}},
 		},
 		{
-			id: CheckpointID{1}, meta: SnapshotMeta{Index: 5}, db: "db-2", files: 2, length: 1000,
-			written: streamHeadSize + 3, step: stepFileHead, need: fileHeadSize, buf: []byte{1, 2, 3},
+			id: CheckpointID{1}, meta: SnapshotMeta{Index: 5}, dbName: "db-2", fileCount: 2, length: 1000,
+			written: streamHeadSize + 3, step: stepFileHead, partSize: fileHeadSize, partBytes: []byte{1, 2, 3},
 		},
 	} {
-		if err := r.check(); err != nil {
+		if err := r.validate(); err != nil {
 			f.Fatal(err)
 		}
 		f.Add(r.marshal())

@@ -20,14 +20,14 @@ func jobKey(dst []byte, stream record.StreamID, key []byte) []byte {
 func (b *Batch) PutJobRow(stream record.StreamID, key, value []byte) {
 	at := len(b.arena)
 	b.arena = jobKey(b.arena, stream, key)
-	b.put(at, len(b.arena), value)
+	b.addPut(at, len(b.arena), value)
 }
 
 // DeleteJobRow removes a row of the index of a job queue.
 func (b *Batch) DeleteJobRow(stream record.StreamID, key []byte) {
 	at := len(b.arena)
 	b.arena = jobKey(b.arena, stream, key)
-	b.del(at)
+	b.addDelete(at)
 }
 
 // DeleteJobRows removes the rows of the index of a job queue with keys in [from, to).
@@ -39,7 +39,7 @@ func (b *Batch) DeleteJobRows(stream record.StreamID, from, to []byte) {
 	b.arena = jobKey(b.arena, stream, from)
 	mid := len(b.arena)
 	b.arena = jobKey(b.arena, stream, to)
-	b.delRange(at, mid)
+	b.addRangeDelete(at, mid)
 }
 
 // JobRow returns a copy of a row of the index of a job queue. ok reports whether the row exists.
@@ -61,7 +61,7 @@ func (s *Store) JobRows(
 	if err != nil {
 		return nil, err
 	}
-	view := newView(&meter{owner: s, h: h, rows: h.db, limit: seekCost + rows})
+	view := newView(&meter{owner: s, handle: h, reader: h.db, limit: seekCost + rows})
 	err = view.scan(jobKey(nil, stream, from), jobKey(nil, stream, to), func(it *pebble.Iterator) (bool, error) {
 		return f(it.Key()[jobPrefixSize:], it.Value()), nil
 	})

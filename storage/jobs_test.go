@@ -88,9 +88,9 @@ func TestReclaimFreesTheMiddleOfALargeQueue(t *testing.T) {
 		}
 	})
 	flushAmongOthers(t, s)
-	edges, err := s.edges(prefixMessage)
+	edges, err := s.streamBoundaries(prefixMessage)
 	must(t, err)
-	must(t, reclaim{db: s.h.db, least: reclaimMessage, most: live / 2}.between(t.Context(), edges))
+	must(t, reclaimer{db: s.active.db, minFreed: reclaimMessage, maxLive: live / 2}.compactBetween(t.Context(), edges))
 	if got := tableBytes(s); got > live+10*reclaimMessage {
 		t.Errorf("%d bytes of tables for messages of %d", got, live)
 	}

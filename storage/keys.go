@@ -9,7 +9,7 @@ import (
 
 // Key prefixes, in byte order: the batch and the state hash visit them in this order.
 const (
-	prefixMeta      = '!'
+	prefixStore     = '!'
 	prefixDue       = 'B'
 	prefixConsumer  = 'C'
 	prefixDedup     = 'D'
@@ -21,16 +21,16 @@ const (
 	prefixStat      = 'N'
 	prefixPending   = 'P'
 	prefixJob       = 'Q'
-	prefixRow       = 'R'
+	prefixMetaRow   = 'R'
 	prefixStream    = 'S'
 	prefixTimer     = 'T'
 	prefixSweep     = 'W'
 )
 
 // prefixOrder lists every prefix in byte order.
-const prefixOrder = string(prefixMeta) + string(prefixDue) + string(prefixConsumer) + string(prefixDedup) +
+const prefixOrder = string(prefixStore) + string(prefixDue) + string(prefixConsumer) + string(prefixDedup) +
 	string(prefixDedupTime) + string(prefixIDIndex) + string(prefixID) + string(prefixSubject) + string(prefixMessage) +
-	string(prefixStat) + string(prefixPending) + string(prefixJob) + string(prefixRow) + string(prefixStream) +
+	string(prefixStat) + string(prefixPending) + string(prefixJob) + string(prefixMetaRow) + string(prefixStream) +
 	string(prefixTimer) + string(prefixSweep)
 
 // streamPrefixes are the prefixes that a stream ID directly follows. DeleteStream removes the rows of all of them.
@@ -56,10 +56,10 @@ const (
 
 // Names of the store's own rows, under prefixStore.
 const (
-	metaApplied = "applied"
-	metaConf    = "conf"
-	metaCovered = "covered"
-	metaFormat  = "format"
+	rowApplied = "applied"
+	rowConf    = "conf"
+	rowCovered = "covered"
+	rowFormat  = "format"
 )
 
 // A string in the middle of a key is escaped in a way that preserves the order. A NUL becomes NUL 0xFF, and NUL 0x01 ends
@@ -108,9 +108,9 @@ func appendStream(dst []byte, prefix byte, stream record.StreamID) []byte {
 	return binary.BigEndian.AppendUint32(append(dst, prefix), uint32(stream))
 }
 
-func metaKey(dst []byte, name string) []byte { return append(append(dst, prefixMeta), name...) }
+func storeKey(dst []byte, name string) []byte { return append(append(dst, prefixStore), name...) }
 
-func rowKey(dst []byte, key string) []byte { return append(append(dst, prefixRow), key...) }
+func metaRowKey(dst []byte, key string) []byte { return append(append(dst, prefixMetaRow), key...) }
 
 func streamKey(dst []byte, stream record.StreamID, part byte) []byte {
 	return append(appendStream(dst, prefixStream, stream), part)
@@ -194,7 +194,7 @@ func appendSuccessor(dst, prefix []byte) []byte {
 }
 
 // trailingUint64 returns the integer in the last eight bytes of a key, which is usually a sequence.
-func lastWord(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-8:]) }
+func trailingUint64(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-8:]) }
 
 // keyStream returns the stream of a key whose prefix is one of streamPrefixes.
 func keyStream(key []byte) record.StreamID { return record.StreamID(binary.BigEndian.Uint32(key[1:])) }

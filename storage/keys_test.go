@@ -41,8 +41,8 @@ func FuzzSubjectKey(f *testing.F) {
 		if err != nil || string(name) != n1 || len(rest) != 8 {
 			t.Errorf("%q read back as %q with %x, %v", n1, name, rest, err)
 		}
-		if lastWord(k1) != q1 || uint32(keyStream(k1)) != s1 {
-			t.Errorf("%d %d read back as %d %d", s1, q1, keyStream(k1), lastWord(k1))
+		if trailingUint64(k1) != q1 || uint32(keyStream(k1)) != s1 {
+			t.Errorf("%d %d read back as %d %d", s1, q1, keyStream(k1), trailingUint64(k1))
 		}
 		// A key lies within the range of its own subject and of no other.
 		lower := subjectPrefix(nil, record.StreamID(s1), n1)

@@ -16,18 +16,18 @@ import (
 type manifestFS struct {
 	stopFS
 
-	h *handle
+	handle *handle
 }
 
 // Create implements vfs.FS.
 func (m manifestFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := m.stopFS.Create(name, c)
 	base := m.PathBase(name)
-	if m.PathDir(name) != m.h.path || !strings.Contains(base, "MANIFEST-") { // its marker contains the name too
+	if m.PathDir(name) != m.handle.path || !strings.Contains(base, "MANIFEST-") { // its marker contains the name too
 		return f, err
 	}
 	if err != nil {
-		if err := m.hide("create", name, err); err != nil {
+		if err := m.hideError("create", name, err); err != nil {
 			return nil, err
 		}
 		return vfs.NewMem().Create(base, c)
@@ -37,8 +37,8 @@ func (m manifestFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 
 // hideError reports an error as fatal and returns nil. While the database is being opened it returns the error, which
 // fails the open.
-func (m manifestFS) hide(op, name string, err error) error {
-	if err == nil || !m.h.opened.Load() {
+func (m manifestFS) hideError(op, name string, err error) error {
+	if err == nil || !m.handle.opened.Load() {
 		return err
 	}
 	if m.stopped() == nil {
@@ -58,14 +58,14 @@ type manifestFile struct {
 // Write implements vfs.File.
 func (f manifestFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
-	if err := f.fs.hide("write", f.name, err); err != nil {
+	if err := f.fs.hideError("write", f.name, err); err != nil {
 		return n, err
 	}
 	return len(p), nil
 }
 
 // Sync implements vfs.File.
-func (f manifestFile) Sync() error { return f.fs.hide("sync", f.name, f.File.Sync()) }
+func (f manifestFile) Sync() error { return f.fs.hideError("sync", f.name, f.File.Sync()) }
 
 // Close implements vfs.File.
-func (f manifestFile) Close() error { return f.fs.hide("close", f.name, f.File.Close()) }
+func (f manifestFile) Close() error { return f.fs.hideError("close", f.name, f.File.Close()) }

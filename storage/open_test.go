@@ -188,7 +188,7 @@ func TestFormatVersion(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()
 	s := openStore(t, testConfig(fs))
-	must(t, s.h.putMeta(metaFormat, binary.BigEndian.AppendUint32(nil, FormatVersion+1)))
+	must(t, s.active.putStoreRow(rowFormat, binary.BigEndian.AppendUint32(nil, FormatVersion+1)))
 	must(t, s.Flush())
 	closeStore(t, s)
 	_, err := Open(testConfig(fs))
@@ -386,14 +386,14 @@ func FuzzInstall(f *testing.F) {
 	f.Add(data)
 	f.Add(data[:streamHeadSize])
 	f.Fuzz(func(t *testing.T, b []byte) {
-		in := &Install{s: &Store{fs: vfs.NewMem(), cfg: Config{Dir: "/"}}, path: "/"}
-		in.begin()
+		in := &Install{store: &Store{fs: vfs.NewMem(), cfg: Config{Dir: "/"}}, path: "/"}
+		in.initParser()
 		if n, err := in.Write(b); err == nil && n != len(b) {
 			t.Errorf("wrote %d of %d", n, len(b))
 		} else if err != nil && !errors.Is(err, record.ErrFormat) {
 			t.Error(err)
 		}
-		if in.complete() == nil && !bytes.Equal(b, data) && uint64(len(b)) != in.length {
+		if in.checkAndSync() == nil && !bytes.Equal(b, data) && uint64(len(b)) != in.length {
 			t.Error("an incomplete stream counts as complete")
 		}
 		if in.file != nil {
@@ -409,7 +409,7 @@ func TestCompacts(t *testing.T) {
 	fs := vfs.NewMem()
 	s := openStore(t, testConfig(fs))
 	for round := 0; s.Stats().Compactions < 3; round++ {
-		for s.crowded(s.h) { // as a commit does, which these small ones check too rarely
+		for s.isBacklogged(s.active) { // as a commit does, which these small ones check too rarely
 			<-time.After(time.Millisecond)
 		}
 		if round == 500 {

@@ -23,11 +23,11 @@ func (b *Batch) putPack(stream record.StreamID, key uint64, row []byte) error {
 	b.rewrites = b.rewrites || pack.IsRest(row)
 	at := len(b.arena)
 	b.arena = messageKey(b.arena, stream, key)
-	b.put(at, len(b.arena), row)
+	b.addPut(at, len(b.arena), row)
 	for subject, list := range lists {
 		at = len(b.arena)
 		b.arena = subjectKey(b.arena, stream, subject, key)
-		b.put(at, len(b.arena), list)
+		b.addPut(at, len(b.arena), list)
 	}
 	return nil
 }
@@ -37,24 +37,24 @@ func (b *Batch) putPack(stream record.StreamID, key uint64, row []byte) error {
 func (s *Store) ScanRows(stream record.StreamID, first, last uint64, f func(key uint64, row []byte) bool) error {
 	lower, upper := messageKey(nil, stream, first), append(messageKey(nil, stream, last), 0)
 	return s.scan(lower, upper, func(it *pebble.Iterator) (bool, error) {
-		return f(lastWord(it.Key()), it.Value()), nil
+		return f(trailingUint64(it.Key()), it.Value()), nil
 	})
 }
 
 // maxPackKey returns the highest key of a pack that can hold seq. The max guards against overflow.
-func packEnd(seq uint64) uint64 { return max(seq, seq+pack.MaxRecords-1) }
+func maxPackKey(seq uint64) uint64 { return max(seq, seq+pack.MaxRecords-1) }
 
 // An unpacker expands packs into their messages for one read, and skips the sequences below from. A pack is deleted only
 // with its last record, so the unpacker also skips those below the stream's first sequence.
 type unpacker struct {
-	s       *Store
+	store   *Store
 	stream  record.StreamID
 	from    uint64
 	bounded bool // from is at least the stream's first sequence
 }
 
 // raiseLowerBound raises from to the stream's first sequence. Only the first call reads the store.
-func (u *unpacker) bound() (err error) {
+func (u *unpacker) raiseLowerBound() (err error) {
 	if u.bounded {
 		return nil
 	}
@@ -65,24 +65,24 @@ func (u *unpacker) bound() (err error) {
 		u.from = max(u.from, state.FirstSeq)
 		return err
 	}
-	if m := u.s.meter; m != nil { // bypass the meter, which must not stop a read in the middle of a row
-		_, err = m.h.getFrom(m.rows, key, raise)
+	if m := u.store.meter; m != nil { // bypass the meter, which must not stop a read in the middle of a row
+		_, err = m.handle.getFrom(m.reader, key, raise)
 	} else {
-		_, err = u.s.get(key, raise)
+		_, err = u.store.get(key, raise)
 	}
 	return err
 }
 
 // eachRecord calls f for the records of a pack, and reports whether f wants more.
-func (u *unpacker) records(key, row []byte, f func(pack.Record) bool) (more bool, err error) {
-	if err := u.bound(); err != nil {
+func (u *unpacker) eachRecord(key, row []byte, f func(pack.Record) bool) (more bool, err error) {
+	if err := u.raiseLowerBound(); err != nil {
 		return false, err
 	}
 	more = true
-	err = pack.Each(lastWord(key), row, func(r pack.Record) bool {
+	err = pack.Each(trailingUint64(key), row, func(r pack.Record) bool {
 		if r.Seq >= u.from {
 			more = f(r)
-			u.charge(key)
+			u.chargeRow(key)
 		}
 		return more
 	})
@@ -90,10 +90,10 @@ func (u *unpacker) records(key, row []byte, f func(pack.Record) bool) (more bool
 }
 
 // eachMessage is eachRecord with each record rendered as a serialized message, which is valid during the call only.
-func (u *unpacker) messages(key, row []byte, f func(seq uint64, serialized []byte) bool) (more bool, err error) {
+func (u *unpacker) eachMessage(key, row []byte, f func(seq uint64, serialized []byte) bool) (more bool, err error) {
 	var b []byte
 	var failed error
-	more, err = u.records(key, row, func(r pack.Record) bool {
+	more, err = u.eachRecord(key, row, func(r pack.Record) bool {
 		b, failed = r.AppendMessage(b[:0])
 		return failed == nil && f(r.Seq, b)
 	})
@@ -105,20 +105,20 @@ func (u *unpacker) messages(key, row []byte, f func(seq uint64, serialized []byt
 
 // eachListedSeq calls f for the sequences of a subject row, and reports whether f wants more. An empty list means that the
 // row belongs to an ordinary message.
-func (u *unpacker) listed(key, list []byte, f func(seq uint64) bool) (more bool, err error) {
+func (u *unpacker) eachListedSeq(key, list []byte, f func(seq uint64) bool) (more bool, err error) {
 	if len(list) == 0 {
-		seq := lastWord(key)
+		seq := trailingUint64(key)
 		return seq < u.from || f(seq), nil
 	}
-	if err := u.bound(); err != nil {
+	if err := u.raiseLowerBound(); err != nil {
 		return false, err
 	}
 	for _, below := range list {
-		seq := lastWord(key) - uint64(below)
+		seq := trailingUint64(key) - uint64(below)
 		if seq < u.from {
 			continue
 		}
-		u.charge(key)
+		u.chargeRow(key)
 		if !f(seq) {
 			return false, nil
 		}
@@ -127,22 +127,22 @@ func (u *unpacker) listed(key, list []byte, f func(seq uint64) bool) (more bool,
 }
 
 // chargeRow counts one message of a pack as a row, if the read is metered.
-func (u *unpacker) charge(key []byte) {
-	if u.s.meter != nil {
-		u.s.meter.charge(1, key)
+func (u *unpacker) chargeRow(key []byte) {
+	if u.store.meter != nil {
+		u.store.meter.charge(1, key)
 	}
 }
 
 // packedMessage is Message for a sequence that has no row of its own.
 func (s *Store) packedMessage(stream record.StreamID, seq uint64) (m record.Message, ok bool, err error) {
-	u := unpacker{s: s, stream: stream, from: seq}
-	lower, upper := messageKey(nil, stream, seq), append(messageKey(nil, stream, packEnd(seq)), 0)
+	u := unpacker{store: s, stream: stream, from: seq}
+	lower, upper := messageKey(nil, stream, seq), append(messageKey(nil, stream, maxPackKey(seq)), 0)
 	err = s.scan(lower, upper, func(it *pebble.Iterator) (_ bool, err error) {
 		if !pack.Is(it.Value()) {
 			return false, nil
 		}
 		var found pack.Record
-		_, err = u.records(it.Key(), it.Value(), func(r pack.Record) bool {
+		_, err = u.eachRecord(it.Key(), it.Value(), func(r pack.Record) bool {
 			found, ok = r, r.Seq == seq
 			return false
 		})

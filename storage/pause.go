@@ -19,70 +19,70 @@ const (
 // Tables of appended rows overlap nothing, so they collect in level 0 and keep it at that limit. Pebble then compacts
 // after every flush, and starts with the tables that overlap most. Without the pause it would rewrite the rows in
 // random order, such as message IDs, once per flush instead of once per pauseFlushes.
-type pause struct {
+type compactionPause struct {
 	resume func() // called without mu when a pause ends
 
-	mu      sync.Mutex
-	full    bool // level 0 has reached l0Tables since the last pause
-	left    int  // until the pause ends; 0 if no pause is active
-	blocked int  // callers of block that have not unblocked yet
-	timer   *time.Timer
+	mu           sync.Mutex
+	reachedLimit bool // level 0 has reached l0Tables since the last pause
+	flushesLeft  int  // until the pause ends; 0 if no pause is active
+	blockers     int  // callers of block that have not unblocked yet
+	timer        *time.Timer
 }
 
-func (p *pause) active() bool {
+func (p *compactionPause) isActive() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.left > 0
+	return p.flushesLeft > 0
 }
 
 // observeLevel0 is called after flushes and compactions. It starts a pause if level 0 has dropped below its limit.
-func (p *pause) observe(tables int64, sublevels int32) {
+func (p *compactionPause) observeLevel0(tables int64, sublevels int32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case tables >= l0Tables:
-		p.full = true
-	case p.full && sublevels < pauseFlushes/2 && p.blocked == 0 && p.left == 0:
-		p.full, p.left = false, pauseFlushes
+		p.reachedLimit = true
+	case p.reachedLimit && sublevels < pauseFlushes/2 && p.blockers == 0 && p.flushesLeft == 0:
+		p.reachedLimit, p.flushesLeft = false, pauseFlushes
 		p.timer = time.AfterFunc(maxPause, p.end)
 	}
 }
 
 // countFlush counts a flush, and ends the pause at the last one.
-func (p *pause) flushed() {
+func (p *compactionPause) countFlush() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.left > 0 {
-		p.left--
-		if p.left == 0 {
+	if p.flushesLeft > 0 {
+		p.flushesLeft--
+		if p.flushesLeft == 0 {
 			p.timer.Stop()
 		}
 	}
 }
 
 // end ends the current pause, if there is one.
-func (p *pause) end() {
+func (p *compactionPause) end() {
 	p.mu.Lock()
-	was := p.left > 0
-	if was {
-		p.left = 0
+	wasActive := p.flushesLeft > 0
+	if wasActive {
+		p.flushesLeft = 0
 		p.timer.Stop()
 	}
 	p.mu.Unlock()
-	if was {
+	if wasActive {
 		p.resume()
 	}
 }
 
 // block ends the current pause and allows no other until unblock is called.
-func (p *pause) block() (unblock func()) {
+func (p *compactionPause) block() (unblock func()) {
 	p.mu.Lock()
-	p.blocked++
+	p.blockers++
 	p.mu.Unlock()
 	p.end()
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.blocked--
+		p.blockers--
 	}
 }

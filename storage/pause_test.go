@@ -23,9 +23,9 @@ func newPausedAppender(t *testing.T) *appender {
 	t.Helper()
 	a := &appender{t: t, s: openStore(t, testConfig(vfs.NewMem()))}
 	for stream := range record.StreamID(maxBusyStreams) {
-		a.s.h.busy.add(stream + 1)
+		a.s.active.busy.markBusy(stream + 1)
 	}
-	for !a.s.h.compactions.pause.active() {
+	for !a.s.active.compactions.pause.isActive() {
 		if a.flush(); a.seq > l0Tables {
 			t.Fatalf("no pause after %d flushes, with %d tables in level 0", a.seq, a.tables())
 		}
@@ -36,7 +36,7 @@ func newPausedAppender(t *testing.T) *appender {
 // flush writes one message per stream, and reports whether compactions followed.
 func (a *appender) flush() (compacted bool) {
 	a.seq++
-	before, rng := a.s.h.db.Metrics().Compact.Count, newRNG(a.seq)
+	before, rng := a.s.active.db.Metrics().Compact.Count, newRNG(a.seq)
 	commit(a.t, a.s, func(b *Batch) {
 		for stream := range record.StreamID(maxBusyStreams) {
 			must(a.t, b.PutMessage(stream+1, a.seq, serialized("jobs", 100)))
@@ -45,10 +45,10 @@ func (a *appender) flush() (compacted bool) {
 	})
 	must(a.t, a.s.Flush())
 	synctest.Wait()
-	return a.s.h.db.Metrics().Compact.Count > before
+	return a.s.active.db.Metrics().Compact.Count > before
 }
 
-func (a *appender) tables() int64 { return a.s.h.db.Metrics().Levels[0].TablesCount }
+func (a *appender) tables() int64 { return a.s.active.db.Metrics().Levels[0].TablesCount }
 
 func TestFullLevel0IsCompactedOncePerSeveralFlushes(t *testing.T) {
 	t.Parallel()

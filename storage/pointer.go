@@ -108,7 +108,7 @@ func parsePointer(b []byte) (Pointer, error) {
 		return Pointer{}, fmt.Errorf("%w: directory name of %d bytes", record.ErrDamaged, len(name))
 	}
 	p.DB = string(name)
-	if _, ok := generation(p.DB, dbPrefix); !ok {
+	if _, ok := parseDirNumber(p.DB, dbPrefix); !ok {
 		return Pointer{}, fmt.Errorf("%w: database directory named %q", record.ErrDamaged, p.DB)
 	}
 	return p, nil
@@ -146,7 +146,7 @@ func writePointer(fsys FS, dir string, p *Pointer) error {
 }
 
 // parseDirNumber is the inverse of dirName. It reports whether name consists of prefix and a decimal number.
-func generation(name, prefix string) (uint64, bool) {
+func parseDirNumber(name, prefix string) (uint64, bool) {
 	digits, ok := strings.CutPrefix(name, prefix)
 	if !ok {
 		return 0, false

@@ -16,22 +16,22 @@ import (
 func (h *handle) scan(lower, upper []byte, f func(it *pebble.Iterator) (bool, error)) error {
 	it, err := h.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
-		return h.wrap(err)
+		return h.wrapCorruption(err)
 	}
 	for ok := it.First(); ok; ok = it.Next() {
 		more, err := f(it)
 		if err != nil {
-			return errors.Join(h.badRow(it.Key(), err), it.Close())
+			return errors.Join(h.malformedRow(it.Key(), err), it.Close())
 		}
 		if !more {
 			break
 		}
 	}
-	return h.wrap(errors.Join(it.Error(), it.Close()))
+	return h.wrapCorruption(errors.Join(it.Error(), it.Close()))
 }
 
 // withHandle calls f with the active database, and keeps that open during the call.
-func (s *Store) view(f func(h *handle) error) error {
+func (s *Store) withHandle(f func(h *handle) error) error {
 	h, err := s.acquire()
 	if err != nil {
 		return err
@@ -42,18 +42,18 @@ func (s *Store) view(f func(h *handle) error) error {
 
 // scan is handle.scan on the active database, or through the meter of a view.
 func (s *Store) scan(lower, upper []byte, f func(it *pebble.Iterator) (bool, error)) error {
-	return s.iterate(lower, upper, func(c walker) error {
-		at := c.seek(lower)
-		for ; at == pebble.IterValid; at = c.next() {
-			more, err := f(c.it)
+	return s.iterate(lower, upper, func(c rowIterator) error {
+		state := c.seek(lower)
+		for ; state == pebble.IterValid; state = c.next() {
+			more, err := f(c.iter)
 			if err != nil {
-				return c.h.badRow(c.it.Key(), err)
+				return c.handle.malformedRow(c.iter.Key(), err)
 			}
 			if !more {
 				break
 			}
 		}
-		return c.end(at)
+		return c.stopError(state)
 	})
 }
 
@@ -213,7 +213,7 @@ func (s *Store) Pendings(
 		if len(it.Key()) != pendingKeySize {
 			return false, fmt.Errorf("%w: key of %d bytes", record.ErrFormat, len(it.Key()))
 		}
-		p, err := record.ParsePending(lastWord(it.Key()), it.Value())
+		p, err := record.ParsePending(trailingUint64(it.Key()), it.Value())
 		return err == nil && f(p), err
 	})
 }
@@ -250,7 +250,7 @@ func (s *Store) Due(from uint64, f func(DueRow) bool) error {
 		return f(DueRow{
 			Bucket: binary.BigEndian.Uint64(key[1:]),
 			Stream: record.StreamID(binary.BigEndian.Uint32(key[9:])),
-			Ticket: lastWord(key),
+			Ticket: trailingUint64(key),
 			Kind:   val[0],
 		}), nil
 	})
@@ -278,8 +278,8 @@ func (s *Store) Sweeps(f func(SweepRow) bool) error {
 // Meta returns a row of group 0. Version is 0 if the row does not exist.
 func (s *Store) Meta(key string) (record.MetaRow, error) {
 	row := record.MetaRow{Key: key}
-	_, err := s.get(rowKey(nil, key), func(v []byte) (err error) {
-		row, err = parseRow(key, v)
+	_, err := s.get(metaRowKey(nil, key), func(v []byte) (err error) {
+		row, err = parseMetaRow(key, v)
 		return err
 	})
 	return row, err
@@ -288,9 +288,9 @@ func (s *Store) Meta(key string) (record.MetaRow, error) {
 // ScanMeta calls f for the rows of group 0 whose keys start with prefix, in key
 // order, until it returns false. The row may be kept.
 func (s *Store) ScanMeta(prefix string, f func(record.MetaRow) bool) error {
-	lower := rowKey(nil, prefix)
+	lower := metaRowKey(nil, prefix)
 	return s.scan(lower, appendSuccessor(nil, lower), func(it *pebble.Iterator) (bool, error) {
-		row, err := parseRow(string(it.Key()[1:]), it.Value())
+		row, err := parseMetaRow(string(it.Key()[1:]), it.Value())
 		return err == nil && f(row), err
 	})
 }

@@ -37,24 +37,24 @@ func (s *Store) Message(stream record.StreamID, seq uint64) (record.Message, err
 // valid during the call only. from must be at least the stream's first sequence, because skipping the deleted rows below
 // it is slow.
 func (s *Store) Scan(stream record.StreamID, from uint64, f func(seq uint64, serialized []byte) bool) error {
-	u := unpacker{s: s, stream: stream, from: from}
+	u := unpacker{store: s, stream: stream, from: from}
 	return s.scanSeqs(messageKey(nil, stream, from), messageKeySize, func(it *pebble.Iterator) (bool, error) {
 		row := it.Value()
 		if pack.Is(row) {
-			return u.messages(it.Key(), row, f)
+			return u.eachMessage(it.Key(), row, f)
 		}
-		return f(lastWord(it.Key()), row), nil
+		return f(trailingUint64(it.Key()), row), nil
 	})
 }
 
 // ScanKeys is Scan without the messages themselves.
 func (s *Store) ScanKeys(stream record.StreamID, from uint64, f func(seq uint64) bool) error {
-	u := unpacker{s: s, stream: stream, from: from}
+	u := unpacker{store: s, stream: stream, from: from}
 	return s.scanSeqs(messageKey(nil, stream, from), messageKeySize, func(it *pebble.Iterator) (bool, error) {
 		if row := it.Value(); pack.Is(row) {
-			return u.records(it.Key(), row, func(r pack.Record) bool { return f(r.Seq) })
+			return u.eachRecord(it.Key(), row, func(r pack.Record) bool { return f(r.Seq) })
 		}
-		return f(lastWord(it.Key())), nil
+		return f(trailingUint64(it.Key())), nil
 	})
 }
 
@@ -63,9 +63,9 @@ func (s *Store) ScanKeys(stream record.StreamID, from uint64, f func(seq uint64)
 func (s *Store) ScanSubject(
 	stream record.StreamID, subject string, from uint64, f func(seq uint64) bool,
 ) error {
-	lower, u := subjectKey(nil, stream, subject, from), unpacker{s: s, stream: stream, from: from}
+	lower, u := subjectKey(nil, stream, subject, from), unpacker{store: s, stream: stream, from: from}
 	return s.scanSeqs(lower, len(lower), func(it *pebble.Iterator) (bool, error) {
-		return u.listed(it.Key(), it.Value(), f)
+		return u.eachListedSeq(it.Key(), it.Value(), f)
 	})
 }
 
@@ -90,26 +90,26 @@ func (s *Store) SubjectRows(
 ) error {
 	lower := subjectKey(nil, stream, subject, from)
 	upper := appendSuccessor(nil, appendStream(nil, prefixSubject, stream))
-	return s.iterate(lower, upper, func(c walker) error {
-		var behind []byte
-		at := c.seek(lower)
-		for at == pebble.IterValid {
-			key := c.it.Key()
+	return s.iterate(lower, upper, func(c rowIterator) error {
+		var nextSubject []byte
+		state := c.seek(lower)
+		for state == pebble.IterValid {
+			key := c.iter.Key()
 			name, seq, err := parseSubjectKey(key)
 			if err != nil {
-				return c.h.badRow(key, err)
+				return c.handle.malformedRow(key, err)
 			}
 			if !f(string(name), seq) {
 				break
 			}
 			if seq < below {
-				at = c.next()
+				state = c.next()
 				continue
 			}
-			behind = appendSuccessor(behind[:0], key[:len(key)-8])
-			at = c.seek(behind)
+			nextSubject = appendSuccessor(nextSubject[:0], key[:len(key)-8])
+			state = c.seek(nextSubject)
 		}
-		return c.end(at)
+		return c.stopError(state)
 	})
 }
 
@@ -133,28 +133,28 @@ func (s *Store) PrevBySubject(
 	if floor > upTo {
 		return 0, false, nil
 	}
-	u := unpacker{s: s, stream: stream, from: floor}
-	take := func(n uint64) bool {
+	u := unpacker{store: s, stream: stream, from: floor}
+	keepHighest := func(n uint64) bool {
 		if n <= upTo {
 			seq, ok = n, true
 		}
 		return n < upTo
 	}
-	lower, upper := subjectKey(nil, stream, subject, floor), append(subjectKey(nil, stream, subject, packEnd(upTo)), 0)
-	err = s.iterate(lower, upper, func(c walker) (err error) {
+	lower, upper := subjectKey(nil, stream, subject, floor), append(subjectKey(nil, stream, subject, maxPackKey(upTo)), 0)
+	err = s.iterate(lower, upper, func(c rowIterator) (err error) {
 		key := subjectKey(nil, stream, subject, upTo)
-		at := c.seek(key) // the row of a pack may list sequences below its key
-		if at == pebble.IterValid {
-			_, err = u.listed(c.it.Key(), c.it.Value(), take)
+		state := c.seek(key) // the row of a pack may list sequences below its key
+		if state == pebble.IterValid {
+			_, err = u.eachListedSeq(c.iter.Key(), c.iter.Value(), keepHighest)
 		}
-		if err != nil || ok || at == pebble.IterAtLimit {
-			return cmp.Or(err, c.end(at))
+		if err != nil || ok || state == pebble.IterAtLimit {
+			return cmp.Or(err, c.stopError(state))
 		}
-		at = c.seekBelow(key)
-		if at == pebble.IterValid {
-			_, err = u.listed(c.it.Key(), c.it.Value(), take)
+		state = c.seekBelow(key)
+		if state == pebble.IterValid {
+			_, err = u.eachListedSeq(c.iter.Key(), c.iter.Value(), keepHighest)
 		}
-		return cmp.Or(err, c.end(at))
+		return cmp.Or(err, c.stopError(state))
 	})
 	return seq, ok && err == nil, err
 }

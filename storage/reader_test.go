@@ -282,7 +282,7 @@ func TestStartCost(t *testing.T) {
 			st := it.Stats()
 			steps = st.ForwardStepCount[pebble.InternalIterCall]
 			steps += st.ForwardSeekCount[pebble.InternalIterCall]
-			seen = lastWord(it.Key()) == n
+			seen = trailingUint64(it.Key()) == n
 			return false, nil
 		}))
 		if !seen {

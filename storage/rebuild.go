@@ -32,50 +32,50 @@ const rebuildBatch = 1 << 20
 // Corrupt blocks and tables that cannot be opened are skipped, and the second result lists them. The last result is the
 // error that prevented the rebuild, if any.
 func Rebuild(ctx context.Context, fsys FS, from string, cfg Config) (*Store, []error, error) {
-	r := &rebuild{fs: fsys, dir: from}
-	if err := r.open(ctx); err != nil {
-		r.close()
+	r := &tableMerger{fs: fsys, dir: from}
+	if err := r.openTables(ctx); err != nil {
+		r.closeTables()
 		return nil, nil, err
 	}
-	defer r.close()
+	defer r.closeTables()
 	s, err := Open(cfg)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := r.copy(s); err != nil {
+	if err := r.copyRows(s); err != nil {
 		return nil, nil, errors.Join(err, s.Close())
 	}
 	if err := errors.Join(s.Flush(), s.Close()); err != nil {
 		return nil, nil, err
 	}
 	s, err = Open(cfg) // reopen to load the copied "applied" row
-	return s, r.damage, err
+	return s, r.corruptions, err
 }
 
 // tableMerger merges tables in key order. It is a heap of the tables, ordered by their current rows.
-type rebuild struct {
-	fs      FS
-	dir     string
-	tables  []*looseTable
-	damage  []error
-	deletes []rangeDelete // those that start after the current key, sorted by start
-	active  []rangeDelete // those that began before the current key
-	streams map[record.StreamID]*looseStream
+type tableMerger struct {
+	fs          FS
+	dir         string
+	tables      []*salvagedTable
+	corruptions []error
+	deletes     []rangeDelete // those that start after the current key, sorted by start
+	active      []rangeDelete // those that began before the current key
+	streams     map[record.StreamID]*salvagedStream
 }
 
 // salvagedTable reads one table file directly, without a database.
-type looseTable struct {
+type salvagedTable struct {
 	path   string
 	number int // higher for a newer table
 	reader *sstable.Reader
 	iter   sstable.Iterator
-	r      *rebuild
+	merger *tableMerger
 
 	// The current row.
-	key    []byte
-	seq    uint64 // Pebble's internal sequence number
-	delete bool
-	value  []byte
+	key      []byte
+	seq      uint64 // Pebble's internal sequence number
+	isDelete bool
+	value    []byte
 }
 
 type rangeDelete struct {
@@ -84,12 +84,12 @@ type rangeDelete struct {
 }
 
 // salvagedStream is the state of a stream, as far as its message rows show it.
-type looseStream struct {
-	state              bool // its state row was found
+type salvagedStream struct {
+	hasState           bool // its state row was found
 	first, last, count uint64
 }
 
-func (r *rebuild) open(ctx context.Context) error {
+func (r *tableMerger) openTables(ctx context.Context) error {
 	names, err := r.fs.List(r.dir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", r.dir, err)
@@ -99,31 +99,31 @@ func (r *rebuild) open(ctx context.Context) error {
 		if !strings.HasSuffix(name, ".sst") {
 			continue
 		}
-		t := &looseTable{path: r.fs.PathJoin(r.dir, name), number: i, r: r}
+		t := &salvagedTable{path: r.fs.PathJoin(r.dir, name), number: i, merger: r}
 		if err := t.open(ctx); err != nil {
-			r.damaged(t.path, err)
+			r.reportCorruption(t.path, err)
 			t.close()
 			continue
 		}
 		r.tables = append(r.tables, t)
 	}
 	slices.SortFunc(r.deletes, func(a, b rangeDelete) int { return bytes.Compare(a.start, b.start) })
-	r.streams = make(map[record.StreamID]*looseStream)
+	r.streams = make(map[record.StreamID]*salvagedStream)
 	return nil
 }
 
-func (r *rebuild) damaged(path string, err error) {
-	r.damage = append(r.damage, record.Damaged(path, "%w", err))
+func (r *tableMerger) reportCorruption(path string, err error) {
+	r.corruptions = append(r.corruptions, record.Damaged(path, "%w", err))
 }
 
-func (r *rebuild) close() {
+func (r *tableMerger) closeTables() {
 	for _, t := range r.tables {
 		t.close()
 	}
 }
 
-func (t *looseTable) open(ctx context.Context) error {
-	f, err := t.r.fs.Open(t.path)
+func (t *salvagedTable) open(ctx context.Context) error {
+	f, err := t.merger.fs.Open(t.path)
 	if err != nil {
 		return err
 	}
@@ -136,14 +136,14 @@ func (t *looseTable) open(ctx context.Context) error {
 	if t.reader, err = sstable.NewReader(ctx, readable, o.MakeReaderOptions()); err != nil {
 		return errors.Join(err, readable.Close())
 	}
-	if err := t.rangeDeletes(ctx); err != nil {
-		t.r.damaged(t.path, fmt.Errorf("its range deletes: %w", err))
+	if err := t.loadRangeDeletes(ctx); err != nil {
+		t.merger.reportCorruption(t.path, fmt.Errorf("its range deletes: %w", err))
 	}
 	t.iter, err = t.reader.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
 	return err
 }
 
-func (t *looseTable) close() {
+func (t *salvagedTable) close() {
 	// Ignore errors: nothing was written, and read errors are already reported.
 	if t.iter != nil {
 		_ = t.iter.Close()
@@ -154,7 +154,7 @@ func (t *looseTable) close() {
 	t.iter, t.reader = nil, nil
 }
 
-func (t *looseTable) rangeDeletes(ctx context.Context) error {
+func (t *salvagedTable) loadRangeDeletes(ctx context.Context) error {
 	it, err := t.reader.NewRawRangeDelIter(ctx, sstable.NoFragmentTransforms, sstable.NoReadEnv)
 	if err != nil || it == nil {
 		return err
@@ -166,19 +166,19 @@ func (t *looseTable) rangeDeletes(ctx context.Context) error {
 		for _, k := range span.Keys {
 			d.seq = max(d.seq, uint64(k.SeqNum()))
 		}
-		t.r.deletes = append(t.r.deletes, d)
+		t.merger.deletes = append(t.merger.deletes, d)
 	}
 	return err
 }
 
 // nextRow advances to the next row, skipping corrupt blocks. It returns false at the end of the table.
-func (t *looseTable) next() bool {
-	if t.move(nil) {
+func (t *salvagedTable) nextRow() bool {
+	if t.readRow(nil) {
 		return true
 	}
 	for err := t.iter.Error(); err != nil; err = t.iter.Error() {
-		t.r.damaged(t.path, fmt.Errorf("after row %q: %w", t.key, err))
-		if row, end := t.skip(); row || end {
+		t.merger.reportCorruption(t.path, fmt.Errorf("after row %q: %w", t.key, err))
+		if row, end := t.skipCorruptBlock(); row || end {
 			return row
 		}
 	}
@@ -187,30 +187,30 @@ func (t *looseTable) next() bool {
 
 // readRow moves to the first row at or after from, or to the next row if from is nil, and reads it. If it returns false,
 // t.iter.Error distinguishes corruption from the end of the table.
-func (t *looseTable) move(from []byte) bool {
+func (t *salvagedTable) readRow(from []byte) bool {
 	step := t.iter.Next
 	switch {
 	case from != nil:
-		step = seek(t.iter.SeekGE, from)
+		step = bindSeek(t.iter.SeekGE, from)
 	case t.key == nil:
 		step = t.iter.First
 	}
 	for kv := step(); kv != nil; kv = t.iter.Next() {
 		kind := kv.Kind()
 		t.key, t.seq = append(t.key[:0], kv.K.UserKey...), uint64(kv.SeqNum())
-		t.delete = kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindSetWithDelete
+		t.isDelete = kind != pebble.InternalKeyKindSet && kind != pebble.InternalKeyKindSetWithDelete
 		value, _, err := kv.Value(nil)
 		if err == nil {
 			t.value = append(t.value[:0], value...)
 			return true
 		}
-		t.r.damaged(t.path, fmt.Errorf("value of row %q: %w", t.key, err))
+		t.merger.reportCorruption(t.path, fmt.Errorf("value of row %q: %w", t.key, err))
 	}
 	return false
 }
 
 // bindSeek binds a seek function to a key and zero flags. It is generic because Pebble does not export those types.
-func seek[F, T any](f func([]byte, F) T, key []byte) func() T {
+func bindSeek[F, T any](f func([]byte, F) T, key []byte) func() T {
 	return func() T {
 		var none F
 		return f(key, none)
@@ -223,13 +223,13 @@ const seekWidth = messageKeySize
 // skipCorruptBlock moves to the first readable row after a corrupt block. That row's key is unknown, so it treats keys as
 // integers: it doubles the distance until a seek succeeds, and then bisects for the lowest key at which one does. row
 // reports that it found a row, and end that no seek succeeded.
-func (t *looseTable) skip() (row, end bool) {
+func (t *salvagedTable) skipCorruptBlock() (row, end bool) {
 	var at [seekWidth]byte
 	copy(at[:], t.key)
 	low, step := new(big.Int).SetBytes(at[:]), big.NewInt(1)
 	top := new(big.Int).Lsh(big.NewInt(1), 8*seekWidth)
 	try := func(n *big.Int) bool {
-		t.move(n.FillBytes(at[:]))
+		t.readRow(n.FillBytes(at[:]))
 		return t.iter.Error() == nil
 	}
 	high := new(big.Int)
@@ -257,35 +257,35 @@ func (t *looseTable) skip() (row, end bool) {
 			low.Set(mid)
 		}
 	}
-	return t.move(high.FillBytes(at[:])), false
+	return t.readRow(high.FillBytes(at[:])), false
 }
 
 // Len implements heap.Interface.
-func (r *rebuild) Len() int { return len(r.tables) }
+func (r *tableMerger) Len() int { return len(r.tables) }
 
 // Less implements heap.Interface. It orders tables by key, and the versions of one row from newest to oldest.
-func (r *rebuild) Less(i, j int) bool {
+func (r *tableMerger) Less(i, j int) bool {
 	a, b := r.tables[i], r.tables[j]
 	return cmp.Or(bytes.Compare(a.key, b.key), cmp.Compare(b.seq, a.seq), cmp.Compare(b.number, a.number)) < 0
 }
 
 // Swap implements heap.Interface.
-func (r *rebuild) Swap(i, j int) { r.tables[i], r.tables[j] = r.tables[j], r.tables[i] }
+func (r *tableMerger) Swap(i, j int) { r.tables[i], r.tables[j] = r.tables[j], r.tables[i] }
 
 // Push implements heap.Interface; nothing is pushed.
-func (r *rebuild) Push(any) {}
+func (r *tableMerger) Push(any) {}
 
 // Pop implements heap.Interface.
-func (r *rebuild) Pop() any {
+func (r *tableMerger) Pop() any {
 	t := r.tables[len(r.tables)-1]
 	r.tables = r.tables[:len(r.tables)-1]
 	return t
 }
 
 // copyRows writes the newest version of every row to s.
-func (r *rebuild) copy(s *Store) error {
-	r.tables = slices.DeleteFunc(r.tables, func(t *looseTable) bool {
-		if t.next() {
+func (r *tableMerger) copyRows(s *Store) error {
+	r.tables = slices.DeleteFunc(r.tables, func(t *salvagedTable) bool {
+		if t.nextRow() {
 			return false
 		}
 		t.close()
@@ -299,17 +299,17 @@ func (r *rebuild) copy(s *Store) error {
 	defer s.release(h)
 	batch := h.db.NewBatch()
 	var last []byte
-	format := metaKey(nil, metaFormat) // the new state has its own
+	format := storeKey(nil, rowFormat) // the new state has its own
 	for err == nil && len(r.tables) > 0 {
 		t := r.tables[0]
 		if last == nil || !bytes.Equal(last, t.key) {
 			last = append(last[:0], t.key...)
-			if !t.delete && !r.deleted(t.key, t.seq) && !bytes.Equal(t.key, format) {
-				r.note(t.key, t.value)
+			if !t.isDelete && !r.isRangeDeleted(t.key, t.seq) && !bytes.Equal(t.key, format) {
+				r.trackStream(t.key, t.value)
 				err = batch.Set(t.key, t.value, nil)
 			}
 		}
-		if t.next() {
+		if t.nextRow() {
 			heap.Fix(r, 0)
 		} else {
 			heap.Remove(r, 0)
@@ -321,7 +321,7 @@ func (r *rebuild) copy(s *Store) error {
 		}
 	}
 	if err == nil {
-		err = r.bounds(batch)
+		err = r.writeMissingStates(batch)
 	}
 	if err == nil {
 		return batch.Commit(pebble.NoSync)
@@ -330,7 +330,7 @@ func (r *rebuild) copy(s *Store) error {
 }
 
 // isRangeDeleted reports whether a newer range delete covers a row. Keys must be passed in ascending order.
-func (r *rebuild) deleted(key []byte, seq uint64) bool {
+func (r *tableMerger) isRangeDeleted(key []byte, seq uint64) bool {
 	for len(r.deletes) > 0 && bytes.Compare(r.deletes[0].start, key) <= 0 {
 		r.active = append(r.active, r.deletes[0])
 		r.deletes = r.deletes[1:]
@@ -340,7 +340,7 @@ func (r *rebuild) deleted(key []byte, seq uint64) bool {
 }
 
 // trackStream updates a stream's salvagedStream from one of its message rows or its state row.
-func (r *rebuild) note(key, value []byte) {
+func (r *tableMerger) trackStream(key, value []byte) {
 	message := len(key) == messageKeySize && key[0] == prefixMessage
 	state := len(key) == streamKeySize && key[0] == prefixStream && key[streamKeySize-1] == partState
 	if !message && !state {
@@ -349,11 +349,11 @@ func (r *rebuild) note(key, value []byte) {
 	id := keyStream(key)
 	st := r.streams[id]
 	if st == nil {
-		st = &looseStream{}
+		st = &salvagedStream{}
 		r.streams[id] = st
 	}
 	if state {
-		st.state = true
+		st.hasState = true
 		return
 	}
 	seq := binary.BigEndian.Uint64(key[messageKeySize-8:])
@@ -371,9 +371,9 @@ func (r *rebuild) note(key, value []byte) {
 }
 
 // writeMissingStates adds a state row for each stream that has messages but has lost that row.
-func (r *rebuild) bounds(b *pebble.Batch) error {
+func (r *tableMerger) writeMissingStates(b *pebble.Batch) error {
 	for id, st := range r.streams {
-		if st.state {
+		if st.hasState {
 			continue
 		}
 		state := record.StreamState{FirstSeq: st.first, LastSeq: st.last, Messages: st.count}

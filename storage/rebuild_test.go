@@ -50,8 +50,8 @@ func TestRebuild(t *testing.T) {
 		s := openStore(t, cfg)
 		input := &script{seed: seed}
 		must(t, input.apply(s, entries))
-		must(t, s.h.db.Compact(t.Context(), []byte{prefixMeta}, []byte{0xff}, false))
-		s.h.compactions.Unregister() // what follows is left for Rebuild to merge
+		must(t, s.active.db.Compact(t.Context(), []byte{prefixStore}, []byte{0xff}, false))
+		s.active.compactions.Unregister() // what follows is left for Rebuild to merge
 		for round := uint64(2); round <= rounds; round++ {
 			must(t, input.apply(s, round*entries))
 			must(t, s.Flush())

@@ -14,10 +14,10 @@ import (
 // The limits of Reclaim scale with Config.MemTableSize, as the sizes of new tables do.
 const (
 	// A compaction must free at least 1/reclaimMinShare of a memtable.
-	reclaimLeastPart = 32
+	reclaimMinShare = 32
 	// A span with more than reclaimMaxMemTables memtables of live messages is not compacted at once. A compaction rewrites
 	// them before it frees any space, and the disk is nearly full.
-	reclaimMostTables = 2
+	reclaimMaxMemTables = 2
 	// jobRowBytes estimates the size of a job queue's index for each stored job.
 	jobRowBytes = 128
 )
@@ -29,14 +29,14 @@ const (
 // state, so it does not matter how or when the messages were deleted. If ctx ends, Reclaim stops early, and the space
 // freed so far stays free.
 func (s *Store) Reclaim(ctx context.Context) error {
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
-	messages, err := s.edges(prefixMessage)
+	messages, err := s.streamBoundaries(prefixMessage)
 	if err != nil {
 		return err
 	}
-	jobs, err := s.edges(prefixJob)
+	jobs, err := s.streamBoundaries(prefixJob)
 	if err != nil {
 		return err
 	}
@@ -48,92 +48,94 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	unblock := h.compactions.pause.block()
 	defer unblock()
 	table := uint64(s.cfg.MemTableSize)
-	r := reclaim{db: h.db, least: table / reclaimLeastPart, most: table * reclaimMostTables}
-	return h.wrap(errors.Join(r.between(ctx, messages), r.between(ctx, jobs)))
+	r := reclaimer{db: h.db, minFreed: table / reclaimMinShare, maxLive: table * reclaimMaxMemTables}
+	return h.wrapCorruption(errors.Join(r.compactBetween(ctx, messages), r.compactBetween(ctx, jobs)))
 }
 
 // boundary is a key at which the message rows or job index rows of a stream begin or end.
-type edge struct {
+type boundary struct {
 	prefix byte
 	stream record.StreamID
 	seq    uint64
 	live   uint64 // live bytes before it under this prefix, summed over all streams
 }
 
-func (e edge) key() []byte {
+func (e boundary) key() []byte {
 	return binary.BigEndian.AppendUint64(appendStream(nil, e.prefix, e.stream), e.seq)
 }
 
 // streamBoundaries returns the boundaries of all non-empty streams in key order, between the lowest and highest possible key.
-func (s *Store) edges(prefix byte) ([]edge, error) {
-	edges, live := []edge{{prefix: prefix}}, uint64(0)
+func (s *Store) streamBoundaries(prefix byte) ([]boundary, error) {
+	boundaries, live := []boundary{{prefix: prefix}}, uint64(0)
 	err := s.Streams(func(r StreamRow) bool {
 		state := &r.State
 		if state.Messages == 0 {
 			return true
 		}
-		from := edge{prefix: prefix, stream: r.ID, seq: state.FirstSeq, live: live}
-		to := edge{prefix: prefix, stream: r.ID, seq: state.LastSeq + 1, live: live + state.Bytes}
+		from := boundary{prefix: prefix, stream: r.ID, seq: state.FirstSeq, live: live}
+		to := boundary{prefix: prefix, stream: r.ID, seq: state.LastSeq + 1, live: live + state.Bytes}
 		if prefix == prefixJob {
 			from.seq, to.seq = 0, math.MaxUint64
 			to.live = live + state.Messages*jobRowBytes
 		}
-		edges = append(edges, from, to)
+		boundaries = append(boundaries, from, to)
 		live = to.live
 		return true
 	})
-	return append(edges, edge{prefix, math.MaxUint32, math.MaxUint64, live}), err
+	return append(boundaries, boundary{prefix, math.MaxUint32, math.MaxUint64, live}), err
 }
 
 // reclaimer finds and compacts the spans that are worth a compaction.
-type reclaim struct {
-	db    *pebble.DB
-	least uint64 // bytes that a compaction must free
-	most  uint64 // live bytes that a compaction may rewrite
+type reclaimer struct {
+	db       *pebble.DB
+	minFreed uint64 // bytes that a compaction must free
+	maxLive  uint64 // live bytes that a compaction may rewrite
 }
 
-func (r reclaim) worth(used, live uint64) bool { return live <= r.most && used >= 2*live+r.least }
+func (r reclaimer) worthCompacting(used, live uint64) bool {
+	return live <= r.maxLive && used >= 2*live+r.minFreed
+}
 
 // compactBetween compacts from the first boundary to the last if that is worthwhile, and otherwise tries each half. Many
 // small queues thus share one compaction, and the deleted rows at the start of a large queue are still found.
-func (r reclaim) between(ctx context.Context, edges []edge) error {
+func (r reclaimer) compactBetween(ctx context.Context, boundaries []boundary) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	from, to := edges[0], edges[len(edges)-1]
+	from, to := boundaries[0], boundaries[len(boundaries)-1]
 	used, err := r.db.EstimateDiskUsage(from.key(), to.key())
 	if err != nil {
 		return err
 	}
 	live := to.live - from.live
-	if r.worth(used, live) {
+	if r.worthCompacting(used, live) {
 		return r.db.Compact(ctx, from.key(), to.key(), false)
 	}
-	withinStream := len(edges) == 2 && from.prefix == prefixMessage && from.stream == to.stream
-	if withinStream && used >= 2*live+r.least {
-		return r.inParts(ctx, from, to)
+	withinStream := len(boundaries) == 2 && from.prefix == prefixMessage && from.stream == to.stream
+	if withinStream && used >= 2*live+r.minFreed {
+		return r.compactInParts(ctx, from, to)
 	}
-	if used < r.least || len(edges) == 2 {
+	if used < r.minFreed || len(boundaries) == 2 {
 		return nil
 	}
-	mid := len(edges) / 2
-	return errors.Join(r.between(ctx, edges[:mid+1]), r.between(ctx, edges[mid:]))
+	mid := len(boundaries) / 2
+	return errors.Join(r.compactBetween(ctx, boundaries[:mid+1]), r.compactBetween(ctx, boundaries[mid:]))
 }
 
 // compactInParts compacts the messages of a large stream in parts that fit on the disk. It is for deleted messages that
 // lie between live ones, as they do after a delayed job.
-func (r reclaim) inParts(ctx context.Context, from, to edge) error {
+func (r reclaimer) compactInParts(ctx context.Context, from, to boundary) error {
 	used, err := r.db.EstimateDiskUsage(from.key(), to.key())
 	if err = errors.Join(err, ctx.Err()); err != nil || used == 0 {
 		return err
 	}
-	if used <= r.most || to.seq-from.seq < 2 {
+	if used <= r.maxLive || to.seq-from.seq < 2 {
 		return r.db.Compact(ctx, from.key(), to.key(), false)
 	}
 	mid := from
 	mid.seq += (to.seq - from.seq) / 2
-	if err := r.inParts(ctx, from, mid); err != nil {
+	if err := r.compactInParts(ctx, from, mid); err != nil {
 		return err
 	}
-	return r.inParts(ctx, mid, to)
+	return r.compactInParts(ctx, mid, to)
 }

@@ -36,7 +36,7 @@ func flushAmongOthers(t *testing.T, s *Store) {
 	must(t, s.Flush())
 }
 
-func tableBytes(s *Store) int64 { return s.h.db.Metrics().Total().TablesSize }
+func tableBytes(s *Store) int64 { return s.active.db.Metrics().Total().TablesSize }
 
 // TestReclaim: messages give their room back however they were deleted, over a restart, too; what is left stays.
 func TestReclaim(t *testing.T) {
@@ -137,12 +137,12 @@ func TestReclaimBesideALargeQueue(t *testing.T) {
 // TestWorthCompacting tries each bound at its edge, and past it.
 func TestWorthCompacting(t *testing.T) {
 	t.Parallel()
-	r := reclaim{least: 10, most: 100}
+	r := reclaimer{minFreed: 10, maxLive: 100}
 	for _, c := range []struct {
 		used, live uint64
 		want       bool
 	}{{10, 0, true}, {9, 0, false}, {50, 20, true}, {49, 20, false}, {1000, 100, true}, {1000, 101, false}} {
-		if got := r.worth(c.used, c.live); got != c.want {
+		if got := r.worthCompacting(c.used, c.live); got != c.want {
 			t.Errorf("%d bytes alive of %d: %v, want %v", c.live, c.used, got, c.want)
 		}
 	}
@@ -154,11 +154,11 @@ func TestCommitsDoNotWaitForACompactionThatIsNotDue(t *testing.T) {
 	t.Parallel()
 	s := openStore(t, Config{FS: vfs.NewMem(), Dir: testDir, MemTableSize: 16 << 20})
 	for n := range l0StopWrites + 1 {
-		must(t, s.h.db.Set(numberKey(n), nil, pebble.NoSync))
-		must(t, s.h.db.Set(numberKey(n+1), nil, pebble.NoSync))
-		must(t, s.h.db.Flush())
+		must(t, s.active.db.Set(numberKey(n), nil, pebble.NoSync))
+		must(t, s.active.db.Set(numberKey(n+1), nil, pebble.NoSync))
+		must(t, s.active.db.Flush())
 	}
-	if sublevels := s.h.db.Metrics().Levels[0].Sublevels; sublevels < l0StopWrites || s.crowded(s.h) {
-		t.Errorf("level 0 has %d sublevels; commits wait: %v", sublevels, s.crowded(s.h))
+	if sublevels := s.active.db.Metrics().Levels[0].Sublevels; sublevels < l0StopWrites || s.isBacklogged(s.active) {
+		t.Errorf("level 0 has %d sublevels; commits wait: %v", sublevels, s.isBacklogged(s.active))
 	}
 }

@@ -19,22 +19,22 @@ const (
 )
 
 // waitForCapacity checks the backlog each time 1/backlogCheckShare of a memtable has been committed.
-const roomShare = 4
+const backlogCheckShare = 4
 
 // flushTracker lets Store.flush fail on a full disk. Pebble retries such a flush until there is free space. Callers do
 // not wait for that, and no further flush is requested meanwhile.
-type flushes struct {
-	mu      sync.Mutex      // guards the fields below; never held during a call to Pebble
-	pending <-chan struct{} // closed when the last requested flush completes
-	full    error           // the ENOSPC error of a flush or compaction; nil again after a successful flush
-	failed  chan struct{}   // closed when diskFull is set
+type flushTracker struct {
+	mu       sync.Mutex      // guards the fields below; never held during a call to Pebble
+	pending  <-chan struct{} // closed when the last requested flush completes
+	diskFull error           // the ENOSPC error of a flush or compaction; nil again after a successful flush
+	failed   chan struct{}   // closed when diskFull is set
 }
 
 // setResult records a background write that found the disk full or, if err is nil, a successful flush.
-func (f *flushes) ended(err error) {
+func (f *flushTracker) setResult(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.full = err
+	f.diskFull = err
 	if err != nil && f.failed != nil {
 		close(f.failed)
 		f.failed = nil
@@ -43,7 +43,7 @@ func (f *flushes) ended(err error) {
 
 // blockedError returns the error that blocks the last requested flush. It returns nil if that flush has completed or can
 // still make progress.
-func (f *flushes) waits() error {
+func (f *flushTracker) blockedError() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	select {
@@ -54,11 +54,11 @@ func (f *flushes) waits() error {
 	if f.pending == nil {
 		return nil
 	}
-	return f.full
+	return f.diskFull
 }
 
 // nextFailure returns a channel that is closed when a background write next finds the disk full.
-func (f *flushes) failure() <-chan struct{} {
+func (f *flushTracker) nextFailure() <-chan struct{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.failed == nil {
@@ -67,16 +67,16 @@ func (f *flushes) failure() <-chan struct{} {
 	return f.failed
 }
 
-func (f *flushes) begun(done <-chan struct{}) {
+func (f *flushTracker) setPending(done <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.pending = done
 }
 
-func (f *flushes) why() error {
+func (f *flushTracker) lastError() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.full
+	return f.diskFull
 }
 
 // flush makes everything committed so far durable. It fails on a full disk. It also fails after a fatal error, because
@@ -85,31 +85,31 @@ func (s *Store) flush(h *handle) error {
 	if err := h.writeDeferred(); err != nil {
 		return err
 	}
-	err := h.flushed.waits()
-	failure := h.flushed.failure()
+	err := h.flushState.blockedError()
+	failure := h.flushState.nextFailure()
 	var done <-chan struct{}
 	if err == nil {
-		err = h.touch() // Pebble would retry an empty flush in a tight loop if it cannot write the manifest
+		err = h.rewriteFormatRow() // Pebble would retry an empty flush in a tight loop if it cannot write the manifest
 	}
 	if err == nil {
 		done, err = h.db.AsyncFlush()
 	}
 	if err != nil {
-		return h.wrap(fmt.Errorf("flush %s: %w", h.path, err))
+		return h.wrapCorruption(fmt.Errorf("flush %s: %w", h.path, err))
 	}
-	h.flushed.begun(done)
+	h.flushState.setPending(done)
 	for {
 		select {
 		case <-done:
-			return s.writable()
-		case <-s.broken:
-			return s.writable()
+			return s.checkWritable()
+		case <-s.failedSignal:
+			return s.checkWritable()
 		case <-failure:
 		}
-		if err := h.flushed.why(); err != nil {
+		if err := h.flushState.lastError(); err != nil {
 			return fmt.Errorf("flush %s: %w", h.path, err)
 		}
-		failure = h.flushed.failure() // a flush has succeeded since the failure, so keep waiting
+		failure = h.flushState.nextFailure() // a flush has succeeded since the failure, so keep waiting
 	}
 }
 
@@ -119,9 +119,9 @@ func (s *Store) flush(h *handle) error {
 func (s *Store) Interrupt() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.hurrying {
-		s.hurrying = true
-		close(s.hurry)
+	if !s.isInterrupted {
+		s.isInterrupted = true
+		close(s.interrupt)
 	}
 }
 
@@ -129,9 +129,9 @@ func (s *Store) Interrupt() {
 func (s *Store) Resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.hurrying {
-		s.hurrying = false
-		s.hurry = make(chan struct{})
+	if s.isInterrupted {
+		s.isInterrupted = false
+		s.interrupt = make(chan struct{})
 	}
 }
 
@@ -139,21 +139,21 @@ func (s *Store) Resume() {
 func (s *Store) interrupted() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.hurry
+	return s.interrupt
 }
 
 // waitForCapacity blocks a commit of size bytes while the database is backlogged. The caller holds commitMu.
-func (s *Store) room(h *handle, size int) {
-	h.unseen += size
-	if h.unseen < s.cfg.MemTableSize/roomShare {
+func (s *Store) waitForCapacity(h *handle, size int) {
+	h.uncheckedBytes += size
+	if h.uncheckedBytes < s.cfg.MemTableSize/backlogCheckShare {
 		return
 	}
-	h.unseen = 0
-	for s.crowded(h) {
+	h.uncheckedBytes = 0
+	for s.isBacklogged(h) {
 		select {
-		case <-h.eased:
+		case <-h.progress:
 		case <-time.After(time.Second): // a compaction still counts as running when it reports its end
-		case <-s.broken:
+		case <-s.failedSignal:
 			return
 		case <-s.interrupted():
 			return
@@ -163,7 +163,7 @@ func (s *Store) room(h *handle, size int) {
 
 // isBacklogged reports whether too much data awaits a flush or a compaction. Level 0 counts only while a compaction runs
 // or is due: tables that each overlap just the next one add sublevels, but Pebble leaves them until there are l0Tables.
-func (s *Store) crowded(h *handle) bool {
+func (s *Store) isBacklogged(h *handle) bool {
 	m := h.db.Metrics()
 	return m.MemTable.Size > uint64(s.cfg.MemTables)*uint64(s.cfg.MemTableSize) ||
 		m.Levels[0].Sublevels >= l0StopWrites && (m.Levels[0].FillFactor >= 1 || m.Compact.NumInProgress > 0)
@@ -181,9 +181,9 @@ func (s *Store) closeHandle(h *handle) error {
 }
 
 // closeRetired closes a database after its last reference is released, and removes it if a snapshot has replaced it.
-func (s *Store) finish(h *handle) error {
+func (s *Store) closeRetired(h *handle) error {
 	err := s.closeHandle(h)
-	if !h.remove || err != nil {
+	if !h.removeOnClose || err != nil {
 		return err
 	}
 	err = removeTree(s.fs, s.cfg.Dir, h.name)

@@ -45,12 +45,12 @@ func (b *Batch) ApplyRow(c record.RowChange) error {
 	b.arena = append(b.arena, c.Key...)
 	switch mid := len(b.arena); c.Op {
 	case record.RowPut:
-		b.put(at, mid, c.Value)
+		b.addPut(at, mid, c.Value)
 	case record.RowDelete:
-		b.del(at)
+		b.addDelete(at)
 	case record.RowDeleteRange:
 		b.arena = append(b.arena, c.Value...)
-		b.delRange(at, mid)
+		b.addRangeDelete(at, mid)
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func (b *Batch) ApplyRow(c record.RowChange) error {
 //
 //nolint:ireturn // the caller cannot import this package
 func (s *Store) CopyRows(streams []record.StreamID, maxUnsent int) record.RowCopy {
-	c := &rowCopy{s: s, streams: slices.Sorted(slices.Values(streams)), maxUnsent: maxUnsent}
+	c := &rowCopy{store: s, streams: slices.Sorted(slices.Values(streams)), maxUnsent: maxUnsent}
 	c.spans = []keySpan{{from: []byte{prefixDue}, to: []byte{prefixDue + 1}}}
 	for _, prefix := range []byte(strings.ReplaceAll(streamPrefixes, string(prefixStream), "")) {
 		for _, id := range c.streams {
@@ -69,7 +69,7 @@ func (s *Store) CopyRows(streams []record.StreamID, maxUnsent int) record.RowCop
 	}
 	s.commitMu.Lock()
 	defer s.commitMu.Unlock()
-	s.copying.fail(errors.New("another copy has begun"))
+	s.copying.failWith(errors.New("another copy has begun"))
 	s.copying = c
 	return c
 }
@@ -77,7 +77,7 @@ func (s *Store) CopyRows(streams []record.StreamID, maxUnsent int) record.RowCop
 // keySpan is the keys in [from, to).
 type keySpan struct {
 	from, to []byte
-	narrowed bool // to follows the last row that existed when the scan began
+	trimmed  bool // to follows the last row that existed when the scan began
 }
 
 func spanOf(prefix byte, id record.StreamID) keySpan {
@@ -91,7 +91,7 @@ func spanOf(prefix byte, id record.StreamID) keySpan {
 // returned later and overwrite rows unconditionally, so each row ends with the value of its last change. A change is
 // recorded only once it can be read, so a row from Next is never older than a change that was returned before.
 type rowCopy struct {
-	s         *Store
+	store     *Store
 	streams   []record.StreamID // sorted
 	spans     []keySpan         // not yet read by Next
 	maxUnsent int
@@ -103,13 +103,13 @@ type rowCopy struct {
 }
 
 // coversKey reports whether Next and Changes include a row. Only Heads returns the descriptions and states of streams.
-func (c *rowCopy) covers(key []byte) bool {
+func (c *rowCopy) coversKey(key []byte) bool {
 	_, found := slices.BinarySearch(c.streams, rowStream(key))
 	return found && key[0] != prefixStream
 }
 
 // recordBatch queues the changes of a batch for Changes. The batch must already be visible to readers. c may be nil.
-func (c *rowCopy) note(b *Batch) {
+func (c *rowCopy) recordBatch(b *Batch) {
 	if c == nil {
 		return
 	}
@@ -124,20 +124,20 @@ func (c *rowCopy) note(b *Batch) {
 	for _, ops := range &b.ops {
 		for i := range ops {
 			o := &ops[i]
-			key := b.key(o)
+			key := b.keyOf(o)
 			switch {
-			case !c.covers(key):
-			case o.del:
+			case !c.coversKey(key):
+			case o.isDelete:
 				add(record.RowDelete, key, nil, o.order)
-			case o.ext != nil:
-				add(record.RowPut, key, o.ext, o.order)
+			case o.external != nil:
+				add(record.RowPut, key, o.external, o.order)
 			default:
-				add(record.RowPut, key, b.arena[o.val:o.end], o.order)
+				add(record.RowPut, key, b.arena[o.valueStart:o.valueEnd], o.order)
 			}
 		}
 	}
 	for _, r := range b.ranges {
-		if from := b.arena[r.start:r.mid]; c.covers(from) {
+		if from := b.arena[r.start:r.mid]; c.coversKey(from) {
 			add(record.RowDeleteRange, from, b.arena[r.mid:r.end], r.order)
 		}
 	}
@@ -146,17 +146,17 @@ func (c *rowCopy) note(b *Batch) {
 	for _, change := range all {
 		encoded = record.AppendRowChange(encoded, change.RowChange)
 		if len(encoded) >= changesPiece {
-			c.add(encoded)
+			c.queueChanges(encoded)
 			encoded = nil
 		}
 	}
-	c.add(encoded)
+	c.queueChanges(encoded)
 }
 
 // changesPiece is the size at which the changes of one commit are split, so that Changes can keep to its limit.
 const changesPiece = 256 << 10
 
-func (c *rowCopy) add(encoded []byte) {
+func (c *rowCopy) queueChanges(encoded []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(encoded) == 0 || c.err != nil {
@@ -170,7 +170,7 @@ func (c *rowCopy) add(encoded []byte) {
 }
 
 // failWith makes all later calls of Changes return err. c may be nil.
-func (c *rowCopy) fail(err error) {
+func (c *rowCopy) failWith(err error) {
 	if c != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -196,10 +196,10 @@ func (c *rowCopy) Changes(limit int) (changes []byte, left int, err error) {
 
 // Next implements record.RowCopy.
 func (c *rowCopy) Next(limit int) (rows []byte, more bool, err error) {
-	err = c.s.view(func(h *handle) error {
+	err = c.store.withHandle(func(h *handle) error {
 		for len(c.spans) > 0 && len(rows) < limit {
 			span := &c.spans[0]
-			if err := span.narrow(h); err != nil {
+			if err := span.trimToLastRow(h); err != nil {
 				return err
 			}
 			var next []byte
@@ -208,7 +208,7 @@ func (c *rowCopy) Next(limit int) (rows []byte, more bool, err error) {
 					next = bytes.Clone(key)
 					return false
 				}
-				if c.covers(key) {
+				if c.coversKey(key) {
 					rows = record.AppendRowChange(rows, record.RowChange{Op: record.RowPut, Key: key, Value: value})
 				}
 				return true
@@ -228,20 +228,20 @@ func (c *rowCopy) Next(limit int) (rows []byte, more bool, err error) {
 
 // trimToLastRow ends the span after its current last row, on the first call only. Rows added later are among the changes,
 // so the scan does not have to catch up with a growing stream.
-func (s *keySpan) narrow(h *handle) error {
-	if s.narrowed {
+func (s *keySpan) trimToLastRow(h *handle) error {
+	if s.trimmed {
 		return nil
 	}
 	it, err := h.db.NewIter(&pebble.IterOptions{LowerBound: s.from, UpperBound: s.to})
 	if err != nil {
-		return h.wrap(err)
+		return h.wrapCorruption(err)
 	}
 	end := s.from
 	if it.Last() {
 		end = append(bytes.Clone(it.Key()), 0)
 	}
-	err = h.wrap(errors.Join(it.Error(), it.Close()))
-	s.to, s.narrowed = end, true
+	err = h.wrapCorruption(errors.Join(it.Error(), it.Close()))
+	s.to, s.trimmed = end, true
 	return err
 }
 
@@ -257,7 +257,7 @@ func (s *keySpan) scan(h *handle, f func(key, value []byte) bool) error {
 
 // Heads implements record.RowCopy.
 func (c *rowCopy) Heads() (rows []byte, err error) {
-	err = c.s.view(func(h *handle) error {
+	err = c.store.withHandle(func(h *handle) error {
 		for _, id := range c.streams {
 			span := spanOf(prefixStream, id)
 			err := span.scan(h, func(key, value []byte) bool {
@@ -275,11 +275,11 @@ func (c *rowCopy) Heads() (rows []byte, err error) {
 
 // Close implements record.RowCopy.
 func (c *rowCopy) Close() {
-	c.fail(record.ErrClosed)
-	c.s.commitMu.Lock()
-	defer c.s.commitMu.Unlock()
-	if c.s.copying == c {
-		c.s.copying = nil
+	c.failWith(record.ErrClosed)
+	c.store.commitMu.Lock()
+	defer c.store.commitMu.Unlock()
+	if c.store.copying == c {
+		c.store.copying = nil
 	}
 }
 
@@ -289,11 +289,11 @@ func ChangedMessages(c record.RowChange) (stream record.StreamID, seqs [2]uint64
 	if !IsMessageRow(c.Key) {
 		return 0, seqs, false
 	}
-	seqs = [2]uint64{lastWord(c.Key), lastWord(c.Key)}
+	seqs = [2]uint64{trailingUint64(c.Key), trailingUint64(c.Key)}
 	if c.Op == record.RowDeleteRange {
 		seqs[1] = math.MaxUint64
 		if IsMessageRow(c.Value) {
-			seqs[1] = lastWord(c.Value) - 1
+			seqs[1] = trailingUint64(c.Value) - 1
 		}
 	}
 	return keyStream(c.Key), seqs, true

@@ -68,7 +68,7 @@ func rowsOf(t *testing.T, s *Store, keep func(record.StreamID) bool) map[string]
 // A new kind of row must be one that moves with its stream, or be named here as one that stays.
 func TestEveryKindOfRowMovesOrStays(t *testing.T) {
 	t.Parallel()
-	const stays = string(prefixMeta) + string(prefixRow)
+	const stays = string(prefixStore) + string(prefixMetaRow)
 	s := openStore(t, testConfig(vfs.NewMem()))
 	commit(t, s, func(b *Batch) { putRows(b, newRNG(1), 7, 1) })
 	c := s.CopyRows([]record.StreamID{7}, math.MaxInt)
@@ -173,7 +173,7 @@ func TestRowChangesStayWithinAStream(t *testing.T) {
 	b := openStore(t, testConfig(vfs.NewMem())).NewBatch()
 	for _, c := range []record.RowChange{
 		{Op: record.RowPut},
-		{Op: record.RowPut, Key: metaKey(nil, metaApplied)},
+		{Op: record.RowPut, Key: storeKey(nil, rowApplied)},
 		{Op: record.RowDelete, Key: sweepKey(nil, 0, 7)},
 		{Op: record.RowDeleteRange, Key: messageKey(nil, 1, 1), Value: messageKey(nil, 2, 1)},
 		{Op: record.RowDeleteRange, Key: dueKey(nil, 0, 1, 0), Value: dueKey(nil, 1, 1, 0)},

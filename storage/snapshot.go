@@ -15,21 +15,21 @@ import (
 func (s *Store) acquirePointer() (*handle, Pointer, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.gone != nil {
-		return nil, Pointer{}, fmt.Errorf("storage: %w", s.gone)
+	if s.unavailable != nil {
+		return nil, Pointer{}, fmt.Errorf("storage: %w", s.unavailable)
 	}
-	if s.h == nil {
+	if s.active == nil {
 		return nil, Pointer{}, fmt.Errorf("storage: %w", record.ErrClosed)
 	}
-	s.h.refs++
-	return s.h, s.ptr, nil
+	s.active.refs++
+	return s.active, s.pointer, nil
 }
 
 // PublishLocal makes the current state the group's snapshot. It records that the state reaches meta.Index, flushes, and
 // updates the pointer file. The caller must first commit every entry up to meta.Index that goes to the state machine, and
 // may truncate the log only afterwards. It returns ErrOvertaken if a newer snapshot was installed meanwhile.
 func (s *Store) PublishLocal(meta SnapshotMeta) error {
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
 	h, ptr, err := s.acquirePointer()
@@ -37,14 +37,14 @@ func (s *Store) PublishLocal(meta SnapshotMeta) error {
 		return err
 	}
 	defer s.release(h)
-	if err := overtaken(h, &ptr, &meta); err != nil {
+	if err := checkNotOvertaken(h, &ptr, &meta); err != nil {
 		return err
 	}
-	if err := h.putMeta(metaCovered, binary.BigEndian.AppendUint64(nil, meta.Index)); err != nil {
+	if err := h.putStoreRow(rowCovered, binary.BigEndian.AppendUint64(nil, meta.Index)); err != nil {
 		return err
 	}
 	s.mu.Lock()
-	if s.h == h {
+	if s.active == h {
 		s.applied.Covered = meta.Index
 	}
 	s.mu.Unlock()
@@ -56,18 +56,18 @@ func (s *Store) PublishLocal(meta SnapshotMeta) error {
 	s.pointerMu.Lock() // only now, because the flush is slow
 	defer s.pointerMu.Unlock()
 	ptr = s.Pointer()
-	if err := overtaken(h, &ptr, &meta); err != nil {
+	if err := checkNotOvertaken(h, &ptr, &meta); err != nil {
 		return err
 	}
-	if err := s.publish(Pointer{DB: h.name, Snapshot: meta}); err != nil {
+	if err := s.publishPointer(Pointer{DB: h.name, Snapshot: meta}); err != nil {
 		return err
 	}
 	// An unfinished install is useless once the state has caught up with it from the log.
-	return s.dropHeld(func(r *incoming) bool { return r.meta.Index > meta.Index })
+	return s.dropSavedInstall(func(r *installRecord) bool { return r.meta.Index > meta.Index })
 }
 
 // checkNotOvertaken returns ErrOvertaken if the pointer names another database than h, or a newer snapshot than meta.
-func overtaken(h *handle, ptr *Pointer, meta *SnapshotMeta) error {
+func checkNotOvertaken(h *handle, ptr *Pointer, meta *SnapshotMeta) error {
 	if ptr.DB != h.name || ptr.Snapshot.Index > meta.Index {
 		return fmt.Errorf("publish snapshot %d: %w (%d)", meta.Index, ErrOvertaken, ptr.Snapshot.Index)
 	}
@@ -75,33 +75,33 @@ func overtaken(h *handle, ptr *Pointer, meta *SnapshotMeta) error {
 }
 
 // isPointerUnchanged reports whether publishPointer failed on a full disk before it replaced the pointer file.
-func notPublished(err error) bool {
+func isPointerUnchanged(err error) bool {
 	return errors.Is(err, errNotReplaced) && errors.Is(err, syscall.ENOSPC)
 }
 
 // publishPointer replaces the pointer file. The caller holds pointerMu.
-func (s *Store) publish(ptr Pointer) error {
+func (s *Store) publishPointer(ptr Pointer) error {
 	ptr.Snapshot.Conf = append([]byte(nil), ptr.Snapshot.Conf...)
 	if err := writePointer(s.fs, s.cfg.Dir, &ptr); err != nil {
 		err = fmt.Errorf("publish snapshot %d: %w", ptr.Snapshot.Index, err)
-		if notPublished(err) {
+		if isPointerUnchanged(err) {
 			return err // the caller can retry when there is free space
 		}
 		// Either pointer may be on disk now, and only a restart can find out which.
-		s.fatal(err)
+		s.reportFatal(err)
 		return err
 	}
 	s.mu.Lock()
-	s.ptr = ptr
+	s.pointer = ptr
 	s.mu.Unlock()
 	return nil
 }
 
-func (s *Store) newGeneration() uint64 {
+func (s *Store) newDirNumber() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n := s.nextGen
-	s.nextGen++
+	n := s.nextDirNumber
+	s.nextDirNumber++
 	return n
 }
 
@@ -109,14 +109,14 @@ func (s *Store) newGeneration() uint64 {
 func (s *Store) NeedsActivate() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.h != nil && s.ptr.DB != s.h.name
+	return s.active != nil && s.pointer.DB != s.active.name
 }
 
 // Activate switches to the database of a committed install, and does nothing if there is none. The old database is closed
 // and removed when its last reader finishes. After an error the process must exit, because the old state is no longer
 // the group's.
 func (s *Store) Activate() error {
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
 	s.commitMu.Lock()
@@ -136,10 +136,10 @@ func (s *Store) Activate() error {
 		return err
 	}
 	s.mu.Lock()
-	s.h, s.applied = h, applied
+	s.active, s.applied = h, applied
 	s.mu.Unlock()
-	s.changes.forget()
-	s.copying.fail(errors.New("a snapshot has replaced the state"))
+	s.changes.stopTracking()
+	s.copying.failWith(errors.New("a snapshot has replaced the state"))
 	s.log.Info("installed state in use", zap.String("db", h.name), zap.Uint64("applied", applied.Index))
 	return s.retire(old, true)
 }

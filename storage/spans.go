@@ -29,25 +29,25 @@ type busyStreams struct {
 }
 
 // countMessages adds the messages of a batch to the current round, and marks the streams that have become busy.
-func (s *busyStreams) note(b *Batch, memTable int) {
+func (s *busyStreams) countMessages(b *Batch, memTable int) {
 	if s.written == nil || s.total > memTable {
 		s.written, s.total = make(map[record.StreamID]int), 0
 	}
 	for ops := b.ops[prefixIndex(prefixMessage)]; len(ops) > 0; {
-		stream, size := keyStream(b.key(&ops[0])), 0
-		for ; len(ops) > 0 && keyStream(b.key(&ops[0])) == stream; ops = ops[1:] {
-			size += messageKeySize + len(ops[0].ext)
+		stream, size := keyStream(b.keyOf(&ops[0])), 0
+		for ; len(ops) > 0 && keyStream(b.keyOf(&ops[0])) == stream; ops = ops[1:] {
+			size += messageKeySize + len(ops[0].external)
 		}
 		s.total += size
 		s.written[stream] += size
 		if s.written[stream] >= memTable/busyShare {
 			delete(s.written, stream)
-			s.add(stream)
+			s.markBusy(stream)
 		}
 	}
 }
 
-func (s *busyStreams) add(stream record.StreamID) {
+func (s *busyStreams) markBusy(stream record.StreamID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ids = append(slices.DeleteFunc(s.ids, func(id record.StreamID) bool { return id == stream }), stream)
@@ -60,7 +60,7 @@ const growingPrefixes = string(prefixID) + string(prefixSubject) + string(prefix
 
 // spanPolicy implements pebble.SpanPolicyFunc: a table that begins at start ends at the next edge of a busy stream's
 // growingPrefixes.
-func (s *busyStreams) span(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
+func (s *busyStreams) spanPolicy(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range s.ids {

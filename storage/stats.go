@@ -13,7 +13,7 @@ type Stats struct {
 
 // Stats returns the current statistics, or zeros once the store is closed.
 func (s *Store) Stats() Stats {
-	h, err := s.hold()
+	h, err := s.acquireWithoutDeferred()
 	if err != nil {
 		return Stats{}
 	}

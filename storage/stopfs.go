@@ -11,7 +11,7 @@ import (
 
 // failureDelay slows Create and Open after the store has failed. Without it Pebble would spin, because it retries a flush,
 // and the read of a table's statistics, immediately and forever.
-const stopPause = 100 * time.Millisecond
+const failureDelay = 100 * time.Millisecond
 
 // stopFS rejects all writes after the store has failed. Pebble 2.1 expects the process to exit in Logger.Fatalf, when it
 // is unknown whether its last write is on disk. Here that call returns, because a shutdown takes a while, and Pebble
@@ -19,12 +19,12 @@ const stopPause = 100 * time.Millisecond
 type stopFS struct {
 	vfs.FS
 
-	stopped func() error // returns an error once the store has failed
-	fatal   func(error)  // fails the store and calls Config.Fatal
-	moving  *sync.Map    // set of the directories with a new marker file that is not synced yet
+	stopped         func() error // returns an error once the store has failed
+	fatal           func(error)  // fails the store and calls Config.Fatal
+	unsyncedMarkers *sync.Map    // set of the directories with a new marker file that is not synced yet
 }
 
-func (s stopFS) guard(f vfs.File, err error) (vfs.File, error) {
+func (s stopFS) wrapFile(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -34,12 +34,12 @@ func (s stopFS) guard(f vfs.File, err error) (vfs.File, error) {
 // Create implements vfs.FS.
 func (s stopFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if err := s.stopped(); err != nil {
-		<-time.After(stopPause)
+		<-time.After(failureDelay)
 		return nil, err
 	}
-	f, err := s.guard(s.FS.Create(name, c))
+	f, err := s.wrapFile(s.FS.Create(name, c))
 	if err == nil && isMarker(s.PathBase(name)) {
-		s.moving.Store(s.PathDir(name), true)
+		s.unsyncedMarkers.Store(s.PathDir(name), true)
 	}
 	return f, err
 }
@@ -47,7 +47,7 @@ func (s stopFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 // Open implements vfs.FS.
 func (s stopFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	if s.stopped() != nil {
-		<-time.After(stopPause)
+		<-time.After(failureDelay)
 	}
 	return s.FS.Open(name, o...)
 }
@@ -57,7 +57,7 @@ func (s stopFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.Ope
 	if err := s.stopped(); err != nil {
 		return nil, err
 	}
-	return s.guard(s.FS.OpenReadWrite(name, c, o...))
+	return s.wrapFile(s.FS.OpenReadWrite(name, c, o...))
 }
 
 // ReuseForWrite implements vfs.FS.
@@ -65,7 +65,7 @@ func (s stopFS) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) 
 	if err := s.stopped(); err != nil {
 		return nil, err
 	}
-	return s.guard(s.FS.ReuseForWrite(oldname, newname, c))
+	return s.wrapFile(s.FS.ReuseForWrite(oldname, newname, c))
 }
 
 // OpenDir implements vfs.FS; a directory is opened to be synced.
@@ -188,9 +188,9 @@ type stopDir struct {
 // failed, every error is hidden; no flush is reported as durable from then on.
 func (d stopDir) Sync() error {
 	err := d.stopFile.Sync()
-	_, moving := d.fs.moving.LoadAndDelete(d.name)
+	_, hasNewMarker := d.fs.unsyncedMarkers.LoadAndDelete(d.name)
 	if err != nil && d.stopped() == nil {
-		if !moving {
+		if !hasNewMarker {
 			return err
 		}
 		d.fs.fatal(fmt.Errorf("sync %s: %w", d.name, err))

@@ -116,7 +116,7 @@ func TestMarkerIsNotSynced(t *testing.T) {
 				case o.Kind == errorfs.OpCreate && strings.HasPrefix(base, "marker.manifest"):
 					moved.Store(true)
 					if before {
-						s.fatal(syscall.EIO)
+						s.reportFatal(syscall.EIO)
 					}
 				case o.Kind == errorfs.OpFileSync && strings.HasPrefix(base, "db-") && moved.Load() && !before:
 					return &os.PathError{Op: "sync", Path: o.Path, Err: syscall.EIO}
@@ -187,7 +187,7 @@ func TestTablesAreNotReadForEver(t *testing.T) {
 			t.Errorf("it ended by %v, want EIO", err)
 		}
 		<-time.After(time.Second)
-		if n := opens.Load(); n > int64(2*time.Second/stopPause) {
+		if n := opens.Load(); n > int64(2*time.Second/failureDelay) {
 			t.Errorf("%d opens in a second", n)
 		}
 		_ = s.Close() // it has failed

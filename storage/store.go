@@ -56,48 +56,48 @@ type Store struct {
 	// pointerMu is held during every change of the pointer file, and during the switch to the database that it names.
 	pointerMu sync.Mutex
 	// failure is the first error passed to Config.Fatal. Nothing is written after it.
-	failure atomic.Pointer[error]
-	broken  chan struct{} // closed with the first failure
+	failure      atomic.Pointer[error]
+	failedSignal chan struct{} // closed with the first failure
 	// handles counts databases that are not closed yet.
 	handles sync.WaitGroup
 	changes streamChanges
 	copying *rowCopy // guarded by commitMu; nil unless streams are being moved
 
-	in struct {
-		mu   sync.Mutex
-		held *incoming // guarded by mu; the content of INCOMING, or nil
-		busy bool      // guarded by mu; an install is in progress
+	install struct {
+		mu      sync.Mutex
+		saved   *installRecord // guarded by mu; the content of INCOMING, or nil
+		running bool           // guarded by mu; an install is in progress
 	}
 
-	mu      sync.Mutex
-	gone    error   // set in a store without a state; see Unavailable
-	h       *handle // guarded by mu; nil once the store is closed
-	ptr     Pointer // guarded by mu
-	applied Applied // guarded by mu
-	nextGen uint64  // guarded by mu; for the next db-<n> or out-<n>
+	mu            sync.Mutex
+	unavailable   error   // set in a store without a state; see Unavailable
+	active        *handle // guarded by mu; nil once the store is closed
+	pointer       Pointer // guarded by mu
+	applied       Applied // guarded by mu
+	nextDirNumber uint64  // guarded by mu; for the next db-<n> or out-<n>
 	// interrupt is closed from Interrupt until Resume.
-	hurry    chan struct{} // guarded by mu
-	hurrying bool          // guarded by mu
+	interrupt     chan struct{} // guarded by mu
+	isInterrupted bool          // guarded by mu
 }
 
 // Open opens the state of a group, or creates an empty one if Dir has none. It checks that the state reaches the snapshot
 // in the pointer file, and removes the leftovers of a crash. If the data is corrupt, the error wraps record.ErrDamaged and
 // names the file, and nothing is changed. For an unknown format version it wraps record.ErrFormat.
 func Open(cfg Config) (*Store, error) {
-	cfg.defaults()
+	cfg.applyDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	s := &Store{
 		cfg: cfg, fs: cfg.FS, log: cfg.Logger.With(zap.String("dir", cfg.Dir)),
-		broken: make(chan struct{}), hurry: make(chan struct{}),
+		failedSignal: make(chan struct{}), interrupt: make(chan struct{}),
 	}
 	if !cfg.ReadOnly {
 		if err := makeDir(s.fs, cfg.Dir); err != nil {
 			return nil, err
 		}
 	}
-	ptr, names, err := s.establish()
+	ptr, names, err := s.loadOrCreatePointer()
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	// Clean up only after the check, so that all files next to a corrupt state are preserved.
 	if !cfg.ReadOnly {
-		err = s.keepIncoming(&ptr, &applied)
+		err = s.recoverInstall(&ptr, &applied)
 		if err == nil {
 			err = s.removeLeftovers(&ptr, names)
 		}
@@ -115,14 +115,14 @@ func Open(cfg Config) (*Store, error) {
 			return nil, errors.Join(err, s.closeHandle(h))
 		}
 	}
-	s.h, s.ptr = h, ptr
+	s.active, s.pointer = h, ptr
 	s.applied = applied
 	return s, nil
 }
 
 // loadOrCreatePointer reads the pointer file. It creates an empty state if there is none, or if a crash interrupted its
 // creation. It also returns the names in the directory.
-func (s *Store) establish() (Pointer, []string, error) {
+func (s *Store) loadOrCreatePointer() (Pointer, []string, error) {
 	if s.cfg.ReadOnly && s.cfg.DB != "" {
 		return Pointer{DB: s.cfg.DB}, nil, nil
 	}
@@ -135,11 +135,11 @@ func (s *Store) establish() (Pointer, []string, error) {
 		return Pointer{}, nil, fmt.Errorf("list %s: %w", s.cfg.Dir, err)
 	}
 	slices.Sort(names)
-	s.noteGenerations(names)
+	s.initDirNumber(names)
 	if !ok {
 		// The pointer is durable before the first database exists.
 		for _, name := range names {
-			if _, isDB := generation(name, dbPrefix); isDB {
+			if _, isDB := parseDirNumber(name, dbPrefix); isDB {
 				return Pointer{}, nil, record.Damaged(s.fs.PathJoin(s.cfg.Dir, pointerFile),
 					"is missing beside %s", name)
 			}
@@ -156,18 +156,18 @@ func (s *Store) establish() (Pointer, []string, error) {
 			return Pointer{}, nil, err
 		}
 	}
-	ptr, err = s.create(ptr)
+	ptr, err = s.createFirstDB(ptr)
 	return ptr, names, err
 }
 
 // initDirNumber sets nextDirNumber above the numbers of all existing directories. Even a leftover's number is not reused,
 // because a crash may bring a removed directory back.
-func (s *Store) noteGenerations(names []string) {
-	s.nextGen = 2
+func (s *Store) initDirNumber(names []string) {
+	s.nextDirNumber = 2
 	for _, name := range names {
 		for _, prefix := range []string{dbPrefix, outPrefix} {
-			if n, ok := generation(name, prefix); ok {
-				s.nextGen = max(s.nextGen, n+1)
+			if n, ok := parseDirNumber(name, prefix); ok {
+				s.nextDirNumber = max(s.nextDirNumber, n+1)
 			}
 		}
 	}
@@ -176,10 +176,10 @@ func (s *Store) noteGenerations(names []string) {
 // removeLeftovers removes checkpoints, temporary files, and databases that neither POINTER nor INCOMING names.
 func (s *Store) removeLeftovers(ptr *Pointer, names []string) error {
 	for _, name := range names {
-		_, isDB := generation(name, dbPrefix)
-		_, isOut := generation(name, outPrefix)
+		_, isDB := parseDirNumber(name, dbPrefix)
+		_, isOut := parseDirNumber(name, outPrefix)
 		temp := name == pointerFile+tmpSuffix || name == incomingFile+tmpSuffix
-		kept := name == ptr.DB || s.in.held != nil && name == s.in.held.db
+		kept := name == ptr.DB || s.install.saved != nil && name == s.install.saved.dbName
 		if kept || (!isDB && !isOut && !temp) {
 			continue
 		}
@@ -192,7 +192,7 @@ func (s *Store) removeLeftovers(ptr *Pointer, names []string) error {
 }
 
 // createFirstDB creates an empty database and makes it durable. Only then does it clear the pointer's creating flag.
-func (s *Store) create(ptr Pointer) (Pointer, error) {
+func (s *Store) createFirstDB(ptr Pointer) (Pointer, error) {
 	if err := removeTree(s.fs, s.cfg.Dir, ptr.DB); err != nil {
 		return Pointer{}, err
 	}
@@ -200,7 +200,7 @@ func (s *Store) create(ptr Pointer) (Pointer, error) {
 	if err != nil {
 		return Pointer{}, err
 	}
-	err = h.putMeta(metaFormat, binary.BigEndian.AppendUint32(nil, FormatVersion))
+	err = h.putStoreRow(rowFormat, binary.BigEndian.AppendUint32(nil, FormatVersion))
 	if err == nil {
 		err = s.flush(h)
 	}
@@ -222,9 +222,9 @@ func (s *Store) openChecked(ptr *Pointer) (*handle, Applied, error) {
 	if err != nil {
 		return nil, Applied{}, err
 	}
-	applied, err := h.load()
+	applied, err := h.loadApplied()
 	if err == nil && applied.Reach() < ptr.Snapshot.Index {
-		err = record.Damaged(h.lists, "leads to entry %d, but its snapshot is at entry %d",
+		err = record.Damaged(h.manifestPath, "leads to entry %d, but its snapshot is at entry %d",
 			applied.Reach(), ptr.Snapshot.Index)
 	}
 	if err != nil {
@@ -240,8 +240,8 @@ func (s *Store) Close() error {
 	s.commitMu.Lock()
 	defer s.commitMu.Unlock()
 	s.mu.Lock()
-	h := s.h
-	s.h = nil
+	h := s.active
+	s.active = nil
 	s.mu.Unlock()
 	if h == nil {
 		return nil
@@ -263,13 +263,13 @@ func (s *Store) Applied() Applied {
 // DurableApplied returns the index up to which the state survives a power failure, which is the reach of the last
 // completed flush. The log must not be truncated beyond it. If it cannot be read the result is 0, which truncates nothing.
 func (s *Store) DurableApplied() uint64 {
-	h, err := s.hold()
+	h, err := s.acquireWithoutDeferred()
 	if err != nil {
 		return 0
 	}
 	defer s.release(h)
 	reach, err := h.durableReach()
-	if s.failed() != nil { // checked after the read; see manifestFS
+	if s.checkFailed() != nil { // checked after the read; see manifestFS
 		return 0
 	}
 	if err != nil {
@@ -281,7 +281,7 @@ func (s *Store) DurableApplied() uint64 {
 
 // Flush makes everything committed so far durable. On a full disk it fails.
 func (s *Store) Flush() error {
-	if err := s.writable(); err != nil {
+	if err := s.checkWritable(); err != nil {
 		return err
 	}
 	h, err := s.acquire()
@@ -296,29 +296,29 @@ func (s *Store) Flush() error {
 func (s *Store) Pointer() Pointer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	p := s.ptr
+	p := s.pointer
 	p.Snapshot.Conf = slices.Clone(p.Snapshot.Conf)
 	return p
 }
 
 // reportFatal marks the store as failed, which stops all writes, and calls Config.Fatal.
-func (s *Store) fatal(err error) {
+func (s *Store) reportFatal(err error) {
 	if s.failure.CompareAndSwap(nil, &err) {
-		close(s.broken)
+		close(s.failedSignal)
 	}
 	s.cfg.Fatal(err)
 }
 
 // checkWritable returns an error if the store is read-only or has failed.
-func (s *Store) writable() error {
+func (s *Store) checkWritable() error {
 	if s.cfg.ReadOnly {
 		return fmt.Errorf("storage: %s is open read-only", s.cfg.Dir)
 	}
-	return s.failed()
+	return s.checkFailed()
 }
 
 // checkFailed returns an error if the store has failed.
-func (s *Store) failed() error {
+func (s *Store) checkFailed() error {
 	if err := s.failure.Load(); err != nil {
 		return fmt.Errorf("storage: failed before: %w", *err)
 	}
@@ -328,7 +328,7 @@ func (s *Store) failed() error {
 // acquire returns the active database and keeps it open until release. It first writes the deferred commits, so that
 // reads see them.
 func (s *Store) acquire() (*handle, error) {
-	h, err := s.hold()
+	h, err := s.acquireWithoutDeferred()
 	if err != nil {
 		return nil, err
 	}
@@ -340,17 +340,17 @@ func (s *Store) acquire() (*handle, error) {
 }
 
 // acquireWithoutDeferred is acquire for callers that do not need to see deferred commits.
-func (s *Store) hold() (*handle, error) {
+func (s *Store) acquireWithoutDeferred() (*handle, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.gone != nil {
-		return nil, fmt.Errorf("storage: %w", s.gone)
+	if s.unavailable != nil {
+		return nil, fmt.Errorf("storage: %w", s.unavailable)
 	}
-	if s.h == nil {
+	if s.active == nil {
 		return nil, fmt.Errorf("storage: %w", record.ErrClosed)
 	}
-	s.h.refs++
-	return s.h, nil
+	s.active.refs++
+	return s.active, nil
 }
 
 // release drops a reference to a handle, and closes the database if that was the last one.
@@ -360,8 +360,8 @@ func (s *Store) release(h *handle) {
 	last := h.refs == 0
 	s.mu.Unlock()
 	if last {
-		if err := s.finish(h); err != nil {
-			s.fatal(fmt.Errorf("close %s: %w", h.path, err))
+		if err := s.closeRetired(h); err != nil {
+			s.reportFatal(fmt.Errorf("close %s: %w", h.path, err))
 		}
 	}
 }
@@ -370,14 +370,14 @@ func (s *Store) release(h *handle) {
 // when the last reference is dropped.
 func (s *Store) retire(h *handle, remove bool) error {
 	s.mu.Lock()
-	h.remove = remove
+	h.removeOnClose = remove
 	h.refs--
 	last := h.refs == 0
 	s.mu.Unlock()
 	if !last {
 		return nil
 	}
-	return s.finish(h)
+	return s.closeRetired(h)
 }
 
 // SetAside quarantines a group's state directory. It renames dir to "damaged-<name>-<n>" in the same parent, with the

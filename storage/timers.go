@@ -27,21 +27,21 @@ func parseTimerKey(key []byte) record.Timer {
 func (b *Batch) PutTimer(stream record.StreamID, t record.Timer) {
 	at := len(b.arena)
 	b.arena = timerKey(b.arena, stream, t)
-	b.put(at, len(b.arena), nil)
+	b.addPut(at, len(b.arena), nil)
 }
 
 // DeleteTimer removes a timer.
 func (b *Batch) DeleteTimer(stream record.StreamID, t record.Timer) {
 	at := len(b.arena)
 	b.arena = timerKey(b.arena, stream, t)
-	b.del(at)
+	b.addDelete(at)
 }
 
 // DeleteTimers removes all timers of a stream.
 func (b *Batch) DeleteTimers(stream record.StreamID) {
 	at := len(b.arena)
 	b.arena = appendStream(b.arena, prefixTimer, stream)
-	b.delPrefix(at)
+	b.deletePrefix(at)
 }
 
 // Timers calls f for the timers of a stream, in order, starting at from, until f returns false. The scan visits at most
@@ -54,7 +54,7 @@ func (s *Store) Timers(
 	if err != nil {
 		return nil, err
 	}
-	view := newView(&meter{owner: s, h: h, rows: h.db, limit: seekCost + rows})
+	view := newView(&meter{owner: s, handle: h, reader: h.db, limit: seekCost + rows})
 	upper := appendSuccessor(nil, appendStream(nil, prefixTimer, stream))
 	err = view.scan(timerKey(nil, stream, from), upper, func(it *pebble.Iterator) (bool, error) {
 		if len(it.Key()) != timerKeySize {

@@ -29,7 +29,7 @@ func (s *Store) ReadLimited(rows int) (record.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newView(&meter{owner: s, h: h, rows: h.db, limit: rows}), nil
+	return newView(&meter{owner: s, handle: h, reader: h.db, limit: rows}), nil
 }
 
 // ReadSnapshot returns a view of the state as it is now, for long reads on another goroutine. They fail with
@@ -42,14 +42,14 @@ func (s *Store) ReadSnapshot(cancel <-chan struct{}) (record.View, error) {
 		return nil, err
 	}
 	snap := h.db.NewSnapshot()
-	return newView(&meter{owner: s, h: h, rows: snap, snap: snap, limit: math.MaxInt, cancel: cancel}), nil
+	return newView(&meter{owner: s, handle: h, reader: snap, snapshot: snap, limit: math.MaxInt, cancel: cancel}), nil
 }
 
 // meteredView reuses the readers of Store, which go through its meter if it has one.
 type meteredView struct{ *Store }
 
 func newView(m *meter) meteredView {
-	m.forward[0] = math.MaxUint8
+	m.forwardLimit[0] = math.MaxUint8
 	return meteredView{&Store{meter: m}}
 }
 
@@ -71,11 +71,11 @@ func (v meteredView) ReadConsumers(id record.StreamID, f func(record.ConsumerID,
 func (v meteredView) Close() error {
 	m := v.meter
 	err := m.closeIterators()
-	if m.snap != nil {
-		err = errors.Join(err, m.snap.Close())
+	if m.snapshot != nil {
+		err = errors.Join(err, m.snapshot.Close())
 	}
-	m.owner.release(m.h)
-	return m.h.wrap(err)
+	m.owner.release(m.handle)
+	return m.handle.wrapCorruption(err)
 }
 
 // meter counts the rows that a view reads and stops its iterators.
@@ -84,20 +84,20 @@ func (v meteredView) Close() error {
 // SkipPoint, and compares the next key with the caller's limit slice. The meter therefore counts keys in SkipPoint, with
 // limits that lie beyond all keys. To stop the iterator in the middle of a step, it overwrites them with the opposite end.
 type meter struct {
-	owner  *Store
-	h      *handle
-	rows   pebble.Reader
-	snap   *pebble.Snapshot // nil for a limited view
-	cancel <-chan struct{}
-	idle   []*pebble.Iterator // for reuse: a seek costs a fraction of a new iterator
+	owner         *Store
+	handle        *handle
+	reader        pebble.Reader
+	snapshot      *pebble.Snapshot // nil for a limited view
+	cancel        <-chan struct{}
+	idleIterators []*pebble.Iterator // for reuse: a seek costs a fraction of a new iterator
 
-	used, limit, yielded int     // in rows
-	forward, backward    [1]byte // the key limits that the iterators share
-	stopped              error
+	used, limit, usedAtLastYield int     // in rows
+	forwardLimit, backwardLimit  [1]byte // the key limits that the iterators share
+	stopErr                      error
 }
 
 func (m *meter) closeIterators() (err error) {
-	for _, it := range m.idle {
+	for _, it := range m.idleIterators {
 		err = errors.Join(err, it.Close())
 	}
 	return err
@@ -107,11 +107,11 @@ func (m *meter) closeIterators() (err error) {
 func (m *meter) charge(rows int, key []byte) {
 	m.used += rows
 	switch {
-	case m.stopped != nil:
+	case m.stopErr != nil:
 	case m.used >= m.limit:
-		m.stop(limitAt(key))
-	case m.snap != nil && m.used-m.yielded >= yieldEvery:
-		m.yielded = m.used
+		m.stop(limitErrorAt(key))
+	case m.snapshot != nil && m.used-m.usedAtLastYield >= yieldEvery:
+		m.usedAtLastYield = m.used
 		select {
 		case <-m.cancel:
 			m.stop(fmt.Errorf("storage: snapshot read canceled: %w", record.ErrClosed))
@@ -122,15 +122,15 @@ func (m *meter) charge(rows int, key []byte) {
 }
 
 func (m *meter) stop(err error) {
-	m.stopped = err
-	m.forward[0], m.backward[0] = 0, math.MaxUint8
+	m.stopErr = err
+	m.forwardLimit[0], m.backwardLimit[0] = 0, math.MaxUint8
 }
 
 // limitErrorAt returns the record.LimitError that tells the caller to continue after key.
-func limitAt(key []byte) error {
+func limitErrorAt(key []byte) error {
 	switch {
 	case len(key) == messageKeySize && key[0] == prefixMessage:
-		return &record.LimitError{Seq: lastWord(key)}
+		return &record.LimitError{Seq: trailingUint64(key)}
 	case len(key) == timerKeySize && key[0] == prefixTimer:
 		return &record.LimitError{Timer: parseTimerKey(key)}
 	case len(key) >= jobPrefixSize && key[0] == prefixJob:
@@ -149,80 +149,80 @@ func limitAt(key []byte) error {
 
 func (m *meter) get(key []byte, f func(val []byte) error) (ok bool, err error) {
 	m.charge(seekCost, nil)
-	if m.stopped != nil {
-		return false, m.stopped
+	if m.stopErr != nil {
+		return false, m.stopErr
 	}
-	return m.h.getFrom(m.rows, key, func(val []byte) error {
+	return m.handle.getFrom(m.reader, key, func(val []byte) error {
 		m.charge(len(val)/bytesPerRow, nil)
 		return f(val)
 	})
 }
 
-func (m *meter) iterate(lower, upper []byte, f func(c walker) error) (err error) {
+func (m *meter) iterate(lower, upper []byte, f func(c rowIterator) error) (err error) {
 	m.charge(seekCost, nil)
-	if m.stopped != nil {
-		return m.stopped
+	if m.stopErr != nil {
+		return m.stopErr
 	}
-	c := walker{h: m.h, meter: m, forward: m.forward[:], backward: m.backward[:]}
-	if n := len(m.idle); n > 0 {
-		c.it, m.idle = m.idle[n-1], m.idle[:n-1]
-		c.it.SetBounds(lower, upper)
+	c := rowIterator{handle: m.handle, meter: m, forwardLimit: m.forwardLimit[:], backwardLimit: m.backwardLimit[:]}
+	if n := len(m.idleIterators); n > 0 {
+		c.iter, m.idleIterators = m.idleIterators[n-1], m.idleIterators[:n-1]
+		c.iter.SetBounds(lower, upper)
 	} else {
 		chargeKey := func(key []byte) (skip bool) {
 			m.charge(1, key)
 			return false
 		}
-		c.it, err = m.rows.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, SkipPoint: chargeKey})
+		c.iter, err = m.reader.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper, SkipPoint: chargeKey})
 		if err != nil {
-			return m.h.wrap(err)
+			return m.handle.wrapCorruption(err)
 		}
 	}
 	err = f(c)
-	m.idle = append(m.idle, c.it)
-	return errors.Join(err, m.h.wrap(c.it.Error()))
+	m.idleIterators = append(m.idleIterators, c.iter)
+	return errors.Join(err, m.handle.wrapCorruption(c.iter.Error()))
 }
 
 // rowIterator is an iterator that a meter can stop. Without a meter the limits are nil.
-type walker struct {
-	it                *pebble.Iterator
-	h                 *handle
-	meter             *meter
-	forward, backward []byte
+type rowIterator struct {
+	iter                        *pebble.Iterator
+	handle                      *handle
+	meter                       *meter
+	forwardLimit, backwardLimit []byte
 }
 
-func (c walker) seek(key []byte) pebble.IterValidityState {
-	return c.it.SeekGEWithLimit(key, c.forward)
+func (c rowIterator) seek(key []byte) pebble.IterValidityState {
+	return c.iter.SeekGEWithLimit(key, c.forwardLimit)
 }
 
-func (c walker) seekBelow(key []byte) pebble.IterValidityState {
-	return c.it.SeekLTWithLimit(key, c.backward)
+func (c rowIterator) seekBelow(key []byte) pebble.IterValidityState {
+	return c.iter.SeekLTWithLimit(key, c.backwardLimit)
 }
 
-func (c walker) next() pebble.IterValidityState {
+func (c rowIterator) next() pebble.IterValidityState {
 	if c.meter != nil {
-		c.meter.charge(len(c.it.Value())/bytesPerRow, c.it.Key())
+		c.meter.charge(len(c.iter.Value())/bytesPerRow, c.iter.Key())
 	}
-	return c.it.NextWithLimit(c.forward)
+	return c.iter.NextWithLimit(c.forwardLimit)
 }
 
 // stopError returns the meter's error if the iterator stopped at its limit, and otherwise nil.
-func (c walker) end(at pebble.IterValidityState) error {
-	if at == pebble.IterAtLimit {
-		return c.meter.stopped
+func (c rowIterator) stopError(state pebble.IterValidityState) error {
+	if state == pebble.IterAtLimit {
+		return c.meter.stopErr
 	}
 	return nil
 }
 
 // iterate calls f with an iterator over the rows with keys in [lower, upper).
-func (s *Store) iterate(lower, upper []byte, f func(c walker) error) error {
+func (s *Store) iterate(lower, upper []byte, f func(c rowIterator) error) error {
 	if s.meter != nil {
 		return s.meter.iterate(lower, upper, f)
 	}
-	return s.view(func(h *handle) error {
+	return s.withHandle(func(h *handle) error {
 		it, err := h.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 		if err != nil {
-			return h.wrap(err)
+			return h.wrapCorruption(err)
 		}
-		return errors.Join(f(walker{it: it, h: h}), h.wrap(errors.Join(it.Error(), it.Close())))
+		return errors.Join(f(rowIterator{iter: it, handle: h}), h.wrapCorruption(errors.Join(it.Error(), it.Close())))
 	})
 }
