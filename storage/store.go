@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"go.uber.org/zap"
 
@@ -378,6 +379,32 @@ func (s *Store) retire(h *handle, remove bool) error {
 		return nil
 	}
 	return s.closeRetired(h)
+}
+
+// closeHandle closes a database. It ignores a full disk, because Pebble then writes only the end of an empty write-ahead log.
+func (s *Store) closeHandle(h *handle) error {
+	defer s.handles.Done()
+	err := h.db.Close()
+	if errors.Is(err, syscall.ENOSPC) {
+		s.log.Debug("closed on a full disk", zap.String("db", h.name), zap.Error(err))
+		err = nil
+	}
+	return errors.Join(err, h.lock.Close())
+}
+
+// closeRetired closes a database after its last reference is released, and removes it if a snapshot has replaced it.
+func (s *Store) closeRetired(h *handle) error {
+	err := s.closeHandle(h)
+	if !h.removeOnClose || err != nil {
+		return err
+	}
+	err = removeTree(s.fs, s.cfg.Dir, h.name)
+	if errors.Is(err, syscall.ENOSPC) { // the next Open removes the rest
+		s.log.Warn("the disk is too full to remove a replaced database; the next start removes it",
+			zap.String("db", h.name), zap.Error(err))
+		return nil
+	}
+	return err
 }
 
 // SetAside quarantines a group's state directory. It renames dir to "damaged-<name>-<n>" in the same parent, with the
