@@ -10,22 +10,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// SegmentReport is what Check found in one listed segment.
+// SegmentReport is the result of Check for one listed segment.
 type SegmentReport struct {
-	// File is the full name, Number and Use are of its header.
+	// File is the full path. Number and Use are the segment number and use ID in its header.
 	File        string
 	Number, Use uint64
-	// Size is that of the file; End is where its valid batches end.
+	// Size is the file's size, and End the offset at which its valid batches end.
 	Size, End int64
-	// Batches and Entries were verified, entries that are truncated by now included.
+	// Batches and Entries count the verified ones, including entries that were truncated later.
 	Batches, Entries int
 }
 
-// Report is what Check found.
+// Report is the result of Check.
 type Report struct {
-	// Segments are the listed segments up to the first damaged one, oldest first.
+	// Segments are the listed segments up to the first corrupt one, oldest first.
 	Segments []SegmentReport
-	// Unlisted are spare segments and left-overs of a crash.
+	// Unlisted are spare segments and the leftovers of a crash.
 	Unlisted []string
 	// FirstIndex, LastIndex and LastTerm are 0 for an empty log.
 	FirstIndex, LastIndex, LastTerm uint64
@@ -34,16 +34,16 @@ type Report struct {
 	Candidate       []byte
 	// TruncationTerm is that of the newest suffix truncation or reset.
 	TruncationTerm uint64
-	// SealPayload is the newest one.
+	// SealPayload is the newest seal payload.
 	SealPayload []byte
-	// Sealed says that a seal covers the last batch; Torn that an unfinished batch lies behind it, which
-	// Open will cut.
+	// Sealed is true if a seal follows the last batch. Torn is true if an incomplete batch follows it, which Open will
+	// truncate.
 	Sealed, Torn bool
 }
 
-// Check reads and verifies all of a log that no process has open, and changes nothing. A log that does not
-// exist yet gives an empty report. The error is what Open would return; the report then says what was intact
-// before the damage.
+// Check verifies a whole log without changing it. No process may have the log open. A log that does not exist yet gives
+// an empty report. The error is the one that Open would return; the report then describes the intact part before the
+// corruption.
 func Check(fs vfs.FS, dir string) (Report, error) {
 	c := &checkWatcher{}
 	ld, err := load(fs, dir, c)
@@ -51,6 +51,7 @@ func Check(fs vfs.FS, dir string) (Report, error) {
 	return c.report(ld), err
 }
 
+// checkWatcher is a loadWatcher that collects a SegmentReport for each segment.
 type checkWatcher struct {
 	segs    []*segment
 	reports []SegmentReport
@@ -92,9 +93,9 @@ func (c *checkWatcher) report(ld *loaded) Report {
 	}
 }
 
-// Dump writes a readable listing of the files, batches and records of a log that no process has open, and
-// changes nothing. Payloads are shown by their length. Damage ends the listing: it is the last line and the
-// returned error.
+// Dump writes a readable listing of the files, batches and records of a log, without changing it. No process may have the
+// log open. Payloads are shown by their length. Corruption ends the listing, and is both its last line and the returned
+// error.
 func Dump(fs vfs.FS, dir string, w io.Writer) error {
 	d := &dumper{w: w}
 	ld, err := load(fs, dir, d)
@@ -113,6 +114,7 @@ func Dump(fs vfs.FS, dir string, w io.Writer) error {
 	return d.err
 }
 
+// dumper is a loadWatcher that prints the listing of Dump. It stops at the first write error.
 type dumper struct {
 	w   io.Writer
 	err error
@@ -140,7 +142,7 @@ func (d *dumper) batch(h batchHeader, recs []record) {
 	}
 }
 
-// describe is the record's line in a dump.
+// dumpText returns the record's line in a dump.
 func (r *record) describe() string {
 	switch r.kind {
 	case recordEntry:

@@ -13,7 +13,7 @@ import (
 const (
 	// DefaultSegmentSize is the size of a segment file of an event group.
 	DefaultSegmentSize = 64 << 20
-	// MinSegmentSize leaves room for the head record and an entry worth the name.
+	// MinSegmentSize leaves space for the head record and an entry of a useful size.
 	MinSegmentSize = 16 << 10
 	// MaxSegmentSize keeps offsets within 32 bits.
 	MaxSegmentSize = 1 << 30
@@ -32,12 +32,12 @@ const (
 	MaxExt = 1<<16 - 1
 )
 
-// Config describes one log. Nothing of it can be changed after Open.
+// Config configures one log. It cannot be changed after Open.
 type Config struct {
 	// FS holds the files. Required.
 	FS vfs.FS
-	// Dir is the log's own directory, created by Open when missing. Required. The log takes no lock: that
-	// only one process uses the directory is the caller's business.
+	// Dir is the log's own directory, which Open creates if it is missing. Required. The log takes no lock, so the caller
+	// must ensure that only one process uses the directory.
 	Dir string
 	// SegmentSize is the size of new segment files in bytes; 0 means DefaultSegmentSize. It bounds the size
 	// of one entry (MaxEntryBytes). Files of another size stay readable and writable.
@@ -56,11 +56,11 @@ type Config struct {
 	// Recycle is the number of dropped segments kept for re-use; 0 means DefaultRecycle, negative none.
 	Recycle int
 	// SyncPrepare prepares the next segment inside the call that needs it, instead of ahead of it on a
-	// goroutine. With SealAfter 0 the log then starts no goroutine at all, as virtual-time tests need it.
+	// goroutine. With SealAfter 0 the log then starts no goroutine at all, which tests in virtual time need.
 	SyncPrepare bool
 	// ObserveSync, if set, is called with the duration of each data sync. It must not block.
 	ObserveSync func(time.Duration)
-	// Logger receives what an operator should know; nil discards it.
+	// Logger receives warnings and errors for operators; nil discards them.
 	Logger *zap.Logger
 }
 
@@ -95,19 +95,19 @@ func (c Config) validate() error {
 	return nil
 }
 
-// controlReserve is the room at a segment's end that entries may not use: votes and truncations still go
-// through when the disk has no room for another segment, and truncations are what makes room.
+// controlReserve is the space at a segment's end that entries may not use. It lets votes and truncations succeed when the
+// disk has no space for another segment, and truncations free space.
 func controlReserve(segmentSize int64) int64 {
 	return min(segmentSize/16, 64<<10)
 }
 
-// maxEntryBytes is the largest Ext plus Data of an entry: it must fit into a fresh segment behind the
+// maxEntryBytes is the largest Ext plus Data of an entry, which must fit into a new segment after the
 // largest possible head record.
 func maxEntryBytes(segmentSize int64) int64 {
 	return freshCapacity(segmentSize) - entryOverhead
 }
 
-// freshCapacity is the room for entry records in a segment that holds nothing else but its head.
+// freshCapacity is the space for entry records in a segment that holds only its head record.
 func freshCapacity(segmentSize int64) int64 {
 	return segmentSize - controlReserve(segmentSize) - segmentHeaderSize - batchHeaderSize -
 		maxHeadRecord - batchAlign

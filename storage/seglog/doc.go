@@ -2,6 +2,19 @@
 // the term of the latest truncation, which must stay consistent with the entries. It serves one Raft group, but does
 // not depend on Raft. A log owns one directory of a vfs.FS, and the caller ensures that only one process uses it.
 //
+// # Main paths
+//
+// Append (write.go) validates the entries, encodes them as one batch (record.go), writes and syncs it at the end of the
+// active segment, and only then updates the in-memory state (state.go) that readers see. If the batch does not fit,
+// Append takes a prepared segment from the pool (pool.go). Votes and truncations (vote.go, truncate.go) are written in
+// the same way, as control records. Get (read.go) reads from the in-memory tail (tail.go) or from a segment.
+//
+// Open (log.go) rebuilds the state by replaying all live segments (replay.go), which scan.go verifies batch by batch.
+// Check, Dump and Salvage replay them for offline tools.
+//
+// Segment files are reused. Each use of a file has a random use ID, which distinguishes its batches from older bytes. The
+// chain value is the running checksum within a segment. A seal marks the last batch as complete; see "Seals".
+//
 // # Guarantees
 //
 //   - Append, SetVote, SetTerm, TruncateSuffix, TruncatePrefix and Reset return nil only after an fsync. After a crash
@@ -85,7 +98,7 @@
 //	   6  reset            current term (8)
 //	   7  payload          the caller's bytes; the only record of a seal
 //
-// Exactly the first record of a segment is a head, which sums up all earlier segments. An earlier segment is released
+// The first record of a segment, and no other, is a head, which summarizes all earlier segments. An earlier one is released
 // only after a later head is durable. A replay starts from the oldest head and checks the later ones.
 //
 // # Truncation
@@ -126,10 +139,10 @@
 // Otherwise it is a torn write: the log ends before it, Recovery reports it, and the next batch overwrites it.
 //
 // Three faults look the same as a torn write: corruption of the last batch before a seal or another batch reaches the
-// disk, the loss of the last batch with everything after it, and an older copy of only the last segment. The marks that
-// other replicas hold detect these. The first two leave the log unsealed. With Config.AwaitConfirm it stays unsealed,
-// even through Close, until the caller has compared its end with other replicas and calls Confirm. The missing seal
-// thus records the doubt without a write or disk space.
+// disk, the loss of the last batch with everything after it, and an older copy of only the last segment. Other replicas
+// detect these, because they record the highest index that this one has acknowledged. The first two leave the log
+// unsealed. With Config.AwaitConfirm it stays unsealed, even through Close, until the caller has compared its end with
+// other replicas and calls Confirm. The missing seal thus records the possible loss without a write or disk space.
 //
 // A sector that holds the end of one batch and the start of the next is written twice. Like any log without sector
 // padding, this one needs a disk that does not lose bytes while it rewrites them unchanged.

@@ -22,7 +22,7 @@ const (
 	segmentSuffix     = ".seg"
 	tempSuffix        = ".tmp"
 	listName          = "SEGMENTS"
-	// maxListed bounds what a list may claim, so that a wrong count cannot ask for much memory.
+	// maxListed limits the number of segments in a list, so that a corrupt count cannot cause a large allocation.
 	maxListed = 1 << 20
 )
 
@@ -39,7 +39,7 @@ func segmentNumber(name string) (uint64, bool) {
 }
 
 // appendPreamble starts a file: magic, version and their own checksum. Every format version keeps these 16
-// bytes, so that a future format is told from a flipped bit.
+// bytes, so that a future format can be distinguished from a flipped bit.
 func appendPreamble(b []byte, magic string) []byte {
 	start := len(b)
 	b = append(b, magic...)
@@ -95,8 +95,8 @@ func decodeSegmentHeader(file string, b []byte) (segmentHeader, error) {
 	return h, nil
 }
 
-// listEntry is one live segment. end and chain are the segment's final position when it is not the last one,
-// and a lower bound of what was durable when it is.
+// listEntry describes one live segment in the file SEGMENTS. end and chain are the segment's final position. For the last
+// segment they are its durable position when the list was written, and it may have grown since.
 type listEntry struct {
 	number uint64
 	use    uint64
@@ -150,8 +150,8 @@ func decodeList(file string, b []byte) ([]listEntry, error) {
 	return entries, nil
 }
 
-// replaceList makes entries the live segments: the list is either the old or the new one after a crash, and
-// surely the new one once nil is returned. started says whether the rename may have happened when it fails.
+// replaceList atomically replaces the list of live segments. The new list is durable once err is nil. After an error,
+// started reports whether the rename may have happened.
 func replaceList(fs vfs.FS, dir string, dirFile vfs.File, entries []listEntry) (started bool, err error) {
 	temp := fs.PathJoin(dir, listName+tempSuffix)
 	if err := writeFile(fs, temp, encodeList(entries)); err != nil {
@@ -182,9 +182,8 @@ func writeFile(fs vfs.FS, name string, b []byte) error {
 	return f.Close()
 }
 
-// syncAncestors makes the path to dir durable. It goes all the way up, since a process that was killed may
-// have made any part of the path and synced none of it. A directory that may not be opened is not one it
-// made.
+// syncAncestors makes the path to dir durable. It syncs every ancestor, because a killed process may have created any
+// part of the path without syncing it. It skips a directory that it may not open, which that process cannot have created.
 func syncAncestors(fs vfs.FS, dir string) error {
 	for {
 		parent := fs.PathDir(dir)

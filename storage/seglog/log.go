@@ -15,33 +15,35 @@ import (
 type Log struct {
 	cfg  Config
 	pool *pool
-	// opened carries the monotonic clock against which the atomics below count.
+	// opened is the time of Open. The times below are measured from it, on the monotonic clock.
 	opened   time.Time
 	recovery Recovery
 
-	// w is the writer's: one write at a time, from its first check to its last disk operation.
+	// writer is the state of the write path. A write holds its lock from the first check to the last disk operation.
 	w struct {
 		mu      sync.Mutex
 		closed  bool
 		dirFile vfs.File
 		enc     batch
-		// sealed says that a seal lies at the end of the active segment. The next batch overwrites it.
+		// sealed is true if a seal lies at the end of the active segment. The next batch overwrites it.
 		sealed bool
-		// durable and inSeal are the payload versions in the newest batch and in the seal that have one.
+		// The versions of the seal payload that were last written in a batch, and in a seal.
 		durable, inSeal uint64
 		// payloadAt is when a batch last carried a payload, as time since opened.
 		payloadAt time.Duration
 	}
 
-	// view is what readers see. Only the holder of w.mu changes it, except for the payload.
+	// view is the state that readers see. Only the holder of writer.mu changes it, and may therefore read it without
+	// view.mu. The exceptions are the seal payload and the cache of OldestTime.
 	view struct {
 		mu     sync.RWMutex
 		st     state
 		tail   tail
 		closed bool
-		// version counts the payloads that were set.
+		// payloadVersion increases with each SetSealPayload.
 		version uint64
-		// oldest caches the time of the entry oldestOf. cuts counts what can put another entry there.
+		// oldestTime caches the time of the entry at oldestIndex. truncations counts the suffix truncations and resets,
+		// which can put another entry at that index.
 		oldest   int64
 		oldestOf uint64
 		cuts     uint64
@@ -50,9 +52,9 @@ type Log struct {
 	failed atomic.Pointer[error]
 	// unconfirmed suppresses seals; see Config.AwaitConfirm.
 	unconfirmed atomic.Bool
-	// inFlight is when the running write began, as ns since opened plus 1; 0 when none runs.
+	// inFlight is when the running write began, as ns since opened plus 1. It is 0 when no write is running.
 	inFlight atomic.Int64
-	// written is when the last batch became durable, as ns since opened.
+	// lastWrite is when the last batch became durable, as ns since opened.
 	written atomic.Int64
 
 	counters counters
@@ -65,28 +67,28 @@ type Log struct {
 	wg   sync.WaitGroup
 }
 
-// Recovery says what Open found.
+// Recovery describes the log as Open found it.
 type Recovery struct {
-	// Segments is the number of live segments, Bytes what their batches take, Entries the live entries.
+	// Segments is the number of live segments, Bytes the size of their batches, and Entries the number of live entries.
 	Segments int
 	Bytes    int64
 	Entries  uint64
-	// Sealed says that a seal covered the last batch: nothing can have been cut unnoticed.
+	// Sealed is true if a seal followed the last batch, which proves that no batch was lost from the end.
 	Sealed bool
-	// Torn says that an unfinished batch was cut off, which began at TornOffset of TornFile and announced
-	// TornRecords records (0 if even its header was unfinished). It had not been acknowledged, unless it was
-	// hit by damage before it could be sealed.
+	// Torn is true if an incomplete batch was truncated. It began at TornOffset of TornFile, and its header counted
+	// TornRecords records (0 if the header was incomplete too). It had not been acknowledged, unless it was corrupted
+	// before it could be sealed.
 	Torn        bool
 	TornFile    string
 	TornOffset  int64
 	TornRecords int
-	// Removed are files that a crash had left over.
+	// Removed lists the leftovers of a crash that Open removed.
 	Removed []string
 }
 
 // Open opens the log in cfg.Dir, or creates one if the directory holds none. It reads and verifies all live
-// segments. A *DamageError means that something which was durable is wrong or missing; nothing is changed
-// then. ErrVersion means that the files are of another format.
+// segments. A *DamageError means that durable data is corrupt or missing; nothing is changed then. ErrVersion means
+// that the files have another format version.
 func Open(cfg Config) (*Log, error) {
 	cfg = cfg.defaults()
 	if err := cfg.validate(); err != nil {
@@ -106,6 +108,7 @@ func Open(cfg Config) (*Log, error) {
 	return l, nil
 }
 
+// recoverFromDisk replays the log's files, or creates an empty log, and prepares it for writes.
 func (l *Log) recover() (err error) {
 	ld, err := load(l.cfg.FS, l.cfg.Dir, nil)
 	defer func() {
@@ -140,10 +143,11 @@ func (l *Log) recover() (err error) {
 	return nil
 }
 
-// settle makes durable what was read, sorts out the left-overs and makes the last segment writable.
+// prepareFiles syncs the files that were replayed, reuses or removes the unlisted ones, and opens the last segment for
+// writing.
 func (l *Log) settle(ld *loaded) error {
-	// The process before this one may have been killed between a rename or write and its sync. What is
-	// served from now on must not vanish in a later power loss.
+	// The previous process may have been killed between a rename or write and its sync. Entries that are served from now
+	// on must survive a later power failure.
 	if err := l.w.dirFile.Sync(); err != nil {
 		return fmt.Errorf("seglog: sync %s: %w", l.cfg.Dir, err)
 	}
@@ -175,7 +179,7 @@ func (l *Log) settle(ld *loaded) error {
 	return nil
 }
 
-// create makes the first segment and the first list. A crash before the list is durable leaves no log.
+// createEmptyLog creates the first segment and the first list. A crash before the list is durable leaves no log.
 func (l *Log) create(ld *loaded) error {
 	if err := syncAncestors(l.cfg.FS, l.cfg.Dir); err != nil {
 		return err
@@ -195,6 +199,7 @@ func (l *Log) create(ld *loaded) error {
 	return nil
 }
 
+// initFromReplay sets the log's in-memory state and its Recovery from the result of the replay.
 func (l *Log) adopt(ld *loaded) {
 	l.view.st = ld.st
 	l.view.tail = tail{budget: l.cfg.TailBytes}
@@ -224,14 +229,14 @@ func (l *Log) adopt(ld *loaded) {
 func (l *Log) start() {
 	if l.cfg.SealAfter > 0 {
 		l.wg.Go(l.sealer)
-		l.wake <- struct{}{} // what was recovered may be unsealed
+		l.wake <- struct{}{} // the recovered log may be unsealed
 	}
 	if !l.cfg.SyncPrepare {
 		l.wg.Go(l.preparer)
 	}
 }
 
-// preparer prepares segments ahead of their use, one a signal. It ends when stop is closed.
+// runPreparer prepares one segment ahead of its use for each signal. It returns when stop is closed.
 func (l *Log) preparer() {
 	for {
 		select {
@@ -282,7 +287,7 @@ func (l *Log) Close() error {
 	return err
 }
 
-// Recovery reports what Open found.
+// Recovery describes the log as Open found it.
 func (l *Log) Recovery() Recovery {
 	r := l.recovery
 	r.Removed = slices.Clone(r.Removed)
@@ -327,10 +332,10 @@ func (l *Log) Term(index uint64) (uint64, error) {
 	return l.view.st.termOf(index), nil
 }
 
-// MaxEntryBytes is the largest Ext plus Data that Append takes in one entry.
+// MaxEntryBytes is the largest Ext plus Data that Append accepts in one entry.
 func (l *Log) MaxEntryBytes() int64 { return maxEntryBytes(l.cfg.SegmentSize) }
 
-// fail makes the log refuse every further write. The first cause stays.
+// fail makes the log reject every further write. It returns the error of the first failure.
 func (l *Log) fail(cause error) error {
 	err := fmt.Errorf("%w: %w", ErrFailed, cause)
 	if l.failed.CompareAndSwap(nil, &err) {
@@ -340,8 +345,8 @@ func (l *Log) fail(cause error) error {
 	return *l.failed.Load()
 }
 
-// begin checks that the log takes writes and notes that one is in flight. The caller holds w.mu and then
-// calls end.
+// beginWrite checks that the log accepts writes, and records that one is in flight. The caller holds writer.mu, and must
+// call endWrite.
 func (l *Log) begin() error {
 	if l.w.closed {
 		return ErrClosed
@@ -357,8 +362,8 @@ func (l *Log) end() { l.inFlight.Store(0) }
 
 func (l *Log) elapsed() time.Duration { return time.Since(l.opened) }
 
-// InFlightSince returns when the running write or sync began, if one runs. It takes no lock, so that it
-// answers while the disk hangs.
+// InFlightSince returns when the running write or sync began, if there is one. It takes no lock, so that it
+// works while the disk hangs.
 func (l *Log) InFlightSince() (time.Time, bool) {
 	n := l.inFlight.Load()
 	if n == 0 {

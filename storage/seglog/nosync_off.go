@@ -2,5 +2,5 @@
 
 package seglog
 
-// syncBatches is false only in builds with the planted bug, which prove that the crash tests can fail.
+// syncBatches is false only in builds with an injected bug, which prove that the crash tests can fail.
 const syncBatches = true

@@ -2,5 +2,5 @@
 
 package seglog
 
-// syncBatches plants a bug: batches are reported durable without a sync. Crash tests must notice.
+// syncBatches injects a bug: batches are reported as durable without a sync. The crash tests must detect it.
 const syncBatches = false

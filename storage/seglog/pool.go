@@ -12,35 +12,35 @@ import (
 )
 
 const (
-	// zeroChunk is how much of a fresh segment is zeroed between two syncs, so that the zeroing does not
-	// build a queue in front of the running log's syncs.
+	// zeroChunk is how many bytes of a new segment are zeroed between two syncs, so that the log's own syncs do not
+	// queue behind a large write.
 	zeroChunk = 4 << 20
-	// prepareRetry is how long the preparation ahead rests after it failed.
+	// prepareRetry is how long prepareAhead does nothing after a failure.
 	prepareRetry = time.Second
 )
 
-// pool makes segments ready for use: from spares if it has any, else from scratch. A ready segment has its
-// full size, a header with a new use id and a durable name, and holds no batch of that use.
+// pool prepares segments for use, from a spare file if it has one, and otherwise from a new file. A ready segment has its
+// full size, a header with a new use ID and a durable name, and holds no batch of that use.
 type pool struct {
 	fs   vfs.FS
 	dir  string
 	keep int
-	// dirFile is the pool's own handle: a vfs.File wants one sync at a time and the writer has another.
+	// dirFile is separate from the writer's, because a vfs.File allows only one sync at a time.
 	dirFile vfs.File
 
 	own struct {
 		mu sync.Mutex
 		// size is that of the spares, and of the segments that are ready or being prepared.
 		size int64
-		// number is the newest segment number ever used.
+		// lastNumber is the highest segment number ever used.
 		number uint64
-		// spares are dropped segments, by number; nobody reads or lists them.
+		// spares are the numbers of dropped segments, which are neither listed nor being read.
 		spares []uint64
 		// ready are prepared segments in the order of their numbers.
 		ready []*segment
-		// busy is closed when the running preparation ends; nil if none runs.
+		// preparing is closed when the running preparation ends. It is nil if none is running.
 		busy chan struct{}
-		// failed is when the last preparation failed.
+		// failedAt is when the last preparation failed, or zero if it succeeded.
 		failed time.Time
 	}
 }
@@ -90,7 +90,7 @@ func (p *pool) close() {
 	_ = p.dirFile.Close()
 }
 
-// take returns a ready segment, which it prepares here and now if none is.
+// takeSegment returns a ready segment. If there is none, it waits for the running preparation or prepares one itself.
 func (p *pool) take() (*segment, error) {
 	for {
 		seg, busy := p.claim()
@@ -107,8 +107,8 @@ func (p *pool) take() (*segment, error) {
 	}
 }
 
-// claim returns a ready segment, or the running preparation to wait for, or neither: then the caller prepares
-// and must call done.
+// claimSegment returns a ready segment, or a channel on which to wait for the running preparation. If it returns neither,
+// the caller must prepare a segment and call endPreparation.
 func (p *pool) claim() (*segment, <-chan struct{}) {
 	p.own.mu.Lock()
 	defer p.own.mu.Unlock()
@@ -124,7 +124,7 @@ func (p *pool) claim() (*segment, <-chan struct{}) {
 	return nil, nil
 }
 
-// wants tells whether prepareAhead would do something.
+// needsSegment reports whether prepareAhead would prepare a segment.
 func (p *pool) wants() bool {
 	p.own.mu.Lock()
 	defer p.own.mu.Unlock()
@@ -136,7 +136,7 @@ func (p *pool) wantsLocked() bool {
 		(p.own.failed.IsZero() || time.Since(p.own.failed) >= prepareRetry)
 }
 
-// prepareAhead makes one segment ready unless there is one, or a preparation runs or has just failed.
+// prepareAhead prepares one segment, unless one is ready, or a preparation is running or has just failed.
 func (p *pool) prepareAhead() error {
 	p.own.mu.Lock()
 	wanted := p.wantsLocked()
@@ -166,14 +166,15 @@ func (p *pool) done(ready *segment, err error) {
 	}
 }
 
-// giveBack returns a taken segment that was not used. Segments are given back newest first.
+// putBack returns a taken segment that was not used. Several must be returned newest first, to keep their order.
 func (p *pool) giveBack(seg *segment) {
 	p.own.mu.Lock()
 	defer p.own.mu.Unlock()
 	p.own.ready = append([]*segment{seg}, p.own.ready...)
 }
 
-// recycle takes over a segment that is no longer listed. readers says that somebody still reads the file.
+// recycle keeps a segment that is no longer listed as a spare. It removes the file instead if that is still being read,
+// has another size, or is not needed.
 func (p *pool) recycle(seg *segment) error {
 	unread := seg.release()
 	p.own.mu.Lock()
@@ -188,7 +189,7 @@ func (p *pool) recycle(seg *segment) error {
 	return p.fs.Remove(seg.name)
 }
 
-// trim removes all spares.
+// removeSpares removes the files of all spare segments.
 func (p *pool) trim() error {
 	p.own.mu.Lock()
 	spares := p.own.spares
@@ -205,9 +206,9 @@ func (p *pool) remove(numbers []uint64) error {
 	return errors.Join(errs...)
 }
 
-// adopt sorts a file found at start-up: a whole segment file that bears its own number becomes a spare, as
-// far as spares are wanted; the rest is removed. A file whose header bears another number may be a second
-// name of a live segment, left by a crash between rename and directory sync; only the name goes.
+// adoptOrRemove handles an unlisted file during Open. A complete segment whose header matches its name becomes a spare, if
+// more are needed. Any other file is removed. A file with another number in its header must never be reused: it may be a
+// second name of a live segment, left by a crash between a rename and the directory's sync.
 func (p *pool) adopt(name string) (kept bool, err error) {
 	number, ok := segmentNumber(name)
 	full := p.fs.PathJoin(p.dir, name)
@@ -233,6 +234,7 @@ func (p *pool) reusable(name string, number uint64) bool {
 	return err == nil && size == p.own.size
 }
 
+// prepareSegment assigns the next number and a new use ID, and prepares the file for them.
 func (p *pool) build() (*segment, error) {
 	p.own.mu.Lock()
 	p.own.number++
@@ -253,16 +255,17 @@ func (p *pool) build() (*segment, error) {
 	return seg, nil
 }
 
-// newUse returns a use id; 0 is what zeroed bytes say.
+// newUseID returns a random use ID. It is never 0, which zeroed bytes would match.
 func newUse() uint64 {
 	for {
-		// Unique is all it has to be; nobody gains from guessing it.
+		// The ID only has to be unique, not unpredictable.
 		if use := rand.Uint64(); use != 0 { //nolint:gosec // no secret
 			return use
 		}
 	}
 }
 
+// prepareFile creates the file of a segment, by renaming the given spare or, if spare is 0, a new zeroed file.
 func (p *pool) make(h segmentHeader, spare uint64) (*segment, error) {
 	name := p.fs.PathJoin(p.dir, segmentName(h.number))
 	source := name + tempSuffix
@@ -293,8 +296,8 @@ func (p *pool) make(h segmentHeader, spare uint64) (*segment, error) {
 	return newSegment(h, name, f), nil
 }
 
-// writeHeader gives an old segment its new number and use id. What it held cannot be read again: records are
-// chained from the use id.
+// writeHeader gives an old segment its new number and use ID. That invalidates its old records, because their checksums
+// are chained from the use ID.
 func writeHeader(f vfs.File, h segmentHeader) error {
 	if _, err := f.WriteAt(h.encode(), 0); err != nil {
 		return err
@@ -302,8 +305,8 @@ func writeHeader(f vfs.File, h segmentHeader) error {
 	return f.SyncData()
 }
 
-// zero creates a file of the segment's size. All blocks are written, since a block that is only reserved
-// costs its first sync a journal commit.
+// createZeroedFile creates a file of the segment's size. It writes all blocks, because the first sync of a block that is
+// only reserved costs a commit of the file system's journal.
 func (p *pool) zero(name string, h segmentHeader) error {
 	f, err := p.fs.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -323,7 +326,7 @@ func fillZero(f vfs.File, h segmentHeader) error {
 	b := make([]byte, min(h.size, zeroChunk))
 	for off := int64(0); off < h.size; off += int64(len(b)) {
 		b = b[:min(int64(len(b)), h.size-off)]
-		clear(b) // Write may have scribbled on it
+		clear(b) // vfs.File.Write may modify its argument
 		if off == 0 {
 			copy(b, h.encode())
 		} else if err := f.SyncData(); err != nil {
@@ -336,7 +339,7 @@ func fillZero(f vfs.File, h segmentHeader) error {
 	return f.Sync()
 }
 
-// isUnsupported tells a file system that cannot reserve space from one that has none.
+// isUnsupported reports whether Preallocate failed because the file system does not support it.
 func isUnsupported(err error) bool {
 	for _, e := range []error{syscall.EOPNOTSUPP, syscall.ENOSYS, syscall.EINVAL} {
 		if errors.Is(err, e) {

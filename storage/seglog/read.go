@@ -13,7 +13,7 @@ const readAhead = 64 << 10
 const maxPooledBuffer = 2 << 20
 
 // Get fills e with the entry at index: from memory if it is recent, else from disk, verified by its checksum.
-// It returns ErrNotFound outside [FirstIndex, LastIndex] and a *DamageError if the entry does not verify. The
+// It returns ErrNotFound outside [FirstIndex, LastIndex] and a *DamageError if the entry is corrupt. The
 // slices in e may be shared with the log and must not be changed.
 func (l *Log) Get(index uint64, e *Entry) error {
 	l.view.mu.RLock()
@@ -52,7 +52,7 @@ func (l *Log) ReadSize(index uint64) int64 {
 	return to - from
 }
 
-// span is where a record lies: in [from+4, to), behind the chain value it continues.
+// entrySpan locates the record of an entry. The four bytes at from are the chain value before it, and it ends at or before to.
 type span struct {
 	from, to int64
 	index    uint64
@@ -95,7 +95,7 @@ func readEntry(seg *segment, pool *sync.Pool, at span, e *Entry) error {
 	if got.Index != at.index {
 		return at.damaged(seg, fmt.Sprintf("record is of entry %d", got.Index))
 	}
-	// One allocation for both slices; the buffer goes back.
+	// Copy both slices with one allocation, because the buffer returns to the pool.
 	own := make([]byte, len(got.Ext)+len(got.Data))
 	copy(own[copy(own, got.Ext):], got.Data)
 	got.Ext, got.Data = own[:len(got.Ext):len(got.Ext)], own[len(got.Ext):]
@@ -115,8 +115,8 @@ func readInto(seg *segment, buf *[]byte, off, n int64) error {
 	return readAt(seg.file, seg.name, *buf, off)
 }
 
-// OldestTime returns the time of the oldest entry, the zero time if the log is empty. It reads the entry from
-// disk the first time, so that it can fail like Get.
+// OldestTime returns the time of the oldest entry, or the zero time if the log is empty. Unless that time is cached it
+// reads the entry, and so can fail like Get.
 func (l *Log) OldestTime() (time.Time, error) {
 	l.view.mu.RLock()
 	first, cached, at, cuts := l.view.st.first, l.view.oldestOf, l.view.oldest, l.view.cuts
@@ -139,7 +139,7 @@ func (l *Log) OldestTime() (time.Time, error) {
 	return time.Unix(0, at), nil
 }
 
-// Bytes returns what the segments hold from their first live entry on, in bytes on disk.
+// Bytes returns the size on disk of the segments' contents, counted from the first live entry of each.
 func (l *Log) Bytes() int64 {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()

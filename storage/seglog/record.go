@@ -39,7 +39,7 @@ const (
 	recordPayload recordKind = 7
 )
 
-// String names the kind for dumps and damage reports.
+// String names the kind for dumps and corruption reports.
 func (k recordKind) String() string {
 	switch k {
 	case recordEntry:
@@ -99,7 +99,7 @@ type Entry struct {
 	Type uint8
 	// AppendedAt is the leader's time in ns since 1970.
 	AppendedAt int64
-	// Ext is the caller's small annex, at most MaxExt bytes.
+	// Ext is the caller's extension data, at most MaxExt bytes.
 	Ext []byte
 	// Data is the payload.
 	Data []byte
@@ -110,14 +110,14 @@ func (e *Entry) recordSize() int64 {
 	return int64(entryOverhead + len(e.Ext) + len(e.Data))
 }
 
-// vote is what raft keeps in its stable store, in one value.
+// vote is the content of Raft's stable store: the current term and the last vote.
 type vote struct {
 	term      uint64
 	votedTerm uint64
 	candidate []byte
 }
 
-// head is the first record of a segment: all state a replay needs that entries of this segment do not give.
+// head is the first record of a segment. It holds the state that a replay needs from the earlier segments.
 type head struct {
 	first, last, lastTerm uint64
 	vote                  vote
@@ -125,11 +125,11 @@ type head struct {
 	payload               []byte
 }
 
-// batch assembles the bytes of one batch in a buffer that is used again and again.
+// batch encodes one batch in a reused buffer.
 type batch struct {
 	buf   []byte
 	count uint32
-	// version is that of the payload in the batch, 0 if it holds none.
+	// payloadVersion is the version of the seal payload in the batch, or 0 if it has none.
 	version uint64
 }
 
@@ -139,7 +139,7 @@ func (b *batch) reset(room int64) {
 	b.count = 0
 }
 
-// size is the room the batch takes in the file, padding included.
+// paddedSize is the size of the batch in the file.
 func (b *batch) size() int64 { return alignUp(int64(len(b.buf))) }
 
 func alignUp(n int64) int64 { return (n + batchAlign - 1) &^ (batchAlign - 1) }
@@ -151,7 +151,7 @@ func (b *batch) begin(kind recordKind, typ uint8, ext uint16, body int) {
 	b.count++
 }
 
-// end leaves room for the checksum, which finish fills in when the chain is known.
+// endRecord reserves space for the checksum, which finish fills in once the chain value is known.
 func (b *batch) end() { b.buf = append(b.buf, 0, 0, 0, 0) }
 
 func (b *batch) entry(e *Entry) {
@@ -184,7 +184,7 @@ func (b *batch) vote(v *vote) {
 	b.end()
 }
 
-// numbers writes the records that are one or two numbers.
+// addNumbers adds a record whose body consists of one or two numbers.
 func (b *batch) numbers(kind recordKind, vs ...uint64) {
 	b.begin(kind, 0, 0, 8*len(vs))
 	for _, v := range vs {
@@ -199,7 +199,7 @@ func (b *batch) payload(p []byte) {
 	b.end()
 }
 
-// finish fills in the header and the checksums for a batch at offset behind the chain value prev. It returns
+// finish fills in the header and the checksums for a batch at offset, which continues the chain value prev. It returns
 // the bytes to write and the chain value after the batch.
 func (b *batch) finish(kind batchKind, use uint64, offset int64, prev uint32) ([]byte, uint32) {
 	h := b.buf[:batchHeaderSize]
@@ -229,12 +229,12 @@ type batchHeader struct {
 	length int64
 	count  uint32
 	kind   batchKind
-	prev   uint32
-	crc    uint32
+	prev   uint32 // the chain value before the batch
+	crc    uint32 // of the header
 }
 
 // decodeBatchHeader verifies that b starts with a header written at offset during the given use. It does not
-// look at the chain: a header vouches for itself, so that one behind a damaged batch is still recognized.
+// check the chain value, so that a header after a corrupt batch is still recognized.
 func decodeBatchHeader(b []byte, use uint64, offset int64) (batchHeader, error) {
 	if len(b) < batchHeaderSize {
 		return batchHeader{}, errShort
@@ -268,12 +268,12 @@ type record struct {
 	ext  int
 	// body aliases the buffer it was decoded from.
 	body []byte
-	// at is the record's position behind the batch header.
+	// offset is the record's position, counted from the end of the batch header.
 	at int64
 }
 
 // decodeRecord verifies the record at the start of b against the chain value before it. It returns the
-// record's size and its checksum, which is the chain value after it.
+// record and its size. The record's last four bytes are the next chain value.
 func decodeRecord(b []byte, chain uint32) (rec record, size int64, err error) {
 	if len(b) < recordPrefix+recordTrailer {
 		return record{}, 0, errShort
@@ -310,7 +310,7 @@ func decodeRecords(h batchHeader, body []byte, recs []record) ([]record, uint32,
 	return recs, chain, nil
 }
 
-// entry decodes an entry whose slices alias the record's body.
+// decodeEntry decodes an entry whose slices alias the record's body.
 func (r *record) entry() (Entry, error) {
 	if r.kind != recordEntry || len(r.body) < entryFixed+r.ext {
 		return Entry{}, errBody
@@ -354,7 +354,7 @@ func (r *record) vote() (vote, error) {
 	}, nil
 }
 
-// number returns the i-th of the want numbers that make up the body.
+// decodeNumber returns number i of a body that must consist of want numbers.
 func (r *record) number(i, want int) (uint64, error) {
 	if len(r.body) != 8*want {
 		return 0, errBody

@@ -10,13 +10,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// loaded is everything that the files of a log say.
+// replayResult is the state that was read from a log's files.
 type loaded struct {
 	st  state
-	end scanResult
-	// payloadSealed says that the newest payload is the one of the seal at the end.
+	end scanResult // of the last segment that was scanned
+	// payloadSealed is true if the newest payload came from the seal at the end, and not from a batch.
 	payloadSealed bool
-	// unlisted are files of the directory that are ours and not live.
+	// unlisted are the segment files and temporary files that are not in the list.
 	unlisted []string
 	// fresh means that there is no log yet.
 	fresh bool
@@ -35,7 +35,7 @@ type loader struct {
 	dir   string
 	names []string
 	out   *loaded
-	// watch, when set, sees every listed segment before its batches, and every batch.
+	// watcher, if set, is called for every listed segment and then for each of its batches.
 	watch loadWatcher
 }
 
@@ -44,7 +44,7 @@ type loadWatcher interface {
 	batch(h batchHeader, recs []record)
 }
 
-// load reads the log in dir. On an error that is damage, the result still holds what was read before it.
+// loadLog replays the log in dir. The result is never nil; after an error it holds the state read up to that point.
 func load(fs vfs.FS, dir string, watch loadWatcher) (*loaded, error) {
 	l := &loader{fs: fs, dir: dir, out: &loaded{}, watch: watch}
 	var err error
@@ -102,7 +102,7 @@ func (l *loader) list() ([]listEntry, error) {
 	return decodeList(name, b)
 }
 
-// sortOut finds what in the directory is ours and not listed. Other files are left alone.
+// findUnlisted collects the temporary files and the segments that are not in the list. It ignores other files.
 func (l *loader) sortOut(list []listEntry) {
 	for _, name := range l.names {
 		number, isSegment := segmentNumber(name)
@@ -113,8 +113,8 @@ func (l *loader) sortOut(list []listEntry) {
 	}
 }
 
-// noRecordsIn reports damage if an unlisted segment newer than the given one holds a valid first batch: the
-// list is made durable before such a batch is written.
+// checkUnlistedEmpty reports corruption if an unlisted segment with a number above newer holds a valid first batch. A
+// segment is durably listed before its first batch is written, so the list must be missing or outdated.
 func (l *loader) noRecordsIn(names []string, newer uint64, format string) error {
 	for _, name := range names {
 		number, isSegment := segmentNumber(name)
@@ -144,7 +144,7 @@ func hasRecords(f vfs.File, name string, number uint64) (bool, error) {
 		return false, err
 	}
 	if err != nil || h.number != number {
-		return false, nil //nolint:nilerr // a spare without a good header is re-made, whatever its content is
+		return false, nil //nolint:nilerr // a file without a valid header is removed, whatever it contains
 	}
 	seg := newSegment(h, name, f)
 	size, err := fileSize(f, name)
@@ -196,7 +196,7 @@ func (l *loader) segment(e listEntry, last bool) error {
 	return err
 }
 
-// apply replays one batch.
+// replayBatch applies the records of one batch to the state.
 func (l *loader) apply(seg *segment, h batchHeader, recs []record) error {
 	for i := range recs {
 		err := errHeadFirst
@@ -266,9 +266,8 @@ func (l *loader) head(seg *segment, rec *record) error {
 		return err
 	}
 	st := &l.out.st
-	// Only the oldest segment's head says something new; the others are checked against what was replayed.
-	// A log's very first segment may have lost its only batch to a crash and then holds none: the head of
-	// the next one is that of an empty log, which is what it is checked against.
+	// The oldest segment's head initializes the state. Later heads are checked against the replayed state. A log's very
+	// first segment may be empty, because a crash lost its only batch; the next head must then describe an empty log.
 	if st.segs[0] == seg {
 		st.start(&hd)
 		return nil

@@ -9,23 +9,20 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Gap says where entries of a log are missing for Salvage: behind the entry After, and before
-// the next one that it reports. After is 0 before the first one.
+// Gap is a range of entries that Salvage could not read, between the entries After and Next. After is 0 at the start of
+// the log, and Next is 0 at its end.
 type Gap struct {
 	After, Next uint64
-	// Cause is the damage, as Open would return it.
+	// Cause is the corruption, as Open would return it.
 	Cause error
 }
 
-// Salvage calls f for the live entries of a log that no process has open, in order,
-// as far as they verify, and changes nothing. f must not keep the entry's slices. An
-// error of f ends it, and is returned.
+// Salvage calls f for the readable live entries of a log, in order, without changing the log. No process may have it
+// open. f must not keep the entry's slices. An error of f stops the salvage and is returned.
 //
-// Behind damage it goes on with the next segment that verifies from its first record on:
-// behind is then the number of damaged places before an entry. Of these entries it is not
-// known which a truncation between them cut off again, nor that they continue what came
-// before; their terms and indexes are those that were written. The gaps name the damage;
-// one with Next 0 is at the end. The report says what was intact before the first one.
+// After corruption, Salvage records a Gap and continues with the next segment that has a valid start. behind is the number
+// of gaps before an entry. An entry after a gap has the term and index with which it was written, but a lost record may
+// have truncated it, and it may not continue the earlier entries. The report describes the log before the first gap.
 func Salvage(fs vfs.FS, dir string, f func(e *Entry, behind int) error) (Report, []Gap, error) {
 	c := &checkWatcher{}
 	ld, damage := load(fs, dir, c)
@@ -41,7 +38,7 @@ func Salvage(fs vfs.FS, dir string, f func(e *Entry, behind int) error) (Report,
 	}
 	s.damaged(damage)
 	if !errors.Is(damage, ErrDamaged) {
-		return report, s.gaps, nil // it cannot be read at all
+		return report, s.gaps, nil // not corruption: the files cannot be read at all
 	}
 	var number uint64
 	for _, seg := range ld.st.segs {
@@ -56,13 +53,13 @@ func Salvage(fs vfs.FS, dir string, f func(e *Entry, behind int) error) (Report,
 	return report, s.gaps, err
 }
 
-// salvager reads a log with damage in it.
+// salvager reads a corrupt log.
 type salvager struct {
 	fs   vfs.FS
 	dir  string
 	f    func(e *Entry, behind int) error
 	pool sync.Pool
-	last uint64 // that was reported
+	last uint64 // passed to visit
 	gaps []Gap
 }
 
@@ -70,7 +67,7 @@ func (s *salvager) damaged(cause error) {
 	s.gaps = append(s.gaps, Gap{After: s.last, Cause: cause})
 }
 
-// entries reports what was loaded. Its error is f's.
+// visitEntries passes the replayed entries to visit. It records corruption as a gap, and returns only visit's error.
 func (s *salvager) entries(ld *loaded) error {
 	st := &ld.st
 	if st.last == 0 {
@@ -79,10 +76,10 @@ func (s *salvager) entries(ld *loaded) error {
 	for index := st.first; index <= st.last; index++ {
 		seg, from, to := st.locate(index)
 		if seg == nil {
-			continue // its segment is gone, or is another one that was read before
+			continue // the entry is in a missing segment, or in one that was read earlier
 		}
 		if to <= from {
-			to = seg.size // the scan of this segment did not come to its end
+			to = seg.size // the scan of this segment stopped before its end
 		}
 		var e Entry
 		if err := readEntry(seg, &s.pool, span{from: from, to: to, index: index}, &e); err != nil {
@@ -100,7 +97,7 @@ func (s *salvager) entries(ld *loaded) error {
 	return nil
 }
 
-// rest reads the segments behind a number one by one.
+// salvageSegmentsAfter replays each segment with a higher number on its own, and visits its entries.
 func (s *salvager) rest(number uint64) error {
 	list, err := s.list()
 	if err != nil {
@@ -125,9 +122,8 @@ func (s *salvager) rest(number uint64) error {
 	return nil
 }
 
-// list returns the segments to read: those that are listed, or without a list that verifies
-// all that have a header. Among these may be some that were given back; what they hold is
-// old, and is in order.
+// listSegments returns the segments to read. If the list is missing or corrupt, it returns all segments with a valid
+// header. Those may include spares, whose entries are old but in order.
 func (s *salvager) list() ([]listEntry, error) {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
@@ -155,5 +151,5 @@ func (s *salvager) list() ([]listEntry, error) {
 			list = append(list, listEntry{number: number, use: h.use})
 		}
 	}
-	return list, nil // without their ends
+	return list, nil // end is 0 in these entries
 }

@@ -7,17 +7,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// batchVisitor sees every batch of a segment once it is verified as a whole. recs is valid until it returns.
+// batchVisitor is called for each batch of a segment once the whole batch is verified. recs is valid during the call.
 type batchVisitor func(h batchHeader, recs []record) error
 
-// scanResult is where a segment's valid content ends and what lies there.
+// scanResult describes the end of a segment's valid content.
 type scanResult struct {
 	end    int64
 	chain  uint32
 	sealed bool
 	// torn is set when the bytes at end are an unfinished batch of this use.
 	torn bool
-	// tornRecords is what the torn batch announced, 0 if its header is torn too.
+	// tornRecords is the record count in the torn batch's header, or 0 if the header is torn too.
 	tornRecords int
 }
 
@@ -33,8 +33,8 @@ type scanner struct {
 	recs  []record
 }
 
-// scanSegment verifies the file of a listed segment from its first batch to its end and shows the batches to
-// visit. Which invalid bytes are damage and which a torn write is the rule in doc.go.
+// scanSegment verifies the file of a listed segment from its first batch to its end, and calls visit for each batch.
+// "Torn or corrupt" in doc.go has the rule that distinguishes corruption from a torn write.
 func scanSegment(seg *segment, listed listEntry, last bool, visit batchVisitor) (scanResult, error) {
 	size, err := fileSize(seg.file, seg.name)
 	if err != nil {
@@ -92,8 +92,8 @@ func (s *scanner) unlike() error {
 	return damaged(s.win.name, s.pos, "content differs from what the segment list recorded")
 }
 
-// batch decodes the batch at pos into recs and returns the chain value after it. The header is returned even
-// if only the records are bad.
+// readBatch decodes the batch at pos into records, and returns the chain value after it. It returns the header even if
+// the records are invalid.
 func (s *scanner) batch() (batchHeader, uint32, error) {
 	b, err := s.win.at(s.pos, batchHeaderSize)
 	if err != nil {
@@ -102,7 +102,7 @@ func (s *scanner) batch() (batchHeader, uint32, error) {
 	h, err := decodeBatchHeader(b, s.listed.use, s.pos)
 	if err != nil {
 		if len(b) >= 8 && le.Uint64(b) == s.listed.use {
-			h.kind = batchRecords // a torn header; tells invalid that something was begun here
+			h.kind = batchRecords // a torn header; shows classifyInvalid that a write began here
 		}
 		return h, 0, err
 	}
@@ -124,7 +124,7 @@ func (s *scanner) batch() (batchHeader, uint32, error) {
 	return h, chain, err
 }
 
-// invalid decides what it means that the bytes at pos are no valid batch.
+// classifyInvalid decides whether the invalid bytes at pos are corruption, a torn write, or the unused rest of the file.
 func (s *scanner) invalid(h batchHeader, cause error) (scanResult, error) {
 	var damage *DamageError
 	if errors.As(cause, &damage) || !isFormat(cause) {
@@ -142,11 +142,12 @@ func (s *scanner) invalid(h batchHeader, cause error) (scanResult, error) {
 	}
 	res := scanResult{end: s.pos, chain: s.chain, torn: h.kind != 0, tornRecords: int(h.count)}
 	if h.kind == batchSeal {
-		res.torn, res.tornRecords = false, 0 // a torn seal covers nothing and loses nothing
+		res.torn, res.tornRecords = false, 0 // a torn seal holds no entries; it only leaves the log unsealed
 	}
 	return res, nil
 }
 
+// checkAfterSeal ends the scan at a seal, which no batch may follow.
 func (s *scanner) behindSeal() (scanResult, error) {
 	later, found, err := s.laterBatch()
 	if err != nil {
@@ -158,8 +159,8 @@ func (s *scanner) behindSeal() (scanResult, error) {
 	return scanResult{end: s.pos, chain: s.chain, sealed: true}, nil
 }
 
-// laterBatch looks for a batch header of this use behind pos, up to the end of the file. One proves that all
-// before it was durable when it was written: a batch is written only after its predecessor was synced.
+// findLaterBatch searches the file after pos for a valid batch header of this use. Such a header proves that the bytes at
+// pos were once durable, because a batch is written only after its predecessor was synced.
 func (s *scanner) laterBatch() (at int64, found bool, err error) {
 	var use [8]byte
 	le.PutUint64(use[:], s.listed.use)
@@ -187,7 +188,7 @@ func (s *scanner) laterBatch() (at int64, found bool, err error) {
 	return 0, false, nil
 }
 
-// isFormat tells what the bytes say from what the file system says.
+// isFormatError reports whether err is a decoding error, not an I/O error.
 func isFormat(err error) bool {
 	for _, e := range []error{
 		errShort, errUse, errOffset, errHeaderCRC, errRecordCRC, errShape, errBody, errPadding,

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// SetSealPayload sets the opaque bytes that the next seals carry. They also ride on a batch when they have
-// changed and the log is too busy to be sealed, and are repeated at each segment's head. It writes nothing by
-// itself and promises nothing about when the payload is durable.
+// SetSealPayload sets the opaque bytes that the next seals carry. If the log is too busy to be sealed, a changed payload
+// is added to a batch instead. Each segment's head repeats it. The call itself writes nothing, and does not guarantee
+// when the payload becomes durable.
 func (l *Log) SetSealPayload(payload []byte) error {
 	if len(payload) > MaxSealPayload {
 		return fmt.Errorf("%w: seal payload has %d bytes, the limit is %d",
@@ -28,9 +28,9 @@ func (l *Log) SealPayload() []byte {
 	return slices.Clone(l.view.st.payload)
 }
 
-// Seal writes a seal behind the last batch, without a sync of its own: once the seal has reached the disk,
-// damage in the last batch is told from a torn write. A torn seal only leaves the batch unsealed. The next
-// batch overwrites the seal. Sealing again writes only if the payload has changed.
+// Seal writes a seal after the last batch, without a sync. Once the seal has reached the disk, corruption of the last
+// batch can be distinguished from a torn write. A torn seal only leaves the batch unsealed. The next batch overwrites the
+// seal. Sealing again writes only if the payload has changed.
 func (l *Log) Seal() error {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
@@ -70,7 +70,7 @@ func (l *Log) writeSeal() error {
 	b.reset(recordPrefix + int64(len(payload)) + recordTrailer)
 	b.payload(payload)
 	if seg.end+b.size() > seg.size {
-		return nil // the list of the next rotation covers the batch
+		return nil // no space; the next rotation records the batch's end in the list
 	}
 	buf, _ := b.finish(batchSeal, seg.use, seg.end, seg.chain)
 	if _, err := seg.file.WriteAt(buf, seg.end); err != nil {
@@ -85,7 +85,7 @@ func (l *Log) writeSeal() error {
 	return nil
 }
 
-// sealDurably is for Close: after it, nothing of the log can be taken for torn.
+// sealDurably writes a seal and syncs it, so that after Close no corruption can be mistaken for a torn write.
 func (l *Log) sealDurably() error {
 	if err := l.writeSeal(); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (l *Log) sealDurably() error {
 	return l.sync(l.view.st.active())
 }
 
-// sealer seals when nothing was written for SealAfter. It ends when stop is closed.
+// runSealer seals the log when nothing was written for SealAfter. It returns when stop is closed.
 func (l *Log) sealer() {
 	timer := time.NewTimer(l.cfg.SealAfter)
 	defer timer.Stop()
@@ -114,7 +114,7 @@ func (l *Log) sealer() {
 	}
 }
 
-// sealIfIdle seals and returns 0, or returns how long to wait before it can be time.
+// sealIfIdle seals the log and returns 0 if it has been idle for SealAfter. Otherwise it returns the remaining time.
 func (l *Log) sealIfIdle() time.Duration {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()

@@ -10,24 +10,24 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// segment is one segment file in use. number, use, size, name and file never change. Of the rest, end, chain
-// and the extent are written by the log's writer under Log.view.mu and read under Log.view.mu.
+// segment is one open segment file. Its header, name and file never change once the log is open. The writer changes end,
+// chain, first and offsets under Log.view.mu, and readers read them under that lock.
 type segment struct {
 	segmentHeader
 
 	name string
 	file vfs.File
 
-	// refs counts the owner (1) and the readers between locate and release. The last one closes the file; a
-	// segment may be overwritten only by an owner whose release was the last.
+	// refs counts the owner and the running reads. The last release closes the file. The owner may reuse the file only if
+	// its own release was the last.
 	refs atomic.Int32
 
-	// end is where the next batch goes; chain is the chain value there. A seal lies at end, not before it.
+	// end is the offset of the next batch, and chain the chain value there. A seal is written at end, without moving it.
 	end   int64
 	chain uint32
 
-	// The live entries of this segment are [first, first+len(offsets)), one gapless range: a suffix
-	// truncation cuts ranges from behind and appends go behind all of them. first is 0 when there is none.
+	// offsets are the file positions of the live entries, which have the indexes [first, first+len(offsets)). There are no
+	// gaps, because an append after a suffix truncation continues at the truncated index. first is 0 if there are none.
 	first   uint64
 	offsets []uint32
 }
@@ -42,7 +42,7 @@ func (s *segment) listed() listEntry {
 	return listEntry{number: s.number, use: s.use, end: s.end, chain: s.chain}
 }
 
-// last is the last live index, 0 when there is none.
+// lastIndex returns the last live index, or 0 if there is none.
 func (s *segment) last() uint64 {
 	if len(s.offsets) == 0 {
 		return 0
@@ -57,7 +57,7 @@ func (s *segment) push(index uint64, offset int64) {
 	s.offsets = append(s.offsets, uint32(offset))
 }
 
-// cutFrom drops the entries >= from.
+// dropFrom drops the entries >= from.
 func (s *segment) cutFrom(from uint64) {
 	if len(s.offsets) == 0 || from > s.last() {
 		return
@@ -69,7 +69,7 @@ func (s *segment) cutFrom(from uint64) {
 	s.offsets = s.offsets[:from-s.first]
 }
 
-// cutBelow drops the entries < first.
+// dropBelow drops the entries < first.
 func (s *segment) cutBelow(first uint64) {
 	if len(s.offsets) == 0 || first <= s.first {
 		return
@@ -82,7 +82,7 @@ func (s *segment) cutBelow(first uint64) {
 	s.first = first
 }
 
-// liveBytes is what the segment holds from its first live entry on.
+// liveBytes returns the size of the segment's content from its first live entry on.
 func (s *segment) liveBytes() int64 {
 	if len(s.offsets) == 0 {
 		return 0
@@ -90,7 +90,7 @@ func (s *segment) liveBytes() int64 {
 	return s.end - int64(s.offsets[0])
 }
 
-// release ends one use of the file and reports whether it was the last.
+// release drops a reference. If that was the last one, it closes the file and returns true.
 func (s *segment) release() bool {
 	if s.refs.Add(-1) > 0 {
 		return false
@@ -99,8 +99,8 @@ func (s *segment) release() bool {
 	return true
 }
 
-// readAt fills b from off. A file that ends early and a medium that cannot be read are damage; other errors
-// (say, no free file descriptor) are not.
+// readAt fills b from off. It reports a short file and EIO as corruption. Other errors, such as a lack of file
+// descriptors, are not corruption.
 func readAt(f vfs.File, name string, b []byte, off int64) error {
 	n, err := f.ReadAt(b, off)
 	switch {
@@ -115,7 +115,7 @@ func readAt(f vfs.File, name string, b []byte, off int64) error {
 	}
 }
 
-// window reads a file front to back in large pieces and hands out slices of them.
+// readWindow buffers sequential reads of a file in large pieces.
 type window struct {
 	file vfs.File
 	name string
@@ -127,7 +127,7 @@ type window struct {
 
 const windowSize = 1 << 20
 
-// at returns up to n bytes at off, fewer only at the end of the file. The slice is valid until the next call.
+// bytesAt returns n bytes at off, or fewer at the end of the file. The slice is valid until the next call.
 func (w *window) at(off, n int64) ([]byte, error) {
 	n = min(n, w.size-off)
 	if n <= 0 {

@@ -6,16 +6,16 @@ import (
 	"sort"
 )
 
-// termRun says that the entries from first on, up to the next run, have the given term.
+// termRun is a run of entries with the same term. It lasts from first until the next run.
 type termRun struct {
 	first uint64
 	term  uint64
 }
 
-// state is what the records say, in memory. Replay and the running log change it through the same methods,
-// so that a restart cannot see another log than the one that was running.
+// state is the in-memory result of all records. The replay and the running log change it through the same methods, so
+// that a restart rebuilds exactly the state that was running.
 type state struct {
-	// segs are the live segments, oldest first; the last one is written to.
+	// segments are the live segments, oldest first. The last one is the active segment, which receives the writes.
 	segs []*segment
 
 	// first and last are 0 when the log is empty.
@@ -24,8 +24,8 @@ type state struct {
 	terms []termRun
 
 	vote      vote
-	truncTerm uint64
-	payload   []byte
+	truncTerm uint64 // the term of the latest suffix truncation or reset
+	payload   []byte // the newest seal payload
 }
 
 func (s *state) active() *segment { return s.segs[len(s.segs)-1] }
@@ -44,7 +44,7 @@ func (s *state) termOf(index uint64) uint64 {
 	return s.terms[i-1].term
 }
 
-// head is the record that opens the next segment.
+// headRecord returns the record that starts the next segment.
 func (s *state) head() head {
 	return head{
 		first: s.first, last: s.last, lastTerm: s.lastTerm(),
@@ -52,7 +52,7 @@ func (s *state) head() head {
 	}
 }
 
-// agrees tells whether a head found behind other segments repeats what they say. The payload is left out: a
+// matchesHead reports whether a later segment's head agrees with the replayed state. It ignores the payload, because a
 // seal may have carried a newer one than the batches did.
 func (s *state) agrees(h *head) bool {
 	return h.first == s.first && h.last == s.last && h.lastTerm == s.lastTerm() &&
@@ -60,8 +60,8 @@ func (s *state) agrees(h *head) bool {
 		bytes.Equal(h.vote.candidate, s.vote.candidate)
 }
 
-// start takes over the head of the oldest segment. Its entries may be gone already, if a later truncation
-// says so; check finds out.
+// initFromHead initializes the state from the head of the oldest segment. The entries that the head counts are in dropped
+// segments, so a later record must truncate them; checkCoverage verifies that.
 func (s *state) start(h *head) {
 	s.first, s.last, s.terms = h.first, h.last, nil
 	if h.last > 0 {
@@ -70,7 +70,7 @@ func (s *state) start(h *head) {
 	s.vote, s.truncTerm, s.payload = h.vote, h.truncTerm, h.payload
 }
 
-// follows tells whether an entry with this index may come next: any in an empty log, else the next one.
+// canAppend reports whether an entry with this index may come next. An empty log accepts any index above 0.
 func (s *state) follows(index uint64) bool {
 	return index > 0 && (s.last == 0 || index == s.last+1)
 }
@@ -136,7 +136,7 @@ func (s *state) reset(term uint64) {
 	s.empty()
 }
 
-// droppable is the number of oldest segments that hold no live entry. The last segment stays.
+// droppableSegments returns how many of the oldest segments hold no live entry. The active segment never counts.
 func (s *state) droppable() int {
 	for i, seg := range s.segs {
 		if len(seg.offsets) > 0 || i == len(s.segs)-1 {
@@ -149,7 +149,7 @@ func (s *state) droppable() int {
 // locate finds the segment of a live entry, and the file range in which its record lies: from the four bytes
 // of the chain value before it to the start of the next live entry or the segment's end.
 func (s *state) locate(index uint64) (seg *segment, from, to int64) {
-	// From the back: readers mostly want recent entries, and segments without live entries may lie between.
+	// Search backwards, because most reads are for recent entries. Skip the segments without live entries.
 	i := len(s.segs) - 1
 	for i >= 0 && (len(s.segs[i].offsets) == 0 || s.segs[i].first > index) {
 		i--
@@ -166,7 +166,7 @@ func (s *state) locate(index uint64) (seg *segment, from, to int64) {
 	return seg, from, to
 }
 
-// covered returns the first live index that no segment holds, or ok.
+// checkCoverage reports whether the segments hold every live entry. If not, it returns the first missing index.
 func (s *state) covered() (missing uint64, ok bool) {
 	want := s.first
 	for _, seg := range s.segs {

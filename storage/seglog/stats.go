@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// counters are written without a lock by the paths they count.
+// counters are the source of Stats. They are updated without a lock.
 type counters struct {
 	entries, batches, bytes, seals, rotations, syncs atomic.Uint64
 	tailReads, diskReads                             atomic.Uint64
@@ -21,22 +21,22 @@ func (c *counters) synced(d time.Duration) {
 	}
 }
 
-// Stats are counts since Open and the present sizes.
+// Stats holds counts since Open, and current sizes.
 type Stats struct {
-	// Segments are listed, Spares wait for re-use, Ready are prepared for the next rotation.
+	// Segments counts the live segments, Spares the files kept for reuse, and Ready those prepared for the next rotation.
 	Segments, Spares, Ready int
-	// DiskBytes is the size of all these files, LiveBytes what Bytes returns.
+	// DiskBytes is the size of all these files. LiveBytes is the result of Log.Bytes.
 	DiskBytes, LiveBytes int64
-	// TailEntries and TailBytes are in memory.
+	// TailEntries and TailBytes describe the entries cached in memory.
 	TailEntries int
 	TailBytes   int64
-	// Entries, Batches, BatchBytes and Seals were written, Rotations happened.
+	// Entries, Batches, BatchBytes and Seals count the writes, and Rotations the switches to a new segment.
 	Entries, Batches, BatchBytes, Seals, Rotations uint64
 	// Syncs is the number of data syncs of segments; LastSync, MaxSync and SyncTime (the sum) are their
 	// durations.
 	Syncs                       uint64
 	LastSync, MaxSync, SyncTime time.Duration
-	// TailReads and DiskReads are Gets by where the entry came from.
+	// TailReads and DiskReads count the calls of Get that were served from memory and from disk.
 	TailReads, DiskReads uint64
 	// Failed is the cause once the log has failed.
 	Failed error

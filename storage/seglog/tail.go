@@ -5,14 +5,14 @@ package seglog
 type tail struct {
 	budget int64
 	bytes  int64
-	ring   []Entry
+	ring   []Entry // its length is a power of two
 	head   int
 	count  int
 }
 
 const minRing = 64
 
-// tailCost is what an entry counts for: its bytes and a share for the entry itself.
+// tailCost is an entry's share of the budget: its bytes, plus an allowance for the Entry itself.
 func tailCost(e *Entry) int64 { return int64(len(e.Ext)+len(e.Data)) + 96 }
 
 func (t *tail) slot(i int) *Entry { return &t.ring[(t.head+i)&(len(t.ring)-1)] }
@@ -73,7 +73,7 @@ func (t *tail) clear() {
 	t.ring, t.head, t.count, t.bytes = nil, 0, 0, 0
 }
 
-// get copies the entry out, slices shared.
+// get copies the entry at index to e, and reports whether the tail has it. The slices are shared, not copied.
 func (t *tail) get(index uint64, e *Entry) bool {
 	if t.count == 0 {
 		return false

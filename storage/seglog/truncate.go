@@ -49,7 +49,7 @@ func (l *Log) TruncateSuffix(from uint64) error {
 	})
 }
 
-// cutFrom adapts to a suffix truncation what is kept beside the state.
+// dropCachedFrom removes the entries >= from from the tail, and invalidates the cache of OldestTime.
 func (l *Log) cutFrom(from uint64) {
 	l.view.tail.cutFrom(from)
 	l.view.oldestOf = 0
@@ -82,8 +82,8 @@ func (l *Log) TruncationTerm() uint64 {
 	return l.view.st.truncTerm
 }
 
-// dropSegments gives the oldest segments back as far as they hold no live entry. All other state they hold is
-// repeated in the head of the segments behind them, of which the active one has just been written to.
+// dropSegments releases the oldest segments that hold no live entry. The next segment's head repeats the rest of their
+// state. That head is durable, because the caller has just written to the active segment.
 func (l *Log) dropSegments() error {
 	n := l.view.st.droppable()
 	if n == 0 {
@@ -92,7 +92,7 @@ func (l *Log) dropSegments() error {
 	dropped, kept := l.view.st.segs[:n], l.view.st.segs[n:]
 	err := l.replaceList(kept)
 	if err != nil && isNoSpace(err) && l.failed.Load() == nil {
-		// The truncation itself is durable. The segments go with the next one.
+		// The truncation itself is durable. The next one releases the segments.
 		l.cfg.Logger.Warn("the disk is too full to release log segments", zap.String("dir", l.cfg.Dir), zap.Error(err))
 		return nil
 	}
@@ -112,5 +112,5 @@ func (l *Log) dropSegments() error {
 	return nil
 }
 
-// Trim removes the segments that wait for re-use. The next ones are made from scratch.
+// Trim removes the spare segments to free disk space. The next segments are then created as new files.
 func (l *Log) Trim() error { return l.pool.trim() }

@@ -7,7 +7,7 @@ import (
 )
 
 // SetVote stores, in one durable record, that candidate got the vote in term, and raises the current term to
-// it. A term below the current one is refused with ErrOutOfOrder. Storing what is stored writes nothing.
+// it. A term below the current one is rejected with ErrOutOfOrder. Repeating the stored vote writes nothing.
 func (l *Log) SetVote(term uint64, candidate []byte) error {
 	if len(candidate) > MaxCandidate {
 		return fmt.Errorf("%w: candidate has %d bytes, the limit is %d",
@@ -18,8 +18,8 @@ func (l *Log) SetVote(term uint64, candidate []byte) error {
 	})
 }
 
-// SetTerm durably raises the current term and keeps the last vote. A term below the current one is refused
-// with ErrOutOfOrder; the current one again writes nothing.
+// SetTerm durably raises the current term and keeps the last vote. A term below the current one is rejected
+// with ErrOutOfOrder. Repeating the current term writes nothing.
 func (l *Log) SetTerm(term uint64) error {
 	return l.setVote(func(v vote) vote {
 		v.term = term
@@ -53,15 +53,15 @@ func (l *Log) Vote() (term, votedTerm uint64, candidate []byte) {
 	return v.term, v.votedTerm, slices.Clone(v.candidate)
 }
 
-// Position is what the log holds at one moment.
+// Position is the index range and the terms of a log at one moment.
 type Position struct {
 	// First, Last and LastTerm are 0 for an empty log.
 	First, Last, LastTerm uint64
-	// Term is the current term, TruncTerm what TruncationTerm returns.
+	// Term is the current term, and TruncTerm the result of TruncationTerm.
 	Term, TruncTerm uint64
 }
 
-// Position returns the ends of the log and its terms as they were together.
+// Position returns the log's index range and terms, read atomically.
 func (l *Log) Position() Position {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()

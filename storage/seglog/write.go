@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// payloadEvery is how often a changed seal payload rides on a batch while the log is too busy to be
+	// payloadEvery is how often a changed seal payload is added to a batch while the log is too busy to be
 	// sealed. It costs the payload's bytes and no sync.
 	payloadEvery = 50 * time.Millisecond
 	// maxKeptBuffer is the largest encoding buffer kept between two batches.
 	maxKeptBuffer = 8 << 20
 )
 
-// Append writes entries behind the last one (the first one may have any index if the log is empty) and
+// Append writes entries after the last one (the first one may have any index if the log is empty) and
 // returns when they are durable: one write and one sync, unless they need more than one segment. It keeps the
 // Ext and Data slices until they leave the in-memory tail; the caller must not change them.
 //
-// ErrOutOfOrder, ErrTooLarge and ErrNoSpace leave the log as it was. After ErrFailed nothing is known.
+// ErrOutOfOrder, ErrTooLarge and ErrNoSpace leave the log unchanged. After ErrFailed its content on disk is unknown.
 func (l *Log) Append(entries []Entry) error {
 	if len(entries) == 0 {
 		return nil
@@ -43,9 +43,9 @@ func (l *Log) Append(entries []Entry) error {
 	return l.appendFresh(entries)
 }
 
-// admit checks the entries and returns what their records take.
+// validateEntries checks the order and sizes of the entries, and returns the total size of their records.
 func (l *Log) admit(entries []Entry) (int64, error) {
-	st := &l.view.st // only the holder of w.mu changes it
+	st := &l.view.st // only the holder of writer.mu changes it
 	var room int64
 	limit := maxEntryBytes(l.cfg.SegmentSize)
 	for i := range entries {
@@ -71,7 +71,8 @@ func (l *Log) admit(entries []Entry) (int64, error) {
 	return room, nil
 }
 
-// appendTo adds entries to the open batch, writes it to seg and publishes them.
+// appendTo adds entries to the open batch, writes it to seg and makes them visible to readers. Once seg is half full, it
+// has the next segment prepared.
 func (l *Log) appendTo(seg *segment, entries []Entry) error {
 	b := &l.w.enc
 	first := seg.end + int64(len(b.buf))
@@ -100,7 +101,7 @@ func (l *Log) appendTo(seg *segment, entries []Entry) error {
 	return nil
 }
 
-// appendFresh writes entries that do not fit into the active segment to fresh ones, usually one.
+// appendToNewSegments writes entries that do not fit into the active segment to new segments, usually one.
 func (l *Log) appendFresh(entries []Entry) error {
 	capacity := freshCapacity(l.pool.segmentSize())
 	if slices.ContainsFunc(entries, func(e Entry) bool { return e.recordSize() > capacity }) {
@@ -132,8 +133,8 @@ func (l *Log) appendFresh(entries []Entry) error {
 	return err
 }
 
-// undo takes back the pieces of an append that ran out of space half-way. It is no truncation by a later
-// leader, so it leaves the truncation term alone.
+// rollBackAppend truncates the written pieces of an append that ran out of space. before is the last index before that
+// append. The truncation term stays unchanged, because no later leader caused this truncation.
 func (l *Log) undo(before uint64, cause error) error {
 	from, term := before+1, l.view.st.truncTerm
 	if before == 0 {
@@ -148,7 +149,7 @@ func (l *Log) undo(before uint64, cause error) error {
 	return cause
 }
 
-// split cuts entries into pieces whose records fit into capacity bytes each.
+// splitEntries divides entries into pieces whose records fit into capacity bytes each.
 func split(entries []Entry, capacity int64) [][]Entry {
 	var pieces [][]Entry
 	for len(entries) > 0 {
@@ -225,8 +226,8 @@ func (l *Log) replaceList(segs []*segment) error {
 	}
 }
 
-// openBatch starts a batch for the active segment with what must come before the caller's records: the head
-// in a fresh segment, the payload when one waits for a batch and the caller lets it ride along.
+// openBatch starts a batch for the active segment, with space for size bytes of the caller's records. In an empty segment
+// it first adds the head record. Otherwise, if withPayload is set, it adds the seal payload when that is due.
 func (l *Log) openBatch(room int64, payload bool) {
 	b := &l.w.enc
 	if cap(b.buf) > maxKeptBuffer {
@@ -250,8 +251,8 @@ func (l *Log) openBatch(room int64, payload bool) {
 	}
 }
 
-// writeBatch writes the open batch at the end of seg, syncs it, and then lets publish change what readers
-// see.
+// writeBatch writes the open batch at the end of seg and syncs it. It then calls apply, under view.mu, to update the state
+// that readers see.
 func (l *Log) writeBatch(seg *segment, publish func(*state)) error {
 	b := &l.w.enc
 	buf, chain := b.finish(batchRecords, seg.use, seg.end, seg.chain)
@@ -281,8 +282,8 @@ func (l *Log) writeBatch(seg *segment, publish func(*state)) error {
 	return nil
 }
 
-// writeFailed handles a write that may have left any part of a batch behind. After a full disk the log may go
-// on only if the batch can surely not come back after a restart.
+// handleWriteError handles a failed write, which may have left any part of the batch on disk. After a full disk the log
+// can continue, but only once the batch's header is durably erased, so that a restart cannot find the batch.
 func (l *Log) writeFailed(seg *segment, cause error) error {
 	if !isNoSpace(cause) {
 		return l.fail(fmt.Errorf("write %s: %w", seg.name, cause))
@@ -311,7 +312,7 @@ func (l *Log) sync(seg *segment) error {
 	return nil
 }
 
-// control writes one record that is not an entry; it may use the room that entries must leave.
+// writeControlRecord writes one record that is not an entry. It may use the segment's controlReserve.
 func (l *Log) control(encode func(*batch), publish func(*state)) error {
 	seg := l.view.st.active()
 	l.openBatch(maxHeadRecord, false)
