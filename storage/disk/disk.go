@@ -15,24 +15,24 @@ import (
 )
 
 const (
-	// DefaultMinFree is the default of Config.MinFree, bytes.
+	// DefaultMinFree is the default of Config.MinFree, in bytes.
 	DefaultMinFree = 256 << 20
-	// DefaultBallast is the default of Config.Ballast, bytes: a segment of a log, or a memtable.
+	// DefaultBallast is the default of Config.Ballast, in bytes. It is the size of a log segment or a memtable.
 	DefaultBallast = 64 << 20
 	// BallastFile is the name of the ballast in the data directory.
 	BallastFile = "BALLAST"
-	// MinMargin is the least room beyond MinFree at which a node accepts again, so that it does not flap.
+	// MinMargin is the least free space beyond MinFree at which a node accepts data again, so that it does not flap.
 	MinMargin = 16 << 20
-	// PollEvery is how often Run looks.
+	// PollEvery is how often Run checks the free space.
 	PollEvery = time.Second
-	// RetryAfter is how long after a table could not be written the next one may be created.
+	// RetryAfter is the delay between a failed write of a table and the creation of the next one.
 	RetryAfter = time.Second
 
-	// shortAfter is after how long of refusing Short says so.
+	// shortAfter is how long a node must have been rejecting data before Short returns true.
 	shortAfter = 2 * time.Second
-	// marginShare: the margin is this part of MinFree.
+	// The margin is 1/marginShare of MinFree.
 	marginShare = 8
-	// chunk is how much of the ballast is written between two syncs.
+	// ballastChunk is how many bytes of the ballast are written between two syncs.
 	chunk = 4 << 20
 )
 
@@ -42,30 +42,30 @@ type Config struct {
 	FS vfs.FS
 	// Dir is the data directory, which exists. Required.
 	Dir string
-	// MinFree is the room in bytes below which the node refuses; 0 = only when a write met a full disk.
+	// MinFree is the free space in bytes below which the node rejects new data. With 0 it does so only on a full disk.
 	MinFree int64
 	// Ballast is the size of the ballast in bytes; 0 = none.
 	Ballast int64
-	// Free returns the bytes that the disk of Dir has left for this process; nil asks FS.
+	// Free returns the bytes available to this process on the disk of Dir. If it is nil, FS is asked.
 	Free func() (int64, error)
-	// Logger; nil = silent.
+	// Logger may be nil, which discards the log.
 	Logger *zap.Logger
 }
 
-// Status is what a Guard knows.
+// Status is the current state of a Guard.
 type Status struct {
-	// Free is the room in bytes at the last look, -1 if it could not be told.
+	// Free is the free space in bytes at the last poll, or -1 if it could not be read.
 	Free int64
-	// MinFree is Config.MinFree, Ballast the size of the ballast at present.
+	// MinFree is Config.MinFree, and Ballast the current size of the ballast.
 	MinFree, Ballast int64
-	// Refusing says that what makes the data grow has to be refused; Reason says why, for people.
+	// Refusing is true while new data must be rejected. Reason then explains that to an operator.
 	Refusing bool
 	Reason   string
-	// Full is how often a write met a full disk.
+	// Full counts the writes that found the disk full.
 	Full uint64
 }
 
-// Guard watches one data directory. Safe for concurrent use. Make it with New.
+// Guard watches one data directory. It is safe for concurrent use. Create it with New.
 type Guard struct {
 	cfg Config
 	log *zap.Logger
@@ -73,22 +73,22 @@ type Guard struct {
 	// allocated makes Run poll early. It has a capacity of one.
 	allocated chan struct{}
 
-	file    sync.Mutex // guards the file of the ballast; taken before mu
-	growing vfs.File   // the ballast while it is being made
+	file    sync.Mutex // guards the ballast file; taken before mu
+	growing vfs.File   // open while the ballast is being written
 
-	// mu guards what follows. It is never held while the disk is waited for: every publish asks what it guards, and
-	// one that hangs there would be stuck where nobody looks for a disk that hangs.
+	// mu guards the fields below. It is never held during I/O. Every publish takes it, and would otherwise block on a
+	// hanging disk at a place where such hangs are not detected.
 	mu       sync.Mutex
 	free     int64
-	have     int64 // bytes of ballast; changed by who holds file, too
+	have     int64 // changed only while ballastMu is held too
 	refusing bool
-	since    time.Time // of refusing
+	since    time.Time // when rejecting last changed
 	full     uint64
-	tableAt  time.Time // when a table could not be written
-	blind    bool      // the last look failed
+	tableAt  time.Time
+	blind    bool // the last poll failed
 }
 
-// New looks at the disk once. It changes nothing: Run makes the ballast.
+// New returns a Guard that has polled the disk once. It writes nothing; Run creates the ballast.
 func New(cfg Config) (*Guard, error) {
 	switch {
 	case cfg.FS == nil:
@@ -121,18 +121,19 @@ func New(cfg Config) (*Guard, error) {
 
 func (g *Guard) ballast() string { return g.cfg.FS.PathJoin(g.cfg.Dir, BallastFile) }
 
-// FS is Config.FS for everything in the data directory: writes that meet a full disk get the ballast.
+// FS returns the file system to use for all files in the data directory. If a write finds the disk full, it removes the
+// ballast and retries.
 func (g *Guard) FS() vfs.FS { return g.fs }
 
-// Refusing says whether what makes the data grow has to be refused now.
+// Refusing reports whether new data must be rejected now.
 func (g *Guard) Refusing() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.refusing
 }
 
-// Short says that the node refuses, and has for long enough that followers have what was accepted before: from then on
-// its groups may give back the log that only a follower would ask for.
+// Short reports whether the node has been rejecting data for long enough that followers have received all earlier
+// entries. Its groups may then truncate the part of the log that is kept only for followers.
 func (g *Guard) Short() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -150,7 +151,7 @@ func (g *Guard) Spare() int64 {
 	return g.free - g.lacks() - g.cfg.MinFree - g.margin()
 }
 
-// refuse decides; the caller holds mu.
+// setRejecting sets whether new data is rejected, and reports whether that has changed. The caller holds mu.
 func (g *Guard) refuse(refusing bool) (changed bool) {
 	if changed = refusing != g.refusing; changed {
 		g.refusing, g.since = refusing, time.Now()
@@ -158,7 +159,7 @@ func (g *Guard) refuse(refusing bool) (changed bool) {
 	return changed
 }
 
-// Status returns what is known now.
+// Status returns the state as of the last poll or full disk.
 func (g *Guard) Status() Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -179,7 +180,7 @@ func mib(n int64) string {
 
 func (g *Guard) margin() int64 { return max(g.cfg.MinFree/marginShare, MinMargin) }
 
-// lacks is what the ballast lacks of its size.
+// missingBallast returns the bytes by which the ballast is smaller than its configured size.
 func (g *Guard) lacks() int64 { return max(g.cfg.Ballast-g.have, 0) }
 
 // Run polls the disk and keeps the ballast, until ctx ends. It polls every PollEvery, and after each table and log segment:
@@ -206,7 +207,7 @@ func (g *Guard) pollSoon() {
 	}
 }
 
-// Poll looks at the disk and decides. Run calls it.
+// Poll reads the free space, and starts or stops rejecting new data. Run calls it.
 func (g *Guard) Poll() {
 	free, err := g.cfg.Free()
 	g.mu.Lock()
@@ -216,7 +217,7 @@ func (g *Guard) Poll() {
 			g.log.Warn("cannot read the free disk space", zap.String("dir", g.cfg.Dir), zap.Error(err))
 		}
 		g.blind, g.free = true, -1
-		return // what was decided stays
+		return // keep the previous decision
 	}
 	g.blind, g.free = false, free
 	usable, changed := free-g.lacks(), false
@@ -243,11 +244,11 @@ func (g *Guard) tell() {
 	}
 }
 
-// onFull gives the ballast back. Every write waits for it.
+// onFull is called when a write finds the disk full. It starts rejecting and removes the ballast. Every write waits for it.
 func (g *Guard) onFull() {
 	g.mu.Lock()
 	g.full++
-	began := g.refuse(true) // so that the ballast does not grow on
+	began := g.refuse(true) // this also stops growBallast
 	g.mu.Unlock()
 	g.file.Lock()
 	defer g.file.Unlock()
@@ -261,10 +262,10 @@ func (g *Guard) onFull() {
 	}
 }
 
-// discard removes the ballast, whole or growing, and says how many bytes it had; the caller holds file.
+// removeBallast removes the ballast, complete or not, and returns its size. The caller holds ballastMu.
 func (g *Guard) discard() (had int64, err error) {
 	if g.growing != nil {
-		err = g.growing.Close() // else its blocks would stay
+		err = g.growing.Close() // an open file would keep its blocks
 		g.growing = nil
 	}
 	g.mu.Lock()
@@ -277,7 +278,7 @@ func (g *Guard) discard() (had int64, err error) {
 	return had, errors.Join(err, gone)
 }
 
-// Restore makes the ballast if it is not whole and there is room for it. Run calls it.
+// Restore creates the ballast if it does not have its configured size, unless the node is rejecting data. Run calls it.
 func (g *Guard) Restore(ctx context.Context) {
 	for first := true; ctx.Err() == nil; first = false {
 		more, err := g.grow(first)
@@ -291,12 +292,13 @@ func (g *Guard) Restore(ctx context.Context) {
 	g.file.Lock()
 	defer g.file.Unlock()
 	if g.growing != nil {
-		_ = g.growing.Close() // not made to its end: the next time begins anew
+		_ = g.growing.Close() // if it is incomplete, the next call starts over
 		g.growing = nil
 	}
 }
 
-// grow writes the next chunk of the ballast; first begins. A ballast of another size is made anew.
+// growBallast writes the next chunk of the ballast, and reports whether more are needed. If first is set, it replaces an
+// existing ballast of the wrong size.
 func (g *Guard) grow(first bool) (more bool, err error) {
 	g.file.Lock()
 	defer g.file.Unlock()
@@ -305,7 +307,7 @@ func (g *Guard) grow(first bool) (more bool, err error) {
 	g.mu.Unlock()
 	switch {
 	case refusing || have == g.cfg.Ballast || (!first && g.growing == nil):
-		return false, nil // given back meanwhile, perhaps
+		return false, nil // the last case means that onFull has removed the file meanwhile
 	case g.growing == nil:
 		if _, err := g.discard(); err != nil || g.cfg.Ballast == 0 {
 			return false, err

@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// guardedFS is vfs.OnDiskFull with what that leaves out: preallocations, and a pause
-// after a table that could not be written.
+// guardedFS adds two things to vfs.OnDiskFull: it handles a full disk in Preallocate, and it delays a new table after a
+// failed one.
 type guardedFS struct {
 	vfs.FS
 
@@ -58,7 +58,7 @@ type guardedFile struct {
 	vfs.File
 
 	g     *Guard
-	table bool // a failure ends a flush
+	table bool // a table or the manifest, whose failure fails a flush
 }
 
 // Write implements vfs.File.
@@ -107,11 +107,11 @@ func (f guardedFile) Close() error {
 	return f.File.Close()
 }
 
-// manifestPrefix begins the name of Pebble's list of tables: a flush that cannot write
-// it made its table for nothing.
+// manifestPrefix starts the name of Pebble's manifest, which lists the tables. A flush that cannot update it has failed,
+// like one that cannot write its table.
 const manifestPrefix = "MANIFEST-"
 
-// isTable tells Pebble's tables by their names.
+// isTable reports whether name is that of a Pebble table.
 func isTable(name string) bool { return strings.HasSuffix(name, ".sst") }
 
 func (g *Guard) tableFailed() {
@@ -120,7 +120,7 @@ func (g *Guard) tableFailed() {
 	g.tableAt = time.Now()
 }
 
-// wait is how long a file must not be created yet.
+// createDelay returns how long to wait before creating a file. It is positive only for a table, shortly after a failure.
 func (g *Guard) wait(name string) time.Duration {
 	if !isTable(name) {
 		return 0

@@ -8,9 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// quotaError is EDQUOT that counts as ENOSPC: a user or, on ext4, a project that may not
-// have more of a disk finds it full, and Pebble knows the one error only. It must be a
-// single chain, as Pebble looks at the end of it.
+// quotaError makes EDQUOT count as ENOSPC. An exhausted quota of a user or an ext4 project is a full disk for this
+// process, but Pebble recognizes only ENOSPC. Unwrap must return a single error, because Pebble checks the end of the chain.
 type quotaError struct{ err error }
 
 // Error names the operation, the file and the quota.
@@ -29,7 +28,7 @@ func asFull(err error) error {
 	return err
 }
 
-// quotaFS is a file system on which a quota that is used up is a full disk.
+// quotaFS is a file system that reports an exhausted quota as a full disk.
 type quotaFS struct{ vfs.FS }
 
 // Unwrap implements vfs.FS.
