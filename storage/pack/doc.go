@@ -4,5 +4,8 @@
 // A message is kept as a template, which has its constant text, and the binary values that fill the template. It is
 // rendered when it is read. A pack contains its templates, so rendering does not depend on the release that wrote it.
 //
+// Writer (template.go) builds a Record, Append (pack.go) encodes records as a pack, Each decodes it, and
+// Record.AppendMessage renders a record. A pack's key is its last sequence.
+//
 // The format is described in docs/contributing/formats.md, "Packed records".
 package pack

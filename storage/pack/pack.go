@@ -8,7 +8,7 @@ import (
 // MaxRecords bounds the sequences that a pack spans.
 const MaxRecords = 256
 
-// A pack starts like a serialized message without a subject, but with a header length that no message has.
+// A pack starts like a serialized message without a subject. Its header length is a mark: a value that no message has.
 const (
 	headerLengthAt = 10
 	fixedSize      = headerLengthAt + 4
@@ -35,7 +35,7 @@ func Append(dst []byte, records []Record) []byte {
 	return appendPack(dst, markNew, records[len(records)-1].Seq, records)
 }
 
-// AppendRest appends a pack that replaces the one with this key, and has some of its records.
+// AppendRest appends the remainder of a pack: it replaces the pack with this key, and holds the records that are kept.
 func AppendRest(dst []byte, key uint64, records []Record) []byte {
 	return appendPack(dst, markRest, key, records)
 }
@@ -55,7 +55,7 @@ func appendPack(dst []byte, mark uint32, key uint64, records []Record) []byte {
 	return dst
 }
 
-// A table numbers the strings that a pack already contains.
+// A stringTable numbers the strings that a pack already contains.
 type table map[string]uint64
 
 // appendShared appends the number of a string, and at its first use the string itself.
@@ -68,7 +68,7 @@ func appendShared[T string | []byte](dst []byte, t table, s T) []byte {
 	return appendBytes(binary.AppendUvarint(dst, n), s)
 }
 
-// readShared reads what appendShared wrote.
+// readShared is the inverse of appendShared. known are the strings read so far, and all is known with any new string added.
 func readShared[T string | []byte](r *reader, known []T) (s T, all []T) {
 	switch n := r.number(); {
 	case n < uint64(len(known)):

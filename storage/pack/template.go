@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// The bytes of a template that do not stand for themselves.
+// Control bytes of a template. Each but opPayload is a placeholder for the record's next value. Other bytes are literal text.
 const (
 	opPayload = iota // the header ends here
 	opText
@@ -35,7 +35,7 @@ type Record struct {
 type Writer struct {
 	template, values []byte
 	size             int
-	time             int64  // the last one written
+	time             int64  // the last time written; times are stored as differences
 	shared           []byte // the template of the previous Record
 }
 
@@ -80,7 +80,7 @@ func (w *Writer) Time(at int64) {
 	}
 }
 
-// Record returns what was written, without sequence and time, and empties the Writer.
+// Record returns the record that was written, without sequence and time, and resets the Writer.
 func (w *Writer) Record(subject string) Record {
 	if !bytes.Equal(w.shared, w.template) {
 		w.shared = bytes.Clone(w.template)
@@ -116,10 +116,11 @@ func appendBytes[T string | []byte](dst []byte, b T) []byte {
 // reader reads a pack or the values of a record. After an error it reads zeros.
 type reader struct {
 	b    []byte
-	time int64 // the last one rendered
+	time int64 // the last time rendered
 	bad  bool
 }
 
+// render appends the text of a template, with its placeholders replaced by the next values.
 func (r *reader) render(dst, template []byte) []byte {
 	start := 0
 	for i, op := range template {
@@ -163,7 +164,7 @@ func (r *reader) number() uint64 {
 	return v
 }
 
-// signed reads what binary.AppendVarint wrote.
+// readVarint reads a signed integer in the zigzag encoding of binary.AppendVarint.
 func (r *reader) signed() int64 {
 	v := r.number()
 	return int64(v>>1) ^ -int64(v&1)
