@@ -3,10 +3,11 @@
 //
 //   - A gap is cluster time that has not really passed: the clock jumped forward to correct itself, or it started from
 //     wall clocks that were ahead. A relative wait that began before a gap is longer by its length (Shift).
-//   - The offset is how far the clock is ahead of wall time for good. A set time is due that much later in cluster time.
+//   - The offset is how far the clock is permanently ahead of wall time. A set time (a wall time that a user has given, such
+//     as that of a schedule) is due that much later in cluster time.
 //     Only an operator raises it (Rewound), and it never falls.
 //
-// Both only delay timers. A Timeline is immutable, and its methods read nil as one without corrections. Times are Unix
+// Both only delay timers. A Timeline is immutable, and a nil one is valid and has no corrections. Times are Unix
 // nanoseconds of the cluster clock. The group's leader commits each Timeline before it takes effect, as JSON; see
 // docs/contributing/formats.md.
 package timeline

@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// Level is the feature level from which a group stores a Timeline, and a job the start of its wait.
+// Level is the feature level from which a group stores a Timeline, and a job stores the start of its wait.
 const Level = 13
 
 const (
 	// maxGaps is how many gaps a Timeline keeps. The oldest is dropped first.
 	maxGaps = 32
-	// commitTime is how long the clock may run on between the decision to jump and the jump.
+	// commitTime is how far the clock may advance between the decision to jump and the jump, while the Timeline is committed.
 	commitTime = int64(5 * time.Second)
-	// longestHole is the largest offset for which schedules stay silent although they may not have fired early. It covers a
-	// clock that was set to the wrong time zone.
+	// maxSilence is the largest rise of the offset for which schedules skip their matches, although it is unknown whether
+	// those have fired early. It covers a clock that was set to the wrong time zone.
 	longestHole = int64(24 * time.Hour)
 )
 
 // Timeline holds the corrections of one group's clock.
 type Timeline struct {
-	// Offset is how far the clock is ahead of wall time. It is no whole number of seconds unless it is 0.
+	// Offset is how far the clock is ahead of wall time. Unless it is 0, it is never a whole number of seconds; see Rewound.
 	Offset int64 `json:"offset,omitempty"`
-	// Gaps are in the order of their ends.
+	// Gaps are sorted by their ends.
 	Gaps []Gap `json:"gaps,omitempty"`
 	// Started is when the clock last started from the wall clocks with stored data.
 	Started int64 `json:"started,omitempty"`
@@ -46,18 +46,18 @@ type Gap struct {
 
 // Rewind is an operator's confirmation that the clock is ahead.
 type Rewind struct {
-	// At is when it was given, and By how much it raised the offset.
+	// At is the cluster time of the confirmation, and By is how much it raised the offset.
 	At int64 `json:"at"`
 	By int64 `json:"by"`
-	// Jump is what put the clock ahead. Schedules have fired early from its end on, and once for the jump itself.
+	// Jump is the jump that put the clock ahead. Schedules have fired early since its end, and once for the jump itself.
 	Jump Span `json:"jump"`
 }
 
 // Source supplies the Timeline of a leadership term.
 type Source interface {
-	// Timeline returns the current one. It changes before the clock jumps.
+	// Timeline returns the current Timeline. It changes before the clock jumps.
 	Timeline() *Timeline
-	// TimelineChanged receives a value after a change. It is for one receiver.
+	// TimelineChanged returns a channel that receives a value after a change. Only one goroutine may receive from it.
 	TimelineChanged() <-chan struct{}
 }
 
@@ -97,7 +97,7 @@ func (t *Timeline) Shift(began int64) int64 {
 // Skipped returns by how much a wait that began at the given time is longer.
 func (t *Timeline) Skipped(began int64) int64 { return t.Shift(began) - began }
 
-// Unshift returns a time up to which Shift yields at most until.
+// Unshift is the inverse of Shift for a cutoff. It returns a time such that Shift of that or any earlier time is at most until.
 func (t *Timeline) Unshift(until int64) int64 {
 	if t == nil {
 		return until
@@ -129,7 +129,8 @@ func (t *Timeline) Restarted(stopped, started int64) *Timeline {
 	return next
 }
 
-// Jumped returns the Timeline of a clock that jumps forward at now. The waits that began from since on keep their length.
+// Jumped returns the Timeline of a clock that jumps forward at now. The waits that began at or after since keep their real
+// length.
 func (t *Timeline) Jumped(since, now, by int64) *Timeline {
 	next := t.clone()
 	next.Jump = Span{now, now + by}
@@ -137,7 +138,8 @@ func (t *Timeline) Jumped(since, now, by int64) *Timeline {
 	return next
 }
 
-// Overshot returns the Timeline of a clock whose latest jump went too far by the given time. It returns t if that is known.
+// Overshot returns the Timeline of a clock whose latest jump went too far by the given duration. It returns t itself if t
+// already records that, within tolerance.
 func (t *Timeline) Overshot(by, tolerance int64) *Timeline {
 	if t == nil {
 		return nil
@@ -155,6 +157,7 @@ func (t *Timeline) Overshot(by, tolerance int64) *Timeline {
 	return next
 }
 
+// addGap appends a gap, or replaces the last one if both have the same end.
 func (t *Timeline) addGap(gap Gap) {
 	if t.LastGap().To == gap.To {
 		t.Gaps = t.Gaps[:len(t.Gaps)-1]
@@ -165,7 +168,8 @@ func (t *Timeline) addGap(gap Gap) {
 
 // Rewound returns the Timeline of a clock that an operator has found to be ahead by offset, which exceeds the current one.
 func (t *Timeline) Rewound(now, offset, tolerance int64) *Timeline {
-	// A cron timer shows by its fraction of a second for which offset it was set.
+	// The fraction of a second in a cron timer's due time identifies the offset for which it was set. The new offset's
+	// fraction must therefore differ from 0 and from that of the current offset.
 	for offset%int64(time.Second) == 0 || (offset-t.Ahead())%int64(time.Second) == 0 {
 		offset++
 	}
@@ -173,10 +177,10 @@ func (t *Timeline) Rewound(now, offset, tolerance int64) *Timeline {
 	next := t.Overshot(by, tolerance).clone()
 	next.Offset, next.Rewind = offset, Rewind{At: now, By: by, Jump: next.Jump}
 	switch {
-	case next.Jump.To-next.Jump.From >= by-tolerance:
-	case by <= longestHole: // it is unknown since when the clock is ahead
+	case next.Jump.To-next.Jump.From >= by-tolerance: // the latest jump explains the offset
+	case by <= longestHole: // it is unknown since when the clock is ahead; assume that schedules have fired early
 		next.Rewind.Jump = Span{}
-	default:
+	default: // too long to keep schedules silent; assume that none has fired early
 		next.Rewind.Jump = Span{now, now}
 	}
 	next.Jump = Span{}
