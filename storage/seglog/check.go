@@ -53,12 +53,10 @@ func Check(fs vfs.FS, dir string) (Report, error) {
 
 // checkWatcher is a loadWatcher that collects a SegmentReport for each segment.
 type checkWatcher struct {
-	segs    []*segment
 	reports []SegmentReport
 }
 
 func (c *checkWatcher) segment(seg *segment, _ listEntry) {
-	c.segs = append(c.segs, seg)
 	c.reports = append(c.reports, SegmentReport{
 		File: seg.name, Number: seg.number, Use: seg.use, Size: seg.size,
 	})

@@ -152,7 +152,7 @@ func (l *Log) settle(ld *loaded) error {
 		return fmt.Errorf("seglog: sync %s: %w", l.cfg.Dir, err)
 	}
 	for _, seg := range ld.st.segs {
-		l.pool.own.number = max(l.pool.own.number, seg.number)
+		l.pool.number = max(l.pool.number, seg.number)
 	}
 	for _, name := range ld.unlisted {
 		kept, err := l.pool.adopt(name)
@@ -215,12 +215,15 @@ func (l *Log) adopt(ld *loaded) {
 	blank := len(ld.st.segs) == 1 && active.end == segmentHeaderSize && !ld.end.torn
 	l.unconfirmed.Store(l.cfg.AwaitConfirm && !ld.end.sealed && !blank)
 	r := &l.recovery
-	r.Segments, r.Bytes, r.Sealed = len(ld.st.segs), ld.st.bytes(), ld.end.sealed
+	r.Segments, r.Bytes = len(ld.st.segs), ld.st.bytes()
+	r.Sealed = ld.end.sealed
 	if ld.st.last > 0 {
 		r.Entries = ld.st.last - ld.st.first + 1
 	}
 	if ld.end.torn {
-		r.Torn, r.TornFile, r.TornOffset, r.TornRecords = true, active.name, active.end, ld.end.tornRecords
+		r.Torn = true
+		r.TornFile, r.TornOffset = active.name, active.end
+		r.TornRecords = ld.end.tornRecords
 		l.cfg.Logger.Warn("truncated an incomplete batch at the end of the log", zap.String("file", r.TornFile),
 			zap.Int64("offset", r.TornOffset), zap.Int("records", r.TornRecords))
 	}

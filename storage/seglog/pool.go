@@ -28,21 +28,19 @@ type pool struct {
 	// dirFile is separate from the writer's, because a vfs.File allows only one sync at a time.
 	dirFile vfs.File
 
-	own struct {
-		mu sync.Mutex
-		// size is that of the spares, and of the segments that are ready or being prepared.
-		size int64
-		// lastNumber is the highest segment number ever used.
-		number uint64
-		// spares are the numbers of dropped segments, which are neither listed nor being read.
-		spares []uint64
-		// ready are prepared segments in the order of their numbers.
-		ready []*segment
-		// preparing is closed when the running preparation ends. It is nil if none is running.
-		busy chan struct{}
-		// failedAt is when the last preparation failed, or zero if it succeeded.
-		failed time.Time
-	}
+	mu sync.Mutex // guards the fields below
+	// size is that of the spares, and of the segments that are ready or being prepared.
+	size int64
+	// lastNumber is the highest segment number ever used.
+	number uint64
+	// spares are the numbers of dropped segments, which are neither listed nor being read.
+	spares []uint64
+	// ready are prepared segments in the order of their numbers.
+	ready []*segment
+	// preparing is closed when the running preparation ends. It is nil if none is running.
+	busy chan struct{}
+	// failedAt is when the last preparation failed, or zero if it succeeded.
+	failed time.Time
 }
 
 func newPool(cfg *Config) (*pool, error) {
@@ -51,42 +49,43 @@ func newPool(cfg *Config) (*pool, error) {
 		return nil, fmt.Errorf("seglog: open %s: %w", cfg.Dir, err)
 	}
 	p := &pool{fs: cfg.FS, dir: cfg.Dir, keep: cfg.Recycle, dirFile: d}
-	p.own.size = cfg.SmallSegments
+	p.size = cfg.SmallSegments
 	return p, nil
 }
 
 func (p *pool) segmentSize() int64 {
-	p.own.mu.Lock()
-	defer p.own.mu.Unlock()
-	return p.own.size
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.size
 }
 
 // resize changes the size of the next segments, and removes those of the old size. The caller holds no taken segment.
 func (p *pool) resize(size int64) error {
-	p.own.mu.Lock()
-	for p.own.busy != nil {
-		busy := p.own.busy
-		p.own.mu.Unlock()
+	p.mu.Lock()
+	for p.busy != nil {
+		busy := p.busy
+		p.mu.Unlock()
 		<-busy
-		p.own.mu.Lock()
+		p.mu.Lock()
 	}
-	unused := p.own.spares
-	for _, seg := range p.own.ready {
+	unused := p.spares
+	for _, seg := range p.ready {
 		seg.release()
 		unused = append(unused, seg.number)
 	}
-	p.own.size, p.own.spares, p.own.ready = size, nil, nil
-	p.own.mu.Unlock()
+	p.size = size
+	p.spares, p.ready = nil, nil
+	p.mu.Unlock()
 	return p.remove(unused)
 }
 
 func (p *pool) close() {
-	p.own.mu.Lock()
-	defer p.own.mu.Unlock()
-	for _, seg := range p.own.ready {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, seg := range p.ready {
 		seg.release()
 	}
-	p.own.ready = nil
+	p.ready = nil
 	_ = p.dirFile.Close()
 }
 
@@ -110,40 +109,40 @@ func (p *pool) take() (*segment, error) {
 // claimSegment returns a ready segment, or a channel on which to wait for the running preparation. If it returns neither,
 // the caller must prepare a segment and call endPreparation.
 func (p *pool) claim() (*segment, <-chan struct{}) {
-	p.own.mu.Lock()
-	defer p.own.mu.Unlock()
-	if len(p.own.ready) > 0 {
-		seg := p.own.ready[0]
-		p.own.ready = p.own.ready[1:]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.ready) > 0 {
+		seg := p.ready[0]
+		p.ready = p.ready[1:]
 		return seg, nil
 	}
-	if p.own.busy != nil {
-		return nil, p.own.busy
+	if p.busy != nil {
+		return nil, p.busy
 	}
-	p.own.busy = make(chan struct{})
+	p.busy = make(chan struct{})
 	return nil, nil
 }
 
 // needsSegment reports whether prepareAhead would prepare a segment.
 func (p *pool) wants() bool {
-	p.own.mu.Lock()
-	defer p.own.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	return p.wantsLocked()
 }
 
 func (p *pool) wantsLocked() bool {
-	return len(p.own.ready) == 0 && p.own.busy == nil &&
-		(p.own.failed.IsZero() || time.Since(p.own.failed) >= prepareRetry)
+	return len(p.ready) == 0 && p.busy == nil &&
+		(p.failed.IsZero() || time.Since(p.failed) >= prepareRetry)
 }
 
 // prepareAhead prepares one segment, unless one is ready, or a preparation is running or has just failed.
 func (p *pool) prepareAhead() error {
-	p.own.mu.Lock()
+	p.mu.Lock()
 	wanted := p.wantsLocked()
 	if wanted {
-		p.own.busy = make(chan struct{})
+		p.busy = make(chan struct{})
 	}
-	p.own.mu.Unlock()
+	p.mu.Unlock()
 	if !wanted {
 		return nil
 	}
@@ -153,36 +152,36 @@ func (p *pool) prepareAhead() error {
 }
 
 func (p *pool) done(ready *segment, err error) {
-	p.own.mu.Lock()
-	defer p.own.mu.Unlock()
-	close(p.own.busy)
-	p.own.busy = nil
-	p.own.failed = time.Time{}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	close(p.busy)
+	p.busy = nil
+	p.failed = time.Time{}
 	if err != nil {
-		p.own.failed = time.Now()
+		p.failed = time.Now()
 	}
 	if ready != nil {
-		p.own.ready = append(p.own.ready, ready)
+		p.ready = append(p.ready, ready)
 	}
 }
 
 // putBack returns a taken segment that was not used. Several must be returned newest first, to keep their order.
 func (p *pool) giveBack(seg *segment) {
-	p.own.mu.Lock()
-	defer p.own.mu.Unlock()
-	p.own.ready = append([]*segment{seg}, p.own.ready...)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ready = append([]*segment{seg}, p.ready...)
 }
 
 // recycle keeps a segment that is no longer listed as a spare. It removes the file instead if that is still being read,
 // has another size, or is not needed.
 func (p *pool) recycle(seg *segment) error {
 	unread := seg.release()
-	p.own.mu.Lock()
-	keep := unread && seg.size == p.own.size && len(p.own.spares) < p.keep
+	p.mu.Lock()
+	keep := unread && seg.size == p.size && len(p.spares) < p.keep
 	if keep {
-		p.own.spares = append(p.own.spares, seg.number)
+		p.spares = append(p.spares, seg.number)
 	}
-	p.own.mu.Unlock()
+	p.mu.Unlock()
 	if keep {
 		return nil
 	}
@@ -191,10 +190,10 @@ func (p *pool) recycle(seg *segment) error {
 
 // removeSpares removes the files of all spare segments.
 func (p *pool) trim() error {
-	p.own.mu.Lock()
-	spares := p.own.spares
-	p.own.spares = nil
-	p.own.mu.Unlock()
+	p.mu.Lock()
+	spares := p.spares
+	p.spares = nil
+	p.mu.Unlock()
 	return p.remove(spares)
 }
 
@@ -212,9 +211,9 @@ func (p *pool) remove(numbers []uint64) error {
 func (p *pool) adopt(name string) (kept bool, err error) {
 	number, ok := segmentNumber(name)
 	full := p.fs.PathJoin(p.dir, name)
-	p.own.number = max(p.own.number, number)
-	if ok && len(p.own.spares) < p.keep && p.reusable(full, number) {
-		p.own.spares = append(p.own.spares, number)
+	p.number = max(p.number, number)
+	if ok && len(p.spares) < p.keep && p.reusable(full, number) {
+		p.spares = append(p.spares, number)
 		return true, nil
 	}
 	return false, p.fs.Remove(full)
@@ -227,24 +226,24 @@ func (p *pool) reusable(name string, number uint64) bool {
 	}
 	defer func() { _ = f.Close() }()
 	h, err := readSegmentHeader(f, name)
-	if err != nil || h.number != number || h.size != p.own.size {
+	if err != nil || h.number != number || h.size != p.size {
 		return false
 	}
 	size, err := fileSize(f, name)
-	return err == nil && size == p.own.size
+	return err == nil && size == p.size
 }
 
 // prepareSegment assigns the next number and a new use ID, and prepares the file for them.
 func (p *pool) build() (*segment, error) {
-	p.own.mu.Lock()
-	p.own.number++
-	h := segmentHeader{number: p.own.number, use: newUse(), size: p.own.size}
+	p.mu.Lock()
+	p.number++
+	h := segmentHeader{number: p.number, use: newUse(), size: p.size}
 	var spare uint64
-	if n := len(p.own.spares); n > 0 {
-		spare = p.own.spares[n-1]
-		p.own.spares = p.own.spares[:n-1]
+	if n := len(p.spares); n > 0 {
+		spare = p.spares[n-1]
+		p.spares = p.spares[:n-1]
 	}
-	p.own.mu.Unlock()
+	p.mu.Unlock()
 	seg, err := p.make(h, spare)
 	if err != nil && isNoSpace(err) {
 		return nil, noSpace("prepare "+segmentName(h.number), err)

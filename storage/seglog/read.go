@@ -97,7 +97,8 @@ func readEntry(seg *segment, pool *sync.Pool, at span, e *Entry) error {
 	}
 	// Copy both slices with one allocation, because the buffer returns to the pool.
 	own := make([]byte, len(got.Ext)+len(got.Data))
-	copy(own[copy(own, got.Ext):], got.Data)
+	copy(own, got.Ext)
+	copy(own[len(got.Ext):], got.Data)
 	got.Ext, got.Data = own[:len(got.Ext):len(got.Ext)], own[len(got.Ext):]
 	*e = got
 	return nil
@@ -119,7 +120,8 @@ func readInto(seg *segment, buf *[]byte, off, n int64) error {
 // reads the entry, and so can fail like Get.
 func (l *Log) OldestTime() (time.Time, error) {
 	l.view.mu.RLock()
-	first, cached, at, cuts := l.view.st.first, l.view.oldestOf, l.view.oldest, l.view.cuts
+	first, cuts := l.view.st.first, l.view.cuts
+	cached, at := l.view.oldestOf, l.view.oldest
 	l.view.mu.RUnlock()
 	if first == 0 {
 		return time.Time{}, nil

@@ -200,7 +200,8 @@ func (l *loader) segment(e listEntry, last bool) error {
 func (l *loader) apply(seg *segment, h batchHeader, recs []record) error {
 	for i := range recs {
 		err := errHeadFirst
-		if first := h.offset == segmentHeaderSize && i == 0; (recs[i].kind == recordHead) == first {
+		isFirst := h.offset == segmentHeaderSize && i == 0
+		if (recs[i].kind == recordHead) == isFirst {
 			err = l.record(seg, h, &recs[i])
 		}
 		if err != nil {

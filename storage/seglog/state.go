@@ -63,11 +63,14 @@ func (s *state) agrees(h *head) bool {
 // initFromHead initializes the state from the head of the oldest segment. The entries that the head counts are in dropped
 // segments, so a later record must truncate them; checkCoverage verifies that.
 func (s *state) start(h *head) {
-	s.first, s.last, s.terms = h.first, h.last, nil
+	s.first, s.last = h.first, h.last
+	s.terms = nil
 	if h.last > 0 {
 		s.terms = []termRun{{first: h.last, term: h.lastTerm}}
 	}
-	s.vote, s.truncTerm, s.payload = h.vote, h.truncTerm, h.payload
+	s.vote = h.vote
+	s.truncTerm = h.truncTerm
+	s.payload = h.payload
 }
 
 // canAppend reports whether an entry with this index may come next. An empty log accepts any index above 0.
@@ -87,7 +90,8 @@ func (s *state) push(seg *segment, index, term uint64, offset int64) {
 }
 
 func (s *state) empty() {
-	s.first, s.last, s.terms = 0, 0, nil
+	s.first, s.last = 0, 0
+	s.terms = nil
 	for _, seg := range s.segs {
 		seg.first, seg.offsets = 0, nil
 	}

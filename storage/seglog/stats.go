@@ -62,9 +62,9 @@ func (l *Log) Stats() Stats {
 		s.DiskBytes += seg.size
 	}
 	l.view.mu.RUnlock()
-	l.pool.own.mu.Lock()
-	s.Spares, s.Ready = len(l.pool.own.spares), len(l.pool.own.ready)
-	s.DiskBytes += int64(s.Spares+s.Ready) * l.pool.own.size
-	l.pool.own.mu.Unlock()
+	l.pool.mu.Lock()
+	s.Spares, s.Ready = len(l.pool.spares), len(l.pool.ready)
+	s.DiskBytes += int64(s.Spares+s.Ready) * l.pool.size
+	l.pool.mu.Unlock()
 	return s
 }

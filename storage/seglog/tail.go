@@ -70,7 +70,7 @@ func (t *tail) cutBelow(first uint64) {
 }
 
 func (t *tail) clear() {
-	t.ring, t.head, t.count, t.bytes = nil, 0, 0, 0
+	*t = tail{budget: t.budget}
 }
 
 // get copies the entry at index to e, and reports whether the tail has it. The slices are shared, not copied.

@@ -18,10 +18,12 @@ func (l *Log) TruncatePrefix(upTo uint64) error {
 	if l.view.st.last == 0 || upTo < l.view.st.first {
 		return nil
 	}
-	if err := l.control(func(b *batch) { b.numbers(recordPrefixT, upTo+1) }, func(st *state) {
+	encode := func(b *batch) { b.numbers(recordPrefixT, upTo+1) }
+	apply := func(st *state) {
 		st.truncatePrefix(upTo + 1)
 		l.view.tail.cutBelow(upTo + 1)
-	}); err != nil {
+	}
+	if err := l.control(encode, apply); err != nil {
 		return err
 	}
 	return l.dropSegments()
@@ -42,8 +44,13 @@ func (l *Log) TruncateSuffix(from uint64) error {
 	if from > l.view.st.last {
 		return nil
 	}
-	term := l.view.st.vote.term
-	return l.control(func(b *batch) { b.numbers(recordSuffix, from, term) }, func(st *state) {
+	return l.writeSuffixTruncation(from, l.view.st.vote.term)
+}
+
+// writeSuffixTruncation durably drops the entries >= from, and stores term as the truncation term.
+func (l *Log) writeSuffixTruncation(from, term uint64) error {
+	encode := func(b *batch) { b.numbers(recordSuffix, from, term) }
+	return l.control(encode, func(st *state) {
 		st.truncateSuffix(from, term)
 		l.cutFrom(from)
 	})
@@ -66,10 +73,12 @@ func (l *Log) Reset() error {
 	}
 	defer l.end()
 	term := l.view.st.vote.term
-	if err := l.control(func(b *batch) { b.numbers(recordReset, term) }, func(st *state) {
+	encode := func(b *batch) { b.numbers(recordReset, term) }
+	apply := func(st *state) {
 		st.reset(term)
 		l.cutFrom(0)
-	}); err != nil {
+	}
+	if err := l.control(encode, apply); err != nil {
 		return err
 	}
 	return l.dropSegments()

@@ -79,7 +79,7 @@ func (l *Log) appendTo(seg *segment, entries []Entry) error {
 	for i := range entries {
 		b.entry(&entries[i])
 	}
-	if err := l.writeBatch(seg, func(st *state) {
+	apply := func(st *state) {
 		at := first
 		for i := range entries {
 			e := &entries[i]
@@ -87,7 +87,8 @@ func (l *Log) appendTo(seg *segment, entries []Entry) error {
 			l.view.tail.push(e)
 			at += e.recordSize()
 		}
-	}); err != nil {
+	}
+	if err := l.writeBatch(seg, apply); err != nil {
 		return err
 	}
 	l.counters.entries.Add(uint64(len(entries)))
@@ -136,14 +137,11 @@ func (l *Log) appendFresh(entries []Entry) error {
 // rollBackAppend truncates the written pieces of an append that ran out of space. before is the last index before that
 // append. The truncation term stays unchanged, because no later leader caused this truncation.
 func (l *Log) undo(before uint64, cause error) error {
-	from, term := before+1, l.view.st.truncTerm
+	from := before + 1
 	if before == 0 {
 		from = l.view.st.first
 	}
-	if err := l.control(func(b *batch) { b.numbers(recordSuffix, from, term) }, func(st *state) {
-		st.truncateSuffix(from, term)
-		l.cutFrom(from)
-	}); err != nil {
+	if err := l.writeSuffixTruncation(from, l.view.st.truncTerm); err != nil {
 		return l.fail(fmt.Errorf("roll back a partial append (%w): %w", cause, err))
 	}
 	return cause
