@@ -153,7 +153,8 @@ func (g *Guard) Spare() int64 {
 
 // setRejecting sets whether new data is rejected, and reports whether that has changed. The caller holds mu.
 func (g *Guard) refuse(refusing bool) (changed bool) {
-	if changed = refusing != g.refusing; changed {
+	changed = refusing != g.refusing
+	if changed {
 		g.refusing, g.since = refusing, time.Now()
 	}
 	return changed
@@ -220,7 +221,8 @@ func (g *Guard) Poll() {
 		return // keep the previous decision
 	}
 	g.blind, g.free = false, free
-	usable, changed := free-g.lacks(), false
+	usable := free - g.lacks()
+	changed := false
 	switch {
 	case usable < g.cfg.MinFree:
 		changed = g.refuse(true)
