@@ -92,13 +92,16 @@ func Each(key uint64, row []byte, f func(Record) bool) error {
 	var templates [][]byte
 	for len(r.b) > 0 {
 		below := uint64(r.b[0])
-		if r.b = r.b[1:]; below >= key || key-below <= rec.Seq {
+		r.b = r.b[1:]
+		if below >= key || key-below <= rec.Seq {
 			r.fail()
 		}
-		rec.Seq, rec.Time = key-below, rec.Time+r.signed()
+		rec.Seq = key - below
+		rec.Time += r.signed()
 		rec.Subject, subjects = readShared(&r, subjects)
 		rec.Template, templates = readShared(&r, templates)
-		rec.Size, rec.Values = int(r.number()), r.bytes()
+		rec.Size = int(r.number())
+		rec.Values = r.bytes()
 		if r.bad || !f(rec) {
 			break
 		}

@@ -63,7 +63,8 @@ func (w *Writer) Base64(b []byte) {
 // Number appends a decimal number.
 func (w *Writer) Number(n uint64) {
 	w.template, w.values = append(w.template, opNumber), binary.AppendUvarint(w.values, n)
-	for w.size++; n >= 10; n /= 10 {
+	w.size++
+	for ; n >= 10; n /= 10 {
 		w.size++
 	}
 }
@@ -74,7 +75,8 @@ func (w *Writer) Time(at int64) {
 	w.time = at
 	w.size += len("2006-01-02T15:04:05Z")
 	if fraction := at % int64(time.Second); fraction != 0 {
-		for w.size += len(".999999999"); fraction%10 == 0; fraction /= 10 {
+		w.size += len(".999999999")
+		for ; fraction%10 == 0; fraction /= 10 { // the format omits trailing zeros
 			w.size--
 		}
 	}
@@ -86,7 +88,7 @@ func (w *Writer) Record(subject string) Record {
 		w.shared = bytes.Clone(w.template)
 	}
 	r := Record{Subject: subject, Template: w.shared, Values: bytes.Clone(w.values), Size: w.size}
-	w.template, w.values, w.size, w.time = w.template[:0], w.values[:0], 0, 0
+	*w = Writer{template: w.template[:0], values: w.values[:0], shared: w.shared}
 	return r
 }
 
