@@ -46,9 +46,9 @@ type Report struct {
 // corruption.
 func Check(fs vfs.FS, dir string) (Report, error) {
 	c := &checkWatcher{}
-	ld, err := load(fs, dir, c)
+	ld, err := loadLog(fs, dir, c)
 	defer ld.close()
-	return c.report(ld), err
+	return c.buildReport(ld), err
 }
 
 // checkWatcher is a loadWatcher that collects a SegmentReport for each segment.
@@ -56,13 +56,13 @@ type checkWatcher struct {
 	reports []SegmentReport
 }
 
-func (c *checkWatcher) segment(seg *segment, _ listEntry) {
+func (c *checkWatcher) onSegment(seg *segment, _ listEntry) {
 	c.reports = append(c.reports, SegmentReport{
-		File: seg.name, Number: seg.number, Use: seg.use, Size: seg.size,
+		File: seg.name, Number: seg.number, Use: seg.useID, Size: seg.size,
 	})
 }
 
-func (c *checkWatcher) batch(h batchHeader, recs []record) {
+func (c *checkWatcher) onBatch(h batchHeader, recs []record) {
 	r := &c.reports[len(c.reports)-1]
 	r.End = h.offset
 	if h.kind == batchSeal {
@@ -77,8 +77,8 @@ func (c *checkWatcher) batch(h batchHeader, recs []record) {
 	}
 }
 
-func (c *checkWatcher) report(ld *loaded) Report {
-	st := &ld.st
+func (c *checkWatcher) buildReport(ld *replayResult) Report {
+	st := &ld.state
 	for i := range c.reports {
 		c.reports[i].End = max(c.reports[i].End, segmentHeaderSize)
 	}
@@ -96,17 +96,17 @@ func (c *checkWatcher) report(ld *loaded) Report {
 // error.
 func Dump(fs vfs.FS, dir string, w io.Writer) error {
 	d := &dumper{w: w}
-	ld, err := load(fs, dir, d)
+	ld, err := loadLog(fs, dir, d)
 	defer ld.close()
 	for _, name := range ld.unlisted {
-		d.line("unlisted %s", name)
+		d.printLine("unlisted %s", name)
 	}
 	if err != nil {
-		d.line("error %v", err)
+		d.printLine("error %v", err)
 		return errors.Join(err, d.err)
 	}
-	st := &ld.st
-	d.line("log %d..%d last term %d, term %d, vote %q in term %d, truncation term %d, sealed %t, torn %t",
+	st := &ld.state
+	d.printLine("log %d..%d last term %d, term %d, vote %q in term %d, truncation term %d, sealed %t, torn %t",
 		st.first, st.last, st.lastTerm(), st.vote.term, st.vote.candidate, st.vote.votedTerm, st.truncTerm,
 		ld.end.sealed, ld.end.torn)
 	return d.err
@@ -118,58 +118,58 @@ type dumper struct {
 	err error
 }
 
-func (d *dumper) line(format string, args ...any) {
+func (d *dumper) printLine(format string, args ...any) {
 	if d.err == nil {
 		_, d.err = fmt.Fprintf(d.w, format+"\n", args...)
 	}
 }
 
-func (d *dumper) segment(seg *segment, listed listEntry) {
-	d.line("segment %s use %016x size %d listed end %d chain %08x", seg.name, seg.use, seg.size, listed.end,
+func (d *dumper) onSegment(seg *segment, listed listEntry) {
+	d.printLine("segment %s use %016x size %d listed end %d chain %08x", seg.name, seg.useID, seg.size, listed.end,
 		listed.chain)
 }
 
-func (d *dumper) batch(h batchHeader, recs []record) {
+func (d *dumper) onBatch(h batchHeader, recs []record) {
 	kind := "batch"
 	if h.kind == batchSeal {
 		kind = "seal"
 	}
-	d.line("  %8d %s of %d bytes, %d records, after chain %08x", h.offset, kind, h.length, h.count, h.prev)
+	d.printLine("  %8d %s of %d bytes, %d records, after chain %08x", h.offset, kind, h.length, h.count, h.prev)
 	for i := range recs {
-		d.line("  %8d   %s", h.offset+batchHeaderSize+recs[i].at, recs[i].describe())
+		d.printLine("  %8d   %s", h.offset+batchHeaderSize+recs[i].offset, recs[i].dumpText())
 	}
 }
 
 // dumpText returns the record's line in a dump.
-func (r *record) describe() string {
+func (r *record) dumpText() string {
 	switch r.kind {
 	case recordEntry:
-		if e, err := r.entry(); err == nil {
+		if e, err := r.decodeEntry(); err == nil {
 			return fmt.Sprintf("entry %d term %d type %d at %s ext %d data %d", e.Index, e.Term, e.Type,
 				time.Unix(0, e.AppendedAt).UTC().Format(time.RFC3339Nano), len(e.Ext), len(e.Data))
 		}
 	case recordHead:
-		if h, err := r.head(); err == nil {
+		if h, err := r.decodeHead(); err == nil {
 			return fmt.Sprintf("head %d..%d last term %d, term %d, vote %q in term %d, "+
 				"truncation term %d, payload %d", h.first, h.last, h.lastTerm,
 				h.vote.term, h.vote.candidate, h.vote.votedTerm, h.truncTerm, len(h.payload))
 		}
 	case recordVote:
-		if v, err := r.vote(); err == nil {
+		if v, err := r.decodeVote(); err == nil {
 			return fmt.Sprintf("vote term %d, vote %q in term %d", v.term, v.candidate, v.votedTerm)
 		}
-	case recordSuffix:
-		from, err1 := r.number(0, 2)
-		term, err2 := r.number(1, 2)
+	case recordTruncateSuffix:
+		from, err1 := r.decodeNumber(0, 2)
+		term, err2 := r.decodeNumber(1, 2)
 		if err1 == nil && err2 == nil {
 			return fmt.Sprintf("truncate-suffix from %d in term %d", from, term)
 		}
-	case recordPrefixT:
-		if first, err := r.number(0, 1); err == nil {
+	case recordTruncatePrefix:
+		if first, err := r.decodeNumber(0, 1); err == nil {
 			return fmt.Sprintf("truncate-prefix, first is %d", first)
 		}
 	case recordReset:
-		if term, err := r.number(0, 1); err == nil {
+		if term, err := r.decodeNumber(0, 1); err == nil {
 			return fmt.Sprintf("reset in term %d", term)
 		}
 	case recordPayload:

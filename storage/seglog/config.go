@@ -64,7 +64,7 @@ type Config struct {
 	Logger *zap.Logger
 }
 
-func (c Config) defaults() Config {
+func (c Config) withDefaults() Config {
 	c.SegmentSize = cmp.Or(c.SegmentSize, DefaultSegmentSize)
 	c.SmallSegments = min(cmp.Or(c.SmallSegments, c.SegmentSize), c.SegmentSize)
 	c.TailBytes = cmp.Or(c.TailBytes, DefaultTailBytes)

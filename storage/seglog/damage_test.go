@@ -123,10 +123,10 @@ func damageLog(t *testing.T, sealed bool) (snapshot, *contents, []*segment) {
 	if sealed {
 		do(op{kind: opSeal})
 	}
-	if n := len(l.view.st.segs); n < 3 {
+	if n := len(l.view.state.segments); n < 3 {
 		t.Fatalf("only %d segments", n)
 	}
-	return take(t, fs), model, l.view.st.segs
+	return take(t, fs), model, l.view.state.segments
 }
 
 func TestBitFlipsInSealedLog(t *testing.T) {
@@ -260,7 +260,7 @@ func TestOldCopies(t *testing.T) {
 	oldSmall := take(t, fs)
 	must(t, l.Append(randomEntries(rng, l.LastIndex()+1, 1, 1, 100)))
 	old := take(t, fs)
-	oldLast := segmentName(l.view.st.active().number)
+	oldLast := segmentName(l.view.state.activeSegment().number)
 	fill(1)
 	now := take(t, fs)
 	t.Run("list that misses the newest segment", func(t *testing.T) {
@@ -302,23 +302,23 @@ func TestConsistentButDifferent(t *testing.T) {
 	l := mustOpen(t, testConfig(fs))
 	must(t, l.Append(run(1, 3, 1)))
 	must(t, l.Append(run(4, 5, 1)))
-	seg := l.view.st.active()
+	seg := l.view.state.activeSegment()
 	name := segmentName(seg.number)
 	files := take(t, fs)
 	forge := func(entries ...[]Entry) []byte {
 		b := slices.Clone(files[name])
-		at, chain := int64(segmentHeaderSize), chainSeed(seg.use)
+		at, chain := int64(segmentHeaderSize), chainSeed(seg.useID)
 		for i, es := range entries {
 			var enc batch
 			enc.reset(0)
 			if i == 0 {
-				enc.head(&head{})
+				enc.addHead(&head{})
 			}
 			for j := range es {
-				enc.entry(&es[j])
+				enc.addEntry(&es[j])
 			}
 			var out []byte
-			out, chain = enc.finish(batchRecords, seg.use, at, chain)
+			out, chain = enc.finish(batchRecords, seg.useID, at, chain)
 			at += int64(copy(b[at:], out))
 		}
 		return b
@@ -333,12 +333,12 @@ func TestConsistentButDifferent(t *testing.T) {
 		must(t, l.Append([]Entry{{Index: 6 + i, Term: 1, Data: make([]byte, 6000)}}))
 	}
 	files = take(t, fs)
-	if len(l.view.st.segs) != 2 {
-		t.Fatalf("%d segments", len(l.view.st.segs))
+	if len(l.view.state.segments) != 2 {
+		t.Fatalf("%d segments", len(l.view.state.segments))
 	}
 	history := func(term uint64) [][]Entry {
 		all := [][]Entry{run(1, 3, term), run(4, 5, term)}
-		for i := uint64(6); i <= seg.last(); i++ {
+		for i := uint64(6); i <= seg.lastIndex(); i++ {
 			all = append(all, []Entry{{Index: i, Term: term, Data: make([]byte, 6000)}})
 		}
 		return all
@@ -359,7 +359,7 @@ func TestLeftOvers(t *testing.T) {
 	t.Parallel()
 	files, model, segs := damageLog(t, true)
 	live := segmentName(segs[1].number)
-	header := func(size int64) []byte { return segmentHeader{number: 99, use: 5, size: size}.encode() }
+	header := func(size int64) []byte { return segmentHeader{number: 99, useID: 5, size: size}.encode() }
 	for name, tc := range map[string]struct {
 		file    string
 		content []byte
@@ -428,12 +428,12 @@ func TestGetVerifies(t *testing.T) {
 	must(t, l.Append(run(1, 5, 1)))
 	big := Entry{Index: 6, Term: 1, Data: make([]byte, 9000)}
 	must(t, l.Append([]Entry{big}))
-	seg := l.view.st.active()
+	seg := l.view.state.activeSegment()
 	buf, err := mem.UnsafeGetFileDataBuffer(seg.name)
 	must(t, err)
 	for index := uint64(1); index <= 6; index++ {
 		off := int(seg.offsets[index-1])
-		size := recordPrefix + int(le.Uint32(buf[off:])) + recordTrailer
+		size := recordHeaderSize + int(le.Uint32(buf[off:])) + checksumSize
 		for at := off; at < off+size; at += 1 + size/50 {
 			buf[at] ^= 0x10
 			var e Entry

@@ -63,7 +63,7 @@ func (e *DamageError) Unwrap() []error {
 	return []error{ErrDamaged}
 }
 
-func damaged(file string, offset int64, format string, args ...any) *DamageError {
+func corruptionAt(file string, offset int64, format string, args ...any) *DamageError {
 	return &DamageError{File: file, Offset: offset, Reason: fmt.Sprintf(format, args...)}
 }
 
@@ -72,6 +72,6 @@ func isNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-func noSpace(what string, cause error) error {
+func noSpaceError(what string, cause error) error {
 	return fmt.Errorf("%w: %s: %w", ErrNoSpace, what, cause)
 }

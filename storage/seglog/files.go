@@ -50,11 +50,11 @@ func appendPreamble(b []byte, magic string) []byte {
 func checkPreamble(file string, b []byte, magic string) error {
 	switch {
 	case len(b) < preambleSize:
-		return damaged(file, 0, "file is too short for its header")
+		return corruptionAt(file, 0, "file is too short for its header")
 	case string(b[:8]) != magic:
-		return damaged(file, 0, "magic is missing")
+		return corruptionAt(file, 0, "magic is missing")
 	case checksum(b[:12]) != le.Uint32(b[12:]):
-		return damaged(file, 8, "preamble checksum does not match")
+		return corruptionAt(file, 8, "preamble checksum does not match")
 	}
 	if v := le.Uint32(b[8:]); v != formatVersion {
 		return fmt.Errorf("%w: %s has version %d, this build reads %d", ErrVersion, file, v, formatVersion)
@@ -65,14 +65,14 @@ func checkPreamble(file string, b []byte, magic string) error {
 // segmentHeader is the first 64 bytes of a segment file.
 type segmentHeader struct {
 	number uint64
-	use    uint64
+	useID  uint64
 	size   int64
 }
 
 func (h segmentHeader) encode() []byte {
 	b := appendPreamble(make([]byte, 0, segmentHeaderSize), segmentMagic)
 	b = le.AppendUint64(b, h.number)
-	b = le.AppendUint64(b, h.use)
+	b = le.AppendUint64(b, h.useID)
 	b = le.AppendUint64(b, uint64(h.size))
 	b = append(b, make([]byte, segmentHeaderSize-4-len(b))...)
 	return le.AppendUint32(b, checksum(b))
@@ -83,14 +83,14 @@ func decodeSegmentHeader(file string, b []byte) (segmentHeader, error) {
 		return segmentHeader{}, err
 	}
 	if len(b) < segmentHeaderSize {
-		return segmentHeader{}, damaged(file, 0, "file is too short for its header")
+		return segmentHeader{}, corruptionAt(file, 0, "file is too short for its header")
 	}
 	if checksum(b[:segmentHeaderSize-4]) != le.Uint32(b[segmentHeaderSize-4:]) {
-		return segmentHeader{}, damaged(file, 0, "segment header checksum does not match")
+		return segmentHeader{}, corruptionAt(file, 0, "segment header checksum does not match")
 	}
-	h := segmentHeader{number: le.Uint64(b[16:]), use: le.Uint64(b[24:]), size: int64(le.Uint64(b[32:]))}
+	h := segmentHeader{number: le.Uint64(b[16:]), useID: le.Uint64(b[24:]), size: int64(le.Uint64(b[32:]))}
 	if h.size < MinSegmentSize || h.size > MaxSegmentSize {
-		return segmentHeader{}, damaged(file, 32, "segment size %d is out of range", h.size)
+		return segmentHeader{}, corruptionAt(file, 32, "segment size %d is out of range", h.size)
 	}
 	return h, nil
 }
@@ -99,7 +99,7 @@ func decodeSegmentHeader(file string, b []byte) (segmentHeader, error) {
 // segment they are its durable position when the list was written, and it may have grown since.
 type listEntry struct {
 	number uint64
-	use    uint64
+	useID  uint64
 	end    int64
 	chain  uint32
 }
@@ -111,7 +111,7 @@ func encodeList(entries []listEntry) []byte {
 	b = le.AppendUint32(b, 0)
 	for _, e := range entries {
 		b = le.AppendUint64(b, e.number)
-		b = le.AppendUint64(b, e.use)
+		b = le.AppendUint64(b, e.useID)
 		b = le.AppendUint64(b, uint64(e.end))
 		b = le.AppendUint32(b, e.chain)
 		b = le.AppendUint32(b, 0)
@@ -124,27 +124,27 @@ func decodeList(file string, b []byte) ([]listEntry, error) {
 		return nil, err
 	}
 	if len(b) < listHeaderSize+4 {
-		return nil, damaged(file, 0, "segment list is too short")
+		return nil, corruptionAt(file, 0, "segment list is too short")
 	}
 	count := int(le.Uint32(b[16:]))
 	if count == 0 || count > maxListed || len(b) != listHeaderSize+count*listEntrySize+4 {
-		return nil, damaged(file, 16, "segment list of %d bytes cannot hold %d segments", len(b), count)
+		return nil, corruptionAt(file, 16, "segment list of %d bytes cannot hold %d segments", len(b), count)
 	}
 	if checksum(b[:len(b)-4]) != le.Uint32(b[len(b)-4:]) {
-		return nil, damaged(file, 0, "segment list checksum does not match")
+		return nil, corruptionAt(file, 0, "segment list checksum does not match")
 	}
 	entries := make([]listEntry, count)
 	for i := range entries {
 		p := b[listHeaderSize+i*listEntrySize:]
 		entries[i] = listEntry{
-			number: le.Uint64(p), use: le.Uint64(p[8:]),
+			number: le.Uint64(p), useID: le.Uint64(p[8:]),
 			end: int64(le.Uint64(p[16:])), chain: le.Uint32(p[24:]),
 		}
 		bad := entries[i].number == 0 || entries[i].end < segmentHeaderSize ||
 			entries[i].end > MaxSegmentSize || (i > 0 && entries[i].number <= entries[i-1].number)
 		if bad {
 			at := int64(listHeaderSize + i*listEntrySize)
-			return nil, damaged(file, at, "segment list entry is malformed")
+			return nil, corruptionAt(file, at, "segment list entry is malformed")
 		}
 	}
 	return entries, nil

@@ -16,13 +16,13 @@ func fuzzBatch(kind batchKind) []byte {
 	var b batch
 	b.reset(0)
 	v := vote{3, 3, []byte("b")}
-	b.head(&head{first: 1, last: 9, lastTerm: 2, vote: v, truncTerm: 2, payload: []byte("p")})
-	b.entry(&Entry{Index: 10, Term: 3, Type: 1, AppendedAt: 5, Ext: []byte("ext"), Data: []byte("data")})
-	b.vote(&vote{4, 4, []byte("c")})
-	b.numbers(recordSuffix, 10, 4)
-	b.numbers(recordPrefixT, 5)
-	b.numbers(recordReset, 4)
-	b.payload([]byte("payload"))
+	b.addHead(&head{first: 1, last: 9, lastTerm: 2, vote: v, truncTerm: 2, payload: []byte("p")})
+	b.addEntry(&Entry{Index: 10, Term: 3, Type: 1, AppendedAt: 5, Ext: []byte("ext"), Data: []byte("data")})
+	b.addVote(&vote{4, 4, []byte("c")})
+	b.addNumbers(recordTruncateSuffix, 10, 4)
+	b.addNumbers(recordTruncatePrefix, 5)
+	b.addNumbers(recordReset, 4)
+	b.addPayload([]byte("payload"))
 	buf, _ := b.finish(kind, fuzzUse, segmentHeaderSize, chainSeed(fuzzUse))
 	return buf
 }
@@ -37,14 +37,14 @@ func reseal(in []byte) []byte {
 	le.PutUint32(b[8:], segmentHeaderSize)
 	crc := crcUpdate(le.Uint32(b[24:]), b[:28])
 	le.PutUint32(b[28:], crc)
-	for rest := b[batchHeaderSize:]; len(rest) >= recordPrefix+recordTrailer; {
-		n := int64(recordPrefix) + int64(le.Uint32(rest))
-		if n+recordTrailer > int64(len(rest)) {
+	for rest := b[batchHeaderSize:]; len(rest) >= recordHeaderSize+checksumSize; {
+		n := int64(recordHeaderSize) + int64(le.Uint32(rest))
+		if n+checksumSize > int64(len(rest)) {
 			break
 		}
 		crc = crcUpdate(crc, rest[:n])
 		le.PutUint32(rest[n:], crc)
-		rest = rest[n+recordTrailer:]
+		rest = rest[n+checksumSize:]
 	}
 	return b
 }
@@ -87,44 +87,44 @@ func FuzzBatch(f *testing.F) {
 func encodeAgain(b *batch, recs []record) bool {
 	for i := range recs {
 		r := &recs[i]
-		_ = r.describe()
-		if r.kind != recordEntry && (r.typ != 0 || r.ext != 0) {
+		_ = r.dumpText()
+		if r.kind != recordEntry && (r.entryType != 0 || r.extLength != 0) {
 			return false
 		}
 		switch r.kind {
 		case recordEntry:
-			e, err := r.entry()
+			e, err := r.decodeEntry()
 			if err != nil {
 				return false
 			}
-			b.entry(&e)
+			b.addEntry(&e)
 		case recordHead:
-			h, err := r.head()
+			h, err := r.decodeHead()
 			if err != nil {
 				return false
 			}
-			b.head(&h)
+			b.addHead(&h)
 		case recordVote:
-			v, err := r.vote()
+			v, err := r.decodeVote()
 			if err != nil {
 				return false
 			}
-			b.vote(&v)
-		case recordSuffix:
-			from, err1 := r.number(0, 2)
-			term, err2 := r.number(1, 2)
+			b.addVote(&v)
+		case recordTruncateSuffix:
+			from, err1 := r.decodeNumber(0, 2)
+			term, err2 := r.decodeNumber(1, 2)
 			if errors.Join(err1, err2) != nil {
 				return false
 			}
-			b.numbers(r.kind, from, term)
-		case recordPrefixT, recordReset:
-			n, err := r.number(0, 1)
+			b.addNumbers(r.kind, from, term)
+		case recordTruncatePrefix, recordReset:
+			n, err := r.decodeNumber(0, 1)
 			if err != nil {
 				return false
 			}
-			b.numbers(r.kind, n)
+			b.addNumbers(r.kind, n)
 		case recordPayload:
-			b.payload(r.body)
+			b.addPayload(r.body)
 		default:
 			return false
 		}
@@ -168,7 +168,7 @@ func FuzzSegment(f *testing.F) {
 			le.PutUint32(in[24:], chainSeed(fuzzUse))
 			in = reseal(in)
 		}
-		h := segmentHeader{number: 1, use: fuzzUse, size: testSegment}
+		h := segmentHeader{number: 1, useID: fuzzUse, size: testSegment}
 		file := append(h.encode(), in...)
 		file = append(file, make([]byte, max(0, testSegment-len(file)))...)[:testSegment]
 		fs := vfs.NewMem()

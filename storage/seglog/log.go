@@ -20,15 +20,15 @@ type Log struct {
 	recovery Recovery
 
 	// writer is the state of the write path. A write holds its lock from the first check to the last disk operation.
-	w struct {
+	writer struct {
 		mu      sync.Mutex
 		closed  bool
 		dirFile vfs.File
-		enc     batch
+		batch   batch
 		// sealed is true if a seal lies at the end of the active segment. The next batch overwrites it.
 		sealed bool
 		// The versions of the seal payload that were last written in a batch, and in a seal.
-		durable, inSeal uint64
+		batchVersion, sealVersion uint64
 		// payloadAt is when a batch last carried a payload, as time since opened.
 		payloadAt time.Duration
 	}
@@ -37,16 +37,16 @@ type Log struct {
 	// view.mu. The exceptions are the seal payload and the cache of OldestTime.
 	view struct {
 		mu     sync.RWMutex
-		st     state
+		state  state
 		tail   tail
 		closed bool
 		// payloadVersion increases with each SetSealPayload.
-		version uint64
+		payloadVersion uint64
 		// oldestTime caches the time of the entry at oldestIndex. truncations counts the suffix truncations and resets,
 		// which can put another entry at that index.
-		oldest   int64
-		oldestOf uint64
-		cuts     uint64
+		oldestTime  int64
+		oldestIndex uint64
+		truncations uint64
 	}
 
 	failed atomic.Pointer[error]
@@ -55,16 +55,16 @@ type Log struct {
 	// inFlight is when the running write began, as ns since opened plus 1. It is 0 when no write is running.
 	inFlight atomic.Int64
 	// lastWrite is when the last batch became durable, as ns since opened.
-	written atomic.Int64
+	lastWrite atomic.Int64
 
 	counters counters
 	// buffers are *[]byte for reads from disk.
 	buffers sync.Pool
 
-	stop chan struct{}
-	wake chan struct{}
-	prep chan struct{}
-	wg   sync.WaitGroup
+	stop         chan struct{}
+	wakeSealer   chan struct{}
+	wakePreparer chan struct{}
+	goroutines   sync.WaitGroup
 }
 
 // Recovery describes the log as Open found it.
@@ -90,7 +90,7 @@ type Recovery struct {
 // segments. A *DamageError means that durable data is corrupt or missing; nothing is changed then. ErrVersion means
 // that the files have another format version.
 func Open(cfg Config) (*Log, error) {
-	cfg = cfg.defaults()
+	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
@@ -99,63 +99,63 @@ func Open(cfg Config) (*Log, error) {
 	}
 	l := &Log{
 		cfg: cfg, opened: time.Now(),
-		stop: make(chan struct{}), wake: make(chan struct{}, 1), prep: make(chan struct{}, 1),
+		stop: make(chan struct{}), wakeSealer: make(chan struct{}, 1), wakePreparer: make(chan struct{}, 1),
 	}
-	if err := l.recover(); err != nil {
+	if err := l.recoverFromDisk(); err != nil {
 		return nil, err
 	}
-	l.start()
+	l.startGoroutines()
 	return l, nil
 }
 
 // recoverFromDisk replays the log's files, or creates an empty log, and prepares it for writes.
-func (l *Log) recover() (err error) {
-	ld, err := load(l.cfg.FS, l.cfg.Dir, nil)
+func (l *Log) recoverFromDisk() (err error) {
+	ld, err := loadLog(l.cfg.FS, l.cfg.Dir, nil)
 	defer func() {
 		if err != nil {
 			ld.close()
 			if l.pool != nil {
 				l.pool.close()
 			}
-			if l.w.dirFile != nil {
-				_ = l.w.dirFile.Close()
+			if l.writer.dirFile != nil {
+				_ = l.writer.dirFile.Close()
 			}
 		}
 	}()
 	if err != nil {
 		return err
 	}
-	if l.w.dirFile, err = l.cfg.FS.OpenDir(l.cfg.Dir); err != nil {
+	if l.writer.dirFile, err = l.cfg.FS.OpenDir(l.cfg.Dir); err != nil {
 		return fmt.Errorf("seglog: open %s: %w", l.cfg.Dir, err)
 	}
 	if l.pool, err = newPool(&l.cfg); err != nil {
 		return err
 	}
-	if err := l.settle(ld); err != nil {
+	if err := l.prepareFiles(ld); err != nil {
 		return err
 	}
 	if ld.fresh {
-		if err := l.create(ld); err != nil {
+		if err := l.createEmptyLog(ld); err != nil {
 			return err
 		}
 	}
-	l.adopt(ld)
+	l.initFromReplay(ld)
 	return nil
 }
 
 // prepareFiles syncs the files that were replayed, reuses or removes the unlisted ones, and opens the last segment for
 // writing.
-func (l *Log) settle(ld *loaded) error {
+func (l *Log) prepareFiles(ld *replayResult) error {
 	// The previous process may have been killed between a rename or write and its sync. Entries that are served from now
 	// on must survive a later power failure.
-	if err := l.w.dirFile.Sync(); err != nil {
+	if err := l.writer.dirFile.Sync(); err != nil {
 		return fmt.Errorf("seglog: sync %s: %w", l.cfg.Dir, err)
 	}
-	for _, seg := range ld.st.segs {
-		l.pool.number = max(l.pool.number, seg.number)
+	for _, seg := range ld.state.segments {
+		l.pool.lastNumber = max(l.pool.lastNumber, seg.number)
 	}
 	for _, name := range ld.unlisted {
-		kept, err := l.pool.adopt(name)
+		kept, err := l.pool.adoptOrRemove(name)
 		if err != nil {
 			return fmt.Errorf("seglog: remove left-over %s: %w", name, err)
 		}
@@ -166,7 +166,7 @@ func (l *Log) settle(ld *loaded) error {
 	if ld.fresh {
 		return nil
 	}
-	active := ld.st.active()
+	active := ld.state.activeSegment()
 	f, err := l.cfg.FS.OpenReadWrite(active.name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return fmt.Errorf("seglog: open %s: %w", active.name, err)
@@ -180,18 +180,18 @@ func (l *Log) settle(ld *loaded) error {
 }
 
 // createEmptyLog creates the first segment and the first list. A crash before the list is durable leaves no log.
-func (l *Log) create(ld *loaded) error {
+func (l *Log) createEmptyLog(ld *replayResult) error {
 	if err := syncAncestors(l.cfg.FS, l.cfg.Dir); err != nil {
 		return err
 	}
-	seg, err := l.pool.take()
+	seg, err := l.pool.takeSegment()
 	if err != nil {
 		return err
 	}
-	ld.st.segs = []*segment{seg}
-	_, err = replaceList(l.cfg.FS, l.cfg.Dir, l.w.dirFile, []listEntry{seg.listed()})
+	ld.state.segments = []*segment{seg}
+	_, err = replaceList(l.cfg.FS, l.cfg.Dir, l.writer.dirFile, []listEntry{seg.toListEntry()})
 	if err != nil && isNoSpace(err) {
-		return noSpace("create the segment list", err)
+		return noSpaceError("create the segment list", err)
 	}
 	if err != nil {
 		return fmt.Errorf("seglog: %w", err)
@@ -200,25 +200,25 @@ func (l *Log) create(ld *loaded) error {
 }
 
 // initFromReplay sets the log's in-memory state and its Recovery from the result of the replay.
-func (l *Log) adopt(ld *loaded) {
-	l.view.st = ld.st
+func (l *Log) initFromReplay(ld *replayResult) {
+	l.view.state = ld.state
 	l.view.tail = tail{budget: l.cfg.TailBytes}
-	l.w.sealed = ld.end.sealed
-	if len(ld.st.payload) > 0 {
+	l.writer.sealed = ld.end.sealed
+	if len(ld.state.payload) > 0 {
 		// A payload that only the seal holds must be written again when a batch overwrites the seal.
-		l.view.version, l.w.inSeal = 1, 1
+		l.view.payloadVersion, l.writer.sealVersion = 1, 1
 		if !ld.payloadSealed {
-			l.w.durable = 1
+			l.writer.batchVersion = 1
 		}
 	}
-	active := ld.st.active()
-	blank := len(ld.st.segs) == 1 && active.end == segmentHeaderSize && !ld.end.torn
+	active := ld.state.activeSegment()
+	blank := len(ld.state.segments) == 1 && active.end == segmentHeaderSize && !ld.end.torn
 	l.unconfirmed.Store(l.cfg.AwaitConfirm && !ld.end.sealed && !blank)
 	r := &l.recovery
-	r.Segments, r.Bytes = len(ld.st.segs), ld.st.bytes()
+	r.Segments, r.Bytes = len(ld.state.segments), ld.state.liveBytes()
 	r.Sealed = ld.end.sealed
-	if ld.st.last > 0 {
-		r.Entries = ld.st.last - ld.st.first + 1
+	if ld.state.last > 0 {
+		r.Entries = ld.state.last - ld.state.first + 1
 	}
 	if ld.end.torn {
 		r.Torn = true
@@ -229,23 +229,23 @@ func (l *Log) adopt(ld *loaded) {
 	}
 }
 
-func (l *Log) start() {
+func (l *Log) startGoroutines() {
 	if l.cfg.SealAfter > 0 {
-		l.wg.Go(l.sealer)
-		l.wake <- struct{}{} // the recovered log may be unsealed
+		l.goroutines.Go(l.runSealer)
+		l.wakeSealer <- struct{}{} // the recovered log may be unsealed
 	}
 	if !l.cfg.SyncPrepare {
-		l.wg.Go(l.preparer)
+		l.goroutines.Go(l.runPreparer)
 	}
 }
 
 // runPreparer prepares one segment ahead of its use for each signal. It returns when stop is closed.
-func (l *Log) preparer() {
+func (l *Log) runPreparer() {
 	for {
 		select {
 		case <-l.stop:
 			return
-		case <-l.prep:
+		case <-l.wakePreparer:
 		}
 		err := l.pool.prepareAhead()
 		switch {
@@ -262,31 +262,31 @@ func (l *Log) preparer() {
 // Close seals, makes the seal durable and closes the files. Later calls return ErrClosed; a second Close
 // returns nil. After ErrFailed nothing is written.
 func (l *Log) Close() error {
-	l.w.mu.Lock()
-	if l.w.closed {
-		l.w.mu.Unlock()
+	l.writer.mu.Lock()
+	if l.writer.closed {
+		l.writer.mu.Unlock()
 		return nil
 	}
-	l.w.closed = true
+	l.writer.closed = true
 	close(l.stop)
-	l.w.mu.Unlock()
-	l.wg.Wait()
+	l.writer.mu.Unlock()
+	l.goroutines.Wait()
 
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
+	l.writer.mu.Lock()
+	defer l.writer.mu.Unlock()
 	var err error
 	if l.failed.Load() == nil {
 		err = l.sealDurably()
 	}
 	l.view.mu.Lock()
 	l.view.closed = true
-	segs := l.view.st.segs
+	segs := l.view.state.segments
 	l.view.mu.Unlock()
 	for _, seg := range segs {
 		seg.release()
 	}
 	l.pool.close()
-	_ = l.w.dirFile.Close()
+	_ = l.writer.dirFile.Close()
 	return err
 }
 
@@ -301,38 +301,38 @@ func (l *Log) Recovery() Recovery {
 func (l *Log) FirstIndex() uint64 {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
-	return l.view.st.first
+	return l.view.state.first
 }
 
 // LastIndex returns the index of the newest entry, 0 if the log is empty.
 func (l *Log) LastIndex() uint64 {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
-	return l.view.st.last
+	return l.view.state.last
 }
 
 // LastTerm returns the term of the newest entry, 0 if the log is empty.
 func (l *Log) LastTerm() uint64 {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
-	return l.view.st.lastTerm()
+	return l.view.state.lastTerm()
 }
 
 // Last returns the newest entry's index and term as one consistent pair, both 0 if the log is empty.
 func (l *Log) Last() (index, term uint64) {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
-	return l.view.st.last, l.view.st.lastTerm()
+	return l.view.state.last, l.view.state.lastTerm()
 }
 
 // Term returns the term of an entry without reading it, or ErrNotFound.
 func (l *Log) Term(index uint64) (uint64, error) {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
-	if index == 0 || index < l.view.st.first || index > l.view.st.last {
-		return 0, fmt.Errorf("%w: %d of %d..%d", ErrNotFound, index, l.view.st.first, l.view.st.last)
+	if index == 0 || index < l.view.state.first || index > l.view.state.last {
+		return 0, fmt.Errorf("%w: %d of %d..%d", ErrNotFound, index, l.view.state.first, l.view.state.last)
 	}
-	return l.view.st.termOf(index), nil
+	return l.view.state.termOf(index), nil
 }
 
 // MaxEntryBytes is the largest Ext plus Data that Append accepts in one entry.
@@ -350,20 +350,20 @@ func (l *Log) fail(cause error) error {
 
 // beginWrite checks that the log accepts writes, and records that one is in flight. The caller holds writer.mu, and must
 // call endWrite.
-func (l *Log) begin() error {
-	if l.w.closed {
+func (l *Log) beginWrite() error {
+	if l.writer.closed {
 		return ErrClosed
 	}
 	if err := l.failed.Load(); err != nil {
 		return *err
 	}
-	l.inFlight.Store(int64(l.elapsed()) + 1)
+	l.inFlight.Store(int64(l.sinceOpen()) + 1)
 	return nil
 }
 
-func (l *Log) end() { l.inFlight.Store(0) }
+func (l *Log) endWrite() { l.inFlight.Store(0) }
 
-func (l *Log) elapsed() time.Duration { return time.Since(l.opened) }
+func (l *Log) sinceOpen() time.Duration { return time.Since(l.opened) }
 
 // InFlightSince returns when the running write or sync began, if there is one. It takes no lock, so that it
 // works while the disk hangs.

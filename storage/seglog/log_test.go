@@ -133,7 +133,7 @@ func TestLargestEntryBehindLargestHead(t *testing.T) {
 	l := mustOpen(t, cfg)
 	must(t, l.SetVote(1, bytes.Repeat([]byte{'c'}, MaxCandidate)))
 	must(t, l.SetSealPayload(bytes.Repeat([]byte{'p'}, MaxSealPayload)))
-	l.w.payloadAt = l.elapsed() + time.Hour // however slow the test is, no batch takes the payload along
+	l.writer.payloadAt = l.sinceOpen() + time.Hour // however slow the test is, no batch takes the payload along
 	data := bytes.Repeat([]byte{'d'}, int(l.MaxEntryBytes()))
 	for i := range uint64(3) {
 		must(t, l.Append([]Entry{{Index: 1 + i, Term: 1, Data: data}}))
@@ -141,7 +141,7 @@ func TestLargestEntryBehindLargestHead(t *testing.T) {
 	if s := l.Stats(); s.Segments != 3 {
 		t.Errorf("%d segments", s.Segments)
 	}
-	if end := l.view.st.active().end; end > testSegment-controlReserve(testSegment) {
+	if end := l.view.state.activeSegment().end; end > testSegment-controlReserve(testSegment) {
 		t.Errorf("the segment ends at %d, in the room for votes", end)
 	}
 	must(t, l.Close())
@@ -197,7 +197,7 @@ func TestConfigLimits(t *testing.T) {
 	if err != nil || r.LastIndex != 2 || r.Segments[0].Size != DefaultSegmentSize {
 		t.Errorf("%+v, %v", r, err)
 	}
-	d := Config{}.defaults()
+	d := Config{}.withDefaults()
 	if d.SegmentSize != DefaultSegmentSize || d.TailBytes != DefaultTailBytes ||
 		d.Recycle != DefaultRecycle || d.SealAfter != 0 || d.Logger == nil {
 		t.Errorf("defaults %+v", d)
@@ -735,7 +735,7 @@ func TestCheckReportsWhatItRead(t *testing.T) {
 	want := Report{
 		Segments: []SegmentReport{{
 			File: "data/log/" + segmentName(1), Number: 1, Use: use, Size: testSegment,
-			End: l.view.st.active().end, Batches: 3, Entries: 2,
+			End: l.view.state.activeSegment().end, Batches: 3, Entries: 2,
 		}},
 		FirstIndex: 1, LastIndex: 1, LastTerm: 2, Term: 2, VotedTerm: 2, Candidate: []byte("b"),
 		TruncationTerm: 2, SealPayload: []byte("pay"), Sealed: true,

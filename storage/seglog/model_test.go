@@ -145,7 +145,7 @@ func (c *contents) after(o op) []*contents {
 	states := []*contents{c.clone(), done}
 	if o.kind == opAppend && recordsSize(o.entries) > freshCapacity(testSegment) {
 		n := 0
-		for _, piece := range split(o.entries, freshCapacity(testSegment)) {
+		for _, piece := range splitEntries(o.entries, freshCapacity(testSegment)) {
 			n += len(piece)
 			part := c.clone()
 			part.apply(op{kind: opAppend, entries: o.entries[:n]})

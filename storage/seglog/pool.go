@@ -22,9 +22,9 @@ const (
 // pool prepares segments for use, from a spare file if it has one, and otherwise from a new file. A ready segment has its
 // full size, a header with a new use ID and a durable name, and holds no batch of that use.
 type pool struct {
-	fs   vfs.FS
-	dir  string
-	keep int
+	fs        vfs.FS
+	dir       string
+	maxSpares int
 	// dirFile is separate from the writer's, because a vfs.File allows only one sync at a time.
 	dirFile vfs.File
 
@@ -32,15 +32,15 @@ type pool struct {
 	// size is that of the spares, and of the segments that are ready or being prepared.
 	size int64
 	// lastNumber is the highest segment number ever used.
-	number uint64
+	lastNumber uint64
 	// spares are the numbers of dropped segments, which are neither listed nor being read.
 	spares []uint64
 	// ready are prepared segments in the order of their numbers.
 	ready []*segment
 	// preparing is closed when the running preparation ends. It is nil if none is running.
-	busy chan struct{}
+	preparing chan struct{}
 	// failedAt is when the last preparation failed, or zero if it succeeded.
-	failed time.Time
+	failedAt time.Time
 }
 
 func newPool(cfg *Config) (*pool, error) {
@@ -48,7 +48,7 @@ func newPool(cfg *Config) (*pool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("seglog: open %s: %w", cfg.Dir, err)
 	}
-	p := &pool{fs: cfg.FS, dir: cfg.Dir, keep: cfg.Recycle, dirFile: d}
+	p := &pool{fs: cfg.FS, dir: cfg.Dir, maxSpares: cfg.Recycle, dirFile: d}
 	p.size = cfg.SmallSegments
 	return p, nil
 }
@@ -62,8 +62,8 @@ func (p *pool) segmentSize() int64 {
 // resize changes the size of the next segments, and removes those of the old size. The caller holds no taken segment.
 func (p *pool) resize(size int64) error {
 	p.mu.Lock()
-	for p.busy != nil {
-		busy := p.busy
+	for p.preparing != nil {
+		busy := p.preparing
 		p.mu.Unlock()
 		<-busy
 		p.mu.Lock()
@@ -76,7 +76,7 @@ func (p *pool) resize(size int64) error {
 	p.size = size
 	p.spares, p.ready = nil, nil
 	p.mu.Unlock()
-	return p.remove(unused)
+	return p.removeFiles(unused)
 }
 
 func (p *pool) close() {
@@ -90,17 +90,17 @@ func (p *pool) close() {
 }
 
 // takeSegment returns a ready segment. If there is none, it waits for the running preparation or prepares one itself.
-func (p *pool) take() (*segment, error) {
+func (p *pool) takeSegment() (*segment, error) {
 	for {
-		seg, busy := p.claim()
+		seg, busy := p.claimSegment()
 		switch {
 		case seg != nil:
 			return seg, nil
 		case busy != nil:
 			<-busy
 		default:
-			seg, err := p.build()
-			p.done(nil, err)
+			seg, err := p.prepareSegment()
+			p.endPreparation(nil, err)
 			return seg, err
 		}
 	}
@@ -108,7 +108,7 @@ func (p *pool) take() (*segment, error) {
 
 // claimSegment returns a ready segment, or a channel on which to wait for the running preparation. If it returns neither,
 // the caller must prepare a segment and call endPreparation.
-func (p *pool) claim() (*segment, <-chan struct{}) {
+func (p *pool) claimSegment() (*segment, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.ready) > 0 {
@@ -116,49 +116,49 @@ func (p *pool) claim() (*segment, <-chan struct{}) {
 		p.ready = p.ready[1:]
 		return seg, nil
 	}
-	if p.busy != nil {
-		return nil, p.busy
+	if p.preparing != nil {
+		return nil, p.preparing
 	}
-	p.busy = make(chan struct{})
+	p.preparing = make(chan struct{})
 	return nil, nil
 }
 
 // needsSegment reports whether prepareAhead would prepare a segment.
-func (p *pool) wants() bool {
+func (p *pool) needsSegment() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.wantsLocked()
+	return p.needsSegmentLocked()
 }
 
-func (p *pool) wantsLocked() bool {
-	return len(p.ready) == 0 && p.busy == nil &&
-		(p.failed.IsZero() || time.Since(p.failed) >= prepareRetry)
+func (p *pool) needsSegmentLocked() bool {
+	return len(p.ready) == 0 && p.preparing == nil &&
+		(p.failedAt.IsZero() || time.Since(p.failedAt) >= prepareRetry)
 }
 
 // prepareAhead prepares one segment, unless one is ready, or a preparation is running or has just failed.
 func (p *pool) prepareAhead() error {
 	p.mu.Lock()
-	wanted := p.wantsLocked()
+	wanted := p.needsSegmentLocked()
 	if wanted {
-		p.busy = make(chan struct{})
+		p.preparing = make(chan struct{})
 	}
 	p.mu.Unlock()
 	if !wanted {
 		return nil
 	}
-	seg, err := p.build()
-	p.done(seg, err)
+	seg, err := p.prepareSegment()
+	p.endPreparation(seg, err)
 	return err
 }
 
-func (p *pool) done(ready *segment, err error) {
+func (p *pool) endPreparation(ready *segment, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	close(p.busy)
-	p.busy = nil
-	p.failed = time.Time{}
+	close(p.preparing)
+	p.preparing = nil
+	p.failedAt = time.Time{}
 	if err != nil {
-		p.failed = time.Now()
+		p.failedAt = time.Now()
 	}
 	if ready != nil {
 		p.ready = append(p.ready, ready)
@@ -166,7 +166,7 @@ func (p *pool) done(ready *segment, err error) {
 }
 
 // putBack returns a taken segment that was not used. Several must be returned newest first, to keep their order.
-func (p *pool) giveBack(seg *segment) {
+func (p *pool) putBack(seg *segment) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ready = append([]*segment{seg}, p.ready...)
@@ -177,7 +177,7 @@ func (p *pool) giveBack(seg *segment) {
 func (p *pool) recycle(seg *segment) error {
 	unread := seg.release()
 	p.mu.Lock()
-	keep := unread && seg.size == p.size && len(p.spares) < p.keep
+	keep := unread && seg.size == p.size && len(p.spares) < p.maxSpares
 	if keep {
 		p.spares = append(p.spares, seg.number)
 	}
@@ -189,15 +189,15 @@ func (p *pool) recycle(seg *segment) error {
 }
 
 // removeSpares removes the files of all spare segments.
-func (p *pool) trim() error {
+func (p *pool) removeSpares() error {
 	p.mu.Lock()
 	spares := p.spares
 	p.spares = nil
 	p.mu.Unlock()
-	return p.remove(spares)
+	return p.removeFiles(spares)
 }
 
-func (p *pool) remove(numbers []uint64) error {
+func (p *pool) removeFiles(numbers []uint64) error {
 	var errs []error
 	for _, number := range numbers {
 		errs = append(errs, p.fs.Remove(p.fs.PathJoin(p.dir, segmentName(number))))
@@ -208,18 +208,18 @@ func (p *pool) remove(numbers []uint64) error {
 // adoptOrRemove handles an unlisted file during Open. A complete segment whose header matches its name becomes a spare, if
 // more are needed. Any other file is removed. A file with another number in its header must never be reused: it may be a
 // second name of a live segment, left by a crash between a rename and the directory's sync.
-func (p *pool) adopt(name string) (kept bool, err error) {
+func (p *pool) adoptOrRemove(name string) (kept bool, err error) {
 	number, ok := segmentNumber(name)
 	full := p.fs.PathJoin(p.dir, name)
-	p.number = max(p.number, number)
-	if ok && len(p.spares) < p.keep && p.reusable(full, number) {
+	p.lastNumber = max(p.lastNumber, number)
+	if ok && len(p.spares) < p.maxSpares && p.isReusable(full, number) {
 		p.spares = append(p.spares, number)
 		return true, nil
 	}
 	return false, p.fs.Remove(full)
 }
 
-func (p *pool) reusable(name string, number uint64) bool {
+func (p *pool) isReusable(name string, number uint64) bool {
 	f, err := p.fs.Open(name)
 	if err != nil {
 		return false
@@ -234,19 +234,19 @@ func (p *pool) reusable(name string, number uint64) bool {
 }
 
 // prepareSegment assigns the next number and a new use ID, and prepares the file for them.
-func (p *pool) build() (*segment, error) {
+func (p *pool) prepareSegment() (*segment, error) {
 	p.mu.Lock()
-	p.number++
-	h := segmentHeader{number: p.number, use: newUse(), size: p.size}
+	p.lastNumber++
+	h := segmentHeader{number: p.lastNumber, useID: newUseID(), size: p.size}
 	var spare uint64
 	if n := len(p.spares); n > 0 {
 		spare = p.spares[n-1]
 		p.spares = p.spares[:n-1]
 	}
 	p.mu.Unlock()
-	seg, err := p.make(h, spare)
+	seg, err := p.prepareFile(h, spare)
 	if err != nil && isNoSpace(err) {
-		return nil, noSpace("prepare "+segmentName(h.number), err)
+		return nil, noSpaceError("prepare "+segmentName(h.number), err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("seglog: prepare %s: %w", segmentName(h.number), err)
@@ -255,7 +255,7 @@ func (p *pool) build() (*segment, error) {
 }
 
 // newUseID returns a random use ID. It is never 0, which zeroed bytes would match.
-func newUse() uint64 {
+func newUseID() uint64 {
 	for {
 		// The ID only has to be unique, not unpredictable.
 		if use := rand.Uint64(); use != 0 { //nolint:gosec // no secret
@@ -265,12 +265,12 @@ func newUse() uint64 {
 }
 
 // prepareFile creates the file of a segment, by renaming the given spare or, if spare is 0, a new zeroed file.
-func (p *pool) make(h segmentHeader, spare uint64) (*segment, error) {
+func (p *pool) prepareFile(h segmentHeader, spare uint64) (*segment, error) {
 	name := p.fs.PathJoin(p.dir, segmentName(h.number))
 	source := name + tempSuffix
 	if spare != 0 {
 		source = p.fs.PathJoin(p.dir, segmentName(spare))
-	} else if err := p.zero(source, h); err != nil {
+	} else if err := p.createZeroedFile(source, h); err != nil {
 		_ = p.fs.Remove(source)
 		return nil, err
 	}
@@ -306,7 +306,7 @@ func writeHeader(f vfs.File, h segmentHeader) error {
 
 // createZeroedFile creates a file of the segment's size. It writes all blocks, because the first sync of a block that is
 // only reserved costs a commit of the file system's journal.
-func (p *pool) zero(name string, h segmentHeader) error {
+func (p *pool) createZeroedFile(name string, h segmentHeader) error {
 	f, err := p.fs.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err

@@ -23,10 +23,10 @@ func TestNextSegmentIsPreparedAhead(t *testing.T) {
 		cfg.SyncPrepare = false
 		l := mustOpen(t, cfg)
 		i := uint64(1)
-		for ; l.view.st.active().end < testSegment/2; i++ {
+		for ; l.view.state.activeSegment().end < testSegment/2; i++ {
 			synctest.Wait()
 			if n := l.Stats().Ready; n != 0 {
-				t.Fatalf("%d segments ready at offset %d", n, l.view.st.active().end)
+				t.Fatalf("%d segments ready at offset %d", n, l.view.state.activeSegment().end)
 			}
 			must(t, l.Append(kilobyte(i)))
 		}

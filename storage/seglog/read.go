@@ -26,17 +26,17 @@ func (l *Log) Get(index uint64, e *Entry) error {
 		l.counters.tailReads.Add(1)
 		return nil
 	}
-	if index == 0 || index < l.view.st.first || index > l.view.st.last {
-		err := fmt.Errorf("%w: %d of %d..%d", ErrNotFound, index, l.view.st.first, l.view.st.last)
+	if index == 0 || index < l.view.state.first || index > l.view.state.last {
+		err := fmt.Errorf("%w: %d of %d..%d", ErrNotFound, index, l.view.state.first, l.view.state.last)
 		l.view.mu.RUnlock()
 		return err
 	}
-	seg, from, to := l.view.st.locate(index)
+	seg, from, to := l.view.state.locateEntry(index)
 	seg.refs.Add(1)
 	l.view.mu.RUnlock()
 	defer seg.release()
 	l.counters.diskReads.Add(1)
-	return readEntry(seg, &l.buffers, span{from: from, to: to, index: index}, e)
+	return readEntry(seg, &l.buffers, entrySpan{from: from, to: to, index: index}, e)
 }
 
 // ReadSize returns an upper bound on the bytes that Get would read from disk for the entry at index. It is 0 if the entry
@@ -45,21 +45,21 @@ func (l *Log) ReadSize(index uint64) int64 {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
 	var e Entry
-	if l.view.closed || l.view.tail.get(index, &e) || index == 0 || index < l.view.st.first || index > l.view.st.last {
+	if l.view.closed || l.view.tail.get(index, &e) || index == 0 || index < l.view.state.first || index > l.view.state.last {
 		return 0
 	}
-	_, from, to := l.view.st.locate(index)
+	_, from, to := l.view.state.locateEntry(index)
 	return to - from
 }
 
 // entrySpan locates the record of an entry. The four bytes at from are the chain value before it, and it ends at or before to.
-type span struct {
+type entrySpan struct {
 	from, to int64
 	index    uint64
 }
 
 // readEntry reads and verifies the record of an entry.
-func readEntry(seg *segment, pool *sync.Pool, at span, e *Entry) error {
+func readEntry(seg *segment, pool *sync.Pool, at entrySpan, e *Entry) error {
 	buf, ok := pool.Get().(*[]byte)
 	if !ok {
 		buf = new([]byte)
@@ -69,14 +69,14 @@ func readEntry(seg *segment, pool *sync.Pool, at span, e *Entry) error {
 			pool.Put(buf)
 		}
 	}()
-	room := at.to - at.from
-	n := min(room, readAhead)
+	available := at.to - at.from
+	n := min(available, readAhead)
 	if err := readInto(seg, buf, at.from, n); err != nil {
 		return err
 	}
-	size := recordTrailer + recordPrefix + int64(le.Uint32((*buf)[recordTrailer:])) + recordTrailer
-	if size > room {
-		return at.damaged(seg, "length runs into the next record")
+	size := checksumSize + recordHeaderSize + int64(le.Uint32((*buf)[checksumSize:])) + checksumSize
+	if size > available {
+		return at.corruptionError(seg, "length runs into the next record")
 	}
 	if size > n {
 		if err := readInto(seg, buf, at.from, size); err != nil {
@@ -84,16 +84,16 @@ func readEntry(seg *segment, pool *sync.Pool, at span, e *Entry) error {
 		}
 	}
 	b := *buf
-	rec, _, err := decodeRecord(b[recordTrailer:], le.Uint32(b))
+	rec, _, err := decodeRecord(b[checksumSize:], le.Uint32(b))
 	if err != nil {
-		return at.damaged(seg, err.Error())
+		return at.corruptionError(seg, err.Error())
 	}
-	got, err := rec.entry()
+	got, err := rec.decodeEntry()
 	if err != nil {
-		return at.damaged(seg, err.Error())
+		return at.corruptionError(seg, err.Error())
 	}
 	if got.Index != at.index {
-		return at.damaged(seg, fmt.Sprintf("record is of entry %d", got.Index))
+		return at.corruptionError(seg, fmt.Sprintf("record is of entry %d", got.Index))
 	}
 	// Copy both slices with one allocation, because the buffer returns to the pool.
 	own := make([]byte, len(got.Ext)+len(got.Data))
@@ -104,8 +104,8 @@ func readEntry(seg *segment, pool *sync.Pool, at span, e *Entry) error {
 	return nil
 }
 
-func (at span) damaged(seg *segment, reason string) error {
-	return damaged(seg.name, at.from+recordTrailer, "entry %d: %s", at.index, reason)
+func (at entrySpan) corruptionError(seg *segment, reason string) error {
+	return corruptionAt(seg.name, at.from+checksumSize, "entry %d: %s", at.index, reason)
 }
 
 func readInto(seg *segment, buf *[]byte, off, n int64) error {
@@ -120,21 +120,21 @@ func readInto(seg *segment, buf *[]byte, off, n int64) error {
 // reads the entry, and so can fail like Get.
 func (l *Log) OldestTime() (time.Time, error) {
 	l.view.mu.RLock()
-	first, cuts := l.view.st.first, l.view.cuts
-	cached, at := l.view.oldestOf, l.view.oldest
+	first, truncations := l.view.state.first, l.view.truncations
+	cachedIndex, at := l.view.oldestIndex, l.view.oldestTime
 	l.view.mu.RUnlock()
 	if first == 0 {
 		return time.Time{}, nil
 	}
-	if cached != first {
+	if cachedIndex != first {
 		var e Entry
 		if err := l.Get(first, &e); err != nil {
 			return time.Time{}, err
 		}
 		at = e.AppendedAt
 		l.view.mu.Lock()
-		if l.view.cuts == cuts {
-			l.view.oldestOf, l.view.oldest = first, at
+		if l.view.truncations == truncations {
+			l.view.oldestIndex, l.view.oldestTime = first, at
 		}
 		l.view.mu.Unlock()
 	}
@@ -145,5 +145,5 @@ func (l *Log) OldestTime() (time.Time, error) {
 func (l *Log) Bytes() int64 {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
-	return l.view.st.bytes()
+	return l.view.state.liveBytes()
 }

@@ -9,15 +9,15 @@ import (
 
 // Sizes and kinds of the batch and record format; the tables are in doc.go.
 const (
-	batchHeaderSize = 32
-	batchAlign      = 8
-	recordPrefix    = 8
-	recordTrailer   = 4
-	entryFixed      = 24
-	headFixed       = 52
-	voteFixed       = 16
-	entryOverhead   = recordPrefix + entryFixed + recordTrailer
-	maxHeadRecord   = recordPrefix + headFixed + MaxCandidate + MaxSealPayload + recordTrailer
+	batchHeaderSize  = 32
+	batchAlign       = 8
+	recordHeaderSize = 8
+	checksumSize     = 4
+	entryFixedSize   = 24
+	headFixedSize    = 52
+	voteFixedSize    = 16
+	entryOverhead    = recordHeaderSize + entryFixedSize + checksumSize
+	maxHeadRecord    = recordHeaderSize + headFixedSize + MaxCandidate + MaxSealPayload + checksumSize
 )
 
 type batchKind uint8
@@ -30,13 +30,13 @@ const (
 type recordKind uint8
 
 const (
-	recordEntry   recordKind = 1
-	recordHead    recordKind = 2
-	recordVote    recordKind = 3
-	recordSuffix  recordKind = 4
-	recordPrefixT recordKind = 5
-	recordReset   recordKind = 6
-	recordPayload recordKind = 7
+	recordEntry          recordKind = 1
+	recordHead           recordKind = 2
+	recordVote           recordKind = 3
+	recordTruncateSuffix recordKind = 4
+	recordTruncatePrefix recordKind = 5
+	recordReset          recordKind = 6
+	recordPayload        recordKind = 7
 )
 
 // String names the kind for dumps and corruption reports.
@@ -48,9 +48,9 @@ func (k recordKind) String() string {
 		return "head"
 	case recordVote:
 		return "vote"
-	case recordSuffix:
+	case recordTruncateSuffix:
 		return "truncate-suffix"
-	case recordPrefixT:
+	case recordTruncatePrefix:
 		return "truncate-prefix"
 	case recordReset:
 		return "reset"
@@ -130,21 +130,21 @@ type batch struct {
 	buf   []byte
 	count uint32
 	// payloadVersion is the version of the seal payload in the batch, or 0 if it has none.
-	version uint64
+	payloadVersion uint64
 }
 
-func (b *batch) reset(room int64) {
-	b.buf = slices.Grow(b.buf[:0], int(batchHeaderSize+room+batchAlign))[:batchHeaderSize]
+func (b *batch) reset(size int64) {
+	b.buf = slices.Grow(b.buf[:0], int(batchHeaderSize+size+batchAlign))[:batchHeaderSize]
 	clear(b.buf)
 	b.count = 0
 }
 
 // paddedSize is the size of the batch in the file.
-func (b *batch) size() int64 { return alignUp(int64(len(b.buf))) }
+func (b *batch) paddedSize() int64 { return alignUp(int64(len(b.buf))) }
 
 func alignUp(n int64) int64 { return (n + batchAlign - 1) &^ (batchAlign - 1) }
 
-func (b *batch) begin(kind recordKind, typ uint8, ext uint16, body int) {
+func (b *batch) beginRecord(kind recordKind, typ uint8, ext uint16, body int) {
 	b.buf = le.AppendUint32(b.buf, uint32(body))
 	b.buf = append(b.buf, byte(kind), typ)
 	b.buf = le.AppendUint16(b.buf, ext)
@@ -152,20 +152,20 @@ func (b *batch) begin(kind recordKind, typ uint8, ext uint16, body int) {
 }
 
 // endRecord reserves space for the checksum, which finish fills in once the chain value is known.
-func (b *batch) end() { b.buf = append(b.buf, 0, 0, 0, 0) }
+func (b *batch) endRecord() { b.buf = append(b.buf, 0, 0, 0, 0) }
 
-func (b *batch) entry(e *Entry) {
-	b.begin(recordEntry, e.Type, uint16(len(e.Ext)), entryFixed+len(e.Ext)+len(e.Data))
+func (b *batch) addEntry(e *Entry) {
+	b.beginRecord(recordEntry, e.Type, uint16(len(e.Ext)), entryFixedSize+len(e.Ext)+len(e.Data))
 	b.buf = le.AppendUint64(b.buf, e.Index)
 	b.buf = le.AppendUint64(b.buf, e.Term)
 	b.buf = le.AppendUint64(b.buf, uint64(e.AppendedAt))
 	b.buf = append(b.buf, e.Ext...)
 	b.buf = append(b.buf, e.Data...)
-	b.end()
+	b.endRecord()
 }
 
-func (b *batch) head(h *head) {
-	b.begin(recordHead, 0, 0, headFixed+len(h.vote.candidate)+len(h.payload))
+func (b *batch) addHead(h *head) {
+	b.beginRecord(recordHead, 0, 0, headFixedSize+len(h.vote.candidate)+len(h.payload))
 	for _, v := range [...]uint64{h.first, h.last, h.lastTerm, h.vote.term, h.vote.votedTerm, h.truncTerm} {
 		b.buf = le.AppendUint64(b.buf, v)
 	}
@@ -173,30 +173,30 @@ func (b *batch) head(h *head) {
 	b.buf = le.AppendUint16(b.buf, uint16(len(h.payload)))
 	b.buf = append(b.buf, h.vote.candidate...)
 	b.buf = append(b.buf, h.payload...)
-	b.end()
+	b.endRecord()
 }
 
-func (b *batch) vote(v *vote) {
-	b.begin(recordVote, 0, 0, voteFixed+len(v.candidate))
+func (b *batch) addVote(v *vote) {
+	b.beginRecord(recordVote, 0, 0, voteFixedSize+len(v.candidate))
 	b.buf = le.AppendUint64(b.buf, v.term)
 	b.buf = le.AppendUint64(b.buf, v.votedTerm)
 	b.buf = append(b.buf, v.candidate...)
-	b.end()
+	b.endRecord()
 }
 
 // addNumbers adds a record whose body consists of one or two numbers.
-func (b *batch) numbers(kind recordKind, vs ...uint64) {
-	b.begin(kind, 0, 0, 8*len(vs))
+func (b *batch) addNumbers(kind recordKind, vs ...uint64) {
+	b.beginRecord(kind, 0, 0, 8*len(vs))
 	for _, v := range vs {
 		b.buf = le.AppendUint64(b.buf, v)
 	}
-	b.end()
+	b.endRecord()
 }
 
-func (b *batch) payload(p []byte) {
-	b.begin(recordPayload, 0, 0, len(p))
+func (b *batch) addPayload(p []byte) {
+	b.beginRecord(recordPayload, 0, 0, len(p))
 	b.buf = append(b.buf, p...)
-	b.end()
+	b.endRecord()
 }
 
 // finish fills in the header and the checksums for a batch at offset, which continues the chain value prev. It returns
@@ -212,10 +212,10 @@ func (b *batch) finish(kind batchKind, use uint64, offset int64, prev uint32) ([
 	crc := crcUpdate(prev, h[:28])
 	le.PutUint32(h[28:], crc)
 	for rest := b.buf[batchHeaderSize:]; len(rest) > 0; {
-		n := recordPrefix + int(le.Uint32(rest))
+		n := recordHeaderSize + int(le.Uint32(rest))
 		crc = crcUpdate(crc, rest[:n])
 		le.PutUint32(rest[n:], crc)
-		rest = rest[n+recordTrailer:]
+		rest = rest[n+checksumSize:]
 	}
 	for len(b.buf)%batchAlign != 0 {
 		b.buf = append(b.buf, 0)
@@ -263,31 +263,31 @@ func decodeBatchHeader(b []byte, use uint64, offset int64) (batchHeader, error) 
 
 // record is one verified record of a batch.
 type record struct {
-	kind recordKind
-	typ  uint8
-	ext  int
+	kind      recordKind
+	entryType uint8
+	extLength int
 	// body aliases the buffer it was decoded from.
 	body []byte
 	// offset is the record's position, counted from the end of the batch header.
-	at int64
+	offset int64
 }
 
 // decodeRecord verifies the record at the start of b against the chain value before it. It returns the
 // record and its size. The record's last four bytes are the next chain value.
 func decodeRecord(b []byte, chain uint32) (rec record, size int64, err error) {
-	if len(b) < recordPrefix+recordTrailer {
+	if len(b) < recordHeaderSize+checksumSize {
 		return record{}, 0, errShort
 	}
 	n := int64(le.Uint32(b))
-	if n > int64(len(b)-recordPrefix-recordTrailer) {
+	if n > int64(len(b)-recordHeaderSize-checksumSize) {
 		return record{}, 0, errShort
 	}
-	end := recordPrefix + n
+	end := recordHeaderSize + n
 	if crcUpdate(chain, b[:end]) != le.Uint32(b[end:]) {
 		return record{}, 0, errRecordCRC
 	}
-	rec = record{kind: recordKind(b[4]), typ: b[5], ext: int(le.Uint16(b[6:])), body: b[recordPrefix:end]}
-	return rec, end + recordTrailer, nil
+	rec = record{kind: recordKind(b[4]), entryType: b[5], extLength: int(le.Uint16(b[6:])), body: b[recordHeaderSize:end]}
+	return rec, end + checksumSize, nil
 }
 
 // decodeRecords verifies a whole batch body and appends its records to recs. It returns the chain value
@@ -299,10 +299,10 @@ func decodeRecords(h batchHeader, body []byte, recs []record) ([]record, uint32,
 		if err != nil {
 			return recs, 0, err
 		}
-		rec.at = at
+		rec.offset = at
 		recs = append(recs, rec)
 		at += size
-		chain = le.Uint32(body[at-recordTrailer:])
+		chain = le.Uint32(body[at-checksumSize:])
 	}
 	if at != int64(len(body)) {
 		return recs, 0, errShape
@@ -311,26 +311,26 @@ func decodeRecords(h batchHeader, body []byte, recs []record) ([]record, uint32,
 }
 
 // decodeEntry decodes an entry whose slices alias the record's body.
-func (r *record) entry() (Entry, error) {
-	if r.kind != recordEntry || len(r.body) < entryFixed+r.ext {
+func (r *record) decodeEntry() (Entry, error) {
+	if r.kind != recordEntry || len(r.body) < entryFixedSize+r.extLength {
 		return Entry{}, errBody
 	}
 	return Entry{
 		Index:      le.Uint64(r.body),
 		Term:       le.Uint64(r.body[8:]),
-		Type:       r.typ,
+		Type:       r.entryType,
 		AppendedAt: int64(le.Uint64(r.body[16:])),
-		Ext:        r.body[entryFixed : entryFixed+r.ext : entryFixed+r.ext],
-		Data:       r.body[entryFixed+r.ext:],
+		Ext:        r.body[entryFixedSize : entryFixedSize+r.extLength : entryFixedSize+r.extLength],
+		Data:       r.body[entryFixedSize+r.extLength:],
 	}, nil
 }
 
-func (r *record) head() (head, error) {
-	if r.kind != recordHead || len(r.body) < headFixed {
+func (r *record) decodeHead() (head, error) {
+	if r.kind != recordHead || len(r.body) < headFixedSize {
 		return head{}, errBody
 	}
 	cand, payload := int(le.Uint16(r.body[48:])), int(le.Uint16(r.body[50:]))
-	if len(r.body) != headFixed+cand+payload {
+	if len(r.body) != headFixedSize+cand+payload {
 		return head{}, errBody
 	}
 	u := func(i int) uint64 { return le.Uint64(r.body[8*i:]) }
@@ -338,24 +338,24 @@ func (r *record) head() (head, error) {
 		first: u(0), last: u(1), lastTerm: u(2), truncTerm: u(5),
 		vote: vote{
 			term: u(3), votedTerm: u(4),
-			candidate: slices.Clone(r.body[headFixed : headFixed+cand]),
+			candidate: slices.Clone(r.body[headFixedSize : headFixedSize+cand]),
 		},
-		payload: slices.Clone(r.body[headFixed+cand:]),
+		payload: slices.Clone(r.body[headFixedSize+cand:]),
 	}, nil
 }
 
-func (r *record) vote() (vote, error) {
-	if r.kind != recordVote || len(r.body) < voteFixed {
+func (r *record) decodeVote() (vote, error) {
+	if r.kind != recordVote || len(r.body) < voteFixedSize {
 		return vote{}, errBody
 	}
 	return vote{
 		term: le.Uint64(r.body), votedTerm: le.Uint64(r.body[8:]),
-		candidate: slices.Clone(r.body[voteFixed:]),
+		candidate: slices.Clone(r.body[voteFixedSize:]),
 	}, nil
 }
 
 // decodeNumber returns number i of a body that must consist of want numbers.
-func (r *record) number(i, want int) (uint64, error) {
+func (r *record) decodeNumber(i, want int) (uint64, error) {
 	if len(r.body) != 8*want {
 		return 0, errBody
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 // replayResult is the state that was read from a log's files.
-type loaded struct {
-	st  state
-	end scanResult // of the last segment that was scanned
+type replayResult struct {
+	state state
+	end   scanResult // of the last segment that was scanned
 	// payloadSealed is true if the newest payload came from the seal at the end, and not from a batch.
 	payloadSealed bool
 	// unlisted are the segment files and temporary files that are not in the list.
@@ -22,63 +22,63 @@ type loaded struct {
 	fresh bool
 }
 
-func (ld *loaded) close() {
-	for _, seg := range ld.st.segs {
+func (ld *replayResult) close() {
+	for _, seg := range ld.state.segments {
 		seg.release()
 	}
-	ld.st.segs = nil
+	ld.state.segments = nil
 }
 
 // loader reads a log's files and changes none.
 type loader struct {
-	fs    vfs.FS
-	dir   string
-	names []string
-	out   *loaded
+	fs     vfs.FS
+	dir    string
+	names  []string
+	result *replayResult
 	// watcher, if set, is called for every listed segment and then for each of its batches.
-	watch loadWatcher
+	watcher loadWatcher
 }
 
 type loadWatcher interface {
-	segment(seg *segment, listed listEntry)
-	batch(h batchHeader, recs []record)
+	onSegment(seg *segment, listed listEntry)
+	onBatch(h batchHeader, recs []record)
 }
 
 // loadLog replays the log in dir. The result is never nil; after an error it holds the state read up to that point.
-func load(fs vfs.FS, dir string, watch loadWatcher) (*loaded, error) {
-	l := &loader{fs: fs, dir: dir, out: &loaded{}, watch: watch}
+func loadLog(fs vfs.FS, dir string, watcher loadWatcher) (*replayResult, error) {
+	l := &loader{fs: fs, dir: dir, result: &replayResult{}, watcher: watcher}
 	var err error
 	if l.names, err = fs.List(dir); err != nil {
-		return l.out, fmt.Errorf("seglog: list %s: %w", dir, err)
+		return l.result, fmt.Errorf("seglog: list %s: %w", dir, err)
 	}
 	slices.Sort(l.names)
-	list, err := l.list()
+	list, err := l.readList()
 	if err != nil {
-		return l.out, err
+		return l.result, err
 	}
-	l.sortOut(list)
+	l.findUnlisted(list)
 	if list == nil {
-		l.out.fresh = true
-		return l.out, l.noRecordsIn(l.out.unlisted, 0, "segment list is missing while %s holds records")
+		l.result.fresh = true
+		return l.result, l.checkUnlistedEmpty(l.result.unlisted, 0, "segment list is missing while %s holds records")
 	}
 	newest := list[len(list)-1].number
-	err = l.noRecordsIn(l.out.unlisted, newest, "segment list is older than %s, which holds records")
+	err = l.checkUnlistedEmpty(l.result.unlisted, newest, "segment list is older than %s, which holds records")
 	if err != nil {
-		return l.out, err
+		return l.result, err
 	}
 	for i, e := range list {
-		if err := l.segment(e, i == len(list)-1); err != nil {
-			return l.out, err
+		if err := l.replaySegment(e, i == len(list)-1); err != nil {
+			return l.result, err
 		}
 	}
-	if missing, ok := l.out.st.covered(); !ok {
-		return l.out, damaged(fs.PathJoin(dir, listName), 0, "no segment holds entry %d of %d..%d", missing,
-			l.out.st.first, l.out.st.last)
+	if missing, ok := l.result.state.checkCoverage(); !ok {
+		return l.result, corruptionAt(fs.PathJoin(dir, listName), 0, "no segment holds entry %d of %d..%d", missing,
+			l.result.state.first, l.result.state.last)
 	}
-	return l.out, nil
+	return l.result, nil
 }
 
-func (l *loader) list() ([]listEntry, error) {
+func (l *loader) readList() ([]listEntry, error) {
 	if !slices.Contains(l.names, listName) {
 		return nil, nil
 	}
@@ -93,7 +93,7 @@ func (l *loader) list() ([]listEntry, error) {
 		return nil, err
 	}
 	if size > listHeaderSize+maxListed*listEntrySize+4 {
-		return nil, damaged(name, 0, "segment list has %d bytes", size)
+		return nil, corruptionAt(name, 0, "segment list has %d bytes", size)
 	}
 	b := make([]byte, size)
 	if err := readAt(f, name, b, 0); err != nil {
@@ -103,19 +103,19 @@ func (l *loader) list() ([]listEntry, error) {
 }
 
 // findUnlisted collects the temporary files and the segments that are not in the list. It ignores other files.
-func (l *loader) sortOut(list []listEntry) {
+func (l *loader) findUnlisted(list []listEntry) {
 	for _, name := range l.names {
 		number, isSegment := segmentNumber(name)
 		live := slices.ContainsFunc(list, func(e listEntry) bool { return e.number == number })
 		if isSegment && !live || strings.HasSuffix(name, tempSuffix) {
-			l.out.unlisted = append(l.out.unlisted, name)
+			l.result.unlisted = append(l.result.unlisted, name)
 		}
 	}
 }
 
 // checkUnlistedEmpty reports corruption if an unlisted segment with a number above newer holds a valid first batch. A
 // segment is durably listed before its first batch is written, so the list must be missing or outdated.
-func (l *loader) noRecordsIn(names []string, newer uint64, format string) error {
+func (l *loader) checkUnlistedEmpty(names []string, newer uint64, format string) error {
 	for _, name := range names {
 		number, isSegment := segmentNumber(name)
 		if !isSegment || number <= newer {
@@ -132,7 +132,7 @@ func (l *loader) noRecordsIn(names []string, newer uint64, format string) error 
 			return err
 		}
 		if has {
-			return damaged(l.fs.PathJoin(l.dir, listName), 0, format, name)
+			return corruptionAt(l.fs.PathJoin(l.dir, listName), 0, format, name)
 		}
 	}
 	return nil
@@ -152,60 +152,60 @@ func hasRecords(f vfs.File, name string, number uint64) (bool, error) {
 		return false, err
 	}
 	s := &scanner{
-		win:    window{file: f, name: name, size: min(size, h.size)},
-		listed: listEntry{use: h.use}, pos: seg.end, chain: seg.chain,
+		window: readWindow{file: f, name: name, size: min(size, h.size)},
+		listed: listEntry{useID: h.useID}, pos: seg.end, chain: seg.chain,
 	}
-	_, _, err = s.batch()
+	_, _, err = s.readBatch()
 	return err == nil, nil
 }
 
-func (l *loader) segment(e listEntry, last bool) error {
+func (l *loader) replaySegment(e listEntry, last bool) error {
 	name := l.fs.PathJoin(l.dir, segmentName(e.number))
 	if !slices.Contains(l.names, segmentName(e.number)) {
-		return damaged(name, 0, "listed segment is missing")
+		return corruptionAt(name, 0, "listed segment is missing")
 	}
 	f, err := l.fs.Open(name)
 	if errors.Is(err, os.ErrNotExist) {
-		return damaged(name, 0, "listed segment is missing")
+		return corruptionAt(name, 0, "listed segment is missing")
 	}
 	if err != nil {
 		return fmt.Errorf("seglog: open %s: %w", name, err)
 	}
 	h, err := readSegmentHeader(f, name)
-	if err == nil && (h.number != e.number || h.use != e.use) {
-		err = damaged(name, 0, "file is from another use of the segment")
+	if err == nil && (h.number != e.number || h.useID != e.useID) {
+		err = corruptionAt(name, 0, "file is from another use of the segment")
 	}
 	if err != nil {
 		_ = f.Close()
 		return err
 	}
 	seg := newSegment(h, name, f)
-	l.out.st.segs = append(l.out.st.segs, seg)
-	if l.watch != nil {
-		l.watch.segment(seg, e)
+	l.result.state.segments = append(l.result.state.segments, seg)
+	if l.watcher != nil {
+		l.watcher.onSegment(seg, e)
 	}
-	l.out.end, err = scanSegment(seg, e, last, func(h batchHeader, recs []record) error {
-		if l.watch != nil {
-			l.watch.batch(h, recs)
+	l.result.end, err = scanSegment(seg, e, last, func(h batchHeader, recs []record) error {
+		if l.watcher != nil {
+			l.watcher.onBatch(h, recs)
 		}
-		return l.apply(seg, h, recs)
+		return l.replayBatch(seg, h, recs)
 	})
 	if err == nil {
-		seg.end, seg.chain = l.out.end.end, l.out.end.chain
+		seg.end, seg.chain = l.result.end.end, l.result.end.chain
 	}
 	return err
 }
 
 // replayBatch applies the records of one batch to the state.
-func (l *loader) apply(seg *segment, h batchHeader, recs []record) error {
+func (l *loader) replayBatch(seg *segment, h batchHeader, recs []record) error {
 	for i := range recs {
 		err := errHeadFirst
 		isFirst := h.offset == segmentHeaderSize && i == 0
 		if (recs[i].kind == recordHead) == isFirst {
-			err = l.record(seg, h, &recs[i])
+			err = l.replayRecord(seg, h, &recs[i])
 		}
 		if err != nil {
-			return damaged(seg.name, h.offset+batchHeaderSize+recs[i].at, "%v record: %v", recs[i].kind, err)
+			return corruptionAt(seg.name, h.offset+batchHeaderSize+recs[i].offset, "%v record: %v", recs[i].kind, err)
 		}
 	}
 	return nil
@@ -218,65 +218,65 @@ var (
 	errKind       = errors.New("unknown kind")
 )
 
-func (l *loader) record(seg *segment, h batchHeader, rec *record) error {
-	st := &l.out.st
+func (l *loader) replayRecord(seg *segment, h batchHeader, rec *record) error {
+	st := &l.result.state
 	switch rec.kind {
 	case recordEntry:
-		e, err := rec.entry()
+		e, err := rec.decodeEntry()
 		if err != nil {
 			return err
 		}
-		if !st.follows(e.Index) {
+		if !st.canAppend(e.Index) {
 			return errContiguous
 		}
-		st.push(seg, e.Index, e.Term, h.offset+batchHeaderSize+rec.at)
+		st.addEntry(seg, e.Index, e.Term, h.offset+batchHeaderSize+rec.offset)
 	case recordHead:
-		return l.head(seg, rec)
+		return l.replayHead(seg, rec)
 	case recordVote:
-		v, err := rec.vote()
+		v, err := rec.decodeVote()
 		st.vote = v
 		return err
-	case recordSuffix:
-		from, err := rec.number(0, 2)
+	case recordTruncateSuffix:
+		from, err := rec.decodeNumber(0, 2)
 		if err != nil {
 			return err
 		}
-		term, err := rec.number(1, 2)
+		term, err := rec.decodeNumber(1, 2)
 		st.truncateSuffix(from, term)
 		return err
-	case recordPrefixT:
-		n, err := rec.number(0, 1)
+	case recordTruncatePrefix:
+		n, err := rec.decodeNumber(0, 1)
 		st.truncatePrefix(n)
 		return err
 	case recordReset:
-		term, err := rec.number(0, 1)
+		term, err := rec.decodeNumber(0, 1)
 		st.reset(term)
 		return err
 	case recordPayload:
 		st.payload = slices.Clone(rec.body)
-		l.out.payloadSealed = h.kind == batchSeal
+		l.result.payloadSealed = h.kind == batchSeal
 	default:
 		return errKind
 	}
 	return nil
 }
 
-func (l *loader) head(seg *segment, rec *record) error {
-	hd, err := rec.head()
+func (l *loader) replayHead(seg *segment, rec *record) error {
+	hd, err := rec.decodeHead()
 	if err != nil {
 		return err
 	}
-	st := &l.out.st
+	st := &l.result.state
 	// The oldest segment's head initializes the state. Later heads are checked against the replayed state. A log's very
 	// first segment may be empty, because a crash lost its only batch; the next head must then describe an empty log.
-	if st.segs[0] == seg {
-		st.start(&hd)
+	if st.segments[0] == seg {
+		st.initFromHead(&hd)
 		return nil
 	}
-	if !st.agrees(&hd) {
+	if !st.matchesHead(&hd) {
 		return errHeadState
 	}
 	st.payload = hd.payload
-	l.out.payloadSealed = false
+	l.result.payloadSealed = false
 	return nil
 }

@@ -25,23 +25,23 @@ type Gap struct {
 // have truncated it, and it may not continue the earlier entries. The report describes the log before the first gap.
 func Salvage(fs vfs.FS, dir string, f func(e *Entry, behind int) error) (Report, []Gap, error) {
 	c := &checkWatcher{}
-	ld, damage := load(fs, dir, c)
+	ld, damage := loadLog(fs, dir, c)
 	defer ld.close()
-	s := &salvager{fs: fs, dir: dir, f: f}
-	s.pool.New = func() any { return new([]byte) }
-	report := c.report(ld)
-	if err := s.entries(ld); err != nil {
+	s := &salvager{fs: fs, dir: dir, visit: f}
+	s.buffers.New = func() any { return new([]byte) }
+	report := c.buildReport(ld)
+	if err := s.visitEntries(ld); err != nil {
 		return report, s.gaps, err
 	}
 	if damage == nil {
 		return report, s.gaps, nil
 	}
-	s.damaged(damage)
+	s.addGap(damage)
 	if !errors.Is(damage, ErrDamaged) {
 		return report, s.gaps, nil // not corruption: the files cannot be read at all
 	}
 	var number uint64
-	for _, seg := range ld.st.segs {
+	for _, seg := range ld.state.segments {
 		number = max(number, seg.number)
 	}
 	if d, ok := errors.AsType[*DamageError](damage); ok {
@@ -49,32 +49,32 @@ func Salvage(fs vfs.FS, dir string, f func(e *Entry, behind int) error) (Report,
 			number = max(number, n)
 		}
 	}
-	err := s.rest(number)
+	err := s.salvageSegmentsAfter(number)
 	return report, s.gaps, err
 }
 
 // salvager reads a corrupt log.
 type salvager struct {
-	fs   vfs.FS
-	dir  string
-	f    func(e *Entry, behind int) error
-	pool sync.Pool
-	last uint64 // passed to visit
-	gaps []Gap
+	fs        vfs.FS
+	dir       string
+	visit     func(e *Entry, behind int) error
+	buffers   sync.Pool
+	lastIndex uint64 // passed to visit
+	gaps      []Gap
 }
 
-func (s *salvager) damaged(cause error) {
-	s.gaps = append(s.gaps, Gap{After: s.last, Cause: cause})
+func (s *salvager) addGap(cause error) {
+	s.gaps = append(s.gaps, Gap{After: s.lastIndex, Cause: cause})
 }
 
 // visitEntries passes the replayed entries to visit. It records corruption as a gap, and returns only visit's error.
-func (s *salvager) entries(ld *loaded) error {
-	st := &ld.st
+func (s *salvager) visitEntries(ld *replayResult) error {
+	st := &ld.state
 	if st.last == 0 {
 		return nil
 	}
 	for index := st.first; index <= st.last; index++ {
-		seg, from, to := st.locate(index)
+		seg, from, to := st.locateEntry(index)
 		if seg == nil {
 			continue // the entry is in a missing segment, or in one that was read earlier
 		}
@@ -82,15 +82,15 @@ func (s *salvager) entries(ld *loaded) error {
 			to = seg.size // the scan of this segment stopped before its end
 		}
 		var e Entry
-		if err := readEntry(seg, &s.pool, span{from: from, to: to, index: index}, &e); err != nil {
-			s.damaged(err)
+		if err := readEntry(seg, &s.buffers, entrySpan{from: from, to: to, index: index}, &e); err != nil {
+			s.addGap(err)
 			return nil
 		}
 		if n := len(s.gaps); n > 0 && s.gaps[n-1].Next == 0 {
 			s.gaps[n-1].Next = index
 		}
-		s.last = index
-		if err := s.f(&e, len(s.gaps)); err != nil {
+		s.lastIndex = index
+		if err := s.visit(&e, len(s.gaps)); err != nil {
 			return err
 		}
 	}
@@ -98,25 +98,25 @@ func (s *salvager) entries(ld *loaded) error {
 }
 
 // salvageSegmentsAfter replays each segment with a higher number on its own, and visits its entries.
-func (s *salvager) rest(number uint64) error {
-	list, err := s.list()
+func (s *salvager) salvageSegmentsAfter(number uint64) error {
+	list, err := s.listSegments()
 	if err != nil {
-		s.damaged(err)
+		s.addGap(err)
 		return nil
 	}
 	for i, e := range list {
 		if e.number <= number {
 			continue
 		}
-		l := &loader{fs: s.fs, dir: s.dir, names: []string{segmentName(e.number)}, out: &loaded{}}
-		damage := l.segment(e, i == len(list)-1 || e.end == 0)
-		failed := s.entries(l.out)
-		l.out.close()
+		l := &loader{fs: s.fs, dir: s.dir, names: []string{segmentName(e.number)}, result: &replayResult{}}
+		damage := l.replaySegment(e, i == len(list)-1 || e.end == 0)
+		failed := s.visitEntries(l.result)
+		l.result.close()
 		if failed != nil {
 			return failed
 		}
 		if damage != nil {
-			s.damaged(damage)
+			s.addGap(damage)
 		}
 	}
 	return nil
@@ -124,14 +124,14 @@ func (s *salvager) rest(number uint64) error {
 
 // listSegments returns the segments to read. If the list is missing or corrupt, it returns all segments with a valid
 // header. Those may include spares, whose entries are old but in order.
-func (s *salvager) list() ([]listEntry, error) {
+func (s *salvager) listSegments() ([]listEntry, error) {
 	names, err := s.fs.List(s.dir)
 	if err != nil {
 		return nil, fmt.Errorf("seglog: list %s: %w", s.dir, err)
 	}
 	slices.Sort(names)
-	l := &loader{fs: s.fs, dir: s.dir, names: names, out: &loaded{}}
-	if list, err := l.list(); err == nil && list != nil {
+	l := &loader{fs: s.fs, dir: s.dir, names: names, result: &replayResult{}}
+	if list, err := l.readList(); err == nil && list != nil {
 		return list, nil
 	}
 	var list []listEntry
@@ -148,7 +148,7 @@ func (s *salvager) list() ([]listEntry, error) {
 		h, err := readSegmentHeader(f, full)
 		_ = f.Close()
 		if err == nil && h.number == number {
-			list = append(list, listEntry{number: number, use: h.use})
+			list = append(list, listEntry{number: number, useID: h.useID})
 		}
 	}
 	return list, nil // end is 0 in these entries

@@ -23,14 +23,14 @@ type scanResult struct {
 
 // scanner verifies one segment file.
 type scanner struct {
-	win    window
+	window readWindow
 	listed listEntry
-	last   bool
+	isLast bool
 	visit  batchVisitor
 
-	pos   int64
-	chain uint32
-	recs  []record
+	pos     int64
+	chain   uint32
+	records []record
 }
 
 // scanSegment verifies the file of a listed segment from its first batch to its end, and calls visit for each batch.
@@ -42,13 +42,13 @@ func scanSegment(seg *segment, listed listEntry, last bool, visit batchVisitor) 
 	}
 	if size < seg.size {
 		// A segment gets its name and its place in the list only after its full size was synced.
-		return scanResult{}, damaged(seg.name, size, "file is shorter than its %d bytes", seg.size)
+		return scanResult{}, corruptionAt(seg.name, size, "file is shorter than its %d bytes", seg.size)
 	}
 	s := &scanner{
-		win:    window{file: seg.file, name: seg.name, size: seg.size},
-		listed: listed, last: last, visit: visit, pos: segmentHeaderSize, chain: chainSeed(seg.use),
+		window: readWindow{file: seg.file, name: seg.name, size: seg.size},
+		listed: listed, isLast: last, visit: visit, pos: segmentHeaderSize, chain: chainSeed(seg.useID),
 	}
-	return s.run()
+	return s.scanBatches()
 }
 
 func fileSize(f vfs.File, name string) (int64, error) {
@@ -59,55 +59,55 @@ func fileSize(f vfs.File, name string) (int64, error) {
 	return info.Size(), nil
 }
 
-func (s *scanner) run() (scanResult, error) {
+func (s *scanner) scanBatches() (scanResult, error) {
 	for {
 		if s.pos == s.listed.end && s.chain != s.listed.chain {
-			return scanResult{}, s.unlike()
+			return scanResult{}, s.listMismatchError()
 		}
-		if s.pos == s.listed.end && !s.last {
+		if s.pos == s.listed.end && !s.isLast {
 			return scanResult{end: s.pos, chain: s.chain}, nil
 		}
-		h, chain, err := s.batch()
+		h, chain, err := s.readBatch()
 		if err != nil {
-			return s.invalid(h, err)
+			return s.classifyInvalid(h, err)
 		}
 		if h.prev != s.chain {
-			return scanResult{}, damaged(s.win.name, s.pos, "intact batch does not continue its predecessor")
+			return scanResult{}, corruptionAt(s.window.name, s.pos, "intact batch does not continue its predecessor")
 		}
 		next := alignUp(s.pos + batchHeaderSize + h.length)
 		if s.pos < s.listed.end && (next > s.listed.end || h.kind == batchSeal) {
-			return scanResult{}, s.unlike()
+			return scanResult{}, s.listMismatchError()
 		}
-		if err := s.visit(h, s.recs); err != nil {
+		if err := s.visit(h, s.records); err != nil {
 			return scanResult{}, err
 		}
 		if h.kind == batchSeal {
-			return s.behindSeal()
+			return s.checkAfterSeal()
 		}
 		s.pos, s.chain = next, chain
 	}
 }
 
-func (s *scanner) unlike() error {
-	return damaged(s.win.name, s.pos, "content differs from what the segment list recorded")
+func (s *scanner) listMismatchError() error {
+	return corruptionAt(s.window.name, s.pos, "content differs from what the segment list recorded")
 }
 
 // readBatch decodes the batch at pos into records, and returns the chain value after it. It returns the header even if
 // the records are invalid.
-func (s *scanner) batch() (batchHeader, uint32, error) {
-	b, err := s.win.at(s.pos, batchHeaderSize)
+func (s *scanner) readBatch() (batchHeader, uint32, error) {
+	b, err := s.window.bytesAt(s.pos, batchHeaderSize)
 	if err != nil {
 		return batchHeader{}, 0, err
 	}
-	h, err := decodeBatchHeader(b, s.listed.use, s.pos)
+	h, err := decodeBatchHeader(b, s.listed.useID, s.pos)
 	if err != nil {
-		if len(b) >= 8 && le.Uint64(b) == s.listed.use {
+		if len(b) >= 8 && le.Uint64(b) == s.listed.useID {
 			h.kind = batchRecords // a torn header; shows classifyInvalid that a write began here
 		}
 		return h, 0, err
 	}
 	padded := alignUp(h.length)
-	body, err := s.win.at(s.pos+batchHeaderSize, padded)
+	body, err := s.window.bytesAt(s.pos+batchHeaderSize, padded)
 	if err != nil {
 		return h, 0, err
 	}
@@ -120,25 +120,25 @@ func (s *scanner) batch() (batchHeader, uint32, error) {
 		}
 	}
 	var chain uint32
-	s.recs, chain, err = decodeRecords(h, body[:h.length], s.recs[:0])
+	s.records, chain, err = decodeRecords(h, body[:h.length], s.records[:0])
 	return h, chain, err
 }
 
 // classifyInvalid decides whether the invalid bytes at pos are corruption, a torn write, or the unused rest of the file.
-func (s *scanner) invalid(h batchHeader, cause error) (scanResult, error) {
+func (s *scanner) classifyInvalid(h batchHeader, cause error) (scanResult, error) {
 	var damage *DamageError
-	if errors.As(cause, &damage) || !isFormat(cause) {
+	if errors.As(cause, &damage) || !isFormatError(cause) {
 		return scanResult{}, cause
 	}
-	if s.pos < s.listed.end || !s.last {
-		return scanResult{}, damaged(s.win.name, s.pos, "%v, before the recorded end %d", cause, s.listed.end)
+	if s.pos < s.listed.end || !s.isLast {
+		return scanResult{}, corruptionAt(s.window.name, s.pos, "%v, before the recorded end %d", cause, s.listed.end)
 	}
-	later, found, err := s.laterBatch()
+	later, found, err := s.findLaterBatch()
 	if err != nil {
 		return scanResult{}, err
 	}
 	if found {
-		return scanResult{}, damaged(s.win.name, s.pos, "%v, and a later batch exists at %d", cause, later)
+		return scanResult{}, corruptionAt(s.window.name, s.pos, "%v, and a later batch exists at %d", cause, later)
 	}
 	res := scanResult{end: s.pos, chain: s.chain, torn: h.kind != 0, tornRecords: int(h.count)}
 	if h.kind == batchSeal {
@@ -148,24 +148,24 @@ func (s *scanner) invalid(h batchHeader, cause error) (scanResult, error) {
 }
 
 // checkAfterSeal ends the scan at a seal, which no batch may follow.
-func (s *scanner) behindSeal() (scanResult, error) {
-	later, found, err := s.laterBatch()
+func (s *scanner) checkAfterSeal() (scanResult, error) {
+	later, found, err := s.findLaterBatch()
 	if err != nil {
 		return scanResult{}, err
 	}
 	if found {
-		return scanResult{}, damaged(s.win.name, s.pos, "seal is followed by a batch at %d", later)
+		return scanResult{}, corruptionAt(s.window.name, s.pos, "seal is followed by a batch at %d", later)
 	}
 	return scanResult{end: s.pos, chain: s.chain, sealed: true}, nil
 }
 
 // findLaterBatch searches the file after pos for a valid batch header of this use. Such a header proves that the bytes at
 // pos were once durable, because a batch is written only after its predecessor was synced.
-func (s *scanner) laterBatch() (at int64, found bool, err error) {
+func (s *scanner) findLaterBatch() (at int64, found bool, err error) {
 	var use [8]byte
-	le.PutUint64(use[:], s.listed.use)
-	for off := s.pos + batchAlign; off+batchHeaderSize <= s.win.size; {
-		b, err := s.win.at(off, windowSize)
+	le.PutUint64(use[:], s.listed.useID)
+	for off := s.pos + batchAlign; off+batchHeaderSize <= s.window.size; {
+		b, err := s.window.bytesAt(off, windowSize)
 		if err != nil {
 			return 0, false, err
 		}
@@ -176,7 +176,7 @@ func (s *scanner) laterBatch() (at int64, found bool, err error) {
 			}
 			i += k
 			if at := off + int64(i); at%batchAlign == 0 {
-				if _, err := decodeBatchHeader(b[i:], s.listed.use, at); err == nil {
+				if _, err := decodeBatchHeader(b[i:], s.listed.useID, at); err == nil {
 					return at, true, nil
 				}
 			}
@@ -189,7 +189,7 @@ func (s *scanner) laterBatch() (at int64, found bool, err error) {
 }
 
 // isFormatError reports whether err is a decoding error, not an I/O error.
-func isFormat(err error) bool {
+func isFormatError(err error) bool {
 	for _, e := range []error{
 		errShort, errUse, errOffset, errHeaderCRC, errRecordCRC, errShape, errBody, errPadding,
 	} {

@@ -16,8 +16,8 @@ func (l *Log) SetSealPayload(payload []byte) error {
 	}
 	l.view.mu.Lock()
 	defer l.view.mu.Unlock()
-	l.view.st.payload = slices.Clone(payload)
-	l.view.version++
+	l.view.state.payload = slices.Clone(payload)
+	l.view.payloadVersion++
 	return nil
 }
 
@@ -25,16 +25,16 @@ func (l *Log) SetSealPayload(payload []byte) error {
 func (l *Log) SealPayload() []byte {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
-	return slices.Clone(l.view.st.payload)
+	return slices.Clone(l.view.state.payload)
 }
 
 // Seal writes a seal after the last batch, without a sync. Once the seal has reached the disk, corruption of the last
 // batch can be distinguished from a torn write. A torn seal only leaves the batch unsealed. The next batch overwrites the
 // seal. Sealing again writes only if the payload has changed.
 func (l *Log) Seal() error {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	return l.seal()
+	l.writer.mu.Lock()
+	defer l.writer.mu.Unlock()
+	return l.sealLocked()
 }
 
 // Unconfirmed reports whether the log awaits Confirm: Open found it unsealed, so batches that were acknowledged
@@ -45,42 +45,42 @@ func (l *Log) Unconfirmed() bool { return l.unconfirmed.Load() }
 func (l *Log) Confirm() {
 	l.unconfirmed.Store(false)
 	select {
-	case l.wake <- struct{}{}:
+	case l.wakeSealer <- struct{}{}:
 	default:
 	}
 }
 
-func (l *Log) seal() error {
-	if err := l.begin(); err != nil {
+func (l *Log) sealLocked() error {
+	if err := l.beginWrite(); err != nil {
 		return err
 	}
-	defer l.end()
+	defer l.endWrite()
 	return l.writeSeal()
 }
 
 func (l *Log) writeSeal() error {
-	seg := l.view.st.active()
+	seg := l.view.state.activeSegment()
 	l.view.mu.RLock()
-	payload, version := l.view.st.payload, l.view.version
+	payload, version := l.view.state.payload, l.view.payloadVersion
 	l.view.mu.RUnlock()
-	if l.unconfirmed.Load() || seg.end == segmentHeaderSize || l.w.sealed && l.w.inSeal == version {
+	if l.unconfirmed.Load() || seg.end == segmentHeaderSize || l.writer.sealed && l.writer.sealVersion == version {
 		return nil
 	}
-	b := &l.w.enc
-	b.reset(recordPrefix + int64(len(payload)) + recordTrailer)
-	b.payload(payload)
-	if seg.end+b.size() > seg.size {
+	b := &l.writer.batch
+	b.reset(recordHeaderSize + int64(len(payload)) + checksumSize)
+	b.addPayload(payload)
+	if seg.end+b.paddedSize() > seg.size {
 		return nil // no space; the next rotation records the batch's end in the list
 	}
-	buf, _ := b.finish(batchSeal, seg.use, seg.end, seg.chain)
+	buf, _ := b.finish(batchSeal, seg.useID, seg.end, seg.chain)
 	if _, err := seg.file.WriteAt(buf, seg.end); err != nil {
-		l.w.sealed = false
+		l.writer.sealed = false
 		if isNoSpace(err) {
-			return noSpace("seal "+seg.name, err)
+			return noSpaceError("seal "+seg.name, err)
 		}
 		return l.fail(fmt.Errorf("seal %s: %w", seg.name, err))
 	}
-	l.w.sealed, l.w.inSeal = true, version
+	l.writer.sealed, l.writer.sealVersion = true, version
 	l.counters.seals.Add(1)
 	return nil
 }
@@ -90,18 +90,18 @@ func (l *Log) sealDurably() error {
 	if err := l.writeSeal(); err != nil {
 		return err
 	}
-	return l.sync(l.view.st.active())
+	return l.syncSegment(l.view.state.activeSegment())
 }
 
 // runSealer seals the log when nothing was written for SealAfter. It returns when stop is closed.
-func (l *Log) sealer() {
+func (l *Log) runSealer() {
 	timer := time.NewTimer(l.cfg.SealAfter)
 	defer timer.Stop()
 	for {
 		select {
 		case <-l.stop:
 			return
-		case <-l.wake:
+		case <-l.wakeSealer:
 		}
 		for wait := l.cfg.SealAfter; wait > 0; wait = l.sealIfIdle() {
 			timer.Reset(wait)
@@ -116,13 +116,13 @@ func (l *Log) sealer() {
 
 // sealIfIdle seals the log and returns 0 if it has been idle for SealAfter. Otherwise it returns the remaining time.
 func (l *Log) sealIfIdle() time.Duration {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	idle := l.elapsed() - time.Duration(l.written.Load())
+	l.writer.mu.Lock()
+	defer l.writer.mu.Unlock()
+	idle := l.sinceOpen() - time.Duration(l.lastWrite.Load())
 	if idle < l.cfg.SealAfter {
 		return l.cfg.SealAfter - idle
 	}
 	// A failure is stored, logged and returned to the next writer; a full disk only leaves the log unsealed.
-	_ = l.seal()
+	_ = l.sealLocked()
 	return 0
 }

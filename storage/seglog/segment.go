@@ -33,24 +33,24 @@ type segment struct {
 }
 
 func newSegment(h segmentHeader, name string, file vfs.File) *segment {
-	s := &segment{segmentHeader: h, name: name, file: file, end: segmentHeaderSize, chain: chainSeed(h.use)}
+	s := &segment{segmentHeader: h, name: name, file: file, end: segmentHeaderSize, chain: chainSeed(h.useID)}
 	s.refs.Store(1)
 	return s
 }
 
-func (s *segment) listed() listEntry {
-	return listEntry{number: s.number, use: s.use, end: s.end, chain: s.chain}
+func (s *segment) toListEntry() listEntry {
+	return listEntry{number: s.number, useID: s.useID, end: s.end, chain: s.chain}
 }
 
 // lastIndex returns the last live index, or 0 if there is none.
-func (s *segment) last() uint64 {
+func (s *segment) lastIndex() uint64 {
 	if len(s.offsets) == 0 {
 		return 0
 	}
 	return s.first + uint64(len(s.offsets)) - 1
 }
 
-func (s *segment) push(index uint64, offset int64) {
+func (s *segment) addEntry(index uint64, offset int64) {
 	if len(s.offsets) == 0 {
 		s.first = index
 	}
@@ -58,8 +58,8 @@ func (s *segment) push(index uint64, offset int64) {
 }
 
 // dropFrom drops the entries >= from.
-func (s *segment) cutFrom(from uint64) {
-	if len(s.offsets) == 0 || from > s.last() {
+func (s *segment) dropFrom(from uint64) {
+	if len(s.offsets) == 0 || from > s.lastIndex() {
 		return
 	}
 	if from <= s.first {
@@ -70,11 +70,11 @@ func (s *segment) cutFrom(from uint64) {
 }
 
 // dropBelow drops the entries < first.
-func (s *segment) cutBelow(first uint64) {
+func (s *segment) dropBelow(first uint64) {
 	if len(s.offsets) == 0 || first <= s.first {
 		return
 	}
-	if first > s.last() {
+	if first > s.lastIndex() {
 		s.first, s.offsets = 0, nil
 		return
 	}
@@ -107,7 +107,7 @@ func readAt(f vfs.File, name string, b []byte, off int64) error {
 	case n == len(b):
 		return nil
 	case err == nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
-		return damaged(name, off+int64(n), "file ends early")
+		return corruptionAt(name, off+int64(n), "file ends early")
 	case errors.Is(err, syscall.EIO):
 		return &DamageError{File: name, Offset: off, Reason: "cannot be read", Cause: err}
 	default:
@@ -116,7 +116,7 @@ func readAt(f vfs.File, name string, b []byte, off int64) error {
 }
 
 // readWindow buffers sequential reads of a file in large pieces.
-type window struct {
+type readWindow struct {
 	file vfs.File
 	name string
 	size int64
@@ -128,7 +128,7 @@ type window struct {
 const windowSize = 1 << 20
 
 // bytesAt returns n bytes at off, or fewer at the end of the file. The slice is valid until the next call.
-func (w *window) at(off, n int64) ([]byte, error) {
+func (w *readWindow) bytesAt(off, n int64) ([]byte, error) {
 	n = min(n, w.size-off)
 	if n <= 0 {
 		return nil, nil
@@ -141,7 +141,7 @@ func (w *window) at(off, n int64) ([]byte, error) {
 	return w.buf[off-w.off:][:n], nil
 }
 
-func (w *window) fill(off, n int64) error {
+func (w *readWindow) fill(off, n int64) error {
 	if int64(cap(w.buf)) < n {
 		w.buf = make([]byte, n)
 	}

@@ -12,7 +12,7 @@ type counters struct {
 	lastSync, maxSync, syncTime                      atomic.Int64
 }
 
-func (c *counters) synced(d time.Duration) {
+func (c *counters) recordSync(d time.Duration) {
 	c.syncs.Add(1)
 	c.syncTime.Add(int64(d))
 	c.lastSync.Store(int64(d))
@@ -56,9 +56,9 @@ func (l *Log) Stats() Stats {
 		s.Failed = *err
 	}
 	l.view.mu.RLock()
-	s.Segments, s.LiveBytes = len(l.view.st.segs), l.view.st.bytes()
+	s.Segments, s.LiveBytes = len(l.view.state.segments), l.view.state.liveBytes()
 	s.TailEntries, s.TailBytes = l.view.tail.count, l.view.tail.bytes
-	for _, seg := range l.view.st.segs {
+	for _, seg := range l.view.state.segments {
 		s.DiskBytes += seg.size
 	}
 	l.view.mu.RUnlock()

@@ -15,9 +15,9 @@ const minRing = 64
 // tailCost is an entry's share of the budget: its bytes, plus an allowance for the Entry itself.
 func tailCost(e *Entry) int64 { return int64(len(e.Ext)+len(e.Data)) + 96 }
 
-func (t *tail) slot(i int) *Entry { return &t.ring[(t.head+i)&(len(t.ring)-1)] }
+func (t *tail) entryAt(i int) *Entry { return &t.ring[(t.head+i)&(len(t.ring)-1)] }
 
-func (t *tail) push(e *Entry) {
+func (t *tail) pushBack(e *Entry) {
 	cost := tailCost(e)
 	if cost > t.budget {
 		t.clear()
@@ -30,20 +30,20 @@ func (t *tail) push(e *Entry) {
 		t.grow()
 	}
 	t.count++
-	*t.slot(t.count - 1) = *e
+	*t.entryAt(t.count - 1) = *e
 	t.bytes += cost
 }
 
 func (t *tail) grow() {
 	ring := make([]Entry, max(minRing, 2*len(t.ring)))
 	for i := range t.count {
-		ring[i] = *t.slot(i)
+		ring[i] = *t.entryAt(i)
 	}
 	t.ring, t.head = ring, 0
 }
 
 func (t *tail) popFront() {
-	e := t.slot(0)
+	e := t.entryAt(0)
 	t.bytes -= tailCost(e)
 	*e = Entry{}
 	t.head = (t.head + 1) & (len(t.ring) - 1)
@@ -51,20 +51,20 @@ func (t *tail) popFront() {
 }
 
 func (t *tail) popBack() {
-	e := t.slot(t.count - 1)
+	e := t.entryAt(t.count - 1)
 	t.bytes -= tailCost(e)
 	*e = Entry{}
 	t.count--
 }
 
-func (t *tail) cutFrom(from uint64) {
-	for t.count > 0 && t.slot(t.count-1).Index >= from {
+func (t *tail) dropFrom(from uint64) {
+	for t.count > 0 && t.entryAt(t.count-1).Index >= from {
 		t.popBack()
 	}
 }
 
-func (t *tail) cutBelow(first uint64) {
-	for t.count > 0 && t.slot(0).Index < first {
+func (t *tail) dropBelow(first uint64) {
+	for t.count > 0 && t.entryAt(0).Index < first {
 		t.popFront()
 	}
 }
@@ -78,10 +78,10 @@ func (t *tail) get(index uint64, e *Entry) bool {
 	if t.count == 0 {
 		return false
 	}
-	first := t.slot(0).Index
+	first := t.entryAt(0).Index
 	if index < first || index >= first+uint64(t.count) {
 		return false
 	}
-	*e = *t.slot(int(index - first))
+	*e = *t.entryAt(int(index - first))
 	return true
 }

@@ -9,21 +9,21 @@ import (
 // TruncatePrefix drops the entries <= upTo and returns when that is durable. Segments left without entries
 // are kept for re-use or removed. An upTo below FirstIndex does nothing.
 func (l *Log) TruncatePrefix(upTo uint64) error {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	if err := l.begin(); err != nil {
+	l.writer.mu.Lock()
+	defer l.writer.mu.Unlock()
+	if err := l.beginWrite(); err != nil {
 		return err
 	}
-	defer l.end()
-	if l.view.st.last == 0 || upTo < l.view.st.first {
+	defer l.endWrite()
+	if l.view.state.last == 0 || upTo < l.view.state.first {
 		return nil
 	}
-	encode := func(b *batch) { b.numbers(recordPrefixT, upTo+1) }
+	encode := func(b *batch) { b.addNumbers(recordTruncatePrefix, upTo+1) }
 	apply := func(st *state) {
 		st.truncatePrefix(upTo + 1)
-		l.view.tail.cutBelow(upTo + 1)
+		l.view.tail.dropBelow(upTo + 1)
 	}
-	if err := l.control(encode, apply); err != nil {
+	if err := l.writeControlRecord(encode, apply); err != nil {
 		return err
 	}
 	return l.dropSegments()
@@ -35,50 +35,50 @@ func (l *Log) TruncateSuffix(from uint64) error {
 	if from == 0 {
 		return fmt.Errorf("%w: suffix truncation from index 0, the first index is 1", ErrOutOfOrder)
 	}
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	if err := l.begin(); err != nil {
+	l.writer.mu.Lock()
+	defer l.writer.mu.Unlock()
+	if err := l.beginWrite(); err != nil {
 		return err
 	}
-	defer l.end()
-	if from > l.view.st.last {
+	defer l.endWrite()
+	if from > l.view.state.last {
 		return nil
 	}
-	return l.writeSuffixTruncation(from, l.view.st.vote.term)
+	return l.writeSuffixTruncation(from, l.view.state.vote.term)
 }
 
 // writeSuffixTruncation durably drops the entries >= from, and stores term as the truncation term.
 func (l *Log) writeSuffixTruncation(from, term uint64) error {
-	encode := func(b *batch) { b.numbers(recordSuffix, from, term) }
-	return l.control(encode, func(st *state) {
+	encode := func(b *batch) { b.addNumbers(recordTruncateSuffix, from, term) }
+	return l.writeControlRecord(encode, func(st *state) {
 		st.truncateSuffix(from, term)
-		l.cutFrom(from)
+		l.dropCachedFrom(from)
 	})
 }
 
 // dropCachedFrom removes the entries >= from from the tail, and invalidates the cache of OldestTime.
-func (l *Log) cutFrom(from uint64) {
-	l.view.tail.cutFrom(from)
-	l.view.oldestOf = 0
-	l.view.cuts++
+func (l *Log) dropCachedFrom(from uint64) {
+	l.view.tail.dropFrom(from)
+	l.view.oldestIndex = 0
+	l.view.truncations++
 }
 
 // Reset drops all entries because a snapshot replaces them, and returns when that is durable. The next Append
 // may start at any index. Like a suffix truncation it records the current term, also if the log was empty.
 func (l *Log) Reset() error {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	if err := l.begin(); err != nil {
+	l.writer.mu.Lock()
+	defer l.writer.mu.Unlock()
+	if err := l.beginWrite(); err != nil {
 		return err
 	}
-	defer l.end()
-	term := l.view.st.vote.term
-	encode := func(b *batch) { b.numbers(recordReset, term) }
+	defer l.endWrite()
+	term := l.view.state.vote.term
+	encode := func(b *batch) { b.addNumbers(recordReset, term) }
 	apply := func(st *state) {
 		st.reset(term)
-		l.cutFrom(0)
+		l.dropCachedFrom(0)
 	}
-	if err := l.control(encode, apply); err != nil {
+	if err := l.writeControlRecord(encode, apply); err != nil {
 		return err
 	}
 	return l.dropSegments()
@@ -88,17 +88,17 @@ func (l *Log) Reset() error {
 func (l *Log) TruncationTerm() uint64 {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
-	return l.view.st.truncTerm
+	return l.view.state.truncTerm
 }
 
 // dropSegments releases the oldest segments that hold no live entry. The next segment's head repeats the rest of their
 // state. That head is durable, because the caller has just written to the active segment.
 func (l *Log) dropSegments() error {
-	n := l.view.st.droppable()
+	n := l.view.state.droppableSegments()
 	if n == 0 {
 		return nil
 	}
-	dropped, kept := l.view.st.segs[:n], l.view.st.segs[n:]
+	dropped, kept := l.view.state.segments[:n], l.view.state.segments[n:]
 	err := l.replaceList(kept)
 	if err != nil && isNoSpace(err) && l.failed.Load() == nil {
 		// The truncation itself is durable. The next one releases the segments.
@@ -109,7 +109,7 @@ func (l *Log) dropSegments() error {
 		return err
 	}
 	l.view.mu.Lock()
-	l.view.st.segs = append([]*segment(nil), kept...)
+	l.view.state.segments = append([]*segment(nil), kept...)
 	l.view.mu.Unlock()
 	for _, seg := range dropped {
 		if err := l.pool.recycle(seg); err != nil {
@@ -122,4 +122,4 @@ func (l *Log) dropSegments() error {
 }
 
 // Trim removes the spare segments to free disk space. The next segments are then created as new files.
-func (l *Log) Trim() error { return l.pool.trim() }
+func (l *Log) Trim() error { return l.pool.removeSpares() }

@@ -28,13 +28,13 @@ func (l *Log) SetTerm(term uint64) error {
 }
 
 func (l *Log) setVote(change func(vote) vote) error {
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	if err := l.begin(); err != nil {
+	l.writer.mu.Lock()
+	defer l.writer.mu.Unlock()
+	if err := l.beginWrite(); err != nil {
 		return err
 	}
-	defer l.end()
-	old := l.view.st.vote
+	defer l.endWrite()
+	old := l.view.state.vote
 	v := change(old)
 	if v.term < old.term {
 		return fmt.Errorf("%w: term %d after term %d", ErrOutOfOrder, v.term, old.term)
@@ -42,14 +42,14 @@ func (l *Log) setVote(change func(vote) vote) error {
 	if v.term == old.term && v.votedTerm == old.votedTerm && bytes.Equal(v.candidate, old.candidate) {
 		return nil
 	}
-	return l.control(func(b *batch) { b.vote(&v) }, func(st *state) { st.vote = v })
+	return l.writeControlRecord(func(b *batch) { b.addVote(&v) }, func(st *state) { st.vote = v })
 }
 
 // Vote returns the current term, and the term and candidate of the last vote (0 and nil before the first).
 func (l *Log) Vote() (term, votedTerm uint64, candidate []byte) {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
-	v := l.view.st.vote
+	v := l.view.state.vote
 	return v.term, v.votedTerm, slices.Clone(v.candidate)
 }
 
@@ -65,7 +65,7 @@ type Position struct {
 func (l *Log) Position() Position {
 	l.view.mu.RLock()
 	defer l.view.mu.RUnlock()
-	st := &l.view.st
+	st := &l.view.state
 	return Position{
 		First: st.first, Last: st.last, LastTerm: st.lastTerm(),
 		Term: st.vote.term, TruncTerm: st.truncTerm,

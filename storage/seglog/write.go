@@ -25,32 +25,32 @@ func (l *Log) Append(entries []Entry) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	l.w.mu.Lock()
-	defer l.w.mu.Unlock()
-	if err := l.begin(); err != nil {
+	l.writer.mu.Lock()
+	defer l.writer.mu.Unlock()
+	if err := l.beginWrite(); err != nil {
 		return err
 	}
-	defer l.end()
-	room, err := l.admit(entries)
+	defer l.endWrite()
+	size, err := l.validateEntries(entries)
 	if err != nil {
 		return err
 	}
-	active := l.view.st.active()
-	l.openBatch(room, true)
-	if active.end+l.w.enc.size()+room <= active.size-controlReserve(active.size) {
+	active := l.view.state.activeSegment()
+	l.openBatch(size, true)
+	if active.end+l.writer.batch.paddedSize()+size <= active.size-controlReserve(active.size) {
 		return l.appendTo(active, entries)
 	}
-	return l.appendFresh(entries)
+	return l.appendToNewSegments(entries)
 }
 
 // validateEntries checks the order and sizes of the entries, and returns the total size of their records.
-func (l *Log) admit(entries []Entry) (int64, error) {
-	st := &l.view.st // only the holder of writer.mu changes it
-	var room int64
+func (l *Log) validateEntries(entries []Entry) (int64, error) {
+	st := &l.view.state // only the holder of writer.mu changes it
+	var size int64
 	limit := maxEntryBytes(l.cfg.SegmentSize)
 	for i := range entries {
 		e := &entries[i]
-		if i == 0 && !st.follows(e.Index) {
+		if i == 0 && !st.canAppend(e.Index) {
 			return 0, fmt.Errorf("%w: entry %d appended to a log that ends at %d",
 				ErrOutOfOrder, e.Index, st.last)
 		}
@@ -66,25 +66,25 @@ func (l *Log) admit(entries []Entry) (int64, error) {
 			return 0, fmt.Errorf("%w: entry %d has %d bytes, the limit is %d with segments of %d",
 				ErrTooLarge, e.Index, n, limit, l.cfg.SegmentSize)
 		}
-		room += e.recordSize()
+		size += e.recordSize()
 	}
-	return room, nil
+	return size, nil
 }
 
 // appendTo adds entries to the open batch, writes it to seg and makes them visible to readers. Once seg is half full, it
 // has the next segment prepared.
 func (l *Log) appendTo(seg *segment, entries []Entry) error {
-	b := &l.w.enc
+	b := &l.writer.batch
 	first := seg.end + int64(len(b.buf))
 	for i := range entries {
-		b.entry(&entries[i])
+		b.addEntry(&entries[i])
 	}
 	apply := func(st *state) {
 		at := first
 		for i := range entries {
 			e := &entries[i]
-			st.push(seg, e.Index, e.Term, at)
-			l.view.tail.push(e)
+			st.addEntry(seg, e.Index, e.Term, at)
+			l.view.tail.pushBack(e)
 			at += e.recordSize()
 		}
 	}
@@ -92,18 +92,18 @@ func (l *Log) appendTo(seg *segment, entries []Entry) error {
 		return err
 	}
 	l.counters.entries.Add(uint64(len(entries)))
-	if l.cfg.SyncPrepare || seg.end < seg.size/2 || !l.pool.wants() {
+	if l.cfg.SyncPrepare || seg.end < seg.size/2 || !l.pool.needsSegment() {
 		return nil
 	}
 	select {
-	case l.prep <- struct{}{}:
+	case l.wakePreparer <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
 // appendToNewSegments writes entries that do not fit into the active segment to new segments, usually one.
-func (l *Log) appendFresh(entries []Entry) error {
+func (l *Log) appendToNewSegments(entries []Entry) error {
 	capacity := freshCapacity(l.pool.segmentSize())
 	if slices.ContainsFunc(entries, func(e Entry) bool { return e.recordSize() > capacity }) {
 		capacity = freshCapacity(l.cfg.SegmentSize)
@@ -111,44 +111,44 @@ func (l *Log) appendFresh(entries []Entry) error {
 			l.cfg.Logger.Warn("cannot remove unused log segments; the next start removes them", zap.Error(err))
 		}
 	}
-	pieces := split(entries, capacity)
+	pieces := splitEntries(entries, capacity)
 	fresh, err := l.takeSegments(len(pieces))
 	if err != nil {
 		return err
 	}
-	before := l.view.st.last
+	before := l.view.state.last
 	for i, piece := range pieces {
-		if err = l.rotate(fresh[i]); err != nil {
-			l.giveBack(fresh[i:])
+		if err = l.rotateTo(fresh[i]); err != nil {
+			l.putBackSegments(fresh[i:])
 			break
 		}
 		l.openBatch(recordsSize(piece), true)
 		if err = l.appendTo(fresh[i], piece); err != nil {
-			l.giveBack(fresh[i+1:])
+			l.putBackSegments(fresh[i+1:])
 			break
 		}
 	}
-	if err != nil && l.view.st.last != before && l.failed.Load() == nil {
-		return l.undo(before, err)
+	if err != nil && l.view.state.last != before && l.failed.Load() == nil {
+		return l.rollBackAppend(before, err)
 	}
 	return err
 }
 
 // rollBackAppend truncates the written pieces of an append that ran out of space. before is the last index before that
 // append. The truncation term stays unchanged, because no later leader caused this truncation.
-func (l *Log) undo(before uint64, cause error) error {
+func (l *Log) rollBackAppend(before uint64, cause error) error {
 	from := before + 1
 	if before == 0 {
-		from = l.view.st.first
+		from = l.view.state.first
 	}
-	if err := l.writeSuffixTruncation(from, l.view.st.truncTerm); err != nil {
+	if err := l.writeSuffixTruncation(from, l.view.state.truncTerm); err != nil {
 		return l.fail(fmt.Errorf("roll back a partial append (%w): %w", cause, err))
 	}
 	return cause
 }
 
 // splitEntries divides entries into pieces whose records fit into capacity bytes each.
-func split(entries []Entry, capacity int64) [][]Entry {
+func splitEntries(entries []Entry, capacity int64) [][]Entry {
 	var pieces [][]Entry
 	for len(entries) > 0 {
 		n, used := 0, int64(0)
@@ -174,9 +174,9 @@ func recordsSize(entries []Entry) int64 {
 func (l *Log) takeSegments(n int) ([]*segment, error) {
 	segs := make([]*segment, 0, n)
 	for range n {
-		seg, err := l.pool.take()
+		seg, err := l.pool.takeSegment()
 		if err != nil {
-			l.giveBack(segs)
+			l.putBackSegments(segs)
 			if isNoSpace(err) {
 				return nil, err
 			}
@@ -187,22 +187,22 @@ func (l *Log) takeSegments(n int) ([]*segment, error) {
 	return segs, nil
 }
 
-func (l *Log) giveBack(segs []*segment) {
+func (l *Log) putBackSegments(segs []*segment) {
 	for _, seg := range slices.Backward(segs) {
-		l.pool.giveBack(seg)
+		l.pool.putBack(seg)
 	}
 }
 
-// rotate makes seg the active segment: it is in the durable list before its first batch is written.
-func (l *Log) rotate(seg *segment) error {
-	segs := slices.Concat(l.view.st.segs, []*segment{seg})
+// rotateTo makes seg the active segment: it is in the durable list before its first batch is written.
+func (l *Log) rotateTo(seg *segment) error {
+	segs := slices.Concat(l.view.state.segments, []*segment{seg})
 	if err := l.replaceList(segs); err != nil {
 		return err
 	}
 	l.view.mu.Lock()
-	l.view.st.segs = segs
+	l.view.state.segments = segs
 	l.view.mu.Unlock()
-	l.w.sealed = false
+	l.writer.sealed = false
 	l.counters.rotations.Add(1)
 	l.cfg.Logger.Debug("log rotated", zap.String("file", seg.name), zap.Int("segments", len(segs)))
 	return nil
@@ -211,14 +211,14 @@ func (l *Log) rotate(seg *segment) error {
 func (l *Log) replaceList(segs []*segment) error {
 	entries := make([]listEntry, len(segs))
 	for i, seg := range segs {
-		entries[i] = seg.listed()
+		entries[i] = seg.toListEntry()
 	}
-	started, err := replaceList(l.cfg.FS, l.cfg.Dir, l.w.dirFile, entries)
+	started, err := replaceList(l.cfg.FS, l.cfg.Dir, l.writer.dirFile, entries)
 	switch {
 	case err == nil:
 		return nil
 	case !started && isNoSpace(err):
-		return noSpace("replace the segment list", err)
+		return noSpaceError("replace the segment list", err)
 	default:
 		return l.fail(err)
 	}
@@ -226,55 +226,56 @@ func (l *Log) replaceList(segs []*segment) error {
 
 // openBatch starts a batch for the active segment, with space for size bytes of the caller's records. In an empty segment
 // it first adds the head record. Otherwise, if withPayload is set, it adds the seal payload when that is due.
-func (l *Log) openBatch(room int64, payload bool) {
-	b := &l.w.enc
+func (l *Log) openBatch(size int64, withPayload bool) {
+	b := &l.writer.batch
 	if cap(b.buf) > maxKeptBuffer {
 		b.buf = nil
 	}
 	l.view.mu.RLock()
-	hd, version := l.view.st.head(), l.view.version
+	hd, version := l.view.state.headRecord(), l.view.payloadVersion
 	l.view.mu.RUnlock()
-	b.version = 0
+	b.payloadVersion = 0
 	switch {
-	case l.view.st.active().end == segmentHeaderSize:
-		b.reset(room + maxHeadRecord)
-		b.head(&hd)
-		b.version = version
-	case payload && version != l.w.durable && (l.w.sealed || l.elapsed()-l.w.payloadAt >= payloadEvery):
-		b.reset(room + recordPrefix + int64(len(hd.payload)) + recordTrailer)
-		b.payload(hd.payload)
-		b.version = version
+	case l.view.state.activeSegment().end == segmentHeaderSize:
+		b.reset(size + maxHeadRecord)
+		b.addHead(&hd)
+		b.payloadVersion = version
+	case withPayload && version != l.writer.batchVersion &&
+		(l.writer.sealed || l.sinceOpen()-l.writer.payloadAt >= payloadEvery):
+		b.reset(size + recordHeaderSize + int64(len(hd.payload)) + checksumSize)
+		b.addPayload(hd.payload)
+		b.payloadVersion = version
 	default:
-		b.reset(room)
+		b.reset(size)
 	}
 }
 
 // writeBatch writes the open batch at the end of seg and syncs it. It then calls apply, under view.mu, to update the state
 // that readers see.
-func (l *Log) writeBatch(seg *segment, publish func(*state)) error {
-	b := &l.w.enc
-	buf, chain := b.finish(batchRecords, seg.use, seg.end, seg.chain)
+func (l *Log) writeBatch(seg *segment, apply func(*state)) error {
+	b := &l.writer.batch
+	buf, chain := b.finish(batchRecords, seg.useID, seg.end, seg.chain)
 	if _, err := seg.file.WriteAt(buf, seg.end); err != nil {
-		return l.writeFailed(seg, err)
+		return l.handleWriteError(seg, err)
 	}
 	if syncBatches {
-		if err := l.sync(seg); err != nil {
+		if err := l.syncSegment(seg); err != nil {
 			return err
 		}
 	}
 	l.counters.batches.Add(1)
 	l.counters.bytes.Add(uint64(len(buf)))
-	l.w.sealed = false
-	if b.version != 0 {
-		l.w.durable, l.w.payloadAt = b.version, l.elapsed()
+	l.writer.sealed = false
+	if b.payloadVersion != 0 {
+		l.writer.batchVersion, l.writer.payloadAt = b.payloadVersion, l.sinceOpen()
 	}
 	l.view.mu.Lock()
 	seg.end, seg.chain = seg.end+int64(len(buf)), chain
-	publish(&l.view.st)
+	apply(&l.view.state)
 	l.view.mu.Unlock()
-	l.written.Store(int64(l.elapsed()))
+	l.lastWrite.Store(int64(l.sinceOpen()))
 	select {
-	case l.wake <- struct{}{}:
+	case l.wakeSealer <- struct{}{}:
 	default:
 	}
 	return nil
@@ -282,28 +283,28 @@ func (l *Log) writeBatch(seg *segment, publish func(*state)) error {
 
 // handleWriteError handles a failed write, which may have left any part of the batch on disk. After a full disk the log
 // can continue, but only once the batch's header is durably erased, so that a restart cannot find the batch.
-func (l *Log) writeFailed(seg *segment, cause error) error {
+func (l *Log) handleWriteError(seg *segment, cause error) error {
 	if !isNoSpace(cause) {
 		return l.fail(fmt.Errorf("write %s: %w", seg.name, cause))
 	}
-	l.w.sealed = false
+	l.writer.sealed = false
 	if _, err := seg.file.WriteAt(make([]byte, batchHeaderSize), seg.end); err != nil {
 		return l.fail(fmt.Errorf("write %s (%w), then wipe: %w", seg.name, cause, err))
 	}
-	if err := l.sync(seg); err != nil {
+	if err := l.syncSegment(seg); err != nil {
 		return err
 	}
-	return noSpace("write "+seg.name, cause)
+	return noSpaceError("write "+seg.name, cause)
 }
 
-func (l *Log) sync(seg *segment) error {
+func (l *Log) syncSegment(seg *segment) error {
 	start := time.Now()
 	if err := seg.file.SyncData(); err != nil {
 		// The kernel may have dropped the pages: a later sync that succeeds would prove nothing.
 		return l.fail(fmt.Errorf("sync %s: %w", seg.name, err))
 	}
 	took := time.Since(start)
-	l.counters.synced(took)
+	l.counters.recordSync(took)
 	if l.cfg.ObserveSync != nil {
 		l.cfg.ObserveSync(took)
 	}
@@ -311,22 +312,22 @@ func (l *Log) sync(seg *segment) error {
 }
 
 // writeControlRecord writes one record that is not an entry. It may use the segment's controlReserve.
-func (l *Log) control(encode func(*batch), publish func(*state)) error {
-	seg := l.view.st.active()
+func (l *Log) writeControlRecord(encode func(*batch), apply func(*state)) error {
+	seg := l.view.state.activeSegment()
 	l.openBatch(maxHeadRecord, false)
-	encode(&l.w.enc)
-	if seg.end+l.w.enc.size() > seg.size {
+	encode(&l.writer.batch)
+	if seg.end+l.writer.batch.paddedSize() > seg.size {
 		fresh, err := l.takeSegments(1)
 		if err != nil {
 			return err
 		}
-		if err := l.rotate(fresh[0]); err != nil {
-			l.giveBack(fresh)
+		if err := l.rotateTo(fresh[0]); err != nil {
+			l.putBackSegments(fresh)
 			return err
 		}
 		seg = fresh[0]
 		l.openBatch(maxHeadRecord, false)
-		encode(&l.w.enc)
+		encode(&l.writer.batch)
 	}
-	return l.writeBatch(seg, publish)
+	return l.writeBatch(seg, apply)
 }
