@@ -33,7 +33,7 @@ const (
 	// The margin is 1/marginShare of MinFree.
 	marginShare = 8
 	// ballastChunk is how many bytes of the ballast are written between two syncs.
-	chunk = 4 << 20
+	ballastChunk = 4 << 20
 )
 
 // Config describes a Guard.
@@ -73,19 +73,19 @@ type Guard struct {
 	// allocated makes Run poll early. It has a capacity of one.
 	allocated chan struct{}
 
-	file    sync.Mutex // guards the ballast file; taken before mu
-	growing vfs.File   // open while the ballast is being written
+	ballastMu   sync.Mutex // guards the ballast file; taken before mu
+	ballastFile vfs.File   // open while the ballast is being written
 
 	// mu guards the fields below. It is never held during I/O. Every publish takes it, and would otherwise block on a
 	// hanging disk at a place where such hangs are not detected.
-	mu       sync.Mutex
-	free     int64
-	have     int64 // changed only while ballastMu is held too
-	refusing bool
-	since    time.Time // when rejecting last changed
-	full     uint64
-	tableAt  time.Time
-	blind    bool // the last poll failed
+	mu            sync.Mutex
+	free          int64
+	ballastBytes  int64 // changed only while ballastMu is held too
+	rejecting     bool
+	changedAt     time.Time // when rejecting last changed
+	fullCount     uint64
+	tableFailedAt time.Time
+	freeUnknown   bool // the last poll failed
 }
 
 // New returns a Guard that has polled the disk once. It writes nothing; Run creates the ballast.
@@ -111,15 +111,15 @@ func New(cfg Config) (*Guard, error) {
 		}
 	}
 	g := &Guard{cfg: cfg, log: cfg.Logger, free: -1, allocated: make(chan struct{}, 1)}
-	g.fs = guardedFS{FS: vfs.OnDiskFull(quotaFS{cfg.FS}, g.onFull), g: g}
-	if st, err := cfg.FS.Stat(g.ballast()); err == nil {
-		g.have = st.Size()
+	g.fs = guardedFS{FS: vfs.OnDiskFull(quotaFS{cfg.FS}, g.onFull), guard: g}
+	if st, err := cfg.FS.Stat(g.ballastPath()); err == nil {
+		g.ballastBytes = st.Size()
 	}
 	g.Poll()
 	return g, nil
 }
 
-func (g *Guard) ballast() string { return g.cfg.FS.PathJoin(g.cfg.Dir, BallastFile) }
+func (g *Guard) ballastPath() string { return g.cfg.FS.PathJoin(g.cfg.Dir, BallastFile) }
 
 // FS returns the file system to use for all files in the data directory. If a write finds the disk full, it removes the
 // ballast and retries.
@@ -129,7 +129,7 @@ func (g *Guard) FS() vfs.FS { return g.fs }
 func (g *Guard) Refusing() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.refusing
+	return g.rejecting
 }
 
 // Short reports whether the node has been rejecting data for long enough that followers have received all earlier
@@ -137,7 +137,7 @@ func (g *Guard) Refusing() bool {
 func (g *Guard) Short() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.refusing && time.Since(g.since) >= shortAfter
+	return g.rejecting && time.Since(g.changedAt) >= shortAfter
 }
 
 // Spare returns the usable bytes beyond those at which a rejecting node accepts again. It may be negative, and is
@@ -145,17 +145,17 @@ func (g *Guard) Short() bool {
 func (g *Guard) Spare() int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.blind {
+	if g.freeUnknown {
 		return math.MaxInt64
 	}
-	return g.free - g.lacks() - g.cfg.MinFree - g.margin()
+	return g.free - g.missingBallast() - g.cfg.MinFree - g.resumeMargin()
 }
 
 // setRejecting sets whether new data is rejected, and reports whether that has changed. The caller holds mu.
-func (g *Guard) refuse(refusing bool) (changed bool) {
-	changed = refusing != g.refusing
+func (g *Guard) setRejecting(rejecting bool) (changed bool) {
+	changed = rejecting != g.rejecting
 	if changed {
-		g.refusing, g.since = refusing, time.Now()
+		g.rejecting, g.changedAt = rejecting, time.Now()
 	}
 	return changed
 }
@@ -164,25 +164,25 @@ func (g *Guard) refuse(refusing bool) (changed bool) {
 func (g *Guard) Status() Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := Status{Free: g.free, MinFree: g.cfg.MinFree, Ballast: g.have, Refusing: g.refusing, Full: g.full}
-	if g.refusing {
+	s := Status{Free: g.free, MinFree: g.cfg.MinFree, Ballast: g.ballastBytes, Refusing: g.rejecting, Full: g.fullCount}
+	if g.rejecting {
 		s.Reason = fmt.Sprintf("low disk space in %s: %s free; publishes are rejected until %s are free", g.cfg.Dir,
-			mib(g.free), mib(g.cfg.MinFree+g.margin()+g.lacks()))
+			formatMiB(g.free), formatMiB(g.cfg.MinFree+g.resumeMargin()+g.missingBallast()))
 	}
 	return s
 }
 
-func mib(n int64) string {
+func formatMiB(n int64) string {
 	if n < 0 {
 		return "an unknown number of MiB"
 	}
 	return fmt.Sprintf("%d MiB", n>>20)
 }
 
-func (g *Guard) margin() int64 { return max(g.cfg.MinFree/marginShare, MinMargin) }
+func (g *Guard) resumeMargin() int64 { return max(g.cfg.MinFree/marginShare, MinMargin) }
 
 // missingBallast returns the bytes by which the ballast is smaller than its configured size.
-func (g *Guard) lacks() int64 { return max(g.cfg.Ballast-g.have, 0) }
+func (g *Guard) missingBallast() int64 { return max(g.cfg.Ballast-g.ballastBytes, 0) }
 
 // Run polls the disk and keeps the ballast, until ctx ends. It polls every PollEvery, and after each table and log segment:
 // a busy node can write more than its reserve within that time.
@@ -214,32 +214,32 @@ func (g *Guard) Poll() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err != nil {
-		if !g.blind {
+		if !g.freeUnknown {
 			g.log.Warn("cannot read the free disk space", zap.String("dir", g.cfg.Dir), zap.Error(err))
 		}
-		g.blind, g.free = true, -1
+		g.freeUnknown, g.free = true, -1
 		return // keep the previous decision
 	}
-	g.blind, g.free = false, free
-	usable := free - g.lacks()
+	g.freeUnknown, g.free = false, free
+	usable := free - g.missingBallast()
 	changed := false
 	switch {
 	case usable < g.cfg.MinFree:
-		changed = g.refuse(true)
-	case usable >= g.cfg.MinFree+g.margin():
-		changed = g.refuse(false)
+		changed = g.setRejecting(true)
+	case usable >= g.cfg.MinFree+g.resumeMargin():
+		changed = g.setRejecting(false)
 	}
 	if changed {
-		g.tell()
+		g.logChange()
 	}
 }
 
-func (g *Guard) tell() {
+func (g *Guard) logChange() {
 	fields := []zap.Field{
 		zap.String("dir", g.cfg.Dir), zap.Int64("free", g.free), zap.Int64("min_free", g.cfg.MinFree),
-		zap.Int64("ballast", g.have),
+		zap.Int64("ballast", g.ballastBytes),
 	}
-	if g.refusing {
+	if g.rejecting {
 		g.log.Warn("low disk space; rejecting publishes", fields...)
 	} else {
 		g.log.Info("disk space has recovered; accepting publishes", fields...)
@@ -249,90 +249,90 @@ func (g *Guard) tell() {
 // onFull is called when a write finds the disk full. It starts rejecting and removes the ballast. Every write waits for it.
 func (g *Guard) onFull() {
 	g.mu.Lock()
-	g.full++
-	began := g.refuse(true) // this also stops growBallast
+	g.fullCount++
+	began := g.setRejecting(true) // this also stops growBallast
 	g.mu.Unlock()
-	g.file.Lock()
-	defer g.file.Unlock()
-	gone, err := g.discard()
+	g.ballastMu.Lock()
+	defer g.ballastMu.Unlock()
+	freed, err := g.removeBallast()
 	if err != nil {
-		g.log.Error("cannot remove the ballast file", zap.String("file", g.ballast()), zap.Error(err))
+		g.log.Error("cannot remove the ballast file", zap.String("file", g.ballastPath()), zap.Error(err))
 	}
-	if began || gone > 0 {
+	if began || freed > 0 {
 		g.log.Error("the disk is full; rejecting publishes and deleting the ballast file",
-			zap.String("dir", g.cfg.Dir), zap.Int64("ballast", gone))
+			zap.String("dir", g.cfg.Dir), zap.Int64("ballast", freed))
 	}
 }
 
 // removeBallast removes the ballast, complete or not, and returns its size. The caller holds ballastMu.
-func (g *Guard) discard() (had int64, err error) {
-	if g.growing != nil {
-		err = g.growing.Close() // an open file would keep its blocks
-		g.growing = nil
+func (g *Guard) removeBallast() (size int64, err error) {
+	if g.ballastFile != nil {
+		err = g.ballastFile.Close() // an open file would keep its blocks
+		g.ballastFile = nil
 	}
 	g.mu.Lock()
-	had, g.have = g.have, 0
+	size, g.ballastBytes = g.ballastBytes, 0
 	g.mu.Unlock()
-	gone := g.cfg.FS.Remove(g.ballast())
-	if errors.Is(gone, fs.ErrNotExist) {
-		gone = nil
+	removeErr := g.cfg.FS.Remove(g.ballastPath())
+	if errors.Is(removeErr, fs.ErrNotExist) {
+		removeErr = nil
 	}
-	return had, errors.Join(err, gone)
+	return size, errors.Join(err, removeErr)
 }
 
 // Restore creates the ballast if it does not have its configured size, unless the node is rejecting data. Run calls it.
 func (g *Guard) Restore(ctx context.Context) {
 	for first := true; ctx.Err() == nil; first = false {
-		more, err := g.grow(first)
+		more, err := g.growBallast(first)
 		if err != nil {
-			g.log.Warn("cannot create the ballast file", zap.String("file", g.ballast()), zap.Error(err))
+			g.log.Warn("cannot create the ballast file", zap.String("file", g.ballastPath()), zap.Error(err))
 		}
 		if !more || err != nil {
 			break
 		}
 	}
-	g.file.Lock()
-	defer g.file.Unlock()
-	if g.growing != nil {
-		_ = g.growing.Close() // if it is incomplete, the next call starts over
-		g.growing = nil
+	g.ballastMu.Lock()
+	defer g.ballastMu.Unlock()
+	if g.ballastFile != nil {
+		_ = g.ballastFile.Close() // if it is incomplete, the next call starts over
+		g.ballastFile = nil
 	}
 }
 
 // growBallast writes the next chunk of the ballast, and reports whether more are needed. If first is set, it replaces an
 // existing ballast of the wrong size.
-func (g *Guard) grow(first bool) (more bool, err error) {
-	g.file.Lock()
-	defer g.file.Unlock()
+func (g *Guard) growBallast(first bool) (more bool, err error) {
+	g.ballastMu.Lock()
+	defer g.ballastMu.Unlock()
 	g.mu.Lock()
-	refusing, have := g.refusing, g.have
+	rejecting, size := g.rejecting, g.ballastBytes
 	g.mu.Unlock()
 	switch {
-	case refusing || have == g.cfg.Ballast || (!first && g.growing == nil):
+	case rejecting || size == g.cfg.Ballast || (!first && g.ballastFile == nil):
 		return false, nil // the last case means that onFull has removed the file meanwhile
-	case g.growing == nil:
-		if _, err := g.discard(); err != nil || g.cfg.Ballast == 0 {
+	case g.ballastFile == nil:
+		if _, err := g.removeBallast(); err != nil || g.cfg.Ballast == 0 {
 			return false, err
 		}
-		if g.growing, err = g.cfg.FS.Create(g.ballast(), vfs.WriteCategoryUnspecified); err != nil {
-			g.growing = nil
+		if g.ballastFile, err = g.cfg.FS.Create(g.ballastPath(), vfs.WriteCategoryUnspecified); err != nil {
+			g.ballastFile = nil
 			return false, err
 		}
-		have = 0
+		size = 0
 	}
-	b := make([]byte, min(chunk, g.cfg.Ballast-have))
-	random := rand.NewChaCha8([32]byte{byte(have >> 22)})
+	b := make([]byte, min(ballastChunk, g.cfg.Ballast-size))
+	random := rand.NewChaCha8([32]byte{byte(size >> 22)})
 	_, _ = random.Read(b) // never fails
-	if _, err = g.growing.Write(b); err == nil {
-		err = g.growing.Sync()
+	if _, err = g.ballastFile.Write(b); err == nil {
+		err = g.ballastFile.Sync()
 	}
 	if err != nil {
-		_, failed := g.discard()
+		_, failed := g.removeBallast()
 		return false, errors.Join(err, failed)
 	}
-	have += int64(len(b))
+	size += int64(len(b))
 	g.mu.Lock()
-	g.have = have
+	g.ballastBytes = size
 	g.mu.Unlock()
-	return have < g.cfg.Ballast, nil
+	return size < g.cfg.Ballast, nil
 }

@@ -228,7 +228,7 @@ func TestNoBallastInTheWay(t *testing.T) {
 	t.Parallel()
 	q := newDisk(t, 100*mb)
 	g := newGuard(t, q, 0, 20*mb)
-	if more, err := g.grow(true); !more || err != nil {
+	if more, err := g.growBallast(true); !more || err != nil {
 		t.Fatal(more, err)
 	}
 	f, err := g.FS().Create("data/file", "")
@@ -236,7 +236,7 @@ func TestNoBallastInTheWay(t *testing.T) {
 	q.Fill(0)
 	_, err = f.Write(make([]byte, 4*mb))
 	must(t, err) // the part that was made
-	if more, err := g.grow(false); more || err != nil || g.Status().Ballast != 0 {
+	if more, err := g.growBallast(false); more || err != nil || g.Status().Ballast != 0 {
 		t.Errorf("the ballast grows on: %v, %v, %+v", more, err, g.Status())
 	}
 	must(t, f.Close())

@@ -14,7 +14,7 @@ import (
 type guardedFS struct {
 	vfs.FS
 
-	g *Guard
+	guard *Guard
 }
 
 // Unwrap implements vfs.FS.
@@ -22,14 +22,14 @@ func (p guardedFS) Unwrap() vfs.FS { return p.FS }
 
 // Create implements vfs.FS.
 func (p guardedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	if d := p.g.wait(name); d > 0 {
+	if d := p.guard.createDelay(name); d > 0 {
 		<-time.After(d)
 	}
 	f, err := p.FS.Create(name, c)
 	if isTable(name) && err != nil {
-		p.g.tableFailed()
+		p.guard.recordTableFailure()
 	}
-	return p.file(f, isTable(name) || strings.HasPrefix(p.PathBase(name), manifestPrefix), err)
+	return p.wrapFile(f, isTable(name) || strings.HasPrefix(p.PathBase(name), manifestPrefix), err)
 }
 
 // OpenReadWrite implements vfs.FS.
@@ -37,35 +37,35 @@ func (p guardedFS) OpenReadWrite(
 	name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption,
 ) (vfs.File, error) {
 	f, err := p.FS.OpenReadWrite(name, c, opts...)
-	return p.file(f, false, err)
+	return p.wrapFile(f, false, err)
 }
 
 // ReuseForWrite implements vfs.FS.
 func (p guardedFS) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := p.FS.ReuseForWrite(oldname, newname, c)
-	return p.file(f, false, err)
+	return p.wrapFile(f, false, err)
 }
 
-func (p guardedFS) file(f vfs.File, table bool, err error) (vfs.File, error) {
+func (p guardedFS) wrapFile(f vfs.File, partOfFlush bool, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return guardedFile{f, p.g, table}, nil
+	return guardedFile{f, p.guard, partOfFlush}, nil
 }
 
 // guardedFile is a file that may be written to.
 type guardedFile struct {
 	vfs.File
 
-	g     *Guard
-	table bool // a table or the manifest, whose failure fails a flush
+	guard       *Guard
+	partOfFlush bool // a table or the manifest, whose failure fails a flush
 }
 
 // Write implements vfs.File.
 func (f guardedFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
-	if err != nil && f.table {
-		f.g.tableFailed()
+	if err != nil && f.partOfFlush {
+		f.guard.recordTableFailure()
 	}
 	return n, err
 }
@@ -73,8 +73,8 @@ func (f guardedFile) Write(p []byte) (int, error) {
 // Sync implements vfs.File.
 func (f guardedFile) Sync() error {
 	err := f.File.Sync()
-	if err != nil && f.table {
-		f.g.tableFailed()
+	if err != nil && f.partOfFlush {
+		f.guard.recordTableFailure()
 	}
 	return err
 }
@@ -82,8 +82,8 @@ func (f guardedFile) Sync() error {
 // SyncData implements vfs.File.
 func (f guardedFile) SyncData() error {
 	err := f.File.SyncData()
-	if err != nil && f.table {
-		f.g.tableFailed()
+	if err != nil && f.partOfFlush {
+		f.guard.recordTableFailure()
 	}
 	return err
 }
@@ -92,17 +92,17 @@ func (f guardedFile) SyncData() error {
 func (f guardedFile) Preallocate(off, length int64) error {
 	err := f.File.Preallocate(off, length)
 	if errors.Is(err, syscall.ENOSPC) {
-		f.g.onFull()
+		f.guard.onFull()
 		err = f.File.Preallocate(off, length)
 	}
-	f.g.pollSoon()
+	f.guard.pollSoon()
 	return err
 }
 
 // Close implements vfs.File.
 func (f guardedFile) Close() error {
-	if f.table {
-		f.g.pollSoon()
+	if f.partOfFlush {
+		f.guard.pollSoon()
 	}
 	return f.File.Close()
 }
@@ -114,21 +114,21 @@ const manifestPrefix = "MANIFEST-"
 // isTable reports whether name is that of a Pebble table.
 func isTable(name string) bool { return strings.HasSuffix(name, ".sst") }
 
-func (g *Guard) tableFailed() {
+func (g *Guard) recordTableFailure() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.tableAt = time.Now()
+	g.tableFailedAt = time.Now()
 }
 
 // createDelay returns how long to wait before creating a file. It is positive only for a table, shortly after a failure.
-func (g *Guard) wait(name string) time.Duration {
+func (g *Guard) createDelay(name string) time.Duration {
 	if !isTable(name) {
 		return 0
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.tableAt.IsZero() {
+	if g.tableFailedAt.IsZero() {
 		return 0
 	}
-	return RetryAfter - time.Since(g.tableAt)
+	return RetryAfter - time.Since(g.tableFailedAt)
 }

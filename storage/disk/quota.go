@@ -21,7 +21,7 @@ func (e quotaError) Unwrap() error { return syscall.ENOSPC }
 // Is makes errors.Is find EDQUOT and the cause, too.
 func (e quotaError) Is(target error) bool { return errors.Is(e.err, target) }
 
-func asFull(err error) error {
+func quotaAsDiskFull(err error) error {
 	if errors.Is(err, syscall.EDQUOT) {
 		return quotaError{err}
 	}
@@ -36,36 +36,40 @@ func (q quotaFS) Unwrap() vfs.FS { return q.FS }
 
 // Create implements vfs.FS.
 func (q quotaFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return quotaed(q.FS.Create(name, c))
+	return wrapQuotaFile(q.FS.Create(name, c))
 }
 
 // OpenReadWrite implements vfs.FS.
 func (q quotaFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
-	return quotaed(q.FS.OpenReadWrite(name, c, opts...))
+	return wrapQuotaFile(q.FS.OpenReadWrite(name, c, opts...))
 }
 
 // ReuseForWrite implements vfs.FS.
 func (q quotaFS) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return quotaed(q.FS.ReuseForWrite(oldname, newname, c))
+	return wrapQuotaFile(q.FS.ReuseForWrite(oldname, newname, c))
 }
 
 // Link implements vfs.FS.
-func (q quotaFS) Link(oldname, newname string) error { return asFull(q.FS.Link(oldname, newname)) }
+func (q quotaFS) Link(oldname, newname string) error {
+	return quotaAsDiskFull(q.FS.Link(oldname, newname))
+}
 
 // Rename implements vfs.FS.
-func (q quotaFS) Rename(oldname, newname string) error { return asFull(q.FS.Rename(oldname, newname)) }
+func (q quotaFS) Rename(oldname, newname string) error {
+	return quotaAsDiskFull(q.FS.Rename(oldname, newname))
+}
 
 // MkdirAll implements vfs.FS.
 func (q quotaFS) MkdirAll(dir string, perm os.FileMode) error {
-	return asFull(q.FS.MkdirAll(dir, perm))
+	return quotaAsDiskFull(q.FS.MkdirAll(dir, perm))
 }
 
 // quotaFile is a file of a quotaFS that may be written to.
 type quotaFile struct{ vfs.File }
 
-func quotaed(f vfs.File, err error) (vfs.File, error) {
+func wrapQuotaFile(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
-		return nil, asFull(err)
+		return nil, quotaAsDiskFull(err)
 	}
 	return quotaFile{f}, nil
 }
@@ -73,28 +77,28 @@ func quotaed(f vfs.File, err error) (vfs.File, error) {
 // Write implements vfs.File.
 func (f quotaFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
-	return n, asFull(err)
+	return n, quotaAsDiskFull(err)
 }
 
 // WriteAt implements vfs.File.
 func (f quotaFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(p, off)
-	return n, asFull(err)
+	return n, quotaAsDiskFull(err)
 }
 
 // Preallocate implements vfs.File.
 func (f quotaFile) Preallocate(off, length int64) error {
-	return asFull(f.File.Preallocate(off, length))
+	return quotaAsDiskFull(f.File.Preallocate(off, length))
 }
 
 // Sync implements vfs.File.
-func (f quotaFile) Sync() error { return asFull(f.File.Sync()) }
+func (f quotaFile) Sync() error { return quotaAsDiskFull(f.File.Sync()) }
 
 // SyncData implements vfs.File.
-func (f quotaFile) SyncData() error { return asFull(f.File.SyncData()) }
+func (f quotaFile) SyncData() error { return quotaAsDiskFull(f.File.SyncData()) }
 
 // SyncTo implements vfs.File.
 func (f quotaFile) SyncTo(length int64) (bool, error) {
 	full, err := f.File.SyncTo(length)
-	return full, asFull(err)
+	return full, quotaAsDiskFull(err)
 }
