@@ -17,7 +17,7 @@ const (
 	markRest = math.MaxUint32 - 1
 )
 
-func mark(row []byte) uint32 {
+func readMark(row []byte) uint32 {
 	if len(row) < fixedSize {
 		return 0
 	}
@@ -25,10 +25,10 @@ func mark(row []byte) uint32 {
 }
 
 // Is reports whether the value of a message row is a pack.
-func Is(row []byte) bool { return mark(row) >= markRest }
+func Is(row []byte) bool { return readMark(row) >= markRest }
 
 // IsRest reports whether the value of a message row was made by AppendRest.
-func IsRest(row []byte) bool { return mark(row) == markRest }
+func IsRest(row []byte) bool { return readMark(row) == markRest }
 
 // Append appends a new pack of 1 to MaxRecords records with consecutive sequences. Its key is the last sequence.
 func Append(dst []byte, records []Record) []byte {
@@ -44,7 +44,7 @@ func appendPack(dst []byte, mark uint32, key uint64, records []Record) []byte {
 	at := records[0].Time
 	dst = binary.BigEndian.AppendUint64(dst, uint64(at))
 	dst = binary.BigEndian.AppendUint32(append(dst, 0, 0), mark)
-	subjects, templates := table{}, table{}
+	subjects, templates := stringTable{}, stringTable{}
 	for i := range records {
 		r := &records[i]
 		dst = binary.AppendVarint(append(dst, byte(key-r.Seq)), r.Time-at)
@@ -56,10 +56,10 @@ func appendPack(dst []byte, mark uint32, key uint64, records []Record) []byte {
 }
 
 // A stringTable numbers the strings that a pack already contains.
-type table map[string]uint64
+type stringTable map[string]uint64
 
 // appendShared appends the number of a string, and at its first use the string itself.
-func appendShared[T string | []byte](dst []byte, t table, s T) []byte {
+func appendShared[T string | []byte](dst []byte, t stringTable, s T) []byte {
 	if n, ok := t[string(s)]; ok {
 		return binary.AppendUvarint(dst, n)
 	}
@@ -70,13 +70,13 @@ func appendShared[T string | []byte](dst []byte, t table, s T) []byte {
 
 // readShared is the inverse of appendShared. known are the strings read so far, and all is known with any new string added.
 func readShared[T string | []byte](r *reader, known []T) (s T, all []T) {
-	switch n := r.number(); {
+	switch n := r.readUvarint(); {
 	case n < uint64(len(known)):
 		return known[n], known
 	case n > uint64(len(known)):
 		r.fail()
 	}
-	s = T(r.bytes())
+	s = T(r.readBytes())
 	return s, append(known, s)
 }
 
@@ -84,25 +84,25 @@ func readShared[T string | []byte](r *reader, known []T) (s T, all []T) {
 // alias row. Errors wrap record.ErrFormat.
 func Each(key uint64, row []byte, f func(Record) bool) error {
 	if !Is(row) || len(row) == fixedSize {
-		return (&reader{bad: true}).err()
+		return (&reader{malformed: true}).err()
 	}
-	r := reader{b: row[fixedSize:]}
+	r := reader{data: row[fixedSize:]}
 	rec := Record{Time: int64(binary.BigEndian.Uint64(row))}
 	var subjects []string
 	var templates [][]byte
-	for len(r.b) > 0 {
-		below := uint64(r.b[0])
-		r.b = r.b[1:]
-		if below >= key || key-below <= rec.Seq {
+	for len(r.data) > 0 {
+		distance := uint64(r.data[0])
+		r.data = r.data[1:]
+		if distance >= key || key-distance <= rec.Seq {
 			r.fail()
 		}
-		rec.Seq = key - below
-		rec.Time += r.signed()
+		rec.Seq = key - distance
+		rec.Time += r.readVarint()
 		rec.Subject, subjects = readShared(&r, subjects)
 		rec.Template, templates = readShared(&r, templates)
-		rec.Size = int(r.number())
-		rec.Values = r.bytes()
-		if r.bad || !f(rec) {
+		rec.Size = int(r.readUvarint())
+		rec.Values = r.readBytes()
+		if r.malformed || !f(rec) {
 			break
 		}
 	}

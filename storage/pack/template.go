@@ -95,14 +95,14 @@ func (w *Writer) Record(subject string) Record {
 // AppendHeader appends the rendered header. Errors wrap record.ErrFormat.
 func (r *Record) AppendHeader(dst []byte) ([]byte, error) {
 	header, _, _ := bytes.Cut(r.Template, []byte{opPayload})
-	values := reader{b: r.Values}
+	values := reader{data: r.Values}
 	return values.render(dst, header), values.err()
 }
 
 // AppendMessage appends the serialized message (see package record). Errors wrap record.ErrFormat.
 func (r *Record) AppendMessage(dst []byte) ([]byte, error) {
 	header, payload, _ := bytes.Cut(r.Template, []byte{opPayload})
-	values, start := reader{b: r.Values}, len(dst)
+	values, start := reader{data: r.Values}, len(dst)
 	dst = slices.Grow(dst, record.MessageSize(r.Subject, r.Template, r.Values)+len(r.Values))
 	dst = record.AppendMessage(dst, &record.Message{Time: r.Time, Subject: r.Subject})
 	before := len(dst)
@@ -117,9 +117,9 @@ func appendBytes[T string | []byte](dst []byte, b T) []byte {
 
 // reader reads a pack or the values of a record. After an error it reads zeros.
 type reader struct {
-	b    []byte
-	time int64 // the last time rendered
-	bad  bool
+	data      []byte
+	time      int64 // the last time rendered
+	malformed bool
 }
 
 // render appends the text of a template, with its placeholders replaced by the next values.
@@ -132,13 +132,13 @@ func (r *reader) render(dst, template []byte) []byte {
 		dst, start = append(dst, template[start:i]...), i+1
 		switch op {
 		case opText:
-			dst = append(dst, r.bytes()...)
+			dst = append(dst, r.readBytes()...)
 		case opBase64:
-			dst = base64.StdEncoding.AppendEncode(dst, r.bytes())
+			dst = base64.StdEncoding.AppendEncode(dst, r.readBytes())
 		case opNumber:
-			dst = strconv.AppendUint(dst, r.number(), 10)
+			dst = strconv.AppendUint(dst, r.readUvarint(), 10)
 		case opTime:
-			r.time += r.signed()
+			r.time += r.readVarint()
 			dst = time.Unix(0, r.time).UTC().AppendFormat(dst, time.RFC3339Nano)
 		default:
 			r.fail()
@@ -147,38 +147,38 @@ func (r *reader) render(dst, template []byte) []byte {
 	return append(dst, template[start:]...)
 }
 
-func (r *reader) fail() { r.b, r.bad = nil, true }
+func (r *reader) fail() { r.data, r.malformed = nil, true }
 
 func (r *reader) err() error {
-	if r.bad {
+	if r.malformed {
 		return fmt.Errorf("%w: malformed pack", record.ErrFormat)
 	}
 	return nil
 }
 
-func (r *reader) number() uint64 {
-	v, n := binary.Uvarint(r.b)
+func (r *reader) readUvarint() uint64 {
+	v, n := binary.Uvarint(r.data)
 	if n <= 0 {
 		r.fail()
 		return 0
 	}
-	r.b = r.b[n:]
+	r.data = r.data[n:]
 	return v
 }
 
 // readVarint reads a signed integer in the zigzag encoding of binary.AppendVarint.
-func (r *reader) signed() int64 {
-	v := r.number()
+func (r *reader) readVarint() int64 {
+	v := r.readUvarint()
 	return int64(v>>1) ^ -int64(v&1)
 }
 
-func (r *reader) bytes() []byte {
-	n := r.number()
-	if n > uint64(len(r.b)) {
+func (r *reader) readBytes() []byte {
+	n := r.readUvarint()
+	if n > uint64(len(r.data)) {
 		r.fail()
 		return nil
 	}
-	b := r.b[:n:n]
-	r.b = r.b[n:]
+	b := r.data[:n:n]
+	r.data = r.data[n:]
 	return b
 }
