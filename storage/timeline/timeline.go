@@ -15,7 +15,7 @@ const (
 	commitTime = int64(5 * time.Second)
 	// maxSilence is the largest rise of the offset for which schedules skip their matches, although it is unknown whether
 	// those have fired early. It covers a clock that was set to the wrong time zone.
-	longestHole = int64(24 * time.Hour)
+	maxSilence = int64(24 * time.Hour)
 )
 
 // Timeline holds the corrections of one group's clock.
@@ -178,7 +178,7 @@ func (t *Timeline) Rewound(now, offset, tolerance int64) *Timeline {
 	next.Offset, next.Rewind = offset, Rewind{At: now, By: by, Jump: next.Jump}
 	switch {
 	case next.Jump.To-next.Jump.From >= by-tolerance: // the latest jump explains the offset
-	case by <= longestHole: // it is unknown since when the clock is ahead; assume that schedules have fired early
+	case by <= maxSilence: // it is unknown since when the clock is ahead; assume that schedules have fired early
 		next.Rewind.Jump = Span{}
 	default: // too long to keep schedules silent; assume that none has fired early
 		next.Rewind.Jump = Span{now, now}
