@@ -64,7 +64,8 @@ func (e boundary) key() []byte {
 	return binary.BigEndian.AppendUint64(appendStream(nil, e.prefix, e.stream), e.seq)
 }
 
-// streamBoundaries returns the boundaries of all non-empty streams in key order, between the lowest and highest possible key.
+// streamBoundaries returns the boundaries of all non-empty streams in key order, between the lowest and highest
+// possible key.
 func (s *Store) streamBoundaries(prefix byte) ([]boundary, error) {
 	boundaries, live := []boundary{{prefix: prefix}}, uint64(0)
 	err := s.Streams(func(r StreamRow) bool {

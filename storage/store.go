@@ -381,7 +381,8 @@ func (s *Store) retire(h *handle, remove bool) error {
 	return s.closeRetired(h)
 }
 
-// closeHandle closes a database. It ignores a full disk, because Pebble then writes only the end of an empty write-ahead log.
+// closeHandle closes a database. It ignores a full disk, because Pebble then writes only the end of an empty
+// write-ahead log.
 func (s *Store) closeHandle(h *handle) error {
 	defer s.handles.Done()
 	err := h.db.Close()

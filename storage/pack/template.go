@@ -12,7 +12,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Control bytes of a template. Each but opPayload is a placeholder for the record's next value. Other bytes are literal text.
+// Control bytes of a template. Each but opPayload is a placeholder for the record's next value. Other bytes are
+// literal text.
 const (
 	opPayload = iota // the header ends here
 	opText

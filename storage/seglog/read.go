@@ -52,7 +52,8 @@ func (l *Log) ReadSize(index uint64) int64 {
 	return to - from
 }
 
-// entrySpan locates the record of an entry. The four bytes at from are the chain value before it, and it ends at or before to.
+// entrySpan locates the record of an entry. The four bytes at from are the chain value before it, and it ends
+// at or before to.
 type entrySpan struct {
 	from, to int64
 	index    uint64

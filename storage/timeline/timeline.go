@@ -11,7 +11,8 @@ const Level = 13
 const (
 	// maxGaps is how many gaps a Timeline keeps. The oldest is dropped first.
 	maxGaps = 32
-	// commitTime is how far the clock may advance between the decision to jump and the jump, while the Timeline is committed.
+	// commitTime is how far the clock may advance between the decision to jump and the jump, while the Timeline is
+	// being committed.
 	commitTime = int64(5 * time.Second)
 	// maxSilence is the largest rise of the offset for which schedules skip their matches, although it is unknown whether
 	// those have fired early. It covers a clock that was set to the wrong time zone.
@@ -97,7 +98,8 @@ func (t *Timeline) Shift(began int64) int64 {
 // Skipped returns by how much a wait that began at the given time is longer.
 func (t *Timeline) Skipped(began int64) int64 { return t.Shift(began) - began }
 
-// Unshift is the inverse of Shift for a cutoff. It returns a time such that Shift of that or any earlier time is at most until.
+// Unshift is the inverse of Shift for a cutoff. It returns a time such that Shift of that or any earlier time is at
+// most until.
 func (t *Timeline) Unshift(until int64) int64 {
 	if t == nil {
 		return until
