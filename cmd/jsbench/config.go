@@ -60,6 +60,8 @@ type Config struct {
 	Rate           int  `help:"Publish this many messages per second in all (default: as fast as possible)."`
 	Stuck          bool `help:"consume and workq: ack in random order, and each client's first message last."`
 
+	Pause time.Duration `help:"pub-sync: wait for a random time up to this before each publish."`
+
 	MaxDuration    time.Duration `help:"Stop publishing after this long."`
 	Timeout        time.Duration `default:"20s" help:"Longest wait for a PubAck or a confirmed ack."`
 	Stall          time.Duration `default:"30s" help:"Give up after this long without progress."`
@@ -121,6 +123,8 @@ func (c *Config) validateShape() error {
 		return errors.New("--work-queue is for consume and fetch")
 	case c.Rate > 0 && (c.Mode == modeConsume || c.Mode == modeFetch):
 		return errors.New("--rate is for pub-sync, pub-async and workq")
+	case c.Pause < 0 || (c.Pause > 0 && (c.Mode != modePubSync || c.Rate > 0)):
+		return errors.New("--pause must be positive, and is for pub-sync without --rate")
 	case !c.Stuck:
 		return nil
 	case c.DoubleAck || (c.Mode != modeConsume && c.Mode != modeWorkq):

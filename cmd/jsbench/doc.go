@@ -14,7 +14,8 @@
 //	           time; latency is publish to delivery
 //
 // --rate publishes on a fixed schedule, to measure latency below saturation. --stuck acks in random order within
-// groups of 100 deliveries, and leaves each client's first message unacknowledged until the end.
+// groups of 100 deliveries, and leaves each client's first message unacknowledged until the end. --pause makes
+// synchronous publishers independent of each other: each waits for a random time before every publish.
 //
 // # What counts
 //

@@ -77,21 +77,28 @@ func (p *publisher) over(n int) bool {
 	return look && !p.until.IsZero() && time.Now().After(p.until)
 }
 
-// next waits until message n is due under --rate, and reports whether to publish it. The schedule is fixed: a
-// publisher that fell behind catches up.
+// next waits until message n is due under --rate or --pause, and reports whether to publish it. The schedule of
+// --rate is fixed: a publisher that fell behind catches up.
 func (p *publisher) next(ctx context.Context, n int) bool {
 	if n >= p.last || p.over(n) {
 		return false
 	}
-	if c := p.b.c; c.Rate > 0 {
+	var wait time.Duration
+	switch c := p.b.c; {
+	case c.Rate > 0:
 		due := float64((n-p.first)*c.Publishers) / float64(c.Rate) * float64(time.Second)
-		select {
-		case <-time.After(time.Until(p.began.Add(time.Duration(due)))):
-		case <-ctx.Done():
-			return false
-		}
+		wait = time.Until(p.began.Add(time.Duration(due)))
+	case c.Pause > 0:
+		wait = rand.N(c.Pause) //nolint:gosec // A pause need not be secret.
+	default:
+		return true
 	}
-	return true
+	select {
+	case <-time.After(wait):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // randomToken returns 128 random bits as text, like a UUID.
