@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -26,6 +27,7 @@ type Server struct {
 
 	dir, port string
 	settings  []string
+	wrapper   []string // the command under which the server runs, if any
 	cmd       *exec.Cmd
 	exited    chan struct{}
 }
@@ -76,11 +78,17 @@ func findPrograms() (string, error) {
 	return filepath.Dir(found[len(found)-1]), nil
 }
 
+// ownDir gives the directory to the server's user.
+func (s *Server) ownDir() error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	return os.Chown(s.dir, nobody, nobody)
+}
+
 func (s *Server) create(ctx context.Context) error {
-	if os.Geteuid() == 0 {
-		if err := os.Chown(s.dir, nobody, nobody); err != nil {
-			return err
-		}
+	if err := s.ownDir(); err != nil {
+		return err
 	}
 	if err := os.WriteFile(filepath.Join(s.dir, "password"), []byte(Password), 0o644); err != nil {
 		return err
@@ -117,11 +125,12 @@ func (s *Server) Start(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = log.Close() }() // the server has its own
-	args := []string{"-D", "data", "-h", "127.0.0.1", "-p", s.port, "-k", ""}
+	args := append(slices.Clone(s.wrapper), filepath.Join(s.Bin, "postgres"))
+	args = append(args, "-D", "data", "-h", "127.0.0.1", "-p", s.port, "-k", "")
 	for _, setting := range s.settings {
 		args = append(args, "-c", setting)
 	}
-	cmd, exited := s.command(context.WithoutCancel(ctx), "postgres", args...), make(chan struct{})
+	cmd, exited := s.command(context.WithoutCancel(ctx), args[0], args[1:]...), make(chan struct{})
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		return err
