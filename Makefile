@@ -340,7 +340,7 @@ bench: ## Go benchmarks, COUNT runs, into bin/bench.txt (BENCH=regexp BENCHTIME=
 benchcmp: ## compare two runs: make benchcmp OLD=a.txt NEW=b.txt
 	$(TOOL) benchstat $(OLD) $(NEW)
 
-bench-jobs: bin/bench-compare ## job queues: speed beside other job systems, timing, and the cost of a backlog (ARGS="--only=peers")
+bench-jobs: bin/bench-compare ## job queues: speed beside other job systems, memory, timing and large loads (ARGS="--only=peers")
 	bin/bench-compare jobs $(ARGS)
 
 # Restate looks for new releases even with its telemetry off, so this runs in a network namespace with only loopback.
@@ -353,17 +353,14 @@ bench-workflows: bin/bench-compare packages testenv/clients/node_modules/.packag
 bench-compare: bin/bench-compare ## Holdfast against JetStream on this machine, interleaved (ROUNDS= SCALE= OUT= ARGS="--work=ids --systems=holdfast")
 	bin/bench-compare --rounds $(ROUNDS) --scale $(SCALE) --out $(OUT) $(ARGS)
 
+bench-cluster: bin/bench-compare ## three nodes on a slow disk, beside JetStream and replicated PostgreSQL (ARGS="--baseline=PATH --rows=pausing")
+	bin/bench-compare cluster $(ARGS)
+
 bench-failover: bin/bench-compare ## how long clients pause during transfers, restarts, kills and disk stalls, beside JetStream (ARGS="--events=kill")
 	bin/bench-compare failover $(ARGS)
 
 bench-growth: bin/bench-compare ## the rate of each workload at ten times its size (ARGS="--work=ids --rounds=1")
 	bin/bench-compare growth $(ARGS)
-
-bench-kv: bin/bench-compare ## Key-Value, push delivery and message TTLs, beside JetStream (ARGS="--keys=10000 --expiries=0")
-	bin/bench-compare kv $(ARGS)
-
-bench-monitoring: bin/bench-compare ## a scrape, /jsz and the console's queue list with 10,000 queues (ARGS="--queues=1000")
-	bin/bench-compare monitoring $(ARGS)
 
 bench-noisy: bin/bench-compare ## how operations on a large stream delay another stream, beside JetStream (ARGS="--messages=300000")
 	bin/bench-compare noisy $(ARGS)
@@ -371,14 +368,10 @@ bench-noisy: bin/bench-compare ## how operations on a large stream delay another
 bench-scale: bin/bench-compare ## 100,000 queues, 10,000,000 messages, a drained queue, ephemeral consumers (ARGS="--work=queues --sizes=0.1")
 	bin/bench-compare scale $(ARGS)
 
-bench-scale-out: ## the busiest node's cost per job with three nodes and nine, and pauses while a queue moves (needs what hosts does)
-	BENCH_SCALE_OUT=1 $(MAKE) hosts ARGS="-run Measure $(ARGS)"
-
-bench-uplink: bin/bench-compare ## the work queue through an external NATS server, beside a direct connection (ARGS="--rounds=3")
-	bin/bench-compare uplink $(ARGS)
+bench-scale-out: bin/bench-compare ## the busiest node's cost per job with three nodes and nine, and pauses while a queue moves (needs what hosts does)
+	bin/bench-compare scale-out $(ARGS)
 
 bench-smoke: ## that the comparison works: every system, measurements of milliseconds
-	cd testenv/bench/amqpbench && go vet .
 	BENCH_SMOKE=1 go test -count=1 -run 'Smoke|Leader' -timeout 10m ./testenv/bench
 
 # Stages of `make ci`. Their seeds are fixed.

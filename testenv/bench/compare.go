@@ -53,12 +53,9 @@ func compare(ctx context.Context, c *Config, out, log io.Writer) (err error) {
 		return err
 	}
 	h.command = command(c)
-	if err := c.findRabbit(); err != nil {
-		return err
-	}
 	r := &runner{c: c, dir: dir, log: log}
 	r.say("building\n")
-	bin, err := buildForCompare(ctx, c, root)
+	bin, err := build(ctx, root, filepath.Join(root, "bin", "compared")) // kept, so that a short run skips the linker
 	if err != nil {
 		return err
 	}
@@ -75,16 +72,6 @@ func compare(ctx context.Context, c *Config, out, log io.Writer) (err error) {
 		c.Update = "" // a document should hold whole runs
 	}
 	return errors.Join(runErr, publish(c, report(c, h, r.done), r.done, out), judge(r.done))
-}
-
-// buildForCompare keeps the binaries between runs, so that a short run does not wait for the linker.
-func buildForCompare(ctx context.Context, c *Config, root string) (binaries, error) {
-	dir := filepath.Join(root, "bin", "compared")
-	bin, err := build(ctx, root, dir)
-	if err == nil && slices.Contains(c.kindsFor(c.works(), clusterNodes), rabbitMQ) {
-		bin.amqpbench, err = buildModule(ctx, root, "amqpbench", dir)
-	}
-	return bin, err
 }
 
 // judge is an error if a measurement failed.

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -49,22 +48,10 @@ func (c *Config) Validate() error {
 
 // kindsFor returns the chosen systems that run any of the works.
 func (c *Config) kindsFor(ws []work, nodes int) []kind {
-	return slices.DeleteFunc(append(kinds(), rabbitMQ), func(k kind) bool {
-		chosen := slices.Contains(c.Systems, k) || (len(c.Systems) == 0 && k != rabbitMQ)
+	return slices.DeleteFunc(kinds(), func(k kind) bool {
+		chosen := slices.Contains(c.Systems, k) || len(c.Systems) == 0
 		return !chosen || !slices.ContainsFunc(ws, func(w work) bool { return w.runsOn(k, nodes) })
 	})
-}
-
-// findRabbit adds RabbitMQ to the default systems if it is installed, and fails if it is chosen but missing.
-func (c *Config) findRabbit() error {
-	_, err := exec.LookPath(rabbitServer)
-	switch {
-	case err == nil && len(c.Systems) == 0:
-		c.Systems = append(kinds(), rabbitMQ)
-	case err != nil && slices.Contains(c.Systems, rabbitMQ):
-		return fmt.Errorf("--systems has rabbitmq: install it and add its bin directory to PATH: %w", err)
-	}
-	return nil
 }
 
 // clusterNodes is the size of the systems that the required ratios are for.

@@ -9,7 +9,7 @@ type Config struct {
 	Duration time.Duration `default:"4s" help:"Length of a timed measurement at scale 1; some works take half of it."`
 	Nodes    []int         `default:"3" help:"Sizes of the systems: 1, 3 or both."`
 	Work     []string      `placeholder:"NAME,…" help:"Only these works (default: all)."`
-	Systems  []kind        `enum:"holdfast,always,default,rabbitmq" placeholder:"NAME,…" help:"Only these of ${enum} (default: all; rabbitmq if rabbitmq-server is on PATH)."`
+	Systems  []kind        `enum:"holdfast,always,default" placeholder:"NAME,…" help:"Only these of ${enum} (default: all)."`
 
 	Out    string `env:"OUT" placeholder:"FILE" help:"Also write the report there."`
 	JSON   string `name:"json" placeholder:"FILE" help:"Write every measurement there, one JSON object a line."`
@@ -51,7 +51,7 @@ type routineConfig struct {
 
 // noisyConfig is the command line of the noisy-neighbour benchmark.
 type noisyConfig struct {
-	reportConfig
+	resumableConfig
 
 	Messages []int    `default:"300000,3000000" help:"Sizes of the large stream."`
 	Shapes   []layout `default:"few,each" enum:"few,each" help:"Subjects of the large stream: few, each (one per message)."`
@@ -60,22 +60,9 @@ type noisyConfig struct {
 	Systems  []kind   `default:"holdfast,default" enum:"holdfast,default,always" help:"Systems: holdfast, default (JetStream), always (JetStream with sync_interval always)."`
 }
 
-// kvConfig is the command line of the Key-Value benchmark.
-type kvConfig struct {
-	reportConfig
-
-	Keys     int           `default:"200000" help:"Keys in the bucket, and messages in the stream of the push consumers."`
-	History  uint8         `default:"1" help:"Values that the bucket keeps per key."`
-	Expiries int           `default:"1000000" help:"Message TTLs that are due at once; 0 skips that measurement."`
-	Rounds   int           `default:"3" help:"Rounds; every value is a median over them."`
-	Duration time.Duration `default:"2s" help:"Length of one measurement of a rate."`
-	Nodes    int           `default:"3" enum:"1,3" help:"Size of the systems."`
-	Only     string        `placeholder:"REGEXP" help:"Only the rows whose title matches."`
-}
-
 // scaleConfig is the command line of the scale benchmark.
 type scaleConfig struct {
-	reportConfig
+	resumableConfig
 
 	Work         []string      `default:"queues,budget,backlog,drained,ephemeral" enum:"queues,budget,backlog,drained,ephemeral" help:"What to measure."`
 	Sizes        []float64     `default:"0.1,1" help:"Factors on the full sizes; each runs on a new cluster."`
@@ -86,7 +73,7 @@ type scaleConfig struct {
 
 // growthConfig is the command line of the growth benchmark.
 type growthConfig struct {
-	reportConfig
+	resumableConfig
 
 	Rounds   int           `default:"3" help:"Rounds; every value is a median over them."`
 	Scale    float64       `default:"1" help:"Factor on the size of the small runs; the large ones are ten times that."`
@@ -105,12 +92,11 @@ type reportConfig struct {
 type jobsConfig struct {
 	reportConfig
 
-	Only     string   `placeholder:"REGEXP" help:"Only the matching tables: peers, history, timing, requests, lookups, cliffs, backlog."`
-	Jobs     int      `default:"100000" help:"Jobs in one measurement of the history table. A tenth as many run beside a backlog."`
-	Backlog  int      `default:"1000000" help:"Jobs in a backlog."`
-	Backlogs []string `default:"blocked,delayed,cancelled" enum:"blocked,delayed,cancelled" help:"Kinds of backlog."`
-	Rounds   int      `default:"3" help:"Rounds; throughput, CPU and failover are medians over them."`
-	Scale    float64  `default:"1" help:"Factor on the length of the timing measurements."`
+	Only    string   `placeholder:"REGEXP" help:"Only the matching tables: peers, memory, timing, cliffs."`
+	Backlog int      `default:"1000000" help:"Jobs in a backlog of timing and cliffs."`
+	Rounds  int      `default:"3" help:"Rounds; every rate is a median over them."`
+	Budgets []string `default:"256MiB,512MiB,1GiB,default" help:"Values of --memory in the memory table."`
+	Scale   float64  `default:"1" help:"Factor on the length of the timing measurements."`
 
 	Work     []string      `group:"peers" enum:"backlog,mixed,enqueue,bulk,three,latency,stock,typescript,python,serial,delay,slots,workers,flow" placeholder:"NAME,…" help:"Only these rows of ${enum} (default: all)."`
 	Systems  []string      `group:"peers" enum:"holdfast,river,asynq,graphile,bullmq,celery" placeholder:"NAME,…" help:"Only these of ${enum} (default: all whose programs are on PATH)."`
@@ -122,10 +108,34 @@ type jobsConfig struct {
 	HoldfastArgs []string `name:"holdfast-arg" sep:"none" placeholder:"FLAG" help:"Flag of holdfast serve, repeatable."`
 }
 
-// uplinkConfig is the command line of the uplink benchmark.
-type uplinkConfig struct {
+// resumableConfig holds the flags of the long benchmarks.
+type resumableConfig struct {
 	reportConfig
 
-	Rounds   int           `default:"5" help:"Rounds; every value is a median over them."`
-	Duration time.Duration `default:"2500ms" help:"Length of a measurement."`
+	Resume string `placeholder:"FILE" help:"Save each finished piece in this file, and do not measure the pieces that it has."`
+}
+
+// scaleOutConfig is the command line of the scale-out benchmark.
+type scaleOutConfig struct {
+	resumableConfig
+
+	Work []string `default:"ThreeNodes,NineNodesWithThreeCopies,NineNodesWithFiveCopies,Move" enum:"ThreeNodes,NineNodesWithThreeCopies,NineNodesWithFiveCopies,Move" help:"What to measure."`
+}
+
+// clusterConfig is the command line of the cluster benchmark.
+type clusterConfig struct {
+	Conditions []string      `enum:"slow,jobs,leader,none,fast,16k,2ms,20ms,follower" placeholder:"NAME,…" help:"Only these of ${enum} (default: all with --baseline, else the first four)."`
+	Rows       []string      `enum:"one,pausing,sync-8,sync-64,async,clients,serial,workers,backlog,workflows" placeholder:"NAME,…" help:"Only these of ${enum} (default: all). The last five are those of the condition jobs."`
+	Systems    []string      `enum:"holdfast,baseline,always,river,graphile" placeholder:"NAME,…" help:"Only these of ${enum} (default: all)."`
+	Rounds     int           `default:"5" help:"Rounds; every value is a median over them."`
+	Duration   time.Duration `default:"800ms" help:"Length of a measurement. Backlogs grow with it."`
+
+	Baseline     string   `type:"existingfile" placeholder:"FILE" help:"Also measure this binary of an earlier release."`
+	Holdfast     string   `type:"existingfile" placeholder:"FILE" help:"Measure this binary instead of a new build."`
+	HoldfastArgs []string `name:"holdfast-arg" sep:"none" placeholder:"FLAG" help:"Flag of holdfast serve, repeatable. The baseline does not get it."`
+
+	Update bool   `help:"Replace the reports in both pages of benchmarks."`
+	Resume string `placeholder:"FILE" help:"Save each finished condition in this file, and do not measure the conditions that it has."`
+	Root   string `default:"." type:"existingdir" help:"Directory of the module."`
+	Dir    string `placeholder:"DIR" help:"Where servers keep their files, for the time of the run (default: bin of the module)."`
 }

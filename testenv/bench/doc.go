@@ -1,15 +1,14 @@
 // Command bench compares Holdfast with nats-server's JetStream on one machine, in one interleaved run, and
 // prints a markdown table. `make bench-compare` runs it; docs/contributing/benchmarks.md explains it.
-// `bench jobs` measures job queues instead: speed beside other job systems, timing, and the cost of a backlog.
+// `bench jobs` measures job queues instead: speed beside other job systems, memory, timing and large loads.
 // `bench workflows` measures durable workflows beside Restate and DBOS.
-// `bench uplink` measures the work queue through an external NATS server, beside a direct connection.
+// `bench cluster` measures replicated systems on a simulated slow disk (./slowdisk), and compares releases.
 //
 // # Systems
 //
 //	holdfast  Holdfast as it comes: every PubAck after an fsync on a majority
 //	always    JetStream, sync_interval always: the same promise
 //	default   JetStream as it comes: fsync every two minutes
-//	rabbitmq  RabbitMQ quorum queues, if installed: the same promise, on three of the works
 //
 // each with three nodes (streams with three replicas), or with one if --nodes says so. Every node is a process of
 // its own on loopback, with its files in one directory tree, so that all share the same disk.
@@ -24,7 +23,7 @@
 //
 // # One measurement
 //
-// The load comes from cmd/jsbench (amqpbench for RabbitMQ), in a process of its own. A work in work_table.go has
+// The load comes from cmd/jsbench, in a process of its own. A work in work_table.go has
 // either a number of messages or a share of --duration, and --scale multiplies both. For a timed work that
 // consumes, the stream is filled before, with so many messages as last about
 // that long, or as can be filled in within three times that. jsbench verifies that nothing is lost; a run in
@@ -43,6 +42,6 @@
 // `bench routine` checks that running jobs survive deploys, kills, restarts and disk stalls.
 // `bench scale` measures memory, disk use and outages with many queues or messages.
 // `bench growth` measures how much of its rate each work keeps at ten times its size.
-// `bench kv` measures Key-Value buckets, push delivery and message TTLs. `bench monitoring` measures scrapes and
-// queue lists with many queues. The methods are in docs/contributing/benchmarks.md.
+// `bench scale-out` reports the measurements in testenv/hosts.
+// The methods are in docs/contributing/benchmarks.md.
 package main

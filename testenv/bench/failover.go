@@ -119,12 +119,8 @@ func longest(seconds []float64) string {
 }
 
 func (k kind) title() string {
-	switch k {
-	case holdfast:
+	if k == holdfast {
 		return "Holdfast"
-	case rabbitMQ:
-		return "RabbitMQ"
-	default:
-		return "JetStream " + string(k)
 	}
+	return "JetStream " + string(k)
 }

@@ -22,6 +22,7 @@ func growthSection() section {
 // A growthRun measures each work on Holdfast at two sizes.
 type growthRun struct {
 	r            *runner
+	saved        *savedRuns
 	small, large *Config
 	rows         map[string]*growthRow // by the name of the work
 }
@@ -35,12 +36,14 @@ func measureGrowth(ctx context.Context, c *growthConfig, out, log io.Writer) err
 	if err != nil {
 		return err
 	}
-	return runReport(ctx, &c.reportConfig, growthSection(), out, func(l *launcher, dir string) (string, error) {
+	measure := func(l *launcher, dir string, saved *savedRuns) (string, error) {
+		g.saved = saved
 		secure := &launcher{bin: l.bin, secure: true}
 		g.r.dir, g.r.launch, g.r.launchSecure, g.r.load = dir, l.launch, secure.launch, jsbench(l.bin.jsbench)
 		err := g.run(ctx)
 		return fmt.Sprintf("Rounds: %d, scale: %g.\n\n%s", c.Rounds, c.Scale, g.table()), errors.Join(err, judge(g.r.done))
-	})
+	}
+	return runResumable(ctx, &c.resumableConfig, growthSection(), out, measure)
 }
 
 func newGrowthRun(c *growthConfig, r *runner) (*growthRun, error) {
@@ -54,7 +57,7 @@ func newGrowthRun(c *growthConfig, r *runner) (*growthRun, error) {
 	large := small
 	large.Scale *= growthFactor
 	r.paces = make(map[place]pace)
-	g := &growthRun{r: r, small: &small, large: &large, rows: make(map[string]*growthRow)}
+	g := &growthRun{r: r, saved: &savedRuns{}, small: &small, large: &large, rows: make(map[string]*growthRow)}
 	for _, w := range small.works() {
 		switch {
 		case !w.latency:
@@ -85,21 +88,18 @@ func (g *growthRun) measure(ctx context.Context, f *fleet) error {
 		if g.rows[w.name] == nil || w.secure != f.secure {
 			continue
 		}
-		if f.running[holdfast] == nil {
-			g.r.c = g.small
-			if err := f.start(ctx, holdfast); err != nil {
-				return err
-			}
-		}
-		ok := g.bracket(ctx, f, &w, &large[i])
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if ok {
+		key := fmt.Sprintln("growth", w.name, f.round, g.small.Scale, g.small.Duration)
+		rates, err := resume(g.saved, key, func() ([]float64, error) { return g.bracket(ctx, f, &w, &large[i]) })
+		if err == nil {
+			g.rows[w.name].small[f.round] = (rates[0] + rates[2]) / 2
+			g.rows[w.name].large[f.round] = rates[1]
 			continue
 		}
+		if !errors.Is(err, errFailed) || ctx.Err() != nil {
+			return err
+		}
 		g.r.say("%s\n", f.running[holdfast].logs())
-		err := f.stop()
+		err = f.stop()
 		if clear(f.running); err != nil {
 			return err
 		}
@@ -108,9 +108,14 @@ func (g *growthRun) measure(ctx context.Context, f *fleet) error {
 }
 
 // bracket runs the large size between two small runs, so that the age of the cluster and the speed of the machine
-// affect both sizes alike. It reports whether all three succeeded.
-func (g *growthRun) bracket(ctx context.Context, f *fleet, small, large *work) bool {
-	var rates []float64
+// affect both sizes alike. It returns the three rates, or errFailed.
+func (g *growthRun) bracket(ctx context.Context, f *fleet, small, large *work) (rates []float64, _ error) {
+	if f.running[holdfast] == nil {
+		g.r.c = g.small
+		if err := f.start(ctx, holdfast); err != nil {
+			return nil, err
+		}
+	}
 	for _, w := range []*work{small, large, small} {
 		if g.r.c = g.small; w == large {
 			g.r.c = g.large
@@ -118,13 +123,11 @@ func (g *growthRun) bracket(ctx context.Context, f *fleet, small, large *work) b
 		m := f.one(ctx, holdfast, *w)
 		g.r.note(m, fmt.Sprintf("%s, scale %g", w.title, g.r.c.Scale))
 		if m.Err != "" {
-			return false
+			return nil, errFailed
 		}
 		rates = append(rates, m.Result.Rate)
 	}
-	row := g.rows[small.name]
-	row.small[f.round], row.large[f.round] = (rates[0]+rates[2])/2, rates[1]
-	return true
+	return rates, nil
 }
 
 func (g *growthRun) table() *table {

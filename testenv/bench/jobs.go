@@ -34,19 +34,12 @@ type jobsPart struct {
 
 type partMeasure func(*jobsRun, context.Context) (string, error)
 
-// otherJobs is how many jobs run beside a backlog.
-func (c *jobsConfig) otherJobs() int { return max(c.Jobs/10, 1) }
-
 func jobsParts(c *jobsConfig) []jobsPart {
 	return []jobsPart{
 		{"peers", (*jobsRun).peers},
-		{"history", oneTable((*jobsRun).history, fmt.Sprintf("Rounds: %d, jobs: %d.", c.Rounds, c.Jobs))},
+		{"memory", (*jobsRun).memory},
 		{"timing", oneTable((*jobsRun).timing, fmt.Sprintf("Backlog: %d jobs, scale: %v.", c.Backlog, c.Scale))},
-		{"requests", oneTable((*jobsRun).requests, fmt.Sprintf("Backlog: %d jobs.", c.Backlog))},
-		{"lookups", oneTable((*jobsRun).lookups, fmt.Sprintf("Backlog: %d jobs.", c.Backlog))},
 		{"cliffs", oneTable((*jobsRun).cliffs, "One node.")},
-		{"backlog", oneTable((*jobsRun).backlogs,
-			fmt.Sprintf("Rounds: %d, backlog: %d jobs, other jobs: %d.", c.Rounds, c.Backlog, c.otherJobs()))},
 	}
 }
 
@@ -63,8 +56,8 @@ func oneTable(measure func(*jobsRun, context.Context) (*table, error), sizes str
 
 // parts checks the configuration and returns the chosen parts.
 func (c *jobsConfig) parts() ([]jobsPart, error) {
-	if c.Jobs < 1 || c.Size < 1 || c.Duration <= 0 || c.Backlog < 3 || c.Rounds < 1 || c.Scale <= 0 {
-		return nil, errors.New("--jobs, --size, --duration, --rounds and --scale must be positive, and --backlog at least 3")
+	if c.Size < 1 || c.Duration <= 0 || c.Backlog < 3 || c.Rounds < 1 || c.Scale <= 0 {
+		return nil, errors.New("--size, --duration, --rounds and --scale must be positive, and --backlog at least 3")
 	}
 	only, err := regexp.Compile(c.Only)
 	if err != nil {
@@ -72,8 +65,7 @@ func (c *jobsConfig) parts() ([]jobsPart, error) {
 	}
 	parts := slices.DeleteFunc(jobsParts(c), func(p jobsPart) bool { return !only.MatchString(p.name) })
 	if len(parts) == 0 {
-		return nil, fmt.Errorf("--only: %q matches none of peers, history, timing, requests, lookups, cliffs and backlog",
-			c.Only)
+		return nil, fmt.Errorf("--only: %q matches none of peers, memory, timing and cliffs", c.Only)
 	}
 	if c.Update != "" {
 		for _, p := range parts {
@@ -89,7 +81,7 @@ func measureJobs(ctx context.Context, c *jobsConfig, out, log io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return withBuild(ctx, &c.reportConfig, func(l *launcher, dir, heading string) error {
+	return withBuild(ctx, &c.reportConfig, &savedRuns{}, func(l *launcher, dir, heading string) error {
 		l.bin.holdfast, l.holdfastArgs = cmp.Or(c.Holdfast, l.bin.holdfast), c.HoldfastArgs
 		r := &jobsRun{c: c, launcher: l, dir: dir, log: log}
 		for _, p := range parts {

@@ -37,11 +37,11 @@ type queue struct {
 	consumer           jetstream.Consumer
 }
 
-// with starts a system for the time of f.
-func (r *jobsRun) with(ctx context.Context, k kind, f func(*queue) error) (err error) {
-	dir := filepath.Join(r.dir, "system-"+string(k))
+// with starts a cluster for the time of f.
+func (r *jobsRun) with(ctx context.Context, f func(*queue) error) (err error) {
+	dir := filepath.Join(r.dir, "system")
 	q := &queue{}
-	if q.system, err = r.launcher.launch(ctx, k, jobNodes, dir); err != nil {
+	if q.system, err = r.launcher.launch(ctx, holdfast, jobNodes, dir); err != nil {
 		return err
 	}
 	defer func() {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,32 +17,30 @@ func TestDocumentHasJobsMarkers(t *testing.T) {
 		}
 	}
 	for _, p := range jobsParts(&jobsConfig{}) {
-		if p.name != "peers" {
+		if p.name != "peers" && p.name != "memory" {
 			check(p.name, "docs/contributing/benchmarks.md")
 		}
 	}
 	check("peers", "docs/reference/benchmarks.md")
+	check("memory", "docs/reference/benchmarks.md")
 	check("peers", readmePage)
 }
 
 func TestSmokeJobs(t *testing.T) {
 	smoke(t)
 	c := &jobsConfig{
-		Jobs: 200, Backlog: 200, Rounds: 1, Scale: 0.01, Size: 200, Duration: 50 * time.Millisecond, Backlogs: []string{"cancelled"},
+		Backlog: 200, Rounds: 1, Scale: 0.01, Size: 200, Duration: 50 * time.Millisecond, Budgets: []string{"256MiB"},
 		reportConfig: reportConfig{Root: "../..", Dir: os.TempDir()}, // PostgreSQL's user may not enter t.TempDir
 	}
 	var out, log bytes.Buffer
 	if err := measureJobs(t.Context(), c, &out, &log); err != nil {
 		t.Fatalf("%v\n%s", err, log.String())
 	}
-	titles := []string{"none", "cancelled"}
+	titles := []string{"256MiB"}
 	for _, row := range jobRows() {
 		titles = append(titles, row.title)
 	}
-	for _, row := range historyRows(c.Jobs) {
-		titles = append(titles, row.title)
-	}
-	for _, row := range slices.Concat(timingRows(), requestRows(), lookupRows()) {
+	for _, row := range timingRows() {
 		titles = append(titles, row.title)
 	}
 	for _, title := range titles {

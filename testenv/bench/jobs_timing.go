@@ -30,13 +30,9 @@ func timingRows() []timingRow {
 }
 
 func (r *jobsRun) timing(ctx context.Context) (*table, error) {
-	return r.measureRows(ctx, "Timing", timingRows())
-}
-
-func (r *jobsRun) measureRows(ctx context.Context, title string, rows []timingRow) (*table, error) {
-	results := &table{head: []string{title, "Result"}}
-	return results, r.with(ctx, holdfast, func(q *queue) error {
-		for _, row := range rows {
+	results := &table{head: []string{"Timing", "Result"}}
+	return results, r.with(ctx, func(q *queue) error {
+		for _, row := range timingRows() {
 			ctx, cancel := context.WithTimeout(ctx, 3*operationTimeout)
 			result, err := row.measure(r, ctx, q)
 			if cancel(); err != nil {

@@ -13,17 +13,16 @@ import (
 func main() {
 	var cli struct {
 		Compare  Config         `cmd:"" default:"withargs" help:"Measure throughput and CPU (the default)."`
-		Jobs     jobsConfig     `cmd:"" help:"Measure job queues: speed beside other systems, timing and backlogs."`
+		Jobs     jobsConfig     `cmd:"" help:"Measure job queues: speed beside other systems, memory and timing."`
 		Failover failoverConfig `cmd:"" help:"Measure how long clients pause when a leader changes."`
 		Routine  routineConfig  `cmd:"" help:"Check that running jobs survive deploys, kills, restarts and disk stalls."`
-		Uplink   uplinkConfig   `cmd:"" help:"Measure the work queue through an external NATS server."`
 		Noisy    noisyConfig    `cmd:"" help:"Measure how operations on a large stream delay a publisher on another."`
-		KV       kvConfig       `cmd:"" name:"kv" help:"Measure Key-Value buckets, push delivery and message TTLs."`
 		Scale    scaleConfig    `cmd:"" help:"Measure memory, disk use and outages with many queues or messages."`
 		Growth   growthConfig   `cmd:"" help:"Measure how much of its rate each work keeps at ten times its size."`
 
-		Workflows  workflowsConfig  `cmd:"" help:"Measure durable workflows beside Restate and DBOS."`
-		Monitoring monitoringConfig `cmd:"" help:"Measure scrapes and queue lists with many queues."`
+		Workflows workflowsConfig `cmd:"" help:"Measure durable workflows beside Restate and DBOS."`
+		Cluster   clusterConfig   `cmd:"" help:"Measure replicated systems on a slow disk, and Holdfast against a baseline."`
+		ScaleOut  scaleOutConfig  `cmd:"" help:"Measure the busiest node's cost with three and nine nodes, and moves."`
 	}
 	parsed := kong.Parse(&cli, kong.Name("bench"), kong.UsageOnError(),
 		kong.Description("Compares Holdfast with JetStream on this machine."))
@@ -39,18 +38,16 @@ func main() {
 		err = failover(ctx, &cli.Failover, os.Stdout, os.Stderr)
 	case "routine":
 		err = checkRoutine(ctx, &cli.Routine, os.Stdout, os.Stderr)
-	case "uplink":
-		err = measureUplink(ctx, &cli.Uplink, os.Stdout, os.Stderr)
 	case "noisy":
 		err = measureNoisy(ctx, &cli.Noisy, os.Stdout, os.Stderr)
-	case "kv":
-		err = measureKV(ctx, &cli.KV, os.Stdout, os.Stderr)
 	case "scale":
 		err = measureScale(ctx, &cli.Scale, os.Stdout, os.Stderr)
 	case "growth":
 		err = measureGrowth(ctx, &cli.Growth, os.Stdout, os.Stderr)
-	case "monitoring":
-		err = measureMonitoring(ctx, &cli.Monitoring, os.Stdout, os.Stderr)
+	case "scale-out":
+		err = measureScaleOut(ctx, &cli.ScaleOut, os.Stdout, os.Stderr)
+	case "cluster":
+		err = measureCluster(ctx, &cli.Cluster, os.Stdout, os.Stderr)
 	default:
 		err = compare(ctx, &cli.Compare, os.Stdout, os.Stderr)
 	}

@@ -31,15 +31,17 @@ func measureNoisy(ctx context.Context, c *noisyConfig, out, log io.Writer) error
 	if slices.Min(c.Messages) < minBacklog {
 		return fmt.Errorf("--messages: a stream needs at least %d", minBacklog)
 	}
-	return runReport(ctx, &c.reportConfig, noisySection(), out, func(l *launcher, dir string) (string, error) {
+	measure := func(l *launcher, dir string, saved *savedRuns) (string, error) {
 		var text []string
 		var failed error
 		for _, shape := range c.Shapes {
-			results, err := noisyTable(ctx, c, ops, &backlog{launcher: l, dir: dir, shape: shape, nodes: c.Nodes}, log)
+			b := &backlog{launcher: l, saved: saved, dir: dir, shape: shape, nodes: c.Nodes}
+			results, err := noisyTable(ctx, c, ops, b, log)
 			text, failed = append(text, "### "+shape.title()+"\n\n"+results.String()), errors.Join(failed, err)
 		}
 		return strings.Join(text, "\n"), failed
-	})
+	}
+	return runResumable(ctx, &c.resumableConfig, noisySection(), out, measure)
 }
 
 // noisyTable measures one shape of stream: a row per operation, a column per size and system.
@@ -53,12 +55,13 @@ func noisyTable(ctx context.Context, c *noisyConfig, ops []operation, b *backlog
 		for _, k := range c.Systems {
 			results.head = append(results.head, fmt.Sprintf("%s, %d", k.title(), size))
 			b.kind, b.size = k, size
-			measured, err := b.measureAll(ctx, ops, log)
+			key := fmt.Sprintln("noisy", b.shape, size, k, b.nodes, c.Only)
+			measured, err := resume(b.saved, key, func() ([]string, error) { return b.measureAll(ctx, ops, log) })
 			failed = errors.Join(failed, err)
 			for i := range ops {
 				cell := none
 				if i < len(measured) {
-					cell = measured[i].String()
+					cell = measured[i]
 				}
 				results.rows[i] = append(results.rows[i], cell)
 			}
@@ -88,8 +91,8 @@ func (d *disturbance) String() string {
 
 func millis(d time.Duration) string { return strconv.FormatInt(max(d.Milliseconds(), 1), 10) }
 
-// measureAll starts a system and runs the operations on it. Errors of JetStream are results; those of Holdfast fail.
-func (b *backlog) measureAll(ctx context.Context, ops []operation, log io.Writer) (all []disturbance, err error) {
+// measureAll starts a system and returns the operations' cells. Errors of JetStream are results; those of Holdfast fail.
+func (b *backlog) measureAll(ctx context.Context, ops []operation, log io.Writer) (all []string, err error) {
 	dir := filepath.Join(b.dir, "system")
 	if b.system, err = b.launcher.launch(ctx, b.kind, b.nodes, dir); err != nil {
 		return nil, err
@@ -115,7 +118,7 @@ func (b *backlog) measureAll(ctx context.Context, ops []operation, log io.Writer
 		if op.empties {
 			b.stream = nil
 		}
-		all = append(all, d)
+		all = append(all, d.String())
 		line := fmt.Sprintf("%s, %d, %s, %s: %s ms", b.kind.title(), b.size, b.shape, op.title, &d)
 		if d.turn > 0 {
 			line += fmt.Sprintf(", turns up to %v", d.turn)

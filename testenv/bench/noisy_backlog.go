@@ -37,6 +37,7 @@ func (s layout) title() string {
 // A backlog is the large stream, with the client that operates on it.
 type backlog struct {
 	launcher    *launcher
+	saved       *savedRuns
 	dir         string
 	kind        kind
 	shape       layout

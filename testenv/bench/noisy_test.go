@@ -34,7 +34,7 @@ func TestSmokeNoisy(t *testing.T) {
 	smoke(t)
 	c := &noisyConfig{
 		Messages: []int{minBacklog}, Shapes: []layout{"few"}, Nodes: 1, Systems: []kind{holdfast},
-		reportConfig: reportConfig{Root: "../..", Dir: t.TempDir()},
+		resumableConfig: resumableConfig{reportConfig: reportConfig{Root: "../..", Dir: t.TempDir()}},
 	}
 	var out, log bytes.Buffer
 	if err := measureNoisy(t.Context(), c, &out, &log); err != nil {

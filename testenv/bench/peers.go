@@ -33,6 +33,7 @@ type peerRun struct {
 	*peerResults
 
 	drivers map[string][]string // the commands of the load generators, by contender
+	flags   map[string][]string // further flags of Holdfast, by contender
 }
 
 // peers compares Holdfast with other job systems. Every round has new servers, which take turns on each workload.
@@ -48,15 +49,22 @@ func (r *jobsRun) peers(ctx context.Context) (string, error) {
 	if p.drivers, err = buildDrivers(ctx, r.c.Root, p.contenders); err != nil {
 		return "", err
 	}
-	for round := range r.c.Rounds {
-		if err := p.withSystems(ctx, func(s jobSystems) error { return p.round(ctx, round, s) }); err != nil {
-			return "", err
-		}
+	if err := p.runRounds(ctx); err != nil {
+		return "", err
 	}
 	if r.c.Update != "" {
 		return p.illustrate(r.c.Root, r.c.Update)
 	}
 	return p.report(), nil
+}
+
+func (p *peerRun) runRounds(ctx context.Context) error {
+	for round := range p.c.Rounds {
+		if err := p.withSystems(ctx, func(s jobSystems) error { return p.round(ctx, round, s) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // planPeers returns empty results for the chosen rows, and for the chosen systems that are installed.
@@ -221,7 +229,7 @@ func (t *jobTrial) awaitCompletions(ctx context.Context) error {
 
 // prepare opens the queue, stores the backlog if there is one, and waits until all systems are idle.
 func (t *jobTrial) prepare(ctx context.Context, s step) error {
-	opened, err := t.system.do(ctx, step{Op: opOpen, Mixed: s.Mixed})
+	opened, err := t.system.do(ctx, step{Op: opOpen, Mixed: s.Mixed, Steps: s.Steps, Clients: s.Clients})
 	if err != nil {
 		return err
 	}

@@ -29,8 +29,8 @@ func buildDrivers(ctx context.Context, root string, all []contender) (map[string
 	var builds []string // shell commands
 	for _, c := range all {
 		switch c.name {
-		case "go", "three", "river", "asynq":
-			commands[c.name] = []string{peerbench, string(c.kind)}
+		case "go", "three", "holdfast", "baseline", "river", "asynq":
+			commands[c.name] = []string{peerbench, strings.Replace(string(c.kind), "baseline", "holdfast", 1)}
 			builds = append(builds, "go build -C testenv/bench/peerbench -o ../../../bin/compared/peerbench .")
 		case "typescript":
 			commands[c.name] = []string{"node", script + ".mjs", string(c.kind)}

@@ -2,14 +2,19 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
+
+const jobHistoryStream = jobStream + "_HISTORY"
 
 // A holdfastClient creates, counts and deletes the queue of a load generator, which does the other steps.
 type holdfastClient struct {
@@ -98,4 +103,64 @@ func (c *stockClient) run(ctx context.Context, s *step) error {
 		c.handlers = append(c.handlers, handler)
 	}
 	return c.q.awaitDrained(ctx, ran)
+}
+
+func (q *queue) request(ctx context.Context, verb jsapi.Verb, request, response any) error {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	m, err := q.workers.Conn().RequestWithContext(ctx, jsapi.JobSubject(jsapi.DefaultPrefix, verb, jobStream), body)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(m.Data, response)
+}
+
+// checkRecords returns an error unless n records were written. It then deletes the history stream.
+func (q *queue) checkRecords(ctx context.Context, n int) error {
+	history, err := q.publisher.Stream(ctx, jobHistoryStream)
+	if err != nil {
+		return err
+	}
+	if written := history.CachedInfo().State.LastSeq; written != uint64(n) {
+		return fmt.Errorf("%d jobs left %d records", n, written)
+	}
+	return q.publisher.DeleteStream(ctx, jobHistoryStream)
+}
+
+// A countdown counts the jobs that have yet to run.
+type countdown struct {
+	left atomic.Int64
+	done chan struct{}
+}
+
+func newCountdown(n int) *countdown {
+	c := &countdown{done: make(chan struct{})}
+	c.left.Store(int64(n))
+	return c
+}
+
+func (c *countdown) add() {
+	if c.left.Add(-1) == 0 {
+		close(c.done)
+	}
+}
+
+// awaitDrained waits until all jobs have run and the queue is empty. It polls often, because it ends a measurement.
+func (q *queue) awaitDrained(ctx context.Context, ran *countdown) error {
+	select {
+	case <-ran.done:
+	case <-ctx.Done():
+		return fmt.Errorf("%d jobs did not run: %w", ran.left.Load(), context.Cause(ctx))
+	}
+	for {
+		info, err := q.stream.Info(ctx)
+		if err != nil || info.State.Msgs == 0 {
+			return err
+		}
+		if err := delay(ctx, time.Millisecond); err != nil {
+			return fmt.Errorf("%d jobs are left in the queue: %w", info.State.Msgs, err)
+		}
+	}
 }

@@ -153,10 +153,10 @@ func (p *peerResults) report() string {
 }
 
 func (p *peerResults) readmeTable() *table {
-	t := &table{head: []string{"Jobs per second", "Holdfast", "Best peer", "Times faster"}}
+	t := &table{head: []string{"Jobs per second", "Holdfast", "Best peer", "Times faster within a round: median [range]"}}
 	for _, r := range p.rows {
 		if c := p.compare(&r); r.main {
-			t.add(r.title, medianOf(p.figures(r.ours)), c.peerText, number(c.lead.median))
+			t.add(r.title, medianOf(p.figures(r.ours)), c.peerText, ratio(c.lead, noiseLow, noiseHigh))
 		}
 	}
 	return t

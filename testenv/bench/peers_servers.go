@@ -115,19 +115,33 @@ func startPostgres(ctx context.Context, dir string) (*system, error) {
 		return nil, err
 	}
 	defer runtime.KeepAlive(&ports)
-	// Under root the server runs as nobody, who must pass through the directories of the system, the round and the run.
-	for _, own := range []string{dir, filepath.Dir(dir), filepath.Dir(filepath.Dir(dir))} {
-		if err := os.Chmod(own, 0o711); err != nil {
-			return nil, err
-		}
-	}
-	server, err := postgres.NewIn(ctx, dir, port,
-		"shared_buffers=2GB", "max_wal_size=8GB", "random_page_cost=1.1", "jit=off")
-	if errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("%w: choose a --dir that the user nobody can reach", err)
-	}
-	if err != nil {
+	if err := openToPostgres(dir); err != nil {
 		return nil, err
 	}
+	server, err := postgres.NewIn(ctx, dir, port, postgresSettings()...)
+	if err != nil {
+		return nil, explainPermission(err)
+	}
 	return &system{urls: server.URL(), pids: []int{server.PID()}, stop: server.Close, logs: server.Log}, nil
+}
+
+func postgresSettings() []string {
+	return []string{"shared_buffers=2GB", "max_wal_size=8GB", "random_page_cost=1.1", "jit=off"}
+}
+
+// openToPostgres lets a server pass through the directories of the system, the round and the run. Under root it is nobody.
+func openToPostgres(dir string) error {
+	for _, own := range []string{dir, filepath.Dir(dir), filepath.Dir(filepath.Dir(dir))} {
+		if err := os.Chmod(own, 0o711); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func explainPermission(err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w: the user nobody must be able to reach the module and --dir", err)
+	}
+	return err
 }

@@ -107,7 +107,9 @@ func (p *peerRun) withSystems(ctx context.Context, f func(jobSystems) error) (er
 
 func (p *peerRun) startSystem(ctx context.Context, s *jobSystem, c *contender, dir string) (err error) {
 	if c.kind == holdfast {
-		s.system, err = p.launcher.launch(ctx, holdfast, c.nodes, dir)
+		l := *p.launcher
+		l.holdfastArgs = slices.Concat(l.holdfastArgs, p.flags[c.name])
+		s.system, err = l.launch(ctx, holdfast, c.nodes, dir)
 	} else {
 		s.system, err = startPeerServer(ctx, c.kind, dir)
 	}
@@ -115,12 +117,20 @@ func (p *peerRun) startSystem(ctx context.Context, s *jobSystem, c *contender, d
 		return err
 	}
 	if command := p.drivers[c.name]; command != nil {
-		if s.driver, err = startDriver(ctx, slices.Concat(command, []string{s.urls})); err != nil {
+		return s.attach(ctx, slices.Concat(command, []string{s.urls}))
+	}
+	return s.attach(ctx, nil)
+}
+
+// attach starts the load generator of running servers. Without a command, this process makes the load.
+func (s *jobSystem) attach(ctx context.Context, command []string) (err error) {
+	if command != nil {
+		if s.driver, err = startDriver(ctx, command); err != nil {
 			return err
 		}
 		s.do = s.driver.do
 	}
-	if c.kind != holdfast {
+	if s.nodes == nil { // a peer
 		return nil
 	}
 	s.queue = &queue{system: s.system}

@@ -50,7 +50,7 @@ func TestRatiosAreToTheBestPeer(t *testing.T) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
-	if svg, readme := p.chart(), p.readmeTable().String(); !strings.Contains(svg, ">0.50<") || !strings.Contains(readme, "| 0.50 |") {
+	if svg, readme := p.chart(), p.readmeTable().String(); !strings.Contains(svg, ">0.50<") || !strings.Contains(readme, "| **0.50** |") {
 		t.Errorf("the chart or the README leaves out the lost row:\n%s\n%s", svg, readme)
 	}
 }

@@ -41,6 +41,8 @@ type step struct {
 	Callers  int     `json:"callers"` // of opFlow
 	Payload  int     `json:"payload"`
 	Mixed    bool    `json:"mixed"`
+	Steps    int     `json:"steps"`   // if above 0, the jobs are workflows
+	Clients  int     `json:"clients"` // the connections of opEnqueue, if more than one
 	URL      string  `json:"url"`
 }
 
@@ -61,6 +63,8 @@ type jobWork struct {
 	mixed       bool // jobs have random priorities, tenants and keys
 	parallel    int  // the callers, or the slots of each worker, unless it has the usual number
 	workers     int  // 0 means one
+	steps       int  // if above 0, the jobs are workflows
+	separate    bool // each caller has its own connection
 }
 
 func jobWorks() []jobWork {
@@ -118,6 +122,10 @@ func (w *jobWork) stores() bool { return w.op == opEnqueue || w.op == opBulk }
 // step returns the measured step of the work, for size jobs. Enqueues take at most length, and opLatency half of it.
 func (w *jobWork) step(size int, length time.Duration) step {
 	s := step{Op: w.op, Jobs: size, Parallel: jobHandlers, Workers: max(w.workers, 1), Payload: payloadSize, Mixed: w.mixed}
+	s.Steps = w.steps
+	if w.separate {
+		s.Clients = enqueueCallers
+	}
 	switch {
 	case w.stores():
 		s.Millis, s.Parallel = length.Seconds()*1e3, cmp.Or(w.parallel, enqueueCallers)

@@ -14,13 +14,26 @@ import (
 func runReport(
 	ctx context.Context, c *reportConfig, to section, out io.Writer, measure func(*launcher, string) (string, error),
 ) error {
+	return runResumable(ctx, &resumableConfig{reportConfig: *c}, to, out,
+		func(l *launcher, dir string, _ *savedRuns) (string, error) { return measure(l, dir) })
+}
+
+// runResumable is runReport for a benchmark whose pieces can be measured in several runs.
+func runResumable(
+	ctx context.Context, c *resumableConfig, to section, out io.Writer,
+	measure func(*launcher, string, *savedRuns) (string, error),
+) error {
+	saved, err := openSavedRuns(c.Resume)
+	if err != nil {
+		return err
+	}
 	if c.Update != "" {
 		if err := to.update(c.Update, nil); err != nil {
 			return err
 		}
 	}
-	return withBuild(ctx, c, func(l *launcher, dir, heading string) error {
-		results, failed := measure(l, dir)
+	return withBuild(ctx, &c.reportConfig, saved, func(l *launcher, dir, heading string) error {
+		results, failed := measure(l, dir, saved)
 		text := heading + "\n\n" + results
 		if _, err := io.WriteString(out, text); err != nil || failed != nil || c.Update == "" {
 			return errors.Join(failed, err)
@@ -30,7 +43,9 @@ func runReport(
 }
 
 // withBuild builds the systems, and calls f with a directory for their files and a line about the versions and the machine.
-func withBuild(ctx context.Context, c *reportConfig, f func(l *launcher, dir, heading string) error) (err error) {
+func withBuild(
+	ctx context.Context, c *reportConfig, saved *savedRuns, f func(l *launcher, dir, heading string) error,
+) (err error) {
 	root, err := filepath.Abs(c.Root)
 	if err != nil {
 		return err
@@ -48,6 +63,7 @@ func withBuild(ctx context.Context, c *reportConfig, f func(l *launcher, dir, he
 	if err != nil {
 		return err
 	}
+	h.holdfast = saved.addRevision(h.holdfast)
 	heading := fmt.Sprintf("Holdfast %s against nats-server %s, %s. %s.", h.holdfast, h.natsServer, h.goVersion, h.machine)
 	return f(&launcher{bin: bin}, dir, heading)
 }

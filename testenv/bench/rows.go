@@ -100,19 +100,6 @@ func defaultTable(rows []row) *table {
 	return t
 }
 
-func rabbitTable(rows []row) *table {
-	t := &table{head: []string{
-		"messages/s", "RabbitMQ quorum queue", "Holdfast's ratio", "goal", "met", "CPU µs per message", "Holdfast's ratio",
-	}}
-	for _, r := range rows {
-		if len(r.rate(rabbitMQ)) > 0 {
-			speed := []string{r.w.title, r.speed(rabbitMQ)}
-			t.add(slices.Concat(speed, r.against(rabbitMQ, r.w.rabbitGoal), r.cost(rabbitMQ))...)
-		}
-	}
-	return t
-}
-
 func latencyTable(rows []row) *table {
 	t := &table{head: []string{"latency, p50 / p99 ms", "Holdfast", "JetStream always", "JetStream default"}}
 	for _, r := range rows {
@@ -140,7 +127,7 @@ func memoryLine(nodes int, done []measurement) string {
 		}
 	}
 	var parts []string
-	for _, k := range append(kinds(), rabbitMQ) {
+	for _, k := range kinds() {
 		if peaks[k] > 0 {
 			parts = append(parts, k.title()+" "+number(peaks[k])+" MB")
 		}

@@ -151,13 +151,10 @@ func (f *fleet) start(ctx context.Context, k kind) error {
 		return err
 	}
 	f.running[k] = s
-	if s.load == nil {
-		s.load = f.r.load
-	}
 	f.r.say("started %s with %d node(s) in %.1f s\n", k, f.nodes, time.Since(began).Seconds())
 	warmUp := works()[0]
 	target := min(time.Duration(float64(f.r.c.target())*warmUpShare), maxWarmUp)
-	res, err := s.load(ctx, f.args(s, &warmUp, target, pace{})...)
+	res, err := f.r.load(ctx, f.args(s, &warmUp, target, pace{})...)
 	if err != nil {
 		return fmt.Errorf("warming up %s with %d nodes: %w\n%s", k, f.nodes, err, s.logs())
 	}
@@ -200,7 +197,7 @@ func (f *fleet) one(ctx context.Context, k kind, w work) measurement {
 	limit := f.r.c.target()*(2+fillTime) + time.Duration(w.msgs/slowestRate)*time.Second + measureTimeout
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	if m.Result, err = s.load(ctx, f.args(s, &w, f.r.c.target(), f.r.paces[where])...); err != nil {
+	if m.Result, err = f.r.load(ctx, f.args(s, &w, f.r.c.target(), f.r.paces[where])...); err != nil {
 		return fail(err)
 	}
 	if m.Others, err = meter.others(); err != nil {

@@ -135,7 +135,7 @@ func TestRounds(t *testing.T) {
 func TestOnlyNeededSystemsStart(t *testing.T) {
 	t.Parallel()
 	l, r := newLab(t, &Config{
-		Rounds: 1, Nodes: []int{1, 3}, Work: []string{"follower", "tls-async"}, Systems: []kind{holdfast, rabbitMQ},
+		Rounds: 1, Nodes: []int{1, 3}, Work: []string{"ids-1m", "tls-async"}, Systems: []kind{holdfast, streamDefault},
 	})
 	r.launchSecure = func(ctx context.Context, k kind, nodes int, dir string) (*system, error) {
 		return l.launch(ctx, "secure-"+k, nodes, dir)
@@ -144,7 +144,7 @@ func TestOnlyNeededSystemsStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := slices.Concat(
-		warm("holdfast-3"), []string{"workq holdfast-3 r3", "stop holdfast-3"},
+		warm("holdfast-3"), []string{"pub-async holdfast-3 r3", "stop holdfast-3"},
 		warm("secure-holdfast-3"), []string{"pub-async secure-holdfast-3 r3", "stop secure-holdfast-3"})
 	if diff := cmp.Diff(want, l.events); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)

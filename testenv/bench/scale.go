@@ -61,7 +61,7 @@ func measureScale(ctx context.Context, c *scaleConfig, out, log io.Writer) error
 	if len(c.Sizes) == 0 || slices.ContainsFunc(c.Sizes, outOfRange) || c.Settle <= 0 {
 		return fmt.Errorf("--sizes must be above 0 and at most %d, and --settle positive", maxScale)
 	}
-	return runReport(ctx, &c.reportConfig, scaleSection(), out, func(l *launcher, dir string) (string, error) {
+	measure := func(l *launcher, dir string, saved *savedRuns) (string, error) {
 		l.holdfastArgs = c.HoldfastArgs
 		var text []string
 		if len(c.HoldfastArgs) > 0 {
@@ -72,23 +72,34 @@ func measureScale(ctx context.Context, c *scaleConfig, out, log io.Writer) error
 			if !slices.Contains(c.Work, w.name) {
 				continue
 			}
-			var trials []*scaleTrial
-			for _, factor := range c.Sizes {
-				size := max(int(float64(w.full)*factor), 1)
-				t := &scaleTrial{c: c, launcher: l, dir: filepath.Join(dir, "system"), log: log, size: size}
-				_, _ = fmt.Fprintf(log, "%s: %s %s\n", w.title, count(size), w.unit)
-				if err := w.measure(t, ctx); err != nil {
-					failed = errors.Join(failed, fmt.Errorf("%s at size %d: %w", w.name, size, err))
-				}
-				trials = append(trials, t)
-			}
-			text = append(text, scaleTable(&w, trials).String())
+			key := fmt.Sprintln("scale", w.name, c.Sizes, c.Settle, c.JetStream, c.HoldfastArgs)
+			results, err := resume(saved, key, func() (string, error) {
+				return w.measureSizes(ctx, &scaleTrial{c: c, launcher: l, dir: filepath.Join(dir, "system"), log: log})
+			})
+			text = append(text, results)
+			failed = errors.Join(failed, err)
 			if ctx.Err() != nil {
 				break
 			}
 		}
 		return strings.Join(text, "\n"), failed
-	})
+	}
+	return runResumable(ctx, &c.resumableConfig, scaleSection(), out, measure)
+}
+
+// measureSizes runs a copy of a trial at each size, and returns the work's table.
+func (w *scaleWork) measureSizes(ctx context.Context, template *scaleTrial) (_ string, failed error) {
+	var trials []*scaleTrial
+	for _, factor := range template.c.Sizes {
+		t := *template
+		t.size = max(int(float64(w.full)*factor), 1)
+		_, _ = fmt.Fprintf(t.log, "%s: %s %s\n", w.title, count(t.size), w.unit)
+		if err := w.measure(&t, ctx); err != nil {
+			failed = errors.Join(failed, fmt.Errorf("%s at size %d: %w", w.name, t.size, err))
+		}
+		trials = append(trials, &t)
+	}
+	return scaleTable(w, trials).String(), failed
 }
 
 // scaleTable has a column per trial. A trial that failed has only its first readings.

@@ -60,7 +60,7 @@ func TestSmokeScale(t *testing.T) {
 	smoke(t)
 	c := &scaleConfig{
 		Work: []string{"queues", "budget", "backlog", "drained", "ephemeral"}, Sizes: []float64{0.001}, JetStream: true,
-		Settle: 100 * time.Millisecond, reportConfig: reportConfig{Root: "../..", Dir: t.TempDir()},
+		Settle: 100 * time.Millisecond, resumableConfig: resumableConfig{reportConfig: reportConfig{Root: "../..", Dir: t.TempDir()}},
 	}
 	var out, log bytes.Buffer
 	if err := measureScale(t.Context(), c, &out, &log); err != nil {

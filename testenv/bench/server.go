@@ -37,7 +37,6 @@ const (
 	holdfast      kind = "holdfast"
 	streamAlways  kind = "always"
 	streamDefault kind = "default"
-	rabbitMQ      kind = "rabbitmq"
 	river         kind = "river"
 	asynq         kind = "asynq"
 	bullMQ        kind = "bullmq"
@@ -57,7 +56,8 @@ type system struct {
 	metrics func(context.Context) string // of all nodes; nil for JetStream
 	stop    func() error                 // ends the processes and waits for them
 	disks   []*loopdisk.Disk             // of each node, after launchOnDisks
-	load    loader                       // nil: jsbench
+
+	slowFollower *process.Node // in the cluster benchmark, if it has one
 }
 
 // A member is one process of a system, which can be ended and started again on the same addresses and files.
@@ -68,7 +68,7 @@ type member struct {
 }
 
 // binaries are the programs that the comparison runs.
-type binaries struct{ holdfast, natsserver, jsbench, amqpbench string }
+type binaries struct{ holdfast, natsserver, jsbench, slowdisk string }
 
 // build compiles them from the module in root into dir.
 func build(ctx context.Context, root, dir string) (binaries, error) {
@@ -76,6 +76,7 @@ func build(ctx context.Context, root, dir string) (binaries, error) {
 	for pkg, out := range map[string]*string{
 		"./cmd/holdfast":             &b.holdfast,
 		"./testenv/bench/natsserver": &b.natsserver,
+		"./testenv/bench/slowdisk":   &b.slowdisk,
 		"./cmd/jsbench":              &b.jsbench,
 	} {
 		*out = filepath.Join(dir, filepath.Base(pkg))
@@ -87,6 +88,17 @@ func build(ctx context.Context, root, dir string) (binaries, error) {
 		}
 	}
 	return b, nil
+}
+
+// buildModule compiles a load generator that is a module of its own into dir.
+func buildModule(ctx context.Context, root, name, dir string) (string, error) {
+	out := filepath.Join(dir, filepath.Base(name))
+	cmd := exec.CommandContext(ctx, "go", "build", "-o", out, ".")
+	cmd.Dir = filepath.Join(root, "testenv", "bench", name)
+	if text, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("building %s: %w\n%s", name, err, text)
+	}
+	return out, nil
 }
 
 // A launcher starts systems from the binaries.
@@ -104,7 +116,7 @@ func (l *launcher) launch(ctx context.Context, k kind, nodes int, dir string) (*
 		return nil, err
 	}
 	s, err := l.start(ctx, k, nodes, dir)
-	if err == nil && k != rabbitMQ {
+	if err == nil {
 		err = process.Until(ctx, func() error { return probe(ctx, s.urls, nodes) })
 	}
 	if err != nil {
@@ -123,8 +135,6 @@ func (l *launcher) launch(ctx context.Context, k kind, nodes int, dir string) (*
 // start starts the processes of a system. It returns what was started with an error, too.
 func (l *launcher) start(ctx context.Context, k kind, nodes int, dir string) (_ *system, err error) {
 	switch k {
-	case rabbitMQ:
-		return startRabbit(ctx, dir, l.bin.amqpbench)
 	case holdfast:
 		var secret []string
 		if l.secure {
@@ -176,6 +186,15 @@ func startHoldfast(ctx context.Context, cfg process.Config) (*system, error) {
 	if err != nil {
 		return nil, err
 	}
+	s, err := startNodes(c)
+	if err != nil {
+		return s, err
+	}
+	return s, c.WaitReady(ctx)
+}
+
+// startNodes starts the processes of a cluster. It returns what was started with an error, too.
+func startNodes(c *process.Cluster) (*system, error) {
 	s := &system{urls: c.URLs(), nodes: c.Nodes, stop: func() error {
 		c.Close() // kills: the files are removed anyway
 		return nil
@@ -202,7 +221,7 @@ func startHoldfast(ctx context.Context, cfg process.Config) (*system, error) {
 		s.pids = append(s.pids, n.PID())
 		s.members = append(s.members, member{n.ID, "nats://" + n.Client, n.Start, n.Stop, n.Kill, n.PID})
 	}
-	return s, c.WaitReady(ctx)
+	return s, nil
 }
 
 // startStreams starts nats-server processes with JetStream. It returns what was started with an error, too.

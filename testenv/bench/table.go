@@ -53,7 +53,7 @@ func report(c *Config, h header, done []measurement) string {
 		}
 		fmt.Fprintf(&b, "\n### %s\n", title)
 		rows := measuredRows(c.works(), nodes, done)
-		for _, t := range []*table{alwaysTable(rows), defaultTable(rows), rabbitTable(rows), latencyTable(rows)} {
+		for _, t := range []*table{alwaysTable(rows), defaultTable(rows), latencyTable(rows)} {
 			if len(t.rows) > 0 {
 				b.WriteString("\n" + t.String())
 			}
@@ -170,4 +170,10 @@ func (t *table) String() string {
 		line(r)
 	}
 	return b.String()
+}
+
+// count formats a whole number.
+func count(n int) string {
+	whole, _, _ := strings.Cut(number(float64(n)), ".")
+	return whole
 }

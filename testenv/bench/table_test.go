@@ -56,7 +56,6 @@ func someDone() []measurement {
 	add(1, streamDefault, 80_000, 20)
 	add(2, holdfast, 100_000, 12)
 	add(2, streamAlways, 50_000, 24)
-	add(2, rabbitMQ, 20_000, 70)
 	for i, k := range []kind{holdfast, streamAlways} {
 		out = append(out, measurement{
 			Round: 1, Nodes: 3, System: k, Work: "latency", Others: 0.04,

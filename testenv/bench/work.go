@@ -26,8 +26,7 @@ type work struct {
 	length float64 // as a share of --duration
 	msgs   int     // the title may show it with %s
 
-	required   float64 // ratio to JetStream always on three nodes
-	rabbitGoal float64 // ratio to RabbitMQ, which runs only the works that have one
+	required float64 // ratio to JetStream always on three nodes
 
 	latency   bool // the median latency is compared instead of the rate
 	clustered bool // not on a single node
@@ -47,11 +46,8 @@ func (w *work) scaled(scale float64) work {
 
 // runsOn says whether the work is measured on a system.
 func (w *work) runsOn(k kind, nodes int) bool {
-	switch {
-	case nodes == 1 && (w.clustered || k == rabbitMQ):
+	if nodes == 1 && w.clustered {
 		return false
-	case k == rabbitMQ:
-		return w.rabbitGoal > 0
 	}
 	return k != streamDefault || !w.noDefault
 }

@@ -8,7 +8,7 @@ func works() []work {
 	return []work{
 		{
 			name: "async-128", title: "async publish, window 2000, 128 B", mode: async,
-			flags: "--size 128 --window 2000 --light", length: 1, required: 2.5, rabbitGoal: 10,
+			flags: "--size 128 --window 2000 --light", length: 1, required: 2.5,
 		},
 		{
 			name: "async-1k", title: "async publish, window 2000, 1 KiB", mode: async,
@@ -24,11 +24,11 @@ func works() []work {
 		},
 		{
 			name: "sync-1", title: "1 sync publisher, 128 B", mode: sync,
-			flags: "--size 128", length: 0.5, required: 1, rabbitGoal: 2,
+			flags: "--size 128", length: 0.5, required: 1,
 		},
 		{
 			name: "workq", title: "work queue: publish + consume + ack, 128 B", mode: queue,
-			flags: "--size 128 --window 1000 --light", length: 1, required: 4.5, rabbitGoal: 10,
+			flags: "--size 128 --window 1000 --light", length: 1, required: 4.5,
 		},
 		{
 			name: "workq-1k", title: "work queue: publish + consume + ack, 1 KiB", mode: queue,

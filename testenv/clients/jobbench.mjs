@@ -1,4 +1,4 @@
-// Loads a Node library for the job benchmark: node jobbench.mjs holdfast|bullmq|graphile ADDRESS.
+// Loads a Node library for the job benchmark: node jobbench.mjs holdfast|bullmq|graphile ADDRESS [CONNECTIONS].
 // ../bench/peerbench/doc.go describes the protocol. It is in this directory to share its packages, tsc and ESLint.
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
@@ -100,7 +100,7 @@ async function graphile() {
   });
   // Its own pool would close idle connections, and open them again during a measurement.
   const { Pool } = await import("pg");
-  const max = 25;
+  const max = Number(process.argv[4] ?? 25);
   const pgPool = new Pool({ connectionString: process.argv[3], max, idleTimeoutMillis: 0 });
   pgPool.on("error", fail).on("connect", (client) => client.on("error", fail));
   await Promise.all(Array.from({ length: max }, () => pgPool.query("SELECT 1")));

@@ -94,7 +94,7 @@ func (f *fleet) measureCost(nodes, copies int) {
 		jobs += q.completed(begin)
 	}
 	rate := float64(jobs) / seconds
-	f.logf("%d nodes, %d copies, %.0f jobs/s. Per job on the busiest node: %.0f µs, %.1f KiB of log, %.2f fsyncs. Idle: %.1f%% of a core",
+	f.logf("result: %d nodes, %d copies, %.0f jobs/s. Per job on the busiest node: %.0f µs, %.1f KiB of log, %.2f fsyncs. Idle: %.1f%% of a core",
 		nodes, copies, rate, 1e6*used.cpuSeconds/rate, used.writtenBytes/rate/1024, used.fsyncs/rate, 100*idle.cpuSeconds)
 	f.load.finish()
 }
@@ -175,15 +175,15 @@ func TestMeasureMove(t *testing.T) {
 		end := time.Now()
 		f.load.awaitService(end)
 		pause, _ := moved.longestPause(begin, end)
-		f.logf("moved in %.1f s; the queue paused for %.2f s", end.Sub(begin).Seconds(), pause.Seconds())
+		f.logf("result: moved in %.1f s; the queue paused for %.2f s", end.Sub(begin).Seconds(), pause.Seconds())
 		quiet = append(quiet, publishTimes(neighbours, rested, begin)...)
 		moving = append(moving, publishTimes(neighbours, begin, end)...)
 		othersQuiet = append(othersQuiet, publishTimes(others, rested, begin)...)
 		othersMoving = append(othersMoving, publishTimes(others, begin, end)...)
 	}
-	f.logf("p99 of the publishes to %d neighbours: %v between the moves (%d), %v during them (%d)",
+	f.logf("result: p99 of the publishes to %d neighbours: %v between the moves (%d), %v during them (%d)",
 		len(neighbours), p99(quiet), len(quiet), p99(moving), len(moving))
-	f.logf("p99 in the other groups: %v between the moves (%d), %v during them (%d)",
+	f.logf("result: p99 in the other groups: %v between the moves (%d), %v during them (%d)",
 		p99(othersQuiet), len(othersQuiet), p99(othersMoving), len(othersMoving))
 	f.load.finish()
 }

@@ -1,7 +1,7 @@
 // Command peerbench loads Holdfast's Go library, River or asynq for the job benchmark in testenv/bench:
 //
 //	peerbench holdfast nats://…
-//	peerbench river postgres://…
+//	peerbench river postgres://… [CONNECTIONS]
 //	peerbench asynq HOST:PORT
 //
 // It reads one JSON request per line from standard input, and writes one reply per line. The benchmark takes the time
@@ -20,7 +20,8 @@
 // A reply has the number of "jobs" that were stored, run or counted. After an error the program exits.
 //
 // The benchmark itself creates, counts and deletes Holdfast's queue. Its "open" has the "url" of the queue's leader, and
-// "mixed" if jobs in bulk get random priorities, tenants and keys.
+// "mixed" if jobs in bulk get random priorities, tenants and keys. With "steps", the jobs are workflows of that many steps.
+// With "clients", single jobs are enqueued through that many connections, each by one caller at a time.
 //
 // It is a module of its own, so that the libraries are no dependencies of Holdfast.
 package main

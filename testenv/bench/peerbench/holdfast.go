@@ -27,6 +27,10 @@ type holdfastSystem struct {
 	conn   *nats.Conn
 	client *holdfast.Client
 	task   *holdfast.Task[string, any]
+	steps  int // of a workflow
+
+	conns []*nats.Conn          // of the separate clients
+	idle  chan *holdfast.Client // the separate clients without a caller; nil if the callers share client
 
 	mu     sync.Mutex
 	labels *rand.Rand // nil unless the jobs are mixed
@@ -36,6 +40,10 @@ func (s *holdfastSystem) reset(_ context.Context, req *request) (_ string, err e
 	if s.conn != nil {
 		s.conn.Close()
 	}
+	for _, conn := range s.conns {
+		conn.Close()
+	}
+	s.conns, s.idle = nil, nil
 	if req.Op == "close" {
 		return "", nil
 	}
@@ -46,11 +54,31 @@ func (s *holdfastSystem) reset(_ context.Context, req *request) (_ string, err e
 	if req.Mixed {
 		s.labels = rand.New(rand.NewPCG(1, 1))
 	}
+	s.steps = req.Steps
+	if s.steps > 0 {
+		s.task = holdfast.NewWorkflow[string, any]("JOBS", "bench")
+	}
+	if req.Clients > 0 {
+		s.idle = make(chan *holdfast.Client, req.Clients)
+	}
+	for range req.Clients {
+		conn, err := nats.Connect(req.URL)
+		if err != nil {
+			return "", err
+		}
+		s.conns = append(s.conns, conn)
+		s.idle <- holdfast.New(conn)
+	}
 	return "", nil
 }
 
 func (s *holdfastSystem) enqueue(ctx context.Context, payload string) error {
-	_, err := s.task.Enqueue(ctx, s.client, payload)
+	client := s.client
+	if s.idle != nil {
+		client = <-s.idle
+		defer func() { s.idle <- client }()
+	}
+	_, err := s.task.Enqueue(ctx, client, payload)
 	return err
 }
 
@@ -89,7 +117,12 @@ func (s *holdfastSystem) work(ctx context.Context, handlers int, handle func(str
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(ctx)
-	handler := s.task.Handle(func(_ context.Context, _ *holdfast.Job, payload string) (any, error) {
+	handler := s.task.Handle(func(ctx context.Context, job *holdfast.Job, payload string) (any, error) {
+		for i := range s.steps {
+			if _, err := holdfast.Step(ctx, job, "step"+strconv.Itoa(i), func() (int, error) { return i, nil }); err != nil {
+				return nil, err
+			}
+		}
 		handle(payload)
 		return nil, nil //nolint:nilnil // the task has no result
 	})

@@ -21,6 +21,8 @@ type request struct {
 	Callers  int     `json:"callers"`
 	Payload  int     `json:"payload"`
 	Mixed    bool    `json:"mixed"`
+	Steps    int     `json:"steps"`
+	Clients  int     `json:"clients"`
 	URL      string  `json:"url"`
 }
 

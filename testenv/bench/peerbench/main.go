@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"runtime/debug"
+	"strconv"
 )
 
 // A system is a job library with its server.
@@ -34,9 +35,16 @@ func main() {
 
 func run(ctx context.Context, args []string) (err error) {
 	var l load
+	connections := riverConnections
+	if len(args) == 3 {
+		if connections, err = strconv.Atoi(args[2]); err != nil {
+			return err
+		}
+		args = args[:2]
+	}
 	switch {
 	case len(args) == 2 && args[0] == "river":
-		if l.system, err = newRiver(ctx, args[1]); err != nil {
+		if l.system, err = newRiver(ctx, args[1], int32(connections)); err != nil {
 			return err
 		}
 	case len(args) == 2 && args[0] == "asynq":
@@ -44,7 +52,7 @@ func run(ctx context.Context, args []string) (err error) {
 	case len(args) == 2 && args[0] == "holdfast":
 		l.system = &holdfastSystem{}
 	default:
-		return errors.New("want the arguments `holdfast URL`, `river URL` or `asynq HOST:PORT`")
+		return errors.New("want the arguments `holdfast URL`, `river URL [CONNECTIONS]` or `asynq HOST:PORT`")
 	}
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for {

@@ -35,12 +35,12 @@ type riverSystem struct {
 	producer *river.Client[pgx.Tx]
 }
 
-func newRiver(ctx context.Context, url string) (*riverSystem, error) {
+func newRiver(ctx context.Context, url string, connections int32) (*riverSystem, error) {
 	cfg, err := pgxpool.ParseConfig(url)
 	if err != nil {
 		return nil, err
 	}
-	cfg.MinConns, cfg.MaxConns = riverConnections, riverConnections
+	cfg.MinConns, cfg.MaxConns = connections, connections
 	s := &riverSystem{}
 	if s.pool, err = pgxpool.NewWithConfig(ctx, cfg); err != nil {
 		return nil, err

@@ -1,0 +1,153 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+)
+
+const (
+	// The documents with reports, relative to the module.
+	usersPage   = "docs/reference/benchmarks.md"
+	methodsPage = "docs/contributing/benchmarks.md"
+	// allowedRatio is the share of the baseline's speed that Holdfast must keep.
+	allowedRatio = 0.95
+)
+
+func clusterSection(part string) section {
+	name := "<!-- bench-cluster " + part
+	return section{name + ": begin (replaced by make bench-cluster; do not edit) -->", name + ": end -->"}
+}
+
+// publishedConditions are those that the users' page shows.
+func publishedConditions() []string { return []string{"slow", "jobs", "leader", "none"} }
+
+// clusterResults are the figures by condition.
+type clusterResults map[string]clusterFigures
+
+// lead returns how many times faster Holdfast is than another system.
+func (f clusterFigures) lead(row *clusterRow, other kind) spread {
+	if row.latency {
+		return f[row.name][other].ratioTo(f[row.name][holdfast])
+	}
+	return f[row.name][holdfast].ratioTo(f[row.name][other])
+}
+
+// publish writes the tables that have results to out. With --update, a complete run also replaces both pages' reports.
+func (r clusterResults) publish(c *clusterConfig, heading string, out io.Writer) error {
+	users := joinTables(r.publishTable(), r.ackTable(), r.jobTable())
+	methods := joinTables(r.targetTable(), r.pairedTable())
+	_, err := io.WriteString(out, heading+"\n"+users+methods)
+	if !c.Update || len(r) < len(conditions()) {
+		return err
+	}
+	return errors.Join(err,
+		clusterSection("peers").update(filepath.Join(c.Root, usersPage), []byte(heading+"\n"+users)),
+		clusterSection("baseline").update(filepath.Join(c.Root, methodsPage), []byte(heading+"\n"+methods)))
+}
+
+func joinTables(tables ...*table) (text string) {
+	for _, t := range tables {
+		if len(t.rows) > 0 {
+			text += "\n" + t.String()
+		}
+	}
+	return text
+}
+
+func (r clusterResults) publishTable() *table {
+	t := &table{head: []string{"Publishes of 128 B", "Holdfast", "JetStream always", "Times faster"}}
+	for _, row := range publishRows() {
+		if of := r["slow"][row.name]; of != nil {
+			lead := r["slow"].lead(&row, streamAlways)
+			t.add(row.title, value(of[holdfast].spread()), medianOf(of[streamAlways]), ratio(lead, noiseLow, noiseHigh))
+		}
+	}
+	return t
+}
+
+func (r clusterResults) ackTable() *table {
+	t := &table{head: []string{"Holdfast's ack levels", "`quorum`", "`leader`", "`none`"}}
+	for _, row := range publishRows() {
+		of := func(condition string) string { return value(r[condition][row.name][holdfast].spread()) }
+		if row.latency && (of("leader") != none || of("none") != none) {
+			t.add(row.title, of("slow"), of("leader"), of("none"))
+		}
+	}
+	return t
+}
+
+func (r clusterResults) jobTable() *table {
+	t := &table{head: []string{"Jobs", "Holdfast", "River", "Graphile Worker", "Times faster than the better peer"}}
+	for _, row := range clusterJobRows() {
+		of := r["jobs"][row.name]
+		if of == nil {
+			continue
+		}
+		better := river
+		if of[graphile].spread().median > of[river].spread().median {
+			better = graphile
+		}
+		t.add(row.title, value(of[holdfast].spread()), medianOf(of[river]), medianOf(of[graphile]),
+			ratio(r["jobs"].lead(&row, better), noiseLow, noiseHigh))
+	}
+	return t
+}
+
+// targetTable has the ratios that the project requires on the slow disk.
+func (r clusterResults) targetTable() *table {
+	t := &table{head: []string{"Target", "Ratio", "Required", "Met", "Goal"}}
+	slow, jobs := r["slow"], r["jobs"]
+	if s := slow["pausing"][holdfast].ratioTo(slow["one"][holdfast]); s.n > 0 {
+		t.add("The pausing publishers' median, × one publisher's", value(s), "≤ 2", metCell()[s.median <= 2], "1.5")
+	}
+	pausing := &clusterRow{name: "pausing", latency: true}
+	for _, target := range []struct {
+		title          string
+		lead           spread
+		required, goal float64
+	}{
+		{"The same median, times faster than JetStream always", slow.lead(pausing, streamAlways), 2, 3},
+		{"64 publishers without pauses, × the baseline", slow.lead(&clusterRow{name: "sync-64"}, baseline), 1.5, 2.5},
+		{"Enqueues from 64 clients, × the baseline", jobs.lead(&clusterRow{name: "clients"}, baseline), 1.4, 2.5},
+		{"Jobs on 32 workers, × the baseline", jobs.lead(&clusterRow{name: "workers"}, baseline), 0, 2},
+		{"Workflows on 32 workers, × the baseline", jobs.lead(&clusterRow{name: "workflows"}, baseline), 0, 2},
+	} {
+		if target.lead.n == 0 {
+			continue
+		}
+		required, met := none, none
+		if target.required > 0 {
+			required = fmt.Sprintf("≥ %g", target.required)
+			met = metCell()[target.lead.median >= target.required]
+		}
+		t.add(target.title, value(target.lead), required, met, fmt.Sprint(target.goal))
+	}
+	return t
+}
+
+// pairedTable compares Holdfast with the baseline in every row of every condition.
+func (r clusterResults) pairedTable() *table {
+	t := &table{head: []string{"Condition", "Workload", "Holdfast", "Baseline", "Times faster", "At most 5% slower"}}
+	for _, cond := range conditions() {
+		for _, row := range cond.rows {
+			if of := r[cond.name][row.name]; of != nil {
+				lead := r[cond.name].lead(&row, baseline)
+				t.add(cond.title, row.title, medianOf(of[holdfast]), medianOf(of[baseline]), value(lead), verdict(lead))
+			}
+		}
+	}
+	return t
+}
+
+// verdict tells a regression, which shows in every round, from one that the rounds do not agree on.
+func verdict(lead spread) string {
+	switch {
+	case lead.n == 0:
+		return none
+	case lead.median < allowedRatio && lead.max >= allowedRatio:
+		return "in some rounds"
+	}
+	return metCell()[lead.median >= allowedRatio]
+}
