@@ -134,7 +134,7 @@ class Store:
             if len(value) > (limit := self.connection.max_payload - HEADER_ROOM):
                 raise EncodeError(  # which Celery reports as the failure of the task
                     f"the result is too large: it has {len(value)} bytes, and the server's max_payload allows {limit}; "
-                    "store it elsewhere and return a reference, or raise the server's --nats-max-payload"
+                    "store it elsewhere and return a reference, or raise max_payload in the file of --nats-config"
                 )
             if len(value) > SMALL_MESSAGE:
                 await self.connection.window.wait_for_room()
