@@ -1,10 +1,11 @@
 """The strict test client. The shared suite compares it with the server."""
 
+import asyncio
 from datetime import datetime, timedelta, timezone
 
 import pytest
 
-from holdfast_mq import Holdfast, Job
+from holdfast_mq import Holdfast, Job, PermanentError, Queue
 from holdfast_mq._testing._memory_cron import parse_pattern
 from holdfast_mq.errors import RejectedError
 from holdfast_mq.testing import TestClient
@@ -55,3 +56,32 @@ def test_a_pattern_follows_its_zone() -> None:
     for expected in ("03-29 07:30", "04-01 06:30", "04-05 06:30"):
         time = pattern(time) or time
         assert f"{time:%m-%d %H:%M}" == expected
+
+
+def test_a_handle_redrives_only_its_job(queue: Queue, memory: TestClient) -> None:
+    charged, in_stock = [], False
+
+    @queue.workflow("ship")
+    def ship(job: Job, number: int) -> int:
+        job.step("charge", charged.append, number)
+        if not in_stock:
+            raise PermanentError("no stock")
+        return number
+
+    first, second, third = [ship.using(unique=str(number)).enqueue(number) for number in (1, 2, 3)]
+    with pytest.raises(RejectedError, match="job 1 of Q is ready, not dead"):
+        first.redrive()
+    for _ in range(3):
+        with pytest.raises(PermanentError):
+            memory.drain()
+    in_stock = True
+    asyncio.run(second.aredrive())
+    memory.drain()
+    assert (first.info().state, second.result(), charged) == ("dead", 2, [1, 2, 3])
+
+    ship.using(unique="3").enqueue(3)
+    with pytest.raises(RejectedError, match="not redriven: another job has its ID or unique name"):
+        third.redrive()
+    queue.purge(state="dead")
+    with pytest.raises(RejectedError, match="has no dead letter"):
+        first.redrive()

@@ -17,6 +17,7 @@ from ._codec._changes import Guard
 from ._runtime import _clock as time
 from ._runtime import _compat, _io
 from ._transport._endpoint import NO_WORKFLOWS, Endpoint
+from ._transport._redrive import redrive_job
 from ._transport._results import failure, result_of
 from ._transport._waits import POLL, Waits
 from ._transport._wire import Duration, duration, seconds
@@ -183,6 +184,17 @@ class Handle(Generic[R_co]):
         """Like `run_now`, for asyncio."""
         await _io.acall(self._request("RUN"))
 
+    def redrive(self) -> None:
+        """Give the dead job new attempts. It keeps its ID and its saved steps, and this handle follows it.
+
+        Raises RejectedError if the job is not dead, its dead letter is gone, or `Queue.redrive` would skip it.
+        """
+        _io.call(self._redrive())
+
+    async def aredrive(self) -> None:
+        """Like `redrive`, for asyncio."""
+        await _io.acall(self._redrive())
+
     def signal(self, name: str, value: object = True) -> bool:
         """Give the job a value for `Job.wait_for`, before or during that wait. Return False if the name has one already."""
         return not _io.call(self._request("SIGNAL", name=name, value=self._encode("signal", name, value))).get("duplicate")
@@ -206,6 +218,9 @@ class Handle(Generic[R_co]):
             return base64.b64encode(_codec.encode_signal(value, self._guard, what)).decode()
         except ValueError as error:
             raise InvalidError(f"{what} is not JSON that restores it: {error}") from None
+
+    async def _redrive(self) -> None:
+        await redrive_job(self._queue._endpoint, await self._request("INFO"))
 
     async def _send(self, topic: str, value: str, id: str | None) -> bool:
         message_id = secrets.token_hex(12) if id is None else str(id)

@@ -403,6 +403,7 @@ class Memory(Connection):
             "errors": [{"text": text} for text in job.errors[:-1]]
             + [{"text": text, "fields": job.error_fields} for text in job.errors[-1:]],
             "reason": job.reason,
+            "dead_seq": state == "dead" and job.seq,
             "waiting_for_signal": next((s for wait in journal.waits for s in wait.get("signals", ())), job.awaited_signal),
             "journal": journal.lines and {"lines": b"".join(journal.lines).decode()},
             "unread": journal.count_unread(),
@@ -514,18 +515,20 @@ class Memory(Connection):
             job.journal.run_now(self.now)
         job.due, job.awaited = self.now, []
 
-    def _revive(self, job: Record) -> bool:
+    def _revive(self, job: Record) -> str | None:
         unique = job.scoped("Holdfast-Unique")
         names = [name for name in (job.scoped("Holdfast-Id"), unique and (*unique, job.subject)) if name]
-        if any(not self._named[name].ended for name in names) or any(other.failure_of is job for other in self.jobs):
-            return False
+        if any(other.failure_of is job for other in self.jobs):
+            return "failure_task"
+        if any(not self._named[name].ended for name in names):
+            return "duplicate"
         job.state, job.reason, job.failures, job.due, job.end_time = "ready", "", 0, self.now, math.inf
         self._named.update(dict.fromkeys(names, job))
         if key := job.scoped("Holdfast-Key"):
             self._keys[key].append(job)
         if job.journal.lines:
             job.journal.note(self.now, kind="redrive")
-        return True
+        return None
 
     def _cancel_one(self, job: Record, reason: str = "") -> None:
         if self.strict and job.lease and job.state == "running":

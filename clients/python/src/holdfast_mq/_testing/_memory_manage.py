@@ -26,8 +26,8 @@ class MemoryManagement:
     schedules: MemorySchedules
     info: Callable[[Record], Json]
     cancel: Callable[[Record], None]
-    revive: Callable[[Record], bool]
-    """Makes a dead job ready, unless a redrive would skip it."""
+    revive: Callable[[Record], str | None]
+    """Makes a dead job ready, or returns the reason for which a redrive skips it."""
     paused: dict[str, bool] = field(default_factory=dict)
     _deleted_letters: set[Record] = field(default_factory=set)
 
@@ -46,8 +46,9 @@ class MemoryManagement:
                     (self._deleted_letters.add if job.ended else self.cancel)(job)
                 return {"changed": len(request["seqs"])}
             case "REDRIVE":
-                revived = [self.revive(job) for job in self._select(queue, request | _LETTERS)]
-                return {"redriven": revived.count(True), "skipped": revived.count(False)}
+                letters = [job for job in self._select(queue, request | _LETTERS) if request.get("seq", job.seq) == job.seq]
+                skipped = Counter(filter(None, map(self.revive, letters)))
+                return {"redriven": len(letters) - skipped.total(), "skipped": skipped.total(), "skipped_for": skipped}
         return self._list(queue, request)
 
     def _list(self, queue: str, request: Json) -> Json:

@@ -1,0 +1,66 @@
+"""Redrives one dead job. It runs on the loop of `_io`."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from typing import Any
+
+from .._runtime import _clock as time
+from ..errors import RejectedError, ServerTooOldError
+from ._connection import backoff
+from ._endpoint import NO_MANAGEMENT, Endpoint
+
+_CAUSES = {
+    "duplicate": "another job has its ID or unique name",
+    "failure_task": "its failure task may have undone its steps",
+    "handled": "its parent has handled the failure",
+}
+
+
+async def redrive_job(endpoint: Endpoint, job: dict[str, Any]) -> None:
+    """Give the job with this info new attempts. It also succeeds if another request has done so meanwhile."""
+    seq, name = job["seq"], f"job {job['seq']} of {endpoint.name}"
+    deadline = time.monotonic() + endpoint.connection.settings.timeout
+    for tries in itertools.count():
+        if job["state"] != "dead":
+            raise RejectedError(f"{name} is {job['state']}, not dead; only a dead job can be redriven")
+        obstacle = None
+        if "dead_seq" in job:
+            try:
+                if await _redrive_letter(endpoint, job, name):
+                    return
+            except RejectedError as error:
+                if "another redrive of" not in str(error):  # the server runs one at a time in each queue
+                    raise
+                obstacle = error
+        elif "ended" not in job:  # a job is dead a moment before its letter is stored
+            remedy = f"`holdfast queue info {endpoint.name}` says why"
+            obstacle = RejectedError(f"{name} has not reached the dead-letter stream; {remedy}")
+        if obstacle:
+            if time.monotonic() >= deadline:
+                raise obstacle
+            await asyncio.sleep(backoff(tries))
+        job = await endpoint.request("INFO", {"seq": seq, "follow": True})
+        if job["seq"] != seq:
+            return
+        if not obstacle:
+            raise RejectedError(f"{name} has no dead letter: it was deleted or has expired; enqueue the job again")
+
+
+async def _redrive_letter(endpoint: Endpoint, job: dict[str, Any], name: str) -> bool:
+    """Return False if the job's letter does not exist."""
+    letter = job["dead_seq"]
+    try:
+        page = await endpoint.request("LIST", {"view": "ended", "state": "dead", "from": letter, "limit": 1})
+    except ServerTooOldError:
+        raise ServerTooOldError(NO_MANAGEMENT) from None
+    # A dead-letter stream that was deleted and created again may have given the sequence to another job's letter.
+    if not any((found["seq"], found.get("dead_seq")) == (job["seq"], letter) for found in page["jobs"]):
+        return False
+    reply = await endpoint.request("REDRIVE", {"seq": letter}, api="STREAM")
+    if reply["skipped"] and not reply["redriven"]:
+        reason = next(iter(reply.get("skipped_for") or ()), "the queue did not accept it")
+        remedy = f"`holdfast queue redrive {endpoint.name} --seq {letter}` names the remedy"
+        raise RejectedError(f"{name} was not redriven: {_CAUSES.get(reason, reason)}; {remedy}")
+    return bool(reply["redriven"])
