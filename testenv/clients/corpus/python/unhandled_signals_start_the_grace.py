@@ -3,7 +3,7 @@
 # Output:
 # the application got SIGUSR1
 # the job finished in attempt 1
-# exit code 0
+# exit code 1
 import faulthandler
 import os
 import signal

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import atexit
+import contextlib
 import os
+import signal
 import sys
 import threading
 from collections.abc import Callable
@@ -53,6 +55,27 @@ def ensure_exit(code: int, patience: float = EXIT_TIME, grace_end: Callable[[], 
     # The public atexit runs too late: after the interpreter has joined all threads.
     threading._register_atexit(before_joins)  # type: ignore[attr-defined]
     threading.Thread(target=watch, name="holdfast-exit", daemon=True).start()
+
+
+def exit_with_signal(number: int) -> None:
+    """Have the process end as if this signal had killed it, but only after its threads and its exit handlers."""
+    pid = os.getpid()
+
+    def before_joins() -> None:
+        if os.getpid() == pid:
+            signal.signal(number, signal.SIG_DFL)
+            atexit.register(finish)  # the newest exit handler runs first
+
+    def finish() -> None:
+        atexit.unregister(finish)
+        atexit._run_exitfuncs()
+        for stream in (sys.stdout, sys.stderr):
+            with contextlib.suppress(Exception):  # after SIGHUP, the terminal may be gone
+                stream.flush()
+        signal.raise_signal(number)
+        os._exit(128 + number)  # the first process of a container ignores its own signal
+
+    threading._register_atexit(before_joins)  # type: ignore[attr-defined]
 
 
 def _awaited_threads() -> list[threading.Thread]:

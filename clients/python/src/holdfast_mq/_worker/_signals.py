@@ -12,7 +12,7 @@ from types import FrameType
 from typing import Any
 
 from .._runtime import _clock as time
-from ._exit import EXIT_TIME, ensure_exit
+from ._exit import EXIT_TIME, ensure_exit, exit_with_signal
 
 REPEAT_TIME = 1.0  # a launcher may forward a signal that the whole process group has received
 HANDLED_EXIT_TIME = 30.0  # EXIT_TIME if the application has a signal handler, which may have told its threads to finish
@@ -54,6 +54,8 @@ class StopSignals:
         self._active = False
         if not self._is_repeat():  # otherwise a forwarded copy could still kill the code behind the block
             self._restore()
+        if self.number in APPLICATION_SIGNALS:  # a service manager may restart the worker only after such an exit
+            exit_with_signal(self.number)
         if self.number:
             handler = self.previous[self.number]
             handled = callable(handler) and handler is not signal.default_int_handler
