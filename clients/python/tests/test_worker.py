@@ -206,6 +206,6 @@ def test_reload_sees_only_the_sources_of_the_application(tmp_path: Path) -> None
 def test_the_probe_of_a_failed_worker_does_not_stay_live(queue: Queue) -> None:
     queue.task("t")(lambda: None)
     queue.on_start(lambda: 1 / 0)
-    with pytest.raises(ZeroDivisionError), queue.worker(health_listen="127.0.0.1:0"):
+    with pytest.raises(ZeroDivisionError), queue.worker(health_listen="127.0.0.1:0", keep_health_port=True):
         pass
     assert not _health._listeners

@@ -1,4 +1,5 @@
-# A program that stops its worker and starts another stays live meanwhile. Closing the client frees the port.
+# With keep_health_port, a program that stops its worker and starts another stays live meanwhile.
+# Closing the client frees the port.
 # Since: 0.6.0
 # Output:
 # running: live 200
@@ -26,7 +27,7 @@ def status(path: str) -> int:
 
 
 for host in ("127.0.0.1", "localhost"):
-    with queue.worker(health_listen=f"{host}:{port}"):
+    with queue.worker(health_listen=f"{host}:{port}", keep_health_port=True):
         print("running: live", status("/livez"))
     print("stopped: live", status("/livez"), "ready", status("/readyz"))
 client.close()

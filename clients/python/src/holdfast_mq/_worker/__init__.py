@@ -26,7 +26,9 @@ class Worker:
 
     def __init__(self, queue: Registry, *, on_error: ErrorHook | None = None, **options: Unpack[WorkerOptions]) -> None:
         engine = Engine(queue, options, on_error=on_error)
-        self._group, self._leases = Group([engine], options.get("health_listen"), queue._probes), engine.leases
+        kept_probes = queue._probes if options.get("keep_health_port") else None
+        self._group = Group([engine], options.get("health_listen"), kept_probes)
+        self._leases = engine.leases
 
     @property
     def concurrency(self) -> int:

@@ -55,6 +55,8 @@ class WorkerOptions(TypedDict, total=False):
     """What job info shows as the worker. The default is the client's name, or the host and process ID."""
     health_listen: str | None
     """Serve /readyz and /livez on this HOST:PORT or :PORT. The workers of a process can share one address."""
+    keep_health_port: bool
+    """After a stop without an error, stay live there until the next worker starts or the client is closed."""
 
 
 def check_concurrency(jobs: int) -> int:
@@ -76,6 +78,8 @@ class Engine:
         self._service = service = options.get("service")
         if address := options.get("health_listen"):
             parse_address(address)
+        elif options.get("keep_health_port"):
+            raise InvalidError("keep_health_port needs health_listen")
         self._queue, self._handlers, self._fallback = queue, queue._handlers, fallback
         if not self._handlers and not fallback:
             raise InvalidError(f"the queue {queue.name} has no tasks; import the modules that define them first")
