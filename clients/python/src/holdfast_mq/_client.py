@@ -347,8 +347,8 @@ class Queue(Management):
     def work(self, *, on_error: _ErrorHook | None = None, **options: Unpack[WorkerOptions]) -> None:
         """Run this queue's jobs until SIGTERM or Ctrl-C, and then shut down gracefully.
 
-        The options are `concurrency` (10), `grace` (25 s), `service`, `name`, `health_listen` and `keep_health_port`.
-        `on_error` is called after each failed attempt, and with None for a problem of the worker itself.
+        The options are `concurrency` (10), `grace` (25 s), `service`, `name`, `health_listen`, `keep_health_port` and
+        `kill_subprocesses`. `on_error` is called after each failed attempt, and with None for a problem of the worker.
         """
         self.worker(on_error=on_error, **options).run()
 

@@ -337,7 +337,11 @@ class Supervisor:
 
     def _end_subprocesses(self, child: Child) -> None:
         status = child.status
-        if status.mark and (status.unfinished or not status.drained) and (count := _subprocesses.terminate(status.mark)):
+        if not status.mark or (status.drained and not status.unfinished):
+            return
+        if not self._flags.kill_subprocesses:
+            _subprocesses.warn_of_survivors(status.mark, "--kill-subprocesses")
+        elif count := _subprocesses.terminate(status.mark):
             log.warning("ended the subprocesses (%d) that %s left behind with unfinished handlers", count, child)
 
     def _handle_exit(self, child: Child, code: int) -> None:

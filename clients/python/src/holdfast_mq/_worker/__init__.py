@@ -6,9 +6,11 @@ passes each to a thread or to the event loop of `_loop`. There `_run` calls the 
 
 from __future__ import annotations
 
+import threading
 from typing import TYPE_CHECKING
 
 from .._transport._wire import Duration, seconds
+from ..errors import InvalidError
 from ._engine import Engine, ErrorHook, WorkerOptions, check_concurrency
 from ._group import Group
 from ._handler import Registry
@@ -27,7 +29,8 @@ class Worker:
     def __init__(self, queue: Registry, *, on_error: ErrorHook | None = None, **options: Unpack[WorkerOptions]) -> None:
         engine = Engine(queue, options, on_error=on_error)
         kept_probes = queue._probes if options.get("keep_health_port") else None
-        self._group = Group([engine], options.get("health_listen"), kept_probes)
+        self._kills = options.get("kill_subprocesses", False)
+        self._group = Group([engine], options.get("health_listen"), kept_probes, kill_subprocesses=self._kills)
         self._leases = engine.leases
 
     @property
@@ -53,9 +56,12 @@ class Worker:
 
         In the main thread, it raises HoldfastError if handlers that ignore their timeouts keep the worker from all work.
         """
+        if threading.current_thread() is not threading.main_thread():
+            self._check_background_options()
         self._group.run()
 
     def __enter__(self) -> Worker:
+        self._check_background_options()
         self._group.open()
         self._group.start()
         return self
@@ -65,6 +71,7 @@ class Worker:
         self._group.close()
 
     async def __aenter__(self) -> Worker:
+        self._check_background_options()
         await self._group.aopen()
         self._group.start()
         return self
@@ -72,3 +79,7 @@ class Worker:
     async def __aexit__(self, *_: object) -> None:
         self.stop()
         await self._group.aclose()
+
+    def _check_background_options(self) -> None:
+        if self._kills:
+            raise InvalidError("kill_subprocesses needs a worker that owns its process; use queue.work() in the main thread")

@@ -31,9 +31,11 @@ class Group:
         kept_probes: KeptProbes | None = None,
         *,
         supervised: bool = False,
+        kill_subprocesses: bool = False,
     ) -> None:
         self.engines, self.supervised = engines, supervised
         self._address, self._kept_probes = health_listen, kept_probes
+        self._kill_subprocesses = kill_subprocesses
         self.signals: StopSignals | None = None
         self.mark: int | None = None
         """The mark of the subprocesses, if the workers run in the main thread."""
@@ -117,7 +119,7 @@ class Group:
                     may_exit = False
                 poll()
             if self.mark and not self.supervised and any(engine.leases.unfinished for engine in self.engines):
-                _subprocesses.kill_at_exit(self.mark)
+                _subprocesses.check_at_exit(self.mark, kill=self._kill_subprocesses)
             self.close()
 
     def _loop_of(self, hook: Hook) -> asyncio.AbstractEventLoop:
