@@ -10,7 +10,7 @@
     orders.work(concurrency=8)                      # in a worker
 
 A method that waits for the server has a twin for asyncio whose name starts with `a`, such as `aenqueue`.
-`holdfast_mq.errors` has the exceptions, `holdfast_mq.testing` the test client, and `holdfast_mq.otel` tracing.
+`holdfast_mq.errors` has the exceptions, `holdfast_mq.testing` the test client and node, and `holdfast_mq.otel` tracing.
 `holdfast_mq.celery` is a broker for Celery, and `holdfast_mq.django` a backend for `django.tasks`.
 """
 

@@ -12,7 +12,7 @@ import secrets
 import weakref
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
 
 from . import _codec
 from ._codec._changes import Guard
@@ -83,6 +83,7 @@ class Holdfast:
     """
 
     _stand_in: Memory | None = None  # the test client sets it on one instance, or on the class
+    _redirect: ClassVar[Callable[[Holdfast], Connection] | None] = None  # a test node supplies all connections
 
     def __init__(
         self,
@@ -147,6 +148,8 @@ class Holdfast:
     def _connection(self) -> Connection:
         if self._stand_in:
             return self._stand_in
+        if Holdfast._redirect:
+            return Holdfast._redirect(self)
         if (own := self._own) is None or own.loop is not _io.loop():
             with _io.lock():
                 if (own := self._own) is None or own.loop is not _io.loop():

@@ -1,13 +1,18 @@
-"""Tests without a server. With pytest, the fixture `holdfast` is an active `TestClient`."""
+"""Tests in memory or on a real node.
+
+With pytest, the fixture `holdfast` is an active `TestClient`, and `holdfast_node` is an active `TestNode`.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import contextlib
 import contextvars
 import math
+import os
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from ._client import Holdfast
@@ -15,16 +20,19 @@ from ._handle import Info, to_info
 from ._runtime import _compat, _io
 from ._task import Task
 from ._testing._memory import Memory
+from ._testing._node import DevNode
+from ._transport._connection import Connection
 from ._transport._endings import SUCCEEDED, UNREAD, Unreadable, describe_job, describe_put_off, log_unread, split_success
 from ._transport._lease import Cause
 from ._transport._replies import TOO_LARGE
+from ._transport._settings import VARIABLES, Settings
 from ._transport._wire import Duration, milliseconds, seconds
 from ._worker import _run
 from ._worker._handler import Handler, Run
 from ._workflow._failures import describe
 from .errors import HoldfastError, PermanentError
 
-__all__ = ["TestClient"]
+__all__ = ["TestClient", "TestNode"]
 
 _MAX_RUNS = 10_000
 
@@ -163,3 +171,74 @@ class TestClient:
             _io.log.warning("%s", describe_put_off(name, error))
         elif error and (not memory.strict or record.state == "dead"):
             raise error
+
+
+class TestNode:
+    """Runs a real, empty node while its `with` block lasts, and connects every client in the process to it.
+
+    A client's own address and credentials do not apply meanwhile. For subprocesses, NATS_URL names the node, and the other
+    variables of a connection are unset. Time is real, and jobs need a worker: `with queue.worker(): ...`.
+
+    The server is the one in HOLDFAST_BINARY, or else that of the package holdfast-mq-server, or else `holdfast` on PATH.
+    """
+
+    __test__ = False  # for pytest
+
+    url: str
+    """The node's address for clients."""
+    console: str
+    """The address of its web console."""
+
+    def __enter__(self) -> TestNode:
+        with contextlib.ExitStack() as stack:
+            node = DevNode()
+            stack.callback(node.stop)
+            self.url, self.console = node.url, node.console
+            self._connections: dict[Holdfast, Connection] = {}
+            stack.enter_context(_only_nats_url(self.url))
+            stack.enter_context(_redirected(self._connection_of))
+            stack.callback(self._disconnect)
+            self._cleanup = stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._cleanup.close()
+
+    def _connection_of(self, client: Holdfast) -> Connection:
+        with _io.lock():
+            connection = self._connections.get(client)
+            if connection is None or connection.loop is not _io.loop():  # a forked process needs its own
+                settings = Settings(self.url, name=client._settings.name, timeout=client._settings.timeout)
+                connection = self._connections[client] = Connection(settings)
+            return connection
+
+    def _disconnect(self) -> None:
+        """Stop the workers that the test has left running, which would otherwise wait for this node for ever."""
+        for client, connection in list(self._connections.items()):
+            workers = [worker for worker in list(client._workers) if worker.endpoint.connection is connection]
+            for worker in workers:
+                worker.stop(0)
+            concurrent.futures.wait([worker.start() for worker in workers])
+            _io.call(connection.close())
+
+
+@contextlib.contextmanager
+def _redirected(connection_of: Callable[[Holdfast], Connection]) -> Iterator[None]:
+    previous = Holdfast._redirect, Holdfast._stand_in
+    Holdfast._redirect = connection_of
+    Holdfast._stand_in = None  # a test client, such as that of an autouse fixture, would take the jobs
+    try:
+        yield
+    finally:
+        Holdfast._redirect, Holdfast._stand_in = previous
+
+
+@contextlib.contextmanager
+def _only_nats_url(url: str) -> Iterator[None]:
+    previous = {name: os.environ.pop(name) for name in VARIABLES if name in os.environ}
+    os.environ["NATS_URL"] = url
+    try:
+        yield
+    finally:
+        os.environ.pop("NATS_URL", None)
+        os.environ.update(previous)

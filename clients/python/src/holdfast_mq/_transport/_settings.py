@@ -6,7 +6,7 @@ import os
 import re
 import socket
 import ssl
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
@@ -105,6 +105,9 @@ class Settings:
             kind = InvalidError if isinstance(error, FileNotFoundError) else OSError
             raise kind(f"reading the certificate files {files}: {error}") from None
         return context
+
+
+VARIABLES = [f"NATS_{field.name.upper()}" for field in fields(Settings) if field.name not in ("name", "timeout")]
 
 
 def _variable(name: str) -> str | None:
