@@ -16,10 +16,10 @@ const fastBatchSuffix = ".$FI"
 // FastBatchReply returns the client's reply subject if the message belongs to a fast batch, and otherwise "". Behind a
 // service import, that subject is in Nats-Request-Info.
 func (o *Op) FastBatchReply() string {
-	if strings.HasSuffix(o.reply, fastBatchSuffix) {
-		return o.reply
+	if strings.HasSuffix(o.replySubject, fastBatchSuffix) {
+		return o.replySubject
 	}
-	if !o.h.RequestInfo {
+	if !o.parsed.RequestInfo {
 		return ""
 	}
 	return importedFastBatchReply(o.header)
@@ -40,14 +40,14 @@ func importedFastBatchReply(header []byte) string {
 }
 
 // Headers returns the message's parsed headers, which must not be changed.
-func (o *Op) Headers() *jsapi.PublishHeaders { return o.h }
+func (o *Op) Headers() *jsapi.PublishHeaders { return o.parsed }
 
 // JoinBatch makes the publish a part of a batch, which sends the replies in its place. It returns the errors that
 // JetStream reports when such a message arrives. s is nil if the stream is being deleted.
 func (o *Op) JoinBatch(s *plan.Stream) *jsapi.Error {
 	err := o.joinBatch(s)
 	if err != nil {
-		o.noteRefused()
+		o.reportEarlyRejection()
 		o.target.countRejected(1, o.subject, err)
 	}
 	return err
@@ -55,7 +55,7 @@ func (o *Op) JoinBatch(s *plan.Stream) *jsapi.Error {
 
 func (o *Op) joinBatch(s *plan.Stream) *jsapi.Error {
 	o.batched, o.replied = true, true
-	if o.h.RequiredLevel != nil {
+	if o.parsed.RequiredLevel != nil {
 		o.header = jsapi.HeaderRemove(o.header, jsapi.HdrRequiredLevel)
 	}
 	switch t := o.target; {
@@ -65,18 +65,18 @@ func (o *Op) joinBatch(s *plan.Stream) *jsapi.Error {
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
 	o.stripHeaders()
-	if err := o.target.admit(s, plan.StoredSize(o.subject, o.header, o.payload)); err != nil {
+	if err := o.target.admitBatchBytes(s, plan.StoredSize(o.subject, o.header, o.payload)); err != nil {
 		return err
 	}
-	o.meter(s) // nothing is stored yet
+	o.updateQuota(s) // nothing is stored yet
 	if n := int(o.target.Config.MaxMsgSize); n >= 0 && len(o.header)+len(o.payload) > n {
 		return jsapi.NewError(jsapi.CodeStreamMessageExceedsMaximum)
 	}
 	return nil
 }
 
-// admit checks the disk space and the quotas for size bytes of a batch, and charges them; see quota.Meter.Admit.
-func (t *Target) admit(s *plan.Stream, size uint64) *jsapi.Error {
+// admitBatchBytes checks the disk space and the quotas for size bytes of a batch, and charges them; see quota.Meter.Admit.
+func (t *Target) admitBatchBytes(s *plan.Stream, size uint64) *jsapi.Error {
 	if t.Full != nil && t.Full() {
 		return jsapi.ErrLowDiskSpace()
 	}
@@ -89,7 +89,7 @@ func (t *Target) admit(s *plan.Stream, size uint64) *jsapi.Error {
 // Result returns the outcome of the last Plan.
 func (o *Op) Result() (jsapi.PubAck, *jsapi.Error) { return o.ack, o.err }
 
-// message returns the subject, header and payload that the publish would store.
-func (o *Op) message() *record.Message {
+// asMessage returns the subject, header and payload that the publish would store.
+func (o *Op) asMessage() *record.Message {
 	return &record.Message{Subject: o.subject, Header: o.header, Payload: o.payload}
 }

@@ -14,8 +14,8 @@ import (
 // MaxRecord is the largest message a stream stores, headers and subject included.
 const MaxRecord = 32 << 20
 
-// traceDest is the header that asks the server to trace a message.
-const traceDest = "Nats-Trace-Dest"
+// hdrTraceDest is the header that asks the server to trace a message.
+const hdrTraceDest = "Nats-Trace-Dest"
 
 // checkMessage judges what the message and the configuration alone decide, and
 // takes out what is never stored.
@@ -28,10 +28,10 @@ func (o *Op) checkMessage() *jsapi.Error {
 			return e
 		}
 	}
-	return o.checkForm()
+	return o.checkSubjectAndHeaders()
 }
 
-func (o *Op) checkForm() *jsapi.Error {
+func (o *Op) checkSubjectAndHeaders() *jsapi.Error {
 	cfg := o.target.Config
 	if plan.StoredSize(o.subject, o.header, o.payload) > MaxRecord || len(o.subject) > record.MaxSubject {
 		return jsapi.ErrStoreFailed(jsapi.TextMsgTooLarge)
@@ -46,7 +46,7 @@ func (o *Op) checkForm() *jsapi.Error {
 		return jsapi.NewError(jsapi.CodeBatchPublishDisabled)
 	}
 	if len(o.header) > 0 {
-		if e := o.checkJobBlock(); e != nil {
+		if e := o.checkJobHeaderBlock(); e != nil {
 			return e
 		}
 		o.stripHeaders()
@@ -54,54 +54,54 @@ func (o *Op) checkForm() *jsapi.Error {
 	if n := int(cfg.MaxMsgSize); n >= 0 && len(o.header)+len(o.payload) > n {
 		return jsapi.NewError(jsapi.CodeStreamMessageExceedsMaximum)
 	}
-	if len(o.h.BatchID) > 0 && !o.batched {
+	if len(o.parsed.BatchID) > 0 && !o.batched {
 		return jsapi.NewError(jsapi.CodeAtomicPublishDisabled)
 	}
 	if len(o.header) > jsapi.MaxHeaderLen {
 		return jsapi.NewError(jsapi.CodeStreamHeaderExceedsMaximum)
 	}
 	if len(o.header) == 0 {
-		return o.resolve()
+		return o.resolveAckLevel()
 	}
-	if e := o.checkRare(); e != nil {
+	if e := o.checkFeatureHeaders(); e != nil {
 		return e
 	}
-	return o.resolve()
+	return o.resolveAckLevel()
 }
 
 // stripHeaders takes out what is never stored.
 func (o *Op) stripHeaders() {
-	if o.h.RequestInfo {
+	if o.parsed.RequestInfo {
 		o.header = jsapi.HeaderRemove(o.header, jsapi.HdrRequestInfo)
-		o.h.RequestInfo = false
+		o.parsed.RequestInfo = false
 	}
-	if o.h.Status {
+	if o.parsed.Status {
 		o.header = jsapi.StripStatus(o.header)
-		o.h.Status = false
+		o.parsed.Status = false
 	}
-	if dest, _ := jsapi.HeaderGet(o.header, traceDest); len(dest) > 0 { // or every delivery would be traced too
-		o.header = jsapi.HeaderSet(o.header, traceDest, "trace disabled")
+	if dest, _ := jsapi.HeaderGet(o.header, hdrTraceDest); len(dest) > 0 { // or every delivery would be traced too
+		o.header = jsapi.HeaderSet(o.header, hdrTraceDest, "trace disabled")
 	}
 }
 
-// resolve finds the ack level.
-func (o *Op) resolve() (err *jsapi.Error) {
-	o.level, err = o.target.Levels.Resolve(o.h.HoldfastAck, o.target.Floor, o.h.NeedsQuorum())
+// resolveAckLevel finds the ack level.
+func (o *Op) resolveAckLevel() (err *jsapi.Error) {
+	o.level, err = o.target.Levels.Resolve(o.parsed.HoldfastAck, o.target.Floor, o.parsed.NeedsQuorum())
 	return err
 }
 
-// checkRare judges the headers of features that change what is stored.
-func (o *Op) checkRare() *jsapi.Error {
-	if len(o.h.Incr) > 0 {
+// checkFeatureHeaders judges the headers of features that change what is stored.
+func (o *Op) checkFeatureHeaders() *jsapi.Error {
+	if len(o.parsed.Incr) > 0 {
 		if err := o.checkIncrement(); err != nil {
 			return err
 		}
 	}
-	if v := o.h.ExpectedStream; len(v) > 0 && string(v) != o.target.Config.Name {
+	if v := o.parsed.ExpectedStream; len(v) > 0 && string(v) != o.target.Config.Name {
 		return jsapi.NewError(jsapi.CodeStreamNotMatch)
 	}
 	// A TTL that is none is found out late, right before the message is stored.
-	if ttl, err := jsapi.ParseTTL(o.h.TTL); err == nil && ttl != 0 && !o.target.Config.AllowMsgTTL {
+	if ttl, err := jsapi.ParseTTL(o.parsed.TTL); err == nil && ttl != 0 && !o.target.Config.AllowMsgTTL {
 		return jsapi.NewError(jsapi.CodeMessageTTLDisabled)
 	}
 	if o.target.jobs != nil {
@@ -110,8 +110,8 @@ func (o *Op) checkRare() *jsapi.Error {
 	return nil
 }
 
-// integer reports whether v is a decimal number of any size, with or without a sign.
-func integer(v []byte) bool {
+// isInteger reports whether v is a decimal number of any size, with or without a sign.
+func isInteger(v []byte) bool {
 	if v[0] == '+' || v[0] == '-' {
 		v = v[1:]
 	}
@@ -123,9 +123,9 @@ func integer(v []byte) bool {
 	return len(v) > 0
 }
 
-// checkPlan judges on the plan state. stop: o.err or a duplicate is the verdict,
+// checkAgainstState judges on the plan state. stop: o.err or a duplicate is the verdict,
 // which rests on the tick returned.
-func (o *Op) checkPlan(s *plan.Stream) (rests uint64, stop bool) {
+func (o *Op) checkAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
 	if len(o.header) > 0 {
 		if o.err = o.checkExpected(s); o.err != nil {
 			return s.Rests(), true
@@ -133,47 +133,47 @@ func (o *Op) checkPlan(s *plan.Stream) (rests uint64, stop bool) {
 		if o.err = o.checkSchedule(s); o.err != nil {
 			return s.Rests(), true
 		}
-		if o.h.StreamSource != nil {
+		if o.parsed.StreamSource != nil {
 			o.err = jsapi.NewError(jsapi.CodeMessageSourceHdrNotAllowed)
 			return 0, true
 		}
 	}
-	if o.duplicate(s) {
+	if o.detectDuplicate(s) {
 		o.checkMember()
 		return s.Rests(), true
 	}
 	if len(o.header) > 0 {
-		if o.err = o.checkLate(s); o.err != nil {
+		if o.err = o.checkAfterDedup(s); o.err != nil {
 			return s.Rests(), true
 		}
 	}
 	if o.target.Config.AllowMsgCounter {
-		if o.err = o.increment(lastMessage(s, o.subject)); o.err != nil {
+		if o.err = o.applyIncrement(lastMessage(s, o.subject)); o.err != nil {
 			return s.Rests(), true
 		}
 	}
 	if o.target.jobs != nil && o.checkJob(s) {
 		return s.Rests(), true
 	}
-	if o.target.Full != nil && !o.planned && o.target.Full() {
+	if o.target.Full != nil && !o.wasPlanned && o.target.Full() {
 		o.err = jsapi.ErrLowDiskSpace()
 		return 0, true
 	}
-	if o.err = o.checkRoom(s); o.err != nil {
+	if o.err = o.checkQuotaAndLimits(s); o.err != nil {
 		return s.Rests(), true
 	}
 	return 0, false
 }
 
 func (o *Op) checkExpected(s *plan.Stream) *jsapi.Error {
-	if want, ok := o.h.ExpectedLastSubjectSeq(); ok {
-		if got := lastOf(s, o.expectedSubject()); got != want {
+	if want, ok := o.parsed.ExpectedLastSubjectSeq(); ok {
+		if got := lastSeqMatching(s, o.expectedSubject()); got != want {
 			return jsapi.ErrWrongLastSequence(got)
 		}
-	} else if len(o.h.ExpectedLastSubject) > 0 {
+	} else if len(o.parsed.ExpectedLastSubject) > 0 {
 		return jsapi.NewError(jsapi.CodeStreamExpectedLastSeqPerSubjectInvalid)
 	}
-	if want, ok := o.h.ExpectedLastSeq(); ok && want != s.State().LastSeq {
+	if want, ok := o.parsed.ExpectedLastSeq(); ok && want != s.State().LastSeq {
 		return jsapi.ErrWrongLastSequence(s.State().LastSeq)
 	}
 	return nil
@@ -181,14 +181,14 @@ func (o *Op) checkExpected(s *plan.Stream) *jsapi.Error {
 
 // expectedSubject returns the subject or filter that Nats-Expected-Last-Subject-Sequence is about.
 func (o *Op) expectedSubject() string {
-	if len(o.h.ExpectedLastSubject) > 0 {
-		return string(o.h.ExpectedLastSubject)
+	if len(o.parsed.ExpectedLastSubject) > 0 {
+		return string(o.parsed.ExpectedLastSubject)
 	}
 	return o.subject
 }
 
-// lastOf returns the sequence of the last message whose subject matches filter, 0 if none.
-func lastOf(s *plan.Stream, filter string) uint64 {
+// lastSeqMatching returns the sequence of the last message whose subject matches filter, 0 if none.
+func lastSeqMatching(s *plan.Stream, filter string) uint64 {
 	if !jsapi.HasWildcards(filter) {
 		return s.SubjectStat(filter).Last
 	}
@@ -208,12 +208,12 @@ func DedupKey(id []byte) string {
 	if len(id) <= command.MaxMsgID {
 		return string(id)
 	}
-	return digest(id)
+	return digestID(id)
 }
 
-func (o *Op) duplicate(s *plan.Stream) bool {
+func (o *Op) detectDuplicate(s *plan.Stream) bool {
 	window := int64(o.target.Config.Duplicates)
-	if len(o.h.MsgID) == 0 || window <= 0 {
+	if len(o.parsed.MsgID) == 0 || window <= 0 {
 		return false
 	}
 	seq, at, ok := o.findID(s)
@@ -224,22 +224,22 @@ func (o *Op) duplicate(s *plan.Stream) bool {
 	return true
 }
 
-func (o *Op) checkLate(s *plan.Stream) *jsapi.Error {
-	if want := o.h.ExpectedLastMsgID; len(want) > 0 {
+func (o *Op) checkAfterDedup(s *plan.Stream) *jsapi.Error {
+	if want := o.parsed.ExpectedLastMsgID; len(want) > 0 {
 		if got := o.target.lastMsgID(s); got != string(want) && got != DedupKey(want) {
 			return jsapi.ErrWrongLastMsgID(got)
 		}
 	}
-	if len(o.h.Rollup) > 0 {
+	if len(o.parsed.Rollup) > 0 {
 		if !o.target.allowsRollups() {
 			return jsapi.NewError(jsapi.CodeStreamRollupFailed, "rollup not permitted")
 		}
-		if _, ok := o.h.RollupKind(); !ok {
-			value := strings.ToLower(string(o.h.Rollup))
+		if _, ok := o.parsed.RollupKind(); !ok {
+			value := strings.ToLower(string(o.parsed.Rollup))
 			return jsapi.NewError(jsapi.CodeStreamRollupFailed, fmt.Sprintf("rollup value invalid: %q", value))
 		}
 	}
-	ttl, err := jsapi.ParseTTL(o.h.TTL)
+	ttl, err := jsapi.ParseTTL(o.parsed.TTL)
 	if err != nil {
 		return err
 	}

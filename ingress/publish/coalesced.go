@@ -29,21 +29,21 @@ type enqueues interface {
 // Coalesced is a message with many jobs of one subject. Each is checked and stored like a publish of its own, and one
 // reply has all outcomes. Only the server can use it.
 type Coalesced struct {
-	message  *Op // holds the reply; its err rejects all jobs
-	recent   enqueues
-	count    int // 0 if the message is malformed
-	fields   coalesce.Fields
-	outcomes []coalesce.Outcome
-	copies   []*pendingCopy
+	message        *Op // holds the reply; its err rejects all jobs
+	recentOutcomes enqueues
+	count          int // 0 if the message is malformed
+	fields         coalesce.Fields
+	outcomes       []coalesce.Outcome
+	toRepublish    []*pendingRepublish
 
 	// The jobs take turns in these, so that each allocates only what the stream keeps.
-	job     Op
-	headers jsapi.PublishHeaders
+	job        Op
+	jobHeaders jsapi.PublishHeaders
 }
 
 // NewCoalesced returns the operation of a coalesced message to a job queue. Its Size is set; the owner sets Arrived.
 func NewCoalesced(target *Target, out Replier, m *record.Message, reply string, recent enqueues) *Coalesced {
-	c := &Coalesced{message: New(target, out, m, reply), recent: recent}
+	c := &Coalesced{message: New(target, out, m, reply), recentOutcomes: recent}
 	count, _ := coalesce.Count(m.Header)
 	fields, err := coalesce.Parse(m.Payload, count, coalesce.EnqueueFields)
 	if err != nil {
@@ -86,14 +86,14 @@ func (c *Coalesced) eachJob() iter.Seq2[int, *Op] {
 		for i := range c.count {
 			headers, payload := fields.Next(), fields.Next()
 			o := &c.job
-			*o = Op{target: m.target, subject: m.subject, replied: true, h: &noHeaders}
+			*o = Op{target: m.target, subject: m.subject, replied: true, parsed: &noHeaders}
 			if len(headers) == 0 {
 				o.payload = bytes.Clone(payload)
 			} else {
 				block := coalesce.AppendBlock(make([]byte, 0, coalesce.BlockOverhead+len(headers)+len(payload)), headers)
-				o.header, o.payload, o.h = slices.Clip(block), block[len(block):], &c.headers
+				o.header, o.payload, o.parsed = slices.Clip(block), block[len(block):], &c.jobHeaders
 				o.payload = append(o.payload, payload...)
-				o.h.Parse(o.header)
+				o.parsed.Parse(o.header)
 			}
 			if !yield(i, o) {
 				return
@@ -111,7 +111,7 @@ func (c *Coalesced) CountUnacked(n *int) { c.message.CountUnacked(n) }
 // Refuse rejects all jobs without planning.
 func (c *Coalesced) Refuse(e *jsapi.Error) {
 	for _, o := range c.eachJob() {
-		o.noteRefused()
+		o.reportEarlyRejection()
 	}
 	if c.count > 0 {
 		c.message.err = e
@@ -123,7 +123,7 @@ func (c *Coalesced) Refuse(e *jsapi.Error) {
 // replyWithError rejects the whole message, unless it has had a reply.
 func (c *Coalesced) replyWithError() {
 	c.message.err = reason.Add(c.message.err)
-	c.message.answer()
+	c.message.sendReply()
 }
 
 // Shed is that of Op.
@@ -135,53 +135,53 @@ func (c *Coalesced) Plan(p *plan.Planner) uint64 {
 	if c.count == 0 {
 		return 0
 	}
-	m.err, c.outcomes, c.copies = nil, nil, nil
+	m.err, c.outcomes, c.toRepublish = nil, nil, nil
 	s, err := p.Open(m.target.ID)
 	if err != nil {
 		m.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	m.planned = true
-	id := c.id()
-	if id != nil {
-		if stored, repeated := c.recent.Get(id); repeated {
-			c.repeat(p, stored)
+	m.wasPlanned = true
+	key := c.outcomesKey()
+	if key != nil {
+		if stored, repeated := c.recentOutcomes.Get(key); repeated {
+			c.replayOutcomes(p, stored)
 			return s.Rests()
 		}
 	}
 	c.storeJobs(p, s)
 	if slices.ContainsFunc(c.outcomes, func(o coalesce.Outcome) bool { return o.Err == nil }) {
-		if id != nil {
-			c.recent.Put(id, coalesce.Encode(c.outcomes))
+		if key != nil {
+			c.recentOutcomes.Put(key, coalesce.Encode(c.outcomes))
 		}
-	} else if i := slices.IndexFunc(c.outcomes, func(o coalesce.Outcome) bool { return temporary(o.Err) }); i >= 0 {
+	} else if i := slices.IndexFunc(c.outcomes, func(o coalesce.Outcome) bool { return isTemporary(o.Err) }); i >= 0 {
 		// Without a row a repeat may store the jobs, so the client must not also send them in a new message.
 		m.err = c.outcomes[i].Err
 	}
 	return s.Rests()
 }
 
-// id returns the key of the message's outcomes, or nil if it has no ID. It covers the subject, so that a publisher can
+// outcomesKey returns the key of the message's outcomes, or nil if it has no ID. It covers the subject, so that a publisher can
 // neither read nor suppress the jobs of another.
-func (c *Coalesced) id() []byte {
+func (c *Coalesced) outcomesKey() []byte {
 	m := c.message
-	if len(m.h.MsgID) == 0 {
+	if len(m.parsed.MsgID) == 0 {
 		return nil
 	}
 	var buf [128]byte
 	b := binary.AppendUvarint(binary.AppendUvarint(buf[:0], uint64(c.count)), uint64(len(m.subject)))
-	sum := sha256.Sum256(append(append(b, m.subject...), m.h.MsgID...))
+	sum := sha256.Sum256(append(append(b, m.subject...), m.parsed.MsgID...))
 	return sum[:len(jobs.Name{})]
 }
 
-// repeat takes the outcomes of an earlier copy. If another copy was rejected, its members no longer count as missing.
-func (c *Coalesced) repeat(p *plan.Planner, stored []byte) {
+// replayOutcomes takes the outcomes of an earlier copy. If another copy was rejected, its members no longer count as missing.
+func (c *Coalesced) replayOutcomes(p *plan.Planner, stored []byte) {
 	var err error
 	if c.outcomes, err = coalesce.Decode(stored, c.count); err != nil {
 		p.Fatal(fmt.Errorf("job queue %s: %w", c.message.target.Config.Name, err))
 		return
 	}
-	batches := c.message.target.members()
+	batches := c.message.target.batchMembers()
 	for i, o := range c.eachJob() {
 		if seq := c.outcomes[i].Seq; batches != nil && seq != 0 && len(o.header) > 0 {
 			job := o.asJob()
@@ -190,8 +190,8 @@ func (c *Coalesced) repeat(p *plan.Planner, stored []byte) {
 	}
 }
 
-// temporary reports whether clients retry after an error.
-func temporary(e *jsapi.Error) bool {
+// isTemporary reports whether clients retry after an error.
+func isTemporary(e *jsapi.Error) bool {
 	return e.ErrCode == jsapi.CodeInsufficientResources || e.ErrCode == jsapi.CodeStreamTooManyRequests ||
 		e.ErrCode == jsapi.CodeClusterNotAvail
 }
@@ -199,52 +199,52 @@ func temporary(e *jsapi.Error) bool {
 func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 	m := c.message
 	c.outcomes = make([]coalesce.Outcome, c.count)
-	var held heldKeys
-	var common *jsapi.Error
+	var blocked blockedKeys
+	var commonErr *jsapi.Error
 	if _, ok := jsapi.HeaderGet(m.header, hdrNoTenant); ok {
-		common = m.target.checkTenantOptional()
+		commonErr = m.target.checkTenantOptional()
 	}
-	due := m.due // of an earlier Plan, whose row must be written again
+	due := m.expiryDue // of an earlier Plan, whose row must be written again
 	for i, o := range c.eachJob() {
-		o.shed, o.err = m.shed, common
-		if !o.checkCoalesced(s, &held) {
-			o.due = due
-			o.commit(p, s)
-			m.due, due = max(m.due, o.due), 0
+		o.shed, o.err = m.shed, commonErr
+		if !o.checkCoalesced(s, &blocked) {
+			o.expiryDue = due
+			o.planMessage(p, s)
+			m.expiryDue, due = max(m.expiryDue, o.expiryDue), 0
 		}
 		if o.err != nil {
-			o.noteRejected(s, 0)
-			held.add(o)
+			o.reportRejectedMember(s, 0)
+			blocked.blockKeyOf(o)
 			o.ack = jsapi.PubAck{}
 		}
-		if c.outcomes[i] = (coalesce.Outcome{Seq: o.ack.Seq, Duplicate: o.ack.Duplicate, Err: o.err}); o.copy != nil {
-			c.copies = append(c.copies, o.copy)
+		if c.outcomes[i] = (coalesce.Outcome{Seq: o.ack.Seq, Duplicate: o.ack.Duplicate, Err: o.err}); o.toRepublish != nil {
+			c.toRepublish = append(c.toRepublish, o.toRepublish)
 		}
 	}
 }
 
 // checkCoalesced reports whether a job of a coalesced message is rejected or a duplicate. o.err or o.ack then says which.
-func (o *Op) checkCoalesced(s *plan.Stream, held *heldKeys) (stop bool) {
+func (o *Op) checkCoalesced(s *plan.Stream, blocked *blockedKeys) (stop bool) {
 	if o.shed {
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	} else if o.err == nil && len(o.header) > 0 {
-		o.err = onlyAlone(o.h)
+		o.err = checkCoalescibleHeaders(o.parsed)
 	}
 	if o.err == nil {
 		o.err = o.checkMessage()
 	}
-	if o.err == nil && *held != nil {
-		o.err = (*held)[o.key()]
+	if o.err == nil && *blocked != nil {
+		o.err = (*blocked)[o.jobKey()]
 	}
 	if o.err != nil {
 		return true
 	}
-	_, stop = o.checkPlan(s)
+	_, stop = o.checkAgainstState(s)
 	return stop
 }
 
-// onlyAlone rejects the headers that reach beyond one job: to other subjects, other jobs or other messages.
-func onlyAlone(h *jsapi.PublishHeaders) *jsapi.Error {
+// checkCoalescibleHeaders rejects the headers that reach beyond one job: to other subjects, other jobs or other messages.
+func checkCoalescibleHeaders(h *jsapi.PublishHeaders) *jsapi.Error {
 	_, batchSeq := h.BatchSeq()
 	_, lastSeq := h.ExpectedLastSeq()
 	_, lastSubjectSeq := h.ExpectedLastSubjectSeq()
@@ -264,24 +264,24 @@ func onlyAlone(h *jsapi.PublishHeaders) *jsapi.Error {
 	return jsapi.WithText(jsapi.CodeBadRequest, name+" is not accepted in a coalesced message: publish this job alone")
 }
 
-// heldKeys has the keys of the jobs that the client will send again. Their later jobs get the same error, and stay in order.
-type heldKeys map[jobs.Name]*jsapi.Error
+// blockedKeys has the keys of the jobs that the client will send again. Their later jobs get the same error, and stay in order.
+type blockedKeys map[jobs.Name]*jsapi.Error
 
-func (h *heldKeys) add(o *Op) {
-	if !temporary(o.err) {
+func (h *blockedKeys) blockKeyOf(o *Op) {
+	if !isTemporary(o.err) {
 		return
 	}
-	if key := o.key(); key != (jobs.Name{}) {
+	if key := o.jobKey(); key != (jobs.Name{}) {
 		if *h == nil {
-			*h = make(heldKeys)
+			*h = make(blockedKeys)
 		}
 		(*h)[key] = o.err
 	}
 }
 
-// key returns the key of a job, which is zero if it has none.
-func (o *Op) key() jobs.Name {
-	job, _ := o.target.jobs.rules.Read(o.message())
+// jobKey returns the key of a job, which is zero if it has none.
+func (o *Op) jobKey() jobs.Name {
+	job, _ := o.target.jobs.rules.Read(o.asMessage())
 	return job.Key
 }
 
@@ -292,18 +292,18 @@ func (c *Coalesced) Done(*plan.Planner) {
 		*m.unacked--
 	}
 	c.countRejected()
-	for _, m.copy = range c.copies {
-		m.republish()
+	for _, m.toRepublish = range c.toRepublish {
+		m.republishMessage()
 	}
 	if m.err != nil || m.replied {
 		c.replyWithError()
 		return
 	}
 	m.replied = true
-	m.out.Reply(m.reply, nil, coalesce.Reply(m.target.Config.Name, c.outcomes))
+	m.replier.Reply(m.replySubject, nil, coalesce.Reply(m.target.Config.Name, c.outcomes))
 	for i := range c.outcomes {
 		if c.outcomes[i].Err == nil {
-			m.noteAck()
+			m.observeAck()
 		}
 	}
 }

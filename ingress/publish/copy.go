@@ -13,8 +13,8 @@ import (
 // one, it keeps that and its time, and is not deduplicated. m is kept.
 func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 	t := a.target
-	o := &Op{target: t, subject: m.Subject, header: m.Header, payload: m.Payload, replied: true, due: a.due}
-	o.h = parseHeaders(m.Header)
+	o := &Op{target: t, subject: m.Subject, header: m.Header, payload: m.Payload, replied: true, expiryDue: a.expiryDue}
+	o.parsed = parseHeaders(m.Header)
 	if m.Seq != 0 {
 		o.mirrored = m
 	}
@@ -24,7 +24,7 @@ func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 	if err := o.checkCopy(); err != nil {
 		return err
 	}
-	if o.mirrored == nil && o.duplicate(s) {
+	if o.mirrored == nil && o.detectDuplicate(s) {
 		return nil
 	}
 	if t.Config.AllowMsgCounter {
@@ -34,13 +34,13 @@ func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 			return err
 		}
 	}
-	if err := o.checkRoom(s); err != nil {
+	if err := o.checkQuotaAndLimits(s); err != nil {
 		return err
 	}
-	o.commit(a.p, s)
+	o.planMessage(a.planner, s)
 	o.endCopiedSchedule(s)
-	if a.due = o.due; o.rollup != nil || o.copy != nil {
-		a.open = append(a.open, o)
+	if a.expiryDue = o.expiryDue; o.rollup != nil || o.toRepublish != nil {
+		a.unfinished = append(a.unfinished, o)
 	}
 	return nil
 }
@@ -49,19 +49,19 @@ func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 // header without effect is still stored, for the stream's readers and for copies of it.
 func (o *Op) adaptRemovals() {
 	if !o.target.allowsRollups() {
-		o.h.Rollup = nil
+		o.parsed.Rollup = nil
 	}
-	ttl, _ := jsapi.ParseTTL(o.h.TTL) // an invalid one has no effect
+	ttl, _ := jsapi.ParseTTL(o.parsed.TTL) // an invalid one has no effect
 	o.raiseTTL(ttl)
 }
 
 // endCopiedSchedule removes the copy of a schedule that the message has ended at the origin. JetStream counts that as a
 // rollup.
 func (o *Op) endCopiedSchedule(s *plan.Stream) {
-	if string(o.h.ScheduleNext) != jsapi.ScheduleNextPurge || !o.target.allowsRollups() {
+	if string(o.parsed.ScheduleNext) != jsapi.ScheduleNextPurge || !o.target.allowsRollups() {
 		return
 	}
-	if last := lastMessage(s, string(o.h.Scheduler)); last != nil && isSchedule(last) {
+	if last := lastMessage(s, string(o.parsed.Scheduler)); last != nil && isSchedule(last) {
 		o.target.removeSchedule(s, last.Seq)
 	}
 }
@@ -86,8 +86,8 @@ func (o *Op) checkCopy() *jsapi.Error {
 	return o.checkSize()
 }
 
-// storeMessage plans the message, with the sequence and time of its origin if it is mirrored.
-func (o *Op) storeMessage(s *plan.Stream, header, payload []byte, id string) *record.Message {
+// addToStoreBatch plans the message, with the sequence and time of its origin if it is mirrored.
+func (o *Op) addToStoreBatch(s *plan.Stream, header, payload []byte, id string) *record.Message {
 	m := o.mirrored
 	if m == nil {
 		return s.Store(o.subject, header, payload, id)

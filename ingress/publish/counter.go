@@ -45,21 +45,21 @@ func readTotal(payload []byte) *big.Int {
 // checkIncrement validates a message with Nats-Incr, as far as that needs no state.
 func (o *Op) checkIncrement() *jsapi.Error {
 	switch {
-	case !integer(o.h.Incr):
+	case !isInteger(o.parsed.Incr):
 		return jsapi.NewError(jsapi.CodeMessageIncrInvalid)
 	case !o.target.Config.AllowMsgCounter:
 		return jsapi.NewError(jsapi.CodeMessageIncrDisabled)
 	case len(o.payload) > 0:
 		return jsapi.NewError(jsapi.CodeMessageIncrPayload)
-	case len(o.h.Rollup) > 0 || o.h.HasExpectation():
+	case len(o.parsed.Rollup) > 0 || o.parsed.HasExpectation():
 		return jsapi.NewError(jsapi.CodeMessageIncrInvalid)
 	}
 	return nil
 }
 
-// increment makes the message the successor of a counter's last one, which may be nil.
-func (o *Op) increment(last *record.Message) *jsapi.Error {
-	by, ok := new(big.Int).SetString(string(o.h.Incr), 10)
+// applyIncrement makes the message the successor of a counter's last one, which may be nil.
+func (o *Op) applyIncrement(last *record.Message) *jsapi.Error {
+	by, ok := new(big.Int).SetString(string(o.parsed.Incr), 10)
 	if !ok {
 		return jsapi.NewError(jsapi.CodeMessageIncrMissing)
 	}
@@ -73,7 +73,7 @@ func (o *Op) increment(last *record.Message) *jsapi.Error {
 
 // setCounter writes a counter into the message. Only the server names its sources: a malformed list would break it.
 func (o *Op) setCounter(c counter) *jsapi.Error {
-	o.ack.Value, o.counted = c.total.String(), true
+	o.ack.Value, o.holdsTotal = c.total.String(), true
 	o.payload = []byte(`{"val":"` + o.ack.Value + `"}`)
 	if len(c.sources) == 0 {
 		o.header = jsapi.HeaderRemove(o.header, jsapi.HdrCounterSources)

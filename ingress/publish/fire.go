@@ -14,8 +14,8 @@ import (
 // TimerSchedule is the kind of the timer that fires a schedule. It is stored, and needs feature level 3.
 const TimerSchedule = 2 | plan.MovableTimer
 
-// retryFiring is the wait before a firing that has no successor is tried again.
-const retryFiring = int64(time.Minute)
+// firingRetryDelay is the wait before a firing that has no successor is tried again.
+const firingRetryDelay = int64(time.Minute)
 
 // Firing is the outcome of a schedule's timer.
 type Firing uint8
@@ -65,51 +65,51 @@ func patternOf(d schedule.Dialect, m *record.Message) (schedule.Pattern, *jsapi.
 // Fire plans the firing of the schedule m that fell due, and in the same envelope its next timer or its removal. read
 // is told of any other message that it reads.
 func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(*record.Message)) (Firing, *jsapi.Error) {
-	now := a.p.Now()
+	now := a.planner.Now()
 	t := s.Timeline()
-	if !a.active(s, m, now) {
+	if !a.isScheduleActive(s, m, now) {
 		s.MoveTimer(nextTimer(t, m, 0))
 		return FiringStopped, nil
 	}
 	pattern, err := patternOf(dialectOf(a.target.Config), m)
 	if err != nil { // an earlier leader knew a time zone that this node does not
-		s.MoveTimer(nextTimer(t, m, now+retryFiring))
-		a.noteSkip(s, m.Seq, 0, err)
+		s.MoveTimer(nextTimer(t, m, now+firingRetryDelay))
+		a.recordSkippedFiring(s, m.Seq, 0, err)
 		return FiringRejected, err
 	}
 	next := timetableOf(t, pattern, m.Time).Next(due, now)
 	if a.target.Full != nil && a.target.Full() {
-		s.MoveTimer(nextTimer(t, m, cmp.Or(next, now+retryFiring)))
-		a.noteSkip(s, m.Seq, 0, jsapi.ErrLowDiskSpace())
+		s.MoveTimer(nextTimer(t, m, cmp.Or(next, now+firingRetryDelay)))
+		a.recordSkippedFiring(s, m.Seq, 0, jsapi.ErrLowDiskSpace())
 		return FiringRejected, jsapi.ErrLowDiskSpace()
 	}
-	o := a.compose(s, m, next, read)
-	queue := a.target.Config.IsJobQueue()
-	if next == 0 && queue {
+	o := a.composeFiring(s, m, next, read)
+	isJobQueue := a.target.Config.IsJobQueue()
+	if next == 0 && isJobQueue {
 		a.target.removeSchedule(s, m.Seq) // first, so that a full queue has room for the job
 	}
 	outcome, err := a.appendFiring(s, o)
 	if a.retryDuplicate(outcome, o.ack.Seq) {
 		outcome = FiringRetried
 	} else if outcome != FiringStored {
-		a.noteSkip(s, m.Seq, o.ack.Seq, err)
+		a.recordSkippedFiring(s, m.Seq, o.ack.Seq, err)
 	}
 	switch {
 	case next != 0:
 		s.MoveTimer(nextTimer(t, m, next))
-		a.noteFiring(s, m.Seq, outcome, next)
-	case queue:
+		a.recordFiring(s, m.Seq, outcome, next)
+	case isJobQueue:
 	case err != nil: // JetStream keeps such a schedule too
-		s.MoveTimer(nextTimer(t, m, now+retryFiring))
+		s.MoveTimer(nextTimer(t, m, now+firingRetryDelay))
 	default:
 		a.target.removeSchedule(s, m.Seq)
 	}
 	return outcome, err
 }
 
-// active reports whether a stored schedule still fires. On a plain stream, a later message that a client published on
+// isScheduleActive reports whether a stored schedule still fires. On a plain stream, a later message that a client published on
 // its subject ends it, as in JetStream.
-func (a *Appender) active(s *plan.Stream, m *record.Message, now int64) bool {
+func (a *Appender) isScheduleActive(s *plan.Stream, m *record.Message, now int64) bool {
 	cfg := a.target.Config
 	if expiry := correctedTTL(s.Timeline(), m).At; cfg.Sealed || expiry != 0 && expiry <= now {
 		return false
@@ -125,8 +125,8 @@ func (a *Appender) active(s *plan.Stream, m *record.Message, now int64) bool {
 	return len(scheduler) > 0 && !isSchedule(last)
 }
 
-// compose returns the message that a schedule produces. next is the time of its following firing, or 0.
-func (a *Appender) compose(s *plan.Stream, m *record.Message, next int64, read func(*record.Message)) *Op {
+// composeFiring returns the message that a schedule produces. next is the time of its following firing, or 0.
+func (a *Appender) composeFiring(s *plan.Stream, m *record.Message, next int64, read func(*record.Message)) *Op {
 	var h jsapi.PublishHeaders
 	h.Parse(m.Header)
 	header, payload := m.Header, m.Payload
@@ -153,7 +153,7 @@ func (a *Appender) compose(s *plan.Stream, m *record.Message, next int64, read f
 		header = jsapi.AppendHeader(header, jsapi.HdrRollup, jsapi.RollupSubject)
 	}
 	o := &Op{target: a.target, subject: string(h.ScheduleTarget), header: jsapi.EndHeader(header), payload: payload}
-	o.h = new(jsapi.PublishHeaders)
+	o.parsed = new(jsapi.PublishHeaders)
 	ttl, _ := jsapi.ParseTTL(h.ScheduleTTL) // checked before the schedule was stored
 	o.raiseTTL(ttl)
 	return o

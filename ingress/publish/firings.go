@@ -14,28 +14,28 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
-// noteFiring records a firing of the schedule seq, and its next one, if the stream is a job queue.
-func (a *Appender) noteFiring(s *plan.Stream, seq uint64, outcome Firing, next int64) {
+// recordFiring records a firing of the schedule seq, and its next one, if the stream is a job queue.
+func (a *Appender) recordFiring(s *plan.Stream, seq uint64, outcome Firing, next int64) {
 	if !a.recordsFirings(s, seq, jsapi.JobControlLevel) {
 		return
 	}
 	rows := jobs.Schedules{Rows: s.JobRows(0)}
 	firings := rows.Get(seq)
 	if firings.Next = next; outcome == FiringStored {
-		firings.Last = a.p.Now()
+		firings.Last = a.planner.Now()
 	}
 	rows.Put(seq, firings)
 }
 
-// noteSkip records that a firing of the schedule seq ran no job, because of err or else of the stored job holder.
-func (a *Appender) noteSkip(s *plan.Stream, seq, holder uint64, err *jsapi.Error) {
+// recordSkippedFiring records that a firing of the schedule seq ran no job, because of err or else of the stored job holder.
+func (a *Appender) recordSkippedFiring(s *plan.Stream, seq, holder uint64, err *jsapi.Error) {
 	if !a.recordsFirings(s, seq, feature.SkippedFirings) {
 		return
 	}
 	rows := jobs.Schedules{Rows: s.JobRows(0)}
 	firings := rows.Get(seq)
 	firings.Skipped++
-	firings.SkippedAt, firings.SkipReason = a.p.Now(), fmt.Sprintf("job %d had not finished", holder)
+	firings.SkippedAt, firings.SkipReason = a.planner.Now(), fmt.Sprintf("job %d had not finished", holder)
 	if err != nil {
 		firings.SkipReason = fmt.Sprintf("%.200s", err.Description)
 	}

@@ -5,9 +5,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// unwanted reports whether the stream has interest retention and no consumer needs the message. It then uses up a
+// lacksInterest reports whether the stream has interest retention and no consumer needs the message. It then uses up a
 // sequence and its id, and no room.
-func (o *Op) unwanted(s *plan.Stream) bool {
+func (o *Op) lacksInterest(s *plan.Stream) bool {
 	t := o.target
 	return t.Config.Retention == jsapi.InterestPolicy && t.Needed != nil && !t.Needed(s.NextSeq(), o.subject)
 }

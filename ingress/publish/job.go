@@ -10,18 +10,18 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// deadLetterRoom is how many bytes a job leaves for the headers that it gets as a dead letter.
-const deadLetterRoom = 1 << 10
+// deadLetterReserve is how many bytes a job leaves for the headers that it gets as a dead letter.
+const deadLetterReserve = 1 << 10
 
 // jobTarget is what a publish to a job queue is checked against.
 type jobTarget struct {
-	rules    jobs.Rules
-	seqOfID  func(jobs.Name) uint64                                  // see UseIDs
-	admit    func(subject string, header []byte) *jsapi.Error        // see UseBatches
-	preview  func() func(subject string, header []byte) *jsapi.Error // see UseBatchPreview
-	replacer Replacer
-	members  members
-	earlier  earlierJobs // may be nil
+	rules          jobs.Rules
+	seqOfID        func(jobs.Name) uint64                                  // see UseIDs
+	checkBatches   func(subject string, header []byte) *jsapi.Error        // see UseBatches
+	newAtomicCheck func() func(subject string, header []byte) *jsapi.Error // see UseBatchPreview
+	replacer       Replacer
+	members        members
+	earlier        earlierJobs // may be nil
 
 	rejections rejections
 }
@@ -43,21 +43,21 @@ func (t *Target) UseIDs(seqOfID func(jobs.Name) uint64) { t.jobs.seqOfID = seqOf
 
 // UseBatches follows UseJobs on a job queue. admit returns why the batches of a valid job keep it from being stored.
 func (t *Target) UseBatches(admit func(subject string, header []byte) *jsapi.Error) {
-	t.jobs.admit = admit
+	t.jobs.checkBatches = admit
 }
 
 // UseBatchPreview follows UseBatches. preview returns an admit function for the jobs of one atomic batch, which counts
 // the earlier ones as stored.
 func (t *Target) UseBatchPreview(preview func() func(subject string, header []byte) *jsapi.Error) {
-	t.jobs.preview = preview
+	t.jobs.newAtomicCheck = preview
 }
 
 // checkBatches returns why the batches of a valid job that is no duplicate keep it from being stored, or nil.
 func (t *Target) checkBatches(subject string, header []byte) *jsapi.Error {
-	if t.jobs == nil || t.jobs.admit == nil || !t.jobs.rules.History || len(header) == 0 {
+	if t.jobs == nil || t.jobs.checkBatches == nil || !t.jobs.rules.History || len(header) == 0 {
 		return nil
 	}
-	return t.jobs.admit(subject, header)
+	return t.jobs.checkBatches(subject, header)
 }
 
 // idOf returns the ID of a valid job, which is zero if it has none.
@@ -96,15 +96,15 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 	if err != nil {
 		return 0, err
 	}
-	if len(header)+deadLetterRoom > jsapi.MaxHeaderLen {
+	if len(header)+deadLetterReserve > jsapi.MaxHeaderLen {
 		return 0, jsapi.WithText(jsapi.CodeStreamHeaderExceedsMaximum, fmt.Sprintf(
 			"header size exceeds the maximum of %d bytes for a job, which leaves room for dead-letter headers",
-			jsapi.MaxHeaderLen-deadLetterRoom))
+			jsapi.MaxHeaderLen-deadLetterReserve))
 	}
-	if limit := t.maxPayload(); limit > 0 && len(header)+len(payload)+deadLetterRoom > limit {
+	if limit := t.maxPayload(); limit > 0 && len(header)+len(payload)+deadLetterReserve > limit {
 		return 0, jsapi.WithText(jsapi.CodeStreamMessageExceedsMaximum, fmt.Sprintf(
 			"message size exceeds the maximum of %d bytes for a job, which is max_payload less %d for dead-letter headers",
-			max(limit-deadLetterRoom, 0), deadLetterRoom))
+			max(limit-deadLetterReserve, 0), deadLetterReserve))
 	}
 	if name != (jobs.Name{}) {
 		duplicateOf, _ = jobs.Unique{Rows: s.JobRows(0)}.Holder(name)
@@ -127,16 +127,16 @@ func (o *Op) checkJob(s *plan.Stream) (stop bool) {
 // identifyJob is checkJob without the job's batches.
 func (o *Op) identifyJob(s *plan.Stream) {
 	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
-	if m, ok := o.target.members().(childAdapter); ok && o.err == nil && len(o.header) > 0 {
+	if m, ok := o.target.batchMembers().(childAdapter); ok && o.err == nil && len(o.header) > 0 {
 		o.header, o.err = m.AdaptChild(o.subject, o.header)
 	}
-	if o.replaced = 0; o.err == nil {
+	if o.replacedSeq = 0; o.err == nil {
 		o.checkReplace()
 	}
 	if id := o.target.idOf(o.subject, o.header); o.err == nil && id != (jobs.Name{}) {
 		o.ack.Seq = cmp.Or(o.holderOfID(id), o.ack.Seq)
 	}
-	if o.err == nil && len(o.h.Schedule) > 0 {
+	if o.err == nil && len(o.parsed.Schedule) > 0 {
 		o.ack.Seq = o.unchangedSchedule(s)
 	}
 	o.ack.Duplicate = o.ack.Seq != 0

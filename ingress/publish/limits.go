@@ -9,33 +9,33 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-func digest(id []byte) string {
+func digestID(id []byte) string {
 	sum := sha256.Sum256(id)
 	return "sha256:" + hex.EncodeToString(sum[:])
 }
 
-// checkRoom checks the quotas, then the stream's own limits. A message that is planned again has passed the quotas,
+// checkQuotaAndLimits checks the quotas, then the stream's own limits. A message that is planned again has passed the quotas,
 // and may have been acknowledged.
-func (o *Op) checkRoom(s *plan.Stream) *jsapi.Error {
-	if o.unwanted(s) {
+func (o *Op) checkQuotaAndLimits(s *plan.Stream) *jsapi.Error {
+	if o.lacksInterest(s) {
 		return nil
 	}
-	if !o.target.Quota.On() || o.planned {
+	if !o.target.Quota.On() || o.wasPlanned {
 		return o.checkLimits(s)
 	}
 	size := plan.StoredSize(o.subject, o.header, o.payload)
-	if err := o.admit(s.State().Bytes, size); err != nil {
+	if err := o.chargeQuota(s.State().Bytes, size); err != nil {
 		return err
 	}
 	err := o.checkLimits(s)
 	if err != nil {
-		o.meter(s)
+		o.updateQuota(s)
 	}
 	return err
 }
 
-// meter replaces what checkRoom charged with the stream's planned size.
-func (o *Op) meter(s *plan.Stream) {
+// updateQuota replaces what checkRoom charged with the stream's planned size.
+func (o *Op) updateQuota(s *plan.Stream) {
 	if o.target.Quota.On() {
 		o.target.Quota.Set(s.State().Bytes)
 	}
@@ -48,69 +48,69 @@ func (o *Op) checkLimits(s *plan.Stream) *jsapi.Error {
 	if cfg.Discard != jsapi.DiscardNew {
 		return nil
 	}
-	size, st := plan.StoredSize(o.subject, o.header, o.payload), s.State()
-	room, replaces := o.replaces(s)
-	if replaces && cfg.DiscardNewPer && o.replaced == 0 && len(o.h.Rollup) == 0 {
+	size, state := plan.StoredSize(o.subject, o.header, o.payload), s.State()
+	freed, evicts := o.evictedSize(s)
+	if evicts && cfg.DiscardNewPer && o.replacedSeq == 0 && len(o.parsed.Rollup) == 0 {
 		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgsPerSubject)
 	}
-	if n := cfg.MaxMsgs; n > 0 && st.Messages >= uint64(n) && !replaces {
+	if n := cfg.MaxMsgs; n > 0 && state.Messages >= uint64(n) && !evicts {
 		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgs)
 	}
-	if n := cfg.MaxBytes; n > 0 && st.Bytes+size > uint64(n) && (!replaces || room < size) {
+	if n := cfg.MaxBytes; n > 0 && state.Bytes+size > uint64(n) && (!evicts || freed < size) {
 		return jsapi.ErrStoreFailed(jsapi.TextMaxBytes)
 	}
 	return nil
 }
 
-// replaces says whether the message pushes one of its subject out, and what that one takes.
-func (o *Op) replaces(s *plan.Stream) (room uint64, ok bool) {
-	if o.replaced != 0 {
+// evictedSize says whether the message pushes one of its subject out, and what that one takes.
+func (o *Op) evictedSize(s *plan.Stream) (size uint64, evicts bool) {
+	if o.replacedSeq != 0 {
 		return o.replacedSize(s), true
 	}
 	n := o.target.Config.MaxMsgsPer
 	if n <= 0 {
 		return 0, false
 	}
-	st := s.SubjectStat(o.subject)
-	if st.Count < uint64(n) {
+	stat := s.SubjectStat(o.subject)
+	if stat.Count < uint64(n) {
 		return 0, false
 	}
-	if m := s.Planned(oldestOf(s, o.subject, st)); m != nil {
-		room = plan.StoredSize(m.Subject, m.Header, m.Payload)
+	if m := s.Planned(oldestSeqOf(s, o.subject, stat)); m != nil {
+		size = plan.StoredSize(m.Subject, m.Header, m.Payload)
 	}
-	return room, true
+	return size, true
 }
 
-// oldestOf returns the sequence of a subject's oldest planned message. A subject with one message needs no search.
-func oldestOf(s *plan.Stream, subject string, st record.SubjectStat) uint64 {
+// oldestSeqOf returns the sequence of a subject's oldest planned message. A subject with one message needs no search.
+func oldestSeqOf(s *plan.Stream, subject string, st record.SubjectStat) uint64 {
 	if st.Count == 1 {
 		return st.Last
 	}
 	return s.FirstOf(subject, st.First)
 }
 
-// store plans the message and what its rollup and the stream's limits remove. It returns nil for an unwanted one.
-func (o *Op) store(p *plan.Planner, s *plan.Stream) *record.Message {
-	kind := ""
-	if len(o.h.Rollup) > 0 {
-		kind, _ = o.h.RollupKind()
+// storeAndEvict plans the message and what its rollup and the stream's limits remove. It returns nil for an unwanted one.
+func (o *Op) storeAndEvict(p *plan.Planner, s *plan.Stream) *record.Message {
+	rollupKind := ""
+	if len(o.parsed.Rollup) > 0 {
+		rollupKind, _ = o.parsed.RollupKind()
 	}
-	if kind == jsapi.RollupAll {
+	if rollupKind == jsapi.RollupAll {
 		s.PurgeAll()
 	}
 	id := ""
-	if len(o.h.MsgID) > 0 && o.target.Config.Duplicates > 0 {
+	if len(o.parsed.MsgID) > 0 && o.target.Config.Duplicates > 0 {
 		id = o.dedupKey()
 	}
 	before := s.State()
-	header, payload, unwanted := o.header, o.payload, o.unwanted(s)
+	header, payload, unwanted := o.header, o.payload, o.lacksInterest(s)
 	if unwanted {
 		header, payload = nil, nil
 	}
-	m := o.storeMessage(s, header, payload, id)
+	m := o.addToStoreBatch(s, header, payload, id)
 	o.ack.Seq = m.Seq
-	if kind == jsapi.RollupSubject {
-		o.rollUp(p, s, m.Seq)
+	if rollupKind == jsapi.RollupSubject {
+		o.rollUpSubject(p, s, m.Seq)
 	}
 	if unwanted {
 		s.Remove(m.Seq)
@@ -119,39 +119,39 @@ func (o *Op) store(p *plan.Planner, s *plan.Stream) *record.Message {
 	// Limits that an update has lowered are applied in steps. Meanwhile a publish makes room for itself only.
 	cfg := o.target.Config
 	l := limits{discard: cfg.Discard}
-	l.msgs, l.bytes = atLeast(cfg.MaxMsgs, before.Messages), atLeast(cfg.MaxBytes, before.Bytes)
+	l.messages, l.bytes = effectiveLimit(cfg.MaxMsgs, before.Messages), effectiveLimit(cfg.MaxBytes, before.Bytes)
 	if cfg.MaxMsgsPer > 0 {
 		count := s.SubjectStat(o.subject).Count
-		l.perSubject = atLeast(cfg.MaxMsgsPer, count-min(count, maxInline))
+		l.perSubject = effectiveLimit(cfg.MaxMsgsPer, count-min(count, maxInlineRemovals))
 	}
-	l.enforce(s, o.subject)
+	l.removeExcess(s, o.subject)
 	return m
 }
 
-// maxInline bounds the messages of its subject that a publish removes one by one.
-const maxInline = 16
+// maxInlineRemovals bounds the messages of its subject that a publish removes one by one.
+const maxInlineRemovals = 16
 
 // reserveRollup prepares the rollup of a subject with wildcards, which is a filter as in JetStream. It rejects the
 // publish and returns false if the stream has too many purges under way. A job queue's schedule replaces only itself.
 // seq is the sequence that the message will get.
 func (o *Op) reserveRollup(s *plan.Stream, seq uint64) bool {
-	if kind, _ := o.h.RollupKind(); kind != jsapi.RollupSubject || !jsapi.HasWildcards(o.subject) ||
-		o.target.Rollup == nil || o.target.jobs != nil && len(o.h.Schedule) > 0 {
+	if kind, _ := o.parsed.RollupKind(); kind != jsapi.RollupSubject || !jsapi.HasWildcards(o.subject) ||
+		o.target.Rollup == nil || o.target.jobs != nil && len(o.parsed.Schedule) > 0 {
 		return true
 	}
-	if o.rollup = o.target.Rollup(o.subject, seq, o.answer); o.rollup == nil {
-		o.meter(s) // releases the quota that checkRoom charged
+	if o.rollup = o.target.Rollup(o.subject, seq, o.sendReply); o.rollup == nil {
+		o.updateQuota(s) // releases the quota that checkRoom charged
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	}
 	return o.rollup != nil
 }
 
-func (o *Op) rollUp(p *plan.Planner, s *plan.Stream, seq uint64) {
-	if o.target.Rollup != nil && s.SubjectStat(o.subject).Count > maxInline && !jsapi.HasWildcards(o.subject) {
-		o.rollup = o.target.Rollup(o.subject, seq, o.answer)
+func (o *Op) rollUpSubject(p *plan.Planner, s *plan.Stream, seq uint64) {
+	if o.target.Rollup != nil && s.SubjectStat(o.subject).Count > maxInlineRemovals && !jsapi.HasWildcards(o.subject) {
+		o.rollup = o.target.Rollup(o.subject, seq, o.sendReply)
 	}
 	if o.rollup == nil {
-		keepOf(s, o.subject, 1, o.target.Hear)
+		trimSubject(s, o.subject, 1, o.target.Hear)
 		return
 	}
 	o.rollup.Plan(p)
@@ -159,11 +159,11 @@ func (o *Op) rollUp(p *plan.Planner, s *plan.Stream, seq uint64) {
 
 // limits are those of a stream; 0 means none.
 type limits struct {
-	discard                 jsapi.Discard
-	msgs, bytes, perSubject uint64
+	discard                     jsapi.Discard
+	messages, bytes, perSubject uint64
 }
 
-func atLeast(limit int64, floor uint64) uint64 {
+func effectiveLimit(limit int64, floor uint64) uint64 {
 	if limit <= 0 {
 		return 0
 	}
@@ -175,24 +175,24 @@ func atLeast(limit int64, floor uint64) uint64 {
 //
 // Deprecated: [Appender] enforces the limits with every publish.
 func Enforce(s *plan.Stream, cfg *jsapi.StreamConfig, subject string) {
-	limits{cfg.Discard, atLeast(cfg.MaxMsgs, 0), atLeast(cfg.MaxBytes, 0), atLeast(cfg.MaxMsgsPer, 0)}.enforce(s, subject)
+	limits{cfg.Discard, effectiveLimit(cfg.MaxMsgs, 0), effectiveLimit(cfg.MaxBytes, 0), effectiveLimit(cfg.MaxMsgsPer, 0)}.removeExcess(s, subject)
 }
 
-func (l limits) enforce(s *plan.Stream, subject string) {
+func (l limits) removeExcess(s *plan.Stream, subject string) {
 	if l.perSubject > 0 && subject != "" {
-		keepOf(s, subject, l.perSubject, nil)
+		trimSubject(s, subject, l.perSubject, nil)
 	}
 	if l.discard != jsapi.DiscardOld {
 		return
 	}
-	for l.msgs > 0 && s.State().Messages > l.msgs || l.bytes > 0 && s.State().Bytes > l.bytes {
+	for l.messages > 0 && s.State().Messages > l.messages || l.bytes > 0 && s.State().Bytes > l.bytes {
 		if !s.Remove(s.State().FirstSeq) {
 			return
 		}
 	}
 }
 
-func keepOf(s *plan.Stream, subject string, keep uint64, hear Purged) {
+func trimSubject(s *plan.Stream, subject string, keep uint64, listener Purged) {
 	for {
 		st := s.SubjectStat(subject)
 		if st.Count <= keep {
@@ -202,8 +202,8 @@ func keepOf(s *plan.Stream, subject string, keep uint64, hear Purged) {
 		if !s.RemoveOldest(seq) {
 			return
 		}
-		if hear != nil {
-			hear.Hush(seq)
+		if listener != nil {
+			listener.Hush(seq)
 		}
 	}
 }

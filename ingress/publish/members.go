@@ -32,8 +32,8 @@ type members interface {
 // UseMembers follows UseBatches. Only the server can call it.
 func (t *Target) UseMembers(m members) { t.jobs.members = m }
 
-// members returns nil unless the stream is a job queue that can have batches.
-func (t *Target) members() members { //nolint:ireturn // the server supplies it
+// batchMembers returns nil unless the stream is a job queue that can have batches.
+func (t *Target) batchMembers() members { //nolint:ireturn // the server supplies it
 	if t.jobs == nil || !t.jobs.rules.History {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (t *Target) members() members { //nolint:ireturn // the server supplies it
 // holderOfID returns the job that keeps a publish from using its ID, or 0.
 func (o *Op) holderOfID(id jobs.Name) uint64 {
 	seq := o.target.jobs.seqOfID(id)
-	if m := o.target.members(); seq != 0 && m != nil && m.FreesID(o.header, seq) {
+	if m := o.target.batchMembers(); seq != 0 && m != nil && m.FreesID(o.header, seq) {
 		return 0
 	}
 	return seq
@@ -59,43 +59,43 @@ func (o *Op) asJob() record.Message {
 
 // checkMember may turn a job into a duplicate, or a job or duplicate into a rejection.
 func (o *Op) checkMember() {
-	if m := o.target.members(); m != nil && len(o.header) > 0 {
+	if m := o.target.batchMembers(); m != nil && len(o.header) > 0 {
 		o.ack.Seq, o.err = m.Check(o.asJob(), o.ack.Seq)
 		o.ack.Duplicate = o.ack.Seq != 0
 	}
 }
 
-// noteRejected follows a rejection during Plan that depends on an envelope, and returns the one that it then depends on.
-func (o *Op) noteRejected(s *plan.Stream, rests uint64) uint64 {
-	if m := o.target.members(); m != nil && len(o.header) > 0 && m.Rejected(o.asJob()) {
-		return max(rests, s.Rests())
+// reportRejectedMember follows a rejection during Plan that depends on an envelope, and returns the one that it then depends on.
+func (o *Op) reportRejectedMember(s *plan.Stream, dependsOn uint64) uint64 {
+	if m := o.target.batchMembers(); m != nil && len(o.header) > 0 && m.Rejected(o.asJob()) {
+		return max(dependsOn, s.Rests())
 	}
-	return rests
+	return dependsOn
 }
 
-// noteRefused follows a rejection outside of Plan.
-func (o *Op) noteRefused() {
-	if m := o.target.members(); m != nil && len(o.header) > 0 {
+// reportEarlyRejection follows a rejection outside of Plan.
+func (o *Op) reportEarlyRejection() {
+	if m := o.target.batchMembers(); m != nil && len(o.header) > 0 {
 		m.Refused(o.asJob())
 	}
 }
 
 func (a *Atomic) asJobs() []record.Message {
-	all := make([]record.Message, len(a.members))
-	for i, o := range a.members {
+	all := make([]record.Message, len(a.messages))
+	for i, o := range a.messages {
 		all[i] = o.asJob()
 	}
 	return all
 }
 
-// noteRejected follows the rejection of an atomic batch, unless that is the retry of one that is stored.
-func (a *Atomic) noteRejected() {
-	m := a.target.members()
+// reportRejectedMembers follows the rejection of an atomic batch, unless that is the retry of one that is stored.
+func (a *Atomic) reportRejectedMembers() {
+	m := a.target.batchMembers()
 	if m == nil {
 		return
 	}
 	messages := a.asJobs()
-	for i, o := range a.members {
+	for i, o := range a.messages {
 		if o.ack.Duplicate && m.Retried(messages, messages[i], o.ack.Seq) {
 			return
 		}

@@ -17,13 +17,13 @@ func (a *Appender) Move(s *plan.Stream, subject string, header, payload []byte) 
 
 // MoveOnLowDisk is Move without the check of disk space, for a message that takes the place of a removed one.
 func (a *Appender) MoveOnLowDisk(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error {
-	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, moved: true, due: a.due}
-	o.h = &noHeaders // the headers of a moved message have no effect
-	if err := o.checkRoom(s); err != nil {
+	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, moved: true, expiryDue: a.expiryDue}
+	o.parsed = &noHeaders // the headers of a moved message have no effect
+	if err := o.checkQuotaAndLimits(s); err != nil {
 		return err
 	}
-	o.commit(a.p, s)
-	a.due = o.due
+	o.planMessage(a.planner, s)
+	a.expiryDue = o.expiryDue
 	return nil
 }
 
@@ -37,12 +37,12 @@ func (a *Appender) MovePacked(s *plan.Stream, r pack.Record) *jsapi.Error {
 	}
 	s.StorePacked(r)
 	l := limits{discard: jsapi.DiscardOld}
-	l.msgs, l.bytes = atLeast(t.Config.MaxMsgs, before.Messages), atLeast(t.Config.MaxBytes, before.Bytes)
-	if l.enforce(s, ""); t.Quota.On() {
+	l.messages, l.bytes = effectiveLimit(t.Config.MaxMsgs, before.Messages), effectiveLimit(t.Config.MaxBytes, before.Bytes)
+	if l.removeExcess(s, ""); t.Quota.On() {
 		t.Quota.Set(s.State().Bytes)
 	}
 	if t.Ages != nil {
-		a.due = t.Ages.Age(s, a.due)
+		a.expiryDue = t.Ages.Age(s, a.expiryDue)
 	}
 	return nil
 }

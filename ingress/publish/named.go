@@ -41,23 +41,23 @@ func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply j
 	reply.Name, reply.Changed = req.Name, reply.Changed || s.State().LastSeq > last
 	if m := lastMessage(s, subject); m != nil {
 		var info jsapi.JobInfo
-		DescribeSchedule(&info, s, m, a.p.Now())
+		DescribeSchedule(&info, s, m, a.planner.Now())
 		reply.Paused, reply.Next = info.Paused, info.Next
 	}
 	return reply, err
 }
 
 func (a *Appender) newSchedule(subject string, header, payload []byte) *Op {
-	return &Op{target: a.target, subject: subject, header: header, payload: payload, h: parseHeaders(header), replied: true}
+	return &Op{target: a.target, subject: subject, header: header, payload: payload, parsed: parseHeaders(header), replied: true}
 }
 
 // putSchedule stores a named schedule in place of old, which may be nil, unless they are the same.
 func (a *Appender) putSchedule(s *plan.Stream, o *Op, old *record.Message) *jsapi.Error {
-	if err := o.checkForm(); err != nil {
+	if err := o.checkSubjectAndHeaders(); err != nil {
 		return err
 	}
 	if old != nil {
-		if o.replaced = old.Seq; schedule.IsPaused(old.Subject, old.Header) {
+		if o.replacedSeq = old.Seq; schedule.IsPaused(old.Subject, old.Header) {
 			o.header = jsapi.HeaderSet(o.header, schedule.HdrPaused, "true")
 		}
 	}
@@ -70,7 +70,7 @@ func (a *Appender) putSchedule(s *plan.Stream, o *Op, old *record.Message) *jsap
 	if a.target.Full != nil && a.target.Full() {
 		return jsapi.ErrLowDiskSpace()
 	}
-	if err := o.checkRoom(s); err != nil {
+	if err := o.checkQuotaAndLimits(s); err != nil {
 		return err
 	}
 	a.replaceSchedule(s, o, old)
@@ -85,7 +85,7 @@ func (o *Op) checkNamedSchedule(s *plan.Stream) *jsapi.Error {
 	times := timetableOf(s.Timeline(), pattern, s.NextTime())
 	if times.First() <= times.Stored { // an application that declares it at each start would repeat it
 		return schedule.Jobs.Error(jsapi.CodeMessageSchedulesPatternInvalid,
-			"%.64q has passed: use a later time, or enqueue a job", o.h.Schedule)
+			"%.64q has passed: use a later time, or enqueue a job", o.parsed.Schedule)
 	}
 	if err := o.checkScheduleWait(times.Wait()); err != nil {
 		return err
@@ -101,13 +101,13 @@ func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 	var fired jobs.Firings
 	if old != nil {
 		pattern, _ := patternOf(schedule.Jobs, &record.Message{Header: o.header})
-		o.keepRhythm(old, pattern, s.NextTime())
+		o.continueInterval(old, pattern, s.NextTime())
 		fired = rows.Get(old.Seq)
 		s.Remove(old.Seq)
 	}
-	o.replaced, o.ack = 0, jsapi.PubAck{}
-	o.store(a.p, s)
-	o.meter(s)
+	o.replacedSeq, o.ack = 0, jsapi.PubAck{}
+	o.storeAndEvict(a.planner, s)
+	o.updateQuota(s)
 	if fired.Next = 0; fired != (jobs.Firings{}) && s.Planned(o.ack.Seq) != nil {
 		rows.Put(o.ack.Seq, fired)
 	}
@@ -119,15 +119,15 @@ func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (seq uint64, r
 		return 0, false, jsapi.ErrLowDiskSpace()
 	}
 	firings := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq)
-	o := a.compose(s, m, nextFiring(s.Timeline(), m, firings, a.p.Now()), nil)
+	o := a.composeFiring(s, m, nextFiring(s.Timeline(), m, firings, a.planner.Now()), nil)
 	outcome, err := a.appendFiring(s, o)
-	a.noteFiring(s, m.Seq, outcome, firings.Next)
+	a.recordFiring(s, m.Seq, outcome, firings.Next)
 	return o.ack.Seq, a.retryDuplicate(outcome, o.ack.Seq), err
 }
 
 // checkNotNamed keeps a publisher from replacing or cancelling a named schedule.
 func (o *Op) checkNotNamed() *jsapi.Error {
-	if o.target.jobs == nil || !schedule.IsNamed(o.subject) && !schedule.IsNamed(string(o.h.Scheduler)) {
+	if o.target.jobs == nil || !schedule.IsNamed(o.subject) && !schedule.IsNamed(string(o.parsed.Scheduler)) {
 		return nil
 	}
 	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf("a publish cannot change a named schedule: use the request %s, "+

@@ -54,8 +54,8 @@ type Target struct {
 	Require func(level int, feature string) *jsapi.Error
 
 	// See UseTransforms.
-	transform *jsapi.Transform
-	republish *republishRule
+	transform     *jsapi.Transform
+	republishRule *republishRule
 
 	// See UseJobs.
 	jobs       *jobTarget
@@ -87,26 +87,26 @@ type Purged interface {
 // Op is one publish. Header and payload are kept.
 type Op struct {
 	plan.OpBase
-	target  *Target
-	out     Replier
-	subject string
-	reply   string
-	header  []byte
-	payload []byte
-	h       *jsapi.PublishHeaders // changed only if the message has headers
-	level   jsapi.AckLevel
+	target       *Target
+	replier      Replier
+	subject      string
+	replySubject string
+	header       []byte
+	payload      []byte
+	parsed       *jsapi.PublishHeaders // changed only if the message has headers
+	level        jsapi.AckLevel
 
 	replied     bool
 	shed        bool // rejected while it waited: it is never stored
-	planned     bool // stored once: when it is planned again, it has to be stored
+	wasPlanned  bool // stored once: when it is planned again, it has to be stored
 	transformed bool
 	moved       bool // see Appender.Move
 	batched     bool // see JoinBatch
-	counted     bool // the payload is a counter's new total
-	due         int64
-	replaced    uint64          // the job that this one replaces, or 0
+	holdsTotal  bool // the payload is a counter's new total
+	expiryDue   int64
+	replacedSeq uint64          // the job that this one replaces, or 0
 	mirrored    *record.Message // see Appender.Copy
-	copy        *pendingCopy
+	toRepublish *pendingRepublish
 	rollup      Rollup
 	unacked     *int // see CountUnacked
 	err         *jsapi.Error
@@ -125,16 +125,16 @@ func parseHeaders(header []byte) *jsapi.PublishHeaders {
 	return h
 }
 
-// overhead is what an operation costs beside its bytes.
-const overhead = 512
+// opOverhead is what an operation costs beside its bytes.
+const opOverhead = 512
 
 // New returns the operation of a message. Its Size is set; the owner sets Arrived.
 func New(target *Target, out Replier, m *record.Message, reply string) *Op {
 	o := &Op{
-		target: target, out: out, subject: m.Subject, reply: reply,
-		header: m.Header, payload: m.Payload, level: jsapi.LevelQuorum, h: parseHeaders(m.Header),
+		target: target, replier: out, subject: m.Subject, replySubject: reply,
+		header: m.Header, payload: m.Payload, level: jsapi.LevelQuorum, parsed: parseHeaders(m.Header),
 	}
-	o.Size = overhead + len(m.Subject) + len(reply) + len(m.Header) + len(m.Payload)
+	o.Size = opOverhead + len(m.Subject) + len(reply) + len(m.Header) + len(m.Payload)
 	o.replied = reply == "" || target.Config.NoAck
 	return o
 }
@@ -153,16 +153,16 @@ func (o *Op) CountUnacked(n *int) {
 // Refuse answers without planning.
 func (o *Op) Refuse(e *jsapi.Error) {
 	o.err = e
-	o.noteRefused()
+	o.reportEarlyRejection()
 	o.target.countRejected(1, o.subject, e)
-	o.answer()
+	o.sendReply()
 }
 
 // Shed rejects a publish that has waited too long because of overload, unless it was planned before.
 func (o *Op) Shed() {
-	if !o.planned && !o.replied {
+	if !o.wasPlanned && !o.replied {
 		o.shed, o.err = true, jsapi.NewError(jsapi.CodeStreamTooManyRequests)
-		o.answer()
+		o.sendReply()
 	}
 }
 
@@ -180,77 +180,77 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 		o.err = o.checkMessage()
 	}
 	if o.err != nil {
-		return o.noteRejected(s, 0)
+		return o.reportRejectedMember(s, 0)
 	}
-	if rests, stop := o.checkPlan(s); o.err != nil {
-		return o.noteRejected(s, rests)
+	if dependsOn, stop := o.checkAgainstState(s); o.err != nil {
+		return o.reportRejectedMember(s, dependsOn)
 	} else if stop {
-		return rests
+		return dependsOn
 	}
-	if len(o.h.Rollup) > 0 && !o.reserveRollup(s, s.NextSeq()) {
+	if len(o.parsed.Rollup) > 0 && !o.reserveRollup(s, s.NextSeq()) {
 		return 0
 	}
-	o.commit(p, s)
+	o.planMessage(p, s)
 	o.cancelSchedule(s)
 	if o.level == jsapi.LevelNone {
-		o.provisional()
+		o.sendProvisionalAck()
 	}
 	return p.Tick()
 }
 
 // Unplan forgets the result of an earlier Plan, whose envelope has failed. Plan calls it.
 func (o *Op) Unplan() {
-	o.err, o.copy, o.ack = nil, nil, jsapi.PubAck{Stream: o.target.Config.Name, Domain: o.target.Domain}
+	o.err, o.toRepublish, o.ack = nil, nil, jsapi.PubAck{Stream: o.target.Config.Name, Domain: o.target.Domain}
 	if o.rollup != nil {
 		o.rollup.Cancel()
 		o.rollup = nil
 	}
-	if o.counted {
-		o.payload, o.counted = nil, false
+	if o.holdsTotal {
+		o.payload, o.holdsTotal = nil, false
 	}
 }
 
-// commit plans a message that has passed its checks.
-func (o *Op) commit(p *plan.Planner, s *plan.Stream) {
-	if o.replaced != 0 {
-		o.target.jobs.replacer.Replace(o.replaced)
+// planMessage plans a message that has passed its checks.
+func (o *Op) planMessage(p *plan.Planner, s *plan.Stream) {
+	if o.replacedSeq != 0 {
+		o.target.jobs.replacer.Replace(o.replacedSeq)
 	}
-	if rule := o.target.republish; rule != nil {
-		o.copy = &pendingCopy{rule: rule, last: s.SubjectStat(o.subject).Last}
+	if rule := o.target.republishRule; rule != nil {
+		o.toRepublish = &pendingRepublish{rule: rule, previousSeq: s.SubjectStat(o.subject).Last}
 	}
-	if m := o.store(p, s); m == nil {
-		o.copy = nil
-	} else if o.copy != nil {
-		o.copy.message = m
+	if m := o.storeAndEvict(p, s); m == nil {
+		o.toRepublish = nil
+	} else if o.toRepublish != nil {
+		o.toRepublish.message = m
 	}
-	o.meter(s)
+	o.updateQuota(s)
 	if o.target.Ages != nil {
-		o.due = o.target.Ages.Age(s, o.due)
+		o.expiryDue = o.target.Ages.Age(s, o.expiryDue)
 	}
-	o.planned = true
+	o.wasPlanned = true
 }
 
 // Durable sends the leader ack, if that is what was asked for: the leader has
 // fsynced the message.
 func (o *Op) Durable() {
 	if o.level == jsapi.LevelLeader && o.err == nil && !o.ack.Duplicate {
-		o.provisional()
+		o.sendProvisionalAck()
 	}
 }
 
-// provisional sends an ack of a message that is not committed. If that can not be said
+// sendProvisionalAck sends an ack of a message that is not committed. If that can not be said
 // now, the publish is answered by the quorum, or at the end of the term.
-func (o *Op) provisional() {
+func (o *Op) sendProvisionalAck() {
 	if o.replied {
 		return
 	}
-	header, body := o.puback()
-	if o.replied = o.out.Provisional(o.reply, header, body); o.replied {
-		o.noteAck()
+	header, body := o.encodePubAck()
+	if o.replied = o.replier.Provisional(o.replySubject, header, body); o.replied {
+		o.observeAck()
 	}
 }
 
-func (o *Op) noteAck() {
+func (o *Op) observeAck() {
 	if o.target.Acked != nil {
 		o.target.Acked(o.level, o.Arrived)
 	}
@@ -262,7 +262,7 @@ func (o *Op) Done(p *plan.Planner) {
 		*o.unacked--
 	}
 	o.target.countRejected(1, o.subject, o.err)
-	o.republish()
+	o.republishMessage()
 	if o.level == jsapi.LevelLeader && !o.ack.Duplicate {
 		o.level = jsapi.LevelQuorum // the ack says what was reached
 	}
@@ -270,27 +270,27 @@ func (o *Op) Done(p *plan.Planner) {
 		o.rollup.Done(p) // the ack follows its last step
 		return
 	}
-	if len(o.h.Rollup) > 0 && o.err == nil && !o.ack.Duplicate && o.target.Hear != nil {
+	if len(o.parsed.Rollup) > 0 && o.err == nil && !o.ack.Duplicate && o.target.Hear != nil {
 		subject := o.subject
-		if kind, _ := o.h.RollupKind(); kind == jsapi.RollupAll {
+		if kind, _ := o.parsed.RollupKind(); kind == jsapi.RollupAll {
 			subject = ""
 		}
 		o.target.Hear.Purged(subject)
 	}
-	o.answer()
+	o.sendReply()
 }
 
 // Fail implements plan.Op.
 func (o *Op) Fail(certain bool) { //nolint:revive // the flag is what is known, not a choice
 	text := TextUnknown
-	if certain && len(o.h.MsgID) == 0 { // else an earlier copy of it may be stored
+	if certain && len(o.parsed.MsgID) == 0 { // else an earlier copy of it may be stored
 		text = TextNotStored
 	}
 	o.err = jsapi.WithText(jsapi.CodeClusterNotAvail, text)
-	o.answer()
+	o.sendReply()
 }
 
-func (o *Op) answer() {
+func (o *Op) sendReply() {
 	if o.replied {
 		return
 	}
@@ -301,16 +301,16 @@ func (o *Op) answer() {
 		if o.err.ErrCode == jsapi.CodeStreamTooManyRequests {
 			header = jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests)
 		}
-		o.out.Reply(o.reply, header, body)
+		o.replier.Reply(o.replySubject, header, body)
 		return
 	}
-	header, body := o.puback()
-	o.out.Reply(o.reply, header, body)
-	o.noteAck()
+	header, body := o.encodePubAck()
+	o.replier.Reply(o.replySubject, header, body)
+	o.observeAck()
 }
 
-// puback returns the ack of what was reached.
-func (o *Op) puback() (header, body []byte) {
+// encodePubAck returns the ack of what was reached.
+func (o *Op) encodePubAck() (header, body []byte) {
 	const typical = len(`{"stream":"","seq":1234567890}`)
 	ack, buf := o.ack, make([]byte, 0, typical+len(o.ack.Stream))
 	switch o.level {

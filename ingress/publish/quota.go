@@ -14,18 +14,18 @@ const (
 	celeryResults = "_CELERY_RESULTS."
 )
 
-// admit charges the message to the quotas. Those that a stored job needs in order to finish pass a full one.
-func (o *Op) admit(planned, size uint64) *jsapi.Error {
+// chargeQuota charges the message to the quotas. Those that a stored job needs in order to finish pass a full one.
+func (o *Op) chargeQuota(streamBytes, size uint64) *jsapi.Error {
 	meter, cfg := &o.target.Quota, o.target.Config
 	switch {
 	case o.moved:
-		return meter.AdmitFollowUp(cfg, planned, size)
+		return meter.AdmitFollowUp(cfg, streamBytes, size)
 	case o.target.jobs != nil && isChild(o.header):
-		return meter.AdmitChild(cfg, planned, size)
+		return meter.AdmitChild(cfg, streamBytes, size)
 	case strings.HasPrefix(o.subject, celeryResults):
-		return meter.AdmitResult(cfg, planned, size)
+		return meter.AdmitResult(cfg, streamBytes, size)
 	}
-	return meter.Admit(cfg, planned, size)
+	return meter.Admit(cfg, streamBytes, size)
 }
 
 func isChild(header []byte) bool {

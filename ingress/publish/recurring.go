@@ -31,10 +31,10 @@ func dialectOf(cfg *jsapi.StreamConfig) schedule.Dialect {
 // checkRecurringJob applies the rules that only a job queue has for a new schedule. They keep it from reaching other
 // tenants, and its rollup from removing jobs.
 func (o *Op) checkRecurringJob(s *plan.Stream, pattern schedule.Pattern) *jsapi.Error {
-	if err := o.checkSameTenant(jsapi.HdrScheduleTarget, o.h.ScheduleTarget); err != nil {
+	if err := o.checkSameTenant(jsapi.HdrScheduleTarget, o.parsed.ScheduleTarget); err != nil {
 		return err
 	}
-	if err := o.checkSameTenant(jsapi.HdrScheduleSource, o.h.ScheduleSource); err != nil {
+	if err := o.checkSameTenant(jsapi.HdrScheduleSource, o.parsed.ScheduleSource); err != nil {
 		return err
 	}
 	last := lastMessage(s, o.subject)
@@ -43,13 +43,13 @@ func (o *Op) checkRecurringJob(s *plan.Stream, pattern schedule.Pattern) *jsapi.
 			"%s: subject %q holds jobs, which a schedule would replace; publish it on a subject of its own",
 			jsapi.HdrSchedule, o.subject))
 	}
-	if err := o.target.checkPatternLevel(string(o.h.Schedule)); err != nil {
+	if err := o.target.checkPatternLevel(string(o.parsed.Schedule)); err != nil {
 		return err
 	}
 	if err := o.checkScheduleWait(timetableOf(s.Timeline(), pattern, s.NextTime()).Wait()); err != nil {
 		return err
 	}
-	o.keepRhythm(last, pattern, s.NextTime())
+	o.continueInterval(last, pattern, s.NextTime())
 	return nil
 }
 
@@ -67,7 +67,7 @@ func (t *Target) checkPatternLevel(pattern string) *jsapi.Error {
 
 // checkScheduleWait applies the limits of a job's delay to the wait of @at or @every.
 func (o *Op) checkScheduleWait(wait time.Duration) *jsapi.Error {
-	ttl, _ := jsapi.ParseTTL(o.h.TTL) // a bad one is rejected later
+	ttl, _ := jsapi.ParseTTL(o.parsed.TTL) // a bad one is rejected later
 	var remedy string
 	switch maxAge := o.target.Config.MaxAge; {
 	case ttl > 0 && wait >= ttl:
@@ -94,8 +94,8 @@ func (o *Op) checkSameTenant(name string, subject []byte) *jsapi.Error {
 		name, subject, o.subject, jsapi.MetaTenantToken, queue.TenantToken))
 }
 
-// keepRhythm makes an @every schedule continue the interval of old, the schedule that it replaces, which may be nil.
-func (o *Op) keepRhythm(old *record.Message, pattern schedule.Pattern, now int64) {
+// continueInterval makes an @every schedule continue the interval of old, the schedule that it replaces, which may be nil.
+func (o *Op) continueInterval(old *record.Message, pattern schedule.Pattern, now int64) {
 	o.header = jsapi.HeaderRemove(o.header, hdrScheduleFirst)
 	every := int64(pattern.Interval())
 	if old == nil || every == 0 {
@@ -125,18 +125,18 @@ func firstFiring(t *timeline.Timeline, pattern schedule.Pattern, m *record.Messa
 // one in place keeps its timer, even if a firing is overdue. A message that renews a TTL or cancels another schedule has
 // an effect, and must be stored.
 func (o *Op) unchangedSchedule(s *plan.Stream) uint64 {
-	if ttl, _ := jsapi.ParseTTL(o.h.TTL); ttl > 0 || len(o.h.Scheduler) > 0 {
+	if ttl, _ := jsapi.ParseTTL(o.parsed.TTL); ttl > 0 || len(o.parsed.Scheduler) > 0 {
 		return 0
 	}
 	old := lastMessage(s, o.subject)
-	if old == nil || !bytes.Equal(old.Payload, o.payload) || !slices.Equal(definition(old.Header), definition(o.header)) {
+	if old == nil || !bytes.Equal(old.Payload, o.payload) || !slices.Equal(definingHeaders(old.Header), definingHeaders(o.header)) {
 		return 0
 	}
 	return old.Seq
 }
 
-// definition returns the sorted header lines of a schedule, without those that describe only one publish of it.
-func definition(header []byte) []string {
+// definingHeaders returns the sorted header lines of a schedule, without those that describe only one publish of it.
+func definingHeaders(header []byte) []string {
 	lines := slices.DeleteFunc(strings.Split(string(header), "\r\n"), func(line string) bool {
 		name, _, _ := strings.Cut(line, ":")
 		return name == jsapi.HdrMsgID || name == hdrScheduleFirst || strings.HasPrefix(name, "Nats-Expected-") ||

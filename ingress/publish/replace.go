@@ -39,13 +39,13 @@ func (o *Op) checkReplace() {
 		o.err = jsapi.WithText(jsapi.CodeBadRequest,
 			jsapi.HdrJobReplace+" cancels a job, which the queue's deny_delete forbids: remove the header")
 	case !t.jobs.replacer.Running(o.subject, holder):
-		o.replaced = holder
+		o.replacedSeq = holder
 	}
 }
 
 // replacedSize returns the stored size of the job that the message replaces.
 func (o *Op) replacedSize(s *plan.Stream) uint64 {
-	m := s.Planned(o.replaced)
+	m := s.Planned(o.replacedSeq)
 	if m == nil {
 		return 0
 	}

@@ -22,7 +22,7 @@ func (t *Target) UseTransforms(out Republisher) {
 	}
 	if r := t.Config.RePublish; r != nil {
 		if tr, err := jsapi.ParseTransform(r.Source, r.Destination); err == nil {
-			t.republish = &republishRule{tr, r.HeadersOnly, out}
+			t.republishRule = &republishRule{tr, r.HeadersOnly, out}
 		}
 	}
 }
@@ -30,7 +30,7 @@ func (t *Target) UseTransforms(out Republisher) {
 type republishRule struct {
 	transform   *jsapi.Transform
 	headersOnly bool
-	out         Republisher
+	republisher Republisher
 }
 
 // transformSubject applies the stream's transform, once, however often the publish is planned.
@@ -47,19 +47,19 @@ func (o *Op) transformSubject() *jsapi.Error {
 	return nil
 }
 
-// pendingCopy is a message to republish once it is committed.
-type pendingCopy struct {
-	rule    *republishRule
-	message *record.Message
-	last    uint64 // the sequence before it on its subject
+// pendingRepublish is a message to republish once it is committed.
+type pendingRepublish struct {
+	rule        *republishRule
+	message     *record.Message
+	previousSeq uint64 // the sequence before it on its subject
 }
 
-func (o *Op) republish() {
-	c := o.copy
+func (o *Op) republishMessage() {
+	c := o.toRepublish
 	if c == nil {
 		return
 	}
-	o.copy = nil
+	o.toRepublish = nil
 	m := c.message
 	subject, ok := c.rule.transform.Apply(m.Subject)
 	if !ok {
@@ -70,10 +70,10 @@ func (o *Op) republish() {
 	h = jsapi.AppendHeader(h, jsapi.HdrSubject, m.Subject)
 	h = jsapi.AppendHeaderUint(h, jsapi.HdrSequence, m.Seq)
 	h = jsapi.AppendHeader(h, jsapi.HdrTimeStamp, time.Unix(0, m.Time).UTC().Format(time.RFC3339Nano))
-	h = jsapi.AppendHeaderUint(h, jsapi.HdrLastSequence, c.last)
+	h = jsapi.AppendHeaderUint(h, jsapi.HdrLastSequence, c.previousSeq)
 	body := m.Payload
 	if c.rule.headersOnly {
 		h, body = jsapi.AppendHeaderUint(h, jsapi.HdrMsgSize, uint64(len(body))), nil
 	}
-	c.rule.out.Republish(subject, jsapi.EndHeader(h), body)
+	c.rule.republisher.Republish(subject, jsapi.EndHeader(h), body)
 }

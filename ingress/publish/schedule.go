@@ -15,20 +15,20 @@ func (o *Op) checkSchedule(s *plan.Stream) *jsapi.Error {
 	if err := o.checkNotNamed(); err != nil {
 		return err
 	}
-	if len(o.h.Schedule) > 0 || o.h.ScheduleTimeZone != nil {
+	if len(o.parsed.Schedule) > 0 || o.parsed.ScheduleTimeZone != nil {
 		if err := o.checkNewSchedule(s); err != nil {
 			return err
 		}
 	}
-	if len(o.h.Scheduler)+len(o.h.ScheduleNext) > 0 {
+	if len(o.parsed.Scheduler)+len(o.parsed.ScheduleNext) > 0 {
 		return o.checkCancel(s)
 	}
 	return nil
 }
 
 func (o *Op) checkNewSchedule(s *plan.Stream) *jsapi.Error {
-	switch _, err := schedule.Zone(o.h.ScheduleTimeZone); {
-	case err == nil && len(o.h.Schedule) == 0:
+	switch _, err := schedule.Zone(o.parsed.ScheduleTimeZone); {
+	case err == nil && len(o.parsed.Schedule) == 0:
 		return nil
 	case !o.target.Config.AllowSchedules:
 		return o.schedulesDisabled()
@@ -49,18 +49,18 @@ func (o *Op) checkNewSchedule(s *plan.Stream) *jsapi.Error {
 // checkPattern validates the Nats-Schedule headers of a new schedule, and returns its pattern.
 func (o *Op) checkPattern(s *plan.Stream) (schedule.Pattern, *jsapi.Error) {
 	dialect := dialectOf(o.target.Config)
-	zone, err := schedule.Zone(o.h.ScheduleTimeZone)
+	zone, err := schedule.Zone(o.parsed.ScheduleTimeZone)
 	if err != nil {
 		return schedule.Pattern{}, dialect.Error(err.ErrCode,
-			"%.64q is unknown: use an IANA name in its exact case, such as Europe/Berlin", o.h.ScheduleTimeZone)
+			"%.64q is unknown: use an IANA name in its exact case, such as Europe/Berlin", o.parsed.ScheduleTimeZone)
 	}
-	pattern, err := dialect.Parse(string(o.h.Schedule), zone)
+	pattern, err := dialect.Parse(string(o.parsed.Schedule), zone)
 	if err != nil {
 		return pattern, err
 	}
 	if pattern.First(s.NextTime()) == 0 {
 		return pattern, dialect.Error(jsapi.CodeMessageSchedulesPatternInvalid,
-			"%.64q matches no date within five years: use a day of month that the month has", o.h.Schedule)
+			"%.64q matches no date within five years: use a day of month that the month has", o.parsed.Schedule)
 	}
 	if err := o.checkFiringOptions(dialect); err != nil {
 		return pattern, err
@@ -75,14 +75,14 @@ func (o *Op) schedulesDisabled() *jsapi.Error {
 }
 
 func (o *Op) checkFiringOptions(d schedule.Dialect) *jsapi.Error {
-	_, err := jsapi.ParseTTL(o.h.ScheduleTTL)
+	_, err := jsapi.ParseTTL(o.parsed.ScheduleTTL)
 	switch {
 	case err != nil:
 		return d.Error(jsapi.CodeMessageSchedulesTTLInvalid,
-			"%s is %.64q: use at least 1s, such as 90s or 48h, or never", jsapi.HdrScheduleTTL, o.h.ScheduleTTL)
-	case len(o.h.ScheduleRollup) > 0 && string(o.h.ScheduleRollup) != jsapi.RollupSubject:
+			"%s is %.64q: use at least 1s, such as 90s or 48h, or never", jsapi.HdrScheduleTTL, o.parsed.ScheduleTTL)
+	case len(o.parsed.ScheduleRollup) > 0 && string(o.parsed.ScheduleRollup) != jsapi.RollupSubject:
 		return d.Error(jsapi.CodeMessageSchedulesRollupInvalid, "%s accepts only sub", jsapi.HdrScheduleRollup)
-	case len(o.h.ScheduleTTL) > 0 && !o.target.Config.AllowMsgTTL:
+	case len(o.parsed.ScheduleTTL) > 0 && !o.target.Config.AllowMsgTTL:
 		return d.Error(jsapi.CodeMessageTTLDisabled, "%s needs the queue setting allow_msg_ttl", jsapi.HdrScheduleTTL)
 	}
 	return nil
@@ -94,7 +94,7 @@ func (o *Op) checkScheduleSubjects(d schedule.Dialect) *jsapi.Error {
 		notLiteral           = "%s is %.64q: use a subject without wildcards that differs from %s"
 		outside              = "%s %.64q is not in queue %s: use a subject that matches %.200s"
 	)
-	cfg, target, source := o.target.Config, string(o.h.ScheduleTarget), string(o.h.ScheduleSource)
+	cfg, target, source := o.target.Config, string(o.parsed.ScheduleTarget), string(o.parsed.ScheduleSource)
 	inStream := func(subject string) bool {
 		return slices.ContainsFunc(cfg.Subjects, func(f string) bool { return jsapi.SubjectMatches(f, subject) })
 	}
@@ -115,13 +115,13 @@ func (o *Op) checkScheduleSubjects(d schedule.Dialect) *jsapi.Error {
 
 // addRollup makes a schedule replace the earlier messages of its subject.
 func (o *Op) addRollup(d schedule.Dialect) *jsapi.Error {
-	switch kind, ok := o.h.RollupKind(); {
+	switch kind, ok := o.parsed.RollupKind(); {
 	case kind == jsapi.RollupSubject:
 	case !ok || kind != "":
 		return d.Error(jsapi.CodeMessageSchedulesRollupInvalid, "on a schedule, %s accepts only sub", jsapi.HdrRollup)
 	default:
 		o.header = jsapi.HeaderSet(o.header, jsapi.HdrRollup, jsapi.RollupSubject)
-		o.h.Rollup = []byte(jsapi.RollupSubject)
+		o.parsed.Rollup = []byte(jsapi.RollupSubject)
 	}
 	return o.checkSize()
 }
@@ -140,16 +140,16 @@ func (o *Op) checkSize() *jsapi.Error {
 }
 
 func (o *Op) checkCancel(s *plan.Stream) *jsapi.Error {
-	scheduler, d := string(o.h.Scheduler), dialectOf(o.target.Config)
+	scheduler, d := string(o.parsed.Scheduler), dialectOf(o.target.Config)
 	switch {
-	case string(o.h.ScheduleNext) != jsapi.ScheduleNextPurge, scheduler == o.subject, !jsapi.ValidLiteral(scheduler):
+	case string(o.parsed.ScheduleNext) != jsapi.ScheduleNextPurge, scheduler == o.subject, !jsapi.ValidLiteral(scheduler):
 		return d.Error(jsapi.CodeMessageSchedulesSchedulerInvalid,
 			"to cancel a schedule, publish on another subject with its subject in %s and purge in %s; otherwise remove both",
 			jsapi.HdrScheduler, jsapi.HdrScheduleNext)
 	case !o.target.Config.AllowSchedules:
 		return o.schedulesDisabled()
 	}
-	if err := o.checkSameTenant(jsapi.HdrScheduler, o.h.Scheduler); err != nil {
+	if err := o.checkSameTenant(jsapi.HdrScheduler, o.parsed.Scheduler); err != nil {
 		return err
 	}
 	if last := lastMessage(s, scheduler); last != nil && !isSchedule(last) {
@@ -161,8 +161,8 @@ func (o *Op) checkCancel(s *plan.Stream) *jsapi.Error {
 
 // cancelSchedule removes the schedule that a client's message names. Its rollup made it the only message of its subject.
 func (o *Op) cancelSchedule(s *plan.Stream) {
-	if len(o.h.Scheduler) > 0 {
-		o.target.removeSchedule(s, s.SubjectStat(string(o.h.Scheduler)).Last)
+	if len(o.parsed.Scheduler) > 0 {
+		o.target.removeSchedule(s, s.SubjectStat(string(o.parsed.Scheduler)).Last)
 	}
 }
 

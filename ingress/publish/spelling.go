@@ -21,9 +21,9 @@ func natsHeaders() []string {
 	}
 }
 
-// checkJobBlock rejects a client's publish to a job queue if workers would misread its header block, and removes what
+// checkJobHeaderBlock rejects a client's publish to a job queue if workers would misread its header block, and removes what
 // the client has copied from a delivery. Firings and redrives are not checked, because every delivery is made readable.
-func (o *Op) checkJobBlock() *jsapi.Error {
+func (o *Op) checkJobHeaderBlock() *jsapi.Error {
 	if o.target.jobs == nil {
 		return nil
 	}
@@ -47,19 +47,19 @@ func (o *Op) checkSpelling() *jsapi.Error {
 		if slices.ContainsFunc(natsHeaders(), func(known string) bool { return known == string(name) }) {
 			continue
 		}
-		if problem := misspelling(string(name), o.header); problem != "" {
+		if problem := describeMisspelling(string(name), o.header); problem != "" {
 			return jsapi.WithText(jsapi.CodeBadRequest, problem)
 		}
 	}
-	if len(o.h.ScheduleTarget) > 0 && len(o.h.Schedule)+len(o.h.Scheduler) == 0 {
+	if len(o.parsed.ScheduleTarget) > 0 && len(o.parsed.Schedule)+len(o.parsed.Scheduler) == 0 {
 		return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
 			"%s has no effect without %s: add a pattern, or remove the header", jsapi.HdrScheduleTarget, jsapi.HdrSchedule))
 	}
 	return nil
 }
 
-// misspelling describes the problem with a header name that is not one of natsHeaders, or returns "" if it has none.
-func misspelling(name string, header []byte) string {
+// describeMisspelling describes the problem with a header name that is not one of natsHeaders, or returns "" if it has none.
+func describeMisspelling(name string, header []byte) string {
 	for _, known := range natsHeaders() {
 		if !sameLetters(name, known) {
 			continue

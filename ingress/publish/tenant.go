@@ -50,17 +50,17 @@ func (t *Target) idScope(subject string, header []byte) jobs.Name {
 
 // dedupKey returns the key of the row of the message's ID.
 func (o *Op) dedupKey() string {
-	return DedupKey(o.target.idScope(o.subject, o.header).MsgID(o.h.MsgID))
+	return DedupKey(o.target.idScope(o.subject, o.header).MsgID(o.parsed.MsgID))
 }
 
 // findID is plan.Stream.Dedup for the message's ID. A retry may follow a publish from below feature.TenantIDs, whose row
 // does not name its tenant.
 func (o *Op) findID(s *plan.Stream) (seq uint64, at int64, ok bool) {
 	tenant := o.target.idScope(o.subject, o.header)
-	if seq, at, ok = s.Dedup(DedupKey(tenant.MsgID(o.h.MsgID))); ok || tenant == (jobs.Name{}) {
+	if seq, at, ok = s.Dedup(DedupKey(tenant.MsgID(o.parsed.MsgID))); ok || tenant == (jobs.Name{}) {
 		return seq, at, ok
 	}
-	if seq, at, ok = s.Dedup(DedupKey(o.h.MsgID)); !ok {
+	if seq, at, ok = s.Dedup(DedupKey(o.parsed.MsgID)); !ok {
 		return 0, 0, false
 	}
 	queue := o.target.jobs

@@ -81,6 +81,6 @@ func (o *Op) raiseTTL(ttl time.Duration) {
 		seconds := strconv.FormatInt(int64(least/time.Second), 10)
 		header := jsapi.BeginHeader(nil, jsapi.HeaderRemove(o.header, jsapi.HdrTTL))
 		o.header = jsapi.EndHeader(jsapi.AppendHeader(header, jsapi.HdrTTL, seconds))
-		o.h.TTL = []byte(seconds)
+		o.parsed.TTL = []byte(seconds)
 	}
 }
