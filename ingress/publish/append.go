@@ -8,15 +8,15 @@ import (
 
 // Appender stores messages that the server writes, in the envelope of the operation that holds it. They are subject to
 // deduplication, quotas, limits, rollups, expiry and republishing like a client's. Their subject is not transformed,
-// and their other headers are not checked, except those of a job. The zero value is ready.
+// and their other headers are not checked, except those of a job. The zero value is ready for Begin.
 type Appender struct {
 	planner    *plan.Planner
 	target     *Target
-	expiryDue  int64 // see Ages
-	unfinished []*Op // those that have work left for Done
+	expiryDue  int64 // the last result of Ages.Age
+	unfinished []*Op // the messages that Done must republish, or whose rollup it must continue
 }
 
-// Begin forgets what an earlier attempt planned. The operation calls it first thing in Plan.
+// Begin discards the messages of an earlier Plan. The operation calls it at the start of its Plan.
 func (a *Appender) Begin(p *plan.Planner, target *Target) {
 	for _, o := range a.unfinished {
 		if o.rollup != nil {
@@ -27,7 +27,7 @@ func (a *Appender) Begin(p *plan.Planner, target *Target) {
 }
 
 // Append plans a message of the target's stream and returns its sequence, or that of the message it duplicates.
-// header and payload are kept.
+// It retains header and payload.
 func (a *Appender) Append(s *plan.Stream, subject string, header, payload []byte) (uint64, *jsapi.Error) {
 	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, expiryDue: a.expiryDue}
 	o.parsed = parseHeaders(header)
@@ -47,12 +47,13 @@ func (a *Appender) Append(s *plan.Stream, subject string, header, payload []byte
 	return o.ack.Seq, nil
 }
 
-// Replace is Append for a message that takes the place of the last one of its subject, which the caller has removed.
+// Replace is Append for a message without a payload that takes the place of old, the last message of its subject, which
+// the caller has removed.
 func (a *Appender) Replace(s *plan.Stream, old *record.Message, header []byte) *jsapi.Error {
 	index := len(a.unfinished)
 	_, err := a.Append(s, old.Subject, header, nil)
 	if len(a.unfinished) > index && a.unfinished[index].toRepublish != nil {
-		a.unfinished[index].toRepublish.previousSeq = old.Seq // subscribers detect gaps by it
+		a.unfinished[index].toRepublish.previousSeq = old.Seq // subscribers use it to detect gaps
 	}
 	return err
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// Atomic is the commit of an atomic batch. It checks every message before it stores the first, because a plan cannot be
-// undone, and stores them all in one envelope.
+// Atomic is the operation that stores an atomic batch once the client has sent its commit message. It checks every message
+// before it plans the first, because a planned change cannot be undone, and then stores them all in one envelope.
 type Atomic struct {
-	Op // has no message; it holds the reply
+	Op // has no message of its own; it holds the batch's outcome and sends the reply
 
 	id             string
 	messages       []*Op
-	stored         bool // by the last Plan
-	pendingRollups int  // that continue after the envelope
+	stored         bool // the last Plan stored the batch
+	pendingRollups int  // the rollups that must end before the reply, plus one until Done returns
 }
 
-// NewAtomic returns the operation that stores members, which have joined the batch id. commit is the last of them, or
+// NewAtomic returns the operation that stores messages, which have joined the batch id. commit is the last of them, or
 // a later message that only ends the batch. The caller sets Size.
 func NewAtomic(id string, messages []*Op, commit *Op) *Atomic {
 	a := &Atomic{id: id, messages: messages, Op: Op{
@@ -68,7 +68,8 @@ func (a *Atomic) unplanMessages() {
 	}
 }
 
-// checkAndReserve returns why the batch cannot be stored. Otherwise it has reserved all that storing needs.
+// checkAndReserve returns an error if the batch cannot be stored. Otherwise it has charged the quotas and reserved the
+// rollups, so that storing cannot fail.
 func (a *Atomic) checkAndReserve(s *plan.Stream) *jsapi.Error {
 	t := a.target
 	if a.shed {
@@ -126,26 +127,31 @@ func (a *Atomic) endRollup() {
 	}
 }
 
-// rollupEnd takes the place of the client for a member whose rollup has more steps.
+// rollupEnd is the Replier of a message whose rollup runs in steps. It turns the message's reply into a call of endRollup.
 type rollupEnd struct{ batch *Atomic }
 
 func (r rollupEnd) Reply(string, []byte, []byte)          { r.batch.endRollup() }
 func (rollupEnd) Provisional(string, []byte, []byte) bool { return false }
 
-// A preview is what the accepted messages of an atomic batch will add to the planned state. It leaves out what limits and
-// rollups will remove, as JetStream does. Removals make no later message invalid.
+// A batchPreview sums up the messages of an atomic batch that have passed their checks, so that the next message can be
+// checked as if they were stored. Like JetStream, it ignores the messages that limits and rollups will remove. Those
+// removals make no later message invalid.
 type batchPreview struct {
 	target *Target
 	stream *plan.Stream
 
 	messages, bytes             uint64
-	replacedJobs, replacedBytes uint64 // of the jobs that Holdfast-Replace will remove
+	replacedJobs, replacedBytes uint64 // the jobs that Holdfast-Replace will remove
 	subjects                    map[string]previewSubject
-	ids                         map[string]struct{}
-	names                       map[jobs.Name]uint64 // the unique names and IDs of jobs, with their place in the batch
-	checkBatches                func(subject string, header []byte) *jsapi.Error
+	ids                         map[string]struct{} // the keys of the message IDs
+
+	// names has the unique names and IDs of jobs, with their position in the batch.
+	names map[jobs.Name]uint64
+
+	checkBatches func(subject string, header []byte) *jsapi.Error // see UseBatchPreview; may be nil
 }
 
+// previewSubject describes the batch's messages on one subject.
 type previewSubject struct {
 	count uint64
 	last  *Op
@@ -162,7 +168,7 @@ func newBatchPreview(t *Target, s *plan.Stream) *batchPreview {
 	return v
 }
 
-// checkAndAdd checks the next message, in the order that JetStream has for batches.
+// checkAndAdd checks the next message, in JetStream's order for batches, and adds it to the preview.
 func (v *batchPreview) checkAndAdd(o *Op) *jsapi.Error {
 	if len(o.parsed.ExpectedLastMsgID) > 0 {
 		return jsapi.NewError(jsapi.CodeAtomicPublishUnsupportedHeaderBatch, jsapi.HdrExpectedLastMsgID)
@@ -181,6 +187,7 @@ func (v *batchPreview) checkAndAdd(o *Op) *jsapi.Error {
 	return nil
 }
 
+// checkTTLAndID rejects an invalid TTL, a duplicate message ID and a client's Nats-Stream-Source.
 func (v *batchPreview) checkTTLAndID(o *Op) *jsapi.Error {
 	if _, err := jsapi.ParseTTL(o.parsed.TTL); err != nil {
 		if !v.target.Config.AllowMsgTTL {
@@ -284,7 +291,7 @@ func (v *batchPreview) checkJob(o *Op) *jsapi.Error {
 	return nil
 }
 
-// addAndCheckLimits enters a valid message, and rejects it if a stream with discard new is then over a limit.
+// addAndCheckLimits adds a valid message to the preview, and rejects it if a stream with discard new then exceeds a limit.
 func (v *batchPreview) addAndCheckLimits(o *Op) *jsapi.Error {
 	subject := previewSubject{count: v.subjects[o.subject].count + 1, last: o}
 	v.subjects[o.subject] = subject

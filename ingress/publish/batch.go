@@ -42,8 +42,8 @@ func importedFastBatchReply(header []byte) string {
 // Headers returns the message's parsed headers, which must not be changed.
 func (o *Op) Headers() *jsapi.PublishHeaders { return o.parsed }
 
-// JoinBatch makes the publish a part of a batch, which sends the replies in its place. It returns the errors that
-// JetStream reports when such a message arrives. s is nil if the stream is being deleted.
+// JoinBatch makes the publish a part of an atomic or fast batch, which then sends the replies instead of the Op. It returns
+// the errors that JetStream reports when such a message arrives. s is nil if the stream is being deleted.
 func (o *Op) JoinBatch(s *plan.Stream) *jsapi.Error {
 	err := o.joinBatch(s)
 	if err != nil {
@@ -68,7 +68,7 @@ func (o *Op) joinBatch(s *plan.Stream) *jsapi.Error {
 	if err := o.target.admitBatchBytes(s, plan.StoredSize(o.subject, o.header, o.payload)); err != nil {
 		return err
 	}
-	o.updateQuota(s) // nothing is stored yet
+	o.updateQuota(s) // releases the charge, because nothing is stored yet
 	if n := int(o.target.Config.MaxMsgSize); n >= 0 && len(o.header)+len(o.payload) > n {
 		return jsapi.NewError(jsapi.CodeStreamMessageExceedsMaximum)
 	}

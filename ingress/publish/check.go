@@ -17,8 +17,8 @@ const MaxRecord = 32 << 20
 // hdrTraceDest is the header that asks the server to trace a message.
 const hdrTraceDest = "Nats-Trace-Dest"
 
-// checkMessage judges what the message and the configuration alone decide, and
-// takes out what is never stored.
+// checkMessage runs the checks that need only the message and the configuration. It also applies the subject transform,
+// removes the headers that are never stored, and resolves the ack level.
 func (o *Op) checkMessage() *jsapi.Error {
 	if o.target.Import.Open() {
 		return jsapi.ErrImporting()
@@ -31,12 +31,13 @@ func (o *Op) checkMessage() *jsapi.Error {
 	return o.checkSubjectAndHeaders()
 }
 
+// checkSubjectAndHeaders is checkMessage without the import check and the subject transform.
 func (o *Op) checkSubjectAndHeaders() *jsapi.Error {
 	cfg := o.target.Config
 	if plan.StoredSize(o.subject, o.header, o.payload) > MaxRecord || len(o.subject) > record.MaxSubject {
 		return jsapi.ErrStoreFailed(jsapi.TextMsgTooLarge)
 	}
-	if strings.IndexByte(o.subject, '\r') >= 0 { // the server lets it through, but it would end a token of a delivery
+	if strings.IndexByte(o.subject, '\r') >= 0 { // nats-server accepts it, but it would split a delivery's protocol line
 		return jsapi.ErrStoreFailed("subject contains a carriage return")
 	}
 	if cfg.Sealed {
@@ -69,7 +70,7 @@ func (o *Op) checkSubjectAndHeaders() *jsapi.Error {
 	return o.resolveAckLevel()
 }
 
-// stripHeaders takes out what is never stored.
+// stripHeaders removes the headers that are never stored, and disables tracing.
 func (o *Op) stripHeaders() {
 	if o.parsed.RequestInfo {
 		o.header = jsapi.HeaderRemove(o.header, jsapi.HdrRequestInfo)
@@ -79,18 +80,19 @@ func (o *Op) stripHeaders() {
 		o.header = jsapi.StripStatus(o.header)
 		o.parsed.Status = false
 	}
-	if dest, _ := jsapi.HeaderGet(o.header, hdrTraceDest); len(dest) > 0 { // or every delivery would be traced too
+	if dest, _ := jsapi.HeaderGet(o.header, hdrTraceDest); len(dest) > 0 { // otherwise every delivery would be traced too
 		o.header = jsapi.HeaderSet(o.header, hdrTraceDest, "trace disabled")
 	}
 }
 
-// resolveAckLevel finds the ack level.
+// resolveAckLevel sets o.level from the message's Holdfast-Ack and the settings of the stream and the server.
 func (o *Op) resolveAckLevel() (err *jsapi.Error) {
 	o.level, err = o.target.Levels.Resolve(o.parsed.HoldfastAck, o.target.Floor, o.parsed.NeedsQuorum())
 	return err
 }
 
-// checkFeatureHeaders judges the headers of features that change what is stored.
+// checkFeatureHeaders validates the headers of optional features against the configuration: counters, the expected stream,
+// TTLs, and the spelling of a job's headers.
 func (o *Op) checkFeatureHeaders() *jsapi.Error {
 	if len(o.parsed.Incr) > 0 {
 		if err := o.checkIncrement(); err != nil {
@@ -100,7 +102,7 @@ func (o *Op) checkFeatureHeaders() *jsapi.Error {
 	if v := o.parsed.ExpectedStream; len(v) > 0 && string(v) != o.target.Config.Name {
 		return jsapi.NewError(jsapi.CodeStreamNotMatch)
 	}
-	// A TTL that is none is found out late, right before the message is stored.
+	// A malformed TTL is reported later, by checkAfterDedup, as in JetStream.
 	if ttl, err := jsapi.ParseTTL(o.parsed.TTL); err == nil && ttl != 0 && !o.target.Config.AllowMsgTTL {
 		return jsapi.NewError(jsapi.CodeMessageTTLDisabled)
 	}
@@ -123,8 +125,8 @@ func isInteger(v []byte) bool {
 	return len(v) > 0
 }
 
-// checkAgainstState judges on the plan state. stop: o.err or a duplicate is the verdict,
-// which rests on the tick returned.
+// checkAgainstState runs the checks that need the planned state. If stop is true, the message must not be stored: o.err
+// rejects it, or o.ack marks it as a duplicate. dependsOn is then the number of the envelope that this result depends on.
 func (o *Op) checkAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
 	if len(o.header) > 0 {
 		if o.err = o.checkExpected(s); o.err != nil {
@@ -165,6 +167,7 @@ func (o *Op) checkAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
 	return 0, false
 }
 
+// checkExpected checks the headers that expect a last sequence, of the stream or of a subject.
 func (o *Op) checkExpected(s *plan.Stream) *jsapi.Error {
 	if want, ok := o.parsed.ExpectedLastSubjectSeq(); ok {
 		if got := lastSeqMatching(s, o.expectedSubject()); got != want {
@@ -187,7 +190,7 @@ func (o *Op) expectedSubject() string {
 	return o.subject
 }
 
-// lastSeqMatching returns the sequence of the last message whose subject matches filter, 0 if none.
+// lastSeqMatching returns the sequence of the last message whose subject matches filter, or 0.
 func lastSeqMatching(s *plan.Stream, filter string) uint64 {
 	if !jsapi.HasWildcards(filter) {
 		return s.SubjectStat(filter).Last
@@ -202,8 +205,8 @@ func lastSeqMatching(s *plan.Stream, filter string) uint64 {
 	return last
 }
 
-// DedupKey is the message id as dedup rows hold it: itself, or a digest of one
-// that is longer than a row can hold.
+// DedupKey returns the key under which a message ID is stored for deduplication: the ID itself, or its digest if it is too
+// long for a row.
 func DedupKey(id []byte) string {
 	if len(id) <= command.MaxMsgID {
 		return string(id)
@@ -211,6 +214,8 @@ func DedupKey(id []byte) string {
 	return digestID(id)
 }
 
+// detectDuplicate reports whether the message's ID was used within the duplicate window. If so, it sets o.ack to the PubAck
+// of a duplicate.
 func (o *Op) detectDuplicate(s *plan.Stream) bool {
 	window := int64(o.target.Config.Duplicates)
 	if len(o.parsed.MsgID) == 0 || window <= 0 {
@@ -224,6 +229,8 @@ func (o *Op) detectDuplicate(s *plan.Stream) bool {
 	return true
 }
 
+// checkAfterDedup runs the header checks that JetStream skips for a duplicate: the expected last message ID, the rollup
+// and the TTL.
 func (o *Op) checkAfterDedup(s *plan.Stream) *jsapi.Error {
 	if want := o.parsed.ExpectedLastMsgID; len(want) > 0 {
 		if got := o.target.lastMsgID(s); got != string(want) && got != DedupKey(want) {
@@ -247,8 +254,8 @@ func (o *Op) checkAfterDedup(s *plan.Stream) *jsapi.Error {
 	return nil
 }
 
-// lastMsgID is the message id of the last stored message. When the message has left the stream
-// the row of its id tells, as DedupKey gives it; a stream without a duplicate window has none.
+// lastMsgID returns the message ID of the stream's last sequence. If that message was removed, the ID comes from its
+// deduplication row, in the form of DedupKey. A stream without a duplicate window has no such row.
 func (t *Target) lastMsgID(s *plan.Stream) string {
 	m := s.Planned(s.State().LastSeq)
 	if m == nil && t.jobs != nil {

@@ -17,10 +17,10 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// jobOverhead is what a job of a coalesced message costs beside its bytes.
+// jobOverhead is the number of bytes that each job of a coalesced message adds in the planner's budget.
 const jobOverhead = 192
 
-// enqueues keeps the outcomes of recent coalesced messages in the planned state.
+// enqueues stores the outcomes of recent coalesced messages in the planned state, so that a repeat gets the same reply.
 type enqueues interface {
 	Get(id []byte) (outcomes []byte, ok bool)
 	Put(id, outcomes []byte)
@@ -29,19 +29,19 @@ type enqueues interface {
 // Coalesced is a message with many jobs of one subject. Each is checked and stored like a publish of its own, and one
 // reply has all outcomes. Only the server can use it.
 type Coalesced struct {
-	message        *Op // holds the reply; its err rejects all jobs
+	message        *Op // the enclosing message, which sends the reply; its err rejects all jobs
 	recentOutcomes enqueues
-	count          int // 0 if the message is malformed
-	fields         coalesce.Fields
+	count          int             // the number of jobs, or 0 if the message is malformed
+	fields         coalesce.Fields // the headers and the payload of each job
 	outcomes       []coalesce.Outcome
 	toRepublish    []*pendingRepublish
 
-	// The jobs take turns in these, so that each allocates only what the stream keeps.
+	// eachJob reuses these for every job, so that a job allocates only the bytes that the stream keeps.
 	job        Op
 	jobHeaders jsapi.PublishHeaders
 }
 
-// NewCoalesced returns the operation of a coalesced message to a job queue. Its Size is set; the owner sets Arrived.
+// NewCoalesced returns the operation of a coalesced message to a job queue. It sets Size; the caller sets Arrived.
 func NewCoalesced(target *Target, out Replier, m *record.Message, reply string, recent enqueues) *Coalesced {
 	c := &Coalesced{message: New(target, out, m, reply), recentOutcomes: recent}
 	count, _ := coalesce.Count(m.Header)
@@ -55,7 +55,7 @@ func NewCoalesced(target *Target, out Replier, m *record.Message, reply string, 
 	return c
 }
 
-// checkOwnHeaders rejects a header of the message that would have an effect on a single job.
+// checkOwnHeaders rejects a header on the enclosing message that would have an effect on a single job.
 func (c *Coalesced) checkOwnHeaders() *jsapi.Error {
 	if require := c.message.target.Require; require != nil {
 		if err := require(feature.Coalescing, coalesce.Header); err != nil {
@@ -78,8 +78,8 @@ func (c *Coalesced) checkOwnHeaders() *jsapi.Error {
 	return nil
 }
 
-// eachJob yields a new publish for each job, which is valid until the next one. It has a copy of the job's bytes, because
-// a job that stays in memory must not keep the whole message there.
+// eachJob yields an Op for each job, which is valid until the next one. The Op has a copy of the job's bytes, because a job
+// that stays in memory must not keep the whole message there.
 func (c *Coalesced) eachJob() iter.Seq2[int, *Op] {
 	return func(yield func(int, *Op) bool) {
 		m, fields := c.message, c.fields
@@ -105,7 +105,7 @@ func (c *Coalesced) eachJob() iter.Seq2[int, *Op] {
 // Base implements plan.Op.
 func (c *Coalesced) Base() *plan.OpBase { return &c.message.OpBase }
 
-// CountUnacked is that of Op.
+// CountUnacked is Op.CountUnacked for the whole message.
 func (c *Coalesced) CountUnacked(n *int) { c.message.CountUnacked(n) }
 
 // Refuse rejects all jobs without planning.
@@ -126,7 +126,7 @@ func (c *Coalesced) replyWithError() {
 	c.message.sendReply()
 }
 
-// Shed is that of Op.
+// Shed is Op.Shed for the whole message.
 func (c *Coalesced) Shed() { c.message.Shed() }
 
 // Plan implements plan.Op.
@@ -155,14 +155,15 @@ func (c *Coalesced) Plan(p *plan.Planner) uint64 {
 			c.recentOutcomes.Put(key, coalesce.Encode(c.outcomes))
 		}
 	} else if i := slices.IndexFunc(c.outcomes, func(o coalesce.Outcome) bool { return isTemporary(o.Err) }); i >= 0 {
-		// Without a row a repeat may store the jobs, so the client must not also send them in a new message.
+		// No outcomes are stored, so a repeat of this message may still store the jobs. Rejecting it as a whole keeps the
+		// client from also sending them in a new message.
 		m.err = c.outcomes[i].Err
 	}
 	return s.Rests()
 }
 
-// outcomesKey returns the key of the message's outcomes, or nil if it has no ID. It covers the subject, so that a publisher can
-// neither read nor suppress the jobs of another.
+// outcomesKey returns the key of the message's outcomes, or nil if it has no ID. The key includes the subject, so that a
+// publisher can neither read nor suppress the jobs of another.
 func (c *Coalesced) outcomesKey() []byte {
 	m := c.message
 	if len(m.parsed.MsgID) == 0 {
@@ -174,7 +175,8 @@ func (c *Coalesced) outcomesKey() []byte {
 	return sum[:len(jobs.Name{})]
 }
 
-// replayOutcomes takes the outcomes of an earlier copy. If another copy was rejected, its members no longer count as missing.
+// replayOutcomes takes the stored outcomes of an earlier copy of the message. Another copy may have been rejected, so it
+// also notifies the job batches that these members are not missing.
 func (c *Coalesced) replayOutcomes(p *plan.Planner, stored []byte) {
 	var err error
 	if c.outcomes, err = coalesce.Decode(stored, c.count); err != nil {
@@ -196,6 +198,7 @@ func isTemporary(e *jsapi.Error) bool {
 		e.ErrCode == jsapi.CodeClusterNotAvail
 }
 
+// storeJobs checks and plans each job, and fills in c.outcomes.
 func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 	m := c.message
 	c.outcomes = make([]coalesce.Outcome, c.count)
@@ -204,7 +207,7 @@ func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 	if _, ok := jsapi.HeaderGet(m.header, hdrNoTenant); ok {
 		commonErr = m.target.checkTenantOptional()
 	}
-	due := m.expiryDue // of an earlier Plan, whose row must be written again
+	due := m.expiryDue // from an earlier Plan; the first stored job writes that row again
 	for i, o := range c.eachJob() {
 		o.shed, o.err = m.shed, commonErr
 		if !o.checkCoalesced(s, &blocked) {
@@ -223,7 +226,7 @@ func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 	}
 }
 
-// checkCoalesced reports whether a job of a coalesced message is rejected or a duplicate. o.err or o.ack then says which.
+// checkCoalesced reports whether a job of a coalesced message is rejected (o.err) or a duplicate (o.ack).
 func (o *Op) checkCoalesced(s *plan.Stream, blocked *blockedKeys) (stop bool) {
 	if o.shed {
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
@@ -243,7 +246,7 @@ func (o *Op) checkCoalesced(s *plan.Stream, blocked *blockedKeys) (stop bool) {
 	return stop
 }
 
-// checkCoalescibleHeaders rejects the headers that reach beyond one job: to other subjects, other jobs or other messages.
+// checkCoalescibleHeaders rejects the headers of a job that involve other subjects, other jobs or other messages.
 func checkCoalescibleHeaders(h *jsapi.PublishHeaders) *jsapi.Error {
 	_, batchSeq := h.BatchSeq()
 	_, lastSeq := h.ExpectedLastSeq()
@@ -264,9 +267,11 @@ func checkCoalescibleHeaders(h *jsapi.PublishHeaders) *jsapi.Error {
 	return jsapi.WithText(jsapi.CodeBadRequest, name+" is not accepted in a coalesced message: publish this job alone")
 }
 
-// blockedKeys has the keys of the jobs that the client will send again. Their later jobs get the same error, and stay in order.
+// blockedKeys maps the key of each job that was rejected temporarily to its error. Later jobs with that key get the same
+// error, so that they stay in order when the client sends them again.
 type blockedKeys map[jobs.Name]*jsapi.Error
 
+// blockKeyOf blocks the key of a rejected job if the client will retry it.
 func (h *blockedKeys) blockKeyOf(o *Op) {
 	if !isTemporary(o.err) {
 		return

@@ -9,8 +9,8 @@ import (
 )
 
 // Copy is Append for a message that a mirror or a source has received. The stream's transform and its limits on size
-// apply, and its headers remove messages only if this stream allows that. If m has a sequence, which must be the next
-// one, it keeps that and its time, and is not deduplicated. m is kept.
+// apply, and the message's headers remove messages only if this stream allows that. A mirror sets m.Seq, which must be the
+// next sequence. The message then keeps its sequence and time, and is not deduplicated. Copy retains m.
 func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 	t := a.target
 	o := &Op{target: t, subject: m.Subject, header: m.Header, payload: m.Payload, replied: true, expiryDue: a.expiryDue}
@@ -51,7 +51,7 @@ func (o *Op) adaptRemovals() {
 	if !o.target.allowsRollups() {
 		o.parsed.Rollup = nil
 	}
-	ttl, _ := jsapi.ParseTTL(o.parsed.TTL) // an invalid one has no effect
+	ttl, _ := jsapi.ParseTTL(o.parsed.TTL) // an invalid TTL has no effect
 	o.raiseTTL(ttl)
 }
 
@@ -80,13 +80,14 @@ func (o *Op) checkCopy() *jsapi.Error {
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	case t.Full != nil && t.Full():
 		return jsapi.ErrLowDiskSpace()
-	case strings.ContainsAny(o.subject, " \t\r\n"): // it would end a token of a delivery
+	case strings.ContainsAny(o.subject, " \t\r\n"): // it would split a delivery's protocol line
 		return jsapi.ErrStoreFailed("its subject contains white space")
 	}
 	return o.checkSize()
 }
 
-// addToStoreBatch plans the message, with the sequence and time of its origin if it is mirrored.
+// addToStoreBatch appends the message to the StoreBatch command of the open envelope. It gets the stream's next sequence
+// and time, unless it is mirrored. id is its key for deduplication, or empty.
 func (o *Op) addToStoreBatch(s *plan.Stream, header, payload []byte, id string) *record.Message {
 	m := o.mirrored
 	if m == nil {

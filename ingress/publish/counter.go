@@ -57,7 +57,7 @@ func (o *Op) checkIncrement() *jsapi.Error {
 	return nil
 }
 
-// applyIncrement makes the message the successor of a counter's last one, which may be nil.
+// applyIncrement adds Nats-Incr to the total in last, the counter's last message or nil, and makes the sum the payload.
 func (o *Op) applyIncrement(last *record.Message) *jsapi.Error {
 	by, ok := new(big.Int).SetString(string(o.parsed.Incr), 10)
 	if !ok {
@@ -71,7 +71,8 @@ func (o *Op) applyIncrement(last *record.Message) *jsapi.Error {
 	return o.setCounter(c)
 }
 
-// setCounter writes a counter into the message. Only the server names its sources: a malformed list would break it.
+// setCounter writes a counter into the message. It overwrites a client's Nats-Counter-Sources, because a malformed value
+// would break the counter.
 func (o *Op) setCounter(c counter) *jsapi.Error {
 	o.ack.Value, o.holdsTotal = c.total.String(), true
 	o.payload = []byte(`{"val":"` + o.ack.Value + `"}`)
@@ -88,8 +89,8 @@ func (o *Op) setCounter(c counter) *jsapi.Error {
 }
 
 // CountSourced returns the header and payload that a stream with allow_msg_counter stores for a message of a source,
-// whose header has Nats-Stream-Source. The counter changes by the difference to that source's previous total, so
-// messages that the source has lost do not falsify it.
+// whose header has Nats-Stream-Source. The counter changes by the difference to that source's previous total, so it stays
+// correct even if the source has lost messages.
 func (t *Target) CountSourced(s *plan.Stream, m *record.Message) (header, payload []byte, err *jsapi.Error) {
 	if by, _ := jsapi.HeaderGet(m.Header, jsapi.HdrIncr); len(by) == 0 {
 		return nil, nil, jsapi.NewError(jsapi.CodeMessageIncrMissing)

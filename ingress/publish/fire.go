@@ -14,7 +14,7 @@ import (
 // TimerSchedule is the kind of the timer that fires a schedule. It is stored, and needs feature level 3.
 const TimerSchedule = 2 | plan.MovableTimer
 
-// firingRetryDelay is the wait before a firing that has no successor is tried again.
+// firingRetryDelay is the wait before a failed firing is tried again, if the schedule has no later firing.
 const firingRetryDelay = int64(time.Minute)
 
 // Firing is the outcome of a schedule's timer.
@@ -29,7 +29,7 @@ const (
 	FiringRetried                 // the stored job with the schedule's Holdfast-Unique was in its backoff, and runs now
 )
 
-// firstTimer is the timer rule of a stream with schedules.
+// firstTimer returns the timer that a message gets when it is stored in a stream with schedules.
 func firstTimer(t *timeline.Timeline, d schedule.Dialect, m *record.Message) record.Timer {
 	if !isSchedule(m) || schedule.IsPaused(m.Subject, m.Header) {
 		return ttlTimer(m)
@@ -44,7 +44,7 @@ func firstTimer(t *timeline.Timeline, d schedule.Dialect, m *record.Message) rec
 	}
 }
 
-// nextTimer returns the timer of a firing (0 for none) or that of the message's TTL, whichever is earlier.
+// nextTimer returns the timer for the time firing (0 for none) or for the message's TTL, whichever is earlier.
 func nextTimer(t *timeline.Timeline, m *record.Message, firing int64) record.Timer {
 	if expiry := correctedTTL(t, m); firing == 0 || expiry.At != 0 && expiry.At <= firing {
 		return expiry
@@ -52,6 +52,7 @@ func nextTimer(t *timeline.Timeline, m *record.Message, firing int64) record.Tim
 	return record.Timer{At: firing, Seq: m.Seq, Kind: TimerSchedule}
 }
 
+// patternOf parses the pattern of the stored schedule m, in its time zone.
 func patternOf(d schedule.Dialect, m *record.Message) (schedule.Pattern, *jsapi.Error) {
 	name, _ := jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTimeZone)
 	zone, err := schedule.Zone(name)
@@ -62,8 +63,8 @@ func patternOf(d schedule.Dialect, m *record.Message) (schedule.Pattern, *jsapi.
 	return d.Parse(string(text), zone)
 }
 
-// Fire plans the firing of the schedule m that fell due, and in the same envelope its next timer or its removal. read
-// is told of any other message that it reads.
+// Fire plans the firing of the schedule m, whose timer was set for due, and in the same envelope its next timer or its
+// removal. If it reads the message that Nats-Schedule-Source names, it passes that message to read.
 func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(*record.Message)) (Firing, *jsapi.Error) {
 	now := a.planner.Now()
 	t := s.Timeline()
@@ -98,8 +99,8 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 	case next != 0:
 		s.MoveTimer(nextTimer(t, m, next))
 		a.recordFiring(s, m.Seq, outcome, next)
-	case isJobQueue:
-	case err != nil: // JetStream keeps such a schedule too
+	case isJobQueue: // the schedule was removed above
+	case err != nil: // like JetStream, keep a schedule whose last firing failed
 		s.MoveTimer(nextTimer(t, m, now+firingRetryDelay))
 	default:
 		a.target.removeSchedule(s, m.Seq)
@@ -107,8 +108,8 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 	return outcome, err
 }
 
-// isScheduleActive reports whether a stored schedule still fires. On a plain stream, a later message that a client published on
-// its subject ends it, as in JetStream.
+// isScheduleActive reports whether a stored schedule still fires. On a plain stream, a later message that a client
+// published on its subject ends it, as in JetStream.
 func (a *Appender) isScheduleActive(s *plan.Stream, m *record.Message, now int64) bool {
 	cfg := a.target.Config
 	if expiry := correctedTTL(s.Timeline(), m).At; cfg.Sealed || expiry != 0 && expiry <= now {
@@ -125,7 +126,7 @@ func (a *Appender) isScheduleActive(s *plan.Stream, m *record.Message, now int64
 	return len(scheduler) > 0 && !isSchedule(last)
 }
 
-// composeFiring returns the message that a schedule produces. next is the time of its following firing, or 0.
+// composeFiring returns the message that the schedule m produces. next is the time of its following firing, or 0.
 func (a *Appender) composeFiring(s *plan.Stream, m *record.Message, next int64, read func(*record.Message)) *Op {
 	var h jsapi.PublishHeaders
 	h.Parse(m.Header)
@@ -166,7 +167,7 @@ func zoneOf(h *jsapi.PublishHeaders) *time.Location {
 	return time.UTC
 }
 
-// appendFiring stores the result of compose, and sets its ack.Seq.
+// appendFiring stores the result of composeFiring, and sets its ack.Seq.
 func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
 	if a.target.transform != nil {
 		if err := o.transformSubject(); err != nil {
@@ -187,8 +188,8 @@ func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
 	return FiringStored, nil
 }
 
-// retryDuplicate follows appendFiring. If the firing was skipped for a job that waits for its retry, that job runs in its
-// place: its backoff would otherwise suppress the schedule for hours. It reports whether that was so.
+// retryDuplicate is called with the result of appendFiring. If the firing duplicates the job seq, and that job waits for a
+// retry, it runs the job now: its backoff would otherwise suppress the schedule for hours. It reports whether it did.
 func (a *Appender) retryDuplicate(outcome Firing, seq uint64) bool {
 	queue := a.target.jobs
 	return outcome == FiringDuplicate && queue != nil && queue.earlier != nil && queue.earlier.RetryNow(seq)

@@ -27,7 +27,8 @@ func (a *Appender) recordFiring(s *plan.Stream, seq uint64, outcome Firing, next
 	rows.Put(seq, firings)
 }
 
-// recordSkippedFiring records that a firing of the schedule seq ran no job, because of err or else of the stored job holder.
+// recordSkippedFiring records that a firing of the schedule seq ran no job. The cause is err or, if that is nil, the
+// unfinished job holder, which has the schedule's unique name.
 func (a *Appender) recordSkippedFiring(s *plan.Stream, seq, holder uint64, err *jsapi.Error) {
 	if !a.recordsFirings(s, seq, feature.SkippedFirings) {
 		return
@@ -42,12 +43,13 @@ func (a *Appender) recordSkippedFiring(s *plan.Stream, seq, holder uint64, err *
 	rows.Put(seq, firings)
 }
 
+// recordsFirings reports whether the schedule seq is still stored in a job queue, and the cluster has the feature level.
 func (a *Appender) recordsFirings(s *plan.Stream, seq uint64, level int) bool {
 	t := a.target
 	return t.jobs != nil && (t.Require == nil || t.Require(level, "") == nil) && s.Planned(seq) != nil
 }
 
-// shownFirings is how many of its next firings describe a schedule.
+// shownFirings is the number of upcoming firings that DescribeSchedule lists.
 const shownFirings = 3
 
 // DescribeSchedule fills in the fields that only the schedule m of a job queue has.
@@ -78,8 +80,8 @@ func DescribeSchedule(info *jsapi.JobInfo, s *plan.Stream, m *record.Message, no
 	}
 }
 
-// NextFiring estimates when the schedule m of a job queue fires next, and returns 0 if it never does. known is the time
-// that its last firing has computed, or 0.
+// NextFiring estimates when the schedule m of a job queue fires next, and returns 0 if it never does. known is the next
+// time as recorded at its last firing, or 0.
 func NextFiring(m *record.Message, known, now int64) int64 {
 	return nextFiring(nil, m, jobs.Firings{Next: known}, now)
 }

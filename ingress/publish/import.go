@@ -10,8 +10,8 @@ import (
 )
 
 // StoreImported plans a message that another server has accepted, with its sequence and time. It is not transformed,
-// deduplicated or republished, and removes no other message: if a limit leaves no room, it is rejected. Its id counts
-// for what is left of the duplicate window at now.
+// deduplicated or republished, and removes no other message: if it would exceed a limit, it is rejected. Its message ID is
+// stored if the message is still within the duplicate window at the time now.
 func (t *Target) StoreImported(s *plan.Stream, m *record.Message, now int64) *jsapi.Error {
 	size := plan.StoredSize(m.Subject, m.Header, m.Payload)
 	if err := t.checkImported(s, m, size); err != nil {
@@ -22,7 +22,7 @@ func (t *Target) StoreImported(s *plan.Stream, m *record.Message, now int64) *js
 			return jsapi.WithText(err.ErrCode, fmt.Sprintf("message %d cannot become a job: %s", m.Seq, err.Description))
 		}
 	}
-	if _, err := t.CheckJob(s, m.Subject, m.Header, m.Payload); err != nil { // a repeated unique name is kept
+	if _, err := t.CheckJob(s, m.Subject, m.Header, m.Payload); err != nil { // a duplicate unique name is accepted
 		return jsapi.WithText(err.ErrCode, fmt.Sprintf("message %d cannot become a job: %s", m.Seq, err.Description))
 	}
 	if err := t.checkBatches(m.Subject, m.Header); err != nil {

@@ -13,17 +13,17 @@ import (
 // deadLetterReserve is how many bytes a job leaves for the headers that it gets as a dead letter.
 const deadLetterReserve = 1 << 10
 
-// jobTarget is what a publish to a job queue is checked against.
+// jobTarget is the part of a Target that only a job queue has: its rules, and callbacks into package jobqueue.
 type jobTarget struct {
 	rules          jobs.Rules
 	seqOfID        func(jobs.Name) uint64                                  // see UseIDs
 	checkBatches   func(subject string, header []byte) *jsapi.Error        // see UseBatches
 	newAtomicCheck func() func(subject string, header []byte) *jsapi.Error // see UseBatchPreview
-	replacer       Replacer
-	members        members
-	earlier        earlierJobs // may be nil
+	replacer       Replacer                                                // see UseReplacer
+	members        members                                                 // see UseMembers
+	earlier        earlierJobs                                             // see UseReplacer; may be nil
 
-	rejections rejections
+	rejections rejections // see UseRejections
 }
 
 // UseJobs prepares the checks of a job queue, if t.Config describes one. Its plan.Stream must have an Indexer.
@@ -38,21 +38,23 @@ func (t *Target) UseJobs(maxPayload func() int) {
 	}
 }
 
-// UseIDs follows UseJobs on a job queue. seqOfID returns the sequence of the stored or recorded job with an ID, or 0.
+// UseIDs sets the lookup of job IDs. seqOfID returns the sequence of the stored or recorded job with an ID, or 0.
+// Call it after UseJobs, and only on a job queue.
 func (t *Target) UseIDs(seqOfID func(jobs.Name) uint64) { t.jobs.seqOfID = seqOfID }
 
-// UseBatches follows UseJobs on a job queue. admit returns why the batches of a valid job keep it from being stored.
+// UseBatches sets the check of job batches. admit returns an error if the batches that a valid job names reject it.
+// Call it after UseJobs, and only on a job queue.
 func (t *Target) UseBatches(admit func(subject string, header []byte) *jsapi.Error) {
 	t.jobs.checkBatches = admit
 }
 
-// UseBatchPreview follows UseBatches. preview returns an admit function for the jobs of one atomic batch, which counts
-// the earlier ones as stored.
+// UseBatchPreview is UseBatches for atomic batches. preview returns an admit function for the jobs of one atomic batch,
+// which counts the earlier jobs as stored. Call it after UseBatches.
 func (t *Target) UseBatchPreview(preview func() func(subject string, header []byte) *jsapi.Error) {
 	t.jobs.newAtomicCheck = preview
 }
 
-// checkBatches returns why the batches of a valid job that is no duplicate keep it from being stored, or nil.
+// checkBatches returns an error if the job batches that a valid, new job names reject it.
 func (t *Target) checkBatches(subject string, header []byte) *jsapi.Error {
 	if t.jobs == nil || t.jobs.checkBatches == nil || !t.jobs.rules.History || len(header) == 0 {
 		return nil
@@ -124,7 +126,8 @@ func (o *Op) checkJob(s *plan.Stream) (stop bool) {
 	return o.ack.Duplicate || o.err != nil
 }
 
-// identifyJob is checkJob without the job's batches.
+// identifyJob is checkJob without the job batches. It sets o.err if the job is invalid, o.ack if it duplicates a job (by
+// unique name or ID) or a schedule, and o.replacedSeq if it replaces a job.
 func (o *Op) identifyJob(s *plan.Stream) {
 	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
 	if m, ok := o.target.batchMembers().(childAdapter); ok && o.err == nil && len(o.header) > 0 {

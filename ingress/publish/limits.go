@@ -14,8 +14,8 @@ func digestID(id []byte) string {
 	return "sha256:" + hex.EncodeToString(sum[:])
 }
 
-// checkQuotaAndLimits checks the quotas, then the stream's own limits. A message that is planned again has passed the quotas,
-// and may have been acknowledged.
+// checkQuotaAndLimits charges the message to the quotas, and then checks the stream's own limits. A message that is planned
+// again skips the quotas: it has passed them before, and may have been acknowledged.
 func (o *Op) checkQuotaAndLimits(s *plan.Stream) *jsapi.Error {
 	if o.lacksInterest(s) {
 		return nil
@@ -29,20 +29,20 @@ func (o *Op) checkQuotaAndLimits(s *plan.Stream) *jsapi.Error {
 	}
 	err := o.checkLimits(s)
 	if err != nil {
-		o.updateQuota(s)
+		o.updateQuota(s) // releases the charge
 	}
 	return err
 }
 
-// updateQuota replaces what checkRoom charged with the stream's planned size.
+// updateQuota sets the stream's usage to its planned size, which replaces the charge of checkQuotaAndLimits.
 func (o *Op) updateQuota(s *plan.Stream) {
 	if o.target.Quota.On() {
 		o.target.Quota.Set(s.State().Bytes)
 	}
 }
 
-// checkLimits refuses what a stream with discard new has no room for. A message
-// that replaces one of its subject needs no room but for what it is larger.
+// checkLimits rejects a message that would exceed a limit of a stream with discard new. A message that evicts another needs
+// no free slot, and needs no free bytes unless it is the larger of the two.
 func (o *Op) checkLimits(s *plan.Stream) *jsapi.Error {
 	cfg := o.target.Config
 	if cfg.Discard != jsapi.DiscardNew {
@@ -62,7 +62,8 @@ func (o *Op) checkLimits(s *plan.Stream) *jsapi.Error {
 	return nil
 }
 
-// evictedSize says whether the message pushes one of its subject out, and what that one takes.
+// evictedSize reports whether the message evicts another, and the bytes that this frees. It evicts the job that it
+// replaces, or the oldest message of a subject that is at its limit.
 func (o *Op) evictedSize(s *plan.Stream) (size uint64, evicts bool) {
 	if o.replacedSeq != 0 {
 		return o.replacedSize(s), true
@@ -89,7 +90,8 @@ func oldestSeqOf(s *plan.Stream, subject string, st record.SubjectStat) uint64 {
 	return s.FirstOf(subject, st.First)
 }
 
-// storeAndEvict plans the message and what its rollup and the stream's limits remove. It returns nil for an unwanted one.
+// storeAndEvict adds the message to the envelope, and removes the messages that its rollup and the stream's limits evict.
+// It returns the stored message, or nil if it was removed at once because no consumer needs it.
 func (o *Op) storeAndEvict(p *plan.Planner, s *plan.Stream) *record.Message {
 	rollupKind := ""
 	if len(o.parsed.Rollup) > 0 {
@@ -116,7 +118,8 @@ func (o *Op) storeAndEvict(p *plan.Planner, s *plan.Stream) *record.Message {
 		s.Remove(m.Seq)
 		return nil
 	}
-	// Limits that an update has lowered are applied in steps. Meanwhile a publish makes room for itself only.
+	// After an update has lowered a limit, a background task removes the excess in steps. A publish therefore evicts only
+	// enough to keep the stream from growing.
 	cfg := o.target.Config
 	l := limits{discard: cfg.Discard}
 	l.messages, l.bytes = effectiveLimit(cfg.MaxMsgs, before.Messages), effectiveLimit(cfg.MaxBytes, before.Bytes)
@@ -128,24 +131,25 @@ func (o *Op) storeAndEvict(p *plan.Planner, s *plan.Stream) *record.Message {
 	return m
 }
 
-// maxInlineRemovals bounds the messages of its subject that a publish removes one by one.
+// maxInlineRemovals is the most messages of its subject that a publish removes by itself, without a background task.
 const maxInlineRemovals = 16
 
-// reserveRollup prepares the rollup of a subject with wildcards, which is a filter as in JetStream. It rejects the
-// publish and returns false if the stream has too many purges under way. A job queue's schedule replaces only itself.
-// seq is the sequence that the message will get.
+// reserveRollup sets o.rollup if the message rolls up a subject with wildcards, which is a filter as in JetStream. If the
+// stream has too many purges in progress, it sets o.err and returns false. seq is the sequence that the message will get.
+// A job queue's schedule replaces only itself, so it needs no reservation.
 func (o *Op) reserveRollup(s *plan.Stream, seq uint64) bool {
 	if kind, _ := o.parsed.RollupKind(); kind != jsapi.RollupSubject || !jsapi.HasWildcards(o.subject) ||
 		o.target.Rollup == nil || o.target.jobs != nil && len(o.parsed.Schedule) > 0 {
 		return true
 	}
 	if o.rollup = o.target.Rollup(o.subject, seq, o.sendReply); o.rollup == nil {
-		o.updateQuota(s) // releases the quota that checkRoom charged
+		o.updateQuota(s) // releases the charge of checkQuotaAndLimits
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	}
 	return o.rollup != nil
 }
 
+// rollUpSubject removes the messages of the subject below seq: a few at once, and many in steps if a purge is available.
 func (o *Op) rollUpSubject(p *plan.Planner, s *plan.Stream, seq uint64) {
 	if o.target.Rollup != nil && s.SubjectStat(o.subject).Count > maxInlineRemovals && !jsapi.HasWildcards(o.subject) {
 		o.rollup = o.target.Rollup(o.subject, seq, o.sendReply)
@@ -157,12 +161,13 @@ func (o *Op) rollUpSubject(p *plan.Planner, s *plan.Stream, seq uint64) {
 	o.rollup.Plan(p)
 }
 
-// limits are those of a stream; 0 means none.
+// limits holds the limits that removeExcess enforces; 0 means no limit.
 type limits struct {
 	discard                     jsapi.Discard
 	messages, bytes, perSubject uint64
 }
 
+// effectiveLimit returns a configured limit, raised to floor, or 0 if there is no limit.
 func effectiveLimit(limit int64, floor uint64) uint64 {
 	if limit <= 0 {
 		return 0
@@ -170,14 +175,15 @@ func effectiveLimit(limit int64, floor uint64) uint64 {
 	return max(uint64(limit), floor)
 }
 
-// Enforce plans the removals that a stream's limits demand after a change;
-// subject names the subject whose own limit is looked at, "" for none.
+// Enforce plans the removals that a stream's limits require after a change. The limit per subject is applied only to
+// subject, which may be empty.
 //
 // Deprecated: [Appender] enforces the limits with every publish.
 func Enforce(s *plan.Stream, cfg *jsapi.StreamConfig, subject string) {
 	limits{cfg.Discard, effectiveLimit(cfg.MaxMsgs, 0), effectiveLimit(cfg.MaxBytes, 0), effectiveLimit(cfg.MaxMsgsPer, 0)}.removeExcess(s, subject)
 }
 
+// removeExcess removes the oldest messages of subject, and with discard old those of the stream, until the limits are met.
 func (l limits) removeExcess(s *plan.Stream, subject string) {
 	if l.perSubject > 0 && subject != "" {
 		trimSubject(s, subject, l.perSubject, nil)
@@ -192,6 +198,7 @@ func (l limits) removeExcess(s *plan.Stream, subject string) {
 	}
 }
 
+// trimSubject removes all but the newest keep messages of a subject. listener may be nil.
 func trimSubject(s *plan.Stream, subject string, keep uint64, listener Purged) {
 	for {
 		st := s.SubjectStat(subject)

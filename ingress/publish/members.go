@@ -7,32 +7,35 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// childAdapter is an optional part of members, whose methods are released API.
+// childAdapter is an optional extension of members. It is separate because the methods of members are released API.
 type childAdapter interface {
-	// AdaptChild returns the header block that a job gets from its parent, or why it cannot have that parent.
+	// AdaptChild returns the job's header block with the priority that it inherits from its parent, or an error if it
+	// cannot have that parent.
 	AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error)
 }
 
-// members tells the batches of a job queue about the publishes that are not stored: duplicates and rejected ones.
+// members notifies the job batches of a queue of the publishes that are not stored: duplicates and rejected jobs. A batch
+// needs them to know whether all its members have arrived.
 type members interface {
-	// Check returns the job that a publish duplicates, or 0, and why its batches reject it. The original of a duplicate
-	// joins its batches.
+	// Check returns the sequence of the job that a publish duplicates, or 0, and an error if its job batches reject it. The
+	// original of a duplicate joins the duplicate's batches.
 	Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error)
 	// FreesID reports whether a publish may take the ID of the job seq.
 	FreesID(header []byte, seq uint64) bool
-	// CheckAtomic returns why the batches of the jobs of an atomic batch reject them.
+	// CheckAtomic returns an error if the job batches reject the jobs of an atomic batch.
 	CheckAtomic(messages []record.Message) *jsapi.Error
 	// Retried reports whether an atomic batch is stored already, given that its message m duplicates the job seq.
 	Retried(messages []record.Message, m record.Message, seq uint64) bool
-	// Rejected is called while jobs are planned, and reports whether one was a member. Refused is called at other times.
+	// Rejected records jobs that were rejected during Plan, and reports whether any of them was a member of a job batch.
 	Rejected(messages ...record.Message) bool
+	// Refused is Rejected for a job that never reached the planner.
 	Refused(m record.Message)
 }
 
-// UseMembers follows UseBatches. Only the server can call it.
+// UseMembers connects the queue's job batches. Call it after UseBatches. Only the server can call it.
 func (t *Target) UseMembers(m members) { t.jobs.members = m }
 
-// batchMembers returns nil unless the stream is a job queue that can have batches.
+// batchMembers returns nil unless the stream is a job queue that can have job batches.
 func (t *Target) batchMembers() members { //nolint:ireturn // the server supplies it
 	if t.jobs == nil || !t.jobs.rules.History {
 		return nil
@@ -40,7 +43,7 @@ func (t *Target) batchMembers() members { //nolint:ireturn // the server supplie
 	return t.jobs.members
 }
 
-// holderOfID returns the job that keeps a publish from using its ID, or 0.
+// holderOfID returns the sequence of the job that has the ID, or 0 if the ID is free or the publish may take it over.
 func (o *Op) holderOfID(id jobs.Name) uint64 {
 	seq := o.target.jobs.seqOfID(id)
 	if m := o.target.batchMembers(); seq != 0 && m != nil && m.FreesID(o.header, seq) {
@@ -57,7 +60,7 @@ func (o *Op) asJob() record.Message {
 	return record.Message{Subject: o.subject, Header: o.header, Payload: o.payload}
 }
 
-// checkMember may turn a job into a duplicate, or a job or duplicate into a rejection.
+// checkMember lets the job batches revise the outcome. They may turn a new job into a duplicate, and reject either.
 func (o *Op) checkMember() {
 	if m := o.target.batchMembers(); m != nil && len(o.header) > 0 {
 		o.ack.Seq, o.err = m.Check(o.asJob(), o.ack.Seq)
@@ -65,7 +68,8 @@ func (o *Op) checkMember() {
 	}
 }
 
-// reportRejectedMember follows a rejection during Plan that depends on an envelope, and returns the one that it then depends on.
+// reportRejectedMember notifies the job batches of a rejection during Plan. dependsOn is the envelope that the rejection
+// depends on. It returns the envelope that the reply must wait for, which is later if the batches have planned a change.
 func (o *Op) reportRejectedMember(s *plan.Stream, dependsOn uint64) uint64 {
 	if m := o.target.batchMembers(); m != nil && len(o.header) > 0 && m.Rejected(o.asJob()) {
 		return max(dependsOn, s.Rests())
@@ -73,7 +77,7 @@ func (o *Op) reportRejectedMember(s *plan.Stream, dependsOn uint64) uint64 {
 	return dependsOn
 }
 
-// reportEarlyRejection follows a rejection outside of Plan.
+// reportEarlyRejection notifies the job batches of a rejection outside of Plan.
 func (o *Op) reportEarlyRejection() {
 	if m := o.target.batchMembers(); m != nil && len(o.header) > 0 {
 		m.Refused(o.asJob())
@@ -88,7 +92,7 @@ func (a *Atomic) asJobs() []record.Message {
 	return all
 }
 
-// reportRejectedMembers follows the rejection of an atomic batch, unless that is the retry of one that is stored.
+// reportRejectedMembers notifies the job batches of a rejected atomic batch, unless it is the retry of a stored one.
 func (a *Atomic) reportRejectedMembers() {
 	m := a.target.batchMembers()
 	if m == nil {

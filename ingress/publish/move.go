@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/pack"
 )
 
-// Move is Append for a message that comes from another stream. Disk space, quotas, limits and expiry apply to it. It is
-// not deduplicated or republished, and rolls nothing up, so Done need not be called for it.
+// Move is Append for a message that comes from another stream, such as a dead letter. Disk space, quotas, limits and expiry
+// apply to it. It is not deduplicated or republished, and rolls nothing up, so Done need not be called for it.
 func (a *Appender) Move(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error {
 	if a.target.Full != nil && a.target.Full() {
 		return jsapi.ErrLowDiskSpace()
@@ -27,7 +27,8 @@ func (a *Appender) MoveOnLowDisk(s *plan.Stream, subject string, header, payload
 	return nil
 }
 
-// MovePacked is MoveOnLowDisk for plan.Stream.StorePacked. The stream has discard old and no limit per subject.
+// MovePacked is MoveOnLowDisk for a record that is stored in a pack; see plan.Stream.StorePacked. The stream must have
+// discard old and no limit per subject.
 func (a *Appender) MovePacked(s *plan.Stream, r pack.Record) *jsapi.Error {
 	t, before := a.target, s.State()
 	if t.Quota.On() {

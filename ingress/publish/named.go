@@ -11,7 +11,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Schedule plans a JOB.SCHEDULE whose form is valid, on a job queue.
+// Schedule plans a JOB.SCHEDULE request, which puts, deletes, runs, pauses or resumes a named schedule. The stream must be
+// a job queue, and the caller has validated the form of the request.
 func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply jsapi.ScheduleResponse, err *jsapi.Error) {
 	subject, last := schedule.SubjectOf(req.Name), s.State().LastSeq
 	old := lastMessage(s, subject)
@@ -30,11 +31,11 @@ func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply j
 			`queue %s has no schedule %.64q; "holdfast schedule ls" lists its schedules`, a.target.Config.Name, req.Name))
 	case req.Action == jsapi.ScheduleRun:
 		reply.Seq, reply.Changed, err = a.runSchedule(s, old)
-	case schedule.IsPaused(subject, old.Header) == (req.Action == jsapi.SchedulePause):
+	case schedule.IsPaused(subject, old.Header) == (req.Action == jsapi.SchedulePause): // it already has that state
 	case req.Action == jsapi.SchedulePause:
 		header := jsapi.HeaderSet(old.Header, schedule.HdrPaused, "true")
 		a.replaceSchedule(s, a.newSchedule(subject, header, old.Payload), old)
-	default:
+	default: // resume
 		header := jsapi.HeaderRemove(old.Header, schedule.HdrPaused)
 		a.replaceSchedule(s, a.newSchedule(subject, header, old.Payload), old)
 	}
@@ -83,7 +84,7 @@ func (o *Op) checkNamedSchedule(s *plan.Stream) *jsapi.Error {
 		return err
 	}
 	times := timetableOf(s.Timeline(), pattern, s.NextTime())
-	if times.First() <= times.Stored { // an application that declares it at each start would repeat it
+	if times.First() <= times.Stored { // otherwise it would fire again each time that an application declares it
 		return schedule.Jobs.Error(jsapi.CodeMessageSchedulesPatternInvalid,
 			"%.64q has passed: use a later time, or enqueue a job", o.parsed.Schedule)
 	}
@@ -94,8 +95,8 @@ func (o *Op) checkNamedSchedule(s *plan.Stream) *jsapi.Error {
 	return err
 }
 
-// replaceSchedule stores a named schedule. It continues the rhythm of old, which may be nil, and keeps its past firings. It
-// checks no limit, so that a schedule can be paused in a full queue.
+// replaceSchedule stores a named schedule in place of old, which may be nil. It keeps the interval's phase and the record of
+// past firings. It checks no limit, so that a schedule can be paused in a full queue.
 func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 	rows := jobs.Schedules{Rows: s.JobRows(0)}
 	var fired jobs.Firings
@@ -113,7 +114,8 @@ func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 	}
 }
 
-// runSchedule stores the job of a schedule now. It returns that job, or the stored one that has its unique name.
+// runSchedule stores the job of a schedule now. seq is that job, or the stored job that has its unique name. retried is the
+// result of retryDuplicate.
 func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (seq uint64, retried bool, err *jsapi.Error) {
 	if a.target.Full != nil && a.target.Full() {
 		return 0, false, jsapi.ErrLowDiskSpace()

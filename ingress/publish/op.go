@@ -7,42 +7,43 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Texts of 10008 on a publish: what the publisher knows and should do.
+// The texts of error 10008 in a reply to a publish. Each gives the outcome and the remedy.
 const (
 	TextUnknown   = "outcome unknown, retry with the same Nats-Msg-Id"
 	TextNotStored = "not stored, retry"
 )
 
-// Replier sends the answers.
+// Replier sends the replies to publishes.
 type Replier interface {
-	// Reply sends header block (may be nil) and body to a reply subject.
+	// Reply sends a header block, which may be nil, and a body to a reply subject.
 	Reply(subject string, header, body []byte)
-	// Provisional sends an ack of a message that is not committed: now, while this node
-	// may answer as leader, or never. It says whether it was sent.
+	// Provisional is Reply for the PubAck of a message that is not committed. It sends the PubAck only if this node holds
+	// the leader's lease now, and reports whether it did.
 	Provisional(subject string, header, body []byte) bool
 }
 
-// Target is the stream that a publish goes to. Config and Levels are replaced as
-// a whole when the stream is updated.
+// Target is the stream that a publish goes to: its configuration, and callbacks into the engine. Config and Levels are
+// replaced as a whole when the stream is updated.
 type Target struct {
 	ID     record.StreamID
 	Config *jsapi.StreamConfig
 	Levels jsapi.AckLevels
 	Domain string
-	// IDsExpired is that of plan.StreamDescription.
+	// IDsExpired is the time up to which message IDs no longer count as duplicates; see plan.StreamDescription.
 	IDsExpired int64
-	// Import is that of plan.StreamDescription. Publishes are rejected while it is open.
+	// Import is the state of the stream's import, or nil. Publishes are rejected while it is open.
 	Import *jsapi.ImportState
-	// Floor is the weakest level that the server accepts.
+	// Floor is the weakest ack level that the server accepts.
 	Floor jsapi.AckLevel
-	// Full says that there is no room for new messages. May be nil.
+	// Full reports whether disk space is too low for new messages. May be nil.
 	Full func() bool
-	// Hear is told what rollups do. May be nil.
+	// Hear is notified of the messages that rollups and cancelled schedules remove. May be nil.
 	Hear Purged
-	// Ages sees to it that messages expire. May be nil.
+	// Ages arranges that messages expire by max_age. May be nil.
 	Ages Ages
-	// Rollup returns the removal of a subject's messages below seq, which calls done when it has ended. If it is nil or
-	// returns nil, they are removed at once.
+	// Rollup returns an operation that removes a subject's messages below seq in steps, and calls done after the last
+	// step. It returns nil if the stream has too many purges in progress. Without an operation, the publish removes the
+	// messages at once. May be nil.
 	Rollup func(subject string, seq uint64, done func()) Rollup
 	// Quota charges messages to the account and the server. The zero value charges nothing.
 	Quota quota.Meter
@@ -62,29 +63,29 @@ type Target struct {
 	maxPayload func() int
 }
 
-// Rollup removes many messages in steps. The first step is planned, and is done, with the publish.
+// Rollup removes many messages in steps. The publish calls Plan and Done for the first step, from its own Plan and Done.
 type Rollup interface {
 	plan.Op
 	// Cancel is called instead of Done if the publish is planned again.
 	Cancel()
 }
 
-// Ages plans, with a message, what makes it expire under the next leader, too.
+// Ages stores the time of a stream's next expiry in the envelope of a message, so that the next leader expires it, too.
 type Ages interface {
-	// Age is told of a planned message. It returns what is to be given to it if the same message
-	// is planned again, 0 the first time.
+	// Age is called after a message is planned. due is 0 the first time. If the same message is planned again, due is the
+	// previous result, so that the row of the failed envelope is written again.
 	Age(s *plan.Stream, due int64) int64
 }
 
-// Purged hears what a rollup does, for the consumers of the stream.
+// Purged notifies the consumers of a stream of a rollup.
 type Purged interface {
-	// Hush is told of each message that goes, when that is planned.
+	// Hush is called when the removal of a message is planned. Consumers then send no advisory for that removal.
 	Hush(seq uint64)
-	// Purged is told of the subject that was purged ("" for all) when that is applied.
+	// Purged is called with the purged subject ("" for all) when the purge is applied.
 	Purged(subject string)
 }
 
-// Op is one publish. Header and payload are kept.
+// Op is one publish, as an operation of the planner. It retains the message's header and payload without copying them.
 type Op struct {
 	plan.OpBase
 	target       *Target
@@ -93,24 +94,27 @@ type Op struct {
 	replySubject string
 	header       []byte
 	payload      []byte
-	parsed       *jsapi.PublishHeaders // changed only if the message has headers
+	parsed       *jsapi.PublishHeaders // from header; without one it is noHeaders, which must not be changed
 	level        jsapi.AckLevel
 
-	replied     bool
-	shed        bool // rejected while it waited: it is never stored
-	wasPlanned  bool // stored once: when it is planned again, it has to be stored
-	transformed bool
-	moved       bool // see Appender.Move
-	batched     bool // see JoinBatch
-	holdsTotal  bool // the payload is a counter's new total
-	expiryDue   int64
-	replacedSeq uint64          // the job that this one replaces, or 0
-	mirrored    *record.Message // see Appender.Copy
-	toRepublish *pendingRepublish
-	rollup      Rollup
-	unacked     *int // see CountUnacked
-	err         *jsapi.Error
-	ack         jsapi.PubAck
+	replied     bool // the reply was sent, or none is wanted
+	shed        bool // rejected because of overload while it waited; it is never stored
+	wasPlanned  bool // an earlier Plan stored it and may have acked it, so quotas and disk space no longer reject it
+	transformed bool // the stream's subject transform was applied
+	moved       bool // it comes from Appender.Move
+	batched     bool // it is part of an atomic or fast batch; see JoinBatch
+	holdsTotal  bool // the server has set the payload to a counter's new total
+
+	expiryDue   int64             // the last result of Ages.Age
+	replacedSeq uint64            // the job or named schedule that it replaces, or 0
+	mirrored    *record.Message   // the original, if a mirror must keep its sequence and time
+	toRepublish *pendingRepublish // sent by Done, if the stream republishes
+	rollup      Rollup            // set if its rollup runs in steps
+	unacked     *int              // see CountUnacked
+
+	// The outcome of the last Plan: err if the publish is rejected, and otherwise ack.
+	err *jsapi.Error
+	ack jsapi.PubAck
 }
 
 // noHeaders is shared by all messages without headers, whose operations would otherwise be three times as large.
@@ -125,10 +129,10 @@ func parseHeaders(header []byte) *jsapi.PublishHeaders {
 	return h
 }
 
-// opOverhead is what an operation costs beside its bytes.
+// opOverhead is the number of bytes that an Op counts in the planner's budget, in addition to its message.
 const opOverhead = 512
 
-// New returns the operation of a message. Its Size is set; the owner sets Arrived.
+// New returns the operation that publishes m. It sets OpBase.Size; the caller sets OpBase.Arrived.
 func New(target *Target, out Replier, m *record.Message, reply string) *Op {
 	o := &Op{
 		target: target, replier: out, subject: m.Subject, replySubject: reply,
@@ -142,7 +146,8 @@ func New(target *Target, out Replier, m *record.Message, reply string) *Op {
 // Base implements plan.Op.
 func (o *Op) Base() *plan.OpBase { return &o.OpBase }
 
-// CountUnacked counts a publish that gets no PubAck in n until it is done. It is called before the publish is submitted.
+// CountUnacked increments *n until Done if the publish gets no PubAck. The engine delays reads while such publishes are in
+// flight. It must be called before the publish is submitted.
 func (o *Op) CountUnacked(n *int) {
 	if o.replied {
 		o.unacked = n
@@ -150,7 +155,7 @@ func (o *Op) CountUnacked(n *int) {
 	}
 }
 
-// Refuse answers without planning.
+// Refuse rejects the publish with e, without planning it.
 func (o *Op) Refuse(e *jsapi.Error) {
 	o.err = e
 	o.reportEarlyRejection()
@@ -166,7 +171,8 @@ func (o *Op) Shed() {
 	}
 }
 
-// Plan implements plan.Op.
+// Plan implements plan.Op. It validates the message and writes it into the open envelope. It returns the number of the
+// envelope that must be applied before Done replies, or 0 if the reply depends on none.
 func (o *Op) Plan(p *plan.Planner) uint64 {
 	o.Unplan()
 	s, err := p.Open(o.target.ID)
@@ -198,7 +204,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	return p.Tick()
 }
 
-// Unplan forgets the result of an earlier Plan, whose envelope has failed. Plan calls it.
+// Unplan discards the result of an earlier Plan, whose envelope has failed. Plan calls it.
 func (o *Op) Unplan() {
 	o.err, o.toRepublish, o.ack = nil, nil, jsapi.PubAck{Stream: o.target.Config.Name, Domain: o.target.Domain}
 	if o.rollup != nil {
@@ -210,7 +216,8 @@ func (o *Op) Unplan() {
 	}
 }
 
-// planMessage plans a message that has passed its checks.
+// planMessage writes a message that has passed its checks into the open envelope, with its side effects: the removal of a
+// replaced job, evictions, the quota and the expiry time. It sets o.ack.Seq.
 func (o *Op) planMessage(p *plan.Planner, s *plan.Stream) {
 	if o.replacedSeq != 0 {
 		o.target.jobs.replacer.Replace(o.replacedSeq)
@@ -230,16 +237,15 @@ func (o *Op) planMessage(p *plan.Planner, s *plan.Stream) {
 	o.wasPlanned = true
 }
 
-// Durable sends the leader ack, if that is what was asked for: the leader has
-// fsynced the message.
+// Durable is called when the leader has fsynced the message. It sends the PubAck if the ack level is leader.
 func (o *Op) Durable() {
 	if o.level == jsapi.LevelLeader && o.err == nil && !o.ack.Duplicate {
 		o.sendProvisionalAck()
 	}
 }
 
-// sendProvisionalAck sends an ack of a message that is not committed. If that can not be said
-// now, the publish is answered by the quorum, or at the end of the term.
+// sendProvisionalAck acknowledges a message that is not committed yet. If the Replier cannot send that now, the reply is
+// left to Done or Fail.
 func (o *Op) sendProvisionalAck() {
 	if o.replied {
 		return
@@ -256,7 +262,8 @@ func (o *Op) observeAck() {
 	}
 }
 
-// Done implements plan.Op.
+// Done implements plan.Op. The envelope that the reply depends on is applied, so it sends the reply, unless a provisional
+// PubAck was sent before.
 func (o *Op) Done(p *plan.Planner) {
 	if o.unacked != nil {
 		*o.unacked--
@@ -264,10 +271,10 @@ func (o *Op) Done(p *plan.Planner) {
 	o.target.countRejected(1, o.subject, o.err)
 	o.republishMessage()
 	if o.level == jsapi.LevelLeader && !o.ack.Duplicate {
-		o.level = jsapi.LevelQuorum // the ack says what was reached
+		o.level = jsapi.LevelQuorum // a PubAck that is sent now reports the level that was reached
 	}
 	if o.rollup != nil {
-		o.rollup.Done(p) // the ack follows its last step
+		o.rollup.Done(p) // it calls sendReply after its last step
 		return
 	}
 	if len(o.parsed.Rollup) > 0 && o.err == nil && !o.ack.Duplicate && o.target.Hear != nil {
@@ -280,16 +287,17 @@ func (o *Op) Done(p *plan.Planner) {
 	o.sendReply()
 }
 
-// Fail implements plan.Op.
-func (o *Op) Fail(certain bool) { //nolint:revive // the flag is what is known, not a choice
+// Fail implements plan.Op. It replies with error 10008. certain means that this publish was not stored and never will be.
+func (o *Op) Fail(certain bool) { //nolint:revive // flag-parameter: certain is a fact, not a mode
 	text := TextUnknown
-	if certain && len(o.parsed.MsgID) == 0 { // else an earlier copy of it may be stored
+	if certain && len(o.parsed.MsgID) == 0 { // with an ID, an earlier attempt of the client may be stored
 		text = TextNotStored
 	}
 	o.err = jsapi.WithText(jsapi.CodeClusterNotAvail, text)
 	o.sendReply()
 }
 
+// sendReply sends o.err or the PubAck, unless the publish has had its reply or wants none.
 func (o *Op) sendReply() {
 	if o.replied {
 		return
@@ -309,7 +317,7 @@ func (o *Op) sendReply() {
 	o.observeAck()
 }
 
-// encodePubAck returns the ack of what was reached.
+// encodePubAck returns the PubAck for the level o.level.
 func (o *Op) encodePubAck() (header, body []byte) {
 	const typical = len(`{"stream":"","seq":1234567890}`)
 	ack, buf := o.ack, make([]byte, 0, typical+len(o.ack.Stream))

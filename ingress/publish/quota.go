@@ -10,11 +10,12 @@ import (
 const (
 	// hdrFollowUp marks a job that continues a running one, from a framework that cannot name its parent's lease.
 	hdrFollowUp = "X-Holdfast-Follow-Up"
-	// celeryResults begins the subjects of Celery's result backend. They identify a result in every release of the library.
+	// celeryResults is the subject prefix of Celery's result backend, in every release of the library.
 	celeryResults = "_CELERY_RESULTS."
 )
 
-// chargeQuota charges the message to the quotas. Those that a stored job needs in order to finish pass a full one.
+// chargeQuota charges the message to the quotas. A message that a stored job needs in order to finish (a dead letter, a
+// child or a result) may exceed a full quota by a margin.
 func (o *Op) chargeQuota(streamBytes, size uint64) *jsapi.Error {
 	meter, cfg := &o.target.Quota, o.target.Config
 	switch {

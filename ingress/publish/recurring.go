@@ -17,7 +17,7 @@ import (
 )
 
 // hdrScheduleFirst is set by the server on an @every schedule that replaces one with the same interval. It holds the
-// time of the first firing. Firings drop it, like every header with its prefix.
+// time of the first firing. The fired messages do not get it, like every header that starts with Nats-Schedule.
 const hdrScheduleFirst = jsapi.HdrSchedule + "-First"
 
 // dialectOf returns the dialect of a stream's schedules. It cannot change.
@@ -67,7 +67,7 @@ func (t *Target) checkPatternLevel(pattern string) *jsapi.Error {
 
 // checkScheduleWait applies the limits of a job's delay to the wait of @at or @every.
 func (o *Op) checkScheduleWait(wait time.Duration) *jsapi.Error {
-	ttl, _ := jsapi.ParseTTL(o.parsed.TTL) // a bad one is rejected later
+	ttl, _ := jsapi.ParseTTL(o.parsed.TTL) // an invalid TTL is rejected later
 	var remedy string
 	switch maxAge := o.target.Config.MaxAge; {
 	case ttl > 0 && wait >= ttl:
@@ -122,8 +122,8 @@ func firstFiring(t *timeline.Timeline, pattern schedule.Pattern, m *record.Messa
 }
 
 // unchangedSchedule returns the sequence of the planned schedule that the message declares again, or 0. Leaving that
-// one in place keeps its timer, even if a firing is overdue. A message that renews a TTL or cancels another schedule has
-// an effect, and must be stored.
+// schedule in place keeps its timer, even if a firing is overdue. A message that renews a TTL or cancels another schedule
+// has an effect, and must be stored.
 func (o *Op) unchangedSchedule(s *plan.Stream) uint64 {
 	if ttl, _ := jsapi.ParseTTL(o.parsed.TTL); ttl > 0 || len(o.parsed.Scheduler) > 0 {
 		return 0

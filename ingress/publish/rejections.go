@@ -7,10 +7,11 @@ type rejections interface {
 	CountRejected(count int, subject string, err *jsapi.Error)
 }
 
-// UseRejections follows UseJobs on a job queue. Only the server can call it.
+// UseRejections sets the counter of rejected jobs. Call it after UseJobs, and only on a job queue. Only the server can
+// call it.
 func (t *Target) UseRejections(r rejections) { t.jobs.rejections = r }
 
-// countRejected reports the final error of some publishes, whether or not they get a reply. It ignores nil, and the error
+// countRejected counts publishes that ended with err, whether or not they get a reply. It ignores a nil err, and the error
 // of a publish that has timed out and may be stored.
 func (t *Target) countRejected(count int, subject string, err *jsapi.Error) {
 	if err != nil && t.jobs != nil && t.jobs.rejections != nil && err.Description != TextUnknown {

@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// Replacer ends the jobs that publishes with Holdfast-Replace take the place of.
+// Replacer removes the jobs that publishes with Holdfast-Replace take the place of.
 type Replacer interface {
 	// Running reports whether a planned job has a lease.
 	Running(subject string, seq uint64) bool
@@ -22,13 +22,14 @@ type earlierJobs interface {
 	RetryNow(seq uint64) bool
 }
 
-// UseReplacer follows UseJobs on a job queue.
+// UseReplacer sets the queue's Replacer. Call it after UseJobs, and only on a job queue.
 func (t *Target) UseReplacer(r Replacer) {
 	t.jobs.replacer = r
 	t.jobs.earlier, _ = r.(earlierJobs)
 }
 
-// checkReplace lets a valid job with Holdfast-Replace take its unique name from the holder, which is in o.ack.Seq.
+// checkReplace handles Holdfast-Replace on a valid job. On entry, o.ack.Seq is the job that holds its unique name, or 0.
+// With the header, the new job is no duplicate, and it replaces the holder unless that is running.
 func (o *Op) checkReplace() {
 	holder, t := o.ack.Seq, o.target
 	if t.jobs == nil || holder == 0 && !t.Config.DenyDelete || !jobs.Replaces(o.header) {

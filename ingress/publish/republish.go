@@ -14,7 +14,7 @@ type Republisher interface {
 	Republish(subject string, header, body []byte)
 }
 
-// UseTransforms prepares the subject transform and the republishing that t.Config asks for.
+// UseTransforms prepares the subject transform and the republishing that t.Config specifies.
 func (t *Target) UseTransforms(out Republisher) {
 	// The configuration is valid, so the only error is an empty destination, which changes nothing.
 	if tr := t.Config.SubjectTransform; tr != nil {
@@ -41,7 +41,7 @@ func (o *Op) transformSubject() *jsapi.Error {
 			o.subject = subject
 		}
 	}
-	if strings.ContainsAny(o.subject, " \t\n") { // it would end a token of a delivery
+	if strings.ContainsAny(o.subject, " \t\n") { // it would split a delivery's protocol line
 		return jsapi.ErrStoreFailed("subject_transform produced a subject with white space; correct its destination")
 	}
 	return nil
@@ -51,9 +51,10 @@ func (o *Op) transformSubject() *jsapi.Error {
 type pendingRepublish struct {
 	rule        *republishRule
 	message     *record.Message
-	previousSeq uint64 // the sequence before it on its subject
+	previousSeq uint64 // the previous message on its subject, for Nats-Last-Sequence
 }
 
+// republishMessage sends the stored message to core NATS, if the stream's republish rule matches its subject.
 func (o *Op) republishMessage() {
 	c := o.toRepublish
 	if c == nil {

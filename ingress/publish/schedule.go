@@ -117,7 +117,7 @@ func (o *Op) checkScheduleSubjects(d schedule.Dialect) *jsapi.Error {
 func (o *Op) addRollup(d schedule.Dialect) *jsapi.Error {
 	switch kind, ok := o.parsed.RollupKind(); {
 	case kind == jsapi.RollupSubject:
-	case !ok || kind != "":
+	case !ok || kind != "": // an invalid rollup, or one of the whole stream
 		return d.Error(jsapi.CodeMessageSchedulesRollupInvalid, "on a schedule, %s accepts only sub", jsapi.HdrRollup)
 	default:
 		o.header = jsapi.HeaderSet(o.header, jsapi.HdrRollup, jsapi.RollupSubject)
@@ -139,6 +139,7 @@ func (o *Op) checkSize() *jsapi.Error {
 	return nil
 }
 
+// checkCancel validates a message that cancels the schedule in its Nats-Scheduler.
 func (o *Op) checkCancel(s *plan.Stream) *jsapi.Error {
 	scheduler, d := string(o.parsed.Scheduler), dialectOf(o.target.Config)
 	switch {
@@ -159,7 +160,8 @@ func (o *Op) checkCancel(s *plan.Stream) *jsapi.Error {
 	return nil
 }
 
-// cancelSchedule removes the schedule that a client's message names. Its rollup made it the only message of its subject.
+// cancelSchedule removes the schedule that a client's message names in Nats-Scheduler. A schedule rolls up its subject,
+// so it is the only message there.
 func (o *Op) cancelSchedule(s *plan.Stream) {
 	if len(o.parsed.Scheduler) > 0 {
 		o.target.removeSchedule(s, s.SubjectStat(string(o.parsed.Scheduler)).Last)

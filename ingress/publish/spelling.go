@@ -21,8 +21,9 @@ func natsHeaders() []string {
 	}
 }
 
-// checkJobHeaderBlock rejects a client's publish to a job queue if workers would misread its header block, and removes what
-// the client has copied from a delivery. Firings and redrives are not checked, because every delivery is made readable.
+// checkJobHeaderBlock rejects a client's publish to a job queue if workers would misread its header block, and removes the
+// headers that the client has copied from a delivery. Firings and redrives are not checked, because every delivery's
+// header block is made readable.
 func (o *Op) checkJobHeaderBlock() *jsapi.Error {
 	if o.target.jobs == nil {
 		return nil

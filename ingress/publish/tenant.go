@@ -13,8 +13,8 @@ import (
 // because release 0.4.0 would then reject it.
 const hdrNoTenant = "X-Holdfast-No-Tenant"
 
-// checkNoTenant rejects a job with hdrNoTenant if a part of its task would pass for a tenant. Otherwise it removes that
-// header.
+// checkNoTenant rejects a job with hdrNoTenant if the queue would mistake a token of its task name for a tenant. Otherwise
+// it removes that header.
 func (o *Op) checkNoTenant() *jsapi.Error {
 	if _, ok := jsapi.HeaderGet(o.header, hdrNoTenant); !ok {
 		return nil
@@ -36,7 +36,7 @@ func (t *Target) checkTenantOptional() *jsapi.Error {
 			"enqueue it with one, and give the client this tenant token", t.Config.Name, t.jobs.rules.TenantToken))
 }
 
-// idScope returns the tenant within which the ID of a message counts, or the zero Name.
+// idScope returns the tenant within which a message's ID must be unique, or the zero Name if that is the whole stream.
 func (t *Target) idScope(subject string, header []byte) jobs.Name {
 	if t.jobs == nil {
 		return jobs.Name{}
@@ -48,13 +48,13 @@ func (t *Target) idScope(subject string, header []byte) jobs.Name {
 	return tenant
 }
 
-// dedupKey returns the key of the row of the message's ID.
+// dedupKey returns the key under which the message's ID is stored, which includes its tenant.
 func (o *Op) dedupKey() string {
 	return DedupKey(o.target.idScope(o.subject, o.header).MsgID(o.parsed.MsgID))
 }
 
-// findID is plan.Stream.Dedup for the message's ID. A retry may follow a publish from below feature.TenantIDs, whose row
-// does not name its tenant.
+// findID returns the sequence and time of the earlier message with this message's ID. It also looks for the ID without the
+// tenant, because the first attempt may have been stored below feature.TenantIDs.
 func (o *Op) findID(s *plan.Stream) (seq uint64, at int64, ok bool) {
 	tenant := o.target.idScope(o.subject, o.header)
 	if seq, at, ok = s.Dedup(DedupKey(tenant.MsgID(o.parsed.MsgID))); ok || tenant == (jobs.Name{}) {

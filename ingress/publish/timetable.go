@@ -13,7 +13,7 @@ func timetableOf(t *timeline.Timeline, pattern schedule.Pattern, stored int64) s
 	return schedule.Timetable{Pattern: pattern, Stored: stored, Timeline: t}
 }
 
-// correctedTTL is ttlTimer with the gaps of a timeline.
+// correctedTTL is ttlTimer, postponed by the time that the cluster clock has skipped since the message was stored.
 func correctedTTL(t *timeline.Timeline, m *record.Message) record.Timer {
 	timer := ttlTimer(m)
 	if timer.At != 0 {

@@ -14,13 +14,14 @@ import (
 // TimerTTL is the kind of the timer that removes a message when its Nats-TTL has passed. It is stored.
 const TimerTTL uint8 = 1
 
-// TimerRule returns the argument of plan.Stream.SetTimerRule for a configuration.
+// TimerRule returns the function that gives each stored message its timer, for plan.Stream.SetTimerRule. It returns nil
+// if the configuration needs no timers.
 func TimerRule(cfg *jsapi.StreamConfig) func(*record.Message) record.Timer {
 	return timerRule(cfg, func() *timeline.Timeline { return nil })
 }
 
-// TimerRule is the function TimerRule for a stream whose schedules follow the corrections of the clock. A correction can
-// change its result for a schedule, whose old timer is then dropped when it falls due.
+// TimerRule is like the function TimerRule, but schedules follow the corrections of the stream's clock. A correction can
+// change the result for a schedule, whose old timer is then dropped when it falls due.
 func (t *Target) TimerRule(s *plan.Stream) func(*record.Message) record.Timer {
 	return timerRule(t.Config, s.Timeline)
 }
@@ -73,8 +74,8 @@ func ttlOf(m *record.Message) time.Duration {
 	return ttl
 }
 
-// raiseTTL keeps a message at least as long as a marker, as JetStream does. Otherwise it could expire while an older
-// marker of its subject is still there, and leave no marker of its own.
+// raiseTTL raises a message's TTL to that of delete markers, as JetStream does. Otherwise the message could expire while an
+// older marker of its subject still exists, and leave no marker of its own.
 func (o *Op) raiseTTL(ttl time.Duration) {
 	cfg := o.target.Config
 	if least := cfg.DeleteMarkerTTL.Truncate(time.Second); ttl > 0 && ttl < least && cfg.MaxMsgsPer != 1 {
