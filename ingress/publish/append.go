@@ -23,7 +23,9 @@ func (a *Appender) Begin(p *plan.Planner, target *Target) {
 			o.rollup.Cancel()
 		}
 	}
-	a.planner, a.target, a.unfinished = p, target, nil
+	a.planner = p
+	a.target = target
+	a.unfinished = nil
 }
 
 // Append plans a message of the target's stream and returns its sequence, or that of the message it duplicates.
@@ -31,20 +33,26 @@ func (a *Appender) Begin(p *plan.Planner, target *Target) {
 func (a *Appender) Append(s *plan.Stream, subject string, header, payload []byte) (uint64, *jsapi.Error) {
 	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, expiryDue: a.expiryDue}
 	o.parsed = parseHeaders(header)
-	switch {
-	case a.target.Config.Sealed:
+	if a.target.Config.Sealed {
 		return 0, jsapi.NewError(jsapi.CodeStreamSealed)
-	case o.detectDuplicate(s), o.checkJob(s):
+	}
+	if o.detectDuplicate(s) || o.checkJob(s) {
 		return o.ack.Seq, o.err
 	}
 	if err := o.checkQuotaAndLimits(s); err != nil {
 		return 0, err
 	}
 	o.planMessage(a.planner, s)
-	if a.expiryDue = o.expiryDue; o.rollup != nil || o.toRepublish != nil {
+	a.trackPlanned(o)
+	return o.ack.Seq, nil
+}
+
+// trackPlanned keeps the expiry time of a planned message, and the message itself if Done has work to do for it.
+func (a *Appender) trackPlanned(o *Op) {
+	a.expiryDue = o.expiryDue
+	if o.rollup != nil || o.toRepublish != nil {
 		a.unfinished = append(a.unfinished, o)
 	}
-	return o.ack.Seq, nil
 }
 
 // Replace is Append for a message without a payload that takes the place of old, the last message of its subject, which

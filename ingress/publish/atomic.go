@@ -23,7 +23,8 @@ type Atomic struct {
 // a later message that only ends the batch. The caller sets Size.
 func NewAtomic(id string, messages []*Op, commit *Op) *Atomic {
 	a := &Atomic{id: id, messages: messages, Op: Op{
-		OpBase: commit.OpBase, target: commit.target, replier: commit.replier, replySubject: commit.replySubject, parsed: commit.parsed,
+		OpBase: commit.OpBase, target: commit.target, parsed: commit.parsed,
+		replier: commit.replier, replySubject: commit.replySubject,
 		level: jsapi.LevelQuorum, replied: commit.replySubject == "" || commit.target.Config.NoAck,
 	}}
 	if last := messages[len(messages)-1]; last != commit {
@@ -47,7 +48,8 @@ func (a *Atomic) Plan(p *plan.Planner) uint64 {
 		a.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
-	if a.err = a.checkAndReserve(s); a.err != nil {
+	a.err = a.checkAndReserve(s)
+	if a.err != nil {
 		a.reportRejectedMembers()
 		a.unplanMessages()
 		return s.Rests()
@@ -56,7 +58,9 @@ func (a *Atomic) Plan(p *plan.Planner) uint64 {
 		o.planMessage(p, s)
 		o.cancelSchedule(s)
 	}
-	a.ack.Seq, a.ack.BatchID, a.ack.BatchSize = s.State().LastSeq, a.id, len(a.messages)
+	a.ack.Seq = s.State().LastSeq
+	a.ack.BatchID = a.id
+	a.ack.BatchSize = len(a.messages)
 	a.wasPlanned, a.stored = true, true
 	return p.Tick()
 }
@@ -110,7 +114,8 @@ func (a *Atomic) Done(p *plan.Planner) {
 		for _, o := range a.messages {
 			if o.rollup != nil {
 				a.pendingRollups++
-				o.replied, o.replier = false, rollupEnd{a}
+				o.replied = false
+				o.replier = rollupEnd{a}
 			}
 			o.Done(p)
 		}
@@ -122,7 +127,8 @@ func (a *Atomic) Done(p *plan.Planner) {
 }
 
 func (a *Atomic) endRollup() {
-	if a.pendingRollups--; a.pendingRollups == 0 {
+	a.pendingRollups--
+	if a.pendingRollups == 0 {
 		a.sendReply()
 	}
 }
@@ -177,8 +183,13 @@ func (v *batchPreview) checkAndAdd(o *Op) *jsapi.Error {
 		return err
 	}
 	for _, check := range [...]func(*batchPreview, *Op) *jsapi.Error{
-		(*batchPreview).checkTTLAndID, (*batchPreview).checkCounter, (*batchPreview).checkExpected, (*batchPreview).checkSchedule,
-		(*batchPreview).checkRollup, (*batchPreview).checkJob, (*batchPreview).addAndCheckLimits,
+		(*batchPreview).checkTTLAndID,
+		(*batchPreview).checkCounter,
+		(*batchPreview).checkExpected,
+		(*batchPreview).checkSchedule,
+		(*batchPreview).checkRollup,
+		(*batchPreview).checkJob,
+		(*batchPreview).addAndCheckLimits,
 	} {
 		if err := check(v, o); err != nil {
 			return err
@@ -250,8 +261,8 @@ func (v *batchPreview) checkRollup(o *Op) *jsapi.Error {
 	if err := o.checkAfterDedup(v.stream); err != nil {
 		return err
 	}
-	switch kind, _ := o.parsed.RollupKind(); {
-	case kind == jsapi.RollupSubject && v.subjects[o.subject].count > 0, kind == jsapi.RollupAll && v.messages > 0:
+	kind, _ := o.parsed.RollupKind()
+	if kind == jsapi.RollupSubject && v.subjects[o.subject].count > 0 || kind == jsapi.RollupAll && v.messages > 0 {
 		return jsapi.NewError(jsapi.CodeStreamRollupFailed, "batch rollup "+kind+" invalid")
 	}
 	return nil
@@ -267,7 +278,8 @@ func (v *batchPreview) checkJob(o *Op) *jsapi.Error {
 		return jsapi.WithText(code, fmt.Sprintf("message %d of the atomic batch: %s", position, problem))
 	}
 	const duplicate = jsapi.CodeAtomicPublishContainsDuplicateMessage
-	if o.identifyJob(v.stream); o.err != nil {
+	o.identifyJob(v.stream)
+	if o.err != nil {
 		return reject(o.err.ErrCode, o.err.Description)
 	}
 	if o.ack.Duplicate {
@@ -301,8 +313,12 @@ func (v *batchPreview) addAndCheckLimits(o *Op) *jsapi.Error {
 		v.replacedJobs++
 		v.replacedBytes += o.replacedSize(v.stream)
 	}
-	switch cfg, state := v.target.Config, v.stream.State(); {
-	case cfg.Discard != jsapi.DiscardNew:
+	cfg := v.target.Config
+	if cfg.Discard != jsapi.DiscardNew {
+		return nil
+	}
+	state := v.stream.State()
+	switch {
 	case cfg.MaxMsgs > 0 && state.Messages+v.messages > uint64(cfg.MaxMsgs)+v.replacedJobs:
 		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgs)
 	case cfg.MaxBytes > 0 && state.Bytes+v.bytes > uint64(cfg.MaxBytes)+v.replacedBytes:

@@ -58,10 +58,10 @@ func (o *Op) joinBatch(s *plan.Stream) *jsapi.Error {
 	if o.parsed.RequiredLevel != nil {
 		o.header = jsapi.HeaderRemove(o.header, jsapi.HdrRequiredLevel)
 	}
-	switch t := o.target; {
+	switch {
 	case s == nil:
 		return jsapi.NewError(jsapi.CodeStreamNotFound)
-	case t.Config.Sealed:
+	case o.target.Config.Sealed:
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
 	o.stripHeaders()

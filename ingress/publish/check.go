@@ -61,11 +61,10 @@ func (o *Op) checkSubjectAndHeaders() *jsapi.Error {
 	if len(o.header) > jsapi.MaxHeaderLen {
 		return jsapi.NewError(jsapi.CodeStreamHeaderExceedsMaximum)
 	}
-	if len(o.header) == 0 {
-		return o.resolveAckLevel()
-	}
-	if e := o.checkFeatureHeaders(); e != nil {
-		return e
+	if len(o.header) > 0 {
+		if e := o.checkFeatureHeaders(); e != nil {
+			return e
+		}
 	}
 	return o.resolveAckLevel()
 }
@@ -221,8 +220,11 @@ func (o *Op) detectDuplicate(s *plan.Stream) bool {
 	if len(o.parsed.MsgID) == 0 || window <= 0 {
 		return false
 	}
-	seq, at, ok := o.findID(s)
-	if !ok || at <= o.target.IDsExpired || jsapi.After(s.Timeline().Shift(at), window) <= s.NextTime() {
+	seq, storedAt, found := o.findID(s)
+	if !found || storedAt <= o.target.IDsExpired {
+		return false
+	}
+	if windowEnd := jsapi.After(s.Timeline().Shift(storedAt), window); windowEnd <= s.NextTime() {
 		return false
 	}
 	o.ack.Seq, o.ack.Duplicate = seq, true

@@ -48,7 +48,10 @@ func NewCoalesced(target *Target, out Replier, m *record.Message, reply string, 
 	fields, err := coalesce.Parse(m.Payload, count, coalesce.EnqueueFields)
 	if err != nil {
 		c.message.err = jsapi.WithText(jsapi.CodeBadRequest, err.Error())
-	} else if c.message.err = c.checkOwnHeaders(); c.message.err == nil {
+		return c
+	}
+	c.message.err = c.checkOwnHeaders()
+	if c.message.err == nil {
 		c.count, c.fields = count, fields
 		c.message.Size += count * jobOverhead
 	}
@@ -84,15 +87,18 @@ func (c *Coalesced) eachJob() iter.Seq2[int, *Op] {
 	return func(yield func(int, *Op) bool) {
 		m, fields := c.message, c.fields
 		for i := range c.count {
-			headers, payload := fields.Next(), fields.Next()
+			headers := fields.Next()
+			payload := fields.Next()
 			o := &c.job
 			*o = Op{target: m.target, subject: m.subject, replied: true, parsed: &noHeaders}
 			if len(headers) == 0 {
 				o.payload = bytes.Clone(payload)
 			} else {
 				block := coalesce.AppendBlock(make([]byte, 0, coalesce.BlockOverhead+len(headers)+len(payload)), headers)
-				o.header, o.payload, o.parsed = slices.Clip(block), block[len(block):], &c.jobHeaders
+				o.header = slices.Clip(block)
+				o.payload = block[len(block):] // shares the header's allocation
 				o.payload = append(o.payload, payload...)
+				o.parsed = &c.jobHeaders
 				o.parsed.Parse(o.header)
 			}
 			if !yield(i, o) {
@@ -135,7 +141,9 @@ func (c *Coalesced) Plan(p *plan.Planner) uint64 {
 	if c.count == 0 {
 		return 0
 	}
-	m.err, c.outcomes, c.toRepublish = nil, nil, nil
+	m.err = nil
+	c.outcomes = nil
+	c.toRepublish = nil
 	s, err := p.Open(m.target.ID)
 	if err != nil {
 		m.err = jsapi.NewError(jsapi.CodeStreamNotFound)
@@ -170,8 +178,11 @@ func (c *Coalesced) outcomesKey() []byte {
 		return nil
 	}
 	var buf [128]byte
-	b := binary.AppendUvarint(binary.AppendUvarint(buf[:0], uint64(c.count)), uint64(len(m.subject)))
-	sum := sha256.Sum256(append(append(b, m.subject...), m.parsed.MsgID...))
+	b := binary.AppendUvarint(buf[:0], uint64(c.count))
+	b = binary.AppendUvarint(b, uint64(len(m.subject)))
+	b = append(b, m.subject...)
+	b = append(b, m.parsed.MsgID...)
+	sum := sha256.Sum256(b)
 	return sum[:len(jobs.Name{})]
 }
 
@@ -210,17 +221,20 @@ func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 	due := m.expiryDue // from an earlier Plan; the first stored job writes that row again
 	for i, o := range c.eachJob() {
 		o.shed, o.err = m.shed, commonErr
-		if !o.checkCoalesced(s, &blocked) {
+		stop := o.checkCoalesced(s, &blocked)
+		if !stop {
 			o.expiryDue = due
 			o.planMessage(p, s)
-			m.expiryDue, due = max(m.expiryDue, o.expiryDue), 0
+			m.expiryDue = max(m.expiryDue, o.expiryDue)
+			due = 0
 		}
 		if o.err != nil {
 			o.reportRejectedMember(s, 0)
 			blocked.blockKeyOf(o)
 			o.ack = jsapi.PubAck{}
 		}
-		if c.outcomes[i] = (coalesce.Outcome{Seq: o.ack.Seq, Duplicate: o.ack.Duplicate, Err: o.err}); o.toRepublish != nil {
+		c.outcomes[i] = coalesce.Outcome{Seq: o.ack.Seq, Duplicate: o.ack.Duplicate, Err: o.err}
+		if o.toRepublish != nil {
 			c.toRepublish = append(c.toRepublish, o.toRepublish)
 		}
 	}
@@ -297,7 +311,8 @@ func (c *Coalesced) Done(*plan.Planner) {
 		*m.unacked--
 	}
 	c.countRejected()
-	for _, m.toRepublish = range c.toRepublish {
+	for _, pending := range c.toRepublish {
+		m.toRepublish = pending
 		m.republishMessage()
 	}
 	if m.err != nil || m.replied {

@@ -39,9 +39,7 @@ func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 	}
 	o.planMessage(a.planner, s)
 	o.endCopiedSchedule(s)
-	if a.expiryDue = o.expiryDue; o.rollup != nil || o.toRepublish != nil {
-		a.unfinished = append(a.unfinished, o)
-	}
+	a.trackPlanned(o)
 	return nil
 }
 
@@ -93,7 +91,8 @@ func (o *Op) addToStoreBatch(s *plan.Stream, header, payload []byte, id string) 
 	if m == nil {
 		return s.Store(o.subject, header, payload, id)
 	}
-	m.Subject, m.Header, m.Payload = o.subject, header, payload
+	m.Subject = o.subject
+	m.Header, m.Payload = header, payload
 	s.Import(m, id)
 	return m
 }

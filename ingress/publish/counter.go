@@ -74,7 +74,8 @@ func (o *Op) applyIncrement(last *record.Message) *jsapi.Error {
 // setCounter writes a counter into the message. It overwrites a client's Nats-Counter-Sources, because a malformed value
 // would break the counter.
 func (o *Op) setCounter(c counter) *jsapi.Error {
-	o.ack.Value, o.holdsTotal = c.total.String(), true
+	o.ack.Value = c.total.String()
+	o.holdsTotal = true
 	o.payload = []byte(`{"val":"` + o.ack.Value + `"}`)
 	if len(c.sources) == 0 {
 		o.header = jsapi.HeaderRemove(o.header, jsapi.HdrCounterSources)
@@ -102,7 +103,7 @@ func (t *Target) CountSourced(s *plan.Stream, m *record.Message) (header, payloa
 	}
 	const subjectField = 4 // after the stream, the sequence, the filter and the transform
 	source, _ := jsapi.HeaderGet(m.Header, jsapi.HdrStreamSource)
-	fields := append(strings.Split(string(source), " "), m.Subject)
+	fields := append(strings.Split(string(source), " "), m.Subject) // the last one counts if the header has no subject
 	stream, subject := fields[0], fields[min(subjectField, len(fields)-1)]
 	if c.sources == nil {
 		c.sources = make(map[string]map[string]string)

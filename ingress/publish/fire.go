@@ -34,7 +34,8 @@ func firstTimer(t *timeline.Timeline, d schedule.Dialect, m *record.Message) rec
 	if !isSchedule(m) || schedule.IsPaused(m.Subject, m.Header) {
 		return ttlTimer(m)
 	}
-	switch pattern, err := patternOf(d, m); {
+	pattern, err := patternOf(d, m)
+	switch {
 	case err != nil:
 		return ttlTimer(m)
 	case d == schedule.Jobs:
@@ -179,7 +180,8 @@ func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
 	}
 	last := s.State().LastSeq
 	seq, err := a.Append(s, o.subject, o.header, o.payload)
-	switch o.ack.Seq = seq; {
+	o.ack.Seq = seq
+	switch {
 	case err != nil:
 		return FiringRejected, err
 	case seq <= last:

@@ -21,7 +21,8 @@ func (a *Appender) recordFiring(s *plan.Stream, seq uint64, outcome Firing, next
 	}
 	rows := jobs.Schedules{Rows: s.JobRows(0)}
 	firings := rows.Get(seq)
-	if firings.Next = next; outcome == FiringStored {
+	firings.Next = next
+	if outcome == FiringStored {
 		firings.Last = a.planner.Now()
 	}
 	rows.Put(seq, firings)
@@ -36,7 +37,8 @@ func (a *Appender) recordSkippedFiring(s *plan.Stream, seq, holder uint64, err *
 	rows := jobs.Schedules{Rows: s.JobRows(0)}
 	firings := rows.Get(seq)
 	firings.Skipped++
-	firings.SkippedAt, firings.SkipReason = a.planner.Now(), fmt.Sprintf("job %d had not finished", holder)
+	firings.SkippedAt = a.planner.Now()
+	firings.SkipReason = fmt.Sprintf("job %d had not finished", holder)
 	if err != nil {
 		firings.SkipReason = fmt.Sprintf("%.200s", err.Description)
 	}
@@ -63,7 +65,8 @@ func DescribeSchedule(info *jsapi.JobInfo, s *plan.Stream, m *record.Message, no
 	if firings.Last != 0 {
 		info.LastFired = jobs.Timestamp(firings.Last)
 	}
-	if info.Skipped = firings.Skipped; info.Skipped > 0 {
+	info.Skipped = firings.Skipped
+	if info.Skipped > 0 {
 		info.LastSkipped, info.SkipReason = jobs.Timestamp(firings.SkippedAt), firings.SkipReason
 	}
 	t := s.Timeline()
@@ -75,8 +78,9 @@ func DescribeSchedule(info *jsapi.JobInfo, s *plan.Stream, m *record.Message, no
 	info.Due = jobs.Timestamp(next - t.Ahead())
 	pattern, _ := patternOf(schedule.Jobs, m)
 	times := timetableOf(t, pattern, m.Time)
-	for ; len(info.Next) < shownFirings && nextTimer(t, m, next).Kind == TimerSchedule; next = times.Next(next, next) {
+	for len(info.Next) < shownFirings && nextTimer(t, m, next).Kind == TimerSchedule {
 		info.Next = append(info.Next, jobs.Timestamp(next-t.Ahead()))
+		next = times.Next(next, next)
 	}
 }
 

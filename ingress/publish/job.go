@@ -117,7 +117,8 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 // checkJob reports whether the message is an invalid or a duplicate job or schedule.
 // o.err or o.ack then holds the result.
 func (o *Op) checkJob(s *plan.Stream) (stop bool) {
-	if o.identifyJob(s); o.err == nil {
+	o.identifyJob(s)
+	if o.err == nil {
 		o.checkMember()
 	}
 	if !o.ack.Duplicate && o.err == nil {
@@ -133,7 +134,8 @@ func (o *Op) identifyJob(s *plan.Stream) {
 	if m, ok := o.target.batchMembers().(childAdapter); ok && o.err == nil && len(o.header) > 0 {
 		o.header, o.err = m.AdaptChild(o.subject, o.header)
 	}
-	if o.replacedSeq = 0; o.err == nil {
+	o.replacedSeq = 0
+	if o.err == nil {
 		o.checkReplace()
 	}
 	if id := o.target.idOf(o.subject, o.header); o.err == nil && id != (jobs.Name{}) {

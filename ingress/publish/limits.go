@@ -48,7 +48,8 @@ func (o *Op) checkLimits(s *plan.Stream) *jsapi.Error {
 	if cfg.Discard != jsapi.DiscardNew {
 		return nil
 	}
-	size, state := plan.StoredSize(o.subject, o.header, o.payload), s.State()
+	size := plan.StoredSize(o.subject, o.header, o.payload)
+	state := s.State()
 	freed, evicts := o.evictedSize(s)
 	if evicts && cfg.DiscardNewPer && o.replacedSeq == 0 && len(o.parsed.Rollup) == 0 {
 		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgsPerSubject)
@@ -105,7 +106,8 @@ func (o *Op) storeAndEvict(p *plan.Planner, s *plan.Stream) *record.Message {
 		id = o.dedupKey()
 	}
 	before := s.State()
-	header, payload, unwanted := o.header, o.payload, o.lacksInterest(s)
+	header, payload := o.header, o.payload
+	unwanted := o.lacksInterest(s)
 	if unwanted {
 		header, payload = nil, nil
 	}
@@ -121,8 +123,11 @@ func (o *Op) storeAndEvict(p *plan.Planner, s *plan.Stream) *record.Message {
 	// After an update has lowered a limit, a background task removes the excess in steps. A publish therefore evicts only
 	// enough to keep the stream from growing.
 	cfg := o.target.Config
-	l := limits{discard: cfg.Discard}
-	l.messages, l.bytes = effectiveLimit(cfg.MaxMsgs, before.Messages), effectiveLimit(cfg.MaxBytes, before.Bytes)
+	l := limits{
+		discard:  cfg.Discard,
+		messages: effectiveLimit(cfg.MaxMsgs, before.Messages),
+		bytes:    effectiveLimit(cfg.MaxBytes, before.Bytes),
+	}
 	if cfg.MaxMsgsPer > 0 {
 		count := s.SubjectStat(o.subject).Count
 		l.perSubject = effectiveLimit(cfg.MaxMsgsPer, count-min(count, maxInlineRemovals))
@@ -138,11 +143,13 @@ const maxInlineRemovals = 16
 // stream has too many purges in progress, it sets o.err and returns false. seq is the sequence that the message will get.
 // A job queue's schedule replaces only itself, so it needs no reservation.
 func (o *Op) reserveRollup(s *plan.Stream, seq uint64) bool {
-	if kind, _ := o.parsed.RollupKind(); kind != jsapi.RollupSubject || !jsapi.HasWildcards(o.subject) ||
-		o.target.Rollup == nil || o.target.jobs != nil && len(o.parsed.Schedule) > 0 {
+	kind, _ := o.parsed.RollupKind()
+	isJobSchedule := o.target.jobs != nil && len(o.parsed.Schedule) > 0
+	if kind != jsapi.RollupSubject || !jsapi.HasWildcards(o.subject) || o.target.Rollup == nil || isJobSchedule {
 		return true
 	}
-	if o.rollup = o.target.Rollup(o.subject, seq, o.sendReply); o.rollup == nil {
+	o.rollup = o.target.Rollup(o.subject, seq, o.sendReply)
+	if o.rollup == nil {
 		o.updateQuota(s) // releases the charge of checkQuotaAndLimits
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	}
@@ -180,7 +187,13 @@ func effectiveLimit(limit int64, floor uint64) uint64 {
 //
 // Deprecated: [Appender] enforces the limits with every publish.
 func Enforce(s *plan.Stream, cfg *jsapi.StreamConfig, subject string) {
-	limits{cfg.Discard, effectiveLimit(cfg.MaxMsgs, 0), effectiveLimit(cfg.MaxBytes, 0), effectiveLimit(cfg.MaxMsgsPer, 0)}.removeExcess(s, subject)
+	l := limits{
+		discard:    cfg.Discard,
+		messages:   effectiveLimit(cfg.MaxMsgs, 0),
+		bytes:      effectiveLimit(cfg.MaxBytes, 0),
+		perSubject: effectiveLimit(cfg.MaxMsgsPer, 0),
+	}
+	l.removeExcess(s, subject)
 }
 
 // removeExcess removes the oldest messages of subject, and with discard old those of the stream, until the limits are met.

@@ -17,8 +17,11 @@ func (a *Appender) Move(s *plan.Stream, subject string, header, payload []byte) 
 
 // MoveOnLowDisk is Move without the check of disk space, for a message that takes the place of a removed one.
 func (a *Appender) MoveOnLowDisk(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error {
-	o := &Op{target: a.target, subject: subject, header: header, payload: payload, replied: true, moved: true, expiryDue: a.expiryDue}
-	o.parsed = &noHeaders // the headers of a moved message have no effect
+	o := &Op{
+		target: a.target, subject: subject, header: header, payload: payload,
+		parsed:  &noHeaders, // the headers of a moved message have no effect
+		replied: true, moved: true, expiryDue: a.expiryDue,
+	}
 	if err := o.checkQuotaAndLimits(s); err != nil {
 		return err
 	}
@@ -37,9 +40,13 @@ func (a *Appender) MovePacked(s *plan.Stream, r pack.Record) *jsapi.Error {
 		}
 	}
 	s.StorePacked(r)
-	l := limits{discard: jsapi.DiscardOld}
-	l.messages, l.bytes = effectiveLimit(t.Config.MaxMsgs, before.Messages), effectiveLimit(t.Config.MaxBytes, before.Bytes)
-	if l.removeExcess(s, ""); t.Quota.On() {
+	l := limits{
+		discard:  jsapi.DiscardOld,
+		messages: effectiveLimit(t.Config.MaxMsgs, before.Messages),
+		bytes:    effectiveLimit(t.Config.MaxBytes, before.Bytes),
+	}
+	l.removeExcess(s, "")
+	if t.Quota.On() {
 		t.Quota.Set(s.State().Bytes)
 	}
 	if t.Ages != nil {

@@ -14,7 +14,8 @@ import (
 // Schedule plans a JOB.SCHEDULE request, which puts, deletes, runs, pauses or resumes a named schedule. The stream must be
 // a job queue, and the caller has validated the form of the request.
 func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply jsapi.ScheduleResponse, err *jsapi.Error) {
-	subject, last := schedule.SubjectOf(req.Name), s.State().LastSeq
+	subject := schedule.SubjectOf(req.Name)
+	lastSeqBefore := s.State().LastSeq
 	old := lastMessage(s, subject)
 	switch {
 	case a.target.Import.Open():
@@ -39,7 +40,8 @@ func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply j
 		header := jsapi.HeaderRemove(old.Header, schedule.HdrPaused)
 		a.replaceSchedule(s, a.newSchedule(subject, header, old.Payload), old)
 	}
-	reply.Name, reply.Changed = req.Name, reply.Changed || s.State().LastSeq > last
+	reply.Name = req.Name
+	reply.Changed = reply.Changed || s.State().LastSeq > lastSeqBefore
 	if m := lastMessage(s, subject); m != nil {
 		var info jsapi.JobInfo
 		DescribeSchedule(&info, s, m, a.planner.Now())
@@ -49,7 +51,9 @@ func (a *Appender) Schedule(s *plan.Stream, req *jsapi.ScheduleRequest) (reply j
 }
 
 func (a *Appender) newSchedule(subject string, header, payload []byte) *Op {
-	return &Op{target: a.target, subject: subject, header: header, payload: payload, parsed: parseHeaders(header), replied: true}
+	return &Op{
+		target: a.target, subject: subject, header: header, payload: payload, parsed: parseHeaders(header), replied: true,
+	}
 }
 
 // putSchedule stores a named schedule in place of old, which may be nil, unless they are the same.
@@ -58,7 +62,8 @@ func (a *Appender) putSchedule(s *plan.Stream, o *Op, old *record.Message) *jsap
 		return err
 	}
 	if old != nil {
-		if o.replacedSeq = old.Seq; schedule.IsPaused(old.Subject, old.Header) {
+		o.replacedSeq = old.Seq
+		if schedule.IsPaused(old.Subject, old.Header) {
 			o.header = jsapi.HeaderSet(o.header, schedule.HdrPaused, "true")
 		}
 	}
@@ -109,7 +114,8 @@ func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 	o.replacedSeq, o.ack = 0, jsapi.PubAck{}
 	o.storeAndEvict(a.planner, s)
 	o.updateQuota(s)
-	if fired.Next = 0; fired != (jobs.Firings{}) && s.Planned(o.ack.Seq) != nil {
+	fired.Next = 0
+	if fired != (jobs.Firings{}) && s.Planned(o.ack.Seq) != nil {
 		rows.Put(o.ack.Seq, fired)
 	}
 }
@@ -124,7 +130,8 @@ func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (seq uint64, r
 	o := a.composeFiring(s, m, nextFiring(s.Timeline(), m, firings, a.planner.Now()), nil)
 	outcome, err := a.appendFiring(s, o)
 	a.recordFiring(s, m.Seq, outcome, firings.Next)
-	return o.ack.Seq, a.retryDuplicate(outcome, o.ack.Seq), err
+	retried = a.retryDuplicate(outcome, o.ack.Seq)
+	return o.ack.Seq, retried, err
 }
 
 // checkNotNamed keeps a publisher from replacing or cancelling a named schedule.

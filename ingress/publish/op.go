@@ -166,7 +166,8 @@ func (o *Op) Refuse(e *jsapi.Error) {
 // Shed rejects a publish that has waited too long because of overload, unless it was planned before.
 func (o *Op) Shed() {
 	if !o.wasPlanned && !o.replied {
-		o.shed, o.err = true, jsapi.NewError(jsapi.CodeStreamTooManyRequests)
+		o.shed = true
+		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 		o.sendReply()
 	}
 }
@@ -188,9 +189,11 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	if o.err != nil {
 		return o.reportRejectedMember(s, 0)
 	}
-	if dependsOn, stop := o.checkAgainstState(s); o.err != nil {
+	dependsOn, stop := o.checkAgainstState(s)
+	if o.err != nil {
 		return o.reportRejectedMember(s, dependsOn)
-	} else if stop {
+	}
+	if stop { // a duplicate
 		return dependsOn
 	}
 	if len(o.parsed.Rollup) > 0 && !o.reserveRollup(s, s.NextSeq()) {
@@ -206,7 +209,9 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 
 // Unplan discards the result of an earlier Plan, whose envelope has failed. Plan calls it.
 func (o *Op) Unplan() {
-	o.err, o.toRepublish, o.ack = nil, nil, jsapi.PubAck{Stream: o.target.Config.Name, Domain: o.target.Domain}
+	o.err = nil
+	o.toRepublish = nil
+	o.ack = jsapi.PubAck{Stream: o.target.Config.Name, Domain: o.target.Domain}
 	if o.rollup != nil {
 		o.rollup.Cancel()
 		o.rollup = nil
@@ -225,10 +230,11 @@ func (o *Op) planMessage(p *plan.Planner, s *plan.Stream) {
 	if rule := o.target.republishRule; rule != nil {
 		o.toRepublish = &pendingRepublish{rule: rule, previousSeq: s.SubjectStat(o.subject).Last}
 	}
-	if m := o.storeAndEvict(p, s); m == nil {
+	stored := o.storeAndEvict(p, s)
+	if stored == nil {
 		o.toRepublish = nil
 	} else if o.toRepublish != nil {
-		o.toRepublish.message = m
+		o.toRepublish.message = stored
 	}
 	o.updateQuota(s)
 	if o.target.Ages != nil {
@@ -251,7 +257,8 @@ func (o *Op) sendProvisionalAck() {
 		return
 	}
 	header, body := o.encodePubAck()
-	if o.replied = o.replier.Provisional(o.replySubject, header, body); o.replied {
+	o.replied = o.replier.Provisional(o.replySubject, header, body)
+	if o.replied {
 		o.observeAck()
 	}
 }
@@ -319,8 +326,9 @@ func (o *Op) sendReply() {
 
 // encodePubAck returns the PubAck for the level o.level.
 func (o *Op) encodePubAck() (header, body []byte) {
-	const typical = len(`{"stream":"","seq":1234567890}`)
-	ack, buf := o.ack, make([]byte, 0, typical+len(o.ack.Stream))
+	const typicalSize = len(`{"stream":"","seq":1234567890}`)
+	ack := o.ack
+	buf := make([]byte, 0, typicalSize+len(ack.Stream))
 	switch o.level {
 	case jsapi.LevelNone:
 		ack.Seq = 0

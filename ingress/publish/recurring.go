@@ -129,7 +129,8 @@ func (o *Op) unchangedSchedule(s *plan.Stream) uint64 {
 		return 0
 	}
 	old := lastMessage(s, o.subject)
-	if old == nil || !bytes.Equal(old.Payload, o.payload) || !slices.Equal(definingHeaders(old.Header), definingHeaders(o.header)) {
+	if old == nil || !bytes.Equal(old.Payload, o.payload) ||
+		!slices.Equal(definingHeaders(old.Header), definingHeaders(o.header)) {
 		return 0
 	}
 	return old.Seq

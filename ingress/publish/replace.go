@@ -35,7 +35,8 @@ func (o *Op) checkReplace() {
 	if t.jobs == nil || holder == 0 && !t.Config.DenyDelete || !jobs.Replaces(o.header) {
 		return
 	}
-	switch o.ack.Seq = 0; {
+	o.ack.Seq = 0
+	switch {
 	case t.Config.DenyDelete:
 		o.err = jsapi.WithText(jsapi.CodeBadRequest,
 			jsapi.HdrJobReplace+" cancels a job, which the queue's deny_delete forbids: remove the header")

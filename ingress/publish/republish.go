@@ -74,7 +74,8 @@ func (o *Op) republishMessage() {
 	h = jsapi.AppendHeaderUint(h, jsapi.HdrLastSequence, c.previousSeq)
 	body := m.Payload
 	if c.rule.headersOnly {
-		h, body = jsapi.AppendHeaderUint(h, jsapi.HdrMsgSize, uint64(len(body))), nil
+		h = jsapi.AppendHeaderUint(h, jsapi.HdrMsgSize, uint64(len(body)))
+		body = nil
 	}
 	c.rule.republisher.Republish(subject, jsapi.EndHeader(h), body)
 }

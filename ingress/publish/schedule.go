@@ -27,10 +27,11 @@ func (o *Op) checkSchedule(s *plan.Stream) *jsapi.Error {
 }
 
 func (o *Op) checkNewSchedule(s *plan.Stream) *jsapi.Error {
-	switch _, err := schedule.Zone(o.parsed.ScheduleTimeZone); {
-	case err == nil && len(o.parsed.Schedule) == 0:
+	_, zoneErr := schedule.Zone(o.parsed.ScheduleTimeZone)
+	if zoneErr == nil && len(o.parsed.Schedule) == 0 { // a valid time zone alone has no effect
 		return nil
-	case !o.target.Config.AllowSchedules:
+	}
+	if !o.target.Config.AllowSchedules {
 		return o.schedulesDisabled()
 	}
 	pattern, err := o.checkPattern(s)
@@ -94,7 +95,8 @@ func (o *Op) checkScheduleSubjects(d schedule.Dialect) *jsapi.Error {
 		notLiteral           = "%s is %.64q: use a subject without wildcards that differs from %s"
 		outside              = "%s %.64q is not in queue %s: use a subject that matches %.200s"
 	)
-	cfg, target, source := o.target.Config, string(o.parsed.ScheduleTarget), string(o.parsed.ScheduleSource)
+	cfg := o.target.Config
+	target, source := string(o.parsed.ScheduleTarget), string(o.parsed.ScheduleSource)
 	inStream := func(subject string) bool {
 		return slices.ContainsFunc(cfg.Subjects, func(f string) bool { return jsapi.SubjectMatches(f, subject) })
 	}

@@ -57,10 +57,12 @@ func (o *Op) dedupKey() string {
 // tenant, because the first attempt may have been stored below feature.TenantIDs.
 func (o *Op) findID(s *plan.Stream) (seq uint64, at int64, ok bool) {
 	tenant := o.target.idScope(o.subject, o.header)
-	if seq, at, ok = s.Dedup(DedupKey(tenant.MsgID(o.parsed.MsgID))); ok || tenant == (jobs.Name{}) {
+	seq, at, ok = s.Dedup(DedupKey(tenant.MsgID(o.parsed.MsgID)))
+	if ok || tenant == (jobs.Name{}) {
 		return seq, at, ok
 	}
-	if seq, at, ok = s.Dedup(DedupKey(o.parsed.MsgID)); !ok {
+	seq, at, ok = s.Dedup(DedupKey(o.parsed.MsgID))
+	if !ok {
 		return 0, 0, false
 	}
 	queue := o.target.jobs
