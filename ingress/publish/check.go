@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
-	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -111,19 +109,6 @@ func (o *Op) checkFeatureHeaders() *jsapi.Error {
 	return nil
 }
 
-// isInteger reports whether v is a decimal number of any size, with or without a sign.
-func isInteger(v []byte) bool {
-	if v[0] == '+' || v[0] == '-' {
-		v = v[1:]
-	}
-	for _, c := range v {
-		if c < '0' || c > '9' {
-			return false
-		}
-	}
-	return len(v) > 0
-}
-
 // checkAgainstState runs the checks that need the planned state. If stop is true, the message must not be stored: o.err
 // rejects it, or o.ack marks it as a duplicate. dependsOn is then the number of the envelope that this result depends on.
 func (o *Op) checkAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
@@ -204,33 +189,6 @@ func lastSeqMatching(s *plan.Stream, filter string) uint64 {
 	return last
 }
 
-// DedupKey returns the key under which a message ID is stored for deduplication: the ID itself, or its digest if it is too
-// long for a row.
-func DedupKey(id []byte) string {
-	if len(id) <= command.MaxMsgID {
-		return string(id)
-	}
-	return digestID(id)
-}
-
-// detectDuplicate reports whether the message's ID was used within the duplicate window. If so, it sets o.ack to the PubAck
-// of a duplicate.
-func (o *Op) detectDuplicate(s *plan.Stream) bool {
-	window := int64(o.target.Config.Duplicates)
-	if len(o.parsed.MsgID) == 0 || window <= 0 {
-		return false
-	}
-	seq, storedAt, found := o.findID(s)
-	if !found || storedAt <= o.target.IDsExpired {
-		return false
-	}
-	if windowEnd := jsapi.After(s.Timeline().Shift(storedAt), window); windowEnd <= s.NextTime() {
-		return false
-	}
-	o.ack.Seq, o.ack.Duplicate = seq, true
-	return true
-}
-
 // checkAfterDedup runs the header checks that JetStream skips for a duplicate: the expected last message ID, the rollup
 // and the TTL.
 func (o *Op) checkAfterDedup(s *plan.Stream) *jsapi.Error {
@@ -256,16 +214,23 @@ func (o *Op) checkAfterDedup(s *plan.Stream) *jsapi.Error {
 	return nil
 }
 
-// lastMsgID returns the message ID of the stream's last sequence. If that message was removed, the ID comes from its
-// deduplication row, in the form of DedupKey. A stream without a duplicate window has no such row.
-func (t *Target) lastMsgID(s *plan.Stream) string {
-	m := s.Planned(s.State().LastSeq)
-	if m == nil && t.jobs != nil {
-		return jobs.BareMsgID(s.LastID())
+// checkSize checks a message whose headers the server has extended.
+func (o *Op) checkSize() *jsapi.Error {
+	switch limit := int(o.target.Config.MaxMsgSize); {
+	case limit >= 0 && len(o.header)+len(o.payload) > limit:
+		return jsapi.NewError(jsapi.CodeStreamMessageExceedsMaximum)
+	case len(o.header) > jsapi.MaxHeaderLen:
+		return jsapi.NewError(jsapi.CodeStreamHeaderExceedsMaximum)
+	case plan.StoredSize(o.subject, o.header, o.payload) > MaxRecord || len(o.subject) > record.MaxSubject:
+		return jsapi.ErrStoreFailed(jsapi.TextMsgTooLarge)
 	}
-	if m == nil {
-		return s.LastID()
+	return nil
+}
+
+// lastMessage returns the last planned message of a subject, or nil.
+func lastMessage(s *plan.Stream, subject string) *record.Message {
+	if stat := s.SubjectStat(subject); stat.Count > 0 {
+		return s.Planned(stat.Last)
 	}
-	v, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
-	return string(v)
+	return nil
 }

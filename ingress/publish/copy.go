@@ -64,8 +64,6 @@ func (o *Op) endCopiedSchedule(s *plan.Stream) {
 	}
 }
 
-func (t *Target) allowsRollups() bool { return t.Config.AllowRollup && !t.Config.DenyPurge }
-
 func (o *Op) checkCopy() *jsapi.Error {
 	t := o.target
 	if t.transform != nil {
@@ -82,17 +80,4 @@ func (o *Op) checkCopy() *jsapi.Error {
 		return jsapi.ErrStoreFailed("its subject contains white space")
 	}
 	return o.checkSize()
-}
-
-// addToStoreBatch appends the message to the StoreBatch command of the open envelope. It gets the stream's next sequence
-// and time, unless it is mirrored. id is its key for deduplication, or empty.
-func (o *Op) addToStoreBatch(s *plan.Stream, header, payload []byte, id string) *record.Message {
-	m := o.mirrored
-	if m == nil {
-		return s.Store(o.subject, header, payload, id)
-	}
-	m.Subject = o.subject
-	m.Header, m.Payload = header, payload
-	s.Import(m, id)
-	return m
 }

@@ -121,3 +121,16 @@ func (t *Target) CountSourced(s *plan.Stream, m *record.Message) (header, payloa
 	err = o.setCounter(c)
 	return o.header, o.payload, err
 }
+
+// isInteger reports whether v is a decimal number of any size, with or without a sign.
+func isInteger(v []byte) bool {
+	if v[0] == '+' || v[0] == '-' {
+		v = v[1:]
+	}
+	for _, c := range v {
+		if c < '0' || c > '9' {
+			return false
+		}
+	}
+	return len(v) > 0
+}

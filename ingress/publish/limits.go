@@ -1,18 +1,10 @@
 package publish
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
-
-func digestID(id []byte) string {
-	sum := sha256.Sum256(id)
-	return "sha256:" + hex.EncodeToString(sum[:])
-}
 
 // checkQuotaAndLimits charges the message to the quotas, and then checks the stream's own limits. A message that is planned
 // again skips the quotas: it has passed them before, and may have been acknowledged.
@@ -91,82 +83,8 @@ func oldestSeqOf(s *plan.Stream, subject string, st record.SubjectStat) uint64 {
 	return s.FirstOf(subject, st.First)
 }
 
-// storeAndEvict adds the message to the envelope, and removes the messages that its rollup and the stream's limits evict.
-// It returns the stored message, or nil if it was removed at once because no consumer needs it.
-func (o *Op) storeAndEvict(p *plan.Planner, s *plan.Stream) *record.Message {
-	rollupKind := ""
-	if len(o.parsed.Rollup) > 0 {
-		rollupKind, _ = o.parsed.RollupKind()
-	}
-	if rollupKind == jsapi.RollupAll {
-		s.PurgeAll()
-	}
-	id := ""
-	if len(o.parsed.MsgID) > 0 && o.target.Config.Duplicates > 0 {
-		id = o.dedupKey()
-	}
-	before := s.State()
-	header, payload := o.header, o.payload
-	unwanted := o.lacksInterest(s)
-	if unwanted {
-		header, payload = nil, nil
-	}
-	m := o.addToStoreBatch(s, header, payload, id)
-	o.ack.Seq = m.Seq
-	if rollupKind == jsapi.RollupSubject {
-		o.rollUpSubject(p, s, m.Seq)
-	}
-	if unwanted {
-		s.Remove(m.Seq)
-		return nil
-	}
-	// After an update has lowered a limit, a background task removes the excess in steps. A publish therefore evicts only
-	// enough to keep the stream from growing.
-	cfg := o.target.Config
-	l := limits{
-		discard:  cfg.Discard,
-		messages: effectiveLimit(cfg.MaxMsgs, before.Messages),
-		bytes:    effectiveLimit(cfg.MaxBytes, before.Bytes),
-	}
-	if cfg.MaxMsgsPer > 0 {
-		count := s.SubjectStat(o.subject).Count
-		l.perSubject = effectiveLimit(cfg.MaxMsgsPer, count-min(count, maxInlineRemovals))
-	}
-	l.removeExcess(s, o.subject)
-	return m
-}
-
 // maxInlineRemovals is the most messages of its subject that a publish removes by itself, without a background task.
 const maxInlineRemovals = 16
-
-// reserveRollup sets o.rollup if the message rolls up a subject with wildcards, which is a filter as in JetStream. If the
-// stream has too many purges in progress, it sets o.err and returns false. seq is the sequence that the message will get.
-// A job queue's schedule replaces only itself, so it needs no reservation.
-func (o *Op) reserveRollup(s *plan.Stream, seq uint64) bool {
-	kind, _ := o.parsed.RollupKind()
-	isJobSchedule := o.target.jobs != nil && len(o.parsed.Schedule) > 0
-	if kind != jsapi.RollupSubject || !jsapi.HasWildcards(o.subject) || o.target.Rollup == nil || isJobSchedule {
-		return true
-	}
-	o.rollup = o.target.Rollup(o.subject, seq, o.sendReply)
-	if o.rollup == nil {
-		o.updateQuota(s) // releases the charge of checkQuotaAndLimits
-		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
-	}
-	return o.rollup != nil
-}
-
-// rollUpSubject removes the messages of the subject below seq: a few at once, and many in steps if a purge is available.
-func (o *Op) rollUpSubject(p *plan.Planner, s *plan.Stream, seq uint64) {
-	if o.target.Rollup != nil && s.SubjectStat(o.subject).Count > maxInlineRemovals && !jsapi.HasWildcards(o.subject) {
-		o.rollup = o.target.Rollup(o.subject, seq, o.sendReply)
-	}
-	if o.rollup == nil {
-		trimSubject(s, o.subject, 1, o.target.Hear)
-		return
-	}
-	o.rollup.Plan(p)
-}
 
 // limits holds the limits that removeExcess enforces; 0 means no limit.
 type limits struct {

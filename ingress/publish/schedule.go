@@ -128,19 +128,6 @@ func (o *Op) addRollup(d schedule.Dialect) *jsapi.Error {
 	return o.checkSize()
 }
 
-// checkSize checks a message whose headers the server has extended.
-func (o *Op) checkSize() *jsapi.Error {
-	switch limit := int(o.target.Config.MaxMsgSize); {
-	case limit >= 0 && len(o.header)+len(o.payload) > limit:
-		return jsapi.NewError(jsapi.CodeStreamMessageExceedsMaximum)
-	case len(o.header) > jsapi.MaxHeaderLen:
-		return jsapi.NewError(jsapi.CodeStreamHeaderExceedsMaximum)
-	case plan.StoredSize(o.subject, o.header, o.payload) > MaxRecord || len(o.subject) > record.MaxSubject:
-		return jsapi.ErrStoreFailed(jsapi.TextMsgTooLarge)
-	}
-	return nil
-}
-
 // checkCancel validates a message that cancels the schedule in its Nats-Scheduler.
 func (o *Op) checkCancel(s *plan.Stream) *jsapi.Error {
 	scheduler, d := string(o.parsed.Scheduler), dialectOf(o.target.Config)
@@ -179,12 +166,4 @@ func (t *Target) removeSchedule(s *plan.Stream, seq uint64) {
 func isSchedule(m *record.Message) bool {
 	pattern, _ := jsapi.HeaderGet(m.Header, jsapi.HdrSchedule)
 	return len(pattern) > 0
-}
-
-// lastMessage returns the last planned message of a subject, or nil.
-func lastMessage(s *plan.Stream, subject string) *record.Message {
-	if stat := s.SubjectStat(subject); stat.Count > 0 {
-		return s.Planned(stat.Last)
-	}
-	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
 // hdrNoTenant states that a publisher has put no tenant into the subject. It lacks the prefix of the other job headers,
@@ -46,30 +45,4 @@ func (t *Target) idScope(subject string, header []byte) jobs.Name {
 		return jobs.Name{}
 	}
 	return tenant
-}
-
-// dedupKey returns the key under which the message's ID is stored, which includes its tenant.
-func (o *Op) dedupKey() string {
-	return DedupKey(o.target.idScope(o.subject, o.header).MsgID(o.parsed.MsgID))
-}
-
-// findID returns the sequence and time of the earlier message with this message's ID. It also looks for the ID without the
-// tenant, because the first attempt may have been stored below feature.TenantIDs.
-func (o *Op) findID(s *plan.Stream) (seq uint64, at int64, ok bool) {
-	tenant := o.target.idScope(o.subject, o.header)
-	seq, at, ok = s.Dedup(DedupKey(tenant.MsgID(o.parsed.MsgID)))
-	if ok || tenant == (jobs.Name{}) {
-		return seq, at, ok
-	}
-	seq, at, ok = s.Dedup(DedupKey(o.parsed.MsgID))
-	if !ok {
-		return 0, 0, false
-	}
-	queue := o.target.jobs
-	if queue.earlier != nil {
-		if owner, known := queue.earlier.TenantOf(seq); known {
-			return seq, at, owner == tenant
-		}
-	}
-	return seq, at, queue.rules.TenantToken > 0 // otherwise the row may be that of a recent job without a tenant
 }

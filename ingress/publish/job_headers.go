@@ -89,3 +89,6 @@ func sameLetters(a, b string) bool {
 		a, b = a[1:], b[1:]
 	}
 }
+
+// HasUnknownHeader reports whether the message has a header with Holdfast's prefix that has no effect.
+func (o *Op) HasUnknownHeader() bool { return o.parsed.UnknownHoldfast && o.target.jobs == nil }
