@@ -397,15 +397,15 @@ func TestPurgeSlots(t *testing.T) {
 	t.Parallel()
 	var s Slots
 	for i := range plan.SweepPurges {
-		if got := s.take(); got != plan.SweepPurge+uint8(i) {
+		if got := s.reserveAny(); got != plan.SweepPurge+uint8(i) {
 			t.Fatalf("slot %d, want %d", got, int(plan.SweepPurge)+i)
 		}
 	}
-	if got := s.take(); got != 0 {
+	if got := s.reserveAny(); got != 0 {
 		t.Fatalf("slot %d past the edge", got)
 	}
-	s.free(plan.SweepPurge + 70)
-	if got := s.take(); got != plan.SweepPurge+70 {
+	s.releaseKind(plan.SweepPurge + 70)
+	if got := s.reserveAny(); got != plan.SweepPurge+70 {
 		t.Fatalf("slot %d, want the free one", got)
 	}
 
@@ -416,14 +416,14 @@ func TestPurgeSlots(t *testing.T) {
 	if e := errorOf(t, a.only(t)); e.ErrCode != jsapi.CodeStreamTooManyRequests || g.s.State().Messages != 4 {
 		t.Fatalf("%v, want too many requests and nothing purged", e)
 	}
-	g.slots.free(plan.SweepPurge)
+	g.slots.releaseKind(plan.SweepPurge)
 	b := ask(jsapi.VerbStreamPurge, `{"filter":"s.a"}`)
 	g.p.Submit(NewPurge(&b.Call, g.purgeEnv()))
 	g.apply()
 	if body := b.only(t); !strings.Contains(body, `"purged":2`) {
 		t.Fatalf("answer %s", body)
 	}
-	if got := g.slots.take(); got != plan.SweepPurge {
+	if got := g.slots.reserveAny(); got != plan.SweepPurge {
 		t.Fatalf("slot %d, want the one that the purge gave back", got)
 	}
 	long := ask(jsapi.VerbStreamPurge, `{"filter":"`+strings.Repeat("x", maxPurgeFilter+1)+`"}`)

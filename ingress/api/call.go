@@ -31,14 +31,14 @@ type Call struct {
 	// Limit, if set, returns the largest reply in bytes, and a clause that names the setting behind it.
 	Limit func() (bytes int, text string)
 
-	answered atomic.Bool
+	replied atomic.Bool
 }
 
 // Error answers with an error.
-func (c *Call) Error(e *jsapi.Error) { c.fail(c.ErrorBody(e)) }
+func (c *Call) Error(e *jsapi.Error) { c.sendError(c.ErrorBody(e)) }
 
-func (c *Call) fail(body []byte) {
-	if c.reply(body) && c.Failed != nil {
+func (c *Call) sendError(body []byte) {
+	if c.sendOnce(body) && c.Failed != nil {
 		c.Failed()
 	}
 }
@@ -50,8 +50,8 @@ func (c *Call) Abandon() {
 	}
 }
 
-// failure adds what the answers of some verbs have even if they are errors.
-func failure(r jsapi.Response, v jsapi.Verb) any {
+// errorResponse adds what the answers of some verbs have even if they are errors.
+func errorResponse(r jsapi.Response, v jsapi.Verb) any {
 	switch v {
 	case jsapi.VerbStreamInfo:
 		return jsapi.StreamInfoResponse{Response: r}
@@ -80,16 +80,16 @@ func failure(r jsapi.Response, v jsapi.Verb) any {
 
 // Answer answers with a response.
 func (c *Call) Answer(v any) {
-	if body, fits := c.encode(v); fits {
-		c.reply(body)
+	if body, fits := c.encodeWithinLimit(v); fits {
+		c.sendOnce(body)
 	} else {
-		c.fail(body)
+		c.sendError(body)
 	}
 }
 
-// reply says whether it was the first answer, and could be given.
-func (c *Call) reply(b []byte) bool {
-	if c.answered.Swap(true) {
+// sendOnce says whether it was the first answer, and could be given.
+func (c *Call) sendOnce(body []byte) bool {
+	if c.replied.Swap(true) {
 		return false
 	}
 	if c.Fence != nil && c.Fence() != nil {
@@ -98,7 +98,7 @@ func (c *Call) reply(b []byte) bool {
 		}
 		return false
 	}
-	c.Reply(b)
+	c.Reply(body)
 	return true
 }
 

@@ -11,35 +11,35 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// encode returns the reply as JSON. A page that exceeds the call's limit is shortened; any other reply that does is
+// encodeWithinLimit returns the reply as JSON. A page that exceeds the call's limit is shortened; any other reply that does is
 // replaced by an error, and fits is false.
-func (c *Call) encode(v any) (body []byte, fits bool) {
-	body = marshal(v)
+func (c *Call) encodeWithinLimit(v any) (body []byte, fits bool) {
+	body = mustMarshal(v)
 	if c.Limit == nil {
 		return body, true
 	}
 	limit, text := c.Limit()
 	for len(body) > limit {
-		shorter, ok := shorten(v, float64(limit)/float64(len(body)))
+		shorter, ok := shortenPage(v, float64(limit)/float64(len(body)))
 		if !ok {
 			return c.ErrorBody(jsapi.WithText(jsapi.CodeStreamGeneral,
 				fmt.Sprintf("the reply is too large: %d bytes, and the server's %s", len(body), text))), false
 		}
-		v, body = shorter, marshal(shorter)
+		v, body = shorter, mustMarshal(shorter)
 	}
 	return body, true
 }
 
 // ErrorBody returns the reply that Error would send.
 func (c *Call) ErrorBody(e *jsapi.Error) []byte {
-	if c.isOwnRequest() {
+	if c.isJobProtocolRequest() {
 		e = reason.Add(e)
 	}
-	return marshal(failure(jsapi.NewErrorResponse(c.Req.Verb, e), c.Req.Verb))
+	return mustMarshal(errorResponse(jsapi.NewErrorResponse(c.Req.Verb, e), c.Req.Verb))
 }
 
-// isOwnRequest reports whether the call is a request of the job protocol, which no stock client sends.
-func (c *Call) isOwnRequest() bool {
+// isJobProtocolRequest reports whether the call is a request of the job protocol, which no stock client sends.
+func (c *Call) isJobProtocolRequest() bool {
 	name := c.Req.Verb.String()
 	if c.Req.Verb == jsapi.VerbUnknown {
 		name = c.Req.Rest
@@ -47,7 +47,7 @@ func (c *Call) isOwnRequest() bool {
 	return strings.HasPrefix(name, "JOB.") || c.Req.Verb == jsapi.VerbStreamRedrive
 }
 
-func marshal(v any) []byte {
+func mustMarshal(v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
 		panic(fmt.Sprintf("api response of plain values: %v", err))
@@ -55,24 +55,24 @@ func marshal(v any) []byte {
 	return b
 }
 
-// shorten returns a page with about the given share of its items, or false if v is no page of several items.
-func shorten(v any, share float64) (_ any, ok bool) {
+// shortenPage returns a page with about the given share of its items, or false if v is no page of several items.
+func shortenPage(v any, share float64) (_ any, ok bool) {
 	switch r := v.(type) {
 	case jsapi.StreamNamesResponse:
-		r.Streams, ok = cut(r.Streams, share, &r.Paged)
+		r.Streams, ok = truncateItems(r.Streams, share, &r.Paged)
 		return r, ok
 	case jsapi.StreamListResponse:
-		r.Streams, ok = cut(r.Streams, share, &r.Paged)
+		r.Streams, ok = truncateItems(r.Streams, share, &r.Paged)
 		return r, ok
 	case jsapi.ConsumerNamesResponse:
-		r.Consumers, ok = cut(r.Consumers, share, &r.Paged)
+		r.Consumers, ok = truncateItems(r.Consumers, share, &r.Paged)
 		return r, ok
 	case jsapi.ConsumerListResponse:
-		r.Consumers, ok = cut(r.Consumers, share, &r.Paged)
+		r.Consumers, ok = truncateItems(r.Consumers, share, &r.Paged)
 		return r, ok
 	case jsapi.JobListResponse:
 		all := r.Jobs
-		if r.Jobs, ok = cut(all, share, new(jsapi.Paged)); ok {
+		if r.Jobs, ok = truncateItems(all, share, new(jsapi.Paged)); ok {
 			r.Next = all[len(r.Jobs)].Seq
 		}
 		return r, ok
@@ -82,7 +82,7 @@ func shorten(v any, share float64) (_ any, ok bool) {
 		}
 		info, all := *r.StreamInfo, r.State.Subjects
 		var kept []string
-		kept, ok = cut(slices.Sorted(maps.Keys(all)), share, &r.Paged)
+		kept, ok = truncateItems(slices.Sorted(maps.Keys(all)), share, &r.Paged)
 		info.State.Subjects = make(map[string]uint64, len(kept))
 		for _, subject := range kept {
 			info.State.Subjects[subject] = all[subject]
@@ -93,8 +93,8 @@ func shorten(v any, share float64) (_ any, ok bool) {
 	return nil, false
 }
 
-// cut keeps the first items and makes their number the page's limit: some clients step by that, not by what they got.
-func cut[T any](items []T, share float64, page *jsapi.Paged) ([]T, bool) {
+// truncateItems keeps the first items and makes their number the page's limit: some clients step by that, not by what they got.
+func truncateItems[T any](items []T, share float64, page *jsapi.Paged) ([]T, bool) {
 	if len(items) < 2 {
 		return items, false
 	}

@@ -18,8 +18,8 @@ func (o *op) Base() *plan.OpBase { return &o.OpBase }
 // Fail implements plan.Op.
 func (o *op) Fail(bool) { o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }
 
-// refuse keeps an error whose reason rests on what is planned of s.
-func (o *op) refuse(s *plan.Stream, e *jsapi.Error) uint64 {
+// planRejection keeps an error whose reason rests on what is planned of s.
+func (o *op) planRejection(s *plan.Stream, e *jsapi.Error) uint64 {
 	o.err = e
 	if s == nil {
 		return 0
@@ -34,13 +34,13 @@ type Lookup func() (*plan.Stream, *jsapi.StreamConfig)
 // MsgDelete is STREAM.MSG.DELETE.
 type MsgDelete struct {
 	op
-	find Lookup
-	req  jsapi.MsgDeleteRequest
+	lookup Lookup
+	req    jsapi.MsgDeleteRequest
 }
 
 // NewMsgDelete returns the operation of a call, or answers it.
 func NewMsgDelete(c *Call, find Lookup) *MsgDelete {
-	o := &MsgDelete{op: op{call: c}, find: find}
+	o := &MsgDelete{op: op{call: c}, lookup: find}
 	if len(c.Body) == 0 {
 		c.Error(jsapi.NewError(jsapi.CodeBadRequest))
 		return nil
@@ -54,24 +54,24 @@ func NewMsgDelete(c *Call, find Lookup) *MsgDelete {
 
 // Plan implements plan.Op.
 func (o *MsgDelete) Plan(p *plan.Planner) uint64 {
-	s, cfg := o.find()
+	s, cfg := o.lookup()
 	o.err = nil
 	switch {
 	case s == nil:
-		return o.refuse(nil, jsapi.NewError(jsapi.CodeStreamNotFound))
+		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamNotFound))
 	case cfg.Sealed:
-		return o.refuse(nil, jsapi.NewError(jsapi.CodeStreamSealed))
+		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamSealed))
 	case cfg.DenyDelete:
-		return o.refuse(nil, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "message delete not permitted"))
+		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "message delete not permitted"))
 	case s.Remove(o.req.Seq):
 		return p.Tick()
 	case cfg.Storage == jsapi.MemoryStorage,
 		s.State().Messages > 0 && o.req.Seq >= s.State().FirstSeq && o.req.Seq <= s.State().LastSeq:
-		return o.refuse(s, jsapi.NewError(jsapi.CodeSequenceNotFound, o.req.Seq))
+		return o.planRejection(s, jsapi.NewError(jsapi.CodeSequenceNotFound, o.req.Seq))
 	case o.req.Seq > s.State().LastSeq:
-		return o.refuse(s, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "stream store EOF"))
+		return o.planRejection(s, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "stream store EOF"))
 	}
-	return o.refuse(s, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "no message found"))
+	return o.planRejection(s, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "no message found"))
 }
 
 // Done implements plan.Op.

@@ -16,18 +16,18 @@ func Precheck(c *Call) *jsapi.Error {
 		jsapi.VerbDirectGet:
 		return nil
 	case jsapi.VerbConsumerInfo:
-		return first(c.Empty, c.CheckLevel)
+		return firstError(c.Empty, c.CheckLevel)
 	case jsapi.VerbConsumerPause:
-		return first(func() *jsapi.Error { return jsapi.DecodeOptional(c.Body, new(jsapi.PauseRequest)) }, c.CheckLevel)
+		return firstError(func() *jsapi.Error { return jsapi.DecodeOptional(c.Body, new(jsapi.PauseRequest)) }, c.CheckLevel)
 	case jsapi.VerbStreamLeaderStepdown, jsapi.VerbConsumerLeaderStepdown:
 		return jsapi.NewError(jsapi.CodeClusterRequired)
 	default:
-		return first(c.CheckLevel, c.checkBody)
+		return firstError(c.CheckLevel, c.checkBody)
 	}
 }
 
-// first returns what the first check that fails says.
-func first(checks ...func() *jsapi.Error) *jsapi.Error {
+// firstError returns what the first check that fails says.
+func firstError(checks ...func() *jsapi.Error) *jsapi.Error {
 	for _, check := range checks {
 		if e := check(); e != nil {
 			return e
@@ -55,12 +55,12 @@ func (c *Call) checkBody() *jsapi.Error {
 		return jsapi.NewError(jsapi.CodeBadRequest)
 	case jsapi.VerbStreamMsgGet:
 		var req jsapi.MsgGetRequest
-		if e := c.required(&req); e != nil || validGet(&req) {
+		if e := c.decodeRequired(&req); e != nil || isValidGet(&req) {
 			return e
 		}
 		return jsapi.NewError(jsapi.CodeBadRequest)
 	case jsapi.VerbStreamMsgDelete:
-		return c.required(new(jsapi.MsgDeleteRequest))
+		return c.decodeRequired(new(jsapi.MsgDeleteRequest))
 	case jsapi.VerbStreamSnapshot, jsapi.VerbStreamRestore:
 		if jsapi.IsEmptyRequest(c.Body) {
 			return jsapi.NewError(jsapi.CodeBadRequest)
@@ -71,8 +71,8 @@ func (c *Call) checkBody() *jsapi.Error {
 	}
 }
 
-// required decodes a body that must say something.
-func (c *Call) required(v any) *jsapi.Error {
+// decodeRequired decodes a body that must say something.
+func (c *Call) decodeRequired(v any) *jsapi.Error {
 	if jsapi.IsEmptyRequest(c.Body) {
 		return jsapi.NewError(jsapi.CodeBadRequest)
 	}

@@ -30,8 +30,8 @@ const maxPurgeFilter = 16 << 10
 // own. The zero Slots are all free.
 type Slots struct{ used [plan.SweepPurges / 64]uint64 }
 
-// take returns a kind of sweep that no other purge uses, 0 if there is none.
-func (s *Slots) take() uint8 {
+// reserveAny returns a kind of sweep that no other purge uses, 0 if there is none.
+func (s *Slots) reserveAny() uint8 {
 	for i, word := range s.used {
 		if n := bits.TrailingZeros64(^word); n < 64 {
 			s.used[i] |= 1 << n
@@ -41,12 +41,12 @@ func (s *Slots) take() uint8 {
 	return 0
 }
 
-func (s *Slots) use(kind uint8) {
+func (s *Slots) reserveKind(kind uint8) {
 	n := kind - plan.SweepPurge
 	s.used[n/64] |= 1 << (n % 64)
 }
 
-func (s *Slots) free(kind uint8) {
+func (s *Slots) releaseKind(kind uint8) {
 	if kind != 0 {
 		n := kind - plan.SweepPurge
 		s.used[n/64] &^= 1 << (n % 64)
@@ -71,25 +71,25 @@ type PurgeEnv struct {
 // do a sweep row holds the purge, so that the next leader goes on and answers.
 type Purge struct {
 	op
-	env     PurgeEnv
-	subject string
-	keep    uint64
-	before  uint64 // sequence
-	purged  uint64 // by steps that are applied
-	step    uint64 // by the step that is planned
-	from    uint64 // where the next step begins
-	next    uint64
-	upTo    uint64 // last sequence to look at; fixed by the first step
-	begun   bool   // a step is applied, so upTo is fixed
-	fixed   bool   // a long read has fixed upTo
-	unfixed bool   // the step that is planned needs that read first
-	finder  plan.Finder
-	parked  bool // the next step waits for a long read
-	more    bool
-	rollup  bool // see NewRollup
-	slot    uint8
-	marked  bool // the step that is planned wrote the row
-	kept    bool // the applied state holds the row
+	env        PurgeEnv
+	subject    string
+	keep       uint64
+	beforeSeq  uint64 // sequence
+	purged     uint64 // by steps that are applied
+	stepPurged uint64 // by the step that is planned
+	stepStart  uint64 // where the next step begins
+	nextSeq    uint64
+	upTo       uint64 // last sequence to look at; fixed by the first step
+	started    bool   // a step is applied, so upTo is fixed
+	upToRead   bool   // a long read has fixed upTo
+	needsRead  bool   // the step that is planned needs that read first
+	finder     plan.Finder
+	awaitsRead bool // the next step waits for a long read
+	hasMore    bool
+	isRollup   bool // see NewRollup
+	slot       uint8
+	rowPlanned bool // the step that is planned wrote the row
+	rowApplied bool // the applied state holds the row
 }
 
 // NewPurge returns the operation of a call, or answers it. That a purge of everything
@@ -107,13 +107,13 @@ func NewPurge(c *Call, env PurgeEnv) *Purge {
 	if req.Subject == ">" {
 		req.Subject = ""
 	}
-	o := &Purge{op: op{call: c}, env: env, subject: req.Subject, keep: req.Keep, before: req.Sequence}
+	o := &Purge{op: op{call: c}, env: env, subject: req.Subject, keep: req.Keep, beforeSeq: req.Sequence}
 	o.setFilter()
 	return o
 }
 
 func (o *Purge) setFilter() {
-	o.finder.Wake = o.resume
+	o.finder.Wake = o.resumeAfterRead
 	if o.subject != "" {
 		o.finder.Filter([]string{o.subject}, 0)
 	}
@@ -121,11 +121,11 @@ func (o *Purge) setFilter() {
 
 // ResumePurge returns the operation that goes on where the row of a sweep says.
 func ResumePurge(c *Call, env PurgeEnv, slot uint8, at *plan.PurgeCursor) *Purge {
-	env.Slots.use(slot)
+	env.Slots.reserveKind(slot)
 	env.Reply, env.Deadline = at.Reply, at.Deadline
 	o := &Purge{
-		op: op{call: c}, env: env, subject: at.Filter, purged: at.Purged, from: at.From, upTo: at.UpTo,
-		begun: true, slot: slot, kept: true,
+		op: op{call: c}, env: env, subject: at.Filter, purged: at.Purged, stepStart: at.From, upTo: at.UpTo,
+		started: true, slot: slot, rowApplied: true,
 	}
 	o.setFilter()
 	return o
@@ -133,111 +133,111 @@ func ResumePurge(c *Call, env PurgeEnv, slot uint8, at *plan.PurgeCursor) *Purge
 
 // Plan implements plan.Op.
 func (o *Purge) Plan(p *plan.Planner) uint64 {
-	o.err, o.step, o.more, o.next, o.marked, o.unfixed = nil, 0, false, o.from, false, false
-	o.parked = false
+	o.err, o.stepPurged, o.hasMore, o.nextSeq, o.rowPlanned, o.needsRead = nil, 0, false, o.stepStart, false, false
+	o.awaitsRead = false
 	s, cfg := o.env.Find()
 	switch {
 	case s == nil:
-		return o.refuse(nil, jsapi.NewError(jsapi.CodeStreamNotFound))
-	case o.kept: // it was allowed when it began
+		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamNotFound))
+	case o.rowApplied: // it was allowed when it began
 	case cfg.Sealed:
-		return o.refuse(nil, jsapi.NewError(jsapi.CodeStreamSealed))
+		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamSealed))
 	case cfg.DenyPurge:
-		return o.refuse(nil, jsapi.NewError(jsapi.CodeStreamPurgeFailed, "stream purge not permitted"))
-	case o.subject == "" && o.before == 0 && o.keep == 0:
-		o.step = s.PurgeAll()
+		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamPurgeFailed, "stream purge not permitted"))
+	case o.subject == "" && o.beforeSeq == 0 && o.keep == 0:
+		o.stepPurged = s.PurgeAll()
 		return p.Tick()
 	}
 	if o.slot == 0 {
-		if o.slot = o.env.Slots.take(); o.slot == 0 {
-			return o.refuse(nil, jsapi.NewError(jsapi.CodeStreamTooManyRequests))
+		if o.slot = o.env.Slots.reserveAny(); o.slot == 0 {
+			return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		}
 	}
-	if !o.begun && !o.fixed { // after a rebuild on other messages than before
-		if o.unfixed = !s.TryRead(func(s *plan.Stream) { o.upTo = o.end(s) }); o.unfixed {
+	if !o.started && !o.upToRead { // after a rebuild on other messages than before
+		if o.needsRead = !s.TryRead(func(s *plan.Stream) { o.upTo = o.findUpTo(s) }); o.needsRead {
 			return 0
 		}
 	}
-	if !o.cut(s) {
-		o.remove(s)
+	if !o.purgePrefix(s) {
+		o.removeMatches(s)
 	}
-	return o.mark(p, s)
+	return o.planSweepRow(p, s)
 }
 
-// cut removes a long prefix at once if little stays.
-func (o *Purge) cut(s *plan.Stream) (done bool) {
+// purgePrefix removes a long prefix at once if little stays.
+func (o *Purge) purgePrefix(s *plan.Stream) (done bool) {
 	if o.subject == "" && o.upTo > s.State().FirstSeq+PurgeStep {
-		o.step, done = s.PurgeBelow(o.upTo + 1)
+		o.stepPurged, done = s.PurgeBelow(o.upTo + 1)
 	}
 	return done
 }
 
-// remove plans the removals of one step.
-func (o *Purge) remove(s *plan.Stream) {
+// removeMatches plans the removals of one step.
+func (o *Purge) removeMatches(s *plan.Stream) {
 	o.finder.Step()
-	before, limit := s.State().Bytes, s.StepLimit(PurgeStep)
-	for looked := 0; o.step < limit && looked < PurgeLook && before-s.State().Bytes < plan.StepBytes; {
-		o.next = max(o.next, s.State().FirstSeq)
-		if o.next > o.upTo {
+	bytesBefore, limit := s.State().Bytes, s.StepLimit(PurgeStep)
+	for skipped := 0; o.stepPurged < limit && skipped < PurgeLook && bytesBefore-s.State().Bytes < plan.StepBytes; {
+		o.nextSeq = max(o.nextSeq, s.State().FirstSeq)
+		if o.nextSeq > o.upTo {
 			break
 		}
-		seq, ok := o.match(s)
+		seq, ok := o.nextMatch(s)
 		if !ok {
 			break
 		}
 		if seq != 0 && seq <= o.upTo && s.RemoveOldest(seq) {
 			o.env.Hear.Hush(seq)
-			o.step++
+			o.stepPurged++
 		} else {
-			looked++
+			skipped++
 		}
 	}
-	if o.more = o.next <= o.upTo; o.more && o.step > 0 {
-		o.finder.Prefetch(s, o.next, o.step)
+	if o.hasMore = o.nextSeq <= o.upTo; o.hasMore && o.stepPurged > 0 {
+		o.finder.Prefetch(s, o.nextSeq, o.stepPurged)
 	}
 }
 
-// mark plans the sweep row of what is left to do. A step that only looked writes none.
-func (o *Purge) mark(p *plan.Planner, s *plan.Stream) uint64 {
+// planSweepRow plans the sweep row of what is left to do. A step that only looked writes none.
+func (o *Purge) planSweepRow(p *plan.Planner, s *plan.Stream) uint64 {
 	switch {
-	case o.more && o.step > 0:
+	case o.hasMore && o.stepPurged > 0:
 		c := plan.PurgeCursor{
-			Filter: o.subject, From: o.next, UpTo: o.upTo, Purged: o.purged + o.step,
+			Filter: o.subject, From: o.nextSeq, UpTo: o.upTo, Purged: o.purged + o.stepPurged,
 			Reply: o.env.Reply, Deadline: o.env.Deadline,
 		}
 		s.PutSweep(o.slot, c.Encode())
-		o.marked = true
-	case !o.more && o.kept:
+		o.rowPlanned = true
+	case !o.hasMore && o.rowApplied:
 		s.EndSweep(o.slot)
-	case o.step == 0:
+	case o.stepPurged == 0:
 		return s.Rests()
 	}
 	return p.Tick()
 }
 
-// match moves the cursor and returns the match that it has passed, 0 for none. ok is false if the search has used up
+// nextMatch moves the cursor and returns the match that it has passed, 0 for none. ok is false if the search has used up
 // this step.
-func (o *Purge) match(s *plan.Stream) (seq uint64, ok bool) {
+func (o *Purge) nextMatch(s *plan.Stream) (seq uint64, ok bool) {
 	var m *record.Message
-	if last := s.Applied().LastSeq; o.next <= last {
-		if m, o.next = o.finder.Next(s, o.next); m == nil {
-			return 0, o.next > last
+	if last := s.Applied().LastSeq; o.nextSeq <= last {
+		if m, o.nextSeq = o.finder.Next(s, o.nextSeq); m == nil {
+			return 0, o.nextSeq > last
 		}
 		return m.Seq, true
 	}
-	m = s.Planned(o.next)
-	o.next++
+	m = s.Planned(o.nextSeq)
+	o.nextSeq++
 	if m == nil || o.subject != "" && !jsapi.SubjectMatches(o.subject, m.Subject) {
 		return 0, true
 	}
 	return m.Seq, true
 }
 
-// end returns the last sequence that may go: 0 means none.
-func (o *Purge) end(s *plan.Stream) uint64 {
+// findUpTo returns the last sequence that may go: 0 means none.
+func (o *Purge) findUpTo(s *plan.Stream) uint64 {
 	switch {
-	case o.before > 0:
-		return min(o.before-1, s.State().LastSeq)
+	case o.beforeSeq > 0:
+		return min(o.beforeSeq-1, s.State().LastSeq)
 	case o.keep > 0:
 		return s.NthFromEnd(o.subject, o.keep)
 	}
@@ -247,56 +247,56 @@ func (o *Purge) end(s *plan.Stream) uint64 {
 // Done implements plan.Op.
 func (o *Purge) Done(*plan.Planner) {
 	if o.err != nil {
-		o.env.Slots.free(o.slot)
+		o.env.Slots.releaseKind(o.slot)
 		o.call.Error(o.err)
 		return
 	}
-	if o.unfixed {
-		o.fix()
+	if o.needsRead {
+		o.readUpTo()
 		return
 	}
-	o.purged += o.step
-	o.kept = o.kept || o.marked
-	o.step, o.from, o.begun = 0, o.next, true
-	if o.more {
-		if o.parked = o.finder.Waiting(); !o.parked {
+	o.purged += o.stepPurged
+	o.rowApplied = o.rowApplied || o.rowPlanned
+	o.stepPurged, o.stepStart, o.started = 0, o.nextSeq, true
+	if o.hasMore {
+		if o.awaitsRead = o.finder.Waiting(); !o.awaitsRead {
 			o.env.Again(o)
 		}
 		return
 	}
-	o.env.Slots.free(o.slot)
+	o.env.Slots.releaseKind(o.slot)
 	o.env.Hear.Purged(o.subject)
 	o.call.Answer(jsapi.PurgeResponse{
 		Response: jsapi.NewResponse(o.call.Req.Verb), Success: true, Purged: o.purged,
 	})
 }
 
-// fix finds where the messages to keep begin, by a long read.
-func (o *Purge) fix() {
+// readUpTo finds where the messages to keep begin, by a long read.
+func (o *Purge) readUpTo() {
 	s, _ := o.env.Find()
 	if s == nil {
 		o.env.Again(o) // which reports it
 		return
 	}
 	var upTo uint64
-	o.parked = true
+	o.awaitsRead = true
 	s.Read(&plan.Read{
 		Run: func(s *plan.Stream) { upTo = s.AppliedNthFromEnd(o.subject, o.keep) },
 		Done: func(err error) {
-			o.upTo, o.fixed = upTo, true
-			o.resume(err)
+			o.upTo, o.upToRead = upTo, true
+			o.resumeAfterRead(err)
 		},
 	})
 }
 
-// resume continues after a long read, unless the last step is still in flight.
-func (o *Purge) resume(err error) {
+// resumeAfterRead continues after a long read, unless the last step is still in flight.
+func (o *Purge) resumeAfterRead(err error) {
 	switch {
-	case !o.parked:
+	case !o.awaitsRead:
 	case err != nil:
 		o.Fail(true)
 	default:
-		o.parked = false
+		o.awaitsRead = false
 		o.env.Again(o)
 	}
 }
@@ -304,7 +304,7 @@ func (o *Purge) resume(err error) {
 // Fail implements plan.Op. A purge whose row is there, or may be, is answered by
 // whoever finishes it.
 func (o *Purge) Fail(certain bool) { //nolint:revive // the flag is what is known, not a choice
-	if o.rollup || !o.kept && (certain || !o.marked) {
+	if o.isRollup || !o.rowApplied && (certain || !o.rowPlanned) {
 		o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 	}
 }

@@ -5,15 +5,15 @@ import "github.com/holdfast-mq/holdfast/ingress/jsapi"
 // NewRollup returns the purge of a subject's messages below seq, for a publish that plans it with its own message. It
 // calls done once, when it has ended here. It returns nil if the stream has too many purges under way.
 func NewRollup(env PurgeEnv, subject string, seq uint64, done func()) *Purge {
-	slot := env.Slots.take()
+	slot := env.Slots.reserveAny()
 	if slot == 0 {
 		return nil
 	}
 	call := &Call{Req: jsapi.Request{Verb: jsapi.VerbStreamPurge}, Reply: func([]byte) { done() }}
-	o := &Purge{op: op{call: call}, env: env, subject: subject, before: seq, slot: slot, rollup: true}
+	o := &Purge{op: op{call: call}, env: env, subject: subject, beforeSeq: seq, slot: slot, isRollup: true}
 	o.setFilter()
 	return o
 }
 
 // Cancel drops a rollup whose first step will not be applied.
-func (o *Purge) Cancel() { o.env.Slots.free(o.slot) }
+func (o *Purge) Cancel() { o.env.Slots.releaseKind(o.slot) }

@@ -96,16 +96,16 @@ func State(st record.StreamState, consumers int) jsapi.StreamState {
 		out.FirstSeq = 0 // a stream that never had a message says 0, not 1
 	}
 	if st.Messages > 0 {
-		out.FirstTime = wall(st.FirstTime)
+		out.FirstTime = utcTime(st.FirstTime)
 		out.NumDeleted = int(st.LastSeq - st.FirstSeq + 1 - st.Messages)
 	}
 	if st.LastTime != 0 {
-		out.LastTime = wall(st.LastTime)
+		out.LastTime = utcTime(st.LastTime)
 	}
 	return out
 }
 
-func wall(ns int64) time.Time { return time.Unix(0, ns).UTC() }
+func utcTime(ns int64) time.Time { return time.Unix(0, ns).UTC() }
 
 // Details adds to a state what a STREAM.INFO asked for: deleted sequences, and
 // the subjects of one page with their counts.
@@ -125,7 +125,7 @@ func Details(s *plan.Stream, req *jsapi.StreamInfoRequest, st *jsapi.StreamState
 	st.Subjects = make(map[string]uint64)
 	size := 0
 	for i, row := range subjects {
-		if size += len(row.Subject) + subjectCost; size > MaxSubjectsBytes && i > 0 {
+		if size += len(row.Subject) + subjectOverhead; size > MaxSubjectsBytes && i > 0 {
 			page.Limit = i
 			break
 		}
@@ -138,7 +138,7 @@ func Details(s *plan.Stream, req *jsapi.StreamInfoRequest, st *jsapi.StreamState
 // do not make it huge; clients ask for the rest with an offset.
 const MaxSubjectsBytes = 8 << 20
 
-const subjectCost = 24
+const subjectOverhead = 24
 
 // Get answers STREAM.MSG.GET from the applied state.
 func Get(c *Call, s *plan.Stream) {
@@ -151,20 +151,20 @@ func Get(c *Call, s *plan.Stream) {
 		c.Error(e)
 		return
 	}
-	if !validGet(&req) {
+	if !isValidGet(&req) {
 		c.Error(jsapi.NewError(jsapi.CodeBadRequest))
 		return
 	}
 	var m *record.Message
-	c.Read(s, func(s *plan.Stream) { m = Find(s, &req) }, func() { answerGet(c, &req, m) })
+	c.Read(s, func(s *plan.Stream) { m = Find(s, &req) }, func() { replyToGet(c, &req, m) })
 }
 
-func answerGet(c *Call, req *jsapi.MsgGetRequest, m *record.Message) {
+func replyToGet(c *Call, req *jsapi.MsgGetRequest, m *record.Message) {
 	if m == nil {
 		c.Error(jsapi.NewError(jsapi.CodeNoMessageFound))
 		return
 	}
-	out := &jsapi.StoredMsg{Subject: m.Subject, Sequence: m.Seq, Data: m.Payload, Time: wall(m.Time)}
+	out := &jsapi.StoredMsg{Subject: m.Subject, Sequence: m.Seq, Data: m.Payload, Time: utcTime(m.Time)}
 	if !req.NoHeaders {
 		out.Header = m.Header
 	}
@@ -174,11 +174,11 @@ func answerGet(c *Call, req *jsapi.MsgGetRequest, m *record.Message) {
 	c.Answer(jsapi.MsgGetResponse{Response: jsapi.NewResponse(c.Req.Verb), Message: out})
 }
 
-func validGet(r *jsapi.MsgGetRequest) bool {
-	seq, last, next, at := r.Seq > 0, r.LastFor != "", r.NextFor != "", r.StartTime != nil
+func isValidGet(r *jsapi.MsgGetRequest) bool {
+	bySeq, byLast, byNext, byTime := r.Seq > 0, r.LastFor != "", r.NextFor != "", r.StartTime != nil
 	switch {
-	case !seq && !last && !next && !at,
-		seq && last, seq && at, at && last, last && next,
+	case !bySeq && !byLast && !byNext && !byTime,
+		bySeq && byLast, bySeq && byTime, byTime && byLast, byLast && byNext,
 		r.Batch != 0, r.MaxBytes != 0:
 		return false
 	}
