@@ -6,51 +6,61 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Level is the JetStream API level that is reported. It is the highest that requests can express, so that clients
-// offer every supported feature, and a request for any other one reaches the check that names it.
+// Level is the JetStream API level that the server reports. It is the highest that requests can express, so clients offer
+// every supported feature. A request for an unsupported feature then gets an error that names the feature.
 const Level = jsapi.MaxAPILevel
 
-// Call is one request. Reply is called at most once: the first answer counts, and
-// what comes after it (a late success behind a timeout) is dropped. Failed, if set,
-// is told that the answer is an error. Answers may come from any goroutine.
+// Call is one API request, together with the callbacks that deliver its reply. The code that receives the request sets the
+// fields. Only Req and Reply are required. The handler then ends the call with Answer, Error or Abandon.
+//
+// Those methods may be called from any goroutine. Only the first reply is sent: a success that follows a timeout, for
+// example, is dropped.
 type Call struct {
+	// Req is the parsed subject. Header and Body are the request's header block and payload.
 	Req    jsapi.Request
 	Header []byte
 	Body   []byte
-	Reply  func(body []byte)
+
+	// Reply sends the encoded reply to the client. It is called at most once.
+	Reply func(body []byte)
+	// Failed is called after Reply if the reply was an error. The server uses it to count API errors.
 	Failed func()
-	// ReplyHeader, if set before the answer, is the header block of the reply.
+	// ReplyHeader is a header block for Reply to send with the body. The handler may set it before it replies.
 	ReplyHeader []byte
-	// Fence, if set, is asked right before an answer leaves: one that only a leader may
-	// give. If it returns an error there is no answer, and Lost, if set, is called.
+
+	// Fence is set for a reply that only the leader may send, because a former leader's state may be stale. It is called
+	// right before Reply, and returns an error if this node's lease has expired. The reply is then dropped.
 	Fence func() error
-	Lost  func()
-	// Resubmit, if set, is asked before Abandon answers; true means that somebody else
-	// answers, or this node later.
+	// Lost is called instead of Reply if Fence has returned an error. It passes the request on to the next leader.
+	Lost func()
+	// Resubmit is called by Abandon. It returns true if it has queued the request again, for this node or another leader.
 	Resubmit func() bool
-	// Limit, if set, returns the largest reply in bytes, and a clause that names the setting behind it.
+	// Limit returns the size of the largest reply in bytes, and a clause for error texts that names the limiting setting.
 	Limit func() (bytes int, text string)
 
-	replied atomic.Bool
+	replied atomic.Bool // set by the first call of sendOnce
 }
 
-// Error answers with an error.
+// Error replies with an error.
 func (c *Call) Error(e *jsapi.Error) { c.sendError(c.ErrorBody(e)) }
 
+// sendError is sendOnce for a reply that is an error.
 func (c *Call) sendError(body []byte) {
 	if c.sendOnce(body) && c.Failed != nil {
 		c.Failed()
 	}
 }
 
-// Abandon answers 10008 to a call that the end of a term interrupted.
+// Abandon ends a call that was interrupted by the end of the leader's term. Unless Resubmit takes the request, it replies
+// with error 10008 (temporarily unavailable).
 func (c *Call) Abandon() {
 	if c.Resubmit == nil || !c.Resubmit() {
 		c.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 	}
 }
 
-// errorResponse adds what the answers of some verbs have even if they are errors.
+// errorResponse wraps the error r in the response type of verb v, if JetStream's error replies to that verb include the
+// type's empty fields, such as "purged":0.
 func errorResponse(r jsapi.Response, v jsapi.Verb) any {
 	switch v {
 	case jsapi.VerbStreamInfo:
@@ -78,7 +88,8 @@ func errorResponse(r jsapi.Response, v jsapi.Verb) any {
 	}
 }
 
-// Answer answers with a response.
+// Answer replies with the JSON encoding of v. If that exceeds Limit, a page is shortened, and any other response is
+// replaced by an error.
 func (c *Call) Answer(v any) {
 	if body, fits := c.encodeWithinLimit(v); fits {
 		c.sendOnce(body)
@@ -87,7 +98,7 @@ func (c *Call) Answer(v any) {
 	}
 }
 
-// sendOnce says whether it was the first answer, and could be given.
+// sendOnce passes body to Reply, and reports whether it did. It does not if the call has had a reply, or if Fence fails.
 func (c *Call) sendOnce(body []byte) bool {
 	if c.replied.Swap(true) {
 		return false
@@ -102,7 +113,7 @@ func (c *Call) sendOnce(body []byte) bool {
 	return true
 }
 
-// Empty judges a call that takes no body: 10038.
+// Empty returns error 10038 if the request has a body.
 func (c *Call) Empty() *jsapi.Error {
 	if jsapi.IsEmptyRequest(c.Body) {
 		return nil
@@ -110,7 +121,7 @@ func (c *Call) Empty() *jsapi.Error {
 	return jsapi.NewError(jsapi.CodeNotEmptyRequest)
 }
 
-// CheckLevel judges the API level that a request demands: 10185.
+// CheckLevel returns error 10185 if the request's Nats-Required-Api-Level is invalid or above Level.
 func (c *Call) CheckLevel() *jsapi.Error {
 	v, _ := jsapi.HeaderGet(c.Header, jsapi.HdrRequiredLevel)
 	if jsapi.APILevelSupported(v, Level) {

@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// encodeWithinLimit returns the reply as JSON. A page that exceeds the call's limit is shortened; any other reply that does is
-// replaced by an error, and fits is false.
+// encodeWithinLimit returns the reply as JSON. A page that exceeds the call's limit is shortened. Any other reply that
+// exceeds it is replaced by an error, and fits is false.
 func (c *Call) encodeWithinLimit(v any) (body []byte, fits bool) {
 	body = mustMarshal(v)
 	if c.Limit == nil {
@@ -38,7 +38,8 @@ func (c *Call) ErrorBody(e *jsapi.Error) []byte {
 	return mustMarshal(errorResponse(jsapi.NewErrorResponse(c.Req.Verb, e), c.Req.Verb))
 }
 
-// isJobProtocolRequest reports whether the call is a request of the job protocol, which no stock client sends.
+// isJobProtocolRequest reports whether the call is one of Holdfast's job requests, which no stock client sends. Only their
+// errors get the additional field "reason".
 func (c *Call) isJobProtocolRequest() bool {
 	name := c.Req.Verb.String()
 	if c.Req.Verb == jsapi.VerbUnknown {
@@ -55,7 +56,7 @@ func mustMarshal(v any) []byte {
 	return b
 }
 
-// shortenPage returns a page with about the given share of its items, or false if v is no page of several items.
+// shortenPage returns a page with about the given share of its items, or false if v is not a page of several items.
 func shortenPage(v any, share float64) (_ any, ok bool) {
 	switch r := v.(type) {
 	case jsapi.StreamNamesResponse:
@@ -93,7 +94,8 @@ func shortenPage(v any, share float64) (_ any, ok bool) {
 	return nil, false
 }
 
-// truncateItems keeps the first items and makes their number the page's limit: some clients step by that, not by what they got.
+// truncateItems keeps a little less than the given share of the items, and at least one. It sets the page's limit to their
+// number, because some clients advance their offset by the limit, not by the number of items received.
 func truncateItems[T any](items []T, share float64, page *jsapi.Paged) ([]T, bool) {
 	if len(items) < 2 {
 		return items, false

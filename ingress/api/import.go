@@ -15,7 +15,8 @@ func badImport(format string, args ...any) *jsapi.Error {
 	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(format, args...))
 }
 
-// DecodeImport reads a STREAM.IMPORT and checks all that does not depend on the stream. maxPayload may be 0.
+// DecodeImport decodes a STREAM.IMPORT, and runs the checks that do not depend on the stream. maxPayload is the largest
+// message in bytes, or 0 for no limit.
 func DecodeImport(c *Call, now time.Time, maxPayload int) (*jsapi.ImportRequest, *jsapi.Error) {
 	req := new(jsapi.ImportRequest)
 	if bad := jsapi.DecodeStrict(c.Body, req); bad != nil {
@@ -42,6 +43,7 @@ func DecodeImport(c *Call, now time.Time, maxPayload int) (*jsapi.ImportRequest,
 	return req, nil
 }
 
+// checkImportStep checks that the request holds at most one step, and that the step's fields are consistent.
 func checkImportStep(req *jsapi.ImportRequest) *jsapi.Error {
 	steps := 0
 	for _, set := range []bool{len(req.Messages) > 0, req.Part != nil, req.LastSeq > 0, req.Consumer != nil, req.Done} {
@@ -67,7 +69,8 @@ func checkImportStep(req *jsapi.ImportRequest) *jsapi.Error {
 	return nil
 }
 
-// checkImportPosition leaves room for later sequences, and keeps later publishes from being dated into the future.
+// checkImportPosition rejects a sequence that leaves too few for later messages, and a time in the future, which would
+// give later publishes future timestamps too.
 func checkImportPosition(seq uint64, at, now time.Time) *jsapi.Error {
 	if seq > jsapi.MaxFirstSeq {
 		return badImport("sequence %d is above the limit of 2^62", seq)

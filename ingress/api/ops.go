@@ -5,11 +5,11 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// op is what every operation of a call has.
+// op is the common part of the planner operations that serve a Call.
 type op struct {
 	plan.OpBase
 	call *Call
-	err  *jsapi.Error
+	err  *jsapi.Error // set by Plan, and sent by Done
 }
 
 // Base implements plan.Op.
@@ -18,7 +18,8 @@ func (o *op) Base() *plan.OpBase { return &o.OpBase }
 // Fail implements plan.Op.
 func (o *op) Fail(bool) { o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }
 
-// planRejection keeps an error whose reason rests on what is planned of s.
+// planRejection records the error that Done will send, and returns the result of Plan. If the error depends on the planned
+// state of the stream s, the reply waits until that state is applied. If s is nil, it is sent at once.
 func (o *op) planRejection(s *plan.Stream, e *jsapi.Error) uint64 {
 	o.err = e
 	if s == nil {
@@ -27,18 +28,17 @@ func (o *op) planRejection(s *plan.Stream, e *jsapi.Error) uint64 {
 	return s.Rests()
 }
 
-// Lookup returns the plan of the stream that an operation is about, and its
-// configuration; nil if it is gone.
+// Lookup returns the planned state and the configuration of an operation's stream. The stream is nil if it was deleted.
 type Lookup func() (*plan.Stream, *jsapi.StreamConfig)
 
-// MsgDelete is STREAM.MSG.DELETE.
+// MsgDelete is the operation of a STREAM.MSG.DELETE.
 type MsgDelete struct {
 	op
 	lookup Lookup
 	req    jsapi.MsgDeleteRequest
 }
 
-// NewMsgDelete returns the operation of a call, or answers it.
+// NewMsgDelete returns the operation of a call. If the request is malformed, it replies with an error and returns nil.
 func NewMsgDelete(c *Call, find Lookup) *MsgDelete {
 	o := &MsgDelete{op: op{call: c}, lookup: find}
 	if len(c.Body) == 0 {
@@ -52,7 +52,7 @@ func NewMsgDelete(c *Call, find Lookup) *MsgDelete {
 	return o
 }
 
-// Plan implements plan.Op.
+// Plan implements plan.Op. If the message does not exist, it chooses the error that JetStream gives in the same case.
 func (o *MsgDelete) Plan(p *plan.Planner) uint64 {
 	s, cfg := o.lookup()
 	o.err = nil

@@ -2,9 +2,8 @@ package api
 
 import "github.com/holdfast-mq/holdfast/ingress/jsapi"
 
-// Precheck judges what a call says before anything is looked up: the API level it
-// demands and its body, in JetStream's order, which is not the same for all verbs.
-// The create and update calls have checks of their own.
+// Precheck validates a request before any stream is looked up: its verb, its required API level and its body. The checks
+// run in JetStream's order, which differs between verbs. Creates, updates and direct gets have checks of their own.
 func Precheck(c *Call) *jsapi.Error {
 	if e := unsupportedCall(c.Req.Verb); e != nil {
 		return e
@@ -26,7 +25,7 @@ func Precheck(c *Call) *jsapi.Error {
 	}
 }
 
-// firstError returns what the first check that fails says.
+// firstError runs the checks in order, and returns the first error.
 func firstError(checks ...func() *jsapi.Error) *jsapi.Error {
 	for _, check := range checks {
 		if e := check(); e != nil {
@@ -36,7 +35,7 @@ func firstError(checks ...func() *jsapi.Error) *jsapi.Error {
 	return nil
 }
 
-// checkBody judges the body of a call by its verb.
+// checkBody validates the body of a request, as its verb requires.
 func (c *Call) checkBody() *jsapi.Error {
 	switch c.Req.Verb {
 	case jsapi.VerbStreamDelete, jsapi.VerbConsumerDelete:
@@ -52,7 +51,7 @@ func (c *Call) checkBody() *jsapi.Error {
 		if e := jsapi.DecodeOptional(c.Body, &req); e != nil || req.Sequence == 0 || req.Keep == 0 {
 			return e
 		}
-		return jsapi.NewError(jsapi.CodeBadRequest)
+		return jsapi.NewError(jsapi.CodeBadRequest) // seq and keep exclude each other
 	case jsapi.VerbStreamMsgGet:
 		var req jsapi.MsgGetRequest
 		if e := c.decodeRequired(&req); e != nil || isValidGet(&req) {
@@ -71,7 +70,7 @@ func (c *Call) checkBody() *jsapi.Error {
 	}
 }
 
-// decodeRequired decodes a body that must say something.
+// decodeRequired decodes the body into v, and rejects an empty one.
 func (c *Call) decodeRequired(v any) *jsapi.Error {
 	if jsapi.IsEmptyRequest(c.Body) {
 		return jsapi.NewError(jsapi.CodeBadRequest)

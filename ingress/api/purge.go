@@ -8,16 +8,15 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Purged hears what a purge does, for the consumers of the stream.
+// Purged notifies the consumers of a stream of a purge.
 type Purged interface {
-	// Hush is told of each message that goes, when that is planned.
+	// Hush is called when the removal of a message is planned. Consumers then send no advisory for that removal.
 	Hush(seq uint64)
-	// Purged is told of the subject that was purged ("" for all) when that is applied.
+	// Purged is called with the purged subject ("" for all) when the last step is applied.
 	Purged(subject string)
 }
 
-// PurgeStep bounds the messages that one step of a purge removes, PurgeLook those
-// that it looks at without removing them.
+// PurgeStep is the most messages that one step of a purge removes, and PurgeLook the most that it examines and keeps.
 const (
 	PurgeStep = 1024
 	PurgeLook = 4096
@@ -26,11 +25,11 @@ const (
 // maxPurgeFilter bounds the filter of a purge, in bytes; no subject is that long.
 const maxPurgeFilter = 16 << 10
 
-// Slots gives each purge of a part of one stream that is under way a sweep row of its
-// own. The zero Slots are all free.
+// Slots allocates the sweep rows of one stream's partial purges. A sweep row stores the progress of a background task, and
+// is identified by its kind, so each purge in progress needs a kind of its own. In the zero value all slots are free.
 type Slots struct{ used [plan.SweepPurges / 64]uint64 }
 
-// reserveAny returns a kind of sweep that no other purge uses, 0 if there is none.
+// reserveAny reserves a free slot and returns its kind of sweep row, or 0 if all are in use.
 func (s *Slots) reserveAny() uint8 {
 	for i, word := range s.used {
 		if n := bits.TrailingZeros64(^word); n < 64 {
@@ -53,47 +52,56 @@ func (s *Slots) releaseKind(kind uint8) {
 	}
 }
 
-// PurgeEnv is what a Purge works with.
+// PurgeEnv connects a Purge to its stream and the engine.
 type PurgeEnv struct {
+	// Find returns the stream.
 	Find Lookup
-	// Again submits the next step.
+	// Again submits the operation to the planner for its next step.
 	Again func(plan.Op)
-	Hear  Purged
+	// Hear is notified of the removals.
+	Hear Purged
 	// Slots are those of the stream.
 	Slots *Slots
-	// Reply and Deadline say where and until when the call is answered, also by another leader.
+	// Reply is the request's reply subject, and Deadline the time until which a reply is sent. Both are stored in the sweep
+	// row, so that the next leader can reply.
 	Reply    string
 	Deadline int64
 }
 
-// Purge is STREAM.PURGE. All of a stream goes at once; a part of it in steps, each an
-// operation, the answer after the last. From the first step on that leaves something to
-// do a sweep row holds the purge, so that the next leader goes on and answers.
+// Purge is the operation of a STREAM.PURGE. It purges a whole stream in one step. A partial purge takes bounded steps: Plan
+// removes some messages, and Done submits the operation again, or replies after the last step. A step that removes messages
+// and is not the last also writes a sweep row, from which the next leader can continue the purge and reply.
 type Purge struct {
 	op
-	env        PurgeEnv
-	subject    string
-	keep       uint64
-	beforeSeq  uint64 // sequence
-	purged     uint64 // by steps that are applied
-	stepPurged uint64 // by the step that is planned
-	stepStart  uint64 // where the next step begins
-	nextSeq    uint64
-	upTo       uint64 // last sequence to look at; fixed by the first step
-	started    bool   // a step is applied, so upTo is fixed
-	upToRead   bool   // a long read has fixed upTo
-	needsRead  bool   // the step that is planned needs that read first
-	finder     plan.Finder
-	awaitsRead bool // the next step waits for a long read
-	hasMore    bool
-	isRollup   bool // see NewRollup
-	slot       uint8
-	rowPlanned bool // the step that is planned wrote the row
-	rowApplied bool // the applied state holds the row
+	env PurgeEnv
+
+	// The request.
+	subject   string // the filter, or "" for all subjects
+	keep      uint64 // the number of newest messages to keep, or 0
+	beforeSeq uint64 // only messages below this sequence are removed; 0 for no bound
+	isRollup  bool   // see NewRollup
+
+	// The progress over all steps.
+	finder     plan.Finder // searches the applied messages for the filter
+	purged     uint64      // the messages removed by the applied steps
+	stepStart  uint64      // the sequence after those that the applied steps have examined
+	upTo       uint64      // the last sequence to examine
+	started    bool        // a step is applied, so upTo is final
+	upToRead   bool        // readUpTo has set upTo, so it is final
+	awaitsRead bool        // the next step waits for a background read, of readUpTo or of the finder
+	slot       uint8       // the kind of its sweep row, or 0 before it has one; see Slots
+	rowApplied bool        // the sweep row is in the applied state
+
+	// The step that is planned and not yet applied. Plan resets these.
+	stepPurged uint64 // the messages that it removes
+	nextSeq    uint64 // the next sequence to examine
+	hasMore    bool   // another step must follow
+	rowPlanned bool   // it writes the sweep row
+	needsRead  bool   // it did nothing, because finding upTo needs a background read
 }
 
-// NewPurge returns the operation of a call, or answers it. That a purge of everything
-// leaves dead rows is told by plan.Stream.TakeDead.
+// NewPurge returns the operation of a call. If the request is malformed, it replies with an error and returns nil. A purge
+// of the whole stream leaves index rows behind, which plan.Stream.TakeDead reports for a later sweep.
 func NewPurge(c *Call, env PurgeEnv) *Purge {
 	var req jsapi.PurgeRequest
 	if e := jsapi.DecodeOptional(c.Body, &req); e != nil {
@@ -119,7 +127,7 @@ func (o *Purge) setFilter() {
 	}
 }
 
-// ResumePurge returns the operation that goes on where the row of a sweep says.
+// ResumePurge returns the operation that continues an earlier leader's purge from its sweep row, whose kind is slot.
 func ResumePurge(c *Call, env PurgeEnv, slot uint8, at *plan.PurgeCursor) *Purge {
 	env.Slots.reserveKind(slot)
 	env.Reply, env.Deadline = at.Reply, at.Deadline
@@ -131,7 +139,7 @@ func ResumePurge(c *Call, env PurgeEnv, slot uint8, at *plan.PurgeCursor) *Purge
 	return o
 }
 
-// Plan implements plan.Op.
+// Plan implements plan.Op. It plans one step.
 func (o *Purge) Plan(p *plan.Planner) uint64 {
 	o.err, o.stepPurged, o.hasMore, o.nextSeq, o.rowPlanned, o.needsRead = nil, 0, false, o.stepStart, false, false
 	o.awaitsRead = false
@@ -139,7 +147,7 @@ func (o *Purge) Plan(p *plan.Planner) uint64 {
 	switch {
 	case s == nil:
 		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamNotFound))
-	case o.rowApplied: // it was allowed when it began
+	case o.rowApplied: // the purge was allowed when it began
 	case cfg.Sealed:
 		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamSealed))
 	case cfg.DenyPurge:
@@ -153,7 +161,7 @@ func (o *Purge) Plan(p *plan.Planner) uint64 {
 			return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		}
 	}
-	if !o.started && !o.upToRead { // after a rebuild on other messages than before
+	if !o.started && !o.upToRead { // computed in each Plan, because a rebuild may have changed the stream's messages
 		if o.needsRead = !s.TryRead(func(s *plan.Stream) { o.upTo = o.findUpTo(s) }); o.needsRead {
 			return 0
 		}
@@ -164,7 +172,8 @@ func (o *Purge) Plan(p *plan.Planner) uint64 {
 	return o.planSweepRow(p, s)
 }
 
-// purgePrefix removes a long prefix at once if little stays.
+// purgePrefix removes all messages up to upTo at once, and reports whether it did. That needs a purge without a filter that
+// removes many messages and keeps few.
 func (o *Purge) purgePrefix(s *plan.Stream) (done bool) {
 	if o.subject == "" && o.upTo > s.State().FirstSeq+PurgeStep {
 		o.stepPurged, done = s.PurgeBelow(o.upTo + 1)
@@ -172,7 +181,7 @@ func (o *Purge) purgePrefix(s *plan.Stream) (done bool) {
 	return done
 }
 
-// removeMatches plans the removals of one step.
+// removeMatches plans the removals of one step, and sets hasMore.
 func (o *Purge) removeMatches(s *plan.Stream) {
 	o.finder.Step()
 	bytesBefore, limit := s.State().Bytes, s.StepLimit(PurgeStep)
@@ -197,7 +206,8 @@ func (o *Purge) removeMatches(s *plan.Stream) {
 	}
 }
 
-// planSweepRow plans the sweep row of what is left to do. A step that only looked writes none.
+// planSweepRow writes the sweep row if work remains, and deletes it after the last step. A step that removed nothing does
+// not update it. The result is that of Plan.
 func (o *Purge) planSweepRow(p *plan.Planner, s *plan.Stream) uint64 {
 	switch {
 	case o.hasMore && o.stepPurged > 0:
@@ -215,8 +225,8 @@ func (o *Purge) planSweepRow(p *plan.Planner, s *plan.Stream) uint64 {
 	return p.Tick()
 }
 
-// nextMatch moves the cursor and returns the match that it has passed, 0 for none. ok is false if the search has used up
-// this step.
+// nextMatch advances nextSeq, and returns the sequence of the matching message that it has passed, or 0. ok is false if the
+// search cannot continue in this step.
 func (o *Purge) nextMatch(s *plan.Stream) (seq uint64, ok bool) {
 	var m *record.Message
 	if last := s.Applied().LastSeq; o.nextSeq <= last {
@@ -233,7 +243,7 @@ func (o *Purge) nextMatch(s *plan.Stream) (seq uint64, ok bool) {
 	return m.Seq, true
 }
 
-// findUpTo returns the last sequence that may go: 0 means none.
+// findUpTo returns the last sequence that the purge may remove, or 0 if it removes none.
 func (o *Purge) findUpTo(s *plan.Stream) uint64 {
 	switch {
 	case o.beforeSeq > 0:
@@ -244,7 +254,7 @@ func (o *Purge) findUpTo(s *plan.Stream) uint64 {
 	return s.State().LastSeq
 }
 
-// Done implements plan.Op.
+// Done implements plan.Op. It starts the next step, or replies after the last.
 func (o *Purge) Done(*plan.Planner) {
 	if o.err != nil {
 		o.env.Slots.releaseKind(o.slot)
@@ -271,11 +281,11 @@ func (o *Purge) Done(*plan.Planner) {
 	})
 }
 
-// readUpTo finds where the messages to keep begin, by a long read.
+// readUpTo is findUpTo in a background read, for a stream in which the messages to keep are expensive to find.
 func (o *Purge) readUpTo() {
 	s, _ := o.env.Find()
 	if s == nil {
-		o.env.Again(o) // which reports it
+		o.env.Again(o) // Plan reports that the stream is gone
 		return
 	}
 	var upTo uint64
@@ -289,7 +299,7 @@ func (o *Purge) readUpTo() {
 	})
 }
 
-// resumeAfterRead continues after a long read, unless the last step is still in flight.
+// resumeAfterRead submits the next step after a background read. If the previous step is still in flight, its Done does so.
 func (o *Purge) resumeAfterRead(err error) {
 	switch {
 	case !o.awaitsRead:
@@ -301,9 +311,9 @@ func (o *Purge) resumeAfterRead(err error) {
 	}
 }
 
-// Fail implements plan.Op. A purge whose row is there, or may be, is answered by
-// whoever finishes it.
-func (o *Purge) Fail(certain bool) { //nolint:revive // the flag is what is known, not a choice
+// Fail implements plan.Op. It sends no reply if the sweep row is or may be stored, because the leader that finishes the
+// purge replies. A rollup's publish is always notified.
+func (o *Purge) Fail(certain bool) { //nolint:revive // flag-parameter: certain is a fact, not a mode
 	if o.isRollup || !o.rowApplied && (certain || !o.rowPlanned) {
 		o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 	}

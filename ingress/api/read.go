@@ -26,6 +26,7 @@ func (c *Call) AnswerFrom(s *plan.Stream, query func(*plan.Stream) any) {
 // AfterReads is Read for a call that waits for the queries of the stream that are queued now.
 func (c *Call) AfterReads(s *plan.Stream, done func()) { s.AfterReads(c.unlessFailed(done)) }
 
+// unlessFailed returns a read's callback, which calls done if the read has succeeded, and otherwise ends the call.
 func (c *Call) unlessFailed(done func()) func(error) {
 	return func(err error) {
 		switch {

@@ -2,8 +2,8 @@ package api
 
 import "github.com/holdfast-mq/holdfast/ingress/jsapi"
 
-// NewRollup returns the purge of a subject's messages below seq, for a publish that plans it with its own message. It
-// calls done once, when it has ended here. It returns nil if the stream has too many purges under way.
+// NewRollup returns the purge of a subject's messages below seq, for a publish that plans it with its own message. The purge
+// calls done once, when it has finished or failed on this node. NewRollup returns nil if the stream has no free slot.
 func NewRollup(env PurgeEnv, subject string, seq uint64, done func()) *Purge {
 	slot := env.Slots.reserveAny()
 	if slot == 0 {

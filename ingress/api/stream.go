@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// PrepareCreate judges a STREAM.CREATE as far as the request alone decides, and
-// returns the configuration to store.
+// PrepareCreate decodes and validates a STREAM.CREATE, and returns the configuration to store. It does not check whether
+// the stream exists.
 func PrepareCreate(c *Call, env *jsapi.StreamEnv) (*jsapi.StreamConfig, *jsapi.Error) {
 	if e := c.CheckLevel(); e != nil {
 		return nil, e
@@ -25,8 +25,8 @@ func PrepareCreate(c *Call, env *jsapi.StreamEnv) (*jsapi.StreamConfig, *jsapi.E
 	return jsapi.CheckStreamConfig(&req.StreamConfig, env)
 }
 
-// PrepareUpdate judges a STREAM.UPDATE against the stream as it is, and returns
-// the configuration to store.
+// PrepareUpdate decodes a STREAM.UPDATE, validates it against the current configuration old, and returns the configuration
+// to store. old is nil if the stream does not exist, which is reported after the errors of the request itself.
 func PrepareUpdate(c *Call, old *jsapi.StreamConfig, env *jsapi.StreamEnv) (*jsapi.StreamConfig, *jsapi.Error) {
 	if e := c.CheckLevel(); e != nil {
 		return nil, e
@@ -52,7 +52,7 @@ func PrepareUpdate(c *Call, old *jsapi.StreamConfig, env *jsapi.StreamEnv) (*jsa
 	return jsapi.CheckStreamUpdate(old, cfg, env)
 }
 
-// View is a stream as infos show it.
+// View holds the facts from which a stream's info is built.
 type View struct {
 	Config    *jsapi.StreamConfig
 	Created   time.Time
@@ -60,7 +60,7 @@ type View struct {
 	Consumers int
 	Domain    string
 	Cluster   *jsapi.ClusterInfo
-	Version   string // "" leaves the dynamic metadata out
+	Version   string // the server's version for the dynamic metadata; "" leaves that metadata out
 	// Origins, if set, reports the mirror or the sources of the stream.
 	Origins Origins
 }
@@ -86,14 +86,14 @@ func (v *View) Info(now time.Time) *jsapi.StreamInfo {
 	return info
 }
 
-// State converts counters.
+// State converts a stream's stored counters to their form in replies.
 func State(st record.StreamState, consumers int) jsapi.StreamState {
 	out := jsapi.StreamState{
 		Msgs: st.Messages, Bytes: st.Bytes, FirstSeq: st.FirstSeq, LastSeq: st.LastSeq,
 		NumSubjects: int(st.Subjects), Consumers: consumers,
 	}
 	if st.LastSeq == 0 {
-		out.FirstSeq = 0 // a stream that never had a message says 0, not 1
+		out.FirstSeq = 0 // a stream that never had a message reports 0, not 1
 	}
 	if st.Messages > 0 {
 		out.FirstTime = utcTime(st.FirstTime)
@@ -107,8 +107,8 @@ func State(st record.StreamState, consumers int) jsapi.StreamState {
 
 func utcTime(ns int64) time.Time { return time.Unix(0, ns).UTC() }
 
-// Details adds to a state what a STREAM.INFO asked for: deleted sequences, and
-// the subjects of one page with their counts.
+// Details adds to st the optional details that a STREAM.INFO has requested: the deleted sequences, and one page of subjects
+// with their counts. It returns the paging fields of the subjects.
 func Details(s *plan.Stream, req *jsapi.StreamInfoRequest, st *jsapi.StreamState) jsapi.Paged {
 	if req.DeletedDetails && st.NumDeleted > 0 {
 		st.Deleted = s.AppliedGaps()
@@ -121,7 +121,7 @@ func Details(s *plan.Stream, req *jsapi.StreamInfoRequest, st *jsapi.StreamState
 	if total == 0 {
 		return jsapi.Paged{}
 	}
-	page.Offset = max(req.Offset, 0) // JetStream repeats what was asked, beyond the end, too
+	page.Offset = max(req.Offset, 0) // JetStream echoes the requested offset, even beyond the end
 	st.Subjects = make(map[string]uint64)
 	size := 0
 	for i, row := range subjects {
@@ -134,13 +134,14 @@ func Details(s *plan.Stream, req *jsapi.StreamInfoRequest, st *jsapi.StreamState
 	return page
 }
 
-// MaxSubjectsBytes bounds the subjects of one STREAM.INFO answer, so that long subjects
-// do not make it huge; clients ask for the rest with an offset.
+// MaxSubjectsBytes bounds the subjects in one reply to STREAM.INFO, so that long subjects do not make it huge. Clients
+// request the rest with an offset.
 const MaxSubjectsBytes = 8 << 20
 
+// subjectOverhead estimates the bytes of JSON that a subject needs in addition to its name.
 const subjectOverhead = 24
 
-// Get answers STREAM.MSG.GET from the applied state.
+// Get replies to a STREAM.MSG.GET from the applied state.
 func Get(c *Call, s *plan.Stream) {
 	var req jsapi.MsgGetRequest
 	if len(c.Body) == 0 {
@@ -174,6 +175,7 @@ func replyToGet(c *Call, req *jsapi.MsgGetRequest, m *record.Message) {
 	c.Answer(jsapi.MsgGetResponse{Response: jsapi.NewResponse(c.Req.Verb), Message: out})
 }
 
+// isValidGet reports whether a request selects one message, by a combination of fields that JetStream accepts.
 func isValidGet(r *jsapi.MsgGetRequest) bool {
 	bySeq, byLast, byNext, byTime := r.Seq > 0, r.LastFor != "", r.NextFor != "", r.StartTime != nil
 	switch {
@@ -185,7 +187,7 @@ func isValidGet(r *jsapi.MsgGetRequest) bool {
 	return true
 }
 
-// Find returns the message that a request for a single one selects, or nil. It must run in a plan.Read.
+// Find returns the message that a request for a single message selects, or nil. It must run in a plan.Read.
 func Find(s *plan.Stream, r *jsapi.MsgGetRequest) *record.Message {
 	from := r.Seq
 	switch {

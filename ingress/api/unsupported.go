@@ -8,7 +8,7 @@ import (
 
 const notSupported = " is not supported by this version of Holdfast"
 
-// unsupportedCall rejects, by name, a call of the API that Holdfast does not have. It returns nil for any other.
+// unsupportedCall returns an error that names the verb if Holdfast does not implement it, and otherwise nil.
 func unsupportedCall(v jsapi.Verb) *jsapi.Error {
 	switch v {
 	case jsapi.VerbStreamPeerRemove, jsapi.VerbStreamPeerEvacuate, jsapi.VerbConsumerPeerRemove,
@@ -20,7 +20,7 @@ func unsupportedCall(v jsapi.Verb) *jsapi.Error {
 	}
 }
 
-// unknownCall rejects an API subject that is no call in an ordinary account. subject is the part after the prefix.
+// unknownCall returns the error for an API subject that has no known verb. subject is the part after the API prefix.
 func unknownCall(subject string) *jsapi.Error {
 	text := fmt.Sprintf("the JetStream API call %.200q", subject) + notSupported
 	if jsapi.SubjectMatches("META.>", subject) || jsapi.SubjectMatches("SERVER.>", subject) {
