@@ -46,7 +46,8 @@ func (c *Call) Error(e *jsapi.Error) { c.sendError(c.ErrorBody(e)) }
 
 // sendError is sendOnce for a reply that is an error.
 func (c *Call) sendError(body []byte) {
-	if c.sendOnce(body) && c.Failed != nil {
+	sent := c.sendOnce(body)
+	if sent && c.Failed != nil {
 		c.Failed()
 	}
 }
@@ -54,9 +55,10 @@ func (c *Call) sendError(body []byte) {
 // Abandon ends a call that was interrupted by the end of the leader's term. Unless Resubmit takes the request, it replies
 // with error 10008 (temporarily unavailable).
 func (c *Call) Abandon() {
-	if c.Resubmit == nil || !c.Resubmit() {
-		c.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
+	if c.Resubmit != nil && c.Resubmit() {
+		return
 	}
+	c.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 }
 
 // errorResponse wraps the error r in the response type of verb v, if JetStream's error replies to that verb include the
@@ -91,11 +93,12 @@ func errorResponse(r jsapi.Response, v jsapi.Verb) any {
 // Answer replies with the JSON encoding of v. If that exceeds Limit, a page is shortened, and any other response is
 // replaced by an error.
 func (c *Call) Answer(v any) {
-	if body, fits := c.encodeWithinLimit(v); fits {
-		c.sendOnce(body)
-	} else {
+	body, fits := c.encodeWithinLimit(v)
+	if !fits {
 		c.sendError(body)
+		return
 	}
+	c.sendOnce(body)
 }
 
 // sendOnce passes body to Reply, and reports whether it did. It does not if the call has had a reply, or if Fence fails.

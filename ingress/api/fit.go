@@ -25,7 +25,8 @@ func (c *Call) encodeWithinLimit(v any) (body []byte, fits bool) {
 			return c.ErrorBody(jsapi.WithText(jsapi.CodeStreamGeneral,
 				fmt.Sprintf("the reply is too large: %d bytes, and the server's %s", len(body), text))), false
 		}
-		v, body = shorter, mustMarshal(shorter)
+		v = shorter
+		body = mustMarshal(v)
 	}
 	return body, true
 }
@@ -73,7 +74,8 @@ func shortenPage(v any, share float64) (_ any, ok bool) {
 		return r, ok
 	case jsapi.JobListResponse:
 		all := r.Jobs
-		if r.Jobs, ok = truncateItems(all, share, new(jsapi.Paged)); ok {
+		r.Jobs, ok = truncateItems(all, share, new(jsapi.Paged))
+		if ok {
 			r.Next = all[len(r.Jobs)].Seq
 		}
 		return r, ok

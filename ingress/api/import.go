@@ -33,7 +33,8 @@ func DecodeImport(c *Call, now time.Time, maxPayload int) (*jsapi.ImportRequest,
 		if m == nil || m.Sequence <= after {
 			return nil, badImport("the sequences of the messages must rise, and be above after")
 		}
-		if after = m.Sequence; after-req.Messages[0].Sequence >= jsapi.MaxImportSpan {
+		after = m.Sequence
+		if m.Sequence-req.Messages[0].Sequence >= jsapi.MaxImportSpan {
 			return nil, badImport("one request may span at most %d sequences; split it", jsapi.MaxImportSpan)
 		}
 		if bad := checkImportMessage(m, now, maxPayload); bad != nil {

@@ -63,12 +63,16 @@ func (o *MsgDelete) Plan(p *plan.Planner) uint64 {
 		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamSealed))
 	case cfg.DenyDelete:
 		return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "message delete not permitted"))
-	case s.Remove(o.req.Seq):
+	}
+	if s.Remove(o.req.Seq) {
 		return p.Tick()
-	case cfg.Storage == jsapi.MemoryStorage,
-		s.State().Messages > 0 && o.req.Seq >= s.State().FirstSeq && o.req.Seq <= s.State().LastSeq:
+	}
+	state := s.State()
+	inRange := state.Messages > 0 && o.req.Seq >= state.FirstSeq && o.req.Seq <= state.LastSeq
+	switch {
+	case cfg.Storage == jsapi.MemoryStorage, inRange:
 		return o.planRejection(s, jsapi.NewError(jsapi.CodeSequenceNotFound, o.req.Seq))
-	case o.req.Seq > s.State().LastSeq:
+	case o.req.Seq > state.LastSeq:
 		return o.planRejection(s, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "stream store EOF"))
 	}
 	return o.planRejection(s, jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "no message found"))

@@ -48,16 +48,22 @@ func (c *Call) checkBody() *jsapi.Error {
 		return jsapi.DecodeOptional(c.Body, new(jsapi.StreamInfoRequest))
 	case jsapi.VerbStreamPurge:
 		var req jsapi.PurgeRequest
-		if e := jsapi.DecodeOptional(c.Body, &req); e != nil || req.Sequence == 0 || req.Keep == 0 {
+		if e := jsapi.DecodeOptional(c.Body, &req); e != nil {
 			return e
 		}
-		return jsapi.NewError(jsapi.CodeBadRequest) // seq and keep exclude each other
+		if req.Sequence > 0 && req.Keep > 0 {
+			return jsapi.NewError(jsapi.CodeBadRequest)
+		}
+		return nil
 	case jsapi.VerbStreamMsgGet:
 		var req jsapi.MsgGetRequest
-		if e := c.decodeRequired(&req); e != nil || isValidGet(&req) {
+		if e := c.decodeRequired(&req); e != nil {
 			return e
 		}
-		return jsapi.NewError(jsapi.CodeBadRequest)
+		if !isValidGet(&req) {
+			return jsapi.NewError(jsapi.CodeBadRequest)
+		}
+		return nil
 	case jsapi.VerbStreamMsgDelete:
 		return c.decodeRequired(new(jsapi.MsgDeleteRequest))
 	case jsapi.VerbStreamSnapshot, jsapi.VerbStreamRestore:

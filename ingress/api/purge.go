@@ -141,8 +141,7 @@ func ResumePurge(c *Call, env PurgeEnv, slot uint8, at *plan.PurgeCursor) *Purge
 
 // Plan implements plan.Op. It plans one step.
 func (o *Purge) Plan(p *plan.Planner) uint64 {
-	o.err, o.stepPurged, o.hasMore, o.nextSeq, o.rowPlanned, o.needsRead = nil, 0, false, o.stepStart, false, false
-	o.awaitsRead = false
+	o.resetStep()
 	s, cfg := o.env.Find()
 	switch {
 	case s == nil:
@@ -157,12 +156,15 @@ func (o *Purge) Plan(p *plan.Planner) uint64 {
 		return p.Tick()
 	}
 	if o.slot == 0 {
-		if o.slot = o.env.Slots.reserveAny(); o.slot == 0 {
+		o.slot = o.env.Slots.reserveAny()
+		if o.slot == 0 {
 			return o.planRejection(nil, jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		}
 	}
 	if !o.started && !o.upToRead { // computed in each Plan, because a rebuild may have changed the stream's messages
-		if o.needsRead = !s.TryRead(func(s *plan.Stream) { o.upTo = o.findUpTo(s) }); o.needsRead {
+		found := s.TryRead(func(s *plan.Stream) { o.upTo = o.findUpTo(s) })
+		if !found {
+			o.needsRead = true
 			return 0
 		}
 	}
@@ -170,6 +172,17 @@ func (o *Purge) Plan(p *plan.Planner) uint64 {
 		o.removeMatches(s)
 	}
 	return o.planSweepRow(p, s)
+}
+
+// resetStep discards the result of the previous Plan.
+func (o *Purge) resetStep() {
+	o.err = nil
+	o.stepPurged = 0
+	o.nextSeq = o.stepStart
+	o.hasMore = false
+	o.rowPlanned = false
+	o.needsRead = false
+	o.awaitsRead = false
 }
 
 // purgePrefix removes all messages up to upTo at once, and reports whether it did. That needs a purge without a filter that
@@ -184,8 +197,10 @@ func (o *Purge) purgePrefix(s *plan.Stream) (done bool) {
 // removeMatches plans the removals of one step, and sets hasMore.
 func (o *Purge) removeMatches(s *plan.Stream) {
 	o.finder.Step()
-	bytesBefore, limit := s.State().Bytes, s.StepLimit(PurgeStep)
-	for skipped := 0; o.stepPurged < limit && skipped < PurgeLook && bytesBefore-s.State().Bytes < plan.StepBytes; {
+	bytesBefore := s.State().Bytes
+	limit := s.StepLimit(PurgeStep)
+	skipped := 0
+	for o.stepPurged < limit && skipped < PurgeLook && bytesBefore-s.State().Bytes < plan.StepBytes {
 		o.nextSeq = max(o.nextSeq, s.State().FirstSeq)
 		if o.nextSeq > o.upTo {
 			break
@@ -201,7 +216,8 @@ func (o *Purge) removeMatches(s *plan.Stream) {
 			skipped++
 		}
 	}
-	if o.hasMore = o.nextSeq <= o.upTo; o.hasMore && o.stepPurged > 0 {
+	o.hasMore = o.nextSeq <= o.upTo
+	if o.hasMore && o.stepPurged > 0 {
 		o.finder.Prefetch(s, o.nextSeq, o.stepPurged)
 	}
 }
@@ -230,12 +246,13 @@ func (o *Purge) planSweepRow(p *plan.Planner, s *plan.Stream) uint64 {
 func (o *Purge) nextMatch(s *plan.Stream) (seq uint64, ok bool) {
 	var m *record.Message
 	if last := s.Applied().LastSeq; o.nextSeq <= last {
-		if m, o.nextSeq = o.finder.Next(s, o.nextSeq); m == nil {
+		m, o.nextSeq = o.finder.Next(s, o.nextSeq)
+		if m == nil {
 			return 0, o.nextSeq > last
 		}
 		return m.Seq, true
 	}
-	m = s.Planned(o.nextSeq)
+	m = s.Planned(o.nextSeq) // the finder does not see the messages in flight
 	o.nextSeq++
 	if m == nil || o.subject != "" && !jsapi.SubjectMatches(o.subject, m.Subject) {
 		return 0, true
@@ -267,9 +284,12 @@ func (o *Purge) Done(*plan.Planner) {
 	}
 	o.purged += o.stepPurged
 	o.rowApplied = o.rowApplied || o.rowPlanned
-	o.stepPurged, o.stepStart, o.started = 0, o.nextSeq, true
+	o.stepPurged = 0
+	o.stepStart = o.nextSeq
+	o.started = true
 	if o.hasMore {
-		if o.awaitsRead = o.finder.Waiting(); !o.awaitsRead {
+		o.awaitsRead = o.finder.Waiting()
+		if !o.awaitsRead {
 			o.env.Again(o)
 		}
 		return
@@ -301,20 +321,22 @@ func (o *Purge) readUpTo() {
 
 // resumeAfterRead submits the next step after a background read. If the previous step is still in flight, its Done does so.
 func (o *Purge) resumeAfterRead(err error) {
-	switch {
-	case !o.awaitsRead:
-	case err != nil:
-		o.Fail(true)
-	default:
-		o.awaitsRead = false
-		o.env.Again(o)
+	if !o.awaitsRead {
+		return
 	}
+	if err != nil {
+		o.Fail(true)
+		return
+	}
+	o.awaitsRead = false
+	o.env.Again(o)
 }
 
 // Fail implements plan.Op. It sends no reply if the sweep row is or may be stored, because the leader that finishes the
 // purge replies. A rollup's publish is always notified.
 func (o *Purge) Fail(certain bool) { //nolint:revive // flag-parameter: certain is a fact, not a mode
-	if o.isRollup || !o.rowApplied && (certain || !o.rowPlanned) {
+	rowMayExist := o.rowApplied || o.rowPlanned && !certain
+	if o.isRollup || !rowMayExist {
 		o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 	}
 }

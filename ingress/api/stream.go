@@ -125,7 +125,8 @@ func Details(s *plan.Stream, req *jsapi.StreamInfoRequest, st *jsapi.StreamState
 	st.Subjects = make(map[string]uint64)
 	size := 0
 	for i, row := range subjects {
-		if size += len(row.Subject) + subjectOverhead; size > MaxSubjectsBytes && i > 0 {
+		size += len(row.Subject) + subjectOverhead
+		if size > MaxSubjectsBytes && i > 0 {
 			page.Limit = i
 			break
 		}
@@ -177,7 +178,10 @@ func replyToGet(c *Call, req *jsapi.MsgGetRequest, m *record.Message) {
 
 // isValidGet reports whether a request selects one message, by a combination of fields that JetStream accepts.
 func isValidGet(r *jsapi.MsgGetRequest) bool {
-	bySeq, byLast, byNext, byTime := r.Seq > 0, r.LastFor != "", r.NextFor != "", r.StartTime != nil
+	bySeq := r.Seq > 0
+	byLast := r.LastFor != ""
+	byNext := r.NextFor != ""
+	byTime := r.StartTime != nil
 	switch {
 	case !bySeq && !byLast && !byNext && !byTime,
 		bySeq && byLast, bySeq && byTime, byTime && byLast, byLast && byNext,
