@@ -6,10 +6,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Level is the JetStream API level that the server reports. It is the highest that requests can express, so clients offer
-// every supported feature. A request for an unsupported feature then gets an error that names the feature.
-const Level = jsapi.MaxAPILevel
-
 // Call is one API request, together with the callbacks that deliver its reply. The code that receives the request sets the
 // fields. Only Req and Reply are required. The handler then ends the call with Answer, Error or Abandon.
 //
@@ -41,16 +37,19 @@ type Call struct {
 	replied atomic.Bool // set by the first call of sendOnce
 }
 
+// Answer replies with the JSON encoding of v. If that exceeds Limit, a page is shortened, and any other response is
+// replaced by an error.
+func (c *Call) Answer(v any) {
+	body, fits := c.encodeWithinLimit(v)
+	if !fits {
+		c.sendError(body)
+		return
+	}
+	c.sendOnce(body)
+}
+
 // Error replies with an error.
 func (c *Call) Error(e *jsapi.Error) { c.sendError(c.ErrorBody(e)) }
-
-// sendError is sendOnce for a reply that is an error.
-func (c *Call) sendError(body []byte) {
-	sent := c.sendOnce(body)
-	if sent && c.Failed != nil {
-		c.Failed()
-	}
-}
 
 // Abandon ends a call that was interrupted by the end of the leader's term. Unless Resubmit takes the request, it replies
 // with error 10008 (temporarily unavailable).
@@ -61,44 +60,12 @@ func (c *Call) Abandon() {
 	c.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 }
 
-// errorResponse wraps the error r in the response type of verb v, if JetStream's error replies to that verb include the
-// type's empty fields, such as "purged":0.
-func errorResponse(r jsapi.Response, v jsapi.Verb) any {
-	switch v {
-	case jsapi.VerbStreamInfo:
-		return jsapi.StreamInfoResponse{Response: r}
-	case jsapi.VerbStreamNames:
-		return jsapi.StreamNamesResponse{Response: r}
-	case jsapi.VerbStreamList:
-		return jsapi.StreamListResponse{Response: r, Streams: []*jsapi.StreamInfo{}}
-	case jsapi.VerbStreamPurge:
-		return jsapi.PurgeResponse{Response: r}
-	case jsapi.VerbStreamRedrive:
-		return jsapi.RedriveResponse{Response: r}
-	case jsapi.VerbStreamRestore:
-		return jsapi.RestoreResponse{Response: r}
-	case jsapi.VerbConsumerNames:
-		return jsapi.ConsumerNamesResponse{Response: r, Consumers: []string{}}
-	case jsapi.VerbConsumerList:
-		return jsapi.ConsumerListResponse{Response: r, Consumers: []*jsapi.ConsumerInfo{}}
-	case jsapi.VerbConsumerPause:
-		return jsapi.PauseResponse{Response: r}
-	case jsapi.VerbConsumerReset:
-		return jsapi.ResetResponse{Response: r}
-	default:
-		return r
+// sendError is sendOnce for a reply that is an error.
+func (c *Call) sendError(body []byte) {
+	sent := c.sendOnce(body)
+	if sent && c.Failed != nil {
+		c.Failed()
 	}
-}
-
-// Answer replies with the JSON encoding of v. If that exceeds Limit, a page is shortened, and any other response is
-// replaced by an error.
-func (c *Call) Answer(v any) {
-	body, fits := c.encodeWithinLimit(v)
-	if !fits {
-		c.sendError(body)
-		return
-	}
-	c.sendOnce(body)
 }
 
 // sendOnce passes body to Reply, and reports whether it did. It does not if the call has had a reply, or if Fence fails.
@@ -114,21 +81,4 @@ func (c *Call) sendOnce(body []byte) bool {
 	}
 	c.Reply(body)
 	return true
-}
-
-// Empty returns error 10038 if the request has a body.
-func (c *Call) Empty() *jsapi.Error {
-	if jsapi.IsEmptyRequest(c.Body) {
-		return nil
-	}
-	return jsapi.NewError(jsapi.CodeNotEmptyRequest)
-}
-
-// CheckLevel returns error 10185 if the request's Nats-Required-Api-Level is invalid or above Level.
-func (c *Call) CheckLevel() *jsapi.Error {
-	v, _ := jsapi.HeaderGet(c.Header, jsapi.HdrRequiredLevel)
-	if jsapi.APILevelSupported(v, Level) {
-		return nil
-	}
-	return jsapi.NewError(jsapi.CodeRequiredAPILevel)
 }

@@ -83,3 +83,24 @@ func (c *Call) decodeRequired(v any) *jsapi.Error {
 	}
 	return jsapi.DecodeStrict(c.Body, v)
 }
+
+// Level is the JetStream API level that the server reports. It is the highest that requests can express, so clients offer
+// every supported feature. A request for an unsupported feature then gets an error that names the feature.
+const Level = jsapi.MaxAPILevel
+
+// Empty returns error 10038 if the request has a body.
+func (c *Call) Empty() *jsapi.Error {
+	if jsapi.IsEmptyRequest(c.Body) {
+		return nil
+	}
+	return jsapi.NewError(jsapi.CodeNotEmptyRequest)
+}
+
+// CheckLevel returns error 10185 if the request's Nats-Required-Api-Level is invalid or above Level.
+func (c *Call) CheckLevel() *jsapi.Error {
+	v, _ := jsapi.HeaderGet(c.Header, jsapi.HdrRequiredLevel)
+	if jsapi.APILevelSupported(v, Level) {
+		return nil
+	}
+	return jsapi.NewError(jsapi.CodeRequiredAPILevel)
+}

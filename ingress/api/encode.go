@@ -105,3 +105,32 @@ func truncateItems[T any](items []T, share float64, page *jsapi.Paged) ([]T, boo
 	page.Limit = max(int(float64(len(items))*share*0.95), 1)
 	return items[:page.Limit], true
 }
+
+// errorResponse wraps the error r in the response type of verb v, if JetStream's error replies to that verb include the
+// type's empty fields, such as "purged":0.
+func errorResponse(r jsapi.Response, v jsapi.Verb) any {
+	switch v {
+	case jsapi.VerbStreamInfo:
+		return jsapi.StreamInfoResponse{Response: r}
+	case jsapi.VerbStreamNames:
+		return jsapi.StreamNamesResponse{Response: r}
+	case jsapi.VerbStreamList:
+		return jsapi.StreamListResponse{Response: r, Streams: []*jsapi.StreamInfo{}}
+	case jsapi.VerbStreamPurge:
+		return jsapi.PurgeResponse{Response: r}
+	case jsapi.VerbStreamRedrive:
+		return jsapi.RedriveResponse{Response: r}
+	case jsapi.VerbStreamRestore:
+		return jsapi.RestoreResponse{Response: r}
+	case jsapi.VerbConsumerNames:
+		return jsapi.ConsumerNamesResponse{Response: r, Consumers: []string{}}
+	case jsapi.VerbConsumerList:
+		return jsapi.ConsumerListResponse{Response: r, Consumers: []*jsapi.ConsumerInfo{}}
+	case jsapi.VerbConsumerPause:
+		return jsapi.PauseResponse{Response: r}
+	case jsapi.VerbConsumerReset:
+		return jsapi.ResetResponse{Response: r}
+	default:
+		return r
+	}
+}
