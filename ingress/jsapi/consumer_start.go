@@ -10,42 +10,42 @@ import (
 // errSampleNegative refuses a negative sample_freq.
 var errSampleNegative = errors.New("sample frequency must not be negative")
 
-// start judges the deliver policy against the optional start fields.
-func (c *consumerCheck) start() *Error {
-	seq, at := c.cfg.OptStartSeq > 0, c.cfg.OptStartTime != nil
-	policy := deliverWords(c.cfg.DeliverPolicy)
+// checkStartPosition judges the deliver policy against the optional start fields.
+func (c *consumerCheck) checkStartPosition() *Error {
+	hasSeq, hasTime := c.cfg.OptStartSeq > 0, c.cfg.OptStartTime != nil
+	policy := deliverPolicyText(c.cfg.DeliverPolicy)
 	switch c.cfg.DeliverPolicy {
 	case DeliverByStartSequence:
-		if !seq {
-			return startMissing(policy, "start sequence")
+		if !hasSeq {
+			return missingStartError(policy, "start sequence")
 		}
-		if at {
-			return startExtra(policy, "time")
+		if hasTime {
+			return unexpectedStartError(policy, "time")
 		}
 		return nil
 	case DeliverByStartTime:
-		if !at {
-			return startMissing(policy, "start time")
+		if !hasTime {
+			return missingStartError(policy, "start time")
 		}
-		if seq {
-			return startExtra(policy, "start sequence")
+		if hasSeq {
+			return unexpectedStartError(policy, "start sequence")
 		}
 		return nil
 	default:
 	}
 	switch {
-	case seq:
-		return startExtra(policy, "sequence")
-	case at:
-		return startExtra(policy, "time")
+	case hasSeq:
+		return unexpectedStartError(policy, "sequence")
+	case hasTime:
+		return unexpectedStartError(policy, "time")
 	case c.cfg.DeliverPolicy == DeliverLastPerSubject && len(c.cfg.Filters()) == 0:
-		return startMissing(policy, "filter subject")
+		return missingStartError(policy, "filter subject")
 	}
 	return nil
 }
 
-// deliverWords is how error texts spell a deliver policy.
-func deliverWords(d DeliverPolicy) string {
+// deliverPolicyText is how error texts spell a deliver policy.
+func deliverPolicyText(d DeliverPolicy) string {
 	switch d {
 	case DeliverByStartSequence:
 		return "by start sequence"
@@ -58,17 +58,17 @@ func deliverWords(d DeliverPolicy) string {
 	}
 }
 
-func startExtra(policy, field string) *Error {
+func unexpectedStartError(policy, field string) *Error {
 	return NewError(CodeConsumerInvalidPolicy, fmt.Sprintf(
 		"consumer delivery policy is deliver %s, but optional start %s is also set", policy, field))
 }
 
-func startMissing(policy, field string) *Error {
+func missingStartError(policy, field string) *Error {
 	return NewError(CodeConsumerInvalidPolicy, fmt.Sprintf(
 		"consumer delivery policy is deliver %s, but optional %s is not set", policy, field))
 }
 
-func (c *consumerCheck) sampling() *Error {
+func (c *consumerCheck) checkSampling() *Error {
 	if _, err := ParseSampleFrequency(c.cfg.SampleFrequency); err != nil {
 		return NewError(CodeConsumerInvalidSampling, err)
 	}

@@ -9,48 +9,48 @@ import (
 // CheckConsumerUpdate judges the change of a consumer from old to n, both as CheckConsumerConfig
 // returns them. bound says that the old deliver subject has interest. n's pause_until must be
 // old's already: create requests do not change it.
-func CheckConsumerUpdate(old, n *ConsumerConfig, bound bool) *Error {
-	if text := consumerImmutable(old, n); text != "" {
+func CheckConsumerUpdate(old, updated *ConsumerConfig, bound bool) *Error {
+	if text := changedImmutableField(old, updated); text != "" {
 		return NewError(CodeConsumerCreate, text+" can not be updated")
 	}
-	if old.DeliverSubject != n.DeliverSubject {
+	if old.DeliverSubject != updated.DeliverSubject {
 		switch {
 		case !old.IsPush():
 			return NewError(CodeConsumerCreate, "can not update pull consumer to push based")
-		case !n.IsPush():
+		case !updated.IsPush():
 			return NewError(CodeConsumerCreate, "can not update push consumer to pull based")
 		case bound:
 			return NewError(CodeConsumerNameExist)
 		}
 	}
-	if old.MaxWaiting != n.MaxWaiting {
+	if old.MaxWaiting != updated.MaxWaiting {
 		return NewError(CodeConsumerCreate, "max waiting can not be updated")
 	}
-	return checkBackoff(n)
+	return checkBackoff(updated)
 }
 
-// consumerImmutable names the first field that differs and may not.
-func consumerImmutable(old, n *ConsumerConfig) string {
+// changedImmutableField names the first field that differs and may not.
+func changedImmutableField(old, updated *ConsumerConfig) string {
 	switch {
-	case old.DeliverPolicy != n.DeliverPolicy:
+	case old.DeliverPolicy != updated.DeliverPolicy:
 		return "deliver policy"
-	case old.MemoryStorage != n.MemoryStorage:
+	case old.MemoryStorage != updated.MemoryStorage:
 		return "storage type"
-	case old.Direct != n.Direct:
+	case old.Direct != updated.Direct:
 		return "direct"
-	case old.Sourcing != n.Sourcing:
+	case old.Sourcing != updated.Sourcing:
 		return "sourcing"
-	case old.OptStartSeq != n.OptStartSeq:
+	case old.OptStartSeq != updated.OptStartSeq:
 		return "start sequence"
-	case !sameTime(old.OptStartTime, n.OptStartTime):
+	case !sameTime(old.OptStartTime, updated.OptStartTime):
 		return "start time"
-	case old.AckPolicy != n.AckPolicy:
+	case old.AckPolicy != updated.AckPolicy:
 		return "ack policy"
-	case old.ReplayPolicy != n.ReplayPolicy:
+	case old.ReplayPolicy != updated.ReplayPolicy:
 		return "replay policy"
-	case old.Heartbeat != n.Heartbeat:
+	case old.Heartbeat != updated.Heartbeat:
 		return "heart beats"
-	case old.FlowControl != n.FlowControl:
+	case old.FlowControl != updated.FlowControl:
 		return "flow control"
 	}
 	return ""
@@ -99,23 +99,23 @@ func CheckWorkQueue(cfg *ConsumerConfig, others iter.Seq[*ConsumerConfig], exist
 // ConsumerConfigEqual reports whether two configurations, both with defaults applied, are the
 // same; metadata that the server keeps is not compared.
 func ConsumerConfigEqual(a, b *ConsumerConfig) bool {
-	x, y := a.normal(), b.normal()
+	x, y := a.canonicalCopy(), b.canonicalCopy()
 	return reflect.DeepEqual(x, y)
 }
 
-// normal returns a copy in which equal configurations are deeply equal.
-func (c *ConsumerConfig) normal() *ConsumerConfig {
+// canonicalCopy returns a copy in which equal configurations are deeply equal.
+func (c *ConsumerConfig) canonicalCopy() *ConsumerConfig {
 	n := c.Clone()
 	n.Metadata = userMetadata(c.Metadata)
-	utc(n.OptStartTime)
-	utc(n.PauseUntil)
+	convertToUTC(n.OptStartTime)
+	convertToUTC(n.PauseUntil)
 	n.BackOff = nilIfEmpty(n.BackOff)
 	n.FilterSubjects = nilIfEmpty(n.FilterSubjects)
 	n.PriorityGroups = nilIfEmpty(n.PriorityGroups)
 	return n
 }
 
-func utc(t *time.Time) {
+func convertToUTC(t *time.Time) {
 	if t != nil {
 		*t = t.UTC()
 	}

@@ -33,8 +33,8 @@ type consumerCheck struct {
 func CheckConsumerConfig(cfg *ConsumerConfig, env *ConsumerEnv) (*ConsumerConfig, *Error) {
 	c := consumerCheck{cfg: cfg.Clone(), env: env}
 	steps := [...]func() *Error{
-		c.negatives, c.defaults, c.names, c.replicas, c.policies, c.ackFlowControl, c.backoff,
-		c.push, c.pull, c.limits, c.direct, c.filters, c.start, c.sampling, c.rest, c.priority, c.holdfast,
+		c.clampNegatives, c.applyDefaults, c.checkNames, c.checkReplicas, c.checkPolicies, c.checkAckFlowControl, c.checkBackoffAndDescription,
+		c.checkPush, c.checkPull, c.checkLimits, c.checkDirect, c.checkFilters, c.checkStartPosition, c.checkSampling, c.checkRemainingFields, c.checkPriorityGroups, c.checkJobSettings,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -49,8 +49,8 @@ func CheckConsumerConfig(cfg *ConsumerConfig, env *ConsumerEnv) (*ConsumerConfig
 	return c.cfg, nil
 }
 
-// negatives turns what is below its least value into it.
-func (c *consumerCheck) negatives() *Error {
+// clampNegatives turns what is below its least value into it.
+func (c *consumerCheck) clampNegatives() *Error {
 	cfg := c.cfg
 	if cfg.MaxDeliver < -1 {
 		if c.env.Pedantic {
@@ -61,7 +61,7 @@ func (c *consumerCheck) negatives() *Error {
 	if cfg.MaxDeliver == 0 {
 		cfg.MaxDeliver = -1
 	}
-	if err := notNegative(&cfg.MaxWaiting, "max_waiting", c.env.Pedantic); err != nil {
+	if err := clampNegative(&cfg.MaxWaiting, "max_waiting", c.env.Pedantic); err != nil {
 		return err
 	}
 	if cfg.MaxAckPending < -1 {
@@ -70,28 +70,28 @@ func (c *consumerCheck) negatives() *Error {
 		}
 		cfg.MaxAckPending = -1
 	}
-	if err := notNegative(&cfg.MaxRequestBatch, "max_batch", c.env.Pedantic); err != nil {
+	if err := clampNegative(&cfg.MaxRequestBatch, "max_batch", c.env.Pedantic); err != nil {
 		return err
 	}
-	if err := notNegative(&cfg.MaxRequestExpires, "max_expires", c.env.Pedantic); err != nil {
+	if err := clampNegative(&cfg.MaxRequestExpires, "max_expires", c.env.Pedantic); err != nil {
 		return err
 	}
-	if err := notNegative(&cfg.MaxRequestMaxBytes, "max_bytes", c.env.Pedantic); err != nil {
+	if err := clampNegative(&cfg.MaxRequestMaxBytes, "max_bytes", c.env.Pedantic); err != nil {
 		return err
 	}
-	if err := notNegative(&cfg.Heartbeat, "idle_heartbeat", c.env.Pedantic); err != nil {
+	if err := clampNegative(&cfg.Heartbeat, "idle_heartbeat", c.env.Pedantic); err != nil {
 		return err
 	}
-	if err := notNegative(&cfg.InactiveThreshold, "inactive_threshold", c.env.Pedantic); err != nil {
+	if err := clampNegative(&cfg.InactiveThreshold, "inactive_threshold", c.env.Pedantic); err != nil {
 		return err
 	}
-	return notNegative(&cfg.PinnedTTL, "priority_timeout", c.env.Pedantic)
+	return clampNegative(&cfg.PinnedTTL, "priority_timeout", c.env.Pedantic)
 }
 
-// notNegative turns a negative value into 0.
+// clampNegative turns a negative value into 0.
 //
 //nolint:revive // flag-parameter: the request's own flag.
-func notNegative[T int | time.Duration](v *T, name string, pedantic bool) *Error {
+func clampNegative[T int | time.Duration](v *T, name string, pedantic bool) *Error {
 	if *v < 0 && pedantic {
 		return ErrPedantic(name + " must not be negative")
 	}
@@ -99,7 +99,7 @@ func notNegative[T int | time.Duration](v *T, name string, pedantic bool) *Error
 	return nil
 }
 
-func (c *consumerCheck) defaults() *Error {
+func (c *consumerCheck) applyDefaults() *Error {
 	cfg := c.cfg
 	if !cfg.IsPush() && cfg.MaxWaiting == 0 {
 		cfg.MaxWaiting = DefaultMaxWaiting
@@ -113,16 +113,16 @@ func (c *consumerCheck) defaults() *Error {
 		}
 		cfg.AckWait = cfg.BackOff[0]
 	}
-	if err := c.streamDefaults(); err != nil {
+	if err := c.applyStreamDefaults(); err != nil {
 		return err
 	}
 	if cfg.MaxAckPending == 0 && cfg.AckPolicy != AckNone {
-		cfg.MaxAckPending = leastLimit(DefaultMaxAckPending, c.env.MaxAckPending, c.env.AccountMaxAckPending)
+		cfg.MaxAckPending = lowestLimit(DefaultMaxAckPending, c.env.MaxAckPending, c.env.AccountMaxAckPending)
 	}
-	return c.policyDefaults()
+	return c.applyPolicyDefaults()
 }
 
-func (c *consumerCheck) policyDefaults() *Error {
+func (c *consumerCheck) applyPolicyDefaults() *Error {
 	cfg := c.cfg
 	if !cfg.IsPush() && cfg.MaxRequestBatch == 0 && c.env.MaxRequestBatch > 0 {
 		if c.env.Pedantic {
@@ -140,7 +140,7 @@ func (c *consumerCheck) policyDefaults() *Error {
 	return nil
 }
 
-func (c *consumerCheck) streamDefaults() *Error {
+func (c *consumerCheck) applyStreamDefaults() *Error {
 	cfg, limits := c.cfg, c.env.Stream.ConsumerLimits
 	if cfg.MaxAckPending == 0 {
 		if c.env.Pedantic && limits.MaxAckPending > 0 {
@@ -157,8 +157,8 @@ func (c *consumerCheck) streamDefaults() *Error {
 	return nil
 }
 
-// leastLimit returns the least of n and the limits that are set.
-func leastLimit(n int, limits ...int) int {
+// lowestLimit returns the least of n and the limits that are set.
+func lowestLimit(n int, limits ...int) int {
 	for _, l := range limits {
 		if l > 0 && l < n {
 			n = l
@@ -167,7 +167,7 @@ func leastLimit(n int, limits ...int) int {
 	return n
 }
 
-func (c *consumerCheck) names() *Error {
+func (c *consumerCheck) checkNames() *Error {
 	if c.cfg.Name != "" && !ValidName(c.cfg.Name) {
 		return ErrInvalidConfig(`consumer name can not contain '.', '*', '>', '\', '/'`)
 	}
@@ -177,7 +177,7 @@ func (c *consumerCheck) names() *Error {
 	return nil
 }
 
-func (c *consumerCheck) replicas() *Error {
+func (c *consumerCheck) checkReplicas() *Error {
 	switch n, s := c.cfg.Replicas, c.env.Stream; {
 	case n > 0 && n > s.Replicas:
 		return NewError(CodeConsumerReplicasExceedsStream)
@@ -189,7 +189,7 @@ func (c *consumerCheck) replicas() *Error {
 	return nil
 }
 
-func (c *consumerCheck) policies() *Error {
+func (c *consumerCheck) checkPolicies() *Error {
 	if c.cfg.AckPolicy > AckFlowControl {
 		return NewError(CodeConsumerAckPolicyInvalid)
 	}
@@ -207,7 +207,7 @@ func (c *consumerCheck) policies() *Error {
 	return nil
 }
 
-func (c *consumerCheck) ackFlowControl() *Error {
+func (c *consumerCheck) checkAckFlowControl() *Error {
 	switch cfg := c.cfg; {
 	case cfg.AckPolicy != AckFlowControl:
 	case !cfg.IsPush():
@@ -226,7 +226,7 @@ func (c *consumerCheck) ackFlowControl() *Error {
 	return nil
 }
 
-func (c *consumerCheck) backoff() *Error {
+func (c *consumerCheck) checkBackoffAndDescription() *Error {
 	if err := checkBackoff(c.cfg); err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func checkBackoff(cfg *ConsumerConfig) *Error {
 	return nil
 }
 
-func (c *consumerCheck) push() *Error {
+func (c *consumerCheck) checkPush() *Error {
 	cfg := c.cfg
 	if !cfg.IsPush() {
 		return nil
@@ -251,7 +251,7 @@ func (c *consumerCheck) push() *Error {
 	if HasWildcards(cfg.DeliverSubject) {
 		return NewError(CodeConsumerDeliverToWildcards)
 	}
-	if !ValidSubject(cfg.DeliverSubject) || reservedDestination(cfg.DeliverSubject) {
+	if !ValidSubject(cfg.DeliverSubject) || isReservedDestination(cfg.DeliverSubject) {
 		return NewError(CodeConsumerInvalidDeliverSubject)
 	}
 	for _, s := range c.env.Stream.Subjects {
@@ -270,9 +270,9 @@ func (c *consumerCheck) push() *Error {
 	return nil
 }
 
-// reservedDestination reports whether messages to a subject would do something to the server:
+// isReservedDestination reports whether messages to a subject would do something to the server:
 // service replies, gateway routes and JetStream's own subjects.
-func reservedDestination(s string) bool {
+func isReservedDestination(s string) bool {
 	if strings.HasPrefix(s, "_R_.") || strings.HasPrefix(s, "_GR_.") || strings.HasPrefix(s, "$GR.") {
 		return true
 	}
@@ -286,7 +286,7 @@ func reservedDestination(s string) bool {
 	return Token(s, 2) == "API"
 }
 
-func (c *consumerCheck) pull() *Error {
+func (c *consumerCheck) checkPull() *Error {
 	cfg := c.cfg
 	if cfg.IsPush() {
 		return nil
@@ -308,7 +308,7 @@ func (c *consumerCheck) pull() *Error {
 	return nil
 }
 
-func (c *consumerCheck) limits() *Error {
+func (c *consumerCheck) checkLimits() *Error {
 	limits := c.env.Stream.ConsumerLimits
 	for _, l := range [...]int{c.env.MaxAckPending, c.env.AccountMaxAckPending, limits.MaxAckPending} {
 		if l > 0 && c.cfg.MaxAckPending > l {
@@ -321,7 +321,7 @@ func (c *consumerCheck) limits() *Error {
 	return nil
 }
 
-func (c *consumerCheck) direct() *Error {
+func (c *consumerCheck) checkDirect() *Error {
 	switch {
 	case !c.cfg.Direct:
 	case !c.cfg.IsPush():
@@ -332,7 +332,7 @@ func (c *consumerCheck) direct() *Error {
 	return nil
 }
 
-func (c *consumerCheck) filters() *Error {
+func (c *consumerCheck) checkFilters() *Error {
 	cfg := c.cfg
 	if cfg.FilterSubject != "" && len(cfg.FilterSubjects) > 0 {
 		return NewError(CodeConsumerDuplicateFilterSubjects)
@@ -354,7 +354,7 @@ func (c *consumerCheck) filters() *Error {
 	return nil
 }
 
-func (c *consumerCheck) rest() *Error {
+func (c *consumerCheck) checkRemainingFields() *Error {
 	switch cfg := c.cfg; {
 	case cfg.FlowControl && cfg.Heartbeat == 0:
 		return NewError(CodeConsumerWithFlowControlNeedsHeartbeats)
@@ -366,7 +366,7 @@ func (c *consumerCheck) rest() *Error {
 	return nil
 }
 
-func (c *consumerCheck) priority() *Error {
+func (c *consumerCheck) checkPriorityGroups() *Error {
 	cfg := c.cfg
 	if cfg.PriorityPolicy == PriorityNone {
 		if len(cfg.PriorityGroups) > 0 {

@@ -28,5 +28,5 @@ func goSyntax(text string, d time.Duration) string {
 	return text
 }
 
-// compact spells a duration as release 0.3.0 reads it.
-func compact(text string, _ time.Duration) string { return duration.Compact(text) }
+// compactSyntax spells a duration as release 0.3.0 reads it.
+func compactSyntax(text string, _ time.Duration) string { return duration.Compact(text) }

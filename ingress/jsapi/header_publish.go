@@ -65,15 +65,15 @@ func (h *PublishHeaders) Parse(hdr []byte) {
 		if colon < 0 {
 			continue
 		}
-		field := h.field(line[:colon])
+		field := h.fieldFor(line[:colon])
 		if field != nil && *field == nil {
 			*field = slices.Clip(trimSpaces(line[colon+1:]))
 		}
 	}
 }
 
-// field returns where the value of key goes, nil for a key without meaning.
-func (h *PublishHeaders) field(key []byte) *[]byte {
+// fieldFor returns where the value of key goes, nil for a key without meaning.
+func (h *PublishHeaders) fieldFor(key []byte) *[]byte {
 	switch string(key) {
 	case HdrMsgID:
 		return &h.MsgID
@@ -97,10 +97,10 @@ func (h *PublishHeaders) field(key []byte) *[]byte {
 	case HdrBatchCommit:
 		return &h.BatchCommit
 	}
-	return h.rareField(key)
+	return h.rareFieldFor(key)
 }
 
-func (h *PublishHeaders) rareField(key []byte) *[]byte {
+func (h *PublishHeaders) rareFieldFor(key []byte) *[]byte {
 	switch string(key) {
 	case HdrExpectedStream:
 		return &h.ExpectedStream

@@ -99,7 +99,9 @@ type AckLevels struct {
 
 // StreamAckLevels reads the levels of a stored stream. Unknown holdfast.* keys, unknown values, and
 // settings that no publish could satisfy are 10052, with what is accepted in the text.
-func StreamAckLevels(cfg *StreamConfig) (AckLevels, *Error) { return ackLevels(cfg, cfg.Metadata) }
+func StreamAckLevels(cfg *StreamConfig) (AckLevels, *Error) {
+	return readLevelsWithInherited(cfg, cfg.Metadata)
+}
 
 func isHoldfastKey(key string) bool {
 	return len(key) >= len(MetaHoldfast) && strings.EqualFold(key[:len(MetaHoldfast)], MetaHoldfast)
@@ -109,21 +111,21 @@ func isAckKey(key string) bool {
 	return strings.EqualFold(key, MetaAck) || strings.EqualFold(key, MetaMinAck)
 }
 
-// inherited reports whether stored has an entry that version 0.1.0 accepted unchecked, because it
+// isInherited reports whether stored has an entry that version 0.1.0 accepted unchecked, because it
 // knew the prefix only in lower case. Such an entry never makes a configuration invalid.
-func inherited(stored map[string]string, key, value string) bool {
+func isInherited(stored map[string]string, key, value string) bool {
 	old, ok := stored[key]
 	return ok && old == value && !strings.HasPrefix(key, MetaHoldfast)
 }
 
-// ackLevels reads the levels of cfg, which replaces a configuration with the metadata stored.
+// readLevelsWithInherited reads the levels of cfg, which replaces a configuration with the metadata stored.
 // Inherited entries take effect unless they are invalid or contradict the others.
-func ackLevels(cfg *StreamConfig, stored map[string]string) (AckLevels, *Error) {
+func readLevelsWithInherited(cfg *StreamConfig, stored map[string]string) (AckLevels, *Error) {
 	levels, err := readAckLevels(cfg, func(key, value string) bool {
-		return inherited(stored, key, value) && (!isAckKey(key) || lookupAckLevel(value) == LevelUnset)
+		return isInherited(stored, key, value) && (!isAckKey(key) || lookupAckLevel(value) == LevelUnset)
 	})
 	if err != nil {
-		return readAckLevels(cfg, func(key, value string) bool { return inherited(stored, key, value) })
+		return readAckLevels(cfg, func(key, value string) bool { return isInherited(stored, key, value) })
 	}
 	return levels, nil
 }
@@ -132,7 +134,7 @@ func ackLevels(cfg *StreamConfig, stored map[string]string) (AckLevels, *Error) 
 // the only form that a leader of version 0.1.0 enforces.
 func lowerHoldfastMetadata(metadata, stored map[string]string) {
 	for _, key := range slices.Collect(maps.Keys(metadata)) {
-		if value := metadata[key]; isAckKey(key) && !inherited(stored, key, value) {
+		if value := metadata[key]; isAckKey(key) && !isInherited(stored, key, value) {
 			delete(metadata, key)
 			metadata[strings.ToLower(key)] = strings.ToLower(value)
 		}
@@ -189,20 +191,20 @@ func quorumOnlyKind(cfg *StreamConfig) string {
 //
 //nolint:revive // flag-parameter: needQuorum is a fact about the message, not a mode.
 func (l AckLevels) Resolve(asked []byte, floor AckLevel, needQuorum bool) (AckLevel, *Error) {
-	least := max(l.Floor, floor, LevelNone)
+	weakest := max(l.Floor, floor, LevelNone)
 	if needQuorum || l.QuorumOnly {
-		least = LevelQuorum
+		weakest = LevelQuorum
 	}
 	if len(asked) == 0 {
-		return max(l.Default, least), nil
+		return max(l.Default, weakest), nil
 	}
 	level, err := ParseAckLevel(asked)
 	if err != nil {
 		return LevelUnset, WithText(CodeBadRequest, HdrHoldfastAck+": "+err.Error())
 	}
-	if level < least {
+	if level < weakest {
 		return LevelUnset, WithText(CodeBadRequest, fmt.Sprintf(
-			"%s: level %q is weaker than the %q that this message needs", HdrHoldfastAck, level, least))
+			"%s: level %q is weaker than the %q that this message needs", HdrHoldfastAck, level, weakest))
 	}
 	return level, nil
 }

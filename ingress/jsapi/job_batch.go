@@ -42,7 +42,7 @@ const (
 
 // BatchLimits returns MetaBatchKeep and MetaMaxBatches of a validated job queue, or their defaults.
 func (c *StreamConfig) BatchLimits() (keep time.Duration, most int) {
-	return cmp.Or(readSetting(c.Metadata, MetaBatchKeep).span, DefaultBatchKeep),
+	return cmp.Or(readSetting(c.Metadata, MetaBatchKeep).duration, DefaultBatchKeep),
 		cmp.Or(readSetting(c.Metadata, MetaMaxBatches).count, DefaultMaxBatches)
 }
 

@@ -38,20 +38,20 @@ const (
 var jobSettings = []jobSetting{
 	{MetaJobs, onQueue | fixed | anyCase, 3, "a job queue (" + MetaJobs + ")", oneOf("true"), `"true"; a plain stream leaves the key out`},
 	{MetaKeyFrom, onQueue | fixed | anyCase, 0, "", oneOf("subject"), `"subject"`},
-	{MetaTenantToken, onQueue | fixed, 0, "", number(1, 16), "a number from 1 to 16"},
-	{MetaMaxPriority, onQueue, 0, "", number(DefaultJobPriority, MaxJobPriority), "a number from 4 to 9"},
-	{MetaDeadLetter, onQueue, 0, "", streamName, "the name of a stream"},
-	{MetaHistory, onQueue | fixedOnceSet, JobControlLevel, "job history (" + MetaHistory + ")", streamName, "the name of a stream"},
-	{MetaBatchKeep, onQueue, WorkflowLevel, "", span(MinBatchKeep, compact), "a duration from 1m to 8784h, such as 24h"},
-	{MetaMaxBatches, onQueue, WorkflowLevel, "", number(1, 1_000_000_000), "a number from 1 to 1000000000"},
+	{MetaTenantToken, onQueue | fixed, 0, "", numberBetween(1, 16), "a number from 1 to 16"},
+	{MetaMaxPriority, onQueue, 0, "", numberBetween(DefaultJobPriority, MaxJobPriority), "a number from 4 to 9"},
+	{MetaDeadLetter, onQueue, 0, "", parseStreamName, "the name of a stream"},
+	{MetaHistory, onQueue | fixedOnceSet, JobControlLevel, "job history (" + MetaHistory + ")", parseStreamName, "the name of a stream"},
+	{MetaBatchKeep, onQueue, WorkflowLevel, "", durationFrom(MinBatchKeep, compactSyntax), "a duration from 1m to 8784h, such as 24h"},
+	{MetaMaxBatches, onQueue, WorkflowLevel, "", numberBetween(1, 1_000_000_000), "a number from 1 to 1000000000"},
 	{MetaKeyPriority, onQueue | anyCase, 11, "", oneOf("true", "false"), `"true" or "false"`},
-	{MetaDeadLetterFor, onPairedStream | fixed, 3, "a dead-letter stream (" + MetaDeadLetterFor + ")", streamName, "the name of a stream"},
-	{MetaHistoryFor, onPairedStream | fixed, JobControlLevel, "a history stream (" + MetaHistoryFor + ")", streamName, "the name of a stream"},
-	{MetaRetryBase, onConsumer, 0, "", span(0, goSyntax), "a duration from 0s to 8784h, such as 90s"},
-	{MetaRetryMax, onConsumer, 0, "", span(0, goSyntax), "a duration from 0s to 8784h, such as 90s"},
-	{MetaTenantMaxRunning, onConsumer, 0, "", number(1, 1_000_000), "a number from 1 to 1000000"},
-	{MetaRate, onConsumer, 0, "", rate(goSyntax), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
-	{MetaTenantRate, onConsumer, WorkflowLevel, "", rate(compact), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
+	{MetaDeadLetterFor, onPairedStream | fixed, 3, "a dead-letter stream (" + MetaDeadLetterFor + ")", parseStreamName, "the name of a stream"},
+	{MetaHistoryFor, onPairedStream | fixed, JobControlLevel, "a history stream (" + MetaHistoryFor + ")", parseStreamName, "the name of a stream"},
+	{MetaRetryBase, onConsumer, 0, "", durationFrom(0, goSyntax), "a duration from 0s to 8784h, such as 90s"},
+	{MetaRetryMax, onConsumer, 0, "", durationFrom(0, goSyntax), "a duration from 0s to 8784h, such as 90s"},
+	{MetaTenantMaxRunning, onConsumer, 0, "", numberBetween(1, 1_000_000), "a number from 1 to 1000000"},
+	{MetaRate, onConsumer, 0, "", countPerPeriod(goSyntax), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
+	{MetaTenantRate, onConsumer, WorkflowLevel, "", countPerPeriod(compactSyntax), "count/period, such as 100/1s, with a count from 1 to 1000000 and a period from 1s to 24h"},
 	{MetaService, onConsumer | fixed, 11, "", oneOf("true"), `"true"`},
 	{MetaASCIIHeaders, onConsumer | anyCase, 12, "", oneOf("true", "false"), `"true" or "false"`},
 }
@@ -78,12 +78,12 @@ const (
 type settingParser func(text string) (v settingValue, valid bool)
 
 type settingValue struct {
-	stored string // the spelling to store
-	count  int
-	span   time.Duration
+	stored   string // the spelling to store
+	count    int
+	duration time.Duration
 }
 
-func streamName(s string) (settingValue, bool) {
+func parseStreamName(s string) (settingValue, bool) {
 	return settingValue{stored: s}, ValidName(s) && len(s) <= MaxNameLen
 }
 
@@ -93,24 +93,24 @@ func oneOf(words ...string) settingParser {
 	}
 }
 
-func number(lowest, highest int) settingParser {
+func numberBetween(lowest, highest int) settingParser {
 	return func(text string) (settingValue, bool) {
 		n, err := strconv.ParseUint(text, 10, 31)
 		return settingValue{stored: text, count: int(n)}, err == nil && int(n) >= lowest && int(n) <= highest
 	}
 }
 
-func span(shortest time.Duration, spell func(string, time.Duration) string) settingParser {
+func durationFrom(shortest time.Duration, spell func(string, time.Duration) string) settingParser {
 	return func(text string) (settingValue, bool) {
 		d, err := ParseDuration(text)
-		return settingValue{stored: spell(text, d), span: d}, err == nil && d >= shortest && d <= MaxJobDelay
+		return settingValue{stored: spell(text, d), duration: d}, err == nil && d >= shortest && d <= MaxJobDelay
 	}
 }
 
-func rate(spell func(string, time.Duration) string) settingParser {
+func countPerPeriod(spell func(string, time.Duration) string) settingParser {
 	return func(text string) (settingValue, bool) {
 		count, period, _ := strings.Cut(text, "/")
-		v, valid := number(1, 1_000_000)(count)
+		v, valid := numberBetween(1, 1_000_000)(count)
 		d, err := ParseDuration(period)
 		if err != nil && len(duration.Compact(period)) == 1 { // a unit alone means one of it
 			d, err = ParseDuration("1" + period)

@@ -86,14 +86,14 @@ func (c *ConsumerConfig) JobConsumer() JobConsumer {
 	all, tenant := readSetting(c.Metadata, MetaRate), readSetting(c.Metadata, MetaTenantRate)
 	j := JobConsumer{
 		RetryMax: defaultRetryMax, TenantMaxRunning: readSetting(c.Metadata, MetaTenantMaxRunning).count,
-		RateCount: all.count, RatePeriod: all.span, TenantRateCount: tenant.count, TenantRatePeriod: tenant.span,
+		RateCount: all.count, RatePeriod: all.duration, TenantRateCount: tenant.count, TenantRatePeriod: tenant.duration,
 	}
 	if v := readSetting(c.Metadata, MetaRetryMax); v.stored != "" {
-		j.RetryMax = v.span
+		j.RetryMax = v.duration
 	}
 	j.RetryBase = min(defaultRetryBase, j.RetryMax)
-	if v := readSetting(c.Metadata, MetaRetryBase); v.stored != "" && v.span <= j.RetryMax {
-		j.RetryBase = v.span
+	if v := readSetting(c.Metadata, MetaRetryBase); v.stored != "" && v.duration <= j.RetryMax {
+		j.RetryBase = v.duration
 	}
 	return j
 }

@@ -13,7 +13,7 @@ func lowerJobKeys(kind string, metadata, stored map[string]string, known []strin
 	lowered := make(map[string]string)
 	for _, key := range slices.Sorted(maps.Keys(metadata)) {
 		value, lower := metadata[key], strings.ToLower(key)
-		if !slices.Contains(known, lower) || !isHoldfastKey(key) || inherited(stored, key, value) {
+		if !slices.Contains(known, lower) || !isHoldfastKey(key) || isInherited(stored, key, value) {
 			continue
 		}
 		if slices.Contains(jobKeys(anyCase), lower) {
@@ -31,9 +31,9 @@ func lowerJobKeys(kind string, metadata, stored map[string]string, known []strin
 }
 
 // checkJobValues validates the settings that belong on a stream or a consumer, and rewrites them to their stored spelling.
-func checkJobValues(kind string, metadata map[string]string, on int) *Error {
+func checkJobValues(kind string, metadata map[string]string, traits int) *Error {
 	for _, s := range jobSettings {
-		if text, set := metadata[s.key]; set && s.traits&on != 0 {
+		if text, set := metadata[s.key]; set && s.traits&traits != 0 {
 			v, valid := s.parse(text)
 			if !valid {
 				return ErrInvalidConfig(fmt.Sprintf("%s metadata %q: invalid value %.64q, accepted is %s",
@@ -45,23 +45,23 @@ func checkJobValues(kind string, metadata map[string]string, on int) *Error {
 	return nil
 }
 
-// rule is a setting that a kind of stream or consumer cannot have.
-type rule struct {
-	broken bool
-	text   string
+// settingRule is a setting that a kind of stream or consumer cannot have.
+type settingRule struct {
+	violated bool
+	text     string
 }
 
-func firstBroken(subject string, rules []rule) *Error {
+func firstViolation(subject string, rules []settingRule) *Error {
 	for _, r := range rules {
-		if r.broken {
+		if r.violated {
 			return ErrInvalidConfig(subject + " " + r.text)
 		}
 	}
 	return nil
 }
 
-// jobs validates the metadata of job queues and their paired streams, and the settings that it rules out.
-func (c *streamCheck) jobs() *Error {
+// checkJobSettings validates the metadata of job queues and their paired streams, and the settings that it rules out.
+func (c *streamCheck) checkJobSettings() *Error {
 	cfg := c.cfg
 	if err := lowerJobKeys("stream", cfg.Metadata, c.env.StoredMetadata, jobKeys(onStream)); err != nil {
 		return err
@@ -88,7 +88,7 @@ func (c *streamCheck) jobs() *Error {
 }
 
 func checkJobQueue(cfg *StreamConfig) *Error {
-	return firstBroken("a job queue ("+MetaJobs+")", []rule{
+	return firstViolation("a job queue ("+MetaJobs+")", []settingRule{
 		{cfg.DeadLetterFor() != "", "can not be a dead-letter stream (" + MetaDeadLetterFor + ")"},
 		{cfg.HistoryFor() != "", "can not be a history stream (" + MetaHistoryFor + ")"},
 		{cfg.Retention != WorkQueuePolicy, "needs retention workqueue"},
@@ -104,7 +104,7 @@ func checkJobQueue(cfg *StreamConfig) *Error {
 }
 
 func checkDeadLetterStream(cfg *StreamConfig) *Error {
-	return firstBroken("a dead-letter stream ("+MetaDeadLetterFor+")", append([]rule{
+	return firstViolation("a dead-letter stream ("+MetaDeadLetterFor+")", append([]settingRule{
 		{cfg.DeadLetterFor() == cfg.Name, "must name a job queue, not itself"},
 		{cfg.Retention == InterestPolicy, "needs retention limits or workqueue"},
 		{cfg.MaxMsgSize > 0, "can not have max_msg_size; set it on the job queue"},
@@ -112,7 +112,7 @@ func checkDeadLetterStream(cfg *StreamConfig) *Error {
 }
 
 func checkHistoryStream(cfg *StreamConfig) *Error {
-	return firstBroken("a history stream ("+MetaHistoryFor+")", append([]rule{
+	return firstViolation("a history stream ("+MetaHistoryFor+")", append([]settingRule{
 		{cfg.HistoryFor() == cfg.Name, "must name a job queue, not itself"},
 		{cfg.DeadLetterFor() != "", "can not be a dead-letter stream (" + MetaDeadLetterFor + ")"},
 		{cfg.Retention != LimitsPolicy, "needs retention limits"},
@@ -122,10 +122,10 @@ func checkHistoryStream(cfg *StreamConfig) *Error {
 }
 
 // pairedStreamRules returns the rules of a stream to which only its job queue writes. contents names its messages.
-func pairedStreamRules(cfg *StreamConfig, contents string) []rule {
+func pairedStreamRules(cfg *StreamConfig, contents string) []settingRule {
 	uninterpreted := ", because the headers of " + contents + " are not interpreted"
 	unpublished := ", because " + contents + " keep their subject and are not published"
-	return []rule{
+	return []settingRule{
 		{cfg.Mirror != nil, "can not have a mirror"},
 		{len(cfg.Sources) > 0, "can not have sources"},
 		{cfg.MaxMsgsPer > 0, "can not have max_msgs_per_subject; use max_msgs or max_bytes"},
@@ -139,14 +139,14 @@ func pairedStreamRules(cfg *StreamConfig, contents string) []rule {
 }
 
 // checkFixedJobKeys rejects an update that adds, changes or drops a key that stored messages depend on.
-func checkFixedJobKeys(old, n *StreamConfig) *Error {
-	key := changedFixedKey(onStream, old.Metadata, n.Metadata)
-	text := fmt.Sprintf(update+"add metadata %q, which is accepted only for a new stream", key)
+func checkFixedJobKeys(old, updated *StreamConfig) *Error {
+	key := changedFixedKey(onStream, old.Metadata, updated.Metadata)
+	text := fmt.Sprintf(textUpdateCannot+"add metadata %q, which is accepted only for a new stream", key)
 	switch was := old.Metadata[key]; {
 	case key == "":
 		return nil
 	case was != "":
-		text = fmt.Sprintf(update+"change or remove metadata %q, accepted is %q", key, was)
+		text = fmt.Sprintf(textUpdateCannot+"change or remove metadata %q, accepted is %q", key, was)
 	case key == MetaJobs:
 		text += `; "holdfast import --job-queue" copies a JetStream work queue into a new job queue`
 	}
@@ -154,18 +154,18 @@ func checkFixedJobKeys(old, n *StreamConfig) *Error {
 }
 
 // changedFixedKey returns the key of the first setting that differs although no update may change it, or "".
-func changedFixedKey(on int, old, n map[string]string) string {
+func changedFixedKey(traits int, old, updated map[string]string) string {
 	for _, s := range jobSettings {
 		isFixed := s.traits&fixed != 0 || s.traits&fixedOnceSet != 0 && old[s.key] != ""
-		if isFixed && s.traits&on != 0 && old[s.key] != n[s.key] {
+		if isFixed && s.traits&traits != 0 && old[s.key] != updated[s.key] {
 			return s.key
 		}
 	}
 	return ""
 }
 
-// holdfast validates a consumer's holdfast.* metadata, and the settings that a job queue rules out.
-func (c *consumerCheck) holdfast() *Error {
+// checkJobSettings validates a consumer's holdfast.* metadata, and the settings that a job queue rules out.
+func (c *consumerCheck) checkJobSettings() *Error {
 	cfg, stored := c.cfg, c.env.StoredMetadata
 	if err := lowerJobKeys("consumer", cfg.Metadata, stored, jobKeys(onConsumer)); err != nil {
 		return err
@@ -173,7 +173,7 @@ func (c *consumerCheck) holdfast() *Error {
 	for _, key := range slices.Sorted(maps.Keys(cfg.Metadata)) {
 		var problem string
 		switch {
-		case !isHoldfastKey(key) || inherited(stored, key, cfg.Metadata[key]):
+		case !isHoldfastKey(key) || isInherited(stored, key, cfg.Metadata[key]):
 			continue
 		case slices.Contains(jobKeys(onStream), strings.ToLower(key)):
 			problem = "accepted only on a stream"
@@ -196,11 +196,11 @@ func checkJobConsumer(cfg *ConsumerConfig) *Error {
 	if err := checkJobValues("consumer", cfg.Metadata, onConsumer); err != nil {
 		return err
 	}
-	if longest := cfg.JobConsumer().RetryMax; readSetting(cfg.Metadata, MetaRetryBase).span > longest {
+	if longest := cfg.JobConsumer().RetryMax; readSetting(cfg.Metadata, MetaRetryBase).duration > longest {
 		return ErrInvalidConfig(fmt.Sprintf("consumer metadata %q: invalid value %.64q, accepted is 0s to %s, which is %s",
 			MetaRetryBase, cfg.Metadata[MetaRetryBase], MetaRetryMax, longest))
 	}
-	return firstBroken("a consumer of a job queue", []rule{
+	return firstViolation("a consumer of a job queue", []settingRule{
 		{cfg.IsService() && len(cfg.Filters()) == 0, "needs filter subjects to be a service (" + MetaService + ")"},
 		{cfg.IsPush(), "must be a pull consumer; remove deliver_subject"},
 		{!cfg.IsDurable(), "must be durable; set durable_name"},
@@ -211,13 +211,13 @@ func checkJobConsumer(cfg *ConsumerConfig) *Error {
 }
 
 // CheckJobConsumerUpdate rejects a change of the filters if stream is a job queue, except that a service may add some.
-func CheckJobConsumerUpdate(stream *StreamConfig, old, n *ConsumerConfig) *Error {
-	before, after := old.Filters(), slices.Sorted(slices.Values(n.Filters()))
+func CheckJobConsumerUpdate(stream *StreamConfig, old, updated *ConsumerConfig) *Error {
+	before, after := old.Filters(), slices.Sorted(slices.Values(updated.Filters()))
 	removed := slices.ContainsFunc(before, func(filter string) bool {
 		_, kept := slices.BinarySearch(after, filter)
 		return !kept
 	})
-	switch key := changedFixedKey(onConsumer, old.Metadata, n.Metadata); {
+	switch key := changedFixedKey(onConsumer, old.Metadata, updated.Metadata); {
 	case !stream.IsJobQueue():
 	case key != "":
 		return ErrInvalidConfig(fmt.Sprintf("consumer metadata %q can not change; delete the consumer first", key))

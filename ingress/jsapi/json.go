@@ -18,7 +18,7 @@ func appendJSONString(dst []byte, s string) []byte {
 	for i := 0; i < len(s); {
 		c := s[i]
 		if c < utf8.RuneSelf {
-			if jsonPlain(c) {
+			if needsNoEscape(c) {
 				i++
 				continue
 			}
@@ -46,8 +46,8 @@ func appendJSONString(dst []byte, s string) []byte {
 	return append(dst, '"')
 }
 
-// jsonPlain reports whether an ASCII byte stands for itself in a JSON string.
-func jsonPlain(c byte) bool {
+// needsNoEscape reports whether an ASCII byte stands for itself in a JSON string.
+func needsNoEscape(c byte) bool {
 	return c >= ' ' && c != '"' && c != '\\' && c != '<' && c != '>' && c != '&'
 }
 

@@ -85,10 +85,10 @@ const (
 )
 
 type verbRow struct {
-	verb Verb
-	args verbArgs
-	name string // Subject below the prefix.
-	kind string // Type of the JSON response; empty when the answer is not JSON.
+	verb         Verb
+	args         verbArgs
+	name         string // Subject below the prefix.
+	responseKind string // Type of the JSON response; empty when the answer is not JSON.
 }
 
 // verbRows is indexed by Verb; the two verbs that come once per message are first.
@@ -147,7 +147,7 @@ var verbRows = [...]verbRow{
 	{VerbJobConfigure, argsStream, "JOB.CONFIGURE", "job_configure"},
 }
 
-func (v Verb) row() *verbRow {
+func (v Verb) tableRow() *verbRow {
 	if int(v) >= len(verbRows) {
 		v = VerbUnknown
 	}
@@ -156,7 +156,7 @@ func (v Verb) row() *verbRow {
 
 // String returns the verb's subject below the prefix, "unknown" for VerbUnknown.
 func (v Verb) String() string {
-	if name := v.row().name; name != "" {
+	if name := v.tableRow().name; name != "" {
 		return name
 	}
 	return "unknown"
@@ -173,7 +173,7 @@ const typePrefix = "io.nats.jetstream.api.v1."
 // ResponseType returns the "type" of the verb's JSON response. It is empty for MSG.NEXT and
 // DIRECT.GET, whose answers are messages.
 func (v Verb) ResponseType() string {
-	if kind := v.row().kind; kind != "" {
+	if kind := v.tableRow().responseKind; kind != "" {
 		return typePrefix + kind + "_response"
 	}
 	return ""
@@ -226,7 +226,7 @@ func (r *verbRow) parseArgs(args string) (Request, bool) {
 	var rest string
 	var more bool
 	req.Stream, rest, more = strings.Cut(args, ".")
-	if req.Stream == "" || more && emptyToken(rest) {
+	if req.Stream == "" || more && hasEmptyToken(rest) {
 		return Request{}, false
 	}
 	switch r.args {
@@ -244,8 +244,8 @@ func (r *verbRow) parseArgs(args string) (Request, bool) {
 	}
 }
 
-// emptyToken reports whether some token of s is empty.
-func emptyToken(s string) bool {
+// hasEmptyToken reports whether some token of s is empty.
+func hasEmptyToken(s string) bool {
 	return s == "" || s[0] == '.' || s[len(s)-1] == '.' || strings.Contains(s, "..")
 }
 
@@ -264,7 +264,7 @@ type SnapshotSubject struct {
 func ParseSnapshotAck(subject string) (SnapshotSubject, bool) {
 	tail, ok := strings.CutPrefix(subject, snapshotAckPrefix)
 	var toks [4]string
-	if !ok || splitTokens(tail, toks[:]) != len(toks) || emptyToken(tail) {
+	if !ok || splitTokens(tail, toks[:]) != len(toks) || hasEmptyToken(tail) {
 		return SnapshotSubject{}, false
 	}
 	size, okSize := parseUint(toks[2])
@@ -289,7 +289,7 @@ func AppendSnapshotAck(dst []byte, s *SnapshotSubject) []byte {
 func ParseSnapshotRestore(subject string) (SnapshotSubject, bool) {
 	tail, ok := strings.CutPrefix(subject, snapshotRestorePrefix)
 	var toks [2]string
-	if !ok || splitTokens(tail, toks[:]) != len(toks) || emptyToken(tail) {
+	if !ok || splitTokens(tail, toks[:]) != len(toks) || hasEmptyToken(tail) {
 		return SnapshotSubject{}, false
 	}
 	return SnapshotSubject{Stream: toks[0], ID: toks[1]}, true

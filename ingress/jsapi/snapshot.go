@@ -5,7 +5,7 @@ const RestoreSource = DefaultPrefix + ".STREAM.RESTORE"
 
 // Check rejects a deliver subject that has wildcards, or on which a chunk would act as a request to the server.
 func (r *SnapshotRequest) Check() *Error {
-	if !ValidLiteral(r.DeliverSubject) || reservedDestination(r.DeliverSubject) {
+	if !ValidLiteral(r.DeliverSubject) || isReservedDestination(r.DeliverSubject) {
 		return NewError(CodeSnapshotDeliverSubjectInvalid)
 	}
 	return nil

@@ -76,10 +76,10 @@ func (c *StreamConfig) Clone() *StreamConfig {
 	if n.Placement != nil {
 		n.Placement.Tags = slices.Clone(n.Placement.Tags)
 	}
-	n.Mirror = c.Mirror.clone()
+	n.Mirror = c.Mirror.deepCopy()
 	n.Sources = slices.Clone(c.Sources)
 	for i, s := range n.Sources {
-		n.Sources[i] = s.clone()
+		n.Sources[i] = s.deepCopy()
 	}
 	n.SubjectTransform = clonePtr(c.SubjectTransform)
 	n.RePublish = clonePtr(c.RePublish)
@@ -132,7 +132,7 @@ type StreamSource struct {
 	Consumer          *SourceConsumer    `json:"consumer,omitempty"`
 }
 
-func (s *StreamSource) clone() *StreamSource {
+func (s *StreamSource) deepCopy() *StreamSource {
 	if s == nil {
 		return nil
 	}

@@ -14,73 +14,73 @@ import (
 func CheckStreamUpdate(old, cfg *StreamConfig, env *StreamEnv) (*StreamConfig, *Error) {
 	replacing := *env
 	replacing.StoredMetadata = old.Metadata
-	n, err := CheckStreamConfig(cfg, &replacing)
+	updated, err := CheckStreamConfig(cfg, &replacing)
 	if err != nil {
 		return nil, err
 	}
-	if n.Name != old.Name {
+	if updated.Name != old.Name {
 		return nil, ErrInvalidConfig("stream configuration name must match original")
 	}
-	if err := checkImmutable(old, n); err != nil {
+	if err := checkImmutable(old, updated); err != nil {
 		return nil, err
 	}
-	if n.Sealed {
-		n.MaxAge = 0
-		n.Discard = DiscardNew
-		n.DenyDelete, n.DenyPurge = true, true
-		n.AllowRollup = false
+	if updated.Sealed {
+		updated.MaxAge = 0
+		updated.Discard = DiscardNew
+		updated.DenyDelete, updated.DenyPurge = true, true
+		updated.AllowRollup = false
 	}
-	return n, nil
+	return updated, nil
 }
 
-// update starts the texts of most refusals.
-const update = "stream configuration update can not "
+// textUpdateCannot starts the texts of most refusals.
+const textUpdateCannot = "stream configuration update can not "
 
-func checkImmutable(old, n *StreamConfig) *Error {
+func checkImmutable(old, updated *StreamConfig) *Error {
 	switch {
-	case n.Storage != old.Storage:
-		return ErrInvalidConfig(update + "change storage type")
-	case n.Retention != old.Retention && (n.Retention == WorkQueuePolicy || old.Retention == WorkQueuePolicy):
-		return ErrInvalidConfig(update + "change retention policy to/from workqueue")
-	case old.Sealed && !n.Sealed:
-		return ErrInvalidConfig(update + "unseal a sealed stream")
-	case old.DenyDelete && !n.DenyDelete:
-		return ErrInvalidConfig(update + "cancel deny message deletes")
-	case old.DenyPurge && !n.DenyPurge:
-		return ErrInvalidConfig(update + "cancel deny purge")
-	case n.Mirror != nil && !sameMirror(n.Mirror, old.Mirror):
+	case updated.Storage != old.Storage:
+		return ErrInvalidConfig(textUpdateCannot + "change storage type")
+	case updated.Retention != old.Retention && (updated.Retention == WorkQueuePolicy || old.Retention == WorkQueuePolicy):
+		return ErrInvalidConfig(textUpdateCannot + "change retention policy to/from workqueue")
+	case old.Sealed && !updated.Sealed:
+		return ErrInvalidConfig(textUpdateCannot + "unseal a sealed stream")
+	case old.DenyDelete && !updated.DenyDelete:
+		return ErrInvalidConfig(textUpdateCannot + "cancel deny message deletes")
+	case old.DenyPurge && !updated.DenyPurge:
+		return ErrInvalidConfig(textUpdateCannot + "cancel deny purge")
+	case updated.Mirror != nil && !sameMirror(updated.Mirror, old.Mirror):
 		return NewError(CodeStreamMirrorNotUpdatable)
 	}
-	return checkFeatures(old, n)
+	return checkFeatureChanges(old, updated)
 }
 
-// checkFeatures judges what may only be switched on, or not at all.
-func checkFeatures(old, n *StreamConfig) *Error {
+// checkFeatureChanges judges what may only be switched on, or not at all.
+func checkFeatureChanges(old, updated *StreamConfig) *Error {
 	switch {
-	case old.AllowMsgTTL && !n.AllowMsgTTL:
+	case old.AllowMsgTTL && !updated.AllowMsgTTL:
 		return ErrInvalidConfig("message TTL status can not be disabled")
-	case old.AllowMsgCounter != n.AllowMsgCounter:
-		return ErrInvalidConfig(update + "change message counter setting")
-	case old.AllowSchedules && !n.AllowSchedules:
+	case old.AllowMsgCounter != updated.AllowMsgCounter:
+		return ErrInvalidConfig(textUpdateCannot + "change message counter setting")
+	case old.AllowSchedules && !updated.AllowSchedules:
 		return ErrInvalidConfig("message schedules can not be disabled")
-	case old.PersistMode != n.PersistMode:
-		return ErrInvalidConfig(update + "change persist mode")
+	case old.PersistMode != updated.PersistMode:
+		return ErrInvalidConfig(textUpdateCannot + "change persist mode")
 	}
-	return checkFixedJobKeys(old, n)
+	return checkFixedJobKeys(old, updated)
 }
 
 // CheckConsumerLimits judges new consumer_limits against the stream's consumers: 10069 naming
 // those above them.
-func CheckConsumerLimits(old, n *StreamConfig, consumers iter.Seq[*ConsumerConfig]) *Error {
-	was, is := old.ConsumerLimits, n.ConsumerLimits
-	if (is.InactiveThreshold <= 0 || is.InactiveThreshold == was.InactiveThreshold) &&
-		(is.MaxAckPending <= 0 || is.MaxAckPending == was.MaxAckPending) {
+func CheckConsumerLimits(old, updated *StreamConfig, consumers iter.Seq[*ConsumerConfig]) *Error {
+	oldLimits, limits := old.ConsumerLimits, updated.ConsumerLimits
+	if (limits.InactiveThreshold <= 0 || limits.InactiveThreshold == oldLimits.InactiveThreshold) &&
+		(limits.MaxAckPending <= 0 || limits.MaxAckPending == oldLimits.MaxAckPending) {
 		return nil
 	}
 	var over []string
 	for c := range consumers {
-		if is.InactiveThreshold > 0 && c.InactiveThreshold > is.InactiveThreshold ||
-			is.MaxAckPending > 0 && c.MaxAckPending > is.MaxAckPending {
+		if limits.InactiveThreshold > 0 && c.InactiveThreshold > limits.InactiveThreshold ||
+			limits.MaxAckPending > 0 && c.MaxAckPending > limits.MaxAckPending {
 			over = append(over, c.Name)
 		}
 	}
@@ -124,18 +124,18 @@ func CheckAccountLimits(cfg *StreamConfig, limits *AccountLimits, usage AccountU
 // StreamConfigEqual reports whether two configurations, both with defaults applied, are the same;
 // metadata that the server keeps is not compared.
 func StreamConfigEqual(a, b *StreamConfig) bool {
-	return reflect.DeepEqual(a.normal(), b.normal())
+	return reflect.DeepEqual(a.canonicalCopy(), b.canonicalCopy())
 }
 
-// normal returns a copy in which equal configurations are deeply equal.
-func (c *StreamConfig) normal() *StreamConfig {
+// canonicalCopy returns a copy in which equal configurations are deeply equal.
+func (c *StreamConfig) canonicalCopy() *StreamConfig {
 	n := c.Clone()
 	n.Metadata = userMetadata(c.Metadata)
 	n.Subjects = nilIfEmpty(n.Subjects)
 	n.Sources = nilIfEmpty(n.Sources)
-	n.Mirror.normalize()
+	n.Mirror.makeCanonical()
 	for _, s := range n.Sources {
-		s.normalize()
+		s.makeCanonical()
 	}
 	if n.Placement != nil {
 		n.Placement.Tags = nilIfEmpty(n.Placement.Tags)
@@ -143,19 +143,19 @@ func (c *StreamConfig) normal() *StreamConfig {
 	return n
 }
 
-func (s *StreamSource) normalize() {
+func (s *StreamSource) makeCanonical() {
 	if s == nil {
 		return
 	}
-	utc(s.OptStartTime)
+	convertToUTC(s.OptStartTime)
 	s.SubjectTransforms = nilIfEmpty(s.SubjectTransforms)
 }
 
 // sameMirror compares mirrors as StreamConfigEqual does.
 func sameMirror(a, b *StreamSource) bool {
-	a, b = a.clone(), b.clone()
-	a.normalize()
-	b.normalize()
+	a, b = a.deepCopy(), b.deepCopy()
+	a.makeCanonical()
+	b.makeCanonical()
 	return reflect.DeepEqual(a, b)
 }
 

@@ -29,7 +29,7 @@ type StreamEnv struct {
 	Pedantic bool
 }
 
-func (e *StreamEnv) lookup(name string) *StreamConfig {
+func (e *StreamEnv) findStream(name string) *StreamConfig {
 	if e.Lookup == nil {
 		return nil
 	}
@@ -63,9 +63,9 @@ func CheckStreamRequest(stream string, cfg *StreamConfig) *Error {
 func CheckStreamConfig(cfg *StreamConfig, env *StreamEnv) (*StreamConfig, *Error) {
 	c := streamCheck{cfg: cfg.Clone(), env: env}
 	steps := [...]func() *Error{
-		c.names, c.enums, c.replicas, c.limits, c.jobs, c.age, c.window, c.denied, c.counter, c.discardPer,
-		c.markers, c.schedules, c.persist, c.mirror, c.sources, c.externals, c.cycles, c.subjects,
-		c.maxBytes, c.transform, c.republish, c.placement, c.voters, c.holdfast,
+		c.checkNameAndSizes, c.checkEnums, c.checkReplicas, c.normalizeLimits, c.checkJobSettings, c.checkMaxAge, c.checkDuplicateWindow, c.checkDenyPurge, c.checkCounter, c.checkDiscardPerSubject,
+		c.checkDeleteMarkers, c.checkSchedules, c.checkPersistMode, c.checkMirror, c.checkSources, c.checkExternals, c.checkCycles, c.checkSubjects,
+		c.checkMaxBytes, c.checkSubjectTransform, c.checkRepublish, c.checkPlacement, c.checkVoters, c.checkAckLevels,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -75,7 +75,7 @@ func CheckStreamConfig(cfg *StreamConfig, env *StreamEnv) (*StreamConfig, *Error
 	return c.cfg.WithStaticMetadata(), nil
 }
 
-func (c *streamCheck) names() *Error {
+func (c *streamCheck) checkNameAndSizes() *Error {
 	switch cfg := c.cfg; {
 	case !ValidName(cfg.Name):
 		return ErrInvalidConfig(`stream name is required and can not contain '.', '*', '>', '\', '/'`)
@@ -91,7 +91,7 @@ func (c *streamCheck) names() *Error {
 	return nil
 }
 
-func (c *streamCheck) enums() *Error {
+func (c *streamCheck) checkEnums() *Error {
 	cfg := c.cfg
 	if cfg.Storage == StorageUnset {
 		cfg.Storage = FileStorage
@@ -109,7 +109,7 @@ func (c *streamCheck) enums() *Error {
 	return nil
 }
 
-func (c *streamCheck) replicas() *Error {
+func (c *streamCheck) checkReplicas() *Error {
 	if c.cfg.Replicas == 0 {
 		c.cfg.Replicas = 1
 	}
@@ -122,27 +122,27 @@ func (c *streamCheck) replicas() *Error {
 	return nil
 }
 
-func (c *streamCheck) limits() *Error {
+func (c *streamCheck) normalizeLimits() *Error {
 	cfg, pedantic := c.cfg, c.env.Pedantic
-	if err := unlimited(&cfg.MaxMsgs, "max_msgs", pedantic); err != nil {
+	if err := normalizeLimit(&cfg.MaxMsgs, "max_msgs", pedantic); err != nil {
 		return err
 	}
-	if err := unlimited(&cfg.MaxMsgsPer, "max_msgs_per_subject", pedantic); err != nil {
+	if err := normalizeLimit(&cfg.MaxMsgsPer, "max_msgs_per_subject", pedantic); err != nil {
 		return err
 	}
-	if err := unlimited(&cfg.MaxBytes, "max_bytes", pedantic); err != nil {
+	if err := normalizeLimit(&cfg.MaxBytes, "max_bytes", pedantic); err != nil {
 		return err
 	}
-	if err := unlimited(&cfg.MaxMsgSize, "max_msg_size", pedantic); err != nil {
+	if err := normalizeLimit(&cfg.MaxMsgSize, "max_msg_size", pedantic); err != nil {
 		return err
 	}
-	return unlimited(&cfg.MaxConsumers, "max_consumers", pedantic)
+	return normalizeLimit(&cfg.MaxConsumers, "max_consumers", pedantic)
 }
 
-// unlimited turns 0 and less into -1; below -1 that is an adjustment.
+// normalizeLimit turns 0 and less into -1; below -1 that is an adjustment.
 //
 //nolint:revive // flag-parameter: the request's own flag.
-func unlimited[T int | int32 | int64](v *T, name string, pedantic bool) *Error {
+func normalizeLimit[T int | int32 | int64](v *T, name string, pedantic bool) *Error {
 	if *v < -1 && pedantic {
 		return ErrPedantic(name + " must be set to -1")
 	}
@@ -152,7 +152,7 @@ func unlimited[T int | int32 | int64](v *T, name string, pedantic bool) *Error {
 	return nil
 }
 
-func (c *streamCheck) age() *Error {
+func (c *streamCheck) checkMaxAge() *Error {
 	if c.cfg.MaxAge < 0 {
 		return ErrInvalidConfig("max age can not be negative")
 	}
@@ -162,10 +162,10 @@ func (c *streamCheck) age() *Error {
 	return nil
 }
 
-func (c *streamCheck) window() *Error {
+func (c *streamCheck) checkDuplicateWindow() *Error {
 	cfg, limit := c.cfg, c.env.MaxDuplicates
 	if cfg.Duplicates == 0 && cfg.Mirror == nil && len(cfg.Sources) == 0 {
-		if err := c.defaultWindow(); err != nil {
+		if err := c.applyDefaultWindow(); err != nil {
 			return err
 		}
 	}
@@ -182,7 +182,7 @@ func (c *streamCheck) window() *Error {
 	return nil
 }
 
-func (c *streamCheck) defaultWindow() *Error {
+func (c *streamCheck) applyDefaultWindow() *Error {
 	cfg, window := c.cfg, DefaultDuplicateWindow
 	if limit := c.env.MaxDuplicates; limit > 0 && window > limit {
 		if c.env.Pedantic {
@@ -200,14 +200,14 @@ func (c *streamCheck) defaultWindow() *Error {
 	return nil
 }
 
-func (c *streamCheck) denied() *Error {
+func (c *streamCheck) checkDenyPurge() *Error {
 	if c.cfg.DenyPurge && c.cfg.AllowRollup {
 		return ErrInvalidConfig("roll-ups require the purge permission")
 	}
 	return nil
 }
 
-func (c *streamCheck) counter() *Error {
+func (c *streamCheck) checkCounter() *Error {
 	cfg := c.cfg
 	switch {
 	case !cfg.AllowMsgCounter:
@@ -223,7 +223,7 @@ func (c *streamCheck) counter() *Error {
 	return nil
 }
 
-func (c *streamCheck) discardPer() *Error {
+func (c *streamCheck) checkDiscardPerSubject() *Error {
 	switch {
 	case !c.cfg.DiscardNewPer:
 	case c.cfg.Discard != DiscardNew:
@@ -234,7 +234,7 @@ func (c *streamCheck) discardPer() *Error {
 	return nil
 }
 
-func (c *streamCheck) markers() *Error {
+func (c *streamCheck) checkDeleteMarkers() *Error {
 	cfg := c.cfg
 	switch ttl := cfg.DeleteMarkerTTL; {
 	case ttl == 0:
@@ -253,18 +253,18 @@ func (c *streamCheck) markers() *Error {
 	return c.forceRollup("subject delete marker cannot be set if roll-ups are disabled")
 }
 
-func (c *streamCheck) forceRollup(pedantic string) *Error {
+func (c *streamCheck) forceRollup(pedanticText string) *Error {
 	if c.cfg.AllowRollup {
 		return nil
 	}
 	if c.env.Pedantic {
-		return ErrInvalidConfig(pedantic)
+		return ErrInvalidConfig(pedanticText)
 	}
 	c.cfg.AllowRollup, c.cfg.DenyPurge = true, false
 	return nil
 }
 
-func (c *streamCheck) schedules() *Error {
+func (c *streamCheck) checkSchedules() *Error {
 	if !c.cfg.AllowSchedules {
 		return nil
 	}
@@ -274,7 +274,7 @@ func (c *streamCheck) schedules() *Error {
 	return c.forceRollup("message scheduling cannot be set if roll-ups are disabled")
 }
 
-func (c *streamCheck) persist() *Error {
+func (c *streamCheck) checkPersistMode() *Error {
 	switch cfg := c.cfg; {
 	case cfg.PersistMode != PersistAsync:
 	case cfg.Storage != FileStorage:
@@ -287,7 +287,7 @@ func (c *streamCheck) persist() *Error {
 	return nil
 }
 
-func (c *streamCheck) maxBytes() *Error {
+func (c *streamCheck) checkMaxBytes() *Error {
 	limit := c.env.MaxStreamBytesFile
 	if c.cfg.Storage == MemoryStorage {
 		limit = c.env.MaxStreamBytesMemory
@@ -301,7 +301,7 @@ func (c *streamCheck) maxBytes() *Error {
 	return nil
 }
 
-func (c *streamCheck) transform() *Error {
+func (c *streamCheck) checkSubjectTransform() *Error {
 	t := c.cfg.SubjectTransform
 	if t == nil {
 		return nil
@@ -326,7 +326,7 @@ func checkTransform(t *SubjectTransform, badSource, badDest ErrCode) *Error {
 	return nil
 }
 
-func (c *streamCheck) republish() *Error {
+func (c *streamCheck) checkRepublish() *Error {
 	cfg, r := c.cfg, c.cfg.RePublish
 	if r == nil {
 		return nil
@@ -362,7 +362,7 @@ func (c *streamCheck) republish() *Error {
 	return nil
 }
 
-func (c *streamCheck) placement() *Error {
+func (c *streamCheck) checkPlacement() *Error {
 	p := c.cfg.Placement
 	if p != nil && p.Preferred != "" {
 		return ErrInvalidConfig("preferred server not permitted in placement")
@@ -373,8 +373,8 @@ func (c *streamCheck) placement() *Error {
 	return nil
 }
 
-// voters refuses replicas that there are no nodes for.
-func (c *streamCheck) voters() *Error {
+// checkVoters refuses replicas that there are no nodes for.
+func (c *streamCheck) checkVoters() *Error {
 	switch n := c.env.MaxVoters; {
 	case n <= 0 || c.cfg.Replicas <= n:
 		return nil
@@ -386,8 +386,8 @@ func (c *streamCheck) voters() *Error {
 	}
 }
 
-func (c *streamCheck) holdfast() *Error {
-	if _, err := ackLevels(c.cfg, c.env.StoredMetadata); err != nil {
+func (c *streamCheck) checkAckLevels() *Error {
+	if _, err := readLevelsWithInherited(c.cfg, c.env.StoredMetadata); err != nil {
 		return err
 	}
 	lowerHoldfastMetadata(c.cfg.Metadata, c.env.StoredMetadata)

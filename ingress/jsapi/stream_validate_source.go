@@ -8,15 +8,15 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/subjecttree"
 )
 
-func (c *streamCheck) mirror() *Error {
+func (c *streamCheck) checkMirror() *Error {
 	cfg, m := c.cfg, c.cfg.Mirror
 	if m == nil {
 		return nil
 	}
-	if err := c.mirrorConflicts(); err != nil {
+	if err := c.checkMirrorConflicts(); err != nil {
 		return err
 	}
-	if !m.validConsumer() {
+	if !m.hasValidConsumer() {
 		return NewError(CodeMirrorDurableConsumerCfgInvalid)
 	}
 	if m.FilterSubject != "" && len(m.SubjectTransforms) != 0 {
@@ -40,10 +40,10 @@ func (c *streamCheck) mirror() *Error {
 	if m.External != nil {
 		return nil
 	}
-	return c.mirrorOrigin()
+	return c.checkMirrorOrigin()
 }
 
-func (c *streamCheck) mirrorConflicts() *Error {
+func (c *streamCheck) checkMirrorConflicts() *Error {
 	switch cfg := c.cfg; {
 	case cfg.FirstSeq > 0:
 		return NewError(CodeMirrorWithFirstSeq)
@@ -63,17 +63,17 @@ func (c *streamCheck) mirrorConflicts() *Error {
 	return nil
 }
 
-// mirrorOrigin compares with the origin, if it is there: it may also come later.
-func (c *streamCheck) mirrorOrigin() *Error {
+// checkMirrorOrigin compares with the origin, if it is there: it may also come later.
+func (c *streamCheck) checkMirrorOrigin() *Error {
 	cfg := c.cfg
 	if !ValidName(cfg.Mirror.Name) {
 		return NewError(CodeMirrorInvalidStreamName)
 	}
-	origin := c.env.lookup(cfg.Mirror.Name)
+	origin := c.env.findStream(cfg.Mirror.Name)
 	if origin == nil {
 		return nil
 	}
-	if c.smallerMessages(origin) {
+	if c.hasLowerMaxMsgSize(origin) {
 		return NewError(CodeMirrorMaxMessageSizeTooBig)
 	}
 	if c.env.Pedantic && cfg.MirrorDirect != origin.AllowDirect {
@@ -83,8 +83,8 @@ func (c *streamCheck) mirrorOrigin() *Error {
 	return nil
 }
 
-// validConsumer judges the durable consumer of a source, if one is named.
-func (s *StreamSource) validConsumer() bool {
+// hasValidConsumer judges the durable consumer of a source, if one is named.
+func (s *StreamSource) hasValidConsumer() bool {
 	c := s.Consumer
 	if c == nil {
 		return true
@@ -93,7 +93,7 @@ func (s *StreamSource) validConsumer() bool {
 		s.OptStartSeq == 0 && s.OptStartTime == nil && s.FilterSubject == ""
 }
 
-func (c *streamCheck) sources() *Error {
+func (c *streamCheck) checkSources() *Error {
 	if len(c.cfg.Sources) > 0 && c.cfg.AllowSchedules {
 		return NewError(CodeSourceWithMsgSchedules)
 	}
@@ -103,19 +103,19 @@ func (c *streamCheck) sources() *Error {
 		if s == nil || !ValidName(s.Name) {
 			return NewError(CodeSourceInvalidStreamName)
 		}
-		if !addNew(seen, s.identity()) {
+		if !addNew(seen, s.duplicateKey()) {
 			return NewError(CodeSourceDuplicateDetected)
 		}
 		if err := s.checkFilters(); err != nil {
 			return err
 		}
-		if !s.validConsumer() {
+		if !s.hasValidConsumer() {
 			return NewError(CodeSourceDurableConsumerCfgInvalid)
 		}
 		if s.Consumer != nil && !addNew(consumers, s.Name+"\x00"+s.Consumer.Name+"\x00"+s.apiPrefix()) {
 			return NewError(CodeSourceDurableConsumerDuplicateDetected)
 		}
-		if s.External == nil && c.smallerMessages(c.env.lookup(s.Name)) {
+		if s.External == nil && c.hasLowerMaxMsgSize(c.env.findStream(s.Name)) {
 			return NewError(CodeSourceMaxMessageSizeTooBig)
 		}
 	}
@@ -131,8 +131,8 @@ func addNew(set map[string]bool, id string) bool {
 	return true
 }
 
-// smallerMessages reports whether origin, if there is one, has messages that do not fit here.
-func (c *streamCheck) smallerMessages(origin *StreamConfig) bool {
+// hasLowerMaxMsgSize reports whether origin, if there is one, has messages that do not fit here.
+func (c *streamCheck) hasLowerMaxMsgSize(origin *StreamConfig) bool {
 	return origin != nil && c.cfg.MaxMsgSize > 0 && origin.MaxMsgSize > 0 &&
 		c.cfg.MaxMsgSize < origin.MaxMsgSize
 }
@@ -144,9 +144,9 @@ func (s *StreamSource) apiPrefix() string {
 	return s.External.APIPrefix
 }
 
-// identity is equal for two sources that would copy the same messages: same stream, filter,
+// duplicateKey is equal for two sources that would copy the same messages: same stream, filter,
 // transforms and external API.
-func (s *StreamSource) identity() string {
+func (s *StreamSource) duplicateKey() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\x00%s\x00", s.Name, s.apiPrefix())
 	if len(s.SubjectTransforms) == 0 {
@@ -189,15 +189,15 @@ func (s *StreamSource) checkFilters() *Error {
 	return nil
 }
 
-// externals judges the prefixes of other JetStreams: deliveries must not be stored again, the API
+// checkExternals judges the prefixes of other JetStreams: deliveries must not be stored again, the API
 // must not be our own.
-func (c *streamCheck) externals() *Error {
+func (c *streamCheck) checkExternals() *Error {
 	var origins []string // Subjects of the local streams copied from.
 	var ext []*ExternalStream
 	for _, s := range c.allSources() {
 		if s.External != nil {
 			ext = append(ext, s.External)
-		} else if origin := c.env.lookup(s.Name); origin != nil {
+		} else if origin := c.env.findStream(s.Name); origin != nil {
 			origins = append(origins, origin.Subjects...)
 		}
 	}
@@ -250,8 +250,8 @@ func (c *streamCheck) allSources() []*StreamSource {
 	return append([]*StreamSource{c.cfg.Mirror}, c.cfg.Sources...)
 }
 
-// cycles follows sources and mirrors through the account's streams.
-func (c *streamCheck) cycles() *Error {
+// checkCycles follows sources and mirrors through the account's streams.
+func (c *streamCheck) checkCycles() *Error {
 	visited := make(map[string]bool)
 	for queue := []*StreamConfig{c.cfg}; len(queue) > 0; {
 		cfg := queue[0]
@@ -262,7 +262,7 @@ func (c *streamCheck) cycles() *Error {
 				continue
 			}
 			if !visited[s.Name] {
-				queue = appendFound(queue, c.env.lookup(s.Name))
+				queue = appendFound(queue, c.env.findStream(s.Name))
 			} else if s.FilterSubject == "" || overlapsAny(cfg.Subjects, s.FilterSubject) {
 				return ErrInvalidConfig("detected cycle")
 			}
@@ -271,7 +271,7 @@ func (c *streamCheck) cycles() *Error {
 			if visited[m.Name] {
 				return ErrInvalidConfig("detected cycle")
 			}
-			queue = appendFound(queue, c.env.lookup(m.Name))
+			queue = appendFound(queue, c.env.findStream(m.Name))
 		}
 	}
 	return nil
@@ -294,7 +294,7 @@ func SubjectListsOverlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(s string) bool { return overlapsAny(b, s) })
 }
 
-func (c *streamCheck) subjects() *Error {
+func (c *streamCheck) checkSubjects() *Error {
 	cfg := c.cfg
 	if len(cfg.Subjects) == 0 {
 		if cfg.Mirror == nil && len(cfg.Sources) == 0 {

@@ -99,23 +99,23 @@ func SubjectMatches(filter, literal string) bool {
 	if filter == literal || filter == ">" {
 		return literal != ""
 	}
-	f, l := 0, 0
+	filterAt, literalAt := 0, 0
 	for {
-		ft, fn := nextToken(filter, f)
-		lt, ln := nextToken(literal, l)
-		if lt == "" {
+		filterToken, filterNext := nextToken(filter, filterAt)
+		literalToken, literalNext := nextToken(literal, literalAt)
+		if literalToken == "" {
 			return false
 		}
-		if ft == ">" {
+		if filterToken == ">" {
 			return true
 		}
-		if ft != "*" && ft != lt {
+		if filterToken != "*" && filterToken != literalToken {
 			return false
 		}
-		if fn < 0 || ln < 0 {
-			return fn < 0 && ln < 0
+		if filterNext < 0 || literalNext < 0 {
+			return filterNext < 0 && literalNext < 0
 		}
-		f, l = fn, ln
+		filterAt, literalAt = filterNext, literalNext
 	}
 }
 
@@ -127,21 +127,21 @@ func SubjectsOverlap(a, b string) bool {
 	}
 	i, j := 0, 0
 	for {
-		at, an := nextToken(a, i)
-		bt, bn := nextToken(b, j)
-		if at == "" || bt == "" {
+		aToken, aNext := nextToken(a, i)
+		bToken, bNext := nextToken(b, j)
+		if aToken == "" || bToken == "" {
 			return false
 		}
-		if at == ">" || bt == ">" {
+		if aToken == ">" || bToken == ">" {
 			return true
 		}
-		if at != bt && at != "*" && bt != "*" {
+		if aToken != bToken && aToken != "*" && bToken != "*" {
 			return false
 		}
-		if an < 0 || bn < 0 {
-			return an < 0 && bn < 0
+		if aNext < 0 || bNext < 0 {
+			return aNext < 0 && bNext < 0
 		}
-		i, j = an, bn
+		i, j = aNext, bNext
 	}
 }
 
@@ -150,20 +150,20 @@ func SubjectsOverlap(a, b string) bool {
 func SubjectIsSubset(a, b string) bool {
 	i, j := 0, 0
 	for {
-		at, an := nextToken(a, i)
-		bt, bn := nextToken(b, j)
-		if at == "" || bt == "" {
+		aToken, aNext := nextToken(a, i)
+		bToken, bNext := nextToken(b, j)
+		if aToken == "" || bToken == "" {
 			return false
 		}
-		if bt == ">" {
+		if bToken == ">" {
 			return true
 		}
-		if at == ">" || bt != "*" && at != bt {
+		if aToken == ">" || bToken != "*" && aToken != bToken {
 			return false
 		}
-		if an < 0 || bn < 0 {
-			return an < 0 && bn < 0
+		if aNext < 0 || bNext < 0 {
+			return aNext < 0 && bNext < 0
 		}
-		i, j = an, bn
+		i, j = aNext, bNext
 	}
 }

@@ -18,10 +18,10 @@ var ErrBadSubject = errors.New("invalid subject")
 // wildcard N of the source matched, or one of the functions partition, split, splitFromLeft,
 // splitFromRight, sliceFromLeft, sliceFromRight, left, right and random (ADR-8, ADR-36).
 type Transform struct {
-	src, dest string
-	toks      []transformTok
-	full      bool // Source and destination end in '>'.
-	srcToks   int
+	src, dest          string
+	destTokens         []destToken
+	endsInFullWildcard bool // Source and destination end in '>'.
+	srcTokenCount      int
 }
 
 type transformFn uint8
@@ -40,12 +40,12 @@ const (
 	fnRandom
 )
 
-// transformTok is one token of a destination.
-type transformTok struct {
-	fn  transformFn
-	lit string // The token itself, or the delimiter of split.
-	pos []int  // Source tokens, counted from 0.
-	n   int
+// destToken is one token of a destination.
+type destToken struct {
+	fn        transformFn
+	text      string // The token itself, or the delimiter of split.
+	positions []int  // Source tokens, counted from 0.
+	number    int
 }
 
 // ParseTransform prepares the rewriting of subjects that match src (empty is all) to dest, which
@@ -60,48 +60,48 @@ func ParseTransform(src, dest string) (*Transform, error) {
 	if !ValidSubject(src) || !validDestination(dest) || full != destFull {
 		return nil, ErrBadSubject
 	}
-	t := &Transform{src: src, dest: dest, full: full, srcToks: TokenCount(src)}
-	wild := wildcardPositions(src)
+	t := &Transform{src: src, dest: dest, endsInFullWildcard: full, srcTokenCount: TokenCount(src)}
+	wildcards := wildcardPositions(src)
 	for tok := range strings.SplitSeq(dest, ".") {
-		tt, err := t.prepare(tok, wild)
+		token, err := t.compileToken(tok, wildcards)
 		if err != nil {
 			return nil, err
 		}
-		t.toks = append(t.toks, tt)
+		t.destTokens = append(t.destTokens, token)
 	}
 	return t, nil
 }
 
-// prepare turns a token of the destination into what Apply runs.
-func (t *Transform) prepare(tok string, wild []int) (transformTok, error) {
-	tt, err := parseTransformTok(tok)
+// compileToken turns a token of the destination into what Apply runs.
+func (t *Transform) compileToken(tok string, wildcards []int) (destToken, error) {
+	token, err := parseDestToken(tok)
 	if errors.Is(err, errTransformSubject) {
-		return tt, err
+		return token, err
 	}
 	if err != nil {
-		return tt, fmt.Errorf("%w in %s", err, tok)
+		return token, fmt.Errorf("%w in %s", err, tok)
 	}
-	if len(wild) == 0 && !t.full {
-		if tt.fn != fnLiteral && tt.fn != fnRandom && tt.fn != fnPartition {
-			return tt, fmt.Errorf("%w in %s", errTransformIndex, tok)
+	if len(wildcards) == 0 && !t.endsInFullWildcard {
+		if token.fn != fnLiteral && token.fn != fnRandom && token.fn != fnPartition {
+			return token, fmt.Errorf("%w in %s", errTransformIndex, tok)
 		}
-		tt.pos = nil // Partition takes the whole subject then.
+		token.positions = nil // Partition takes the whole subject then.
 	}
-	if err := tt.resolve(wild); err != nil {
-		return tt, fmt.Errorf("%w in %s: %w", errTransformIndex, tok, err)
+	if err := token.resolveWildcards(wildcards); err != nil {
+		return token, fmt.Errorf("%w in %s: %w", errTransformIndex, tok, err)
 	}
-	return tt, nil
+	return token, nil
 }
 
-// resolve turns numbers of wildcards into source tokens. Numbers below 1 mean the first token.
-func (t *transformTok) resolve(wild []int) error {
-	for i, n := range t.pos {
-		if n > len(wild) {
+// resolveWildcards turns numbers of wildcards into source tokens. Numbers below 1 mean the first token.
+func (t *destToken) resolveWildcards(wildcards []int) error {
+	for i, n := range t.positions {
+		if n > len(wildcards) {
 			return fmt.Errorf("[%d]", n)
 		}
-		t.pos[i] = 0
+		t.positions[i] = 0
 		if n > 0 {
-			t.pos[i] = wild[n-1]
+			t.positions[i] = wildcards[n-1]
 		}
 	}
 	return nil
@@ -130,7 +130,7 @@ func checkDestination(dest string) error {
 		if ended {
 			return fmt.Errorf("%w in %s", errTransformSubject, tok)
 		}
-		_, err := parseTransformTok(tok)
+		_, err := parseDestToken(tok)
 		if errors.Is(err, errTransformUnknown) {
 			return fmt.Errorf("%w in %s", err, tok)
 		}
@@ -165,68 +165,68 @@ func (t *Transform) Apply(subject string) (string, bool) {
 	}
 	toks := strings.Split(subject, ".")
 	var b strings.Builder
-	for i := range t.toks {
-		tt := &t.toks[i]
+	for i := range t.destTokens {
+		token := &t.destTokens[i]
 		if i > 0 {
 			b.WriteByte('.')
 		}
-		if t.full && i == len(t.toks)-1 {
-			b.WriteString(strings.Join(toks[t.srcToks-1:], "."))
+		if t.endsInFullWildcard && i == len(t.destTokens)-1 {
+			b.WriteString(strings.Join(toks[t.srcTokenCount-1:], "."))
 			continue
 		}
-		tt.write(&b, subject, toks)
+		token.writeTo(&b, subject, toks)
 	}
 	return b.String(), b.Len() > 0
 }
 
-func (t *transformTok) write(b *strings.Builder, subject string, toks []string) {
+func (t *destToken) writeTo(b *strings.Builder, subject string, toks []string) {
 	switch t.fn {
 	case fnLiteral:
-		b.WriteString(t.lit)
+		b.WriteString(t.text)
 		return
 	case fnPartition:
-		b.WriteString(t.partition(subject, toks))
+		b.WriteString(t.partitionOf(subject, toks))
 		return
 	case fnRandom:
-		b.WriteString(strconv.Itoa(randomBelow(t.n)))
+		b.WriteString(strconv.Itoa(randomBelow(t.number)))
 		return
 	default: // The others take a token of the source.
 	}
-	tok := toks[t.pos[0]]
-	small := t.n <= 0 || t.n >= len(tok)
+	tok := toks[t.positions[0]]
+	keepsWhole := t.number <= 0 || t.number >= len(tok)
 	switch {
 	case t.fn == fnSplit:
-		writeSplit(b, strings.Split(tok, t.lit))
-	case t.fn == fnWildcard, small:
+		writeSplit(b, strings.Split(tok, t.text))
+	case t.fn == fnWildcard, keepsWhole:
 		b.WriteString(tok)
 	case t.fn == fnSplitFromLeft:
-		b.WriteString(tok[:t.n] + "." + tok[t.n:])
+		b.WriteString(tok[:t.number] + "." + tok[t.number:])
 	case t.fn == fnSplitFromRight:
-		b.WriteString(tok[:len(tok)-t.n] + "." + tok[len(tok)-t.n:])
+		b.WriteString(tok[:len(tok)-t.number] + "." + tok[len(tok)-t.number:])
 	case t.fn == fnSliceFromLeft:
-		writeSlices(b, tok, 0, t.n)
+		writeSlices(b, tok, 0, t.number)
 	case t.fn == fnSliceFromRight:
-		writeSlices(b, tok, len(tok)%t.n, t.n)
+		writeSlices(b, tok, len(tok)%t.number, t.number)
 	case t.fn == fnLeft:
-		b.WriteString(tok[:t.n])
+		b.WriteString(tok[:t.number])
 	case t.fn == fnRight:
-		b.WriteString(tok[len(tok)-t.n:])
+		b.WriteString(tok[len(tok)-t.number:])
 	}
 }
 
-// partition hashes the chosen tokens, or the whole subject, into one of n buckets.
-func (t *transformTok) partition(subject string, toks []string) string {
-	if t.n <= 0 {
+// partitionOf hashes the chosen tokens, or the whole subject, into one of n buckets.
+func (t *destToken) partitionOf(subject string, toks []string) string {
+	if t.number <= 0 {
 		return "0"
 	}
 	h := fnv.New32a()
-	if len(t.pos) == 0 {
+	if len(t.positions) == 0 {
 		_, _ = h.Write([]byte(subject))
 	}
-	for _, p := range t.pos {
+	for _, p := range t.positions {
 		_, _ = h.Write([]byte(toks[p]))
 	}
-	return strconv.FormatUint(uint64(h.Sum32()%uint32(t.n)), 10)
+	return strconv.FormatUint(uint64(h.Sum32()%uint32(t.number)), 10)
 }
 
 func randomBelow(n int) int {
@@ -275,28 +275,28 @@ var (
 	errTransformSubject = fmt.Errorf("%w: invalid transform", errTransform)
 )
 
-// parseTransformTok parses one token of a destination; pos holds the numbers of wildcards, from 1.
-func parseTransformTok(tok string) (transformTok, error) {
+// parseDestToken parses one token of a destination; pos holds the numbers of wildcards, from 1.
+func parseDestToken(tok string) (destToken, error) {
 	if len(tok) > 1 && tok[0] == '$' {
 		if n, err := strconv.Atoi(tok[1:]); err == nil {
-			return transformTok{fn: fnWildcard, pos: []int{n}}, nil
+			return destToken{fn: fnWildcard, positions: []int{n}}, nil
 		}
 	}
 	if !strings.HasPrefix(tok, "{{") || !strings.HasSuffix(tok, "}}") || len(tok) <= 4 {
 		if tok != ">" && strings.ContainsAny(tok, "\t\n\f\r ") {
-			return transformTok{}, errTransformSubject
+			return destToken{}, errTransformSubject
 		}
-		return transformTok{lit: tok}, nil
+		return destToken{text: tok}, nil
 	}
 	name, rest, ok := strings.Cut(strings.TrimSpace(tok[2:len(tok)-2]), "(")
 	args, closed := strings.CutSuffix(rest, ")")
 	if !ok || !closed {
-		return transformTok{}, errTransformUnknown
+		return destToken{}, errTransformUnknown
 	}
 	return parseTransformFn(strings.ToLower(strings.TrimSpace(name)), strings.Split(args, ","))
 }
 
-func parseTransformFn(name string, args []string) (transformTok, error) {
+func parseTransformFn(name string, args []string) (destToken, error) {
 	switch name {
 	case "wildcard":
 		return parseWildcard(args)
@@ -319,7 +319,7 @@ func parseTransformFn(name string, args []string) (transformTok, error) {
 	case "right":
 		return parseIndexInt(fnRight, args)
 	}
-	return transformTok{}, errTransformUnknown
+	return destToken{}, errTransformUnknown
 }
 
 func transformArg(s string) (int, error) {
@@ -330,42 +330,42 @@ func transformArg(s string) (int, error) {
 	return n, nil
 }
 
-func parseWildcard(args []string) (transformTok, error) {
+func parseWildcard(args []string) (destToken, error) {
 	if len(args) > 1 {
-		return transformTok{}, errTransformManyArg
+		return destToken{}, errTransformManyArg
 	}
 	if args[0] == "" {
-		return transformTok{}, errTransformFewArgs
+		return destToken{}, errTransformFewArgs
 	}
 	n, err := transformArg(args[0])
-	return transformTok{fn: fnWildcard, pos: []int{n}}, err
+	return destToken{fn: fnWildcard, positions: []int{n}}, err
 }
 
-func parsePartition(args []string) (transformTok, error) {
-	t := transformTok{fn: fnPartition}
+func parsePartition(args []string) (destToken, error) {
+	t := destToken{fn: fnPartition}
 	var err error
-	if t.n, err = transformArg(args[0]); err != nil {
-		return transformTok{}, err
+	if t.number, err = transformArg(args[0]); err != nil {
+		return destToken{}, err
 	}
 	for _, a := range args[1:] {
 		n, err := transformArg(a)
 		if err != nil {
-			return transformTok{}, err
+			return destToken{}, err
 		}
-		t.pos = append(t.pos, n)
+		t.positions = append(t.positions, n)
 	}
 	return t, nil
 }
 
-func parseRandom(args []string) (transformTok, error) {
+func parseRandom(args []string) (destToken, error) {
 	if len(args) != 1 {
-		return transformTok{}, errTransformFewArgs
+		return destToken{}, errTransformFewArgs
 	}
 	n, err := transformArg(args[0])
-	return transformTok{fn: fnRandom, n: n}, err
+	return destToken{fn: fnRandom, number: n}, err
 }
 
-func twoArgs(args []string) error {
+func checkTwoArgs(args []string) error {
 	switch {
 	case len(args) < 2:
 		return errTransformFewArgs
@@ -375,26 +375,26 @@ func twoArgs(args []string) error {
 	return nil
 }
 
-func parseSplit(args []string) (transformTok, error) {
-	if err := twoArgs(args); err != nil {
-		return transformTok{}, err
+func parseSplit(args []string) (destToken, error) {
+	if err := checkTwoArgs(args); err != nil {
+		return destToken{}, err
 	}
 	n, err := transformArg(args[0])
 	delim := strings.TrimLeft(args[1], " \t")
 	if err != nil || strings.ContainsAny(delim, " .") {
-		return transformTok{}, errTransformBadArg
+		return destToken{}, errTransformBadArg
 	}
-	return transformTok{fn: fnSplit, pos: []int{n}, lit: delim}, nil
+	return destToken{fn: fnSplit, positions: []int{n}, text: delim}, nil
 }
 
-func parseIndexInt(fn transformFn, args []string) (transformTok, error) {
-	if err := twoArgs(args); err != nil {
-		return transformTok{}, err
+func parseIndexInt(fn transformFn, args []string) (destToken, error) {
+	if err := checkTwoArgs(args); err != nil {
+		return destToken{}, err
 	}
 	index, err := transformArg(args[0])
 	if err != nil {
-		return transformTok{}, err
+		return destToken{}, err
 	}
 	n, err := transformArg(args[1])
-	return transformTok{fn: fn, pos: []int{index}, n: n}, err
+	return destToken{fn: fn, positions: []int{index}, number: n}, err
 }
