@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// AckKind is what an acknowledgement asks for.
+// AckKind is the action that an acknowledgement requests.
 type AckKind uint8
 
-// The kinds of acknowledgement. AckUnknown has no effect but is replied to.
+// The kinds of acknowledgement. AckUnknown has no effect, but gets a reply.
 const (
 	AckUnknown AckKind = iota
 	AckAck
@@ -19,7 +19,7 @@ const (
 	AckTerm
 )
 
-// String returns the payload that asks for the kind.
+// String returns the payload that requests the kind.
 func (k AckKind) String() string {
 	switch k {
 	case AckAck:
@@ -39,28 +39,27 @@ func (k AckKind) String() string {
 
 // Ack is a parsed acknowledgement.
 type Ack struct {
-	// Kind is what it asks for.
+	// Kind is the requested action.
 	Kind AckKind
 	// HasDelay is set for a nak with a well-formed delay. A nak without one, or with one that
 	// can not be read, is redelivered at once.
 	HasDelay bool
 	// Delay is how long the redelivery of a nak waits; it may be zero or negative.
 	Delay time.Duration
-	// Next is the pull request behind "+NXT", to be read by ParseNextRequest. It shares the
-	// payload's memory.
+	// Next is the pull request that follows "+NXT"; see ParseNextRequest. It shares the payload's memory.
 	Next []byte
-	// Reason is the text behind "+TERM".
+	// Reason is the text that follows "+TERM".
 	Reason string
 }
 
-// ParseAck parses the payload published to an ack subject. Every payload has a meaning; it
-// allocates only for a delay or a reason.
+// ParseAck parses the payload published to an ack subject. An unrecognized payload is AckUnknown. It allocates only for a
+// delay or a reason.
 //
 //	empty, +ACK, +OK               ack
 //	-NAK                           redeliver now
 //	-NAK {"delay":ns}, -NAK 1m30s  redeliver after the delay
 //	+WPI                           restart the ack timer
-//	+NXT [pull request]            ack, then pull for the ack's own reply
+//	+NXT [pull request]            ack, then pull to the ack's reply subject
 //	+TERM [reason]                 do not redeliver
 func ParseAck(payload []byte) Ack {
 	if len(payload) == 0 {

@@ -9,35 +9,35 @@ const (
 	ackPrefix = "$JS.ACK."
 	fcPrefix  = "$JS.FC."
 
-	// Tokens after the prefix; a reader of the second version ignores what follows the known ones.
+	// The number of tokens after the prefix. A version 2 ack subject may have more, which are ignored.
 	ackTokensV1 = 7
 	ackTokensV2 = 9
 	fcTokensV1  = 3
 	fcTokensV2  = 5
 
-	// noDomain stands for "no domain" in subjects of the second version.
+	// noDomain is the domain token of a version 2 subject if there is no domain.
 	noDomain = "_"
 )
 
-// NoSequence is the sequence of a token that is no number: no message has it.
+// NoSequence is the result of parsing a sequence token that is not a number. No message has this sequence.
 const NoSequence = 1<<64 - 1
 
-// AckReply is what the reply subject of a delivery says and what an acknowledgement brings back.
+// AckReply holds the fields of a delivery's reply subject, to which the client publishes its acknowledgement.
 //
 //	v1  $JS.ACK.<stream>.<consumer>.<delivered>.<sseq>.<cseq>.<ts>.<pending>
 //	v2  $JS.ACK.<domain or _>.<account>.<stream>.<consumer>.<delivered>.<sseq>.<cseq>.<ts>.<pending>[.…]
 type AckReply struct {
 	// Domain is the JetStream domain (v2 only).
 	Domain string
-	// Account is the account's hash. Empty in v1: it decides which form is written.
+	// Account is the account's hash (v2 only). If it is empty, the subject is written as v1.
 	Account string
 	// Stream and Consumer name the consumer that sent the message.
 	Stream   string
 	Consumer string
 	// Delivered counts deliveries of this message, from 1.
 	Delivered uint64
-	// StreamSeq is the message; NoSequence in a parsed subject means that the token was no number.
-	// For 0 there is neither an effect nor a reply.
+	// StreamSeq is the message's sequence, or NoSequence if the token was not a number. An ack for 0 has no effect and gets
+	// no reply.
 	StreamSeq uint64
 	// ConsumerSeq is the consumer's own count of deliveries.
 	ConsumerSeq uint64
@@ -47,9 +47,8 @@ type AckReply struct {
 	Pending uint64
 }
 
-// ParseAckReply parses an acknowledgement's subject of either version. False: the subject has not
-// the shape of one, so nobody listens on it. A token that should be a number and is not reads as
-// 0, or as NoSequence where it is the message. The result shares subject's memory; nothing is allocated.
+// ParseAckReply parses an ack subject of either version, and returns false if it has neither form. A malformed number is
+// read as 0, or as NoSequence in StreamSeq. The result shares subject's memory; nothing is allocated.
 func ParseAckReply(subject string) (AckReply, bool) {
 	if !strings.HasPrefix(subject, ackPrefix) {
 		return AckReply{}, false
@@ -84,7 +83,7 @@ func ParseAckReply(subject string) (AckReply, bool) {
 	return r, r.Stream != "" && r.Consumer != ""
 }
 
-// AppendAckReply appends r as a subject: the first version, the second when r.Account is set.
+// AppendAckReply appends r as a subject: version 2 if r.Account is set, and otherwise version 1.
 func AppendAckReply(dst []byte, r *AckReply) []byte {
 	dst = append(dst, ackPrefix...)
 	if r.Account != "" {
@@ -103,9 +102,8 @@ func AppendAckReply(dst []byte, r *AckReply) []byte {
 	return dst
 }
 
-// AppendDelivery appends r followed by '@' and the message's subject: the reply of a delivery sent
-// over a leaf connection, which the server that holds the client splits into the reply and the
-// subject shown.
+// AppendDelivery appends r, '@' and the message's subject. This is the reply subject of a delivery over a leafnode
+// connection. The client's server splits it into the reply subject and the subject that the client sees.
 func AppendDelivery(dst []byte, r *AckReply, subject string) []byte {
 	dst = AppendAckReply(dst, r)
 	dst = append(dst, '@')
@@ -117,13 +115,13 @@ func AppendDelivery(dst []byte, r *AckReply, subject string) []byte {
 //	v1  $JS.FC.<stream>.<consumer>.<id>
 //	v2  $JS.FC.<domain or _>.<account>.<stream>.<consumer>.<id>
 type FlowControl struct {
-	// Domain and Account are of the second version only; Account decides the form written.
+	// Domain and Account exist only in v2. If Account is empty, the subject is written as v1.
 	Domain  string
 	Account string
-	// Stream and Consumer name the consumer that asked.
+	// Stream and Consumer name the consumer that sent the request.
 	Stream   string
 	Consumer string
-	// ID tells one request from another.
+	// ID identifies the request.
 	ID string
 }
 
@@ -148,7 +146,7 @@ func ParseFlowControl(subject string) (FlowControl, bool) {
 	return f, f.Stream != "" && f.Consumer != "" && f.ID != ""
 }
 
-// AppendFlowControl appends f as a subject: the first version, the second when f.Account is set.
+// AppendFlowControl appends f as a subject: version 2 if f.Account is set, and otherwise version 1.
 func AppendFlowControl(dst []byte, f *FlowControl) []byte {
 	dst = append(dst, fcPrefix...)
 	if f.Account != "" {
@@ -185,7 +183,7 @@ func splitTokens(s string, toks []string) int {
 	return n
 }
 
-// parseUint reads decimal digits only, no sign; false on anything else or an overflow.
+// parseUint parses decimal digits without a sign. It returns false for any other input, and on overflow.
 func parseUint[T string | []byte](s T) (uint64, bool) {
 	if len(s) == 0 || len(s) > 20 {
 		return 0, false

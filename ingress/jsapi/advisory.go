@@ -2,7 +2,7 @@ package jsapi
 
 import "time"
 
-// Event starts every advisory. ID is unique; the timestamp is UTC.
+// Event holds the fields that every advisory has. ID is unique, and Time is in UTC.
 type Event struct {
 	Type string    `json:"type"`
 	ID   string    `json:"id"`
@@ -14,7 +14,7 @@ const (
 	metricType   = "io.nats.jetstream.metric.v1."
 )
 
-// NewEvent returns the start of an advisory; kind is one of the Advisory… or Metric… constants.
+// NewEvent returns the common fields of an advisory. kind is one of the Advisory… or Metric… constants.
 func NewEvent(kind, id string, now time.Time) Event {
 	return Event{Type: kind, ID: id, Time: now.UTC()}
 }
@@ -34,8 +34,7 @@ const (
 	MetricConsumerAck      = metricType + "consumer_ack"
 )
 
-// Subjects of advisories. Those that end in a dot are followed by the stream, or by stream, dot,
-// consumer.
+// Subjects of advisories. Those that end in a dot are followed by <stream> or <stream>.<consumer>.
 const (
 	SubjectAPIAudit        = "$JS.EVENT.ADVISORY.API"
 	SubjectStreamCreated   = "$JS.EVENT.ADVISORY.STREAM.CREATED."
@@ -55,13 +54,13 @@ const (
 
 // Reasons of AdvisoryTerminated that the server gives.
 const (
-	// TermDeleted: the message was removed while it was pending on the consumer.
+	// TermDeleted means that the message was removed while it was pending on the consumer.
 	TermDeleted = "Unacknowledged message was deleted"
-	// TermLimits: housekeeping found a pending message below the stream's first sequence.
+	// TermLimits means that a pending message was found below the stream's first sequence.
 	TermLimits = "Message deleted by stream limits"
 )
 
-// Action of a stream or consumer advisory.
+// Action is the change that a stream or consumer advisory reports.
 type Action string
 
 // The actions.
@@ -71,7 +70,7 @@ const (
 	ActionModified Action = "modify"
 )
 
-// StreamActionAdvisory says that a stream was created, deleted or updated.
+// StreamActionAdvisory reports that a stream was created, deleted or updated.
 type StreamActionAdvisory struct {
 	Event
 	Stream string `json:"stream"`
@@ -79,7 +78,7 @@ type StreamActionAdvisory struct {
 	Domain string `json:"domain,omitempty"`
 }
 
-// ConsumerActionAdvisory says that a consumer was created or deleted.
+// ConsumerActionAdvisory reports that a consumer was created or deleted.
 type ConsumerActionAdvisory struct {
 	Event
 	Stream   string `json:"stream"`
@@ -88,7 +87,7 @@ type ConsumerActionAdvisory struct {
 	Domain   string `json:"domain,omitempty"`
 }
 
-// ConsumerPauseAdvisory says that a consumer was paused or resumed.
+// ConsumerPauseAdvisory reports that a consumer was paused or resumed.
 type ConsumerPauseAdvisory struct {
 	Event
 	Stream     string    `json:"stream"`
@@ -98,7 +97,7 @@ type ConsumerPauseAdvisory struct {
 	Domain     string    `json:"domain,omitempty"`
 }
 
-// MaxDeliverAdvisory says that a message was delivered max_deliver times without an ack.
+// MaxDeliverAdvisory reports that a message was delivered max_deliver times without an ack.
 type MaxDeliverAdvisory struct {
 	Event
 	Stream     string `json:"stream"`
@@ -108,7 +107,7 @@ type MaxDeliverAdvisory struct {
 	Domain     string `json:"domain,omitempty"`
 }
 
-// NakAdvisory says that a message was refused.
+// NakAdvisory reports that a client has sent a nak for a message.
 type NakAdvisory struct {
 	Event
 	Stream      string `json:"stream"`
@@ -119,7 +118,7 @@ type NakAdvisory struct {
 	Domain      string `json:"domain,omitempty"`
 }
 
-// TerminatedAdvisory says that a message will not be delivered again.
+// TerminatedAdvisory reports that a message will not be delivered again.
 type TerminatedAdvisory struct {
 	Event
 	Stream      string `json:"stream"`
@@ -143,7 +142,7 @@ type AckMetric struct {
 	Domain      string `json:"domain,omitempty"`
 }
 
-// PinnedAdvisory says that a priority group has a new pinned client.
+// PinnedAdvisory reports that a priority group has a new pinned client.
 type PinnedAdvisory struct {
 	Event
 	Account  string `json:"account,omitempty"`
@@ -160,7 +159,7 @@ const (
 	UnpinTimeout = "timeout"
 )
 
-// UnpinnedAdvisory says that a priority group lost its pinned client.
+// UnpinnedAdvisory reports that a priority group has lost its pinned client.
 type UnpinnedAdvisory struct {
 	Event
 	Account  string `json:"account,omitempty"`
@@ -179,7 +178,7 @@ const (
 	BatchUnsupported = "unsupported"
 )
 
-// BatchAbandonedAdvisory says that an atomic batch was dropped.
+// BatchAbandonedAdvisory reports that an atomic batch was dropped.
 type BatchAbandonedAdvisory struct {
 	Event
 	Account string `json:"account,omitempty"`
@@ -189,14 +188,14 @@ type BatchAbandonedAdvisory struct {
 	Reason  string `json:"reason"`
 }
 
-// ClientInfo is what an advisory tells about a client; a server outside of the client's knows
-// little of it.
+// ClientInfo describes the client in an advisory. It has fewer fields than JetStream's, because only the server that the
+// client is connected to knows the rest.
 type ClientInfo struct {
 	Account string `json:"acc,omitempty"`
 	Server  string `json:"server,omitempty"`
 }
 
-// APIAuditAdvisory reports one API request and its answer.
+// APIAuditAdvisory reports one API request and its reply.
 type APIAuditAdvisory struct {
 	Event
 	Server   string      `json:"server"`

@@ -4,27 +4,27 @@ import "time"
 
 // Page sizes of the list calls.
 const (
-	// NamesLimit is the most names in one STREAM.NAMES or CONSUMER.NAMES answer.
+	// NamesLimit is the most names in one reply to STREAM.NAMES or CONSUMER.NAMES.
 	NamesLimit = 1024
-	// ListLimit is the most entries in one STREAM.LIST or CONSUMER.LIST answer.
+	// ListLimit is the most entries in one reply to STREAM.LIST or CONSUMER.LIST.
 	ListLimit = 256
-	// SubjectsLimit is the most subjects in one STREAM.INFO answer.
+	// SubjectsLimit is the most subjects in one reply to STREAM.INFO.
 	SubjectsLimit = 100_000
 )
 
-// Response starts every JSON answer. Type is the verb's ResponseType, in errors too.
+// Response holds the fields that every JSON reply has. Type is the verb's ResponseType, in errors too.
 type Response struct {
 	Type  string `json:"type"`
 	Error *Error `json:"error,omitempty"`
 }
 
-// NewResponse returns the start of a successful answer to v.
+// NewResponse returns the common fields of a successful reply to v.
 func NewResponse(v Verb) Response { return Response{Type: v.ResponseType()} }
 
-// NewErrorResponse returns the start of a failed answer to v.
+// NewErrorResponse returns the common fields of an error reply to v.
 func NewErrorResponse(v Verb, e *Error) Response { return Response{Type: v.ResponseType(), Error: e} }
 
-// Paged stands in the answers that come in pages.
+// Paged holds the paging fields of a reply that comes in pages.
 type Paged struct {
 	Total  int `json:"total"`
 	Offset int `json:"offset"`
@@ -39,14 +39,14 @@ func Page(total, offset, limit int) (p Paged, from, to int) {
 	return Paged{Total: total, Offset: from, Limit: limit}, from, to
 }
 
-// SuccessResponse answers the calls that only say whether they worked: STREAM.DELETE,
-// STREAM.MSG.DELETE, CONSUMER.DELETE and the calls of the cluster.
+// SuccessResponse is the reply to the calls that report only success: STREAM.DELETE, STREAM.MSG.DELETE, CONSUMER.DELETE
+// and the cluster calls.
 type SuccessResponse struct {
 	Response
 	Success bool `json:"success,omitempty"`
 }
 
-// AccountLimits are an account's limits; -1 is none.
+// AccountLimits are an account's limits; -1 means no limit.
 type AccountLimits struct {
 	MaxMemory            int64 `json:"max_memory"`
 	MaxStore             int64 `json:"max_storage"`
@@ -58,7 +58,7 @@ type AccountLimits struct {
 	MaxBytesRequired     bool  `json:"max_bytes_required"`
 }
 
-// Unlimited returns the limits of an account without any.
+// Unlimited returns the AccountLimits of an account that has no limits.
 func Unlimited() AccountLimits {
 	return AccountLimits{
 		MaxMemory: -1, MaxStore: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1,
@@ -77,7 +77,7 @@ type AccountTier struct {
 	Limits         AccountLimits `json:"limits"`
 }
 
-// APIStats counts API requests of an account. Level is the API level served (APILevel).
+// APIStats counts the API requests of an account. Level is the server's API level; see MaxAPILevel.
 type APIStats struct {
 	Level    int    `json:"level"`
 	Total    uint64 `json:"total"`
@@ -85,7 +85,7 @@ type APIStats struct {
 	Inflight uint64 `json:"inflight,omitempty"`
 }
 
-// AccountInfo is the answer to INFO.
+// AccountInfo is the usage and limits of an account, as INFO reports them.
 type AccountInfo struct {
 	AccountTier
 	Domain string                 `json:"domain,omitempty"`
@@ -93,28 +93,28 @@ type AccountInfo struct {
 	Tiers  map[string]AccountTier `json:"tiers,omitempty"`
 }
 
-// AccountInfoResponse answers INFO.
+// AccountInfoResponse is the reply to INFO.
 type AccountInfoResponse struct {
 	Response
 	*AccountInfo
 }
 
-// StreamConfigRequest is the body of STREAM.CREATE and STREAM.UPDATE. The name shows in the texts of
-// decoding errors, as the name of JetStream's type does in its own.
+// StreamConfigRequest is the body of STREAM.CREATE and STREAM.UPDATE. Clients see the name of this type in decoding errors,
+// as they see that of JetStream's type.
 type StreamConfigRequest struct {
 	StreamConfig
 	Pedantic bool `json:"pedantic,omitempty"`
 }
 
-// StreamCreateResponse answers STREAM.CREATE, and STREAM.RESTORE at its end. DidCreate is true
-// for the repeat of an equal create too.
+// StreamCreateResponse is the reply to STREAM.CREATE, and the final reply to STREAM.RESTORE. DidCreate is also true if the
+// stream already existed with the same configuration.
 type StreamCreateResponse struct {
 	Response
 	*StreamInfo
 	DidCreate bool `json:"did_create,omitempty"`
 }
 
-// StreamUpdateResponse answers STREAM.UPDATE.
+// StreamUpdateResponse is the reply to STREAM.UPDATE.
 type StreamUpdateResponse struct {
 	Response
 	*StreamInfo
@@ -132,7 +132,7 @@ type StreamInfoRequest struct {
 	SubjectsFilter string `json:"subjects_filter,omitempty"`
 }
 
-// StreamInfoResponse answers STREAM.INFO; the paging fields are of the subjects.
+// StreamInfoResponse is the reply to STREAM.INFO. The paging fields refer to the subjects.
 type StreamInfoResponse struct {
 	Response
 	Paged
@@ -146,14 +146,14 @@ type StreamListRequest struct {
 	Subject string `json:"subject,omitempty"`
 }
 
-// StreamNamesResponse answers STREAM.NAMES; no names are null.
+// StreamNamesResponse is the reply to STREAM.NAMES. Without streams, Streams is null.
 type StreamNamesResponse struct {
 	Response
 	Paged
 	Streams []string `json:"streams"`
 }
 
-// StreamListResponse answers STREAM.LIST; no streams are an empty list.
+// StreamListResponse is the reply to STREAM.LIST. Without streams, Streams is an empty list.
 type StreamListResponse struct {
 	Response
 	Paged
@@ -169,7 +169,7 @@ type PurgeRequest struct {
 	Keep     uint64 `json:"keep,omitempty"`
 }
 
-// PurgeResponse answers STREAM.PURGE.
+// PurgeResponse is the reply to STREAM.PURGE.
 type PurgeResponse struct {
 	Response
 	Success bool   `json:"success,omitempty"`
@@ -198,7 +198,7 @@ type MsgGetRequest struct {
 	MaxData uint32 `json:"max_data,omitempty"`
 }
 
-// StoredMsg is a message in the answer to STREAM.MSG.GET. Header is the whole block.
+// StoredMsg is a message in the reply to STREAM.MSG.GET. Header is the whole header block.
 type StoredMsg struct {
 	Subject  string    `json:"subject"`
 	Sequence uint64    `json:"seq"`
@@ -209,7 +209,7 @@ type StoredMsg struct {
 	Size int `json:"size,omitempty"`
 }
 
-// MsgGetResponse answers STREAM.MSG.GET.
+// MsgGetResponse is the reply to STREAM.MSG.GET.
 type MsgGetResponse struct {
 	Response
 	Message *StoredMsg `json:"message,omitempty"`
@@ -224,7 +224,7 @@ type SnapshotRequest struct {
 	CheckMsgs      bool   `json:"jsck,omitempty"`
 }
 
-// SnapshotResponse answers STREAM.SNAPSHOT before the first chunk.
+// SnapshotResponse is the reply to STREAM.SNAPSHOT before the first chunk.
 type SnapshotResponse struct {
 	Response
 	Config *StreamConfig `json:"config,omitempty"`
@@ -237,7 +237,7 @@ type RestoreRequest struct {
 	State  StreamState  `json:"state"`
 }
 
-// RestoreResponse answers STREAM.RESTORE; chunks go to DeliverSubject.
+// RestoreResponse is the reply to STREAM.RESTORE; chunks go to DeliverSubject.
 type RestoreResponse struct {
 	Response
 	DeliverSubject string `json:"deliver_subject"`

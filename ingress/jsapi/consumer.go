@@ -8,22 +8,22 @@ import (
 
 // Defaults of a consumer.
 const (
-	// DefaultAckWait is the ack wait of explicit and all.
+	// DefaultAckWait is the ack wait for the ack policies explicit and all.
 	DefaultAckWait = 30 * time.Second
-	// DefaultMaxAckPending bounds unacknowledged messages when neither request nor stream do.
+	// DefaultMaxAckPending bounds unacknowledged messages if neither the request nor the stream sets a limit.
 	DefaultMaxAckPending = 1000
 	// DefaultMaxWaiting bounds the waiting pull requests of a consumer.
 	DefaultMaxWaiting = 512
-	// DefaultInactiveThreshold is when an idle ephemeral consumer is deleted.
+	// DefaultInactiveThreshold is the idle time after which an ephemeral consumer is deleted.
 	DefaultInactiveThreshold = 5 * time.Second
-	// DefaultPinnedTTL is how long a pinned client may be silent.
+	// DefaultPinnedTTL is how long a pinned client keeps its pin without pulling.
 	DefaultPinnedTTL = 2 * time.Minute
-	// FlowControlHeartbeat is the heartbeat that the flow_control ack policy demands.
+	// FlowControlHeartbeat is the heartbeat that the flow_control ack policy requires.
 	FlowControlHeartbeat = time.Second
 )
 
-// ConsumerConfig is a consumer's configuration. The fields stand in the order of the wire.
-// Durations are nanoseconds on the wire.
+// ConsumerConfig is a consumer's configuration. The fields are in JetStream's JSON order, and durations are encoded as
+// nanoseconds.
 type ConsumerConfig struct {
 	Durable            string            `json:"durable_name,omitempty"`
 	Name               string            `json:"name,omitempty"`
@@ -77,11 +77,11 @@ func (c *ConsumerConfig) Clone() *ConsumerConfig {
 // IsPush reports whether messages go to a deliver subject instead of to pull requests.
 func (c *ConsumerConfig) IsPush() bool { return c.DeliverSubject != "" }
 
-// IsDurable reports whether the consumer outlives its inactivity.
+// IsDurable reports whether the consumer has a durable name, so that by default it is not deleted when idle.
 func (c *ConsumerConfig) IsDurable() bool { return c.Durable != "" }
 
-// Filters returns the subject filters, at most one of the two fields being set; none means all.
-// The result shares c's memory when filter_subjects is used.
+// Filters returns the subject filters, from FilterSubject or FilterSubjects. No filters means all subjects. The result may
+// share c's memory.
 func (c *ConsumerConfig) Filters() []string {
 	if c.FilterSubject != "" {
 		return []string{c.FilterSubject}
@@ -131,8 +131,7 @@ type ConsumerInfo struct {
 	Runnable *uint64 `json:"holdfast_runnable,omitempty"`
 }
 
-// CreateConsumerRequest is the body of the consumer create calls; as for the name see
-// StreamConfigRequest.
+// CreateConsumerRequest is the body of the consumer create calls. Clients see the name of this type in decoding errors.
 type CreateConsumerRequest struct {
 	Stream   string         `json:"stream_name"`
 	Config   ConsumerConfig `json:"config"`
@@ -140,20 +139,20 @@ type CreateConsumerRequest struct {
 	Pedantic bool           `json:"pedantic,omitempty"`
 }
 
-// ConsumerResponse answers the consumer create calls and CONSUMER.INFO.
+// ConsumerResponse is the reply to the consumer create calls and CONSUMER.INFO.
 type ConsumerResponse struct {
 	Response
 	*ConsumerInfo
 }
 
-// ConsumerNamesResponse answers CONSUMER.NAMES; no names are an empty list.
+// ConsumerNamesResponse is the reply to CONSUMER.NAMES. Without consumers, Consumers is an empty list.
 type ConsumerNamesResponse struct {
 	Response
 	Paged
 	Consumers []string `json:"consumers"`
 }
 
-// ConsumerListResponse answers CONSUMER.LIST; no consumers are an empty list.
+// ConsumerListResponse is the reply to CONSUMER.LIST. Without consumers, Consumers is an empty list.
 type ConsumerListResponse struct {
 	Response
 	Paged
@@ -167,7 +166,7 @@ type PauseRequest struct {
 	PauseUntil time.Time `json:"pause_until"`
 }
 
-// PauseResponse answers CONSUMER.PAUSE.
+// PauseResponse is the reply to CONSUMER.PAUSE.
 type PauseResponse struct {
 	Response
 	Paused         bool          `json:"paused"`
@@ -180,14 +179,14 @@ type ResetRequest struct {
 	Seq uint64 `json:"seq,omitempty"`
 }
 
-// ResetResponse answers CONSUMER.RESET; ResetSeq is the next stream sequence.
+// ResetResponse is the reply to CONSUMER.RESET; ResetSeq is the next stream sequence.
 type ResetResponse struct {
 	Response
 	*ConsumerInfo
 	ResetSeq uint64 `json:"reset_seq"`
 }
 
-// UnpinRequest is the body of CONSUMER.UNPIN, whose answer is a bare Response.
+// UnpinRequest is the body of CONSUMER.UNPIN, whose reply is a bare Response.
 type UnpinRequest struct {
 	Group string `json:"group"`
 }

@@ -2,9 +2,8 @@ package jsapi
 
 import "strings"
 
-// CheckConsumerRequest judges the form of a consumer create call: r is its subject, req its body,
-// whose configuration gets the name that the subject says. An empty name then asks for a
-// generated one.
+// CheckConsumerRequest checks that the subject r and the body req of a consumer create call agree. It sets req.Config.Name
+// to the name in the subject, if that has one. If the name is still empty, the server must generate one.
 func CheckConsumerRequest(r Request, req *CreateConsumerRequest) *Error {
 	name := r.Consumer
 	legacyEphemeral := r.Verb == VerbConsumerCreate && name == ""
@@ -35,8 +34,8 @@ func CheckConsumerRequest(r Request, req *CreateConsumerRequest) *Error {
 	return nil
 }
 
-// CheckDurableLen judges the length of a new consumer's durable name, 10102. It comes after the
-// checks against the stream's other consumers.
+// CheckDurableLen returns error 10102 if a new consumer's durable name is too long. JetStream checks this after the checks
+// against the stream's other consumers.
 func CheckDurableLen(cfg *ConsumerConfig) *Error {
 	if len(cfg.Durable) > MaxNameLen {
 		return NewError(CodeConsumerNameTooLong, MaxNameLen)

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// errSampleNegative refuses a negative sample_freq.
+// errSampleNegative rejects a negative sample_freq.
 var errSampleNegative = errors.New("sample frequency must not be negative")
 
-// checkStartPosition judges the deliver policy against the optional start fields.
+// checkStartPosition checks that the optional start sequence and start time fit the deliver policy.
 func (c *consumerCheck) checkStartPosition() *Error {
 	hasSeq, hasTime := c.cfg.OptStartSeq > 0, c.cfg.OptStartTime != nil
 	policy := deliverPolicyText(c.cfg.DeliverPolicy)
@@ -44,7 +44,7 @@ func (c *consumerCheck) checkStartPosition() *Error {
 	return nil
 }
 
-// deliverPolicyText is how error texts spell a deliver policy.
+// deliverPolicyText returns a deliver policy as error texts spell it.
 func deliverPolicyText(d DeliverPolicy) string {
 	switch d {
 	case DeliverByStartSequence:
@@ -75,15 +75,15 @@ func (c *consumerCheck) checkSampling() *Error {
 	return nil
 }
 
-// ParseSampleFrequency parses sample_freq, "N" or "N%": how many of 100 acks are reported. Empty
-// is 0. The error is the number parser's, whose text goes over the wire.
+// ParseSampleFrequency parses sample_freq, "N" or "N%", which is the percentage of acks that are reported. An empty value
+// is 0. Clients receive the text of the error, so that of strconv is returned unwrapped.
 func ParseSampleFrequency(s string) (int, error) {
 	if s == "" {
 		return 0, nil
 	}
 	n, err := strconv.Atoi(strings.TrimSuffix(s, "%"))
 	if err != nil {
-		return 0, err //nolint:wrapcheck // The text goes over the wire as it is.
+		return 0, err //nolint:wrapcheck // Clients receive the text unchanged.
 	}
 	if n < 0 {
 		return 0, errSampleNegative

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// CheckConsumerUpdate judges the change of a consumer from old to n, both as CheckConsumerConfig
-// returns them. bound says that the old deliver subject has interest. n's pause_until must be
-// old's already: create requests do not change it.
+// CheckConsumerUpdate validates the change of a consumer from old to updated, both as CheckConsumerConfig returns them.
+// bound is true if the old deliver subject has a subscriber. The caller must have copied pause_until from old, because
+// create requests do not change it.
 func CheckConsumerUpdate(old, updated *ConsumerConfig, bound bool) *Error {
 	if text := changedImmutableField(old, updated); text != "" {
 		return NewError(CodeConsumerCreate, text+" can not be updated")
@@ -29,7 +29,7 @@ func CheckConsumerUpdate(old, updated *ConsumerConfig, bound bool) *Error {
 	return checkBackoff(updated)
 }
 
-// changedImmutableField names the first field that differs and may not.
+// changedImmutableField returns the name of the first immutable field that differs, or "".
 func changedImmutableField(old, updated *ConsumerConfig) string {
 	switch {
 	case old.DeliverPolicy != updated.DeliverPolicy:
@@ -63,9 +63,9 @@ func sameTime(a, b *time.Time) bool {
 	return a.Equal(*b)
 }
 
-// CheckWorkQueue judges a consumer against the others of a workqueue stream: 10098 to 10101. For
-// the update of an existing consumer exists is set and only the uniqueness of its filters counts.
-// others are the stream's consumers except the one judged and except direct and sourcing ones.
+// CheckWorkQueue validates a consumer against the other consumers of a work-queue stream (errors 10098 to 10101). exists is
+// true for an update, which only needs filters that overlap no others. others yields the stream's consumers, except this
+// one and the direct and sourcing ones.
 //
 //nolint:revive // flag-parameter: exists is a fact from outside, not a mode.
 func CheckWorkQueue(cfg *ConsumerConfig, others iter.Seq[*ConsumerConfig], exists bool) *Error {
@@ -96,14 +96,14 @@ func CheckWorkQueue(cfg *ConsumerConfig, others iter.Seq[*ConsumerConfig], exist
 	return nil
 }
 
-// ConsumerConfigEqual reports whether two configurations, both with defaults applied, are the
-// same; metadata that the server keeps is not compared.
+// ConsumerConfigEqual reports whether two configurations, both with defaults applied, are the same. It ignores the metadata
+// that the server adds.
 func ConsumerConfigEqual(a, b *ConsumerConfig) bool {
 	x, y := a.canonicalCopy(), b.canonicalCopy()
 	return reflect.DeepEqual(x, y)
 }
 
-// canonicalCopy returns a copy in which equal configurations are deeply equal.
+// canonicalCopy returns a copy in a form in which equivalent configurations are equal for reflect.DeepEqual.
 func (c *ConsumerConfig) canonicalCopy() *ConsumerConfig {
 	n := c.Clone()
 	n.Metadata = userMetadata(c.Metadata)

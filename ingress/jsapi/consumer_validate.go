@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// ConsumerEnv is what judging a consumer's configuration needs to know besides it.
+// ConsumerEnv supplies the facts that CheckConsumerConfig needs in addition to the configuration.
 type ConsumerEnv struct {
 	// Stream is the stream's configuration as stored.
 	Stream *StreamConfig
@@ -22,14 +22,14 @@ type ConsumerEnv struct {
 	Pedantic bool
 }
 
+// consumerCheck is one run of CheckConsumerConfig. Its steps validate cfg, and adjust it in place.
 type consumerCheck struct {
 	cfg *ConsumerConfig
 	env *ConsumerEnv
 }
 
-// CheckConsumerConfig judges a configuration in JetStream's order and returns it with the defaults
-// applied and its static metadata: what is stored. cfg is not changed. Rules against the stream's
-// other consumers are CheckWorkQueue's part.
+// CheckConsumerConfig validates a configuration in JetStream's order. It returns the configuration to store: a copy with
+// the defaults and the static metadata. CheckWorkQueue has the rules that involve the stream's other consumers.
 func CheckConsumerConfig(cfg *ConsumerConfig, env *ConsumerEnv) (*ConsumerConfig, *Error) {
 	c := consumerCheck{cfg: cfg.Clone(), env: env}
 	steps := [...]func() *Error{
@@ -44,12 +44,12 @@ func CheckConsumerConfig(cfg *ConsumerConfig, env *ConsumerEnv) (*ConsumerConfig
 	if !c.cfg.IsDurable() && c.cfg.InactiveThreshold <= 0 { // a negative one comes from the stream's limits
 		c.cfg.InactiveThreshold = DefaultInactiveThreshold
 	}
-	// The level is the request's: JetStream takes it before it adjusts negative values.
+	// The level comes from the request, because JetStream computes it before it adjusts negative values.
 	c.cfg.Metadata = staticMetadata(c.cfg.Metadata, cfg.RequiredLevel())
 	return c.cfg, nil
 }
 
-// clampNegatives turns what is below its least value into it.
+// clampNegatives raises each setting that is below its minimum to that minimum. In pedantic mode it returns an error.
 func (c *consumerCheck) clampNegatives() *Error {
 	cfg := c.cfg
 	if cfg.MaxDeliver < -1 {
@@ -88,7 +88,7 @@ func (c *consumerCheck) clampNegatives() *Error {
 	return clampNegative(&cfg.PinnedTTL, "priority_timeout", c.env.Pedantic)
 }
 
-// clampNegative turns a negative value into 0.
+// clampNegative turns a negative value into 0. In pedantic mode it returns an error.
 //
 //nolint:revive // flag-parameter: the request's own flag.
 func clampNegative[T int | time.Duration](v *T, name string, pedantic bool) *Error {
@@ -157,7 +157,7 @@ func (c *consumerCheck) applyStreamDefaults() *Error {
 	return nil
 }
 
-// lowestLimit returns the least of n and the limits that are set.
+// lowestLimit returns the lowest of n and the positive limits.
 func lowestLimit(n int, limits ...int) int {
 	for _, l := range limits {
 		if l > 0 && l < n {
@@ -270,8 +270,8 @@ func (c *consumerCheck) checkPush() *Error {
 	return nil
 }
 
-// isReservedDestination reports whether messages to a subject would do something to the server:
-// service replies, gateway routes and JetStream's own subjects.
+// isReservedDestination reports whether the server would act on messages to a subject: service replies, gateway routes and
+// JetStream's own subjects.
 func isReservedDestination(s string) bool {
 	if strings.HasPrefix(s, "_R_.") || strings.HasPrefix(s, "_GR_.") || strings.HasPrefix(s, "$GR.") {
 		return true

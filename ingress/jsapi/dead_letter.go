@@ -25,7 +25,7 @@ type RedriveRequest struct {
 	Force bool `json:"force,omitempty"`
 }
 
-// RedriveResponse answers STREAM.REDRIVE. If an error ended the run, the counts are those reached until then.
+// RedriveResponse is the reply to STREAM.REDRIVE. If an error ended the run, the counts are those reached until then.
 type RedriveResponse struct {
 	Response
 	Redriven uint64 `json:"redriven"`

@@ -1,25 +1,24 @@
-// Package jsapi parses, validates and formats JetStream's wire types. It has no goroutines, I/O, clock or state, and
-// imports only the standard library and subjecttree. It matches nats-server v2.15 as a stock client sees it, and its
-// tests compare with a real server.
+// Package jsapi parses, validates and formats JetStream's wire types, and Holdfast's extensions for job queues. It has no
+// goroutines, I/O, clock or state, and imports only the standard library, subjecttree and duration. It matches
+// nats-server v2.15 as a stock client sees it, and its tests compare with a real server.
 //
 // # Contents
 //
-//	subjects    ValidSubject, SubjectMatches, SubjectsOverlap, SubjectIsSubset; ValidName
-//	requests    ParseRequest: the subject of an API call to a Verb and its names
-//	acks        ParseAckReply, AppendAckReply, AppendDelivery: $JS.ACK.…; ParseAck: the payload
-//	flow        ParseFlowControl, AppendFlowControl: $JS.FC.…
-//	errors      Error, NewError: the error table as data (errors_table.go)
-//	streams     StreamConfig and its calls; CheckStreamRequest, CheckStreamConfig, CheckStreamUpdate
-//	consumers   ConsumerConfig and its calls; CheckConsumerRequest, CheckConsumerConfig,
-//	            CheckConsumerUpdate, CheckWorkQueue
-//	transforms  ParseTransform, Transform.Apply
-//	pulls       ParseNextRequest; AppendStatus, AppendPendingStatus, AppendHeartbeat
-//	headers     HeaderGet, HeaderSet, HeaderRemove, BeginHeader; PublishHeaders
-//	publishes   AppendPubAck, AppendPubError, ParseTTL
-//	advisories  Event and what embeds it
-//	Holdfast    AckLevel, StreamAckLevels, AckLevels.Resolve
-//	job queues  JobQueue, JobConsumer, JobCounts; CheckJobConsumerUpdate; RedriveRequest, ReleaseRequest
-//	job control JobSubject, JobInfoRequest, JobListRequest, JobRunRequest, JobInfo; the Reply words of workers
+//	subjects     subject.go           ValidSubject, SubjectMatches, SubjectsOverlap, SubjectIsSubset, ValidName
+//	requests     request.go, json.go  ParseRequest turns an API subject into a Verb and names; DecodeStrict reads a body
+//	acks         ackreply.go, ack.go  ParseAckReply and ParseFlowControl read the subjects, ParseAck the payload
+//	errors       errors*.go           Error, NewError, and the table of JetStream's codes and texts
+//	streams      stream*.go           StreamConfig, CheckStreamRequest, CheckStreamConfig, CheckStreamUpdate
+//	             calls_stream.go      the requests and replies about streams and accounts
+//	consumers    consumer*.go         ConsumerConfig, CheckConsumerRequest, CheckConsumerConfig, CheckConsumerUpdate
+//	transforms   transform.go         ParseTransform, Transform.Apply
+//	pulls        pull*.go             ParseNextRequest, AppendStatus, AppendPendingStatus, AppendHeartbeat
+//	headers      header*.go           HeaderGet, HeaderSet, HeaderRemove, BeginHeader, PublishHeaders, ParseTTL
+//	publishes    puback.go            AppendPubAck, AppendPubError
+//	advisories   advisory.go          Event, and the types that embed it
+//	ack levels   holdfast*.go         AckLevel, StreamAckLevels, AckLevels.Resolve
+//	job queues   jobs*.go             JobQueue, JobConsumer, JobCounts, and the validation of their settings
+//	job control  job_*.go             the headers of jobs, the JOB requests, JobInfo, and the Reply words of workers
 //
 // # Subjects
 //
@@ -43,9 +42,10 @@
 //
 // # Validating configurations
 //
-// The Check functions return the configuration to store: a copy with defaults and the metadata key _nats.req.level. The
-// keys _nats.ver and _nats.level appear only in replies (WithDynamicMetadata). Checks run in JetStream's order, so both
-// report the same error first. StreamEnv and ConsumerEnv supply the facts that a request does not contain.
+// The Check functions return the configuration to store: a copy with defaults and the static metadata, which is the key
+// _nats.req.level. The dynamic metadata, _nats.ver and _nats.level, appears only in replies (WithDynamicMetadata). Checks
+// run in JetStream's order, so both servers report the same error first. StreamEnv and ConsumerEnv supply the facts that a
+// request does not contain. A pedantic request gets an error wherever another would have a value adjusted.
 //
 // Deliberate differences from nats-server:
 //

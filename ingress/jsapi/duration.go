@@ -12,7 +12,8 @@ import (
 // that JetStream defines, such as Nats-TTL, keep its syntax.
 func ParseDuration(text string) (time.Duration, error) { return duration.Parse(text) }
 
-// DurationWarning says how ParseDuration reads an ambiguous spelling, such as "3M" for minutes. It is empty for other text.
+// DurationWarning explains how ParseDuration reads an ambiguous spelling, such as "3M" for minutes. It is empty for other
+// text.
 func DurationWarning(text string) string { return duration.Warning(text) }
 
 // goSyntax spells the duration d, which was parsed from text, as time.ParseDuration reads it. Release 0.2.0 reads nothing

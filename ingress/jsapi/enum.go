@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// marshalEnum and unmarshalEnum give an enum whose values index names its JSON form and the error
-// texts that JetStream gives for a value it does not know.
+// marshalEnum and unmarshalEnum convert between an enum's value, which is an index into names, and its JSON string. For an
+// unknown value they return JetStream's error texts.
 func marshalEnum(names []string, v int) ([]byte, error) {
 	if v < 0 || v >= len(names) || names[v] == "" {
 		return nil, fmt.Errorf("can not marshal %d", v)
@@ -34,7 +34,7 @@ func enumName(names []string, v int) string {
 	return names[v]
 }
 
-// Retention says when a stream drops a message besides its limits.
+// Retention determines when a stream removes a message, apart from its limits.
 type Retention uint8
 
 // The retention policies; the zero value is the default.
@@ -59,7 +59,7 @@ func (r *Retention) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// Discard says what a full stream does with a new message.
+// Discard determines whether a full stream removes its oldest message or rejects the new one.
 type Discard uint8
 
 // The discard policies; the zero value is the default.
@@ -76,7 +76,7 @@ func (d Discard) String() string { return enumName(discardNames(), int(d)) }
 // MarshalJSON writes the wire name; it fails on an unknown value.
 func (d Discard) MarshalJSON() ([]byte, error) { return marshalEnum(discardNames(), int(d)) }
 
-// UnmarshalJSON reads the wire name in upper or lower case, as JetStream does for this one.
+// UnmarshalJSON reads the wire name in any case, as JetStream does for this enum.
 func (d *Discard) UnmarshalJSON(data []byte) error {
 	v, err := unmarshalEnum(discardNames(), []byte(strings.ToLower(string(data))))
 	if err != nil {
@@ -86,10 +86,10 @@ func (d *Discard) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// Storage says where a stream keeps its messages.
+// Storage is the storage type of a stream.
 type Storage uint8
 
-// The storage types. The zero value is "not said" and becomes FileStorage.
+// The storage types. The zero value means that the request named none; validation turns it into FileStorage.
 const (
 	StorageUnset Storage = iota
 	FileStorage
@@ -111,7 +111,7 @@ func (s *Storage) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// Compression says whether a stream's files are compressed.
+// Compression is the compression of a stream's files.
 type Compression uint8
 
 // The compressions; the zero value is the default.
@@ -120,7 +120,7 @@ const (
 	S2Compression
 )
 
-// errCompression is JetStream's text for a compression it does not know, both ways.
+// errCompression is JetStream's error for an unknown compression, in both encoding and decoding.
 var errCompression = errors.New("unknown compression algorithm")
 
 func compressionNames() []string { return []string{"none", "s2"} }
@@ -141,7 +141,7 @@ func (c Compression) MarshalJSON() ([]byte, error) {
 func (c *Compression) UnmarshalJSON(data []byte) error {
 	var s string
 	if err := json.Unmarshal(data, &s); err != nil {
-		return err //nolint:wrapcheck // The text goes over the wire as it is.
+		return err //nolint:wrapcheck // Clients receive the text unchanged.
 	}
 	for i, name := range compressionNames() {
 		if s == name {
@@ -152,7 +152,7 @@ func (c *Compression) UnmarshalJSON(data []byte) error {
 	return errCompression
 }
 
-// PersistMode says when a stream's writes are flushed.
+// PersistMode determines when a stream's writes are flushed.
 type PersistMode uint8
 
 // The persist modes; the zero value is the default and left out in JSON.

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// DeliverPolicy says where in the stream a consumer starts.
+// DeliverPolicy determines where in the stream a consumer starts.
 type DeliverPolicy uint8
 
 // The deliver policies; the zero value is the default.
@@ -44,10 +44,10 @@ func (d *DeliverPolicy) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// AckPolicy says how a consumer's messages are acknowledged.
+// AckPolicy determines how a consumer's messages are acknowledged.
 type AckPolicy uint8
 
-// The ack policies; the zero value is what an absent field means.
+// The ack policies; an absent field means AckNone.
 const (
 	AckNone AckPolicy = iota
 	AckAll
@@ -70,7 +70,7 @@ func (a *AckPolicy) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// ReplayPolicy says how fast old messages are delivered.
+// ReplayPolicy determines how fast old messages are delivered.
 type ReplayPolicy uint8
 
 // The replay policies; the zero value is the default.
@@ -94,7 +94,7 @@ func (r *ReplayPolicy) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// PriorityPolicy says which waiting pull request a message goes to.
+// PriorityPolicy determines which waiting pull request gets a message.
 type PriorityPolicy uint8
 
 // The priority policies; the zero value is the default and left out in JSON.
@@ -128,7 +128,7 @@ func (p *PriorityPolicy) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// ConsumerAction narrows a consumer create request.
+// ConsumerAction restricts a consumer create request to a creation or to an update.
 type ConsumerAction uint8
 
 // The actions; the zero value creates or updates.

@@ -8,28 +8,26 @@ import (
 	"strings"
 )
 
-// Error is an error of the JetStream API, as it goes over the wire. Functions of this package
-// that judge input return it as *Error, nil when all is well; compare with nil before storing it
-// in an error.
+// Error is an error of the JetStream API, in its wire form. The validating functions of this package return *Error, which
+// is nil for valid input. Compare it with nil before you store it in a variable of type error.
 type Error struct {
-	// Code is HTTP-like.
+	// Code is a status like those of HTTP.
 	Code int `json:"code"`
-	// ErrCode is the reason.
+	// ErrCode identifies the error.
 	ErrCode ErrCode `json:"err_code,omitempty"`
 	// Description is for people; some clients match its text.
 	Description string `json:"description,omitempty"`
-	// Reason tells some errors from others with the same ErrCode. Only replies to Holdfast's own requests have it;
+	// Reason distinguishes some errors that share an ErrCode. Only replies to Holdfast's own requests have it;
 	// docs/reference/job-protocol.md lists the values.
 	Reason string `json:"reason,omitempty"`
 }
 
-// Error returns the description and the reason's number.
+// Error returns the description and the ErrCode.
 func (e *Error) Error() string {
 	return e.Description + " (" + strconv.Itoa(int(e.ErrCode)) + ")"
 }
 
-// Is reports whether target is an Error with the same reason, so that errors.Is works on values
-// made by NewError.
+// Is reports whether target is an Error with the same ErrCode, so that errors.Is works on the results of NewError.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.ErrCode == e.ErrCode
@@ -61,9 +59,8 @@ type errorRow struct {
 	text    string
 }
 
-// NewError returns the error of a code with the placeholders of its text replaced by args in
-// order; each arg is formatted as fmt.Sprint does. A code that is not in the table gives a 500
-// that says so.
+// NewError returns the error of a code. args replace the placeholders of its text in order, formatted as by fmt.Sprint. A
+// code that is not in the table gives status 500 and the text "unknown error".
 func NewError(code ErrCode, args ...any) *Error {
 	i, ok := slices.BinarySearchFunc(errorRows[:], code, func(r errorRow, c ErrCode) int {
 		return int(r.errCode) - int(c)
@@ -75,7 +72,7 @@ func NewError(code ErrCode, args ...any) *Error {
 	return &Error{Code: row.code, ErrCode: code, Description: fillPlaceholders(row.text, args)}
 }
 
-// WithText returns the error of a code with its description replaced: same code, other words.
+// WithText returns the error of a code, with another description.
 func WithText(code ErrCode, description string) *Error {
 	e := NewError(code)
 	e.Description = description
@@ -107,8 +104,8 @@ func IsCode(err error, code ErrCode) bool {
 	return ok && e != nil && e.ErrCode == code
 }
 
-// AsError returns err itself when it is or wraps an Error, else an error of code whose first
-// placeholder is err's text: the way JetStream hides other errors behind a general code.
+// AsError returns the Error that err is or wraps. Otherwise it returns an error of code, with err's text in its first
+// placeholder, which is how JetStream reports other errors under a general code.
 func AsError(err error, code ErrCode) *Error {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e
@@ -116,37 +113,37 @@ func AsError(err error, code ErrCode) *Error {
 	return NewError(code, err)
 }
 
-// ErrWrongLastSequence is 10071: actual is the sequence that is there.
+// ErrWrongLastSequence returns error 10071. actual is the real last sequence.
 func ErrWrongLastSequence(actual uint64) *Error {
 	return NewError(CodeStreamWrongLastSequence, actual)
 }
 
-// ErrWrongLastMsgID is 10070: actual is the id that is there.
+// ErrWrongLastMsgID returns error 10070. actual is the real last message ID.
 func ErrWrongLastMsgID(actual string) *Error {
 	return NewError(CodeStreamWrongLastMsgID, actual)
 }
 
-// ErrInvalidJSON is 10025 with the decoder's words.
+// ErrInvalidJSON returns error 10025 with the text of the decoder's error.
 func ErrInvalidJSON(err error) *Error {
 	return NewError(CodeInvalidJSON, err)
 }
 
-// ErrInvalidConfig is 10052, the general refusal of a stream or consumer configuration.
+// ErrInvalidConfig returns error 10052, the general rejection of a stream or consumer configuration.
 func ErrInvalidConfig(text string) *Error {
 	return NewError(CodeStreamInvalidConfig, text)
 }
 
-// ErrPedantic is 10157: the configuration would have to be adjusted and the request forbids it.
+// ErrPedantic returns error 10157: the configuration needs an adjustment, which a pedantic request forbids.
 func ErrPedantic(text string) *Error {
 	return NewError(CodePedantic, text)
 }
 
-// ErrStoreFailed is 10077, a refusal by the stream's limits or its store.
+// ErrStoreFailed returns error 10077, a rejection by the stream's limits or its store.
 func ErrStoreFailed(text string) *Error {
 	return NewError(CodeStreamStoreFailed, text)
 }
 
-// The texts of 10077 that a stream's limits give.
+// The texts of error 10077 for each of a stream's limits.
 const (
 	TextMaxMsgs           = "maximum messages exceeded"
 	TextMaxBytes          = "maximum bytes exceeded"

@@ -1,7 +1,6 @@
 package jsapi
 
-// ErrCode is the err_code of an API error: what clients decide by. The text and the HTTP-like code
-// that go with it are in the error table.
+// ErrCode is the err_code of an API error, by which clients identify it. The error table has its text and its status.
 type ErrCode int
 
 // The error codes of JetStream, in order. NewError adds the code and text that belong to each.

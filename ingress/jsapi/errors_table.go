@@ -1,6 +1,6 @@
 package jsapi
 
-// errorRows is the error table: one row a code, sorted by it. It is constant data, never written.
+// errorRows is the error table, with one row for each code, sorted by code. It is never modified.
 var errorRows = [...]errorRow{
 	{CodeAccountResourcesExceeded, 400, "resource limits exceeded for account"},
 	{CodeBadRequest, 400, "bad request"},

@@ -17,16 +17,14 @@ const (
 // MaxHeaderLen is the largest header block that a stream stores, in bytes.
 const MaxHeaderLen = 65535
 
-// ValidHeader reports whether hdr has the outline of a header block: the version first, an empty
-// line last.
+// ValidHeader reports whether hdr begins with the version and ends with an empty line, as a header block must.
 func ValidHeader(hdr []byte) bool {
 	return bytes.HasPrefix(hdr, []byte(HeaderVersion[:versionLen])) &&
 		bytes.HasSuffix(hdr, []byte("\r\n\r\n"))
 }
 
-// HeaderGet returns the value of the first header of that key in a header block. The key counts
-// exactly as spelled and only at the start of a line; spaces before the value are no part of it;
-// the value ends at CRLF. False: no such header. The value shares hdr's memory.
+// HeaderGet returns the value of the first header with that key, or false if there is none. The key is case-sensitive, and
+// must start a line. The value excludes leading spaces, ends at CRLF, and shares hdr's memory.
 func HeaderGet(hdr []byte, key string) ([]byte, bool) {
 	start, ok := headerIndex(hdr, key)
 	if !ok {
@@ -37,7 +35,7 @@ func HeaderGet(hdr []byte, key string) ([]byte, bool) {
 	return slices.Clip(value), true
 }
 
-// headerIndex returns where the line of key starts.
+// headerIndex returns the offset of the first line with that key.
 func headerIndex(hdr []byte, key string) (int, bool) {
 	if key == "" {
 		return 0, false
@@ -55,7 +53,7 @@ func headerIndex(hdr []byte, key string) (int, bool) {
 	}
 }
 
-// cutLine returns s up to its first CRLF and what follows it.
+// cutLine splits s at its first CRLF.
 func cutLine(s []byte) (line, rest []byte) {
 	line, rest, _ = bytes.Cut(s, []byte(crlf))
 	return line, rest
@@ -68,9 +66,8 @@ func trimSpaces(s []byte) []byte {
 	return s
 }
 
-// HeaderRemove returns the block without the headers of that key. It returns hdr itself when there
-// are none, nil when nothing but the first line would be left, else a new block; hdr is never
-// written to.
+// HeaderRemove returns the block without the headers of that key, and never modifies hdr. The result is hdr itself if it
+// has no such header, nil if only the version line would remain, and otherwise a new block.
 func HeaderRemove(hdr []byte, key string) []byte {
 	return removeLines(hdr, func(line []byte) bool {
 		return len(line) > len(key) && line[len(key)] == ':' && string(line[:len(key)]) == key
@@ -84,6 +81,7 @@ func HeaderRemovePrefix(hdr []byte, prefix string) []byte {
 	})
 }
 
+// removeLines is HeaderRemove for the lines that match. It keeps the first line, and a last line without CRLF.
 func removeLines(hdr []byte, match func(line []byte) bool) []byte {
 	first, rest := cutLine(hdr)
 	var out []byte
@@ -109,7 +107,7 @@ func removeLines(hdr []byte, match func(line []byte) bool) []byte {
 	return emptyToNil(out)
 }
 
-// emptyToNil returns nil for a block that says nothing.
+// emptyToNil returns nil for a block that has neither headers nor a status.
 func emptyToNil(hdr []byte) []byte {
 	if len(hdr) <= len(HeaderVersion)+len(crlf) {
 		return nil
@@ -117,9 +115,8 @@ func emptyToNil(hdr []byte) []byte {
 	return hdr
 }
 
-// HeaderSet returns a new block in which the first header of that key has the value, added as the
-// last header when there is none. hdr may be empty and is never written to. Neither key nor value
-// may contain CR or LF.
+// HeaderSet returns a new block in which the first header with that key has the value. If there is none, it is added at the
+// end. hdr may be empty, and is never modified. Neither key nor value may contain CR or LF.
 func HeaderSet(hdr []byte, key, value string) []byte {
 	start, ok := headerIndex(hdr, key)
 	if !ok {
@@ -133,9 +130,9 @@ func HeaderSet(hdr []byte, key, value string) []byte {
 	return append(out, rest...)
 }
 
-// BeginHeader appends an open header block: the lines of hdr without its closing empty line, or
-// just the version when hdr is empty. AppendHeader adds to it, EndHeader closes it. A last line that
-// its sender did not end is ended, so that what is added is a line of its own.
+// BeginHeader appends an open header block: the lines of hdr without its closing empty line, or only the version if hdr is
+// empty. AppendHeader adds to the block, and EndHeader closes it. If the last line of hdr lacks its CRLF, that is added, so
+// that the next header starts a new line.
 func BeginHeader(dst, hdr []byte) []byte {
 	lines, end := openHeader(hdr)
 	return append(append(dst, lines...), end...)
@@ -147,7 +144,7 @@ func OpenHeaderLen(hdr []byte) int {
 	return len(lines) + len(end)
 }
 
-// openHeader returns what of a block stands before an added line, and what is missing at its end.
+// openHeader returns a block without its closing empty line, and the text to add so that a header can follow.
 func openHeader(hdr []byte) (lines []byte, end string) {
 	switch {
 	case len(hdr) <= len(crlf):
@@ -180,8 +177,8 @@ func AppendHeaderUint(dst []byte, key string, value uint64) []byte {
 // EndHeader closes a block opened by BeginHeader.
 func EndHeader(dst []byte) []byte { return append(dst, crlf...) }
 
-// StripStatus returns the block without a status on its first line, which is never stored: hdr
-// itself when there is none, nil when nothing else is in the block, else a new block.
+// StripStatus returns the block without the status on its first line, because a status is never stored. The result is hdr
+// itself if it has no status, nil if it has nothing else, and otherwise a new block.
 func StripStatus(hdr []byte) []byte {
 	end := bytes.IndexByte(hdr, '\r')
 	if end <= versionLen || string(hdr[:versionLen]) != HeaderVersion[:versionLen] {
@@ -192,8 +189,7 @@ func StripStatus(hdr []byte) []byte {
 	return emptyToNil(append(out, hdr[end:]...))
 }
 
-// HeaderStatus returns the status of a block's first line, as "408 Request Timeout"; empty when
-// there is none.
+// HeaderStatus returns the status on a block's first line, such as "408 Request Timeout", or "" if there is none.
 func HeaderStatus(hdr []byte) string {
 	line, _ := cutLine(hdr)
 	if len(line) <= versionLen || string(line[:versionLen]) != HeaderVersion[:versionLen] {

@@ -20,7 +20,7 @@ const (
 	HdrScheduleRollup         = "Nats-Schedule-Rollup"
 	HdrScheduleTarget         = "Nats-Schedule-Target"
 	HdrScheduleSource         = "Nats-Schedule-Source"
-	// HdrHoldfastAck asks for an AckLevel.
+	// HdrHoldfastAck selects an AckLevel.
 	HdrHoldfastAck = "Holdfast-Ack"
 )
 
@@ -39,7 +39,7 @@ const (
 	HdrKVOperation    = "KV-Operation"
 )
 
-// Headers of direct get answers, republished messages and statuses.
+// Headers of replies to direct gets, of republished messages and of statuses.
 const (
 	HdrStream          = "Nats-Stream"
 	HdrSubject         = "Nats-Subject"
@@ -57,12 +57,12 @@ const (
 
 // Values of headers.
 const (
-	// RollupSubject of Nats-Rollup removes what is older on the message's subject.
+	// RollupSubject in Nats-Rollup removes the older messages of the message's subject.
 	RollupSubject = "sub"
-	// RollupAll of Nats-Rollup removes what is older in the stream.
+	// RollupAll in Nats-Rollup removes all older messages of the stream.
 	RollupAll = "all"
-	// ScheduleNextPurge of Nats-Schedule-Next says that the schedule is over.
+	// ScheduleNextPurge in Nats-Schedule-Next means that the schedule has ended.
 	ScheduleNextPurge = "purge"
-	// MarkerMaxAge of Nats-Marker-Reason says that the subject's last message expired.
+	// MarkerMaxAge in Nats-Marker-Reason means that the subject's last message has expired.
 	MarkerMaxAge = "MaxAge"
 )

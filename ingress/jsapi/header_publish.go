@@ -8,10 +8,9 @@ import (
 	"time"
 )
 
-// PublishHeaders are the headers of a publish that mean something to a stream. The byte slices
-// share the memory of the parsed block. A header that is absent or empty is an empty slice: to
-// JetStream these are the same. Of several headers with one key the first counts. Holdfast-Ack
-// is the exception: its name is matched in any case, and the strongest level counts.
+// PublishHeaders are the headers of a publish that a stream acts on. The byte slices share the memory of the parsed block.
+// An absent header and an empty one both give an empty slice, because JetStream treats them alike. Of several headers with
+// one key, the first counts. Holdfast-Ack is the exception: its name matches in any case, and the strongest level counts.
 type PublishHeaders struct {
 	MsgID               []byte
 	ExpectedStream      []byte
@@ -34,12 +33,12 @@ type PublishHeaders struct {
 	RequiredLevel       []byte
 	HoldfastAck         []byte
 
-	// The numbers; a value that is no number reads as MaxUint64, which no sequence equals.
+	// The methods of the same names parse these. A malformed number becomes MaxUint64, which equals no sequence.
 	expectedLastSeq        []byte
 	expectedLastSubjectSeq []byte
 	batchSeq               []byte
 
-	// RequestInfo is set when Nats-Request-Info is there, which is never stored.
+	// RequestInfo is set if the block has Nats-Request-Info, which is never stored.
 	RequestInfo bool
 	// Status is set when the first line has a status, which is never stored.
 	Status bool
@@ -47,8 +46,7 @@ type PublishHeaders struct {
 	UnknownHoldfast bool
 }
 
-// Parse reads a header block in one pass, forgetting what h held. It does not allocate. An empty
-// block is no headers.
+// Parse resets h and reads a header block, which may be empty, in one pass. It does not allocate.
 func (h *PublishHeaders) Parse(hdr []byte) {
 	*h = PublishHeaders{}
 	line, rest := cutLine(hdr)
@@ -72,7 +70,7 @@ func (h *PublishHeaders) Parse(hdr []byte) {
 	}
 }
 
-// fieldFor returns where the value of key goes, nil for a key without meaning.
+// fieldFor returns the field that holds the value of key, or nil if there is none. It sets h.RequestInfo for that key.
 func (h *PublishHeaders) fieldFor(key []byte) *[]byte {
 	switch string(key) {
 	case HdrMsgID:
@@ -100,6 +98,7 @@ func (h *PublishHeaders) fieldFor(key []byte) *[]byte {
 	return h.rareFieldFor(key)
 }
 
+// rareFieldFor continues fieldFor with the headers of expectations and schedules.
 func (h *PublishHeaders) rareFieldFor(key []byte) *[]byte {
 	switch string(key) {
 	case HdrExpectedStream:
@@ -132,16 +131,15 @@ func (h *PublishHeaders) rareFieldFor(key []byte) *[]byte {
 	return nil
 }
 
-// ExpectedLastSeq is the value of Nats-Expected-Last-Sequence; false when there is none.
+// ExpectedLastSeq returns the value of Nats-Expected-Last-Sequence, or false if there is none.
 func (h *PublishHeaders) ExpectedLastSeq() (uint64, bool) { return headerSeq(h.expectedLastSeq) }
 
-// ExpectedLastSubjectSeq is the value of Nats-Expected-Last-Subject-Sequence; false when there is
-// none.
+// ExpectedLastSubjectSeq returns the value of Nats-Expected-Last-Subject-Sequence, or false if there is none.
 func (h *PublishHeaders) ExpectedLastSubjectSeq() (uint64, bool) {
 	return headerSeq(h.expectedLastSubjectSeq)
 }
 
-// BatchSeq is the value of Nats-Batch-Sequence; false when there is none.
+// BatchSeq returns the value of Nats-Batch-Sequence, or false if there is none.
 func (h *PublishHeaders) BatchSeq() (uint64, bool) { return headerSeq(h.batchSeq) }
 
 func headerSeq(v []byte) (uint64, bool) {
@@ -154,26 +152,26 @@ func headerSeq(v []byte) (uint64, bool) {
 	return math.MaxUint64, true
 }
 
-// HasExpectation reports whether any Nats-Expected-… header is there.
+// HasExpectation reports whether the message has any Nats-Expected-… header.
 func (h *PublishHeaders) HasExpectation() bool {
 	return len(h.ExpectedStream)+len(h.ExpectedLastMsgID)+len(h.ExpectedLastSubject)+
 		len(h.expectedLastSeq)+len(h.expectedLastSubjectSeq) > 0
 }
 
-// HasSchedule reports whether any header of message schedules is there.
+// HasSchedule reports whether the message has any header about schedules.
 func (h *PublishHeaders) HasSchedule() bool {
 	return len(h.Schedule)+len(h.ScheduleTimeZone)+len(h.ScheduleTTL)+len(h.ScheduleRollup)+
 		len(h.ScheduleTarget)+len(h.ScheduleSource)+len(h.Scheduler)+len(h.ScheduleNext) > 0
 }
 
-// NeedsQuorum reports whether a header demands AckQuorum: those whose verdict or effect rests on
-// what the stream holds.
+// NeedsQuorum reports whether a header requires LevelQuorum, because its check or its effect depends on the stream's
+// contents.
 func (h *PublishHeaders) NeedsQuorum() bool {
 	return h.HasExpectation() || len(h.Rollup)+len(h.Incr)+len(h.BatchID)+len(h.Schedule)+len(h.ScheduleNext) > 0
 }
 
-// RollupKind returns RollupSubject or RollupAll for a valid Nats-Rollup, "" when there is none;
-// false when the value is neither.
+// RollupKind returns RollupSubject or RollupAll for a valid Nats-Rollup, and "" if the header is absent. It returns false
+// for any other value.
 func (h *PublishHeaders) RollupKind() (string, bool) {
 	switch v := h.Rollup; {
 	case len(v) == 0:
@@ -186,11 +184,11 @@ func (h *PublishHeaders) RollupKind() (string, bool) {
 	return "", false
 }
 
-// TTLNever is what ParseTTL returns for "never": exempt from max_age.
+// TTLNever is the result of ParseTTL for "never", which exempts a message from max_age.
 const TTLNever time.Duration = -1
 
-// ParseTTL parses Nats-TTL: whole seconds, a Go duration of at least a second (cut to whole
-// seconds), or "never" in any case. An empty value is 0, no TTL; the error is 10165.
+// ParseTTL parses Nats-TTL: whole seconds, a Go duration of at least a second (truncated to whole seconds), or "never" in
+// any case. An empty value gives 0, which means no TTL. Any other value is error 10165.
 func ParseTTL(v []byte) (time.Duration, *Error) {
 	if len(v) == 0 {
 		return 0, nil
@@ -212,8 +210,8 @@ func ParseTTL(v []byte) (time.Duration, *Error) {
 	return d.Truncate(time.Second), nil
 }
 
-// APILevelSupported judges a Nats-Required-Api-Level value: true when there is none or it is a
-// number up to level. False is answered by 10185, or 412 where the answer is a status.
+// APILevelSupported reports whether a value of Nats-Required-Api-Level is empty, or a number up to level. If not, the
+// caller replies with error 10185, or with status 412 if the request takes status replies.
 func APILevelSupported(v []byte, level int) bool {
 	if len(v) == 0 {
 		return true

@@ -2,7 +2,7 @@ package jsapi
 
 import "bytes"
 
-// FiredHeader returns what a schedule's firing keeps of the header block that it copies.
+// FiredHeader returns a schedule's header block without the headers that its fired messages must not inherit.
 func FiredHeader(hdr []byte) []byte {
 	return removeLines(hdr, func(line []byte) bool {
 		for _, prefix := range [...]string{HdrSchedule, "Nats-Expected-", HdrMsgID + ":", HdrTTL + ":", HdrRollup + ":"} {

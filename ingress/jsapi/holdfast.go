@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// AckLevel says what must have happened before a publish is acknowledged. Higher is stronger, so
-// levels compare with < and max.
+// AckLevel is the durability that a publish must reach before it is acknowledged. A higher value is stronger, so levels can
+// be compared with < and max.
 type AckLevel uint8
 
-// The levels. LevelUnset is "not said".
+// The levels. LevelUnset means that none was named.
 const (
 	LevelUnset AckLevel = iota
 	// LevelNone promises only that the leader received the message; the PubAck has sequence 0.
@@ -37,9 +37,9 @@ func (l AckLevel) String() string {
 	return enumName(levelNames(), int(l))
 }
 
-// UnknownLevelError is what ParseAckLevel refuses a value with; it names the three levels.
+// UnknownLevelError is the error of ParseAckLevel.
 type UnknownLevelError struct {
-	// Value is what was said.
+	// Value is the rejected input.
 	Value string
 }
 
@@ -77,28 +77,28 @@ func lookupAckLevel[T string | []byte](s T) AckLevel {
 	return LevelUnset
 }
 
-// Stream metadata that Holdfast reads, in any case. Other keys that start with MetaHoldfast are refused.
+// Stream metadata that Holdfast reads, in any case. Unknown keys that start with MetaHoldfast are rejected.
 const (
-	// MetaHoldfast starts every key of ours.
+	// MetaHoldfast is the prefix of all of Holdfast's keys.
 	MetaHoldfast = "holdfast."
-	// MetaAck is the level of a publish that names none; quorum when the key is absent.
+	// MetaAck is the level of a publish without Holdfast-Ack. The default is quorum.
 	MetaAck = "holdfast.ack"
-	// MetaMinAck is the weakest level that the stream accepts; none when the key is absent.
+	// MetaMinAck is the weakest level that the stream accepts. The default is none.
 	MetaMinAck = "holdfast.min_ack"
 )
 
 // AckLevels are the levels of one stream.
 type AckLevels struct {
-	// Default is the level of a publish that names none.
+	// Default is the level of a publish without Holdfast-Ack.
 	Default AckLevel
 	// Floor is the weakest level accepted.
 	Floor AckLevel
-	// QuorumOnly refuses every weaker level, whatever Floor says.
+	// QuorumOnly rejects every weaker level, regardless of Floor.
 	QuorumOnly bool
 }
 
-// StreamAckLevels reads the levels of a stored stream. Unknown holdfast.* keys, unknown values, and
-// settings that no publish could satisfy are 10052, with what is accepted in the text.
+// StreamAckLevels reads the levels of a stored stream. Unknown holdfast.* keys, unknown values, and settings that no
+// publish could satisfy give error 10052, whose text lists the accepted values.
 func StreamAckLevels(cfg *StreamConfig) (AckLevels, *Error) {
 	return readLevelsWithInherited(cfg, cfg.Metadata)
 }
@@ -111,15 +111,15 @@ func isAckKey(key string) bool {
 	return strings.EqualFold(key, MetaAck) || strings.EqualFold(key, MetaMinAck)
 }
 
-// isInherited reports whether stored has an entry that version 0.1.0 accepted unchecked, because it
-// knew the prefix only in lower case. Such an entry never makes a configuration invalid.
+// isInherited reports whether the stored metadata has an entry that version 0.1.0 accepted unchecked, because it knew the
+// prefix only in lower case. Such an entry never makes a configuration invalid.
 func isInherited(stored map[string]string, key, value string) bool {
 	old, ok := stored[key]
 	return ok && old == value && !strings.HasPrefix(key, MetaHoldfast)
 }
 
-// readLevelsWithInherited reads the levels of cfg, which replaces a configuration with the metadata stored.
-// Inherited entries take effect unless they are invalid or contradict the others.
+// readLevelsWithInherited reads the levels of cfg. stored is the stream's current metadata. Inherited entries take effect,
+// unless they are invalid or contradict the others; see isInherited.
 func readLevelsWithInherited(cfg *StreamConfig, stored map[string]string) (AckLevels, *Error) {
 	levels, err := readAckLevels(cfg, func(key, value string) bool {
 		return isInherited(stored, key, value) && (!isAckKey(key) || lookupAckLevel(value) == LevelUnset)
@@ -141,6 +141,8 @@ func lowerHoldfastMetadata(metadata, stored map[string]string) {
 	}
 }
 
+// readAckLevels validates the holdfast.* keys other than a stream's job settings, and returns the levels. It ignores the
+// entries for which skip returns true.
 func readAckLevels(cfg *StreamConfig, skip func(key, value string) bool) (AckLevels, *Error) {
 	levels := AckLevels{QuorumOnly: cfg.AllowRollup || cfg.AllowMsgCounter || cfg.IsJobQueue()}
 	fields := map[string]*AckLevel{MetaAck: &levels.Default, MetaMinAck: &levels.Floor}
@@ -184,10 +186,9 @@ func quorumOnlyKind(cfg *StreamConfig) string {
 	return "stream with roll-ups or counters"
 }
 
-// Resolve returns the level of one publish. asked is the value of Holdfast-Ack, empty when it is
-// not there; floor is the server's; needQuorum is set for a message that may only be acknowledged
-// by quorum (PublishHeaders.NeedsQuorum). Without a wish the level is the strongest that any rule
-// asks for. An unknown or too weak wish is refused, 10003 with the reason.
+// Resolve returns the level of one publish. asked is the value of Holdfast-Ack, or empty. floor is the server's weakest
+// level, and needQuorum the result of PublishHeaders.NeedsQuorum. Without the header, the level is the strongest that any
+// rule requires. A header with an unknown or too weak level gives error 10003.
 //
 //nolint:revive // flag-parameter: needQuorum is a fact about the message, not a mode.
 func (l AckLevels) Resolve(asked []byte, floor AckLevel, needQuorum bool) (AckLevel, *Error) {

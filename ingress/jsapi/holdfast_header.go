@@ -7,7 +7,7 @@ import (
 )
 
 // isHoldfastHeader reports whether a header line or name begins with "Holdfast-" in any case, or with "Holdfast_" or
-// "Holdfast.", which are slips for it.
+// "Holdfast.", which are likely misspellings of it.
 func isHoldfastHeader(line []byte) bool {
 	const n = len("holdfast")
 	return len(line) > n && (line[n] == '-' || line[n] == '_' || line[n] == '.') &&
@@ -31,6 +31,7 @@ func (h *PublishHeaders) parseHoldfast(line []byte) {
 	}
 }
 
+// rankAck orders the values of Holdfast-Ack by strength, with invalid values above all levels.
 func rankAck(value []byte) AckLevel {
 	if level := lookupAckLevel(value); level != LevelUnset {
 		return level

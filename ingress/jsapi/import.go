@@ -13,7 +13,7 @@ const (
 	MaxImportAhead = time.Minute
 )
 
-// ImportRequest is the body of STREAM.IMPORT. An empty one asks for the state and changes nothing. Any other names its
+// ImportRequest is the body of STREAM.IMPORT. An empty one returns the state and changes nothing. Any other names its
 // Source, begins the import if that has not happened, and may hold one step: Messages, Part, LastSeq, Consumer or Done.
 // Repeating a request is harmless.
 type ImportRequest struct {
@@ -25,14 +25,14 @@ type ImportRequest struct {
 	Messages []*StoredMsg `json:"messages,omitempty"`
 	// Part is a piece of a payload that does not fit into one request.
 	Part *ImportPart `json:"part,omitempty"`
-	// PartBytes says that the payload of the first message begins with so many bytes that were sent as parts.
+	// PartBytes is the number of bytes at the start of the first message's payload that were sent earlier as parts.
 	PartBytes int `json:"part_bytes,omitempty"`
-	// LastSeq is the source's last sequence, and LastTime its time. It has no message above After.
+	// LastSeq is the source's last sequence, and LastTime its time. The source has no message above After.
 	LastSeq  uint64    `json:"last_seq,omitempty"`
 	LastTime time.Time `json:"last_ts,omitzero"`
 	// Consumer is created as by CONSUMER.CREATE, and the reply is that call's. No message can follow it.
 	Consumer *ImportConsumer `json:"consumer,omitempty"`
-	// Done ends the import for good and opens the stream to clients.
+	// Done ends the import permanently and opens the stream to clients.
 	Done bool `json:"done,omitempty"`
 }
 
@@ -43,7 +43,7 @@ type ImportPart struct {
 	Data   []byte `json:"data"`
 }
 
-// ImportConsumer is a consumer that delivers from NextSeq on, whatever its deliver policy says.
+// ImportConsumer is a consumer that delivers from NextSeq on, regardless of its deliver policy.
 type ImportConsumer struct {
 	Config  ConsumerConfig `json:"config"`
 	NextSeq uint64         `json:"next_seq"`
@@ -52,7 +52,7 @@ type ImportConsumer struct {
 	LastValuesTo uint64 `json:"last_values_to,omitempty"`
 }
 
-// ImportState is how far the import of a stream has come.
+// ImportState is the progress of a stream's import.
 type ImportState struct {
 	Source  string `json:"source"`
 	LastSeq uint64 `json:"last_seq"`
@@ -62,7 +62,7 @@ type ImportState struct {
 // Open reports whether an import has begun and is not done. s may be nil.
 func (s *ImportState) Open() bool { return s != nil && !s.Done }
 
-// ImportResponse answers STREAM.IMPORT. Import is nil if none has begun. After an error it says what is stored.
+// ImportResponse is the reply to STREAM.IMPORT. Import is nil if none has begun. After an error it has the stored state.
 type ImportResponse struct {
 	Response
 	Import *ImportState `json:"import,omitempty"`

@@ -7,10 +7,11 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
 )
 
-// WorkflowLevel is the cluster feature level that batches, HdrJobReplace and the names in this file need.
+// WorkflowLevel is the cluster feature level that batches, HdrJobReplace and the names in this file need. Despite its name,
+// it does not cover workflows with a journal.
 const WorkflowLevel = feature.Batches
 
-// What a job does if a member of a batch that it waits for did not end as done.
+// The values of HdrJobOnFailure, which applies if a member of a batch that the job waits for did not end as done.
 const (
 	OnFailureDie = "die" // the default
 	OnFailureRun = "run"
@@ -29,7 +30,7 @@ const (
 	ReplyErrBadBatch = ReplyErrPrefix + "bad batch"
 )
 
-// Limits and defaults of workflows.
+// Limits and defaults of batches.
 const (
 	// MaxJobBatches is the most names in HdrJobBatch, and MaxJobAfter the most in HdrJobAfter or ReplyWait.
 	MaxJobBatches = 4
@@ -67,7 +68,7 @@ type BatchInfo struct {
 	Ended time.Time `json:"ended,omitzero"`
 }
 
-// BatchInfoResponse answers a JOB.INFO or JOB.CANCEL that names a batch. BatchInfo is nil after an error.
+// BatchInfoResponse is the reply to a JOB.INFO or JOB.CANCEL that names a batch. BatchInfo is nil after an error.
 type BatchInfoResponse struct {
 	Response
 	*BatchInfo

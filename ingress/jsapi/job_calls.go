@@ -29,7 +29,7 @@ type JobInfoRequest struct {
 	// Wait is a duration up to MaxJobWait, such as "30s". The reply comes when the job's state is final, or the time is up.
 	// For a batch, it comes when no member is pending.
 	Wait string `json:"wait,omitempty"`
-	// JournalFrom asks for the page of the job's journal that begins at this index. Release 0.4.0 rejects it.
+	// JournalFrom requests the page of the job's journal that begins at this index. Release 0.4.0 rejects it.
 	JournalFrom *int `json:"journal_from,omitempty"`
 }
 
@@ -41,7 +41,7 @@ type JobRunRequest struct {
 	At    time.Time `json:"at,omitzero"`
 }
 
-// JobInfoResponse answers JOB.INFO, JOB.CANCEL, JOB.RUN and JOB.FINISH. JobInfo is nil after an error.
+// JobInfoResponse is the reply to JOB.INFO, JOB.CANCEL, JOB.RUN and JOB.FINISH. JobInfo is nil after an error.
 type JobInfoResponse struct {
 	Response
 	*JobInfo
@@ -66,7 +66,7 @@ type JobListRequest struct {
 	From uint64 `json:"from,omitempty"`
 	// Limit is at most MaxJobListLimit. 0 means DefaultJobListLimit.
 	Limit int `json:"limit,omitempty"`
-	// View answers the request from an index. Data keeps JobInfo.Data in the reply. A leader of release 0.3.0 or earlier
+	// View serves the request from an index. Data keeps JobInfo.Data in the reply. A leader of release 0.3.0 or earlier
 	// rejects both with CodeInvalidJSON.
 	View JobView `json:"view,omitempty"`
 	Data bool    `json:"data,omitempty"`
@@ -91,11 +91,11 @@ const (
 	JobViewID JobView = "id"
 )
 
-// JobListResponse answers JOB.LIST.
+// JobListResponse is the reply to JOB.LIST.
 type JobListResponse struct {
 	Response
 	// Jobs are sorted by sequence, except in JobViewNext. They have no Checkpoint or Signals, and Data only on request.
-	// Their errors are cut to MaxJobErrorText.
+	// Their errors are truncated to MaxJobErrorText.
 	Jobs []JobInfo `json:"jobs"`
 	// Next is the From of the next page, or 0 after the last. A page may be short or empty although more jobs follow.
 	Next uint64 `json:"next,omitempty"`

@@ -18,7 +18,7 @@ type DeclareRequest struct {
 // the consumer that has no filters.
 func (c *ConsumerConfig) IsService() bool { return c.Metadata[MetaService] == "true" }
 
-// DeclareResponse answers JOB.DECLARE. It describes the queue as it is.
+// DeclareResponse is the reply to JOB.DECLARE. It describes the existing queue, which may differ from the request.
 type DeclareResponse struct {
 	Response
 	// Created is true if this request added a consumer, which is the last step in the creation of a queue.
@@ -29,7 +29,7 @@ type DeclareResponse struct {
 	History bool `json:"history,omitempty"`
 	// Workflows is true if the cluster supports journals, mailboxes and failure tasks.
 	Workflows bool `json:"workflows,omitempty"`
-	// Consumer is the consumer to pull from. The fields below are its settings; a limit of 0 is none.
+	// Consumer is the consumer to pull from. The fields below are its settings; 0 means no limit.
 	Consumer   string        `json:"consumer,omitempty"`
 	AckWait    time.Duration `json:"ack_wait,omitempty"`
 	MaxBatch   int           `json:"max_batch,omitempty"`
@@ -45,7 +45,7 @@ type JobQueueParts struct {
 // DefaultJobQueue returns the parts of a new job queue with default settings. If the account limits max_ack_pending to
 // less than the consumer has, the caller must lower or clear it.
 func DefaultJobQueue(name string) JobQueueParts {
-	const workers = 10_000 // that may wait for a job, and that may run one
+	const workers = 10_000 // the most pulls that may wait, and the most jobs that may run
 	letters, history := name+"_DEAD", name+"_HISTORY"
 	return JobQueueParts{
 		Queue: &StreamConfig{

@@ -26,7 +26,7 @@ const (
 // Final reports whether the state is an outcome: done, dead or cancelled.
 func (s JobState) Final() bool { return s == JobDone || s == JobDead || s == JobCancelled }
 
-// JobHold says why a job is not running.
+// JobHold is the reason why a job is not running.
 type JobHold string
 
 // The reasons. JobInfo.HeldBy is the first that applies.
@@ -48,7 +48,7 @@ const (
 	HeldByTenantMaxRunning JobHold = "tenant_max_running"
 	HeldByTenantRate       JobHold = "tenant_rate"
 	HeldByRate             JobHold = "rate"
-	// HeldByWorkflowWorker means that a worker without support for workflows has had to pass the job over.
+	// HeldByWorkflowWorker means that the job was skipped for a worker without support for workflows.
 	HeldByWorkflowWorker JobHold = "workflow_worker"
 	HeldByNoWorker       JobHold = "no_worker" // the consumer has no pull and no lease
 	HeldByBacklog        JobHold = "backlog"
@@ -154,7 +154,7 @@ type JobInfo struct {
 	Timeout string `json:"timeout,omitempty"`
 	// Errors are the last MaxJobErrors failures, oldest first. Without history, only a dead job has one.
 	Errors []JobError `json:"errors,omitempty"`
-	// Reason says why a dead job died.
+	// Reason is the cause of a dead job's end; see JobReasons.
 	Reason string `json:"reason,omitempty"`
 	// DeadSeq is the sequence of a dead job's letter in the dead-letter stream.
 	DeadSeq uint64 `json:"dead_seq,omitempty"`
@@ -174,11 +174,11 @@ type JobInfo struct {
 	Waits   []JobWait   `json:"waits,omitempty"`
 	// Unread counts the messages that the job has not received, by topic.
 	Unread map[string]int `json:"unread,omitempty"`
-	// UnreadMessages are as many of those as the record of a job has space for, oldest first.
+	// UnreadMessages are as many of those messages as fit into the job's record, oldest first.
 	UnreadMessages []JobMessage `json:"unread_messages,omitempty"`
 	// Version is that of the code which began the workflow's journal. Code of a lower version does not get the job.
 	Version int `json:"version,omitempty"`
-	// PutOff says why the job was put off, until its next delivery.
+	// PutOff is the reason why the job was postponed. It is set until the job's next delivery.
 	PutOff string `json:"put_off,omitempty"`
 
 	Progress    string `json:"progress,omitempty"`

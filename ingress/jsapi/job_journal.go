@@ -7,8 +7,8 @@ type JobJournal struct {
 	// Entries and Bytes are the size of the whole journal.
 	Entries int `json:"entries"`
 	Bytes   int `json:"bytes"`
-	// Lines is the page that JobInfoRequest.JournalFrom asks for. Each line has a time in Unix milliseconds, a tab and an
-	// entry. A value that a record or the page has no space for reads "#" and its size.
+	// Lines is the page that JobInfoRequest.JournalFrom requests. Each line has a time in Unix milliseconds, a tab and an
+	// entry. A value that does not fit into the record or the page is replaced by "#" and its size.
 	Lines string `json:"lines,omitempty"`
 	// Next is the JournalFrom of the next page, or 0 after the last.
 	Next int `json:"next,omitempty"`

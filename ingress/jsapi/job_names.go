@@ -19,12 +19,12 @@ const (
 	HdrJobError = "Holdfast-Error"
 	// HdrJobProgress may be on any reply. Later deliveries of the job carry it too.
 	HdrJobProgress = "Holdfast-Progress"
-	// HdrJobResultTruncated with the value "true" says that the result of a ReplyAck is only the start of the real one.
+	// HdrJobResultTruncated with the value "true" means that the result of a ReplyAck is only the start of the real one.
 	HdrJobResultTruncated = "Holdfast-Result-Truncated"
 )
 
-// HdrJobWorker on any reply of a lease's holder sets JobInfo.Worker, cut to 255 bytes. It needs no history. Without it,
-// the leader knows only the names of the connections to its own node.
+// HdrJobWorker on any reply of a lease's holder sets JobInfo.Worker, truncated to 255 bytes. It needs no history. Without
+// it, the leader knows only the names of the connections to its own node.
 const HdrJobWorker = "Holdfast-Worker"
 
 // The first word of a worker's reply. An argument follows after one space.
@@ -49,7 +49,7 @@ const (
 	// ReplyErrTooLarge rejects a reply whose result or progress exceeds its limit. The reply has no effect. For a
 	// checkpoint, a colon and the limit follow.
 	ReplyErrTooLarge = ReplyErrPrefix + "too large"
-	// ReplyErrCancelled tells the sender of ReplyProgress that the job has ended. The lease is still extended, so that
+	// ReplyErrCancelled notifies the sender of ReplyProgress that the job has ended. The lease is still extended, so that
 	// the job's key is held until the worker stops and sends an ack, nak or term.
 	ReplyErrCancelled = ReplyErrPrefix + "cancelled"
 	// ReplyErrUnknown rejects any other body, and ReplySnooze below JobControlLevel.
@@ -65,7 +65,7 @@ const (
 	// MaxJobResult and MaxJobProgress are the most bytes that are accepted.
 	MaxJobResult   = 64 << 10
 	MaxJobProgress = 512
-	// MaxJobErrorText is the number of bytes that an error is cut to in a list, and below feature level 11; see
+	// MaxJobErrorText is the number of bytes that an error is truncated to in a list, and below feature level 11; see
 	// MaxJobErrorBytes. MaxJobErrors is how many errors a job keeps.
 	MaxJobErrorText = 1 << 10
 	MaxJobErrors    = 10

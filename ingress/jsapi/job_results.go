@@ -18,7 +18,7 @@ type JobResultsRequest struct {
 	From uint64 `json:"from,omitempty"`
 }
 
-// JobResultsResponse answers JOB.RESULTS.
+// JobResultsResponse is the reply to JOB.RESULTS.
 type JobResultsResponse struct {
 	Response
 	// Pending counts the members that have not ended. They are not among the Results.

@@ -32,7 +32,7 @@ type ScheduleRequest struct {
 	Overlap bool `json:"overlap,omitempty"`
 }
 
-// ScheduleResponse answers JOB.SCHEDULE.
+// ScheduleResponse is the reply to JOB.SCHEDULE.
 type ScheduleResponse struct {
 	Response
 	// Changed is false if the request had no effect.

@@ -12,7 +12,7 @@ type JobSearchRequest struct {
 	To uint64 `json:"to,omitempty"`
 }
 
-// JobSearchResponse answers JOB.SEARCH.
+// JobSearchResponse is the reply to JOB.SEARCH.
 type JobSearchResponse struct {
 	Response
 	// Seqs has up to MaxJobListScan sequences, in order. It may be empty although more pages follow.
@@ -33,7 +33,7 @@ type JobBulkRequest struct {
 	View  JobView  `json:"view,omitempty"`
 }
 
-// JobBulkResponse answers JOB.BULK. Jobs that had already left the queue or the state are in neither count.
+// JobBulkResponse is the reply to JOB.BULK. Jobs that had already left the queue or the state are in neither count.
 type JobBulkResponse struct {
 	Response
 	Changed uint64 `json:"changed"`

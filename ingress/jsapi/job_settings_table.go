@@ -56,15 +56,17 @@ var jobSettings = []jobSetting{
 	{MetaASCIIHeaders, onConsumer | anyCase, 12, "", oneOf("true", "false"), `"true" or "false"`},
 }
 
+// jobSetting is one row of jobSettings.
 type jobSetting struct {
 	key     string
-	traits  int
+	traits  int    // a combination of the flags below
 	level   int    // the cluster feature level that it needs, or 0
 	feature string // its name in the error of a lower level, if that is not the key
 	parse   settingParser
-	accepts string
+	accepts string // the valid values, for error texts
 }
 
+// The traits of a setting: where it is accepted, whether an update may change it, and how it is stored.
 const (
 	onQueue = 1 << iota
 	onPairedStream
@@ -77,6 +79,7 @@ const (
 
 type settingParser func(text string) (v settingValue, valid bool)
 
+// settingValue is a parsed setting. A rate has both a count and a duration.
 type settingValue struct {
 	stored   string // the spelling to store
 	count    int
@@ -100,6 +103,7 @@ func numberBetween(lowest, highest int) settingParser {
 	}
 }
 
+// durationFrom accepts a duration from shortest to MaxJobDelay. spell returns the spelling to store.
 func durationFrom(shortest time.Duration, spell func(string, time.Duration) string) settingParser {
 	return func(text string) (settingValue, bool) {
 		d, err := ParseDuration(text)
@@ -107,6 +111,7 @@ func durationFrom(shortest time.Duration, spell func(string, time.Duration) stri
 	}
 }
 
+// countPerPeriod accepts a rate such as "100/1s". spell returns the spelling to store for its period.
 func countPerPeriod(spell func(string, time.Duration) string) settingParser {
 	return func(text string) (settingValue, bool) {
 		count, period, _ := strings.Cut(text, "/")

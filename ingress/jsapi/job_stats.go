@@ -13,11 +13,11 @@ type JobStatsRequest struct {
 	Since string `json:"since,omitempty"`
 	// Task limits Total, Tasks and the Series to one task.
 	Task string `json:"task,omitempty"`
-	// Series asks for JobStatsResponse.Series.
+	// Series requests JobStatsResponse.Series.
 	Series bool `json:"series,omitempty"`
 }
 
-// JobStatsResponse answers JOB.STATS.
+// JobStatsResponse is the reply to JOB.STATS.
 type JobStatsResponse struct {
 	Response
 	// From and To bound the window, and Step is the length of its time slots.
@@ -35,7 +35,7 @@ type JobStatsResponse struct {
 	LastRejection *JobRejection `json:"last_rejection,omitempty"`
 }
 
-// JobActivity is what happened to jobs during some time.
+// JobActivity counts the events of jobs during a period.
 type JobActivity struct {
 	Enqueued uint64 `json:"enqueued"`
 	Done     uint64 `json:"done"`
@@ -85,7 +85,7 @@ type JobRejection struct {
 	Error string `json:"error"`
 }
 
-// JobWorkersResponse answers JOB.WORKERS, which has no body.
+// JobWorkersResponse is the reply to JOB.WORKERS, which has no body.
 type JobWorkersResponse struct {
 	Response
 	// Workers are sorted by consumer and name. Omitted counts those for which the reply had no space.
@@ -95,7 +95,7 @@ type JobWorkersResponse struct {
 
 // JobWorker is a worker that waits for jobs of one consumer, or holds some.
 type JobWorker struct {
-	// Name is as JobInfo.Worker. Workers with the same name count as one, and so do all whose name is unknown.
+	// Name is like JobInfo.Worker. Workers with the same name count as one, and so do all whose name is unknown.
 	Name     string `json:"name"`
 	Consumer string `json:"consumer"`
 	// Free is the number of jobs that its waiting pulls ask for, and Running the number of its leases.

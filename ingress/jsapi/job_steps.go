@@ -9,14 +9,14 @@ const (
 	HdrJobRetryAfter = "Holdfast-Retry-After"
 )
 
-// A worker's reply that reads or awaits a signal, and the answers about signals and checkpoints.
+// A worker's reply that reads or awaits a signal, and the server's responses about signals and checkpoints.
 const (
-	// ReplySignal is followed by a signal's name and a timeout, which may be DelayForever. An empty answer means that the
-	// job is suspended until the signal is stored or the time is up. After any other answer it keeps running.
+	// ReplySignal is followed by a signal's name and a timeout, which may be DelayForever. An empty response means that the
+	// job is suspended until the signal is stored or the time is up. After any other response it keeps running.
 	ReplySignal = "+SIGNAL"
-	// ReplyValue starts the answer to a ReplySignal whose signal is stored. The value follows after one space.
+	// ReplyValue starts the response to a ReplySignal whose signal is stored. The value follows after one space.
 	ReplyValue = "+VALUE"
-	// ReplyErrNoSignal answers a ReplySignal with the timeout 0s whose signal is not stored.
+	// ReplyErrNoSignal is the response to a ReplySignal with the timeout 0s whose signal is not stored.
 	ReplyErrNoSignal = ReplyErrPrefix + "no signal"
 	// ReplyErrBadSignal rejects the name or timeout of a ReplySignal.
 	ReplyErrBadSignal = ReplyErrPrefix + "bad signal"
@@ -32,7 +32,7 @@ const (
 	MaxJobSignals     = 64
 	MaxJobSignal      = 16 << 10
 	MaxJobSignalBytes = 256 << 10
-	// MaxJobErrorBytes is the number of bytes that an error is cut to from feature level 11.
+	// MaxJobErrorBytes is the number of bytes that an error is truncated to from feature level 11.
 	MaxJobErrorBytes = 8 << 10
 )
 
@@ -56,7 +56,7 @@ type JobSignalRequest struct {
 	MessageID string `json:"message_id,omitempty"`
 }
 
-// JobSignalResponse answers JOB.SIGNAL. JobInfo is nil after an error.
+// JobSignalResponse is the reply to JOB.SIGNAL. JobInfo is nil after an error.
 type JobSignalResponse struct {
 	Response
 	*JobInfo

@@ -107,7 +107,7 @@ type JobCounts struct {
 	Dead    uint64 `json:"dead"`
 	// Waiting counts the jobs that wait for batches. One that is also behind another job of its key counts as Blocked.
 	Waiting uint64 `json:"waiting,omitempty"`
-	// DeadWaitingFor says why the dead jobs are still in the queue.
+	// DeadWaitingFor is the reason why the dead jobs are still in the queue.
 	DeadWaitingFor string `json:"dead_waiting_for,omitempty"`
 	// Warnings describe problems that the consumer has had recently, each with its remedy.
 	Warnings Warnings `json:"warnings,omitempty"`

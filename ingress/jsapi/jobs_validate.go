@@ -30,7 +30,7 @@ func lowerJobKeys(kind string, metadata, stored map[string]string, known []strin
 	return nil
 }
 
-// checkJobValues validates the settings that belong on a stream or a consumer, and rewrites them to their stored spelling.
+// checkJobValues validates the settings that have one of the traits, and rewrites them to their stored spelling.
 func checkJobValues(kind string, metadata map[string]string, traits int) *Error {
 	for _, s := range jobSettings {
 		if text, set := metadata[s.key]; set && s.traits&traits != 0 {
@@ -45,12 +45,13 @@ func checkJobValues(kind string, metadata map[string]string, traits int) *Error 
 	return nil
 }
 
-// settingRule is a setting that a kind of stream or consumer cannot have.
+// settingRule is one restriction on a kind of stream or consumer. text completes the error if it is violated.
 type settingRule struct {
 	violated bool
 	text     string
 }
 
+// firstViolation returns the error of the first violated rule, whose text begins with subject.
 func firstViolation(subject string, rules []settingRule) *Error {
 	for _, r := range rules {
 		if r.violated {
@@ -60,7 +61,8 @@ func firstViolation(subject string, rules []settingRule) *Error {
 	return nil
 }
 
-// checkJobSettings validates the metadata of job queues and their paired streams, and the settings that it rules out.
+// checkJobSettings validates the metadata of job queues and their paired streams (for dead letters and history), and
+// rejects the settings that such streams cannot have.
 func (c *streamCheck) checkJobSettings() *Error {
 	cfg := c.cfg
 	if err := lowerJobKeys("stream", cfg.Metadata, c.env.StoredMetadata, jobKeys(onStream)); err != nil {
@@ -164,7 +166,7 @@ func changedFixedKey(traits int, old, updated map[string]string) string {
 	return ""
 }
 
-// checkJobSettings validates a consumer's holdfast.* metadata, and the settings that a job queue rules out.
+// checkJobSettings validates a consumer's holdfast.* metadata, and rejects the settings that a job queue rules out.
 func (c *consumerCheck) checkJobSettings() *Error {
 	cfg, stored := c.cfg, c.env.StoredMetadata
 	if err := lowerJobKeys("consumer", cfg.Metadata, stored, jobKeys(onConsumer)); err != nil {

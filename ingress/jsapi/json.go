@@ -46,7 +46,7 @@ func appendJSONString(dst []byte, s string) []byte {
 	return append(dst, '"')
 }
 
-// needsNoEscape reports whether an ASCII byte stands for itself in a JSON string.
+// needsNoEscape reports whether an ASCII byte can appear unescaped in a JSON string.
 func needsNoEscape(c byte) bool {
 	return c >= ' ' && c != '"' && c != '\\' && c != '<' && c != '>' && c != '&'
 }
@@ -69,8 +69,8 @@ func appendJSONEscape(dst []byte, c byte) []byte {
 	return append(dst, '\\', 'u', '0', '0', hexDigits[c>>4], hexDigits[c&0xf])
 }
 
-// DecodeStrict decodes a request body into v as JetStream does: unknown fields are refused, an
-// empty body leaves v as it is. The error is 10025 with the decoder's words.
+// DecodeStrict decodes a request body into v as JetStream does: it rejects unknown fields, and an empty body leaves v
+// unchanged. The error is 10025, with the decoder's text.
 func DecodeStrict(body []byte, v any) *Error {
 	dec := json.NewDecoder(bytes.NewReader(body))
 	dec.DisallowUnknownFields()
@@ -88,8 +88,8 @@ func DecodeStrict(body []byte, v any) *Error {
 	}
 }
 
-// DecodeLoose decodes a request body into v, unknown fields ignored, for the calls that JetStream
-// decodes so (CONSUMER.RESET, CONSUMER.UNPIN, DIRECT.GET). The error is 10025.
+// DecodeLoose decodes a request body into v and ignores unknown fields, as JetStream does for CONSUMER.RESET,
+// CONSUMER.UNPIN and DIRECT.GET. The error is 10025.
 func DecodeLoose(body []byte, v any) *Error {
 	if err := json.Unmarshal(body, v); err != nil {
 		return ErrInvalidJSON(err)
@@ -97,8 +97,8 @@ func DecodeLoose(body []byte, v any) *Error {
 	return nil
 }
 
-// DecodeOptional decodes as DecodeStrict when the body looks like JSON, an object or an array, and
-// ignores any other body: the rule of the INFO, NAMES, LIST, STREAM.INFO, PAUSE and PURGE calls.
+// DecodeOptional is DecodeStrict if the body looks like a JSON object or array, and ignores any other body. JetStream does
+// that for the INFO, NAMES, LIST, STREAM.INFO, PAUSE and PURGE calls.
 func DecodeOptional(body []byte, v any) *Error {
 	if !LooksLikeJSON(body) {
 		return nil
@@ -112,8 +112,8 @@ func LooksLikeJSON(body []byte) bool {
 	return len(body) > 0 && (body[0] == '{' || body[0] == '[')
 }
 
-// IsEmptyRequest reports whether a body says nothing: no bytes, or an empty JSON object. Calls
-// without a body answer 10038 to any other.
+// IsEmptyRequest reports whether a body has no bytes, or is an empty JSON object. Calls that take no body reject any other
+// with error 10038.
 func IsEmptyRequest(body []byte) bool {
 	if len(body) == 0 {
 		return true

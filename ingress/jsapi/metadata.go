@@ -8,15 +8,15 @@ import (
 // MaxAPILevel is the JetStream API level whose configuration this package can express.
 const MaxAPILevel = 5
 
-// Metadata that the server keeps. The level that an asset needs is stored with it; version and
-// level of the server are only added to answers.
+// Metadata that the server adds. The API level that a stream or consumer requires is static: it is stored with the
+// configuration. The server's version and level are dynamic: they are added only to replies.
 const (
 	MetaRequiredLevel = "_nats.req.level"
 	MetaServerVersion = "_nats.ver"
 	MetaServerLevel   = "_nats.level"
 )
 
-// API levels at which features came.
+// The API levels that introduced each feature.
 const (
 	levelTTL      = 1
 	levelPriority = 1
@@ -52,8 +52,8 @@ func (c *ConsumerConfig) RequiredLevel() int {
 	return 0
 }
 
-// staticMetadata returns a copy of m with the required level and without the dynamic keys, which
-// a client may send back from an earlier answer.
+// staticMetadata returns a copy of m with the required level and without the dynamic keys, which a client may have copied
+// from an earlier reply.
 func staticMetadata(m map[string]string, level int) map[string]string {
 	n := make(map[string]string, len(m)+1)
 	maps.Copy(n, m)
@@ -72,37 +72,37 @@ func dynamicMetadata(m map[string]string, version string, level int) map[string]
 	return n
 }
 
-// WithStaticMetadata returns a shallow copy whose metadata is what is stored: with the required
-// level, without the dynamic keys.
+// WithStaticMetadata returns a shallow copy with the metadata to store: with the required level, and without the dynamic
+// keys.
 func (c *StreamConfig) WithStaticMetadata() *StreamConfig {
 	n := *c
 	n.Metadata = staticMetadata(c.Metadata, c.RequiredLevel())
 	return &n
 }
 
-// WithDynamicMetadata returns a shallow copy whose metadata has the server's version and API level:
-// what create, update and info answers show. LIST and snapshots do not.
+// WithDynamicMetadata returns a shallow copy whose metadata has the server's version and API level. The replies to create,
+// update and info show those; lists and snapshots do not.
 func (c *StreamConfig) WithDynamicMetadata(version string, level int) *StreamConfig {
 	n := *c
 	n.Metadata = dynamicMetadata(c.Metadata, version, level)
 	return &n
 }
 
-// WithStaticMetadata is as for streams.
+// WithStaticMetadata is StreamConfig.WithStaticMetadata for a consumer.
 func (c *ConsumerConfig) WithStaticMetadata() *ConsumerConfig {
 	n := *c
 	n.Metadata = staticMetadata(c.Metadata, c.RequiredLevel())
 	return &n
 }
 
-// WithDynamicMetadata is as for streams.
+// WithDynamicMetadata is StreamConfig.WithDynamicMetadata for a consumer.
 func (c *ConsumerConfig) WithDynamicMetadata(version string, level int) *ConsumerConfig {
 	n := *c
 	n.Metadata = dynamicMetadata(c.Metadata, version, level)
 	return &n
 }
 
-// metadataLen is the size that MaxMetadataLen bounds.
+// metadataLen returns the total length of all keys and values, which MaxMetadataLen bounds.
 func metadataLen(m map[string]string) int {
 	n := 0
 	for k, v := range m {

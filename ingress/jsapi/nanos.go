@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// UnixNano is t as nanoseconds since 1970, the nearest one that there is for times
-// before the year 1678 and after 2262: what a client means by such a time is "ever"
-// or "never".
+// UnixNano returns t in nanoseconds since 1970. Times before the year 1678 or after 2262 do not fit, and are clamped,
+// because a client uses them to mean "always" or "never".
 func UnixNano(t time.Time) int64 {
 	switch {
 	case t.Before(time.Unix(0, math.MinInt64)):
@@ -18,11 +17,11 @@ func UnixNano(t time.Time) int64 {
 	return t.UnixNano()
 }
 
-// Never is the time of what does not come.
+// Never is a time, in nanoseconds, that is never reached.
 const Never = int64(math.MaxInt64)
 
-// After is the time d nanoseconds after now, and the last one before [Never] where the
-// sum overflows: a client that means "for ever" sends the largest duration there is.
+// After returns the time d nanoseconds after now. If the sum overflows, it returns the last time before [Never]: a client
+// that means "forever" sends the largest possible duration.
 func After(now, d int64) int64 {
 	if d > Never-now {
 		return Never - 1

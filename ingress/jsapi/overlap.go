@@ -1,6 +1,6 @@
 package jsapi
 
-// ErrSubjectOverlap returns 10065 with the name of the stream that has the subjects after JetStream's text.
+// ErrSubjectOverlap returns error 10065. It appends the name of the stream that owns the subjects to JetStream's text.
 func ErrSubjectOverlap(stream string) *Error {
 	err := NewError(CodeStreamSubjectOverlap)
 	err.Description += ": " + stream

@@ -2,15 +2,15 @@ package jsapi
 
 import "strconv"
 
-// PubAck is the answer to a stored message, or to one that was stored before.
+// PubAck is the reply to a publish that was stored, or that duplicates a stored message.
 type PubAck struct {
 	// Stream is the stream's name.
 	Stream string
 	// Domain is the JetStream domain, if any.
 	Domain string
-	// Seq is the message's sequence, the last one's of a batch.
+	// Seq is the message's sequence. For a batch, it is that of the last message.
 	Seq uint64
-	// Duplicate says that the message id was known and nothing was stored.
+	// Duplicate is set if the message ID was known, so that nothing was stored.
 	Duplicate bool
 	// Value is the new total of a counter.
 	Value string
@@ -19,8 +19,8 @@ type PubAck struct {
 	BatchSize int
 }
 
-// AppendPubAck appends a's JSON in the exact bytes of JetStream: fields in this order, a space in
-// `"duplicate": true` only.
+// AppendPubAck appends the JSON of a, byte for byte as JetStream writes it: the fields in this order, and a space only in
+// `"duplicate": true`.
 func AppendPubAck(dst []byte, a *PubAck) []byte {
 	dst = append(dst, `{"stream":`...)
 	dst = appendJSONString(dst, a.Stream)
@@ -46,7 +46,7 @@ func AppendPubAck(dst []byte, a *PubAck) []byte {
 	return append(dst, '}')
 }
 
-// AppendPubError appends the JSON of a refused publish.
+// AppendPubError appends the JSON reply to a rejected publish.
 func AppendPubError(dst []byte, stream string, e *Error) []byte {
 	dst = append(dst, `{"error":`...)
 	dst = e.AppendJSON(dst)
@@ -55,8 +55,8 @@ func AppendPubError(dst []byte, stream string, e *Error) []byte {
 	return append(dst, `,"seq":0}`...)
 }
 
-// AppendBatchAck appends a fast batch's flow acknowledgement: persisted up to seq, one such
-// answer every msgs messages.
+// AppendBatchAck appends a fast batch's flow acknowledgement. The batch is stored up to seq, and the server sends one such
+// acknowledgement every msgs messages.
 func AppendBatchAck(dst []byte, seq uint64, msgs uint16) []byte {
 	dst = append(dst, `{"type":"ack","seq":`...)
 	dst = strconv.AppendUint(dst, seq, 10)
@@ -65,7 +65,7 @@ func AppendBatchAck(dst []byte, seq uint64, msgs uint16) []byte {
 	return append(dst, '}')
 }
 
-// AppendBatchGap appends a fast batch's gap report: expected came not, seq did.
+// AppendBatchGap appends a fast batch's report of a gap: the message seq arrived instead of expected.
 func AppendBatchGap(dst []byte, expected, seq uint64) []byte {
 	dst = append(dst, `{"type":"gap","last_seq":`...)
 	dst = strconv.AppendUint(dst, expected, 10)
@@ -74,7 +74,7 @@ func AppendBatchGap(dst []byte, expected, seq uint64) []byte {
 	return append(dst, '}')
 }
 
-// AppendBatchError appends a fast batch's report of one refused message.
+// AppendBatchError appends a fast batch's report of one rejected message.
 func AppendBatchError(dst []byte, seq uint64, e *Error) []byte {
 	dst = append(dst, `{"type":"err","seq":`...)
 	dst = strconv.AppendUint(dst, seq, 10)

@@ -11,14 +11,14 @@ import (
 
 // NextRequest is a pull request.
 type NextRequest struct {
-	// Batch is how many messages are wanted. Less than 1 is served as 1; the Nats-Pending-Messages
-	// of its end counts from what was said.
+	// Batch is the number of messages wanted. A value below 1 is served as 1, but Nats-Pending-Messages in the status that
+	// ends the request is computed from the original value.
 	Batch int
 	// MaxBytes bounds the sum of the messages' sizes; 0 is no bound.
 	MaxBytes int
-	// Expires is the request's lifetime; 0 is for ever.
+	// Expires is the request's lifetime; 0 means no limit.
 	Expires time.Duration
-	// Heartbeat is the longest silence; 0 is no heartbeats.
+	// Heartbeat is the idle time after which a heartbeat is sent; 0 means no heartbeats.
 	Heartbeat time.Duration
 	// NoWait ends the request when no message is left.
 	NoWait bool
@@ -28,7 +28,7 @@ type NextRequest struct {
 	HasPriority bool
 	// Coalesce lets a job queue deliver several jobs in one message. It is the field holdfast_coalesce.
 	Coalesce bool
-	// Worker is the name that job info shows for the jobs of this request, cut to 255 bytes.
+	// Worker is the name that job info shows for the jobs of this request, truncated to 255 bytes.
 	// It is the field holdfast_worker.
 	Worker string
 	// Workflows lets a job queue deliver jobs with a journal, and failure jobs. It is the field holdfast_workflows.
@@ -58,12 +58,12 @@ type PriorityGroup struct {
 	Priority      int    `json:"priority,omitempty"`
 }
 
-// errHeartbeatTooLarge refuses a heartbeat that can not come twice before the request expires.
+// errHeartbeatTooLarge rejects a heartbeat interval that is more than half of the request's lifetime.
 var errHeartbeatTooLarge = errors.New("heartbeat value too large")
 
-// ParseNextRequest parses the body of MSG.NEXT, and what follows "+NXT". An empty body asks for
-// one message, an integer for as many, JSON says it all (unknown fields are ignored), any other
-// text asks for one. The error's text belongs into StatusBadRequest.
+// ParseNextRequest parses the body of MSG.NEXT, or the text after "+NXT". A JSON object can set every field, and its
+// unknown fields are ignored. An integer requests that many messages, and any other body requests one. Pass the text of an
+// error to StatusBadRequest.
 func ParseNextRequest(body []byte) (NextRequest, error) {
 	body = bytes.TrimSpace(body)
 	if len(body) > 0 && body[0] == '{' {
@@ -87,7 +87,7 @@ func parseNextJSON(body []byte) (q NextRequest, err error) {
 }
 
 func unmarshalNext(body []byte) (NextRequest, error) {
-	// The type's name is JetStream's: it shows in the error's text.
+	// The type has JetStream's name, because clients see that name in decoding errors.
 	type JSApiConsumerGetNextRequest struct {
 		PriorityGroup
 
@@ -106,11 +106,11 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 	}
 	var req JSApiConsumerGetNextRequest
 	if err := json.Unmarshal(body, &req); err != nil {
-		return NextRequest{}, err //nolint:wrapcheck // The text goes over the wire as it is.
+		return NextRequest{}, err //nolint:wrapcheck // Clients receive the text unchanged.
 	}
 	var versions []byte
 	if len(req.Versions) > 0 {
-		versions, _ = json.Marshal(req.Versions) // texts and numbers
+		versions, _ = json.Marshal(req.Versions) // a map of strings to numbers cannot fail
 	}
 	if len(versions) > maxVersionsBytes {
 		return NextRequest{}, errTooManyVersions
@@ -132,7 +132,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 	}, nil
 }
 
-// Statuses: what stands on the first line of a message without a body.
+// Statuses, each of which is sent on the first header line of a message without a body.
 const (
 	StatusHeartbeat        = "100 Idle Heartbeat"
 	StatusFlowControl      = "100 FlowControl Request"
@@ -179,19 +179,19 @@ const (
 	statusMaxBytesLimit = "409 Exceeded MaxRequestMaxBytes of "
 )
 
-// StatusBadRequest is the 400 with its reason.
+// StatusBadRequest returns status 400 with a reason.
 func StatusBadRequest(text string) string { return statusBadRequest + text }
 
-// StatusError is the 500 with its reason.
+// StatusError returns status 500 with a reason.
 func StatusError(text string) string { return statusStoreError + text }
 
-// StatusMaxRequestBatch is the 409 of a batch above the consumer's max_batch.
+// StatusMaxRequestBatch returns status 409 for a pull whose batch exceeds the consumer's max_batch.
 func StatusMaxRequestBatch(limit int) string { return statusMaxBatch + strconv.Itoa(limit) }
 
-// StatusMaxRequestExpires is the 409 of an expiry above the consumer's max_expires.
+// StatusMaxRequestExpires returns status 409 for a pull whose expiry exceeds the consumer's max_expires.
 func StatusMaxRequestExpires(limit time.Duration) string { return statusMaxExpires + limit.String() }
 
-// StatusMaxRequestMaxBytes is the 409 of a budget above the consumer's max_bytes.
+// StatusMaxRequestMaxBytes returns status 409 for a pull whose max_bytes exceeds the consumer's.
 func StatusMaxRequestMaxBytes(limit int) string { return statusMaxBytesLimit + strconv.Itoa(limit) }
 
 // AppendStatus appends the header block of a status message; the message has no body.
@@ -208,8 +208,8 @@ func AppendStatusLine(dst []byte, status string) []byte {
 	return append(dst, crlf...)
 }
 
-// AppendPendingStatus appends the header block of a status that ends a pull request, with what of
-// the request is left: messages and bytes.
+// AppendPendingStatus appends the header block of a status that ends a pull request. msgs and size are the messages and
+// bytes that the request has not received.
 func AppendPendingStatus(dst []byte, status string, msgs, size int) []byte {
 	dst = AppendStatusLine(dst, status)
 	dst = appendHeaderInt(dst, HdrPendingMessages, msgs)

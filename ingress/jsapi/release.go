@@ -10,7 +10,7 @@ type ReleaseRequest struct {
 	All bool `json:"all,omitempty"`
 }
 
-// ReleaseResponse answers STREAM.RELEASE.
+// ReleaseResponse is the reply to STREAM.RELEASE.
 type ReleaseResponse struct {
 	Response
 	// Released is the number of leases that were ended.

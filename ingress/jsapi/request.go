@@ -73,7 +73,7 @@ const (
 	VerbJobConfigure  // Holdfast's own
 )
 
-// verbArgs says which tokens follow a verb.
+// verbArgs describes the tokens that follow a verb: <s> is a stream, and <c> a consumer.
 type verbArgs uint8
 
 const (
@@ -87,11 +87,11 @@ const (
 type verbRow struct {
 	verb         Verb
 	args         verbArgs
-	name         string // Subject below the prefix.
-	responseKind string // Type of the JSON response; empty when the answer is not JSON.
+	name         string // the subject after the prefix
+	responseKind string // see ResponseType; empty if the reply is not JSON
 }
 
-// verbRows is indexed by Verb; the two verbs that come once per message are first.
+// verbRows is indexed by Verb. ParseRequest searches it in order, so the two most frequent verbs come first.
 //
 //nolint:gochecknoglobals // Constant data, never written.
 var verbRows = [...]verbRow{
@@ -167,11 +167,11 @@ const (
 	snapshotRestorePrefix = "$JS.SNAPSHOT.RESTORE."
 )
 
-// typePrefix starts the type of every API response, advisories apart.
+// typePrefix starts the type of every API response. Advisories have another prefix.
 const typePrefix = "io.nats.jetstream.api.v1."
 
-// ResponseType returns the "type" of the verb's JSON response. It is empty for MSG.NEXT and
-// DIRECT.GET, whose answers are messages.
+// ResponseType returns the "type" of the verb's JSON response. It is empty for MSG.NEXT and DIRECT.GET, whose replies are
+// messages.
 func (v Verb) ResponseType() string {
 	if kind := v.tableRow().responseKind; kind != "" {
 		return typePrefix + kind + "_response"
@@ -185,17 +185,16 @@ type Request struct {
 	Verb Verb
 	// Stream is the stream's token, empty for INFO, STREAM.NAMES and STREAM.LIST.
 	Stream string
-	// Consumer is the consumer's token where the form has one.
+	// Consumer is the consumer's token, if the verb takes one.
 	Consumer string
-	// Rest is what follows: the filter of CONSUMER.CREATE.<s>.<c>.<filter…>, the subject of
-	// DIRECT.GET.<s>.<subject…>. It may have wildcard tokens.
+	// Rest holds the remaining tokens: the filter of CONSUMER.CREATE.<s>.<c>.<filter…>, or the subject of
+	// DIRECT.GET.<s>.<subject…>. It may have wildcards.
 	Rest string
 }
 
-// ParseRequest parses an API subject below prefix (DefaultPrefix or a DomainPrefix). False means
-// that JetStream does not answer such a subject at all: another prefix, an unknown verb, a wrong
-// number of tokens, an empty token, or a verb of the system account. The result shares subject's
-// memory.
+// ParseRequest parses an API subject that starts with prefix (DefaultPrefix or a DomainPrefix). It returns false for a
+// subject to which JetStream does not reply: one with another prefix, an unknown verb, a wrong number of tokens, an empty
+// token, or a verb of the system account. The result shares subject's memory.
 func ParseRequest(prefix, subject string) (Request, bool) {
 	if len(subject) <= len(prefix)+1 || subject[len(prefix)] != '.' || subject[:len(prefix)] != prefix {
 		return Request{}, false
@@ -253,14 +252,14 @@ func hasEmptyToken(s string) bool {
 type SnapshotSubject struct {
 	// Stream is the stream's name.
 	Stream string
-	// ID is the server's name for this run.
+	// ID is the identifier that the server gave this snapshot or restore.
 	ID string
-	// Size and Index are of the acknowledged chunk, the first one's index being 1.
+	// Size and Index describe the acknowledged chunk. The first chunk has index 1.
 	Size, Index uint64
 }
 
-// ParseSnapshotAck parses $JS.SNAPSHOT.ACK.<stream>.<id>.<size>.<index>, the receiver's answer to
-// one chunk of a snapshot.
+// ParseSnapshotAck parses $JS.SNAPSHOT.ACK.<stream>.<id>.<size>.<index>, on which the receiver acknowledges one chunk of a
+// snapshot.
 func ParseSnapshotAck(subject string) (SnapshotSubject, bool) {
 	tail, ok := strings.CutPrefix(subject, snapshotAckPrefix)
 	var toks [4]string

@@ -14,10 +14,10 @@ const (
 	MaxMetadataLen = 128 * 1024
 	// MaxReplicas is the largest num_replicas.
 	MaxReplicas = 5
-	// DefaultDuplicateWindow is the deduplication window of a stream that names none.
+	// DefaultDuplicateWindow is the deduplication window of a stream that does not set one.
 	DefaultDuplicateWindow = 2 * time.Minute
-	// MaxFirstSeq is the largest first_seq of a new stream: sequences must not run out behind it.
-	// The first_seq of an update has no effect, and no limit.
+	// MaxFirstSeq is the largest first_seq of a new stream, so that enough sequences remain after it. The first_seq of an
+	// update has no effect, and no limit.
 	MaxFirstSeq = 1 << 62
 	// MinWindow is the smallest max_age, duplicate_window and push heartbeat.
 	MinWindow = 100 * time.Millisecond
@@ -25,8 +25,8 @@ const (
 	MinMarkerTTL = time.Second
 )
 
-// StreamConfig is a stream's configuration. The fields stand in the order of the wire; a limit of
-// -1 is "none". Durations are nanoseconds on the wire.
+// StreamConfig is a stream's configuration. The fields are in JetStream's JSON order, a limit of -1 means no limit, and
+// durations are encoded as nanoseconds.
 type StreamConfig struct {
 	Name             string            `json:"name"`
 	Description      string            `json:"description,omitempty"`
@@ -95,7 +95,7 @@ func clonePtr[T any](p *T) *T {
 	return &v
 }
 
-// Placement is accepted and kept, and otherwise without effect.
+// Placement is accepted and stored in a stream's configuration, but has no effect there.
 type Placement struct {
 	Cluster   string   `json:"cluster,omitempty"`
 	Tags      []string `json:"tags,omitempty"`
@@ -156,7 +156,7 @@ type SourceConsumer struct {
 	DeliverSubject string `json:"deliver_subject,omitempty"`
 }
 
-// StreamState is what a stream holds.
+// StreamState describes the contents of a stream.
 type StreamState struct {
 	Msgs        uint64            `json:"messages"`
 	Bytes       uint64            `json:"bytes"`
@@ -172,7 +172,7 @@ type StreamState struct {
 	Consumers   int               `json:"consumer_count"`
 }
 
-// LostStreamData counts what the disk lost.
+// LostStreamData lists the messages that were lost on disk.
 type LostStreamData struct {
 	Msgs  []uint64 `json:"msgs"`
 	Bytes uint64   `json:"bytes"`
@@ -210,7 +210,7 @@ type StreamNotes struct {
 	Quota *QuotaUsage `json:"quota,omitempty"`
 }
 
-// QuotaUsage is a byte limit and what counts against it.
+// QuotaUsage is a byte limit and its usage.
 type QuotaUsage struct {
 	// Account is empty for a limit of the server.
 	Account string `json:"account,omitempty"`
@@ -251,7 +251,7 @@ type ClusterInfo struct {
 	Replicas    []PeerInfo `json:"replicas,omitempty"`
 }
 
-// PeerInfo is one follower. Active is the time since it was last heard.
+// PeerInfo is one follower. Active is the time since the last contact with it.
 type PeerInfo struct {
 	Name    string        `json:"name"`
 	Current bool          `json:"current"`

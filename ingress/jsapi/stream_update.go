@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// CheckStreamUpdate judges the change of a stream from old, as it is stored, to cfg, and returns
-// what is to be stored. Limits against the consumers are CheckConsumerLimits' part, the overlap
-// with other streams is SubjectListsOverlap's.
+// CheckStreamUpdate validates the change of a stream from its stored configuration old to cfg, and returns the
+// configuration to store. The caller checks the stream's consumers with CheckConsumerLimits, and the subjects of other
+// streams with SubjectListsOverlap.
 func CheckStreamUpdate(old, cfg *StreamConfig, env *StreamEnv) (*StreamConfig, *Error) {
 	replacing := *env
 	replacing.StoredMetadata = old.Metadata
@@ -33,7 +33,7 @@ func CheckStreamUpdate(old, cfg *StreamConfig, env *StreamEnv) (*StreamConfig, *
 	return updated, nil
 }
 
-// textUpdateCannot starts the texts of most refusals.
+// textUpdateCannot starts the text of most errors about updates.
 const textUpdateCannot = "stream configuration update can not "
 
 func checkImmutable(old, updated *StreamConfig) *Error {
@@ -54,7 +54,7 @@ func checkImmutable(old, updated *StreamConfig) *Error {
 	return checkFeatureChanges(old, updated)
 }
 
-// checkFeatureChanges judges what may only be switched on, or not at all.
+// checkFeatureChanges rejects a change to a feature that can only be enabled, or cannot change at all.
 func checkFeatureChanges(old, updated *StreamConfig) *Error {
 	switch {
 	case old.AllowMsgTTL && !updated.AllowMsgTTL:
@@ -69,8 +69,8 @@ func checkFeatureChanges(old, updated *StreamConfig) *Error {
 	return checkFixedJobKeys(old, updated)
 }
 
-// CheckConsumerLimits judges new consumer_limits against the stream's consumers: 10069 naming
-// those above them.
+// CheckConsumerLimits checks changed consumer_limits against the stream's consumers. It returns error 10069 with the names
+// of the consumers that exceed them.
 func CheckConsumerLimits(old, updated *StreamConfig, consumers iter.Seq[*ConsumerConfig]) *Error {
 	oldLimits, limits := old.ConsumerLimits, updated.ConsumerLimits
 	if (limits.InactiveThreshold <= 0 || limits.InactiveThreshold == oldLimits.InactiveThreshold) &&
@@ -91,18 +91,16 @@ func CheckConsumerLimits(old, updated *StreamConfig, consumers iter.Seq[*Consume
 	return NewError(CodeStreamUpdate, "change to limits violates consumers: "+strings.Join(over, ", "))
 }
 
-// AccountUsage is what an account's streams use, for CheckAccountLimits. The stream judged is not
-// in it.
+// AccountUsage is the usage of an account's streams, without the stream that CheckAccountLimits validates.
 type AccountUsage struct {
-	// Streams counts them.
+	// Streams is the number of streams.
 	Streams int
 	// ReservedMemory and ReservedStore are sums of max_bytes by storage.
 	ReservedMemory int64
 	ReservedStore  int64
 }
 
-// CheckAccountLimits judges a stream, new or changed, against the account's limits: 10027, 10028
-// or 10047.
+// CheckAccountLimits checks a new or changed stream against the account's limits. It returns error 10027, 10028 or 10047.
 func CheckAccountLimits(cfg *StreamConfig, limits *AccountLimits, usage AccountUsage) *Error {
 	if limits.MaxStreams > 0 && usage.Streams >= limits.MaxStreams {
 		return NewError(CodeMaximumStreamsLimit)
@@ -121,13 +119,13 @@ func CheckAccountLimits(cfg *StreamConfig, limits *AccountLimits, usage AccountU
 	return nil
 }
 
-// StreamConfigEqual reports whether two configurations, both with defaults applied, are the same;
-// metadata that the server keeps is not compared.
+// StreamConfigEqual reports whether two configurations, both with defaults applied, are the same. It ignores the metadata
+// that the server adds.
 func StreamConfigEqual(a, b *StreamConfig) bool {
 	return reflect.DeepEqual(a.canonicalCopy(), b.canonicalCopy())
 }
 
-// canonicalCopy returns a copy in which equal configurations are deeply equal.
+// canonicalCopy returns a copy in a form in which equivalent configurations are equal for reflect.DeepEqual.
 func (c *StreamConfig) canonicalCopy() *StreamConfig {
 	n := c.Clone()
 	n.Metadata = userMetadata(c.Metadata)

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// StreamEnv is what judging a stream's configuration needs to know besides it. The zero value
-// knows no limits and sees no other streams.
+// StreamEnv supplies the facts that CheckStreamConfig needs in addition to the configuration. The zero value has no limits
+// and no other streams.
 type StreamEnv struct {
-	// MaxVoters bounds num_replicas by the nodes there are; 0 is no bound.
+	// MaxVoters is the number of voters, which bounds num_replicas; 0 is no bound.
 	MaxVoters int
 	// MaxDuplicates bounds duplicate_window; 0 is no bound.
 	MaxDuplicates time.Duration
-	// MaxBytesRequired demands max_bytes of every stream.
+	// MaxBytesRequired requires every stream to set max_bytes.
 	MaxBytesRequired bool
 	// MaxStreamBytesFile and MaxStreamBytesMemory bound max_bytes by storage; 0 or less is no
 	// bound.
 	MaxStreamBytesFile   int64
 	MaxStreamBytesMemory int64
-	// Lookup returns another stream of the account, nil when there is none; it may be nil.
+	// Lookup returns another stream of the account, or nil if it does not exist. Lookup itself may be nil.
 	Lookup func(name string) *StreamConfig
 	// CheckSubject, if set, rejects a subject that the server cannot subscribe to.
 	CheckSubject func(subject string) error
@@ -36,14 +36,14 @@ func (e *StreamEnv) findStream(name string) *StreamConfig {
 	return e.Lookup(name)
 }
 
-// streamCheck is one judgement: cfg is adjusted in place.
+// streamCheck is one run of CheckStreamConfig. Its steps validate cfg, and adjust it in place.
 type streamCheck struct {
 	cfg *StreamConfig
 	env *StreamEnv
 }
 
-// CheckStreamRequest judges what a STREAM.CREATE says before its configuration is looked at:
-// stream is the subject's token. The errors are 10056, 10128 and 10052.
+// CheckStreamRequest runs the checks that only STREAM.CREATE has, before CheckStreamConfig. stream is the name in the
+// request's subject. It returns error 10056, 10128 or 10052.
 func CheckStreamRequest(stream string, cfg *StreamConfig) *Error {
 	switch {
 	case cfg.Name != stream:
@@ -58,8 +58,8 @@ func CheckStreamRequest(stream string, cfg *StreamConfig) *Error {
 	return nil
 }
 
-// CheckStreamConfig judges a configuration in JetStream's order and returns it with the defaults
-// applied and its static metadata: what is stored. cfg is not changed.
+// CheckStreamConfig validates a configuration in JetStream's order. It returns the configuration to store: a copy with the
+// defaults and the static metadata.
 func CheckStreamConfig(cfg *StreamConfig, env *StreamEnv) (*StreamConfig, *Error) {
 	c := streamCheck{cfg: cfg.Clone(), env: env}
 	steps := [...]func() *Error{
@@ -139,7 +139,7 @@ func (c *streamCheck) normalizeLimits() *Error {
 	return normalizeLimit(&cfg.MaxConsumers, "max_consumers", pedantic)
 }
 
-// normalizeLimit turns 0 and less into -1; below -1 that is an adjustment.
+// normalizeLimit turns 0 and negative values into -1, which means no limit. In pedantic mode, a value below -1 is an error.
 //
 //nolint:revive // flag-parameter: the request's own flag.
 func normalizeLimit[T int | int32 | int64](v *T, name string, pedantic bool) *Error {
@@ -253,6 +253,7 @@ func (c *streamCheck) checkDeleteMarkers() *Error {
 	return c.forceRollup("subject delete marker cannot be set if roll-ups are disabled")
 }
 
+// forceRollup enables rollups for a feature that needs them. In pedantic mode it returns an error with pedanticText.
 func (c *streamCheck) forceRollup(pedanticText string) *Error {
 	if c.cfg.AllowRollup {
 		return nil
@@ -309,7 +310,7 @@ func (c *streamCheck) checkSubjectTransform() *Error {
 	return checkTransform(t, CodeStreamTransformInvalidSource, CodeStreamTransformInvalidDestination)
 }
 
-// checkTransform judges a transform; an empty destination changes nothing.
+// checkTransform validates a transform. An empty destination is valid, and leaves subjects unchanged.
 func checkTransform(t *SubjectTransform, badSource, badDest ErrCode) *Error {
 	if t.Source != "" && !ValidSubject(t.Source) {
 		return NewError(badSource, fmt.Errorf("%w %s", ErrBadSubject, t.Source))
@@ -337,8 +338,8 @@ func (c *streamCheck) checkRepublish() *Error {
 		}
 		r.Source = ">"
 	}
-	// Everything to everything is a cycle, except where a transform moves the stream's only
-	// subject away: then it stands for "under the transformed subject".
+	// Republishing ">" to ">" is a cycle, unless a transform rewrites the stream's only subject. It then means that each
+	// message is republished on its transformed subject.
 	if t := cfg.SubjectTransform; r.Destination == ">" && r.Source == ">" && t != nil &&
 		len(cfg.Subjects) == 1 && t.Source == cfg.Subjects[0] {
 		if c.env.Pedantic {
@@ -373,7 +374,7 @@ func (c *streamCheck) checkPlacement() *Error {
 	return nil
 }
 
-// checkVoters refuses replicas that there are no nodes for.
+// checkVoters rejects more replicas than the cluster has voters.
 func (c *streamCheck) checkVoters() *Error {
 	switch n := c.env.MaxVoters; {
 	case n <= 0 || c.cfg.Replicas <= n:

@@ -63,7 +63,7 @@ func (c *streamCheck) checkMirrorConflicts() *Error {
 	return nil
 }
 
-// checkMirrorOrigin compares with the origin, if it is there: it may also come later.
+// checkMirrorOrigin compares a mirror with its origin, and copies allow_direct from it. The origin need not exist yet.
 func (c *streamCheck) checkMirrorOrigin() *Error {
 	cfg := c.cfg
 	if !ValidName(cfg.Mirror.Name) {
@@ -83,7 +83,7 @@ func (c *streamCheck) checkMirrorOrigin() *Error {
 	return nil
 }
 
-// hasValidConsumer judges the durable consumer of a source, if one is named.
+// hasValidConsumer reports whether a source names no durable consumer, or a valid one.
 func (s *StreamSource) hasValidConsumer() bool {
 	c := s.Consumer
 	if c == nil {
@@ -122,7 +122,7 @@ func (c *streamCheck) checkSources() *Error {
 	return nil
 }
 
-// addNew adds id to the set and reports whether it was not there.
+// addNew adds id to the set, and reports whether it is new.
 func addNew(set map[string]bool, id string) bool {
 	if set[id] {
 		return false
@@ -131,7 +131,7 @@ func addNew(set map[string]bool, id string) bool {
 	return true
 }
 
-// hasLowerMaxMsgSize reports whether origin, if there is one, has messages that do not fit here.
+// hasLowerMaxMsgSize reports whether this stream's max_msg_size is below that of origin, which may be nil.
 func (c *streamCheck) hasLowerMaxMsgSize(origin *StreamConfig) bool {
 	return origin != nil && c.cfg.MaxMsgSize > 0 && origin.MaxMsgSize > 0 &&
 		c.cfg.MaxMsgSize < origin.MaxMsgSize
@@ -144,8 +144,8 @@ func (s *StreamSource) apiPrefix() string {
 	return s.External.APIPrefix
 }
 
-// duplicateKey is equal for two sources that would copy the same messages: same stream, filter,
-// transforms and external API.
+// duplicateKey returns a key that is equal for two sources that would copy the same messages: those with the same stream,
+// filter, transforms and external API.
 func (s *StreamSource) duplicateKey() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\x00%s\x00", s.Name, s.apiPrefix())
@@ -189,10 +189,10 @@ func (s *StreamSource) checkFilters() *Error {
 	return nil
 }
 
-// checkExternals judges the prefixes of other JetStreams: deliveries must not be stored again, the API
-// must not be our own.
+// checkExternals validates the prefixes of external sources. Their deliveries must not land on the subjects of a local
+// origin, and their API prefix must not be this server's own.
 func (c *streamCheck) checkExternals() *Error {
-	var origins []string // Subjects of the local streams copied from.
+	var origins []string // the subjects of the local origins
 	var ext []*ExternalStream
 	for _, s := range c.allSources() {
 		if s.External != nil {
@@ -250,7 +250,7 @@ func (c *streamCheck) allSources() []*StreamSource {
 	return append([]*StreamSource{c.cfg.Mirror}, c.cfg.Sources...)
 }
 
-// checkCycles follows sources and mirrors through the account's streams.
+// checkCycles follows sources and mirrors through the account's streams, and rejects a cycle.
 func (c *streamCheck) checkCycles() *Error {
 	visited := make(map[string]bool)
 	for queue := []*StreamConfig{c.cfg}; len(queue) > 0; {
@@ -288,8 +288,8 @@ func overlapsAny(subjects []string, s string) bool {
 	return slices.ContainsFunc(subjects, func(t string) bool { return SubjectsOverlap(t, s) })
 }
 
-// SubjectListsOverlap reports whether any subject of a overlaps one of b: the test between two
-// streams, refused by 10065, and of the subject in list requests.
+// SubjectListsOverlap reports whether any subject of a overlaps a subject of b. It detects overlapping streams (error
+// 10065), and selects the streams of a list request.
 func SubjectListsOverlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(s string) bool { return overlapsAny(b, s) })
 }
@@ -330,8 +330,8 @@ func (c *streamCheck) checkSubjects() *Error {
 	return nil
 }
 
-// checkReserved refuses subjects under which the system itself talks, unless the stream never
-// answers.
+// checkReserved rejects a subject that overlaps the JetStream or system API, unless the stream has no_ack. Its PubAcks
+// would otherwise be sent as replies to API requests.
 func (c *streamCheck) checkReserved(s string) *Error {
 	cfg := c.cfg
 	if s == ">" && !cfg.NoAck {

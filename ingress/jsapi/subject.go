@@ -8,8 +8,8 @@ const MaxNameLen = 255
 // maxGroupNameLen is the longest priority group name, in bytes.
 const maxGroupNameLen = 16
 
-// ValidName reports whether s may name a stream or a consumer: not empty and without white space,
-// '.', '*', '>', '/' and '\'. The length is judged apart, because it has an error of its own.
+// ValidName reports whether s may name a stream or a consumer: it is not empty, and has no white space, '.', '*', '>', '/'
+// or '\'. The length is checked separately, because it has an error of its own.
 func ValidName(s string) bool {
 	return s != "" && !strings.ContainsAny(s, " \t\r\n\f.*>\\/")
 }
@@ -85,7 +85,7 @@ func Token(s string, n int) string {
 	return ""
 }
 
-// nextToken returns the token that starts at i and the start of the one after it, -1 at the end.
+// nextToken returns the token that starts at i, and the start of the next token, or -1 after the last.
 func nextToken(s string, i int) (tok string, next int) {
 	if j := strings.IndexByte(s[i:], '.'); j >= 0 {
 		return s[i : i+j], i + j + 1

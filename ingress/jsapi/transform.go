@@ -10,20 +10,21 @@ import (
 	"strings"
 )
 
-// ErrBadSubject is the cause of a transform whose source or destination is no subject, and
-// JetStream's text for any other bad subject.
+// ErrBadSubject is the error for a transform whose source or destination is not a valid subject. JetStream uses its text
+// for other invalid subjects too.
 var ErrBadSubject = errors.New("invalid subject")
 
-// Transform rewrites subjects. The destination's tokens may be $N or {{wildcard(N)}} for what
-// wildcard N of the source matched, or one of the functions partition, split, splitFromLeft,
-// splitFromRight, sliceFromLeft, sliceFromRight, left, right and random (ADR-8, ADR-36).
+// Transform rewrites subjects. A token of the destination is a literal, $N or {{wildcard(N)}} for the token that the
+// source's Nth wildcard has matched, or one of the functions partition, split, splitFromLeft, splitFromRight,
+// sliceFromLeft, sliceFromRight, left, right and random (NATS ADR-8 and ADR-36).
 type Transform struct {
 	src, dest          string
 	destTokens         []destToken
-	endsInFullWildcard bool // Source and destination end in '>'.
+	endsInFullWildcard bool // the source and the destination end in '>'
 	srcTokenCount      int
 }
 
+// transformFn is the function that produces a token of the destination.
 type transformFn uint8
 
 const (
@@ -43,14 +44,13 @@ const (
 // destToken is one token of a destination.
 type destToken struct {
 	fn        transformFn
-	text      string // The token itself, or the delimiter of split.
-	positions []int  // Source tokens, counted from 0.
-	number    int
+	text      string // the literal, or the delimiter of split
+	positions []int  // the source tokens that fn reads, from 0; before resolveWildcards, the numbers of wildcards, from 1
+	number    int    // the numeric argument of fn
 }
 
-// ParseTransform prepares the rewriting of subjects that match src (empty is all) to dest, which
-// must not be empty. '>' must end both or neither, dest may not have '*'. The error's text is
-// JetStream's.
+// ParseTransform prepares the rewriting of the subjects that match src (all, if it is empty) to dest. dest must not be
+// empty or have a '*' token, and either both or neither must end in '>'. The errors have JetStream's texts.
 func ParseTransform(src, dest string) (*Transform, error) {
 	if src == "" {
 		src = ">"
@@ -72,7 +72,7 @@ func ParseTransform(src, dest string) (*Transform, error) {
 	return t, nil
 }
 
-// compileToken turns a token of the destination into what Apply runs.
+// compileToken parses a token of the destination for Apply. wildcards has the positions of the source's '*' tokens.
 func (t *Transform) compileToken(tok string, wildcards []int) (destToken, error) {
 	token, err := parseDestToken(tok)
 	if errors.Is(err, errTransformSubject) {
@@ -85,7 +85,7 @@ func (t *Transform) compileToken(tok string, wildcards []int) (destToken, error)
 		if token.fn != fnLiteral && token.fn != fnRandom && token.fn != fnPartition {
 			return token, fmt.Errorf("%w in %s", errTransformIndex, tok)
 		}
-		token.positions = nil // Partition takes the whole subject then.
+		token.positions = nil // partition then hashes the whole subject
 	}
 	if err := token.resolveWildcards(wildcards); err != nil {
 		return token, fmt.Errorf("%w in %s: %w", errTransformIndex, tok, err)
@@ -93,7 +93,7 @@ func (t *Transform) compileToken(tok string, wildcards []int) (destToken, error)
 	return token, nil
 }
 
-// resolveWildcards turns numbers of wildcards into source tokens. Numbers below 1 mean the first token.
+// resolveWildcards turns the numbers of wildcards into positions in the source. A number below 1 means the first token.
 func (t *destToken) resolveWildcards(wildcards []int) error {
 	for i, n := range t.positions {
 		if n > len(wildcards) {
@@ -107,7 +107,8 @@ func (t *destToken) resolveWildcards(wildcards []int) error {
 	return nil
 }
 
-// validDestination reports whether dest is a subject without '*', blanks in function tokens aside.
+// validDestination reports whether dest has no empty token and no '*', and '>' only at its end. Unlike ValidSubject it
+// accepts blanks, which function tokens may contain.
 func validDestination(dest string) bool {
 	ended := false
 	for tok := range strings.SplitSeq(dest, ".") {
@@ -119,8 +120,8 @@ func validDestination(dest string) bool {
 	return true
 }
 
-// checkDestination judges the outline of a transform's destination where JetStream has other words
-// than ParseTransform for it: in stream configurations, transforms of republish apart.
+// checkDestination runs the checks of a destination for which JetStream's error texts differ from those of ParseTransform.
+// JetStream applies them to the transforms of a stream configuration, except that of republish.
 func checkDestination(dest string) error {
 	ended := false
 	for tok := range strings.SplitSeq(dest, ".") {
@@ -154,8 +155,8 @@ func wildcardPositions(src string) []int {
 	return pos
 }
 
-// Apply returns the subject rewritten, or false when the source does not match it or nothing is
-// left of it, as of a token of delimiters that is split.
+// Apply returns the rewritten subject. It returns false if the source does not match, or if the result is empty, as when
+// split gets a token that consists of delimiters.
 func (t *Transform) Apply(subject string) (string, bool) {
 	if !SubjectMatches(t.src, subject) {
 		return "", false
@@ -179,6 +180,7 @@ func (t *Transform) Apply(subject string) (string, bool) {
 	return b.String(), b.Len() > 0
 }
 
+// writeTo writes the token's result for a subject, whose tokens are toks.
 func (t *destToken) writeTo(b *strings.Builder, subject string, toks []string) {
 	switch t.fn {
 	case fnLiteral:
@@ -190,7 +192,7 @@ func (t *destToken) writeTo(b *strings.Builder, subject string, toks []string) {
 	case fnRandom:
 		b.WriteString(strconv.Itoa(randomBelow(t.number)))
 		return
-	default: // The others take a token of the source.
+	default: // the other functions read one token of the subject
 	}
 	tok := toks[t.positions[0]]
 	keepsWhole := t.number <= 0 || t.number >= len(tok)
@@ -214,7 +216,7 @@ func (t *destToken) writeTo(b *strings.Builder, subject string, toks []string) {
 	}
 }
 
-// partitionOf hashes the chosen tokens, or the whole subject, into one of n buckets.
+// partitionOf hashes the chosen tokens, or the whole subject, into one of t.number buckets.
 func (t *destToken) partitionOf(subject string, toks []string) string {
 	if t.number <= 0 {
 		return "0"
@@ -251,7 +253,7 @@ func writeSplit(b *strings.Builder, parts []string) {
 	}
 }
 
-// writeSlices writes tok cut into pieces of n bytes, the first one of lead bytes if that is not 0.
+// writeSlices writes tok as tokens of n bytes. If lead is not 0, the first token has lead bytes.
 func writeSlices(b *strings.Builder, tok string, lead, n int) {
 	if lead > 0 {
 		b.WriteString(tok[:lead] + ".")
@@ -264,7 +266,7 @@ func writeSlices(b *strings.Builder, tok string, lead, n int) {
 	b.WriteString(tok)
 }
 
-// The texts of JetStream for bad destinations.
+// JetStream's errors for invalid destinations.
 var (
 	errTransform        = errors.New("invalid mapping destination")
 	errTransformUnknown = fmt.Errorf("%w: unknown function", errTransform)
@@ -275,7 +277,7 @@ var (
 	errTransformSubject = fmt.Errorf("%w: invalid transform", errTransform)
 )
 
-// parseDestToken parses one token of a destination; pos holds the numbers of wildcards, from 1.
+// parseDestToken parses one token of a destination. The result's positions are still numbers of wildcards.
 func parseDestToken(tok string) (destToken, error) {
 	if len(tok) > 1 && tok[0] == '$' {
 		if n, err := strconv.Atoi(tok[1:]); err == nil {
@@ -387,6 +389,7 @@ func parseSplit(args []string) (destToken, error) {
 	return destToken{fn: fnSplit, positions: []int{n}, text: delim}, nil
 }
 
+// parseIndexInt parses the two arguments of a function that takes the number of a wildcard and a length.
 func parseIndexInt(fn transformFn, args []string) (destToken, error) {
 	if err := checkTwoArgs(args); err != nil {
 		return destToken{}, err
