@@ -61,7 +61,7 @@ func ParseAckReply(subject string) (AckReply, bool) {
 	case n == ackTokensV1:
 		r.Stream, r.Consumer = toks[0], toks[1]
 	case n >= ackTokensV2 && toks[1] != "":
-		r.Account, r.Stream, r.Consumer = toks[1], toks[2], toks[3]
+		r = AckReply{Account: toks[1], Stream: toks[2], Consumer: toks[3]}
 		if toks[0] != noDomain {
 			r.Domain = toks[0]
 		}
@@ -134,9 +134,9 @@ func ParseFlowControl(subject string) (FlowControl, bool) {
 	var f FlowControl
 	switch n := splitTokens(subject[len(fcPrefix):], toks[:]); {
 	case n == fcTokensV1:
-		f.Stream, f.Consumer, f.ID = toks[0], toks[1], toks[2]
+		f = FlowControl{Stream: toks[0], Consumer: toks[1], ID: toks[2]}
 	case n == fcTokensV2 && toks[1] != "":
-		f.Account, f.Stream, f.Consumer, f.ID = toks[1], toks[2], toks[3], toks[4]
+		f = FlowControl{Account: toks[1], Stream: toks[2], Consumer: toks[3], ID: toks[4]}
 		if toks[0] != noDomain {
 			f.Domain = toks[0]
 		}

@@ -33,8 +33,23 @@ type consumerCheck struct {
 func CheckConsumerConfig(cfg *ConsumerConfig, env *ConsumerEnv) (*ConsumerConfig, *Error) {
 	c := consumerCheck{cfg: cfg.Clone(), env: env}
 	steps := [...]func() *Error{
-		c.clampNegatives, c.applyDefaults, c.checkNames, c.checkReplicas, c.checkPolicies, c.checkAckFlowControl, c.checkBackoffAndDescription,
-		c.checkPush, c.checkPull, c.checkLimits, c.checkDirect, c.checkFilters, c.checkStartPosition, c.checkSampling, c.checkRemainingFields, c.checkPriorityGroups, c.checkJobSettings,
+		c.clampNegatives,
+		c.applyDefaults,
+		c.checkNames,
+		c.checkReplicas,
+		c.checkPolicies,
+		c.checkAckFlowControl,
+		c.checkBackoffAndDescription,
+		c.checkPush,
+		c.checkPull,
+		c.checkLimits,
+		c.checkDirect,
+		c.checkFilters,
+		c.checkStartPosition,
+		c.checkSampling,
+		c.checkRemainingFields,
+		c.checkPriorityGroups,
+		c.checkJobSettings,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {

@@ -19,8 +19,10 @@ func ReplaceHoldfastHeaders(hdr, from []byte) []byte {
 	out := BeginHeader(nil, removeLines(hdr, isHoldfastHeader))
 	for _, rest := cutLine(from); len(rest) > 0; {
 		var line []byte
-		if line, rest = cutLine(rest); isHoldfastHeader(line) {
-			out = append(append(out, line...), crlf...)
+		line, rest = cutLine(rest)
+		if isHoldfastHeader(line) {
+			out = append(out, line...)
+			out = append(out, crlf...)
 		}
 	}
 	return EndHeader(out)

@@ -165,7 +165,8 @@ func readAckLevels(cfg *StreamConfig, skip func(key, value string) bool) (AckLev
 			return AckLevels{}, ErrInvalidConfig(fmt.Sprintf("stream metadata %q: %v", key, err))
 		}
 	}
-	levels.Default, levels.Floor = cmp.Or(levels.Default, LevelQuorum), cmp.Or(levels.Floor, LevelNone)
+	levels.Default = cmp.Or(levels.Default, LevelQuorum)
+	levels.Floor = cmp.Or(levels.Floor, LevelNone)
 	if levels.Default < levels.Floor {
 		return AckLevels{}, ErrInvalidConfig(fmt.Sprintf("stream metadata: %s %q is weaker than %s %q",
 			MetaAck, levels.Default, MetaMinAck, levels.Floor))

@@ -120,7 +120,8 @@ func countPerPeriod(spell func(string, time.Duration) string) settingParser {
 		if err != nil && len(duration.Compact(period)) == 1 { // a unit alone means one of it
 			d, err = ParseDuration("1" + period)
 		}
-		return settingValue{count + "/" + spell(period, d), v.count, d}, valid && err == nil && d >= time.Second && d <= 24*time.Hour
+		valid = valid && err == nil && d >= time.Second && d <= 24*time.Hour
+		return settingValue{stored: count + "/" + spell(period, d), count: v.count, duration: d}, valid
 	}
 }
 

@@ -143,10 +143,11 @@ func pairedStreamRules(cfg *StreamConfig, contents string) []settingRule {
 // checkFixedJobKeys rejects an update that adds, changes or drops a key that stored messages depend on.
 func checkFixedJobKeys(old, updated *StreamConfig) *Error {
 	key := changedFixedKey(onStream, old.Metadata, updated.Metadata)
+	if key == "" {
+		return nil
+	}
 	text := fmt.Sprintf(textUpdateCannot+"add metadata %q, which is accepted only for a new stream", key)
 	switch was := old.Metadata[key]; {
-	case key == "":
-		return nil
 	case was != "":
 		text = fmt.Sprintf(textUpdateCannot+"change or remove metadata %q, accepted is %q", key, was)
 	case key == MetaJobs:
@@ -214,7 +215,8 @@ func checkJobConsumer(cfg *ConsumerConfig) *Error {
 
 // CheckJobConsumerUpdate rejects a change of the filters if stream is a job queue, except that a service may add some.
 func CheckJobConsumerUpdate(stream *StreamConfig, old, updated *ConsumerConfig) *Error {
-	before, after := old.Filters(), slices.Sorted(slices.Values(updated.Filters()))
+	before := old.Filters()
+	after := slices.Sorted(slices.Values(updated.Filters()))
 	removed := slices.ContainsFunc(before, func(filter string) bool {
 		_, kept := slices.BinarySearch(after, filter)
 		return !kept

@@ -14,7 +14,8 @@ func scanNextJSON(body []byte) (q NextRequest, ok bool) {
 		if end < 0 || !q.setScanned(key, rest[:end]) {
 			return q, false
 		}
-		body, q.HasPriority = rest[end:], true
+		body = rest[end:]
+		q.HasPriority = true
 	}
 	return q, q.HasPriority && string(body) == "}"
 }

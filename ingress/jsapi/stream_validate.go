@@ -63,9 +63,30 @@ func CheckStreamRequest(stream string, cfg *StreamConfig) *Error {
 func CheckStreamConfig(cfg *StreamConfig, env *StreamEnv) (*StreamConfig, *Error) {
 	c := streamCheck{cfg: cfg.Clone(), env: env}
 	steps := [...]func() *Error{
-		c.checkNameAndSizes, c.checkEnums, c.checkReplicas, c.normalizeLimits, c.checkJobSettings, c.checkMaxAge, c.checkDuplicateWindow, c.checkDenyPurge, c.checkCounter, c.checkDiscardPerSubject,
-		c.checkDeleteMarkers, c.checkSchedules, c.checkPersistMode, c.checkMirror, c.checkSources, c.checkExternals, c.checkCycles, c.checkSubjects,
-		c.checkMaxBytes, c.checkSubjectTransform, c.checkRepublish, c.checkPlacement, c.checkVoters, c.checkAckLevels,
+		c.checkNameAndSizes,
+		c.checkEnums,
+		c.checkReplicas,
+		c.normalizeLimits,
+		c.checkJobSettings,
+		c.checkMaxAge,
+		c.checkDuplicateWindow,
+		c.checkDenyPurge,
+		c.checkCounter,
+		c.checkDiscardPerSubject,
+		c.checkDeleteMarkers,
+		c.checkSchedules,
+		c.checkPersistMode,
+		c.checkMirror,
+		c.checkSources,
+		c.checkExternals,
+		c.checkCycles,
+		c.checkSubjects,
+		c.checkMaxBytes,
+		c.checkSubjectTransform,
+		c.checkRepublish,
+		c.checkPlacement,
+		c.checkVoters,
+		c.checkAckLevels,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
