@@ -150,3 +150,16 @@ const (
 	TextMaxMsgsPerSubject = "maximum messages per subject exceeded"
 	TextMsgTooLarge       = "message too large"
 )
+
+// ErrLowDiskSpace returns error 10023 for a leader whose disk is nearly full. The text begins with JetStream's.
+func ErrLowDiskSpace() *Error {
+	return WithText(CodeInsufficientResources,
+		"insufficient resources: the server is low on disk space; drain or purge streams, or enlarge its disk")
+}
+
+// ErrSubjectOverlap returns error 10065. It appends the name of the stream that owns the subjects to JetStream's text.
+func ErrSubjectOverlap(stream string) *Error {
+	err := NewError(CodeStreamSubjectOverlap)
+	err.Description += ": " + stream
+	return err
+}
