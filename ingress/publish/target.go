@@ -27,8 +27,8 @@ type Target struct {
 	// Ages arranges that messages expire by max_age. May be nil.
 	Ages Ages
 	// Rollup returns an operation that removes a subject's messages below seq in steps, and calls done after the last
-	// step. It returns nil if the stream has too many purges in progress. Without an operation, the publish removes the
-	// messages at once. May be nil.
+	// step. It returns nil if the stream has too many purges in progress. The publish then removes the messages at once,
+	// or is rejected if its subject has wildcards. May be nil.
 	Rollup func(subject string, seq uint64, done func()) Rollup
 	// Quota charges messages to the account and the server. The zero value charges nothing.
 	Quota quota.Meter
