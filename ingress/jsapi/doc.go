@@ -1,5 +1,5 @@
 // Package jsapi parses, validates and formats JetStream's wire types, and Holdfast's extensions for job queues. It has no
-// goroutines, I/O, clock or state, and imports only the standard library, subjecttree and duration. It matches
+// goroutines, I/O, clock or state, and imports only the standard library, subjecttree, duration and feature. It matches
 // nats-server v2.15 as a stock client sees it, and its tests compare with a real server.
 //
 // # Contents
