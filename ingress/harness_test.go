@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
 // Short names for the parts of the harness that most tests use.
@@ -46,6 +47,9 @@ var (
 
 // node lets the tests of this package add methods to a Node.
 type node struct{ *ingresstest.Node }
+
+// pipelined configures a node that proposes every change at once, as others do only with full envelopes.
+func pipelined() Config { return Config{Plan: plan.Config{InFlight: plan.DefaultInFlight}} }
 
 // inWorld runs a test in virtual time with one node, n, that leads everything.
 func inWorld(t *testing.T, cfg Config, f func(t *testing.T, n *node)) {

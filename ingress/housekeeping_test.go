@@ -353,7 +353,7 @@ func TestConsumerDueRowIsWrittenAgain(t *testing.T) {
 // TestPullWhileItsEndWaits: a consumer that is used again is not removed.
 func TestPullWhileItsEndWaits(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
+	inWorld(t, pipelined(), func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		must[jsapi.ConsumerResponse](n, "CONSUMER.CREATE.S", m{
 			"stream_name": "S", "config": m{"name": "E", "ack_policy": "explicit", "inactive_threshold": time.Minute},

@@ -219,7 +219,7 @@ func TestInterestStreamHoldsExactlyWhatIsNeeded(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			inWorld(t, Config{}, func(t *testing.T, n *node) {
+			inWorld(t, pipelined(), func(t *testing.T, n *node) {
 				n.CreateStream(m{"retention": "interest"})
 				im := &interestModel{
 					n: n, rnd: rand.New(rand.NewPCG(seed, 1)),

@@ -41,7 +41,7 @@ func TestLeaderAck(t *testing.T) {
 // answer; one behind a refused envelope is not acked at all before it is.
 func TestLeaderAckAndRebuild(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
+	inWorld(t, pipelined(), func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		n.Term.Hold()
 		a := n.Publish("s.a", withAck("leader"), "a")

@@ -228,7 +228,7 @@ func TestKnownOutcomesAreToldAtTheEnd(t *testing.T) {
 // again in the order of arrival, and answered once each.
 func TestRebuildKeepsOrder(t *testing.T) {
 	t.Parallel()
-	inWorld(t, Config{}, func(t *testing.T, n *node) {
+	inWorld(t, pipelined(), func(t *testing.T, n *node) {
 		n.CreateStream(nil)
 		n.Term.Hold()
 		var inboxes []string

@@ -27,11 +27,12 @@ func TestQueueUnderFaults(t *testing.T) {
 	for seed := range uint64(24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			inWorld(t, Config{}, func(t *testing.T, n *node) {
+			cfg := []Config{{}, pipelined()}[seed/2%2]
+			inWorld(t, cfg, func(t *testing.T, n *node) {
 				n.CreateStream(m{"retention": "workqueue"})
 				n.CreateConsumer("C", m{"ack_wait": 10 * time.Second, "max_ack_pending": 20})
 				c := &chaos{
-					t: t, rng: rand.New(rand.NewPCG(seed, 7)), nodes: []*node{n, n.addNode("n2", Config{})},
+					t: t, rng: rand.New(rand.NewPCG(seed, 7)), nodes: []*node{n, n.addNode("n2", cfg)},
 					publishes: map[string]*published{}, acks: map[string]string{}, asked: map[string]bool{},
 					acked: map[string]bool{}, confirmed: map[string]bool{},
 				}

@@ -64,8 +64,10 @@ var ourImports = []importRow{
 	{pkg: "ingress/jsapi", may: []string{featurePkg, "ingress/internal/duration", "ingress/internal/subjecttree"}},
 	{pkg: "ingress/worker", may: []string{"ingress/jsapi"}},
 	{pkg: "ingress/plan", may: []string{
-		"ingress/jsapi", "ingress/internal/fair", "storage/pack", "storage/record", "replication/command", timelinePkg,
+		"ingress/jsapi", "ingress/internal/fair", "ingress/internal/groupcommit", "storage/pack", "storage/record",
+		"replication/command", timelinePkg,
 	}},
+	{pkg: "ingress/internal/groupcommit"},
 	{pkg: "ingress/internal/quota", may: []string{"ingress/jsapi", "ingress/plan", "storage/record"}},
 	{pkg: "ingress/link", may: []string{"ingress/jsapi", "storage/record"}},
 	{pkg: "ingress/conn", may: []string{"ingress/jsapi", "storage/record"}},

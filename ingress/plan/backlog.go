@@ -15,6 +15,9 @@ func (p *Planner) SetTimeLimit(overtime func() bool) { p.overtime = overtime }
 func (p *Planner) Submit(op Op) {
 	p.arrivals++
 	op.Base().n = p.arrivals
+	if p.commitPolicy != nil {
+		p.commitPolicy.Arrived()
+	}
 	if p.followsBacklog(op.Base()) || p.overtime() || !p.room() {
 		p.postpone(op)
 		return
@@ -66,9 +69,7 @@ func (p *Planner) Runnable() bool {
 func (p *Planner) Flush() {
 	p.inlineRows = 0
 	p.drainBacklog()
-	for sealed := true; sealed; {
-		sealed = p.seal()
-	}
+	p.proposeReady()
 	if p.prefetch != nil && p.phase == planning {
 		p.prefetch()
 	}

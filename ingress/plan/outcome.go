@@ -79,6 +79,9 @@ func (p *Planner) settle(e *envelope) {
 
 func (p *Planner) apply(e *envelope) {
 	p.applied = e.tick
+	if p.commitPolicy != nil {
+		p.commitPolicy.Applied(e.proposedAt, len(e.ops))
+	}
 	for _, t := range e.streams {
 		t.s.apply(p, e.tick, &t.state)
 	}

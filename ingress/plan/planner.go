@@ -5,15 +5,18 @@ import (
 	"container/list"
 	"hash/maphash"
 	"slices"
+	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/fair"
+	"github.com/holdfast-mq/holdfast/ingress/internal/groupcommit"
 	"github.com/holdfast-mq/holdfast/replication/command"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Config bounds a Planner. Zero fields take the defaults.
 type Config struct {
-	// InFlight is how many envelopes may be on their way. Default 4.
+	// InFlight is how many envelopes may be proposed and not yet applied. Default 4. By default a server fills that window
+	// only with full envelopes (see SetCommitPolicy). If InFlight is set, it proposes partial ones too.
 	InFlight int
 	// MaxBytes and MaxMessages cap one envelope. Defaults 1 MiB and 4,096; one
 	// message above MaxBytes makes an envelope of its own.
@@ -103,6 +106,9 @@ type envelope struct {
 	told     bool // by Durable
 	ended    bool
 	err      error
+
+	leaderAcks bool          // see ExpectLeaderAck
+	proposedAt time.Duration // on the commit policy's clock
 }
 
 type touched struct {
@@ -132,6 +138,9 @@ type Planner struct {
 	reserve   map[sender]bool // who has an operation that was admitted past the budget
 	overtime  func() bool
 	progress  progress
+
+	commitPolicy *groupcommit.Policy // may be nil
+	holding      bool                // the last Flush left the open envelope open, and did not ask the Listener for changes
 
 	cur      *envelope
 	b        *command.Builder
@@ -204,7 +213,7 @@ func (p *Planner) Planning() bool { return p.phase == planning }
 
 // Idle says that nothing is forming, in flight or waiting.
 func (p *Planner) Idle() bool {
-	return p.phase == planning && len(p.inflight) == 0 && p.backlog.Len() == 0 && p.b.Empty()
+	return p.phase == planning && len(p.inflight) == 0 && p.backlog.Len() == 0 && p.b.Empty() && !p.holding
 }
 
 // Settled reports whether a stream may be forgotten: its changes are applied, and no Read and no operation of its lane
@@ -297,6 +306,9 @@ func (p *Planner) seal() bool {
 	e.id = p.term.NextID()
 	entry := p.b.Finish(&command.Header{Fence: e.fence, Base: e.base, Proposal: e.id, Time: p.term.Now()})
 	entry = bytes.Clone(entry) // the log keeps it
+	if p.commitPolicy != nil {
+		e.proposedAt = p.commitPolicy.Now()
+	}
 	p.inflight = append(p.inflight, e)
 	p.form()
 	tick, notify := e.tick, p.notify

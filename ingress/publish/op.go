@@ -108,6 +108,9 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	if o.level == jsapi.LevelNone {
 		o.sendProvisionalAck()
 	}
+	if o.level == jsapi.LevelLeader {
+		p.ExpectLeaderAck()
+	}
 	return p.Tick()
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/consumer"
 	"github.com/holdfast-mq/holdfast/ingress/internal/direct"
 	"github.com/holdfast-mq/holdfast/ingress/internal/directory"
+	"github.com/holdfast-mq/holdfast/ingress/internal/groupcommit"
 	"github.com/holdfast-mq/holdfast/ingress/internal/handover"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
@@ -56,6 +57,7 @@ type Engine struct {
 	dirMayLag   bool          // until catchUpDirectory has run
 	consumers   *consumer.Scheduler
 	jobQueues   *jobqueue.Group
+	commits     *groupcommit.Policy
 	gate        *pullGate
 	gets        *direct.Scheduler
 	seenGets    seenGets
@@ -141,6 +143,11 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	e.loader.all = make(map[*stream]struct{})
 	e.reads.pace = mgr.Pacer.NewSender(func() { e.Post(e.reads.resumePaused) })
 	e.Planner.SetTimeLimit(e.Overtime)
+	started := time.Now()
+	e.commits = groupcommit.New(func() time.Duration { return time.Since(started) })
+	if cfg.Plan.InFlight == 0 {
+		e.Planner.SetCommitPolicy(e.commits)
+	}
 	e.Planner.AllowIDGenerations(mgr.allowsIDGenerations)
 	e.transit = newTransit(e, store)
 	return e
@@ -188,7 +195,11 @@ func (e *Engine) run() error {
 		if err := e.Planner.Err(); err != nil {
 			return err
 		}
-		timer.Reset(e.maxWait())
+		wait := e.maxWait()
+		if remaining, waiting := e.commits.Remaining(); waiting {
+			wait = min(wait, remaining)
+		}
+		timer.Reset(wait)
 	}
 }
 

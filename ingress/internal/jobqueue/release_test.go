@@ -66,7 +66,7 @@ func withServiceBacklog(t *testing.T, cfg Config, jobs int, f func(t *testing.T,
 func TestReleaseOfALargeTaskTakesBoundedSteps(t *testing.T) {
 	t.Parallel()
 	const jobs = 9000
-	withServiceBacklog(t, Config{}, jobs, func(t *testing.T, n *node) {
+	withServiceBacklog(t, Config{Plan: plan.Config{InFlight: plan.DefaultInFlight}}, jobs, func(t *testing.T, n *node) {
 		n.Term.Hold()
 		n.Call("JOB.CONFIGURE.S", releaseOld)
 		for step := range 3 { // a later envelope has all the steps that were planned while it could not be proposed

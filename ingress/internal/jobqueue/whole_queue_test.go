@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
@@ -707,6 +708,9 @@ func runTrials(t *testing.T, quick uint64, extra func(*queueTrial)) {
 			var cfg Config
 			if seed%2 == 0 || extra != nil {
 				cfg.Plan.MaxBytes = 200 // work in steps then takes many envelopes
+			}
+			if seed%3 == 0 {
+				cfg.Plan.InFlight = plan.DefaultInFlight // partial envelopes are pipelined too
 			}
 			if seed%5 == 0 {
 				cfg.Quotas = maxFile(20_000)

@@ -1,0 +1,122 @@
+package groupcommit
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// maxWait bounds the wait for callers, however long commits take.
+	maxWait = 5 * time.Millisecond
+	// minWait is the shortest wait that is worth its risk. An idle process cannot sleep for less.
+	minWait = time.Millisecond
+
+	// A commit whose callers return in time adds one to the score, and any other subtracts missPenalty. The leader waits
+	// from waitScore on. Requests that arrive at random are in time for fewer than half of the commits, and stay far below.
+	maxScore    = 12
+	waitScore   = 5
+	missPenalty = 3
+)
+
+// Pipeline is the planner's state when it could propose a partial envelope.
+type Pipeline struct {
+	// InFlight counts the envelopes that are proposed and not applied, and Unsynced those that the leader has not fsynced.
+	InFlight, Unsynced int
+	// LeaderAcks is set if a reply in the envelope is due once the leader has fsynced it.
+	LeaderAcks bool
+}
+
+// Policy belongs to one planner, and is not safe for concurrent use.
+type Policy struct {
+	now func() time.Duration
+
+	commits    [8]time.Duration // the durations of the latest commits, as a ring
+	nextCommit int
+
+	replied  int           // operations that were applied since the last call of Hold
+	expected int           // requests that are still expected from the callers of the last commit
+	deadline time.Duration // for those requests
+	score    int
+}
+
+// New returns a Policy that reads a monotonic clock.
+func New(now func() time.Duration) *Policy { return &Policy{now: now} }
+
+// Now reads the clock, for the time at which an envelope is proposed.
+func (p *Policy) Now() time.Duration { return p.now() }
+
+// Applied records the commit of an envelope, the time at which it was proposed, and the number of its operations.
+func (p *Policy) Applied(proposed time.Duration, operations int) {
+	p.commits[p.nextCommit] = p.now() - proposed
+	p.nextCommit = (p.nextCommit + 1) % len(p.commits)
+	p.replied += operations
+}
+
+// Arrived records a new operation.
+func (p *Policy) Arrived() {
+	if p.expected == 0 {
+		return
+	}
+	p.expected--
+	if p.expected > 0 {
+		return
+	}
+	if p.now() > p.deadline {
+		p.recordMiss()
+		return
+	}
+	p.score = min(p.score+1, maxScore)
+}
+
+// Hold reports whether the partial envelope stays open. The planner asks after each batch of events.
+func (p *Policy) Hold(pipeline Pipeline) bool {
+	p.watchCallers()
+	if pipeline.LeaderAcks {
+		return pipeline.Unsynced > 0
+	}
+	return pipeline.InFlight > 0 || p.waiting()
+}
+
+// Remaining returns for how long the leader still waits for callers. The planner must ask Hold again after that time.
+func (p *Policy) Remaining() (remaining time.Duration, waiting bool) {
+	if !p.waiting() {
+		return 0, false
+	}
+	return max(p.deadline-p.now(), 0), true
+}
+
+func (p *Policy) waiting() bool { return p.expected > 0 && p.score >= waitScore }
+
+// watchCallers ends an expectation that is overdue, and starts the next one. That starts here and not in Applied, because
+// the requests in the same batch of events as a commit were sent before its replies.
+func (p *Policy) watchCallers() {
+	if p.expected > 0 && (p.replied > 0 || p.now() >= p.deadline) {
+		p.recordMiss()
+	}
+	if p.replied == 0 {
+		return
+	}
+	wait := p.allowedWait()
+	if wait >= minWait {
+		p.expected = p.replied
+		p.deadline = p.now() + wait
+	}
+	p.replied = 0
+}
+
+// allowedWait returns the time in which callers must return. Waiting pays if it is shorter than the commit that it saves. To
+// start waiting, the callers must be clearly faster: requests at a steady rate take just that long to fill an envelope again.
+func (p *Policy) allowedWait() time.Duration {
+	commits := p.commits
+	slices.Sort(commits[:])
+	wait := commits[len(commits)/2] // the median, which a stall does not inflate
+	if p.score < waitScore {
+		wait = wait * 3 / 4
+	}
+	return min(wait, maxWait)
+}
+
+func (p *Policy) recordMiss() {
+	p.expected = 0
+	p.score = max(p.score-missPenalty, 0)
+}
