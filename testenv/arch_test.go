@@ -157,7 +157,7 @@ var ourImports = []importRow{
 	nodePart("lifecycle", "bootstrap cluster config peerauth task", "discovery", "replication/...", "storage/..."),
 	nodePart("controller", "cluster config task", "discovery", "replication/...", "storage/..."),
 	nodePart("backup", "cluster config datadir task", "cmd/internal/archive", "ingress/...", "replication/...", "storage/..."),
-	nodePart("cutoff", "task", "ingress/..."),
+	nodePart("cutoff", "config task", "ingress/..."),
 	nodePart("frontend", "cluster config cutoff monitor peerauth task", "discovery", "ingress/...", "replication/...", "storage/..."),
 	nodePart("metrics", "cluster config secret", "ingress/...", "replication/...", "storage/..."),
 	nodePart("recovery", "cluster", "ingress/...", "replication/...", "storage/..."),

@@ -103,7 +103,7 @@ func normalize(v *kong.Value) (warning string, err error) {
 			warning = fmt.Sprintf("%q exists as written, so it is not expanded; using %s", path, shell.Absolute(path))
 		}
 		return warning, err
-	case slices.Contains([]string{"min-ack", "profile", "log-level", "log-format"}, v.Name):
+	case slices.Contains([]string{"min-ack", "profile", "cut-off-action", "log-level", "log-format"}, v.Name):
 		v.Target.SetString(strings.ToLower(trimValue(v.Target.String())))
 	case v.Target.Kind() == reflect.String:
 		v.Target.SetString(trimValue(v.Target.String()))

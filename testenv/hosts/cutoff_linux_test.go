@@ -26,17 +26,27 @@ type mover struct {
 	works func(context.Context) error
 }
 
-func TestClientsLeaveANodeThatIsCutOff(t *testing.T) {
+// launchForOutages returns three nodes, or nil outside the sandbox.
+func launchForOutages(t *testing.T, flags ...string) *cluster {
 	if os.Getenv("CUT_OFF") != "1" {
 		t.Skip("takes minutes and needs network namespaces and the libraries; run `make cut-off`")
 	}
 	box := enterSandbox(t)
 	if box == nil {
-		return
+		return nil
 	}
 	c := &cluster{network: newNetwork(t, box.dir), bin: filepath.Join(box.dir, "holdfast"), logs: box.logs}
 	c.secrets = []string{c.newSecret()}
+	c.flags = flags
 	c.launch(3)
+	return c
+}
+
+func TestClientsLeaveANodeThatIsCutOff(t *testing.T) {
+	c := launchForOutages(t, "--cut-off-action", "disconnect")
+	if c == nil {
+		return
+	}
 	t.Run("follower", func(t *testing.T) { c.testIsolation(t, c.except(c.leader())[0]) })
 	t.Run("leader", func(t *testing.T) { c.testIsolation(t, c.leader()) })
 	t.Run("no quorum", c.testLostQuorum)
@@ -119,6 +129,28 @@ func (c *cluster) testLostQuorum(t *testing.T) {
 	awaitMovers(t, moveWithin, time.Now(), movers)
 }
 
+func TestByDefaultACutOffNodeKeepsAClientThatNeverReconnects(t *testing.T) {
+	c := launchForOutages(t)
+	if c == nil {
+		return
+	}
+	n := c.nodes[0]
+	stock := startStockClient(t, "nats.go without reconnects", n.addr.String(), nats.NoReconnect())
+	for _, other := range c.except(n) {
+		must(t, other.Kill())
+	}
+	for end := time.Now().Add(moveWithin); time.Now().Before(end); <-time.After(100 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		_ = stock.works(ctx) // it fails, and shows the node a JetStream client
+		cancel()
+	}
+	stock.wantDisturbances(t, 1, 0)
+	for _, other := range c.except(n) {
+		c.start(other)
+	}
+	awaitMovers(t, moveWithin, time.Now(), []mover{stock.mover})
+}
+
 // dropPackets makes a host send its packets for some nodes to an unused hardware address.
 func (n *network) dropPackets(from *host, to ...*node) {
 	for _, target := range to {
@@ -164,10 +196,11 @@ type stockConn struct {
 	notices atomic.Int64
 }
 
-func connectStock(t *testing.T, urls string) *stockConn {
+func connectStock(t *testing.T, urls string, options ...nats.Option) *stockConn {
 	c := &stockConn{}
 	var err error
-	c.Conn, err = nats.Connect(urls, nats.DontRandomize(), nats.LameDuckModeHandler(func(*nats.Conn) { c.notices.Add(1) }))
+	options = append(options, nats.DontRandomize(), nats.LameDuckModeHandler(func(*nats.Conn) { c.notices.Add(1) }))
+	c.Conn, err = nats.Connect(urls, options...)
 	must(t, err)
 	t.Cleanup(c.Close)
 	return c
@@ -206,9 +239,9 @@ type stockClient struct {
 	*stockConn // of the producer
 }
 
-func startStockClient(t *testing.T, name, urls string) stockClient {
+func startStockClient(t *testing.T, name, urls string, options ...nats.Option) stockClient {
 	queue, received := newQueueName(), make(chan string, 1000)
-	js, err := jetstream.New(connectStock(t, urls).Conn)
+	js, err := jetstream.New(connectStock(t, urls, options...).Conn)
 	must(t, err)
 	s, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: queue, Retention: jetstream.WorkQueuePolicy})
 	must(t, err)
@@ -219,7 +252,7 @@ func startStockClient(t *testing.T, name, urls string) stockClient {
 		_ = m.Ack()
 	})
 	must(t, err)
-	producer := connectStock(t, urls)
+	producer := connectStock(t, urls, options...)
 	return stockClient{mover{name, publishAndReceive(t, producer, queue, received)}, producer}
 }
 

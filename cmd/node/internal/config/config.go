@@ -29,6 +29,13 @@ const (
 	MonitoringAuthNone = "none"
 )
 
+// The values of Config.CutOffAction.
+const (
+	CutOffNotify     = "notify"
+	CutOffDisconnect = "disconnect"
+	CutOffNone       = "none"
+)
+
 // An Error describes an invalid setting.
 type Error struct {
 	// Setting is its flag, with the dashes.

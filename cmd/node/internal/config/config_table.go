@@ -83,6 +83,8 @@ type Config struct {
 	Copies int `name:"copies" env:"HOLDFAST_COPIES" placeholder:"N" help:"How many nodes store each stream: all (the default), 3 or 5. With a number, capacity grows with the nodes. Takes effect once it is the same on all nodes." group:"Cluster"`
 	// KeepQuorum makes Evacuate wait even if no other node can take the place of this one.
 	KeepQuorum bool `name:"keep-quorum" env:"HOLDFAST_KEEP_QUORUM" help:"After SIGTERM, keep running while a group would lose its majority without this node, unless all nodes are stopping." group:"Cluster"`
+	// CutOffAction is what a node without leaders does to its JetStream clients: notify, disconnect or none. Empty means notify.
+	CutOffAction string `name:"cut-off-action" env:"HOLDFAST_CUT_OFF_ACTION" default:"notify" help:"What a node does to its JetStream clients after 10s without leaders: notify (Holdfast's libraries then connect elsewhere), disconnect (also closes the connections that stay) or none." group:"Cluster"`
 	// Zone names the failure domain of this node. A node without one is its own zone.
 	Zone string `name:"zone" env:"HOLDFAST_ZONE" placeholder:"NAME" help:"Failure domain of this node, such as a rack or availability zone. Copies and votes are spread over zones." group:"Cluster"`
 	// MoveRate limits the copies that this node sends for balance, in bytes per second; 0 = the default.

@@ -46,7 +46,7 @@ func TestDefaultsAreValid(t *testing.T) {
 	}
 	want := Config{
 		NodeID: host, DataDir: "./data", Groups: 1, MinAck: "none", Profile: "lan", MaxVoters: 5,
-		DiskMinFree: 256 << 20, DiskBallast: 64 << 20,
+		DiskMinFree: 256 << 20, DiskBallast: 64 << 20, CutOffAction: "notify",
 		RaftListen: "127.0.0.1:7222", SerfListen: "127.0.0.1:7223", RouteListen: "127.0.0.1:6222",
 		AdminListen: "127.0.0.1:8222", MonitoringAuth: "token", MetricsLimit: DefaultMetricsLimit,
 	}
@@ -469,6 +469,15 @@ func TestTimeouts(t *testing.T) {
 		if got := c.Timeouts(); got != want {
 			t.Errorf("%s: %+v, want %+v", profile, got, want)
 		}
+	}
+}
+
+func TestAnUnknownCutOffActionIsRejected(t *testing.T) {
+	t.Parallel()
+	c := valid()
+	c.CutOffAction = "close"
+	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "--cut-off-action") {
+		t.Errorf("got %v", err)
 	}
 }
 

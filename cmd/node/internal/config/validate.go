@@ -40,6 +40,7 @@ func (c *Config) validate() []error {
 	c.checkMonitoring(v)
 	c.checkConsoleAccess(v)
 	c.checkRecoveryWait(v)
+	c.checkCutOffAction(v)
 	if _, err := jsapi.ParseAckLevel(c.MinAck); err != nil {
 		v.add("--min-ack", fmt.Sprintf("%q is not an ack level", c.MinAck), "give none, leader or quorum")
 	}
@@ -202,6 +203,12 @@ func (c *Config) checkMonitoring(v *problems) {
 	}
 	if auth := cmp.Or(c.MonitoringAuth, monitoringAuthToken); auth != monitoringAuthToken && auth != MonitoringAuthNone {
 		v.add("--monitoring-auth", fmt.Sprintf("%q is unknown", auth), "use token or none")
+	}
+}
+
+func (c *Config) checkCutOffAction(v *problems) {
+	if !slices.Contains([]string{"", CutOffNotify, CutOffDisconnect, CutOffNone}, c.CutOffAction) {
+		v.add("--cut-off-action", fmt.Sprintf("%q is unknown", c.CutOffAction), "use notify, disconnect or none")
 	}
 }
 

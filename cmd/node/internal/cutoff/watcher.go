@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/cmd/node/internal/task"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 )
@@ -35,6 +36,8 @@ type Hub interface {
 type Watcher struct {
 	Hub Hub
 	Log *zap.Logger
+	// Action is config.Config.CutOffAction.
+	Action string
 	// Problem returns why the node's clients do not reach the leaders, or "" if they do.
 	Problem func() string
 	// JetStreamClients is ingress.Server.JetStreamClients.
@@ -43,7 +46,7 @@ type Watcher struct {
 	active atomic.Bool
 }
 
-// Active reports whether clients are being sent away.
+// Active reports whether the node has been without its leaders for longer than an election takes.
 func (w *Watcher) Active() bool { return w.active.Load() }
 
 // Run watches until ctx ends.
@@ -66,20 +69,29 @@ func (w *Watcher) Run(ctx context.Context) {
 				w.active.Store(true)
 				current = w.begin(ctx, problem)
 			}
-			current.sendAway(age)
+			if w.Action != config.CutOffNone {
+				current.sendAway(age)
+			}
 		}
 		return true
 	})
 }
 
 func (w *Watcher) begin(ctx context.Context, problem string) *outage {
+	if w.Action == config.CutOffNone {
+		w.Log.Warn("this node is cut off, or the cluster has no quorum", zap.String("cause", problem))
+		return &outage{}
+	}
 	w.Log.Warn("this node is cut off, or the cluster has no quorum; sending JetStream clients to other nodes",
-		zap.String("cause", problem))
+		zap.String("cause", problem), zap.String("action", w.Action))
 	usesJetStream, err := w.JetStreamClients(ctx)
 	if err != nil && ctx.Err() == nil {
 		w.Log.Warn("cannot read the consumers; idle push subscribers stay connected", zap.Error(err))
 	}
-	return &outage{hub: w.Hub, log: w.Log, usesJetStream: usesJetStream, clients: make(map[string]*client)}
+	return &outage{
+		hub: w.Hub, log: w.Log, usesJetStream: usesJetStream, mayDisconnect: w.Action == config.CutOffDisconnect,
+		clients: make(map[string]*client),
+	}
 }
 
 // An outage holds what was done to the clients. Its times count from the loss of the leaders.
@@ -87,6 +99,7 @@ type outage struct {
 	hub           Hub
 	log           *zap.Logger
 	usesJetStream func(account string, published, subscribed []string) bool
+	mayDisconnect bool
 
 	advised     map[uint64]time.Duration // by the IDs of open connections
 	clients     map[string]*client       // by identity
@@ -121,7 +134,7 @@ func (o *outage) sendAway(now time.Duration) {
 			if o.advise(connection, now) {
 				stillOpen[connection.ID] = now
 			}
-		case now-advised == leaveTime:
+		case o.mayDisconnect && now-advised == leaveTime:
 			stillOpen[connection.ID] = advised
 			o.disconnect(connection, lastID)
 		default:

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/holdfast-mq/holdfast/cmd/node/internal/config"
 	"github.com/holdfast-mq/holdfast/ingress/hub"
 )
 
@@ -22,10 +23,10 @@ type fakeNode struct {
 	notices, disconnects map[string]int
 }
 
-func startNode(t *testing.T) *fakeNode {
+func startNode(t *testing.T, action string) *fakeNode {
 	n := &fakeNode{notices: map[string]int{}, disconnects: map[string]int{}}
 	w := &Watcher{
-		Hub: n, Log: zap.NewNop(),
+		Hub: n, Log: zap.NewNop(), Action: action,
 		Problem: func() string {
 			n.mu.Lock()
 			defer n.mu.Unlock()
@@ -100,7 +101,7 @@ const noLeader = "no leader"
 
 func TestElectionsSendNobodyAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := startNode(t)
+		n := startNode(t, config.CutOffDisconnect)
 		n.connect("stock", "library")
 		for range 5 {
 			n.run(noLeader, electionTime)
@@ -113,7 +114,7 @@ func TestElectionsSendNobodyAway(t *testing.T) {
 
 func TestAJetStreamClientIsDisconnectedOncePerOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := startNode(t)
+		n := startNode(t, config.CutOffDisconnect)
 		n.connect("stock", "stock", "core")
 		n.run(noLeader, 15*time.Second)
 		n.want(t, "stock", 4, 2) // each connection is advised, also after its return
@@ -131,11 +132,23 @@ func TestAJetStreamClientIsDisconnectedOncePerOutage(t *testing.T) {
 
 func TestAClientThatKeepsReturningIsAdvisedLessOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := startNode(t)
+		n := startNode(t, config.CutOffDisconnect)
 		n.connect("library")
 		n.run(noLeader, 15*time.Second)
 		n.want(t, "library", quickAdvice, 0)
 		n.run(noLeader, 6*slowAdvice)
 		n.want(t, "library", quickAdvice+6, 0)
 	})
+}
+
+func TestNobodyIsDisconnectedUnlessTheOperatorAsks(t *testing.T) {
+	for action, notices := range map[string]int{config.Default().CutOffAction: 1, "": 1, config.CutOffNone: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			n := startNode(t, action)
+			n.connect("stock")
+			n.run(noLeader, time.Hour)
+			n.want(t, "stock", notices, 0)
+			n.run("", time.Second)
+		})
+	}
 }

@@ -8,7 +8,10 @@ import (
 )
 
 func (f *Frontend) startCutOffWatch() {
-	f.cutOff = &cutoff.Watcher{Hub: f.Hub, Log: f.log, Problem: f.whyCutOff, JetStreamClients: f.Server.JetStreamClients}
+	f.cutOff = &cutoff.Watcher{
+		Hub: f.Hub, Log: f.log, Action: f.cfg.CutOffAction, Problem: f.whyCutOff,
+		JetStreamClients: f.Server.JetStreamClients,
+	}
 	f.tasks.Go(f.cutOff.Run)
 }
 
