@@ -70,8 +70,9 @@ backup:
   # Your PersistentVolumeClaim for the backups.
   claim: ""
   keep: 7
-  # A backup that has not ended after this time fails, so that the next one can start.
-  deadlineSeconds: 21600
+  # A backup that has not ended after this time fails, so that a pending pod or a hung volume does not block the next one.
+  # 0 means no limit. A backup whose node sends nothing fails after a minute in any case.
+  deadlineSeconds: 0
 
 # "latest", or the name of a file on backup.claim. While this is set, the release restores that backup and runs no node.
 restore: ""

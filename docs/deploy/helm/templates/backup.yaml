@@ -10,8 +10,9 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
-      # A pod that stays pending or hangs would otherwise block all later backups.
-      activeDeadlineSeconds: {{ .Values.backup.deadlineSeconds | default 21600 | int }}
+      {{- with .Values.backup.deadlineSeconds }}
+      activeDeadlineSeconds: {{ int . }}
+      {{- end }}
       template:
         {{- include "holdfast.jobPodMetadata" . | nindent 8 }}
         spec:
