@@ -3,7 +3,7 @@ module github.com/holdfast-mq/holdfast/clients/go/otel
 go 1.25.0
 
 require (
-	github.com/holdfast-mq/holdfast/clients/go v0.0.0
+	github.com/holdfast-mq/holdfast/clients/go v0.0.0-20270101044100-f6ec654be4dd
 	go.opentelemetry.io/otel v1.46.0
 	go.opentelemetry.io/otel/sdk v1.46.0
 	go.opentelemetry.io/otel/trace v1.46.0
@@ -24,4 +24,5 @@ require (
 	golang.org/x/sys v0.47.0 // indirect
 )
 
+// Users get the version above, so it must exist and have all that this module calls. A release sets it to its own.
 replace github.com/holdfast-mq/holdfast/clients/go => ../
