@@ -19,6 +19,8 @@ jobs:
           persist-credentials: false
       - name: Check that the tag is the version of the source
         run: grep -Fx "const Version = \"${GITHUB_REF_NAME#v}\"" cmd/node/version.go
+      - name: Check that the Go library's otel module requires this release
+        run: grep -Fx $'\t'"github.com/holdfast-mq/holdfast/clients/go $GITHUB_REF_NAME" clients/go/otel/go.mod
       - if: vars.REGISTRY_HOST == ''
         run: echo "Set the repository variable REGISTRY_HOST; see CONTRIBUTING.md" && exit 1
       - uses: ./.github/actions/setup

@@ -5,7 +5,9 @@ runs:
   steps:
     - uses: actions/setup-go@v6
       with:
-        go-version-file: go.mod
+        # The newest patch release, for its security fixes. go.mod names the oldest one that works.
+        go-version: "1.26"
+        check-latest: true
         cache-dependency-path: "**/go.sum"
     - uses: mamba-org/setup-micromamba@v2
       with:
