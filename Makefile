@@ -52,7 +52,7 @@ SOAK_ALL   ?= 2
 CI_STAGES := vet lint test test-slow ci-sim ci-race ci-kills ci-differential ci-conformance apidiff deploy-check
 CI_STAGES += check-libraries oldest-python oracle libraries clients console-test
 
-RELEASE_STAGES := docs chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts cut-off conformance planted
+RELEASE_STAGES := docs first-job chaos-jobs release-oracle release-upgrade released-programs release-race release-routine release-hosts cut-off conformance planted
 
 SOAK_STAGES := chaos-jobs conformance planted soak-test race fuzz soak-sim soak-queue soak-kills soak-full-disks soak-chaos chaos-scale
 SOAK_STAGES += upgrade released-programs soak-differential cross soak-libraries soak-clients soak-console hosts kubernetes
@@ -143,13 +143,23 @@ STAGE_SETTINGS += SOAK SOAK_ALL SOAK_KILLS SOAK_SEEDS STEPS QUEUE_SEEDS
 given_settings = $(strip $(foreach name,$(STAGE_SETTINGS),$(if $(filter command environment,$(origin $(name))),$(name)=$($(name)))))
 KEEP_RESULTS = RESULTS=.cache/results SETTINGS='$(subst ',,$(given_settings))'
 
-dist: ## release archives, the npm tarball, the wheel and their checksums, into bin/dist (PLATFORMS=linux/amd64)
+dist: ## release archives, the packages of the server and the libraries, and checksums, into bin/dist (PLATFORMS=host)
 	@.ci/dist $(PLATFORMS)
 
-packages: $(JS_MODULES) clients-python ## the npm tarball and the wheel, into bin/dist (needs Node and Python)
-	mkdir -p bin/dist && rm -f bin/dist/*.tgz bin/dist/*.whl
+packages: $(JS_MODULES) clients-python ## the libraries' npm tarball and wheel, into bin/dist (needs Node and Python)
+	mkdir -p bin/dist && rm -f bin/dist/holdfast-mq-client-*.tgz bin/dist/holdfast_mq-*.whl
 	cd clients/js && npm pack --silent --pack-destination ../../bin/dist
 	$(VENV)/bin/python -m build --no-isolation --wheel --outdir bin/dist clients/python | tail -1
+
+INSTALLERS := $(CURDIR)/.cache/installers
+first-job: export PATH := $(INSTALLERS)/bin:$(INSTALLERS)/node_modules/.bin:$(PATH)
+first-job: $(INSTALLERS)/installed ## a first job from the built packages, with pip, uv, npm and pnpm and without Go
+	.ci/dist host
+	cd clients/server && $(VENV)/bin/ruff check --no-cache && $(VENV)/bin/ruff format --no-cache --diff && \
+	  $(VENV)/bin/mypy --cache-dir $(VENV)/mypy-server
+	cd clients/js && npx tsc --noEmit --strict --checkJs --module node16 --resolveJsonModule --types node --skipLibCheck ../server/npm/index.js
+	cd clients/js && npx eslint --stdin --stdin-filename server.cjs <../server/npm/index.js
+	cd clients/server && $(VENV)/bin/python -m pytest -q -s -p no:cacheprovider $(ARGS)
 
 SITE_TOOLS := .cache/site/venv/installed .ci/site/node_modules/.package-lock.json
 docs: $(SITE_TOOLS) $(JS_MODULES) ## the manual and the libraries' APIs as a site in bin/site; fails on a broken link (needs Node and Python)
@@ -167,7 +177,7 @@ push-chart: chart ## push that chart to REGISTRY/charts
 	$(HELM) push bin/chart/holdfast-$(VERSION).tgz oci://$(REGISTRY)/charts
 
 push-image: ## build the image for amd64 and arm64, and push it to REGISTRY (needs Docker with buildx)
-	docker buildx build --file docs/deploy/Dockerfile --platform linux/amd64,linux/arm64 --tag $(IMAGE) --push .
+	docker buildx build --pull --file docs/deploy/Dockerfile --platform linux/amd64,linux/arm64 --tag $(IMAGE) --push .
 
 cross: ## compile for every release platform
 	@.ci/dist --check $(PLATFORMS)
@@ -458,6 +468,11 @@ bin/bench-compare:
 $(VENV)/installed: testenv/clients/requirements.txt
 	python3 -m venv --clear $(VENV)
 	$(VENV)/bin/pip install --quiet -r $<
+	touch $@
+
+$(INSTALLERS)/installed: | $(VENV)/installed
+	$(VENV)/bin/python -m pip install --quiet --upgrade --target $(@D) uv==0.9.9
+	npm install --silent --ignore-scripts --no-audit --prefix $(@D) pnpm@10.22.0
 	touch $@
 
 .cache/site/venv/installed: .ci/site/requirements.txt

@@ -34,7 +34,7 @@ import (
 // newVenv returns a virtual environment of this interpreter, with these extras of the wheel and further packages.
 func newVenv(t *testing.T, python, extras string, packages ...string) string {
 	t.Helper()
-	wheels, err := filepath.Glob(cmp.Or(os.Getenv("WHEEL"), filepath.Join(binDir, "dist", "*.whl")))
+	wheels, err := filepath.Glob(cmp.Or(os.Getenv("WHEEL"), filepath.Join(binDir, "dist", "holdfast_mq-*.whl")))
 	if err != nil || len(wheels) != 1 {
 		t.Fatalf("WHEEL or bin/dist must name one wheel, not %q (%v)", wheels, err)
 	}

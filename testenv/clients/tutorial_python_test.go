@@ -120,7 +120,7 @@ type pythonProject struct {
 }
 
 func newPythonProject(t *testing.T) pythonProject {
-	wheels, err := filepath.Glob(cmp.Or(os.Getenv("WHEEL"), filepath.Join(binDir, "dist", "*.whl")))
+	wheels, err := filepath.Glob(cmp.Or(os.Getenv("WHEEL"), filepath.Join(binDir, "dist", "holdfast_mq-*.whl")))
 	if err != nil || len(wheels) != 1 {
 		t.Fatalf("WHEEL or bin/dist must name one wheel, not %q (%v)", wheels, err)
 	}

@@ -149,7 +149,7 @@ type nodeProject struct {
 
 func newNodeProject(t *testing.T, examples string) nodeProject {
 	t.Helper()
-	pattern := cmp.Or(os.Getenv("NPM_TARBALL"), filepath.Join(binDir, "dist", "*.tgz"))
+	pattern := cmp.Or(os.Getenv("NPM_TARBALL"), filepath.Join(binDir, "dist", "holdfast-mq-client-*.tgz"))
 	tarballs, err := filepath.Glob(pattern)
 	check(t, err)
 	if len(tarballs) != 1 {
