@@ -24,7 +24,7 @@ func (p *Planner) policyHolds() bool {
 	if p.commitPolicy == nil {
 		return false
 	}
-	pipeline := groupcommit.Pipeline{InFlight: len(p.inflight), LeaderAcks: p.cur.leaderAcks}
+	pipeline := groupcommit.Pipeline{InFlight: len(p.inflight), Bytes: p.b.Size(), LeaderAcks: p.cur.leaderAcks}
 	for _, e := range p.inflight {
 		if !e.durable {
 			pipeline.Unsynced++

@@ -8,7 +8,7 @@
 // # One partial envelope at a time
 //
 // A partial envelope is proposed only when no other envelope is in flight. Followers are idle then, so they fsync it at
-// the same time as the leader, and a request waits for at most two fsyncs. Full envelopes stay pipelined. An envelope
+// the same time as the leader, and a request waits for at most two fsyncs. Large envelopes stay pipelined. An envelope
 // with a publish at the ack level leader waits only for the leader's own writes, never for a follower.
 //
 // # Waiting for callers

@@ -6,6 +6,10 @@ import (
 )
 
 const (
+	// largeBytes is the size from which an envelope is never held. Copying and writing it takes longer than an fsync, so it
+	// gains more from overlapping with the envelope before it than from sharing that fsync.
+	largeBytes = 256 << 10
+
 	// maxWait bounds the wait for callers, however long commits take.
 	maxWait = 5 * time.Millisecond
 	// minWait is the shortest wait that is worth its risk. An idle process cannot sleep for less.
@@ -22,6 +26,8 @@ const (
 type Pipeline struct {
 	// InFlight counts the envelopes that are proposed and not applied, and Unsynced those that the leader has not fsynced.
 	InFlight, Unsynced int
+	// Bytes is the size of the envelope.
+	Bytes int
 	// LeaderAcks is set if a reply in the envelope is due once the leader has fsynced it.
 	LeaderAcks bool
 }
@@ -71,6 +77,9 @@ func (p *Policy) Arrived() {
 // Hold reports whether the partial envelope stays open. The planner asks after each batch of events.
 func (p *Policy) Hold(pipeline Pipeline) bool {
 	p.watchCallers()
+	if pipeline.Bytes >= largeBytes {
+		return false
+	}
 	if pipeline.LeaderAcks {
 		return pipeline.Unsynced > 0
 	}

@@ -122,3 +122,11 @@ func TestLeaderAcksWaitOnlyForTheLeadersDisk(t *testing.T) {
 		t.Error("the envelope is proposed while the leader writes another")
 	}
 }
+
+func TestLargeEnvelopesAreNotHeld(t *testing.T) {
+	t.Parallel()
+	policy, _ := waitingPolicy(3 * time.Millisecond)
+	if policy.Hold(Pipeline{InFlight: 1, Bytes: largeBytes}) || !policy.Hold(Pipeline{InFlight: 1, Bytes: largeBytes - 1}) {
+		t.Errorf("the limit is not %d bytes", largeBytes)
+	}
+}
