@@ -11,8 +11,10 @@ import (
 
 // A Census sorts the lanes of a Scheduler in memory, for the figures that depend on all of them. It is not stored: after
 // Load, Step reads the lane rows, and until then the figures cover the lanes that were read or have changed.
-type Census struct {
-	sched  *Scheduler
+type Census struct{ index *jobIndex }
+
+// laneCensus holds the sorted lanes for Census.
+type laneCensus struct {
 	firsts *btree.BTreeG[pos]
 	turns  *btree.BTreeG[laneTurn] // only under a limit per tenant
 	unread []byte                  // the key at which Step continues, or nil
@@ -52,26 +54,25 @@ func (s *Scheduler) Census() *Census { return &s.census }
 
 const treeDegree = 16
 
-// newCensus returns a Census that has yet to read the lanes.
-func newCensus(s *Scheduler) Census {
-	c := Census{sched: s, firsts: btree.NewG(treeDegree, pos.before)}
-	c.restartTurns()
-	return c
+// resetCensus empties the census, which then has yet to read the lanes.
+func (ls *laneSet) resetCensus() {
+	ls.census = laneCensus{firsts: btree.NewG(treeDegree, pos.before)}
+	ls.restartCensusTurns()
 }
 
-// restartTurns discards the turns, and makes Step read all lanes again.
-func (c *Census) restartTurns() {
-	s := c.sched
-	if c.turns = nil; s.cfg.limitsTenants() {
-		c.turns = btree.NewG(treeDegree, laneTurn.before)
+// restartCensusTurns discards the turns, and makes Step read all lanes again.
+func (ls *laneSet) restartCensusTurns() {
+	ls.census.turns = nil
+	if ls.policy.cfg.limitsTenants() {
+		ls.census.turns = btree.NewG(treeDegree, laneTurn.before)
 	}
-	if s.entries > 0 {
-		c.unread = []byte{kindLane}
+	if ls.entries > 0 {
+		ls.census.unread = []byte{kindLane}
 	}
 }
 
 // update records the state of a lane. It may be repeated.
-func (c *Census) update(l *lane) {
+func (c *laneCensus) update(l *lane) {
 	if old := l.counted; old.turn.jobs > 0 {
 		if c.firsts.Delete(old.first); c.turns != nil {
 			c.turns.Delete(old.turn)
@@ -85,26 +86,28 @@ func (c *Census) update(l *lane) {
 }
 
 // Complete reports whether all lanes have been read.
-func (c *Census) Complete() bool { return c.unread == nil }
+func (c *Census) Complete() bool { return c.index.lanes.census.unread == nil }
 
 // Step records the lanes that have changed since the last Flush, and reads up to MaxStep unread ones.
-func (c *Census) Step() {
-	s := c.sched
-	for _, l := range s.touched {
+func (c *Census) Step() { c.index.lanes.stepCensus() }
+
+func (ls *laneSet) stepCensus() {
+	c := &ls.census
+	for _, l := range ls.touched {
 		c.update(l)
 	}
-	for n := 0; n < MaxStep && !c.Complete(); n++ {
-		key, value, ok := s.rows.Seek(c.unread, []byte{kindLane + 1})
+	for n := 0; n < MaxStep && c.unread != nil; n++ {
+		key, value, ok := ls.rows.seek(c.unread, []byte{kindLane + 1})
 		if !ok || len(key) != 1+len(Name{})+1 {
 			c.unread = nil
 			return
 		}
 		id := laneOf(Name(key[1:]), key[len(key)-1])
 		c.unread = append(append(c.unread[:0], key...), 0)
-		l := s.lanes[id]
+		l := ls.byID[id]
 		if l == nil {
 			l = &lane{id: id}
-			s.decodeLane(l, value)
+			ls.decodeLane(l, value)
 		}
 		c.update(l)
 	}
@@ -113,7 +116,7 @@ func (c *Census) Step() {
 // ReadySince returns the earliest time from which a ready job could have run, or 0 if no job is ready.
 func (c *Census) ReadySince(now int64) int64 {
 	c.Step()
-	if first, ok := c.firsts.Min(); ok && first.at <= max(now, c.sched.clock) {
+	if first, ok := c.index.lanes.census.firsts.Min(); ok && first.at <= max(now, c.index.policy.clock) {
 		return first.at
 	}
 	return 0
@@ -125,11 +128,11 @@ const startHorizon = int64(time.Second)
 // Startable returns how many ready jobs the limits would let free workers start within startHorizon.
 func (c *Census) Startable(now int64) uint64 {
 	c.Step()
-	s := c.sched
-	now = max(now, s.clock)
-	most := min(int64(s.Info().Ready), freeSlots(s.cfg.MaxAckPending, len(s.leases)),
-		s.cfg.rate().starts(s.allowedAt(), now))
-	if c.turns != nil {
+	ix := c.index
+	now = max(now, ix.policy.clock)
+	most := min(int64(ix.lanes.readyCount()), freeSlots(ix.policy.cfg.MaxAckPending, len(ix.leases.bySeq)),
+		ix.policy.cfg.rate().starts(ix.rates.consumerAllowedAt(), now))
+	if ix.lanes.census.turns != nil {
 		most = c.startableByTenants(most, now)
 	}
 	return uint64(most)
@@ -138,17 +141,17 @@ func (c *Census) Startable(now int64) uint64 {
 // startableByTenants adds up what each tenant may start, and stops at most. Every tenant that it visits adds a job or holds
 // a lease, so Config.MaxAckPending bounds the work. The delayed jobs of a lane that has a ready one count too.
 func (c *Census) startableByTenants(most, now int64) (sum int64) {
-	s, counted := c.sched, map[Name]int64{}
-	tenantRate, until := s.cfg.tenantRate(), now
+	ix, counted := c.index, map[Name]int64{}
+	tenantRate, until := ix.policy.cfg.tenantRate(), now
 	if tenantRate.count > 0 {
 		until += startHorizon - 1
 	}
-	c.turns.AscendLessThan(laneTurn{at: until + 1}, func(turn laneTurn) bool {
+	ix.lanes.census.turns.AscendLessThan(laneTurn{at: until + 1}, func(turn laneTurn) bool {
 		name, running := turn.id.tenant, 0
-		if t := s.tenants[name]; t != nil {
+		if t := ix.lanes.tenants[name]; t != nil {
 			running = t.running
 		}
-		allowed := min(freeSlots(s.cfg.TenantMaxRunning, running), tenantRate.starts(turn.at, now))
+		allowed := min(freeSlots(ix.policy.cfg.TenantMaxRunning, running), tenantRate.starts(turn.at, now))
 		if n := min(int64(turn.jobs), allowed-counted[name]); n > 0 {
 			counted[name] += n
 			sum += n

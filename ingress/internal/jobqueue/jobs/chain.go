@@ -62,13 +62,13 @@ type link struct {
 }
 
 // nextLink advances a link to the next job of its block, and reports whether there is one. peer has the same key.
-func (s *Scheduler) nextLink(l *link, peer *entry) bool {
+func (kt *keyTable) nextLink(l *link, peer *entry) bool {
 	if l.start = l.end; l.start == len(l.block) {
 		return false
 	}
 	d := decoder{rest: l.block[l.start:]}
 	if l.entry, l.end = d.entry(), len(l.block)-len(d.rest); d.bad {
-		s.corrupt("chain")
+		kt.rows.reportCorrupt("chain")
 		return false
 	}
 	if l.key == (Name{}) {
@@ -77,9 +77,9 @@ func (s *Scheduler) nextLink(l *link, peer *entry) bool {
 	return true
 }
 
-// search returns the first job of a block from e's sequence on. Without one, the link starts at the end of the block.
-func (s *Scheduler) search(block []byte, e *entry) (l link, exact bool) {
-	for l.block = block; s.nextLink(&l, e); {
+// searchBlock returns the first job of a block from e's sequence on. Without one, the link starts at the end of the block.
+func (kt *keyTable) searchBlock(block []byte, e *entry) (l link, exact bool) {
+	for l.block = block; kt.nextLink(&l, e); {
 		if l.seq >= e.seq {
 			return l, l.seq == e.seq
 		}
@@ -87,18 +87,18 @@ func (s *Scheduler) search(block []byte, e *entry) (l link, exact bool) {
 	return l, false
 }
 
-// measure returns the number of jobs in a block, and the sequence of the last one.
-func (s *Scheduler) measure(block []byte) (jobs, last uint64) {
-	for l := (link{block: block}); s.nextLink(&l, &entry{}); {
+// measureBlock returns the number of jobs in a block, and the sequence of the last one.
+func (kt *keyTable) measureBlock(block []byte) (jobs, last uint64) {
+	for l := (link{block: block}); kt.nextLink(&l, &entry{}); {
 		jobs, last = jobs+1, l.seq
 	}
 	return jobs, last
 }
 
 // seekBlock returns a copy of the first chain row of a key from a sequence on, and the sequence in its key, or 0.
-func (s *Scheduler) seekBlock(key Name, from uint64) (block []byte, bound uint64) {
-	end := append(s.endBuf[:0], s.chainKey(key, math.MaxUint64)...)
-	found, value, ok := s.rows.Seek(s.chainKey(key, from), end)
+func (kt *keyTable) seekBlock(key Name, from uint64) (block []byte, bound uint64) {
+	end := append(kt.rows.endBuf[:0], kt.rows.chainKey(key, math.MaxUint64)...)
+	found, value, ok := kt.rows.seek(kt.rows.chainKey(key, from), end)
 	if !ok {
 		return nil, 0
 	}
@@ -106,34 +106,34 @@ func (s *Scheduler) seekBlock(key Name, from uint64) (block []byte, bound uint64
 }
 
 // putBlock stores a chain row, or deletes it if the block is empty.
-func (s *Scheduler) putBlock(key Name, bound uint64, block []byte) {
+func (kt *keyTable) putBlock(key Name, bound uint64, block []byte) {
 	if len(block) == 0 {
-		s.rows.Delete(s.chainKey(key, bound))
+		kt.rows.delete(kt.rows.chainKey(key, bound))
 	} else {
-		s.rows.Put(s.chainKey(key, bound), block)
+		kt.rows.put(kt.rows.chainKey(key, bound), block)
 	}
 }
 
-// spill moves the head or the tail of a chain to a chain row.
-func (s *Scheduler) spill(c *chain, key Name, block *[]byte) {
-	if jobs, last := s.measure(*block); jobs > 0 {
-		s.rows.PutThrough(s.chainKey(key, last), *block)
+// spillBlock moves the head or the tail of a chain to a chain row.
+func (kt *keyTable) spillBlock(c *chain, key Name, block *[]byte) {
+	if jobs, last := kt.measureBlock(*block); jobs > 0 {
+		kt.rows.putThrough(kt.rows.chainKey(key, last), *block)
 		c.inline, *block = c.inline-jobs, nil
 	}
 }
 
-// join adds a job to a chain. The caller stores the key row.
-func (s *Scheduler) join(c *chain, e *entry) {
-	shares := c.last != 0 || s.blocked >= cmp.Or(s.cfg.shareFrom, maxFind) && s.owner.Level11()
+// joinChain adds a job to a chain. The caller stores the key row.
+func (kt *keyTable) joinChain(c *chain, e *entry) {
+	shares := c.last != 0 || kt.blocked >= cmp.Or(kt.policy.cfg.shareFrom, maxFind) && kt.policy.owner.Level11()
 	switch {
-	case !shares && s.blocked >= longList && c.waiting > 0:
-		s.rows.PutThrough(s.chainKey(e.key, e.seq), e.append(s.valueBuf[:0]))
+	case !shares && kt.blocked >= longList && c.waiting > 0:
+		kt.rows.putThrough(kt.rows.chainKey(e.key, e.seq), e.append(kt.rows.valueBuf[:0]))
 	case !shares:
-		s.putBlock(e.key, e.seq, e.append(s.valueBuf[:0]))
-	case c.waiting > 0 && (c.last == 0 || e.seq <= c.last) && s.insertBefore(c, e):
+		kt.putBlock(e.key, e.seq, e.append(kt.rows.valueBuf[:0]))
+	case c.waiting > 0 && (c.last == 0 || e.seq <= c.last) && kt.insertBefore(c, e):
 	default:
 		if len(c.tail) >= blockBytes {
-			s.spill(c, e.key, &c.tail)
+			kt.spillBlock(c, e.key, &c.tail)
 		}
 		c.last, c.inline = max(c.last, e.seq), c.inline+1
 		c.tail = c.appendChained(c.tail, *e)
@@ -142,36 +142,36 @@ func (s *Scheduler) join(c *chain, e *entry) {
 }
 
 // insertBefore adds a job to a chain unless it belongs behind all chain rows, and reports whether it did.
-func (s *Scheduler) insertBefore(c *chain, e *entry) bool {
-	s.spill(c, e.key, &c.head)
-	s.spill(c, e.key, &c.tail)
-	block, bound := s.seekBlock(e.key, e.seq)
+func (kt *keyTable) insertBefore(c *chain, e *entry) bool {
+	kt.spillBlock(c, e.key, &c.head)
+	kt.spillBlock(c, e.key, &c.tail)
+	block, bound := kt.seekBlock(e.key, e.seq)
 	if bound == 0 && e.seq > c.last {
 		return false
 	}
-	l, _ := s.search(block, e)
+	l, _ := kt.searchBlock(block, e)
 	if l.start > 0 {
-		s.putBlock(e.key, bound, block[l.start:])
+		kt.putBlock(e.key, bound, block[l.start:])
 	}
-	s.putBlock(e.key, e.seq, c.appendChained(block[:l.start], *e))
+	kt.putBlock(e.key, e.seq, c.appendChained(block[:l.start], *e))
 	return true
 }
 
 // leaveFirst removes the first job from a chain that has one, at or above the sequence from. The caller stores the key row.
-func (s *Scheduler) leaveFirst(c *chain, peer *entry, from uint64) (entry, bool) {
+func (kt *keyTable) leaveFirst(c *chain, peer *entry, from uint64) (entry, bool) {
 	switch {
 	case len(c.head) > 0:
 	case c.waiting == c.inline:
 		c.head, c.tail = c.tail, nil
 	default:
-		block, bound := s.seekBlock(peer.key, from)
-		jobs, _ := s.measure(block)
-		s.rows.Delete(s.chainKey(peer.key, bound))
+		block, bound := kt.seekBlock(peer.key, from)
+		jobs, _ := kt.measureBlock(block)
+		kt.rows.delete(kt.rows.chainKey(peer.key, bound))
 		c.head, c.inline = block, c.inline+jobs
 	}
 	l := link{block: c.head}
-	if !s.nextLink(&l, peer) {
-		s.corrupt("chain")
+	if !kt.nextLink(&l, peer) {
+		kt.rows.reportCorrupt("chain")
 		return entry{}, false
 	}
 	c.head, c.inline = c.head[l.end:], c.inline-1
@@ -193,47 +193,47 @@ type place struct {
 }
 
 // findChained looks for a job in the chain of its key.
-func (s *Scheduler) findChained(row *keyRow, e *entry) (place, bool) {
+func (kt *keyTable) findChained(row *keyRow, e *entry) (place, bool) {
 	for _, block := range [...]*[]byte{&row.head, &row.tail} {
-		if l, ok := s.search(*block, e); ok {
+		if l, ok := kt.searchBlock(*block, e); ok {
 			return place{link: l, inline: block}, true
 		}
 	}
-	if row.waiting == row.inline || e.seq < s.chainStart(row) {
+	if row.waiting == row.inline || e.seq < kt.chainStart(row) {
 		return place{}, false
 	}
 	var block []byte
 	bound := e.seq
 	if row.last == 0 {
-		block, _ = s.rows.Get(s.chainKey(e.key, e.seq))
+		block, _ = kt.rows.get(kt.rows.chainKey(e.key, e.seq))
 	} else {
-		block, bound = s.seekBlock(e.key, e.seq)
+		block, bound = kt.seekBlock(e.key, e.seq)
 	}
-	l, ok := s.search(block, e)
+	l, ok := kt.searchBlock(block, e)
 	return place{link: l, bound: bound}, ok
 }
 
 // chainStart returns a sequence that no job in the chain of a key row is below.
-func (s *Scheduler) chainStart(row *keyRow) uint64 {
-	if row.owner <= s.overlap { // earlier jobs may have joined the chain while the owner ran
+func (kt *keyTable) chainStart(row *keyRow) uint64 {
+	if row.owner <= kt.backlog.overlap { // earlier jobs may have joined the chain while the owner ran
 		return 0
 	}
 	return row.owner + 1
 }
 
 // replaceChained replaces the bytes of a job in its block. The caller stores the key row.
-func (s *Scheduler) replaceChained(p *place, with []byte) {
+func (kt *keyTable) replaceChained(p *place, with []byte) {
 	block := slices.Concat(p.block[:p.start], with, p.block[p.end:])
 	if p.inline != nil {
 		*p.inline = block
 	} else {
-		s.putBlock(p.key, p.bound, block)
+		kt.putBlock(p.key, p.bound, block)
 	}
 }
 
-// leave removes a job from a chain. The caller stores the key row.
-func (s *Scheduler) leave(c *chain, p *place) {
-	if s.replaceChained(p, nil); p.inline != nil {
+// leaveChain removes a job from a chain. The caller stores the key row.
+func (kt *keyTable) leaveChain(c *chain, p *place) {
+	if kt.replaceChained(p, nil); p.inline != nil {
 		c.inline--
 	}
 	c.shorten()

@@ -20,9 +20,9 @@ type Lease struct {
 // Grants reports whether a lease of this consumer may publish children: its job is stored, has the child's tenant and has
 // not timed out.
 func (s *Scheduler) Grants(parent *Lease, now int64) bool {
-	l := s.leases[parent.Seq]
+	l := s.leases.bySeq[parent.Seq]
 	return l != nil && l.consumerSeq == parent.ConsumerSeq && !l.gone && l.lane.tenant == parent.Tenant &&
-		l.deadline() > max(now, s.clock)
+		l.deadline() > max(now, s.policy.clock)
 }
 
 // lease returns the valid parent of a job, or nil.

@@ -84,8 +84,8 @@ func TestCostDoesNotGrowWithTheBacklog(t *testing.T) {
 				backlog(q, n)
 				q.wait(time.Second)
 				costs[n] = q.measure(func() { runOtherJobs(q) })
-				if len(q.lanes) > 0 {
-					t.Errorf("%d lanes stay in memory", len(q.lanes))
+				if len(q.lanes.byID) > 0 {
+					t.Errorf("%d lanes stay in memory", len(q.lanes.byID))
 				}
 			}
 			if costs[500].total() > costs[10].total() {

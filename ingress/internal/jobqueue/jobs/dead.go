@@ -49,15 +49,15 @@ type DeadJob struct {
 // Dead returns up to limit dead jobs, but at most MaxStep, in the order in which they died. They stay until Remove.
 func (s *Scheduler) Dead(limit int) []DeadJob {
 	var dead []DeadJob
-	p := s.dead.head
-	for i := range min(uint64(max(limit, 0)), MaxStep, s.dead.count) {
+	p := s.index.dead.head
+	for i := range min(uint64(max(limit, 0)), MaxStep, s.index.dead.count) {
 		if i > 0 {
 			var ok bool
-			if p, ok = s.after(&s.dead, p); !ok {
+			if p, ok = s.rows.nextInList(&s.index.dead, p); !ok {
 				break
 			}
 		}
-		job, ok := s.deadJob(p)
+		job, ok := s.index.deadJob(p)
 		if !ok {
 			break
 		}
@@ -66,12 +66,12 @@ func (s *Scheduler) Dead(limit int) []DeadJob {
 	return dead
 }
 
-func (s *Scheduler) deadJob(p pos) (DeadJob, bool) {
-	value, _ := s.get(&s.dead, p)
+func (ix *jobIndex) deadJob(p pos) (DeadJob, bool) {
+	value, _ := ix.rows.getFromList(&ix.dead, p)
 	d := decoder{rest: value}
 	job := d.deadJob(p.id)
 	if d.bad {
-		s.corrupt("dead")
+		ix.rows.reportCorrupt("dead")
 	}
 	return job, !d.bad
 }
@@ -87,37 +87,37 @@ func (job *DeadJob) append(b []byte) []byte {
 }
 
 // deathOf returns why a job has died, or the zero DeadJob if it is not dead.
-func (s *Scheduler) deathOf(e *entry) (death DeadJob) {
+func (ix *jobIndex) deathOf(e *entry) (death DeadJob) {
 	if !e.dead {
 		return death
 	}
-	if value, _ := s.rebuild.keptRow(e.seq); e.kept && len(value) > 0 {
+	if value, _ := ix.rows.keptRow(e.seq); e.kept && len(value) > 0 {
 		d := decoder{rest: value}
 		d.entry()
 		return d.deadJob(e.seq)
 	}
-	death, _ = s.deadJob(e.pos())
+	death, _ = ix.deadJob(e.pos())
 	death.Deliveries = e.deliveries
 	return death
 }
 
-// kill makes a job dead after its lease has ended.
-func (s *Scheduler) kill(e entry, reason Reason, detail string) {
-	s.releaseKey(&e)
-	s.unique.Release(e.unique, e.seq)
-	e.at = s.clock
-	s.bury(e, DeadJob{Reason: reason, Deliveries: e.deliveries, Detail: cleanDetail(detail)})
+// killJob makes a job dead after its lease has ended.
+func (ix *jobIndex) killJob(e entry, reason Reason, detail string) {
+	ix.releaseKey(&e)
+	ix.unique.Release(e.unique, e.seq)
+	e.at = ix.policy.clock
+	ix.addDead(e, DeadJob{Reason: reason, Deliveries: e.deliveries, Detail: cleanDetail(detail)})
 }
 
-// bury adds a job that holds no key to the dead list.
-func (s *Scheduler) bury(e entry, death DeadJob) {
-	e.dead, e.key, e.unique, s.dirty = true, Name{}, Name{}, true
-	if s.rebuild.takes(&e) {
-		s.rebuild.keep(e, death)
+// addDead adds a job that holds no key to the dead list.
+func (ix *jobIndex) addDead(e entry, death DeadJob) {
+	e.dead, e.key, e.unique, ix.rows.dirty = true, Name{}, Name{}, true
+	if ix.rows.divertsToKept(&e) {
+		ix.putKept(e, death)
 		return
 	}
-	s.putJobRow(&e)
-	s.insert(&s.dead, e.pos(), death.append(s.valueBuf[:0]))
+	ix.rows.putJobRow(&e)
+	ix.rows.insertInList(&ix.dead, e.pos(), death.append(ix.rows.valueBuf[:0]), ix.policy.clock)
 }
 
 func cleanDetail(text string) string {

@@ -13,41 +13,41 @@ const maxFind = 4096
 // Find returns the sequences of all indexed jobs in a state, in no order. It returns false if that would take more than
 // maxFind rows, or pass many deleted ones. It changes nothing.
 func (s *Scheduler) Find(state jsapi.JobState, now int64) (seqs []uint64, ok bool) {
-	if s.rebuild.active && state != jsapi.JobRunning {
+	if s.rows.rebuilding() && state != jsapi.JobRunning {
 		return nil, false
 	}
-	switch now = max(now, s.clock); state {
+	switch now = max(now, s.policy.clock); state {
 	case jsapi.JobRunning:
-		for seq, l := range s.leases {
+		for seq, l := range s.leases.bySeq {
 			if !l.gone {
 				seqs = append(seqs, seq)
 			}
 		}
 		return seqs, true
 	case jsapi.JobDead:
-		return s.findDead()
+		return s.index.findDead()
 	case jsapi.JobBlocked:
-		return s.findBlocked()
+		return s.keys.findBlocked()
 	case jsapi.JobDelayed:
-		return s.findEntries(now+1, Never, s.delayed)
+		return s.lanes.findEntries(now+1, Never, s.delays.jobs)
 	case jsapi.JobReady:
-		if s.entries-s.delayed > maxFind {
+		if s.lanes.readyCount() > maxFind {
 			return nil, false
 		}
-		return s.findEntries(0, now, min(s.entries, maxFind))
+		return s.lanes.findEntries(0, now, min(s.lanes.entries, maxFind))
 	default:
 		return nil, true
 	}
 }
 
-func (s *Scheduler) findDead() (seqs []uint64, ok bool) {
-	if s.dead.count > maxFind {
+func (ix *jobIndex) findDead() (seqs []uint64, ok bool) {
+	if ix.dead.count > maxFind {
 		return nil, false
 	}
-	p := s.dead.head
-	for i := range s.dead.count {
+	p := ix.dead.head
+	for i := range ix.dead.count {
 		if i > 0 {
-			if p, ok = s.after(&s.dead, p); !ok {
+			if p, ok = ix.rows.nextInList(&ix.dead, p); !ok {
 				return nil, false
 			}
 		}
@@ -57,37 +57,37 @@ func (s *Scheduler) findDead() (seqs []uint64, ok bool) {
 }
 
 // findBlocked reads the chain rows, and while jobs are missing the job rows of parked ones and the key rows.
-func (s *Scheduler) findBlocked() (seqs []uint64, ok bool) {
-	if s.blocked > maxFind {
+func (kt *keyTable) findBlocked() (seqs []uint64, ok bool) {
+	if kt.blocked > maxFind {
 		return nil, false
 	}
 	for _, kind := range [...]byte{kindChain, kindJob, kindKey} {
-		from, rows := []byte{kind}, s.newSeeker(kind)
-		for budget := maxFind; uint64(len(seqs)) < s.blocked && budget > 0; budget-- {
+		from, rows := []byte{kind}, kt.rows.newSeeker(kind)
+		for budget := maxFind; uint64(len(seqs)) < kt.blocked && budget > 0; budget-- {
 			key, block, found := rows.seek(from)
 			if !found {
 				break
 			}
 			if from = append(append(from[:0], key...), 0); kind == kindKey {
-				row, _ := s.keyRow(Name(from[1:]))
+				row, _ := kt.keyRow(Name(from[1:]))
 				block = slices.Concat(row.head, row.tail)
 			}
-			for l := (link{block: block}); s.nextLink(&l, &entry{}); {
+			for l := (link{block: block}); kt.nextLink(&l, &entry{}); {
 				if kind != kindJob || l.parked {
 					seqs = append(seqs, l.seq)
 				}
 			}
 		}
 	}
-	return seqs, uint64(len(seqs)) == s.blocked
+	return seqs, uint64(len(seqs)) == kt.blocked
 }
 
 // findEntries returns the entries of all lanes whose times are from first to last. There are at most the given number.
-func (s *Scheduler) findEntries(first, last int64, atMost uint64) (seqs []uint64, ok bool) {
+func (ls *laneSet) findEntries(first, last int64, atMost uint64) (seqs []uint64, ok bool) {
 	if atMost > maxFind {
 		return nil, false
 	}
-	from, rows := []byte{kindEntry}, s.newSeeker(kindEntry)
+	from, rows := []byte{kindEntry}, ls.rows.newSeeker(kindEntry)
 	for range maxFind {
 		if uint64(len(seqs)) >= atMost {
 			return seqs, true

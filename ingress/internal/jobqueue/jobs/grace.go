@@ -4,11 +4,11 @@ package jobs
 // nodes, and keeps repeated failovers from holding the job of a dead worker forever.
 const maxGraces = 3
 
-// prolong moves the end of an expired lease if an outage may have kept its worker from renewing it, and reports whether
+// prolongAfterOutage moves the end of an expired lease if an outage may have kept its worker from renewing it, and reports whether
 // it did.
-func (s *Scheduler) prolong(l *lease) bool {
-	until, began := s.owner.Grace(l.end, l.heard, int64(s.cfg.AckWait))
-	if until = min(until, s.latestEnd(l)); until <= s.clock {
+func (lt *leaseTable) prolongAfterOutage(l *lease) bool {
+	until, began := lt.policy.owner.Grace(l.end, l.heard, int64(lt.policy.cfg.AckWait))
+	if until = min(until, lt.policy.latestEnd(l)); until <= lt.policy.clock {
 		return false
 	}
 	if l.heard < began {
@@ -17,8 +17,8 @@ func (s *Scheduler) prolong(l *lease) bool {
 		}
 		l.graces++
 	}
-	l.end, l.heard = until, s.clock
-	s.expiries.fix(l.index)
-	s.putLease(l)
+	l.end, l.heard = until, lt.policy.clock
+	lt.expiries.fix(l.index)
+	lt.putRow(l)
 	return true
 }

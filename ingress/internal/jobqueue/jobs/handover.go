@@ -3,7 +3,7 @@ package jobs
 // A Handover is the progress of a search for the jobs whose subjects a consumer no longer selects. The owner calls
 // Scheduler.Transfer for each. Below feature level 13, it must end in the envelope in which it begins.
 type Handover struct {
-	sched      *Scheduler
+	rows       *rowStore
 	next, last uint64 // the sequences that remain; next is 0 if none does
 	stored     bool
 }
@@ -19,25 +19,25 @@ func (h *Handover) Remaining() (first, last uint64) { return h.next, h.last }
 
 // SetRemaining begins or advances the search. It ends once first exceeds last.
 func (h *Handover) SetRemaining(first, last uint64) {
-	h.next, h.last, h.sched.dirty = first, last, true
+	h.next, h.last, h.rows.dirty = first, last, true
 	if first > last {
 		h.next = 0
 	}
 }
 
 func (h *Handover) load() {
-	if value, ok := h.sched.rows.Get([]byte{kindHandover}); ok {
+	if value, ok := h.rows.get([]byte{kindHandover}); ok {
 		d := decoder{rest: value}
 		h.next, h.last, h.stored = d.number(), d.number(), true
-		h.sched.decoded(&d, "handover")
+		h.rows.checkDecoded(&d, "handover")
 	}
 }
 
 func (h *Handover) flush() {
 	if h.Active() {
-		h.sched.rows.Put([]byte{kindHandover}, appendUints(nil, h.next, h.last))
+		h.rows.put([]byte{kindHandover}, appendUints(nil, h.next, h.last))
 	} else if h.stored {
-		h.sched.rows.Delete([]byte{kindHandover})
+		h.rows.delete([]byte{kindHandover})
 	}
 	h.stored = h.Active()
 }

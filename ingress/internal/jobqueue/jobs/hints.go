@@ -10,30 +10,30 @@ import (
 const minRun = 64
 
 // hintPassed reports the rows that the head of a list has passed.
-func (s *Scheduler) hintPassed(l *list) {
+func (rs *rowStore) hintPassed(l *list) {
 	if l.passed >= minRun {
 		end := l.head
 		if l.count == 0 {
 			end = pos{math.MaxInt64, math.MaxUint64}
 		}
-		s.store.Emptied(l.prefix, l.key(s.keyBuf[:0], end))
+		rs.store.Emptied(l.prefix, l.key(rs.keyBuf[:0], end))
 	}
 	l.passed = 0
 }
 
 // hintEnded reports the runs of consecutive leases that have ended.
-func (s *Scheduler) hintEnded() {
-	slices.Sort(s.ended)
-	for left := s.ended; len(left) >= minRun; {
+func (lt *leaseTable) hintEnded() {
+	slices.Sort(lt.ended)
+	for left := lt.ended; len(left) >= minRun; {
 		n := 1
 		for n < len(left) && left[n] == left[0]+uint64(n) {
 			n++
 		}
 		if n >= minRun {
-			from := append(s.endBuf[:0], s.numberKey(kindLease, left[0])...)
-			s.store.Emptied(from, s.numberKey(kindLease, left[n-1]+1))
+			from := append(lt.rows.endBuf[:0], lt.rows.numberKey(kindLease, left[0])...)
+			lt.rows.store.Emptied(from, lt.rows.numberKey(kindLease, left[n-1]+1))
 		}
 		left = left[n:]
 	}
-	s.ended = s.ended[:0]
+	lt.ended = lt.ended[:0]
 }

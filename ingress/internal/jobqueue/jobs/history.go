@@ -124,26 +124,26 @@ type Attempt struct {
 
 // Attempt returns the latest delivery of a job.
 func (s *Scheduler) Attempt(seq uint64) Attempt {
-	if l := s.leases[seq]; l != nil {
+	if l := s.leases.bySeq[seq]; l != nil {
 		return Attempt{
-			Number: l.deliveries, Limit: s.maxAttempts(l.limits), ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone,
+			Number: l.deliveries, Limit: s.policy.maxAttempts(l.limits), ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone,
 			Worker: l.worker,
 		}
 	}
-	e, _ := s.jobRow(seq)
-	return Attempt{Number: e.deliveries, Limit: s.maxAttempts(e.limits)}
+	e, _ := s.rows.jobRow(seq)
+	return Attempt{Number: e.deliveries, Limit: s.policy.maxAttempts(e.limits)}
 }
 
 // Explain sets the Detail of a job that has just died.
 func (s *Scheduler) Explain(seq uint64, detail string) {
-	e, ok := s.jobRow(seq)
+	e, ok := s.rows.jobRow(seq)
 	if !ok || !e.dead {
 		return
 	}
-	death := s.deathOf(&e)
+	death := s.index.deathOf(&e)
 	if death.Detail = cleanDetail(detail); e.kept {
-		s.rebuild.keep(e, death)
+		s.index.putKept(e, death)
 		return
 	}
-	s.rows.Put(s.dead.key(s.keyBuf[:0], e.pos()), death.append(s.valueBuf[:0]))
+	s.rows.put(s.index.dead.key(s.rows.keyBuf[:0], e.pos()), death.append(s.rows.valueBuf[:0]))
 }

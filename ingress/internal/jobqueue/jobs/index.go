@@ -2,160 +2,201 @@ package jobs
 
 import "time"
 
+// jobIndex moves jobs between the places where they can wait: a lane, the chain of a key, parked, and the dead list. It
+// keeps the parts that store these places consistent with each other.
+type jobIndex struct {
+	policy  *policy
+	rows    *rowStore
+	backlog *backlog
+	rates   *rateLimiter
+	delays  *delayCounts
+	lanes   *laneSet
+	leases  *leaseTable
+	keys    *keyTable
+
+	unique  Unique
+	readJob func(seq uint64) Job // Env.Job
+
+	dead        list   // the dead jobs, by time of death
+	redelivered uint64 // the stored jobs that were delivered more than once
+}
+
+// backlog is the range of stored jobs that the consumer has yet to index.
+type backlog struct {
+	next uint64 // the next sequence to index, or 0 if all jobs are indexed
+	// Jobs up to overlap may have been indexed out of order, by a Rescan, a Transfer or a Rebuild. Such a job can be in the
+	// index although its sequence is not below next.
+	overlap uint64
+}
+
 // Add indexes a job that was just stored. While the backlog is being indexed it does nothing, because the job is then
 // part of the backlog.
 func (s *Scheduler) Add(job *Job, now int64) {
-	if s.backlog == 0 {
-		s.add(newEntry(job), max(now, job.Time))
+	if s.backlog.next == 0 {
+		s.index.addEntry(newEntry(job), max(now, job.Time))
 	}
 }
 
 // Backlog returns the sequence from which the owner passes the consumer's stored jobs to Index, or false if all are
 // indexed.
-func (s *Scheduler) Backlog() (from uint64, ok bool) { return s.backlog, s.backlog != 0 }
+func (s *Scheduler) Backlog() (from uint64, ok bool) { return s.backlog.next, s.backlog.next != 0 }
 
 // Index indexes the next job of the backlog. Jobs must come in the order of their sequences. It returns false for a job
 // that is indexed already.
 func (s *Scheduler) Index(job *Job, now int64) bool {
-	if !s.unindexed(job) {
+	if !s.index.inBacklog(job) {
 		return false
 	}
-	s.backlog = job.Seq + 1
-	s.rebuild.forget(job.Seq)
-	if _, taken := s.unique.Holder(job.Unique); !taken { // it was dead under an earlier consumer
-		s.unique.Claim(job.Unique, job.Seq)
+	s.backlog.next = job.Seq + 1
+	s.rows.forgetKept(job.Seq)
+	if _, taken := s.index.unique.Holder(job.Unique); !taken { // it was dead under an earlier consumer
+		s.index.unique.Claim(job.Unique, job.Seq)
 	}
-	s.add(newEntry(job), max(now, job.Time))
+	s.index.addEntry(newEntry(job), max(now, job.Time))
 	return true
 }
 
 // Indexed ends a step of indexing that covered the sequences below next. last is the stream's last planned sequence.
 func (s *Scheduler) Indexed(next, last uint64) {
-	if s.backlog == 0 {
+	if s.backlog.next == 0 {
 		return
 	}
-	if s.backlog, s.dirty = max(s.backlog, next), true; s.backlog > last {
-		s.backlog = 0
+	if s.backlog.next, s.rows.dirty = max(s.backlog.next, next), true; s.backlog.next > last {
+		s.backlog.next = 0
 	}
-	if s.backlog == 0 && s.rebuild.active {
+	if s.backlog.next == 0 && s.rows.rebuilding() {
 		s.rebuild.end()
 	}
 }
 
-func (s *Scheduler) add(e entry, now int64) {
-	s.advance(now)
-	s.dirty = true
+func (ix *jobIndex) addEntry(e entry, now int64) {
+	ix.advanceClock(now)
+	ix.rows.dirty = true
 	switch {
-	case s.rebuild.Collecting():
-		s.rebuild.keep(e, DeadJob{})
-	case !s.acquireKey(&e):
-	case s.heldElsewhere(&e):
-		s.park(e)
-	case e.resumed, e.seq <= s.overlap && s.inherited(&e) != e.lane.priority:
-		s.resume(e, e.at)
+	case ix.rows.collecting():
+		ix.putKept(e, DeadJob{})
+	case !ix.acquireKey(&e):
+	case ix.keys.heldElsewhere(&e):
+		ix.keys.park(e)
+	case e.resumed, e.seq <= ix.backlog.overlap && ix.keys.inheritedPriority(&e) != e.lane.priority:
+		ix.resume(e, e.at)
 	default:
-		s.enqueue(&e)
+		ix.enqueue(&e)
 	}
 }
 
 // Remove takes a job out of the index, in whatever state it is. The owner calls it for every job of this consumer that
 // leaves the stream. A lease on the job continues and keeps its key. A job that is not indexed is ignored.
-func (s *Scheduler) Remove(job *Job, now int64) {
-	if job.Seq == s.finished {
+func (s *Scheduler) Remove(job *Job, now int64) { s.index.removeJob(job, now) }
+
+// removeJob implements Scheduler.Remove.
+func (ix *jobIndex) removeJob(job *Job, now int64) {
+	if job.Seq == ix.leases.finished {
 		return
 	}
-	if s.unindexed(job) {
-		s.rebuild.forget(job.Seq)
+	if ix.inBacklog(job) {
+		ix.rows.forgetKept(job.Seq)
 		return
 	}
-	s.advance(now)
-	if l := s.leases[job.Seq]; l != nil {
-		s.orphan(l)
+	ix.advanceClock(now)
+	if l := ix.leases.bySeq[job.Seq]; l != nil {
+		ix.orphanLease(l)
 		return
 	}
-	e, ok := s.jobRow(job.Seq)
+	e, ok := ix.rows.jobRow(job.Seq)
 	if !ok {
-		if e = newEntry(job); s.unchain(&e) {
+		if e = newEntry(job); ix.removeChained(&e) {
 			return
 		}
-		l := s.lane(e.lane)
-		ok = l.startsWith(&e) || s.hasNew(l, &e)
+		l := ix.lanes.open(e.lane)
+		ok = l.startsWith(&e) || ix.lanes.hasNew(l, &e)
 	}
 	if ok {
-		s.discard(&e)
+		ix.discardEntry(&e)
 	}
 }
 
 // hasNew reports whether a job is among the new ones of a lane. It needs only the lane's prefixes.
-func (s *Scheduler) hasNew(l *lane, e *entry) bool {
+func (ls *laneSet) hasNew(l *lane, e *entry) bool {
 	if !e.delayed {
-		if pack, _ := s.findPacked(&l.packed, e.seq); pack != nil {
+		if pack, _ := ls.rows.findPacked(&l.packed, e.seq); pack != nil {
 			return true
 		}
 	}
-	_, ok := s.get(&l.fresh, e.pos())
+	_, ok := ls.rows.getFromList(&l.fresh, e.pos())
 	return ok
 }
 
-// discard removes a job that is in a lane, parked or dead.
-func (s *Scheduler) discard(e *entry) {
+// discardEntry removes a job that is in a lane, parked or dead.
+func (ix *jobIndex) discardEntry(e *entry) {
 	if e.kept {
-		s.rebuild.forget(e.seq)
+		ix.rows.forgetKept(e.seq)
 		return
 	}
-	s.dirty = true
-	s.uncountRedelivered(e)
+	ix.rows.dirty = true
+	ix.uncountRedelivered(e)
 	if e.dead {
-		s.remove(&s.dead, e.pos())
-		s.rows.Delete(s.numberKey(kindJob, e.seq))
+		ix.rows.removeFromList(&ix.dead, e.pos())
+		ix.rows.delete(ix.rows.numberKey(kindJob, e.seq))
 		return
 	}
 	if e.parked {
-		s.blocked--
-		s.rows.Delete(s.numberKey(kindJob, e.seq))
+		ix.keys.blocked--
+		ix.rows.delete(ix.rows.numberKey(kindJob, e.seq))
 	} else {
-		s.place(s.dequeue(e))
+		ix.lanes.updateTurn(ix.lanes.removeEntry(e))
 	}
-	s.releaseKey(e)
+	ix.releaseKey(e)
 }
 
-func (s *Scheduler) uncountRedelivered(e *entry) {
+func (ix *jobIndex) uncountRedelivered(e *entry) {
 	if e.deliveries > 1 {
-		s.redelivered--
+		ix.redelivered--
 	}
 }
 
 // Purge forgets all jobs, with a constant number of row operations. next is the sequence of the stream's next message.
 // Leases continue and keep their keys. The owner purges the unique names.
 func (s *Scheduler) Purge(next uint64) {
-	s.rows.DeleteRange([]byte{kindJob}, []byte{kindDead + 1})
-	if s.purged = next; s.rebuild.active {
-		s.rebuild.dropKept()
+	s.rows.deleteRange([]byte{kindJob}, []byte{kindDead + 1})
+	if s.leases.purgedBelow = next; s.rows.rebuilding() {
+		s.rows.deleteKeptRows()
 	} else {
-		s.backlog = 0
+		s.backlog.next = 0
 	}
-	s.clearCounts()
-	for _, l := range s.leases {
+	s.index.clearCounts()
+	for _, l := range s.leases.bySeq {
 		l.gone = true
 	}
 }
 
 // clearCounts empties the lists and the lanes in memory.
-func (s *Scheduler) clearCounts() {
-	s.dirty = true
-	s.entries, s.delayed, s.blocked, s.redelivered = 0, 0, 0, 0
-	s.census = newCensus(s)
-	s.buckets.clear()
-	s.dead.clear()
-	for p := range s.turns {
-		s.turns[p].clear()
+func (ix *jobIndex) clearCounts() {
+	ix.rows.dirty = true
+	ix.keys.blocked, ix.redelivered = 0, 0
+	ix.dead.clear()
+	ix.delays.clear()
+	ix.lanes.clear()
+}
+
+func (dc *delayCounts) clear() {
+	dc.jobs = 0
+	dc.buckets.clear()
+}
+
+// clear empties the lanes in memory, after their rows were deleted.
+func (ls *laneSet) clear() {
+	ls.entries = 0
+	ls.resetCensus()
+	for p := range ls.turns {
+		ls.turns[p].clear()
 	}
-	for _, l := range s.lanes {
+	for _, l := range ls.byID {
 		l.fresh.clear()
 		l.packed.clear()
 		l.resumed.clear()
 		l.turn, l.resumedNext, l.listed, l.stored = pos{}, false, false, false
-		s.rank(l)
+		ls.updateHeap(l)
 	}
 }
 
@@ -166,67 +207,87 @@ const (
 )
 
 // enqueue puts a job into its lane.
-func (s *Scheduler) enqueue(e *entry) {
-	if s.rebuild.takes(e) {
-		s.rebuild.keep(*e, DeadJob{})
+func (ix *jobIndex) enqueue(e *entry) {
+	if ix.rows.divertsToKept(e) {
+		ix.putKept(*e, DeadJob{})
 		return
 	}
-	l := s.lane(e.lane)
+	ix.lanes.addEntry(e)
+}
+
+// addEntry adds a job to its lane, and updates the turn of that lane.
+func (ls *laneSet) addEntry(e *entry) {
+	l := ls.open(e.lane)
 	switch to := l.listOf(e); {
-	case s.pack(&l.packed, e):
-	case !e.resumed && (to.count >= longList || e.at-s.clock > longDelay):
-		s.rows.PutThrough(to.key(s.keyBuf[:0], e.pos()), nil)
-		s.inserted(to, e.pos())
+	case l.packed.accepts(e) && ls.policy.owner.Level11():
+		ls.rows.addToPack(&l.packed, e)
+	case !e.resumed && (to.count >= longList || e.at-ls.policy.clock > longDelay):
+		ls.rows.putThrough(to.key(ls.rows.keyBuf[:0], e.pos()), nil)
+		to.noteInserted(e.pos(), ls.policy.clock)
 	default:
-		s.insert(to, e.pos(), nil)
+		ls.rows.insertInList(to, e.pos(), nil, ls.policy.clock)
 	}
 	if e.resumed {
-		s.putJobRow(e)
+		ls.rows.putJobRow(e)
 	}
-	s.entries++
-	s.countDelayed(e)
-	s.place(l)
+	ls.entries++
+	ls.delays.addEntry(e)
+	ls.updateTurn(l)
 }
 
 // resume puts a job into the resumed list of its lane, at the later of due and now.
-func (s *Scheduler) resume(e entry, due int64) {
-	e.resumed, e.delayed, e.at = true, due > s.clock, max(due, s.clock)
-	s.inherit(&e)
-	s.enqueue(&e)
+func (ix *jobIndex) resume(e entry, due int64) {
+	e.resumed, e.delayed, e.at = true, due > ix.policy.clock, max(due, ix.policy.clock)
+	ix.inheritPriority(&e)
+	ix.enqueue(&e)
 }
 
-// dequeue takes a job out of its lane. The caller places that lane.
-func (s *Scheduler) dequeue(e *entry) *lane {
-	l := s.lane(e.lane)
+// removeEntry takes a job out of its lane. The caller places that lane.
+func (ls *laneSet) removeEntry(e *entry) *lane {
+	l := ls.open(e.lane)
 	if e.kept {
 		return l
 	}
-	if !s.unpack(&l.packed, e) {
-		s.remove(l.listOf(e), e.pos())
+	if !ls.rows.removeFromPack(&l.packed, e) {
+		ls.rows.removeFromList(l.listOf(e), e.pos())
 	}
 	if e.resumed {
-		s.rows.Delete(s.numberKey(kindJob, e.seq))
+		ls.rows.delete(ls.rows.numberKey(kindJob, e.seq))
 	}
-	s.entries--
-	s.uncountDelayed(e)
+	ls.entries--
+	ls.delays.removeEntry(e)
 	return l
 }
 
-// bucketOf returns the bucket that counts an entry as delayed, if there is one. A bucket's time is the end of its second.
-func (s *Scheduler) bucketOf(e *entry) (pos, bool) {
-	const second = int64(time.Second)
-	end := (min(e.at, Never-2*second) + second - 1) / second * second
-	return pos{at: end}, e.delayed && end > s.counted
+// delayCounts counts the entries in lanes that are not due yet. It only serves reports: no delivery depends on it.
+//
+// A bucket is a row with the number of delayed entries that fall due in one second. Once that second has passed, Tick
+// subtracts the whole bucket, so it never has to visit the entries.
+type delayCounts struct {
+	policy *policy
+	rows   *rowStore
+
+	jobs         uint64 // the sum of all buckets
+	buckets      list
+	countedUntil int64 // the entries of the buckets up to this time count as ready
+	recent       recentSeconds
 }
 
-func (s *Scheduler) bucketSize(p pos) uint64 {
-	value, ok := s.get(&s.buckets, p)
+// bucketOf returns the bucket that counts an entry as delayed, if there is one. A bucket's time is the end of its second.
+func (dc *delayCounts) bucketOf(e *entry) (pos, bool) {
+	const second = int64(time.Second)
+	end := (min(e.at, Never-2*second) + second - 1) / second * second
+	return pos{at: end}, e.delayed && end > dc.countedUntil
+}
+
+func (dc *delayCounts) bucketSize(p pos) uint64 {
+	value, ok := dc.rows.getFromList(&dc.buckets, p)
 	if !ok {
 		return 0
 	}
 	d := decoder{rest: value}
 	n := d.number()
-	s.decoded(&d, "bucket")
+	dc.rows.checkDecoded(&d, "bucket")
 	return n
 }
 
@@ -247,57 +308,56 @@ func (r *recentSeconds) add(at int64) bool {
 	return was != at
 }
 
-// countDelayed adds an entry to the bucket of its second, or to one of its own, which needs no read.
-func (s *Scheduler) countDelayed(e *entry) {
-	p, ok := s.bucketOf(e)
+// addEntry adds an entry to the bucket of its second, or to one of its own, which needs no read.
+func (dc *delayCounts) addEntry(e *entry) {
+	p, ok := dc.bucketOf(e)
 	if !ok {
 		return
 	}
-	s.delayed++
-	cold := s.buckets.count >= manyBuckets && p.at-s.clock > farAhead && p.at < Waiting
-	if cold && s.recent.add(p.at) && s.owner.Level12() {
+	dc.jobs++
+	cold := dc.buckets.count >= manyBuckets && p.at-dc.policy.clock > farAhead && p.at < Waiting
+	if cold && dc.recent.add(p.at) && dc.policy.owner.Level12() {
 		p.id = e.seq
-		s.rows.PutThrough(s.buckets.key(s.keyBuf[:0], p), appendUints(s.valueBuf[:0], 1))
-		s.inserted(&s.buckets, p)
+		dc.rows.putThrough(dc.buckets.key(dc.rows.keyBuf[:0], p), appendUints(dc.rows.valueBuf[:0], 1))
+		dc.buckets.noteInserted(p, dc.policy.clock)
 		return
 	}
-	old := s.bucketSize(p)
-	if s.putBucket(p, old+1); old == 0 {
-		s.inserted(&s.buckets, p)
+	old := dc.bucketSize(p)
+	if dc.putBucket(p, old+1); old == 0 {
+		dc.buckets.noteInserted(p, dc.policy.clock)
 	}
 }
 
-func (s *Scheduler) uncountDelayed(e *entry) {
-	p, ok := s.bucketOf(e)
+func (dc *delayCounts) removeEntry(e *entry) {
+	p, ok := dc.bucketOf(e)
 	if !ok {
 		return
 	}
-	if own := (pos{p.at, e.seq}); p.at < Waiting && s.bucketSize(own) > 0 {
+	if own := (pos{p.at, e.seq}); p.at < Waiting && dc.bucketSize(own) > 0 {
 		p = own
 	}
-	switch old := s.bucketSize(p); {
-	case old == 0 && p.at <= s.clock: // countDue has stopped among the buckets of this second
+	switch old := dc.bucketSize(p); {
+	case old == 0 && p.at <= dc.policy.clock: // countDue has stopped among the buckets of this second
 		return
 	case old == 0:
-		s.corrupt("bucket")
+		dc.rows.reportCorrupt("bucket")
 	case old == 1:
-		s.remove(&s.buckets, p)
+		dc.rows.removeFromList(&dc.buckets, p)
 	default:
-		s.putBucket(p, old-1)
+		dc.putBucket(p, old-1)
 	}
-	s.delayed--
+	dc.jobs--
 }
 
-func (s *Scheduler) putBucket(p pos, size uint64) {
-	s.rows.Put(s.buckets.key(s.keyBuf[:0], p), appendUints(s.valueBuf[:0], size))
+func (dc *delayCounts) putBucket(p pos, size uint64) {
+	dc.rows.put(dc.buckets.key(dc.rows.keyBuf[:0], p), appendUints(dc.rows.valueBuf[:0], size))
 }
 
-// countDue counts the jobs of the buckets that have passed as ready.
-func (s *Scheduler) countDue() {
-	for n := 0; n < MaxStep && s.buckets.due() <= s.clock; n++ {
-		s.delayed -= s.bucketSize(s.buckets.head)
-		s.remove(&s.buckets, s.buckets.head)
-		s.dirty = true
+// removeDueBuckets counts the jobs of the buckets that have passed as ready.
+func (dc *delayCounts) removeDueBuckets() {
+	for n := 0; n < MaxStep && dc.buckets.due() <= dc.policy.clock; n++ {
+		dc.jobs -= dc.bucketSize(dc.buckets.head)
+		dc.rows.removeFromList(&dc.buckets, dc.buckets.head)
+		dc.rows.dirty = true
 	}
-	s.advance(s.clock)
 }

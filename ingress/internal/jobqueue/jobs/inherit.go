@@ -48,49 +48,49 @@ func (d *decoder) urgency() (u urgency) {
 }
 
 // floorOf returns urgency.floor for a job that becomes the owner of its key.
-func (s *Scheduler) floorOf(e *entry) uint8 {
-	if s.cfg.KeyPriority {
+func (kt *keyTable) floorOf(e *entry) uint8 {
+	if kt.policy.cfg.KeyPriority {
 		return e.lane.priority
 	}
 	return 0
 }
 
-// inherited returns the priority at which the owner of a key should run.
-func (s *Scheduler) inherited(e *entry) uint8 {
+// inheritedPriority returns the priority at which the owner of a key should run.
+func (kt *keyTable) inheritedPriority(e *entry) uint8 {
 	own := e.lane.priority - e.raised
-	if e.key == (Name{}) || !s.cfg.KeyPriority || s.blocked == 0 {
+	if e.key == (Name{}) || !kt.policy.cfg.KeyPriority || kt.blocked == 0 {
 		return own
 	}
-	row, _ := s.keyRow(e.key)
+	row, _ := kt.keyRow(e.key)
 	return max(own, row.highest())
 }
 
-// inherit chooses the ordinary lane of a job that is in none.
-func (s *Scheduler) inherit(e *entry) {
-	if priority := s.inherited(e); priority != e.lane.priority || e.lane.reserved {
-		if left := s.lanes[e.lane]; left != nil { // it may just have left that lane
-			s.place(left)
+// inheritPriority chooses the ordinary lane of a job that is in none.
+func (ix *jobIndex) inheritPriority(e *entry) {
+	if priority := ix.keys.inheritedPriority(e); priority != e.lane.priority || e.lane.reserved {
+		if left := ix.lanes.byID[e.lane]; left != nil { // it may just have left that lane
+			ix.lanes.updateTurn(left)
 		}
 		e.lane.priority, e.raised, e.lane.reserved = priority, priority-(e.lane.priority-e.raised), false
 	}
 }
 
-// rerank moves the owner of a key to the lane that its chain calls for. One that is running or parked inherits when it
+// rerankKeyOwner moves the owner of a key to the lane that its chain calls for. One that is running or parked inherits when it
 // returns to a lane.
-func (s *Scheduler) rerank(owner uint64) {
-	if s.leases[owner] != nil {
+func (ix *jobIndex) rerankKeyOwner(owner uint64) {
+	if ix.leases.bySeq[owner] != nil {
 		return
 	}
-	e, ok := s.jobRow(owner)
+	e, ok := ix.rows.jobRow(owner)
 	if !ok {
-		job := s.readJob(owner)
+		job := ix.readJob(owner)
 		if job.Seq == 0 { // Remove follows
 			return
 		}
 		e = newEntry(&job)
 	}
-	if !e.parked && s.inherited(&e) != e.lane.priority {
-		s.dequeue(&e)
-		s.resume(e, e.at)
+	if !e.parked && ix.keys.inheritedPriority(&e) != e.lane.priority {
+		ix.lanes.removeEntry(&e)
+		ix.resume(e, e.at)
 	}
 }

@@ -22,21 +22,21 @@ const (
 )
 
 // locate returns the entry of a stored job.
-func (s *Scheduler) locate(job *Job) (entry, location) {
-	if l := s.leases[job.Seq]; l != nil {
+func (ix *jobIndex) locate(job *Job) (entry, location) {
+	if l := ix.leases.bySeq[job.Seq]; l != nil {
 		return l.entry, inLease
 	}
 	fresh, where := newEntry(job), inLane
 	var e entry
 	var ok bool
-	if s.unindexed(job) {
-		e, ok = s.rebuild.find(job)
-	} else if e, ok = s.jobRow(job.Seq); !ok {
-		if e, ok = s.chained(&fresh); ok {
+	if ix.inBacklog(job) {
+		e, ok = ix.findKept(job)
+	} else if e, ok = ix.rows.jobRow(job.Seq); !ok {
+		if e, ok = ix.keys.chainedEntry(&fresh); ok {
 			where = inChain
 		} else {
-			l := cmp.Or(s.lanes[fresh.lane], newLane(fresh.lane))
-			e, ok = fresh, l.startsWith(&fresh) || s.hasNew(l, &fresh)
+			l := cmp.Or(ix.lanes.byID[fresh.lane], newLane(fresh.lane))
+			e, ok = fresh, l.startsWith(&fresh) || ix.lanes.hasNew(l, &fresh)
 		}
 	}
 	switch {
@@ -69,34 +69,34 @@ func describeWait(info *jsapi.JobInfo, due, now int64) {
 // Describe fills in the state of a stored job, its times and attempts, and why it died. A dead job without Errors gets
 // its last one.
 func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
-	e, where := s.locate(job)
-	info.Attempts, info.MaxAttempts = e.deliveries, s.maxAttempts(job.Limits)
+	e, where := s.index.locate(job)
+	info.Attempts, info.MaxAttempts = e.deliveries, s.policy.maxAttempts(job.Limits)
 	switch where {
 	case inLease:
-		l := s.leases[job.Seq]
+		l := s.leases.bySeq[job.Seq]
 		info.State, info.Started, info.LeaseEnd = jsapi.JobRunning, Timestamp(l.start), Timestamp(l.end)
 	case inDeadList:
-		dead := s.deathOf(&e)
+		dead := s.index.deathOf(&e)
 		if info.State, info.Reason = jsapi.JobDead, dead.Reason.String(); len(info.Errors) == 0 {
 			info.Errors = []jsapi.JobError{{Time: Timestamp(e.at), Reason: info.Reason, Text: dead.Detail}}
 		}
 	case inChain, inParking:
-		info.State, info.Due = jsapi.JobBlocked, Timestamp(s.correctedDue(job, &e))
+		info.State, info.Due = jsapi.JobBlocked, Timestamp(s.policy.correctedDue(job, &e))
 	default:
-		describeWait(info, s.correctedDue(job, &e), max(now, s.clock, job.Time))
+		describeWait(info, s.policy.correctedDue(job, &e), max(now, s.policy.clock, job.Time))
 	}
 }
 
 // Limited returns the first limit of the consumer that keeps a ready job from running, or "".
 func (s *Scheduler) Limited(job *Job, now int64) jsapi.JobHold {
-	switch t := s.tenants[job.Tenant]; {
-	case s.windowFull():
+	switch t := s.lanes.tenants[job.Tenant]; {
+	case s.leases.windowFull():
 		return jsapi.HeldByMaxAckPending
-	case t != nil && s.capped(t):
+	case t != nil && s.policy.atTenantCap(t):
 		return jsapi.HeldByTenantMaxRunning
-	case s.tenantAllowedAt(job.Tenant) > max(now, s.clock):
+	case s.rates.tenantAllowedAt(job.Tenant) > max(now, s.policy.clock):
 		return jsapi.HeldByTenantRate
-	case s.allowedAt() > max(now, s.clock):
+	case s.rates.consumerAllowedAt() > max(now, s.policy.clock):
 		return jsapi.HeldByRate
 	}
 	return ""
@@ -104,7 +104,7 @@ func (s *Scheduler) Limited(job *Job, now int64) jsapi.JobHold {
 
 // KeyLeased returns the job whose lease holds a key, or false if there is none.
 func (s *Scheduler) KeyLeased(key Name) (seq uint64, ok bool) {
-	if l := s.heldKeys[key]; l != nil {
+	if l := s.leases.byKey[key]; l != nil {
 		return l.seq, true
 	}
 	return 0, false

@@ -81,7 +81,7 @@ func TestLeasesAndAttemptsInTheJournalSurviveAFailover(t *testing.T) {
 	q.Nak(seq, first.ConsumerSeq, 0, q.now)
 	second := q.fetch()
 	q.Flush()
-	if _, stored := q.rows.values[string(q.numberKey(kindLease, second.ConsumerSeq))]; stored {
+	if _, stored := q.rows.values[string(q.Scheduler.rows.numberKey(kindLease, second.ConsumerSeq))]; stored {
 		t.Fatal("the lease has a row of its own")
 	}
 	q.failOver()

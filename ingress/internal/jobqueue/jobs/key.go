@@ -1,5 +1,16 @@
 package jobs
 
+// keyTable stores the key rows and their chains (chain.go): which job is first for each key, and which jobs wait behind it.
+// It never changes a lane; jobIndex moves jobs between lanes and chains.
+type keyTable struct {
+	policy  *policy
+	rows    *rowStore
+	backlog *backlog
+	leases  *leaseTable
+
+	blocked uint64 // the jobs that are in a chain or parked
+}
+
 // keyRow is the value of a key row.
 type keyRow struct {
 	urgency
@@ -11,17 +22,17 @@ type keyRow struct {
 }
 
 // keyRow reads the row of a key. A purge deletes that row even if a lease still holds the key.
-func (s *Scheduler) keyRow(key Name) (keyRow, bool) {
-	value, ok := s.rows.Get(s.nameKey(kindKey, key))
+func (kt *keyTable) keyRow(key Name) (keyRow, bool) {
+	value, ok := kt.rows.get(kt.rows.nameKey(kindKey, key))
 	if !ok {
-		if l := s.heldKeys[key]; l != nil {
+		if l := kt.leases.byKey[key]; l != nil {
 			return keyRow{owner: l.seq}, true
 		}
 		return keyRow{}, false
 	}
 	d := decoder{rest: value}
 	row := d.keyRow()
-	return row, s.decoded(&d, "key")
+	return row, kt.rows.checkDecoded(&d, "key")
 }
 
 func (d *decoder) keyRow() keyRow {
@@ -34,113 +45,113 @@ func (d *decoder) keyRow() keyRow {
 }
 
 // putKeyRow writes nothing of feature level 11 that is not in use, so that earlier nodes can read the row.
-func (s *Scheduler) putKeyRow(key Name, row *keyRow) {
-	value := appendUints(s.valueBuf[:0], row.owner, row.waiting)
+func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
+	value := appendUints(kt.rows.valueBuf[:0], row.owner, row.waiting)
 	if row.last != 0 || row.urgency != (urgency{}) {
 		value = row.append(row.appendInline(value))
 	}
-	s.rows.Put(s.nameKey(kindKey, key), value)
+	kt.rows.put(kt.rows.nameKey(kindKey, key), value)
 }
 
 // acquireKey reports whether a new job may enter its lane. Otherwise it appends the job to the chain of its key.
-func (s *Scheduler) acquireKey(e *entry) bool {
+func (ix *jobIndex) acquireKey(e *entry) bool {
 	if e.key == (Name{}) {
 		return true
 	}
-	row, held := s.keyRow(e.key)
+	row, held := ix.keys.keyRow(e.key)
 	if !held {
-		s.putKeyRow(e.key, &keyRow{owner: e.seq, urgency: urgency{floor: s.floorOf(e)}})
+		ix.keys.putKeyRow(e.key, &keyRow{owner: e.seq, urgency: urgency{floor: ix.keys.floorOf(e)}})
 		return true
 	}
-	if s.precedeOwner(e, &row) {
+	if ix.precedeOwner(e, &row) {
 		return true
 	}
 	if !e.delayed && !e.resumed && row.last != 0 {
 		e.at = 0 // it is shorter, and locate restores it
 	}
-	if s.chain(e, &row) {
-		s.rerank(row.owner)
+	if ix.keys.appendToChain(e, &row) {
+		ix.rerankKeyOwner(row.owner)
 	}
 	return false
 }
 
-// chain appends a job to the chain of its key, and reports whether the owner may now run at a higher priority.
-func (s *Scheduler) chain(e *entry, row *keyRow) (raises bool) {
+// appendToChain appends a job to the chain of its key, and reports whether the owner may now run at a higher priority.
+func (kt *keyTable) appendToChain(e *entry, row *keyRow) (raises bool) {
 	highest := row.highest()
-	if e.counted = s.cfg.KeyPriority; e.counted {
+	if e.counted = kt.policy.cfg.KeyPriority; e.counted {
 		row.counts[e.lane.priority]++
 	}
-	s.blocked++
-	s.join(&row.chain, e)
-	s.putKeyRow(e.key, row)
+	kt.blocked++
+	kt.joinChain(&row.chain, e)
+	kt.putKeyRow(e.key, row)
 	return row.highest() != highest
 }
 
 // releaseKey passes the key that a job owns to the first job in its chain.
-func (s *Scheduler) releaseKey(e *entry) {
-	if e.key == (Name{}) || s.rebuild.Collecting() {
+func (ix *jobIndex) releaseKey(e *entry) {
+	if e.key == (Name{}) || ix.rows.collecting() {
 		return
 	}
-	row, _ := s.keyRow(e.key)
+	row, _ := ix.keys.keyRow(e.key)
 	if row.waiting == 0 {
-		s.rows.Delete(s.nameKey(kindKey, e.key))
-		s.owner.KeyReleased(e.key)
+		ix.rows.delete(ix.rows.nameKey(kindKey, e.key))
+		ix.policy.owner.KeyReleased(e.key)
 		return
 	}
-	next, ok := s.leaveFirst(&row.chain, e, s.chainStart(&row))
+	next, ok := ix.keys.leaveFirst(&row.chain, e, ix.keys.chainStart(&row))
 	if !ok {
 		return
 	}
-	s.blocked--
+	ix.keys.blocked--
 	row.uncount(&next)
-	row.owner, row.floor = next.seq, s.floorOf(&next)
-	s.putKeyRow(e.key, &row)
-	if s.heldElsewhere(&next) {
-		s.park(next)
+	row.owner, row.floor = next.seq, ix.keys.floorOf(&next)
+	ix.keys.putKeyRow(e.key, &row)
+	if ix.keys.heldElsewhere(&next) {
+		ix.keys.park(next)
 	} else {
-		s.resume(next, next.at)
+		ix.resume(next, next.at)
 	}
-	s.owner.KeyReleased(e.key)
+	ix.policy.owner.KeyReleased(e.key)
 }
 
-// chained returns the entry of a job if it is in the chain of its key.
-func (s *Scheduler) chained(e *entry) (entry, bool) {
-	if e.key == (Name{}) || s.blocked == 0 {
+// chainedEntry returns the entry of a job if it is in the chain of its key.
+func (kt *keyTable) chainedEntry(e *entry) (entry, bool) {
+	if e.key == (Name{}) || kt.blocked == 0 {
 		return entry{}, false
 	}
-	row, _ := s.keyRow(e.key)
-	p, ok := s.findChained(&row, e)
+	row, _ := kt.keyRow(e.key)
+	p, ok := kt.findChained(&row, e)
 	return p.entry, ok
 }
 
-// rechain stores a change of a job that is in a chain.
-func (s *Scheduler) rechain(e *entry) {
-	row, _ := s.keyRow(e.key)
-	if p, ok := s.findChained(&row, e); ok {
-		s.replaceChained(&p, row.appendChained(nil, *e))
-		s.putKeyRow(e.key, &row)
+// updateChained stores a change of a job that is in a chain.
+func (kt *keyTable) updateChained(e *entry) {
+	row, _ := kt.keyRow(e.key)
+	if p, ok := kt.findChained(&row, e); ok {
+		kt.replaceChained(&p, row.appendChained(nil, *e))
+		kt.putKeyRow(e.key, &row)
 	}
 }
 
-// unchain removes a job from the chain of its key, and reports whether it was there.
-func (s *Scheduler) unchain(e *entry) bool {
+// removeChained removes a job from the chain of its key, and reports whether it was there.
+func (ix *jobIndex) removeChained(e *entry) bool {
 	if e.key == (Name{}) {
 		return false
 	}
-	row, _ := s.keyRow(e.key)
-	p, ok := s.findChained(&row, e)
+	row, _ := ix.keys.keyRow(e.key)
+	p, ok := ix.keys.findChained(&row, e)
 	if !ok {
 		return false
 	}
-	s.uncountRedelivered(&p.entry)
+	ix.uncountRedelivered(&p.entry)
 	highest := row.highest()
 	row.uncount(&p.entry)
-	s.leave(&row.chain, &p)
-	s.blocked--
-	s.dirty = true
-	s.putKeyRow(e.key, &row)
+	ix.keys.leaveChain(&row.chain, &p)
+	ix.keys.blocked--
+	ix.rows.dirty = true
+	ix.keys.putKeyRow(e.key, &row)
 	if row.highest() != highest {
-		s.rerank(row.owner)
+		ix.rerankKeyOwner(row.owner)
 	}
 	return true
 }

@@ -111,108 +111,139 @@ func newLane(id laneID) *lane {
 	return l
 }
 
-// lane returns a lane, which it reads or creates if necessary.
-func (s *Scheduler) lane(id laneID) *lane {
-	if l := s.lanes[id]; l != nil {
+// laneSet holds the lanes of a consumer, and decides which lane delivers next.
+//
+// A lane with jobs waits for its turn in one of two ways:
+//
+//   - A listed lane has a turn row in the list of its class, and need not be in memory. This is the usual state, so a
+//     consumer can have any number of tenants.
+//   - A resident lane stays in memory and has no turn row, so that serving it rewrites none. It is in the ready heap of its
+//     class, in the sleeping heap, or in no heap while it is empty or its tenant is at Config.TenantMaxRunning.
+//
+// A lane becomes resident when it delivers a job, or when its turn comes while its tenant is at that cap. It is listed
+// again when its tenant's last lease ends. Every change of a lane's jobs is followed by updateTurn.
+type laneSet struct {
+	policy *policy
+	rows   *rowStore
+	rates  *rateLimiter
+	delays *delayCounts
+
+	entries uint64 // the jobs in all lanes, whether ready or delayed
+
+	byID    map[laneID]*lane // the resident lanes, and the touched ones
+	touched []*lane          // the lanes that were read or changed since the last flush
+	tenants map[Name]*tenant // the tenants that hold leases
+
+	turns       [classes]list           // the turn rows of the listed lanes
+	ready       [classes]ranking[*lane] // the resident lanes whose turn has come
+	sleeping    ranking[*lane]          // the resident lanes whose turn is in the future
+	lastOrdinal uint64                  // see nextTurn
+
+	census laneCensus
+}
+
+// open returns a lane, which it reads or creates if necessary.
+func (ls *laneSet) open(id laneID) *lane {
+	if l := ls.byID[id]; l != nil {
 		return l
 	}
 	l := newLane(id)
-	if value, ok := s.rows.Get(s.laneKey(id)); ok {
-		s.decodeLane(l, value)
+	if value, ok := ls.rows.get(ls.rows.laneKey(id)); ok {
+		ls.decodeLane(l, value)
 	}
-	s.lanes[id] = l
-	s.touch(l)
+	ls.byID[id] = l
+	ls.touch(l)
 	return l
 }
 
-func (s *Scheduler) decodeLane(l *lane, value []byte) {
+func (ls *laneSet) decodeLane(l *lane, value []byte) {
 	d := decoder{rest: value}
 	flags := d.number()
 	l.resumedNext, l.listed, l.stored, l.turn = flags&flagResumedNext != 0, flags&flagListed != 0, true, d.pos()
 	d.list(&l.fresh)
 	d.list(&l.resumed)
 	d.packedList(&l.packed)
-	s.decoded(&d, "lane")
+	ls.rows.checkDecoded(&d, "lane")
 	l.counted = l.censusEntry()
 }
 
-func (s *Scheduler) touch(l *lane) {
+func (ls *laneSet) touch(l *lane) {
 	if !l.touched {
 		l.touched = true
-		s.touched = append(s.touched, l)
+		ls.touched = append(ls.touched, l)
 	}
 }
 
-// flushLanes writes the lanes that changed, and forgets those that are not resident.
-func (s *Scheduler) flushLanes() {
-	for _, l := range s.touched {
-		s.hintPassed(&l.fresh)
-		s.hintPassed(&l.resumed)
-		s.census.update(l)
+// flush writes the lanes that changed, and forgets those that are not resident.
+func (ls *laneSet) flush() {
+	for _, l := range ls.touched {
+		ls.rows.hintPassed(&l.fresh)
+		ls.rows.hintPassed(&l.resumed)
+		ls.census.update(l)
 		switch {
 		case !l.dirty:
 		case !l.empty():
 			flags := bit(l.resumedNext, flagResumedNext) | bit(l.listed, flagListed)
-			value := appendUints(s.valueBuf[:0], flags, uint64(l.turn.at), l.turn.id)
-			s.rows.Put(s.laneKey(l.id), l.packed.append(l.resumed.append(l.fresh.append(value))))
+			value := appendUints(ls.rows.valueBuf[:0], flags, uint64(l.turn.at), l.turn.id)
+			ls.rows.put(ls.rows.laneKey(l.id), l.packed.append(l.resumed.append(l.fresh.append(value))))
 			l.stored = true
 		case l.stored:
-			s.rows.Delete(s.laneKey(l.id))
+			ls.rows.delete(ls.rows.laneKey(l.id))
 			l.stored = false
 		}
 		l.touched, l.dirty = false, false
 		if l.owner == nil {
-			delete(s.lanes, l.id)
+			delete(ls.byID, l.id)
 		}
 	}
-	clear(s.touched)
-	s.touched = s.touched[:0]
+	clear(ls.touched)
+	ls.touched = ls.touched[:0]
 }
 
 // nextTurn returns the turn that a lane should have. A turn that has come is kept while the lane has a ready job,
 // and the tenant rate allows it.
-func (s *Scheduler) nextTurn(l *lane) pos {
+func (ls *laneSet) nextTurn(l *lane) pos {
 	if l.empty() {
 		return pos{}
 	}
 	first := l.first()
-	switch first.at = max(first.at, s.tenantAllowedAt(l.id.tenant)); {
-	case first.at > s.clock:
+	switch first.at = max(first.at, ls.rates.tenantAllowedAt(l.id.tenant)); {
+	case first.at > ls.policy.clock:
 		return first
-	case l.turn != pos{} && l.turn.at <= s.clock:
+	case l.turn != pos{} && l.turn.at <= ls.policy.clock:
 		return l.turn
 	}
-	s.ordinal++
-	return pos{s.clock, waiting | s.ordinal}
+	ls.lastOrdinal++
+	return pos{ls.policy.clock, waiting | ls.lastOrdinal}
 }
 
-// place updates the turn of a lane that changed.
-func (s *Scheduler) place(l *lane) {
-	s.touch(l)
-	l.dirty, s.dirty = true, true
+// updateTurn updates the turn of a lane that changed.
+func (ls *laneSet) updateTurn(l *lane) {
+	ls.touch(l)
+	l.dirty, ls.rows.dirty = true, true
 	l.resumedNext = l.resumedNext && !l.empty()
-	turn := s.nextTurn(l)
+	turn := ls.nextTurn(l)
 	if l.listed && (l.owner != nil || turn != l.turn) {
-		s.remove(&s.turns[l.id.class()], l.turn)
+		ls.rows.removeFromList(&ls.turns[l.id.class()], l.turn)
 		l.listed = false
 	}
 	l.turn = turn
 	if l.owner == nil && !l.listed && !l.empty() {
-		s.insert(&s.turns[l.id.class()], turn, l.id.tenant[:])
+		ls.rows.insertInList(&ls.turns[l.id.class()], turn, l.id.tenant[:], ls.policy.clock)
 		l.listed = true
 	}
-	s.rank(l)
+	ls.updateHeap(l)
 }
 
-// rank moves a lane to the ranking that it belongs in.
-func (s *Scheduler) rank(l *lane) {
+// updateHeap moves a lane to the ranking that it belongs in.
+func (ls *laneSet) updateHeap(l *lane) {
 	var to *ranking[*lane]
 	switch {
-	case l.owner == nil || l.empty() || s.capped(l.owner):
-	case l.turn.at <= s.clock:
-		to = &s.ready[l.id.class()]
+	case l.owner == nil || l.empty() || ls.policy.atTenantCap(l.owner):
+	case l.turn.at <= ls.policy.clock:
+		to = &ls.ready[l.id.class()]
 	default:
-		to = &s.sleeping
+		to = &ls.sleeping
 	}
 	if l.ranking != nil && l.ranking == to {
 		to.fix(l.index)
@@ -221,14 +252,14 @@ func (s *Scheduler) rank(l *lane) {
 	if l.ranking != nil {
 		l.ranking.remove(l.index)
 	}
-	l.ranking, l.asleep = to, to == &s.sleeping
+	l.ranking, l.asleep = to, to == &ls.sleeping
 	if to != nil {
 		to.add(l)
 	}
 }
 
-func (s *Scheduler) capped(t *tenant) bool {
-	return s.cfg.TenantMaxRunning > 0 && t.running >= s.cfg.TenantMaxRunning
+func (p *policy) atTenantCap(t *tenant) bool {
+	return p.cfg.TenantMaxRunning > 0 && t.running >= p.cfg.TenantMaxRunning
 }
 
 func (t *tenant) adopt(l *lane) {
@@ -239,11 +270,12 @@ func (t *tenant) adopt(l *lane) {
 }
 
 // countLease adds a lease to a lane and its tenant, and makes the lane resident.
-func (s *Scheduler) countLease(l *lane) *tenant {
-	t := s.tenants[l.id.tenant]
+func (ls *laneSet) countLease(id laneID) *tenant {
+	l := ls.open(id)
+	t := ls.tenants[l.id.tenant]
 	if t == nil {
 		t = &tenant{}
-		s.tenants[l.id.tenant] = t
+		ls.tenants[l.id.tenant] = t
 	}
 	t.adopt(l)
 	t.running++
@@ -252,26 +284,37 @@ func (s *Scheduler) countLease(l *lane) *tenant {
 }
 
 // uncountLease reverses countLease. With a tenant's last lease, its lanes go to the end of their lists of turns.
-func (s *Scheduler) uncountLease(l *lane) {
+func (ls *laneSet) uncountLease(id laneID) {
+	l := ls.open(id)
 	t := l.owner
-	wasCapped := s.capped(t)
+	wasCapped := ls.policy.atTenantCap(t)
 	t.running--
 	l.running--
-	s.rank(l)
+	ls.updateHeap(l)
 	switch {
 	case t.running == 0:
-		delete(s.tenants, l.id.tenant)
+		delete(ls.tenants, l.id.tenant)
 		for _, idle := range t.lanes {
 			idle.owner, idle.turn = nil, pos{}
-			s.place(idle)
+			ls.updateTurn(idle)
 		}
 	case wasCapped:
-		s.rankTenant(t)
+		ls.updateTenantHeaps(t)
 	}
 }
 
-func (s *Scheduler) rankTenant(t *tenant) {
+func (ls *laneSet) updateTenantHeaps(t *tenant) {
 	for _, l := range t.lanes {
-		s.rank(l)
+		ls.updateHeap(l)
 	}
 }
+
+// wakeDue moves the sleeping lanes whose turn has come to the ready heaps.
+func (ls *laneSet) wakeDue() {
+	for l := ls.sleeping.first(); l != nil && l.turn.at <= ls.policy.clock; l = ls.sleeping.first() {
+		ls.updateHeap(l)
+	}
+}
+
+// readyCount returns the number of entries that are not counted as delayed.
+func (ls *laneSet) readyCount() uint64 { return ls.entries - ls.delays.jobs }

@@ -47,24 +47,48 @@ const (
 	flagIsolated  = 128
 )
 
-func (s *Scheduler) putLease(l *lease) {
+// leaseTable holds the leases of a consumer, and the sequences and times of its latest delivery and ack. Every lease is in
+// memory and has a row.
+type leaseTable struct {
+	policy *policy
+	rows   *rowStore
+	roster *roster
+
+	bySeq          map[uint64]*lease // by stream sequence
+	byKey          map[Name]*lease   // the leases of the jobs that have a key
+	expiries       ranking[*lease]
+	oldest, newest *lease // the ends of a linked list, in the order of consumer sequences
+
+	deliveredConsumer, deliveredStream uint64 // the highest sequences delivered
+	deliveredTime, ackTime             int64
+	// purgedBelow is the first stream sequence after the last purge. A purge rewrites no lease row, so Load needs it to
+	// recognize the leases whose jobs are gone.
+	purgedBelow uint64
+
+	ended     []uint64         // the consumer sequences of the leases that ended since the last Flush
+	finished  uint64           // the last job that the owner was asked to remove
+	replaced  []replacedJob    // see Scheduler.Replaced
+	onStopped func(seq uint64) // Env.Stopped; may be nil
+}
+
+func (lt *leaseTable) putRow(l *lease) {
 	flags := bit(l.gone, 1) | bit(l.cancelled, flagCancelled) | bit(l.replaced, flagReplaced)
-	if l.graces > 0 && s.owner.Level6() {
+	if l.graces > 0 && lt.policy.owner.Level6() {
 		flags |= l.graces << 1
 	}
 	if l.holder.named() {
 		flags |= flagHolder | bit(l.renewed, flagRenewed) | bit(l.isolated, flagIsolated)
 	}
-	value := l.append(appendUints(s.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start)))
+	value := l.append(appendUints(lt.rows.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start)))
 	if l.holder.named() {
 		value = appendUints(value, l.holder.id, l.company.jobs, l.company.suspects)
 		// Most leases are short first attempts. They leave out the name, unless a dead letter may need it.
-		if l.renewed || l.deliveries > 1 || l.company.jobs == 0 || s.maxAttempts(l.limits) == 1 {
+		if l.renewed || l.deliveries > 1 || l.company.jobs == 0 || lt.policy.maxAttempts(l.limits) == 1 {
 			value = append(value, l.holder.name...)
 		}
 	}
-	s.rows.Put(s.numberKey(kindLease, l.consumerSeq), value)
-	s.dirty = true
+	lt.rows.put(lt.rows.numberKey(kindLease, l.consumerSeq), value)
+	lt.rows.dirty = true
 }
 
 func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
@@ -83,78 +107,82 @@ func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
 	return l
 }
 
-// track adds a lease to memory. Leases come in the order of their consumer sequences.
-func (s *Scheduler) track(l *lease) *tenant {
-	s.leases[l.seq] = l
+// add adds a lease to memory. Leases come in the order of their consumer sequences.
+func (lt *leaseTable) add(l *lease) {
+	lt.bySeq[l.seq] = l
 	if l.key != (Name{}) {
-		s.heldKeys[l.key] = l
+		lt.byKey[l.key] = l
 	}
-	s.expiries.add(l)
-	s.roster.add(l)
-	if l.older = s.newest; l.older == nil {
-		s.oldest = l
+	lt.expiries.add(l)
+	lt.roster.add(l)
+	if l.older = lt.newest; l.older == nil {
+		lt.oldest = l
 	} else {
 		l.older.newer = l
 	}
-	s.newest = l
-	return s.countLease(s.lane(l.lane))
+	lt.newest = l
 }
 
-// endLease deletes a lease. If its job is gone, it also releases the key.
-func (s *Scheduler) endLease(l *lease) {
-	s.rows.Delete(s.numberKey(kindLease, l.consumerSeq))
-	s.dirty, s.ended = true, append(s.ended, l.consumerSeq)
-	delete(s.leases, l.seq)
+// remove deletes a lease from memory, and deletes its row.
+func (lt *leaseTable) remove(l *lease) {
+	lt.rows.delete(lt.rows.numberKey(kindLease, l.consumerSeq))
+	lt.rows.dirty, lt.ended = true, append(lt.ended, l.consumerSeq)
+	delete(lt.bySeq, l.seq)
 	if l.key != (Name{}) {
-		delete(s.heldKeys, l.key)
+		delete(lt.byKey, l.key)
 	}
-	s.expiries.remove(l.index)
-	s.roster.remove(l)
+	lt.expiries.remove(l.index)
+	lt.roster.remove(l)
 	if l.older == nil {
-		s.oldest = l.newer
+		lt.oldest = l.newer
 	} else {
 		l.older.newer = l.newer
 	}
 	if l.newer == nil {
-		s.newest = l.older
+		lt.newest = l.older
 	} else {
 		l.newer.older = l.older
 	}
-	s.uncountLease(s.lane(l.lane))
+}
+
+// endLease deletes a lease. If its job is gone, it also releases the key.
+func (s *Scheduler) endLease(l *lease) {
+	s.leases.remove(l)
+	s.lanes.uncountLease(l.lane)
 	if l.gone {
-		s.releaseKey(&l.entry)
-		s.reportStopped(l)
+		s.index.releaseKey(&l.entry)
+		s.leases.reportStopped(l)
 	}
 }
 
-func (s *Scheduler) reportStopped(l *lease) {
-	if s.stopped != nil {
-		s.stopped(l.seq)
+func (lt *leaseTable) reportStopped(l *lease) {
+	if lt.onStopped != nil {
+		lt.onStopped(l.seq)
 	}
 }
 
 // ReportOrphans calls Env.Stopped for each lease whose job has left the stream. It precedes the deletion of the consumer.
 func (s *Scheduler) ReportOrphans() {
-	for l := s.oldest; l != nil; l = l.newer {
+	for l := s.leases.oldest; l != nil; l = l.newer {
 		if l.gone {
-			s.reportStopped(l)
+			s.leases.reportStopped(l)
 		}
 	}
 }
 
-// orphan records that the job of a lease has left the stream.
-func (s *Scheduler) orphan(l *lease) {
+// orphanLease records that the job of a lease has left the stream.
+func (ix *jobIndex) orphanLease(l *lease) {
 	if !l.gone {
 		l.gone = true
-		s.uncountRedelivered(&l.entry)
-		s.putLease(l)
+		ix.uncountRedelivered(&l.entry)
+		ix.leases.putRow(l)
 	}
 }
 
 // leaseOf advances the clock and returns the lease of a delivery, or nil if it has ended.
 func (s *Scheduler) leaseOf(seq, consumerSeq uint64, now int64) *lease {
-	s.advance(now)
-	if l := s.leases[seq]; l != nil && l.consumerSeq == consumerSeq {
+	s.index.advanceClock(now)
+	if l := s.leases.bySeq[seq]; l != nil && l.consumerSeq == consumerSeq {
 		return l
 	}
 	return nil
@@ -192,44 +220,44 @@ type Result struct {
 	Late bool
 }
 
-func (s *Scheduler) result(l *lease, outcome Outcome) Result {
-	return Result{Outcome: outcome, Deliveries: l.deliveries, Elapsed: time.Duration(s.clock - l.start)}
+func (lt *leaseTable) resultOf(l *lease, outcome Outcome) Result {
+	return Result{Outcome: outcome, Deliveries: l.deliveries, Elapsed: time.Duration(lt.policy.clock - l.start)}
 }
 
 // Ack finishes a job. The ack of any delivery counts, but only that of the current one ends the lease.
 func (s *Scheduler) Ack(seq, consumerSeq uint64, now int64) Result {
 	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
-		return s.finish(l)
+		return s.finishLease(l)
 	}
 	r := Result{Outcome: Finished, Late: true}
-	if l := s.leases[seq]; l != nil {
+	if l := s.leases.bySeq[seq]; l != nil {
 		if r.Deliveries = l.deliveries; l.gone {
 			r.Outcome, r.Late = Gone, false
 			return r
 		}
-		s.orphan(l)
+		s.index.orphanLease(l)
 	} else {
-		e, ok := s.jobRow(seq)
+		e, ok := s.rows.jobRow(seq)
 		if !ok || e.deliveries == 0 && !e.snoozed {
 			return Result{Outcome: Unknown}
 		}
 		r.Deliveries = e.deliveries
-		s.discard(&e)
+		s.index.discardEntry(&e)
 	}
-	s.finished, s.ackTime = seq, s.clock
+	s.leases.finished, s.leases.ackTime = seq, s.policy.clock
 	return r
 }
 
-func (s *Scheduler) finish(l *lease) Result {
+func (s *Scheduler) finishLease(l *lease) Result {
 	outcome := Gone
 	if !l.gone {
-		outcome, l.gone, s.finished = Finished, true, l.seq
-		s.uncountRedelivered(&l.entry)
+		outcome, l.gone, s.leases.finished = Finished, true, l.seq
+		s.index.uncountRedelivered(&l.entry)
 	}
-	s.ackTime = s.clock
-	l.holder.noteContact(s.clock)
+	s.leases.ackTime = s.policy.clock
+	l.holder.noteContact(s.policy.clock)
 	s.endLease(l)
-	return s.result(l, outcome)
+	return s.leases.resultOf(l, outcome)
 }
 
 // Backoff is the delay of a plain nak. The job then waits for a random time that grows with its deliveries.
@@ -241,36 +269,36 @@ func (s *Scheduler) Nak(seq, consumerSeq uint64, delay time.Duration, now int64)
 	if l == nil {
 		return Result{Outcome: LeaseLost}
 	}
-	if l.deadline() <= s.clock {
-		return s.fail(l, ReasonTimeout, "", delay)
+	if l.deadline() <= s.policy.clock {
+		return s.failAttempt(l, ReasonTimeout, "", delay)
 	}
-	return s.fail(l, ReasonNak, "", delay)
+	return s.failAttempt(l, ReasonNak, "", delay)
 }
 
-func (s *Scheduler) fail(l *lease, reason Reason, detail string, delay time.Duration) Result {
+func (s *Scheduler) failAttempt(l *lease, reason Reason, detail string, delay time.Duration) Result {
 	if !s.endAttempt(l) {
-		return s.result(l, Gone)
+		return s.leases.resultOf(l, Gone)
 	}
 	l.suspicion, l.backoff = suspicion{}, delay == Backoff
-	switch limit := s.maxAttempts(l.limits); {
+	switch limit := s.policy.maxAttempts(l.limits); {
 	case limit > 0 && l.deliveries >= uint64(limit):
-		s.kill(l.entry, reason, detail)
-		return s.result(l, Died)
+		s.index.killJob(l.entry, reason, detail)
+		return s.leases.resultOf(l, Died)
 	case l.backoff:
-		delay = s.backoff(&l.entry)
+		delay = s.policy.randomBackoff(&l.entry)
 	}
-	s.resumeAfter(l.entry, int64(max(delay, 0)))
-	s.offerKey(l.key)
-	return s.result(l, Retrying)
+	s.index.resumeAfter(l.entry, int64(max(delay, 0)))
+	s.index.offerKey(l.key)
+	return s.leases.resultOf(l, Retrying)
 }
 
-// backoff returns a random time from d/2 to d, where d doubles with each delivery up to RetryMax.
-func (s *Scheduler) backoff(e *entry) time.Duration {
-	base, d := s.retryRange(e.limits)
+// randomBackoff returns a random time from d/2 to d, where d doubles with each delivery up to RetryMax.
+func (p *policy) randomBackoff(e *entry) time.Duration {
+	base, d := p.retryRange(e.limits)
 	if doublings := max(e.deliveries, 1) - 1; base <= d>>doublings {
 		d = base << doublings
 	}
-	return d - time.Duration(s.random(int64(d/2)+1))
+	return d - time.Duration(p.random(int64(d/2)+1))
 }
 
 // Term ends a lease and gives up on its job, which dies if Config.DeadLetter is set and is finished otherwise.
@@ -279,13 +307,13 @@ func (s *Scheduler) Term(seq, consumerSeq uint64, detail string, now int64) Resu
 	switch {
 	case l == nil:
 		return Result{Outcome: LeaseLost}
-	case l.gone || !s.cfg.DeadLetter && !l.replaced:
-		return s.finish(l)
+	case l.gone || !s.policy.cfg.DeadLetter && !l.replaced:
+		return s.finishLease(l)
 	case !s.endAttempt(l):
-		return s.result(l, Gone)
+		return s.leases.resultOf(l, Gone)
 	}
-	s.kill(l.entry, ReasonTerm, detail)
-	return s.result(l, Died)
+	s.index.killJob(l.entry, ReasonTerm, detail)
+	return s.leases.resultOf(l, Died)
 }
 
 // Extend makes a lease end after d. If d is 0 it restarts ack_wait, unless that would shorten the lease. latestEnd
@@ -295,18 +323,18 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 	if l == nil {
 		return false
 	}
-	end := jsapi.After(s.clock, int64(d))
+	end := jsapi.After(s.policy.clock, int64(d))
 	if d == 0 {
-		end = max(l.end, jsapi.After(s.clock, int64(s.cfg.AckWait)))
+		end = max(l.end, jsapi.After(s.policy.clock, int64(s.policy.cfg.AckWait)))
 	}
-	end = min(end, s.latestEnd(l))
-	if l.holder.noteContact(s.clock); s.clock-l.start > s.roster.window {
-		l.holder.process.longJobAt = s.clock
+	end = min(end, s.policy.latestEnd(l))
+	if l.holder.noteContact(s.policy.clock); s.policy.clock-l.start > s.roster.window {
+		l.holder.process.longJobAt = s.policy.clock
 	}
-	if l.heard = s.clock; end != l.end || l.graces > 0 || !l.renewed {
+	if l.heard = s.policy.clock; end != l.end || l.graces > 0 || !l.renewed {
 		l.end, l.graces, l.renewed, l.company = end, 0, true, l.currentCompany()
-		s.expiries.fix(l.index)
-		s.putLease(l)
+		s.leases.expiries.fix(l.index)
+		s.leases.putRow(l)
 	}
 	return true
 }

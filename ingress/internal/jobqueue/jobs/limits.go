@@ -43,12 +43,12 @@ func parseRetry(value string) Retry {
 }
 
 // retryRange returns the longest wait of a job after its first failure, and after any.
-func (s *Scheduler) retryRange(l Limits) (base, longest time.Duration) {
+func (p *policy) retryRange(l Limits) (base, longest time.Duration) {
 	switch r := l.Retry; {
 	case !r.Set:
-		return s.cfg.RetryBase, s.cfg.RetryMax
+		return p.cfg.RetryBase, p.cfg.RetryMax
 	case r.Max < 0:
-		return r.Base, max(r.Base, s.cfg.RetryMax)
+		return r.Base, max(r.Base, p.cfg.RetryMax)
 	default:
 		return r.Base, r.Max
 	}
@@ -106,7 +106,7 @@ func (r Rules) checkLimits(h *headers) string {
 }
 
 // maxAttempts returns the number of deliveries at which a failure kills a job, or 0 for no limit.
-func (s *Scheduler) maxAttempts(l Limits) int { return cmp.Or(l.Attempts, max(s.cfg.MaxDeliver, 0)) }
+func (p *policy) maxAttempts(l Limits) int { return cmp.Or(l.Attempts, max(p.cfg.MaxDeliver, 0)) }
 
 // minStopTime is the least time that a worker which renews its lease gets to stop a job after its timeout. "holdfast work"
 // kills a process after 10 s.
@@ -114,15 +114,15 @@ const minStopTime = 15 * time.Second
 
 // latestEnd returns the time beyond which a lease cannot be extended. It outlasts the timeout, so that neither the retry
 // nor the next job of the key runs beside a job that is still stopping.
-func (s *Scheduler) latestEnd(l *lease) int64 {
-	return jsapi.After(l.deadline(), int64(max(s.cfg.AckWait, minStopTime)))
+func (p *policy) latestEnd(l *lease) int64 {
+	return jsapi.After(l.deadline(), int64(max(p.cfg.AckWait, minStopTime)))
 }
 
 // TimedOut reports whether a delivery holds a lease whose timeout has passed. The attempt has then failed, unless an ack
 // comes: the owner tells the worker to stop, and passes any other final reply to Nak.
 func (s *Scheduler) TimedOut(seq, consumerSeq uint64, now int64) bool {
 	l := s.leaseOf(seq, consumerSeq, now)
-	return l != nil && l.deadline() <= s.clock
+	return l != nil && l.deadline() <= s.policy.clock
 }
 
 // deadline returns when the attempt times out.

@@ -80,14 +80,14 @@ func (d *decoder) list(l *list) {
 
 func (l *list) clear() { l.count, l.head, l.gaps = 0, pos{}, nil }
 
-// insert adds a row at a position that is free.
-func (s *Scheduler) insert(l *list, p pos, value []byte) {
-	s.rows.Put(l.key(s.keyBuf[:0], p), value)
-	s.inserted(l, p)
+// insertInList adds a row at a position that is free.
+func (rs *rowStore) insertInList(l *list, p pos, value []byte, now int64) {
+	rs.put(l.key(rs.keyBuf[:0], p), value)
+	l.noteInserted(p, now)
 }
 
-// inserted counts a row that was added to a list.
-func (s *Scheduler) inserted(l *list, p pos) {
+// noteInserted counts a row that was added to the list.
+func (l *list) noteInserted(p pos, now int64) {
 	l.count++
 	switch {
 	case l.count == 1:
@@ -95,13 +95,13 @@ func (s *Scheduler) inserted(l *list, p pos) {
 	case p.before(l.head):
 		l.gaps = slices.Insert(l.gaps, 0, gap{p.next(), l.head})
 		l.head = p
-		l.pruneGaps(s.clock)
+		l.pruneGaps(now)
 	default:
 		for i, g := range l.gaps {
 			if !p.before(g.from) && p.before(g.to) {
 				l.gaps[i].from = p.next()
 				l.gaps = slices.Insert(l.gaps, i, gap{g.from, p})
-				l.pruneGaps(s.clock)
+				l.pruneGaps(now)
 				break
 			}
 		}
@@ -122,9 +122,9 @@ func (l *list) pruneGaps(now int64) {
 	l.gaps = slices.Delete(l.gaps, least, least+1)
 }
 
-// remove deletes a row that exists.
-func (s *Scheduler) remove(l *list, p pos) {
-	s.rows.Delete(l.key(s.keyBuf[:0], p))
+// removeFromList deletes a row that exists.
+func (rs *rowStore) removeFromList(l *list, p pos) {
+	rs.delete(l.key(rs.keyBuf[:0], p))
 	if p == l.head {
 		l.passed++
 	}
@@ -136,7 +136,7 @@ func (s *Scheduler) remove(l *list, p pos) {
 	if p != l.head {
 		return
 	}
-	head, ok := s.after(l, p)
+	head, ok := rs.nextInList(l, p)
 	if !ok {
 		l.clear()
 		return
@@ -145,12 +145,12 @@ func (s *Scheduler) remove(l *list, p pos) {
 	l.gaps = slices.DeleteFunc(l.gaps, func(g gap) bool { return g.from.before(head) })
 }
 
-// after returns the position that follows p. There must be one.
-func (s *Scheduler) after(l *list, p pos) (pos, bool) {
+// nextInList returns the position that follows p. There must be one.
+func (rs *rowStore) nextInList(l *list, p pos) (pos, bool) {
 	from := p.next()
 	for _, g := range l.gaps {
 		if from.before(g.from) {
-			if found, ok := s.seek(l, from, g.from); ok {
+			if found, ok := rs.seekInList(l, from, g.from); ok {
 				return found, true
 			}
 		}
@@ -158,15 +158,15 @@ func (s *Scheduler) after(l *list, p pos) (pos, bool) {
 			from = g.to
 		}
 	}
-	found, ok := s.seek(l, from, pos{math.MaxInt64, math.MaxUint64})
+	found, ok := rs.seekInList(l, from, pos{math.MaxInt64, math.MaxUint64})
 	if !ok {
-		s.corrupt("list")
+		rs.reportCorrupt("list")
 	}
 	return found, ok
 }
 
-func (s *Scheduler) seek(l *list, from, to pos) (pos, bool) {
-	key, _, ok := s.rows.Seek(l.key(s.keyBuf[:0], from), l.key(s.endBuf[:0], to))
+func (rs *rowStore) seekInList(l *list, from, to pos) (pos, bool) {
+	key, _, ok := rs.seek(l.key(rs.keyBuf[:0], from), l.key(rs.endBuf[:0], to))
 	if !ok || len(key) != len(l.prefix)+posLen {
 		return pos{}, false
 	}
@@ -174,4 +174,6 @@ func (s *Scheduler) seek(l *list, from, to pos) (pos, bool) {
 	return pos{int64(binary.BigEndian.Uint64(key)), binary.BigEndian.Uint64(key[8:])}, true
 }
 
-func (s *Scheduler) get(l *list, p pos) ([]byte, bool) { return s.rows.Get(l.key(s.keyBuf[:0], p)) }
+func (rs *rowStore) getFromList(l *list, p pos) ([]byte, bool) {
+	return rs.get(l.key(rs.keyBuf[:0], p))
+}

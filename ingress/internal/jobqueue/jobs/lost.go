@@ -131,31 +131,33 @@ func workerPhrase(name string) string {
 }
 
 // tracksWorkers reports whether the rows may hold workers and suspicions.
-func (s *Scheduler) tracksWorkers() bool { return s.roster.pulls != nil && s.owner.Level12() }
+func (lt *leaseTable) tracksWorkers() bool {
+	return lt.roster.pulls != nil && lt.policy.owner.Level12()
+}
 
 // Pulled notes the arrival of a worker's pull.
 func (s *Scheduler) Pulled(worker uint64, now int64) {
 	if h := s.roster.holders[worker]; h != nil {
-		h.noteContact(max(now, s.clock))
+		h.noteContact(max(now, s.policy.clock))
 	}
 }
 
-// expire ends a lease that was not renewed in time, and reports whether its job has died.
-func (s *Scheduler) expire(l *lease, reason Reason) (died bool) {
-	lost, name := s.roster.lossOf(l, s.maxAttempts(l.limits), s.clock), l.holder.name
+// expireLease ends a lease that was not renewed in time, and reports whether its job has died.
+func (s *Scheduler) expireLease(l *lease, reason Reason) (died bool) {
+	lost, name := s.roster.lossOf(l, s.policy.maxAttempts(l.limits), s.policy.clock), l.holder.name
 	if name == "" && l.worker != nil {
-		name = s.owner.WorkerName(l.worker)
+		name = s.policy.owner.WorkerName(l.worker)
 	}
-	text, overran := lost.describe(name), l.overran(s.cfg.AckWait)
+	text, overran := lost.describe(name), l.overran(s.policy.cfg.AckWait)
 	if overran && text != "" {
 		text = "the job timed out, and " + workerPhrase(name) + " did not stop it"
 	}
-	if s.expired != nil && !l.gone {
-		s.expired(l.seq, reason, text)
+	if s.onExpired != nil && !l.gone {
+		s.onExpired(l.seq, reason, text)
 	}
 	last := lost.limit > 0 && lost.attempt >= lost.limit
-	if overran || !s.tracksWorkers() || last && lost.usesAttempt() {
-		return s.fail(l, reason, text, Backoff).Outcome == Died
+	if overran || !s.leases.tracksWorkers() || last && lost.usesAttempt() {
+		return s.failAttempt(l, reason, text, Backoff).Outcome == Died
 	}
 	if s.endAttempt(l) {
 		s.retrySuspect(l, lost)
@@ -165,17 +167,17 @@ func (s *Scheduler) expire(l *lease, reason Reason) (died bool) {
 
 func (s *Scheduler) retrySuspect(l *lease, lost loss) {
 	e := l.entry
-	due := jsapi.After(s.clock, int64(s.backoff(&e)))
+	due := jsapi.After(s.policy.clock, int64(s.policy.randomBackoff(&e)))
 	if e.suspicion, e.backoff = lost.next(), true; !lost.usesAttempt() {
-		s.refundAttempt(&e)
+		s.index.refundAttempt(&e)
 	}
-	if s.roster.needsTrial(lost, s.clock) {
+	if s.roster.needsTrial(lost, s.policy.clock) {
 		if due = s.roster.offerTrial(e.seq, due); lost.named {
-			s.roster.pulls.Expire(l.holder.id, s.clock) // a frozen worker would look idle
+			s.roster.pulls.Expire(l.holder.id, s.policy.clock) // a frozen worker would look idle
 		}
 	}
-	s.resume(e, due)
-	s.offerKey(e.key)
+	s.index.resume(e, due)
+	s.index.offerKey(e.key)
 }
 
 // offerTrial returns when a suspect that may start alone from a time on is due in its lane.
@@ -200,18 +202,18 @@ func (r *roster) useOffer(e *entry, now int64) bool {
 
 // dueTrial returns the suspect whose trial is next, if its time has come. It drops the trials that are over, or whose
 // jobs have moved. The status is Found, Empty or Unfinished.
-func (s *Scheduler) dueTrial() (entry, Status) {
+func (r *roster) dueTrial(rows *rowStore, now int64) (entry, Status) {
 	for range MaxStep {
-		t := s.roster.trials.first()
-		if t == nil || t.from > s.clock {
+		t := r.trials.first()
+		if t == nil || t.from > now {
 			return entry{}, Empty
 		}
-		if t.until > s.clock {
-			if e, ok := s.jobRow(t.seq); ok && e.at == t.until && e.suspect() && !e.parked {
+		if t.until > now {
+			if e, ok := rows.jobRow(t.seq); ok && e.at == t.until && e.suspect() && !e.parked {
 				return e, Found
 			}
 		}
-		s.roster.trials.remove(0)
+		r.trials.remove(0)
 	}
 	return entry{}, Unfinished
 }
@@ -221,16 +223,16 @@ func (s *Scheduler) dueTrial() (entry, Status) {
 func (s *Scheduler) chooseWorker(e *entry, draining *workerProcess) Status {
 	r := &s.roster
 	// The suspects of several groups would all start when a worker returns, before any report can enforce their shares.
-	yields := e.share != 0 && r.processes.others.exist() && s.random(2) == 0
+	yields := e.share != 0 && r.processes.others.exist() && s.policy.random(2) == 0
 	switch {
-	case !e.suspect() && draining == nil && !r.processes.restricted(s.clock),
-		!yields && r.choose(r.pulls, e.suspicion, draining, s.clock):
+	case !e.suspect() && draining == nil && !r.processes.restricted(s.policy.clock),
+		!yields && r.choose(r.pulls, e.suspicion, draining, s.policy.clock):
 		return Found
-	case !e.suspect() || !r.choose(r.pulls, suspicion{}, draining, s.clock):
+	case !e.suspect() || !r.choose(r.pulls, suspicion{}, draining, s.policy.clock):
 		return Withheld
 	}
-	s.dequeue(e)
-	s.resume(*e, s.clock+int64(WithheldPause)+s.random(r.window/2+1))
+	s.lanes.removeEntry(e)
+	s.index.resume(*e, s.policy.clock+int64(WithheldPause)+s.policy.random(r.window/2+1))
 	return Unfinished
 }
 
@@ -244,17 +246,17 @@ func (s *Scheduler) lostByElection(l *lease) bool {
 		return false
 	case h.lastHeard-h.firstHeard >= s.roster.window/2:
 		if e := l.entry; s.endAttempt(l) {
-			s.refundAttempt(&e)
-			s.resume(e, s.clock)
-			s.offerKey(e.key)
+			s.index.refundAttempt(&e)
+			s.index.resume(e, s.policy.clock)
+			s.index.offerKey(e.key)
 		}
 	case l.probes == maxProbes:
 		return false
 	default:
-		s.roster.pulls.Expire(h.id, s.clock)
-		l.probes, l.end = l.probes+1, jsapi.After(s.clock, int64(probePause))
-		s.expiries.fix(l.index)
-		s.putLease(l)
+		s.roster.pulls.Expire(h.id, s.policy.clock)
+		l.probes, l.end = l.probes+1, jsapi.After(s.policy.clock, int64(probePause))
+		s.leases.expiries.fix(l.index)
+		s.leases.putRow(l)
 	}
 	return true
 }

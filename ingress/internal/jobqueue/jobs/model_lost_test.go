@@ -135,7 +135,7 @@ func (r *trial) checkPlacement(seqs []uint64, want, got Status) (allowed []uint6
 	}
 	for _, seq := range seqs {
 		j := r.m.job(seq)
-		if e, _ := r.jobRow(seq); r.m.admits(worker, j) {
+		if e, _ := r.Scheduler.rows.jobRow(seq); r.m.admits(worker, j) {
 			allowed = append(allowed, seq)
 		} else if got == Unfinished && e.at > r.now {
 			j.at, held = e.at, true

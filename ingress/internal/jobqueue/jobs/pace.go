@@ -24,130 +24,145 @@ type sweep struct {
 	from []byte // the next key, or nil between two passes
 }
 
-func (s *Scheduler) tenantInterval() int64 { return s.cfg.tenantRate().interval }
+func (p *policy) tenantInterval() int64 { return p.cfg.tenantRate().interval }
 
 // paceOf returns the zero pace if the tenant has none. Without a tenant rate it reads no row.
-func (s *Scheduler) paceOf(tenant Name) pace {
-	if s.cfg.TenantRateCount <= 0 {
+func (rl *rateLimiter) paceOf(tenant Name) pace {
+	if rl.policy.cfg.TenantRateCount <= 0 {
 		return pace{}
 	}
-	value, ok := s.rows.Get(s.nameKey(kindPace, tenant))
+	value, ok := rl.rows.get(rl.rows.nameKey(kindPace, tenant))
 	if !ok {
 		return pace{}
 	}
-	return s.decodePace(value)
+	return rl.decodePace(value)
 }
 
-func (s *Scheduler) decodePace(value []byte) pace {
+func (rl *rateLimiter) decodePace(value []byte) pace {
 	d := decoder{rest: value}
 	p := pace{d.time(), d.time()}
-	s.decoded(&d, "pace")
+	rl.rows.checkDecoded(&d, "pace")
 	return p
 }
 
-func (s *Scheduler) putPace(tenant Name, p pace) {
-	s.rows.Put(s.nameKey(kindPace, tenant), appendUints(s.valueBuf[:0], uint64(p.next), uint64(p.interval)))
-	s.dirty, s.sweep.at = true, min(s.sweep.at, s.nextSweep())
+func (rl *rateLimiter) putPace(tenant Name, p pace) {
+	rl.rows.put(rl.rows.nameKey(kindPace, tenant), appendUints(rl.rows.valueBuf[:0], uint64(p.next), uint64(p.interval)))
+	rl.rows.dirty, rl.sweep.at = true, min(rl.sweep.at, rl.nextSweep())
 }
 
 // tenantAllowedAt returns the earliest time of a tenant's next delivery.
-func (s *Scheduler) tenantAllowedAt(tenant Name) int64 {
-	if s.cfg.TenantRateCount <= 0 {
+func (rl *rateLimiter) tenantAllowedAt(tenant Name) int64 {
+	if rl.policy.cfg.TenantRateCount <= 0 {
 		return 0
 	}
-	return max(s.paceOf(tenant).next, s.windows[tenant].allowedAt(s.cfg.tenantRate(), s.clock))
+	return max(rl.paceOf(tenant).next, rl.tenantWindows[tenant].allowedAt(rl.policy.cfg.tenantRate(), rl.policy.clock))
 }
 
-// throttled reports whether the tenant rate holds back a lane.
-func (s *Scheduler) throttled(l *lane) bool { return s.tenantAllowedAt(l.id.tenant) > s.clock }
+// rateLimited reports whether the tenant rate holds back a lane.
+func (ls *laneSet) rateLimited(l *lane) bool {
+	return ls.rates.tenantAllowedAt(l.id.tenant) > ls.policy.clock
+}
 
 // chargeTenant counts a delivery against the rate of its tenant. Only the lane that delivered is placed again. The
 // tenant's other lanes move when their turn comes.
-func (s *Scheduler) chargeTenant(tenant Name) {
-	r := s.cfg.tenantRate()
+func (rl *rateLimiter) chargeTenant(tenant Name, consumerSeq uint64) {
+	r := rl.policy.cfg.tenantRate()
 	if r.count == 0 {
 		return
 	}
-	slot := max(r.slot(s.paceOf(tenant).next, s.clock), s.resumeAt)
-	s.putPace(tenant, pace{slot + r.interval, r.interval})
-	if s.windows[tenant] == nil {
-		s.windows[tenant] = new(window)
+	slot := max(r.slot(rl.paceOf(tenant).next, rl.policy.clock), rl.resumeAt)
+	rl.putPace(tenant, pace{slot + r.interval, r.interval})
+	if rl.tenantWindows[tenant] == nil {
+		rl.tenantWindows[tenant] = new(window)
 	}
-	s.count(s.windows[tenant], r, slot, tenant)
+	rl.addToWindow(rl.tenantWindows[tenant], r, slot, tenant, consumerSeq)
 }
 
-// refundTenant reverses chargeTenant for a delivery whose slot is still the last one.
-func (s *Scheduler) refundTenant(l *lease) {
-	if p := s.paceOf(l.lane.tenant); p.next == l.start+p.interval {
-		s.putPace(l.lane.tenant, pace{l.start, p.interval})
-		s.windows[l.lane.tenant].uncountLast()
-		s.wakeLanes(l.lane.tenant)
+// refundTenant reverses chargeTenant for a delivery whose slot is still the last one, and reports whether it did.
+func (rl *rateLimiter) refundTenant(l *lease) bool {
+	p := rl.paceOf(l.lane.tenant)
+	if p.next != l.start+p.interval {
+		return false
 	}
+	rl.putPace(l.lane.tenant, pace{l.start, p.interval})
+	rl.tenantWindows[l.lane.tenant].uncountLast()
+	return true
 }
 
-// wakeLanes places the lanes of a tenant whose turns are in the future again, after its pace has changed.
-func (s *Scheduler) wakeLanes(tenant Name) {
+// wakeTenant places the lanes of a tenant whose turns are in the future again, after its pace has changed.
+func (ls *laneSet) wakeTenant(tenant Name) {
 	for class := range uint8(classes) {
-		if l := s.lane(laneOf(tenant, class)); l.turn.at > s.clock {
-			s.place(l)
+		if l := ls.open(laneOf(tenant, class)); l.turn.at > ls.policy.clock {
+			ls.updateTurn(l)
 		}
 	}
 }
 
 // nextSweep is late enough that a pass meets each row about twice for each time that it was written.
-func (s *Scheduler) nextSweep() int64 {
-	return jsapi.After(s.clock, max(s.tenantInterval(), minSweepPause))
+func (rl *rateLimiter) nextSweep() int64 {
+	return jsapi.After(rl.policy.clock, max(rl.policy.tenantInterval(), minSweepPause))
 }
 
 // restartSweep makes a pass due at once, if there are pace rows.
-func (s *Scheduler) restartSweep() {
-	if s.sweep.at != Never {
-		s.sweep = sweep{at: 1}
+func (rl *rateLimiter) restartSweep() {
+	if rl.sweep.at != Never {
+		rl.sweep = sweep{at: 1}
 	}
 }
 
-func (s *Scheduler) loadSweep() {
-	if _, _, ok := s.rows.Seek([]byte{kindPace}, []byte{kindPace + 1}); ok {
-		s.sweep.at = 1
+func (rl *rateLimiter) loadSweep() {
+	if _, _, ok := rl.rows.seek([]byte{kindPace}, []byte{kindPace + 1}); ok {
+		rl.sweep.at = 1
 	}
 }
 
 // sweepPaces visits the next MaxStep pace rows, if a pass is due.
-func (s *Scheduler) sweepPaces() {
-	if s.sweep.at > s.clock {
+func (ls *laneSet) sweepPaces() {
+	if ls.rates.sweep.at > ls.policy.clock {
 		return
 	}
-	if s.sweep.from == nil {
-		s.sweep.from = []byte{kindPace}
-	}
 	for range MaxStep {
-		key, value, ok := s.rows.Seek(s.sweep.from, []byte{kindPace + 1})
-		if !ok || len(key) != 1+len(Name{}) {
-			s.sweep = sweep{at: Never}
-			if s.loadSweep(); s.sweep.at != Never {
-				s.sweep.at = s.nextSweep()
-			}
+		name, p, ok := ls.rates.nextInSweep()
+		if !ok {
 			return
 		}
-		s.sweep.from = append(append(s.sweep.from[:0], key...), 0)
-		s.revisePace(Name(key[1:]), s.decodePace(value))
+		if ls.rates.revisePace(name, p, ls.tenants[name]) {
+			ls.wakeTenant(name)
+		}
 	}
 }
 
-// revisePace deletes the row of an idle tenant, and converts one from an earlier setting.
-func (s *Scheduler) revisePace(tenant Name, p pace) {
-	held := p.next > s.clock || !s.windows[tenant].expire(s.clock)
-	switch interval := s.tenantInterval(); {
-	case interval == 0 || !held && p.next+rateBurst <= s.clock && s.tenants[tenant] == nil:
-		delete(s.windows, tenant)
-		s.rows.Delete(s.nameKey(kindPace, tenant))
-		s.dirty = true
+// nextInSweep returns the next pace row of the pass. After the last row, it schedules the next pass and returns false.
+func (rl *rateLimiter) nextInSweep() (tenant Name, p pace, ok bool) {
+	if rl.sweep.from == nil {
+		rl.sweep.from = []byte{kindPace}
+	}
+	key, value, ok := rl.rows.seek(rl.sweep.from, []byte{kindPace + 1})
+	if !ok || len(key) != 1+len(Name{}) {
+		rl.sweep = sweep{at: Never}
+		rl.loadSweep()
+		if rl.sweep.at != Never {
+			rl.sweep.at = rl.nextSweep()
+		}
+		return Name{}, pace{}, false
+	}
+	rl.sweep.from = append(append(rl.sweep.from[:0], key...), 0)
+	return Name(key[1:]), rl.decodePace(value), true
+}
+
+// revisePace deletes the row of an idle tenant, or converts a row that was written under another tenant rate. busy is nil
+// if the tenant holds no lease. It reports whether the tenant's lanes may now deliver at another time.
+func (rl *rateLimiter) revisePace(name Name, p pace, busy *tenant) (changed bool) {
+	held := p.next > rl.policy.clock || !rl.tenantWindows[name].expire(rl.policy.clock)
+	switch interval := rl.policy.tenantInterval(); {
+	case interval == 0 || !held && p.next+rateBurst <= rl.policy.clock && busy == nil:
+		delete(rl.tenantWindows, name)
+		rl.rows.delete(rl.rows.nameKey(kindPace, name))
+		rl.rows.dirty = true
 	case interval != p.interval:
-		s.putPace(tenant, pace{max(p.next-p.interval, 0) + interval, interval})
+		rl.putPace(name, pace{max(p.next-p.interval, 0) + interval, interval})
 	default:
-		return
+		return false
 	}
-	if held {
-		s.wakeLanes(tenant)
-	}
+	return held
 }

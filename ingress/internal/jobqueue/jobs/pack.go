@@ -44,36 +44,37 @@ func packedAt(number uint64, pack []byte) pos {
 	return pos{int64(binary.BigEndian.Uint64(pack[1:])), number*packSpan + uint64(pack[0])}
 }
 
-func (s *Scheduler) validPack(pack []byte) bool {
+func (rs *rowStore) validPack(pack []byte) bool {
 	if len(pack) == 0 || len(pack)%packedLen != 0 {
-		s.corrupt("pack")
+		rs.reportCorrupt("pack")
 		return false
 	}
 	return true
 }
 
-// pack adds a job to the end of a packed list, and reports whether it belongs there.
-func (s *Scheduler) pack(l *packedList, e *entry) bool {
-	if e.resumed || e.delayed || l.count > 0 && e.seq <= l.last || !s.owner.Level11() {
-		return false
-	}
-	key, pack := l.key(s.keyBuf[:0], e.seq), s.packBuf[:0]
+// accepts reports whether a job belongs at the end of the list.
+func (l *packedList) accepts(e *entry) bool {
+	return !e.resumed && !e.delayed && (l.count == 0 || e.seq > l.last)
+}
+
+// addToPack adds a job to the end of a packed list that accepts it. It needs feature level 11.
+func (rs *rowStore) addToPack(l *packedList, e *entry) {
+	key, pack := l.key(rs.keyBuf[:0], e.seq), rs.packBuf[:0]
 	if l.count == 0 {
 		l.head = e.pos()
 	} else if l.last/packSpan == e.seq/packSpan {
-		earlier, _ := s.rows.Get(key)
+		earlier, _ := rs.get(key)
 		pack = append(pack, earlier...)
 	}
-	s.packBuf = binary.BigEndian.AppendUint64(append(pack, byte(e.seq%packSpan)), uint64(e.at))
-	s.rows.Put(key, s.packBuf)
+	rs.packBuf = binary.BigEndian.AppendUint64(append(pack, byte(e.seq%packSpan)), uint64(e.at))
+	rs.put(key, rs.packBuf)
 	l.count, l.last = l.count+1, e.seq
-	return true
 }
 
 // findPacked returns the pack that has a job, and the job's offset in it. The pack is nil if there is none.
-func (s *Scheduler) findPacked(l *packedList, seq uint64) (pack []byte, offset int) {
-	pack, ok := s.rows.Get(l.key(s.keyBuf[:0], seq))
-	if ok && s.validPack(pack) {
+func (rs *rowStore) findPacked(l *packedList, seq uint64) (pack []byte, offset int) {
+	pack, ok := rs.get(l.key(rs.keyBuf[:0], seq))
+	if ok && rs.validPack(pack) {
 		for ; offset < len(pack); offset += packedLen {
 			if pack[offset] == byte(seq%packSpan) {
 				return pack, offset
@@ -83,43 +84,43 @@ func (s *Scheduler) findPacked(l *packedList, seq uint64) (pack []byte, offset i
 	return nil, 0
 }
 
-// unpack removes a job from a packed list, and reports whether it was there.
-func (s *Scheduler) unpack(l *packedList, e *entry) bool {
+// removeFromPack removes a job from a packed list, and reports whether it was there.
+func (rs *rowStore) removeFromPack(l *packedList, e *entry) bool {
 	if e.resumed || e.delayed || l.count == 0 || e.seq < l.head.id || e.seq > l.last {
 		return false
 	}
 	if l.count == 1 && e.seq == l.head.id { // the usual case while workers keep up, and it needs no read
-		s.rows.Delete(l.key(s.keyBuf[:0], e.seq))
+		rs.delete(l.key(rs.keyBuf[:0], e.seq))
 		l.clear()
 		return true
 	}
-	pack, offset := s.findPacked(l, e.seq)
+	pack, offset := rs.findPacked(l, e.seq)
 	if pack == nil {
 		if e.seq == l.head.id {
-			s.corrupt("pack")
+			rs.reportCorrupt("pack")
 		}
 		return false
 	}
-	s.packBuf = append(append(s.packBuf[:0], pack[:offset]...), pack[offset+packedLen:]...)
-	if key := l.key(s.keyBuf[:0], e.seq); len(s.packBuf) > 0 {
-		s.rows.Put(key, s.packBuf)
+	rs.packBuf = append(append(rs.packBuf[:0], pack[:offset]...), pack[offset+packedLen:]...)
+	if key := l.key(rs.keyBuf[:0], e.seq); len(rs.packBuf) > 0 {
+		rs.put(key, rs.packBuf)
 	} else {
-		s.rows.Delete(key)
+		rs.delete(key)
 	}
 	switch l.count--; {
 	case e.seq != l.head.id:
-	case len(s.packBuf) > 0:
-		l.head = packedAt(e.seq/packSpan, s.packBuf)
+	case len(rs.packBuf) > 0:
+		l.head = packedAt(e.seq/packSpan, rs.packBuf)
 	default:
-		s.seekPack(l, e.seq+packSpan)
+		rs.seekPack(l, e.seq+packSpan)
 	}
 	return true
 }
 
 // seekPack moves the head to the first pack from that of a sequence on. There must be one.
-func (s *Scheduler) seekPack(l *packedList, from uint64) {
-	key, pack, _ := s.rows.Seek(l.key(s.keyBuf[:0], from), l.key(s.endBuf[:0], math.MaxUint64))
-	if s.validPack(pack) {
+func (rs *rowStore) seekPack(l *packedList, from uint64) {
+	key, pack, _ := rs.seek(l.key(rs.keyBuf[:0], from), l.key(rs.endBuf[:0], math.MaxUint64))
+	if rs.validPack(pack) {
 		l.head = packedAt(lastNumber(key), pack)
 	} else {
 		l.clear()

@@ -13,9 +13,9 @@ func PeekInfo(rows writeback.Reader) (Info, error) {
 	if err != nil || value == nil {
 		return Info{}, err
 	}
-	var s state
+	var s Scheduler // only its counts are used
 	d := decoder{rest: value}
-	leases, floor := s.decode(&d)
+	leases, floor := s.decodeState(&d)
 	if d.bad {
 		return Info{}, fmt.Errorf("%w: state row", ErrCorrupt)
 	}

@@ -4,70 +4,70 @@ package jobs
 // earlier job of it, or may still find one in its backlog.
 func (s *Scheduler) Holds(key Name, seq uint64) bool {
 	switch {
-	case s.heldKeys[key] != nil, s.backlog != 0 && s.backlog < seq:
+	case s.leases.byKey[key] != nil, s.backlog.next != 0 && s.backlog.next < seq:
 		return true
-	case s.entries+s.blocked == 0:
+	case s.lanes.entries+s.keys.blocked == 0:
 		return false
 	}
-	row, held := s.keyRow(key)
+	row, held := s.keys.keyRow(key)
 	return held && row.owner < seq
 }
 
 // Unpark puts the parked job of a key back into its lane, unless another consumer still holds the key. It reports
 // whether it did.
 func (s *Scheduler) Unpark(key Name, now int64) bool {
-	if s.blocked == 0 {
+	if s.keys.blocked == 0 {
 		return false
 	}
-	row, held := s.keyRow(key)
+	row, held := s.keys.keyRow(key)
 	if !held {
 		return false
 	}
-	e, ok := s.jobRow(row.owner)
-	s.advance(now)
-	return ok && s.unpark(e)
+	e, ok := s.rows.jobRow(row.owner)
+	s.index.advanceClock(now)
+	return ok && s.index.unpark(e)
 }
 
-func (s *Scheduler) unpark(e entry) bool {
-	if !e.parked || s.heldElsewhere(&e) {
+func (ix *jobIndex) unpark(e entry) bool {
+	if !e.parked || ix.keys.heldElsewhere(&e) {
 		return false
 	}
 	e.parked = false
-	s.blocked--
-	s.resume(e, e.at)
+	ix.keys.blocked--
+	ix.resume(e, e.at)
 	return true
 }
 
 // Park takes the job that Peek has just returned out of its lane if another consumer holds its key, and reports whether
 // it did. That happens if the other consumer is newer, or the job was indexed before feature level 6.
 func (s *Scheduler) Park(job *Job) bool {
-	if e := newEntry(job); !s.heldElsewhere(&e) {
+	if e := newEntry(job); !s.keys.heldElsewhere(&e) {
 		return false
 	}
-	e, ok := s.peeked(job)
+	e, ok := s.index.peekedEntry(job)
 	if ok {
-		s.roster.useOffer(&e, s.clock)
-		s.place(s.dequeue(&e))
-		s.park(e)
+		s.roster.useOffer(&e, s.policy.clock)
+		s.lanes.updateTurn(s.lanes.removeEntry(&e))
+		s.keys.park(e)
 	}
 	return ok
 }
 
-func (s *Scheduler) heldElsewhere(e *entry) bool {
-	return e.key != (Name{}) && s.owner.KeyHeld(e.key, e.seq) && s.owner.Level6()
+func (kt *keyTable) heldElsewhere(e *entry) bool {
+	return e.key != (Name{}) && kt.policy.owner.KeyHeld(e.key, e.seq) && kt.policy.owner.Level6()
 }
 
 // park blocks the owner of a key until no other consumer holds that key.
-func (s *Scheduler) park(e entry) {
-	e.parked, s.dirty = true, true
-	s.blocked++
-	s.putJobRow(&e)
+func (kt *keyTable) park(e entry) {
+	e.parked, kt.rows.dirty = true, true
+	kt.blocked++
+	kt.rows.putJobRow(&e)
 }
 
 // offerKey follows the end of a lease whose job waits again. Any consumer may have an earlier job of its key.
-func (s *Scheduler) offerKey(key Name) {
+func (ix *jobIndex) offerKey(key Name) {
 	if key != (Name{}) {
-		s.yieldKey(key)
-		s.owner.KeyReleased(key)
+		ix.yieldKey(key)
+		ix.policy.owner.KeyReleased(key)
 	}
 }

@@ -20,35 +20,35 @@ func (w wait) due(t *timeline.Timeline) int64 {
 }
 
 // waitUntil returns the wait that begins now and ends at due.
-func (s *Scheduler) waitUntil(due int64) wait {
-	if due >= Waiting || s.level13 == nil || !s.level13() {
+func (p *policy) waitUntil(due int64) wait {
+	if due >= Waiting || p.level13 == nil || !p.level13() {
 		return wait{}
 	}
-	return wait{since: s.clock, until: max(due, s.clock)}
+	return wait{since: p.clock, until: max(due, p.clock)}
 }
 
 // resumeAfter is resume for a wait that begins now.
-func (s *Scheduler) resumeAfter(e entry, delay int64) {
-	due := jsapi.After(s.clock, delay)
-	e.wait = s.waitUntil(due)
-	s.resume(e, due)
+func (ix *jobIndex) resumeAfter(e entry, delay int64) {
+	due := jsapi.After(ix.policy.clock, delay)
+	e.wait = ix.policy.waitUntil(due)
+	ix.resume(e, due)
 }
 
 // endWait precedes a delivery. A workflow may run before its corrected time, which must then not delay its retry.
-func (s *Scheduler) endWait(e *entry) {
-	if e.wait != (wait{}) && e.wait.due(s.timeline) > s.clock {
-		e.wait = s.waitUntil(s.clock)
+func (p *policy) endWait(e *entry) {
+	if e.wait != (wait{}) && e.wait.due(p.timeline) > p.clock {
+		e.wait = p.waitUntil(p.clock)
 	}
 }
 
 // MoveTo is Move for a wall time.
 func (s *Scheduler) MoveTo(job *Job, at, now int64) bool {
-	s.advance(now)
-	w := s.waitUntil(at)
+	s.index.advanceClock(now)
+	w := s.policy.waitUntil(at)
 	if w != (wait{}) {
 		w = wait{until: max(at, 1)}
 	}
-	return s.move(job, jsapi.After(at, s.timeline.Ahead()), w)
+	return s.index.moveJob(job, jsapi.After(at, s.policy.timeline.Ahead()), w)
 }
 
 // CorrectedDue returns when a job may run by its message alone.
@@ -68,11 +68,11 @@ func (j *Job) CorrectedDue(t *timeline.Timeline) int64 {
 }
 
 // correctedDue returns when an entry may run. That is after its time if the clock has been corrected since that was set.
-func (s *Scheduler) correctedDue(job *Job, e *entry) int64 {
-	if s.readTimeline == nil {
+func (p *policy) correctedDue(job *Job, e *entry) int64 {
+	if p.readTimeline == nil {
 		return e.at
 	}
-	switch t := s.readTimeline(); {
+	switch t := p.readTimeline(); {
 	case e.at >= Waiting || !t.Affects(job.Time):
 	case e.wait != wait{}:
 		return max(e.at, min(e.wait.due(t), Waiting-1))
@@ -85,32 +85,30 @@ func (s *Scheduler) correctedDue(job *Job, e *entry) int64 {
 // Postpone moves a job in a lane to its corrected time, if that is in the future. It returns the old and the new time, and
 // false if the job stays. The owner calls it for the result of Peek, before Take.
 func (s *Scheduler) Postpone(job *Job, now int64) (from, to int64, moved bool) {
-	s.advance(now)
-	e, where := s.locate(job)
-	from, to = e.at, s.correctedDue(job, &e)
-	if where != inLane || to <= max(from, s.clock) {
+	s.index.advanceClock(now)
+	e, where := s.index.locate(job)
+	from, to = e.at, s.policy.correctedDue(job, &e)
+	if where != inLane || to <= max(from, s.policy.clock) {
 		return from, from, false
 	}
-	s.dequeue(&e)
-	s.resume(e, to)
+	s.lanes.removeEntry(&e)
+	s.index.resume(e, to)
 	return from, to, true
 }
 
 // followTimeline prolongs the leases that a jump of the clock would shorten.
-func (s *Scheduler) followTimeline(t *timeline.Timeline) {
-	s.timeline = t
-	s.clock = max(s.clock, t.LastGap().To)
-	for l := s.oldest; l != nil; l = l.newer {
+func (lt *leaseTable) followTimeline(t *timeline.Timeline) {
+	for l := lt.oldest; l != nil; l = l.newer {
 		skipped := t.Skipped(l.start)
 		if skipped <= l.skipped {
 			continue
 		}
 		renewed := l.heard
 		if renewed == 0 {
-			renewed = max(l.start, l.end-int64(s.cfg.AckWait))
+			renewed = max(l.start, l.end-int64(lt.policy.cfg.AckWait))
 		}
 		l.end = jsapi.After(l.end, min(skipped-l.skipped, t.Skipped(renewed)))
 		l.skipped = skipped
-		s.expiries.fix(l.index)
+		lt.expiries.fix(l.index)
 	}
 }

@@ -292,7 +292,7 @@ func (r *trial) reply() {
 		r.t.Fatalf("reply to %+v has outcome %d, want %d", d, got.Outcome, want)
 	}
 	if r.removeReplaced(); want == Finished {
-		r.finished *= r.rng.Uint64N(2) // as if the owner had handled another ack before the removal
+		r.leases.finished *= r.rng.Uint64N(2) // as if the owner had handled another ack before the removal
 		r.cancel(d.Seq)
 		r.m.remove(d.Seq, r.now)
 	}
@@ -441,7 +441,7 @@ func (r *trial) rebuild() {
 		r.jobs[j.Seq] = &j.Job
 	}
 	r.reload()
-	r.m.resumeAt = r.resumeAt
+	r.m.resumeAt = r.rates.resumeAt
 	r.expire(0)
 }
 

@@ -101,32 +101,48 @@ type unsent struct {
 	tenant              Name // of a window in Scheduler.windows
 }
 
-// count enters the delivery that Take is making into a window.
-func (s *Scheduler) count(w *window, r rate, slot int64, tenant Name) {
-	w.expire(s.clock)
+// rateLimiter enforces the consumer's rate (this file) and the rate per tenant (pace.go).
+type rateLimiter struct {
+	policy *policy
+	rows   *rowStore
+
+	lastSlot      int64            // the slot of the last delivery under the consumer's rate
+	window        window           // for the consumer's rate
+	tenantWindows map[Name]*window // for the tenants with a delivery that is unsent or was sent late
+	unsent        []unsent         // in the order of their consumer sequences
+	resumeAt      int64            // no delivery is made before this time; see skipBurst
+	sweep         sweep
+}
+
+// addToWindow enters the delivery that Take is making into a window.
+func (rl *rateLimiter) addToWindow(w *window, r rate, slot int64, tenant Name, consumerSeq uint64) {
+	w.expire(rl.policy.clock)
 	w.taken++
-	s.unsent = append(s.unsent, unsent{s.deliveredConsumer, w.taken, slot, r, w, tenant})
+	rl.unsent = append(rl.unsent, unsent{consumerSeq, w.taken, slot, r, w, tenant})
 }
 
 // Sent reports that the deliveries up to a consumer sequence have left for their workers. It changes no rows.
-func (s *Scheduler) Sent(consumerSeq uint64, now int64) {
-	for ; len(s.unsent) > 0 && s.unsent[0].consumerSeq <= consumerSeq; s.unsent = s.unsent[1:] {
-		u := &s.unsent[0]
+func (s *Scheduler) Sent(consumerSeq uint64, now int64) { s.rates.markSent(consumerSeq, now) }
+
+// markSent counts the unsent deliveries up to a consumer sequence as sent.
+func (rl *rateLimiter) markSent(consumerSeq uint64, now int64) {
+	for ; len(rl.unsent) > 0 && rl.unsent[0].consumerSeq <= consumerSeq; rl.unsent = rl.unsent[1:] {
+		u := &rl.unsent[0]
 		w, until := u.window, now+u.rate.period+u.rate.margin/2
 		if n := len(w.late); now-u.slot > u.rate.margin/2 && (n == 0 || w.late[n-1].until < until) {
 			w.late = append(w.late, lateSend{u.number, until})
 		}
-		if w.sent = u.number; w.sent == w.taken && w.expire(now) && s.windows[u.tenant] == w {
-			delete(s.windows, u.tenant)
+		if w.sent = u.number; w.sent == w.taken && w.expire(now) && rl.tenantWindows[u.tenant] == w {
+			delete(rl.tenantWindows, u.tenant)
 		}
 	}
 }
 
-// charge counts a delivery against the consumer's rate.
-func (s *Scheduler) charge() {
-	if r := s.cfg.rate(); r.count > 0 {
-		s.paced = max(r.slot(s.paced+r.interval, s.clock), s.resumeAt)
-		s.count(&s.window, r, s.paced, Name{})
+// chargeConsumer counts a delivery against the consumer's rate.
+func (rl *rateLimiter) chargeConsumer(consumerSeq uint64) {
+	if r := rl.policy.cfg.rate(); r.count > 0 {
+		rl.lastSlot = max(r.slot(rl.lastSlot+r.interval, rl.policy.clock), rl.resumeAt)
+		rl.addToWindow(&rl.window, r, rl.lastSlot, Name{}, consumerSeq)
 	}
 }
 
@@ -134,30 +150,36 @@ func (s *Scheduler) charge() {
 // the lease next. A slot that another has followed stays used, because two jobs would otherwise start too close together.
 func (s *Scheduler) RefundRate(seq, consumerSeq uint64, now int64) {
 	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
-		s.refund(l)
-		s.refundTenant(l)
+		s.refundRates(l)
 	}
 }
 
-// refund reverses charge for a delivery whose slot is still the last one.
-func (s *Scheduler) refund(l *lease) {
-	if s.paced == l.start {
-		s.paced = max(s.paced-s.cfg.rate().interval, 0)
-		s.window.uncountLast()
+func (s *Scheduler) refundRates(l *lease) {
+	s.rates.refundConsumer(l)
+	if s.rates.refundTenant(l) {
+		s.lanes.wakeTenant(l.lane.tenant)
 	}
 }
 
-// allowedAt returns the earliest time of the consumer's next delivery.
-func (s *Scheduler) allowedAt() int64 {
-	if r := s.cfg.rate(); r.count > 0 && s.paced > 0 {
-		return max(s.paced+r.interval, s.window.allowedAt(r, s.clock), s.resumeAt)
+// refundConsumer reverses charge for a delivery whose slot is still the last one.
+func (rl *rateLimiter) refundConsumer(l *lease) {
+	if rl.lastSlot == l.start {
+		rl.lastSlot = max(rl.lastSlot-rl.policy.cfg.rate().interval, 0)
+		rl.window.uncountLast()
 	}
-	return s.resumeAt
 }
 
-// loadRates makes up for the windows, which are not stored: the next slots begin after any burst would have ended.
-func (s *Scheduler) loadRates() {
-	if s.deliveredTime != 0 && s.cfg.rate().burst()+s.cfg.tenantRate().burst() > 0 {
-		s.resumeAt = s.deliveredTime + rateBurst
+// consumerAllowedAt returns the earliest time of the consumer's next delivery.
+func (rl *rateLimiter) consumerAllowedAt() int64 {
+	if r := rl.policy.cfg.rate(); r.count > 0 && rl.lastSlot > 0 {
+		return max(rl.lastSlot+r.interval, rl.window.allowedAt(r, rl.policy.clock), rl.resumeAt)
+	}
+	return rl.resumeAt
+}
+
+// skipBurst makes up for the windows, which are not stored: the next slots begin after any burst would have ended.
+func (rl *rateLimiter) skipBurst(lastDelivery int64) {
+	if lastDelivery != 0 && rl.policy.cfg.rate().burst()+rl.policy.cfg.tenantRate().burst() > 0 {
+		rl.resumeAt = lastDelivery + rateBurst
 	}
 }

@@ -24,7 +24,7 @@ func sendTimes(q *queue, jobs int, commit func() time.Duration, between func()) 
 				break
 			}
 		}
-		q.Sent(q.deliveredConsumer, q.now)
+		q.Sent(q.leases.deliveredConsumer, q.now)
 		for _, d := range turn {
 			times = append(times, q.now)
 			q.ack(d)
@@ -72,7 +72,7 @@ func TestNoPeriodHasMoreDeliveriesThanItsRate(t *testing.T) {
 				t.Fatalf("%+v: %d deliveries within %v", cfg, count+1, gap)
 			}
 		}
-		if q.wait(3 * time.Minute); len(q.windows) > 0 {
+		if q.wait(3 * time.Minute); len(q.rates.tenantWindows) > 0 {
 			t.Errorf("%+v: an idle tenant has a window", cfg)
 		}
 		q.wantDrained()
@@ -102,7 +102,7 @@ func TestRefundRateFreesOnlyTheLatestSlot(t *testing.T) {
 		takeAndSendLate := func() Delivery {
 			d := q.take()
 			q.wait(time.Minute)
-			q.Sent(q.deliveredConsumer, q.now)
+			q.Sent(q.leases.deliveredConsumer, q.now)
 			return d
 		}
 		older := takeAndSendLate()

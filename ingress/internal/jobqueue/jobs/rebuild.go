@@ -18,8 +18,8 @@ import (
 //     phase: a job that changes gets its kept row at once, and one that leaves gets an empty one.
 //  2. The stored jobs are a backlog, and Index restores each from its kept row, if it has one.
 type Rebuild struct {
-	sched  *Scheduler
-	active bool
+	index  *jobIndex
+	review *review
 	next   []byte // the key at which Collect continues, or nil in the second phase
 	// notBefore is when the first phase may end.
 	notBefore int64
@@ -38,68 +38,70 @@ const (
 func (s *Scheduler) Rebuild() *Rebuild { return &s.rebuild }
 
 // Active reports whether the index is being rebuilt.
-func (r *Rebuild) Active() bool { return r.active }
+func (r *Rebuild) Active() bool { return r.index.rows.rebuilding() }
 
 // Collecting reports whether the Rebuild is in its first phase.
-func (r *Rebuild) Collecting() bool { return r.next != nil }
+func (r *Rebuild) Collecting() bool { return r.index.rows.collecting() }
 
 // NotBefore returns the time from which the owner may call Collect.
 func (r *Rebuild) NotBefore() int64 { return r.notBefore }
 
 // Begin starts the Rebuild, or starts it again, and clears Scheduler.Err.
 func (r *Rebuild) Begin(notBefore, now int64) {
-	s := r.sched
-	s.advance(now)
+	ix := r.index
+	ix.advanceClock(now)
 	if r.lostJournal {
-		writeback.Discard(s.store)
+		writeback.Discard(ix.rows.store)
 	}
-	for _, l := range s.leases {
-		s.overlap, s.deliveredConsumer = max(s.overlap, l.seq), max(s.deliveredConsumer, l.consumerSeq)
+	for _, l := range ix.leases.bySeq {
+		ix.backlog.overlap, ix.leases.deliveredConsumer = max(ix.backlog.overlap, l.seq), max(ix.leases.deliveredConsumer, l.consumerSeq)
 	}
 	r.notBefore = notBefore
 	if r.lostRows {
 		r.awaitLostLease()
-		s.deliveredConsumer += lostDeliveries
+		ix.leases.deliveredConsumer += lostDeliveries
 	}
-	s.rows.DeleteRange([]byte{kindEntry}, []byte{kindTurn + 1})
-	s.rows.DeleteRange([]byte{kindBucket}, []byte{kindBucket + 1})
-	s.clearCounts()
-	for _, l := range s.leases {
-		s.redelivered += bit(!l.gone && l.deliveries > 1, 1)
+	ix.rows.deleteRange([]byte{kindEntry}, []byte{kindTurn + 1})
+	ix.rows.deleteRange([]byte{kindBucket}, []byte{kindBucket + 1})
+	ix.clearCounts()
+	for _, l := range ix.leases.bySeq {
+		ix.redelivered += bit(!l.gone && l.deliveries > 1, 1)
 	}
-	s.err, s.backlog, s.review = nil, 1, 0
-	r.active, r.next, r.lostRows, r.lostJournal = true, []byte{kindLease}, false, false
+	ix.rows.err, ix.backlog.next = nil, 1
+	r.review.next = 0
+	ix.rows.phase, r.next = rebuildCollecting, []byte{kindLease}
+	r.lostRows, r.lostJournal = false, false
 	r.save()
 }
 
 // awaitLostLease gives the worker of a lease that is no longer known the time to notice that, and to stop its job.
 func (r *Rebuild) awaitLostLease() {
-	r.notBefore = max(r.notBefore, jsapi.After(r.sched.clock, int64(r.sched.cfg.AckWait)))
+	r.notBefore = max(r.notBefore, jsapi.After(r.index.policy.clock, int64(r.index.policy.cfg.AckWait)))
 }
 
 func (r *Rebuild) save() {
-	r.sched.rows.Put([]byte{kindRebuild}, append(appendUints(nil, uint64(r.notBefore)), r.next...))
-	r.sched.dirty = true
+	r.index.rows.put([]byte{kindRebuild}, append(appendUints(nil, uint64(r.notBefore)), r.next...))
+	r.index.rows.dirty = true
 }
 
 func (r *Rebuild) load() {
-	if value, ok := r.sched.rows.Get([]byte{kindRebuild}); ok {
+	if value, ok := r.index.rows.get([]byte{kindRebuild}); ok {
 		d := decoder{rest: value}
-		r.active, r.notBefore = true, d.time()
+		r.index.rows.phase, r.notBefore = rebuildRestoring, d.time()
 		if len(d.rest) > 0 {
-			r.next = bytes.Clone(d.rest)
+			r.index.rows.phase, r.next = rebuildCollecting, bytes.Clone(d.rest)
 		}
 	}
 }
 
 // Collect takes one step of the first phase, and stops early once full returns true. last is the stream's last sequence.
 func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
-	s := r.sched
-	s.advance(now)
+	ix := r.index
+	ix.advanceClock(now)
 	defer r.save()
 	kinds := []byte{kindLease, kindJob, kindKey, kindChain, kindPace}
-	rows := s.newSeeker(r.next[0])
-	for read := 0; read < collectStep && r.notBefore <= s.clock && (read == 0 || !full()); {
+	rows := ix.rows.newSeeker(r.next[0])
+	for read := 0; read < collectStep && r.notBefore <= ix.policy.clock && (read == 0 || !full()); {
 		key, value, found := rows.seek(r.next)
 		following := slices.Index(kinds, rows.kind) + 1
 		switch {
@@ -111,10 +113,11 @@ func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
 			r.next = bytes.Clone(key)
 			return
 		case following < len(kinds):
-			r.next, rows = []byte{kinds[following]}, s.newSeeker(kinds[following])
+			r.next, rows = []byte{kinds[following]}, ix.rows.newSeeker(kinds[following])
 		default:
-			s.rows.DeleteRange([]byte{kindJob}, []byte{kindDead + 1})
-			r.next, s.overlap = nil, max(s.overlap, last)
+			ix.rows.deleteRange([]byte{kindJob}, []byte{kindDead + 1})
+			ix.rows.phase, r.next = rebuildRestoring, nil
+			ix.backlog.overlap = max(ix.backlog.overlap, last)
 			return
 		}
 	}
@@ -122,14 +125,14 @@ func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
 
 // collectRow handles one row of the old index, and returns the number of its jobs.
 func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
-	s, d := r.sched, decoder{rest: value}
+	ix, d := r.index, decoder{rest: value}
 	switch key[0] {
 	case kindLease:
 		r.checkLease(key, value)
 	case kindPace:
 		d.pos()
 		if d.bad || len(d.rest) > 0 {
-			s.rows.Delete(key)
+			ix.rows.delete(key)
 		}
 	case kindKey:
 		row := d.keyRow()
@@ -142,73 +145,83 @@ func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
 
 // checkLease deletes a lease row that Load did not take, and marks a lease whose job has left the stream.
 func (r *Rebuild) checkLease(key, value []byte) {
-	s, d := r.sched, decoder{rest: value}
+	ix, d := r.index, decoder{rest: value}
 	d.number()
 	d.pos()
-	switch l := s.leases[d.entry().seq]; {
-	case l == nil || !bytes.Equal(key, s.numberKey(kindLease, l.consumerSeq)):
-		s.rows.Delete(key)
+	switch l := ix.leases.bySeq[d.entry().seq]; {
+	case l == nil || !bytes.Equal(key, ix.rows.numberKey(kindLease, l.consumerSeq)):
+		ix.rows.delete(key)
 		r.awaitLostLease()
-	case s.readJob(l.seq).Seq == 0:
-		s.orphan(l)
+	case ix.readJob(l.seq).Seq == 0:
+		ix.orphanLease(l)
 	default:
-		s.putLease(l) // the row may be one that cannot be decoded
+		ix.leases.putRow(l) // the row may be one that cannot be decoded
 	}
 }
 
 func (r *Rebuild) collectBlock(block []byte) (jobs int) {
-	s := r.sched
-	for l := (link{block: block}); s.nextLink(&l, &entry{}); jobs++ {
-		if _, kept := r.keptRow(l.seq); !kept && s.leases[l.seq] == nil {
+	ix := r.index
+	for l := (link{block: block}); ix.keys.nextLink(&l, &entry{}); jobs++ {
+		if _, kept := ix.rows.keptRow(l.seq); !kept && ix.leases.bySeq[l.seq] == nil {
 			l.kept = true
-			r.keep(l.entry, s.deathOf(&l.entry))
+			ix.putKept(l.entry, ix.deathOf(&l.entry))
 		}
 	}
 	return jobs
 }
 
+// rebuildPhase is the progress of a Rebuild. It decides whether a job is read from the index or from its kept row.
+type rebuildPhase uint8
+
+const (
+	notRebuilding     rebuildPhase = iota
+	rebuildCollecting              // the old index is being copied to kept rows
+	rebuildRestoring               // the new index is being filled from the stream and the kept rows
+)
+
+func (rs *rowStore) rebuilding() bool { return rs.phase != notRebuilding }
+func (rs *rowStore) collecting() bool { return rs.phase == rebuildCollecting }
+
 // keptRow returns the kept row of a job. It is empty if the job has left the consumer.
-func (r *Rebuild) keptRow(seq uint64) (value []byte, ok bool) {
-	if !r.active {
+func (rs *rowStore) keptRow(seq uint64) (value []byte, ok bool) {
+	if !rs.rebuilding() {
 		return nil, false
 	}
-	return r.sched.rows.Get(r.sched.numberKey(kindKept, seq))
+	return rs.get(rs.numberKey(kindKept, seq))
 }
 
-// takes reports whether a job that would enter the index goes to its kept row instead.
-func (r *Rebuild) takes(e *entry) bool { return e.kept || r.Collecting() }
+// divertsToKept reports whether a job that would enter the index goes to its kept row instead.
+func (rs *rowStore) divertsToKept(e *entry) bool { return e.kept || rs.collecting() }
 
-// keep stores the kept row of a job. death counts only for a dead one.
-func (r *Rebuild) keep(e entry, death DeadJob) {
-	s := r.sched
+// putKept stores the kept row of a job. death counts only for a dead one.
+func (ix *jobIndex) putKept(e entry, death DeadJob) {
 	if !e.kept {
-		s.uncountRedelivered(&e)
+		ix.uncountRedelivered(&e)
 	}
-	value := e.append(s.valueBuf[:0])
+	value := e.append(ix.rows.valueBuf[:0])
 	if e.dead {
 		value = death.append(value)
 	}
-	s.rows.PutThrough(s.numberKey(kindKept, e.seq), value)
-	s.dirty = true
+	ix.rows.putThrough(ix.rows.numberKey(kindKept, e.seq), value)
+	ix.rows.dirty = true
 }
 
-// forget follows the removal of a job from the consumer, or its return to the index.
-func (r *Rebuild) forget(seq uint64) {
-	s := r.sched
-	if r.Collecting() {
-		s.rows.PutThrough(s.numberKey(kindKept, seq), nil)
-		s.dirty = true
-	} else if _, ok := r.keptRow(seq); ok {
-		s.rows.Delete(s.numberKey(kindKept, seq))
-		s.dirty = true
+// forgetKept follows the removal of a job from the consumer, or its return to the index.
+func (rs *rowStore) forgetKept(seq uint64) {
+	if rs.collecting() {
+		rs.putThrough(rs.numberKey(kindKept, seq), nil)
+		rs.dirty = true
+	} else if _, ok := rs.keptRow(seq); ok {
+		rs.delete(rs.numberKey(kindKept, seq))
+		rs.dirty = true
 	}
 }
 
-// entryOf returns the entry of a job that is not indexed, from its kept row or from a job row that is not collected yet.
-func (r *Rebuild) entryOf(seq uint64) (e entry, ok bool) {
-	value, ok := r.keptRow(seq)
-	if !ok && r.Collecting() {
-		value, _ = r.sched.rows.Get(r.sched.numberKey(kindJob, seq))
+// keptEntry returns the entry of a job that is not indexed, from its kept row or from a job row that is not collected yet.
+func (rs *rowStore) keptEntry(seq uint64) (e entry, ok bool) {
+	value, ok := rs.keptRow(seq)
+	if !ok && rs.collecting() {
+		value, _ = rs.get(rs.numberKey(kindJob, seq))
 	}
 	d := decoder{rest: value}
 	if e = d.entry(); d.bad {
@@ -218,17 +231,17 @@ func (r *Rebuild) entryOf(seq uint64) (e entry, ok bool) {
 	return e, true
 }
 
-// find is entryOf that also searches the chains which are not collected yet.
-func (r *Rebuild) find(job *Job) (entry, bool) {
-	if e, ok := r.entryOf(job.Seq); ok || !r.Collecting() || job.Key == (Name{}) {
+// findKept is entryOf that also searches the chains which are not collected yet.
+func (ix *jobIndex) findKept(job *Job) (entry, bool) {
+	if e, ok := ix.rows.keptEntry(job.Seq); ok || !ix.rows.collecting() || job.Key == (Name{}) {
 		return e, ok
 	}
-	if _, left := r.keptRow(job.Seq); left {
+	if _, left := ix.rows.keptRow(job.Seq); left {
 		return entry{}, false
 	}
 	e := newEntry(job)
-	row, _ := r.sched.keyRow(job.Key)
-	p, ok := r.sched.findChained(&row, &e)
+	row, _ := ix.keys.keyRow(job.Key)
+	p, ok := ix.keys.findChained(&row, &e)
 	p.kept = true
 	return p.entry, ok
 }
@@ -236,38 +249,38 @@ func (r *Rebuild) find(job *Job) (entry, bool) {
 // Restore indexes a job of the backlog as it was before the Rebuild, and reports whether anything was known of it.
 // Otherwise the owner calls Index.
 func (r *Rebuild) Restore(job *Job, now int64) bool {
-	s := r.sched
-	if !r.active {
+	ix := r.index
+	if !ix.rows.rebuilding() {
 		return false
 	}
-	if l := s.leases[job.Seq]; l != nil {
-		r.restoreKey(l)
+	if l := ix.leases.bySeq[job.Seq]; l != nil {
+		ix.keys.restoreKeyRow(l)
 		return true
 	}
-	if _, kept := r.entryOf(job.Seq); !kept || !s.unindexed(job) {
+	if _, kept := ix.rows.keptEntry(job.Seq); !kept || !ix.inBacklog(job) {
 		return false
 	}
-	old, _ := s.locate(job)
-	s.backlog = job.Seq + 1
-	s.adopt(job, old, s.deathOf(&old), now)
+	old, _ := ix.locate(job)
+	ix.backlog.next = job.Seq + 1
+	ix.adoptJob(job, old, ix.deathOf(&old), now)
 	return true
 }
 
-// restoreKey stores the row of the key that a lease holds, before its job can wait again.
-func (r *Rebuild) restoreKey(l *lease) {
-	if s := r.sched; r.active && !r.Collecting() && !l.gone && l.key != (Name{}) {
-		row, _ := s.keyRow(l.key)
-		s.putKeyRow(l.key, &row)
-		s.dirty = true
+// restoreKeyRow stores the row of the key that a lease holds, before its job can wait again.
+func (kt *keyTable) restoreKeyRow(l *lease) {
+	if kt.rows.rebuilding() && !kt.rows.collecting() && !l.gone && l.key != (Name{}) {
+		row, _ := kt.keyRow(l.key)
+		kt.putKeyRow(l.key, &row)
+		kt.rows.dirty = true
 	}
 }
 
-func (r *Rebuild) dropKept() { r.sched.rows.DeleteRange([]byte{kindKept}, []byte{kindKept + 1}) }
+func (rs *rowStore) deleteKeptRows() { rs.deleteRange([]byte{kindKept}, []byte{kindKept + 1}) }
 
 // end follows the end of the backlog. The kept rows that remain name jobs which are not stored.
 func (r *Rebuild) end() {
-	r.dropKept()
-	r.sched.rows.Delete([]byte{kindRebuild})
-	r.active, r.notBefore = false, 0
-	r.sched.startReview() // Begin may have interrupted one
+	r.index.rows.deleteKeptRows()
+	r.index.rows.delete([]byte{kindRebuild})
+	r.index.rows.phase, r.notBefore = notRebuilding, 0
+	r.review.start() // Begin may have interrupted one
 }

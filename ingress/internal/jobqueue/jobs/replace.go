@@ -32,14 +32,14 @@ func (r Rules) checkReplace(h *headers) string {
 }
 
 // Running reports whether a job has a lease.
-func (s *Scheduler) Running(seq uint64) bool { return s.leases[seq] != nil }
+func (s *Scheduler) Running(seq uint64) bool { return s.leases.bySeq[seq] != nil }
 
 // Replace makes the current attempt of a running job its last one. Unless an ack finishes it, the job is then among the
 // Replaced. It needs feature level 11.
 func (s *Scheduler) Replace(seq uint64) {
-	if l := s.leases[seq]; l != nil && !l.gone && !l.replaced {
+	if l := s.leases.bySeq[seq]; l != nil && !l.gone && !l.replaced {
 		l.replaced = true
-		s.putLease(l)
+		s.leases.putRow(l)
 	}
 }
 
@@ -52,13 +52,13 @@ type replacedJob struct {
 // endAttempt ends a lease without an ack, and reports whether its job is still there.
 func (s *Scheduler) endAttempt(l *lease) (stays bool) {
 	if l.replaced && !l.gone {
-		s.replaced = append(s.replaced, replacedJob{l.seq, s.Attempt(l.seq)})
+		s.leases.replaced = append(s.leases.replaced, replacedJob{l.seq, s.Attempt(l.seq)})
 		l.gone = true
-		s.uncountRedelivered(&l.entry)
+		s.index.uncountRedelivered(&l.entry)
 	}
-	s.rebuild.restoreKey(l)
-	if s.endLease(l); !l.gone && s.requeued != nil {
-		s.requeued(l.seq)
+	s.keys.restoreKeyRow(l)
+	if s.endLease(l); !l.gone && s.onRequeued != nil {
+		s.onRequeued(l.seq)
 	}
 	return !l.gone
 }
@@ -67,8 +67,8 @@ func (s *Scheduler) endAttempt(l *lease) (stays bool) {
 // leases, and removes these jobs from the stream in the same envelope.
 func (s *Scheduler) Replaced() iter.Seq2[uint64, Attempt] {
 	return func(yield func(uint64, Attempt) bool) {
-		ended := s.replaced
-		s.replaced = nil
+		ended := s.leases.replaced
+		s.leases.replaced = nil
 		for _, job := range ended {
 			if !yield(job.seq, job.attempt) {
 				return
@@ -80,9 +80,9 @@ func (s *Scheduler) Replaced() iter.Seq2[uint64, Attempt] {
 // EndReplaced ends the attempts that Replace has marked. It precedes the deletion of the consumer, whose successor would
 // run their jobs again.
 func (s *Scheduler) EndReplaced() {
-	for l := s.oldest; l != nil; l = l.newer {
+	for l := s.leases.oldest; l != nil; l = l.newer {
 		if l.replaced && !l.gone {
-			s.replaced = append(s.replaced, replacedJob{l.seq, s.Attempt(l.seq)})
+			s.leases.replaced = append(s.leases.replaced, replacedJob{l.seq, s.Attempt(l.seq)})
 		}
 	}
 }

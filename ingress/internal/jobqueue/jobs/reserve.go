@@ -52,24 +52,24 @@ func (w supporters) chooseAmong(pulls Pulls, r *roster, e *entry, now int64) boo
 // Reserve follows a Peek whose job needs a worker that supports workflows. It chooses such a worker for Take. If none is
 // free, it moves the job out of the way of the others and returns true. It needs feature level 12.
 func (s *Scheduler) Reserve(job *Job) bool {
-	e, ok := s.peeked(job)
-	if !ok || s.supporters.choose(&s.roster, &e, s.clock) {
+	e, ok := s.index.peekedEntry(job)
+	if !ok || s.supporters.choose(&s.roster, &e, s.policy.clock) {
 		return false
 	}
-	s.roster.useOffer(&e, s.clock)
-	left := s.dequeue(&e)
+	s.roster.useOffer(&e, s.policy.clock)
+	left := s.lanes.removeEntry(&e)
 	left.resumedNext = !e.resumed
-	if s.place(left); e.lane.reserved && e.at <= s.clock { // a supporting worker is free, but not for this suspect
-		e.at, e.delayed = s.clock+int64(WithheldPause)+s.random(s.roster.window/2+1), true
+	if s.lanes.updateTurn(left); e.lane.reserved && e.at <= s.policy.clock { // a supporting worker is free, but not for this suspect
+		e.at, e.delayed = s.policy.clock+int64(WithheldPause)+s.policy.random(s.roster.window/2+1), true
 	}
 	e.resumed, e.lane.reserved = true, true
-	s.enqueue(&e)
+	s.index.enqueue(&e)
 	return true
 }
 
 // Reserved reports whether a job waits in a reserved lane.
 func (s *Scheduler) Reserved(seq uint64) bool {
-	e, _ := s.jobRow(seq)
+	e, _ := s.rows.jobRow(seq)
 	return e.lane.reserved && !e.parked && !e.dead
 }
 
@@ -78,5 +78,5 @@ func (s *Scheduler) reservedAt() int64 {
 	if s.supporters.waiting() == 0 {
 		return Never
 	}
-	return s.firstTurn(priorities)
+	return s.lanes.firstTurn(priorities)
 }

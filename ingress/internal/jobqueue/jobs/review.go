@@ -6,69 +6,78 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
+// review is the progress of a pass over the job rows; see Scheduler.Review.
+type review struct {
+	policy *policy
+	rows   *rowStore
+
+	next   uint64 // the next sequence to visit, or 0 if no pass is running
+	stored uint64 // the value of next in the review row
+}
+
 // ReviewParked starts a review if jobs may be parked. The owner calls it when another consumer stops holding many keys
 // at once: it was deleted, or its backlog is indexed.
 func (s *Scheduler) ReviewParked() {
-	if s.blocked > 0 {
-		s.startReview()
+	if s.keys.blocked > 0 {
+		s.review.start()
 	}
 }
 
-func (s *Scheduler) startReview() { s.review, s.dirty = 1, true }
+func (r *review) start() { r.next, r.rows.dirty = 1, true }
 
 // Reviewing reports whether Review has work to do.
-func (s *Scheduler) Reviewing() bool { return s.review != 0 }
+func (s *Scheduler) Reviewing() bool { return s.review.next != 0 }
 
 // Review visits the next MaxStep job rows. It unparks the jobs whose keys are free, and brings forward the retries that
 // would wait longer than RetryMax.
 func (s *Scheduler) Review(now int64) {
-	s.advance(now)
-	rows := s.newSeeker(kindJob)
-	for n := 0; n < MaxStep && s.review != 0; n++ {
-		s.dirty = true
-		key, value, ok := rows.seek(s.numberKey(kindJob, s.review))
+	s.index.advanceClock(now)
+	rows := s.rows.newSeeker(kindJob)
+	for n := 0; n < MaxStep && s.review.next != 0; n++ {
+		s.rows.dirty = true
+		key, value, ok := rows.seek(s.rows.numberKey(kindJob, s.review.next))
 		if !ok && key != nil {
-			s.review = lastNumber(key)
+			s.review.next = lastNumber(key)
 			return
 		}
 		d := decoder{rest: value}
 		e := d.entry()
-		if !ok || !s.decoded(&d, "job") {
-			s.review = 0
+		if !ok || !s.rows.checkDecoded(&d, "job") {
+			s.review.next = 0
 			return
 		}
-		s.review = e.seq + 1
-		_, longest := s.retryRange(e.limits)
+		s.review.next = e.seq + 1
+		_, longest := s.policy.retryRange(e.limits)
 		if e.suspect() { // its trial precedes its place in the lane
 			longest += maxWindow
 		}
 		switch {
 		case e.parked:
-			s.unpark(e)
-		case e.backoff && !e.dead && e.at > jsapi.After(s.clock, int64(longest)):
-			s.dequeue(&e)
-			s.resumeAfter(e, int64(s.backoff(&e)))
+			s.index.unpark(e)
+		case e.backoff && !e.dead && e.at > jsapi.After(s.policy.clock, int64(longest)):
+			s.lanes.removeEntry(&e)
+			s.index.resumeAfter(e, int64(s.policy.randomBackoff(&e)))
 		}
 	}
 }
 
-func (s *Scheduler) loadReview() {
-	if value, ok := s.rows.Get([]byte{kindReview}); ok {
+func (r *review) load() {
+	if value, ok := r.rows.get([]byte{kindReview}); ok {
 		d := decoder{rest: value}
-		s.review = d.number()
-		s.storedReview = s.review
-		s.decoded(&d, "review")
+		r.next = d.number()
+		r.stored = r.next
+		r.rows.checkDecoded(&d, "review")
 	}
 }
 
-func (s *Scheduler) flushReview() {
+func (r *review) flush() {
 	switch {
-	case s.review == s.storedReview || !s.owner.Level6():
+	case r.next == r.stored || !r.policy.owner.Level6():
 		return
-	case s.review == 0:
-		s.rows.Delete([]byte{kindReview})
+	case r.next == 0:
+		r.rows.delete([]byte{kindReview})
 	default:
-		s.rows.Put([]byte{kindReview}, binary.AppendUvarint(nil, s.review))
+		r.rows.put([]byte{kindReview}, binary.AppendUvarint(nil, r.next))
 	}
-	s.storedReview = s.review
+	r.stored = r.next
 }

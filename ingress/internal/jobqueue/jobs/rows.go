@@ -52,35 +52,64 @@ const (
 	kindHandover
 )
 
+// rowStore reads and writes the rows of one consumer, and records the first corrupt row. Its methods for sorted lists,
+// packs and the kept rows of a Rebuild are in list.go, pack.go and kept.go.
+type rowStore struct {
+	buffer *writeback.Buffer
+	store  Store // the Store beneath buffer
+	err    error // see Scheduler.Err
+	// dirty is set if the next Flush must write the state row.
+	dirty bool
+	phase rebuildPhase
+
+	// Scratch space, so that building a key or a value does not allocate. endBuf is for the second key of a range.
+	keyBuf, endBuf [40]byte
+	valueBuf       [512]byte
+	packBuf        []byte
+}
+
+func (rs *rowStore) get(key []byte) (value []byte, ok bool) { return rs.buffer.Get(key) }
+func (rs *rowStore) put(key, value []byte)                  { rs.buffer.Put(key, value) }
+func (rs *rowStore) delete(key []byte)                      { rs.buffer.Delete(key) }
+func (rs *rowStore) deleteRange(from, to []byte)            { rs.buffer.DeleteRange(from, to) }
+
+// putThrough writes a row that will not change soon directly to the Store, bypassing the buffer and its journal.
+func (rs *rowStore) putThrough(key, value []byte) { rs.buffer.PutThrough(key, value) }
+
+// seek returns the first row with from <= key < to.
+func (rs *rowStore) seek(from, to []byte) (key, value []byte, ok bool) {
+	return rs.buffer.Seek(from, to)
+}
+
 // The key functions share one buffer, so a key is valid until the next one is built.
 
-func (s *Scheduler) numberKey(kind byte, n uint64) []byte {
-	return binary.BigEndian.AppendUint64(append(s.keyBuf[:0], kind), n)
+func (rs *rowStore) numberKey(kind byte, n uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(rs.keyBuf[:0], kind), n)
 }
 
-func (s *Scheduler) nameKey(kind byte, name Name) []byte {
-	return append(append(s.keyBuf[:0], kind), name[:]...)
+func (rs *rowStore) nameKey(kind byte, name Name) []byte {
+	return append(append(rs.keyBuf[:0], kind), name[:]...)
 }
 
-func (s *Scheduler) laneKey(id laneID) []byte {
-	return append(s.nameKey(kindLane, id.tenant), id.class())
+func (rs *rowStore) laneKey(id laneID) []byte {
+	return append(rs.nameKey(kindLane, id.tenant), id.class())
 }
 
-func (s *Scheduler) chainKey(key Name, seq uint64) []byte {
-	return binary.BigEndian.AppendUint64(s.nameKey(kindChain, key), seq)
+func (rs *rowStore) chainKey(key Name, seq uint64) []byte {
+	return binary.BigEndian.AppendUint64(rs.nameKey(kindChain, key), seq)
 }
 
-// corrupt records an error, unless the row is part of an old index that a Rebuild still reads.
-func (s *Scheduler) corrupt(row string) {
-	if s.err == nil && !s.rebuild.Collecting() {
-		s.err = fmt.Errorf("%w: %s row is missing or invalid", ErrCorrupt, row)
+// reportCorrupt records an error, unless the row is part of an old index that a Rebuild still reads.
+func (rs *rowStore) reportCorrupt(row string) {
+	if rs.err == nil && !rs.collecting() {
+		rs.err = fmt.Errorf("%w: %s row is missing or invalid", ErrCorrupt, row)
 	}
 }
 
-// decoded reports whether d consumed exactly its row, and records the error otherwise.
-func (s *Scheduler) decoded(d *decoder, row string) bool {
-	if d.bad || len(d.rest) > 0 {
-		s.corrupt(row)
+// checkDecoded reports whether d consumed exactly its row, and records the error otherwise.
+func (rs *rowStore) checkDecoded(d *decoder, row string) bool {
+	if !d.complete() {
+		rs.reportCorrupt(row)
 		return false
 	}
 	return true
@@ -105,6 +134,9 @@ type decoder struct {
 	rest []byte
 	bad  bool
 }
+
+// complete reports whether the whole value was read without an error.
+func (d *decoder) complete() bool { return !d.bad && len(d.rest) == 0 }
 
 func (d *decoder) number() uint64 {
 	v, n := binary.Uvarint(d.rest)
@@ -252,16 +284,16 @@ func (d *decoder) entry() (e entry) {
 
 // jobRow returns the entry of a job that is resumed, parked or dead. Other jobs have no job row, but a Rebuild may keep
 // their entries.
-func (s *Scheduler) jobRow(seq uint64) (entry, bool) {
-	value, ok := s.rows.Get(s.numberKey(kindJob, seq))
-	if !ok || s.rebuild.Collecting() {
-		return s.rebuild.entryOf(seq)
+func (rs *rowStore) jobRow(seq uint64) (entry, bool) {
+	value, ok := rs.get(rs.numberKey(kindJob, seq))
+	if !ok || rs.collecting() {
+		return rs.keptEntry(seq)
 	}
 	d := decoder{rest: value}
 	e := d.entry()
-	return e, s.decoded(&d, "job")
+	return e, rs.checkDecoded(&d, "job")
 }
 
-func (s *Scheduler) putJobRow(e *entry) {
-	s.rows.Put(s.numberKey(kindJob, e.seq), e.append(s.valueBuf[:0]))
+func (rs *rowStore) putJobRow(e *entry) {
+	rs.put(rs.numberKey(kindJob, e.seq), e.append(rs.valueBuf[:0]))
 }

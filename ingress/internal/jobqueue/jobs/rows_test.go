@@ -259,13 +259,13 @@ func (q *queue) measure(f func()) cost {
 
 func (q *queue) wantDrained() {
 	q.t.Helper()
-	for q.Flush(); q.Scheduler.rows.Deadline() != Never; q.Flush() {
+	for q.Flush(); q.Scheduler.rows.buffer.Deadline() != Never; q.Flush() {
 		q.wait(time.Second)
 	}
 	if _, ok := q.rows.values[string([]byte{kindState})]; !ok || len(q.rows.values) != 1 || len(q.names.values) != 0 {
 		q.t.Fatalf("a drained queue has the rows %x and %x", slices.Sorted(maps.Keys(q.rows.values)), q.names.values)
 	}
-	if n := len(q.lanes) + len(q.tenants) + len(q.leases) + len(q.heldKeys) + q.sleeping.Len() + len(q.roster.holders) + q.roster.processes.onTrial; n != 0 {
+	if n := len(q.lanes.byID) + len(q.lanes.tenants) + len(q.leases.bySeq) + len(q.leases.byKey) + q.lanes.sleeping.Len() + len(q.roster.holders) + q.roster.processes.onTrial; n != 0 {
 		q.t.Fatalf("a drained queue keeps %d objects in memory", n)
 	}
 	if q.Deadline() != Never || q.ReadyAt() != Never {

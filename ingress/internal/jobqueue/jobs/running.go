@@ -4,7 +4,7 @@ import "time"
 
 // Leases yields the sequence and the attempt of each lease, oldest first. The attempts have no Limit.
 func (s *Scheduler) Leases(yield func(uint64, Attempt) bool) {
-	for l := s.oldest; l != nil; l = l.newer {
+	for l := s.leases.oldest; l != nil; l = l.newer {
 		attempt := Attempt{Number: l.deliveries, ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone, Worker: l.worker}
 		if !yield(l.seq, attempt) {
 			return
@@ -14,8 +14,8 @@ func (s *Scheduler) Leases(yield func(uint64, Attempt) bool) {
 
 // Waited follows Take, and returns how long that job had been due.
 func (s *Scheduler) Waited() time.Duration {
-	if s.newest == nil { // the index is corrupt
+	if s.leases.newest == nil { // the index is corrupt
 		return 0
 	}
-	return time.Duration(s.newest.start - s.newest.at)
+	return time.Duration(s.leases.newest.start - s.leases.newest.at)
 }

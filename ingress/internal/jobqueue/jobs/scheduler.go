@@ -92,106 +92,80 @@ type Env struct {
 	Level13  func() bool
 }
 
-// state is the value of the state row.
-type state struct {
-	// clock is the latest time seen, including the times of jobs. Those can be nanoseconds ahead of the cluster clock.
-	clock   int64
-	backlog uint64 // the next sequence to index, or 0 when the backlog is indexed
-	overlap uint64 // jobs up to this sequence may be indexed out of order, and so ahead of the backlog
-	purged  uint64 // all jobs below this sequence are gone
-	ordinal uint64 // of the last turn
-	counted int64  // the buckets up to this time are counted as ready
-	paced   int64  // the slot of the last delivery under the consumer's rate
+// policy holds the inputs of every decision: the consumer's settings, the time, randomness, and the Owner.
+type policy struct {
+	cfg Config
+	// clock is the latest time seen, including the times of jobs, which can be nanoseconds ahead of the cluster clock.
+	clock  int64
+	random func(n int64) int64
+	owner  Owner
 
-	entries, delayed, blocked, redelivered uint64
-
-	deliveredConsumer, deliveredStream uint64
-	deliveredTime, ackTime             int64
-
-	buckets, dead list
-	turns         [classes]list
+	timeline     *timeline.Timeline        // as of the last jobIndex.advanceClock
+	readTimeline func() *timeline.Timeline // may be nil
+	level13      func() bool               // may be nil
 }
 
 // Scheduler decides which job a consumer delivers next. It is not safe for concurrent use.
+//
+// Each part points only to parts that are listed before it, and none points to the Scheduler.
 type Scheduler struct {
-	state
+	policy  policy
+	rows    rowStore
+	backlog backlog
+	roster  roster
+	rates   rateLimiter
+	delays  delayCounts
+	lanes   laneSet
+	leases  leaseTable
+	keys    keyTable
+	index   jobIndex
 
-	cfg    Config
-	rows   *writeback.Buffer
-	store  Store // beneath rows
-	unique Unique
-	owner  Owner
-	random func(int64) int64
-	err    error
-	dirty  bool
-
-	expired func(seq uint64, reason Reason, text string) // may be nil
-	stopped func(seq uint64)                             // may be nil
-
-	requeued func(seq uint64)      // may be nil
-	spent    func(seq uint64) bool // may be nil
-	readJob  func(seq uint64) Job
-
-	timeline     *timeline.Timeline        // as of the last advance
-	readTimeline func() *timeline.Timeline // may be nil
-	level13      func() bool               // may be nil
-
-	lanes    map[laneID]*lane
-	touched  []*lane
-	tenants  map[Name]*tenant
-	ready    [classes]ranking[*lane] // resident lanes that may deliver now
-	sleeping ranking[*lane]          // resident lanes whose first job is not due
-	census   Census
-	rebuild  Rebuild
-	handover Handover
-
-	leases         map[uint64]*lease // by stream sequence
-	heldKeys       map[Name]*lease
-	expiries       ranking[*lease]
-	oldest, newest *lease
-	ended          []uint64      // consumer sequences of the leases that ended since the last Flush
-	finished       uint64        // the last job that the owner was asked to remove
-	replaced       []replacedJob // see Replaced
-
-	recent     recentSeconds
-	roster     roster
+	review     review
+	census     Census
+	rebuild    Rebuild
+	handover   Handover
 	supporters supporters
 
-	review, storedReview uint64 // the next sequence that Review visits, or 0; and its value in the review row
-
-	sweep    sweep
-	window   window           // of the consumer's rate
-	windows  map[Name]*window // of the tenants with a delivery that is unsent or was late
-	unsent   []unsent
-	resumeAt int64 // see loadRates
-
-	keyBuf, endBuf [40]byte
-	valueBuf       [512]byte
-	packBuf        []byte
+	// These are Env.Expired, Env.Requeued and Env.Spent. Each may be nil.
+	onExpired  func(seq uint64, reason Reason, text string)
+	onRequeued func(seq uint64)
+	spent      func(seq uint64) bool
 }
 
-func newScheduler(env Env, cfg Config, rows *writeback.Buffer) *Scheduler {
-	s := &Scheduler{
-		state: newState(), cfg: cfg, rows: rows, store: env.Rows,
-		unique: env.Unique, owner: env.Owner, random: env.Rand, expired: env.Expired, stopped: env.Stopped,
-		lanes: map[laneID]*lane{}, tenants: map[Name]*tenant{}, leases: map[uint64]*lease{}, heldKeys: map[Name]*lease{},
-		windows: map[Name]*window{}, requeued: env.Requeued, readJob: env.Job, spent: env.Spent,
-		supporters: supporters{pulls: env.WorkflowPulls}, readTimeline: env.Timeline, level13: env.Level13,
+func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
+	s := &Scheduler{onExpired: env.Expired, onRequeued: env.Requeued, spent: env.Spent}
+	s.policy = policy{cfg: cfg, owner: env.Owner, random: env.Rand, readTimeline: env.Timeline, level13: env.Level13}
+	s.rows = rowStore{buffer: buffer, store: env.Rows}
+	s.roster = roster{
+		pulls: env.Pulls, holders: map[uint64]*holder{}, processes: env.Processes, window: int64(min(cfg.AckWait, maxWindow)),
 	}
-	s.sweep.at, s.census = Never, newCensus(s)
-	s.rebuild.sched, s.handover.sched = s, s
-	s.roster = roster{pulls: env.Pulls, holders: map[uint64]*holder{}, window: int64(min(cfg.AckWait, maxWindow))}
-	if s.roster.processes = env.Processes; env.Processes == nil {
+	if env.Processes == nil {
 		s.roster.processes = &Processes{}
 	}
-	return s
-}
-
-func newState() (s state) {
-	s.buckets.prefix, s.dead.prefix = []byte{kindBucket}, []byte{kindDead}
-	for p := range s.turns {
-		s.turns[p].prefix = []byte{kindTurn, byte(p)}
+	s.rates = rateLimiter{policy: &s.policy, rows: &s.rows, tenantWindows: map[Name]*window{}, sweep: sweep{at: Never}}
+	s.delays = delayCounts{policy: &s.policy, rows: &s.rows, buckets: list{prefix: []byte{kindBucket}}}
+	s.lanes = laneSet{
+		policy: &s.policy, rows: &s.rows, rates: &s.rates, delays: &s.delays,
+		byID: map[laneID]*lane{}, tenants: map[Name]*tenant{},
 	}
+	for class := range s.lanes.turns {
+		s.lanes.turns[class].prefix = []byte{kindTurn, byte(class)}
+	}
+	s.lanes.resetCensus()
+	s.leases = leaseTable{
+		policy: &s.policy, rows: &s.rows, roster: &s.roster,
+		bySeq: map[uint64]*lease{}, byKey: map[Name]*lease{}, onStopped: env.Stopped,
+	}
+	s.keys = keyTable{policy: &s.policy, rows: &s.rows, backlog: &s.backlog, leases: &s.leases}
+	s.index = jobIndex{
+		policy: &s.policy, rows: &s.rows, backlog: &s.backlog, rates: &s.rates, delays: &s.delays, lanes: &s.lanes,
+		leases: &s.leases, keys: &s.keys, unique: env.Unique, readJob: env.Job, dead: list{prefix: []byte{kindDead}},
+	}
+	s.review = review{policy: &s.policy, rows: &s.rows}
+	s.census = Census{index: &s.index}
+	s.rebuild = Rebuild{index: &s.index, review: &s.review}
+	s.handover = Handover{rows: &s.rows}
+	s.supporters = supporters{pulls: env.WorkflowPulls}
 	return s
 }
 
@@ -199,184 +173,185 @@ func newState() (s state) {
 // until Indexed reports the end of that backlog. If first is 0, there is no backlog.
 func Create(env Env, cfg Config, first uint64) *Scheduler {
 	s := newScheduler(env, cfg, writeback.New(env.Rows, env.Pool))
-	s.backlog, s.dirty = first, true
+	s.backlog.next, s.rows.dirty = first, true
 	return s
 }
 
 // Load returns the Scheduler of an existing consumer, and its Err. After an error, it has the leases that could be read.
 func Load(env Env, cfg Config) (*Scheduler, error) {
-	rows, err := writeback.Load(env.Rows, env.Pool)
-	if err != nil {
-		rows = writeback.New(env.Rows, env.Pool)
+	buffer, journalErr := writeback.Load(env.Rows, env.Pool)
+	if journalErr != nil {
+		buffer = writeback.New(env.Rows, env.Pool)
 	}
-	s := newScheduler(env, cfg, rows)
-	if err != nil {
-		s.err, s.rebuild.lostJournal = fmt.Errorf("%w: %w", ErrCorrupt, err), true
+	s := newScheduler(env, cfg, buffer)
+	value, _ := buffer.Get([]byte{kindState})
+	d := decoder{rest: value}
+	leases, floor := s.decodeState(&d)
+	if !d.complete() {
+		s = newScheduler(env, cfg, buffer) // discards the fields that were decoded
 	}
-	s.load()
-	s.rebuild.lostRows = s.err != nil
-	return s, s.err
+	if journalErr != nil {
+		s.rows.err = fmt.Errorf("%w: %w", ErrCorrupt, journalErr)
+		s.rebuild.lostJournal = true
+	}
+	s.rows.checkDecoded(&d, "state")
+	s.lanes.resetCensus()
+	s.loadLeases(leases, floor)
+	s.review.load()
+	s.rates.loadSweep()
+	s.rates.skipBurst(s.leases.deliveredTime)
+	s.handover.load()
+	s.rebuild.load()
+	for name, t := range s.lanes.tenants {
+		s.lanes.loadResident(name, t)
+	}
+	s.lanes.flush()
+	s.rebuild.lostRows = s.rows.err != nil
+	return s, s.rows.err
 }
 
 // Close returns the memory of a Scheduler that is no longer used to its Pool, and leaves its Processes.
 func (s *Scheduler) Close() {
-	s.rows.Release()
-	s.roster.close(s.oldest)
+	s.rows.buffer.Release()
+	s.roster.close(s.leases.oldest)
 }
 
-// decode reads the state row, which also holds the number of leases and the consumer sequence below the oldest.
-func (s *state) decode(d *decoder) (leases, floor uint64) {
-	s.clock, s.backlog, s.purged, s.ordinal = d.time(), d.number(), d.number(), d.number()
-	s.counted, s.paced = d.time(), d.time()
-	s.entries, s.delayed, s.blocked, s.redelivered = d.number(), d.number(), d.number(), d.number()
-	s.deliveredConsumer, s.deliveredStream, s.deliveredTime, s.ackTime = d.number(), d.number(), d.time(), d.time()
+// decodeState reads the state row, which also holds the number of leases and the consumer sequence below the oldest.
+func (s *Scheduler) decodeState(d *decoder) (leases, floor uint64) {
+	s.policy.clock, s.backlog.next, s.leases.purgedBelow, s.lanes.lastOrdinal = d.time(), d.number(), d.number(), d.number()
+	s.delays.countedUntil, s.rates.lastSlot = d.time(), d.time()
+	s.lanes.entries, s.delays.jobs, s.keys.blocked, s.index.redelivered = d.number(), d.number(), d.number(), d.number()
+	s.leases.deliveredConsumer, s.leases.deliveredStream, s.leases.deliveredTime, s.leases.ackTime = d.number(), d.number(), d.time(), d.time()
 	leases, floor = d.number(), d.number()
-	d.list(&s.buckets)
-	d.list(&s.dead)
+	d.list(&s.delays.buckets)
+	d.list(&s.index.dead)
 	for p := range priorities {
-		d.list(&s.turns[p])
+		d.list(&s.lanes.turns[p])
 	}
 	if len(d.rest) > 0 {
-		s.overlap = d.number()
+		s.backlog.overlap = d.number()
 	}
 	for class := priorities; class < classes && len(d.rest) > 0; class++ {
-		d.list(&s.turns[class])
+		d.list(&s.lanes.turns[class])
 	}
 	return leases, floor
 }
 
-func (s *Scheduler) load() {
-	value, _ := s.rows.Get([]byte{kindState})
-	d := decoder{rest: value}
-	leases, floor := s.decode(&d)
-	if !s.decoded(&d, "state") {
-		s.state = newState()
-	}
-	s.census = newCensus(s)
-	s.loadLeases(leases, floor)
-	s.loadReview()
-	s.loadSweep()
-	s.loadRates()
-	s.handover.load()
-	s.rebuild.load()
-	for name, t := range s.tenants {
-		s.loadResident(name, t)
-	}
-	s.flushLanes()
-}
-
 // loadLeases reads count leases above a consumer sequence. After an error it trusts neither number, and reads all.
 func (s *Scheduler) loadLeases(count, floor uint64) {
-	if s.err != nil {
+	if s.rows.err != nil {
 		floor = 0
 	}
-	for uint64(len(s.leases)) < count || s.err != nil {
-		key, value, ok := s.rows.Seek(s.numberKey(kindLease, floor+1), []byte{kindLease + 1})
+	for uint64(len(s.leases.bySeq)) < count || s.rows.err != nil {
+		key, value, ok := s.rows.seek(s.rows.numberKey(kindLease, floor+1), []byte{kindLease + 1})
 		if !ok || len(key) != 1+8 {
-			s.corrupt("lease")
+			s.rows.reportCorrupt("lease")
 			return
 		}
 		floor = binary.BigEndian.Uint64(key[1:])
 		d := decoder{rest: value}
 		l := d.lease(floor, &s.roster)
-		if d.bad = d.bad || s.leases[l.seq] != nil; s.decoded(&d, "lease") {
-			l.gone = l.gone || l.seq < s.purged
-			s.track(l)
+		if d.bad = d.bad || s.leases.bySeq[l.seq] != nil; s.rows.checkDecoded(&d, "lease") {
+			l.gone = l.gone || l.seq < s.leases.purgedBelow
+			s.leases.add(l)
+			s.lanes.countLease(l.lane)
 		}
 	}
 }
 
 // loadResident finds the lanes of a tenant that are resident without a lease of their own.
-func (s *Scheduler) loadResident(name Name, t *tenant) {
+func (ls *laneSet) loadResident(name Name, t *tenant) {
 	for p := uint8(0); p < classes; p++ {
-		end := append(append(append(s.endBuf[:0], kindLane), name[:]...), classes)
-		key, _, ok := s.rows.Seek(s.laneKey(laneOf(name, p)), end)
+		end := append(append(append(ls.rows.endBuf[:0], kindLane), name[:]...), classes)
+		key, _, ok := ls.rows.seek(ls.rows.laneKey(laneOf(name, p)), end)
 		if !ok {
 			break
 		}
 		p = min(max(p, key[len(key)-1]), classes-1)
-		if l := s.lane(laneOf(name, p)); !l.listed {
+		if l := ls.open(laneOf(name, p)); !l.listed {
 			t.adopt(l)
 		}
 	}
-	s.rankTenant(t)
+	ls.updateTenantHeaps(t)
 }
 
 // Configure puts new settings in force. Leases keep their end, a lower RetryMax starts a review, and another
 // tenant rate makes Tick due.
 func (s *Scheduler) Configure(cfg Config) {
-	if cfg.RetryMax < s.cfg.RetryMax && s.delayed > 0 {
-		s.startReview()
+	if cfg.RetryMax < s.policy.cfg.RetryMax && s.delays.jobs > 0 {
+		s.review.start()
 	}
-	if cfg.tenantRate().interval != s.tenantInterval() {
-		s.restartSweep()
+	if cfg.tenantRate().interval != s.policy.tenantInterval() {
+		s.rates.restartSweep()
 	}
 	s.roster.window = int64(min(cfg.AckWait, maxWindow))
-	old := s.cfg
-	if s.cfg = cfg; cfg.limitsTenants() != old.limitsTenants() {
-		s.census.restartTurns()
+	old := s.policy.cfg
+	if s.policy.cfg = cfg; cfg.limitsTenants() != old.limitsTenants() {
+		s.lanes.restartCensusTurns()
 	}
 	if cfg.TenantMaxRunning != old.TenantMaxRunning {
-		for _, t := range s.tenants {
-			s.rankTenant(t)
+		for _, t := range s.lanes.tenants {
+			s.lanes.updateTenantHeaps(t)
 		}
 	}
 }
 
 // Err returns an error that wraps ErrCorrupt once a row was missing or invalid. The Scheduler then delivers nothing,
 // and the owner may commit the changes only together with Rebuild.Begin.
-func (s *Scheduler) Err() error { return s.err }
+func (s *Scheduler) Err() error { return s.rows.err }
 
 // Dirty reports whether Flush has rows to write.
-func (s *Scheduler) Dirty() bool { return s.dirty || s.rows.Dirty() }
+func (s *Scheduler) Dirty() bool { return s.rows.dirty || s.rows.buffer.Dirty() }
 
 // Flush stores all changes since the last Flush.
 func (s *Scheduler) Flush() {
-	s.flushLanes()
-	s.hintEnded()
-	if s.dirty {
+	s.lanes.flush()
+	s.leases.hintEnded()
+	if s.rows.dirty {
 		s.flushState()
 	}
-	s.rows.Flush(s.clock)
+	s.rows.buffer.Flush(s.policy.clock)
 }
 
 func (s *Scheduler) flushState() {
-	s.dirty = false
-	s.flushReview()
+	s.rows.dirty = false
+	s.review.flush()
 	s.handover.flush()
-	b := appendUints(s.valueBuf[:0], uint64(s.clock), s.backlog, s.purged, s.ordinal, uint64(s.counted), uint64(s.paced),
-		s.entries, s.delayed, s.blocked, s.redelivered,
-		s.deliveredConsumer, s.deliveredStream, uint64(s.deliveredTime), uint64(s.ackTime),
-		uint64(len(s.leases)), s.ackFloor())
-	b = s.dead.append(s.buckets.append(b))
+	b := appendUints(s.rows.valueBuf[:0], uint64(s.policy.clock), s.backlog.next, s.leases.purgedBelow, s.lanes.lastOrdinal, uint64(s.delays.countedUntil), uint64(s.rates.lastSlot),
+		s.lanes.entries, s.delays.jobs, s.keys.blocked, s.index.redelivered,
+		s.leases.deliveredConsumer, s.leases.deliveredStream, uint64(s.leases.deliveredTime), uint64(s.leases.ackTime),
+		uint64(len(s.leases.bySeq)), s.leases.ackFloor())
+	b = s.index.dead.append(s.delays.buckets.append(b))
 	for p := range priorities {
-		b = s.turns[p].append(b)
+		b = s.lanes.turns[p].append(b)
 	}
-	reserved := slices.ContainsFunc(s.turns[priorities:], func(l list) bool { return l.count > 0 })
-	if s.overlap != 0 || reserved {
-		b = appendUints(b, s.overlap)
+	reserved := slices.ContainsFunc(s.lanes.turns[priorities:], func(l list) bool { return l.count > 0 })
+	if s.backlog.overlap != 0 || reserved {
+		b = appendUints(b, s.backlog.overlap)
 	}
 	for class := priorities; class < classes && reserved; class++ {
-		b = s.turns[class].append(b)
+		b = s.lanes.turns[class].append(b)
 	}
-	s.rows.Put(append(s.keyBuf[:0], kindState), b)
+	s.rows.put(append(s.rows.keyBuf[:0], kindState), b)
 }
 
-func (s *Scheduler) advance(now int64) {
-	s.clock = max(s.clock, now)
-	if s.readTimeline != nil {
-		if t := s.readTimeline(); t != s.timeline {
-			s.followTimeline(t)
+func (ix *jobIndex) advanceClock(now int64) {
+	ix.policy.clock = max(ix.policy.clock, now)
+	if ix.policy.readTimeline != nil {
+		if t := ix.policy.readTimeline(); t != ix.policy.timeline {
+			ix.policy.timeline = t
+			ix.policy.clock = max(ix.policy.clock, t.LastGap().To)
+			ix.leases.followTimeline(t)
 		}
 	}
-	s.counted = max(s.counted, min(s.clock, s.buckets.due()-1))
+	ix.delays.countedUntil = max(ix.delays.countedUntil, min(ix.policy.clock, ix.delays.buckets.due()-1))
 }
 
-func (s *Scheduler) ackFloor() uint64 {
-	if s.oldest == nil {
-		return s.deliveredConsumer
+func (lt *leaseTable) ackFloor() uint64 {
+	if lt.oldest == nil {
+		return lt.deliveredConsumer
 	}
-	return s.oldest.consumerSeq - 1
+	return lt.oldest.consumerSeq - 1
 }
 
 // Info is the state of a consumer.
@@ -393,25 +368,25 @@ type Info struct {
 }
 
 // Info returns the counts. They leave out the part of the backlog that is not indexed yet.
-func (s *Scheduler) Info() Info { return s.info(uint64(len(s.leases)), s.ackFloor()) }
+func (s *Scheduler) Info() Info { return s.info(uint64(len(s.leases.bySeq)), s.leases.ackFloor()) }
 
-func (s *state) info(leases, floor uint64) Info {
+func (s *Scheduler) info(leases, floor uint64) Info {
 	return Info{
-		Blocked: s.blocked, Delayed: s.delayed, Ready: s.entries - s.delayed, Running: leases,
-		Dead: s.dead.count, Redelivered: s.redelivered,
-		DeliveredConsumer: s.deliveredConsumer, DeliveredStream: s.deliveredStream, AckFloorConsumer: floor,
-		DeliveredTime: s.deliveredTime, AckTime: s.ackTime,
+		Blocked: s.keys.blocked, Delayed: s.delays.jobs, Ready: s.lanes.readyCount(), Running: leases,
+		Dead: s.index.dead.count, Redelivered: s.index.redelivered,
+		DeliveredConsumer: s.leases.deliveredConsumer, DeliveredStream: s.leases.deliveredStream, AckFloorConsumer: floor,
+		DeliveredTime: s.leases.deliveredTime, AckTime: s.leases.ackTime,
 	}
 }
 
 // Deadline returns when Tick has work to do, or Never.
 func (s *Scheduler) Deadline() int64 {
-	at := min(s.buckets.due(), s.sweep.at)
-	if l := s.expiries.first(); l != nil {
+	at := min(s.delays.buckets.due(), s.rates.sweep.at)
+	if l := s.leases.expiries.first(); l != nil {
 		at = min(at, l.end)
 	}
 	if !s.Dirty() { // otherwise a Flush follows anyway
-		at = min(at, s.rows.Deadline())
+		at = min(at, s.rows.buffer.Deadline())
 	}
 	return at
 }
@@ -419,24 +394,25 @@ func (s *Scheduler) Deadline() int64 {
 // Tick ends or prolongs expired leases, counts the delayed jobs that fell due and sweeps the pace rows, up to MaxStep of
 // each. It appends the jobs that died to died.
 func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
-	s.advance(now)
+	s.index.advanceClock(now)
 	for range MaxStep {
-		l := s.expiries.first()
-		if l == nil || l.end > s.clock {
+		l := s.leases.expiries.first()
+		if l == nil || l.end > s.policy.clock {
 			break
 		}
-		if s.prolong(l) || s.lostByElection(l) {
+		if s.leases.prolongAfterOutage(l) || s.lostByElection(l) {
 			continue
 		}
-		if reason := l.expiry(s.cfg.AckWait); s.expire(l, reason) {
+		if reason := l.expiry(s.policy.cfg.AckWait); s.expireLease(l, reason) {
 			died = append(died, DeadJob{Seq: l.seq, Reason: reason, Deliveries: l.deliveries})
 			if s.spent != nil && s.spent(l.seq) {
 				break
 			}
 		}
 	}
-	s.countDue()
-	s.sweepPaces()
-	s.dirty = s.dirty || s.rows.Deadline() <= s.clock // Flush then shortens the journal
+	s.delays.removeDueBuckets()
+	s.index.advanceClock(s.policy.clock)
+	s.lanes.sweepPaces()
+	s.rows.dirty = s.rows.dirty || s.rows.buffer.Deadline() <= s.policy.clock // Flush then shortens the journal
 	return died
 }

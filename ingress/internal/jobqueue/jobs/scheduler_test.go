@@ -135,7 +135,7 @@ func TestRowsStayReadableByOlderNodesBelowLevel6(t *testing.T) {
 	q.wait(40 * time.Second)
 	q.Configure(Config{RetryMax: time.Second})
 	q.Flush()
-	if flags := q.rows.values[string(q.numberKey(kindLease, 1))]; len(flags) == 0 || flags[0] != 0 {
+	if flags := q.rows.values[string(q.Scheduler.rows.numberKey(kindLease, 1))]; len(flags) == 0 || flags[0] != 0 {
 		t.Errorf("the prolonged lease has the row %x", flags)
 	}
 	if _, stored := q.rows.values[string([]byte{kindReview})]; stored || !q.Reviewing() {

@@ -22,8 +22,8 @@ type seeker struct {
 	emptyProbes int
 }
 
-func (s *Scheduler) newSeeker(kind byte) *seeker {
-	return &seeker{rows: s.rows, store: s.store, kind: kind}
+func (rs *rowStore) newSeeker(kind byte) *seeker {
+	return &seeker{rows: rs.buffer, store: rs.store, kind: kind}
 }
 
 // seek returns the first row from a key on. Without one, key is nil at the end, and otherwise where the seeker has stopped.

@@ -13,8 +13,8 @@ func TestQueriesPassFewDeletedRows(t *testing.T) {
 	q := newQueue(t, Config{})
 	for range 2 * most {
 		seq := q.publish(Job{}, time.Hour)
-		q.rows.Put(q.numberKey(kindJob, seq), nil)
-		q.rows.Delete(q.numberKey(kindJob, seq))
+		q.rows.Put(q.Scheduler.rows.numberKey(kindJob, seq), nil)
+		q.rows.Delete(q.Scheduler.rows.numberKey(kindJob, seq))
 		q.cancel(seq)
 	}
 	last := q.publish(Job{}, time.Hour)
@@ -36,7 +36,7 @@ func TestQueriesPassFewDeletedRows(t *testing.T) {
 			t.Fatal("NextRetry has missed the job")
 		}
 	}
-	for q.startReview(); q.Reviewing(); {
+	for q.review.start(); q.Reviewing(); {
 		bounded("Review", func() { q.Review(q.now) })
 	}
 }

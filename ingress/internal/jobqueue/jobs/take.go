@@ -35,43 +35,43 @@ type Delivery struct {
 // Peek returns the next delivery without making it. It may reorganize the index, so the Scheduler can be Dirty
 // afterwards. The Pending of the result can be one higher than that of Take.
 func (s *Scheduler) Peek(now int64) (Delivery, Status) {
-	s.advance(now)
+	s.index.advanceClock(now)
 	switch {
-	case s.backlog != 0 || s.err != nil:
+	case s.backlog.next != 0 || s.rows.err != nil:
 		return Delivery{}, Indexing
-	case s.windowFull():
+	case s.leases.windowFull():
 		return Delivery{}, WindowFull
 	}
 	if s.roster.trials.Len() == 0 {
 		return s.peekLanes(nil)
 	}
-	switch e, status := s.dueTrial(); {
+	switch e, status := s.roster.dueTrial(&s.rows, s.policy.clock); {
 	case status == Empty:
 		return s.peekLanes(nil)
 	case status != Found:
 		return Delivery{}, status
-	case s.Limited(&Job{Tenant: e.lane.tenant}, now) == "" && s.roster.chooseIdle(s.roster.pulls, s.clock):
+	case s.Limited(&Job{Tenant: e.lane.tenant}, now) == "" && s.roster.chooseIdle(s.roster.pulls, s.policy.clock):
 		return s.nextDelivery(&e), Found
 	}
-	return s.peekLanes(s.roster.drainLeastBusy(s.clock))
+	return s.peekLanes(s.roster.drainLeastBusy(s.policy.clock))
 }
 
 // peekLanes is Peek without the trials. The worker that is being drained, if any, gets no job.
 func (s *Scheduler) peekLanes(draining *workerProcess) (Delivery, Status) {
 	s.supporters.draining = draining
-	l, status := s.pick()
+	l, status := s.pickLane()
 	if status != Found {
 		return Delivery{}, status
 	}
-	if s.allowedAt() > s.clock {
+	if s.rates.consumerAllowedAt() > s.policy.clock {
 		return Delivery{}, RateLimited
 	}
-	from := l.next(s.clock)
+	from := l.next(s.policy.clock)
 	e := entry{seq: from.head.id}
 	if from == &l.resumed {
 		var ok bool
-		if e, ok = s.jobRow(e.seq); !ok {
-			s.corrupt("job")
+		if e, ok = s.rows.jobRow(e.seq); !ok {
+			s.rows.reportCorrupt("job")
 			return Delivery{}, Empty
 		}
 	}
@@ -82,34 +82,32 @@ func (s *Scheduler) peekLanes(draining *workerProcess) (Delivery, Status) {
 }
 
 func (s *Scheduler) nextDelivery(e *entry) Delivery {
-	return Delivery{Seq: e.seq, ConsumerSeq: s.nextConsumerSeq(), Deliveries: e.deliveries + 1, Pending: s.pending()}
+	return Delivery{Seq: e.seq, ConsumerSeq: s.leases.nextConsumerSeq(), Deliveries: e.deliveries + 1, Pending: s.index.pendingJobs()}
 }
 
-func (s *Scheduler) windowFull() bool {
-	return s.cfg.MaxAckPending > 0 && len(s.leases) >= s.cfg.MaxAckPending
+func (lt *leaseTable) windowFull() bool {
+	return lt.policy.cfg.MaxAckPending > 0 && len(lt.bySeq) >= lt.policy.cfg.MaxAckPending
 }
 
-func (s *Scheduler) pending() uint64 { return s.entries - s.delayed + s.blocked }
+func (ix *jobIndex) pendingJobs() uint64 { return ix.lanes.readyCount() + ix.keys.blocked }
 
-// pick returns the lane that delivers next.
-func (s *Scheduler) pick() (*lane, Status) {
-	for l := s.sleeping.first(); l != nil && l.turn.at <= s.clock; l = s.sleeping.first() {
-		s.rank(l)
-	}
-	reservedDue := s.reservedAt() <= s.clock
-	supported := reservedDue && s.supporters.choose(&s.roster, &entry{}, s.clock)
-	for steps, p := 0, priorities-1; p >= 0 && s.err == nil; {
-		l := s.firstOf(uint8(p))
+// pickLane returns the lane that delivers next.
+func (s *Scheduler) pickLane() (*lane, Status) {
+	s.lanes.wakeDue()
+	reservedDue := s.reservedAt() <= s.policy.clock
+	supported := reservedDue && s.supporters.choose(&s.roster, &entry{}, s.policy.clock)
+	for steps, p := 0, priorities-1; p >= 0 && s.rows.err == nil; {
+		l := s.lanes.firstOfClass(uint8(p))
 		if supported {
-			l = firstLane(l, s.firstOf(uint8(priorities+p)))
+			l = firstLane(l, s.lanes.firstOfClass(uint8(priorities+p)))
 		}
 		if l == nil {
 			p--
 			continue
 		}
-		t := s.tenants[l.id.tenant]
-		capped := t != nil && s.capped(t)
-		if !capped && !s.throttled(l) {
+		t := s.lanes.tenants[l.id.tenant]
+		capped := t != nil && s.policy.atTenantCap(t)
+		if !capped && !s.lanes.rateLimited(l) {
 			return l, Found
 		}
 		if steps++; steps > MaxStep {
@@ -118,7 +116,7 @@ func (s *Scheduler) pick() (*lane, Status) {
 		if capped {
 			t.adopt(l)
 		}
-		s.place(l)
+		s.lanes.updateTurn(l)
 	}
 	if reservedDue && !supported {
 		return nil, Withheld
@@ -134,36 +132,36 @@ func firstLane(a, b *lane) *lane {
 	return a
 }
 
-// firstOf returns the lane of a class whose turn is next, or nil if no turn has come.
-func (s *Scheduler) firstOf(class uint8) *lane {
-	best, turns := s.ready[class].first(), &s.turns[class]
-	if turns.due() <= s.clock && (best == nil || best.running > 0 || turns.head.before(best.turn)) {
-		return s.firstListed(class)
+// firstOfClass returns the lane of a class whose turn is next, or nil if no turn has come.
+func (ls *laneSet) firstOfClass(class uint8) *lane {
+	best, turns := ls.ready[class].first(), &ls.turns[class]
+	if turns.due() <= ls.policy.clock && (best == nil || best.running > 0 || turns.head.before(best.turn)) {
+		return ls.firstListed(class)
 	}
 	return best
 }
 
 // firstListed returns the lane of the first turn row of a class, or nil if the index is corrupt.
-func (s *Scheduler) firstListed(class uint8) *lane {
-	turns := &s.turns[class]
-	if value, _ := s.get(turns, turns.head); len(value) == len(Name{}) {
-		if l := s.lane(laneOf(Name(value), class)); l.listed && l.turn == turns.head {
+func (ls *laneSet) firstListed(class uint8) *lane {
+	turns := &ls.turns[class]
+	if value, _ := ls.rows.getFromList(turns, turns.head); len(value) == len(Name{}) {
+		if l := ls.open(laneOf(Name(value), class)); l.listed && l.turn == turns.head {
 			return l
 		}
 	}
-	s.corrupt("turn")
+	ls.rows.reportCorrupt("turn")
 	return nil
 }
 
-// peeked returns the entry of the job that Peek has just returned.
-func (s *Scheduler) peeked(job *Job) (entry, bool) {
+// peekedEntry returns the entry of the job that Peek has just returned.
+func (ix *jobIndex) peekedEntry(job *Job) (entry, bool) {
 	e := newEntry(job)
-	if s.lane(e.lane).startsWith(&e) {
+	if ix.lanes.open(e.lane).startsWith(&e) {
 		return e, true
 	}
-	e, ok := s.jobRow(job.Seq)
-	if !ok || e.dead || e.parked || e.at > s.clock && !e.suspect() {
-		s.corrupt("job")
+	e, ok := ix.rows.jobRow(job.Seq)
+	if !ok || e.dead || e.parked || e.at > ix.policy.clock && !e.suspect() {
+		ix.rows.reportCorrupt("job")
 		return e, false
 	}
 	return e, true
@@ -172,62 +170,63 @@ func (s *Scheduler) peeked(job *Job) (entry, bool) {
 // Confirm reports whether the index agrees with the stored job that Peek has just returned. Otherwise Err is set, and the
 // job must not be delivered.
 func (s *Scheduler) Confirm(job *Job) bool {
-	s.peeked(job)
-	if s.leases[job.Seq] != nil {
-		s.corrupt("entry")
+	s.index.peekedEntry(job)
+	if s.leases.bySeq[job.Seq] != nil {
+		s.rows.reportCorrupt("entry")
 	}
-	return s.err == nil
+	return s.rows.err == nil
 }
 
 // Take leases the job that Peek has just returned. Only a Park, Reserve or Route that leaves the job in its place may come
 // between the two.
 func (s *Scheduler) Take(job *Job, now int64) Delivery {
-	s.advance(now)
-	e, ok := s.peeked(job)
+	s.index.advanceClock(now)
+	e, ok := s.index.peekedEntry(job)
 	if !ok {
 		return Delivery{}
 	}
-	ln := s.dequeue(&e)
-	s.endWait(&e)
+	ln := s.lanes.removeEntry(&e)
+	s.policy.endWait(&e)
 	if e.deliveries++; e.deliveries == 2 {
-		s.redelivered++
+		s.index.redelivered++
 	}
-	s.deliveredConsumer = s.nextConsumerSeq()
-	s.deliveredStream, s.deliveredTime = max(s.deliveredStream, e.seq), s.clock
-	s.charge()
-	s.chargeTenant(e.lane.tenant)
+	s.leases.deliveredConsumer = s.leases.nextConsumerSeq()
+	s.leases.deliveredStream, s.leases.deliveredTime = max(s.leases.deliveredStream, e.seq), s.policy.clock
+	s.rates.chargeConsumer(s.leases.deliveredConsumer)
+	s.rates.chargeTenant(e.lane.tenant, s.leases.deliveredConsumer)
 	l := &lease{
-		entry: e, consumerSeq: s.deliveredConsumer, start: s.clock, end: jsapi.After(s.clock, int64(s.cfg.AckWait)),
-		heard: s.clock,
+		entry: e, consumerSeq: s.leases.deliveredConsumer, start: s.policy.clock, end: jsapi.After(s.policy.clock, int64(s.policy.cfg.AckWait)),
+		heard: s.policy.clock,
 	}
-	s.assignWorker(l)
-	t := s.track(l)
-	s.putLease(l)
+	s.leases.assignWorker(l)
+	s.leases.add(l)
+	t := s.lanes.countLease(l.lane)
+	s.leases.putRow(l)
 	if ln.listed {
-		s.remove(&s.turns[ln.id.class()], ln.turn)
+		s.rows.removeFromList(&s.lanes.turns[ln.id.class()], ln.turn)
 	}
 	ln.listed, ln.turn, ln.resumedNext = false, pos{}, !e.resumed
-	s.place(ln)
-	if s.capped(t) {
-		s.rankTenant(t)
+	s.lanes.updateTurn(ln)
+	if s.policy.atTenantCap(t) {
+		s.lanes.updateTenantHeaps(t)
 	}
-	return Delivery{Seq: e.seq, ConsumerSeq: l.consumerSeq, Deliveries: e.deliveries, Pending: s.pending()}
+	return Delivery{Seq: e.seq, ConsumerSeq: l.consumerSeq, Deliveries: e.deliveries, Pending: s.index.pendingJobs()}
 }
 
 // assignWorker gives a new lease to the worker of the next pull.
-func (s *Scheduler) assignWorker(l *lease) {
-	r := &s.roster
-	if s.tracksWorkers() {
+func (lt *leaseTable) assignWorker(l *lease) {
+	r := lt.roster
+	if lt.tracksWorkers() {
 		l.holder = r.holderOf(r.pulls.Next())
 	} else {
 		l.holder = r.holderOf(0, "")
 	}
 	l.company = company{l.holder.process.running, l.holder.process.suspects}
-	if r.useOffer(&l.entry, s.clock) {
-		l.isolated, l.at, l.delayed = true, s.clock, false
+	if r.useOffer(&l.entry, lt.policy.clock) {
+		l.isolated, l.at, l.delayed = true, lt.policy.clock, false
 	}
-	if s.maxAttempts(l.limits) == 1 {
-		r.singleAt = s.clock
+	if lt.policy.maxAttempts(l.limits) == 1 {
+		r.singleAt = lt.policy.clock
 	}
 }
 
@@ -238,39 +237,38 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 	if l == nil {
 		return
 	}
-	s.refund(l)
-	s.refundTenant(l)
+	s.refundRates(l)
 	if !s.endAttempt(l) {
 		return
 	}
 	e := l.entry
-	s.uncountDelivery(&e)
-	s.lane(e.lane).resumedNext = e.resumed
+	s.index.uncountDelivery(&e)
+	s.lanes.open(e.lane).resumedNext = e.resumed
 	if l.isolated {
-		s.resume(e, s.roster.offerTrial(e.seq, s.clock))
-	} else if s.enqueue(&e); s.inherited(&e) != e.lane.priority {
-		s.rerank(e.seq)
+		s.index.resume(e, s.roster.offerTrial(e.seq, s.policy.clock))
+	} else if s.index.enqueue(&e); s.keys.inheritedPriority(&e) != e.lane.priority {
+		s.index.rerankKeyOwner(e.seq)
 	}
-	s.offerKey(e.key)
+	s.index.offerKey(e.key)
 }
 
-func (s *Scheduler) uncountDelivery(e *entry) {
+func (ix *jobIndex) uncountDelivery(e *entry) {
 	if e.deliveries--; e.deliveries == 1 {
-		s.redelivered--
+		ix.redelivered--
 	}
 }
 
 // ReadyAt returns the earliest time at which Peek can find a job, or Never if another call has to change something
 // first. A time that has passed is returned as 1, so that it is due on any clock. It reads no rows.
 func (s *Scheduler) ReadyAt() int64 {
-	if s.backlog != 0 || s.windowFull() || s.err != nil {
+	if s.backlog.next != 0 || s.leases.windowFull() || s.rows.err != nil {
 		return Never
 	}
-	at := min(s.roster.trialAt(s.clock), s.firstTurn(0), s.reservedAt())
-	if l := s.sleeping.first(); l != nil {
+	at := min(s.roster.trialAt(s.policy.clock), s.lanes.firstTurn(0), s.reservedAt())
+	if l := s.lanes.sleeping.first(); l != nil {
 		at = min(at, l.turn.at)
 	}
-	if at = max(at, s.allowedAt()); at <= s.clock {
+	if at = max(at, s.rates.consumerAllowedAt()); at <= s.policy.clock {
 		return 1
 	}
 	return at
@@ -278,16 +276,16 @@ func (s *Scheduler) ReadyAt() int64 {
 
 // firstTurn returns the earliest turn of the ordinary or the reserved lanes, given their lowest class. It leaves out the
 // sleeping lanes.
-func (s *Scheduler) firstTurn(lowest int) int64 {
+func (ls *laneSet) firstTurn(lowest int) int64 {
 	at := Never
 	for class := lowest; class < lowest+priorities; class++ {
-		if at = min(at, s.turns[class].due()); s.ready[class].Len() > 0 {
+		if at = min(at, ls.turns[class].due()); ls.ready[class].Len() > 0 {
 			return 0
 		}
 	}
 	return at
 }
 
-func (s *Scheduler) nextConsumerSeq() uint64 {
-	return max(s.deliveredConsumer, s.cfg.SkipConsumerSeqs) + 1
+func (lt *leaseTable) nextConsumerSeq() uint64 {
+	return max(lt.deliveredConsumer, lt.policy.cfg.SkipConsumerSeqs) + 1
 }

@@ -4,47 +4,47 @@ import "fmt"
 
 // Verify returns an error that wraps ErrCorrupt if the counts contradict each other. It reads no rows.
 func (c *Census) Verify() error {
-	s := c.sched
+	ix := c.index
 	var turns uint64
-	for class := range s.turns {
-		turns += s.turns[class].count
+	for class := range ix.lanes.turns {
+		turns += ix.lanes.turns[class].count
 	}
 	const negative = 1 << 63
 	switch {
-	case (s.entries | s.delayed | s.blocked | s.redelivered) >= negative, s.delayed > s.entries,
-		s.buckets.count > s.delayed, s.buckets.count == 0 && s.delayed > 0,
-		turns > s.entries, turns == 0 && len(s.leases) == 0 && s.entries > 0,
-		s.redelivered > s.entries+s.blocked+s.dead.count+uint64(len(s.leases)):
+	case (ix.lanes.entries | ix.delays.jobs | ix.keys.blocked | ix.redelivered) >= negative, ix.delays.jobs > ix.lanes.entries,
+		ix.delays.buckets.count > ix.delays.jobs, ix.delays.buckets.count == 0 && ix.delays.jobs > 0,
+		turns > ix.lanes.entries, turns == 0 && len(ix.leases.bySeq) == 0 && ix.lanes.entries > 0,
+		ix.redelivered > ix.lanes.entries+ix.keys.blocked+ix.dead.count+uint64(len(ix.leases.bySeq)):
 		return fmt.Errorf("%w: it counts %d ready, %d delayed, %d blocked and %d redelivered jobs in %d lanes",
-			ErrCorrupt, int64(s.entries-s.delayed), int64(s.delayed), int64(s.blocked), int64(s.redelivered), turns)
+			ErrCorrupt, int64(ix.lanes.entries-ix.delays.jobs), int64(ix.delays.jobs), int64(ix.keys.blocked), int64(ix.redelivered), turns)
 	}
 	return nil
 }
 
 // VerifyRows is Verify that also recounts the delayed jobs, unless they are in more than MaxStep buckets.
 func (c *Census) VerifyRows() error {
-	s := c.sched
-	if err := c.Verify(); err != nil || s.buckets.count > MaxStep {
+	ix := c.index
+	if err := c.Verify(); err != nil || ix.delays.buckets.count > MaxStep {
 		return err
 	}
 	var delayed uint64
-	for i, p := uint64(0), s.buckets.head; i < s.buckets.count; i++ {
+	for i, p := uint64(0), ix.delays.buckets.head; i < ix.delays.buckets.count; i++ {
 		if i > 0 {
-			p, _ = s.after(&s.buckets, p)
+			p, _ = ix.rows.nextInList(&ix.delays.buckets, p)
 		}
-		delayed += s.bucketSize(p)
+		delayed += ix.delays.bucketSize(p)
 	}
-	if delayed != s.delayed {
-		return fmt.Errorf("%w: it counts %d delayed jobs, but has %d", ErrCorrupt, s.delayed, delayed)
+	if delayed != ix.delays.jobs {
+		return fmt.Errorf("%w: it counts %d delayed jobs, but has %d", ErrCorrupt, ix.delays.jobs, delayed)
 	}
 	return nil
 }
 
 // Jobs returns how many stored jobs the index counts.
 func (c *Census) Jobs() uint64 {
-	s := c.sched
-	count := s.entries + s.blocked + s.dead.count
-	for _, l := range s.leases {
+	ix := c.index
+	count := ix.lanes.entries + ix.keys.blocked + ix.dead.count
+	for _, l := range ix.leases.bySeq {
 		count += bit(!l.gone, 1)
 	}
 	return count

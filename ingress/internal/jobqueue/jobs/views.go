@@ -11,7 +11,7 @@ import (
 // NextRetry returns the first job at or above a sequence that has a job row, or 0. retry reports whether that job is delayed
 // after a failed attempt. Behind many deleted rows, seq is only the last sequence that was searched.
 func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
-	key, value, found := s.newSeeker(kindJob).seek(s.numberKey(kindJob, from))
+	key, value, found := s.rows.newSeeker(kindJob).seek(s.rows.numberKey(kindJob, from))
 	if key == nil {
 		return 0, false
 	} else if !found {
@@ -19,12 +19,12 @@ func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 	}
 	d := decoder{rest: value}
 	e := d.entry()
-	return e.seq, e.deliveries > 0 && !e.dead && !e.parked && e.at > max(now, s.clock) && e.at < Waiting
+	return e.seq, e.deliveries > 0 && !e.dead && !e.parked && e.at > max(now, s.policy.clock) && e.at < Waiting
 }
 
 // NextTenant returns the first tenant above a name that has a lane row. ActiveTenants returns the others.
 func (s *Scheduler) NextTenant(after Name) (tenant Name, ok bool) {
-	key, _, ok := s.rows.Seek(append(s.nameKey(kindLane, after), classes), []byte{kindLane + 1})
+	key, _, ok := s.rows.seek(append(s.rows.nameKey(kindLane, after), classes), []byte{kindLane + 1})
 	if ok {
 		copy(tenant[:], key[1:])
 	}
@@ -34,12 +34,12 @@ func (s *Scheduler) NextTenant(after Name) (tenant Name, ok bool) {
 // ActiveTenants returns, with repeats, the tenants that have a lane in memory, a lease or a dead job. It leaves out the
 // last kind if there are more than maxFind dead jobs. A blocked job needs no entry: the holder of its key has its tenant.
 func (s *Scheduler) ActiveTenants() (tenants []Name, complete bool) {
-	for id := range s.lanes { // a lease keeps its lane in memory
+	for id := range s.lanes.byID { // a lease keeps its lane in memory
 		tenants = append(tenants, id.tenant)
 	}
-	dead, complete := s.findDead()
+	dead, complete := s.index.findDead()
 	for _, seq := range dead {
-		e, _ := s.jobRow(seq)
+		e, _ := s.rows.jobRow(seq)
 		tenants = append(tenants, e.lane.tenant)
 	}
 	return tenants, complete
@@ -56,20 +56,20 @@ type Upcoming struct {
 // Upcoming returns up to limit ready jobs in the order in which they would run if no limit applied and no job came or
 // failed: by priority, and within one the lanes in turn. A tenant other than the zero Name selects only its jobs.
 func (s *Scheduler) Upcoming(tenant Name, limit int, now int64) (found []Upcoming) {
-	now = max(now, s.clock)
+	now = max(now, s.policy.clock)
 	for priority := priorities - 1; priority >= 0 && len(found) < limit; priority-- {
 		var lanes []*lane
 		for _, class := range [...]uint8{uint8(priority), uint8(priorities + priority)} {
 			if tenant == (Name{}) {
-				lanes = append(lanes, s.copyFirstLanes(class, limit, now)...)
+				lanes = append(lanes, s.lanes.copyFirstLanes(class, limit, now)...)
 			} else {
-				lanes = append(lanes, s.copyLane(laneOf(tenant, class)))
+				lanes = append(lanes, s.lanes.copyLane(laneOf(tenant, class)))
 			}
 		}
 		for round := 0; len(lanes) > 0 && len(found) < limit; round++ {
 			lanes = slices.DeleteFunc(lanes, func(l *lane) bool { return l.due() > now })
 			for _, l := range lanes[:min(len(lanes), limit-len(found))] {
-				found = append(found, Upcoming{s.passNext(l, now), uint8(priority), round})
+				found = append(found, Upcoming{s.lanes.popFromCopy(l, now), uint8(priority), round})
 			}
 		}
 	}
@@ -77,35 +77,35 @@ func (s *Scheduler) Upcoming(tenant Name, limit int, now int64) (found []Upcomin
 }
 
 // copyLane returns a copy of a lane, which may be empty.
-func (s *Scheduler) copyLane(id laneID) *lane {
-	if l := s.lanes[id]; l != nil {
+func (ls *laneSet) copyLane(id laneID) *lane {
+	if l := ls.byID[id]; l != nil {
 		return new(*l)
 	}
 	l := newLane(id)
-	if value, ok := s.rows.Get(s.laneKey(id)); ok {
-		s.decodeLane(l, value)
+	if value, ok := ls.rows.get(ls.rows.laneKey(id)); ok {
+		ls.decodeLane(l, value)
 	}
 	return l
 }
 
 // copyFirstLanes returns copies of the resident lanes of a class and of the first limit others, sorted by turn.
-func (s *Scheduler) copyFirstLanes(class uint8, limit int, now int64) (lanes []*lane) {
-	for id, l := range s.lanes {
+func (ls *laneSet) copyFirstLanes(class uint8, limit int, now int64) (lanes []*lane) {
+	for id, l := range ls.byID {
 		if id.class() == class && !l.listed && l.due() <= now {
 			lanes = append(lanes, new(*l))
 		}
 	}
-	turns := &s.turns[class]
+	turns := &ls.turns[class]
 	p, ok := turns.head, true
 	for i := range min(turns.count, uint64(limit)) {
 		if i > 0 {
-			p, ok = s.after(turns, p)
+			p, ok = ls.rows.nextInList(turns, p)
 		}
-		if !ok || p.at > now && s.tenantInterval() == 0 {
+		if !ok || p.at > now && ls.policy.tenantInterval() == 0 {
 			break
 		}
-		if tenant, _ := s.get(turns, p); len(tenant) == len(Name{}) {
-			lanes = append(lanes, s.copyLane(laneOf(Name(tenant), class)))
+		if tenant, _ := ls.rows.getFromList(turns, p); len(tenant) == len(Name{}) {
+			lanes = append(lanes, ls.copyLane(laneOf(Name(tenant), class)))
 		}
 	}
 	slices.SortFunc(lanes, func(a, b *lane) int {
@@ -115,17 +115,17 @@ func (s *Scheduler) copyFirstLanes(class uint8, limit int, now int64) (lanes []*
 	return lanes
 }
 
-// passNext returns the next job of a ready lane's copy, and moves the copy past it.
-func (s *Scheduler) passNext(l *lane, now int64) (seq uint64) {
+// popFromCopy returns the next job of a ready lane's copy, and moves the copy past it.
+func (ls *laneSet) popFromCopy(l *lane, now int64) (seq uint64) {
 	from := l.next(now)
 	seq, l.resumedNext = from.head.id, from != &l.resumed
 	ok := from.count > 1
 	switch {
 	case !ok:
 	case from == &l.packed.list:
-		from.head, ok = s.afterPacked(&l.packed, seq)
+		from.head, ok = ls.rows.nextPacked(&l.packed, seq)
 	default:
-		from.head, ok = s.after(from, from.head)
+		from.head, ok = ls.rows.nextInList(from, from.head)
 	}
 	if from.count--; !ok {
 		from.clear()
@@ -133,13 +133,13 @@ func (s *Scheduler) passNext(l *lane, now int64) (seq uint64) {
 	return seq
 }
 
-// afterPacked returns the position that follows a job in a packed list.
-func (s *Scheduler) afterPacked(l *packedList, seq uint64) (pos, bool) {
-	if pack, offset := s.findPacked(l, seq); offset+packedLen < len(pack) {
+// nextPacked returns the position that follows a job in a packed list.
+func (rs *rowStore) nextPacked(l *packedList, seq uint64) (pos, bool) {
+	if pack, offset := rs.findPacked(l, seq); offset+packedLen < len(pack) {
 		return packedAt(seq/packSpan, pack[offset+packedLen:]), true
 	}
-	key, pack, _ := s.rows.Seek(l.key(s.keyBuf[:0], seq+packSpan), l.key(s.endBuf[:0], math.MaxUint64))
-	if !s.validPack(pack) {
+	key, pack, _ := rs.seek(l.key(rs.keyBuf[:0], seq+packSpan), l.key(rs.endBuf[:0], math.MaxUint64))
+	if !rs.validPack(pack) {
 		return pos{}, false
 	}
 	return packedAt(lastNumber(key), pack), true

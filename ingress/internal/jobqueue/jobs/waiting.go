@@ -12,21 +12,21 @@ const (
 
 // CountWaiting returns how many of the jobs in Info.Delayed were moved to Waiting.
 func (s *Scheduler) CountWaiting() uint64 {
-	if s.delayed == 0 {
+	if s.delays.jobs == 0 {
 		return 0
 	}
-	return s.bucketSize(pos{at: Waiting})
+	return s.delays.bucketSize(pos{at: Waiting})
 }
 
 // Abandon makes a job dead without a delivery. It returns false if the job is running, dead or not indexed.
 func (s *Scheduler) Abandon(job *Job, reason Reason, detail string, now int64) bool {
-	_, where := s.locate(job)
+	_, where := s.index.locate(job)
 	if where == notIndexed || where == inLease || where == inDeadList {
 		return false
 	}
 	s.Remove(job, now)
 	e := newEntry(job)
 	e.key = Name{} // Remove has released it
-	s.kill(e, reason, detail)
+	s.index.killJob(e, reason, detail)
 	return true
 }
