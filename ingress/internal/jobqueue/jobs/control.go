@@ -6,29 +6,6 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Snooze ends a lease without using an attempt. The job runs again after the delay, and keeps its key.
-func (s *Scheduler) Snooze(seq, consumerSeq uint64, delay time.Duration, now int64) Result {
-	l := s.leaseOf(seq, consumerSeq, now)
-	if l == nil {
-		return Result{Outcome: LeaseLost}
-	}
-	if !s.endAttempt(l) {
-		return s.leases.resultOf(l, Gone)
-	}
-	e := l.entry
-	s.index.refundAttempt(&e)
-	e.suspicion, e.backoff = suspicion{}, false
-	s.index.resumeAfter(e, int64(delay))
-	s.index.offerKey(e.key)
-	return s.leases.resultOf(l, Retrying)
-}
-
-// refundAttempt uncounts a delivery that a late ack can still finish.
-func (ix *jobIndex) refundAttempt(e *entry) {
-	ix.uncountDelivery(e)
-	e.snoozed = true
-}
-
 // ParseDelay reads the delay of a snooze or a move. It returns false unless that is from 0s to 8784h.
 func ParseDelay(arg string) (time.Duration, bool) {
 	d, err := jsapi.ParseDuration(arg)

@@ -2,11 +2,9 @@ package jobs
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/duration"
@@ -235,133 +233,4 @@ func (r Rules) checkNames(subject string, h *headers) string {
 
 func tooLong(header string, name []byte) string {
 	return fmt.Sprintf("%s has %d bytes: use a name of 1 to %d bytes", header, len(name), maxNameLen)
-}
-
-// headers holds the values of the headers that concern a job. An absent header is nil.
-type headers struct {
-	delay, deliverAt, priority, key, unique, tenant, ack []byte
-	attempts, timeout, replace, backoff                  []byte
-	batch, after, onFailure                              []byte
-	parent, position, empty, reuseID, maxDelay           []byte
-	id, alias, schedule, target, ttl                     []byte
-	// problem describes the first header that is unknown, empty or repeated.
-	problem string
-}
-
-func (h *headers) parse(block []byte) {
-	_, rest, _ := bytes.Cut(block, []byte("\r\n"))
-	for len(rest) > 0 {
-		var line []byte
-		line, rest, _ = bytes.Cut(rest, []byte("\r\n"))
-		name, value, ok := bytes.Cut(line, []byte(":"))
-		switch {
-		case hasPrefix(name):
-			h.set(name, bytes.Trim(value, " \t"))
-		case !ok:
-		case string(name) == jsapi.HdrSchedule && h.schedule == nil:
-			h.schedule = trimLeft(value)
-		case string(name) == jsapi.HdrScheduleTarget && h.target == nil:
-			h.target = trimLeft(value)
-		case string(name) == jsapi.HdrTTL && h.ttl == nil:
-			h.ttl = trimLeft(value)
-		case string(name) == hdrAlias && h.alias == nil:
-			h.alias = trimLeft(value)
-		}
-	}
-}
-
-// trimLeft removes leading spaces, as jsapi.PublishHeaders does. Unlike bytes.TrimLeft, it never returns nil.
-func trimLeft(value []byte) []byte { return value[len(value)-len(bytes.TrimLeft(value, " ")):] }
-
-// hasPrefix also accepts "Holdfast_" and "Holdfast.", so that these typos are rejected instead of ignored.
-func hasPrefix(name []byte) bool {
-	const n = len("holdfast")
-	return len(name) > n && strings.IndexByte("-_.", name[n]) >= 0 && bytes.EqualFold(name[:n], []byte("holdfast"))
-}
-
-func (h *headers) set(name, value []byte) {
-	switch field := h.field(name); {
-	case field != nil && *field == nil && len(value) > 0:
-		*field = value
-	case h.problem != "":
-	case field == nil:
-		h.problem = fmt.Sprintf("unknown header %.64q: a job queue accepts %s and %s", name,
-			strings.Join(jsapi.JobHeaders(), ", "), jsapi.HdrHoldfastAck)
-	case *field != nil:
-		h.problem = fmt.Sprintf("%s is repeated: send it once", name)
-	default:
-		h.problem = fmt.Sprintf("%s is empty: use %s, or remove the header", name,
-			cmp.Or(jsapi.JobHeaderAccepts(string(name)), jsapi.LevelQuorum.String()))
-	}
-}
-
-// field returns where the value of a header goes, or nil for an unknown header.
-//
-//nolint:cyclop // one case per header
-func (h *headers) field(name []byte) *[]byte {
-	is := func(header string) bool { return len(name) == len(header) && bytes.EqualFold(name, []byte(header)) }
-	switch {
-	case is(jsapi.HdrJobDelay):
-		return &h.delay
-	case is(jsapi.HdrJobDeliverAt):
-		return &h.deliverAt
-	case is(jsapi.HdrJobPriority):
-		return &h.priority
-	case is(jsapi.HdrJobKey):
-		return &h.key
-	case is(jsapi.HdrJobUnique):
-		return &h.unique
-	case is(jsapi.HdrJobTenant):
-		return &h.tenant
-	case is(jsapi.HdrJobMaxAttempts):
-		return &h.attempts
-	case is(jsapi.HdrJobTimeout):
-		return &h.timeout
-	case is(jsapi.HdrJobBackoff):
-		return &h.backoff
-	case is(jsapi.HdrJobID):
-		return &h.id
-	case is(jsapi.HdrJobReplace):
-		return &h.replace
-	case is(jsapi.HdrJobBatch):
-		return &h.batch
-	case is(jsapi.HdrJobAfter):
-		return &h.after
-	case is(jsapi.HdrJobOnFailure):
-		return &h.onFailure
-	case is(jsapi.HdrHoldfastAck):
-		return &h.ack
-	case is(jsapi.HdrJobParent):
-		return &h.parent
-	case is(jsapi.HdrJobPosition):
-		return &h.position
-	case is(jsapi.HdrJobEmpty):
-		return &h.empty
-	case is(jsapi.HdrJobReuseID):
-		return &h.reuseID
-	case is(jsapi.HdrJobMaxDelay):
-		return &h.maxDelay
-	}
-	return nil
-}
-
-// wait returns the delay that the headers ask for, or false if there is none or it cannot be parsed.
-func (h *headers) wait(now int64) (time.Duration, bool) {
-	switch {
-	case h.forever():
-	case h.delay != nil:
-		d, err := jsapi.ParseDuration(string(h.delay))
-		return d, err == nil
-	case h.deliverAt != nil:
-		at, err := time.Parse(time.RFC3339, string(bytes.ToUpper(h.deliverAt))) // RFC 3339 allows "t" and "z"
-		return at.Sub(time.Unix(0, now)), err == nil
-	}
-	return 0, false
-}
-
-func (h *headers) level() (uint8, bool) {
-	if len(h.priority) != 1 || h.priority[0]-'0' >= priorities {
-		return 0, false
-	}
-	return h.priority[0] - '0', true
 }

@@ -53,28 +53,6 @@ func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
 	kt.rows.put(kt.rows.nameKey(kindKey, key), value)
 }
 
-// acquireKey reports whether a new job may enter its lane. Otherwise it appends the job to the chain of its key.
-func (ix *jobIndex) acquireKey(e *entry) bool {
-	if e.key == (Name{}) {
-		return true
-	}
-	row, held := ix.keys.keyRow(e.key)
-	if !held {
-		ix.keys.putKeyRow(e.key, &keyRow{owner: e.seq, urgency: urgency{floor: ix.keys.floorOf(e)}})
-		return true
-	}
-	if ix.precedeOwner(e, &row) {
-		return true
-	}
-	if !e.delayed && !e.resumed && row.last != 0 {
-		e.at = 0 // it is shorter, and locate restores it
-	}
-	if ix.keys.appendToChain(e, &row) {
-		ix.rerankKeyOwner(row.owner)
-	}
-	return false
-}
-
 // appendToChain appends a job to the chain of its key, and reports whether the owner may now run at a higher priority.
 func (kt *keyTable) appendToChain(e *entry, row *keyRow) (raises bool) {
 	highest := row.highest()
@@ -85,33 +63,6 @@ func (kt *keyTable) appendToChain(e *entry, row *keyRow) (raises bool) {
 	kt.joinChain(&row.chain, e)
 	kt.putKeyRow(e.key, row)
 	return row.highest() != highest
-}
-
-// releaseKey passes the key that a job owns to the first job in its chain.
-func (ix *jobIndex) releaseKey(e *entry) {
-	if e.key == (Name{}) || ix.rows.collecting() {
-		return
-	}
-	row, _ := ix.keys.keyRow(e.key)
-	if row.waiting == 0 {
-		ix.rows.delete(ix.rows.nameKey(kindKey, e.key))
-		ix.policy.owner.KeyReleased(e.key)
-		return
-	}
-	next, ok := ix.keys.leaveFirst(&row.chain, e, ix.keys.chainStart(&row))
-	if !ok {
-		return
-	}
-	ix.keys.blocked--
-	row.uncount(&next)
-	row.owner, row.floor = next.seq, ix.keys.floorOf(&next)
-	ix.keys.putKeyRow(e.key, &row)
-	if ix.keys.heldElsewhere(&next) {
-		ix.keys.park(next)
-	} else {
-		ix.resume(next, next.at)
-	}
-	ix.policy.owner.KeyReleased(e.key)
 }
 
 // chainedEntry returns the entry of a job if it is in the chain of its key.
@@ -131,27 +82,4 @@ func (kt *keyTable) updateChained(e *entry) {
 		kt.replaceChained(&p, row.appendChained(nil, *e))
 		kt.putKeyRow(e.key, &row)
 	}
-}
-
-// removeChained removes a job from the chain of its key, and reports whether it was there.
-func (ix *jobIndex) removeChained(e *entry) bool {
-	if e.key == (Name{}) {
-		return false
-	}
-	row, _ := ix.keys.keyRow(e.key)
-	p, ok := ix.keys.findChained(&row, e)
-	if !ok {
-		return false
-	}
-	ix.uncountRedelivered(&p.entry)
-	highest := row.highest()
-	row.uncount(&p.entry)
-	ix.keys.leaveChain(&row.chain, &p)
-	ix.keys.blocked--
-	ix.rows.dirty = true
-	ix.keys.putKeyRow(e.key, &row)
-	if row.highest() != highest {
-		ix.rerankKeyOwner(row.owner)
-	}
-	return true
 }

@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -40,18 +39,6 @@ func parseRetry(value string) Retry {
 		return Retry{Set: true, Base: base, Max: longest}
 	}
 	return Retry{}
-}
-
-// retryRange returns the longest wait of a job after its first failure, and after any.
-func (p *policy) retryRange(l Limits) (base, longest time.Duration) {
-	switch r := l.Retry; {
-	case !r.Set:
-		return p.cfg.RetryBase, p.cfg.RetryMax
-	case r.Max < 0:
-		return r.Base, max(r.Base, p.cfg.RetryMax)
-	default:
-		return r.Base, r.Max
-	}
 }
 
 func (r Rules) checkRetry(h *headers) string {
@@ -105,44 +92,9 @@ func (r Rules) checkLimits(h *headers) string {
 	return ""
 }
 
-// maxAttempts returns the number of deliveries at which a failure kills a job, or 0 for no limit.
-func (p *policy) maxAttempts(l Limits) int { return cmp.Or(l.Attempts, max(p.cfg.MaxDeliver, 0)) }
-
-// minStopTime is the least time that a worker which renews its lease gets to stop a job after its timeout. "holdfast work"
-// kills a process after 10 s.
-const minStopTime = 15 * time.Second
-
-// latestEnd returns the time beyond which a lease cannot be extended. It outlasts the timeout, so that neither the retry
-// nor the next job of the key runs beside a job that is still stopping.
-func (p *policy) latestEnd(l *lease) int64 {
-	return jsapi.After(l.deadline(), int64(max(p.cfg.AckWait, minStopTime)))
-}
-
 // TimedOut reports whether a delivery holds a lease whose timeout has passed. The attempt has then failed, unless an ack
 // comes: the owner tells the worker to stop, and passes any other final reply to Nak.
 func (s *Scheduler) TimedOut(seq, consumerSeq uint64, now int64) bool {
 	l := s.leaseOf(seq, consumerSeq, now)
 	return l != nil && l.deadline() <= s.policy.clock
-}
-
-// deadline returns when the attempt times out.
-func (l *lease) deadline() int64 {
-	if l.limits.Timeout == 0 {
-		return Never
-	}
-	return jsapi.After(l.start+l.skipped, int64(l.limits.Timeout))
-}
-
-// overran reports whether a lease was renewed after its timeout. Its attempt has then failed, whatever became of its worker.
-func (l *lease) overran(ackWait time.Duration) bool {
-	return l.renewed && l.graces == 0 && l.end >= jsapi.After(l.deadline(), int64(ackWait))
-}
-
-// expiry returns the reason of the failure when the lease expires. A named worker renews its leases, so without a renewal
-// after the timeout, it was lost before that.
-func (l *lease) expiry(ackWait time.Duration) Reason {
-	if l.overran(ackWait) || !l.holder.named() && l.end >= l.deadline() {
-		return ReasonTimeout
-	}
-	return ReasonAckWait
 }

@@ -24,8 +24,6 @@ type sweep struct {
 	from []byte // the next key, or nil between two passes
 }
 
-func (p *policy) tenantInterval() int64 { return p.cfg.tenantRate().interval }
-
 // paceOf returns the zero pace if the tenant has none. Without a tenant rate it reads no row.
 func (rl *rateLimiter) paceOf(tenant Name) pace {
 	if rl.policy.cfg.TenantRateCount <= 0 {
@@ -58,11 +56,6 @@ func (rl *rateLimiter) tenantAllowedAt(tenant Name) int64 {
 	return max(rl.paceOf(tenant).next, rl.tenantWindows[tenant].allowedAt(rl.policy.cfg.tenantRate(), rl.policy.clock))
 }
 
-// rateLimited reports whether the tenant rate holds back a lane.
-func (ls *laneSet) rateLimited(l *lane) bool {
-	return ls.rates.tenantAllowedAt(l.id.tenant) > ls.policy.clock
-}
-
 // chargeTenant counts a delivery against the rate of its tenant. Only the lane that delivered is placed again. The
 // tenant's other lanes move when their turn comes.
 func (rl *rateLimiter) chargeTenant(tenant Name, consumerSeq uint64) {
@@ -87,15 +80,6 @@ func (rl *rateLimiter) refundTenant(l *lease) bool {
 	rl.putPace(l.lane.tenant, pace{l.start, p.interval})
 	rl.tenantWindows[l.lane.tenant].uncountLast()
 	return true
-}
-
-// wakeTenant places the lanes of a tenant whose turns are in the future again, after its pace has changed.
-func (ls *laneSet) wakeTenant(tenant Name) {
-	for class := range uint8(classes) {
-		if l := ls.open(laneOf(tenant, class)); l.turn.at > ls.policy.clock {
-			ls.updateTurn(l)
-		}
-	}
 }
 
 // nextSweep is late enough that a pass meets each row about twice for each time that it was written.

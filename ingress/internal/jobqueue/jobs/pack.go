@@ -130,5 +130,14 @@ func (rs *rowStore) seekPack(l *packedList, from uint64) {
 // isPack reports whether the key of an entry row is that of a pack.
 func isPack(key []byte) bool { return len(key) == lanePrefixLen+8 }
 
-// lastNumber returns the number at the end of a key.
-func lastNumber(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-8:]) }
+// nextPacked returns the position that follows a job in a packed list.
+func (rs *rowStore) nextPacked(l *packedList, seq uint64) (pos, bool) {
+	if pack, offset := rs.findPacked(l, seq); offset+packedLen < len(pack) {
+		return packedAt(seq/packSpan, pack[offset+packedLen:]), true
+	}
+	key, pack, _ := rs.seek(l.key(rs.keyBuf[:0], seq+packSpan), l.key(rs.endBuf[:0], math.MaxUint64))
+	if !rs.validPack(pack) {
+		return pos{}, false
+	}
+	return packedAt(lastNumber(key), pack), true
+}

@@ -27,13 +27,6 @@ func (p *policy) waitUntil(due int64) wait {
 	return wait{since: p.clock, until: max(due, p.clock)}
 }
 
-// resumeAfter is resume for a wait that begins now.
-func (ix *jobIndex) resumeAfter(e entry, delay int64) {
-	due := jsapi.After(ix.policy.clock, delay)
-	e.wait = ix.policy.waitUntil(due)
-	ix.resume(e, due)
-}
-
 // endWait precedes a delivery. A workflow may run before its corrected time, which must then not delay its retry.
 func (p *policy) endWait(e *entry) {
 	if e.wait != (wait{}) && e.wait.due(p.timeline) > p.clock {

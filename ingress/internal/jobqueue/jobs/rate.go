@@ -121,9 +121,6 @@ func (rl *rateLimiter) addToWindow(w *window, r rate, slot int64, tenant Name, c
 	rl.unsent = append(rl.unsent, unsent{consumerSeq, w.taken, slot, r, w, tenant})
 }
 
-// Sent reports that the deliveries up to a consumer sequence have left for their workers. It changes no rows.
-func (s *Scheduler) Sent(consumerSeq uint64, now int64) { s.rates.markSent(consumerSeq, now) }
-
 // markSent counts the unsent deliveries up to a consumer sequence as sent.
 func (rl *rateLimiter) markSent(consumerSeq uint64, now int64) {
 	for ; len(rl.unsent) > 0 && rl.unsent[0].consumerSeq <= consumerSeq; rl.unsent = rl.unsent[1:] {
@@ -143,21 +140,6 @@ func (rl *rateLimiter) chargeConsumer(consumerSeq uint64) {
 	if r := rl.policy.cfg.rate(); r.count > 0 {
 		rl.lastSlot = max(r.slot(rl.lastSlot+r.interval, rl.policy.clock), rl.resumeAt)
 		rl.addToWindow(&rl.window, r, rl.lastSlot, Name{}, consumerSeq)
-	}
-}
-
-// RefundRate frees the slots that a running job has used of the consumer's rate and of its tenant's. The caller must end
-// the lease next. A slot that another has followed stays used, because two jobs would otherwise start too close together.
-func (s *Scheduler) RefundRate(seq, consumerSeq uint64, now int64) {
-	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
-		s.refundRates(l)
-	}
-}
-
-func (s *Scheduler) refundRates(l *lease) {
-	s.rates.refundConsumer(l)
-	if s.rates.refundTenant(l) {
-		s.lanes.wakeTenant(l.lane.tenant)
 	}
 }
 
@@ -181,5 +163,23 @@ func (rl *rateLimiter) consumerAllowedAt() int64 {
 func (rl *rateLimiter) skipBurst(lastDelivery int64) {
 	if lastDelivery != 0 && rl.policy.cfg.rate().burst()+rl.policy.cfg.tenantRate().burst() > 0 {
 		rl.resumeAt = lastDelivery + rateBurst
+	}
+}
+
+// Sent reports that the deliveries up to a consumer sequence have left for their workers. It changes no rows.
+func (s *Scheduler) Sent(consumerSeq uint64, now int64) { s.rates.markSent(consumerSeq, now) }
+
+// RefundRate frees the slots that a running job has used of the consumer's rate and of its tenant's. The caller must end
+// the lease next. A slot that another has followed stays used, because two jobs would otherwise start too close together.
+func (s *Scheduler) RefundRate(seq, consumerSeq uint64, now int64) {
+	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
+		s.refundRates(l)
+	}
+}
+
+func (s *Scheduler) refundRates(l *lease) {
+	s.rates.refundConsumer(l)
+	if s.rates.refundTenant(l) {
+		s.lanes.wakeTenant(l.lane.tenant)
 	}
 }

@@ -49,20 +49,6 @@ type replacedJob struct {
 	attempt Attempt
 }
 
-// endAttempt ends a lease without an ack, and reports whether its job is still there.
-func (s *Scheduler) endAttempt(l *lease) (stays bool) {
-	if l.replaced && !l.gone {
-		s.leases.replaced = append(s.leases.replaced, replacedJob{l.seq, s.Attempt(l.seq)})
-		l.gone = true
-		s.index.uncountRedelivered(&l.entry)
-	}
-	s.keys.restoreKeyRow(l)
-	if s.endLease(l); !l.gone && s.onRequeued != nil {
-		s.onRequeued(l.seq)
-	}
-	return !l.gone
-}
-
 // Replaced yields each job once whose last attempt has ended after Replace. The owner calls it after anything that ends
 // leases, and removes these jobs from the stream in the same envelope.
 func (s *Scheduler) Replaced() iter.Seq2[uint64, Attempt] {

@@ -14,16 +14,6 @@ type WorkflowPulls = interface {
 	WithVersions(match func(versions string) bool) Pulls
 }
 
-// classes is the number of lanes that a tenant can have: an ordinary and a reserved one for each priority.
-const classes = 2 * priorities
-
-// class numbers the lanes of a tenant. It is part of their keys, and the priority for an ordinary lane.
-func (id laneID) class() uint8 { return id.priority + uint8(bit(id.reserved, priorities)) }
-
-func laneOf(tenant Name, class uint8) laneID {
-	return laneID{tenant, class % priorities, class >= priorities}
-}
-
 // supporters chooses among the workers that support workflows.
 type supporters struct {
 	pulls    WorkflowPulls  // may be nil

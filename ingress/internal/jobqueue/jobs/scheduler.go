@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
@@ -90,19 +89,6 @@ type Env struct {
 	// Timeline, if set, returns the corrections of the clock. Level13 then reports whether every node can read waits.
 	Timeline func() *timeline.Timeline
 	Level13  func() bool
-}
-
-// policy holds the inputs of every decision: the consumer's settings, the time, randomness, and the Owner.
-type policy struct {
-	cfg Config
-	// clock is the latest time seen, including the times of jobs, which can be nanoseconds ahead of the cluster clock.
-	clock  int64
-	random func(n int64) int64
-	owner  Owner
-
-	timeline     *timeline.Timeline        // as of the last jobIndex.advanceClock
-	readTimeline func() *timeline.Timeline // may be nil
-	level13      func() bool               // may be nil
 }
 
 // Scheduler decides which job a consumer delivers next. It is not safe for concurrent use.
@@ -216,27 +202,6 @@ func (s *Scheduler) Close() {
 	s.roster.close(s.leases.oldest)
 }
 
-// decodeState reads the state row, which also holds the number of leases and the consumer sequence below the oldest.
-func (s *Scheduler) decodeState(d *decoder) (leases, floor uint64) {
-	s.policy.clock, s.backlog.next, s.leases.purgedBelow, s.lanes.lastOrdinal = d.time(), d.number(), d.number(), d.number()
-	s.delays.countedUntil, s.rates.lastSlot = d.time(), d.time()
-	s.lanes.entries, s.delays.jobs, s.keys.blocked, s.index.redelivered = d.number(), d.number(), d.number(), d.number()
-	s.leases.deliveredConsumer, s.leases.deliveredStream, s.leases.deliveredTime, s.leases.ackTime = d.number(), d.number(), d.time(), d.time()
-	leases, floor = d.number(), d.number()
-	d.list(&s.delays.buckets)
-	d.list(&s.index.dead)
-	for p := range priorities {
-		d.list(&s.lanes.turns[p])
-	}
-	if len(d.rest) > 0 {
-		s.backlog.overlap = d.number()
-	}
-	for class := priorities; class < classes && len(d.rest) > 0; class++ {
-		d.list(&s.lanes.turns[class])
-	}
-	return leases, floor
-}
-
 // loadLeases reads count leases above a consumer sequence. After an error it trusts neither number, and reads all.
 func (s *Scheduler) loadLeases(count, floor uint64) {
 	if s.rows.err != nil {
@@ -257,22 +222,6 @@ func (s *Scheduler) loadLeases(count, floor uint64) {
 			s.lanes.countLease(l.lane)
 		}
 	}
-}
-
-// loadResident finds the lanes of a tenant that are resident without a lease of their own.
-func (ls *laneSet) loadResident(name Name, t *tenant) {
-	for p := uint8(0); p < classes; p++ {
-		end := append(append(append(ls.rows.endBuf[:0], kindLane), name[:]...), classes)
-		key, _, ok := ls.rows.seek(ls.rows.laneKey(laneOf(name, p)), end)
-		if !ok {
-			break
-		}
-		p = min(max(p, key[len(key)-1]), classes-1)
-		if l := ls.open(laneOf(name, p)); !l.listed {
-			t.adopt(l)
-		}
-	}
-	ls.updateTenantHeaps(t)
 }
 
 // Configure puts new settings in force. Leases keep their end, a lower RetryMax starts a review, and another
@@ -311,72 +260,6 @@ func (s *Scheduler) Flush() {
 		s.flushState()
 	}
 	s.rows.buffer.Flush(s.policy.clock)
-}
-
-func (s *Scheduler) flushState() {
-	s.rows.dirty = false
-	s.review.flush()
-	s.handover.flush()
-	b := appendUints(s.rows.valueBuf[:0], uint64(s.policy.clock), s.backlog.next, s.leases.purgedBelow, s.lanes.lastOrdinal, uint64(s.delays.countedUntil), uint64(s.rates.lastSlot),
-		s.lanes.entries, s.delays.jobs, s.keys.blocked, s.index.redelivered,
-		s.leases.deliveredConsumer, s.leases.deliveredStream, uint64(s.leases.deliveredTime), uint64(s.leases.ackTime),
-		uint64(len(s.leases.bySeq)), s.leases.ackFloor())
-	b = s.index.dead.append(s.delays.buckets.append(b))
-	for p := range priorities {
-		b = s.lanes.turns[p].append(b)
-	}
-	reserved := slices.ContainsFunc(s.lanes.turns[priorities:], func(l list) bool { return l.count > 0 })
-	if s.backlog.overlap != 0 || reserved {
-		b = appendUints(b, s.backlog.overlap)
-	}
-	for class := priorities; class < classes && reserved; class++ {
-		b = s.lanes.turns[class].append(b)
-	}
-	s.rows.put(append(s.rows.keyBuf[:0], kindState), b)
-}
-
-func (ix *jobIndex) advanceClock(now int64) {
-	ix.policy.clock = max(ix.policy.clock, now)
-	if ix.policy.readTimeline != nil {
-		if t := ix.policy.readTimeline(); t != ix.policy.timeline {
-			ix.policy.timeline = t
-			ix.policy.clock = max(ix.policy.clock, t.LastGap().To)
-			ix.leases.followTimeline(t)
-		}
-	}
-	ix.delays.countedUntil = max(ix.delays.countedUntil, min(ix.policy.clock, ix.delays.buckets.due()-1))
-}
-
-func (lt *leaseTable) ackFloor() uint64 {
-	if lt.oldest == nil {
-		return lt.deliveredConsumer
-	}
-	return lt.oldest.consumerSeq - 1
-}
-
-// Info is the state of a consumer.
-type Info struct {
-	// The jobs in each state. Running counts leases, including those whose job is gone. A job that is due counts as
-	// delayed until a Tick in the next second.
-	Blocked, Delayed, Ready, Running, Dead uint64
-	// Redelivered counts the stored jobs that were delivered more than once.
-	Redelivered uint64
-	// DeliveredStream is the highest sequence delivered. AckFloorConsumer lies just below the oldest lease.
-	DeliveredConsumer, DeliveredStream, AckFloorConsumer uint64
-	// The times of the last delivery and the last ack, or 0.
-	DeliveredTime, AckTime int64
-}
-
-// Info returns the counts. They leave out the part of the backlog that is not indexed yet.
-func (s *Scheduler) Info() Info { return s.info(uint64(len(s.leases.bySeq)), s.leases.ackFloor()) }
-
-func (s *Scheduler) info(leases, floor uint64) Info {
-	return Info{
-		Blocked: s.keys.blocked, Delayed: s.delays.jobs, Ready: s.lanes.readyCount(), Running: leases,
-		Dead: s.index.dead.count, Redelivered: s.index.redelivered,
-		DeliveredConsumer: s.leases.deliveredConsumer, DeliveredStream: s.leases.deliveredStream, AckFloorConsumer: floor,
-		DeliveredTime: s.leases.deliveredTime, AckTime: s.leases.ackTime,
-	}
 }
 
 // Deadline returns when Tick has work to do, or Never.

@@ -85,12 +85,6 @@ func (s *Scheduler) nextDelivery(e *entry) Delivery {
 	return Delivery{Seq: e.seq, ConsumerSeq: s.leases.nextConsumerSeq(), Deliveries: e.deliveries + 1, Pending: s.index.pendingJobs()}
 }
 
-func (lt *leaseTable) windowFull() bool {
-	return lt.policy.cfg.MaxAckPending > 0 && len(lt.bySeq) >= lt.policy.cfg.MaxAckPending
-}
-
-func (ix *jobIndex) pendingJobs() uint64 { return ix.lanes.readyCount() + ix.keys.blocked }
-
 // pickLane returns the lane that delivers next.
 func (s *Scheduler) pickLane() (*lane, Status) {
 	s.lanes.wakeDue()
@@ -122,35 +116,6 @@ func (s *Scheduler) pickLane() (*lane, Status) {
 		return nil, Withheld
 	}
 	return nil, Empty
-}
-
-// firstLane returns the lane that delivers first. Both may be nil.
-func firstLane(a, b *lane) *lane {
-	if a == nil || b != nil && b.before(a) {
-		return b
-	}
-	return a
-}
-
-// firstOfClass returns the lane of a class whose turn is next, or nil if no turn has come.
-func (ls *laneSet) firstOfClass(class uint8) *lane {
-	best, turns := ls.ready[class].first(), &ls.turns[class]
-	if turns.due() <= ls.policy.clock && (best == nil || best.running > 0 || turns.head.before(best.turn)) {
-		return ls.firstListed(class)
-	}
-	return best
-}
-
-// firstListed returns the lane of the first turn row of a class, or nil if the index is corrupt.
-func (ls *laneSet) firstListed(class uint8) *lane {
-	turns := &ls.turns[class]
-	if value, _ := ls.rows.getFromList(turns, turns.head); len(value) == len(Name{}) {
-		if l := ls.open(laneOf(Name(value), class)); l.listed && l.turn == turns.head {
-			return l
-		}
-	}
-	ls.rows.reportCorrupt("turn")
-	return nil
 }
 
 // peekedEntry returns the entry of the job that Peek has just returned.
@@ -213,23 +178,6 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	return Delivery{Seq: e.seq, ConsumerSeq: l.consumerSeq, Deliveries: e.deliveries, Pending: s.index.pendingJobs()}
 }
 
-// assignWorker gives a new lease to the worker of the next pull.
-func (lt *leaseTable) assignWorker(l *lease) {
-	r := lt.roster
-	if lt.tracksWorkers() {
-		l.holder = r.holderOf(r.pulls.Next())
-	} else {
-		l.holder = r.holderOf(0, "")
-	}
-	l.company = company{l.holder.process.running, l.holder.process.suspects}
-	if r.useOffer(&l.entry, lt.policy.clock) {
-		l.isolated, l.at, l.delayed = true, lt.policy.clock, false
-	}
-	if lt.policy.maxAttempts(l.limits) == 1 {
-		r.singleAt = lt.policy.clock
-	}
-}
-
 // Return takes back a delivery that could not be sent. The attempt is not counted, and the job regains its position.
 // It does nothing if the lease has ended.
 func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
@@ -252,12 +200,6 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 	s.index.offerKey(e.key)
 }
 
-func (ix *jobIndex) uncountDelivery(e *entry) {
-	if e.deliveries--; e.deliveries == 1 {
-		ix.redelivered--
-	}
-}
-
 // ReadyAt returns the earliest time at which Peek can find a job, or Never if another call has to change something
 // first. A time that has passed is returned as 1, so that it is due on any clock. It reads no rows.
 func (s *Scheduler) ReadyAt() int64 {
@@ -272,20 +214,4 @@ func (s *Scheduler) ReadyAt() int64 {
 		return 1
 	}
 	return at
-}
-
-// firstTurn returns the earliest turn of the ordinary or the reserved lanes, given their lowest class. It leaves out the
-// sleeping lanes.
-func (ls *laneSet) firstTurn(lowest int) int64 {
-	at := Never
-	for class := lowest; class < lowest+priorities; class++ {
-		if at = min(at, ls.turns[class].due()); ls.ready[class].Len() > 0 {
-			return 0
-		}
-	}
-	return at
-}
-
-func (lt *leaseTable) nextConsumerSeq() uint64 {
-	return max(lt.deliveredConsumer, lt.policy.cfg.SkipConsumerSeqs) + 1
 }

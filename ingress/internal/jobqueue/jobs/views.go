@@ -2,7 +2,6 @@ package jobs
 
 import (
 	"cmp"
-	"math"
 	"slices"
 )
 
@@ -131,16 +130,4 @@ func (ls *laneSet) popFromCopy(l *lane, now int64) (seq uint64) {
 		from.clear()
 	}
 	return seq
-}
-
-// nextPacked returns the position that follows a job in a packed list.
-func (rs *rowStore) nextPacked(l *packedList, seq uint64) (pos, bool) {
-	if pack, offset := rs.findPacked(l, seq); offset+packedLen < len(pack) {
-		return packedAt(seq/packSpan, pack[offset+packedLen:]), true
-	}
-	key, pack, _ := rs.seek(l.key(rs.keyBuf[:0], seq+packSpan), l.key(rs.endBuf[:0], math.MaxUint64))
-	if !rs.validPack(pack) {
-		return pos{}, false
-	}
-	return packedAt(lastNumber(key), pack), true
 }

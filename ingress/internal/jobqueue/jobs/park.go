@@ -63,11 +63,3 @@ func (kt *keyTable) park(e entry) {
 	kt.blocked++
 	kt.rows.putJobRow(&e)
 }
-
-// offerKey follows the end of a lease whose job waits again. Any consumer may have an earlier job of its key.
-func (ix *jobIndex) offerKey(key Name) {
-	if key != (Name{}) {
-		ix.yieldKey(key)
-		ix.policy.owner.KeyReleased(key)
-	}
-}

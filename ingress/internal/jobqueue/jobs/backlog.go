@@ -1,0 +1,52 @@
+package jobs
+
+// backlog is the range of stored jobs that the consumer has yet to index.
+type backlog struct {
+	next uint64 // the next sequence to index, or 0 if all jobs are indexed
+	// Jobs up to overlap may have been indexed out of order, by a Rescan, a Transfer or a Rebuild. Such a job can be in the
+	// index although its sequence is not below next.
+	overlap uint64
+}
+
+// Backlog returns the sequence from which the owner passes the consumer's stored jobs to Index, or false if all are
+// indexed.
+func (s *Scheduler) Backlog() (from uint64, ok bool) { return s.backlog.next, s.backlog.next != 0 }
+
+// Index indexes the next job of the backlog. Jobs must come in the order of their sequences. It returns false for a job
+// that is indexed already.
+func (s *Scheduler) Index(job *Job, now int64) bool {
+	if !s.index.inBacklog(job) {
+		return false
+	}
+	s.backlog.next = job.Seq + 1
+	s.rows.forgetKept(job.Seq)
+	if _, taken := s.index.unique.Holder(job.Unique); !taken { // it was dead under an earlier consumer
+		s.index.unique.Claim(job.Unique, job.Seq)
+	}
+	s.index.addEntry(newEntry(job), max(now, job.Time))
+	return true
+}
+
+// Indexed ends a step of indexing that covered the sequences below next. last is the stream's last planned sequence.
+func (s *Scheduler) Indexed(next, last uint64) {
+	if s.backlog.next == 0 {
+		return
+	}
+	if s.backlog.next, s.rows.dirty = max(s.backlog.next, next), true; s.backlog.next > last {
+		s.backlog.next = 0
+	}
+	if s.backlog.next == 0 && s.rows.rebuilding() {
+		s.rebuild.end()
+	}
+}
+
+// Rescan makes the stored jobs from first to last a backlog again, because the consumer now selects more of them. Index
+// skips those that it has already.
+func (s *Scheduler) Rescan(first, last uint64) {
+	s.backlog.next, s.backlog.overlap, s.rows.dirty = first, last, true
+}
+
+// inBacklog reports whether a job is in the part of the backlog that is still to come.
+func (ix *jobIndex) inBacklog(job *Job) bool {
+	return ix.backlog.next != 0 && job.Seq >= ix.backlog.next && (job.Seq > ix.backlog.overlap || !ix.contains(job))
+}

@@ -1,0 +1,111 @@
+package jobs
+
+import "time"
+
+// delayCounts counts the entries in lanes that are not due yet. It only serves reports: no delivery depends on it.
+//
+// A bucket is a row with the number of delayed entries that fall due in one second. Once that second has passed, Tick
+// subtracts the whole bucket, so it never has to visit the entries.
+type delayCounts struct {
+	policy *policy
+	rows   *rowStore
+
+	jobs         uint64 // the sum of all buckets
+	buckets      list
+	countedUntil int64 // the entries of the buckets up to this time count as ready
+	recent       recentSeconds
+}
+
+// bucketOf returns the bucket that counts an entry as delayed, if there is one. A bucket's time is the end of its second.
+func (dc *delayCounts) bucketOf(e *entry) (pos, bool) {
+	const second = int64(time.Second)
+	end := (min(e.at, Never-2*second) + second - 1) / second * second
+	return pos{at: end}, e.delayed && end > dc.countedUntil
+}
+
+func (dc *delayCounts) bucketSize(p pos) uint64 {
+	value, ok := dc.rows.getFromList(&dc.buckets, p)
+	if !ok {
+		return 0
+	}
+	d := decoder{rest: value}
+	n := d.number()
+	dc.rows.checkDecoded(&d, "bucket")
+	return n
+}
+
+func (dc *delayCounts) putBucket(p pos, size uint64) {
+	dc.rows.put(dc.buckets.key(dc.rows.keyBuf[:0], p), appendUints(dc.rows.valueBuf[:0], size))
+}
+
+// Beyond manyBuckets, reading a bucket that is more than farAhead would miss the caches.
+const (
+	manyBuckets = 8192
+	farAhead    = int64(time.Hour)
+)
+
+// recentSeconds remembers some of the latest times of buckets.
+type recentSeconds [17]int64
+
+// add reports whether the time is new.
+func (r *recentSeconds) add(at int64) bool {
+	slot := &r[at%int64(len(r))]
+	was := *slot
+	*slot = at
+	return was != at
+}
+
+// addEntry adds an entry to the bucket of its second, or to one of its own, which needs no read.
+func (dc *delayCounts) addEntry(e *entry) {
+	p, ok := dc.bucketOf(e)
+	if !ok {
+		return
+	}
+	dc.jobs++
+	cold := dc.buckets.count >= manyBuckets && p.at-dc.policy.clock > farAhead && p.at < Waiting
+	if cold && dc.recent.add(p.at) && dc.policy.owner.Level12() {
+		p.id = e.seq
+		dc.rows.putThrough(dc.buckets.key(dc.rows.keyBuf[:0], p), appendUints(dc.rows.valueBuf[:0], 1))
+		dc.buckets.noteInserted(p, dc.policy.clock)
+		return
+	}
+	old := dc.bucketSize(p)
+	if dc.putBucket(p, old+1); old == 0 {
+		dc.buckets.noteInserted(p, dc.policy.clock)
+	}
+}
+
+func (dc *delayCounts) removeEntry(e *entry) {
+	p, ok := dc.bucketOf(e)
+	if !ok {
+		return
+	}
+	if own := (pos{p.at, e.seq}); p.at < Waiting && dc.bucketSize(own) > 0 {
+		p = own
+	}
+	switch old := dc.bucketSize(p); {
+	case old == 0 && p.at <= dc.policy.clock: // countDue has stopped among the buckets of this second
+		return
+	case old == 0:
+		dc.rows.reportCorrupt("bucket")
+	case old == 1:
+		dc.rows.removeFromList(&dc.buckets, p)
+	default:
+		dc.putBucket(p, old-1)
+	}
+	dc.jobs--
+}
+
+// removeDueBuckets counts the jobs of the buckets that have passed as ready.
+func (dc *delayCounts) removeDueBuckets() {
+	for n := 0; n < MaxStep && dc.buckets.due() <= dc.policy.clock; n++ {
+		dc.jobs -= dc.bucketSize(dc.buckets.head)
+		dc.rows.removeFromList(&dc.buckets, dc.buckets.head)
+		dc.rows.dirty = true
+	}
+}
+
+func (dc *delayCounts) clear() {
+	dc.jobs = 0
+	dc.buckets.clear()
+}

@@ -1,0 +1,56 @@
+package jobs
+
+import "encoding/binary"
+
+func appendUints(b []byte, values ...uint64) []byte {
+	for _, v := range values {
+		b = binary.AppendUvarint(b, v)
+	}
+	return b
+}
+
+func bit(set bool, mask uint64) uint64 { //nolint:revive // flag-parameter: the flag is the data.
+	if set {
+		return mask
+	}
+	return 0
+}
+
+// decoder reads the fields of a value. After an error it returns zeros.
+type decoder struct {
+	rest []byte
+	bad  bool
+}
+
+// complete reports whether the whole value was read without an error.
+func (d *decoder) complete() bool { return !d.bad && len(d.rest) == 0 }
+
+func (d *decoder) number() uint64 {
+	v, n := binary.Uvarint(d.rest)
+	if n <= 0 {
+		d.rest, d.bad = nil, true
+		return 0
+	}
+	d.rest = d.rest[n:]
+	return v
+}
+
+func (d *decoder) upTo(limit uint64) uint64 {
+	v := d.number()
+	if v > limit {
+		d.rest, d.bad = nil, true
+		return 0
+	}
+	return v
+}
+
+func (d *decoder) time() int64 { return int64(d.number()) }
+
+func (d *decoder) name() (name Name) {
+	n := copy(name[:], d.rest)
+	d.rest, d.bad = d.rest[n:], d.bad || n < len(name)
+	return name
+}
+
+// lastNumber returns the number at the end of a key.
+func lastNumber(key []byte) uint64 { return binary.BigEndian.Uint64(key[len(key)-8:]) }

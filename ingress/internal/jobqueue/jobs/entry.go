@@ -1,0 +1,139 @@
+package jobs
+
+import (
+	"math"
+	"time"
+)
+
+// entry describes a job and its position. It is the value of a job row and of a chain row, and part of a lease row.
+type entry struct {
+	suspicion
+
+	seq         uint64
+	lane        laneID
+	key, unique Name
+	at          int64
+	deliveries  uint64 // without those that ended in a snooze
+	limits      Limits
+	wait        wait
+	resumed     bool
+	delayed     bool  // at was in the future when the entry was made
+	dead        bool  // at is its position in the dead list
+	backoff     bool  // its last wait was chosen by the server, and not by a nak
+	parked      bool  // it owns its key here, but another consumer holds it
+	snoozed     bool  // a delivery has ended without using an attempt
+	counted     bool  // it is in a chain, and in the urgency of its key
+	kept        bool  // a Rebuild has it, outside of the index; not stored
+	raised      uint8 // how far the priority of its lane is above its own
+}
+
+// The flags of an encoded entry.
+const (
+	flagResumed = 1 << iota
+	flagDelayed
+	flagDead
+	flagTenant
+	flagKey
+	flagUnique
+	flagBackoff // release 0.2.0 ignores it
+	flagParked
+	flagSnoozed
+	flagLimits
+	flagRetry
+	flagCounted
+	flagRaised
+	flagSuspect
+	flagReserved
+	flagWait
+)
+
+func newEntry(job *Job) entry {
+	return entry{
+		seq: job.Seq, lane: laneID{tenant: job.Tenant, priority: job.Priority}, key: job.Key, unique: job.Unique,
+		at: job.Due, delayed: job.Due > job.Time, limits: job.Limits,
+	}
+}
+
+func (e *entry) pos() pos { return pos{e.at, e.seq} }
+
+func (e *entry) append(b []byte) []byte {
+	var none Name
+	flags := bit(e.resumed, flagResumed) | bit(e.delayed, flagDelayed) | bit(e.dead, flagDead) |
+		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) | bit(e.lane.reserved, flagReserved) |
+		bit(e.snoozed, flagSnoozed) | bit(e.limits != Limits{}, flagLimits) | bit(e.limits.Retry.Set, flagRetry) |
+		bit(e.counted, flagCounted) | bit(e.raised > 0, flagRaised) | bit(e.suspect(), flagSuspect) |
+		bit(e.wait != wait{}, flagWait) |
+		bit(e.lane.tenant != none, flagTenant) | bit(e.key != none, flagKey) | bit(e.unique != none, flagUnique)
+	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
+	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
+		if name != none {
+			b = append(b, name[:]...)
+		}
+	}
+	if flags&flagLimits != 0 {
+		b = appendUints(b, uint64(e.limits.Attempts), uint64(e.limits.Timeout))
+	}
+	if r := e.limits.Retry; r.Set {
+		b = appendUints(b, uint64(r.Base), uint64(r.Max+1))
+	}
+	if e.raised > 0 {
+		b = appendUints(b, uint64(e.raised))
+	}
+	if e.suspect() {
+		b = appendUints(b, uint64(e.losses), uint64(e.share))
+	}
+	if flags&flagWait != 0 {
+		b = appendUints(b, uint64(e.wait.since), uint64(e.wait.until-e.wait.since))
+	}
+	return b
+}
+
+func (d *decoder) entry() (e entry) {
+	flags := d.number()
+	e.resumed, e.delayed, e.dead = flags&flagResumed != 0, flags&flagDelayed != 0, flags&flagDead != 0
+	e.backoff, e.parked, e.snoozed = flags&flagBackoff != 0, flags&flagParked != 0, flags&flagSnoozed != 0
+	e.lane.priority, e.seq, e.at, e.deliveries = uint8(d.upTo(priorities-1)), d.number(), d.time(), d.number()
+	e.lane.reserved = flags&flagReserved != 0
+	if flags&flagTenant != 0 {
+		e.lane.tenant = d.name()
+	}
+	if flags&flagKey != 0 {
+		e.key = d.name()
+	}
+	if flags&flagUnique != 0 {
+		e.unique = d.name()
+	}
+	if flags&flagLimits != 0 {
+		e.limits = Limits{Attempts: int(d.number()), Timeout: time.Duration(d.number())}
+	}
+	if flags&flagRetry != 0 {
+		e.limits.Retry = Retry{Set: true, Base: time.Duration(d.number()), Max: time.Duration(d.number()) - 1}
+	}
+	if e.counted = flags&flagCounted != 0; flags&flagRaised != 0 {
+		e.raised = uint8(d.upTo(uint64(e.lane.priority)))
+	}
+	if flags&flagSuspect != 0 {
+		e.suspicion = suspicion{uint32(d.upTo(math.MaxUint32)), uint32(d.upTo(math.MaxUint32))}
+	}
+	if flags&flagWait != 0 {
+		e.wait.since = d.time()
+		e.wait.until = e.wait.since + d.time()
+	}
+	return e
+}
+
+// jobRow returns the entry of a job that is resumed, parked or dead. Other jobs have no job row, but a Rebuild may keep
+// their entries.
+func (rs *rowStore) jobRow(seq uint64) (entry, bool) {
+	value, ok := rs.get(rs.numberKey(kindJob, seq))
+	if !ok || rs.collecting() {
+		return rs.keptEntry(seq)
+	}
+	d := decoder{rest: value}
+	e := d.entry()
+	return e, rs.checkDecoded(&d, "job")
+}
+
+func (rs *rowStore) putJobRow(e *entry) {
+	rs.put(rs.numberKey(kindJob, e.seq), e.append(rs.valueBuf[:0]))
+}

@@ -1,0 +1,80 @@
+package jobs
+
+// rebuildPhase is the progress of a Rebuild. It decides whether a job is read from the index or from its kept row.
+type rebuildPhase uint8
+
+const (
+	notRebuilding     rebuildPhase = iota
+	rebuildCollecting              // the old index is being copied to kept rows
+	rebuildRestoring               // the new index is being filled from the stream and the kept rows
+)
+
+func (rs *rowStore) rebuilding() bool { return rs.phase != notRebuilding }
+
+func (rs *rowStore) collecting() bool { return rs.phase == rebuildCollecting }
+
+// keptRow returns the kept row of a job. It is empty if the job has left the consumer.
+func (rs *rowStore) keptRow(seq uint64) (value []byte, ok bool) {
+	if !rs.rebuilding() {
+		return nil, false
+	}
+	return rs.get(rs.numberKey(kindKept, seq))
+}
+
+// divertsToKept reports whether a job that would enter the index goes to its kept row instead.
+func (rs *rowStore) divertsToKept(e *entry) bool { return e.kept || rs.collecting() }
+
+// putKept stores the kept row of a job. death counts only for a dead one.
+func (ix *jobIndex) putKept(e entry, death DeadJob) {
+	if !e.kept {
+		ix.uncountRedelivered(&e)
+	}
+	value := e.append(ix.rows.valueBuf[:0])
+	if e.dead {
+		value = death.append(value)
+	}
+	ix.rows.putThrough(ix.rows.numberKey(kindKept, e.seq), value)
+	ix.rows.dirty = true
+}
+
+// forgetKept follows the removal of a job from the consumer, or its return to the index.
+func (rs *rowStore) forgetKept(seq uint64) {
+	if rs.collecting() {
+		rs.putThrough(rs.numberKey(kindKept, seq), nil)
+		rs.dirty = true
+	} else if _, ok := rs.keptRow(seq); ok {
+		rs.delete(rs.numberKey(kindKept, seq))
+		rs.dirty = true
+	}
+}
+
+// keptEntry returns the entry of a job that is not indexed, from its kept row or from a job row that is not collected yet.
+func (rs *rowStore) keptEntry(seq uint64) (e entry, ok bool) {
+	value, ok := rs.keptRow(seq)
+	if !ok && rs.collecting() {
+		value, _ = rs.get(rs.numberKey(kindJob, seq))
+	}
+	d := decoder{rest: value}
+	if e = d.entry(); d.bad {
+		return entry{}, false
+	}
+	e.kept, e.parked = true, false
+	return e, true
+}
+
+// findKept is entryOf that also searches the chains which are not collected yet.
+func (ix *jobIndex) findKept(job *Job) (entry, bool) {
+	if e, ok := ix.rows.keptEntry(job.Seq); ok || !ix.rows.collecting() || job.Key == (Name{}) {
+		return e, ok
+	}
+	if _, left := ix.rows.keptRow(job.Seq); left {
+		return entry{}, false
+	}
+	e := newEntry(job)
+	row, _ := ix.keys.keyRow(job.Key)
+	p, ok := ix.keys.findChained(&row, &e)
+	p.kept = true
+	return p.entry, ok
+}
+
+func (rs *rowStore) deleteKeptRows() { rs.deleteRange([]byte{kindKept}, []byte{kindKept + 1}) }

@@ -1,0 +1,130 @@
+package jobs
+
+// acquireKey reports whether a new job may enter its lane. Otherwise it appends the job to the chain of its key.
+func (ix *jobIndex) acquireKey(e *entry) bool {
+	if e.key == (Name{}) {
+		return true
+	}
+	row, held := ix.keys.keyRow(e.key)
+	if !held {
+		ix.keys.putKeyRow(e.key, &keyRow{owner: e.seq, urgency: urgency{floor: ix.keys.floorOf(e)}})
+		return true
+	}
+	if ix.precedeOwner(e, &row) {
+		return true
+	}
+	if !e.delayed && !e.resumed && row.last != 0 {
+		e.at = 0 // it is shorter, and locate restores it
+	}
+	if ix.keys.appendToChain(e, &row) {
+		ix.rerankKeyOwner(row.owner)
+	}
+	return false
+}
+
+// precedeOwner makes a job the owner of its key if the owner is a later job that is not running, and reports whether it did.
+// Only a Rescan or a Transfer adds jobs out of order.
+func (ix *jobIndex) precedeOwner(e *entry, row *keyRow) bool {
+	if e.seq > row.owner || ix.leases.byKey[e.key] != nil {
+		return false
+	}
+	job := ix.readJob(row.owner)
+	later, where := ix.locate(&job)
+	switch where {
+	case inParking:
+		ix.keys.blocked--
+		ix.rows.delete(ix.rows.numberKey(kindJob, later.seq))
+	case inLane:
+		ix.lanes.updateTurn(ix.lanes.removeEntry(&later))
+	default:
+		ix.rows.reportCorrupt("key")
+		return false
+	}
+	row.owner, row.floor, e.resumed = e.seq, ix.keys.floorOf(e), true // only a resumed job inherits a priority
+	later.parked, later.lane.priority, later.raised = false, job.Priority, 0
+	ix.keys.appendToChain(&later, row)
+	return true
+}
+
+// releaseKey passes the key that a job owns to the first job in its chain.
+func (ix *jobIndex) releaseKey(e *entry) {
+	if e.key == (Name{}) || ix.rows.collecting() {
+		return
+	}
+	row, _ := ix.keys.keyRow(e.key)
+	if row.waiting == 0 {
+		ix.rows.delete(ix.rows.nameKey(kindKey, e.key))
+		ix.policy.owner.KeyReleased(e.key)
+		return
+	}
+	next, ok := ix.keys.leaveFirst(&row.chain, e, ix.keys.chainStart(&row))
+	if !ok {
+		return
+	}
+	ix.keys.blocked--
+	row.uncount(&next)
+	row.owner, row.floor = next.seq, ix.keys.floorOf(&next)
+	ix.keys.putKeyRow(e.key, &row)
+	if ix.keys.heldElsewhere(&next) {
+		ix.keys.park(next)
+	} else {
+		ix.resume(next, next.at)
+	}
+	ix.policy.owner.KeyReleased(e.key)
+}
+
+// offerKey follows the end of a lease whose job waits again. Any consumer may have an earlier job of its key.
+func (ix *jobIndex) offerKey(key Name) {
+	if key != (Name{}) {
+		ix.yieldKey(key)
+		ix.policy.owner.KeyReleased(key)
+	}
+}
+
+// yieldKey passes a key from a job whose lease has ended to an earlier one that joined the chain during that lease.
+func (ix *jobIndex) yieldKey(key Name) {
+	if ix.backlog.overlap == 0 || ix.keys.blocked == 0 {
+		return
+	}
+	row, _ := ix.keys.keyRow(key)
+	if row.waiting == 0 || row.owner > ix.backlog.overlap {
+		return
+	}
+	first := link{block: row.head}
+	if len(row.head) == 0 && row.waiting == row.inline {
+		first.block = row.tail
+	} else if len(row.head) == 0 {
+		first.block, _ = ix.keys.seekBlock(key, 0)
+	}
+	if !ix.keys.nextLink(&first, &entry{}) || first.seq > row.owner {
+		return
+	}
+	job := ix.readJob(first.seq)
+	if e, where := ix.locate(&job); where == inChain {
+		ix.removeJob(&job, ix.policy.clock)
+		ix.adoptJob(&job, e, DeadJob{}, ix.policy.clock)
+	}
+}
+
+// removeChained removes a job from the chain of its key, and reports whether it was there.
+func (ix *jobIndex) removeChained(e *entry) bool {
+	if e.key == (Name{}) {
+		return false
+	}
+	row, _ := ix.keys.keyRow(e.key)
+	p, ok := ix.keys.findChained(&row, e)
+	if !ok {
+		return false
+	}
+	ix.uncountRedelivered(&p.entry)
+	highest := row.highest()
+	row.uncount(&p.entry)
+	ix.keys.leaveChain(&row.chain, &p)
+	ix.keys.blocked--
+	ix.rows.dirty = true
+	ix.keys.putKeyRow(e.key, &row)
+	if row.highest() != highest {
+		ix.rerankKeyOwner(row.owner)
+	}
+	return true
+}

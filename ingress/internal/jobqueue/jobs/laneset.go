@@ -1,0 +1,187 @@
+package jobs
+
+import "time"
+
+// laneSet holds the lanes of a consumer, and decides which lane delivers next.
+//
+// A lane with jobs waits for its turn in one of two ways:
+//
+//   - A listed lane has a turn row in the list of its class, and need not be in memory. This is the usual state, so a
+//     consumer can have any number of tenants.
+//   - A resident lane stays in memory and has no turn row, so that serving it rewrites none. It is in the ready heap of its
+//     class, in the sleeping heap, or in no heap while it is empty or its tenant is at Config.TenantMaxRunning.
+//
+// A lane becomes resident when it delivers a job, or when its turn comes while its tenant is at that cap. It is listed
+// again when its tenant's last lease ends. Every change of a lane's jobs is followed by updateTurn.
+type laneSet struct {
+	policy *policy
+	rows   *rowStore
+	rates  *rateLimiter
+	delays *delayCounts
+
+	entries uint64 // the jobs in all lanes, whether ready or delayed
+
+	byID    map[laneID]*lane // the resident lanes, and the touched ones
+	touched []*lane          // the lanes that were read or changed since the last flush
+	tenants map[Name]*tenant // the tenants that hold leases
+
+	turns       [classes]list           // the turn rows of the listed lanes
+	ready       [classes]ranking[*lane] // the resident lanes whose turn has come
+	sleeping    ranking[*lane]          // the resident lanes whose turn is in the future
+	lastOrdinal uint64                  // see nextTurn
+
+	census laneCensus
+}
+
+// open returns a lane, which it reads or creates if necessary.
+func (ls *laneSet) open(id laneID) *lane {
+	if l := ls.byID[id]; l != nil {
+		return l
+	}
+	l := newLane(id)
+	if value, ok := ls.rows.get(ls.rows.laneKey(id)); ok {
+		ls.decodeLane(l, value)
+	}
+	ls.byID[id] = l
+	ls.touch(l)
+	return l
+}
+
+// The flags of a lane row.
+const (
+	flagResumedNext = 1 << iota
+	flagListed
+)
+
+func (ls *laneSet) decodeLane(l *lane, value []byte) {
+	d := decoder{rest: value}
+	flags := d.number()
+	l.resumedNext, l.listed, l.stored, l.turn = flags&flagResumedNext != 0, flags&flagListed != 0, true, d.pos()
+	d.list(&l.fresh)
+	d.list(&l.resumed)
+	d.packedList(&l.packed)
+	ls.rows.checkDecoded(&d, "lane")
+	l.counted = l.censusEntry()
+}
+
+func (ls *laneSet) touch(l *lane) {
+	if !l.touched {
+		l.touched = true
+		ls.touched = append(ls.touched, l)
+	}
+}
+
+// flush writes the lanes that changed, and forgets those that are not resident.
+func (ls *laneSet) flush() {
+	for _, l := range ls.touched {
+		ls.rows.hintPassed(&l.fresh)
+		ls.rows.hintPassed(&l.resumed)
+		ls.census.update(l)
+		switch {
+		case !l.dirty:
+		case !l.empty():
+			flags := bit(l.resumedNext, flagResumedNext) | bit(l.listed, flagListed)
+			value := appendUints(ls.rows.valueBuf[:0], flags, uint64(l.turn.at), l.turn.id)
+			ls.rows.put(ls.rows.laneKey(l.id), l.packed.append(l.resumed.append(l.fresh.append(value))))
+			l.stored = true
+		case l.stored:
+			ls.rows.delete(ls.rows.laneKey(l.id))
+			l.stored = false
+		}
+		l.touched, l.dirty = false, false
+		if l.owner == nil {
+			delete(ls.byID, l.id)
+		}
+	}
+	clear(ls.touched)
+	ls.touched = ls.touched[:0]
+}
+
+// loadResident finds the lanes of a tenant that are resident without a lease of their own.
+func (ls *laneSet) loadResident(name Name, t *tenant) {
+	for p := uint8(0); p < classes; p++ {
+		end := append(append(append(ls.rows.endBuf[:0], kindLane), name[:]...), classes)
+		key, _, ok := ls.rows.seek(ls.rows.laneKey(laneOf(name, p)), end)
+		if !ok {
+			break
+		}
+		p = min(max(p, key[len(key)-1]), classes-1)
+		if l := ls.open(laneOf(name, p)); !l.listed {
+			t.adopt(l)
+		}
+	}
+	ls.updateTenantHeaps(t)
+}
+
+// clear empties the lanes in memory, after their rows were deleted.
+func (ls *laneSet) clear() {
+	ls.entries = 0
+	ls.resetCensus()
+	for p := range ls.turns {
+		ls.turns[p].clear()
+	}
+	for _, l := range ls.byID {
+		l.fresh.clear()
+		l.packed.clear()
+		l.resumed.clear()
+		l.turn, l.resumedNext, l.listed, l.stored = pos{}, false, false, false
+		ls.updateHeap(l)
+	}
+}
+
+// A new job that waits behind longList others, or for longDelay, would outlast the journal. Its row is not buffered.
+const (
+	longList  = 1 << 14
+	longDelay = int64(5 * time.Second)
+)
+
+// addEntry adds a job to its lane, and updates the turn of that lane.
+func (ls *laneSet) addEntry(e *entry) {
+	l := ls.open(e.lane)
+	switch to := l.listOf(e); {
+	case l.packed.accepts(e) && ls.policy.owner.Level11():
+		ls.rows.addToPack(&l.packed, e)
+	case !e.resumed && (to.count >= longList || e.at-ls.policy.clock > longDelay):
+		ls.rows.putThrough(to.key(ls.rows.keyBuf[:0], e.pos()), nil)
+		to.noteInserted(e.pos(), ls.policy.clock)
+	default:
+		ls.rows.insertInList(to, e.pos(), nil, ls.policy.clock)
+	}
+	if e.resumed {
+		ls.rows.putJobRow(e)
+	}
+	ls.entries++
+	ls.delays.addEntry(e)
+	ls.updateTurn(l)
+}
+
+// removeEntry takes a job out of its lane. The caller places that lane.
+func (ls *laneSet) removeEntry(e *entry) *lane {
+	l := ls.open(e.lane)
+	if e.kept {
+		return l
+	}
+	if !ls.rows.removeFromPack(&l.packed, e) {
+		ls.rows.removeFromList(l.listOf(e), e.pos())
+	}
+	if e.resumed {
+		ls.rows.delete(ls.rows.numberKey(kindJob, e.seq))
+	}
+	ls.entries--
+	ls.delays.removeEntry(e)
+	return l
+}
+
+// hasNew reports whether a job is among the new ones of a lane. It needs only the lane's prefixes.
+func (ls *laneSet) hasNew(l *lane, e *entry) bool {
+	if !e.delayed {
+		if pack, _ := ls.rows.findPacked(&l.packed, e.seq); pack != nil {
+			return true
+		}
+	}
+	_, ok := ls.rows.getFromList(&l.fresh, e.pos())
+	return ok
+}
+
+// readyCount returns the number of entries that are not counted as delayed.
+func (ls *laneSet) readyCount() uint64 { return ls.entries - ls.delays.jobs }

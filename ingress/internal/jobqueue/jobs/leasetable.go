@@ -1,0 +1,163 @@
+package jobs
+
+// leaseTable holds the leases of a consumer, and the sequences and times of its latest delivery and ack. Every lease is in
+// memory and has a row.
+type leaseTable struct {
+	policy *policy
+	rows   *rowStore
+	roster *roster
+
+	bySeq          map[uint64]*lease // by stream sequence
+	byKey          map[Name]*lease   // the leases of the jobs that have a key
+	expiries       ranking[*lease]
+	oldest, newest *lease // the ends of a linked list, in the order of consumer sequences
+
+	deliveredConsumer, deliveredStream uint64 // the highest sequences delivered
+	deliveredTime, ackTime             int64
+	// purgedBelow is the first stream sequence after the last purge. A purge rewrites no lease row, so Load needs it to
+	// recognize the leases whose jobs are gone.
+	purgedBelow uint64
+
+	ended     []uint64         // the consumer sequences of the leases that ended since the last Flush
+	finished  uint64           // the last job that the owner was asked to remove
+	replaced  []replacedJob    // see Scheduler.Replaced
+	onStopped func(seq uint64) // Env.Stopped; may be nil
+}
+
+// add adds a lease to memory. Leases come in the order of their consumer sequences.
+func (lt *leaseTable) add(l *lease) {
+	lt.bySeq[l.seq] = l
+	if l.key != (Name{}) {
+		lt.byKey[l.key] = l
+	}
+	lt.expiries.add(l)
+	lt.roster.add(l)
+	if l.older = lt.newest; l.older == nil {
+		lt.oldest = l
+	} else {
+		l.older.newer = l
+	}
+	lt.newest = l
+}
+
+// remove deletes a lease from memory, and deletes its row.
+func (lt *leaseTable) remove(l *lease) {
+	lt.rows.delete(lt.rows.numberKey(kindLease, l.consumerSeq))
+	lt.rows.dirty, lt.ended = true, append(lt.ended, l.consumerSeq)
+	delete(lt.bySeq, l.seq)
+	if l.key != (Name{}) {
+		delete(lt.byKey, l.key)
+	}
+	lt.expiries.remove(l.index)
+	lt.roster.remove(l)
+	if l.older == nil {
+		lt.oldest = l.newer
+	} else {
+		l.older.newer = l.newer
+	}
+	if l.newer == nil {
+		lt.newest = l.older
+	} else {
+		l.newer.older = l.older
+	}
+}
+
+func (lt *leaseTable) putRow(l *lease) {
+	flags := bit(l.gone, 1) | bit(l.cancelled, flagCancelled) | bit(l.replaced, flagReplaced)
+	if l.graces > 0 && lt.policy.owner.Level6() {
+		flags |= l.graces << 1
+	}
+	if l.holder.named() {
+		flags |= flagHolder | bit(l.renewed, flagRenewed) | bit(l.isolated, flagIsolated)
+	}
+	value := l.append(appendUints(lt.rows.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start)))
+	if l.holder.named() {
+		value = appendUints(value, l.holder.id, l.company.jobs, l.company.suspects)
+		// Most leases are short first attempts. They leave out the name, unless a dead letter may need it.
+		if l.renewed || l.deliveries > 1 || l.company.jobs == 0 || lt.policy.maxAttempts(l.limits) == 1 {
+			value = append(value, l.holder.name...)
+		}
+	}
+	lt.rows.put(lt.rows.numberKey(kindLease, l.consumerSeq), value)
+	lt.rows.dirty = true
+}
+
+// assignWorker gives a new lease to the worker of the next pull.
+func (lt *leaseTable) assignWorker(l *lease) {
+	r := lt.roster
+	if lt.tracksWorkers() {
+		l.holder = r.holderOf(r.pulls.Next())
+	} else {
+		l.holder = r.holderOf(0, "")
+	}
+	l.company = company{l.holder.process.running, l.holder.process.suspects}
+	if r.useOffer(&l.entry, lt.policy.clock) {
+		l.isolated, l.at, l.delayed = true, lt.policy.clock, false
+	}
+	if lt.policy.maxAttempts(l.limits) == 1 {
+		r.singleAt = lt.policy.clock
+	}
+}
+
+func (lt *leaseTable) windowFull() bool {
+	return lt.policy.cfg.MaxAckPending > 0 && len(lt.bySeq) >= lt.policy.cfg.MaxAckPending
+}
+
+func (lt *leaseTable) nextConsumerSeq() uint64 {
+	return max(lt.deliveredConsumer, lt.policy.cfg.SkipConsumerSeqs) + 1
+}
+
+func (lt *leaseTable) ackFloor() uint64 {
+	if lt.oldest == nil {
+		return lt.deliveredConsumer
+	}
+	return lt.oldest.consumerSeq - 1
+}
+
+// leaseOf advances the clock and returns the lease of a delivery, or nil if it has ended.
+func (s *Scheduler) leaseOf(seq, consumerSeq uint64, now int64) *lease {
+	s.index.advanceClock(now)
+	if l := s.leases.bySeq[seq]; l != nil && l.consumerSeq == consumerSeq {
+		return l
+	}
+	return nil
+}
+
+// endLease deletes a lease. If its job is gone, it also releases the key.
+func (s *Scheduler) endLease(l *lease) {
+	s.leases.remove(l)
+	s.lanes.uncountLease(l.lane)
+	if l.gone {
+		s.index.releaseKey(&l.entry)
+		s.leases.reportStopped(l)
+	}
+}
+
+// endAttempt ends a lease without an ack, and reports whether its job is still there.
+func (s *Scheduler) endAttempt(l *lease) (stays bool) {
+	if l.replaced && !l.gone {
+		s.leases.replaced = append(s.leases.replaced, replacedJob{l.seq, s.Attempt(l.seq)})
+		l.gone = true
+		s.index.uncountRedelivered(&l.entry)
+	}
+	s.keys.restoreKeyRow(l)
+	if s.endLease(l); !l.gone && s.onRequeued != nil {
+		s.onRequeued(l.seq)
+	}
+	return !l.gone
+}
+
+func (lt *leaseTable) reportStopped(l *lease) {
+	if lt.onStopped != nil {
+		lt.onStopped(l.seq)
+	}
+}
+
+// ReportOrphans calls Env.Stopped for each lease whose job has left the stream. It precedes the deletion of the consumer.
+func (s *Scheduler) ReportOrphans() {
+	for l := s.leases.oldest; l != nil; l = l.newer {
+		if l.gone {
+			s.leases.reportStopped(l)
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package jobs
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+	"github.com/holdfast-mq/holdfast/storage/timeline"
+)
+
+// policy holds the inputs of every decision: the consumer's settings, the time, randomness, and the Owner.
+type policy struct {
+	cfg Config
+	// clock is the latest time seen, including the times of jobs, which can be nanoseconds ahead of the cluster clock.
+	clock  int64
+	random func(n int64) int64
+	owner  Owner
+
+	timeline     *timeline.Timeline        // as of the last jobIndex.advanceClock
+	readTimeline func() *timeline.Timeline // may be nil
+	level13      func() bool               // may be nil
+}
+
+// maxAttempts returns the number of deliveries at which a failure kills a job, or 0 for no limit.
+func (p *policy) maxAttempts(l Limits) int { return cmp.Or(l.Attempts, max(p.cfg.MaxDeliver, 0)) }
+
+// retryRange returns the longest wait of a job after its first failure, and after any.
+func (p *policy) retryRange(l Limits) (base, longest time.Duration) {
+	switch r := l.Retry; {
+	case !r.Set:
+		return p.cfg.RetryBase, p.cfg.RetryMax
+	case r.Max < 0:
+		return r.Base, max(r.Base, p.cfg.RetryMax)
+	default:
+		return r.Base, r.Max
+	}
+}
+
+// randomBackoff returns a random time from d/2 to d, where d doubles with each delivery up to RetryMax.
+func (p *policy) randomBackoff(e *entry) time.Duration {
+	base, d := p.retryRange(e.limits)
+	if doublings := max(e.deliveries, 1) - 1; base <= d>>doublings {
+		d = base << doublings
+	}
+	return d - time.Duration(p.random(int64(d/2)+1))
+}
+
+// minStopTime is the least time that a worker which renews its lease gets to stop a job after its timeout. "holdfast work"
+// kills a process after 10 s.
+const minStopTime = 15 * time.Second
+
+// latestEnd returns the time beyond which a lease cannot be extended. It outlasts the timeout, so that neither the retry
+// nor the next job of the key runs beside a job that is still stopping.
+func (p *policy) latestEnd(l *lease) int64 {
+	return jsapi.After(l.deadline(), int64(max(p.cfg.AckWait, minStopTime)))
+}
+
+func (p *policy) atTenantCap(t *tenant) bool {
+	return p.cfg.TenantMaxRunning > 0 && t.running >= p.cfg.TenantMaxRunning
+}
+
+func (p *policy) tenantInterval() int64 { return p.cfg.tenantRate().interval }

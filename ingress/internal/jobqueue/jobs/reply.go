@@ -1,0 +1,177 @@
+package jobs
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/holdfast-mq/holdfast/ingress/jsapi"
+)
+
+// Outcome is the effect of a worker's reply.
+type Outcome uint8
+
+// The outcomes.
+const (
+	// Unknown is the outcome of an ack for a job that is not stored, or that this consumer never delivered. The owner
+	// replies only in the first case.
+	Unknown Outcome = iota
+	// LeaseLost means that the delivery does not hold the lease. Nothing changed.
+	LeaseLost
+	// Finished means that the owner must remove the job from the stream, in the same envelope.
+	Finished
+	// Gone means that the job had left the stream already, or is among the Replaced. If the delivery held the lease,
+	// that has ended.
+	Gone
+	// Retrying means that the job will be delivered again.
+	Retrying
+	// Died means that the job is dead.
+	Died
+)
+
+// Result describes the effect of a worker's reply.
+type Result struct {
+	Outcome Outcome
+	// Deliveries is how often the job was delivered.
+	Deliveries uint64
+	// Elapsed is the age of the lease that ended, if one did.
+	Elapsed time.Duration
+	// Late is set if an ack has finished a job after the lease of its delivery had ended.
+	Late bool
+}
+
+func (lt *leaseTable) resultOf(l *lease, outcome Outcome) Result {
+	return Result{Outcome: outcome, Deliveries: l.deliveries, Elapsed: time.Duration(lt.policy.clock - l.start)}
+}
+
+// Ack finishes a job. The ack of any delivery counts, but only that of the current one ends the lease.
+func (s *Scheduler) Ack(seq, consumerSeq uint64, now int64) Result {
+	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
+		return s.finishLease(l)
+	}
+	r := Result{Outcome: Finished, Late: true}
+	if l := s.leases.bySeq[seq]; l != nil {
+		if r.Deliveries = l.deliveries; l.gone {
+			r.Outcome, r.Late = Gone, false
+			return r
+		}
+		s.index.orphanLease(l)
+	} else {
+		e, ok := s.rows.jobRow(seq)
+		if !ok || e.deliveries == 0 && !e.snoozed {
+			return Result{Outcome: Unknown}
+		}
+		r.Deliveries = e.deliveries
+		s.index.discardEntry(&e)
+	}
+	s.leases.finished, s.leases.ackTime = seq, s.policy.clock
+	return r
+}
+
+func (s *Scheduler) finishLease(l *lease) Result {
+	outcome := Gone
+	if !l.gone {
+		outcome, l.gone, s.leases.finished = Finished, true, l.seq
+		s.index.uncountRedelivered(&l.entry)
+	}
+	s.leases.ackTime = s.policy.clock
+	l.holder.noteContact(s.policy.clock)
+	s.endLease(l)
+	return s.leases.resultOf(l, outcome)
+}
+
+// Backoff is the delay of a plain nak. The job then waits for a random time that grows with its deliveries.
+const Backoff time.Duration = -1
+
+// Nak ends a lease in failure. The job is retried after the delay, or dies if it has reached max_deliver.
+func (s *Scheduler) Nak(seq, consumerSeq uint64, delay time.Duration, now int64) Result {
+	l := s.leaseOf(seq, consumerSeq, now)
+	if l == nil {
+		return Result{Outcome: LeaseLost}
+	}
+	if l.deadline() <= s.policy.clock {
+		return s.failAttempt(l, ReasonTimeout, "", delay)
+	}
+	return s.failAttempt(l, ReasonNak, "", delay)
+}
+
+func (s *Scheduler) failAttempt(l *lease, reason Reason, detail string, delay time.Duration) Result {
+	if !s.endAttempt(l) {
+		return s.leases.resultOf(l, Gone)
+	}
+	l.suspicion, l.backoff = suspicion{}, delay == Backoff
+	switch limit := s.policy.maxAttempts(l.limits); {
+	case limit > 0 && l.deliveries >= uint64(limit):
+		s.index.killJob(l.entry, reason, detail)
+		return s.leases.resultOf(l, Died)
+	case l.backoff:
+		delay = s.policy.randomBackoff(&l.entry)
+	}
+	s.index.resumeAfter(l.entry, int64(max(delay, 0)))
+	s.index.offerKey(l.key)
+	return s.leases.resultOf(l, Retrying)
+}
+
+// Snooze ends a lease without using an attempt. The job runs again after the delay, and keeps its key.
+func (s *Scheduler) Snooze(seq, consumerSeq uint64, delay time.Duration, now int64) Result {
+	l := s.leaseOf(seq, consumerSeq, now)
+	if l == nil {
+		return Result{Outcome: LeaseLost}
+	}
+	if !s.endAttempt(l) {
+		return s.leases.resultOf(l, Gone)
+	}
+	e := l.entry
+	s.index.refundAttempt(&e)
+	e.suspicion, e.backoff = suspicion{}, false
+	s.index.resumeAfter(e, int64(delay))
+	s.index.offerKey(e.key)
+	return s.leases.resultOf(l, Retrying)
+}
+
+// Term ends a lease and gives up on its job, which dies if Config.DeadLetter is set and is finished otherwise.
+func (s *Scheduler) Term(seq, consumerSeq uint64, detail string, now int64) Result {
+	l := s.leaseOf(seq, consumerSeq, now)
+	switch {
+	case l == nil:
+		return Result{Outcome: LeaseLost}
+	case l.gone || !s.policy.cfg.DeadLetter && !l.replaced:
+		return s.finishLease(l)
+	case !s.endAttempt(l):
+		return s.leases.resultOf(l, Gone)
+	}
+	s.index.killJob(l.entry, ReasonTerm, detail)
+	return s.leases.resultOf(l, Died)
+}
+
+// Extend makes a lease end after d. If d is 0 it restarts ack_wait, unless that would shorten the lease. latestEnd
+// bounds both. It returns false if the delivery does not hold the lease.
+func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) bool {
+	l := s.leaseOf(seq, consumerSeq, now)
+	if l == nil {
+		return false
+	}
+	end := jsapi.After(s.policy.clock, int64(d))
+	if d == 0 {
+		end = max(l.end, jsapi.After(s.policy.clock, int64(s.policy.cfg.AckWait)))
+	}
+	end = min(end, s.policy.latestEnd(l))
+	if l.holder.noteContact(s.policy.clock); s.policy.clock-l.start > s.roster.window {
+		l.holder.process.longJobAt = s.policy.clock
+	}
+	if l.heard = s.policy.clock; end != l.end || l.graces > 0 || !l.renewed {
+		l.end, l.graces, l.renewed, l.company = end, 0, true, l.currentCompany()
+		s.leases.expiries.fix(l.index)
+		s.leases.putRow(l)
+	}
+	return true
+}
+
+// ParseExtension returns the argument of Extend for the text that follows "+WPI". It returns false unless that is
+// empty or a duration from 1s to 24h.
+func ParseExtension(arg []byte) (time.Duration, bool) {
+	if arg = bytes.TrimSpace(arg); len(arg) == 0 {
+		return 0, true
+	}
+	d, err := jsapi.ParseDuration(string(arg))
+	return d, err == nil && d >= time.Second && d <= 24*time.Hour
+}

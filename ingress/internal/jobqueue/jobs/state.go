@@ -1,0 +1,92 @@
+package jobs
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
+)
+
+func (s *Scheduler) flushState() {
+	s.rows.dirty = false
+	s.review.flush()
+	s.handover.flush()
+	b := appendUints(s.rows.valueBuf[:0], uint64(s.policy.clock), s.backlog.next, s.leases.purgedBelow, s.lanes.lastOrdinal, uint64(s.delays.countedUntil), uint64(s.rates.lastSlot),
+		s.lanes.entries, s.delays.jobs, s.keys.blocked, s.index.redelivered,
+		s.leases.deliveredConsumer, s.leases.deliveredStream, uint64(s.leases.deliveredTime), uint64(s.leases.ackTime),
+		uint64(len(s.leases.bySeq)), s.leases.ackFloor())
+	b = s.index.dead.append(s.delays.buckets.append(b))
+	for p := range priorities {
+		b = s.lanes.turns[p].append(b)
+	}
+	reserved := slices.ContainsFunc(s.lanes.turns[priorities:], func(l list) bool { return l.count > 0 })
+	if s.backlog.overlap != 0 || reserved {
+		b = appendUints(b, s.backlog.overlap)
+	}
+	for class := priorities; class < classes && reserved; class++ {
+		b = s.lanes.turns[class].append(b)
+	}
+	s.rows.put(append(s.rows.keyBuf[:0], kindState), b)
+}
+
+// decodeState reads the state row, which also holds the number of leases and the consumer sequence below the oldest.
+func (s *Scheduler) decodeState(d *decoder) (leases, floor uint64) {
+	s.policy.clock, s.backlog.next, s.leases.purgedBelow, s.lanes.lastOrdinal = d.time(), d.number(), d.number(), d.number()
+	s.delays.countedUntil, s.rates.lastSlot = d.time(), d.time()
+	s.lanes.entries, s.delays.jobs, s.keys.blocked, s.index.redelivered = d.number(), d.number(), d.number(), d.number()
+	s.leases.deliveredConsumer, s.leases.deliveredStream, s.leases.deliveredTime, s.leases.ackTime = d.number(), d.number(), d.time(), d.time()
+	leases, floor = d.number(), d.number()
+	d.list(&s.delays.buckets)
+	d.list(&s.index.dead)
+	for p := range priorities {
+		d.list(&s.lanes.turns[p])
+	}
+	if len(d.rest) > 0 {
+		s.backlog.overlap = d.number()
+	}
+	for class := priorities; class < classes && len(d.rest) > 0; class++ {
+		d.list(&s.lanes.turns[class])
+	}
+	return leases, floor
+}
+
+// Info is the state of a consumer.
+type Info struct {
+	// The jobs in each state. Running counts leases, including those whose job is gone. A job that is due counts as
+	// delayed until a Tick in the next second.
+	Blocked, Delayed, Ready, Running, Dead uint64
+	// Redelivered counts the stored jobs that were delivered more than once.
+	Redelivered uint64
+	// DeliveredStream is the highest sequence delivered. AckFloorConsumer lies just below the oldest lease.
+	DeliveredConsumer, DeliveredStream, AckFloorConsumer uint64
+	// The times of the last delivery and the last ack, or 0.
+	DeliveredTime, AckTime int64
+}
+
+// Info returns the counts. They leave out the part of the backlog that is not indexed yet.
+func (s *Scheduler) Info() Info { return s.info(uint64(len(s.leases.bySeq)), s.leases.ackFloor()) }
+
+func (s *Scheduler) info(leases, floor uint64) Info {
+	return Info{
+		Blocked: s.keys.blocked, Delayed: s.delays.jobs, Ready: s.lanes.readyCount(), Running: leases,
+		Dead: s.index.dead.count, Redelivered: s.index.redelivered,
+		DeliveredConsumer: s.leases.deliveredConsumer, DeliveredStream: s.leases.deliveredStream, AckFloorConsumer: floor,
+		DeliveredTime: s.leases.deliveredTime, AckTime: s.leases.ackTime,
+	}
+}
+
+// PeekInfo returns what Scheduler.Info would after a Load, on a replica that may be applying changes. It is zero if the
+// consumer has no rows.
+func PeekInfo(rows writeback.Reader) (Info, error) {
+	value, err := writeback.Peek(rows, []byte{kindState})
+	if err != nil || value == nil {
+		return Info{}, err
+	}
+	var s Scheduler // only its counts are used
+	d := decoder{rest: value}
+	leases, floor := s.decodeState(&d)
+	if d.bad {
+		return Info{}, fmt.Errorf("%w: state row", ErrCorrupt)
+	}
+	return s.info(leases, floor), nil
+}

@@ -1,0 +1,179 @@
+package jobs
+
+// waiting marks the id of a turn that was due when it was made. The rest of such an id is an ordinal, which orders the
+// turns of one instant. A turn in the future has the sequence of its job instead, so that a lane that keeps returning
+// to it reuses one key.
+const waiting = 1 << 63
+
+// nextTurn returns the turn that a lane should have. A turn that has come is kept while the lane has a ready job,
+// and the tenant rate allows it.
+func (ls *laneSet) nextTurn(l *lane) pos {
+	if l.empty() {
+		return pos{}
+	}
+	first := l.first()
+	switch first.at = max(first.at, ls.rates.tenantAllowedAt(l.id.tenant)); {
+	case first.at > ls.policy.clock:
+		return first
+	case l.turn != pos{} && l.turn.at <= ls.policy.clock:
+		return l.turn
+	}
+	ls.lastOrdinal++
+	return pos{ls.policy.clock, waiting | ls.lastOrdinal}
+}
+
+// updateTurn updates the turn of a lane that changed.
+func (ls *laneSet) updateTurn(l *lane) {
+	ls.touch(l)
+	l.dirty, ls.rows.dirty = true, true
+	l.resumedNext = l.resumedNext && !l.empty()
+	turn := ls.nextTurn(l)
+	if l.listed && (l.owner != nil || turn != l.turn) {
+		ls.rows.removeFromList(&ls.turns[l.id.class()], l.turn)
+		l.listed = false
+	}
+	l.turn = turn
+	if l.owner == nil && !l.listed && !l.empty() {
+		ls.rows.insertInList(&ls.turns[l.id.class()], turn, l.id.tenant[:], ls.policy.clock)
+		l.listed = true
+	}
+	ls.updateHeap(l)
+}
+
+// updateHeap moves a lane to the ranking that it belongs in.
+func (ls *laneSet) updateHeap(l *lane) {
+	var to *ranking[*lane]
+	switch {
+	case l.owner == nil || l.empty() || ls.policy.atTenantCap(l.owner):
+	case l.turn.at <= ls.policy.clock:
+		to = &ls.ready[l.id.class()]
+	default:
+		to = &ls.sleeping
+	}
+	if l.ranking != nil && l.ranking == to {
+		to.fix(l.index)
+		return
+	}
+	if l.ranking != nil {
+		l.ranking.remove(l.index)
+	}
+	l.ranking, l.asleep = to, to == &ls.sleeping
+	if to != nil {
+		to.add(l)
+	}
+}
+
+func (ls *laneSet) updateTenantHeaps(t *tenant) {
+	for _, l := range t.lanes {
+		ls.updateHeap(l)
+	}
+}
+
+// wakeDue moves the sleeping lanes whose turn has come to the ready heaps.
+func (ls *laneSet) wakeDue() {
+	for l := ls.sleeping.first(); l != nil && l.turn.at <= ls.policy.clock; l = ls.sleeping.first() {
+		ls.updateHeap(l)
+	}
+}
+
+// wakeTenant places the lanes of a tenant whose turns are in the future again, after its pace has changed.
+func (ls *laneSet) wakeTenant(tenant Name) {
+	for class := range uint8(classes) {
+		if l := ls.open(laneOf(tenant, class)); l.turn.at > ls.policy.clock {
+			ls.updateTurn(l)
+		}
+	}
+}
+
+// rateLimited reports whether the tenant rate holds back a lane.
+func (ls *laneSet) rateLimited(l *lane) bool {
+	return ls.rates.tenantAllowedAt(l.id.tenant) > ls.policy.clock
+}
+
+// firstOfClass returns the lane of a class whose turn is next, or nil if no turn has come.
+func (ls *laneSet) firstOfClass(class uint8) *lane {
+	best, turns := ls.ready[class].first(), &ls.turns[class]
+	if turns.due() <= ls.policy.clock && (best == nil || best.running > 0 || turns.head.before(best.turn)) {
+		return ls.firstListed(class)
+	}
+	return best
+}
+
+// firstListed returns the lane of the first turn row of a class, or nil if the index is corrupt.
+func (ls *laneSet) firstListed(class uint8) *lane {
+	turns := &ls.turns[class]
+	if value, _ := ls.rows.getFromList(turns, turns.head); len(value) == len(Name{}) {
+		if l := ls.open(laneOf(Name(value), class)); l.listed && l.turn == turns.head {
+			return l
+		}
+	}
+	ls.rows.reportCorrupt("turn")
+	return nil
+}
+
+// firstLane returns the lane that delivers first. Both may be nil.
+func firstLane(a, b *lane) *lane {
+	if a == nil || b != nil && b.before(a) {
+		return b
+	}
+	return a
+}
+
+// firstTurn returns the earliest turn of the ordinary or the reserved lanes, given their lowest class. It leaves out the
+// sleeping lanes.
+func (ls *laneSet) firstTurn(lowest int) int64 {
+	at := Never
+	for class := lowest; class < lowest+priorities; class++ {
+		if at = min(at, ls.turns[class].due()); ls.ready[class].Len() > 0 {
+			return 0
+		}
+	}
+	return at
+}
+
+// tenant is a tenant that holds leases.
+type tenant struct {
+	running int
+	lanes   []*lane // the resident ones
+}
+
+func (t *tenant) adopt(l *lane) {
+	if l.owner == nil {
+		l.owner = t
+		t.lanes = append(t.lanes, l)
+	}
+}
+
+// countLease adds a lease to a lane and its tenant, and makes the lane resident.
+func (ls *laneSet) countLease(id laneID) *tenant {
+	l := ls.open(id)
+	t := ls.tenants[l.id.tenant]
+	if t == nil {
+		t = &tenant{}
+		ls.tenants[l.id.tenant] = t
+	}
+	t.adopt(l)
+	t.running++
+	l.running++
+	return t
+}
+
+// uncountLease reverses countLease. With a tenant's last lease, its lanes go to the end of their lists of turns.
+func (ls *laneSet) uncountLease(id laneID) {
+	l := ls.open(id)
+	t := l.owner
+	wasCapped := ls.policy.atTenantCap(t)
+	t.running--
+	l.running--
+	ls.updateHeap(l)
+	switch {
+	case t.running == 0:
+		delete(ls.tenants, l.id.tenant)
+		for _, idle := range t.lanes {
+			idle.owner, idle.turn = nil, pos{}
+			ls.updateTurn(idle)
+		}
+	case wasCapped:
+		ls.updateTenantHeaps(t)
+	}
+}
