@@ -36,7 +36,7 @@ func (s *Scheduler) Indexed(next, last uint64) {
 		s.backlog.next = 0
 	}
 	if s.backlog.next == 0 && s.rows.rebuilding() {
-		s.rebuild.end()
+		s.rebuild.finish()
 	}
 }
 

@@ -42,7 +42,7 @@ func (l *lane) censusEntry() censusEntry {
 	if l.empty() {
 		return censusEntry{}
 	}
-	first, jobs := l.first(), min(l.fresh.count+l.packed.count+l.resumed.count, math.MaxUint32)
+	first, jobs := l.firstPos(), min(l.newJobs.count+l.packed.count+l.resumed.count, math.MaxUint32)
 	first.id = first.id*classes + uint64(l.id.class()) // a job can move between the lanes of its tenant
 	return censusEntry{first, laneTurn{l.turn.at, l.id, uint32(jobs)}}
 }
@@ -71,16 +71,16 @@ func (ls *laneSet) restartCensusTurns() {
 	}
 }
 
-// update records the state of a lane. It may be repeated.
-func (c *laneCensus) update(l *lane) {
-	if old := l.counted; old.turn.jobs > 0 {
+// recordLane records the state of a lane. It may be repeated.
+func (c *laneCensus) recordLane(l *lane) {
+	if old := l.inCensus; old.turn.jobs > 0 {
 		if c.firsts.Delete(old.first); c.turns != nil {
 			c.turns.Delete(old.turn)
 		}
 	}
-	if l.counted = l.censusEntry(); !l.empty() {
-		if c.firsts.ReplaceOrInsert(l.counted.first); c.turns != nil {
-			c.turns.ReplaceOrInsert(l.counted.turn)
+	if l.inCensus = l.censusEntry(); !l.empty() {
+		if c.firsts.ReplaceOrInsert(l.inCensus.first); c.turns != nil {
+			c.turns.ReplaceOrInsert(l.inCensus.turn)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func (c *Census) Step() { c.index.lanes.stepCensus() }
 func (ls *laneSet) stepCensus() {
 	c := &ls.census
 	for _, l := range ls.touched {
-		c.update(l)
+		c.recordLane(l)
 	}
 	for n := 0; n < MaxStep && c.unread != nil; n++ {
 		key, value, ok := ls.rows.seek(c.unread, []byte{kindLane + 1})
@@ -109,7 +109,7 @@ func (ls *laneSet) stepCensus() {
 			l = &lane{id: id}
 			ls.decodeLane(l, value)
 		}
-		c.update(l)
+		c.recordLane(l)
 	}
 }
 
@@ -131,7 +131,7 @@ func (c *Census) Startable(now int64) uint64 {
 	ix := c.index
 	now = max(now, ix.policy.clock)
 	most := min(int64(ix.lanes.readyCount()), freeSlots(ix.policy.cfg.MaxAckPending, len(ix.leases.bySeq)),
-		ix.policy.cfg.rate().starts(ix.rates.consumerAllowedAt(), now))
+		ix.policy.cfg.consumerRate().startsInHorizon(ix.rates.consumerAllowedAt(), now))
 	if ix.lanes.census.turns != nil {
 		most = c.startableByTenants(most, now)
 	}
@@ -151,7 +151,7 @@ func (c *Census) startableByTenants(most, now int64) (sum int64) {
 		if t := ix.lanes.tenants[name]; t != nil {
 			running = t.running
 		}
-		allowed := min(freeSlots(ix.policy.cfg.TenantMaxRunning, running), tenantRate.starts(turn.at, now))
+		allowed := min(freeSlots(ix.policy.cfg.TenantMaxRunning, running), tenantRate.startsInHorizon(turn.at, now))
 		if n := min(int64(turn.jobs), allowed-counted[name]); n > 0 {
 			counted[name] += n
 			sum += n
@@ -168,8 +168,8 @@ func freeSlots(limit, running int) int64 {
 	return int64(max(limit-running, 0))
 }
 
-// starts returns how many deliveries the rate allows within startHorizon, given the earliest time of the next.
-func (r rate) starts(next, now int64) int64 {
+// startsInHorizon returns how many deliveries the rate allows within startHorizon, given the earliest time of the next.
+func (r rate) startsInHorizon(next, now int64) int64 {
 	if r.count == 0 {
 		return math.MaxInt64
 	}

@@ -13,10 +13,10 @@ import (
 //
 // While a consumer has few blocked jobs, and below feature level 11, each job is a block and a row of its own.
 type chain struct {
-	waiting uint64 // the number of jobs
-	// last is the highest sequence that has joined, or 0 while each job has its own row.
-	last       uint64
-	inline     uint64 // the jobs in head and tail
+	length uint64 // the number of jobs
+	// lastSeq is the highest sequence that has joined, or 0 while each job has its own row.
+	lastSeq    uint64
+	inlineJobs uint64 // the jobs in head and tail
 	head, tail []byte
 }
 
@@ -24,22 +24,22 @@ type chain struct {
 const blockBytes = 128
 
 func (c *chain) appendInline(b []byte) []byte {
-	if c.last == 0 {
+	if c.lastSeq == 0 {
 		return appendUints(b, 0)
 	}
-	b = appendUints(b, c.last, c.inline, uint64(len(c.head)), uint64(len(c.tail)))
+	b = appendUints(b, c.lastSeq, c.inlineJobs, uint64(len(c.head)), uint64(len(c.tail)))
 	return append(append(b, c.head...), c.tail...)
 }
 
-func (d *decoder) inline(c *chain) {
-	if c.last = d.number(); c.last == 0 {
+func (d *decoder) inlineBlocks(c *chain) {
+	if c.lastSeq = d.number(); c.lastSeq == 0 {
 		return
 	}
-	c.inline = d.upTo(c.waiting)
+	c.inlineJobs = d.upTo(c.length)
 	head := d.upTo(uint64(len(d.rest)))
 	size := head + d.upTo(uint64(len(d.rest)))
 	if size > uint64(len(d.rest)) {
-		d.rest, d.bad = nil, true
+		d.rest, d.failed = nil, true
 		return
 	}
 	blocks := append(make([]byte, 0, size+blockBytes/4), d.rest[:size]...)
@@ -48,26 +48,26 @@ func (d *decoder) inline(c *chain) {
 
 // appendChained encodes a job of a chain. In a shared block, it leaves out the names that all jobs of the key have.
 func (c *chain) appendChained(b []byte, e entry) []byte {
-	if c.last != 0 {
+	if c.lastSeq != 0 {
 		e.key, e.lane.tenant = Name{}, Name{}
 	}
-	return e.append(b)
+	return e.appendTo(b)
 }
 
 // A link is a job in a block.
-type link struct {
+type blockCursor struct {
 	entry
 	block      []byte
 	start, end int
 }
 
 // nextLink advances a link to the next job of its block, and reports whether there is one. peer has the same key.
-func (kt *keyTable) nextLink(l *link, peer *entry) bool {
+func (kt *keyTable) nextLink(l *blockCursor, peer *entry) bool {
 	if l.start = l.end; l.start == len(l.block) {
 		return false
 	}
 	d := decoder{rest: l.block[l.start:]}
-	if l.entry, l.end = d.entry(), len(l.block)-len(d.rest); d.bad {
+	if l.entry, l.end = d.entry(), len(l.block)-len(d.rest); d.failed {
 		kt.rows.reportCorrupt("chain")
 		return false
 	}
@@ -78,7 +78,7 @@ func (kt *keyTable) nextLink(l *link, peer *entry) bool {
 }
 
 // searchBlock returns the first job of a block from e's sequence on. Without one, the link starts at the end of the block.
-func (kt *keyTable) searchBlock(block []byte, e *entry) (l link, exact bool) {
+func (kt *keyTable) searchBlock(block []byte, e *entry) (l blockCursor, exact bool) {
 	for l.block = block; kt.nextLink(&l, e); {
 		if l.seq >= e.seq {
 			return l, l.seq == e.seq
@@ -89,7 +89,7 @@ func (kt *keyTable) searchBlock(block []byte, e *entry) (l link, exact bool) {
 
 // measureBlock returns the number of jobs in a block, and the sequence of the last one.
 func (kt *keyTable) measureBlock(block []byte) (jobs, last uint64) {
-	for l := (link{block: block}); kt.nextLink(&l, &entry{}); {
+	for l := (blockCursor{block: block}); kt.nextLink(&l, &entry{}); {
 		jobs, last = jobs+1, l.seq
 	}
 	return jobs, last
@@ -118,27 +118,27 @@ func (kt *keyTable) putBlock(key Name, bound uint64, block []byte) {
 func (kt *keyTable) spillBlock(c *chain, key Name, block *[]byte) {
 	if jobs, last := kt.measureBlock(*block); jobs > 0 {
 		kt.rows.putThrough(kt.rows.chainKey(key, last), *block)
-		c.inline, *block = c.inline-jobs, nil
+		c.inlineJobs, *block = c.inlineJobs-jobs, nil
 	}
 }
 
 // joinChain adds a job to a chain. The caller stores the key row.
 func (kt *keyTable) joinChain(c *chain, e *entry) {
-	shares := c.last != 0 || kt.blocked >= cmp.Or(kt.policy.cfg.shareFrom, maxFind) && kt.policy.owner.Level11()
+	shares := c.lastSeq != 0 || kt.blocked >= cmp.Or(kt.policy.cfg.shareBlocksFrom, maxFind) && kt.policy.owner.Level11()
 	switch {
-	case !shares && kt.blocked >= longList && c.waiting > 0:
-		kt.rows.putThrough(kt.rows.chainKey(e.key, e.seq), e.append(kt.rows.valueBuf[:0]))
+	case !shares && kt.blocked >= longQueueLength && c.length > 0:
+		kt.rows.putThrough(kt.rows.chainKey(e.key, e.seq), e.appendTo(kt.rows.valueBuf[:0]))
 	case !shares:
-		kt.putBlock(e.key, e.seq, e.append(kt.rows.valueBuf[:0]))
-	case c.waiting > 0 && (c.last == 0 || e.seq <= c.last) && kt.insertBefore(c, e):
+		kt.putBlock(e.key, e.seq, e.appendTo(kt.rows.valueBuf[:0]))
+	case c.length > 0 && (c.lastSeq == 0 || e.seq <= c.lastSeq) && kt.insertBefore(c, e):
 	default:
 		if len(c.tail) >= blockBytes {
 			kt.spillBlock(c, e.key, &c.tail)
 		}
-		c.last, c.inline = max(c.last, e.seq), c.inline+1
+		c.lastSeq, c.inlineJobs = max(c.lastSeq, e.seq), c.inlineJobs+1
 		c.tail = c.appendChained(c.tail, *e)
 	}
-	c.waiting++
+	c.length++
 }
 
 // insertBefore adds a job to a chain unless it belongs behind all chain rows, and reports whether it did.
@@ -146,7 +146,7 @@ func (kt *keyTable) insertBefore(c *chain, e *entry) bool {
 	kt.spillBlock(c, e.key, &c.head)
 	kt.spillBlock(c, e.key, &c.tail)
 	block, bound := kt.seekBlock(e.key, e.seq)
-	if bound == 0 && e.seq > c.last {
+	if bound == 0 && e.seq > c.lastSeq {
 		return false
 	}
 	l, _ := kt.searchBlock(block, e)
@@ -161,56 +161,56 @@ func (kt *keyTable) insertBefore(c *chain, e *entry) bool {
 func (kt *keyTable) leaveFirst(c *chain, peer *entry, from uint64) (entry, bool) {
 	switch {
 	case len(c.head) > 0:
-	case c.waiting == c.inline:
+	case c.length == c.inlineJobs:
 		c.head, c.tail = c.tail, nil
 	default:
 		block, bound := kt.seekBlock(peer.key, from)
 		jobs, _ := kt.measureBlock(block)
 		kt.rows.delete(kt.rows.chainKey(peer.key, bound))
-		c.head, c.inline = block, c.inline+jobs
+		c.head, c.inlineJobs = block, c.inlineJobs+jobs
 	}
-	l := link{block: c.head}
+	l := blockCursor{block: c.head}
 	if !kt.nextLink(&l, peer) {
 		kt.rows.reportCorrupt("chain")
 		return entry{}, false
 	}
-	c.head, c.inline = c.head[l.end:], c.inline-1
-	c.shorten()
+	c.head, c.inlineJobs = c.head[l.end:], c.inlineJobs-1
+	c.decrementLength()
 	return l.entry, true
 }
 
-func (c *chain) shorten() {
-	if c.waiting--; c.waiting == 0 {
-		c.last = 0
+func (c *chain) decrementLength() {
+	if c.length--; c.length == 0 {
+		c.lastSeq = 0
 	}
 }
 
 // A place is where the chain of a key row has a job.
-type place struct {
-	link
-	inline *[]byte // the head or the tail, or nil
-	bound  uint64  // otherwise the sequence in the key of the chain row
+type chainLocation struct {
+	blockCursor
+	inlineBlock *[]byte // the head or the tail, or nil
+	rowSeq      uint64  // otherwise the sequence in the key of the chain row
 }
 
 // findChained looks for a job in the chain of its key.
-func (kt *keyTable) findChained(row *keyRow, e *entry) (place, bool) {
+func (kt *keyTable) findChained(row *keyRow, e *entry) (chainLocation, bool) {
 	for _, block := range [...]*[]byte{&row.head, &row.tail} {
 		if l, ok := kt.searchBlock(*block, e); ok {
-			return place{link: l, inline: block}, true
+			return chainLocation{blockCursor: l, inlineBlock: block}, true
 		}
 	}
-	if row.waiting == row.inline || e.seq < kt.chainStart(row) {
-		return place{}, false
+	if row.length == row.inlineJobs || e.seq < kt.chainStart(row) {
+		return chainLocation{}, false
 	}
 	var block []byte
 	bound := e.seq
-	if row.last == 0 {
+	if row.lastSeq == 0 {
 		block, _ = kt.rows.get(kt.rows.chainKey(e.key, e.seq))
 	} else {
 		block, bound = kt.seekBlock(e.key, e.seq)
 	}
 	l, ok := kt.searchBlock(block, e)
-	return place{link: l, bound: bound}, ok
+	return chainLocation{blockCursor: l, rowSeq: bound}, ok
 }
 
 // chainStart returns a sequence that no job in the chain of a key row is below.
@@ -222,19 +222,19 @@ func (kt *keyTable) chainStart(row *keyRow) uint64 {
 }
 
 // replaceChained replaces the bytes of a job in its block. The caller stores the key row.
-func (kt *keyTable) replaceChained(p *place, with []byte) {
+func (kt *keyTable) replaceChained(p *chainLocation, with []byte) {
 	block := slices.Concat(p.block[:p.start], with, p.block[p.end:])
-	if p.inline != nil {
-		*p.inline = block
+	if p.inlineBlock != nil {
+		*p.inlineBlock = block
 	} else {
-		kt.putBlock(p.key, p.bound, block)
+		kt.putBlock(p.key, p.rowSeq, block)
 	}
 }
 
 // leaveChain removes a job from a chain. The caller stores the key row.
-func (kt *keyTable) leaveChain(c *chain, p *place) {
-	if kt.replaceChained(p, nil); p.inline != nil {
-		c.inline--
+func (kt *keyTable) leaveChain(c *chain, p *chainLocation) {
+	if kt.replaceChained(p, nil); p.inlineBlock != nil {
+		c.inlineJobs--
 	}
-	c.shorten()
+	c.decrementLength()
 }

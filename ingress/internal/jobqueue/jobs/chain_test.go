@@ -52,7 +52,7 @@ func TestManyBlockedJobsShareRowsFromLevel11(t *testing.T) {
 func TestLongChainKeepsItsOrderAcrossBlocks(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(testseed.Pick(t), 5))
-	q, other := newQueue(t, Config{shareFrom: 20, KeyPriority: true}), newQueue(t, Config{})
+	q, other := newQueue(t, Config{shareBlocksFrom: 20, KeyPriority: true}), newQueue(t, Config{})
 	other.jobs = q.jobs
 	var want, elsewhere []uint64
 	add := func() {

@@ -22,11 +22,11 @@ type Lease struct {
 func (s *Scheduler) Grants(parent *Lease, now int64) bool {
 	l := s.leases.bySeq[parent.Seq]
 	return l != nil && l.consumerSeq == parent.ConsumerSeq && !l.gone && l.lane.tenant == parent.Tenant &&
-		l.deadline() > max(now, s.policy.clock)
+		l.timeoutAt() > max(now, s.policy.clock)
 }
 
-// lease returns the valid parent of a job, or nil.
-func (h *headers) lease(tenant Name) *Lease {
+// parseParent returns the valid parent of a job, or nil.
+func (h *headers) parseParent(tenant Name) *Lease {
 	if h.parent == nil {
 		return nil
 	}
@@ -39,8 +39,8 @@ func (h *headers) lease(tenant Name) *Lease {
 	}
 }
 
-// place returns the valid position of a job.
-func (h *headers) place() (position uint64, ok bool) {
+// parsePosition returns the valid position of a job.
+func (h *headers) parsePosition() (position uint64, ok bool) {
 	if h.position == nil {
 		return 0, false
 	}
@@ -55,13 +55,13 @@ func ReusesID(header []byte) bool {
 	return h.reuseID != nil
 }
 
-// checkFlow validates the headers that refine a batch, an ID or a replacement.
-func (r Rules) checkFlow(h *headers) string {
+// checkDependentHeaders validates the headers that refine a batch, an ID or a replacement.
+func (r Rules) checkDependentHeaders(h *headers) string {
 	if h.parent == nil && h.position == nil && h.empty == nil && h.reuseID == nil && h.maxDelay == nil {
 		return ""
 	}
-	_, placed := h.place()
-	_, bounded := h.longestDelay()
+	_, placed := h.parsePosition()
+	_, bounded := h.parseMaxDelay()
 	for _, header := range [...]struct {
 		name   string
 		value  []byte
@@ -70,7 +70,7 @@ func (r Rules) checkFlow(h *headers) string {
 		hasAll bool
 	}{
 		{
-			jsapi.HdrJobParent, h.parent, h.lease(Name{}) != nil,
+			jsapi.HdrJobParent, h.parent, h.parseParent(Name{}) != nil,
 			"a queue with history (" + jsapi.MetaHistory + ")", r.History,
 		},
 		{jsapi.HdrJobPosition, h.position, placed, jsapi.HdrJobBatch, h.batch != nil},
@@ -103,6 +103,6 @@ func (h *headers) awaitsEmpty() bool {
 	if empty == nil {
 		return false
 	}
-	awaited := h.awaited()
+	awaited := h.awaitedBatches()
 	return !slices.ContainsFunc(empty, func(text string) bool { return !slices.Contains(awaited, text) })
 }

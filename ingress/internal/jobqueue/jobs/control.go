@@ -17,12 +17,12 @@ func ParseDelay(arg string) (time.Duration, bool) {
 func (s *Scheduler) Move(job *Job, due, now int64) bool {
 	s.index.advanceClock(now)
 	if due == job.Due { // the time follows from its message again
-		return s.index.moveJob(job, due, wait{})
+		return s.index.moveJob(job, due, requestedWait{})
 	}
 	return s.index.moveJob(job, due, s.policy.waitUntil(due))
 }
 
-func (ix *jobIndex) moveJob(job *Job, due int64, w wait) bool {
+func (ix *jobIndex) moveJob(job *Job, due int64, w requestedWait) bool {
 	e, where := ix.locate(job)
 	keepsPlace := e.resumed && ix.policy.correctedDue(job, &e) <= ix.policy.clock
 	e.wait = w
@@ -53,7 +53,7 @@ func (s *Scheduler) RetryNow(seq uint64, now int64) bool {
 	e, ok := s.rows.jobRow(seq)
 	due := s.policy.clock
 	if e.losses >= trialLosses {
-		due += s.roster.window
+		due += s.roster.trialWindow
 	}
 	if !ok || !e.backoff || e.dead || e.parked || e.at <= due {
 		return false

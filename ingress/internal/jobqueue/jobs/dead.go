@@ -70,10 +70,10 @@ func (ix *jobIndex) deadJob(p pos) (DeadJob, bool) {
 	value, _ := ix.rows.getFromList(&ix.dead, p)
 	d := decoder{rest: value}
 	job := d.deadJob(p.id)
-	if d.bad {
+	if d.failed {
 		ix.rows.reportCorrupt("dead")
 	}
-	return job, !d.bad
+	return job, !d.failed
 }
 
 func (d *decoder) deadJob(seq uint64) DeadJob {
@@ -82,7 +82,7 @@ func (d *decoder) deadJob(seq uint64) DeadJob {
 	return job
 }
 
-func (job *DeadJob) append(b []byte) []byte {
+func (job *DeadJob) appendTo(b []byte) []byte {
 	return append(appendUints(b, uint64(job.Reason), job.Deliveries), job.Detail...)
 }
 
@@ -117,7 +117,7 @@ func (ix *jobIndex) addDead(e entry, death DeadJob) {
 		return
 	}
 	ix.rows.putJobRow(&e)
-	ix.rows.insertInList(&ix.dead, e.pos(), death.append(ix.rows.valueBuf[:0]), ix.policy.clock)
+	ix.rows.insertInList(&ix.dead, e.pos(), death.appendTo(ix.rows.valueBuf[:0]), ix.policy.clock)
 }
 
 func cleanDetail(text string) string {

@@ -57,7 +57,7 @@ func (d Debounces) Purge() {
 	}
 }
 
-func (h *headers) longestDelay() (time.Duration, bool) {
+func (h *headers) parseMaxDelay() (time.Duration, bool) {
 	if h.maxDelay == nil {
 		return 0, false
 	}
@@ -66,7 +66,7 @@ func (h *headers) longestDelay() (time.Duration, bool) {
 
 // limitDelay applies the longest delay of a job to the job alone.
 func (j *Job) limitDelay(h *headers) {
-	if d, ok := h.longestDelay(); ok {
+	if d, ok := h.parseMaxDelay(); ok {
 		j.Latest = jsapi.After(j.Time, int64(d))
 		j.Due = min(j.Due, j.Latest)
 	}

@@ -47,8 +47,8 @@ const (
 // recentSeconds remembers some of the latest times of buckets.
 type recentSeconds [17]int64
 
-// add reports whether the time is new.
-func (r *recentSeconds) add(at int64) bool {
+// remember reports whether the time is new.
+func (r *recentSeconds) remember(at int64) bool {
 	slot := &r[at%int64(len(r))]
 	was := *slot
 	*slot = at
@@ -63,7 +63,7 @@ func (dc *delayCounts) addEntry(e *entry) {
 	}
 	dc.jobs++
 	cold := dc.buckets.count >= manyBuckets && p.at-dc.policy.clock > farAhead && p.at < Waiting
-	if cold && dc.recent.add(p.at) && dc.policy.owner.Level12() {
+	if cold && dc.recent.remember(p.at) && dc.policy.owner.Level12() {
 		p.id = e.seq
 		dc.rows.putThrough(dc.buckets.key(dc.rows.keyBuf[:0], p), appendUints(dc.rows.valueBuf[:0], 1))
 		dc.buckets.noteInserted(p, dc.policy.clock)
@@ -98,7 +98,7 @@ func (dc *delayCounts) removeEntry(e *entry) {
 
 // removeDueBuckets counts the jobs of the buckets that have passed as ready.
 func (dc *delayCounts) removeDueBuckets() {
-	for n := 0; n < MaxStep && dc.buckets.due() <= dc.policy.clock; n++ {
+	for n := 0; n < MaxStep && dc.buckets.firstDue() <= dc.policy.clock; n++ {
 		dc.jobs -= dc.bucketSize(dc.buckets.head)
 		dc.rows.removeFromList(&dc.buckets, dc.buckets.head)
 		dc.rows.dirty = true

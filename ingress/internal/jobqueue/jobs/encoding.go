@@ -9,7 +9,7 @@ func appendUints(b []byte, values ...uint64) []byte {
 	return b
 }
 
-func bit(set bool, mask uint64) uint64 { //nolint:revive // flag-parameter: the flag is the data.
+func valueIf(set bool, mask uint64) uint64 { //nolint:revive // flag-parameter: the flag is the data.
 	if set {
 		return mask
 	}
@@ -18,17 +18,17 @@ func bit(set bool, mask uint64) uint64 { //nolint:revive // flag-parameter: the 
 
 // decoder reads the fields of a value. After an error it returns zeros.
 type decoder struct {
-	rest []byte
-	bad  bool
+	rest   []byte
+	failed bool
 }
 
 // complete reports whether the whole value was read without an error.
-func (d *decoder) complete() bool { return !d.bad && len(d.rest) == 0 }
+func (d *decoder) complete() bool { return !d.failed && len(d.rest) == 0 }
 
 func (d *decoder) number() uint64 {
 	v, n := binary.Uvarint(d.rest)
 	if n <= 0 {
-		d.rest, d.bad = nil, true
+		d.rest, d.failed = nil, true
 		return 0
 	}
 	d.rest = d.rest[n:]
@@ -38,7 +38,7 @@ func (d *decoder) number() uint64 {
 func (d *decoder) upTo(limit uint64) uint64 {
 	v := d.number()
 	if v > limit {
-		d.rest, d.bad = nil, true
+		d.rest, d.failed = nil, true
 		return 0
 	}
 	return v
@@ -48,7 +48,7 @@ func (d *decoder) time() int64 { return int64(d.number()) }
 
 func (d *decoder) name() (name Name) {
 	n := copy(name[:], d.rest)
-	d.rest, d.bad = d.rest[n:], d.bad || n < len(name)
+	d.rest, d.failed = d.rest[n:], d.failed || n < len(name)
 	return name
 }
 

@@ -9,22 +9,22 @@ import (
 type entry struct {
 	suspicion
 
-	seq         uint64
-	lane        laneID
-	key, unique Name
-	at          int64
-	deliveries  uint64 // without those that ended in a snooze
-	limits      Limits
-	wait        wait
-	resumed     bool
-	delayed     bool  // at was in the future when the entry was made
-	dead        bool  // at is its position in the dead list
-	backoff     bool  // its last wait was chosen by the server, and not by a nak
-	parked      bool  // it owns its key here, but another consumer holds it
-	snoozed     bool  // a delivery has ended without using an attempt
-	counted     bool  // it is in a chain, and in the urgency of its key
-	kept        bool  // a Rebuild has it, outside of the index; not stored
-	raised      uint8 // how far the priority of its lane is above its own
+	seq               uint64
+	lane              laneID
+	key, unique       Name
+	at                int64
+	deliveries        uint64 // without those that ended in a snooze
+	limits            Limits
+	wait              requestedWait
+	resumed           bool
+	delayed           bool  // at was in the future when the entry was made
+	dead              bool  // at is its position in the dead list
+	backoff           bool  // its last wait was chosen by the server, and not by a nak
+	parked            bool  // it owns its key here, but another consumer holds it
+	snoozed           bool  // a delivery has ended without using an attempt
+	inChainPriorities bool  // it is in a chain, and in the urgency of its key
+	kept              bool  // a Rebuild has it, outside of the index; not stored
+	raisedBy          uint8 // how far the priority of its lane is above its own
 }
 
 // The flags of an encoded entry.
@@ -56,14 +56,14 @@ func newEntry(job *Job) entry {
 
 func (e *entry) pos() pos { return pos{e.at, e.seq} }
 
-func (e *entry) append(b []byte) []byte {
+func (e *entry) appendTo(b []byte) []byte {
 	var none Name
-	flags := bit(e.resumed, flagResumed) | bit(e.delayed, flagDelayed) | bit(e.dead, flagDead) |
-		bit(e.backoff, flagBackoff) | bit(e.parked, flagParked) | bit(e.lane.reserved, flagReserved) |
-		bit(e.snoozed, flagSnoozed) | bit(e.limits != Limits{}, flagLimits) | bit(e.limits.Retry.Set, flagRetry) |
-		bit(e.counted, flagCounted) | bit(e.raised > 0, flagRaised) | bit(e.suspect(), flagSuspect) |
-		bit(e.wait != wait{}, flagWait) |
-		bit(e.lane.tenant != none, flagTenant) | bit(e.key != none, flagKey) | bit(e.unique != none, flagUnique)
+	flags := valueIf(e.resumed, flagResumed) | valueIf(e.delayed, flagDelayed) | valueIf(e.dead, flagDead) |
+		valueIf(e.backoff, flagBackoff) | valueIf(e.parked, flagParked) | valueIf(e.lane.reserved, flagReserved) |
+		valueIf(e.snoozed, flagSnoozed) | valueIf(e.limits != Limits{}, flagLimits) | valueIf(e.limits.Retry.Set, flagRetry) |
+		valueIf(e.inChainPriorities, flagCounted) | valueIf(e.raisedBy > 0, flagRaised) | valueIf(e.suspect(), flagSuspect) |
+		valueIf(e.wait != requestedWait{}, flagWait) |
+		valueIf(e.lane.tenant != none, flagTenant) | valueIf(e.key != none, flagKey) | valueIf(e.unique != none, flagUnique)
 	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
 		if name != none {
@@ -76,8 +76,8 @@ func (e *entry) append(b []byte) []byte {
 	if r := e.limits.Retry; r.Set {
 		b = appendUints(b, uint64(r.Base), uint64(r.Max+1))
 	}
-	if e.raised > 0 {
-		b = appendUints(b, uint64(e.raised))
+	if e.raisedBy > 0 {
+		b = appendUints(b, uint64(e.raisedBy))
 	}
 	if e.suspect() {
 		b = appendUints(b, uint64(e.losses), uint64(e.share))
@@ -109,8 +109,8 @@ func (d *decoder) entry() (e entry) {
 	if flags&flagRetry != 0 {
 		e.limits.Retry = Retry{Set: true, Base: time.Duration(d.number()), Max: time.Duration(d.number()) - 1}
 	}
-	if e.counted = flags&flagCounted != 0; flags&flagRaised != 0 {
-		e.raised = uint8(d.upTo(uint64(e.lane.priority)))
+	if e.inChainPriorities = flags&flagCounted != 0; flags&flagRaised != 0 {
+		e.raisedBy = uint8(d.upTo(uint64(e.lane.priority)))
 	}
 	if flags&flagSuspect != 0 {
 		e.suspicion = suspicion{uint32(d.upTo(math.MaxUint32)), uint32(d.upTo(math.MaxUint32))}
@@ -135,5 +135,5 @@ func (rs *rowStore) jobRow(seq uint64) (entry, bool) {
 }
 
 func (rs *rowStore) putJobRow(e *entry) {
-	rs.put(rs.numberKey(kindJob, e.seq), e.append(rs.valueBuf[:0]))
+	rs.put(rs.numberKey(kindJob, e.seq), e.appendTo(rs.valueBuf[:0]))
 }

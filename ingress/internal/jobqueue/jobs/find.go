@@ -72,7 +72,7 @@ func (kt *keyTable) findBlocked() (seqs []uint64, ok bool) {
 				row, _ := kt.keyRow(Name(from[1:]))
 				block = slices.Concat(row.head, row.tail)
 			}
-			for l := (link{block: block}); kt.nextLink(&l, &entry{}); {
+			for l := (blockCursor{block: block}); kt.nextLink(&l, &entry{}); {
 				if kind != kindJob || l.parked {
 					seqs = append(seqs, l.seq)
 				}

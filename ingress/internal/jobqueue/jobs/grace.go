@@ -7,18 +7,18 @@ const maxGraces = 3
 // prolongAfterOutage moves the end of an expired lease if an outage may have kept its worker from renewing it, and reports whether
 // it did.
 func (lt *leaseTable) prolongAfterOutage(l *lease) bool {
-	until, began := lt.policy.owner.Grace(l.end, l.heard, int64(lt.policy.cfg.AckWait))
+	until, began := lt.policy.owner.Grace(l.end, l.heardAt, int64(lt.policy.cfg.AckWait))
 	if until = min(until, lt.policy.latestEnd(l)); until <= lt.policy.clock {
 		return false
 	}
-	if l.heard < began {
+	if l.heardAt < began {
 		if l.graces == maxGraces {
 			return false
 		}
 		l.graces++
 	}
-	l.end, l.heard = until, lt.policy.clock
-	lt.expiries.fix(l.index)
+	l.end, l.heardAt = until, lt.policy.clock
+	lt.expiries.fix(l.heapIndex)
 	lt.putRow(l)
 	return true
 }

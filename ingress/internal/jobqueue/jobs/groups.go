@@ -39,13 +39,13 @@ type Activity struct {
 
 func (a Activity) plus(b Activity) Activity {
 	return Activity{
-		Running: a.Running + b.Running, Suspects: a.Suspects + b.Suspects, Share: lowest(a.Share, b.Share),
-		Trial: a.Trial || b.Trial, Long: a.Long || b.Long, ClaimedBy: lowest(a.ClaimedBy, b.ClaimedBy),
+		Running: a.Running + b.Running, Suspects: a.Suspects + b.Suspects, Share: minNonZero(a.Share, b.Share),
+		Trial: a.Trial || b.Trial, Long: a.Long || b.Long, ClaimedBy: minNonZero(a.ClaimedBy, b.ClaimedBy),
 	}
 }
 
-// lowest returns the lower of two numbers, where 0 stands for none.
-func lowest(a, b uint32) uint32 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+// minNonZero returns the lower of two numbers, where 0 stands for none.
+func minNonZero(a, b uint32) uint32 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // Groups connects Processes to the other groups of a cluster.
 type Groups interface {
@@ -60,8 +60,8 @@ type otherGroups struct {
 	groups  Groups // nil stands for a cluster with one group
 	reports map[uint32]receivedReport
 	claims  map[uint64]claim
-	// asked has the processes that another group has shown interest in, each until a time.
-	asked map[uint64]int64
+	// watched has the processes that another group has shown interest in, each until a time.
+	watched map[uint64]int64
 }
 
 type receivedReport struct {
@@ -72,21 +72,21 @@ type receivedReport struct {
 
 type claim struct{ since, until int64 }
 
-// sighting is when a process was last reported to run jobs and suspects for other groups.
-type sighting struct {
+// remoteSighting is when a process was last reported to run jobs and suspects for other groups.
+type remoteSighting struct {
 	jobsAt, suspectsAt int64
 	suspects           uint64
 }
 
-// since returns the company that was reported after a time.
-func (s sighting) since(at int64) company {
-	return company{jobs: bit(s.jobsAt > at, 1), suspects: bit(s.suspectsAt > at, s.suspects)}
+// othersSince returns the company that was reported after a time.
+func (s remoteSighting) othersSince(at int64) otherLeases {
+	return otherLeases{jobs: valueIf(s.jobsAt > at, 1), suspects: valueIf(s.suspectsAt > at, s.suspects)}
 }
 
 // NewProcesses returns the Processes of one group in a cluster that may have several.
 func NewProcesses(groups Groups) *Processes {
 	return &Processes{others: otherGroups{
-		groups: groups, reports: map[uint32]receivedReport{}, claims: map[uint64]claim{}, asked: map[uint64]int64{},
+		groups: groups, reports: map[uint32]receivedReport{}, claims: map[uint64]claim{}, watched: map[uint64]int64{},
 	}}
 }
 
@@ -108,30 +108,30 @@ func (o *otherGroups) activity(id uint64, now int64) (sum Activity) {
 	return sum
 }
 
-// restrict reports whether a claim or another group may close some process. It drops what has expired.
-func (o *otherGroups) restrict(now int64) bool {
+// anyRestriction reports whether a claim or another group may close some process. It drops what has expired.
+func (o *otherGroups) anyRestriction(now int64) bool {
 	if len(o.reports)+len(o.claims) == 0 {
 		return false
 	}
-	o.expire(now)
+	o.dropExpired(now)
 	return len(o.reports)+len(o.claims) > 0
 }
 
-func (o *otherGroups) expire(now int64) {
+func (o *otherGroups) dropExpired(now int64) {
 	maps.DeleteFunc(o.reports, func(_ uint32, r receivedReport) bool { return now-r.at >= reportLife })
 	maps.DeleteFunc(o.claims, func(_ uint64, c claim) bool { return c.until <= now })
 }
 
-// outranks reports whether another group's claim in an Activity precedes those of this group.
-func (o *otherGroups) outranks(a Activity) bool {
+// hasEarlierClaim reports whether another group's claim in an Activity precedes those of this group.
+func (o *otherGroups) hasEarlierClaim(a Activity) bool {
 	own, _ := o.groups.Own()
 	return a.ClaimedBy != 0 && a.ClaimedBy < own
 }
 
 func (o *otherGroups) hasClaimed(id uint64, now int64) bool { return o.claims[id].until > now }
 
-// claim closes a process for a trial, until that trial has had time to poll again.
-func (o *otherGroups) claim(id uint64, now int64) {
+// claimProcess closes a process for a trial, until that trial has had time to poll again.
+func (o *otherGroups) claimProcess(id uint64, now int64) {
 	c := o.claims[id]
 	if c.until <= now {
 		c.since = now
@@ -147,18 +147,18 @@ func (o *otherGroups) allowTrial(id uint64, now int64) bool {
 		return true
 	}
 	a := o.activity(id, now)
-	return o.hasClaimed(id, now) && now-o.claims[id].since >= claimDelay && a.Running == 0 && !o.outranks(a)
+	return o.hasClaimed(id, now) && now-o.claims[id].since >= claimDelay && a.Running == 0 && !o.hasEarlierClaim(a)
 }
 
 // Report returns the processes that run suspects or are claimed, here or in another group. needed is set while the group
 // has such processes itself.
 func (ps *Processes) Report(now int64) (report Report, needed bool) {
 	o := &ps.others
-	o.expire(now)
-	maps.DeleteFunc(o.asked, func(_ uint64, until int64) bool { return until <= now })
+	o.dropExpired(now)
+	maps.DeleteFunc(o.watched, func(_ uint64, until int64) bool { return until <= now })
 	report = Report{}
 	for id, p := range ps.byID {
-		if p.suspects > 0 || o.asked[id] != 0 || o.hasClaimed(id, now) {
+		if p.suspects > 0 || o.watched[id] != 0 || o.hasClaimed(id, now) {
 			report[id] = p.activity(now)
 			needed = needed || p.suspects > 0
 		}
@@ -174,7 +174,7 @@ func (ps *Processes) Report(now int64) (report Report, needed bool) {
 func (p *workerProcess) activity(now int64) Activity {
 	return Activity{
 		Running: p.running, Suspects: p.suspects, Share: p.lowestShare(),
-		Trial: p.inTrial(now), Long: now-p.longJobAt <= int64(maxWindow/2),
+		Trial: p.inTrial(now), Long: now-p.longJobAt <= int64(maxTrialWindow/2),
 	}
 }
 
@@ -188,15 +188,15 @@ func (ps *Processes) Receive(group uint32, report Report, now int64) {
 	o.reports[group] = receivedReport{report, now}
 	for id, a := range report {
 		if a.Suspects > 0 || a.ClaimedBy != 0 {
-			o.asked[id] = now + int64(maxWindow)
+			o.watched[id] = now + int64(maxTrialWindow)
 		}
 		p := ps.byID[id]
 		if p != nil && a.Running > 0 {
-			p.elsewhere.jobsAt = now
+			p.remote.jobsAt = now
 		}
 		if p != nil && a.Suspects > 0 {
-			p.elsewhere.suspectsAt = now
-			p.elsewhere.suspects = o.activity(id, now).Suspects
+			p.remote.suspectsAt = now
+			p.remote.suspects = o.activity(id, now).Suspects
 		}
 	}
 }
@@ -210,17 +210,17 @@ func (r *roster) claimLeastBusy(now int64) {
 		a := o.activity(worker, now)
 		if p := r.processes.byID[worker]; p != nil {
 			a.Running += p.running
-			a.Long = a.Long || now-p.longJobAt <= r.window/2
+			a.Long = a.Long || now-p.longJobAt <= r.trialWindow/2
 		}
 		candidate = worker
-		candidateLoad = bit(!o.hasClaimed(worker, now), a.Running+1)
-		return worker != 0 && !a.Long && !o.outranks(a) &&
+		candidateLoad = valueIf(!o.hasClaimed(worker, now), a.Running+1)
+		return worker != 0 && !a.Long && !o.hasEarlierClaim(a) &&
 			(best == 0 || candidateLoad < bestLoad || candidateLoad == bestLoad && worker < best)
 	}
 	for r.pulls.Choose(better, now) {
 		best, bestLoad = candidate, candidateLoad
 	}
 	if best != 0 {
-		o.claim(best, now)
+		o.claimProcess(best, now)
 	}
 }

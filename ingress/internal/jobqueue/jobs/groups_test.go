@@ -117,7 +117,7 @@ func TestJobOfAnotherGroupIsNotBlamedForACrash(t *testing.T) {
 					p.step()
 				}
 				for _, g := range p.groups {
-					if g.exchanging || g.shared.restricted(g.now) {
+					if g.exchanging || g.shared.anyRestricted(g.now) {
 						t.Errorf("group %d still exchanges reports or closes a process", g.number)
 					}
 				}

@@ -47,7 +47,7 @@ func blockProblem(block, payload []byte) string {
 	}
 	r := lineReader{noPayload: len(payload) == 0}
 	for line := range headerLines(block) {
-		name, value, problem := r.read(line)
+		name, value, problem := r.readLine(line)
 		if problem == "" {
 			problem = valueProblem(name, value)
 		}
@@ -67,11 +67,11 @@ func Readable(m *record.Message) []byte {
 	}
 	r, out := lineReader{noPayload: len(m.Payload) == 0}, jsapi.BeginHeader(nil, nil)
 	for line := range headerLines(m.Header) {
-		name, value, problem := r.read(line)
+		name, value, problem := r.readLine(line)
 		if problem != "" {
 			continue
 		}
-		if hasPrefix(name) {
+		if hasHoldfastPrefix(name) {
 			value = bytes.TrimRight(value, " \t")
 		}
 		text := string(value)
@@ -91,10 +91,10 @@ type lineReader struct {
 	nats                map[string][]byte
 }
 
-// read splits a line as the server does. A line with a problem cannot be delivered, whatever is done to its value.
-func (r *lineReader) read(line []byte) (name, value []byte, problem string) {
+// readLine splits a line as the server does. A line with a problem cannot be delivered, whatever is done to its value.
+func (r *lineReader) readLine(line []byte) (name, value []byte, problem string) {
 	name, value, ok := bytes.Cut(line, []byte(":"))
-	if value = trimLeft(value); hasPrefix(name) {
+	if value = trimLeft(value); hasHoldfastPrefix(name) {
 		value = bytes.TrimLeft(value, " \t")
 	}
 	switch {
@@ -106,14 +106,14 @@ func (r *lineReader) read(line []byte) (name, value []byte, problem string) {
 		problem = "would make workers take the job for a status of the server: rename the header"
 	case string(name) == jsapi.HdrPinID:
 		problem = "is set by the server, and would make workers' pulls fail: remove it"
-	case isNATS(name) && r.contradicts(name, value):
+	case hasNATSPrefix(name) && r.conflictsWithEarlier(name, value):
 		problem = "is repeated with another value: send it once"
 	}
 	return name, value, problem
 }
 
-// contradicts remembers a Nats- header, and reports whether an earlier one of that name has another value.
-func (r *lineReader) contradicts(name, value []byte) bool {
+// conflictsWithEarlier remembers a Nats- header, and reports whether an earlier one of that name has another value.
+func (r *lineReader) conflictsWithEarlier(name, value []byte) bool {
 	switch string(name) {
 	case jsapi.HdrStream, jsapi.HdrSubject, jsapi.HdrSequence, jsapi.HdrTimeStamp, jsapi.HdrLastSequence, jsapi.HdrMsgSize:
 		return false // each republish adds them, and the server never reads them
@@ -138,12 +138,12 @@ func valueProblem(name, value []byte) string {
 	switch {
 	case hasLineBreak(value):
 		return "has a line break in its value: remove or encode it"
-	case !hasPrefix(name) && !isNATS(name):
+	case !hasHoldfastPrefix(name) && !hasNATSPrefix(name):
 	case utf8.Valid(value):
 		if len(bytes.TrimFunc(value, isTrimmed)) < len(value) {
 			return padded
 		}
-	case hasPrefix(name):
+	case hasHoldfastPrefix(name):
 		return "is not valid UTF-8: encode its value, for example in hex"
 	case len(bytes.Trim(value, " \t")) < len(value): // a message ID may be binary
 		return padded
@@ -179,7 +179,7 @@ func isHeaderName(name []byte) bool {
 	return len(name) > 0
 }
 
-func isNATS(name []byte) bool {
+func hasNATSPrefix(name []byte) bool {
 	const prefix = "nats-"
 	return len(name) > len(prefix) && bytes.EqualFold(name[:len(prefix)], []byte(prefix))
 }
@@ -193,7 +193,7 @@ func isStatusCode(value []byte) bool {
 // HeaderValue returns the value of the first header with a name in any case, or nil if there is none.
 func HeaderValue(block []byte, name string) []byte {
 	for line := range headerLines(block) {
-		if value, ok := valueOf(line, name); ok && len(value) > 0 {
+		if value, ok := headerValueOf(line, name); ok && len(value) > 0 {
 			return value
 		} else if ok {
 			return []byte{}

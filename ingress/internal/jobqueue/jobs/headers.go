@@ -28,8 +28,8 @@ func (h *headers) parse(block []byte) {
 		line, rest, _ = bytes.Cut(rest, []byte("\r\n"))
 		name, value, ok := bytes.Cut(line, []byte(":"))
 		switch {
-		case hasPrefix(name):
-			h.set(name, bytes.Trim(value, " \t"))
+		case hasHoldfastPrefix(name):
+			h.setHeader(name, bytes.Trim(value, " \t"))
 		case !ok:
 		case string(name) == jsapi.HdrSchedule && h.schedule == nil:
 			h.schedule = trimLeft(value)
@@ -46,14 +46,14 @@ func (h *headers) parse(block []byte) {
 // trimLeft removes leading spaces, as jsapi.PublishHeaders does. Unlike bytes.TrimLeft, it never returns nil.
 func trimLeft(value []byte) []byte { return value[len(value)-len(bytes.TrimLeft(value, " ")):] }
 
-// hasPrefix also accepts "Holdfast_" and "Holdfast.", so that these typos are rejected instead of ignored.
-func hasPrefix(name []byte) bool {
+// hasHoldfastPrefix also accepts "Holdfast_" and "Holdfast.", so that these typos are rejected instead of ignored.
+func hasHoldfastPrefix(name []byte) bool {
 	const n = len("holdfast")
 	return len(name) > n && strings.IndexByte("-_.", name[n]) >= 0 && bytes.EqualFold(name[:n], []byte("holdfast"))
 }
 
-func (h *headers) set(name, value []byte) {
-	switch field := h.field(name); {
+func (h *headers) setHeader(name, value []byte) {
+	switch field := h.fieldFor(name); {
 	case field != nil && *field == nil && len(value) > 0:
 		*field = value
 	case h.problem != "":
@@ -68,10 +68,10 @@ func (h *headers) set(name, value []byte) {
 	}
 }
 
-// field returns where the value of a header goes, or nil for an unknown header.
+// fieldFor returns where the value of a header goes, or nil for an unknown header.
 //
 //nolint:cyclop // one case per header
-func (h *headers) field(name []byte) *[]byte {
+func (h *headers) fieldFor(name []byte) *[]byte {
 	is := func(header string) bool { return len(name) == len(header) && bytes.EqualFold(name, []byte(header)) }
 	switch {
 	case is(jsapi.HdrJobDelay):
@@ -118,10 +118,10 @@ func (h *headers) field(name []byte) *[]byte {
 	return nil
 }
 
-// wait returns the delay that the headers ask for, or false if there is none or it cannot be parsed.
-func (h *headers) wait(now int64) (time.Duration, bool) {
+// parseWait returns the delay that the headers ask for, or false if there is none or it cannot be parsed.
+func (h *headers) parseWait(now int64) (time.Duration, bool) {
 	switch {
-	case h.forever():
+	case h.delaysForever():
 	case h.delay != nil:
 		d, err := jsapi.ParseDuration(string(h.delay))
 		return d, err == nil
@@ -132,7 +132,7 @@ func (h *headers) wait(now int64) (time.Duration, bool) {
 	return 0, false
 }
 
-func (h *headers) level() (uint8, bool) {
+func (h *headers) parsePriority() (uint8, bool) {
 	if len(h.priority) != 1 || h.priority[0]-'0' >= priorities {
 		return 0, false
 	}

@@ -5,31 +5,31 @@ import (
 	"slices"
 )
 
-// minRun is how many adjacent rows must have been deleted for Store.Emptied to be called. One range is then cheaper
+// minHintedRows is how many adjacent rows must have been deleted for Store.Emptied to be called. One range is then cheaper
 // for the store than their tombstones.
-const minRun = 64
+const minHintedRows = 64
 
 // hintPassed reports the rows that the head of a list has passed.
 func (rs *rowStore) hintPassed(l *list) {
-	if l.passed >= minRun {
+	if l.removedHeads >= minHintedRows {
 		end := l.head
 		if l.count == 0 {
 			end = pos{math.MaxInt64, math.MaxUint64}
 		}
 		rs.store.Emptied(l.prefix, l.key(rs.keyBuf[:0], end))
 	}
-	l.passed = 0
+	l.removedHeads = 0
 }
 
 // hintEnded reports the runs of consecutive leases that have ended.
 func (lt *leaseTable) hintEnded() {
 	slices.Sort(lt.ended)
-	for left := lt.ended; len(left) >= minRun; {
+	for left := lt.ended; len(left) >= minHintedRows; {
 		n := 1
 		for n < len(left) && left[n] == left[0]+uint64(n) {
 			n++
 		}
-		if n >= minRun {
+		if n >= minHintedRows {
 			from := append(lt.rows.endBuf[:0], lt.rows.numberKey(kindLease, left[0])...)
 			lt.rows.store.Emptied(from, lt.rows.numberKey(kindLease, left[n-1]+1))
 		}

@@ -10,7 +10,7 @@ import (
 
 func TestBatchIsHintedAsTwoRanges(t *testing.T) {
 	t.Parallel()
-	for n, want := range map[int]int{minRun - 1: 0, minRun: 2 * minRun} {
+	for n, want := range map[int]int{minHintedRows - 1: 0, minHintedRows: 2 * minHintedRows} {
 		q := newQueue(t, Config{})
 		q.level10 = true // one row for each job
 		q.measure(func() {
@@ -23,7 +23,7 @@ func TestBatchIsHintedAsTwoRanges(t *testing.T) {
 			q.fetch() // its lease stays
 			q.publish(Job{}, 0)
 		})
-		if got := q.rows.hinted; got < want || got > want+minRun || q.rows.misjudged > 0 {
+		if got := q.rows.hinted; got < want || got > want+minHintedRows || q.rows.misjudged > 0 {
 			t.Errorf("%d jobs: %d rows hinted, %d of them live, want %d", n, got, q.rows.misjudged, want)
 		}
 	}
@@ -36,11 +36,11 @@ func TestHintsNeverCoverALiveRow(t *testing.T) {
 	q.level10 = true
 	var held []Delivery
 	for range 40 {
-		for range rng.IntN(6 * minRun) {
+		for range rng.IntN(6 * minHintedRows) {
 			q.publish(Job{}, time.Duration(rng.IntN(50)/49*rng.IntN(20))*time.Millisecond)
 		}
 		q.wait(time.Millisecond)
-		for range rng.IntN(6 * minRun) {
+		for range rng.IntN(6 * minHintedRows) {
 			if d := q.fetch(); d.Seq != 0 {
 				held = append(held, d)
 			}

@@ -64,15 +64,15 @@ func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	info.ID = cmp.Or(string(h.id), CutText(string(h.alias), maxNameLen))
 	info.Priority, info.Backoff = jsapi.DefaultJobPriority, string(h.backoff)
 	info.Timeout = string(h.timeout)
-	info.Batches, info.After, info.OnFailure = h.batches(), h.awaited(), string(h.onFailure)
-	if parent := h.lease(Name{}); parent != nil {
+	info.Batches, info.After, info.OnFailure = h.batchNames(), h.awaitedBatches(), string(h.onFailure)
+	if parent := h.parseParent(Name{}); parent != nil {
 		info.Parent = parent.Seq
 	}
-	if position, ok := h.place(); ok {
+	if position, ok := h.parsePosition(); ok {
 		info.Position = new(uint64)
 		*info.Position = position
 	}
-	if p, ok := h.level(); ok {
+	if p, ok := h.parsePriority(); ok {
 		info.Priority = int(p)
 	}
 	subject := m.Subject
@@ -89,7 +89,7 @@ func (r Rules) ID(subject string, header []byte) Name {
 	if h.parse(header); h.id == nil {
 		return Name{}
 	}
-	return r.job(subject, &h, 0).ID
+	return r.jobOf(subject, &h, 0).ID
 }
 
 func (r Rules) checkID(h *headers) string {
@@ -99,7 +99,7 @@ func (r Rules) checkID(h *headers) string {
 		return jsapi.HdrJobID + " needs a queue with history: set the queue's metadata " + jsapi.MetaHistory +
 			", or remove the header"
 	case len(h.id) > maxNameLen:
-		return tooLong(jsapi.HdrJobID, h.id)
+		return nameTooLong(jsapi.HdrJobID, h.id)
 	case len(h.schedule) > 0:
 		return jsapi.HdrJobID + " cannot be combined with " + jsapi.HdrSchedule + ", whose jobs would share it: " +
 			"remove the header"
@@ -145,5 +145,5 @@ func (s *Scheduler) Explain(seq uint64, detail string) {
 		s.index.putKept(e, death)
 		return
 	}
-	s.rows.put(s.index.dead.key(s.rows.keyBuf[:0], e.pos()), death.append(s.rows.valueBuf[:0]))
+	s.rows.put(s.index.dead.key(s.rows.keyBuf[:0], e.pos()), death.appendTo(s.rows.valueBuf[:0]))
 }

@@ -147,7 +147,7 @@ func (ix *jobIndex) advanceClock(now int64) {
 			ix.leases.followTimeline(t)
 		}
 	}
-	ix.delays.countedUntil = max(ix.delays.countedUntil, min(ix.policy.clock, ix.delays.buckets.due()-1))
+	ix.delays.countedUntil = max(ix.delays.countedUntil, min(ix.policy.clock, ix.delays.buckets.firstDue()-1))
 }
 
 // resumeAfter is resume for a wait that begins now.

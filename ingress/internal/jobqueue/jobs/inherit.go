@@ -2,15 +2,15 @@ package jobs
 
 // With Config.KeyPriority, the owner of a key is in the lane of the highest priority in its chain, if that is above its own.
 
-// urgency is the part of a key row that decides that lane. It is zero, and takes no space, without Config.KeyPriority.
-type urgency struct {
+// chainPriorities is the part of a key row that decides that lane. It is zero, and takes no space, without Config.KeyPriority.
+type chainPriorities struct {
 	// floor is at most the owner's own priority. It saves reading the owner for a chain that cannot raise it.
 	floor uint8
 	// counts has the counted jobs of the chain by priority.
 	counts [priorities]uint64
 }
 
-func (u *urgency) highest() uint8 {
+func (u *chainPriorities) highest() uint8 {
 	for p := uint8(priorities - 1); p > u.floor; p-- {
 		if u.counts[p] > 0 {
 			return p
@@ -19,15 +19,15 @@ func (u *urgency) highest() uint8 {
 	return u.floor
 }
 
-// uncount follows the removal of a job from the chain.
-func (u *urgency) uncount(e *entry) {
-	if e.counted {
-		e.counted = false
+// removeJob follows the removal of a job from the chain.
+func (u *chainPriorities) removeJob(e *entry) {
+	if e.inChainPriorities {
+		e.inChainPriorities = false
 		u.counts[e.lane.priority]--
 	}
 }
 
-func (u *urgency) append(b []byte) []byte {
+func (u *chainPriorities) appendTo(b []byte) []byte {
 	b = appendUints(b, uint64(u.floor))
 	for p, n := range u.counts {
 		if n > 0 {
@@ -37,8 +37,8 @@ func (u *urgency) append(b []byte) []byte {
 	return b
 }
 
-// urgency reads the rest of a key row.
-func (d *decoder) urgency() (u urgency) {
+// chainPriorities reads the rest of a key row.
+func (d *decoder) chainPriorities() (u chainPriorities) {
 	u.floor = uint8(d.upTo(priorities - 1))
 	for len(d.rest) > 0 {
 		p := d.upTo(priorities - 1)
@@ -57,7 +57,7 @@ func (kt *keyTable) floorOf(e *entry) uint8 {
 
 // inheritedPriority returns the priority at which the owner of a key should run.
 func (kt *keyTable) inheritedPriority(e *entry) uint8 {
-	own := e.lane.priority - e.raised
+	own := e.lane.priority - e.raisedBy
 	if e.key == (Name{}) || !kt.policy.cfg.KeyPriority || kt.blocked == 0 {
 		return own
 	}
@@ -68,10 +68,10 @@ func (kt *keyTable) inheritedPriority(e *entry) uint8 {
 // inheritPriority chooses the ordinary lane of a job that is in none.
 func (ix *jobIndex) inheritPriority(e *entry) {
 	if priority := ix.keys.inheritedPriority(e); priority != e.lane.priority || e.lane.reserved {
-		if left := ix.lanes.byID[e.lane]; left != nil { // it may just have left that lane
-			ix.lanes.updateTurn(left)
+		if previous := ix.lanes.byID[e.lane]; previous != nil { // it may just have left that lane
+			ix.lanes.updateTurn(previous)
 		}
-		e.lane.priority, e.raised, e.lane.reserved = priority, priority-(e.lane.priority-e.raised), false
+		e.lane.priority, e.raisedBy, e.lane.reserved = priority, priority-(e.lane.priority-e.raisedBy), false
 	}
 }
 

@@ -73,7 +73,7 @@ func (r Rules) Read(m *record.Message) (Job, bool) {
 	if len(h.schedule) > 0 {
 		return Job{}, false
 	}
-	job := r.job(m.Subject, &h, m.Time)
+	job := r.jobOf(m.Subject, &h, m.Time)
 	job.Seq = m.Seq
 	return job, true
 }
@@ -88,7 +88,7 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 	}
 	for _, problem := range [...]string{
 		h.problem, r.checkDelay(&h, now), r.checkPriority(&h), r.checkNames(subject, &h), r.checkLimits(&h),
-		r.checkRetry(&h), r.checkID(&h), r.checkFlow(&h), r.checkLinks(&h), r.checkReplace(&h),
+		r.checkRetry(&h), r.checkID(&h), r.checkDependentHeaders(&h), r.checkLinks(&h), r.checkReplace(&h),
 		r.checkSpelling(jsapi.HdrJobDelay, h.delay), r.checkSpelling(jsapi.HdrJobTimeout, h.timeout),
 	} {
 		if problem != "" {
@@ -103,10 +103,10 @@ func (r Rules) Check(subject string, header []byte, now int64) (Name, *jsapi.Err
 	if len(h.schedule) > 0 || h.unique == nil {
 		return Name{}, nil
 	}
-	return r.job(subject, &h, now).Unique, nil
+	return r.jobOf(subject, &h, now).Unique, nil
 }
 
-func (r Rules) tenant(subject string, h *headers) []byte {
+func (r Rules) tenantOf(subject string, h *headers) []byte {
 	if r.TenantToken > 0 {
 		tenant, _ := r.fromSubject(subject)
 		return []byte(tenant)
@@ -114,23 +114,23 @@ func (r Rules) tenant(subject string, h *headers) []byte {
 	return h.tenant
 }
 
-func (r Rules) job(subject string, h *headers, now int64) Job {
-	job := Job{Time: now, Due: now, Priority: jsapi.DefaultJobPriority, Limits: h.limits(), Linked: h.linked()}
+func (r Rules) jobOf(subject string, h *headers, now int64) Job {
+	job := Job{Time: now, Due: now, Priority: jsapi.DefaultJobPriority, Limits: h.parseLimits(), Linked: h.hasLinks()}
 	job.Replaces = h.replace != nil
-	d, ok := h.wait(now)
+	d, ok := h.parseWait(now)
 	if ok && h.delay == nil {
 		job.At = max(jsapi.After(now, int64(d)), 1)
 	}
 	if ok && d > 0 {
 		job.Due = jsapi.After(now, int64(d))
-	} else if h.forever() {
+	} else if h.delaysForever() {
 		job.Due = Forever
 	}
 	job.limitDelay(h)
-	if p, ok := h.level(); ok {
+	if p, ok := h.parsePriority(); ok {
 		job.Priority = p
 	}
-	tenant, key := r.tenant(subject, h), h.key
+	tenant, key := r.tenantOf(subject, h), h.key
 	if r.KeyFromSubject {
 		key = []byte(subject)
 	}
@@ -159,13 +159,13 @@ func (r Rules) checkDelay(h *headers, now int64) string {
 	if h.delay == nil {
 		name = jsapi.HdrJobDeliverAt
 	}
-	d, ok := h.wait(now)
+	d, ok := h.parseWait(now)
 	switch {
 	case h.delay != nil && h.deliverAt != nil:
 		return jsapi.HdrJobDelay + " and " + jsapi.HdrJobDeliverAt + " cannot be combined: send only one of them"
 	case len(h.schedule) > 0:
 		return name + " cannot be combined with " + jsapi.HdrSchedule + ": the schedule decides when its jobs run"
-	case h.forever(): // it may outlast max_age and its TTL, which then end it
+	case h.delaysForever(): // it may outlast max_age and its TTL, which then end it
 		return ""
 	case h.delay != nil && (!ok || d < 0 || d > jsapi.MaxJobDelay):
 		return fmt.Sprintf("invalid %s %.64q: use a duration from 0s to 8784h, such as 90s or 2d", name, h.delay)
@@ -201,7 +201,7 @@ func (r Rules) checkExpiry(name string, delay time.Duration, h *headers) string 
 }
 
 func (r Rules) checkPriority(h *headers) string {
-	switch p, ok := h.level(); {
+	switch p, ok := h.parsePriority(); {
 	case h.priority == nil:
 	case !ok:
 		return fmt.Sprintf("invalid %s %.64q: use a number from 0 to %d", jsapi.HdrJobPriority, h.priority, r.MaxPriority)
@@ -215,22 +215,22 @@ func (r Rules) checkPriority(h *headers) string {
 func (r Rules) checkNames(subject string, h *headers) string {
 	switch {
 	case len(h.key) > maxNameLen:
-		return tooLong(jsapi.HdrJobKey, h.key)
+		return nameTooLong(jsapi.HdrJobKey, h.key)
 	case len(h.unique) > maxNameLen:
-		return tooLong(jsapi.HdrJobUnique, h.unique)
+		return nameTooLong(jsapi.HdrJobUnique, h.unique)
 	case len(h.tenant) > maxNameLen:
-		return tooLong(jsapi.HdrJobTenant, h.tenant)
+		return nameTooLong(jsapi.HdrJobTenant, h.tenant)
 	case r.KeyFromSubject && h.key != nil:
 		return jsapi.HdrJobKey + " is not accepted because holdfast.key_from makes the subject the key: remove the header"
 	case r.TenantToken > 0 && h.tenant != nil:
 		return jsapi.HdrJobTenant + " is not accepted because holdfast.tenant_token takes the tenant from the subject: " +
 			"remove the header"
-	case r.TenantToken > 0 && len(r.tenant(subject, h)) == 0:
+	case r.TenantToken > 0 && len(r.tenantOf(subject, h)) == 0:
 		return fmt.Sprintf("the subject has no tenant: holdfast.tenant_token requires at least %d tokens", r.TenantToken)
 	}
 	return ""
 }
 
-func tooLong(header string, name []byte) string {
+func nameTooLong(header string, name []byte) string {
 	return fmt.Sprintf("%s has %d bytes: use a name of 1 to %d bytes", header, len(name), maxNameLen)
 }

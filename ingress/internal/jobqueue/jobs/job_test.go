@@ -140,7 +140,7 @@ func TestEveryJobHeaderIsParsed(t *testing.T) {
 	var h headers
 	fields := map[*[]byte]bool{nil: true}
 	for _, name := range jsapi.JobHeaders() {
-		field := h.field([]byte(name))
+		field := h.fieldFor([]byte(name))
 		if fields[field] {
 			t.Errorf("%s has no field of its own", name)
 		}

@@ -29,9 +29,9 @@ func (ix *jobIndex) putKept(e entry, death DeadJob) {
 	if !e.kept {
 		ix.uncountRedelivered(&e)
 	}
-	value := e.append(ix.rows.valueBuf[:0])
+	value := e.appendTo(ix.rows.valueBuf[:0])
 	if e.dead {
-		value = death.append(value)
+		value = death.appendTo(value)
 	}
 	ix.rows.putThrough(ix.rows.numberKey(kindKept, e.seq), value)
 	ix.rows.dirty = true
@@ -55,7 +55,7 @@ func (rs *rowStore) keptEntry(seq uint64) (e entry, ok bool) {
 		value, _ = rs.get(rs.numberKey(kindJob, seq))
 	}
 	d := decoder{rest: value}
-	if e = d.entry(); d.bad {
+	if e = d.entry(); d.failed {
 		return entry{}, false
 	}
 	e.kept, e.parked = true, false

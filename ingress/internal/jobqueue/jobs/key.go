@@ -13,7 +13,7 @@ type keyTable struct {
 
 // keyRow is the value of a key row.
 type keyRow struct {
-	urgency
+	chainPriorities
 	chain
 
 	// owner is the job that is in a lane, is parked or has the lease. The jobs in the chain have higher sequences,
@@ -36,19 +36,19 @@ func (kt *keyTable) keyRow(key Name) (keyRow, bool) {
 }
 
 func (d *decoder) keyRow() keyRow {
-	row := keyRow{owner: d.number(), chain: chain{waiting: d.number()}}
+	row := keyRow{owner: d.number(), chain: chain{length: d.number()}}
 	if len(d.rest) > 0 {
-		d.inline(&row.chain)
-		row.urgency = d.urgency()
+		d.inlineBlocks(&row.chain)
+		row.chainPriorities = d.chainPriorities()
 	}
 	return row
 }
 
 // putKeyRow writes nothing of feature level 11 that is not in use, so that earlier nodes can read the row.
 func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
-	value := appendUints(kt.rows.valueBuf[:0], row.owner, row.waiting)
-	if row.last != 0 || row.urgency != (urgency{}) {
-		value = row.append(row.appendInline(value))
+	value := appendUints(kt.rows.valueBuf[:0], row.owner, row.length)
+	if row.lastSeq != 0 || row.chainPriorities != (chainPriorities{}) {
+		value = row.appendTo(row.appendInline(value))
 	}
 	kt.rows.put(kt.rows.nameKey(kindKey, key), value)
 }
@@ -56,7 +56,7 @@ func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
 // appendToChain appends a job to the chain of its key, and reports whether the owner may now run at a higher priority.
 func (kt *keyTable) appendToChain(e *entry, row *keyRow) (raises bool) {
 	highest := row.highest()
-	if e.counted = kt.policy.cfg.KeyPriority; e.counted {
+	if e.inChainPriorities = kt.policy.cfg.KeyPriority; e.inChainPriorities {
 		row.counts[e.lane.priority]++
 	}
 	kt.blocked++

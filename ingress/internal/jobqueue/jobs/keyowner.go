@@ -7,13 +7,13 @@ func (ix *jobIndex) acquireKey(e *entry) bool {
 	}
 	row, held := ix.keys.keyRow(e.key)
 	if !held {
-		ix.keys.putKeyRow(e.key, &keyRow{owner: e.seq, urgency: urgency{floor: ix.keys.floorOf(e)}})
+		ix.keys.putKeyRow(e.key, &keyRow{owner: e.seq, chainPriorities: chainPriorities{floor: ix.keys.floorOf(e)}})
 		return true
 	}
 	if ix.precedeOwner(e, &row) {
 		return true
 	}
-	if !e.delayed && !e.resumed && row.last != 0 {
+	if !e.delayed && !e.resumed && row.lastSeq != 0 {
 		e.at = 0 // it is shorter, and locate restores it
 	}
 	if ix.keys.appendToChain(e, &row) {
@@ -41,7 +41,7 @@ func (ix *jobIndex) precedeOwner(e *entry, row *keyRow) bool {
 		return false
 	}
 	row.owner, row.floor, e.resumed = e.seq, ix.keys.floorOf(e), true // only a resumed job inherits a priority
-	later.parked, later.lane.priority, later.raised = false, job.Priority, 0
+	later.parked, later.lane.priority, later.raisedBy = false, job.Priority, 0
 	ix.keys.appendToChain(&later, row)
 	return true
 }
@@ -52,7 +52,7 @@ func (ix *jobIndex) releaseKey(e *entry) {
 		return
 	}
 	row, _ := ix.keys.keyRow(e.key)
-	if row.waiting == 0 {
+	if row.length == 0 {
 		ix.rows.delete(ix.rows.nameKey(kindKey, e.key))
 		ix.policy.owner.KeyReleased(e.key)
 		return
@@ -62,7 +62,7 @@ func (ix *jobIndex) releaseKey(e *entry) {
 		return
 	}
 	ix.keys.blocked--
-	row.uncount(&next)
+	row.removeJob(&next)
 	row.owner, row.floor = next.seq, ix.keys.floorOf(&next)
 	ix.keys.putKeyRow(e.key, &row)
 	if ix.keys.heldElsewhere(&next) {
@@ -87,11 +87,11 @@ func (ix *jobIndex) yieldKey(key Name) {
 		return
 	}
 	row, _ := ix.keys.keyRow(key)
-	if row.waiting == 0 || row.owner > ix.backlog.overlap {
+	if row.length == 0 || row.owner > ix.backlog.overlap {
 		return
 	}
-	first := link{block: row.head}
-	if len(row.head) == 0 && row.waiting == row.inline {
+	first := blockCursor{block: row.head}
+	if len(row.head) == 0 && row.length == row.inlineJobs {
 		first.block = row.tail
 	} else if len(row.head) == 0 {
 		first.block, _ = ix.keys.seekBlock(key, 0)
@@ -118,7 +118,7 @@ func (ix *jobIndex) removeChained(e *entry) bool {
 	}
 	ix.uncountRedelivered(&p.entry)
 	highest := row.highest()
-	row.uncount(&p.entry)
+	row.removeJob(&p.entry)
 	ix.keys.leaveChain(&row.chain, &p)
 	ix.keys.blocked--
 	ix.rows.dirty = true

@@ -10,7 +10,7 @@ type laneID struct {
 const classes = 2 * priorities
 
 // class numbers the lanes of a tenant. It is part of their keys, and the priority for an ordinary lane.
-func (id laneID) class() uint8 { return id.priority + uint8(bit(id.reserved, priorities)) }
+func (id laneID) class() uint8 { return id.priority + uint8(valueIf(id.reserved, priorities)) }
 
 func laneOf(tenant Name, class uint8) laneID {
 	return laneID{tenant, class % priorities, class >= priorities}
@@ -19,25 +19,25 @@ func laneOf(tenant Name, class uint8) laneID {
 // lane holds the jobs of one priority and tenant. It is in memory while it is resident, and otherwise from its first
 // use until the next Flush.
 type lane struct {
-	id             laneID
-	fresh, resumed list
-	packed         packedList             // new jobs too; see firstNew
-	prefixes       [3][lanePrefixLen]byte // of the lists
-	resumedNext    bool
+	id               laneID
+	newJobs, resumed list
+	packed           packedList             // new jobs too; see firstNew
+	prefixes         [3][lanePrefixLen]byte // of the lists
+	resumedNext      bool
 	// turn is when the lane began to wait, or when its first job falls due. It is zero for an empty lane.
 	turn   pos
 	listed bool // turn is a row in the list of its class
 
-	owner   *tenant // set while the lane is resident
-	running int
-	ranking *ranking[*lane] // the one that it is in, if any
-	index   int
-	asleep  bool // that ranking is Scheduler.sleeping
-	touched bool // in Scheduler.touched
-	dirty   bool
-	stored  bool // it has a row
+	residentTenant *busyTenant // set while the lane is resident
+	running        int
+	heap           *minHeap[*lane] // the one that it is in, if any
+	heapIndex      int
+	asleep         bool // that ranking is Scheduler.sleeping
+	touched        bool // in Scheduler.touched
+	dirty          bool
+	hasRow         bool // it has a row
 
-	counted censusEntry // as of its row, or of the last Census.update
+	inCensus censusEntry // as of its row, or of the last Census.update
 }
 
 // lanePrefixLen is the length of the prefix of a lane's list: kind, tenant, class and the number of the list.
@@ -45,7 +45,7 @@ const lanePrefixLen = 1 + len(Name{}) + 2
 
 func newLane(id laneID) *lane {
 	l := &lane{id: id}
-	for i, list := range [...]*list{&l.fresh, &l.resumed, &l.packed.list} {
+	for i, list := range [...]*list{&l.newJobs, &l.resumed, &l.packed.list} {
 		list.prefix = append(append(append(l.prefixes[i][:0], kindEntry), id.tenant[:]...), id.class(), byte(i))
 	}
 	return l
@@ -59,30 +59,30 @@ func (l *lane) before(other *lane) bool {
 	return l.turn.before(other.turn)
 }
 
-func (l *lane) setIndex(i int) { l.index = i }
+func (l *lane) setIndex(i int) { l.heapIndex = i }
 
-func (l *lane) empty() bool { return l.fresh.count+l.packed.count+l.resumed.count == 0 }
+func (l *lane) empty() bool { return l.newJobs.count+l.packed.count+l.resumed.count == 0 }
 
-// firstNew returns the list that has the first new job. Both lists of new jobs are served as one, by position.
-func (l *lane) firstNew() *list {
-	if l.packed.count > 0 && (l.fresh.count == 0 || l.packed.head.before(l.fresh.head)) {
+// firstNewList returns the list that has the first new job. Both lists of new jobs are served as one, by position.
+func (l *lane) firstNewList() *list {
+	if l.packed.count > 0 && (l.newJobs.count == 0 || l.packed.head.before(l.newJobs.head)) {
 		return &l.packed.list
 	}
-	return &l.fresh
+	return &l.newJobs
 }
 
 // startsWith reports whether a job is the first new one.
 func (l *lane) startsWith(e *entry) bool {
-	first := l.firstNew()
+	first := l.firstNewList()
 	return first.count > 0 && first.head == e.pos()
 }
 
-// due returns the time of the first job, or Never.
-func (l *lane) due() int64 { return min(l.firstNew().due(), l.resumed.due()) }
+// firstDue returns the time of the first job, or Never.
+func (l *lane) firstDue() int64 { return min(l.firstNewList().firstDue(), l.resumed.firstDue()) }
 
-// first returns the position of the first job of a lane that is not empty.
-func (l *lane) first() pos {
-	if fresh := l.firstNew(); fresh.due() <= l.resumed.due() {
+// firstPos returns the position of the first job of a lane that is not empty.
+func (l *lane) firstPos() pos {
+	if fresh := l.firstNewList(); fresh.firstDue() <= l.resumed.firstDue() {
 		return fresh.head
 	}
 	return l.resumed.head
@@ -92,13 +92,13 @@ func (l *lane) listOf(e *entry) *list {
 	if e.resumed {
 		return &l.resumed
 	}
-	return &l.fresh
+	return &l.newJobs
 }
 
-// next returns the list that supplies the next job of a lane that is ready.
-func (l *lane) next(now int64) *list {
-	fresh := l.firstNew()
-	if l.resumed.due() <= now && (l.resumedNext || fresh.due() > now) {
+// nextList returns the list that supplies the next job of a lane that is ready.
+func (l *lane) nextList(now int64) *list {
+	fresh := l.firstNewList()
+	if l.resumed.firstDue() <= now && (l.resumedNext || fresh.firstDue() > now) {
 		return &l.resumed
 	}
 	return fresh

@@ -21,13 +21,13 @@ type laneSet struct {
 
 	entries uint64 // the jobs in all lanes, whether ready or delayed
 
-	byID    map[laneID]*lane // the resident lanes, and the touched ones
-	touched []*lane          // the lanes that were read or changed since the last flush
-	tenants map[Name]*tenant // the tenants that hold leases
+	byID    map[laneID]*lane     // the resident lanes, and the touched ones
+	touched []*lane              // the lanes that were read or changed since the last flush
+	tenants map[Name]*busyTenant // the tenants that hold leases
 
 	turns       [classes]list           // the turn rows of the listed lanes
-	ready       [classes]ranking[*lane] // the resident lanes whose turn has come
-	sleeping    ranking[*lane]          // the resident lanes whose turn is in the future
+	ready       [classes]minHeap[*lane] // the resident lanes whose turn has come
+	sleeping    minHeap[*lane]          // the resident lanes whose turn is in the future
 	lastOrdinal uint64                  // see nextTurn
 
 	census laneCensus
@@ -56,12 +56,12 @@ const (
 func (ls *laneSet) decodeLane(l *lane, value []byte) {
 	d := decoder{rest: value}
 	flags := d.number()
-	l.resumedNext, l.listed, l.stored, l.turn = flags&flagResumedNext != 0, flags&flagListed != 0, true, d.pos()
-	d.list(&l.fresh)
+	l.resumedNext, l.listed, l.hasRow, l.turn = flags&flagResumedNext != 0, flags&flagListed != 0, true, d.pos()
+	d.list(&l.newJobs)
 	d.list(&l.resumed)
 	d.packedList(&l.packed)
 	ls.rows.checkDecoded(&d, "lane")
-	l.counted = l.censusEntry()
+	l.inCensus = l.censusEntry()
 }
 
 func (ls *laneSet) touch(l *lane) {
@@ -74,22 +74,22 @@ func (ls *laneSet) touch(l *lane) {
 // flush writes the lanes that changed, and forgets those that are not resident.
 func (ls *laneSet) flush() {
 	for _, l := range ls.touched {
-		ls.rows.hintPassed(&l.fresh)
+		ls.rows.hintPassed(&l.newJobs)
 		ls.rows.hintPassed(&l.resumed)
-		ls.census.update(l)
+		ls.census.recordLane(l)
 		switch {
 		case !l.dirty:
 		case !l.empty():
-			flags := bit(l.resumedNext, flagResumedNext) | bit(l.listed, flagListed)
+			flags := valueIf(l.resumedNext, flagResumedNext) | valueIf(l.listed, flagListed)
 			value := appendUints(ls.rows.valueBuf[:0], flags, uint64(l.turn.at), l.turn.id)
-			ls.rows.put(ls.rows.laneKey(l.id), l.packed.append(l.resumed.append(l.fresh.append(value))))
-			l.stored = true
-		case l.stored:
+			ls.rows.put(ls.rows.laneKey(l.id), l.packed.appendTo(l.resumed.appendTo(l.newJobs.appendTo(value))))
+			l.hasRow = true
+		case l.hasRow:
 			ls.rows.delete(ls.rows.laneKey(l.id))
-			l.stored = false
+			l.hasRow = false
 		}
 		l.touched, l.dirty = false, false
-		if l.owner == nil {
+		if l.residentTenant == nil {
 			delete(ls.byID, l.id)
 		}
 	}
@@ -98,7 +98,7 @@ func (ls *laneSet) flush() {
 }
 
 // loadResident finds the lanes of a tenant that are resident without a lease of their own.
-func (ls *laneSet) loadResident(name Name, t *tenant) {
+func (ls *laneSet) loadResident(name Name, t *busyTenant) {
 	for p := uint8(0); p < classes; p++ {
 		end := append(append(append(ls.rows.endBuf[:0], kindLane), name[:]...), classes)
 		key, _, ok := ls.rows.seek(ls.rows.laneKey(laneOf(name, p)), end)
@@ -107,7 +107,7 @@ func (ls *laneSet) loadResident(name Name, t *tenant) {
 		}
 		p = min(max(p, key[len(key)-1]), classes-1)
 		if l := ls.open(laneOf(name, p)); !l.listed {
-			t.adopt(l)
+			t.addResident(l)
 		}
 	}
 	ls.updateTenantHeaps(t)
@@ -121,18 +121,18 @@ func (ls *laneSet) clear() {
 		ls.turns[p].clear()
 	}
 	for _, l := range ls.byID {
-		l.fresh.clear()
+		l.newJobs.clear()
 		l.packed.clear()
 		l.resumed.clear()
-		l.turn, l.resumedNext, l.listed, l.stored = pos{}, false, false, false
+		l.turn, l.resumedNext, l.listed, l.hasRow = pos{}, false, false, false
 		ls.updateHeap(l)
 	}
 }
 
 // A new job that waits behind longList others, or for longDelay, would outlast the journal. Its row is not buffered.
 const (
-	longList  = 1 << 14
-	longDelay = int64(5 * time.Second)
+	longQueueLength = 1 << 14
+	longDelay       = int64(5 * time.Second)
 )
 
 // addEntry adds a job to its lane, and updates the turn of that lane.
@@ -141,7 +141,7 @@ func (ls *laneSet) addEntry(e *entry) {
 	switch to := l.listOf(e); {
 	case l.packed.accepts(e) && ls.policy.owner.Level11():
 		ls.rows.addToPack(&l.packed, e)
-	case !e.resumed && (to.count >= longList || e.at-ls.policy.clock > longDelay):
+	case !e.resumed && (to.count >= longQueueLength || e.at-ls.policy.clock > longDelay):
 		ls.rows.putThrough(to.key(ls.rows.keyBuf[:0], e.pos()), nil)
 		to.noteInserted(e.pos(), ls.policy.clock)
 	default:
@@ -179,7 +179,7 @@ func (ls *laneSet) hasNew(l *lane, e *entry) bool {
 			return true
 		}
 	}
-	_, ok := ls.rows.getFromList(&l.fresh, e.pos())
+	_, ok := ls.rows.getFromList(&l.newJobs, e.pos())
 	return ok
 }
 

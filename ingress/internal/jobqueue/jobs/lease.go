@@ -10,24 +10,24 @@ import (
 type lease struct {
 	entry // as it was in the lane, with this delivery counted
 
-	consumerSeq uint64
-	start, end  int64
-	skipped     int64  // by how much the clock has jumped since start
-	gone        bool   // the job has left the stream
-	cancelled   bool   // see Cancel
-	replaced    bool   // see Replace
-	worker      any    // see SetWorker
-	graces      uint64 // the outages that have prolonged it since it was last renewed
-	heard       int64  // when it was made, renewed or prolonged; 0 if that was before Load
+	consumerSeq  uint64
+	start, end   int64
+	clockSkipped int64  // by how much the clock has jumped since start
+	gone         bool   // the job has left the stream
+	cancelled    bool   // see Cancel
+	replaced     bool   // see Replace
+	worker       any    // see SetWorker
+	graces       uint64 // the outages that have prolonged it since it was last renewed
+	heardAt      int64  // when it was made, renewed or prolonged; 0 if that was before Load
 
-	holder   *holder
-	company  company // when it was made or last renewed
-	isolated bool    // it began as a trial
-	renewed  bool
-	loaded   bool  // it was made before Load
-	probes   uint8 // see lostByElection
+	holder  *leaseHolder
+	others  otherLeases // when it was made or last renewed
+	onTrial bool        // it began as a trial
+	renewed bool
+	loaded  bool  // it was made before Load
+	probes  uint8 // see lostByElection
 
-	index        int
+	heapIndex    int
 	older, newer *lease
 }
 
@@ -35,7 +35,7 @@ func (l *lease) before(other *lease) bool {
 	return l.end < other.end || l.end == other.end && l.consumerSeq < other.consumerSeq
 }
 
-func (l *lease) setIndex(i int) { l.index = i }
+func (l *lease) setIndex(i int) { l.heapIndex = i }
 
 // These flags follow the flag of a job that is gone and two bits of graces in a lease row.
 const (
@@ -51,34 +51,34 @@ func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
 	l := &lease{consumerSeq: consumerSeq, gone: flags&1 != 0, graces: flags >> 1 & maxGraces, start: d.time()}
 	l.end, l.cancelled, l.replaced = l.start+d.time(), flags&flagCancelled != 0, flags&flagReplaced != 0
 	l.entry = d.entry()
-	l.loaded, l.renewed, l.isolated = true, flags&flagRenewed != 0, flags&flagIsolated != 0
+	l.loaded, l.renewed, l.onTrial = true, flags&flagRenewed != 0, flags&flagIsolated != 0
 	if flags&flagHolder == 0 {
 		l.holder = r.holderOf(0, "")
 		return l
 	}
 	worker := d.number()
-	l.company = company{d.number(), d.number()}
+	l.others = otherLeases{d.number(), d.number()}
 	l.holder, d.rest = r.holderOf(worker, string(d.rest)), nil
 	return l
 }
 
-// deadline returns when the attempt times out.
-func (l *lease) deadline() int64 {
+// timeoutAt returns when the attempt times out.
+func (l *lease) timeoutAt() int64 {
 	if l.limits.Timeout == 0 {
 		return Never
 	}
-	return jsapi.After(l.start+l.skipped, int64(l.limits.Timeout))
+	return jsapi.After(l.start+l.clockSkipped, int64(l.limits.Timeout))
 }
 
-// overran reports whether a lease was renewed after its timeout. Its attempt has then failed, whatever became of its worker.
-func (l *lease) overran(ackWait time.Duration) bool {
-	return l.renewed && l.graces == 0 && l.end >= jsapi.After(l.deadline(), int64(ackWait))
+// renewedAfterTimeout reports whether a lease was renewed after its timeout. Its attempt has then failed, whatever became of its worker.
+func (l *lease) renewedAfterTimeout(ackWait time.Duration) bool {
+	return l.renewed && l.graces == 0 && l.end >= jsapi.After(l.timeoutAt(), int64(ackWait))
 }
 
-// expiry returns the reason of the failure when the lease expires. A named worker renews its leases, so without a renewal
+// expiryReason returns the reason of the failure when the lease expires. A named worker renews its leases, so without a renewal
 // after the timeout, it was lost before that.
-func (l *lease) expiry(ackWait time.Duration) Reason {
-	if l.overran(ackWait) || !l.holder.named() && l.end >= l.deadline() {
+func (l *lease) expiryReason(ackWait time.Duration) Reason {
+	if l.renewedAfterTimeout(ackWait) || !l.holder.named() && l.end >= l.timeoutAt() {
 		return ReasonTimeout
 	}
 	return ReasonAckWait

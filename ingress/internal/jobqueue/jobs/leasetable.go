@@ -9,7 +9,7 @@ type leaseTable struct {
 
 	bySeq          map[uint64]*lease // by stream sequence
 	byKey          map[Name]*lease   // the leases of the jobs that have a key
-	expiries       ranking[*lease]
+	expiries       minHeap[*lease]
 	oldest, newest *lease // the ends of a linked list, in the order of consumer sequences
 
 	deliveredConsumer, deliveredStream uint64 // the highest sequences delivered
@@ -31,7 +31,7 @@ func (lt *leaseTable) add(l *lease) {
 		lt.byKey[l.key] = l
 	}
 	lt.expiries.add(l)
-	lt.roster.add(l)
+	lt.roster.addLease(l)
 	if l.older = lt.newest; l.older == nil {
 		lt.oldest = l
 	} else {
@@ -48,8 +48,8 @@ func (lt *leaseTable) remove(l *lease) {
 	if l.key != (Name{}) {
 		delete(lt.byKey, l.key)
 	}
-	lt.expiries.remove(l.index)
-	lt.roster.remove(l)
+	lt.expiries.remove(l.heapIndex)
+	lt.roster.removeLease(l)
 	if l.older == nil {
 		lt.oldest = l.newer
 	} else {
@@ -63,18 +63,18 @@ func (lt *leaseTable) remove(l *lease) {
 }
 
 func (lt *leaseTable) putRow(l *lease) {
-	flags := bit(l.gone, 1) | bit(l.cancelled, flagCancelled) | bit(l.replaced, flagReplaced)
+	flags := valueIf(l.gone, 1) | valueIf(l.cancelled, flagCancelled) | valueIf(l.replaced, flagReplaced)
 	if l.graces > 0 && lt.policy.owner.Level6() {
 		flags |= l.graces << 1
 	}
 	if l.holder.named() {
-		flags |= flagHolder | bit(l.renewed, flagRenewed) | bit(l.isolated, flagIsolated)
+		flags |= flagHolder | valueIf(l.renewed, flagRenewed) | valueIf(l.onTrial, flagIsolated)
 	}
-	value := l.append(appendUints(lt.rows.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start)))
+	value := l.appendTo(appendUints(lt.rows.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start)))
 	if l.holder.named() {
-		value = appendUints(value, l.holder.id, l.company.jobs, l.company.suspects)
+		value = appendUints(value, l.holder.id, l.others.jobs, l.others.suspects)
 		// Most leases are short first attempts. They leave out the name, unless a dead letter may need it.
-		if l.renewed || l.deliveries > 1 || l.company.jobs == 0 || lt.policy.maxAttempts(l.limits) == 1 {
+		if l.renewed || l.deliveries > 1 || l.others.jobs == 0 || lt.policy.maxAttempts(l.limits) == 1 {
 			value = append(value, l.holder.name...)
 		}
 	}
@@ -90,12 +90,12 @@ func (lt *leaseTable) assignWorker(l *lease) {
 	} else {
 		l.holder = r.holderOf(0, "")
 	}
-	l.company = company{l.holder.process.running, l.holder.process.suspects}
-	if r.useOffer(&l.entry, lt.policy.clock) {
-		l.isolated, l.at, l.delayed = true, lt.policy.clock, false
+	l.others = otherLeases{l.holder.process.running, l.holder.process.suspects}
+	if r.takeTrialOffer(&l.entry, lt.policy.clock) {
+		l.onTrial, l.at, l.delayed = true, lt.policy.clock, false
 	}
 	if lt.policy.maxAttempts(l.limits) == 1 {
-		r.singleAt = lt.policy.clock
+		r.singleAttemptAt = lt.policy.clock
 	}
 }
 

@@ -44,7 +44,7 @@ func parseRetry(value string) Retry {
 func (r Rules) checkRetry(h *headers) string {
 	switch {
 	case h.backoff == nil:
-	case !h.limits().Retry.Set:
+	case !h.parseLimits().Retry.Set:
 		return fmt.Sprintf("invalid %s %.64q: use %s, such as 10s,1h", jsapi.HdrJobBackoff, h.backoff,
 			jsapi.JobHeaderAccepts(jsapi.HdrJobBackoff))
 	case r.RequireLevel != nil:
@@ -55,8 +55,8 @@ func (r Rules) checkRetry(h *headers) string {
 	return ""
 }
 
-// limits returns the limits that are valid.
-func (h *headers) limits() (l Limits) {
+// parseLimits returns the limits that are valid.
+func (h *headers) parseLimits() (l Limits) {
 	if h.attempts != nil {
 		if n, err := strconv.ParseUint(string(h.attempts), 10, 31); err == nil && n <= jsapi.MaxJobAttempts {
 			l.Attempts = int(n)
@@ -75,7 +75,7 @@ func (h *headers) limits() (l Limits) {
 
 func (r Rules) checkLimits(h *headers) string {
 	name := jsapi.HdrJobMaxAttempts
-	switch l := h.limits(); {
+	switch l := h.parseLimits(); {
 	case h.attempts != nil && l.Attempts == 0:
 		return fmt.Sprintf("invalid %s %.64q: use %s", name, h.attempts, jsapi.JobHeaderAccepts(name))
 	case h.timeout != nil && l.Timeout == 0:
@@ -96,5 +96,5 @@ func (r Rules) checkLimits(h *headers) string {
 // comes: the owner tells the worker to stop, and passes any other final reply to Nak.
 func (s *Scheduler) TimedOut(seq, consumerSeq uint64, now int64) bool {
 	l := s.leaseOf(seq, consumerSeq, now)
-	return l != nil && l.deadline() <= s.policy.clock
+	return l != nil && l.timeoutAt() <= s.policy.clock
 }

@@ -95,27 +95,27 @@ type LinkReader struct {
 // rejected job, it takes the names that its publisher probably meant.
 func (r *LinkReader) Read(subject string, header []byte) Links {
 	var h headers
-	if h.parse(header); !h.linked() {
+	if h.parse(header); !h.hasLinks() {
 		return Links{}
 	}
-	tenant := r.Rules.tenant(subject, &h)
+	tenant := r.Rules.tenantOf(subject, &h)
 	if string(tenant) != r.tenant || string(h.batch) != r.batch || string(h.after) != r.after ||
 		string(h.empty) != r.empty || string(h.parent) != r.parent {
 		r.empty, r.parent = string(h.empty), string(h.parent)
 		r.tenant, r.batch, r.after = string(tenant), string(h.batch), string(h.after)
-		job := r.Rules.job(subject, &h, 0)
+		job := r.Rules.jobOf(subject, &h, 0)
 		r.last = Links{
-			Batches: job.Batches(namesIn(h.batch)), After: job.Batches(namesIn(h.after)),
-			Empty: job.Batches(namesIn(h.empty)), Parent: h.lease(job.Tenant),
+			Batches: job.Batches(lenientBatchNames(h.batch)), After: job.Batches(lenientBatchNames(h.after)),
+			Empty: job.Batches(lenientBatchNames(h.empty)), Parent: h.parseParent(job.Tenant),
 		}
 	}
-	position, placed := h.place()
+	position, placed := h.parsePosition()
 	r.last.Position, r.last.Positioned = position, placed && r.last.Batches != nil
 	r.last.RunOnFailure = string(h.onFailure) == jsapi.OnFailureRun
 	return r.last
 }
 
-func namesIn(list []byte) (texts []string) {
+func lenientBatchNames(list []byte) (texts []string) {
 	for text := range strings.FieldsFuncSeq(string(list), func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		if len(texts) < jsapi.MaxJobAfter && ValidBatchName(text) && !slices.Contains(texts, text) {
 			texts = append(texts, text)
@@ -148,7 +148,7 @@ func Identities(m *record.Message) (all []uint64) {
 	}
 	var h headers
 	h.parse(m.Header)
-	if position, ok := h.place(); ok {
+	if position, ok := h.parsePosition(); ok {
 		first, _, _ := bytes.Cut(h.batch, []byte(","))
 		add(jsapi.HdrJobPosition, append(binary.AppendUvarint(nil, position), first...))
 	}
@@ -162,10 +162,10 @@ func Identities(m *record.Message) (all []uint64) {
 	return all
 }
 
-func (h *headers) linked() bool      { return h.batch != nil || h.after != nil || h.parent != nil }
-func (h *headers) forever() bool     { return string(h.delay) == jsapi.DelayForever }
-func (h *headers) batches() []string { return SplitBatches(h.batch, jsapi.MaxJobBatches) }
-func (h *headers) awaited() []string { return SplitBatches(h.after, jsapi.MaxJobAfter) }
+func (h *headers) hasLinks() bool           { return h.batch != nil || h.after != nil || h.parent != nil }
+func (h *headers) delaysForever() bool      { return string(h.delay) == jsapi.DelayForever }
+func (h *headers) batchNames() []string     { return SplitBatches(h.batch, jsapi.MaxJobBatches) }
+func (h *headers) awaitedBatches() []string { return SplitBatches(h.after, jsapi.MaxJobAfter) }
 
 // checkLinks validates the headers of workflows, as far as that needs no state.
 func (r Rules) checkLinks(h *headers) string {
@@ -177,7 +177,7 @@ func (r Rules) checkLinks(h *headers) string {
 		name = jsapi.HdrJobAfter
 	case h.onFailure != nil:
 		name = jsapi.HdrJobOnFailure
-	case h.forever():
+	case h.delaysForever():
 		name = jsapi.HdrJobDelay + ": " + jsapi.DelayForever
 	default:
 		return ""
@@ -190,7 +190,7 @@ func (r Rules) checkLinks(h *headers) string {
 	switch {
 	case h.onFailure != nil && h.after == nil:
 		return jsapi.HdrJobOnFailure + " has no effect without " + jsapi.HdrJobAfter + ": add that, or remove the header"
-	case !h.linked():
+	case !h.hasLinks():
 		return ""
 	case !r.History:
 		return name + " needs a queue with history: set the queue's metadata " + jsapi.MetaHistory + ", or remove the header"
@@ -203,7 +203,7 @@ func (r Rules) checkLinks(h *headers) string {
 
 func (h *headers) checkBatchNames() string {
 	const invalid = "invalid %s %.64q: use up to %d %s"
-	batches, after := h.batches(), h.awaited()
+	batches, after := h.batchNames(), h.awaitedBatches()
 	switch {
 	case h.batch != nil && batches == nil:
 		return fmt.Sprintf(invalid, jsapi.HdrJobBatch, h.batch, jsapi.MaxJobBatches,

@@ -22,9 +22,9 @@ func (p pos) next() pos { return pos{p.at, p.id + 1} }
 // gap is a range of a list that has no rows, from inclusive and to exclusive.
 type gap struct{ from, to pos }
 
-// worth estimates how often seeks would cross the gap. One that is wide and near is crossed whenever the rows before
+// usefulness estimates how often seeks would cross the gap. One that is wide and near is crossed whenever the rows before
 // it run out.
-func (g gap) worth(now int64) float64 {
+func (g gap) usefulness(now int64) float64 {
 	return float64(g.to.at-max(g.from.at, now)) / float64(max(g.from.at-now, 0)+int64(time.Second))
 }
 
@@ -35,11 +35,11 @@ const maxGaps = 3
 // The head moves past a deleted row once. It can come back to that row only if a row is inserted before the head, and
 // the range between the two is then known to be empty and is kept as a gap.
 type list struct {
-	prefix []byte
-	count  uint64
-	head   pos
-	gaps   []gap // sorted, and behind the head
-	passed int   // heads removed since the last Flush; not stored
+	prefix       []byte
+	count        uint64
+	head         pos
+	gaps         []gap // sorted, and behind the head
+	removedHeads int   // heads removed since the last Flush; not stored
 }
 
 func (l *list) key(b []byte, p pos) []byte {
@@ -47,15 +47,15 @@ func (l *list) key(b []byte, p pos) []byte {
 	return binary.BigEndian.AppendUint64(b, p.id)
 }
 
-// due returns the time of the first row, or Never.
-func (l *list) due() int64 {
+// firstDue returns the time of the first row, or Never.
+func (l *list) firstDue() int64 {
 	if l.count == 0 {
 		return Never
 	}
 	return l.head.at
 }
 
-func (l *list) append(b []byte) []byte {
+func (l *list) appendTo(b []byte) []byte {
 	if b = appendUints(b, l.count); l.count == 0 {
 		return b
 	}
@@ -115,7 +115,7 @@ func (l *list) pruneGaps(now int64) {
 	}
 	least := 0
 	for i, g := range l.gaps {
-		if g.worth(now) < l.gaps[least].worth(now) {
+		if g.usefulness(now) < l.gaps[least].usefulness(now) {
 			least = i
 		}
 	}
@@ -126,7 +126,7 @@ func (l *list) pruneGaps(now int64) {
 func (rs *rowStore) removeFromList(l *list, p pos) {
 	rs.delete(l.key(rs.keyBuf[:0], p))
 	if p == l.head {
-		l.passed++
+		l.removedHeads++
 	}
 	if l.count <= 1 {
 		l.clear()

@@ -27,10 +27,10 @@ import (
 
 const (
 	// From so many losses in a row on, a suspect has a trial; has a share; can die beside jobs that are not suspects.
-	trialLosses, shareLosses, guiltyLosses = 2, 3, 5
+	trialLosses, limitShareLosses, guiltyLosses = 2, 3, 5
 	// shareDivisor is the factor by which each loss shrinks a group of suspects.
-	shareDivisor = 4
-	maxWindow    = 30 * time.Second
+	shareDivisor   = 4
+	maxTrialWindow = 30 * time.Second
 	// A worker gets maxProbes times probePause to pull again; see lostByElection.
 	probePause, maxProbes = 250 * time.Millisecond, 12
 
@@ -46,35 +46,35 @@ type suspicion struct {
 
 func (s suspicion) suspect() bool { return s.losses > 0 }
 
-// loss is an expired lease whose worker is presumed dead.
-type loss struct {
+// workerLoss is an expired lease whose worker is presumed dead.
+type workerLoss struct {
 	suspicion // before it
-	company
+	otherLeases
 	named          bool
-	unsure         bool // jobs of other groups may have run beside it, because only suspects are reported
+	maybeOthers    bool // jobs of other groups may have run beside it, because only suspects are reported
 	attempt, limit uint64
 }
 
 // lossOf counts the jobs that began before the last renewal of a lease from its row, because their leases may have
 // expired first. Those that began later are still running, unless another consumer has shorter leases.
-func (r *roster) lossOf(l *lease, limit int, now int64) loss {
-	p, with := l.holder.process, l.currentCompany().atLeast(l.company)
-	if p.loss.byOtherAfter(r, l.heard) {
-		with = with.atLeast(company{1, p.lostSuspects - min(p.lostSuspects, bit(l.suspect(), 1))})
-	} else if p.loss.at <= l.heard {
-		p.loss, p.lostSuspects = consumerEvent{r, now}, p.suspects
+func (r *roster) lossOf(l *lease, limit int, now int64) workerLoss {
+	p, with := l.holder.process, l.currentOthers().atLeast(l.others)
+	if p.firstLoss.byOtherAfter(r, l.heardAt) {
+		with = with.atLeast(otherLeases{1, p.lostSuspects - min(p.lostSuspects, valueIf(l.suspect(), 1))})
+	} else if p.firstLoss.at <= l.heardAt {
+		p.firstLoss, p.lostSuspects = consumerEvent{r, now}, p.suspects
 	}
-	elsewhere := p.elsewhere.since(l.heard)
-	return loss{
+	elsewhere := p.remote.othersSince(l.heardAt)
+	return workerLoss{
 		suspicion: l.suspicion, named: l.holder.named(), attempt: l.deliveries, limit: uint64(limit),
-		company: company{with.jobs + elsewhere.jobs, with.suspects + elsewhere.suspects},
-		unsure:  !l.suspect() && r.processes.others.exist(),
+		otherLeases: otherLeases{with.jobs + elsewhere.jobs, with.suspects + elsewhere.suspects},
+		maybeOthers: !l.suspect() && r.processes.others.exist(),
 	}
 }
 
-func (l loss) usesAttempt() bool {
+func (l workerLoss) usesAttempt() bool {
 	switch {
-	case !l.named || l.limit == 1 || l.jobs == 0 && !l.unsure:
+	case !l.named || l.limit == 1 || l.jobs == 0 && !l.maybeOthers:
 		return true
 	case l.limit > 0 && l.attempt >= l.limit:
 		return l.suspects == 0 && l.losses+1 >= guiltyLosses
@@ -82,10 +82,10 @@ func (l loss) usesAttempt() bool {
 	return l.suspect() || l.suspects == 0
 }
 
-// next returns the suspicion of the job after the loss.
-func (l loss) next() suspicion {
+// nextSuspicion returns the suspicion of the job after the loss.
+func (l workerLoss) nextSuspicion() suspicion {
 	next := suspicion{losses: min(l.losses, math.MaxUint32-1) + 1}
-	if l.named && next.losses >= shareLosses {
+	if l.named && next.losses >= limitShareLosses {
 		group := min(l.suspects+1, uint64(cmp.Or(l.share, math.MaxUint32)))
 		next.share = uint32(max(group/shareDivisor, 1))
 	}
@@ -93,22 +93,22 @@ func (l loss) next() suspicion {
 }
 
 // needsTrial reports whether the next attempt after a loss should start alone.
-func (r *roster) needsTrial(l loss, now int64) bool {
+func (r *roster) needsTrial(l workerLoss, now int64) bool {
 	repeated := l.losses+1 >= trialLosses
 	if !l.named {
 		return repeated && l.suspects > 0 && l.attempt+1 == l.limit
 	}
-	return repeated || now-r.singleAt < 2*r.window
+	return repeated || now-r.singleAttemptAt < 2*r.trialWindow
 }
 
-// describe returns the text of the job's error. Without the worker's name or ID, the reason says all that is known.
-func (l loss) describe(worker string) string {
+// errorText returns the text of the job's error. Without the worker's name or ID, the reason says all that is known.
+func (l workerLoss) errorText(worker string) string {
 	if worker == "" && !l.named {
 		return ""
 	}
 	text := workerPhrase(worker) + " was lost"
 	switch {
-	case !l.named, l.jobs == 0 && l.unsure:
+	case !l.named, l.jobs == 0 && l.maybeOthers:
 	case l.jobs == 0:
 		text += " while it ran only this job"
 	default:
@@ -148,7 +148,7 @@ func (s *Scheduler) expireLease(l *lease, reason Reason) (died bool) {
 	if name == "" && l.worker != nil {
 		name = s.policy.owner.WorkerName(l.worker)
 	}
-	text, overran := lost.describe(name), l.overran(s.policy.cfg.AckWait)
+	text, overran := lost.errorText(name), l.renewedAfterTimeout(s.policy.cfg.AckWait)
 	if overran && text != "" {
 		text = "the job timed out, and " + workerPhrase(name) + " did not stop it"
 	}
@@ -165,10 +165,10 @@ func (s *Scheduler) expireLease(l *lease, reason Reason) (died bool) {
 	return false
 }
 
-func (s *Scheduler) retrySuspect(l *lease, lost loss) {
+func (s *Scheduler) retrySuspect(l *lease, lost workerLoss) {
 	e := l.entry
 	due := jsapi.After(s.policy.clock, int64(s.policy.randomBackoff(&e)))
-	if e.suspicion, e.backoff = lost.next(), true; !lost.usesAttempt() {
+	if e.suspicion, e.backoff = lost.nextSuspicion(), true; !lost.usesAttempt() {
 		s.index.refundAttempt(&e)
 	}
 	if s.roster.needsTrial(lost, s.policy.clock) {
@@ -185,14 +185,14 @@ func (r *roster) offerTrial(seq uint64, from int64) (due int64) {
 	if r.trials.Len() >= maxTrials {
 		return from
 	}
-	due = jsapi.After(from, r.window)
+	due = jsapi.After(from, r.trialWindow)
 	r.trials.add(&trialOffer{seq: seq, from: from, until: due})
 	return due
 }
 
-// useOffer reports whether the job that Peek has returned is on trial, and removes that offer. Only such a job is ahead of
+// takeTrialOffer reports whether the job that Peek has returned is on trial, and removes that offer. Only such a job is ahead of
 // its place in its lane.
-func (r *roster) useOffer(e *entry, now int64) bool {
+func (r *roster) takeTrialOffer(e *entry, now int64) bool {
 	offered := e.suspect() && e.at > now
 	if offered {
 		r.trials.remove(0)
@@ -225,26 +225,26 @@ func (s *Scheduler) chooseWorker(e *entry, draining *workerProcess) Status {
 	// The suspects of several groups would all start when a worker returns, before any report can enforce their shares.
 	yields := e.share != 0 && r.processes.others.exist() && s.policy.random(2) == 0
 	switch {
-	case !e.suspect() && draining == nil && !r.processes.restricted(s.policy.clock),
-		!yields && r.choose(r.pulls, e.suspicion, draining, s.policy.clock):
+	case !e.suspect() && draining == nil && !r.processes.anyRestricted(s.policy.clock),
+		!yields && r.chooseAdmitting(r.pulls, e.suspicion, draining, s.policy.clock):
 		return Found
-	case !e.suspect() || !r.choose(r.pulls, suspicion{}, draining, s.policy.clock):
+	case !e.suspect() || !r.chooseAdmitting(r.pulls, suspicion{}, draining, s.policy.clock):
 		return Withheld
 	}
 	s.lanes.removeEntry(e)
-	s.index.resume(*e, s.policy.clock+int64(WithheldPause)+s.policy.random(r.window/2+1))
+	s.index.resume(*e, s.policy.clock+int64(WithheldPause)+s.policy.random(r.trialWindow/2+1))
 	return Unfinished
 }
 
-// lostByElection handles an expired lease if its delivery may have been lost with an earlier leader, and reports whether
+// handleLostDelivery handles an expired lease if its delivery may have been lost with an earlier leader, and reports whether
 // it did. A worker renews every job that it has. If it has been in contact with this leader for a while and never did,
 // the job has not started, and uses no attempt. An idle worker is silent, so its pulls are ended to make it ask again.
-func (s *Scheduler) lostByElection(l *lease) bool {
+func (s *Scheduler) handleLostDelivery(l *lease) bool {
 	h := l.holder
 	switch {
 	case !l.loaded || l.graces == 0 || l.renewed || !h.named() || h.firstHeard == 0:
 		return false
-	case h.lastHeard-h.firstHeard >= s.roster.window/2:
+	case h.lastHeard-h.firstHeard >= s.roster.trialWindow/2:
 		if e := l.entry; s.endAttempt(l) {
 			s.index.refundAttempt(&e)
 			s.index.resume(e, s.policy.clock)
@@ -255,7 +255,7 @@ func (s *Scheduler) lostByElection(l *lease) bool {
 	default:
 		s.roster.pulls.Expire(h.id, s.policy.clock)
 		l.probes, l.end = l.probes+1, jsapi.After(s.policy.clock, int64(probePause))
-		s.leases.expiries.fix(l.index)
+		s.leases.expiries.fix(l.heapIndex)
 		s.leases.putRow(l)
 	}
 	return true

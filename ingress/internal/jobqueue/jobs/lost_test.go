@@ -118,7 +118,7 @@ func (f *fleet) dispatch() bool {
 	free := map[uint64]*process{}
 	f.waiting = nil
 	for _, p := range f.processes {
-		if id := p.id * bit(!f.unnamed, 1); p.upAt <= f.now && len(p.running) < f.slots {
+		if id := p.id * valueIf(!f.unnamed, 1); p.upAt <= f.now && len(p.running) < f.slots {
 			f.waiting, free[id] = append(f.waiting, id), p
 		}
 	}

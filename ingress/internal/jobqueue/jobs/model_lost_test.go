@@ -8,7 +8,7 @@ import (
 // modelHolder is what a lease knows about its worker.
 type modelHolder struct {
 	worker                     uint64
-	company                    company
+	company                    otherLeases
 	share                      uint32
 	suspect, isolated, renewed bool
 }
@@ -17,10 +17,10 @@ type modelTrial struct{ from, until int64 }
 
 func (m *model) window() int64 { return int64(min(m.cfg.AckWait, 30*time.Second)) }
 
-func (m *model) companyOf(l *modelLease) (c company) {
+func (m *model) companyOf(l *modelLease) (c otherLeases) {
 	for _, o := range m.leases {
 		if o.worker == l.worker && o.Seq != l.Seq {
-			c = company{c.jobs + 1, c.suspects + bit(o.suspect, 1)}
+			c = otherLeases{c.jobs + 1, c.suspects + valueIf(o.suspect, 1)}
 		}
 	}
 	return c
@@ -49,7 +49,7 @@ func (m *model) forgetTrials() {
 	}
 	for i := range m.leases {
 		if l := &m.leases[i]; l.worker == 0 {
-			l.company, l.isolated, l.renewed = company{}, false, false
+			l.company, l.isolated, l.renewed = otherLeases{}, false, false
 		}
 	}
 }

@@ -19,7 +19,7 @@ func (m *model) setPace(tenant Name, next int64) {
 
 func (m *model) chargeTenant(tenant Name, now int64) {
 	if step := tenantStep(m.cfg); step > 0 {
-		m.setPace(tenant, max(m.cfg.tenantRate().slot(m.paces[tenant].next, now), m.resumeAt)+step)
+		m.setPace(tenant, max(m.cfg.tenantRate().slotFor(m.paces[tenant].next, now), m.resumeAt)+step)
 	}
 }
 

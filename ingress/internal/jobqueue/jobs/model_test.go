@@ -216,7 +216,7 @@ func (m *model) configure(cfg Config, jitter, now int64) {
 	m.cfg = cfg
 	for i := range m.jobs {
 		j := &m.jobs[i]
-		if j.state == queued && j.backoff && j.at > now+int64(m.retryMax(j)+time.Duration(min(j.losses, 1))*maxWindow) {
+		if j.state == queued && j.backoff && j.at > now+int64(m.retryMax(j)+time.Duration(min(j.losses, 1))*maxTrialWindow) {
 			j.at, j.reserved = now+int64(m.backoff(j, jitter)), false
 		}
 	}
@@ -353,7 +353,7 @@ func (m *model) candidates(now int64) ([]uint64, Status) {
 }
 
 func (m *model) interval() int64 {
-	return m.cfg.rate().interval
+	return m.cfg.consumerRate().interval
 }
 
 func (m *model) take(j *modelJob, now int64) {
@@ -374,7 +374,7 @@ func (m *model) take(j *modelJob, now int64) {
 	m.lanes[j.lane()] = modelLane{resumedNext: !j.resumed}
 	m.chargeTenant(j.Tenant, now)
 	if step := m.interval(); step > 0 {
-		m.paced = max(m.cfg.rate().slot(m.paced+step, now), m.resumeAt)
+		m.paced = max(m.cfg.consumerRate().slotFor(m.paced+step, now), m.resumeAt)
 	}
 }
 

@@ -31,7 +31,7 @@ func (r Rules) WithNames(subject string, block []byte) []byte {
 	}
 	for line := range headerLines(block) {
 		for _, name := range [...]string{jsapi.HdrJobTenant, jsapi.HdrJobKey} {
-			if value, ok := valueOf(line, name); ok && string(line[:len(name)]) != name {
+			if value, ok := headerValueOf(line, name); ok && string(line[:len(name)]) != name {
 				add(name, string(value))
 			}
 		}
@@ -49,9 +49,9 @@ func (r Rules) WithNames(subject string, block []byte) []byte {
 func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
 	var copied, hasNames bool
 	for line := range headerLines(block) {
-		_, marker := valueOf(line, hdrFromSubject)
-		_, tenant := valueOf(line, jsapi.HdrJobTenant)
-		_, key := valueOf(line, jsapi.HdrJobKey)
+		_, marker := headerValueOf(line, hdrFromSubject)
+		_, tenant := headerValueOf(line, jsapi.HdrJobTenant)
+		_, key := headerValueOf(line, jsapi.HdrJobKey)
 		copied, hasNames = copied || marker, hasNames || tenant || key
 	}
 	if !copied && !hasNames {
@@ -59,7 +59,7 @@ func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
 	}
 	tenant, key := r.fromSubject(subject)
 	redundant := func(line []byte, name, fromSubject string) bool {
-		value, ok := valueOf(line, name)
+		value, ok := headerValueOf(line, name)
 		switch {
 		case !ok:
 			return false
@@ -74,7 +74,7 @@ func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
 	var buf [512]byte
 	out, removed := jsapi.BeginHeader(buf[:0], nil), false
 	for line := range headerLines(block) {
-		_, marker := valueOf(line, hdrFromSubject)
+		_, marker := headerValueOf(line, hdrFromSubject)
 		if marker || redundant(line, jsapi.HdrJobTenant, tenant) || redundant(line, jsapi.HdrJobKey, key) {
 			removed = true
 		} else {
@@ -87,8 +87,8 @@ func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
 	return bytes.Clone(jsapi.EndHeader(out))
 }
 
-// valueOf returns the value of a line if it is that of a Holdfast- header, whose name matches in any case.
-func valueOf(line []byte, name string) (value []byte, ok bool) {
+// headerValueOf returns the value of a line if it is that of a Holdfast- header, whose name matches in any case.
+func headerValueOf(line []byte, name string) (value []byte, ok bool) {
 	if len(line) <= len(name) || line[len(name)] != ':' || !bytes.EqualFold(line[:len(name)], []byte(name)) {
 		return nil, false
 	}

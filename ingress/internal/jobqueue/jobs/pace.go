@@ -63,10 +63,10 @@ func (rl *rateLimiter) chargeTenant(tenant Name, consumerSeq uint64) {
 	if r.count == 0 {
 		return
 	}
-	slot := max(r.slot(rl.paceOf(tenant).next, rl.policy.clock), rl.resumeAt)
+	slot := max(r.slotFor(rl.paceOf(tenant).next, rl.policy.clock), rl.resumeAt)
 	rl.putPace(tenant, pace{slot + r.interval, r.interval})
 	if rl.tenantWindows[tenant] == nil {
-		rl.tenantWindows[tenant] = new(window)
+		rl.tenantWindows[tenant] = new(rateWindow)
 	}
 	rl.addToWindow(rl.tenantWindows[tenant], r, slot, tenant, consumerSeq)
 }
@@ -136,8 +136,8 @@ func (rl *rateLimiter) nextInSweep() (tenant Name, p pace, ok bool) {
 
 // revisePace deletes the row of an idle tenant, or converts a row that was written under another tenant rate. busy is nil
 // if the tenant holds no lease. It reports whether the tenant's lanes may now deliver at another time.
-func (rl *rateLimiter) revisePace(name Name, p pace, busy *tenant) (changed bool) {
-	held := p.next > rl.policy.clock || !rl.tenantWindows[name].expire(rl.policy.clock)
+func (rl *rateLimiter) revisePace(name Name, p pace, busy *busyTenant) (changed bool) {
+	held := p.next > rl.policy.clock || !rl.tenantWindows[name].expireLate(rl.policy.clock)
 	switch interval := rl.policy.tenantInterval(); {
 	case interval == 0 || !held && p.next+rateBurst <= rl.policy.clock && busy == nil:
 		delete(rl.tenantWindows, name)

@@ -16,26 +16,26 @@ const (
 // one row, a pack, holds all those of packSpan sequences in order. Its list has no gaps.
 type packedList struct {
 	list
-	last uint64 // the highest sequence that was added since the list was empty
+	lastSeq uint64 // the highest sequence that was added since the list was empty
 }
 
 func (l *packedList) key(b []byte, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, l.prefix...), seq/packSpan)
 }
 
-// append adds nothing for an empty list, so that nodes below feature level 11 can read the lane.
-func (l *packedList) append(b []byte) []byte {
+// appendTo adds nothing for an empty list, so that nodes below feature level 11 can read the lane.
+func (l *packedList) appendTo(b []byte) []byte {
 	if l.count == 0 {
 		return b
 	}
-	return appendUints(b, l.count, uint64(l.head.at), l.head.id, l.last-l.head.id)
+	return appendUints(b, l.count, uint64(l.head.at), l.head.id, l.lastSeq-l.head.id)
 }
 
 // packedList reads the rest of a lane row.
 func (d *decoder) packedList(l *packedList) {
 	if len(d.rest) > 0 {
 		l.count, l.head = d.number(), d.pos()
-		l.last = l.head.id + d.number()
+		l.lastSeq = l.head.id + d.number()
 	}
 }
 
@@ -54,7 +54,7 @@ func (rs *rowStore) validPack(pack []byte) bool {
 
 // accepts reports whether a job belongs at the end of the list.
 func (l *packedList) accepts(e *entry) bool {
-	return !e.resumed && !e.delayed && (l.count == 0 || e.seq > l.last)
+	return !e.resumed && !e.delayed && (l.count == 0 || e.seq > l.lastSeq)
 }
 
 // addToPack adds a job to the end of a packed list that accepts it. It needs feature level 11.
@@ -62,13 +62,13 @@ func (rs *rowStore) addToPack(l *packedList, e *entry) {
 	key, pack := l.key(rs.keyBuf[:0], e.seq), rs.packBuf[:0]
 	if l.count == 0 {
 		l.head = e.pos()
-	} else if l.last/packSpan == e.seq/packSpan {
+	} else if l.lastSeq/packSpan == e.seq/packSpan {
 		earlier, _ := rs.get(key)
 		pack = append(pack, earlier...)
 	}
 	rs.packBuf = binary.BigEndian.AppendUint64(append(pack, byte(e.seq%packSpan)), uint64(e.at))
 	rs.put(key, rs.packBuf)
-	l.count, l.last = l.count+1, e.seq
+	l.count, l.lastSeq = l.count+1, e.seq
 }
 
 // findPacked returns the pack that has a job, and the job's offset in it. The pack is nil if there is none.
@@ -86,7 +86,7 @@ func (rs *rowStore) findPacked(l *packedList, seq uint64) (pack []byte, offset i
 
 // removeFromPack removes a job from a packed list, and reports whether it was there.
 func (rs *rowStore) removeFromPack(l *packedList, e *entry) bool {
-	if e.resumed || e.delayed || l.count == 0 || e.seq < l.head.id || e.seq > l.last {
+	if e.resumed || e.delayed || l.count == 0 || e.seq < l.head.id || e.seq > l.lastSeq {
 		return false
 	}
 	if l.count == 1 && e.seq == l.head.id { // the usual case while workers keep up, and it needs no read

@@ -46,7 +46,7 @@ func (s *Scheduler) Park(job *Job) bool {
 	}
 	e, ok := s.index.peekedEntry(job)
 	if ok {
-		s.roster.useOffer(&e, s.policy.clock)
+		s.roster.takeTrialOffer(&e, s.policy.clock)
 		s.lanes.updateTurn(s.lanes.removeEntry(&e))
 		s.keys.park(e)
 	}

@@ -52,10 +52,10 @@ const minStopTime = 15 * time.Second
 // latestEnd returns the time beyond which a lease cannot be extended. It outlasts the timeout, so that neither the retry
 // nor the next job of the key runs beside a job that is still stopping.
 func (p *policy) latestEnd(l *lease) int64 {
-	return jsapi.After(l.deadline(), int64(max(p.cfg.AckWait, minStopTime)))
+	return jsapi.After(l.timeoutAt(), int64(max(p.cfg.AckWait, minStopTime)))
 }
 
-func (p *policy) atTenantCap(t *tenant) bool {
+func (p *policy) atTenantCap(t *busyTenant) bool {
 	return p.cfg.TenantMaxRunning > 0 && t.running >= p.cfg.TenantMaxRunning
 }
 

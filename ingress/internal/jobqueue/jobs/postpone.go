@@ -5,14 +5,14 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
-// wait says why an entry has its time, so that a correction of the clock can be applied when it falls due. It is zero if
+// requestedWait says why an entry has its time, so that a correction of the clock can be applied when it falls due. It is zero if
 // the time follows from the job's message, or was set below timeline.Level.
-type wait struct {
+type requestedWait struct {
 	// since is when a relative wait began. If it is 0, until is a wall time.
 	since, until int64
 }
 
-func (w wait) due(t *timeline.Timeline) int64 {
+func (w requestedWait) correctedEnd(t *timeline.Timeline) int64 {
 	if w.since == 0 {
 		return jsapi.After(w.until, t.Ahead())
 	}
@@ -20,16 +20,16 @@ func (w wait) due(t *timeline.Timeline) int64 {
 }
 
 // waitUntil returns the wait that begins now and ends at due.
-func (p *policy) waitUntil(due int64) wait {
+func (p *policy) waitUntil(due int64) requestedWait {
 	if due >= Waiting || p.level13 == nil || !p.level13() {
-		return wait{}
+		return requestedWait{}
 	}
-	return wait{since: p.clock, until: max(due, p.clock)}
+	return requestedWait{since: p.clock, until: max(due, p.clock)}
 }
 
 // endWait precedes a delivery. A workflow may run before its corrected time, which must then not delay its retry.
 func (p *policy) endWait(e *entry) {
-	if e.wait != (wait{}) && e.wait.due(p.timeline) > p.clock {
+	if e.wait != (requestedWait{}) && e.wait.correctedEnd(p.timeline) > p.clock {
 		e.wait = p.waitUntil(p.clock)
 	}
 }
@@ -38,8 +38,8 @@ func (p *policy) endWait(e *entry) {
 func (s *Scheduler) MoveTo(job *Job, at, now int64) bool {
 	s.index.advanceClock(now)
 	w := s.policy.waitUntil(at)
-	if w != (wait{}) {
-		w = wait{until: max(at, 1)}
+	if w != (requestedWait{}) {
+		w = requestedWait{until: max(at, 1)}
 	}
 	return s.index.moveJob(job, jsapi.After(at, s.policy.timeline.Ahead()), w)
 }
@@ -67,8 +67,8 @@ func (p *policy) correctedDue(job *Job, e *entry) int64 {
 	}
 	switch t := p.readTimeline(); {
 	case e.at >= Waiting || !t.Affects(job.Time):
-	case e.wait != wait{}:
-		return max(e.at, min(e.wait.due(t), Waiting-1))
+	case e.wait != requestedWait{}:
+		return max(e.at, min(e.wait.correctedEnd(t), Waiting-1))
 	case e.deliveries == 0 && !e.snoozed && e.at >= job.Due:
 		return max(e.at, min(job.CorrectedDue(t), Waiting-1))
 	}
@@ -93,15 +93,15 @@ func (s *Scheduler) Postpone(job *Job, now int64) (from, to int64, moved bool) {
 func (lt *leaseTable) followTimeline(t *timeline.Timeline) {
 	for l := lt.oldest; l != nil; l = l.newer {
 		skipped := t.Skipped(l.start)
-		if skipped <= l.skipped {
+		if skipped <= l.clockSkipped {
 			continue
 		}
-		renewed := l.heard
+		renewed := l.heardAt
 		if renewed == 0 {
 			renewed = max(l.start, l.end-int64(lt.policy.cfg.AckWait))
 		}
-		l.end = jsapi.After(l.end, min(skipped-l.skipped, t.Skipped(renewed)))
-		l.skipped = skipped
-		lt.expiries.fix(l.index)
+		l.end = jsapi.After(l.end, min(skipped-l.clockSkipped, t.Skipped(renewed)))
+		l.clockSkipped = skipped
+		lt.expiries.fix(l.heapIndex)
 	}
 }

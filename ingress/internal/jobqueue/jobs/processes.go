@@ -18,11 +18,11 @@ type workerProcess struct {
 	shares            map[uint32]int // how many of its suspects have each suspicion.share, except 0
 	trial             *lease         // of the suspect that it has started alone
 	trialEnd          int64          // when the window of that trial ends
-	elsewhere         sighting
+	remote            remoteSighting
 	longJobAt         int64 // its last renewal of a long job
 
-	// loss is the first expiry of a lease since its last renewal, and lostSuspects how many suspects it ran then.
-	loss         consumerEvent
+	// firstLoss is the first expiry of a lease since its last renewal, and lostSuspects how many suspects it ran then.
+	firstLoss    consumerEvent
 	lostSuspects uint64
 }
 
@@ -35,7 +35,7 @@ type consumerEvent struct {
 // byOtherAfter reports whether the event is from another consumer, and later than a time.
 func (e consumerEvent) byOtherAfter(r *roster, at int64) bool { return e.consumer != r && e.at > at }
 
-func (ps *Processes) open(id uint64) *workerProcess {
+func (ps *Processes) openProcess(id uint64) *workerProcess {
 	p := ps.byID[id]
 	if p == nil {
 		if p = (&workerProcess{id: id}); ps.byID == nil {
@@ -48,7 +48,7 @@ func (ps *Processes) open(id uint64) *workerProcess {
 	return p
 }
 
-func (ps *Processes) add(p *workerProcess, l *lease, window int64) {
+func (ps *Processes) addLease(p *workerProcess, l *lease, window int64) {
 	if p.running++; !l.suspect() {
 		return
 	}
@@ -61,7 +61,7 @@ func (ps *Processes) add(p *workerProcess, l *lease, window int64) {
 		}
 		p.shares[l.share]++
 	}
-	if l.isolated {
+	if l.onTrial {
 		if p.trial == nil {
 			ps.onTrial++
 		}
@@ -69,7 +69,7 @@ func (ps *Processes) add(p *workerProcess, l *lease, window int64) {
 	}
 }
 
-func (ps *Processes) remove(p *workerProcess, l *lease) {
+func (ps *Processes) removeLease(p *workerProcess, l *lease) {
 	if p.running--; p.running == 0 {
 		delete(ps.byID, p.id)
 	}
@@ -89,8 +89,8 @@ func (ps *Processes) removeSuspect(p *workerProcess, l *lease) {
 	}
 }
 
-// drain reserves a process for a consumer's trial, until that consumer has had time to poll again.
-func (ps *Processes) drain(id uint64, consumer *roster, now int64) {
+// drainProcess reserves a process for a consumer's trial, until that consumer has had time to poll again.
+func (ps *Processes) drainProcess(id uint64, consumer *roster, now int64) {
 	if ps.drainUntil <= now {
 		ps.drains = map[uint64]consumerEvent{}
 	}
@@ -98,9 +98,9 @@ func (ps *Processes) drain(id uint64, consumer *roster, now int64) {
 	ps.drains[id] = consumerEvent{consumer, ps.drainUntil}
 }
 
-// restricted reports whether some process may be closed to jobs that are not suspects.
-func (ps *Processes) restricted(now int64) bool {
-	return ps.onTrial > 0 || ps.drainUntil > now || ps.others.restrict(now)
+// anyRestricted reports whether some process may be closed to jobs that are not suspects.
+func (ps *Processes) anyRestricted(now int64) bool {
+	return ps.onTrial > 0 || ps.drainUntil > now || ps.others.anyRestriction(now)
 }
 
 func (p *workerProcess) inTrial(now int64) bool { return p.trial != nil && now < p.trialEnd }
@@ -109,15 +109,15 @@ func (p *workerProcess) inTrial(now int64) bool { return p.trial != nil && now <
 func (p *workerProcess) lowestShare() (least uint32) {
 	for share, count := range p.shares {
 		if count > 0 {
-			least = lowest(least, share)
+			least = minNonZero(least, share)
 		}
 	}
 	return least
 }
 
-// admits reports whether a process can add a job that is not on trial. No trial may need the process, in any group, and no
+// admitsJob reports whether a process can add a job that is not on trial. No trial may need the process, in any group, and no
 // suspect's share may be exceeded.
-func (ps *Processes) admits(id uint64, job suspicion, now int64) bool {
+func (ps *Processes) admitsJob(id uint64, job suspicion, now int64) bool {
 	a := ps.others.activity(id, now)
 	if p := ps.byID[id]; p != nil {
 		a = a.plus(p.activity(now))
@@ -125,6 +125,6 @@ func (ps *Processes) admits(id uint64, job suspicion, now int64) bool {
 	if a.Trial || a.ClaimedBy != 0 || ps.others.hasClaimed(id, now) {
 		return false
 	}
-	share := lowest(a.Share, job.share)
+	share := minNonZero(a.Share, job.share)
 	return !job.suspect() || share == 0 || a.Suspects < uint64(share)
 }

@@ -11,7 +11,7 @@ func (s *Scheduler) RestartAttempts(seq uint64) {
 	}
 	s.index.uncountRedelivered(&l.entry)
 	s.roster.processes.removeSuspect(l.holder.process, l)
-	l.deliveries, l.suspicion, l.isolated = 1, suspicion{}, false
+	l.deliveries, l.suspicion, l.onTrial = 1, suspicion{}, false
 	s.leases.putRow(l)
 }
 

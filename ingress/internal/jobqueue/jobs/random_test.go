@@ -105,7 +105,7 @@ func (r *trial) configure() {
 		RateCount: pick(r.rng, 0, 0, 0, 5, 50), RatePeriod: time.Second, DeadLetter: pick(r.rng, false, true),
 		TenantRateCount: pick(r.rng, 0, 0, 0, 1, 4, 100), TenantRatePeriod: 2 * time.Second, KeyPriority: r.settings.KeyPriority,
 	}
-	r.settings.shareFrom = pick[uint64](r.rng, 0, 1, 1, 5)
+	r.settings.shareBlocksFrom = pick[uint64](r.rng, 0, 1, 1, 5)
 	if r.settings.RetryMax == time.Hour && r.rng.IntN(2) == 0 {
 		r.settings.RetryBase = 20 * time.Second
 	}

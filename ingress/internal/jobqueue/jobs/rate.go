@@ -27,27 +27,27 @@ func rateOf(count int, period time.Duration) rate {
 	return r
 }
 
-func (c *Config) rate() rate       { return rateOf(c.RateCount, c.RatePeriod) }
-func (c *Config) tenantRate() rate { return rateOf(c.TenantRateCount, c.TenantRatePeriod) }
+func (c *Config) consumerRate() rate { return rateOf(c.RateCount, c.RatePeriod) }
+func (c *Config) tenantRate() rate   { return rateOf(c.TenantRateCount, c.TenantRatePeriod) }
 
-// burst returns how long before its delivery a slot can be.
-func (r rate) burst() int64 {
+// maxCatchUp returns how long before its delivery a slot can be.
+func (r rate) maxCatchUp() int64 {
 	if r.count == 0 {
 		return 0
 	}
 	return max(rateBurst-r.interval, 0)
 }
 
-// slot returns that of a delivery, given the earliest one. After a pause, deliveries start again almost without a burst.
-func (r rate) slot(earliest, now int64) int64 {
-	if now-earliest <= r.burst() {
+// slotFor returns that of a delivery, given the earliest one. After a pause, deliveries start again almost without a burst.
+func (r rate) slotFor(earliest, now int64) int64 {
+	if now-earliest <= r.maxCatchUp() {
 		return earliest
 	}
-	return now - min(r.burst(), r.margin)
+	return now - min(r.maxCatchUp(), r.margin)
 }
 
-// window counts the deliveries under a rate, and remembers the late ones for a period.
-type window struct {
+// rateWindow counts the deliveries under a rate, and remembers the late ones for a period.
+type rateWindow struct {
 	taken, sent uint64
 	late        []lateSend
 }
@@ -59,7 +59,7 @@ type lateSend struct {
 }
 
 // allowedAt returns the earliest time of the next delivery. w may be nil.
-func (w *window) allowedAt(r rate, now int64) (at int64) {
+func (w *rateWindow) allowedAt(r rate, now int64) (at int64) {
 	if w == nil {
 		return 0
 	}
@@ -72,8 +72,8 @@ func (w *window) allowedAt(r rate, now int64) (at int64) {
 	return at
 }
 
-// expire forgets the late deliveries that no longer matter, and reports whether none is left. w may be nil.
-func (w *window) expire(now int64) (empty bool) {
+// expireLate forgets the late deliveries that no longer matter, and reports whether none is left. w may be nil.
+func (w *rateWindow) expireLate(now int64) (empty bool) {
 	for w != nil && len(w.late) > 0 && w.late[0].until <= now {
 		w.late = w.late[1:]
 	}
@@ -81,7 +81,7 @@ func (w *window) expire(now int64) (empty bool) {
 }
 
 // uncountLast forgets the last delivery, if it has been sent. w may be nil.
-func (w *window) uncountLast() {
+func (w *rateWindow) uncountLast() {
 	if w == nil || w.taken == 0 || w.sent < w.taken {
 		return
 	}
@@ -92,12 +92,12 @@ func (w *window) uncountLast() {
 	w.sent--
 }
 
-// unsent is a delivery that a window has counted.
-type unsent struct {
+// unsentDelivery is a delivery that a window has counted.
+type unsentDelivery struct {
 	consumerSeq, number uint64
 	slot                int64
 	rate                rate
-	window              *window
+	window              *rateWindow
 	tenant              Name // of a window in Scheduler.windows
 }
 
@@ -106,19 +106,19 @@ type rateLimiter struct {
 	policy *policy
 	rows   *rowStore
 
-	lastSlot      int64            // the slot of the last delivery under the consumer's rate
-	window        window           // for the consumer's rate
-	tenantWindows map[Name]*window // for the tenants with a delivery that is unsent or was sent late
-	unsent        []unsent         // in the order of their consumer sequences
-	resumeAt      int64            // no delivery is made before this time; see skipBurst
+	lastSlot      int64                // the slot of the last delivery under the consumer's rate
+	window        rateWindow           // for the consumer's rate
+	tenantWindows map[Name]*rateWindow // for the tenants with a delivery that is unsent or was sent late
+	unsent        []unsentDelivery     // in the order of their consumer sequences
+	resumeAt      int64                // no delivery is made before this time; see skipBurst
 	sweep         sweep
 }
 
 // addToWindow enters the delivery that Take is making into a window.
-func (rl *rateLimiter) addToWindow(w *window, r rate, slot int64, tenant Name, consumerSeq uint64) {
-	w.expire(rl.policy.clock)
+func (rl *rateLimiter) addToWindow(w *rateWindow, r rate, slot int64, tenant Name, consumerSeq uint64) {
+	w.expireLate(rl.policy.clock)
 	w.taken++
-	rl.unsent = append(rl.unsent, unsent{consumerSeq, w.taken, slot, r, w, tenant})
+	rl.unsent = append(rl.unsent, unsentDelivery{consumerSeq, w.taken, slot, r, w, tenant})
 }
 
 // markSent counts the unsent deliveries up to a consumer sequence as sent.
@@ -129,7 +129,7 @@ func (rl *rateLimiter) markSent(consumerSeq uint64, now int64) {
 		if n := len(w.late); now-u.slot > u.rate.margin/2 && (n == 0 || w.late[n-1].until < until) {
 			w.late = append(w.late, lateSend{u.number, until})
 		}
-		if w.sent = u.number; w.sent == w.taken && w.expire(now) && rl.tenantWindows[u.tenant] == w {
+		if w.sent = u.number; w.sent == w.taken && w.expireLate(now) && rl.tenantWindows[u.tenant] == w {
 			delete(rl.tenantWindows, u.tenant)
 		}
 	}
@@ -137,8 +137,8 @@ func (rl *rateLimiter) markSent(consumerSeq uint64, now int64) {
 
 // chargeConsumer counts a delivery against the consumer's rate.
 func (rl *rateLimiter) chargeConsumer(consumerSeq uint64) {
-	if r := rl.policy.cfg.rate(); r.count > 0 {
-		rl.lastSlot = max(r.slot(rl.lastSlot+r.interval, rl.policy.clock), rl.resumeAt)
+	if r := rl.policy.cfg.consumerRate(); r.count > 0 {
+		rl.lastSlot = max(r.slotFor(rl.lastSlot+r.interval, rl.policy.clock), rl.resumeAt)
 		rl.addToWindow(&rl.window, r, rl.lastSlot, Name{}, consumerSeq)
 	}
 }
@@ -146,14 +146,14 @@ func (rl *rateLimiter) chargeConsumer(consumerSeq uint64) {
 // refundConsumer reverses charge for a delivery whose slot is still the last one.
 func (rl *rateLimiter) refundConsumer(l *lease) {
 	if rl.lastSlot == l.start {
-		rl.lastSlot = max(rl.lastSlot-rl.policy.cfg.rate().interval, 0)
+		rl.lastSlot = max(rl.lastSlot-rl.policy.cfg.consumerRate().interval, 0)
 		rl.window.uncountLast()
 	}
 }
 
 // consumerAllowedAt returns the earliest time of the consumer's next delivery.
 func (rl *rateLimiter) consumerAllowedAt() int64 {
-	if r := rl.policy.cfg.rate(); r.count > 0 && rl.lastSlot > 0 {
+	if r := rl.policy.cfg.consumerRate(); r.count > 0 && rl.lastSlot > 0 {
 		return max(rl.lastSlot+r.interval, rl.window.allowedAt(r, rl.policy.clock), rl.resumeAt)
 	}
 	return rl.resumeAt
@@ -161,7 +161,7 @@ func (rl *rateLimiter) consumerAllowedAt() int64 {
 
 // skipBurst makes up for the windows, which are not stored: the next slots begin after any burst would have ended.
 func (rl *rateLimiter) skipBurst(lastDelivery int64) {
-	if lastDelivery != 0 && rl.policy.cfg.rate().burst()+rl.policy.cfg.tenantRate().burst() > 0 {
+	if lastDelivery != 0 && rl.policy.cfg.consumerRate().maxCatchUp()+rl.policy.cfg.tenantRate().maxCatchUp() > 0 {
 		rl.resumeAt = lastDelivery + rateBurst
 	}
 }

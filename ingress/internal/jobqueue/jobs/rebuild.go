@@ -20,7 +20,7 @@ import (
 type Rebuild struct {
 	index  *jobIndex
 	review *review
-	next   []byte // the key at which Collect continues, or nil in the second phase
+	cursor []byte // the key at which Collect continues, or nil in the second phase
 	// notBefore is when the first phase may end.
 	notBefore int64
 	// lostRows is set if Load could not read the index, which may then lack leases.
@@ -65,13 +65,13 @@ func (r *Rebuild) Begin(notBefore, now int64) {
 	ix.rows.deleteRange([]byte{kindBucket}, []byte{kindBucket + 1})
 	ix.clearCounts()
 	for _, l := range ix.leases.bySeq {
-		ix.redelivered += bit(!l.gone && l.deliveries > 1, 1)
+		ix.redelivered += valueIf(!l.gone && l.deliveries > 1, 1)
 	}
 	ix.rows.err, ix.backlog.next = nil, 1
 	r.review.next = 0
-	ix.rows.phase, r.next = rebuildCollecting, []byte{kindLease}
+	ix.rows.phase, r.cursor = rebuildCollecting, []byte{kindLease}
 	r.lostRows, r.lostJournal = false, false
-	r.save()
+	r.putRow()
 }
 
 // awaitLostLease gives the worker of a lease that is no longer known the time to notice that, and to stop its job.
@@ -79,8 +79,8 @@ func (r *Rebuild) awaitLostLease() {
 	r.notBefore = max(r.notBefore, jsapi.After(r.index.policy.clock, int64(r.index.policy.cfg.AckWait)))
 }
 
-func (r *Rebuild) save() {
-	r.index.rows.put([]byte{kindRebuild}, append(appendUints(nil, uint64(r.notBefore)), r.next...))
+func (r *Rebuild) putRow() {
+	r.index.rows.put([]byte{kindRebuild}, append(appendUints(nil, uint64(r.notBefore)), r.cursor...))
 	r.index.rows.dirty = true
 }
 
@@ -89,7 +89,7 @@ func (r *Rebuild) load() {
 		d := decoder{rest: value}
 		r.index.rows.phase, r.notBefore = rebuildRestoring, d.time()
 		if len(d.rest) > 0 {
-			r.index.rows.phase, r.next = rebuildCollecting, bytes.Clone(d.rest)
+			r.index.rows.phase, r.cursor = rebuildCollecting, bytes.Clone(d.rest)
 		}
 	}
 }
@@ -98,25 +98,25 @@ func (r *Rebuild) load() {
 func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
 	ix := r.index
 	ix.advanceClock(now)
-	defer r.save()
+	defer r.putRow()
 	kinds := []byte{kindLease, kindJob, kindKey, kindChain, kindPace}
-	rows := ix.rows.newSeeker(r.next[0])
+	rows := ix.rows.newSeeker(r.cursor[0])
 	for read := 0; read < collectStep && r.notBefore <= ix.policy.clock && (read == 0 || !full()); {
-		key, value, found := rows.seek(r.next)
+		key, value, found := rows.seek(r.cursor)
 		following := slices.Index(kinds, rows.kind) + 1
 		switch {
 		case found:
 			key = bytes.Clone(key)
 			read += 1 + r.collectRow(key, bytes.Clone(value))
-			r.next = slices.Concat(key, []byte{0})
+			r.cursor = slices.Concat(key, []byte{0})
 		case key != nil: // the seeker has passed many deleted rows
-			r.next = bytes.Clone(key)
+			r.cursor = bytes.Clone(key)
 			return
 		case following < len(kinds):
-			r.next, rows = []byte{kinds[following]}, ix.rows.newSeeker(kinds[following])
+			r.cursor, rows = []byte{kinds[following]}, ix.rows.newSeeker(kinds[following])
 		default:
 			ix.rows.deleteRange([]byte{kindJob}, []byte{kindDead + 1})
-			ix.rows.phase, r.next = rebuildRestoring, nil
+			ix.rows.phase, r.cursor = rebuildRestoring, nil
 			ix.backlog.overlap = max(ix.backlog.overlap, last)
 			return
 		}
@@ -131,7 +131,7 @@ func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
 		r.checkLease(key, value)
 	case kindPace:
 		d.pos()
-		if d.bad || len(d.rest) > 0 {
+		if d.failed || len(d.rest) > 0 {
 			ix.rows.delete(key)
 		}
 	case kindKey:
@@ -161,7 +161,7 @@ func (r *Rebuild) checkLease(key, value []byte) {
 
 func (r *Rebuild) collectBlock(block []byte) (jobs int) {
 	ix := r.index
-	for l := (link{block: block}); ix.keys.nextLink(&l, &entry{}); jobs++ {
+	for l := (blockCursor{block: block}); ix.keys.nextLink(&l, &entry{}); jobs++ {
 		if _, kept := ix.rows.keptRow(l.seq); !kept && ix.leases.bySeq[l.seq] == nil {
 			l.kept = true
 			ix.putKept(l.entry, ix.deathOf(&l.entry))
@@ -199,8 +199,8 @@ func (kt *keyTable) restoreKeyRow(l *lease) {
 	}
 }
 
-// end follows the end of the backlog. The kept rows that remain name jobs which are not stored.
-func (r *Rebuild) end() {
+// finish follows the end of the backlog. The kept rows that remain name jobs which are not stored.
+func (r *Rebuild) finish() {
 	r.index.rows.deleteKeptRows()
 	r.index.rows.delete([]byte{kindRebuild})
 	r.index.rows.phase, r.notBefore = notRebuilding, 0

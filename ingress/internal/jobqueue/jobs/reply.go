@@ -88,7 +88,7 @@ func (s *Scheduler) Nak(seq, consumerSeq uint64, delay time.Duration, now int64)
 	if l == nil {
 		return Result{Outcome: LeaseLost}
 	}
-	if l.deadline() <= s.policy.clock {
+	if l.timeoutAt() <= s.policy.clock {
 		return s.failAttempt(l, ReasonTimeout, "", delay)
 	}
 	return s.failAttempt(l, ReasonNak, "", delay)
@@ -155,12 +155,12 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 		end = max(l.end, jsapi.After(s.policy.clock, int64(s.policy.cfg.AckWait)))
 	}
 	end = min(end, s.policy.latestEnd(l))
-	if l.holder.noteContact(s.policy.clock); s.policy.clock-l.start > s.roster.window {
+	if l.holder.noteContact(s.policy.clock); s.policy.clock-l.start > s.roster.trialWindow {
 		l.holder.process.longJobAt = s.policy.clock
 	}
-	if l.heard = s.policy.clock; end != l.end || l.graces > 0 || !l.renewed {
-		l.end, l.graces, l.renewed, l.company = end, 0, true, l.currentCompany()
-		s.leases.expiries.fix(l.index)
+	if l.heardAt = s.policy.clock; end != l.end || l.graces > 0 || !l.renewed {
+		l.end, l.graces, l.renewed, l.others = end, 0, true, l.currentOthers()
+		s.leases.expiries.fix(l.heapIndex)
 		s.leases.putRow(l)
 	}
 	return true

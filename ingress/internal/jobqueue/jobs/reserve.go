@@ -14,43 +14,43 @@ type WorkflowPulls = interface {
 	WithVersions(match func(versions string) bool) Pulls
 }
 
-// supporters chooses among the workers that support workflows.
-type supporters struct {
+// workflowWorkers chooses among the workers that support workflows.
+type workflowWorkers struct {
 	pulls    WorkflowPulls  // may be nil
 	draining *workerProcess // as of the last Peek
 }
 
-func (w supporters) waiting() (supporting int) {
+func (w workflowWorkers) waitingPulls() (supporting int) {
 	if w.pulls != nil {
 		supporting, _ = w.pulls.Count()
 	}
 	return supporting
 }
 
-// choose chooses the worker of a job by the rules of a roster, and reports whether there is one.
-func (w supporters) choose(r *roster, e *entry, now int64) bool {
+// chooseWorker chooses the worker of a job by the rules of a roster, and reports whether there is one.
+func (w workflowWorkers) chooseWorker(r *roster, e *entry, now int64) bool {
 	return w.chooseAmong(w.pulls, r, e, now)
 }
 
-func (w supporters) chooseAmong(pulls Pulls, r *roster, e *entry, now int64) bool {
+func (w workflowWorkers) chooseAmong(pulls Pulls, r *roster, e *entry, now int64) bool {
 	if e.suspect() && e.at > now {
 		return r.chooseIdle(pulls, now)
 	}
-	return r.choose(pulls, e.suspicion, w.draining, now)
+	return r.chooseAdmitting(pulls, e.suspicion, w.draining, now)
 }
 
 // Reserve follows a Peek whose job needs a worker that supports workflows. It chooses such a worker for Take. If none is
 // free, it moves the job out of the way of the others and returns true. It needs feature level 12.
 func (s *Scheduler) Reserve(job *Job) bool {
 	e, ok := s.index.peekedEntry(job)
-	if !ok || s.supporters.choose(&s.roster, &e, s.policy.clock) {
+	if !ok || s.workflowWorkers.chooseWorker(&s.roster, &e, s.policy.clock) {
 		return false
 	}
-	s.roster.useOffer(&e, s.policy.clock)
-	left := s.lanes.removeEntry(&e)
-	left.resumedNext = !e.resumed
-	if s.lanes.updateTurn(left); e.lane.reserved && e.at <= s.policy.clock { // a supporting worker is free, but not for this suspect
-		e.at, e.delayed = s.policy.clock+int64(WithheldPause)+s.policy.random(s.roster.window/2+1), true
+	s.roster.takeTrialOffer(&e, s.policy.clock)
+	source := s.lanes.removeEntry(&e)
+	source.resumedNext = !e.resumed
+	if s.lanes.updateTurn(source); e.lane.reserved && e.at <= s.policy.clock { // a supporting worker is free, but not for this suspect
+		e.at, e.delayed = s.policy.clock+int64(WithheldPause)+s.policy.random(s.roster.trialWindow/2+1), true
 	}
 	e.resumed, e.lane.reserved = true, true
 	s.index.enqueue(&e)
@@ -63,9 +63,9 @@ func (s *Scheduler) Reserved(seq uint64) bool {
 	return e.lane.reserved && !e.parked && !e.dead
 }
 
-// reservedAt returns when the turn of a reserved lane comes, or Never if no waiting pull could serve it.
-func (s *Scheduler) reservedAt() int64 {
-	if s.supporters.waiting() == 0 {
+// nextReservedTurn returns when the turn of a reserved lane comes, or Never if no waiting pull could serve it.
+func (s *Scheduler) nextReservedTurn() int64 {
+	if s.workflowWorkers.waitingPulls() == 0 {
 		return Never
 	}
 	return s.lanes.firstTurn(priorities)

@@ -49,7 +49,7 @@ func (s *Scheduler) Review(now int64) {
 		s.review.next = e.seq + 1
 		_, longest := s.policy.retryRange(e.limits)
 		if e.suspect() { // its trial precedes its place in the lane
-			longest += maxWindow
+			longest += maxTrialWindow
 		}
 		switch {
 		case e.parked:

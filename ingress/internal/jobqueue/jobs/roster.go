@@ -10,8 +10,8 @@ type Pulls = interface {
 	Expire(worker uint64, now int64)
 }
 
-// holder is a worker that holds leases. All unnamed workers share the holder with the ID 0.
-type holder struct {
+// leaseHolder is a worker that holds leases. All unnamed workers share the holder with the ID 0.
+type leaseHolder struct {
 	id   uint64
 	name string // empty after Load if none of its rows has it
 
@@ -22,24 +22,24 @@ type holder struct {
 	firstHeard, lastHeard int64
 }
 
-func (h *holder) named() bool { return h.id != 0 }
+func (h *leaseHolder) named() bool { return h.id != 0 }
 
-func (h *holder) noteContact(now int64) {
+func (h *leaseHolder) noteContact(now int64) {
 	if h.lastHeard = now; h.firstHeard == 0 {
 		h.firstHeard = now
 	}
 }
 
-// company counts the other leases of a lease's worker.
-type company struct{ jobs, suspects uint64 }
+// otherLeases counts the other leases of a lease's worker.
+type otherLeases struct{ jobs, suspects uint64 }
 
-func (l *lease) currentCompany() company {
+func (l *lease) currentOthers() otherLeases {
 	p := l.holder.process
-	return company{p.running - 1, p.suspects - bit(l.suspect(), 1)}
+	return otherLeases{p.running - 1, p.suspects - valueIf(l.suspect(), 1)}
 }
 
-func (c company) atLeast(other company) company {
-	return company{max(c.jobs, other.jobs), max(c.suspects, other.suspects)}
+func (c otherLeases) atLeast(other otherLeases) otherLeases {
+	return otherLeases{max(c.jobs, other.jobs), max(c.suspects, other.suspects)}
 }
 
 // trialOffer is the offer to start a suspect alone, from the time of its retry until that of its place in its lane.
@@ -61,20 +61,20 @@ const maxTrials = 1 << 14
 // Load rebuilds the holders from the leases, and drops the trials that have not started.
 type roster struct {
 	pulls     Pulls
-	holders   map[uint64]*holder
-	trials    ranking[*trialOffer]
+	holders   map[uint64]*leaseHolder
+	trials    minHeap[*trialOffer]
 	processes *Processes
 	closed    bool
-	// window is how long a trial waits for an idle worker, and how long it then keeps other jobs from that worker.
-	window int64
-	// singleAt is when a job with a single attempt was last delivered.
-	singleAt int64
+	// trialWindow is how long a trial waits for an idle worker, and how long it then keeps other jobs from that worker.
+	trialWindow int64
+	// singleAttemptAt is when a job with a single attempt was last delivered.
+	singleAttemptAt int64
 }
 
-func (r *roster) holderOf(worker uint64, name string) *holder {
+func (r *roster) holderOf(worker uint64, name string) *leaseHolder {
 	h := r.holders[worker]
 	if h == nil {
-		h = &holder{id: worker, process: r.processes.open(worker)}
+		h = &leaseHolder{id: worker, process: r.processes.openProcess(worker)}
 		r.holders[worker] = h
 	}
 	if h.name == "" {
@@ -83,25 +83,25 @@ func (r *roster) holderOf(worker uint64, name string) *holder {
 	return h
 }
 
-func (r *roster) add(l *lease) {
+func (r *roster) addLease(l *lease) {
 	l.holder.leases++
-	r.processes.add(l.holder.process, l, r.window)
+	r.processes.addLease(l.holder.process, l, r.trialWindow)
 }
 
-func (r *roster) remove(l *lease) {
+func (r *roster) removeLease(l *lease) {
 	h := l.holder
 	if h.leases--; h.leases == 0 {
 		delete(r.holders, h.id)
 	}
 	if !r.closed {
-		r.processes.remove(h.process, l)
+		r.processes.removeLease(h.process, l)
 	}
 }
 
 // close removes the leases of a Scheduler that is no longer used from their processes.
 func (r *roster) close(oldest *lease) {
 	for l := oldest; l != nil && !r.closed; l = l.newer {
-		r.processes.remove(l.holder.process, l)
+		r.processes.removeLease(l.holder.process, l)
 	}
 	r.closed = true
 }
@@ -126,29 +126,29 @@ func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
 	var p *workerProcess
 	better := func(worker uint64) bool {
 		p = r.processes.byID[worker]
-		return p != nil && now-p.longJobAt > r.window/2 &&
+		return p != nil && now-p.longJobAt > r.trialWindow/2 &&
 			(best == nil || p.running < best.running || p.running == best.running && p.id < best.id)
 	}
 	for r.pulls.Choose(better, now) {
 		best = p
 	}
 	if best != nil {
-		r.processes.drain(best.id, r, now)
+		r.processes.drainProcess(best.id, r, now)
 	}
 	return best
 }
 
-// choose chooses the worker of a job that is not on trial. draining may be nil.
-func (r *roster) choose(among Pulls, job suspicion, draining *workerProcess, now int64) bool {
+// chooseAdmitting chooses the worker of a job that is not on trial. draining may be nil.
+func (r *roster) chooseAdmitting(among Pulls, job suspicion, draining *workerProcess, now int64) bool {
 	return among.Choose(func(worker uint64) bool {
 		p := r.processes.byID[worker]
 		return !r.processes.drains[worker].byOtherAfter(r, now) &&
-			(p == nil || p != draining) && r.processes.admits(worker, job, now)
+			(p == nil || p != draining) && r.processes.admitsJob(worker, job, now)
 	}, now)
 }
 
-// trialAt returns when Peek should next try to start a trial, or Never.
-func (r *roster) trialAt(now int64) int64 {
+// nextTrialAt returns when Peek should next try to start a trial, or Never.
+func (r *roster) nextTrialAt(now int64) int64 {
 	switch t := r.trials.first(); {
 	case t == nil:
 		return Never

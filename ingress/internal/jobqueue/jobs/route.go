@@ -7,11 +7,11 @@ func (s *Scheduler) Route(job *Job, among Pulls, avoid uint64) bool {
 	if !ok {
 		return true // Take does nothing
 	}
-	choose := func(pulls Pulls) bool { return s.supporters.chooseAmong(pulls, &s.roster, &e, s.policy.clock) }
+	choose := func(pulls Pulls) bool { return s.workflowWorkers.chooseAmong(pulls, &s.roster, &e, s.policy.clock) }
 	if avoid != 0 && choose(otherPulls{among, avoid}) || choose(among) {
 		return true
 	}
-	s.roster.useOffer(&e, s.policy.clock)
+	s.roster.takeTrialOffer(&e, s.policy.clock)
 	s.lanes.open(e.lane).resumedNext = !e.resumed // it has had its turn, so many such jobs do not hold up the new ones
 	return false
 }

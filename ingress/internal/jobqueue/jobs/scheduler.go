@@ -36,8 +36,8 @@ type Config struct {
 	// SkipConsumerSeqs is the highest consumer sequence that a worker may know from before a restore.
 	SkipConsumerSeqs uint64
 
-	// shareFrom is from how many blocked jobs on they share rows. Tests lower it from maxFind.
-	shareFrom uint64
+	// shareBlocksFrom is from how many blocked jobs on they share rows. Tests lower it from maxFind.
+	shareBlocksFrom uint64
 }
 
 // Owner tells a Scheduler about its queue and its cluster.
@@ -106,33 +106,33 @@ type Scheduler struct {
 	keys    keyTable
 	index   jobIndex
 
-	review     review
-	census     Census
-	rebuild    Rebuild
-	handover   Handover
-	supporters supporters
+	review          review
+	census          Census
+	rebuild         Rebuild
+	handover        Handover
+	workflowWorkers workflowWorkers
 
 	// These are Env.Expired, Env.Requeued and Env.Spent. Each may be nil.
-	onExpired  func(seq uint64, reason Reason, text string)
-	onRequeued func(seq uint64)
-	spent      func(seq uint64) bool
+	onExpired    func(seq uint64, reason Reason, text string)
+	onRequeued   func(seq uint64)
+	mustStopTick func(seq uint64) bool
 }
 
 func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
-	s := &Scheduler{onExpired: env.Expired, onRequeued: env.Requeued, spent: env.Spent}
+	s := &Scheduler{onExpired: env.Expired, onRequeued: env.Requeued, mustStopTick: env.Spent}
 	s.policy = policy{cfg: cfg, owner: env.Owner, random: env.Rand, readTimeline: env.Timeline, level13: env.Level13}
 	s.rows = rowStore{buffer: buffer, store: env.Rows}
 	s.roster = roster{
-		pulls: env.Pulls, holders: map[uint64]*holder{}, processes: env.Processes, window: int64(min(cfg.AckWait, maxWindow)),
+		pulls: env.Pulls, holders: map[uint64]*leaseHolder{}, processes: env.Processes, trialWindow: int64(min(cfg.AckWait, maxTrialWindow)),
 	}
 	if env.Processes == nil {
 		s.roster.processes = &Processes{}
 	}
-	s.rates = rateLimiter{policy: &s.policy, rows: &s.rows, tenantWindows: map[Name]*window{}, sweep: sweep{at: Never}}
+	s.rates = rateLimiter{policy: &s.policy, rows: &s.rows, tenantWindows: map[Name]*rateWindow{}, sweep: sweep{at: Never}}
 	s.delays = delayCounts{policy: &s.policy, rows: &s.rows, buckets: list{prefix: []byte{kindBucket}}}
 	s.lanes = laneSet{
 		policy: &s.policy, rows: &s.rows, rates: &s.rates, delays: &s.delays,
-		byID: map[laneID]*lane{}, tenants: map[Name]*tenant{},
+		byID: map[laneID]*lane{}, tenants: map[Name]*busyTenant{},
 	}
 	for class := range s.lanes.turns {
 		s.lanes.turns[class].prefix = []byte{kindTurn, byte(class)}
@@ -151,7 +151,7 @@ func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 	s.census = Census{index: &s.index}
 	s.rebuild = Rebuild{index: &s.index, review: &s.review}
 	s.handover = Handover{rows: &s.rows}
-	s.supporters = supporters{pulls: env.WorkflowPulls}
+	s.workflowWorkers = workflowWorkers{pulls: env.WorkflowPulls}
 	return s
 }
 
@@ -216,7 +216,7 @@ func (s *Scheduler) loadLeases(count, floor uint64) {
 		floor = binary.BigEndian.Uint64(key[1:])
 		d := decoder{rest: value}
 		l := d.lease(floor, &s.roster)
-		if d.bad = d.bad || s.leases.bySeq[l.seq] != nil; s.rows.checkDecoded(&d, "lease") {
+		if d.failed = d.failed || s.leases.bySeq[l.seq] != nil; s.rows.checkDecoded(&d, "lease") {
 			l.gone = l.gone || l.seq < s.leases.purgedBelow
 			s.leases.add(l)
 			s.lanes.countLease(l.lane)
@@ -233,7 +233,7 @@ func (s *Scheduler) Configure(cfg Config) {
 	if cfg.tenantRate().interval != s.policy.tenantInterval() {
 		s.rates.restartSweep()
 	}
-	s.roster.window = int64(min(cfg.AckWait, maxWindow))
+	s.roster.trialWindow = int64(min(cfg.AckWait, maxTrialWindow))
 	old := s.policy.cfg
 	if s.policy.cfg = cfg; cfg.limitsTenants() != old.limitsTenants() {
 		s.lanes.restartCensusTurns()
@@ -264,7 +264,7 @@ func (s *Scheduler) Flush() {
 
 // Deadline returns when Tick has work to do, or Never.
 func (s *Scheduler) Deadline() int64 {
-	at := min(s.delays.buckets.due(), s.rates.sweep.at)
+	at := min(s.delays.buckets.firstDue(), s.rates.sweep.at)
 	if l := s.leases.expiries.first(); l != nil {
 		at = min(at, l.end)
 	}
@@ -283,12 +283,12 @@ func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
 		if l == nil || l.end > s.policy.clock {
 			break
 		}
-		if s.leases.prolongAfterOutage(l) || s.lostByElection(l) {
+		if s.leases.prolongAfterOutage(l) || s.handleLostDelivery(l) {
 			continue
 		}
-		if reason := l.expiry(s.policy.cfg.AckWait); s.expireLease(l, reason) {
+		if reason := l.expiryReason(s.policy.cfg.AckWait); s.expireLease(l, reason) {
 			died = append(died, DeadJob{Seq: l.seq, Reason: reason, Deliveries: l.deliveries})
-			if s.spent != nil && s.spent(l.seq) {
+			if s.mustStopTick != nil && s.mustStopTick(l.seq) {
 				break
 			}
 		}

@@ -15,16 +15,16 @@ func (s *Scheduler) flushState() {
 		s.lanes.entries, s.delays.jobs, s.keys.blocked, s.index.redelivered,
 		s.leases.deliveredConsumer, s.leases.deliveredStream, uint64(s.leases.deliveredTime), uint64(s.leases.ackTime),
 		uint64(len(s.leases.bySeq)), s.leases.ackFloor())
-	b = s.index.dead.append(s.delays.buckets.append(b))
+	b = s.index.dead.appendTo(s.delays.buckets.appendTo(b))
 	for p := range priorities {
-		b = s.lanes.turns[p].append(b)
+		b = s.lanes.turns[p].appendTo(b)
 	}
 	reserved := slices.ContainsFunc(s.lanes.turns[priorities:], func(l list) bool { return l.count > 0 })
 	if s.backlog.overlap != 0 || reserved {
 		b = appendUints(b, s.backlog.overlap)
 	}
 	for class := priorities; class < classes && reserved; class++ {
-		b = s.lanes.turns[class].append(b)
+		b = s.lanes.turns[class].appendTo(b)
 	}
 	s.rows.put(append(s.rows.keyBuf[:0], kindState), b)
 }
@@ -64,9 +64,9 @@ type Info struct {
 }
 
 // Info returns the counts. They leave out the part of the backlog that is not indexed yet.
-func (s *Scheduler) Info() Info { return s.info(uint64(len(s.leases.bySeq)), s.leases.ackFloor()) }
+func (s *Scheduler) Info() Info { return s.infoWith(uint64(len(s.leases.bySeq)), s.leases.ackFloor()) }
 
-func (s *Scheduler) info(leases, floor uint64) Info {
+func (s *Scheduler) infoWith(leases, floor uint64) Info {
 	return Info{
 		Blocked: s.keys.blocked, Delayed: s.delays.jobs, Ready: s.lanes.readyCount(), Running: leases,
 		Dead: s.index.dead.count, Redelivered: s.index.redelivered,
@@ -85,8 +85,8 @@ func PeekInfo(rows writeback.Reader) (Info, error) {
 	var s Scheduler // only its counts are used
 	d := decoder{rest: value}
 	leases, floor := s.decodeState(&d)
-	if d.bad {
+	if d.failed {
 		return Info{}, fmt.Errorf("%w: state row", ErrCorrupt)
 	}
-	return s.info(leases, floor), nil
+	return s.infoWith(leases, floor), nil
 }

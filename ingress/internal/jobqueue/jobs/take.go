@@ -58,7 +58,7 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 
 // peekLanes is Peek without the trials. The worker that is being drained, if any, gets no job.
 func (s *Scheduler) peekLanes(draining *workerProcess) (Delivery, Status) {
-	s.supporters.draining = draining
+	s.workflowWorkers.draining = draining
 	l, status := s.pickLane()
 	if status != Found {
 		return Delivery{}, status
@@ -66,7 +66,7 @@ func (s *Scheduler) peekLanes(draining *workerProcess) (Delivery, Status) {
 	if s.rates.consumerAllowedAt() > s.policy.clock {
 		return Delivery{}, RateLimited
 	}
-	from := l.next(s.policy.clock)
+	from := l.nextList(s.policy.clock)
 	e := entry{seq: from.head.id}
 	if from == &l.resumed {
 		var ok bool
@@ -88,12 +88,12 @@ func (s *Scheduler) nextDelivery(e *entry) Delivery {
 // pickLane returns the lane that delivers next.
 func (s *Scheduler) pickLane() (*lane, Status) {
 	s.lanes.wakeDue()
-	reservedDue := s.reservedAt() <= s.policy.clock
-	supported := reservedDue && s.supporters.choose(&s.roster, &entry{}, s.policy.clock)
+	reservedDue := s.nextReservedTurn() <= s.policy.clock
+	supported := reservedDue && s.workflowWorkers.chooseWorker(&s.roster, &entry{}, s.policy.clock)
 	for steps, p := 0, priorities-1; p >= 0 && s.rows.err == nil; {
 		l := s.lanes.firstOfClass(uint8(p))
 		if supported {
-			l = firstLane(l, s.lanes.firstOfClass(uint8(priorities+p)))
+			l = earlierLane(l, s.lanes.firstOfClass(uint8(priorities+p)))
 		}
 		if l == nil {
 			p--
@@ -108,7 +108,7 @@ func (s *Scheduler) pickLane() (*lane, Status) {
 			return nil, Unfinished
 		}
 		if capped {
-			t.adopt(l)
+			t.addResident(l)
 		}
 		s.lanes.updateTurn(l)
 	}
@@ -150,7 +150,7 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	if !ok {
 		return Delivery{}
 	}
-	ln := s.lanes.removeEntry(&e)
+	source := s.lanes.removeEntry(&e)
 	s.policy.endWait(&e)
 	if e.deliveries++; e.deliveries == 2 {
 		s.index.redelivered++
@@ -161,17 +161,17 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	s.rates.chargeTenant(e.lane.tenant, s.leases.deliveredConsumer)
 	l := &lease{
 		entry: e, consumerSeq: s.leases.deliveredConsumer, start: s.policy.clock, end: jsapi.After(s.policy.clock, int64(s.policy.cfg.AckWait)),
-		heard: s.policy.clock,
+		heardAt: s.policy.clock,
 	}
 	s.leases.assignWorker(l)
 	s.leases.add(l)
 	t := s.lanes.countLease(l.lane)
 	s.leases.putRow(l)
-	if ln.listed {
-		s.rows.removeFromList(&s.lanes.turns[ln.id.class()], ln.turn)
+	if source.listed {
+		s.rows.removeFromList(&s.lanes.turns[source.id.class()], source.turn)
 	}
-	ln.listed, ln.turn, ln.resumedNext = false, pos{}, !e.resumed
-	s.lanes.updateTurn(ln)
+	source.listed, source.turn, source.resumedNext = false, pos{}, !e.resumed
+	s.lanes.updateTurn(source)
 	if s.policy.atTenantCap(t) {
 		s.lanes.updateTenantHeaps(t)
 	}
@@ -192,7 +192,7 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 	e := l.entry
 	s.index.uncountDelivery(&e)
 	s.lanes.open(e.lane).resumedNext = e.resumed
-	if l.isolated {
+	if l.onTrial {
 		s.index.resume(e, s.roster.offerTrial(e.seq, s.policy.clock))
 	} else if s.index.enqueue(&e); s.keys.inheritedPriority(&e) != e.lane.priority {
 		s.index.rerankKeyOwner(e.seq)
@@ -206,7 +206,7 @@ func (s *Scheduler) ReadyAt() int64 {
 	if s.backlog.next != 0 || s.leases.windowFull() || s.rows.err != nil {
 		return Never
 	}
-	at := min(s.roster.trialAt(s.policy.clock), s.lanes.firstTurn(0), s.reservedAt())
+	at := min(s.roster.nextTrialAt(s.policy.clock), s.lanes.firstTurn(0), s.nextReservedTurn())
 	if l := s.lanes.sleeping.first(); l != nil {
 		at = min(at, l.turn.at)
 	}

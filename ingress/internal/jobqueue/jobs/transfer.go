@@ -50,9 +50,9 @@ func (ix *jobIndex) adoptJob(job *Job, e entry, death DeadJob, now int64) {
 	fresh := newEntry(job)
 	e.lane, e.key, e.unique = fresh.lane, fresh.key, fresh.unique
 	e.resumed, e.delayed = e.resumed || e.at != fresh.at, fresh.delayed
-	e.parked, e.counted, e.kept, e.raised = false, false, false, 0
+	e.parked, e.inChainPriorities, e.kept, e.raisedBy = false, false, false, 0
 	ix.backlog.overlap = max(ix.backlog.overlap, job.Seq)
-	ix.redelivered += bit(e.deliveries > 1, 1)
+	ix.redelivered += valueIf(e.deliveries > 1, 1)
 	ix.rows.forgetKept(job.Seq)
 	if e.dead {
 		ix.addDead(e, death)

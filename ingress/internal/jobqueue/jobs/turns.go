@@ -1,9 +1,9 @@
 package jobs
 
-// waiting marks the id of a turn that was due when it was made. The rest of such an id is an ordinal, which orders the
+// ordinalTurn marks the id of a turn that was due when it was made. The rest of such an id is an ordinal, which orders the
 // turns of one instant. A turn in the future has the sequence of its job instead, so that a lane that keeps returning
 // to it reuses one key.
-const waiting = 1 << 63
+const ordinalTurn = 1 << 63
 
 // nextTurn returns the turn that a lane should have. A turn that has come is kept while the lane has a ready job,
 // and the tenant rate allows it.
@@ -11,7 +11,7 @@ func (ls *laneSet) nextTurn(l *lane) pos {
 	if l.empty() {
 		return pos{}
 	}
-	first := l.first()
+	first := l.firstPos()
 	switch first.at = max(first.at, ls.rates.tenantAllowedAt(l.id.tenant)); {
 	case first.at > ls.policy.clock:
 		return first
@@ -19,7 +19,7 @@ func (ls *laneSet) nextTurn(l *lane) pos {
 		return l.turn
 	}
 	ls.lastOrdinal++
-	return pos{ls.policy.clock, waiting | ls.lastOrdinal}
+	return pos{ls.policy.clock, ordinalTurn | ls.lastOrdinal}
 }
 
 // updateTurn updates the turn of a lane that changed.
@@ -28,12 +28,12 @@ func (ls *laneSet) updateTurn(l *lane) {
 	l.dirty, ls.rows.dirty = true, true
 	l.resumedNext = l.resumedNext && !l.empty()
 	turn := ls.nextTurn(l)
-	if l.listed && (l.owner != nil || turn != l.turn) {
+	if l.listed && (l.residentTenant != nil || turn != l.turn) {
 		ls.rows.removeFromList(&ls.turns[l.id.class()], l.turn)
 		l.listed = false
 	}
 	l.turn = turn
-	if l.owner == nil && !l.listed && !l.empty() {
+	if l.residentTenant == nil && !l.listed && !l.empty() {
 		ls.rows.insertInList(&ls.turns[l.id.class()], turn, l.id.tenant[:], ls.policy.clock)
 		l.listed = true
 	}
@@ -42,28 +42,28 @@ func (ls *laneSet) updateTurn(l *lane) {
 
 // updateHeap moves a lane to the ranking that it belongs in.
 func (ls *laneSet) updateHeap(l *lane) {
-	var to *ranking[*lane]
+	var to *minHeap[*lane]
 	switch {
-	case l.owner == nil || l.empty() || ls.policy.atTenantCap(l.owner):
+	case l.residentTenant == nil || l.empty() || ls.policy.atTenantCap(l.residentTenant):
 	case l.turn.at <= ls.policy.clock:
 		to = &ls.ready[l.id.class()]
 	default:
 		to = &ls.sleeping
 	}
-	if l.ranking != nil && l.ranking == to {
-		to.fix(l.index)
+	if l.heap != nil && l.heap == to {
+		to.fix(l.heapIndex)
 		return
 	}
-	if l.ranking != nil {
-		l.ranking.remove(l.index)
+	if l.heap != nil {
+		l.heap.remove(l.heapIndex)
 	}
-	l.ranking, l.asleep = to, to == &ls.sleeping
+	l.heap, l.asleep = to, to == &ls.sleeping
 	if to != nil {
 		to.add(l)
 	}
 }
 
-func (ls *laneSet) updateTenantHeaps(t *tenant) {
+func (ls *laneSet) updateTenantHeaps(t *busyTenant) {
 	for _, l := range t.lanes {
 		ls.updateHeap(l)
 	}
@@ -93,7 +93,7 @@ func (ls *laneSet) rateLimited(l *lane) bool {
 // firstOfClass returns the lane of a class whose turn is next, or nil if no turn has come.
 func (ls *laneSet) firstOfClass(class uint8) *lane {
 	best, turns := ls.ready[class].first(), &ls.turns[class]
-	if turns.due() <= ls.policy.clock && (best == nil || best.running > 0 || turns.head.before(best.turn)) {
+	if turns.firstDue() <= ls.policy.clock && (best == nil || best.running > 0 || turns.head.before(best.turn)) {
 		return ls.firstListed(class)
 	}
 	return best
@@ -111,8 +111,8 @@ func (ls *laneSet) firstListed(class uint8) *lane {
 	return nil
 }
 
-// firstLane returns the lane that delivers first. Both may be nil.
-func firstLane(a, b *lane) *lane {
+// earlierLane returns the lane that delivers first. Both may be nil.
+func earlierLane(a, b *lane) *lane {
 	if a == nil || b != nil && b.before(a) {
 		return b
 	}
@@ -124,35 +124,35 @@ func firstLane(a, b *lane) *lane {
 func (ls *laneSet) firstTurn(lowest int) int64 {
 	at := Never
 	for class := lowest; class < lowest+priorities; class++ {
-		if at = min(at, ls.turns[class].due()); ls.ready[class].Len() > 0 {
+		if at = min(at, ls.turns[class].firstDue()); ls.ready[class].Len() > 0 {
 			return 0
 		}
 	}
 	return at
 }
 
-// tenant is a tenant that holds leases.
-type tenant struct {
+// busyTenant is a tenant that holds leases.
+type busyTenant struct {
 	running int
 	lanes   []*lane // the resident ones
 }
 
-func (t *tenant) adopt(l *lane) {
-	if l.owner == nil {
-		l.owner = t
+func (t *busyTenant) addResident(l *lane) {
+	if l.residentTenant == nil {
+		l.residentTenant = t
 		t.lanes = append(t.lanes, l)
 	}
 }
 
 // countLease adds a lease to a lane and its tenant, and makes the lane resident.
-func (ls *laneSet) countLease(id laneID) *tenant {
+func (ls *laneSet) countLease(id laneID) *busyTenant {
 	l := ls.open(id)
 	t := ls.tenants[l.id.tenant]
 	if t == nil {
-		t = &tenant{}
+		t = &busyTenant{}
 		ls.tenants[l.id.tenant] = t
 	}
-	t.adopt(l)
+	t.addResident(l)
 	t.running++
 	l.running++
 	return t
@@ -161,7 +161,7 @@ func (ls *laneSet) countLease(id laneID) *tenant {
 // uncountLease reverses countLease. With a tenant's last lease, its lanes go to the end of their lists of turns.
 func (ls *laneSet) uncountLease(id laneID) {
 	l := ls.open(id)
-	t := l.owner
+	t := l.residentTenant
 	wasCapped := ls.policy.atTenantCap(t)
 	t.running--
 	l.running--
@@ -170,7 +170,7 @@ func (ls *laneSet) uncountLease(id laneID) {
 	case t.running == 0:
 		delete(ls.tenants, l.id.tenant)
 		for _, idle := range t.lanes {
-			idle.owner, idle.turn = nil, pos{}
+			idle.residentTenant, idle.turn = nil, pos{}
 			ls.updateTurn(idle)
 		}
 	case wasCapped:

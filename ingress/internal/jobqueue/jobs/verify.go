@@ -45,7 +45,7 @@ func (c *Census) Jobs() uint64 {
 	ix := c.index
 	count := ix.lanes.entries + ix.keys.blocked + ix.dead.count
 	for _, l := range ix.leases.bySeq {
-		count += bit(!l.gone, 1)
+		count += valueIf(!l.gone, 1)
 	}
 	return count
 }

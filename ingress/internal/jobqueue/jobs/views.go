@@ -66,7 +66,7 @@ func (s *Scheduler) Upcoming(tenant Name, limit int, now int64) (found []Upcomin
 			}
 		}
 		for round := 0; len(lanes) > 0 && len(found) < limit; round++ {
-			lanes = slices.DeleteFunc(lanes, func(l *lane) bool { return l.due() > now })
+			lanes = slices.DeleteFunc(lanes, func(l *lane) bool { return l.firstDue() > now })
 			for _, l := range lanes[:min(len(lanes), limit-len(found))] {
 				found = append(found, Upcoming{s.lanes.popFromCopy(l, now), uint8(priority), round})
 			}
@@ -90,7 +90,7 @@ func (ls *laneSet) copyLane(id laneID) *lane {
 // copyFirstLanes returns copies of the resident lanes of a class and of the first limit others, sorted by turn.
 func (ls *laneSet) copyFirstLanes(class uint8, limit int, now int64) (lanes []*lane) {
 	for id, l := range ls.byID {
-		if id.class() == class && !l.listed && l.due() <= now {
+		if id.class() == class && !l.listed && l.firstDue() <= now {
 			lanes = append(lanes, new(*l))
 		}
 	}
@@ -116,7 +116,7 @@ func (ls *laneSet) copyFirstLanes(class uint8, limit int, now int64) (lanes []*l
 
 // popFromCopy returns the next job of a ready lane's copy, and moves the copy past it.
 func (ls *laneSet) popFromCopy(l *lane, now int64) (seq uint64) {
-	from := l.next(now)
+	from := l.nextList(now)
 	seq, l.resumedNext = from.head.id, from != &l.resumed
 	ok := from.count > 1
 	switch {
