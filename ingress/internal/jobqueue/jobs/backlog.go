@@ -32,7 +32,9 @@ func (s *Scheduler) Indexed(next, last uint64) {
 	if s.backlog.next == 0 {
 		return
 	}
-	if s.backlog.next, s.rows.dirty = max(s.backlog.next, next), true; s.backlog.next > last {
+	s.rows.dirty = true
+	s.backlog.next = max(s.backlog.next, next)
+	if s.backlog.next > last {
 		s.backlog.next = 0
 	}
 	if s.backlog.next == 0 && s.rows.rebuilding() {
@@ -43,7 +45,8 @@ func (s *Scheduler) Indexed(next, last uint64) {
 // Rescan makes the stored jobs from first to last a backlog again, because the consumer now selects more of them. Index
 // skips those that it has already.
 func (s *Scheduler) Rescan(first, last uint64) {
-	s.backlog.next, s.backlog.overlap, s.rows.dirty = first, last, true
+	s.backlog = backlog{next: first, overlap: last}
+	s.rows.dirty = true
 }
 
 // inBacklog reports whether a job is in the part of the backlog that is still to come.

@@ -42,7 +42,8 @@ func (l *lane) censusEntry() censusEntry {
 	if l.empty() {
 		return censusEntry{}
 	}
-	first, jobs := l.firstPos(), min(l.newJobs.count+l.packed.count+l.resumed.count, math.MaxUint32)
+	first := l.firstPos()
+	jobs := min(l.jobCount(), math.MaxUint32)
 	first.id = first.id*classes + uint64(l.id.class()) // a job can move between the lanes of its tenant
 	return censusEntry{first, laneTurn{l.turn.at, l.id, uint32(jobs)}}
 }
@@ -74,12 +75,15 @@ func (ls *laneSet) restartCensusTurns() {
 // recordLane records the state of a lane. It may be repeated.
 func (c *laneCensus) recordLane(l *lane) {
 	if old := l.inCensus; old.turn.jobs > 0 {
-		if c.firsts.Delete(old.first); c.turns != nil {
+		c.firsts.Delete(old.first)
+		if c.turns != nil {
 			c.turns.Delete(old.turn)
 		}
 	}
-	if l.inCensus = l.censusEntry(); !l.empty() {
-		if c.firsts.ReplaceOrInsert(l.inCensus.first); c.turns != nil {
+	l.inCensus = l.censusEntry()
+	if !l.empty() {
+		c.firsts.ReplaceOrInsert(l.inCensus.first)
+		if c.turns != nil {
 			c.turns.ReplaceOrInsert(l.inCensus.turn)
 		}
 	}
@@ -103,7 +107,7 @@ func (ls *laneSet) stepCensus() {
 			return
 		}
 		id := laneOf(Name(key[1:]), key[len(key)-1])
-		c.unread = append(append(c.unread[:0], key...), 0)
+		c.unread = keyAfter(c.unread, key)
 		l := ls.byID[id]
 		if l == nil {
 			l = &lane{id: id}

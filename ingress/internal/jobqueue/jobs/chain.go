@@ -32,18 +32,20 @@ func (c *chain) appendInline(b []byte) []byte {
 }
 
 func (d *decoder) inlineBlocks(c *chain) {
-	if c.lastSeq = d.number(); c.lastSeq == 0 {
+	c.lastSeq = d.number()
+	if c.lastSeq == 0 {
 		return
 	}
 	c.inlineJobs = d.upTo(c.length)
 	head := d.upTo(uint64(len(d.rest)))
 	size := head + d.upTo(uint64(len(d.rest)))
 	if size > uint64(len(d.rest)) {
-		d.rest, d.failed = nil, true
+		d.fail()
 		return
 	}
-	blocks := append(make([]byte, 0, size+blockBytes/4), d.rest[:size]...)
-	c.head, c.tail, d.rest = blocks[:head:head], blocks[head:], d.rest[size:]
+	blocks := append(make([]byte, 0, size+blockBytes/4), d.rest[:size]...) // a copy, with capacity for the tail to grow
+	c.head, c.tail = blocks[:head:head], blocks[head:]
+	d.rest = d.rest[size:]
 }
 
 // appendChained encodes a job of a chain. In a shared block, it leaves out the names that all jobs of the key have.
@@ -61,13 +63,16 @@ type blockCursor struct {
 	start, end int
 }
 
-// nextLink advances a link to the next job of its block, and reports whether there is one. peer has the same key.
-func (kt *keyTable) nextLink(l *blockCursor, peer *entry) bool {
-	if l.start = l.end; l.start == len(l.block) {
+// nextInBlock advances a link to the next job of its block, and reports whether there is one. peer has the same key.
+func (kt *keyTable) nextInBlock(l *blockCursor, peer *entry) bool {
+	l.start = l.end
+	if l.start == len(l.block) {
 		return false
 	}
 	d := decoder{rest: l.block[l.start:]}
-	if l.entry, l.end = d.entry(), len(l.block)-len(d.rest); d.failed {
+	l.entry = d.entry()
+	l.end = len(l.block) - len(d.rest)
+	if d.failed {
 		kt.rows.reportCorrupt("chain")
 		return false
 	}
@@ -79,7 +84,8 @@ func (kt *keyTable) nextLink(l *blockCursor, peer *entry) bool {
 
 // searchBlock returns the first job of a block from e's sequence on. Without one, the link starts at the end of the block.
 func (kt *keyTable) searchBlock(block []byte, e *entry) (l blockCursor, exact bool) {
-	for l.block = block; kt.nextLink(&l, e); {
+	l.block = block
+	for kt.nextInBlock(&l, e) {
 		if l.seq >= e.seq {
 			return l, l.seq == e.seq
 		}
@@ -89,14 +95,16 @@ func (kt *keyTable) searchBlock(block []byte, e *entry) (l blockCursor, exact bo
 
 // measureBlock returns the number of jobs in a block, and the sequence of the last one.
 func (kt *keyTable) measureBlock(block []byte) (jobs, last uint64) {
-	for l := (blockCursor{block: block}); kt.nextLink(&l, &entry{}); {
-		jobs, last = jobs+1, l.seq
+	l := blockCursor{block: block}
+	for kt.nextInBlock(&l, &entry{}) {
+		jobs++
+		last = l.seq
 	}
 	return jobs, last
 }
 
 // seekBlock returns a copy of the first chain row of a key from a sequence on, and the sequence in its key, or 0.
-func (kt *keyTable) seekBlock(key Name, from uint64) (block []byte, bound uint64) {
+func (kt *keyTable) seekBlock(key Name, from uint64) (block []byte, rowSeq uint64) {
 	end := append(kt.rows.endBuf[:0], kt.rows.chainKey(key, math.MaxUint64)...)
 	found, value, ok := kt.rows.seek(kt.rows.chainKey(key, from), end)
 	if !ok {
@@ -106,11 +114,11 @@ func (kt *keyTable) seekBlock(key Name, from uint64) (block []byte, bound uint64
 }
 
 // putBlock stores a chain row, or deletes it if the block is empty.
-func (kt *keyTable) putBlock(key Name, bound uint64, block []byte) {
+func (kt *keyTable) putBlock(key Name, rowSeq uint64, block []byte) {
 	if len(block) == 0 {
-		kt.rows.delete(kt.rows.chainKey(key, bound))
+		kt.rows.delete(kt.rows.chainKey(key, rowSeq))
 	} else {
-		kt.rows.put(kt.rows.chainKey(key, bound), block)
+		kt.rows.put(kt.rows.chainKey(key, rowSeq), block)
 	}
 }
 
@@ -118,69 +126,76 @@ func (kt *keyTable) putBlock(key Name, bound uint64, block []byte) {
 func (kt *keyTable) spillBlock(c *chain, key Name, block *[]byte) {
 	if jobs, last := kt.measureBlock(*block); jobs > 0 {
 		kt.rows.putThrough(kt.rows.chainKey(key, last), *block)
-		c.inlineJobs, *block = c.inlineJobs-jobs, nil
+		c.inlineJobs -= jobs
+		*block = nil
 	}
 }
 
-// joinChain adds a job to a chain. The caller stores the key row.
-func (kt *keyTable) joinChain(c *chain, e *entry) {
-	shares := c.lastSeq != 0 || kt.blocked >= cmp.Or(kt.policy.cfg.shareBlocksFrom, maxFind) && kt.policy.owner.Level11()
+// addToBlocks adds a job to a chain. The caller stores the key row.
+func (kt *keyTable) addToBlocks(c *chain, e *entry) {
+	sharesBlocks := c.lastSeq != 0 ||
+		kt.blocked >= cmp.Or(kt.policy.cfg.shareBlocksFrom, maxFind) && kt.policy.owner.Level11()
+	maybeOutOfOrder := c.length > 0 && (c.lastSeq == 0 || e.seq <= c.lastSeq)
 	switch {
-	case !shares && kt.blocked >= longQueueLength && c.length > 0:
+	case !sharesBlocks && kt.blocked >= longQueueLength && c.length > 0: // it will wait too long for buffering to help
 		kt.rows.putThrough(kt.rows.chainKey(e.key, e.seq), e.appendTo(kt.rows.valueBuf[:0]))
-	case !shares:
+	case !sharesBlocks:
 		kt.putBlock(e.key, e.seq, e.appendTo(kt.rows.valueBuf[:0]))
-	case c.length > 0 && (c.lastSeq == 0 || e.seq <= c.lastSeq) && kt.insertBefore(c, e):
+	case maybeOutOfOrder && kt.insertOutOfOrder(c, e): // it was inserted before a later job
 	default:
 		if len(c.tail) >= blockBytes {
 			kt.spillBlock(c, e.key, &c.tail)
 		}
-		c.lastSeq, c.inlineJobs = max(c.lastSeq, e.seq), c.inlineJobs+1
+		c.lastSeq = max(c.lastSeq, e.seq)
+		c.inlineJobs++
 		c.tail = c.appendChained(c.tail, *e)
 	}
 	c.length++
 }
 
-// insertBefore adds a job to a chain unless it belongs behind all chain rows, and reports whether it did.
-func (kt *keyTable) insertBefore(c *chain, e *entry) bool {
+// insertOutOfOrder adds a job to a chain unless it belongs behind all chain rows, and reports whether it did.
+func (kt *keyTable) insertOutOfOrder(c *chain, e *entry) bool {
 	kt.spillBlock(c, e.key, &c.head)
 	kt.spillBlock(c, e.key, &c.tail)
-	block, bound := kt.seekBlock(e.key, e.seq)
-	if bound == 0 && e.seq > c.lastSeq {
+	block, rowSeq := kt.seekBlock(e.key, e.seq)
+	if rowSeq == 0 && e.seq > c.lastSeq {
 		return false
 	}
 	l, _ := kt.searchBlock(block, e)
 	if l.start > 0 {
-		kt.putBlock(e.key, bound, block[l.start:])
+		kt.putBlock(e.key, rowSeq, block[l.start:])
 	}
 	kt.putBlock(e.key, e.seq, c.appendChained(block[:l.start], *e))
 	return true
 }
 
-// leaveFirst removes the first job from a chain that has one, at or above the sequence from. The caller stores the key row.
-func (kt *keyTable) leaveFirst(c *chain, peer *entry, from uint64) (entry, bool) {
+// popFirst removes the first job from a chain that has one, at or above the sequence from. The caller stores the key row.
+func (kt *keyTable) popFirst(c *chain, peer *entry, from uint64) (entry, bool) {
 	switch {
-	case len(c.head) > 0:
-	case c.length == c.inlineJobs:
+	case len(c.head) > 0: // the first job is in the head already
+	case c.length == c.inlineJobs: // there are no chain rows, so the tail becomes the head
 		c.head, c.tail = c.tail, nil
-	default:
-		block, bound := kt.seekBlock(peer.key, from)
+	default: // the first chain row becomes the head
+		block, rowSeq := kt.seekBlock(peer.key, from)
 		jobs, _ := kt.measureBlock(block)
-		kt.rows.delete(kt.rows.chainKey(peer.key, bound))
-		c.head, c.inlineJobs = block, c.inlineJobs+jobs
+		kt.rows.delete(kt.rows.chainKey(peer.key, rowSeq))
+		c.head = block
+		c.inlineJobs += jobs
 	}
 	l := blockCursor{block: c.head}
-	if !kt.nextLink(&l, peer) {
+	if !kt.nextInBlock(&l, peer) {
 		kt.rows.reportCorrupt("chain")
 		return entry{}, false
 	}
-	c.head, c.inlineJobs = c.head[l.end:], c.inlineJobs-1
+	c.head = c.head[l.end:]
+	c.inlineJobs--
 	c.decrementLength()
 	return l.entry, true
 }
 
 func (c *chain) decrementLength() {
-	if c.length--; c.length == 0 {
+	c.length--
+	if c.length == 0 {
 		c.lastSeq = 0
 	}
 }
@@ -203,14 +218,14 @@ func (kt *keyTable) findChained(row *keyRow, e *entry) (chainLocation, bool) {
 		return chainLocation{}, false
 	}
 	var block []byte
-	bound := e.seq
+	rowSeq := e.seq
 	if row.lastSeq == 0 {
 		block, _ = kt.rows.get(kt.rows.chainKey(e.key, e.seq))
 	} else {
-		block, bound = kt.seekBlock(e.key, e.seq)
+		block, rowSeq = kt.seekBlock(e.key, e.seq)
 	}
 	l, ok := kt.searchBlock(block, e)
-	return chainLocation{blockCursor: l, rowSeq: bound}, ok
+	return chainLocation{blockCursor: l, rowSeq: rowSeq}, ok
 }
 
 // chainStart returns a sequence that no job in the chain of a key row is below.
@@ -231,9 +246,10 @@ func (kt *keyTable) replaceChained(p *chainLocation, with []byte) {
 	}
 }
 
-// leaveChain removes a job from a chain. The caller stores the key row.
-func (kt *keyTable) leaveChain(c *chain, p *chainLocation) {
-	if kt.replaceChained(p, nil); p.inlineBlock != nil {
+// removeFromBlocks removes a job from a chain. The caller stores the key row.
+func (kt *keyTable) removeFromBlocks(c *chain, p *chainLocation) {
+	kt.replaceChained(p, nil)
+	if p.inlineBlock != nil {
 		c.inlineJobs--
 	}
 	c.decrementLength()

@@ -26,12 +26,15 @@ func (ix *jobIndex) moveJob(job *Job, due int64, w requestedWait) bool {
 	e, where := ix.locate(job)
 	keepsPlace := e.resumed && ix.policy.correctedDue(job, &e) <= ix.policy.clock
 	e.wait = w
-	switch due = max(due, ix.policy.clock); where {
+	due = max(due, ix.policy.clock)
+	switch where {
 	case inChain:
-		e.at, ix.rows.dirty = due, true
+		e.at = due
+		ix.rows.dirty = true
 		ix.keys.updateChained(&e)
 	case inParking:
-		e.at, e.backoff, ix.rows.dirty = due, false, true
+		e.at, e.backoff = due, false
+		ix.rows.dirty = true
 		ix.rows.putJobRow(&e)
 	case inLane:
 		if keepsPlace && due == ix.policy.clock {
@@ -58,7 +61,8 @@ func (s *Scheduler) RetryNow(seq uint64, now int64) bool {
 	if !ok || !e.backoff || e.dead || e.parked || e.at <= due {
 		return false
 	}
-	if s.lanes.removeEntry(&e); due > s.policy.clock {
+	s.lanes.removeEntry(&e)
+	if due > s.policy.clock {
 		due = s.roster.offerTrial(seq, s.policy.clock)
 	}
 	e.wait = s.policy.waitUntil(due)

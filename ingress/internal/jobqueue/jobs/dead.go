@@ -111,7 +111,9 @@ func (ix *jobIndex) killJob(e entry, reason Reason, detail string) {
 
 // addDead adds a job that holds no key to the dead list.
 func (ix *jobIndex) addDead(e entry, death DeadJob) {
-	e.dead, e.key, e.unique, ix.rows.dirty = true, Name{}, Name{}, true
+	e.dead = true
+	e.key, e.unique = Name{}, Name{}
+	ix.rows.dirty = true
 	if ix.rows.divertsToKept(&e) {
 		ix.putKept(e, death)
 		return

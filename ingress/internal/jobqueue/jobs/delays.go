@@ -70,7 +70,8 @@ func (dc *delayCounts) addEntry(e *entry) {
 		return
 	}
 	old := dc.bucketSize(p)
-	if dc.putBucket(p, old+1); old == 0 {
+	dc.putBucket(p, old+1)
+	if old == 0 {
 		dc.buckets.noteInserted(p, dc.policy.clock)
 	}
 }

@@ -9,9 +9,10 @@ func appendUints(b []byte, values ...uint64) []byte {
 	return b
 }
 
-func valueIf(set bool, mask uint64) uint64 { //nolint:revive // flag-parameter: the flag is the data.
+// valueIf returns value if set is true, and 0 otherwise.
+func valueIf(set bool, value uint64) uint64 { //nolint:revive // flag-parameter: the flag is the data.
 	if set {
-		return mask
+		return value
 	}
 	return 0
 }
@@ -25,10 +26,12 @@ type decoder struct {
 // complete reports whether the whole value was read without an error.
 func (d *decoder) complete() bool { return !d.failed && len(d.rest) == 0 }
 
+func (d *decoder) fail() { d.rest, d.failed = nil, true }
+
 func (d *decoder) number() uint64 {
 	v, n := binary.Uvarint(d.rest)
 	if n <= 0 {
-		d.rest, d.failed = nil, true
+		d.fail()
 		return 0
 	}
 	d.rest = d.rest[n:]
@@ -38,7 +41,7 @@ func (d *decoder) number() uint64 {
 func (d *decoder) upTo(limit uint64) uint64 {
 	v := d.number()
 	if v > limit {
-		d.rest, d.failed = nil, true
+		d.fail()
 		return 0
 	}
 	return v
@@ -48,7 +51,8 @@ func (d *decoder) time() int64 { return int64(d.number()) }
 
 func (d *decoder) name() (name Name) {
 	n := copy(name[:], d.rest)
-	d.rest, d.failed = d.rest[n:], d.failed || n < len(name)
+	d.rest = d.rest[n:]
+	d.failed = d.failed || n < len(name)
 	return name
 }
 

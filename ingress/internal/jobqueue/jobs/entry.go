@@ -58,12 +58,22 @@ func (e *entry) pos() pos { return pos{e.at, e.seq} }
 
 func (e *entry) appendTo(b []byte) []byte {
 	var none Name
-	flags := valueIf(e.resumed, flagResumed) | valueIf(e.delayed, flagDelayed) | valueIf(e.dead, flagDead) |
-		valueIf(e.backoff, flagBackoff) | valueIf(e.parked, flagParked) | valueIf(e.lane.reserved, flagReserved) |
-		valueIf(e.snoozed, flagSnoozed) | valueIf(e.limits != Limits{}, flagLimits) | valueIf(e.limits.Retry.Set, flagRetry) |
-		valueIf(e.inChainPriorities, flagCounted) | valueIf(e.raisedBy > 0, flagRaised) | valueIf(e.suspect(), flagSuspect) |
-		valueIf(e.wait != requestedWait{}, flagWait) |
-		valueIf(e.lane.tenant != none, flagTenant) | valueIf(e.key != none, flagKey) | valueIf(e.unique != none, flagUnique)
+	flags := valueIf(e.resumed, flagResumed) |
+		valueIf(e.delayed, flagDelayed) |
+		valueIf(e.dead, flagDead) |
+		valueIf(e.lane.tenant != none, flagTenant) |
+		valueIf(e.key != none, flagKey) |
+		valueIf(e.unique != none, flagUnique) |
+		valueIf(e.backoff, flagBackoff) |
+		valueIf(e.parked, flagParked) |
+		valueIf(e.snoozed, flagSnoozed) |
+		valueIf(e.limits != Limits{}, flagLimits) |
+		valueIf(e.limits.Retry.Set, flagRetry) |
+		valueIf(e.inChainPriorities, flagCounted) |
+		valueIf(e.raisedBy > 0, flagRaised) |
+		valueIf(e.suspect(), flagSuspect) |
+		valueIf(e.lane.reserved, flagReserved) |
+		valueIf(e.wait != requestedWait{}, flagWait)
 	b = appendUints(b, flags, uint64(e.lane.priority), e.seq, uint64(e.at), e.deliveries)
 	for _, name := range [...]Name{e.lane.tenant, e.key, e.unique} {
 		if name != none {
@@ -90,10 +100,18 @@ func (e *entry) appendTo(b []byte) []byte {
 
 func (d *decoder) entry() (e entry) {
 	flags := d.number()
-	e.resumed, e.delayed, e.dead = flags&flagResumed != 0, flags&flagDelayed != 0, flags&flagDead != 0
-	e.backoff, e.parked, e.snoozed = flags&flagBackoff != 0, flags&flagParked != 0, flags&flagSnoozed != 0
-	e.lane.priority, e.seq, e.at, e.deliveries = uint8(d.upTo(priorities-1)), d.number(), d.time(), d.number()
+	e.resumed = flags&flagResumed != 0
+	e.delayed = flags&flagDelayed != 0
+	e.dead = flags&flagDead != 0
+	e.backoff = flags&flagBackoff != 0
+	e.parked = flags&flagParked != 0
+	e.snoozed = flags&flagSnoozed != 0
+	e.inChainPriorities = flags&flagCounted != 0
 	e.lane.reserved = flags&flagReserved != 0
+	e.lane.priority = uint8(d.upTo(priorities - 1))
+	e.seq = d.number()
+	e.at = d.time()
+	e.deliveries = d.number()
 	if flags&flagTenant != 0 {
 		e.lane.tenant = d.name()
 	}
@@ -109,11 +127,12 @@ func (d *decoder) entry() (e entry) {
 	if flags&flagRetry != 0 {
 		e.limits.Retry = Retry{Set: true, Base: time.Duration(d.number()), Max: time.Duration(d.number()) - 1}
 	}
-	if e.inChainPriorities = flags&flagCounted != 0; flags&flagRaised != 0 {
+	if flags&flagRaised != 0 {
 		e.raisedBy = uint8(d.upTo(uint64(e.lane.priority)))
 	}
 	if flags&flagSuspect != 0 {
-		e.suspicion = suspicion{uint32(d.upTo(math.MaxUint32)), uint32(d.upTo(math.MaxUint32))}
+		e.losses = uint32(d.upTo(math.MaxUint32))
+		e.share = uint32(d.upTo(math.MaxUint32))
 	}
 	if flags&flagWait != 0 {
 		e.wait.since = d.time()
@@ -137,3 +156,5 @@ func (rs *rowStore) jobRow(seq uint64) (entry, bool) {
 func (rs *rowStore) putJobRow(e *entry) {
 	rs.put(rs.numberKey(kindJob, e.seq), e.appendTo(rs.valueBuf[:0]))
 }
+
+func (rs *rowStore) deleteJobRow(seq uint64) { rs.delete(rs.numberKey(kindJob, seq)) }

@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"encoding/binary"
 	"slices"
 
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -16,7 +15,8 @@ func (s *Scheduler) Find(state jsapi.JobState, now int64) (seqs []uint64, ok boo
 	if s.rows.rebuilding() && state != jsapi.JobRunning {
 		return nil, false
 	}
-	switch now = max(now, s.policy.clock); state {
+	now = max(now, s.policy.clock)
+	switch state {
 	case jsapi.JobRunning:
 		for seq, l := range s.leases.bySeq {
 			if !l.gone {
@@ -68,11 +68,13 @@ func (kt *keyTable) findBlocked() (seqs []uint64, ok bool) {
 			if !found {
 				break
 			}
-			if from = append(append(from[:0], key...), 0); kind == kindKey {
+			from = keyAfter(from, key)
+			if kind == kindKey {
 				row, _ := kt.keyRow(Name(from[1:]))
 				block = slices.Concat(row.head, row.tail)
 			}
-			for l := (blockCursor{block: block}); kt.nextLink(&l, &entry{}); {
+			l := blockCursor{block: block}
+			for kt.nextInBlock(&l, &entry{}) {
 				if kind != kindJob || l.parked {
 					seqs = append(seqs, l.seq)
 				}
@@ -97,7 +99,8 @@ func (ls *laneSet) findEntries(first, last int64, atMost uint64) (seqs []uint64,
 			return seqs, key == nil
 		}
 		if isPack(key) {
-			if from = append(append(from[:0], key...), 0); first > 0 { // its jobs are ready, like those of the next packs
+			from = keyAfter(from, key)
+			if first > 0 { // packs hold only ready jobs, so a search for delayed jobs skips all packs of the lane
 				from[lanePrefixLen] = 0xff
 				continue
 			}
@@ -106,14 +109,15 @@ func (ls *laneSet) findEntries(first, last int64, atMost uint64) (seqs []uint64,
 			}
 			continue
 		}
-		l, rest := list{prefix: slices.Clone(key[:len(key)-posLen])}, key[len(key)-posLen:]
-		switch p := (pos{int64(binary.BigEndian.Uint64(rest)), binary.BigEndian.Uint64(rest[8:])}); {
+		l := list{prefix: slices.Clone(key[:len(key)-posLen])}
+		switch p := posOfKey(key); {
 		case p.at < first:
 			from = l.key(from[:0], pos{at: first})
 		case p.at > last:
 			from = append(append(from[:0], l.prefix...), 0xff) // behind every time
 		default:
-			seqs, from = append(seqs, p.id), l.key(from[:0], p.next())
+			seqs = append(seqs, p.id)
+			from = l.key(from[:0], p.next())
 		}
 	}
 	return nil, false

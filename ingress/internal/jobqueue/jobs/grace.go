@@ -4,11 +4,13 @@ package jobs
 // nodes, and keeps repeated failovers from holding the job of a dead worker forever.
 const maxGraces = 3
 
-// prolongAfterOutage moves the end of an expired lease if an outage may have kept its worker from renewing it, and reports whether
+// prolongAfterOutage moves the end of an expired lease if an outage may have kept its worker from renewing it, and reports
+// whether
 // it did.
 func (lt *leaseTable) prolongAfterOutage(l *lease) bool {
 	until, began := lt.policy.owner.Grace(l.end, l.heardAt, int64(lt.policy.cfg.AckWait))
-	if until = min(until, lt.policy.latestEnd(l)); until <= lt.policy.clock {
+	until = min(until, lt.policy.latestEnd(l))
+	if until <= lt.policy.clock {
 		return false
 	}
 	if l.heardAt < began {

@@ -19,7 +19,8 @@ func (h *Handover) Remaining() (first, last uint64) { return h.next, h.last }
 
 // SetRemaining begins or advances the search. It ends once first exceeds last.
 func (h *Handover) SetRemaining(first, last uint64) {
-	h.next, h.last, h.rows.dirty = first, last, true
+	h.next, h.last = first, last
+	h.rows.dirty = true
 	if first > last {
 		h.next = 0
 	}
@@ -28,7 +29,8 @@ func (h *Handover) SetRemaining(first, last uint64) {
 func (h *Handover) load() {
 	if value, ok := h.rows.get([]byte{kindHandover}); ok {
 		d := decoder{rest: value}
-		h.next, h.last, h.stored = d.number(), d.number(), true
+		h.next, h.last = d.number(), d.number()
+		h.stored = true
 		h.rows.checkDecoded(&d, "handover")
 	}
 }

@@ -21,9 +21,11 @@ const crlf = "\r\n"
 // headerLines yields the lines that follow the first one, as the server reads them. It omits the closing empty line.
 func headerLines(block []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for _, rest, _ := bytes.Cut(block, []byte(crlf)); len(rest) > 0 && string(rest) != crlf; {
+		_, rest, _ := bytes.Cut(block, []byte(crlf))
+		for len(rest) > 0 && string(rest) != crlf {
 			var line []byte
-			if line, rest, _ = bytes.Cut(rest, []byte(crlf)); !yield(line) {
+			line, rest, _ = bytes.Cut(rest, []byte(crlf))
+			if !yield(line) {
 				return
 			}
 		}
@@ -94,7 +96,8 @@ type lineReader struct {
 // readLine splits a line as the server does. A line with a problem cannot be delivered, whatever is done to its value.
 func (r *lineReader) readLine(line []byte) (name, value []byte, problem string) {
 	name, value, ok := bytes.Cut(line, []byte(":"))
-	if value = trimLeft(value); hasHoldfastPrefix(name) {
+	value = trimLeft(value)
+	if hasHoldfastPrefix(name) {
 		value = bytes.TrimLeft(value, " \t")
 	}
 	switch {

@@ -11,43 +11,43 @@ type heapItem[T any] interface {
 // minHeap is a heap whose first element is the least.
 type minHeap[T heapItem[T]] struct{ items []T }
 
-func (r *minHeap[T]) add(item T)   { heap.Push(r, item) }
-func (r *minHeap[T]) remove(i int) { heap.Remove(r, i) }
-func (r *minHeap[T]) fix(i int)    { heap.Fix(r, i) }
+func (h *minHeap[T]) add(item T)   { heap.Push(h, item) }
+func (h *minHeap[T]) remove(i int) { heap.Remove(h, i) }
+func (h *minHeap[T]) fix(i int)    { heap.Fix(h, i) }
 
 // first returns the zero T if the ranking is empty.
-func (r *minHeap[T]) first() (item T) {
-	if len(r.items) > 0 {
-		item = r.items[0]
+func (h *minHeap[T]) first() (item T) {
+	if len(h.items) > 0 {
+		item = h.items[0]
 	}
 	return item
 }
 
 // Len implements heap.Interface.
-func (r *minHeap[T]) Len() int { return len(r.items) }
+func (h *minHeap[T]) Len() int { return len(h.items) }
 
 // Less implements heap.Interface.
-func (r *minHeap[T]) Less(i, j int) bool { return r.items[i].before(r.items[j]) }
+func (h *minHeap[T]) Less(i, j int) bool { return h.items[i].before(h.items[j]) }
 
 // Swap implements heap.Interface.
-func (r *minHeap[T]) Swap(i, j int) {
-	r.items[i], r.items[j] = r.items[j], r.items[i]
-	r.items[i].setIndex(i)
-	r.items[j].setIndex(j)
+func (h *minHeap[T]) Swap(i, j int) {
+	h.items[i], h.items[j] = h.items[j], h.items[i]
+	h.items[i].setIndex(i)
+	h.items[j].setIndex(j)
 }
 
 // Push implements heap.Interface.
-func (r *minHeap[T]) Push(x any) {
+func (h *minHeap[T]) Push(x any) {
 	item, _ := x.(T)
-	item.setIndex(len(r.items))
-	r.items = append(r.items, item)
+	item.setIndex(len(h.items))
+	h.items = append(h.items, item)
 }
 
 // Pop implements heap.Interface.
-func (r *minHeap[T]) Pop() any {
-	last := len(r.items) - 1
-	item := r.items[last]
-	clear(r.items[last:])
-	r.items = r.items[:last]
+func (h *minHeap[T]) Pop() any {
+	last := len(h.items) - 1
+	item := h.items[last]
+	clear(h.items[last:])
+	h.items = h.items[:last]
 	return item
 }

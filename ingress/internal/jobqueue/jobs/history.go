@@ -64,7 +64,8 @@ func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	info.ID = cmp.Or(string(h.id), CutText(string(h.alias), maxNameLen))
 	info.Priority, info.Backoff = jsapi.DefaultJobPriority, string(h.backoff)
 	info.Timeout = string(h.timeout)
-	info.Batches, info.After, info.OnFailure = h.batchNames(), h.awaitedBatches(), string(h.onFailure)
+	info.Batches, info.After = h.batchNames(), h.awaitedBatches()
+	info.OnFailure = string(h.onFailure)
 	if parent := h.parseParent(Name{}); parent != nil {
 		info.Parent = parent.Seq
 	}
@@ -86,7 +87,8 @@ func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 // ID returns the Job.ID of a publish that has passed Check.
 func (r Rules) ID(subject string, header []byte) Name {
 	var h headers
-	if h.parse(header); h.id == nil {
+	h.parse(header)
+	if h.id == nil {
 		return Name{}
 	}
 	return r.jobOf(subject, &h, 0).ID
@@ -141,7 +143,8 @@ func (s *Scheduler) Explain(seq uint64, detail string) {
 		return
 	}
 	death := s.index.deathOf(&e)
-	if death.Detail = cleanDetail(detail); e.kept {
+	death.Detail = cleanDetail(detail)
+	if e.kept {
 		s.index.putKept(e, death)
 		return
 	}

@@ -35,7 +35,7 @@ func (ix *jobIndex) addEntry(e entry, now int64) {
 	switch {
 	case ix.rows.collecting():
 		ix.putKept(e, DeadJob{})
-	case !ix.acquireKey(&e):
+	case !ix.acquireKey(&e): // it now waits in the chain of its key
 	case ix.keys.heldElsewhere(&e):
 		ix.keys.park(e)
 	case e.resumed, e.seq <= ix.backlog.overlap && ix.keys.inheritedPriority(&e) != e.lane.priority:
@@ -65,7 +65,8 @@ func (ix *jobIndex) removeJob(job *Job, now int64) {
 	}
 	e, ok := ix.rows.jobRow(job.Seq)
 	if !ok {
-		if e = newEntry(job); ix.removeChained(&e) {
+		e = newEntry(job)
+		if ix.removeChained(&e) {
 			return
 		}
 		l := ix.lanes.open(e.lane)
@@ -86,12 +87,12 @@ func (ix *jobIndex) discardEntry(e *entry) {
 	ix.uncountRedelivered(e)
 	if e.dead {
 		ix.rows.removeFromList(&ix.dead, e.pos())
-		ix.rows.delete(ix.rows.numberKey(kindJob, e.seq))
+		ix.rows.deleteJobRow(e.seq)
 		return
 	}
 	if e.parked {
 		ix.keys.blocked--
-		ix.rows.delete(ix.rows.numberKey(kindJob, e.seq))
+		ix.rows.deleteJobRow(e.seq)
 	} else {
 		ix.lanes.updateTurn(ix.lanes.removeEntry(e))
 	}
@@ -102,7 +103,8 @@ func (ix *jobIndex) discardEntry(e *entry) {
 // Leases continue and keep their keys. The owner purges the unique names.
 func (s *Scheduler) Purge(next uint64) {
 	s.rows.deleteRange([]byte{kindJob}, []byte{kindDead + 1})
-	if s.leases.purgedBelow = next; s.rows.rebuilding() {
+	s.leases.purgedBelow = next
+	if s.rows.rebuilding() {
 		s.rows.deleteKeptRows()
 	} else {
 		s.backlog.next = 0
@@ -133,21 +135,24 @@ func (ix *jobIndex) enqueue(e *entry) {
 
 // resume puts a job into the resumed list of its lane, at the later of due and now.
 func (ix *jobIndex) resume(e entry, due int64) {
-	e.resumed, e.delayed, e.at = true, due > ix.policy.clock, max(due, ix.policy.clock)
+	e.resumed = true
+	e.delayed = due > ix.policy.clock
+	e.at = max(due, ix.policy.clock)
 	ix.inheritPriority(&e)
 	ix.enqueue(&e)
 }
 
 func (ix *jobIndex) advanceClock(now int64) {
-	ix.policy.clock = max(ix.policy.clock, now)
-	if ix.policy.readTimeline != nil {
-		if t := ix.policy.readTimeline(); t != ix.policy.timeline {
-			ix.policy.timeline = t
-			ix.policy.clock = max(ix.policy.clock, t.LastGap().To)
+	p := ix.policy
+	p.clock = max(p.clock, now)
+	if p.readTimeline != nil {
+		if t := p.readTimeline(); t != p.timeline {
+			p.timeline = t
+			p.clock = max(p.clock, t.LastGap().To)
 			ix.leases.followTimeline(t)
 		}
 	}
-	ix.delays.countedUntil = max(ix.delays.countedUntil, min(ix.policy.clock, ix.delays.buckets.firstDue()-1))
+	ix.delays.countedUntil = max(ix.delays.countedUntil, min(p.clock, ix.delays.buckets.firstDue()-1))
 }
 
 // resumeAfter is resume for a wait that begins now.
@@ -174,8 +179,18 @@ func (ix *jobIndex) uncountRedelivered(e *entry) {
 	}
 }
 
+// countDelivery counts a delivery in the entry of its job.
+func (ix *jobIndex) countDelivery(e *entry) {
+	e.deliveries++
+	if e.deliveries == 2 {
+		ix.redelivered++
+	}
+}
+
+// uncountDelivery reverses countDelivery.
 func (ix *jobIndex) uncountDelivery(e *entry) {
-	if e.deliveries--; e.deliveries == 1 {
+	e.deliveries--
+	if e.deliveries == 1 {
 		ix.redelivered--
 	}
 }

@@ -1,8 +1,10 @@
 package jobs
 
-// With Config.KeyPriority, the owner of a key is in the lane of the highest priority in its chain, if that is above its own.
+// With Config.KeyPriority, the owner of a key is in the lane of the highest priority in its chain, if that is above its
+// own.
 
-// chainPriorities is the part of a key row that decides that lane. It is zero, and takes no space, without Config.KeyPriority.
+// chainPriorities is the part of a key row that decides that lane. It is zero, and takes no space, without
+// Config.KeyPriority.
 type chainPriorities struct {
 	// floor is at most the owner's own priority. It saves reading the owner for a chain that cannot raise it.
 	floor uint8
@@ -10,26 +12,26 @@ type chainPriorities struct {
 	counts [priorities]uint64
 }
 
-func (u *chainPriorities) highest() uint8 {
-	for p := uint8(priorities - 1); p > u.floor; p-- {
-		if u.counts[p] > 0 {
+func (c *chainPriorities) highest() uint8 {
+	for p := uint8(priorities - 1); p > c.floor; p-- {
+		if c.counts[p] > 0 {
 			return p
 		}
 	}
-	return u.floor
+	return c.floor
 }
 
 // removeJob follows the removal of a job from the chain.
-func (u *chainPriorities) removeJob(e *entry) {
+func (c *chainPriorities) removeJob(e *entry) {
 	if e.inChainPriorities {
 		e.inChainPriorities = false
-		u.counts[e.lane.priority]--
+		c.counts[e.lane.priority]--
 	}
 }
 
-func (u *chainPriorities) appendTo(b []byte) []byte {
-	b = appendUints(b, uint64(u.floor))
-	for p, n := range u.counts {
+func (c *chainPriorities) appendTo(b []byte) []byte {
+	b = appendUints(b, uint64(c.floor))
+	for p, n := range c.counts {
 		if n > 0 {
 			b = appendUints(b, uint64(p), n)
 		}
@@ -38,13 +40,13 @@ func (u *chainPriorities) appendTo(b []byte) []byte {
 }
 
 // chainPriorities reads the rest of a key row.
-func (d *decoder) chainPriorities() (u chainPriorities) {
-	u.floor = uint8(d.upTo(priorities - 1))
+func (d *decoder) chainPriorities() (c chainPriorities) {
+	c.floor = uint8(d.upTo(priorities - 1))
 	for len(d.rest) > 0 {
 		p := d.upTo(priorities - 1)
-		u.counts[p] = d.number()
+		c.counts[p] = d.number()
 	}
-	return u
+	return c
 }
 
 // floorOf returns urgency.floor for a job that becomes the owner of its key.
@@ -67,15 +69,20 @@ func (kt *keyTable) inheritedPriority(e *entry) uint8 {
 
 // inheritPriority chooses the ordinary lane of a job that is in none.
 func (ix *jobIndex) inheritPriority(e *entry) {
-	if priority := ix.keys.inheritedPriority(e); priority != e.lane.priority || e.lane.reserved {
-		if previous := ix.lanes.byID[e.lane]; previous != nil { // it may just have left that lane
-			ix.lanes.updateTurn(previous)
-		}
-		e.lane.priority, e.raisedBy, e.lane.reserved = priority, priority-(e.lane.priority-e.raisedBy), false
+	priority := ix.keys.inheritedPriority(e)
+	if priority == e.lane.priority && !e.lane.reserved {
+		return
 	}
+	if previous := ix.lanes.byID[e.lane]; previous != nil { // the job may just have left that lane
+		ix.lanes.updateTurn(previous)
+	}
+	own := e.lane.priority - e.raisedBy
+	e.lane.priority, e.raisedBy = priority, priority-own
+	e.lane.reserved = false
 }
 
-// rerankKeyOwner moves the owner of a key to the lane that its chain calls for. One that is running or parked inherits when it
+// rerankKeyOwner moves the owner of a key to the lane that its chain calls for. One that is running or parked inherits when
+// it
 // returns to a lane.
 func (ix *jobIndex) rerankKeyOwner(owner uint64) {
 	if ix.leases.bySeq[owner] != nil {

@@ -61,7 +61,8 @@ func (j *Job) Describe(info *jsapi.JobInfo, now int64) {
 }
 
 func describeWait(info *jsapi.JobInfo, due, now int64) {
-	if info.State, info.Due = jsapi.JobReady, Timestamp(due); due > now {
+	info.State, info.Due = jsapi.JobReady, Timestamp(due)
+	if due > now {
 		info.State = jsapi.JobDelayed
 	}
 }
@@ -74,10 +75,12 @@ func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
 	switch where {
 	case inLease:
 		l := s.leases.bySeq[job.Seq]
-		info.State, info.Started, info.LeaseEnd = jsapi.JobRunning, Timestamp(l.start), Timestamp(l.end)
+		info.State = jsapi.JobRunning
+		info.Started, info.LeaseEnd = Timestamp(l.start), Timestamp(l.end)
 	case inDeadList:
 		dead := s.index.deathOf(&e)
-		if info.State, info.Reason = jsapi.JobDead, dead.Reason.String(); len(info.Errors) == 0 {
+		info.State, info.Reason = jsapi.JobDead, dead.Reason.String()
+		if len(info.Errors) == 0 {
 			info.Errors = []jsapi.JobError{{Time: Timestamp(e.at), Reason: info.Reason, Text: dead.Detail}}
 		}
 	case inChain, inParking:

@@ -55,7 +55,8 @@ func (rs *rowStore) keptEntry(seq uint64) (e entry, ok bool) {
 		value, _ = rs.get(rs.numberKey(kindJob, seq))
 	}
 	d := decoder{rest: value}
-	if e = d.entry(); d.failed {
+	e = d.entry()
+	if d.failed {
 		return entry{}, false
 	}
 	e.kept, e.parked = true, false

@@ -48,7 +48,8 @@ func (d *decoder) keyRow() keyRow {
 func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
 	value := appendUints(kt.rows.valueBuf[:0], row.owner, row.length)
 	if row.lastSeq != 0 || row.chainPriorities != (chainPriorities{}) {
-		value = row.appendTo(row.appendInline(value))
+		value = row.appendInline(value)
+		value = row.appendTo(value) // the chainPriorities
 	}
 	kt.rows.put(kt.rows.nameKey(kindKey, key), value)
 }
@@ -56,11 +57,12 @@ func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
 // appendToChain appends a job to the chain of its key, and reports whether the owner may now run at a higher priority.
 func (kt *keyTable) appendToChain(e *entry, row *keyRow) (raises bool) {
 	highest := row.highest()
-	if e.inChainPriorities = kt.policy.cfg.KeyPriority; e.inChainPriorities {
+	e.inChainPriorities = kt.policy.cfg.KeyPriority
+	if e.inChainPriorities {
 		row.counts[e.lane.priority]++
 	}
 	kt.blocked++
-	kt.joinChain(&row.chain, e)
+	kt.addToBlocks(&row.chain, e)
 	kt.putKeyRow(e.key, row)
 	return row.highest() != highest
 }

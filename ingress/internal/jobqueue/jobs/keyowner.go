@@ -22,7 +22,8 @@ func (ix *jobIndex) acquireKey(e *entry) bool {
 	return false
 }
 
-// precedeOwner makes a job the owner of its key if the owner is a later job that is not running, and reports whether it did.
+// precedeOwner makes a job the owner of its key if the owner is a later job that is not running, and reports whether it
+// did.
 // Only a Rescan or a Transfer adds jobs out of order.
 func (ix *jobIndex) precedeOwner(e *entry, row *keyRow) bool {
 	if e.seq > row.owner || ix.leases.byKey[e.key] != nil {
@@ -33,15 +34,17 @@ func (ix *jobIndex) precedeOwner(e *entry, row *keyRow) bool {
 	switch where {
 	case inParking:
 		ix.keys.blocked--
-		ix.rows.delete(ix.rows.numberKey(kindJob, later.seq))
+		ix.rows.deleteJobRow(later.seq)
 	case inLane:
 		ix.lanes.updateTurn(ix.lanes.removeEntry(&later))
 	default:
 		ix.rows.reportCorrupt("key")
 		return false
 	}
-	row.owner, row.floor, e.resumed = e.seq, ix.keys.floorOf(e), true // only a resumed job inherits a priority
-	later.parked, later.lane.priority, later.raisedBy = false, job.Priority, 0
+	row.owner, row.floor = e.seq, ix.keys.floorOf(e)
+	e.resumed = true // only a resumed job inherits a priority
+	later.parked = false
+	later.lane.priority, later.raisedBy = job.Priority, 0
 	ix.keys.appendToChain(&later, row)
 	return true
 }
@@ -57,7 +60,7 @@ func (ix *jobIndex) releaseKey(e *entry) {
 		ix.policy.owner.KeyReleased(e.key)
 		return
 	}
-	next, ok := ix.keys.leaveFirst(&row.chain, e, ix.keys.chainStart(&row))
+	next, ok := ix.keys.popFirst(&row.chain, e, ix.keys.chainStart(&row))
 	if !ok {
 		return
 	}
@@ -96,7 +99,7 @@ func (ix *jobIndex) yieldKey(key Name) {
 	} else if len(row.head) == 0 {
 		first.block, _ = ix.keys.seekBlock(key, 0)
 	}
-	if !ix.keys.nextLink(&first, &entry{}) || first.seq > row.owner {
+	if !ix.keys.nextInBlock(&first, &entry{}) || first.seq > row.owner {
 		return
 	}
 	job := ix.readJob(first.seq)
@@ -119,7 +122,7 @@ func (ix *jobIndex) removeChained(e *entry) bool {
 	ix.uncountRedelivered(&p.entry)
 	highest := row.highest()
 	row.removeJob(&p.entry)
-	ix.keys.leaveChain(&row.chain, &p)
+	ix.keys.removeFromBlocks(&row.chain, &p)
 	ix.keys.blocked--
 	ix.rows.dirty = true
 	ix.keys.putKeyRow(e.key, &row)

@@ -46,7 +46,9 @@ const lanePrefixLen = 1 + len(Name{}) + 2
 func newLane(id laneID) *lane {
 	l := &lane{id: id}
 	for i, list := range [...]*list{&l.newJobs, &l.resumed, &l.packed.list} {
-		list.prefix = append(append(append(l.prefixes[i][:0], kindEntry), id.tenant[:]...), id.class(), byte(i))
+		prefix := append(l.prefixes[i][:0], kindEntry)
+		prefix = append(prefix, id.tenant[:]...)
+		list.prefix = append(prefix, id.class(), byte(i))
 	}
 	return l
 }
@@ -61,7 +63,9 @@ func (l *lane) before(other *lane) bool {
 
 func (l *lane) setIndex(i int) { l.heapIndex = i }
 
-func (l *lane) empty() bool { return l.newJobs.count+l.packed.count+l.resumed.count == 0 }
+func (l *lane) jobCount() uint64 { return l.newJobs.count + l.packed.count + l.resumed.count }
+
+func (l *lane) empty() bool { return l.jobCount() == 0 }
 
 // firstNewList returns the list that has the first new job. Both lists of new jobs are served as one, by position.
 func (l *lane) firstNewList() *list {
@@ -82,8 +86,8 @@ func (l *lane) firstDue() int64 { return min(l.firstNewList().firstDue(), l.resu
 
 // firstPos returns the position of the first job of a lane that is not empty.
 func (l *lane) firstPos() pos {
-	if fresh := l.firstNewList(); fresh.firstDue() <= l.resumed.firstDue() {
-		return fresh.head
+	if newJobs := l.firstNewList(); newJobs.firstDue() <= l.resumed.firstDue() {
+		return newJobs.head
 	}
 	return l.resumed.head
 }
@@ -97,9 +101,9 @@ func (l *lane) listOf(e *entry) *list {
 
 // nextList returns the list that supplies the next job of a lane that is ready.
 func (l *lane) nextList(now int64) *list {
-	fresh := l.firstNewList()
-	if l.resumed.firstDue() <= now && (l.resumedNext || fresh.firstDue() > now) {
+	newJobs := l.firstNewList()
+	if l.resumed.firstDue() <= now && (l.resumedNext || newJobs.firstDue() > now) {
 		return &l.resumed
 	}
-	return fresh
+	return newJobs
 }

@@ -56,7 +56,10 @@ const (
 func (ls *laneSet) decodeLane(l *lane, value []byte) {
 	d := decoder{rest: value}
 	flags := d.number()
-	l.resumedNext, l.listed, l.hasRow, l.turn = flags&flagResumedNext != 0, flags&flagListed != 0, true, d.pos()
+	l.hasRow = true
+	l.resumedNext = flags&flagResumedNext != 0
+	l.listed = flags&flagListed != 0
+	l.turn = d.pos()
 	d.list(&l.newJobs)
 	d.list(&l.resumed)
 	d.packedList(&l.packed)
@@ -64,6 +67,25 @@ func (ls *laneSet) decodeLane(l *lane, value []byte) {
 	l.inCensus = l.censusEntry()
 }
 
+// storeLane writes the row of a lane, or deletes the row if the lane is empty.
+func (ls *laneSet) storeLane(l *lane) {
+	if l.empty() {
+		if l.hasRow {
+			ls.rows.delete(ls.rows.laneKey(l.id))
+			l.hasRow = false
+		}
+		return
+	}
+	flags := valueIf(l.resumedNext, flagResumedNext) | valueIf(l.listed, flagListed)
+	value := appendUints(ls.rows.valueBuf[:0], flags, uint64(l.turn.at), l.turn.id)
+	value = l.newJobs.appendTo(value)
+	value = l.resumed.appendTo(value)
+	value = l.packed.appendTo(value)
+	ls.rows.put(ls.rows.laneKey(l.id), value)
+	l.hasRow = true
+}
+
+// touch makes the next flush visit a lane.
 func (ls *laneSet) touch(l *lane) {
 	if !l.touched {
 		l.touched = true
@@ -77,16 +99,8 @@ func (ls *laneSet) flush() {
 		ls.rows.hintPassed(&l.newJobs)
 		ls.rows.hintPassed(&l.resumed)
 		ls.census.recordLane(l)
-		switch {
-		case !l.dirty:
-		case !l.empty():
-			flags := valueIf(l.resumedNext, flagResumedNext) | valueIf(l.listed, flagListed)
-			value := appendUints(ls.rows.valueBuf[:0], flags, uint64(l.turn.at), l.turn.id)
-			ls.rows.put(ls.rows.laneKey(l.id), l.packed.appendTo(l.resumed.appendTo(l.newJobs.appendTo(value))))
-			l.hasRow = true
-		case l.hasRow:
-			ls.rows.delete(ls.rows.laneKey(l.id))
-			l.hasRow = false
+		if l.dirty {
+			ls.storeLane(l)
 		}
 		l.touched, l.dirty = false, false
 		if l.residentTenant == nil {
@@ -99,14 +113,14 @@ func (ls *laneSet) flush() {
 
 // loadResident finds the lanes of a tenant that are resident without a lease of their own.
 func (ls *laneSet) loadResident(name Name, t *busyTenant) {
-	for p := uint8(0); p < classes; p++ {
+	for class := uint8(0); class < classes; class++ {
 		end := append(append(append(ls.rows.endBuf[:0], kindLane), name[:]...), classes)
-		key, _, ok := ls.rows.seek(ls.rows.laneKey(laneOf(name, p)), end)
+		key, _, ok := ls.rows.seek(ls.rows.laneKey(laneOf(name, class)), end)
 		if !ok {
 			break
 		}
-		p = min(max(p, key[len(key)-1]), classes-1)
-		if l := ls.open(laneOf(name, p)); !l.listed {
+		class = min(max(class, key[len(key)-1]), classes-1) // skips the classes that have no row
+		if l := ls.open(laneOf(name, class)); !l.listed {
 			t.addResident(l)
 		}
 	}
@@ -117,14 +131,16 @@ func (ls *laneSet) loadResident(name Name, t *busyTenant) {
 func (ls *laneSet) clear() {
 	ls.entries = 0
 	ls.resetCensus()
-	for p := range ls.turns {
-		ls.turns[p].clear()
+	for class := range ls.turns {
+		ls.turns[class].clear()
 	}
 	for _, l := range ls.byID {
 		l.newJobs.clear()
 		l.packed.clear()
 		l.resumed.clear()
-		l.turn, l.resumedNext, l.listed, l.hasRow = pos{}, false, false, false
+		l.turn, l.listed = pos{}, false
+		l.resumedNext = false
+		l.hasRow = false
 		ls.updateHeap(l)
 	}
 }
@@ -165,7 +181,7 @@ func (ls *laneSet) removeEntry(e *entry) *lane {
 		ls.rows.removeFromList(l.listOf(e), e.pos())
 	}
 	if e.resumed {
-		ls.rows.delete(ls.rows.numberKey(kindJob, e.seq))
+		ls.rows.deleteJobRow(e.seq)
 	}
 	ls.entries--
 	ls.delays.removeEntry(e)

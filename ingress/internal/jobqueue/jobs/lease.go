@@ -37,28 +37,39 @@ func (l *lease) before(other *lease) bool {
 
 func (l *lease) setIndex(i int) { l.heapIndex = i }
 
-// These flags follow the flag of a job that is gone and two bits of graces in a lease row.
+// The flags of a lease row. The two bits above flagGone hold lease.graces.
 const (
+	flagGone      = 1
 	flagCancelled = 8
 	flagReplaced  = 16
 	flagHolder    = 32
 	flagRenewed   = 64
-	flagIsolated  = 128
+	flagOnTrial   = 128
 )
 
 func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
-	flags := d.upTo(2*flagIsolated - 1)
-	l := &lease{consumerSeq: consumerSeq, gone: flags&1 != 0, graces: flags >> 1 & maxGraces, start: d.time()}
-	l.end, l.cancelled, l.replaced = l.start+d.time(), flags&flagCancelled != 0, flags&flagReplaced != 0
+	flags := d.upTo(2*flagOnTrial - 1)
+	l := &lease{
+		consumerSeq: consumerSeq,
+		loaded:      true,
+		gone:        flags&flagGone != 0,
+		graces:      flags >> 1 & maxGraces,
+		cancelled:   flags&flagCancelled != 0,
+		replaced:    flags&flagReplaced != 0,
+		renewed:     flags&flagRenewed != 0,
+		onTrial:     flags&flagOnTrial != 0,
+	}
+	l.start = d.time()
+	l.end = l.start + d.time()
 	l.entry = d.entry()
-	l.loaded, l.renewed, l.onTrial = true, flags&flagRenewed != 0, flags&flagIsolated != 0
 	if flags&flagHolder == 0 {
 		l.holder = r.holderOf(0, "")
 		return l
 	}
 	worker := d.number()
-	l.others = otherLeases{d.number(), d.number()}
-	l.holder, d.rest = r.holderOf(worker, string(d.rest)), nil
+	l.others = otherLeases{jobs: d.number(), suspects: d.number()}
+	l.holder = r.holderOf(worker, string(d.rest)) // the worker's name is the rest of the row
+	d.rest = nil
 	return l
 }
 
@@ -70,12 +81,14 @@ func (l *lease) timeoutAt() int64 {
 	return jsapi.After(l.start+l.clockSkipped, int64(l.limits.Timeout))
 }
 
-// renewedAfterTimeout reports whether a lease was renewed after its timeout. Its attempt has then failed, whatever became of its worker.
+// renewedAfterTimeout reports whether a lease was renewed after its timeout. Its attempt has then failed, whatever became
+// of its worker.
 func (l *lease) renewedAfterTimeout(ackWait time.Duration) bool {
 	return l.renewed && l.graces == 0 && l.end >= jsapi.After(l.timeoutAt(), int64(ackWait))
 }
 
-// expiryReason returns the reason of the failure when the lease expires. A named worker renews its leases, so without a renewal
+// expiryReason returns the reason of the failure when the lease expires. A named worker renews its leases, so without a
+// renewal
 // after the timeout, it was lost before that.
 func (l *lease) expiryReason(ackWait time.Duration) Reason {
 	if l.renewedAfterTimeout(ackWait) || !l.holder.named() && l.end >= l.timeoutAt() {

@@ -1,5 +1,7 @@
 package jobs
 
+import "github.com/holdfast-mq/holdfast/ingress/jsapi"
+
 // leaseTable holds the leases of a consumer, and the sequences and times of its latest delivery and ack. Every lease is in
 // memory and has a row.
 type leaseTable struct {
@@ -24,6 +26,16 @@ type leaseTable struct {
 	onStopped func(seq uint64) // Env.Stopped; may be nil
 }
 
+// newLease gives a delivery the next consumer sequence, and returns its lease, which has no worker yet.
+func (lt *leaseTable) newLease(e *entry) *lease {
+	now := lt.policy.clock
+	lt.deliveredConsumer = lt.nextConsumerSeq()
+	lt.deliveredStream = max(lt.deliveredStream, e.seq)
+	lt.deliveredTime = now
+	end := jsapi.After(now, int64(lt.policy.cfg.AckWait))
+	return &lease{entry: *e, consumerSeq: lt.deliveredConsumer, start: now, end: end, heardAt: now}
+}
+
 // add adds a lease to memory. Leases come in the order of their consumer sequences.
 func (lt *leaseTable) add(l *lease) {
 	lt.bySeq[l.seq] = l
@@ -32,7 +44,8 @@ func (lt *leaseTable) add(l *lease) {
 	}
 	lt.expiries.add(l)
 	lt.roster.addLease(l)
-	if l.older = lt.newest; l.older == nil {
+	l.older = lt.newest
+	if l.older == nil {
 		lt.oldest = l
 	} else {
 		l.older.newer = l
@@ -43,7 +56,8 @@ func (lt *leaseTable) add(l *lease) {
 // remove deletes a lease from memory, and deletes its row.
 func (lt *leaseTable) remove(l *lease) {
 	lt.rows.delete(lt.rows.numberKey(kindLease, l.consumerSeq))
-	lt.rows.dirty, lt.ended = true, append(lt.ended, l.consumerSeq)
+	lt.rows.dirty = true
+	lt.ended = append(lt.ended, l.consumerSeq)
 	delete(lt.bySeq, l.seq)
 	if l.key != (Name{}) {
 		delete(lt.byKey, l.key)
@@ -63,14 +77,15 @@ func (lt *leaseTable) remove(l *lease) {
 }
 
 func (lt *leaseTable) putRow(l *lease) {
-	flags := valueIf(l.gone, 1) | valueIf(l.cancelled, flagCancelled) | valueIf(l.replaced, flagReplaced)
+	flags := valueIf(l.gone, flagGone) | valueIf(l.cancelled, flagCancelled) | valueIf(l.replaced, flagReplaced)
 	if l.graces > 0 && lt.policy.owner.Level6() {
 		flags |= l.graces << 1
 	}
 	if l.holder.named() {
-		flags |= flagHolder | valueIf(l.renewed, flagRenewed) | valueIf(l.onTrial, flagIsolated)
+		flags |= flagHolder | valueIf(l.renewed, flagRenewed) | valueIf(l.onTrial, flagOnTrial)
 	}
-	value := l.appendTo(appendUints(lt.rows.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start)))
+	value := appendUints(lt.rows.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start))
+	value = l.appendTo(value)
 	if l.holder.named() {
 		value = appendUints(value, l.holder.id, l.others.jobs, l.others.suspects)
 		// Most leases are short first attempts. They leave out the name, unless a dead letter may need it.
@@ -92,7 +107,8 @@ func (lt *leaseTable) assignWorker(l *lease) {
 	}
 	l.others = otherLeases{l.holder.process.running, l.holder.process.suspects}
 	if r.takeTrialOffer(&l.entry, lt.policy.clock) {
-		l.onTrial, l.at, l.delayed = true, lt.policy.clock, false
+		l.onTrial = true
+		l.at, l.delayed = lt.policy.clock, false // a trial starts before the job's time in its lane
 	}
 	if lt.policy.maxAttempts(l.limits) == 1 {
 		r.singleAttemptAt = lt.policy.clock
@@ -141,7 +157,8 @@ func (s *Scheduler) endAttempt(l *lease) (stays bool) {
 		s.index.uncountRedelivered(&l.entry)
 	}
 	s.keys.restoreKeyRow(l)
-	if s.endLease(l); !l.gone && s.onRequeued != nil {
+	s.endLease(l)
+	if !l.gone && s.onRequeued != nil {
 		s.onRequeued(l.seq)
 	}
 	return !l.gone

@@ -38,11 +38,7 @@ type Links struct {
 
 // BatchName returns the Name of a batch of a tenant, which may be empty.
 func BatchName(tenant, batch string) Name {
-	var scope Name
-	if tenant != "" {
-		scope = hashName(Name{}, "", []byte(tenant))
-	}
-	return hashName(scope, batchScope, []byte(batch))
+	return hashName(TenantName(tenant), batchScope, []byte(batch))
 }
 
 // BatchTexts returns the names of batches as they were written.
@@ -95,14 +91,16 @@ type LinkReader struct {
 // rejected job, it takes the names that its publisher probably meant.
 func (r *LinkReader) Read(subject string, header []byte) Links {
 	var h headers
-	if h.parse(header); !h.hasLinks() {
+	h.parse(header)
+	if !h.hasLinks() {
 		return Links{}
 	}
 	tenant := r.Rules.tenantOf(subject, &h)
 	if string(tenant) != r.tenant || string(h.batch) != r.batch || string(h.after) != r.after ||
 		string(h.empty) != r.empty || string(h.parent) != r.parent {
 		r.empty, r.parent = string(h.empty), string(h.parent)
-		r.tenant, r.batch, r.after = string(tenant), string(h.batch), string(h.after)
+		r.batch, r.after = string(h.batch), string(h.after)
+		r.tenant = string(tenant)
 		job := r.Rules.jobOf(subject, &h, 0)
 		r.last = Links{
 			Batches: job.Batches(lenientBatchNames(h.batch)), After: job.Batches(lenientBatchNames(h.after)),

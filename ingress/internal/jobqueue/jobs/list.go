@@ -56,7 +56,8 @@ func (l *list) firstDue() int64 {
 }
 
 func (l *list) appendTo(b []byte) []byte {
-	if b = appendUints(b, l.count); l.count == 0 {
+	b = appendUints(b, l.count)
+	if l.count == 0 {
 		return b
 	}
 	b = appendUints(b, uint64(l.head.at), l.head.id, uint64(len(l.gaps)))
@@ -69,7 +70,8 @@ func (l *list) appendTo(b []byte) []byte {
 func (d *decoder) pos() pos { return pos{d.time(), d.number()} }
 
 func (d *decoder) list(l *list) {
-	if l.count = d.number(); l.count == 0 {
+	l.count = d.number()
+	if l.count == 0 {
 		return
 	}
 	l.head = d.pos()
@@ -78,7 +80,12 @@ func (d *decoder) list(l *list) {
 	}
 }
 
-func (l *list) clear() { l.count, l.head, l.gaps = 0, pos{}, nil }
+// clear empties the list in memory. It deletes no rows.
+func (l *list) clear() {
+	l.count = 0
+	l.head = pos{}
+	l.gaps = nil
+}
 
 // insertInList adds a row at a position that is free.
 func (rs *rowStore) insertInList(l *list, p pos, value []byte, now int64) {
@@ -170,8 +177,13 @@ func (rs *rowStore) seekInList(l *list, from, to pos) (pos, bool) {
 	if !ok || len(key) != len(l.prefix)+posLen {
 		return pos{}, false
 	}
-	key = key[len(l.prefix):]
-	return pos{int64(binary.BigEndian.Uint64(key)), binary.BigEndian.Uint64(key[8:])}, true
+	return posOfKey(key), true
+}
+
+// posOfKey returns the position at the end of the key of a list's row.
+func posOfKey(key []byte) pos {
+	key = key[len(key)-posLen:]
+	return pos{int64(binary.BigEndian.Uint64(key)), binary.BigEndian.Uint64(key[8:])}
 }
 
 func (rs *rowStore) getFromList(l *list, p pos) ([]byte, bool) {

@@ -26,8 +26,11 @@ import (
 // clients fail a job by letting its lease expire.
 
 const (
-	// From so many losses in a row on, a suspect has a trial; has a share; can die beside jobs that are not suspects.
-	trialLosses, limitShareLosses, guiltyLosses = 2, 3, 5
+	// The numbers of consecutive losses from which a suspect gets a trial, gets a share, and can use up its last attempt
+	// beside jobs that are not suspects.
+	trialLosses      = 2
+	limitShareLosses = 3
+	guiltyLosses     = 5
 	// shareDivisor is the factor by which each loss shrinks a group of suspects.
 	shareDivisor   = 4
 	maxTrialWindow = 30 * time.Second
@@ -58,11 +61,15 @@ type workerLoss struct {
 // lossOf counts the jobs that began before the last renewal of a lease from its row, because their leases may have
 // expired first. Those that began later are still running, unless another consumer has shorter leases.
 func (r *roster) lossOf(l *lease, limit int, now int64) workerLoss {
-	p, with := l.holder.process, l.currentOthers().atLeast(l.others)
+	p := l.holder.process
+	with := l.currentOthers().atLeast(l.others)
 	if p.firstLoss.byOtherAfter(r, l.heardAt) {
-		with = with.atLeast(otherLeases{1, p.lostSuspects - min(p.lostSuspects, valueIf(l.suspect(), 1))})
+		// Another consumer noticed the loss first, so the process also ran at least one job of that consumer.
+		otherSuspects := p.lostSuspects - min(p.lostSuspects, valueIf(l.suspect(), 1))
+		with = with.atLeast(otherLeases{jobs: 1, suspects: otherSuspects})
 	} else if p.firstLoss.at <= l.heardAt {
-		p.firstLoss, p.lostSuspects = consumerEvent{r, now}, p.suspects
+		p.firstLoss = consumerEvent{r, now}
+		p.lostSuspects = p.suspects
 	}
 	elsewhere := p.remote.othersSince(l.heardAt)
 	return workerLoss{
@@ -114,7 +121,8 @@ func (l workerLoss) errorText(worker string) string {
 	default:
 		text += " while it ran this job and others"
 	}
-	if text += ": it crashed, froze or was cut off, and did not renew the lease"; l.suspect() {
+	text += ": it crashed, froze or was cut off, and did not renew the lease"
+	if l.suspect() {
 		text += fmt.Sprintf("; the job has lost its worker %d times in a row", l.losses+1)
 	}
 	if !l.usesAttempt() {
@@ -144,19 +152,21 @@ func (s *Scheduler) Pulled(worker uint64, now int64) {
 
 // expireLease ends a lease that was not renewed in time, and reports whether its job has died.
 func (s *Scheduler) expireLease(l *lease, reason Reason) (died bool) {
-	lost, name := s.roster.lossOf(l, s.policy.maxAttempts(l.limits), s.policy.clock), l.holder.name
+	lost := s.roster.lossOf(l, s.policy.maxAttempts(l.limits), s.policy.clock)
+	name := l.holder.name
 	if name == "" && l.worker != nil {
 		name = s.policy.owner.WorkerName(l.worker)
 	}
-	text, overran := lost.errorText(name), l.renewedAfterTimeout(s.policy.cfg.AckWait)
+	text := lost.errorText(name)
+	overran := l.renewedAfterTimeout(s.policy.cfg.AckWait)
 	if overran && text != "" {
 		text = "the job timed out, and " + workerPhrase(name) + " did not stop it"
 	}
 	if s.onExpired != nil && !l.gone {
 		s.onExpired(l.seq, reason, text)
 	}
-	last := lost.limit > 0 && lost.attempt >= lost.limit
-	if overran || !s.leases.tracksWorkers() || last && lost.usesAttempt() {
+	lastAttempt := lost.limit > 0 && lost.attempt >= lost.limit
+	if overran || !s.leases.tracksWorkers() || lastAttempt && lost.usesAttempt() {
 		return s.failAttempt(l, reason, text, Backoff).Outcome == Died
 	}
 	if s.endAttempt(l) {
@@ -168,11 +178,14 @@ func (s *Scheduler) expireLease(l *lease, reason Reason) (died bool) {
 func (s *Scheduler) retrySuspect(l *lease, lost workerLoss) {
 	e := l.entry
 	due := jsapi.After(s.policy.clock, int64(s.policy.randomBackoff(&e)))
-	if e.suspicion, e.backoff = lost.nextSuspicion(), true; !lost.usesAttempt() {
+	e.suspicion = lost.nextSuspicion()
+	e.backoff = true
+	if !lost.usesAttempt() {
 		s.index.refundAttempt(&e)
 	}
 	if s.roster.needsTrial(lost, s.policy.clock) {
-		if due = s.roster.offerTrial(e.seq, due); lost.named {
+		due = s.roster.offerTrial(e.seq, due)
+		if lost.named {
 			s.roster.pulls.Expire(l.holder.id, s.policy.clock) // a frozen worker would look idle
 		}
 	}
@@ -190,7 +203,8 @@ func (r *roster) offerTrial(seq uint64, from int64) (due int64) {
 	return due
 }
 
-// takeTrialOffer reports whether the job that Peek has returned is on trial, and removes that offer. Only such a job is ahead of
+// takeTrialOffer reports whether the job that Peek has returned is on trial, and removes that offer. Only such a job is
+// ahead of
 // its place in its lane.
 func (r *roster) takeTrialOffer(e *entry, now int64) bool {
 	offered := e.suspect() && e.at > now
@@ -224,19 +238,27 @@ func (s *Scheduler) chooseWorker(e *entry, draining *workerProcess) Status {
 	r := &s.roster
 	// The suspects of several groups would all start when a worker returns, before any report can enforce their shares.
 	yields := e.share != 0 && r.processes.others.exist() && s.policy.random(2) == 0
-	switch {
-	case !e.suspect() && draining == nil && !r.processes.anyRestricted(s.policy.clock),
-		!yields && r.chooseAdmitting(r.pulls, e.suspicion, draining, s.policy.clock):
+	if !e.suspect() && draining == nil && !r.processes.anyRestricted(s.policy.clock) {
+		return Found // any worker will do
+	}
+	if !yields && r.chooseAdmitting(r.pulls, e.suspicion, draining, s.policy.clock) {
 		return Found
-	case !e.suspect() || !r.chooseAdmitting(r.pulls, suspicion{}, draining, s.policy.clock):
-		return Withheld
+	}
+	if !e.suspect() || !r.chooseAdmitting(r.pulls, suspicion{}, draining, s.policy.clock) {
+		return Withheld // no worker could take an ordinary job either
 	}
 	s.lanes.removeEntry(e)
-	s.index.resume(*e, s.policy.clock+int64(WithheldPause)+s.policy.random(r.trialWindow/2+1))
+	s.index.resume(*e, s.suspectRetryAt())
 	return Unfinished
 }
 
-// handleLostDelivery handles an expired lease if its delivery may have been lost with an earlier leader, and reports whether
+// suspectRetryAt returns a random time at which a suspect that no worker admits is offered again.
+func (s *Scheduler) suspectRetryAt() int64 {
+	return s.policy.clock + int64(WithheldPause) + s.policy.random(s.roster.trialWindow/2+1)
+}
+
+// handleLostDelivery handles an expired lease if its delivery may have been lost with an earlier leader, and reports
+// whether
 // it did. A worker renews every job that it has. If it has been in contact with this leader for a while and never did,
 // the job has not started, and uses no attempt. An idle worker is silent, so its pulls are ended to make it ask again.
 func (s *Scheduler) handleLostDelivery(l *lease) bool {
@@ -245,7 +267,8 @@ func (s *Scheduler) handleLostDelivery(l *lease) bool {
 	case !l.loaded || l.graces == 0 || l.renewed || !h.named() || h.firstHeard == 0:
 		return false
 	case h.lastHeard-h.firstHeard >= s.roster.trialWindow/2:
-		if e := l.entry; s.endAttempt(l) {
+		e := l.entry
+		if s.endAttempt(l) {
 			s.index.refundAttempt(&e)
 			s.index.resume(e, s.policy.clock)
 			s.index.offerKey(e.key)
@@ -254,7 +277,8 @@ func (s *Scheduler) handleLostDelivery(l *lease) bool {
 		return false
 	default:
 		s.roster.pulls.Expire(h.id, s.policy.clock)
-		l.probes, l.end = l.probes+1, jsapi.After(s.policy.clock, int64(probePause))
+		l.probes++
+		l.end = jsapi.After(s.policy.clock, int64(probePause))
 		s.leases.expiries.fix(l.heapIndex)
 		s.leases.putRow(l)
 	}

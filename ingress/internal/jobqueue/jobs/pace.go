@@ -45,7 +45,8 @@ func (rl *rateLimiter) decodePace(value []byte) pace {
 
 func (rl *rateLimiter) putPace(tenant Name, p pace) {
 	rl.rows.put(rl.rows.nameKey(kindPace, tenant), appendUints(rl.rows.valueBuf[:0], uint64(p.next), uint64(p.interval)))
-	rl.rows.dirty, rl.sweep.at = true, min(rl.sweep.at, rl.nextSweep())
+	rl.rows.dirty = true
+	rl.sweep.at = min(rl.sweep.at, rl.nextSweep())
 }
 
 // tenantAllowedAt returns the earliest time of a tenant's next delivery.
@@ -130,7 +131,7 @@ func (rl *rateLimiter) nextInSweep() (tenant Name, p pace, ok bool) {
 		}
 		return Name{}, pace{}, false
 	}
-	rl.sweep.from = append(append(rl.sweep.from[:0], key...), 0)
+	rl.sweep.from = keyAfter(rl.sweep.from, key)
 	return Name(key[1:]), rl.decodePace(value), true
 }
 
@@ -138,8 +139,9 @@ func (rl *rateLimiter) nextInSweep() (tenant Name, p pace, ok bool) {
 // if the tenant holds no lease. It reports whether the tenant's lanes may now deliver at another time.
 func (rl *rateLimiter) revisePace(name Name, p pace, busy *busyTenant) (changed bool) {
 	held := p.next > rl.policy.clock || !rl.tenantWindows[name].expireLate(rl.policy.clock)
+	idle := !held && p.next+rateBurst <= rl.policy.clock && busy == nil
 	switch interval := rl.policy.tenantInterval(); {
-	case interval == 0 || !held && p.next+rateBurst <= rl.policy.clock && busy == nil:
+	case interval == 0 || idle:
 		delete(rl.tenantWindows, name)
 		rl.rows.delete(rl.rows.nameKey(kindPace, name))
 		rl.rows.dirty = true

@@ -68,7 +68,8 @@ func (rs *rowStore) addToPack(l *packedList, e *entry) {
 	}
 	rs.packBuf = binary.BigEndian.AppendUint64(append(pack, byte(e.seq%packSpan)), uint64(e.at))
 	rs.put(key, rs.packBuf)
-	l.count, l.lastSeq = l.count+1, e.seq
+	l.count++
+	l.lastSeq = e.seq
 }
 
 // findPacked returns the pack that has a job, and the job's offset in it. The pack is nil if there is none.
@@ -107,8 +108,9 @@ func (rs *rowStore) removeFromPack(l *packedList, e *entry) bool {
 	} else {
 		rs.delete(key)
 	}
-	switch l.count--; {
-	case e.seq != l.head.id:
+	l.count--
+	switch {
+	case e.seq != l.head.id: // the head stays
 	case len(rs.packBuf) > 0:
 		l.head = packedAt(e.seq/packSpan, rs.packBuf)
 	default:

@@ -59,7 +59,8 @@ func (kt *keyTable) heldElsewhere(e *entry) bool {
 
 // park blocks the owner of a key until no other consumer holds that key.
 func (kt *keyTable) park(e entry) {
-	e.parked, kt.rows.dirty = true, true
+	e.parked = true
+	kt.rows.dirty = true
 	kt.blocked++
 	kt.rows.putJobRow(&e)
 }

@@ -5,7 +5,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
-// requestedWait says why an entry has its time, so that a correction of the clock can be applied when it falls due. It is zero if
+// requestedWait says why an entry has its time, so that a correction of the clock can be applied when it falls due. It is
+// zero if
 // the time follows from the job's message, or was set below timeline.Level.
 type requestedWait struct {
 	// since is when a relative wait began. If it is 0, until is a wall time.

@@ -38,7 +38,8 @@ func (e consumerEvent) byOtherAfter(r *roster, at int64) bool { return e.consume
 func (ps *Processes) openProcess(id uint64) *workerProcess {
 	p := ps.byID[id]
 	if p == nil {
-		if p = (&workerProcess{id: id}); ps.byID == nil {
+		p = &workerProcess{id: id}
+		if ps.byID == nil {
 			ps.byID = map[uint64]*workerProcess{}
 		}
 		if id != 0 {
@@ -49,13 +50,15 @@ func (ps *Processes) openProcess(id uint64) *workerProcess {
 }
 
 func (ps *Processes) addLease(p *workerProcess, l *lease, window int64) {
-	if p.running++; !l.suspect() {
+	p.running++
+	if !l.suspect() {
 		return
 	}
 	if p.id != 0 && ps.others.exist() {
 		ps.others.groups.Exchange()
 	}
-	if p.suspects++; l.share != 0 {
+	p.suspects++
+	if l.share != 0 {
 		if p.shares == nil {
 			p.shares = map[uint32]int{}
 		}
@@ -70,7 +73,8 @@ func (ps *Processes) addLease(p *workerProcess, l *lease, window int64) {
 }
 
 func (ps *Processes) removeLease(p *workerProcess, l *lease) {
-	if p.running--; p.running == 0 {
+	p.running--
+	if p.running == 0 {
 		delete(ps.byID, p.id)
 	}
 	ps.removeSuspect(p, l)
@@ -80,7 +84,8 @@ func (ps *Processes) removeSuspect(p *workerProcess, l *lease) {
 	if !l.suspect() {
 		return
 	}
-	if p.suspects--; l.share != 0 {
+	p.suspects--
+	if l.share != 0 {
 		p.shares[l.share]--
 	}
 	if p.trial == l {
@@ -115,7 +120,8 @@ func (p *workerProcess) lowestShare() (least uint32) {
 	return least
 }
 
-// admitsJob reports whether a process can add a job that is not on trial. No trial may need the process, in any group, and no
+// admitsJob reports whether a process can add a job that is not on trial. No trial may need the process, in any group, and
+// no
 // suspect's share may be exceeded.
 func (ps *Processes) admitsJob(id uint64, job suspicion, now int64) bool {
 	a := ps.others.activity(id, now)

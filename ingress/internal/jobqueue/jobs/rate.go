@@ -123,13 +123,16 @@ func (rl *rateLimiter) addToWindow(w *rateWindow, r rate, slot int64, tenant Nam
 
 // markSent counts the unsent deliveries up to a consumer sequence as sent.
 func (rl *rateLimiter) markSent(consumerSeq uint64, now int64) {
-	for ; len(rl.unsent) > 0 && rl.unsent[0].consumerSeq <= consumerSeq; rl.unsent = rl.unsent[1:] {
+	for len(rl.unsent) > 0 && rl.unsent[0].consumerSeq <= consumerSeq {
 		u := &rl.unsent[0]
-		w, until := u.window, now+u.rate.period+u.rate.margin/2
+		rl.unsent = rl.unsent[1:]
+		w := u.window
+		until := now + u.rate.period + u.rate.margin/2
 		if n := len(w.late); now-u.slot > u.rate.margin/2 && (n == 0 || w.late[n-1].until < until) {
 			w.late = append(w.late, lateSend{u.number, until})
 		}
-		if w.sent = u.number; w.sent == w.taken && w.expireLate(now) && rl.tenantWindows[u.tenant] == w {
+		w.sent = u.number
+		if w.sent == w.taken && w.expireLate(now) && rl.tenantWindows[u.tenant] == w {
 			delete(rl.tenantWindows, u.tenant)
 		}
 	}

@@ -54,7 +54,8 @@ func (r *Rebuild) Begin(notBefore, now int64) {
 		writeback.Discard(ix.rows.store)
 	}
 	for _, l := range ix.leases.bySeq {
-		ix.backlog.overlap, ix.leases.deliveredConsumer = max(ix.backlog.overlap, l.seq), max(ix.leases.deliveredConsumer, l.consumerSeq)
+		ix.backlog.overlap = max(ix.backlog.overlap, l.seq)
+		ix.leases.deliveredConsumer = max(ix.leases.deliveredConsumer, l.consumerSeq)
 	}
 	r.notBefore = notBefore
 	if r.lostRows {
@@ -67,7 +68,8 @@ func (r *Rebuild) Begin(notBefore, now int64) {
 	for _, l := range ix.leases.bySeq {
 		ix.redelivered += valueIf(!l.gone && l.deliveries > 1, 1)
 	}
-	ix.rows.err, ix.backlog.next = nil, 1
+	ix.rows.err = nil
+	ix.backlog.next = 1
 	r.review.next = 0
 	ix.rows.phase, r.cursor = rebuildCollecting, []byte{kindLease}
 	r.lostRows, r.lostJournal = false, false
@@ -87,7 +89,8 @@ func (r *Rebuild) putRow() {
 func (r *Rebuild) load() {
 	if value, ok := r.index.rows.get([]byte{kindRebuild}); ok {
 		d := decoder{rest: value}
-		r.index.rows.phase, r.notBefore = rebuildRestoring, d.time()
+		r.notBefore = d.time()
+		r.index.rows.phase = rebuildRestoring
 		if len(d.rest) > 0 {
 			r.index.rows.phase, r.cursor = rebuildCollecting, bytes.Clone(d.rest)
 		}
@@ -108,12 +111,13 @@ func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
 		case found:
 			key = bytes.Clone(key)
 			read += 1 + r.collectRow(key, bytes.Clone(value))
-			r.cursor = slices.Concat(key, []byte{0})
+			r.cursor = keyAfter(nil, key)
 		case key != nil: // the seeker has passed many deleted rows
 			r.cursor = bytes.Clone(key)
 			return
 		case following < len(kinds):
-			r.cursor, rows = []byte{kinds[following]}, ix.rows.newSeeker(kinds[following])
+			r.cursor = []byte{kinds[following]}
+			rows = ix.rows.newSeeker(kinds[following])
 		default:
 			ix.rows.deleteRange([]byte{kindJob}, []byte{kindDead + 1})
 			ix.rows.phase, r.cursor = rebuildRestoring, nil
@@ -130,8 +134,9 @@ func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
 	case kindLease:
 		r.checkLease(key, value)
 	case kindPace:
-		d.pos()
-		if d.failed || len(d.rest) > 0 {
+		d.time() // pace.next
+		d.time() // pace.interval
+		if !d.complete() {
 			ix.rows.delete(key)
 		}
 	case kindKey:
@@ -146,9 +151,11 @@ func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
 // checkLease deletes a lease row that Load did not take, and marks a lease whose job has left the stream.
 func (r *Rebuild) checkLease(key, value []byte) {
 	ix, d := r.index, decoder{rest: value}
-	d.number()
-	d.pos()
-	switch l := ix.leases.bySeq[d.entry().seq]; {
+	d.number() // the flags
+	d.time()   // the start
+	d.time()   // the duration
+	seq := d.entry().seq
+	switch l := ix.leases.bySeq[seq]; {
 	case l == nil || !bytes.Equal(key, ix.rows.numberKey(kindLease, l.consumerSeq)):
 		ix.rows.delete(key)
 		r.awaitLostLease()
@@ -161,7 +168,9 @@ func (r *Rebuild) checkLease(key, value []byte) {
 
 func (r *Rebuild) collectBlock(block []byte) (jobs int) {
 	ix := r.index
-	for l := (blockCursor{block: block}); ix.keys.nextLink(&l, &entry{}); jobs++ {
+	l := blockCursor{block: block}
+	for ix.keys.nextInBlock(&l, &entry{}) {
+		jobs++
 		if _, kept := ix.rows.keptRow(l.seq); !kept && ix.leases.bySeq[l.seq] == nil {
 			l.kept = true
 			ix.putKept(l.entry, ix.deathOf(&l.entry))
@@ -203,6 +212,7 @@ func (kt *keyTable) restoreKeyRow(l *lease) {
 func (r *Rebuild) finish() {
 	r.index.rows.deleteKeptRows()
 	r.index.rows.delete([]byte{kindRebuild})
-	r.index.rows.phase, r.notBefore = notRebuilding, 0
+	r.index.rows.phase = notRebuilding
+	r.notBefore = 0
 	r.review.start() // Begin may have interrupted one
 }

@@ -2,11 +2,7 @@ package jobs
 
 // KeyName returns the Name of a key as Rules.Read gives it. tenant is empty for the shared tenant.
 func KeyName(tenant, key string) Name {
-	var scope Name
-	if tenant != "" {
-		scope = hashName(Name{}, "", []byte(tenant))
-	}
-	return hashName(scope, "", []byte(key))
+	return hashName(TenantName(tenant), "", []byte(key))
 }
 
 // Release ends the lease that holds a key if its job has left the stream, and reports whether there was one.

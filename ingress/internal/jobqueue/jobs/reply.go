@@ -50,10 +50,10 @@ func (s *Scheduler) Ack(seq, consumerSeq uint64, now int64) Result {
 	}
 	r := Result{Outcome: Finished, Late: true}
 	if l := s.leases.bySeq[seq]; l != nil {
-		if r.Deliveries = l.deliveries; l.gone {
-			r.Outcome, r.Late = Gone, false
-			return r
+		if l.gone {
+			return Result{Outcome: Gone, Deliveries: l.deliveries}
 		}
+		r.Deliveries = l.deliveries
 		s.index.orphanLease(l)
 	} else {
 		e, ok := s.rows.jobRow(seq)
@@ -63,14 +63,17 @@ func (s *Scheduler) Ack(seq, consumerSeq uint64, now int64) Result {
 		r.Deliveries = e.deliveries
 		s.index.discardEntry(&e)
 	}
-	s.leases.finished, s.leases.ackTime = seq, s.policy.clock
+	s.leases.finished = seq
+	s.leases.ackTime = s.policy.clock
 	return r
 }
 
 func (s *Scheduler) finishLease(l *lease) Result {
 	outcome := Gone
 	if !l.gone {
-		outcome, l.gone, s.leases.finished = Finished, true, l.seq
+		outcome = Finished
+		l.gone = true
+		s.leases.finished = l.seq
 		s.index.uncountRedelivered(&l.entry)
 	}
 	s.leases.ackTime = s.policy.clock
@@ -98,12 +101,13 @@ func (s *Scheduler) failAttempt(l *lease, reason Reason, detail string, delay ti
 	if !s.endAttempt(l) {
 		return s.leases.resultOf(l, Gone)
 	}
-	l.suspicion, l.backoff = suspicion{}, delay == Backoff
-	switch limit := s.policy.maxAttempts(l.limits); {
-	case limit > 0 && l.deliveries >= uint64(limit):
+	l.suspicion = suspicion{} // the job has not killed this worker
+	l.backoff = delay == Backoff
+	if limit := s.policy.maxAttempts(l.limits); limit > 0 && l.deliveries >= uint64(limit) {
 		s.index.killJob(l.entry, reason, detail)
 		return s.leases.resultOf(l, Died)
-	case l.backoff:
+	}
+	if l.backoff {
 		delay = s.policy.randomBackoff(&l.entry)
 	}
 	s.index.resumeAfter(l.entry, int64(max(delay, 0)))
@@ -131,12 +135,13 @@ func (s *Scheduler) Snooze(seq, consumerSeq uint64, delay time.Duration, now int
 // Term ends a lease and gives up on its job, which dies if Config.DeadLetter is set and is finished otherwise.
 func (s *Scheduler) Term(seq, consumerSeq uint64, detail string, now int64) Result {
 	l := s.leaseOf(seq, consumerSeq, now)
-	switch {
-	case l == nil:
+	if l == nil {
 		return Result{Outcome: LeaseLost}
-	case l.gone || !s.policy.cfg.DeadLetter && !l.replaced:
+	}
+	if l.gone || !s.policy.cfg.DeadLetter && !l.replaced {
 		return s.finishLease(l)
-	case !s.endAttempt(l):
+	}
+	if !s.endAttempt(l) {
 		return s.leases.resultOf(l, Gone)
 	}
 	s.index.killJob(l.entry, ReasonTerm, detail)
@@ -155,11 +160,16 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 		end = max(l.end, jsapi.After(s.policy.clock, int64(s.policy.cfg.AckWait)))
 	}
 	end = min(end, s.policy.latestEnd(l))
-	if l.holder.noteContact(s.policy.clock); s.policy.clock-l.start > s.roster.trialWindow {
+	l.holder.noteContact(s.policy.clock)
+	if s.policy.clock-l.start > s.roster.trialWindow {
 		l.holder.process.longJobAt = s.policy.clock
 	}
-	if l.heardAt = s.policy.clock; end != l.end || l.graces > 0 || !l.renewed {
-		l.end, l.graces, l.renewed, l.others = end, 0, true, l.currentOthers()
+	l.heardAt = s.policy.clock
+	if end != l.end || l.graces > 0 || !l.renewed {
+		l.end = end
+		l.graces = 0
+		l.renewed = true
+		l.others = l.currentOthers()
 		s.leases.expiries.fix(l.heapIndex)
 		s.leases.putRow(l)
 	}
@@ -169,7 +179,8 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 // ParseExtension returns the argument of Extend for the text that follows "+WPI". It returns false unless that is
 // empty or a duration from 1s to 24h.
 func ParseExtension(arg []byte) (time.Duration, bool) {
-	if arg = bytes.TrimSpace(arg); len(arg) == 0 {
+	arg = bytes.TrimSpace(arg)
+	if len(arg) == 0 {
 		return 0, true
 	}
 	d, err := jsapi.ParseDuration(string(arg))

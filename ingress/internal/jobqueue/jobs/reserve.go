@@ -49,8 +49,9 @@ func (s *Scheduler) Reserve(job *Job) bool {
 	s.roster.takeTrialOffer(&e, s.policy.clock)
 	source := s.lanes.removeEntry(&e)
 	source.resumedNext = !e.resumed
-	if s.lanes.updateTurn(source); e.lane.reserved && e.at <= s.policy.clock { // a supporting worker is free, but not for this suspect
-		e.at, e.delayed = s.policy.clock+int64(WithheldPause)+s.policy.random(s.roster.trialWindow/2+1), true
+	s.lanes.updateTurn(source)
+	if e.lane.reserved && e.at <= s.policy.clock { // a supporting worker is free, but does not admit this suspect
+		e.at, e.delayed = s.suspectRetryAt(), true
 	}
 	e.resumed, e.lane.reserved = true, true
 	s.index.enqueue(&e)

@@ -25,7 +25,8 @@ type leaseHolder struct {
 func (h *leaseHolder) named() bool { return h.id != 0 }
 
 func (h *leaseHolder) noteContact(now int64) {
-	if h.lastHeard = now; h.firstHeard == 0 {
+	h.lastHeard = now
+	if h.firstHeard == 0 {
 		h.firstHeard = now
 	}
 }
@@ -90,7 +91,8 @@ func (r *roster) addLease(l *lease) {
 
 func (r *roster) removeLease(l *lease) {
 	h := l.holder
-	if h.leases--; h.leases == 0 {
+	h.leases--
+	if h.leases == 0 {
 		delete(r.holders, h.id)
 	}
 	if !r.closed {

@@ -97,6 +97,9 @@ func (rs *rowStore) chainKey(key Name, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(rs.nameKey(kindChain, key), seq)
 }
 
+// keyAfter returns the lowest key above key. It reuses the memory of buf.
+func keyAfter(buf, key []byte) []byte { return append(append(buf[:0], key...), 0) }
+
 // reportCorrupt records an error, unless the row is part of an old index that a Rebuild still reads.
 func (rs *rowStore) reportCorrupt(row string) {
 	if rs.err == nil && !rs.collecting() {

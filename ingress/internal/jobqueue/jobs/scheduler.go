@@ -123,7 +123,8 @@ func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 	s.policy = policy{cfg: cfg, owner: env.Owner, random: env.Rand, readTimeline: env.Timeline, level13: env.Level13}
 	s.rows = rowStore{buffer: buffer, store: env.Rows}
 	s.roster = roster{
-		pulls: env.Pulls, holders: map[uint64]*leaseHolder{}, processes: env.Processes, trialWindow: int64(min(cfg.AckWait, maxTrialWindow)),
+		pulls: env.Pulls, processes: env.Processes, holders: map[uint64]*leaseHolder{},
+		trialWindow: int64(min(cfg.AckWait, maxTrialWindow)),
 	}
 	if env.Processes == nil {
 		s.roster.processes = &Processes{}
@@ -159,7 +160,8 @@ func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 // until Indexed reports the end of that backlog. If first is 0, there is no backlog.
 func Create(env Env, cfg Config, first uint64) *Scheduler {
 	s := newScheduler(env, cfg, writeback.New(env.Rows, env.Pool))
-	s.backlog.next, s.rows.dirty = first, true
+	s.backlog.next = first
+	s.rows.dirty = true
 	return s
 }
 
@@ -216,7 +218,10 @@ func (s *Scheduler) loadLeases(count, floor uint64) {
 		floor = binary.BigEndian.Uint64(key[1:])
 		d := decoder{rest: value}
 		l := d.lease(floor, &s.roster)
-		if d.failed = d.failed || s.leases.bySeq[l.seq] != nil; s.rows.checkDecoded(&d, "lease") {
+		if s.leases.bySeq[l.seq] != nil { // a job has at most one lease
+			d.failed = true
+		}
+		if s.rows.checkDecoded(&d, "lease") {
 			l.gone = l.gone || l.seq < s.leases.purgedBelow
 			s.leases.add(l)
 			s.lanes.countLease(l.lane)
@@ -235,7 +240,8 @@ func (s *Scheduler) Configure(cfg Config) {
 	}
 	s.roster.trialWindow = int64(min(cfg.AckWait, maxTrialWindow))
 	old := s.policy.cfg
-	if s.policy.cfg = cfg; cfg.limitsTenants() != old.limitsTenants() {
+	s.policy.cfg = cfg
+	if cfg.limitsTenants() != old.limitsTenants() {
 		s.lanes.restartCensusTurns()
 	}
 	if cfg.TenantMaxRunning != old.TenantMaxRunning {
@@ -286,16 +292,20 @@ func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
 		if s.leases.prolongAfterOutage(l) || s.handleLostDelivery(l) {
 			continue
 		}
-		if reason := l.expiryReason(s.policy.cfg.AckWait); s.expireLease(l, reason) {
-			died = append(died, DeadJob{Seq: l.seq, Reason: reason, Deliveries: l.deliveries})
-			if s.mustStopTick != nil && s.mustStopTick(l.seq) {
-				break
-			}
+		reason := l.expiryReason(s.policy.cfg.AckWait)
+		if !s.expireLease(l, reason) {
+			continue
+		}
+		died = append(died, DeadJob{Seq: l.seq, Reason: reason, Deliveries: l.deliveries})
+		if s.mustStopTick != nil && s.mustStopTick(l.seq) {
+			break
 		}
 	}
 	s.delays.removeDueBuckets()
-	s.index.advanceClock(s.policy.clock)
+	s.index.advanceClock(s.policy.clock) // countedUntil can now pass the removed buckets
 	s.lanes.sweepPaces()
-	s.rows.dirty = s.rows.dirty || s.rows.buffer.Deadline() <= s.policy.clock // Flush then shortens the journal
+	if s.rows.buffer.Deadline() <= s.policy.clock {
+		s.rows.dirty = true // so that a Flush follows, which shortens the journal
+	}
 	return died
 }

@@ -39,7 +39,8 @@ func (k *seeker) seek(from []byte) (key, value []byte, found bool) {
 		if key, value, found = k.rows.Seek(from, k.probed); found {
 			return key, value, true
 		}
-		if from = k.probed; probes {
+		from = k.probed
+		if probes {
 			k.emptyProbes++
 		}
 	}

@@ -11,11 +11,14 @@ func (s *Scheduler) flushState() {
 	s.rows.dirty = false
 	s.review.flush()
 	s.handover.flush()
-	b := appendUints(s.rows.valueBuf[:0], uint64(s.policy.clock), s.backlog.next, s.leases.purgedBelow, s.lanes.lastOrdinal, uint64(s.delays.countedUntil), uint64(s.rates.lastSlot),
+	b := appendUints(s.rows.valueBuf[:0],
+		uint64(s.policy.clock), s.backlog.next, s.leases.purgedBelow, s.lanes.lastOrdinal,
+		uint64(s.delays.countedUntil), uint64(s.rates.lastSlot),
 		s.lanes.entries, s.delays.jobs, s.keys.blocked, s.index.redelivered,
 		s.leases.deliveredConsumer, s.leases.deliveredStream, uint64(s.leases.deliveredTime), uint64(s.leases.ackTime),
 		uint64(len(s.leases.bySeq)), s.leases.ackFloor())
-	b = s.index.dead.appendTo(s.delays.buckets.appendTo(b))
+	b = s.delays.buckets.appendTo(b)
+	b = s.index.dead.appendTo(b)
 	for p := range priorities {
 		b = s.lanes.turns[p].appendTo(b)
 	}
@@ -31,11 +34,22 @@ func (s *Scheduler) flushState() {
 
 // decodeState reads the state row, which also holds the number of leases and the consumer sequence below the oldest.
 func (s *Scheduler) decodeState(d *decoder) (leases, floor uint64) {
-	s.policy.clock, s.backlog.next, s.leases.purgedBelow, s.lanes.lastOrdinal = d.time(), d.number(), d.number(), d.number()
-	s.delays.countedUntil, s.rates.lastSlot = d.time(), d.time()
-	s.lanes.entries, s.delays.jobs, s.keys.blocked, s.index.redelivered = d.number(), d.number(), d.number(), d.number()
-	s.leases.deliveredConsumer, s.leases.deliveredStream, s.leases.deliveredTime, s.leases.ackTime = d.number(), d.number(), d.time(), d.time()
-	leases, floor = d.number(), d.number()
+	s.policy.clock = d.time()
+	s.backlog.next = d.number()
+	s.leases.purgedBelow = d.number()
+	s.lanes.lastOrdinal = d.number()
+	s.delays.countedUntil = d.time()
+	s.rates.lastSlot = d.time()
+	s.lanes.entries = d.number()
+	s.delays.jobs = d.number()
+	s.keys.blocked = d.number()
+	s.index.redelivered = d.number()
+	s.leases.deliveredConsumer = d.number()
+	s.leases.deliveredStream = d.number()
+	s.leases.deliveredTime = d.time()
+	s.leases.ackTime = d.time()
+	leases = d.number()
+	floor = d.number()
 	d.list(&s.delays.buckets)
 	d.list(&s.index.dead)
 	for p := range priorities {

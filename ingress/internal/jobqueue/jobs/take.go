@@ -1,7 +1,5 @@
 package jobs
 
-import "github.com/holdfast-mq/holdfast/ingress/jsapi"
-
 // Status is the result of Peek.
 type Status uint8
 
@@ -45,13 +43,16 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 	if s.roster.trials.Len() == 0 {
 		return s.peekLanes(nil)
 	}
-	switch e, status := s.roster.dueTrial(&s.rows, s.policy.clock); {
-	case status == Empty:
+	suspect, status := s.roster.dueTrial(&s.rows, s.policy.clock)
+	if status == Empty {
 		return s.peekLanes(nil)
-	case status != Found:
+	}
+	if status != Found {
 		return Delivery{}, status
-	case s.Limited(&Job{Tenant: e.lane.tenant}, now) == "" && s.roster.chooseIdle(s.roster.pulls, s.policy.clock):
-		return s.nextDelivery(&e), Found
+	}
+	// A trial is due. It starts if the limits allow it and a worker is idle. Otherwise a worker is drained for it.
+	if s.Limited(&Job{Tenant: suspect.lane.tenant}, now) == "" && s.roster.chooseIdle(s.roster.pulls, s.policy.clock) {
+		return s.nextDelivery(&suspect), Found
 	}
 	return s.peekLanes(s.roster.drainLeastBusy(s.policy.clock))
 }
@@ -82,21 +83,24 @@ func (s *Scheduler) peekLanes(draining *workerProcess) (Delivery, Status) {
 }
 
 func (s *Scheduler) nextDelivery(e *entry) Delivery {
-	return Delivery{Seq: e.seq, ConsumerSeq: s.leases.nextConsumerSeq(), Deliveries: e.deliveries + 1, Pending: s.index.pendingJobs()}
+	return Delivery{
+		Seq: e.seq, ConsumerSeq: s.leases.nextConsumerSeq(), Deliveries: e.deliveries + 1, Pending: s.index.pendingJobs(),
+	}
 }
 
 // pickLane returns the lane that delivers next.
 func (s *Scheduler) pickLane() (*lane, Status) {
 	s.lanes.wakeDue()
 	reservedDue := s.nextReservedTurn() <= s.policy.clock
-	supported := reservedDue && s.workflowWorkers.chooseWorker(&s.roster, &entry{}, s.policy.clock)
-	for steps, p := 0, priorities-1; p >= 0 && s.rows.err == nil; {
-		l := s.lanes.firstOfClass(uint8(p))
-		if supported {
-			l = earlierLane(l, s.lanes.firstOfClass(uint8(priorities+p)))
+	serveReserved := reservedDue && s.workflowWorkers.chooseWorker(&s.roster, &entry{}, s.policy.clock)
+	skipped := 0
+	for priority := priorities - 1; priority >= 0 && s.rows.err == nil; {
+		l := s.lanes.firstOfClass(uint8(priority))
+		if serveReserved {
+			l = earlierLane(l, s.lanes.firstOfClass(uint8(priorities+priority)))
 		}
 		if l == nil {
-			p--
+			priority--
 			continue
 		}
 		t := s.lanes.tenants[l.id.tenant]
@@ -104,15 +108,17 @@ func (s *Scheduler) pickLane() (*lane, Status) {
 		if !capped && !s.lanes.rateLimited(l) {
 			return l, Found
 		}
-		if steps++; steps > MaxStep {
+		skipped++
+		if skipped > MaxStep {
 			return nil, Unfinished
 		}
+		// Move the lane out of the way: into no heap if its tenant is at the cap, and otherwise to a later turn.
 		if capped {
 			t.addResident(l)
 		}
 		s.lanes.updateTurn(l)
 	}
-	if reservedDue && !supported {
+	if reservedDue && !serveReserved {
 		return nil, Withheld
 	}
 	return nil, Empty
@@ -152,26 +158,15 @@ func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	}
 	source := s.lanes.removeEntry(&e)
 	s.policy.endWait(&e)
-	if e.deliveries++; e.deliveries == 2 {
-		s.index.redelivered++
-	}
-	s.leases.deliveredConsumer = s.leases.nextConsumerSeq()
-	s.leases.deliveredStream, s.leases.deliveredTime = max(s.leases.deliveredStream, e.seq), s.policy.clock
-	s.rates.chargeConsumer(s.leases.deliveredConsumer)
-	s.rates.chargeTenant(e.lane.tenant, s.leases.deliveredConsumer)
-	l := &lease{
-		entry: e, consumerSeq: s.leases.deliveredConsumer, start: s.policy.clock, end: jsapi.After(s.policy.clock, int64(s.policy.cfg.AckWait)),
-		heardAt: s.policy.clock,
-	}
+	s.index.countDelivery(&e)
+	l := s.leases.newLease(&e)
+	s.rates.chargeConsumer(l.consumerSeq)
+	s.rates.chargeTenant(e.lane.tenant, l.consumerSeq)
 	s.leases.assignWorker(l)
 	s.leases.add(l)
 	t := s.lanes.countLease(l.lane)
 	s.leases.putRow(l)
-	if source.listed {
-		s.rows.removeFromList(&s.lanes.turns[source.id.class()], source.turn)
-	}
-	source.listed, source.turn, source.resumedNext = false, pos{}, !e.resumed
-	s.lanes.updateTurn(source)
+	s.lanes.endTurn(source, &e)
 	if s.policy.atTenantCap(t) {
 		s.lanes.updateTenantHeaps(t)
 	}
@@ -194,8 +189,11 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 	s.lanes.open(e.lane).resumedNext = e.resumed
 	if l.onTrial {
 		s.index.resume(e, s.roster.offerTrial(e.seq, s.policy.clock))
-	} else if s.index.enqueue(&e); s.keys.inheritedPriority(&e) != e.lane.priority {
-		s.index.rerankKeyOwner(e.seq)
+	} else {
+		s.index.enqueue(&e)
+		if s.keys.inheritedPriority(&e) != e.lane.priority {
+			s.index.rerankKeyOwner(e.seq)
+		}
 	}
 	s.index.offerKey(e.key)
 }
@@ -210,7 +208,8 @@ func (s *Scheduler) ReadyAt() int64 {
 	if l := s.lanes.sleeping.first(); l != nil {
 		at = min(at, l.turn.at)
 	}
-	if at = max(at, s.rates.consumerAllowedAt()); at <= s.policy.clock {
+	at = max(at, s.rates.consumerAllowedAt())
+	if at <= s.policy.clock {
 		return 1
 	}
 	return at

@@ -32,7 +32,8 @@ func (ix *jobIndex) contains(job *Job) bool {
 	return ok
 }
 
-// Transfer moves a job that it Has to another consumer of the queue, with its attempts and its time. It leaves a job that is
+// Transfer moves a job that it Has to another consumer of the queue, with its attempts and its time. It leaves a job that
+// is
 // running, and except in a Handover one that is dead.
 func (s *Scheduler) Transfer(job *Job, to *Scheduler, now int64) {
 	old, where := s.index.locate(job)
@@ -48,9 +49,13 @@ func (s *Scheduler) Transfer(job *Job, to *Scheduler, now int64) {
 // adoptJob adds a job with the attempts and the time of its entry in another index.
 func (ix *jobIndex) adoptJob(job *Job, e entry, death DeadJob, now int64) {
 	fresh := newEntry(job)
-	e.lane, e.key, e.unique = fresh.lane, fresh.key, fresh.unique
-	e.resumed, e.delayed = e.resumed || e.at != fresh.at, fresh.delayed
-	e.parked, e.inChainPriorities, e.kept, e.raisedBy = false, false, false, 0
+	e.lane = fresh.lane
+	e.key, e.unique = fresh.key, fresh.unique
+	e.resumed = e.resumed || e.at != fresh.at // a time that does not follow from the message needs a job row
+	e.delayed = fresh.delayed
+	// These fields described the job's place in the other index.
+	e.parked, e.kept = false, false
+	e.inChainPriorities, e.raisedBy = false, 0
 	ix.backlog.overlap = max(ix.backlog.overlap, job.Seq)
 	ix.redelivered += valueIf(e.deliveries > 1, 1)
 	ix.rows.forgetKept(job.Seq)

@@ -12,7 +12,8 @@ func (ls *laneSet) nextTurn(l *lane) pos {
 		return pos{}
 	}
 	first := l.firstPos()
-	switch first.at = max(first.at, ls.rates.tenantAllowedAt(l.id.tenant)); {
+	first.at = max(first.at, ls.rates.tenantAllowedAt(l.id.tenant))
+	switch {
 	case first.at > ls.policy.clock:
 		return first
 	case l.turn != pos{} && l.turn.at <= ls.policy.clock:
@@ -40,11 +41,22 @@ func (ls *laneSet) updateTurn(l *lane) {
 	ls.updateHeap(l)
 }
 
+// endTurn sends a lane that has just delivered a job to the back of the line. Its next job will come from the other side: a
+// new job after a resumed job, and the reverse.
+func (ls *laneSet) endTurn(l *lane, delivered *entry) {
+	if l.listed {
+		ls.rows.removeFromList(&ls.turns[l.id.class()], l.turn)
+	}
+	l.turn, l.listed = pos{}, false
+	l.resumedNext = !delivered.resumed
+	ls.updateTurn(l)
+}
+
 // updateHeap moves a lane to the ranking that it belongs in.
 func (ls *laneSet) updateHeap(l *lane) {
 	var to *minHeap[*lane]
 	switch {
-	case l.residentTenant == nil || l.empty() || ls.policy.atTenantCap(l.residentTenant):
+	case l.residentTenant == nil || l.empty() || ls.policy.atTenantCap(l.residentTenant): // it belongs in no heap
 	case l.turn.at <= ls.policy.clock:
 		to = &ls.ready[l.id.class()]
 	default:
@@ -57,7 +69,8 @@ func (ls *laneSet) updateHeap(l *lane) {
 	if l.heap != nil {
 		l.heap.remove(l.heapIndex)
 	}
-	l.heap, l.asleep = to, to == &ls.sleeping
+	l.heap = to
+	l.asleep = to == &ls.sleeping
 	if to != nil {
 		to.add(l)
 	}
@@ -124,9 +137,10 @@ func earlierLane(a, b *lane) *lane {
 func (ls *laneSet) firstTurn(lowest int) int64 {
 	at := Never
 	for class := lowest; class < lowest+priorities; class++ {
-		if at = min(at, ls.turns[class].firstDue()); ls.ready[class].Len() > 0 {
+		if ls.ready[class].Len() > 0 {
 			return 0
 		}
+		at = min(at, ls.turns[class].firstDue())
 	}
 	return at
 }

@@ -9,14 +9,20 @@ func (c *Census) Verify() error {
 	for class := range ix.lanes.turns {
 		turns += ix.lanes.turns[class].count
 	}
-	const negative = 1 << 63
+	entries, delayed := ix.lanes.entries, ix.delays.jobs
+	blocked, buckets := ix.keys.blocked, ix.delays.buckets.count
+	leases := uint64(len(ix.leases.bySeq))
+	const negative = 1 << 63 // a count that has gone below zero
 	switch {
-	case (ix.lanes.entries | ix.delays.jobs | ix.keys.blocked | ix.redelivered) >= negative, ix.delays.jobs > ix.lanes.entries,
-		ix.delays.buckets.count > ix.delays.jobs, ix.delays.buckets.count == 0 && ix.delays.jobs > 0,
-		turns > ix.lanes.entries, turns == 0 && len(ix.leases.bySeq) == 0 && ix.lanes.entries > 0,
-		ix.redelivered > ix.lanes.entries+ix.keys.blocked+ix.dead.count+uint64(len(ix.leases.bySeq)):
+	case (entries | delayed | blocked | ix.redelivered) >= negative,
+		delayed > entries,
+		buckets > delayed,
+		buckets == 0 && delayed > 0,
+		turns > entries,
+		turns == 0 && leases == 0 && entries > 0,
+		ix.redelivered > entries+blocked+ix.dead.count+leases:
 		return fmt.Errorf("%w: it counts %d ready, %d delayed, %d blocked and %d redelivered jobs in %d lanes",
-			ErrCorrupt, int64(ix.lanes.entries-ix.delays.jobs), int64(ix.delays.jobs), int64(ix.keys.blocked), int64(ix.redelivered), turns)
+			ErrCorrupt, int64(entries-delayed), int64(delayed), int64(blocked), int64(ix.redelivered), turns)
 	}
 	return nil
 }

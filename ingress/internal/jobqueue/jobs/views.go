@@ -7,13 +7,15 @@ import (
 
 // The methods in this file change nothing, and their cost does not grow with the number of waiting jobs.
 
-// NextRetry returns the first job at or above a sequence that has a job row, or 0. retry reports whether that job is delayed
+// NextRetry returns the first job at or above a sequence that has a job row, or 0. retry reports whether that job is
+// delayed
 // after a failed attempt. Behind many deleted rows, seq is only the last sequence that was searched.
 func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 	key, value, found := s.rows.newSeeker(kindJob).seek(s.rows.numberKey(kindJob, from))
 	if key == nil {
 		return 0, false
-	} else if !found {
+	}
+	if !found {
 		return lastNumber(key) - 1, false
 	}
 	d := decoder{rest: value}
@@ -117,7 +119,8 @@ func (ls *laneSet) copyFirstLanes(class uint8, limit int, now int64) (lanes []*l
 // popFromCopy returns the next job of a ready lane's copy, and moves the copy past it.
 func (ls *laneSet) popFromCopy(l *lane, now int64) (seq uint64) {
 	from := l.nextList(now)
-	seq, l.resumedNext = from.head.id, from != &l.resumed
+	seq = from.head.id
+	l.resumedNext = from != &l.resumed
 	ok := from.count > 1
 	switch {
 	case !ok:
@@ -126,7 +129,8 @@ func (ls *laneSet) popFromCopy(l *lane, now int64) (seq uint64) {
 	default:
 		from.head, ok = ls.rows.nextInList(from, from.head)
 	}
-	if from.count--; !ok {
+	from.count--
+	if !ok {
 		from.clear()
 	}
 	return seq
