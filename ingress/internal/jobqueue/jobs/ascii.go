@@ -9,11 +9,11 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// The frame of an encoded word of RFC 2047.
+// The prefix and the suffix of an encoded word, as RFC 2047 defines it.
 const wordStart, wordEnd = "=?UTF-8?B?", "?="
 
-// WithASCIIHeaders returns a copy of a delivery whose header values are printable ASCII. A value that looks encoded is
-// encoded too, so that no tenant can pass for another.
+// WithASCIIHeaders returns a copy of a delivery whose header values are printable ASCII. A value that already looks encoded
+// is encoded again, so that no tenant can impersonate another.
 func WithASCIIHeaders(m *record.Message) *record.Message {
 	if len(m.Header) == 0 {
 		return m

@@ -8,8 +8,8 @@ type backlog struct {
 	overlap uint64
 }
 
-// Backlog returns the sequence from which the owner passes the consumer's stored jobs to Index, or false if all are
-// indexed.
+// Backlog returns the first sequence that is not indexed yet, or false if all jobs are indexed. The owner passes the
+// consumer's stored jobs from there on to Index.
 func (s *Scheduler) Backlog() (from uint64, ok bool) { return s.backlog.next, s.backlog.next != 0 }
 
 // Index indexes the next job of the backlog. Jobs must come in the order of their sequences. It returns false for a job
@@ -20,7 +20,7 @@ func (s *Scheduler) Index(job *Job, now int64) bool {
 	}
 	s.backlog.next = job.Seq + 1
 	s.rows.forgetKept(job.Seq)
-	if _, taken := s.index.unique.Holder(job.Unique); !taken { // it was dead under an earlier consumer
+	if _, taken := s.index.unique.Holder(job.Unique); !taken { // a job that died in an earlier consumer lost its name
 		s.index.unique.Claim(job.Unique, job.Seq)
 	}
 	s.index.addEntry(newEntry(job), max(now, job.Time))
@@ -42,14 +42,14 @@ func (s *Scheduler) Indexed(next, last uint64) {
 	}
 }
 
-// Rescan makes the stored jobs from first to last a backlog again, because the consumer now selects more of them. Index
-// skips those that it has already.
+// Rescan makes the stored jobs from first to last a backlog again, because the consumer now selects more subjects. Index
+// skips the jobs that are in the index already.
 func (s *Scheduler) Rescan(first, last uint64) {
 	s.backlog = backlog{next: first, overlap: last}
 	s.rows.dirty = true
 }
 
-// inBacklog reports whether a job is in the part of the backlog that is still to come.
+// inBacklog reports whether a job is still waiting to be indexed.
 func (ix *jobIndex) inBacklog(job *Job) bool {
 	return ix.backlog.next != 0 && job.Seq >= ix.backlog.next && (job.Seq > ix.backlog.overlap || !ix.contains(job))
 }

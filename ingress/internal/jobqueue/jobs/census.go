@@ -9,24 +9,25 @@ import (
 	"github.com/google/btree"
 )
 
-// A Census sorts the lanes of a Scheduler in memory, for the figures that depend on all of them. It is not stored: after
-// Load, Step reads the lane rows, and until then the figures cover the lanes that were read or have changed.
+// A Census computes the figures that depend on all lanes of a Scheduler, and verifies the counts (verify.go). It uses a
+// summary of each lane in memory, which is not stored. After Load, Step reads the lane rows, and until it is Complete the
+// figures cover only the lanes that were read or have changed.
 type Census struct{ index *jobIndex }
 
-// laneCensus holds the sorted lanes for Census.
+// laneCensus holds the summaries of the lanes for Census, sorted in two ways.
 type laneCensus struct {
-	firsts *btree.BTreeG[pos]
-	turns  *btree.BTreeG[laneTurn] // only under a limit per tenant
+	firsts *btree.BTreeG[pos]      // by the time of the first job
+	turns  *btree.BTreeG[laneTurn] // by turn; nil without a limit per tenant
 	unread []byte                  // the key at which Step continues, or nil
 }
 
-// censusEntry is what a Census holds of a lane. It is zero for an empty one.
+// censusEntry is the summary of a lane. It is zero for an empty lane.
 type censusEntry struct {
 	first pos // the time of the first job, and a number that no other lane has
 	turn  laneTurn
 }
 
-// laneTurn says from when a lane may deliver, and how many jobs it has.
+// laneTurn holds the time from which a lane may deliver, and the number of its jobs.
 type laneTurn struct {
 	at   int64
 	id   laneID
@@ -72,7 +73,7 @@ func (ls *laneSet) restartCensusTurns() {
 	}
 }
 
-// recordLane records the state of a lane. It may be repeated.
+// recordLane replaces the summary of a lane with its current state. It is idempotent.
 func (c *laneCensus) recordLane(l *lane) {
 	if old := l.inCensus; old.turn.jobs > 0 {
 		c.firsts.Delete(old.first)
@@ -142,8 +143,9 @@ func (c *Census) Startable(now int64) uint64 {
 	return uint64(most)
 }
 
-// startableByTenants adds up what each tenant may start, and stops at most. Every tenant that it visits adds a job or holds
-// a lease, so Config.MaxAckPending bounds the work. The delayed jobs of a lane that has a ready one count too.
+// startableByTenants adds up the jobs that each tenant may start, and stops when the sum reaches most. Every tenant that it
+// visits adds a job or holds a lease, so Config.MaxAckPending bounds the work. If a lane has a ready job, its delayed jobs
+// are counted too.
 func (c *Census) startableByTenants(most, now int64) (sum int64) {
 	ix, counted := c.index, map[Name]int64{}
 	tenantRate, until := ix.policy.cfg.tenantRate(), now

@@ -7,11 +7,12 @@ import (
 	"slices"
 )
 
-// A chain holds the jobs that wait for a key, in the order of their sequences. They are stored in blocks. The first and
-// the last block may be part of the key row, which changes with every job anyway, and the others are chain rows. The key
-// of a chain row is at least the sequence of its last job, and below that of the next job.
+// A chain holds the jobs that wait for a key, in the order of their sequences. They are stored in blocks, each a series of
+// encoded entries. The first and the last block, head and tail, may be inline in the key row, which changes with every job
+// anyway. Every other block is a chain row. The sequence in the key of a chain row is at least that of the row's last job,
+// and below that of the chain's next job.
 //
-// While a consumer has few blocked jobs, and below feature level 11, each job is a block and a row of its own.
+// While a consumer has few blocked jobs, and below feature level 11, each job has a block and a chain row of its own.
 type chain struct {
 	length uint64 // the number of jobs
 	// lastSeq is the highest sequence that has joined, or 0 while each job has its own row.
@@ -48,7 +49,8 @@ func (d *decoder) inlineBlocks(c *chain) {
 	d.rest = d.rest[size:]
 }
 
-// appendChained encodes a job of a chain. In a shared block, it leaves out the names that all jobs of the key have.
+// appendChained encodes a job of a chain. In a shared block it omits the key and the tenant, which are the same for all
+// jobs of the chain.
 func (c *chain) appendChained(b []byte, e entry) []byte {
 	if c.lastSeq != 0 {
 		e.key, e.lane.tenant = Name{}, Name{}
@@ -56,14 +58,15 @@ func (c *chain) appendChained(b []byte, e entry) []byte {
 	return e.appendTo(b)
 }
 
-// A link is a job in a block.
+// A blockCursor iterates over the jobs of a block. entry is the current job, and block[start:end] its encoding.
 type blockCursor struct {
 	entry
 	block      []byte
 	start, end int
 }
 
-// nextInBlock advances a link to the next job of its block, and reports whether there is one. peer has the same key.
+// nextInBlock advances a cursor to the next job of its block, and reports whether there is one. peer is any job of the same
+// key, and supplies the names that a shared block omits.
 func (kt *keyTable) nextInBlock(l *blockCursor, peer *entry) bool {
 	l.start = l.end
 	if l.start == len(l.block) {
@@ -82,7 +85,8 @@ func (kt *keyTable) nextInBlock(l *blockCursor, peer *entry) bool {
 	return true
 }
 
-// searchBlock returns the first job of a block from e's sequence on. Without one, the link starts at the end of the block.
+// searchBlock returns a cursor at the first job of a block whose sequence is at least e's, and whether that job is e. If
+// there is no such job, the cursor is at the end of the block.
 func (kt *keyTable) searchBlock(block []byte, e *entry) (l blockCursor, exact bool) {
 	l.block = block
 	for kt.nextInBlock(&l, e) {
@@ -103,7 +107,8 @@ func (kt *keyTable) measureBlock(block []byte) (jobs, last uint64) {
 	return jobs, last
 }
 
-// seekBlock returns a copy of the first chain row of a key from a sequence on, and the sequence in its key, or 0.
+// seekBlock returns a copy of the first chain row of a key at or above the sequence from, and the sequence in that row's
+// key. It returns nil and 0 if there is no such row.
 func (kt *keyTable) seekBlock(key Name, from uint64) (block []byte, rowSeq uint64) {
 	end := append(kt.rows.endBuf[:0], kt.rows.chainKey(key, math.MaxUint64)...)
 	found, value, ok := kt.rows.seek(kt.rows.chainKey(key, from), end)
@@ -153,7 +158,8 @@ func (kt *keyTable) addToBlocks(c *chain, e *entry) {
 	c.length++
 }
 
-// insertOutOfOrder adds a job to a chain unless it belongs behind all chain rows, and reports whether it did.
+// insertOutOfOrder inserts a job that belongs before the last job of the chain, by splitting a block, and reports whether
+// it did. It first moves the inline blocks to chain rows.
 func (kt *keyTable) insertOutOfOrder(c *chain, e *entry) bool {
 	kt.spillBlock(c, e.key, &c.head)
 	kt.spillBlock(c, e.key, &c.tail)
@@ -169,7 +175,8 @@ func (kt *keyTable) insertOutOfOrder(c *chain, e *entry) bool {
 	return true
 }
 
-// popFirst removes the first job from a chain that has one, at or above the sequence from. The caller stores the key row.
+// popFirst removes and returns the first job of a chain that is not empty. No job of the chain is below the sequence from,
+// and peer is any job of the same key. The caller stores the key row.
 func (kt *keyTable) popFirst(c *chain, peer *entry, from uint64) (entry, bool) {
 	switch {
 	case len(c.head) > 0: // the first job is in the head already
@@ -200,11 +207,11 @@ func (c *chain) decrementLength() {
 	}
 }
 
-// A place is where the chain of a key row has a job.
+// A chainLocation is the place of a job in a chain.
 type chainLocation struct {
 	blockCursor
-	inlineBlock *[]byte // the head or the tail, or nil
-	rowSeq      uint64  // otherwise the sequence in the key of the chain row
+	inlineBlock *[]byte // the head or the tail, or nil if the block is a chain row
+	rowSeq      uint64  // the sequence in the key of that chain row
 }
 
 // findChained looks for a job in the chain of its key.
@@ -228,7 +235,7 @@ func (kt *keyTable) findChained(row *keyRow, e *entry) (chainLocation, bool) {
 	return chainLocation{blockCursor: l, rowSeq: rowSeq}, ok
 }
 
-// chainStart returns a sequence that no job in the chain of a key row is below.
+// chainStart returns a lower bound for the sequences in the chain of a key row.
 func (kt *keyTable) chainStart(row *keyRow) uint64 {
 	if row.owner <= kt.backlog.overlap { // earlier jobs may have joined the chain while the owner ran
 		return 0

@@ -13,7 +13,7 @@ import (
 type Lease struct {
 	Queue, Consumer  string
 	Seq, ConsumerSeq uint64
-	// Tenant is that of the child.
+	// Tenant is the tenant of the child.
 	Tenant Name
 }
 
@@ -55,7 +55,7 @@ func ReusesID(header []byte) bool {
 	return h.reuseID != nil
 }
 
-// checkDependentHeaders validates the headers that refine a batch, an ID or a replacement.
+// checkDependentHeaders validates the headers that are valid only together with another header or a setting of the queue.
 func (r Rules) checkDependentHeaders(h *headers) string {
 	if h.parent == nil && h.position == nil && h.empty == nil && h.reuseID == nil && h.maxDelay == nil {
 		return ""
@@ -97,7 +97,7 @@ func (r Rules) checkDependentHeaders(h *headers) string {
 	return ""
 }
 
-// awaitsEmpty reports whether the job waits for each batch that it calls empty.
+// awaitsEmpty reports whether the list of empty batches is valid, and the job waits for each batch in it.
 func (h *headers) awaitsEmpty() bool {
 	empty := SplitBatches(h.empty, jsapi.MaxJobAfter)
 	if empty == nil {

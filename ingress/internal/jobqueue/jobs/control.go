@@ -49,8 +49,8 @@ func (ix *jobIndex) moveJob(job *Job, due int64, w requestedWait) bool {
 	return true
 }
 
-// RetryNow ends the backoff of a job, and reports whether it had one. A delay that a worker has asked for stays, and so
-// does the trial of a suspect.
+// RetryNow ends the backoff of a job, and reports whether it had one. It does not shorten a delay that a worker has asked
+// for, and a suspect keeps its trial.
 func (s *Scheduler) RetryNow(seq uint64, now int64) bool {
 	s.index.advanceClock(now)
 	e, ok := s.rows.jobRow(seq)
@@ -70,7 +70,8 @@ func (s *Scheduler) RetryNow(seq uint64, now int64) bool {
 	return true
 }
 
-// Cancel marks the lease of a job that a request has just removed from the stream, if it has one. See Orphaned.
+// Cancel marks the lease of a job as cancelled, if it has a lease. The owner calls it after a request has removed the job
+// from the stream. Orphaned reports the mark.
 func (s *Scheduler) Cancel(seq uint64) {
 	if l := s.leases.bySeq[seq]; l != nil && l.gone && !l.cancelled {
 		l.cancelled = true
@@ -91,7 +92,7 @@ func (s *Scheduler) SetWorker(seq, consumerSeq uint64, worker any) {
 	}
 }
 
-// Worker returns what SetWorker attached to the lease of a job, or nil.
+// Worker returns the value that SetWorker attached to the lease of a job, or nil.
 func (s *Scheduler) Worker(seq uint64) any {
 	if l := s.leases.bySeq[seq]; l != nil {
 		return l.worker

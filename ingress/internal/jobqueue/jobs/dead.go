@@ -101,7 +101,7 @@ func (ix *jobIndex) deathOf(e *entry) (death DeadJob) {
 	return death
 }
 
-// killJob makes a job dead after its lease has ended.
+// killJob makes a job dead, and releases its key and its unique name. The job must have no lease, and be in no lane.
 func (ix *jobIndex) killJob(e entry, reason Reason, detail string) {
 	ix.releaseKey(&e)
 	ix.unique.Release(e.unique, e.seq)
@@ -122,6 +122,7 @@ func (ix *jobIndex) addDead(e entry, death DeadJob) {
 	ix.rows.insertInList(&ix.dead, e.pos(), death.appendTo(ix.rows.valueBuf[:0]), ix.policy.clock)
 }
 
+// cleanDetail makes a text safe for a header; see DeadJob.Detail.
 func cleanDetail(text string) string {
 	var b strings.Builder
 	for _, r := range text {

@@ -7,16 +7,18 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// kindDebounce is a kind of the queue's own rows, above those of packages history and workflow.
+// kindDebounce is the first byte of the key of a debounce row. These rows belong to the queue, where other packages use the
+// lower kinds.
 const kindDebounce = 64
 
-// Debounces remembers when the chain of replacements began that a job with a longest delay continues. The first job of a
-// chain has no row. Its methods read and write nothing for a job without Latest.
+// Debounces enforces the maximum delay of a job that is replaced repeatedly. Each replacement restarts the delay, so a row
+// per job records when its series of replacements began. The first job of a series has no row. The methods read and write
+// nothing for a job without Job.Latest.
 type Debounces struct{ Rows Rows }
 
 func debounceKey(seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kindDebounce}, seq) }
 
-// Began returns the time of the first publish of a job's chain.
+// Began returns the time of the first publish in a job's series.
 func (d Debounces) Began(job *Job) int64 {
 	if job.Latest != 0 {
 		if value, ok := d.Rows.Get(debounceKey(job.Seq)); ok {
@@ -27,14 +29,14 @@ func (d Debounces) Began(job *Job) int64 {
 	return job.Time
 }
 
-// Continue enters a job that has just replaced another, whose chain began at the given time.
+// Continue records that a job has just replaced another job, whose series began at the given time.
 func (d Debounces) Continue(job *Job, began int64) {
 	if job.Latest != 0 {
 		d.Rows.Put(debounceKey(job.Seq), binary.AppendUvarint(nil, uint64(began)))
 	}
 }
 
-// Due returns when a job may run. That is before its Due if its chain has waited long enough.
+// Due returns when a job may run. That is before Job.Due if its series reaches the maximum delay first.
 func (d Debounces) Due(job *Job) int64 {
 	if job.Latest == 0 {
 		return job.Due
@@ -64,7 +66,7 @@ func (h *headers) parseMaxDelay() (time.Duration, bool) {
 	return ParseDelay(string(h.maxDelay))
 }
 
-// limitDelay applies the longest delay of a job to the job alone.
+// limitDelay sets Latest and caps Due, as if the job were the first of its series.
 func (j *Job) limitDelay(h *headers) {
 	if d, ok := h.parseMaxDelay(); ok {
 		j.Latest = jsapi.After(j.Time, int64(d))

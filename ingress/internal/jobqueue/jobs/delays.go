@@ -16,7 +16,8 @@ type delayCounts struct {
 	recent       recentSeconds
 }
 
-// bucketOf returns the bucket that counts an entry as delayed, if there is one. A bucket's time is the end of its second.
+// bucketOf returns the bucket for an entry, and whether the entry counts as delayed. A bucket's time is the end of its
+// second.
 func (dc *delayCounts) bucketOf(e *entry) (pos, bool) {
 	const second = int64(time.Second)
 	end := (min(e.at, Never-2*second) + second - 1) / second * second
@@ -38,16 +39,16 @@ func (dc *delayCounts) putBucket(p pos, size uint64) {
 	dc.rows.put(dc.buckets.key(dc.rows.keyBuf[:0], p), appendUints(dc.rows.valueBuf[:0], size))
 }
 
-// Beyond manyBuckets, reading a bucket that is more than farAhead would miss the caches.
+// With more than manyBuckets buckets, a bucket that is more than farAhead in the future is unlikely to be cached.
 const (
 	manyBuckets = 8192
 	farAhead    = int64(time.Hour)
 )
 
-// recentSeconds remembers some of the latest times of buckets.
+// recentSeconds is a small hash table of the times of recently used buckets.
 type recentSeconds [17]int64
 
-// remember reports whether the time is new.
+// remember stores a time, and reports whether it was absent.
 func (r *recentSeconds) remember(at int64) bool {
 	slot := &r[at%int64(len(r))]
 	was := *slot
@@ -55,7 +56,8 @@ func (r *recentSeconds) remember(at int64) bool {
 	return was != at
 }
 
-// addEntry adds an entry to the bucket of its second, or to one of its own, which needs no read.
+// addEntry counts a delayed entry in the bucket of its second. If reading that bucket would probably miss the caches, the
+// entry gets a bucket of its own instead, whose ID is the job's sequence.
 func (dc *delayCounts) addEntry(e *entry) {
 	p, ok := dc.bucketOf(e)
 	if !ok {
@@ -76,6 +78,7 @@ func (dc *delayCounts) addEntry(e *entry) {
 	}
 }
 
+// removeEntry reverses addEntry, unless the entry already counts as ready.
 func (dc *delayCounts) removeEntry(e *entry) {
 	p, ok := dc.bucketOf(e)
 	if !ok {
@@ -85,7 +88,7 @@ func (dc *delayCounts) removeEntry(e *entry) {
 		p = own
 	}
 	switch old := dc.bucketSize(p); {
-	case old == 0 && p.at <= dc.policy.clock: // countDue has stopped among the buckets of this second
+	case old == 0 && p.at <= dc.policy.clock: // removeDueBuckets has removed this bucket, but not all of its second
 		return
 	case old == 0:
 		dc.rows.reportCorrupt("bucket")
@@ -97,7 +100,7 @@ func (dc *delayCounts) removeEntry(e *entry) {
 	dc.jobs--
 }
 
-// removeDueBuckets counts the jobs of the buckets that have passed as ready.
+// removeDueBuckets deletes up to MaxStep buckets whose time has passed. Their jobs then count as ready.
 func (dc *delayCounts) removeDueBuckets() {
 	for n := 0; n < MaxStep && dc.buckets.firstDue() <= dc.policy.clock; n++ {
 		dc.jobs -= dc.bucketSize(dc.buckets.head)

@@ -1,67 +1,58 @@
-// Package jobs schedules the jobs of a job queue. It is a pure state machine over ordered rows: it has no goroutine,
-// clock or I/O, and its owner supplies the time and the randomness.
+// Package jobs decides which job of a queue runs next. Its main type, Scheduler, is a state machine over ordered rows for
+// one consumer. It has no goroutine, clock or I/O: its owner, package jobqueue, supplies the rows, the time and randomness.
 //
-// # Use
+// A Scheduler works on planned state, which includes changes that Raft has not committed yet. The owner reports a change of
+// the stream in the same envelope (Raft entry) that makes it, and calls Flush before it seals the envelope. The rows are
+// then complete, so the owner can drop the Scheduler and Load it again whenever planned changes are discarded.
 //
-//	Rules.Check, Rules.Read    validate a publish; read the attributes of a stored job
-//	Unique                     the unique names of a queue
-//	Debounces                  the chains of replacements that have a longest delay
-//	Create, Load               a Scheduler for one consumer
-//	Backlog, Index, Indexed    index the jobs that were stored before the consumer was created
-//	Add, Remove, Purge         the stream changed
-//	Peek, Confirm, Take        deliver a job
-//	Park, Reserve, Route       pass it over instead
-//	Pulled                     a worker is alive
-//	Sent, Return               the delivery has left, or could not
-//	Holds, Unpark              share keys with the other consumers of the queue
-//	Rescan, Has, Transfer      subjects pass from one consumer of the queue to another
-//	Handover                   the search for the jobs of subjects that the consumer has given up
-//	Err, Rebuild               replace an inconsistent index
-//	Reviewing, Review          revisit the waiting jobs after a change that affects many
-//	Release, ReleaseAll        end the leases of removed jobs
-//	Ack, Nak, Term, Extend     a worker replied
-//	RestartAttempts            a workflow has made progress
-//	TimedOut                   the worker should stop
-//	Replace, Replaced          a newer job takes the place of one that runs
-//	Grants                     a lease may publish children
-//	Snooze, Move, RetryNow     change when a job runs
-//	MoveTo, Postpone           follow the corrections of the clock
-//	Describe, Find, Census     inspect the jobs, and verify their counts
-//	Schedules                  the schedules of a queue and their firings
-//	Deadline, Tick, ReadyAt    timers
-//	Flush                      write the buffered rows, before every envelope is sealed
+// # The states of a job
 //
-// A Scheduler follows the planned state. After Flush its rows are complete, so the owner handles a plan rebuild by
-// dropping it and calling Load again. A change of the stream and the call that reports it belong in the same envelope.
+//	State      Where the job is                               How it leaves
+//	backlog    only in the stream                             Index
+//	blocked    in the chain of its key, or parked             the key is released
+//	delayed    in a lane, at a future time                    its time comes; no row moves
+//	ready      in a lane                                      Peek and Take
+//	running    in a lease                                     Ack finishes it; Nak, Snooze or expiry resumes it in its lane
+//	dead       in the dead list, after Term or its last try   the owner moves it to the dead letters, and calls Remove
 //
-// # Index
+// The main path is Rules.Check and Rules.Read (job.go), Add (index.go), Peek and Take (take.go), and Ack or Nak (reply.go).
+// Tick (scheduler.go) expires leases. Remove takes a job out of any state, but a lease lasts until its worker replies or it
+// expires, even if its job has left the stream.
 //
-// The jobs of one priority and tenant form a lane, with one list of new jobs and one of resumed jobs. Each priority has
-// a list of turns, one for each lane that has entries. All lists are sorted by time, so a delay or a retry is a position
-// in the future and nothing moves when it falls due. Only the owner of a key is in a lane; the other jobs of that key
-// wait in its chain. The position of a new job follows from its message, so it needs no row besides its entry. From
-// feature level 11, the new jobs without a delay share rows, and so do those of a chain; see packedList and chain.
+// # The parts of a Scheduler
 //
-// With Config.KeyPriority the owner is in the lane of the highest priority in its chain; see inherit.go.
+// Each part owns its fields, and uses only parts that are listed above it.
 //
-// A key holds across the consumers of a queue. Its owner in one consumer is parked, outside of any lane, while another
-// consumer has a lease on the key or an earlier job of it. The Owner carries these questions between the Schedulers.
+//	policy       the settings, the clock, randomness and the Owner     policy.go
+//	rowStore     rows, sorted lists of rows, and the first error       rows.go, list.go, pack.go, kept.go
+//	backlog      the stored jobs that are not indexed yet              backlog.go
+//	roster       the workers that hold leases, and trials              roster.go, lost.go
+//	rateLimiter  the consumer's rate and the rate per tenant           rate.go, pace.go
+//	delayCounts  the number of delayed jobs                            delays.go
+//	laneSet      the lanes, and the order in which they deliver        lane.go, laneset.go, turns.go
+//	leaseTable   the leases                                            lease.go, leasetable.go
+//	keyTable     the owner and the chain of each key                   key.go, chain.go, inherit.go
+//	jobIndex     moves jobs between lanes, chains and the dead list    index.go, keyowner.go, park.go, dead.go
 //
-// A lane that is served becomes resident: it gives up its turn row and is ranked in memory, until its tenant holds no
-// lease. So does a lane whose turn comes while its tenant is at the cap. Memory therefore follows the leases, except for a
-// few dozen bytes for each lane in the Census.
+// The state row (state.go) stores the counts and list heads of all parts. Census reports on the lanes, Rebuild replaces a
+// corrupt index, Review revisits waiting jobs after a change that affects many, and Handover tracks jobs that move to
+// another consumer. docs/contributing/formats.md describes the rows.
 //
-// No period has more deliveries than a rate allows, counted when they are sent; see the type rate.
+// The rest of the package needs no Scheduler. Rules, CheckBlock and LinkReader read and validate the headers of a job.
+// Unique, Debounces and Schedules keep rows that belong to the whole queue.
 //
-// Under a tenant rate, a row holds the earliest time of each tenant's next delivery, and a lane's turn is never served
-// before it. A periodic sweep deletes the rows of idle tenants.
+// # Terms
 //
-// A lease records its worker. The jobs of a lost worker become suspects, which are kept apart; see lost.go and roster.
-//
-// A job that needs a worker with support for workflows may wait in a reserved lane; see reserve.go.
-//
-// Buckets only serve the counts. Each holds the number of delayed entries that fall due in one second. Among
-// many buckets, an entry in the far future gets one of its own.
+//   - An entry is the record of a job in the index.
+//   - A lane holds the jobs of one tenant and priority, sorted by due time. Lanes of one priority take turns. A job is new
+//     while its position follows from its message, and resumed once it has been put back or moved. A pack is a row that
+//     holds several new jobs.
+//   - A class is a priority, either of the ordinary lanes or of the reserved lanes, whose jobs need a worker that supports
+//     workflows (reserve.go).
+//   - Jobs with the same key run one at a time, in order. The first is the key's owner, and the others wait in its chain.
+//     The key's owner is parked while another consumer of the queue holds the key.
+//   - A lease is a delivery whose worker has not replied yet. Its job is gone if it has left the stream meanwhile.
+//   - A suspect is a job whose worker was lost. A trial runs it alone, to find the job that crashes workers (lost.go).
 //
 // # Cost
 //
@@ -70,8 +61,5 @@
 // reads the leases and the lanes of their tenants. A job with a key also costs a few reads in each other consumer that has
 // jobs.
 //
-// Seeking across deleted rows is slow. A list therefore stores its first position, so that consumed rows are never
-// visited again, and the gaps that it has already crossed, so that cancelled rows are not.
-//
-// The rows are described in docs/contributing/formats.md.
+// Memory grows with the leases and not with the waiting jobs, except for a few dozen bytes per lane in the Census.
 package jobs

@@ -38,6 +38,7 @@ func (d *decoder) number() uint64 {
 	return v
 }
 
+// upTo reads a number, and fails if it exceeds limit.
 func (d *decoder) upTo(limit uint64) uint64 {
 	v := d.number()
 	if v > limit {

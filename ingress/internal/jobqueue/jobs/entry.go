@@ -5,26 +5,27 @@ import (
 	"time"
 )
 
-// entry describes a job and its position. It is the value of a job row and of a chain row, and part of a lease row.
+// entry describes a job and its position in the index. It is the value of a job row, and part of a chain or lease row. A
+// new job in a lane stores no entry, because newEntry derives it from the message.
 type entry struct {
 	suspicion
 
 	seq               uint64
 	lane              laneID
 	key, unique       Name
-	at                int64
-	deliveries        uint64 // without those that ended in a snooze
+	at                int64  // when the job is due, or when it died
+	deliveries        uint64 // the attempts used; see jobIndex.refundAttempt
 	limits            Limits
 	wait              requestedWait
-	resumed           bool
+	resumed           bool  // it belongs in the resumed list of its lane, where it has a job row
 	delayed           bool  // at was in the future when the entry was made
-	dead              bool  // at is its position in the dead list
-	backoff           bool  // its last wait was chosen by the server, and not by a nak
-	parked            bool  // it owns its key here, but another consumer holds it
+	dead              bool  // it is in the dead list
+	backoff           bool  // the server chose its last delay, and not the worker
+	parked            bool  // it owns its key in this consumer, but another consumer holds the key
 	snoozed           bool  // a delivery has ended without using an attempt
-	inChainPriorities bool  // it is in a chain, and in the urgency of its key
-	kept              bool  // a Rebuild has it, outside of the index; not stored
-	raisedBy          uint8 // how far the priority of its lane is above its own
+	inChainPriorities bool  // it is in a chain, and counted in the chainPriorities of its key
+	kept              bool  // it comes from a Rebuild, and is not in the index; not stored
+	raisedBy          uint8 // how far the priority of its lane is above the job's own priority
 }
 
 // The flags of an encoded entry.
@@ -47,6 +48,7 @@ const (
 	flagWait
 )
 
+// newEntry returns the entry that a job has until it is first delivered or moved.
 func newEntry(job *Job) entry {
 	return entry{
 		seq: job.Seq, lane: laneID{tenant: job.Tenant, priority: job.Priority}, key: job.Key, unique: job.Unique,
@@ -141,8 +143,8 @@ func (d *decoder) entry() (e entry) {
 	return e
 }
 
-// jobRow returns the entry of a job that is resumed, parked or dead. Other jobs have no job row, but a Rebuild may keep
-// their entries.
+// jobRow returns the entry of a job that is resumed, parked or dead. Other jobs have no job row. During a Rebuild, it
+// returns the kept entry of a job that is not indexed.
 func (rs *rowStore) jobRow(seq uint64) (entry, bool) {
 	value, ok := rs.get(rs.numberKey(kindJob, seq))
 	if !ok || rs.collecting() {

@@ -56,7 +56,8 @@ func (ix *jobIndex) findDead() (seqs []uint64, ok bool) {
 	return seqs, true
 }
 
-// findBlocked reads the chain rows, and while jobs are missing the job rows of parked ones and the key rows.
+// findBlocked returns the blocked jobs. It reads the chain rows first. While jobs are missing, it continues with the job
+// rows, for parked jobs, and with the key rows, for inline blocks.
 func (kt *keyTable) findBlocked() (seqs []uint64, ok bool) {
 	if kt.blocked > maxFind {
 		return nil, false
@@ -84,7 +85,8 @@ func (kt *keyTable) findBlocked() (seqs []uint64, ok bool) {
 	return seqs, uint64(len(seqs)) == kt.blocked
 }
 
-// findEntries returns the entries of all lanes whose times are from first to last. There are at most the given number.
+// findEntries returns the jobs of all lanes whose times are from first to last. atMost is an upper bound for their number,
+// at which the search stops.
 func (ls *laneSet) findEntries(first, last int64, atMost uint64) (seqs []uint64, ok bool) {
 	if atMost > maxFind {
 		return nil, false
@@ -114,7 +116,7 @@ func (ls *laneSet) findEntries(first, last int64, atMost uint64) (seqs []uint64,
 		case p.at < first:
 			from = l.key(from[:0], pos{at: first})
 		case p.at > last:
-			from = append(append(from[:0], l.prefix...), 0xff) // behind every time
+			from = append(append(from[:0], l.prefix...), 0xff) // past the end of this list
 		default:
 			seqs = append(seqs, p.id)
 			from = l.key(from[:0], p.next())

@@ -5,8 +5,7 @@ package jobs
 const maxGraces = 3
 
 // prolongAfterOutage moves the end of an expired lease if an outage may have kept its worker from renewing it, and reports
-// whether
-// it did.
+// whether it did.
 func (lt *leaseTable) prolongAfterOutage(l *lease) bool {
 	until, began := lt.policy.owner.Grace(l.end, l.heardAt, int64(lt.policy.cfg.AckWait))
 	until = min(until, lt.policy.latestEnd(l))

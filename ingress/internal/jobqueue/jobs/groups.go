@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// A worker process may serve queues of several groups, whose leaders share no memory. While a group has suspects, it
-// exchanges reports with the others, so that the rules of lost.go see the whole process. A report arrives late, so a trial
-// first claims its process, which closes it to the jobs of all groups, and then waits for the news of their jobs.
+// A worker process may serve the queues of several Raft groups, whose leaders share no memory. While a group has suspects,
+// it exchanges reports with the other groups, so that the rules of lost.go cover the whole process. Reports arrive late, so
+// a trial first claims its process, which stops all groups from giving it jobs. The trial starts once the reports show that
+// the process is idle.
 
 const (
 	// ReportEvery is the pause between two exchanges of reports.
@@ -21,10 +22,10 @@ const (
 	claimLife = int64(time.Second)
 )
 
-// A Report has what the consumers of one group and account run, by process.
+// A Report lists, by process ID, the jobs that run for the consumers of one group and account.
 type Report map[uint64]Activity
 
-// Activity is what one process runs for other groups.
+// Activity summarizes the jobs that one process runs for a group, or for several groups together.
 type Activity struct {
 	Running  uint64 `json:"running,omitempty"`
 	Suspects uint64 `json:"suspects,omitempty"`
@@ -51,7 +52,7 @@ func minNonZero(a, b uint32) uint32 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 type Groups interface {
 	// Own returns the number of this group, and whether there are others.
 	Own() (group uint32, shared bool)
-	// Exchange starts to exchange reports every ReportEvery, until Processes.Report needs no more.
+	// Exchange starts to exchange reports every ReportEvery, until Processes.Report says that none is needed.
 	Exchange()
 }
 
@@ -60,7 +61,8 @@ type otherGroups struct {
 	groups  Groups // nil stands for a cluster with one group
 	reports map[uint32]receivedReport
 	claims  map[uint64]claim
-	// watched has the processes that another group has shown interest in, each until a time.
+	// watched holds the processes for which another group has reported suspects or a claim. Each is included in this
+	// group's reports until the given time.
 	watched map[uint64]int64
 }
 
@@ -70,6 +72,7 @@ type receivedReport struct {
 	at int64
 }
 
+// claim is the period for which this group reserves a process for a trial.
 type claim struct{ since, until int64 }
 
 // remoteSighting is when a process was last reported to run jobs and suspects for other groups.
@@ -78,7 +81,7 @@ type remoteSighting struct {
 	suspects           uint64
 }
 
-// othersSince returns the company that was reported after a time.
+// othersSince returns the jobs that other groups have reported after a time. The count of jobs is only 0 or 1.
 func (s remoteSighting) othersSince(at int64) otherLeases {
 	return otherLeases{jobs: valueIf(s.jobsAt > at, 1), suspects: valueIf(s.suspectsAt > at, s.suspects)}
 }
@@ -98,7 +101,7 @@ func (o *otherGroups) exist() bool {
 	return shared
 }
 
-// activity returns what a process runs for all other groups.
+// activity returns the sum of the other groups' current reports about a process.
 func (o *otherGroups) activity(id uint64, now int64) (sum Activity) {
 	for _, r := range o.reports {
 		if now-r.at < reportLife {
@@ -108,7 +111,8 @@ func (o *otherGroups) activity(id uint64, now int64) (sum Activity) {
 	return sum
 }
 
-// anyRestriction reports whether a claim or another group may close some process. It drops what has expired.
+// anyRestriction reports whether a claim or a report may keep jobs from some process. It drops the expired claims and
+// reports.
 func (o *otherGroups) anyRestriction(now int64) bool {
 	if len(o.reports)+len(o.claims) == 0 {
 		return false
@@ -130,7 +134,7 @@ func (o *otherGroups) hasEarlierClaim(a Activity) bool {
 
 func (o *otherGroups) hasClaimed(id uint64, now int64) bool { return o.claims[id].until > now }
 
-// claimProcess closes a process for a trial, until that trial has had time to poll again.
+// claimProcess reserves a process for a trial, or renews the claim, until that trial has had time to poll again.
 func (o *otherGroups) claimProcess(id uint64, now int64) {
 	c := o.claims[id]
 	if c.until <= now {
@@ -150,8 +154,8 @@ func (o *otherGroups) allowTrial(id uint64, now int64) bool {
 	return o.hasClaimed(id, now) && now-o.claims[id].since >= claimDelay && a.Running == 0 && !o.hasEarlierClaim(a)
 }
 
-// Report returns the processes that run suspects or are claimed, here or in another group. needed is set while the group
-// has such processes itself.
+// Report returns this group's activity on each process that runs suspects or is claimed, in this group or in another.
+// needed is true while this group has suspects or claims itself.
 func (ps *Processes) Report(now int64) (report Report, needed bool) {
 	o := &ps.others
 	o.dropExpired(now)
@@ -201,8 +205,9 @@ func (ps *Processes) Receive(group uint32, report Report, now int64) {
 	}
 }
 
-// claimLeastBusy is drainLeastBusy in a cluster with several groups. It also claims a process that is idle in this one,
-// and keeps a claim for as long as it may succeed.
+// claimLeastBusy replaces drainLeastBusy in a cluster with several groups. It also claims a process that is idle in this
+// group, because the process may be busy in others. A process that is already claimed counts as having no load, so a claim
+// is kept for as long as it may succeed.
 func (r *roster) claimLeastBusy(now int64) {
 	o := &r.processes.others
 	var best, bestLoad, candidate, candidateLoad uint64

@@ -1,11 +1,12 @@
 package jobs
 
-// A Handover is the progress of a search for the jobs whose subjects a consumer no longer selects. The owner calls
-// Scheduler.Transfer for each. Below feature level 13, it must end in the envelope in which it begins.
+// A Handover is the progress of a search for the jobs whose subjects a consumer no longer selects. The owner runs the
+// search, and calls Scheduler.Transfer for each job. Below feature level 13, the search must end in the envelope in which
+// it begins.
 type Handover struct {
 	rows       *rowStore
-	next, last uint64 // the sequences that remain; next is 0 if none does
-	stored     bool
+	next, last uint64 // the sequences that remain; next is 0 if no search is running
+	stored     bool   // the handover row exists
 }
 
 // Handover returns the Handover of the Scheduler, which need not be Active.

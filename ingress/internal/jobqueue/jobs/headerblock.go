@@ -88,12 +88,12 @@ func Readable(m *record.Message) []byte {
 // lineReader reads the lines of one block in order.
 type lineReader struct {
 	noPayload bool
-	// The first Nats- header, and the later ones by name. Few jobs have two, so most need no map.
+	// The first Nats- header, and all of them by name once there is a second. Few jobs have two, so most need no map.
 	natsName, natsValue []byte
 	nats                map[string][]byte
 }
 
-// readLine splits a line as the server does. A line with a problem cannot be delivered, whatever is done to its value.
+// readLine splits a line as the server does. If it returns a problem, no change of the value can make the line deliverable.
 func (r *lineReader) readLine(line []byte) (name, value []byte, problem string) {
 	name, value, ok := bytes.Cut(line, []byte(":"))
 	value = trimLeft(value)
@@ -135,7 +135,7 @@ func (r *lineReader) conflictsWithEarlier(name, value []byte) bool {
 	return false
 }
 
-// valueProblem says why a client would read another value than the server, or returns "".
+// valueProblem returns why a client would read a different value than the server does, or "".
 func valueProblem(name, value []byte) string {
 	const padded = "has white space around its value: remove it"
 	switch {
@@ -154,8 +154,8 @@ func valueProblem(name, value []byte) string {
 	return ""
 }
 
-// escapeValue replaces what clients would split at, trim or decode differently with U+FFFD. Removing it instead could
-// produce the name of another tenant.
+// escapeValue replaces with U+FFFD each character that a client would split at, trim or decode differently. Removing the
+// character instead could produce the name of another tenant.
 func escapeValue(value string) string {
 	var b strings.Builder
 	for i, r := range value {

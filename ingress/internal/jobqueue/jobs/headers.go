@@ -46,7 +46,8 @@ func (h *headers) parse(block []byte) {
 // trimLeft removes leading spaces, as jsapi.PublishHeaders does. Unlike bytes.TrimLeft, it never returns nil.
 func trimLeft(value []byte) []byte { return value[len(value)-len(bytes.TrimLeft(value, " ")):] }
 
-// hasHoldfastPrefix also accepts "Holdfast_" and "Holdfast.", so that these typos are rejected instead of ignored.
+// hasHoldfastPrefix reports whether a header's name begins with "Holdfast-", in any case. It also accepts "Holdfast_" and
+// "Holdfast.", so that these typos are rejected instead of ignored.
 func hasHoldfastPrefix(name []byte) bool {
 	const n = len("holdfast")
 	return len(name) > n && strings.IndexByte("-_.", name[n]) >= 0 && bytes.EqualFold(name[:n], []byte("holdfast"))

@@ -2,7 +2,7 @@ package jobs
 
 import "container/heap"
 
-// heapItem is an element of a ranking, which keeps the element's index up to date.
+// heapItem is an element of a minHeap, which keeps the element's index up to date.
 type heapItem[T any] interface {
 	before(other T) bool
 	setIndex(i int)
@@ -15,7 +15,7 @@ func (h *minHeap[T]) add(item T)   { heap.Push(h, item) }
 func (h *minHeap[T]) remove(i int) { heap.Remove(h, i) }
 func (h *minHeap[T]) fix(i int)    { heap.Fix(h, i) }
 
-// first returns the zero T if the ranking is empty.
+// first returns the least element, or the zero T if the heap is empty.
 func (h *minHeap[T]) first() (item T) {
 	if len(h.items) > 0 {
 		item = h.items[0]

@@ -9,7 +9,7 @@ import (
 // for the store than their tombstones.
 const minHintedRows = 64
 
-// hintPassed reports the rows that the head of a list has passed.
+// hintPassed calls Store.Emptied for the range before the head of a list, if many rows were removed from its front.
 func (rs *rowStore) hintPassed(l *list) {
 	if l.removedHeads >= minHintedRows {
 		end := l.head
@@ -21,7 +21,7 @@ func (rs *rowStore) hintPassed(l *list) {
 	l.removedHeads = 0
 }
 
-// hintEnded reports the runs of consecutive leases that have ended.
+// hintEnded calls Store.Emptied for each long run of consecutive leases that ended since the last Flush.
 func (lt *leaseTable) hintEnded() {
 	slices.Sort(lt.ended)
 	for left := lt.ended; len(left) >= minHintedRows; {

@@ -12,8 +12,8 @@ import (
 // idScope keeps IDs apart from unique names, whose scope is a subject. Both are held in Unique.
 const idScope = " "
 
-// hdrAlias is an ID that makes no publish a duplicate: it names the latest job that has it. It lacks the prefix of the
-// other job headers, because release 0.4.0 would then reject it.
+// hdrAlias gives a job an ID without deduplication: the ID refers to the latest job that has it. The header lacks the
+// prefix of the other job headers, because release 0.4.0 would otherwise reject it.
 const hdrAlias = "X-Holdfast-Alias"
 
 // IDName returns the Job.ID of the job with a tenant, which may be empty, and an ID. It is zero for an empty ID.
@@ -35,7 +35,8 @@ func TenantName(tenant string) Name {
 // ID returns the Job.ID of the job with an ID whose Job.Tenant is n.
 func (n Name) ID(id string) Name { return hashName(n, idScope, []byte(id)) }
 
-// MsgID returns a message ID as the duplicate window of the tenant n holds it. No ID of a job has a line break.
+// MsgID scopes a message ID to the tenant n, for the duplicate window. The separator is a line break, which no job's
+// message ID contains.
 func (n Name) MsgID(id []byte) []byte {
 	if n == (Name{}) {
 		return id
@@ -57,7 +58,8 @@ func (r Rules) Tenant(subject string, header []byte) Name {
 	return TenantName(string(HeaderValue(header, jsapi.HdrJobTenant)))
 }
 
-// DescribeHeaders sets the fields of an info that a job's publisher has chosen. A schedule has those of its jobs.
+// DescribeHeaders fills in the fields of info that come from a job's headers and subject. For a schedule, it describes the
+// jobs that the schedule creates.
 func (r Rules) DescribeHeaders(info *jsapi.JobInfo, m *record.Message) {
 	var h headers
 	h.parse(m.Header)
@@ -120,7 +122,7 @@ type Attempt struct {
 	Start       int64
 	// Gone is set if the job has left the stream, and only its lease remains.
 	Gone bool
-	// Worker is what SetWorker attached to the lease.
+	// Worker is the value that SetWorker attached to the lease.
 	Worker any
 }
 
@@ -128,8 +130,8 @@ type Attempt struct {
 func (s *Scheduler) Attempt(seq uint64) Attempt {
 	if l := s.leases.bySeq[seq]; l != nil {
 		return Attempt{
-			Number: l.deliveries, Limit: s.policy.maxAttempts(l.limits), ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone,
-			Worker: l.worker,
+			Number: l.deliveries, Limit: s.policy.maxAttempts(l.limits),
+			ConsumerSeq: l.consumerSeq, Start: l.start, Gone: l.gone, Worker: l.worker,
 		}
 	}
 	e, _ := s.rows.jobRow(seq)

@@ -29,6 +29,7 @@ func (s *Scheduler) Add(job *Job, now int64) {
 	}
 }
 
+// addEntry puts a job that is not in the index into its lane, unless it has to wait for its key.
 func (ix *jobIndex) addEntry(e entry, now int64) {
 	ix.advanceClock(now)
 	ix.rows.dirty = true
@@ -115,7 +116,7 @@ func (s *Scheduler) Purge(next uint64) {
 	}
 }
 
-// clearCounts empties the lists and the lanes in memory.
+// clearCounts resets the counts, the lists and the lanes in memory. The caller deletes their rows.
 func (ix *jobIndex) clearCounts() {
 	ix.rows.dirty = true
 	ix.keys.blocked, ix.redelivered = 0, 0
@@ -124,7 +125,7 @@ func (ix *jobIndex) clearCounts() {
 	ix.lanes.clear()
 }
 
-// enqueue puts a job into its lane.
+// enqueue puts a job into its lane, or into its kept row if a Rebuild requires that.
 func (ix *jobIndex) enqueue(e *entry) {
 	if ix.rows.divertsToKept(e) {
 		ix.putKept(*e, DeadJob{})
@@ -133,7 +134,8 @@ func (ix *jobIndex) enqueue(e *entry) {
 	ix.lanes.addEntry(e)
 }
 
-// resume puts a job into the resumed list of its lane, at the later of due and now.
+// resume puts a job into the resumed list of its lane, at the later of due and now. The job first inherits the priority of
+// its key's chain, which may change its lane.
 func (ix *jobIndex) resume(e entry, due int64) {
 	e.resumed = true
 	e.delayed = due > ix.policy.clock
@@ -142,6 +144,7 @@ func (ix *jobIndex) resume(e entry, due int64) {
 	ix.enqueue(&e)
 }
 
+// advanceClock moves the clock forward to now, and applies any new correction of the cluster's clock to the leases.
 func (ix *jobIndex) advanceClock(now int64) {
 	p := ix.policy
 	p.clock = max(p.clock, now)
@@ -155,7 +158,7 @@ func (ix *jobIndex) advanceClock(now int64) {
 	ix.delays.countedUntil = max(ix.delays.countedUntil, min(p.clock, ix.delays.buckets.firstDue()-1))
 }
 
-// resumeAfter is resume for a wait that begins now.
+// resumeAfter resumes a job after a delay that begins now, and records the wait for later corrections of the clock.
 func (ix *jobIndex) resumeAfter(e entry, delay int64) {
 	due := jsapi.After(ix.policy.clock, delay)
 	e.wait = ix.policy.waitUntil(due)
@@ -173,6 +176,7 @@ func (ix *jobIndex) orphanLease(l *lease) {
 
 func (ix *jobIndex) pendingJobs() uint64 { return ix.lanes.readyCount() + ix.keys.blocked }
 
+// uncountRedelivered removes a job that leaves the index from Info.Redelivered, if it is counted there.
 func (ix *jobIndex) uncountRedelivered(e *entry) {
 	if e.deliveries > 1 {
 		ix.redelivered--
@@ -195,7 +199,8 @@ func (ix *jobIndex) uncountDelivery(e *entry) {
 	}
 }
 
-// refundAttempt uncounts a delivery that a late ack can still finish.
+// refundAttempt gives a job back the attempt of its last delivery. It sets snoozed, so that a late ack of that delivery can
+// still finish the job.
 func (ix *jobIndex) refundAttempt(e *entry) {
 	ix.uncountDelivery(e)
 	e.snoozed = true

@@ -1,14 +1,15 @@
 package jobs
 
-// With Config.KeyPriority, the owner of a key is in the lane of the highest priority in its chain, if that is above its
-// own.
+// With Config.KeyPriority, the owner of a key inherits the highest priority in the key's chain, if that is above its own.
+// An urgent job then does not wait behind a job that has a low priority.
 
-// chainPriorities is the part of a key row that decides that lane. It is zero, and takes no space, without
-// Config.KeyPriority.
+// chainPriorities is the part of a key row that decides the inherited priority. Without Config.KeyPriority it is zero, and
+// is not stored.
 type chainPriorities struct {
-	// floor is at most the owner's own priority. It saves reading the owner for a chain that cannot raise it.
+	// floor is at most the own priority of the key's owner. A chain with no job above floor cannot raise the owner, so the
+	// owner need not be read.
 	floor uint8
-	// counts has the counted jobs of the chain by priority.
+	// counts holds the number of chained jobs per priority. It includes only the jobs with entry.inChainPriorities.
 	counts [priorities]uint64
 }
 
@@ -21,7 +22,7 @@ func (c *chainPriorities) highest() uint8 {
 	return c.floor
 }
 
-// removeJob follows the removal of a job from the chain.
+// removeJob uncounts a job that has left the chain.
 func (c *chainPriorities) removeJob(e *entry) {
 	if e.inChainPriorities {
 		e.inChainPriorities = false
@@ -49,7 +50,7 @@ func (d *decoder) chainPriorities() (c chainPriorities) {
 	return c
 }
 
-// floorOf returns urgency.floor for a job that becomes the owner of its key.
+// floorOf returns chainPriorities.floor for a job that becomes the owner of its key.
 func (kt *keyTable) floorOf(e *entry) uint8 {
 	if kt.policy.cfg.KeyPriority {
 		return e.lane.priority
@@ -67,7 +68,7 @@ func (kt *keyTable) inheritedPriority(e *entry) uint8 {
 	return max(own, row.highest())
 }
 
-// inheritPriority chooses the ordinary lane of a job that is in none.
+// inheritPriority assigns a job that is in no lane to the ordinary lane of its inherited priority.
 func (ix *jobIndex) inheritPriority(e *entry) {
 	priority := ix.keys.inheritedPriority(e)
 	if priority == e.lane.priority && !e.lane.reserved {
@@ -81,9 +82,8 @@ func (ix *jobIndex) inheritPriority(e *entry) {
 	e.lane.reserved = false
 }
 
-// rerankKeyOwner moves the owner of a key to the lane that its chain calls for. One that is running or parked inherits when
-// it
-// returns to a lane.
+// rerankKeyOwner moves the owner of a key to the lane of its inherited priority, after the chain has changed. A job that is
+// running or parked stays, and inherits the priority when it returns to a lane.
 func (ix *jobIndex) rerankKeyOwner(owner uint64) {
 	if ix.leases.bySeq[owner] != nil {
 		return
@@ -91,7 +91,7 @@ func (ix *jobIndex) rerankKeyOwner(owner uint64) {
 	e, ok := ix.rows.jobRow(owner)
 	if !ok {
 		job := ix.readJob(owner)
-		if job.Seq == 0 { // Remove follows
+		if job.Seq == 0 { // it has left the stream, and Remove will be called for it
 			return
 		}
 		e = newEntry(&job)

@@ -21,7 +21,7 @@ const (
 	inDeadList
 )
 
-// locate returns the entry of a stored job.
+// locate returns the entry of a stored job, and where the index holds it.
 func (ix *jobIndex) locate(job *Job) (entry, location) {
 	if l := ix.leases.bySeq[job.Seq]; l != nil {
 		return l.entry, inLease
@@ -67,8 +67,8 @@ func describeWait(info *jsapi.JobInfo, due, now int64) {
 	}
 }
 
-// Describe fills in the state of a stored job, its times and attempts, and why it died. A dead job without Errors gets
-// its last one.
+// Describe fills in the state of a stored job, its times and attempts, and why it died. If a dead job's info has no Errors,
+// Describe adds the error that killed it.
 func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
 	e, where := s.index.locate(job)
 	info.Attempts, info.MaxAttempts = e.deliveries, s.policy.maxAttempts(job.Limits)

@@ -34,19 +34,19 @@ type Job struct {
 	Seq uint64
 	// Time is when the job was stored, and Due when it may run. Due is never before Time.
 	Time, Due int64
-	// At is the wall time that its header sets, or 0.
+	// At is the wall time in its Holdfast-Deliver-At header, or 0.
 	At       int64
 	Priority uint8
-	// Key and ID cover the tenant, and Unique the tenant and the subject.
+	// The hashes Key and ID include the tenant. Unique includes the tenant and the subject.
 	Tenant, Key, Unique, ID Name
 	Limits                  Limits
-	// Linked is set if Rules.Links finds any.
+	// Linked is set if the job joins a batch, waits for a batch or has a parent; see LinkReader.
 	Linked bool
 	// Replaces is set if it takes its unique name from an earlier job.
 	Replaces bool
 	// Aliased is set if ID comes from hdrAlias.
 	Aliased bool
-	// Latest is Time plus its longest delay, or 0 if it has none. See Debounces.
+	// Latest is Time plus the job's maximum delay, or 0 if it has none. See Debounces.
 	Latest int64
 }
 

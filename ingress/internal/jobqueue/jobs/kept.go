@@ -24,7 +24,7 @@ func (rs *rowStore) keptRow(seq uint64) (value []byte, ok bool) {
 // divertsToKept reports whether a job that would enter the index goes to its kept row instead.
 func (rs *rowStore) divertsToKept(e *entry) bool { return e.kept || rs.collecting() }
 
-// putKept stores the kept row of a job. death counts only for a dead one.
+// putKept stores the kept row of a job. death is used only if the job is dead.
 func (ix *jobIndex) putKept(e entry, death DeadJob) {
 	if !e.kept {
 		ix.uncountRedelivered(&e)
@@ -37,7 +37,8 @@ func (ix *jobIndex) putKept(e entry, death DeadJob) {
 	ix.rows.dirty = true
 }
 
-// forgetKept follows the removal of a job from the consumer, or its return to the index.
+// forgetKept discards the kept entry of a job that has left the consumer or returned to the index. In the first phase it
+// writes an empty row, so that Collect does not copy the job from the old index again.
 func (rs *rowStore) forgetKept(seq uint64) {
 	if rs.collecting() {
 		rs.putThrough(rs.numberKey(kindKept, seq), nil)
@@ -63,7 +64,7 @@ func (rs *rowStore) keptEntry(seq uint64) (e entry, ok bool) {
 	return e, true
 }
 
-// findKept is entryOf that also searches the chains which are not collected yet.
+// findKept is like rowStore.keptEntry, but also searches the chains that are not collected yet.
 func (ix *jobIndex) findKept(job *Job) (entry, bool) {
 	if e, ok := ix.rows.keptEntry(job.Seq); ok || !ix.rows.collecting() || job.Key == (Name{}) {
 		return e, ok

@@ -16,12 +16,13 @@ type keyRow struct {
 	chainPriorities
 	chain
 
-	// owner is the job that is in a lane, is parked or has the lease. The jobs in the chain have higher sequences,
-	// unless they were indexed during its lease.
+	// owner is the key's first job, which is in a lane, is parked or has a lease. The jobs in the chain have higher
+	// sequences, unless they were indexed during its lease.
 	owner uint64
 }
 
-// keyRow reads the row of a key. A purge deletes that row even if a lease still holds the key.
+// keyRow returns the row of a key, and whether any job owns the key. A purge deletes the row even while a lease holds the
+// key, so the lease then stands in for the row.
 func (kt *keyTable) keyRow(key Name) (keyRow, bool) {
 	value, ok := kt.rows.get(kt.rows.nameKey(kindKey, key))
 	if !ok {
@@ -44,7 +45,8 @@ func (d *decoder) keyRow() keyRow {
 	return row
 }
 
-// putKeyRow writes nothing of feature level 11 that is not in use, so that earlier nodes can read the row.
+// putKeyRow stores the row of a key. It omits the fields of feature level 11 unless they are in use, so that nodes of
+// earlier releases can read the row.
 func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
 	value := appendUints(kt.rows.valueBuf[:0], row.owner, row.length)
 	if row.lastSeq != 0 || row.chainPriorities != (chainPriorities{}) {
@@ -54,7 +56,7 @@ func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
 	kt.rows.put(kt.rows.nameKey(kindKey, key), value)
 }
 
-// appendToChain appends a job to the chain of its key, and reports whether the owner may now run at a higher priority.
+// appendToChain adds a job to the chain of its key, and reports whether the key's owner may now inherit a higher priority.
 func (kt *keyTable) appendToChain(e *entry, row *keyRow) (raises bool) {
 	highest := row.highest()
 	e.inChainPriorities = kt.policy.cfg.KeyPriority

@@ -1,6 +1,7 @@
 package jobs
 
-// acquireKey reports whether a new job may enter its lane. Otherwise it appends the job to the chain of its key.
+// acquireKey makes a job the owner of its key, and reports whether the job may enter its lane. If another job owns the key,
+// it adds the job to the key's chain instead. A job without a key may always enter.
 func (ix *jobIndex) acquireKey(e *entry) bool {
 	if e.key == (Name{}) {
 		return true
@@ -14,7 +15,7 @@ func (ix *jobIndex) acquireKey(e *entry) bool {
 		return true
 	}
 	if !e.delayed && !e.resumed && row.lastSeq != 0 {
-		e.at = 0 // it is shorter, and locate restores it
+		e.at = 0 // 0 takes fewer bytes, and locate restores the time from the message
 	}
 	if ix.keys.appendToChain(e, &row) {
 		ix.rerankKeyOwner(row.owner)
@@ -22,9 +23,8 @@ func (ix *jobIndex) acquireKey(e *entry) bool {
 	return false
 }
 
-// precedeOwner makes a job the owner of its key if the owner is a later job that is not running, and reports whether it
-// did.
-// Only a Rescan or a Transfer adds jobs out of order.
+// precedeOwner makes a job the owner of its key if the current owner is a later job that is not running, and reports
+// whether it did. The later job moves to the chain. Only a Rescan or a Transfer adds jobs out of order.
 func (ix *jobIndex) precedeOwner(e *entry, row *keyRow) bool {
 	if e.seq > row.owner || ix.leases.byKey[e.key] != nil {
 		return false
@@ -76,7 +76,8 @@ func (ix *jobIndex) releaseKey(e *entry) {
 	ix.policy.owner.KeyReleased(e.key)
 }
 
-// offerKey follows the end of a lease whose job waits again. Any consumer may have an earlier job of its key.
+// offerKey is called when a lease has ended and its job waits again. It lets an earlier job of the same key go first, in
+// this consumer or in another.
 func (ix *jobIndex) offerKey(key Name) {
 	if key != (Name{}) {
 		ix.yieldKey(key)
@@ -84,7 +85,8 @@ func (ix *jobIndex) offerKey(key Name) {
 	}
 }
 
-// yieldKey passes a key from a job whose lease has ended to an earlier one that joined the chain during that lease.
+// yieldKey passes a key from a job whose lease has ended to an earlier job that joined the chain during that lease. It
+// removes that job and adds it again, so that precedeOwner makes it the key's owner.
 func (ix *jobIndex) yieldKey(key Name) {
 	if ix.backlog.overlap == 0 || ix.keys.blocked == 0 {
 		return

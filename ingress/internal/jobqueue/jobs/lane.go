@@ -1,5 +1,6 @@
 package jobs
 
+// laneID identifies a lane within a consumer.
 type laneID struct {
 	tenant   Name
 	priority uint8
@@ -9,35 +10,46 @@ type laneID struct {
 // classes is the number of lanes that a tenant can have: an ordinary and a reserved one for each priority.
 const classes = 2 * priorities
 
-// class numbers the lanes of a tenant. It is part of their keys, and the priority for an ordinary lane.
+// class returns the number of the lane among those of its tenant, which is part of its row keys. For an ordinary lane it
+// equals the priority, and the reserved lanes follow.
 func (id laneID) class() uint8 { return id.priority + uint8(valueIf(id.reserved, priorities)) }
 
+// laneOf reverses laneID.class.
 func laneOf(tenant Name, class uint8) laneID {
 	return laneID{tenant, class % priorities, class >= priorities}
 }
 
-// lane holds the jobs of one priority and tenant. It is in memory while it is resident, and otherwise from its first
-// use until the next Flush.
+// A lane is the queue of the jobs that have one tenant and one priority. Lanes take turns to deliver, so that a tenant with
+// many jobs cannot starve the others; see laneSet.
+//
+// The jobs are rows in three lists, each sorted by due time. The lane itself holds only the count and the first position of
+// each list. A new job is one whose position still follows from its message. A resumed job has returned to the lane, for
+// example for a retry. While both kinds are ready the lane alternates between them, so neither kind starves the other.
 type lane struct {
-	id               laneID
-	newJobs, resumed list
-	packed           packedList             // new jobs too; see firstNew
-	prefixes         [3][lanePrefixLen]byte // of the lists
-	resumedNext      bool
-	// turn is when the lane began to wait, or when its first job falls due. It is zero for an empty lane.
-	turn   pos
-	listed bool // turn is a row in the list of its class
+	id laneID
 
-	residentTenant *busyTenant // set while the lane is resident
-	running        int
-	heap           *minHeap[*lane] // the one that it is in, if any
+	// The fields of the lane row.
+	newJobs list       // the new jobs that have a row each
+	packed  packedList // the new jobs that share rows
+	resumed list
+	// turn is the lane's place in line: when it began to wait, or when its first job falls due. It is zero without jobs.
+	turn        pos
+	listed      bool // turn is stored as a turn row
+	resumedNext bool // a resumed job goes first if a new job is ready too
+
+	// These fields are set while the lane is resident.
+	residentTenant *busyTenant
+	running        int             // the leases on its jobs
+	heap           *minHeap[*lane] // the heap that holds the lane, or nil
 	heapIndex      int
-	asleep         bool // that ranking is Scheduler.sleeping
-	touched        bool // in Scheduler.touched
-	dirty          bool
-	hasRow         bool // it has a row
+	asleep         bool // heap is laneSet.sleeping
 
-	inCensus censusEntry // as of its row, or of the last Census.update
+	touched bool // it is in laneSet.touched
+	dirty   bool // its row must be written
+	hasRow  bool // its row exists
+
+	inCensus censusEntry            // as of its row, or of the last laneCensus.recordLane
+	prefixes [3][lanePrefixLen]byte // the memory for the key prefixes of the lists
 }
 
 // lanePrefixLen is the length of the prefix of a lane's list: kind, tenant, class and the number of the list.
@@ -48,12 +60,14 @@ func newLane(id laneID) *lane {
 	for i, list := range [...]*list{&l.newJobs, &l.resumed, &l.packed.list} {
 		prefix := append(l.prefixes[i][:0], kindEntry)
 		prefix = append(prefix, id.tenant[:]...)
-		list.prefix = append(prefix, id.class(), byte(i))
+		prefix = append(prefix, id.class(), byte(i))
+		list.prefix = prefix
 	}
 	return l
 }
 
-// before ranks lanes whose turn has come by their running jobs. Sleeping lanes have their own ranking, by time alone.
+// before reports whether l delivers before other. Among ready lanes, the lane with fewer running jobs goes first, and then
+// the earlier turn. Sleeping lanes are ordered by turn alone.
 func (l *lane) before(other *lane) bool {
 	if l.running != other.running && !l.asleep {
 		return l.running < other.running
@@ -67,7 +81,7 @@ func (l *lane) jobCount() uint64 { return l.newJobs.count + l.packed.count + l.r
 
 func (l *lane) empty() bool { return l.jobCount() == 0 }
 
-// firstNewList returns the list that has the first new job. Both lists of new jobs are served as one, by position.
+// firstNewList returns the list that holds the first new job. newJobs and packed are served as one list, by position.
 func (l *lane) firstNewList() *list {
 	if l.packed.count > 0 && (l.newJobs.count == 0 || l.packed.head.before(l.newJobs.head)) {
 		return &l.packed.list
@@ -75,7 +89,7 @@ func (l *lane) firstNewList() *list {
 	return &l.newJobs
 }
 
-// startsWith reports whether a job is the first new one.
+// startsWith reports whether e is the first new job of the lane.
 func (l *lane) startsWith(e *entry) bool {
 	first := l.firstNewList()
 	return first.count > 0 && first.head == e.pos()
@@ -92,6 +106,7 @@ func (l *lane) firstPos() pos {
 	return l.resumed.head
 }
 
+// listOf returns the list for an entry that is not packed.
 func (l *lane) listOf(e *entry) *list {
 	if e.resumed {
 		return &l.resumed

@@ -33,7 +33,8 @@ type laneSet struct {
 	census laneCensus
 }
 
-// open returns a lane, which it reads or creates if necessary.
+// open returns a lane, and reads its row or creates it if it is not in memory. The lane stays in memory at least until the
+// next flush.
 func (ls *laneSet) open(id laneID) *lane {
 	if l := ls.byID[id]; l != nil {
 		return l
@@ -93,7 +94,7 @@ func (ls *laneSet) touch(l *lane) {
 	}
 }
 
-// flush writes the lanes that changed, and forgets those that are not resident.
+// flush writes the lanes that changed, and drops the lanes that are not resident from memory.
 func (ls *laneSet) flush() {
 	for _, l := range ls.touched {
 		ls.rows.hintPassed(&l.newJobs)
@@ -111,7 +112,8 @@ func (ls *laneSet) flush() {
 	ls.touched = ls.touched[:0]
 }
 
-// loadResident finds the lanes of a tenant that are resident without a lease of their own.
+// loadResident restores the resident lanes of a tenant during Load. A lane that has a row but no turn row is resident, even
+// if none of the tenant's leases is on its jobs.
 func (ls *laneSet) loadResident(name Name, t *busyTenant) {
 	for class := uint8(0); class < classes; class++ {
 		end := append(append(append(ls.rows.endBuf[:0], kindLane), name[:]...), classes)
@@ -145,7 +147,8 @@ func (ls *laneSet) clear() {
 	}
 }
 
-// A new job that waits behind longList others, or for longDelay, would outlast the journal. Its row is not buffered.
+// A new job that waits behind longQueueLength others, or for longDelay, would outlast the journal of the buffer. Its row is
+// therefore written directly.
 const (
 	longQueueLength = 1 << 14
 	longDelay       = int64(5 * time.Second)
@@ -171,7 +174,8 @@ func (ls *laneSet) addEntry(e *entry) {
 	ls.updateTurn(l)
 }
 
-// removeEntry takes a job out of its lane. The caller places that lane.
+// removeEntry takes a job out of its lane, and returns the lane. The caller must update the lane's turn, either directly or
+// by resuming the job.
 func (ls *laneSet) removeEntry(e *entry) *lane {
 	l := ls.open(e.lane)
 	if e.kept {
@@ -188,7 +192,8 @@ func (ls *laneSet) removeEntry(e *entry) *lane {
 	return l
 }
 
-// hasNew reports whether a job is among the new ones of a lane. It needs only the lane's prefixes.
+// hasNew reports whether the rows of a lane hold e as a new job. It uses only the key prefixes of l, so l need not be
+// loaded.
 func (ls *laneSet) hasNew(l *lane, e *entry) bool {
 	if !e.delayed {
 		if pack, _ := ls.rows.findPacked(&l.packed, e.seq); pack != nil {

@@ -12,20 +12,20 @@ type lease struct {
 
 	consumerSeq  uint64
 	start, end   int64
-	clockSkipped int64  // by how much the clock has jumped since start
+	clockSkipped int64  // how far the clock has jumped since start
 	gone         bool   // the job has left the stream
-	cancelled    bool   // see Cancel
-	replaced     bool   // see Replace
-	worker       any    // see SetWorker
-	graces       uint64 // the outages that have prolonged it since it was last renewed
+	cancelled    bool   // see Scheduler.Cancel
+	replaced     bool   // see Scheduler.Replace
+	worker       any    // see Scheduler.SetWorker
+	graces       uint64 // how many outages have prolonged it since it was last renewed
 	heardAt      int64  // when it was made, renewed or prolonged; 0 if that was before Load
 
 	holder  *leaseHolder
-	others  otherLeases // when it was made or last renewed
-	onTrial bool        // it began as a trial
-	renewed bool
-	loaded  bool  // it was made before Load
-	probes  uint8 // see lostByElection
+	others  otherLeases // the holder's other leases when this lease was made or last renewed
+	onTrial bool        // the job is a suspect that started alone; see lost.go
+	renewed bool        // the worker has extended it at least once
+	loaded  bool        // it was made before Load
+	probes  uint8       // see Scheduler.handleLostDelivery
 
 	heapIndex    int
 	older, newer *lease
@@ -81,15 +81,14 @@ func (l *lease) timeoutAt() int64 {
 	return jsapi.After(l.start+l.clockSkipped, int64(l.limits.Timeout))
 }
 
-// renewedAfterTimeout reports whether a lease was renewed after its timeout. Its attempt has then failed, whatever became
-// of its worker.
+// renewedAfterTimeout reports whether the worker renewed the lease after the job's timeout. The attempt has then timed out,
+// even if the worker was lost afterwards.
 func (l *lease) renewedAfterTimeout(ackWait time.Duration) bool {
 	return l.renewed && l.graces == 0 && l.end >= jsapi.After(l.timeoutAt(), int64(ackWait))
 }
 
-// expiryReason returns the reason of the failure when the lease expires. A named worker renews its leases, so without a
-// renewal
-// after the timeout, it was lost before that.
+// expiryReason returns why the attempt has failed when the lease expires. A named worker always renews its leases, so if it
+// did not renew after the timeout, it was lost before the timeout.
 func (l *lease) expiryReason(ackWait time.Duration) Reason {
 	if l.renewedAfterTimeout(ackWait) || !l.holder.named() && l.end >= l.timeoutAt() {
 		return ReasonTimeout

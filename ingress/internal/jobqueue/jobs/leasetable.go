@@ -123,6 +123,7 @@ func (lt *leaseTable) nextConsumerSeq() uint64 {
 	return max(lt.deliveredConsumer, lt.policy.cfg.SkipConsumerSeqs) + 1
 }
 
+// ackFloor returns the highest consumer sequence up to which all leases have ended.
 func (lt *leaseTable) ackFloor() uint64 {
 	if lt.oldest == nil {
 		return lt.deliveredConsumer
@@ -149,7 +150,8 @@ func (s *Scheduler) endLease(l *lease) {
 	}
 }
 
-// endAttempt ends a lease without an ack, and reports whether its job is still there.
+// endAttempt ends a lease without an ack, and reports whether its job stays in the stream. If it does, the caller must put
+// the job back into the index.
 func (s *Scheduler) endAttempt(l *lease) (stays bool) {
 	if l.replaced && !l.gone {
 		s.leases.replaced = append(s.leases.replaced, replacedJob{l.seq, s.Attempt(l.seq)})
@@ -170,7 +172,8 @@ func (lt *leaseTable) reportStopped(l *lease) {
 	}
 }
 
-// ReportOrphans calls Env.Stopped for each lease whose job has left the stream. It precedes the deletion of the consumer.
+// ReportOrphans calls Env.Stopped for each lease whose job has left the stream. The owner calls it before it deletes the
+// consumer.
 func (s *Scheduler) ReportOrphans() {
 	for l := s.leases.oldest; l != nil; l = l.newer {
 		if l.gone {

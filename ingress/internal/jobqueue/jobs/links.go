@@ -17,7 +17,7 @@ import (
 // batchScope keeps the names of batches apart from all others.
 const batchScope = ","
 
-// Batch names a batch. Name covers the tenant, and Text is what the publisher wrote.
+// Batch names a batch. Text is the name as the publisher wrote it, and Name its hash, which includes the tenant.
 type Batch struct {
 	Name Name
 	Text string
@@ -87,8 +87,8 @@ type LinkReader struct {
 	last                                Links
 }
 
-// Read returns the links of a job or its dead letter. Their slices must not be changed. From the invalid header of a
-// rejected job, it takes the names that its publisher probably meant.
+// Read returns the links of a job or its dead letter. The caller must not change their slices. If the header is invalid,
+// because the job was rejected, Read returns the names that the publisher probably meant.
 func (r *LinkReader) Read(subject string, header []byte) Links {
 	var h headers
 	h.parse(header)
@@ -165,7 +165,7 @@ func (h *headers) delaysForever() bool      { return string(h.delay) == jsapi.De
 func (h *headers) batchNames() []string     { return SplitBatches(h.batch, jsapi.MaxJobBatches) }
 func (h *headers) awaitedBatches() []string { return SplitBatches(h.after, jsapi.MaxJobAfter) }
 
-// checkLinks validates the headers of workflows, as far as that needs no state.
+// checkLinks validates the headers for batches, as far as that is possible without the queue's state.
 func (r Rules) checkLinks(h *headers) string {
 	var name string
 	switch {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// pos is a position in a list. Times are never negative.
+// pos is a position in a list: a time, which is never negative, and an ID that orders the rows with the same time.
 type pos struct {
 	at int64
 	id uint64
@@ -22,8 +22,8 @@ func (p pos) next() pos { return pos{p.at, p.id + 1} }
 // gap is a range of a list that has no rows, from inclusive and to exclusive.
 type gap struct{ from, to pos }
 
-// usefulness estimates how often seeks would cross the gap. One that is wide and near is crossed whenever the rows before
-// it run out.
+// usefulness estimates how often seeks would cross the gap. A gap that is wide and begins soon is crossed whenever the rows
+// before it run out.
 func (g gap) usefulness(now int64) float64 {
 	return float64(g.to.at-max(g.from.at, now)) / float64(max(g.from.at-now, 0)+int64(time.Second))
 }
@@ -32,14 +32,15 @@ const maxGaps = 3
 
 // list is a sorted set of rows with a common key prefix. Its fields are stored in a lane row or in the state row.
 //
-// The head moves past a deleted row once. It can come back to that row only if a row is inserted before the head, and
-// the range between the two is then known to be empty and is kept as a gap.
+// A seek across deleted rows is slow, so the list remembers its first position, the head, and seeks only from there. If a
+// row is inserted before the head, the range between the two is known to be empty. The list keeps such ranges as gaps,
+// which later seeks skip.
 type list struct {
 	prefix       []byte
 	count        uint64
 	head         pos
-	gaps         []gap // sorted, and behind the head
-	removedHeads int   // heads removed since the last Flush; not stored
+	gaps         []gap // sorted, and all after the head
+	removedHeads int   // how often the first row was removed since the last Flush; not stored
 }
 
 func (l *list) key(b []byte, p pos) []byte {
@@ -93,7 +94,7 @@ func (rs *rowStore) insertInList(l *list, p pos, value []byte, now int64) {
 	l.noteInserted(p, now)
 }
 
-// noteInserted counts a row that was added to the list.
+// noteInserted updates the count, the head and the gaps for a row that was added. A row inside a gap splits the gap.
 func (l *list) noteInserted(p pos, now int64) {
 	l.count++
 	switch {
@@ -115,6 +116,7 @@ func (l *list) noteInserted(p pos, now int64) {
 	}
 }
 
+// pruneGaps drops the gaps that are empty or in the past, and then the least useful gap if more than maxGaps remain.
 func (l *list) pruneGaps(now int64) {
 	l.gaps = slices.DeleteFunc(l.gaps, func(g gap) bool { return g.to.at <= now || !g.from.before(g.to) })
 	if len(l.gaps) <= maxGaps {
@@ -152,7 +154,7 @@ func (rs *rowStore) removeFromList(l *list, p pos) {
 	l.gaps = slices.DeleteFunc(l.gaps, func(g gap) bool { return g.from.before(head) })
 }
 
-// nextInList returns the position that follows p. There must be one.
+// nextInList returns the position of the row that follows p. The index is corrupt if there is none.
 func (rs *rowStore) nextInList(l *list, p pos) (pos, bool) {
 	from := p.next()
 	for _, g := range l.gaps {

@@ -9,21 +9,22 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// A job that kills its worker takes the worker's other jobs with it. Each becomes a suspect until it next gets a reply,
-// and these rules find the culprit among them:
+// A job that crashes its worker also makes the worker's other jobs fail. An expired lease is called a loss, and its job is
+// a suspect until a worker next replies for it. These rules find the faulty job among the suspects:
 //
-//   - Most losses are ordinary kills, so suspects run as usual after the first.
-//   - After each further loss, a suspect gets a trial: for one window it can start only on an idle worker, which then takes
-//     no other job for up to one window. One worker is drained if none is idle.
-//   - Long jobs outlast that. So that they neither run one by one nor stop the queue, they then run in company, but from
-//     the third loss on in ever smaller groups of suspects.
-//   - A loss in company does not use the last attempt of a job, or any attempt of a fresh job beside a suspect.
+//   - Most losses have other causes, such as a killed process, so a suspect runs as usual after its first loss.
+//   - After each further loss, a suspect gets a trial. For one trial window it can start only on an idle worker, which then
+//     takes no other job for up to one window. If no worker is idle, one worker is drained.
+//   - Long jobs outlast that window. Running them one by one would stop the queue, so they then run beside other jobs. From
+//     the third loss on, a suspect has a share: a limit on the suspects of its worker, which shrinks with each loss.
+//   - A loss beside other jobs does not use a job's last attempt. A job that was not a suspect loses no attempt at all if it
+//     ran beside a suspect.
 //
-// groups.go extends these rules to a process that serves several groups.
+// groups.go extends these rules to a worker process that serves several Raft groups.
 //
 // A job with a single attempt must never start twice, so it dies with its worker. While such jobs are being delivered,
-// suspects have a trial after their first loss too. The jobs of unnamed workers use all their attempts, because stock
-// clients fail a job by letting its lease expire.
+// suspects get a trial after their first loss too. A worker is unnamed if its pulls carry no worker ID. The jobs of unnamed
+// workers use an attempt for every loss, because stock NATS clients fail a job by letting its lease expire.
 
 const (
 	// The numbers of consecutive losses from which a suspect gets a trial, gets a share, and can use up its last attempt
@@ -34,32 +35,34 @@ const (
 	// shareDivisor is the factor by which each loss shrinks a group of suspects.
 	shareDivisor   = 4
 	maxTrialWindow = 30 * time.Second
-	// A worker gets maxProbes times probePause to pull again; see lostByElection.
+	// A worker gets maxProbes times probePause to pull again; see handleLostDelivery.
 	probePause, maxProbes = 250 * time.Millisecond, 12
 
-	// WithheldPause is how long after the status Withheld the owner calls Peek again, unless something changes first.
+	// WithheldPause is how long the owner waits after the status Withheld before it calls Peek again, unless something
+	// changes first.
 	WithheldPause = 100 * time.Millisecond
 )
 
 // suspicion is the part of an entry that records lost workers. It needs feature level 12.
 type suspicion struct {
-	losses uint32 // leases in a row that have expired
-	share  uint32 // the most suspects, with this one, that its worker may run; 0 for any number
+	losses uint32 // how many leases in a row have expired
+	share  uint32 // how many suspects its worker may run, including this job; 0 means no limit
 }
 
 func (s suspicion) suspect() bool { return s.losses > 0 }
 
-// workerLoss is an expired lease whose worker is presumed dead.
+// workerLoss describes an expired lease whose worker is presumed dead.
 type workerLoss struct {
-	suspicion // before it
-	otherLeases
-	named          bool
-	maybeOthers    bool // jobs of other groups may have run beside it, because only suspects are reported
-	attempt, limit uint64
+	suspicion             // as it was before this loss
+	otherLeases           // the jobs that the worker ran beside this job
+	named          bool   // the worker has an ID
+	maybeOthers    bool   // jobs of other groups may have run beside it, because only suspects are reported
+	attempt, limit uint64 // the number of the lost attempt, and the job's limit or 0
 }
 
-// lossOf counts the jobs that began before the last renewal of a lease from its row, because their leases may have
-// expired first. Those that began later are still running, unless another consumer has shorter leases.
+// lossOf describes the loss of a lease. It counts the worker's other jobs from two sources. The jobs that began before the
+// lease's last renewal come from lease.others, because their own leases may have expired first. The jobs that began later
+// still have leases, unless they belong to a consumer with shorter leases.
 func (r *roster) lossOf(l *lease, limit int, now int64) workerLoss {
 	p := l.holder.process
 	with := l.currentOthers().atLeast(l.others)
@@ -79,6 +82,7 @@ func (r *roster) lossOf(l *lease, limit int, now int64) workerLoss {
 	}
 }
 
+// usesAttempt reports whether the loss counts against the job's attempts.
 func (l workerLoss) usesAttempt() bool {
 	switch {
 	case !l.named || l.limit == 1 || l.jobs == 0 && !l.maybeOthers:
@@ -108,7 +112,8 @@ func (r *roster) needsTrial(l workerLoss, now int64) bool {
 	return repeated || now-r.singleAttemptAt < 2*r.trialWindow
 }
 
-// errorText returns the text of the job's error. Without the worker's name or ID, the reason says all that is known.
+// errorText returns the error to record for the job. It is empty if the worker has neither a name nor an ID, because the
+// Reason then says all that is known.
 func (l workerLoss) errorText(worker string) string {
 	if worker == "" && !l.named {
 		return ""
@@ -143,7 +148,7 @@ func (lt *leaseTable) tracksWorkers() bool {
 	return lt.roster.pulls != nil && lt.policy.owner.Level12()
 }
 
-// Pulled notes the arrival of a worker's pull.
+// Pulled records the arrival of a worker's pull, which shows that the worker is alive.
 func (s *Scheduler) Pulled(worker uint64, now int64) {
 	if h := s.roster.holders[worker]; h != nil {
 		h.noteContact(max(now, s.policy.clock))
@@ -175,6 +180,7 @@ func (s *Scheduler) expireLease(l *lease, reason Reason) (died bool) {
 	return false
 }
 
+// retrySuspect puts the job of a lost lease back into its lane after a backoff, with a trial if it needs one.
 func (s *Scheduler) retrySuspect(l *lease, lost workerLoss) {
 	e := l.entry
 	due := jsapi.After(s.policy.clock, int64(s.policy.randomBackoff(&e)))
@@ -193,7 +199,8 @@ func (s *Scheduler) retrySuspect(l *lease, lost workerLoss) {
 	s.index.offerKey(e.key)
 }
 
-// offerTrial returns when a suspect that may start alone from a time on is due in its lane.
+// offerTrial lets a suspect start alone during the trial window that begins at from. It returns the job's due time in its
+// lane, which is the end of that window, so the job runs as usual if no worker becomes idle.
 func (r *roster) offerTrial(seq uint64, from int64) (due int64) {
 	if r.trials.Len() >= maxTrials {
 		return from
@@ -203,9 +210,8 @@ func (r *roster) offerTrial(seq uint64, from int64) (due int64) {
 	return due
 }
 
-// takeTrialOffer reports whether the job that Peek has returned is on trial, and removes that offer. Only such a job is
-// ahead of
-// its place in its lane.
+// takeTrialOffer reports whether the job that Peek has returned is starting a trial, and if so removes its offer. Only a
+// job on trial is returned before its due time.
 func (r *roster) takeTrialOffer(e *entry, now int64) bool {
 	offered := e.suspect() && e.at > now
 	if offered {
@@ -232,11 +238,12 @@ func (r *roster) dueTrial(rows *rowStore, now int64) (entry, Status) {
 	return entry{}, Unfinished
 }
 
-// chooseWorker returns Found if a waiting worker may take the next job of a lane. If only other suspects are in the way,
-// it postpones the job, so that those behind it can run.
+// chooseWorker returns Found if a waiting worker may take the next job of a lane. If the job is a suspect that only a share
+// keeps from running, it is postponed, so that the jobs behind it can run.
 func (s *Scheduler) chooseWorker(e *entry, draining *workerProcess) Status {
 	r := &s.roster
-	// The suspects of several groups would all start when a worker returns, before any report can enforce their shares.
+	// When a worker returns, the suspects of several groups would all start before any report can enforce their shares.
+	// Half of them therefore yield at random.
 	yields := e.share != 0 && r.processes.others.exist() && s.policy.random(2) == 0
 	if !e.suspect() && draining == nil && !r.processes.anyRestricted(s.policy.clock) {
 		return Found // any worker will do
@@ -257,10 +264,10 @@ func (s *Scheduler) suspectRetryAt() int64 {
 	return s.policy.clock + int64(WithheldPause) + s.policy.random(s.roster.trialWindow/2+1)
 }
 
-// handleLostDelivery handles an expired lease if its delivery may have been lost with an earlier leader, and reports
-// whether
-// it did. A worker renews every job that it has. If it has been in contact with this leader for a while and never did,
-// the job has not started, and uses no attempt. An idle worker is silent, so its pulls are ended to make it ask again.
+// handleLostDelivery handles an expired lease whose delivery may never have left an earlier leader, and reports whether it
+// did. A named worker renews every job that it has. If it has been in contact with this leader for a while without renewing
+// this job, the job never started, and is retried without using an attempt. An idle worker sends nothing, so its pulls are
+// ended to make it pull again, and the lease is prolonged meanwhile.
 func (s *Scheduler) handleLostDelivery(l *lease) bool {
 	h := l.holder
 	switch {

@@ -43,9 +43,9 @@ func (r Rules) WithNames(subject string, block []byte) []byte {
 	return jsapi.EndHeader(append(jsapi.BeginHeader(out, block), added...))
 }
 
-// WithoutCopiedNames returns the block of a publish without what WithNames adds, so that a worker may pass a delivery's
-// headers on. It returns block itself if there is nothing to remove. block has passed CheckBlock. A tenant or key that
-// contradicts the subject and is no copy stays, for Check to reject.
+// WithoutCopiedNames removes the headers that WithNames adds from the block of a publish, so that a worker may reuse a
+// delivery's headers. It returns block itself if there is nothing to remove. block must have passed CheckBlock. A tenant or
+// key that contradicts the subject and was not copied from a delivery stays, so that Check rejects it.
 func (r Rules) WithoutCopiedNames(subject string, block []byte) []byte {
 	var copied, hasNames bool
 	for line := range headerLines(block) {

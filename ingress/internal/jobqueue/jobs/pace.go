@@ -12,10 +12,11 @@ const kindPace = 24
 // minSweepPause is the shortest time between two sweeps of the pace rows.
 const minSweepPause = int64(10 * time.Second)
 
-// pace is the value of a pace row. A tenant has one from a delivery under the tenant rate until a sweep finds it idle.
+// pace is the value of a pace row, which holds a tenant's position under the tenant rate. The tenant's first delivery
+// creates the row, and a sweep deletes it once the tenant is idle.
 type pace struct {
 	next     int64 // the earliest slot of the tenant's next delivery
-	interval int64 // the one that next was computed with
+	interval int64 // the rate's interval when next was computed
 }
 
 // sweep is the progress of a pass over the pace rows. It is not stored: Load starts a new pass.
@@ -57,8 +58,8 @@ func (rl *rateLimiter) tenantAllowedAt(tenant Name) int64 {
 	return max(rl.paceOf(tenant).next, rl.tenantWindows[tenant].allowedAt(rl.policy.cfg.tenantRate(), rl.policy.clock))
 }
 
-// chargeTenant counts a delivery against the rate of its tenant. Only the lane that delivered is placed again. The
-// tenant's other lanes move when their turn comes.
+// chargeTenant counts a delivery against the rate of its tenant. Take updates only the turn of the lane that delivered. The
+// turns of the tenant's other lanes move when they come.
 func (rl *rateLimiter) chargeTenant(tenant Name, consumerSeq uint64) {
 	r := rl.policy.cfg.tenantRate()
 	if r.count == 0 {
@@ -83,7 +84,7 @@ func (rl *rateLimiter) refundTenant(l *lease) bool {
 	return true
 }
 
-// nextSweep is late enough that a pass meets each row about twice for each time that it was written.
+// nextSweep returns the time of the next pass. It is late enough that passes visit a row only about twice per write.
 func (rl *rateLimiter) nextSweep() int64 {
 	return jsapi.After(rl.policy.clock, max(rl.policy.tenantInterval(), minSweepPause))
 }
@@ -95,6 +96,7 @@ func (rl *rateLimiter) restartSweep() {
 	}
 }
 
+// loadSweep makes a pass due at once if any pace row is stored.
 func (rl *rateLimiter) loadSweep() {
 	if _, _, ok := rl.rows.seek([]byte{kindPace}, []byte{kindPace + 1}); ok {
 		rl.sweep.at = 1

@@ -12,8 +12,8 @@ const (
 	packedLen = 1 + 8
 )
 
-// packedList holds the jobs of a lane that were ready when they were stored. Their times rise with their sequences, so
-// one row, a pack, holds all those of packSpan sequences in order. Its list has no gaps.
+// packedList holds new jobs of a lane that were ready when they were stored. Their times rise with their sequences, so one
+// row, called a pack, can hold the lane's jobs among packSpan consecutive sequences, in order. The list has no gaps.
 type packedList struct {
 	list
 	lastSeq uint64 // the highest sequence that was added since the list was empty
@@ -39,7 +39,8 @@ func (d *decoder) packedList(l *packedList) {
 	}
 }
 
-// packedAt returns the job at the start of some bytes of a pack.
+// packedAt returns the position of the first job in pack, which may be the remainder of a row. number is the pack's number,
+// which is any of its sequences divided by packSpan.
 func packedAt(number uint64, pack []byte) pos {
 	return pos{int64(binary.BigEndian.Uint64(pack[1:])), number*packSpan + uint64(pack[0])}
 }
@@ -119,7 +120,8 @@ func (rs *rowStore) removeFromPack(l *packedList, e *entry) bool {
 	return true
 }
 
-// seekPack moves the head to the first pack from that of a sequence on. There must be one.
+// seekPack moves the head to the first job of the next pack, starting at the pack for the sequence from. The index is
+// corrupt if there is none.
 func (rs *rowStore) seekPack(l *packedList, from uint64) {
 	key, pack, _ := rs.seek(l.key(rs.keyBuf[:0], from), l.key(rs.endBuf[:0], math.MaxUint64))
 	if rs.validPack(pack) {

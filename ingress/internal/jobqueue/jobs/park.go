@@ -1,7 +1,10 @@
 package jobs
 
-// Holds reports whether this consumer keeps another consumer from running the job seq: it has a lease on the key, or an
-// earlier job of it, or may still find one in its backlog.
+// A key orders jobs across all consumers of a queue. The key's owner in one consumer is parked, outside of any lane, while
+// another consumer holds the key. The Owner passes the questions and the releases between the Schedulers.
+
+// Holds reports whether this consumer keeps another consumer from running the job seq. It does if it has a lease on the
+// key, has an earlier job of the key, or may still find an earlier job in its backlog.
 func (s *Scheduler) Holds(key Name, seq uint64) bool {
 	switch {
 	case s.leases.byKey[key] != nil, s.backlog.next != 0 && s.backlog.next < seq:

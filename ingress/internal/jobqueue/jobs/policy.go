@@ -24,7 +24,7 @@ type policy struct {
 // maxAttempts returns the number of deliveries at which a failure kills a job, or 0 for no limit.
 func (p *policy) maxAttempts(l Limits) int { return cmp.Or(l.Attempts, max(p.cfg.MaxDeliver, 0)) }
 
-// retryRange returns the longest wait of a job after its first failure, and after any.
+// retryRange returns the longest backoff of a job after its first failure, and the cap for later failures.
 func (p *policy) retryRange(l Limits) (base, longest time.Duration) {
 	switch r := l.Retry; {
 	case !r.Set:
@@ -45,8 +45,8 @@ func (p *policy) randomBackoff(e *entry) time.Duration {
 	return d - time.Duration(p.random(int64(d/2)+1))
 }
 
-// minStopTime is the least time that a worker which renews its lease gets to stop a job after its timeout. "holdfast work"
-// kills a process after 10 s.
+// minStopTime is the shortest time that a worker gets to stop a job after its timeout, provided that it renews the lease.
+// "holdfast work" kills a process after 10 s.
 const minStopTime = 15 * time.Second
 
 // latestEnd returns the time beyond which a lease cannot be extended. It outlasts the timeout, so that neither the retry

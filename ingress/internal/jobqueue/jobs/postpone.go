@@ -5,14 +5,14 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
-// requestedWait says why an entry has its time, so that a correction of the clock can be applied when it falls due. It is
-// zero if
-// the time follows from the job's message, or was set below timeline.Level.
+// requestedWait records how the time of an entry was requested, so that a later correction of the clock can be applied when
+// the entry falls due. It is zero if the time follows from the job's message, or was set below feature level 13.
 type requestedWait struct {
 	// since is when a relative wait began. If it is 0, until is a wall time.
 	since, until int64
 }
 
+// correctedEnd returns the end of the wait after the corrections in t.
 func (w requestedWait) correctedEnd(t *timeline.Timeline) int64 {
 	if w.since == 0 {
 		return jsapi.After(w.until, t.Ahead())
@@ -28,14 +28,15 @@ func (p *policy) waitUntil(due int64) requestedWait {
 	return requestedWait{since: p.clock, until: max(due, p.clock)}
 }
 
-// endWait precedes a delivery. A workflow may run before its corrected time, which must then not delay its retry.
+// endWait ends the wait of a job that is being delivered before its corrected time, as a workflow may be. The old wait
+// would otherwise delay the job's retry.
 func (p *policy) endWait(e *entry) {
 	if e.wait != (requestedWait{}) && e.wait.correctedEnd(p.timeline) > p.clock {
 		e.wait = p.waitUntil(p.clock)
 	}
 }
 
-// MoveTo is Move for a wall time.
+// MoveTo is like Move, but at is a wall time, and not a time of the cluster's clock.
 func (s *Scheduler) MoveTo(job *Job, at, now int64) bool {
 	s.index.advanceClock(now)
 	w := s.policy.waitUntil(at)
@@ -45,7 +46,7 @@ func (s *Scheduler) MoveTo(job *Job, at, now int64) bool {
 	return s.index.moveJob(job, jsapi.After(at, s.policy.timeline.Ahead()), w)
 }
 
-// CorrectedDue returns when a job may run by its message alone.
+// CorrectedDue returns when a job may run according to its message, after the corrections of the clock in t.
 func (j *Job) CorrectedDue(t *timeline.Timeline) int64 {
 	skipped := t.Skipped(j.Time)
 	switch {
@@ -61,7 +62,7 @@ func (j *Job) CorrectedDue(t *timeline.Timeline) int64 {
 	return due
 }
 
-// correctedDue returns when an entry may run. That is after its time if the clock has been corrected since that was set.
+// correctedDue returns when an entry may run. That is later than entry.at if the clock has been corrected since at was set.
 func (p *policy) correctedDue(job *Job, e *entry) int64 {
 	if p.readTimeline == nil {
 		return e.at

@@ -1,11 +1,12 @@
 package jobs
 
-// Processes knows what each worker process runs for all consumers that share it, because a job that kills its process
-// also ends the jobs of other queues. It has no rows. The zero value is ready to use.
+// Processes tracks the jobs that each worker process runs, across all consumers that share it, because a job that crashes
+// its process also ends the jobs of other queues. It has no rows. The zero value is ready to use.
 type Processes struct {
 	byID    map[uint64]*workerProcess
 	onTrial int // processes with a trial
-	// drains has the consumer that waits for a process to become idle, until a time. drainUntil is the latest of these.
+	// drains holds, by process, the consumer that waits for the process to become idle, and the end of that wait.
+	// drainUntil is the latest of these ends.
 	drains     map[uint64]consumerEvent
 	drainUntil int64
 	others     otherGroups
@@ -16,17 +17,18 @@ type workerProcess struct {
 	id                uint64
 	running, suspects uint64
 	shares            map[uint32]int // how many of its suspects have each suspicion.share, except 0
-	trial             *lease         // of the suspect that it has started alone
+	trial             *lease         // the lease of the suspect that it has started alone, or nil
 	trialEnd          int64          // when the window of that trial ends
 	remote            remoteSighting
-	longJobAt         int64 // its last renewal of a long job
+	longJobAt         int64 // when it last renewed a lease that is older than the trial window
 
-	// firstLoss is the first expiry of a lease since its last renewal, and lostSuspects how many suspects it ran then.
+	// firstLoss records the first of its leases to expire after their last renewal. lostSuspects is how many suspects the
+	// process ran at that time.
 	firstLoss    consumerEvent
 	lostSuspects uint64
 }
 
-// consumerEvent is something that one consumer tells the others about a process.
+// consumerEvent is a time that one consumer records about a process, for the other consumers to read.
 type consumerEvent struct {
 	consumer *roster
 	at       int64
@@ -35,6 +37,8 @@ type consumerEvent struct {
 // byOtherAfter reports whether the event is from another consumer, and later than a time.
 func (e consumerEvent) byOtherAfter(r *roster, at int64) bool { return e.consumer != r && e.at > at }
 
+// openProcess returns the process with an ID, and creates it if necessary. For the ID 0 it always creates a process, which
+// is not shared with other consumers.
 func (ps *Processes) openProcess(id uint64) *workerProcess {
 	p := ps.byID[id]
 	if p == nil {
@@ -120,9 +124,8 @@ func (p *workerProcess) lowestShare() (least uint32) {
 	return least
 }
 
-// admitsJob reports whether a process can add a job that is not on trial. No trial may need the process, in any group, and
-// no
-// suspect's share may be exceeded.
+// admitsJob reports whether a process can take a job that is not on trial. It cannot if a trial in any group needs the
+// process, or if the job would exceed the share of any suspect.
 func (ps *Processes) admitsJob(id uint64, job suspicion, now int64) bool {
 	a := ps.others.activity(id, now)
 	if p := ps.byID[id]; p != nil {

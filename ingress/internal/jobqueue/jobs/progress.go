@@ -2,8 +2,8 @@ package jobs
 
 import "time"
 
-// RestartAttempts makes the lease of a stored job its first attempt, which also restarts its backoff, and clears its
-// suspicion. It follows a run's progress, so that failures which are far apart do not add up.
+// RestartAttempts makes the current attempt of a running job its first, which also restarts its backoff, and clears its
+// suspicion. The owner calls it when a workflow has made progress, so that failures which are far apart do not add up.
 func (s *Scheduler) RestartAttempts(seq uint64) {
 	l := s.leases.bySeq[seq]
 	if l == nil || l.gone || l.deliveries == 1 && !l.suspect() {
@@ -11,11 +11,13 @@ func (s *Scheduler) RestartAttempts(seq uint64) {
 	}
 	s.index.uncountRedelivered(&l.entry)
 	s.roster.processes.removeSuspect(l.holder.process, l)
-	l.deliveries, l.suspicion, l.onTrial = 1, suspicion{}, false
+	l.deliveries = 1
+	l.suspicion, l.onTrial = suspicion{}, false
 	s.leases.putRow(l)
 }
 
-// RetryPolicy returns the attempts of a job, or 0 for no limit, and its longest wait after the first failure and after any.
+// RetryPolicy returns the attempts that a job is allowed, or 0 for no limit, its longest backoff after the first failure,
+// and the cap for later failures.
 func (s *Scheduler) RetryPolicy(l Limits) (attempts int, base, longest time.Duration) {
 	base, longest = s.policy.retryRange(l)
 	return s.policy.maxAttempts(l), base, longest

@@ -7,14 +7,14 @@ const rateBurst = int64(100 * time.Millisecond)
 
 // A rate allows count deliveries in any period. The zero rate is no limit.
 //
-// Each delivery has a slot, at least one interval after that of the last one, and is not made before it. Only the last
-// slot is stored. A delivery that is sent much later than its slot would crowd those of the next period, so a window in
-// memory holds back the one that comes count deliveries after it.
+// Each delivery has a slot, which is its earliest time, at least one interval after the previous slot. Only the last slot
+// is stored. A delivery that is sent much later than its slot could put too many deliveries into the next period, so a
+// rateWindow in memory delays the delivery that comes count deliveries after it.
 type rate struct {
 	count  uint64
 	period int64
-	// margin is how much longer than a period count intervals are. Half of it is for a delivery to be sent, and half to
-	// reach its worker.
+	// interval is the time between two slots. count intervals are longer than a period by margin. Half of the margin allows
+	// for the time until a delivery is sent, and half for the time until it reaches its worker.
 	interval, margin int64
 }
 
@@ -30,7 +30,7 @@ func rateOf(count int, period time.Duration) rate {
 func (c *Config) consumerRate() rate { return rateOf(c.RateCount, c.RatePeriod) }
 func (c *Config) tenantRate() rate   { return rateOf(c.TenantRateCount, c.TenantRatePeriod) }
 
-// maxCatchUp returns how long before its delivery a slot can be.
+// maxCatchUp returns how far in the past the slot of a delivery may be.
 func (r rate) maxCatchUp() int64 {
 	if r.count == 0 {
 		return 0
@@ -38,7 +38,8 @@ func (r rate) maxCatchUp() int64 {
 	return max(rateBurst-r.interval, 0)
 }
 
-// slotFor returns that of a delivery, given the earliest one. After a pause, deliveries start again almost without a burst.
+// slotFor returns the slot of a delivery that is made now, given the earliest free slot. After a pause, deliveries start
+// again almost without a burst.
 func (r rate) slotFor(earliest, now int64) int64 {
 	if now-earliest <= r.maxCatchUp() {
 		return earliest
@@ -46,13 +47,14 @@ func (r rate) slotFor(earliest, now int64) int64 {
 	return now - min(r.maxCatchUp(), r.margin)
 }
 
-// rateWindow counts the deliveries under a rate, and remembers the late ones for a period.
+// rateWindow counts the deliveries under a rate, and remembers for one period those that were sent late.
 type rateWindow struct {
 	taken, sent uint64
 	late        []lateSend
 }
 
-// lateSend holds back the delivery that is a rate's count after the one with this number.
+// lateSend records that the delivery with this number was sent late. The delivery rate.count later must wait until the
+// given time.
 type lateSend struct {
 	number uint64
 	until  int64
@@ -63,7 +65,7 @@ func (w *rateWindow) allowedAt(r rate, now int64) (at int64) {
 	if w == nil {
 		return 0
 	}
-	if w.taken-w.sent >= r.count { // the delivery whose period it must outlast has not even left
+	if w.taken-w.sent >= r.count { // the delivery that is r.count earlier has not even been sent
 		return now + r.period
 	}
 	for i := 0; i < len(w.late) && w.late[i].number+r.count <= w.taken+1; i++ {
@@ -92,13 +94,13 @@ func (w *rateWindow) uncountLast() {
 	w.sent--
 }
 
-// unsentDelivery is a delivery that a window has counted.
+// unsentDelivery is a delivery that a rateWindow has counted, and that Sent has not reported yet.
 type unsentDelivery struct {
 	consumerSeq, number uint64
 	slot                int64
 	rate                rate
 	window              *rateWindow
-	tenant              Name // of a window in Scheduler.windows
+	tenant              Name // the key of window in rateLimiter.tenantWindows, if it is a tenant's
 }
 
 // rateLimiter enforces the consumer's rate (this file) and the rate per tenant (pace.go).
@@ -114,7 +116,7 @@ type rateLimiter struct {
 	sweep         sweep
 }
 
-// addToWindow enters the delivery that Take is making into a window.
+// addToWindow counts the delivery that Take is making in a window.
 func (rl *rateLimiter) addToWindow(w *rateWindow, r rate, slot int64, tenant Name, consumerSeq uint64) {
 	w.expireLate(rl.policy.clock)
 	w.taken++
@@ -146,7 +148,7 @@ func (rl *rateLimiter) chargeConsumer(consumerSeq uint64) {
 	}
 }
 
-// refundConsumer reverses charge for a delivery whose slot is still the last one.
+// refundConsumer reverses chargeConsumer for a delivery whose slot is still the last one.
 func (rl *rateLimiter) refundConsumer(l *lease) {
 	if rl.lastSlot == l.start {
 		rl.lastSlot = max(rl.lastSlot-rl.policy.cfg.consumerRate().interval, 0)
@@ -162,7 +164,8 @@ func (rl *rateLimiter) consumerAllowedAt() int64 {
 	return rl.resumeAt
 }
 
-// skipBurst makes up for the windows, which are not stored: the next slots begin after any burst would have ended.
+// skipBurst is called by Load. The windows are not stored, so the next slots begin only after any burst of the previous
+// leader would have ended.
 func (rl *rateLimiter) skipBurst(lastDelivery int64) {
 	if lastDelivery != 0 && rl.policy.cfg.consumerRate().maxCatchUp()+rl.policy.cfg.tenantRate().maxCatchUp() > 0 {
 		rl.resumeAt = lastDelivery + rateBurst
@@ -172,8 +175,9 @@ func (rl *rateLimiter) skipBurst(lastDelivery int64) {
 // Sent reports that the deliveries up to a consumer sequence have left for their workers. It changes no rows.
 func (s *Scheduler) Sent(consumerSeq uint64, now int64) { s.rates.markSent(consumerSeq, now) }
 
-// RefundRate frees the slots that a running job has used of the consumer's rate and of its tenant's. The caller must end
-// the lease next. A slot that another has followed stays used, because two jobs would otherwise start too close together.
+// RefundRate frees the slots that a running job has used under the consumer's rate and its tenant's rate. The caller must
+// end the lease next. A slot stays used if a later slot has been used, because two jobs would otherwise start too close
+// together.
 func (s *Scheduler) RefundRate(seq, consumerSeq uint64, now int64) {
 	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
 		s.refundRates(l)

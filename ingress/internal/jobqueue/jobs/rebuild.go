@@ -11,26 +11,28 @@ import (
 // A Rebuild replaces an inconsistent index, in bounded steps. The consumer delivers nothing meanwhile, but its leases
 // continue, and the owner may call every method of the Scheduler. It needs feature level 13.
 //
-// Most of an index follows from the stored jobs. The rest is the entries of the jobs that have run, moved or died, which
-// are in the job rows and the chains. A Rebuild therefore has two phases:
+// Most of an index can be derived from the stored jobs. The exception is the entries of the jobs that have run, moved or
+// died, which are in the job rows and the chains. A Rebuild therefore has two phases:
 //
 //  1. Collect copies those entries to kept rows, and then deletes the old index. The old rows do not change in this
-//     phase: a job that changes gets its kept row at once, and one that leaves gets an empty one.
-//  2. The stored jobs are a backlog, and Index restores each from its kept row, if it has one.
+//     phase: a job that changes gets its kept row at once, and a job that leaves gets an empty kept row.
+//  2. The stored jobs become a backlog. Restore indexes each job that has a kept row, and Index the others.
 type Rebuild struct {
 	index  *jobIndex
 	review *review
 	cursor []byte // the key at which Collect continues, or nil in the second phase
 	// notBefore is when the first phase may end.
 	notBefore int64
-	// lostRows is set if Load could not read the index, which may then lack leases.
+	// lostRows is set if Load could not read the index, which may then lack leases. lostJournal is set if the cause was the
+	// journal of the buffer.
 	lostRows, lostJournal bool
 }
 
 const (
 	// collectStep bounds the rows and jobs that one call of Collect reads.
 	collectStep = 1024
-	// lostDeliveries exceeds the consumer sequences that lost rows can have recorded.
+	// lostDeliveries is added to the consumer sequence after rows were lost. It exceeds the number of deliveries that they
+	// can have recorded, so no consumer sequence is used twice.
 	lostDeliveries = 1 << 32
 )
 
@@ -76,7 +78,8 @@ func (r *Rebuild) Begin(notBefore, now int64) {
 	r.putRow()
 }
 
-// awaitLostLease gives the worker of a lease that is no longer known the time to notice that, and to stop its job.
+// awaitLostLease delays the Rebuild by one ack wait, so that the worker of a forgotten lease can notice the loss and stop
+// its job.
 func (r *Rebuild) awaitLostLease() {
 	r.notBefore = max(r.notBefore, jsapi.After(r.index.policy.clock, int64(r.index.policy.cfg.AckWait)))
 }
@@ -148,7 +151,7 @@ func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
 	return 0
 }
 
-// checkLease deletes a lease row that Load did not take, and marks a lease whose job has left the stream.
+// checkLease deletes a lease row that Load did not accept, and marks a lease whose job has left the stream.
 func (r *Rebuild) checkLease(key, value []byte) {
 	ix, d := r.index, decoder{rest: value}
 	d.number() // the flags
@@ -166,6 +169,8 @@ func (r *Rebuild) checkLease(key, value []byte) {
 	}
 }
 
+// collectBlock writes a kept row for each job of a block that has neither a kept row nor a lease. It returns the number of
+// jobs in the block.
 func (r *Rebuild) collectBlock(block []byte) (jobs int) {
 	ix := r.index
 	l := blockCursor{block: block}
@@ -179,8 +184,8 @@ func (r *Rebuild) collectBlock(block []byte) (jobs int) {
 	return jobs
 }
 
-// Restore indexes a job of the backlog as it was before the Rebuild, and reports whether anything was known of it.
-// Otherwise the owner calls Index.
+// Restore indexes a job of the backlog as it was before the Rebuild. It returns false if the job has neither a kept row nor
+// a lease, and the owner then calls Index.
 func (r *Rebuild) Restore(job *Job, now int64) bool {
 	ix := r.index
 	if !ix.rows.rebuilding() {
@@ -199,7 +204,8 @@ func (r *Rebuild) Restore(job *Job, now int64) bool {
 	return true
 }
 
-// restoreKeyRow stores the row of the key that a lease holds, before its job can wait again.
+// restoreKeyRow rewrites the row of the key that a lease holds, which the first phase of a Rebuild has deleted. The row
+// must exist before the lease's job can wait again.
 func (kt *keyTable) restoreKeyRow(l *lease) {
 	if kt.rows.rebuilding() && !kt.rows.collecting() && !l.gone && l.key != (Name{}) {
 		row, _ := kt.keyRow(l.key)
@@ -208,11 +214,11 @@ func (kt *keyTable) restoreKeyRow(l *lease) {
 	}
 }
 
-// finish follows the end of the backlog. The kept rows that remain name jobs which are not stored.
+// finish ends the Rebuild once the backlog is indexed. Any remaining kept rows belong to jobs that are no longer stored.
 func (r *Rebuild) finish() {
 	r.index.rows.deleteKeptRows()
 	r.index.rows.delete([]byte{kindRebuild})
 	r.index.rows.phase = notRebuilding
 	r.notBefore = 0
-	r.review.start() // Begin may have interrupted one
+	r.review.start() // Begin may have interrupted a review
 }

@@ -1,6 +1,6 @@
 package jobs
 
-// KeyName returns the Name of a key as Rules.Read gives it. tenant is empty for the shared tenant.
+// KeyName returns the Job.Key for a key. tenant is empty for a job without a tenant.
 func KeyName(tenant, key string) Name {
 	return hashName(TenantName(tenant), "", []byte(key))
 }

@@ -34,8 +34,8 @@ func (r Rules) checkReplace(h *headers) string {
 // Running reports whether a job has a lease.
 func (s *Scheduler) Running(seq uint64) bool { return s.leases.bySeq[seq] != nil }
 
-// Replace makes the current attempt of a running job its last one. Unless an ack finishes it, the job is then among the
-// Replaced. It needs feature level 11.
+// Replace makes the current attempt of a running job its last. Unless an ack finishes the job, Replaced yields it when the
+// attempt ends. It needs feature level 11.
 func (s *Scheduler) Replace(seq uint64) {
 	if l := s.leases.bySeq[seq]; l != nil && !l.gone && !l.replaced {
 		l.replaced = true
@@ -49,8 +49,8 @@ type replacedJob struct {
 	attempt Attempt
 }
 
-// Replaced yields each job once whose last attempt has ended after Replace. The owner calls it after anything that ends
-// leases, and removes these jobs from the stream in the same envelope.
+// Replaced yields, once each, the jobs whose last attempt has ended after Replace. The owner calls it after every call that
+// can end leases, and removes these jobs from the stream in the same envelope.
 func (s *Scheduler) Replaced() iter.Seq2[uint64, Attempt] {
 	return func(yield func(uint64, Attempt) bool) {
 		ended := s.leases.replaced
@@ -63,8 +63,8 @@ func (s *Scheduler) Replaced() iter.Seq2[uint64, Attempt] {
 	}
 }
 
-// EndReplaced ends the attempts that Replace has marked. It precedes the deletion of the consumer, whose successor would
-// run their jobs again.
+// EndReplaced makes Replaced yield the running jobs that Replace has marked. The owner calls it before it deletes the
+// consumer, because a new consumer would run these jobs again.
 func (s *Scheduler) EndReplaced() {
 	for l := s.leases.oldest; l != nil; l = l.newer {
 		if l.replaced && !l.gone {

@@ -19,8 +19,8 @@ const (
 	LeaseLost
 	// Finished means that the owner must remove the job from the stream, in the same envelope.
 	Finished
-	// Gone means that the job had left the stream already, or is among the Replaced. If the delivery held the lease,
-	// that has ended.
+	// Gone means that the job had already left the stream, or that Replaced will yield it. If the delivery held the lease,
+	// the lease has ended.
 	Gone
 	// Retrying means that the job will be delivered again.
 	Retrying
@@ -43,7 +43,8 @@ func (lt *leaseTable) resultOf(l *lease, outcome Outcome) Result {
 	return Result{Outcome: outcome, Deliveries: l.deliveries, Elapsed: time.Duration(lt.policy.clock - l.start)}
 }
 
-// Ack finishes a job. The ack of any delivery counts, but only that of the current one ends the lease.
+// Ack finishes a job. An ack for any delivery of the job finishes it, but only an ack for the current delivery ends the
+// lease, because the current worker is still running.
 func (s *Scheduler) Ack(seq, consumerSeq uint64, now int64) Result {
 	if l := s.leaseOf(seq, consumerSeq, now); l != nil {
 		return s.finishLease(l)
@@ -97,6 +98,7 @@ func (s *Scheduler) Nak(seq, consumerSeq uint64, delay time.Duration, now int64)
 	return s.failAttempt(l, ReasonNak, "", delay)
 }
 
+// failAttempt ends a lease, and either schedules the job's retry or, after its last attempt, makes it dead.
 func (s *Scheduler) failAttempt(l *lease, reason Reason, detail string, delay time.Duration) Result {
 	if !s.endAttempt(l) {
 		return s.leases.resultOf(l, Gone)
@@ -148,8 +150,8 @@ func (s *Scheduler) Term(seq, consumerSeq uint64, detail string, now int64) Resu
 	return s.leases.resultOf(l, Died)
 }
 
-// Extend makes a lease end after d. If d is 0 it restarts ack_wait, unless that would shorten the lease. latestEnd
-// bounds both. It returns false if the delivery does not hold the lease.
+// Extend makes a lease end after d. If d is 0 it restarts ack_wait, unless that would shorten the lease. A job with a
+// timeout cannot be extended past policy.latestEnd. Extend returns false if the delivery does not hold the lease.
 func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) bool {
 	l := s.leaseOf(seq, consumerSeq, now)
 	if l == nil {

@@ -1,16 +1,16 @@
 package jobs
 
-// Some jobs can run only on a worker that supports workflows. They wait in the ordinary lanes, so a consumer whose workers
-// all have that support pays nothing for them. If such a job is next while only other workers are free, it moves to the
-// reserved lane of its tenant and priority. Reserved lanes take their turns like any other, but only while a supporting
-// worker is free, so each job is passed over once.
+// Some jobs can run only on a worker that supports workflows. They first wait in the ordinary lanes, so they cost nothing
+// extra if all workers have that support. If such a job is next while only other workers are free, it moves to the reserved
+// lane of its tenant and priority. Reserved lanes take turns like ordinary lanes, but only while a supporting worker is
+// free, so each job is skipped only once.
 
 // WorkflowPulls are the waiting pulls that announce support for workflows.
 type WorkflowPulls = interface {
 	Pulls
 	// Count returns their number, and that of the other pulls.
 	Count() (supporting, others int)
-	// WithVersions returns those whose jsapi.NextRequest.Versions match.
+	// WithVersions returns the pulls whose jsapi.NextRequest.Versions match.
 	WithVersions(match func(versions string) bool) Pulls
 }
 
@@ -39,8 +39,9 @@ func (w workflowWorkers) chooseAmong(pulls Pulls, r *roster, e *entry, now int64
 	return r.chooseAdmitting(pulls, e.suspicion, w.draining, now)
 }
 
-// Reserve follows a Peek whose job needs a worker that supports workflows. It chooses such a worker for Take. If none is
-// free, it moves the job out of the way of the others and returns true. It needs feature level 12.
+// Reserve is called after Peek has returned a job that needs a worker with support for workflows. It chooses such a worker
+// for Take, and returns false. If none is free, it moves the job to its reserved lane, and returns true. It needs feature
+// level 12.
 func (s *Scheduler) Reserve(job *Job) bool {
 	e, ok := s.index.peekedEntry(job)
 	if !ok || s.workflowWorkers.chooseWorker(&s.roster, &e, s.policy.clock) {

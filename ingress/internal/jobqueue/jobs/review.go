@@ -15,8 +15,8 @@ type review struct {
 	stored uint64 // the value of next in the review row
 }
 
-// ReviewParked starts a review if jobs may be parked. The owner calls it when another consumer stops holding many keys
-// at once: it was deleted, or its backlog is indexed.
+// ReviewParked starts a review if jobs may be parked. The owner calls it when another consumer releases many keys at once,
+// because that consumer was deleted or has finished indexing its backlog.
 func (s *Scheduler) ReviewParked() {
 	if s.keys.blocked > 0 {
 		s.review.start()
@@ -48,7 +48,7 @@ func (s *Scheduler) Review(now int64) {
 		}
 		s.review.next = e.seq + 1
 		_, longest := s.policy.retryRange(e.limits)
-		if e.suspect() { // its trial precedes its place in the lane
+		if e.suspect() { // it is due in its lane one trial window after its backoff
 			longest += maxTrialWindow
 		}
 		switch {

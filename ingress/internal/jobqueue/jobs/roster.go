@@ -1,6 +1,6 @@
 package jobs
 
-// Pulls are the waiting pulls of a consumer. Those that name no worker have the worker 0.
+// Pulls are the waiting pulls of a consumer. A pull that names no worker has the worker ID 0.
 type Pulls = interface {
 	// Choose gives the next delivery to the first pull of an accepted worker, and reports whether there is one.
 	Choose(accept func(worker uint64) bool, now int64) bool
@@ -18,7 +18,7 @@ type leaseHolder struct {
 	process *workerProcess
 	leases  int // of this consumer
 
-	// When this Scheduler had the worker's first and last pull or reply.
+	// When this Scheduler received the worker's first and last pull or reply.
 	firstHeard, lastHeard int64
 }
 
@@ -43,7 +43,7 @@ func (c otherLeases) atLeast(other otherLeases) otherLeases {
 	return otherLeases{max(c.jobs, other.jobs), max(c.suspects, other.suspects)}
 }
 
-// trialOffer is the offer to start a suspect alone, from the time of its retry until that of its place in its lane.
+// trialOffer lets a suspect start alone on an idle worker, from the end of its backoff until it is due in its lane.
 type trialOffer struct {
 	seq         uint64
 	from, until int64
@@ -118,13 +118,15 @@ func (r *roster) chooseIdle(among Pulls, now int64) bool {
 	}, now)
 }
 
-// drainLeastBusy returns the process that is drained for a trial, or nil if none is likely to become idle in time. Other
-// consumers give it no job while the calls continue.
+// drainLeastBusy chooses the process to drain for a trial: the one with the fewest jobs among those without a long job.
+// Other consumers give it no job as long as this consumer keeps calling. It returns nil if no process is likely to become
+// idle in time.
 func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
 	if r.processes.others.exist() {
 		r.claimLeastBusy(now)
 		return nil
 	}
+	// Choose stops at the first accepted worker, so it is called until no worker is better than the best so far.
 	var p *workerProcess
 	better := func(worker uint64) bool {
 		p = r.processes.byID[worker]
@@ -140,7 +142,8 @@ func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
 	return best
 }
 
-// chooseAdmitting chooses the worker of a job that is not on trial. draining may be nil.
+// chooseAdmitting chooses the worker of a job that is not on trial, and reports whether there is one. The worker must admit
+// the job, and must not be drained by any consumer. draining may be nil.
 func (r *roster) chooseAdmitting(among Pulls, job suspicion, draining *workerProcess, now int64) bool {
 	return among.Choose(func(worker uint64) bool {
 		p := r.processes.byID[worker]

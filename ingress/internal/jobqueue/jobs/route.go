@@ -1,7 +1,8 @@
 package jobs
 
-// Route follows a Peek whose job only some pulls may get. It chooses one of them for Take, and the worker avoid only if no
-// other is free. If it returns false, none is free, and the owner must Move the job.
+// Route is called after Peek has returned a job that only the pulls in among may get. It chooses one of these pulls for
+// Take, and uses the worker avoid only if no other worker is free. If it returns false, no pull is free, and the owner must
+// Move the job.
 func (s *Scheduler) Route(job *Job, among Pulls, avoid uint64) bool {
 	e, ok := s.index.peekedEntry(job)
 	if !ok {
@@ -12,7 +13,7 @@ func (s *Scheduler) Route(job *Job, among Pulls, avoid uint64) bool {
 		return true
 	}
 	s.roster.takeTrialOffer(&e, s.policy.clock)
-	s.lanes.open(e.lane).resumedNext = !e.resumed // it has had its turn, so many such jobs do not hold up the new ones
+	s.lanes.open(e.lane).resumedNext = !e.resumed // this counts as a turn, so that many such jobs do not delay new jobs
 	return false
 }
 

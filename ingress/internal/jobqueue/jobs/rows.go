@@ -8,8 +8,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
 )
 
-// Rows is the planned state of some rows. An implementation copies the arguments that it keeps, and its results need
-// to stay valid only until the next call. It handles its own errors: a failed read finds nothing.
+// Rows is an ordered key-value store in its planned state, which includes the changes that are not committed yet. An
+// implementation copies the arguments that it keeps, and its results need to stay valid only until the next call. It
+// handles its own errors: a failed read finds nothing.
 type Rows interface {
 	Get(key []byte) (value []byte, ok bool)
 	// Seek returns the first row with from <= key < to.
@@ -20,7 +21,8 @@ type Rows interface {
 	DeleteRange(from, to []byte)
 }
 
-// Store is the Rows of one consumer. Only its Scheduler can read them, because the newest may be in a journal.
+// Store is the Rows of one consumer. Only the consumer's Scheduler may read them, because the newest rows may exist only in
+// the journal of its writeback.Buffer.
 type Store interface {
 	writeback.Store
 	// Emptied is a hint from Flush: no row with from <= key < to is left, and many were deleted since the last Flush.
@@ -107,7 +109,7 @@ func (rs *rowStore) reportCorrupt(row string) {
 	}
 }
 
-// checkDecoded reports whether d consumed exactly its row, and records the error otherwise.
+// checkDecoded reports whether d has read exactly its row. Otherwise it reports the row as corrupt.
 func (rs *rowStore) checkDecoded(d *decoder, row string) bool {
 	if !d.complete() {
 		rs.reportCorrupt(row)

@@ -12,7 +12,7 @@ func (s *Scheduler) Leases(yield func(uint64, Attempt) bool) {
 	}
 }
 
-// Waited follows Take, and returns how long that job had been due.
+// Waited returns how long the job that Take has just leased had been due.
 func (s *Scheduler) Waited() time.Duration {
 	if s.leases.newest == nil { // the index is corrupt
 		return 0

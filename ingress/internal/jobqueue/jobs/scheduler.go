@@ -30,32 +30,33 @@ type Config struct {
 	TenantRatePeriod    time.Duration
 	// DeadLetter makes a term leave the job dead instead of removing it.
 	DeadLetter bool
-	// KeyPriority lets the jobs that wait for a key raise the priority of its owner. It applies to those that come while it
-	// is set, and needs feature level 11 and Env.Job.
+	// KeyPriority lets the jobs that wait for a key raise the priority of the key's owner. It applies to the jobs that are
+	// added while it is set, and needs feature level 11 and Env.Job.
 	KeyPriority bool
 	// SkipConsumerSeqs is the highest consumer sequence that a worker may know from before a restore.
 	SkipConsumerSeqs uint64
 
-	// shareBlocksFrom is from how many blocked jobs on they share rows. Tests lower it from maxFind.
+	// shareBlocksFrom is the number of blocked jobs at which chains begin to store several jobs per row. 0 means maxFind.
+	// Only tests set it.
 	shareBlocksFrom uint64
 }
 
-// Owner tells a Scheduler about its queue and its cluster.
+// Owner gives a Scheduler information about its queue and its cluster.
 type Owner interface {
-	// KeyHeld reports whether another consumer of the queue Holds a key against the job seq.
+	// KeyHeld reports whether another consumer of the queue keeps the job seq from using a key; see Scheduler.Holds.
 	KeyHeld(key Name, seq uint64) bool
 	// KeyReleased is called when this consumer may have stopped holding a key. The owner calls Unpark on the others.
 	KeyReleased(key Name)
-	// Grace returns until when a lease that expired at due continues because of outages, if its worker was last heard
-	// from at heard, and the start of the latest outage.
+	// Grace returns the time until which outages prolong a lease that expired at due, and the start of the latest outage.
+	// heard is the last contact with the lease's worker, and wait is the consumer's ack wait.
 	Grace(due, heard, wait int64) (until, began int64)
 	// Level6 reports whether every node can read the rows of feature level 6.
 	Level6() bool
 	// Level11 reports whether every node can read packs.
 	Level11() bool
-	// Level12 reports whether every node can read the workers of leases, and suspects.
+	// Level12 reports whether every node can read the rows that record the worker of a lease, and suspects.
 	Level12() bool
-	// WorkerName returns the name for an argument of SetWorker, or "".
+	// WorkerName returns the name of a worker that was passed to SetWorker, or "".
 	WorkerName(worker any) string
 }
 
@@ -79,21 +80,23 @@ type Env struct {
 	Expired func(seq uint64, reason Reason, text string)
 	// Spent, if set, is called for each job that dies in a Tick, and reports whether that Tick must stop.
 	Spent func(seq uint64) bool
-	// Stopped, if set, is called when the lease ends of a job that has left the stream, or is about to. It must not call
-	// the Scheduler.
+	// Stopped, if set, is called when a lease ends and its job has left the stream or is about to. It must not call the
+	// Scheduler.
 	Stopped func(seq uint64)
 	// Requeued, if set, is called when a lease ends and its job stays in the index. It must not call the Scheduler.
 	Requeued func(seq uint64)
 	// Job returns a stored job, or the zero Job. Only Rescan, Transfer, Rebuild and Config.KeyPriority need it.
 	Job func(seq uint64) Job
-	// Timeline, if set, returns the corrections of the clock. Level13 then reports whether every node can read waits.
+	// Timeline, if set, returns the corrections of the clock. Level13 then reports whether every node can read an entry's
+	// requestedWait.
 	Timeline func() *timeline.Timeline
 	Level13  func() bool
 }
 
 // Scheduler decides which job a consumer delivers next. It is not safe for concurrent use.
 //
-// Each part points only to parts that are listed before it, and none points to the Scheduler.
+// Its methods are the API of the package, and coordinate the parts below, which own the state. Each part points only to
+// parts that are listed before it, and none points to the Scheduler.
 type Scheduler struct {
 	policy  policy
 	rows    rowStore
@@ -165,7 +168,8 @@ func Create(env Env, cfg Config, first uint64) *Scheduler {
 	return s
 }
 
-// Load returns the Scheduler of an existing consumer, and its Err. After an error, it has the leases that could be read.
+// Load returns the Scheduler of an existing consumer, and its Err. After an error, the Scheduler still holds the leases
+// that could be read, so that a Rebuild can keep them.
 func Load(env Env, cfg Config) (*Scheduler, error) {
 	buffer, journalErr := writeback.Load(env.Rows, env.Pool)
 	if journalErr != nil {
@@ -198,13 +202,14 @@ func Load(env Env, cfg Config) (*Scheduler, error) {
 	return s, s.rows.err
 }
 
-// Close returns the memory of a Scheduler that is no longer used to its Pool, and leaves its Processes.
+// Close returns the Scheduler's buffer to the Pool, and removes its leases from the shared Processes.
 func (s *Scheduler) Close() {
 	s.rows.buffer.Release()
 	s.roster.close(s.leases.oldest)
 }
 
-// loadLeases reads count leases above a consumer sequence. After an error it trusts neither number, and reads all.
+// loadLeases reads count leases above the consumer sequence floor. After an error it trusts neither number, and reads every
+// lease row.
 func (s *Scheduler) loadLeases(count, floor uint64) {
 	if s.rows.err != nil {
 		floor = 0
@@ -229,8 +234,8 @@ func (s *Scheduler) loadLeases(count, floor uint64) {
 	}
 }
 
-// Configure puts new settings in force. Leases keep their end, a lower RetryMax starts a review, and another
-// tenant rate makes Tick due.
+// Configure applies new settings. Existing leases keep their end. A lower RetryMax starts a review, and a changed tenant
+// rate makes Tick due.
 func (s *Scheduler) Configure(cfg Config) {
 	if cfg.RetryMax < s.policy.cfg.RetryMax && s.delays.jobs > 0 {
 		s.review.start()

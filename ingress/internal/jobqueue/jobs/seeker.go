@@ -7,18 +7,20 @@ import (
 )
 
 const (
-	// A seeker looks ahead by probeRows rows, or by some dozen deleted ones, and stops after maxEmptyProbes of the latter.
+	// A probe scans ahead by probeRows rows, or by a few dozen deleted rows. A seeker stops after maxEmptyProbes probes
+	// that found no row.
 	probeRows      = 16
 	maxEmptyProbes = 128
 )
 
-// A seeker makes ascending seeks among the rows of one kind, and passes a bounded number of deleted rows in all.
+// A seeker makes ascending seeks among the rows of one kind, and bounds the total number of deleted rows that they cross.
+// It does so by probing: Store.Scan, whose work is bounded, finds the key up to which a seek is cheap.
 type seeker struct {
 	rows  *writeback.Buffer
 	store Store // beneath rows
 	kind  byte
 
-	probed      []byte // a seek up to this key is short
+	probed      []byte // the end of the last probe
 	emptyProbes int
 }
 
@@ -26,7 +28,8 @@ func (rs *rowStore) newSeeker(kind byte) *seeker {
 	return &seeker{rows: rs.buffer, store: rs.store, kind: kind}
 }
 
-// seek returns the first row from a key on. Without one, key is nil at the end, and otherwise where the seeker has stopped.
+// seek returns the first row at or above from. If it finds none, key is nil at the end of the rows. Otherwise the seeker
+// has reached its bound, and key is where a later search can continue.
 func (k *seeker) seek(from []byte) (key, value []byte, found bool) {
 	for from[0] == k.kind {
 		if k.emptyProbes == maxEmptyProbes {

@@ -7,6 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/writeback"
 )
 
+// flushState writes the state row, which holds the stored fields of all parts, and the review and handover rows.
 func (s *Scheduler) flushState() {
 	s.rows.dirty = false
 	s.review.flush()
@@ -22,6 +23,7 @@ func (s *Scheduler) flushState() {
 	for p := range priorities {
 		b = s.lanes.turns[p].appendTo(b)
 	}
+	// The rest is written only if it is in use, so that nodes of earlier releases can read the row.
 	reserved := slices.ContainsFunc(s.lanes.turns[priorities:], func(l list) bool { return l.count > 0 })
 	if s.backlog.overlap != 0 || reserved {
 		b = appendUints(b, s.backlog.overlap)
@@ -32,7 +34,8 @@ func (s *Scheduler) flushState() {
 	s.rows.put(append(s.rows.keyBuf[:0], kindState), b)
 }
 
-// decodeState reads the state row, which also holds the number of leases and the consumer sequence below the oldest.
+// decodeState reads the state row into the parts. It returns the number of leases, and the consumer sequence below the
+// oldest lease.
 func (s *Scheduler) decodeState(d *decoder) (leases, floor uint64) {
 	s.policy.clock = d.time()
 	s.backlog.next = d.number()
@@ -89,8 +92,8 @@ func (s *Scheduler) infoWith(leases, floor uint64) Info {
 	}
 }
 
-// PeekInfo returns what Scheduler.Info would after a Load, on a replica that may be applying changes. It is zero if the
-// consumer has no rows.
+// PeekInfo returns the Info of a consumer from its state row alone, without a Load. It is safe on a replica that is
+// applying changes. The result is zero if the consumer has no rows.
 func PeekInfo(rows writeback.Reader) (Info, error) {
 	value, err := writeback.Peek(rows, []byte{kindState})
 	if err != nil || value == nil {

@@ -15,7 +15,7 @@ const (
 	RateLimited
 	// Indexing means that the backlog is not indexed yet, or that the index must be rebuilt.
 	Indexing
-	// Unfinished means that the search used up its steps. The owner calls Peek again in its next turn.
+	// Unfinished means that the search has used up its steps. The owner calls Peek again after its other work.
 	Unfinished
 	// Withheld means that a job is ready, but the waiting workers are kept free for suspects.
 	Withheld
@@ -57,7 +57,7 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 	return s.peekLanes(s.roster.drainLeastBusy(s.policy.clock))
 }
 
-// peekLanes is Peek without the trials. The worker that is being drained, if any, gets no job.
+// peekLanes returns the next delivery from the lanes. The draining worker, if there is one, gets no job.
 func (s *Scheduler) peekLanes(draining *workerProcess) (Delivery, Status) {
 	s.workflowWorkers.draining = draining
 	l, status := s.pickLane()
@@ -88,7 +88,8 @@ func (s *Scheduler) nextDelivery(e *entry) Delivery {
 	}
 }
 
-// pickLane returns the lane that delivers next.
+// pickLane returns the lane that delivers next: the first lane of the highest priority whose tenant is within its limits.
+// Reserved lanes take part only while a worker that supports workflows is free.
 func (s *Scheduler) pickLane() (*lane, Status) {
 	s.lanes.wakeDue()
 	reservedDue := s.nextReservedTurn() <= s.policy.clock
@@ -148,8 +149,8 @@ func (s *Scheduler) Confirm(job *Job) bool {
 	return s.rows.err == nil
 }
 
-// Take leases the job that Peek has just returned. Only a Park, Reserve or Route that leaves the job in its place may come
-// between the two.
+// Take leases the job that Peek has just returned. Between the two, no call may change the index. Park, Reserve and Route
+// are allowed if they leave the job in its place.
 func (s *Scheduler) Take(job *Job, now int64) Delivery {
 	s.index.advanceClock(now)
 	e, ok := s.index.peekedEntry(job)

@@ -9,11 +9,12 @@ func (s *Scheduler) Has(job *Job) bool {
 	return kept
 }
 
-// Runs is Has for a job that has a lease or has just been finished. It reads no rows.
+// Runs reports whether a job has a lease or has just been finished. Unlike Has, it reads no rows.
 func (s *Scheduler) Runs(seq uint64) bool {
 	return s.leases.bySeq[seq] != nil || s.leases.finished == seq
 }
 
+// contains reports whether the index holds a job in any state. Kept rows do not count.
 func (ix *jobIndex) contains(job *Job) bool {
 	if ix.leases.bySeq[job.Seq] != nil {
 		return true
@@ -32,9 +33,8 @@ func (ix *jobIndex) contains(job *Job) bool {
 	return ok
 }
 
-// Transfer moves a job that it Has to another consumer of the queue, with its attempts and its time. It leaves a job that
-// is
-// running, and except in a Handover one that is dead.
+// Transfer moves an indexed job to another consumer of the queue, with its attempts and its due time. It never moves a
+// running job, and moves a dead job only during a Handover.
 func (s *Scheduler) Transfer(job *Job, to *Scheduler, now int64) {
 	old, where := s.index.locate(job)
 	if where == notIndexed || where == inLease || where == inDeadList && !s.handover.Active() {
@@ -46,7 +46,7 @@ func (s *Scheduler) Transfer(job *Job, to *Scheduler, now int64) {
 	s.Remove(job, now)
 }
 
-// adoptJob adds a job with the attempts and the time of its entry in another index.
+// adoptJob adds a job that keeps the attempts and the time of e, its entry in another consumer or before a Rebuild.
 func (ix *jobIndex) adoptJob(job *Job, e entry, death DeadJob, now int64) {
 	fresh := newEntry(job)
 	e.lane = fresh.lane

@@ -1,12 +1,12 @@
 package jobs
 
-// ordinalTurn marks the id of a turn that was due when it was made. The rest of such an id is an ordinal, which orders the
-// turns of one instant. A turn in the future has the sequence of its job instead, so that a lane that keeps returning
-// to it reuses one key.
+// ordinalTurn is set in the ID of a turn that was due when it was made. The rest of the ID is a counter, which orders the
+// turns that were made at the same instant. A turn in the future has the sequence of the lane's first job as its ID
+// instead, so a lane that returns to that turn repeatedly reuses one row key.
 const ordinalTurn = 1 << 63
 
-// nextTurn returns the turn that a lane should have. A turn that has come is kept while the lane has a ready job,
-// and the tenant rate allows it.
+// nextTurn returns the turn that a lane should have. If its first job or its tenant's rate is not due, the turn is at that
+// future time. Otherwise the lane keeps a turn that has already come, or joins the end of the line.
 func (ls *laneSet) nextTurn(l *lane) pos {
 	if l.empty() {
 		return pos{}
@@ -23,7 +23,7 @@ func (ls *laneSet) nextTurn(l *lane) pos {
 	return pos{ls.policy.clock, ordinalTurn | ls.lastOrdinal}
 }
 
-// updateTurn updates the turn of a lane that changed.
+// updateTurn recomputes the turn of a lane that changed, and moves its turn row or its place in the heaps to match.
 func (ls *laneSet) updateTurn(l *lane) {
 	ls.touch(l)
 	l.dirty, ls.rows.dirty = true, true
@@ -41,8 +41,8 @@ func (ls *laneSet) updateTurn(l *lane) {
 	ls.updateHeap(l)
 }
 
-// endTurn sends a lane that has just delivered a job to the back of the line. Its next job will come from the other side: a
-// new job after a resumed job, and the reverse.
+// endTurn sends a lane that has just delivered a job to the back of the line. The lane will prefer a new job after a resumed
+// job, and the reverse.
 func (ls *laneSet) endTurn(l *lane, delivered *entry) {
 	if l.listed {
 		ls.rows.removeFromList(&ls.turns[l.id.class()], l.turn)
@@ -52,7 +52,7 @@ func (ls *laneSet) endTurn(l *lane, delivered *entry) {
 	ls.updateTurn(l)
 }
 
-// updateHeap moves a lane to the ranking that it belongs in.
+// updateHeap moves a lane to the heap that it belongs in, if any.
 func (ls *laneSet) updateHeap(l *lane) {
 	var to *minHeap[*lane]
 	switch {
@@ -89,7 +89,7 @@ func (ls *laneSet) wakeDue() {
 	}
 }
 
-// wakeTenant places the lanes of a tenant whose turns are in the future again, after its pace has changed.
+// wakeTenant recomputes the future turns of a tenant's lanes, after the time of its next allowed delivery has changed.
 func (ls *laneSet) wakeTenant(tenant Name) {
 	for class := range uint8(classes) {
 		if l := ls.open(laneOf(tenant, class)); l.turn.at > ls.policy.clock {
@@ -103,7 +103,8 @@ func (ls *laneSet) rateLimited(l *lane) bool {
 	return ls.rates.tenantAllowedAt(l.id.tenant) > ls.policy.clock
 }
 
-// firstOfClass returns the lane of a class whose turn is next, or nil if no turn has come.
+// firstOfClass returns the lane of a class that delivers next, or nil if no turn has come. It compares the first resident
+// lane with the first listed lane, which has no running jobs.
 func (ls *laneSet) firstOfClass(class uint8) *lane {
 	best, turns := ls.ready[class].first(), &ls.turns[class]
 	if turns.firstDue() <= ls.policy.clock && (best == nil || best.running > 0 || turns.head.before(best.turn)) {
@@ -124,7 +125,7 @@ func (ls *laneSet) firstListed(class uint8) *lane {
 	return nil
 }
 
-// earlierLane returns the lane that delivers first. Both may be nil.
+// earlierLane returns the lane that delivers first. Either argument may be nil.
 func earlierLane(a, b *lane) *lane {
 	if a == nil || b != nil && b.before(a) {
 		return b
@@ -132,8 +133,8 @@ func earlierLane(a, b *lane) *lane {
 	return a
 }
 
-// firstTurn returns the earliest turn of the ordinary or the reserved lanes, given their lowest class. It leaves out the
-// sleeping lanes.
+// firstTurn returns the time of the earliest turn among the ordinary lanes (lowest is 0) or the reserved lanes (lowest is
+// priorities). It returns 0 if a resident lane is ready, and ignores the sleeping lanes.
 func (ls *laneSet) firstTurn(lowest int) int64 {
 	at := Never
 	for class := lowest; class < lowest+priorities; class++ {
@@ -148,7 +149,7 @@ func (ls *laneSet) firstTurn(lowest int) int64 {
 // busyTenant is a tenant that holds leases.
 type busyTenant struct {
 	running int
-	lanes   []*lane // the resident ones
+	lanes   []*lane // its resident lanes
 }
 
 func (t *busyTenant) addResident(l *lane) {
@@ -172,7 +173,8 @@ func (ls *laneSet) countLease(id laneID) *busyTenant {
 	return t
 }
 
-// uncountLease reverses countLease. With a tenant's last lease, its lanes go to the end of their lists of turns.
+// uncountLease reverses countLease. When a tenant's last lease ends, its lanes stop being resident, and get new turn rows
+// at the end of the line.
 func (ls *laneSet) uncountLease(id laneID) {
 	l := ls.open(id)
 	t := l.residentTenant

@@ -40,7 +40,7 @@ func (u Unique) Release(name Name, seq uint64) {
 	}
 }
 
-// Drop is Release for an ID, which no other stored job can have. It saves the lookup.
+// Drop frees an ID. Unlike Release it does not check the holder, because no other stored job can have that ID.
 func (u Unique) Drop(id Name) {
 	if id != (Name{}) {
 		u.Rows.Delete(uniqueKey(id))

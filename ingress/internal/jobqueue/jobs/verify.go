@@ -27,7 +27,7 @@ func (c *Census) Verify() error {
 	return nil
 }
 
-// VerifyRows is Verify that also recounts the delayed jobs, unless they are in more than MaxStep buckets.
+// VerifyRows calls Verify, and also recounts the delayed jobs unless they are in more than MaxStep buckets.
 func (c *Census) VerifyRows() error {
 	ix := c.index
 	if err := c.Verify(); err != nil || ix.delays.buckets.count > MaxStep {

@@ -8,8 +8,8 @@ import (
 // The methods in this file change nothing, and their cost does not grow with the number of waiting jobs.
 
 // NextRetry returns the first job at or above a sequence that has a job row, or 0. retry reports whether that job is
-// delayed
-// after a failed attempt. Behind many deleted rows, seq is only the last sequence that was searched.
+// delayed after a failed attempt. If the search stops after many deleted rows, seq is the last sequence that was searched,
+// and retry is false.
 func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 	key, value, found := s.rows.newSeeker(kindJob).seek(s.rows.numberKey(kindJob, from))
 	if key == nil {
@@ -23,7 +23,8 @@ func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 	return e.seq, e.deliveries > 0 && !e.dead && !e.parked && e.at > max(now, s.policy.clock) && e.at < Waiting
 }
 
-// NextTenant returns the first tenant above a name that has a lane row. ActiveTenants returns the others.
+// NextTenant returns the first tenant above a name that has a lane row. ActiveTenants returns the tenants that may have
+// none.
 func (s *Scheduler) NextTenant(after Name) (tenant Name, ok bool) {
 	key, _, ok := s.rows.seek(append(s.rows.nameKey(kindLane, after), classes), []byte{kindLane + 1})
 	if ok {
@@ -32,8 +33,9 @@ func (s *Scheduler) NextTenant(after Name) (tenant Name, ok bool) {
 	return tenant, ok
 }
 
-// ActiveTenants returns, with repeats, the tenants that have a lane in memory, a lease or a dead job. It leaves out the
-// last kind if there are more than maxFind dead jobs. A blocked job needs no entry: the holder of its key has its tenant.
+// ActiveTenants returns the tenants that have a lane in memory, a lease or a dead job, possibly with duplicates. If there
+// are more than maxFind dead jobs, it omits their tenants and complete is false. Blocked jobs need no search, because the
+// owner of their key has the same tenant.
 func (s *Scheduler) ActiveTenants() (tenants []Name, complete bool) {
 	for id := range s.lanes.byID { // a lease keeps its lane in memory
 		tenants = append(tenants, id.tenant)
@@ -54,8 +56,9 @@ type Upcoming struct {
 	Round int
 }
 
-// Upcoming returns up to limit ready jobs in the order in which they would run if no limit applied and no job came or
-// failed: by priority, and within one the lanes in turn. A tenant other than the zero Name selects only its jobs.
+// Upcoming returns up to limit ready jobs in the order in which they would run if no limit applied and no job arrived or
+// failed: by priority, and within a priority one job per lane in turn. If tenant is not the zero Name, it returns only that
+// tenant's jobs.
 func (s *Scheduler) Upcoming(tenant Name, limit int, now int64) (found []Upcoming) {
 	now = max(now, s.policy.clock)
 	for priority := priorities - 1; priority >= 0 && len(found) < limit; priority-- {
@@ -89,7 +92,8 @@ func (ls *laneSet) copyLane(id laneID) *lane {
 	return l
 }
 
-// copyFirstLanes returns copies of the resident lanes of a class and of the first limit others, sorted by turn.
+// copyFirstLanes returns copies of the ready resident lanes of a class and of its first limit listed lanes, in the order in
+// which they would deliver.
 func (ls *laneSet) copyFirstLanes(class uint8, limit int, now int64) (lanes []*lane) {
 	for id, l := range ls.byID {
 		if id.class() == class && !l.listed && l.firstDue() <= now {

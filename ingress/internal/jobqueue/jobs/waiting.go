@@ -2,11 +2,11 @@ package jobs
 
 import "time"
 
-// Two times that never come. Each is the end of a bucket.
+// Two due times that are never reached. Each is a whole second, so each has a bucket of its own.
 const (
 	// Forever is the Due of a job with jsapi.DelayForever.
 	Forever = (Never/int64(time.Second) - 3600) * int64(time.Second)
-	// Waiting is where the owner moves a job that waits for batches.
+	// Waiting is the time to which the owner moves a job that waits for batches.
 	Waiting = Forever - int64(time.Second)
 )
 
