@@ -240,13 +240,24 @@ func (a *journalAck) awaitEvents() jobs.Result {
 		Ended: q.workflows.batches.Poll(a.seq, a.awaited.batches), Now: a.now,
 	}
 	defer q.workflows.changed()
-	if answer, events := sources.Events(waits, a.saved, a.answerRoom()); events > 0 || !await.Suspend {
+	answer, events := sources.Events(waits, a.saved, a.answerRoom())
+	var awaitedMap *journal.Map
+	if await.Suspend {
+		awaitedMap = q.journals.AwaitedMap(a.seq, waits)
+	}
+	// If the map has already ended, the job runs again at once: its next lease shares this commit, but an append would not.
+	mapDone := events > 0 && q.suspensions.saveMapOutcome(a.seq, awaitedMap) > 0
+	if !await.Suspend || events > 0 && !mapDone {
 		a.signal = answer
 		return a.apply(a.now)
 	}
 	a.takeNotes()
+	if awaitedMap != nil {
+		// The worker would report progress with the outcome. Attempts can be restarted only while there is a lease.
+		a.sched.RestartAttempts(a.seq)
+	}
 	result := a.sched.Snooze(a.seq, a.consumerSeq, 0, a.now)
-	if result.Outcome == jobs.Retrying {
+	if result.Outcome == jobs.Retrying && !mapDone {
 		a.sched.Move(&a.awaited.job, q.journals.Suspend(a.seq, a.consumerSeq, waits), a.now)
 		if len(a.awaited.batches) > 0 {
 			q.workflows.batches.SuspendAny(a.seq, a.awaited.batches, a.now)

@@ -68,6 +68,25 @@ func (s *suspensions) endBackoffs(m *record.Message) bool {
 	return ended
 }
 
+// saveMapOutcome saves the outcome of a map whose batch has ended, and returns its size. It returns 0 if that is left to the
+// worker, or awaited is nil. See journal.Map.
+func (s *suspensions) saveMapOutcome(seq uint64, awaited *journal.Map) (size int) {
+	if awaited == nil {
+		return 0
+	}
+	q := s.q
+	batch := q.workflows.batchOf(seq, awaited.Batch)
+	if !q.workflows.batches.HasResults(batch) {
+		return 0
+	}
+	entries := awaited.Outcome(q.workflows.batches.Results(batch, 0), q.out.MaxPayload()/4)
+	if entries == nil || !q.quota.Fits(seq, len(entries)) {
+		return 0
+	}
+	q.journals.AppendOwn(seq, entries, q.g.Clock.Now())
+	return len(entries)
+}
+
 // resume ends the suspension of a job, if it has one.
 func (s *suspensions) resume(job *jobs.Job) {
 	if s.q.journals.Resume(job.Seq) {

@@ -58,7 +58,8 @@ func (w *workflows) reload() {
 	w.changed()
 }
 
-// changed follows every call that may have changed the batches. It arranges for their next step.
+// changed follows every call that may have changed the batches. It sets the timer for their next step. The engine
+// runs timers before it dispatches and proposes, so the end of a batch and the next lease of its waiter share a commit.
 func (w *workflows) changed() {
 	q := w.q
 	if err := w.batches.Err(); err != nil {
@@ -69,10 +70,6 @@ func (w *workflows) changed() {
 	if at == jobs.Never || w.stepping || q.st.Gone {
 		at = 0
 	}
-	if at == 1 {
-		at, w.stepping = 0, true
-		q.g.Post(w.submit)
-	}
 	if at != w.timer {
 		w.timer = at
 		q.g.Timers.Set(w, at)
@@ -82,10 +79,8 @@ func (w *workflows) changed() {
 // Due implements leader.Timer.
 func (w *workflows) Due(int64) {
 	w.timer, w.stepping = 0, true
-	w.submit()
+	w.q.submitTask(&workflowOp{w: w})
 }
-
-func (w *workflows) submit() { w.q.submitTask(&workflowOp{w: w}) }
 
 func (w *workflows) now() int64 { return w.q.g.Clock.Now() }
 
@@ -274,6 +269,8 @@ func (o *workflowOp) apply(seq uint64, v batches.Verdict) (more bool) {
 	}
 	job, _ := q.rules.Read(m)
 	if v == batches.Resume {
+		awaitedMap := q.journals.AwaitedMap(seq, q.journals.Waits(seq, w.now()))
+		o.bytes += q.suspensions.saveMapOutcome(seq, awaitedMap)
 		q.journals.Wake(seq, w.now())
 	}
 	switch j := q.holderOf(m.Subject, &job); {

@@ -73,9 +73,14 @@ type Note struct {
 
 // Note appends to the journal of a job that is not running, even if that is full.
 func (s *Store) Note(seq uint64, n Note, now int64) {
-	h := s.head(seq)
 	entry, _ := json.Marshal(n) // texts and numbers
-	s.putLines(&h, append(entry, '\n'), now)
+	s.AppendOwn(seq, append(entry, '\n'), now)
+}
+
+// AppendOwn appends entries that the server has written. Each ends with a line feed.
+func (s *Store) AppendOwn(seq uint64, entries []byte, now int64) {
+	h := s.head(seq)
+	s.putLines(&h, entries, now)
 	s.putHead(seq, &h)
 }
 

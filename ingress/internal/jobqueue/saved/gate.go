@@ -57,6 +57,9 @@ func (g *Gate) check(seq uint64, size int) *jsapi.Error {
 
 func (g *Gate) now() int64 { return g.counter.st.Group.Clock.Now() }
 
+// Fits reports whether a job can save size more bytes without the overdraft.
+func (g *Gate) Fits(seq uint64, size int) bool { return g.check(seq, size) == nil }
+
 // AdmitSave returns an error that names the quota if a job must wait before it saves.
 func (g *Gate) AdmitSave(s *Save) *jsapi.Error {
 	if len(g.largestSave) == maxTasks && g.largestSave[s.Task] == 0 {
