@@ -54,6 +54,9 @@ type journalEntry struct {
 	Names   []string `json:"names,omitempty"`
 	Error   string   `json:"error,omitempty"`
 
+	// AutoDone lets the server save the outcome of a waiting map whose children all succeed.
+	AutoDone bool `json:"auto_done,omitempty"`
+
 	value json.RawMessage
 }
 

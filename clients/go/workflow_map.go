@@ -154,7 +154,9 @@ func (m *mapCall[A, R]) awaitChildren(c *durableCall) (page resultsPage, err err
 	}
 	saved := c.saved()
 	if state != stepWaiting {
-		c.queueEntry(saved.mapEntry(stepWaiting), appendOptions{})
+		waiting := saved.mapEntry(stepWaiting)
+		waiting.AutoDone = true
+		c.queueEntry(waiting, appendOptions{})
 	}
 	for pending := true; pending; pending = page.Pending > 0 { // a redrive may follow the event
 		if err = c.awaitEvent(&openWait{waitSpec: waitSpec{Batch: saved.Batch}}, nil); err == nil {

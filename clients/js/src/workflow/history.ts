@@ -21,6 +21,8 @@ export interface Head {
   batch?: string;
   count?: number;
   failed?: number;
+  /** Lets the server save the outcome of a waiting map whose children all succeed. */
+  auto_done?: boolean;
   names?: string[];
   error?: string;
 }

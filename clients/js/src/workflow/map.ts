@@ -78,7 +78,7 @@ export class MapCall {
 
   #wait(head: Head, save: boolean): void {
     const wait = { name: this.name, batch: head.batch };
-    this.engine.wait({ wait, head: save ? head : undefined, ended: () => this.#collect(head) });
+    this.engine.wait({ wait, head: save ? { ...head, auto_done: true } : undefined, ended: () => this.#collect(head) });
   }
 
   async #collect(head: Head): Promise<Entry[]> {

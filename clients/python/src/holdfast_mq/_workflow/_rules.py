@@ -348,7 +348,7 @@ class Workflow:
             saved = self._journal.calls.get(call.name)
             tries = saved.head.get("tries", 0) + 1 if saved else 1
             if not isinstance(call, Step):
-                self._save(self._journal.calls[call.name].with_batch("waiting"))
+                self._save(self._journal.calls[call.name].with_batch("waiting", auto_done=True))
             elif isinstance(result, bytes):
                 self._save(_entry(call, "done", result, tries=tries if tries > 1 else None, took=took or None))
             else:
