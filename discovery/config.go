@@ -19,11 +19,11 @@ import (
 
 // Limits of the gossip layer that a Config is checked against.
 const (
-	// MaxNodeID is the longest node id, in bytes.
+	// MaxNodeID is the maximum length of a node ID, in bytes.
 	MaxNodeID = serf.MaxNodeNameLength
-	// MaxTagBytes is the most that a node's tags may take, encoded.
+	// MaxTagBytes is the maximum encoded size of a node's tags.
 	MaxTagBytes = memberlist.MetaMaxSize
-	// MaxSeeds is the most addresses in Config.Join.
+	// MaxSeeds is the maximum number of addresses in Config.Join.
 	MaxSeeds = 64
 )
 
@@ -37,30 +37,30 @@ const (
 	Local Profile = "local"
 )
 
-// Config says who this node is and how it is found. The zero value of an optional field means its default.
+// Config identifies this node and says how it finds the others. The zero value of an optional field means its default.
 type Config struct {
 	// NodeID names this node in the cluster: letters, digits, '-' and '.', at most MaxNodeID. Required.
 	NodeID string
 	// BindAddr is where gossip is received, TCP and UDP, host:port; port 0 takes a free one. Required.
 	BindAddr string
-	// AdvertiseAddr is what others are told, host:port; default: BindAddr. It must not be unspecified
-	// (0.0.0.0, ::). Port 0 means the bound port. A name is resolved once, at the start.
+	// AdvertiseAddr is the host:port at which other nodes reach this one. The default is BindAddr. It must not be
+	// unspecified (0.0.0.0, ::). Port 0 means the bound port. A name is resolved once, at the start.
 	AdvertiseAddr string
-	// Join holds gossip addresses of other nodes, host:port, at most MaxSeeds; none is fine for the first
-	// node. A name stands for all its addresses and is resolved at each attempt. The own address is skipped.
+	// Join holds the seeds: at most MaxSeeds gossip addresses (host:port) of other nodes. The first node needs none. A
+	// name stands for all its addresses and is resolved at each attempt. This node's own address is skipped.
 	Join []string
 	// LookupHost resolves the names in Join; nil means the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Incomplete reports whether the owner still misses nodes. While it does, the seeds are tried even though
+	// Incomplete reports whether the caller is still waiting for nodes. While it is, the seeds are tried even though
 	// other members are known. Nil means never. It must not block.
 	Incomplete func() bool
-	// Forgotten reports whether the owner has no record of a node. Such a member is dropped soon after it fails or
+	// Forgotten reports whether the caller has no record of a node. Such a member is dropped soon after it fails or
 	// leaves, instead of after a day. Nil means never. It must not block.
 	Forgotten func(nodeID string) bool
 	// Restarting reports whether a node, which may be this one, is known to be starting or shutting down gracefully.
 	// Failures to reach such a node are logged below warn. Nil means never. It must not block.
 	Restarting func(nodeID string) bool
-	// Tags is what this node says about itself at first. Its NodeID may be empty or equal to NodeID.
+	// Tags are the node's initial tags. Their NodeID must be empty or equal to NodeID.
 	Tags Tags
 	// SnapshotPath is a file that remembers members over restarts; empty: none.
 	SnapshotPath string
@@ -73,31 +73,31 @@ type Config struct {
 	// Rejected is called for each invalid packet or stream and each node of another cluster, which are then not
 	// logged. It must not block. Optional.
 	Rejected func(addr string, cause error)
-	// Logger receives what happens, and what Serf and memberlist have to say. Required.
+	// Logger receives the log of this package, Serf and memberlist. Required.
 	Logger *zap.Logger
 	// Profile chooses the timings; default LAN.
 	Profile Profile
 }
 
-// timings are what a Profile stands for.
+// timings are the intervals and timeouts of a Profile.
 type timings struct {
 	memberlist  func() *memberlist.Config
 	suspicion   int           // multiplier of the time a silent node stays suspect
 	probe       time.Duration // between two probes
-	probeWait   time.Duration // for the answer to one
+	probeWait   time.Duration // for the reply to a probe
 	gossip      time.Duration // between two rounds of gossip
 	pushPull    time.Duration // between two full exchanges with a random member
 	dial        time.Duration // deadline of a TCP exchange
 	reclaim     time.Duration // how long an address must be dead before its name may move
-	reap        time.Duration // how long a failed member stays listed once the owner has forgotten it
+	reap        time.Duration // how long a failed member stays listed once Config.Forgotten is true
 	reconnect   time.Duration // between two attempts to reach a failed member
-	broadcast   time.Duration // longest wait until our own news is on its way
-	leaveDelay  time.Duration // pause after a leave, so that it travels before we stop answering
+	broadcast   time.Duration // longest wait for this node's own update to be broadcast
+	leaveDelay  time.Duration // pause after a leave, so that it spreads before this node stops replying
 	reconcile   time.Duration // between two full reconciliations of the member list
 	firstRetry  time.Duration // pause after the first failed join; doubled each time
 	lastRetry   time.Duration // longest pause between two joins
 	audit       time.Duration // between two checks of a disputed address
-	keepRefusal time.Duration // how long a refusal stays in Conflicts after it last happened
+	keepRefusal time.Duration // how long a rejected node stays in Conflicts after its latest attempt
 }
 
 // timingsOf returns the timings of a profile. The reclaim time is short because a restarted container usually has
@@ -132,7 +132,7 @@ func timingsOf(p Profile) (timings, error) {
 // endpoints are the resolved addresses of a Config.
 type endpoints struct {
 	bind      netip.AddrPort
-	advertise netip.AddrPort // port 0: the one that is bound
+	advertise netip.AddrPort // port 0 means the bound port
 }
 
 var nodeIDPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]*$`)
@@ -206,7 +206,7 @@ func validateSeeds(seeds []string) error {
 	return nil
 }
 
-// resolve turns the two addresses into numbers and applies the rules that need them.
+// resolveEndpoints resolves the bind and advertise addresses, and checks the rules that need their IP addresses.
 func (c *Config) resolve(ctx context.Context) (endpoints, error) {
 	bind, err := resolveAddr(ctx, c.BindAddr)
 	if err != nil {
@@ -229,7 +229,7 @@ func (c *Config) resolve(ctx context.Context) (endpoints, error) {
 	return endpoints{bind: bind, advertise: advertise}, nil
 }
 
-// resolveAddr resolves host:port; the gossip layer itself takes numbers only.
+// resolveAddr resolves host:port, because memberlist accepts only IP addresses.
 func resolveAddr(ctx context.Context, addr string) (netip.AddrPort, error) {
 	host, portText, err := net.SplitHostPort(addr)
 	if err != nil || host == "" {

@@ -16,13 +16,14 @@ import (
 	"go.uber.org/zap"
 )
 
-// eventBuffer is the channel between Serf and the pump. Serf's own stages buffer more and drop when full.
+// eventBuffer is the capacity of the channel from Serf to pumpEvents. Serf's own stages buffer more, and drop events
+// when they are full.
 const eventBuffer = 256
 
-// bindAttempts is how often a free port is looked for: TCP and UDP must both be free on it.
+// bindAttempts bounds the attempts to find a port that is free for both TCP and UDP.
 const bindAttempts = 10
 
-// A Discovery is this node's view of the cluster. All methods may be called at the same time.
+// A Discovery is this node's view of the cluster. It is safe for concurrent use.
 type Discovery struct {
 	log     *zap.Logger
 	library *libraryLog
@@ -37,9 +38,9 @@ type Discovery struct {
 	changes chan []Member
 	stop    context.CancelFunc
 	done    chan struct{}            // closed when everything has ended
-	latest  atomic.Pointer[[]Member] // written by the loop only
-	twin    atomic.Pointer[Conflict] // set once, by a join that was refused; see Twin
-	told    []Conflict               // owned by the loop: what Changes has announced
+	latest  atomic.Pointer[[]Member] // written only by maintainMembers
+	twin    atomic.Pointer[Conflict] // set once, by a rejected join; see Twin
+	told    []Conflict               // the conflicts at the latest send on changes; owned by maintainMembers
 
 	bound      netip.AddrPort // where the sockets are bound
 	lookupHost func(ctx context.Context, host string) ([]netip.Addr, error)
@@ -55,9 +56,8 @@ type Discovery struct {
 	ended   bool // guarded by lifeMu
 }
 
-// Start binds the sockets, begins to look for the seeds and returns; it does not wait for any of them.
-// Everything it starts ends with ctx or with Shutdown. An error wraps ErrConfig or ErrTagsTooLong, or is
-// the socket's.
+// Start binds the sockets and begins to contact the seeds, without waiting for them. Everything it starts ends with ctx
+// or with Shutdown. An error wraps ErrConfig, ErrTagsTooLong or a socket error.
 func Start(ctx context.Context, c Config) (*Discovery, error) {
 	ends, err := c.validate(ctx)
 	if err != nil {
@@ -108,7 +108,8 @@ func Start(ctx context.Context, c Config) (*Discovery, error) {
 	return d, nil
 }
 
-// open creates Serf with the gate before it. Serf calls the gate before it is ready itself.
+// createSerf starts Serf with the gate as its admission check. Serf calls the gate before serf.Create returns, so the
+// gate's probe must cope with a missing memberlist.
 func (d *Discovery) open(sc *serf.Config) error {
 	var ml atomic.Pointer[memberlist.Memberlist]
 	d.gate = &gate{
@@ -175,7 +176,7 @@ func (d *Discovery) run(ctx context.Context) {
 	d.ended = true
 	d.lifeMu.Unlock()
 	d.leaves.Wait() // memberlist panics if it is shut down in the middle of a leave
-	// The pump goes on: Serf may be sending an event with its lock held, which Shutdown would wait for.
+	// pumpEvents keeps running: Serf may be sending an event with its lock held, which Shutdown would wait for.
 	if err := d.serf.Shutdown(); err != nil {
 		d.log.Warn("gossip did not stop cleanly", zap.Error(err))
 	}
@@ -185,7 +186,7 @@ func (d *Discovery) run(ctx context.Context) {
 	pump.Wait()
 }
 
-// pump moves events out of Serf's way until everything else has ended.
+// pumpEvents moves Serf's events into the unbounded queue, so that Serf never blocks, until drained is closed.
 func (d *Discovery) pump(drained <-chan struct{}) {
 	for {
 		select {
@@ -197,7 +198,7 @@ func (d *Discovery) pump(drained <-chan struct{}) {
 	}
 }
 
-// loop turns events into lists. It is the only writer of the member list.
+// maintainMembers rebuilds the member list after each event and at an interval. It is the list's only writer.
 func (d *Discovery) loop(ctx context.Context) {
 	r := newRoster()
 	tick := time.NewTicker(d.t.reconcile)
@@ -212,7 +213,7 @@ func (d *Discovery) loop(ctx context.Context) {
 			_ = d.gate.refuse(at, err)
 		}
 		if d.gate.displaced() {
-			// A refused merge does not keep everything out: answers to probes carry gossip too.
+			// Rejecting the merge does not keep all members out, because replies to probes carry gossip too.
 			members = slices.DeleteFunc(members, func(m Member) bool { return m.NodeID != d.gate.self.name })
 		}
 		d.publish(members)
@@ -225,7 +226,8 @@ func (d *Discovery) loop(ctx context.Context) {
 	}
 }
 
-// publish replaces the latest list and offers it, instead of one that nobody has taken yet.
+// publishMembers stores the list and sends it on Changes, if it or the conflicts have changed. It replaces a list that
+// has not been received yet.
 func (d *Discovery) publish(members []Member) {
 	conflicts := d.gate.conflicts()
 	if old := d.latest.Load(); old != nil && slices.Equal(*old, members) && sameConflicts(d.told, conflicts) {
@@ -238,17 +240,17 @@ func (d *Discovery) publish(members []Member) {
 	case <-d.changes:
 	default:
 	}
-	d.changes <- slices.Clone(members) // room for one, and no other sender
+	d.changes <- slices.Clone(members) // never blocks: the channel is empty, and there is no other sender
 }
 
-// sameConflicts compares who is in conflict, not when.
+// sameConflicts compares two lists of conflicts, ignoring their times.
 func sameConflicts(a, b []Conflict) bool {
 	return slices.EqualFunc(a, b, func(x, y Conflict) bool {
 		return x.NodeID == y.NodeID && x.Addr == y.Addr && x.Other == y.Other && x.Reason == y.Reason
 	})
 }
 
-// auditDisputes keeps Conflicts true.
+// auditDisputes probes the disputed addresses at an interval, so that Conflicts stays current.
 func (d *Discovery) auditDisputes(ctx context.Context) {
 	tick := time.NewTicker(d.t.audit)
 	defer tick.Stop()
@@ -262,7 +264,7 @@ func (d *Discovery) auditDisputes(ctx context.Context) {
 	}
 }
 
-// Addr returns the gossip address that others are told.
+// Addr returns the advertised gossip address.
 func (d *Discovery) Addr() netip.AddrPort {
 	return d.addr
 }
@@ -281,15 +283,15 @@ func (d *Discovery) Changes() <-chan []Member {
 	return d.changes
 }
 
-// Conflicts returns what an operator must settle, sorted by node id: live nodes that share an id, for as
-// long as they do, and nodes that were refused lately.
+// Conflicts returns the problems that an operator must resolve, sorted by node ID: live nodes that share an ID, for as
+// long as they do, and recently rejected nodes.
 func (d *Discovery) Conflicts() []Conflict {
 	return d.gate.conflicts()
 }
 
-// Twin says that this node is the second of two live ones with one id: it wanted to join, was refused because
-// another live node answers to its name, and was never let in before. Other is where that one answers. It
-// stays true, whatever becomes of the other: whoever has the id is not this process.
+// Twin reports whether this node has a duplicate node ID: its join was rejected because another live node has the ID,
+// and it had never been admitted before. Conflict.Other is the other node's address. The result stays true even if the
+// other node stops, because the ID belongs to that node.
 func (d *Discovery) Twin() (Conflict, bool) {
 	if c := d.twin.Load(); c != nil {
 		return *c, true
@@ -297,10 +299,9 @@ func (d *Discovery) Twin() (Conflict, bool) {
 	return Conflict{}, false
 }
 
-// SetTags changes what this node says about itself and waits until the news is on its way. The change
-// function must not change NodeID; it gets a copy and is not called again. On ErrTagsTooLong, ErrConfig or
-// ErrStopped nothing has changed. After any other error the new tags are set and spread with the next full
-// exchange.
+// SetTags changes this node's tags and waits until they have been broadcast. change is called once, with a copy, and
+// must not alter NodeID. On ErrTagsTooLong, ErrConfig or ErrStopped nothing has changed. After any other error the new
+// tags are set, and spread with the next full exchange.
 func (d *Discovery) SetTags(change func(*Tags)) error {
 	d.tagsMu.Lock()
 	defer d.tagsMu.Unlock()
@@ -325,15 +326,15 @@ func (d *Discovery) SetTags(change func(*Tags)) error {
 	return nil
 }
 
-// Tags returns what this node says about itself.
+// Tags returns this node's current tags.
 func (d *Discovery) Tags() Tags {
 	d.tagsMu.Lock()
 	defer d.tagsMu.Unlock()
 	return d.tags
 }
 
-// Forget declares a failed member gone for good, in the whole cluster, so that nobody waits for it or tries
-// to reach it again. A member that is alive cannot be forgotten (ErrAlive): Serf would drop it for good.
+// Forget removes a failed member from the lists of all nodes, so that none waits for it or tries to reach it again. It
+// returns ErrAlive for a live member, which Serf would drop permanently.
 func (d *Discovery) Forget(nodeID string) error {
 	if d.stopping() || d.serf.State() != serf.SerfAlive {
 		return ErrStopped
@@ -349,9 +350,9 @@ func (d *Discovery) Forget(nodeID string) error {
 	return nil
 }
 
-// Leave says goodbye, so that others see Left and not Failed, and waits until they can know it or ctx ends.
-// The Discovery then serves only Members; Shutdown must follow. A second Leave, or one after the end, is
-// ErrStopped.
+// Leave announces this node's departure, so that the others see Left instead of Failed. It waits until that has been
+// broadcast or ctx ends. Afterwards only Members works, and Shutdown must follow. A second Leave, or a Leave after the
+// shutdown, returns ErrStopped.
 func (d *Discovery) Leave(ctx context.Context) error {
 	left := make(chan error, 1)
 	d.lifeMu.Lock()
@@ -360,7 +361,7 @@ func (d *Discovery) Leave(ctx context.Context) error {
 		return ErrStopped
 	}
 	d.leaving = true
-	// Serf's leave ends by itself, after two broadcast timeouts and the leave delay at the latest.
+	// Serf's leave always returns, after two broadcast timeouts and the leave delay at the latest.
 	d.leaves.Go(func() {
 		d.joinMu.Lock()
 		defer d.joinMu.Unlock()
@@ -378,15 +379,15 @@ func (d *Discovery) Leave(ctx context.Context) error {
 	}
 }
 
-// stopping reports whether this node has begun to leave or to end.
+// isStopping reports whether this node has begun to leave or to shut down.
 func (d *Discovery) stopping() bool {
 	d.lifeMu.Lock()
 	defer d.lifeMu.Unlock()
 	return d.leaving || d.ended
 }
 
-// Shutdown ends everything and waits for it, a Leave under way included. Without a Leave before it, others
-// see this node fail. It may be called more than once.
+// Shutdown stops gossip and waits for its goroutines, including a Leave in progress. Without an earlier Leave, the
+// others see this node fail. It may be called more than once.
 func (d *Discovery) Shutdown() {
 	d.stop()
 	<-d.done

@@ -1,6 +1,18 @@
 // Package discovery finds the other nodes of a cluster by gossip (Serf over memberlist). It only reports member lists,
 // and the caller acts on them. It imports no other package of Holdfast.
 //
+// # The path of a join
+//
+//  1. Start (discovery.go) binds the sockets and starts Serf.
+//  2. joinSeeds (join.go) resolves the seeds, which are the addresses in Config.Join, and contacts them until one
+//     admits this node.
+//  3. On both sides memberlist asks the gate (gate.go), which checks the cluster ID and looks for a duplicate node ID.
+//  4. Serf's events pass through a queue to maintainMembers, which builds the member list (member.go) and sends it on
+//     Changes.
+//
+// Gossip changes no Raft group. cmd/node/internal/cluster takes the peers' addresses from the list, and
+// replication/membership describes how a listed node becomes a voter.
+//
 // # Contract
 //
 //   - A Discovery runs from Start until Shutdown or the end of Start's context. Its channel and sockets are then closed

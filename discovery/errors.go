@@ -3,16 +3,16 @@ package discovery
 import "errors"
 
 var (
-	// ErrConfig says that a Config cannot be used; the text names the setting and what is accepted.
+	// ErrConfig means that a Config is invalid. The text names the setting and the accepted values.
 	ErrConfig = errors.New("discovery: bad configuration")
-	// ErrTagsTooLong says that a node's tags do not fit into MaxTagBytes; the text names the longest of them.
+	// ErrTagsTooLong means that a node's tags exceed MaxTagBytes. The text names the longest tag.
 	ErrTagsTooLong = errors.New("discovery: tags too long")
-	// ErrOtherCluster says that a live member of another cluster, or a stranger to Holdfast, was met.
+	// ErrOtherCluster means that a live peer belongs to another cluster or is not a Holdfast node.
 	ErrOtherCluster = errors.New("discovery: another cluster")
-	// ErrNodeIDInUse says that another live node answers to this node's id.
+	// ErrNodeIDInUse means that two live nodes have the same node ID.
 	ErrNodeIDInUse = errors.New("discovery: node id in use")
-	// ErrAlive says that a member is alive and cannot be forgotten.
+	// ErrAlive means that a member is alive and cannot be forgotten.
 	ErrAlive = errors.New("discovery: the member is alive")
-	// ErrStopped says that the Discovery was shut down or has left.
+	// ErrStopped means that the Discovery was shut down or has left.
 	ErrStopped = errors.New("discovery: stopped")
 )

@@ -13,16 +13,17 @@ import (
 	"go.uber.org/zap"
 )
 
-// maxConflicts bounds what the gate remembers of refusals and disputes; beyond it new ones are only logged.
+// maxConflicts bounds the rejections, and the disputes, that the gate remembers. Further rejections are only logged.
 const maxConflicts = 64
 
-// A Conflict is something an operator must settle: two live nodes with one id, or a stranger at the door.
+// A Conflict is a problem that an operator must resolve: two live nodes with one ID, or a foreign node that was
+// rejected. A foreign node belongs to another cluster or is not a Holdfast node.
 type Conflict struct {
-	// NodeID is the disputed name, or the name of the node that was refused.
+	// NodeID is the disputed ID, or the ID of the rejected node.
 	NodeID string
-	// Addr is the gossip address that this node holds for NodeID; the zero value for a stranger.
+	// Addr is the gossip address that this node has for NodeID. It is zero for a foreign node.
 	Addr netip.AddrPort
-	// Other is the address of the other claimant or of the stranger.
+	// Other is the address of the second node with the ID, or of the foreign node.
 	Other netip.AddrPort
 	// Reason says in a sentence what is wrong.
 	Reason string
@@ -30,49 +31,51 @@ type Conflict struct {
 	First, Last time.Time
 }
 
-// A gate decides which nodes memberlist may know. It is called by memberlist, partly under memberlist's
-// lock, so that it must neither call back nor wait there; it works on what the loop told it last.
+// A gate is the admission check of gossip: it decides which nodes memberlist may add. memberlist calls NotifyAlive
+// under its lock, where the gate must neither call memberlist nor wait. The gate therefore works on its own copy of the
+// live members.
 type gate struct {
 	self nodeAt
 	log  *libraryLog
-	// answers asks an address whether a live node of this name is there. It waits for up to a probe
-	// timeout, so NotifyAlive must not use it.
+	// probe reports whether a live node with this name replies at an address. It waits for up to a probe timeout, so
+	// NotifyAlive must not use it.
 	answers func(name string, at netip.AddrPort) bool
 	// changed is called, without a lock, when conflicts may have changed.
 	changed func()
-	// keep is how long a refusal is remembered after it last happened.
+	// keepFor is how long a rejection or an unverified dispute is remembered after its latest occurrence.
 	keep time.Duration
 
 	mu       sync.Mutex
 	cluster  string               // own cluster id; guarded by mu, as all below
-	live     map[string]liveNode  // others that the loop saw alive last
-	refusals map[nodeAt]*Conflict // strangers
-	disputes map[nodeAt]*dispute  // second addresses of a name
-	moved    bool                 // peers hold another address for our own name
-	letIn    bool                 // a merge with a live node that held our name for nobody else was not refused
+	live     map[string]liveNode  // the other live members, from setLiveMembers
+	refusals map[nodeAt]*Conflict // foreign nodes
+	disputes map[nodeAt]*dispute  // second addresses of a node ID
+	moved    bool                 // peers have another address for this node's ID
+	letIn    bool                 // this node has merged with live peers that had no other address for its ID
 }
 
-// A nodeAt is a claim: this name lives there.
+// A nodeAt is a node ID together with an address that gossip gives for it.
 type nodeAt struct {
 	name string
 	addr netip.AddrPort
 }
 
-// A liveNode is what the gate needs of a member.
+// A liveNode is the part of a Member that the gate needs.
 type liveNode struct {
 	addr    netip.AddrPort
 	cluster string
 }
 
-// A dispute is a claim against an address that is held for the same name. It is a conflict once both answer.
+// A dispute records that gossip gave a second address for a node ID that is known at the address holder. Usually the
+// node has moved. It is a Conflict only while both addresses reply.
 type dispute struct {
 	holder   netip.AddrPort
 	first    time.Time
 	last     time.Time // of the latest claim
-	verified bool      // both answered at the latest check
+	verified bool      // both addresses replied at the latest check
 }
 
-// update tells the gate what the loop knows. The own cluster id is in this node's tags.
+// setLiveMembers replaces the gate's copy of the other live members.
 func (g *gate) update(members []Member) {
 	live := make(map[string]liveNode, len(members))
 	for i := range members {
@@ -85,14 +88,14 @@ func (g *gate) update(members []Member) {
 	g.live = live
 }
 
-// setCluster tells the gate this node's own cluster id.
+// setCluster sets this node's own cluster ID.
 func (g *gate) setCluster(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.cluster = id
 }
 
-// belongs returns the cluster that a newcomer must belong to, "" if any will do. Caller holds mu.
+// requiredCluster returns the cluster ID that a joining node must match, or "" if any is accepted. The caller holds mu.
 func (g *gate) belongs() string {
 	if g.cluster != "" {
 		return g.cluster
@@ -105,15 +108,15 @@ func (g *gate) belongs() string {
 	return ""
 }
 
-// NotifyAlive implements memberlist.AliveDelegate: an error keeps the node out. It is called with
-// memberlist's lock held, for every claim that a node is alive, our own first of all.
+// NotifyAlive implements memberlist.AliveDelegate: an error keeps the node out. It is called with memberlist's lock
+// held, for every message that a node is alive, beginning with this node's own.
 func (g *gate) NotifyAlive(n *memberlist.Node) error {
 	at := nodeAt{n.Name, addrPort(n.Addr, n.Port)}
 	if at.name == g.self.name {
 		if at.addr != g.self.addr {
 			g.claim(at, g.self.addr)
 		}
-		return nil // memberlist refutes what is wrong about us
+		return nil // memberlist refutes wrong claims about this node
 	}
 	if err := checkIdentity(n, at.addr); err != nil {
 		return g.refuse(at, err)
@@ -135,8 +138,8 @@ func (g *gate) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-// NotifyMerge implements memberlist.MergeDelegate: an error cancels a join, ours or a peer's. nodes are all
-// that the other side knows. No lock is held.
+// NotifyMerge implements memberlist.MergeDelegate: an error cancels a join, whichever side began it. nodes are all the
+// members that the other side knows. No lock is held.
 func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 	g.mu.Lock()
 	want := g.belongs()
@@ -150,7 +153,7 @@ func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 			g.setMoved(elsewhere)
 		}
 		if n.State != memberlist.StateAlive && n.State != memberlist.StateSuspect {
-			continue // whoever is gone may have been anyone
+			continue // the identity of a dead or departed node does not matter
 		}
 		tags, err := decodeMeta(n.Name, n.Meta)
 		if err == nil && at.name != g.self.name {
@@ -167,7 +170,7 @@ func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 		}
 		others = others || at.name != g.self.name
 	}
-	if others && !elsewhere { // who lives there may only have been too slow to say so
+	if others && !elsewhere { // a node with this ID at another address may just have replied too slowly to the probe
 		g.mu.Lock()
 		g.letIn = true
 		g.mu.Unlock()
@@ -175,8 +178,8 @@ func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 	return nil
 }
 
-// checkName refuses a merge with a side that holds a live node under a name that lives elsewhere on this
-// side.
+// checkDuplicateID returns ErrNodeIDInUse if the other side of a merge has a node ID at a different address than this
+// side, and both addresses reply.
 func (g *gate) checkName(at nodeAt, live map[string]liveNode) error {
 	holder := g.self.addr
 	if at.name != g.self.name {
@@ -197,7 +200,7 @@ func (g *gate) checkName(at nodeAt, live map[string]liveNode) error {
 		ErrNodeIDInUse, at.name, holder, at.addr)
 }
 
-// checkIdentity checks what memberlist itself does not.
+// checkIdentity validates a node's ID and address, which memberlist does not do.
 func checkIdentity(n *memberlist.Node, addr netip.AddrPort) error {
 	if !nodeIDPattern.MatchString(n.Name) || len(n.Name) > MaxNodeID || !addr.IsValid() {
 		return fmt.Errorf("%w: %q at %s is not a valid node id and address", ErrOtherCluster, n.Name, addr)
@@ -205,7 +208,7 @@ func checkIdentity(n *memberlist.Node, addr netip.AddrPort) error {
 	return nil
 }
 
-// sameCluster compares cluster ids; one that is missing fits any.
+// checkSameCluster returns ErrOtherCluster if two cluster IDs differ. An empty ID matches any other.
 func sameCluster(name, got, want string) error {
 	if got == "" || want == "" || got == want {
 		return nil
@@ -213,7 +216,7 @@ func sameCluster(name, got, want string) error {
 	return fmt.Errorf("%w: node %q belongs to cluster %q, this node to %q", ErrOtherCluster, name, got, want)
 }
 
-// refuse notes a stranger and returns why.
+// rejectNode records and reports a foreign node, and returns why.
 func (g *gate) refuse(at nodeAt, why error) error {
 	now := time.Now()
 	g.mu.Lock()
@@ -235,7 +238,7 @@ func (g *gate) refuse(at nodeAt, why error) error {
 	return why
 }
 
-// claim notes that somebody says a name lives at another address than its holder's.
+// recordDispute records that gossip gave the address at for a node ID that is known at holder.
 func (g *gate) claim(at nodeAt, holder netip.AddrPort) {
 	now := time.Now()
 	g.mu.Lock()
@@ -251,7 +254,7 @@ func (g *gate) claim(at nodeAt, holder netip.AddrPort) {
 	d.holder, d.last = holder, now
 }
 
-// verify asks both addresses of a dispute, keeps the answer and returns whether both live.
+// verifyDispute probes both addresses of a dispute, stores the result and reports whether both replied.
 func (g *gate) verify(at nodeAt) bool {
 	g.mu.Lock()
 	d, ok := g.disputes[at]
@@ -282,7 +285,7 @@ func (g *gate) verify(at nodeAt) bool {
 	return both
 }
 
-// audit checks every dispute again and forgets what is over.
+// recheckDisputes verifies every dispute again, and drops the expired records.
 func (g *gate) audit(ctx context.Context) {
 	g.mu.Lock()
 	var open []nodeAt
@@ -301,8 +304,8 @@ func (g *gate) audit(ctx context.Context) {
 	}
 }
 
-// forget drops refusals and unproven claims that did not happen again, and reports whether any was a
-// conflict.
+// dropExpired drops the rejections and unverified disputes that have not recurred for keepFor. It reports whether that
+// changed the result of conflicts.
 func (g *gate) forget(now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -320,7 +323,7 @@ func (g *gate) forget(now time.Time) bool {
 	return len(g.refusals) != before
 }
 
-// conflicts returns what is to be settled, sorted by node id and address.
+// conflicts returns the rejections and the verified disputes, sorted by node ID and address.
 func (g *gate) conflicts() []Conflict {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -342,8 +345,8 @@ func (g *gate) conflicts() []Conflict {
 	return out
 }
 
-// hasMoved reports whether peers hold another address for our name than ours, as they do for a while after we
-// moved. The latest merge with a side that lists us decides.
+// hasMoved reports whether peers have another address for this node's ID, as they do for a while after its address has
+// changed. The latest merge with a side that lists this node decides.
 func (g *gate) hasMoved() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -356,8 +359,8 @@ func (g *gate) setMoved(moved bool) {
 	g.moved = moved
 }
 
-// displaced reports whether another live node holds our own name. One that was let in holds it itself: the other
-// one may have come to its own door.
+// isDisplaced reports whether this node's ID belongs to another live node. A node that has been admitted owns its ID:
+// in a later dispute, the other node is the newcomer.
 func (g *gate) displaced() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -372,7 +375,7 @@ func (g *gate) displaced() bool {
 	return false
 }
 
-// twin returns the conflict about this node's own name, if there is one and nobody ever let this node in.
+// ownIDConflict returns the conflict about this node's own ID, if there is one and this node was never admitted.
 func (g *gate) twin() (Conflict, bool) {
 	g.mu.Lock()
 	letIn := g.letIn

@@ -60,10 +60,9 @@ func (s *seeds) retry() {
 	}
 }
 
-// Join tries the addresses once, adds them to the seeds that are tried while this node is alone, and
-// returns how many answered and let it in. The error is nil if at least one did; otherwise it holds each
-// address's reason, among them ErrOtherCluster and ErrNodeIDInUse in words. It waits for up to 5 s an
-// address.
+// Join tries the addresses once, adds them to the seeds, and returns how many admitted this node. The error is nil if
+// at least one did. Otherwise it holds the reason for each address, with ErrOtherCluster and ErrNodeIDInUse only as
+// text. It waits for up to 5 s per address.
 func (d *Discovery) Join(addrs []string) (int, error) {
 	if err := d.seeds.add(addrs); err != nil {
 		return 0, err
@@ -71,8 +70,8 @@ func (d *Discovery) Join(addrs []string) (int, error) {
 	return d.joinNow(addrs)
 }
 
-// joinNow tries the addresses once. A leave waits for it: Serf announces a join at its end, and one that is
-// announced after the leave would take the leave back.
+// joinNow tries the addresses once. It holds joinMu so that Leave waits: Serf announces a join when it completes, and
+// an announcement after the leave would undo the leave.
 func (d *Discovery) joinNow(addrs []string) (int, error) {
 	d.joinMu.Lock()
 	defer d.joinMu.Unlock()
@@ -94,7 +93,7 @@ func (d *Discovery) checkDuplicateID() {
 	}
 }
 
-// joinSeeds tries the seeds, with growing pauses, whenever mustJoin says so.
+// joinSeeds tries the seeds, with growing pauses, at the start and while mustJoin is true.
 func (d *Discovery) joinSeeds(ctx context.Context) {
 	pause := d.t.firstRetry
 	failures := 0
@@ -107,7 +106,7 @@ func (d *Discovery) joinSeeds(ctx context.Context) {
 			} else {
 				failures = 0
 			}
-			// A little at random, so that nodes started together do not knock together for ever.
+			// Jitter keeps nodes that started together from always retrying at the same moment.
 			wait = pause/2 + rand.N(pause) //nolint:gosec // Jitter, not a secret.
 			pause = min(2*pause, d.t.lastRetry)
 		} else {
@@ -123,8 +122,8 @@ func (d *Discovery) joinSeeds(ctx context.Context) {
 	}
 }
 
-// mustJoin reports whether the seeds are to be tried: while this node is alone, while the others hold an old
-// address for it, and while its owner misses nodes.
+// mustJoin reports whether the seeds should be tried: while this node is alone, while the others have an old address
+// for it, and while Config.Incomplete is true.
 func (d *Discovery) mustJoin() bool {
 	return !d.stopping() && (d.gate.hasMoved() || d.alone() || d.incomplete != nil && d.incomplete())
 }
@@ -162,7 +161,7 @@ func (d *Discovery) joinRound(ctx context.Context) (failed bool) {
 		case <-ctx.Done():
 			return false
 		case r := <-results:
-			if r.err == nil && !announced { // only a join through Serf takes back an earlier leave
+			if r.err == nil && !announced { // only a join through Serf undoes an earlier leave
 				_, r.err = d.joinNow([]string{r.addr.String()})
 				announced = r.err == nil
 			}

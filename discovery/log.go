@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// libraryLog is the logger for what runs on goroutines of Serf and memberlist. Those end a moment after their
-// Shutdown has returned; once it is silenced nothing reaches the logger any more, which may be gone by then.
+// libraryLog is the logger for code that runs on the goroutines of Serf and memberlist. Those goroutines outlive
+// Shutdown by a moment, when the caller's logger may be unusable, so it can be silenced.
 type libraryLog struct {
 	log      *zap.Logger
 	rejected func(addr string, cause error) // Config.Rejected; may be nil
@@ -26,7 +26,7 @@ func newLibraryLog(log *zap.Logger) *libraryLog {
 	return &libraryLog{log: log.WithOptions(zap.WithCaller(false))}
 }
 
-// entry logs unless silenced.
+// logEntry logs unless silence has been called.
 func (l *libraryLog) entry(level zapcore.Level, text string, fields ...zap.Field) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -38,14 +38,14 @@ func (l *libraryLog) entry(level zapcore.Level, text string, fields ...zap.Field
 	}
 }
 
-// silence drops everything from now on; when it returns nothing is being logged.
+// silence drops all later entries. When it returns, no entry is being written.
 func (l *libraryLog) silence() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.silent = true
 }
 
-// Write takes one line of the libraries, like "2006/01/02 15:04:05 [WARN] memberlist: text"; the standard
+// Write logs one line of Serf or memberlist, such as "2006/01/02 15:04:05 [WARN] memberlist: text". The standard
 // library's logger calls it once per line.
 func (l *libraryLog) Write(line []byte) (int, error) {
 	level, text := parseLogLine(line)

@@ -9,15 +9,15 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// A Status says what is known about whether a member is there.
+// A Status says whether a member is reachable.
 type Status uint8
 
 const (
-	// Alive means that the member answers.
+	// Alive means that the member replies.
 	Alive Status = iota + 1
-	// Failed means that the member stopped answering without leaving; it may come back.
+	// Failed means that the member stopped replying without leaving. It may come back.
 	Failed
-	// Left means that the member said goodbye, or was declared gone with Forget.
+	// Left means that the member announced its departure, or was removed with Forget.
 	Left
 )
 
@@ -43,7 +43,7 @@ type Member struct {
 	Since  time.Time // when this node saw Status begin
 }
 
-// statusOf translates Serf's status. A leaving member has said goodbye already.
+// statusOf translates Serf's status. A leaving member has already announced its departure, so it counts as Left.
 func statusOf(s serf.MemberStatus) Status {
 	switch s {
 	case serf.StatusAlive:
@@ -57,12 +57,13 @@ func statusOf(s serf.MemberStatus) Status {
 	}
 }
 
-// roster turns what Serf reports into member lists. The loop owns it.
+// roster builds member lists from Serf's events and state, and tracks each member's Since. Only maintainMembers uses
+// it.
 type roster struct {
 	seen map[string]sighting // by node id
 }
 
-// A sighting is the last change of a member's status.
+// A statusChange is the latest change of a member's status.
 type sighting struct {
 	status Status
 	since  time.Time
@@ -73,7 +74,7 @@ func newRoster() *roster {
 	return &roster{seen: make(map[string]sighting)}
 }
 
-// observe takes an event that happened at the given time. Only joins, failures and leaves change a status.
+// applyEvent records an event that happened at the given time. Only joins, failures and leaves change a status.
 func (r *roster) observe(e serf.Event, at time.Time) {
 	me, ok := e.(serf.MemberEvent)
 	if !ok {
@@ -103,8 +104,8 @@ func (r *roster) record(name string, status Status, at time.Time) {
 	r.seen[name] = sighting{status: status, since: at}
 }
 
-// list returns the members that Serf knows now, sorted by node id. Strangers are left out and returned with
-// the reason: the gate keeps them out, but this node may have had no cluster id yet when it met one.
+// listMembers returns Serf's current members, sorted by node ID. Foreign nodes are returned separately, each with the
+// reason. The gate normally keeps them out, but this node may have admitted one before it had a cluster ID.
 func (r *roster) list(now time.Time, all []serf.Member, cluster string) ([]Member, map[nodeAt]error) {
 	var members []Member
 	strangers := make(map[nodeAt]error)
@@ -115,7 +116,7 @@ func (r *roster) list(now time.Time, all []serf.Member, cluster string) ([]Membe
 		status := statusOf(m.Status)
 		s, ok := r.seen[m.Name]
 		if !ok || s.status != status {
-			// An event was lost on the way, or is still on it.
+			// The event of this change was lost, or has not arrived yet.
 			s = sighting{status: status, since: now, early: true}
 			r.seen[m.Name] = s
 		}
@@ -141,7 +142,7 @@ func (r *roster) list(now time.Time, all []serf.Member, cluster string) ([]Membe
 	return members, strangers
 }
 
-// addrPort makes one comparable value of the library's two. An address it cannot read is the zero value.
+// addrPort converts memberlist's IP address and port. An invalid IP address gives an invalid AddrPort.
 func addrPort(ip []byte, port uint16) netip.AddrPort {
 	a, _ := netip.AddrFromSlice(ip)
 	return netip.AddrPortFrom(a.Unmap(), port)

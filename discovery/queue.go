@@ -7,14 +7,14 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// An arrival is an event of Serf and when the pump took it.
+// A timedEvent is an event of Serf and the time at which it was received.
 type arrival struct {
 	event serf.Event
 	at    time.Time
 }
 
-// queue is a list without a bound between the pump and the loop. It may grow without a bound because it is
-// fed by changes of membership, which are few, and because the alternative, to block, stops Serf.
+// queue is an unbounded FIFO from pumpEvents to maintainMembers. A bound would block Serf, and none is needed because
+// changes of membership are rare.
 type queue struct {
 	mu   sync.Mutex
 	list []arrival // guarded by mu
@@ -25,7 +25,7 @@ func newQueue() *queue {
 	return &queue{wake: make(chan struct{}, 1)}
 }
 
-// put adds an arrival and never blocks.
+// put appends an event and never blocks.
 func (q *queue) put(a arrival) {
 	q.mu.Lock()
 	q.list = append(q.list, a)
@@ -33,7 +33,7 @@ func (q *queue) put(a arrival) {
 	q.signal()
 }
 
-// signal wakes the reader, with or without news.
+// signal wakes the reader, even if the queue is empty.
 func (q *queue) signal() {
 	select {
 	case q.wake <- struct{}{}:

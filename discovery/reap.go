@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/serf/serf"
 )
 
-// reaper shortens the time that Serf keeps a failed member which the owner has forgotten. Each node decides locally.
-// A broadcast, as in Forget, would leave a node that returns after a partition listed as leaving.
+// reaper shortens the time that Serf keeps a failed member for which Config.Forgotten is true. Each node decides
+// locally. A broadcast, as in Forget, would leave a node that returns after a partition listed as leaving.
 type reaper struct {
 	forgotten func(nodeID string) bool // may be nil
 	after     time.Duration

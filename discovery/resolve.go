@@ -38,7 +38,7 @@ func (d *Discovery) ReachedAllBut(limit int) bool {
 	return len(problems) == 0 && len(silent) <= limit
 }
 
-// unreached returns the addresses that do not answer, and a phrase for each other problem.
+// unreachedSeeds returns the addresses that do not reply in silent, and a phrase for each other problem in out.
 func (d *Discovery) unreached() (out, silent []string) {
 	latest := d.seeds.latest.Load()
 	if latest == nil {

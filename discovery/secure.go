@@ -126,7 +126,7 @@ func (t *securedTransport) accept(raw net.Conn) {
 	select {
 	case t.streams <- conn:
 	case <-t.closed:
-		_ = conn.Close() // nobody uses it
+		_ = conn.Close() // it was never used
 	}
 }
 

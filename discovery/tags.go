@@ -8,11 +8,11 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// Tags is what a node says about itself; the table of its encoding is in the package comment.
+// Tags are the attributes that a node announces through gossip. The package comment lists their encoding.
 type Tags struct {
 	ClusterID string // empty before the cluster is bootstrapped
 	NodeID    string
-	Expect    int    // founders the node waits for; 0: none
+	Expect    int    // number of initial voters that the node waits for; 0 = none
 	RaftAddr  string // host:port, as all addresses here
 	RouteAddr string
 	AdminAddr string
@@ -22,8 +22,7 @@ type Tags struct {
 	// Incarnations names the incarnation of each of the node's replicas, in the form the bootstrap agrees on.
 	Incarnations string
 	Draining     bool
-	// Feature is the highest feature level that the node can do, Level that of its cluster as far as it knows;
-	// 0: not said.
+	// Feature is the highest feature level that the node supports, and Level is that of its cluster. 0 means unknown.
 	Feature, Level int
 }
 
@@ -43,10 +42,10 @@ const (
 	tagLevel        = "level"
 )
 
-// tagsMark is the byte with which Serf begins an encoded set of tags (tagMagicByte in its serf.go).
+// tagsMagicByte begins a set of tags that Serf has encoded (tagMagicByte in its serf.go).
 const tagsMark = 0xff
 
-// encode returns the tags as Serf wants them. Empty ones are left out.
+// encode returns the tags as Serf's map, without the empty ones.
 func (t *Tags) encode() (map[string]string, error) {
 	numbers := []struct {
 		key   string
@@ -80,13 +79,13 @@ func (t *Tags) encode() (map[string]string, error) {
 	return m, checkTagSize(m)
 }
 
-// checkTagSize refuses tags that Serf could not send.
+// checkTagSize rejects tags that are too long for Serf to send.
 func checkTagSize(m map[string]string) error {
 	var buf bytes.Buffer
 	if err := codec.NewEncoder(&buf, &codec.MsgpackHandle{}).Encode(m); err != nil {
 		return fmt.Errorf("%w: %w", ErrTagsTooLong, err)
 	}
-	size := buf.Len() + 1 // and Serf's mark
+	size := buf.Len() + 1 // with tagsMagicByte
 	if size <= MaxTagBytes {
 		return nil
 	}
@@ -100,7 +99,7 @@ func checkTagSize(m map[string]string) error {
 		ErrTagsTooLong, size, MaxTagBytes, longest, len(m[longest]))
 }
 
-// decodeTags reads the tags of the member name. Without our node id in them the member is no node of ours.
+// decodeTags parses the tags of the member name. A member whose tags lack its node ID is not a Holdfast node.
 func decodeTags(name string, m map[string]string) (Tags, error) {
 	t := Tags{
 		ClusterID: m[tagClusterID], NodeID: m[tagNodeID],
@@ -127,8 +126,8 @@ func decodeTags(name string, m map[string]string) (Tags, error) {
 	return t, nil
 }
 
-// decodeMeta reads the tags of the member name from the bytes that memberlist carries, which Serf's delegates
-// pass on only without the member's state.
+// decodeMeta parses the tags of the member name from memberlist's metadata. The gate needs this because it is a
+// delegate of memberlist: Serf's delegates get decoded tags, but not the member's state.
 func decodeMeta(name string, meta []byte) (Tags, error) {
 	if len(meta) == 0 || meta[0] != tagsMark {
 		return Tags{}, fmt.Errorf("%w: %q is not a Holdfast node: it has no tags", ErrOtherCluster, name)
