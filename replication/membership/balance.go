@@ -2,11 +2,12 @@ package membership
 
 import "slices"
 
-// Balance returns the group that a node should give away next, and to whom, so that leaders are spread evenly
-// over the voters: it leads at least two groups more than the voter that leads the fewest. leaders are the
-// leaders of all groups, by number; voters may lead, those that are not to be given anything left out. Nothing
-// is given while a group has no leader. Every node asks for itself, so several may give at once: that may take
-// a round more, but each round brings the most and the fewest closer together, down to a difference of one.
+// Balance returns the group whose leadership the node self should transfer next, and the target, so that leaders are
+// spread evenly. It does so if self leads at least two groups more than the voter that leads the fewest, and every
+// group has a leader. leaders maps each group to its leader, and voters are the eligible targets.
+//
+// Every node decides for itself, so several may transfer at once. That can cost an extra round, but each round narrows
+// the gap between the most and the fewest, down to one.
 func Balance(self string, leaders map[uint32]string, voters []string) (group uint32, to string, ok bool) {
 	count := make(map[string]int)
 	own := uint32(0)

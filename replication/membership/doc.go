@@ -10,6 +10,20 @@
 // With a number of copies, that row applies only to the metadata group. Place, also on the metadata leader, chooses the
 // voters of each stream group, and StepPlaced carries that out. The rules are in replication/internal/placement.
 //
+// # From gossip to a voter
+//
+// cmd/node/internal/controller calls both functions in a loop. A new node goes through these stages:
+//
+//  1. Gossip (package discovery) lists the node, and it becomes a Node in the input of Plan (plan.go), which puts it
+//     into Desired.Followers. In this package's exported names, a follower is a non-voter.
+//  2. Once a leader knows the server ID of the node's replica (View.Replicas), Step (step.go) returns AddFollower. The
+//     leader executes it with replication.Group.Configure, and Raft sends the replica the log or a snapshot.
+//  3. When the node has caught up in every group and has been alive for Settings.Stable, Plan moves it into
+//     Desired.Voters, if the rules below call for another voter.
+//  4. Step returns Promote in each group whose leader sees that the replica has caught up.
+//
+// docs/contributing/architecture.md describes the whole join.
+//
 // # Rules
 //
 //   - A live, known node joins as a non-voter, and can become a voter once it has stayed caught up for a while. A node

@@ -26,8 +26,8 @@ func (d Desired) Reached(members []Member) bool {
 	return slices.Equal(voters, d.Voters)
 }
 
-// Successor returns the node that should take over from a leader that is to lose its vote: a voter that has caught up
-// and stays a voter. It returns "" if the leader stays, or if there is no such node yet.
+// Successor returns the node that should take over from a leader that will lose its vote: a voter that has caught up
+// and stays a voter. It returns "" if the leader keeps its vote, or if there is no such node yet.
 func Successor(s Settings, v View) string {
 	if slices.Contains(v.Desired.Voters, v.Leader) {
 		return ""
@@ -74,9 +74,9 @@ func Without(s Settings, members []Member, node string, unavailable map[string]s
 	return out
 }
 
-// Observe corrects what gossip says of a node by what the leader of the metadata group sees: members are its
-// replicas, and leads is how long it has led. Nothing counts from before that. Gossip takes seconds to notice a
-// failure, so the absence of a member counts from its last reply.
+// Observe corrects gossip's view of a node with the view of the metadata leader. members are the replicas of the
+// metadata group, and leads is how long the leader has led; earlier time does not count. Gossip takes seconds to notice
+// a failure, so the absence of a member counts from its last reply.
 func (n *Node) Observe(members []Member, leads time.Duration) {
 	silent, member := leads, false
 	for i := range members {

@@ -9,11 +9,12 @@ import (
 
 // Settings bound the decisions. All nodes use the same.
 type Settings struct {
-	// MaxVoters is the most voters a group has, odd. Default 5.
+	// MaxVoters is the maximum number of voters in a group. It is odd. Default 5.
 	MaxVoters int
-	// MinVoters is what the number of voters never falls below by itself. Default 3.
+	// MinVoters is the number below which the voters are never reduced automatically. Default 3.
 	MinVoters int
-	// ReapAfter is how long a node is missed before it is replaced. After twice as long it is forgotten. Default 15 s.
+	// ReapAfter is how long a node may be absent before it is replaced. After twice as long it is forgotten. Default 15
+	// s.
 	ReapAfter time.Duration
 	// Stable is how long a node must be alive before it becomes an additional voter. Default 5 s.
 	Stable time.Duration
@@ -21,14 +22,14 @@ type Settings struct {
 	MaxStable time.Duration
 	// Lag is how many entries behind a replica may be and count as caught up. Default 512.
 	Lag uint64
-	// Contact is how long ago a replica may have answered and count as caught up, and as a vote that a group has when
-	// another one is taken away. Default 2 s.
+	// Contact is the maximum age of a replica's last reply for it to count as caught up, or as part of the remaining
+	// majority when another vote is removed. Default 2 s.
 	Contact time.Duration
-	// Silence is for how long a node that leaves must not have answered the leader of the metadata group until it is
-	// taken out of that group without waiting for the others. Default 10 s.
+	// Silence is how long a leaving node must not have replied to the metadata leader before it is removed from the
+	// metadata group without waiting for the other groups. Default 10 s.
 	Silence time.Duration
-	// Balance is how long a node must have led a group before it gives it to a node that leads fewer; see
-	// Balance. Default 10 s.
+	// Balance is how long a node must have led a group before it transfers the leadership to a node that leads fewer.
+	// Default 10 s.
 	Balance time.Duration
 }
 
@@ -46,21 +47,21 @@ func (s Settings) WithDefaults() Settings {
 	return s
 }
 
-// Node is what is known of a node.
+// Node is the metadata leader's view of a node, and the input of Plan.
 type Node struct {
 	ID    string
 	Alive bool
-	// For is how long it has been alive, or missed.
+	// For is how long it has been alive or, if it is not alive, absent.
 	For time.Duration
 	// Flaps counts how often it failed lately.
 	Flaps int
-	// Leaving: an operator or the node itself wants it out.
+	// Leaving means that an operator or the node itself has asked for its removal.
 	Leaving bool
-	// Draining: it is about to stop and will be back; it gets no new duties.
+	// Draining means that it is about to stop and will return. It gets no new duties.
 	Draining bool
-	// Stopping: it was asked to stop and may never return, so another node should take its vote.
+	// Stopping means that it was asked to stop and may never return, so another node should take its vote.
 	Stopping bool
-	// Lagging: it is unreachable, or has not caught up in some group.
+	// Lagging means that it is unreachable, or has not caught up in some group.
 	Lagging bool
 	// Silent is how long it has not replied to the leader of the metadata group, whatever gossip says.
 	Silent time.Duration
@@ -70,25 +71,25 @@ type Node struct {
 	Zone string
 }
 
-// Desired is who is to be in the groups, by node id, sorted.
+// Desired lists the nodes that should be in the groups, as sorted node IDs. Followers are the non-voters.
 type Desired struct {
 	Voters    []string `json:"voters"`
 	Followers []string `json:"followers,omitempty"`
-	// Floor is the number of voters below which an operator has allowed to go; 0 = Settings.MinVoters.
+	// Floor replaces Settings.MinVoters after an operator has allowed fewer voters. 0 means no override.
 	Floor int `json:"floor,omitempty"`
 }
 
-// Equal says whether two are the same.
+// Equal reports whether d and o have the same voters, non-voters and floor.
 func (d Desired) Equal(o Desired) bool {
 	return slices.Equal(d.Voters, o.Voters) && slices.Equal(d.Followers, o.Followers) && d.Floor == o.Floor
 }
 
-// Has says whether a node is desired at all.
+// Has reports whether a node is desired as a voter or as a non-voter.
 func (d Desired) Has(id string) bool {
 	return slices.Contains(d.Voters, id) || slices.Contains(d.Followers, id)
 }
 
-// stable is how long a node must have been alive to become a voter.
+// requiredUptime returns how long a node must have been alive to become a voter. It doubles with each recent failure.
 func (s Settings) stable(n *Node) time.Duration {
 	d := s.Stable
 	for range n.Flaps {
@@ -99,22 +100,23 @@ func (s Settings) stable(n *Node) time.Duration {
 	return d
 }
 
-// odd returns the largest odd number up to n, at least 1.
+// largestOdd returns the largest odd number up to n, and at least 1.
 func odd(n int) int { return max(1, n-(n+1)%2) }
 
-// sorted are the nodes by what may become of them.
+// nodeClasses groups the nodes by their fitness to be voters.
 type sorted struct {
-	keep    []*Node  // voters that are alive or only briefly missed, the most useful first
+	keep    []*Node  // voters that are alive or only briefly absent, the most useful first
 	lost    []string // voters that are stopping or gone, those that still run first
 	spare   []string // non-voters that have caught up and are stable
 	standby []string // non-voters that have caught up and are not stable yet
 	lagging []string // non-voters that are stable and have not caught up
-	healthy int      // nodes that run and are to stay
-	missed  int      // voters in keep that are briefly missed
+	healthy int      // nodes that are running and will stay
+	missed  int      // voters in keep that are briefly absent
 	byID    map[string]*Node
 }
 
-// Plan returns who is to be in the groups from now on. There is always a voter, even if all of them want to leave.
+// Plan returns the next desired membership, given the previous one. There is always a voter, even if all nodes want to
+// leave.
 func Plan(s Settings, before Desired, nodes []Node) Desired {
 	sort := s.sort(before, nodes)
 	out := Desired{Voters: s.choose(before, &sort), Floor: before.Floor}
@@ -122,12 +124,13 @@ func Plan(s Settings, before Desired, nodes []Node) Desired {
 		return before
 	}
 	spare := slices.Clone(sort.spare)
-	for _, n := range sort.keep { // those that choose has dropped have caught up too
+	for _, n := range sort.keep { // voters that chooseVoters has dropped have caught up too
 		if n.steady() {
 			spare = append(spare, n.ID)
 		}
 	}
 	out.Voters = spread(out.Voters, spare, sort.byID)
+	// Live nodes without a vote become non-voters. A briefly absent node stays one, because it may return.
 	var missed []*Node
 	for i := range nodes {
 		switch n := &nodes[i]; {
@@ -172,6 +175,7 @@ func (s Settings) gone(n *Node) bool {
 	return !n.Alive && n.For >= s.ReapAfter || n.Silent >= max(s.ReapAfter, s.Silence)
 }
 
+// classifyNodes puts the voters of before, and the nodes that could become voters, into their classes.
 func (s Settings) sort(before Desired, nodes []Node) sorted {
 	byID := make(map[string]*Node, len(nodes))
 	out := sorted{byID: byID}
@@ -199,6 +203,7 @@ func (s Settings) sort(before Desired, nodes []Node) sorted {
 	return out
 }
 
+// classifyVoters divides the current voters into keep and lost. Leaving voters are in neither.
 func (out *sorted) sortVoters(s Settings, voters []string, byID map[string]*Node) {
 	var running, gone []string
 	for _, id := range voters {
@@ -233,13 +238,14 @@ func (n *Node) worth() int {
 	}
 }
 
-// choose picks the voters: those to keep, then non-voters that have caught up, then, rather than fall below the
-// floor, the lost ones.
+// chooseVoters picks the voters in order of preference: the current voters to keep, then non-voters that have caught
+// up. Only to stay at the floor does it also take lost voters, and then lagging non-voters.
 func (s Settings) choose(before Desired, nodes *sorted) []string {
 	floor := cmp.Or(before.Floor, s.MinVoters)
 	target := odd(min(s.MaxVoters, nodes.healthy))
-	most := max(floor, odd(min(s.MaxVoters, nodes.healthy+nodes.missed))) // a missed voter may be back in a moment
+	most := max(floor, odd(min(s.MaxVoters, nodes.healthy+nodes.missed))) // an absent voter may be back in a moment
 	var voters []string
+	// fill adds nodes from ids until there are size voters.
 	fill := func(size int, ids []string) {
 		voters = append(voters, ids[:max(0, min(len(ids), size-len(voters)))]...)
 	}
@@ -250,7 +256,7 @@ func (s Settings) choose(before Desired, nodes *sorted) []string {
 	seats := min(most, len(nodes.keep)+len(nodes.lost))
 	fill(max(target, seats), nodes.spare)
 	fill(seats, nodes.standby)
-	// The floor counts what the cluster had: one that never had three does not need three.
+	// The floor is capped by the previous number of voters: a cluster that never had three does not need three.
 	fill(min(floor, len(before.Voters)), nodes.lost)
 	fill(min(floor, len(before.Voters), target), nodes.lagging)
 	if len(voters)%2 == 0 && len(voters) > floor && len(voters) > len(nodes.keep) {

@@ -10,7 +10,7 @@ import (
 // Kind is a change of a group's configuration.
 type Kind int
 
-// The kinds of changes; None with a reason.
+// The kinds of changes. AddFollower adds a non-voter. A Change of kind None may still have a Reason.
 const (
 	None Kind = iota
 	AddFollower
@@ -29,29 +29,33 @@ type Member struct {
 	Server string // nodeID/incarnation
 	Node   string
 	Voter  bool
-	// Behind is how many entries it lacks, Contact how long ago it answered (negative:
-	// never), OutOfService that its node has refused to serve it since, Installing that it is receiving a snapshot. Of
-	// the leader itself all zero.
-	Behind       uint64
-	Contact      time.Duration
+	// The fields from here on are zero for the leader itself.
+
+	// Behind is how many entries it lacks.
+	Behind uint64
+	// Contact is the time since its last reply, and negative if it has never replied.
+	Contact time.Duration
+	// OutOfService means that since that reply its node has rejected a request for it.
 	OutOfService bool
-	Installing   bool
+	// Installing means that it is receiving a snapshot.
+	Installing bool
 	// Sent is how many of the Total bytes of that snapshot it has received.
 	Sent, Total int64
-	// Joining: it lacks the latest change of the configuration, however few entries it is behind.
+	// Joining means that it lacks the latest configuration change, however few entries it is behind.
 	Joining bool
 }
 
 // View is a group as its leader sees it.
 type View struct {
 	Leader string // node id
-	// Leads is for how long it has led; what was missed before is counted from then.
+	// Leads is how long the leader has led. A replica's silence counts from no earlier than that.
 	Leads   time.Duration
 	Members []Member
-	// Replicas are the replicas that the nodes have now, by node id.
+	// Replicas maps each node ID to the server ID of the node's current replica.
 	Replicas map[string]string
 	Desired  Desired
-	// Elsewhere are, for the metadata group, the nodes that other groups hold, with one of these: see leave.
+	// Elsewhere is set only for the metadata group. It maps each node that is still in another group to one such group;
+	// see removeUndesired.
 	Elsewhere map[string]uint32
 }
 
@@ -62,9 +66,9 @@ type Change struct {
 	Reason string
 }
 
-// Step returns the next change that brings a group towards what is desired.
-// Adding comes before removing, but for a replica whose node has another one now; only
-// one voter changes at a time.
+// Step returns the next change that brings a group towards v.Desired. It adds replicas first, then promotes, and then
+// demotes or removes, except that a node's old replica is removed before its new one is promoted. Only one voter
+// changes at a time.
 func Step(s Settings, v View) Change {
 	for _, f := range []func(Settings, *View) Change{enter, promote, shrink} {
 		if c := f(s, &v); c.Kind != None || c.Reason != "" {
@@ -83,7 +87,7 @@ func (v *View) member(server string) *Member {
 	return nil
 }
 
-// enter adds the replicas of desired nodes that are not in the group.
+// addMissingReplica adds the replica of a desired node to the group, as a non-voter.
 func enter(_ Settings, v *View) Change {
 	for _, id := range slices.Concat(v.Desired.Voters, v.Desired.Followers) {
 		server := v.Replicas[id]
@@ -94,8 +98,9 @@ func enter(_ Settings, v *View) Change {
 	return Change{}
 }
 
-// promote makes voters of those that have caught up. A node's new replica waits until the old one is out: that never
-// answers again, so as a fourth voter of three nodes the new one would be one that the others cannot do without.
+// promoteCaughtUp promotes a desired voter that has caught up. A node's new replica waits until its old one has lost
+// its vote. The old one never replies again, so three nodes would have four voters and need all three live ones for a
+// majority.
 func promote(s Settings, v *View) Change {
 	waiting := ""
 	for _, id := range v.Desired.Voters {
@@ -115,13 +120,13 @@ func promote(s Settings, v *View) Change {
 	return Change{}
 }
 
-// votes says whether any replica of a node has a vote.
+// hasVote reports whether any replica of a node has a vote.
 func (v *View) votes(node string) bool {
 	return slices.ContainsFunc(v.Members, func(m Member) bool { return m.Node == node && m.Voter })
 }
 
-// wantsOnlyPromotion says that nothing but waiting promotions keeps the group
-// from what is desired, so that their reason is worth saying.
+// nothingToRemove reports whether every member is the current replica of a desired node. Only then is a pending
+// promotion reported as the reason for waiting, which would otherwise block a removal.
 func (v *View) wantsOnlyPromotion() bool {
 	for i := range v.Members {
 		m := &v.Members[i]
@@ -132,7 +137,7 @@ func (v *View) wantsOnlyPromotion() bool {
 	return true
 }
 
-// behind says why a replica has not caught up.
+// lagReason returns why a replica does not count as caught up, or "" if it does.
 func behind(s Settings, m *Member) string {
 	switch {
 	case m.Installing:
@@ -151,8 +156,8 @@ func behind(s Settings, m *Member) string {
 	return ""
 }
 
-// shrink takes away a replica or a vote: first that of one that does not answer, and none without which those that
-// answer are no majority. Nobody could undo that: the group would have no leader.
+// removeOrDemote removes a replica or a vote, unresponsive voters first. It never removes a vote if the responsive
+// voters would then be no majority: the group would lose its leader, so the change could not be undone.
 func shrink(s Settings, v *View) Change {
 	changes, waiting := leave(s, v)
 	changes = slices.Concat(replaced(v), demote(s, v), changes)
@@ -173,7 +178,7 @@ func shrink(s Settings, v *View) Change {
 	return Change{Reason: cmp.Or(kept, waiting)}
 }
 
-// without counts the voters other than one replica, and those of them that answered a moment ago.
+// votersWithout counts the voters other than server, and how many of them replied recently.
 func (v *View) without(s Settings, server string) (voters, answer int) {
 	for i := range v.Members {
 		m := &v.Members[i]
@@ -188,8 +193,8 @@ func (v *View) without(s Settings, server string) (voters, answer int) {
 	return voters, answer
 }
 
-// replaced removes the old replica of a node that has a new one in the group. Nobody is worse off without it, although
-// there is a voter less until the new one has caught up: what is left of it never answers again.
+// removeReplaced returns the removals of old replicas whose nodes have a new replica in the group. The group has one
+// voter fewer until the new replica has caught up, but loses nothing, because the old one never replies again.
 func replaced(v *View) (out []Change) {
 	for i := range v.Members {
 		m := &v.Members[i]
@@ -201,9 +206,9 @@ func replaced(v *View) (out []Change) {
 	return out
 }
 
-// demote makes non-voters of voters that are to follow, once those that are to
-// vote do. A voter that answers keeps its vote while one that leaves the cluster has one: that node may be ended at
-// any moment.
+// demoteSurplus returns the demotions of voters that should be non-voters, once all desired voters have their votes. A
+// responsive voter keeps its vote while a node that is leaving the cluster has one, because that node may be terminated
+// at any moment.
 func demote(s Settings, v *View) (out []Change) {
 	leaving := slices.ContainsFunc(v.Members, func(m Member) bool { return m.Voter && !v.Desired.Has(m.Node) })
 	for i := range v.Members {
@@ -218,7 +223,7 @@ func demote(s Settings, v *View) (out []Change) {
 	return out
 }
 
-// settled says that every desired voter is one.
+// allDesiredVote reports whether there are desired voters and the current replica of each has a vote.
 func (v *View) settled() bool {
 	for _, id := range v.Desired.Voters {
 		if m := v.member(v.Replicas[id]); m == nil || !m.Voter {
@@ -228,12 +233,14 @@ func (v *View) settled() bool {
 	return len(v.Desired.Voters) > 0
 }
 
-// leave removes replicas of nodes that are not desired, voters only once those
-// that are to vote do. The leader removes itself last. A node leaves the metadata
-// group after all others: what it leads elsewhere it gives away because of what it
-// reads there, and out of it it would lead on and never hear that it was removed. One
-// that is silent reads nothing there, and is a vote that is missing: it goes at once,
-// for the others may take long until the one in its place has caught up.
+// removeUndesired returns the removals of replicas whose nodes are not desired, and the reason why another removal must
+// wait. Voters are removed only once all desired voters have their votes. The leader is not removed: it must transfer
+// leadership first.
+//
+// A node leaves the metadata group last, because that group's rows tell it to transfer the other groups that it leads.
+// Without them it would keep leading and never learn of its removal. A silent node is the exception, and is removed at
+// once: it reads no rows, its vote is missing from the majority, and its replacement may take long to catch up in the
+// other groups.
 func leave(s Settings, v *View) (out []Change, waiting string) {
 	leads := false
 	for i := range v.Members {
@@ -256,7 +263,7 @@ func leave(s Settings, v *View) (out []Change, waiting string) {
 	return out, waiting
 }
 
-// silent says that a replica has not answered for long.
+// isSilent reports whether a replica has not replied to this leader for Settings.Silence.
 func (v *View) silent(s Settings, m *Member) bool {
 	missed := v.Leads
 	if m.Contact >= 0 {

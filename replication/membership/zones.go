@@ -2,8 +2,8 @@ package membership
 
 import "slices"
 
-// spread exchanges voters for spare nodes until no zone has two more voters than a zone with a spare node. voters come
-// the most useful first. Nothing is exchanged while any of them is unhealthy or stopping.
+// spreadOverZones exchanges voters for spare nodes until no zone has two more voters than a zone with a spare node.
+// voters are ordered with the most useful first. Nothing is exchanged while any of them is unhealthy or stopping.
 func spread(voters, spare []string, byID map[string]*Node) []string {
 	if slices.ContainsFunc(voters, func(id string) bool { return byID[id] == nil || !byID[id].steady() }) {
 		return voters
