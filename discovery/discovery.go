@@ -73,7 +73,9 @@ func Start(ctx context.Context, c Config) (*Discovery, error) {
 		return nil, err
 	}
 	library := newLibraryLog(c.Logger)
-	library.rejected, library.self, library.restarting = c.Rejected, c.NodeID, c.Restarting
+	library.rejected = c.Rejected
+	library.self = c.NodeID
+	library.restarting = c.Restarting
 	sc, err := c.serfConfig(&t, tags, library)
 	if err != nil {
 		return nil, err
