@@ -93,7 +93,8 @@ func (d Desired) Has(id string) bool {
 func (s Settings) stable(n *Node) time.Duration {
 	d := s.Stable
 	for range n.Flaps {
-		if d *= 2; d >= s.MaxStable {
+		d *= 2
+		if d >= s.MaxStable {
 			return s.MaxStable
 		}
 	}
