@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Founder is a voter of a cluster's first configurations.
+// Founder is an initial voter: a member of the first configuration of every group.
 type Founder struct {
 	Node        string
 	Incarnation string // its Host.Incarnation
@@ -72,8 +72,8 @@ func (g *Group) bootstrap(c raft.Configuration) error {
 	return nil
 }
 
-// writeFirstConf stores the configuration that Bootstrap has left, unless a leader has sent entries meanwhile. It keeps
-// the term and the vote. No Raft instance may be running.
+// writePendingBootstrap stores the configuration that Bootstrap could not pass to Raft, unless a leader has sent
+// entries meanwhile. It keeps the term and the vote. No Raft instance may be running.
 func (g *Group) writeFirstConf() error {
 	conf := g.firstConf.Swap(nil)
 	if last, _ := g.LastEntry(); conf == nil || last != 0 {

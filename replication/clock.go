@@ -14,15 +14,14 @@ import (
 )
 
 const (
-	// clockTick is how often a leader looks whether its clock is to be corrected.
+	// clockTick is how often a group's clock is checked.
 	clockTick = time.Second
-	// clockDrift is by how much a clock may differ from its persisted line before it
-	// is persisted again.
+	// clockDrift is how far a clock may drift from its persisted state before it is persisted again.
 	clockDrift = 100 * time.Millisecond
-	// clockYield is for how long a leader's wall clock may be off the others' before
-	// it hands the leadership over.
+	// wallOffLimit is how long a leader's wall clock may differ from those of the other voters before it transfers
+	// leadership.
 	clockYield = 30 * time.Second
-	// clockYieldAgain is how long it waits between two tries.
+	// wallOffRetry is the pause between two attempts at that transfer.
 	clockYieldAgain = 3 * time.Second
 )
 
@@ -43,7 +42,8 @@ func (c *Config) clockDefaults() error {
 	return nil
 }
 
-// groupClock is a replica's cluster clock with what it is fed from and kept in.
+// groupClock connects a replica's cluster clock to the transport, which synchronizes it, and to the log, which persists
+// it.
 type groupClock struct {
 	*clock.Clock
 
@@ -60,8 +60,8 @@ type groupClock struct {
 	hold    time.Duration // BOOTTIME at which deleting by age may begin, as persisted last
 }
 
-// newGroupClock continues the clock that was kept with the log's seals. stored is the
-// highest cluster time of what was applied.
+// newGroupClock continues the clock that is persisted in the log's seals. stored is the highest cluster time of an
+// applied entry.
 func newGroupClock(cfg clock.Config, payload *logstore.SealPayload, stored int64) (*groupClock, error) {
 	c, err := clock.New(cfg)
 	if err != nil {
@@ -88,8 +88,8 @@ func (c *groupClock) tolerance() time.Duration {
 	return cmp.Or(c.cfg.Tolerance, clock.DefaultTolerance)
 }
 
-// persist hands the clock to the log, which keeps it with its next seal, if it is
-// no longer the one that was handed over last.
+// persist passes the clock to the log, which writes it with its next seal. It does nothing if the state that it passed
+// last still describes the clock.
 func (c *groupClock) persist() error {
 	now, running := c.Now()
 	boot, wait := c.cfg.Boottime(), c.AgeWait()
@@ -110,7 +110,7 @@ func (c *groupClock) time() int64 {
 	return t
 }
 
-// beat is what this replica tells others of its clocks.
+// localBeat returns this replica's cluster clock and wall clock, for its peers.
 func (c *groupClock) beat() transport.Beat {
 	b := transport.Beat{AgeWait: int64(c.AgeWait()), Wall: c.cfg.Wall().UnixNano()}
 	if t, running := c.Now(); running {
@@ -119,20 +119,20 @@ func (c *groupClock) beat() transport.Beat {
 	return b
 }
 
-// hello takes over the clock of a peer where none runs here.
+// observeHello records a peer's wall clock, and adopts its cluster clock if none runs here.
 func (c *groupClock) hello(peer raft.ServerAddress, b transport.Beat) {
 	c.ObserveWall(string(peer), b.Wall)
 	c.Adopt(b.Clock, time.Duration(b.AgeWait))
 }
 
-// follow takes over the leader's clock.
+// followLeader sets the clock to the leader's.
 func (c *groupClock) follow(b transport.Beat) { c.Observe(b.Clock, time.Duration(b.AgeWait)) }
 
-// Clock is the cluster clock of this replica: its health, and an operator's word on it.
+// Clock returns this replica's cluster clock.
 func (g *Group) Clock() *clock.Clock { return g.rep.Load().clock.Clock }
 
-// tendClock keeps every replica's clock, and hands the
-// leadership over if this node's wall clock stays off the others'.
+// maintainClock runs every clockTick on every replica and persists its clock. A leader transfers leadership if its wall
+// clock has differed from the voters' median for wallOffLimit; off accumulates that time.
 func (g *Group) tendClock(off *time.Duration) {
 	in := g.inst.Load()
 	if in == nil {
@@ -151,7 +151,7 @@ func (g *Group) tendClock(off *time.Duration) {
 	if *off += clockTick; *off < clockYield {
 		return
 	}
-	// Again and again until the term is over: a successor must have caught up at that very moment.
+	// Retry until the term ends, because a transfer needs a successor that has caught up at that moment.
 	if (*off-clockYield)%clockYieldAgain == 0 {
 		g.log.Warn("this node's wall clock differs from the median of the voters; transferring leadership")
 		in.yield()

@@ -15,48 +15,49 @@ import (
 const (
 	// MaxAppendEntries bounds the entries of one append, of one fsync and of one apply.
 	MaxAppendEntries = 512
-	// MaxInFlight bounds the proposals of a group that wait for their Done. Below
-	// MaxAppendEntries, the capacity of Raft's queue, so that Propose never blocks.
+	// MaxInFlight bounds the proposals of a group that wait for their Done. It is below MaxAppendEntries, the capacity
+	// of Raft's queue, so that Propose never blocks.
 	MaxInFlight = 480
-	// MinTrailing and MaxTrailing bound the entries that stay in the log behind a
-	// snapshot; between them TrailingBytes decides.
+	// MinTrailing and MaxTrailing bound the trailing entries: those that stay in the log although a snapshot covers
+	// them. Within these bounds, TrailingBytes decides.
 	MinTrailing   = 1024
 	MaxTrailing   = 65536
 	leastTrailing = 4
-	// TrailingBytes is what stays in the log behind a snapshot, so that a replica
-	// that was away for a moment needs no snapshot.
+	// TrailingBytes is the size of the trailing entries. They let a replica that was briefly absent catch up without a
+	// snapshot.
 	TrailingBytes = 256 << 20
-	// LogMaxBytes is the size of a log at which the group is snapshotted. It is two segments more than what stays,
-	// so that the log can reuse all that a snapshot frees, instead of zero-filling new ones.
+	// LogMaxBytes is the log size that triggers a snapshot. It is two segments more than TrailingBytes, so that the log
+	// can reuse all segments that a snapshot frees, instead of zero-filling new ones.
 	LogMaxBytes = TrailingBytes + 128<<20
 	// MetaLogMaxBytes is LogMaxBytes of the metadata group.
 	MetaLogMaxBytes = 16 << 20
-	// SnapshotAge is the age of the oldest entry a restart must replay at which the group is snapshotted.
+	// SnapshotAge is the time after which a group with new entries takes a snapshot. It bounds what a restart must
+	// replay.
 	SnapshotAge = 5 * time.Minute
-	// ShortAge is SnapshotAge while the disk is short of space, and shortPart how many times less log stays behind a
-	// snapshot then: what was deleted gives its room back only behind one.
+	// ShortAge replaces SnapshotAge while disk space is low, and the trailing log is then divided by lowDiskDivisor.
+	// The space of deleted messages is freed only after a snapshot.
 	ShortAge     = 10 * time.Second
 	shortPart    = 16
-	shortMinPart = 4 // for the minimum, which must still hold twice what is in flight
-	// InstallKeep is for how long a leader keeps a snapshot, and the log behind it, for a
-	// follower whose install was cut, or that has it and does not come on.
+	shortMinPart = 4 // for MinTrailing, which must stay at least twice the proposals in flight
+	// InstallKeep is how long a leader retains a snapshot, and the log after it, for a follower that makes no progress:
+	// its transfer was interrupted, or it has installed the snapshot and does not catch up.
 	InstallKeep = 2 * time.Minute
-	// InstallLogBytes is the size of the log, or that of the snapshot if it is larger, from
-	// which on nothing of it is kept for followers that are being brought up.
+	// InstallLogBytes is the log size above which nothing is retained for such followers. If the snapshot is larger,
+	// its size is the limit.
 	InstallLogBytes = 4 << 30
-	// SnapshotCheck is how often size and age are looked at.
+	// SnapshotCheck is how often the log's size and the snapshot's age are checked.
 	SnapshotCheck = time.Second
 
-	// transferFresh is how recently a peer must have acknowledged everything to be handed the leadership.
+	// transferFresh is how recently a peer must have replied to be the target of a leadership transfer.
 	transferFresh = 200 * time.Millisecond
-	// stuckTransfer, in election timeouts, is how long transfers may refuse everything
-	// before the Raft instance is created anew.
+	// stuckTransfer is how long, in election timeouts, Raft may reject all proposals for a leadership transfer before
+	// the instance is restarted.
 	stuckTransfer = 3
-	// stuckWrite is how long a write of the log may hang before the process must stop:
-	// the transport gave up the leadership long before.
+	// stuckWrite is how long a log write may block before the process must exit. The transport has stopped the leader's
+	// heartbeats long before.
 	stuckWrite = 30 * time.Second
-	// fewGroups is up to how many event groups an idle leader tells its commit index
-	// as often as LAN says; idleCommit is how often with more.
+	// An idle leader sends its commit index as often as LAN says if the node has at most fewGroups stream groups, and
+	// every idleCommit otherwise.
 	fewGroups  = 4
 	idleCommit = 500 * time.Millisecond
 	// noRaftSnapshots keeps Raft from snapshotting by its own rules (entry counts).
@@ -68,10 +69,10 @@ type Timeouts struct {
 	Heartbeat time.Duration // a follower without contact for this long campaigns
 	Election  time.Duration // a candidate without a result for this long tries again; at least Heartbeat
 	Lease     time.Duration // a leader without a majority for this long steps down; at most Heartbeat
-	Commit    time.Duration // an idle follower hears of the commit index after at most twice this
+	Commit    time.Duration // an idle follower learns the commit index after at most twice this
 }
 
-// LAN are the default timeouts: measured median fail-over 2.5 s.
+// LAN returns the default timeouts. The measured median failover takes 2.5 s.
 func LAN() Timeouts {
 	return Timeouts{
 		Heartbeat: time.Second,
@@ -81,7 +82,7 @@ func LAN() Timeouts {
 	}
 }
 
-// Fast are timeouts for disks whose fsync never takes 100 ms: measured median fail-over 1.1 s.
+// Fast returns timeouts for disks whose fsync never takes 100 ms. The measured median failover takes 1.1 s.
 func Fast() Timeouts {
 	return Timeouts{
 		Heartbeat: 500 * time.Millisecond, Election: 500 * time.Millisecond, Lease: 250 * time.Millisecond,
@@ -89,7 +90,7 @@ func Fast() Timeouts {
 	}
 }
 
-// Local are timeouts for virtual time only; on a loaded machine they flap.
+// Local returns timeouts for tests in virtual time. On a loaded machine they cause needless elections.
 func Local() Timeouts {
 	return Timeouts{
 		Heartbeat: 250 * time.Millisecond, Election: 250 * time.Millisecond, Lease: 150 * time.Millisecond,
@@ -119,6 +120,7 @@ func (t Timeouts) validate() error {
 	return nil
 }
 
+// maxInFlight returns the limit on proposals in flight; see instance.reserveSlot.
 func (r Retention) inFlight() int64 { return int64(min(MaxInFlight, r.MinTrailing/2)) }
 
 func raftConfig(id raft.ServerID, t Timeouts, r Retention, log raftlogger.Logger) *raft.Config {
@@ -127,9 +129,9 @@ func raftConfig(id raft.ServerID, t Timeouts, r Retention, log raftlogger.Logger
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = t.Heartbeat, t.Election, t.Lease
 	c.CommitTimeout = t.Commit
 	c.MaxAppendEntries = MaxAppendEntries
-	// Without it one proposer's entries are never gathered into one fsync.
+	// Without this, the entries of a single proposer are never batched into one fsync.
 	c.BatchApplyCh = true
-	// Demotion of the leader counts as removal there.
+	// Raft treats the demotion of the leader as a removal, and would shut down.
 	c.ShutdownOnRemove = false
 	c.TrailingLogs = r.MaxTrailing
 	c.SnapshotInterval, c.SnapshotThreshold = noRaftSnapshots, math.MaxUint64

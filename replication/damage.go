@@ -16,28 +16,28 @@ import (
 )
 
 const (
-	// damageFile marks a group that is damaged here; doc.go has its form.
+	// damageFile is the marker of a corrupt replica. doc.go describes its content.
 	damageFile    = "DAMAGED"
 	damageVersion = 1
-	// asidePrefix starts the names of the directories that keep what was damaged.
+	// quarantinePrefix starts the names of the directories that keep corrupt files.
 	asidePrefix = "damaged-"
 	asideTime   = "20060102T150405Z"
 )
 
-// Damage says what was found wrong with a replica, and what became of it.
+// Damage describes the corruption of a replica, and the progress of its repair.
 type Damage struct {
 	Version int    `json:"version"`
 	Group   uint32 `json:"group"`
-	// Server is the replica that is damaged, empty if even that is lost.
+	// Server is the server ID of the corrupt replica, or empty if its incarnation cannot be read.
 	Server string `json:"server,omitempty"`
-	// File is the damaged file, or the directory of what is missing.
+	// File is the corrupt file, or the directory from which something is missing.
 	File   string    `json:"file"`
 	Reason string    `json:"reason"`
 	Found  time.Time `json:"found"`
-	// Aside is the directory where the damaged files are kept once another replica
-	// takes their place; empty before.
+	// Aside is the quarantine directory of the corrupt files. It is empty until they have been moved there, which lets
+	// a new replica take their place.
 	Aside string `json:"aside,omitempty"`
-	// Waits is why that has not begun, or what it is waiting for.
+	// Waits says what the repair is waiting for.
 	Waits string `json:"waits,omitempty"`
 }
 
@@ -56,17 +56,17 @@ func newDamage(group uint32, dir, server string, err error) *Damage {
 	return d
 }
 
-// err is the error that a store in its place returns.
+// err returns the error with which reads of the corrupt replica fail.
 func (d *Damage) err() error {
 	return fmt.Errorf("%w: group %d: %s", record.ErrDamaged, d.Group, d.Reason)
 }
 
-// isDamage says whether an error is of damaged local files.
+// isDamage reports whether err means that local files are corrupt.
 func isDamage(err error) bool {
 	return errors.Is(err, record.ErrDamaged) || errors.Is(err, seglog.ErrDamaged)
 }
 
-// mark makes the damage durable: from then on a start honours it.
+// writeMarker durably writes the DAMAGED marker, so that the replica stays out of service after a restart.
 func (d *Damage) mark(fsys storage.FS, dir string) error {
 	b, err := json.Marshal(d)
 	if err != nil {
@@ -78,8 +78,8 @@ func (d *Damage) mark(fsys storage.FS, dir string) error {
 	return replaceFile(fsys, fsys.PathJoin(dir, damageFile), append(b, '\n'))
 }
 
-// markedDamage returns what the marker of a group says, nil without one. A marker
-// that cannot be read marks all the same.
+// readDamageMarker returns the content of a group's DAMAGED marker, or nil if there is none. An unreadable marker still
+// marks the replica as corrupt.
 func markedDamage(fsys storage.FS, group uint32, dir string) (*Damage, error) {
 	path := fsys.PathJoin(dir, damageFile)
 	b, ok, err := readFile(fsys, path)
@@ -98,9 +98,8 @@ func markedDamage(fsys storage.FS, group uint32, dir string) (*Damage, error) {
 	return d, nil
 }
 
-// setAside moves everything of a damaged replica into a directory of its own within
-// the group's, the marker last: a crash in between leaves the group damaged. Nothing
-// is deleted. It returns the directory.
+// quarantineFiles moves the files of a corrupt replica into a new subdirectory of dir, and returns that. The marker is
+// moved last, so the replica is still marked after a crash in between. Nothing is deleted.
 func setAside(fsys storage.FS, dir string, now time.Time) (string, error) {
 	aside, err := asideDir(fsys, dir, now)
 	if err != nil {
@@ -127,7 +126,7 @@ func setAside(fsys storage.FS, dir string, now time.Time) (string, error) {
 			return "", err
 		}
 	}
-	// Both directories, before the marker goes: what is in neither is lost.
+	// Sync both directories before the marker is moved: a file that is durable in neither would be lost.
 	for _, d := range []string{aside, dir} {
 		if err := syncDir(fsys, d); err != nil {
 			return "", err
@@ -154,8 +153,7 @@ func asideDir(fsys storage.FS, dir string, now time.Time) (string, error) {
 	}
 }
 
-// vanished says that a group's replica is gone as a whole, where there should be one:
-// its node is a member of a cluster that has the group, and nothing was set aside.
+// replicaIsMissing reports whether dir has no trace of a replica, not even quarantined files.
 func vanished(fsys storage.FS, dir string) (bool, error) {
 	names, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -172,25 +170,24 @@ func vanished(fsys storage.FS, dir string) (bool, error) {
 	return true, nil
 }
 
-// Damage says what was found wrong with this replica; nil for a sound one. It stays
-// until a new replica has taken its place and has a vote, or follows, like the old one.
+// Damage returns the corruption of this replica, or nil if it is healthy. It stays set until a new replica has fully
+// replaced the old one in the group, as a voter or as a permanent non-voter.
 func (g *Group) Damage() *Damage { return g.hurt.Load() }
 
-// damaged takes the replica out of service: it neither votes, leads nor answers from
-// now on. What takes longer (the marker, the end of the Raft instance) is done by
-// supervise. It never blocks on the disk and may be called from anywhere, with the
-// locks of the store held. A failure to mark it stops the process.
+// takeOutOfService handles corruption: from now on the replica does not vote, lead or reply. It never blocks on the
+// disk, and may be called from any goroutine, even with the store's locks held. supervise then does the slow part, in
+// closeCorruptReplica.
 func (g *Group) damaged(err error) {
 	r := g.rep.Load()
 	if r == nil {
-		return // it is being opened, and whoever opens it is told the error
+		return // the replica is being opened, and the opener gets the error too
 	}
 	if g.closed.Load() {
 		return // the number may belong to another replica by now
 	}
 	d := newDamage(g.id, g.cfg.Dir, string(r.server), err)
-	// First, and by everybody who finds it, known or not: who returns from here may hand Raft something else in place
-	// of what is damaged (logstore.Store.GetLog), which must neither be sent nor applied.
+	// These two steps come first, even if the corruption is already known. After this call, logstore.Store.GetLog gives
+	// Raft a no-op in place of the corrupt entry, which must be neither sent nor applied.
 	g.quarantine(d)
 	if r.fsm != nil {
 		r.fsm.Stop(err)
@@ -198,7 +195,7 @@ func (g *Group) damaged(err error) {
 	for {
 		old := g.hurt.Load()
 		if old != nil && old.Aside == "" {
-			return // known
+			return // already known
 		}
 		if g.hurt.CompareAndSwap(old, d) {
 			break
@@ -217,18 +214,18 @@ func (g *Group) damaged(err error) {
 	g.changed()
 }
 
-// quarantine makes the port refuse the group's frames.
+// rejectFrames makes the transport reject all frames of the group, in both directions.
 func (g *Group) quarantine(d *Damage) {
 	g.host.trans.Quarantine(g.id, "damaged: "+d.File)
 }
 
-// retreat finishes what damaged began: the marker is durable before the instance
-// stops, and nothing of the files is open afterwards. A full disk that has no room for the marker is waited for: the
-// replica is out of service already, and mend tries again.
+// closeCorruptReplica finishes what takeOutOfService began. It makes the marker durable, stops the Raft instance and
+// closes the files, in that order. If the disk is too full for the marker, advanceRepair tries again; the replica is
+// already out of service. Any other failure to write the marker stops the process.
 func (g *Group) retreat() error {
 	d := g.hurt.Load()
 	if d == nil || d.Aside != "" || g.rep.Load().logs == nil {
-		return nil // done, by mend
+		return nil // advanceRepair has already done it
 	}
 	if err := d.mark(g.cfg.FS, g.cfg.Dir); err != nil {
 		return g.whenRoom(d, fmt.Errorf("group %d: mark it as corrupt (%s): %w", g.id, d.Reason, err))

@@ -18,7 +18,8 @@ func (c *Config) groupDir(id uint32) string {
 	return c.FS.PathJoin(c.Dir, groupsDir, strconv.FormatUint(uint64(id), 10))
 }
 
-// discard renames the directory of a closed replica, so that no start opens a partly deleted one. purge must follow.
+// discardReplica renames the directory of a closed replica, so that no start opens a partly deleted one. purgeReplica
+// must follow.
 func (c *Config) discard(id uint32) error {
 	dir := c.groupDir(id)
 	if err := c.FS.Rename(dir, dir+deletedSuffix); err != nil {
@@ -32,7 +33,7 @@ func (c *Config) discard(id uint32) error {
 func (c *Config) purge(id uint32) (kept string, err error) {
 	dir := c.groupDir(id) + deletedSuffix
 	parent := c.FS.PathDir(dir)
-	if err := syncDir(c.FS, parent); err != nil { // the new name is durable before any file goes
+	if err := syncDir(c.FS, parent); err != nil { // the new name must be durable before any file is removed
 		return "", err
 	}
 	keep, err := removeHealthy(c.FS, dir)

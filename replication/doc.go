@@ -9,6 +9,42 @@
 //
 // docs/contributing/replication.md explains the repair of corrupt replicas and the workarounds for hashicorp/raft.
 //
+// # Types
+//
+// A Host (host.go) has one Group (group.go) for each Raft group that the node holds. Group 0 is the metadata group,
+// whose rows Meta (meta.go) reads and writes. The others are stream groups, also called event groups. A Group outlives
+// three things that it replaces:
+//
+//	replica   the files and the stores on them; replaced when they are corrupt (replica.go)
+//	instance  one raft.Raft with its transport; restarted when the library is stuck (instance.go)
+//	Term      one period of leadership, passed to the Handler (term.go, leadership.go)
+//
+// A replica's incarnation is a random ID that changes whenever its files are created again. Its Raft server ID is
+// "nodeID/incarnation", so Raft never mistakes an empty replica for the one that it replaces.
+//
+// # The path of a proposal
+//
+//  1. Term.Propose (term.go) calls instance.propose (instance.go), which bounds the proposals in flight, passes the
+//     entry to Raft and queues its future in the collector (future.go).
+//  2. Raft passes a batch of entries to logstore.Store.StoreLogs. Before it writes them, the store calls
+//     replicaEvents.StoringEntries (replica.go), which sends them to idle followers (transport/early.go). These early
+//     appends let the followers fsync at the same time as the leader.
+//  3. StoreLogs appends the batch to the segment log with one fsync, and calls each Proposal.Durable.
+//  4. Raft replicates the batch through sender (sender.go) and the transport. For a follower that accepted the early
+//     append, the transport returns the stored reply and sends nothing. A follower stores entries as in step 3.
+//  5. Once a majority has the entries, Raft calls fsm.Machine.ApplyBatch: at once on the leader, and on a follower when
+//     it learns the commit index. The machine checks each envelope's fence (record.Fence), turns its commands into row
+//     changes (internal/fsm/write.go) and commits one storage.Batch to Pebble.
+//  6. The collector takes the result from the future and calls Proposal.Done, in the order of the proposals.
+//
+// # Joining a cluster
+//
+// A new node opens empty replicas without a configuration, and waits. Package membership decides when each group's
+// leader adds and promotes them with Group.Configure (members.go). When the metadata group's rows arrive, the node
+// stores the cluster ID and registers itself (topology.go). A replica that gossip cannot name, such as the replacement
+// of a corrupt one, is first announced to the metadata leader (announce.go). Only the initial voters of a cluster call
+// Bootstrap (bootstrap.go).
+//
 // # Terms of leadership
 //
 // When Raft elects this node, the group runs a Barrier and then Handler.Lead, with a context that ends with the term.
@@ -40,12 +76,13 @@
 //  4. The last applied entry has the same term in the log, and the current term is not below that of the last entry.
 //  5. The log reaches this replica's acknowledged high-water mark (package marks).
 //
-// # Damage
+// # Corruption
 //
-// A replica that fails a check or a checksum is taken out of service: its frames are rejected, its term ends, its Raft
-// instance stops, and reads fail with record.ErrDamaged. The node's other groups continue, but without a healthy
-// metadata replica it leads none of them. The replica is replaced automatically if a majority is healthy without it;
-// otherwise Damage.Waits tells the operator what to do. Corrupt files are quarantined, never deleted.
+// Identifiers say "damage" for corruption. A replica that fails a check or a checksum is taken out of service
+// (damage.go): its frames are rejected, its term ends, its Raft instance stops, and reads fail with record.ErrDamaged.
+// The node's other groups continue, but without a healthy metadata replica it leads none of them. The replica is
+// replaced automatically if a majority is healthy without it (repair.go).
+// Otherwise Damage.Waits tells the operator what to do. Corrupt files are quarantined, never deleted.
 //
 //	DAMAGED, JSON  version 1, group, server, file, reason, found (RFC 3339)
 //
@@ -58,7 +95,8 @@
 //
 // # Placement
 //
-// Once the cluster has placement rows, they decide which stream groups a node holds (keeper.go):
+// Once the cluster has placement rows, they decide which stream groups a node holds. Its data directory is then called
+// sparse, because the group numbers may have gaps. The keeper (keeper.go) takes these steps:
 //
 //	create     write the files with a random incarnation, list the group in NODE, register the replica
 //	bootstrap  write the replica's name into the row of a new group, then make it the only voter

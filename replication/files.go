@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// makeDirs makes dir and its missing parents, each durably.
+// makeDirs creates dir and its missing parents, each durably.
 func makeDirs(fsys storage.FS, dir string) error {
 	if _, err := fsys.Stat(dir); err == nil {
 		return nil
@@ -60,7 +60,7 @@ func replaceFile(fsys storage.FS, path string, data []byte) error {
 	return syncDir(fsys, fsys.PathDir(path))
 }
 
-// readFile returns a file's content; ok says that there is one.
+// readFile returns a file's content. ok is false if the file does not exist.
 func readFile(fsys storage.FS, path string) (data []byte, ok bool, err error) {
 	f, err := fsys.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -85,7 +85,7 @@ const (
 	incarnationFile = "INCARNATION"
 	incarnationSize = 8              // random bytes
 	incarnationForm = "%08x %[2]s\n" // checksum, id
-	incarnationShow = 64             // bytes of a file that are shown
+	incarnationShow = 64             // bytes of a corrupt file that its error quotes
 	logDir          = "log"
 	stateDir        = "state"
 )
@@ -96,9 +96,9 @@ func newIncarnation() string {
 	return hex.EncodeToString(b[:])
 }
 
-// incarnation returns the id of the replica in dir, or makes one for a new
-// replica: given, or a random one if that is empty. A replica whose data is there
-// and whose id is not cannot be told from another one: damaged.
+// loadOrCreateIncarnation returns the incarnation of the replica in dir. For a new replica it stores given, or a random
+// one if that is empty. A replica with data but without an incarnation is corrupt, because it cannot be told from
+// another one.
 func incarnation(fsys storage.FS, dir, given string) (string, error) {
 	path := fsys.PathJoin(dir, incarnationFile)
 	if id, ok, err := readIncarnation(fsys, dir); err != nil || ok {
@@ -139,14 +139,14 @@ func readIncarnation(fsys storage.FS, dir string) (id string, ok bool, err error
 	return "", false, record.Damaged(path, "contains %q, which is not an incarnation", b[:min(len(b), incarnationShow)])
 }
 
-// sealIncarnation is the content of the file. The checksum comes first: no part of such a
-// file is one of an older build, which holds the id alone.
+// encodeIncarnation returns the content of an INCARNATION file. The checksum comes first, so that no truncated file
+// looks like that of an older build, which holds only the ID.
 func sealIncarnation(id string) []byte {
 	return fmt.Appendf(nil, incarnationForm, crc32.Checksum([]byte(id), crc32.MakeTable(crc32.Castagnoli)), id)
 }
 
-// lost says that a replica's log is gone: it is made before the state, and would be
-// made again, empty, without a word.
+// checkLogExists returns a corruption error if a replica has a state but no log. The log is created first, so it has
+// been lost, and opening it would silently create an empty one.
 func lost(fsys storage.FS, log, state string) error {
 	if there, err := exists(fsys, state); err != nil || !there {
 		return err

@@ -11,16 +11,14 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// releaseOn makes the wait for f end, with raft.ErrRaftShutdown, when gone is
-// closed.
+// releaseOn makes f.Error return raft.ErrRaftShutdown once gone is closed.
 //
-// hashicorp/raft v1.8.0 never answers a future that lies in one of its queues
-// (proposals to dispatch, entries to apply) at Shutdown: who waits for it waits
-// for ever. Its futures have a channel for that (deferError.ShutdownCh), which
-// ApplyLog, Barrier and the configuration changes leave unset. The field is
-// exported but its struct is not, hence reflect; nothing but Error reads it, and
-// Error is called after this. It reports whether f has the field;
-// TestReleaseOn holds it to that for every kind of future waited for here.
+// At Shutdown, hashicorp/raft v1.8.0 never completes the futures in its queues (proposals to dispatch, entries to
+// apply), so their waiters would block forever. Its futures have a channel for that (deferError.ShutdownCh), which
+// ApplyLog, Barrier and the configuration changes leave unset. The field is exported but its struct is not, hence
+// reflect. Setting it is not a race: only Error reads it, and Error is called afterwards.
+//
+// releaseOn reports whether f has the field. TestReleaseOn checks that for every kind of future used here.
 func releaseOn(f raft.Future, gone chan struct{}) bool {
 	v := reflect.ValueOf(f)
 	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
@@ -34,9 +32,8 @@ func releaseOn(f raft.Future, gone chan struct{}) bool {
 	return true
 }
 
-// outcome maps the answer of a raft future to the errors of a record.Proposal.
-// Refusals are certain: raft answers them before it dispatches the entry. All
-// other errors may come after the entry was stored somewhere.
+// proposalError maps the error of a Raft future to the errors of a record.Proposal. Raft returns the rejections before
+// it dispatches the entry, so the entry is certainly not stored. After any other error it may have been.
 func outcome(err error) error {
 	switch {
 	case err == nil:
@@ -50,18 +47,18 @@ func outcome(err error) error {
 	}
 }
 
-// ticket is one proposal between its dispatch and its Done.
+// pendingProposal is a proposal or barrier that waits for its done callback.
 type ticket struct {
-	future raft.ApplyFuture // nil: refused is the answer
+	future raft.ApplyFuture // nil if it was never passed to Raft
+	// the result if future is nil
 	failed error
 	done   func(error)
 }
 
-// collector answers the proposals of one Raft instance. One goroutine waits for
-// the futures in the order the proposals were made, so an answer may come later
-// than it could, never in place of another.
+// collector completes the proposals of one Raft instance. One goroutine waits for their futures in the order of the
+// proposals, so a result may be delayed by earlier ones, but is never reordered.
 type collector struct {
-	observe func(error) // is told every answer of Raft, nil included
+	observe func(error) // receives every result of Raft, including nil
 
 	mu     sync.Mutex // guards queue and closed
 	queue  []ticket
@@ -76,8 +73,8 @@ func newCollector(observe func(error)) *collector {
 	return c
 }
 
-// add queues a ticket; it never blocks. One that comes after close is answered all
-// the same: its instance is gone, and so is whoever waited for the goroutine.
+// add queues a proposal, and never blocks. After close, it completes the proposal on a new goroutine that nothing waits
+// for.
 func (c *collector) add(t ticket) {
 	c.mu.Lock()
 	closed := c.closed
@@ -95,8 +92,7 @@ func (c *collector) add(t ticket) {
 	}
 }
 
-// close answers what is queued and ends the goroutine. The futures must have been
-// released.
+// close completes the queued proposals and ends the goroutine. The futures must have been released (releaseOn).
 func (c *collector) close() {
 	c.mu.Lock()
 	c.closed = true
@@ -129,6 +125,7 @@ func (c *collector) run() {
 	}
 }
 
+// awaitResult waits until Raft has applied or failed the proposal, and returns the argument of its done callback.
 func (c *collector) answer(t *ticket) error {
 	if t.future == nil {
 		return t.failed

@@ -23,7 +23,8 @@ func generation(term uint64) uint64 { return term >> generationShift }
 // nextGeneration returns the first term of the generation after that of term.
 func nextGeneration(term uint64) uint64 { return (generation(term) + 1) << generationShift }
 
-// evicted reports whether a replica with this current term and last index is evicted, given any term of its group.
+// isEvicted reports whether a replica with this current term and last index is evicted. known is any term that its
+// group has reached.
 func evicted(term, lastIndex, known uint64) bool {
 	return lastIndex > 0 && generation(term) < generation(known)
 }
@@ -93,7 +94,7 @@ func (h *Host) watchRegistry(ctx context.Context) {
 	for ; ctx.Err() == nil; sleep(ctx, topologyCheck) {
 		for _, g := range h.Groups()[1:] {
 			if h.sparse.Load() {
-				_ = g.checkRegistry() // it has acted on it
+				_ = g.checkRegistry() // it takes the replica out of service itself
 			}
 		}
 	}

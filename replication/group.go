@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// groupConfig is what a Host gives a group.
+// groupConfig is the configuration that a Host derives for one group.
 type groupConfig struct {
 	Timeouts    Timeouts
 	ElectAfter  time.Duration
@@ -42,15 +42,15 @@ type Group struct {
 
 	rep      atomic.Pointer[replica]   // never nil
 	inst     atomic.Pointer[instance]  // nil while there is none
-	hurt     atomic.Pointer[Damage]    // nil while the replica is sound
-	harmed   chan struct{}             // hurt was set; cap 1
-	recreats chan string               // why; cap 1
-	created  atomic.Uint64             // instances so far
+	hurt     atomic.Pointer[Damage]    // nil while the replica is healthy
+	harmed   chan struct{}             // wakes supervise after damage was set; cap 1
+	recreats chan string               // the reason for a restart of the instance; cap 1
+	created  atomic.Uint64             // instances started so far
 	snapped  atomic.Pointer[time.Time] // when the last snapshot was taken
 	drained  atomic.Bool               // the group is quiet and its state is small; see keepStateSmall
 	closed   atomic.Bool
-	emptied  time.Time // when an empty replica took a damaged one's place; mend's
-	place    place     // keepPlaces'
+	emptied  time.Time // when an empty replica replaced a corrupt one; used only by the repair
+	place    place     // used only by watchDisplacement
 	routines sync.WaitGroup
 	cancel   context.CancelFunc
 
@@ -62,9 +62,8 @@ type Group struct {
 	pins      sync.RWMutex                        // held for reading by Pin, and for writing during the deletion
 }
 
-// openGroup opens the replica in cfg.Dir, or makes one. If local data fails a check, or
-// a marker says that it did, the group is damaged (see Group.Damage): it is there, and
-// nothing of it votes or answers.
+// openGroup opens the replica in cfg.Dir, or creates one. If the local data fails a check, or a marker says that it
+// did, the Group is still returned, but neither votes nor replies (see Group.Damage).
 func openGroup(ctx context.Context, h *Host, id uint32, cfg groupConfig, handler Handler) (*Group, error) {
 	g := &Group{
 		id: id, cfg: cfg, host: h,
@@ -87,7 +86,7 @@ func openGroup(ctx context.Context, h *Host, id uint32, cfg groupConfig, handler
 	return g, nil
 }
 
-// open opens the replica and starts a Raft instance on it, unless it is damaged.
+// open opens the replica and starts a Raft instance on it. A corrupt replica is marked and left out of service.
 func (g *Group) open(ctx context.Context) error {
 	d, err := markedDamage(g.cfg.FS, g.id, g.cfg.Dir)
 	if err != nil {
@@ -109,7 +108,7 @@ func (g *Group) open(ctx context.Context) error {
 	return nil
 }
 
-// openSound is open for a replica without a marker; it returns the damage it finds.
+// openUnmarked is open for a replica without a corruption marker. It returns the corruption that it finds, if any.
 func (g *Group) openSound(ctx context.Context) (*Damage, error) {
 	err := g.there()
 	server := ""
@@ -135,7 +134,7 @@ func (g *Group) openSound(ctx context.Context) (*Damage, error) {
 	}
 }
 
-// there says that the replica is missing as a whole, if it should be there.
+// checkReplicaExists returns a corruption error if a required replica is missing entirely.
 func (g *Group) there() error {
 	if !g.cfg.Required {
 		return nil
@@ -146,7 +145,7 @@ func (g *Group) there() error {
 	return record.Damaged(g.cfg.Dir, "has no replica, although this node had one")
 }
 
-// create checks log and state and starts a Raft instance on them.
+// startInstance verifies the log and the state, and starts a Raft instance on them.
 func (g *Group) create(ctx context.Context) error {
 	r := g.rep.Load()
 	if err := g.prepare(r); err != nil {
@@ -162,12 +161,12 @@ func (g *Group) create(ctx context.Context) error {
 	return nil
 }
 
-// recreate replaces the Raft instance by a new one on the same log and state. It
-// returns at once and may be called from anywhere.
+// requestRestart asks supervise to replace the Raft instance with a new one on the same log and state. It does not
+// block, and may be called from any goroutine.
 func (g *Group) recreate(reason string) {
 	select {
 	case g.recreats <- reason:
-	default: // one is asked for already
+	default: // a restart is already pending
 	}
 }
 
@@ -182,7 +181,8 @@ func (g *Group) logRestart(reason string) {
 	g.log.Log(level, "restarting the Raft instance", zap.String("reason", reason))
 }
 
-// supervise creates instances anew until ctx ends, and then ends the last one.
+// supervise is the only goroutine that replaces the group's instance and replica. It restarts Raft on request, repairs
+// a corrupt replica and runs the periodic checks. When ctx ends, it stops the instance.
 func (g *Group) supervise(ctx context.Context) {
 	tick := time.NewTicker(g.cfg.Timeouts.Election / 2)
 	defer tick.Stop()
@@ -227,7 +227,7 @@ func (g *Group) supervise(ctx context.Context) {
 	}
 }
 
-// markLate marks damage that was found while the group was being closed.
+// writePendingMarker writes the marker for corruption that was found while the group was closing.
 func (g *Group) markLate() {
 	select {
 	case <-g.harmed:
@@ -238,15 +238,17 @@ func (g *Group) markLate() {
 	}
 }
 
+// restartInstance stops the Raft instance, makes the log writes that Bootstrap or Recover have left pending, and starts
+// a new instance.
 func (g *Group) replace(ctx context.Context) error {
 	in := g.inst.Swap(nil)
 	if in == nil {
-		return nil // damaged meanwhile
+		return nil // the replica was found corrupt meanwhile
 	}
 	if err := in.stop(); err != nil {
 		g.log.Warn("the Raft instance did not stop cleanly", zap.Error(err))
 	}
-	select { // asked for by the instance that is gone
+	select { // drop a request from the instance that has just stopped
 	case <-g.recreats:
 	default:
 	}
@@ -256,8 +258,8 @@ func (g *Group) replace(ctx context.Context) error {
 	return g.create(ctx)
 }
 
-// look catches what no event tells: a disk that hangs, the voters after a truncation,
-// a lease that a failed transfer left void.
+// checkInstance polls for conditions that no event reports: a hung disk, voters that a log truncation has changed, a
+// leader without a usable metadata replica, and a lease that a failed transfer has left void.
 func (g *Group) look() {
 	in := g.inst.Load()
 	if in == nil {
@@ -296,13 +298,12 @@ func (g *Group) close() error {
 // ID is the group's number; 0 is the metadata group.
 func (g *Group) ID() uint32 { return g.id }
 
-// Server is this replica's Raft server id and address: "nodeID/incarnation". It is
-// another one after a damaged replica was replaced, and empty for one that lost its name.
+// Server returns this replica's Raft server ID and address, "nodeID/incarnation". It changes when a corrupt replica is
+// replaced, and is empty if the incarnation cannot be read.
 func (g *Group) Server() string { return string(g.rep.Load().server) }
 
-// Reader is the applied state of this replica. Only the group changes it. It is another
-// one after a damaged replica was replaced; in between all reads fail with
-// record.ErrDamaged.
+// Reader returns the applied state of this replica, which only the group may change. All reads fail with
+// record.ErrDamaged while the replica is corrupt, and its replacement has a different Store.
 func (g *Group) Reader() *storage.Store { return g.rep.Load().store }
 
 // WaitApplied returns when this replica has applied the entry index, or with the error of ctx, or with
@@ -329,12 +330,13 @@ func (g *Group) Term() *Term {
 // Now is the group's cluster clock, in nanoseconds since 1970.
 func (g *Group) Now() int64 { return g.rep.Load().clock.time() }
 
-// changed tells whoever watches that Status may read differently.
+// notifyChanged wakes the watchers of the group and the Host, because Status may have changed.
 func (g *Group) changed() {
 	g.watchers.notify()
 	g.host.changed()
 }
 
+// setVoters passes the voters of the latest configuration to every part that depends on them.
 func (in *instance) setVoters(c raft.Configuration) {
 	voters := make([]raft.ServerAddress, 0, len(c.Servers))
 	for _, s := range c.Servers {
@@ -352,8 +354,8 @@ func (in *instance) setVoters(c raft.Configuration) {
 	in.rep.marks.SetVoters(names)
 }
 
-// sealMarks has changed marks kept with a seal, unless the log is being written to:
-// then they ride on what is written.
+// sealMarks persists changed high-water marks by writing a seal. If a log write is in progress, they are persisted with
+// the log's writes instead.
 func (in *instance) sealMarks() {
 	if !in.rep.marks.Save() {
 		return

@@ -106,7 +106,7 @@ func (h *Host) editHeld(edit func([]uint32) []uint32) error {
 type Buffers struct {
 	MemTable int
 	LogTail  int64
-	// SmallLog quarters the log on disk: its segments, and what stays behind a snapshot.
+	// SmallLog quarters the log on disk: its segments, and its trailing entries after a snapshot.
 	SmallLog bool
 }
 

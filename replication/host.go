@@ -20,13 +20,13 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// Metadata is the number of the metadata group; event groups are 1 to Config.Groups.
+// Metadata is the number of the metadata group. Without placement rows, the stream groups are 1 to Config.Groups.
 const Metadata = 0
 
-// MaxGroups bounds the event groups of a node: each costs goroutines, files and heartbeats.
+// MaxGroups bounds the stream groups of a node: each costs goroutines, files and heartbeats.
 const MaxGroups = 64
 
-// Segment size of the metadata group's log.
+// metaSegmentSize is the default segment size of the metadata group's log.
 const metaSegmentSize = 4 << 20
 
 // Config describes the replicas of one node. The zero value of a field without
@@ -37,8 +37,8 @@ type Config struct {
 	// Dir is the data directory: required. FS is its file system, default the operating system's.
 	Dir string
 	FS  storage.FS
-	// Groups is the number of event groups, default 1, at most MaxGroups. The same on all nodes. Once the cluster has
-	// placement rows, they decide which groups a node holds.
+	// Groups is the number of stream groups: by default 1, at most MaxGroups, and the same on all nodes. Once the
+	// cluster has placement rows, they decide which groups a node holds.
 	Groups int
 	// MoveRate limits, in bytes per second, the data that this node sends for copies that are no repairs; 0 = no limit.
 	MoveRate int64
@@ -53,10 +53,10 @@ type Config struct {
 	// RecoveryWait is how long a replica that found its log unsealed waits for all voters before it helps elect a
 	// leader without them. The default is DefaultRecoveryWait.
 	RecoveryWait time.Duration
-	// Retention of event groups and of the metadata group.
+	// Retention applies to the stream groups, and MetaRetention to the metadata group.
 	Retention, MetaRetention Retention
-	// Log and Store are templates: directory, file system and logger are filled in.
-	// Log.SegmentSize is that of event groups.
+	// Log and Store are templates: directory, file system and logger are filled in. Log.SegmentSize applies to the
+	// stream groups.
 	Log   seglog.Config
 	Store storage.Config
 	// MetaSegmentSize is the segment size of the metadata group's log, default 4 MiB.
@@ -64,22 +64,22 @@ type Config struct {
 	// Transport is a template: NodeID, ClusterID, HeartbeatTimeout, Embargo and Logger are
 	// filled in; a node that Resolve does not know is looked up in the node rows.
 	Transport transport.Config
-	// LastAddress returns where a node was last, for one that neither Transport.Resolve nor the node rows know; nil
-	// knows none.
+	// LastAddress returns the last known address of a node that neither Transport.Resolve nor the node rows know. It
+	// may be nil.
 	LastAddress func(nodeID string) (addr string, ok bool)
-	// Handler returns what leads a group; nil, or a nil result, leads it with nothing.
+	// Handler returns the code that runs while this node leads a group. If it is nil or returns nil, nothing runs.
 	Handler func(group uint32) Handler
-	// Nodes returns the ids of nodes that the node rows need not name: who may be asked
-	// when this node cannot read them. nil, or a nil result, names none.
+	// Nodes returns the IDs of further nodes to ask for a group's leader, in case this node cannot read the node rows.
+	// It may be nil.
 	Nodes func() []string
-	// Others says that the node's settings name other nodes, or expect some: then there may
-	// be another copy of what it holds. It matters where the data directory cannot say.
+	// Others means that the node's settings name or expect other nodes, so its data may have another copy. It is used
+	// only if a corrupt data directory does not reveal the voters.
 	Others bool
-	// Short says that the disk has been short of space for a while, in which followers got what was accepted before:
-	// groups keep as little log as they can then, and take their snapshots sooner. nil: it never is.
+	// Short reports whether disk space has been low for long enough that the followers have received the entries
+	// accepted before. Groups then keep as little log as they can, and take snapshots sooner. nil means never.
 	Short func() bool
-	// Spare returns how many bytes the disk has left before it is short of space. While that is little, groups free the
-	// space of deleted messages sooner. nil: it is plenty.
+	// Spare returns how many more bytes can be written before disk space is low. While that is small, groups free the
+	// space of deleted messages sooner. nil means plenty.
 	Spare func() int64
 	// Clock of every group; Boottime, Wall and BootID default to the system's.
 	Clock clock.Config
@@ -90,11 +90,11 @@ type Config struct {
 	Logger *zap.Logger
 
 	bootCeiling func() time.Duration // set only for the system's clock
-	// Fatal is told of failures after which the process must not go on; called from any
-	// goroutine, perhaps more than once; it must not call the Host. Required.
+	// Fatal is called for a failure after which the process must exit. It may be called from any goroutine and more
+	// than once, and must not call the Host. Required.
 	Fatal func(error)
 
-	// refuse refuses proposals of event groups, as Raft may at any time; for tests.
+	// rejectProposal lets tests reject proposals of stream groups, as Raft may at any time.
 	refuse func(*record.Proposal) bool
 }
 
@@ -146,7 +146,7 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// Host holds this node's replicas. Make it with Open.
+// Host holds this node's replicas. Create it with Open.
 type Host struct {
 	cfg   Config
 	log   *zap.Logger
@@ -157,27 +157,27 @@ type Host struct {
 	meta     *Meta
 	identity identity
 	cluster  atomic.Pointer[string] // the cluster's id, once known
-	lost     atomic.Bool            // identity.Lost
-	sparse   atomic.Bool            // identity.sparse()
+	lost     atomic.Bool            // a copy of identity.Lost that needs no lock
+	sparse   atomic.Bool            // likewise for identity.sparse(): the placement rows decide which groups the node holds
 	failed   atomic.Pointer[error]
 
-	caughtUp chan struct{} // see awaitRegistry
+	caughtUp chan struct{} // closed once the metadata replica has caught up after the start; see awaitRegistry
 	dirty    chan struct{} // a Status may have changed; cap 1
 	routines sync.WaitGroup
-	keeping  sync.WaitGroup // the keeper, which must end before the groups are closed
+	keeping  sync.WaitGroup // these must end before the groups are closed
 	cancel   context.CancelFunc
-	stopRun  context.CancelFunc // of the transport
+	stopRun  context.CancelFunc
 
 	mu     sync.Mutex // guards what follows
 	closed bool
 }
 
-// Open opens or makes the replicas of this node and starts them. A data directory of
-// another node is an error, and so is a damaged file NODE if no other node is known (see
-// Host.Lost); nothing runs then. A group whose local data fails its checks
-// is out of service here (Group.Damage); the others run. A full disk on which something has to
-// be made is an error that wraps ENOSPC. ctx bounds nothing but is passed
-// to what the Host starts; Shutdown ends it.
+// Open opens or creates the replicas of this node and starts them. A group whose local data fails its checks is out of
+// service on this node (Group.Damage), while the others run.
+//
+// Open fails, and leaves nothing running, if the data directory belongs to another node, or if its NODE file is corrupt
+// and no other node is known (see Host.Lost). If the disk is too full to create a file, the error wraps ENOSPC. ctx is
+// passed to the Host's goroutines, and Shutdown cancels it.
 func Open(ctx context.Context, cfg Config) (*Host, error) {
 	if err := cfg.defaults(); err != nil {
 		return nil, err
@@ -235,7 +235,8 @@ func (h *Host) start(ctx context.Context) error {
 	return nil
 }
 
-// address finds a node; it does not block.
+// resolveNode returns a node's transport address from Transport.Resolve, the node's row or LastAddress, in that order.
+// It does not block.
 func (h *Host) address(node string) (string, bool) {
 	if h.cfg.Transport.Resolve != nil {
 		if addr, ok := h.cfg.Transport.Resolve(node); ok {
@@ -248,7 +249,7 @@ func (h *Host) address(node string) (string, bool) {
 	return h.cfg.LastAddress(node)
 }
 
-// listen opens the port. The transport outlives the groups: their last words go through it.
+// startTransport opens the Raft port. The transport outlives the groups, which use it while they shut down.
 func (h *Host) listen(ctx context.Context) error {
 	tc := h.cfg.Transport
 	tc.NodeID, tc.ClusterID = h.cfg.NodeID, h.ClusterID
@@ -281,8 +282,8 @@ func (h *Host) groupConfig(id uint32) groupConfig {
 	return c
 }
 
-// has says whether this node must have a replica of a group: it belongs to a cluster
-// that has the group, as far as is known, and made one before.
+// requiresReplica reports whether a group's replica must already exist, so that a missing one counts as corrupt. That
+// is so if the node created one before and, as far as it knows, belongs to a cluster that has the group.
 func (h *Host) has(group uint32) bool {
 	if h.identity.without(group) {
 		return false
@@ -294,7 +295,7 @@ func (h *Host) has(group uint32) bool {
 		return h.identity.Cluster != ""
 	}
 	row, at, err := Row[ClusterRow](h.meta, ClusterKey)
-	// A row that has not come yet cannot say that the group is a new one.
+	// Without the cluster row, nothing shows that the group is new.
 	return err != nil || at.Version == 0 || int(group) <= row.Groups
 }
 
@@ -306,7 +307,7 @@ func (h *Host) handler(id uint32) Handler { //nolint:ireturn // what Config.Hand
 	return handler
 }
 
-// idleHandler leads a group that proposes nothing by itself.
+// idleHandler is the Handler of a group for which Config.Handler has none.
 type idleHandler struct{}
 
 // Lead implements Handler.
@@ -319,7 +320,7 @@ func (h *Host) fatal(err error) {
 	h.cfg.Fatal(err)
 }
 
-// Failed returns the first failure that Config.Fatal was told, or nil.
+// Failed returns the first failure that was passed to Config.Fatal, or nil.
 func (h *Host) Failed() error {
 	if err := h.failed.Load(); err != nil {
 		return *err
@@ -330,13 +331,13 @@ func (h *Host) Failed() error {
 // Meta is the metadata group's row store.
 func (h *Host) Meta() *Meta { return h.meta }
 
-// Transport is the node's port; other parts of the node may add handlers to it. Kinds below
-// FirstFreeKind are taken.
+// Transport returns the node's Raft port. Other parts of the node may add call handlers to it, with kinds from
+// FirstFreeKind on.
 func (h *Host) Transport() *transport.Transport { return h.trans }
 
-// Incarnation is the id that the first replicas on this data directory have in
-// every group: what founders tell each other before a bootstrap. It is empty while
-// Lost: the replicas have other ids then, which the node's row names.
+// Incarnation returns the incarnation of the first replica of every group in this data directory. The initial voters
+// exchange it before a bootstrap. It is empty while Lost is true: the replicas then have other incarnations, which the
+// node's row names.
 func (h *Host) Incarnation() string {
 	if h.Lost() {
 		return ""
@@ -344,9 +345,9 @@ func (h *Host) Incarnation() string {
 	return h.identity.Incarnation
 }
 
-// GivenUp are the replicas, by server id, that Recover left out of their groups. With their
-// old data they may still be a majority of what they know of: a higher term of theirs must not
-// make this node drop what it acknowledged without them.
+// GivenUp returns the server IDs of the replicas that Recover evicted from their groups. They may still form a majority
+// of their old configuration, and a higher term of theirs must not make this node drop the entries that it acknowledged
+// without them.
 func (h *Host) GivenUp() []string { return h.identity.GivenUp }
 
 // ClusterID is the cluster's id, or "" while this node belongs to none.
@@ -357,7 +358,7 @@ func (h *Host) ClusterID() string {
 	return ""
 }
 
-// open makes the transport of a group's new Raft instance.
+// openGroupTransport creates the transport for a group's new Raft instance.
 func (h *Host) open(g *Group, r *replica) (*transport.GroupTransport, error) {
 	return h.trans.Group(transport.GroupConfig{
 		ID:       g.id,
@@ -374,7 +375,7 @@ func (h *Host) open(g *Group, r *replica) (*transport.GroupTransport, error) {
 	})
 }
 
-// changed tells publishGroups and the rows' watchers that some Status may read differently.
+// notifyChanged wakes publishGroups, because the Status of some group may have changed.
 func (h *Host) changed() {
 	select {
 	case h.dirty <- struct{}{}:
@@ -382,9 +383,9 @@ func (h *Host) changed() {
 	}
 }
 
-// Shutdown ends everything, in this order: the leaders' terms and the replicas,
-// event groups before the metadata group, then the port, then what is left. It does not
-// wait for room on a full disk. Idempotent. It does not hand leadership over; see Group.Transfer.
+// Shutdown stops the stream groups, then the metadata group, then the transport, and waits for the Host's goroutines.
+// It does not wait for free space on a full disk, and does not transfer leadership (see Group.Transfer). It is
+// idempotent.
 func (h *Host) Shutdown() error {
 	h.mu.Lock()
 	closed := h.closed
@@ -403,7 +404,8 @@ func (h *Host) Shutdown() error {
 	return err
 }
 
-// closeGroups closes the event groups side by side, since each may be held up by a full disk for a while.
+// closeGroups closes the stream groups concurrently, since a full disk may delay each for a while. It closes the
+// metadata group last.
 func (h *Host) closeGroups() error {
 	groups := h.Groups()
 	if len(groups) == 0 {

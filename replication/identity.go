@@ -17,8 +17,8 @@ import (
 const (
 	identityFile    = "NODE"
 	identityVersion = 1
-	// sparseVersion, numbered after its feature level, is that of a directory whose groups follow the placement rows.
-	// Builds that expect groups 1 to N reject it, where they would otherwise take the gaps for corrupt replicas.
+	// sparseVersion, numbered after its feature level, is the version of a directory whose groups follow the placement
+	// rows. Builds that expect groups 1 to N reject it; they would otherwise take the gaps for corrupt replicas.
 	sparseVersion = 10
 	groupsDir     = "groups"
 	// checksumForm ends a JSON object; the sum is of the bytes before it.
@@ -26,7 +26,7 @@ const (
 	checksumSize = len(`,"checksum":"01234567"}` + "\n")
 )
 
-// identity is who a data directory belongs to: the content of the file NODE.
+// identity is the content of the NODE file, which says which node and cluster a data directory belongs to.
 type identity struct {
 	Version int    `json:"version"`
 	Node    string `json:"node"`
@@ -34,30 +34,30 @@ type identity struct {
 	Cluster string `json:"cluster,omitempty"`
 	// Incarnation is that of the first replica of every group.
 	Incarnation string `json:"incarnation"`
-	// New says that not every group has its first replica yet.
+	// New means that not every group has its first replica yet.
 	New bool `json:"new,omitempty"`
-	// Groups is how many event groups have had a replica here; 0 where nobody knows.
+	// Groups is how many stream groups have had a replica here, or 0 if that is unknown.
 	Groups int `json:"groups,omitempty"`
 	// Held are the stream groups whose replicas must exist, in ascending order. It replaces Groups in sparseVersion.
 	Held []uint32 `json:"held,omitempty"`
-	// Lost says that the file before this one was damaged, and that not every group has
-	// a replica that came after it yet. No replica has Incarnation then.
+	// Lost means that the previous NODE file was corrupt, and that some group's replica has not been replaced since. No
+	// replica has Incarnation then.
 	Lost bool `json:"lost,omitempty"`
-	// GivenUp are the replicas that Recover left out, by server id.
+	// GivenUp are the server IDs of the replicas that Recover evicted.
 	GivenUp []string `json:"given_up,omitempty"`
 
 	fs   storage.FS
 	path string
 }
 
-// Identity is what the file NODE of a data directory says.
+// Identity is the owner of a data directory, from its NODE file.
 type Identity struct {
 	Node, Cluster, Incarnation string
 }
 
-// ReadIdentity reads the file NODE of a data directory that no node uses, and changes
-// nothing. ok is false if there is none, and no data. An error that wraps
-// record.ErrDamaged: it does not verify, or it is missing beside data.
+// ReadIdentity reads the NODE file of a data directory that is not in use, and changes nothing. ok is false if there is
+// neither the file nor data. The error wraps record.ErrDamaged if the file is invalid, or is missing although there is
+// data.
 func ReadIdentity(fsys storage.FS, dir string) (who Identity, ok bool, err error) {
 	id, ok, err := readIdentity(fsys, dir)
 	return Identity{id.Node, id.Cluster, id.Incarnation}, ok, err
@@ -76,7 +76,7 @@ func readIdentity(fsys storage.FS, dir string) (id identity, ok bool, err error)
 	}
 	names, err := listDir(fsys, dir)
 	for _, name := range names {
-		// It is written before the first group is made, and is never removed.
+		// NODE is written before the first group is created, and is never removed.
 		if name == groupsDir || strings.HasPrefix(name, asidePrefix) {
 			err = record.Damaged(path, "is missing beside %s", name)
 		}
@@ -84,8 +84,8 @@ func readIdentity(fsys storage.FS, dir string) (id identity, ok bool, err error)
 	return id, false, err
 }
 
-// parseIdentity reads the content of a file NODE. Files of older builds have no checksum:
-// those must be what such a build writes, byte for byte.
+// parseIdentity decodes a NODE file. Files of older builds have no checksum, and are accepted only if they match what
+// such a build writes, byte for byte.
 func parseIdentity(path string, b []byte) (identity, error) {
 	var id identity
 	if err := json.Unmarshal(b, &id); err != nil {
@@ -106,20 +106,20 @@ func parseIdentity(path string, b []byte) (identity, error) {
 	return id, nil
 }
 
-// sealJSON ends a JSON object, given without its last brace, with its checksum.
+// appendChecksum completes a JSON object, given without its closing brace, with its checksum.
 func sealJSON(body []byte) []byte {
 	out := append([]byte(nil), body...)
 	return fmt.Appendf(out, checksumForm, crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// isIncarnation says whether a text is what newIncarnation makes.
+// isIncarnation reports whether s has the form of a result of newIncarnation.
 func isIncarnation(s string) bool {
 	b, err := hex.DecodeString(s)
 	return err == nil && len(b) == incarnationSize && hex.EncodeToString(b) == s
 }
 
-// openIdentity reads the file NODE of the data directory, or writes the first one of an
-// empty directory. Of a damaged one, see lose.
+// openIdentity reads the NODE file of the data directory, or writes the first one in an empty directory. A corrupt file
+// is replaced.
 func openIdentity(c *Config) (identity, error) {
 	id, ok, err := readIdentity(c.FS, c.Dir)
 	switch {
@@ -147,14 +147,14 @@ func otherNode(dir, owner, node string) error {
 	return fmt.Errorf("%w: %s belongs to node %q, but this node is %q", errConfig, dir, owner, node)
 }
 
-// without says that a group never had a replica in the directory, as where the node was first given a smaller
-// number of groups than its cluster has.
+// neverHad reports whether a group has never had a replica in the directory. That happens in a new directory, and if
+// the node first ran with fewer groups than its cluster has.
 func (id *identity) without(group uint32) bool {
 	return id.New || !id.Lost && id.Groups != 0 && int(group) > id.Groups
 }
 
-// first is the incarnation for a replica that is made now: that of the directory for the first one of a group, as
-// the others expect it, later (a replica was set aside) a random one.
+// newReplicaIncarnation returns the incarnation for a replica that is created now. A group's first replica gets that of
+// the directory, which the other nodes expect. For a later one the result is empty, which means a random one.
 func (id *identity) first(group uint32) string {
 	if id.without(group) {
 		return id.Incarnation
@@ -162,7 +162,7 @@ func (id *identity) first(group uint32) string {
 	return ""
 }
 
-// settle notes that every group has its first replica.
+// recordGroupsCreated durably records that every group has its first replica.
 func (id *identity) settle(groups int) error {
 	if id.sparse() || !id.New && id.Groups >= groups {
 		return nil
@@ -176,9 +176,10 @@ func (id *identity) settle(groups int) error {
 	return nil
 }
 
+// sparse reports whether the directory lists its stream groups in Held, instead of holding groups 1 to Groups.
 func (id *identity) sparse() bool { return id.Version == sparseVersion }
 
-// hold lists the stream groups that the directory holds. It does not write the file.
+// setHeld makes the identity sparse, with these stream groups. It does not write the file.
 func (id *identity) hold(groups []uint32) {
 	id.Version, id.Groups, id.Held = sparseVersion, 0, slices.Compact(slices.Sorted(slices.Values(groups)))
 }
@@ -195,7 +196,7 @@ func (id *identity) streamGroups(configured int) []uint32 {
 	return groups
 }
 
-// join stores the cluster that the node belongs to from now on.
+// joinCluster durably records the cluster that the node belongs to from now on.
 func (id *identity) join(cluster string) error {
 	if id.Cluster == cluster {
 		return nil
@@ -208,7 +209,7 @@ func (id *identity) join(cluster string) error {
 	if err := joined.write(); err != nil {
 		return err
 	}
-	id.Cluster = cluster // alone: the other fields are read at the same time
+	id.Cluster = cluster // only this field, because the others are read concurrently
 	return nil
 }
 

@@ -20,13 +20,14 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// instance is one hashicorp Raft instance of a group. A group replaces it as a
-// whole when the library is wedged; log, state and directory stay.
+// instance is one hashicorp/raft instance of a group. The group replaces it when the library is stuck, and keeps the
+// log, the state and the directory.
 type instance struct {
-	g       *Group
-	rep     *replica
-	raft    *raft.Raft
-	trans   *transport.GroupTransport
+	g     *Group
+	rep   *replica
+	raft  *raft.Raft
+	trans *transport.GroupTransport
+	// Raft's NotifyCh
 	notify  chan bool
 	gone    chan struct{} // closed when Raft's goroutines have ended
 	collect *collector
@@ -35,20 +36,20 @@ type instance struct {
 	// term is the term that is being served, nil without one.
 	term     atomic.Pointer[Term]
 	inFlight atomic.Int64
-	resigned atomic.Bool // the replica is damaged
+	resigned atomic.Bool // the replica is corrupt
 	routines sync.WaitGroup
 	cancel   context.CancelFunc
 
 	waitLogged bool // used only by logRecoveryWait
 
-	// Proposals hold it for reading, so that closing waits for them.
-	mu           sync.RWMutex // guards what follows
+	// mu guards closed. Proposals hold it for reading, so that stop waits for them.
+	mu           sync.RWMutex
 	closed       bool
 	watchMu      sync.Mutex
 	transferring transferWatch // guarded by watchMu
 }
 
-// start makes a Raft instance on the group's log and state, which must have passed check.
+// newInstance starts Raft on a replica that has passed verifyReplica.
 func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
 	trans, err := g.host.open(g, r)
 	if err != nil {
@@ -90,23 +91,24 @@ func (in *instance) silenceExpected(node string) bool {
 	return in.trans.ReceivingSnapshot(node)
 }
 
-// stop ends the instance and answers every proposal. Raft's own shutdown leaves
-// futures unanswered and waits for calls of the transport, hence the order.
+// stop ends the instance and completes every proposal. The order matters, because Raft's own shutdown waits for calls
+// to the transport and leaves futures unanswered.
 func (in *instance) stop() error {
 	in.mu.Lock()
 	in.closed = true
 	in.mu.Unlock()
 	in.cancel()                        // the term ends: nothing acts as the leader any more
-	in.rep.store.Interrupt()           // Raft's goroutines may wait for room on the disk, for ever
+	in.rep.store.Interrupt()           // Raft's goroutines may be waiting indefinitely for free disk space
 	err := in.trans.Close()            // calls to peers fail at once
 	down := in.raft.Shutdown().Error() // waits for Raft's goroutines
-	close(in.gone)                     // the rest of the futures is answered
+	close(in.gone)                     // releases the remaining futures; see releaseOn
 	in.routines.Wait()                 // the handler has returned
 	in.collect.close()
 	return errors.Join(err, down)
 }
 
-// propose dispatches p unless the instance is closed or too much is in flight.
+// propose passes p to Raft, unless the instance is closed or too many proposals are in flight. In either case the
+// collector calls p.Done.
 func (in *instance) propose(p *record.Proposal) {
 	in.mu.RLock()
 	defer in.mu.RUnlock()
@@ -129,7 +131,7 @@ func (in *instance) propose(p *record.Proposal) {
 	if p.Durable != nil {
 		in.rep.logs.OnDurable(p.ID, p.Durable)
 	}
-	id := p.ID // the log keeps it
+	id := p.ID // a copy, because the log retains the slice
 	f := in.raft.ApplyLog(raft.Log{Data: p.Entry, Extensions: id[:]}, 0)
 	releaseOn(f, in.gone)
 	in.collect.add(ticket{future: f, done: func(err error) {
@@ -151,12 +153,13 @@ func doneWhenDurable(p *record.Proposal) *record.Proposal {
 	}}
 }
 
+// failProposal completes, with err, a proposal that was never passed to Raft.
 func (in *instance) refuse(p *record.Proposal, err error) {
 	in.collect.add(ticket{failed: err, done: p.Done})
 }
 
-// enter counts one more in flight. The limit keeps ApplyLog from blocking, and the
-// tail that a follower may hold uncommitted well below the entries behind a snapshot.
+// reserveSlot counts one more proposal in flight, or fails at the limit. The limit keeps ApplyLog from blocking. It
+// also keeps a follower's uncommitted tail well below the trailing entries of a snapshot (see Retention.validate).
 func (in *instance) enter() error {
 	if n := in.inFlight.Add(1); n > in.limit {
 		in.inFlight.Add(-1)
@@ -185,13 +188,14 @@ func (in *instance) barrier(done func(error)) {
 	}})
 }
 
-// barrierFuture makes a future without a response of one that has none.
+// barrierFuture adapts the future of a barrier, which has no index or response, to raft.ApplyFuture.
 type barrierFuture struct{ raft.Future }
 
 func (barrierFuture) Index() uint64 { return 0 }
 func (barrierFuture) Response() any { return nil }
 
-// answered sees every answer of Raft to a proposal or barrier.
+// watchForStuckTransfer receives Raft's result of every proposal and barrier. It requests a restart if a leadership
+// transfer has rejected all of them for too long.
 func (in *instance) answered(err error) {
 	in.watchMu.Lock()
 	stuck := in.transferring.seen(err, time.Now(), in.g.cfg.Timeouts.Election)
@@ -201,8 +205,8 @@ func (in *instance) answered(err error) {
 	}
 }
 
-// hurry lets the only voter of a group elect itself at once, instead of waiting one
-// or two heartbeat timeouts for a leader that cannot be.
+// electIfOnlyVoter lets the only voter of a group elect itself at once, instead of waiting one or two heartbeat
+// timeouts for a leader that cannot exist.
 func (in *instance) hurry() {
 	servers := in.raft.GetConfiguration().Configuration().Servers
 	only := func(s raft.Server) bool {
@@ -228,7 +232,7 @@ func all[T any](list []T, f func(T) bool) bool {
 	return !slices.ContainsFunc(list, func(v T) bool { return !f(v) })
 }
 
-// resign ends the term that is served, and keeps others from being served.
+// resign ends the current Term, and makes Check fail for all later ones of this instance.
 func (in *instance) resign() {
 	in.resigned.Store(true)
 	if t := in.term.Load(); t != nil {
@@ -236,10 +240,10 @@ func (in *instance) resign() {
 	}
 }
 
-// leads says that Raft leads, whether or not the term is served yet.
+// isLeader reports whether Raft is in the leader state, even if no Term is served yet.
 func (in *instance) leads() bool { return in.raft.State() == raft.Leader }
 
-// snapshot makes the log behind the state's position dispensable.
+// takeSnapshot takes a snapshot, after which Raft compacts the log to the trailing entries that Retention allows.
 func (in *instance) snapshot() error {
 	keep, _ := in.g.retention()
 	r := in.raft.ReloadableConfig()

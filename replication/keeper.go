@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// keeperPause is the least time between two rounds of a keeper; the metadata group may change much more often.
+	// keeperPause is the minimum time between two rounds of a keeper. The metadata group may change much more often.
 	keeperPause = 50 * time.Millisecond
 	// A step is repeated after waitRetry if it needs a leader that did not agree, and after failRetry if it failed here.
 	waitRetry = 250 * time.Millisecond
@@ -93,6 +93,7 @@ func (k *keeper) round(ctx context.Context, steps *sync.WaitGroup) error {
 	return nil
 }
 
+// markBusy reserves a group for one step. It returns false if a step is in progress.
 func (k *keeper) begin(id uint32) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -132,7 +133,7 @@ func (k *keeper) end(ctx context.Context, id uint32, err error) {
 	}
 }
 
-// situation is what a keeper decides by.
+// situation is the input of a keeper's decisions: the rows of the metadata group and the data directory.
 type situation struct {
 	lastGroup  uint32
 	restoring  bool // a group may still lack its row
@@ -152,7 +153,8 @@ type placed struct {
 // observe reads the situation. It returns nil if the node has no cluster, or its cluster has no placement rows.
 func (k *keeper) observe() (*situation, error) {
 	h := k.h
-	// These two before the placement rows: every group up to LastGroup got its row earlier, so a missing one was deleted.
+	// Read these two rows before the placement rows. Every group up to LastGroup got its row earlier, so a missing one
+	// was deleted.
 	cluster, _, err := Row[ClusterRow](h.meta, ClusterKey)
 	if err != nil || cluster.LastGroup == 0 {
 		return nil, err
@@ -232,6 +234,7 @@ func (k *keeper) next(s *situation, id uint32) stepKind {
 	return k.nextForSurplus(s, s.held[i])
 }
 
+// nextForDesired chooses the step for a replica that this node holds and should hold.
 func (k *keeper) nextForDesired(s *situation, g *Group) stepKind {
 	row := s.rows[g.id]
 	switch {
@@ -250,6 +253,7 @@ func (k *keeper) nextForDesired(s *situation, g *Group) stepKind {
 	return stepBootstrap
 }
 
+// nextForSurplus chooses the step for a replica that this node holds, but that no placement row assigns to it.
 func (k *keeper) nextForSurplus(s *situation, g *Group) stepKind {
 	row, exists := s.rows[g.id]
 	if s.restoring || row.Uniform {

@@ -181,7 +181,7 @@ func (k *keeper) remove(g *Group, reason string, unneeded func() bool) error {
 	if !unneeded() {
 		return waiting("another confirmation", errors.New("the replica has received entries since its removal"))
 	}
-	if d := g.Damage(); d != nil && d.Aside == "" { // a full disk may have had no room for the marker
+	if d := g.Damage(); d != nil && d.Aside == "" { // a full disk may have had no space for the marker
 		if err := d.mark(g.cfg.FS, g.cfg.Dir); err != nil {
 			return err
 		}

@@ -11,18 +11,18 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// notifyBuffer is how many changes of leadership may wait to be seen. Raft's main
-// loop blocks when the channel is full, so one goroutine does nothing but read it.
+// notifyBuffer is the capacity of the channel of leadership changes. Raft's main loop blocks when it is full, so
+// watchLeadership does nothing slow between reads.
 const notifyBuffer = 16
 
-// termRetry is how soon a leader that does not serve tries again.
+// termRetry is how soon a Raft leader without a Term starts another.
 const termRetry = time.Second
 
-// watchLeadership turns the notifications of Raft into Terms until the instance
-// stops. A Term ends at the first notification after its start, whichever it is,
-// and the next one starts when its handler has returned. One that ended by itself,
-// as it could not begin or the metadata group was damaged here, is followed by
-// another while Raft leads on: it tells nobody that it still does.
+// watchLeadership turns Raft's notifications into Terms until the instance stops. Any notification ends the current
+// Term, and the next Term starts only after the handler has returned.
+//
+// A Term can also end while Raft still leads: it failed to start, or this node's metadata replica became corrupt. Raft
+// sends no further notification then, so a ticker starts the next Term.
 func (in *instance) watchLeadership(ctx context.Context) {
 	var (
 		current *Term
@@ -55,7 +55,7 @@ func (in *instance) watchLeadership(ctx context.Context) {
 	}
 }
 
-// watchLeaders tells whoever watches the group that another leader is known, or none.
+// watchLeaders wakes the group's watchers whenever the known leader changes.
 func (in *instance) watchLeaders(ctx context.Context) {
 	seen := make(chan raft.Observation, notifyBuffer)
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
@@ -132,7 +132,7 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 	t.ready.Store(true)
 	in.term.Store(t)
 	defer in.term.CompareAndSwap(t, nil)
-	if !in.mayServe() { // it may have been damaged meanwhile, and only a term that is stored is ended for it
+	if !in.mayServe() { // corruption that was found before the term was stored has not ended it
 		return
 	}
 	log.Info("leading")
@@ -146,23 +146,24 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 	in.g.changed()
 }
 
-// mayServe says whether this node knows what there is in a group that it leads.
+// mayServe reports whether this node may serve the group. A stream group needs the stream directory, which is in the
+// metadata replica.
 func (in *instance) mayServe() bool { return in.g.id == Metadata || in.g.host.directory() }
 
-// transferWatch finds a leadership transfer that never ends: hashicorp/raft v1.8.0
-// can leave its flag set for ever, in later terms too (issue 696), and then
-// refuses every entry. Guarded by the instance's mutex.
+// transferWatch detects a leadership transfer that never ends. hashicorp/raft v1.8.0 can leave its transfer flag set
+// forever, in later terms too (issue 696), and then rejects every entry. instance.watchMu guards it.
 type transferWatch struct {
 	since, last time.Time
 }
 
-// seen notes an answer of raft and says for how long it has been refusing for a transfer.
+// recordResult records Raft's result of a proposal, and returns how long Raft has been rejecting proposals because of a
+// transfer.
 func (w *transferWatch) seen(err error, now time.Time, gap time.Duration) time.Duration {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		w.since = time.Time{}
 		return 0
 	}
-	// Two refusals far apart belong to two transfers.
+	// Two rejections that are more than gap apart belong to different transfers.
 	if w.since.IsZero() || now.Sub(w.last) > gap {
 		w.since = now
 	}

@@ -16,12 +16,13 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// lose makes another identity for a data directory whose file NODE is damaged. Before it is
-// there, every group of the directory is marked as damaged, durably, so that nothing of
-// what they hold ever votes or answers under a name that may not be theirs; the file is set
-// aside. A crash in between leaves a damaged, or missing, file and marked groups, and the
-// next start does it again. Nothing is changed, and the start refused, where no other node
-// is known to hold what this one does, and where the directory is another node's.
+// replaceCorruptIdentity creates a new identity for a data directory whose NODE file is corrupt or missing.
+//
+// It first marks every group as corrupt, durably, so that no replica votes or replies under a name that may not be its
+// own. It then quarantines the file and writes the new one. A crash in between leaves a corrupt or missing file, so the
+// next start repeats the steps.
+//
+// It fails, and changes nothing, if the directory belongs to another node or no other node is known to have the data.
 func (c *Config) lose(cause error) (identity, error) {
 	v := c.vestiges()
 	if owner := v.owner(); owner != "" && owner != c.NodeID {
@@ -55,8 +56,8 @@ func (c *Config) lose(cause error) (identity, error) {
 	return id, err
 }
 
-// markAll marks every group of the directory as damaged; one that is marked for a reason of
-// its own keeps that.
+// markAllCorrupt marks every group of the directory as corrupt. A group that is marked because of its own files keeps
+// its marker.
 func (c *Config) markAll(why error) error {
 	names, err := listDir(c.FS, c.FS.PathJoin(c.Dir, groupsDir))
 	if err != nil {
@@ -86,10 +87,10 @@ func (c *Config) markAll(why error) error {
 	return nil
 }
 
-// ofIdentity says that not the group's own files are damaged, but the file NODE.
+// isOfNodeFile reports whether the corrupt file is NODE, and not one of the group's own.
 func (d *Damage) ofIdentity(fsys storage.FS) bool { return fsys.PathBase(d.File) == identityFile }
 
-// nodeAside names a new directory for a damaged file NODE, "" if there is no file.
+// nodeFileQuarantineDir returns the name of a new directory for a corrupt NODE file, or "" if the file is missing.
 func nodeAside(fsys storage.FS, dir, path string) (string, error) {
 	if there, err := exists(fsys, path); err != nil || !there {
 		return "", err
@@ -97,7 +98,7 @@ func nodeAside(fsys storage.FS, dir, path string) (string, error) {
 	return asideDir(fsys, dir, time.Now())
 }
 
-// moveNode moves a damaged file NODE into a directory that nodeAside named.
+// quarantineNodeFile moves a corrupt NODE file into the directory that nodeFileQuarantineDir returned.
 func moveNode(fsys storage.FS, dir, path, aside string) error {
 	if aside == "" {
 		return nil
@@ -111,14 +112,14 @@ func moveNode(fsys storage.FS, dir, path, aside string) error {
 	return errors.Join(syncDir(fsys, aside), syncDir(fsys, dir))
 }
 
-// vestiges is what group 0 of a data directory says of a node whose file NODE does not.
+// identityHints is what the metadata replica reveals about a data directory whose NODE file is corrupt.
 type vestiges struct {
-	cluster     string        // its id, if the state has it
+	cluster     string        // the cluster ID, if the state has it
 	servers     []raft.Server // the newest configuration; nil if none could be read
 	incarnation string        // of the replica; empty if it could not be read
 }
 
-// vestiges reads what there is, and changes nothing. What cannot be read says nothing.
+// readIdentityHints reads the metadata replica's files, and changes nothing. It skips whatever it cannot read.
 func (c *Config) vestiges() vestiges {
 	var v vestiges
 	dir := c.FS.PathJoin(c.Dir, groupsDir, strconv.Itoa(Metadata))
@@ -131,7 +132,7 @@ func (c *Config) vestiges() vestiges {
 			index, v.servers = at, raft.DecodeConfiguration(b).Servers
 		}
 	}
-	told := func(error) {} // what is found is also an error of the read that found it
+	told := func(error) {} // the read that finds corruption also returns it
 	s, err := storage.Open(storage.Config{
 		FS: c.FS, Dir: c.FS.PathJoin(dir, stateDir), ReadOnly: true, Damaged: told, Fatal: told,
 	})
@@ -139,7 +140,7 @@ func (c *Config) vestiges() vestiges {
 		snap, a := s.Pointer().Snapshot, s.Applied()
 		conf(snap.ConfIndex, snap.Conf)
 		conf(a.ConfIndex, a.Conf)
-		// Not from the log: what that holds need not be committed.
+		// The cluster ID is not taken from the log, whose entries may be uncommitted.
 		if row, err := s.Meta(ClusterKey); err == nil && row.Version != 0 {
 			if cluster, err := decodeRow[ClusterRow](row); err == nil {
 				v.cluster = cluster.ID
@@ -156,7 +157,7 @@ func (c *Config) vestiges() vestiges {
 	return v
 }
 
-// owner is the node that the replica of group 0 is of, "" if that is unknown.
+// owner returns the ID of the node that the metadata replica belongs to, or "" if that is unknown.
 func (v *vestiges) owner() string {
 	for _, s := range v.servers {
 		node, err := transport.NodeOf(s.Address)
@@ -167,7 +168,7 @@ func (v *vestiges) owner() string {
 	return ""
 }
 
-// alone says why nobody can be expected to hold what this node does; nil if others can.
+// checkOtherCopies returns an error if no other node is known to have this node's data.
 func (v *vestiges) alone(c *Config) error {
 	others := slices.ContainsFunc(v.servers, func(s raft.Server) bool {
 		node, _ := transport.NodeOf(s.Address)
@@ -196,13 +197,11 @@ func listDir(fsys storage.FS, dir string) ([]string, error) {
 	return names, nil
 }
 
-// Lost says that the file NODE of the data directory was damaged, and that not every group
-// has a replica in the place of the old one yet. The node belongs to a cluster then, even
-// if ClusterID does not say to which: it must found none.
+// Lost reports whether the NODE file was corrupt, and some group's replica has not been replaced yet. The node then
+// belongs to a cluster even if ClusterID is empty, and must not bootstrap one.
 func (h *Host) Lost() bool { return h.lost.Load() }
 
-// regain ends Lost once every group has a replica that came after the loss, and is what the
-// old one was.
+// clearLostIfReplaced ends the Lost state once the repair of every group is complete and its new replica is a member.
 func (h *Host) regain() error {
 	if !h.Lost() || h.ClusterID() == "" {
 		return nil
@@ -225,7 +224,7 @@ func (h *Host) regain() error {
 	return nil
 }
 
-// member says that the replica is in the configuration that it has.
+// isMember reports whether the replica is in its own latest configuration.
 func (in *instance) member() bool {
 	servers := in.raft.GetConfiguration().Configuration().Servers
 	return slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Address == in.rep.server })

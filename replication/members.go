@@ -20,7 +20,7 @@ import (
 // Change is a change of a group's configuration.
 type Change int
 
-// Changes. A replica always enters as a non-voter: AddVoter makes it count at once.
+// The kinds of changes. Always add a replica as a non-voter first: AddVoter makes it count for the majority at once.
 const (
 	AddNonvoter Change = iota
 	AddVoter
@@ -28,15 +28,16 @@ const (
 	Remove
 )
 
-// changeWait is how long a change waits until Raft can take it: the one before it
-// must be committed, and the term's first entry.
+// changeWait is how long a change waits for Raft to accept it. The previous change, and the first entry of the term,
+// must be committed first.
 const changeWait = 5 * time.Second
 
-// Configure changes the configuration of a group that this node leads and returns
-// when the change is committed. server is "nodeID/incarnation". prev, if not 0, is
-// the entry (Status.Configured) that holds the only configuration it may be made
-// on. Errors: record.ErrNotLeader and record.ErrRefused (not made),
-// record.ErrConflict (prev), record.ErrUnknownOutcome.
+// Configure changes the configuration of a group that this node leads, and returns when the change is committed. server
+// is "nodeID/incarnation". If prev is not 0, the change is made only if the current configuration is the one in that
+// entry (Status.Configured).
+//
+// The change was not made if the error wraps record.ErrNotLeader, record.ErrRefused, or record.ErrConflict (for prev).
+// It may have been made after record.ErrUnknownOutcome.
 func (g *Group) Configure(ctx context.Context, change Change, server string, prev uint64) error {
 	addr := raft.ServerAddress(server)
 	if _, err := transport.NodeOf(addr); err != nil {
@@ -68,10 +69,11 @@ func (g *Group) Configure(ctx context.Context, change Change, server string, pre
 	}))
 }
 
-// push proposes an empty entry whenever a change of the configuration has not been committed for a heartbeat timeout.
-// Raft sends the entry that makes a replica a voter before it counts that replica's word, and counts the word for an
-// entry once: an answer that is quicker than that is not counted, and where it is needed for the majority, as with
-// a dead voter to be removed, the change would wait for the next entry, which an idle group does not have.
+// nudgeConfigChange proposes a barrier every heartbeat timeout until done is closed.
+//
+// Raft sends the entry that promotes a replica before it starts to count that replica's acknowledgements, and it counts
+// each acknowledgement only once. A reply that arrives in between is lost. If the majority needs it, as when a dead
+// voter is about to be removed, the change would wait for the next entry, which an idle group never has.
 func (in *instance) push(done <-chan struct{}) {
 	in.mu.RLock()
 	defer in.mu.RUnlock()
@@ -94,8 +96,7 @@ func (in *instance) push(done <-chan struct{}) {
 	})
 }
 
-// await runs a call of Raft and waits for its future beside the caller, who gives
-// up when ctx ends.
+// awaitCall runs a call of Raft and waits for its future on another goroutine, so that it can return when ctx ends.
 func (in *instance) await(ctx context.Context, call func() raft.Future) error {
 	in.mu.RLock()
 	if in.closed {
@@ -117,7 +118,7 @@ func (in *instance) await(ctx context.Context, call func() raft.Future) error {
 	}
 }
 
-// certain says whether err is one of Raft's own that outcome knows how to read.
+// isKnownRaftError reports whether err is one of Raft's sentinel errors, which proposalError maps correctly.
 func certain(err error) bool {
 	known := []error{
 		raft.ErrLeadershipLost, raft.ErrRaftShutdown, raft.ErrNotLeader, raft.ErrEnqueueTimeout,
@@ -126,9 +127,9 @@ func certain(err error) bool {
 	return slices.ContainsFunc(known, func(e error) bool { return errors.Is(err, e) })
 }
 
-// configured maps the answer to a change of the configuration. Raft refuses one on
-// another configuration, and one that leaves no voter, with errors that have a
-// text only; nothing was stored then.
+// configChangeError maps Raft's result of a configuration change. Raft rejects a change that is based on another
+// configuration, or that leaves no voter, with errors that have no sentinel. Nothing was stored then, so these become
+// record.ErrConflict.
 func configured(err error) error {
 	switch {
 	case err == nil, errors.Is(err, record.ErrUnknownOutcome), errors.Is(err, record.ErrNotLeader):
@@ -140,11 +141,12 @@ func configured(err error) error {
 	}
 }
 
-// Transfer hands the leadership of the group to a node, or to the best one if node
-// is empty, and returns when this node has stepped down. The target must be a
-// voter that acknowledged everything but what is in flight within the last 200 ms.
-// Errors: record.ErrNotLeader, record.ErrRefused (no such target, or another
-// transfer runs); any other: the transfer failed, and this node may still lead.
+// Transfer transfers the leadership of the group to a node, or to the most up-to-date voter if node is empty. It
+// returns when this node has stepped down. The target must be a voter that has replied within the last 200 ms and lacks
+// no more entries than may be in flight.
+//
+// The error wraps record.ErrNotLeader, or record.ErrRefused if there is no such target or another transfer is running.
+// After any other error the transfer has failed, and this node may still lead.
 func (g *Group) Transfer(ctx context.Context, node string) error {
 	in := g.inst.Load()
 	if in == nil || in.term.Load() == nil {
@@ -170,7 +172,7 @@ func (in *instance) transfer(ctx context.Context, target raft.ServerAddress) err
 	return fmt.Errorf("transfer to %s: %w", target, err)
 }
 
-// yield hands the leadership to the best other replica, if there is one, beside the caller.
+// transferInBackground starts a leadership transfer to the best other voter, if there is one, and does not wait for it.
 func (in *instance) yield() {
 	in.mu.RLock()
 	defer in.mu.RUnlock()
@@ -191,8 +193,8 @@ func (in *instance) yield() {
 	})
 }
 
-// successor picks the replica to hand the leadership to. A transfer to one that does
-// not answer can wedge hashicorp/raft v1.8.0 (issue 696).
+// chooseSuccessor picks the target of a leadership transfer, on the given node unless that is empty. It accepts only a
+// voter that has just replied, because a transfer to a silent one can leave hashicorp/raft v1.8.0 stuck (issue 696).
 func (in *instance) successor(node string) (raft.ServerAddress, error) {
 	last, now := in.raft.LastIndex(), time.Now()
 	voters := map[raft.ServerAddress]string{}
@@ -225,9 +227,10 @@ type Progress struct {
 	Server string
 	// Match is the last index it acknowledged in this term, 0 = none.
 	Match uint64
-	// Contact is how long ago it answered anything; negative = never.
+	// Contact is the time since its last reply, and negative if it has never replied.
 	Contact time.Duration
-	// OutOfService: since then, its node has said that it does not serve this replica; see transport.Progress.
+	// OutOfService means that since that reply its node has reported that it does not serve this replica; see
+	// transport.Progress.
 	OutOfService bool
 	// Installing reports that it is receiving a snapshot of Total bytes, of which it has acknowledged Sent. It replies to
 	// nothing else meanwhile, so Contact ages.

@@ -19,12 +19,12 @@ const (
 	kindWrite = 1
 	// kindApplied asks the leader of a group how far it has applied.
 	kindApplied = 2
-	// kindReseed asks the leader of a group whether it can do without the caller's replica, and whether it does, of
-	// one that the call names.
+	// kindMayReplace asks the leader of a group to confirm that a majority is healthy without the caller's node. If the
+	// payload names a replica, the leader also confirms that it is not in the group.
 	kindReseed = 3
-	// kindReplica tells the leader of group 0 that the caller has another replica now.
+	// kindNewReplica tells the metadata leader that the caller has a new replica.
 	kindReplica = 4
-	// kindPlace asks the leader of group 0 which replica of the caller's node is to be in a group.
+	// kindCurrentReplica asks the metadata leader which replica of the caller's node should be in a group.
 	kindPlace = 5
 	// kindRemoved asks the leader of a group to confirm that the caller's removal from it is committed.
 	kindRemoved = 6
@@ -35,15 +35,15 @@ const (
 const (
 	// MaxMetaWrite bounds the serialized form of one write of group 0, in bytes.
 	MaxMetaWrite = 1 << 20
-	// writeTry is how long one try of a write waits for its outcome.
+	// writeTimeout is how long one attempt at a write waits for its result.
 	writeTry = 5 * time.Second
 	// writePause is the first pause between two tries; it doubles up to writePauseMax.
 	writePause    = 20 * time.Millisecond
 	writePauseMax = 500 * time.Millisecond
 )
 
-// Meta is group 0 as a row store that every node holds whole. Reads are of this
-// node's replica and may lag behind the leader's. Safe for concurrent use.
+// Meta reads and writes the rows of the metadata group, which every node holds in full. Reads use this node's replica,
+// and may lag behind the leader's. It is safe for concurrent use.
 type Meta struct {
 	h     *Host
 	group atomic.Pointer[Group]
@@ -71,16 +71,18 @@ func (m *Meta) Scan(prefix string, f func(record.MetaRow) bool) error {
 	return m.group.Load().Reader().ScanMeta(prefix, f)
 }
 
-// Watch returns a channel on which something arrives after rows changed on this
-// replica (several changes may arrive as one, and other news of the group as
-// well). stop ends it.
+// Watch returns a channel that receives after rows have changed on this replica, and after other changes of the group's
+// Status. Several changes may arrive as one. stop ends the watch.
 func (m *Meta) Watch() (changes <-chan struct{}, stop func()) { return m.group.Load().Watch() }
 
-// Write changes rows, all of them or none: if every row named by conds has the
-// version given there. It may be called on any node; without a leader it tries
-// until ctx ends. nil: the rows are written, and this replica has them unless ctx ended or the replica was closed
-// first. An error that wraps record.ErrConflict: they are not. Any other: nobody knows. A write without a condition on
-// the rows it puts may, if its outcome was in doubt in between, be applied a second time over a later one.
+// Write changes rows atomically, if every row that conds names has the version given there. It may be called on any
+// node, and retries until ctx ends while there is no leader.
+//
+// If it returns nil, the rows are written, and this replica has them unless ctx ended or the replica was closed first.
+// If the error wraps record.ErrConflict, they are not written. After any other error the outcome is unknown.
+//
+// A write without a condition on the rows that it puts may be applied twice: if one attempt had an unknown outcome, the
+// next can overwrite another node's later write.
 func (m *Meta) Write(ctx context.Context, conds []record.MetaCond, writes []record.MetaWrite) error {
 	entry, err := command.AppendMetaBatch(nil, &command.MetaBatch{
 		Proposal: m.h.ids.next(), Conditions: conds, Writes: writes,
@@ -91,7 +93,7 @@ func (m *Meta) Write(ctx context.Context, conds []record.MetaCond, writes []reco
 	if len(entry) > MaxMetaWrite {
 		return fmt.Errorf("%w: write of %d bytes, at most %d", record.ErrFormat, len(entry), MaxMetaWrite)
 	}
-	// One id for all tries: one that was applied already is recognised by it.
+	// All attempts carry the same proposal ID, by which the state machine recognizes a write that it has applied.
 	hint, followed, pause := "", false, writePause
 	for {
 		r, err := m.try(ctx, hint, entry)
@@ -127,7 +129,7 @@ func (m *Meta) pause(ctx context.Context, d time.Duration, why error) error {
 	}
 }
 
-// try sends the write to the node that is said to lead.
+// sendWrite sends the write to node or, if that is empty, to the leader that this replica knows.
 func (m *Meta) try(ctx context.Context, node string, entry []byte) (writeReply, error) {
 	if node == "" {
 		if node = m.group.Load().Status().Leader; node == "" {
@@ -143,7 +145,8 @@ func (m *Meta) try(ctx context.Context, node string, entry []byte) (writeReply, 
 	return parseWriteReply(b)
 }
 
-// settle waits until this replica shows what the leader's verdict rests on.
+// finishWrite waits until this replica has applied the entries that the leader's result depends on, and returns that
+// result.
 func (m *Meta) settle(ctx context.Context, r writeReply) error {
 	err := m.group.Load().WaitApplied(ctx, r.applied)
 	switch {
@@ -151,7 +154,7 @@ func (m *Meta) settle(ctx context.Context, r writeReply) error {
 		return fmt.Errorf("%w: %s", record.ErrConflict, r.text)
 	case r.verdict == verdictBad:
 		return fmt.Errorf("%w: %s", record.ErrFormat, r.text)
-	case err != nil && ctx.Err() == nil && !errors.Is(err, record.ErrClosed): // the rows are written all the same
+	case err != nil && ctx.Err() == nil && !errors.Is(err, record.ErrClosed): // otherwise the rows are still written
 		return err
 	default:
 		return nil
@@ -199,6 +202,7 @@ func (m *Meta) raftAddress(node string) (string, bool) {
 	return row.Raft, err == nil && row.Raft != ""
 }
 
+// writeResult is the leader's result of a write.
 type verdict uint8
 
 const (
@@ -208,12 +212,11 @@ const (
 	verdictRetry    verdict = 3
 )
 
-// writeReply is the answer to a write: verdict u8, applied u64, hint length u8,
-// hint, text.
+// writeReply is the reply to kindWrite. Its encoding is: result u8, applied u64, hint length u8, hint, text.
 type writeReply struct {
 	verdict verdict
-	applied uint64 // what the verdict rests on is applied at this index
-	hint    string // node id of who may lead
+	applied uint64 // the result depends on the entries up to this index
+	hint    string // node ID of the probable leader
 	text    string
 }
 
@@ -239,9 +242,9 @@ func parseWriteReply(b []byte) (writeReply, error) {
 	}, nil
 }
 
-// LeaderApplied asks the leader of a group, under its lease, how far it has
-// applied: a replica that has applied this much shows all that was acknowledged
-// before the call. Errors: record.ErrNotLeader, those of transport.Call.
+// LeaderApplied asks the leader of a group, under its lease, for its applied index. A replica that has applied that
+// much has everything that was acknowledged before the call. Errors wrap record.ErrNotLeader or record.ErrNotFound, or
+// are those of transport.Call.
 func (h *Host) LeaderApplied(ctx context.Context, group uint32) (uint64, error) {
 	var leader string
 	if g := h.Group(group); g != nil {

@@ -11,15 +11,17 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// placeAfter is for how long a replica must hear no leader before it asks who has its place in the group.
+// leaderlessLimit is how long a replica must be without a leader before it asks whether it has been displaced.
 const placeAfter = 5 * time.Second
 
-// A place is what a node remembers of the time in which its replica of a group hears no leader.
+// A leaderlessTimer measures how long a replica has been without a leader.
 type place struct{ since time.Time }
 
-// lost says whether the replica has to ask who has its place. A leader does not talk to a replica that is not in the
-// group any more, and elections tell it nothing: the others refuse it, as they have a leader. One that was never in the
-// group has no place that it could have lost: it waits until it is let in, however long that takes.
+// expired updates the timer, and reports whether the replica should ask if it has been displaced.
+//
+// A removed replica cannot find that out through Raft: the leader no longer contacts it, and the others reject its
+// elections because they have a leader. The timer does not run for a replica that was never in the group, which waits
+// to be added however long that takes, nor for a corrupt one.
 func (p *place) lost(st Status, now time.Time) bool {
 	switch {
 	case st.Damage != nil && st.Damage.Aside == "" || len(st.Members) == 0, st.Role == RoleLeader || st.Leader != "":
@@ -30,7 +32,7 @@ func (p *place) lost(st Status, now time.Time) bool {
 	return !p.since.IsZero() && now.Sub(p.since) >= placeAfter
 }
 
-// keepPlaces looks after the places of this node's replicas.
+// watchDisplacement calls checkDisplaced for each replica at an interval.
 func (h *Host) keepPlaces(ctx context.Context) {
 	tick := time.NewTicker(topologyCheck)
 	defer tick.Stop()
@@ -48,13 +50,13 @@ func (h *Host) keepPlaces(ctx context.Context) {
 	}
 }
 
-// keepPlace finds out that another replica of this node has this one's place: that of a second process with the node's
-// id, which has gone since, or that of later files, which an old copy has replaced. This one does not come back
-// under its name: what it voted for may be forgotten. It is taken for damaged, so that its files are set aside and
-// an empty one follows it.
+// checkDisplaced detects that the group has replaced this replica with another replica of the same node. That one
+// belonged to a second process with this node's ID, or to newer files that an old copy has since overwritten. This
+// replica may have forgotten its votes, so it must not return under its server ID. It is treated as corrupt: its files
+// are quarantined, and an empty replica joins.
 //
-// Group 0 says who has the place, but may say so of a change that was never committed. So the group's own leader
-// has the last word: that a majority is healthy, and that this replica is not in the group.
+// The metadata group names the node's current replica, but its rows may reflect a change that was never committed. The
+// group's own leader must therefore confirm that a majority is healthy and that this replica is not in the group.
 func (h *Host) keepPlace(ctx context.Context, g *Group) error {
 	if h.ClusterID() == "" || !g.place.lost(g.Status(), time.Now()) {
 		return nil
@@ -73,7 +75,8 @@ func (h *Host) keepPlace(ctx context.Context, g *Group) error {
 	return nil
 }
 
-// servePlace answers which replica of the caller's node is to be in a group: the caller's, if that is in it.
+// serveCurrentReplica replies with the replica of the caller's node that should be in a group. That is the caller's
+// own, if the group's row lists it.
 func (h *Host) servePlace(_ context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
 	if t := h.meta.group.Load().Term(); t == nil || t.Check() != nil {
 		return nil, errTermOver

@@ -11,36 +11,33 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Recovered says what Recover made of the replica of one group.
+// Recovered describes the result of Recover for one group.
 type Recovered struct {
 	Group uint32
-	// Before are the voters of the configuration that was in force, by server id
-	// (nodeID/incarnation).
+	// Before are the server IDs (nodeID/incarnation) of the previous voters.
 	Before []string
 	// Server is the one voter that is left: this replica.
 	Server string
-	// LastIndex and LastTerm are the last entry that this replica had: what others
-	// had beyond it, acknowledged or not, is given up.
+	// LastIndex and LastTerm identify this replica's last entry. Later entries of other replicas are lost, even
+	// acknowledged ones.
 	LastIndex, LastTerm uint64
 	// Changed is false if the replica was the only voter already.
 	Changed bool
 }
 
-// Recover makes the replicas in the data directory of a stopped node the only voters
-// of their groups, after the majority was lost for good, or the file NODE of the only voter
-// was damaged: it is written anew then. Every other replica must never run again: it does
-// not know that it was left out, and with others of its kind it would go on as the cluster
-// that it was. The file NODE keeps which they are: this node takes no part in what they do,
-// and tells those that come back; see Host.GivenUp.
+// Recover makes the replicas in the data directory of a stopped node the only voters of their groups. Use it after the
+// majority is permanently lost, or when the NODE file of the only voter is corrupt, which it then rewrites.
 //
-// Nothing is written unless every group can be recovered: a replica that is damaged,
-// or no member of its group, is an error that names it. It may be run again after a crash.
-// Of cfg it uses NodeID, Dir, FS, Log, Store, MetaSegmentSize, Clock and Logger. The
-// caller holds the directory's lock.
+// All other replicas are evicted and must never run again: they do not know of their eviction, and together they would
+// continue as the old cluster. The NODE file lists them, so that this node rejects them and notifies those that return;
+// see Host.GivenUp.
 //
-// The configuration is an entry of the log, in a term of its own, as the leader of a
-// later term would have written it. So everything that this replica has stays, and
-// what it holds uncommitted is committed when it leads.
+// Nothing is written unless every group can be recovered. A replica that is corrupt, or not a member of its group,
+// causes an error that names it. Recover may be run again after a crash. Of cfg it uses NodeID, Dir, FS, Log, Store,
+// MetaSegmentSize, Clock and Logger. The caller holds the directory's lock.
+//
+// The new configuration is appended to the log in a new term, as a later leader would have done. The replica therefore
+// keeps all its entries, and commits the uncommitted ones when it leads.
 //
 // It fails with ErrPartial on a node that holds only some of its cluster's groups; see RecoverGroups.
 func Recover(cfg Config) ([]Recovered, error) {
@@ -63,7 +60,9 @@ func Recover(cfg Config) ([]Recovered, error) {
 		err = fmt.Errorf("%w: %w", ErrPartial, err)
 	}
 	if err == nil {
-		err = h.giveUp(all) // first: without the others this node can do nothing, with them it could lose what it has
+		// This comes first. Once it is the only voter, the node could lose entries to an evicted replica that it did
+		// not reject.
+		err = h.giveUp(all)
 	}
 	out, err := finishRecoveries(all, err)
 	if err == nil {
@@ -95,8 +94,9 @@ func newRecoveryHost(cfg Config) (*Host, []uint32, error) {
 	return h, held, err
 }
 
-// openRecoveries opens the replicas of ascending groups. Without placement rows, the metadata group says how many groups
-// the cluster has, and what is left from a start with more is passed over. With an error come those that were opened.
+// openRecoveries opens the replicas of the given groups, which are in ascending order. Without placement rows, it skips
+// groups beyond the number in the cluster row, which are left from a start with more. With an error, it also returns
+// the replicas that it has opened.
 func (h *Host) openRecoveries(groups []uint32) ([]*recovery, error) {
 	var all []*recovery
 	last := uint32(math.MaxUint32)
@@ -135,8 +135,8 @@ func finishRecoveries(all []*recovery, err error) ([]Recovered, error) {
 	return out, err
 }
 
-// identify reads whose directory it is. If the file that says so is damaged, it is that of
-// the node that is given: the groups' configurations prove it, see recovery.look.
+// loadRecoveryIdentity reads the NODE file. If that is corrupt, it assumes the configured node ID, which
+// recovery.readConfiguration then verifies against each group's configuration.
 func (h *Host) identify() error {
 	id, ok, err := readIdentity(h.cfg.FS, h.cfg.Dir)
 	switch {
@@ -154,7 +154,8 @@ func (h *Host) identify() error {
 	return nil
 }
 
-// giveUp notes the replicas that are left out. A damaged file NODE is written by reinstate.
+// recordEvicted adds the evicted replicas to the NODE file. If that file is corrupt, rewriteCorruptIdentity writes it
+// later.
 func (h *Host) giveUp(all []*recovery) error {
 	next := h.identity
 	next.GivenUp = slices.Clone(next.GivenUp)
@@ -171,7 +172,8 @@ func (h *Host) giveUp(all []*recovery) error {
 	return next.write()
 }
 
-// reinstate ends the damage that the file NODE was, if it was: the replicas are sound.
+// rewriteCorruptIdentity replaces the NODE file if it was corrupt, and removes the markers that the healthy replicas
+// got because of it.
 func (h *Host) reinstate(all []*recovery) error {
 	if !h.identity.Lost {
 		return nil
@@ -192,7 +194,7 @@ func (h *Host) reinstate(all []*recovery) error {
 	next.Lost = false
 	if next.Cluster == "" {
 		v := h.cfg.vestiges()
-		next.Cluster = v.cluster // still empty: the node learns it when it leads
+		next.Cluster = v.cluster // if this is empty too, the node learns it when it leads
 	}
 	if _, ok, err := readIdentity(h.cfg.FS, h.cfg.Dir); err != nil || !ok {
 		aside, err := nodeAside(h.cfg.FS, h.cfg.Dir, next.path)
@@ -206,12 +208,13 @@ func (h *Host) reinstate(all []*recovery) error {
 	return next.write()
 }
 
-// recovery is a replica that is to be the only voter.
+// recovery is a replica that is about to become the only voter of its group.
 type recovery struct {
 	Recovered
 
 	rep    *replica
-	marked bool // as damaged, because of the file NODE
+	marked bool // it has a DAMAGED marker because of the NODE file
+	// the server IDs of the replicas to evict
 	others []string
 	// minTerm is the lowest term that the new configuration may have.
 	minTerm uint64
@@ -241,7 +244,8 @@ func (h *Host) openRecovery(id uint32) (*recovery, error) {
 	return r, nil
 }
 
-// look finds the configuration in force, as Raft does.
+// readConfiguration finds the replica's latest configuration, as Raft does at its start, and fills in the result. It
+// fails if the replica is not a member.
 func (r *recovery) look() error {
 	snap := r.rep.store.Pointer().Snapshot
 	var conf raft.Configuration
@@ -280,7 +284,7 @@ func (r *recovery) look() error {
 	return nil
 }
 
-// write appends the new configuration. A crash before it leaves a higher term behind, no more.
+// writeConfiguration appends the new configuration. A crash before the append leaves only a higher term behind.
 func (r *recovery) write() error {
 	if !r.Changed {
 		return nil

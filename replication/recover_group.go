@@ -41,7 +41,8 @@ func RecoverGroups(cfg Config, groups []uint32) ([]Recovered, error) {
 	return finishRecoveries(all, err)
 }
 
-// beginGeneration makes write begin a generation after the replica's own, and after that of the term in the group's row.
+// beginGeneration makes writeConfiguration begin a generation after the replica's own, and after that of the term in
+// the group's row.
 func (r *recovery) beginGeneration(registered uint64) {
 	own := r.rep.position().Term
 	r.minTerm, r.Changed = nextGeneration(max(own, registered)), r.Changed || generation(own) < generation(registered)

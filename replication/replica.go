@@ -24,33 +24,34 @@ import (
 // DueMessage is the kind of the due row that is written for a stored message with an expiry bucket.
 const DueMessage = fsm.DueMessage
 
-// replica is one incarnation of a group on this node: its files, and what works on
-// them. A group replaces it as a whole when it was damaged; in between it has one
-// without files, in which log, logs, snaps, fsm and marks are nil.
+// replica is one incarnation of a group on this node: its files and the stores on them. A corrupt replica is replaced
+// as a whole. Until then the group has a placeholder without files, in which log, logStore, snapshots, fsm and marks
+// are nil.
 type replica struct {
-	server raft.ServerAddress // nodeID/incarnation: id and address in one
+	server raft.ServerAddress // "nodeID/incarnation", both Raft's server ID and its address
 	log    *seglog.Log
-	logs   *logstore.Store
-	store  *storage.Store // never nil
-	snaps  *snapshot.Store
-	fsm    *fsm.Machine
-	clock  *groupClock // never nil
-	marks  *logstore.Marks
+	// Raft's view of log
+	logs  *logstore.Store
+	store *storage.Store // never nil
+	snaps *snapshot.Store
+	fsm   *fsm.Machine
+	clock *groupClock // never nil
+	marks *logstore.Marks
 }
 
-// absent stands in for a replica whose files are damaged.
+// placeholderReplica returns the replica that stands in for one whose files are corrupt.
 func (g *Group) absent(d *Damage) *replica {
 	r := &replica{server: raft.ServerAddress(d.Server), store: storage.Unavailable(d.err())}
 	c, err := clock.New(g.host.cfg.Clock)
 	if err != nil {
-		c = &clock.Clock{} // the configuration was good when the host was opened
+		c = &clock.Clock{} // unreachable: the configuration was valid when the host was opened
 	}
 	r.clock = &groupClock{Clock: c, cfg: g.host.cfg.Clock}
 	return r
 }
 
-// openReplica opens the files in the group's directory, or makes them for a new
-// replica whose incarnation is given, or a random one if that is empty.
+// openReplica opens the files in the group's directory, or creates them. A new replica gets the incarnation given, or a
+// random one if that is empty. If the files fail to open, the closed replica is returned too, for its server ID.
 func (g *Group) openReplica(given string) (*replica, error) {
 	inc, err := incarnation(g.cfg.FS, g.cfg.Dir, given)
 	if err != nil {
@@ -142,6 +143,8 @@ func (e replicaEvents) StoringConfiguration(c raft.Configuration) {
 	}
 }
 
+// StoringEntries runs before the log store writes entries. A leader sends them to its followers early, and a non-voter
+// waits until it has applied the previous ones.
 func (e replicaEvents) StoringEntries(logs []*raft.Log) {
 	switch in := e.g.inst.Load(); {
 	case in == nil:
@@ -169,10 +172,10 @@ func (r *replica) close() error {
 	return err
 }
 
-// prepare checks that log and state belong together and that no mark of this replica
-// says that they held more.
+// verifyReplica checks that the log and the state belong together, and that the log reaches the replica's own
+// high-water mark.
 func (g *Group) prepare(r *replica) error {
-	if err := r.store.Activate(); err != nil { // an install whose end Raft did not live to see
+	if err := r.store.Activate(); err != nil { // finishes a snapshot install that Raft's stop interrupted
 		return err
 	}
 	r.fsm.Reload()
@@ -186,7 +189,8 @@ func (g *Group) prepare(r *replica) error {
 	return err
 }
 
-// below is damage if the replica's own mark says that it once held more than it does.
+// checkOwnMark returns a corruption error if the replica is below its own high-water mark: it has lost entries that it
+// acknowledged.
 func (r *replica) below() error {
 	m, at := r.marks.Of(string(r.server)), r.log.Position()
 	if planted.BelowMark || at.Term >= m.Term && at.Last >= m.Index {
@@ -201,12 +205,12 @@ func (r *replica) below() error {
 		p.LastIndex, p.LastTerm, p.Term, m.Index, m.Term)
 }
 
-// position is what the log, or the snapshot behind it, holds.
+// position returns the end of the replica's log, or of its snapshot if that is later. It is zero for a placeholder.
 func (r *replica) position() marks.Position {
 	if r.logs == nil {
 		return marks.Position{}
 	}
-	// In this order: a log that is dropped for a snapshot is dropped after that is published.
+	// Read the log before the snapshot: an install publishes the snapshot before it drops the log.
 	at := r.log.Position()
 	p := marks.Position{Term: at.Term, LastIndex: at.Last, LastTerm: at.LastTerm, TruncTerm: at.TruncTerm}
 	if s := r.store.Pointer().Snapshot; s.Index > p.LastIndex {
@@ -215,7 +219,7 @@ func (r *replica) position() marks.Position {
 	return p
 }
 
-// applied is how far the state has come; zero without one.
+// applied returns how far the state has applied the log. It is zero for a placeholder.
 func (r *replica) applied() fsm.Position {
 	if r.fsm == nil {
 		return fsm.Position{}
@@ -223,7 +227,7 @@ func (r *replica) applied() fsm.Position {
 	return r.fsm.Applied()
 }
 
-// wait returns when the entry index is applied.
+// waitApplied returns when the entry index is applied.
 func (r *replica) wait(ctx context.Context, index uint64) error {
 	if r.fsm == nil {
 		return fmt.Errorf("%w: no replica", record.ErrDamaged)
@@ -297,6 +301,7 @@ func hasOtherTerm(log *seglog.Log, index, term uint64) (bool, error) {
 	return err == nil && got != term, err
 }
 
+// damagef returns an error that wraps record.ErrDamaged.
 func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", record.ErrDamaged, fmt.Sprintf(format, args...))
 }

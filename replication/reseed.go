@@ -18,26 +18,24 @@ import (
 )
 
 const (
-	// mendEvery, in heartbeat timeouts, is how often a node asks whether the others can
-	// do without its damaged replica, and how fresh a voter's last answer must be for it
-	// to count as healthy.
+	// repairEvery, in heartbeat timeouts, is the interval of advanceRepair. It is also how recent a voter's last reply
+	// must be for it to count as healthy in serveMayReplace.
 	mendEvery = 2
-	// followAfter is for how long a new replica must have been a member without a vote,
-	// the damaged one gone, to count as one that is to have none.
+	// nonVoterAfter is the age at which a replacement replica without a vote is assumed to stay a non-voter, which
+	// completes its repair once the corrupt replica has been removed.
 	followAfter = time.Minute
 )
 
-// noHealthyMajority is why a damaged replica is not replaced.
+// noHealthyMajority is a value of Damage.Waits.
 const noHealthyMajority = "the replica cannot be replaced until a leader with a healthy majority replies: " +
 	"bring the other nodes back, or stop this node and use holdfast salvage"
 
-// noRoomToMend is why a damaged replica is not replaced yet.
+// diskTooFullToRepair is a value of Damage.Waits.
 const noRoomToMend = "the disk is too full to record the corruption or to create a new replica; " +
 	"the repair continues automatically when space is free"
 
-// mend brings a damaged replica's successor into being, one step at a call: with
-// the word of a leader that a majority is healthy without it, the files are set aside
-// and another incarnation, empty and with another name, starts in their place.
+// advanceRepair takes the next step in the replacement of a corrupt replica. Once a leader confirms that a majority is
+// healthy without it, its files are quarantined, and an empty replica with a new incarnation starts in their place.
 func (g *Group) mend(ctx context.Context) error {
 	d := g.hurt.Load()
 	switch {
@@ -45,9 +43,9 @@ func (g *Group) mend(ctx context.Context) error {
 		return nil
 	case d.Aside == "" && g.rep.Load().logs != nil:
 		if d.Waits == noRoomToMend {
-			return g.retreat() // again: there was no room for the marker
+			return g.retreat() // the disk was too full for the marker
 		}
-		return nil // still to retreat
+		return nil // supervise has yet to close the replica
 	case d.Aside == "":
 		return g.setAside(ctx, d)
 	case g.inst.Load() == nil:
@@ -57,7 +55,8 @@ func (g *Group) mend(ctx context.Context) error {
 	return nil
 }
 
-// setAside puts the files of a damaged replica aside, if the others can do without it, and another one in its place.
+// quarantineAndReplace quarantines the files of a corrupt replica and starts its replacement, if the group's leader
+// confirms that a majority is healthy without it.
 func (g *Group) setAside(ctx context.Context, d *Damage) error {
 	if _, err := g.host.ask(ctx, g.id, kindReseed, nil); err != nil {
 		g.log.Info("the corrupt replica cannot be replaced yet", zap.Error(err))
@@ -75,7 +74,7 @@ func (g *Group) setAside(ctx context.Context, d *Damage) error {
 	return g.takePlace(ctx, &now)
 }
 
-// takePlace opens an empty replica in the place of one that was set aside.
+// startReplacement opens an empty replica in place of the quarantined one, and starts Raft on it.
 func (g *Group) takePlace(ctx context.Context, d *Damage) error {
 	if g.rep.Load().logs == nil {
 		r, err := g.openReplica("")
@@ -90,8 +89,8 @@ func (g *Group) takePlace(ctx context.Context, d *Damage) error {
 	return g.create(ctx)
 }
 
-// whenRoom has a step that a full disk had no room for made again, at the next turn of mend. The other groups of the
-// node go on meanwhile. Any other error it returns.
+// retryIfDiskFull returns nil if err is ENOSPC, so that advanceRepair repeats the step while the node's other groups
+// continue. It returns any other error.
 func (g *Group) whenRoom(d *Damage, err error) error {
 	if !errors.Is(err, syscall.ENOSPC) {
 		return err
@@ -103,7 +102,7 @@ func (g *Group) whenRoom(d *Damage, err error) error {
 	return nil
 }
 
-// waits notes why nothing happens.
+// setWaitReason publishes what the repair is waiting for in Damage.Waits.
 func (g *Group) waits(d *Damage, why string) {
 	if d.Waits != why {
 		now := *d
@@ -113,7 +112,8 @@ func (g *Group) waits(d *Damage, why string) {
 	}
 }
 
-// healed ends the damage once the new replica is what the old one was.
+// finishRepair clears the group's Damage once the old replica has left the configuration, and the new one is a voter or
+// has stayed a non-voter for nonVoterAfter.
 func (g *Group) healed(d *Damage) {
 	in := g.inst.Load()
 	if in == nil {
@@ -146,8 +146,8 @@ func (g *Group) healed(d *Damage) {
 	}
 }
 
-// ask puts a question to the leader of a group, which this node need not hold. It tries one node after the other, the
-// likely leaders first. The error is why the leader refuses, or else what all nodes said.
+// askLeader makes a call to the leader of a group, which this node need not hold. It tries one node after the other,
+// the likely leaders first. The error is the leader's rejection or, without one, the errors of all nodes.
 func (h *Host) ask(ctx context.Context, group uint32, kind uint8, payload []byte) (answer []byte, err error) {
 	var failed []error
 	for _, node := range h.candidates(group) {
@@ -165,7 +165,7 @@ func (h *Host) ask(ctx context.Context, group uint32, kind uint8, payload []byte
 	return nil, telling(failed)
 }
 
-// candidates returns all known nodes, those that are thought to lead a group first.
+// leaderCandidates returns all known nodes, with the likely leaders of the group first.
 func (h *Host) candidates(group uint32) []string {
 	likely := []string{h.recordedLeader(group)}
 	if g := h.Group(group); g != nil {
@@ -181,14 +181,13 @@ func (h *Host) candidates(group uint32) []string {
 	return out
 }
 
-// ofLeader reports whether err is a leader's refusal.
+// isLeaderRejection reports whether err came from the leader: any other node replies with record.ErrNotLeader.
 func ofLeader(err error) bool {
 	remote, answered := errors.AsType[*transport.RemoteError](err)
 	return answered && !strings.Contains(remote.Text, record.ErrNotLeader.Error())
 }
 
-// telling is the error that says most of those that nodes were asked for: that of the leader, the only one that
-// refuses for another reason than that it is none; all of them if there is none of a leader.
+// mostSpecificError returns the leader's rejection if there is one, and otherwise all the errors.
 func telling(failed []error) error {
 	for _, err := range failed {
 		if ofLeader(err) {
@@ -198,7 +197,7 @@ func telling(failed []error) error {
 	return errors.Join(failed...)
 }
 
-// nodes are the ids of the other nodes, from all who know any.
+// otherNodes returns the sorted IDs of all other nodes that Config.Nodes, the transport or the node rows know.
 func (h *Host) nodes() []string {
 	var out []string
 	if h.cfg.Nodes != nil {
@@ -208,7 +207,7 @@ func (h *Host) nodes() []string {
 		out = append(out, p.NodeID)
 	}
 	if g := h.meta.group.Load(); g != nil {
-		_ = g.Reader().ScanMeta(NodePrefix, func(row record.MetaRow) bool { // what cannot be read names nobody
+		_ = g.Reader().ScanMeta(NodePrefix, func(row record.MetaRow) bool { // unreadable rows are skipped
 			out = append(out, row.Key[len(NodePrefix):])
 			return true
 		})
@@ -218,8 +217,8 @@ func (h *Host) nodes() []string {
 	return slices.DeleteFunc(out, func(id string) bool { return id == h.cfg.NodeID })
 }
 
-// serveReseed answers whether this leader's group can do without the replica of a node, and, of one that is named,
-// whether it does already.
+// serveMayReplace confirms, under the lease, that a majority of the group's voters is healthy without the calling node.
+// If the payload names a replica, that replica must also be out of the group.
 func (h *Host) serveReseed(_ context.Context, from string, group uint32, payload []byte) ([]byte, error) {
 	t := h.term(group)
 	if t == nil {
@@ -251,18 +250,18 @@ func (h *Host) serveReseed(_ context.Context, from string, group uint32, payload
 	return []byte{1}, t.Check()
 }
 
-// newReplica tells the leader of group 0 which replica a node has in a group now.
+// newReplica is the payload of kindNewReplica: it names the caller's new replica of a group.
 type newReplica struct {
 	Group  uint32 `json:"group"`
 	Server string `json:"server"`
-	// Incarnation is that of the node's data directory, empty while that is lost: the
-	// node's other replicas stay what they are then.
+	// Incarnation is that of the node's data directory. It is empty while Host.Lost is true, and the node's other
+	// registered replicas then stay unchanged.
 	Incarnation string `json:"incarnation"`
 }
 
-// Announce makes the replicas of this node known to a cluster that its data directory
-// does not belong to yet, in which a node of its id is registered: one that came back
-// without its disk. It is repeated until the replicas have come into the groups.
+// Announce tells the metadata leader about this node's replicas. It is for a node that has returned without its disk:
+// its ID is registered in the cluster, but its data directory does not belong to that cluster yet. Repeat it until the
+// replicas have been added to their groups.
 func (h *Host) Announce(ctx context.Context) error {
 	for _, g := range h.Groups() {
 		if err := h.announceNew(ctx, g); err != nil {
@@ -272,8 +271,7 @@ func (h *Host) Announce(ctx context.Context) error {
 	return nil
 }
 
-// announce makes a replica that is not in its group known, so that the group's
-// leader takes it in for the one that its node had before.
+// announceIfInCluster is announceNew for a node that already belongs to a cluster.
 func (h *Host) announce(ctx context.Context, g *Group) error {
 	if h.ClusterID() == "" && !h.Lost() {
 		return nil
@@ -281,13 +279,15 @@ func (h *Host) announce(ctx context.Context, g *Group) error {
 	return h.announceNew(ctx, g)
 }
 
+// announceNew registers a replica that is not in its group with the metadata leader, so that the group's leader adds it
+// in place of the node's previous replica.
 func (h *Host) announceNew(ctx context.Context, g *Group) error {
 	in := g.inst.Load()
 	if in == nil || in.member() {
 		return nil
 	}
-	// One that was in its group and is not any more was removed, or another process has its place: that stays so.
-	// One that replaces a damaged one goes on until it is what that was.
+	// A replica that has a configuration without itself was removed, or displaced by another process, and must stay
+	// out. The exception is the replacement of a corrupt replica, which is announced until its repair is complete.
 	d, known := g.hurt.Load(), len(in.raft.GetConfiguration().Configuration().Servers) > 0
 	if known && (d == nil || d.Aside == "") {
 		return nil
@@ -300,7 +300,7 @@ func (h *Host) announceNew(ctx context.Context, g *Group) error {
 	return err
 }
 
-// parseNewReplica decodes the payload of kindReplica, which must name a replica of the sender.
+// parseNewReplica decodes the payload of kindNewReplica, which must name a replica of the sender.
 func parseNewReplica(from string, payload []byte) (newReplica, error) {
 	var r newReplica
 	if err := json.Unmarshal(payload, &r); err != nil {
@@ -339,7 +339,7 @@ func (h *Host) serveReplica(ctx context.Context, from string, _ uint32, payload 
 			return []byte{1}, nil
 		}
 		if row.Servers == nil || row.Incarnation != r.Incarnation {
-			// Replicas of another data directory are gone, those of groups that did not ask yet, too.
+			// The node has a new data directory, so all its old replicas are gone, including those not yet announced.
 			row.Servers = make(map[uint32]string)
 		}
 		row.Servers[r.Group], row.Incarnation = r.Server, r.Incarnation
@@ -352,14 +352,14 @@ func (h *Host) serveReplica(ctx context.Context, from string, _ uint32, payload 
 		if !errors.Is(err, record.ErrConflict) {
 			return []byte{1}, err
 		}
-		if err := t.Check(); err != nil { // the asker may have yet another one by now, and have told the next leader
+		if err := t.Check(); err != nil { // by now the caller may have announced a newer replica to the next leader
 			return nil, err
 		}
 	}
 }
 
-// directory says whether this node's replica of group 0 can be relied on: without it
-// nobody here can lead a group, since what streams there are is written there.
+// metadataUsable reports whether this node's metadata replica is healthy and a member of its group. Otherwise the node
+// must not lead a stream group, because the stream directory is in that replica.
 func (h *Host) directory() bool {
 	g := h.meta.group.Load()
 	if g == nil {
@@ -372,7 +372,8 @@ func (h *Host) directory() bool {
 	return in == nil || h.ClusterID() == "" || in.member()
 }
 
-// directoryLost ends the terms of the other groups when group 0 is damaged here.
+// endStreamGroupTerms ends the terms of all stream groups if group, which was just found corrupt, is the metadata
+// group.
 func (h *Host) directoryLost(group uint32) {
 	all := h.Groups()
 	if group != Metadata || len(all) == 0 {

@@ -11,7 +11,8 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/internal/planted"
 )
 
-// Retention says how much log stays behind snapshots and when they are taken.
+// Retention says when snapshots are taken, and how much log trails them. The constants of the same names describe the
+// fields.
 type Retention struct {
 	MinTrailing, MaxTrailing uint64 // entries
 	TrailingBytes            int64
@@ -22,7 +23,7 @@ type Retention struct {
 	InstallLogBytes          int64
 }
 
-// DefaultRetention is that of an event group.
+// DefaultRetention returns the Retention of a stream group.
 func DefaultRetention() Retention {
 	return Retention{
 		MinTrailing: MinTrailing, MaxTrailing: MaxTrailing, TrailingBytes: TrailingBytes,
@@ -31,7 +32,7 @@ func DefaultRetention() Retention {
 	}
 }
 
-// MetaRetention is that of the metadata group: tiny, snapshotted often.
+// MetaRetention returns the Retention of the metadata group, whose state is tiny and is snapshotted often.
 func MetaRetention() Retention {
 	r := DefaultRetention()
 	r.LogMaxBytes, r.TrailingBytes = MetaLogMaxBytes, MetaLogMaxBytes/4
@@ -40,8 +41,8 @@ func MetaRetention() Retention {
 
 func (r Retention) validate() error {
 	switch {
-	// Half of it must hold what is in flight: a follower's tail that reaches past a
-	// snapshot it is sent can wedge hashicorp/raft v1.8.0 (issue 697).
+	// The proposals in flight are limited to half of MinTrailing, which must therefore not be too small. A follower
+	// whose log reaches past a snapshot that it is sent can leave hashicorp/raft v1.8.0 stuck (issue 697).
 	case r.MinTrailing < leastTrailing || r.MaxTrailing < r.MinTrailing:
 		return fmt.Errorf(
 			"trailing entries are %d to %d, want at least %d and an order",
@@ -64,7 +65,7 @@ func (r Retention) validate() error {
 	return nil
 }
 
-// short is what r becomes while the disk is short of space.
+// forLowDisk returns the Retention that applies while disk space is low.
 func (r Retention) short() Retention {
 	r.SnapshotAge = min(r.SnapshotAge, ShortAge)
 	r.TrailingBytes /= shortPart
@@ -81,7 +82,7 @@ func (r Retention) small() Retention {
 	return r
 }
 
-// trailing is how many entries of a log of this size stay behind a snapshot.
+// trailingEntries returns how many entries stay after a snapshot, for a log with this many entries and bytes.
 func (r Retention) trailing(entries uint64, bytes int64) uint64 {
 	if entries == 0 || bytes <= 0 {
 		return r.MaxTrailing
@@ -90,12 +91,12 @@ func (r Retention) trailing(entries uint64, bytes int64) uint64 {
 	return min(max(uint64(r.TrailingBytes/mean), r.MinTrailing), r.MaxTrailing)
 }
 
-// keepLogShort takes snapshots by the bytes and by the age of what a restart would
-// have to read.
+// keepLogShort takes a snapshot whenever the log is too large or the last snapshot too old, which bounds the replay at
+// a restart. It also persists changed high-water marks, and frees log that is no longer needed.
 func (g *Group) keepLogShort(ctx context.Context) {
 	tick := time.NewTicker(g.cfg.Retention.SnapshotCheck)
 	defer tick.Stop()
-	var behind int64 // bytes of the log after the last snapshot
+	var behind int64 // the size of the log right after the last snapshot
 	for {
 		select {
 		case <-ctx.Done():
@@ -160,7 +161,7 @@ func (in *instance) compactToApplied() {
 	}
 }
 
-// retention is what holds now, and whether that is because the disk is short of space.
+// currentRetention returns the Retention that applies now, and whether disk space is low.
 func (g *Group) retention() (r Retention, short bool) {
 	if f := g.host.cfg.Short; f != nil && f() {
 		return g.cfg.Retention.short(), true
@@ -168,8 +169,8 @@ func (g *Group) retention() (r Retention, short bool) {
 	return g.cfg.Retention, false
 }
 
-// due says that a snapshot is due: the log is too large and has grown since the
-// last one, or that one is too old.
+// snapshotDue reports whether there are new entries, and either the log is too large and has grown since the last
+// snapshot, or that snapshot is too old.
 func (in *instance) due(r Retention, behind int64) bool {
 	position, snap := in.rep.applied(), in.rep.store.Pointer().Snapshot.Index
 	if position.Index <= snap {
@@ -183,8 +184,8 @@ func (in *instance) due(r Retention, behind int64) bool {
 	return last == nil || time.Since(*last) >= r.SnapshotAge
 }
 
-// snappedNow notes that a snapshot is as new as can be. The time is one that a wall clock
-// which is set does not move.
+// recordSnapshotTime restarts the snapshot's age. It uses the monotonic clock, so a step of the wall clock has no
+// effect.
 func (g *Group) snappedNow() {
 	now := time.Now()
 	g.snapped.Store(&now)

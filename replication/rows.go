@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Keys of group 0. Values are JSON; fields a build does not know are kept out of
-// its way by the feature level in the cluster row.
+// Keys of the metadata group. Values are JSON. The feature level in the cluster row keeps new fields from being written
+// while a member does not know them.
 const (
 	// ClusterKey is the row of the cluster itself, a ClusterRow.
 	ClusterKey = "cluster"
@@ -19,11 +19,11 @@ const (
 	GroupPrefix = "group/"
 	// StreamPrefix starts the keys of the stream directory; record.StreamRow.
 	StreamPrefix = "stream/"
-	// DroppedPrefix starts the keys of the groups that an operator has given up; the number follows.
+	// DroppedPrefix starts the keys of the groups that an operator has dropped; the number follows.
 	DroppedPrefix = "dropped/"
 )
 
-// DroppedKey is the key of the row that says that a group was given up, with its streams.
+// DroppedKey is the key of the row that records that a group was dropped, with its streams.
 func DroppedKey(group uint32) string { return DroppedPrefix + strconv.FormatUint(uint64(group), 10) }
 
 // NodeKey is the key of a node's row.
@@ -35,14 +35,14 @@ func GroupKey(group uint32) string { return GroupPrefix + strconv.FormatUint(uin
 // StreamKey is the key of a stream's directory row. Account names hold no slash.
 func StreamKey(account, name string) string { return StreamPrefix + account + "/" + name }
 
-// FeatureLevel is the highest feature level that this build can do. It rises with every kind of entry, or format
-// on disk, that a build before it does not know; leaders propose only what the level of the cluster allows.
+// FeatureLevel is the highest feature level that this build supports. It rises with every kind of entry or disk format
+// that earlier builds do not know. Leaders propose only what the cluster's level allows.
 const FeatureLevel = 13
 
 // ClusterRow describes the cluster.
 type ClusterRow struct {
 	ID string `json:"id"`
-	// Feature is the level of what leaders may propose: 1 at first, raised when every member can do more.
+	// Feature is the cluster's feature level. It starts at 1, and rises when every member supports a higher one.
 	Feature int `json:"feature"`
 	// Groups is the setting of --groups: the number of stream groups, or their minimum once there are placement rows.
 	Groups int `json:"groups"`
@@ -53,7 +53,7 @@ type ClusterRow struct {
 	LastGroup uint32 `json:"last_group,omitempty"`
 }
 
-// NodeRow is how a node can be reached; each node writes its own.
+// NodeRow is a node's entry in the registry: its addresses, replicas and settings. Each node writes its own.
 type NodeRow struct {
 	ID    string `json:"id"`
 	Raft  string `json:"raft"`            // address of its transport
@@ -72,14 +72,13 @@ type NodeRow struct {
 	Copies int    `json:"copies,omitempty"`
 }
 
-// GroupRow is what the leader of a group last said of it, and what its members
-// should be.
+// GroupRow is the state of a group as its leader last published it.
 type GroupRow struct {
 	Group   uint32   `json:"group"`
 	Leader  string   `json:"leader"` // node id
 	Term    uint64   `json:"term"`
 	Members []Member `json:"members"`
-	// Desired is the membership to reconcile towards; the membership controller's.
+	// Desired is reserved for the membership controller. This package only preserves it.
 	Desired json.RawMessage `json:"desired,omitempty"`
 	// Epoch rises with every change of the row.
 	Epoch uint64 `json:"epoch"`
@@ -93,7 +92,7 @@ func decodeRow[T any](row record.MetaRow) (T, error) {
 	return v, nil
 }
 
-// Row reads a row of group 0 as a T; Version 0 = there is none, and the zero T.
+// Row reads a row of the metadata group and decodes it as a T. For a missing row, row.Version is 0 and v is zero.
 func Row[T any](m *Meta, key string) (v T, row record.MetaRow, err error) {
 	row, err = m.Get(key)
 	if err != nil || row.Version == 0 {

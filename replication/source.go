@@ -13,7 +13,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// source is a replica's side of hellos and beats.
+// source implements transport.HelloSource for a replica. The transport exchanges a hello once per connection, and a
+// beat with every append. Both carry the high-water marks (package marks) and the clocks.
 type source struct {
 	g *Group
 	r *replica
@@ -21,16 +22,16 @@ type source struct {
 
 // LocalHello implements transport.HelloSource.
 func (s source) LocalHello() transport.Hello {
-	beat := s.LocalBeat() // first: what the log holds is then no older than the marks
+	beat := s.LocalBeat() // first, so that the position read below is no older than the marks
 	p := s.r.position()
 	return transport.Hello{
 		Term: p.Term, LastIndex: p.LastIndex, LastTerm: p.LastTerm, TruncTerm: p.TruncTerm, Beat: beat,
 	}
 }
 
-// CheckHello implements transport.HelloSource. It takes over the peer's marks and judges
-// both replicas by what is known then: one that is below its mark is damaged. The peer
-// judges the same, since it is told this replica's marks.
+// CheckHello implements transport.HelloSource. It rejects an evicted peer. It then merges the peer's marks and checks
+// both replicas against them: a replica that is below its mark is corrupt. The peer gets this replica's marks, and so
+// reaches the same result.
 func (s source) CheckHello(peer raft.ServerAddress, h transport.Hello) error {
 	if slices.Contains(s.g.host.GivenUp(), string(peer)) {
 		return fmt.Errorf("%w: %s was evicted when %s was recovered", record.ErrRefused, peer, s.r.server)
@@ -71,8 +72,8 @@ func (s source) LocalBeat() transport.Beat {
 	return b
 }
 
-// markOwn makes the leader's mark of itself. What was stored last is read between two
-// looks at the term: in between nobody else can have changed the log.
+// raiseOwnMark raises a leader's own mark to its last fsynced entry. Raft's state and term are checked before and after
+// that entry is read, which proves that no other leader changed the log in between.
 func (s source) markOwn() {
 	in := s.g.inst.Load()
 	if in == nil || in.rep != s.r || in.raft.State() != raft.Leader {
@@ -103,6 +104,6 @@ func (s source) ObserveBeat(peer raft.ServerAddress, leading bool, b transport.B
 		s.r.clock.follow(b)
 	}
 	if s.r.marks.Merge(b.Marks) == nil {
-		_ = s.checkSelf() // it has acted on it
+		_ = s.checkSelf() // it takes the replica out of service itself
 	}
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// Role is what a replica is in its group.
+// Role is the Raft state of a replica.
 type Role string
 
-// Roles. A replica without a Raft instance (it is being created anew) is Stopped.
+// The roles. A replica without a Raft instance, as during a restart of the instance, is RoleStopped.
 const (
 	RoleFollower  Role = "follower"
 	RoleCandidate Role = "candidate"
 	RoleLeader    Role = "leader"
 	RoleStopped   Role = "stopped"
-	// RoleDamaged: nothing runs, see Group.Damage.
+	// RoleDamaged is that of a corrupt replica; see Group.Damage.
 	RoleDamaged Role = "damaged"
 )
 
@@ -30,7 +30,7 @@ type Member struct {
 	Voter  bool   `json:"voter"`
 }
 
-// Status is how a replica stands.
+// Status is the current state of a replica.
 type Status struct {
 	Group  uint32 `json:"group"`
 	Server string `json:"server"`
@@ -46,20 +46,20 @@ type Status struct {
 	// Applied is the last command or configuration applied; no-ops and barriers do not
 	// move it, so it may stay below Commit.
 	Applied uint64 `json:"applied"`
-	// Members is the latest configuration this replica has, committed or not;
-	// Configured is the entry that holds the last one applied.
+	// Members is the latest configuration that this replica has, committed or not. Configured is the index of the last
+	// configuration that it has applied.
 	Members    []Member `json:"members"`
 	Configured uint64   `json:"configured"`
-	// Replicating: as the leader, a majority matched its last index at the start of the
-	// term; as a follower, it knows the leader.
+	// Replicating is true on a leader once it serves its Term, which a majority has confirmed by a barrier. On a
+	// follower it is true while the leader is known.
 	Replicating bool `json:"replicating"`
 	// Instances counts the Raft instances this process created for the replica.
 	Instances uint64 `json:"instances"`
-	// Damage is what Group.Damage says; nil for a sound replica.
+	// Damage is the result of Group.Damage: nil for a healthy replica.
 	Damage *Damage `json:"damage,omitempty"`
 }
 
-// Status returns how the replica stands. It takes no locks of Raft's main loop.
+// Status returns the current state of the replica. It does not wait for Raft's main loop.
 func (g *Group) Status() Status {
 	r := g.rep.Load()
 	p := r.applied()
@@ -104,8 +104,8 @@ func members(c raft.Configuration) []Member {
 	return out
 }
 
-// Watch returns a channel on which something arrives after Status, or the rows of
-// group 0, may have changed; several changes may arrive as one. stop ends it.
+// Watch returns a channel that receives after Status, or the rows of the metadata group, may have changed. Several
+// changes may arrive as one. stop ends the watch.
 func (g *Group) Watch() (changes <-chan struct{}, stop func()) { return g.watchers.watch() }
 
 // notifier tells any number of watchers that something changed, never blocking.

@@ -17,17 +17,16 @@ import (
 
 // Handler does what only the leader of a group may do.
 type Handler interface {
-	// Lead runs for one term of leadership. It is called after every entry of
-	// earlier terms was applied here and must return when ctx ends, having ended
-	// whatever it started; the next term waits for that. One that returns earlier
-	// leaves the group without a planner until the next term.
+	// Lead runs for one term of leadership. It is called after every entry of earlier terms has been applied on this
+	// node. When ctx ends, it must stop its goroutines and return, and the next term waits for that. If it returns
+	// earlier, the group serves no requests until the next term.
 	Lead(ctx context.Context, t *Term)
 }
 
-// barrierRetry is the pause between two tries of a Barrier that is refused.
+// barrierRetry is the pause before a rejected Barrier is tried again.
 const barrierRetry = 10 * time.Millisecond
 
-// Term is one stretch of leadership of a group on this node. Safe for concurrent use.
+// Term is one period in which this node leads a group. It is safe for concurrent use.
 type Term struct {
 	inst   *instance
 	number uint64
@@ -38,17 +37,16 @@ type Term struct {
 	ready  atomic.Bool
 }
 
-// Number is the Raft term. Two Terms of one group may have the same number (the
-// news of a lost leadership can come after the next one was won); the fence then
-// tells their envelopes apart by Base.
+// Number returns the Raft term. Two Terms of one group may have the same number, because the notification of a lost
+// leadership can arrive after the next election was won. The fence then tells their envelopes apart by Base.
 func (t *Term) Number() uint64 { return t.number }
 
 // Group is the replica that leads.
 func (t *Term) Group() *Group { return t.inst.g }
 
-// Base is the fence applied last on this replica. After Barrier returned and with
-// nothing in flight it is what ordinal 1 of the next epoch is planned on. The next
-// epoch is Base().Epoch+1 if Base().Term is Number(), and at least 1.
+// Base returns the fence of the last envelope applied on this replica. After Barrier has returned, and with nothing in
+// flight, the first envelope of the next epoch names it as its base. That epoch is Base().Epoch+1 if Base().Term is
+// Number(), and at least 1.
 func (t *Term) Base() record.Fence { return t.inst.rep.fsm.Applied().Fence }
 
 // NextID returns a proposal id that no other proposal of this boot has.
@@ -57,10 +55,9 @@ func (t *Term) NextID() record.ProposalID { return t.inst.g.ids.next() }
 // Now is the cluster clock, in nanoseconds since 1970. It never goes back.
 func (t *Term) Now() int64 { return t.inst.rep.clock.time() }
 
-// Check returns nil if this node may act as the group's leader at this moment:
-// the term has not ended, Raft still leads in it, and the lease is valid. It
-// allocates nothing on success. Call it right before the write of whatever only a
-// leader may say. Errors wrap record.ErrNotLeader.
+// Check returns nil if this node may act as the group's leader at this moment: the term has not ended, Raft still leads
+// in it, and the lease is valid. Call it right before sending anything that only a leader may send. It allocates
+// nothing on success. Errors wrap record.ErrNotLeader.
 func (t *Term) Check() error {
 	if t.ended.Load() || t.inst.resigned.Load() {
 		return errTermOver
@@ -81,10 +78,9 @@ var (
 	errNoLease  = fmt.Errorf("%w: no valid lease", record.ErrNotLeader)
 )
 
-// Propose sends an entry into the group's log. It never blocks; p.Done is called
-// exactly once, from a goroutine of the group, as record.Proposal says. Proposals
-// of one caller enter the log in the order of the calls, those that enter it.
-// p must not be changed before Done.
+// Propose appends an entry to the group's log. It never blocks. p.Done is called exactly once, from a goroutine of the
+// group, with a result that the package comment lists. The proposals of one caller that reach the log do so in the
+// order of the calls. p must not be changed before Done.
 func (t *Term) Propose(p *record.Proposal) {
 	if t.ended.Load() {
 		t.inst.refuse(p, errTermOver)
@@ -93,10 +89,9 @@ func (t *Term) Propose(p *record.Proposal) {
 	t.inst.propose(p)
 }
 
-// Barrier returns nil when every entry dispatched before the call has been applied
-// here or can never be. A leadership transfer refuses barriers, and so does a full
-// queue: it is tried again until ctx or the term ends. Errors wrap
-// record.ErrNotLeader, or are ctx's.
+// Barrier returns nil when every entry dispatched before the call has been applied on this node or can never be. It
+// retries while a leadership transfer or a full queue rejects it, until ctx or the term ends. Errors wrap
+// record.ErrNotLeader, or are those of ctx.
 func (t *Term) Barrier(ctx context.Context) error {
 	for {
 		err := t.barrierOnce(ctx)

@@ -216,6 +216,7 @@ func (k *clockKeeper) run(ctx context.Context) {
 	}
 }
 
+// exclusively runs change as the only writer of the timeline, after it has brought the stored timeline up to date.
 func (k *clockKeeper) exclusively(ctx context.Context, change func() error) error {
 	select {
 	case k.turn <- struct{}{}:
@@ -234,6 +235,8 @@ func (k *clockKeeper) exclusively(ctx context.Context, change func() error) erro
 	return change()
 }
 
+// correctClock moves the clock forward if it has been behind the wall clocks for long enough. It also records a
+// correction if the wall clocks turn out to have been ahead when the clock started.
 func (k *clockKeeper) tick(ctx context.Context) error {
 	c := k.rep.clock
 	if k.group.host.sparse.Load() { // streams move only between groups whose clocks agree
@@ -290,7 +293,7 @@ func (k *clockKeeper) accept(ctx context.Context) (by time.Duration, err error) 
 	case !k.group.host.storesTimelines():
 	case health.Behind:
 		by, err = k.jump(ctx, time.Duration(health.Median-health.Now))
-	case health.Ahead && health.AgeWait > 0: // tick may not have noticed it yet
+	case health.Ahead && health.AgeWait > 0: // correctClock may not have noticed it yet
 		err = k.tick(ctx)
 	}
 	if err != nil {

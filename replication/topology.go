@@ -17,15 +17,14 @@ import (
 )
 
 const (
-	// topologyCheck is how often what the group rows say is compared with what is,
-	// beside every change that is noticed.
+	// topologyCheck is how often the group rows are compared with the groups, in addition to after every change.
 	topologyCheck = 2 * time.Second
 	// topologyWrite bounds one write of a group row; it is repeated at the next check.
 	topologyWrite = 5 * time.Second
 )
 
-// MintCluster gives the cluster its id unless it has one, and returns when this
-// node has stored it. It needs a leader of the metadata group, on any node.
+// MintCluster generates the cluster's ID unless it has one, and returns when this node has stored it. The metadata
+// group needs a leader, on any node.
 func (h *Host) MintCluster(ctx context.Context) error {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
@@ -52,7 +51,7 @@ func (h *Host) MintCluster(ctx context.Context) error {
 	}
 }
 
-// learnCluster stores the cluster's id when its row has come here.
+// learnCluster stores the cluster's ID in the NODE file, once the cluster row has reached this node.
 func (h *Host) learnCluster() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -61,7 +60,7 @@ func (h *Host) learnCluster() error {
 	}
 	row, at, err := Row[ClusterRow](h.meta, ClusterKey)
 	if isDamage(err) || errors.Is(err, record.ErrClosed) {
-		return nil // it comes with a sound replica, or the node stops
+		return nil // the row will arrive with the repaired replica, or the node is stopping
 	}
 	if err != nil || at.Version == 0 {
 		return err
@@ -74,17 +73,18 @@ func (h *Host) learnCluster() error {
 	return nil
 }
 
-// Register writes this node's row, with its replicas filled in, unless it stands
-// there already. Without a leader it tries until ctx ends. It fails with record.ErrNotFound
-// while one of its replicas is not in its group (with placement rows: in the metadata group). Announce makes that one
-// known. To be called again and again: another process of this node's id may have written its own.
+// Register writes this node's row, with its replicas filled in, unless the row is current. Without a leader it retries
+// until ctx ends. Call it periodically, because another process with this node's ID may have overwritten the row.
+//
+// It fails with record.ErrNotFound while one of the node's replicas is not in its group; with placement rows, only the
+// metadata group counts. Announce makes such a replica known.
 func (h *Host) Register(ctx context.Context, row NodeRow) error {
 	for {
 		at, err := h.meta.Get(NodeKey(h.cfg.NodeID))
 		if err != nil {
 			return err
 		}
-		// Anew at each try: a replica may have been replaced, and announced, while the last one waited for a leader.
+		// Encode the row at each attempt: a replica may have been replaced and announced while the last one waited.
 		value, conds, err := h.nodeRow(row, at)
 		if err != nil || bytes.Equal(at.Value, value) {
 			return err
@@ -97,9 +97,9 @@ func (h *Host) Register(ctx context.Context, row NodeRow) error {
 	}
 }
 
-// nodeRow is the row's value with the replicas that the node has at this moment, and the conditions that it rests
-// on. A replica in whose place the row at names another one must be in the group by the word of its leader: its own
-// configuration may be older than its removal.
+// encodeNodeRow returns the row with the node's current replicas, and the conditions for writing it. at is the stored
+// row. If that names a different replica of a group, this node's replica replaces it only if the group's leader has
+// published it as a member. The replica's own configuration proves nothing, because it may predate its removal.
 func (h *Host) nodeRow(row NodeRow, at record.MetaRow) (value []byte, conds []record.MetaCond, err error) {
 	var old NodeRow // empty if there is none, or one that cannot be read, which is replaced
 	if at.Version != 0 {
@@ -147,8 +147,8 @@ func (h *Host) serverToRegister(g *Group, registered string) (string, []record.M
 	return mine, []record.MetaCond{{Key: GroupKey(g.id), Version: at.Version}}, nil
 }
 
-// publishGroups writes the rows of the groups that this node leads whenever they
-// differ from what is, and stores the cluster's id when it has come.
+// publishGroups runs after every change of a Status and at an interval. It stores the cluster's ID once that is known,
+// announces new replicas, and keeps the rows of the groups that this node leads current.
 func (h *Host) publishGroups(ctx context.Context) {
 	tick := time.NewTicker(topologyCheck)
 	defer tick.Stop()
@@ -174,6 +174,8 @@ func (h *Host) publishGroups(ctx context.Context) {
 	}
 }
 
+// publishGroup writes a group's leader, term and members to its row, if this node leads the group and they have
+// changed.
 func (h *Host) publishGroup(ctx context.Context, g *Group) error {
 	t := g.Term()
 	if t == nil || t.Check() != nil {
@@ -194,7 +196,7 @@ func (h *Host) publishGroup(ctx context.Context, g *Group) error {
 		return nil
 	}
 	if old.Term > now.Term {
-		return nil // a later leader has spoken
+		return nil // a later leader has written the row
 	}
 	value, err := json.Marshal(now)
 	if err != nil {
