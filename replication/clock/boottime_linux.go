@@ -12,9 +12,8 @@ import (
 // bootIDFile holds a random id that the kernel makes at each boot (random(4)).
 const bootIDFile = "/proc/sys/kernel/random/boot_id"
 
-// Boottime returns CLOCK_BOOTTIME: time since boot that also runs while the
-// machine is suspended, which Go's monotonic clock does not. The kernel has the
-// clock since 2.6.39; without it the result is 0.
+// Boottime returns CLOCK_BOOTTIME: the time since boot, including time suspended, which Go's monotonic clock leaves
+// out. Linux has this clock since 2.6.39. Without it the result is 0.
 func Boottime() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {

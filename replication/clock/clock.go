@@ -19,10 +19,10 @@ const (
 	DefaultTolerance   = 5 * time.Second
 )
 
-// Fresh is for how long a voter's wall clock counts after it was heard.
+// Fresh is how long a voter's reported wall clock counts.
 const Fresh = time.Minute
 
-// Config is what a clock runs on. A zero duration means its default.
+// Config holds the time sources and limits of a Clock. A zero duration means its default.
 type Config struct {
 	// Boottime reads CLOCK_BOOTTIME; nil means Boottime of this package.
 	Boottime func() time.Duration
@@ -30,17 +30,17 @@ type Config struct {
 	Wall func() time.Time
 	// BootID identifies this boot of the machine; empty: a persisted clock is never continued.
 	BootID string
-	// AcceptAfter is how long the median must be ahead to be believed, and how long
-	// nothing is deleted by age after a wall clock was believed.
+	// AcceptAfter is how long the median of the wall clocks must be ahead before the clock jumps to it. It is also how
+	// long nothing expires by age after the clock was set from the wall clocks.
 	AcceptAfter time.Duration
-	// Tolerance is how far clocks may be apart without anyone caring.
+	// Tolerance is how far clocks may differ without being reported or corrected.
 	Tolerance time.Duration
 }
 
 // maxBootID is what the one-byte length of the persisted form can hold.
 const maxBootID = 255
 
-// reading is a voter's wall clock as it was heard.
+// wallReading is a voter's reported wall clock, and the BOOTTIME at which it arrived.
 type reading struct {
 	wall int64
 	at   time.Duration
@@ -55,13 +55,13 @@ type Clock struct {
 	running bool
 	base    int64         // cluster time at baseAt
 	baseAt  time.Duration // BOOTTIME
-	stored  int64         // no time below was ever given to something stored
+	stored  int64         // the highest stored cluster time, a lower bound of Now
 	hold    time.Duration // BOOTTIME until which nothing may be deleted by age
 	self    string
 	voters  []string
 	walls   map[string]reading
-	ahead   time.Duration // BOOTTIME since when the median is ahead beyond Tolerance
-	waiting bool          // ahead is set
+	ahead   time.Duration // BOOTTIME since which the clock has been more than Tolerance behind the median
+	waiting bool          // behindSince is set
 }
 
 // New returns a clock that does not run yet.
@@ -92,7 +92,7 @@ func (c *Clock) SetVoters(self string, voters []string) {
 	maps.DeleteFunc(c.walls, func(_ string, r reading) bool { return now-r.at > Fresh })
 }
 
-// ObserveWall records a voter's wall clock as its hello or answer stated it. 0 says nothing.
+// ObserveWall records the wall clock from a voter's hello or reply. It ignores 0.
 func (c *Clock) ObserveWall(voter string, wall int64) {
 	if wall == 0 {
 		return
@@ -102,8 +102,8 @@ func (c *Clock) ObserveWall(voter string, wall int64) {
 	c.walls[voter] = reading{wall: wall, at: c.cfg.Boottime()}
 }
 
-// Observe sets the clock by its leader's: the running cluster clock and for how much
-// longer nothing may be deleted by age. Time 0 (the leader's does not run) changes nothing.
+// Observe sets the clock to the leader's. ageWait is how much longer nothing may expire by age. A time of 0 means that
+// the leader's clock is not running, and changes nothing.
 func (c *Clock) Observe(leader int64, ageWait time.Duration) {
 	if leader == 0 {
 		return
@@ -116,31 +116,29 @@ func (c *Clock) Observe(leader int64, ageWait time.Duration) {
 	c.waiting = false
 }
 
-// Adopt sets the clock by that of a peer which is not known to lead, as its hello
-// stated it, if none runs here.
+// Adopt is Observe for the clock in the hello of any peer. It does nothing if this clock is running.
 func (c *Clock) Adopt(peer int64, ageWait time.Duration) {
 	if !c.Running() {
 		c.Observe(peer, ageWait)
 	}
 }
 
-// Stored tells that something with this cluster time was stored: Now is never below it again.
+// Stored records that data with this cluster time was stored. Now never returns less afterwards.
 func (c *Clock) Stored(t int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stored = max(c.stored, t)
 }
 
-// Running says whether the clock runs.
+// Running reports whether the clock is running.
 func (c *Clock) Running() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.running
 }
 
-// Lead starts a term of this replica. Where no clock runs it starts one from the
-// wall clocks; with a store that is not empty nothing is deleted by age from then
-// on for AcceptAfter.
+// Lead begins a term of this replica's leadership. A stopped clock starts from the median of the wall clocks. Unless
+// the store is empty, nothing then expires by age for AcceptAfter.
 func (c *Clock) Lead(storeEmpty bool) { //nolint:revive // a fact about the store, not a mode
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,7 +156,7 @@ func (c *Clock) Lead(storeEmpty bool) { //nolint:revive // a fact about the stor
 	}
 }
 
-// step makes t the time at now, so that later times count from it.
+// setTime sets the cluster time to t at the BOOTTIME now.
 func (c *Clock) step(t int64, now time.Duration) { c.base, c.baseAt = t, now }
 
 // Now returns the cluster time, and false while no clock runs.
@@ -175,8 +173,8 @@ func (c *Clock) now(boottime time.Duration) int64 {
 	return max(c.base+int64(boottime-c.baseAt), c.stored)
 }
 
-// Tick lets the leader's clock be corrected forward; call it about every second
-// while leading. It returns by how much the clock was corrected, or 0.
+// Tick moves a leader's clock forward to the median of the wall clocks, once it has been more than Tolerance behind for
+// AcceptAfter. Call it about every second while leading. It returns the size of the jump, or 0.
 func (c *Clock) Tick() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -209,7 +207,7 @@ func (c *Clock) overdue(now time.Duration) time.Duration {
 	return lag
 }
 
-// correct moves the clock forward by lag; c.mu is held.
+// jumpForward moves the clock forward by lag, and suspends expiry by age for AcceptAfter. c.mu is held.
 func (c *Clock) correct(now, lag time.Duration) time.Duration {
 	c.step(c.now(now)+int64(lag), now)
 	c.waiting = false
@@ -217,9 +215,9 @@ func (c *Clock) correct(now, lag time.Duration) time.Duration {
 	return lag
 }
 
-// Accept is an operator's word that the wall clocks are right: the clock is corrected
-// forward at once, if it is behind, and a wait before deleting by age ends. It
-// returns by how much the clock was corrected. Only the leader's counts.
+// Accept applies an operator's confirmation that the wall clocks are right. A clock that is behind jumps forward at
+// once, and expiry by age resumes. It returns the size of the jump. Call it on the leader, whose clock the followers
+// copy.
 func (c *Clock) Accept() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -232,20 +230,20 @@ func (c *Clock) Accept() time.Duration {
 	return by
 }
 
-// lag is by how much the median is ahead of the clock; negative when it is behind.
+// lag returns how far the median of the wall clocks is ahead of the clock. It is negative if the clock is ahead.
 func (c *Clock) lag(now time.Duration) time.Duration {
 	median, _ := c.median(now)
 	return time.Duration(median - c.now(now))
 }
 
-// median returns the lower median of the wall clocks heard, and how many those are.
-// The own one always is.
+// medianWall returns the lower median of the voters' fresh wall clocks, and their number. This node's own always
+// counts.
 func (c *Clock) median(now time.Duration) (int64, int) {
 	walls := c.heard(now)
 	return walls[(len(walls)-1)/2], len(walls)
 }
 
-// heard returns the wall clocks of the voters as cluster times, in ascending order.
+// sortedWalls returns the voters' fresh wall clocks as cluster times, in ascending order.
 func (c *Clock) heard(now time.Duration) []int64 {
 	walls := []int64{c.wall()}
 	for _, v := range c.voters {
@@ -258,14 +256,15 @@ func (c *Clock) heard(now time.Duration) []int64 {
 	return walls
 }
 
-// AgeTrusted says whether messages may be deleted by age.
+// AgeTrusted reports whether messages may be deleted by age.
 func (c *Clock) AgeTrusted() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.running && c.wait(c.cfg.Boottime()) == 0
 }
 
-// AgeWait returns for how much longer nothing may be deleted by age; 0 = trusted, if the clock runs.
+// AgeWait returns how much longer nothing may be deleted by age. If it is 0 and the clock is running, AgeTrusted is
+// true.
 func (c *Clock) AgeWait() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -274,18 +273,18 @@ func (c *Clock) AgeWait() time.Duration {
 
 func (c *Clock) wait(now time.Duration) time.Duration { return max(c.hold-now, 0) }
 
-// Health is the state of a clock for people.
+// Health is the state of a clock, for operators and for the leader's corrections.
 type Health struct {
 	Running bool
 	// Now is the cluster time, Median the lower median of the wall clocks heard, plus Offset.
 	Now, Median int64
-	// Heard is how many wall clocks the median is of.
+	// Heard is the number of wall clocks in the median.
 	Heard int
 	// Ahead: the clock is ahead of the median by more than Tolerance. It stays so until an operator raises Offset.
 	Ahead bool
 	// Behind: the clock is behind by more than Tolerance; see AcceptIn.
 	Behind bool
-	// AcceptIn is after how much more time a leader believes the median; 0 unless Behind.
+	// AcceptIn is the time left until a leader jumps to the median. It is 0 unless Behind.
 	AcceptIn time.Duration
 	// WallOff: the own wall clock is off the median by more than Tolerance.
 	WallOff bool
@@ -301,7 +300,7 @@ type Health struct {
 	WallLead time.Duration
 }
 
-// Health reports how the clock stands.
+// Health returns the current state of the clock.
 func (c *Clock) Health() Health {
 	c.mu.Lock()
 	defer c.mu.Unlock()

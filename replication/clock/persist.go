@@ -15,7 +15,7 @@ const (
 	persistFixed   = 1 + 1 + 8 + 8 + 8 + 1
 )
 
-// Persist returns the clock as Restore reads it.
+// Persist returns the encoding of the clock, for Restore.
 func (c *Clock) Persist() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -32,9 +32,9 @@ func (c *Clock) Persist() []byte {
 	return append(b, 0)
 }
 
-// Restore continues a clock that Persist wrote, if that was within this boot and it
-// ran. Otherwise its time is taken as a stored one and the clock does not run. Empty
-// input is a clock that was never persisted. ErrFormat leaves the clock as it was.
+// Restore continues a clock from the result of Persist, if that clock was running in this boot of the machine.
+// Otherwise the clock stays stopped, and the persisted time becomes its lower bound. Empty input changes nothing, and
+// neither does malformed input, for which the error wraps ErrFormat.
 func (c *Clock) Restore(b []byte) error {
 	if len(b) == 0 {
 		return nil
