@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// JobOp is what a JobRow does.
+// JobOp is the operation of a JobRow.
 type JobOp uint8
 
 // The changes of a JobRows command.
