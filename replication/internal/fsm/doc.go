@@ -7,6 +7,9 @@
 //   - A write of the metadata group is applied whole if all its conditions hold, and otherwise gets record.ErrConflict.
 //   - A Raft configuration is stored with the index of its entry.
 //
+// The path is Machine.ApplyBatch, applyEntries and applyCommand (fsm.go), then Write (write.go) for the commands of an
+// envelope. A fence is an envelope's position in its leader's sequence of envelopes.
+//
 // Raft does not pass no-ops and barriers to the state machine.
 //
 // Each batch of entries becomes one batch of the store, together with the last index, term and fence. A crash therefore
