@@ -1,5 +1,9 @@
 // Package logstore stores a group's Raft entries, term and vote in a segment log (storage/seglog).
 //
+// Store.StoreLogs (store.go) is the write path of leaders and followers. It tells the Group about the entries, which a
+// leader uses for early appends, writes them with one fsync, and then runs their OnDurable callbacks. delete.go compacts
+// and truncates the log, vote.go stores the term and the vote, and lazy.go delays the reading of large entries.
+//
 // # Compaction
 //
 // The state has no write-ahead log of its own: the Raft log is it. Whatever Raft asks for, a Store therefore never
