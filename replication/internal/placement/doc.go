@@ -2,6 +2,10 @@
 // collects the inputs, writes the rows that it returns, and passes the returned Memory to the next call. Each group's
 // leader then changes its configuration towards its row.
 //
+// Place (place.go) lists the steps of a round in order. A replica move (moves.go) copies a group to another node: a
+// repair replaces a lost copy (repair.go), and a balancing copy only evens out the cluster (balance.go). A stream move
+// takes streams to another group (streams.go). A group is uniform if every node holds it (uniform.go).
+//
 // # Priorities
 //
 //  1. Replace the copies on nodes that are gone, leaving or stopping, starting with the groups that have the fewest.

@@ -22,7 +22,7 @@ type groupMemory struct {
 	// leader has led the group since ledSince. Its rates cover only that time.
 	leader   string
 	ledSince time.Time
-	// asked is when a stream move out of it was last requested, and units how many it had then.
+	// asked is when a stream move out of it was last requested, and units is its Load.Units at that time.
 	asked time.Time
 	units int
 	// moving says that it was in a stream move after the last round, and moved is when its last move was seen to be over.

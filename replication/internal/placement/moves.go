@@ -67,7 +67,7 @@ func (r *round) revert(g *group, m Move) {
 	}
 }
 
-// trim drops the voters that a group has too many, the least useful first.
+// dropSurplusVoters drops the voters beyond a group's number of copies, the least useful first.
 func (r *round) trim(g *group) {
 	for len(g.voters) > r.copies(g) {
 		n := slices.MaxFunc(g.voters, func(a, b *node) int {
@@ -138,7 +138,7 @@ func (r *round) book(g *group, m Move) {
 	switch {
 	case !m.Repair:
 		to.receiving, leader.sending = g, g
-	case r.failedBefore(g, to): // it holds up nothing else
+	case r.failedBefore(g, to): // it does not count against the limits on repairs
 		g.row.Waiting = "an earlier copy to " + m.To + " made no progress, and no other node can take it"
 	default:
 		to.repairsIn++

@@ -38,6 +38,7 @@ type round struct {
 	Settings
 	Cluster
 
+	// the previous round's Memory, and this round's
 	before, memory Memory
 	nodes          []*node // those of the input, by ID
 	byID           map[string]*node
@@ -47,12 +48,15 @@ type round struct {
 	streamMoves []StreamMove
 }
 
+// A node is a Node of the input, with what the round has assigned to it so far.
 type node struct {
 	Node
 
-	zone    int
-	groups  []*group // of which it is a desired voter, except those that are retiring
-	leads   int
+	zone   int
+	groups []*group // of which it is a desired voter, except those that are retiring
+	// groups of which it is the preferred leader
+	leads int
+	// a copy to it got stuck recently
 	avoided bool
 	// incoming and outgoing are the bytes that it will gain and lose by the copies in progress.
 	incoming, outgoing    int64
@@ -97,10 +101,12 @@ func inZone(nodes []*node, n *node) int {
 	return count
 }
 
+// A group is a Group of the input, whose Row stays as stored, with the new row that the round is building.
 type group struct {
 	*Group
 
-	row     Row // Voters and Leader are filled in last
+	row Row // the new row; Voters and Leader are filled in last
+	// the desired voters
 	voters  []*node
 	members []*node // in the order of Members
 	stalled []*node
@@ -209,7 +215,7 @@ func (r *round) nodesOf(ids []string) []*node {
 	return nodes
 }
 
-// minCopies is the number of copies below which no group is taken.
+// minCopies is the lowest number of copies that a group is reduced to.
 const minCopies = 3
 
 // copies returns how many voters a group should have unless it is uniform.

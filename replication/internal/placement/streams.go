@@ -144,6 +144,7 @@ func (r *round) evenStreams(open []*group) {
 	}
 }
 
+// loadIsCurrent reports whether a group's last stream move is old enough for its Load to be trusted.
 func (r *round) rested(g *group) bool { return r.Now.Sub(g.memory.moved) > r.Stable/pauseDivisor }
 
 // shed moves part of a group's excess to the first of the groups that can take it. They are sorted by the measure.

@@ -11,7 +11,7 @@ func (r *round) mirror(g *group) {
 	g.setVoters(r.nodesOf(r.Voters))
 }
 
-// leaveUniform starts from the replicas that a group really has. The round then trims or fills them up.
+// leaveUniform makes a group's actual replicas its desired voters. The round then drops or adds voters as needed.
 func (g *group) leaveUniform() {
 	var holders []*node
 	for i, n := range g.members {
