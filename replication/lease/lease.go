@@ -10,27 +10,28 @@ import (
 // Share is the part of the heartbeat timeout that a lease lasts, in percent.
 const Share = 80
 
-// Always is the end of a lease that does not run out: the leader is the only voter.
+// Always is the end of a lease that never expires, because the leader is the only voter.
 const Always = time.Duration(math.MaxInt64)
 
-// Token names one transfer that made the lease void. The zero Token names none.
+// Token identifies one leadership transfer that made the lease void. The zero Token identifies none.
 type Token uint64
 
-// Status is what a lease says at one moment.
+// Status is the state of a lease at one moment.
 type Status struct {
 	// Term is the term the lease belongs to; 0 = no append was sent yet.
 	Term uint64
-	// Valid: no other replica can have been elected.
+	// Valid means that no other replica can have been elected.
 	Valid bool
-	// Until is the end on CLOCK_BOOTTIME; it says nothing while Void is true.
+	// Until is the end of the lease on CLOCK_BOOTTIME. It is meaningless while Void is true.
 	Until time.Duration
-	// Void: a transfer was begun and may still take effect.
+	// Void means that a leadership transfer has begun and may still take effect.
 	Void bool
-	// Since is when the lease stopped being valid: the begin of the oldest open
-	// transfer, or the end of the lease; 0 = it was never valid in this term.
+	// Since is when the lease stopped being valid: the start of the oldest open transfer, or the end of the lease. It
+	// is 0 if the lease is valid, or has never been in this term.
 	Since time.Duration
 }
 
+// An openTransfer is a leadership transfer that may still take effect.
 type void struct {
 	token  Token
 	target string
@@ -44,7 +45,7 @@ type Lease struct {
 	self   string
 	voters []string
 	sent   map[string]time.Duration // newest acknowledged send time of each peer in term
-	voids  []void                   // open transfers, oldest first
+	voids  []void                   // oldest first
 	last   Token
 }
 
@@ -65,8 +66,7 @@ func (l *Lease) Forget(gone func(peer string) bool) {
 	maps.DeleteFunc(l.sent, func(peer string, _ time.Duration) bool { return gone(peer) })
 }
 
-// Enter tells that this replica leads in term; a term other than the current one
-// forgets all acknowledgements and open transfers.
+// Enter records that this replica leads in term. A change of term drops all acknowledgements and open transfers.
 func (l *Lease) Enter(term uint64) {
 	if term == l.term {
 		return
@@ -94,9 +94,8 @@ func (l *Lease) Void(target string, now time.Duration) Token {
 	return l.last
 }
 
-// Settle ends a transfer: its request was certainly never written, or the target
-// has acknowledged an append of this term that was sent after it. An unknown
-// token changes nothing.
+// Settle closes a transfer that can no longer take effect: its request was certainly never written, or the target has
+// acknowledged a later append of this term. An unknown token changes nothing.
 func (l *Lease) Settle(t Token) {
 	l.voids = slices.DeleteFunc(l.voids, func(v void) bool { return v.token == t })
 }
@@ -112,9 +111,8 @@ func (l *Lease) Open(target string) []Token {
 	return open
 }
 
-// Until returns the end of the lease on CLOCK_BOOTTIME, and false while it is
-// void or has no quorum. The leader counts as now, so the end depends on the
-// acknowledgements of the others only.
+// Until returns the end of the lease on CLOCK_BOOTTIME, and false while it is void or has no quorum. The leader counts
+// as having acknowledged just now, so the end depends only on the other voters.
 func (l *Lease) Until() (time.Duration, bool) {
 	if len(l.voids) > 0 {
 		return 0, false
@@ -122,6 +120,7 @@ func (l *Lease) Until() (time.Duration, bool) {
 	return l.end()
 }
 
+// quorumEnd is Until without regard to transfers.
 func (l *Lease) end() (time.Duration, bool) {
 	need := len(l.voters)/2 + 1
 	if len(l.voters) == 0 {
@@ -145,7 +144,7 @@ func (l *Lease) end() (time.Duration, bool) {
 	return times[len(times)-need] + l.length, true
 }
 
-// Status says how the lease stands at now.
+// Status returns the state of the lease at now.
 func (l *Lease) Status(now time.Duration) Status {
 	end, ok := l.end()
 	s := Status{Term: l.term, Until: end, Void: len(l.voids) > 0}
