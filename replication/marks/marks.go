@@ -11,10 +11,10 @@ import (
 
 // Bounds of a vector.
 const (
-	// MaxMarks bounds the marks of a vector. A group has at most 9 voters; a change of
-	// all of them is far below it.
+	// MaxMarks bounds the marks of a vector. A group has at most 9 voters, so even replacing all of them stays far
+	// below it.
 	MaxMarks = 64
-	// MaxName is the longest name, in bytes: what its one-byte length can hold.
+	// MaxName is the maximum length of a server ID in bytes, which the one-byte length can hold.
 	MaxName = 255
 
 	version   = 1
@@ -25,7 +25,8 @@ const (
 // ErrFormat is returned for bytes that Append did not write.
 var ErrFormat = errors.New("marks: malformed vector")
 
-// Mark says how far a replica had fsynced the log of a leader. The zero value says nothing.
+// Mark is an acknowledged high-water mark: the replica had fsynced the log of Term's leader up to Index. The zero value
+// means no mark.
 type Mark struct {
 	Term, Index uint64
 }
@@ -35,7 +36,7 @@ func (m Mark) Compare(o Mark) int {
 	return cmp.Or(cmp.Compare(m.Term, o.Term), cmp.Compare(m.Index, o.Index))
 }
 
-// Position is what a replica holds.
+// Position is the current term of a replica and the end of its log.
 type Position struct {
 	Term      uint64 // current term
 	LastIndex uint64 // of the log or the snapshot, whichever is later
@@ -43,7 +44,7 @@ type Position struct {
 	TruncTerm uint64 // of the newest suffix truncation or reset of the log, 0 = none
 }
 
-// Below says whether a replica at p lacks what the mark says it once had.
+// Below reports whether a replica at p has lost something that the mark says it had.
 func (p Position) Below(m Mark) bool {
 	if m == (Mark{}) {
 		return false
@@ -57,7 +58,7 @@ func (p Position) Below(m Mark) bool {
 // Vector holds the highest mark of each replica, by server id.
 type Vector map[string]Mark
 
-// Raise keeps m if it is higher than the mark of a replica; it says whether it is.
+// Raise replaces the mark of a replica if m is higher, and reports whether it did.
 func (v Vector) Raise(server string, m Mark) bool {
 	if m.Compare(v[server]) <= 0 {
 		return false
@@ -66,12 +67,12 @@ func (v Vector) Raise(server string, m Mark) bool {
 	return true
 }
 
-// Keep forgets all but the named replicas.
+// Keep drops the marks of all but the given replicas.
 func (v Vector) Keep(servers []string) {
 	maps.DeleteFunc(v, func(server string, _ Mark) bool { return !slices.Contains(servers, server) })
 }
 
-// Append appends the form of a vector. What is beyond MaxMarks or MaxName is left out.
+// Append appends the encoding of a vector. It omits names longer than MaxName, and marks beyond MaxMarks.
 func Append(dst []byte, v Vector) []byte {
 	if len(v) == 0 {
 		return dst
@@ -90,8 +91,8 @@ func Append(dst []byte, v Vector) []byte {
 	return dst
 }
 
-// Each calls f for the marks of a vector in the form of Append, in their order. f
-// must not keep the name. Nothing is reported of bytes that are malformed.
+// Each calls f for the marks of an encoded vector, in their order. f must not retain the name. If b is malformed, f is
+// not called at all.
 func Each(b []byte, f func(server []byte, m Mark)) error {
 	if err := walk(b, func([]byte, Mark) {}); err != nil {
 		return err
@@ -131,8 +132,8 @@ func walk(b []byte, f func(server []byte, m Mark)) error {
 	return nil
 }
 
-// Merge raises the marks of v by those of a vector in the form of Append. same says
-// that v then holds exactly these, changed that it is not what it was.
+// Merge raises the marks of v to those of an encoded vector. same reports that v now equals that vector, and changed
+// that v was modified.
 func (v Vector) Merge(b []byte) (same, changed bool, err error) {
 	n := 0
 	same = true
