@@ -32,8 +32,8 @@ const (
 	DefaultSnapshotWindow   = 2 << 20
 )
 
-// maxID is the longest node id, incarnation-carrying address or cluster id, in
-// bytes: what the one-byte length of the wire can hold.
+// maxID is the maximum length in bytes of a node ID, server address or cluster ID, which the one-byte length on the
+// wire can hold.
 const maxID = 255
 
 // Config is the node's side of the transport. A zero value of a duration or
@@ -44,7 +44,7 @@ type Config struct {
 	// ClusterID returns the cluster's id, or "" while this node does not know it
 	// yet. nil means never known. It must not block.
 	ClusterID func() string
-	// Network makes connections; nil means TCP.
+	// Network creates connections; nil means TCP.
 	Network Network
 	// Listen is the address to listen on.
 	Listen string
@@ -53,8 +53,8 @@ type Config struct {
 	// Secure wraps a fresh connection before the first frame, as TLS does. It may
 	// block until the connection's deadline, which is set. nil means none.
 	Secure func(conn net.Conn, client bool) (net.Conn, error)
-	// Admit judges the node id that a peer stated against what Secure knows about
-	// the connection and against the membership. nil admits all.
+	// Admit checks the node ID that a peer claims against what Secure knows about the connection, and against the
+	// membership. nil admits all.
 	Admit func(nodeID string, conn net.Conn) error
 	// Rejected is called for each inbound connection that fails its handshake or exceeds MaxInbound, and for each
 	// dial that reaches another cluster or node. It must not block. nil logs these at debug level.
@@ -72,28 +72,27 @@ type Config struct {
 	SnapshotIdle time.Duration
 	// RestoreTimeout is how long a receiver may work on a snapshot after its last byte.
 	RestoreTimeout time.Duration
-	// HandshakeTimeout covers dial, Secure and the handshake of one connection.
+	// HandshakeTimeout covers the dial, Secure and the handshake of one connection.
 	HandshakeTimeout time.Duration
 	// IdleTimeout closes a connection on which nothing was received for so long;
 	// idle connections are pinged ten times as often.
 	IdleTimeout time.Duration
-	// ProcessSilence is how long a peer's process counts as live after its last frame, while a connection of it is
-	// open: so long another process with its node id is refused. Longer than the pause between two pings, which
-	// is up to 3/20 of IdleTimeout; 0 means twice that, 3 s with the default.
+	// ProcessSilence is how long a peer's process counts as live after its last frame, while it has an open connection.
+	// For that long, another process with its node ID is rejected. It must exceed the pause between two pings, which is
+	// up to 3/20 of IdleTimeout. 0 means twice that pause, 3 s by default.
 	ProcessSilence time.Duration
-	// TwinPatience is how long a peer must have refused this process, for one that it hears, until Twin says so.
-	// Well above ProcessSilence of the peers: after a loss of power the connections of the process before count as
-	// live for that long.
+	// TwinPatience is how long a peer must have rejected this process as a duplicate of its node ID before Twin reports
+	// it. It must be well above the peers' ProcessSilence: after a power failure, the connections of the previous
+	// process count as live for that long.
 	TwinPatience time.Duration
 
-	// AppendBytes is the size at which the entries of one append frame are cut; a
-	// single larger entry still travels alone.
+	// AppendBytes limits the size of the entries in one append frame. A single larger entry is sent alone.
 	AppendBytes int
 	// MaxFrameBytes is the largest frame that is read.
 	MaxFrameBytes int
-	// GroupQueue is how many frames of one group may wait on one connection; more are refused.
+	// GroupQueue is how many frames of one group may wait on one connection; more are rejected.
 	GroupQueue int
-	// MaxCalls is how many calls of one peer may run at the same time; more are refused.
+	// MaxCalls is how many calls of one peer may run at the same time; more are rejected.
 	MaxCalls int
 	// MaxInbound is how many inbound connections may be open; more are closed at once.
 	MaxInbound int
@@ -139,10 +138,11 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// pingEvery is how often a connection is pinged, at the least; see pingGap.
+// pingEvery is the minimum interval between the regular pings of a connection; see pingGap.
 func (c Config) pingEvery() time.Duration { return c.IdleTimeout / 10 }
 
-// pingGap is the longest pause between two pings: pings are due at ticks, two for each.
+// pingGap is the longest pause between two pings. A ping is sent at a tick, and there are at least two ticks per
+// pingEvery.
 func (c Config) pingGap() time.Duration { return c.pingEvery() * 3 / 2 }
 
 // maxNodeID leaves room for '/' and an incarnation in an address.
@@ -227,21 +227,20 @@ type GroupConfig struct {
 	ID uint32
 	// Local is this replica's server id and address: "nodeID/incarnation".
 	Local raft.ServerAddress
-	// Voters of the latest configuration as the log on disk has it; empty when there
-	// is none. SetVoters replaces them.
+	// Voters are those of the latest configuration in the log on disk, or empty if there is none. SetVoters replaces
+	// them.
 	Voters []raft.ServerAddress
-	// Source supplies and judges hellos and beats; nil sends empty ones and accepts all.
+	// Source supplies and checks hellos and beats; nil sends empty ones and accepts all.
 	Source HelloSource
-	// Holder says what is held of a snapshot whose install was cut; nil means nothing.
+	// Holder reports how much of an interrupted snapshot transfer this replica has; nil means nothing.
 	Holder SnapshotHolder
 	// SnapshotRate returns the limit on a snapshot to a replica in bytes per second, or 0 for none; nil means none. It is
 	// called for each chunk. A node's limited snapshots share the rate, and almost pause while it sends an unlimited one.
 	SnapshotRate func(to raft.ServerAddress) int64
 	// ReplayRate is SnapshotRate for a replica that catches up from the log, and has the entries up to index.
 	ReplayRate func(to raft.ServerAddress, index uint64) int64
-	// Stall reports the log write in flight, if any. While one has been in flight for
-	// more than half the heartbeat timeout, appends fail, so that followers elect
-	// another leader. nil means never. It must not block.
+	// Stall reports the log write in flight, if any. While one has been in flight for more than 5.5 heartbeat timeouts,
+	// appends fail, so that the followers elect another leader. nil means never. It must not block.
 	Stall func() (since time.Time, inFlight bool)
 	// Boottime reads CLOCK_BOOTTIME; nil means clock.Boottime.
 	Boottime func() time.Duration
@@ -292,7 +291,7 @@ func (c GroupConfig) validate(nodeID string) error {
 	return nil
 }
 
-// Address makes the server id and address of a replica.
+// Address returns the server ID and address of a replica.
 func Address(nodeID, incarnation string) raft.ServerAddress {
 	return raft.ServerAddress(nodeID + "/" + incarnation)
 }

@@ -29,22 +29,22 @@ type conn struct {
 	peer   string
 	kind   connKind
 	group  uint32 // of an inbound snapshot connection
-	serial uint64 // higher = made later on this node
+	serial uint64 // increases with each connection that this node dials or accepts
 	dialer bool
-	// ownCluster is the cluster id that this side stated; see provisional.
+	// ownCluster is the cluster ID that this side sent in the handshake; see learnedClusterID.
 	ownCluster string
-	// boot is the peer's process. It and dialNo order the inbound connections of a peer; see handshake.
+	// boot is the nonce of the peer's process. With dialNumber it orders the peer's inbound connections; see handshake.
 	boot, dialNo uint64
 
 	out  chan []byte
 	done chan struct{}
 	once sync.Once
-	// drained is closed when an inbound connection has stopped handing frames over.
+	// drained is closed when an inbound connection has stopped passing frames to Raft.
 	drained chan struct{}
 
 	received atomic.Int64 // uptime of the last frame received
-	suspect  atomic.Bool  // a request timed out: find out now whether the peer is there
-	acked    atomic.Int64 // snapshot bytes acknowledged; -1 before it is said where to begin
+	suspect  atomic.Bool  // a request timed out, so the watchdog should ping the peer now
+	acked    atomic.Int64 // snapshot bytes acknowledged; -1 until the receiver has named its start offset
 	acks     chan struct{}
 
 	mu sync.Mutex
@@ -55,7 +55,7 @@ type conn struct {
 	}
 }
 
-// reply is the answer to one request.
+// reply is the result of one request.
 type reply struct {
 	status  status
 	payload []byte
@@ -75,7 +75,7 @@ func (t *Transport) newConn(nc net.Conn, br *bufio.Reader, peer string, kind con
 	return c
 }
 
-// close ends the connection for a reason; only the first counts.
+// close ends the connection and fails its pending requests. Only the first cause is kept.
 func (c *conn) close(cause error) {
 	c.once.Do(func() {
 		c.mu.Lock()
@@ -84,7 +84,7 @@ func (c *conn) close(cause error) {
 		c.st.pending = nil
 		c.mu.Unlock()
 		close(c.done)
-		_ = c.nc.Close() // its error says nothing that cause does not
+		_ = c.nc.Close() // cause is the more useful error
 		for _, ch := range pending {
 			ch <- reply{err: c.lost()}
 		}
@@ -100,7 +100,7 @@ func (c *conn) close(cause error) {
 	})
 }
 
-// lost is the error of requests that the end of the connection cut off.
+// lostError returns the error of a request that failed because the connection ended.
 func (c *conn) lost() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -116,11 +116,11 @@ func (c *conn) alive() bool {
 	}
 }
 
-// provisional says that this side did not know its cluster at the handshake and
-// does now: the connection has served its purpose, the next one states it.
+// learnedClusterID reports whether this node has learned its cluster ID since the handshake. The connection must then
+// be closed, so that the next handshake checks the ID.
 func (c *conn) provisional() bool { return c.ownCluster == "" && c.t.cfg.ClusterID() != "" }
 
-// wait bounds how long a caller waits: a deadline and up to two other ends.
+// wait bounds how long a caller waits: by a deadline, by the closing of the group, and by the caller's context.
 type wait struct {
 	timeout time.Duration
 	expired <-chan time.Time
@@ -159,9 +159,8 @@ func (w *wait) canceled(c *conn) error {
 	return fmt.Errorf("%w: %s: the request was canceled", ErrTimeout, c.peer)
 }
 
-// writeLoop writes queued frames until the connection ends. On a dialled
-// connection it also pings, so that both sides hear something within IdleTimeout,
-// and closes a connection that has gone silent.
+// writeLoop writes queued frames until the connection ends. On a dialled connection it also pings, so that both sides
+// receive something within IdleTimeout, and closes a connection that has gone silent.
 func (c *conn) writeLoop() {
 	bw := bufio.NewWriterSize(c.nc, connBuffer)
 	var tick <-chan time.Time
@@ -239,11 +238,13 @@ func (c *conn) read(limit int) (frame, error) {
 
 // watchdog decides when to ping and when a connection is dead.
 type watchdog struct {
-	c      *conn
+	c *conn
+	// uptime of the last ping
 	pinged time.Duration
-	probe  time.Duration // a ping after a timed-out request that must be heard; 0 = none
+	probe  time.Duration // uptime of a ping, after a timed-out request, that must get a reply; 0 = none
 }
 
+// tick reports whether a ping is due, or returns the reason to close the connection.
 func (w *watchdog) tick(now time.Duration) (ping bool, err error) {
 	cfg, heard := &w.c.t.cfg, time.Duration(w.c.received.Load())
 	if now-heard > cfg.IdleTimeout {

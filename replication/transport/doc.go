@@ -3,6 +3,25 @@
 // docs/contributing/replication.md lists them. A GroupTransport belongs to one Raft instance: to restart the instance,
 // close it and open another.
 //
+// # The path of an append
+//
+//  1. Raft calls GroupTransport.AppendEntries (rpc.go). If SendEarly (early.go) has already sent the entries, it
+//     returns the reply to that. Otherwise it dials the peer if necessary (outbound.go), exchanges hellos, and queues
+//     the frame (wire_raft.go) for the connection's writer (conn.go).
+//  2. The peer reads the frame and queues it for the group's worker (inbound.go). The worker checks its addresses,
+//     passes it to Raft through Consumer, and sends Raft's reply (serve.go).
+//  3. The leader records the reply for the follower's progress, the lease and the marks (progress.go).
+//
+// Votes take the same path, restricted by embargo.go, tail.go and stall.go. Snapshots have connections of their own
+// (snapshot.go, snapshot_serve.go), and service.go has the calls between nodes.
+//
+// # Terms
+//
+//	hello  a replica's term and end of log, with a beat; sent once per connection and group
+//	beat   the clocks and the marks; sent with every append and heartbeat
+//	mark   how far a replica is known to have acknowledged the log (package marks)
+//	twin   a second live process with the same node ID (process.go)
+//
 // # Guarantees
 //
 //   - Identity. A replica's Raft server ID and address are both "nodeID/incarnation"; Config.Resolve supplies network

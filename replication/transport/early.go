@@ -6,12 +6,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// earlyAppend is what SendEarly knows of one follower.
+// earlyAppend is the state of the early appends to one follower.
 type earlyAppend struct {
-	// next is the head of the append that continues the follower's log. Its Term is 0 unless Raft's last append succeeded.
+	// next is the header of the append that continues the follower's log. Its Term is 0 unless Raft's last append
+	// succeeded.
 	next raft.AppendEntriesRequest
 
-	// An append that continues from next, and that Raft has not asked for yet.
+	// accepted is a successful early append, of this many entries after next, that Raft has not requested yet; or nil.
 	entries  int
 	accepted *exchange
 }
@@ -53,7 +54,8 @@ func (g *GroupTransport) SendEarly(entries []*raft.Log, commit uint64) {
 	}
 }
 
-// claim returns the early append that args begins with, and shortens args to it. It returns nil if there is none.
+// takeIfMatches returns the accepted early append if args begins with its entries, and shortens args to those.
+// Otherwise it returns nil.
 func (e *earlyAppend) claim(args *raft.AppendEntriesRequest) *exchange {
 	x := e.accepted
 	if x == nil || args.Term != e.next.Term || args.PrevLogEntry != e.next.PrevLogEntry || len(args.Entries) < e.entries {

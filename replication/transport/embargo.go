@@ -5,19 +5,17 @@ import (
 	"time"
 )
 
-// embargo decides whether a replica may ask for votes and give them. It is pure
-// and not safe for concurrent use. From the creation of a Raft instance nothing
-// is asked or given until
+// embargo decides whether a new Raft instance may request and grant votes. It is pure and not safe for concurrent use.
+// Both are forbidden until two conditions hold:
 //
-//  1. one heartbeat timeout of CLOCK_BOOTTIME has passed: an instance has forgotten
-//     when it last heard the leader, whose lease may rest on it; and
-//  2. hellos were exchanged with the current leader, or with so many voters of the
-//     latest configuration that they are a majority together with this replica:
-//     then a restored old disk has been noticed.
+//   - One heartbeat timeout of CLOCK_BOOTTIME has passed. A new instance does not know when it last heard from the
+//     leader, whose lease may depend on it.
+//   - Hellos were exchanged with the current leader, or with enough voters of the latest configuration to form a
+//     majority with this replica. A disk that was restored from an old copy has then been detected.
 //
-// With one voter or without a configuration only (1) is asked. A sole voter's own
-// vote asks nobody, so it never comes here. Appends lift nothing by themselves:
-// a heartbeat succeeds against any log. Once lifted, it stays lifted.
+// With one voter, or without a configuration, only the first applies. A sole voter's vote for itself does not pass
+// through the transport. Appends alone do not lift the embargo, because a heartbeat succeeds against any log. Once
+// lifted, it stays lifted.
 type embargo struct {
 	created time.Duration
 	wait    time.Duration
@@ -38,14 +36,13 @@ func (e *embargo) setVoters(voters []string) { e.voters = slices.Clone(voters) }
 // hello records that hellos were exchanged with peer and accepted.
 func (e *embargo) hello(peer string) { e.hellos[peer] = true }
 
-// refused records that a hello of peer, or ours by it, was not accepted.
+// forgetHello records that the exchange of hellos with peer was rejected.
 func (e *embargo) refused(peer string) { delete(e.hellos, peer) }
 
-// leads records that Raft accepted peer as the leader of the current term; an
-// empty peer that there is none.
+// setLeader records that Raft has accepted peer as the leader of the current term. An empty peer means no leader.
 func (e *embargo) leads(peer string) { e.leader = peer }
 
-// heard says whether condition 2 holds.
+// hasEnoughHellos reports whether the embargo's second condition holds.
 func (e *embargo) heard() bool {
 	if len(e.voters) <= 1 {
 		return true
@@ -62,7 +59,7 @@ func (e *embargo) heard() bool {
 	return n > len(e.voters)/2
 }
 
-// over says whether votes may be asked for and given at now.
+// isOver reports whether votes may be requested and granted at now.
 func (e *embargo) over(now time.Duration) bool {
 	if !e.lifted && now-e.created >= e.wait && e.heard() {
 		e.lifted = true

@@ -11,17 +11,17 @@ var (
 	ErrClosed = errors.New("transport closed")
 	// ErrGroupExists: the group has a transport that was not closed.
 	ErrGroupExists = errors.New("group already has a transport")
-	// ErrUnreachable: no connection to the peer: no address, dial or handshake
-	// failed, or it was lost before the answer came.
+	// ErrUnreachable: there is no connection to the peer. Its address is unknown, the dial or the handshake failed, or
+	// the connection was lost before the reply came.
 	ErrUnreachable = errors.New("peer unreachable")
-	// ErrTimeout: the peer did not answer in time; it may still act on the request.
+	// ErrTimeout: the peer did not reply in time; it may still act on the request.
 	ErrTimeout = errors.New("peer did not reply in time")
-	// ErrRefused: the peer got the frame and refused it: an unknown or quarantined
-	// group, another incarnation, a hello below a mark, a full queue.
+	// ErrRefused: the peer received the frame and rejected it, because of an unknown or quarantined group, another
+	// incarnation, a rejected hello or a full queue.
 	ErrRefused = errors.New("refused by peer")
 	// ErrNoGroup: an ErrRefused because the peer holds no replica of the group.
 	ErrNoGroup = errors.New("unknown group")
-	// ErrEmbargo: this replica, or the peer, may not ask for or give votes yet.
+	// ErrEmbargo: this replica, or the peer, may not request or grant votes yet.
 	ErrEmbargo = errors.New("voting is suspended after a restart")
 	// ErrStalled: a log write of this leader has been in flight for too long.
 	ErrStalled = errors.New("log write stalled")
@@ -31,7 +31,7 @@ var (
 	ErrProtocol = errors.New("protocol error")
 	// ErrTooLarge: a frame or payload beyond its limit.
 	ErrTooLarge = errors.New("too large")
-	// ErrBelow: a replica is below a mark of its own; see HelloSource.CheckHello.
+	// ErrBelow: a replica is below its acknowledged high-water mark; see HelloSource.CheckHello.
 	ErrBelow = errors.New("acknowledged log entries are missing")
 	// ErrOtherCluster: the other side of a connection belongs to another cluster.
 	ErrOtherCluster = errors.New("another cluster")
@@ -39,7 +39,7 @@ var (
 	ErrWrongNode = errors.New("wrong node")
 	// ErrTooManyConnections: Config.MaxInbound connections are open.
 	ErrTooManyConnections = errors.New("too many inbound connections")
-	// ErrTwin: another live process has the node id that one side of a connection gave.
+	// ErrTwin: the node ID of one side of a connection belongs to another live process.
 	ErrTwin = errors.New("two live processes with one node id")
 	// ErrHello: the hello of a peer was not accepted here.
 	ErrHello = errors.New("hello not accepted")
@@ -55,7 +55,7 @@ type RemoteError struct {
 // Error names the node and repeats its text.
 func (e *RemoteError) Error() string { return fmt.Sprintf("%s: %s", e.NodeID, e.Text) }
 
-// refusal is ErrRefused with the status that says why.
+// rejectionError is ErrRefused with the status that gives the reason.
 type refusal struct {
 	node   string
 	status status

@@ -12,17 +12,16 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/lease"
 )
 
-// GroupTransport is one Raft instance's transport. A re-created instance needs a
-// new one: its embargo starts anew.
+// GroupTransport is the transport of one Raft instance. A restarted instance needs a new one, whose embargo starts
+// again.
 type GroupTransport struct {
 	t        *Transport
 	cfg      GroupConfig
 	consumer chan raft.RPC
 	closed   chan struct{}
 	wake     chan struct{} // the voters changed
-	// gate is held from handing an RPC to Raft until its answer, so that what this
-	// side knows of the leader is true when a take-over is judged. A channel, since
-	// waiters must be able to give up.
+	// gate is a lock that is held from passing an RPC to Raft until its reply, so that state.leader is current when a
+	// TimeoutNow is checked. It is a channel so that waiters can give up.
 	gate  chan struct{}
 	users sync.WaitGroup // calls in progress; see enter
 	lease atomic.Pointer[leaseView]
@@ -38,21 +37,21 @@ type GroupTransport struct {
 		peers   map[raft.ServerAddress]*peerState
 		term    uint64 // of the newest append sent
 		leader  leaderState
-		fence   uint64 // appends of this term and older are not acknowledged; see serveAppend
+		fence   uint64 // after a TimeoutNow, appends of this term and older are not acknowledged; see serveAppend
+		// takeoverTerm is set
 		fenced  bool
 		promise promise
 	}
 }
 
-// leaderState is whom Raft accepted as leader by the last append, and where its
-// frames come from.
+// leaderState is the leader of the last append that Raft accepted, and the connection on which that came.
 type leaderState struct {
 	addr raft.ServerAddress
 	term uint64
 	conn *conn
 }
 
-// leaseView is the lease as readers see it, without a lock.
+// leaseView is a copy of the lease that can be read without a lock.
 type leaseView struct {
 	term  uint64
 	until time.Duration
@@ -65,8 +64,8 @@ var (
 	_ raft.WithClose   = (*GroupTransport)(nil)
 )
 
-// Group makes the transport of a group's new Raft instance. It fails with
-// ErrGroupExists while an earlier one is open and with ErrQuarantined.
+// Group creates the transport of a group's new Raft instance. It fails with ErrGroupExists while an earlier one is
+// open, and with ErrQuarantined if the group is quarantined.
 func (t *Transport) Group(cfg GroupConfig) (*GroupTransport, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(t.cfg.NodeID); err != nil {
@@ -108,9 +107,8 @@ func (t *Transport) Group(cfg GroupConfig) (*GroupTransport, error) {
 	return g, nil
 }
 
-// Close ends the group's requests and waits until none is in progress and no
-// method of its Source runs. Raft calls it when it has shut down; calling it
-// before makes a shutdown that waits for peers quick. Idempotent.
+// Close ends the group's requests, and waits until none is in progress and no method of its Source is running. Raft
+// calls it after its shutdown. Calling it earlier keeps that shutdown from waiting for peers. It is idempotent.
 func (g *GroupTransport) Close() error {
 	g.mu.Lock()
 	first := !g.st.closing
@@ -129,7 +127,7 @@ func (g *GroupTransport) Close() error {
 	return nil
 }
 
-// enter keeps Close waiting until leave; false when the group is closing.
+// beginUse makes Close wait until endUse is called. It returns false if the group is already closing.
 func (g *GroupTransport) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -142,6 +140,7 @@ func (g *GroupTransport) enter() bool {
 
 func (g *GroupTransport) leave() { g.users.Done() }
 
+// lockGate acquires g.gate. It returns false if the group is closed, or giveUp is ready, first.
 func (g *GroupTransport) lock(giveUp <-chan struct{}) bool {
 	select {
 	case g.gate <- struct{}{}:
@@ -155,13 +154,13 @@ func (g *GroupTransport) lock(giveUp <-chan struct{}) bool {
 
 func (g *GroupTransport) unlock() { <-g.gate }
 
-// Consumer returns the channel of RPCs for Raft; heartbeats come here like all others.
+// Consumer returns the channel of RPCs for Raft, including heartbeats.
 func (g *GroupTransport) Consumer() <-chan raft.RPC { return g.consumer }
 
 // LocalAddr returns this replica's address.
 func (g *GroupTransport) LocalAddr() raft.ServerAddress { return g.cfg.Local }
 
-// EncodePeer returns the address as it is: it is logical.
+// EncodePeer returns the address unchanged, because it is a name and not a network address.
 func (g *GroupTransport) EncodePeer(_ raft.ServerID, addr raft.ServerAddress) []byte {
 	return []byte(addr)
 }
@@ -173,8 +172,8 @@ func (g *GroupTransport) DecodePeer(b []byte) raft.ServerAddress { return raft.S
 // loop can change the term under it and make replicas diverge.
 func (g *GroupTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// AppendEntriesPipeline always returns raft.ErrPipelineReplicationNotSupported: a
-// pipeline that saw one refusal can leave a follower without entries for ever.
+// AppendEntriesPipeline always returns raft.ErrPipelineReplicationNotSupported: in a pipeline, one rejection can leave
+// a follower without entries forever.
 func (g *GroupTransport) AppendEntriesPipeline(
 	raft.ServerID,
 	raft.ServerAddress,
@@ -209,9 +208,8 @@ func (g *GroupTransport) publish() {
 	g.lease.Store(&leaseView{term: g.st.term, until: until, ok: ok})
 }
 
-// LeaseValid says whether no other replica can have been elected since this one
-// leads in term. It takes no lock: it is meant to be called right before an
-// effect, after the check that Raft leads in term.
+// LeaseValid reports whether this replica, as the leader of term, can be sure that no other has been elected. It takes
+// no lock. Call it right before acting as the leader, after checking that Raft leads in term.
 func (g *GroupTransport) LeaseValid(term uint64) bool {
 	v := g.lease.Load()
 	if !v.ok || (v.until != lease.Always && v.term != term) {
@@ -220,25 +218,25 @@ func (g *GroupTransport) LeaseValid(term uint64) bool {
 	return g.cfg.BoottimeCeiling() < v.until
 }
 
-// Lease returns how the lease stands. An owner that sees it void for longer than
-// two election timeouts re-creates the Raft instance.
+// Lease returns the state of the lease. If it is void for longer than two election timeouts, the owner restarts the
+// Raft instance.
 func (g *GroupTransport) Lease() lease.Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.st.lease.Status(g.cfg.Boottime())
 }
 
-// mayVote says whether the embargo is over.
+// mayVote reports whether the embargo is over.
 func (g *GroupTransport) mayVote() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.st.embargo.over(g.cfg.Boottime())
 }
 
-// Embargoed says whether this replica may not yet ask for votes or give them.
+// Embargoed reports whether this replica may not request or grant votes yet.
 func (g *GroupTransport) Embargoed() bool { return !g.mayVote() }
 
-// judge lets the source judge a peer's hello and keeps the outcome.
+// checkHello has the Source check a peer's hello, and records the result for the embargo and the tail guard.
 func (g *GroupTransport) judge(peer raft.ServerAddress, h Hello) error {
 	err := g.cfg.Source.CheckHello(peer, h)
 	g.mu.Lock()
@@ -255,7 +253,7 @@ func (g *GroupTransport) judge(peer raft.ServerAddress, h Hello) error {
 	return nil
 }
 
-// newerTerm forgets a leader of an older term before Raft learns of term.
+// forgetOlderLeader forgets a leader of an older term. Call it before Raft learns of term.
 func (g *GroupTransport) newerTerm(term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -264,14 +262,14 @@ func (g *GroupTransport) newerTerm(term uint64) {
 	}
 }
 
-// accepted records that Raft took an append of term from leader.
+// recordLeader records that Raft accepted an append of term from leader.
 func (g *GroupTransport) accepted(c *conn, leader raft.ServerAddress, term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.setLeader(leaderState{addr: leader, term: term, conn: c})
 }
 
-// campaign records that this replica asks for votes: it follows no leader.
+// forgetLeader is called when this replica requests votes, and so follows no leader.
 func (g *GroupTransport) campaign() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -283,14 +281,15 @@ func (g *GroupTransport) setLeader(l leaderState) {
 	g.st.embargo.leads(string(l.addr))
 }
 
-// ledBy says whether from leads in term and its appends come by c.
+// ledBy reports whether from is the leader of term, and its appends arrive on c.
 func (g *GroupTransport) ledBy(c *conn, from raft.ServerAddress, term uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.st.leader == leaderState{addr: from, term: term, conn: c}
 }
 
-// fence stops acknowledging appends of term and older terms.
+// beginTakeover records a TimeoutNow from the leader of term. Appends of that term and older ones are no longer
+// acknowledged.
 func (g *GroupTransport) fence(term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -313,8 +312,8 @@ func (g *GroupTransport) peer(addr raft.ServerAddress) *peerState {
 	return p
 }
 
-// exchangeHellos keeps asking the voters for hellos until the embargo is over and the tail is confirmed:
-// when no leader is there, nobody else would.
+// exchangeHellos keeps requesting hellos from the voters until the embargo is over and the tail is confirmed. Without a
+// leader, nothing else would cause the exchange.
 func (g *GroupTransport) exchangeHellos(ctx context.Context) {
 	every := time.NewTicker(g.t.cfg.HeartbeatTimeout / 4)
 	defer every.Stop()
@@ -354,11 +353,11 @@ func (g *GroupTransport) exchangeHellos(ctx context.Context) {
 	}
 }
 
-// maxVoters bounds the hellos asked for at the same time.
+// maxVoters bounds the concurrent requests of exchangeHellos.
 const maxVoters = 16
 
-// missing returns the voters of other nodes that hellos were not exchanged with. A new replica that replays the log may
-// pass a configuration with an earlier replica of its own node.
+// votersWithoutHello returns the voters on other nodes with which no hellos were exchanged. It skips this node, because
+// a new replica that replays the log may pass a configuration with its predecessor.
 func (g *GroupTransport) missing() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -380,9 +379,9 @@ func (g *GroupTransport) askHello(peer raft.ServerAddress) {
 	defer stop()
 	if node, err := NodeOf(peer); err == nil && g.unconfirmed() {
 		if c := g.t.link(node).current(); c != nil {
-			c.unhello(g, peer) // see awaited
+			c.unhello(g, peer) // forces a new exchange; see tailVotersToAsk
 		}
 	}
-	_, err := g.greet(peer, w) // judge records a hello that arrives
+	_, err := g.greet(peer, w) // checkHello records a hello that arrives
 	g.recordOutOfService(peer, err)
 }

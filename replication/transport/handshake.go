@@ -9,15 +9,15 @@ import (
 // sides must speak the same.
 const Protocol = 1
 
-// magic opens a handshake, so that a stranger is told apart at once.
+// magic begins a handshake, so that a foreign client is recognized at once.
 const magic = "HFRT"
 
 // connKind says what a connection is for.
 type connKind uint8
 
 const (
-	kindControl  connKind = 1 // everything but snapshots; the newest of a peer replaces the one before
-	kindSnapshot connKind = 2 // one install; the newest of a peer and group replaces the one before
+	kindControl  connKind = 1 // everything but snapshots; a peer's new one replaces its previous one
+	kindSnapshot connKind = 2 // one install; likewise, per peer and group
 )
 
 // handshake is the first frame of a connection, from its dialer.
@@ -27,18 +27,19 @@ type handshake struct {
 	cluster string
 	from    string
 	to      string
-	// boot and dial order a node's connections: a random number of its process and a
-	// counter, so that a late one does not replace a newer one.
+	// boot is a random nonce of the dialer's process, and dial counts its dials. They order its connections, so that a
+	// delayed one does not replace a newer one.
 	boot, dial uint64
 }
 
-// welcome is the answer; a refusal has a reason.
+// welcome is the reply to a handshake.
 type welcome struct {
 	version uint16
 	cluster string
 	node    string
 	boot    uint64 // of the acceptor's process
-	twin    string // where another process of the dialer's node id is heard, if it is refused for that
+	twin    string // the address of another process with the dialer's node ID, if that caused the rejection
+	// the reason, or empty if the connection is accepted
 	refusal string
 }
 
@@ -116,9 +117,9 @@ func parseWelcome(b []byte) (welcome, error) {
 
 func cut(s string, n int) string { return s[:min(len(s), n)] }
 
-// checkIdentity says why the other side is not whom this node talks to, if so.
-// A side that does not know its cluster yet is accepted for that one connection;
-// conn.provisional makes it end when this side learns its own.
+// checkIdentity returns an error if the other side belongs to another cluster, or if the node that was reached is not
+// the one that was meant. A side that does not know its cluster yet is accepted, and closes the connection when it
+// learns it (conn.learnedClusterID).
 func checkIdentity(ownCluster, theirCluster, meant, got string) error {
 	if ownCluster != "" && theirCluster != "" && ownCluster != theirCluster {
 		return fmt.Errorf("%w: the peer belongs to cluster %q, this node to %q",

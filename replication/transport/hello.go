@@ -2,20 +2,19 @@ package transport
 
 import "github.com/hashicorp/raft"
 
-// Hello is what a replica says of itself on each connection before any other
-// frame of its group.
+// Hello describes a replica. It is sent on each connection before any other frame of its group.
 type Hello struct {
 	Term      uint64 // current term
 	LastIndex uint64 // of the log or the snapshot, whichever is later
 	LastTerm  uint64
 	// TruncTerm is the term of the newest suffix truncation record of the log; 0 = none.
 	TruncTerm uint64
-	// Beat: the running cluster clock, the wall clock, the vector of marks.
+	// Beat holds the replica's clocks and marks.
 	Beat Beat
 }
 
-// Beat is what a leader repeats in its append frames. Answers carry the wall
-// clock of the follower only.
+// Beat holds the clocks and marks that a leader repeats in its append frames. A reply carries only the follower's wall
+// clock.
 type Beat struct {
 	// Clock is the running cluster clock, nanoseconds since 1970; 0 = none runs.
 	Clock int64
@@ -31,20 +30,19 @@ type Beat struct {
 // goroutines of the transport, several at once; they must not block and must not
 // close the group's transport.
 type HelloSource interface {
-	// LocalHello returns what this replica says of itself now.
+	// LocalHello returns this replica's current Hello.
 	LocalHello() Hello
-	// CheckHello judges a peer's hello. An error refuses all frames of the group between
-	// the two on that connection. One that wraps ErrBelow (this replica or that peer is
-	// below a mark) is told to the peer by this replica's hello, so that it finds the
-	// same. The Marks are the source's to keep.
+	// CheckHello checks a peer's hello. After an error, all frames of the group on that connection are rejected. If the
+	// error wraps ErrBelow (either replica is below its mark), the peer still gets this replica's hello, so that it
+	// reaches the same result. The source may retain the Marks.
 	CheckHello(peer raft.ServerAddress, h Hello) error
-	// LocalBeat returns what to repeat in an append frame or its answer.
+	// LocalBeat returns the Beat for an append frame or its reply.
 	LocalBeat() Beat
-	// ObserveBeat is told the beat of an append that this replica's Raft accepted
-	// (leading: the peer is the leader of its term), or of a follower's answer.
+	// ObserveBeat receives the beat of an append that this replica's Raft accepted, with leading set, or that of a
+	// follower's reply.
 	ObserveBeat(peer raft.ServerAddress, leading bool, b Beat)
-	// ObserveMatch is told that a peer acknowledged an append with a log position (no
-	// heartbeat) of this leader: it has fsynced the log of term up to index.
+	// ObserveMatch is called on the leader when a peer has acknowledged an append that is not a heartbeat. The peer has
+	// fsynced the log of term up to index.
 	ObserveMatch(peer raft.ServerAddress, term, index uint64)
 }
 

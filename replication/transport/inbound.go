@@ -10,22 +10,22 @@ import (
 	"time"
 )
 
-// inboundKey names what a new inbound connection replaces: the peer's control
-// connection, or the peer's snapshot connection for one group.
+// inboundKey identifies the connection that a new inbound one replaces: the peer's control connection, or its snapshot
+// connection for one group.
 type inboundKey struct {
 	node  string
 	kind  connKind
 	group uint32
 }
 
-// serve is the whole life of one inbound connection.
+// serveInbound runs an inbound connection from its handshake to its end.
 func (t *Transport) serve(ctx context.Context, nc net.Conn) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() }) // unblocks reads at shutdown
 	defer stop()
 	defer func() {
-		_ = nc.Close() // whatever happened, it is over
+		_ = nc.Close() // its error changes nothing
 		t.mu.Lock()
 		t.st.inboundN--
 		t.mu.Unlock()
@@ -50,8 +50,7 @@ func (t *Transport) serve(ctx context.Context, nc net.Conn) {
 	defer t.unregister(key, c)
 	defer close(c.drained)
 	if old != nil {
-		// The peer made a new connection, so nothing that the old one still holds may
-		// be handed over after this one's first frame.
+		// Keep the peer's frames in order: none from the old connection may reach Raft after the first from this one.
 		t.count.Replaced.Add(1)
 		old.close(errors.New("replaced by a newer connection"))
 		<-old.drained
@@ -72,7 +71,7 @@ func (t *Transport) serve(ctx context.Context, nc net.Conn) {
 	c.serveControl(ctx)
 }
 
-// greet is the acceptor's side of the handshake up to its answer.
+// acceptHandshake reads and checks the dialer's handshake. It sends a rejection, but not the welcome.
 func (t *Transport) greet(nc net.Conn) (*conn, handshake, error) {
 	if err := nc.SetDeadline(time.Now().Add(t.cfg.HandshakeTimeout)); err != nil {
 		return nil, handshake{}, err
@@ -110,7 +109,7 @@ func (t *Transport) greet(nc net.Conn) (*conn, handshake, error) {
 	return c, hs, nil
 }
 
-// refuse tells a dialer why, as far as it listens.
+// rejectHandshake sends the dialer a welcome with the reason for its rejection.
 func (t *Transport) refuse(nc net.Conn, cause error) {
 	w := welcome{
 		version: Protocol, cluster: t.cfg.ClusterID(), node: t.cfg.NodeID, boot: t.boot, refusal: cause.Error(),
@@ -119,7 +118,7 @@ func (t *Transport) refuse(nc net.Conn, cause error) {
 		w.twin = twin.at
 	}
 	b := endFrame(appendWelcome(beginFrame(nil, frameWelcome, 0, 0), w))
-	_, _ = nc.Write(b) // the connection is given up either way
+	_, _ = nc.Write(b) // the connection is closed either way
 }
 
 func (t *Transport) welcome(c *conn) error {
@@ -131,9 +130,9 @@ func (t *Transport) welcome(c *conn) error {
 	return c.nc.SetDeadline(time.Time{})
 }
 
-// register makes c the peer's connection and returns the one it replaces, and those of a process that claim
-// gave up. A dial that is older than the current one's, of the same process, is refused: its
-// dialer has given it up.
+// registerInbound makes c the peer's connection. It returns the connection that c replaces, and those of a silent
+// process that c's process displaces (see claimNodeID). It rejects a dial of the same process that is older than the
+// current connection, because the dialer has abandoned it.
 func (t *Transport) register(key inboundKey, c *conn, hs handshake) (old *conn, silent []*conn, err error) {
 	c.boot, c.dialNo = hs.boot, hs.dial
 	t.mu.Lock()
@@ -164,13 +163,14 @@ type worker struct {
 	quit   chan struct{} // unbuffered, so a send succeeds only while no frame is waiting or being handled
 	// next is a frame that was taken from frames and is handled before the others.
 	next *frame
-	// bound is whom the hello on this connection named; nil group = none yet.
+	// group and from are the receiver and the sender of the accepted hello on this connection. group is nil before
+	// that.
 	group *GroupTransport
 	from  string
 }
 
-// serveControl reads frames until the connection ends, then waits until none of
-// them is being handed over any more.
+// serveControl reads and dispatches frames until the connection ends, and then waits until none of them is still being
+// passed to Raft.
 func (c *conn) serveControl(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	workers := map[uint32]*worker{}
@@ -214,6 +214,7 @@ func (c *conn) serveControl(ctx context.Context) {
 	}
 }
 
+// runWorker handles a worker's frames until the connection ends or the worker is dropped.
 func (c *conn) work(w *worker) {
 	for {
 		var f frame
@@ -230,7 +231,7 @@ func (c *conn) work(w *worker) {
 			case <-w.quit:
 				return
 			case <-closed:
-				w.group, w.from = nil, "" // it keeps its replica's buffers in memory
+				w.group, w.from = nil, "" // the pointer would keep the closed replica's buffers in memory
 				continue
 			case f = <-w.frames:
 			}
@@ -242,7 +243,7 @@ func (c *conn) work(w *worker) {
 	}
 }
 
-// send queues a frame of the serving side; a connection that ends drops it.
+// send queues a frame of the serving side. It drops the frame if the connection has ended.
 func (c *conn) send(b []byte) {
 	select {
 	case c.out <- b:
@@ -250,16 +251,16 @@ func (c *conn) send(b []byte) {
 	}
 }
 
-// reply answers a request with OK and what fill appends.
+// replyOK replies to a request with statusOK and the payload that fill appends.
 func (c *conn) reply(f frame, size int, fill func([]byte) []byte) {
 	b := beginFrame(c.t.buffer(headerSize+1+size), frameReply, f.group, f.req)
 	c.send(endFrame(fill(append(b, byte(statusOK)))))
 }
 
-// maxText bounds the text of a refusal.
+// maxText bounds the text of an error reply.
 const maxText = 1 << 10
 
-// answer answers a request with a status that is not OK.
+// replyError replies to a request with a status other than statusOK.
 func (c *conn) answer(f frame, s status, text string) {
 	text = cut(text, maxText)
 	b := beginFrame(c.t.buffer(headerSize+1+len(text)), frameReply, f.group, f.req)

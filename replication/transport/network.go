@@ -7,14 +7,13 @@ import (
 	"time"
 )
 
-// Network makes connections: TCP in production, memnet in tests of virtual time.
+// Network creates connections: TCP in production, and memnet in tests in virtual time.
 type Network interface {
 	Listen(addr string) (net.Listener, error)
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// tcpKeepAlive finds peers that vanished while nothing is written; the transport's
-// own pings do the rest.
+// tcpKeepAlive detects peers that vanish while nothing is written, in addition to the transport's own pings.
 const tcpKeepAlive = 15 * time.Second
 
 // TCP is the Network of the operating system's TCP, with its defaults (TCP_NODELAY is on).

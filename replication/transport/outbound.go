@@ -12,8 +12,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// link is the outbound side to one node: at most one control connection, dialled
-// when a request wants it.
+// link is the outbound side to one node: at most one control connection, which is dialled when a request needs it.
 type link struct {
 	t    *Transport
 	node string
@@ -88,7 +87,7 @@ func (l *link) begin() bool {
 	return true
 }
 
-// dial makes the connection and then serves its reading side until it ends.
+// dial creates the connection, and then reads its replies until it ends.
 func (l *link) dial(ctx context.Context) {
 	c, err := l.t.dial(ctx, l.node, kindControl, 0)
 	l.mu.Lock()
@@ -116,8 +115,7 @@ func (l *link) current() *conn {
 	return nil
 }
 
-// dial connects to a node and shakes hands. The connection's writer runs; its
-// caller must run readReplies.
+// dial connects to a node, completes the handshake and starts the connection's writer. The caller must run readReplies.
 func (t *Transport) dial(ctx context.Context, node string, kind connKind, group uint32) (*conn, error) {
 	t.count.Dials.Add(1)
 	c, err := t.connect(ctx, node, kind, group)
@@ -126,7 +124,7 @@ func (t *Transport) dial(ctx context.Context, node string, kind connKind, group 
 		return nil, fmt.Errorf("%w: %s: %w", ErrUnreachable, node, err)
 	}
 	if !t.spawn(func(context.Context) { c.writeLoop() }) {
-		_ = c.nc.Close() // nobody uses it
+		_ = c.nc.Close() // it was never used
 		return nil, ErrClosed
 	}
 	return c, nil
@@ -247,7 +245,7 @@ func (t *Transport) admit(node string, nc net.Conn) error {
 	return nil
 }
 
-// readReplies reads what comes back on a dialled connection until it ends.
+// readReplies reads replies, pongs and snapshot acks from a dialled connection until it ends.
 func (c *conn) readReplies(ctx context.Context) {
 	stop := context.AfterFunc(ctx, func() { c.close(ErrClosed) })
 	defer stop()
@@ -280,7 +278,7 @@ func (c *conn) readReplies(ctx context.Context) {
 	}
 }
 
-// settle gives a reply to whoever waits for it; a late one is dropped.
+// deliverReply passes a reply to the request that waits for it. A late reply is dropped.
 func (c *conn) settle(f frame) {
 	d := decoder{b: f.payload}
 	r := reply{status: status(d.u8()), payload: d.b}
@@ -297,7 +295,7 @@ func (c *conn) settle(f frame) {
 	}
 }
 
-// expect registers a request; its channel gets exactly one reply unless forgotten.
+// expectReply registers a request. Its channel receives exactly one reply, unless forgetRequest is called.
 func (c *conn) expect(req uint64) (chan reply, error) {
 	c.mu.Lock()
 	if c.st.pending == nil {
@@ -355,7 +353,7 @@ func (c *conn) await(req uint64, ch chan reply, w *wait) (reply, error) {
 	}
 }
 
-// failure turns a reply that is not OK into an error.
+// asError returns the error for a reply's status, or nil for statusOK.
 func (r reply) failure(node string) error {
 	text := string(r.payload)
 	switch r.status {

@@ -44,8 +44,8 @@ func (p *pacer) delay(now time.Time, n, rate int64, keepAlive time.Duration) tim
 	return wait
 }
 
-// pace waits until the next chunk may be sent, and returns its size. It returns 0 if the peer has answered already; the
-// answer is then in r.
+// waitForRate waits until the next chunk may be sent, and returns its size. It returns 0 if the transfer has failed or
+// the peer has already replied; the reply is then in r.
 func (s *snapSender) pace() (n int64, r reply, err error) {
 	cfg := &s.g.t.cfg
 	rate := s.g.cfg.SnapshotRate(s.to)

@@ -9,14 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// PeerStats is what this node knows of another, for people.
+// PeerStats describes the connections to another node, for operators.
 type PeerStats struct {
 	NodeID string
 	// Connected: the control connection that this node dialled is open.
 	Connected bool
 	// Accepted: the peer's control connection to this node is open.
 	Accepted bool
-	// Error is why the last dial failed; empty after one that did not.
+	// Error is why the last dial failed, or empty if it succeeded.
 	Error string
 	// Heard is when the last frame came on either connection; zero = none is open.
 	Heard  time.Time

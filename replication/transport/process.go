@@ -9,36 +9,36 @@ import (
 	"go.uber.org/zap"
 )
 
-// process is the one process of a peer that this node talks to. Another one with the same node id is refused
-// while this one is heard: each could give a vote in one term, to different candidates.
+// process is the one process of a peer that this node talks to. While it is live, another process with the same node ID
+// is rejected: the two could vote for different candidates in one term.
 type process struct {
 	boot uint64
-	// conns are its connections, dialled and accepted; closed ones until somebody looks.
+	// conns are its connections, dialled and accepted. lastHeard removes the closed ones.
 	conns map[*conn]struct{}
 	rival rival
 }
 
-// rival is another process of the same node id that wants to take the place of the current one.
+// challenger is another process with the same node ID that is trying to replace the current one.
 type rival struct {
 	boot        uint64
-	first, last time.Duration // when it came, without a pause, and came last; uptimes
+	first, last time.Duration // uptimes of the first and the latest of its uninterrupted attempts
 }
 
-// twinError is ErrTwin with the node id and where the process that is heard was found.
+// duplicateIDError is ErrTwin with the node ID and the address of the live process.
 type twinError struct{ node, at string }
 
-// Error names both.
+// Error names the node and the address.
 func (e *twinError) Error() string {
 	return fmt.Sprintf("%v: %s is already connected at %s", ErrTwin, e.node, e.at)
 }
 
-// Unwrap makes it ErrTwin.
+// Unwrap returns ErrTwin.
 func (*twinError) Unwrap() error { return ErrTwin }
 
 var errReplacedProcess = errors.New("another process with this node id has replaced this one")
 
-// heard returns when a whole frame last came on an open connection of the process, and where it is; false if none
-// is open.
+// lastHeard returns when a whole frame last arrived on an open connection of the process, and its address. ok is false
+// if no connection is open. It also drops the closed connections.
 func (p *process) heard() (at time.Duration, where net.Addr, ok bool) {
 	for c := range p.conns {
 		if !c.alive() {
@@ -46,7 +46,7 @@ func (p *process) heard() (at time.Duration, where net.Addr, ok bool) {
 			continue
 		}
 		at = max(at, time.Duration(c.received.Load()))
-		if where == nil || c.dialer { // a dialled address is where it listens
+		if where == nil || c.dialer { // a dialled address is the one that the peer listens on
 			where = c.nc.RemoteAddr()
 		}
 		ok = true
@@ -54,9 +54,9 @@ func (p *process) heard() (at time.Duration, where net.Addr, ok bool) {
 	return at, where, ok
 }
 
-// yields notes that another process came, and says whether it may take the place of one heard last at a time. The
-// other must have come for some while: after a pause of this node it may be the first to be seen, although frames
-// of the current one wait to be read.
+// mayBeReplacedBy records an attempt by the process boot, and reports whether it may replace the current one, which was
+// last heard at heard. The challenger must also have been trying for a while: after a pause of this node, it may be
+// seen first although frames of the current process are waiting to be read.
 func (p *process) yields(boot uint64, now, heard, silence time.Duration) bool {
 	r := &p.rival
 	if r.boot != boot || now-r.last > silence/2 {
@@ -66,9 +66,9 @@ func (p *process) yields(boot uint64, now, heard, silence time.Duration) bool {
 	return now-heard > silence && now-r.first > silence/2
 }
 
-// claim makes c a connection of its peer's current process, and its process the current one if there is none, or
-// none that is heard: then it returns the connections of the one before, which the caller must close. It returns
-// ErrTwin if another process is heard. t.mu is held.
+// claimNodeID adds c to its peer's current process. c's process becomes the current one if there is none, or if the
+// current one is disconnected or silent. In that case old holds the previous process's connections, which the caller
+// must close. It returns ErrTwin if another process is live. t.mu is held.
 func (t *Transport) claim(c *conn) (old []*conn, err error) {
 	p := t.st.processes[c.peer]
 	if p != nil && p.boot != c.boot {
@@ -90,7 +90,7 @@ func (t *Transport) claim(c *conn) (old []*conn, err error) {
 		p = &process{boot: c.boot, conns: make(map[*conn]struct{})}
 		t.st.processes[c.peer] = p
 	}
-	p.heard() // drops what is closed
+	p.heard() // drops the closed connections
 	p.conns[c] = struct{}{}
 	return old, nil
 }
@@ -104,7 +104,7 @@ func (t *Transport) forgetProcesses() {
 	}
 }
 
-// claimed is claim for a connection that was dialled.
+// claimDialled is claimNodeID for a connection that this node dialled.
 func (t *Transport) claimed(c *conn) error {
 	t.mu.Lock()
 	old, err := t.claim(c)
@@ -113,7 +113,7 @@ func (t *Transport) claimed(c *conn) error {
 	return err
 }
 
-// replaced closes the connections of a process whose place another one took.
+// closeReplaced closes the connections of a process that another one has replaced.
 func (t *Transport) replaced(old []*conn) {
 	for _, c := range old {
 		t.log.Warn("a new process has replaced an unresponsive one with the same node id",
@@ -123,31 +123,31 @@ func (t *Transport) replaced(old []*conn) {
 }
 
 const (
-	// twinRefusals is how many times a peer must have refused this process before it counts.
+	// minDuplicateRejections is how often a peer must have rejected this process before Twin reports it.
 	twinRefusals = 5
-	// twinGap is the longest pause between two refusals that count together: after a longer one somebody may have
-	// been restarted meanwhile, or this process was stopped.
+	// maxRejectionGap is the longest pause between two rejections that count together. During a longer one, a node may
+	// have been restarted, or this process may have been paused.
 	twinGap = 5 * time.Second
 )
 
-// refusals are those by one peer that hears another process of this node's id.
+// duplicateRejections counts how often one peer has rejected this process because another has its node ID.
 type refusals struct {
 	count       int
 	first, last time.Duration // uptimes
 	other       string
 }
 
-// Twin describes the other of two live processes with this node's id.
+// Twin describes the other of two live processes with this node's ID.
 type Twin struct {
-	// Peer is the node that hears the other one and refuses this one.
+	// Peer is the node that is connected to the other process, and rejects this one.
 	Peer string
-	// Other is where it hears that one.
+	// Other is the address of the other process, as Peer sees it.
 	Other string
 }
 
-// Twin returns true if a peer has refused this process for Config.TwinPatience because it hears another one of
-// this node's id. Whoever is still heard by the rest of the cluster may go on; the caller knows. The transport
-// goes on trying, and it becomes false again once that peer lets this process in.
+// Twin returns true if a peer has rejected this process for Config.TwinPatience because it is connected to another one
+// with this node's ID. The caller decides whether to exit: a process that the rest of the cluster accepts may continue.
+// The transport keeps trying, and the result becomes false again once that peer accepts this process.
 func (t *Transport) Twin() (Twin, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -159,7 +159,7 @@ func (t *Transport) Twin() (Twin, bool) {
 	return Twin{}, false
 }
 
-// refusedAsTwin notes a refusal by a peer.
+// recordDuplicateRejection records that peer rejected this process in favour of the one at the address other.
 func (t *Transport) refusedAsTwin(peer, other string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -173,15 +173,15 @@ func (t *Transport) refusedAsTwin(peer, other string) {
 	r.last, r.other = now, other
 }
 
-// letIn notes that a peer takes this process for the one of its id.
+// clearDuplicateRejections records that peer has accepted this process.
 func (t *Transport) letIn(peer string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.st.refusals, peer)
 }
 
-// Meet dials a node to which no connection is open, and does not wait for it: two processes with one node id are
-// told apart by the nodes that hear one of them. It does nothing while the last failure is fresh.
+// Meet starts a dial to a node to which no connection is open, and does not wait for it. A duplicate node ID is
+// detected only by a peer that both processes contact. Meet does nothing right after a failed dial.
 func (t *Transport) Meet(node string) { t.link(node).meet() }
 
 func (l *link) meet() {

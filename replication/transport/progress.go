@@ -19,10 +19,10 @@ type Progress struct {
 	// Sent is when (CLOCK_BOOTTIME) the newest acknowledged append or heartbeat was
 	// sent; 0 = none in the current term.
 	Sent time.Duration
-	// Contact is when the replica last answered anything; zero = never.
+	// Contact is when the replica last replied to anything; zero = never.
 	Contact time.Time
-	// OutOfService: since then, its node has said that it does not serve this replica: the group is quarantined there,
-	// or the node has another replica in it.
+	// OutOfService means that since Contact its node has reported that it does not serve this replica: the group is
+	// quarantined there, or the node has a different replica of it.
 	OutOfService bool
 	// SnapshotSent is how many of the SnapshotSize bytes of a snapshot it has acknowledged. Both are 0 unless it is being
 	// sent one.
@@ -46,18 +46,19 @@ func (g *GroupTransport) Progress() []Progress {
 
 // peerState is what this leader knows of one replica in the current term.
 type peerState struct {
-	append, heartbeat chan struct{} // one request of each at a time
-	early             earlyAppend   // guarded by the slot of append
+	append, heartbeat chan struct{} // locks that allow one request of each kind at a time
+	early             earlyAppend   // guarded by appendSlot
 	match             uint64
 	sent              time.Duration // send time (BOOTTIME) of the newest acknowledged append
-	acked             bool
-	contact           time.Time
-	outOfService      bool
-	snapshotSent      int64
-	snapshotSize      int64
+	// sent is set
+	acked        bool
+	contact      time.Time
+	outOfService bool
+	snapshotSent int64
+	snapshotSize int64
 }
 
-// enterTerm starts the books of a new term; g.mu is held.
+// enterTerm resets the lease and the followers' progress if term is new. g.mu is held.
 func (g *GroupTransport) enterTerm(term uint64) {
 	if term <= g.st.term {
 		return
@@ -71,9 +72,8 @@ func (g *GroupTransport) enterTerm(term uint64) {
 	g.publish()
 }
 
-// transfersBefore returns the transfers to addr whose request was queued before
-// anything that is queued now on c: on c itself, or on a connection before it,
-// which the peer has drained before it welcomed c.
+// transfersBefore returns the open leadership transfers to addr whose TimeoutNow precedes any frame that is queued on c
+// now. They were queued on c itself, or on an earlier connection, which the peer drained before it welcomed c.
 func (g *GroupTransport) transfersBefore(addr raft.ServerAddress, c *conn) []lease.Token {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -86,8 +86,8 @@ func (g *GroupTransport) transfersBefore(addr raft.ServerAddress, c *conn) []lea
 	return out
 }
 
-// refused keeps the books of an append that failed. Whoever is asked what a group can do without must know at once, and
-// not when the last answer of the replica is long ago, that there will be none any more.
+// recordFailedAppend marks a replica as out of service if its node says so. Decisions about the group's majority must
+// know at once that it will never reply, and not only when its last reply has grown old.
 func (g *GroupTransport) refused(addr raft.ServerAddress, err error) {
 	if !outOfService(err) {
 		return
@@ -103,11 +103,12 @@ func outOfService(err error) bool {
 	return ok && (r.status == statusQuarantine || r.status == statusReceiver)
 }
 
-// answered keeps the time; g.mu is held.
+// recordContact records that the replica has just replied. g.mu is held.
 func (p *peerState) answered() { p.contact, p.outOfService = time.Now(), false }
 
-// acknowledged keeps the books of an answered append; it says whether the follower
-// accepted it in the present term.
+// recordAppendReply updates the follower's progress and the lease, and reports whether the follower accepted the append
+// in the current term. sent is the append's send time. after are the transfers that preceded it, which its acceptance
+// closes.
 func (g *GroupTransport) acknowledged(
 	addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 	sent time.Duration, after []lease.Token,
@@ -142,7 +143,7 @@ func (g *GroupTransport) installing(addr raft.ServerAddress, sent, size int64) {
 	p.snapshotSent, p.snapshotSize = sent, size
 }
 
-// installed keeps the books of a finished install.
+// recordInstallReply updates the follower's progress after a snapshot transfer.
 func (g *GroupTransport) installed(
 	addr raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
 ) {

@@ -18,7 +18,7 @@ type helloState struct {
 	err    error // valid after done
 }
 
-// greet returns a connection to the peer on which hellos were exchanged.
+// connectWithHello returns a connection to the peer on which hellos were exchanged.
 func (g *GroupTransport) greet(target raft.ServerAddress, w *wait) (*conn, error) {
 	node, err := NodeOf(target)
 	if err != nil {
@@ -32,7 +32,8 @@ func (g *GroupTransport) greet(target raft.ServerAddress, w *wait) (*conn, error
 	return c, err
 }
 
-// hello exchanges hellos once per connection, group and incarnations.
+// ensureHello exchanges hellos once per connection, group and pair of incarnations. Concurrent callers share the
+// exchange.
 func (c *conn) hello(g *GroupTransport, target raft.ServerAddress, w *wait) error {
 	c.mu.Lock()
 	h := c.st.hellos[g.cfg.ID]
@@ -92,7 +93,7 @@ func (c *conn) askHello(g *GroupTransport, target raft.ServerAddress, w *wait) e
 	return g.judge(target, h)
 }
 
-// unhello forgets an exchange that the peer does not know of any more.
+// forgetHello drops an exchange of hellos, so that the next request repeats it.
 func (c *conn) unhello(g *GroupTransport, target raft.ServerAddress) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,20 +103,22 @@ func (c *conn) unhello(g *GroupTransport, target raft.ServerAddress) {
 	}
 }
 
-// call is one request of a group to a peer.
+// groupRequest is one request of a group to a peer.
 type call struct {
 	typ    frameType
 	target raft.ServerAddress
-	size   int
-	fill   func([]byte) []byte
+	// a hint for the frame's buffer
+	size int
+	// appends the payload
+	fill func([]byte) []byte
 	// before is called with the connection, right before the frame is queued.
 	before func(*conn)
 	// transfer marks a vote that the leader asked for with TimeoutNow.
 	transfer bool
 }
 
-// send greets the peer, sends the request and returns its answer's payload, with
-// the connection it came by. A peer that asks for a hello first gets it, once.
+// sendRequest exchanges hellos if necessary, sends the request, and returns the payload of the reply and the
+// connection. If the peer asks for a new hello, it retries once.
 func (g *GroupTransport) send(q call, w *wait) ([]byte, *conn, error) {
 	for again := false; ; again = true {
 		c, err := g.greet(q.target, w)
@@ -142,7 +145,7 @@ func (g *GroupTransport) send(q call, w *wait) ([]byte, *conn, error) {
 	}
 }
 
-// target checks that Raft names a peer the way this transport does.
+// checkServerID checks that Raft's server ID equals its address, as this transport requires.
 func (g *GroupTransport) target(id raft.ServerID, addr raft.ServerAddress) error {
 	if string(id) != string(addr) {
 		return fmt.Errorf("transport: server id %q is not its address %q", id, addr)
@@ -154,15 +157,14 @@ func (g *GroupTransport) route(h raft.RPCHeader, to raft.ServerAddress) route {
 	return route{version: h.ProtocolVersion, from: g.cfg.Local, to: to}
 }
 
-// isHeartbeat tells Raft's heartbeats, which succeed against any log, from appends.
+// isHeartbeat reports whether a request is one of Raft's heartbeats, which succeed against any log.
 func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
 }
 
-// AppendEntries sends a heartbeat or entries. Raft reads args.Entries again after
-// the call, so entries beyond Config.AppendBytes are cut off args.Entries and come
-// with its next request. One request with a log position and one heartbeat per
-// peer are in flight at most.
+// AppendEntries sends a heartbeat or entries. It removes the entries beyond Config.AppendBytes from args.Entries. Raft
+// reads that field again after the call, and so sends them with its next request. At most one append and one heartbeat
+// per peer are in flight.
 func (g *GroupTransport) AppendEntries(
 	id raft.ServerID,
 	addr raft.ServerAddress,
@@ -216,12 +218,13 @@ func (g *GroupTransport) AppendEntries(
 	return nil
 }
 
-// exchange is an append that a follower has answered.
+// appendResult is an append that a follower has replied to.
 type exchange struct {
 	answer raft.AppendEntriesResponse
 	conn   *conn
-	sent   time.Duration
-	after  []lease.Token // the transfers that were queued before it
+	// on CLOCK_BOOTTIME
+	sent  time.Duration
+	after []lease.Token // the leadership transfers that were queued before it
 }
 
 // conclude gives Raft the result of an append, and counts it for the lease, the progress and the marks.
@@ -238,6 +241,7 @@ func (g *GroupTransport) conclude(
 	return nil
 }
 
+// sendAppend sends one append frame and waits for the reply. It may shorten args.Entries.
 func (g *GroupTransport) append(addr raft.ServerAddress, args *raft.AppendEntriesRequest, w *wait) (*exchange, error) {
 	n, size := trimEntries(args.Entries, g.t.cfg.AppendBytes)
 	args.Entries = args.Entries[:n]
@@ -288,7 +292,7 @@ func (g *GroupTransport) RequestVote(
 	return nil
 }
 
-// RequestPreVote asks whether a vote would be given, unless the embargo forbids it.
+// RequestPreVote asks whether a vote would be granted, unless the embargo forbids it.
 func (g *GroupTransport) RequestPreVote(
 	id raft.ServerID, addr raft.ServerAddress,
 	args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
@@ -306,11 +310,11 @@ func (g *GroupTransport) RequestPreVote(
 	return nil
 }
 
-// unknownCommand is what Raft looks for in the error of a pre-vote: a peer that
-// does not know the request counts as one that grants it.
+// unknownCommand is the text that Raft looks for in the error of a pre-vote. It counts a peer that does not know the
+// request as granting it.
 const unknownCommand = "unexpected command"
 
-// notGranted keeps a peer's text from being taken for a granted pre-vote.
+// notGranted replaces an error whose text Raft would take for a granted pre-vote.
 func notGranted(err error) error {
 	if strings.Contains(err.Error(), unknownCommand) {
 		return fmt.Errorf("%w: pre-vote failed", ErrRefused)
@@ -318,6 +322,8 @@ func notGranted(err error) error {
 	return err
 }
 
+// requestBallot sends a request for a vote or pre-vote. It fails with ErrEmbargo if the embargo, the tail guard or a
+// promise to a leader forbids this replica to campaign. own is the end of its log.
 func (g *GroupTransport) ballot(id raft.ServerID, term uint64, own logEnd, q call) (ballot, error) {
 	if err := g.target(id, q.target); err != nil {
 		return ballot{}, err
@@ -391,6 +397,8 @@ func (g *GroupTransport) TimeoutNow(
 	return d.end()
 }
 
+// sendTimeoutNow queues the request and waits for the reply. It closes the transfer if the request cannot be queued,
+// and otherwise records its connection for transfersBefore.
 func (g *GroupTransport) timeoutNow(
 	c *conn,
 	token lease.Token,

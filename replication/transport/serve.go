@@ -53,8 +53,8 @@ func (c *conn) handle(w *worker, f frame) {
 	}
 }
 
-// routed checks that a frame was decoded whole, is for this incarnation, and
-// comes from whom the hello on this connection named; otherwise it answers why not.
+// checkRoute reports whether a frame was decoded completely, is addressed to this incarnation, and comes from the
+// sender of the hello on this connection. Otherwise it replies with the reason.
 func (c *conn) routed(w *worker, g *GroupTransport, f frame, d *decoder, r route) bool {
 	if err := d.end(); err != nil {
 		c.answer(f, statusMalformed, err.Error())
@@ -76,8 +76,8 @@ func (c *conn) routed(w *worker, g *GroupTransport, f frame, d *decoder, r route
 	return false
 }
 
-// serveHello checks a peer's hello and answers with this replica's. It returns
-// the peer's address when hellos were exchanged.
+// serveHello checks a peer's hello and replies with this replica's. It returns the peer's address if the hello was
+// accepted.
 func (c *conn) serveHello(g *GroupTransport, f frame) (string, bool) {
 	d := decoder{b: f.payload}
 	r, h := d.route(), d.hello()
@@ -104,13 +104,12 @@ func (c *conn) serveHello(g *GroupTransport, f frame) (string, bool) {
 	}
 	c.reply(f, frameSlack, func(b []byte) []byte { return appendHello(b, own) })
 	if err != nil {
-		return "", false // it judges the same by this hello; if not, its frames are refused
+		return "", false // the peer finds the same from this hello; its frames are rejected in any case
 	}
 	return string(r.from), true
 }
 
-// hand gives an RPC to Raft and waits for its answer. It must be called with the
-// group's gate held.
+// callRaft passes an RPC to Raft and waits for its reply. The caller holds the group's gate.
 func (c *conn) hand(g *GroupTransport, cmd any) (any, error) {
 	ch, err := c.submit(g, cmd)
 	if err != nil {
@@ -139,6 +138,7 @@ func (c *conn) submit(g *GroupTransport, cmd any) (<-chan raft.RPCResponse, erro
 	}
 }
 
+// serveAppend passes an append or heartbeat to Raft, and replies once Raft has stored its entries.
 func (c *conn) serveAppend(w *worker, f frame, a *raft.AppendEntriesRequest, b Beat) {
 	g := w.group
 	if !g.lock(c.done) {
@@ -160,8 +160,8 @@ func (c *conn) serveAppend(w *worker, f frame, a *raft.AppendEntriesRequest, b B
 		g.followTail(leader, a.Term)
 	}
 	if resp.Success && g.fenced(a.Term) {
-		// This replica was told to take over from that term's leader and may still do
-		// it: an acknowledgement would let the leader trust its lease again.
+		// That term's leader told this replica to take over, and it may still do so. An acknowledgement would let the
+		// leader trust its lease again.
 		c.answer(f, statusRemote, "taking over the leadership")
 		return
 	}
@@ -173,9 +173,8 @@ func (c *conn) replyToAppend(g *GroupTransport, f frame, resp *raft.AppendEntrie
 	c.reply(f, frameSlack/64, func(b []byte) []byte { return appendAppendAnswer(b, resp, own) })
 }
 
-// answerText is what the peer is told of a request that Raft did not answer. It
-// must not contain Raft's text for an unknown command, which a candidate counts
-// as a granted pre-vote.
+// raftErrorText returns the text for the peer when Raft gave no usable reply. Do not use it for a pre-vote: a candidate
+// counts Raft's text for an unknown command as a granted one.
 func answerText(err error) string {
 	if err == nil {
 		return "no usable reply from Raft"
@@ -183,7 +182,7 @@ func answerText(err error) string {
 	return "Raft replied: " + err.Error()
 }
 
-// embargoed answers a request to take over that may not be followed yet.
+// rejectIfEmbargoed rejects a TimeoutNow during the embargo, and reports whether it did.
 func (c *conn) embargoed(g *GroupTransport, f frame) bool {
 	if g.mayVote() {
 		return false
@@ -244,8 +243,8 @@ func (c *conn) servePreVote(g *GroupTransport, f frame, v *raft.RequestPreVoteRe
 	c.reply(f, frameSlack/64, func(dst []byte) []byte { return appendBallot(dst, b) })
 }
 
-// serveTimeoutNow starts a take-over, if the current leader asks for it on the
-// connection that its appends come by and in the term they came in.
+// serveTimeoutNow starts an election, if the request comes from the current leader, in the term and on the connection
+// of its appends.
 func (c *conn) serveTimeoutNow(g *GroupTransport, f frame, r route, term uint64) {
 	if c.embargoed(g, f) || !g.lock(c.done) {
 		return
@@ -265,7 +264,7 @@ func (c *conn) serveTimeoutNow(g *GroupTransport, f frame, r route, term uint64)
 	c.reply(f, 1, func(b []byte) []byte { return append(b, byte(r.version)) })
 }
 
-// linger gives a refusal the time to be read before the connection is closed.
+// awaitPeerClose gives the dialer time to read a rejection before the connection is closed.
 func (c *conn) linger() {
 	deadline := time.Now().Add(c.t.cfg.HeartbeatTimeout)
 	if c.nc.SetReadDeadline(deadline) != nil {

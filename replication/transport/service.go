@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// Handler answers a call. The context ends when the caller's connection or the
-// transport does. payload is the handler's to keep. An error reaches the caller as
-// a RemoteError with its text.
+// Handler serves a call. The context ends when the caller's connection or the transport does. The handler may retain
+// payload. An error reaches the caller as a RemoteError with its text.
 type Handler func(ctx context.Context, from string, group uint32, payload []byte) ([]byte, error)
 
 // Handle sets the handler for calls of a kind, replacing an earlier one; nil removes it.
@@ -29,11 +28,12 @@ func (t *Transport) handler(kind uint8) Handler {
 	return t.st.handlers[kind]
 }
 
-// Call asks a node's handler and waits for its answer until ctx ends, without a
-// limit of its own. Calls need no hello and no group on either side: the group
-// number is passed to the handler. A call to the own node runs the handler here.
-// Errors: RemoteError from the handler; ErrRefused (no handler, too many calls):
-// certainly not handled; ErrUnreachable, ErrTimeout: possibly handled.
+// Call runs a handler on a node and waits for its reply until ctx ends, without a timeout of its own. A call needs no
+// hello, and neither side needs to hold the group, whose number is only passed to the handler. A call to this node runs
+// the handler directly.
+//
+// The handler's error is returned as a RemoteError. After ErrRefused (no handler, or too many calls) the handler has
+// certainly not run. After ErrUnreachable or ErrTimeout it may have.
 func (t *Transport) Call(
 	ctx context.Context,
 	nodeID string,
@@ -121,7 +121,7 @@ func (c *conn) serveCall(ctx context.Context, f frame, slots chan struct{}) {
 	}
 }
 
-// newWait makes a wait with a deadline; stop releases its timer.
+// newWait returns a wait with a deadline. stop releases its timer.
 func newWait(timeout time.Duration, quit <-chan struct{}) (w *wait, stop func()) {
 	t := time.NewTimer(timeout)
 	return &wait{timeout: timeout, expired: t.C, quit: quit}, func() { t.Stop() }

@@ -11,27 +11,25 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// SnapshotID names the stream of one snapshot: no two have the same. Zero names none.
+// SnapshotID uniquely identifies the byte stream of one snapshot. Zero means none.
 type SnapshotID [16]byte
 
-// Resumable is what the data given to InstallSnapshot may be beside a reader: a stream
-// that does not change and can be read from any offset, so that an install that was cut
-// goes on where the receiver says it is.
+// Resumable is an optional interface of the reader that is passed to InstallSnapshot. Its stream does not change and
+// can be read from any offset, so an interrupted transfer resumes at the offset that the receiver reports.
 type Resumable interface {
 	io.ReaderAt
-	// SnapshotID names the stream.
+	// SnapshotID identifies the stream.
 	SnapshotID() SnapshotID
-	// Reached is told how many bytes of the stream a replica holds, first what it held before.
+	// Reached reports how many bytes of the stream a replica has, beginning with those from earlier transfers.
 	Reached(to raft.ServerAddress, offset int64)
-	// Settled is told that a replica has answered, with success or not: it needs the stream no more.
+	// Settled reports that a replica has installed or rejected the snapshot, and no longer needs the stream.
 	Settled(to raft.ServerAddress, success bool)
 }
 
-// SnapshotHolder says what a replica holds of a snapshot's stream that was cut.
+// SnapshotHolder reports how much of an interrupted snapshot transfer a replica has kept.
 type SnapshotHolder interface {
-	// HeldSnapshot returns how many bytes of a stream of size bytes are held. If that is
-	// not 0, Raft is next handed the request, whose Size then is that of the rest. It is
-	// called while no other install is in progress, and always before one.
+	// HeldSnapshot returns how many bytes the replica has of a stream of size bytes. Raft gets the request next, with a
+	// Size that counts only the rest. It is called before every install, while no other is in progress.
 	HeldSnapshot(id SnapshotID, size int64) int64
 }
 
@@ -39,12 +37,13 @@ type noHolder struct{}
 
 func (noHolder) HeldSnapshot(SnapshotID, int64) int64 { return 0 }
 
-// InstallSnapshot streams a snapshot to a follower on a connection of its own, so
-// that its bytes never stand before a heartbeat. The follower says first how much of
-// a Resumable stream it holds already; the stream goes on from there. Chunks are
-// acknowledged as the follower's Raft has consumed them; the install ends with ErrTimeout when nothing
-// is acknowledged for Config.SnapshotIdle, however large it is. After the last
-// byte the follower says that it still works on it, for at most Config.RestoreTimeout.
+// InstallSnapshot streams a snapshot to a follower. It uses a connection of its own, so that its bytes never delay a
+// heartbeat. The follower first reports how much of a Resumable stream it already has, and the transfer continues from
+// there.
+//
+// The follower acknowledges each chunk when its Raft has consumed it. The transfer fails with ErrTimeout if nothing is
+// acknowledged for Config.SnapshotIdle, whatever its size. After the last byte, the follower may report for up to
+// Config.RestoreTimeout that it is still installing.
 func (g *GroupTransport) InstallSnapshot(
 	id raft.ServerID, addr raft.ServerAddress,
 	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
@@ -86,7 +85,7 @@ func (g *GroupTransport) InstallSnapshot(
 	return nil
 }
 
-// dialSnapshot dials on a goroutine of the transport, which then reads the answers.
+// dialSnapshot dials on a goroutine of the transport, which then reads the replies.
 func (g *GroupTransport) dialSnapshot(addr raft.ServerAddress) (*conn, error) {
 	node, err := NodeOf(addr)
 	if err != nil {
@@ -111,7 +110,7 @@ func (g *GroupTransport) dialSnapshot(addr raft.ServerAddress) (*conn, error) {
 	case r := <-dialled:
 		return r.c, r.err
 	case <-g.closed:
-		g.t.spawn(func(context.Context) { // nobody wants it any more
+		g.t.spawn(func(context.Context) { // closes the connection once the abandoned dial ends
 			if r := <-dialled; r.err == nil {
 				r.c.close(ErrClosed)
 			}
@@ -128,11 +127,12 @@ type snapSender struct {
 	to    raft.ServerAddress
 	size  int64 // of the whole stream
 	acked int64 // progress that the idle timer was reset for
-	sent  int64 // up to where in the stream
+	sent  int64 // offset of the next chunk in the stream
+	// receives the follower's reply to the request
 	final chan reply
 	due   <-chan time.Time // when the next chunk may be sent; nil unless it waits
 	data  io.Reader        // the stream from sent on
-	// source is the stream if it can be gone on with.
+	// source is the stream if it is resumable, and otherwise nil.
 	source Resumable
 }
 
@@ -180,8 +180,8 @@ func (s *snapSender) run(
 	}
 }
 
-// start waits for the offset that the follower wants the stream from. done: the peer has
-// answered already.
+// awaitStartOffset waits for the offset from which the follower wants the stream. done means that the follower has
+// already replied.
 func (s *snapSender) start(size int64) (r reply, done bool, err error) {
 	for s.c.acked.Load() < 0 {
 		if r, done, err = s.step(nil); err != nil || done {
@@ -201,8 +201,7 @@ func (s *snapSender) start(size int64) (r reply, done bool, err error) {
 	return reply{}, false, nil
 }
 
-// chunk sends the next bytes when the window has room for them. done: the peer has
-// answered already.
+// sendChunk sends the next chunk once the window has space for it. done means that the follower has already replied.
 func (s *snapSender) chunk(req uint64, size int64) (r reply, done bool, err error) {
 	n, r, err := s.pace()
 	if n == 0 {
@@ -234,7 +233,8 @@ func (s *snapSender) chunk(req uint64, size int64) (r reply, done bool, err erro
 	return reply{}, false, nil
 }
 
-// step waits for one event: an acknowledgement, the answer, or that nothing comes.
+// awaitEvent waits for one event: an acknowledgement, the reply (done), the end of a pause for the rate, or a timeout.
+// limit is nil until the last byte is sent.
 func (s *snapSender) step(limit <-chan time.Time) (r reply, done bool, err error) {
 	select {
 	case r := <-s.final:
@@ -243,8 +243,8 @@ func (s *snapSender) step(limit <-chan time.Time) (r reply, done bool, err error
 		}
 		return r, true, r.failure(s.c.peer)
 	case <-s.c.acks:
-		// While bytes are missing only progress counts; after the last one the
-		// follower repeats its acknowledgement to say that it is at work.
+		// While bytes are missing, only progress resets the idle timer. After the last byte, the follower repeats its
+		// acknowledgement to show that it is still installing.
 		if acked := s.c.acked.Load(); acked > s.acked || limit != nil {
 			s.acked = acked
 			s.g.installing(s.to, acked, s.size)

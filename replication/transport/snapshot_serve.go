@@ -32,7 +32,7 @@ func (c *conn) serveSnapshot() {
 	c.linger()
 }
 
-// serveInstall serves the hello in f and what comes after it.
+// serveInstall serves the hello in f, and then the snapshot request and its chunks.
 func (c *conn) serveInstall(g *GroupTransport, f frame) {
 	from, ok := c.serveHello(g, f)
 	if !ok {
@@ -61,7 +61,7 @@ func (c *conn) serveInstall(g *GroupTransport, f frame) {
 		in.fill()
 	}()
 	c.install(g, f, req, in)
-	// The sender closes the connection when it has the answer.
+	// The sender closes the connection when it has the reply.
 	grace := time.NewTimer(c.t.cfg.HeartbeatTimeout)
 	defer grace.Stop()
 	select {
@@ -97,7 +97,7 @@ func (c *conn) readSnapshot(group uint32, want frameType) (frame, error) {
 	}
 }
 
-// install hands the request to Raft and answers when Raft does.
+// installSnapshot tells the sender where to start, passes the request to Raft, and sends Raft's reply.
 func (c *conn) install(g *GroupTransport, f frame, req *raft.InstallSnapshotRequest, in *snapReader) {
 	if !g.lock(c.done) {
 		return
@@ -139,10 +139,11 @@ func (c *conn) install(g *GroupTransport, f frame, req *raft.InstallSnapshotRequ
 	c.reply(f, frameSlack/64, func(b []byte) []byte { return appendSnapAnswer(b, resp) })
 }
 
-// beat hands Raft a heartbeat of the leader that a snapshot came from. In hashicorp/raft 1.8.0 a candidate that is sent a
-// snapshot in its own term notes the leader, and stays a candidate. Should nothing more come from that leader, the
-// candidate would know it for ever, and for its sake refuse its vote to everybody: of three nodes, the other two
-// would have no leader until one of them is restarted. A follower forgets a leader that it does not hear.
+// injectHeartbeat gives Raft a heartbeat from the leader that sent a snapshot, which makes it a follower.
+//
+// In hashicorp/raft v1.8.0, a candidate that receives a snapshot in its own term records the leader but stays a
+// candidate. Unlike a follower, it never forgets that leader, and rejects all vote requests because of it. If that
+// leader then failed, the other two of three nodes would elect no leader until one of them was restarted.
 func (g *GroupTransport) beat(req *raft.InstallSnapshotRequest) {
 	ch := make(chan raft.RPCResponse, 1)
 	beat := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}
@@ -157,10 +158,9 @@ func (g *GroupTransport) beat(req *raft.InstallSnapshotRequest) {
 	}
 }
 
-// working waits for Raft's answer. Once all bytes are consumed it tells the sender
-// regularly that the install goes on, for RestoreTimeout. It does not return before Raft
-// is done, also if nobody waits for the answer any more: what an install leaves is there
-// when the next one asks for it.
+// awaitInstall waits for Raft's reply, and reports whether the sender is still connected. Once all bytes are consumed,
+// it regularly tells the sender that the install continues, for up to RestoreTimeout. It waits for Raft even after the
+// connection has ended, so that the next install finds the bytes that this one leaves behind.
 func (c *conn) working(g *GroupTransport, ch chan raft.RPCResponse, in *snapReader) (raft.RPCResponse, bool) {
 	tick := time.NewTicker(c.t.cfg.SnapshotIdle / 4)
 	defer tick.Stop()
@@ -191,14 +191,14 @@ func (c *conn) working(g *GroupTransport, ch chan raft.RPCResponse, in *snapRead
 	}
 }
 
-// snapReader is what Raft reads a snapshot from, or the rest of one: chunks as they
-// arrive, then EOF at the announced size. Only Raft's goroutine calls Read.
+// snapReader is the reader from which Raft gets a snapshot, or the rest of one: the chunks as they arrive, then EOF at
+// the announced size. Only Raft's goroutine calls Read.
 type snapReader struct {
 	c        *conn
 	g        *GroupTransport
 	id       SnapshotID
 	size     int64         // of the whole stream
-	begun    chan struct{} // closed when consumed says where it begins
+	begun    chan struct{} // closed once consumed holds the start offset
 	chunks   chan []byte
 	rest     []byte
 	idle     *time.Timer
@@ -220,7 +220,7 @@ func (r *snapReader) Read(p []byte) (int, error) {
 		select {
 		case r.rest = <-r.chunks:
 		case <-r.c.done:
-			select { // what came before the end is not sent again
+			select { // consume the chunks that have arrived, so that they need not be sent again
 			case r.rest = <-r.chunks:
 				continue
 			default:

@@ -52,8 +52,9 @@ func (g *GroupTransport) makePromise(l leaderState) bool {
 	return true
 }
 
-// handAppend is hand for an append. Raft handles nothing else while it writes the entries, so handAppend acknowledges the
-// heartbeats that arrive meanwhile. It stops at the first other frame: a heartbeat must not overtake a TimeoutNow.
+// callRaftAppend is callRaft for an append. Raft handles nothing else while it writes the entries, so this acknowledges
+// the heartbeats that arrive meanwhile. It stops doing so at the first other frame: a heartbeat must not overtake a
+// TimeoutNow.
 func (c *conn) handAppend(w *worker, a *raft.AppendEntriesRequest) (any, error) {
 	g := w.group
 	if isHeartbeat(a) {

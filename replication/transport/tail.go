@@ -146,7 +146,7 @@ func (t *tailGuard) left(now time.Duration) time.Duration {
 	return t.wait - (now - t.since)
 }
 
-// voted records a vote in term, with what allows returned for it.
+// recordVote records a vote in term, with the voters that allows skipped for it.
 func (t *tailGuard) voted(term uint64, skipped []string) {
 	if len(skipped) > 0 {
 		t.forcedTerm, t.skipped = term, skipped
@@ -255,7 +255,7 @@ func (g *GroupTransport) TailWait() (w TailWait, ok bool) {
 	return w, ok
 }
 
-// awaited returns the voters that the guard needs a new hello from. Those that are ahead are asked again and again,
+// tailVotersToAsk returns the voters from which the guard needs a new hello. Those that are ahead are asked repeatedly,
 // because one of them may turn out to be corrupt, and could then never be elected.
 func (g *GroupTransport) awaited() []string {
 	w, ok := g.TailWait()

@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// Transport is a node's port for all groups. Make it with New, then Run it.
+// Transport is a node's port for all groups. Create it with New, and then call Run.
 type Transport struct {
 	cfg      Config
 	log      *zap.Logger
@@ -79,7 +79,7 @@ func New(cfg Config) (*Transport, error) {
 	return t, nil
 }
 
-// nonce tells one process of a node from another.
+// newBootNonce returns a random number that distinguishes this process from others with its node ID.
 func nonce() uint64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // it never fails
@@ -123,7 +123,7 @@ func (t *Transport) Run(ctx context.Context) error {
 	return nil
 }
 
-// stop ends everything; Run waits for it.
+// stop begins the shutdown, and does not wait for it.
 func (t *Transport) stop() {
 	t.mu.Lock()
 	first := !t.st.stopped
@@ -136,7 +136,7 @@ func (t *Transport) stop() {
 	}
 }
 
-// Close ends Run and waits for it. Groups should be closed before. Idempotent.
+// Close ends Run and waits for it. Close the groups first. It is idempotent.
 func (t *Transport) Close() error {
 	t.mu.Lock()
 	if !t.st.closeOnce {
@@ -169,15 +169,15 @@ func (t *Transport) spawn(fn func(context.Context)) bool {
 	return true
 }
 
-// Quarantine refuses all frames of a group from now on, to it and from it, and
-// tells peers the reason. The group's transport, if any, stays to be closed.
+// Quarantine rejects all frames of a group from now on, in both directions, and tells peers the reason. The group's
+// transport, if any, must still be closed.
 func (t *Transport) Quarantine(group uint32, reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.st.quarantine[group] = reason
 }
 
-// Unquarantine ends a quarantine; a group transport can be made again.
+// Unquarantine ends a quarantine, so that a group transport can be created again.
 func (t *Transport) Unquarantine(group uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -263,10 +263,10 @@ func (t *Transport) admitInbound() bool {
 	return true
 }
 
-// uptime is the monotonic clock of idle checks.
+// uptime returns the time since New. It is the monotonic clock of the idle checks.
 func (t *Transport) uptime() time.Duration { return time.Since(t.start) }
 
-// buffer returns an empty buffer for a frame; the writer gives it back.
+// getBuffer returns an empty buffer for a frame. The connection's writer returns it with putBuffer.
 func (t *Transport) buffer(size int) []byte {
 	p, _ := t.buffers.Get().(*[]byte)
 	if cap(*p) < size {

@@ -36,13 +36,13 @@ const (
 	statusRemote     status = 1 // the handler's or Raft's error, as text
 	statusNoGroup    status = 2
 	statusQuarantine status = 3
-	statusReceiver   status = 4 // another incarnation is here
-	statusSender     status = 5 // sender is not whom the connection's hello named
+	statusReceiver   status = 4 // the node has a different incarnation of the replica
+	statusSender     status = 5 // the sender differs from that of the connection's hello
 	statusNeedHello  status = 6
 	statusHello      status = 7 // the hello was not accepted, as text
 	statusEmbargo    status = 8
 	statusBusy       status = 9
-	statusNotLeader  status = 10 // TimeoutNow from another than the current leader
+	statusNotLeader  status = 10 // a TimeoutNow that is not from the current leader
 	statusNoHandler  status = 11
 	statusMalformed  status = 12
 	statusClosing    status = 13
@@ -55,9 +55,10 @@ const (
 	lengthBase = headerSize - 4
 	// maxHandshake bounds the payload of frames before a connection is admitted.
 	maxHandshake = 4 << 10
-	// frameSlack is room for everything in a frame that is not entries or chunk bytes.
+	// frameSlack is the space for everything in a frame but entries and chunk bytes. A 64th of it is the buffer size
+	// for small frames.
 	frameSlack = 64 << 10
-	// eagerRead is how much memory a length field may claim before its bytes arrive.
+	// eagerRead is the most memory that is allocated for a payload before its bytes arrive.
 	eagerRead = 8 << 20
 )
 
@@ -112,8 +113,8 @@ func readHeader(r io.Reader, limit int) (frame, int, error) {
 	return f, int(n), nil
 }
 
-// readPayload reads n bytes into one fresh buffer, which entries will alias. A
-// claim of more than eagerRead bytes gets its memory as the bytes arrive.
+// readPayload reads n bytes into one new buffer, which entries will alias. Beyond eagerRead, the buffer grows only as
+// bytes arrive, so a false length cannot exhaust memory.
 func readPayload(r io.Reader, n int) ([]byte, error) {
 	if n == 0 {
 		return nil, nil
@@ -215,7 +216,7 @@ func (d *decoder) flag() bool {
 
 func (d *decoder) short() []byte { return d.take(uint64(d.u8())) }
 
-// long reads bytes with a four-byte length; none are nil.
+// long reads bytes with a four-byte length. It returns nil if there are none.
 func (d *decoder) long() []byte {
 	if b := d.take(uint64(d.u32())); len(b) > 0 {
 		return b

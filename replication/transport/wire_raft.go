@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// route opens every frame of a group: who sends it, for whom. Both are full
-// addresses, so that a frame never reaches another incarnation.
+// route begins every frame of a group, and names its sender and receiver. Both addresses include the incarnation, so
+// that a frame never reaches a different one.
 type route struct {
 	version  raft.ProtocolVersion
 	from, to raft.ServerAddress
@@ -42,7 +42,7 @@ func appendBeat(dst []byte, b Beat) []byte {
 	return appendLong(dst, b.Marks)
 }
 
-// beat copies the marks: whoever keeps them must not keep a whole append frame.
+// beat decodes a Beat. It copies the marks, so that retaining them does not retain a whole append frame.
 func (d *decoder) beat() Beat {
 	return Beat{Clock: d.i64(), AgeWait: d.i64(), Wall: d.i64(), Marks: slices.Clone(d.long())}
 }
@@ -102,7 +102,7 @@ func trimEntries(entries []*raft.Log, limit int) (n, size int) {
 	return len(entries), size
 }
 
-// lastOf is up to where a follower that accepted an append has the leader's log.
+// lastOf returns the index up to which a follower that accepted an append has the leader's log.
 func lastOf(args *raft.AppendEntriesRequest) uint64 {
 	if n := len(args.Entries); n > 0 {
 		return args.Entries[n-1].Index
@@ -110,10 +110,11 @@ func lastOf(args *raft.AppendEntriesRequest) uint64 {
 	return args.PrevLogEntry
 }
 
-// commitOf is what a follower that accepts an append may commit: nothing behind lastOf, for there may be entries that
-// the leader does not have. Raft's paper says so (figure 2, AppendEntries, rule 5); hashicorp/raft v1.8.0 commits up to
-// the follower's own last entry. Its leader reads the commit index after a pause between two tries, and which entries
-// it sends before that, so an append can say more than it brings.
+// commitOf returns the index up to which a follower that accepts an append may commit. That is at most lastOf, because
+// its later entries may differ from the leader's (Raft paper, figure 2, AppendEntries, rule 5).
+//
+// hashicorp/raft v1.8.0 instead commits up to the follower's own last entry. Its leader chooses the entries before the
+// pause between two attempts, and reads the commit index after it, so the commit index can exceed the entries sent.
 func commitOf(args *raft.AppendEntriesRequest) uint64 {
 	return min(args.LeaderCommitIndex, lastOf(args))
 }
@@ -205,7 +206,7 @@ func (d *decoder) preVote() (route, *raft.RequestPreVoteRequest) {
 	}
 }
 
-// ballot is the answer to a vote or a pre-vote.
+// ballot is the reply to a request for a vote or pre-vote.
 type ballot struct {
 	version raft.ProtocolVersion
 	term    uint64
