@@ -66,7 +66,7 @@ func (c *Conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// deadline is a point in time that can be moved under whoever waits for it.
+// deadline is a point in time that can be changed while goroutines wait for it.
 type deadline struct {
 	mu      sync.Mutex
 	at      time.Time
@@ -89,7 +89,7 @@ func (d *deadline) get() (time.Time, <-chan struct{}) {
 	return d.at, d.changed
 }
 
-// chunk is what one write left, due at a time.
+// chunk holds the bytes of one write, which become readable at due.
 type chunk struct {
 	b   []byte
 	due time.Time
@@ -103,9 +103,9 @@ type pipe struct {
 	mu      sync.Mutex
 	chunks  []chunk
 	size    int
-	ended   bool      // the writer closed
-	endDue  time.Time // when its end arrives
-	gone    bool      // the reader closed
+	ended   bool
+	endDue  time.Time // when the reader sees EOF
+	gone    bool
 	err     error     // broken for both sides
 	last    time.Time // due time of the newest chunk: delays never reorder
 	changed chan struct{}
@@ -115,7 +115,7 @@ func newPipe(f *Fabric, d direction) *pipe {
 	return &pipe{f: f, dir: d, changed: make(chan struct{})}
 }
 
-// wake makes both sides look again; p.mu must not be held.
+// wake makes both sides check their state again; p.mu must not be held.
 func (p *pipe) wake() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -139,7 +139,7 @@ func (p *pipe) fail(err error) {
 	p.forget()
 }
 
-// finish is the writer's close.
+// closeWrite closes the writing side. The reader sees EOF after the pending bytes.
 func (p *pipe) finish() {
 	delay := p.f.rule(p.dir).delay
 	p.mu.Lock()
@@ -149,7 +149,7 @@ func (p *pipe) finish() {
 	p.notify()
 }
 
-// abandon is the reader's close: nobody will read what comes.
+// closeRead closes the reading side, and drops the pending bytes.
 func (p *pipe) abandon() {
 	p.mu.Lock()
 	p.gone = true
@@ -159,14 +159,14 @@ func (p *pipe) abandon() {
 	p.forget()
 }
 
-// forget takes the pipe out of the fabric's books.
+// unregister removes the pipe from the fabric.
 func (p *pipe) forget() {
 	p.f.mu.Lock()
 	defer p.f.mu.Unlock()
 	delete(p.f.st.pipes, p)
 }
 
-// later keeps due times in the order of writes; p.mu is held.
+// orderedDue returns t, or the due time of the previous write if that is later; p.mu is held.
 func (p *pipe) later(t time.Time) time.Time {
 	if t.Before(p.last) {
 		t = p.last
@@ -226,7 +226,7 @@ func (p *pipe) read(b []byte, d *deadline, closed <-chan struct{}) (int, error) 
 	}
 }
 
-// take moves what is due into b; otherwise it says when something will be. p.mu is held.
+// takeDue moves the bytes that are due into b. If there are none, it returns when some will be. p.mu is held.
 //
 //nolint:revive // cut is the state of the network
 func (p *pipe) take(b []byte, cut bool) (n int, due time.Time, err error) {
@@ -264,6 +264,7 @@ func (p *pipe) take(b []byte, cut bool) (n int, due time.Time, err error) {
 	}
 }
 
+// checkDeadline returns an error if the connection is closed or the deadline has passed.
 func passed(d *deadline, closed <-chan struct{}) error {
 	select {
 	case <-closed:
@@ -276,7 +277,7 @@ func passed(d *deadline, closed <-chan struct{}) error {
 	return nil
 }
 
-// await waits for a change, for due, or for the end of the caller's patience.
+// await waits until the pipe changes, due arrives, the deadline passes or changes, or the connection is closed.
 func await(changed <-chan struct{}, due time.Time, d *deadline, closed <-chan struct{}) error {
 	at, moved := d.get()
 	next := at

@@ -59,7 +59,7 @@ func (f *Fabric) rule(d direction) rule {
 	return f.st.rules[d]
 }
 
-// change edits the rule of one direction and wakes whatever waits for it.
+// changeRule edits the rule of one direction, and wakes the reads, writes and dials that depend on it.
 func (f *Fabric) change(d direction, edit func(*rule)) {
 	f.mu.Lock()
 	r := f.st.rules[d]
@@ -85,12 +85,12 @@ func (f *Fabric) between(d direction) []*pipe {
 	return out
 }
 
-// Cut stops what goes from one host to another until Heal.
+// Cut partitions one direction: nothing gets from one host to the other until Heal.
 func (f *Fabric) Cut(from, to string) {
 	f.change(direction{from, to}, func(r *rule) { r.cut = true })
 }
 
-// Heal ends a Cut and delivers what it held.
+// Heal ends a Cut and delivers the bytes that it held back.
 func (f *Fabric) Heal(from, to string) {
 	f.change(direction{from, to}, func(r *rule) { r.cut = false })
 }
@@ -225,10 +225,10 @@ func (h *Host) connect(
 	case l.queue <- server:
 		return client, nil
 	case <-l.closed:
-		_ = client.Close() // nobody saw it
+		_ = client.Close() // it was never used
 		return nil, refused
 	case <-ctx.Done():
-		_ = client.Close() // nobody saw it
+		_ = client.Close() // it was never used
 		return nil, fmt.Errorf("memnet: dial %s: %w", addr, ctx.Err())
 	}
 }
