@@ -101,7 +101,9 @@ func (c *groupClock) persist() error {
 	if running == c.running && moved < clockDrift && (held < clockDrift || wait == 0) {
 		return nil
 	}
-	c.running, c.line, c.hold = running, line, hold
+	c.running = running
+	c.line = line
+	c.hold = hold
 	return c.payload.SetClock(c.Persist())
 }
 
@@ -148,7 +150,8 @@ func (g *Group) tendClock(off *time.Duration) {
 		*off = 0
 		return
 	}
-	if *off += clockTick; *off < clockYield {
+	*off += clockTick
+	if *off < clockYield {
 		return
 	}
 	// Retry until the term ends, because a transfer needs a successor that has caught up at that moment.

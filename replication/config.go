@@ -126,7 +126,9 @@ func (r Retention) inFlight() int64 { return int64(min(MaxInFlight, r.MinTrailin
 func raftConfig(id raft.ServerID, t Timeouts, r Retention, log raftlogger.Logger) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = id
-	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = t.Heartbeat, t.Election, t.Lease
+	c.HeartbeatTimeout = t.Heartbeat
+	c.ElectionTimeout = t.Election
+	c.LeaderLeaseTimeout = t.Lease
 	c.CommitTimeout = t.Commit
 	c.MaxAppendEntries = MaxAppendEntries
 	// Without this, the entries of a single proposer are never batched into one fsync.

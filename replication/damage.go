@@ -94,7 +94,8 @@ func markedDamage(fsys storage.FS, group uint32, dir string) (*Damage, error) {
 		return nil, fmt.Errorf("%w: %s has version %d, this build knows %d",
 			record.ErrFormat, path, d.Version, damageVersion)
 	}
-	d.Group, d.Aside, d.Waits = group, "", ""
+	d.Group = group
+	d.Aside, d.Waits = "", ""
 	return d, nil
 }
 

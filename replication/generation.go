@@ -85,7 +85,8 @@ func (h *Host) watchRegistry(ctx context.Context) {
 	case <-h.caughtUp:
 	default:
 		for h.catchUp(ctx) != nil {
-			if sleep(ctx, catchUpRetry); ctx.Err() != nil {
+			sleep(ctx, catchUpRetry)
+			if ctx.Err() != nil {
 				return
 			}
 		}

@@ -97,7 +97,10 @@ func (h *Host) editHeld(edit func([]uint32) []uint32) error {
 	if err := next.write(); err != nil {
 		return err
 	}
-	h.identity.Version, h.identity.Groups, h.identity.Held = next.Version, next.Groups, next.Held // others are read freely
+	// Only these fields are assigned, because the others are read without the lock.
+	h.identity.Version = next.Version
+	h.identity.Groups = next.Groups
+	h.identity.Held = next.Held
 	h.sparse.Store(true)
 	return nil
 }

@@ -199,7 +199,8 @@ func (h *Host) start(ctx context.Context) error {
 	}
 	h.lost.Store(h.identity.Lost)
 	h.sparse.Store(h.identity.sparse())
-	if h.caughtUp = make(chan struct{}); !h.identity.sparse() {
+	h.caughtUp = make(chan struct{})
+	if !h.identity.sparse() {
 		close(h.caughtUp)
 	}
 	if h.identity.Cluster != "" {
@@ -277,7 +278,9 @@ func (h *Host) groupConfig(id uint32) groupConfig {
 		Log: h.cfg.Log, Store: h.cfg.Store, Incarnation: h.identity.first(id),
 	}
 	if id == Metadata {
-		c.Retention, c.Log.SegmentSize, c.Log.SmallSegments = h.cfg.MetaRetention, h.cfg.MetaSegmentSize, 0
+		c.Retention = h.cfg.MetaRetention
+		c.Log.SegmentSize = h.cfg.MetaSegmentSize
+		c.Log.SmallSegments = 0
 	}
 	return c
 }

@@ -181,7 +181,9 @@ func (id *identity) sparse() bool { return id.Version == sparseVersion }
 
 // setHeld makes the identity sparse, with these stream groups. It does not write the file.
 func (id *identity) hold(groups []uint32) {
-	id.Version, id.Groups, id.Held = sparseVersion, 0, slices.Compact(slices.Sorted(slices.Values(groups)))
+	id.Version = sparseVersion
+	id.Groups = 0
+	id.Held = slices.Compact(slices.Sorted(slices.Values(groups)))
 }
 
 // streamGroups returns the stream groups that a start opens, in ascending order. configured is Config.Groups.

@@ -73,7 +73,9 @@ func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
 	in.setVoters(in.raft.GetConfiguration().Configuration())
 	in.collect = newCollector(in.answered)
 	ctx, in.cancel = context.WithCancel(ctx)
-	in.catchUp.applied, in.catchUp.limit, in.catchUp.stopped = r.fsm.Wait, 2*g.cfg.Timeouts.Heartbeat, ctx
+	in.catchUp.applied = r.fsm.Wait
+	in.catchUp.limit = 2 * g.cfg.Timeouts.Heartbeat
+	in.catchUp.stopped = ctx
 	in.routines.Go(func() { in.watchLeadership(ctx) })
 	in.routines.Go(func() { in.watchLeaders(ctx) })
 	if g.cfg.raftTimeouts() != g.cfg.Timeouts {

@@ -179,7 +179,9 @@ func (k *keeper) observe() (*situation, error) {
 		return nil, err
 	}
 	node, _, _ := Row[NodeRow](h.meta, NodeKey(h.cfg.NodeID)) // an unreadable row registers nothing
-	s.registered, s.held, s.listed = node.Servers, h.Groups(), h.listedGroups()
+	s.registered = node.Servers
+	s.held = h.Groups()
+	s.listed = h.listedGroups()
 	if s.onDisk, err = groupsOnDisk(h.cfg.FS, h.cfg.Dir, ""); err != nil {
 		return nil, err
 	}

@@ -94,7 +94,8 @@ func (m *Meta) Write(ctx context.Context, conds []record.MetaCond, writes []reco
 		return fmt.Errorf("%w: write of %d bytes, at most %d", record.ErrFormat, len(entry), MaxMetaWrite)
 	}
 	// All attempts carry the same proposal ID, by which the state machine recognizes a write that it has applied.
-	hint, followed, pause := "", false, writePause
+	hint, followedHint := "", false
+	pause := writePause
 	for {
 		r, err := m.try(ctx, hint, entry)
 		if err == nil && r.verdict != verdictRetry {
@@ -104,11 +105,11 @@ func (m *Meta) Write(ctx context.Context, conds []record.MetaCond, writes []reco
 			err = errors.New(r.text)
 		}
 		// A hint is followed once: two nodes may each take the other for the leader.
-		if !followed && r.hint != "" {
-			hint, followed = r.hint, true
+		if !followedHint && r.hint != "" {
+			hint, followedHint = r.hint, true
 			continue
 		}
-		hint, followed = "", false
+		hint, followedHint = "", false
 		if err := m.pause(ctx, pause, err); err != nil {
 			return err
 		}
@@ -132,9 +133,10 @@ func (m *Meta) pause(ctx context.Context, d time.Duration, why error) error {
 // sendWrite sends the write to node or, if that is empty, to the leader that this replica knows.
 func (m *Meta) try(ctx context.Context, node string, entry []byte) (writeReply, error) {
 	if node == "" {
-		if node = m.group.Load().Status().Leader; node == "" {
-			return writeReply{}, fmt.Errorf("%w: the metadata group has no leader", record.ErrNotLeader)
-		}
+		node = m.group.Load().Status().Leader
+	}
+	if node == "" {
+		return writeReply{}, fmt.Errorf("%w: the metadata group has no leader", record.ErrNotLeader)
 	}
 	ctx, cancel := context.WithTimeout(ctx, writeTry)
 	defer cancel()
@@ -188,7 +190,8 @@ func (m *Meta) serveWrite(ctx context.Context, _ string, _ uint32, entry []byte)
 	case errors.Is(err, record.ErrConflict):
 		r.verdict, r.text = verdictConflict, err.Error()
 	default:
-		r.verdict, r.text, r.hint = verdictRetry, err.Error(), g.Status().Leader
+		r.verdict, r.text = verdictRetry, err.Error()
+		r.hint = g.Status().Leader
 	}
 	return r.encode(), nil
 }
@@ -233,9 +236,7 @@ func parseWriteReply(b []byte) (writeReply, error) {
 	}
 	n := fixed + int(b[9])
 	return writeReply{
-		verdict: verdict(
-			b[0],
-		),
+		verdict: verdict(b[0]),
 		applied: binary.BigEndian.Uint64(b[1:]),
 		hint:    string(b[fixed:n]),
 		text:    string(b[n:]),

@@ -51,7 +51,8 @@ func Recover(cfg Config) ([]Recovered, error) {
 		if len(missing) > 0 {
 			return nil, fmt.Errorf("%w: it has groups %v and lacks %v", ErrPartial, held, missing)
 		}
-		if held = append([]uint32{Metadata}, placed...); h.identity.Lost {
+		held = append([]uint32{Metadata}, placed...)
+		if h.identity.Lost {
 			h.identity.hold(placed)
 		}
 	}

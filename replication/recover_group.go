@@ -45,7 +45,8 @@ func RecoverGroups(cfg Config, groups []uint32) ([]Recovered, error) {
 // the group's row.
 func (r *recovery) beginGeneration(registered uint64) {
 	own := r.rep.position().Term
-	r.minTerm, r.Changed = nextGeneration(max(own, registered)), r.Changed || generation(own) < generation(registered)
+	r.minTerm = nextGeneration(max(own, registered))
+	r.Changed = r.Changed || generation(own) < generation(registered)
 }
 
 type recoveryResult struct {
@@ -89,7 +90,8 @@ func (g *Group) recoverIfAsked() error {
 	row, _, _ := Row[GroupRow](g.host.meta, GroupKey(g.id)) // without one the term is 0
 	r.beginGeneration(row.Term)
 	err := r.write()
-	if *done <- (recoveryResult{r.Recovered, err}); err == nil {
+	*done <- recoveryResult{r.Recovered, err}
+	if err == nil {
 		g.log.Warn("recovered the group: this replica is its only voter, and the others are evicted",
 			zap.Strings("evicted", r.others), zap.Uint64("last_entry", r.LastIndex))
 	}

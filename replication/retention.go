@@ -212,7 +212,9 @@ type quietDetector struct {
 
 // check reports whether the group has been quiet for long enough.
 func (q *quietDetector) check(written uint64, interval time.Duration) bool {
-	if q.checks++; float64(written-min(q.written, written)) >= quietBytes*interval.Seconds() {
+	q.checks++
+	grown := written - min(q.written, written)
+	if float64(grown) >= quietBytes*interval.Seconds() {
 		q.checks = 0
 	}
 	q.written = written

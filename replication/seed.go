@@ -43,7 +43,9 @@ func Seed(ctx context.Context, cfg Config, featureLevel int, groups []SeedGroup)
 			return "", fmt.Errorf("group %d: %w", number, err)
 		}
 	}
-	h.identity.New, h.identity.Groups, h.identity.Cluster = false, h.cfg.Groups, cluster.ID
+	h.identity.New = false
+	h.identity.Groups = h.cfg.Groups
+	h.identity.Cluster = cluster.ID
 	return cluster.ID, h.identity.write()
 }
 
@@ -62,7 +64,9 @@ func SeedPlaced(
 	if err != nil {
 		return "", err
 	}
-	cluster.ID, cluster.Feature, cluster.LastGroup = "", max(cluster.Feature, PlacementLevel), uint32(len(groups)-1)
+	cluster.ID = ""
+	cluster.Feature = max(cluster.Feature, PlacementLevel)
+	cluster.LastGroup = uint32(len(groups) - 1)
 	var held []uint32
 	if keep(Metadata) {
 		for id := uint32(1); id <= cluster.LastGroup; id++ {
