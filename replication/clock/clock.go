@@ -111,7 +111,8 @@ func (c *Clock) Observe(leader int64, ageWait time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
-	c.running, c.base, c.baseAt = true, leader, now
+	c.running = true
+	c.step(leader, now)
 	c.hold = now + max(ageWait, 0)
 	c.waiting = false
 }
@@ -309,7 +310,8 @@ func (c *Clock) Health() Health {
 	h.Median, h.Heard = c.median(now)
 	walls := c.heard(now)
 	h.Split = time.Duration(walls[len(walls)/2]-walls[(len(walls)-1)/2]) > c.cfg.Tolerance
-	h.Spread, h.WallLead = time.Duration(walls[len(walls)-1]-walls[0]), time.Duration(c.wall()-h.Now)
+	h.Spread = time.Duration(walls[len(walls)-1] - walls[0])
+	h.WallLead = time.Duration(c.wall() - h.Now)
 	h.Offset = time.Duration(c.Timeline().Ahead())
 	own := time.Duration(c.wall() - h.Median)
 	h.WallOff = own.Abs() > c.cfg.Tolerance

@@ -50,7 +50,8 @@ func (c *Clock) Restore(b []byte) error {
 	if !p.ran || c.cfg.BootID == "" || p.boot != c.cfg.BootID || now < p.at {
 		return nil
 	}
-	c.running, c.base, c.baseAt = true, p.time, p.at
+	c.running = true
+	c.step(p.time, p.at)
 	c.hold = p.at + p.wait
 	return nil
 }
