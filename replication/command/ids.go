@@ -39,10 +39,13 @@ func (b *Builder) MessageIDs(c *IDChange) {
 	b.buf = binary.BigEndian.AppendUint64(b.buf, c.Generation)
 	b.buf = binary.BigEndian.AppendUint32(b.buf, uint32(len(c.Puts)))
 	for _, use := range c.Puts {
-		b.buf = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b.buf, use.Seq), uint64(use.Time))
-		b.buf = append(append(b.buf, byte(len(use.ID))), use.ID...)
+		b.buf = binary.BigEndian.AppendUint64(b.buf, use.Seq)
+		b.buf = binary.BigEndian.AppendUint64(b.buf, uint64(use.Time))
+		b.buf = append(b.buf, byte(len(use.ID)))
+		b.buf = append(b.buf, use.ID...)
 	}
-	b.buf = append(binary.BigEndian.AppendUint32(b.buf, uint32(len(c.Index))), c.Index...)
+	b.buf = binary.BigEndian.AppendUint32(b.buf, uint32(len(c.Index)))
+	b.buf = append(b.buf, c.Index...)
 	b.end()
 }
 

@@ -37,8 +37,11 @@ func (b *Builder) JobRow(stream record.StreamID, op JobOp, key string, value []b
 		b.stream = stream
 		b.buf = binary.BigEndian.AppendUint32(b.buf, uint32(stream))
 	}
-	b.buf = append(binary.BigEndian.AppendUint16(append(b.buf, byte(op)), uint16(len(key))), key...)
-	b.buf = append(binary.BigEndian.AppendUint16(b.buf, uint16(len(value))), value...)
+	b.buf = append(b.buf, byte(op))
+	b.buf = binary.BigEndian.AppendUint16(b.buf, uint16(len(key)))
+	b.buf = append(b.buf, key...)
+	b.buf = binary.BigEndian.AppendUint16(b.buf, uint16(len(value)))
+	b.buf = append(b.buf, value...)
 }
 
 // EachJobRow calls f for the changes of a JobRows command, in order. Their keys and values alias body.

@@ -24,12 +24,14 @@ func (b *Builder) Timers(c *TimerChange) {
 	if c.Clear {
 		flags = 1
 	}
-	b.buf = append(binary.BigEndian.AppendUint32(b.buf, uint32(c.Stream)), flags)
+	b.buf = binary.BigEndian.AppendUint32(b.buf, uint32(c.Stream))
+	b.buf = append(b.buf, flags)
 	for _, timers := range [...][]record.Timer{c.Puts, c.Deletes} {
 		b.buf = binary.BigEndian.AppendUint32(b.buf, uint32(len(timers)))
 		for _, t := range timers {
 			b.buf = binary.BigEndian.AppendUint64(b.buf, uint64(t.At))
-			b.buf = append(binary.BigEndian.AppendUint64(b.buf, t.Seq), t.Kind)
+			b.buf = binary.BigEndian.AppendUint64(b.buf, t.Seq)
+			b.buf = append(b.buf, t.Kind)
 		}
 	}
 	b.end()
@@ -38,7 +40,8 @@ func (b *Builder) Timers(c *TimerChange) {
 // ParseTimers reads the body of a Timers command.
 func ParseTimers(body []byte) (TimerChange, error) {
 	c := cursor{b: body}
-	stream, flags := record.StreamID(c.u32()), c.u8()
+	stream := record.StreamID(c.u32())
+	flags := c.u8()
 	if flags > 1 {
 		return TimerChange{}, fmt.Errorf("%w: timers with flags %#x", record.ErrFormat, flags)
 	}
