@@ -86,7 +86,8 @@ func (r *round) spreadOverZones() {
 	seen := make(map[int]bool)
 	for _, n := range r.nodes {
 		if n.up() && !seen[n.zone] {
-			zones, seen[n.zone] = append(zones, n), true
+			zones = append(zones, n)
+			seen[n.zone] = true
 		}
 	}
 	for _, g := range r.groups {

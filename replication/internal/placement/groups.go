@@ -22,7 +22,8 @@ func (r *round) reviewNew(g *group) {
 	})
 	switch {
 	case len(missing) == 0:
-		g.row.State, g.row.Founder, g.row.FounderServer = Open, "", ""
+		g.row.State = Open
+		g.row.Founder, g.row.FounderServer = "", ""
 		g.memory.moved = r.Now // the other nodes must learn of it before streams can move there
 	case slices.ContainsFunc(g.voters, func(n *node) bool { return !n.active() }):
 		g.retire()

@@ -14,7 +14,8 @@ func (g *group) prefer(n *node) {
 	if g.leader != nil {
 		g.leader.leads--
 	}
-	if g.leader = n; n != nil {
+	g.leader = n
+	if n != nil {
 		n.leads++
 	}
 }
@@ -93,7 +94,8 @@ func shiftLeadership(start *node, seen map[*node]*group) bool {
 			}
 			for _, next := range g.voters {
 				if _, visited := seen[next]; !visited && g.mayLead(next) {
-					seen[next], queue = g, append(queue, next)
+					seen[next] = g
+					queue = append(queue, next)
 				}
 			}
 		}

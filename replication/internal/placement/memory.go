@@ -69,11 +69,13 @@ func (r *round) recall() {
 	}
 	for key, until := range r.before.avoided {
 		if r.Now.Before(until) {
-			r.memory.avoided[key], r.node(key.node).avoided = until, true
+			r.memory.avoided[key] = until
+			r.node(key.node).avoided = true
 		}
 	}
 	for _, g := range r.groups {
-		if g.memory = r.before.groups[g.row.Group]; g.memory.firstSeen.IsZero() {
+		g.memory = r.before.groups[g.row.Group]
+		if g.memory.firstSeen.IsZero() {
 			g.memory.firstSeen = r.Now
 		}
 		if g.Leader != "" && g.Leader != g.memory.leader {
@@ -87,7 +89,8 @@ func (r *round) recall() {
 
 // avoid records that a node failed to provide a replica of a group.
 func (r *round) avoid(g *group, n *node) {
-	r.memory.avoided[replica{g.row.Group, n.ID}], n.avoided = r.Now.Add(avoidFactor*r.Stuck), true
+	r.memory.avoided[replica{g.row.Group, n.ID}] = r.Now.Add(avoidFactor * r.Stuck)
+	n.avoided = true
 }
 
 // failedBefore reports whether a recent copy of a group to a node got stuck.

@@ -51,7 +51,8 @@ func (r *round) pairSources(g *group) {
 		if j < 0 {
 			return
 		}
-		if moves[j].From = n.ID; named >= 0 {
+		moves[j].From = n.ID
+		if named >= 0 {
 			moves[named].From = ""
 		}
 	}
@@ -158,7 +159,8 @@ func (r *round) preempt(g *group) {
 		r.revert(g, m)
 		from.outgoing -= g.Size
 		to.incoming -= max(0, g.Size-target.Sent)
-		to.receiving, r.node(g.Leader).sending = nil, nil
+		to.receiving = nil
+		r.node(g.Leader).sending = nil
 		return true
 	})
 }

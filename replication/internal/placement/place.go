@@ -180,7 +180,8 @@ func newRound(s Settings, c Cluster, before Memory) *round {
 			n.zone = cmp.Or(zones[in.Zone], n.zone)
 			zones[in.Zone] = n.zone
 		}
-		r.nodes, r.byID[in.ID] = append(r.nodes, n), n
+		r.nodes = append(r.nodes, n)
+		r.byID[in.ID] = n
 	}
 	slices.SortFunc(r.nodes, func(a, b *node) int { return cmp.Compare(a.ID, b.ID) })
 	for i := range c.Groups {
@@ -241,7 +242,8 @@ func (r *round) review(g *group) {
 		if g.row.Uniform {
 			g.leaveUniform()
 		}
-		g.row.Waiting, g.stalled = "", r.watch(g)
+		g.row.Waiting = ""
+		g.stalled = r.watch(g)
 		r.reviewMoves(g)
 		r.trim(g)
 		r.recordUnlistedMoves(g)
@@ -266,7 +268,8 @@ func (r *round) result() Result {
 			g.row.Leader = g.leader.ID
 		}
 		g.memory.moving = g.moving
-		out.Rows, out.Memory.groups[g.row.Group] = append(out.Rows, g.row), g.memory
+		out.Rows = append(out.Rows, g.row)
+		out.Memory.groups[g.row.Group] = g.memory
 	}
 	return out
 }

@@ -34,7 +34,8 @@ func (r *round) repair() {
 	for _, g := range r.groups {
 		if g.managed() && (len(g.voters) < r.copies(g) || slices.ContainsFunc(g.voters, g.lost)) {
 			r.preempt(g)
-			needy, most = append(needy, g), max(most, r.copies(g))
+			needy = append(needy, g)
+			most = max(most, r.copies(g))
 		}
 	}
 	for have := range most {

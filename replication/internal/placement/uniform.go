@@ -7,7 +7,10 @@ func (r *round) uniform() bool { return r.Copies == 0 || len(r.Voters)+len(r.Fol
 
 // mirror gives a group the members of the metadata group.
 func (r *round) mirror(g *group) {
-	g.row.Uniform, g.row.Followers, g.row.Moves, g.row.Waiting = true, r.Followers, nil, ""
+	g.row.Uniform = true
+	g.row.Followers = r.Followers
+	g.row.Moves = nil
+	g.row.Waiting = ""
 	g.setVoters(r.nodesOf(r.Voters))
 }
 
