@@ -80,7 +80,8 @@ func (l Logger) Log(level hclog.Level, msg string, args ...any) {
 	at := zapLevel(level)
 	if at >= zapcore.WarnLevel {
 		node := unreachableNode(msg, args)
-		if at, msg = l.adjustLine(at, msg, args); node != "" {
+		at, msg = l.adjustLine(at, msg, args)
+		if node != "" {
 			args = append([]any{"unreachable", node}, args...)
 		}
 	}
