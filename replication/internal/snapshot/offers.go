@@ -54,7 +54,9 @@ func (s *Store) acquireOffer() (*offer, error) {
 	meta := raftMeta(&m)
 	meta.Size = c.Size() // the receiver checks it
 	s.mu.Lock()
-	f.checkpoint, f.meta, f.index = c, meta, meta.Index
+	f.checkpoint = c
+	f.meta = meta
+	f.index = meta.Index
 	s.current = f
 	s.mu.Unlock()
 	return f, nil
@@ -218,7 +220,8 @@ func (s *Store) RetainFrom() uint64 {
 	limit, first := s.cfg.MaxLogBytes, s.cfg.Log.FirstIndex()
 	from := uint64(math.MaxUint64)
 	retain := func(index uint64) {
-		if index = max(1, index); index >= first { // otherwise it is already compacted
+		index = max(1, index)
+		if index >= first { // otherwise it is already compacted
 			from = min(from, index)
 		}
 	}
