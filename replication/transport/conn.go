@@ -179,7 +179,8 @@ func (c *conn) writeLoop() {
 			err = c.write(bw, b)
 		case <-tick:
 			var ping bool
-			if ping, err = watch.tick(c.t.uptime()); ping && err == nil {
+			ping, err = watch.tick(c.t.uptime())
+			if ping && err == nil {
 				err = c.write(bw, endFrame(beginFrame(c.t.buffer(headerSize), framePing, 0, 0)))
 			}
 		}

@@ -68,7 +68,9 @@ func parseHandshake(b []byte) (handshake, error) {
 		return h, fmt.Errorf("%w: peer speaks version %d, this node %d", ErrProtocol, h.version, Protocol)
 	}
 	h.kind = connKind(d.u8())
-	h.cluster, h.from, h.to = string(d.short()), string(d.short()), string(d.short())
+	h.cluster = string(d.short())
+	h.from = string(d.short())
+	h.to = string(d.short())
 	h.boot, h.dial = d.u64(), d.u64()
 	if d.err == nil && h.kind != kindControl && h.kind != kindSnapshot {
 		d.fail("connection of kind %d, want %d or %d", h.kind, kindControl, kindSnapshot)

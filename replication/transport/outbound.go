@@ -220,7 +220,9 @@ func (t *Transport) shake(
 		return nil, err
 	}
 	c := t.newConn(nc, br, node, kind)
-	c.dialer, c.ownCluster, c.boot = true, own, w.boot
+	c.dialer = true
+	c.ownCluster = own
+	c.boot = w.boot
 	return c, nil
 }
 

@@ -67,7 +67,8 @@ func (g *GroupTransport) enterTerm(term uint64) {
 	g.st.lease.Enter(term)
 	clear(g.st.written)
 	for _, p := range g.st.peers {
-		p.match, p.sent, p.acked = 0, 0, false
+		p.match = 0
+		p.sent, p.acked = 0, false
 	}
 	g.publish()
 }

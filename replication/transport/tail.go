@@ -105,7 +105,8 @@ func (t *tailGuard) follow(now time.Duration, leader string, term uint64, own lo
 			t.bound = end
 		}
 	}
-	t.counting, t.since, t.led = true, now, now
+	t.counting, t.since = true, now
+	t.led = now
 	return !own.behind(t.bound)
 }
 
@@ -223,7 +224,8 @@ func (g *GroupTransport) settleTail(term uint64, confirms func(*tailGuard, time.
 	)
 	g.withTail(func(t *tailGuard, now time.Duration) {
 		skipped = t.elected(term)
-		if confirmed = confirms(t, now); confirmed {
+		confirmed = confirms(t, now)
+		if confirmed {
 			g.st.tail = nil
 		}
 	})

@@ -82,7 +82,9 @@ func appendEntry(dst []byte, e *raft.Log) []byte {
 }
 
 func (d *decoder) entry(e *raft.Log) {
-	e.Index, e.Term, e.Type = d.u64(), d.u64(), raft.LogType(d.u8())
+	e.Index = d.u64()
+	e.Term = d.u64()
+	e.Type = raft.LogType(d.u8())
 	if at := d.i64(); at != noTime {
 		e.AppendedAt = time.Unix(0, at)
 	}
