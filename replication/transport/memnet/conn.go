@@ -245,7 +245,8 @@ func (p *pipe) take(b []byte, cut bool) (n int, due time.Time, err error) {
 		m := copy(b[n:], c.b)
 		n += m
 		p.size -= m
-		if c.b = c.b[m:]; len(c.b) == 0 {
+		c.b = c.b[m:]
+		if len(c.b) == 0 {
 			p.chunks = p.chunks[1:]
 		}
 	}
