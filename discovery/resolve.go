@@ -115,7 +115,8 @@ func (d *Discovery) resolveHost(ctx context.Context, host string) ([]netip.Addr,
 func usableAddrs(ips []netip.Addr, own netip.Addr) []netip.Addr {
 	var same, other []netip.Addr
 	for _, ip := range ips {
-		switch ip = ip.Unmap(); {
+		ip = ip.Unmap()
+		switch {
 		case ip.IsLoopback() && !own.IsLoopback():
 			same = append(same, own)
 		case ip.Is4() == own.Is4():

@@ -250,8 +250,11 @@ func (h *Host) LeaderApplied(ctx context.Context, group uint32) (uint64, error) 
 	var leader string
 	if g := h.Group(group); g != nil {
 		leader, _ = g.Leader()
-	} else if leader = h.recordedLeader(group); leader == "" {
-		return 0, fmt.Errorf("%w: group %d", record.ErrNotFound, group)
+	} else {
+		leader = h.recordedLeader(group)
+		if leader == "" {
+			return 0, fmt.Errorf("%w: group %d", record.ErrNotFound, group)
+		}
 	}
 	if leader == "" {
 		return 0, fmt.Errorf("%w: group %d has no leader", record.ErrNotLeader, group)
