@@ -81,23 +81,23 @@ type Config struct {
 
 // timings are the intervals and timeouts of a Profile.
 type timings struct {
-	memberlist  func() *memberlist.Config
-	suspicion   int           // multiplier of the time a silent node stays suspect
-	probe       time.Duration // between two probes
-	probeWait   time.Duration // for the reply to a probe
-	gossip      time.Duration // between two rounds of gossip
-	pushPull    time.Duration // between two full exchanges with a random member
-	dial        time.Duration // deadline of a TCP exchange
-	reclaim     time.Duration // how long an address must be dead before its name may move
-	reap        time.Duration // how long a failed member stays listed once Config.Forgotten is true
-	reconnect   time.Duration // between two attempts to reach a failed member
-	broadcast   time.Duration // longest wait for this node's own update to be broadcast
-	leaveDelay  time.Duration // pause after a leave, so that it spreads before this node stops replying
-	reconcile   time.Duration // between two full reconciliations of the member list
-	firstRetry  time.Duration // pause after the first failed join; doubled each time
-	lastRetry   time.Duration // longest pause between two joins
-	audit       time.Duration // between two checks of a disputed address
-	keepRefusal time.Duration // how long a rejected node stays in Conflicts after its latest attempt
+	memberlist    func() *memberlist.Config
+	suspicion     int           // multiplier of the time a silent node stays suspect
+	probe         time.Duration // between two probes
+	probeWait     time.Duration // for the reply to a probe
+	gossip        time.Duration // between two rounds of gossip
+	pushPull      time.Duration // between two full exchanges with a random member
+	dial          time.Duration // deadline of a TCP exchange
+	reclaim       time.Duration // how long an address must be dead before its name may move
+	reap          time.Duration // how long a failed member stays listed once Config.Forgotten is true
+	reconnect     time.Duration // between two attempts to reach a failed member
+	broadcast     time.Duration // longest wait for this node's own update to be broadcast
+	leaveDelay    time.Duration // pause after a leave, so that it spreads before this node stops replying
+	reconcile     time.Duration // between two full reconciliations of the member list
+	firstRetry    time.Duration // pause after the first failed join; doubled each time
+	lastRetry     time.Duration // longest pause between two joins
+	audit         time.Duration // between two checks of a disputed address
+	keepRejection time.Duration // how long a rejected node stays in Conflicts after its latest attempt
 }
 
 // timingsOf returns the timings of a profile. The reclaim time is short because a restarted container usually has
@@ -112,7 +112,7 @@ func timingsOf(p Profile) (timings, error) {
 			reclaim: time.Second, reap: 30 * time.Second, reconnect: 30 * time.Second,
 			broadcast: 5 * time.Second, leaveDelay: time.Second,
 			reconcile: 10 * time.Second, firstRetry: 250 * time.Millisecond, lastRetry: 5 * time.Second,
-			audit: 5 * time.Second, keepRefusal: time.Minute,
+			audit: 5 * time.Second, keepRejection: time.Minute,
 		}, nil
 	case Local:
 		return timings{
@@ -123,7 +123,7 @@ func timingsOf(p Profile) (timings, error) {
 			broadcast: time.Second, leaveDelay: 50 * time.Millisecond,
 			reconcile:  500 * time.Millisecond,
 			firstRetry: 20 * time.Millisecond, lastRetry: 200 * time.Millisecond,
-			audit: 200 * time.Millisecond, keepRefusal: 5 * time.Second,
+			audit: 200 * time.Millisecond, keepRejection: 5 * time.Second,
 		}, nil
 	}
 	return timings{}, fmt.Errorf("%w: profile %q: want %q or %q", ErrConfig, p, LAN, Local)
@@ -159,7 +159,7 @@ func (c *Config) validate(ctx context.Context) (endpoints, error) {
 	if err := c.validateSnapshot(); err != nil {
 		return endpoints{}, err
 	}
-	return c.resolve(ctx)
+	return c.resolveEndpoints(ctx)
 }
 
 // validateSnapshot opens the file once: Serf leaks a goroutine when it cannot.
@@ -207,7 +207,7 @@ func validateSeeds(seeds []string) error {
 }
 
 // resolveEndpoints resolves the bind and advertise addresses, and checks the rules that need their IP addresses.
-func (c *Config) resolve(ctx context.Context) (endpoints, error) {
+func (c *Config) resolveEndpoints(ctx context.Context) (endpoints, error) {
 	bind, err := resolveAddr(ctx, c.BindAddr)
 	if err != nil {
 		return endpoints{}, fmt.Errorf("%w: bind address %q: %w", ErrConfig, c.BindAddr, err)

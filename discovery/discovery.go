@@ -25,22 +25,22 @@ const bindAttempts = 10
 
 // A Discovery is this node's view of the cluster. It is safe for concurrent use.
 type Discovery struct {
-	log     *zap.Logger
-	library *libraryLog
-	t       timings
-	addr    netip.AddrPort
-	serf    *serf.Serf
-	gate    *gate
-	keyring *memberlist.Keyring // nil without a secret key
-	events  chan serf.Event
-	queue   *queue
-	seeds   *seeds
-	changes chan []Member
-	stop    context.CancelFunc
-	done    chan struct{}            // closed when everything has ended
-	latest  atomic.Pointer[[]Member] // written only by maintainMembers
-	twin    atomic.Pointer[Conflict] // set once, by a rejected join; see Twin
-	told    []Conflict               // the conflicts at the latest send on changes; owned by maintainMembers
+	log        *zap.Logger
+	libraryLog *libraryLog
+	timings    timings
+	addr       netip.AddrPort
+	serf       *serf.Serf
+	gate       *gate
+	keyring    *memberlist.Keyring // nil without a secret key
+	events     chan serf.Event
+	queue      *queue
+	seeds      *seeds
+	changes    chan []Member
+	stop       context.CancelFunc
+	done       chan struct{}            // closed when everything has ended
+	latest     atomic.Pointer[[]Member] // written only by maintainMembers
+	duplicate  atomic.Pointer[Conflict] // set once, by a rejected join; see Twin
+	announced  []Conflict               // the conflicts at the latest send on changes; owned by maintainMembers
 
 	bound      netip.AddrPort // where the sockets are bound
 	lookupHost func(ctx context.Context, host string) ([]netip.Addr, error)
@@ -81,7 +81,7 @@ func Start(ctx context.Context, c Config) (*Discovery, error) {
 		return nil, err
 	}
 	// Serf leaks goroutines when it cannot bind, so the sockets are opened first.
-	sockets, port, err := listen(ends.bind, library)
+	sockets, port, err := bindSockets(ends.bind, library)
 	if err != nil {
 		return nil, err
 	}
@@ -96,13 +96,13 @@ func Start(ctx context.Context, c Config) (*Discovery, error) {
 	sc.MemberlistConfig.AdvertisePort = int(port)
 
 	d := &Discovery{
-		log: c.Logger, library: library, t: t, tags: c.Tags,
+		log: c.Logger, libraryLog: library, timings: t, tags: c.Tags,
 		addr:  netip.AddrPortFrom(ends.advertise.Addr(), port),
 		bound: bound, lookupHost: c.LookupHost, incomplete: c.Incomplete,
 		queue: newQueue(), seeds: newSeeds(c.Join),
 		changes: make(chan []Member, 1), done: make(chan struct{}),
 	}
-	if err := d.open(sc); err != nil {
+	if err := d.createSerf(sc); err != nil {
 		return nil, errors.Join(err, transport.Shutdown())
 	}
 	ctx, d.stop = context.WithCancel(ctx)
@@ -112,11 +112,11 @@ func Start(ctx context.Context, c Config) (*Discovery, error) {
 
 // createSerf starts Serf with the gate as its admission check. Serf calls the gate before serf.Create returns, so the
 // gate's probe must cope with a missing memberlist.
-func (d *Discovery) open(sc *serf.Config) error {
+func (d *Discovery) createSerf(sc *serf.Config) error {
 	var ml atomic.Pointer[memberlist.Memberlist]
 	d.gate = &gate{
-		self: nodeAt{sc.NodeName, d.addr}, log: d.library, changed: d.queue.signal, keep: d.t.keepRefusal,
-		answers: func(name string, at netip.AddrPort) bool {
+		self: nodeAt{sc.NodeName, d.addr}, log: d.libraryLog, changed: d.queue.signal, keepFor: d.timings.keepRejection,
+		probe: func(name string, at netip.AddrPort) bool {
 			m := ml.Load()
 			if m == nil {
 				return false
@@ -124,8 +124,8 @@ func (d *Discovery) open(sc *serf.Config) error {
 			_, err := m.Ping(name, net.UDPAddrFromAddrPort(at))
 			return err == nil
 		},
-		cluster:  d.tags.ClusterID,
-		refusals: make(map[nodeAt]*Conflict), disputes: make(map[nodeAt]*dispute),
+		cluster:    d.tags.ClusterID,
+		rejections: make(map[nodeAt]*Conflict), disputes: make(map[nodeAt]*dispute),
 	}
 	sc.MemberlistConfig.Merge, sc.MemberlistConfig.Alive = d.gate, d.gate
 
@@ -141,8 +141,8 @@ func (d *Discovery) open(sc *serf.Config) error {
 	return nil
 }
 
-// listen opens the TCP and UDP sockets and returns the port they share.
-func listen(bind netip.AddrPort, log *libraryLog) (*memberlist.NetTransport, uint16, error) {
+// bindSockets opens the TCP and UDP sockets and returns the port they share.
+func bindSockets(bind netip.AddrPort, log *libraryLog) (*memberlist.NetTransport, uint16, error) {
 	attempts := 1
 	if bind.Port() == 0 {
 		attempts = bindAttempts
@@ -168,8 +168,8 @@ func (d *Discovery) run(ctx context.Context) {
 	defer close(d.changes)
 	drained := make(chan struct{})
 	var pump, workers sync.WaitGroup
-	pump.Go(func() { d.pump(drained) })
-	workers.Go(func() { d.loop(ctx) })
+	pump.Go(func() { d.pumpEvents(drained) })
+	workers.Go(func() { d.maintainMembers(ctx) })
 	workers.Go(func() { d.joinSeeds(ctx) })
 	workers.Go(func() { d.auditDisputes(ctx) })
 
@@ -182,18 +182,18 @@ func (d *Discovery) run(ctx context.Context) {
 	if err := d.serf.Shutdown(); err != nil {
 		d.log.Warn("gossip did not stop cleanly", zap.Error(err))
 	}
-	d.library.silence()
+	d.libraryLog.silence()
 	workers.Wait()
 	close(drained)
 	pump.Wait()
 }
 
 // pumpEvents moves Serf's events into the unbounded queue, so that Serf never blocks, until drained is closed.
-func (d *Discovery) pump(drained <-chan struct{}) {
+func (d *Discovery) pumpEvents(drained <-chan struct{}) {
 	for {
 		select {
 		case e := <-d.events:
-			d.queue.put(arrival{event: e, at: time.Now()})
+			d.queue.put(timedEvent{event: e, at: time.Now()})
 		case <-drained:
 			return
 		}
@@ -201,24 +201,24 @@ func (d *Discovery) pump(drained <-chan struct{}) {
 }
 
 // maintainMembers rebuilds the member list after each event and at an interval. It is the list's only writer.
-func (d *Discovery) loop(ctx context.Context) {
+func (d *Discovery) maintainMembers(ctx context.Context) {
 	r := newRoster()
-	tick := time.NewTicker(d.t.reconcile)
+	tick := time.NewTicker(d.timings.reconcile)
 	defer tick.Stop()
 	for {
 		for _, a := range d.queue.take() {
-			r.observe(a.event, a.at)
+			r.applyEvent(a.event, a.at)
 		}
-		members, strangers := r.list(time.Now(), d.serf.Members(), d.Tags().ClusterID)
-		d.gate.update(members)
+		members, strangers := r.listMembers(time.Now(), d.serf.Members(), d.Tags().ClusterID)
+		d.gate.setLiveMembers(members)
 		for at, err := range strangers {
-			_ = d.gate.refuse(at, err)
+			_ = d.gate.rejectNode(at, err)
 		}
-		if d.gate.displaced() {
+		if d.gate.isDisplaced() {
 			// Rejecting the merge does not keep all members out, because replies to probes carry gossip too.
 			members = slices.DeleteFunc(members, func(m Member) bool { return m.NodeID != d.gate.self.name })
 		}
-		d.publish(members)
+		d.publishMembers(members)
 		select {
 		case <-ctx.Done():
 			return
@@ -230,12 +230,12 @@ func (d *Discovery) loop(ctx context.Context) {
 
 // publishMembers stores the list and sends it on Changes, if it or the conflicts have changed. It replaces a list that
 // has not been received yet.
-func (d *Discovery) publish(members []Member) {
+func (d *Discovery) publishMembers(members []Member) {
 	conflicts := d.gate.conflicts()
-	if old := d.latest.Load(); old != nil && slices.Equal(*old, members) && sameConflicts(d.told, conflicts) {
+	if old := d.latest.Load(); old != nil && slices.Equal(*old, members) && sameConflicts(d.announced, conflicts) {
 		return
 	}
-	d.told = conflicts
+	d.announced = conflicts
 	d.latest.Store(&members)
 	d.seeds.retry() // a name that did not resolve may belong to a node that just arrived
 	select {
@@ -254,14 +254,14 @@ func sameConflicts(a, b []Conflict) bool {
 
 // auditDisputes probes the disputed addresses at an interval, so that Conflicts stays current.
 func (d *Discovery) auditDisputes(ctx context.Context) {
-	tick := time.NewTicker(d.t.audit)
+	tick := time.NewTicker(d.timings.audit)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			d.gate.audit(ctx)
+			d.gate.recheckDisputes(ctx)
 		}
 	}
 }
@@ -295,7 +295,7 @@ func (d *Discovery) Conflicts() []Conflict {
 // and it had never been admitted before. Conflict.Other is the other node's address. The result stays true even if the
 // other node stops, because the ID belongs to that node.
 func (d *Discovery) Twin() (Conflict, bool) {
-	if c := d.twin.Load(); c != nil {
+	if c := d.duplicate.Load(); c != nil {
 		return *c, true
 	}
 	return Conflict{}, false
@@ -338,7 +338,7 @@ func (d *Discovery) Tags() Tags {
 // Forget removes a failed member from the lists of all nodes, so that none waits for it or tries to reach it again. It
 // returns ErrAlive for a live member, which Serf would drop permanently.
 func (d *Discovery) Forget(nodeID string) error {
-	if d.stopping() || d.serf.State() != serf.SerfAlive {
+	if d.isStopping() || d.serf.State() != serf.SerfAlive {
 		return ErrStopped
 	}
 	for _, m := range d.serf.Members() {
@@ -382,7 +382,7 @@ func (d *Discovery) Leave(ctx context.Context) error {
 }
 
 // isStopping reports whether this node has begun to leave or to shut down.
-func (d *Discovery) stopping() bool {
+func (d *Discovery) isStopping() bool {
 	d.lifeMu.Lock()
 	defer d.lifeMu.Unlock()
 	return d.leaving || d.ended

@@ -15,7 +15,7 @@ func (d *Discovery) ForeignSeed(ctx context.Context, seeds []string) error {
 	if latest == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.t.dial)
+	ctx, cancel := context.WithTimeout(ctx, d.timings.dial)
 	defer cancel()
 	for _, f := range *latest {
 		if !strings.Contains(f.err.Error(), ErrOtherCluster.Error()) { // memberlist returns text

@@ -39,19 +39,19 @@ type gate struct {
 	log  *libraryLog
 	// probe reports whether a live node with this name replies at an address. It waits for up to a probe timeout, so
 	// NotifyAlive must not use it.
-	answers func(name string, at netip.AddrPort) bool
+	probe func(name string, at netip.AddrPort) bool
 	// changed is called, without a lock, when conflicts may have changed.
 	changed func()
 	// keepFor is how long a rejection or an unverified dispute is remembered after its latest occurrence.
-	keep time.Duration
+	keepFor time.Duration
 
-	mu       sync.Mutex
-	cluster  string               // own cluster id; guarded by mu, as all below
-	live     map[string]liveNode  // the other live members, from setLiveMembers
-	refusals map[nodeAt]*Conflict // foreign nodes
-	disputes map[nodeAt]*dispute  // second addresses of a node ID
-	moved    bool                 // peers have another address for this node's ID
-	letIn    bool                 // this node has merged with live peers that had no other address for its ID
+	mu         sync.Mutex
+	cluster    string               // own cluster id; guarded by mu, as all below
+	live       map[string]liveNode  // the other live members, from setLiveMembers
+	rejections map[nodeAt]*Conflict // foreign nodes
+	disputes   map[nodeAt]*dispute  // second addresses of a node ID
+	moved      bool                 // peers have another address for this node's ID
+	admitted   bool                 // this node has merged with live peers that had no other address for its ID
 }
 
 // A nodeAt is a node ID together with an address that gossip gives for it.
@@ -76,7 +76,7 @@ type dispute struct {
 }
 
 // setLiveMembers replaces the gate's copy of the other live members.
-func (g *gate) update(members []Member) {
+func (g *gate) setLiveMembers(members []Member) {
 	live := make(map[string]liveNode, len(members))
 	for i := range members {
 		if m := &members[i]; m.Status == Alive && m.NodeID != g.self.name {
@@ -96,7 +96,7 @@ func (g *gate) setCluster(id string) {
 }
 
 // requiredCluster returns the cluster ID that a joining node must match, or "" if any is accepted. The caller holds mu.
-func (g *gate) belongs() string {
+func (g *gate) requiredCluster() string {
 	if g.cluster != "" {
 		return g.cluster
 	}
@@ -114,26 +114,26 @@ func (g *gate) NotifyAlive(n *memberlist.Node) error {
 	at := nodeAt{n.Name, addrPort(n.Addr, n.Port)}
 	if at.name == g.self.name {
 		if at.addr != g.self.addr {
-			g.claim(at, g.self.addr)
+			g.recordDispute(at, g.self.addr)
 		}
 		return nil // memberlist refutes wrong claims about this node
 	}
 	if err := checkIdentity(n, at.addr); err != nil {
-		return g.refuse(at, err)
+		return g.rejectNode(at, err)
 	}
 	tags, err := decodeMeta(n.Name, n.Meta)
 	if err != nil {
-		return g.refuse(at, err)
+		return g.rejectNode(at, err)
 	}
 	g.mu.Lock()
-	want := g.belongs()
+	want := g.requiredCluster()
 	holder, known := g.live[at.name]
 	g.mu.Unlock()
-	if err := sameCluster(at.name, tags.ClusterID, want); err != nil {
-		return g.refuse(at, err)
+	if err := checkSameCluster(at.name, tags.ClusterID, want); err != nil {
+		return g.rejectNode(at, err)
 	}
 	if known && holder.addr != at.addr {
-		g.claim(at, holder.addr) // memberlist keeps the holder while it lives
+		g.recordDispute(at, holder.addr) // memberlist keeps the holder while it lives
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (g *gate) NotifyAlive(n *memberlist.Node) error {
 // members that the other side knows. No lock is held.
 func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 	g.mu.Lock()
-	want := g.belongs()
+	want := g.requiredCluster()
 	live := g.live
 	g.mu.Unlock()
 	others, elsewhere := false, false
@@ -157,22 +157,22 @@ func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 		}
 		tags, err := decodeMeta(n.Name, n.Meta)
 		if err == nil && at.name != g.self.name {
-			err = sameCluster(at.name, tags.ClusterID, want)
+			err = checkSameCluster(at.name, tags.ClusterID, want)
 		}
 		if err != nil {
-			return g.refuse(at, err)
+			return g.rejectNode(at, err)
 		}
 		if want == "" {
 			want = tags.ClusterID
 		}
-		if err := g.checkName(at, live); err != nil {
+		if err := g.checkDuplicateID(at, live); err != nil {
 			return err
 		}
 		others = others || at.name != g.self.name
 	}
 	if others && !elsewhere { // a node with this ID at another address may just have replied too slowly to the probe
 		g.mu.Lock()
-		g.letIn = true
+		g.admitted = true
 		g.mu.Unlock()
 	}
 	return nil
@@ -180,7 +180,7 @@ func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 
 // checkDuplicateID returns ErrNodeIDInUse if the other side of a merge has a node ID at a different address than this
 // side, and both addresses reply.
-func (g *gate) checkName(at nodeAt, live map[string]liveNode) error {
+func (g *gate) checkDuplicateID(at nodeAt, live map[string]liveNode) error {
 	holder := g.self.addr
 	if at.name != g.self.name {
 		n, known := live[at.name]
@@ -192,8 +192,8 @@ func (g *gate) checkName(at nodeAt, live map[string]liveNode) error {
 	if holder == at.addr {
 		return nil
 	}
-	g.claim(at, holder)
-	if !g.verify(at) {
+	g.recordDispute(at, holder)
+	if !g.verifyDispute(at) {
 		return nil
 	}
 	return fmt.Errorf("%w: two live nodes have the node id %q, at %s and at %s: change one of them",
@@ -209,7 +209,7 @@ func checkIdentity(n *memberlist.Node, addr netip.AddrPort) error {
 }
 
 // checkSameCluster returns ErrOtherCluster if two cluster IDs differ. An empty ID matches any other.
-func sameCluster(name, got, want string) error {
+func checkSameCluster(name, got, want string) error {
 	if got == "" || want == "" || got == want {
 		return nil
 	}
@@ -217,20 +217,20 @@ func sameCluster(name, got, want string) error {
 }
 
 // rejectNode records and reports a foreign node, and returns why.
-func (g *gate) refuse(at nodeAt, why error) error {
+func (g *gate) rejectNode(at nodeAt, why error) error {
 	now := time.Now()
 	g.mu.Lock()
-	c, known := g.refusals[at]
-	if !known && len(g.refusals) < maxConflicts {
+	c, known := g.rejections[at]
+	if !known && len(g.rejections) < maxConflicts {
 		c = &Conflict{NodeID: at.name, Other: at.addr, First: now}
-		g.refusals[at] = c
+		g.rejections[at] = c
 	}
 	if c != nil {
 		c.Reason, c.Last = why.Error(), now
 	}
 	g.mu.Unlock()
 	if !known || g.log.rejected != nil { // Config.Rejected counts every occurrence
-		g.log.reject(at.addr.String(), why)
+		g.log.reportInvalid(at.addr.String(), why)
 	}
 	if !known {
 		g.changed()
@@ -239,7 +239,7 @@ func (g *gate) refuse(at nodeAt, why error) error {
 }
 
 // recordDispute records that gossip gave the address at for a node ID that is known at holder.
-func (g *gate) claim(at nodeAt, holder netip.AddrPort) {
+func (g *gate) recordDispute(at nodeAt, holder netip.AddrPort) {
 	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -255,7 +255,7 @@ func (g *gate) claim(at nodeAt, holder netip.AddrPort) {
 }
 
 // verifyDispute probes both addresses of a dispute, stores the result and reports whether both replied.
-func (g *gate) verify(at nodeAt) bool {
+func (g *gate) verifyDispute(at nodeAt) bool {
 	g.mu.Lock()
 	d, ok := g.disputes[at]
 	var holder netip.AddrPort
@@ -266,7 +266,7 @@ func (g *gate) verify(at nodeAt) bool {
 	if !ok {
 		return false
 	}
-	both := g.answers(at.name, at.addr) && (at.name == g.self.name || g.answers(at.name, holder))
+	both := g.probe(at.name, at.addr) && (at.name == g.self.name || g.probe(at.name, holder))
 
 	g.mu.Lock()
 	news := d.verified != both
@@ -276,7 +276,7 @@ func (g *gate) verify(at nodeAt) bool {
 	}
 	g.mu.Unlock()
 	if news && both {
-		g.log.entry(zap.ErrorLevel, "two live nodes have the same node id", zap.String("node", at.name),
+		g.log.logEntry(zap.ErrorLevel, "two live nodes have the same node id", zap.String("node", at.name),
 			zap.Stringer("addr", holder), zap.Stringer("other", at.addr))
 	}
 	if news {
@@ -286,7 +286,7 @@ func (g *gate) verify(at nodeAt) bool {
 }
 
 // recheckDisputes verifies every dispute again, and drops the expired records.
-func (g *gate) audit(ctx context.Context) {
+func (g *gate) recheckDisputes(ctx context.Context) {
 	g.mu.Lock()
 	var open []nodeAt
 	for at := range g.disputes {
@@ -297,30 +297,30 @@ func (g *gate) audit(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		g.verify(at)
+		g.verifyDispute(at)
 	}
-	if g.forget(time.Now()) {
+	if g.dropExpired(time.Now()) {
 		g.changed()
 	}
 }
 
 // dropExpired drops the rejections and unverified disputes that have not recurred for keepFor. It reports whether that
 // changed the result of conflicts.
-func (g *gate) forget(now time.Time) bool {
+func (g *gate) dropExpired(now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	before := len(g.refusals)
-	for at, c := range g.refusals {
-		if now.Sub(c.Last) > g.keep {
-			delete(g.refusals, at)
+	before := len(g.rejections)
+	for at, c := range g.rejections {
+		if now.Sub(c.Last) > g.keepFor {
+			delete(g.rejections, at)
 		}
 	}
 	for at, d := range g.disputes {
-		if !d.verified && now.Sub(d.last) > g.keep {
+		if !d.verified && now.Sub(d.last) > g.keepFor {
 			delete(g.disputes, at)
 		}
 	}
-	return len(g.refusals) != before
+	return len(g.rejections) != before
 }
 
 // conflicts returns the rejections and the verified disputes, sorted by node ID and address.
@@ -328,7 +328,7 @@ func (g *gate) conflicts() []Conflict {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var out []Conflict
-	for _, c := range g.refusals {
+	for _, c := range g.rejections {
 		out = append(out, *c)
 	}
 	for at, d := range g.disputes {
@@ -361,10 +361,10 @@ func (g *gate) setMoved(moved bool) {
 
 // isDisplaced reports whether this node's ID belongs to another live node. A node that has been admitted owns its ID:
 // in a later dispute, the other node is the newcomer.
-func (g *gate) displaced() bool {
+func (g *gate) isDisplaced() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.letIn {
+	if g.admitted {
 		return false
 	}
 	for at, d := range g.disputes {
@@ -376,9 +376,9 @@ func (g *gate) displaced() bool {
 }
 
 // ownIDConflict returns the conflict about this node's own ID, if there is one and this node was never admitted.
-func (g *gate) twin() (Conflict, bool) {
+func (g *gate) ownIDConflict() (Conflict, bool) {
 	g.mu.Lock()
-	letIn := g.letIn
+	letIn := g.admitted
 	g.mu.Unlock()
 	for _, c := range g.conflicts() {
 		if !letIn && c.NodeID == g.self.name && c.Addr.IsValid() {

@@ -75,7 +75,7 @@ func (d *Discovery) Join(addrs []string) (int, error) {
 func (d *Discovery) joinNow(addrs []string) (int, error) {
 	d.joinMu.Lock()
 	defer d.joinMu.Unlock()
-	if d.stopping() || d.serf.State() != serf.SerfAlive {
+	if d.isStopping() || d.serf.State() != serf.SerfAlive {
 		return 0, ErrStopped
 	}
 	n, err := d.serf.Join(addrs, true)
@@ -88,19 +88,19 @@ func (d *Discovery) joinNow(addrs []string) (int, error) {
 
 // checkDuplicateID records whether a failed join showed that another live node has this node's id.
 func (d *Discovery) checkDuplicateID() {
-	if c, ok := d.gate.twin(); ok {
-		d.twin.CompareAndSwap(nil, &c)
+	if c, ok := d.gate.ownIDConflict(); ok {
+		d.duplicate.CompareAndSwap(nil, &c)
 	}
 }
 
 // joinSeeds tries the seeds, with growing pauses, at the start and while mustJoin is true.
 func (d *Discovery) joinSeeds(ctx context.Context) {
-	pause := d.t.firstRetry
+	pause := d.timings.firstRetry
 	failures := 0
 	for first := true; ; first = false {
-		wait := d.t.lastRetry
+		wait := d.timings.lastRetry
 		if first || d.mustJoin() {
-			if d.joinRound(ctx) && ctx.Err() == nil && d.alone() {
+			if d.joinRound(ctx) && ctx.Err() == nil && d.isAlone() {
 				failures++
 				d.reportJoin(failures)
 			} else {
@@ -108,15 +108,15 @@ func (d *Discovery) joinSeeds(ctx context.Context) {
 			}
 			// Jitter keeps nodes that started together from always retrying at the same moment.
 			wait = pause/2 + rand.N(pause) //nolint:gosec // Jitter, not a secret.
-			pause = min(2*pause, d.t.lastRetry)
+			pause = min(2*pause, d.timings.lastRetry)
 		} else {
-			pause, failures = d.t.firstRetry, 0
+			pause, failures = d.timings.firstRetry, 0
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.seeds.wake:
-			pause = d.t.firstRetry
+			pause = d.timings.firstRetry
 		case <-time.After(wait):
 		}
 	}
@@ -125,10 +125,10 @@ func (d *Discovery) joinSeeds(ctx context.Context) {
 // mustJoin reports whether the seeds should be tried: while this node is alone, while the others have an old address
 // for it, and while Config.Incomplete is true.
 func (d *Discovery) mustJoin() bool {
-	return !d.stopping() && (d.gate.hasMoved() || d.alone() || d.incomplete != nil && d.incomplete())
+	return !d.isStopping() && (d.gate.hasMoved() || d.isAlone() || d.incomplete != nil && d.incomplete())
 }
 
-func (d *Discovery) alone() bool {
+func (d *Discovery) isAlone() bool {
 	return !slices.ContainsFunc(d.serf.Members(), func(m serf.Member) bool {
 		return m.Name != d.gate.self.name && m.Status == serf.StatusAlive
 	})
@@ -192,7 +192,7 @@ func (d *Discovery) reportJoin(failures int) {
 		return
 	}
 	level := zap.WarnLevel
-	if d.library.isRestarting(d.library.self) { // nodes that start together, or stop together, miss each other
+	if d.libraryLog.isRestarting(d.libraryLog.self) { // nodes that start together, or stop together, miss each other
 		level = zap.InfoLevel
 	}
 	d.log.Log(level, "cannot join any other node yet; retrying",

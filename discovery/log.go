@@ -27,7 +27,7 @@ func newLibraryLog(log *zap.Logger) *libraryLog {
 }
 
 // logEntry logs unless silence has been called.
-func (l *libraryLog) entry(level zapcore.Level, text string, fields ...zap.Field) {
+func (l *libraryLog) logEntry(level zapcore.Level, text string, fields ...zap.Field) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if l.silent {
@@ -49,22 +49,22 @@ func (l *libraryLog) silence() {
 // library's logger calls it once per line.
 func (l *libraryLog) Write(line []byte) (int, error) {
 	level, text := parseLogLine(line)
-	switch addr, cause := rejection(text); {
+	switch addr, cause := parseRejection(text); {
 	case cause != nil && l.rejected != nil:
-		l.reject(addr, cause)
+		l.reportInvalid(addr, cause)
 	case l.rejected != nil && strings.Contains(text, ErrOtherCluster.Error()): // the gate has reported it
-	case level >= zapcore.WarnLevel && l.routine(text):
-		l.entry(zapcore.InfoLevel, text)
+	case level >= zapcore.WarnLevel && l.isRoutine(text):
+		l.logEntry(zapcore.InfoLevel, text)
 	default:
-		l.entry(level, text, unreachable(text)...)
+		l.logEntry(level, text, unreachableField(text)...)
 	}
 	return len(line), nil
 }
 
-// reject reports invalid input to Config.Rejected, or logs it if there is no such function.
-func (l *libraryLog) reject(addr string, cause error) {
+// reportInvalid reports invalid input to Config.Rejected, or logs it if there is no such function.
+func (l *libraryLog) reportInvalid(addr string, cause error) {
 	if l.rejected == nil {
-		l.entry(zap.WarnLevel, "rejected a gossip message", zap.String("addr", addr), zap.Error(cause))
+		l.logEntry(zap.WarnLevel, "rejected a gossip message", zap.String("addr", addr), zap.Error(cause))
 		return
 	}
 	l.mu.RLock()

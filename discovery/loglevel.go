@@ -11,16 +11,16 @@ import (
 // failedSend matches a line about a packet that the network did not take. Its group is the destination.
 var failedSend = regexp.MustCompile(`^memberlist: Failed to (?:send|forward) .* write udp \S+->(\S+): `)
 
-// unreachable returns the field by which the node's log filter recognizes repeats, if a line is about a failed send.
-func unreachable(text string) []zap.Field {
+// unreachableField returns the field by which the node's log filter recognizes repeats, if a line is about a failed send.
+func unreachableField(text string) []zap.Field {
 	if m := failedSend.FindStringSubmatch(text); m != nil {
 		return []zap.Field{zap.String("unreachable", m[1])}
 	}
 	return nil
 }
 
-// routine reports whether a warning or error of Serf or memberlist is a normal part of starting or stopping a node.
-func (l *libraryLog) routine(text string) bool {
+// isRoutine reports whether a warning or error of Serf or memberlist is a normal part of starting or stopping a node.
+func (l *libraryLog) isRoutine(text string) bool {
 	has := func(prefix string) bool { return strings.HasPrefix(text, prefix) }
 	switch {
 	case has("serf: Shutdown without a Leave"): // a node that stops remains a member

@@ -60,22 +60,22 @@ func statusOf(s serf.MemberStatus) Status {
 // roster builds member lists from Serf's events and state, and tracks each member's Since. Only maintainMembers uses
 // it.
 type roster struct {
-	seen map[string]sighting // by node id
+	seen map[string]statusChange // by node id
 }
 
 // A statusChange is the latest change of a member's status.
-type sighting struct {
+type statusChange struct {
 	status Status
 	since  time.Time
 	early  bool // it comes from the member list, and its event has not arrived
 }
 
 func newRoster() *roster {
-	return &roster{seen: make(map[string]sighting)}
+	return &roster{seen: make(map[string]statusChange)}
 }
 
 // applyEvent records an event that happened at the given time. Only joins, failures and leaves change a status.
-func (r *roster) observe(e serf.Event, at time.Time) {
+func (r *roster) applyEvent(e serf.Event, at time.Time) {
 	me, ok := e.(serf.MemberEvent)
 	if !ok {
 		return
@@ -84,11 +84,11 @@ func (r *roster) observe(e serf.Event, at time.Time) {
 		name := me.Members[i].Name
 		switch me.Type {
 		case serf.EventMemberJoin:
-			r.record(name, Alive, at)
+			r.recordStatus(name, Alive, at)
 		case serf.EventMemberFailed:
-			r.record(name, Failed, at)
+			r.recordStatus(name, Failed, at)
 		case serf.EventMemberLeave:
-			r.record(name, Left, at)
+			r.recordStatus(name, Left, at)
 		case serf.EventMemberReap:
 			delete(r.seen, name)
 		case serf.EventMemberUpdate, serf.EventUser, serf.EventQuery:
@@ -96,19 +96,19 @@ func (r *roster) observe(e serf.Event, at time.Time) {
 	}
 }
 
-// record notes a change of status. If the member list has already shown that change, its time stands.
-func (r *roster) record(name string, status Status, at time.Time) {
+// recordStatus notes a change of status. If the member list has already shown that change, its time stands.
+func (r *roster) recordStatus(name string, status Status, at time.Time) {
 	if s := r.seen[name]; s.early && s.status == status {
 		at = s.since
 	}
-	r.seen[name] = sighting{status: status, since: at}
+	r.seen[name] = statusChange{status: status, since: at}
 }
 
 // listMembers returns Serf's current members, sorted by node ID. Foreign nodes are returned separately, each with the
 // reason. The gate normally keeps them out, but this node may have admitted one before it had a cluster ID.
-func (r *roster) list(now time.Time, all []serf.Member, cluster string) ([]Member, map[nodeAt]error) {
+func (r *roster) listMembers(now time.Time, all []serf.Member, cluster string) ([]Member, map[nodeAt]error) {
 	var members []Member
-	strangers := make(map[nodeAt]error)
+	foreign := make(map[nodeAt]error)
 	known := make(map[string]bool, len(all))
 	for i := range all {
 		m := &all[i]
@@ -117,16 +117,16 @@ func (r *roster) list(now time.Time, all []serf.Member, cluster string) ([]Membe
 		s, ok := r.seen[m.Name]
 		if !ok || s.status != status {
 			// The event of this change was lost, or has not arrived yet.
-			s = sighting{status: status, since: now, early: true}
+			s = statusChange{status: status, since: now, early: true}
 			r.seen[m.Name] = s
 		}
 		at := nodeAt{m.Name, addrPort(m.Addr, m.Port)}
 		tags, err := decodeTags(m.Name, m.Tags)
 		if err == nil {
-			err = sameCluster(m.Name, tags.ClusterID, cluster)
+			err = checkSameCluster(m.Name, tags.ClusterID, cluster)
 		}
 		if err != nil {
-			strangers[at] = err
+			foreign[at] = err
 			continue
 		}
 		members = append(members, Member{
@@ -139,7 +139,7 @@ func (r *roster) list(now time.Time, all []serf.Member, cluster string) ([]Membe
 		}
 	}
 	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.NodeID, b.NodeID) })
-	return members, strangers
+	return members, foreign
 }
 
 // addrPort converts memberlist's IP address and port. An invalid IP address gives an invalid AddrPort.

@@ -8,7 +8,7 @@ import (
 )
 
 // A timedEvent is an event of Serf and the time at which it was received.
-type arrival struct {
+type timedEvent struct {
 	event serf.Event
 	at    time.Time
 }
@@ -17,7 +17,7 @@ type arrival struct {
 // changes of membership are rare.
 type queue struct {
 	mu   sync.Mutex
-	list []arrival // guarded by mu
+	list []timedEvent // guarded by mu
 	wake chan struct{}
 }
 
@@ -26,7 +26,7 @@ func newQueue() *queue {
 }
 
 // put appends an event and never blocks.
-func (q *queue) put(a arrival) {
+func (q *queue) put(a timedEvent) {
 	q.mu.Lock()
 	q.list = append(q.list, a)
 	q.mu.Unlock()
@@ -42,7 +42,7 @@ func (q *queue) signal() {
 }
 
 // take returns everything put so far, oldest first.
-func (q *queue) take() []arrival {
+func (q *queue) take() []timedEvent {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	list := q.list

@@ -23,7 +23,7 @@ type seedFailure struct {
 // resolve, and addresses that did not let it in and at which no live member is known. It is empty only once all
 // seeds were contacted. It stays current while Config.Incomplete reports true.
 func (d *Discovery) Unreached() []string {
-	out, silent := d.unreached()
+	out, silent := d.unreachedSeeds()
 	if len(silent) > 0 {
 		slices.Sort(silent)
 		out = append(out, "no answer from "+strings.Join(silent, ", "))
@@ -34,12 +34,12 @@ func (d *Discovery) Unreached() []string {
 
 // ReachedAllBut reports whether every seed was contacted, except for at most limit addresses that do not answer.
 func (d *Discovery) ReachedAllBut(limit int) bool {
-	problems, silent := d.unreached()
+	problems, silent := d.unreachedSeeds()
 	return len(problems) == 0 && len(silent) <= limit
 }
 
 // unreachedSeeds returns the addresses that do not reply in silent, and a phrase for each other problem in out.
-func (d *Discovery) unreached() (out, silent []string) {
+func (d *Discovery) unreachedSeeds() (out, silent []string) {
 	latest := d.seeds.latest.Load()
 	if latest == nil {
 		if seeds := d.seeds.all(); len(seeds) > 0 {
@@ -65,7 +65,7 @@ func (d *Discovery) unreached() (out, silent []string) {
 
 // resolveSeeds returns the current addresses of the seeds, and the names that have none.
 func (d *Discovery) resolveSeeds(ctx context.Context) (addrs []netip.AddrPort, failures []seedFailure) {
-	ctx, cancel := context.WithTimeout(ctx, d.t.dial)
+	ctx, cancel := context.WithTimeout(ctx, d.timings.dial)
 	defer cancel()
 	var mu sync.Mutex
 	var lookups sync.WaitGroup

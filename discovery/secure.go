@@ -141,7 +141,7 @@ func (t *securedTransport) forwardPackets() {
 		select {
 		case p := <-t.NetTransport.PacketCh():
 			if t.encrypted && p.Buf[0] != encryptionVersion { // NetTransport drops empty packets
-				t.log.reject(p.From.String(), errNotEncrypted)
+				t.log.reportInvalid(p.From.String(), errNotEncrypted)
 				continue
 			}
 			select {
@@ -154,9 +154,9 @@ func (t *securedTransport) forwardPackets() {
 	}
 }
 
-// rejection recognizes a memberlist log line about invalid input, and returns its source and cause. memberlist has
+// parseRejection recognizes a memberlist log line about invalid input, and returns its source and cause. memberlist has
 // no other way to report these, and writes one line per packet.
-func rejection(line string) (addr string, cause error) {
+func parseRejection(line string) (addr string, cause error) {
 	text, addr := line, "unknown"
 	if i := strings.LastIndex(line, " from="); i >= 0 {
 		text, addr = line[:i], line[i+len(" from="):]

@@ -43,7 +43,7 @@ const (
 )
 
 // tagsMagicByte begins a set of tags that Serf has encoded (tagMagicByte in its serf.go).
-const tagsMark = 0xff
+const tagsMagicByte = 0xff
 
 // encode returns the tags as Serf's map, without the empty ones.
 func (t *Tags) encode() (map[string]string, error) {
@@ -129,7 +129,7 @@ func decodeTags(name string, m map[string]string) (Tags, error) {
 // decodeMeta parses the tags of the member name from memberlist's metadata. The gate needs this because it is a
 // delegate of memberlist: Serf's delegates get decoded tags, but not the member's state.
 func decodeMeta(name string, meta []byte) (Tags, error) {
-	if len(meta) == 0 || meta[0] != tagsMark {
+	if len(meta) == 0 || meta[0] != tagsMagicByte {
 		return Tags{}, fmt.Errorf("%w: %q is not a Holdfast node: it has no tags", ErrOtherCluster, name)
 	}
 	m := make(map[string]string)

@@ -114,7 +114,7 @@ func fullTags() Tags {
 func encodeMeta(tb testing.TB, m map[string]string) []byte {
 	tb.Helper()
 	var buf bytes.Buffer
-	buf.WriteByte(tagsMark)
+	buf.WriteByte(tagsMagicByte)
 	if err := codec.NewEncoder(&buf, &codec.MsgpackHandle{}).Encode(m); err != nil {
 		tb.Fatal(err)
 	}
@@ -173,7 +173,7 @@ func TestTagsOfStrangers(t *testing.T) {
 		{"another name", encodeMeta(t, map[string]string{"id": "n2"})},
 		{"expect", encodeMeta(t, map[string]string{"id": "n1", "expect": "many"})},
 		{"cut", encodeMeta(t, map[string]string{"id": "n1"})[:4]},
-		{"not a map", []byte{tagsMark, 0x07}},
+		{"not a map", []byte{tagsMagicByte, 0x07}},
 	}
 	for _, tt := range tests {
 		if got, err := decodeMeta("n1", tt.meta); !errors.Is(err, ErrOtherCluster) {
@@ -190,7 +190,7 @@ func FuzzDecodeMeta(f *testing.F) {
 	}
 	f.Add(encodeMeta(f, m))
 	f.Add(encodeMeta(f, map[string]string{"id": "n1"}))
-	f.Add([]byte{tagsMark, 0xdf, 0xff, 0xff, 0xff, 0xff})
+	f.Add([]byte{tagsMagicByte, 0xdf, 0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, meta []byte) {
 		if len(meta) > MaxTagBytes {
 			return
@@ -217,20 +217,20 @@ func TestRosterFlap(t *testing.T) {
 	}
 	r := newRoster()
 	since := func(now int) time.Time {
-		list, strangers := r.list(at(now), []serf.Member{member}, "")
+		list, strangers := r.listMembers(at(now), []serf.Member{member}, "")
 		if len(list) != 1 || len(strangers) != 0 {
 			t.Fatalf("list %v, strangers %v", list, strangers)
 		}
 		return list[0].Since
 	}
-	r.observe(event(serf.EventMemberJoin), at(1))
+	r.applyEvent(event(serf.EventMemberJoin), at(1))
 	if got := since(5); got != at(1) {
 		t.Errorf("joined at %v; want 1", got)
 	}
 	// Failed and back between two lists: not the same stay.
-	r.observe(event(serf.EventMemberFailed), at(6))
-	r.observe(event(serf.EventMemberJoin), at(7))
-	r.observe(event(serf.EventMemberUpdate), at(8))
+	r.applyEvent(event(serf.EventMemberFailed), at(6))
+	r.applyEvent(event(serf.EventMemberJoin), at(7))
+	r.applyEvent(event(serf.EventMemberUpdate), at(8))
 	if got := since(9); got != at(7) {
 		t.Errorf("back since %v; want 7", got)
 	}
@@ -240,13 +240,13 @@ func TestRosterFlap(t *testing.T) {
 		t.Errorf("failed since %v; want 20", got)
 	}
 	// Reaped and back: a new stay.
-	r.list(at(21), nil, "")
+	r.listMembers(at(21), nil, "")
 	member.Status = serf.StatusAlive
 	if got := since(30); got != at(30) {
 		t.Errorf("new since %v; want 30", got)
 	}
 	// The event of that join arrives after the list has shown it.
-	r.observe(event(serf.EventMemberJoin), at(31))
+	r.applyEvent(event(serf.EventMemberJoin), at(31))
 	if got := since(32); got != at(30) {
 		t.Errorf("a late event changed since to %v; want 30", got)
 	}
@@ -274,9 +274,9 @@ func TestStatus(t *testing.T) {
 func testGate() *gate {
 	return &gate{
 		self: nodeAt{"a", netip.MustParseAddrPort("127.0.0.1:1")}, cluster: "red",
-		log:     newLibraryLog(zap.NewNop()),
-		answers: func(string, netip.AddrPort) bool { return false }, changed: func() {}, keep: time.Minute,
-		refusals: map[nodeAt]*Conflict{}, disputes: map[nodeAt]*dispute{},
+		log:   newLibraryLog(zap.NewNop()),
+		probe: func(string, netip.AddrPort) bool { return false }, changed: func() {}, keepFor: time.Minute,
+		rejections: map[nodeAt]*Conflict{}, disputes: map[nodeAt]*dispute{},
 	}
 }
 
@@ -300,10 +300,10 @@ func TestGateForgetsAndIsBounded(t *testing.T) {
 	if n := len(g.disputes); n != maxConflicts {
 		t.Errorf("%d claims remembered; want %d", n, maxConflicts)
 	}
-	if g.forget(time.Now()) || len(g.conflicts()) != maxConflicts {
+	if g.dropExpired(time.Now()) || len(g.conflicts()) != maxConflicts {
 		t.Error("forgot what is fresh")
 	}
-	if !g.forget(time.Now().Add(2*time.Minute)) || len(g.conflicts()) != 0 || len(g.disputes) != 0 {
+	if !g.dropExpired(time.Now().Add(2*time.Minute)) || len(g.conflicts()) != 0 || len(g.disputes) != 0 {
 		t.Error("kept what is over")
 	}
 }
@@ -349,7 +349,7 @@ func TestGateIgnoresTheDead(t *testing.T) {
 	if err := g.NotifyMerge(both); !errors.Is(err, ErrOtherCluster) {
 		t.Errorf("two clusters at once: %v; want ErrOtherCluster", err)
 	}
-	g.update([]Member{{NodeID: "d", Status: Alive, Tags: Tags{ClusterID: "green"}}})
+	g.setLiveMembers([]Member{{NodeID: "d", Status: Alive, Tags: Tags{ClusterID: "green"}}})
 	if err := g.NotifyAlive(both[0]); !errors.Is(err, ErrOtherCluster) {
 		t.Errorf("red, among green: %v; want ErrOtherCluster", err)
 	}
@@ -407,7 +407,7 @@ func TestLogLines(t *testing.T) {
 		}
 	}
 	w.silence()
-	w.entry(zapcore.ErrorLevel, "late")
+	w.logEntry(zapcore.ErrorLevel, "late")
 	var got []string
 	for _, e := range logs.All() {
 		got = append(got, e.Level.String()+" "+e.Message)
