@@ -285,7 +285,7 @@ func TestAutoscalerKeepsTheQuorum(t *testing.T) {
 					t.Errorf("group %d is %v with %d nodes running; desired: %v", i, g.voter, size, m.desired)
 				}
 			}
-			if len(m.nodes) != size || len(m.desired.Voters) != odd(min(size, m.s.MaxVoters)) {
+			if len(m.nodes) != size || len(m.desired.Voters) != largestOdd(min(size, m.s.MaxVoters)) {
 				t.Errorf("%d nodes run, %d are registered; desired: %v", size, len(m.nodes), m.desired)
 			}
 		})

@@ -7,7 +7,7 @@ import (
 )
 
 // Problem says why a replica is not healthy and caught up, or returns "" if it is.
-func (m *Member) Problem(s Settings) string { return behind(s, m) }
+func (m *Member) Problem(s Settings) string { return lagReason(s, m) }
 
 // Offline reports whether a replica has stopped replying to its leader.
 func (m *Member) Offline(s Settings) bool {
@@ -33,7 +33,7 @@ func Successor(s Settings, v View) string {
 		return ""
 	}
 	fit := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool {
-		return !m.Voter || !slices.Contains(v.Desired.Voters, m.Node) || behind(s, &m) != ""
+		return !m.Voter || !slices.Contains(v.Desired.Voters, m.Node) || lagReason(s, &m) != ""
 	})
 	if len(fit) == 0 {
 		return ""
@@ -62,7 +62,7 @@ func Without(s Settings, members []Member, node string, unavailable map[string]s
 			continue
 		}
 		voters++
-		switch problem := cmp.Or(unavailable[m.Node], behind(s, m)); {
+		switch problem := cmp.Or(unavailable[m.Node], lagReason(s, m)); {
 		case m.Node == node:
 		case problem == "":
 			out.Healthy++

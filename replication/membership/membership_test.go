@@ -93,7 +93,7 @@ func TestPlanIsStable(t *testing.T) {
 		if next := Plan(s, d, nodes(all...)); !next.Equal(d) {
 			t.Errorf("%d nodes: %v becomes %v with nothing changed", n, d, next)
 		}
-		if want := odd(min(5, n)); len(d.Voters) != want || len(d.Voters)+len(d.Followers) != n {
+		if want := largestOdd(min(5, n)); len(d.Voters) != want || len(d.Voters)+len(d.Followers) != n {
 			t.Errorf("%d nodes: %v, want %d voters and all nodes in", n, d, want)
 		}
 	}
@@ -112,7 +112,7 @@ func TestFlappingNodeWaitsLonger(t *testing.T) {
 			t.Errorf("%d flaps: a voter just before %v", flaps, want)
 		}
 	}
-	if got := s.stable(&Node{Flaps: 100}); got != s.MaxStable {
+	if got := s.requiredUptime(&Node{Flaps: 100}); got != s.MaxStable {
 		t.Errorf("100 flaps: %v, want the bound %v", got, s.MaxStable)
 	}
 }
@@ -248,7 +248,7 @@ func TestShrinkKeepsAMajorityThatAnswers(t *testing.T) {
 				break
 			}
 			v.Members = slices.DeleteFunc(v.Members, func(m Member) bool { return m.Server == c.Server })
-			if voters, answer := v.without(s, ""); c.Kind != Remove || answer <= voters/2 {
+			if voters, answer := v.votersWithout(s, ""); c.Kind != Remove || answer <= voters/2 {
 				t.Fatalf("%s, %v desired: %d of %d voters answer after %v %s", members, desired.Voters, answer, voters, c.Kind, c.Server)
 			}
 		}

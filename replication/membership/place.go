@@ -35,7 +35,7 @@ func Place(s PlacementSettings, c Cluster, previous *Placement) Placement {
 }
 
 // Gone reports whether a node has been unavailable for long enough to be replaced.
-func (s Settings) Gone(n *Node) bool { return s.gone(n) }
+func (s Settings) Gone(n *Node) bool { return s.isGone(n) }
 
 // StepPlaced is Step for a group whose voters Place has chosen. It removes a replaced voter as soon as there is one voter
 // too many, even while other copies are in progress, and never takes the group below Settings.MinVoters.
@@ -53,11 +53,11 @@ func StepPlaced(s Settings, v View) Change {
 	}
 	if voters > max(len(v.Desired.Voters), s.MinVoters) && len(surplus) > 0 {
 		m := slices.MaxFunc(surplus, func(a, b Member) int {
-			_, withoutA := v.without(s, a.Server)
-			_, withoutB := v.without(s, b.Server)
+			_, withoutA := v.votersWithout(s, a.Server)
+			_, withoutB := v.votersWithout(s, b.Server)
 			return cmp.Compare(withoutA, withoutB)
 		})
-		if others, reply := v.without(s, m.Server); reply > others/2 {
+		if others, responsive := v.votersWithout(s, m.Server); responsive > others/2 {
 			return Change{Remove, m.Server, "the group no longer needs the copy on node " + m.Node}
 		}
 	}
@@ -65,7 +65,7 @@ func StepPlaced(s Settings, v View) Change {
 	if next.Kind != Remove {
 		return next
 	}
-	m := v.member(next.Server)
+	m := v.findMember(next.Server)
 	switch {
 	case v.Desired.Has(m.Node):
 	case m.Voter && voters <= s.MinVoters:

@@ -90,7 +90,7 @@ func (d Desired) Has(id string) bool {
 }
 
 // requiredUptime returns how long a node must have been alive to become a voter. It doubles with each recent failure.
-func (s Settings) stable(n *Node) time.Duration {
+func (s Settings) requiredUptime(n *Node) time.Duration {
 	d := s.Stable
 	for range n.Flaps {
 		d *= 2
@@ -102,10 +102,10 @@ func (s Settings) stable(n *Node) time.Duration {
 }
 
 // largestOdd returns the largest odd number up to n, and at least 1.
-func odd(n int) int { return max(1, n-(n+1)%2) }
+func largestOdd(n int) int { return max(1, n-(n+1)%2) }
 
 // nodeClasses groups the nodes by their fitness to be voters.
-type sorted struct {
+type nodeClasses struct {
 	keep    []*Node  // voters that are alive or only briefly absent, the most useful first
 	lost    []string // voters that are stopping or gone, those that still run first
 	spare   []string // non-voters that have caught up and are stable
@@ -119,18 +119,18 @@ type sorted struct {
 // Plan returns the next desired membership, given the previous one. There is always a voter, even if all nodes want to
 // leave.
 func Plan(s Settings, before Desired, nodes []Node) Desired {
-	sort := s.sort(before, nodes)
-	out := Desired{Voters: s.choose(before, &sort), Floor: before.Floor}
+	classes := s.classifyNodes(before, nodes)
+	out := Desired{Voters: s.chooseVoters(before, &classes), Floor: before.Floor}
 	if len(out.Voters) == 0 {
 		return before
 	}
-	spare := slices.Clone(sort.spare)
-	for _, n := range sort.keep { // voters that chooseVoters has dropped have caught up too
-		if n.steady() {
+	spare := slices.Clone(classes.spare)
+	for _, n := range classes.keep { // voters that chooseVoters has dropped have caught up too
+		if n.isSteady() {
 			spare = append(spare, n.ID)
 		}
 	}
-	out.Voters = spread(out.Voters, spare, sort.byID)
+	out.Voters = spreadOverZones(out.Voters, spare, classes.byID)
 	// Live nodes without a vote become non-voters. A briefly absent node stays one, because it may return.
 	var missed []*Node
 	for i := range nodes {
@@ -171,25 +171,25 @@ func Forgets(s Settings, desired Desired, n Node) bool {
 	return !n.Alive && n.For >= 2*s.ReapAfter && !desired.Has(n.ID)
 }
 
-// gone reports whether a node has been unavailable for long enough to lose its vote.
-func (s Settings) gone(n *Node) bool {
+// isGone reports whether a node has been unavailable for long enough to lose its vote.
+func (s Settings) isGone(n *Node) bool {
 	return !n.Alive && n.For >= s.ReapAfter || n.Silent >= max(s.ReapAfter, s.Silence)
 }
 
 // classifyNodes puts the voters of before, and the nodes that could become voters, into their classes.
-func (s Settings) sort(before Desired, nodes []Node) sorted {
+func (s Settings) classifyNodes(before Desired, nodes []Node) nodeClasses {
 	byID := make(map[string]*Node, len(nodes))
-	out := sorted{byID: byID}
+	out := nodeClasses{byID: byID}
 	for i := range nodes {
 		byID[nodes[i].ID] = &nodes[i]
 	}
 	for _, id := range slices.Sorted(maps.Keys(byID)) {
 		n := byID[id]
-		if !n.Alive || n.Leaving || n.Stopping || s.gone(n) {
+		if !n.Alive || n.Leaving || n.Stopping || s.isGone(n) {
 			continue
 		}
 		out.healthy++
-		switch stable := n.For >= s.stable(n); {
+		switch stable := n.For >= s.requiredUptime(n); {
 		case n.Draining || slices.Contains(before.Voters, id):
 		case n.Lagging && stable:
 			out.lagging = append(out.lagging, id)
@@ -200,17 +200,17 @@ func (s Settings) sort(before Desired, nodes []Node) sorted {
 			out.standby = append(out.standby, id)
 		}
 	}
-	out.sortVoters(s, before.Voters, byID)
+	out.classifyVoters(s, before.Voters, byID)
 	return out
 }
 
 // classifyVoters divides the current voters into keep and lost. Leaving voters are in neither.
-func (out *sorted) sortVoters(s Settings, voters []string, byID map[string]*Node) {
+func (out *nodeClasses) classifyVoters(s Settings, voters []string, byID map[string]*Node) {
 	var running, gone []string
 	for _, id := range voters {
 		switch n := byID[id]; {
 		case n != nil && n.Leaving:
-		case n == nil || s.gone(n) || n.Stopping && !n.responsive():
+		case n == nil || s.isGone(n) || n.Stopping && !n.isResponsive():
 			gone = append(gone, id)
 		case n.Stopping:
 			running = append(running, id)
@@ -222,13 +222,13 @@ func (out *sorted) sortVoters(s Settings, voters []string, byID map[string]*Node
 		}
 	}
 	out.lost = slices.Concat(running, gone)
-	slices.SortStableFunc(out.keep, func(a, b *Node) int { return cmp.Compare(b.worth(), a.worth()) })
+	slices.SortStableFunc(out.keep, func(a, b *Node) int { return cmp.Compare(b.voterRank(), a.voterRank()) })
 }
 
-func (n *Node) responsive() bool { return n.Alive && !n.Lagging }
+func (n *Node) isResponsive() bool { return n.Alive && !n.Lagging }
 
-// worth ranks voters when there are too many. Keeping a leader saves a leadership transfer.
-func (n *Node) worth() int {
+// voterRank ranks voters when there are too many. Keeping a leader saves a leadership transfer.
+func (n *Node) voterRank() int {
 	switch {
 	case !n.Alive:
 		return -2
@@ -241,10 +241,10 @@ func (n *Node) worth() int {
 
 // chooseVoters picks the voters in order of preference: the current voters to keep, then non-voters that have caught
 // up. Only to stay at the floor does it also take lost voters, and then lagging non-voters.
-func (s Settings) choose(before Desired, nodes *sorted) []string {
+func (s Settings) chooseVoters(before Desired, nodes *nodeClasses) []string {
 	floor := cmp.Or(before.Floor, s.MinVoters)
-	target := odd(min(s.MaxVoters, nodes.healthy))
-	most := max(floor, odd(min(s.MaxVoters, nodes.healthy+nodes.missed))) // an absent voter may be back in a moment
+	target := largestOdd(min(s.MaxVoters, nodes.healthy))
+	most := max(floor, largestOdd(min(s.MaxVoters, nodes.healthy+nodes.missed))) // an absent voter may be back in a moment
 	var voters []string
 	// fill adds nodes from ids until there are size voters.
 	fill := func(size int, ids []string) {

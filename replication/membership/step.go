@@ -70,7 +70,7 @@ type Change struct {
 // demotes or removes, except that a node's old replica is removed before its new one is promoted. Only one voter
 // changes at a time.
 func Step(s Settings, v View) Change {
-	for _, f := range []func(Settings, *View) Change{enter, promote, shrink} {
+	for _, f := range []func(Settings, *View) Change{addMissingReplica, promoteCaughtUp, removeOrDemote} {
 		if c := f(s, &v); c.Kind != None || c.Reason != "" {
 			return c
 		}
@@ -78,7 +78,7 @@ func Step(s Settings, v View) Change {
 	return Change{}
 }
 
-func (v *View) member(server string) *Member {
+func (v *View) findMember(server string) *Member {
 	for i := range v.Members {
 		if v.Members[i].Server == server {
 			return &v.Members[i]
@@ -88,10 +88,10 @@ func (v *View) member(server string) *Member {
 }
 
 // addMissingReplica adds the replica of a desired node to the group, as a non-voter.
-func enter(_ Settings, v *View) Change {
+func addMissingReplica(_ Settings, v *View) Change {
 	for _, id := range slices.Concat(v.Desired.Voters, v.Desired.Followers) {
 		server := v.Replicas[id]
-		if server != "" && v.member(server) == nil {
+		if server != "" && v.findMember(server) == nil {
 			return Change{AddFollower, server, "node " + id + " joined"}
 		}
 	}
@@ -101,33 +101,33 @@ func enter(_ Settings, v *View) Change {
 // promoteCaughtUp promotes a desired voter that has caught up. A node's new replica waits until its old one has lost
 // its vote. The old one never replies again, so three nodes would have four voters and need all three live ones for a
 // majority.
-func promote(s Settings, v *View) Change {
+func promoteCaughtUp(s Settings, v *View) Change {
 	waiting := ""
 	for _, id := range v.Desired.Voters {
-		m := v.member(v.Replicas[id])
-		if m == nil || m.Voter || v.votes(id) {
+		m := v.findMember(v.Replicas[id])
+		if m == nil || m.Voter || v.hasVote(id) {
 			continue
 		}
-		if why := behind(s, m); why != "" {
+		if why := lagReason(s, m); why != "" {
 			waiting = fmt.Sprintf("%s is not a voter yet: %s", m.Server, why)
 			continue
 		}
 		return Change{Promote, m.Server, "node " + id + " has caught up"}
 	}
-	if waiting != "" && v.wantsOnlyPromotion() {
+	if waiting != "" && v.nothingToRemove() {
 		return Change{Reason: waiting}
 	}
 	return Change{}
 }
 
 // hasVote reports whether any replica of a node has a vote.
-func (v *View) votes(node string) bool {
+func (v *View) hasVote(node string) bool {
 	return slices.ContainsFunc(v.Members, func(m Member) bool { return m.Node == node && m.Voter })
 }
 
 // nothingToRemove reports whether every member is the current replica of a desired node. Only then is a pending
 // promotion reported as the reason for waiting, which would otherwise block a removal.
-func (v *View) wantsOnlyPromotion() bool {
+func (v *View) nothingToRemove() bool {
 	for i := range v.Members {
 		m := &v.Members[i]
 		if v.Replicas[m.Node] != m.Server && v.Replicas[m.Node] != "" || !v.Desired.Has(m.Node) {
@@ -138,7 +138,7 @@ func (v *View) wantsOnlyPromotion() bool {
 }
 
 // lagReason returns why a replica does not count as caught up, or "" if it does.
-func behind(s Settings, m *Member) string {
+func lagReason(s Settings, m *Member) string {
 	switch {
 	case m.Installing:
 		return "it is receiving a snapshot"
@@ -158,28 +158,28 @@ func behind(s Settings, m *Member) string {
 
 // removeOrDemote removes a replica or a vote, unresponsive voters first. It never removes a vote if the responsive
 // voters would then be no majority: the group would lose its leader, so the change could not be undone.
-func shrink(s Settings, v *View) Change {
-	changes, waiting := leave(s, v)
-	changes = slices.Concat(replaced(v), demote(s, v), changes)
+func removeOrDemote(s Settings, v *View) Change {
+	changes, waiting := removeUndesired(s, v)
+	changes = slices.Concat(removeReplaced(v), demoteSurplus(s, v), changes)
 	slices.SortStableFunc(changes, func(a, b Change) int {
-		_, withoutA := v.without(s, a.Server)
-		_, withoutB := v.without(s, b.Server)
+		_, withoutA := v.votersWithout(s, a.Server)
+		_, withoutB := v.votersWithout(s, b.Server)
 		return cmp.Compare(withoutB, withoutA)
 	})
 	kept := ""
 	for _, c := range changes {
-		voters, answer := v.without(s, c.Server)
-		if !v.member(c.Server).Voter || answer > voters/2 {
+		voters, responsive := v.votersWithout(s, c.Server)
+		if !v.findMember(c.Server).Voter || responsive > voters/2 {
 			return c
 		}
 		kept = cmp.Or(kept, fmt.Sprintf("%s keeps its vote although %s: of the %d other voters only %d reply",
-			c.Server, c.Reason, voters, answer))
+			c.Server, c.Reason, voters, responsive))
 	}
 	return Change{Reason: cmp.Or(kept, waiting)}
 }
 
 // votersWithout counts the voters other than server, and how many of them replied recently.
-func (v *View) without(s Settings, server string) (voters, answer int) {
+func (v *View) votersWithout(s Settings, server string) (voters, responsive int) {
 	for i := range v.Members {
 		m := &v.Members[i]
 		if !m.Voter || m.Server == server {
@@ -187,19 +187,19 @@ func (v *View) without(s Settings, server string) (voters, answer int) {
 		}
 		voters++
 		if !m.OutOfService && m.Contact >= 0 && m.Contact <= s.Contact {
-			answer++
+			responsive++
 		}
 	}
-	return voters, answer
+	return voters, responsive
 }
 
 // removeReplaced returns the removals of old replicas whose nodes have a new replica in the group. The group has one
 // voter fewer until the new replica has caught up, but loses nothing, because the old one never replies again.
-func replaced(v *View) (out []Change) {
+func removeReplaced(v *View) (out []Change) {
 	for i := range v.Members {
 		m := &v.Members[i]
 		now := v.Replicas[m.Node]
-		if now != "" && now != m.Server && v.member(now) != nil {
+		if now != "" && now != m.Server && v.findMember(now) != nil {
 			out = append(out, Change{Remove, m.Server, "node " + m.Node + " has a new replica, " + now})
 		}
 	}
@@ -209,14 +209,14 @@ func replaced(v *View) (out []Change) {
 // demoteSurplus returns the demotions of voters that should be non-voters, once all desired voters have their votes. A
 // responsive voter keeps its vote while a node that is leaving the cluster has one, because that node may be terminated
 // at any moment.
-func demote(s Settings, v *View) (out []Change) {
+func demoteSurplus(s Settings, v *View) (out []Change) {
 	leaving := slices.ContainsFunc(v.Members, func(m Member) bool { return m.Voter && !v.Desired.Has(m.Node) })
 	for i := range v.Members {
 		m := &v.Members[i]
 		if leaving && !m.Offline(s) {
 			continue
 		}
-		if m.Voter && slices.Contains(v.Desired.Followers, m.Node) && v.settled() && m.Node != v.Leader {
+		if m.Voter && slices.Contains(v.Desired.Followers, m.Node) && v.allDesiredVote() && m.Node != v.Leader {
 			out = append(out, Change{Demote, m.Server, "node " + m.Node + " is to become a non-voter"})
 		}
 	}
@@ -224,9 +224,9 @@ func demote(s Settings, v *View) (out []Change) {
 }
 
 // allDesiredVote reports whether there are desired voters and the current replica of each has a vote.
-func (v *View) settled() bool {
+func (v *View) allDesiredVote() bool {
 	for _, id := range v.Desired.Voters {
-		if m := v.member(v.Replicas[id]); m == nil || !m.Voter {
+		if m := v.findMember(v.Replicas[id]); m == nil || !m.Voter {
 			return false
 		}
 	}
@@ -241,16 +241,16 @@ func (v *View) settled() bool {
 // Without them it would keep leading and never learn of its removal. A silent node is the exception, and is removed at
 // once: it reads no rows, its vote is missing from the majority, and its replacement may take long to catch up in the
 // other groups.
-func leave(s Settings, v *View) (out []Change, waiting string) {
+func removeUndesired(s Settings, v *View) (out []Change, waiting string) {
 	leads := false
 	for i := range v.Members {
 		m := &v.Members[i]
 		switch {
-		case v.Desired.Has(m.Node) || len(v.Desired.Voters) == 0, m.Voter && !v.settled():
+		case v.Desired.Has(m.Node) || len(v.Desired.Voters) == 0, m.Voter && !v.allDesiredVote():
 		case m.Node == v.Leader:
 			leads = true
 		default:
-			if group, ok := v.Elsewhere[m.Node]; ok && !v.silent(s, m) {
+			if group, ok := v.Elsewhere[m.Node]; ok && !v.isSilent(s, m) {
 				waiting = fmt.Sprintf("node %s is leaving, but is still in group %d", m.Node, group)
 				continue
 			}
@@ -264,7 +264,7 @@ func leave(s Settings, v *View) (out []Change, waiting string) {
 }
 
 // isSilent reports whether a replica has not replied to this leader for Settings.Silence.
-func (v *View) silent(s Settings, m *Member) bool {
+func (v *View) isSilent(s Settings, m *Member) bool {
 	missed := v.Leads
 	if m.Contact >= 0 {
 		missed = min(missed, m.Contact)

@@ -4,8 +4,8 @@ import "slices"
 
 // spreadOverZones exchanges voters for spare nodes until no zone has two more voters than a zone with a spare node.
 // voters are ordered with the most useful first. Nothing is exchanged while any of them is unhealthy or stopping.
-func spread(voters, spare []string, byID map[string]*Node) []string {
-	if slices.ContainsFunc(voters, func(id string) bool { return byID[id] == nil || !byID[id].steady() }) {
+func spreadOverZones(voters, spare []string, byID map[string]*Node) []string {
+	if slices.ContainsFunc(voters, func(id string) bool { return byID[id] == nil || !byID[id].isSteady() }) {
 		return voters
 	}
 	inZone := func(id string) int {
@@ -36,5 +36,5 @@ func spread(voters, spare []string, byID map[string]*Node) []string {
 	}
 }
 
-// steady reports whether a node is healthy and meant to stay.
-func (n *Node) steady() bool { return n.responsive() && !n.Stopping }
+// isSteady reports whether a node is healthy and meant to stay.
+func (n *Node) isSteady() bool { return n.isResponsive() && !n.Stopping }
