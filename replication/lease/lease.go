@@ -32,7 +32,7 @@ type Status struct {
 }
 
 // An openTransfer is a leadership transfer that may still take effect.
-type void struct {
+type openTransfer struct {
 	token  Token
 	target string
 	since  time.Duration
@@ -40,13 +40,13 @@ type void struct {
 
 // Lease is the lease of one group's leader. It is not safe for concurrent use.
 type Lease struct {
-	length time.Duration
-	term   uint64
-	self   string
-	voters []string
-	sent   map[string]time.Duration // newest acknowledged send time of each peer in term
-	voids  []void                   // oldest first
-	last   Token
+	length    time.Duration
+	term      uint64
+	self      string
+	voters    []string
+	sent      map[string]time.Duration // newest acknowledged send time of each peer in term
+	transfers []openTransfer           // oldest first
+	lastToken Token
 }
 
 // New returns the lease of a group with this heartbeat timeout, which all
@@ -72,7 +72,7 @@ func (l *Lease) Enter(term uint64) {
 		return
 	}
 	l.term = term
-	l.voids = nil
+	l.transfers = nil
 	clear(l.sent)
 }
 
@@ -89,21 +89,21 @@ func (l *Lease) Acked(peer string, term uint64, sent time.Duration) {
 
 // Void makes the lease void for a transfer to target, before its request is written.
 func (l *Lease) Void(target string, now time.Duration) Token {
-	l.last++
-	l.voids = append(l.voids, void{token: l.last, target: target, since: now})
-	return l.last
+	l.lastToken++
+	l.transfers = append(l.transfers, openTransfer{token: l.lastToken, target: target, since: now})
+	return l.lastToken
 }
 
 // Settle closes a transfer that can no longer take effect: its request was certainly never written, or the target has
 // acknowledged a later append of this term. An unknown token changes nothing.
 func (l *Lease) Settle(t Token) {
-	l.voids = slices.DeleteFunc(l.voids, func(v void) bool { return v.token == t })
+	l.transfers = slices.DeleteFunc(l.transfers, func(v openTransfer) bool { return v.token == t })
 }
 
 // Open returns the open transfers to target.
 func (l *Lease) Open(target string) []Token {
 	var open []Token
-	for _, v := range l.voids {
+	for _, v := range l.transfers {
 		if v.target == target {
 			open = append(open, v.token)
 		}
@@ -114,14 +114,14 @@ func (l *Lease) Open(target string) []Token {
 // Until returns the end of the lease on CLOCK_BOOTTIME, and false while it is void or has no quorum. The leader counts
 // as having acknowledged just now, so the end depends only on the other voters.
 func (l *Lease) Until() (time.Duration, bool) {
-	if len(l.voids) > 0 {
+	if len(l.transfers) > 0 {
 		return 0, false
 	}
-	return l.end()
+	return l.quorumEnd()
 }
 
 // quorumEnd is Until without regard to transfers.
-func (l *Lease) end() (time.Duration, bool) {
+func (l *Lease) quorumEnd() (time.Duration, bool) {
 	need := len(l.voters)/2 + 1
 	if len(l.voters) == 0 {
 		return 0, false
@@ -146,11 +146,11 @@ func (l *Lease) end() (time.Duration, bool) {
 
 // Status returns the state of the lease at now.
 func (l *Lease) Status(now time.Duration) Status {
-	end, ok := l.end()
-	s := Status{Term: l.term, Until: end, Void: len(l.voids) > 0}
+	end, ok := l.quorumEnd()
+	s := Status{Term: l.term, Until: end, Void: len(l.transfers) > 0}
 	switch {
 	case s.Void:
-		s.Since = l.voids[0].since
+		s.Since = l.transfers[0].since
 	case ok && now < end:
 		s.Valid = true
 	case ok:
