@@ -17,9 +17,9 @@ const (
 	// MaxName is the maximum length of a server ID in bytes, which the one-byte length can hold.
 	MaxName = 255
 
-	version   = 1
-	fixedHead = 1 + 2
-	fixedMark = 1 + 8 + 8
+	version             = 1
+	headerSize          = 1 + 2
+	markSizeWithoutName = 1 + 8 + 8
 )
 
 // ErrFormat is returned for bytes that Append did not write.
@@ -94,27 +94,27 @@ func Append(dst []byte, v Vector) []byte {
 // Each calls f for the marks of an encoded vector, in their order. f must not retain the name. If b is malformed, f is
 // not called at all.
 func Each(b []byte, f func(server []byte, m Mark)) error {
-	if err := walk(b, func([]byte, Mark) {}); err != nil {
+	if err := parseMarks(b, func([]byte, Mark) {}); err != nil {
 		return err
 	}
-	return walk(b, f)
+	return parseMarks(b, f)
 }
 
-func walk(b []byte, f func(server []byte, m Mark)) error {
+func parseMarks(b []byte, f func(server []byte, m Mark)) error {
 	if len(b) == 0 {
 		return nil
 	}
-	if len(b) < fixedHead || b[0] != version {
+	if len(b) < headerSize || b[0] != version {
 		return fmt.Errorf("%w: %d bytes, first %#x, want version %d", ErrFormat, len(b), b[0], version)
 	}
 	n := int(binary.BigEndian.Uint16(b[1:]))
 	if n == 0 || n > MaxMarks {
 		return fmt.Errorf("%w: %d marks, want 1 to %d", ErrFormat, n, MaxMarks)
 	}
-	b = b[fixedHead:]
+	b = b[headerSize:]
 	var before []byte
 	for i := range n {
-		if len(b) == 0 || len(b) < fixedMark+int(b[0]) {
+		if len(b) == 0 || len(b) < markSizeWithoutName+int(b[0]) {
 			return fmt.Errorf("%w: mark %d is truncated", ErrFormat, i)
 		}
 		name := b[1 : 1+int(b[0])]
