@@ -41,7 +41,7 @@ type Config struct {
 const maxBootID = 255
 
 // wallReading is a voter's reported wall clock, and the BOOTTIME at which it arrived.
-type reading struct {
+type wallReading struct {
 	wall int64
 	at   time.Duration
 }
@@ -51,17 +51,17 @@ type Clock struct {
 	cfg      Config
 	timeline atomic.Pointer[timeline.Timeline] // changed only while mu is held
 
-	mu      sync.Mutex
-	running bool
-	base    int64         // cluster time at baseAt
-	baseAt  time.Duration // BOOTTIME
-	stored  int64         // the highest stored cluster time, a lower bound of Now
-	hold    time.Duration // BOOTTIME until which nothing may be deleted by age
-	self    string
-	voters  []string
-	walls   map[string]reading
-	ahead   time.Duration // BOOTTIME since which the clock has been more than Tolerance behind the median
-	waiting bool          // behindSince is set
+	mu              sync.Mutex
+	running         bool
+	base            int64         // cluster time at baseAt
+	baseAt          time.Duration // BOOTTIME
+	stored          int64         // the highest stored cluster time, a lower bound of Now
+	expiryResumesAt time.Duration // BOOTTIME until which nothing may be deleted by age
+	self            string
+	voters          []string
+	walls           map[string]wallReading
+	behindSince     time.Duration // BOOTTIME since which the clock has been more than Tolerance behind the median
+	isBehind        bool          // behindSince is set
 }
 
 // New returns a clock that does not run yet.
@@ -80,7 +80,7 @@ func New(cfg Config) (*Clock, error) {
 	if len(cfg.BootID) > maxBootID {
 		return nil, fmt.Errorf("clock: boot id of %d bytes, the limit is %d", len(cfg.BootID), maxBootID)
 	}
-	return &Clock{cfg: cfg, walls: map[string]reading{}}, nil
+	return &Clock{cfg: cfg, walls: map[string]wallReading{}}, nil
 }
 
 // SetVoters names the voters whose wall clocks count; self is this replica.
@@ -89,7 +89,7 @@ func (c *Clock) SetVoters(self string, voters []string) {
 	defer c.mu.Unlock()
 	c.self, c.voters = self, slices.Clone(voters)
 	now := c.cfg.Boottime()
-	maps.DeleteFunc(c.walls, func(_ string, r reading) bool { return now-r.at > Fresh })
+	maps.DeleteFunc(c.walls, func(_ string, r wallReading) bool { return now-r.at > Fresh })
 }
 
 // ObserveWall records the wall clock from a voter's hello or reply. It ignores 0.
@@ -99,7 +99,7 @@ func (c *Clock) ObserveWall(voter string, wall int64) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.walls[voter] = reading{wall: wall, at: c.cfg.Boottime()}
+	c.walls[voter] = wallReading{wall: wall, at: c.cfg.Boottime()}
 }
 
 // Observe sets the clock to the leader's. ageWait is how much longer nothing may expire by age. A time of 0 means that
@@ -112,9 +112,9 @@ func (c *Clock) Observe(leader int64, ageWait time.Duration) {
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
 	c.running = true
-	c.step(leader, now)
-	c.hold = now + max(ageWait, 0)
-	c.waiting = false
+	c.setTime(leader, now)
+	c.expiryResumesAt = now + max(ageWait, 0)
+	c.isBehind = false
 }
 
 // Adopt is Observe for the clock in the hello of any peer. It does nothing if this clock is running.
@@ -144,30 +144,30 @@ func (c *Clock) Lead(storeEmpty bool) { //nolint:revive // a fact about the stor
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
-	c.waiting = false
+	c.isBehind = false
 	if c.running {
-		c.step(c.now(now), now)
+		c.setTime(c.timeAt(now), now)
 		return
 	}
-	median, _ := c.median(now)
+	median, _ := c.medianWall(now)
 	c.running = true
-	c.step(max(median, c.stored), now)
+	c.setTime(max(median, c.stored), now)
 	if !storeEmpty {
-		c.hold = now + c.cfg.AcceptAfter
+		c.expiryResumesAt = now + c.cfg.AcceptAfter
 	}
 }
 
 // setTime sets the cluster time to t at the BOOTTIME now.
-func (c *Clock) step(t int64, now time.Duration) { c.base, c.baseAt = t, now }
+func (c *Clock) setTime(t int64, now time.Duration) { c.base, c.baseAt = t, now }
 
 // Now returns the cluster time, and false while no clock runs.
 func (c *Clock) Now() (int64, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.now(c.cfg.Boottime()), c.running
+	return c.timeAt(c.cfg.Boottime()), c.running
 }
 
-func (c *Clock) now(boottime time.Duration) int64 {
+func (c *Clock) timeAt(boottime time.Duration) int64 {
 	if !c.running {
 		return c.stored
 	}
@@ -180,8 +180,8 @@ func (c *Clock) Tick() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
-	if lag := c.overdue(now); lag != 0 {
-		return c.correct(now, lag)
+	if lag := c.overdueLag(now); lag != 0 {
+		return c.jumpForward(now, lag)
 	}
 	return 0
 }
@@ -190,29 +190,29 @@ func (c *Clock) Tick() time.Duration {
 func (c *Clock) Overdue() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.overdue(c.cfg.Boottime())
+	return c.overdueLag(c.cfg.Boottime())
 }
 
-func (c *Clock) overdue(now time.Duration) time.Duration {
+func (c *Clock) overdueLag(now time.Duration) time.Duration {
 	lag := c.lag(now)
 	if !c.running || lag <= c.cfg.Tolerance {
-		c.waiting = false
+		c.isBehind = false
 		return 0
 	}
-	if !c.waiting {
-		c.waiting, c.ahead = true, now
+	if !c.isBehind {
+		c.isBehind, c.behindSince = true, now
 	}
-	if now-c.ahead < c.cfg.AcceptAfter {
+	if now-c.behindSince < c.cfg.AcceptAfter {
 		return 0
 	}
 	return lag
 }
 
 // jumpForward moves the clock forward by lag, and suspends expiry by age for AcceptAfter. c.mu is held.
-func (c *Clock) correct(now, lag time.Duration) time.Duration {
-	c.step(c.now(now)+int64(lag), now)
-	c.waiting = false
-	c.hold = now + c.cfg.AcceptAfter
+func (c *Clock) jumpForward(now, lag time.Duration) time.Duration {
+	c.setTime(c.timeAt(now)+int64(lag), now)
+	c.isBehind = false
+	c.expiryResumesAt = now + c.cfg.AcceptAfter
 	return lag
 }
 
@@ -225,28 +225,28 @@ func (c *Clock) Accept() time.Duration {
 	now := c.cfg.Boottime()
 	var by time.Duration
 	if lag := c.lag(now); c.running && lag > 0 {
-		by = c.correct(now, lag)
+		by = c.jumpForward(now, lag)
 	}
-	c.hold = 0
+	c.expiryResumesAt = 0
 	return by
 }
 
 // lag returns how far the median of the wall clocks is ahead of the clock. It is negative if the clock is ahead.
 func (c *Clock) lag(now time.Duration) time.Duration {
-	median, _ := c.median(now)
-	return time.Duration(median - c.now(now))
+	median, _ := c.medianWall(now)
+	return time.Duration(median - c.timeAt(now))
 }
 
 // medianWall returns the lower median of the voters' fresh wall clocks, and their number. This node's own always
 // counts.
-func (c *Clock) median(now time.Duration) (int64, int) {
-	walls := c.heard(now)
+func (c *Clock) medianWall(now time.Duration) (int64, int) {
+	walls := c.sortedWalls(now)
 	return walls[(len(walls)-1)/2], len(walls)
 }
 
 // sortedWalls returns the voters' fresh wall clocks as cluster times, in ascending order.
-func (c *Clock) heard(now time.Duration) []int64 {
-	walls := []int64{c.wall()}
+func (c *Clock) sortedWalls(now time.Duration) []int64 {
+	walls := []int64{c.ownWall()}
 	for _, v := range c.voters {
 		r, ok := c.walls[v]
 		if v != c.self && ok && now-r.at <= Fresh {
@@ -261,7 +261,7 @@ func (c *Clock) heard(now time.Duration) []int64 {
 func (c *Clock) AgeTrusted() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.running && c.wait(c.cfg.Boottime()) == 0
+	return c.running && c.remainingAgeWait(c.cfg.Boottime()) == 0
 }
 
 // AgeWait returns how much longer nothing may be deleted by age. If it is 0 and the clock is running, AgeTrusted is
@@ -269,10 +269,12 @@ func (c *Clock) AgeTrusted() bool {
 func (c *Clock) AgeWait() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.wait(c.cfg.Boottime())
+	return c.remainingAgeWait(c.cfg.Boottime())
 }
 
-func (c *Clock) wait(now time.Duration) time.Duration { return max(c.hold-now, 0) }
+func (c *Clock) remainingAgeWait(now time.Duration) time.Duration {
+	return max(c.expiryResumesAt-now, 0)
+}
 
 // Health is the state of a clock, for operators and for the leader's corrections.
 type Health struct {
@@ -306,14 +308,14 @@ func (c *Clock) Health() Health {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
-	h := Health{Running: c.running, Now: c.now(now), AgeWait: c.wait(now)}
-	h.Median, h.Heard = c.median(now)
-	walls := c.heard(now)
+	h := Health{Running: c.running, Now: c.timeAt(now), AgeWait: c.remainingAgeWait(now)}
+	h.Median, h.Heard = c.medianWall(now)
+	walls := c.sortedWalls(now)
 	h.Split = time.Duration(walls[len(walls)/2]-walls[(len(walls)-1)/2]) > c.cfg.Tolerance
 	h.Spread = time.Duration(walls[len(walls)-1] - walls[0])
-	h.WallLead = time.Duration(c.wall() - h.Now)
+	h.WallLead = time.Duration(c.ownWall() - h.Now)
 	h.Offset = time.Duration(c.Timeline().Ahead())
-	own := time.Duration(c.wall() - h.Median)
+	own := time.Duration(c.ownWall() - h.Median)
 	h.WallOff = own.Abs() > c.cfg.Tolerance
 	if lag := time.Duration(h.Median - h.Now); c.running {
 		h.Ahead = lag < -c.cfg.Tolerance
@@ -321,8 +323,8 @@ func (c *Clock) Health() Health {
 	}
 	if h.Behind {
 		h.AcceptIn = c.cfg.AcceptAfter
-		if c.waiting {
-			h.AcceptIn = max(c.cfg.AcceptAfter-(now-c.ahead), 0)
+		if c.isBehind {
+			h.AcceptIn = max(c.cfg.AcceptAfter-(now-c.behindSince), 0)
 		}
 	}
 	return h

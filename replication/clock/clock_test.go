@@ -472,7 +472,7 @@ func FuzzRestore(f *testing.F) {
 	c.Lead(false)
 	f.Add(c.Persist())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		p, err := parse(b)
+		p, err := parsePersisted(b)
 		if err != nil {
 			return
 		}

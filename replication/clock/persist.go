@@ -24,8 +24,8 @@ func (c *Clock) Persist() []byte {
 	b = append(b, persistVersion, byte(len(c.cfg.BootID)))
 	b = append(b, c.cfg.BootID...)
 	b = binary.BigEndian.AppendUint64(b, uint64(now))
-	b = binary.BigEndian.AppendUint64(b, uint64(c.now(now)))
-	b = binary.BigEndian.AppendUint64(b, uint64(c.wait(now)))
+	b = binary.BigEndian.AppendUint64(b, uint64(c.timeAt(now)))
+	b = binary.BigEndian.AppendUint64(b, uint64(c.remainingAgeWait(now)))
 	if c.running {
 		return append(b, 1)
 	}
@@ -39,7 +39,7 @@ func (c *Clock) Restore(b []byte) error {
 	if len(b) == 0 {
 		return nil
 	}
-	p, err := parse(b)
+	p, err := parsePersisted(b)
 	if err != nil {
 		return err
 	}
@@ -51,8 +51,8 @@ func (c *Clock) Restore(b []byte) error {
 		return nil
 	}
 	c.running = true
-	c.step(p.time, p.at)
-	c.hold = p.at + p.wait
+	c.setTime(p.time, p.at)
+	c.expiryResumesAt = p.at + p.wait
 	return nil
 }
 
@@ -64,7 +64,7 @@ type persisted struct {
 	ran  bool
 }
 
-func parse(b []byte) (persisted, error) {
+func parsePersisted(b []byte) (persisted, error) {
 	if len(b) < persistFixed || b[0] != persistVersion {
 		return persisted{}, fmt.Errorf(
 			"%w: %d bytes, first %#x, want version %d",

@@ -32,9 +32,9 @@ func (c *Clock) Slew() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
-	if by := c.offset(now); by != 0 {
-		c.stored = c.now(now)
-		c.step(c.stored+int64(min(max(by, -slewStep), slewStep)), now)
+	if by := c.slewDistance(now); by != 0 {
+		c.stored = c.timeAt(now)
+		c.setTime(c.stored+int64(min(max(by, -slewStep), slewStep)), now)
 	}
 }
 
@@ -44,14 +44,14 @@ func (c *Clock) CatchUp() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
-	if by := c.offset(now); by > 0 {
-		c.step(c.now(now)+int64(min(by, maxLateness)), now)
+	if by := c.slewDistance(now); by > 0 {
+		c.setTime(c.timeAt(now)+int64(min(by, maxLateness)), now)
 	}
 }
 
-// offset returns by how much the clock should move to agree with those of other groups. The own wall clock is the only
+// slewDistance returns by how much the clock should move to agree with those of other groups. The own wall clock is the only
 // one that is read without a delay, so it is the goal as far as the median allows. c.mu is held.
-func (c *Clock) offset(now time.Duration) time.Duration {
+func (c *Clock) slewDistance(now time.Duration) time.Duration {
 	lag := c.lag(now)
 	switch {
 	case !c.running || lag.Abs() > c.cfg.Tolerance:
@@ -59,6 +59,6 @@ func (c *Clock) offset(now time.Duration) time.Duration {
 	case lag < -maxLateness:
 		return lag + maxLateness
 	}
-	own := time.Duration(c.wall() - c.now(c.cfg.Boottime()))
+	own := time.Duration(c.ownWall() - c.timeAt(c.cfg.Boottime()))
 	return max(min(own, lag+maxLateness), lag-maxLateness, 0)
 }

@@ -19,11 +19,11 @@ func (c *Clock) SetTimeline(t *timeline.Timeline) time.Duration {
 	switch {
 	case !c.running:
 		c.stored = max(c.stored, gap.To)
-	case c.now(now) < gap.To:
-		return c.correct(now, time.Duration(max(gap.Length, gap.To-c.now(now))))
+	case c.timeAt(now) < gap.To:
+		return c.jumpForward(now, time.Duration(max(gap.Length, gap.To-c.timeAt(now))))
 	}
 	return 0
 }
 
-// wall returns this node's wall clock as a cluster time.
-func (c *Clock) wall() int64 { return c.cfg.Wall().UnixNano() + c.Timeline().Ahead() }
+// ownWall returns this node's wall clock as a cluster time.
+func (c *Clock) ownWall() int64 { return c.cfg.Wall().UnixNano() + c.Timeline().Ahead() }
