@@ -43,26 +43,26 @@ type Position struct {
 
 // Machine implements raft.BatchingFSM. Raft calls it from one goroutine; Applied, Wait and Stop are safe from any.
 type Machine struct {
-	store *storage.Store
-	snaps Snapshots
-	group Group
-	log   *zap.Logger
+	store     *storage.Store
+	snapshots Snapshots
+	group     Group
+	log       *zap.Logger
 
 	batch   *storage.Batch
 	pending Position // includes the open batch
 
-	mu      sync.Mutex    // guards the fields below
-	applied Position      // as of the last commit
-	moved   chan struct{} // closed by the next commit; nil without waiters
-	failed  error
-	closed  bool
+	mu       sync.Mutex    // guards the fields below
+	applied  Position      // as of the last commit
+	advanced chan struct{} // closed by the next commit; nil without waiters
+	failed   error
+	closed   bool
 }
 
 var _ raft.BatchingFSM = (*Machine)(nil)
 
 // New returns a Machine that continues from the applied position of store.
 func New(store *storage.Store, snaps Snapshots, group Group, log *zap.Logger) *Machine {
-	f := &Machine{store: store, snaps: snaps, group: group, log: log, batch: store.NewBatch()}
+	f := &Machine{store: store, snapshots: snaps, group: group, log: log, batch: store.NewBatch()}
 	f.Reload()
 	return f
 }
@@ -78,9 +78,9 @@ func (f *Machine) publishPosition() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.applied = f.pending
-	if f.moved != nil {
-		close(f.moved)
-		f.moved = nil
+	if f.advanced != nil {
+		close(f.advanced)
+		f.advanced = nil
 	}
 }
 
@@ -103,10 +103,10 @@ func (f *Machine) Wait(ctx context.Context, index uint64) error {
 			f.mu.Unlock()
 			return fmt.Errorf("wait for entry %d: %w", index, record.ErrClosed)
 		}
-		if f.moved == nil {
-			f.moved = make(chan struct{})
+		if f.advanced == nil {
+			f.advanced = make(chan struct{})
 		}
-		moved := f.moved
+		moved := f.advanced
 		f.mu.Unlock()
 		select {
 		case <-moved:
@@ -121,9 +121,9 @@ func (f *Machine) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
-	if f.moved != nil {
-		close(f.moved)
-		f.moved = nil
+	if f.advanced != nil {
+		close(f.advanced)
+		f.advanced = nil
 	}
 }
 
@@ -307,7 +307,7 @@ func (f *Machine) Snapshot() (raft.FSMSnapshot, error) {
 	if err := f.stopError(); err != nil {
 		return nil, err
 	}
-	return f.snaps.Local(), nil
+	return f.snapshots.Local(), nil
 }
 
 // Restore implements raft.FSM: it activates the snapshot that was just installed.
@@ -315,7 +315,7 @@ func (f *Machine) Restore(rc io.ReadCloser) error {
 	if err := f.stopError(); err != nil {
 		return err
 	}
-	if err := f.snaps.Activate(rc); err != nil {
+	if err := f.snapshots.Activate(rc); err != nil {
 		return f.fail(fmt.Errorf("activate an installed snapshot: %w", err))
 	}
 	f.batch = f.store.NewBatch()
