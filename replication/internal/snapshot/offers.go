@@ -108,27 +108,27 @@ func (s *Store) verifyOffer(f *offer) {
 // offerReader streams an offer to one follower.
 type offerReader struct {
 	*io.SectionReader
-	s    *Store
-	f    *offer
-	once sync.Once
+	store *Store
+	offer *offer
+	once  sync.Once
 }
 
 var _ transport.Resumable = (*offerReader)(nil)
 
 func newOfferReader(s *Store, f *offer) *offerReader {
 	source := reportingReader{f.checkpoint, s.cfg.ReadFailed}
-	return &offerReader{SectionReader: io.NewSectionReader(source, 0, f.checkpoint.Size()), s: s, f: f}
+	return &offerReader{SectionReader: io.NewSectionReader(source, 0, f.checkpoint.Size()), store: s, offer: f}
 }
 
 // reportingReader passes the errors of r to failed.
 type reportingReader struct {
-	r      io.ReaderAt
+	reader io.ReaderAt
 	failed func(error)
 }
 
 // ReadAt implements io.ReaderAt.
 func (r reportingReader) ReadAt(p []byte, off int64) (int, error) {
-	n, err := r.r.ReadAt(p, off)
+	n, err := r.reader.ReadAt(p, off)
 	if err != nil {
 		r.failed(err)
 	}
@@ -137,16 +137,16 @@ func (r reportingReader) ReadAt(p []byte, off int64) (int, error) {
 
 // SnapshotID implements transport.Resumable.
 func (r *offerReader) SnapshotID() transport.SnapshotID {
-	return transport.SnapshotID(r.f.checkpoint.ID())
+	return transport.SnapshotID(r.offer.checkpoint.ID())
 }
 
 // Reached implements transport.Resumable: the follower has accepted the snapshot up to offset.
 func (r *offerReader) Reached(to raft.ServerAddress, offset int64) {
-	r.s.mu.Lock()
-	defer r.s.mu.Unlock()
-	peer := r.s.followers[to]
-	if peer == nil || peer.offer != r.f {
-		r.s.followers[to] = &follower{offer: r.f, index: r.f.index, received: offset, progressAt: time.Now()}
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	peer := r.store.followers[to]
+	if peer == nil || peer.offer != r.offer {
+		r.store.followers[to] = &follower{offer: r.offer, index: r.offer.index, received: offset, progressAt: time.Now()}
 	} else if offset > peer.received {
 		peer.received, peer.progressAt = offset, time.Now()
 	}
@@ -155,28 +155,28 @@ func (r *offerReader) Reached(to raft.ServerAddress, offset int64) {
 // Settled implements transport.Resumable: the follower has installed or rejected the snapshot.
 func (r *offerReader) Settled(to raft.ServerAddress, success bool) { //nolint:revive // the interface's flag
 	if !success {
-		r.s.verifyOffer(r.f)
+		r.store.verifyOffer(r.offer)
 	}
-	r.s.mu.Lock()
-	defer r.s.mu.Unlock()
-	peer := r.s.followers[to]
-	if peer == nil || peer.offer != r.f {
+	r.store.mu.Lock()
+	defer r.store.mu.Unlock()
+	peer := r.store.followers[to]
+	if peer == nil || peer.offer != r.offer {
 		return
 	}
 	if success {
 		peer.offer, peer.progressAt = nil, time.Now()
 		return
 	}
-	delete(r.s.followers, to) // its next transfer starts from the beginning
-	if r.s.current == r.f && !r.s.resumableLocked(r.f) {
-		r.s.current = nil
+	delete(r.store.followers, to) // its next transfer starts from the beginning
+	if r.store.current == r.offer && !r.store.resumableLocked(r.offer) {
+		r.store.current = nil
 	}
 }
 
 // Close implements io.Closer. It removes checkpoints that no follower can resume.
 func (r *offerReader) Close() error {
 	var err error
-	r.once.Do(func() { err = r.s.releaseOffer(r.f) })
+	r.once.Do(func() { err = r.store.releaseOffer(r.offer) })
 	return err
 }
 

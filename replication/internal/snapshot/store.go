@@ -160,14 +160,14 @@ func (s *Store) Create( //nolint:revive // the interface's arguments
 	if v != raft.SnapshotVersionMax {
 		return nil, fmt.Errorf("snapshot version %d, this build knows %d", v, raft.SnapshotVersionMax)
 	}
-	return &sink{s: s, meta: storage.SnapshotMeta{
+	return &sink{store: s, meta: storage.SnapshotMeta{
 		Index: index, Term: term, ConfIndex: confIndex, Conf: raft.EncodeConfiguration(c),
 	}}, nil
 }
 
 // sink is a snapshot that is being created.
 type sink struct {
-	s         *Store
+	store     *Store
 	meta      storage.SnapshotMeta
 	install   *storage.Install
 	published bool
@@ -188,11 +188,11 @@ func (k *sink) Write(p []byte) (int, error) {
 
 // beginInstall starts the install, or resumes it at the offset that HeldSnapshot returned.
 func (k *sink) beginInstall() error {
-	from := k.s.next.Swap(nil)
+	from := k.store.next.Swap(nil)
 	if from == nil {
 		from = &resumePoint{}
 	}
-	in, err := k.s.cfg.State.ContinueInstall(from.id, k.meta)
+	in, err := k.store.cfg.State.ContinueInstall(from.id, k.meta)
 	if err != nil {
 		return err
 	}
@@ -227,7 +227,7 @@ func (k *sink) Cancel() error {
 // Local returns the state machine's snapshot of this replica's own state.
 func (s *Store) Local() raft.FSMSnapshot { return localSnapshot{s} }
 
-type localSnapshot struct{ s *Store }
+type localSnapshot struct{ store *Store }
 
 // Persist implements raft.FSMSnapshot. It flushes the state and writes the pointer; Raft then compacts the log.
 func (l localSnapshot) Persist(rs raft.SnapshotSink) error {
@@ -236,10 +236,10 @@ func (l localSnapshot) Persist(rs raft.SnapshotSink) error {
 		return fmt.Errorf("persist to a %T", rs)
 	}
 	// The log is empty right after an install. At the next start, a local snapshot without a log would look like a lost log.
-	if last := l.s.cfg.Log.LastIndex(); last < k.meta.Index {
+	if last := l.store.cfg.Log.LastIndex(); last < k.meta.Index {
 		return fmt.Errorf("the log ends at %d, before the snapshot at %d", last, k.meta.Index)
 	}
-	if err := l.s.cfg.State.PublishLocal(k.meta); err != nil {
+	if err := l.store.cfg.State.PublishLocal(k.meta); err != nil {
 		return err
 	}
 	k.published = true
