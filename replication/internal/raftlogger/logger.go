@@ -12,7 +12,7 @@ import (
 
 // Logger is an hclog.Logger that writes to a zap.Logger.
 type Logger struct {
-	z       *zap.Logger
+	logger  *zap.Logger
 	implied []any
 	name    string
 
@@ -23,7 +23,7 @@ type Logger struct {
 // New returns the logger of the node with the ID self. The level of z decides what is written. restarting reports
 // whether a node is in a planned restart; it may be nil.
 func New(z *zap.Logger, self string, restarting func(node string) bool) Logger {
-	return Logger{z: z.WithOptions(zap.AddCallerSkip(1)), self: self, restarting: restarting}
+	return Logger{logger: z.WithOptions(zap.AddCallerSkip(1)), self: self, restarting: restarting}
 }
 
 // zapFields converts key-value pairs to zap fields. A last value without a key gets the key "extra".
@@ -85,7 +85,7 @@ func (l Logger) Log(level hclog.Level, msg string, args ...any) {
 			args = append([]any{"unreachable", node}, args...)
 		}
 	}
-	if e := l.z.Check(at, msg); e != nil {
+	if e := l.logger.Check(at, msg); e != nil {
 		e.Write(zapFields(args)...)
 	}
 }
@@ -105,7 +105,7 @@ func (l Logger) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args...) 
 // Error implements hclog.Logger.
 func (l Logger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
 
-func (l Logger) enabled(level hclog.Level) bool { return l.z.Core().Enabled(zapLevel(level)) }
+func (l Logger) enabled(level hclog.Level) bool { return l.logger.Core().Enabled(zapLevel(level)) }
 
 // IsTrace implements hclog.Logger.
 func (l Logger) IsTrace() bool { return l.enabled(hclog.Trace) }
@@ -128,7 +128,7 @@ func (l Logger) ImpliedArgs() []any { return l.implied }
 // With implements hclog.Logger.
 func (l Logger) With(args ...any) hclog.Logger { //nolint:ireturn // required by the interface
 	l.implied = append(append([]any(nil), l.implied...), args...)
-	l.z = l.z.With(zapFields(args)...)
+	l.logger = l.logger.With(zapFields(args)...)
 	return l
 }
 
@@ -164,7 +164,7 @@ func (l Logger) GetLevel() hclog.Level {
 
 // StandardLogger implements hclog.Logger.
 func (l Logger) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
-	return zap.NewStdLog(l.z)
+	return zap.NewStdLog(l.logger)
 }
 
 // StandardWriter implements hclog.Logger.
