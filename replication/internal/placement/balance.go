@@ -9,24 +9,24 @@ import (
 // moving back.
 const reliefLimit = 0.85
 
-// movable reports whether a balancing copy of a group may start.
-func (r *round) movable(g *group) bool {
-	if !g.managed() || g.row.State != Open || len(g.voters) != r.copies(g) || !g.quiet() {
+// mayMoveForBalance reports whether a balancing copy of a group may start.
+func (r *round) mayMoveForBalance(g *group) bool {
+	if !g.managed() || g.row.State != Open || len(g.voters) != r.wantedCopies(g) || !g.isIdle() {
 		return false
 	}
 	leader := r.node(g.Leader)
 	return leader.sending == nil && leader.repairsOut == 0
 }
 
-// takes reports whether a node may receive a balancing copy of a group now.
-func (n *node) takes(g *group) bool {
+// mayReceive reports whether a node may receive a balancing copy of a group now.
+func (n *node) mayReceive(g *group) bool {
 	return n.receiving == nil && n.repairsIn == 0 && !n.avoided && n.up() &&
-		!slices.Contains(g.voters, n) && n.fits(g.Size, balanceLimit) && !n.behind()
+		!slices.Contains(g.voters, n) && n.fits(g.Size, balanceLimit) && !n.hasLaggingVoter()
 }
 
-// behind reports whether one of a node's voters has yet to catch up, so that it needs more space than it uses. That is
+// hasLaggingVoter reports whether one of a node's voters has yet to catch up, so that it needs more space than it uses. That is
 // the state of a node whose disk was full.
-func (n *node) behind() bool {
+func (n *node) hasLaggingVoter() bool {
 	return slices.ContainsFunc(n.groups, func(g *group) bool {
 		m, _ := g.member(n)
 		return m.Voter && !m.Healthy
@@ -46,7 +46,7 @@ func (g *group) crowding(from, to *node) int {
 func (r *round) bestTarget(g *group, from *node, crowding int) (best *node) {
 	for _, n := range r.nodes {
 		c := g.crowding(from, n)
-		if c <= crowding && n.takes(g) && (best == nil || c < crowding || lighter(n, best) < 0) {
+		if c <= crowding && n.mayReceive(g) && (best == nil || c < crowding || compareLoad(n, best) < 0) {
 			best, crowding = n, c
 		}
 	}
@@ -65,11 +65,11 @@ func (r *round) relieveDisks() {
 			crowding = 1
 		}
 		for _, g := range slices.Backward(bySize(n.groups)) {
-			if !r.movable(g) {
+			if !r.mayMoveForBalance(g) {
 				continue
 			}
 			if to := r.bestTarget(g, n, crowding); to != nil {
-				r.start(g, Move{From: n.ID, To: to.ID})
+				r.startMove(g, Move{From: n.ID, To: to.ID})
 				break
 			}
 		}
@@ -91,17 +91,17 @@ func (r *round) spreadOverZones() {
 		}
 	}
 	for _, g := range r.groups {
-		if !r.movable(g) {
+		if !r.mayMoveForBalance(g) {
 			continue
 		}
 		from := slices.MaxFunc(g.voters, func(a, b *node) int {
-			return cmp.Or(inZone(g.voters, a)-inZone(g.voters, b), lighter(a, b), order(a.ID != g.Leader, b.ID != g.Leader))
+			return cmp.Or(inZone(g.voters, a)-inZone(g.voters, b), compareLoad(a, b), compareBools(a.ID != g.Leader, b.ID != g.Leader))
 		})
 		if inZone(g.voters, from) < 2 || !slices.ContainsFunc(zones, func(n *node) bool { return g.crowding(from, n) < 0 }) {
 			continue
 		}
 		if to := r.bestTarget(g, from, -1); to != nil {
-			r.start(g, Move{From: from.ID, To: to.ID})
+			r.startMove(g, Move{From: from.ID, To: to.ID})
 		}
 	}
 }
@@ -112,17 +112,17 @@ func (r *round) evenReplicas() {
 		return // a new group is empty, and is about to be the cheapest to move
 	}
 	nodes := slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool { return !n.up() })
-	slices.SortStableFunc(nodes, lighter)
+	slices.SortStableFunc(nodes, compareLoad)
 	for _, from := range slices.Backward(nodes) {
 		if len(from.groups) < len(nodes[0].groups)+2 {
 			continue
 		}
 		for _, g := range bySize(from.groups) {
-			if !r.movable(g) {
+			if !r.mayMoveForBalance(g) {
 				continue
 			}
 			if to := g.lighterNode(from, nodes); to != nil {
-				r.start(g, Move{From: from.ID, To: to.ID})
+				r.startMove(g, Move{From: from.ID, To: to.ID})
 				break
 			}
 		}
@@ -132,7 +132,7 @@ func (r *round) evenReplicas() {
 // lighterNode returns the first of the nodes that holds at least two copies fewer than from, and may take its copy.
 func (g *group) lighterNode(from *node, nodes []*node) *node {
 	for _, to := range nodes {
-		if len(to.groups)+2 <= len(from.groups) && g.crowding(from, to) <= 0 && to.takes(g) {
+		if len(to.groups)+2 <= len(from.groups) && g.crowding(from, to) <= 0 && to.mayReceive(g) {
 			return to
 		}
 	}

@@ -64,8 +64,8 @@ func (r *round) wantedGroups() int {
 	return max(r.MinGroups, len(r.memory.active))
 }
 
-// resize adds groups, or begins to empty those that have been surplus for long enough.
-func (r *round) resize() {
+// adjustGroupCount adds groups, or begins to empty those that have been surplus for long enough.
+func (r *round) adjustGroupCount() {
 	wanted := r.wantedGroups()
 	staying := slices.DeleteFunc(slices.Clone(r.groups), func(g *group) bool { return g.retired || g.row.State == Retiring })
 	switch {
@@ -73,19 +73,19 @@ func (r *round) resize() {
 		r.memory.surplusSince = time.Time{}
 	case r.memory.surplusSince.IsZero():
 		r.memory.surplusSince = r.Now
-	case r.settled() && r.Now.Sub(r.memory.surplusSince) >= r.Retire:
-		r.shrink(staying, len(staying)-wanted)
+	case r.mayRebalance() && r.Now.Sub(r.memory.surplusSince) >= r.Retire:
+		r.retireSmallest(staying, len(staying)-wanted)
 	}
 	switch {
 	case r.stableFor(r.Grow):
-		r.grow(wanted - len(staying))
+		r.addGroups(wanted - len(staying))
 	case len(staying) == 0 && !r.RepairOnly: // an operator has dropped the last group, and no stream can be created
-		r.grow(1)
+		r.addGroups(1)
 	}
 }
 
-// shrink marks the groups with the least data as retiring. The first groups, those of --groups, stay.
-func (r *round) shrink(staying []*group, count int) {
+// retireSmallest marks the groups with the least data as retiring. The first groups, those of --groups, stay.
+func (r *round) retireSmallest(staying []*group, count int) {
 	if slices.ContainsFunc(staying, func(g *group) bool { return g.row.State == New }) {
 		return
 	}
@@ -98,8 +98,8 @@ func (r *round) shrink(staying []*group, count int) {
 	}
 }
 
-// grow opens retiring groups again, and then creates new ones.
-func (r *round) grow(count int) {
+// addGroups opens retiring groups again, and then creates new ones.
+func (r *round) addGroups(count int) {
 	creating := 0
 	led := make(map[string]int)
 	for _, g := range r.groups {
@@ -149,7 +149,7 @@ func (r *round) firstVoters(led map[string]int) []*node {
 				continue
 			}
 			if best == nil || cmp.Or(
-				inZone(voters, n)-inZone(voters, best), order(!n.fits(0, balanceLimit), !best.fits(0, balanceLimit)),
+				inZone(voters, n)-inZone(voters, best), compareBools(!n.fits(0, balanceLimit), !best.fits(0, balanceLimit)),
 				len(n.groups)-len(best.groups), led[n.ID]-led[best.ID],
 			) < 0 {
 				best = n

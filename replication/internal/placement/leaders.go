@@ -10,7 +10,7 @@ func (g *group) mayLead(n *node) bool {
 // hasPreference reports whether a group gets a preferred leader. The leaders of uniform groups balance themselves.
 func (g *group) hasPreference() bool { return !g.row.Uniform && !g.retired && g.row.State != Retiring }
 
-func (g *group) prefer(n *node) {
+func (g *group) setPreferredLeader(n *node) {
 	if g.leader != nil {
 		g.leader.leads--
 	}
@@ -28,11 +28,11 @@ func (r *round) keepLeaders() {
 		}
 		switch preferred, actual := r.node(g.Row.Leader), r.node(g.Leader); {
 		case g.row.State == New:
-			g.prefer(r.node(g.row.Founder))
+			g.setPreferredLeader(r.node(g.row.Founder))
 		case g.Leader == "" || g.mayLead(preferred):
-			g.prefer(preferred)
+			g.setPreferredLeader(preferred)
 		case g.mayLead(actual):
-			g.prefer(actual)
+			g.setPreferredLeader(actual)
 		default:
 			g.preferIdlest()
 		}
@@ -40,10 +40,10 @@ func (r *round) keepLeaders() {
 }
 
 func (g *group) preferIdlest() {
-	g.prefer(nil)
+	g.setPreferredLeader(nil)
 	for _, n := range g.voters {
 		if g.mayLead(n) && (g.leader == nil || n.leads < g.leader.leads) {
-			g.prefer(n)
+			g.setPreferredLeader(n)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func (r *round) evenLeaders() {
 		switch actual := r.node(g.Leader); {
 		case !g.hasPreference() || !g.managed():
 		case g.mayLead(actual):
-			g.prefer(actual)
+			g.setPreferredLeader(actual)
 		case g.leader == nil || !g.mayLead(g.leader):
 			g.preferIdlest()
 		}
@@ -83,7 +83,7 @@ func shiftLeadership(start *node, seen map[*node]*group) bool {
 			for n != start {
 				g := seen[n]
 				previous := g.leader
-				g.prefer(n)
+				g.setPreferredLeader(n)
 				n = previous
 			}
 			return true

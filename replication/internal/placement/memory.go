@@ -52,8 +52,8 @@ const (
 	verifyRate = 8 << 20
 )
 
-// recall starts the round's memory from the previous one.
-func (r *round) recall() {
+// restoreMemory starts the round's memory from the previous one.
+func (r *round) restoreMemory() {
 	r.memory = Memory{
 		stableSince: r.before.stableSince, surplusSince: r.before.surplusSince,
 		groups: make(map[uint32]groupMemory, len(r.groups)), progress: make(map[replica]progress),
@@ -98,9 +98,9 @@ func (r *round) failedBefore(g *group, n *node) bool {
 	return n.avoided && !r.memory.avoided[replica{g.row.Group, n.ID}].IsZero()
 }
 
-// watch returns the desired voters that have no vote or do not reply, and have made no progress for too long. A voter that
+// stalledVoters returns the desired voters that have no vote or do not reply, and have made no progress for too long. A voter that
 // only lags is left alone: a copy would add to the load that it cannot keep up with.
-func (r *round) watch(g *group) (stalled []*node) {
+func (r *round) stalledVoters(g *group) (stalled []*node) {
 	for _, n := range g.voters {
 		m, member := g.member(n)
 		if m.Voter && (m.Healthy || m.Lagging) {

@@ -19,11 +19,11 @@ func (r *round) reviewMoves(g *group) {
 			continue
 		case target.Voter: // the source is removed next
 		case !to.active(), m.Repair && g.healthy(from):
-			r.revert(g, m)
+			r.revertMove(g, m)
 			continue
 		case slices.Contains(g.stalled, to):
 			r.avoid(g, to)
-			r.revert(g, m)
+			r.revertMove(g, m)
 			continue
 		case !from.active():
 			m.Repair = true
@@ -58,37 +58,37 @@ func (r *round) pairSources(g *group) {
 	}
 }
 
-// revert puts the source of a move back in the place of its target, if the source still has its replica.
-func (r *round) revert(g *group, m Move) {
+// revertMove puts the source of a move back in the place of its target, if the source still has its replica.
+func (r *round) revertMove(g *group, m Move) {
 	from, to := r.node(m.From), r.node(m.To)
-	g.remove(to)
+	g.removeVoter(to)
 	delete(r.memory.progress, replica{g.row.Group, m.To})
 	if _, member := g.member(from); member && !slices.Contains(g.voters, from) {
-		g.add(from)
+		g.addVoter(from)
 	}
 }
 
 // dropSurplusVoters drops the voters beyond a group's number of copies, the least useful first.
-func (r *round) trim(g *group) {
-	for len(g.voters) > r.copies(g) {
+func (r *round) dropSurplusVoters(g *group) {
+	for len(g.voters) > r.wantedCopies(g) {
 		n := slices.MaxFunc(g.voters, func(a, b *node) int {
 			ma, _ := g.member(a)
 			mb, _ := g.member(b)
 			return cmp.Or(
-				order(!a.up() || !ma.Healthy, !b.up() || !mb.Healthy),
+				compareBools(!a.up() || !ma.Healthy, !b.up() || !mb.Healthy),
 				inZone(g.voters, a)-inZone(g.voters, b),
 				len(a.groups)-len(b.groups),
-				order(!ma.Voter, !mb.Voter),
-				order(a.ID != g.Leader, b.ID != g.Leader),
+				compareBools(!ma.Voter, !mb.Voter),
+				compareBools(a.ID != g.Leader, b.ID != g.Leader),
 			)
 		})
-		g.remove(n)
+		g.removeVoter(n)
 		g.row.Moves = slices.DeleteFunc(g.row.Moves, func(m Move) bool { return m.To == n.ID })
 	}
 }
 
-// order compares two conditions; false sorts first.
-func order[B ~bool](a, b B) int {
+// compareBools compares two conditions; false sorts first.
+func compareBools[B ~bool](a, b B) int {
 	switch {
 	case a == b:
 		return 0
@@ -112,11 +112,11 @@ func (r *round) recordUnlistedMoves(g *group) {
 	r.pairSources(g)
 }
 
-// start begins a move. Its source may be empty.
-func (r *round) start(g *group, m Move) {
+// startMove begins a move. Its source may be empty.
+func (r *round) startMove(g *group, m Move) {
 	m.Since = r.Now
-	g.remove(r.node(m.From))
-	g.add(r.node(m.To))
+	g.removeVoter(r.node(m.From))
+	g.addVoter(r.node(m.To))
 	g.row.Moves = slices.DeleteFunc(g.row.Moves, func(earlier Move) bool { return earlier.To == m.From })
 	for i := range g.row.Moves {
 		if g.row.Moves[i].From == m.To {
@@ -124,11 +124,11 @@ func (r *round) start(g *group, m Move) {
 		}
 	}
 	g.row.Moves = append(g.row.Moves, m)
-	r.book(g, m)
+	r.chargeMove(g, m)
 }
 
-// book charges a move to the disks and the capacity of its nodes.
-func (r *round) book(g *group, m Move) {
+// chargeMove charges a move to the disks and the capacity of its nodes.
+func (r *round) chargeMove(g *group, m Move) {
 	to, leader := r.node(m.To), r.node(g.Leader)
 	r.node(m.From).outgoing += g.Size
 	target, _ := g.member(to)
@@ -148,15 +148,15 @@ func (r *round) book(g *group, m Move) {
 	}
 }
 
-// preempt cancels the balancing copies of a group that still have data to send.
-func (r *round) preempt(g *group) {
+// cancelBalancingMoves cancels the balancing copies of a group that still have data to send.
+func (r *round) cancelBalancingMoves(g *group) {
 	g.row.Moves = slices.DeleteFunc(g.row.Moves, func(m Move) bool {
 		from, to := r.node(m.From), r.node(m.To)
 		target, _ := g.member(to)
 		if _, sourceRemains := g.member(from); m.Repair || target.Voter || target.Healthy || !sourceRemains {
 			return false
 		}
-		r.revert(g, m)
+		r.revertMove(g, m)
 		from.outgoing -= g.Size
 		to.incoming -= max(0, g.Size-target.Sent)
 		to.receiving = nil

@@ -11,19 +11,19 @@ import (
 func Place(s Settings, c Cluster, before Memory) Result {
 	r := newRound(s, c, before)
 	for _, g := range r.groups {
-		r.review(g)
+		r.reviewGroup(g)
 	}
-	r.repair()
+	r.repairGroups()
 	r.makeUniform()
 	if !r.RepairOnly {
 		r.relieveDisks()
 		r.retireEmptyGroups()
 	}
-	settled := r.settled()
+	settled := r.mayRebalance()
 	if settled {
 		r.spreadOverZones()
 	}
-	r.resize()
+	r.adjustGroupCount()
 	r.keepLeaders()
 	if settled {
 		r.evenReplicas()
@@ -71,19 +71,19 @@ func (n *node) active() bool { return !n.Gone && !n.Leaving && !n.Stopping }
 // up reports whether a node can take a copy now.
 func (n *node) up() bool { return n.Ready && n.active() }
 
-// space returns how many more bytes a node may take within a fraction of its disk. Space that it is about to free does not
+// freeSpace returns how many more bytes a node may take within a fraction of its disk. Space that it is about to free does not
 // count yet. An unknown disk takes anything.
-func (n *node) space(limit float64) int64 {
+func (n *node) freeSpace(limit float64) int64 {
 	if n.Disk == (Disk{}) {
 		return math.MaxInt64
 	}
 	return int64(limit*float64(n.Disk.Used+n.Disk.Free)) - n.Disk.Used - n.incoming
 }
 
-func (n *node) fits(bytes int64, limit float64) bool { return bytes <= n.space(limit) }
+func (n *node) fits(bytes int64, limit float64) bool { return bytes <= n.freeSpace(limit) }
 
-// lighter orders nodes by how much they hold.
-func lighter(a, b *node) int {
+// compareLoad orders nodes by how much they hold.
+func compareLoad(a, b *node) int {
 	if len(a.groups) != len(b.groups) {
 		return len(a.groups) - len(b.groups)
 	}
@@ -134,30 +134,30 @@ func (g *group) managed() bool {
 	return !g.row.Uniform && g.row.State != New && g.Leader != "" && !g.retired
 }
 
-// quiet reports whether a group is healthy and in no move of either kind.
-func (g *group) quiet() bool {
+// isIdle reports whether a group is healthy and in no move of either kind.
+func (g *group) isIdle() bool {
 	return g.Leader != "" && !g.moving && !g.retired && len(g.row.Moves) == 0 &&
 		!slices.ContainsFunc(g.voters, func(n *node) bool { return !g.healthy(n) })
 }
 
-func (g *group) add(n *node) {
+func (g *group) addVoter(n *node) {
 	g.voters = append(g.voters, n)
 	if g.row.State != Retiring {
 		n.groups = append(n.groups, g)
 	}
 }
 
-func (g *group) remove(n *node) {
+func (g *group) removeVoter(n *node) {
 	g.voters = slices.DeleteFunc(g.voters, func(v *node) bool { return v == n })
 	n.groups = slices.DeleteFunc(n.groups, func(held *group) bool { return held == g })
 }
 
 func (g *group) setVoters(voters []*node) {
 	for len(g.voters) > 0 {
-		g.remove(g.voters[0])
+		g.removeVoter(g.voters[0])
 	}
 	for _, n := range voters {
-		g.add(n)
+		g.addVoter(n)
 	}
 }
 
@@ -194,7 +194,7 @@ func newRound(s Settings, c Cluster, before Memory) *round {
 		r.groups = append(r.groups, g)
 	}
 	slices.SortFunc(r.groups, func(a, b *group) int { return cmp.Compare(a.row.Group, b.row.Group) })
-	r.recall()
+	r.restoreMemory()
 	return r
 }
 
@@ -219,11 +219,13 @@ func (r *round) nodesOf(ids []string) []*node {
 // minCopies is the lowest number of copies that a group is reduced to.
 const minCopies = 3
 
-// copies returns how many voters a group should have unless it is uniform.
-func (r *round) copies(g *group) int { return cmp.Or(r.Copies, max(minCopies, len(g.Row.Voters))) }
+// wantedCopies returns how many voters a group should have unless it is uniform.
+func (r *round) wantedCopies(g *group) int {
+	return cmp.Or(r.Copies, max(minCopies, len(g.Row.Voters)))
+}
 
-// settled reports whether changes that are not urgent may start.
-func (r *round) settled() bool { return r.stableFor(r.Stable) }
+// mayRebalance reports whether changes that are not urgent may start.
+func (r *round) mayRebalance() bool { return r.stableFor(r.Stable) }
 
 // stableFor reports whether the set of nodes has been unchanged for a time, all of them reply, and no repair is pending.
 func (r *round) stableFor(d time.Duration) bool {
@@ -231,24 +233,24 @@ func (r *round) stableFor(d time.Duration) bool {
 		!slices.ContainsFunc(r.nodes, func(n *node) bool { return n.active() && !n.Ready })
 }
 
-// review brings a group's row up to date with what has happened to the group.
-func (r *round) review(g *group) {
+// reviewGroup brings a group's row up to date with what has happened to the group.
+func (r *round) reviewGroup(g *group) {
 	switch {
 	case g.row.State == New:
 		r.reviewNew(g)
 	case g.row.Uniform && r.uniform():
-		r.mirror(g)
+		r.copyMetadataMembers(g)
 	case g.Leader != "":
 		if g.row.Uniform {
 			g.leaveUniform()
 		}
 		g.row.Waiting = ""
-		g.stalled = r.watch(g)
+		g.stalled = r.stalledVoters(g)
 		r.reviewMoves(g)
-		r.trim(g)
+		r.dropSurplusVoters(g)
 		r.recordUnlistedMoves(g)
 		for _, m := range g.row.Moves {
-			r.book(g, m)
+			r.chargeMove(g, m)
 		}
 	}
 }

@@ -15,8 +15,8 @@ const (
 	largeGroup = 64 << 20
 )
 
-// lost reports whether a voter's copy should be replaced.
-func (g *group) lost(n *node) bool {
+// isLost reports whether a voter's copy should be replaced.
+func (g *group) isLost(n *node) bool {
 	if n.Gone || n.Leaving || slices.Contains(g.stalled, n) {
 		return true
 	}
@@ -24,23 +24,23 @@ func (g *group) lost(n *node) bool {
 		(g.Data < largeGroup || slices.ContainsFunc(g.voters, func(v *node) bool { return v != n && !g.healthy(v) }))
 }
 
-// kept returns the voters whose copies stay.
-func (g *group) kept() []*node { return slices.DeleteFunc(slices.Clone(g.voters), g.lost) }
+// keptVoters returns the voters whose copies stay.
+func (g *group) keptVoters() []*node { return slices.DeleteFunc(slices.Clone(g.voters), g.isLost) }
 
-// repair replaces lost copies and adds missing ones. Every group gets its second copy before any gets its third.
-func (r *round) repair() {
+// repairGroups replaces lost copies and adds missing ones. Every group gets its second copy before any gets its third.
+func (r *round) repairGroups() {
 	var needy []*group
 	most := 0
 	for _, g := range r.groups {
-		if g.managed() && (len(g.voters) < r.copies(g) || slices.ContainsFunc(g.voters, g.lost)) {
-			r.preempt(g)
+		if g.managed() && (len(g.voters) < r.wantedCopies(g) || slices.ContainsFunc(g.voters, g.isLost)) {
+			r.cancelBalancingMoves(g)
 			needy = append(needy, g)
-			most = max(most, r.copies(g))
+			most = max(most, r.wantedCopies(g))
 		}
 	}
 	for have := range most {
 		for _, g := range needy {
-			if kept := g.kept(); len(kept) == have && have < r.copies(g) {
+			if kept := g.keptVoters(); len(kept) == have && have < r.wantedCopies(g) {
 				r.repairOne(g, kept)
 			}
 		}
@@ -50,9 +50,9 @@ func (r *round) repair() {
 // repairOne starts one copy of a group, or says why it cannot.
 func (r *round) repairOne(g *group, kept []*node) {
 	move, what := Move{Repair: true}, "a missing copy"
-	if len(g.voters) >= r.copies(g) {
+	if len(g.voters) >= r.wantedCopies(g) {
 		lost := slices.DeleteFunc(slices.Clone(g.voters), func(n *node) bool { return slices.Contains(kept, n) })
-		move.From = slices.MinFunc(lost, func(a, b *node) int { return order(a.Ready, b.Ready) }).ID
+		move.From = slices.MinFunc(lost, func(a, b *node) int { return compareBools(a.Ready, b.Ready) }).ID
 		what = "the copy on " + move.From
 	}
 	to, candidates := r.repairTarget(g, kept)
@@ -66,10 +66,10 @@ func (r *round) repairOne(g *group, kept []*node) {
 		g.row.Waiting = what + " is queued behind other repairs"
 	default:
 		if to.receiving != nil {
-			r.preempt(to.receiving)
+			r.cancelBalancingMoves(to.receiving)
 		}
 		move.To = to.ID
-		r.start(g, move)
+		r.startMove(g, move)
 	}
 }
 
@@ -86,9 +86,9 @@ func (r *round) repairTarget(g *group, kept []*node) (best *node, candidates int
 			continue
 		}
 		// A rank packs the criteria in descending importance. A queue at a node in the right zone is worth the wait.
-		rank := order(r.failedBefore(g, n), false)<<8 | inZone(kept, n)<<3 |
-			order(!member, false)<<2 | order(n.avoided, false)<<1 | order(n.repairsIn >= maxRepairs, false)
-		if best == nil || cmp.Or(rank-bestRank, lighter(n, best)) < 0 {
+		rank := compareBools(r.failedBefore(g, n), false)<<8 | inZone(kept, n)<<3 |
+			compareBools(!member, false)<<2 | compareBools(n.avoided, false)<<1 | compareBools(n.repairsIn >= maxRepairs, false)
+		if best == nil || cmp.Or(rank-bestRank, compareLoad(n, best)) < 0 {
 			best, bestRank = n, rank
 		}
 	}

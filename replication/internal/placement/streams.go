@@ -60,7 +60,7 @@ func (r *round) moveStreams() {
 	emptying := false
 	for _, g := range r.groups {
 		if g.Row.State == Retiring && g.row.State == Retiring && g.Load != nil && !g.Empty && !g.retired {
-			emptying = r.empty(g, open) || emptying
+			emptying = r.emptyGroup(g, open) || emptying
 		}
 	}
 	if (r.scaledOut() || r.SpreadByRate) && !emptying {
@@ -68,13 +68,13 @@ func (r *round) moveStreams() {
 	}
 }
 
-// mayGive reports whether a stream move out of a group may be requested. If the last request moved nothing, as when
+// mayMoveStreams reports whether a stream move out of a group may be requested. If the last request moved nothing, as when
 // every stream is resting or too large, the next one waits.
-func (r *round) mayGive(g *group) bool {
-	return g.quiet() && (g.Load.Units != g.memory.units || r.Now.Sub(g.memory.asked) >= r.Stable)
+func (r *round) mayMoveStreams(g *group) bool {
+	return g.isIdle() && (g.Load.Units != g.memory.units || r.Now.Sub(g.memory.asked) >= r.Stable)
 }
 
-func (r *round) ask(from, to *group, move StreamMove) {
+func (r *round) requestStreamMove(from, to *group, move StreamMove) {
 	move.From, move.To = from.row.Group, to.row.Group
 	r.streamMoves = append(r.streamMoves, move)
 	from.memory.asked, from.memory.units = r.Now, from.Load.Units
@@ -83,38 +83,38 @@ func (r *round) ask(from, to *group, move StreamMove) {
 	}
 }
 
-// space returns how many bytes the nodes of a group can take from another one, within a fraction of their disks. A node that
+// freeSpace returns how many bytes the nodes of a group can take from another one, within a fraction of their disks. A node that
 // holds both groups needs the space only during the move.
-func (g *group) space(from *group, limit float64) int64 {
+func (g *group) freeSpace(from *group, limit float64) int64 {
 	space := int64(math.MaxInt64)
 	for _, n := range g.voters {
 		if slices.Contains(from.voters, n) {
-			space = min(space, n.space(repairLimit))
+			space = min(space, n.freeSpace(repairLimit))
 		} else {
-			space = min(space, n.space(limit))
+			space = min(space, n.freeSpace(limit))
 		}
 	}
 	return space
 }
 
-// empty moves streams of a retiring group to the smallest open group that is free. It reports whether any has the space.
-func (r *round) empty(g *group, open []*group) bool {
+// emptyGroup moves streams of a retiring group to the smallest open group that is free. It reports whether any has the space.
+func (r *round) emptyGroup(g *group, open []*group) bool {
 	var best *group
 	possible := false
 	for _, to := range open {
-		if to.space(g, repairLimit) < g.Data {
+		if to.freeSpace(g, repairLimit) < g.Data {
 			continue
 		}
 		possible = true
-		if to.quiet() && (best == nil || to.Load.Bytes < best.Load.Bytes) {
+		if to.isIdle() && (best == nil || to.Load.Bytes < best.Load.Bytes) {
 			best = to
 		}
 	}
 	switch {
 	case !possible:
 		g.row.Waiting = cmp.Or(g.row.Waiting, "no other group has the disk space for its streams")
-	case best != nil && r.mayGive(g):
-		r.ask(g, best, StreamMove{All: true})
+	case best != nil && r.mayMoveStreams(g):
+		r.requestStreamMove(g, best, StreamMove{All: true})
 	}
 	return possible
 }
@@ -137,25 +137,27 @@ func (r *round) evenStreams(open []*group) {
 	for m := range measures {
 		slices.SortStableFunc(open, func(a, b *group) int { return cmp.Compare(m.of(a), m.of(b)) })
 		for _, from := range slices.Backward(open) {
-			if from.memory.shedding[m] && from.Load.Units > 1 && r.rested(from) && r.mayGive(from) {
-				r.shed(from, open, m, mean[m])
+			if from.memory.shedding[m] && from.Load.Units > 1 && r.loadIsCurrent(from) && r.mayMoveStreams(from) {
+				r.shedStreams(from, open, m, mean[m])
 			}
 		}
 	}
 }
 
 // loadIsCurrent reports whether a group's last stream move is old enough for its Load to be trusted.
-func (r *round) rested(g *group) bool { return r.Now.Sub(g.memory.moved) > r.Stable/pauseDivisor }
+func (r *round) loadIsCurrent(g *group) bool {
+	return r.Now.Sub(g.memory.moved) > r.Stable/pauseDivisor
+}
 
-// shed moves part of a group's excess to the first of the groups that can take it. They are sorted by the measure.
-func (r *round) shed(from *group, open []*group, m measure, mean float64) {
+// shedStreams moves part of a group's excess to the first of the groups that can take it. They are sorted by the measure.
+func (r *round) shedStreams(from *group, open []*group, m measure, mean float64) {
 	for _, to := range open {
 		amount := min(m.of(from)-mean, mean-m.of(to))
 		if amount <= 0 {
 			return
 		}
-		bytes, space := amount/m.of(from)*float64(from.Data), float64(to.space(from, balanceLimit))
-		if !r.rested(to) || !to.quiet() || space < min(bytes, float64(r.MinBytes)) {
+		bytes, space := amount/m.of(from)*float64(from.Data), float64(to.freeSpace(from, balanceLimit))
+		if !r.loadIsCurrent(to) || !to.isIdle() || space < min(bytes, float64(r.MinBytes)) {
 			continue
 		}
 		if space < bytes { // nearly full nodes get there in smaller steps
@@ -168,7 +170,7 @@ func (r *round) shed(from *group, open []*group, m measure, mean float64) {
 		if space < float64(from.Data) { // the source may otherwise pick a stream that is larger than the amount
 			move.MaxBytes = max(1, int64(space/float64(from.Data)*float64(from.Load.Bytes)))
 		}
-		r.ask(from, to, move)
+		r.requestStreamMove(from, to, move)
 		return
 	}
 }

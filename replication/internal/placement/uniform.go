@@ -5,8 +5,8 @@ import "slices"
 // uniform reports whether every node should hold every group.
 func (r *round) uniform() bool { return r.Copies == 0 || len(r.Voters)+len(r.Followers) <= r.Copies }
 
-// mirror gives a group the members of the metadata group.
-func (r *round) mirror(g *group) {
+// copyMetadataMembers gives a group the members of the metadata group.
+func (r *round) copyMetadataMembers(g *group) {
 	g.row.Uniform = true
 	g.row.Followers = r.Followers
 	g.row.Moves = nil
@@ -46,12 +46,12 @@ func (r *round) makeUniform() {
 		full := slices.IndexFunc(lacking, func(n *node) bool { return !n.fits(g.Size, repairLimit) })
 		switch {
 		case len(lacking) == 0:
-			r.mirror(g)
+			r.copyMetadataMembers(g)
 		case r.Copies != 0 || r.RepairOnly: // repairs supply the missing copies
 		case full >= 0:
 			g.row.Waiting = "with --copies all every node needs a copy, but " + lacking[full].ID + " lacks the disk space"
 		case !filling: // one group at a time, because these copies are not throttled
-			r.mirror(g)
+			r.copyMetadataMembers(g)
 			filling = true
 		}
 	}
