@@ -35,8 +35,8 @@ func (c *Conn) Write(b []byte) (int, error) { return c.out.write(b, c.write, c.c
 func (c *Conn) Close() error {
 	c.once.Do(func() {
 		close(c.closed)
-		c.out.finish()
-		c.in.abandon()
+		c.out.closeWrite()
+		c.in.closeRead()
 	})
 	return nil
 }
@@ -97,22 +97,22 @@ type chunk struct {
 
 // pipe is one direction of a connection.
 type pipe struct {
-	f   *Fabric
-	dir direction
+	fabric *Fabric
+	dir    direction
 
-	mu      sync.Mutex
-	chunks  []chunk
-	size    int
-	ended   bool
-	endDue  time.Time // when the reader sees EOF
-	gone    bool
-	err     error     // broken for both sides
-	last    time.Time // due time of the newest chunk: delays never reorder
-	changed chan struct{}
+	mu           sync.Mutex
+	chunks       []chunk
+	size         int
+	writerClosed bool
+	endDue       time.Time // when the reader sees EOF
+	readerClosed bool
+	err          error     // broken for both sides
+	last         time.Time // due time of the newest chunk: delays never reorder
+	changed      chan struct{}
 }
 
 func newPipe(f *Fabric, d direction) *pipe {
-	return &pipe{f: f, dir: d, changed: make(chan struct{})}
+	return &pipe{fabric: f, dir: d, changed: make(chan struct{})}
 }
 
 // wake makes both sides check their state again; p.mu must not be held.
@@ -136,38 +136,38 @@ func (p *pipe) fail(err error) {
 	p.chunks, p.size = nil, 0
 	p.notify()
 	p.mu.Unlock()
-	p.forget()
+	p.unregister()
 }
 
 // closeWrite closes the writing side. The reader sees EOF after the pending bytes.
-func (p *pipe) finish() {
-	delay := p.f.rule(p.dir).delay
+func (p *pipe) closeWrite() {
+	delay := p.fabric.ruleFor(p.dir).delay
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.ended = true
-	p.endDue = p.later(time.Now().Add(delay))
+	p.writerClosed = true
+	p.endDue = p.orderedDue(time.Now().Add(delay))
 	p.notify()
 }
 
 // closeRead closes the reading side, and drops the pending bytes.
-func (p *pipe) abandon() {
+func (p *pipe) closeRead() {
 	p.mu.Lock()
-	p.gone = true
+	p.readerClosed = true
 	p.chunks, p.size = nil, 0
 	p.notify()
 	p.mu.Unlock()
-	p.forget()
+	p.unregister()
 }
 
 // unregister removes the pipe from the fabric.
-func (p *pipe) forget() {
-	p.f.mu.Lock()
-	defer p.f.mu.Unlock()
-	delete(p.f.st.pipes, p)
+func (p *pipe) unregister() {
+	p.fabric.mu.Lock()
+	defer p.fabric.mu.Unlock()
+	delete(p.fabric.state.pipes, p)
 }
 
 // orderedDue returns t, or the due time of the previous write if that is later; p.mu is held.
-func (p *pipe) later(t time.Time) time.Time {
+func (p *pipe) orderedDue(t time.Time) time.Time {
 	if t.Before(p.last) {
 		t = p.last
 	}
@@ -178,18 +178,18 @@ func (p *pipe) later(t time.Time) time.Time {
 func (p *pipe) write(b []byte, d *deadline, closed <-chan struct{}) (int, error) {
 	written := 0
 	for {
-		delay := p.f.rule(p.dir).delay
+		delay := p.fabric.ruleFor(p.dir).delay
 		p.mu.Lock()
 		err := p.err
-		if err == nil && p.gone && !p.f.rule(p.dir).cut {
+		if err == nil && p.readerClosed && !p.fabric.ruleFor(p.dir).cut {
 			err = errReset
 		}
 		if err == nil && p.size < Buffer && len(b) > 0 {
 			n := min(len(b), Buffer-p.size)
-			if !p.gone {
+			if !p.readerClosed {
 				p.chunks = append(
 					p.chunks,
-					chunk{b: append([]byte(nil), b[:n]...), due: p.later(time.Now().Add(delay))},
+					chunk{b: append([]byte(nil), b[:n]...), due: p.orderedDue(time.Now().Add(delay))},
 				)
 				p.size += n
 				p.notify()
@@ -210,11 +210,11 @@ func (p *pipe) write(b []byte, d *deadline, closed <-chan struct{}) (int, error)
 
 func (p *pipe) read(b []byte, d *deadline, closed <-chan struct{}) (int, error) {
 	for {
-		if err := passed(d, closed); err != nil {
+		if err := checkDeadline(d, closed); err != nil {
 			return 0, err
 		}
 		p.mu.Lock()
-		n, due, err := p.take(b, p.f.rule(p.dir).cut)
+		n, due, err := p.takeDue(b, p.fabric.ruleFor(p.dir).cut)
 		changed := p.changed
 		p.mu.Unlock()
 		if n > 0 || err != nil || len(b) == 0 {
@@ -229,7 +229,7 @@ func (p *pipe) read(b []byte, d *deadline, closed <-chan struct{}) (int, error) 
 // takeDue moves the bytes that are due into b. If there are none, it returns when some will be. p.mu is held.
 //
 //nolint:revive // cut is the state of the network
-func (p *pipe) take(b []byte, cut bool) (n int, due time.Time, err error) {
+func (p *pipe) takeDue(b []byte, cut bool) (n int, due time.Time, err error) {
 	if p.err != nil {
 		return 0, time.Time{}, p.err
 	}
@@ -256,9 +256,9 @@ func (p *pipe) take(b []byte, cut bool) (n int, due time.Time, err error) {
 		return n, time.Time{}, nil
 	case len(p.chunks) > 0:
 		return 0, p.chunks[0].due, nil
-	case p.ended && !p.endDue.After(now):
+	case p.writerClosed && !p.endDue.After(now):
 		return 0, time.Time{}, io.EOF
-	case p.ended:
+	case p.writerClosed:
 		return 0, p.endDue, nil
 	default:
 		return 0, time.Time{}, nil
@@ -266,7 +266,7 @@ func (p *pipe) take(b []byte, cut bool) (n int, due time.Time, err error) {
 }
 
 // checkDeadline returns an error if the connection is closed or the deadline has passed.
-func passed(d *deadline, closed <-chan struct{}) error {
+func checkDeadline(d *deadline, closed <-chan struct{}) error {
 	select {
 	case <-closed:
 		return fmt.Errorf("memnet: %w", net.ErrClosed)
@@ -297,5 +297,5 @@ func await(changed <-chan struct{}, due time.Time, d *deadline, closed <-chan st
 	case <-fire:
 	case <-closed:
 	}
-	return passed(d, closed)
+	return checkDeadline(d, closed)
 }

@@ -29,8 +29,8 @@ type rule struct {
 
 // Fabric is a network of hosts. All methods may be called concurrently.
 type Fabric struct {
-	mu sync.Mutex
-	st struct { // guarded by mu
+	mu    sync.Mutex
+	state struct { // guarded by mu
 		rules     map[direction]rule
 		listeners map[string]*listener
 		pipes     map[*pipe]struct{} // open directions of connections
@@ -42,42 +42,42 @@ type Fabric struct {
 // New returns a fabric without hosts or faults.
 func New() *Fabric {
 	f := &Fabric{}
-	f.st.rules = map[direction]rule{}
-	f.st.listeners = map[string]*listener{}
-	f.st.pipes = map[*pipe]struct{}{}
-	f.st.nextPort = 40000
-	f.st.changed = make(chan struct{})
+	f.state.rules = map[direction]rule{}
+	f.state.listeners = map[string]*listener{}
+	f.state.pipes = map[*pipe]struct{}{}
+	f.state.nextPort = 40000
+	f.state.changed = make(chan struct{})
 	return f
 }
 
 // Host returns a host's view of the network. Hosts need no registration.
-func (f *Fabric) Host(name string) *Host { return &Host{f: f, name: name} }
+func (f *Fabric) Host(name string) *Host { return &Host{fabric: f, name: name} }
 
-func (f *Fabric) rule(d direction) rule {
+func (f *Fabric) ruleFor(d direction) rule {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.st.rules[d]
+	return f.state.rules[d]
 }
 
 // changeRule edits the rule of one direction, and wakes the reads, writes and dials that depend on it.
-func (f *Fabric) change(d direction, edit func(*rule)) {
+func (f *Fabric) changeRule(d direction, edit func(*rule)) {
 	f.mu.Lock()
-	r := f.st.rules[d]
+	r := f.state.rules[d]
 	edit(&r)
-	f.st.rules[d] = r
-	close(f.st.changed)
-	f.st.changed = make(chan struct{})
-	pipes := f.between(d)
+	f.state.rules[d] = r
+	close(f.state.changed)
+	f.state.changed = make(chan struct{})
+	pipes := f.pipesOf(d)
 	f.mu.Unlock()
 	for _, p := range pipes {
 		p.wake()
 	}
 }
 
-// between returns the open pipes of a direction; f.mu is held.
-func (f *Fabric) between(d direction) []*pipe {
+// pipesOf returns the open pipes of a direction; f.mu is held.
+func (f *Fabric) pipesOf(d direction) []*pipe {
 	var out []*pipe
-	for p := range f.st.pipes {
+	for p := range f.state.pipes {
 		if p.dir == d {
 			out = append(out, p)
 		}
@@ -87,12 +87,12 @@ func (f *Fabric) between(d direction) []*pipe {
 
 // Cut partitions one direction: nothing gets from one host to the other until Heal.
 func (f *Fabric) Cut(from, to string) {
-	f.change(direction{from, to}, func(r *rule) { r.cut = true })
+	f.changeRule(direction{from, to}, func(r *rule) { r.cut = true })
 }
 
 // Heal ends a Cut and delivers the bytes that it held back.
 func (f *Fabric) Heal(from, to string) {
-	f.change(direction{from, to}, func(r *rule) { r.cut = false })
+	f.changeRule(direction{from, to}, func(r *rule) { r.cut = false })
 }
 
 // Isolate cuts a host from the others in both directions.
@@ -113,13 +113,13 @@ func (f *Fabric) Rejoin(host string, others ...string) {
 
 // Delay makes what is written from now on take d from one host to another; 0 ends it.
 func (f *Fabric) Delay(from, to string, d time.Duration) {
-	f.change(direction{from, to}, func(r *rule) { r.delay = d })
+	f.changeRule(direction{from, to}, func(r *rule) { r.delay = d })
 }
 
 // Drop breaks every connection between two hosts.
 func (f *Fabric) Drop(a, b string) {
 	f.mu.Lock()
-	pipes := append(f.between(direction{a, b}), f.between(direction{b, a})...)
+	pipes := append(f.pipesOf(direction{a, b}), f.pipesOf(direction{b, a})...)
 	f.mu.Unlock()
 	for _, p := range pipes {
 		p.fail(errReset)
@@ -130,13 +130,13 @@ func (f *Fabric) Drop(a, b string) {
 func (f *Fabric) Crash(host string) {
 	f.mu.Lock()
 	var pipes []*pipe
-	for p := range f.st.pipes {
+	for p := range f.state.pipes {
 		if p.dir.from == host || p.dir.to == host {
 			pipes = append(pipes, p)
 		}
 	}
 	var listeners []*listener
-	for addr, l := range f.st.listeners {
+	for addr, l := range f.state.listeners {
 		if hostOf(addr) == host {
 			listeners = append(listeners, l)
 		}
@@ -157,8 +157,8 @@ func hostOf(addr string) string {
 
 // Host is one host's view of a Fabric; it implements transport.Network.
 type Host struct {
-	f    *Fabric
-	name string
+	fabric *Fabric
+	name   string
 }
 
 // Listen opens a listener; addr is "host:port" with this host's name. Port 0 picks one.
@@ -167,17 +167,17 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 	if err != nil || host != h.name {
 		return nil, fmt.Errorf("memnet: listen on %q: want %q and a port", addr, h.name)
 	}
-	h.f.mu.Lock()
-	defer h.f.mu.Unlock()
+	h.fabric.mu.Lock()
+	defer h.fabric.mu.Unlock()
 	if port == "0" {
-		h.f.st.nextPort++
-		addr = net.JoinHostPort(host, strconv.Itoa(h.f.st.nextPort))
+		h.fabric.state.nextPort++
+		addr = net.JoinHostPort(host, strconv.Itoa(h.fabric.state.nextPort))
 	}
-	if h.f.st.listeners[addr] != nil {
+	if h.fabric.state.listeners[addr] != nil {
 		return nil, fmt.Errorf("memnet: listen on %q: %w", addr, syscall.EADDRINUSE)
 	}
-	l := &listener{f: h.f, addr: address(addr), queue: make(chan *Conn, backlog), closed: make(chan struct{})}
-	h.f.st.listeners[addr] = l
+	l := &listener{fabric: h.fabric, addr: address(addr), queue: make(chan *Conn, backlog), closed: make(chan struct{})}
+	h.fabric.state.listeners[addr] = l
 	return l, nil
 }
 
@@ -187,11 +187,11 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	there := direction{h.name, hostOf(addr)}
 	back := direction{there.to, there.from}
 	for {
-		h.f.mu.Lock()
-		cut := h.f.st.rules[there].cut || h.f.st.rules[back].cut
-		changed := h.f.st.changed
-		l := h.f.st.listeners[addr]
-		h.f.mu.Unlock()
+		h.fabric.mu.Lock()
+		cut := h.fabric.state.rules[there].cut || h.fabric.state.rules[back].cut
+		changed := h.fabric.state.changed
+		l := h.fabric.state.listeners[addr]
+		h.fabric.mu.Unlock()
 		if !cut {
 			return h.connect(ctx, l, addr, there, back)
 		}
@@ -213,12 +213,12 @@ func (h *Host) connect(
 	if l == nil {
 		return nil, refused
 	}
-	h.f.mu.Lock()
-	h.f.st.nextPort++
-	local := address(net.JoinHostPort(h.name, strconv.Itoa(h.f.st.nextPort)))
-	out, in := newPipe(h.f, there), newPipe(h.f, back)
-	h.f.st.pipes[out], h.f.st.pipes[in] = struct{}{}, struct{}{}
-	h.f.mu.Unlock()
+	h.fabric.mu.Lock()
+	h.fabric.state.nextPort++
+	local := address(net.JoinHostPort(h.name, strconv.Itoa(h.fabric.state.nextPort)))
+	out, in := newPipe(h.fabric, there), newPipe(h.fabric, back)
+	h.fabric.state.pipes[out], h.fabric.state.pipes[in] = struct{}{}, struct{}{}
+	h.fabric.mu.Unlock()
 	client := newConn(out, in, local, address(addr))
 	server := newConn(in, out, address(addr), local)
 	select {
@@ -239,7 +239,7 @@ func (a address) Network() string { return "mem" }
 func (a address) String() string  { return string(a) }
 
 type listener struct {
-	f      *Fabric
+	fabric *Fabric
 	addr   address
 	queue  chan *Conn
 	once   sync.Once
@@ -258,9 +258,9 @@ func (l *listener) Accept() (net.Conn, error) {
 func (l *listener) Close() error {
 	l.once.Do(func() {
 		close(l.closed)
-		l.f.mu.Lock()
-		delete(l.f.st.listeners, string(l.addr))
-		l.f.mu.Unlock()
+		l.fabric.mu.Lock()
+		delete(l.fabric.state.listeners, string(l.addr))
+		l.fabric.mu.Unlock()
 		for {
 			select {
 			case c := <-l.queue:
