@@ -23,18 +23,18 @@ const (
 // conn is one connection past its handshake. Frames go out through one writer
 // goroutine in the order in which they were queued; one goroutine reads.
 type conn struct {
-	t      *Transport
-	nc     net.Conn
-	br     *bufio.Reader
-	peer   string
-	kind   connKind
-	group  uint32 // of an inbound snapshot connection
-	serial uint64 // increases with each connection that this node dials or accepts
-	dialer bool
+	transport *Transport
+	netConn   net.Conn
+	reader    *bufio.Reader
+	peer      string
+	kind      connKind
+	group     uint32 // of an inbound snapshot connection
+	serial    uint64 // increases with each connection that this node dials or accepts
+	dialer    bool
 	// ownCluster is the cluster ID that this side sent in the handshake; see learnedClusterID.
 	ownCluster string
 	// boot is the nonce of the peer's process. With dialNumber it orders the peer's inbound connections; see handshake.
-	boot, dialNo uint64
+	boot, dialNumber uint64
 
 	out  chan []byte
 	done chan struct{}
@@ -47,8 +47,8 @@ type conn struct {
 	acked    atomic.Int64 // snapshot bytes acknowledged; -1 until the receiver has named its start offset
 	acks     chan struct{}
 
-	mu sync.Mutex
-	st struct { // guarded by mu
+	mu    sync.Mutex
+	state struct { // guarded by mu
 		cause   error
 		pending map[uint64]chan reply
 		hellos  map[uint32]*helloState
@@ -64,12 +64,12 @@ type reply struct {
 
 func (t *Transport) newConn(nc net.Conn, br *bufio.Reader, peer string, kind connKind) *conn {
 	c := &conn{
-		t: t, nc: nc, br: br, peer: peer, kind: kind, serial: t.serials.Add(1),
+		transport: t, netConn: nc, reader: br, peer: peer, kind: kind, serial: t.serials.Add(1),
 		out: make(chan []byte, writeQueue), done: make(chan struct{}),
 		drained: make(chan struct{}), acks: make(chan struct{}, 1),
 	}
-	c.st.pending = map[uint64]chan reply{}
-	c.st.hellos = map[uint32]*helloState{}
+	c.state.pending = map[uint64]chan reply{}
+	c.state.hellos = map[uint32]*helloState{}
 	c.acked.Store(-1)
 	c.received.Store(int64(t.uptime()))
 	return c
@@ -79,19 +79,19 @@ func (t *Transport) newConn(nc net.Conn, br *bufio.Reader, peer string, kind con
 func (c *conn) close(cause error) {
 	c.once.Do(func() {
 		c.mu.Lock()
-		c.st.cause = cause
-		pending := c.st.pending
-		c.st.pending = nil
+		c.state.cause = cause
+		pending := c.state.pending
+		c.state.pending = nil
 		c.mu.Unlock()
 		close(c.done)
-		_ = c.nc.Close() // cause is the more useful error
+		_ = c.netConn.Close() // cause is the more useful error
 		for _, ch := range pending {
-			ch <- reply{err: c.lost()}
+			ch <- reply{err: c.lostError()}
 		}
 		if errors.Is(cause, ErrProtocol) {
-			c.t.count.ProtocolErrors.Add(1)
+			c.transport.counters.ProtocolErrors.Add(1)
 		}
-		c.t.log.Debug(
+		c.transport.log.Debug(
 			"connection closed",
 			zap.String("peer", c.peer),
 			zap.Bool("dialer", c.dialer),
@@ -101,10 +101,10 @@ func (c *conn) close(cause error) {
 }
 
 // lostError returns the error of a request that failed because the connection ended.
-func (c *conn) lost() error {
+func (c *conn) lostError() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return fmt.Errorf("%w: connection to %s: %w", ErrUnreachable, c.peer, c.st.cause)
+	return fmt.Errorf("%w: connection to %s: %w", ErrUnreachable, c.peer, c.state.cause)
 }
 
 func (c *conn) alive() bool {
@@ -118,55 +118,57 @@ func (c *conn) alive() bool {
 
 // learnedClusterID reports whether this node has learned its cluster ID since the handshake. The connection must then
 // be closed, so that the next handshake checks the ID.
-func (c *conn) provisional() bool { return c.ownCluster == "" && c.t.cfg.ClusterID() != "" }
+func (c *conn) learnedClusterID() bool {
+	return c.ownCluster == "" && c.transport.cfg.ClusterID() != ""
+}
 
 // wait bounds how long a caller waits: by a deadline, by the closing of the group, and by the caller's context.
 type wait struct {
-	timeout time.Duration
-	expired <-chan time.Time
-	quit    <-chan struct{} // the group was closed; nil = none
-	ctx     <-chan struct{} // the caller's context; nil = none
+	timeout    time.Duration
+	expired    <-chan time.Time
+	quit       <-chan struct{} // the group was closed; nil = none
+	canceledBy <-chan struct{} // the caller's context; nil = none
 }
 
-// queue hands a frame to the writer.
-func (c *conn) queue(b []byte, w *wait) error {
+// queueFrame hands a frame to the writer.
+func (c *conn) queueFrame(b []byte, w *wait) error {
 	select {
 	case <-c.done:
-		return c.lost()
+		return c.lostError()
 	default:
 	}
 	select {
 	case c.out <- b:
 		return nil
 	case <-c.done:
-		return c.lost()
+		return c.lostError()
 	case <-w.expired:
 		c.suspect.Store(true)
-		return w.timedOut(c)
+		return w.timeoutError(c)
 	case <-w.quit:
 		return ErrClosed
-	case <-w.ctx:
-		return w.canceled(c)
+	case <-w.canceledBy:
+		return w.canceledError(c)
 	}
 }
 
-func (w *wait) timedOut(c *conn) error {
-	c.t.count.Timeouts.Add(1)
+func (w *wait) timeoutError(c *conn) error {
+	c.transport.counters.Timeouts.Add(1)
 	return fmt.Errorf("%w: %s after %v", ErrTimeout, c.peer, w.timeout)
 }
 
-func (w *wait) canceled(c *conn) error {
+func (w *wait) canceledError(c *conn) error {
 	return fmt.Errorf("%w: %s: the request was canceled", ErrTimeout, c.peer)
 }
 
 // writeLoop writes queued frames until the connection ends. On a dialled connection it also pings, so that both sides
 // receive something within IdleTimeout, and closes a connection that has gone silent.
 func (c *conn) writeLoop() {
-	bw := bufio.NewWriterSize(c.nc, connBuffer)
+	bw := bufio.NewWriterSize(c.netConn, connBuffer)
 	var tick <-chan time.Time
-	watch := watchdog{c: c}
+	watch := watchdog{conn: c}
 	if c.dialer {
-		ticker := time.NewTicker(min(c.t.cfg.HeartbeatTimeout/4, c.t.cfg.pingEvery()/2))
+		ticker := time.NewTicker(min(c.transport.cfg.HeartbeatTimeout/4, c.transport.cfg.pingEvery()/2))
 		defer ticker.Stop()
 		tick = ticker.C
 	}
@@ -176,12 +178,12 @@ func (c *conn) writeLoop() {
 		case <-c.done:
 			return
 		case b := <-c.out:
-			err = c.write(bw, b)
+			err = c.writeAndFlush(bw, b)
 		case <-tick:
 			var ping bool
-			ping, err = watch.tick(c.t.uptime())
+			ping, err = watch.tick(c.transport.uptime())
 			if ping && err == nil {
-				err = c.write(bw, endFrame(beginFrame(c.t.buffer(headerSize), framePing, 0, 0)))
+				err = c.writeAndFlush(bw, endFrame(beginFrame(c.transport.getBuffer(headerSize), framePing, 0, 0)))
 			}
 		}
 		if err != nil {
@@ -191,18 +193,18 @@ func (c *conn) writeLoop() {
 	}
 }
 
-// write writes b and whatever else is queued, then flushes.
-func (c *conn) write(bw *bufio.Writer, b []byte) error {
-	if err := c.nc.SetWriteDeadline(time.Now().Add(c.t.cfg.AppendTimeout)); err != nil {
+// writeAndFlush writes b and whatever else is queued, then flushes.
+func (c *conn) writeAndFlush(bw *bufio.Writer, b []byte) error {
+	if err := c.netConn.SetWriteDeadline(time.Now().Add(c.transport.cfg.AppendTimeout)); err != nil {
 		return err
 	}
 	for n := 1; ; n++ {
 		if _, err := bw.Write(b); err != nil {
 			return err
 		}
-		c.t.count.FramesSent.Add(1)
-		c.t.count.BytesSent.Add(uint64(len(b)))
-		c.t.release(b)
+		c.transport.counters.FramesSent.Add(1)
+		c.transport.counters.BytesSent.Add(uint64(len(b)))
+		c.transport.putBuffer(b)
 		if n == flushFrames {
 			return bw.Flush()
 		}
@@ -214,32 +216,32 @@ func (c *conn) write(bw *bufio.Writer, b []byte) error {
 	}
 }
 
-// read reads the next frame: its first byte within IdleTimeout, the rest within AppendTimeout.
-func (c *conn) read(limit int) (frame, error) {
-	if err := c.nc.SetReadDeadline(time.Now().Add(c.t.cfg.IdleTimeout)); err != nil {
+// nextFrame reads the next frame: its first byte within IdleTimeout, the rest within AppendTimeout.
+func (c *conn) nextFrame(limit int) (frame, error) {
+	if err := c.netConn.SetReadDeadline(time.Now().Add(c.transport.cfg.IdleTimeout)); err != nil {
 		return frame{}, err
 	}
-	f, n, err := readHeader(c.br, limit)
+	f, n, err := readHeader(c.reader, limit)
 	if err != nil {
 		return frame{}, err
 	}
-	if n > c.br.Buffered() {
-		if err := c.nc.SetReadDeadline(time.Now().Add(c.t.cfg.AppendTimeout)); err != nil {
+	if n > c.reader.Buffered() {
+		if err := c.netConn.SetReadDeadline(time.Now().Add(c.transport.cfg.AppendTimeout)); err != nil {
 			return frame{}, err
 		}
 	}
-	if f.payload, err = readPayload(c.br, n); err != nil {
+	if f.payload, err = readPayload(c.reader, n); err != nil {
 		return frame{}, err
 	}
-	c.received.Store(int64(c.t.uptime()))
-	c.t.count.FramesReceived.Add(1)
-	c.t.count.BytesReceived.Add(uint64(headerSize + n))
+	c.received.Store(int64(c.transport.uptime()))
+	c.transport.counters.FramesReceived.Add(1)
+	c.transport.counters.BytesReceived.Add(uint64(headerSize + n))
 	return f, nil
 }
 
 // watchdog decides when to ping and when a connection is dead.
 type watchdog struct {
-	c *conn
+	conn *conn
 	// uptime of the last ping
 	pinged time.Duration
 	probe  time.Duration // uptime of a ping, after a timed-out request, that must get a reply; 0 = none
@@ -247,11 +249,11 @@ type watchdog struct {
 
 // tick reports whether a ping is due, or returns the reason to close the connection.
 func (w *watchdog) tick(now time.Duration) (ping bool, err error) {
-	cfg, heard := &w.c.t.cfg, time.Duration(w.c.received.Load())
+	cfg, heard := &w.conn.transport.cfg, time.Duration(w.conn.received.Load())
 	if now-heard > cfg.IdleTimeout {
 		return false, fmt.Errorf("%w: nothing received for %v", ErrTimeout, now-heard)
 	}
-	if w.c.provisional() {
+	if w.conn.learnedClusterID() {
 		return false, errors.New("cluster id became known")
 	}
 	if w.probe != 0 && heard < w.probe && now-w.probe > cfg.HeartbeatTimeout {
@@ -260,7 +262,7 @@ func (w *watchdog) tick(now time.Duration) (ping bool, err error) {
 	if w.probe != 0 && heard >= w.probe {
 		w.probe = 0
 	}
-	if w.probe == 0 && w.c.suspect.Swap(false) {
+	if w.probe == 0 && w.conn.suspect.Swap(false) {
 		w.probe, w.pinged = now, now
 		return true, nil
 	}

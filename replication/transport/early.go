@@ -14,7 +14,7 @@ type earlyAppend struct {
 
 	// accepted is a successful early append, of this many entries after next, that Raft has not requested yet; or nil.
 	entries  int
-	accepted *exchange
+	accepted *appendResult
 }
 
 // SendEarly sends entries that the leader is about to store to each follower that has all earlier ones and is idle, so
@@ -24,30 +24,30 @@ type earlyAppend struct {
 // followers hold entries that their leader does not. That is safe, because the term ends in both cases, so no other entry
 // gets the same term and index.
 func (g *GroupTransport) SendEarly(entries []*raft.Log, commit uint64) {
-	if n, _ := trimEntries(entries, g.t.cfg.AppendBytes); n == 0 || n < len(entries) ||
+	if n, _ := trimEntries(entries, g.transport.cfg.AppendBytes); n == 0 || n < len(entries) ||
 		slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand }) {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for addr, p := range g.st.peers {
+	for addr, p := range g.state.peers {
 		select {
-		case p.append <- struct{}{}:
+		case p.appendSlot <- struct{}{}:
 		default:
 			continue
 		}
 		args := p.early.next
 		continues := args.Term == entries[0].Term && args.PrevLogEntry+1 == entries[0].Index
-		if !continues || p.early.accepted != nil || g.st.closing {
-			<-p.append
+		if !continues || p.early.accepted != nil || g.state.closing {
+			<-p.appendSlot
 			continue
 		}
 		args.Entries, args.LeaderCommitIndex = entries, commit
 		g.users.Go(func() {
-			defer func() { <-p.append }()
-			w, stop := newWait(g.t.cfg.AppendTimeout, g.closed)
+			defer func() { <-p.appendSlot }()
+			w, stop := newWait(g.transport.cfg.AppendTimeout, g.closed)
 			defer stop()
-			if x, err := g.append(addr, &args, w); err == nil && x.answer.Success {
+			if x, err := g.sendAppend(addr, &args, w); err == nil && x.response.Success {
 				p.early.entries, p.early.accepted = len(entries), x
 			}
 		})
@@ -56,7 +56,7 @@ func (g *GroupTransport) SendEarly(entries []*raft.Log, commit uint64) {
 
 // takeIfMatches returns the accepted early append if args begins with its entries, and shortens args to those.
 // Otherwise it returns nil.
-func (e *earlyAppend) claim(args *raft.AppendEntriesRequest) *exchange {
+func (e *earlyAppend) takeIfMatches(args *raft.AppendEntriesRequest) *appendResult {
 	x := e.accepted
 	if x == nil || args.Term != e.next.Term || args.PrevLogEntry != e.next.PrevLogEntry || len(args.Entries) < e.entries {
 		return nil
@@ -71,9 +71,9 @@ func (e *earlyAppend) claim(args *raft.AppendEntriesRequest) *exchange {
 	return x
 }
 
-// follow records the result of one of Raft's appends; x is nil if it failed.
-func (e *earlyAppend) follow(args *raft.AppendEntriesRequest, x *exchange) {
-	if x == nil || !x.answer.Success {
+// recordResult records the result of one of Raft's appends; x is nil if it failed.
+func (e *earlyAppend) recordResult(args *raft.AppendEntriesRequest, x *appendResult) {
+	if x == nil || !x.response.Success {
 		*e = earlyAppend{}
 		return
 	}

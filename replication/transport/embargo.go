@@ -33,17 +33,17 @@ func newEmbargo(now, wait time.Duration, self string) *embargo {
 // setVoters replaces the voters of the latest configuration.
 func (e *embargo) setVoters(voters []string) { e.voters = slices.Clone(voters) }
 
-// hello records that hellos were exchanged with peer and accepted.
-func (e *embargo) hello(peer string) { e.hellos[peer] = true }
+// recordHello records that hellos were exchanged with peer and accepted.
+func (e *embargo) recordHello(peer string) { e.hellos[peer] = true }
 
 // forgetHello records that the exchange of hellos with peer was rejected.
-func (e *embargo) refused(peer string) { delete(e.hellos, peer) }
+func (e *embargo) forgetHello(peer string) { delete(e.hellos, peer) }
 
 // setLeader records that Raft has accepted peer as the leader of the current term. An empty peer means no leader.
-func (e *embargo) leads(peer string) { e.leader = peer }
+func (e *embargo) setLeader(peer string) { e.leader = peer }
 
 // hasEnoughHellos reports whether the embargo's second condition holds.
-func (e *embargo) heard() bool {
+func (e *embargo) hasEnoughHellos() bool {
 	if len(e.voters) <= 1 {
 		return true
 	}
@@ -60,8 +60,8 @@ func (e *embargo) heard() bool {
 }
 
 // isOver reports whether votes may be requested and granted at now.
-func (e *embargo) over(now time.Duration) bool {
-	if !e.lifted && now-e.created >= e.wait && e.heard() {
+func (e *embargo) isOver(now time.Duration) bool {
+	if !e.lifted && now-e.created >= e.wait && e.hasEnoughHellos() {
 		e.lifted = true
 	}
 	return e.lifted

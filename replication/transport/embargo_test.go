@@ -13,12 +13,12 @@ func TestEmbargo(t *testing.T) {
 	hello := func(peers ...string) func(*embargo) {
 		return func(e *embargo) {
 			for _, p := range peers {
-				e.hello(p)
+				e.recordHello(p)
 			}
 		}
 	}
-	leads := func(p string) func(*embargo) { return func(e *embargo) { e.leads(p) } }
-	refused := func(p string) func(*embargo) { return func(e *embargo) { e.refused(p) } }
+	leads := func(p string) func(*embargo) { return func(e *embargo) { e.setLeader(p) } }
+	refused := func(p string) func(*embargo) { return func(e *embargo) { e.forgetHello(p) } }
 	const never = time.Duration(-1)
 	for _, tc := range []struct {
 		name   string
@@ -56,15 +56,15 @@ func TestEmbargo(t *testing.T) {
 				ev(e)
 			}
 			if tc.over == never {
-				if e.over(created + 24*time.Hour) {
+				if e.isOver(created + 24*time.Hour) {
 					t.Error("over")
 				}
 				return
 			}
-			if e.over(created) || e.over(created+tc.over-1) {
+			if e.isOver(created) || e.isOver(created+tc.over-1) {
 				t.Error("over too early")
 			}
-			if !e.over(created + tc.over) {
+			if !e.isOver(created + tc.over) {
 				t.Error("not over in time")
 			}
 		})
@@ -74,21 +74,21 @@ func TestEmbargo(t *testing.T) {
 func TestEmbargoOnceOverStaysOver(t *testing.T) {
 	t.Parallel()
 	e := newEmbargo(0, time.Second, "a")
-	if !e.over(time.Second) {
+	if !e.isOver(time.Second) {
 		t.Fatal("without a configuration time is enough")
 	}
 	e.setVoters([]string{"a", "b", "c"})
-	e.refused("b")
-	if !e.over(time.Second) {
+	e.forgetHello("b")
+	if !e.isOver(time.Second) {
 		t.Error("it came back")
 	}
 	late := newEmbargo(0, time.Second, "a")
 	late.setVoters([]string{"a", "b", "c"})
-	if late.over(2 * time.Second) {
+	if late.isOver(2 * time.Second) {
 		t.Error("over before a hello")
 	}
-	late.hello("c")
-	if !late.over(2 * time.Second) {
+	late.recordHello("c")
+	if !late.isOver(2 * time.Second) {
 		t.Error("not over with the hello")
 	}
 }

@@ -56,16 +56,18 @@ type RemoteError struct {
 func (e *RemoteError) Error() string { return fmt.Sprintf("%s: %s", e.NodeID, e.Text) }
 
 // rejectionError is ErrRefused with the status that gives the reason.
-type refusal struct {
+type rejectionError struct {
 	node   string
 	status status
 	text   string
 }
 
-func (r *refusal) Error() string {
+func (r *rejectionError) Error() string {
 	return fmt.Sprintf("%v: %s: %s", ErrRefused, r.node, r.status.describe(r.text))
 }
 
-func (r *refusal) Unwrap() error { return ErrRefused }
+func (r *rejectionError) Unwrap() error { return ErrRefused }
 
-func (r *refusal) Is(target error) bool { return target == ErrNoGroup && r.status == statusNoGroup }
+func (r *rejectionError) Is(target error) bool {
+	return target == ErrNoGroup && r.status == statusNoGroup
+}

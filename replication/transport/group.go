@@ -15,32 +15,32 @@ import (
 // GroupTransport is the transport of one Raft instance. A restarted instance needs a new one, whose embargo starts
 // again.
 type GroupTransport struct {
-	t        *Transport
-	cfg      GroupConfig
-	consumer chan raft.RPC
-	closed   chan struct{}
-	wake     chan struct{} // the voters changed
+	transport *Transport
+	cfg       GroupConfig
+	consumer  chan raft.RPC
+	closed    chan struct{}
+	wake      chan struct{} // the voters changed
 	// gate is a lock that is held from passing an RPC to Raft until its reply, so that state.leader is current when a
 	// TimeoutNow is checked. It is a channel so that waiters can give up.
 	gate  chan struct{}
 	users sync.WaitGroup // calls in progress; see enter
 	lease atomic.Pointer[leaseView]
 
-	mu sync.Mutex
-	st struct { // guarded by mu
+	mu    sync.Mutex
+	state struct { // guarded by mu
 		closing bool
 		embargo *embargo
 		tail    *tailGuard // nil once the end of the log is confirmed
 		lease   *lease.Lease
 		// written holds, for each transfer whose request was queued, the serial of its connection.
-		written map[lease.Token]uint64
-		peers   map[raft.ServerAddress]*peerState
-		term    uint64 // of the newest append sent
-		leader  leaderState
-		fence   uint64 // after a TimeoutNow, appends of this term and older are not acknowledged; see serveAppend
+		written      map[lease.Token]uint64
+		peers        map[raft.ServerAddress]*peerState
+		term         uint64 // of the newest append sent
+		leader       leaderState
+		takeoverTerm uint64 // after a TimeoutNow, appends of this term and older are not acknowledged; see serveAppend
 		// takeoverTerm is set
-		fenced  bool
-		promise promise
+		takingOver bool
+		promise    promise
 	}
 }
 
@@ -72,24 +72,24 @@ func (t *Transport) Group(cfg GroupConfig) (*GroupTransport, error) {
 		return nil, err
 	}
 	g := &GroupTransport{
-		t: t, cfg: cfg,
+		transport: t, cfg: cfg,
 		consumer: make(chan raft.RPC), closed: make(chan struct{}),
 		wake: make(chan struct{}, 1), gate: make(chan struct{}, 1),
 	}
-	g.st.embargo = newEmbargo(cfg.Boottime(), t.cfg.Embargo, string(cfg.Local))
-	g.st.lease = lease.New(t.cfg.HeartbeatTimeout)
-	g.st.written = map[lease.Token]uint64{}
-	g.st.peers = map[raft.ServerAddress]*peerState{}
+	g.state.embargo = newEmbargo(cfg.Boottime(), t.cfg.Embargo, string(cfg.Local))
+	g.state.lease = lease.New(t.cfg.HeartbeatTimeout)
+	g.state.written = map[lease.Token]uint64{}
+	g.state.peers = map[raft.ServerAddress]*peerState{}
 	if cfg.Tail != nil {
-		g.st.tail = newTailGuard(cfg.Tail.Wait, string(cfg.Local))
+		g.state.tail = newTailGuard(cfg.Tail.Wait, string(cfg.Local))
 	}
 	if len(cfg.Voters) > 0 {
 		g.SetVoters(cfg.Voters)
 	}
-	g.publish()
+	g.publishLease()
 	t.mu.Lock()
-	reason, quarantined := t.st.quarantine[cfg.ID]
-	_, exists := t.st.groups[cfg.ID]
+	reason, quarantined := t.state.quarantine[cfg.ID]
+	_, exists := t.state.groups[cfg.ID]
 	switch {
 	case quarantined:
 		t.mu.Unlock()
@@ -97,11 +97,11 @@ func (t *Transport) Group(cfg GroupConfig) (*GroupTransport, error) {
 	case exists:
 		t.mu.Unlock()
 		return nil, fmt.Errorf("%w: group %d", ErrGroupExists, cfg.ID)
-	case t.st.stopped:
+	case t.state.stopped:
 		t.mu.Unlock()
 		return nil, ErrClosed
 	}
-	t.st.groups[cfg.ID] = g
+	t.state.groups[cfg.ID] = g
 	t.mu.Unlock()
 	t.spawn(g.exchangeHellos)
 	return g, nil
@@ -111,37 +111,37 @@ func (t *Transport) Group(cfg GroupConfig) (*GroupTransport, error) {
 // calls it after its shutdown. Calling it earlier keeps that shutdown from waiting for peers. It is idempotent.
 func (g *GroupTransport) Close() error {
 	g.mu.Lock()
-	first := !g.st.closing
-	g.st.closing = true
+	first := !g.state.closing
+	g.state.closing = true
 	g.mu.Unlock()
 	if first {
 		close(g.closed)
 	}
 	g.users.Wait()
 	g.dropHellos()
-	g.t.mu.Lock()
-	defer g.t.mu.Unlock()
-	if g.t.st.groups[g.cfg.ID] == g {
-		delete(g.t.st.groups, g.cfg.ID)
+	g.transport.mu.Lock()
+	defer g.transport.mu.Unlock()
+	if g.transport.state.groups[g.cfg.ID] == g {
+		delete(g.transport.state.groups, g.cfg.ID)
 	}
 	return nil
 }
 
 // beginUse makes Close wait until endUse is called. It returns false if the group is already closing.
-func (g *GroupTransport) enter() bool {
+func (g *GroupTransport) beginUse() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.st.closing {
+	if g.state.closing {
 		return false
 	}
 	g.users.Add(1)
 	return true
 }
 
-func (g *GroupTransport) leave() { g.users.Done() }
+func (g *GroupTransport) endUse() { g.users.Done() }
 
 // lockGate acquires g.gate. It returns false if the group is closed, or giveUp is ready, first.
-func (g *GroupTransport) lock(giveUp <-chan struct{}) bool {
+func (g *GroupTransport) lockGate(giveUp <-chan struct{}) bool {
 	select {
 	case g.gate <- struct{}{}:
 		return true
@@ -152,7 +152,7 @@ func (g *GroupTransport) lock(giveUp <-chan struct{}) bool {
 	}
 }
 
-func (g *GroupTransport) unlock() { <-g.gate }
+func (g *GroupTransport) unlockGate() { <-g.gate }
 
 // Consumer returns the channel of RPCs for Raft, including heartbeats.
 func (g *GroupTransport) Consumer() <-chan raft.RPC { return g.consumer }
@@ -189,12 +189,12 @@ func (g *GroupTransport) SetVoters(voters []raft.ServerAddress) {
 		names[i] = string(v)
 	}
 	g.mu.Lock()
-	g.st.embargo.setVoters(names)
-	if g.st.tail != nil {
-		g.st.tail.setVoters(g.cfg.Boottime(), names)
+	g.state.embargo.setVoters(names)
+	if g.state.tail != nil {
+		g.state.tail.setVoters(g.cfg.Boottime(), names)
 	}
-	g.st.lease.SetVoters(string(g.cfg.Local), names)
-	g.publish()
+	g.state.lease.SetVoters(string(g.cfg.Local), names)
+	g.publishLease()
 	g.mu.Unlock()
 	select {
 	case g.wake <- struct{}{}:
@@ -202,10 +202,10 @@ func (g *GroupTransport) SetVoters(voters []raft.ServerAddress) {
 	}
 }
 
-// publish makes the lease visible to readers; g.mu is held.
-func (g *GroupTransport) publish() {
-	until, ok := g.st.lease.Until()
-	g.lease.Store(&leaseView{term: g.st.term, until: until, ok: ok})
+// publishLease makes the lease visible to readers; g.mu is held.
+func (g *GroupTransport) publishLease() {
+	until, ok := g.state.lease.Until()
+	g.lease.Store(&leaseView{term: g.state.term, until: until, ok: ok})
 }
 
 // LeaseValid reports whether this replica, as the leader of term, can be sure that no other has been elected. It takes
@@ -223,91 +223,91 @@ func (g *GroupTransport) LeaseValid(term uint64) bool {
 func (g *GroupTransport) Lease() lease.Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.st.lease.Status(g.cfg.Boottime())
+	return g.state.lease.Status(g.cfg.Boottime())
 }
 
 // mayVote reports whether the embargo is over.
 func (g *GroupTransport) mayVote() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.st.embargo.over(g.cfg.Boottime())
+	return g.state.embargo.isOver(g.cfg.Boottime())
 }
 
 // Embargoed reports whether this replica may not request or grant votes yet.
 func (g *GroupTransport) Embargoed() bool { return !g.mayVote() }
 
 // checkHello has the Source check a peer's hello, and records the result for the embargo and the tail guard.
-func (g *GroupTransport) judge(peer raft.ServerAddress, h Hello) error {
+func (g *GroupTransport) checkHello(peer raft.ServerAddress, h Hello) error {
 	err := g.cfg.Source.CheckHello(peer, h)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err != nil {
-		g.t.count.HelloRefused.Add(1)
-		g.st.embargo.refused(string(peer))
+		g.transport.counters.HelloRefused.Add(1)
+		g.state.embargo.forgetHello(string(peer))
 		return fmt.Errorf("%w: %s: %w", ErrHello, peer, err)
 	}
-	g.st.embargo.hello(string(peer))
-	if g.st.tail != nil {
-		g.st.tail.hello(g.cfg.Boottime(), string(peer), endOf(h))
+	g.state.embargo.recordHello(string(peer))
+	if g.state.tail != nil {
+		g.state.tail.recordHello(g.cfg.Boottime(), string(peer), endOf(h))
 	}
 	return nil
 }
 
 // forgetOlderLeader forgets a leader of an older term. Call it before Raft learns of term.
-func (g *GroupTransport) newerTerm(term uint64) {
+func (g *GroupTransport) forgetOlderLeader(term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if term > g.st.leader.term {
+	if term > g.state.leader.term {
 		g.setLeader(leaderState{})
 	}
 }
 
 // recordLeader records that Raft accepted an append of term from leader.
-func (g *GroupTransport) accepted(c *conn, leader raft.ServerAddress, term uint64) {
+func (g *GroupTransport) recordLeader(c *conn, leader raft.ServerAddress, term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.setLeader(leaderState{addr: leader, term: term, conn: c})
 }
 
 // forgetLeader is called when this replica requests votes, and so follows no leader.
-func (g *GroupTransport) campaign() {
+func (g *GroupTransport) forgetLeader() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.setLeader(leaderState{})
 }
 
 func (g *GroupTransport) setLeader(l leaderState) {
-	g.st.leader = l
-	g.st.embargo.leads(string(l.addr))
+	g.state.leader = l
+	g.state.embargo.setLeader(string(l.addr))
 }
 
 // ledBy reports whether from is the leader of term, and its appends arrive on c.
 func (g *GroupTransport) ledBy(c *conn, from raft.ServerAddress, term uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.st.leader == leaderState{addr: from, term: term, conn: c}
+	return g.state.leader == leaderState{addr: from, term: term, conn: c}
 }
 
 // beginTakeover records a TimeoutNow from the leader of term. Appends of that term and older ones are no longer
 // acknowledged.
-func (g *GroupTransport) fence(term uint64) {
+func (g *GroupTransport) beginTakeover(term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.st.fence, g.st.fenced = max(g.st.fence, term), true
+	g.state.takeoverTerm, g.state.takingOver = max(g.state.takeoverTerm, term), true
 }
 
-func (g *GroupTransport) fenced(term uint64) bool {
+func (g *GroupTransport) isTakingOver(term uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.st.fenced && term <= g.st.fence
+	return g.state.takingOver && term <= g.state.takeoverTerm
 }
 
-// peer returns the state of a replica; g.mu is held.
-func (g *GroupTransport) peer(addr raft.ServerAddress) *peerState {
-	p := g.st.peers[addr]
+// peerStateOf returns the state of a replica; g.mu is held.
+func (g *GroupTransport) peerStateOf(addr raft.ServerAddress) *peerState {
+	p := g.state.peers[addr]
 	if p == nil {
-		p = &peerState{append: make(chan struct{}, 1), heartbeat: make(chan struct{}, 1)}
-		g.st.peers[addr] = p
+		p = &peerState{appendSlot: make(chan struct{}, 1), heartbeatSlot: make(chan struct{}, 1)}
+		g.state.peers[addr] = p
 	}
 	return p
 }
@@ -315,17 +315,17 @@ func (g *GroupTransport) peer(addr raft.ServerAddress) *peerState {
 // exchangeHellos keeps requesting hellos from the voters until the embargo is over and the tail is confirmed. Without a
 // leader, nothing else would cause the exchange.
 func (g *GroupTransport) exchangeHellos(ctx context.Context) {
-	every := time.NewTicker(g.t.cfg.HeartbeatTimeout / 4)
+	every := time.NewTicker(g.transport.cfg.HeartbeatTimeout / 4)
 	defer every.Stop()
 	busy := make(chan string, maxVoters)
 	asking := map[string]bool{}
 	for {
-		for _, v := range append(g.missing(), g.awaited()...) {
+		for _, v := range append(g.votersWithoutHello(), g.tailVotersToAsk()...) {
 			if asking[v] || len(asking) == maxVoters {
 				continue
 			}
 			asking[v] = true
-			g.t.spawn(func(context.Context) {
+			g.transport.spawn(func(context.Context) {
 				g.askHello(raft.ServerAddress(v))
 				busy <- v
 			})
@@ -347,7 +347,7 @@ func (g *GroupTransport) exchangeHellos(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if g.mayVote() && !g.unconfirmed() {
+		if g.mayVote() && !g.tailUnconfirmed() {
 			return
 		}
 	}
@@ -358,12 +358,12 @@ const maxVoters = 16
 
 // votersWithoutHello returns the voters on other nodes with which no hellos were exchanged. It skips this node, because
 // a new replica that replays the log may pass a configuration with its predecessor.
-func (g *GroupTransport) missing() []string {
+func (g *GroupTransport) votersWithoutHello() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var out []string
-	for _, v := range g.st.embargo.voters {
-		if node, _ := NodeOf(raft.ServerAddress(v)); node != g.t.cfg.NodeID && !g.st.embargo.hellos[v] {
+	for _, v := range g.state.embargo.voters {
+		if node, _ := NodeOf(raft.ServerAddress(v)); node != g.transport.cfg.NodeID && !g.state.embargo.hellos[v] {
 			out = append(out, v)
 		}
 	}
@@ -371,17 +371,17 @@ func (g *GroupTransport) missing() []string {
 }
 
 func (g *GroupTransport) askHello(peer raft.ServerAddress) {
-	if !g.enter() {
+	if !g.beginUse() {
 		return
 	}
-	defer g.leave()
-	w, stop := newWait(g.t.cfg.HeartbeatTimeout, g.closed)
+	defer g.endUse()
+	w, stop := newWait(g.transport.cfg.HeartbeatTimeout, g.closed)
 	defer stop()
-	if node, err := NodeOf(peer); err == nil && g.unconfirmed() {
-		if c := g.t.link(node).current(); c != nil {
-			c.unhello(g, peer) // forces a new exchange; see tailVotersToAsk
+	if node, err := NodeOf(peer); err == nil && g.tailUnconfirmed() {
+		if c := g.transport.linkTo(node).current(); c != nil {
+			c.forgetHello(g, peer) // forces a new exchange; see tailVotersToAsk
 		}
 	}
-	_, err := g.greet(peer, w) // checkHello records a hello that arrives
+	_, err := g.connectWithHello(peer, w) // checkHello records a hello that arrives
 	g.recordOutOfService(peer, err)
 }

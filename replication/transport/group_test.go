@@ -213,7 +213,7 @@ func TestIncarnations(t *testing.T) {
 		for _, from := range []raft.ServerAddress{"a/other", "c/i1"} {
 			before := b.tr.Counters().WrongSender.Load()
 			w, stop := newWait(time.Second, nil)
-			c := a.tr.link("b").current()
+			c := a.tr.linkTo("b").current()
 			r, err := c.roundTrip(frameVote, testGroup, 0, w, func(dst []byte) []byte {
 				return appendVote(
 					dst,
@@ -228,7 +228,7 @@ func TestIncarnations(t *testing.T) {
 		}
 		w, stop := newWait(time.Second, nil)
 		defer stop()
-		r, err := a.tr.link("b").current().roundTrip(frameHello, testGroup, 0, w, func(dst []byte) []byte {
+		r, err := a.tr.linkTo("b").current().roundTrip(frameHello, testGroup, 0, w, func(dst []byte) []byte {
 			return appendHello(appendRoute(dst, route{version: 3, from: "c/i1", to: b.addr}), Hello{})
 		})
 		if err != nil || r.status != statusSender {
@@ -719,7 +719,7 @@ func TestLeaseOverATransfer(t *testing.T) {
 		if _, err := a.beat(b, 5); err != nil {
 			t.Fatal(err)
 		}
-		b.g.campaign()
+		b.g.forgetLeader()
 		began := time.Since(a.start)
 		if err := a.timeoutNow(b); !errors.Is(err, ErrRefused) {
 			t.Fatal(err)
@@ -738,7 +738,7 @@ func TestLeaseOverATransfer(t *testing.T) {
 			}
 			return accept(cmd)
 		})
-		b.g.campaign()
+		b.g.forgetLeader()
 		if err := a.timeoutNow(b); !errors.Is(err, ErrRefused) {
 			t.Fatal(err)
 		}
@@ -793,7 +793,7 @@ func TestLeaseIsVoidBeforeTheFrameIsQueued(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.fab.Cut("a", "b")
-		c := a.tr.link("b").current()
+		c := a.tr.linkTo("b").current()
 		c.send(endFrame(append(beginFrame(nil, frameCall, 0, 1), make([]byte, memnet.Buffer)...)))
 		synctest.Wait() // the writer waits for the network
 		for range writeQueue {
@@ -819,9 +819,9 @@ func TestReplacedConnectionIsDrained(t *testing.T) {
 		hold := b.src.hold()
 		go func() { _, _ = a.beat(b, 1) }()
 		synctest.Wait() // the hello is being judged
-		l := a.tr.link("b")
+		l := a.tr.linkTo("b")
 		l.mu.Lock()
-		l.st.cur = nil
+		l.state.conn = nil
 		l.mu.Unlock()
 		done := make(chan error, 1)
 		go func() {
@@ -866,7 +866,7 @@ func TestReplacedConnectionsFramesAreDropped(t *testing.T) {
 		if _, err := a.beat(b, 5); err != nil {
 			t.Fatal(err)
 		}
-		old := a.tr.link("b").current()
+		old := a.tr.linkTo("b").current()
 		hold := make(chan struct{})
 		b.plays(func(cmd any) (any, error) {
 			if v, ok := cmd.(*raft.RequestVoteRequest); ok && v.Term == 10 {
@@ -881,9 +881,9 @@ func TestReplacedConnectionsFramesAreDropped(t *testing.T) {
 			synctest.Wait()
 		}
 		// a makes a new connection, as after a fault that only it has seen.
-		a.tr.link("b").mu.Lock()
-		a.tr.link("b").st.cur = nil
-		a.tr.link("b").mu.Unlock()
+		a.tr.linkTo("b").mu.Lock()
+		a.tr.linkTo("b").state.conn = nil
+		a.tr.linkTo("b").mu.Unlock()
 		go func() { answers <- second(a.vote(b, 20)) }()
 		synctest.Wait()
 		close(hold)

@@ -34,13 +34,13 @@ type handshake struct {
 
 // welcome is the reply to a handshake.
 type welcome struct {
-	version uint16
-	cluster string
-	node    string
-	boot    uint64 // of the acceptor's process
-	twin    string // the address of another process with the dialer's node ID, if that caused the rejection
+	version     uint16
+	cluster     string
+	node        string
+	boot        uint64 // of the acceptor's process
+	duplicateAt string // the address of another process with the dialer's node ID, if that caused the rejection
 	// the reason, or empty if the connection is accepted
-	refusal string
+	rejection string
 }
 
 func appendHandshake(dst []byte, h handshake) []byte {
@@ -55,7 +55,7 @@ func appendHandshake(dst []byte, h handshake) []byte {
 }
 
 func parseHandshake(b []byte) (handshake, error) {
-	d := decoder{b: b}
+	d := decoder{rest: b}
 	if string(d.take(uint64(len(magic)))) != magic {
 		return handshake{}, fmt.Errorf(
 			"%w: not a peer: want a handshake that starts with %q",
@@ -97,27 +97,27 @@ func appendWelcome(dst []byte, w welcome) []byte {
 	dst = appendShort(dst, w.cluster)
 	dst = appendShort(dst, w.node)
 	dst = binary.BigEndian.AppendUint64(dst, w.boot)
-	dst = appendShort(dst, cut(w.twin, maxID))
-	return appendShort(dst, cut(w.refusal, maxID))
+	dst = appendShort(dst, truncate(w.duplicateAt, maxID))
+	return appendShort(dst, truncate(w.rejection, maxID))
 }
 
 func parseWelcome(b []byte) (welcome, error) {
-	d := decoder{b: b}
+	d := decoder{rest: b}
 	if string(d.take(uint64(len(magic)))) != magic {
 		return welcome{}, fmt.Errorf("%w: not a peer: want a reply that starts with %q", ErrProtocol, magic)
 	}
 	w := welcome{
-		version: d.u16(),
-		cluster: string(d.short()),
-		node:    string(d.short()),
-		boot:    d.u64(),
-		twin:    string(d.short()),
-		refusal: string(d.short()),
+		version:     d.u16(),
+		cluster:     string(d.short()),
+		node:        string(d.short()),
+		boot:        d.u64(),
+		duplicateAt: string(d.short()),
+		rejection:   string(d.short()),
 	}
 	return w, d.end()
 }
 
-func cut(s string, n int) string { return s[:min(len(s), n)] }
+func truncate(s string, n int) string { return s[:min(len(s), n)] }
 
 // checkIdentity returns an error if the other side belongs to another cluster, or if the node that was reached is not
 // the one that was meant. A side that does not know its cluster yet is accepted, and closes the connection when it

@@ -19,7 +19,7 @@ type inboundKey struct {
 }
 
 // serveInbound runs an inbound connection from its handshake to its end.
-func (t *Transport) serve(ctx context.Context, nc net.Conn) {
+func (t *Transport) serveInbound(ctx context.Context, nc net.Conn) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() }) // unblocks reads at shutdown
@@ -27,12 +27,12 @@ func (t *Transport) serve(ctx context.Context, nc net.Conn) {
 	defer func() {
 		_ = nc.Close() // its error changes nothing
 		t.mu.Lock()
-		t.st.inboundN--
+		t.state.inboundCount--
 		t.mu.Unlock()
 	}()
-	c, hs, err := t.greet(nc)
+	c, hs, err := t.acceptHandshake(nc)
 	if err != nil {
-		t.count.HandshakeRefused.Add(1)
+		t.counters.HandshakeRefused.Add(1)
 		t.cfg.Rejected(nc.RemoteAddr(), err)
 		return
 	}
@@ -40,26 +40,26 @@ func (t *Transport) serve(ctx context.Context, nc net.Conn) {
 	if c.kind == kindSnapshot {
 		key.group = c.group
 	}
-	old, silent, err := t.register(key, c, hs)
+	old, silent, err := t.registerInbound(key, c, hs)
 	if err != nil {
 		close(c.drained)
-		t.refuse(c.nc, err)
+		t.rejectHandshake(c.netConn, err)
 		return
 	}
-	t.replaced(silent)
-	defer t.unregister(key, c)
+	t.closeReplaced(silent)
+	defer t.unregisterInbound(key, c)
 	defer close(c.drained)
 	if old != nil {
 		// Keep the peer's frames in order: none from the old connection may reach Raft after the first from this one.
-		t.count.Replaced.Add(1)
+		t.counters.Replaced.Add(1)
 		old.close(errors.New("replaced by a newer connection"))
 		<-old.drained
 	}
-	if err := t.welcome(c); err != nil {
+	if err := t.sendWelcome(c); err != nil {
 		c.close(err)
 		return
 	}
-	t.count.Accepted.Add(1)
+	t.counters.Accepted.Add(1)
 	if !t.spawn(func(context.Context) { c.writeLoop() }) {
 		c.close(ErrClosed)
 		return
@@ -72,7 +72,7 @@ func (t *Transport) serve(ctx context.Context, nc net.Conn) {
 }
 
 // acceptHandshake reads and checks the dialer's handshake. It sends a rejection, but not the welcome.
-func (t *Transport) greet(nc net.Conn) (*conn, handshake, error) {
+func (t *Transport) acceptHandshake(nc net.Conn) (*conn, handshake, error) {
 	if err := nc.SetDeadline(time.Now().Add(t.cfg.HandshakeTimeout)); err != nil {
 		return nil, handshake{}, err
 	}
@@ -100,7 +100,7 @@ func (t *Transport) greet(nc net.Conn) (*conn, handshake, error) {
 		err = t.admit(hs.from, nc)
 	}
 	if err != nil {
-		t.refuse(nc, err)
+		t.rejectHandshake(nc, err)
 		return nil, hs, err
 	}
 	c := t.newConn(nc, br, hs.from, hs.kind)
@@ -110,50 +110,50 @@ func (t *Transport) greet(nc net.Conn) (*conn, handshake, error) {
 }
 
 // rejectHandshake sends the dialer a welcome with the reason for its rejection.
-func (t *Transport) refuse(nc net.Conn, cause error) {
+func (t *Transport) rejectHandshake(nc net.Conn, cause error) {
 	w := welcome{
-		version: Protocol, cluster: t.cfg.ClusterID(), node: t.cfg.NodeID, boot: t.boot, refusal: cause.Error(),
+		version: Protocol, cluster: t.cfg.ClusterID(), node: t.cfg.NodeID, boot: t.boot, rejection: cause.Error(),
 	}
-	if twin, ok := errors.AsType[*twinError](cause); ok {
-		w.twin = twin.at
+	if twin, ok := errors.AsType[*duplicateIDError](cause); ok {
+		w.duplicateAt = twin.at
 	}
 	b := endFrame(appendWelcome(beginFrame(nil, frameWelcome, 0, 0), w))
 	_, _ = nc.Write(b) // the connection is closed either way
 }
 
-func (t *Transport) welcome(c *conn) error {
+func (t *Transport) sendWelcome(c *conn) error {
 	w := welcome{version: Protocol, cluster: c.ownCluster, node: t.cfg.NodeID, boot: t.boot}
 	b := endFrame(appendWelcome(beginFrame(nil, frameWelcome, 0, 0), w))
-	if _, err := c.nc.Write(b); err != nil {
+	if _, err := c.netConn.Write(b); err != nil {
 		return err
 	}
-	return c.nc.SetDeadline(time.Time{})
+	return c.netConn.SetDeadline(time.Time{})
 }
 
 // registerInbound makes c the peer's connection. It returns the connection that c replaces, and those of a silent
 // process that c's process displaces (see claimNodeID). It rejects a dial of the same process that is older than the
 // current connection, because the dialer has abandoned it.
-func (t *Transport) register(key inboundKey, c *conn, hs handshake) (old *conn, silent []*conn, err error) {
-	c.boot, c.dialNo = hs.boot, hs.dial
+func (t *Transport) registerInbound(key inboundKey, c *conn, hs handshake) (old *conn, silent []*conn, err error) {
+	c.boot, c.dialNumber = hs.boot, hs.dial
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	old = t.st.inbound[key]
-	if old != nil && old.boot == hs.boot && old.dialNo > hs.dial {
+	old = t.state.inbound[key]
+	if old != nil && old.boot == hs.boot && old.dialNumber > hs.dial {
 		return nil, nil, errors.New("a newer connection is open")
 	}
-	if silent, err = t.claim(c); err != nil {
+	if silent, err = t.claimNodeID(c); err != nil {
 		return nil, nil, err
 	}
-	t.st.inbound[key] = c
+	t.state.inbound[key] = c
 	return old, silent, nil
 }
 
-func (t *Transport) unregister(key inboundKey, c *conn) {
+func (t *Transport) unregisterInbound(key inboundKey, c *conn) {
 	c.close(errors.New("served"))
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.st.inbound[key] == c {
-		delete(t.st.inbound, key)
+	if t.state.inbound[key] == c {
+		delete(t.state.inbound, key)
 	}
 }
 
@@ -174,38 +174,38 @@ type worker struct {
 func (c *conn) serveControl(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	workers := map[uint32]*worker{}
-	slots := make(chan struct{}, c.t.cfg.MaxCalls)
+	slots := make(chan struct{}, c.transport.cfg.MaxCalls)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
 	for {
-		f, err := c.read(c.t.cfg.MaxFrameBytes)
+		f, err := c.nextFrame(c.transport.cfg.MaxFrameBytes)
 		if err != nil {
 			c.close(err)
 			return
 		}
 		switch f.typ {
 		case framePing:
-			if c.provisional() {
+			if c.learnedClusterID() {
 				c.close(errors.New("cluster id became known"))
 				return
 			}
-			c.send(endFrame(beginFrame(c.t.buffer(headerSize), framePong, 0, 0)))
+			c.send(endFrame(beginFrame(c.transport.getBuffer(headerSize), framePong, 0, 0)))
 		case frameCall:
 			c.serveCall(ctx, f, slots)
 		case frameHello, frameAppend, frameVote, framePreVote, frameTimeout:
 			w := workers[f.group]
 			if w == nil {
-				c.t.dropWorkers(workers)
-				w = &worker{frames: make(chan frame, c.t.cfg.GroupQueue), quit: make(chan struct{})}
+				c.transport.dropWorkers(workers)
+				w = &worker{frames: make(chan frame, c.transport.cfg.GroupQueue), quit: make(chan struct{})}
 				workers[f.group] = w
-				wg.Go(func() { c.work(w) })
+				wg.Go(func() { c.runWorker(w) })
 			}
 			select {
 			case w.frames <- f:
 			default:
-				c.t.count.Busy.Add(1)
-				c.answer(f, statusBusy, "")
+				c.transport.counters.Busy.Add(1)
+				c.replyError(f, statusBusy, "")
 			}
 		default:
 			c.close(fmt.Errorf("%w: frame of type %d on a control connection", ErrProtocol, f.typ))
@@ -215,7 +215,7 @@ func (c *conn) serveControl(ctx context.Context) {
 }
 
 // runWorker handles a worker's frames until the connection ends or the worker is dropped.
-func (c *conn) work(w *worker) {
+func (c *conn) runWorker(w *worker) {
 	for {
 		var f frame
 		if w.next != nil {
@@ -239,7 +239,7 @@ func (c *conn) work(w *worker) {
 		if !c.alive() {
 			return // a replaced connection's frames are dropped
 		}
-		c.handle(w, f)
+		c.handleFrame(w, f)
 	}
 }
 
@@ -252,8 +252,8 @@ func (c *conn) send(b []byte) {
 }
 
 // replyOK replies to a request with statusOK and the payload that fill appends.
-func (c *conn) reply(f frame, size int, fill func([]byte) []byte) {
-	b := beginFrame(c.t.buffer(headerSize+1+size), frameReply, f.group, f.req)
+func (c *conn) replyOK(f frame, size int, fill func([]byte) []byte) {
+	b := beginFrame(c.transport.getBuffer(headerSize+1+size), frameReply, f.group, f.req)
 	c.send(endFrame(fill(append(b, byte(statusOK)))))
 }
 
@@ -261,8 +261,8 @@ func (c *conn) reply(f frame, size int, fill func([]byte) []byte) {
 const maxText = 1 << 10
 
 // replyError replies to a request with a status other than statusOK.
-func (c *conn) answer(f frame, s status, text string) {
-	text = cut(text, maxText)
-	b := beginFrame(c.t.buffer(headerSize+1+len(text)), frameReply, f.group, f.req)
+func (c *conn) replyError(f frame, s status, text string) {
+	text = truncate(text, maxText)
+	b := beginFrame(c.transport.getBuffer(headerSize+1+len(text)), frameReply, f.group, f.req)
 	c.send(endFrame(append(append(b, byte(s)), text...)))
 }

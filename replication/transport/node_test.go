@@ -150,7 +150,7 @@ func TestDialerChecksTheAnswer(t *testing.T) {
 	}{
 		{"node", welcome{version: Protocol, cluster: "x", node: "z"}, `"z" instead of "b"`},
 		{"cluster", welcome{version: Protocol, cluster: "y", node: "b"}, `cluster "y", this node to "x"`},
-		{"refusal", welcome{version: 2, cluster: "x", node: "b", refusal: "too new"}, "too new"},
+		{"refusal", welcome{version: 2, cluster: "x", node: "b", rejection: "too new"}, "too new"},
 		{"another version", welcome{version: 2, cluster: "x", node: "b"}, "version 2"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -229,7 +229,7 @@ func TestProvisionalConnection(t *testing.T) {
 					t.Fatal(err)
 				}
 				wait1(time.Minute)
-				c := a.tr.link("b").current()
+				c := a.tr.linkTo("b").current()
 				if c == nil {
 					t.Fatal("the connection ended before anyone learned anything")
 				}
@@ -332,7 +332,7 @@ func TestMalformedFramesEndTheConnection(t *testing.T) {
 				if _, err := a.beat(b, 1); err != nil {
 					t.Fatal(err)
 				}
-				c := a.tr.link("b").current()
+				c := a.tr.linkTo("b").current()
 				c.send(frame)
 				synctest.Wait()
 				if c.alive() || b.tr.Counters().ProtocolErrors.Load() != 1 {
@@ -353,7 +353,7 @@ func TestSilentPeerIsNoticed(t *testing.T) {
 			t.Fatal(err)
 		}
 		wait1(time.Hour)
-		first := a.tr.link("b").current()
+		first := a.tr.linkTo("b").current()
 		if first == nil {
 			t.Fatal("an idle connection was closed")
 		}

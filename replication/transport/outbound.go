@@ -14,12 +14,12 @@ import (
 
 // link is the outbound side to one node: at most one control connection, which is dialled when a request needs it.
 type link struct {
-	t    *Transport
-	node string
+	transport *Transport
+	node      string
 
-	mu sync.Mutex
-	st struct { // guarded by mu
-		cur     *conn
+	mu    sync.Mutex
+	state struct { // guarded by mu
+		conn    *conn
 		dialing chan struct{} // closed when the dial in progress is over; nil = none
 		err     error         // of the last dial
 		retry   time.Duration // uptime before which a failed dial is not repeated
@@ -33,32 +33,32 @@ const maxRedials = 2
 func (l *link) acquire(w *wait) (*conn, error) {
 	for tries := 0; ; tries++ {
 		l.mu.Lock()
-		if l.st.cur != nil && l.st.cur.alive() {
-			c := l.st.cur
+		if l.state.conn != nil && l.state.conn.alive() {
+			c := l.state.conn
 			l.mu.Unlock()
 			return c, nil
 		}
-		if l.st.dialing == nil {
+		if l.state.dialing == nil {
 			if tries > maxRedials {
 				l.mu.Unlock()
 				return nil, fmt.Errorf("%w: connections to %s close immediately", ErrUnreachable, l.node)
 			}
-			if l.st.err != nil && (tries > 0 || l.t.uptime() < l.st.retry) {
-				err := l.st.err
+			if l.state.err != nil && (tries > 0 || l.transport.uptime() < l.state.retry) {
+				err := l.state.err
 				l.mu.Unlock()
 				return nil, err
 			}
-			if !l.begin() {
+			if !l.startDial() {
 				l.mu.Unlock()
 				return nil, ErrClosed
 			}
 		}
-		dialing := l.st.dialing
+		dialing := l.state.dialing
 		l.mu.Unlock()
 		select {
 		case <-dialing:
 		case <-w.expired:
-			l.t.count.Timeouts.Add(1)
+			l.transport.counters.Timeouts.Add(1)
 			return nil, fmt.Errorf(
 				"%w: %w: dialling %s for more than %v",
 				ErrUnreachable,
@@ -68,20 +68,20 @@ func (l *link) acquire(w *wait) (*conn, error) {
 			)
 		case <-w.quit:
 			return nil, ErrClosed
-		case <-l.t.closed:
+		case <-l.transport.closed:
 			return nil, ErrClosed
-		case <-w.ctx:
+		case <-w.canceledBy:
 			return nil, fmt.Errorf("%w: dialling %s: the request was canceled", ErrTimeout, l.node)
 		}
 	}
 }
 
-// begin starts a dial. It reports false once the transport is closed. l.mu is held.
-func (l *link) begin() bool {
-	l.st.dialing = make(chan struct{})
-	if !l.t.spawn(l.dial) {
-		close(l.st.dialing)
-		l.st.dialing = nil
+// startDial starts a dial. It reports false once the transport is closed. l.mu is held.
+func (l *link) startDial() bool {
+	l.state.dialing = make(chan struct{})
+	if !l.transport.spawn(l.dial) {
+		close(l.state.dialing)
+		l.state.dialing = nil
 		return false
 	}
 	return true
@@ -89,17 +89,17 @@ func (l *link) begin() bool {
 
 // dial creates the connection, and then reads its replies until it ends.
 func (l *link) dial(ctx context.Context) {
-	c, err := l.t.dial(ctx, l.node, kindControl, 0)
+	c, err := l.transport.dial(ctx, l.node, kindControl, 0)
 	l.mu.Lock()
-	l.st.cur, l.st.err = c, err
+	l.state.conn, l.state.err = c, err
 	if err != nil {
-		l.st.retry = l.t.uptime() + l.t.cfg.HeartbeatTimeout/10
+		l.state.retry = l.transport.uptime() + l.transport.cfg.HeartbeatTimeout/10
 	}
-	close(l.st.dialing)
-	l.st.dialing = nil
+	close(l.state.dialing)
+	l.state.dialing = nil
 	l.mu.Unlock()
 	if err != nil {
-		l.t.log.Debug("dial failed", zap.String("peer", l.node), zap.Error(err))
+		l.transport.log.Debug("dial failed", zap.String("peer", l.node), zap.Error(err))
 		return
 	}
 	c.readReplies(ctx)
@@ -109,22 +109,22 @@ func (l *link) dial(ctx context.Context) {
 func (l *link) current() *conn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.st.cur != nil && l.st.cur.alive() {
-		return l.st.cur
+	if l.state.conn != nil && l.state.conn.alive() {
+		return l.state.conn
 	}
 	return nil
 }
 
 // dial connects to a node, completes the handshake and starts the connection's writer. The caller must run readReplies.
 func (t *Transport) dial(ctx context.Context, node string, kind connKind, group uint32) (*conn, error) {
-	t.count.Dials.Add(1)
+	t.counters.Dials.Add(1)
 	c, err := t.connect(ctx, node, kind, group)
 	if err != nil {
-		t.count.DialErrors.Add(1)
+		t.counters.DialErrors.Add(1)
 		return nil, fmt.Errorf("%w: %s: %w", ErrUnreachable, node, err)
 	}
 	if !t.spawn(func(context.Context) { c.writeLoop() }) {
-		_ = c.nc.Close() // it was never used
+		_ = c.netConn.Close() // it was never used
 		return nil, ErrClosed
 	}
 	return c, nil
@@ -145,7 +145,7 @@ func (t *Transport) connect(ctx context.Context, node string, kind connKind, gro
 	raw := nc
 	stop := context.AfterFunc(ctx, func() { _ = raw.Close() }) // unblocks the handshake
 	defer stop()
-	c, err := t.shake(nc, deadline, node, kind, group)
+	c, err := t.dialHandshake(nc, deadline, node, kind, group)
 	if err != nil {
 		_ = raw.Close() // the handshake's error matters
 		if errors.Is(err, ErrOtherCluster) || errors.Is(err, ErrWrongNode) {
@@ -153,16 +153,16 @@ func (t *Transport) connect(ctx context.Context, node string, kind connKind, gro
 		}
 		return nil, err
 	}
-	if err := t.claimed(c); err != nil {
+	if err := t.claimDialled(c); err != nil {
 		c.close(err)
 		return nil, err
 	}
-	t.letIn(node)
+	t.clearDuplicateRejections(node)
 	return c, nil
 }
 
-// shake is the dialer's side of the handshake.
-func (t *Transport) shake(
+// dialHandshake is the dialer's side of the handshake.
+func (t *Transport) dialHandshake(
 	nc net.Conn,
 	deadline time.Time,
 	node string,
@@ -197,15 +197,15 @@ func (t *Transport) shake(
 	if err != nil {
 		return nil, err
 	}
-	if w.refusal != "" {
+	if w.rejection != "" {
 		if own != "" && w.cluster != "" && own != w.cluster {
-			return nil, fmt.Errorf("%w: %w: %s", ErrRefused, ErrOtherCluster, w.refusal)
+			return nil, fmt.Errorf("%w: %w: %s", ErrRefused, ErrOtherCluster, w.rejection)
 		}
-		if w.twin != "" {
-			t.refusedAsTwin(node, w.twin)
-			return nil, fmt.Errorf("%w: %w: %s", ErrRefused, ErrTwin, w.refusal)
+		if w.duplicateAt != "" {
+			t.recordDuplicateRejection(node, w.duplicateAt)
+			return nil, fmt.Errorf("%w: %w: %s", ErrRefused, ErrTwin, w.rejection)
 		}
-		return nil, fmt.Errorf("%w: %s", ErrRefused, w.refusal)
+		return nil, fmt.Errorf("%w: %s", ErrRefused, w.rejection)
 	}
 	if w.version != Protocol {
 		return nil, fmt.Errorf("%w: peer speaks version %d, this node %d", ErrProtocol, w.version, Protocol)
@@ -252,7 +252,7 @@ func (c *conn) readReplies(ctx context.Context) {
 	stop := context.AfterFunc(ctx, func() { c.close(ErrClosed) })
 	defer stop()
 	for {
-		f, err := c.read(c.t.cfg.MaxFrameBytes)
+		f, err := c.nextFrame(c.transport.cfg.MaxFrameBytes)
 		if err != nil {
 			c.close(err)
 			return
@@ -260,9 +260,9 @@ func (c *conn) readReplies(ctx context.Context) {
 		switch f.typ {
 		case framePong:
 		case frameReply:
-			c.settle(f)
+			c.deliverReply(f)
 		case frameSnapAck:
-			d := decoder{b: f.payload}
+			d := decoder{rest: f.payload}
 			n := d.i64()
 			if err := d.end(); err != nil {
 				c.close(err)
@@ -281,16 +281,16 @@ func (c *conn) readReplies(ctx context.Context) {
 }
 
 // deliverReply passes a reply to the request that waits for it. A late reply is dropped.
-func (c *conn) settle(f frame) {
-	d := decoder{b: f.payload}
-	r := reply{status: status(d.u8()), payload: d.b}
+func (c *conn) deliverReply(f frame) {
+	d := decoder{rest: f.payload}
+	r := reply{status: status(d.u8()), payload: d.rest}
 	if d.err != nil {
 		c.close(d.err)
 		return
 	}
 	c.mu.Lock()
-	ch := c.st.pending[f.req]
-	delete(c.st.pending, f.req)
+	ch := c.state.pending[f.req]
+	delete(c.state.pending, f.req)
 	c.mu.Unlock()
 	if ch != nil {
 		ch <- r
@@ -298,22 +298,22 @@ func (c *conn) settle(f frame) {
 }
 
 // expectReply registers a request. Its channel receives exactly one reply, unless forgetRequest is called.
-func (c *conn) expect(req uint64) (chan reply, error) {
+func (c *conn) expectReply(req uint64) (chan reply, error) {
 	c.mu.Lock()
-	if c.st.pending == nil {
+	if c.state.pending == nil {
 		c.mu.Unlock()
-		return nil, c.lost()
+		return nil, c.lostError()
 	}
 	defer c.mu.Unlock()
 	ch := make(chan reply, 1)
-	c.st.pending[req] = ch
+	c.state.pending[req] = ch
 	return ch, nil
 }
 
-func (c *conn) forget(req uint64) {
+func (c *conn) forgetRequest(req uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.st.pending, req)
+	delete(c.state.pending, req)
 }
 
 // roundTrip sends a request and waits for its reply. fill appends the payload.
@@ -324,39 +324,39 @@ func (c *conn) roundTrip(
 	w *wait,
 	fill func([]byte) []byte,
 ) (reply, error) {
-	req := c.t.requests.Add(1)
-	ch, err := c.expect(req)
+	req := c.transport.requests.Add(1)
+	ch, err := c.expectReply(req)
 	if err != nil {
 		return reply{}, err
 	}
-	b := endFrame(fill(beginFrame(c.t.buffer(headerSize+size), typ, group, req)))
-	if err := c.queue(b, w); err != nil {
-		c.forget(req)
+	b := endFrame(fill(beginFrame(c.transport.getBuffer(headerSize+size), typ, group, req)))
+	if err := c.queueFrame(b, w); err != nil {
+		c.forgetRequest(req)
 		return reply{}, err
 	}
-	return c.await(req, ch, w)
+	return c.awaitReply(req, ch, w)
 }
 
-// await waits for the reply to a request that was queued.
-func (c *conn) await(req uint64, ch chan reply, w *wait) (reply, error) {
+// awaitReply waits for the reply to a request that was queued.
+func (c *conn) awaitReply(req uint64, ch chan reply, w *wait) (reply, error) {
 	select {
 	case r := <-ch:
 		return r, r.err
 	case <-w.expired:
-		c.forget(req)
+		c.forgetRequest(req)
 		c.suspect.Store(true)
-		return reply{}, w.timedOut(c)
+		return reply{}, w.timeoutError(c)
 	case <-w.quit:
-		c.forget(req)
+		c.forgetRequest(req)
 		return reply{}, ErrClosed
-	case <-w.ctx:
-		c.forget(req)
-		return reply{}, w.canceled(c)
+	case <-w.canceledBy:
+		c.forgetRequest(req)
+		return reply{}, w.canceledError(c)
 	}
 }
 
 // asError returns the error for a reply's status, or nil for statusOK.
-func (r reply) failure(node string) error {
+func (r reply) asError(node string) error {
 	text := string(r.payload)
 	switch r.status {
 	case statusOK:
@@ -368,7 +368,7 @@ func (r reply) failure(node string) error {
 	case statusHello:
 		return fmt.Errorf("%w: %s: hello: %s", ErrRefused, node, text)
 	default:
-		return &refusal{node: node, status: r.status, text: text}
+		return &rejectionError{node: node, status: r.status, text: text}
 	}
 }
 

@@ -46,21 +46,21 @@ func (p *pacer) delay(now time.Time, n, rate int64, keepAlive time.Duration) tim
 
 // waitForRate waits until the next chunk may be sent, and returns its size. It returns 0 if the transfer has failed or
 // the peer has already replied; the reply is then in r.
-func (s *snapSender) pace() (n int64, r reply, err error) {
-	cfg := &s.g.t.cfg
-	rate := s.g.cfg.SnapshotRate(s.to)
+func (s *snapSender) waitForRate() (n int64, r reply, err error) {
+	cfg := &s.group.transport.cfg
+	rate := s.group.cfg.SnapshotRate(s.to)
 	n = min(int64(cfg.SnapshotChunk), s.size-s.sent)
 	if rate > 0 {
 		n = min(n, max(rate/pacedChunks, 1))
 	}
-	wait := s.g.t.pacer.delay(time.Now(), n, rate, cfg.SnapshotIdle/4)
+	wait := s.group.transport.pacer.delay(time.Now(), n, rate, cfg.SnapshotIdle/4)
 	if wait == 0 {
 		return n, reply{}, nil
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for s.due = timer.C; s.due != nil; {
-		if r, done, err := s.step(nil); err != nil || done {
+		if r, done, err := s.awaitEvent(nil); err != nil || done {
 			return 0, r, err
 		}
 	}
@@ -73,8 +73,8 @@ func (g *GroupTransport) paceReplay(to raft.ServerAddress, args *raft.AppendEntr
 	if rate <= 0 {
 		return
 	}
-	_, size := trimEntries(args.Entries, g.t.cfg.AppendBytes)
-	timer := time.NewTimer(g.t.pacer.delay(time.Now(), int64(size), rate, g.t.cfg.SnapshotIdle/4))
+	_, size := trimEntries(args.Entries, g.transport.cfg.AppendBytes)
+	timer := time.NewTimer(g.transport.pacer.delay(time.Now(), int64(size), rate, g.transport.cfg.SnapshotIdle/4))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -86,7 +86,7 @@ func (g *GroupTransport) paceReplay(to raft.ServerAddress, args *raft.AppendEntr
 func (g *GroupTransport) ReceivingSnapshot(node string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for addr, p := range g.st.peers {
+	for addr, p := range g.state.peers {
 		if to, _ := NodeOf(addr); p.snapshotSize > 0 && to == node {
 			return true
 		}

@@ -34,14 +34,14 @@ type GroupPeerStats struct {
 // Peers returns the statistics of every node that was dialled or is connected, by id.
 func (t *Transport) Peers() []PeerStats {
 	t.mu.Lock()
-	links := slices.Collect(maps.Values(t.st.links))
+	links := slices.Collect(maps.Values(t.state.links))
 	inbound := map[string]*conn{}
-	for key, c := range t.st.inbound {
+	for key, c := range t.state.inbound {
 		if key.kind == kindControl {
 			inbound[key.node] = c
 		}
 	}
-	groups := slices.Collect(maps.Values(t.st.groups))
+	groups := slices.Collect(maps.Values(t.state.groups))
 	t.mu.Unlock()
 
 	peers := map[string]*PeerStats{}
@@ -54,12 +54,12 @@ func (t *Transport) Peers() []PeerStats {
 		return p
 	}
 	for _, l := range links {
-		l.stats(get(l.node))
+		l.fillStats(get(l.node))
 	}
 	for node, c := range inbound {
 		p := get(node)
 		p.Accepted = true
-		p.heard(c)
+		p.updateHeard(c)
 	}
 	for _, g := range groups {
 		for _, pr := range g.Progress() {
@@ -82,20 +82,20 @@ func (t *Transport) Peers() []PeerStats {
 	return out
 }
 
-func (l *link) stats(p *PeerStats) {
+func (l *link) fillStats(p *PeerStats) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.st.err != nil {
-		p.Error = l.st.err.Error()
+	if l.state.err != nil {
+		p.Error = l.state.err.Error()
 	}
-	if l.st.cur != nil && l.st.cur.alive() {
+	if l.state.conn != nil && l.state.conn.alive() {
 		p.Connected = true
-		p.heard(l.st.cur)
+		p.updateHeard(l.state.conn)
 	}
 }
 
-func (p *PeerStats) heard(c *conn) {
-	at := c.t.start.Add(time.Duration(c.received.Load()))
+func (p *PeerStats) updateHeard(c *conn) {
+	at := c.transport.start.Add(time.Duration(c.received.Load()))
 	if at.After(p.Heard) {
 		p.Heard = at
 	}

@@ -14,32 +14,32 @@ import (
 type process struct {
 	boot uint64
 	// conns are its connections, dialled and accepted. lastHeard removes the closed ones.
-	conns map[*conn]struct{}
-	rival rival
+	conns      map[*conn]struct{}
+	challenger challenger
 }
 
 // challenger is another process with the same node ID that is trying to replace the current one.
-type rival struct {
+type challenger struct {
 	boot        uint64
 	first, last time.Duration // uptimes of the first and the latest of its uninterrupted attempts
 }
 
 // duplicateIDError is ErrTwin with the node ID and the address of the live process.
-type twinError struct{ node, at string }
+type duplicateIDError struct{ node, at string }
 
 // Error names the node and the address.
-func (e *twinError) Error() string {
+func (e *duplicateIDError) Error() string {
 	return fmt.Sprintf("%v: %s is already connected at %s", ErrTwin, e.node, e.at)
 }
 
 // Unwrap returns ErrTwin.
-func (*twinError) Unwrap() error { return ErrTwin }
+func (*duplicateIDError) Unwrap() error { return ErrTwin }
 
 var errReplacedProcess = errors.New("another process with this node id has replaced this one")
 
 // lastHeard returns when a whole frame last arrived on an open connection of the process, and its address. ok is false
 // if no connection is open. It also drops the closed connections.
-func (p *process) heard() (at time.Duration, where net.Addr, ok bool) {
+func (p *process) lastHeard() (at time.Duration, where net.Addr, ok bool) {
 	for c := range p.conns {
 		if !c.alive() {
 			delete(p.conns, c)
@@ -47,7 +47,7 @@ func (p *process) heard() (at time.Duration, where net.Addr, ok bool) {
 		}
 		at = max(at, time.Duration(c.received.Load()))
 		if where == nil || c.dialer { // a dialled address is the one that the peer listens on
-			where = c.nc.RemoteAddr()
+			where = c.netConn.RemoteAddr()
 		}
 		ok = true
 	}
@@ -57,10 +57,10 @@ func (p *process) heard() (at time.Duration, where net.Addr, ok bool) {
 // mayBeReplacedBy records an attempt by the process boot, and reports whether it may replace the current one, which was
 // last heard at heard. The challenger must also have been trying for a while: after a pause of this node, it may be
 // seen first although frames of the current process are waiting to be read.
-func (p *process) yields(boot uint64, now, heard, silence time.Duration) bool {
-	r := &p.rival
+func (p *process) mayBeReplacedBy(boot uint64, now, heard, silence time.Duration) bool {
+	r := &p.challenger
 	if r.boot != boot || now-r.last > silence/2 {
-		*r = rival{boot: boot, first: now}
+		*r = challenger{boot: boot, first: now}
 	}
 	r.last = now
 	return now-heard > silence && now-r.first > silence/2
@@ -69,69 +69,69 @@ func (p *process) yields(boot uint64, now, heard, silence time.Duration) bool {
 // claimNodeID adds c to its peer's current process. c's process becomes the current one if there is none, or if the
 // current one is disconnected or silent. In that case old holds the previous process's connections, which the caller
 // must close. It returns ErrTwin if another process is live. t.mu is held.
-func (t *Transport) claim(c *conn) (old []*conn, err error) {
-	p := t.st.processes[c.peer]
+func (t *Transport) claimNodeID(c *conn) (old []*conn, err error) {
+	p := t.state.processes[c.peer]
 	if p != nil && p.boot != c.boot {
 		now := t.uptime()
-		if at, where, ok := p.heard(); ok && !p.yields(c.boot, now, at, t.cfg.ProcessSilence) {
-			t.count.TwinsRefused.Add(1)
-			return nil, &twinError{node: c.peer, at: where.String()}
+		if at, where, ok := p.lastHeard(); ok && !p.mayBeReplacedBy(c.boot, now, at, t.cfg.ProcessSilence) {
+			t.counters.TwinsRefused.Add(1)
+			return nil, &duplicateIDError{node: c.peer, at: where.String()}
 		}
 		for o := range p.conns {
 			old = append(old, o)
 		}
 		if len(old) > 0 {
-			t.count.TwinsReplaced.Add(1)
+			t.counters.TwinsReplaced.Add(1)
 		}
 		p = nil
 	}
 	if p == nil {
 		t.forgetProcesses()
 		p = &process{boot: c.boot, conns: make(map[*conn]struct{})}
-		t.st.processes[c.peer] = p
+		t.state.processes[c.peer] = p
 	}
-	p.heard() // drops the closed connections
+	p.lastHeard() // drops the closed connections
 	p.conns[c] = struct{}{}
 	return old, nil
 }
 
 // forgetProcesses drops the processes that have no connection any more. t.mu is held.
 func (t *Transport) forgetProcesses() {
-	for node, p := range t.st.processes {
-		if _, _, ok := p.heard(); !ok {
-			delete(t.st.processes, node)
+	for node, p := range t.state.processes {
+		if _, _, ok := p.lastHeard(); !ok {
+			delete(t.state.processes, node)
 		}
 	}
 }
 
 // claimDialled is claimNodeID for a connection that this node dialled.
-func (t *Transport) claimed(c *conn) error {
+func (t *Transport) claimDialled(c *conn) error {
 	t.mu.Lock()
-	old, err := t.claim(c)
+	old, err := t.claimNodeID(c)
 	t.mu.Unlock()
-	t.replaced(old)
+	t.closeReplaced(old)
 	return err
 }
 
 // closeReplaced closes the connections of a process that another one has replaced.
-func (t *Transport) replaced(old []*conn) {
+func (t *Transport) closeReplaced(old []*conn) {
 	for _, c := range old {
 		t.log.Warn("a new process has replaced an unresponsive one with the same node id",
-			zap.String("peer", c.peer), zap.Stringer("silent", c.nc.RemoteAddr()))
+			zap.String("peer", c.peer), zap.Stringer("silent", c.netConn.RemoteAddr()))
 		c.close(errReplacedProcess)
 	}
 }
 
 const (
 	// minDuplicateRejections is how often a peer must have rejected this process before Twin reports it.
-	twinRefusals = 5
+	minDuplicateRejections = 5
 	// maxRejectionGap is the longest pause between two rejections that count together. During a longer one, a node may
 	// have been restarted, or this process may have been paused.
-	twinGap = 5 * time.Second
+	maxRejectionGap = 5 * time.Second
 )
 
 // duplicateRejections counts how often one peer has rejected this process because another has its node ID.
-type refusals struct {
+type duplicateRejections struct {
 	count       int
 	first, last time.Duration // uptimes
 	other       string
@@ -151,8 +151,8 @@ type Twin struct {
 func (t *Transport) Twin() (Twin, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for peer, r := range t.st.refusals {
-		if t.uptime()-r.last <= twinGap && r.count >= twinRefusals && r.last-r.first >= t.cfg.TwinPatience {
+	for peer, r := range t.state.rejections {
+		if t.uptime()-r.last <= maxRejectionGap && r.count >= minDuplicateRejections && r.last-r.first >= t.cfg.TwinPatience {
 			return Twin{Peer: peer, Other: r.other}, true
 		}
 	}
@@ -160,36 +160,36 @@ func (t *Transport) Twin() (Twin, bool) {
 }
 
 // recordDuplicateRejection records that peer rejected this process in favour of the one at the address other.
-func (t *Transport) refusedAsTwin(peer, other string) {
+func (t *Transport) recordDuplicateRejection(peer, other string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.uptime()
-	r := t.st.refusals[peer]
-	if r == nil || now-r.last > twinGap {
-		r = &refusals{first: now}
-		t.st.refusals[peer] = r
+	r := t.state.rejections[peer]
+	if r == nil || now-r.last > maxRejectionGap {
+		r = &duplicateRejections{first: now}
+		t.state.rejections[peer] = r
 	}
 	r.count++
 	r.last, r.other = now, other
 }
 
 // clearDuplicateRejections records that peer has accepted this process.
-func (t *Transport) letIn(peer string) {
+func (t *Transport) clearDuplicateRejections(peer string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.st.refusals, peer)
+	delete(t.state.rejections, peer)
 }
 
 // Meet starts a dial to a node to which no connection is open, and does not wait for it. A duplicate node ID is
 // detected only by a peer that both processes contact. Meet does nothing right after a failed dial.
-func (t *Transport) Meet(node string) { t.link(node).meet() }
+func (t *Transport) Meet(node string) { t.linkTo(node).dialIfIdle() }
 
-func (l *link) meet() {
+func (l *link) dialIfIdle() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.st.cur != nil && l.st.cur.alive() || l.st.dialing != nil ||
-		l.st.err != nil && l.t.uptime() < l.st.retry {
+	if l.state.conn != nil && l.state.conn.alive() || l.state.dialing != nil ||
+		l.state.err != nil && l.transport.uptime() < l.state.retry {
 		return
 	}
-	l.begin()
+	l.startDial()
 }

@@ -210,7 +210,7 @@ func TestSilentProcessGivesWay(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				old := peer.tr.link("n").current()
+				old := peer.tr.linkTo("n").current()
 				wait1(time.Minute) // pings keep it
 				first.fab.Isolate("one", "b")
 				wait1(tc.quiet)
@@ -320,54 +320,54 @@ func TestRefusalsThatDoNotCount(t *testing.T) {
 		want bool
 	}{
 		"enough": {func(tr *Transport) {
-			for range twinRefusals {
-				tr.refusedAsTwin("b", "x:1")
-				wait1(patience / (twinRefusals - 1))
+			for range minDuplicateRejections {
+				tr.recordDuplicateRejection("b", "x:1")
+				wait1(patience / (minDuplicateRejections - 1))
 			}
 		}, true},
 		"too few": {func(tr *Transport) {
-			for range twinRefusals - 1 {
-				tr.refusedAsTwin("b", "x:1")
-				wait1(patience / (twinRefusals - 2))
+			for range minDuplicateRejections - 1 {
+				tr.recordDuplicateRejection("b", "x:1")
+				wait1(patience / (minDuplicateRejections - 2))
 			}
 		}, false},
 		"too short": {func(tr *Transport) {
-			for range 10 * twinRefusals {
-				tr.refusedAsTwin("b", "x:1")
-				wait1((patience - time.Millisecond) / (10*twinRefusals - 1))
+			for range 10 * minDuplicateRejections {
+				tr.recordDuplicateRejection("b", "x:1")
+				wait1((patience - time.Millisecond) / (10*minDuplicateRejections - 1))
 			}
 		}, false},
 		"a pause": {func(tr *Transport) {
 			for range 2 {
-				for range twinRefusals {
-					tr.refusedAsTwin("b", "x:1")
+				for range minDuplicateRejections {
+					tr.recordDuplicateRejection("b", "x:1")
 					wait1(time.Second)
 				}
-				wait1(twinGap - time.Second + time.Millisecond)
-				tr.refusedAsTwin("b", "x:1")
+				wait1(maxRejectionGap - time.Second + time.Millisecond)
+				tr.recordDuplicateRejection("b", "x:1")
 			}
 		}, false},
 		"let in between": {func(tr *Transport) {
 			for range 2 {
-				for range twinRefusals {
-					tr.refusedAsTwin("b", "x:1")
-					wait1(patience / (twinRefusals + 1))
+				for range minDuplicateRejections {
+					tr.recordDuplicateRejection("b", "x:1")
+					wait1(patience / (minDuplicateRejections + 1))
 				}
-				tr.letIn("b")
+				tr.clearDuplicateRejections("b")
 			}
 		}, false},
 		"by different peers": {func(tr *Transport) {
-			for i := range 2 * twinRefusals {
-				tr.refusedAsTwin(string(rune('b'+i)), "x:1")
-				wait1(patience / twinRefusals)
+			for i := range 2 * minDuplicateRejections {
+				tr.recordDuplicateRejection(string(rune('b'+i)), "x:1")
+				wait1(patience / minDuplicateRejections)
 			}
 		}, false},
 		"long ago": {func(tr *Transport) {
-			for range twinRefusals {
-				tr.refusedAsTwin("b", "x:1")
-				wait1(patience / (twinRefusals - 1))
+			for range minDuplicateRejections {
+				tr.recordDuplicateRejection("b", "x:1")
+				wait1(patience / (minDuplicateRejections - 1))
 			}
-			wait1(twinGap)
+			wait1(maxRejectionGap)
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -397,7 +397,7 @@ func TestProcessesAreForgotten(t *testing.T) {
 		}
 		b.tr.mu.Lock()
 		defer b.tr.mu.Unlock()
-		if n := len(b.tr.st.processes); n != 1 {
+		if n := len(b.tr.state.processes); n != 1 {
 			t.Errorf("%d processes are remembered, want the last", n)
 		}
 	})

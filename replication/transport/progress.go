@@ -33,8 +33,8 @@ type Progress struct {
 func (g *GroupTransport) Progress() []Progress {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	out := make([]Progress, 0, len(g.st.peers))
-	for addr, p := range g.st.peers {
+	out := make([]Progress, 0, len(g.state.peers))
+	for addr, p := range g.state.peers {
 		out = append(out, Progress{
 			Address: addr, Match: p.match, Sent: p.sent, Contact: p.contact, OutOfService: p.outOfService,
 			SnapshotSent: p.snapshotSent, SnapshotSize: p.snapshotSize,
@@ -46,10 +46,10 @@ func (g *GroupTransport) Progress() []Progress {
 
 // peerState is what this leader knows of one replica in the current term.
 type peerState struct {
-	append, heartbeat chan struct{} // locks that allow one request of each kind at a time
-	early             earlyAppend   // guarded by appendSlot
-	match             uint64
-	sent              time.Duration // send time (BOOTTIME) of the newest acknowledged append
+	appendSlot, heartbeatSlot chan struct{} // locks that allow one request of each kind at a time
+	early                     earlyAppend   // guarded by appendSlot
+	match                     uint64
+	sent                      time.Duration // send time (BOOTTIME) of the newest acknowledged append
 	// sent is set
 	acked        bool
 	contact      time.Time
@@ -60,17 +60,17 @@ type peerState struct {
 
 // enterTerm resets the lease and the followers' progress if term is new. g.mu is held.
 func (g *GroupTransport) enterTerm(term uint64) {
-	if term <= g.st.term {
+	if term <= g.state.term {
 		return
 	}
-	g.st.term = term
-	g.st.lease.Enter(term)
-	clear(g.st.written)
-	for _, p := range g.st.peers {
+	g.state.term = term
+	g.state.lease.Enter(term)
+	clear(g.state.written)
+	for _, p := range g.state.peers {
 		p.match = 0
 		p.sent, p.acked = 0, false
 	}
-	g.publish()
+	g.publishLease()
 }
 
 // transfersBefore returns the open leadership transfers to addr whose TimeoutNow precedes any frame that is queued on c
@@ -79,8 +79,8 @@ func (g *GroupTransport) transfersBefore(addr raft.ServerAddress, c *conn) []lea
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var out []lease.Token
-	for _, t := range g.st.lease.Open(string(addr)) {
-		if serial, ok := g.st.written[t]; ok && serial <= c.serial {
+	for _, t := range g.state.lease.Open(string(addr)) {
+		if serial, ok := g.state.written[t]; ok && serial <= c.serial {
 			out = append(out, t)
 		}
 	}
@@ -89,36 +89,36 @@ func (g *GroupTransport) transfersBefore(addr raft.ServerAddress, c *conn) []lea
 
 // recordFailedAppend marks a replica as out of service if its node says so. Decisions about the group's majority must
 // know at once that it will never reply, and not only when its last reply has grown old.
-func (g *GroupTransport) refused(addr raft.ServerAddress, err error) {
+func (g *GroupTransport) recordFailedAppend(addr raft.ServerAddress, err error) {
 	if !outOfService(err) {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.peer(addr).outOfService = true
+	g.peerStateOf(addr).outOfService = true
 }
 
 // outOfService reports whether err says that the peer's node does not serve the replica that was addressed.
 func outOfService(err error) bool {
-	r, ok := errors.AsType[*refusal](err)
+	r, ok := errors.AsType[*rejectionError](err)
 	return ok && (r.status == statusQuarantine || r.status == statusReceiver)
 }
 
 // recordContact records that the replica has just replied. g.mu is held.
-func (p *peerState) answered() { p.contact, p.outOfService = time.Now(), false }
+func (p *peerState) recordContact() { p.contact, p.outOfService = time.Now(), false }
 
 // recordAppendReply updates the follower's progress and the lease, and reports whether the follower accepted the append
 // in the current term. sent is the append's send time. after are the transfers that preceded it, which its acceptance
 // closes.
-func (g *GroupTransport) acknowledged(
+func (g *GroupTransport) recordAppendReply(
 	addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 	sent time.Duration, after []lease.Token,
 ) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	p := g.peer(addr)
-	p.answered()
-	if args.Term != g.st.term || resp.Term != args.Term || !resp.Success {
+	p := g.peerStateOf(addr)
+	p.recordContact()
+	if args.Term != g.state.term || resp.Term != args.Term || !resp.Success {
 		return false
 	}
 	if !isHeartbeat(args) {
@@ -127,32 +127,32 @@ func (g *GroupTransport) acknowledged(
 	if !p.acked || sent > p.sent {
 		p.sent, p.acked = sent, true
 	}
-	g.st.lease.Acked(string(addr), args.Term, sent)
+	g.state.lease.Acked(string(addr), args.Term, sent)
 	for _, t := range after {
-		g.st.lease.Settle(t)
-		delete(g.st.written, t)
+		g.state.lease.Settle(t)
+		delete(g.state.written, t)
 	}
-	g.publish()
+	g.publishLease()
 	return true
 }
 
-// installing records the progress of a snapshot transfer; a size of 0 ends it.
-func (g *GroupTransport) installing(addr raft.ServerAddress, sent, size int64) {
+// recordInstallProgress records the progress of a snapshot transfer; a size of 0 ends it.
+func (g *GroupTransport) recordInstallProgress(addr raft.ServerAddress, sent, size int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	p := g.peer(addr)
+	p := g.peerStateOf(addr)
 	p.snapshotSent, p.snapshotSize = sent, size
 }
 
 // recordInstallReply updates the follower's progress after a snapshot transfer.
-func (g *GroupTransport) installed(
+func (g *GroupTransport) recordInstallReply(
 	addr raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
 ) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	p := g.peer(addr)
-	p.answered()
-	if resp.Success && resp.Term == args.Term && args.Term == g.st.term {
+	p := g.peerStateOf(addr)
+	p.recordContact()
+	if resp.Success && resp.Term == args.Term && args.Term == g.state.term {
 		p.match = max(p.match, args.LastLogIndex)
 	}
 }

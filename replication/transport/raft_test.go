@@ -92,7 +92,7 @@ func TestFailedTransfer(t *testing.T) {
 		c.holds(10, c.nodes...)
 		term := l.r.CurrentTerm()
 		target := c.others(l)[0]
-		target.g.campaign() // it will refuse: it does not know the leader any more
+		target.g.forgetLeader() // it will refuse: it does not know the leader any more
 		err := l.r.LeadershipTransferToServer(raft.ServerID(target.addr), target.addr).Error()
 		if err == nil {
 			t.Fatal("the transfer succeeded")

@@ -10,14 +10,14 @@ import (
 // that is in a group's configuration, and must not call the transport.
 func (t *Transport) Retain(keep func(node string) bool) {
 	t.mu.Lock()
-	links := maps.Clone(t.st.links)
-	groups := maps.Clone(t.st.groups)
-	maps.DeleteFunc(t.st.refusals, func(node string, _ *refusals) bool { return !keep(node) })
+	links := maps.Clone(t.state.links)
+	groups := maps.Clone(t.state.groups)
+	maps.DeleteFunc(t.state.rejections, func(node string, _ *duplicateRejections) bool { return !keep(node) })
 	t.mu.Unlock()
 	for node, l := range links {
 		if !keep(node) && l.idle() {
 			t.mu.Lock()
-			delete(t.st.links, node)
+			delete(t.state.links, node)
 			t.mu.Unlock()
 		}
 	}
@@ -29,7 +29,7 @@ func (t *Transport) Retain(keep func(node string) bool) {
 func (l *link) idle() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.st.dialing == nil && (l.st.cur == nil || !l.st.cur.alive())
+	return l.state.dialing == nil && (l.state.conn == nil || !l.state.conn.alive())
 }
 
 func (g *GroupTransport) retain(keep func(node string) bool) {
@@ -39,9 +39,9 @@ func (g *GroupTransport) retain(keep func(node string) bool) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	maps.DeleteFunc(g.st.peers, func(addr raft.ServerAddress, _ *peerState) bool { return gone(string(addr)) })
-	maps.DeleteFunc(g.st.embargo.hellos, func(server string, _ bool) bool { return gone(server) })
-	g.st.lease.Forget(gone)
+	maps.DeleteFunc(g.state.peers, func(addr raft.ServerAddress, _ *peerState) bool { return gone(string(addr)) })
+	maps.DeleteFunc(g.state.embargo.hellos, func(server string, _ bool) bool { return gone(server) })
+	g.state.lease.Forget(gone)
 }
 
 // dropWorkers ends the idle workers of groups that this node does not serve. Group numbers are not reused, so a connection
@@ -50,7 +50,7 @@ func (t *Transport) dropWorkers(workers map[uint32]*worker) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for id, w := range workers {
-		if t.st.groups[id] != nil {
+		if t.state.groups[id] != nil {
 			continue
 		}
 		select {
@@ -63,13 +63,13 @@ func (t *Transport) dropWorkers(workers map[uint32]*worker) {
 
 // dropHellos removes a closed group from the dialled connections, which would keep its replica in memory.
 func (g *GroupTransport) dropHellos() {
-	g.t.mu.Lock()
-	links := maps.Clone(g.t.st.links)
-	g.t.mu.Unlock()
+	g.transport.mu.Lock()
+	links := maps.Clone(g.transport.state.links)
+	g.transport.mu.Unlock()
 	for _, l := range links {
 		if c := l.current(); c != nil {
 			c.mu.Lock()
-			maps.DeleteFunc(c.st.hellos, func(_ uint32, h *helloState) bool { return h.g == g })
+			maps.DeleteFunc(c.state.hellos, func(_ uint32, h *helloState) bool { return h.group == g })
 			c.mu.Unlock()
 		}
 	}

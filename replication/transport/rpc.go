@@ -12,46 +12,46 @@ import (
 
 // helloState is the exchange of hellos for one group on one dialled connection.
 type helloState struct {
-	g      *GroupTransport
+	group  *GroupTransport
 	target raft.ServerAddress
 	done   chan struct{}
 	err    error // valid after done
 }
 
 // connectWithHello returns a connection to the peer on which hellos were exchanged.
-func (g *GroupTransport) greet(target raft.ServerAddress, w *wait) (*conn, error) {
+func (g *GroupTransport) connectWithHello(target raft.ServerAddress, w *wait) (*conn, error) {
 	node, err := NodeOf(target)
 	if err != nil {
 		return nil, err
 	}
-	c, err := g.t.link(node).acquire(w)
+	c, err := g.transport.linkTo(node).acquire(w)
 	if err != nil {
 		return nil, err
 	}
-	err = c.hello(g, target, w)
+	err = c.ensureHello(g, target, w)
 	return c, err
 }
 
 // ensureHello exchanges hellos once per connection, group and pair of incarnations. Concurrent callers share the
 // exchange.
-func (c *conn) hello(g *GroupTransport, target raft.ServerAddress, w *wait) error {
+func (c *conn) ensureHello(g *GroupTransport, target raft.ServerAddress, w *wait) error {
 	c.mu.Lock()
-	h := c.st.hellos[g.cfg.ID]
-	if h != nil && h.g == g && h.target == target && !h.failed() {
+	h := c.state.hellos[g.cfg.ID]
+	if h != nil && h.group == g && h.target == target && !h.failed() {
 		c.mu.Unlock()
 		select {
 		case <-h.done:
 			return h.err
 		case <-c.done:
-			return c.lost()
+			return c.lostError()
 		case <-w.expired:
-			return w.timedOut(c)
+			return w.timeoutError(c)
 		case <-w.quit:
 			return ErrClosed
 		}
 	}
-	h = &helloState{g: g, target: target, done: make(chan struct{})}
-	c.st.hellos[g.cfg.ID] = h
+	h = &helloState{group: g, target: target, done: make(chan struct{})}
+	c.state.hellos[g.cfg.ID] = h
 	c.mu.Unlock()
 	h.err = c.askHello(g, target, w)
 	close(h.done)
@@ -78,82 +78,82 @@ func (c *conn) askHello(g *GroupTransport, target raft.ServerAddress, w *wait) e
 	if err != nil {
 		return err
 	}
-	if err := r.failure(c.peer); err != nil {
+	if err := r.asError(c.peer); err != nil {
 		if r.status == statusHello {
-			c.t.count.HelloRefused.Add(1)
+			c.transport.counters.HelloRefused.Add(1)
 		}
 		return err
 	}
-	d := decoder{b: r.payload}
+	d := decoder{rest: r.payload}
 	h := d.hello()
 	if err := d.end(); err != nil {
 		c.close(err)
 		return err
 	}
-	return g.judge(target, h)
+	return g.checkHello(target, h)
 }
 
 // forgetHello drops an exchange of hellos, so that the next request repeats it.
-func (c *conn) unhello(g *GroupTransport, target raft.ServerAddress) {
+func (c *conn) forgetHello(g *GroupTransport, target raft.ServerAddress) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	h := c.st.hellos[g.cfg.ID]
-	if h != nil && h.g == g && h.target == target && !h.failed() {
-		delete(c.st.hellos, g.cfg.ID)
+	h := c.state.hellos[g.cfg.ID]
+	if h != nil && h.group == g && h.target == target && !h.failed() {
+		delete(c.state.hellos, g.cfg.ID)
 	}
 }
 
 // groupRequest is one request of a group to a peer.
-type call struct {
+type groupRequest struct {
 	typ    frameType
 	target raft.ServerAddress
 	// a hint for the frame's buffer
 	size int
 	// appends the payload
 	fill func([]byte) []byte
-	// before is called with the connection, right before the frame is queued.
-	before func(*conn)
+	// beforeQueue is called with the connection, right before the frame is queued.
+	beforeQueue func(*conn)
 	// transfer marks a vote that the leader asked for with TimeoutNow.
 	transfer bool
 }
 
 // sendRequest exchanges hellos if necessary, sends the request, and returns the payload of the reply and the
 // connection. If the peer asks for a new hello, it retries once.
-func (g *GroupTransport) send(q call, w *wait) ([]byte, *conn, error) {
+func (g *GroupTransport) sendRequest(q groupRequest, w *wait) ([]byte, *conn, error) {
 	for again := false; ; again = true {
-		c, err := g.greet(q.target, w)
+		c, err := g.connectWithHello(q.target, w)
 		if err != nil {
 			return nil, nil, err
 		}
-		if reason, ok := g.t.quarantined(g.cfg.ID); ok {
+		if reason, ok := g.transport.quarantined(g.cfg.ID); ok {
 			return nil, nil, fmt.Errorf("%w: group %d: %s", ErrQuarantined, g.cfg.ID, reason)
 		}
-		if q.before != nil {
-			q.before(c)
+		if q.beforeQueue != nil {
+			q.beforeQueue(c)
 		}
 		r, err := c.roundTrip(q.typ, g.cfg.ID, q.size, w, q.fill)
 		if err != nil {
 			return nil, c, err
 		}
 		if r.status == statusNeedHello {
-			c.unhello(g, q.target)
+			c.forgetHello(g, q.target)
 			if !again {
 				continue
 			}
 		}
-		return r.payload, c, r.failure(c.peer)
+		return r.payload, c, r.asError(c.peer)
 	}
 }
 
 // checkServerID checks that Raft's server ID equals its address, as this transport requires.
-func (g *GroupTransport) target(id raft.ServerID, addr raft.ServerAddress) error {
+func (g *GroupTransport) checkServerID(id raft.ServerID, addr raft.ServerAddress) error {
 	if string(id) != string(addr) {
 		return fmt.Errorf("transport: server id %q is not its address %q", id, addr)
 	}
 	return nil
 }
 
-func (g *GroupTransport) route(h raft.RPCHeader, to raft.ServerAddress) route {
+func (g *GroupTransport) routeTo(h raft.RPCHeader, to raft.ServerAddress) route {
 	return route{version: h.ProtocolVersion, from: g.cfg.Local, to: to}
 }
 
@@ -171,23 +171,23 @@ func (g *GroupTransport) AppendEntries(
 	args *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse,
 ) error {
-	if err := g.target(id, addr); err != nil {
+	if err := g.checkServerID(id, addr); err != nil {
 		return err
 	}
-	if !g.enter() {
+	if !g.beginUse() {
 		return ErrClosed
 	}
-	defer g.leave()
-	if err := g.stalled(); err != nil {
+	defer g.endUse()
+	if err := g.checkStall(); err != nil {
 		return err
 	}
 	g.mu.Lock()
-	p := g.peer(addr)
+	p := g.peerStateOf(addr)
 	g.enterTerm(args.Term)
 	g.mu.Unlock()
-	slot, timeout := p.append, g.t.cfg.AppendTimeout
+	slot, timeout := p.appendSlot, g.transport.cfg.AppendTimeout
 	if isHeartbeat(args) {
-		slot, timeout = p.heartbeat, g.t.cfg.HeartbeatTimeout
+		slot, timeout = p.heartbeatSlot, g.transport.cfg.HeartbeatTimeout
 	}
 	w, stop := newWait(timeout, g.closed)
 	defer stop()
@@ -200,16 +200,16 @@ func (g *GroupTransport) AppendEntries(
 		return ErrClosed
 	}
 	if isHeartbeat(args) {
-		x, err := g.append(addr, args, w)
-		return g.conclude(addr, args, resp, x, err)
+		x, err := g.sendAppend(addr, args, w)
+		return g.finishAppend(addr, args, resp, x, err)
 	}
 	var err error
-	x := p.early.claim(args)
+	x := p.early.takeIfMatches(args)
 	if x == nil {
-		x, err = g.append(addr, args, w)
+		x, err = g.sendAppend(addr, args, w)
 	}
-	p.early.follow(args, x)
-	if err := g.conclude(addr, args, resp, x, err); err != nil {
+	p.early.recordResult(args, x)
+	if err := g.finishAppend(addr, args, resp, x, err); err != nil {
 		return err
 	}
 	if resp.Success && lastOf(args) < args.LeaderCommitIndex {
@@ -219,58 +219,58 @@ func (g *GroupTransport) AppendEntries(
 }
 
 // appendResult is an append that a follower has replied to.
-type exchange struct {
-	answer raft.AppendEntriesResponse
-	conn   *conn
+type appendResult struct {
+	response raft.AppendEntriesResponse
+	conn     *conn
 	// on CLOCK_BOOTTIME
-	sent  time.Duration
-	after []lease.Token // the leadership transfers that were queued before it
+	sent             time.Duration
+	earlierTransfers []lease.Token // the leadership transfers that were queued before it
 }
 
-// conclude gives Raft the result of an append, and counts it for the lease, the progress and the marks.
-func (g *GroupTransport) conclude(
-	addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, x *exchange, err error,
+// finishAppend gives Raft the result of an append, and counts it for the lease, the progress and the marks.
+func (g *GroupTransport) finishAppend(
+	addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, x *appendResult, err error,
 ) error {
 	if err != nil {
 		return err
 	}
-	*resp = x.answer
-	if g.acknowledged(addr, args, resp, x.sent, x.after) && !isHeartbeat(args) {
+	*resp = x.response
+	if g.recordAppendReply(addr, args, resp, x.sent, x.earlierTransfers) && !isHeartbeat(args) {
 		g.cfg.Source.ObserveMatch(addr, args.Term, lastOf(args))
 	}
 	return nil
 }
 
 // sendAppend sends one append frame and waits for the reply. It may shorten args.Entries.
-func (g *GroupTransport) append(addr raft.ServerAddress, args *raft.AppendEntriesRequest, w *wait) (*exchange, error) {
-	n, size := trimEntries(args.Entries, g.t.cfg.AppendBytes)
+func (g *GroupTransport) sendAppend(addr raft.ServerAddress, args *raft.AppendEntriesRequest, w *wait) (*appendResult, error) {
+	n, size := trimEntries(args.Entries, g.transport.cfg.AppendBytes)
 	args.Entries = args.Entries[:n]
 	beat := g.cfg.Source.LocalBeat()
 	size += frameSlack/64 + beatSize(beat)
-	if size > g.t.cfg.MaxFrameBytes {
-		return nil, fmt.Errorf("%w: append of %d bytes, the limit is %d", ErrTooLarge, size, g.t.cfg.MaxFrameBytes)
+	if size > g.transport.cfg.MaxFrameBytes {
+		return nil, fmt.Errorf("%w: append of %d bytes, the limit is %d", ErrTooLarge, size, g.transport.cfg.MaxFrameBytes)
 	}
-	r := g.route(args.RPCHeader, addr)
-	x := &exchange{}
-	body, c, err := g.send(call{
+	r := g.routeTo(args.RPCHeader, addr)
+	x := &appendResult{}
+	body, c, err := g.sendRequest(groupRequest{
 		typ: frameAppend, target: addr, size: size,
-		fill: func(b []byte) []byte { return appendAppend(b, r, args, beat) },
-		before: func(c *conn) {
+		fill: func(b []byte) []byte { return appendAppendRequest(b, r, args, beat) },
+		beforeQueue: func(c *conn) {
 			x.sent = g.cfg.Boottime()
-			x.after = g.transfersBefore(addr, c)
+			x.earlierTransfers = g.transfersBefore(addr, c)
 		},
 	}, w)
 	if err != nil {
-		g.refused(addr, err)
+		g.recordFailedAppend(addr, err)
 		return nil, err
 	}
-	d := decoder{b: body}
-	answer, theirs := d.appendAnswer(addr)
+	d := decoder{rest: body}
+	answer, theirs := d.appendReply(addr)
 	if err := d.end(); err != nil {
 		c.close(err)
 		return nil, err
 	}
-	x.answer, x.conn = answer, c
+	x.response, x.conn = answer, c
 	g.cfg.Source.ObserveBeat(addr, false, theirs)
 	return x, nil
 }
@@ -279,8 +279,8 @@ func (g *GroupTransport) append(addr raft.ServerAddress, args *raft.AppendEntrie
 func (g *GroupTransport) RequestVote(
 	id raft.ServerID, addr raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
-	r := g.route(args.RPCHeader, addr)
-	b, err := g.ballot(id, args.Term, logEnd{term: args.LastLogTerm, index: args.LastLogIndex}, call{
+	r := g.routeTo(args.RPCHeader, addr)
+	b, err := g.requestBallot(id, args.Term, logEnd{term: args.LastLogTerm, index: args.LastLogIndex}, groupRequest{
 		typ: frameVote, target: addr, size: frameSlack / 64, transfer: args.LeadershipTransfer,
 		fill: func(dst []byte) []byte { return appendVote(dst, r, args) },
 	})
@@ -297,8 +297,8 @@ func (g *GroupTransport) RequestPreVote(
 	id raft.ServerID, addr raft.ServerAddress,
 	args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
 ) error {
-	r := g.route(args.RPCHeader, addr)
-	b, err := g.ballot(id, args.Term, logEnd{term: args.LastLogTerm, index: args.LastLogIndex}, call{
+	r := g.routeTo(args.RPCHeader, addr)
+	b, err := g.requestBallot(id, args.Term, logEnd{term: args.LastLogTerm, index: args.LastLogIndex}, groupRequest{
 		typ: framePreVote, target: addr, size: frameSlack / 64,
 		fill: func(dst []byte) []byte { return appendPreVote(dst, r, args) },
 	})
@@ -324,15 +324,15 @@ func notGranted(err error) error {
 
 // requestBallot sends a request for a vote or pre-vote. It fails with ErrEmbargo if the embargo, the tail guard or a
 // promise to a leader forbids this replica to campaign. own is the end of its log.
-func (g *GroupTransport) ballot(id raft.ServerID, term uint64, own logEnd, q call) (ballot, error) {
-	if err := g.target(id, q.target); err != nil {
+func (g *GroupTransport) requestBallot(id raft.ServerID, term uint64, own logEnd, q groupRequest) (ballot, error) {
+	if err := g.checkServerID(id, q.target); err != nil {
 		return ballot{}, err
 	}
-	if !g.enter() {
+	if !g.beginUse() {
 		return ballot{}, ErrClosed
 	}
-	defer g.leave()
-	g.campaign()
+	defer g.endUse()
+	g.forgetLeader()
 	ok, skipped := g.maySupport(own)
 	if !ok || !q.transfer && g.promisedAgainst(g.cfg.Local) {
 		return ballot{}, fmt.Errorf("%w: this replica does not request votes yet", ErrEmbargo)
@@ -340,13 +340,13 @@ func (g *GroupTransport) ballot(id raft.ServerID, term uint64, own logEnd, q cal
 	if q.typ == frameVote {
 		g.recordVote(term, skipped)
 	}
-	w, stop := newWait(g.t.cfg.HeartbeatTimeout, g.closed)
+	w, stop := newWait(g.transport.cfg.HeartbeatTimeout, g.closed)
 	defer stop()
-	body, c, err := g.send(q, w)
+	body, c, err := g.sendRequest(q, w)
 	if err != nil {
 		return ballot{}, err
 	}
-	d := decoder{b: body}
+	d := decoder{rest: body}
 	b := d.ballot()
 	if err := d.end(); err != nil {
 		c.close(err)
@@ -361,25 +361,25 @@ func (g *GroupTransport) ballot(id raft.ServerID, term uint64, own logEnd, q cal
 func (g *GroupTransport) TimeoutNow(
 	id raft.ServerID, addr raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
 ) error {
-	if err := g.target(id, addr); err != nil {
+	if err := g.checkServerID(id, addr); err != nil {
 		return err
 	}
-	if !g.enter() {
+	if !g.beginUse() {
 		return ErrClosed
 	}
-	defer g.leave()
-	w, stop := newWait(g.t.cfg.HeartbeatTimeout, g.closed)
+	defer g.endUse()
+	w, stop := newWait(g.transport.cfg.HeartbeatTimeout, g.closed)
 	defer stop()
-	c, err := g.greet(addr, w)
+	c, err := g.connectWithHello(addr, w)
 	if err != nil {
 		return err
 	}
 	g.mu.Lock()
-	term := g.st.term
-	token := g.st.lease.Void(string(addr), g.cfg.Boottime())
-	g.publish()
+	term := g.state.term
+	token := g.state.lease.Void(string(addr), g.cfg.Boottime())
+	g.publishLease()
 	g.mu.Unlock()
-	r, err := g.timeoutNow(
+	r, err := g.sendTimeoutNow(
 		c,
 		token,
 		route{version: args.ProtocolVersion, from: g.cfg.Local, to: addr},
@@ -389,40 +389,40 @@ func (g *GroupTransport) TimeoutNow(
 	if err != nil {
 		return err
 	}
-	if err := r.failure(c.peer); err != nil {
+	if err := r.asError(c.peer); err != nil {
 		return err
 	}
-	d := decoder{b: r.payload}
-	resp.RPCHeader = d.answerHeader(addr)
+	d := decoder{rest: r.payload}
+	resp.RPCHeader = d.replyHeader(addr)
 	return d.end()
 }
 
 // sendTimeoutNow queues the request and waits for the reply. It closes the transfer if the request cannot be queued,
 // and otherwise records its connection for transfersBefore.
-func (g *GroupTransport) timeoutNow(
+func (g *GroupTransport) sendTimeoutNow(
 	c *conn,
 	token lease.Token,
 	r route,
 	term uint64,
 	w *wait,
 ) (reply, error) {
-	req := g.t.requests.Add(1)
-	ch, err := c.expect(req)
+	req := g.transport.requests.Add(1)
+	ch, err := c.expectReply(req)
 	if err == nil {
-		b := beginFrame(g.t.buffer(headerSize+frameSlack/64), frameTimeout, g.cfg.ID, req)
-		err = c.queue(endFrame(appendTimeoutNow(b, r, term)), w)
+		b := beginFrame(g.transport.getBuffer(headerSize+frameSlack/64), frameTimeout, g.cfg.ID, req)
+		err = c.queueFrame(endFrame(appendTimeoutNow(b, r, term)), w)
 	}
 	g.mu.Lock()
 	if err != nil {
-		g.st.lease.Settle(token) // not queued, so never written
+		g.state.lease.Settle(token) // not queued, so never written
 	} else {
-		g.st.written[token] = c.serial
+		g.state.written[token] = c.serial
 	}
-	g.publish()
+	g.publishLease()
 	g.mu.Unlock()
 	if err != nil {
-		c.forget(req)
+		c.forgetRequest(req)
 		return reply{}, err
 	}
-	return c.await(req, ch, w)
+	return c.awaitReply(req, ch, w)
 }

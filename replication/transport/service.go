@@ -16,16 +16,16 @@ func (t *Transport) Handle(kind uint8, h Handler) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if h == nil {
-		delete(t.st.handlers, kind)
+		delete(t.state.handlers, kind)
 		return
 	}
-	t.st.handlers[kind] = h
+	t.state.handlers[kind] = h
 }
 
 func (t *Transport) handler(kind uint8) Handler {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.st.handlers[kind]
+	return t.state.handlers[kind]
 }
 
 // Call runs a handler on a node and waits for its reply until ctx ends, without a timeout of its own. A call needs no
@@ -48,8 +48,8 @@ func (t *Transport) Call(
 	if nodeID == t.cfg.NodeID {
 		return t.callSelf(ctx, group, kind, payload)
 	}
-	w := &wait{ctx: ctx.Done(), quit: t.closed}
-	c, err := t.link(nodeID).acquire(w)
+	w := &wait{canceledBy: ctx.Done(), quit: t.closed}
+	c, err := t.linkTo(nodeID).acquire(w)
 	if err != nil {
 		return nil, callError(ctx, err)
 	}
@@ -57,7 +57,7 @@ func (t *Transport) Call(
 		return append(append(b, kind), payload...)
 	})
 	if err == nil {
-		err = r.failure(nodeID)
+		err = r.asError(nodeID)
 	}
 	if err != nil {
 		return nil, callError(ctx, err)
@@ -76,7 +76,7 @@ func callError(ctx context.Context, err error) error {
 func (t *Transport) callSelf(ctx context.Context, group uint32, kind uint8, payload []byte) ([]byte, error) {
 	h := t.handler(kind)
 	if h == nil {
-		return nil, reply{status: statusNoHandler}.failure(t.cfg.NodeID)
+		return nil, reply{status: statusNoHandler}.asError(t.cfg.NodeID)
 	}
 	out, err := h(ctx, t.cfg.NodeID, group, payload)
 	if err != nil {
@@ -88,32 +88,32 @@ func (t *Transport) callSelf(ctx context.Context, group uint32, kind uint8, payl
 // serveCall runs a handler on its own goroutine; slots bounds how many do.
 func (c *conn) serveCall(ctx context.Context, f frame, slots chan struct{}) {
 	if len(f.payload) == 0 {
-		c.answer(f, statusMalformed, "call without a kind")
+		c.replyError(f, statusMalformed, "call without a kind")
 		return
 	}
-	h := c.t.handler(f.payload[0])
+	h := c.transport.handler(f.payload[0])
 	if h == nil {
-		c.answer(f, statusNoHandler, "")
+		c.replyError(f, statusNoHandler, "")
 		return
 	}
 	select {
 	case slots <- struct{}{}:
 	default:
-		c.t.count.Busy.Add(1)
-		c.answer(f, statusBusy, "too many calls")
+		c.transport.counters.Busy.Add(1)
+		c.replyError(f, statusBusy, "too many calls")
 		return
 	}
-	c.t.count.Calls.Add(1)
-	started := c.t.spawn(func(context.Context) {
+	c.transport.counters.Calls.Add(1)
+	started := c.transport.spawn(func(context.Context) {
 		defer func() { <-slots }()
 		out, err := h(ctx, c.peer, f.group, f.payload[1:])
 		switch {
 		case err != nil:
-			c.answer(f, statusRemote, err.Error())
-		case len(out)+frameSlack > c.t.cfg.MaxFrameBytes:
-			c.answer(f, statusRemote, fmt.Sprintf("reply of %d bytes is too large", len(out)))
+			c.replyError(f, statusRemote, err.Error())
+		case len(out)+frameSlack > c.transport.cfg.MaxFrameBytes:
+			c.replyError(f, statusRemote, fmt.Sprintf("reply of %d bytes is too large", len(out)))
 		default:
-			c.reply(f, len(out), func(b []byte) []byte { return append(b, out...) })
+			c.replyOK(f, len(out), func(b []byte) []byte { return append(b, out...) })
 		}
 	})
 	if !started {

@@ -48,14 +48,14 @@ func (g *GroupTransport) InstallSnapshot(
 	id raft.ServerID, addr raft.ServerAddress,
 	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
-	if err := g.target(id, addr); err != nil {
+	if err := g.checkServerID(id, addr); err != nil {
 		return err
 	}
-	if !g.enter() {
+	if !g.beginUse() {
 		return ErrClosed
 	}
-	defer g.leave()
-	if reason, ok := g.t.quarantined(g.cfg.ID); ok {
+	defer g.endUse()
+	if reason, ok := g.transport.quarantined(g.cfg.ID); ok {
 		return fmt.Errorf("%w: group %d: %s", ErrQuarantined, g.cfg.ID, reason)
 	}
 	c, err := g.dialSnapshot(addr)
@@ -63,14 +63,14 @@ func (g *GroupTransport) InstallSnapshot(
 		return err
 	}
 	defer c.close(ErrClosed)
-	s := snapSender{g: g, c: c, to: addr, size: args.Size, acked: -1, idle: time.NewTimer(g.t.cfg.SnapshotIdle)}
+	s := snapSender{group: g, conn: c, to: addr, size: args.Size, acked: -1, idle: time.NewTimer(g.transport.cfg.SnapshotIdle)}
 	defer s.idle.Stop()
-	defer g.installing(addr, 0, 0)
+	defer g.recordInstallProgress(addr, 0, 0)
 	s.source, _ = data.(Resumable)
 	r, err := s.run(addr, args, data)
 	if err == nil {
-		d := decoder{b: r.payload}
-		*resp = d.snapAnswer(addr)
+		d := decoder{rest: r.payload}
+		*resp = d.snapReply(addr)
 		err = d.end()
 	}
 	var remote *RemoteError
@@ -80,8 +80,8 @@ func (g *GroupTransport) InstallSnapshot(
 	if err != nil {
 		return fmt.Errorf("install snapshot of group %d at %s: %w", g.cfg.ID, addr, err)
 	}
-	g.installed(addr, args, resp)
-	g.t.count.SnapshotsSent.Add(1)
+	g.recordInstallReply(addr, args, resp)
+	g.transport.counters.SnapshotsSent.Add(1)
 	return nil
 }
 
@@ -96,8 +96,8 @@ func (g *GroupTransport) dialSnapshot(addr raft.ServerAddress) (*conn, error) {
 		err error
 	}
 	dialled := make(chan result, 1)
-	started := g.t.spawn(func(ctx context.Context) {
-		c, err := g.t.dial(ctx, node, kindSnapshot, g.cfg.ID)
+	started := g.transport.spawn(func(ctx context.Context) {
+		c, err := g.transport.dial(ctx, node, kindSnapshot, g.cfg.ID)
 		dialled <- result{c, err}
 		if err == nil {
 			c.readReplies(ctx)
@@ -110,7 +110,7 @@ func (g *GroupTransport) dialSnapshot(addr raft.ServerAddress) (*conn, error) {
 	case r := <-dialled:
 		return r.c, r.err
 	case <-g.closed:
-		g.t.spawn(func(context.Context) { // closes the connection once the abandoned dial ends
+		g.transport.spawn(func(context.Context) { // closes the connection once the abandoned dial ends
 			if r := <-dialled; r.err == nil {
 				r.c.close(ErrClosed)
 			}
@@ -121,8 +121,8 @@ func (g *GroupTransport) dialSnapshot(addr raft.ServerAddress) (*conn, error) {
 
 // snapSender is one install in progress on the sending side.
 type snapSender struct {
-	g     *GroupTransport
-	c     *conn
+	group *GroupTransport
+	conn  *conn
 	idle  *time.Timer
 	to    raft.ServerAddress
 	size  int64 // of the whole stream
@@ -141,39 +141,39 @@ func (s *snapSender) run(
 	args *raft.InstallSnapshotRequest,
 	data io.Reader,
 ) (reply, error) {
-	w, stop := newWait(s.g.t.cfg.HeartbeatTimeout, s.g.closed)
+	w, stop := newWait(s.group.transport.cfg.HeartbeatTimeout, s.group.closed)
 	defer stop()
-	if err := s.c.hello(s.g, addr, w); err != nil {
+	if err := s.conn.ensureHello(s.group, addr, w); err != nil {
 		return reply{}, err
 	}
-	req := s.g.t.requests.Add(1)
+	req := s.group.transport.requests.Add(1)
 	var err error
-	if s.final, err = s.c.expect(req); err != nil {
+	if s.final, err = s.conn.expectReply(req); err != nil {
 		return reply{}, err
 	}
-	r := s.g.route(args.RPCHeader, addr)
+	r := s.group.routeTo(args.RPCHeader, addr)
 	var id SnapshotID
 	if s.source != nil {
 		id = s.source.SnapshotID()
 	}
-	b := beginFrame(s.g.t.buffer(frameSlack/64+len(args.Configuration)), frameSnapOpen, s.g.cfg.ID, req)
-	if err := s.c.queue(endFrame(appendSnapOpen(b, r, id, args)), w); err != nil {
+	b := beginFrame(s.group.transport.getBuffer(frameSlack/64+len(args.Configuration)), frameSnapOpen, s.group.cfg.ID, req)
+	if err := s.conn.queueFrame(endFrame(appendSnapOpen(b, r, id, args)), w); err != nil {
 		return reply{}, err
 	}
 	s.data = data
-	if early, done, err := s.start(args.Size); err != nil || done {
+	if early, done, err := s.awaitStartOffset(args.Size); err != nil || done {
 		return early, err
 	}
 	for s.sent < args.Size {
-		early, done, err := s.chunk(req, args.Size)
+		early, done, err := s.sendChunk(req, args.Size)
 		if err != nil || done {
 			return early, err
 		}
 	}
-	limit := time.NewTimer(s.g.t.cfg.RestoreTimeout + s.g.t.cfg.SnapshotIdle)
+	limit := time.NewTimer(s.group.transport.cfg.RestoreTimeout + s.group.transport.cfg.SnapshotIdle)
 	defer limit.Stop()
 	for {
-		final, done, err := s.step(limit.C)
+		final, done, err := s.awaitEvent(limit.C)
 		if err != nil || done {
 			return final, err
 		}
@@ -182,13 +182,13 @@ func (s *snapSender) run(
 
 // awaitStartOffset waits for the offset from which the follower wants the stream. done means that the follower has
 // already replied.
-func (s *snapSender) start(size int64) (r reply, done bool, err error) {
-	for s.c.acked.Load() < 0 {
-		if r, done, err = s.step(nil); err != nil || done {
+func (s *snapSender) awaitStartOffset(size int64) (r reply, done bool, err error) {
+	for s.conn.acked.Load() < 0 {
+		if r, done, err = s.awaitEvent(nil); err != nil || done {
 			return r, done, err
 		}
 	}
-	s.sent = s.c.acked.Load()
+	s.sent = s.conn.acked.Load()
 	switch {
 	case s.sent == 0:
 		return reply{}, false, nil
@@ -196,59 +196,59 @@ func (s *snapSender) start(size int64) (r reply, done bool, err error) {
 		return reply{}, false, fmt.Errorf("%w: %s wants a snapshot of %d bytes from %d on",
 			ErrProtocol, s.to, size, s.sent)
 	}
-	s.g.t.count.SnapshotsResumed.Add(1)
+	s.group.transport.counters.SnapshotsResumed.Add(1)
 	s.data = io.NewSectionReader(s.source, s.sent, size-s.sent)
 	return reply{}, false, nil
 }
 
 // sendChunk sends the next chunk once the window has space for it. done means that the follower has already replied.
-func (s *snapSender) chunk(req uint64, size int64) (r reply, done bool, err error) {
-	n, r, err := s.pace()
+func (s *snapSender) sendChunk(req uint64, size int64) (r reply, done bool, err error) {
+	n, r, err := s.waitForRate()
 	if n == 0 {
 		return r, true, err
 	}
-	b := beginFrame(s.g.t.buffer(headerSize+int(n)), frameSnapChunk, s.g.cfg.ID, req)
+	b := beginFrame(s.group.transport.getBuffer(headerSize+int(n)), frameSnapChunk, s.group.cfg.ID, req)
 	b = append(b, make([]byte, n)...)
 	if _, err := io.ReadFull(s.data, b[headerSize:]); err != nil {
 		return reply{}, false, fmt.Errorf(
 			"read snapshot at %d of %d bytes: %w",
 			s.sent,
 			size,
-			unexpected(err),
+			unexpectedEOF(err),
 		)
 	}
-	for s.sent+n-s.c.acked.Load() > int64(s.g.t.cfg.SnapshotWindow) {
-		if r, done, err = s.step(nil); err != nil || done {
+	for s.sent+n-s.conn.acked.Load() > int64(s.group.transport.cfg.SnapshotWindow) {
+		if r, done, err = s.awaitEvent(nil); err != nil || done {
 			return r, done, err
 		}
 	}
-	if err := s.c.queue(
+	if err := s.conn.queueFrame(
 		endFrame(b),
-		&wait{timeout: s.g.t.cfg.SnapshotIdle, expired: s.idle.C, quit: s.g.closed},
+		&wait{timeout: s.group.transport.cfg.SnapshotIdle, expired: s.idle.C, quit: s.group.closed},
 	); err != nil {
 		return reply{}, false, err
 	}
 	s.sent += n
-	s.g.t.count.SnapshotBytesSent.Add(uint64(n))
+	s.group.transport.counters.SnapshotBytesSent.Add(uint64(n))
 	return reply{}, false, nil
 }
 
 // awaitEvent waits for one event: an acknowledgement, the reply (done), the end of a pause for the rate, or a timeout.
 // limit is nil until the last byte is sent.
-func (s *snapSender) step(limit <-chan time.Time) (r reply, done bool, err error) {
+func (s *snapSender) awaitEvent(limit <-chan time.Time) (r reply, done bool, err error) {
 	select {
 	case r := <-s.final:
 		if r.err != nil {
 			return reply{}, false, r.err
 		}
-		return r, true, r.failure(s.c.peer)
-	case <-s.c.acks:
+		return r, true, r.asError(s.conn.peer)
+	case <-s.conn.acks:
 		// While bytes are missing, only progress resets the idle timer. After the last byte, the follower repeats its
 		// acknowledgement to show that it is still installing.
-		if acked := s.c.acked.Load(); acked > s.acked || limit != nil {
+		if acked := s.conn.acked.Load(); acked > s.acked || limit != nil {
 			s.acked = acked
-			s.g.installing(s.to, acked, s.size)
-			s.idle.Reset(s.g.t.cfg.SnapshotIdle)
+			s.group.recordInstallProgress(s.to, acked, s.size)
+			s.idle.Reset(s.group.transport.cfg.SnapshotIdle)
 			if s.source != nil {
 				s.source.Reached(s.to, acked)
 			}
@@ -258,22 +258,22 @@ func (s *snapSender) step(limit <-chan time.Time) (r reply, done bool, err error
 		s.due = nil
 		return reply{}, false, nil
 	case <-s.idle.C:
-		s.g.t.count.Timeouts.Add(1)
+		s.group.transport.counters.Timeouts.Add(1)
 		return reply{}, false, fmt.Errorf("%w: no progress for %v at %d bytes",
-			ErrTimeout, s.g.t.cfg.SnapshotIdle, max(0, s.c.acked.Load()))
+			ErrTimeout, s.group.transport.cfg.SnapshotIdle, max(0, s.conn.acked.Load()))
 	case <-limit:
-		s.g.t.count.Timeouts.Add(1)
+		s.group.transport.counters.Timeouts.Add(1)
 		return reply{}, false, fmt.Errorf(
 			"%w: restore takes more than %v",
 			ErrTimeout,
-			s.g.t.cfg.RestoreTimeout,
+			s.group.transport.cfg.RestoreTimeout,
 		)
-	case <-s.g.closed:
+	case <-s.group.closed:
 		return reply{}, false, ErrClosed
 	}
 }
 
 func (c *conn) sendAck(group uint32, consumed int64) {
-	b := beginFrame(c.t.buffer(headerSize+8), frameSnapAck, group, 0)
+	b := beginFrame(c.transport.getBuffer(headerSize+8), frameSnapAck, group, 0)
 	c.send(endFrame(binary.BigEndian.AppendUint64(b, uint64(consumed))))
 }

@@ -18,18 +18,18 @@ func (c *conn) serveSnapshot() {
 		c.close(err)
 		return
 	}
-	g, st, text := c.t.group(c.group)
-	if st == statusOK && !g.enter() {
+	g, st, text := c.transport.lookupGroup(c.group)
+	if st == statusOK && !g.beginUse() {
 		st = statusClosing
 	}
 	if st != statusOK {
-		c.answer(f, st, text)
-		c.linger()
+		c.replyError(f, st, text)
+		c.awaitPeerClose()
 		return
 	}
 	c.serveInstall(g, f)
-	g.leave()
-	c.linger()
+	g.endUse()
+	c.awaitPeerClose()
 }
 
 // serveInstall serves the hello in f, and then the snapshot request and its chunks.
@@ -43,26 +43,26 @@ func (c *conn) serveInstall(g *GroupTransport, f frame) {
 		c.close(err)
 		return
 	}
-	d := decoder{b: f.payload}
+	d := decoder{rest: f.payload}
 	r, id, req := d.snapOpen()
-	if !c.routed(&worker{group: g, from: from}, g, f, &d, r) {
+	if !c.checkRoute(&worker{group: g, from: from}, g, f, &d, r) {
 		return
 	}
 	in := &snapReader{
-		c: c, g: g, id: id, size: req.Size,
-		chunks: make(chan []byte, c.t.cfg.SnapshotWindow/c.t.cfg.SnapshotChunk+1),
-		idle:   time.NewTimer(c.t.cfg.SnapshotIdle),
+		conn: c, group: g, id: id, size: req.Size,
+		chunks: make(chan []byte, c.transport.cfg.SnapshotWindow/c.transport.cfg.SnapshotChunk+1),
+		idle:   time.NewTimer(c.transport.cfg.SnapshotIdle),
 	}
 	defer in.idle.Stop()
-	in.begun = make(chan struct{})
+	in.offsetKnown = make(chan struct{})
 	read := make(chan struct{})
 	go func() { // ends with the connection, which is closed below
 		defer close(read)
-		in.fill()
+		in.receiveChunks()
 	}()
-	c.install(g, f, req, in)
+	c.installSnapshot(g, f, req, in)
 	// The sender closes the connection when it has the reply.
-	grace := time.NewTimer(c.t.cfg.HeartbeatTimeout)
+	grace := time.NewTimer(c.transport.cfg.HeartbeatTimeout)
 	defer grace.Stop()
 	select {
 	case <-read:
@@ -76,12 +76,12 @@ func (c *conn) serveInstall(g *GroupTransport, f frame) {
 // readSnapshot reads the next frame of a snapshot connection, answering pings.
 func (c *conn) readSnapshot(group uint32, want frameType) (frame, error) {
 	for {
-		f, err := c.read(c.t.cfg.MaxFrameBytes)
+		f, err := c.nextFrame(c.transport.cfg.MaxFrameBytes)
 		switch {
 		case err != nil:
 			return frame{}, err
 		case f.typ == framePing:
-			c.send(endFrame(beginFrame(c.t.buffer(headerSize), framePong, 0, 0)))
+			c.send(endFrame(beginFrame(c.transport.getBuffer(headerSize), framePong, 0, 0)))
 		case f.typ != want || f.group != group:
 			return frame{}, fmt.Errorf(
 				"%w: frame of type %d for group %d on a snapshot connection, want type %d for group %d",
@@ -98,18 +98,18 @@ func (c *conn) readSnapshot(group uint32, want frameType) (frame, error) {
 }
 
 // installSnapshot tells the sender where to start, passes the request to Raft, and sends Raft's reply.
-func (c *conn) install(g *GroupTransport, f frame, req *raft.InstallSnapshotRequest, in *snapReader) {
-	if !g.lock(c.done) {
+func (c *conn) installSnapshot(g *GroupTransport, f frame, req *raft.InstallSnapshotRequest, in *snapReader) {
+	if !g.lockGate(c.done) {
 		return
 	}
-	defer g.unlock()
-	g.newerTerm(req.Term)
+	defer g.unlockGate()
+	g.forgetOlderLeader(req.Term)
 	held := g.cfg.Holder.HeldSnapshot(in.id, req.Size)
 	if held < 0 || held >= req.Size || in.id == (SnapshotID{}) {
 		held = 0
 	}
 	in.consumed.Store(held)
-	close(in.begun)
+	close(in.offsetKnown)
 	c.sendAck(g.cfg.ID, held)
 	req.Size -= held // Raft counts what it reads
 	ch := make(chan raft.RPCResponse, 1)
@@ -123,20 +123,20 @@ func (c *conn) install(g *GroupTransport, f frame, req *raft.InstallSnapshotRequ
 		c.close(fmt.Errorf("%w: Raft does not accept the snapshot", ErrTimeout))
 		return
 	}
-	defer g.beat(req)
-	res, ok := c.working(g, ch, in)
+	defer g.injectHeartbeat(req)
+	res, ok := c.awaitInstall(g, ch, in)
 	if !ok {
 		return
 	}
 	resp, ok := res.Response.(*raft.InstallSnapshotResponse)
 	if res.Error != nil || !ok {
-		c.answer(f, statusRemote, answerText(res.Error))
+		c.replyError(f, statusRemote, raftErrorText(res.Error))
 		return
 	}
 	if resp.Success {
-		c.t.count.SnapshotsReceived.Add(1)
+		c.transport.counters.SnapshotsReceived.Add(1)
 	}
-	c.reply(f, frameSlack/64, func(b []byte) []byte { return appendSnapAnswer(b, resp) })
+	c.replyOK(f, frameSlack/64, func(b []byte) []byte { return appendSnapReply(b, resp) })
 }
 
 // injectHeartbeat gives Raft a heartbeat from the leader that sent a snapshot, which makes it a follower.
@@ -144,7 +144,7 @@ func (c *conn) install(g *GroupTransport, f frame, req *raft.InstallSnapshotRequ
 // In hashicorp/raft v1.8.0, a candidate that receives a snapshot in its own term records the leader but stays a
 // candidate. Unlike a follower, it never forgets that leader, and rejects all vote requests because of it. If that
 // leader then failed, the other two of three nodes would elect no leader until one of them was restarted.
-func (g *GroupTransport) beat(req *raft.InstallSnapshotRequest) {
+func (g *GroupTransport) injectHeartbeat(req *raft.InstallSnapshotRequest) {
 	ch := make(chan raft.RPCResponse, 1)
 	beat := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}
 	select {
@@ -161,8 +161,8 @@ func (g *GroupTransport) beat(req *raft.InstallSnapshotRequest) {
 // awaitInstall waits for Raft's reply, and reports whether the sender is still connected. Once all bytes are consumed,
 // it regularly tells the sender that the install continues, for up to RestoreTimeout. It waits for Raft even after the
 // connection has ended, so that the next install finds the bytes that this one leaves behind.
-func (c *conn) working(g *GroupTransport, ch chan raft.RPCResponse, in *snapReader) (raft.RPCResponse, bool) {
-	tick := time.NewTicker(c.t.cfg.SnapshotIdle / 4)
+func (c *conn) awaitInstall(g *GroupTransport, ch chan raft.RPCResponse, in *snapReader) (raft.RPCResponse, bool) {
+	tick := time.NewTicker(c.transport.cfg.SnapshotIdle / 4)
 	defer tick.Stop()
 	var since time.Time
 	done := c.done
@@ -181,8 +181,8 @@ func (c *conn) working(g *GroupTransport, ch chan raft.RPCResponse, in *snapRead
 			if since.IsZero() {
 				since = now
 			}
-			if now.Sub(since) > c.t.cfg.RestoreTimeout {
-				c.close(fmt.Errorf("%w: restore takes more than %v", ErrTimeout, c.t.cfg.RestoreTimeout))
+			if now.Sub(since) > c.transport.cfg.RestoreTimeout {
+				c.close(fmt.Errorf("%w: restore takes more than %v", ErrTimeout, c.transport.cfg.RestoreTimeout))
 				done = nil
 				continue
 			}
@@ -194,15 +194,15 @@ func (c *conn) working(g *GroupTransport, ch chan raft.RPCResponse, in *snapRead
 // snapReader is the reader from which Raft gets a snapshot, or the rest of one: the chunks as they arrive, then EOF at
 // the announced size. Only Raft's goroutine calls Read.
 type snapReader struct {
-	c        *conn
-	g        *GroupTransport
-	id       SnapshotID
-	size     int64         // of the whole stream
-	begun    chan struct{} // closed once consumed holds the start offset
-	chunks   chan []byte
-	rest     []byte
-	idle     *time.Timer
-	consumed atomic.Int64 // of the whole stream
+	conn        *conn
+	group       *GroupTransport
+	id          SnapshotID
+	size        int64         // of the whole stream
+	offsetKnown chan struct{} // closed once consumed holds the start offset
+	chunks      chan []byte
+	rest        []byte
+	idle        *time.Timer
+	consumed    atomic.Int64 // of the whole stream
 }
 
 var errInstallEnded = errors.New("install ended before its last byte")
@@ -216,60 +216,60 @@ func (r *snapReader) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	for len(r.rest) == 0 {
-		r.idle.Reset(r.c.t.cfg.SnapshotIdle)
+		r.idle.Reset(r.conn.transport.cfg.SnapshotIdle)
 		select {
 		case r.rest = <-r.chunks:
-		case <-r.c.done:
+		case <-r.conn.done:
 			select { // consume the chunks that have arrived, so that they need not be sent again
 			case r.rest = <-r.chunks:
 				continue
 			default:
 			}
 			return 0, errInstallEnded
-		case <-r.g.closed:
+		case <-r.group.closed:
 			return 0, errInstallEnded
 		case <-r.idle.C:
-			err := fmt.Errorf("%w: %w: nothing for %v", errInstallEnded, ErrTimeout, r.c.t.cfg.SnapshotIdle)
-			r.c.close(err)
+			err := fmt.Errorf("%w: %w: nothing for %v", errInstallEnded, ErrTimeout, r.conn.transport.cfg.SnapshotIdle)
+			r.conn.close(err)
 			return 0, err
 		}
 	}
 	n := copy(p, r.rest)
 	r.rest = r.rest[n:]
 	done := r.consumed.Add(int64(n))
-	r.c.t.count.SnapshotBytesReceived.Add(uint64(n))
+	r.conn.transport.counters.SnapshotBytesReceived.Add(uint64(n))
 	if len(r.rest) == 0 {
-		r.c.sendAck(r.g.cfg.ID, done)
+		r.conn.sendAck(r.group.cfg.ID, done)
 	}
 	return n, nil
 }
 
-// fill reads chunks off the connection until it ends.
-func (r *snapReader) fill() {
+// receiveChunks reads chunks off the connection until it ends.
+func (r *snapReader) receiveChunks() {
 	got := int64(-1)
 	for {
-		f, err := r.c.readSnapshot(r.g.cfg.ID, frameSnapChunk)
+		f, err := r.conn.readSnapshot(r.group.cfg.ID, frameSnapChunk)
 		if err != nil {
-			r.c.close(err)
+			r.conn.close(err)
 			return
 		}
 		if got < 0 {
 			select {
-			case <-r.begun:
+			case <-r.offsetKnown:
 				got = r.consumed.Load()
 			default:
-				r.c.close(fmt.Errorf("%w: received a chunk that was not requested", ErrProtocol))
+				r.conn.close(fmt.Errorf("%w: received a chunk that was not requested", ErrProtocol))
 				return
 			}
 		}
 		got += int64(len(f.payload))
 		if len(f.payload) == 0 || got > r.size {
-			r.c.close(fmt.Errorf("%w: chunk ends at %d of %d bytes", ErrProtocol, got, r.size))
+			r.conn.close(fmt.Errorf("%w: chunk ends at %d of %d bytes", ErrProtocol, got, r.size))
 			return
 		}
 		select {
 		case r.chunks <- f.payload:
-		case <-r.c.done:
+		case <-r.conn.done:
 			return
 		}
 	}

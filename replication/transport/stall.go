@@ -9,17 +9,17 @@ import (
 
 // stallLimit is how long a log write may take before its replica stops supporting the current leader. An election
 // fails the publishes in flight and takes up to three heartbeat timeouts, so it is better to wait for a disk that pauses.
-func (g *GroupTransport) stallLimit() time.Duration { return g.t.cfg.HeartbeatTimeout * 11 / 2 }
+func (g *GroupTransport) stallLimit() time.Duration { return g.transport.cfg.HeartbeatTimeout * 11 / 2 }
 
-// stalled returns ErrStalled if this leader's log write has exceeded the limit. Its heartbeats would otherwise keep the
+// checkStall returns ErrStalled if this leader's log write has exceeded the limit. Its heartbeats would otherwise keep the
 // followers from electing another leader.
-func (g *GroupTransport) stalled() error {
+func (g *GroupTransport) checkStall() error {
 	since, inFlight := g.cfg.Stall()
 	if !inFlight {
 		return nil
 	}
 	if d := time.Since(since); d > g.stallLimit() {
-		g.t.count.Stalled.Add(1)
+		g.transport.counters.Stalled.Add(1)
 		return fmt.Errorf("%w: for %v", ErrStalled, d)
 	}
 	return nil
@@ -37,7 +37,7 @@ type promise struct {
 func (g *GroupTransport) promisedAgainst(candidate raft.ServerAddress) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	p := g.st.promise
+	p := g.state.promise
 	return p.leader != "" && p.leader != candidate && g.cfg.Boottime() < p.until
 }
 
@@ -45,22 +45,22 @@ func (g *GroupTransport) promisedAgainst(candidate raft.ServerAddress) bool {
 func (g *GroupTransport) makePromise(l leaderState) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.st.leader != l || g.st.fenced && l.term <= g.st.fence {
+	if g.state.leader != l || g.state.takingOver && l.term <= g.state.takeoverTerm {
 		return false
 	}
-	g.st.promise = promise{leader: l.addr, until: g.cfg.Boottime() + g.t.cfg.HeartbeatTimeout}
+	g.state.promise = promise{leader: l.addr, until: g.cfg.Boottime() + g.transport.cfg.HeartbeatTimeout}
 	return true
 }
 
 // callRaftAppend is callRaft for an append. Raft handles nothing else while it writes the entries, so this acknowledges
 // the heartbeats that arrive meanwhile. It stops doing so at the first other frame: a heartbeat must not overtake a
 // TimeoutNow.
-func (c *conn) handAppend(w *worker, a *raft.AppendEntriesRequest) (any, error) {
+func (c *conn) callRaftAppend(w *worker, a *raft.AppendEntriesRequest) (any, error) {
 	g := w.group
 	if isHeartbeat(a) {
-		return c.hand(g, a)
+		return c.callRaft(g, a)
 	}
-	reply, err := c.submit(g, a)
+	reply, err := c.submitToRaft(g, a)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (c *conn) handAppend(w *worker, a *raft.AppendEntriesRequest) (any, error) 
 		case <-g.closed:
 			return nil, ErrClosed
 		case <-c.done:
-			return nil, c.lost()
+			return nil, c.lostError()
 		}
 	}
 }
@@ -86,7 +86,7 @@ func (c *conn) acknowledgeHeartbeat(w *worker, f frame, term uint64) bool {
 	if f.typ != frameAppend {
 		return false
 	}
-	g, d := w.group, decoder{b: f.payload}
+	g, d := w.group, decoder{rest: f.payload}
 	r, a, _ := d.appendEntries()
 	if d.end() != nil || !isHeartbeat(a) || a.Term != term || r.to != g.cfg.Local || string(r.from) != w.from ||
 		!g.makePromise(leaderState{addr: r.from, term: term, conn: c}) {

@@ -56,9 +56,9 @@ type tailGuard struct {
 	// bound is at or past everything that this replica acknowledged before it started; zero until a leader is heard.
 	bound logEnd
 
-	counting bool          // a majority or a leader was heard
-	since    time.Duration // start of the wait, if counting
-	led      time.Duration // last contact with a leader, if bound is set
+	counting      bool          // a majority or a leader was heard
+	since         time.Duration // start of the wait, if counting
+	leaderContact time.Duration // last contact with a leader, if bound is set
 
 	forcedTerm uint64 // of the last vote that only the end of the wait allowed
 	skipped    []string
@@ -73,8 +73,8 @@ func (t *tailGuard) setVoters(now time.Duration, voters []string) {
 	t.startWait(now)
 }
 
-// hello records where a peer's log ends.
-func (t *tailGuard) hello(now time.Duration, peer string, end logEnd) {
+// recordHello records where a peer's log ends.
+func (t *tailGuard) recordHello(now time.Duration, peer string, end logEnd) {
 	t.ends[peer] = end
 	t.startWait(now)
 }
@@ -94,11 +94,11 @@ func (t *tailGuard) startWait(now time.Duration) {
 	t.counting, t.since = usable > len(t.voters)/2, now
 }
 
-// follow records an append from the leader of term, and reports whether a log that ends at own is confirmed.
+// followLeader records an append from the leader of term, and reports whether a log that ends at own is confirmed.
 //
 // A log with an entry of that term holds everything committed in earlier terms. Entries of the term itself that this
 // replica acknowledged before it started were in the leader's log by the time of its hello.
-func (t *tailGuard) follow(now time.Duration, leader string, term uint64, own logEnd) bool {
+func (t *tailGuard) followLeader(now time.Duration, leader string, term uint64, own logEnd) bool {
 	if t.bound == (logEnd{}) {
 		t.bound = logEnd{term: term}
 		if end := t.ends[leader]; t.bound.behind(end) {
@@ -106,7 +106,7 @@ func (t *tailGuard) follow(now time.Duration, leader string, term uint64, own lo
 		}
 	}
 	t.counting, t.since = true, now
-	t.led = now
+	t.leaderContact = now
 	return !own.behind(t.bound)
 }
 
@@ -134,13 +134,13 @@ func (t *tailGuard) allows(now time.Duration, end logEnd) (ok bool, skipped []st
 		return true, nil
 	}
 	skipped = slices.Concat(t.obstacles(end))
-	if len(skipped) > 0 && t.left(now) > 0 {
+	if len(skipped) > 0 && t.remainingWait(now) > 0 {
 		return false, nil
 	}
 	return true, skipped
 }
 
-func (t *tailGuard) left(now time.Duration) time.Duration {
+func (t *tailGuard) remainingWait(now time.Duration) time.Duration {
 	if !t.counting {
 		return t.wait
 	}
@@ -148,14 +148,14 @@ func (t *tailGuard) left(now time.Duration) time.Duration {
 }
 
 // recordVote records a vote in term, with the voters that allows skipped for it.
-func (t *tailGuard) voted(term uint64, skipped []string) {
+func (t *tailGuard) recordVote(term uint64, skipped []string) {
 	if len(skipped) > 0 {
 		t.forcedTerm, t.skipped = term, skipped
 	}
 }
 
-// elected returns, once, the voters that were passed over to elect the leader of term.
-func (t *tailGuard) elected(term uint64) (skipped []string) {
+// takeSkipped returns, once, the voters that were passed over to elect the leader of term.
+func (t *tailGuard) takeSkipped(term uint64) (skipped []string) {
 	if term == t.forcedTerm {
 		skipped, t.skipped = t.skipped, nil
 	}
@@ -166,15 +166,15 @@ func (t *tailGuard) elected(term uint64) (skipped []string) {
 func (g *GroupTransport) withTail(f func(t *tailGuard, now time.Duration)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.st.tail != nil {
-		f(g.st.tail, g.cfg.Boottime())
+	if g.state.tail != nil {
+		f(g.state.tail, g.cfg.Boottime())
 	}
 }
 
-func (g *GroupTransport) unconfirmed() bool {
+func (g *GroupTransport) tailUnconfirmed() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.st.tail != nil
+	return g.state.tail != nil
 }
 
 // maySupport reports whether this replica may ask for or give a vote or pre-vote for a log that ends at end. skipped
@@ -185,48 +185,48 @@ func (g *GroupTransport) maySupport(end logEnd) (ok bool, skipped []string) {
 		g.withTail(func(t *tailGuard, now time.Duration) { ok, skipped = t.allows(now, end) })
 	}
 	if !ok {
-		g.t.count.VotesEmbargoed.Add(1)
+		g.transport.counters.VotesEmbargoed.Add(1)
 	}
 	return ok, skipped
 }
 
 func (g *GroupTransport) recordVote(term uint64, skipped []string) {
-	g.withTail(func(t *tailGuard, _ time.Duration) { t.voted(term, skipped) })
+	g.withTail(func(t *tailGuard, _ time.Duration) { t.recordVote(term, skipped) })
 }
 
 // recordOutOfService stops waiting for a peer if err says that its replica is corrupt or was replaced.
 func (g *GroupTransport) recordOutOfService(peer raft.ServerAddress, err error) {
 	if outOfService(err) {
-		g.withTail(func(t *tailGuard, now time.Duration) { t.hello(now, string(peer), logEnd{}) })
+		g.withTail(func(t *tailGuard, now time.Duration) { t.recordHello(now, string(peer), logEnd{}) })
 	}
 }
 
 // followTail checks the tail against a leader whose append or heartbeat Raft has processed.
 func (g *GroupTransport) followTail(leader raft.ServerAddress, term uint64) {
-	if !g.unconfirmed() {
+	if !g.tailUnconfirmed() {
 		return
 	}
 	own := endOf(g.cfg.Source.LocalHello())
-	g.settleTail(term, func(t *tailGuard, now time.Duration) bool { return t.follow(now, string(leader), term, own) })
+	g.updateTail(term, func(t *tailGuard, now time.Duration) bool { return t.followLeader(now, string(leader), term, own) })
 }
 
 // ConfirmTail ends the restrictions of GroupConfig.Tail. The owner calls it when this replica, as the leader of term,
 // has committed an entry.
 func (g *GroupTransport) ConfirmTail(term uint64) {
-	g.settleTail(term, func(*tailGuard, time.Duration) bool { return true })
+	g.updateTail(term, func(*tailGuard, time.Duration) bool { return true })
 }
 
-// settleTail reports a forced election of the leader of term, and drops the guard if confirms returns true.
-func (g *GroupTransport) settleTail(term uint64, confirms func(*tailGuard, time.Duration) bool) {
+// updateTail reports a forced election of the leader of term, and drops the guard if confirms returns true.
+func (g *GroupTransport) updateTail(term uint64, confirms func(*tailGuard, time.Duration) bool) {
 	var (
 		skipped   []string
 		confirmed bool
 	)
 	g.withTail(func(t *tailGuard, now time.Duration) {
-		skipped = t.elected(term)
+		skipped = t.takeSkipped(term)
 		confirmed = confirms(t, now)
 		if confirmed {
-			g.st.tail = nil
+			g.state.tail = nil
 		}
 	})
 	if len(skipped) > 0 {
@@ -240,18 +240,18 @@ func (g *GroupTransport) settleTail(term uint64, confirms func(*tailGuard, time.
 // TailWait returns what this replica is waiting for. ok is false unless it is a voter with an unconfirmed tail that
 // has no leader and is holding back its vote.
 func (g *GroupTransport) TailWait() (w TailWait, ok bool) {
-	if !g.enter() {
+	if !g.beginUse() {
 		return w, false
 	}
-	defer g.leave()
-	if !g.unconfirmed() {
+	defer g.endUse()
+	if !g.tailUnconfirmed() {
 		return w, false
 	}
 	own := endOf(g.cfg.Source.LocalHello())
 	g.withTail(func(t *tailGuard, now time.Duration) {
-		following := t.bound != (logEnd{}) && now-t.led < g.t.cfg.HeartbeatTimeout
+		following := t.bound != (logEnd{}) && now-t.leaderContact < g.transport.cfg.HeartbeatTimeout
 		w.Unheard, w.Ahead = t.obstacles(own)
-		w.Left, w.Majority = t.left(now), t.counting
+		w.Left, w.Majority = t.remainingWait(now), t.counting
 		ok = !following && slices.Contains(t.voters, t.self) && w.Left > 0 && len(w.Unheard)+len(w.Ahead) > 0
 	})
 	return w, ok
@@ -259,7 +259,7 @@ func (g *GroupTransport) TailWait() (w TailWait, ok bool) {
 
 // tailVotersToAsk returns the voters from which the guard needs a new hello. Those that are ahead are asked repeatedly,
 // because one of them may turn out to be corrupt, and could then never be elected.
-func (g *GroupTransport) awaited() []string {
+func (g *GroupTransport) tailVotersToAsk() []string {
 	w, ok := g.TailWait()
 	if !ok {
 		return nil

@@ -36,10 +36,10 @@ func TestTailGuardAllows(t *testing.T) {
 		}
 		g.setVoters(0, []string{"a", "b", "c"})
 		for peer, end := range c.hellos {
-			g.hello(0, peer, end)
+			g.recordHello(0, peer, end)
 		}
 		if c.leader != "" {
-			g.follow(0, c.leader, 2, logEnd{term: 1, index: 1})
+			g.followLeader(0, c.leader, 2, logEnd{term: 1, index: 1})
 		}
 		if ok, skipped := g.allows(c.at, candidate); ok != c.ok || !slices.Equal(skipped, c.skipped) {
 			t.Errorf("%s: got %t, %v; want %t, %v", c.name, ok, skipped, c.ok, c.skipped)
@@ -60,8 +60,8 @@ func TestTailIsConfirmedByCatchingUpWithALeader(t *testing.T) {
 		{"with an entry of the leader's term", logEnd{2, 10}, logEnd{3, 11}, true},
 	} {
 		g := newTailGuard(time.Second, "a")
-		g.hello(0, "b", c.hello)
-		if got := g.follow(0, "b", 3, c.own); got != c.want {
+		g.recordHello(0, "b", c.hello)
+		if got := g.followLeader(0, "b", 3, c.own); got != c.want {
 			t.Errorf("%s: confirmed is %t, want %t", c.name, got, c.want)
 		}
 	}

@@ -21,7 +21,7 @@ type Transport struct {
 	listener net.Listener
 	boot     uint64
 	start    time.Time
-	count    Counters
+	counters Counters
 	dials    atomic.Uint64 // numbers this node's dials
 	serials  atomic.Uint64 // numbers connections, inbound and outbound
 	requests atomic.Uint64
@@ -33,22 +33,22 @@ type Transport struct {
 	ended   chan struct{} // Run returned
 	wg      sync.WaitGroup
 
-	mu sync.Mutex
-	st struct { // guarded by mu
+	mu    sync.Mutex
+	state struct { // guarded by mu
 		// run starts a goroutine under the context of Run; nil before Run and after shutdown.
-		run        func(func(context.Context))
-		waiting    []func(context.Context) // to start when Run is called
-		started    bool
-		stopped    bool
-		closeOnce  bool
-		groups     map[uint32]*GroupTransport
-		quarantine map[uint32]string
-		handlers   map[uint8]Handler
-		links      map[string]*link
-		inbound    map[inboundKey]*conn
-		inboundN   int
-		processes  map[string]*process  // by peer
-		refusals   map[string]*refusals // by peer
+		run          func(func(context.Context))
+		waiting      []func(context.Context) // to start when Run is called
+		started      bool
+		stopped      bool
+		closeOnce    bool
+		groups       map[uint32]*GroupTransport
+		quarantine   map[uint32]string
+		handlers     map[uint8]Handler
+		links        map[string]*link
+		inbound      map[inboundKey]*conn
+		inboundCount int
+		processes    map[string]*process             // by peer
+		rejections   map[string]*duplicateRejections // by peer
 	}
 }
 
@@ -65,22 +65,22 @@ func New(cfg Config) (*Transport, error) {
 	}
 	t := &Transport{
 		cfg: cfg, log: cfg.Logger, listener: l,
-		boot: nonce(), start: time.Now(),
+		boot: newBootNonce(), start: time.Now(),
 		closing: make(chan struct{}), closed: make(chan struct{}), ended: make(chan struct{}),
 	}
 	t.buffers.New = func() any { return new([]byte) }
-	t.st.groups = map[uint32]*GroupTransport{}
-	t.st.quarantine = map[uint32]string{}
-	t.st.handlers = map[uint8]Handler{}
-	t.st.links = map[string]*link{}
-	t.st.inbound = map[inboundKey]*conn{}
-	t.st.processes = map[string]*process{}
-	t.st.refusals = map[string]*refusals{}
+	t.state.groups = map[uint32]*GroupTransport{}
+	t.state.quarantine = map[uint32]string{}
+	t.state.handlers = map[uint8]Handler{}
+	t.state.links = map[string]*link{}
+	t.state.inbound = map[inboundKey]*conn{}
+	t.state.processes = map[string]*process{}
+	t.state.rejections = map[string]*duplicateRejections{}
 	return t, nil
 }
 
 // newBootNonce returns a random number that distinguishes this process from others with its node ID.
-func nonce() uint64 {
+func newBootNonce() uint64 {
 	var b [8]byte
 	_, _ = rand.Read(b[:]) // it never fails
 	return binary.BigEndian.Uint64(b[:])
@@ -90,7 +90,7 @@ func nonce() uint64 {
 func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
 
 // Counters returns the transport's event counters.
-func (t *Transport) Counters() *Counters { return &t.count }
+func (t *Transport) Counters() *Counters { return &t.counters }
 
 // Run accepts and serves connections until ctx ends or Close is called, then
 // closes all connections, waits for every goroutine and returns nil. It may be
@@ -99,17 +99,17 @@ func (t *Transport) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	t.mu.Lock()
-	if t.st.started || t.st.stopped {
+	if t.state.started || t.state.stopped {
 		t.mu.Unlock()
 		return ErrClosed
 	}
-	t.st.started = true
-	t.st.run = func(fn func(context.Context)) { t.wg.Go(func() { fn(ctx) }) }
-	t.st.run(t.accept)
-	for _, fn := range t.st.waiting {
-		t.st.run(fn)
+	t.state.started = true
+	t.state.run = func(fn func(context.Context)) { t.wg.Go(func() { fn(ctx) }) }
+	t.state.run(t.acceptLoop)
+	for _, fn := range t.state.waiting {
+		t.state.run(fn)
 	}
-	t.st.waiting = nil
+	t.state.waiting = nil
 	t.mu.Unlock()
 	defer close(t.ended)
 
@@ -126,9 +126,9 @@ func (t *Transport) Run(ctx context.Context) error {
 // stop begins the shutdown, and does not wait for it.
 func (t *Transport) stop() {
 	t.mu.Lock()
-	first := !t.st.stopped
-	t.st.stopped = true
-	t.st.run, t.st.waiting = nil, nil
+	first := !t.state.stopped
+	t.state.stopped = true
+	t.state.run, t.state.waiting = nil, nil
 	t.mu.Unlock()
 	if first {
 		close(t.closed)
@@ -139,11 +139,11 @@ func (t *Transport) stop() {
 // Close ends Run and waits for it. Close the groups first. It is idempotent.
 func (t *Transport) Close() error {
 	t.mu.Lock()
-	if !t.st.closeOnce {
-		t.st.closeOnce = true
+	if !t.state.closeOnce {
+		t.state.closeOnce = true
 		close(t.closing)
 	}
-	started := t.st.started
+	started := t.state.started
 	t.mu.Unlock()
 	if started {
 		<-t.ended
@@ -159,12 +159,12 @@ func (t *Transport) spawn(fn func(context.Context)) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case t.st.stopped:
+	case t.state.stopped:
 		return false
-	case t.st.run == nil:
-		t.st.waiting = append(t.st.waiting, fn)
+	case t.state.run == nil:
+		t.state.waiting = append(t.state.waiting, fn)
 	default:
-		t.st.run(fn)
+		t.state.run(fn)
 	}
 	return true
 }
@@ -174,46 +174,46 @@ func (t *Transport) spawn(fn func(context.Context)) bool {
 func (t *Transport) Quarantine(group uint32, reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.st.quarantine[group] = reason
+	t.state.quarantine[group] = reason
 }
 
 // Unquarantine ends a quarantine, so that a group transport can be created again.
 func (t *Transport) Unquarantine(group uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.st.quarantine, group)
+	delete(t.state.quarantine, group)
 }
 
 func (t *Transport) quarantined(group uint32) (string, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	reason, ok := t.st.quarantine[group]
+	reason, ok := t.state.quarantine[group]
 	return reason, ok
 }
 
-// group finds the current transport of a group for an inbound frame.
-func (t *Transport) group(id uint32) (*GroupTransport, status, string) {
+// lookupGroup finds the current transport of a group for an inbound frame.
+func (t *Transport) lookupGroup(id uint32) (*GroupTransport, status, string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if reason, ok := t.st.quarantine[id]; ok {
-		t.count.Quarantined.Add(1)
+	if reason, ok := t.state.quarantine[id]; ok {
+		t.counters.Quarantined.Add(1)
 		return nil, statusQuarantine, reason
 	}
-	g := t.st.groups[id]
+	g := t.state.groups[id]
 	if g == nil {
-		t.count.UnknownGroup.Add(1)
+		t.counters.UnknownGroup.Add(1)
 		return nil, statusNoGroup, ""
 	}
 	return g, statusOK, ""
 }
 
-func (t *Transport) link(node string) *link {
+func (t *Transport) linkTo(node string) *link {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	l := t.st.links[node]
+	l := t.state.links[node]
 	if l == nil {
-		l = &link{t: t, node: node}
-		t.st.links[node] = l
+		l = &link{transport: t, node: node}
+		t.state.links[node] = l
 	}
 	return l
 }
@@ -223,8 +223,8 @@ const (
 	acceptBackoffMax = time.Second
 )
 
-// accept serves the listener until it is closed.
-func (t *Transport) accept(ctx context.Context) {
+// acceptLoop serves the listener until it is closed.
+func (t *Transport) acceptLoop(ctx context.Context) {
 	backoff := acceptBackoffMin
 	for {
 		nc, err := t.listener.Accept()
@@ -233,7 +233,7 @@ func (t *Transport) accept(ctx context.Context) {
 			if !t.admitInbound() {
 				t.cfg.Rejected(nc.RemoteAddr(), ErrTooManyConnections)
 				_ = nc.Close() // the peer sees it end
-			} else if !t.spawn(func(ctx context.Context) { t.serve(ctx, nc) }) {
+			} else if !t.spawn(func(ctx context.Context) { t.serveInbound(ctx, nc) }) {
 				_ = nc.Close() // closing: the peer sees it end
 			}
 			continue
@@ -255,11 +255,11 @@ func (t *Transport) accept(ctx context.Context) {
 func (t *Transport) admitInbound() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.st.inboundN >= t.cfg.MaxInbound {
-		t.count.HandshakeRefused.Add(1)
+	if t.state.inboundCount >= t.cfg.MaxInbound {
+		t.counters.HandshakeRefused.Add(1)
 		return false
 	}
-	t.st.inboundN++
+	t.state.inboundCount++
 	return true
 }
 
@@ -267,7 +267,7 @@ func (t *Transport) admitInbound() bool {
 func (t *Transport) uptime() time.Duration { return time.Since(t.start) }
 
 // getBuffer returns an empty buffer for a frame. The connection's writer returns it with putBuffer.
-func (t *Transport) buffer(size int) []byte {
+func (t *Transport) getBuffer(size int) []byte {
 	p, _ := t.buffers.Get().(*[]byte)
 	if cap(*p) < size {
 		*p = make([]byte, 0, size)
@@ -275,4 +275,4 @@ func (t *Transport) buffer(size int) []byte {
 	return (*p)[:0]
 }
 
-func (t *Transport) release(b []byte) { t.buffers.Put(&b) }
+func (t *Transport) putBuffer(b []byte) { t.buffers.Put(&b) }

@@ -124,7 +124,7 @@ func readPayload(r io.Reader, n int) ([]byte, error) {
 		m, err := io.ReadFull(r, b[got:])
 		got += m
 		if err != nil {
-			return nil, unexpected(err)
+			return nil, unexpectedEOF(err)
 		}
 		if got == n {
 			return b, nil
@@ -135,7 +135,7 @@ func readPayload(r io.Reader, n int) ([]byte, error) {
 	}
 }
 
-func unexpected(err error) error {
+func unexpectedEOF(err error) error {
 	if err == io.EOF { //nolint:errorlint // io.ReadFull returns it bare
 		return io.ErrUnexpectedEOF
 	}
@@ -165,20 +165,20 @@ func appendLong(dst, s []byte) []byte {
 
 // decoder reads a payload; the first failure sticks. Bytes it returns alias the payload.
 type decoder struct {
-	b   []byte
-	err error
+	rest []byte
+	err  error
 }
 
 func (d *decoder) take(n uint64) []byte {
 	if d.err != nil {
 		return nil
 	}
-	if n > uint64(len(d.b)) {
-		d.err = fmt.Errorf("%w: payload ends %d bytes early", ErrProtocol, n-uint64(len(d.b)))
+	if n > uint64(len(d.rest)) {
+		d.err = fmt.Errorf("%w: payload ends %d bytes early", ErrProtocol, n-uint64(len(d.rest)))
 		return nil
 	}
-	out := d.b[:n:n]
-	d.b = d.b[n:]
+	out := d.rest[:n:n]
+	d.rest = d.rest[n:]
 	return out
 }
 
@@ -232,8 +232,8 @@ func (d *decoder) fail(format string, args ...any) {
 
 // end returns the first failure, or one for bytes that are left over.
 func (d *decoder) end() error {
-	if d.err == nil && len(d.b) > 0 {
-		d.fail("%d bytes after the end", len(d.b))
+	if d.err == nil && len(d.rest) > 0 {
+		d.fail("%d bytes after the end", len(d.rest))
 	}
 	return d.err
 }

@@ -121,7 +121,7 @@ func commitOf(args *raft.AppendEntriesRequest) uint64 {
 	return min(args.LeaderCommitIndex, lastOf(args))
 }
 
-func appendAppend(dst []byte, r route, a *raft.AppendEntriesRequest, b Beat) []byte {
+func appendAppendRequest(dst []byte, r route, a *raft.AppendEntriesRequest, b Beat) []byte {
 	dst = appendRoute(dst, r)
 	for _, v := range [...]uint64{a.Term, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex} {
 		dst = binary.BigEndian.AppendUint64(dst, v)
@@ -142,8 +142,8 @@ func (d *decoder) appendEntries() (route, *raft.AppendEntriesRequest, Beat) {
 	}
 	b := d.beat()
 	n := d.u32()
-	if uint64(n)*entryFixed > uint64(len(d.b)) {
-		d.fail("%d entries in %d bytes", n, len(d.b))
+	if uint64(n)*entryFixed > uint64(len(d.rest)) {
+		d.fail("%d entries in %d bytes", n, len(d.rest))
 		return r, a, b
 	}
 	if n > 0 {
@@ -157,7 +157,7 @@ func (d *decoder) appendEntries() (route, *raft.AppendEntriesRequest, Beat) {
 	return r, a, b
 }
 
-func appendAppendAnswer(dst []byte, a *raft.AppendEntriesResponse, b Beat) []byte {
+func appendAppendReply(dst []byte, a *raft.AppendEntriesResponse, b Beat) []byte {
 	dst = append(dst, byte(a.ProtocolVersion))
 	dst = binary.BigEndian.AppendUint64(dst, a.Term)
 	dst = binary.BigEndian.AppendUint64(dst, a.LastLog)
@@ -165,15 +165,15 @@ func appendAppendAnswer(dst []byte, a *raft.AppendEntriesResponse, b Beat) []byt
 	return binary.BigEndian.AppendUint64(dst, uint64(b.Wall))
 }
 
-func (d *decoder) appendAnswer(peer raft.ServerAddress) (raft.AppendEntriesResponse, Beat) {
+func (d *decoder) appendReply(peer raft.ServerAddress) (raft.AppendEntriesResponse, Beat) {
 	a := raft.AppendEntriesResponse{
-		RPCHeader: d.answerHeader(peer),
+		RPCHeader: d.replyHeader(peer),
 		Term:      d.u64(), LastLog: d.u64(), Success: d.flag(), NoRetryBackoff: d.flag(),
 	}
 	return a, Beat{Wall: d.i64()}
 }
 
-func (d *decoder) answerHeader(peer raft.ServerAddress) raft.RPCHeader {
+func (d *decoder) replyHeader(peer raft.ServerAddress) raft.RPCHeader {
 	return route{version: raft.ProtocolVersion(d.u8()), from: peer}.header()
 }
 
@@ -262,14 +262,14 @@ func (d *decoder) snapOpen() (route, SnapshotID, *raft.InstallSnapshotRequest) {
 	return r, id, s
 }
 
-func appendSnapAnswer(dst []byte, s *raft.InstallSnapshotResponse) []byte {
+func appendSnapReply(dst []byte, s *raft.InstallSnapshotResponse) []byte {
 	dst = append(dst, byte(s.ProtocolVersion))
 	dst = binary.BigEndian.AppendUint64(dst, s.Term)
 	return append(dst, flagByte(s.Success))
 }
 
-func (d *decoder) snapAnswer(peer raft.ServerAddress) raft.InstallSnapshotResponse {
-	return raft.InstallSnapshotResponse{RPCHeader: d.answerHeader(peer), Term: d.u64(), Success: d.flag()}
+func (d *decoder) snapReply(peer raft.ServerAddress) raft.InstallSnapshotResponse {
+	return raft.InstallSnapshotResponse{RPCHeader: d.replyHeader(peer), Term: d.u64(), Success: d.flag()}
 }
 
 func flagByte(v bool) byte { //nolint:revive // it encodes the flag

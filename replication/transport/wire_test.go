@@ -89,18 +89,18 @@ func payloads() map[string]struct {
 			func(d *decoder) any { return routed{R: d.route(), V: d.hello()} },
 			routed{R: testRoute, V: hello},
 		},
-		"append": {appendAppend(nil, testRoute, testAppend(), testBeat), func(d *decoder) any {
+		"append": {appendAppendRequest(nil, testRoute, testAppend(), testBeat), func(d *decoder) any {
 			r, a, b := d.appendEntries()
 			return routed{r, a, b}
 		}, routed{testRoute, testAppend(), testBeat}},
 		"append answer": {
-			appendAppendAnswer(
+			appendAppendReply(
 				nil,
 				&raft.AppendEntriesResponse{RPCHeader: ph, Term: 1, LastLog: 2, Success: true},
 				testBeat,
 			),
 			func(d *decoder) any {
-				a, b := d.appendAnswer(peer)
+				a, b := d.appendReply(peer)
 				return routed{V: a, B: b}
 			},
 			routed{
@@ -130,8 +130,8 @@ func payloads() map[string]struct {
 			return routed{R: r, V: openOf{id, s}}
 		}, routed{R: testRoute, V: openOf{SnapshotID{1, 15: 2}, snap}}},
 		"snapshot answer": {
-			appendSnapAnswer(nil, &raft.InstallSnapshotResponse{RPCHeader: ph, Term: 5, Success: true}),
-			func(d *decoder) any { return d.snapAnswer(peer) },
+			appendSnapReply(nil, &raft.InstallSnapshotResponse{RPCHeader: ph, Term: 5, Success: true}),
+			func(d *decoder) any { return d.snapReply(peer) },
 			raft.InstallSnapshotResponse{RPCHeader: ph, Term: 5, Success: true},
 		},
 	}
@@ -144,7 +144,7 @@ func TestPayloads(t *testing.T) {
 	for name, p := range payloads() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			d := decoder{b: p.b}
+			d := decoder{rest: p.b}
 			got := p.decode(&d)
 			if err := d.end(); err != nil {
 				t.Fatal(err)
@@ -157,13 +157,13 @@ func TestPayloads(t *testing.T) {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 			for n := range p.b {
-				d := decoder{b: p.b[:n]}
+				d := decoder{rest: p.b[:n]}
 				p.decode(&d)
 				if err := d.end(); !errors.Is(err, ErrProtocol) {
 					t.Fatalf("the first %d of %d bytes: %v, want ErrProtocol", n, len(p.b), err)
 				}
 			}
-			d = decoder{b: append(bytes.Clone(p.b), 0)}
+			d = decoder{rest: append(bytes.Clone(p.b), 0)}
 			p.decode(&d)
 			if err := d.end(); !errors.Is(err, ErrProtocol) {
 				t.Errorf("one byte too many: %v, want ErrProtocol", err)
@@ -174,8 +174,8 @@ func TestPayloads(t *testing.T) {
 
 func TestEntriesAliasOneBuffer(t *testing.T) {
 	t.Parallel()
-	b := appendAppend(nil, testRoute, testAppend(), Beat{})
-	d := decoder{b: b}
+	b := appendAppendRequest(nil, testRoute, testAppend(), Beat{})
+	d := decoder{rest: b}
 	_, a, _ := d.appendEntries()
 	at := bytes.Index(b, []byte("data"))
 	if &a.Entries[0].Data[0] != &b[at] {
@@ -293,9 +293,9 @@ func TestHandshakeFrames(t *testing.T) {
 			t.Errorf("%s: %v, want ErrProtocol and %q", name, err, tc.text)
 		}
 	}
-	w := welcome{version: Protocol, cluster: "c", node: "n2", boot: 5, twin: "host:1", refusal: strings.Repeat("r", maxID+1)}
+	w := welcome{version: Protocol, cluster: "c", node: "n2", boot: 5, duplicateAt: "host:1", rejection: strings.Repeat("r", maxID+1)}
 	gotW, err := parseWelcome(appendWelcome(nil, w))
-	w.refusal = w.refusal[:maxID]
+	w.rejection = w.rejection[:maxID]
 	if err != nil || gotW != w {
 		t.Errorf("%+v, %v; want %+v", gotW, err, w)
 	}
@@ -311,12 +311,12 @@ func FuzzPayloads(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, p := range all {
-			d := decoder{b: b}
+			d := decoder{rest: b}
 			p.decode(&d)
 		}
-		d := decoder{b: b}
+		d := decoder{rest: b}
 		if r, a, beat := d.appendEntries(); d.end() == nil {
-			if again := appendAppend(nil, r, a, beat); !bytes.Equal(again, b) {
+			if again := appendAppendRequest(nil, r, a, beat); !bytes.Equal(again, b) {
 				t.Fatalf("encodes to %x, was %x", again, b)
 			}
 		}
@@ -337,7 +337,7 @@ func FuzzFrame(f *testing.F) {
 		endFrame(
 			appendWelcome(
 				beginFrame(nil, frameWelcome, 0, 0),
-				welcome{version: Protocol, node: "b", boot: 1 << 40, twin: "host:1", refusal: "no"},
+				welcome{version: Protocol, node: "b", boot: 1 << 40, duplicateAt: "host:1", rejection: "no"},
 			),
 		),
 	)
