@@ -47,7 +47,7 @@ func TestNewReplicasOfANode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := n.host().serveReplica(t.Context(), "n2", Metadata, payload); err != nil {
+			if _, err := n.host().serveNewReplica(t.Context(), "n2", Metadata, payload); err != nil {
 				t.Fatalf("%s: %v", tt.name, err)
 			}
 			row, _, err := Row[NodeRow](n.host().Meta(), NodeKey("n2"))

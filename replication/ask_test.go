@@ -28,7 +28,7 @@ func TestTellingError(t *testing.T) {
 		{[]error{gone, remote("n2", errNoLease), self}, errors.Join(gone, remote("n2", errNoLease), self).Error()},
 		{[]error{self}, self.Error()},
 	} {
-		if got := telling(c.failed); got.Error() != c.want {
+		if got := mostSpecificError(c.failed); got.Error() != c.want {
 			t.Errorf("of %v: %v, want %s", c.failed, got, c.want)
 		}
 	}

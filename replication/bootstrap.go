@@ -43,9 +43,9 @@ func (h *Host) Bootstrap(founders []Founder) error {
 		if err := g.bootstrap(conf); err != nil {
 			return fmt.Errorf("group %d: bootstrap: %w", g.id, err)
 		}
-		if g.blank() { // Raft does not bootstrap a replica that has voted
-			g.firstConf.Store(&conf)
-			g.recreate("the replica voted in an interrupted bootstrap and lacks the first configuration")
+		if g.isEmpty() { // Raft does not bootstrap a replica that has voted
+			g.pendingBootstrap.Store(&conf)
+			g.requestRestart("the replica voted in an interrupted bootstrap and lacks the first configuration")
 		}
 	}
 	return nil
@@ -53,9 +53,9 @@ func (h *Host) Bootstrap(founders []Founder) error {
 
 // bootstrap stores the first configuration of a group without any state.
 func (g *Group) bootstrap(c raft.Configuration) error {
-	in := g.inst.Load()
+	in := g.instance.Load()
 	if in == nil {
-		if d := g.hurt.Load(); d != nil {
+		if d := g.damage.Load(); d != nil {
 			return d.err()
 		}
 		return fmt.Errorf("%w: no Raft instance", record.ErrClosed)
@@ -64,23 +64,23 @@ func (g *Group) bootstrap(c raft.Configuration) error {
 		return nil // Raft validates the new configuration first, and it may name another incarnation
 	}
 	f := in.raft.BootstrapCluster(c)
-	releaseOn(f, in.gone)
+	releaseOn(f, in.stopped)
 	if err := f.Error(); err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 		return err
 	}
-	in.hurry()
+	in.electIfOnlyVoter()
 	return nil
 }
 
 // writePendingBootstrap stores the configuration that Bootstrap could not pass to Raft, unless a leader has sent
 // entries meanwhile. It keeps the term and the vote. No Raft instance may be running.
-func (g *Group) writeFirstConf() error {
-	conf := g.firstConf.Swap(nil)
+func (g *Group) writePendingBootstrap() error {
+	conf := g.pendingBootstrap.Swap(nil)
 	if last, _ := g.LastEntry(); conf == nil || last != 0 {
 		return nil
 	}
 	entry := raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(*conf)}
-	return g.rep.Load().logs.StoreLog(&entry)
+	return g.replica.Load().logStore.StoreLog(&entry)
 }
 
 // BootstrapSingle creates a cluster of this node alone, unless the node already belongs to one. It returns when the

@@ -10,7 +10,7 @@ func TestBootstrapAfterAnInterruptedElection(t *testing.T) {
 		for _, n := range w.nodes {
 			n.up()
 			founders = append(founders, Founder{Node: n.name, Incarnation: n.host().Incarnation()})
-			if err := n.group().rep.Load().log.SetTerm(2); err != nil {
+			if err := n.group().replica.Load().log.SetTerm(2); err != nil {
 				w.t.Fatal(err)
 			}
 			n.down()

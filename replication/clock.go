@@ -20,9 +20,9 @@ const (
 	clockDrift = 100 * time.Millisecond
 	// wallOffLimit is how long a leader's wall clock may differ from those of the other voters before it transfers
 	// leadership.
-	clockYield = 30 * time.Second
+	wallOffLimit = 30 * time.Second
 	// wallOffRetry is the pause between two attempts at that transfer.
-	clockYieldAgain = 3 * time.Second
+	wallOffRetry = 3 * time.Second
 )
 
 func (c *Config) clockDefaults() error {
@@ -54,10 +54,10 @@ type groupClock struct {
 	loading sync.Mutex // guards version
 	version uint64     // of the timeline's row
 
-	mu      sync.Mutex // guards what follows
-	running bool
-	line    int64         // cluster time minus BOOTTIME, as persisted last
-	hold    time.Duration // BOOTTIME at which deleting by age may begin, as persisted last
+	mu              sync.Mutex // guards what follows
+	running         bool
+	offset          int64         // cluster time minus BOOTTIME, as persisted last
+	expiryResumesAt time.Duration // BOOTTIME at which deleting by age may begin, as persisted last
 }
 
 // newGroupClock continues the clock that is persisted in the log's seals. stored is the highest cluster time of an
@@ -68,7 +68,7 @@ func newGroupClock(cfg clock.Config, payload *logstore.SealPayload, stored int64
 		return nil, err
 	}
 	if err := c.Restore(payload.Clock()); err != nil {
-		return nil, damaged("clock in the log: %v", err)
+		return nil, damagef("clock in the log: %v", err)
 	}
 	c.Stored(stored)
 	return &groupClock{Clock: c, cfg: cfg, payload: payload, changed: make(chan struct{}, 1)}, nil
@@ -93,17 +93,17 @@ func (c *groupClock) tolerance() time.Duration {
 func (c *groupClock) persist() error {
 	now, running := c.Now()
 	boot, wait := c.cfg.Boottime(), c.AgeWait()
-	line, hold := now-int64(boot), boot+wait
+	offset, resumesAt := now-int64(boot), boot+wait
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	moved := time.Duration(line - c.line).Abs()
-	held := (hold - c.hold).Abs()
+	moved := time.Duration(offset - c.offset).Abs()
+	held := (resumesAt - c.expiryResumesAt).Abs()
 	if running == c.running && moved < clockDrift && (held < clockDrift || wait == 0) {
 		return nil
 	}
 	c.running = running
-	c.line = line
-	c.hold = hold
+	c.offset = offset
+	c.expiryResumesAt = resumesAt
 	return c.payload.SetClock(c.Persist())
 }
 
@@ -113,7 +113,7 @@ func (c *groupClock) time() int64 {
 }
 
 // localBeat returns this replica's cluster clock and wall clock, for its peers.
-func (c *groupClock) beat() transport.Beat {
+func (c *groupClock) localBeat() transport.Beat {
 	b := transport.Beat{AgeWait: int64(c.AgeWait()), Wall: c.cfg.Wall().UnixNano()}
 	if t, running := c.Now(); running {
 		b.Clock = t
@@ -122,41 +122,41 @@ func (c *groupClock) beat() transport.Beat {
 }
 
 // observeHello records a peer's wall clock, and adopts its cluster clock if none runs here.
-func (c *groupClock) hello(peer raft.ServerAddress, b transport.Beat) {
+func (c *groupClock) observeHello(peer raft.ServerAddress, b transport.Beat) {
 	c.ObserveWall(string(peer), b.Wall)
 	c.Adopt(b.Clock, time.Duration(b.AgeWait))
 }
 
 // followLeader sets the clock to the leader's.
-func (c *groupClock) follow(b transport.Beat) { c.Observe(b.Clock, time.Duration(b.AgeWait)) }
+func (c *groupClock) followLeader(b transport.Beat) { c.Observe(b.Clock, time.Duration(b.AgeWait)) }
 
 // Clock returns this replica's cluster clock.
-func (g *Group) Clock() *clock.Clock { return g.rep.Load().clock.Clock }
+func (g *Group) Clock() *clock.Clock { return g.replica.Load().clock.Clock }
 
 // maintainClock runs every clockTick on every replica and persists its clock. A leader transfers leadership if its wall
 // clock has differed from the voters' median for wallOffLimit; off accumulates that time.
-func (g *Group) tendClock(off *time.Duration) {
-	in := g.inst.Load()
+func (g *Group) maintainClock(off *time.Duration) {
+	in := g.instance.Load()
 	if in == nil {
 		return
 	}
 	if in.term.Load() == nil {
-		_, _ = in.rep.loadTimeline() // a follower needs it only for reports
+		_, _ = in.replica.loadTimeline() // a follower needs it only for reports
 	}
-	if err := in.rep.clock.persist(); err != nil {
+	if err := in.replica.clock.persist(); err != nil {
 		g.log.Warn("cannot persist the cluster clock", zap.Error(err))
 	}
-	if in.term.Load() == nil || !in.rep.clock.Health().WallOff {
+	if in.term.Load() == nil || !in.replica.clock.Health().WallOff {
 		*off = 0
 		return
 	}
 	*off += clockTick
-	if *off < clockYield {
+	if *off < wallOffLimit {
 		return
 	}
 	// Retry until the term ends, because a transfer needs a successor that has caught up at that moment.
-	if (*off-clockYield)%clockYieldAgain == 0 {
+	if (*off-wallOffLimit)%wallOffRetry == 0 {
 		g.log.Warn("this node's wall clock differs from the median of the voters; transferring leadership")
-		in.yield()
+		in.transferInBackground()
 	}
 }

@@ -20,9 +20,9 @@ const (
 	MaxInFlight = 480
 	// MinTrailing and MaxTrailing bound the trailing entries: those that stay in the log although a snapshot covers
 	// them. Within these bounds, TrailingBytes decides.
-	MinTrailing   = 1024
-	MaxTrailing   = 65536
-	leastTrailing = 4
+	MinTrailing    = 1024
+	MaxTrailing    = 65536
+	lowestTrailing = 4
 	// TrailingBytes is the size of the trailing entries. They let a replica that was briefly absent catch up without a
 	// snapshot.
 	TrailingBytes = 256 << 20
@@ -36,9 +36,9 @@ const (
 	SnapshotAge = 5 * time.Minute
 	// ShortAge replaces SnapshotAge while disk space is low, and the trailing log is then divided by lowDiskDivisor.
 	// The space of deleted messages is freed only after a snapshot.
-	ShortAge     = 10 * time.Second
-	shortPart    = 16
-	shortMinPart = 4 // for MinTrailing, which must stay at least twice the proposals in flight
+	ShortAge          = 10 * time.Second
+	lowDiskDivisor    = 16
+	lowDiskMinDivisor = 4 // for MinTrailing, which must stay at least twice the proposals in flight
 	// InstallKeep is how long a leader retains a snapshot, and the log after it, for a follower that makes no progress:
 	// its transfer was interrupted, or it has installed the snapshot and does not catch up.
 	InstallKeep = 2 * time.Minute
@@ -121,7 +121,7 @@ func (t Timeouts) validate() error {
 }
 
 // maxInFlight returns the limit on proposals in flight; see instance.reserveSlot.
-func (r Retention) inFlight() int64 { return int64(min(MaxInFlight, r.MinTrailing/2)) }
+func (r Retention) maxInFlight() int64 { return int64(min(MaxInFlight, r.MinTrailing/2)) }
 
 func raftConfig(id raft.ServerID, t Timeouts, r Retention, log raftlogger.Logger) *raft.Config {
 	c := raft.DefaultConfig()

@@ -20,8 +20,8 @@ const (
 	damageFile    = "DAMAGED"
 	damageVersion = 1
 	// quarantinePrefix starts the names of the directories that keep corrupt files.
-	asidePrefix = "damaged-"
-	asideTime   = "20060102T150405Z"
+	quarantinePrefix     = "damaged-"
+	quarantineTimeFormat = "20060102T150405Z"
 )
 
 // Damage describes the corruption of a replica, and the progress of its repair.
@@ -67,7 +67,7 @@ func isDamage(err error) bool {
 }
 
 // writeMarker durably writes the DAMAGED marker, so that the replica stays out of service after a restart.
-func (d *Damage) mark(fsys storage.FS, dir string) error {
+func (d *Damage) writeMarker(fsys storage.FS, dir string) error {
 	b, err := json.Marshal(d)
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (d *Damage) mark(fsys storage.FS, dir string) error {
 
 // readDamageMarker returns the content of a group's DAMAGED marker, or nil if there is none. An unreadable marker still
 // marks the replica as corrupt.
-func markedDamage(fsys storage.FS, group uint32, dir string) (*Damage, error) {
+func readDamageMarker(fsys storage.FS, group uint32, dir string) (*Damage, error) {
 	path := fsys.PathJoin(dir, damageFile)
 	b, ok, err := readFile(fsys, path)
 	if err != nil || !ok {
@@ -101,8 +101,8 @@ func markedDamage(fsys storage.FS, group uint32, dir string) (*Damage, error) {
 
 // quarantineFiles moves the files of a corrupt replica into a new subdirectory of dir, and returns that. The marker is
 // moved last, so the replica is still marked after a crash in between. Nothing is deleted.
-func setAside(fsys storage.FS, dir string, now time.Time) (string, error) {
-	aside, err := asideDir(fsys, dir, now)
+func quarantineFiles(fsys storage.FS, dir string, now time.Time) (string, error) {
+	aside, err := unusedQuarantineDir(fsys, dir, now)
 	if err != nil {
 		return "", err
 	}
@@ -120,7 +120,7 @@ func setAside(fsys storage.FS, dir string, now time.Time) (string, error) {
 		return nil
 	}
 	for _, name := range names {
-		if strings.HasPrefix(name, asidePrefix) || name == damageFile {
+		if strings.HasPrefix(name, quarantinePrefix) || name == damageFile {
 			continue
 		}
 		if err := move(name); err != nil {
@@ -139,8 +139,8 @@ func setAside(fsys storage.FS, dir string, now time.Time) (string, error) {
 	return aside, errors.Join(syncDir(fsys, aside), syncDir(fsys, dir))
 }
 
-func asideDir(fsys storage.FS, dir string, now time.Time) (string, error) {
-	name := fsys.PathJoin(dir, asidePrefix+now.UTC().Format(asideTime))
+func unusedQuarantineDir(fsys storage.FS, dir string, now time.Time) (string, error) {
+	name := fsys.PathJoin(dir, quarantinePrefix+now.UTC().Format(quarantineTimeFormat))
 	path := name
 	for n := 2; ; n++ {
 		_, err := fsys.Stat(path)
@@ -155,7 +155,7 @@ func asideDir(fsys storage.FS, dir string, now time.Time) (string, error) {
 }
 
 // replicaIsMissing reports whether dir has no trace of a replica, not even quarantined files.
-func vanished(fsys storage.FS, dir string) (bool, error) {
+func replicaIsMissing(fsys storage.FS, dir string) (bool, error) {
 	names, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return true, nil
@@ -164,7 +164,7 @@ func vanished(fsys storage.FS, dir string) (bool, error) {
 		return false, err
 	}
 	for _, name := range names {
-		if name == incarnationFile || name == logDir || name == stateDir || strings.HasPrefix(name, asidePrefix) {
+		if name == incarnationFile || name == logDir || name == stateDir || strings.HasPrefix(name, quarantinePrefix) {
 			return false, nil
 		}
 	}
@@ -173,13 +173,13 @@ func vanished(fsys storage.FS, dir string) (bool, error) {
 
 // Damage returns the corruption of this replica, or nil if it is healthy. It stays set until a new replica has fully
 // replaced the old one in the group, as a voter or as a permanent non-voter.
-func (g *Group) Damage() *Damage { return g.hurt.Load() }
+func (g *Group) Damage() *Damage { return g.damage.Load() }
 
 // takeOutOfService handles corruption: from now on the replica does not vote, lead or reply. It never blocks on the
 // disk, and may be called from any goroutine, even with the store's locks held. supervise then does the slow part, in
 // closeCorruptReplica.
-func (g *Group) damaged(err error) {
-	r := g.rep.Load()
+func (g *Group) takeOutOfService(err error) {
+	r := g.replica.Load()
 	if r == nil {
 		return // the replica is being opened, and the opener gets the error too
 	}
@@ -189,57 +189,57 @@ func (g *Group) damaged(err error) {
 	d := newDamage(g.id, g.cfg.Dir, string(r.server), err)
 	// These two steps come first, even if the corruption is already known. After this call, logstore.Store.GetLog gives
 	// Raft a no-op in place of the corrupt entry, which must be neither sent nor applied.
-	g.quarantine(d)
+	g.rejectFrames(d)
 	if r.fsm != nil {
 		r.fsm.Stop(err)
 	}
 	for {
-		old := g.hurt.Load()
+		old := g.damage.Load()
 		if old != nil && old.Aside == "" {
 			return // already known
 		}
-		if g.hurt.CompareAndSwap(old, d) {
+		if g.damage.CompareAndSwap(old, d) {
 			break
 		}
 	}
 	g.log.Error("local data is corrupt; the group is out of service on this node",
 		zap.String("file", d.File), zap.Error(err))
-	if in := g.inst.Load(); in != nil {
+	if in := g.instance.Load(); in != nil {
 		in.resign()
 	}
-	g.host.directoryLost(g.id)
+	g.host.endStreamGroupTerms(g.id)
 	select {
-	case g.harmed <- struct{}{}:
+	case g.damageFound <- struct{}{}:
 	default:
 	}
-	g.changed()
+	g.notifyChanged()
 }
 
 // rejectFrames makes the transport reject all frames of the group, in both directions.
-func (g *Group) quarantine(d *Damage) {
-	g.host.trans.Quarantine(g.id, "damaged: "+d.File)
+func (g *Group) rejectFrames(d *Damage) {
+	g.host.transport.Quarantine(g.id, "damaged: "+d.File)
 }
 
 // closeCorruptReplica finishes what takeOutOfService began. It makes the marker durable, stops the Raft instance and
 // closes the files, in that order. If the disk is too full for the marker, advanceRepair tries again; the replica is
 // already out of service. Any other failure to write the marker stops the process.
-func (g *Group) retreat() error {
-	d := g.hurt.Load()
-	if d == nil || d.Aside != "" || g.rep.Load().logs == nil {
+func (g *Group) closeCorruptReplica() error {
+	d := g.damage.Load()
+	if d == nil || d.Aside != "" || g.replica.Load().logStore == nil {
 		return nil // advanceRepair has already done it
 	}
-	if err := d.mark(g.cfg.FS, g.cfg.Dir); err != nil {
-		return g.whenRoom(d, fmt.Errorf("group %d: mark it as corrupt (%s): %w", g.id, d.Reason, err))
+	if err := d.writeMarker(g.cfg.FS, g.cfg.Dir); err != nil {
+		return g.retryIfDiskFull(d, fmt.Errorf("group %d: mark it as corrupt (%s): %w", g.id, d.Reason, err))
 	}
-	if in := g.inst.Swap(nil); in != nil {
+	if in := g.instance.Swap(nil); in != nil {
 		if err := in.stop(); err != nil {
 			g.log.Warn("the Raft instance did not stop cleanly", zap.Error(err))
 		}
 	}
-	old := g.rep.Swap(g.absent(d))
+	old := g.replica.Swap(g.placeholderReplica(d))
 	if err := old.close(); err != nil {
 		g.log.Warn("cannot close the corrupt files", zap.Error(err))
 	}
-	g.changed()
+	g.notifyChanged()
 	return nil
 }

@@ -13,15 +13,15 @@ import (
 func TestMarkerOfDamage(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewCrashableMem()
-	if d, err := markedDamage(fs, 1, "data/groups/1"); d != nil || err != nil {
+	if d, err := readDamageMarker(fs, 1, "data/groups/1"); d != nil || err != nil {
 		t.Errorf("no marker: %+v, %v", d, err)
 	}
 	d := newDamage(1, "data/groups/1", "a/1", record.Damaged("data/groups/1/state/x.sst", "rotten"))
-	if err := d.mark(fs, "data/groups/1"); err != nil {
+	if err := d.writeMarker(fs, "data/groups/1"); err != nil {
 		t.Fatal(err)
 	}
 	after := fs.CrashClone(crashAll)
-	got, err := markedDamage(after, 1, "data/groups/1")
+	got, err := readDamageMarker(after, 1, "data/groups/1")
 	if diff := cmp.Diff(d, got); diff != "" || err != nil {
 		t.Errorf("after a power cut, %v (-want +got):\n%s", err, diff)
 	}
@@ -29,7 +29,7 @@ func TestMarkerOfDamage(t *testing.T) {
 		if err := replaceFile(after, "data/groups/1/DAMAGED", []byte(content)); err != nil {
 			t.Fatal(err)
 		}
-		got, err := markedDamage(after, 1, "data/groups/1")
+		got, err := readDamageMarker(after, 1, "data/groups/1")
 		if want == "" {
 			if err != nil || got == nil || got.File != "data/groups/1/DAMAGED" {
 				t.Errorf("an unreadable marker marks all the same: %+v, %v", got, err)
@@ -60,7 +60,7 @@ func TestSetAsideOverCrashes(t *testing.T) {
 	var clones []*vfs.MemFS
 	watched := &crashPoints{FS: fs, at: func() { clones = append(clones, fs.CrashClone(crashAll)) }}
 	d := newDamage(1, dir, "a/1", record.Damaged(dir, "x"))
-	aside, err := setAside(watched, dir, d.Found)
+	aside, err := quarantineFiles(watched, dir, d.Found)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,10 +89,10 @@ func TestSetAsideOverCrashes(t *testing.T) {
 		t.Errorf("%d crashes", len(clones))
 	}
 	// A second replica may be damaged within the same second.
-	if err := d.mark(fs, dir); err != nil {
+	if err := d.writeMarker(fs, dir); err != nil {
 		t.Fatal(err)
 	}
-	if again, err := setAside(fs, dir, d.Found); err != nil || again != aside+"-2" {
+	if again, err := quarantineFiles(fs, dir, d.Found); err != nil || again != aside+"-2" {
 		t.Errorf("the second is in %s, %v", again, err)
 	}
 }

@@ -15,17 +15,17 @@ func TestDamageIsFoundTwiceAtOnce(t *testing.T) {
 	cared(t, func(w *world) {
 		n := w.leader()
 		g := n.group()
-		r := g.rep.Load()
+		r := g.replica.Load()
 		rot := record.Damaged("x", "rot")
-		g.hurt.Store(newDamage(g.id, g.cfg.Dir, g.Server(), rot))
+		g.damage.Store(newDamage(g.id, g.cfg.Dir, g.Server(), rot))
 		replicaEvents{g}.Corrupt(rot)
-		if _, err := n.host().open(g, r); !errors.Is(err, transport.ErrQuarantined) {
+		if _, err := n.host().openGroupTransport(g, r); !errors.Is(err, transport.ErrQuarantined) {
 			w.t.Errorf("the group's frames still come and go: %v", err)
 		}
 		if _, err := r.fsm.Snapshot(); !errors.Is(err, record.ErrDamaged) {
 			w.t.Errorf("entries are still applied: %v", err)
 		}
-		g.hurt.Store(nil)
+		g.damage.Store(nil)
 		replicaEvents{g}.Corrupt(rot) // the first one goes on
 		w.eventually("the replica to be replaced", func() bool { return n.group().Server() != string(r.server) && w.sound() })
 	})

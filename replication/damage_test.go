@@ -150,7 +150,7 @@ func (w *world) damageOne(victim *node, group uint32, do func(diskEdit, string),
 	t := w.t
 	t.Helper()
 	// Tables are what a snapshot has written.
-	if err := victim.host().Group(group).inst.Load().snapshot(); err != nil {
+	if err := victim.host().Group(group).instance.Load().takeSnapshot(); err != nil {
 		t.Fatal(err)
 	}
 	before := victim.host().Group(group).Server()
@@ -220,7 +220,7 @@ func (w *world) damageOne(victim *node, group uint32, do func(diskEdit, string),
 // replica to be replaced.
 func (w *world) rebuilt(g *Group, other *node) {
 	w.t.Helper()
-	if first := g.rep.Load(); g.Damage() == nil && first.log.FirstIndex() != 1 {
+	if first := g.replica.Load(); g.Damage() == nil && first.log.FirstIndex() != 1 {
 		w.t.Errorf("the log starts at %d, and the state is lost", first.log.FirstIndex())
 	}
 	other.up()
@@ -229,7 +229,7 @@ func (w *world) rebuilt(g *Group, other *node) {
 }
 
 func asideOf(w *world, n *node, dir string) string {
-	return (diskEdit{w, n.mu.fs}).find(dir, asidePrefix, "")
+	return (diskEdit{w, n.mu.fs}).find(dir, quarantinePrefix, "")
 }
 
 // TestOldDirectoryPutBack: a node whose whole directory is an older copy, consistent in
@@ -299,9 +299,9 @@ func TestDamageFoundWhileRunning(t *testing.T) {
 		victim := w.leader()
 		for group := range uint32(2) {
 			g := victim.host().Group(group)
-			g.damaged(record.Damaged("data/somewhere", "made up"))
+			g.takeOutOfService(record.Damaged("data/somewhere", "made up"))
 			w.eventually("the marker", func() bool {
-				d, err := markedDamage(victim.mu.fs, group, g.cfg.Dir)
+				d, err := readDamageMarker(victim.mu.fs, group, g.cfg.Dir)
 				return err == nil && d != nil && d.File == "data/somewhere" && g.Status().Role == RoleDamaged
 			})
 			w.put(value(200 + int(group)))
@@ -327,7 +327,7 @@ func TestMarkerIsHonoured(t *testing.T) {
 		}
 		w.put("one")
 		g := n.group()
-		g.damaged(record.Damaged("data/x", "made up"))
+		g.takeOutOfService(record.Damaged("data/x", "made up"))
 		w.eventually("the marker", func() bool { return g.Status().Role == RoleDamaged })
 		w.powerCut(rand.New(rand.NewPCG(1, 1)), 0, n)
 		n.up()

@@ -20,7 +20,7 @@ func (c *Config) groupDir(id uint32) string {
 
 // discardReplica renames the directory of a closed replica, so that no start opens a partly deleted one. purgeReplica
 // must follow.
-func (c *Config) discard(id uint32) error {
+func (c *Config) discardReplica(id uint32) error {
 	dir := c.groupDir(id)
 	if err := c.FS.Rename(dir, dir+deletedSuffix); err != nil {
 		return fmt.Errorf("rename %s: %w", dir, err)
@@ -28,9 +28,9 @@ func (c *Config) discard(id uint32) error {
 	return nil
 }
 
-// purge deletes a discarded replica. Corrupt and quarantined files are moved to a directory of their own instead, which it
+// purgeReplica deletes a discarded replica. Corrupt and quarantined files are moved to a directory of their own instead, which it
 // returns. It can be repeated after a crash at any point.
-func (c *Config) purge(id uint32) (kept string, err error) {
+func (c *Config) purgeReplica(id uint32) (kept string, err error) {
 	dir := c.groupDir(id) + deletedSuffix
 	parent := c.FS.PathDir(dir)
 	if err := syncDir(c.FS, parent); err != nil { // the new name must be durable before any file is removed
@@ -46,7 +46,7 @@ func (c *Config) purge(id uint32) (kept string, err error) {
 		}
 		return "", syncDir(c.FS, parent)
 	}
-	aside, err := asideDir(c.FS, c.Dir, time.Now())
+	aside, err := unusedQuarantineDir(c.FS, c.Dir, time.Now())
 	if err == nil {
 		err = makeDirs(c.FS, aside)
 	}
@@ -68,11 +68,11 @@ func removeHealthy(fsys storage.FS, dir string) (keep bool, err error) {
 		return false, err
 	}
 	if slices.Contains(names, damageFile) {
-		gone, err := vanished(fsys, dir)
+		gone, err := replicaIsMissing(fsys, dir)
 		return !gone, err
 	}
 	for _, name := range names {
-		if strings.HasPrefix(name, asidePrefix) {
+		if strings.HasPrefix(name, quarantinePrefix) {
 			keep = true
 		} else if err := fsys.RemoveAll(fsys.PathJoin(dir, name)); err != nil {
 			return false, fmt.Errorf("remove %s: %w", fsys.PathJoin(dir, name), err)

@@ -40,20 +40,20 @@ func newSlowLeader(w *world) *slowLeader {
 	s.node = w.leader()
 	synctest.Wait()
 	slow.Store(s.node)
-	before := s.group().rep.Load().log.LastIndex()
+	before := s.group().replica.Load().log.LastIndex()
 	s.done = newProposer(s.group().Term(), 50).next(func() { s.durable.Store(true) })
 	synctest.Wait()
 	for _, n := range w.nodes {
-		if last := n.group().rep.Load().log.LastIndex(); n != s.node && last != before+1 {
+		if last := n.group().replica.Load().log.LastIndex(); n != s.node && last != before+1 {
 			w.t.Errorf("%s has entry %d during the leader's fsync of %d", n.name, last, before+1)
 		}
 	}
-	rep := s.group().rep.Load()
-	source{s.group(), rep}.markOwn()
+	rep := s.group().replica.Load()
+	source{s.group(), rep}.raiseOwnMark()
 	if s.durable.Load() || len(s.done) > 0 || rep.marks.Of(string(rep.server)).Index > before {
 		w.t.Error("the entry was reported as durable before its fsync")
 	}
-	for _, p := range s.group().inst.Load().trans.Progress() {
+	for _, p := range s.group().instance.Load().transport.Progress() {
 		if p.Match > before {
 			w.t.Errorf("%s counts as having entry %d, which the leader has not stored", p.Address, p.Match)
 		}

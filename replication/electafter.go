@@ -18,7 +18,7 @@ func (c *groupConfig) raftTimeouts() Timeouts {
 
 // startFirstElection campaigns after the unextended heartbeat timeout, until the group has had a leader.
 func (in *instance) startFirstElection(ctx context.Context) {
-	for timeout := in.g.cfg.Timeouts.Heartbeat; ; in.expireFollowerTimer() {
+	for timeout := in.group.cfg.Timeouts.Heartbeat; ; in.expireFollowerTimer() {
 		select {
 		case <-ctx.Done():
 			return

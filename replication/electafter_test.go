@@ -17,11 +17,11 @@ func TestElectAfterDelaysAFailoverButNotTheFirstElection(t *testing.T) {
 			w.t.Errorf("the first write took %v", took)
 		}
 		old := w.leader()
-		raft := old.group().inst.Load().raft
+		raft := old.group().instance.Load().raft
 		term := raft.CurrentTerm()
 		w.fabric.Isolate(old.name, w.others(old)...)
 		w.pause(electAfter / 2)
-		if !old.group().inst.Load().trans.LeaseValid(term) {
+		if !old.group().instance.Load().transport.LeaseValid(term) {
 			w.t.Error("a short partition ended the lease")
 		}
 		w.fabric.Rejoin(old.name, w.others(old)...)

@@ -99,7 +99,7 @@ func newIncarnation() string {
 // loadOrCreateIncarnation returns the incarnation of the replica in dir. For a new replica it stores given, or a random
 // one if that is empty. A replica with data but without an incarnation is corrupt, because it cannot be told from
 // another one.
-func incarnation(fsys storage.FS, dir, given string) (string, error) {
+func loadOrCreateIncarnation(fsys storage.FS, dir, given string) (string, error) {
 	path := fsys.PathJoin(dir, incarnationFile)
 	if id, ok, err := readIncarnation(fsys, dir); err != nil || ok {
 		return id, err
@@ -119,7 +119,7 @@ func incarnation(fsys storage.FS, dir, given string) (string, error) {
 	if given == "" {
 		given = newIncarnation()
 	}
-	return given, replaceFile(fsys, path, sealIncarnation(given))
+	return given, replaceFile(fsys, path, encodeIncarnation(given))
 }
 
 // readIncarnation reads the id of the replica in dir; ok is false if there is none.
@@ -130,7 +130,7 @@ func readIncarnation(fsys storage.FS, dir string) (id string, ok bool, err error
 		return "", false, err
 	}
 	text := strings.TrimSuffix(string(b), "\n")
-	if _, sealed, has := strings.Cut(text, " "); has && isIncarnation(sealed) && bytes.Equal(b, sealIncarnation(sealed)) {
+	if _, sealed, has := strings.Cut(text, " "); has && isIncarnation(sealed) && bytes.Equal(b, encodeIncarnation(sealed)) {
 		return sealed, true, nil
 	}
 	if isIncarnation(text) && len(b) == len(text)+1 { // of an older build, without a checksum
@@ -141,13 +141,13 @@ func readIncarnation(fsys storage.FS, dir string) (id string, ok bool, err error
 
 // encodeIncarnation returns the content of an INCARNATION file. The checksum comes first, so that no truncated file
 // looks like that of an older build, which holds only the ID.
-func sealIncarnation(id string) []byte {
+func encodeIncarnation(id string) []byte {
 	return fmt.Appendf(nil, incarnationForm, crc32.Checksum([]byte(id), crc32.MakeTable(crc32.Castagnoli)), id)
 }
 
 // checkLogExists returns a corruption error if a replica has a state but no log. The log is created first, so it has
 // been lost, and opening it would silently create an empty one.
-func lost(fsys storage.FS, log, state string) error {
+func checkLogExists(fsys storage.FS, log, state string) error {
 	if there, err := exists(fsys, state); err != nil || !there {
 		return err
 	}

@@ -54,7 +54,7 @@ func damageOnAFullDisk(w *world, left int64) {
 	}
 	w.eventually("it waits for room", func() bool {
 		d := victim.group().Damage()
-		return len(victim.fatal) > 0 || d != nil && d.Waits == noRoomToMend
+		return len(victim.fatal) > 0 || d != nil && d.Waits == diskTooFullToRepair
 	})
 	for i := range 50 {
 		w.put(value(50 + i))

@@ -48,7 +48,7 @@ func TestFullDiskBehindACut(t *testing.T) {
 		w.pause(2 * worldAppendTimeout) // what waits for the connection has all entries in one append
 		w.fabric.Rejoin(old.name, w.others(old)...)
 		w.eventually("the tail to be cut, and nothing stored in its place", func() bool {
-			return old.group().rep.Load().log.LastIndex() <= before
+			return old.group().replica.Load().log.LastIndex() <= before
 		})
 		w.pause(10 * time.Second)
 		disk.Store(false)

@@ -34,7 +34,7 @@ func releaseOn(f raft.Future, gone chan struct{}) bool {
 
 // proposalError maps the error of a Raft future to the errors of a record.Proposal. Raft returns the rejections before
 // it dispatches the entry, so the entry is certainly not stored. After any other error it may have been.
-func outcome(err error) error {
+func proposalError(err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -48,11 +48,11 @@ func outcome(err error) error {
 }
 
 // pendingProposal is a proposal or barrier that waits for its done callback.
-type ticket struct {
+type pendingProposal struct {
 	future raft.ApplyFuture // nil if it was never passed to Raft
 	// the result if future is nil
-	failed error
-	done   func(error)
+	rejection error
+	done      func(error)
 }
 
 // collector completes the proposals of one Raft instance. One goroutine waits for their futures in the order of the
@@ -60,22 +60,22 @@ type ticket struct {
 type collector struct {
 	observe func(error) // receives every result of Raft, including nil
 
-	mu     sync.Mutex // guards queue and closed
-	queue  []ticket
-	closed bool
-	wake   chan struct{} // cap 1
-	idle   sync.WaitGroup
+	mu      sync.Mutex // guards queue and closed
+	queue   []pendingProposal
+	closed  bool
+	wake    chan struct{} // cap 1
+	running sync.WaitGroup
 }
 
 func newCollector(observe func(error)) *collector {
 	c := &collector{observe: observe, wake: make(chan struct{}, 1)}
-	c.idle.Go(c.run)
+	c.running.Go(c.run)
 	return c
 }
 
 // add queues a proposal, and never blocks. After close, it completes the proposal on a new goroutine that nothing waits
 // for.
-func (c *collector) add(t ticket) {
+func (c *collector) add(t pendingProposal) {
 	c.mu.Lock()
 	closed := c.closed
 	if !closed {
@@ -83,7 +83,7 @@ func (c *collector) add(t ticket) {
 	}
 	c.mu.Unlock()
 	if closed {
-		go t.done(c.answer(&t))
+		go t.done(c.awaitResult(&t))
 		return
 	}
 	select {
@@ -101,19 +101,19 @@ func (c *collector) close() {
 	case c.wake <- struct{}{}:
 	default:
 	}
-	c.idle.Wait()
+	c.running.Wait()
 }
 
 func (c *collector) run() {
-	var batch []ticket
+	var batch []pendingProposal
 	for {
 		c.mu.Lock()
 		batch, c.queue = c.queue, batch[:0]
 		closed := c.closed
 		c.mu.Unlock()
 		for i := range batch {
-			batch[i].done(c.answer(&batch[i]))
-			batch[i] = ticket{}
+			batch[i].done(c.awaitResult(&batch[i]))
+			batch[i] = pendingProposal{}
 		}
 		if len(batch) > 0 {
 			continue
@@ -126,14 +126,14 @@ func (c *collector) run() {
 }
 
 // awaitResult waits until Raft has applied or failed the proposal, and returns the argument of its done callback.
-func (c *collector) answer(t *ticket) error {
+func (c *collector) awaitResult(t *pendingProposal) error {
 	if t.future == nil {
-		return t.failed
+		return t.rejection
 	}
 	err := t.future.Error()
 	c.observe(err)
 	if err != nil {
-		return outcome(err)
+		return proposalError(err)
 	}
 	switch r := t.future.Response().(type) {
 	case nil:

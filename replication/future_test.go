@@ -96,7 +96,7 @@ func TestOutcome(t *testing.T) {
 		{raft.ErrAbortedByRestore, record.ErrUnknownOutcome},
 		{errors.New("disk"), record.ErrUnknownOutcome},
 	} {
-		got := outcome(tc.raft)
+		got := proposalError(tc.raft)
 		if !errors.Is(got, tc.want) || !errors.Is(got, tc.raft) {
 			t.Errorf("%v is %v, want %v", tc.raft, got, tc.want)
 		}
@@ -120,14 +120,14 @@ func TestCollector(t *testing.T) {
 	got := make(chan string, 8)
 	done := func(name string) func(error) { return func(err error) { got <- fmt.Sprint(name, " ", err) } }
 	first := &fakeFuture{answer: make(chan error, 1)}
-	c.add(ticket{future: first, done: done("first")})
-	c.add(ticket{failed: record.ErrRefused, done: done("refused")})
+	c.add(pendingProposal{future: first, done: done("first")})
+	c.add(pendingProposal{rejection: record.ErrRefused, done: done("refused")})
 	stale := &fakeFuture{answer: make(chan error, 1), response: record.ErrStalePlan}
 	stale.answer <- nil
-	c.add(ticket{future: stale, done: done("stale")})
+	c.add(pendingProposal{future: stale, done: done("stale")})
 	odd := &fakeFuture{answer: make(chan error, 1), response: 7}
 	odd.answer <- nil
-	c.add(ticket{future: odd, done: done("odd")})
+	c.add(pendingProposal{future: odd, done: done("odd")})
 	select {
 	case s := <-got:
 		t.Errorf("%s before the first was answered", s)
@@ -142,7 +142,7 @@ func TestCollector(t *testing.T) {
 		}
 	}
 	c.close()
-	c.add(ticket{failed: record.ErrNotLeader, done: done("late")})
+	c.add(pendingProposal{rejection: record.ErrNotLeader, done: done("late")})
 	if s := <-got; s != "late not the leader" {
 		t.Errorf("after close: %q", s)
 	}
@@ -173,7 +173,7 @@ func TestTransferWatch(t *testing.T) {
 		{1, raft.ErrNotLeader, 0},
 	} {
 		at = at.Add(time.Duration(s.after) * time.Second)
-		if got := w.seen(s.err, at, 5*time.Second); got != time.Duration(s.want)*time.Second {
+		if got := w.recordResult(s.err, at, 5*time.Second); got != time.Duration(s.want)*time.Second {
 			t.Errorf("step %d: %v, want %d s", i, got, s.want)
 		}
 	}

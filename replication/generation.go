@@ -25,26 +25,26 @@ func nextGeneration(term uint64) uint64 { return (generation(term) + 1) << gener
 
 // isEvicted reports whether a replica with this current term and last index is evicted. known is any term that its
 // group has reached.
-func evicted(term, lastIndex, known uint64) bool {
+func isEvicted(term, lastIndex, known uint64) bool {
 	return lastIndex > 0 && generation(term) < generation(known)
 }
 
 // checkGeneration rejects the hello of an evicted replica, and takes this replica out of service if it is evicted.
 func (s source) checkGeneration(peer raft.ServerAddress, h transport.Hello) error {
-	if evicted(h.Term, h.LastIndex, s.r.position().Term) {
-		return fmt.Errorf("%w: %s was evicted when group %d was recovered", record.ErrRefused, peer, s.g.id)
+	if isEvicted(h.Term, h.LastIndex, s.replica.position().Term) {
+		return fmt.Errorf("%w: %s was evicted when group %d was recovered", record.ErrRefused, peer, s.group.id)
 	}
-	return s.g.evictIfOlder(s.r, h.Term)
+	return s.group.evictIfOlder(s.replica, h.Term)
 }
 
 // evictIfOlder takes a replica out of service if its group has reached term in a later generation.
 func (g *Group) evictIfOlder(r *replica, term uint64) error {
-	if p := r.position(); !evicted(p.Term, p.LastIndex, term) {
+	if p := r.position(); !isEvicted(p.Term, p.LastIndex, term) {
 		return nil
 	}
 	err := record.Damaged(g.cfg.Dir, "replica %s was evicted when the group was recovered from another replica", r.server)
-	if g.rep.Load() == r {
-		g.damaged(err)
+	if g.replica.Load() == r {
+		g.takeOutOfService(err)
 	}
 	return err
 }
@@ -52,10 +52,10 @@ func (g *Group) evictIfOlder(r *replica, term uint64) error {
 // checkRegistry takes this replica out of service, and returns why, if group 0 says that it is evicted or that its group was
 // dropped. Replicas that return together need not meet a newer one.
 func (g *Group) checkRegistry() error {
-	r := g.rep.Load()
+	r := g.replica.Load()
 	if row, _ := g.host.meta.Get(DroppedKey(g.id)); row.Version != 0 && r.position().LastIndex > 0 {
 		err := record.Damaged(g.cfg.Dir, "the group was dropped while replica %s was away", r.server)
-		g.damaged(err)
+		g.takeOutOfService(err)
 		return err
 	}
 	row, _, _ := Row[GroupRow](g.host.meta, GroupKey(g.id)) // without group 0 this node leads nothing
@@ -84,7 +84,7 @@ func (h *Host) watchRegistry(ctx context.Context) {
 	select {
 	case <-h.caughtUp:
 	default:
-		for h.catchUp(ctx) != nil {
+		for h.catchUpMetadata(ctx) != nil {
 			sleep(ctx, catchUpRetry)
 			if ctx.Err() != nil {
 				return

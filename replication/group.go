@@ -40,26 +40,26 @@ type Group struct {
 	handler Handler
 	fatal   func(error)
 
-	rep      atomic.Pointer[replica]   // never nil
-	inst     atomic.Pointer[instance]  // nil while there is none
-	hurt     atomic.Pointer[Damage]    // nil while the replica is healthy
-	harmed   chan struct{}             // wakes supervise after damage was set; cap 1
-	recreats chan string               // the reason for a restart of the instance; cap 1
-	created  atomic.Uint64             // instances started so far
-	snapped  atomic.Pointer[time.Time] // when the last snapshot was taken
-	drained  atomic.Bool               // the group is quiet and its state is small; see keepStateSmall
-	closed   atomic.Bool
-	emptied  time.Time // when an empty replica replaced a corrupt one; used only by the repair
-	place    place     // used only by watchDisplacement
-	routines sync.WaitGroup
-	cancel   context.CancelFunc
+	replica         atomic.Pointer[replica]   // never nil
+	instance        atomic.Pointer[instance]  // nil while there is none
+	damage          atomic.Pointer[Damage]    // nil while the replica is healthy
+	damageFound     chan struct{}             // wakes supervise after damage was set; cap 1
+	restartRequests chan string               // the reason for a restart of the instance; cap 1
+	instanceCount   atomic.Uint64             // instances started so far
+	lastSnapshot    atomic.Pointer[time.Time] // when the last snapshot was taken
+	drained         atomic.Bool               // the group is quiet and its state is small; see keepStateSmall
+	closed          atomic.Bool
+	replacedAt      time.Time       // when an empty replica replaced a corrupt one; used only by the repair
+	leaderless      leaderlessTimer // used only by watchDisplacement
+	routines        sync.WaitGroup
+	cancel          context.CancelFunc
 
 	forced   atomic.Pointer[ForcedElection]
 	watchers notifier
 
-	recovery  atomic.Pointer[chan recoveryResult] // set by Recover, for the next restart of the instance
-	firstConf atomic.Pointer[raft.Configuration]  // set by Bootstrap, likewise
-	pins      sync.RWMutex                        // held for reading by Pin, and for writing during the deletion
+	recovery         atomic.Pointer[chan recoveryResult] // set by Recover, for the next restart of the instance
+	pendingBootstrap atomic.Pointer[raft.Configuration]  // set by Bootstrap, likewise
+	pins             sync.RWMutex                        // held for reading by Pin, and for writing during the deletion
 }
 
 // openGroup opens the replica in cfg.Dir, or creates one. If the local data fails a check, or a marker says that it
@@ -68,7 +68,7 @@ func openGroup(ctx context.Context, h *Host, id uint32, cfg groupConfig, handler
 	g := &Group{
 		id: id, cfg: cfg, host: h,
 		log: h.cfg.Logger.With(zap.Uint32("group", id)), ids: h.ids, handler: handler,
-		harmed: make(chan struct{}, 1), recreats: make(chan string, 1),
+		damageFound: make(chan struct{}, 1), restartRequests: make(chan string, 1),
 	}
 	g.fatal = func(err error) {
 		if !g.closed.Load() { // a checkpoint may outlive the files of a deleted replica
@@ -88,29 +88,29 @@ func openGroup(ctx context.Context, h *Host, id uint32, cfg groupConfig, handler
 
 // open opens the replica and starts a Raft instance on it. A corrupt replica is marked and left out of service.
 func (g *Group) open(ctx context.Context) error {
-	d, err := markedDamage(g.cfg.FS, g.id, g.cfg.Dir)
+	d, err := readDamageMarker(g.cfg.FS, g.id, g.cfg.Dir)
 	if err != nil {
 		return err
 	}
 	if d == nil {
-		if d, err = g.openSound(ctx); err != nil || d == nil {
+		if d, err = g.openUnmarked(ctx); err != nil || d == nil {
 			return err
 		}
-		if err := d.mark(g.cfg.FS, g.cfg.Dir); err != nil {
+		if err := d.writeMarker(g.cfg.FS, g.cfg.Dir); err != nil {
 			return fmt.Errorf("mark it as corrupt (%s): %w", d.Reason, err)
 		}
 	}
 	g.log.Error("local data is corrupt; the group is out of service on this node",
 		zap.String("file", d.File), zap.String("reason", d.Reason))
-	g.rep.Store(g.absent(d))
-	g.hurt.Store(d)
-	g.quarantine(d)
+	g.replica.Store(g.placeholderReplica(d))
+	g.damage.Store(d)
+	g.rejectFrames(d)
 	return nil
 }
 
 // openUnmarked is open for a replica without a corruption marker. It returns the corruption that it finds, if any.
-func (g *Group) openSound(ctx context.Context) (*Damage, error) {
-	err := g.there()
+func (g *Group) openUnmarked(ctx context.Context) (*Damage, error) {
+	err := g.checkReplicaExists()
 	server := ""
 	if err == nil {
 		var r *replica
@@ -118,8 +118,8 @@ func (g *Group) openSound(ctx context.Context) (*Damage, error) {
 			server = string(r.server)
 		}
 		if err == nil {
-			g.rep.Store(r)
-			if err = g.create(ctx); err != nil {
+			g.replica.Store(r)
+			if err = g.startInstance(ctx); err != nil {
 				err = errors.Join(err, r.close())
 			}
 		}
@@ -135,37 +135,37 @@ func (g *Group) openSound(ctx context.Context) (*Damage, error) {
 }
 
 // checkReplicaExists returns a corruption error if a required replica is missing entirely.
-func (g *Group) there() error {
+func (g *Group) checkReplicaExists() error {
 	if !g.cfg.Required {
 		return nil
 	}
-	if gone, err := vanished(g.cfg.FS, g.cfg.Dir); err != nil || !gone {
+	if gone, err := replicaIsMissing(g.cfg.FS, g.cfg.Dir); err != nil || !gone {
 		return err
 	}
 	return record.Damaged(g.cfg.Dir, "has no replica, although this node had one")
 }
 
 // startInstance verifies the log and the state, and starts a Raft instance on them.
-func (g *Group) create(ctx context.Context) error {
-	r := g.rep.Load()
-	if err := g.prepare(r); err != nil {
+func (g *Group) startInstance(ctx context.Context) error {
+	r := g.replica.Load()
+	if err := g.verifyReplica(r); err != nil {
 		return err
 	}
-	in, err := g.start(ctx, r)
+	in, err := g.newInstance(ctx, r)
 	if err != nil {
 		return err
 	}
-	g.created.Add(1)
-	g.inst.Store(in)
-	g.changed()
+	g.instanceCount.Add(1)
+	g.instance.Store(in)
+	g.notifyChanged()
 	return nil
 }
 
 // requestRestart asks supervise to replace the Raft instance with a new one on the same log and state. It does not
 // block, and may be called from any goroutine.
-func (g *Group) recreate(reason string) {
+func (g *Group) requestRestart(reason string) {
 	select {
-	case g.recreats <- reason:
+	case g.restartRequests <- reason:
 	default: // a restart is already pending
 	}
 }
@@ -186,40 +186,40 @@ func (g *Group) logRestart(reason string) {
 func (g *Group) supervise(ctx context.Context) {
 	tick := time.NewTicker(g.cfg.Timeouts.Election / 2)
 	defer tick.Stop()
-	second := time.NewTicker(clockTick)
-	defer second.Stop()
-	mend := time.NewTicker(mendEvery * g.cfg.Timeouts.Heartbeat)
-	defer mend.Stop()
+	clockTicker := time.NewTicker(clockTick)
+	defer clockTicker.Stop()
+	repair := time.NewTicker(repairEvery * g.cfg.Timeouts.Heartbeat)
+	defer repair.Stop()
 	var clockOff time.Duration
 	for {
 		var err error
 		select {
-		case <-g.harmed:
-			err = g.retreat()
-		case <-mend.C:
-			err = g.mend(ctx)
-		case reason := <-g.recreats:
+		case <-g.damageFound:
+			err = g.closeCorruptReplica()
+		case <-repair.C:
+			err = g.advanceRepair(ctx)
+		case reason := <-g.restartRequests:
 			g.logRestart(reason)
-			if err = g.replace(ctx); err != nil {
+			if err = g.restartInstance(ctx); err != nil {
 				err = fmt.Errorf("group %d: restart the Raft instance: %w", g.id, err)
 			}
 		case <-tick.C:
-			g.look()
-		case <-second.C:
-			g.tendClock(&clockOff)
+			g.checkInstance()
+		case <-clockTicker.C:
+			g.maintainClock(&clockOff)
 		case <-ctx.Done():
-			if in := g.inst.Swap(nil); in != nil {
+			if in := g.instance.Swap(nil); in != nil {
 				if err := in.stop(); err != nil {
 					g.log.Warn("the Raft instance did not stop cleanly", zap.Error(err))
 				}
 			}
-			g.markLate()
+			g.writePendingMarker()
 			return
 		}
 		switch {
 		case err == nil:
 		case isDamage(err):
-			g.damaged(err)
+			g.takeOutOfService(err)
 		default:
 			g.fatal(err)
 			return
@@ -228,10 +228,10 @@ func (g *Group) supervise(ctx context.Context) {
 }
 
 // writePendingMarker writes the marker for corruption that was found while the group was closing.
-func (g *Group) markLate() {
+func (g *Group) writePendingMarker() {
 	select {
-	case <-g.harmed:
-		if err := g.hurt.Load().mark(g.cfg.FS, g.cfg.Dir); err != nil {
+	case <-g.damageFound:
+		if err := g.damage.Load().writeMarker(g.cfg.FS, g.cfg.Dir); err != nil {
 			g.log.Error("cannot mark the replica as corrupt", zap.Error(err))
 		}
 	default:
@@ -240,8 +240,8 @@ func (g *Group) markLate() {
 
 // restartInstance stops the Raft instance, makes the log writes that Bootstrap or Recover have left pending, and starts
 // a new instance.
-func (g *Group) replace(ctx context.Context) error {
-	in := g.inst.Swap(nil)
+func (g *Group) restartInstance(ctx context.Context) error {
+	in := g.instance.Swap(nil)
 	if in == nil {
 		return nil // the replica was found corrupt meanwhile
 	}
@@ -249,33 +249,33 @@ func (g *Group) replace(ctx context.Context) error {
 		g.log.Warn("the Raft instance did not stop cleanly", zap.Error(err))
 	}
 	select { // drop a request from the instance that has just stopped
-	case <-g.recreats:
+	case <-g.restartRequests:
 	default:
 	}
-	if err := errors.Join(g.writeFirstConf(), g.recoverIfAsked()); err != nil {
+	if err := errors.Join(g.writePendingBootstrap(), g.recoverIfAsked()); err != nil {
 		return err
 	}
-	return g.create(ctx)
+	return g.startInstance(ctx)
 }
 
 // checkInstance polls for conditions that no event reports: a hung disk, voters that a log truncation has changed, a
 // leader without a usable metadata replica, and a lease that a failed transfer has left void.
-func (g *Group) look() {
-	in := g.inst.Load()
+func (g *Group) checkInstance() {
+	in := g.instance.Load()
 	if in == nil {
 		return
 	}
-	if in.rep.logs.WriteBlockedFor() > stuckWrite {
+	if in.replica.logStore.WriteBlockedFor() > stuckWrite {
 		g.fatal(fmt.Errorf("group %d: a log write has been blocked for more than %v", g.id, stuckWrite))
 	}
 	in.setVoters(in.raft.GetConfiguration().Configuration())
 	in.logRecoveryWait()
-	if g.id != Metadata && in.leads() && !g.host.directory() {
-		in.yield()
+	if g.id != Metadata && in.isLeader() && !g.host.metadataUsable() {
+		in.transferInBackground()
 	}
-	lease := in.trans.Lease()
-	if lease.Void && in.leads() && g.host.cfg.Clock.Boottime()-lease.Since > 2*g.cfg.Timeouts.Election {
-		g.recreate(silentTarget)
+	lease := in.transport.Lease()
+	if lease.Void && in.isLeader() && g.host.cfg.Clock.Boottime()-lease.Since > 2*g.cfg.Timeouts.Election {
+		g.requestRestart(silentTarget)
 	}
 }
 
@@ -289,9 +289,9 @@ func (g *Group) stop() {
 // RoleStopped.
 func (g *Group) close() error {
 	g.stop()
-	err := g.rep.Load().close()
+	err := g.replica.Load().close()
 	g.closed.Store(true)
-	g.changed()
+	g.notifyChanged()
 	return err
 }
 
@@ -300,16 +300,16 @@ func (g *Group) ID() uint32 { return g.id }
 
 // Server returns this replica's Raft server ID and address, "nodeID/incarnation". It changes when a corrupt replica is
 // replaced, and is empty if the incarnation cannot be read.
-func (g *Group) Server() string { return string(g.rep.Load().server) }
+func (g *Group) Server() string { return string(g.replica.Load().server) }
 
 // Reader returns the applied state of this replica, which only the group may change. All reads fail with
 // record.ErrDamaged while the replica is corrupt, and its replacement has a different Store.
-func (g *Group) Reader() *storage.Store { return g.rep.Load().store }
+func (g *Group) Reader() *storage.Store { return g.replica.Load().store }
 
 // WaitApplied returns when this replica has applied the entry index, or with the error of ctx, or with
 // record.ErrClosed if the replica is closed first. index is one that Status.Applied of some replica reported.
 func (g *Group) WaitApplied(ctx context.Context, index uint64) error {
-	return g.rep.Load().wait(ctx, index)
+	return g.replica.Load().waitApplied(ctx, index)
 }
 
 // Pin keeps the replica's files from being deleted until unpin is called, so that a checkpoint stays readable. It waits for
@@ -321,19 +321,19 @@ func (g *Group) Pin() (unpin func()) {
 
 // Term is the term of leadership that this node serves, nil without one.
 func (g *Group) Term() *Term {
-	if in := g.inst.Load(); in != nil {
+	if in := g.instance.Load(); in != nil {
 		return in.term.Load()
 	}
 	return nil
 }
 
 // Now is the group's cluster clock, in nanoseconds since 1970.
-func (g *Group) Now() int64 { return g.rep.Load().clock.time() }
+func (g *Group) Now() int64 { return g.replica.Load().clock.time() }
 
 // notifyChanged wakes the watchers of the group and the Host, because Status may have changed.
-func (g *Group) changed() {
+func (g *Group) notifyChanged() {
 	g.watchers.notify()
-	g.host.changed()
+	g.host.notifyChanged()
 }
 
 // setVoters passes the voters of the latest configuration to every part that depends on them.
@@ -344,25 +344,25 @@ func (in *instance) setVoters(c raft.Configuration) {
 			voters = append(voters, s.Address)
 		}
 	}
-	in.trans.SetVoters(voters)
-	in.catchUp.voter.Store(slices.Contains(voters, in.rep.server))
+	in.transport.SetVoters(voters)
+	in.catchUp.voter.Store(slices.Contains(voters, in.replica.server))
 	names := make([]string, len(voters))
 	for i, v := range voters {
 		names[i] = string(v)
 	}
-	in.rep.clock.SetVoters(string(in.rep.server), names)
-	in.rep.marks.SetVoters(names)
+	in.replica.clock.SetVoters(string(in.replica.server), names)
+	in.replica.marks.SetVoters(names)
 }
 
 // sealMarks persists changed high-water marks by writing a seal. If a log write is in progress, they are persisted with
 // the log's writes instead.
 func (in *instance) sealMarks() {
-	if !in.rep.marks.Save() {
+	if !in.replica.marks.Save() {
 		return
 	}
-	if _, writing := in.rep.log.InFlightSince(); !writing {
-		if err := in.rep.logs.Seal(); err != nil {
-			in.g.log.Warn("cannot persist the acknowledged high-water marks", zap.Error(err))
+	if _, writing := in.replica.log.InFlightSince(); !writing {
+		if err := in.replica.logStore.Seal(); err != nil {
+			in.group.log.Warn("cannot persist the acknowledged high-water marks", zap.Error(err))
 		}
 	}
 }

@@ -177,7 +177,7 @@ func TestInFlightLimit(t *testing.T) {
 		leader := w.leader()
 		w.fabric.Isolate(leader.name, w.others(leader)...)
 		p := newProposer(leader.group().Term(), 50)
-		limit := int(testRetention().inFlight())
+		limit := int(testRetention().maxInFlight())
 		var answers []chan error
 		for range limit {
 			answers = append(answers, p.next(nil))
@@ -203,7 +203,7 @@ func TestRecreate(t *testing.T) {
 				answers = append(answers, p.next(nil))
 			}
 			made := leader.group().Status().Instances
-			leader.group().recreate("test")
+			leader.group().requestRestart("test")
 			for _, a := range answers {
 				if err := <-a; err != nil && !errors.Is(err, record.ErrUnknownOutcome) &&
 					!errors.Is(err, record.ErrNotLeader) {
@@ -213,7 +213,7 @@ func TestRecreate(t *testing.T) {
 			w.eventually("a new instance", func() bool { return leader.group().Status().Instances == made+1 })
 			for _, n := range w.nodes {
 				if n != leader {
-					n.group().recreate("test of a follower")
+					n.group().requestRestart("test of a follower")
 					break
 				}
 			}
@@ -235,7 +235,7 @@ func TestInstallOverALongerLog(t *testing.T) {
 		old := w.leader()
 		g := old.group()
 		w.fabric.Isolate(old.name, w.others(old)...)
-		g.inst.Load().limit = 1000 // the limit is there to keep this from happening
+		g.instance.Load().maxInFlight = 1000 // the limit is there to keep this from happening
 		p := newProposer(g.Term(), 50)
 		for range 300 {
 			p.next(nil)
@@ -246,11 +246,11 @@ func TestInstallOverALongerLog(t *testing.T) {
 		for i := range 150 {
 			w.put(fmt.Sprint("v", i))
 		}
-		in := next.group().inst.Load()
-		if err := in.snapshot(); err != nil {
+		in := next.group().instance.Load()
+		if err := in.takeSnapshot(); err != nil {
 			t.Fatal(err)
 		}
-		first := next.group().rep.Load().log.FirstIndex()
+		first := next.group().replica.Load().log.FirstIndex()
 		if applied := next.group().Status().Applied; first < 10 || applied >= tail {
 			t.Fatalf("log starts at %d, applied %d, tail %d: nothing to see here", first, applied, tail)
 		}
@@ -452,12 +452,12 @@ func TestSnapshotsAreTakenByAge(t *testing.T) {
 		g := w.nodes[0].group()
 		at := g.Status().Applied
 		w.pause(testRetention().SnapshotAge + 2*testRetention().SnapshotCheck)
-		snap := g.rep.Load().store.Pointer().Snapshot.Index
+		snap := g.replica.Load().store.Pointer().Snapshot.Index
 		if snap < at {
 			t.Fatalf("snapshot at %d, applied %d long ago", snap, at)
 		}
 		w.pause(3 * testRetention().SnapshotAge)
-		if again := g.rep.Load().store.Pointer().Snapshot.Index; again != snap {
+		if again := g.replica.Load().store.Pointer().Snapshot.Index; again != snap {
 			t.Errorf("an idle group took a snapshot at %d after one at %d", again, snap)
 		}
 	})
@@ -475,10 +475,10 @@ func TestSnapshotsKeepTheLogShort(t *testing.T) {
 			}
 		}
 		w.pause(2 * testRetention().SnapshotCheck)
-		if size, limit := g.rep.Load().log.Bytes(), 3*testRetention().LogMaxBytes; size > limit {
+		if size, limit := g.replica.Load().log.Bytes(), 3*testRetention().LogMaxBytes; size > limit {
 			t.Errorf("the log holds %d bytes, want at most %d", size, limit)
 		}
-		if g.rep.Load().log.FirstIndex() == 1 {
+		if g.replica.Load().log.FirstIndex() == 1 {
 			t.Error("the log was never cut")
 		}
 	})

@@ -70,8 +70,8 @@ func (h *Host) Groups() []*Group { return h.held.all() }
 // WatchGroups returns a channel that receives after the result of Groups has changed. Several changes may arrive as one.
 func (h *Host) WatchGroups() (changes <-chan struct{}, stop func()) { return h.held.watchers.watch() }
 
-// term returns the term of leadership that this node serves in a group, or nil.
-func (h *Host) term(group uint32) *Term {
+// servedTerm returns the term of leadership that this node serves in a group, or nil.
+func (h *Host) servedTerm(group uint32) *Term {
 	if g := h.Group(group); g != nil {
 		return g.Term()
 	}
@@ -90,7 +90,7 @@ func (h *Host) editHeld(edit func([]uint32) []uint32) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	next := h.identity
-	next.hold(edit(next.streamGroups(h.cfg.Groups)))
+	next.setHeld(edit(next.streamGroups(h.cfg.Groups)))
 	if h.identity.sparse() && slices.Equal(next.Held, h.identity.Held) {
 		return nil
 	}
@@ -116,15 +116,15 @@ type Buffers struct {
 // smallLogPart is the ratio of a log's usual size to that with Buffers.SmallLog.
 const smallLogPart = 4
 
-// sizeFor sizes a replica for a node that holds this many replicas of stream groups.
-func (h *Host) sizeFor(c *groupConfig, id uint32, replicas int) {
+// sizeBuffers sizes a replica for a node that holds this many replicas of stream groups.
+func (h *Host) sizeBuffers(c *groupConfig, id uint32, replicas int) {
 	b := Buffers{MemTable: c.Store.MemTableSize, LogTail: c.Log.TailBytes}
 	if h.cfg.Buffers != nil {
 		b = h.cfg.Buffers(replicas)
 	}
 	if b.SmallLog && id != Metadata {
 		const small = seglog.DefaultSegmentSize / smallLogPart
-		c.Log.SmallSegments, c.Retention = min(cmp.Or(c.Log.SmallSegments, small), small), c.Retention.small()
+		c.Log.SmallSegments, c.Retention = min(cmp.Or(c.Log.SmallSegments, small), small), c.Retention.forSmallLog()
 	}
 	if !h.sparse.Load() {
 		return
@@ -161,7 +161,7 @@ func (g *Group) snapshotRate(to raft.ServerAddress) int64 {
 // replayRate is snapshotRate for a copy that is made from the log. It limits only the entries from before the replica was
 // added, so that the copy ends however busy the group is.
 func (g *Group) replayRate(to raft.ServerAddress, index uint64) int64 {
-	if !g.host.sparse.Load() || index >= g.rep.Load().applied().ConfIndex {
+	if !g.host.sparse.Load() || index >= g.replica.Load().applied().ConfIndex {
 		return 0
 	}
 	return g.snapshotRate(to)

@@ -95,10 +95,10 @@ type Config struct {
 	Fatal func(error)
 
 	// rejectProposal lets tests reject proposals of stream groups, as Raft may at any time.
-	refuse func(*record.Proposal) bool
+	rejectProposal func(*record.Proposal) bool
 }
 
-func (c *Config) defaults() error {
+func (c *Config) applyDefaults() error {
 	if c.FS == nil {
 		c.FS = storage.DefaultFS()
 	}
@@ -148,10 +148,10 @@ func (c *Config) validate() error {
 
 // Host holds this node's replicas. Create it with Open.
 type Host struct {
-	cfg   Config
-	log   *zap.Logger
-	ids   *idSource
-	trans *transport.Transport
+	cfg       Config
+	log       *zap.Logger
+	ids       *idSource
+	transport *transport.Transport
 
 	held     heldGroups
 	meta     *Meta
@@ -161,12 +161,12 @@ type Host struct {
 	sparse   atomic.Bool            // likewise for identity.sparse(): the placement rows decide which groups the node holds
 	failed   atomic.Pointer[error]
 
-	caughtUp chan struct{} // closed once the metadata replica has caught up after the start; see awaitRegistry
-	dirty    chan struct{} // a Status may have changed; cap 1
-	routines sync.WaitGroup
-	keeping  sync.WaitGroup // these must end before the groups are closed
-	cancel   context.CancelFunc
-	stopRun  context.CancelFunc
+	caughtUp      chan struct{} // closed once the metadata replica has caught up after the start; see awaitRegistry
+	statusChanged chan struct{} // a Status may have changed; cap 1
+	routines      sync.WaitGroup
+	keeperTasks   sync.WaitGroup // these must end before the groups are closed
+	cancel        context.CancelFunc
+	stopTransport context.CancelFunc
 
 	mu     sync.Mutex // guards what follows
 	closed bool
@@ -179,13 +179,13 @@ type Host struct {
 // and no other node is known (see Host.Lost). If the disk is too full to create a file, the error wraps ENOSPC. ctx is
 // passed to the Host's goroutines, and Shutdown cancels it.
 func Open(ctx context.Context, cfg Config) (*Host, error) {
-	if err := cfg.defaults(); err != nil {
+	if err := cfg.applyDefaults(); err != nil {
 		return nil, err
 	}
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	h := &Host{cfg: cfg, log: cfg.Logger, ids: newIDSource(), dirty: make(chan struct{}, 1)}
+	h := &Host{cfg: cfg, log: cfg.Logger, ids: newIDSource(), statusChanged: make(chan struct{}, 1)}
 	if err := h.start(ctx); err != nil {
 		return nil, cfg.explainFullDisk(err)
 	}
@@ -207,16 +207,16 @@ func (h *Host) start(ctx context.Context) error {
 		h.cluster.Store(&h.identity.Cluster)
 	}
 	h.meta = newMeta(h)
-	if err := h.listen(ctx); err != nil {
+	if err := h.startTransport(ctx); err != nil {
 		return err
 	}
 	ctx, h.cancel = context.WithCancel(ctx)
 	streams := h.identity.streamGroups(h.cfg.Groups)
 	for _, id := range slices.Concat([]uint32{Metadata}, streams) {
 		cfg := h.groupConfig(id)
-		cfg.Required = h.has(id)
-		h.sizeFor(&cfg, id, len(streams))
-		g, err := openGroup(ctx, h, id, cfg, h.handler(id))
+		cfg.Required = h.requiresReplica(id)
+		h.sizeBuffers(&cfg, id, len(streams))
+		g, err := openGroup(ctx, h, id, cfg, h.handlerFor(id))
 		if err != nil {
 			return errors.Join(err, h.Shutdown())
 		}
@@ -225,20 +225,20 @@ func (h *Host) start(ctx context.Context) error {
 			h.meta.group.Store(g)
 		}
 	}
-	if err := h.identity.settle(h.cfg.Groups); err != nil {
+	if err := h.identity.recordGroupsCreated(h.cfg.Groups); err != nil {
 		return errors.Join(err, h.Shutdown())
 	}
-	h.meta.serve()
+	h.meta.registerHandlers()
 	h.routines.Go(func() { h.publishGroups(ctx) })
-	h.routines.Go(func() { h.keepPlaces(ctx) })
-	h.keeping.Go(func() { newKeeper(h).run(ctx) })
-	h.keeping.Go(func() { h.watchRegistry(ctx) })
+	h.routines.Go(func() { h.watchDisplacement(ctx) })
+	h.keeperTasks.Go(func() { newKeeper(h).run(ctx) })
+	h.keeperTasks.Go(func() { h.watchRegistry(ctx) })
 	return nil
 }
 
 // resolveNode returns a node's transport address from Transport.Resolve, the node's row or LastAddress, in that order.
 // It does not block.
-func (h *Host) address(node string) (string, bool) {
+func (h *Host) resolveNode(node string) (string, bool) {
 	if h.cfg.Transport.Resolve != nil {
 		if addr, ok := h.cfg.Transport.Resolve(node); ok {
 			return addr, true
@@ -251,20 +251,20 @@ func (h *Host) address(node string) (string, bool) {
 }
 
 // startTransport opens the Raft port. The transport outlives the groups, which use it while they shut down.
-func (h *Host) listen(ctx context.Context) error {
+func (h *Host) startTransport(ctx context.Context) error {
 	tc := h.cfg.Transport
 	tc.NodeID, tc.ClusterID = h.cfg.NodeID, h.ClusterID
 	tc.HeartbeatTimeout, tc.Embargo = max(h.cfg.Timeouts.Heartbeat, h.cfg.ElectAfter), h.cfg.Timeouts.Heartbeat
 	tc.Logger = h.log
-	tc.Resolve = h.address
+	tc.Resolve = h.resolveNode
 	var err error
-	if h.trans, err = transport.New(tc); err != nil {
+	if h.transport, err = transport.New(tc); err != nil {
 		return err
 	}
-	ctx, h.stopRun = context.WithCancel(context.WithoutCancel(ctx))
+	ctx, h.stopTransport = context.WithCancel(context.WithoutCancel(ctx))
 	h.routines.Go(func() {
 		// Run returns ErrClosed if the host was closed before this goroutine started.
-		if err := h.trans.Run(ctx); err != nil && !errors.Is(err, transport.ErrClosed) {
+		if err := h.transport.Run(ctx); err != nil && !errors.Is(err, transport.ErrClosed) {
 			h.fatal(fmt.Errorf("transport: %w", err))
 		}
 	})
@@ -275,7 +275,7 @@ func (h *Host) groupConfig(id uint32) groupConfig {
 	c := groupConfig{
 		Timeouts: h.cfg.Timeouts, ElectAfter: h.cfg.ElectAfter, Retention: h.cfg.Retention, FS: h.cfg.FS,
 		Dir: h.cfg.groupDir(id),
-		Log: h.cfg.Log, Store: h.cfg.Store, Incarnation: h.identity.first(id),
+		Log: h.cfg.Log, Store: h.cfg.Store, Incarnation: h.identity.newReplicaIncarnation(id),
 	}
 	if id == Metadata {
 		c.Retention = h.cfg.MetaRetention
@@ -287,8 +287,8 @@ func (h *Host) groupConfig(id uint32) groupConfig {
 
 // requiresReplica reports whether a group's replica must already exist, so that a missing one counts as corrupt. That
 // is so if the node created one before and, as far as it knows, belongs to a cluster that has the group.
-func (h *Host) has(group uint32) bool {
-	if h.identity.without(group) {
+func (h *Host) requiresReplica(group uint32) bool {
+	if h.identity.neverHad(group) {
 		return false
 	}
 	if h.identity.sparse() {
@@ -302,7 +302,7 @@ func (h *Host) has(group uint32) bool {
 	return err != nil || at.Version == 0 || int(group) <= row.Groups
 }
 
-func (h *Host) handler(id uint32) Handler { //nolint:ireturn // what Config.Handler returns
+func (h *Host) handlerFor(id uint32) Handler { //nolint:ireturn // what Config.Handler returns
 	handler := h.cfg.Handler(id)
 	if handler == nil {
 		return idleHandler{}
@@ -336,7 +336,7 @@ func (h *Host) Meta() *Meta { return h.meta }
 
 // Transport returns the node's Raft port. Other parts of the node may add call handlers to it, with kinds from
 // FirstFreeKind on.
-func (h *Host) Transport() *transport.Transport { return h.trans }
+func (h *Host) Transport() *transport.Transport { return h.transport }
 
 // Incarnation returns the incarnation of the first replica of every group in this data directory. The initial voters
 // exchange it before a bootstrap. It is empty while Lost is true: the replicas then have other incarnations, which the
@@ -362,12 +362,12 @@ func (h *Host) ClusterID() string {
 }
 
 // openGroupTransport creates the transport for a group's new Raft instance.
-func (h *Host) open(g *Group, r *replica) (*transport.GroupTransport, error) {
-	return h.trans.Group(transport.GroupConfig{
+func (h *Host) openGroupTransport(g *Group, r *replica) (*transport.GroupTransport, error) {
+	return h.transport.Group(transport.GroupConfig{
 		ID:       g.id,
 		Local:    r.server,
 		Source:   source{g, r},
-		Holder:   r.snaps,
+		Holder:   r.snapshots,
 		Stall:    r.log.InFlightSince,
 		Boottime: h.cfg.Clock.Boottime,
 		Tail:     g.unconfirmedTail(r),
@@ -379,9 +379,9 @@ func (h *Host) open(g *Group, r *replica) (*transport.GroupTransport, error) {
 }
 
 // notifyChanged wakes publishGroups, because the Status of some group may have changed.
-func (h *Host) changed() {
+func (h *Host) notifyChanged() {
 	select {
-	case h.dirty <- struct{}{}:
+	case h.statusChanged <- struct{}{}:
 	default:
 	}
 }
@@ -399,10 +399,10 @@ func (h *Host) Shutdown() error {
 	}
 	h.cancel() // writes of rows that wait for a leader give up
 	h.meta.close()
-	h.keeping.Wait()
+	h.keeperTasks.Wait()
 	err := h.closeGroups()
-	h.stopRun()
-	err = errors.Join(err, h.trans.Close())
+	h.stopTransport()
+	err = errors.Join(err, h.transport.Close())
 	h.routines.Wait()
 	return err
 }

@@ -69,13 +69,13 @@ func TestConfigRefuses(t *testing.T) {
 	for groups, want := range map[int]time.Duration{fewGroups: LAN().Commit, fewGroups + 1: idleCommit} {
 		c := good()
 		c.Groups = groups
-		if err := c.defaults(); err != nil || c.Timeouts.Commit != want {
+		if err := c.applyDefaults(); err != nil || c.Timeouts.Commit != want {
 			t.Errorf("%d groups: commit timeout %v, %v, want %v", groups, c.Timeouts.Commit, err, want)
 		}
 	}
 	c := good()
 	c.Groups = MaxGroups
-	if err := errors.Join(c.defaults(), c.validate()); err != nil {
+	if err := errors.Join(c.applyDefaults(), c.validate()); err != nil {
 		t.Error(err)
 	}
 }
@@ -96,11 +96,11 @@ func TestTrailing(t *testing.T) {
 		{1000, 1000*(4<<10) + 1, MaxTrailing},         // at the upper bound
 		{1000, 1000 * (8 << 10), TrailingBytes >> 13}, // between
 	} {
-		if got := r.trailing(tc.entries, tc.bytes); got != tc.want {
+		if got := r.trailingEntries(tc.entries, tc.bytes); got != tc.want {
 			t.Errorf("%d entries of %d bytes: %d stay, want %d", tc.entries, tc.bytes, got, tc.want)
 		}
 	}
-	if got := r.inFlight(); got != MaxInFlight {
+	if got := r.maxInFlight(); got != MaxInFlight {
 		t.Errorf("in flight %d, want %d", got, MaxInFlight)
 	}
 }
@@ -108,28 +108,28 @@ func TestTrailing(t *testing.T) {
 func TestIncarnation(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewCrashableMem()
-	first, err := incarnation(fs, "data/groups/1", "0011223344556677")
+	first, err := loadOrCreateIncarnation(fs, "data/groups/1", "0011223344556677")
 	if err != nil || first != "0011223344556677" {
 		t.Fatal(first, err)
 	}
-	other, err := incarnation(fs, "data/groups/2", "")
+	other, err := loadOrCreateIncarnation(fs, "data/groups/2", "")
 	if err != nil || len(other) != 2*incarnationSize || other == first {
 		t.Fatal(other, err)
 	}
 	fs = fs.CrashClone(vfs.CrashCloneCfg{})
-	if again, err := incarnation(fs, "data/groups/1", "ffffffffffffffff"); err != nil || again != first {
+	if again, err := loadOrCreateIncarnation(fs, "data/groups/1", "ffffffffffffffff"); err != nil || again != first {
 		t.Errorf("after a power cut %q, %v", again, err)
 	}
 	if err := replaceFile(fs, "data/groups/1/INCARNATION", []byte("what\n")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := incarnation(fs, "data/groups/1", ""); !errors.Is(err, record.ErrDamaged) {
+	if _, err := loadOrCreateIncarnation(fs, "data/groups/1", ""); !errors.Is(err, record.ErrDamaged) {
 		t.Errorf("a file that holds no incarnation: %v", err)
 	}
 	if err := makeDirs(fs, "data/groups/3/log"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := incarnation(
+	if _, err := loadOrCreateIncarnation(
 		fs,
 		"data/groups/3",
 		"",
@@ -146,41 +146,41 @@ func TestIdentity(t *testing.T) {
 		return openIdentity(&Config{FS: fs, Dir: "data", NodeID: node, Logger: zap.NewNop()})
 	}
 	id, err := open(fs, "a")
-	if err != nil || id.first(1) == "" {
+	if err != nil || id.newReplicaIncarnation(1) == "" {
 		t.Fatal(id, err)
 	}
 	// A crash between the first replica and the last: the same incarnation goes on.
-	if _, err := incarnation(fs, "data/groups/0", id.first(1)); err != nil {
+	if _, err := loadOrCreateIncarnation(fs, "data/groups/0", id.newReplicaIncarnation(1)); err != nil {
 		t.Fatal(err)
 	}
 	again, err := open(fs.CrashClone(vfs.CrashCloneCfg{}), "a")
-	if err != nil || again.first(1) != id.Incarnation {
-		t.Errorf("incarnation %q after a crash, want %q (%v)", again.first(1), id.Incarnation, err)
+	if err != nil || again.newReplicaIncarnation(1) != id.Incarnation {
+		t.Errorf("incarnation %q after a crash, want %q (%v)", again.newReplicaIncarnation(1), id.Incarnation, err)
 	}
-	if err := id.settle(1); err != nil {
+	if err := id.recordGroupsCreated(1); err != nil {
 		t.Fatal(err)
 	}
-	if id.first(1) != "" {
+	if id.newReplicaIncarnation(1) != "" {
 		t.Error("a settled directory gives its incarnation to a new replica")
 	}
-	if id.first(2) != id.Incarnation {
+	if id.newReplicaIncarnation(2) != id.Incarnation {
 		t.Error("the first replica of a group that was never here has another incarnation")
 	}
-	if err := id.join("c1"); err != nil {
+	if err := id.joinCluster("c1"); err != nil {
 		t.Fatal(err)
 	}
-	if err := id.join("c2"); !errors.Is(err, errConfig) {
+	if err := id.joinCluster("c2"); !errors.Is(err, errConfig) {
 		t.Errorf("joined a second cluster: %v", err)
 	}
 	fs = fs.CrashClone(vfs.CrashCloneCfg{})
 	again, err = open(fs, "a")
-	if err != nil || again.Cluster != "c1" || again.Incarnation != id.Incarnation || again.first(1) != "" {
+	if err != nil || again.Cluster != "c1" || again.Incarnation != id.Incarnation || again.newReplicaIncarnation(1) != "" {
 		t.Errorf("after a power cut: %+v, %v", again, err)
 	}
 	if _, err := open(fs, "b"); !errors.Is(err, errConfig) || !strings.Contains(err.Error(), `"a"`) {
 		t.Errorf("another node's directory: %v", err)
 	}
-	if err := replaceFile(fs, "data/NODE", sealJSON([]byte(`{"version":2`))); err != nil {
+	if err := replaceFile(fs, "data/NODE", appendChecksum([]byte(`{"version":2`))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := open(fs, "a"); !errors.Is(err, record.ErrFormat) {
@@ -251,7 +251,7 @@ func TestLeaderWithAWrongWallClockYields(t *testing.T) {
 			return leader == bad || leader.group().Transfer(t.Context(), bad.name) != nil || w.leader() == bad
 		})
 		off.Store(int64(time.Hour))
-		w.pause(2 * clockYield)
+		w.pause(2 * wallOffLimit)
 		if w.leader() == bad {
 			t.Error("a node whose wall clock is an hour off still leads")
 		}

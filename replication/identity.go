@@ -77,7 +77,7 @@ func readIdentity(fsys storage.FS, dir string) (id identity, ok bool, err error)
 	names, err := listDir(fsys, dir)
 	for _, name := range names {
 		// NODE is written before the first group is created, and is never removed.
-		if name == groupsDir || strings.HasPrefix(name, asidePrefix) {
+		if name == groupsDir || strings.HasPrefix(name, quarantinePrefix) {
 			err = record.Damaged(path, "is missing beside %s", name)
 		}
 	}
@@ -92,7 +92,7 @@ func parseIdentity(path string, b []byte) (identity, error) {
 		return identity{}, record.Damaged(path, "is unreadable: %w", err)
 	}
 	body := b[:max(len(b)-checksumSize, 0)]
-	if whole := bytes.Equal(b, sealJSON(body)); whole && id.Version != identityVersion && !id.sparse() {
+	if whole := bytes.Equal(b, appendChecksum(body)); whole && id.Version != identityVersion && !id.sparse() {
 		return identity{}, fmt.Errorf("%w: %s has version %d, this build knows %d and %d",
 			record.ErrFormat, path, id.Version, identityVersion, sparseVersion)
 	} else if !whole {
@@ -107,7 +107,7 @@ func parseIdentity(path string, b []byte) (identity, error) {
 }
 
 // appendChecksum completes a JSON object, given without its closing brace, with its checksum.
-func sealJSON(body []byte) []byte {
+func appendChecksum(body []byte) []byte {
 	out := append([]byte(nil), body...)
 	return fmt.Appendf(out, checksumForm, crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
 }
@@ -124,11 +124,11 @@ func openIdentity(c *Config) (identity, error) {
 	id, ok, err := readIdentity(c.FS, c.Dir)
 	switch {
 	case isDamage(err):
-		return c.lose(err)
+		return c.replaceCorruptIdentity(err)
 	case err != nil:
 		return id, err
 	case ok && id.Node != c.NodeID:
-		return id, otherNode(c.Dir, id.Node, c.NodeID)
+		return id, wrongOwnerError(c.Dir, id.Node, c.NodeID)
 	case ok:
 		return id, nil
 	}
@@ -143,27 +143,27 @@ func openIdentity(c *Config) (identity, error) {
 	return id, err
 }
 
-func otherNode(dir, owner, node string) error {
+func wrongOwnerError(dir, owner, node string) error {
 	return fmt.Errorf("%w: %s belongs to node %q, but this node is %q", errConfig, dir, owner, node)
 }
 
 // neverHad reports whether a group has never had a replica in the directory. That happens in a new directory, and if
 // the node first ran with fewer groups than its cluster has.
-func (id *identity) without(group uint32) bool {
+func (id *identity) neverHad(group uint32) bool {
 	return id.New || !id.Lost && id.Groups != 0 && int(group) > id.Groups
 }
 
 // newReplicaIncarnation returns the incarnation for a replica that is created now. A group's first replica gets that of
 // the directory, which the other nodes expect. For a later one the result is empty, which means a random one.
-func (id *identity) first(group uint32) string {
-	if id.without(group) {
+func (id *identity) newReplicaIncarnation(group uint32) string {
+	if id.neverHad(group) {
 		return id.Incarnation
 	}
 	return ""
 }
 
 // recordGroupsCreated durably records that every group has its first replica.
-func (id *identity) settle(groups int) error {
+func (id *identity) recordGroupsCreated(groups int) error {
 	if id.sparse() || !id.New && id.Groups >= groups {
 		return nil
 	}
@@ -180,7 +180,7 @@ func (id *identity) settle(groups int) error {
 func (id *identity) sparse() bool { return id.Version == sparseVersion }
 
 // setHeld makes the identity sparse, with these stream groups. It does not write the file.
-func (id *identity) hold(groups []uint32) {
+func (id *identity) setHeld(groups []uint32) {
 	id.Version = sparseVersion
 	id.Groups = 0
 	id.Held = slices.Compact(slices.Sorted(slices.Values(groups)))
@@ -199,7 +199,7 @@ func (id *identity) streamGroups(configured int) []uint32 {
 }
 
 // joinCluster durably records the cluster that the node belongs to from now on.
-func (id *identity) join(cluster string) error {
+func (id *identity) joinCluster(cluster string) error {
 	if id.Cluster == cluster {
 		return nil
 	}
@@ -220,7 +220,7 @@ func (id *identity) write() error {
 	if err != nil {
 		return err
 	}
-	return replaceFile(id.fs, id.path, sealJSON(b[:len(b)-1]))
+	return replaceFile(id.fs, id.path, appendChecksum(b[:len(b)-1]))
 }
 
 // NeverJoined reports whether dir is the data directory of a node that has taken no part in any cluster or bootstrap: it
@@ -252,7 +252,7 @@ func Rename(fsys storage.FS, dir, nodeID string) error {
 	case nodeID == "":
 		return fmt.Errorf("%w: NodeID is empty", errConfig)
 	case !NeverJoined(fsys, dir):
-		return otherNode(dir, id.Node, nodeID)
+		return wrongOwnerError(dir, id.Node, nodeID)
 	}
 	id.Node = nodeID
 	return id.write()

@@ -25,12 +25,12 @@ func TestEveryBitOfAnIdentity(t *testing.T) {
 	fs := vfs.NewMem()
 	id, err := openIdentity(&Config{FS: fs, Dir: "data", NodeID: "n1", Logger: zap.NewNop()})
 	if err == nil {
-		err = errors.Join(id.join("0123456789abcdef0123456789abcdef"), id.settle(1))
+		err = errors.Join(id.joinCluster("0123456789abcdef0123456789abcdef"), id.recordGroupsCreated(1))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := incarnation(fs, "data/groups/0", testIncarnation); err != nil {
+	if _, err := loadOrCreateIncarnation(fs, "data/groups/0", testIncarnation); err != nil {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
@@ -331,7 +331,7 @@ func TestNoOtherNodeIsKnown(t *testing.T) {
 	t.Parallel()
 	for _, others := range []bool{false, true} {
 		fs := vfs.NewMem()
-		if _, err := incarnation(fs, "data/groups/0", testIncarnation); err != nil {
+		if _, err := loadOrCreateIncarnation(fs, "data/groups/0", testIncarnation); err != nil {
 			t.Fatal(err)
 		}
 		id, err := openIdentity(&Config{FS: fs, Dir: "data", NodeID: "a", Others: others, Logger: zap.NewNop()})
@@ -352,7 +352,7 @@ func TestLossOverPowerCuts(t *testing.T) {
 	disk := func() *vfs.MemFS {
 		fs := vfs.NewCrashableMem()
 		for _, dir := range []string{"data/groups/0", "data/groups/1"} {
-			if _, err := incarnation(fs, dir, testIncarnation); err != nil {
+			if _, err := loadOrCreateIncarnation(fs, dir, testIncarnation); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -379,8 +379,8 @@ func TestLossOverPowerCuts(t *testing.T) {
 		for range 2 { // whatever the cut left, and then the next start
 			_, ok, err := readIdentity(after, "data")
 			for group := range uint32(2) {
-				d, markErr := markedDamage(after, group, fmt.Sprintf("data/groups/%d", group))
-				if ok && err == nil && (markErr != nil || d == nil || !d.ofIdentity(after)) {
+				d, markErr := readDamageMarker(after, group, fmt.Sprintf("data/groups/%d", group))
+				if ok && err == nil && (markErr != nil || d == nil || !d.isOfNodeFile(after)) {
 					t.Fatalf("step %d: the file verifies, group %d has %+v, %v", step, group, d, markErr)
 				}
 			}
@@ -430,7 +430,7 @@ func TestReplicaOfALostIdentity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.host().serveReplica(t.Context(), "n2", Metadata, payload); err != nil {
+		if _, err := n.host().serveNewReplica(t.Context(), "n2", Metadata, payload); err != nil {
 			t.Fatal(err)
 		}
 		got, _, err := Row[NodeRow](n.host().Meta(), NodeKey("n2"))

@@ -23,16 +23,16 @@ import (
 // instance is one hashicorp/raft instance of a group. The group replaces it when the library is stuck, and keeps the
 // log, the state and the directory.
 type instance struct {
-	g     *Group
-	rep   *replica
-	raft  *raft.Raft
-	trans *transport.GroupTransport
+	group     *Group
+	replica   *replica
+	raft      *raft.Raft
+	transport *transport.GroupTransport
 	// Raft's NotifyCh
-	notify  chan bool
-	gone    chan struct{} // closed when Raft's goroutines have ended
-	collect *collector
-	limit   int64
-	catchUp catchUp
+	leaderChanges chan bool
+	stopped       chan struct{} // closed when Raft's goroutines have ended
+	collector     *collector
+	maxInFlight   int64
+	catchUp       catchUp
 	// term is the term that is being served, nil without one.
 	term     atomic.Pointer[Term]
 	inFlight atomic.Int64
@@ -50,28 +50,28 @@ type instance struct {
 }
 
 // newInstance starts Raft on a replica that has passed verifyReplica.
-func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
-	trans, err := g.host.open(g, r)
+func (g *Group) newInstance(ctx context.Context, r *replica) (*instance, error) {
+	trans, err := g.host.openGroupTransport(g, r)
 	if err != nil {
 		return nil, fmt.Errorf("group %d: %w", g.id, err)
 	}
 	in := &instance{
-		g: g, rep: r, trans: trans, notify: make(chan bool, notifyBuffer), gone: make(chan struct{}),
-		limit: g.cfg.Retention.inFlight(),
+		group: g, replica: r, transport: trans, leaderChanges: make(chan bool, notifyBuffer), stopped: make(chan struct{}),
+		maxInFlight: g.cfg.Retention.maxInFlight(),
 	}
 	r.store.Resume()
 	logger := raftlogger.New(g.log, g.host.cfg.NodeID, in.silenceExpected)
 	conf := raftConfig(raft.ServerID(r.server), g.cfg.raftTimeouts(), g.cfg.Retention, logger)
-	conf.NotifyCh = in.notify
-	logs := &logstore.Lazy{Store: r.logs}
+	conf.NotifyCh = in.leaderChanges
+	logs := &logstore.Lazy{Store: r.logStore}
 	send := sender{trans, logs, cmp.Or(g.host.cfg.Transport.AppendBytes, transport.DefaultAppendBytes)}
-	in.raft, err = raft.NewRaft(conf, r.fsm, logs, r.logs, r.snaps, send)
+	in.raft, err = raft.NewRaft(conf, r.fsm, logs, r.logStore, r.snapshots, send)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("group %d: start Raft: %w", g.id, err), trans.Close())
 	}
 	logs.Start()
 	in.setVoters(in.raft.GetConfiguration().Configuration())
-	in.collect = newCollector(in.answered)
+	in.collector = newCollector(in.watchForStuckTransfer)
 	ctx, in.cancel = context.WithCancel(ctx)
 	in.catchUp.applied = r.fsm.Wait
 	in.catchUp.limit = 2 * g.cfg.Timeouts.Heartbeat
@@ -81,16 +81,16 @@ func (g *Group) start(ctx context.Context, r *replica) (*instance, error) {
 	if g.cfg.raftTimeouts() != g.cfg.Timeouts {
 		in.routines.Go(func() { in.startFirstElection(ctx) })
 	}
-	in.hurry()
+	in.electIfOnlyVoter()
 	return in, nil
 }
 
 // silenceExpected reports whether a node has a known reason not to reply.
 func (in *instance) silenceExpected(node string) bool {
-	if restarting := in.g.host.cfg.Restarting; restarting != nil && restarting(node) {
+	if restarting := in.group.host.cfg.Restarting; restarting != nil && restarting(node) {
 		return true
 	}
-	return in.trans.ReceivingSnapshot(node)
+	return in.transport.ReceivingSnapshot(node)
 }
 
 // stop ends the instance and completes every proposal. The order matters, because Raft's own shutdown waits for calls
@@ -100,12 +100,12 @@ func (in *instance) stop() error {
 	in.closed = true
 	in.mu.Unlock()
 	in.cancel()                        // the term ends: nothing acts as the leader any more
-	in.rep.store.Interrupt()           // Raft's goroutines may be waiting indefinitely for free disk space
-	err := in.trans.Close()            // calls to peers fail at once
+	in.replica.store.Interrupt()       // Raft's goroutines may be waiting indefinitely for free disk space
+	err := in.transport.Close()        // calls to peers fail at once
 	down := in.raft.Shutdown().Error() // waits for Raft's goroutines
-	close(in.gone)                     // releases the remaining futures; see releaseOn
+	close(in.stopped)                  // releases the remaining futures; see releaseOn
 	in.routines.Wait()                 // the handler has returned
-	in.collect.close()
+	in.collector.close()
 	return errors.Join(err, down)
 }
 
@@ -115,30 +115,30 @@ func (in *instance) propose(p *record.Proposal) {
 	in.mu.RLock()
 	defer in.mu.RUnlock()
 	if in.closed {
-		in.refuse(p, errTermOver)
+		in.failProposal(p, errTermOver)
 		return
 	}
-	if err := in.enter(); err != nil {
-		in.refuse(p, err)
+	if err := in.reserveSlot(); err != nil {
+		in.failProposal(p, err)
 		return
 	}
-	if refuse := in.g.host.cfg.refuse; refuse != nil && in.g.id != Metadata && refuse(p) {
+	if refuse := in.group.host.cfg.rejectProposal; refuse != nil && in.group.id != Metadata && refuse(p) {
 		in.inFlight.Add(-1)
-		in.refuse(p, outcome(raft.ErrEnqueueTimeout))
+		in.failProposal(p, proposalError(raft.ErrEnqueueTimeout))
 		return
 	}
 	if planted.EarlyAck {
 		p = doneWhenDurable(p)
 	}
 	if p.Durable != nil {
-		in.rep.logs.OnDurable(p.ID, p.Durable)
+		in.replica.logStore.OnDurable(p.ID, p.Durable)
 	}
 	id := p.ID // a copy, because the log retains the slice
 	f := in.raft.ApplyLog(raft.Log{Data: p.Entry, Extensions: id[:]}, 0)
-	releaseOn(f, in.gone)
-	in.collect.add(ticket{future: f, done: func(err error) {
+	releaseOn(f, in.stopped)
+	in.collector.add(pendingProposal{future: f, done: func(err error) {
 		in.inFlight.Add(-1)
-		in.rep.logs.CancelOnDurable(id)
+		in.replica.logStore.CancelOnDurable(id)
 		p.Done(err)
 	}})
 }
@@ -156,16 +156,16 @@ func doneWhenDurable(p *record.Proposal) *record.Proposal {
 }
 
 // failProposal completes, with err, a proposal that was never passed to Raft.
-func (in *instance) refuse(p *record.Proposal, err error) {
-	in.collect.add(ticket{failed: err, done: p.Done})
+func (in *instance) failProposal(p *record.Proposal, err error) {
+	in.collector.add(pendingProposal{rejection: err, done: p.Done})
 }
 
 // reserveSlot counts one more proposal in flight, or fails at the limit. The limit keeps ApplyLog from blocking. It
 // also keeps a follower's uncommitted tail well below the trailing entries of a snapshot (see Retention.validate).
-func (in *instance) enter() error {
-	if n := in.inFlight.Add(1); n > in.limit {
+func (in *instance) reserveSlot() error {
+	if n := in.inFlight.Add(1); n > in.maxInFlight {
 		in.inFlight.Add(-1)
-		return fmt.Errorf("%w: %d proposals in flight", record.ErrRefused, in.limit)
+		return fmt.Errorf("%w: %d proposals in flight", record.ErrRefused, in.maxInFlight)
 	}
 	return nil
 }
@@ -175,16 +175,16 @@ func (in *instance) barrier(done func(error)) {
 	in.mu.RLock()
 	defer in.mu.RUnlock()
 	if in.closed {
-		in.collect.add(ticket{failed: errTermOver, done: done})
+		in.collector.add(pendingProposal{rejection: errTermOver, done: done})
 		return
 	}
-	if err := in.enter(); err != nil {
-		in.collect.add(ticket{failed: err, done: done})
+	if err := in.reserveSlot(); err != nil {
+		in.collector.add(pendingProposal{rejection: err, done: done})
 		return
 	}
 	f := in.raft.Barrier(0)
-	releaseOn(f, in.gone)
-	in.collect.add(ticket{future: barrierFuture{f}, done: func(err error) {
+	releaseOn(f, in.stopped)
+	in.collector.add(pendingProposal{future: barrierFuture{f}, done: func(err error) {
 		in.inFlight.Add(-1)
 		done(err)
 	}})
@@ -198,23 +198,23 @@ func (barrierFuture) Response() any { return nil }
 
 // watchForStuckTransfer receives Raft's result of every proposal and barrier. It requests a restart if a leadership
 // transfer has rejected all of them for too long.
-func (in *instance) answered(err error) {
+func (in *instance) watchForStuckTransfer(err error) {
 	in.watchMu.Lock()
-	stuck := in.transferring.seen(err, time.Now(), in.g.cfg.Timeouts.Election)
+	stuck := in.transferring.recordResult(err, time.Now(), in.group.cfg.Timeouts.Election)
 	in.watchMu.Unlock()
-	if stuck > stuckTransfer*in.g.cfg.Timeouts.Election {
-		in.g.recreate("a leadership transfer is stuck")
+	if stuck > stuckTransfer*in.group.cfg.Timeouts.Election {
+		in.group.requestRestart("a leadership transfer is stuck")
 	}
 }
 
 // electIfOnlyVoter lets the only voter of a group elect itself at once, instead of waiting one or two heartbeat
 // timeouts for a leader that cannot exist.
-func (in *instance) hurry() {
+func (in *instance) electIfOnlyVoter() {
 	servers := in.raft.GetConfiguration().Configuration().Servers
 	only := func(s raft.Server) bool {
-		return (s.ID == raft.ServerID(in.rep.server)) == (s.Suffrage == raft.Voter)
+		return (s.ID == raft.ServerID(in.replica.server)) == (s.Suffrage == raft.Voter)
 	}
-	if len(servers) == 0 || in.leads() || !all(servers, only) {
+	if len(servers) == 0 || in.isLeader() || !all(servers, only) {
 		return
 	}
 	in.expireFollowerTimer()
@@ -226,7 +226,7 @@ func (in *instance) expireFollowerTimer() {
 	r := in.raft.ReloadableConfig()
 	r.HeartbeatTimeout--
 	if err := in.raft.ReloadConfig(r); err != nil {
-		in.g.log.Debug("cannot start the election early", zap.Error(err))
+		in.group.log.Debug("cannot start the election early", zap.Error(err))
 	}
 }
 
@@ -243,13 +243,13 @@ func (in *instance) resign() {
 }
 
 // isLeader reports whether Raft is in the leader state, even if no Term is served yet.
-func (in *instance) leads() bool { return in.raft.State() == raft.Leader }
+func (in *instance) isLeader() bool { return in.raft.State() == raft.Leader }
 
 // takeSnapshot takes a snapshot, after which Raft compacts the log to the trailing entries that Retention allows.
-func (in *instance) snapshot() error {
-	keep, _ := in.g.retention()
+func (in *instance) takeSnapshot() error {
+	keep, _ := in.group.currentRetention()
 	r := in.raft.ReloadableConfig()
-	r.TrailingLogs = in.rep.trailing(keep)
+	r.TrailingLogs = in.replica.trailingEntries(keep)
 	if err := in.raft.ReloadConfig(r); err != nil {
 		return err
 	}
@@ -257,6 +257,6 @@ func (in *instance) snapshot() error {
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return nil
 	}
-	in.g.log.Debug("snapshot", zap.Uint64("trailing", r.TrailingLogs), zap.Error(err))
+	in.group.log.Debug("snapshot", zap.Uint64("trailing", r.TrailingLogs), zap.Error(err))
 	return err
 }

@@ -26,7 +26,7 @@ const restoringKey = "restored"
 // A keeper makes the replicas of a node follow the placement rows. It derives each step from the rows and the data
 // directory alone, so it continues after a crash wherever that left off. Groups do not wait for each other.
 type keeper struct {
-	h    *Host
+	host *Host
 	log  *zap.Logger
 	wake chan struct{} // a step has ended; cap 1
 
@@ -37,7 +37,7 @@ type keeper struct {
 
 func newKeeper(h *Host) *keeper {
 	return &keeper{
-		h: h, log: h.log, wake: make(chan struct{}, 1), busy: make(map[uint32]bool), failing: make(map[uint32]bool),
+		host: h, log: h.log, wake: make(chan struct{}, 1), busy: make(map[uint32]bool), failing: make(map[uint32]bool),
 	}
 }
 
@@ -45,11 +45,11 @@ func newKeeper(h *Host) *keeper {
 func (k *keeper) run(ctx context.Context) {
 	var steps sync.WaitGroup
 	defer steps.Wait()
-	changes, stop := k.h.meta.Watch()
+	changes, stop := k.host.meta.Watch()
 	defer stop()
 	for {
 		var retry <-chan time.Time
-		if err := k.round(ctx, &steps); err != nil {
+		if err := k.startSteps(ctx, &steps); err != nil {
 			k.log.Warn("cannot compare this node's replicas with the placement; retrying", zap.Error(err))
 			retry = time.After(failRetry)
 		}
@@ -71,9 +71,9 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// round starts a step for each group that needs one and has none in progress.
-func (k *keeper) round(ctx context.Context, steps *sync.WaitGroup) error {
-	s, err := k.observe()
+// startSteps starts a step for each group that needs one and has none in progress.
+func (k *keeper) startSteps(ctx context.Context, steps *sync.WaitGroup) error {
+	s, err := k.readSituation()
 	if isDamage(err) || errors.Is(err, record.ErrClosed) {
 		return nil // the repair of the metadata group is a change, which starts the next round
 	}
@@ -81,20 +81,20 @@ func (k *keeper) round(ctx context.Context, steps *sync.WaitGroup) error {
 		return err
 	}
 	// From here on the directory may have any set of groups.
-	if err := k.h.editHeld(func(held []uint32) []uint32 { return held }); err != nil {
+	if err := k.host.editHeld(func(held []uint32) []uint32 { return held }); err != nil {
 		return err
 	}
 	for _, id := range s.groups() {
-		if k.next(s, id) == stepNone || !k.begin(id) {
+		if k.nextStep(s, id) == stepNone || !k.markBusy(id) {
 			continue
 		}
-		steps.Go(func() { k.end(ctx, id, k.tend(ctx, id)) })
+		steps.Go(func() { k.finishStep(ctx, id, k.runStep(ctx, id)) })
 	}
 	return nil
 }
 
 // markBusy reserves a group for one step. It returns false if a step is in progress.
-func (k *keeper) begin(id uint32) bool {
+func (k *keeper) markBusy(id uint32) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.busy[id] {
@@ -104,8 +104,8 @@ func (k *keeper) begin(id uint32) bool {
 	return true
 }
 
-// end reports the result of a step, waits if it failed, and asks for the next round.
-func (k *keeper) end(ctx context.Context, id uint32, err error) {
+// finishStep reports the result of a step, waits if it failed, and asks for the next round.
+func (k *keeper) finishStep(ctx context.Context, id uint32, err error) {
 	failed := err != nil && !errors.Is(err, errWaiting) && ctx.Err() == nil
 	k.mu.Lock()
 	known := k.failing[id]
@@ -137,22 +137,22 @@ func (k *keeper) end(ctx context.Context, id uint32, err error) {
 type situation struct {
 	lastGroup  uint32
 	restoring  bool // a group may still lack its row
-	rows       map[uint32]placed
+	rows       map[uint32]versionedPlacement
 	registered map[uint32]string // this node's replicas in its registry row
 	held       []*Group
 	// The groups that NODE lists, that have a directory, and that have a discarded one.
 	listed, onDisk, discarded []uint32
 }
 
-// placed is a placement row with its version.
-type placed struct {
+// versionedPlacement is a placement row with its version.
+type versionedPlacement struct {
 	PlacementRow
 	version uint64
 }
 
-// observe reads the situation. It returns nil if the node has no cluster, or its cluster has no placement rows.
-func (k *keeper) observe() (*situation, error) {
-	h := k.h
+// readSituation reads the situation. It returns nil if the node has no cluster, or its cluster has no placement rows.
+func (k *keeper) readSituation() (*situation, error) {
+	h := k.host
 	// Read these two rows before the placement rows. Every group up to LastGroup got its row earlier, so a missing one
 	// was deleted.
 	cluster, _, err := Row[ClusterRow](h.meta, ClusterKey)
@@ -163,12 +163,12 @@ func (k *keeper) observe() (*situation, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &situation{lastGroup: cluster.LastGroup, restoring: restored.Version != 0, rows: make(map[uint32]placed)}
+	s := &situation{lastGroup: cluster.LastGroup, restoring: restored.Version != 0, rows: make(map[uint32]versionedPlacement)}
 	var bad error
 	err = h.meta.Scan(PlacementPrefix, func(at record.MetaRow) bool {
 		var row PlacementRow
 		row, bad = decodeRow[PlacementRow](at)
-		s.rows[row.Group] = placed{row, at.Version}
+		s.rows[row.Group] = versionedPlacement{row, at.Version}
 		return bad == nil
 	})
 	if err := errors.Join(err, bad); err != nil {
@@ -216,10 +216,10 @@ const (
 	stepRetire             // delete a replica of a group that does not exist
 )
 
-// next chooses the step for a group. It does not use the network.
-func (k *keeper) next(s *situation, id uint32) stepKind {
+// nextStep chooses the step for a group. It does not use the network.
+func (k *keeper) nextStep(s *situation, id uint32) stepKind {
 	row, exists := s.rows[id]
-	desired := exists && row.Has(k.h.cfg.NodeID)
+	desired := exists && row.Has(k.host.cfg.NodeID)
 	i, held := searchGroup(s.held, id)
 	switch {
 	case slices.Contains(s.discarded, id):
@@ -240,16 +240,16 @@ func (k *keeper) next(s *situation, id uint32) stepKind {
 func (k *keeper) nextForDesired(s *situation, g *Group) stepKind {
 	row := s.rows[g.id]
 	switch {
-	case !g.blank():
+	case !g.isEmpty():
 		return stepNone
 	case s.registered[g.id] != g.Server():
 		return stepRegister
-	case row.State != GroupNew || row.Founder != k.h.cfg.NodeID:
+	case row.State != GroupNew || row.Founder != k.host.cfg.NodeID:
 		return stepNone
 	case row.FounderServer != "" && row.FounderServer != g.Server():
 		return stepNone // the replica that the row names is gone; the number will be retired
 	}
-	if group, _, err := Row[GroupRow](k.h.meta, GroupKey(g.id)); err != nil || group.Term != 0 {
+	if group, _, err := Row[GroupRow](k.host.meta, GroupKey(g.id)); err != nil || group.Term != 0 {
 		return stepNone
 	}
 	return stepBootstrap
@@ -263,13 +263,13 @@ func (k *keeper) nextForSurplus(s *situation, g *Group) stepKind {
 	}
 	if !exists {
 		// A higher number is that of a row which has not arrived yet, unless the replica was never used.
-		if g.id <= s.lastGroup || g.blank() {
+		if g.id <= s.lastGroup || g.isEmpty() {
 			return stepRetire
 		}
 		return stepNone
 	}
-	group, _, err := Row[GroupRow](k.h.meta, GroupKey(g.id))
-	if err != nil || hasNode(group.Members, k.h.cfg.NodeID) {
+	group, _, err := Row[GroupRow](k.host.meta, GroupKey(g.id))
+	if err != nil || hasNode(group.Members, k.host.cfg.NodeID) {
 		return stepNone
 	}
 	return stepLeave
@@ -279,8 +279,8 @@ func hasNode(members []Member, node string) bool {
 	return slices.ContainsFunc(members, func(m Member) bool { return m.Node == node })
 }
 
-// blank reports whether the replica runs and has never had an entry or a snapshot.
-func (g *Group) blank() bool {
-	in := g.inst.Load()
+// isEmpty reports whether the replica runs and has never had an entry or a snapshot.
+func (g *Group) isEmpty() bool {
+	in := g.instance.Load()
 	return in != nil && in.raft.LastIndex() == 0
 }

@@ -191,7 +191,7 @@ func TestBootstrapContinuesAfterItsFirstWrite(t *testing.T) {
 		n := w.nodes[0]
 		n.up()
 		for _, g := range n.host().Groups() {
-			if err := g.rep.Load().log.SetTerm(1); err != nil {
+			if err := g.replica.Load().log.SetTerm(1); err != nil {
 				w.t.Fatal(err)
 			}
 		}

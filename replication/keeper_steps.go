@@ -16,63 +16,63 @@ import (
 // errWaiting marks a step that must wait for other nodes.
 var errWaiting = errors.New("waiting")
 
-func waiting(what string, err error) error {
+func waitingFor(what string, err error) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("%w for %s: %w", errWaiting, what, err)
 }
 
-// tend takes the next step for a group. It decides again, because the round's situation may predate the previous step.
-func (k *keeper) tend(ctx context.Context, id uint32) error {
-	_, next, err := k.decide(id)
+// runStep takes the next step for a group. It decides again, because the round's situation may predate the previous step.
+func (k *keeper) runStep(ctx context.Context, id uint32) error {
+	_, next, err := k.decideStep(id)
 	switch {
 	case err != nil || next == stepNone:
 		return err
 	case next == stepPurge:
-		return k.purge(id)
+		return k.purgeReplica(id)
 	case next == stepAdopt:
-		return k.open(ctx, id)
+		return k.openAndList(ctx, id)
 	}
 	// The other steps depend on the rows, and this replica's may be arbitrarily old. Once it has what the metadata leader
 	// had applied under its lease, a missing row is that leader's confirmation that the group is retired.
-	if err := k.h.catchUp(ctx); err != nil {
-		return waiting("the metadata leader", err)
+	if err := k.host.catchUpMetadata(ctx); err != nil {
+		return waitingFor("the metadata leader", err)
 	}
-	s, next, err := k.decide(id)
+	s, next, err := k.decideStep(id)
 	if err != nil {
 		return err
 	}
-	g := k.h.Group(id)
+	g := k.host.Group(id)
 	switch next {
 	case stepCreate:
-		return k.create(ctx, id)
+		return k.createReplica(ctx, id)
 	case stepRegister:
-		if err := k.h.announceNew(ctx, g); err != nil {
-			return waiting("its registration", err)
+		if err := k.host.announceNew(ctx, g); err != nil {
+			return waitingFor("its registration", err)
 		}
-		return waiting("the metadata leader", k.h.catchUp(ctx))
+		return waitingFor("the metadata leader", k.host.catchUpMetadata(ctx))
 	case stepBootstrap:
-		return k.bootstrap(ctx, g, s.rows[id])
+		return k.bootstrapGroup(ctx, g, s.rows[id])
 	case stepLeave:
-		return k.leave(ctx, g)
+		return k.deleteIfRemoved(ctx, g)
 	case stepRetire:
-		return k.remove(g, "its group is retired", func() bool { return true })
+		return k.deleteReplica(g, "its group is retired", func() bool { return true })
 	default:
 		return nil // the next round takes it
 	}
 }
 
-func (k *keeper) decide(id uint32) (*situation, stepKind, error) {
-	s, err := k.observe()
+func (k *keeper) decideStep(id uint32) (*situation, stepKind, error) {
+	s, err := k.readSituation()
 	if err != nil || s == nil {
-		return nil, stepNone, waiting("the placement rows", err)
+		return nil, stepNone, waitingFor("the placement rows", err)
 	}
-	return s, k.next(s, id), nil
+	return s, k.nextStep(s, id), nil
 }
 
-// catchUp returns once the local rows include every write that was acknowledged before the call.
-func (h *Host) catchUp(ctx context.Context) error {
+// catchUpMetadata returns once the local rows include every write that was acknowledged before the call.
+func (h *Host) catchUpMetadata(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, topologyWrite)
 	defer cancel()
 	index, err := h.LeaderApplied(ctx, Metadata)
@@ -82,23 +82,23 @@ func (h *Host) catchUp(ctx context.Context) error {
 	return h.meta.group.Load().WaitApplied(ctx, index)
 }
 
-// create makes an empty replica with a random incarnation. It leaves nothing behind if it fails, as on a full disk.
-func (k *keeper) create(ctx context.Context, id uint32) error {
-	err := k.open(ctx, id)
+// createReplica makes an empty replica with a random incarnation. It leaves nothing behind if it fails, as on a full disk.
+func (k *keeper) createReplica(ctx context.Context, id uint32) error {
+	err := k.openAndList(ctx, id)
 	if err == nil {
-		k.log.Info("created a replica", zap.Uint32("group", id), zap.String("replica", k.h.Group(id).Server()))
+		k.log.Info("created a replica", zap.Uint32("group", id), zap.String("replica", k.host.Group(id).Server()))
 		return nil
 	}
 	// No other node knows its name yet.
-	if !slices.Contains(k.h.listedGroups(), id) && k.h.cfg.discard(id) == nil {
-		err = errors.Join(err, k.purge(id))
+	if !slices.Contains(k.host.listedGroups(), id) && k.host.cfg.discardReplica(id) == nil {
+		err = errors.Join(err, k.purgeReplica(id))
 	}
 	return err
 }
 
-// open opens or creates a replica. NODE lists it once its files are durable, and before anybody can use it.
-func (k *keeper) open(ctx context.Context, id uint32) error {
-	h := k.h
+// openAndList opens or creates a replica. NODE lists it once its files are durable, and before anybody can use it.
+func (k *keeper) openAndList(ctx context.Context, id uint32) error {
+	h := k.host
 	list := func(held []uint32) []uint32 { return append(held, id) }
 	if h.Group(id) != nil {
 		return h.editHeld(list)
@@ -106,9 +106,9 @@ func (k *keeper) open(ctx context.Context, id uint32) error {
 	h.mu.Lock()
 	cfg := h.groupConfig(id)
 	h.mu.Unlock()
-	h.sizeFor(&cfg, id, len(h.Groups())) // the stream groups, with this one
-	h.trans.Unquarantine(id)             // an earlier replica may have been corrupt
-	g, err := openGroup(ctx, h, id, cfg, h.handler(id))
+	h.sizeBuffers(&cfg, id, len(h.Groups())) // the stream groups, with this one
+	h.transport.Unquarantine(id)             // an earlier replica may have been corrupt
+	g, err := openGroup(ctx, h, id, cfg, h.handlerFor(id))
 	if err != nil {
 		return err
 	}
@@ -119,9 +119,9 @@ func (k *keeper) open(ctx context.Context, id uint32) error {
 	return nil
 }
 
-// bootstrap makes a replica the only voter of a new group. The placement row must name its incarnation first: should this
+// bootstrapGroup makes a replica the only voter of a new group. The placement row must name its incarnation first: should this
 // node lose its files, the replica that it creates next must not start a second history under the same number.
-func (k *keeper) bootstrap(ctx context.Context, g *Group, row placed) error {
+func (k *keeper) bootstrapGroup(ctx context.Context, g *Group, row versionedPlacement) error {
 	server := g.Server()
 	if row.FounderServer != server {
 		row.FounderServer = server
@@ -132,36 +132,36 @@ func (k *keeper) bootstrap(ctx context.Context, g *Group, row placed) error {
 		ctx, cancel := context.WithTimeout(ctx, topologyWrite)
 		defer cancel()
 		key := PlacementKey(g.id)
-		err = k.h.meta.Write(ctx, []record.MetaCond{{Key: key, Version: row.version}},
+		err = k.host.meta.Write(ctx, []record.MetaCond{{Key: key, Version: row.version}},
 			[]record.MetaWrite{{Key: key, Value: value}})
 		if err != nil {
-			return waiting("the placement row to name this replica", err)
+			return waitingFor("the placement row to name this replica", err)
 		}
 	}
 	k.log.Info("bootstrapping a new group", zap.Uint32("group", g.id), zap.String("replica", server))
 	only := raft.Server{ID: raft.ServerID(server), Address: raft.ServerAddress(server)}
-	if err := g.bootstrap(raft.Configuration{Servers: []raft.Server{only}}); err != nil || !g.blank() {
+	if err := g.bootstrap(raft.Configuration{Servers: []raft.Server{only}}); err != nil || !g.isEmpty() {
 		return err
 	}
 	return fmt.Errorf("%w: the replica has a term, but no configuration", record.ErrRefused)
 }
 
-// leave deletes a replica once its group's leader confirms that it is removed.
-func (k *keeper) leave(ctx context.Context, g *Group) error {
+// deleteIfRemoved deletes a replica once its group's leader confirms that it is removed.
+func (k *keeper) deleteIfRemoved(ctx context.Context, g *Group) error {
 	before := g.Status().LastLog
-	if _, err := k.h.ask(ctx, g.id, kindRemoved, nil); err != nil {
-		return waiting("the group's leader to confirm the removal", err)
+	if _, err := k.host.askLeader(ctx, g.id, kindRemoved, nil); err != nil {
+		return waitingFor("the group's leader to confirm the removal", err)
 	}
 	// The group may add the replica again at any time after that reply. It depends on it only for entries that it has
 	// acknowledged since.
-	return k.remove(g, "the group no longer has a copy on this node", func() bool { return g.Status().LastLog == before })
+	return k.deleteReplica(g, "the group no longer has a copy on this node", func() bool { return g.Status().LastLog == before })
 }
 
-// remove closes a replica, and deletes it if unneeded is still true then. If not, the next step opens it again.
-func (k *keeper) remove(g *Group, reason string, unneeded func() bool) error {
-	h := k.h
+// deleteReplica closes a replica, and deletes it if unneeded is still true then. If not, the next step opens it again.
+func (k *keeper) deleteReplica(g *Group, reason string, unneeded func() bool) error {
+	h := k.host
 	if !g.pins.TryLock() {
-		return waiting("a backup", errors.New("it is reading the replica"))
+		return waitingFor("a backup", errors.New("it is reading the replica"))
 	}
 	defer g.pins.Unlock()
 	_ = g.checkRegistry() // it marks a replica that may hold the only copy of some entries, whose files are then kept
@@ -177,24 +177,24 @@ func (k *keeper) remove(g *Group, reason string, unneeded func() bool) error {
 	if err := g.close(); err != nil {
 		g.log.Warn("the replica did not close cleanly", zap.Error(err))
 	}
-	h.trans.Unquarantine(g.id)
+	h.transport.Unquarantine(g.id)
 	if !unneeded() {
-		return waiting("another confirmation", errors.New("the replica has received entries since its removal"))
+		return waitingFor("another confirmation", errors.New("the replica has received entries since its removal"))
 	}
 	if d := g.Damage(); d != nil && d.Aside == "" { // a full disk may have had no space for the marker
-		if err := d.mark(g.cfg.FS, g.cfg.Dir); err != nil {
+		if err := d.writeMarker(g.cfg.FS, g.cfg.Dir); err != nil {
 			return err
 		}
 	}
 	g.log.Info("deleting a replica", zap.String("replica", g.Server()), zap.String("reason", reason))
-	if err := h.cfg.discard(g.id); err != nil {
+	if err := h.cfg.discardReplica(g.id); err != nil {
 		return err
 	}
-	return k.purge(g.id)
+	return k.purgeReplica(g.id)
 }
 
-func (k *keeper) purge(id uint32) error {
-	kept, err := k.h.cfg.purge(id)
+func (k *keeper) purgeReplica(id uint32) error {
+	kept, err := k.host.cfg.purgeReplica(id)
 	if kept != "" {
 		k.log.Warn("kept the quarantined files of a deleted replica", zap.Uint32("group", id), zap.String("aside", kept))
 	}
@@ -203,7 +203,7 @@ func (k *keeper) purge(id uint32) error {
 
 // serveRemoved confirms that the caller has no replica in the group, and that this is committed.
 func (h *Host) serveRemoved(ctx context.Context, from string, group uint32, _ []byte) ([]byte, error) {
-	t := h.term(group)
+	t := h.servedTerm(group)
 	if t == nil {
 		return nil, errTermOver
 	}

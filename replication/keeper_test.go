@@ -142,7 +142,7 @@ func quarantined(fs vfs.FS, dir string) []string {
 	var out []string
 	names, _ := fs.List(dir) // a file has none
 	for _, name := range names {
-		if path := fs.PathJoin(dir, name); strings.Contains(path, "data/"+asidePrefix) {
+		if path := fs.PathJoin(dir, name); strings.Contains(path, "data/"+quarantinePrefix) {
 			out = append(append(out, path), quarantined(fs, path)...)
 		}
 	}
@@ -225,7 +225,7 @@ func TestOnlyTheNamedIncarnationBootstraps(t *testing.T) {
 		p.place(PlacementRow{Group: 2, Voters: []string{"a", "d"}, Founder: "d", FounderServer: "d/" + testIncarnation})
 		p.pause(5 * time.Second)
 		for _, name := range []string{"a", "d"} {
-			if g := p.node(name).host().Group(2); g == nil || !g.blank() {
+			if g := p.node(name).host().Group(2); g == nil || !g.isEmpty() {
 				p.t.Errorf("%s has no empty replica", name)
 			}
 		}
@@ -306,7 +306,7 @@ func TestDeletedGroupFailsItsUsers(t *testing.T) {
 				p.t.Errorf("%v, want %v", err, record.ErrNotLeader)
 			}
 		}
-		g.damaged(record.Damaged("file", "is gone"))
+		g.takeOutOfService(record.Damaged("file", "is gone"))
 		if st := g.Status(); st.Role != RoleStopped || g.Term() != nil {
 			p.t.Errorf("status is %+v", st)
 		}
@@ -403,8 +403,8 @@ func TestCopyFromTheLogKeepsToTheMoveRate(t *testing.T) {
 func TestSmallLogsAreOnlyForStreamGroups(t *testing.T) {
 	h := &Host{cfg: Config{Buffers: func(int) Buffers { return Buffers{SmallLog: true} }}}
 	meta, stream := groupConfig{Retention: MetaRetention()}, groupConfig{Retention: DefaultRetention()}
-	h.sizeFor(&meta, Metadata, 3)
-	h.sizeFor(&stream, 1, 3)
+	h.sizeBuffers(&meta, Metadata, 3)
+	h.sizeBuffers(&stream, 1, 3)
 	if meta.Retention != MetaRetention() || meta.Log.SmallSegments != 0 {
 		t.Errorf("the metadata group has %+v", meta)
 	}
@@ -431,7 +431,7 @@ func TestReplicasAreSizedByHowManyAreHeld(t *testing.T) {
 		}
 		for replicas, want := range map[int]time.Duration{fewGroups: LAN().Commit, fewGroups + 1: idleCommit} {
 			c := groupConfig{Timeouts: LAN()}
-			if d.host().sizeFor(&c, 2, replicas); c.Timeouts.Commit != want {
+			if d.host().sizeBuffers(&c, 2, replicas); c.Timeouts.Commit != want {
 				p.t.Errorf("the commit interval with %d replicas is %v, want %v", replicas, c.Timeouts.Commit, want)
 			}
 		}

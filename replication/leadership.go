@@ -37,14 +37,14 @@ func (in *instance) watchLeadership(ctx context.Context) {
 			current, over = in.startTerm(ctx)
 		}
 		select {
-		case wanted = <-in.notify:
+		case wanted = <-in.leaderChanges:
 			if current != nil {
 				current.end()
 			}
 		case <-over:
 			current, over = nil, nil
 		case <-retry.C:
-			wanted = wanted || current == nil && in.leads()
+			wanted = wanted || current == nil && in.isLeader()
 		case <-ctx.Done():
 			if current != nil {
 				current.end()
@@ -67,7 +67,7 @@ func (in *instance) watchLeaders(ctx context.Context) {
 	for {
 		select {
 		case <-seen:
-			in.g.changed()
+			in.group.notifyChanged()
 		case <-ctx.Done():
 			return
 		}
@@ -83,7 +83,7 @@ func (t *Term) end() {
 
 func (in *instance) startTerm(ctx context.Context) (*Term, chan struct{}) {
 	ctx, cancel := context.WithCancel(ctx)
-	t := &Term{inst: in, number: in.raft.CurrentTerm(), cancel: cancel, over: ctx.Done()}
+	t := &Term{instance: in, number: in.raft.CurrentTerm(), cancel: cancel, done: ctx.Done()}
 	over := make(chan struct{})
 	in.routines.Go(func() {
 		defer close(over)
@@ -98,16 +98,16 @@ func (in *instance) startTerm(ctx context.Context) (*Term, chan struct{}) {
 // applied here, and the noop of this term is committed, so a majority holds the
 // log as it was when the term began.
 func (in *instance) runTerm(ctx context.Context, t *Term) {
-	log := in.g.log.With(zap.Uint64("term", t.number))
+	log := in.group.log.With(zap.Uint64("term", t.number))
 	if in.raft.State() != raft.Leader {
 		return
 	}
 	if !in.mayServe() {
 		log.Warn("this node's replica of the metadata group is corrupt; transferring leadership")
-		in.yield()
+		in.transferInBackground()
 		return
 	}
-	if in.g.awaitRegistry(ctx) != nil {
+	if in.group.awaitRegistry(ctx) != nil {
 		return
 	}
 	if err := t.Barrier(ctx); err != nil {
@@ -116,7 +116,7 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 		}
 		return
 	}
-	in.trans.ConfirmTail(t.number)
+	in.transport.ConfirmTail(t.number)
 	t.clock = newClockKeeper(t)
 	if err := t.clock.start(ctx); err != nil {
 		if ctx.Err() == nil && !errors.Is(err, record.ErrNotLeader) {
@@ -126,7 +126,7 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 	}
 	in.routines.Go(func() { t.clock.run(ctx) })
 	// Before the first write: a restart that finds messages but no clock suspends expiry.
-	if err := in.rep.clock.persist(); err != nil {
+	if err := in.replica.clock.persist(); err != nil {
 		log.Warn("cannot persist the cluster clock", zap.Error(err))
 	}
 	t.ready.Store(true)
@@ -136,19 +136,19 @@ func (in *instance) runTerm(ctx context.Context, t *Term) {
 		return
 	}
 	log.Info("leading")
-	in.g.changed()
-	in.g.handler.Lead(ctx, t)
+	in.group.notifyChanged()
+	in.group.handler.Lead(ctx, t)
 	if ctx.Err() == nil {
 		log.Error("the leader's handler returned before its term ended; the group serves no requests")
 		<-ctx.Done()
 	}
 	log.Info("no longer leading")
-	in.g.changed()
+	in.group.notifyChanged()
 }
 
 // mayServe reports whether this node may serve the group. A stream group needs the stream directory, which is in the
 // metadata replica.
-func (in *instance) mayServe() bool { return in.g.id == Metadata || in.g.host.directory() }
+func (in *instance) mayServe() bool { return in.group.id == Metadata || in.group.host.metadataUsable() }
 
 // transferWatch detects a leadership transfer that never ends. hashicorp/raft v1.8.0 can leave its transfer flag set
 // forever, in later terms too (issue 696), and then rejects every entry. instance.watchMu guards it.
@@ -158,7 +158,7 @@ type transferWatch struct {
 
 // recordResult records Raft's result of a proposal, and returns how long Raft has been rejecting proposals because of a
 // transfer.
-func (w *transferWatch) seen(err error, now time.Time, gap time.Duration) time.Duration {
+func (w *transferWatch) recordResult(err error, now time.Time, gap time.Duration) time.Duration {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		w.since = time.Time{}
 		return 0

@@ -19,8 +19,8 @@ func TestLeaderServesAgain(t *testing.T) {
 			term := g.Term()
 			return term != nil && term.Check() == nil
 		}
-		meta.hurt.Store(&Damage{Reason: "a test"})
-		n.host().directoryLost(Metadata)
+		meta.damage.Store(&Damage{Reason: "a test"})
+		n.host().endStreamGroupTerms(Metadata)
 		w.eventually("the term to end", func() bool { return !serves() })
 		for range 5 * termRetry / (100 * time.Millisecond) {
 			w.pause(100 * time.Millisecond)
@@ -28,10 +28,10 @@ func TestLeaderServesAgain(t *testing.T) {
 				t.Fatal("it serves without the metadata group")
 			}
 		}
-		if !g.inst.Load().leads() {
+		if !g.instance.Load().isLeader() {
 			t.Fatal("it does not lead any more: there is nothing to see")
 		}
-		meta.hurt.Store(nil)
+		meta.damage.Store(nil)
 		w.eventually("the leader to serve again", serves)
 		w.put("two")
 	})

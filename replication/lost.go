@@ -23,12 +23,12 @@ import (
 // next start repeats the steps.
 //
 // It fails, and changes nothing, if the directory belongs to another node or no other node is known to have the data.
-func (c *Config) lose(cause error) (identity, error) {
-	v := c.vestiges()
+func (c *Config) replaceCorruptIdentity(cause error) (identity, error) {
+	v := c.readIdentityHints()
 	if owner := v.owner(); owner != "" && owner != c.NodeID {
-		return identity{}, fmt.Errorf("%w (%w)", otherNode(c.Dir, owner, c.NodeID), cause)
+		return identity{}, fmt.Errorf("%w (%w)", wrongOwnerError(c.Dir, owner, c.NodeID), cause)
 	}
-	if err := v.alone(c); err != nil {
+	if err := v.checkOtherCopies(c); err != nil {
 		return identity{}, fmt.Errorf("%w: %w; nothing was changed: \"holdfast cluster recover %s --survivor %s\" rewrites "+
 			"the file, and \"holdfast salvage %s DIR\" extracts the intact messages", cause, err, c.Dir, c.NodeID, c.Dir)
 	}
@@ -36,7 +36,7 @@ func (c *Config) lose(cause error) (identity, error) {
 		Version: identityVersion, Node: c.NodeID, Cluster: v.cluster, Incarnation: newIncarnation(), Lost: true,
 		fs: c.FS, path: c.FS.PathJoin(c.Dir, identityFile),
 	}
-	aside, err := nodeAside(c.FS, c.Dir, id.path)
+	aside, err := nodeFileQuarantineDir(c.FS, c.Dir, id.path)
 	if err != nil {
 		return id, err
 	}
@@ -46,10 +46,10 @@ func (c *Config) lose(cause error) (identity, error) {
 	}
 	c.Logger.Error("local data is corrupt; all groups are out of service on this node",
 		zap.String("file", id.path), zap.String("aside", aside), zap.Error(cause))
-	if err := c.markAll(why); err != nil {
+	if err := c.markAllCorrupt(why); err != nil {
 		return id, err
 	}
-	if err := moveNode(c.FS, c.Dir, id.path, aside); err != nil {
+	if err := quarantineNodeFile(c.FS, c.Dir, id.path, aside); err != nil {
 		return id, err
 	}
 	err = id.write()
@@ -58,7 +58,7 @@ func (c *Config) lose(cause error) (identity, error) {
 
 // markAllCorrupt marks every group of the directory as corrupt. A group that is marked because of its own files keeps
 // its marker.
-func (c *Config) markAll(why error) error {
+func (c *Config) markAllCorrupt(why error) error {
 	names, err := listDir(c.FS, c.FS.PathJoin(c.Dir, groupsDir))
 	if err != nil {
 		return err
@@ -69,18 +69,18 @@ func (c *Config) markAll(why error) error {
 			continue
 		}
 		dir := c.FS.PathJoin(c.Dir, groupsDir, name)
-		d, err := markedDamage(c.FS, uint32(group), dir)
+		d, err := readDamageMarker(c.FS, uint32(group), dir)
 		if err != nil {
 			return err
 		}
-		if d != nil && !d.ofIdentity(c.FS) {
+		if d != nil && !d.isOfNodeFile(c.FS) {
 			continue
 		}
 		server := ""
 		if inc, ok, err := readIncarnation(c.FS, dir); err == nil && ok {
 			server = string(transport.Address(c.NodeID, inc))
 		}
-		if err := newDamage(uint32(group), dir, server, why).mark(c.FS, dir); err != nil {
+		if err := newDamage(uint32(group), dir, server, why).writeMarker(c.FS, dir); err != nil {
 			return fmt.Errorf("group %d: mark it as corrupt (%w): %w", group, why, err)
 		}
 	}
@@ -88,18 +88,18 @@ func (c *Config) markAll(why error) error {
 }
 
 // isOfNodeFile reports whether the corrupt file is NODE, and not one of the group's own.
-func (d *Damage) ofIdentity(fsys storage.FS) bool { return fsys.PathBase(d.File) == identityFile }
+func (d *Damage) isOfNodeFile(fsys storage.FS) bool { return fsys.PathBase(d.File) == identityFile }
 
 // nodeFileQuarantineDir returns the name of a new directory for a corrupt NODE file, or "" if the file is missing.
-func nodeAside(fsys storage.FS, dir, path string) (string, error) {
+func nodeFileQuarantineDir(fsys storage.FS, dir, path string) (string, error) {
 	if there, err := exists(fsys, path); err != nil || !there {
 		return "", err
 	}
-	return asideDir(fsys, dir, time.Now())
+	return unusedQuarantineDir(fsys, dir, time.Now())
 }
 
 // quarantineNodeFile moves a corrupt NODE file into the directory that nodeFileQuarantineDir returned.
-func moveNode(fsys storage.FS, dir, path, aside string) error {
+func quarantineNodeFile(fsys storage.FS, dir, path, aside string) error {
 	if aside == "" {
 		return nil
 	}
@@ -113,15 +113,15 @@ func moveNode(fsys storage.FS, dir, path, aside string) error {
 }
 
 // identityHints is what the metadata replica reveals about a data directory whose NODE file is corrupt.
-type vestiges struct {
+type identityHints struct {
 	cluster     string        // the cluster ID, if the state has it
 	servers     []raft.Server // the newest configuration; nil if none could be read
 	incarnation string        // of the replica; empty if it could not be read
 }
 
 // readIdentityHints reads the metadata replica's files, and changes nothing. It skips whatever it cannot read.
-func (c *Config) vestiges() vestiges {
-	var v vestiges
+func (c *Config) readIdentityHints() identityHints {
+	var v identityHints
 	dir := c.FS.PathJoin(c.Dir, groupsDir, strconv.Itoa(Metadata))
 	if inc, ok, err := readIncarnation(c.FS, dir); err == nil && ok {
 		v.incarnation = inc
@@ -132,9 +132,9 @@ func (c *Config) vestiges() vestiges {
 			index, v.servers = at, raft.DecodeConfiguration(b).Servers
 		}
 	}
-	told := func(error) {} // the read that finds corruption also returns it
+	ignore := func(error) {} // the read that finds corruption also returns it
 	s, err := storage.Open(storage.Config{
-		FS: c.FS, Dir: c.FS.PathJoin(dir, stateDir), ReadOnly: true, Damaged: told, Fatal: told,
+		FS: c.FS, Dir: c.FS.PathJoin(dir, stateDir), ReadOnly: true, Damaged: ignore, Fatal: ignore,
 	})
 	if err == nil {
 		snap, a := s.Pointer().Snapshot, s.Applied()
@@ -158,7 +158,7 @@ func (c *Config) vestiges() vestiges {
 }
 
 // owner returns the ID of the node that the metadata replica belongs to, or "" if that is unknown.
-func (v *vestiges) owner() string {
+func (v *identityHints) owner() string {
 	for _, s := range v.servers {
 		node, err := transport.NodeOf(s.Address)
 		if err == nil && v.incarnation != "" && s.Address == transport.Address(node, v.incarnation) {
@@ -169,7 +169,7 @@ func (v *vestiges) owner() string {
 }
 
 // checkOtherCopies returns an error if no other node is known to have this node's data.
-func (v *vestiges) alone(c *Config) error {
+func (v *identityHints) checkOtherCopies(c *Config) error {
 	others := slices.ContainsFunc(v.servers, func(s raft.Server) bool {
 		node, _ := transport.NodeOf(s.Address)
 		return s.Suffrage == raft.Voter && node != c.NodeID
@@ -202,12 +202,12 @@ func listDir(fsys storage.FS, dir string) ([]string, error) {
 func (h *Host) Lost() bool { return h.lost.Load() }
 
 // clearLostIfReplaced ends the Lost state once the repair of every group is complete and its new replica is a member.
-func (h *Host) regain() error {
+func (h *Host) clearLostIfReplaced() error {
 	if !h.Lost() || h.ClusterID() == "" {
 		return nil
 	}
 	for _, g := range h.Groups() {
-		if in := g.inst.Load(); g.hurt.Load() != nil || in == nil || !in.member() {
+		if in := g.instance.Load(); g.damage.Load() != nil || in == nil || !in.isMember() {
 			return nil
 		}
 	}
@@ -225,7 +225,7 @@ func (h *Host) regain() error {
 }
 
 // isMember reports whether the replica is in its own latest configuration.
-func (in *instance) member() bool {
+func (in *instance) isMember() bool {
 	servers := in.raft.GetConfiguration().Configuration().Servers
-	return slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Address == in.rep.server })
+	return slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Address == in.replica.server })
 }

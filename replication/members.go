@@ -43,7 +43,7 @@ func (g *Group) Configure(ctx context.Context, change Change, server string, pre
 	if _, err := transport.NodeOf(addr); err != nil {
 		return fmt.Errorf("%w: %w", record.ErrFormat, err)
 	}
-	in := g.inst.Load()
+	in := g.instance.Load()
 	if in == nil {
 		return errTermOver
 	}
@@ -54,8 +54,8 @@ func (g *Group) Configure(ctx context.Context, change Change, server string, pre
 	id := raft.ServerID(addr)
 	done := make(chan struct{})
 	defer close(done)
-	in.push(done)
-	return configured(in.await(ctx, func() raft.Future {
+	in.nudgeConfigChange(done)
+	return configChangeError(in.awaitCall(ctx, func() raft.Future {
 		switch change {
 		case AddNonvoter:
 			return in.raft.AddNonvoter(id, addr, prev, wait)
@@ -74,20 +74,20 @@ func (g *Group) Configure(ctx context.Context, change Change, server string, pre
 // Raft sends the entry that promotes a replica before it starts to count that replica's acknowledgements, and it counts
 // each acknowledgement only once. A reply that arrives in between is lost. If the majority needs it, as when a dead
 // voter is about to be removed, the change would wait for the next entry, which an idle group never has.
-func (in *instance) push(done <-chan struct{}) {
+func (in *instance) nudgeConfigChange(done <-chan struct{}) {
 	in.mu.RLock()
 	defer in.mu.RUnlock()
 	if in.closed {
 		return
 	}
 	in.routines.Go(func() {
-		tick := time.NewTicker(in.g.cfg.Timeouts.Heartbeat)
+		tick := time.NewTicker(in.group.cfg.Timeouts.Heartbeat)
 		defer tick.Stop()
 		for {
 			select {
 			case <-done:
 				return
-			case <-in.gone:
+			case <-in.stopped:
 				return
 			case <-tick.C:
 				in.barrier(func(error) {})
@@ -97,7 +97,7 @@ func (in *instance) push(done <-chan struct{}) {
 }
 
 // awaitCall runs a call of Raft and waits for its future on another goroutine, so that it can return when ctx ends.
-func (in *instance) await(ctx context.Context, call func() raft.Future) error {
+func (in *instance) awaitCall(ctx context.Context, call func() raft.Future) error {
 	in.mu.RLock()
 	if in.closed {
 		in.mu.RUnlock()
@@ -106,7 +106,7 @@ func (in *instance) await(ctx context.Context, call func() raft.Future) error {
 	answer := make(chan error, 1)
 	in.routines.Go(func() {
 		f := call()
-		releaseOn(f, in.gone)
+		releaseOn(f, in.stopped)
 		answer <- f.Error()
 	})
 	in.mu.RUnlock()
@@ -119,7 +119,7 @@ func (in *instance) await(ctx context.Context, call func() raft.Future) error {
 }
 
 // isKnownRaftError reports whether err is one of Raft's sentinel errors, which proposalError maps correctly.
-func certain(err error) bool {
+func isKnownRaftError(err error) bool {
 	known := []error{
 		raft.ErrLeadershipLost, raft.ErrRaftShutdown, raft.ErrNotLeader, raft.ErrEnqueueTimeout,
 		raft.ErrLeadershipTransferInProgress,
@@ -130,12 +130,12 @@ func certain(err error) bool {
 // configChangeError maps Raft's result of a configuration change. Raft rejects a change that is based on another
 // configuration, or that leaves no voter, with errors that have no sentinel. Nothing was stored then, so these become
 // record.ErrConflict.
-func configured(err error) error {
+func configChangeError(err error) error {
 	switch {
 	case err == nil, errors.Is(err, record.ErrUnknownOutcome), errors.Is(err, record.ErrNotLeader):
 		return err
-	case certain(err):
-		return outcome(err)
+	case isKnownRaftError(err):
+		return proposalError(err)
 	default:
 		return fmt.Errorf("%w: %w", record.ErrConflict, err)
 	}
@@ -148,72 +148,72 @@ func configured(err error) error {
 // The error wraps record.ErrNotLeader, or record.ErrRefused if there is no such target or another transfer is running.
 // After any other error the transfer has failed, and this node may still lead.
 func (g *Group) Transfer(ctx context.Context, node string) error {
-	in := g.inst.Load()
+	in := g.instance.Load()
 	if in == nil || in.term.Load() == nil {
 		return errTermOver
 	}
-	target, err := in.successor(node)
+	target, err := in.chooseSuccessor(node)
 	if err != nil {
 		return err
 	}
-	return in.transfer(ctx, target)
+	return in.transferTo(ctx, target)
 }
 
-func (in *instance) transfer(ctx context.Context, target raft.ServerAddress) error {
-	err := in.await(ctx, func() raft.Future {
+func (in *instance) transferTo(ctx context.Context, target raft.ServerAddress) error {
+	err := in.awaitCall(ctx, func() raft.Future {
 		return in.raft.LeadershipTransferToServer(raft.ServerID(target), target)
 	})
 	if err == nil {
 		return nil
 	}
-	if certain(err) {
-		err = outcome(err)
+	if isKnownRaftError(err) {
+		err = proposalError(err)
 	}
 	return fmt.Errorf("transfer to %s: %w", target, err)
 }
 
 // transferInBackground starts a leadership transfer to the best other voter, if there is one, and does not wait for it.
-func (in *instance) yield() {
+func (in *instance) transferInBackground() {
 	in.mu.RLock()
 	defer in.mu.RUnlock()
 	if in.closed {
 		return
 	}
 	in.routines.Go(func() {
-		target, err := in.successor("")
+		target, err := in.chooseSuccessor("")
 		if err != nil {
-			in.g.log.Info("leadership was not transferred", zap.Error(err))
+			in.group.log.Info("leadership was not transferred", zap.Error(err))
 			return
 		}
 		f := in.raft.LeadershipTransferToServer(raft.ServerID(target), target)
-		releaseOn(f, in.gone)
+		releaseOn(f, in.stopped)
 		if err := f.Error(); err != nil {
-			in.g.log.Info("leadership was not transferred", zap.Error(err))
+			in.group.log.Info("leadership was not transferred", zap.Error(err))
 		}
 	})
 }
 
 // chooseSuccessor picks the target of a leadership transfer, on the given node unless that is empty. It accepts only a
 // voter that has just replied, because a transfer to a silent one can leave hashicorp/raft v1.8.0 stuck (issue 696).
-func (in *instance) successor(node string) (raft.ServerAddress, error) {
+func (in *instance) chooseSuccessor(node string) (raft.ServerAddress, error) {
 	last, now := in.raft.LastIndex(), time.Now()
 	voters := map[raft.ServerAddress]string{}
-	for _, m := range members(in.raft.GetConfiguration().Configuration()) {
-		if m.Voter && m.Node != in.g.host.cfg.NodeID {
+	for _, m := range membersOf(in.raft.GetConfiguration().Configuration()) {
+		if m.Voter && m.Node != in.group.host.cfg.NodeID {
 			voters[raft.ServerAddress(m.Server)] = m.Node
 		}
 	}
-	fit := slices.DeleteFunc(in.trans.Progress(), func(p transport.Progress) bool {
+	fit := slices.DeleteFunc(in.transport.Progress(), func(p transport.Progress) bool {
 		n, voter := voters[p.Address]
 		return !voter || (node != "" && n != node) || p.OutOfService || now.Sub(p.Contact) > transferFresh ||
-			p.Match+uint64(in.limit) < last
+			p.Match+uint64(in.maxInFlight) < last
 	})
 	switch {
-	case node == in.g.host.cfg.NodeID:
-		return "", fmt.Errorf("%w: node %q already leads group %d", record.ErrRefused, node, in.g.id)
+	case node == in.group.host.cfg.NodeID:
+		return "", fmt.Errorf("%w: node %q already leads group %d", record.ErrRefused, node, in.group.id)
 	case node != "" && !slices.Contains(slices.Collect(maps.Values(voters)), node):
 		return "", fmt.Errorf("%w: node %q is not a voter in group %d (eligible: %s)", record.ErrRefused, node,
-			in.g.id, strings.Join(slices.Sorted(maps.Values(voters)), ", "))
+			in.group.id, strings.Join(slices.Sorted(maps.Values(voters)), ", "))
 	case len(fit) == 0:
 		return "", fmt.Errorf("%w: %s is lagging, or has not replied within %v",
 			record.ErrRefused, cmp.Or(node, "every other voter"), transferFresh)
@@ -240,12 +240,12 @@ type Progress struct {
 
 // Progress returns what the leader knows of the other replicas; nil if this node does not lead.
 func (g *Group) Progress() []Progress {
-	in := g.inst.Load()
-	if in == nil || !in.leads() {
+	in := g.instance.Load()
+	if in == nil || !in.isLeader() {
 		return nil
 	}
 	var out []Progress
-	for _, p := range in.trans.Progress() {
+	for _, p := range in.transport.Progress() {
 		c := time.Duration(-1)
 		if !p.Contact.IsZero() {
 			c = time.Since(p.Contact)

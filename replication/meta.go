@@ -21,11 +21,11 @@ const (
 	kindApplied = 2
 	// kindMayReplace asks the leader of a group to confirm that a majority is healthy without the caller's node. If the
 	// payload names a replica, the leader also confirms that it is not in the group.
-	kindReseed = 3
+	kindMayReplace = 3
 	// kindNewReplica tells the metadata leader that the caller has a new replica.
-	kindReplica = 4
+	kindNewReplica = 4
 	// kindCurrentReplica asks the metadata leader which replica of the caller's node should be in a group.
-	kindPlace = 5
+	kindCurrentReplica = 5
 	// kindRemoved asks the leader of a group to confirm that the caller's removal from it is committed.
 	kindRemoved = 6
 	// FirstFreeKind is the first kind that other parts of the node may use.
@@ -36,7 +36,7 @@ const (
 	// MaxMetaWrite bounds the serialized form of one write of group 0, in bytes.
 	MaxMetaWrite = 1 << 20
 	// writeTimeout is how long one attempt at a write waits for its result.
-	writeTry = 5 * time.Second
+	writeTimeout = 5 * time.Second
 	// writePause is the first pause between two tries; it doubles up to writePauseMax.
 	writePause    = 20 * time.Millisecond
 	writePauseMax = 500 * time.Millisecond
@@ -45,20 +45,20 @@ const (
 // Meta reads and writes the rows of the metadata group, which every node holds in full. Reads use this node's replica,
 // and may lag behind the leader's. It is safe for concurrent use.
 type Meta struct {
-	h     *Host
+	host  *Host
 	group atomic.Pointer[Group]
 	quit  chan struct{}
 }
 
-func newMeta(h *Host) *Meta { return &Meta{h: h, quit: make(chan struct{})} }
+func newMeta(h *Host) *Meta { return &Meta{host: h, quit: make(chan struct{})} }
 
-func (m *Meta) serve() {
-	m.h.trans.Handle(kindWrite, m.serveWrite)
-	m.h.trans.Handle(kindApplied, m.h.serveApplied)
-	m.h.trans.Handle(kindReseed, m.h.serveReseed)
-	m.h.trans.Handle(kindReplica, m.h.serveReplica)
-	m.h.trans.Handle(kindPlace, m.h.servePlace)
-	m.h.trans.Handle(kindRemoved, m.h.serveRemoved)
+func (m *Meta) registerHandlers() {
+	m.host.transport.Handle(kindWrite, m.serveWrite)
+	m.host.transport.Handle(kindApplied, m.host.serveApplied)
+	m.host.transport.Handle(kindMayReplace, m.host.serveMayReplace)
+	m.host.transport.Handle(kindNewReplica, m.host.serveNewReplica)
+	m.host.transport.Handle(kindCurrentReplica, m.host.serveCurrentReplica)
+	m.host.transport.Handle(kindRemoved, m.host.serveRemoved)
 }
 
 func (m *Meta) close() { close(m.quit) }
@@ -85,7 +85,7 @@ func (m *Meta) Watch() (changes <-chan struct{}, stop func()) { return m.group.L
 // next can overwrite another node's later write.
 func (m *Meta) Write(ctx context.Context, conds []record.MetaCond, writes []record.MetaWrite) error {
 	entry, err := command.AppendMetaBatch(nil, &command.MetaBatch{
-		Proposal: m.h.ids.next(), Conditions: conds, Writes: writes,
+		Proposal: m.host.ids.next(), Conditions: conds, Writes: writes,
 	})
 	if err != nil {
 		return err
@@ -97,9 +97,9 @@ func (m *Meta) Write(ctx context.Context, conds []record.MetaCond, writes []reco
 	hint, followedHint := "", false
 	pause := writePause
 	for {
-		r, err := m.try(ctx, hint, entry)
-		if err == nil && r.verdict != verdictRetry {
-			return m.settle(ctx, r)
+		r, err := m.sendWrite(ctx, hint, entry)
+		if err == nil && r.result != resultRetry {
+			return m.finishWrite(ctx, r)
 		}
 		if err == nil {
 			err = errors.New(r.text)
@@ -110,14 +110,14 @@ func (m *Meta) Write(ctx context.Context, conds []record.MetaCond, writes []reco
 			continue
 		}
 		hint, followedHint = "", false
-		if err := m.pause(ctx, pause, err); err != nil {
+		if err := m.waitBeforeRetry(ctx, pause, err); err != nil {
 			return err
 		}
 		pause = min(2*pause, writePauseMax)
 	}
 }
 
-func (m *Meta) pause(ctx context.Context, d time.Duration, why error) error {
+func (m *Meta) waitBeforeRetry(ctx context.Context, d time.Duration, why error) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -131,16 +131,16 @@ func (m *Meta) pause(ctx context.Context, d time.Duration, why error) error {
 }
 
 // sendWrite sends the write to node or, if that is empty, to the leader that this replica knows.
-func (m *Meta) try(ctx context.Context, node string, entry []byte) (writeReply, error) {
+func (m *Meta) sendWrite(ctx context.Context, node string, entry []byte) (writeReply, error) {
 	if node == "" {
 		node = m.group.Load().Status().Leader
 	}
 	if node == "" {
 		return writeReply{}, fmt.Errorf("%w: the metadata group has no leader", record.ErrNotLeader)
 	}
-	ctx, cancel := context.WithTimeout(ctx, writeTry)
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	b, err := m.h.trans.Call(ctx, node, Metadata, kindWrite, entry)
+	b, err := m.host.transport.Call(ctx, node, Metadata, kindWrite, entry)
 	if err != nil {
 		return writeReply{}, err
 	}
@@ -149,12 +149,12 @@ func (m *Meta) try(ctx context.Context, node string, entry []byte) (writeReply, 
 
 // finishWrite waits until this replica has applied the entries that the leader's result depends on, and returns that
 // result.
-func (m *Meta) settle(ctx context.Context, r writeReply) error {
+func (m *Meta) finishWrite(ctx context.Context, r writeReply) error {
 	err := m.group.Load().WaitApplied(ctx, r.applied)
 	switch {
-	case r.verdict == verdictConflict:
+	case r.result == resultConflict:
 		return fmt.Errorf("%w: %s", record.ErrConflict, r.text)
-	case r.verdict == verdictBad:
+	case r.result == resultMalformed:
 		return fmt.Errorf("%w: %s", record.ErrFormat, r.text)
 	case err != nil && ctx.Err() == nil && !errors.Is(err, record.ErrClosed): // otherwise the rows are still written
 		return err
@@ -168,12 +168,12 @@ func (m *Meta) serveWrite(ctx context.Context, _ string, _ uint32, entry []byte)
 	g := m.group.Load()
 	batch, err := command.ParseMetaBatch(entry)
 	if err != nil {
-		r := writeReply{verdict: verdictBad, text: err.Error()}
+		r := writeReply{result: resultMalformed, text: err.Error()}
 		return r.encode(), nil //nolint:nilerr // the answer says it
 	}
 	t := g.Term()
 	if t == nil {
-		r := writeReply{verdict: verdictRetry, hint: g.Status().Leader, text: errTermOver.Error()}
+		r := writeReply{result: resultRetry, hint: g.Status().Leader, text: errTermOver.Error()}
 		return r.encode(), nil
 	}
 	done := make(chan error, 1)
@@ -183,14 +183,14 @@ func (m *Meta) serveWrite(ctx context.Context, _ string, _ uint32, entry []byte)
 	case <-ctx.Done():
 		err = fmt.Errorf("%w: %w", record.ErrUnknownOutcome, ctx.Err())
 	}
-	r := writeReply{applied: g.rep.Load().applied().Index}
+	r := writeReply{applied: g.replica.Load().applied().Index}
 	switch {
 	case err == nil:
-		r.verdict = verdictWritten
+		r.result = resultWritten
 	case errors.Is(err, record.ErrConflict):
-		r.verdict, r.text = verdictConflict, err.Error()
+		r.result, r.text = resultConflict, err.Error()
 	default:
-		r.verdict, r.text = verdictRetry, err.Error()
+		r.result, r.text = resultRetry, err.Error()
 		r.hint = g.Status().Leader
 	}
 	return r.encode(), nil
@@ -206,37 +206,37 @@ func (m *Meta) raftAddress(node string) (string, bool) {
 }
 
 // writeResult is the leader's result of a write.
-type verdict uint8
+type writeResult uint8
 
 const (
-	verdictWritten  verdict = 0
-	verdictConflict verdict = 1
-	verdictBad      verdict = 2
-	verdictRetry    verdict = 3
+	resultWritten   writeResult = 0
+	resultConflict  writeResult = 1
+	resultMalformed writeResult = 2
+	resultRetry     writeResult = 3
 )
 
 // writeReply is the reply to kindWrite. Its encoding is: result u8, applied u64, hint length u8, hint, text.
 type writeReply struct {
-	verdict verdict
+	result  writeResult
 	applied uint64 // the result depends on the entries up to this index
 	hint    string // node ID of the probable leader
 	text    string
 }
 
 func (r writeReply) encode() []byte {
-	b := binary.BigEndian.AppendUint64([]byte{byte(r.verdict)}, r.applied)
+	b := binary.BigEndian.AppendUint64([]byte{byte(r.result)}, r.applied)
 	b = append(b, byte(len(r.hint))) // a node id has at most 127 bytes
 	return append(append(b, r.hint...), r.text...)
 }
 
 func parseWriteReply(b []byte) (writeReply, error) {
 	const fixed = 1 + 8 + 1
-	if len(b) < fixed || len(b) < fixed+int(b[9]) || verdict(b[0]) > verdictRetry {
+	if len(b) < fixed || len(b) < fixed+int(b[9]) || writeResult(b[0]) > resultRetry {
 		return writeReply{}, fmt.Errorf("%w: reply of %d bytes to a write", record.ErrFormat, len(b))
 	}
 	n := fixed + int(b[9])
 	return writeReply{
-		verdict: verdict(b[0]),
+		result:  writeResult(b[0]),
 		applied: binary.BigEndian.Uint64(b[1:]),
 		hint:    string(b[fixed:n]),
 		text:    string(b[n:]),
@@ -259,7 +259,7 @@ func (h *Host) LeaderApplied(ctx context.Context, group uint32) (uint64, error) 
 	if leader == "" {
 		return 0, fmt.Errorf("%w: group %d has no leader", record.ErrNotLeader, group)
 	}
-	b, err := h.trans.Call(ctx, leader, group, kindApplied, nil)
+	b, err := h.transport.Call(ctx, leader, group, kindApplied, nil)
 	if _, ok := errors.AsType[*transport.RemoteError](err); ok {
 		return 0, fmt.Errorf("%w: %w", record.ErrNotLeader, err)
 	}
@@ -290,7 +290,7 @@ func (h *Host) serveApplied(_ context.Context, _ string, group uint32, _ []byte)
 	if t == nil {
 		return nil, errTermOver
 	}
-	index := g.rep.Load().applied().Index
+	index := g.replica.Load().applied().Index
 	if err := t.Check(); err != nil {
 		return nil, err
 	}

@@ -99,14 +99,14 @@ func TestMetaRetryOfAWriteThatWon(t *testing.T) {
 		}
 		// The answer to the first try was lost.
 		for try := range 3 {
-			if r := serve(entry); r.verdict != verdictWritten || r.applied == 0 {
+			if r := serve(entry); r.result != resultWritten || r.applied == 0 {
 				t.Errorf("try %d: %+v", try, r)
 			}
 		}
 		if row, _ := m.Get("once"); string(row.Value) != "v" {
 			t.Errorf("row %+v", row)
 		}
-		if r := serve([]byte("nonsense")); r.verdict != verdictBad || r.text == "" {
+		if r := serve([]byte("nonsense")); r.result != resultMalformed || r.text == "" {
 			t.Errorf("nonsense: %+v", r)
 		}
 		for _, n := range w.nodes {
@@ -117,7 +117,7 @@ func TestMetaRetryOfAWriteThatWon(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if r, _ := parseWriteReply(b); r.verdict != verdictRetry || r.hint != w.metaLeader().name {
+			if r, _ := parseWriteReply(b); r.result != resultRetry || r.hint != w.metaLeader().name {
 				t.Errorf("a follower answers %+v", r)
 			}
 		}
@@ -299,7 +299,7 @@ func TestTopology(t *testing.T) {
 		at.cfg.Transport.Resolve = func(node string) (string, bool) { return "gossip:1", node == "b" }
 		at.cfg.LastAddress = func(node string) (string, bool) { return node + ":0", node != "y" }
 		for node, want := range map[string]string{"b": "gossip:1", "c": "c:1", "x": "x:0", "y": ""} {
-			if addr, ok := at.address(node); ok != (want != "") || ok && addr != want {
+			if addr, ok := at.resolveNode(node); ok != (want != "") || ok && addr != want {
 				t.Errorf("address of %s: %q, %v, want %q", node, addr, ok, want)
 			}
 		}
@@ -349,7 +349,7 @@ func TestDesiredIsKept(t *testing.T) {
 		if err := m.Write(t.Context(), cond, []record.MetaWrite{{Key: at.Key, Value: b}}); err != nil {
 			t.Fatal(err)
 		}
-		w.nodes[0].group().recreate("a new term")
+		w.nodes[0].group().requestRestart("a new term")
 		w.eventually("the row of the new term", func() bool {
 			now, _, _ := Row[GroupRow](m, GroupKey(1))
 			return now.Term > row.Term && string(now.Desired) == string(row.Desired)
@@ -358,7 +358,7 @@ func TestDesiredIsKept(t *testing.T) {
 }
 
 func FuzzWriteReply(f *testing.F) {
-	f.Add(writeReply{verdict: verdictConflict, applied: 9, hint: "a", text: "row"}.encode())
+	f.Add(writeReply{result: resultConflict, applied: 9, hint: "a", text: "row"}.encode())
 	f.Add(writeReply{}.encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := parseWriteReply(b)

@@ -23,7 +23,7 @@ func TestInstallGoesOnWithTheSameLeader(t *testing.T) {
 		// The one that leads meanwhile begins no install of its own: that would be another stream.
 		w.fabric.Isolate(c.name, other.name)
 		c.up()
-		sent := func() uint64 { return leader.host().trans.Counters().SnapshotBytesSent.Load() }
+		sent := func() uint64 { return leader.host().transport.Counters().SnapshotBytesSent.Load() }
 		onTheWay := func(from uint64) {
 			w.eventually("an install that goes on", func() bool { return sent() > from+(32<<10) })
 		}

@@ -138,7 +138,7 @@ func TestPointerIsGone(t *testing.T) {
 				})
 				if snapshots {
 					w.publish("one more", acked)
-					if err := leader.group().inst.Load().snapshot(); err != nil {
+					if err := leader.group().instance.Load().takeSnapshot(); err != nil {
 						t.Fatal(err)
 					}
 				}

@@ -46,7 +46,7 @@ func (w *world) leaveBehind(acked acks) *node {
 	}
 	leader := w.leader()
 	w.eventually("a log that is cut", func() bool {
-		return leader.group().rep.Load().log.FirstIndex() > 50
+		return leader.group().replica.Load().log.FirstIndex() > 50
 	})
 	return c
 }
@@ -54,7 +54,7 @@ func (w *world) leaveBehind(acked acks) *node {
 func (w *world) snapshotBytes() (sent, resumed, done uint64) {
 	for _, n := range w.nodes {
 		if h := n.host(); h != nil {
-			k := h.trans.Counters()
+			k := h.transport.Counters()
 			sent += k.SnapshotBytesSent.Load()
 			resumed += k.SnapshotsResumed.Load()
 			done += k.SnapshotsSent.Load()
@@ -74,7 +74,7 @@ func (w *world) slow(to *node, d time.Duration) {
 
 // held is what the leader keeps: streams and followers.
 func (n *node) held() (offers, followers int, floor uint64) {
-	snaps := n.group().rep.Load().snaps
+	snaps := n.group().replica.Load().snapshots
 	floor = snaps.RetainFrom()
 	sizes, followers := snaps.Retained()
 	return len(sizes), followers, floor
@@ -163,10 +163,10 @@ func (w *world) watch(stop <-chan struct{}) (size func() uint64) {
 			}
 			for _, n := range w.nodes {
 				h := n.host()
-				if h == nil || h.Group(1).rep.Load().snaps == nil {
+				if h == nil || h.Group(1).replica.Load().snapshots == nil {
 					continue
 				}
-				offered, _ := h.Group(1).rep.Load().snaps.Retained()
+				offered, _ := h.Group(1).replica.Load().snapshots.Retained()
 				for id, size := range offered {
 					sizes[n.name+string(id[:])] = uint64(size)
 				}
@@ -263,7 +263,7 @@ func TestAppliesDoNotWaitForAnInstall(t *testing.T) {
 // unreachable, or stops in the middle of an install for good.
 func TestRefusingFollowerKeepsNothing(t *testing.T) {
 	for name, refuse := range map[string]func(w *world, c *node){
-		"quarantined": func(_ *world, c *node) { c.host().trans.Quarantine(1, "a test") },
+		"quarantined": func(_ *world, c *node) { c.host().transport.Quarantine(1, "a test") },
 		"unreachable": func(w *world, c *node) { w.fabric.Isolate(c.name, w.others(c)...) },
 		"stopped in an install": func(w *world, c *node) {
 			w.eventually("an install", func() bool { _, n, _ := w.leader().held(); return n > 0 })
@@ -278,7 +278,7 @@ func TestRefusingFollowerKeepsNothing(t *testing.T) {
 				c.up()
 				refuse(w, c)
 				leader := w.leader()
-				log := leader.group().rep.Load().log
+				log := leader.group().replica.Load().log
 				r := testRetention()
 				deadline := time.Now().Add(r.InstallKeep + 20*time.Second)
 				for i := 0; time.Now().Before(deadline); i++ {

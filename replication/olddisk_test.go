@@ -69,8 +69,8 @@ func neverDecides(t *testing.T, worse func(w *world, before, now *vfs.MemFS) *vf
 		w.fabric.Isolate(lagging.name, leader.name)
 		lagging.up()
 		heard := func() bool {
-			have := old.group().rep.Load()
-			return lagging.group().rep.Load().marks.Of(string(have.server)).Index >= have.position().LastIndex
+			have := old.group().replica.Load()
+			return lagging.group().replica.Load().marks.Of(string(have.server)).Index >= have.position().LastIndex
 		}
 		w.eventually("the lagging one to hear of the marks", heard)
 		w.powerCut(nil, 0, leader, old)

@@ -41,7 +41,7 @@ var oldFiles = []struct {
 	}},
 	{"INCARNATION", true, false, func(old, now diskEdit, g string) { old.back(now, g+"/INCARNATION") }},
 	{"DAMAGED", true, true, func(_, now diskEdit, g string) {
-		now.write(g+"/DAMAGED", now.read(now.find(g, asidePrefix, "")+"/DAMAGED"))
+		now.write(g+"/DAMAGED", now.read(now.find(g, quarantinePrefix, "")+"/DAMAGED"))
 	}},
 }
 
@@ -71,7 +71,7 @@ func TestOldFilePutBack(t *testing.T) {
 					victim := w.nodes[i%len(w.nodes)]
 					old := victim.keep(group)
 					if kind.reseeded {
-						victim.host().Group(group).damaged(record.Damaged("data/somewhere", "made up"))
+						victim.host().Group(group).takeOutOfService(record.Damaged("data/somewhere", "made up"))
 						w.eventually("another replica", func() bool {
 							return victim.host().Group(group).Damage() == nil && w.sound()
 						})
@@ -106,7 +106,7 @@ func TestOldNodeFilePutBack(t *testing.T) {
 // keep returns the disk of a node as it is with a snapshot of what there is.
 func (n *node) keep(group uint32) *vfs.MemFS {
 	n.w.t.Helper()
-	if err := n.host().Group(group).inst.Load().snapshot(); err != nil {
+	if err := n.host().Group(group).instance.Load().takeSnapshot(); err != nil {
 		n.w.t.Fatal(err)
 	}
 	return n.mu.fs.CrashClone(crashAll)

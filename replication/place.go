@@ -12,28 +12,28 @@ import (
 )
 
 // leaderlessLimit is how long a replica must be without a leader before it asks whether it has been displaced.
-const placeAfter = 5 * time.Second
+const leaderlessLimit = 5 * time.Second
 
 // A leaderlessTimer measures how long a replica has been without a leader.
-type place struct{ since time.Time }
+type leaderlessTimer struct{ since time.Time }
 
 // expired updates the timer, and reports whether the replica should ask if it has been displaced.
 //
 // A removed replica cannot find that out through Raft: the leader no longer contacts it, and the others reject its
 // elections because they have a leader. The timer does not run for a replica that was never in the group, which waits
 // to be added however long that takes, nor for a corrupt one.
-func (p *place) lost(st Status, now time.Time) bool {
+func (p *leaderlessTimer) expired(st Status, now time.Time) bool {
 	switch {
 	case st.Damage != nil && st.Damage.Aside == "" || len(st.Members) == 0, st.Role == RoleLeader || st.Leader != "":
 		p.since = time.Time{}
 	case p.since.IsZero():
 		p.since = now
 	}
-	return !p.since.IsZero() && now.Sub(p.since) >= placeAfter
+	return !p.since.IsZero() && now.Sub(p.since) >= leaderlessLimit
 }
 
 // watchDisplacement calls checkDisplaced for each replica at an interval.
-func (h *Host) keepPlaces(ctx context.Context) {
+func (h *Host) watchDisplacement(ctx context.Context) {
 	tick := time.NewTicker(topologyCheck)
 	defer tick.Stop()
 	for {
@@ -43,7 +43,7 @@ func (h *Host) keepPlaces(ctx context.Context) {
 		case <-tick.C:
 		}
 		for _, g := range h.Groups() {
-			if err := h.keepPlace(ctx, g); err != nil && ctx.Err() == nil {
+			if err := h.checkDisplaced(ctx, g); err != nil && ctx.Err() == nil {
 				h.log.Debug("nobody knows who has a replica's place", zap.Uint32("group", g.id), zap.Error(err))
 			}
 		}
@@ -57,27 +57,27 @@ func (h *Host) keepPlaces(ctx context.Context) {
 //
 // The metadata group names the node's current replica, but its rows may reflect a change that was never committed. The
 // group's own leader must therefore confirm that a majority is healthy and that this replica is not in the group.
-func (h *Host) keepPlace(ctx context.Context, g *Group) error {
-	if h.ClusterID() == "" || !g.place.lost(g.Status(), time.Now()) {
+func (h *Host) checkDisplaced(ctx context.Context, g *Group) error {
+	if h.ClusterID() == "" || !g.leaderless.expired(g.Status(), time.Now()) {
 		return nil
 	}
 	mine := g.Server()
-	answer, err := h.ask(ctx, Metadata, kindPlace, fmt.Appendf(nil, "%d %s", g.id, mine))
+	answer, err := h.askLeader(ctx, Metadata, kindCurrentReplica, fmt.Appendf(nil, "%d %s", g.id, mine))
 	theirs := string(answer)
 	if err != nil || theirs == "" || theirs == mine {
 		return err
 	}
-	if _, err := h.ask(ctx, g.id, kindReseed, []byte(mine)); err != nil || g.Server() != mine {
+	if _, err := h.askLeader(ctx, g.id, kindMayReplace, []byte(mine)); err != nil || g.Server() != mine {
 		return err
 	}
-	g.damaged(record.Damaged(g.cfg.Dir, "replica %s is no longer in the group: it was replaced by %s, which has other files",
+	g.takeOutOfService(record.Damaged(g.cfg.Dir, "replica %s is no longer in the group: it was replaced by %s, which has other files",
 		mine, theirs))
 	return nil
 }
 
 // serveCurrentReplica replies with the replica of the caller's node that should be in a group. That is the caller's
 // own, if the group's row lists it.
-func (h *Host) servePlace(_ context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
+func (h *Host) serveCurrentReplica(_ context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
 	if t := h.meta.group.Load().Term(); t == nil || t.Check() != nil {
 		return nil, errTermOver
 	}

@@ -58,7 +58,7 @@ func TestPlaceNeedsTheGroupsWord(t *testing.T) {
 		leader, n := w.leader(), w.follower()
 		g := n.group()
 		ask := func(payload string) error {
-			_, err := leader.host().serveReseed(t.Context(), n.name, g.ID(), []byte(payload))
+			_, err := leader.host().serveMayReplace(t.Context(), n.name, g.ID(), []byte(payload))
 			return err
 		}
 		if err := ask(g.Server()); err == nil || !strings.Contains(err.Error(), "is in the group") {
@@ -88,7 +88,7 @@ func TestRegistrationLeavesAPlaceAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		at.Value = value
-		if _, conds, err := h.nodeRow(mine, at); err != nil || len(conds) != 1 || conds[0].Key != GroupKey(1) {
+		if _, conds, err := h.encodeNodeRow(mine, at); err != nil || len(conds) != 1 || conds[0].Key != GroupKey(1) {
 			t.Errorf("a replica in its group: %v, %v", conds, err)
 		}
 		// The group's leader puts the row right again, perhaps before it is read.
@@ -108,7 +108,7 @@ func TestRegistrationLeavesAPlaceAlone(t *testing.T) {
 			if err != nil && !errors.Is(err, record.ErrConflict) {
 				t.Fatal(err)
 			}
-			_, _, err = h.nodeRow(mine, at)
+			_, _, err = h.encodeNodeRow(mine, at)
 			if err != nil && !errors.Is(err, record.ErrNotFound) {
 				t.Errorf("a replica that the row of its group lacks: %v", err)
 			}
@@ -135,13 +135,13 @@ func TestPlaceIsKept(t *testing.T) {
 		before := strings.Join(servers(), " ")
 		deaf := w.follower()
 		w.fabric.Isolate(deaf.name, w.others(deaf)...)
-		w.pause(3 * placeAfter)
+		w.pause(3 * leaderlessLimit)
 		w.fabric.Rejoin(deaf.name, w.others(deaf)...)
 		w.eventually("all to be sound", w.sound)
 		for _, n := range w.nodes {
 			w.fabric.Isolate(n.name, w.others(n)...)
 		}
-		w.pause(3 * placeAfter)
+		w.pause(3 * leaderlessLimit)
 		for _, n := range w.nodes {
 			w.fabric.Rejoin(n.name, w.others(n)...)
 		}
@@ -156,7 +156,7 @@ func TestPlaceIsKept(t *testing.T) {
 // TestPlaceAsksInTime follows one replica over what it hears.
 func TestPlaceAsksInTime(t *testing.T) {
 	now := time.Unix(1000, 0)
-	var p place
+	var p leaderlessTimer
 	in := []Member{{Server: "a/1", Node: "a"}}
 	for i, step := range []struct {
 		after time.Duration
@@ -164,21 +164,21 @@ func TestPlaceAsksInTime(t *testing.T) {
 		lost  bool
 	}{
 		{0, Status{Role: RoleFollower, Members: in}, false},
-		{placeAfter - time.Nanosecond, Status{Role: RoleCandidate, Members: in}, false},
+		{leaderlessLimit - time.Nanosecond, Status{Role: RoleCandidate, Members: in}, false},
 		{time.Nanosecond, Status{Role: RoleCandidate, Members: in}, true},
 		{time.Second, Status{Role: RoleFollower, Members: in}, true},
 		{time.Second, Status{Role: RoleFollower, Members: in, Leader: "a"}, false},
 		{time.Second, Status{Role: RoleFollower, Members: in}, false},
-		{placeAfter, Status{Role: RoleLeader, Members: in}, false},
-		{placeAfter, Status{Role: RoleFollower, Members: in}, false},
-		{placeAfter, Status{Role: RoleFollower, Members: in, Damage: &Damage{}}, false},
-		{placeAfter, Status{Role: RoleFollower, Members: in, Damage: &Damage{Aside: "damaged-1"}}, false},
-		{placeAfter, Status{Role: RoleFollower, Members: in, Damage: &Damage{Aside: "damaged-1"}}, true},
-		{placeAfter, Status{Role: RoleFollower, Damage: &Damage{Aside: "damaged-1"}}, false}, // was never in the group
-		{placeAfter, Status{Role: RoleFollower}, false},
+		{leaderlessLimit, Status{Role: RoleLeader, Members: in}, false},
+		{leaderlessLimit, Status{Role: RoleFollower, Members: in}, false},
+		{leaderlessLimit, Status{Role: RoleFollower, Members: in, Damage: &Damage{}}, false},
+		{leaderlessLimit, Status{Role: RoleFollower, Members: in, Damage: &Damage{Aside: "damaged-1"}}, false},
+		{leaderlessLimit, Status{Role: RoleFollower, Members: in, Damage: &Damage{Aside: "damaged-1"}}, true},
+		{leaderlessLimit, Status{Role: RoleFollower, Damage: &Damage{Aside: "damaged-1"}}, false}, // was never in the group
+		{leaderlessLimit, Status{Role: RoleFollower}, false},
 	} {
 		now = now.Add(step.after)
-		if got := p.lost(step.st, now); got != step.lost {
+		if got := p.expired(step.st, now); got != step.lost {
 			t.Errorf("step %d: %t, want %t", i, got, step.lost)
 		}
 	}

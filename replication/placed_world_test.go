@@ -240,7 +240,7 @@ func (p *placedWorld) leaderOf(group uint32) (leader *node) {
 	p.until(func() string {
 		for _, leader = range p.nodes {
 			if h := leader.host(); h != nil {
-				if t := h.term(group); t != nil && t.Check() == nil {
+				if t := h.servedTerm(group); t != nil && t.Check() == nil {
 					return ""
 				}
 			}

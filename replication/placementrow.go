@@ -36,4 +36,4 @@ const (
 
 // Applied returns the index of the last entry that this node's rows include. Rows that are read afterwards are at least
 // that recent.
-func (m *Meta) Applied() uint64 { return m.group.Load().rep.Load().applied().Index }
+func (m *Meta) Applied() uint64 { return m.group.Load().replica.Load().applied().Index }

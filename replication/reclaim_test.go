@@ -32,7 +32,7 @@ func TestQuietGroupFreesItsLogIfItsStateIsSmall(t *testing.T) {
 				}
 				w.pause((quietChecks + 3) * testRetention().SnapshotAge)
 				for _, n := range w.nodes {
-					s := n.group().inst.Load().rep.log.Stats()
+					s := n.group().instance.Load().replica.log.Stats()
 					if freed := s.DiskBytes < size*count/2; freed != c.freed || s.Spares > 0 {
 						t.Errorf("%s has %d bytes of log and %d spare segments", n.name, s.DiskBytes, s.Spares)
 					}

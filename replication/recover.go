@@ -53,7 +53,7 @@ func Recover(cfg Config) ([]Recovered, error) {
 		}
 		held = append([]uint32{Metadata}, placed...)
 		if h.identity.Lost {
-			h.identity.hold(placed)
+			h.identity.setHeld(placed)
 		}
 	}
 	all, err := h.openRecoveries(held)
@@ -63,11 +63,11 @@ func Recover(cfg Config) ([]Recovered, error) {
 	if err == nil {
 		// This comes first. Once it is the only voter, the node could lose entries to an evicted replica that it did
 		// not reject.
-		err = h.giveUp(all)
+		err = h.recordEvicted(all)
 	}
 	out, err := finishRecoveries(all, err)
 	if err == nil {
-		err = h.reinstate(all)
+		err = h.rewriteCorruptIdentity(all)
 	}
 	return out, err
 }
@@ -80,7 +80,7 @@ var errNotMember = errors.New("is not a member")
 // newRecoveryHost returns a host that runs nothing, and the groups that have a directory.
 func newRecoveryHost(cfg Config) (*Host, []uint32, error) {
 	cfg.Fatal = func(error) {} // failures come back as errors, too
-	if err := cfg.defaults(); err != nil {
+	if err := cfg.applyDefaults(); err != nil {
 		return nil, nil, err
 	}
 	if err := cfg.validate(); err != nil {
@@ -91,7 +91,7 @@ func newRecoveryHost(cfg Config) (*Host, []uint32, error) {
 		return nil, nil, errors.Join(fmt.Errorf("%w: %s holds no groups", errConfig, cfg.Dir), err)
 	}
 	h := &Host{cfg: cfg, log: cfg.Logger, ids: newIDSource()}
-	err = h.identify()
+	err = h.loadRecoveryIdentity()
 	return h, held, err
 }
 
@@ -110,7 +110,7 @@ func (h *Host) openRecoveries(groups []uint32) ([]*recovery, error) {
 			return all, fmt.Errorf("group %d: %w", id, err)
 		}
 		all = append(all, r)
-		if row, err := r.rep.store.Meta(ClusterKey); id == Metadata && err == nil && row.Version != 0 {
+		if row, err := r.replica.store.Meta(ClusterKey); id == Metadata && err == nil && row.Version != 0 {
 			if cluster, err := decodeRow[ClusterRow](row); err == nil && !h.identity.sparse() {
 				last = uint32(cluster.Groups)
 			}
@@ -124,21 +124,21 @@ func finishRecoveries(all []*recovery, err error) ([]Recovered, error) {
 	var out []Recovered
 	for _, r := range all {
 		if err == nil {
-			err = r.write()
+			err = r.writeConfiguration()
 		}
 		if err == nil {
 			out = append(out, r.Recovered)
 		}
 	}
 	for _, r := range all {
-		err = errors.Join(err, r.rep.close())
+		err = errors.Join(err, r.replica.close())
 	}
 	return out, err
 }
 
 // loadRecoveryIdentity reads the NODE file. If that is corrupt, it assumes the configured node ID, which
 // recovery.readConfiguration then verifies against each group's configuration.
-func (h *Host) identify() error {
+func (h *Host) loadRecoveryIdentity() error {
 	id, ok, err := readIdentity(h.cfg.FS, h.cfg.Dir)
 	switch {
 	case isDamage(err):
@@ -149,7 +149,7 @@ func (h *Host) identify() error {
 	case !ok || id.New:
 		return fmt.Errorf("%w: %s never belonged to a cluster", errConfig, h.cfg.Dir)
 	case id.Node != h.cfg.NodeID:
-		return otherNode(h.cfg.Dir, id.Node, h.cfg.NodeID)
+		return wrongOwnerError(h.cfg.Dir, id.Node, h.cfg.NodeID)
 	}
 	h.identity = id
 	return nil
@@ -157,7 +157,7 @@ func (h *Host) identify() error {
 
 // recordEvicted adds the evicted replicas to the NODE file. If that file is corrupt, rewriteCorruptIdentity writes it
 // later.
-func (h *Host) giveUp(all []*recovery) error {
+func (h *Host) recordEvicted(all []*recovery) error {
 	next := h.identity
 	next.GivenUp = slices.Clone(next.GivenUp)
 	for _, r := range all {
@@ -175,7 +175,7 @@ func (h *Host) giveUp(all []*recovery) error {
 
 // rewriteCorruptIdentity replaces the NODE file if it was corrupt, and removes the markers that the healthy replicas
 // got because of it.
-func (h *Host) reinstate(all []*recovery) error {
+func (h *Host) rewriteCorruptIdentity(all []*recovery) error {
 	if !h.identity.Lost {
 		return nil
 	}
@@ -194,13 +194,13 @@ func (h *Host) reinstate(all []*recovery) error {
 	next := h.identity
 	next.Lost = false
 	if next.Cluster == "" {
-		v := h.cfg.vestiges()
+		v := h.cfg.readIdentityHints()
 		next.Cluster = v.cluster // if this is empty too, the node learns it when it leads
 	}
 	if _, ok, err := readIdentity(h.cfg.FS, h.cfg.Dir); err != nil || !ok {
-		aside, err := nodeAside(h.cfg.FS, h.cfg.Dir, next.path)
+		aside, err := nodeFileQuarantineDir(h.cfg.FS, h.cfg.Dir, next.path)
 		if err == nil {
-			err = moveNode(h.cfg.FS, h.cfg.Dir, next.path, aside)
+			err = quarantineNodeFile(h.cfg.FS, h.cfg.Dir, next.path, aside)
 		}
 		if err != nil {
 			return err
@@ -213,8 +213,8 @@ func (h *Host) reinstate(all []*recovery) error {
 type recovery struct {
 	Recovered
 
-	rep    *replica
-	marked bool // it has a DAMAGED marker because of the NODE file
+	replica *replica
+	marked  bool // it has a DAMAGED marker because of the NODE file
 	// the server IDs of the replicas to evict
 	others []string
 	// minTerm is the lowest term that the new configuration may have.
@@ -224,8 +224,8 @@ type recovery struct {
 // openRecovery opens and checks a replica, and changes nothing that a start would not.
 func (h *Host) openRecovery(id uint32) (*recovery, error) {
 	g := h.closedGroup(id)
-	d, err := markedDamage(g.cfg.FS, id, g.cfg.Dir)
-	if err == nil && d != nil && (!h.identity.Lost || !d.ofIdentity(h.cfg.FS)) {
+	d, err := readDamageMarker(g.cfg.FS, id, g.cfg.Dir)
+	if err == nil && d != nil && (!h.identity.Lost || !d.isOfNodeFile(h.cfg.FS)) {
 		err = d.err()
 	}
 	if err != nil {
@@ -235,9 +235,9 @@ func (h *Host) openRecovery(id uint32) (*recovery, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &recovery{rep: rep, marked: d != nil, Recovered: Recovered{Group: id, Server: string(rep.server)}}
-	if err = g.prepare(rep); err == nil {
-		err = r.look()
+	r := &recovery{replica: rep, marked: d != nil, Recovered: Recovered{Group: id, Server: string(rep.server)}}
+	if err = g.verifyReplica(rep); err == nil {
+		err = r.readConfiguration()
 	}
 	if err != nil {
 		return nil, errors.Join(err, rep.close())
@@ -247,20 +247,20 @@ func (h *Host) openRecovery(id uint32) (*recovery, error) {
 
 // readConfiguration finds the replica's latest configuration, as Raft does at its start, and fills in the result. It
 // fails if the replica is not a member.
-func (r *recovery) look() error {
-	snap := r.rep.store.Pointer().Snapshot
+func (r *recovery) readConfiguration() error {
+	snap := r.replica.store.Pointer().Snapshot
 	var conf raft.Configuration
 	if len(snap.Conf) > 0 {
 		conf = raft.DecodeConfiguration(snap.Conf)
 	}
-	log := r.rep.log
+	log := r.replica.log
 	r.LastIndex, r.LastTerm = snap.Index, snap.Term
 	if last := log.LastIndex(); last > snap.Index {
 		r.LastIndex, r.LastTerm = last, log.LastTerm()
 	}
 	for index := max(snap.Index+1, log.FirstIndex()); index <= r.LastIndex; index++ {
 		var l raft.Log
-		if err := r.rep.logs.GetLog(index, &l); err != nil {
+		if err := r.replica.logStore.GetLog(index, &l); err != nil {
 			return fmt.Errorf("entry %d: %w", index, err)
 		}
 		if l.Type == raft.LogConfiguration {
@@ -286,18 +286,18 @@ func (r *recovery) look() error {
 }
 
 // writeConfiguration appends the new configuration. A crash before the append leaves only a higher term behind.
-func (r *recovery) write() error {
+func (r *recovery) writeConfiguration() error {
 	if !r.Changed {
 		return nil
 	}
-	log := r.rep.log
+	log := r.replica.log
 	current, _, _ := log.Vote()
 	term := max(current+1, r.LastTerm+1, r.minTerm)
 	if err := log.SetTerm(term); err != nil {
 		return fmt.Errorf("%w: group %d: %w", record.ErrUnknownOutcome, r.Group, err)
 	}
-	only := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(r.Server), Address: r.rep.server}
-	return r.rep.logs.StoreLog(&raft.Log{
+	only := raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(r.Server), Address: r.replica.server}
+	return r.replica.logStore.StoreLog(&raft.Log{
 		Index: r.LastIndex + 1, Term: term, Type: raft.LogConfiguration,
 		Data: raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{only}}),
 	})

@@ -44,7 +44,7 @@ func RecoverGroups(cfg Config, groups []uint32) ([]Recovered, error) {
 // beginGeneration makes writeConfiguration begin a generation after the replica's own, and after that of the term in
 // the group's row.
 func (r *recovery) beginGeneration(registered uint64) {
-	own := r.rep.position().Term
+	own := r.replica.position().Term
 	r.minTerm = nextGeneration(max(own, registered))
 	r.Changed = r.Changed || generation(own) < generation(registered)
 }
@@ -67,7 +67,7 @@ func (g *Group) Recover(ctx context.Context) (Recovered, error) {
 		return Recovered{}, fmt.Errorf("%w: group %d is being recovered already", record.ErrRefused, g.id)
 	}
 	defer g.recovery.CompareAndSwap(&done, nil)
-	g.recreate("an operator recovers the group from this replica")
+	g.requestRestart("an operator recovers the group from this replica")
 	select {
 	case result := <-done:
 		return result.Recovered, result.err
@@ -82,14 +82,14 @@ func (g *Group) recoverIfAsked() error {
 	if done == nil {
 		return nil
 	}
-	r := &recovery{rep: g.rep.Load(), Recovered: Recovered{Group: g.id, Server: g.Server()}}
-	if err := r.look(); err != nil {
+	r := &recovery{replica: g.replica.Load(), Recovered: Recovered{Group: g.id, Server: g.Server()}}
+	if err := r.readConfiguration(); err != nil {
 		*done <- recoveryResult{err: err}
 		return nil //nolint:nilerr // nothing was changed, and the caller of Recover has the error
 	}
 	row, _, _ := Row[GroupRow](g.host.meta, GroupKey(g.id)) // without one the term is 0
 	r.beginGeneration(row.Term)
-	err := r.write()
+	err := r.writeConfiguration()
 	*done <- recoveryResult{r.Recovered, err}
 	if err == nil {
 		g.log.Warn("recovered the group: this replica is its only voter, and the others are evicted",
@@ -100,6 +100,6 @@ func (g *Group) recoverIfAsked() error {
 
 // LastEntry returns the index and term of the last entry in this replica's log or snapshot. Both are 0 if it is corrupt.
 func (g *Group) LastEntry() (index, term uint64) {
-	p := g.rep.Load().position()
+	p := g.replica.Load().position()
 	return p.LastIndex, p.LastTerm
 }

@@ -74,7 +74,7 @@ func TestEvictedReplicasNeverServeAndAreReplaced(t *testing.T) {
 		p.until(func() string {
 			for _, n := range []*node{b, c} {
 				names, _ := n.host().cfg.FS.List("data/groups/1")
-				if !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, asidePrefix) }) {
+				if !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, quarantinePrefix) }) {
 					return n.name + " has not quarantined its replica"
 				}
 			}

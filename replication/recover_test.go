@@ -29,7 +29,7 @@ func TestRecover(t *testing.T) {
 		w.powerCut(nil, 0, lost...)
 		survivor.down()
 		// What a start with more groups than the cluster has leaves behind is no group to recover.
-		if _, err := incarnation(survivor.mu.fs, "data/groups/2", testIncarnation); err != nil {
+		if _, err := loadOrCreateIncarnation(survivor.mu.fs, "data/groups/2", testIncarnation); err != nil {
 			t.Fatal(err)
 		}
 
@@ -102,7 +102,7 @@ func TestRecoverRefuses(t *testing.T) {
 		}
 		c := n.config()
 		d := newDamage(1, "data/groups/1", "b/x", record.Damaged("data/groups/1/log", "torn"))
-		if err := d.mark(c.FS, "data/groups/1"); err != nil {
+		if err := d.writeMarker(c.FS, "data/groups/1"); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := Recover(c); !errors.Is(err, record.ErrDamaged) || !strings.Contains(err.Error(), "group 1") {

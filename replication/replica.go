@@ -31,16 +31,16 @@ type replica struct {
 	server raft.ServerAddress // "nodeID/incarnation", both Raft's server ID and its address
 	log    *seglog.Log
 	// Raft's view of log
-	logs  *logstore.Store
-	store *storage.Store // never nil
-	snaps *snapshot.Store
-	fsm   *fsm.Machine
-	clock *groupClock // never nil
-	marks *logstore.Marks
+	logStore  *logstore.Store
+	store     *storage.Store // never nil
+	snapshots *snapshot.Store
+	fsm       *fsm.Machine
+	clock     *groupClock // never nil
+	marks     *logstore.Marks
 }
 
 // placeholderReplica returns the replica that stands in for one whose files are corrupt.
-func (g *Group) absent(d *Damage) *replica {
+func (g *Group) placeholderReplica(d *Damage) *replica {
 	r := &replica{server: raft.ServerAddress(d.Server), store: storage.Unavailable(d.err())}
 	c, err := clock.New(g.host.cfg.Clock)
 	if err != nil {
@@ -53,7 +53,7 @@ func (g *Group) absent(d *Damage) *replica {
 // openReplica opens the files in the group's directory, or creates them. A new replica gets the incarnation given, or a
 // random one if that is empty. If the files fail to open, the closed replica is returned too, for its server ID.
 func (g *Group) openReplica(given string) (*replica, error) {
-	inc, err := incarnation(g.cfg.FS, g.cfg.Dir, given)
+	inc, err := loadOrCreateIncarnation(g.cfg.FS, g.cfg.Dir, given)
 	if err != nil {
 		return nil, err
 	}
@@ -68,12 +68,12 @@ func (g *Group) openFiles(r *replica) error {
 	lc, sc := g.cfg.Log, g.cfg.Store
 	lc.FS, sc.FS = g.cfg.FS, g.cfg.FS
 	lc.Dir, sc.Dir = g.cfg.FS.PathJoin(g.cfg.Dir, logDir), g.cfg.FS.PathJoin(g.cfg.Dir, stateDir)
-	if err := lost(g.cfg.FS, lc.Dir, sc.Dir); err != nil {
+	if err := checkLogExists(g.cfg.FS, lc.Dir, sc.Dir); err != nil {
 		return err
 	}
 	lc.Logger, sc.Logger = g.log, g.log
 	lc.AwaitConfirm = true
-	sc.Fatal, sc.Damaged = g.fatal, g.damaged
+	sc.Fatal, sc.Damaged = g.fatal, g.takeOutOfService
 	var err error
 	if r.log, err = seglog.Open(lc); err != nil {
 		return err
@@ -82,15 +82,15 @@ func (g *Group) openFiles(r *replica) error {
 		return err
 	}
 	keep := g.cfg.Retention
-	r.snaps = snapshot.New(snapshot.Config{
+	r.snapshots = snapshot.New(snapshot.Config{
 		State: r.store, Log: r.log, Logger: g.log, ReadFailed: g.snapshotReadFailed,
 		KeepFor: keep.InstallKeep, MaxLogBytes: keep.InstallLogBytes, CaughtUp: keep.MinTrailing / 2,
 	})
 	events := replicaEvents{g}
-	r.logs = logstore.New(logstore.Config{
-		Log: r.log, State: r.store, Group: events, Logger: g.log, Boot: g.ids.boot, RetainFrom: r.snaps.RetainFrom,
+	r.logStore = logstore.New(logstore.Config{
+		Log: r.log, State: r.store, Group: events, Logger: g.log, Boot: g.ids.boot, RetainFrom: r.snapshots.RetainFrom,
 	})
-	r.fsm = fsm.New(r.store, r.snaps, events, g.log)
+	r.fsm = fsm.New(r.store, r.snapshots, events, g.log)
 	payload, err := logstore.ReadSealPayload(r.log)
 	if err != nil {
 		return record.Damaged(lc.Dir, "cannot decode the log's seal: %w", err)
@@ -101,7 +101,7 @@ func (g *Group) openFiles(r *replica) error {
 	if r.marks, err = logstore.LoadMarks(string(r.server), payload); err != nil {
 		return record.Damaged(lc.Dir, "cannot decode the log's seal: %w", err)
 	}
-	g.snappedNow()
+	g.recordSnapshotTime()
 	return nil
 }
 
@@ -110,35 +110,35 @@ func (g *Group) openFiles(r *replica) error {
 func (g *Group) snapshotReadFailed(err error) {
 	switch {
 	case isDamage(err):
-		g.damaged(err)
+		g.takeOutOfService(err)
 	case errors.Is(err, syscall.EIO):
 		g.fatal(fmt.Errorf("read a snapshot for a follower: %w", err))
 	}
 }
 
 // replicaEvents passes the events of a replica's parts to its group.
-type replicaEvents struct{ g *Group }
+type replicaEvents struct{ group *Group }
 
-func (e replicaEvents) RestartRaft(reason string) { e.g.recreate(reason) }
-func (e replicaEvents) Corrupt(err error)         { e.g.damaged(err) }
-func (e replicaEvents) Fatal(err error)           { e.g.fatal(err) }
-func (e replicaEvents) StateChanged()             { e.g.changed() }
+func (e replicaEvents) RestartRaft(reason string) { e.group.requestRestart(reason) }
+func (e replicaEvents) Corrupt(err error)         { e.group.takeOutOfService(err) }
+func (e replicaEvents) Fatal(err error)           { e.group.fatal(err) }
+func (e replicaEvents) StateChanged()             { e.group.notifyChanged() }
 
 func (e replicaEvents) ApplyFailed(err error) {
 	if isDamage(err) {
-		e.g.damaged(err)
+		e.group.takeOutOfService(err)
 	} else {
-		e.g.fatal(err)
+		e.group.fatal(err)
 	}
 }
 
 func (e replicaEvents) DeferCommits() bool {
-	in := e.g.inst.Load()
-	return e.g.id != Metadata && (in == nil || !in.leads())
+	in := e.group.instance.Load()
+	return e.group.id != Metadata && (in == nil || !in.isLeader())
 }
 
 func (e replicaEvents) StoringConfiguration(c raft.Configuration) {
-	if in := e.g.inst.Load(); in != nil {
+	if in := e.group.instance.Load(); in != nil {
 		in.setVoters(c)
 	}
 }
@@ -146,10 +146,10 @@ func (e replicaEvents) StoringConfiguration(c raft.Configuration) {
 // StoringEntries runs before the log store writes entries. A leader sends them to its followers early, and a non-voter
 // waits until it has applied the previous ones.
 func (e replicaEvents) StoringEntries(logs []*raft.Log) {
-	switch in := e.g.inst.Load(); {
+	switch in := e.group.instance.Load(); {
 	case in == nil:
-	case in.leads():
-		in.trans.SendEarly(logs, in.raft.CommitIndex())
+	case in.isLeader():
+		in.transport.SendEarly(logs, in.raft.CommitIndex())
 	default:
 		in.catchUp.beforeStoring(logs, in.raft.CommitIndex())
 	}
@@ -160,8 +160,8 @@ func (r *replica) close() error {
 	if r.fsm != nil {
 		r.fsm.Close()
 	}
-	if r.snaps != nil {
-		err = r.snaps.Close()
+	if r.snapshots != nil {
+		err = r.snapshots.Close()
 	}
 	if r.store != nil {
 		err = errors.Join(err, r.store.Close())
@@ -174,14 +174,14 @@ func (r *replica) close() error {
 
 // verifyReplica checks that the log and the state belong together, and that the log reaches the replica's own
 // high-water mark.
-func (g *Group) prepare(r *replica) error {
+func (g *Group) verifyReplica(r *replica) error {
 	if err := r.store.Activate(); err != nil { // finishes a snapshot install that Raft's stop interrupted
 		return err
 	}
 	r.fsm.Reload()
 	err := reconcileLog(r.log, r.store, g.log)
 	if err == nil {
-		err = r.below()
+		err = r.checkOwnMark()
 	}
 	if isDamage(err) && record.DamagedFile(err) == "" && !errors.Is(err, seglog.ErrDamaged) {
 		return &record.FileError{File: g.cfg.FS.PathJoin(g.cfg.Dir, logDir), Cause: err}
@@ -191,7 +191,7 @@ func (g *Group) prepare(r *replica) error {
 
 // checkOwnMark returns a corruption error if the replica is below its own high-water mark: it has lost entries that it
 // acknowledged.
-func (r *replica) below() error {
+func (r *replica) checkOwnMark() error {
 	m, at := r.marks.Of(string(r.server)), r.log.Position()
 	if planted.BelowMark || at.Term >= m.Term && at.Last >= m.Index {
 		return nil
@@ -200,14 +200,14 @@ func (r *replica) below() error {
 	if !p.Below(m) {
 		return nil
 	}
-	return damaged("writes were lost: the log ends at entry %d of term %d (current term %d), "+
+	return damagef("writes were lost: the log ends at entry %d of term %d (current term %d), "+
 		"but this replica had acknowledged entry %d in term %d",
 		p.LastIndex, p.LastTerm, p.Term, m.Index, m.Term)
 }
 
 // position returns the end of the replica's log, or of its snapshot if that is later. It is zero for a placeholder.
 func (r *replica) position() marks.Position {
-	if r.logs == nil {
+	if r.logStore == nil {
 		return marks.Position{}
 	}
 	// Read the log before the snapshot: an install publishes the snapshot before it drops the log.
@@ -228,7 +228,7 @@ func (r *replica) applied() fsm.Position {
 }
 
 // waitApplied returns when the entry index is applied.
-func (r *replica) wait(ctx context.Context, index uint64) error {
+func (r *replica) waitApplied(ctx context.Context, index uint64) error {
 	if r.fsm == nil {
 		return fmt.Errorf("%w: no replica", record.ErrDamaged)
 	}
@@ -242,7 +242,7 @@ func reconcileLog(log *seglog.Log, store *storage.Store, logger *zap.Logger) err
 	a, p := store.Applied(), store.Pointer()
 	snap := p.Snapshot
 	if a.Reach() < snap.Index {
-		return damaged("the state ends at entry %d, but its snapshot is at entry %d", a.Reach(), snap.Index)
+		return damagef("the state ends at entry %d, but its snapshot is at entry %d", a.Reach(), snap.Index)
 	}
 	first, last := log.FirstIndex(), log.LastIndex()
 	differs, err := hasOtherTerm(log, snap.Index, snap.Term)
@@ -251,7 +251,7 @@ func reconcileLog(log *seglog.Log, store *storage.Store, logger *zap.Logger) err
 	}
 	if last < snap.Index || differs {
 		if !p.Installed {
-			return damaged(
+			return damagef(
 				"the log ends at %d, or disagrees with the local snapshot at entry %d of term %d",
 				last,
 				snap.Index,
@@ -263,7 +263,7 @@ func reconcileLog(log *seglog.Log, store *storage.Store, logger *zap.Logger) err
 				zap.Uint64("last", last), zap.Uint64("snapshot", snap.Index))
 		}
 		if a.Index > snap.Index {
-			return damaged("the state ends at entry %d, but the log ends at %d", a.Index, last)
+			return damagef("the state ends at entry %d, but the log ends at %d", a.Index, last)
 		}
 		if last == 0 {
 			return nil
@@ -271,23 +271,23 @@ func reconcileLog(log *seglog.Log, store *storage.Store, logger *zap.Logger) err
 		return log.Reset()
 	}
 	if last < a.Index {
-		return damaged("the log ends at %d, but the state has applied %d", last, a.Index)
+		return damagef("the log ends at %d, but the state has applied %d", last, a.Index)
 	}
 	if first > snap.Index+1 {
-		return damaged("the log starts at %d, but the snapshot before it is at entry %d", first, snap.Index)
+		return damagef("the log starts at %d, but the snapshot before it is at entry %d", first, snap.Index)
 	}
 	if differs, err = hasOtherTerm(log, a.Index, a.Term); err != nil {
 		return err
 	}
 	if differs {
-		return damaged(
+		return damagef(
 			"the state has applied entry %d of term %d, but the log has a different entry at that index",
 			a.Index,
 			a.Term,
 		)
 	}
 	if term, _, _ := log.Vote(); term < log.LastTerm() {
-		return damaged("the last entry has term %d, but the current term is %d", log.LastTerm(), term)
+		return damagef("the last entry has term %d, but the current term is %d", log.LastTerm(), term)
 	}
 	return nil
 }
@@ -302,6 +302,6 @@ func hasOtherTerm(log *seglog.Log, index, term uint64) (bool, error) {
 }
 
 // damagef returns an error that wraps record.ErrDamaged.
-func damaged(format string, args ...any) error {
+func damagef(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", record.ErrDamaged, fmt.Sprintf(format, args...))
 }

@@ -20,10 +20,10 @@ import (
 const (
 	// repairEvery, in heartbeat timeouts, is the interval of advanceRepair. It is also how recent a voter's last reply
 	// must be for it to count as healthy in serveMayReplace.
-	mendEvery = 2
+	repairEvery = 2
 	// nonVoterAfter is the age at which a replacement replica without a vote is assumed to stay a non-voter, which
 	// completes its repair once the corrupt replica has been removed.
-	followAfter = time.Minute
+	nonVoterAfter = time.Minute
 )
 
 // noHealthyMajority is a value of Damage.Waits.
@@ -31,91 +31,91 @@ const noHealthyMajority = "the replica cannot be replaced until a leader with a 
 	"bring the other nodes back, or stop this node and use holdfast salvage"
 
 // diskTooFullToRepair is a value of Damage.Waits.
-const noRoomToMend = "the disk is too full to record the corruption or to create a new replica; " +
+const diskTooFullToRepair = "the disk is too full to record the corruption or to create a new replica; " +
 	"the repair continues automatically when space is free"
 
 // advanceRepair takes the next step in the replacement of a corrupt replica. Once a leader confirms that a majority is
 // healthy without it, its files are quarantined, and an empty replica with a new incarnation starts in their place.
-func (g *Group) mend(ctx context.Context) error {
-	d := g.hurt.Load()
+func (g *Group) advanceRepair(ctx context.Context) error {
+	d := g.damage.Load()
 	switch {
 	case d == nil:
 		return nil
-	case d.Aside == "" && g.rep.Load().logs != nil:
-		if d.Waits == noRoomToMend {
-			return g.retreat() // the disk was too full for the marker
+	case d.Aside == "" && g.replica.Load().logStore != nil:
+		if d.Waits == diskTooFullToRepair {
+			return g.closeCorruptReplica() // the disk was too full for the marker
 		}
 		return nil // supervise has yet to close the replica
 	case d.Aside == "":
-		return g.setAside(ctx, d)
-	case g.inst.Load() == nil:
-		return g.takePlace(ctx, d)
+		return g.quarantineAndReplace(ctx, d)
+	case g.instance.Load() == nil:
+		return g.startReplacement(ctx, d)
 	}
-	g.healed(d)
+	g.finishRepair(d)
 	return nil
 }
 
 // quarantineAndReplace quarantines the files of a corrupt replica and starts its replacement, if the group's leader
 // confirms that a majority is healthy without it.
-func (g *Group) setAside(ctx context.Context, d *Damage) error {
-	if _, err := g.host.ask(ctx, g.id, kindReseed, nil); err != nil {
+func (g *Group) quarantineAndReplace(ctx context.Context, d *Damage) error {
+	if _, err := g.host.askLeader(ctx, g.id, kindMayReplace, nil); err != nil {
 		g.log.Info("the corrupt replica cannot be replaced yet", zap.Error(err))
-		g.waits(d, noHealthyMajority)
+		g.setWaitReason(d, noHealthyMajority)
 		return nil
 	}
-	aside, err := setAside(g.cfg.FS, g.cfg.Dir, time.Now())
+	aside, err := quarantineFiles(g.cfg.FS, g.cfg.Dir, time.Now())
 	if err != nil {
-		return g.whenRoom(d, fmt.Errorf("group %d: %w", g.id, err))
+		return g.retryIfDiskFull(d, fmt.Errorf("group %d: %w", g.id, err))
 	}
 	g.log.Warn("quarantined the corrupt files; an empty replica replaces them", zap.String("aside", aside))
 	now := *d
 	now.Aside = aside
-	g.hurt.Store(&now)
-	return g.takePlace(ctx, &now)
+	g.damage.Store(&now)
+	return g.startReplacement(ctx, &now)
 }
 
 // startReplacement opens an empty replica in place of the quarantined one, and starts Raft on it.
-func (g *Group) takePlace(ctx context.Context, d *Damage) error {
-	if g.rep.Load().logs == nil {
+func (g *Group) startReplacement(ctx context.Context, d *Damage) error {
+	if g.replica.Load().logStore == nil {
 		r, err := g.openReplica("")
 		if err != nil {
-			return g.whenRoom(d, fmt.Errorf("group %d: %w", g.id, err))
+			return g.retryIfDiskFull(d, fmt.Errorf("group %d: %w", g.id, err))
 		}
-		g.rep.Store(r)
+		g.replica.Store(r)
 	}
-	g.emptied = time.Now()
-	g.waits(d, "the new replica is empty and is waiting to become a member")
-	g.host.trans.Unquarantine(g.id)
-	return g.create(ctx)
+	g.replacedAt = time.Now()
+	g.setWaitReason(d, "the new replica is empty and is waiting to become a member")
+	g.host.transport.Unquarantine(g.id)
+	return g.startInstance(ctx)
 }
 
 // retryIfDiskFull returns nil if err is ENOSPC, so that advanceRepair repeats the step while the node's other groups
 // continue. It returns any other error.
-func (g *Group) whenRoom(d *Damage, err error) error {
+func (g *Group) retryIfDiskFull(d *Damage, err error) error {
 	if !errors.Is(err, syscall.ENOSPC) {
 		return err
 	}
-	if d.Waits != noRoomToMend {
+	if d.Waits != diskTooFullToRepair {
 		g.log.Error("cannot replace a corrupt replica: the disk is full", zap.Error(err))
 	}
-	g.waits(d, noRoomToMend)
+	g.setWaitReason(d, diskTooFullToRepair)
 	return nil
 }
 
 // setWaitReason publishes what the repair is waiting for in Damage.Waits.
-func (g *Group) waits(d *Damage, why string) {
+func (g *Group) setWaitReason(d *Damage, why string) {
 	if d.Waits != why {
 		now := *d
 		now.Waits = why
-		g.hurt.CompareAndSwap(d, &now)
-		g.changed()
+		g.damage.CompareAndSwap(d, &now)
+		g.notifyChanged()
 	}
 }
 
 // finishRepair clears the group's Damage once the old replica has left the configuration, and the new one is a voter or
 // has stayed a non-voter for nonVoterAfter.
-func (g *Group) healed(d *Damage) {
-	in := g.inst.Load()
+func (g *Group) finishRepair(d *Damage) {
+	in := g.instance.Load()
 	if in == nil {
 		return
 	}
@@ -126,7 +126,7 @@ func (g *Group) healed(d *Damage) {
 		s := &servers[i]
 		node, _ := transport.NodeOf(s.Address)
 		switch {
-		case s.Address == in.rep.server:
+		case s.Address == in.replica.server:
 			self = s
 		case node == g.host.cfg.NodeID:
 			old = true
@@ -135,45 +135,45 @@ func (g *Group) healed(d *Damage) {
 	switch {
 	case self == nil:
 		return
-	case self.Suffrage == raft.Voter && !old, !old && time.Since(g.emptied) > followAfter:
+	case self.Suffrage == raft.Voter && !old, !old && time.Since(g.replacedAt) > nonVoterAfter:
 		g.log.Info("the new replica has replaced the corrupt one", zap.String("aside", d.Aside))
-		g.hurt.CompareAndSwap(d, nil)
-		g.changed()
+		g.damage.CompareAndSwap(d, nil)
+		g.notifyChanged()
 	case self.Suffrage == raft.Voter:
-		g.waits(d, "the corrupt replica is still in the configuration")
+		g.setWaitReason(d, "the corrupt replica is still in the configuration")
 	default:
-		g.waits(d, "the new replica is not a voter yet")
+		g.setWaitReason(d, "the new replica is not a voter yet")
 	}
 }
 
 // askLeader makes a call to the leader of a group, which this node need not hold. It tries one node after the other,
 // the likely leaders first. The error is the leader's rejection or, without one, the errors of all nodes.
-func (h *Host) ask(ctx context.Context, group uint32, kind uint8, payload []byte) (answer []byte, err error) {
+func (h *Host) askLeader(ctx context.Context, group uint32, kind uint8, payload []byte) (answer []byte, err error) {
 	var failed []error
-	for _, node := range h.candidates(group) {
+	for _, node := range h.leaderCandidates(group) {
 		call, cancel := context.WithTimeout(ctx, 2*h.cfg.Timeouts.Heartbeat)
-		answer, err := h.trans.Call(call, node, group, kind, payload)
+		answer, err := h.transport.Call(call, node, group, kind, payload)
 		cancel()
 		if err == nil {
 			return answer, nil
 		}
 		failed = append(failed, fmt.Errorf("%s: %w", node, err))
-		if ofLeader(err) || ctx.Err() != nil {
+		if isLeaderRejection(err) || ctx.Err() != nil {
 			break
 		}
 	}
-	return nil, telling(failed)
+	return nil, mostSpecificError(failed)
 }
 
 // leaderCandidates returns all known nodes, with the likely leaders of the group first.
-func (h *Host) candidates(group uint32) []string {
+func (h *Host) leaderCandidates(group uint32) []string {
 	likely := []string{h.recordedLeader(group)}
 	if g := h.Group(group); g != nil {
 		leader, _ := g.Leader()
 		likely = slices.Insert(likely, 0, leader)
 	}
 	var out []string
-	for _, node := range slices.Concat(likely, h.nodes(), []string{h.cfg.NodeID}) {
+	for _, node := range slices.Concat(likely, h.otherNodes(), []string{h.cfg.NodeID}) {
 		if node != "" && !slices.Contains(out, node) {
 			out = append(out, node)
 		}
@@ -182,15 +182,15 @@ func (h *Host) candidates(group uint32) []string {
 }
 
 // isLeaderRejection reports whether err came from the leader: any other node replies with record.ErrNotLeader.
-func ofLeader(err error) bool {
+func isLeaderRejection(err error) bool {
 	remote, answered := errors.AsType[*transport.RemoteError](err)
 	return answered && !strings.Contains(remote.Text, record.ErrNotLeader.Error())
 }
 
 // mostSpecificError returns the leader's rejection if there is one, and otherwise all the errors.
-func telling(failed []error) error {
+func mostSpecificError(failed []error) error {
 	for _, err := range failed {
-		if ofLeader(err) {
+		if isLeaderRejection(err) {
 			return err
 		}
 	}
@@ -198,12 +198,12 @@ func telling(failed []error) error {
 }
 
 // otherNodes returns the sorted IDs of all other nodes that Config.Nodes, the transport or the node rows know.
-func (h *Host) nodes() []string {
+func (h *Host) otherNodes() []string {
 	var out []string
 	if h.cfg.Nodes != nil {
 		out = h.cfg.Nodes()
 	}
-	for _, p := range h.trans.Peers() {
+	for _, p := range h.transport.Peers() {
 		out = append(out, p.NodeID)
 	}
 	if g := h.meta.group.Load(); g != nil {
@@ -219,8 +219,8 @@ func (h *Host) nodes() []string {
 
 // serveMayReplace confirms, under the lease, that a majority of the group's voters is healthy without the calling node.
 // If the payload names a replica, that replica must also be out of the group.
-func (h *Host) serveReseed(_ context.Context, from string, group uint32, payload []byte) ([]byte, error) {
-	t := h.term(group)
+func (h *Host) serveMayReplace(_ context.Context, from string, group uint32, payload []byte) ([]byte, error) {
+	t := h.servedTerm(group)
 	if t == nil {
 		return nil, errTermOver
 	}
@@ -239,7 +239,7 @@ func (h *Host) serveReseed(_ context.Context, from string, group uint32, payload
 		}
 		voters++
 		p, known := progress[m.Server]
-		fresh := known && !p.OutOfService && p.Contact >= 0 && p.Contact < mendEvery*h.cfg.Timeouts.Heartbeat
+		fresh := known && !p.OutOfService && p.Contact >= 0 && p.Contact < repairEvery*h.cfg.Timeouts.Heartbeat
 		if m.Node != from && (fresh || m.Server == g.Server()) {
 			healthy++
 		}
@@ -272,7 +272,7 @@ func (h *Host) Announce(ctx context.Context) error {
 }
 
 // announceIfInCluster is announceNew for a node that already belongs to a cluster.
-func (h *Host) announce(ctx context.Context, g *Group) error {
+func (h *Host) announceIfInCluster(ctx context.Context, g *Group) error {
 	if h.ClusterID() == "" && !h.Lost() {
 		return nil
 	}
@@ -282,13 +282,13 @@ func (h *Host) announce(ctx context.Context, g *Group) error {
 // announceNew registers a replica that is not in its group with the metadata leader, so that the group's leader adds it
 // in place of the node's previous replica.
 func (h *Host) announceNew(ctx context.Context, g *Group) error {
-	in := g.inst.Load()
-	if in == nil || in.member() {
+	in := g.instance.Load()
+	if in == nil || in.isMember() {
 		return nil
 	}
 	// A replica that has a configuration without itself was removed, or displaced by another process, and must stay
 	// out. The exception is the replacement of a corrupt replica, which is announced until its repair is complete.
-	d, known := g.hurt.Load(), len(in.raft.GetConfiguration().Configuration().Servers) > 0
+	d, known := g.damage.Load(), len(in.raft.GetConfiguration().Configuration().Servers) > 0
 	if known && (d == nil || d.Aside == "") {
 		return nil
 	}
@@ -296,7 +296,7 @@ func (h *Host) announceNew(ctx context.Context, g *Group) error {
 	if err != nil {
 		return err
 	}
-	_, err = h.ask(ctx, Metadata, kindReplica, b)
+	_, err = h.askLeader(ctx, Metadata, kindNewReplica, b)
 	return err
 }
 
@@ -312,8 +312,8 @@ func parseNewReplica(from string, payload []byte) (newReplica, error) {
 	return r, nil
 }
 
-// serveReplica writes a node's new replica into its row.
-func (h *Host) serveReplica(ctx context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
+// serveNewReplica writes a node's new replica into its row.
+func (h *Host) serveNewReplica(ctx context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
 	t := h.meta.group.Load().Term()
 	if t == nil || t.Check() != nil {
 		return nil, errTermOver
@@ -360,27 +360,27 @@ func (h *Host) serveReplica(ctx context.Context, from string, _ uint32, payload 
 
 // metadataUsable reports whether this node's metadata replica is healthy and a member of its group. Otherwise the node
 // must not lead a stream group, because the stream directory is in that replica.
-func (h *Host) directory() bool {
+func (h *Host) metadataUsable() bool {
 	g := h.meta.group.Load()
 	if g == nil {
 		return true // being opened
 	}
-	if g.hurt.Load() != nil {
+	if g.damage.Load() != nil {
 		return false
 	}
-	in := g.inst.Load()
-	return in == nil || h.ClusterID() == "" || in.member()
+	in := g.instance.Load()
+	return in == nil || h.ClusterID() == "" || in.isMember()
 }
 
 // endStreamGroupTerms ends the terms of all stream groups if group, which was just found corrupt, is the metadata
 // group.
-func (h *Host) directoryLost(group uint32) {
+func (h *Host) endStreamGroupTerms(group uint32) {
 	all := h.Groups()
 	if group != Metadata || len(all) == 0 {
 		return
 	}
 	for _, g := range all[1:] {
-		if in := g.inst.Load(); in != nil {
+		if in := g.instance.Load(); in != nil {
 			if t := in.term.Load(); t != nil {
 				t.end()
 			}

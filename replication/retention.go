@@ -43,12 +43,12 @@ func (r Retention) validate() error {
 	switch {
 	// The proposals in flight are limited to half of MinTrailing, which must therefore not be too small. A follower
 	// whose log reaches past a snapshot that it is sent can leave hashicorp/raft v1.8.0 stuck (issue 697).
-	case r.MinTrailing < leastTrailing || r.MaxTrailing < r.MinTrailing:
+	case r.MinTrailing < lowestTrailing || r.MaxTrailing < r.MinTrailing:
 		return fmt.Errorf(
 			"trailing entries are %d to %d, want at least %d and an order",
 			r.MinTrailing,
 			r.MaxTrailing,
-			leastTrailing,
+			lowestTrailing,
 		)
 	case r.TrailingBytes < 0 || r.LogMaxBytes <= 0:
 		return fmt.Errorf(
@@ -66,24 +66,24 @@ func (r Retention) validate() error {
 }
 
 // forLowDisk returns the Retention that applies while disk space is low.
-func (r Retention) short() Retention {
+func (r Retention) forLowDisk() Retention {
 	r.SnapshotAge = min(r.SnapshotAge, ShortAge)
-	r.TrailingBytes /= shortPart
-	r.MinTrailing = max(r.MinTrailing/shortMinPart, leastTrailing)
-	r.MaxTrailing = max(r.MaxTrailing/shortPart, leastTrailing)
+	r.TrailingBytes /= lowDiskDivisor
+	r.MinTrailing = max(r.MinTrailing/lowDiskMinDivisor, lowestTrailing)
+	r.MaxTrailing = max(r.MaxTrailing/lowDiskDivisor, lowestTrailing)
 	return r
 }
 
-// small is r for a replica with Buffers.SmallLog.
-func (r Retention) small() Retention {
+// forSmallLog is r for a replica with Buffers.SmallLog.
+func (r Retention) forSmallLog() Retention {
 	r.TrailingBytes /= smallLogPart
 	r.LogMaxBytes = max(r.LogMaxBytes/smallLogPart, 1)
-	r.MinTrailing = max(r.MinTrailing/smallLogPart, leastTrailing)
+	r.MinTrailing = max(r.MinTrailing/smallLogPart, lowestTrailing)
 	return r
 }
 
 // trailingEntries returns how many entries stay after a snapshot, for a log with this many entries and bytes.
-func (r Retention) trailing(entries uint64, bytes int64) uint64 {
+func (r Retention) trailingEntries(entries uint64, bytes int64) uint64 {
 	if entries == 0 || bytes <= 0 {
 		return r.MaxTrailing
 	}
@@ -96,14 +96,14 @@ func (r Retention) trailing(entries uint64, bytes int64) uint64 {
 func (g *Group) keepLogShort(ctx context.Context) {
 	tick := time.NewTicker(g.cfg.Retention.SnapshotCheck)
 	defer tick.Stop()
-	var behind int64 // the size of the log right after the last snapshot
+	var bytesAfterSnapshot int64 // the size of the log right after the last snapshot
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		in := g.inst.Load()
+		in := g.instance.Load()
 		if in == nil {
 			continue
 		}
@@ -112,83 +112,83 @@ func (g *Group) keepLogShort(ctx context.Context) {
 			in.compactToApplied()
 		}
 		in.releaseRetainedLog()
-		r, short := g.retention()
-		if in.due(r, behind) {
-			if err := in.snapshot(); err != nil {
+		r, short := g.currentRetention()
+		if in.snapshotDue(r, bytesAfterSnapshot) {
+			if err := in.takeSnapshot(); err != nil {
 				g.log.Debug("no snapshot taken", zap.Error(err))
 				continue
 			}
-			g.snappedNow()
-			behind = in.rep.log.Bytes()
+			g.recordSnapshotTime()
+			bytesAfterSnapshot = in.replica.log.Bytes()
 		}
 		if g.drained.Swap(false) {
 			if err := in.shrinkLog(g.cfg.Retention); err != nil {
 				g.log.Debug("cannot shrink the log", zap.Error(err))
 			}
-			behind = min(behind, in.rep.log.Bytes())
+			bytesAfterSnapshot = min(bytesAfterSnapshot, in.replica.log.Bytes())
 		}
 		if short {
-			if err := in.rep.logs.Shrink(in.rep.trailing(r)); err != nil {
+			if err := in.replica.logStore.Shrink(in.replica.trailingEntries(r)); err != nil {
 				g.log.Warn("disk space is low, and the log cannot be compacted", zap.Error(err))
 			}
 		}
 	}
 }
 
-// trailing returns how many entries of the replica's log stay after a snapshot.
-func (r *replica) trailing(keep Retention) uint64 {
+// trailingEntries returns how many entries of the replica's log stay after a snapshot.
+func (r *replica) trailingEntries(keep Retention) uint64 {
 	entries := uint64(0)
 	if last := r.log.LastIndex(); last > 0 {
 		entries = last - r.log.FirstIndex() + 1
 	}
-	return keep.trailing(entries, r.log.Bytes())
+	return keep.trailingEntries(entries, r.log.Bytes())
 }
 
 // releaseRetainedLog frees the checkpoints and entries that were retained for followers which no longer need them.
 func (in *instance) releaseRetainedLog() {
-	if !in.rep.snaps.TrackFollowers(in.trans.Progress()) {
+	if !in.replica.snapshots.TrackFollowers(in.transport.Progress()) {
 		return
 	}
-	if err := errors.Join(in.rep.snaps.RemoveUnused(), in.rep.logs.ResumeCompaction()); err != nil {
-		in.g.log.Warn("cannot release the log and snapshot that were retained for a follower", zap.Error(err))
+	if err := errors.Join(in.replica.snapshots.RemoveUnused(), in.replica.logStore.ResumeCompaction()); err != nil {
+		in.group.log.Warn("cannot release the log and snapshot that were retained for a follower", zap.Error(err))
 	}
 }
 
 // compactToApplied is the injected bug planted.EarlyCut.
 func (in *instance) compactToApplied() {
-	if keep, applied := in.g.cfg.Retention.MinTrailing, in.rep.applied().Index; applied > keep {
-		_ = in.rep.log.TruncatePrefix(applied - keep) // the next append reports a failed log
+	if keep, applied := in.group.cfg.Retention.MinTrailing, in.replica.applied().Index; applied > keep {
+		_ = in.replica.log.TruncatePrefix(applied - keep) // the next append reports a failed log
 	}
 }
 
 // currentRetention returns the Retention that applies now, and whether disk space is low.
-func (g *Group) retention() (r Retention, short bool) {
+func (g *Group) currentRetention() (r Retention, short bool) {
 	if f := g.host.cfg.Short; f != nil && f() {
-		return g.cfg.Retention.short(), true
+		return g.cfg.Retention.forLowDisk(), true
 	}
 	return g.cfg.Retention, false
 }
 
 // snapshotDue reports whether there are new entries, and either the log is too large and has grown since the last
 // snapshot, or that snapshot is too old.
-func (in *instance) due(r Retention, behind int64) bool {
-	position, snap := in.rep.applied(), in.rep.store.Pointer().Snapshot.Index
+func (in *instance) snapshotDue(r Retention, bytesAfterSnapshot int64) bool {
+	position, snap := in.replica.applied(), in.replica.store.Pointer().Snapshot.Index
 	if position.Index <= snap {
 		return false
 	}
-	size := in.rep.log.Bytes()
-	if size >= r.LogMaxBytes && size-behind >= r.LogMaxBytes/4 {
+	size := in.replica.log.Bytes()
+	if size >= r.LogMaxBytes && size-bytesAfterSnapshot >= r.LogMaxBytes/4 {
 		return true
 	}
-	last := in.g.snapped.Load()
+	last := in.group.lastSnapshot.Load()
 	return last == nil || time.Since(*last) >= r.SnapshotAge
 }
 
 // recordSnapshotTime restarts the snapshot's age. It uses the monotonic clock, so a step of the wall clock has no
 // effect.
-func (g *Group) snappedNow() {
+func (g *Group) recordSnapshotTime() {
 	now := time.Now()
-	g.snapped.Store(&now)
+	g.lastSnapshot.Store(&now)
 }
 
 const (
@@ -224,7 +224,7 @@ func (q *quietDetector) check(written uint64, interval time.Duration) bool {
 // keepStateSmall frees the disk space of deleted messages, while disk space is low or the group is quiet. Pebble
 // does that only when much more is written.
 func (g *Group) keepStateSmall(ctx context.Context) {
-	interval := g.cfg.Retention.short().SnapshotAge
+	interval := g.cfg.Retention.forLowDisk().SnapshotAge
 	tick, often := time.NewTicker(interval), time.NewTicker(max(interval/tightChecks, 1))
 	defer tick.Stop()
 	defer often.Stop()
@@ -235,43 +235,43 @@ func (g *Group) keepStateSmall(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-often.C:
-			in, spare := g.inst.Load(), g.host.cfg.Spare
-			if in != nil && spare != nil && spare() < tightSpare && in.rep.applied().Index != tight {
-				tight = in.reclaim(ctx)
+			in, spare := g.instance.Load(), g.host.cfg.Spare
+			if in != nil && spare != nil && spare() < tightSpare && in.replica.applied().Index != tight {
+				tight = in.reclaimSpace(ctx)
 			}
 			continue
 		case <-tick.C:
 		}
-		in := g.inst.Load()
+		in := g.instance.Load()
 		if in == nil {
 			continue
 		}
-		quiet := q.check(in.rep.log.Stats().BatchBytes, interval)
-		if _, short := g.retention(); short || quiet && q.checks%quietChecks == 0 && in.rep.applied().Index != q.reclaimed {
-			q.reclaimed = in.reclaim(ctx)
+		quiet := q.check(in.replica.log.Stats().BatchBytes, interval)
+		if _, short := g.currentRetention(); short || quiet && q.checks%quietChecks == 0 && in.replica.applied().Index != q.reclaimed {
+			q.reclaimed = in.reclaimSpace(ctx)
 		}
 		if quiet && g.id != Metadata {
-			g.drained.Store(int64(in.rep.store.Stats().DiskBytes) < g.cfg.Retention.TrailingBytes/smallStateShare)
+			g.drained.Store(int64(in.replica.store.Stats().DiskBytes) < g.cfg.Retention.TrailingBytes/smallStateShare)
 		}
 	}
 }
 
-// reclaim frees the disk space of the messages that were deleted up to the index that it returns.
-func (in *instance) reclaim(ctx context.Context) uint64 {
-	applied := in.rep.applied().Index
-	if err := in.rep.store.Reclaim(ctx); err != nil && ctx.Err() == nil {
-		in.g.log.Warn("cannot free the disk space of deleted messages", zap.Error(err))
+// reclaimSpace frees the disk space of the messages that were deleted up to the index that it returns.
+func (in *instance) reclaimSpace(ctx context.Context) uint64 {
+	applied := in.replica.applied().Index
+	if err := in.replica.store.Reclaim(ctx); err != nil && ctx.Err() == nil {
+		in.group.log.Warn("cannot free the disk space of deleted messages", zap.Error(err))
 	}
 	return applied
 }
 
 // shrinkLog frees the log of a quiet group whose state is small. A replica that is behind then gets a snapshot.
 func (in *instance) shrinkLog(r Retention) error {
-	if in.rep.log.Bytes() < r.TrailingBytes/smallStateShare {
-		return in.rep.log.Trim()
+	if in.replica.log.Bytes() < r.TrailingBytes/smallStateShare {
+		return in.replica.log.Trim()
 	}
-	if err := in.snapshot(); err != nil {
+	if err := in.takeSnapshot(); err != nil {
 		return err
 	}
-	return in.rep.logs.Shrink(in.rep.trailing(r.short()))
+	return in.replica.logStore.Shrink(in.replica.trailingEntries(r.forLowDisk()))
 }

@@ -32,7 +32,7 @@ func (w *world) flushedFollower(values int) *node {
 	}
 	w.eventually("even", w.even)
 	n := w.follower()
-	if err := n.group().inst.Load().snapshot(); err != nil {
+	if err := n.group().instance.Load().takeSnapshot(); err != nil {
 		w.t.Fatal(err)
 	}
 	return n
@@ -46,12 +46,12 @@ func (n *node) marker(group uint32) *Damage {
 	names, err := fsys.List(dir)
 	diskEdit{n.w, fsys}.fail(err)
 	for _, name := range names {
-		if strings.HasPrefix(name, asidePrefix) {
+		if strings.HasPrefix(name, quarantinePrefix) {
 			dirs = append(dirs, fsys.PathJoin(dir, name))
 		}
 	}
 	for _, dir := range dirs {
-		if d, err := markedDamage(fsys, group, dir); err != nil || d != nil {
+		if d, err := readDamageMarker(fsys, group, dir); err != nil || d != nil {
 			diskEdit{n.w, fsys}.fail(err)
 			return d
 		}
@@ -89,7 +89,7 @@ func (w *world) tablesRot(group uint32, compacts, leads bool) {
 		w.fillMeta()
 	}
 	g := victim.host().Group(group)
-	if err := g.inst.Load().snapshot(); err != nil { // tables are what a flush has written
+	if err := g.instance.Load().takeSnapshot(); err != nil { // tables are what a flush has written
 		w.t.Fatal(err)
 	}
 	before := g.Server()
@@ -162,7 +162,7 @@ func (w *world) outOfService(victim *node, group uint32, files map[string]bool) 
 		w.t.Errorf("the marker names %q, want one of %v: %s", d.File, files, d.Reason)
 	}
 	for range 2 {
-		marked, err := markedDamage(victim.mu.fs, group, fmt.Sprintf("data/groups/%d", group))
+		marked, err := readDamageMarker(victim.mu.fs, group, fmt.Sprintf("data/groups/%d", group))
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -188,8 +188,8 @@ func TestLogRots(t *testing.T) {
 		w.tune = func(c *Config) { c.Log.TailBytes = -1 } // nothing of a log is in memory
 		w.cared(func(w *world) {
 			behind, leader := w.follower(), w.leader()
-			before, log := leader.group().Server(), leader.group().rep.Load().log
-			if err := leader.group().inst.Load().snapshot(); err != nil {
+			before, log := leader.group().Server(), leader.group().replica.Load().log
+			if err := leader.group().instance.Load().takeSnapshot(); err != nil {
 				t.Fatal(err)
 			}
 			w.fabric.Isolate(behind.name, w.others(behind)...)

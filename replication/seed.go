@@ -90,7 +90,7 @@ func SeedPlaced(
 		}
 	}
 	h.identity.New, h.identity.Cluster = false, cluster.ID
-	h.identity.hold(held)
+	h.identity.setHeld(held)
 	return cluster.ID, h.identity.write()
 }
 
@@ -146,7 +146,7 @@ func (h *Host) AdoptPart() error {
 // newSeedHost returns a host that runs nothing, on a new data directory.
 func newSeedHost(cfg Config) (*Host, error) {
 	cfg.Fatal = func(error) {} // failures come back as errors, too
-	if err := cfg.defaults(); err != nil {
+	if err := cfg.applyDefaults(); err != nil {
 		return nil, err
 	}
 	if err := cfg.validate(); err != nil {
@@ -172,7 +172,7 @@ func newClusterID() string {
 func (h *Host) closedGroup(id uint32) *Group {
 	return &Group{
 		id: id, cfg: h.groupConfig(id), host: h, log: h.log.With(zap.Uint32("group", id)), ids: h.ids, fatal: h.cfg.Fatal,
-		harmed: make(chan struct{}, 1), recreats: make(chan string, 1),
+		damageFound: make(chan struct{}, 1), restartRequests: make(chan string, 1),
 	}
 }
 
@@ -215,7 +215,7 @@ func (r *replica) startAsOnlyVoter(batch *storage.Batch, index, term uint64) err
 	if err := r.log.SetTerm(term); err != nil {
 		return err
 	}
-	if err := r.logs.StoreLog(&raft.Log{Index: index, Term: term, Type: raft.LogConfiguration, Data: conf}); err != nil {
+	if err := r.logStore.StoreLog(&raft.Log{Index: index, Term: term, Type: raft.LogConfiguration, Data: conf}); err != nil {
 		return err
 	}
 	batch.SetConf(index, conf)

@@ -20,7 +20,7 @@ func TestCatchUpReadsLargeEntriesOnlyToSendThem(t *testing.T) {
 			acked[w.put(v)] = v
 		}
 		leader := w.leader()
-		log := leader.group().inst.Load().rep.log
+		log := leader.group().instance.Load().replica.log
 		before := log.Stats().DiskReads
 		behind.up()
 		w.eventually("the follower to catch up", w.even)

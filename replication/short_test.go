@@ -16,7 +16,7 @@ func TestShortDiskKeepsLittleLog(t *testing.T) {
 		w.cared(func(w *world) {
 			w.pause(2 * testRetention().SnapshotAge)
 			entries := func(n *node) uint64 {
-				log := n.group().inst.Load().rep.log
+				log := n.group().instance.Load().replica.log
 				return log.LastIndex() - log.FirstIndex() + 1
 			}
 			for _, n := range w.nodes {
@@ -27,10 +27,10 @@ func TestShortDiskKeepsLittleLog(t *testing.T) {
 			short.Store(true)
 			w.pause(2 * testRetention().SnapshotCheck)
 			for _, n := range w.nodes {
-				if got := entries(n); got > 2*leastTrailing+1 {
+				if got := entries(n); got > 2*lowestTrailing+1 {
 					t.Errorf("%s keeps %d entries on a short disk", n.name, got)
 				}
-				if s := n.group().inst.Load().rep.log.Stats(); s.Spares > 0 {
+				if s := n.group().instance.Load().replica.log.Stats(); s.Spares > 0 {
 					t.Errorf("%s keeps %d spare segments on a short disk", n.name, s.Spares)
 				}
 			}
@@ -63,10 +63,10 @@ func TestTailRightBehindASnapshot(t *testing.T) {
 		w.pause(time.Second)
 		old := w.leader()
 		g := old.group()
-		if err := g.inst.Load().snapshot(); err != nil {
+		if err := g.instance.Load().takeSnapshot(); err != nil {
 			t.Fatal(err)
 		}
-		rep := g.rep.Load()
+		rep := g.replica.Load()
 		snap := rep.store.Pointer().Snapshot.Index
 		if rep.log.FirstIndex() > snap {
 			t.Fatalf("the log begins at %d, behind the snapshot's own entry %d", rep.log.FirstIndex(), snap)
@@ -81,7 +81,7 @@ func TestTailRightBehindASnapshot(t *testing.T) {
 		}
 		w.eventually("the term to end", func() bool { return g.Term() == nil })
 		next := w.leader()
-		if err := next.group().rep.Load().log.TruncatePrefix(snap - 1); err != nil {
+		if err := next.group().replica.Load().log.TruncatePrefix(snap - 1); err != nil {
 			t.Fatal(err)
 		}
 		w.fabric.Rejoin(old.name, w.others(old)...)

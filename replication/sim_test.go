@@ -461,7 +461,7 @@ func (s *sim) sane(n *node) {
 			s.t.Fatal(err)
 		}
 		for _, name := range names {
-			if strings.HasPrefix(name, asidePrefix) {
+			if strings.HasPrefix(name, quarantinePrefix) {
 				s.t.Errorf("group %d at %s was damaged, and nobody damaged its disk: %s", g.ID(), n.name, name)
 			}
 		}

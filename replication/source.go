@@ -16,14 +16,14 @@ import (
 // source implements transport.HelloSource for a replica. The transport exchanges a hello once per connection, and a
 // beat with every append. Both carry the high-water marks (package marks) and the clocks.
 type source struct {
-	g *Group
-	r *replica
+	group   *Group
+	replica *replica
 }
 
 // LocalHello implements transport.HelloSource.
 func (s source) LocalHello() transport.Hello {
 	beat := s.LocalBeat() // first, so that the position read below is no older than the marks
-	p := s.r.position()
+	p := s.replica.position()
 	return transport.Hello{
 		Term: p.Term, LastIndex: p.LastIndex, LastTerm: p.LastTerm, TruncTerm: p.TruncTerm, Beat: beat,
 	}
@@ -33,77 +33,77 @@ func (s source) LocalHello() transport.Hello {
 // both replicas against them: a replica that is below its mark is corrupt. The peer gets this replica's marks, and so
 // reaches the same result.
 func (s source) CheckHello(peer raft.ServerAddress, h transport.Hello) error {
-	if slices.Contains(s.g.host.GivenUp(), string(peer)) {
-		return fmt.Errorf("%w: %s was evicted when %s was recovered", record.ErrRefused, peer, s.r.server)
+	if slices.Contains(s.group.host.GivenUp(), string(peer)) {
+		return fmt.Errorf("%w: %s was evicted when %s was recovered", record.ErrRefused, peer, s.replica.server)
 	}
 	if err := s.checkGeneration(peer, h); err != nil {
 		return err
 	}
-	if err := s.r.marks.Merge(h.Beat.Marks); err != nil {
+	if err := s.replica.marks.Merge(h.Beat.Marks); err != nil {
 		return err
 	}
 	if err := s.checkSelf(); err != nil {
 		return fmt.Errorf("%w: %w", transport.ErrBelow, err)
 	}
 	theirs := marks.Position{Term: h.Term, LastIndex: h.LastIndex, LastTerm: h.LastTerm, TruncTerm: h.TruncTerm}
-	if m := s.r.marks.Of(string(peer)); !planted.BelowMark && theirs.Below(m) {
+	if m := s.replica.marks.Of(string(peer)); !planted.BelowMark && theirs.Below(m) {
 		return fmt.Errorf(
 			"%w: the log of %s ends at entry %d of term %d (current term %d), but it had acknowledged entry %d in term %d",
 			transport.ErrBelow, peer, h.LastIndex, h.LastTerm, h.Term, m.Index, m.Term)
 	}
-	s.r.clock.hello(peer, h.Beat)
+	s.replica.clock.observeHello(peer, h.Beat)
 	return nil
 }
 
 // checkSelf takes this replica out of service if it is below its own mark.
 func (s source) checkSelf() error {
-	err := s.r.below()
-	if err != nil && s.g.rep.Load() == s.r {
-		s.g.damaged(err)
+	err := s.replica.checkOwnMark()
+	if err != nil && s.group.replica.Load() == s.replica {
+		s.group.takeOutOfService(err)
 	}
 	return err
 }
 
 // LocalBeat implements transport.HelloSource.
 func (s source) LocalBeat() transport.Beat {
-	s.markOwn()
-	b := s.r.clock.beat()
-	b.Marks = s.r.marks.Encoded()
+	s.raiseOwnMark()
+	b := s.replica.clock.localBeat()
+	b.Marks = s.replica.marks.Encoded()
 	return b
 }
 
 // raiseOwnMark raises a leader's own mark to its last fsynced entry. Raft's state and term are checked before and after
 // that entry is read, which proves that no other leader changed the log in between.
-func (s source) markOwn() {
-	in := s.g.inst.Load()
-	if in == nil || in.rep != s.r || in.raft.State() != raft.Leader {
+func (s source) raiseOwnMark() {
+	in := s.group.instance.Load()
+	if in == nil || in.replica != s.replica || in.raft.State() != raft.Leader {
 		return
 	}
-	term, tip := in.raft.CurrentTerm(), s.r.logs.LastStored()
+	term, tip := in.raft.CurrentTerm(), s.replica.logStore.LastStored()
 	if in.raft.State() == raft.Leader && in.raft.CurrentTerm() == term && tip > 0 {
-		s.r.marks.Raise(string(s.r.server), marks.Mark{Term: term, Index: tip})
+		s.replica.marks.Raise(string(s.replica.server), marks.Mark{Term: term, Index: tip})
 	}
 }
 
 // ObserveMatch implements transport.HelloSource.
 func (s source) ObserveMatch(peer raft.ServerAddress, term, index uint64) {
-	s.r.marks.Raise(string(peer), marks.Mark{Term: term, Index: index})
+	s.replica.marks.Raise(string(peer), marks.Mark{Term: term, Index: index})
 }
 
 // ObserveBeat implements transport.HelloSource.
 //
 //nolint:revive // the interface's flag
 func (s source) ObserveBeat(peer raft.ServerAddress, leading bool, b transport.Beat) {
-	s.r.clock.ObserveWall(string(peer), b.Wall)
+	s.replica.clock.ObserveWall(string(peer), b.Wall)
 	if !leading {
 		return
 	}
-	if s.g.host.sparse.Load() { // streams move between the groups, whose clocks must therefore agree
-		s.r.clock.Track(b.Clock, time.Duration(b.AgeWait))
+	if s.group.host.sparse.Load() { // streams move between the groups, whose clocks must therefore agree
+		s.replica.clock.Track(b.Clock, time.Duration(b.AgeWait))
 	} else {
-		s.r.clock.follow(b)
+		s.replica.clock.followLeader(b)
 	}
-	if s.r.marks.Merge(b.Marks) == nil {
+	if s.replica.marks.Merge(b.Marks) == nil {
 		_ = s.checkSelf() // it takes the replica out of service itself
 	}
 }

@@ -61,16 +61,16 @@ type Status struct {
 
 // Status returns the current state of the replica. It does not wait for Raft's main loop.
 func (g *Group) Status() Status {
-	r := g.rep.Load()
+	r := g.replica.Load()
 	p := r.applied()
 	s := Status{
 		Group: g.id, Server: string(r.server), Role: RoleStopped, Applied: p.Index, Configured: p.ConfIndex,
-		LastLog: r.position().LastIndex, Instances: g.created.Load(), Damage: g.hurt.Load(), Members: []Member{},
+		LastLog: r.position().LastIndex, Instances: g.instanceCount.Load(), Damage: g.damage.Load(), Members: []Member{},
 	}
-	if r.logs != nil {
+	if r.logStore != nil {
 		s.FirstLog = r.log.FirstIndex()
 	}
-	in := g.inst.Load()
+	in := g.instance.Load()
 	if in == nil {
 		if s.Damage != nil {
 			s.Role = RoleDamaged
@@ -81,7 +81,7 @@ func (g *Group) Status() Status {
 	if leader, _ := in.raft.LeaderWithID(); leader != "" {
 		s.Leader, _ = transport.NodeOf(leader)
 	}
-	s.Members = members(in.raft.GetConfiguration().Configuration())
+	s.Members = membersOf(in.raft.GetConfiguration().Configuration())
 	switch in.raft.State() {
 	case raft.Leader:
 		t := in.term.Load()
@@ -95,7 +95,7 @@ func (g *Group) Status() Status {
 	return s
 }
 
-func members(c raft.Configuration) []Member {
+func membersOf(c raft.Configuration) []Member {
 	out := make([]Member, 0, len(c.Servers))
 	for _, s := range c.Servers {
 		node, _ := transport.NodeOf(s.Address)
@@ -143,7 +143,7 @@ func (n *notifier) notify() {
 // Leader returns the node ID of the known leader, or "", and the time at which this replica last finished an append
 // from a leader. If node is another node, it was alive shortly before that time. Leader is cheaper than Status.
 func (g *Group) Leader() (node string, heard time.Time) {
-	in := g.inst.Load()
+	in := g.instance.Load()
 	if in == nil {
 		return "", time.Time{}
 	}
@@ -157,8 +157,8 @@ func (g *Group) Leader() (node string, heard time.Time) {
 
 // LogStats returns the counters and sizes of the replica's log, or zeros if the replica is corrupt.
 func (g *Group) LogStats() seglog.Stats {
-	r := g.rep.Load()
-	if r.logs == nil {
+	r := g.replica.Load()
+	if r.logStore == nil {
 		return seglog.Stats{}
 	}
 	return r.log.Stats()

@@ -38,7 +38,7 @@ func (w *world) deposedWithTail(delay time.Duration) {
 				if op.Kind != errorfs.OpFileSyncData || !strings.Contains(op.Path, "groups/1/log") || !armed.Load() || n == old {
 					return nil
 				}
-				if in := n.mu.host.Group(1).inst.Load(); in == nil || !in.leads() || !armed.CompareAndSwap(true, false) {
+				if in := n.mu.host.Group(1).instance.Load(); in == nil || !in.isLeader() || !armed.CompareAndSwap(true, false) {
 					return nil
 				}
 				w.fabric.Rejoin(old.name, w.others(old)...)

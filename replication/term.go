@@ -28,13 +28,13 @@ const barrierRetry = 10 * time.Millisecond
 
 // Term is one period in which this node leads a group. It is safe for concurrent use.
 type Term struct {
-	inst   *instance
-	number uint64
-	clock  *clockKeeper
-	cancel context.CancelFunc
-	over   <-chan struct{}
-	ended  atomic.Bool
-	ready  atomic.Bool
+	instance *instance
+	number   uint64
+	clock    *clockKeeper
+	cancel   context.CancelFunc
+	done     <-chan struct{}
+	ended    atomic.Bool
+	ready    atomic.Bool
 }
 
 // Number returns the Raft term. Two Terms of one group may have the same number, because the notification of a lost
@@ -42,32 +42,32 @@ type Term struct {
 func (t *Term) Number() uint64 { return t.number }
 
 // Group is the replica that leads.
-func (t *Term) Group() *Group { return t.inst.g }
+func (t *Term) Group() *Group { return t.instance.group }
 
 // Base returns the fence of the last envelope applied on this replica. After Barrier has returned, and with nothing in
 // flight, the first envelope of the next epoch names it as its base. That epoch is Base().Epoch+1 if Base().Term is
 // Number(), and at least 1.
-func (t *Term) Base() record.Fence { return t.inst.rep.fsm.Applied().Fence }
+func (t *Term) Base() record.Fence { return t.instance.replica.fsm.Applied().Fence }
 
 // NextID returns a proposal id that no other proposal of this boot has.
-func (t *Term) NextID() record.ProposalID { return t.inst.g.ids.next() }
+func (t *Term) NextID() record.ProposalID { return t.instance.group.ids.next() }
 
 // Now is the cluster clock, in nanoseconds since 1970. It never goes back.
-func (t *Term) Now() int64 { return t.inst.rep.clock.time() }
+func (t *Term) Now() int64 { return t.instance.replica.clock.time() }
 
 // Check returns nil if this node may act as the group's leader at this moment: the term has not ended, Raft still leads
 // in it, and the lease is valid. Call it right before sending anything that only a leader may send. It allocates
 // nothing on success. Errors wrap record.ErrNotLeader.
 func (t *Term) Check() error {
-	if t.ended.Load() || t.inst.resigned.Load() {
+	if t.ended.Load() || t.instance.resigned.Load() {
 		return errTermOver
 	}
 	// Raft leaves the state Leader before it grants a vote, so this order proves
 	// leadership in this very term at the moment State was read.
-	if t.inst.raft.State() != raft.Leader || t.inst.raft.CurrentTerm() != t.number {
+	if t.instance.raft.State() != raft.Leader || t.instance.raft.CurrentTerm() != t.number {
 		return errTermOver
 	}
-	if !planted.NoLease && !t.inst.trans.LeaseValid(t.number) {
+	if !planted.NoLease && !t.instance.transport.LeaseValid(t.number) {
 		return errNoLease
 	}
 	return nil
@@ -83,10 +83,10 @@ var (
 // order of the calls. p must not be changed before Done.
 func (t *Term) Propose(p *record.Proposal) {
 	if t.ended.Load() {
-		t.inst.refuse(p, errTermOver)
+		t.instance.failProposal(p, errTermOver)
 		return
 	}
-	t.inst.propose(p)
+	t.instance.propose(p)
 }
 
 // Barrier returns nil when every entry dispatched before the call has been applied on this node or can never be. It
@@ -101,7 +101,7 @@ func (t *Term) Barrier(ctx context.Context) error {
 		timer := time.NewTimer(barrierRetry)
 		select {
 		case <-timer.C:
-		case <-t.over:
+		case <-t.done:
 			timer.Stop()
 			return errTermOver
 		case <-ctx.Done():
@@ -113,17 +113,17 @@ func (t *Term) Barrier(ctx context.Context) error {
 
 func (t *Term) barrierOnce(ctx context.Context) error {
 	answer := make(chan error, 1)
-	t.inst.barrier(func(err error) { answer <- err })
+	t.instance.barrier(func(err error) { answer <- err })
 	select {
 	case err := <-answer:
-		if err == nil && (t.inst.raft.State() != raft.Leader || t.inst.raft.CurrentTerm() != t.number) {
+		if err == nil && (t.instance.raft.State() != raft.Leader || t.instance.raft.CurrentTerm() != t.number) {
 			return errTermOver
 		}
 		if errors.Is(err, record.ErrUnknownOutcome) {
 			return fmt.Errorf("%w: %w", errTermOver, err)
 		}
 		return err
-	case <-t.over:
+	case <-t.done:
 		return errTermOver
 	case <-ctx.Done():
 		return ctx.Err()

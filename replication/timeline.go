@@ -61,9 +61,9 @@ func (h *Host) storesTimelines() bool {
 // A clockKeeper starts and corrects the clock of a group for one leadership term. It commits each correction before the
 // clock and the timers follow it, so the next leader knows every correction that has had an effect.
 type clockKeeper struct {
-	term  *Term
-	group *Group
-	rep   *replica
+	term    *Term
+	group   *Group
+	replica *replica
 	// turn is held by the goroutine that changes the timeline.
 	turn chan struct{}
 	// unsaved is the timeline of the clock's start while the feature level is too low or not known yet.
@@ -71,11 +71,11 @@ type clockKeeper struct {
 }
 
 func newClockKeeper(t *Term) *clockKeeper {
-	return &clockKeeper{term: t, group: t.inst.g, rep: t.inst.rep, turn: make(chan struct{}, 1)}
+	return &clockKeeper{term: t, group: t.instance.group, replica: t.instance.replica, turn: make(chan struct{}, 1)}
 }
 
-// commit stores a timeline and applies it. It returns by how much the clock jumped.
-func (k *clockKeeper) commit(ctx context.Context, next *timeline.Timeline) (time.Duration, error) {
+// commitTimeline stores a timeline and applies it. It returns by how much the clock jumped.
+func (k *clockKeeper) commitTimeline(ctx context.Context, next *timeline.Timeline) (time.Duration, error) {
 	value, err := json.Marshal(next)
 	if err != nil {
 		return 0, err
@@ -83,7 +83,7 @@ func (k *clockKeeper) commit(ctx context.Context, next *timeline.Timeline) (time
 	id := k.term.NextID()
 	entry, err := command.AppendMetaBatch(nil, &command.MetaBatch{
 		Proposal: id, Writes: []record.MetaWrite{{Key: timelineKey, Value: value}},
-		Conditions: []record.MetaCond{{Key: timelineKey, Version: k.rep.clock.timelineVersion()}},
+		Conditions: []record.MetaCond{{Key: timelineKey, Version: k.replica.clock.timelineVersion()}},
 	})
 	if err != nil {
 		return 0, err
@@ -99,7 +99,7 @@ func (k *clockKeeper) commit(ctx context.Context, next *timeline.Timeline) (time
 		return 0, err
 	}
 	k.unsaved = nil
-	return k.rep.loadTimeline()
+	return k.replica.loadTimeline()
 }
 
 // clusterClock returns this node's clock of the metadata group, or nil if that is the group's own or is not running.
@@ -108,7 +108,7 @@ func (k *clockKeeper) clusterClock() *clock.Clock {
 	if meta == nil || k.group.id == Metadata || !meta.Clock().Running() {
 		return nil
 	}
-	_, _ = meta.rep.Load().loadTimeline() // the group reports its own errors
+	_, _ = meta.replica.Load().loadTimeline() // the group reports its own errors
 	return meta.Clock()
 }
 
@@ -120,9 +120,9 @@ func wallTime(c *clock.Clock) int64 {
 
 // start precedes all service of the term. It continues the clock, or starts it if none runs.
 func (k *clockKeeper) start(ctx context.Context) error {
-	c, applied := k.rep.clock, k.rep.store.Applied().Time
+	c, applied := k.replica.clock, k.replica.store.Applied().Time
 	c.Stored(applied)
-	if _, err := k.rep.loadTimeline(); err != nil {
+	if _, err := k.replica.loadTimeline(); err != nil {
 		return err
 	}
 	c.SetTimeline(c.Timeline()) // the last leader may have committed a jump without making it
@@ -135,7 +135,7 @@ func (k *clockKeeper) start(ctx context.Context) error {
 	case isNew && cluster != nil:
 		err = k.copyClock(ctx, cluster)
 	case stopped != 0:
-		err = k.restart(ctx, cluster)
+		err = k.restartClock(ctx, cluster)
 	}
 	if err != nil {
 		return err
@@ -149,7 +149,7 @@ func (k *clockKeeper) start(ctx context.Context) error {
 
 // awaitSources waits briefly until one wrong wall clock cannot decide the time at which the clock starts.
 func (k *clockKeeper) awaitSources(ctx context.Context, isNew bool) {
-	c := k.rep.clock
+	c := k.replica.clock
 	for waited := time.Duration(0); waited < clockWait && ctx.Err() == nil && !c.Running(); waited += clockPoll {
 		joins := isNew && k.group.host.sparse.Load() // its first voter is alone
 		if !c.Health().Split && (!joins || k.clusterClock() != nil) {
@@ -161,11 +161,11 @@ func (k *clockKeeper) awaitSources(ctx context.Context, isNew bool) {
 
 // copyClock starts the clock of a group without data from that of the metadata group.
 func (k *clockKeeper) copyClock(ctx context.Context, cluster *clock.Clock) error {
-	c := k.rep.clock
+	c := k.replica.clock
 	if copied := cluster.Timeline(); copied != nil {
 		now, _ := cluster.Now()
 		c.Stored(now)
-		if _, err := k.commit(ctx, copied); err != nil {
+		if _, err := k.commitTimeline(ctx, copied); err != nil {
 			return err
 		}
 	}
@@ -174,9 +174,9 @@ func (k *clockKeeper) copyClock(ctx context.Context, cluster *clock.Clock) error
 	return nil
 }
 
-// restart starts the clock after a reboot or a restore, and records the jump in case the wall clocks turn out to be ahead.
-func (k *clockKeeper) restart(ctx context.Context, cluster *clock.Clock) error {
-	c := k.rep.clock
+// restartClock starts the clock after a reboot or a restore, and records the jump in case the wall clocks turn out to be ahead.
+func (k *clockKeeper) restartClock(ctx context.Context, cluster *clock.Clock) error {
+	c := k.replica.clock
 	health, began := c.Health(), c.cfg.Boottime()
 	start := health.Median
 	if cluster != nil { // it may never have stopped
@@ -187,12 +187,12 @@ func (k *clockKeeper) restart(ctx context.Context, cluster *clock.Clock) error {
 	start = max(start, health.Now)
 	k.unsaved = c.Timeline().Restarted(health.Now, start)
 	if k.group.host.storesTimelines() {
-		if _, err := k.commit(ctx, k.unsaved); err != nil {
+		if _, err := k.commitTimeline(ctx, k.unsaved); err != nil {
 			return err
 		}
 	}
 	var pause time.Duration
-	if k.rep.store.Applied().Time != 0 {
+	if k.replica.store.Applied().Time != 0 {
 		pause = c.acceptAfter()
 	}
 	c.Adopt(start+int64(c.cfg.Boottime()-began), pause)
@@ -209,7 +209,7 @@ func (k *clockKeeper) run(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		err := k.exclusively(ctx, func() error { return k.tick(ctx) })
+		err := k.exclusively(ctx, func() error { return k.correctClock(ctx) })
 		if err != nil && ctx.Err() == nil {
 			k.group.log.Warn("cannot correct the cluster clock; trying again", zap.Error(err))
 		}
@@ -224,11 +224,11 @@ func (k *clockKeeper) exclusively(ctx context.Context, change func() error) erro
 		return ctx.Err()
 	}
 	defer func() { <-k.turn }()
-	if _, err := k.rep.loadTimeline(); err != nil { // a commit of unknown outcome may have been applied
+	if _, err := k.replica.loadTimeline(); err != nil { // a commit of unknown outcome may have been applied
 		return err
 	}
 	if k.unsaved != nil && k.group.host.storesTimelines() {
-		if _, err := k.commit(ctx, k.unsaved); err != nil {
+		if _, err := k.commitTimeline(ctx, k.unsaved); err != nil {
 			return err
 		}
 	}
@@ -237,13 +237,13 @@ func (k *clockKeeper) exclusively(ctx context.Context, change func() error) erro
 
 // correctClock moves the clock forward if it has been behind the wall clocks for long enough. It also records a
 // correction if the wall clocks turn out to have been ahead when the clock started.
-func (k *clockKeeper) tick(ctx context.Context) error {
-	c := k.rep.clock
+func (k *clockKeeper) correctClock(ctx context.Context) error {
+	c := k.replica.clock
 	if k.group.host.sparse.Load() { // streams move only between groups whose clocks agree
 		c.Slew()
 	}
 	if lag := c.Overdue(); lag != 0 && k.clusterAgrees() {
-		by, err := k.jump(ctx, lag)
+		by, err := k.jumpForward(ctx, lag)
 		if by != 0 {
 			k.group.log.Warn("the cluster clock was behind the wall clocks and has been moved forward",
 				zap.Duration("by", by))
@@ -260,7 +260,7 @@ func (k *clockKeeper) tick(ctx context.Context) error {
 	}
 	k.group.log.Warn("the wall clocks were ahead when the cluster clock started; earlier messages and waits keep their time",
 		zap.Duration("by", time.Duration(next.LastGap().Length)))
-	_, err := k.commit(ctx, next)
+	_, err := k.commitTimeline(ctx, next)
 	return err
 }
 
@@ -268,12 +268,12 @@ func (k *clockKeeper) tick(ctx context.Context) error {
 // all be wrong.
 func (k *clockKeeper) clusterAgrees() bool {
 	cluster := k.clusterClock()
-	return cluster == nil || time.Duration(wallTime(cluster)-wallTime(k.rep.clock.Clock)) > sameOffset
+	return cluster == nil || time.Duration(wallTime(cluster)-wallTime(k.replica.clock.Clock)) > sameOffset
 }
 
-// jump moves the clock forward by lag, without shortening a wait.
-func (k *clockKeeper) jump(ctx context.Context, lag time.Duration) (time.Duration, error) {
-	c := k.rep.clock
+// jumpForward moves the clock forward by lag, without shortening a wait.
+func (k *clockKeeper) jumpForward(ctx context.Context, lag time.Duration) (time.Duration, error) {
+	c := k.replica.clock
 	if !k.group.host.storesTimelines() {
 		return c.Tick(), nil
 	}
@@ -283,18 +283,18 @@ func (k *clockKeeper) jump(ctx context.Context, lag time.Duration) (time.Duratio
 	if current != nil && time.Duration(now-current.Started) <= 2*c.acceptAfter()+c.tolerance() {
 		since = current.Started
 	}
-	return k.commit(ctx, current.Jumped(since, now, int64(lag)))
+	return k.commitTimeline(ctx, current.Jumped(since, now, int64(lag)))
 }
 
-// accept corrects a clock that is behind, and ends the pause of expiry.
-func (k *clockKeeper) accept(ctx context.Context) (by time.Duration, err error) {
-	c := k.rep.clock
+// acceptWallClocks corrects a clock that is behind, and ends the pause of expiry.
+func (k *clockKeeper) acceptWallClocks(ctx context.Context) (by time.Duration, err error) {
+	c := k.replica.clock
 	switch health := c.Health(); {
 	case !k.group.host.storesTimelines():
 	case health.Behind:
-		by, err = k.jump(ctx, time.Duration(health.Median-health.Now))
+		by, err = k.jumpForward(ctx, time.Duration(health.Median-health.Now))
 	case health.Ahead && health.AgeWait > 0: // correctClock may not have noticed it yet
-		err = k.tick(ctx)
+		err = k.correctClock(ctx)
 	}
 	if err != nil {
 		return 0, err
@@ -311,7 +311,7 @@ var (
 
 // rewind gives a clock that is ahead an offset, which is one of known if that is close enough.
 func (k *clockKeeper) rewind(ctx context.Context, known []time.Duration) error {
-	c := k.rep.clock
+	c := k.replica.clock
 	health, current := c.Health(), c.Timeline()
 	offset := time.Duration(current.Ahead() + health.Now - health.Median)
 	needed := health.Ahead
@@ -330,7 +330,7 @@ func (k *clockKeeper) rewind(ctx context.Context, known []time.Duration) error {
 		return errWallsDiffer
 	}
 	next := current.Rewound(health.Now, int64(offset), int64(c.tolerance()))
-	if _, err := k.commit(ctx, next); err != nil {
+	if _, err := k.commitTimeline(ctx, next); err != nil {
 		return err
 	}
 	k.group.log.Info("set times and schedules follow the wall clocks again", zap.Duration("offset", offset))
@@ -344,7 +344,7 @@ func (t *Term) AcceptClock(ctx context.Context) (by time.Duration, err error) {
 		return 0, err
 	}
 	err = t.clock.exclusively(ctx, func() (err error) {
-		by, err = t.clock.accept(ctx)
+		by, err = t.clock.acceptWallClocks(ctx)
 		return err
 	})
 	return by, err
@@ -360,7 +360,7 @@ func (t *Term) RewindClock(ctx context.Context, known []time.Duration) error {
 }
 
 // Timeline returns the corrections of the cluster clock, or nil if it has none.
-func (t *Term) Timeline() *timeline.Timeline { return t.inst.rep.clock.Timeline() }
+func (t *Term) Timeline() *timeline.Timeline { return t.instance.replica.clock.Timeline() }
 
 // TimelineChanged receives a value after the Timeline has changed. It is for the term's Handler alone.
-func (t *Term) TimelineChanged() <-chan struct{} { return t.inst.rep.clock.changed }
+func (t *Term) TimelineChanged() <-chan struct{} { return t.instance.replica.clock.changed }

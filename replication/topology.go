@@ -65,7 +65,7 @@ func (h *Host) learnCluster() error {
 	if err != nil || at.Version == 0 {
 		return err
 	}
-	if err := h.identity.join(row.ID); err != nil {
+	if err := h.identity.joinCluster(row.ID); err != nil {
 		return err
 	}
 	h.cluster.Store(&row.ID)
@@ -85,7 +85,7 @@ func (h *Host) Register(ctx context.Context, row NodeRow) error {
 			return err
 		}
 		// Encode the row at each attempt: a replica may have been replaced and announced while the last one waited.
-		value, conds, err := h.nodeRow(row, at)
+		value, conds, err := h.encodeNodeRow(row, at)
 		if err != nil || bytes.Equal(at.Value, value) {
 			return err
 		}
@@ -100,7 +100,7 @@ func (h *Host) Register(ctx context.Context, row NodeRow) error {
 // encodeNodeRow returns the row with the node's current replicas, and the conditions for writing it. at is the stored
 // row. If that names a different replica of a group, this node's replica replaces it only if the group's leader has
 // published it as a member. The replica's own configuration proves nothing, because it may predate its removal.
-func (h *Host) nodeRow(row NodeRow, at record.MetaRow) (value []byte, conds []record.MetaCond, err error) {
+func (h *Host) encodeNodeRow(row NodeRow, at record.MetaRow) (value []byte, conds []record.MetaCond, err error) {
 	var old NodeRow // empty if there is none, or one that cannot be read, which is replaced
 	if at.Version != 0 {
 		old, _ = decodeRow[NodeRow](at)
@@ -128,11 +128,11 @@ func (h *Host) nodeRow(row NodeRow, at record.MetaRow) (value []byte, conds []re
 // serverToRegister returns the name of a replica if it may replace registered in the node's row, or else record.ErrNotFound.
 func (h *Host) serverToRegister(g *Group, registered string) (string, []record.MetaCond, error) {
 	// With placement, a replica is registered so that it can be added.
-	in, placed := g.inst.Load(), g.id != Metadata && h.sparse.Load()
-	if in == nil || !placed && !in.member() {
+	in, placed := g.instance.Load(), g.id != Metadata && h.sparse.Load()
+	if in == nil || !placed && !in.isMember() {
 		return "", nil, fmt.Errorf("%w: this node's replica of group %d", record.ErrNotFound, g.id)
 	}
-	mine := string(in.rep.server)
+	mine := string(in.replica.server)
 	if registered == mine || registered == "" && !placed {
 		return mine, nil, nil
 	}
@@ -156,15 +156,15 @@ func (h *Host) publishGroups(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-h.dirty:
+		case <-h.statusChanged:
 		case <-tick.C:
 		}
-		if err := errors.Join(h.learnCluster(), h.regain()); err != nil {
+		if err := errors.Join(h.learnCluster(), h.clearLostIfReplaced()); err != nil {
 			h.fatal(err)
 			return
 		}
 		for _, g := range h.Groups() {
-			if err := h.announce(ctx, g); err != nil && ctx.Err() == nil {
+			if err := h.announceIfInCluster(ctx, g); err != nil && ctx.Err() == nil {
 				h.log.Info("a new replica is not known to the cluster yet", zap.Uint32("group", g.id), zap.Error(err))
 			}
 			if err := h.publishGroup(ctx, g); err != nil && ctx.Err() == nil {

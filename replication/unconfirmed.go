@@ -28,11 +28,11 @@ func (g *Group) ForcedElection() *ForcedElection { return g.forced.Load() }
 // RecoveryWait returns the nodes, by ID, that this replica is waiting for after a crash. ok is false if it is not
 // holding back its vote.
 func (g *Group) RecoveryWait() (w transport.TailWait, ok bool) {
-	in := g.inst.Load()
+	in := g.instance.Load()
 	if in == nil {
 		return w, false
 	}
-	w, ok = in.trans.TailWait()
+	w, ok = in.transport.TailWait()
 	w.Unheard, w.Ahead = nodeIDs(w.Unheard), nodeIDs(w.Ahead)
 	return w, ok
 }
@@ -67,9 +67,9 @@ func (in *instance) logRecoveryWait() {
 	if in.waitLogged || in.raft.State() != raft.Candidate {
 		return
 	}
-	if w, ok := in.g.RecoveryWait(); ok && w.Majority && len(w.Unheard) > 0 {
+	if w, ok := in.group.RecoveryWait(); ok && w.Majority && len(w.Unheard) > 0 {
 		in.waitLogged = true
-		in.g.log.Warn("the log may be incomplete after an unclean shutdown; waiting for all voters before electing a leader",
+		in.group.log.Warn("the log may be incomplete after an unclean shutdown; waiting for all voters before electing a leader",
 			zap.Strings("missing", w.Unheard), zap.Duration("left", w.Left.Round(time.Second)))
 	}
 }

@@ -166,7 +166,7 @@ func (o *outage) holderHasMarks() {
 	holder := o.holders[0]
 	o.fabric.Isolate(holder.name, o.others(holder)...)
 	holder.up()
-	r := holder.group().rep.Load()
+	r := holder.group().replica.Load()
 	p := r.position()
 	r.marks.Raise(o.victim.group().Server(), marks.Mark{Term: p.LastTerm, Index: p.LastIndex})
 	o.fabric.Rejoin(holder.name, o.others(holder)...)

@@ -157,9 +157,9 @@ func (w *world) config(n *node) Config {
 			}
 			return nil
 		},
-		Nodes:  func() []string { return w.others(n) },
-		Others: len(w.nodes) > 1,
-		refuse: n.hook,
+		Nodes:          func() []string { return w.others(n) },
+		Others:         len(w.nodes) > 1,
+		rejectProposal: n.hook,
 		Clock: clock.Config{
 			Boottime: func() time.Duration { return time.Minute + time.Since(machine.at) },
 			BootID:   fmt.Sprint("boot ", machine.count),
