@@ -243,3 +243,33 @@ func (g *Group) closeCorruptReplica() error {
 	g.notifyChanged()
 	return nil
 }
+
+// metadataUsable reports whether this node's metadata replica is healthy and a member of its group. Otherwise the node
+// must not lead a stream group, because the stream directory is in that replica.
+func (h *Host) metadataUsable() bool {
+	g := h.meta.group.Load()
+	if g == nil {
+		return true // being opened
+	}
+	if g.damage.Load() != nil {
+		return false
+	}
+	in := g.instance.Load()
+	return in == nil || h.ClusterID() == "" || in.isMember()
+}
+
+// endStreamGroupTerms ends the terms of all stream groups if group, which was just found corrupt, is the metadata
+// group.
+func (h *Host) endStreamGroupTerms(group uint32) {
+	all := h.Groups()
+	if group != Metadata || len(all) == 0 {
+		return
+	}
+	for _, g := range all[1:] {
+		if in := g.instance.Load(); in != nil {
+			if t := in.term.Load(); t != nil {
+				t.end()
+			}
+		}
+	}
+}
