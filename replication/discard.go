@@ -28,8 +28,8 @@ func (c *Config) discardReplica(id uint32) error {
 	return nil
 }
 
-// purgeReplica deletes a discarded replica. Corrupt and quarantined files are moved to a directory of their own instead, which it
-// returns. It can be repeated after a crash at any point.
+// purgeReplica deletes a discarded replica. Corrupt and quarantined files are moved to a directory of their own
+// instead, which it returns. It can be repeated after a crash at any point.
 func (c *Config) purgeReplica(id uint32) (kept string, err error) {
 	dir := c.groupDir(id) + deletedSuffix
 	parent := c.FS.PathDir(dir)

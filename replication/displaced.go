@@ -44,7 +44,7 @@ func (h *Host) watchDisplacement(ctx context.Context) {
 		}
 		for _, g := range h.Groups() {
 			if err := h.checkDisplaced(ctx, g); err != nil && ctx.Err() == nil {
-				h.log.Debug("nobody knows who has a replica's place", zap.Uint32("group", g.id), zap.Error(err))
+				h.log.Debug("cannot check whether a replica was displaced", zap.Uint32("group", g.id), zap.Error(err))
 			}
 		}
 	}
@@ -70,8 +70,8 @@ func (h *Host) checkDisplaced(ctx context.Context, g *Group) error {
 	if _, err := h.askLeader(ctx, g.id, kindMayReplace, []byte(mine)); err != nil || g.Server() != mine {
 		return err
 	}
-	g.takeOutOfService(record.Damaged(g.cfg.Dir, "replica %s is no longer in the group: it was replaced by %s, which has other files",
-		mine, theirs))
+	g.takeOutOfService(record.Damaged(g.cfg.Dir,
+		"replica %s is no longer in the group: it was replaced by %s, which has other files", mine, theirs))
 	return nil
 }
 

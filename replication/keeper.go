@@ -163,7 +163,9 @@ func (k *keeper) readSituation() (*situation, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &situation{lastGroup: cluster.LastGroup, restoring: restored.Version != 0, rows: make(map[uint32]versionedPlacement)}
+	s := &situation{
+		lastGroup: cluster.LastGroup, restoring: restored.Version != 0, rows: make(map[uint32]versionedPlacement),
+	}
 	var bad error
 	err = h.meta.Scan(PlacementPrefix, func(at record.MetaRow) bool {
 		var row PlacementRow

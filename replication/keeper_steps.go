@@ -119,8 +119,9 @@ func (k *keeper) openAndList(ctx context.Context, id uint32) error {
 	return nil
 }
 
-// bootstrapGroup makes a replica the only voter of a new group. The placement row must name its incarnation first: should this
-// node lose its files, the replica that it creates next must not start a second history under the same number.
+// bootstrapGroup makes a replica the only voter of a new group. The placement row must name its incarnation first:
+// should this node lose its files, the replica that it creates next must not start a second history under the same
+// number.
 func (k *keeper) bootstrapGroup(ctx context.Context, g *Group, row versionedPlacement) error {
 	server := g.Server()
 	if row.FounderServer != server {
@@ -154,7 +155,8 @@ func (k *keeper) deleteIfRemoved(ctx context.Context, g *Group) error {
 	}
 	// The group may add the replica again at any time after that reply. It depends on it only for entries that it has
 	// acknowledged since.
-	return k.deleteReplica(g, "the group no longer has a copy on this node", func() bool { return g.Status().LastLog == before })
+	unchanged := func() bool { return g.Status().LastLog == before }
+	return k.deleteReplica(g, "the group no longer has a copy on this node", unchanged)
 }
 
 // deleteReplica closes a replica, and deletes it if unneeded is still true then. If not, the next step opens it again.

@@ -169,7 +169,7 @@ func (m *Meta) serveWrite(ctx context.Context, _ string, _ uint32, entry []byte)
 	batch, err := command.ParseMetaBatch(entry)
 	if err != nil {
 		r := writeReply{result: resultMalformed, text: err.Error()}
-		return r.encode(), nil //nolint:nilerr // the answer says it
+		return r.encode(), nil //nolint:nilerr // the reply carries the error
 	}
 	t := g.Term()
 	if t == nil {
@@ -277,7 +277,7 @@ func (h *Host) recordedLeader(group uint32) string {
 	if h.meta.group.Load() == nil {
 		return "" // being opened
 	}
-	row, _, _ := Row[GroupRow](h.meta, GroupKey(group)) // an unreadable row names nobody
+	row, _, _ := Row[GroupRow](h.meta, GroupKey(group)) // an unreadable row names no leader
 	return row.Leader
 }
 

@@ -247,7 +247,8 @@ func (g *Group) keepStateSmall(ctx context.Context) {
 			continue
 		}
 		quiet := q.check(in.replica.log.Stats().BatchBytes, interval)
-		if _, short := g.currentRetention(); short || quiet && q.checks%quietChecks == 0 && in.replica.applied().Index != q.reclaimed {
+		_, short := g.currentRetention()
+		if short || quiet && q.checks%quietChecks == 0 && in.replica.applied().Index != q.reclaimed {
 			q.reclaimed = in.reclaimSpace(ctx)
 		}
 		if quiet && g.id != Metadata {

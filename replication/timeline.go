@@ -174,7 +174,8 @@ func (k *clockKeeper) copyClock(ctx context.Context, cluster *clock.Clock) error
 	return nil
 }
 
-// restartClock starts the clock after a reboot or a restore, and records the jump in case the wall clocks turn out to be ahead.
+// restartClock starts the clock after a reboot or a restore, and records the jump in case the wall clocks turn out to
+// be ahead.
 func (k *clockKeeper) restartClock(ctx context.Context, cluster *clock.Clock) error {
 	c := k.replica.clock
 	health, began := c.Health(), c.cfg.Boottime()

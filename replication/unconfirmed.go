@@ -69,7 +69,8 @@ func (in *instance) logRecoveryWait() {
 	}
 	if w, ok := in.group.RecoveryWait(); ok && w.Majority && len(w.Unheard) > 0 {
 		in.waitLogged = true
-		in.group.log.Warn("the log may be incomplete after an unclean shutdown; waiting for all voters before electing a leader",
+		in.group.log.Warn(
+			"the log may be incomplete after an unclean shutdown; waiting for all voters before electing a leader",
 			zap.Strings("missing", w.Unheard), zap.Duration("left", w.Left.Round(time.Second)))
 	}
 }

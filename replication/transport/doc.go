@@ -77,21 +77,21 @@
 //	                  of another process with the dialer's id (empty = not the reason),
 //	                  str reason for a rejection (empty = accepted)
 //	 3 ping  4 pong   nothing
-//	 5 reply          u8 status, then the answer (status 0) or a text
-//	 6 hello          route, hello; answer: hello
+//	 5 reply          u8 status, then the result (status 0) or a text
+//	 6 hello          route, hello; reply: hello
 //	 7 append         route, u64 term, u64 previous index, u64 previous term, u64 commit
-//	                  index, beat, u32 count, entries; answer: u8 version, u64 term,
+//	                  index, beat, u32 count, entries; reply: u8 version, u64 term,
 //	                  u64 last index, flag success, flag no backoff, i64 wall clock
 //	 8 vote           route, u64 term, u64 last index, u64 last term, flag transfer;
-//	                  answer: u8 version, u64 term, flag granted
-//	 9 pre-vote       route, u64 term, u64 last index, u64 last term; answer as for vote
-//	10 timeout now    route, u64 term; answer: u8 version
+//	                  reply: u8 version, u64 term, flag granted
+//	 9 pre-vote       route, u64 term, u64 last index, u64 last term; reply as for vote
+//	10 timeout now    route, u64 term; reply: u8 version
 //	11 snapshot open  route, 16 bytes stream id (0 = none), u8 snapshot version, u64 term,
 //	                  u64 last index, u64 last term, u64 configuration index, i64 size,
-//	                  long configuration; answer: u8 version, u64 term, flag success
+//	                  long configuration; reply: u8 version, u64 term, flag success
 //	12 snapshot chunk bytes
 //	13 snapshot ack   i64 bytes of the stream that the receiver has
-//	14 call           u8 kind, payload; answer: payload
+//	14 call           u8 kind, payload; reply: payload
 //
 //	route   u8 Raft protocol version, str from, str to (addresses "nodeID/incarnation")
 //	hello   u64 term, u64 last index, u64 last term, u64 truncation term, beat

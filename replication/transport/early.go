@@ -20,7 +20,7 @@ type earlyAppend struct {
 // SendEarly sends entries that the leader is about to store to each follower that has all earlier ones and is idle, so
 // that the fsyncs overlap. It does not block. commit is the leader's commit index.
 //
-// Raft learns of the answer only when it makes the same append, after its own write. If that write fails or is lost,
+// Raft learns of the reply only when it makes the same append, after its own write. If that write fails or is lost,
 // followers hold entries that their leader does not. That is safe, because the term ends in both cases, so no other entry
 // gets the same term and index.
 func (g *GroupTransport) SendEarly(entries []*raft.Log, commit uint64) {

@@ -22,7 +22,7 @@ type Counters struct {
 	WrongSender      atomic.Uint64 // frames from another incarnation, or another node's name
 	Busy             atomic.Uint64 // frames rejected because a queue was full
 	HelloRefused     atomic.Uint64 // hellos that this node or its peer rejected
-	VotesEmbargoed   atomic.Uint64 // votes and pre-votes not sent or not answered
+	VotesEmbargoed   atomic.Uint64 // votes and pre-votes withheld or rejected
 	TransfersRefused atomic.Uint64 // TimeoutNow requests that were not from the current leader
 	Stalled          atomic.Uint64 // appends not sent because a log write is stuck
 	Timeouts         atomic.Uint64 // requests without a reply in time

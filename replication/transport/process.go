@@ -152,7 +152,8 @@ func (t *Transport) Twin() (Twin, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for peer, r := range t.state.rejections {
-		if t.uptime()-r.last <= maxRejectionGap && r.count >= minDuplicateRejections && r.last-r.first >= t.cfg.TwinPatience {
+		recent := t.uptime()-r.last <= maxRejectionGap
+		if recent && r.count >= minDuplicateRejections && r.last-r.first >= t.cfg.TwinPatience {
 			return Twin{Peer: peer, Other: r.other}, true
 		}
 	}

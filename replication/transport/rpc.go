@@ -242,7 +242,9 @@ func (g *GroupTransport) finishAppend(
 }
 
 // sendAppend sends one append frame and waits for the reply. It may shorten args.Entries.
-func (g *GroupTransport) sendAppend(addr raft.ServerAddress, args *raft.AppendEntriesRequest, w *wait) (*appendResult, error) {
+func (g *GroupTransport) sendAppend(
+	addr raft.ServerAddress, args *raft.AppendEntriesRequest, w *wait,
+) (*appendResult, error) {
 	n, size := trimEntries(args.Entries, g.transport.cfg.AppendBytes)
 	args.Entries = args.Entries[:n]
 	beat := g.cfg.Source.LocalBeat()

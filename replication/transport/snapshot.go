@@ -63,7 +63,9 @@ func (g *GroupTransport) InstallSnapshot(
 		return err
 	}
 	defer c.close(ErrClosed)
-	s := snapSender{group: g, conn: c, to: addr, size: args.Size, acked: -1, idle: time.NewTimer(g.transport.cfg.SnapshotIdle)}
+	s := snapSender{
+		group: g, conn: c, to: addr, size: args.Size, acked: -1, idle: time.NewTimer(g.transport.cfg.SnapshotIdle),
+	}
 	defer s.idle.Stop()
 	defer g.recordInstallProgress(addr, 0, 0)
 	s.source, _ = data.(Resumable)

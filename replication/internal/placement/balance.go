@@ -24,8 +24,8 @@ func (n *node) mayReceive(g *group) bool {
 		!slices.Contains(g.voters, n) && n.fits(g.Size, balanceLimit) && !n.hasLaggingVoter()
 }
 
-// hasLaggingVoter reports whether one of a node's voters has yet to catch up, so that it needs more space than it uses. That is
-// the state of a node whose disk was full.
+// hasLaggingVoter reports whether one of a node's voters has yet to catch up, so that it needs more space than it uses.
+// That is the state of a node whose disk was full.
 func (n *node) hasLaggingVoter() bool {
 	return slices.ContainsFunc(n.groups, func(g *group) bool {
 		m, _ := g.member(n)
@@ -95,7 +95,11 @@ func (r *round) spreadOverZones() {
 			continue
 		}
 		from := slices.MaxFunc(g.voters, func(a, b *node) int {
-			return cmp.Or(inZone(g.voters, a)-inZone(g.voters, b), compareLoad(a, b), compareBools(a.ID != g.Leader, b.ID != g.Leader))
+			return cmp.Or(
+				inZone(g.voters, a)-inZone(g.voters, b),
+				compareLoad(a, b),
+				compareBools(a.ID != g.Leader, b.ID != g.Leader),
+			)
 		})
 		if inZone(g.voters, from) < 2 || !slices.ContainsFunc(zones, func(n *node) bool { return g.crowding(from, n) < 0 }) {
 			continue

@@ -98,8 +98,8 @@ func (r *round) failedBefore(g *group, n *node) bool {
 	return n.avoided && !r.memory.avoided[replica{g.row.Group, n.ID}].IsZero()
 }
 
-// stalledVoters returns the desired voters that have no vote or do not reply, and have made no progress for too long. A voter that
-// only lags is left alone: a copy would add to the load that it cannot keep up with.
+// stalledVoters returns the desired voters that have no vote or do not reply, and have made no progress for too long. A
+// voter that only lags is left alone: a copy would add to the load that it cannot keep up with.
 func (r *round) stalledVoters(g *group) (stalled []*node) {
 	for _, n := range g.voters {
 		m, member := g.member(n)

@@ -71,8 +71,8 @@ func (n *node) active() bool { return !n.Gone && !n.Leaving && !n.Stopping }
 // up reports whether a node can take a copy now.
 func (n *node) up() bool { return n.Ready && n.active() }
 
-// freeSpace returns how many more bytes a node may take within a fraction of its disk. Space that it is about to free does not
-// count yet. An unknown disk takes anything.
+// freeSpace returns how many more bytes a node may take within a fraction of its disk. Space that it is about to free
+// does not count yet. An unknown disk takes anything.
 func (n *node) freeSpace(limit float64) int64 {
 	if n.Disk == (Disk{}) {
 		return math.MaxInt64

@@ -87,7 +87,8 @@ func (r *round) repairTarget(g *group, kept []*node) (best *node, candidates int
 		}
 		// A rank packs the criteria in descending importance. A queue at a node in the right zone is worth the wait.
 		rank := compareBools(r.failedBefore(g, n), false)<<8 | inZone(kept, n)<<3 |
-			compareBools(!member, false)<<2 | compareBools(n.avoided, false)<<1 | compareBools(n.repairsIn >= maxRepairs, false)
+			compareBools(!member, false)<<2 | compareBools(n.avoided, false)<<1 |
+			compareBools(n.repairsIn >= maxRepairs, false)
 		if best == nil || cmp.Or(rank-bestRank, compareLoad(n, best)) < 0 {
 			best, bestRank = n, rank
 		}

@@ -83,8 +83,8 @@ func (r *round) requestStreamMove(from, to *group, move StreamMove) {
 	}
 }
 
-// freeSpace returns how many bytes the nodes of a group can take from another one, within a fraction of their disks. A node that
-// holds both groups needs the space only during the move.
+// freeSpace returns how many bytes the nodes of a group can take from another one, within a fraction of their disks. A
+// node that holds both groups needs the space only during the move.
 func (g *group) freeSpace(from *group, limit float64) int64 {
 	space := int64(math.MaxInt64)
 	for _, n := range g.voters {
@@ -97,7 +97,8 @@ func (g *group) freeSpace(from *group, limit float64) int64 {
 	return space
 }
 
-// emptyGroup moves streams of a retiring group to the smallest open group that is free. It reports whether any has the space.
+// emptyGroup moves streams of a retiring group to the smallest open group that is free. It reports whether any has the
+// space.
 func (r *round) emptyGroup(g *group, open []*group) bool {
 	var best *group
 	possible := false
