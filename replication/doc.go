@@ -81,8 +81,8 @@
 // Identifiers say "damage" for corruption. A replica that fails a check or a checksum is taken out of service
 // (damage.go): its frames are rejected, its term ends, its Raft instance stops, and reads fail with record.ErrDamaged.
 // The node's other groups continue, but without a healthy metadata replica it leads none of them. The replica is
-// replaced automatically if a majority is healthy without it (repair.go).
-// Otherwise Damage.Waits tells the operator what to do. Corrupt files are quarantined, never deleted.
+// replaced automatically if a majority is healthy without it (repair.go). Otherwise Damage.Waits tells the operator what
+// to do. Corrupt files are quarantined, never deleted.
 //
 //	DAMAGED, JSON  version 1, group, server, file, reason, found (RFC 3339)
 //

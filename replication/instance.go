@@ -23,12 +23,11 @@ import (
 // instance is one hashicorp/raft instance of a group. The group replaces it when the library is stuck, and keeps the
 // log, the state and the directory.
 type instance struct {
-	group     *Group
-	replica   *replica
-	raft      *raft.Raft
-	transport *transport.GroupTransport
-	// Raft's NotifyCh
-	leaderChanges chan bool
+	group         *Group
+	replica       *replica
+	raft          *raft.Raft
+	transport     *transport.GroupTransport
+	leaderChanges chan bool     // Raft's NotifyCh
 	stopped       chan struct{} // closed when Raft's goroutines have ended
 	collector     *collector
 	maxInFlight   int64

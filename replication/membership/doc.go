@@ -12,7 +12,7 @@
 //
 // # From gossip to a voter
 //
-// cmd/node/internal/controller calls both functions in a loop. A new node goes through these stages:
+// cmd/node/internal/controller calls Plan and Step in a loop. A new node goes through these stages:
 //
 //  1. Gossip (package discovery) lists the node, and it becomes a Node in the input of Plan (plan.go), which puts it
 //     into Desired.Followers. In this package's exported names, a follower is a non-voter.

@@ -29,9 +29,7 @@ type Member struct {
 	Server string // nodeID/incarnation
 	Node   string
 	Voter  bool
-	// The fields from here on are zero for the leader itself.
-
-	// Behind is how many entries it lacks.
+	// Behind is how many entries it lacks. This and the following fields are zero for the leader itself.
 	Behind uint64
 	// Contact is the time since its last reply, and negative if it has never replied.
 	Contact time.Duration

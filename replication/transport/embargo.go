@@ -6,7 +6,7 @@ import (
 )
 
 // embargo decides whether a new Raft instance may request and grant votes. It is pure and not safe for concurrent use.
-// Both are forbidden until two conditions hold:
+// Voting is forbidden until two conditions hold:
 //
 //   - One heartbeat timeout of CLOCK_BOOTTIME has passed. A new instance does not know when it last heard from the
 //     leader, whose lease may depend on it.

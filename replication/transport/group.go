@@ -23,7 +23,7 @@ type GroupTransport struct {
 	// gate is a lock that is held from passing an RPC to Raft until its reply, so that state.leader is current when a
 	// TimeoutNow is checked. It is a channel so that waiters can give up.
 	gate  chan struct{}
-	users sync.WaitGroup // calls in progress; see enter
+	users sync.WaitGroup // calls in progress; see beginUse
 	lease atomic.Pointer[leaseView]
 
 	mu    sync.Mutex
@@ -38,9 +38,8 @@ type GroupTransport struct {
 		term         uint64 // of the newest append sent
 		leader       leaderState
 		takeoverTerm uint64 // after a TimeoutNow, appends of this term and older are not acknowledged; see serveAppend
-		// takeoverTerm is set
-		takingOver bool
-		promise    promise
+		takingOver   bool   // takeoverTerm is set
+		promise      promise
 	}
 }
 
