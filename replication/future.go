@@ -49,9 +49,8 @@ func proposalError(err error) error {
 
 // pendingProposal is a proposal or barrier that waits for its done callback.
 type pendingProposal struct {
-	future raft.ApplyFuture // nil if it was never passed to Raft
-	// the result if future is nil
-	rejection error
+	future    raft.ApplyFuture // nil if it was never passed to Raft
+	rejection error            // the result if future is nil
 	done      func(error)
 }
 

@@ -214,9 +214,8 @@ type recovery struct {
 	Recovered
 
 	replica *replica
-	marked  bool // it has a DAMAGED marker because of the NODE file
-	// the server IDs of the replicas to evict
-	others []string
+	marked  bool     // it has a DAMAGED marker because of the NODE file
+	others  []string // the server IDs of the replicas to evict
 	// minTerm is the lowest term that the new configuration may have.
 	minTerm uint64
 }

@@ -28,11 +28,10 @@ const DueMessage = fsm.DueMessage
 // as a whole. Until then the group has a placeholder without files, in which log, logStore, snapshots, fsm and marks
 // are nil.
 type replica struct {
-	server raft.ServerAddress // "nodeID/incarnation", both Raft's server ID and its address
-	log    *seglog.Log
-	// Raft's view of log
-	logStore  *logstore.Store
-	store     *storage.Store // never nil
+	server    raft.ServerAddress // "nodeID/incarnation", both Raft's server ID and its address
+	log       *seglog.Log
+	logStore  *logstore.Store // Raft's view of log
+	store     *storage.Store  // never nil
 	snapshots *snapshot.Store
 	fsm       *fsm.Machine
 	clock     *groupClock // never nil

@@ -241,9 +241,8 @@ func (c *conn) nextFrame(limit int) (frame, error) {
 
 // watchdog decides when to ping and when a connection is dead.
 type watchdog struct {
-	conn *conn
-	// uptime of the last ping
-	pinged time.Duration
+	conn   *conn
+	pinged time.Duration // uptime of the last ping
 	probe  time.Duration // uptime of a ping, after a timed-out request, that must get a reply; 0 = none
 }
 

@@ -39,8 +39,7 @@ type welcome struct {
 	node        string
 	boot        uint64 // of the acceptor's process
 	duplicateAt string // the address of another process with the dialer's node ID, if that caused the rejection
-	// the reason, or empty if the connection is accepted
-	rejection string
+	rejection   string // the reason, or empty if the connection is accepted
 }
 
 func appendHandshake(dst []byte, h handshake) []byte {

@@ -50,12 +50,11 @@ type peerState struct {
 	early                     earlyAppend   // guarded by appendSlot
 	match                     uint64
 	sent                      time.Duration // send time (BOOTTIME) of the newest acknowledged append
-	// sent is set
-	acked        bool
-	contact      time.Time
-	outOfService bool
-	snapshotSent int64
-	snapshotSize int64
+	acked                     bool          // sent is set
+	contact                   time.Time
+	outOfService              bool
+	snapshotSent              int64
+	snapshotSize              int64
 }
 
 // enterTerm resets the lease and the followers' progress if term is new. g.mu is held.

@@ -107,10 +107,8 @@ func (c *conn) forgetHello(g *GroupTransport, target raft.ServerAddress) {
 type groupRequest struct {
 	typ    frameType
 	target raft.ServerAddress
-	// a hint for the frame's buffer
-	size int
-	// appends the payload
-	fill func([]byte) []byte
+	size   int                 // a hint for the frame's buffer
+	fill   func([]byte) []byte // appends the payload
 	// beforeQueue is called with the connection, right before the frame is queued.
 	beforeQueue func(*conn)
 	// transfer marks a vote that the leader asked for with TimeoutNow.
@@ -220,10 +218,9 @@ func (g *GroupTransport) AppendEntries(
 
 // appendResult is an append that a follower has replied to.
 type appendResult struct {
-	response raft.AppendEntriesResponse
-	conn     *conn
-	// on CLOCK_BOOTTIME
-	sent             time.Duration
+	response         raft.AppendEntriesResponse
+	conn             *conn
+	sent             time.Duration // on CLOCK_BOOTTIME
 	earlierTransfers []lease.Token // the leadership transfers that were queued before it
 }
 

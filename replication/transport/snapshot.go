@@ -127,11 +127,10 @@ type snapSender struct {
 	conn  *conn
 	idle  *time.Timer
 	to    raft.ServerAddress
-	size  int64 // of the whole stream
-	acked int64 // progress that the idle timer was reset for
-	sent  int64 // offset of the next chunk in the stream
-	// receives the follower's reply to the request
-	final chan reply
+	size  int64            // of the whole stream
+	acked int64            // progress that the idle timer was reset for
+	sent  int64            // offset of the next chunk in the stream
+	final chan reply       // receives the follower's reply to the request
 	due   <-chan time.Time // when the next chunk may be sent; nil unless it waits
 	data  io.Reader        // the stream from sent on
 	// source is the stream if it is resumable, and otherwise nil.

@@ -38,8 +38,7 @@ type round struct {
 	Settings
 	Cluster
 
-	// the previous round's Memory, and this round's
-	before, memory Memory
+	before, memory Memory  // the previous round's Memory, and this round's
 	nodes          []*node // those of the input, by ID
 	byID           map[string]*node
 	groups         []*group // by number
@@ -52,12 +51,10 @@ type round struct {
 type node struct {
 	Node
 
-	zone   int
-	groups []*group // of which it is a desired voter, except those that are retiring
-	// groups of which it is the preferred leader
-	leads int
-	// a copy to it got stuck recently
-	avoided bool
+	zone    int
+	groups  []*group // of which it is a desired voter, except those that are retiring
+	leads   int      // groups of which it is the preferred leader
+	avoided bool     // a copy to it got stuck recently
 	// incoming and outgoing are the bytes that it will gain and lose by the copies in progress.
 	incoming, outgoing    int64
 	repairsIn, repairsOut int
@@ -105,9 +102,8 @@ func inZone(nodes []*node, n *node) int {
 type group struct {
 	*Group
 
-	row Row // the new row; Voters and Leader are filled in last
-	// the desired voters
-	voters  []*node
+	row     Row     // the new row; Voters and Leader are filled in last
+	voters  []*node // the desired voters
 	members []*node // in the order of Members
 	stalled []*node
 	leader  *node // the preferred one
