@@ -8,33 +8,33 @@ import (
 )
 
 // Ack takes a message to an ack subject of this consumer.
-func (c *Consumer) Ack(out []Action, tok *jsapi.AckReply, payload []byte, reply string, now int64) []Action {
-	if c.closed || tok.StreamSeq == 0 {
+func (c *Consumer) Ack(out []Action, ack *jsapi.AckReply, payload []byte, reply string, now int64) []Action {
+	if c.closed || ack.StreamSeq == 0 {
 		return out
 	}
 	if c.cfg.Ack == jsapi.AckNone {
-		return refused(out, reply)
+		return rejectAck(out, reply)
 	}
-	c.used(now)
-	switch a := jsapi.ParseAck(payload); a.Kind {
+	c.markUsed(now)
+	switch parsed := jsapi.ParseAck(payload); parsed.Kind {
 	case jsapi.AckAck:
-		out = c.measure(out, tok, now)
-		out, _ = c.acked(out, tok, reply, now)
-		c.late(tok)
+		out = c.sampleAck(out, ack, now)
+		out, _ = c.handleAck(out, ack, reply, now)
+		c.noteLateAck(ack)
 	case jsapi.AckNext:
-		out = c.measure(out, tok, now)
-		out, _ = c.acked(out, tok, "", now)
-		c.late(tok)
-		q, err := jsapi.ParseNextRequest(a.Next)
+		out = c.sampleAck(out, ack, now)
+		out, _ = c.handleAck(out, ack, "", now)
+		c.noteLateAck(ack)
+		q, err := jsapi.ParseNextRequest(parsed.Next)
 		out = c.Pull(out, &q, err, reply, now)
 	case jsapi.AckTerm:
-		out = c.term(out, tok, a.Reason, reply, now)
+		out = c.handleTerm(out, ack, parsed.Reason, reply, now)
 	case jsapi.AckNak:
-		out = c.nak(out, tok, &a, now)
-		out = c.reply(out, reply, now)
+		out = c.handleNak(out, ack, &parsed, now)
+		out = c.confirmAck(out, reply, now)
 	case jsapi.AckProgress:
-		c.extend(tok, now)
-		out = c.reply(out, reply, now)
+		c.handleProgress(ack, now)
+		out = c.confirmAck(out, reply, now)
 	default:
 		if reply != "" {
 			out = append(out, Action{Kind: ActReply, To: reply})
@@ -45,313 +45,313 @@ func (c *Consumer) Ack(out []Action, tok *jsapi.AckReply, payload []byte, reply 
 
 // IsPending reports, without reading the message, that an ack names a pending message by its sequence and its time. It may
 // return false for such an ack if an earlier term made the delivery.
-func (c *Consumer) IsPending(tok *jsapi.AckReply) bool {
-	_, s := c.find(tok.StreamSeq)
-	return s != nil && s.stamp == uint32(tok.Timestamp)
+func (c *Consumer) IsPending(ack *jsapi.AckReply) bool {
+	_, s := c.findPending(ack.StreamSeq)
+	return s != nil && s.messageTime == uint32(ack.Timestamp)
 }
 
-// term settles what a term names, with an advisory if it has an effect.
-func (c *Consumer) term(
-	out []Action, tok *jsapi.AckReply, reason, reply string, now int64,
+// handleTerm settles what a term names, with an advisory if it has an effect.
+func (c *Consumer) handleTerm(
+	out []Action, ack *jsapi.AckReply, reason, reply string, now int64,
 ) []Action {
-	count := tok.Delivered
-	if _, s := c.find(tok.StreamSeq); s != nil {
-		count = uint64(s.count)
+	count := ack.Delivered
+	if _, s := c.findPending(ack.StreamSeq); s != nil {
+		count = uint64(s.deliveries)
 	}
-	out, ok := c.acked(out, tok, reply, now)
+	out, ok := c.handleAck(out, ack, reply, now)
 	if !ok {
 		return out
 	}
 	return append(out, Action{
-		Kind: ActTerminated, Seq: tok.StreamSeq, ConsumerSeq: tok.ConsumerSeq,
+		Kind: ActTerminated, Seq: ack.StreamSeq, ConsumerSeq: ack.ConsumerSeq,
 		Delivered: count, Reason: reason,
 	})
 }
 
-// acked settles what an ack names and answers it. It says whether the ack had an effect.
-func (c *Consumer) acked(out []Action, tok *jsapi.AckReply, reply string, now int64) ([]Action, bool) {
-	seq := tok.StreamSeq
+// handleAck settles what an ack names and answers it. It says whether the ack had an effect.
+func (c *Consumer) handleAck(out []Action, ack *jsapi.AckReply, reply string, now int64) ([]Action, bool) {
+	seq := ack.StreamSeq
 	if seq >= c.state.Next && c.wasReset {
 		return out, false
 	}
 	if seq >= c.state.Next {
-		return c.ackedAhead(out, seq, reply, now)
+		return c.ackAhead(out, seq, reply, now)
 	}
 	if c.cfg.Ack != jsapi.AckExplicit {
-		out, ok := c.ackedUpTo(out, seq, tok.ConsumerSeq, now)
-		return c.reply(out, reply, now), ok
+		out, ok := c.ackUpTo(out, seq, ack.ConsumerSeq, now)
+		return c.confirmAck(out, reply, now), ok
 	}
-	i, s := c.find(seq)
+	i, s := c.findPending(seq)
 	switch {
 	case s == nil && c.isExhausted(seq):
 		// The last delivery took too long, and was successful.
-		out = c.settle(out, seq)
-		c.unexhaust(seq)
+		out = c.reportSettled(out, seq)
+		c.forgetExhausted(seq)
 		c.state.AckTime = now
 	case s == nil:
-		return c.reply(out, reply, now), false
-	case c.replaced(s, tok):
-		return refused(out, reply), false
+		return c.confirmAck(out, reply, now), false
+	case c.isSuperseded(s, ack):
+		return rejectAck(out, reply), false
 	default:
-		out = c.done(out, i, now)
+		out = c.settlePending(out, i, now)
 	}
-	return c.reply(out, reply, now), true
+	return c.confirmAck(out, reply, now), true
 }
 
-// replaced says that an ack is of a delivery that another one has replaced, whose
+// isSuperseded says that an ack is of a delivery that another one has replaced, whose
 // receiver still has the word.
-func (c *Consumer) replaced(s *slot, tok *jsapi.AckReply) bool {
-	if s.count < 2 || tok.ConsumerSeq >= s.last || c.cfg.AckAnyDelivery {
+func (c *Consumer) isSuperseded(s *slot, ack *jsapi.AckReply) bool {
+	if s.deliveries < 2 || ack.ConsumerSeq >= s.lastConsumerSeq || c.cfg.AckAnyDelivery {
 		return false
 	}
-	return s.home != homeQueue || s.kind == record.PendingNak
+	return s.place != placeRedelivery || s.kind == record.PendingNak
 }
 
-// late remembers the refused ack of a replaced delivery: should the receiver of
+// noteLateAck remembers the refused ack of a replaced delivery: should the receiver of
 // the last one stay silent, it settles the message.
-func (c *Consumer) late(tok *jsapi.AckReply) {
-	if _, s := c.find(tok.StreamSeq); s != nil && c.cfg.Ack == jsapi.AckExplicit && c.replaced(s, tok) {
-		s.late = true
+func (c *Consumer) noteLateAck(ack *jsapi.AckReply) {
+	if _, s := c.findPending(ack.StreamSeq); s != nil && c.cfg.Ack == jsapi.AckExplicit && c.isSuperseded(s, ack) {
+		s.lateAck = true
 	}
 }
 
-// done settles a pending message.
-func (c *Consumer) done(out []Action, i int32, now int64) []Action {
-	seq := c.t.at(i).seq
-	c.drop(i)
+// settlePending settles a pending message.
+func (c *Consumer) settlePending(out []Action, i int32, now int64) []Action {
+	seq := c.pending.at(i).seq
+	c.dropPending(i)
 	c.state.AckTime = now
-	return c.settle(out, seq)
+	return c.reportSettled(out, seq)
 }
 
-// drop takes a message out of pending. When it was the lowest the ack floor
+// dropPending takes a message out of pending. When it was the lowest the ack floor
 // moves: to just before the one that is now, to the last delivery when there is
 // none. A message that was given up below it holds the floor.
-func (c *Consumer) drop(i int32) {
-	lowest, cseq := c.t.lowest() == i, c.t.at(i).cseq
-	c.forget(i)
-	switch next := c.t.lowest(); {
+func (c *Consumer) dropPending(i int32) {
+	lowest, cseq := c.pending.lowest() == i, c.pending.at(i).firstConsumerSeq
+	c.freeSlot(i)
+	switch next := c.pending.lowest(); {
 	case next == 0:
-		c.raise(c.state.DeliveredConsumer, c.state.DeliveredStream)
+		c.raiseAckFloor(c.state.DeliveredConsumer, c.state.DeliveredStream)
 	case lowest && cseq <= c.state.AckFloorConsumer+1:
-		c.raise(c.t.at(next).cseq-1, c.t.at(next).seq-1)
+		c.raiseAckFloor(c.pending.at(next).firstConsumerSeq-1, c.pending.at(next).seq-1)
 	}
 }
 
-// forget frees the slot of a message, and its row.
-func (c *Consumer) forget(i int32) {
-	c.mark()
-	if s := c.t.at(i); s.stored {
-		c.log.dels = append(c.log.dels, s.seq)
+// freeSlot frees the slot of a message, and its row.
+func (c *Consumer) freeSlot(i int32) {
+	c.markCursorDirty()
+	if s := c.pending.at(i); s.stored {
+		c.changes.deletes = append(c.changes.deletes, s.seq)
 	}
-	if c.full() {
-		c.rouse()
+	if c.ackWindowFull() {
+		c.markReady()
 	}
-	c.t.remove(i)
+	c.pending.remove(i)
 }
 
-// raise moves the ack floor, never back.
-func (c *Consumer) raise(cseq, seq uint64) {
+// raiseAckFloor moves the ack floor, never back.
+func (c *Consumer) raiseAckFloor(cseq, seq uint64) {
 	c.state.AckFloorConsumer = max(c.state.AckFloorConsumer, cseq)
 	c.state.AckFloorStream = max(c.state.AckFloorStream, seq)
 }
 
-// ackedUpTo settles the pending messages up to a sequence that match the filters:
+// ackUpTo settles the pending messages up to a sequence that match the filters:
 // one that the consumer got while it had other filters, or did not get yet, is not meant.
-func (c *Consumer) ackedUpTo(out []Action, seq, cseq uint64, now int64) ([]Action, bool) {
-	if c.t == nil || seq <= c.state.AckFloorStream {
+func (c *Consumer) ackUpTo(out []Action, seq, cseq uint64, now int64) ([]Action, bool) {
+	if c.pending == nil || seq <= c.state.AckFloorStream {
 		return out, false
 	}
-	if _, s := c.find(seq); s != nil {
-		cseq = s.cseq
+	if _, s := c.findPending(seq); s != nil {
+		cseq = s.firstConsumerSeq
 	}
-	meant := c.t.scratch[:0]
-	for _, r := range c.t.order[c.t.head:] {
+	covered := c.pending.scratch[:0]
+	for _, r := range c.pending.order[c.pending.head:] {
 		if r.seq > seq {
 			break
 		}
-		if r.slot != 0 && c.meant(c.t.at(r.slot)) {
-			meant = append(meant, r.slot)
+		if r.slot != 0 && c.coveredByAckAll(c.pending.at(r.slot)) {
+			covered = append(covered, r.slot)
 		}
 	}
-	for _, i := range meant {
-		out = c.settle(out, c.t.at(i).seq)
-		c.forget(i)
+	for _, i := range covered {
+		out = c.reportSettled(out, c.pending.at(i).seq)
+		c.freeSlot(i)
 	}
-	c.t.scratch = meant
-	switch i := c.t.lowest(); {
+	c.pending.scratch = covered
+	switch i := c.pending.lowest(); {
 	case i == 0:
-		c.raise(c.state.DeliveredConsumer, c.state.DeliveredStream)
-	case c.t.at(i).seq <= seq:
-		c.raise(c.t.at(i).cseq-1, c.t.at(i).seq-1)
+		c.raiseAckFloor(c.state.DeliveredConsumer, c.state.DeliveredStream)
+	case c.pending.at(i).seq <= seq:
+		c.raiseAckFloor(c.pending.at(i).firstConsumerSeq-1, c.pending.at(i).seq-1)
 	default:
-		c.raise(min(cseq, c.t.at(i).cseq-1), seq)
+		c.raiseAckFloor(min(cseq, c.pending.at(i).firstConsumerSeq-1), seq)
 	}
 	c.state.AckTime = now
-	c.mark()
+	c.markCursorDirty()
 	return out, true
 }
 
-func (c *Consumer) meant(s *slot) bool {
-	if s.home == homeNone || s.count == 0 {
+func (c *Consumer) coveredByAckAll(s *slot) bool {
+	if s.place == placeNone || s.deliveries == 0 {
 		return false // not sent yet
 	}
-	if s.epoch == c.epoch || len(c.cfg.Filters) == 0 {
+	if s.filterEpoch == c.filterEpoch || len(c.cfg.Filters) == 0 {
 		return true
 	}
-	m, ok := c.src.Message(s.seq)
+	m, ok := c.source.Message(s.seq)
 	return !ok || c.cfg.matches(m.Subject)
 }
 
-// ackedAhead settles a message above the cursor. An earlier term delivered it and
+// ackAhead settles a message above the cursor. An earlier term delivered it and
 // did not record that; the filter must match and the stream hold it, or there is neither an
 // effect nor an answer. Under ack all it stands for what is between, too.
-func (c *Consumer) ackedAhead(out []Action, seq uint64, reply string, now int64) ([]Action, bool) {
+func (c *Consumer) ackAhead(out []Action, seq uint64, reply string, now int64) ([]Action, bool) {
 	if c.isAhead(seq) {
-		return c.reply(out, reply, now), false
+		return c.confirmAck(out, reply, now), false
 	}
-	if m, ok := c.src.Message(seq); !ok || !c.counts(m) {
+	if m, ok := c.source.Message(seq); !ok || !c.isDeliverable(m) {
 		return out, false
 	}
-	room := c.lim.MaxAhead
+	capacity := c.limits.MaxAhead
 	if c.cfg.MaxAckPending > 0 {
-		room = c.cfg.MaxAckPending
+		capacity = c.cfg.MaxAckPending
 	}
-	room -= len(c.rares().ahead)
+	capacity -= len(c.ensureSparse().ahead)
 	seqs := []uint64{seq}
 	if c.cfg.Ack != jsapi.AckExplicit {
-		seqs = c.between(seq, room)
+		seqs = c.undeliveredUpTo(seq, capacity)
 	}
-	if len(seqs) == 0 || len(seqs) > room {
+	if len(seqs) == 0 || len(seqs) > capacity {
 		return out, false
 	}
 	if c.cfg.Ack != jsapi.AckExplicit {
-		out, _ = c.ackedUpTo(out, c.state.Next-1, c.state.DeliveredConsumer, now)
+		out, _ = c.ackUpTo(out, c.state.Next-1, c.state.DeliveredConsumer, now)
 	}
 	for _, s := range seqs {
-		at, _ := slices.BinarySearch(c.rare.ahead, s)
-		c.rare.ahead = slices.Insert(c.rare.ahead, at, s)
+		at, _ := slices.BinarySearch(c.sparse.ahead, s)
+		c.sparse.ahead = slices.Insert(c.sparse.ahead, at, s)
 		c.numPending -= min(c.numPending, 1)
-		c.write(&record.Pending{Seq: s, Delivered: now, Kind: record.PendingSettled})
-		out = c.settle(out, s)
+		c.putRow(&record.Pending{Seq: s, Delivered: now, Kind: record.PendingSettled})
+		out = c.reportSettled(out, s)
 	}
 	c.state.AckTime = now
-	return c.reply(out, reply, now), true
+	return c.confirmAck(out, reply, now), true
 }
 
-// between returns what the consumer would deliver up to a sequence and has not
+// undeliveredUpTo returns what the consumer would deliver up to a sequence and has not
 // settled, one more than room at most; nothing if that takes too long to find out.
-func (c *Consumer) between(seq uint64, room int) []uint64 {
+func (c *Consumer) undeliveredUpTo(seq uint64, limit int) []uint64 {
 	var seqs []uint64
 	from := c.state.Next
-	for range room + MaxScan {
-		m, next := c.src.Next(from, c.cfg.Filters)
+	for range limit + MaxScan {
+		m, next := c.source.Next(from, c.cfg.Filters)
 		switch {
 		case m == nil && next > seq, m != nil && m.Seq > seq:
 			return seqs
 		case m == nil:
 			from = next
 		default:
-			if !c.isAhead(m.Seq) && c.counts(m) {
+			if !c.isAhead(m.Seq) && c.isDeliverable(m) {
 				seqs = append(seqs, m.Seq)
 			}
 			from = m.Seq + 1
 		}
-		if len(seqs) > room {
+		if len(seqs) > limit {
 			return seqs
 		}
 	}
 	return nil
 }
 
-// nak gives a message back, if the delivery is its last one.
-func (c *Consumer) nak(out []Action, tok *jsapi.AckReply, a *jsapi.Ack, now int64) []Action {
-	i, s := c.find(tok.StreamSeq)
-	if s == nil || s.last != tok.ConsumerSeq || s.count == 0 {
+// handleNak gives a message back, if the delivery is its last one.
+func (c *Consumer) handleNak(out []Action, ack *jsapi.AckReply, parsed *jsapi.Ack, now int64) []Action {
+	i, s := c.findPending(ack.StreamSeq)
+	if s == nil || s.lastConsumerSeq != ack.ConsumerSeq || s.deliveries == 0 {
 		return out
 	}
-	out = append(out, Action{Kind: ActNaked, Seq: s.seq, ConsumerSeq: s.last, Delivered: uint64(s.count)})
+	out = append(out, Action{Kind: ActNaked, Seq: s.seq, ConsumerSeq: s.lastConsumerSeq, Delivered: uint64(s.deliveries)})
 	delay := int64(0)
-	if a.HasDelay {
-		delay = max(int64(a.Delay), 0)
+	if parsed.HasDelay {
+		delay = max(int64(parsed.Delay), 0)
 	}
-	queued := s.home == homeQueue
+	queued := s.place == placeRedelivery
 	if delay == 0 && queued {
 		return out
 	}
-	c.t.unlink(i)
-	s.kind, s.due, s.late = record.PendingNak, jsapi.After(now, delay), false
-	c.touch(s)
+	c.pending.unlink(i)
+	s.kind, s.due, s.lateAck = record.PendingNak, jsapi.After(now, delay), false
+	c.markSlotDirty(s)
 	switch {
 	case delay > 0:
-		c.t.arm(i)
-	case c.spent(s):
-		out = c.exhaust(out, i)
+		c.pending.schedule(i)
+	case c.reachedMaxDeliver(s):
+		out = c.markExhausted(out, i)
 	default:
-		c.t.requeue(i)
+		c.pending.requeue(i)
 	}
-	c.rouse()
+	c.markReady()
 	return out
 }
 
-// extend restarts the ack wait, if the delivery is the message's last one and was not given back.
-func (c *Consumer) extend(tok *jsapi.AckReply, now int64) {
-	i, s := c.find(tok.StreamSeq)
-	if s == nil || s.last != tok.ConsumerSeq || s.kind != record.PendingAck || s.home == homeNone {
+// handleProgress restarts the ack wait, if the delivery is the message's last one and was not given back.
+func (c *Consumer) handleProgress(ack *jsapi.AckReply, now int64) {
+	i, s := c.findPending(ack.StreamSeq)
+	if s == nil || s.lastConsumerSeq != ack.ConsumerSeq || s.kind != record.PendingAck || s.place == placeNone {
 		return
 	}
-	c.t.unlink(i)
-	s.due = jsapi.After(now, c.cfg.wait(s.count))
-	c.t.arm(i)
-	c.touch(s)
+	c.pending.unlink(i)
+	s.due = jsapi.After(now, c.cfg.ackWaitAfter(s.deliveries))
+	c.pending.schedule(i)
+	c.markSlotDirty(s)
 }
 
-// exhaust gives up a message that was delivered as often as it may be. It stays in the stream.
-func (c *Consumer) exhaust(out []Action, i int32) []Action {
-	s := c.t.at(i)
+// markExhausted gives up a message that was delivered as often as it may be. It stays in the stream.
+func (c *Consumer) markExhausted(out []Action, i int32) []Action {
+	s := c.pending.at(i)
 	row := s.row()
 	row.Kind = record.PendingExhausted
-	c.write(&row)
+	c.putRow(&row)
 	s.stored = false // the row stays, as another kind
-	c.forget(i)      // it was not acked, so the floor stays
-	c.remember(row.Seq)
+	c.freeSlot(i)    // it was not acked, so the floor stays
+	c.rememberExhausted(row.Seq)
 	c.state.Redelivered++
 	return append(out, Action{
 		Kind: ActMaxDeliver, Seq: row.Seq, ConsumerSeq: row.LastSeq, Delivered: uint64(row.Count),
 	})
 }
 
-// unexhaust forgets a message that was given up.
-func (c *Consumer) unexhaust(seq uint64) {
-	at, ok := slices.BinarySearch(c.rare.exhausted, seq)
+// forgetExhausted forgets a message that was given up.
+func (c *Consumer) forgetExhausted(seq uint64) {
+	at, ok := slices.BinarySearch(c.sparse.exhausted, seq)
 	if !ok {
 		return
 	}
-	c.rare.exhausted = slices.Delete(c.rare.exhausted, at, at+1)
+	c.sparse.exhausted = slices.Delete(c.sparse.exhausted, at, at+1)
 	c.state.Redelivered -= min(c.state.Redelivered, 1)
-	c.erase(seq)
+	c.deleteRow(seq)
 }
 
-// measure reports some of the acks that are about to settle a message; a term is none.
-func (c *Consumer) measure(out []Action, tok *jsapi.AckReply, now int64) []Action {
-	if c.cfg.SampleFreq == 0 || c.cfg.Ack != jsapi.AckExplicit || tok.StreamSeq >= c.state.Next {
+// sampleAck reports some of the acks that are about to settle a message; a term is none.
+func (c *Consumer) sampleAck(out []Action, ack *jsapi.AckReply, now int64) []Action {
+	if c.cfg.SampleFreq == 0 || c.cfg.Ack != jsapi.AckExplicit || ack.StreamSeq >= c.state.Next {
 		return out
 	}
-	_, s := c.find(tok.StreamSeq)
-	if s == nil || c.replaced(s, tok) || !c.sample() {
+	_, s := c.findPending(ack.StreamSeq)
+	if s == nil || c.isSuperseded(s, ack) || !c.takeSample() {
 		return out
 	}
 	return append(out, Action{
-		Kind: ActSampled, Seq: tok.StreamSeq, ConsumerSeq: s.last,
-		Delivered: uint64(s.count), Elapsed: now - s.delivered,
+		Kind: ActSampled, Seq: ack.StreamSeq, ConsumerSeq: s.lastConsumerSeq,
+		Delivered: uint64(s.deliveries), Elapsed: now - s.deliveredAt,
 	})
 }
 
-// sample picks SampleFreq of every hundred acks.
-func (c *Consumer) sample() bool {
-	c.sampled += c.cfg.SampleFreq
-	if c.sampled < 100 {
+// takeSample picks SampleFreq of every hundred acks.
+func (c *Consumer) takeSample() bool {
+	c.sampleCredit += c.cfg.SampleFreq
+	if c.sampleCredit < 100 {
 		return false
 	}
-	c.sampled -= 100
+	c.sampleCredit -= 100
 	return true
 }

@@ -71,8 +71,8 @@ func AppendHeadersOnly(dst []byte, m *record.Message) []byte {
 	return jsapi.EndHeader(dst)
 }
 
-// ackBase is the length of the part of a reply subject that all deliveries share.
-func ackBase(cfg *Config) int {
+// ackSubjectBaseLen is the length of the part of a reply subject that all deliveries share.
+func ackSubjectBaseLen(cfg *Config) int {
 	n := len("$JS.ACK..") + len(cfg.Stream) + len(cfg.Name) + 5
 	if cfg.Account != "" {
 		n += max(len(cfg.Domain), 1) + len(cfg.Account) + 2
@@ -80,25 +80,25 @@ func ackBase(cfg *Config) int {
 	return n
 }
 
-// size is what a delivery counts against the max_bytes of a request.
-func (c *Consumer) size(l *letter) int {
-	m := l.msg
-	n := ackBase(&c.cfg) + len(m.Subject)
-	for _, v := range [...]uint64{l.count, m.Seq, l.cseq, uint64(max(m.Time, 0)), l.pending} {
-		n += digits(v)
+// deliverySize is what a delivery counts against the max_bytes of a request.
+func (c *Consumer) deliverySize(d *delivery) int {
+	m := d.msg
+	n := ackSubjectBaseLen(&c.cfg) + len(m.Subject)
+	for _, v := range [...]uint64{d.deliveries, m.Seq, d.consumerSeq, uint64(max(m.Time, 0)), d.pending} {
+		n += countDigits(v)
 	}
 	if !c.cfg.HeadersOnly {
 		return n + len(m.Header) + len(m.Payload)
 	}
 	n += jsapi.OpenHeaderLen(m.Header) + len("\r\n")
-	return n + len(jsapi.HdrMsgSize) + len(": \r\n") + digits(uint64(len(m.Payload)))
+	return n + len(jsapi.HdrMsgSize) + len(": \r\n") + countDigits(uint64(len(m.Payload)))
 }
 
-func digits(v uint64) int {
+func countDigits(v uint64) int {
 	var b [20]byte
 	return len(strconv.AppendUint(b[:0], v, 10))
 }
 
-func status(to, text string) Action {
+func statusAction(to, text string) Action {
 	return Action{Kind: ActStatus, To: to, Header: jsapi.AppendStatus(nil, text)}
 }

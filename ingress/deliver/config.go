@@ -180,9 +180,9 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// fill sets the fields that have defaults. A cursor that nobody records can not
+// setDefaults sets the fields that have defaults. A cursor that nobody records can not
 // tell again what was settled, so under such a retention it is recorded.
-func (c *Config) fill() {
+func (c *Config) setDefaults() {
 	c.Volatile = c.Volatile && !c.Settles
 	if c.AckWait == 0 && c.Ack == jsapi.AckFlowControl && c.Push {
 		c.AckWait = time.Duration(Never)
@@ -195,8 +195,8 @@ func (c *Config) fill() {
 	}
 }
 
-// wait is the ack wait after the nth delivery, counted from 1.
-func (c *Config) wait(deliveries uint32) int64 {
+// ackWaitAfter is the ack wait after the nth delivery, counted from 1.
+func (c *Config) ackWaitAfter(deliveries uint32) int64 {
 	if n := len(c.Backoff); n > 0 {
 		return int64(c.Backoff[min(max(int(deliveries), 1), n)-1])
 	}

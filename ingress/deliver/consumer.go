@@ -13,50 +13,50 @@ import (
 // actions hold is valid until the owner is done with them.
 type Consumer struct {
 	cfg      Config
-	lim      *Limits
-	src      Source
+	limits   *Limits
+	source   Source
 	interest Interest
 	outlet   Outlet // nil: Wake returns its deliveries
 	outages  Outages
 
-	state      record.ConsumerState
-	numPending uint64
-	recorded   uint64 // cursor as it was last handed over
+	state        record.ConsumerState
+	numPending   uint64
+	recordedNext uint64 // cursor as it was last handed over
 
 	// Of a consumer that nobody uses these are nil.
-	t    *table
-	reqs *waiting
-	log  *changes
-	rare *rare
-	pin  *Pin
+	pending  *pendingTable
+	requests *requestQueue
+	changes  *changeLog
+	sparse   *sparseSeqs
+	pin      *Pin
 
 	push     *pushTarget // nil for a pull consumer
 	jobs     *dispatcher // nil unless the stream is a job queue
 	throttle *throttle   // nil without a rate limit or replay
 
-	lastUsed int64
-	idleDue  int64 // when to look whether the consumer is still used
-	pauseDue int64 // when the pause ends
-	retryDue int64 // when a delayed delivery is tried again
-	outage   outage
+	lastUsed    int64
+	idleDue     int64 // when to look whether the consumer is still used
+	pauseDue    int64 // when the pause ends
+	retryDue    int64 // when a delayed delivery is tried again
+	sendBackoff sendBackoff
 
 	turnBytes int // read by this Wake
 
-	epoch   uint16 // counts changes of the filters
-	sampled int
-	ready   bool
-	paused  bool
-	fenced  bool // a delivery is recorded before it is sent
-	closed  bool
+	filterEpoch       uint16 // counts changes of the filters
+	sampleCredit      int
+	ready             bool
+	paused            bool
+	recordsBeforeSend bool // a delivery is recorded before it is sent
+	closed            bool
 	// wasReset: an ack at or above the cursor is of a delivery before the reset, not of one that was never recorded.
 	wasReset bool
 }
 
-// rare holds sequences that are few or none in most consumers, in ascending order.
-type rare struct {
-	ahead     []uint64 // settled at or above the cursor
-	exhausted []uint64 // reached max_deliver
-	forgotten uint64   // exhausted sequences up to here may have left memory
+// sparseSeqs holds sequences that are few or none in most consumers, in ascending order.
+type sparseSeqs struct {
+	ahead       []uint64 // settled at or above the cursor
+	exhausted   []uint64 // reached max_deliver
+	evictedUpTo uint64   // exhausted sequences up to here may have left memory
 }
 
 // Loaded is what a consumer starts from: stored rows, or those of a new one.
@@ -76,33 +76,33 @@ type Loaded struct {
 // New makes a consumer of a valid Config.
 func New(cfg Config, src Source, interest Interest, from *Loaded) *Consumer {
 	c := &Consumer{
-		cfg: cfg, src: src, interest: interest,
-		state: from.Cursor, recorded: from.Cursor.Next,
+		cfg: cfg, source: src, interest: interest,
+		state: from.Cursor, recordedNext: from.Cursor.Next,
 		lastUsed: from.Now, idleDue: Never, pauseDue: Never, retryDue: Never,
 	}
-	c.cfg.fill()
+	c.cfg.setDefaults()
 	c.state.Next = max(c.state.Next, 1)
-	c.configure(from.Now)
+	c.applyConfig(from.Now)
 	c.startPush(from)
 	for i := range from.Pending {
-		c.load(&from.Pending[i])
+		c.loadRow(&from.Pending[i])
 	}
-	c.passed()
-	c.below(nil, src.First(), "", from.Now)
+	c.dropPassedAhead()
+	c.dropBelow(nil, src.First(), "", from.Now)
 	c.SetNumPending(from.NumPending)
 	// Messages delivered before may be outside of filters that changed since.
 	if len(from.Pending) > 0 {
-		c.epoch = 1
+		c.filterEpoch = 1
 	}
 	return c
 }
 
-// configure derives what depends on the configuration.
-func (c *Consumer) configure(now int64) {
-	if c.lim = c.cfg.Limits; c.lim == nil {
-		c.lim = Limits{}.WithDefaults()
+// applyConfig derives what depends on the configuration.
+func (c *Consumer) applyConfig(now int64) {
+	if c.limits = c.cfg.Limits; c.limits == nil {
+		c.limits = Limits{}.WithDefaults()
 	}
-	c.fenced = c.cfg.MaxDeliver == 1 && c.cfg.Ack != jsapi.AckNone && !c.cfg.Volatile
+	c.recordsBeforeSend = c.cfg.MaxDeliver == 1 && c.cfg.Ack != jsapi.AckNone && !c.cfg.Volatile
 	c.configureThrottle(now)
 	if c.cfg.Priority != jsapi.PriorityPinnedClient {
 		c.pin = nil
@@ -117,69 +117,69 @@ func (c *Consumer) configure(now int64) {
 	}
 }
 
-func (c *Consumer) load(p *record.Pending) {
+func (c *Consumer) loadRow(p *record.Pending) {
 	switch p.Kind {
 	case record.PendingSettled:
-		r := c.rares()
+		r := c.ensureSparse()
 		r.ahead = append(r.ahead, p.Seq)
 	case record.PendingExhausted:
-		c.remember(p.Seq)
+		c.rememberExhausted(p.Seq)
 	case record.PendingAck, record.PendingNak:
-		t := c.table()
+		t := c.ensurePending()
 		i := t.add(p.Seq)
 		s := t.at(i)
-		s.cseq, s.last, s.delivered, s.due = p.ConsumerSeq, p.LastSeq, p.Delivered, p.Due
-		s.count, s.kind, s.stored = p.Count, p.Kind, true
-		if s.count > 1 {
+		s.firstConsumerSeq, s.lastConsumerSeq, s.deliveredAt, s.due = p.ConsumerSeq, p.LastSeq, p.Delivered, p.Due
+		s.deliveries, s.kind, s.stored = p.Count, p.Kind, true
+		if s.deliveries > 1 {
 			t.redelivered++
 		}
-		t.arm(i)
+		t.schedule(i)
 	}
 }
 
-func (c *Consumer) table() *table {
-	if c.t == nil {
-		c.t = &table{}
+func (c *Consumer) ensurePending() *pendingTable {
+	if c.pending == nil {
+		c.pending = &pendingTable{}
 	}
-	return c.t
+	return c.pending
 }
 
-func (c *Consumer) waiting() *waiting {
-	if c.reqs == nil {
-		c.reqs = &waiting{due: Never, swept: -SweepEvery}
+func (c *Consumer) ensureRequests() *requestQueue {
+	if c.requests == nil {
+		c.requests = &requestQueue{due: Never, sweptAt: -SweepEvery}
 	}
-	return c.reqs
+	return c.requests
 }
 
-func (c *Consumer) rares() *rare {
-	if c.rare == nil {
-		c.rare = &rare{}
+func (c *Consumer) ensureSparse() *sparseSeqs {
+	if c.sparse == nil {
+		c.sparse = &sparseSeqs{}
 	}
-	return c.rare
+	return c.sparse
 }
 
-// find returns the slot of a pending message, nil if it is not pending.
-func (c *Consumer) find(seq uint64) (int32, *slot) {
-	if c.t == nil {
+// findPending returns the slot of a pending message, nil if it is not pending.
+func (c *Consumer) findPending(seq uint64) (int32, *slot) {
+	if c.pending == nil {
 		return 0, nil
 	}
-	i := c.t.find(seq)
+	i := c.pending.find(seq)
 	if i == 0 {
 		return 0, nil
 	}
-	return i, c.t.at(i)
+	return i, c.pending.at(i)
 }
 
-// queued is how many messages wait for their redelivery.
-func (c *Consumer) queued() uint64 {
-	if c.t == nil {
+// queuedRedeliveries is how many messages wait for their redelivery.
+func (c *Consumer) queuedRedeliveries() uint64 {
+	if c.pending == nil {
 		return 0
 	}
-	return uint64(c.t.queued)
+	return uint64(c.pending.queued)
 }
 
-// used notes that somebody uses the consumer.
-func (c *Consumer) used(at int64) {
+// markUsed notes that somebody uses the consumer.
+func (c *Consumer) markUsed(at int64) {
 	c.lastUsed = max(c.lastUsed, at)
 	if c.idleDue != Never {
 		c.idleDue = min(c.idleDue, jsapi.After(c.lastUsed, int64(c.cfg.InactiveThreshold)))
@@ -197,16 +197,16 @@ func (c *Consumer) NextDue() int64 {
 		return Never
 	}
 	due := min(c.idleDue, c.pauseDue, c.retryDue, c.heartbeatDue(), c.pinDue())
-	if c.t != nil {
-		if i := c.t.due(); i != 0 {
-			due = min(due, c.t.at(i).due)
+	if c.pending != nil {
+		if i := c.pending.firstDue(); i != 0 {
+			due = min(due, c.pending.at(i).due)
 		}
 	}
-	if c.reqs != nil && c.reqs.n > 0 {
-		due = min(due, c.reqs.due)
+	if c.requests != nil && c.requests.count > 0 {
+		due = min(due, c.requests.due)
 	}
-	if c.log != nil && len(c.log.held) > 0 {
-		due = min(due, c.log.held[0].until)
+	if c.changes != nil && len(c.changes.held) > 0 {
+		due = min(due, c.changes.held[0].until)
 	}
 	return due
 }
@@ -219,17 +219,17 @@ func (c *Consumer) Config() *Config { return &c.cfg }
 
 // Trim gives memory back that a consumer at rest does not need.
 func (c *Consumer) Trim() {
-	if c.t != nil && c.t.n == 0 {
-		c.t = nil
+	if c.pending != nil && c.pending.count == 0 {
+		c.pending = nil
 	}
-	if c.reqs != nil && c.reqs.n == 0 {
-		c.reqs = nil
+	if c.requests != nil && c.requests.count == 0 {
+		c.requests = nil
 	}
-	if c.log != nil && c.log.idle() {
-		c.log = nil
+	if c.changes != nil && c.changes.isIdle() {
+		c.changes = nil
 	}
-	if r := c.rare; r != nil && len(r.ahead) == 0 && len(r.exhausted) == 0 && r.forgotten == 0 {
-		c.rare = nil
+	if r := c.sparse; r != nil && len(r.ahead) == 0 && len(r.exhausted) == 0 && r.evictedUpTo == 0 {
+		c.sparse = nil
 	}
 }
 
@@ -248,17 +248,17 @@ type Info struct {
 // Info returns the counts of the consumer as planned. Requests that are over are not counted.
 func (c *Consumer) Info(now int64) Info {
 	in := Info{State: c.state, NumPending: c.numPending}
-	if c.t != nil {
-		in.NumAckPending = c.t.n
-		in.NumRedelivered = c.t.redelivered
+	if c.pending != nil {
+		in.NumAckPending = c.pending.count
+		in.NumRedelivered = c.pending.redelivered
 	}
 	in.NumRedelivered += int(c.state.Redelivered)
 	if c.cfg.MaxDeliver == 1 {
 		in.NumRedelivered = 0
 	}
-	if c.reqs != nil {
-		for i := range c.reqs.n {
-			if r := c.reqs.at(i); now < r.expires && c.listening(r.reply, r.origin, r.received) {
+	if c.requests != nil {
+		for i := range c.requests.count {
+			if r := c.requests.at(i); now < r.expires && c.hasSubscriber(r.reply, r.origin, r.received) {
 				in.NumWaiting++
 			}
 		}
@@ -286,48 +286,48 @@ const (
 // it has not delivered it, waits for its ack, or gave it up after max_deliver.
 // Interest retention removes a message that no consumer needs.
 func (c *Consumer) Needs(seq uint64, subject string) Need {
-	_, s := c.find(seq)
+	_, s := c.findPending(seq)
 	switch {
 	case s != nil:
 		return NeedYes
 	case c.isAhead(seq):
 		return NeedNo
-	case seq >= c.state.Next && c.Matches(subject) && inHistory(c.src, c.state.SkipTo, seq, subject):
+	case seq >= c.state.Next && c.Matches(subject) && passesLastPerSubject(c.source, c.state.SkipTo, seq, subject):
 		return NeedYes
 	case seq >= c.state.Next:
 		return NeedNo
 	case c.isExhausted(seq):
 		return NeedYes
-	case c.rare != nil && seq <= c.rare.forgotten:
+	case c.sparse != nil && seq <= c.sparse.evictedUpTo:
 		return NeedStored
 	}
 	return NeedNo
 }
 
 func (c *Consumer) isAhead(seq uint64) bool {
-	if c.rare == nil {
+	if c.sparse == nil {
 		return false
 	}
-	_, ok := slices.BinarySearch(c.rare.ahead, seq)
+	_, ok := slices.BinarySearch(c.sparse.ahead, seq)
 	return ok
 }
 
 func (c *Consumer) isExhausted(seq uint64) bool {
-	if c.rare == nil {
+	if c.sparse == nil {
 		return false
 	}
-	_, ok := slices.BinarySearch(c.rare.exhausted, seq)
+	_, ok := slices.BinarySearch(c.sparse.exhausted, seq)
 	return ok
 }
 
-// remember keeps a sequence that reached max_deliver, forgetting the lowest if there are too many.
-func (c *Consumer) remember(seq uint64) {
-	r := c.rares()
+// rememberExhausted keeps a sequence that reached max_deliver, forgetting the lowest if there are too many.
+func (c *Consumer) rememberExhausted(seq uint64) {
+	r := c.ensureSparse()
 	if at, ok := slices.BinarySearch(r.exhausted, seq); !ok {
 		r.exhausted = slices.Insert(r.exhausted, at, seq)
 	}
-	if len(r.exhausted) > c.lim.MaxExhausted {
-		r.forgotten = max(r.forgotten, r.exhausted[0])
+	if len(r.exhausted) > c.limits.MaxExhausted {
+		r.evictedUpTo = max(r.evictedUpTo, r.exhausted[0])
 		r.exhausted = slices.Delete(r.exhausted, 0, 1)
 	}
 }

@@ -105,7 +105,7 @@ func TestTickEndsSoManyWaits(t *testing.T) {
 	}
 	for _, want := range []uint64{MaxDue, MaxDue + 1} {
 		c.Tick(nil, now)
-		if got := c.queued(); got != want {
+		if got := c.queuedRedeliveries(); got != want {
 			t.Errorf("%d queued, want %d", got, want)
 		}
 	}
@@ -139,8 +139,8 @@ func TestSizeIsThatOfTheWire(t *testing.T) {
 			} else {
 				want += len(m.Header) + len(m.Payload)
 			}
-			l := letter{msg: &m, count: a.Delivered, cseq: a.ConsumerSeq, pending: a.Pending}
-			if got := c.size(&l); got != want {
+			l := delivery{msg: &m, deliveries: a.Delivered, consumerSeq: a.ConsumerSeq, pending: a.Pending}
+			if got := c.deliverySize(&l); got != want {
 				t.Errorf("%+v, %q: size %d, want %d", cfg, m.Subject, got, want)
 			}
 		}
@@ -231,7 +231,7 @@ func TestTable(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(50) {
 		r := rand.New(rand.NewPCG(seed, 2))
-		var tb table
+		var tb pendingTable
 		model := map[uint64]int64{} // sequence → due
 		seq := uint64(0)
 		for range 500 {
@@ -243,14 +243,14 @@ func TestTable(t *testing.T) {
 				s.due = r.Int64N(100)
 				s.kind = record.PendingKind(r.IntN(2))
 				model[seq] = s.due
-				tb.arm(i)
+				tb.schedule(i)
 			case r.IntN(2) == 0: // another due time
 				for k := range model {
 					i := tb.find(k)
 					tb.unlink(i)
 					tb.at(i).due = r.Int64N(100)
 					model[k] = tb.at(i).due
-					tb.arm(i)
+					tb.schedule(i)
 					break
 				}
 			default:
@@ -267,18 +267,18 @@ func TestTable(t *testing.T) {
 					t.Fatalf("seed %d: %d is not found", seed, k)
 				}
 			}
-			if tb.n != len(model) || tb.find(seq+1) != 0 {
-				t.Fatalf("seed %d: %d slots, want %d", seed, tb.n, len(model))
+			if tb.count != len(model) || tb.find(seq+1) != 0 {
+				t.Fatalf("seed %d: %d slots, want %d", seed, tb.count, len(model))
 			}
-			if len(model) > 0 && (tb.at(tb.due()).due != first || tb.at(tb.lowest()).seq != low) {
+			if len(model) > 0 && (tb.at(tb.firstDue()).due != first || tb.at(tb.lowest()).seq != low) {
 				t.Fatalf("seed %d: first due %d of %d, want %d of %d", seed,
-					tb.at(tb.due()).due, tb.at(tb.lowest()).seq, first, low)
+					tb.at(tb.firstDue()).due, tb.at(tb.lowest()).seq, first, low)
 			}
-			if len(model) == 0 && (tb.due() != 0 || tb.lowest() != 0) {
+			if len(model) == 0 && (tb.firstDue() != 0 || tb.lowest() != 0) {
 				t.Fatalf("seed %d: an empty table has something", seed)
 			}
-			if len(tb.order) > 2*tb.n+70 || len(tb.slots) > 500 {
-				t.Fatalf("seed %d: order of %d for %d pending", seed, len(tb.order), tb.n)
+			if len(tb.order) > 2*tb.count+70 || len(tb.slots) > 500 {
+				t.Fatalf("seed %d: order of %d for %d pending", seed, len(tb.order), tb.count)
 			}
 		}
 	}
@@ -459,8 +459,8 @@ func TestDeliverAndAckDoNotAllocate(t *testing.T) {
 	if n := testing.AllocsPerRun(10_000, k.cycle); n > 0 {
 		t.Errorf("%v allocations for a delivery and its ack", n)
 	}
-	if k.c.t.n != 1000 || k.c.state.DeliveredConsumer != 21_001 {
-		t.Fatalf("the cycle does not what it should: %d pending, %+v", k.c.t.n, k.c.state)
+	if k.c.pending.count != 1000 || k.c.state.DeliveredConsumer != 21_001 {
+		t.Fatalf("the cycle does not what it should: %d pending, %+v", k.c.pending.count, k.c.state)
 	}
 }
 
@@ -502,7 +502,7 @@ func TestIdleConsumerIsSmall(t *testing.T) {
 	c.TakeChange(&ch, 1)
 	c.Applied(nil, 1, 0)
 	c.Trim()
-	if c.t != nil || c.reqs != nil || c.log != nil || c.rare != nil {
+	if c.pending != nil || c.requests != nil || c.changes != nil || c.sparse != nil {
 		t.Error("a consumer at rest keeps memory after Trim")
 	}
 	if c.NextDue() != Never {

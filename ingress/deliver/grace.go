@@ -24,11 +24,11 @@ const (
 	maxOutage = int64(10 * time.Minute)
 )
 
-// prolong restarts an ack wait that has run out if an outage may have kept its client from replying, and reports whether
+// prolongAckWait restarts an ack wait that has run out if an outage may have kept its client from replying, and reports whether
 // it did.
-func (c *Consumer) prolong(i int32, now int64) bool {
-	s := c.t.at(i)
-	wait, graces := c.cfg.wait(s.count), s.graces
+func (c *Consumer) prolongAckWait(i int32, now int64) bool {
+	s := c.pending.at(i)
+	wait, graces := c.cfg.ackWaitAfter(s.deliveries), s.graces
 	if c.outages == nil || s.kind != record.PendingAck || graces == maxGraces || now > jsapi.After(s.due+maxOutage, wait) {
 		return false
 	}
@@ -37,7 +37,7 @@ func (c *Consumer) prolong(i int32, now int64) bool {
 		return false
 	}
 	s.due = until
-	c.t.arm(i)
+	c.pending.schedule(i)
 	s.graces = graces + 1
 	return true
 }

@@ -21,7 +21,7 @@ type JobSource interface {
 // dispatcher holds the deliveries of jobs until their record is applied.
 type dispatcher struct {
 	source     JobSource
-	outbox     []jobLetter
+	outbox     []jobDelivery
 	unreleased int // size of the deliveries in outbox
 
 	workers workerSource // source, if it is one
@@ -32,9 +32,9 @@ type dispatcher struct {
 	pull    jsapi.NextRequest
 }
 
-// jobLetter is a delivery, or a status behind one, with its request as it was before.
-type jobLetter struct {
-	letter
+// jobDelivery is a delivery, or a status behind one, with its request as it was before.
+type jobDelivery struct {
+	delivery
 	before request
 	sent   bool // in the message of an earlier letter
 }
@@ -56,29 +56,29 @@ func (c *Consumer) ServeJobs(source JobSource) {
 }
 
 // JobsChanged makes the consumer Ready if a request waits.
-func (c *Consumer) JobsChanged() { c.rouse() }
+func (c *Consumer) JobsChanged() { c.markReady() }
 
 // Used restarts the inactive threshold.
-func (c *Consumer) Used(now int64) { c.used(now) }
+func (c *Consumer) Used(now int64) { c.markUsed(now) }
 
 // Dispatch is Wake for jobs. Its deliveries are recorded in the envelope tag, and wait for ReleaseJobs or UndoJobs.
 func (c *Consumer) Dispatch(out []Action, tag uint64, now int64) []Action {
 	c.ready, c.paused, c.turnBytes = false, false, 0
 	switch {
-	case c.closed || !c.receiving() || c.retryDue != Never:
+	case c.closed || !c.hasReceiver() || c.retryDue != Never:
 		return out
 	case c.cfg.PauseUntil > now:
-		return c.noMore(out, now)
+		return c.endNoWaitRequests(out, now)
 	}
-	for n := 0; n < MaxTurn && c.turnBytes < maxTurnBytes && c.receiving(); n++ {
+	for n := 0; n < MaxTurn && c.turnBytes < maxTurnBytes && c.hasReceiver(); n++ {
 		res := noRoom
-		if c.turnToRoom() {
+		if c.rotateToWritable() {
 			out, res = c.dispatchOne(out, tag, now)
 		}
 		switch res {
 		case delivered:
 		case noMessage:
-			return c.noMore(out, now)
+			return c.endNoWaitRequests(out, now)
 		case noRoom:
 			c.ready, c.paused = n > 0, n == 0
 			return out
@@ -86,43 +86,43 @@ func (c *Consumer) Dispatch(out []Action, tag uint64, now int64) []Action {
 			return out
 		}
 	}
-	c.ready = c.receiving()
+	c.ready = c.hasReceiver()
 	return out
 }
 
 func (c *Consumer) dispatchOne(out []Action, tag uint64, now int64) ([]Action, outcome) {
-	d := c.jobs
-	d.chosen = 0
-	a, searching := d.source.Peek(now)
+	jobs := c.jobs
+	jobs.chosen = 0
+	a, searching := jobs.source.Peek(now)
 	switch {
 	case searching:
 		return out, unfinished
 	case a.Message == nil:
 		return out, noMessage
 	}
-	l := letter{seq: a.Seq, cseq: a.ConsumerSeq, count: a.Delivered, pending: a.Pending, msg: a.Message, tag: tag}
-	out, res := c.take(out, &l, now)
+	d := delivery{seq: a.Seq, consumerSeq: a.ConsumerSeq, deliveries: a.Delivered, pending: a.Pending, msg: a.Message, tag: tag}
+	out, res := c.selectRequest(out, &d, now)
 	if res != delivered {
 		return out, res
 	}
-	if d.chosen != 0 && d.chosen != c.reqs.at(0).id { // that request has ended, because the job exceeds its max_bytes
-		c.rouse()
+	if jobs.chosen != 0 && jobs.chosen != c.requests.at(0).id { // that request has ended, because the job exceeds its max_bytes
+		c.markReady()
 		return out, unfinished
 	}
-	d.source.Take(&a, now)
-	l.pending = a.Pending
-	l.to, l.origin, l.since = c.destination()
-	l.size = len(l.msg.Subject) + len(l.msg.Header) + len(l.msg.Payload)
-	c.turnBytes += l.size
-	d.unreleased += l.size
-	d.outbox = append(d.outbox, jobLetter{letter: l, before: *c.reqs.at(0)})
-	c.used(now)
-	return c.charge(out, &l, now), delivered
+	jobs.source.Take(&a, now)
+	d.pending = a.Pending
+	d.to, d.origin, d.since = c.destination()
+	d.size = len(d.msg.Subject) + len(d.msg.Header) + len(d.msg.Payload)
+	c.turnBytes += d.size
+	jobs.unreleased += d.size
+	jobs.outbox = append(jobs.outbox, jobDelivery{delivery: d, before: *c.requests.at(0)})
+	c.markUsed(now)
+	return c.chargeRequest(out, &d, now), delivered
 }
 
-// served reports whether the latest delivery is for a request and in the envelope tag. Its receiver was then checked a
+// justServed reports whether the latest delivery is for a request and in the envelope tag. Its receiver was then checked a
 // moment ago, and ReleaseJobs checks it again. d may be nil.
-func (d *dispatcher) served(r *request, tag uint64) bool {
+func (d *dispatcher) justServed(r *request, tag uint64) bool {
 	if d == nil || len(d.outbox) == 0 {
 		return false
 	}
@@ -130,117 +130,117 @@ func (d *dispatcher) served(r *request, tag uint64) bool {
 	return last.tag == tag && last.before.id == r.id
 }
 
-// finish sends the status that ends a request, after the deliveries that wait for their record.
-func (c *Consumer) finish(out []Action, r *request, a Action) []Action {
-	d := c.jobs
-	if d == nil || len(d.outbox) == 0 || r.served == 0 {
-		return c.behind(out, a)
+// sendFinalStatus sends the status that ends a request, after the deliveries that wait for their record.
+func (c *Consumer) sendFinalStatus(out []Action, r *request, a Action) []Action {
+	jobs := c.jobs
+	if jobs == nil || len(jobs.outbox) == 0 || r.served == 0 {
+		return c.sendStatusInOrder(out, a)
 	}
-	l := jobLetter{letter: letter{to: a.To, status: a.Header, tag: d.outbox[len(d.outbox)-1].tag}, before: *r}
-	d.outbox = append(d.outbox, l)
+	d := jobDelivery{delivery: delivery{to: a.To, status: a.Header, tag: jobs.outbox[len(jobs.outbox)-1].tag}, before: *r}
+	jobs.outbox = append(jobs.outbox, d)
 	return out
 }
 
 // ReleaseJobs sends the deliveries of the envelopes up to tag, which are applied.
 func (c *Consumer) ReleaseJobs(out []Action, tag uint64, now int64) []Action {
-	d, n := c.jobs, 0
-	for ; n < len(d.outbox) && d.outbox[n].tag <= tag; n++ {
-		l := &d.outbox[n]
-		if l.status != nil {
-			if !l.void {
-				out = append(out, Action{Kind: ActStatus, To: l.to, Header: l.status})
+	jobs, n := c.jobs, 0
+	for ; n < len(jobs.outbox) && jobs.outbox[n].tag <= tag; n++ {
+		d := &jobs.outbox[n]
+		if d.status != nil {
+			if !d.cancelled {
+				out = append(out, Action{Kind: ActStatus, To: d.to, Header: d.status})
 			}
 			continue
 		}
-		d.unreleased -= l.size
+		jobs.unreleased -= d.size
 		err := ErrNoReceiver
-		if l.sent {
+		if d.sent {
 			err = nil
-		} else if !l.void && c.listening(l.to, l.origin, l.since) {
-			err, out = c.sendJobs(out, d.outbox[n:], tag), out[:0]
+		} else if !d.cancelled && c.hasSubscriber(d.to, d.origin, d.since) {
+			err, out = c.sendJobs(out, jobs.outbox[n:], tag), out[:0]
 		}
 		if err != nil {
-			out = c.unsentJob(out, d.outbox[n:], err, now)
+			out = c.returnUnsentJob(out, jobs.outbox[n:], err, now)
 			continue
 		}
-		c.state.DeliveredConsumer, c.state.Next = l.cseq, max(c.state.Next, l.seq+1) // for heartbeats
+		c.state.DeliveredConsumer, c.state.Next = d.consumerSeq, max(c.state.Next, d.seq+1) // for heartbeats
 	}
-	d.outbox = slices.Delete(d.outbox, 0, n)
+	jobs.outbox = slices.Delete(jobs.outbox, 0, n)
 	return out
 }
 
 // sendJobs sends the first of the letters. If its request asks for that, the message also holds later letters up to tag.
-func (c *Consumer) sendJobs(earlier []Action, letters []jobLetter, tag uint64) error {
-	d, first := c.jobs, &letters[0]
+func (c *Consumer) sendJobs(earlier []Action, outbox []jobDelivery, tag uint64) error {
+	jobs, first := c.jobs, &outbox[0]
 	r := &first.before
 	outlet, ok := c.outlet.(jobsOutlet)
 	if !ok || !r.coalesce && r.worker == "" {
-		return c.outlet.Send(earlier, first.action(first.to))
+		return c.outlet.Send(earlier, first.toAction(first.to))
 	}
-	jobs := d.actions[:0]
-	jobs = append(jobs, first.action(first.to))
-	for i := 1; r.coalesce && i < len(letters) && letters[i].tag <= tag && len(jobs) < r.batch; i++ {
-		if l := &letters[i]; l.before.id == r.id && l.status == nil {
-			jobs = append(jobs, l.action(l.to))
+	actions := jobs.actions[:0]
+	actions = append(actions, first.toAction(first.to))
+	for i := 1; r.coalesce && i < len(outbox) && outbox[i].tag <= tag && len(actions) < r.batchLeft; i++ {
+		if d := &outbox[i]; d.before.id == r.id && d.status == nil {
+			actions = append(actions, d.toAction(d.to))
 		}
 	}
-	d.pull = jsapi.NextRequest{Coalesce: r.coalesce, Worker: r.worker, MaxAttempts: r.attempts}
-	sent, err := outlet.SendJobs(earlier, jobs, &d.pull)
+	jobs.pull = jsapi.NextRequest{Coalesce: r.coalesce, Worker: r.worker, MaxAttempts: r.maxAttempts}
+	sent, err := outlet.SendJobs(earlier, actions, &jobs.pull)
 	for i := 0; sent > 0; i++ {
-		if l := &letters[i]; l.before.id == r.id && l.status == nil {
-			l.sent = true
+		if d := &outbox[i]; d.before.id == r.id && d.status == nil {
+			d.sent = true
 			sent--
 		}
 	}
-	clear(jobs)
-	d.actions = jobs
+	clear(actions)
+	jobs.actions = actions
 	return err
 }
 
-// unsentJob takes the first of the letters back. Its request gets none of the later ones, and waits again or ends.
-func (c *Consumer) unsentJob(out []Action, letters []jobLetter, err error, now int64) []Action {
-	l := &letters[0]
-	c.jobs.source.Return(l.seq, l.cseq)
-	if l.void {
+// returnUnsentJob takes the first of the letters back. Its request gets none of the later ones, and waits again or ends.
+func (c *Consumer) returnUnsentJob(out []Action, outbox []jobDelivery, err error, now int64) []Action {
+	d := &outbox[0]
+	c.jobs.source.Return(d.seq, d.consumerSeq)
+	if d.cancelled {
 		return out
 	}
-	for i := range letters {
-		letters[i].void = letters[i].void || letters[i].before.id == l.before.id
+	for i := range outbox {
+		outbox[i].cancelled = outbox[i].cancelled || outbox[i].before.id == d.before.id
 	}
 	if errors.Is(err, ErrNoRoom) {
-		c.retryDue = jsapi.After(now, c.outage.pause(now))
-		c.restore(&l.before)
+		c.retryDue = jsapi.After(now, c.sendBackoff.nextPause(now))
+		c.restoreRequest(&d.before)
 		return out
 	}
-	c.waiting().keep(func(r *request) bool { return r.id != l.before.id })
+	c.ensureRequests().retain(func(r *request) bool { return r.id != d.before.id })
 	if errors.Is(err, ErrNoReceiver) {
 		return out
 	}
-	header := jsapi.AppendPendingStatus(nil, undeliverable(err), l.before.batch, l.before.bytes)
-	return append(out, Action{Kind: ActStatus, To: l.to, Header: header})
+	header := jsapi.AppendPendingStatus(nil, undeliverableStatus(err), d.before.batchLeft, d.before.bytesLeft)
+	return append(out, Action{Kind: ActStatus, To: d.to, Header: header})
 }
 
 // UndoJobs forgets the deliveries that wait, because their envelopes have failed. Their requests wait again.
 func (c *Consumer) UndoJobs() {
-	d := c.jobs
+	jobs := c.jobs
 	restored := make(map[uint64]bool)
-	for i := range d.outbox {
-		if l := &d.outbox[i]; !l.void && !restored[l.before.id] {
-			restored[l.before.id] = true
-			c.restore(&l.before)
+	for i := range jobs.outbox {
+		if d := &jobs.outbox[i]; !d.cancelled && !restored[d.before.id] {
+			restored[d.before.id] = true
+			c.restoreRequest(&d.before)
 		}
 	}
-	d.outbox, d.unreleased = nil, 0
-	c.rouse()
+	jobs.outbox, jobs.unreleased = nil, 0
+	c.markReady()
 }
 
-// restore puts a request back as it was.
-func (c *Consumer) restore(before *request) {
-	w := c.waiting()
-	w.keep(func(r *request) bool { return r.id != before.id })
-	w.push(before)
-	w.due = min(w.due, before.expires)
+// restoreRequest puts a request back as it was.
+func (c *Consumer) restoreRequest(before *request) {
+	queue := c.ensureRequests()
+	queue.retain(func(r *request) bool { return r.id != before.id })
+	queue.push(before)
+	queue.due = min(queue.due, before.expires)
 	if before.heartbeat > 0 {
-		w.due = min(w.due, before.beat)
+		queue.due = min(queue.due, before.heartbeatDue)
 	}
 }

@@ -40,20 +40,20 @@ func (c *Consumer) Unreleased() int {
 	if c.jobs != nil {
 		return c.jobs.unreleased
 	}
-	if c.log == nil {
+	if c.changes == nil {
 		return 0
 	}
-	return c.log.unreleased
+	return c.changes.unreleased
 }
 
 // AppendUndeliverable appends the status that tells a requester why a message cannot be sent to it.
 func AppendUndeliverable(dst []byte, err error) []byte {
-	return jsapi.AppendStatus(dst, undeliverable(err))
+	return jsapi.AppendStatus(dst, undeliverableStatus(err))
 }
 
-func undeliverable(err error) string { return "409 Message Cannot Be Delivered - " + err.Error() }
+func undeliverableStatus(err error) string { return "409 Message Cannot Be Delivered - " + err.Error() }
 
-func (c *Consumer) listening(to string, origin *Origin, since int64) bool {
+func (c *Consumer) hasSubscriber(to string, origin *Origin, since int64) bool {
 	if c.push != nil {
 		return c.push.bound && to == c.cfg.DeliverSubject
 	}
@@ -63,37 +63,37 @@ func (c *Consumer) listening(to string, origin *Origin, since int64) bool {
 	return c.interest(to, since)
 }
 
-// turnToRoom moves the first request whose receiver has room to the head. It returns false if there is none.
-func (c *Consumer) turnToRoom() bool {
+// rotateToWritable moves the first request whose receiver has room to the head. It returns false if there is none.
+func (c *Consumer) rotateToWritable() bool {
 	if c.outlet == nil {
 		return true
 	}
 	if c.push != nil {
 		return c.outlet.Room(c.cfg.DeliverSubject, nil)
 	}
-	w := c.reqs
-	for range w.n {
-		if r := w.at(0); c.outlet.Room(r.reply, r.origin) {
+	queue := c.requests
+	for range queue.count {
+		if r := queue.at(0); c.outlet.Room(r.reply, r.origin) {
 			return true
 		}
-		w.turn()
+		queue.rotate()
 	}
 	return false
 }
 
-// offer finds the request that a delivery goes to, and sends it if the outlet can do that now. The result is delivered
+// offerDelivery finds the request that a delivery goes to, and sends it if the outlet can do that now. The result is delivered
 // if the delivery is to be booked; its request is then at the head.
-func (c *Consumer) offer(out []Action, l *letter, now int64) ([]Action, outcome) {
-	c.turnBytes += len(l.msg.Subject) + len(l.msg.Header) + len(l.msg.Payload)
-	if c.delay(l, now) {
+func (c *Consumer) offerDelivery(out []Action, d *delivery, now int64) ([]Action, outcome) {
+	c.turnBytes += len(d.msg.Subject) + len(d.msg.Header) + len(d.msg.Payload)
+	if c.throttleDelivery(d, now) {
 		return out, delayed
 	}
-	out, res := c.take(out, l, now)
-	if res != delivered || c.outlet == nil || c.fenced {
+	out, res := c.selectRequest(out, d, now)
+	if res != delivered || c.outlet == nil || c.recordsBeforeSend {
 		return out, res
 	}
 	to, _, _ := c.destination()
-	err := c.outlet.Send(out, l.action(to))
+	err := c.outlet.Send(out, d.toAction(to))
 	clear(out)
 	switch out = out[:0]; {
 	case err == nil:
@@ -105,15 +105,15 @@ func (c *Consumer) offer(out []Action, l *letter, now int64) ([]Action, outcome)
 		return out, delayed
 	}
 	if !errors.Is(err, ErrNoReceiver) {
-		out = c.end(out, c.reqs.at(0), undeliverable(err))
+		out = c.endRequest(out, c.requests.at(0), undeliverableStatus(err))
 	}
-	c.reqs.pop()
+	c.requests.pop()
 	return out, unfinished
 }
 
-func (l *letter) action(to string) Action {
+func (d *delivery) toAction(to string) Action {
 	return Action{
-		Kind: ActDeliver, To: to, Message: l.msg, Pin: l.pin,
-		Seq: l.seq, ConsumerSeq: l.cseq, Delivered: l.count, Pending: l.pending,
+		Kind: ActDeliver, To: to, Message: d.msg, Pin: d.pin,
+		Seq: d.seq, ConsumerSeq: d.consumerSeq, Delivered: d.deliveries, Pending: d.pending,
 	}
 }

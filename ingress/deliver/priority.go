@@ -23,7 +23,7 @@ func (c *Consumer) Pin() *Pin { return c.pin }
 // Unpin ends the pin, if there is one. The next request that is served gets a new one.
 func (c *Consumer) Unpin() {
 	c.pin = nil
-	c.rouse()
+	c.markReady()
 }
 
 func (c *Consumer) pinDue() int64 {
@@ -75,43 +75,43 @@ func (c *Consumer) joinGroup(q *jsapi.NextRequest, now int64) *jsapi.PriorityGro
 	return &group
 }
 
-// takeByPolicy is take for a consumer with a priority policy.
-func (c *Consumer) takeByPolicy(out []Action, l *letter, now int64) ([]Action, outcome) {
-	w := c.reqs
+// selectByPriority is take for a consumer with a priority policy.
+func (c *Consumer) selectByPriority(out []Action, d *delivery, now int64) ([]Action, outcome) {
+	queue := c.requests
 	for {
-		if res := c.choose(l); res != delivered {
+		if res := c.chooseByPriority(d); res != delivered {
 			return out, res
 		}
-		switch r := w.at(0); {
+		switch r := queue.at(0); {
 		case now >= r.expires:
-			out = c.timeout(out, r)
-		case c.stalePin(r):
-			out = c.end(out, r, jsapi.StatusWrongPin)
-		case !c.listening(r.reply, r.origin, r.received):
-		case r.bytes > 0 && c.size(l) > r.bytes:
-			out = c.end(out, r, jsapi.StatusMaxBytes)
+			out = c.expireRequest(out, r)
+		case c.hasStalePin(r):
+			out = c.endRequest(out, r, jsapi.StatusWrongPin)
+		case !c.hasSubscriber(r.reply, r.origin, r.received):
+		case r.bytesLeft > 0 && c.deliverySize(d) > r.bytesLeft:
+			out = c.endRequest(out, r, jsapi.StatusMaxBytes)
 		default:
-			l.pin = c.pinFor(r, now)
+			d.pin = c.pinFor(r, now)
 			return out, delivered
 		}
-		w.pop()
+		queue.pop()
 	}
 }
 
-// choose moves the request whose turn it is under the policy, and whose receiver has room, to the head.
-func (c *Consumer) choose(l *letter) outcome {
-	w := c.reqs
+// chooseByPriority moves the request whose turn it is under the policy, and whose receiver has room, to the head.
+func (c *Consumer) chooseByPriority(d *delivery) outcome {
+	queue := c.requests
 	best, res := -1, noRequest
-	for i := range w.n {
-		r := w.at(i)
+	for i := range queue.count {
+		r := queue.at(i)
 		switch {
-		case best >= 0 && c.rank(r) >= c.rank(w.at(best)), c.standsBy(r, l):
+		case best >= 0 && c.requestRank(r) >= c.requestRank(queue.at(best)), c.mustStandBy(r, d):
 		case c.outlet != nil && !c.outlet.Room(r.reply, r.origin):
 			res = noRoom
 		default:
 			best = i
 		}
-		if best == i && c.rank(r) == 0 {
+		if best == i && c.requestRank(r) == 0 {
 			break
 		}
 	}
@@ -119,17 +119,17 @@ func (c *Consumer) choose(l *letter) outcome {
 		return res
 	}
 	if c.cfg.Priority == jsapi.PriorityPrioritized {
-		w.promote(best)
+		queue.moveToHead(best)
 		return delivered
 	}
 	for range best { // those that were passed over have had their turn
-		w.turn()
+		queue.rotate()
 	}
 	return delivered
 }
 
-// promote moves a request to the head and keeps the order of the others.
-func (w *waiting) promote(i int) {
+// moveToHead moves a request to the head and keeps the order of the others.
+func (w *requestQueue) moveToHead(i int) {
 	r := *w.at(i)
 	for ; i > 0; i-- {
 		*w.at(i) = *w.at(i - 1)
@@ -137,16 +137,16 @@ func (w *waiting) promote(i int) {
 	*w.at(0) = r
 }
 
-// rank orders requests: the lowest is served first.
-func (c *Consumer) rank(r *request) int {
+// requestRank orders requests: the lowest is served first.
+func (c *Consumer) requestRank(r *request) int {
 	if r.group == nil || c.cfg.Priority != jsapi.PriorityPrioritized {
 		return 0
 	}
 	return r.group.Priority
 }
 
-// standsBy reports whether a request must leave a delivery to others and keep waiting.
-func (c *Consumer) standsBy(r *request, l *letter) bool {
+// mustStandBy reports whether a request must leave a delivery to others and keep waiting.
+func (c *Consumer) mustStandBy(r *request, d *delivery) bool {
 	g := r.group
 	if c.pin != nil {
 		return g == nil || g.ID == ""
@@ -154,13 +154,13 @@ func (c *Consumer) standsBy(r *request, l *letter) bool {
 	if g == nil || c.cfg.Priority != jsapi.PriorityOverflow || g.MinPending <= 0 && g.MinAckPending <= 0 {
 		return false
 	}
-	backlog := g.MinPending > 0 && uint64(g.MinPending) <= l.pending+1
-	unacked := g.MinAckPending > 0 && c.t != nil && g.MinAckPending <= int64(c.t.n)
+	backlog := g.MinPending > 0 && uint64(g.MinPending) <= d.pending+1
+	unacked := g.MinAckPending > 0 && c.pending != nil && g.MinAckPending <= int64(c.pending.count)
 	return !backlog && !unacked
 }
 
-// stalePin reports whether a request carries the id of a pin that has ended.
-func (c *Consumer) stalePin(r *request) bool {
+// hasStalePin reports whether a request carries the id of a pin that has ended.
+func (c *Consumer) hasStalePin(r *request) bool {
 	if c.cfg.Priority != jsapi.PriorityPinnedClient || r.group == nil || r.group.ID == "" {
 		return false
 	}
@@ -178,6 +178,6 @@ func (c *Consumer) pinFor(r *request, now int64) *Pin {
 
 // keepPin pins the client of the head request, which got the first delivery under a new pin.
 func (c *Consumer) keepPin(out []Action, pin *Pin) []Action {
-	c.pin, c.reqs.at(0).group.ID = pin, pin.ID
+	c.pin, c.requests.at(0).group.ID = pin, pin.ID
 	return append(out, Action{Kind: ActPinned, Pin: pin})
 }

@@ -22,29 +22,29 @@ const (
 
 // pushTarget is where a push consumer delivers, and how much it may send there.
 type pushTarget struct {
-	bound   bool  // the deliver subject has a subscriber
-	resumed bool  // an earlier leader served the consumer, and this one has not been bound yet
-	beat    int64 // when the next heartbeat is due, while bound
-	start   record.ConsumerState
+	bound        bool  // the deliver subject has a subscriber
+	resumed      bool  // an earlier leader served the consumer, and this one has not been bound yet
+	heartbeatDue int64 // when the next heartbeat is due, while bound
+	start        record.ConsumerState
 
 	window      int    // 0 without flow control
 	outstanding int    // bytes sent and not confirmed
 	requested   int    // the part of outstanding that the open request covers
-	request     string // reply subject of the open flow control request, or empty
-	requests    int64  // source of request ids; it starts at the time, so that terms do not share ids
+	flowSubject string // reply subject of the open flow control request, or empty
+	lastFlowID  int64  // source of request ids; it starts at the time, so that terms do not share ids
 }
 
 func (c *Consumer) startPush(from *Loaded) {
 	if c.cfg.DeliverSubject == "" {
 		return
 	}
-	c.push = &pushTarget{start: c.state, resumed: from.Resumed, requests: from.Now}
+	c.push = &pushTarget{start: c.state, resumed: from.Resumed, lastFlowID: from.Now}
 	c.resetFlow()
 }
 
 func (c *Consumer) resetFlow() {
 	p := c.push
-	p.outstanding, p.requested, p.request = 0, 0, ""
+	p.outstanding, p.requested, p.flowSubject = 0, 0, ""
 	if c.cfg.FlowControl {
 		p.window = min(firstFlowWindow, c.maxWindow())
 	}
@@ -63,8 +63,8 @@ func (c *Consumer) Bind(now int64) {
 	}
 	p.bound, c.ready = true, true
 	c.postponeHeartbeat(now)
-	if p.resumed && p.beat != Never {
-		p.beat = min(p.beat, now+resumeHeartbeat)
+	if p.resumed && p.heartbeatDue != Never {
+		p.heartbeatDue = min(p.heartbeatDue, now+resumeHeartbeat)
 	}
 	p.resumed = false
 	if c.cfg.Ack == jsapi.AckFlowControl { // it has no ack wait, and its next ack would cover what was lost
@@ -79,14 +79,14 @@ func (c *Consumer) Unbind(now int64) {
 	}
 	c.push.bound = false
 	c.resetFlow() // the next subscriber has not seen the open request
-	c.used(now)
+	c.markUsed(now)
 	if d := int64(c.cfg.InactiveThreshold); d > 0 {
 		c.idleDue = jsapi.After(now, d)
 	}
 }
 
-// retarget follows a change of the deliver subject: unacknowledged messages go to the new one at once.
-func (c *Consumer) retarget(old *Config, now int64) {
+// followDeliverSubject follows a change of the deliver subject: unacknowledged messages go to the new one at once.
+func (c *Consumer) followDeliverSubject(old *Config, now int64) {
 	if c.push != nil && old.DeliverSubject != c.cfg.DeliverSubject {
 		c.Unbind(now)
 		c.requeuePending()
@@ -95,25 +95,25 @@ func (c *Consumer) retarget(old *Config, now int64) {
 
 // requeuePending ends every ack wait.
 func (c *Consumer) requeuePending() {
-	if c.t == nil {
+	if c.pending == nil {
 		return
 	}
-	for _, r := range c.t.order[c.t.head:] {
+	for _, r := range c.pending.order[c.pending.head:] {
 		if r.slot == 0 {
 			continue
 		}
-		if home := c.t.at(r.slot).home; home == homeWait || home == homeHeap {
-			c.t.requeue(r.slot)
+		if home := c.pending.at(r.slot).place; home == placeWaitList || home == placeWaitHeap {
+			c.pending.requeue(r.slot)
 		}
 	}
 }
 
-// receiving reports whether a message could go anywhere: to a waiting request, or to a subscriber within its window.
-func (c *Consumer) receiving() bool {
+// hasReceiver reports whether a message could go anywhere: to a waiting request, or to a subscriber within its window.
+func (c *Consumer) hasReceiver() bool {
 	if p := c.push; p != nil {
 		return p.bound && p.outstanding <= p.window
 	}
-	return c.reqs != nil && c.reqs.n > 0
+	return c.requests != nil && c.requests.count > 0
 }
 
 // destination returns where the delivery that offer has accepted goes, and when it was asked for.
@@ -121,29 +121,29 @@ func (c *Consumer) destination() (to string, origin *Origin, since int64) {
 	if c.push != nil {
 		return c.cfg.DeliverSubject, nil, 0
 	}
-	r := c.reqs.at(0)
+	r := c.requests.at(0)
 	return r.reply, r.origin, r.received
 }
 
-// pushed is charge for a push consumer.
-func (c *Consumer) pushed(out []Action, l *letter, now int64) []Action {
+// chargePush is charge for a push consumer.
+func (c *Consumer) chargePush(out []Action, d *delivery, now int64) []Action {
 	p := c.push
 	c.postponeHeartbeat(now)
-	if l.cseq == 1 && c.ordered() {
-		c.changes().dirty = true
+	if d.consumerSeq == 1 && c.isOrdered() {
+		c.ensureChanges().dirty = true
 	}
 	if p.window == 0 {
 		return out
 	}
-	p.outstanding += c.size(l) - len(l.msg.Subject) + len(c.cfg.DeliverSubject)
-	if p.outstanding > p.window/2 || c.cfg.Ack == jsapi.AckFlowControl && c.full() {
+	p.outstanding += c.deliverySize(d) - len(d.msg.Subject) + len(c.cfg.DeliverSubject)
+	if p.outstanding > p.window/2 || c.cfg.Ack == jsapi.AckFlowControl && c.ackWindowFull() {
 		return c.requestFlow(out)
 	}
 	return out
 }
 
-// ordered reports whether this is the kind of consumer that client libraries create for ordered delivery.
-func (c *Consumer) ordered() bool { return c.push != nil && c.cfg.Volatile && c.cfg.FlowControl }
+// isOrdered reports whether this is the kind of consumer that client libraries create for ordered delivery.
+func (c *Consumer) isOrdered() bool { return c.push != nil && c.cfg.Volatile && c.cfg.FlowControl }
 
 // cursorRow returns the cursor to record.
 //
@@ -152,7 +152,7 @@ func (c *Consumer) ordered() bool { return c.push != nil && c.cfg.Volatile && c.
 // lost, a later message arrives with the very number that the client expects. So the first delivery records a consumer
 // sequence that no client expects. A consumer that has delivered nothing continues unnoticed.
 func (c *Consumer) cursorRow() record.ConsumerState {
-	if !c.ordered() {
+	if !c.isOrdered() {
 		return c.state
 	}
 	row := c.push.start
@@ -163,37 +163,37 @@ func (c *Consumer) cursorRow() record.ConsumerState {
 // requestFlow sends a flow control request, unless one is open.
 func (c *Consumer) requestFlow(out []Action) []Action {
 	p := c.push
-	if p.request != "" {
+	if p.flowSubject != "" {
 		return out
 	}
-	p.requests++
+	p.lastFlowID++
 	p.requested = p.outstanding
-	p.request = string(jsapi.AppendFlowControl(nil, &jsapi.FlowControl{
+	p.flowSubject = string(jsapi.AppendFlowControl(nil, &jsapi.FlowControl{
 		Domain: c.cfg.Domain, Account: c.cfg.Account, Stream: c.cfg.Stream, Consumer: c.cfg.Name,
-		ID: strconv.FormatInt(p.requests, 36),
+		ID: strconv.FormatInt(p.lastFlowID, 36),
 	}))
-	a := status(c.cfg.DeliverSubject, jsapi.StatusFlowControl)
-	a.Reply = p.request
-	return c.behind(out, a)
+	a := statusAction(c.cfg.DeliverSubject, jsapi.StatusFlowControl)
+	a.Reply = p.flowSubject
+	return c.sendStatusInOrder(out, a)
 }
 
 // FlowReply takes a message to a flow control subject. Only the reply to the open request counts. Under the ack policy
 // flow_control its header acknowledges messages.
 func (c *Consumer) FlowReply(out []Action, subject string, header []byte, now int64) []Action {
 	p := c.push
-	if c.closed || p == nil || p.request == "" || subject != p.request {
+	if c.closed || p == nil || p.flowSubject == "" || subject != p.flowSubject {
 		return out
 	}
 	p.window = min(2*p.window, c.maxWindow())
 	p.outstanding -= p.requested
-	p.requested, p.request = 0, ""
+	p.requested, p.flowSubject = 0, ""
 	if seq := headerUint(header, jsapi.HdrLastStream); seq > 0 && c.cfg.Ack == jsapi.AckFlowControl {
-		out, _ = c.ackedUpTo(out, min(seq, c.state.Next-1), headerUint(header, jsapi.HdrLastConsumer), now)
+		out, _ = c.ackUpTo(out, min(seq, c.state.Next-1), headerUint(header, jsapi.HdrLastConsumer), now)
 	}
 	if p.outstanding > p.window { // no delivery will follow that could ask
 		out = c.requestFlow(out)
 	}
-	c.rouse()
+	c.markReady()
 	return out
 }
 
@@ -208,9 +208,9 @@ func headerUint(header []byte, key string) uint64 {
 }
 
 func (c *Consumer) postponeHeartbeat(now int64) {
-	c.push.beat = Never
+	c.push.heartbeatDue = Never
 	if d := int64(c.cfg.Heartbeat); d > 0 {
-		c.push.beat = jsapi.After(now, d)
+		c.push.heartbeatDue = jsapi.After(now, d)
 	}
 }
 
@@ -219,7 +219,7 @@ func (c *Consumer) heartbeatDue() int64 {
 	if !c.Bound() {
 		return Never
 	}
-	return c.push.beat
+	return c.push.heartbeatDue
 }
 
 // pushHeartbeat sends the heartbeat of a push consumer if it is due. It names the open flow control request, so a lost
@@ -229,9 +229,9 @@ func (c *Consumer) pushHeartbeat(out []Action, now int64) []Action {
 		return out
 	}
 	c.postponeHeartbeat(now)
-	header := jsapi.AppendHeartbeat(nil, c.state.DeliveredConsumer, c.state.Next-1, c.push.request)
-	out = c.behind(out, Action{Kind: ActStatus, To: c.cfg.DeliverSubject, Header: header})
-	if c.cfg.Ack == jsapi.AckFlowControl && c.t != nil && c.t.n > 0 {
+	header := jsapi.AppendHeartbeat(nil, c.state.DeliveredConsumer, c.state.Next-1, c.push.flowSubject)
+	out = c.sendStatusInOrder(out, Action{Kind: ActStatus, To: c.cfg.DeliverSubject, Header: header})
+	if c.cfg.Ack == jsapi.AckFlowControl && c.pending != nil && c.pending.count > 0 {
 		out = c.requestFlow(out)
 	}
 	return out

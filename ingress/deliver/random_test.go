@@ -117,7 +117,7 @@ func (m *model) load() {
 	m.lastCseq = m.rows.state.DeliveredConsumer
 	m.settled = nil
 	for seq, p := range m.rows.pending {
-		if m.c.fenced && p.Count > 0 {
+		if m.c.recordsBeforeSend && p.Count > 0 {
 			m.maybe[seq] = true
 		}
 	}
@@ -154,7 +154,7 @@ func (m *model) see(out []Action) {
 		m.trace = append(m.trace, "    "+format(m.c, a))
 		switch a.Kind {
 		case ActDeliver:
-			if m.c.fenced && m.r.IntN(8) == 0 {
+			if m.c.recordsBeforeSend && m.r.IntN(8) == 0 {
 				m.c.Unsent(a, m.now)
 				continue
 			}
@@ -182,8 +182,8 @@ func (m *model) see(out []Action) {
 		default:
 		}
 	}
-	if c := m.c; fresh && !c.fenced && c.t != nil && c.t.n > c.window() {
-		m.fail("window of %d is overrun", c.window())
+	if c := m.c; fresh && !c.recordsBeforeSend && c.pending != nil && c.pending.count > c.ackWindow() {
+		m.fail("window of %d is overrun", c.ackWindow())
 	}
 	m.check()
 }
@@ -213,7 +213,7 @@ func (m *model) delivered(a *Action) {
 	switch {
 	case q == nil || q.over:
 		m.fail("delivery to %q, which is over", a.To)
-	case m.now >= q.expires && !m.c.fenced:
+	case m.now >= q.expires && !m.c.recordsBeforeSend:
 		m.fail("delivery to %q, which expired", a.To)
 	case m.gone[a.To]:
 		m.fail("delivery to %q, who is gone", a.To)
@@ -225,9 +225,9 @@ func (m *model) delivered(a *Action) {
 		m.fail("delivery of %d, whose ack was confirmed", a.Seq)
 	case m.cfg.MaxDeliver > 0 && m.cfg.Ack != jsapi.AckNone && a.Delivered > uint64(m.cfg.MaxDeliver):
 		m.fail("delivery %d of %d", a.Delivered, a.Seq)
-	case !m.c.fenced && a.ConsumerSeq != m.lastCseq+1:
+	case !m.c.recordsBeforeSend && a.ConsumerSeq != m.lastCseq+1:
 		m.fail("consumer sequence %d after %d", a.ConsumerSeq, m.lastCseq)
-	case m.c.fenced && m.rows.pending[a.Seq].LastSeq != a.ConsumerSeq:
+	case m.c.recordsBeforeSend && m.rows.pending[a.Seq].LastSeq != a.ConsumerSeq:
 		m.fail("delivery of %d before it is recorded", a.Seq)
 	case q.bytes > 0 && size > q.bytes:
 		m.fail("delivery of %d bytes, %d are left", size, q.bytes)
@@ -256,7 +256,7 @@ func (m *model) status(a *Action) {
 	if text == jsapi.StatusRequestTimeout && m.now < q.expires {
 		m.fail("%q expires too early", a.To)
 	}
-	if text == jsapi.StatusBatchCompleted && q.batch > 0 && !m.c.fenced {
+	if text == jsapi.StatusBatchCompleted && q.batch > 0 && !m.c.recordsBeforeSend {
 		m.fail("%q completed with %d messages left", a.To, q.batch)
 	}
 	q.over = true
@@ -268,25 +268,25 @@ func (m *model) check() {
 	c := m.c
 	want := uint64(0)
 	for seq := c.state.Next; seq <= m.src.last; seq++ {
-		if msg := m.src.msgs[seq]; msg != nil && c.counts(msg) && !c.isAhead(seq) {
+		if msg := m.src.msgs[seq]; msg != nil && c.isDeliverable(msg) && !c.isAhead(seq) {
 			want++
 		}
 	}
 	if c.numPending != want {
 		m.fail("num_pending %d, want %d", c.numPending, want)
 	}
-	if r := c.rares(); r.forgotten == 0 && c.state.Redelivered != uint64(len(r.exhausted)) {
+	if r := c.ensureSparse(); r.evictedUpTo == 0 && c.state.Redelivered != uint64(len(r.exhausted)) {
 		m.fail("%d given up, counted %d", len(r.exhausted), c.state.Redelivered)
 	}
-	if c.t == nil {
+	if c.pending == nil {
 		return
 	}
 	m.checkTable()
-	if i := c.t.lowest(); i != 0 {
-		s := c.t.at(i)
-		if c.state.AckFloorStream >= s.seq || c.state.AckFloorConsumer >= s.cseq {
+	if i := c.pending.lowest(); i != 0 {
+		s := c.pending.at(i)
+		if c.state.AckFloorStream >= s.seq || c.state.AckFloorConsumer >= s.firstConsumerSeq {
 			m.fail("floor %d/%d at or above the pending %d/%d",
-				c.state.AckFloorConsumer, c.state.AckFloorStream, s.cseq, s.seq)
+				c.state.AckFloorConsumer, c.state.AckFloorStream, s.firstConsumerSeq, s.seq)
 		}
 	}
 	if c.state.AckFloorStream > max(c.state.DeliveredStream, m.started.AckFloorStream) ||
@@ -300,16 +300,16 @@ func (m *model) check() {
 func (m *model) checkProgress() {
 	m.t.Helper()
 	c := m.c
-	if c.reqs == nil || c.reqs.n == 0 {
+	if c.requests == nil || c.requests.count == 0 {
 		return
 	}
-	there := c.t.queue.head != 0
-	if scans := 10_000; !there && !c.full() {
-		msg, _ := c.next(&scans)
+	there := c.pending.redeliveries.head != 0
+	if scans := 10_000; !there && !c.ackWindowFull() {
+		msg, _ := c.findNextMessage(&scans)
 		there = msg != nil
 	}
-	for i := range c.reqs.n {
-		if q := c.reqs.at(i); there && m.now < q.expires && !m.gone[q.reply] {
+	for i := range c.requests.count {
+		if q := c.requests.at(i); there && m.now < q.expires && !m.gone[q.reply] {
 			m.fail("%q waits although there are messages", q.reply)
 		}
 	}
@@ -317,7 +317,7 @@ func (m *model) checkProgress() {
 
 func (m *model) checkTable() {
 	m.t.Helper()
-	t := m.c.t
+	t := m.c.pending
 	var live, queued, again int
 	last := uint64(0)
 	for _, r := range t.order[t.head:] {
@@ -330,23 +330,23 @@ func (m *model) checkTable() {
 		}
 		last = s.seq
 		live++
-		if s.home == homeQueue {
+		if s.place == placeRedelivery {
 			queued++
 		}
-		if s.count > 1 {
+		if s.deliveries > 1 {
 			again++
 		}
 	}
-	if live != t.n || queued != t.queued || again != t.redelivered {
+	if live != t.count || queued != t.queued || again != t.redelivered {
 		m.fail("counts: %d/%d live, %d/%d queued, %d/%d redelivered",
-			live, t.n, queued, t.queued, again, t.redelivered)
+			live, t.count, queued, t.queued, again, t.redelivered)
 	}
 	for i := 1; i < len(t.heap); i++ {
 		if t.at(t.heap[i]).due < t.at(t.heap[(i-1)/2]).due {
 			m.fail("heap order is broken at %d", i)
 		}
 	}
-	for i := t.wait.head; i != 0; i = t.at(i).next {
+	for i := t.ackWaits.head; i != 0; i = t.at(i).next {
 		if n := t.at(i).next; n != 0 && t.at(n).due < t.at(i).due {
 			m.fail("list of ack waits is out of order")
 		}
@@ -385,8 +385,8 @@ func (m *model) failed() {
 	m.flight = m.flight[:at]
 	m.settled = nil // removals planned since go, too; those of in-flight acks are told again
 	var again []uint64
-	if m.c.log != nil {
-		again = slices.Clone(m.c.log.settled)
+	if m.c.changes != nil {
+		again = slices.Clone(m.c.changes.settled)
 	}
 	m.see(m.c.Failed(nil, tag))
 	for _, seq := range again {
@@ -417,30 +417,30 @@ func (m *model) quiesce() {
 		m.apply()
 	}
 	c := m.c
-	if c.Held() > 0 || c.log != nil && len(c.log.outbox) > 0 {
+	if c.Held() > 0 || c.changes != nil && len(c.changes.outbox) > 0 {
 		m.fail("something still waits although all is applied")
 	}
 	want := map[uint64]record.Pending{}
-	if c.t != nil {
-		for _, r := range c.t.order[c.t.head:] {
+	if c.pending != nil {
+		for _, r := range c.pending.order[c.pending.head:] {
 			if r.slot != 0 {
-				row := c.t.at(r.slot).row()
-				if c.fenced { // counts from when it was sent, which is after it was recorded
+				row := c.pending.at(r.slot).row()
+				if c.recordsBeforeSend { // counts from when it was sent, which is after it was recorded
 					row.Due = m.rows.pending[r.seq].Due
 				}
 				want[r.seq] = row
 			}
 		}
 	}
-	if c.rare != nil {
-		for _, seq := range c.rare.ahead {
+	if c.sparse != nil {
+		for _, seq := range c.sparse.ahead {
 			want[seq] = m.rows.pending[seq]
 		}
-		for _, seq := range c.rare.exhausted {
+		for _, seq := range c.sparse.exhausted {
 			want[seq] = m.rows.pending[seq]
 		}
 		for seq, p := range m.rows.pending { // forgotten in memory
-			if p.Kind == record.PendingExhausted && seq <= c.rare.forgotten {
+			if p.Kind == record.PendingExhausted && seq <= c.sparse.evictedUpTo {
 				want[seq] = p
 			}
 		}
@@ -578,7 +578,7 @@ func (m *model) drain() {
 	clear(m.gone)
 	for range 200 {
 		m.quiesce()
-		if m.c.numPending == 0 && (m.c.t == nil || m.c.t.n == 0) {
+		if m.c.numPending == 0 && (m.c.pending == nil || m.c.pending.count == 0) {
 			break
 		}
 		from := len(m.sent)
@@ -600,7 +600,7 @@ func (m *model) drain() {
 		m.now += int64(2 * time.Second)
 		m.see(m.c.Tick(nil, m.now))
 	}
-	if m.c.numPending != 0 || m.c.t != nil && m.c.t.n != 0 {
+	if m.c.numPending != 0 || m.c.pending != nil && m.c.pending.count != 0 {
 		m.fail("left behind: %d to deliver, %+v", m.c.numPending, m.c.Info(m.now))
 	}
 	atMostOnce := m.cfg.MaxDeliver == 1 && m.cfg.Ack != jsapi.AckNone

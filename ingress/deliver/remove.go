@@ -22,14 +22,14 @@ func (c *Consumer) Removed(out []Action, seq uint64, subject, reason string, now
 	if c.closed {
 		return out
 	}
-	switch i, s := c.find(seq); {
+	switch i, s := c.findPending(seq); {
 	case s != nil:
-		return c.lose(out, i, reason, now)
+		return c.dropRemoved(out, i, reason, now)
 	case c.isExhausted(seq):
-		c.unexhaust(seq)
-		c.passRemoved()
+		c.forgetExhausted(seq)
+		c.raiseFloorPastRemoved()
 	case seq >= c.state.Next && c.cfg.matches(subject):
-		c.uncount(seq, subject)
+		c.uncountRemoved(seq, subject)
 	}
 	return out
 }
@@ -37,12 +37,12 @@ func (c *Consumer) Removed(out []Action, seq uint64, subject, reason string, now
 // InHistory says that a message is one that only the last of its subject is delivered of.
 func (c *Consumer) InHistory(seq uint64) bool { return seq >= c.state.Next && seq <= c.state.SkipTo }
 
-// uncount takes a removed message out of what is to deliver. One settled ahead
+// uncountRemoved takes a removed message out of what is to deliver. One settled ahead
 // was not counted, and stays known until the cursor gets there. In the history of
 // a last_per_subject consumer only the last of a subject counts; an older one takes its place.
-func (c *Consumer) uncount(seq uint64, subject string) {
+func (c *Consumer) uncountRemoved(seq uint64, subject string) {
 	if seq <= c.state.SkipTo {
-		last, ok := c.src.LastOf(subject, c.state.SkipTo)
+		last, ok := c.source.LastOf(subject, c.state.SkipTo)
 		switch {
 		case ok && last > seq:
 			return
@@ -55,15 +55,15 @@ func (c *Consumer) uncount(seq uint64, subject string) {
 	}
 }
 
-// lose drops a pending message that left the stream.
-func (c *Consumer) lose(out []Action, i int32, reason string, now int64) []Action {
-	s := c.t.at(i)
+// dropRemoved drops a pending message that left the stream.
+func (c *Consumer) dropRemoved(out []Action, i int32, reason string, now int64) []Action {
+	s := c.pending.at(i)
 	if reason != "" {
 		out = append(out, Action{
-			Kind: ActTerminated, Seq: s.seq, ConsumerSeq: s.cseq, Delivered: uint64(s.count), Reason: reason,
+			Kind: ActTerminated, Seq: s.seq, ConsumerSeq: s.firstConsumerSeq, Delivered: uint64(s.deliveries), Reason: reason,
 		})
 	}
-	c.drop(i)
+	c.dropPending(i)
 	c.state.AckTime = now
 	return out
 }
@@ -76,57 +76,57 @@ func (c *Consumer) RemovedBelow(
 	if c.closed {
 		return out, false
 	}
-	out = c.below(out, first, reason, now)
+	out = c.dropBelow(out, first, reason, now)
 	if c.state.Next < first {
-		c.advance(first)
+		c.advanceCursor(first)
 		return out, true
 	}
 	return out, false
 }
 
-// below drops what is known of messages below first.
-func (c *Consumer) below(out []Action, first uint64, reason string, now int64) []Action {
-	for c.t != nil && c.t.n > 0 && c.t.at(c.t.lowest()).seq < first {
-		out = c.lose(out, c.t.lowest(), reason, now)
+// dropBelow drops what is known of messages below first.
+func (c *Consumer) dropBelow(out []Action, first uint64, reason string, now int64) []Action {
+	for c.pending != nil && c.pending.count > 0 && c.pending.at(c.pending.lowest()).seq < first {
+		out = c.dropRemoved(out, c.pending.lowest(), reason, now)
 	}
-	r := c.rare
+	r := c.sparse
 	if r == nil {
 		return out
 	}
 	n, _ := slices.BinarySearch(r.exhausted, first)
 	for _, seq := range r.exhausted[:n] {
-		c.erase(seq)
+		c.deleteRow(seq)
 	}
 	r.exhausted = slices.Delete(r.exhausted, 0, n)
 	c.state.Redelivered -= min(c.state.Redelivered, uint64(n))
-	if r.forgotten > 0 && r.forgotten < first {
+	if r.evictedUpTo > 0 && r.evictedUpTo < first {
 		// Nobody knows their sequences any more; the range has them all.
-		r.forgotten = 0
+		r.evictedUpTo = 0
 		c.state.Redelivered = uint64(len(r.exhausted))
-		c.mark()
-		c.log.cut = first
+		c.markCursorDirty()
+		c.changes.deleteBelow = first
 		n++
 	}
 	if n > 0 {
-		c.passRemoved()
+		c.raiseFloorPastRemoved()
 	}
 	return out
 }
 
-// passRemoved moves the ack floor when exhausted messages, which held it, have left the stream.
-func (c *Consumer) passRemoved() {
-	if c.rare.forgotten > 0 {
+// raiseFloorPastRemoved moves the ack floor when exhausted messages, which held it, have left the stream.
+func (c *Consumer) raiseFloorPastRemoved() {
+	if c.sparse.evictedUpTo > 0 {
 		return // the lowest exhausted message is not known
 	}
 	cseq, seq := c.state.DeliveredConsumer, c.state.DeliveredStream
-	if c.t != nil && c.t.n > 0 {
-		s := c.t.at(c.t.lowest())
-		cseq, seq = s.cseq-1, s.seq-1
+	if c.pending != nil && c.pending.count > 0 {
+		s := c.pending.at(c.pending.lowest())
+		cseq, seq = s.firstConsumerSeq-1, s.seq-1
 	}
-	if left := c.rare.exhausted; len(left) > 0 && left[0] <= seq {
+	if left := c.sparse.exhausted; len(left) > 0 && left[0] <= seq {
 		cseq, seq = 0, left[0]-1 // its consumer sequence is only in its row
 	}
-	c.raise(cseq, seq)
+	c.raiseAckFloor(cseq, seq)
 }
 
 // Purged tells that messages have left the stream that nobody names one by one:
@@ -136,28 +136,28 @@ func (c *Consumer) Purged(now int64) {
 	if c.closed {
 		return
 	}
-	if c.t != nil {
+	if c.pending != nil {
 		var gone []int32
-		for _, r := range c.t.order[c.t.head:] {
+		for _, r := range c.pending.order[c.pending.head:] {
 			if r.slot == 0 {
 				continue
 			}
-			if _, ok := c.src.Message(r.seq); !ok {
+			if _, ok := c.source.Message(r.seq); !ok {
 				gone = append(gone, r.slot)
 			}
 		}
 		for _, i := range gone {
-			c.drop(i)
+			c.dropPending(i)
 			c.state.AckTime = now
 		}
 	}
-	if c.rare == nil {
+	if c.sparse == nil {
 		return
 	}
-	for _, seq := range slices.Clone(c.rare.exhausted) {
-		if _, ok := c.src.Message(seq); !ok {
-			c.unexhaust(seq)
-			c.passRemoved()
+	for _, seq := range slices.Clone(c.sparse.exhausted) {
+		if _, ok := c.source.Message(seq); !ok {
+			c.forgetExhausted(seq)
+			c.raiseFloorPastRemoved()
 		}
 	}
 }
@@ -169,15 +169,15 @@ func (c *Consumer) PurgedTo(first uint64) {
 		return
 	}
 	if c.state.Next < first {
-		c.advance(first)
+		c.advanceCursor(first)
 	}
 	c.state.DeliveredStream = max(c.state.DeliveredStream, c.state.Next-1)
-	if c.t == nil || c.t.n == 0 {
-		c.raise(c.state.DeliveredConsumer, c.state.Next-1)
+	if c.pending == nil || c.pending.count == 0 {
+		c.raiseAckFloor(c.state.DeliveredConsumer, c.state.Next-1)
 	} else {
-		c.raise(c.state.AckFloorConsumer, first-1)
+		c.raiseAckFloor(c.state.AckFloorConsumer, first-1)
 	}
-	c.mark()
+	c.markCursorDirty()
 }
 
 // Update takes a changed configuration; that it may be changed so is the caller's
@@ -186,58 +186,62 @@ func (c *Consumer) PurgedTo(first uint64) {
 func (c *Consumer) Update(cfg Config, now int64) (recount bool) {
 	old := c.cfg
 	c.cfg = cfg
-	c.cfg.fill()
-	c.configure(now)
-	c.retarget(&old, now)
+	c.cfg.setDefaults()
+	c.applyConfig(now)
+	c.followDeliverSubject(&old, now)
 	recount = !slices.Equal(old.Filters, c.cfg.Filters)
 	if recount {
-		c.epoch++
-		c.mark() // the cursor may have passed, unrecorded, what matches now
+		c.filterEpoch++
+		c.markCursorDirty() // the cursor may have passed, unrecorded, what matches now
 	}
 	if old.AckWait != c.cfg.AckWait || !slices.Equal(old.Backoff, c.cfg.Backoff) {
-		c.rearm(&old)
+		c.rescheduleAckWaits(&old)
 	}
 	c.ready = true
 	return recount
 }
 
-// rearm moves the ack waits that run to what the configuration says now.
-func (c *Consumer) rearm(old *Config) {
-	if c.t == nil {
+// rescheduleAckWaits moves the ack waits that run to what the configuration says now.
+func (c *Consumer) rescheduleAckWaits(old *Config) {
+	if c.pending == nil {
 		return
 	}
-	for _, r := range c.t.order[c.t.head:] {
+	for _, r := range c.pending.order[c.pending.head:] {
 		if r.slot == 0 {
 			continue
 		}
-		s := c.t.at(r.slot)
-		if s.home != homeWait && s.home != homeHeap {
+		s := c.pending.at(r.slot)
+		if s.place != placeWaitList && s.place != placeWaitHeap {
 			continue
 		}
-		c.t.unlink(r.slot)
-		since := s.due - old.wait(s.count)
+		c.pending.unlink(r.slot)
+		since := s.due - old.ackWaitAfter(s.deliveries)
 		if s.due == Never-1 { // it was to wait for ever, and the sum does not say since when
-			since = s.delivered
+			since = s.deliveredAt
 		}
-		s.due = jsapi.After(since, c.cfg.wait(s.count))
-		c.t.arm(r.slot)
-		c.touch(s)
+		s.due = jsapi.After(since, c.cfg.ackWaitAfter(s.deliveries))
+		c.pending.schedule(r.slot)
+		c.markSlotDirty(s)
 	}
 }
 
 // Deleted ends the consumer: it, or its stream, is deleted.
-func (c *Consumer) Deleted(out []Action) []Action { return c.close(out, jsapi.StatusConsumerDeleted) }
+func (c *Consumer) Deleted(out []Action) []Action {
+	return c.closeWithStatus(out, jsapi.StatusConsumerDeleted)
+}
 
 // LeadershipChange ends the consumer here: another node leads.
 func (c *Consumer) LeadershipChange(out []Action) []Action {
-	return c.close(out, jsapi.StatusLeadershipChange)
+	return c.closeWithStatus(out, jsapi.StatusLeadershipChange)
 }
 
 // Shutdown ends the consumer here: the process stops.
-func (c *Consumer) Shutdown(out []Action) []Action { return c.close(out, jsapi.StatusServerShutdown) }
+func (c *Consumer) Shutdown(out []Action) []Action {
+	return c.closeWithStatus(out, jsapi.StatusServerShutdown)
+}
 
-// close tells every waiting request. Afterwards nothing has an effect.
-func (c *Consumer) close(out []Action, text string) []Action {
+// closeWithStatus tells every waiting request. Afterwards nothing has an effect.
+func (c *Consumer) closeWithStatus(out []Action, text string) []Action {
 	if c.closed {
 		return out
 	}
@@ -245,31 +249,31 @@ func (c *Consumer) close(out []Action, text string) []Action {
 		c.UndoJobs()
 	}
 	c.closed, c.ready = true, false
-	if c.reqs != nil {
-		for i := range c.reqs.n {
-			r := c.reqs.at(i)
+	if c.requests != nil {
+		for i := range c.requests.count {
+			r := c.requests.at(i)
 			if text == jsapi.StatusServerShutdown {
-				hdr := jsapi.AppendPendingStatus(nil, text, r.batch, r.bytes)
+				hdr := jsapi.AppendPendingStatus(nil, text, r.batchLeft, r.bytesLeft)
 				out = append(out, Action{Kind: ActStatus, To: r.reply, Header: hdr})
 				continue
 			}
-			out = append(out, status(r.reply, text))
+			out = append(out, statusAction(r.reply, text))
 		}
 	}
-	out = c.unsend(out, text)
-	c.t, c.reqs, c.log, c.rare = nil, nil, nil, nil
+	out = c.endOutboxRequests(out, text)
+	c.pending, c.requests, c.changes, c.sparse = nil, nil, nil, nil
 	return out
 }
 
-// unsend tells those whose request was served in full, but by deliveries that wait for their record.
-func (c *Consumer) unsend(out []Action, text string) []Action {
-	if c.log == nil || c.push != nil {
+// endOutboxRequests tells those whose request was served in full, but by deliveries that wait for their record.
+func (c *Consumer) endOutboxRequests(out []Action, text string) []Action {
+	if c.changes == nil || c.push != nil {
 		return out
 	}
-	for i := range c.log.outbox {
-		to := c.log.outbox[i].to
+	for i := range c.changes.outbox {
+		to := c.changes.outbox[i].to
 		if !slices.ContainsFunc(out, func(a Action) bool { return a.To == to }) {
-			out = append(out, status(to, text))
+			out = append(out, statusAction(to, text))
 		}
 	}
 	return out

@@ -37,7 +37,7 @@ func TestManyIdleRequestsCostFewChecks(t *testing.T) {
 			t.Errorf("round %d has %d heartbeats and %d checks for %d requests", round, beats, checks, n)
 		}
 	}
-	if c.reqs.n != n-1 {
-		t.Errorf("%d requests wait, want %d", c.reqs.n, n-1)
+	if c.requests.count != n-1 {
+		t.Errorf("%d requests wait, want %d", c.requests.count, n-1)
 	}
 }

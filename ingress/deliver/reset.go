@@ -8,19 +8,19 @@ func (c *Consumer) Reset(cursor *record.ConsumerState, now int64) {
 	if c.closed {
 		return
 	}
-	c.state, c.recorded = *cursor, cursor.Next
-	c.t, c.rare, c.wasReset = nil, nil, true
-	if g := c.log; g != nil { // it stays dirty: the next change releases the replies that are held
-		g.puts, g.dels, g.rows, g.cut = nil, nil, nil, 0
+	c.state, c.recordedNext = *cursor, cursor.Next
+	c.pending, c.sparse, c.wasReset = nil, nil, true
+	if log := c.changes; log != nil { // it stays dirty: the next change releases the replies that are held
+		log.puts, log.deletes, log.rows, log.deleteBelow = nil, nil, nil, 0
 	}
-	c.advance(c.src.First())
+	c.advanceCursor(c.source.First())
 	if c.push != nil {
 		c.push.start = c.state
 	}
 	if c.throttle != nil {
-		c.throttle.stored, c.throttle.sent = 0, 0 // the next message does not follow the last one
+		c.throttle.lastStoredAt, c.throttle.lastSentAt = 0, 0 // the next message does not follow the last one
 	}
-	c.used(now)
+	c.markUsed(now)
 	c.ready = true
 }
 

@@ -30,18 +30,18 @@ func (c *Consumer) Stored(seq uint64, matches bool) {
 		return
 	}
 	c.numPending++
-	c.rouse()
+	c.markReady()
 }
 
-// rouse makes the consumer ready if a message could go anywhere.
-func (c *Consumer) rouse() { c.ready = c.ready || c.receiving() }
+// markReady makes the consumer ready if a message could go anywhere.
+func (c *Consumer) markReady() { c.ready = c.ready || c.hasReceiver() }
 
 // SetNumPending sets the number of messages still to deliver, after a call that
 // asked for a recount. n is as in Loaded.
 func (c *Consumer) SetNumPending(n uint64) {
-	if c.rare != nil {
-		for _, seq := range c.rare.ahead {
-			if m, ok := c.src.Message(seq); ok && c.counts(m) {
+	if c.sparse != nil {
+		for _, seq := range c.sparse.ahead {
+			if m, ok := c.source.Message(seq); ok && c.isDeliverable(m) {
 				n -= min(n, 1)
 			}
 		}
@@ -49,37 +49,37 @@ func (c *Consumer) SetNumPending(n uint64) {
 	c.numPending = n
 }
 
-// counts says that a message at or above the cursor is one to deliver.
-func (c *Consumer) counts(m *record.Message) bool {
-	return c.cfg.matches(m.Subject) && inHistory(c.src, c.state.SkipTo, m.Seq, m.Subject)
+// isDeliverable says that a message at or above the cursor is one to deliver.
+func (c *Consumer) isDeliverable(m *record.Message) bool {
+	return c.cfg.matches(m.Subject) && passesLastPerSubject(c.source, c.state.SkipTo, m.Seq, m.Subject)
 }
 
 // Wake delivers what there is to the requests that wait, at most MaxTurn
 // messages or maxTurnBytes; Ready then says whether to go on.
 func (c *Consumer) Wake(out []Action, now int64) []Action {
 	c.ready, c.paused, c.turnBytes = false, false, 0
-	if c.closed || !c.receiving() {
+	if c.closed || !c.hasReceiver() {
 		return out
 	}
 	if c.cfg.PauseUntil > now {
-		return c.noMore(out, now)
+		return c.endNoWaitRequests(out, now)
 	}
 	scans := MaxScan
 	for n := 0; n < MaxTurn && c.turnBytes < maxTurnBytes; n++ {
 		res := noRoom
-		if c.turnToRoom() {
-			out, res = c.again(out, now)
+		if c.rotateToWritable() {
+			out, res = c.redeliverNext(out, now)
 		}
 		if res == noMessage {
-			out, res = c.fresh(out, now, &scans)
+			out, res = c.deliverNext(out, now, &scans)
 		}
 		switch res {
 		case delivered:
-			if !c.receiving() {
+			if !c.hasReceiver() {
 				return out
 			}
 		case noMessage:
-			return c.noMore(out, now)
+			return c.endNoWaitRequests(out, now)
 		case unfinished:
 			c.ready = true
 			return out
@@ -91,100 +91,100 @@ func (c *Consumer) Wake(out []Action, now int64) []Action {
 			return out
 		}
 	}
-	c.ready = c.receiving()
+	c.ready = c.hasReceiver()
 	return out
 }
 
-// again delivers the first message of the redelivery queue; noMessage if there is none.
-func (c *Consumer) again(out []Action, now int64) ([]Action, outcome) {
-	for c.t != nil && c.t.queue.head != 0 {
-		i := c.t.queue.head
-		s := c.t.at(i)
-		if c.spent(s) {
-			out = c.exhaust(out, i)
+// redeliverNext delivers the first message of the redelivery queue; noMessage if there is none.
+func (c *Consumer) redeliverNext(out []Action, now int64) ([]Action, outcome) {
+	for c.pending != nil && c.pending.redeliveries.head != 0 {
+		i := c.pending.redeliveries.head
+		s := c.pending.at(i)
+		if c.reachedMaxDeliver(s) {
+			out = c.markExhausted(out, i)
 			continue
 		}
-		m, ok := c.src.Message(s.seq)
+		m, ok := c.source.Message(s.seq)
 		if !ok {
 			// It left the stream, and the leader that heard of it could not record that.
-			c.drop(i)
+			c.dropPending(i)
 			continue
 		}
-		l := letter{
-			seq: s.seq, cseq: c.state.DeliveredConsumer + 1, count: uint64(s.count) + 1,
+		d := delivery{
+			seq: s.seq, consumerSeq: c.state.DeliveredConsumer + 1, deliveries: uint64(s.deliveries) + 1,
 			pending: c.numPending, msg: m,
 		}
 		var res outcome
-		if out, res = c.offer(out, &l, now); res != delivered {
+		if out, res = c.offerDelivery(out, &d, now); res != delivered {
 			return out, res
 		}
-		c.track(i, &l, now)
-		out = c.send(out, &l)
-		return c.charge(out, &l, now), delivered
+		c.trackPending(i, &d, now)
+		out = c.emitDelivery(out, &d)
+		return c.chargeRequest(out, &d, now), delivered
 	}
 	return out, noMessage
 }
 
-// fresh delivers the next message that was not delivered before.
-func (c *Consumer) fresh(out []Action, now int64, scans *int) ([]Action, outcome) {
-	if c.full() {
+// deliverNext delivers the next message that was not delivered before.
+func (c *Consumer) deliverNext(out []Action, now int64, scans *int) ([]Action, outcome) {
+	if c.ackWindowFull() {
 		return out, windowFull
 	}
-	m, res := c.next(scans)
+	m, res := c.findNextMessage(scans)
 	if m == nil {
 		return out, res
 	}
 	left := c.numPending - min(c.numPending, 1)
-	l := letter{seq: m.Seq, cseq: c.state.DeliveredConsumer + 1, count: 1, pending: left, msg: m}
-	if out, res = c.offer(out, &l, now); res != delivered {
+	d := delivery{seq: m.Seq, consumerSeq: c.state.DeliveredConsumer + 1, deliveries: 1, pending: left, msg: m}
+	if out, res = c.offerDelivery(out, &d, now); res != delivered {
 		return out, res
 	}
 	c.numPending = left
-	c.advance(m.Seq + 1)
+	c.advanceCursor(m.Seq + 1)
 	if c.cfg.Ack == jsapi.AckNone {
-		c.delivered(&l, now)
-		c.state.AckFloorConsumer, c.state.AckFloorStream = l.cseq, l.seq
-		out = c.settle(out, l.seq)
+		c.recordDelivery(&d, now)
+		c.state.AckFloorConsumer, c.state.AckFloorStream = d.consumerSeq, d.seq
+		out = c.reportSettled(out, d.seq)
 	} else {
-		c.track(c.table().add(l.seq), &l, now)
+		c.trackPending(c.ensurePending().add(d.seq), &d, now)
 	}
-	out = c.send(out, &l)
-	return c.charge(out, &l, now), delivered
+	out = c.emitDelivery(out, &d)
+	return c.chargeRequest(out, &d, now), delivered
 }
 
-// full says that the window of unacked messages is full. Naks that wait for
+// ackWindowFull says that the window of unacked messages is full. Naks that wait for
 // their delay count: they are unacked.
-func (c *Consumer) full() bool {
-	if c.t == nil || c.cfg.Ack == jsapi.AckNone {
+func (c *Consumer) ackWindowFull() bool {
+	if c.pending == nil || c.cfg.Ack == jsapi.AckNone {
 		return false
 	}
-	return c.t.n >= c.window()
+	return c.pending.count >= c.ackWindow()
 }
 
-func (c *Consumer) window() int {
+func (c *Consumer) ackWindow() int {
 	if c.cfg.MaxAckPending > 0 {
 		return c.cfg.MaxAckPending
 	}
-	return c.lim.MaxUnacked
+	return c.limits.MaxUnacked
 }
 
-// next finds the next message to deliver for the first time, and moves the
+// findNextMessage finds the next message to deliver for the first time, and moves the
 // cursor over what is not.
-func (c *Consumer) next(scans *int) (*record.Message, outcome) {
-	for last := c.src.Last(); c.state.Next <= last; *scans-- {
+func (c *Consumer) findNextMessage(scans *int) (*record.Message, outcome) {
+	for last := c.source.Last(); c.state.Next <= last; *scans-- {
 		if *scans == 0 {
 			return nil, unfinished
 		}
-		m, next := c.src.Next(c.state.Next, c.cfg.Filters)
-		if m != nil && !c.isAhead(m.Seq) && inHistory(c.src, c.state.SkipTo, m.Seq, m.Subject) {
+		m, next := c.source.Next(c.state.Next, c.cfg.Filters)
+		if m != nil && !c.isAhead(m.Seq) && passesLastPerSubject(c.source, c.state.SkipTo, m.Seq, m.Subject) {
 			return m, delivered
 		}
 		if m != nil {
 			next = m.Seq + 1
 		}
-		c.advance(next)
-		if c.state.Next-c.recorded >= RecordSkipped {
-			c.mark()
+		c.advanceCursor(next)
+		if c.state.Next-c.recordedNext >= RecordSkipped {
+			c.markCursorDirty()
 		}
 	}
 	// A message that left while the cursor went by was counted and is not told of.
@@ -192,71 +192,71 @@ func (c *Consumer) next(scans *int) (*record.Message, outcome) {
 	return nil, noMessage
 }
 
-// advance moves the cursor.
-func (c *Consumer) advance(next uint64) {
+// advanceCursor moves the cursor.
+func (c *Consumer) advanceCursor(next uint64) {
 	c.state.Next = max(next, c.state.Next)
 	if c.state.Next > c.state.SkipTo {
 		c.state.SkipTo = 0
 	}
-	c.passed()
+	c.dropPassedAhead()
 }
 
-// passed drops the rows of messages settled ahead that the cursor has reached.
-func (c *Consumer) passed() {
-	if c.rare == nil {
+// dropPassedAhead drops the rows of messages settled ahead that the cursor has reached.
+func (c *Consumer) dropPassedAhead() {
+	if c.sparse == nil {
 		return
 	}
 	n := 0
-	for _, seq := range c.rare.ahead {
+	for _, seq := range c.sparse.ahead {
 		if seq >= c.state.Next {
 			break
 		}
-		c.erase(seq)
+		c.deleteRow(seq)
 		n++
 	}
-	c.rare.ahead = slices.Delete(c.rare.ahead, 0, n)
+	c.sparse.ahead = slices.Delete(c.sparse.ahead, 0, n)
 }
 
-// delivered books a delivery in the cursor.
-func (c *Consumer) delivered(l *letter, now int64) {
-	c.state.DeliveredConsumer = l.cseq
-	c.state.DeliveredStream = max(c.state.DeliveredStream, l.seq)
+// recordDelivery books a delivery in the cursor.
+func (c *Consumer) recordDelivery(d *delivery, now int64) {
+	c.state.DeliveredConsumer = d.consumerSeq
+	c.state.DeliveredStream = max(c.state.DeliveredStream, d.seq)
 	c.state.DeliveredTime = now
-	c.used(now)
-	c.mark()
+	c.markUsed(now)
+	c.markCursorDirty()
 }
 
-// track books a delivery in its slot.
-func (c *Consumer) track(i int32, l *letter, now int64) {
-	c.delivered(l, now)
-	t := c.t
+// trackPending books a delivery in its slot.
+func (c *Consumer) trackPending(i int32, d *delivery, now int64) {
+	c.recordDelivery(d, now)
+	t := c.pending
 	t.unlink(i)
 	s := t.at(i)
-	if s.count == 0 && s.cseq == 0 {
-		s.cseq = l.cseq
+	if s.deliveries == 0 && s.firstConsumerSeq == 0 {
+		s.firstConsumerSeq = d.consumerSeq
 	}
-	s.count, s.last, s.kind, s.late = uint32(l.count), l.cseq, record.PendingAck, false
-	if s.count == 2 {
+	s.deliveries, s.lastConsumerSeq, s.kind, s.lateAck = uint32(d.deliveries), d.consumerSeq, record.PendingAck, false
+	if s.deliveries == 2 {
 		t.redelivered++
 	}
-	s.epoch, s.stamp = c.epoch, uint32(l.msg.Time)
-	s.delivered, s.due = now, jsapi.After(now, c.cfg.wait(s.count))
-	if !c.fenced {
-		t.arm(i)
+	s.filterEpoch, s.messageTime = c.filterEpoch, uint32(d.msg.Time)
+	s.deliveredAt, s.due = now, jsapi.After(now, c.cfg.ackWaitAfter(s.deliveries))
+	if !c.recordsBeforeSend {
+		t.schedule(i)
 	}
-	c.touch(s)
+	c.markSlotDirty(s)
 }
 
-// send keeps a booked delivery until its record is applied, or gives it to the owner unless offer has sent it.
-func (c *Consumer) send(out []Action, l *letter) []Action {
+// emitDelivery keeps a booked delivery until its record is applied, or gives it to the owner unless offer has sent it.
+func (c *Consumer) emitDelivery(out []Action, d *delivery) []Action {
 	switch to, origin, since := c.destination(); {
-	case c.fenced:
-		kept, g := *l, c.changes()
-		kept.to, kept.origin, kept.since, kept.size, kept.msg = to, origin, since, c.size(l), nil
+	case c.recordsBeforeSend:
+		kept, g := *d, c.ensureChanges()
+		kept.to, kept.origin, kept.since, kept.size, kept.msg = to, origin, since, c.deliverySize(d), nil
 		g.outbox = append(g.outbox, kept)
 		g.unreleased += kept.size
 	case c.outlet == nil:
-		out = append(out, l.action(to))
+		out = append(out, d.toAction(to))
 	}
 	return out
 }
@@ -266,10 +266,10 @@ func (c *Consumer) Tick(out []Action, now int64) []Action {
 	if c.closed {
 		return out
 	}
-	c.dropHeld(now)
-	if c.reqs != nil && c.reqs.n > 0 && c.reqs.due <= now {
-		if c.full() { // as in JetStream, a one-shot request waits for acks only until a heartbeat is due
-			out = c.noMore(out, now)
+	c.dropExpiredReplies(now)
+	if c.requests != nil && c.requests.count > 0 && c.requests.due <= now {
+		if c.ackWindowFull() { // as in JetStream, a one-shot request waits for acks only until a heartbeat is due
+			out = c.endNoWaitRequests(out, now)
 		}
 		out = c.sweepDue(out, now)
 	}
@@ -280,38 +280,38 @@ func (c *Consumer) Tick(out []Action, now int64) []Action {
 	}
 	if c.retryDue <= now {
 		c.retryDue = Never
-		c.rouse()
+		c.markReady()
 	}
 	out = c.pushHeartbeat(out, now)
 	out = c.expirePin(out, now)
-	out = c.overdue(out, now)
-	return c.inactive(out, now)
+	out = c.expireAckWaits(out, now)
+	return c.checkInactivity(out, now)
 }
 
-// overdue ends ack waits and delays. What falls due together is redelivered in
+// expireAckWaits ends ack waits and delays. What falls due together is redelivered in
 // the order of the stream.
-func (c *Consumer) overdue(out []Action, now int64) []Action {
-	t := c.t
+func (c *Consumer) expireAckWaits(out []Action, now int64) []Action {
+	t := c.pending
 	if t == nil {
 		return out
 	}
 	due := t.scratch[:0]
 	for range MaxDue {
-		i := t.due()
+		i := t.firstDue()
 		if i == 0 || t.at(i).due > now {
 			break
 		}
-		if c.prolong(i, now) {
+		if c.prolongAckWait(i, now) {
 			continue
 		}
 		t.unlink(i)
-		c.rouse()
+		c.markReady()
 		s := t.at(i)
 		switch {
-		case s.late:
-			out = c.done(out, i, now)
-		case c.spent(s):
-			out = c.exhaust(out, i)
+		case s.lateAck:
+			out = c.settlePending(out, i, now)
+		case c.reachedMaxDeliver(s):
+			out = c.markExhausted(out, i)
 		default:
 			due = append(due, i)
 		}
@@ -324,14 +324,14 @@ func (c *Consumer) overdue(out []Action, now int64) []Action {
 	return out
 }
 
-// spent says that a message was delivered as often as it may be.
-func (c *Consumer) spent(s *slot) bool {
-	return c.cfg.MaxDeliver > 0 && int(s.count) >= c.cfg.MaxDeliver
+// reachedMaxDeliver says that a message was delivered as often as it may be.
+func (c *Consumer) reachedMaxDeliver(s *slot) bool {
+	return c.cfg.MaxDeliver > 0 && int(s.deliveries) >= c.cfg.MaxDeliver
 }
 
-// inactive expires the consumer if nobody used it for its threshold: no request
+// checkInactivity expires the consumer if nobody used it for its threshold: no request
 // waits, and none of its messages is being worked on; or a push consumer had no subscriber.
-func (c *Consumer) inactive(out []Action, now int64) []Action {
+func (c *Consumer) checkInactivity(out []Action, now int64) []Action {
 	if now < c.idleDue {
 		return out
 	}
@@ -340,16 +340,16 @@ func (c *Consumer) inactive(out []Action, now int64) []Action {
 		return out
 	}
 	limit := int64(c.cfg.InactiveThreshold)
-	out = c.sweep(out, now)
-	if c.reqs != nil && c.reqs.n > 0 {
+	out = c.sweepRequests(out, now)
+	if c.requests != nil && c.requests.count > 0 {
 		c.idleDue = jsapi.After(now, limit)
 		return out
 	}
 	last := c.lastUsed
-	if c.t != nil && c.push == nil {
-		for at := c.t.head; at < len(c.t.order); at++ {
-			if i := c.t.order[at].slot; i != 0 {
-				last = max(last, c.t.at(i).due)
+	if c.pending != nil && c.push == nil {
+		for at := c.pending.head; at < len(c.pending.order); at++ {
+			if i := c.pending.order[at].slot; i != 0 {
+				last = max(last, c.pending.at(i).due)
 			}
 		}
 	}

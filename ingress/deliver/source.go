@@ -116,7 +116,7 @@ func CountPending(src Source, st *record.ConsumerState, filters []string) uint64
 			from = max(next, from+1)
 			continue
 		}
-		if inHistory(src, st.SkipTo, m.Seq, m.Subject) {
+		if passesLastPerSubject(src, st.SkipTo, m.Seq, m.Subject) {
 			n++
 		}
 		from = m.Seq + 1
@@ -124,9 +124,9 @@ func CountPending(src Source, st *record.ConsumerState, filters []string) uint64
 	return n
 }
 
-// inHistory says whether a message is delivered by a last_per_subject consumer
+// passesLastPerSubject says whether a message is delivered by a last_per_subject consumer
 // whose history ends at skipTo.
-func inHistory(src Source, skipTo, seq uint64, subject string) bool {
+func passesLastPerSubject(src Source, skipTo, seq uint64, subject string) bool {
 	if seq > skipTo {
 		return true
 	}

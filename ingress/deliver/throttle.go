@@ -12,36 +12,36 @@ const minDelay = int64(time.Millisecond)
 // throttle delays deliveries for a rate limit or a replay at the original pace.
 type throttle struct {
 	// tokens is how many bytes the rate limit allowed at the time filled. A message above the burst makes it negative.
-	tokens float64
-	filled int64
+	tokens   float64
+	filledAt int64
 	// replaying lasts until the consumer has caught up with the stream. stored and sent are the times of the last first
 	// delivery, 0 before there is one.
-	replaying    bool
-	stored, sent int64
+	replaying                bool
+	lastStoredAt, lastSentAt int64
 }
 
 // configureThrottle creates the throttle when it is first needed.
 func (c *Consumer) configureThrottle(now int64) {
 	if c.throttle == nil && (c.cfg.RateLimit > 0 || c.cfg.ReplayOriginal) {
-		replaying := c.cfg.ReplayOriginal && c.state.Next <= c.src.Last()
-		c.throttle = &throttle{tokens: float64(c.cfg.RateBurst), filled: now, replaying: replaying}
+		replaying := c.cfg.ReplayOriginal && c.state.Next <= c.source.Last()
+		c.throttle = &throttle{tokens: float64(c.cfg.RateBurst), filledAt: now, replaying: replaying}
 	}
 }
 
-// delay reports whether a delivery has to wait, and then sets the time of the next try.
-func (c *Consumer) delay(l *letter, now int64) bool {
+// throttleDelivery reports whether a delivery has to wait, and then sets the time of the next try.
+func (c *Consumer) throttleDelivery(d *delivery, now int64) bool {
 	t := c.throttle
 	if t == nil {
 		return false
 	}
 	due := now
-	if gap := l.msg.Time - t.stored; t.replaying && t.sent != 0 && l.count == 1 && gap > minDelay {
-		due = jsapi.After(t.sent, gap)
+	if gap := d.msg.Time - t.lastStoredAt; t.replaying && t.lastSentAt != 0 && d.deliveries == 1 && gap > minDelay {
+		due = jsapi.After(t.lastSentAt, gap)
 	}
 	if c.cfg.RateLimit > 0 {
 		perNano, burst := float64(c.cfg.RateLimit)/8/float64(time.Second), float64(c.cfg.RateBurst)
-		t.tokens, t.filled = min(t.tokens+float64(max(now-t.filled, 0))*perNano, burst), max(now, t.filled)
-		if missing := min(float64(c.size(l)), burst) - t.tokens; missing > 0 {
+		t.tokens, t.filledAt = min(t.tokens+float64(max(now-t.filledAt, 0))*perNano, burst), max(now, t.filledAt)
+		if missing := min(float64(c.deliverySize(d)), burst) - t.tokens; missing > 0 {
 			due = max(due, now+max(int64(min(missing/perNano, float64(time.Hour))), minDelay))
 		}
 	}
@@ -52,16 +52,16 @@ func (c *Consumer) delay(l *letter, now int64) bool {
 	return true
 }
 
-// spend books a delivery in the throttle.
-func (c *Consumer) spend(l *letter, now int64) {
+// chargeThrottle books a delivery in the throttle.
+func (c *Consumer) chargeThrottle(d *delivery, now int64) {
 	t := c.throttle
 	if t == nil {
 		return
 	}
 	if c.cfg.RateLimit > 0 {
-		t.tokens -= float64(c.size(l))
+		t.tokens -= float64(c.deliverySize(d))
 	}
-	if l.count == 1 {
-		t.replaying, t.stored, t.sent = t.replaying && l.pending > 0, l.msg.Time, now
+	if d.deliveries == 1 {
+		t.replaying, t.lastStoredAt, t.lastSentAt = t.replaying && d.pending > 0, d.msg.Time, now
 	}
 }

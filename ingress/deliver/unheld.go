@@ -10,12 +10,12 @@ type Unheld struct {
 
 // Unheld returns the part of Info.NumAckPending that no worker holds.
 func (c *Consumer) Unheld() Unheld {
-	if c.t == nil {
+	if c.pending == nil {
 		return Unheld{}
 	}
-	u := Unheld{Due: c.t.queued}
-	for _, i := range c.t.heap {
-		if c.t.at(i).home == homeDelay {
+	u := Unheld{Due: c.pending.queued}
+	for _, i := range c.pending.heap {
+		if c.pending.at(i).place == placeNakDelay {
 			u.Delayed++
 		}
 	}

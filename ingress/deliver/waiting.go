@@ -8,14 +8,14 @@ import (
 
 // EachWaiting calls f with the reply subject of every waiting pull request and what is left of it.
 func (c *Consumer) EachWaiting(f func(reply string, left jsapi.NextRequest)) {
-	if c.reqs == nil {
+	if c.requests == nil {
 		return
 	}
-	for i := range c.reqs.n {
-		r := c.reqs.at(i)
+	for i := range c.requests.count {
+		r := c.requests.at(i)
 		f(r.reply, jsapi.NextRequest{
-			Batch: r.batch, MaxBytes: r.bytes, Heartbeat: time.Duration(r.heartbeat), Coalesce: r.coalesce, Worker: r.worker,
-			MaxAttempts: r.attempts,
+			Batch: r.batchLeft, MaxBytes: r.bytesLeft, Heartbeat: time.Duration(r.heartbeat), Coalesce: r.coalesce, Worker: r.worker,
+			MaxAttempts: r.maxAttempts,
 			Workflows:   r.workflows,
 		})
 	}
@@ -24,21 +24,21 @@ func (c *Consumer) EachWaiting(f func(reply string, left jsapi.NextRequest)) {
 // DropRequests silently ends the waiting pull requests with a reply subject. Deliveries to it that wait for their record
 // are taken back instead of being sent.
 func (c *Consumer) DropRequests(reply string) {
-	if c.reqs != nil {
-		c.reqs.keep(func(r *request) bool { return r.reply != reply })
+	if c.requests != nil {
+		c.requests.retain(func(r *request) bool { return r.reply != reply })
 	}
 	if c.jobs != nil {
 		for i := range c.jobs.outbox {
-			c.jobs.outbox[i].voidIfTo(reply)
+			c.jobs.outbox[i].cancelIfTo(reply)
 		}
 	}
-	if c.log != nil {
-		for i := range c.log.outbox {
-			c.log.outbox[i].voidIfTo(reply)
+	if c.changes != nil {
+		for i := range c.changes.outbox {
+			c.changes.outbox[i].cancelIfTo(reply)
 		}
 	}
 }
 
-func (l *letter) voidIfTo(reply string) {
-	l.void = l.void || l.to == reply
+func (d *delivery) cancelIfTo(reply string) {
+	d.cancelled = d.cancelled || d.to == reply
 }

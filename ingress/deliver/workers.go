@@ -51,8 +51,8 @@ func workerID(r *request) uint64 {
 	return max(h.Sum64()%(1<<workerIDBits), 1)
 }
 
-// identify sets the worker ID of a new request. d may be nil.
-func (d *dispatcher) identify(r *request) {
+// identifyWorker sets the worker ID of a new request. d may be nil.
+func (d *dispatcher) identifyWorker(r *request) {
 	if d != nil && d.workers != nil && r.worker != "" {
 		r.workerID = workerID(r)
 		d.workers.Pulled(r.workerID, r.received)
@@ -77,18 +77,18 @@ func (c jobPulls) includes(r *request) bool {
 }
 
 func (c jobPulls) Count() (supporting, others int) {
-	w := c.waiting()
-	return w.workflows, w.n - w.workflows
+	queue := c.ensureRequests()
+	return queue.workflows, queue.count - queue.workflows
 }
 
 func (c jobPulls) Choose(accept func(worker uint64) bool, now int64) bool {
-	w := c.waiting()
-	for range w.n {
-		switch r := w.at(0); {
+	queue := c.ensureRequests()
+	for range queue.count {
+		switch r := queue.at(0); {
 		case now >= r.expires || !c.includes(r) || !accept(r.workerID) || !c.outlet.Room(r.reply, r.origin):
-			w.turn()
-		case !c.listening(r.reply, r.origin, r.received):
-			w.pop()
+			queue.rotate()
+		case !c.hasSubscriber(r.reply, r.origin, r.received):
+			queue.pop()
 		default:
 			c.jobs.chosen = r.id
 			return true
@@ -98,15 +98,15 @@ func (c jobPulls) Choose(accept func(worker uint64) bool, now int64) bool {
 }
 
 func (c jobPulls) Next() (worker uint64, name string) {
-	r := c.reqs.at(0)
+	r := c.requests.at(0)
 	return r.workerID, r.worker
 }
 
 func (c jobPulls) Expire(worker uint64, now int64) {
-	w := c.waiting()
-	for i := range w.n {
-		if r := w.at(i); r.workerID == worker {
-			r.expires, w.due = min(r.expires, now), min(w.due, now)
+	queue := c.ensureRequests()
+	for i := range queue.count {
+		if r := queue.at(i); r.workerID == worker {
+			r.expires, queue.due = min(r.expires, now), min(queue.due, now)
 		}
 	}
 }
