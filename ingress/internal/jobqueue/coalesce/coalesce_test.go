@@ -100,7 +100,7 @@ func TestTheLargestOutcomesFitInARow(t *testing.T) {
 	row, reply := Encode(outcomes), Reply("S", outcomes)
 	repeated, err := Decode(row, MaxEntries)
 	if len(row) > math.MaxUint16 || err != nil || !bytes.Equal(Reply("S", repeated), reply) ||
-		bytes.Count(reply, []byte(omitted)) != 100-maxDescriptions/1024 {
+		bytes.Count(reply, []byte(omittedDescription)) != 100-maxDescriptions/1024 {
 		t.Fatalf("a row of %d bytes (%v) for the reply %.200s", len(row), err, reply)
 	}
 }

@@ -21,8 +21,8 @@ type Outcome struct {
 // maxDescriptions bounds the error descriptions of one message, in bytes, so that its outcomes fit in a row.
 const maxDescriptions = 32 << 10
 
-// omitted takes the place of the descriptions beyond maxDescriptions.
-const omitted = "too many errors in one message: enqueue this job alone for the cause"
+// omittedDescription takes the place of the descriptions beyond maxDescriptions.
+const omittedDescription = "too many errors in one message: enqueue this job alone for the cause"
 
 // eachOutcome calls f for the outcomes, whose descriptions beyond maxDescriptions are empty.
 func eachOutcome(outcomes []Outcome, f func(index int, o Outcome)) {
@@ -59,7 +59,7 @@ func Reply(stream string, outcomes []Outcome) []byte {
 
 func appendRejection(dst []byte, index int, e jsapi.Error) []byte {
 	if e.Description == "" {
-		e.Description = omitted
+		e.Description = omittedDescription
 	}
 	dst = strconv.AppendInt(append(dst, `{"index":`...), int64(index), 10)
 	brace := len(dst)
