@@ -14,10 +14,10 @@ const (
 	unitsPerSecond = 8192
 	// perOctave buckets divide each doubling, so a bucket is at most a quarter wider than its lower bound.
 	perOctave = 4
-	// longest is where durations are cut.
-	longest = 366 * 24 * time.Hour
-	// buckets is enough for longest.
-	buckets = 37 * perOctave
+	// maxDuration is where durations are cut.
+	maxDuration = 366 * 24 * time.Hour
+	// bucketCount is enough for longest.
+	bucketCount = 37 * perOctave
 )
 
 // Histogram counts durations in buckets of logarithmic width. It has memory only for the range that it has seen.
@@ -43,17 +43,17 @@ func lowerBound(bucket int) float64 {
 }
 
 func (h *Histogram) observe(d time.Duration) {
-	d = min(max(d, 0), longest)
+	d = min(max(d, 0), maxDuration)
 	bucket := bucketOf(d)
 	if uint(bucket-h.first) >= uint(len(h.counts)) {
-		h.cover(bucket, bucket+1)
+		h.extendRange(bucket, bucket+1)
 	}
 	h.counts[bucket-h.first]++
 	h.Seconds += float64(d) / float64(time.Second)
 }
 
-// cover extends the histogram to the buckets from one to before another.
-func (h *Histogram) cover(from, to int) {
+// extendRange extends the histogram to the buckets from one to before another.
+func (h *Histogram) extendRange(from, to int) {
 	if len(h.counts) == 0 {
 		h.first = from
 	}
@@ -65,11 +65,11 @@ func (h *Histogram) cover(from, to int) {
 	}
 }
 
-func (h *Histogram) add(other *Histogram) {
+func (h *Histogram) merge(other *Histogram) {
 	if len(other.counts) == 0 {
 		return
 	}
-	h.cover(other.first, other.first+len(other.counts))
+	h.extendRange(other.first, other.first+len(other.counts))
 	for i, n := range other.counts {
 		h.counts[other.first-h.first+i] += n
 	}

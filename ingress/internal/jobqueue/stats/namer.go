@@ -38,10 +38,10 @@ func NewNamer(subjects []string, settings *jsapi.JobQueue) Namer {
 }
 
 // Name returns the task of a subject, which is valid UTF-8.
-func (n *Namer) Name(subject string) string { return string(validText(n.append(nil, subject))) }
+func (n *Namer) Name(subject string) string { return string(validText(n.appendName(nil, subject))) }
 
-// append writes the task of a subject to an empty buffer. It may not be valid UTF-8.
-func (n *Namer) append(name []byte, subject string) []byte {
+// appendName writes the task of a subject to an empty buffer. It may not be valid UTF-8.
+func (n *Namer) appendName(name []byte, subject string) []byte {
 	rest, hasPrefix := strings.CutPrefix(subject, n.prefix)
 	position := 1
 	if hasPrefix {

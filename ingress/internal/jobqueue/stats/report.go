@@ -67,19 +67,19 @@ func (r *Report) Build(each func(from, to []byte, f func(value []byte))) *jsapi.
 	r.points = make([]point, r.current-r.first+1)
 	each([]byte{KindSlot}, []byte{KindSlot + 1}, func(value []byte) {
 		if s := decodeSlot(value); s != nil && s.Number <= r.current-uint32(len(r.planned)) {
-			r.add(s)
+			r.addSlot(s)
 		}
 	})
 	for i, value := range r.planned {
 		if s := decodeSlot(value); s != nil && s.Number == r.current-uint32(i) {
-			r.add(s)
+			r.addSlot(s)
 		}
 	}
-	r.add(r.unsaved)
+	r.addSlot(r.unsaved)
 
 	out := &jsapi.JobStatsResponse{
 		Response: jsapi.NewResponse(jsapi.VerbJobStats), From: startOf(r.first), To: time.Unix(0, r.now).UTC(),
-		Step: SlotLength, Total: describeTask("", new(r.window.sum()), new(r.earlier.sum())), Tasks: r.tasks(),
+		Step: SlotLength, Total: describeTask("", new(r.window.sum()), new(r.earlier.sum())), Tasks: r.describeTasks(),
 	}
 	for i := range r.points {
 		out.Rejected += r.points[i].rejected
@@ -88,12 +88,12 @@ func (r *Report) Build(each func(from, to []byte, f func(value []byte))) *jsapi.
 		out.LastRejection = r.rejection
 	}
 	if r.req.Series {
-		out.Series = r.series()
+		out.Series = r.buildSeries()
 	}
 	return out
 }
 
-func (r *Report) add(s *Slot) {
+func (r *Report) addSlot(s *Slot) {
 	if s.Number > r.current || s.Number+ringSlots <= r.current {
 		return
 	}
@@ -105,19 +105,19 @@ func (r *Report) add(s *Slot) {
 	p.depth = cmp.Or(p.depth, new(s.Depth))
 	for name, t := range s.tasks {
 		if r.req.Task == "" || name == r.req.Task {
-			sums.of(name).add(t)
+			sums.forTask(name).add(t)
 			p.add(t)
 		}
 	}
 }
 
-func (r *Report) tasks() []jsapi.JobTaskStats {
+func (r *Report) describeTasks() []jsapi.JobTaskStats {
 	if len(r.window) > maxReportTasks {
 		r.mergeQuietTasks()
 	}
 	all := make([]jsapi.JobTaskStats, 0, len(r.window))
 	for _, name := range slices.Sorted(maps.Keys(r.window)) {
-		all = append(all, describeTask(name, r.window[name], r.earlier.of(name)))
+		all = append(all, describeTask(name, r.window[name], r.earlier.forTask(name)))
 	}
 	return all
 }
@@ -125,31 +125,31 @@ func (r *Report) tasks() []jsapi.JobTaskStats {
 func (r *Report) mergeQuietTasks() {
 	events := make(map[string]uint64, len(r.window))
 	for name, t := range r.window {
-		events[name] = t.events()
+		events[name] = t.eventCount()
 	}
 	delete(events, jsapi.JobOtherTasks)
 	busiest := slices.SortedFunc(maps.Keys(events), func(a, b string) int {
 		return cmp.Or(cmp.Compare(events[b], events[a]), cmp.Compare(a, b))
 	})
 	for _, name := range busiest[maxReportTasks:] {
-		r.window.of(jsapi.JobOtherTasks).add(r.window[name])
+		r.window.forTask(jsapi.JobOtherTasks).add(r.window[name])
 		delete(r.window, name)
 	}
 }
 
 func describeTask(name string, window, earlier *Tally) jsapi.JobTaskStats {
-	t := jsapi.JobTaskStats{Task: name, JobActivity: window.activity(), EarlierRun: earlier.Run.percentiles()}
+	t := jsapi.JobTaskStats{Task: name, JobActivity: window.toActivity(), EarlierRun: earlier.Run.percentiles()}
 	t.Slower = min(t.Run.Count, t.EarlierRun.Count) >= minCompared &&
 		t.Run.P95 >= max(2*t.EarlierRun.P95, t.EarlierRun.P95+minSlowdown)
 	return t
 }
 
-func (r *Report) series() []jsapi.JobStatsPoint {
+func (r *Report) buildSeries() []jsapi.JobStatsPoint {
 	all, depth := make([]jsapi.JobStatsPoint, len(r.points)), r.depth
 	for i := range slices.Backward(all) {
 		p := &r.points[i]
 		all[i] = jsapi.JobStatsPoint{
-			Time: startOf(r.first + uint32(i)), JobActivity: p.activity(), Rejected: p.rejected, Depth: depth,
+			Time: startOf(r.first + uint32(i)), JobActivity: p.toActivity(), Rejected: p.rejected, Depth: depth,
 		}
 		if p.depth != nil {
 			depth = *p.depth

@@ -67,7 +67,7 @@ func Save(rows Rows, part *Slot) {
 		if slot.tasks[name] == nil && len(slot.tasks) >= maxSlotTasks {
 			name = jsapi.JobOtherTasks
 		}
-		slot.tasks.of(name).add(t)
+		slot.tasks.forTask(name).add(t)
 	}
 	rows.Put(slotKey(slot.Number), slot.encode())
 	if !part.Empty() {
@@ -91,12 +91,12 @@ func (s *Slot) encode() []byte {
 // decodeSlot returns nil for a row that is missing or invalid.
 func decodeSlot(value []byte) *Slot {
 	d := decoder{rest: value}
-	s := &Slot{Number: uint32(d.number()), tasks: Tallies{}}
-	d.numbers(&s.Depth.Blocked, &s.Depth.Waiting, &s.Depth.Delayed, &s.Depth.Ready, &s.Depth.Running, &s.Depth.Dead)
-	for s.rejected = d.number(); len(d.rest) > 0; {
-		t := s.tasks.of(d.text())
-		d.numbers(&t.Enqueued, &t.Done, &t.Failed, &t.Dead, &t.Cancelled)
-		t.Wait, t.Run = d.histogram(), d.histogram()
+	s := &Slot{Number: uint32(d.readNumber()), tasks: Tallies{}}
+	d.readNumbers(&s.Depth.Blocked, &s.Depth.Waiting, &s.Depth.Delayed, &s.Depth.Ready, &s.Depth.Running, &s.Depth.Dead)
+	for s.rejected = d.readNumber(); len(d.rest) > 0; {
+		t := s.tasks.forTask(d.readText())
+		d.readNumbers(&t.Enqueued, &t.Done, &t.Failed, &t.Dead, &t.Cancelled)
+		t.Wait, t.Run = d.readHistogram(), d.readHistogram()
 	}
 	if d.bad {
 		return nil
@@ -123,7 +123,7 @@ type decoder struct {
 
 func (d *decoder) fail() { d.rest, d.bad = nil, true }
 
-func (d *decoder) number() uint64 {
+func (d *decoder) readNumber() uint64 {
 	n, size := binary.Uvarint(d.rest)
 	if size <= 0 {
 		d.fail()
@@ -133,14 +133,14 @@ func (d *decoder) number() uint64 {
 	return n
 }
 
-func (d *decoder) numbers(all ...*uint64) {
+func (d *decoder) readNumbers(all ...*uint64) {
 	for _, n := range all {
-		*n = d.number()
+		*n = d.readNumber()
 	}
 }
 
-func (d *decoder) text() string {
-	size := d.number()
+func (d *decoder) readText() string {
+	size := d.readNumber()
 	if size > uint64(len(d.rest)) {
 		d.fail()
 		return ""
@@ -150,15 +150,15 @@ func (d *decoder) text() string {
 	return text
 }
 
-func (d *decoder) histogram() Histogram {
-	first, size := d.number(), d.number()
-	if first > buckets || size > buckets-first {
+func (d *decoder) readHistogram() Histogram {
+	first, size := d.readNumber(), d.readNumber()
+	if first > bucketCount || size > bucketCount-first {
 		d.fail()
 		return Histogram{}
 	}
 	h := Histogram{first: int(first), counts: make([]uint64, size)}
 	for i := range h.counts {
-		h.counts[i] = d.number()
+		h.counts[i] = d.readNumber()
 	}
 	return h
 }

@@ -81,7 +81,7 @@ func TestPercentilesAreWithinABucket(t *testing.T) {
 			all.observe(top * time.Duration(i) / 1000)
 			odd.observe(top * time.Duration(i-1) / 1000)
 		}
-		all.add(&odd)
+		all.merge(&odd)
 		p := all.percentiles()
 		for share, got := range map[float64]time.Duration{0.5: p.P50, 0.95: p.P95, 0.99: p.P99} {
 			if want := share * float64(top); p.Count != 1000 || math.Abs(float64(got)/want-1) > 0.15 {
@@ -94,8 +94,8 @@ func TestPercentilesAreWithinABucket(t *testing.T) {
 			}
 		}
 	}
-	if bucketOf(longest) >= buckets {
-		t.Errorf("the last bucket is %d", bucketOf(longest))
+	if bucketOf(maxDuration) >= bucketCount {
+		t.Errorf("the last bucket is %d", bucketOf(maxDuration))
 	}
 }
 

@@ -74,15 +74,15 @@ func (s *Summary) encode() []byte {
 
 func decodeSummary(value []byte) *Summary {
 	d := decoder{rest: value}
-	s := &Summary{Rejected: d.number()}
+	s := &Summary{Rejected: d.readNumber()}
 	if s.Rejected > 0 {
 		s.LastRejection = &jsapi.JobRejection{
-			Time: time.Unix(0, int64(d.number())).UTC(), Subject: d.text(), Error: d.text(),
+			Time: time.Unix(0, int64(d.readNumber())).UTC(), Subject: d.readText(), Error: d.readText(),
 		}
 	}
 	for len(d.rest) > 0 {
-		c := slotCounts{number: uint32(d.number())}
-		d.numbers(&c.Done, &c.Failed, &c.Dead, &c.Rejected)
+		c := slotCounts{number: uint32(d.readNumber())}
+		d.readNumbers(&c.Done, &c.Failed, &c.Dead, &c.Rejected)
 		s.slots = append(s.slots, c)
 	}
 	if d.bad {

@@ -69,16 +69,16 @@ func (t *Table) Name(subject string) string { return t.namer.Name(subject) }
 // Count counts an event of the job with a subject. It allocates only for a new task or a new range of durations.
 func (t *Table) Count(subject string, event Event, d time.Duration) {
 	var buf [maxName]byte
-	name := t.namer.append(buf[:0], subject)
+	name := t.namer.appendName(buf[:0], subject)
 	known := t.tasks[string(name)]
 	if known == nil {
-		known = t.admit(name)
+		known = t.admitTask(name)
 	}
-	known.fresh.count(event, d)
+	known.fresh.countEvent(event, d)
 }
 
-// admit returns the entry that counts a task which the table may not have.
-func (t *Table) admit(name []byte) *task {
+// admitTask returns the entry that counts a task which the table may not have.
+func (t *Table) admitTask(name []byte) *task {
 	if !utf8.Valid(name) { // names that differ only in invalid bytes would be equal in JSON and as labels
 		name = validText(name)
 		if known := t.tasks[string(name)]; known != nil {
@@ -116,7 +116,7 @@ func (t *Table) Reject(count int, now int64, subject, description string) {
 	}
 }
 
-func (t *Table) all(yield func(string, *task) bool) {
+func (t *Table) allTasks(yield func(string, *task) bool) {
 	for name, known := range t.tasks {
 		if !yield(name, known) {
 			return
@@ -133,9 +133,9 @@ func (t *Table) Peek(number uint32) *Slot {
 	if t.rejection != nil {
 		s.rejection = new(*t.rejection)
 	}
-	for name, known := range t.all {
-		if known.fresh.events() > 0 {
-			s.tasks.of(name).add(&known.fresh)
+	for name, known := range t.allTasks {
+		if known.fresh.eventCount() > 0 {
+			s.tasks.forTask(name).add(&known.fresh)
 		}
 	}
 	return s
@@ -146,8 +146,8 @@ func (t *Table) Take(number uint32) *Slot {
 	s := t.Peek(number)
 	t.rejectedTaken += t.rejected
 	t.rejected, t.rejection = 0, nil
-	for _, known := range t.all {
-		events := known.fresh.events()
+	for _, known := range t.allTasks {
+		events := known.fresh.eventCount()
 		if known.score = known.score/2 + events; events > 0 {
 			known.slot = number
 		}
@@ -192,8 +192,8 @@ type Totals struct {
 func (t *Table) Totals() *Totals {
 	totals := &Totals{Rejected: t.rejectedTaken + t.rejected, Tasks: make(Tallies, len(t.tasks))}
 	totals.Unreadable, totals.NoVersion, totals.Unread = t.counters[Unreadable], t.counters[NoVersion], t.counters[Unread]
-	for name, known := range t.all {
-		sum := totals.Tasks.of(name)
+	for name, known := range t.allTasks {
+		sum := totals.Tasks.forTask(name)
 		sum.add(&known.taken)
 		sum.add(&known.fresh)
 	}

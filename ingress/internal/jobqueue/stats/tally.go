@@ -25,7 +25,7 @@ type Tally struct {
 	Wait, Run                               Histogram
 }
 
-func (t *Tally) count(event Event, d time.Duration) {
+func (t *Tally) countEvent(event Event, d time.Duration) {
 	switch event {
 	case Enqueued:
 		t.Enqueued++
@@ -52,15 +52,15 @@ func (t *Tally) add(other *Tally) {
 	t.Failed += other.Failed
 	t.Dead += other.Dead
 	t.Cancelled += other.Cancelled
-	t.Wait.add(&other.Wait)
-	t.Run.add(&other.Run)
+	t.Wait.merge(&other.Wait)
+	t.Run.merge(&other.Run)
 }
 
-func (t *Tally) events() uint64 {
+func (t *Tally) eventCount() uint64 {
 	return t.Enqueued + t.Wait.Count() + t.Done + t.Failed + t.Dead + t.Cancelled
 }
 
-func (t *Tally) activity() jsapi.JobActivity {
+func (t *Tally) toActivity() jsapi.JobActivity {
 	return jsapi.JobActivity{
 		Enqueued: t.Enqueued, Done: t.Done, Failed: t.Failed, Dead: t.Dead, Cancelled: t.Cancelled,
 		Wait: t.Wait.percentiles(), Run: t.Run.percentiles(),
@@ -70,8 +70,8 @@ func (t *Tally) activity() jsapi.JobActivity {
 // Tallies are indexed by the name of a task.
 type Tallies map[string]*Tally
 
-// of returns the tally of a task, which it creates if needed.
-func (all Tallies) of(task string) *Tally {
+// forTask returns the tally of a task, which it creates if needed.
+func (all Tallies) forTask(task string) *Tally {
 	t := all[task]
 	if t == nil {
 		t = new(Tally)
