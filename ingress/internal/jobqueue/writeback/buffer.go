@@ -53,7 +53,7 @@ func New(store Store, pool *Pool) *Buffer {
 	return &Buffer{store: store, pool: pool}
 }
 
-func (b *Buffer) begin(firstRecord uint64) {
+func (b *Buffer) openContents(firstRecord uint64) {
 	b.pool.open++
 	b.open = &contents{
 		cache:   cache{table: newTable(), store: b.store, pool: b.pool},
@@ -63,7 +63,7 @@ func (b *Buffer) begin(firstRecord uint64) {
 	b.open.unrecorded.reset()
 }
 
-func (b *Buffer) end() {
+func (b *Buffer) closeContents() {
 	b.pool.open--
 	b.pool.bytes -= b.open.bytes
 	b.open = nil
@@ -72,7 +72,7 @@ func (b *Buffer) end() {
 // Release returns the memory of a Buffer that is no longer used to its Pool.
 func (b *Buffer) Release() {
 	if b.open != nil {
-		b.end()
+		b.closeContents()
 	}
 	b.pool = NewPool(Config{})
 }
@@ -102,12 +102,12 @@ func (b *Buffer) Put(key, value []byte) {
 	}
 	b.changes++
 	at, exact := c.floor(key)
-	if !c.knows(at, exact) && c.missed(key) {
+	if !c.knowsKey(at, exact) && c.scanOnMiss(key) {
 		at, exact = c.floor(key)
 	}
-	r := c.row(c.ensure(at, exact, key, len(value)))
+	r := c.row(c.ensureRow(at, exact, key, len(value)))
 	r.stored = r.stored || r.presence == unknown
-	c.change(r, value)
+	c.changeRow(r, value)
 }
 
 // PutThrough is Put for a row that will not change soon. It takes no room in the journal or in memory.
@@ -119,8 +119,8 @@ func (b *Buffer) PutThrough(key, value []byte) {
 		return
 	}
 	if at, exact := c.floor(key); exact || c.row(at).linked {
-		r := c.row(c.ensure(at, exact, key, 0))
-		c.forget(r)
+		r := c.row(c.ensureRow(at, exact, key, 0))
+		c.forgetRow(r)
 		r.presence, r.linked = unknown, false // the rows that follow are likely to take this path too
 	}
 }
@@ -135,13 +135,13 @@ func (b *Buffer) Delete(key []byte) {
 	}
 	at, exact := c.floor(key)
 	r := c.row(at)
-	if !c.knows(at, exact) || exact && r.stored {
+	if !c.knowsKey(at, exact) || exact && r.stored {
 		b.store.Delete(key)
 	}
 	if exact {
-		c.forget(r)
+		c.forgetRow(r)
 		r.presence, r.stored = absent, false
-		c.tidy(at)
+		c.dropIfRedundant(at)
 	}
 }
 
@@ -178,19 +178,19 @@ func (b *Buffer) Flush(now int64) {
 	}
 	c := b.open
 	if c == nil {
-		if busy && b.pool.admits() {
-			b.begin(uint64(max(now, 1))) // above the deleted records of earlier journals
+		if busy && b.pool.mayOpen() {
+			b.openContents(uint64(max(now, 1))) // above the deleted records of earlier journals
 			b.open.writeHead()
 		}
 		return
 	}
-	c.record()
+	c.recordChanges()
 	if now < b.busyUntil {
-		c.retire(b.pool.journalShare(), b.pool.share(c.bytes)/2)
-		c.evict()
-	} else if c.retire(0, 0); len(c.sizes) == 0 {
+		c.retireRecords(b.pool.journalShare(), b.pool.memoryShare(c.bytes)/2)
+		c.evictCleanRows()
+	} else if c.retireRecords(0, 0); len(c.sizes) == 0 {
 		b.store.Delete([]byte{kindHead})
-		b.end()
+		b.closeContents()
 	}
 }
 
@@ -201,7 +201,7 @@ func (c *contents) dropRange(from, to []byte) {
 		at = c.previous(at)
 	}
 	for next := c.next(at); next != (cursor{}) && bytes.Compare(c.row(next).key(), to) < 0; next = c.next(at) {
-		c.clean(c.row(next))
-		at = c.drop(next)
+		c.markClean(c.row(next))
+		at = c.dropRow(next)
 	}
 }

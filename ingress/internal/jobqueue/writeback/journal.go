@@ -64,7 +64,7 @@ func cutBytes(b []byte) (field, rest []byte, ok bool) {
 
 func (j *journal) nextRecord() uint64 { return j.first + uint64(len(j.sizes)) }
 
-func (j *journal) count(record []byte) {
+func (j *journal) countRecord(record []byte) {
 	size := max(len(record), minRecordCost)
 	j.sizes, j.size = append(j.sizes, size), j.size+size
 }
@@ -81,8 +81,8 @@ func (c *contents) pushDirty(list *rowList, r *row) {
 	list.push(r)
 }
 
-// change sets the value of a row, which the next record must hold.
-func (c *contents) change(r *row, value []byte) {
+// changeRow sets the value of a row, which the next record must hold.
+func (c *contents) changeRow(r *row, value []byte) {
 	if r.unrecorded {
 		c.putBytes -= len(r.data)
 	}
@@ -93,24 +93,24 @@ func (c *contents) change(r *row, value []byte) {
 	c.recordIfLarge()
 }
 
-// forget takes a row out of the journal, because the Store is right about its key.
-func (c *contents) forget(r *row) {
+// forgetRow takes a row out of the journal, because the Store is right about its key.
+func (c *contents) forgetRow(r *row) {
 	if r.record != 0 {
 		c.ops = appendOp(c.ops, opForget, r.key(), nil)
 	}
-	c.clean(r)
+	c.markClean(r)
 	c.recordIfLarge()
 }
 
 // recordIfLarge lets the Store see how full the envelope is.
 func (c *contents) recordIfLarge() {
 	if len(c.ops)+c.putBytes >= recordBytes {
-		c.record()
+		c.recordChanges()
 	}
 }
 
-// record writes the changes since the last record, if there are any.
-func (c *contents) record() {
+// recordChanges writes the changes since the last record, if there are any.
+func (c *contents) recordChanges() {
 	n := c.nextRecord()
 	for r := c.unrecorded.oldest(); r != nil; r = c.unrecorded.oldest() {
 		c.ops, r.record, r.unrecorded = appendOp(c.ops, opPut, r.key(), r.value()), n, false
@@ -127,18 +127,18 @@ func (c *contents) record() {
 
 func (c *contents) writeRecord() {
 	c.store.Put(recordKey(c.nextRecord()), c.ops)
-	c.count(c.ops)
+	c.countRecord(c.ops)
 	c.ops = c.ops[:0]
 	c.added++
 }
 
-// retire takes one step towards the limits of the journal and of the dirty rows. All changes are recorded.
-func (c *contents) retire(maxSize, maxDirtyBytes int) {
+// retireRecords takes one step towards the limits of the journal and of the dirty rows. All changes are recorded.
+func (c *contents) retireRecords(maxSize, maxDirtyBytes int) {
 	for left := c.added + retireStep; left > 0 && (c.size > maxSize || c.dirtyBytes > maxDirtyBytes); left-- {
 		for r := c.recorded.oldest(); r != nil && r.record == c.first; r = c.recorded.oldest() {
 			c.store.Put(r.key(), r.value())
 			r.stored = true
-			c.clean(r)
+			c.markClean(r)
 			left--
 		}
 		c.store.Delete(recordKey(c.first))
@@ -160,8 +160,8 @@ func Load(store Store, pool *Pool) (*Buffer, error) {
 	if n <= 0 || head == 0 {
 		return nil, ErrCorrupt
 	}
-	b.begin(head)
-	replay := func(key, record []byte) { ok = ok && b.open.replay(key, record) }
+	b.openContents(head)
+	replay := func(key, record []byte) { ok = ok && b.open.replayRecord(key, record) }
 	for from, to := recordKey(head), []byte{kindRecord + 1}; ok && bytes.Compare(from, to) < 0; {
 		from = bytes.Clone(store.Scan(from, to, headEvery, replay))
 	}
@@ -175,8 +175,8 @@ func Load(store Store, pool *Pool) (*Buffer, error) {
 // Discard deletes a journal that Load cannot read. The other rows may then be missing or outdated.
 func Discard(store Store) { store.DeleteRange([]byte{kindHead}, []byte{kindRecord + 1}) }
 
-// replay restores the dirty rows of the next record, and reports whether that is valid.
-func (c *contents) replay(recordKey, record []byte) bool {
+// replayRecord restores the dirty rows of the next record, and reports whether that is valid.
+func (c *contents) replayRecord(recordKey, record []byte) bool {
 	if len(recordKey) != 1+8 {
 		return false
 	}
@@ -187,7 +187,7 @@ func (c *contents) replay(recordKey, record []byte) bool {
 	if n != c.nextRecord() {
 		return false
 	}
-	c.count(record)
+	c.countRecord(record)
 	for len(record) > 0 {
 		key, rest, hasKey := cutBytes(record[1:])
 		value, rest, hasValue := cutBytes(rest)
@@ -206,14 +206,14 @@ func (c *contents) replayOp(op byte, key, value []byte, record uint64) bool {
 	case len(key) == 0:
 		return false
 	case op == opPut:
-		r := c.row(c.locate(key, len(value)))
+		r := c.row(c.findOrAddRow(key, len(value)))
 		c.setValue(r, value)
 		c.pushDirty(&c.recorded, r)
 		r.record, r.stored = record, true
 	case op == opForget:
 		if at, exact := c.floor(key); exact {
-			c.clean(c.row(at))
-			c.drop(at)
+			c.markClean(c.row(at))
+			c.dropRow(at)
 		}
 	default:
 		return false

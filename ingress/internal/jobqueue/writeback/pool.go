@@ -30,13 +30,13 @@ func NewPool(cfg Config) *Pool {
 	return &Pool{cfg: cfg}
 }
 
-// admits reports whether another Buffer may open. Those that are open make room for it at their next Flush.
-func (p *Pool) admits() bool {
+// mayOpen reports whether another Buffer may open. Those that are open make room for it at their next Flush.
+func (p *Pool) mayOpen() bool {
 	return p.cfg.Bytes/(p.open+1) >= p.cfg.MinShare && (p.cfg.Allowed == nil || p.cfg.Allowed())
 }
 
-// share returns the memory limit of an open Buffer that uses the given bytes.
-func (p *Pool) share(used int) int {
+// memoryShare returns the memory limit of an open Buffer that uses the given bytes.
+func (p *Pool) memoryShare(used int) int {
 	return max(min(p.cfg.Bytes/p.open, p.cfg.Bytes-p.bytes+used), p.cfg.MinShare)
 }
 
