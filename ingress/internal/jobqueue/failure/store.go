@@ -32,7 +32,7 @@ const (
 	ReasonExpired = "expired"
 )
 
-func key(kind byte, seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kind}, seq) }
+func rowKey(kind byte, seq uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kind}, seq) }
 
 // Record describes a failed job to its failure job.
 type Record struct {
@@ -56,8 +56,8 @@ type Store struct {
 	rows     jobs.Rows
 	journals *journal.Store
 
-	used     bool            // there may be rows
-	stopping map[uint64]bool // the failed jobs that still have a lease
+	mayHaveRows bool            // there may be rows
+	stopping    map[uint64]bool // the failed jobs that still have a lease
 }
 
 // Load returns the Store of a stream's rows and journals.
@@ -69,10 +69,10 @@ func Load(rows jobs.Rows, journals *journal.Store) *Store {
 
 // Reload discards what is in memory.
 func (s *Store) Reload() {
-	_, _, s.used = s.rows.Seek([]byte{kindRecord}, []byte{kindEnd})
+	_, _, s.mayHaveRows = s.rows.Seek([]byte{kindRecord}, []byte{kindEnd})
 	s.stopping = map[uint64]bool{}
-	for seq := uint64(0); s.used; seq++ {
-		found, _, ok := s.rows.Seek(key(kindStopping, seq), []byte{kindEnd})
+	for seq := uint64(0); s.mayHaveRows; seq++ {
+		found, _, ok := s.rows.Seek(rowKey(kindStopping, seq), []byte{kindEnd})
 		if !ok {
 			return
 		}
@@ -81,30 +81,30 @@ func (s *Store) Reload() {
 	}
 }
 
-func (s *Store) checkpoint(seq uint64) steps.Blob {
-	return steps.Blob{Rows: s.rows, Key: key(kindCheckpoint, seq)}
+func (s *Store) checkpointBlob(seq uint64) steps.Blob {
+	return steps.Blob{Rows: s.rows, Key: rowKey(kindCheckpoint, seq)}
 }
 
 func (s *Store) putRecord(seq uint64, r *Record, checkpoint []byte) {
 	value, _ := json.Marshal(r) // texts and numbers
-	s.used = true
-	s.rows.Put(key(kindRecord, seq), value)
-	s.checkpoint(seq).Put(checkpoint)
+	s.mayHaveRows = true
+	s.rows.Put(rowKey(kindRecord, seq), value)
+	s.checkpointBlob(seq).Put(checkpoint)
 }
 
 // Add makes the job seq the failure job of r.Seq, which has this checkpoint.
 func (s *Store) Add(seq uint64, r *Record, checkpoint []byte) {
 	s.putRecord(seq, r, checkpoint)
-	s.rows.Put(key(kindFailed, r.Seq), binary.AppendUvarint(nil, seq))
+	s.rows.Put(rowKey(kindFailed, r.Seq), binary.AppendUvarint(nil, seq))
 }
 
 // Record returns the Record of a failure job, or nil for any other job.
 func (s *Store) Record(seq uint64) *Record {
-	if !s.used || seq == 0 {
+	if !s.mayHaveRows || seq == 0 {
 		return nil
 	}
 	r := new(Record)
-	if value, ok := s.rows.Get(key(kindRecord, seq)); !ok || json.Unmarshal(value, r) != nil {
+	if value, ok := s.rows.Get(rowKey(kindRecord, seq)); !ok || json.Unmarshal(value, r) != nil {
 		return nil
 	}
 	return r
@@ -120,13 +120,13 @@ func (s *Store) RecordOf(m *record.Message) *Record {
 
 // IsFailureJob reports whether a job is marked as a failure job. It reads no rows.
 func (s *Store) IsFailureJob(m *record.Message) bool {
-	return s.used && jobs.HeaderValue(m.Header, hdrOf) != nil
+	return s.mayHaveRows && jobs.HeaderValue(m.Header, hdrOf) != nil
 }
 
 // FailureSeq returns the failure job of a failed job while one of them is stored, and otherwise 0.
 func (s *Store) FailureSeq(failed uint64) (seq uint64) {
-	if s.used {
-		value, _ := s.rows.Get(key(kindFailed, failed))
+	if s.mayHaveRows {
+		value, _ := s.rows.Get(rowKey(kindFailed, failed))
 		seq, _ = binary.Uvarint(value)
 	}
 	return seq
@@ -143,7 +143,7 @@ func (s *Store) journalOf(seq uint64, r *Record) uint64 {
 // MarkStopping records that a failed job has left the queue while it runs.
 func (s *Store) MarkStopping(failed uint64) {
 	s.stopping[failed] = true
-	s.rows.Put(key(kindStopping, failed), nil)
+	s.rows.Put(rowKey(kindStopping, failed), nil)
 }
 
 // Stopping reports whether a job is between MarkStopping and Stopped. It reads no rows.
@@ -155,14 +155,14 @@ func (s *Store) Stopped(failed uint64) uint64 {
 		return 0
 	}
 	delete(s.stopping, failed)
-	s.rows.Delete(key(kindStopping, failed))
+	s.rows.Delete(rowKey(kindStopping, failed))
 	return s.FailureSeq(failed)
 }
 
 // SaveCheckpoint passes the checkpoint of a job that is Stopping to its failure job, and ignores any other.
 func (s *Store) SaveCheckpoint(failed uint64, checkpoint []byte) {
 	if s.stopping[failed] {
-		s.checkpoint(s.FailureSeq(failed)).Put(checkpoint)
+		s.checkpointBlob(s.FailureSeq(failed)).Put(checkpoint)
 	}
 }
 
@@ -172,7 +172,7 @@ func (s *Store) EndFailed(failed uint64) {
 		s.journals.Keep(failed)
 		return
 	}
-	s.rows.Delete(key(kindFailed, failed))
+	s.rows.Delete(rowKey(kindFailed, failed))
 	s.journals.Drop(failed)
 }
 
@@ -182,8 +182,8 @@ func (s *Store) End(seq uint64, stored func(uint64) bool) {
 	if r == nil {
 		return
 	}
-	s.rows.Delete(key(kindRecord, seq))
-	s.checkpoint(seq).Put(nil)
+	s.rows.Delete(rowKey(kindRecord, seq))
+	s.checkpointBlob(seq).Put(nil)
 	if kept := s.journalOf(seq, r); kept != r.Seq {
 		s.journals.Drop(kept)
 	} else if !stored(r.Seq) {
@@ -194,9 +194,9 @@ func (s *Store) End(seq uint64, stored func(uint64) bool) {
 
 // Purge forgets all jobs. The owner purges the journals.
 func (s *Store) Purge() {
-	if s.used {
+	if s.mayHaveRows {
 		s.rows.DeleteRange([]byte{kindRecord}, []byte{kindEnd})
-		s.used = false
+		s.mayHaveRows = false
 		clear(s.stopping)
 	}
 }
@@ -208,7 +208,7 @@ func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 	if r == nil {
 		return 0
 	}
-	checkpoint := s.checkpoint(seq).Get()
+	checkpoint := s.checkpointBlob(seq).Get()
 	to.putRecord(next, r, checkpoint)
 	size := len(r.Error) + len(r.ErrorFields) + len(checkpoint)
 	return uint64(size) + s.journals.CopyTo(to.journals, s.journalOf(seq, r), copiedJournal|next)
@@ -241,7 +241,7 @@ func (s *Store) Read(dst []byte, seq uint64, from, room int) []byte {
 		return dst
 	}
 	var checkpoint bytes.Buffer
-	if json.Compact(&checkpoint, s.checkpoint(seq).Get()) == nil {
+	if json.Compact(&checkpoint, s.checkpointBlob(seq).Get()) == nil {
 		if from == 0 {
 			return fmt.Appendf(dst, "0\t{\"kind\":\"checkpoint\"}\t%s\n", checkpoint.Bytes())
 		}

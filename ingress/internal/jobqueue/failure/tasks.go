@@ -58,7 +58,7 @@ func (t *Tasks) Declare(changes declare.FailureTasks) (declare.FailureTasks, err
 			delete(next, task)
 			continue
 		}
-		if err := t.check(task, onFailure); err != nil {
+		if err := t.checkDeclaration(task, onFailure); err != nil {
 			return nil, fmt.Errorf("invalid failure task for %.64q: %w", task, err)
 		}
 		next[task] = onFailure
@@ -75,7 +75,7 @@ func (t *Tasks) Declare(changes declare.FailureTasks) (declare.FailureTasks, err
 	return next, nil
 }
 
-func (t *Tasks) check(task string, onFailure *declare.FailureTask) error {
+func (t *Tasks) checkDeclaration(task string, onFailure *declare.FailureTask) error {
 	cfg := t.config()
 	if cfg.History() == "" {
 		return fmt.Errorf("it needs a queue with history: set the queue's metadata %s", jsapi.MetaHistory)
