@@ -13,36 +13,36 @@ type Preview struct {
 	set     *Set
 	flags   map[jobs.Name]uint64 // of the batches that the admitted jobs name
 	created uint64
-	placed  map[slot]bool
+	placed  map[batchPosition]bool
 }
 
-type slot struct {
+type batchPosition struct {
 	name     jobs.Name
 	position uint64
 }
 
 // Preview returns a Preview without jobs.
 func (s *Set) Preview() *Preview {
-	return &Preview{set: s, flags: make(map[jobs.Name]uint64), placed: make(map[slot]bool)}
+	return &Preview{set: s, flags: make(map[jobs.Name]uint64), placed: make(map[batchPosition]bool)}
 }
 
 // Admit returns why a new job cannot be stored, or nil.
-func (s *Set) Admit(links jobs.Links) *jsapi.Error { return (&Preview{set: s}).check(links) }
+func (s *Set) Admit(links jobs.Links) *jsapi.Error { return (&Preview{set: s}).checkLinks(links) }
 
 // Admit is Set.Admit for the job that follows those admitted so far.
 func (p *Preview) Admit(links jobs.Links) *jsapi.Error {
-	if err := p.check(links); err != nil {
+	if err := p.checkLinks(links); err != nil {
 		return err
 	}
-	p.mark(links.Batches, flagJoined)
-	p.mark(links.After, flagClosed)
+	p.addFlag(links.Batches, flagJoined)
+	p.addFlag(links.After, flagClosed)
 	if links.Positioned {
-		p.placed[slot{links.Batches[0].Name, links.Position}] = true
+		p.placed[batchPosition{links.Batches[0].Name, links.Position}] = true
 	}
 	return nil
 }
 
-func (p *Preview) mark(batches []jobs.Batch, flag uint64) {
+func (p *Preview) addFlag(batches []jobs.Batch, flag uint64) {
 	for _, named := range batches {
 		flags, ok := p.flagsOf(named.Name)
 		if p.flags[named.Name] = flags | flag; !ok {
@@ -55,15 +55,15 @@ func (p *Preview) flagsOf(name jobs.Name) (flags uint64, exists bool) {
 	if flags, ok := p.flags[name]; ok {
 		return flags, true
 	}
-	b, ok := p.set.batch(name)
+	b, ok := p.set.readBatch(name)
 	if b.pending+b.done+b.failed+b.rejected > 0 {
 		b.flags |= flagJoined
 	}
 	return b.flags, ok
 }
 
-func (p *Preview) check(links jobs.Links) *jsapi.Error {
-	if links.Positioned && (p.placed[slot{links.Batches[0].Name, links.Position}] || p.set.At(links) != 0) {
+func (p *Preview) checkLinks(links jobs.Links) *jsapi.Error {
+	if links.Positioned && (p.placed[batchPosition{links.Batches[0].Name, links.Position}] || p.set.At(links) != 0) {
 		return jsapi.WithText(jsapi.CodeAtomicPublishContainsDuplicateMessage, // any other publish is a duplicate by now
 			fmt.Sprintf("position %d of batch %q is taken", links.Position, links.Batches[0].Text))
 	}
@@ -85,7 +85,7 @@ func (p *Preview) check(links jobs.Links) *jsapi.Error {
 	}
 	for _, named := range links.After {
 		switch flags, ok := p.flagsOf(named.Name); {
-		case !has(links.Empty, named.Name):
+		case !containsBatch(links.Empty, named.Name):
 			if !ok {
 				return badRequest("%s names the unknown batch %q: publish its members first, in the same queue and tenant",
 					jsapi.HdrJobAfter, named.Text)

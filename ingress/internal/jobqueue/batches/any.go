@@ -11,13 +11,13 @@ import (
 func (s *Set) Poll(seq uint64, batches []jobs.Batch) (ended map[string]int64) {
 	ended = map[string]int64{}
 	for _, named := range batches {
-		b, _ := s.batch(named.Name)
+		b, _ := s.readBatch(named.Name)
 		if !b.closed() {
-			s.close(&b)
+			s.closeBatch(&b)
 			s.putBatch(&b)
 		}
 		if b.hasResults() {
-			s.hold(seq, b.name, tieResults|tieChildren)
+			s.addHold(seq, b.name, tieResults|tieChildren)
 		}
 		if s.hasEnded(named) {
 			ended[named.Text] = int64(b.ended)
@@ -27,7 +27,7 @@ func (s *Set) Poll(seq uint64, batches []jobs.Batch) (ended map[string]int64) {
 }
 
 func (s *Set) hasEnded(named jobs.Batch) bool {
-	b, _ := s.batch(named.Name)
+	b, _ := s.readBatch(named.Name)
 	return b.pending == 0 && !s.hasStopping(&b)
 }
 
@@ -43,11 +43,11 @@ func (s *Set) Restart(seq uint64, now int64) {
 	if s.steps > 0 {
 		s.dropWait(seq, now)
 	}
-	ties := s.ties(seq)
+	ties := s.readTies(seq)
 	for _, t := range ties {
 		if b, ok := s.batchOf(t); ok && t.isHold() {
 			b.holders--
-			s.putUsed(&b, now)
+			s.putMaybeIdle(&b, now)
 		}
 	}
 	if s.stopReading(ties); ties != nil {

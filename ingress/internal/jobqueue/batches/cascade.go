@@ -37,7 +37,7 @@ func (s *Set) RememberChildren(seq uint64) {
 // childrenOf returns the batches of a job's children and of its latest step. One may occur twice.
 func (s *Set) childrenOf(seq uint64) []batch {
 	batches := s.latestStep(seq)
-	for _, t := range s.ties(seq) {
+	for _, t := range s.readTies(seq) {
 		if b, ok := s.batchOf(t); ok && t.flags&tieChildren != 0 {
 			batches = append(batches, b)
 		}
@@ -58,13 +58,13 @@ func (s *Set) Cascading(root uint64) bool {
 func (s *Set) countOpen(root uint64, delta int) {
 	var open uint64
 	if value, ok := s.rows.Get(s.numberKey(kindCascade, root)); ok {
-		s.decode(value, &open)
+		s.decodeNumbers(value, &open)
 	}
 	switch left := int(open) + delta; {
 	case left < 0:
-		s.corrupt()
+		s.markCorrupt()
 	case left > 0:
-		s.rows.Put(s.numberKey(kindCascade, root), s.encode(uint64(left)))
+		s.rows.Put(s.numberKey(kindCascade, root), s.encodeNumbers(uint64(left)))
 	default:
 		s.rows.Delete(s.numberKey(kindCascade, root))
 		s.env.Cascaded(root)
@@ -90,11 +90,11 @@ func (s *Set) visitChildren(root, seq uint64) int {
 
 func (s *Set) visitBatch(root uint64, name jobs.Name, id uint64) {
 	b, ok := s.batchOf(tie{name: name, id: id})
-	if !ok || s.tagged(&b, tagVisited, root) {
+	if !ok || s.hasTag(&b, tagVisited, root) {
 		return
 	}
 	if b.pending > 0 {
-		s.close(&b)
+		s.closeBatch(&b)
 		b.flags |= flagCancelled
 	}
 	s.putTag(&b, tagVisited, root, nil)
@@ -111,7 +111,7 @@ func (s *Set) continueCascade(t *task, budget int, now int64, apply Apply) (left
 		}
 		seq := s.nextLink(t.id, Member, t.from)
 		t.from, finished = seq+1, seq == 0
-		if finished || s.withdraw(t.id, seq, now) {
+		if finished || s.withdrawStandIn(t.id, seq, now) {
 			continue
 		}
 		left -= s.visitChildren(t.root, seq)
@@ -131,7 +131,7 @@ func (s *Set) continueCascade(t *task, budget int, now int64, apply Apply) (left
 func (s *Set) visitEarlier(t *task) bool {
 	id, name, ok := s.nextPair(kindEarlier, t.id, t.from)
 	if ok && len(name) != len(jobs.Name{}) {
-		s.corrupt()
+		s.markCorrupt()
 		return false
 	}
 	if ok {

@@ -20,8 +20,8 @@ func (s *Set) hasParent(name jobs.Name, links jobs.Links) bool {
 	if links.Parent == nil {
 		return false
 	}
-	b, ok := s.batch(name)
-	return ok && s.linked(b.id, Member, links.Parent.Seq)
+	b, ok := s.readBatch(name)
+	return ok && s.hasLink(b.id, Member, links.Parent.Seq)
 }
 
 // checkAdoption returns why a job's parent cannot hold its batches and some others, or nil.
@@ -35,18 +35,18 @@ func (s *Set) checkAdoption(links jobs.Links, others int) *jsapi.Error {
 
 // Adopt follows the Add or Join of a job whose parent is running. The parent holds the batches of its children.
 func (s *Set) Adopt(links jobs.Links) {
-	if links.Parent == nil || !s.extended() {
+	if links.Parent == nil || !s.hasExtendedRows() {
 		return
 	}
 	for _, named := range s.childBatches(links) {
-		s.hold(links.Parent.Seq, named.Name, tieChildren|tieResults)
+		s.addHold(links.Parent.Seq, named.Name, tieChildren|tieResults)
 	}
 }
 
 // CancelChildren cancels the batches of a job's children and of its steps, and has Step do the same for their members. It
 // precedes the End of a stored job, and returns the number of batches.
 func (s *Set) CancelChildren(seq uint64) (batches int) {
-	for _, t := range s.ties(seq) {
+	for _, t := range s.readTies(seq) {
 		if _, ok := s.batchOf(t); ok && t.flags&tieChildren != 0 {
 			s.CancelTree(t.name)
 			batches++
@@ -61,8 +61,8 @@ func (s *Set) CancelChildren(seq uint64) (batches int) {
 
 // CancelTree is Cancel, and also cancels the descendants of the members.
 func (s *Set) CancelTree(name jobs.Name) {
-	if b, ok := s.batch(name); ok && b.flags&flagTree == 0 {
-		s.close(&b)
+	if b, ok := s.readBatch(name); ok && b.flags&flagTree == 0 {
+		s.closeBatch(&b)
 		b.flags |= flagCancelled | flagTree
 		s.putBatch(&b)
 		s.addTask(task{kind: taskCancelTree, id: b.id})
@@ -74,9 +74,9 @@ func (s *Set) latestStep(seq uint64) (batches []batch) {
 	if s.steps == 0 {
 		return nil
 	}
-	if w, _ := s.wait(seq); w.flags&waitStep != 0 {
+	if w, _ := s.readWait(seq); w.flags&waitStep != 0 {
 		for _, named := range w.batches {
-			if b, ok := s.batch(named.Name); ok && s.linked(b.id, Waiter, seq) {
+			if b, ok := s.readBatch(named.Name); ok && s.hasLink(b.id, Waiter, seq) {
 				batches = append(batches, b)
 			}
 		}

@@ -29,11 +29,11 @@ type Original struct {
 // Join makes the original of a duplicate a member of the duplicate's batches, or returns why it cannot stand in for it.
 // An original that has ended counts with its outcome.
 func (s *Set) Join(p Publish, o *Original, now int64) *jsapi.Error {
-	join, err := s.toJoin(p.Links, o)
+	join, err := s.batchesToJoin(p.Links, o)
 	if err != nil {
 		return err
 	}
-	takesPosition := p.Positioned && s.At(p.Links) == 0 && s.extended()
+	takesPosition := p.Positioned && s.At(p.Links) == 0 && s.hasExtendedRows()
 	if takesPosition {
 		if err := s.checkStandIn(o); err != nil {
 			return err
@@ -47,7 +47,7 @@ func (s *Set) Join(p Publish, o *Original, now int64) *jsapi.Error {
 	for _, named := range join {
 		var link []byte
 		switch {
-		case has(o.Links.Batches, named.Name):
+		case containsBatch(o.Links.Batches, named.Name):
 		case o.Outcome == "":
 			link, joined = named.Name[:], append(joined, named)
 		case o.Letter != 0:
@@ -55,7 +55,7 @@ func (s *Set) Join(p Publish, o *Original, now int64) *jsapi.Error {
 		}
 		if s.addMember(named.Name, o.Seq, link, now); o.Outcome != "" {
 			s.endMember(named.Name, o.Outcome, now)
-			s.keepFor(named.Name, o.Letter)
+			s.keepForLetter(named.Name, o.Letter)
 		}
 	}
 	if len(join) > 0 {
@@ -69,21 +69,21 @@ func (s *Set) Join(p Publish, o *Original, now int64) *jsapi.Error {
 	return nil
 }
 
-// toJoin returns the batches of a duplicate that do not count its original yet.
-func (s *Set) toJoin(links jobs.Links, o *Original) (join []jobs.Batch, err *jsapi.Error) {
+// batchesToJoin returns the batches of a duplicate that do not count its original yet.
+func (s *Set) batchesToJoin(links jobs.Links, o *Original) (join []jobs.Batch, err *jsapi.Error) {
 	for _, named := range links.After {
-		if b, ok := s.batch(named.Name); ok && !has(o.Links.After, named.Name) && !s.knows(&b, Waiter, o.Seq) {
+		if b, ok := s.readBatch(named.Name); ok && !containsBatch(o.Links.After, named.Name) && !s.hasOrHadRole(&b, Waiter, o.Seq) {
 			return nil, badRequest("the job duplicates job %d, which does not wait for batch %q: give each waiter its "+
 				"own ID and unique name", o.Seq, named.Text)
 		}
 	}
 	for i, named := range links.Batches {
-		switch b, ok := s.batch(named.Name); {
+		switch b, ok := s.readBatch(named.Name); {
 		case i == 0 && s.At(links) != 0:
-		case ok && s.knows(&b, Member, o.Seq), b.closed() && o.Outcome == jsapi.JobDone:
-		case s.extended():
+		case ok && s.hasOrHadRole(&b, Member, o.Seq), b.closed() && o.Outcome == jsapi.JobDone:
+		case s.hasExtendedRows():
 			join = append(join, named)
-		case !has(o.Links.Batches, named.Name):
+		case !containsBatch(o.Links.Batches, named.Name):
 			feature := fmt.Sprintf("adding job %d to batch %q", o.Seq, named.Text)
 			return nil, badRequest("%s", s.env.Require(feature).Description)
 		}
@@ -93,13 +93,13 @@ func (s *Set) toJoin(links jobs.Links, o *Original) (join []jobs.Batch, err *jsa
 
 // Counts reports whether the batches of a duplicate need no Join.
 func (s *Set) Counts(links jobs.Links, o *Original) bool {
-	join, err := s.toJoin(links, o)
+	join, err := s.batchesToJoin(links, o)
 	return join == nil && err == nil
 }
 
-// knows reports whether a job has a role in a batch, or had one until its redrive.
-func (s *Set) knows(b *batch, role Role, seq uint64) bool {
-	return s.linked(b.id, role, seq) || s.tagged(b, tagRedriven, seq)
+// hasOrHadRole reports whether a job has a role in a batch, or had one until its redrive.
+func (s *Set) hasOrHadRole(b *batch, role Role, seq uint64) bool {
+	return s.hasLink(b.id, role, seq) || s.hasTag(b, tagRedriven, seq)
 }
 
 // putAlias remembers the ID of a duplicate whose original has another. A publisher that starts over after the original has
@@ -109,12 +109,12 @@ func (s *Set) putAlias(p Publish, o *Original) {
 		return
 	}
 	ids := jobs.Identities(&p.Message)
-	if len(ids) == 1 || ids[0] == o.Identity || !s.extended() {
+	if len(ids) == 1 || ids[0] == o.Identity || !s.hasExtendedRows() {
 		return
 	}
 	for _, named := range p.Batches {
-		b, _ := s.batch(named.Name)
-		s.putTag(&b, tagAlias, ids[0], s.encode(o.Seq))
+		b, _ := s.readBatch(named.Name)
+		s.putTag(&b, tagAlias, ids[0], s.encodeNumbers(o.Seq))
 		s.putBatch(&b)
 	}
 }
@@ -122,9 +122,9 @@ func (s *Set) putAlias(p Publish, o *Original) {
 // Alias returns the job that stood in for an earlier publish of a member with the same ID, or 0.
 func (s *Set) Alias(p Publish) (seq uint64) {
 	for _, named := range p.Batches {
-		if b, _ := s.batch(named.Name); b.flags&flagTags != 0 {
+		if b, _ := s.readBatch(named.Name); b.flags&flagTags != 0 {
 			if value, ok := s.rows.Get(s.tagKey(b.id, tagAlias, jobs.Identities(&p.Message)[0])); ok {
-				s.decode(value, &seq)
+				s.decodeNumbers(value, &seq)
 				break
 			}
 		}
@@ -132,9 +132,9 @@ func (s *Set) Alias(p Publish) (seq uint64) {
 	return seq
 }
 
-// withdraw takes a stored job out of a cancelled batch, and reports whether it did. It does so if the job only stands in
+// withdrawStandIn takes a stored job out of a cancelled batch, and reports whether it did. It does so if the job only stands in
 // for a duplicate there, because it is also somebody else's work.
-func (s *Set) withdraw(id, seq uint64, now int64) bool {
+func (s *Set) withdrawStandIn(id, seq uint64, now int64) bool {
 	link, _ := s.rows.Get(s.linkKey(id, Member, seq))
 	if len(link) != len(jobs.Name{}) {
 		return false
@@ -165,6 +165,6 @@ func (s *Set) memberships(seq uint64, links jobs.Links) []jobs.Batch {
 	return append(s.joinedBy(seq), links.Batches...)
 }
 
-func has(batches []jobs.Batch, name jobs.Name) bool {
+func containsBatch(batches []jobs.Batch, name jobs.Name) bool {
 	return slices.ContainsFunc(batches, func(b jobs.Batch) bool { return b.Name == name })
 }

@@ -10,7 +10,7 @@ import (
 
 // CanAct reports whether a batch still has the outcome that its parent has seen: no member was redriven or skipped since.
 func (s *Set) CanAct(name jobs.Name, failed uint64) bool {
-	b, ok := s.batch(name)
+	b, ok := s.readBatch(name)
 	if !ok || b.flags&flagHandled != 0 {
 		return true
 	}
@@ -28,7 +28,7 @@ func (s *Set) CanAct(name jobs.Name, failed uint64) bool {
 
 // MarkHandled marks a batch, and has Step mark the batches of its members' children.
 func (s *Set) MarkHandled(name jobs.Name) {
-	if b, ok := s.batch(name); ok && b.flags&flagHandled == 0 && b.pending+b.failed > 0 {
+	if b, ok := s.readBatch(name); ok && b.flags&flagHandled == 0 && b.pending+b.failed > 0 {
 		b.flags |= flagHandled
 		s.putBatch(&b)
 		s.addTask(task{kind: taskMarkHandled, id: b.id})
@@ -37,7 +37,7 @@ func (s *Set) MarkHandled(name jobs.Name) {
 
 // MarkChildrenHandled is MarkHandled for the children of a stored job or a dead letter. It returns the number of batches.
 func (s *Set) MarkChildrenHandled(seq uint64) (batches int) {
-	for _, t := range s.ties(seq) {
+	for _, t := range s.readTies(seq) {
 		if _, ok := s.batchOf(t); ok && t.flags&tieChildren != 0 && t.flags&tieResults != 0 {
 			s.MarkHandled(t.name)
 			batches++
@@ -49,7 +49,7 @@ func (s *Set) MarkChildrenHandled(seq uint64) (batches int) {
 // Handled reports whether the job seq is a member of a handled batch.
 func (s *Set) Handled(seq uint64, links jobs.Links) bool {
 	for _, named := range s.memberships(seq, links) {
-		if b, _ := s.batch(named.Name); b.flags&flagHandled != 0 && s.linked(b.id, Member, seq) {
+		if b, _ := s.readBatch(named.Name); b.flags&flagHandled != 0 && s.hasLink(b.id, Member, seq) {
 			return true
 		}
 	}

@@ -10,12 +10,12 @@ import (
 // AddLetter follows the End of a job that became a dead letter. Its batches are remembered while that exists.
 func (s *Set) AddLetter(seq uint64, links jobs.Links, letter uint64) {
 	for _, named := range slices.Concat(s.memberships(seq, links), links.After) {
-		s.keepFor(named.Name, letter)
+		s.keepForLetter(named.Name, letter)
 	}
 }
 
-func (s *Set) keepFor(name jobs.Name, letter uint64) {
-	if b, ok := s.batch(name); ok && letter != 0 && s.extended() {
+func (s *Set) keepForLetter(name jobs.Name, letter uint64) {
+	if b, ok := s.readBatch(name); ok && letter != 0 && s.hasExtendedRows() {
 		if s.putTag(&b, tagLetter, letter, nil); b.letter == 0 || letter < b.letter {
 			b.letter = letter
 		}
@@ -46,14 +46,14 @@ const (
 // It may have waited for a cancelled batch if that would not kill it again.
 func (s *Set) CanRevive(seq uint64, links jobs.Links) Revival {
 	for _, named := range links.Batches {
-		if b, ok := s.batch(named.Name); !ok || !s.linked(b.id, Member, seq) {
+		if b, ok := s.readBatch(named.Name); !ok || !s.hasLink(b.id, Member, seq) {
 			return Forgotten
 		} else if b.cancelled() {
 			return Cancelled
 		}
 	}
 	for _, named := range links.After {
-		if b, ok := s.batch(named.Name); !ok || !s.linked(b.id, Waiter, seq) {
+		if b, ok := s.readBatch(named.Name); !ok || !s.hasLink(b.id, Waiter, seq) {
 			return Forgotten
 		} else if b.cancelled() && b.failed > 0 && !links.RunOnFailure {
 			return Cancelled
@@ -65,8 +65,8 @@ func (s *Set) CanRevive(seq uint64, links jobs.Links) Revival {
 // Revive takes back the failure of the job seq, after CanRevive and the Add of the job next that its letter has become.
 func (s *Set) Revive(seq, next uint64, links jobs.Links, now int64) {
 	joined := slices.DeleteFunc(s.joinedBy(seq), func(named jobs.Batch) bool {
-		b, ok := s.batch(named.Name)
-		return !ok || b.cancelled() || !s.linked(b.id, Member, seq)
+		b, ok := s.readBatch(named.Name)
+		return !ok || b.cancelled() || !s.hasLink(b.id, Member, seq)
 	})
 	for _, named := range joined {
 		s.addMember(named.Name, next, named.Name[:], now)
@@ -83,11 +83,11 @@ func (s *Set) Revive(seq, next uint64, links jobs.Links, now int64) {
 }
 
 func (s *Set) unlinkRedriven(name jobs.Name, role Role, seq uint64) {
-	b, _ := s.batch(name)
+	b, _ := s.readBatch(name)
 	if s.rows.Delete(s.linkKey(b.id, role, seq)); role == Member {
 		b.failed -= min(b.failed, 1)
 	}
-	if s.extended() { // its Nats-Msg-Id still names the old sequence
+	if s.hasExtendedRows() { // its Nats-Msg-Id still names the old sequence
 		s.putTag(&b, tagRedriven, seq, nil)
 	}
 	s.putBatch(&b)
@@ -97,11 +97,11 @@ func (s *Set) unlinkRedriven(name jobs.Name, role Role, seq uint64) {
 func (s *Set) Correct(links jobs.Links, r *jsapi.JobResult) {
 	seq := r.Seq
 	s.putResults(links, r)
-	if ties := s.ties(seq); ties != nil {
+	if ties := s.readTies(seq); ties != nil {
 		s.putTies(seq, s.stopReading(ties))
 	}
 	for _, named := range s.memberships(seq, links) {
-		if b, ok := s.batch(named.Name); ok && b.failed > 0 && s.linked(b.id, Member, seq) {
+		if b, ok := s.readBatch(named.Name); ok && b.failed > 0 && s.hasLink(b.id, Member, seq) {
 			b.failed--
 			b.done++
 			s.putBatch(&b)

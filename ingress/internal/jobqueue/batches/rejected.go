@@ -18,13 +18,13 @@ type Publish struct {
 
 // Reject remembers that a member of these batches was not stored. identity is the strongest of its jobs.Identities.
 func (s *Set) Reject(batches []jobs.Batch, identity uint64, now int64) {
-	if !s.extended() {
+	if !s.hasExtendedRows() {
 		return
 	}
 	for _, named := range batches {
-		b, _ := s.batch(named.Name)
+		b, _ := s.readBatch(named.Name)
 		full := s.rejected >= 2*maxRejected || s.rejected >= maxRejected && b.rejected > 0
-		if full || s.tagged(&b, tagRejected, identity) {
+		if full || s.hasTag(&b, tagRejected, identity) {
 			continue
 		}
 		if b.id == 0 {
@@ -38,7 +38,7 @@ func (s *Set) Reject(batches []jobs.Batch, identity uint64, now int64) {
 		if s.saveState(); b.closed() { // its name must become free in the end
 			s.putBatch(&b)
 		} else {
-			s.putUsed(&b, now)
+			s.putMaybeIdle(&b, now)
 		}
 	}
 }
@@ -49,7 +49,7 @@ func (s *Set) Accept(p Publish) {
 		return
 	}
 	for _, named := range p.Batches {
-		b, _ := s.batch(named.Name)
+		b, _ := s.readBatch(named.Name)
 		for _, identity := range s.rejectedAs(&b, &p) {
 			s.rows.Delete(s.tagKey(b.id, tagRejected, identity))
 			b.rejected--
@@ -66,7 +66,7 @@ func (s *Set) rejectedAs(b *batch, p *Publish) (identities []uint64) {
 		return nil
 	}
 	for _, identity := range jobs.Identities(&p.Message) {
-		if s.tagged(b, tagRejected, identity) && uint64(len(identities)) < b.rejected {
+		if s.hasTag(b, tagRejected, identity) && uint64(len(identities)) < b.rejected {
 			identities = append(identities, identity)
 		}
 	}
@@ -83,7 +83,7 @@ func (s *Set) CheckComplete(all ...Publish) *jsapi.Error {
 	for i := range all {
 		p := &all[i]
 		for _, named := range p.After {
-			b, ok := s.batch(named.Name)
+			b, ok := s.readBatch(named.Name)
 			missing := b.rejected - min(b.rejected, uint64(len(accepted[named.Name])))
 			switch {
 			case missing == 0, !ok && accepted[named.Name] == nil: // Admit rejects an unknown batch
@@ -97,7 +97,7 @@ func (s *Set) CheckComplete(all ...Publish) *jsapi.Error {
 			}
 		}
 		for _, named := range p.Batches {
-			b, _ := s.batch(named.Name)
+			b, _ := s.readBatch(named.Name)
 			if accepted[named.Name] == nil {
 				accepted[named.Name] = map[uint64]bool{}
 			}
@@ -109,8 +109,8 @@ func (s *Set) CheckComplete(all ...Publish) *jsapi.Error {
 	return nil
 }
 
-// close closes a batch. The members that it lacks can no longer come, so they have failed.
-func (s *Set) close(b *batch) {
+// closeBatch closes a batch. The members that it lacks can no longer come, so they have failed.
+func (s *Set) closeBatch(b *batch) {
 	if !b.closed() && b.rejected > 0 {
 		s.rejected -= b.rejected
 		b.failed, b.rejected = b.failed+b.rejected, 0

@@ -24,33 +24,33 @@ func (s *Set) At(links jobs.Links) uint64 {
 	if !links.Positioned {
 		return 0
 	}
-	b, _ := s.batch(links.Batches[0].Name)
+	b, _ := s.readBatch(links.Batches[0].Name)
 	return s.memberAt(&b, links.Position)
 }
 
 func (s *Set) memberAt(b *batch, position uint64) (seq uint64) {
 	if b.flags&flagResults != 0 {
 		if value, ok := s.rows.Get(s.tagKey(b.id, tagPosition, position)); ok {
-			s.decode(value, &seq)
+			s.decodeNumbers(value, &seq)
 		}
 	}
 	return seq
 }
 
-// place gives a position to a member. A redriven one takes it from its dead predecessor.
-func (s *Set) place(name jobs.Name, position, seq uint64) {
-	b, _ := s.batch(name)
+// assignPosition gives a position to a member. A redriven one takes it from its dead predecessor.
+func (s *Set) assignPosition(name jobs.Name, position, seq uint64) {
+	b, _ := s.readBatch(name)
 	if s.memberAt(&b, position) != 0 {
 		s.resultAt(b.id, position).Put(nil)
 	}
 	b.flags |= flagResults
-	s.putTag(&b, tagPosition, position, s.encode(seq))
+	s.putTag(&b, tagPosition, position, s.encodeNumbers(seq))
 	s.putBatch(&b)
 }
 
 // checkStandIn returns why an original cannot take one more position, or nil.
 func (s *Set) checkStandIn(o *Original) *jsapi.Error {
-	if len(slices.DeleteFunc(s.ties(o.Seq), tie.isHold)) < MaxStandIns {
+	if len(slices.DeleteFunc(s.readTies(o.Seq), tie.isHold)) < MaxStandIns {
 		return nil
 	}
 	return jsapi.ErrStoreFailed(fmt.Sprintf("the job duplicates job %d, which has reached the limit of %d positions taken "+
@@ -60,10 +60,10 @@ func (s *Set) checkStandIn(o *Original) *jsapi.Error {
 // standIn gives the position of a duplicate to its original.
 func (s *Set) standIn(links jobs.Links, o *Original) {
 	name := links.Batches[0].Name
-	s.place(name, links.Position, o.Seq)
-	b, _ := s.batch(name)
+	s.assignPosition(name, links.Position, o.Seq)
+	b, _ := s.readBatch(name)
 	if o.Outcome == "" || o.Letter != 0 {
-		s.putTies(o.Seq, append(s.ties(o.Seq), tie{name: name, id: b.id, flags: tiePosition, position: links.Position}))
+		s.putTies(o.Seq, append(s.readTies(o.Seq), tie{name: name, id: b.id, flags: tiePosition, position: links.Position}))
 	}
 	if o.Outcome != "" {
 		s.putTag(&b, tagTied, o.Seq, nil)
@@ -95,7 +95,7 @@ func (s *Set) putResults(links jobs.Links, r *jsapi.JobResult) {
 	if links.Positioned {
 		s.putResult(links.Batches[0].Name, links.Position, r)
 	}
-	for _, t := range s.ties(r.Seq) {
+	for _, t := range s.readTies(r.Seq) {
 		if !t.isHold() {
 			s.putResult(t.name, t.position, r)
 		}
@@ -114,7 +114,7 @@ func storedStates() []jsapi.JobState {
 }
 
 func (s *Set) putResult(name jobs.Name, position uint64, r *jsapi.JobResult) {
-	b, _ := s.batch(name)
+	b, _ := s.readBatch(name)
 	if !b.hasResults() || s.memberAt(&b, position) != r.Seq {
 		return
 	}
@@ -126,30 +126,30 @@ func (s *Set) putResult(name jobs.Name, position uint64, r *jsapi.JobResult) {
 	if r.ErrorFields != "" {
 		flags, rest = resultHasFields, []byte(r.ErrorFields)
 	}
-	value := s.encode(uint64(slices.Index(storedStates(), r.State)), flags, uint64(len(r.Reason)), uint64(len(r.Error)))
+	value := s.encodeNumbers(uint64(slices.Index(storedStates(), r.State)), flags, uint64(len(r.Reason)), uint64(len(r.Error)))
 	s.resultAt(b.id, position).Put(append(append(append(value, r.Reason...), r.Error...), rest...))
 }
 
 // HasResults reports whether a batch has positions or was declared empty, and still keeps its results.
 func (s *Set) HasResults(name jobs.Name) bool {
-	b, _ := s.batch(name)
+	b, _ := s.readBatch(name)
 	return b.hasResults()
 }
 
 // Results yields the positions of a batch that HasResults, starting at from. That of a pending member has no State.
 func (s *Set) Results(name jobs.Name, from uint64) iter.Seq[jsapi.JobResult] {
 	return func(yield func(jsapi.JobResult) bool) {
-		b, _ := s.batch(name)
+		b, _ := s.readBatch(name)
 		for next := from; next <= jsapi.MaxJobPosition; next++ {
 			tag := s.nextLink(b.id, roleTag, tagPosition|next)
-			if next = tag & tagValue; tag&^tagValue != tagPosition || !yield(s.result(&b, next)) {
+			if next = tag & tagValue; tag&^tagValue != tagPosition || !yield(s.readResult(&b, next)) {
 				return
 			}
 		}
 	}
 }
 
-func (s *Set) result(b *batch, position uint64) jsapi.JobResult {
+func (s *Set) readResult(b *batch, position uint64) jsapi.JobResult {
 	r := jsapi.JobResult{Position: position, Seq: s.memberAt(b, position)}
 	value := s.resultAt(b.id, position).Get()
 	if len(value) == 0 {
@@ -159,9 +159,9 @@ func (s *Set) result(b *batch, position uint64) jsapi.JobResult {
 		return r
 	}
 	var state, flags, reason, text uint64
-	value = s.decode(value, &state, &flags, &reason, &text)
+	value = s.decodeNumbers(value, &state, &flags, &reason, &text)
 	if size := uint64(len(value)); state >= uint64(len(storedStates())) || reason > size || text > size-reason {
-		s.corrupt()
+		s.markCorrupt()
 		return r
 	}
 	r.State, r.ResultTruncated = storedStates()[state], flags&resultTruncated != 0
@@ -177,7 +177,7 @@ func (s *Set) result(b *batch, position uint64) jsapi.JobResult {
 // ShareResults lets the job next, which has no ties, read the results that the stored job seq can.
 func (s *Set) ShareResults(seq, next uint64) {
 	var shared []tie
-	for _, t := range s.ties(seq) {
+	for _, t := range s.readTies(seq) {
 		if b, ok := s.batchOf(t); ok && t.flags&tieResults != 0 {
 			b.holders++
 			b.readers++
@@ -192,7 +192,7 @@ func (s *Set) ShareResults(seq, next uint64) {
 
 // KeepsResultsFor reports whether a batch keeps its results for a stored job.
 func (s *Set) KeepsResultsFor(seq uint64, name jobs.Name) bool {
-	ties := s.ties(seq)
+	ties := s.readTies(seq)
 	i := indexOfHold(ties, name)
 	return i >= 0 && ties[i].flags&tieResults != 0 && s.HasResults(name)
 }

@@ -15,8 +15,8 @@ func (s *Set) resumeKey(name jobs.Name) []byte {
 // HasFailed reports whether a batch still counts a job that has ended as dead.
 func (s *Set) HasFailed(seq uint64, links jobs.Links) bool {
 	return slices.ContainsFunc(s.memberships(seq, links), func(named jobs.Batch) bool {
-		b, ok := s.batch(named.Name)
-		return ok && b.failed > 0 && s.linked(b.id, Member, seq)
+		b, ok := s.readBatch(named.Name)
+		return ok && b.failed > 0 && s.hasLink(b.id, Member, seq)
 	})
 }
 
@@ -24,7 +24,7 @@ func (s *Set) HasFailed(seq uint64, links jobs.Links) bool {
 // batches are then due for a visit, unless other members have failed.
 func (s *Set) Resume(seq uint64, links jobs.Links) {
 	for _, named := range s.memberships(seq, links) {
-		if b, ok := s.batch(named.Name); ok && b.failed == 0 && s.linked(b.id, Member, seq) {
+		if b, ok := s.readBatch(named.Name); ok && b.failed == 0 && s.hasLink(b.id, Member, seq) {
 			b.flags |= flagResumed
 			s.putBatch(&b)
 			s.visitFrom(&b, b.letter)
@@ -35,7 +35,7 @@ func (s *Set) Resume(seq uint64, links jobs.Links) {
 // ResumeLate follows the AddLetter of a job that died of a dependency. The cause may have been skipped meanwhile.
 func (s *Set) ResumeLate(links jobs.Links, letter uint64) {
 	for _, named := range links.After {
-		if b, _ := s.batch(named.Name); b.flags&flagResumed != 0 && b.failed == 0 {
+		if b, _ := s.readBatch(named.Name); b.flags&flagResumed != 0 && b.failed == 0 {
 			s.visitFrom(&b, letter)
 		}
 	}
@@ -47,10 +47,10 @@ func (s *Set) visitFrom(b *batch, letter uint64) {
 	}
 	if value, ok := s.rows.Get(s.resumeKey(b.name)); ok {
 		var from uint64
-		s.decode(value, &from)
+		s.decodeNumbers(value, &from)
 		letter = min(letter, from)
 	}
-	s.rows.Put(s.resumeKey(b.name), s.encode(letter))
+	s.rows.Put(s.resumeKey(b.name), s.encodeNumbers(letter))
 	s.anyResume = true
 }
 
@@ -70,8 +70,8 @@ func (s *Set) NextVisit() (v Visit, ok bool) {
 		return v, false
 	}
 	copy(v.name[:], key[1:])
-	s.decode(value, &v.Letter)
-	b, known := s.batch(v.name)
+	s.decodeNumbers(value, &v.Letter)
+	b, known := s.readBatch(v.name)
 	if next := s.nextLink(b.id, roleTag, tagLetter|v.Letter); known && b.failed == 0 && next&^tagValue == tagLetter {
 		v.Letter = next & tagValue
 		return v, true
@@ -81,7 +81,7 @@ func (s *Set) NextVisit() (v Visit, ok bool) {
 }
 
 // Visited ends a Visit.
-func (s *Set) Visited(v Visit) { s.rows.Put(s.resumeKey(v.name), s.encode(v.Letter+1)) }
+func (s *Set) Visited(v Visit) { s.rows.Put(s.resumeKey(v.name), s.encodeNumbers(v.Letter+1)) }
 
 // A Casualty is the job of a dead letter.
 type Casualty struct {
@@ -94,12 +94,12 @@ type Casualty struct {
 // Blocked reports whether the job of a visited letter died because of the batch, and nothing else would kill it again. A job
 // that waited in a step saw the failure itself, so any death counts, unless it has acted on the failure.
 func (s *Set) Blocked(v Visit, c *Casualty) bool {
-	b, _ := s.batch(v.name)
-	if !s.linked(b.id, Waiter, c.Seq) || !c.Dependency && (has(c.Links.After, v.name) || b.flags&flagHandled != 0) {
+	b, _ := s.readBatch(v.name)
+	if !s.hasLink(b.id, Waiter, c.Seq) || !c.Dependency && (containsBatch(c.Links.After, v.name) || b.flags&flagHandled != 0) {
 		return false
 	}
 	return c.Links.RunOnFailure || !slices.ContainsFunc(c.Links.After, func(named jobs.Batch) bool {
-		awaited, _ := s.batch(named.Name)
+		awaited, _ := s.readBatch(named.Name)
 		return awaited.failed > 0
 	})
 }

@@ -81,8 +81,8 @@ func (s *Set) linkKey(id uint64, role Role, seq uint64) []byte {
 
 func (s *Set) tagKey(id, tag, value uint64) []byte { return s.linkKey(id, roleTag, tag|value&tagValue) }
 
-func (s *Set) tagged(b *batch, tag, value uint64) bool {
-	return b.flags&flagTags != 0 && s.linked(b.id, roleTag, tag|value&tagValue)
+func (s *Set) hasTag(b *batch, tag, value uint64) bool {
+	return b.flags&flagTags != 0 && s.hasLink(b.id, roleTag, tag|value&tagValue)
 }
 
 // putTag stores a tag. The caller stores the batch.
@@ -95,7 +95,7 @@ func (s *Set) idleKey(since int64, name jobs.Name) []byte {
 	return append(s.numberKey(kindIdle, uint64(since)), name[:]...)
 }
 
-func (s *Set) linked(id uint64, role Role, seq uint64) bool {
+func (s *Set) hasLink(id uint64, role Role, seq uint64) bool {
 	_, ok := s.rows.Get(s.linkKey(id, role, seq))
 	return ok
 }
@@ -110,8 +110,8 @@ func (s *Set) nextLink(id uint64, role Role, from uint64) uint64 {
 	return binary.BigEndian.Uint64(key[len(key)-8:])
 }
 
-// encode returns a value that is valid until the next one is built.
-func (s *Set) encode(numbers ...uint64) []byte {
+// encodeNumbers returns a value that is valid until the next one is built.
+func (s *Set) encodeNumbers(numbers ...uint64) []byte {
 	b := s.valueBuf[:0]
 	for _, n := range numbers {
 		b = binary.AppendUvarint(b, n)
@@ -119,12 +119,12 @@ func (s *Set) encode(numbers ...uint64) []byte {
 	return b
 }
 
-// decode reads the numbers at the start of a value, and returns the rest.
-func (s *Set) decode(value []byte, numbers ...*uint64) []byte {
+// decodeNumbers reads the numbers at the start of a value, and returns the rest.
+func (s *Set) decodeNumbers(value []byte, numbers ...*uint64) []byte {
 	for _, n := range numbers {
 		var size int
 		if *n, size = binary.Uvarint(value); size <= 0 {
-			s.corrupt()
+			s.markCorrupt()
 			return nil
 		}
 		value = value[size:]
@@ -132,11 +132,11 @@ func (s *Set) decode(value []byte, numbers ...*uint64) []byte {
 	return value
 }
 
-// extended reports whether every node can read the rows of feature level 11.
-func (s *Set) extended() bool { return s.env.Require("") == nil }
+// hasExtendedRows reports whether every node can read the rows of feature level 11.
+func (s *Set) hasExtendedRows() bool { return s.env.Require("") == nil }
 
-// extend appends the numbers of feature level 11 to a value, unless all are 0.
-func extend(value []byte, numbers ...uint64) []byte {
+// appendExtended appends the numbers of feature level 11 to a value, unless all are 0.
+func appendExtended(value []byte, numbers ...uint64) []byte {
 	if slices.Max(numbers) > 0 {
 		for _, n := range numbers {
 			value = binary.AppendUvarint(value, n)
@@ -145,7 +145,7 @@ func extend(value []byte, numbers ...uint64) []byte {
 	return value
 }
 
-func (s *Set) corrupt() {
+func (s *Set) markCorrupt() {
 	s.err = fmt.Errorf("%w: a row of a batch is missing or invalid", jobs.ErrCorrupt)
 }
 
@@ -167,8 +167,8 @@ func (s *Set) saveState() {
 		s.rows.Delete(key)
 		return
 	}
-	value := s.encode(s.batches, s.lastID, s.firstTask, s.nextTask, s.steps, s.idle, s.idleFloor)
-	s.rows.Put(key, extend(value, s.empty, s.rejected, s.joined, s.tied))
+	value := s.encodeNumbers(s.batches, s.lastID, s.firstTask, s.nextTask, s.steps, s.idle, s.idleFloor)
+	s.rows.Put(key, appendExtended(value, s.empty, s.rejected, s.joined, s.tied))
 }
 
 // The flags of a batch row.
@@ -204,8 +204,8 @@ func (b *batch) cancelled() bool { return b.flags&flagCancelled != 0 }
 
 func (b *batch) hasResults() bool { return b.flags&(flagResults|flagDropped) == flagResults }
 
-// batch reads a batch, and reports whether it has had a member.
-func (s *Set) batch(name jobs.Name) (b batch, ok bool) {
+// readBatch reads a batch, and reports whether it has had a member.
+func (s *Set) readBatch(name jobs.Name) (b batch, ok bool) {
 	if b.name = name; s.batches+s.empty == 0 {
 		return b, false
 	}
@@ -213,16 +213,16 @@ func (s *Set) batch(name jobs.Name) (b batch, ok bool) {
 	if !ok {
 		return b, false
 	}
-	value = s.decode(value, &b.id, &b.flags, &b.pending, &b.done, &b.failed, &b.waiters, &b.created, &b.ended, &b.idleSince)
+	value = s.decodeNumbers(value, &b.id, &b.flags, &b.pending, &b.done, &b.failed, &b.waiters, &b.created, &b.ended, &b.idleSince)
 	if len(value) > 0 {
-		s.decode(value, &b.rejected, &b.letter, &b.holders, &b.readers)
+		s.decodeNumbers(value, &b.rejected, &b.letter, &b.holders, &b.readers)
 	}
 	return b, b.flags&flagEmpty == 0
 }
 
 func (s *Set) putBatch(b *batch) {
-	value := s.encode(b.id, b.flags, b.pending, b.done, b.failed, b.waiters, b.created, b.ended, b.idleSince)
-	s.rows.Put(s.batchKey(b.name), extend(value, b.rejected, b.letter, b.holders, b.readers))
+	value := s.encodeNumbers(b.id, b.flags, b.pending, b.done, b.failed, b.waiters, b.created, b.ended, b.idleSince)
+	s.rows.Put(s.batchKey(b.name), appendExtended(value, b.rejected, b.letter, b.holders, b.readers))
 }
 
 // joinedBy returns the batches that a job has joined through duplicates, without their texts.
@@ -233,7 +233,7 @@ func (s *Set) joinedBy(seq uint64) (batches []jobs.Batch) {
 	value, _ := s.rows.Get(s.numberKey(kindJoined, seq))
 	for name := range slices.Chunk(value, len(jobs.Name{})) {
 		if len(name) != len(jobs.Name{}) {
-			s.corrupt()
+			s.markCorrupt()
 			break
 		}
 		batches = append(batches, jobs.Batch{Name: jobs.Name(name)})
@@ -274,16 +274,16 @@ type wait struct {
 	batches []jobs.Batch
 }
 
-func (s *Set) wait(seq uint64) (w wait, ok bool) {
+func (s *Set) readWait(seq uint64) (w wait, ok bool) {
 	value, ok := s.rows.Get(s.numberKey(kindWait, seq))
 	if !ok {
 		return w, false
 	}
 	const nameLen = len(jobs.Name{})
-	for value = s.decode(value, &w.flags); len(value) > 0; {
+	for value = s.decodeNumbers(value, &w.flags); len(value) > 0; {
 		var size uint64
-		if value = s.decode(value, &size); uint64(max(len(value)-nameLen, 0)) < max(size, 1) {
-			s.corrupt()
+		if value = s.decodeNumbers(value, &size); uint64(max(len(value)-nameLen, 0)) < max(size, 1) {
+			s.markCorrupt()
 			return w, false
 		}
 		w.batches = append(w.batches, jobs.Batch{Name: jobs.Name(value), Text: string(value[nameLen:][:size])})
@@ -293,7 +293,7 @@ func (s *Set) wait(seq uint64) (w wait, ok bool) {
 }
 
 func (s *Set) putWait(seq uint64, w wait) {
-	value := s.encode(w.flags)
+	value := s.encodeNumbers(w.flags)
 	for _, b := range w.batches {
 		value = append(append(binary.AppendUvarint(value, uint64(len(b.Text))), b.Name[:]...), b.Text...)
 	}

@@ -49,9 +49,9 @@ func New(env Env) *Set { return &Set{env: env, rows: env.Rows} }
 func (s *Set) Load() {
 	s.state = state{}
 	if value, ok := s.rows.Get([]byte{kindState}); ok {
-		value = s.decode(value, &s.batches, &s.lastID, &s.firstTask, &s.nextTask, &s.steps, &s.idle, &s.idleFloor)
+		value = s.decodeNumbers(value, &s.batches, &s.lastID, &s.firstTask, &s.nextTask, &s.steps, &s.idle, &s.idleFloor)
 		if len(value) > 0 {
-			s.decode(value, &s.empty, &s.rejected, &s.joined, &s.tied)
+			s.decodeNumbers(value, &s.empty, &s.rejected, &s.joined, &s.tied)
 		}
 	}
 	_, _, s.anyStopping = s.rows.Seek([]byte{kindStopping}, []byte{kindStopping + 1})
@@ -73,14 +73,14 @@ func (s *Set) Add(seq uint64, links jobs.Links, now int64) (waits bool) {
 		s.addMember(named.Name, seq, nil, now)
 	}
 	if links.Positioned {
-		s.place(links.Batches[0].Name, links.Position, seq)
+		s.assignPosition(links.Batches[0].Name, links.Position, seq)
 	}
 	if len(links.After) == 0 {
 		return false
 	}
 	for _, named := range links.Empty {
-		if b, ok := s.batch(named.Name); !ok {
-			s.create(&b, now)
+		if b, ok := s.readBatch(named.Name); !ok {
+			s.createBatch(&b, now)
 			b.flags, b.ended = b.flags|flagResults, uint64(now)
 			s.putBatch(&b)
 		}
@@ -93,16 +93,16 @@ func (s *Set) Add(seq uint64, links jobs.Links, now int64) (waits bool) {
 }
 
 func (s *Set) addMember(name jobs.Name, seq uint64, link []byte, now int64) {
-	b, ok := s.batch(name)
+	b, ok := s.readBatch(name)
 	if !ok {
-		s.create(&b, now)
+		s.createBatch(&b, now)
 	}
 	b.pending, b.ended = b.pending+1, 0
 	s.putBatch(&b)
 	s.rows.Put(s.linkKey(b.id, Member, seq), link)
 }
 
-func (s *Set) create(b *batch, now int64) {
+func (s *Set) createBatch(b *batch, now int64) {
 	if b.flags&flagEmpty != 0 {
 		s.empty--
 	} else {
@@ -129,9 +129,9 @@ func (s *Set) End(seq uint64, links jobs.Links, outcome jsapi.JobState, now int6
 
 // endMember counts the outcome of a pending member, and returns the ID of the batch.
 func (s *Set) endMember(name jobs.Name, outcome jsapi.JobState, now int64) (id uint64) {
-	b, ok := s.batch(name)
+	b, ok := s.readBatch(name)
 	if !ok || b.pending == 0 {
-		s.corrupt()
+		s.markCorrupt()
 		return 0
 	}
 	if outcome == jsapi.JobDone {
@@ -145,12 +145,12 @@ func (s *Set) endMember(name jobs.Name, outcome jsapi.JobState, now int64) (id u
 		}
 		s.env.Settled(b.name)
 	}
-	s.putUsed(&b, now)
+	s.putMaybeIdle(&b, now)
 	return b.id
 }
 
-// putUsed stores a batch that has just lost a member or a waiter, and so may have become idle.
-func (s *Set) putUsed(b *batch, now int64) {
+// putMaybeIdle stores a batch that has just lost a member or a waiter, and so may have become idle.
+func (s *Set) putMaybeIdle(b *batch, now int64) {
 	if b.isIdle() {
 		if b.idleSince = uint64(now); b.flags&flagListed == 0 {
 			s.listIdle(b)
@@ -180,11 +180,11 @@ func (s *Set) Purge() {
 
 // Cancel closes a batch, and has Step cancel its members. It does nothing for an unknown batch.
 func (s *Set) Cancel(name jobs.Name) {
-	b, ok := s.batch(name)
+	b, ok := s.readBatch(name)
 	if !ok || b.cancelled() {
 		return
 	}
-	s.close(&b)
+	s.closeBatch(&b)
 	b.flags |= flagCancelled
 	if s.putBatch(&b); b.pending > 0 {
 		s.addTask(task{kind: taskCancel, id: b.id})
@@ -194,14 +194,14 @@ func (s *Set) Cancel(name jobs.Name) {
 // Cancelled reports whether a job is a member of a cancelled batch.
 func (s *Set) Cancelled(links jobs.Links) bool {
 	return slices.ContainsFunc(links.Batches, func(named jobs.Batch) bool {
-		b, _ := s.batch(named.Name)
+		b, _ := s.readBatch(named.Name)
 		return b.cancelled()
 	})
 }
 
 // Info returns the counts of a batch without its name and tenant, or nil if it is unknown.
 func (s *Set) Info(name jobs.Name) *jsapi.BatchInfo {
-	b, ok := s.batch(name)
+	b, ok := s.readBatch(name)
 	if !ok {
 		return nil
 	}
@@ -217,7 +217,7 @@ func (s *Set) Info(name jobs.Name) *jsapi.BatchInfo {
 
 // Next returns the first job at or above from that has or had a role in a batch, or 0.
 func (s *Set) Next(name jobs.Name, role Role, from uint64) uint64 {
-	b, ok := s.batch(name)
+	b, ok := s.readBatch(name)
 	if !ok {
 		return 0
 	}

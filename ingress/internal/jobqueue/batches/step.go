@@ -62,7 +62,7 @@ func (t *task) role() Role {
 }
 
 func (s *Set) addTask(t task) {
-	s.rows.Put(s.numberKey(kindTask, s.nextTask), extend(s.encode(t.kind, t.id, t.from), t.root))
+	s.rows.Put(s.numberKey(kindTask, s.nextTask), appendExtended(s.encodeNumbers(t.kind, t.id, t.from), t.root))
 	s.nextTask++
 	s.saveState()
 }
@@ -91,11 +91,11 @@ func (s *Set) Step(now int64, apply Apply) {
 	for left > 0 && s.firstTask != s.nextTask && s.err == nil {
 		var t task
 		value, _ := s.rows.Get(s.numberKey(kindTask, s.firstTask))
-		if rest := s.decode(value, &t.kind, &t.id, &t.from); len(rest) > 0 {
-			s.decode(rest, &t.root)
+		if rest := s.decodeNumbers(value, &t.kind, &t.id, &t.from); len(rest) > 0 {
+			s.decodeNumbers(rest, &t.root)
 		}
 		var finished bool
-		if left, finished = s.work(&t, left, now, apply); !finished {
+		if left, finished = s.advanceTask(&t, left, now, apply); !finished {
 			s.addTask(t)
 		}
 		s.rows.Delete(s.numberKey(kindTask, s.firstTask))
@@ -116,15 +116,15 @@ func (s *Set) mayForget(limit int64) bool {
 	return s.idle > 0 && s.ageFrom(s.idleFloor) <= limit && s.nextTask-s.firstTask < maxQueuedTasks && s.err == nil
 }
 
-// work advances a task within a budget, and returns the rest of that.
+// advanceTask advances a task within a budget, and returns the rest of that.
 //
 //nolint:cyclop // one case per kind of task
-func (s *Set) work(t *task, budget int, now int64, apply Apply) (left int, finished bool) {
+func (s *Set) advanceTask(t *task, budget int, now int64, apply Apply) (left int, finished bool) {
 	if t.root != 0 {
 		return s.continueCascade(t, budget, now, apply)
 	}
 	if t.kind == taskDecideOne {
-		if !s.decide(t.from, now, apply) {
+		if !s.decideWait(t.from, now, apply) {
 			return 0, true
 		}
 		return budget - 1, true
@@ -142,18 +142,18 @@ func (s *Set) work(t *task, budget int, now int64, apply Apply) (left int, finis
 		case t.kind == taskDropResults:
 			s.resultAt(t.id, seq&tagValue).Put(nil)
 		case t.kind == taskCancelTree:
-			if !s.withdraw(t.id, seq, now) {
+			if !s.withdrawStandIn(t.id, seq, now) {
 				left -= s.CancelChildren(seq)
 				more = apply(seq, Cancel)
 			}
 		case t.kind == taskMarkHandled:
 			left -= s.MarkChildrenHandled(seq)
 		case t.kind == taskDecide:
-			more = s.decide(seq, now, apply)
+			more = s.decideWait(seq, now, apply)
 		case t.kind == taskCancel:
-			more = s.withdraw(t.id, seq, now) || apply(seq, Cancel)
+			more = s.withdrawStandIn(t.id, seq, now) || apply(seq, Cancel)
 		default:
-			s.unlink(t.id, role, seq)
+			s.deleteLink(t.id, role, seq)
 		}
 		if !more {
 			break
@@ -162,7 +162,7 @@ func (s *Set) work(t *task, budget int, now int64, apply Apply) (left int, finis
 	return 0, false
 }
 
-func (s *Set) unlink(id uint64, role Role, seq uint64) {
+func (s *Set) deleteLink(id uint64, role Role, seq uint64) {
 	if s.joined > 0 && role == Member {
 		if link, _ := s.rows.Get(s.linkKey(id, role, seq)); bytes.Equal(link, []byte{linkDead}) {
 			s.putJoined(seq, nil)
@@ -173,21 +173,21 @@ func (s *Set) unlink(id uint64, role Role, seq uint64) {
 	case tag == tagPosition:
 		s.resultAt(id, value).Put(nil)
 	case tag == tagTied:
-		s.untie(value, id)
+		s.deleteTies(value, id)
 	case tag == tagEarlier:
 		s.rows.Delete(s.pairKey(kindEarlier, value, id))
 	}
 	s.rows.Delete(s.linkKey(id, role, seq))
 }
 
-// decide ends the wait of a job if none of its batches has a pending member.
-func (s *Set) decide(seq uint64, now int64, apply Apply) (more bool) {
-	w, ok := s.wait(seq)
+// decideWait ends the wait of a job if none of its batches has a pending member.
+func (s *Set) decideWait(seq uint64, now int64, apply Apply) (more bool) {
+	w, ok := s.readWait(seq)
 	if !ok || w.flags&waitOver != 0 {
 		return true
 	}
 	verdict := Release
-	switch status := s.judge(w); {
+	switch status := s.evaluateWait(w); {
 	case status == Waiting:
 		return true
 	case status == Failed:
@@ -205,14 +205,14 @@ func (s *Set) visitIdle(limit, now int64) {
 	defer s.saveState()
 	key, _, ok := s.rows.Seek(s.numberKey(kindIdle, s.idleFloor), []byte{kindIdle + 1})
 	if !ok || len(key) != 1+8+len(jobs.Name{}) {
-		s.corrupt()
+		s.markCorrupt()
 		return
 	}
 	if s.idleFloor = binary.BigEndian.Uint64(key[1:]); s.ageFrom(s.idleFloor) > limit {
 		return
 	}
 	name := jobs.Name(key[1+8:])
-	b, _ := s.batch(name)
+	b, _ := s.readBatch(name)
 	if b.letter != 0 && b.isIdle() && s.ageFrom(b.idleSince) <= limit {
 		if !s.env.HasLetter(b.letter) { // the next visit checks the next one
 			b.letter = s.nextLetter(&b)
@@ -230,11 +230,11 @@ func (s *Set) visitIdle(limit, now int64) {
 		s.listIdle(&b)
 		s.putBatch(&b)
 	default:
-		s.forget(&b)
+		s.forgetBatch(&b)
 	}
 }
 
-func (s *Set) forget(b *batch) {
+func (s *Set) forgetBatch(b *batch) {
 	s.rows.Delete(s.batchKey(b.name))
 	if s.rejected -= b.rejected; b.flags&flagEmpty != 0 {
 		s.empty--

@@ -9,11 +9,11 @@ func (s *Set) stoppingKey(seq uint64, name jobs.Name) []byte {
 // Stopping precedes End for a job that still has a lease. The waits for its batches last until Stopped. It does
 // nothing below feature level 11.
 func (s *Set) Stopping(seq uint64, links jobs.Links) {
-	if !s.extended() {
+	if !s.hasExtendedRows() {
 		return
 	}
 	for _, named := range s.memberships(seq, links) {
-		if b, ok := s.batch(named.Name); ok {
+		if b, ok := s.readBatch(named.Name); ok {
 			s.putTag(&b, tagStopping, seq, nil)
 			s.putBatch(&b)
 			s.rows.Put(s.stoppingKey(seq, b.name), nil)
@@ -32,12 +32,12 @@ func (s *Set) Stopped(seq uint64) (changed bool) {
 			break
 		}
 		if len(key) != 1+8+len(jobs.Name{}) {
-			s.corrupt()
+			s.markCorrupt()
 			return true
 		}
 		name := jobs.Name(key[1+8:])
 		s.rows.Delete(s.stoppingKey(seq, name))
-		if b, ok := s.batch(name); ok && s.tagged(&b, tagStopping, seq) { // it may have been forgotten
+		if b, ok := s.readBatch(name); ok && s.hasTag(&b, tagStopping, seq) { // it may have been forgotten
 			s.rows.Delete(s.tagKey(b.id, tagStopping, seq))
 			if b.pending == 0 && b.waiters > 0 && !s.hasStopping(&b) {
 				s.addTask(task{kind: taskDecide, id: b.id})

@@ -26,14 +26,14 @@ type tie struct {
 
 func (t tie) isHold() bool { return t.flags&tiePosition == 0 }
 
-func (s *Set) ties(seq uint64) (ties []tie) {
+func (s *Set) readTies(seq uint64) (ties []tie) {
 	if s.tied == 0 {
 		return nil
 	}
 	for value, _ := s.rows.Get(s.numberKey(kindTies, seq)); len(value) > 0; {
 		var t tie
-		if value = s.decode(value, &t.id, &t.flags, &t.position); len(value) < len(t.name) {
-			s.corrupt()
+		if value = s.decodeNumbers(value, &t.id, &t.flags, &t.position); len(value) < len(t.name) {
+			s.markCorrupt()
 			break
 		}
 		value = value[copy(t.name[:], value):]
@@ -62,7 +62,7 @@ func (s *Set) putTies(seq uint64, ties []tie) {
 
 // batchOf returns the batch of a tie, unless that is forgotten.
 func (s *Set) batchOf(t tie) (batch, bool) {
-	b, ok := s.batch(t.name)
+	b, ok := s.readBatch(t.name)
 	return b, ok && b.id == t.id
 }
 
@@ -70,14 +70,14 @@ func indexOfHold(ties []tie, name jobs.Name) int {
 	return slices.IndexFunc(ties, func(t tie) bool { return t.name == name && t.isHold() })
 }
 
-// hold adds flags to the hold of a stored job on a known batch.
-func (s *Set) hold(seq uint64, name jobs.Name, flags uint64) {
-	ties := s.ties(seq)
+// addHold adds flags to the hold of a stored job on a known batch.
+func (s *Set) addHold(seq uint64, name jobs.Name, flags uint64) {
+	ties := s.readTies(seq)
 	i := indexOfHold(ties, name)
 	if i >= 0 && flags&^ties[i].flags == 0 {
 		return
 	}
-	b, _ := s.batch(name)
+	b, _ := s.readBatch(name)
 	if i < 0 {
 		i, ties = len(ties), append(ties, tie{name: name, id: b.id})
 		b.holders++
@@ -92,7 +92,7 @@ func (s *Set) hold(seq uint64, name jobs.Name, flags uint64) {
 
 // holdsWith returns how many batches a job would hold with these.
 func (s *Set) holdsWith(seq uint64, batches []jobs.Batch) (n int) {
-	holds := slices.DeleteFunc(s.ties(seq), func(t tie) bool { return !t.isHold() })
+	holds := slices.DeleteFunc(s.readTies(seq), func(t tie) bool { return !t.isHold() })
 	for _, named := range batches {
 		if indexOfHold(holds, named.Name) < 0 {
 			n++
@@ -103,7 +103,7 @@ func (s *Set) holdsWith(seq uint64, batches []jobs.Batch) (n int) {
 
 // releaseTies ends the holds of a job that has left the queue. letter is the sequence of its dead letter, or 0.
 func (s *Set) releaseTies(seq, letter uint64, now int64) {
-	ties := s.ties(seq)
+	ties := s.readTies(seq)
 	if ties == nil {
 		return
 	}
@@ -119,8 +119,8 @@ func (s *Set) releaseTies(seq, letter uint64, now int64) {
 		if t.isHold() {
 			b.holders--
 		}
-		s.putUsed(&b, now)
-		s.keepFor(t.name, letter)
+		s.putMaybeIdle(&b, now)
+		s.keepForLetter(t.name, letter)
 	}
 	if letter == 0 {
 		left = s.stopReading(left)
@@ -148,7 +148,7 @@ func (s *Set) stopReading(ties []tie) (left []tie) {
 
 // reviveTies passes the ties of a dead letter to the job that it has become.
 func (s *Set) reviveTies(seq, next uint64) {
-	ties := s.ties(seq)
+	ties := s.readTies(seq)
 	if ties == nil {
 		return
 	}
@@ -156,19 +156,19 @@ func (s *Set) reviveTies(seq, next uint64) {
 		switch b, ok := s.batchOf(t); {
 		case !ok:
 		case t.isHold():
-			s.hold(next, t.name, t.flags)
-		case s.linked(b.id, Member, next):
-			s.place(t.name, t.position, next)
-			s.putTies(next, append(s.ties(next), t))
+			s.addHold(next, t.name, t.flags)
+		case s.hasLink(b.id, Member, next):
+			s.assignPosition(t.name, t.position, next)
+			s.putTies(next, append(s.readTies(next), t))
 		}
 	}
 	s.stopReading(ties)
 	s.putTies(seq, nil)
 }
 
-// untie deletes the ties of a job that has ended to a forgotten batch.
-func (s *Set) untie(seq, id uint64) {
-	if ties := s.ties(seq); ties != nil {
+// deleteTies deletes the ties of a job that has ended to a forgotten batch.
+func (s *Set) deleteTies(seq, id uint64) {
+	if ties := s.readTies(seq); ties != nil {
 		s.putTies(seq, slices.DeleteFunc(ties, func(t tie) bool { return t.id == id }))
 	}
 }

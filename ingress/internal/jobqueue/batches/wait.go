@@ -21,9 +21,9 @@ const (
 
 // Status returns that of a stored job, and the cause if it is Failed.
 func (s *Set) Status(seq uint64) (status Status, cause string) {
-	switch w, ok := s.wait(seq); {
+	switch w, ok := s.readWait(seq); {
 	case ok && w.flags&waitFailed != 0:
-		return Failed, s.cause(w)
+		return Failed, s.failureCause(w)
 	case ok && w.flags&(waitOver|waitAny) == 0:
 		return Waiting, ""
 	}
@@ -32,7 +32,7 @@ func (s *Set) Status(seq uint64) (status Status, cause string) {
 
 // Describe sets the Steps and WaitingFor of a stored job, and returns its status.
 func (s *Set) Describe(info *jsapi.JobInfo) Status {
-	w, ok := s.wait(info.Seq)
+	w, ok := s.readWait(info.Seq)
 	if w.flags&waitStep != 0 {
 		info.Steps = jobs.BatchTexts(w.batches)
 	}
@@ -43,7 +43,7 @@ func (s *Set) Describe(info *jsapi.JobInfo) Status {
 		return Free
 	}
 	for _, named := range w.batches {
-		if b, _ := s.batch(named.Name); b.pending > 0 || s.hasStopping(&b) {
+		if b, _ := s.readBatch(named.Name); b.pending > 0 || s.hasStopping(&b) {
 			info.WaitingFor = append(info.WaitingFor, named.Text)
 		}
 	}
@@ -58,8 +58,8 @@ func (s *Set) Describe(info *jsapi.JobInfo) Status {
 func (s *Set) CanSuspend(seq uint64, links jobs.Links, batches []jobs.Batch) bool {
 	own := s.memberships(seq, links)
 	return !slices.ContainsFunc(batches, func(named jobs.Batch) bool {
-		b, ok := s.batch(named.Name)
-		return !ok || has(own, named.Name) || b.closed() && b.rejected > 0
+		b, ok := s.readBatch(named.Name)
+		return !ok || containsBatch(own, named.Name) || b.closed() && b.rejected > 0
 	})
 }
 
@@ -77,8 +77,8 @@ func (s *Set) Suspend(seq uint64, batches []jobs.Batch, now int64) (waits bool) 
 	s.saveState()
 	waits = s.beginWait(seq, wait{flags: waitStep | waitAlways, batches: batches}, now)
 	for _, b := range earlier { // a request may have ended that wait before its members
-		if b.pending > 0 && !has(batches, b.name) && s.holdsWith(seq, nil) < MaxHeld && s.extended() {
-			s.hold(seq, b.name, tieChildren)
+		if b.pending > 0 && !containsBatch(batches, b.name) && s.holdsWith(seq, nil) < MaxHeld && s.hasExtendedRows() {
+			s.addHold(seq, b.name, tieChildren)
 		}
 	}
 	return waits
@@ -86,24 +86,24 @@ func (s *Set) Suspend(seq uint64, batches []jobs.Batch, now int64) (waits bool) 
 
 func (s *Set) beginWait(seq uint64, w wait, now int64) (waits bool) {
 	for _, named := range w.batches {
-		b, ok := s.batch(named.Name)
+		b, ok := s.readBatch(named.Name)
 		if !ok { // the job's own rollup has purged the queue since Admit
-			s.create(&b, now)
+			s.createBatch(&b, now)
 			b.failed, b.ended = 1, uint64(now)
 		}
-		s.close(&b)
+		s.closeBatch(&b)
 		b.waiters++
 		s.putBatch(&b)
 		s.rows.Put(s.linkKey(b.id, Waiter, seq), nil)
 		switch {
 		case !b.hasResults():
 		case w.flags&waitStep != 0:
-			s.hold(seq, b.name, tieResults|tieChildren)
+			s.addHold(seq, b.name, tieResults|tieChildren)
 		default:
-			s.hold(seq, b.name, tieResults)
+			s.addHold(seq, b.name, tieResults)
 		}
 	}
-	switch s.judge(w) {
+	switch s.evaluateWait(w) {
 	case Free:
 		s.endWait(seq, w, now)
 		return false
@@ -115,14 +115,14 @@ func (s *Set) beginWait(seq uint64, w wait, now int64) (waits bool) {
 	return true
 }
 
-// judge returns the status that the batches of a wait call for.
-func (s *Set) judge(w wait) Status {
+// evaluateWait returns the status that the batches of a wait call for.
+func (s *Set) evaluateWait(w wait) Status {
 	if w.flags&waitAny != 0 && slices.ContainsFunc(w.batches, s.hasEnded) {
 		return Free
 	}
 	status := Free
 	for _, named := range w.batches {
-		switch b, _ := s.batch(named.Name); {
+		switch b, _ := s.readBatch(named.Name); {
 		case b.pending > 0 || s.hasStopping(&b):
 			return Waiting
 		case b.failed > 0 && w.flags&waitAlways == 0:
@@ -132,10 +132,10 @@ func (s *Set) judge(w wait) Status {
 	return status
 }
 
-// cause describes why a wait has failed.
-func (s *Set) cause(w wait) string {
+// failureCause describes why a wait has failed.
+func (s *Set) failureCause(w wait) string {
 	for _, named := range w.batches {
-		if b, _ := s.batch(named.Name); b.failed > 0 {
+		if b, _ := s.readBatch(named.Name); b.failed > 0 {
 			return fmt.Sprintf("%d of %d members of batch %q did not end as done",
 				b.failed, b.pending+b.done+b.failed, named.Text)
 		}
@@ -145,13 +145,13 @@ func (s *Set) cause(w wait) string {
 
 // EndWait frees a job that is Waiting, whatever the state of its batches.
 func (s *Set) EndWait(seq uint64, now int64) {
-	if w, ok := s.wait(seq); ok && w.flags&waitOver == 0 {
+	if w, ok := s.readWait(seq); ok && w.flags&waitOver == 0 {
 		s.endWait(seq, w, now)
 	}
 }
 
 func (s *Set) endWait(seq uint64, w wait, now int64) {
-	s.leave(w, now)
+	s.uncountWaiter(w, now)
 	if w.flags |= waitOver; w.flags&(waitStep|waitFailed) != 0 {
 		s.putWait(seq, w)
 	} else {
@@ -159,27 +159,27 @@ func (s *Set) endWait(seq uint64, w wait, now int64) {
 	}
 }
 
-// leave takes a wait out of the counts of its batches.
-func (s *Set) leave(w wait, now int64) {
+// uncountWaiter takes a wait out of the counts of its batches.
+func (s *Set) uncountWaiter(w wait, now int64) {
 	for _, named := range w.batches {
-		b, ok := s.batch(named.Name)
+		b, ok := s.readBatch(named.Name)
 		if !ok || b.waiters == 0 {
-			s.corrupt()
+			s.markCorrupt()
 			continue
 		}
 		b.waiters--
-		s.putUsed(&b, now)
+		s.putMaybeIdle(&b, now)
 	}
 }
 
 // dropWait deletes the wait row of a job, if it has one. It returns the batches of a step.
 func (s *Set) dropWait(seq uint64, now int64) (steps []jobs.Batch) {
-	w, ok := s.wait(seq)
+	w, ok := s.readWait(seq)
 	if !ok {
 		return nil
 	}
 	if s.rows.Delete(s.numberKey(kindWait, seq)); w.flags&waitOver == 0 {
-		s.leave(w, now)
+		s.uncountWaiter(w, now)
 	}
 	if w.flags&waitStep == 0 {
 		return nil
