@@ -16,7 +16,7 @@ func (e *encoder) encode(subject string, ref reference, info *jsapi.JobInfo) (pa
 	ref.writeHeader(&e.Writer)
 	e.BeginPayload()
 	if isOrdinary(info) {
-		e.fields(info)
+		e.writeFields(info)
 		return e.Record(subject), nil
 	}
 	body, err := json.Marshal(*info) // a copy, so that info stays on its caller's stack
@@ -26,37 +26,37 @@ func (e *encoder) encode(subject string, ref reference, info *jsapi.JobInfo) (pa
 	return r, err
 }
 
-func (e *encoder) fields(info *jsapi.JobInfo) {
-	e.number(`{"seq":`, info.Seq)
-	e.text(`,"id":`, info.ID)
-	e.text(`,"msg_id":`, info.MsgID)
-	e.text(`,"subject":`, info.Subject)
-	e.text(`,"tenant":`, info.Tenant)
-	e.text(`,"key":`, info.Key)
-	e.number(`,"priority":`, uint64(info.Priority))
-	e.constant(`,"state":`, string(info.State))
-	e.constant(`,"consumer":`, info.Consumer)
+func (e *encoder) writeFields(info *jsapi.JobInfo) {
+	e.writeNumber(`{"seq":`, info.Seq)
+	e.writeText(`,"id":`, info.ID)
+	e.writeText(`,"msg_id":`, info.MsgID)
+	e.writeText(`,"subject":`, info.Subject)
+	e.writeText(`,"tenant":`, info.Tenant)
+	e.writeText(`,"key":`, info.Key)
+	e.writeNumber(`,"priority":`, uint64(info.Priority))
+	e.writeConstant(`,"state":`, string(info.State))
+	e.writeConstant(`,"consumer":`, info.Consumer)
 	if key := `,"batches":[`; len(info.Batches) > 0 {
 		for _, batch := range info.Batches {
-			e.quoted(key, batch)
+			e.writeQuoted(key, batch)
 			key = ","
 		}
 		e.Literal("]")
 	}
-	e.time(`,"published":"`, info.Published)
-	e.time(`,"started":"`, info.Started)
-	e.time(`,"ended":"`, info.Ended)
-	e.text(`,"worker":`, info.Worker)
-	e.number(`,"attempts":`, info.Attempts)
+	e.writeTime(`,"published":"`, info.Published)
+	e.writeTime(`,"started":"`, info.Started)
+	e.writeTime(`,"ended":"`, info.Ended)
+	e.writeText(`,"worker":`, info.Worker)
+	e.writeNumber(`,"attempts":`, info.Attempts)
 	if info.MaxAttempts != 0 {
-		e.number(`,"max_attempts":`, uint64(info.MaxAttempts))
+		e.writeNumber(`,"max_attempts":`, uint64(info.MaxAttempts))
 	}
-	e.text(`,"backoff":`, info.Backoff)
-	e.text(`,"timeout":`, info.Timeout)
-	e.text(`,"traceparent":`, info.TraceParent)
-	e.bytes(`,"result":"`, info.Result)
-	e.bytes(`,"data":"`, info.Data)
-	e.number(`,"size":`, uint64(info.Size))
+	e.writeText(`,"backoff":`, info.Backoff)
+	e.writeText(`,"timeout":`, info.Timeout)
+	e.writeText(`,"traceparent":`, info.TraceParent)
+	e.writeBytes(`,"result":"`, info.Result)
+	e.writeBytes(`,"data":"`, info.Data)
+	e.writeNumber(`,"size":`, uint64(info.Size))
 	e.Literal("}")
 }
 
@@ -77,30 +77,30 @@ func describesSchedule(r *jsapi.JobInfo) bool {
 		r.Paused || r.Skipped > 0 || !r.LastFired.IsZero() || !r.LastSkipped.IsZero()
 }
 
-func (e *encoder) number(key string, value uint64) {
+func (e *encoder) writeNumber(key string, value uint64) {
 	e.Literal(key)
 	e.Number(value)
 }
 
 // text, constant, time and bytes write a key and its value, unless the value is empty.
-func (e *encoder) text(key, value string) {
+func (e *encoder) writeText(key, value string) {
 	if value != "" {
-		e.quoted(key, value)
+		e.writeQuoted(key, value)
 	}
 }
 
-// constant is text for a value that most records share.
-func (e *encoder) constant(key, value string) {
+// writeConstant is text for a value that most records share.
+func (e *encoder) writeConstant(key, value string) {
 	if value != "" {
 		e.Literal(key)
 		e.Literal(`"`)
-		e.Literal(escape(value))
+		e.Literal(escapeJSON(value))
 		e.Literal(`"`)
 	}
 }
 
-// time takes a value that jobs.Timestamp could have returned.
-func (e *encoder) time(key string, value time.Time) {
+// writeTime takes a value that jobs.Timestamp could have returned.
+func (e *encoder) writeTime(key string, value time.Time) {
 	if !value.IsZero() {
 		e.Literal(key)
 		e.Time(value.UnixNano())
@@ -108,7 +108,7 @@ func (e *encoder) time(key string, value time.Time) {
 	}
 }
 
-func (e *encoder) bytes(key string, value []byte) {
+func (e *encoder) writeBytes(key string, value []byte) {
 	if len(value) > 0 {
 		e.Literal(key)
 		e.Base64(value)
@@ -116,15 +116,15 @@ func (e *encoder) bytes(key string, value []byte) {
 	}
 }
 
-func (e *encoder) quoted(key, value string) {
+func (e *encoder) writeQuoted(key, value string) {
 	e.Literal(key)
 	e.Literal(`"`)
-	e.Text(escape(value))
+	e.Text(escapeJSON(value))
 	e.Literal(`"`)
 }
 
-// escape returns a string as JSON has it between its quotes.
-func escape(value string) string {
+// escapeJSON returns a string as JSON has it between its quotes.
+func escapeJSON(value string) string {
 	for _, c := range []byte(value) {
 		if c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {
 			quoted, _ := json.Marshal(value) // a string always encodes

@@ -54,7 +54,7 @@ const (
 	causeQuota
 )
 
-func (c cause) texts() (problem, remedy string) {
+func (c cause) problemAndRemedy() (problem, remedy string) {
 	if c == causeQuota {
 		return "a storage quota is running out", "raise the quota"
 	}
@@ -63,18 +63,18 @@ func (c cause) texts() (problem, remedy string) {
 
 // Evictor removes records before their stream's limits would, for one leadership term of a group.
 type Evictor struct {
-	g       *leader.Group
+	group   *leader.Group
 	find    func(record.StreamID) *leader.Stream
 	evicted *atomic.Uint64
 
 	lowUntil int64 // the jobs published up to this time were stored while a disk was low
-	warned   map[record.StreamID]int64
+	warnedAt map[record.StreamID]int64
 }
 
 // NewEvictor returns the Evictor of a term. find returns a history stream if it is loaded and may change, and is called
 // during Op.Plan. evicted counts the removed records.
 func NewEvictor(g *leader.Group, find func(record.StreamID) *leader.Stream, evicted *atomic.Uint64) *Evictor {
-	return &Evictor{g: g, find: find, evicted: evicted, warned: make(map[record.StreamID]int64)}
+	return &Evictor{group: g, find: find, evicted: evicted, warnedAt: make(map[record.StreamID]int64)}
 }
 
 // requestLife is how long a Request has effect. A Watcher repeats it sooner if it is still needed.
@@ -82,32 +82,32 @@ const requestLife = int64(3 * watchEvery)
 
 // Handle starts the work that a Watcher has asked for.
 func (v *Evictor) Handle(r *Request) {
-	until := v.g.Clock.Now() + requestLife
+	until := v.group.Clock.Now() + requestLife
 	if r.Low {
 		v.lowUntil = until
 	}
 	if len(r.Streams) > 0 {
-		v.g.Submit(&evictOp{v: v, r: r, until: until})
+		v.group.Submit(&evictOp{evictor: v, request: r, until: until})
 	}
 }
 
-// note adds planned removals to the stream's row that Warning reads.
-func (v *Evictor) note(s *plan.Stream, records uint64, why cause) {
-	if v.g.Features.Require(feature.Statistics, "") != nil {
+// recordEviction adds planned removals to the stream's row that Warning reads.
+func (v *Evictor) recordEviction(s *plan.Stream, records uint64, why cause) {
+	if v.group.Features.Require(feature.Statistics, "") != nil {
 		return
 	}
 	rows, key := s.JobRows(0), []byte{kindEvicted}
 	value := binary.AppendUvarint(nil, getNumber(rows, key)+records)
-	rows.Put(key, append(binary.AppendUvarint(value, uint64(v.g.Clock.Now())), byte(why)))
+	rows.Put(key, append(binary.AppendUvarint(value, uint64(v.group.Clock.Now())), byte(why)))
 }
 
-// report counts and logs removals.
-func (v *Evictor) report(st *leader.Stream, records uint64, why cause) {
+// logEviction counts and logs removals.
+func (v *Evictor) logEviction(st *leader.Stream, records uint64, why cause) {
 	v.evicted.Add(records)
-	if now := v.g.Clock.Now(); now-v.warned[st.Row.ID] >= warnEvery {
-		v.warned[st.Row.ID] = now
-		problem, remedy := why.texts()
-		v.g.Log.Warn(problem+"; removing the oldest records of a history early, which frees their job IDs",
+	if now := v.group.Clock.Now(); now-v.warnedAt[st.Row.ID] >= warnEvery {
+		v.warnedAt[st.Row.ID] = now
+		problem, remedy := why.problemAndRemedy()
+		v.group.Log.Warn(problem+"; removing the oldest records of a history early, which frees their job IDs",
 			zap.String("account", st.Row.Account), zap.String("history", st.Row.Name),
 			zap.String("remedy", remedy+", or lower the history's limits"))
 	}
@@ -126,7 +126,7 @@ func Warning(st *leader.Stream) string {
 	if age := st.Config().MaxAge; age > 0 && st.Group.Wall().Sub(last) > age {
 		return ""
 	}
-	problem, remedy := cause(value[n+m]).texts()
+	problem, remedy := cause(value[n+m]).problemAndRemedy()
 	return fmt.Sprintf("The oldest records are removed early to leave space for jobs, because %s (%d so far, last at %s). "+
 		"Their job IDs are free again. To keep them, %s.", problem, records, last.Format(time.RFC3339), remedy)
 }
@@ -137,9 +137,9 @@ const evictStep = 1024
 // evictOp is one step of a Request.
 type evictOp struct {
 	plan.OpBase
-	v     *Evictor
-	r     *Request
-	until int64
+	evictor *Evictor
+	request *Request
+	until   int64
 
 	// What Plan decided.
 	victims []*victim
@@ -148,8 +148,8 @@ type evictOp struct {
 
 // A victim is a stream of a Request.
 type victim struct {
-	st      *leader.Stream
-	s       *plan.Stream
+	stream  *leader.Stream
+	planned *plan.Stream
 	state   record.StreamState
 	removed uint64
 }
@@ -157,44 +157,44 @@ type victim struct {
 // Plan implements plan.Op.
 func (o *evictOp) Plan(*plan.Planner) (dependsOn uint64) {
 	o.victims, o.more = nil, false
-	over, limit := -o.r.Size, uint64(evictStep)
-	for _, id := range o.r.Streams {
-		if st := o.v.find(id); st != nil {
+	excess, limit := -o.request.Size, uint64(evictStep)
+	for _, id := range o.request.Streams {
+		if st := o.evictor.find(id); st != nil {
 			s := st.Plan()
-			o.victims = append(o.victims, &victim{st: st, s: s, state: s.State()})
-			over, limit = over+int64(s.State().Bytes), min(limit, s.StepLimit(evictStep))
+			o.victims = append(o.victims, &victim{stream: st, planned: s, state: s.State()})
+			excess, limit = excess+int64(s.State().Bytes), min(limit, s.StepLimit(evictStep))
 		}
 	}
-	o.remove(over, limit)
+	o.removeOldest(excess, limit)
 	o.victims = slices.DeleteFunc(o.victims, func(x *victim) bool { return x.removed == 0 })
 	for _, x := range o.victims {
-		o.v.note(x.s, x.removed, o.cause())
-		dependsOn = max(dependsOn, x.s.Rests())
+		o.evictor.recordEviction(x.planned, x.removed, o.cause())
+		dependsOn = max(dependsOn, x.planned.Rests())
 	}
 	return dependsOn
 }
 
-// remove plans the removal of the oldest records that take over bytes, as far as one step allows.
-func (o *evictOp) remove(over int64, limit uint64) {
-	for records, freed := uint64(0), int64(0); freed < over; records++ {
+// removeOldest plans the removal of the oldest records that take over bytes, as far as one step allows.
+func (o *evictOp) removeOldest(excess int64, limit uint64) {
+	for records, freed := uint64(0), int64(0); freed < excess; records++ {
 		var oldest *victim
 		for _, x := range o.victims {
-			if int64(x.state.Bytes) > o.r.Keep && (oldest == nil || x.state.FirstTime < oldest.state.FirstTime) {
+			if int64(x.state.Bytes) > o.request.Keep && (oldest == nil || x.state.FirstTime < oldest.state.FirstTime) {
 				oldest = x
 			}
 		}
 		o.more = records >= limit || freed >= plan.StepBytes
-		if o.more || oldest == nil || !oldest.s.Remove(oldest.state.FirstSeq) {
+		if o.more || oldest == nil || !oldest.planned.Remove(oldest.state.FirstSeq) {
 			return
 		}
-		freed += int64(oldest.state.Bytes - oldest.s.State().Bytes)
-		oldest.state = oldest.s.State()
+		freed += int64(oldest.state.Bytes - oldest.planned.State().Bytes)
+		oldest.state = oldest.planned.State()
 		oldest.removed++
 	}
 }
 
 func (o *evictOp) cause() cause {
-	if o.r.Disk {
+	if o.request.Disk {
 		return causeDisk
 	}
 	return causeQuota
@@ -203,10 +203,10 @@ func (o *evictOp) cause() cause {
 // Done implements plan.Op.
 func (o *evictOp) Done(*plan.Planner) {
 	for _, x := range o.victims {
-		o.v.report(x.st, x.removed, o.cause())
+		o.evictor.logEviction(x.stream, x.removed, o.cause())
 	}
-	if o.more && o.v.g.Clock.Now() < o.until {
-		o.v.g.Yield(&evictOp{v: o.v, r: o.r, until: o.until})
+	if o.more && o.evictor.group.Clock.Now() < o.until {
+		o.evictor.group.Yield(&evictOp{evictor: o.evictor, request: o.request, until: o.until})
 	}
 }
 

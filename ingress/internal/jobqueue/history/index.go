@@ -96,7 +96,7 @@ func recordOf(s *plan.Stream, queue record.StreamID, seq uint64) *record.Message
 // findRecord is index.find for a history stream.
 func findRecord(s *plan.Stream, queue record.StreamID, seq uint64) uint64 {
 	if x, ok := s.Indexer().(*index); ok {
-		return x.find(reference{queue: queue, seq: seq})
+		return x.findRecord(reference{queue: queue, seq: seq})
 	}
 	return 0
 }
@@ -111,7 +111,7 @@ func Index(s *plan.Stream) {
 	s.SetIndexer(x)
 	x.rows = s.JobRows(0)
 	x.rows.Filter(kindByID)
-	x.packed, x.tenants = segments{s: s, rows: x.rows}, tenants{s: s, rows: x.rows}
+	x.packed, x.tenants = segments{planned: s, rows: x.rows}, tenants{planned: s, rows: x.rows}
 }
 
 // Rebuilt must be called for every loaded stream when the planned state has been discarded. s may be nil.
@@ -135,9 +135,9 @@ type index struct {
 // isPacked reports whether a record that the Indexer is shown is packed.
 func isPacked(m *record.Message) bool { return len(m.Payload) == 0 }
 
-// find returns the sequence of a job's latest record, which may have been removed, or 0.
-func (x *index) find(r reference) uint64 {
-	if at := x.packed.find(r.queue, r.seq); at != 0 {
+// findRecord returns the sequence of a job's latest record, which may have been removed, or 0.
+func (x *index) findRecord(r reference) uint64 {
+	if at := x.packed.findRecord(r.queue, r.seq); at != 0 {
 		return at
 	}
 	return getNumber(x.rows, r.seqKey())
@@ -147,7 +147,7 @@ func (x *index) find(r reference) uint64 {
 func (x *index) Stored(m *record.Message) {
 	r := referenceOf(m)
 	if isPacked(m) {
-		x.packed.add(r.queue, r.seq, m.Seq)
+		x.packed.addRecord(r.queue, r.seq, m.Seq)
 	} else {
 		putNumber(x.rows, r.seqKey(), m.Seq)
 	}
@@ -164,9 +164,9 @@ func (x *index) Stored(m *record.Message) {
 func (x *index) Removed(m *record.Message) {
 	r, dead := referenceOf(m), strings.HasPrefix(m.Subject, string(jsapi.JobDead))
 	named := r.id != (jobs.Name{}) || len(r.earlier) > 0
-	replaced := named && dead && x.find(r) != m.Seq
+	replaced := named && dead && x.findRecord(r) != m.Seq
 	if isPacked(m) {
-		x.packed.removed(m.Seq)
+		x.packed.noteRemoved(m.Seq)
 	} else if !dead || getNumber(x.rows, r.seqKey()) == m.Seq {
 		x.rows.Delete(r.seqKey())
 	}
@@ -193,7 +193,7 @@ func (x *index) Purged() {
 // Seal implements plan.Indexer.
 func (x *index) Seal() {
 	x.packed.seal()
-	if x.tenants.s.State().Messages == 0 { // seal has deleted their rows too
+	if x.tenants.planned.State().Messages == 0 { // seal has deleted their rows too
 		x.tenants.reset()
 	}
 }

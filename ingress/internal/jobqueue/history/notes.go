@@ -25,14 +25,14 @@ func noteKey(kind byte, seq uint64) []byte {
 }
 
 // Reload follows a rebuild of the planned state.
-func (q *Queue) Reload() { q.highest = getNumber(q.rows, []byte{kindHighest}) }
+func (q *Queue) Reload() { q.highestNoted = getNumber(q.rows, []byte{kindHighest}) }
 
-func (q *Queue) mayHaveNotes(seq uint64) bool { return q.On() && seq <= q.highest }
+func (q *Queue) mayHaveNotes(seq uint64) bool { return q.On() && seq <= q.highestNoted }
 
 func (q *Queue) putNote(kind byte, seq uint64, value []byte) {
 	q.rows.Put(noteKey(kind, seq), value)
-	if seq > q.highest {
-		q.highest = seq
+	if seq > q.highestNoted {
+		q.highestNoted = seq
 		putNumber(q.rows, []byte{kindHighest}, seq)
 	}
 }
@@ -45,8 +45,8 @@ func (q *Queue) deleteNotes(info *jsapi.JobInfo) {
 	if info.Progress != "" {
 		q.rows.Delete(noteKey(kindProgress, info.Seq))
 	}
-	if q.highest != 0 && q.highest < q.st.Plan().State().FirstSeq {
-		q.highest = 0
+	if q.highestNoted != 0 && q.highestNoted < q.stream.Plan().State().FirstSeq {
+		q.highestNoted = 0
 		q.rows.Delete([]byte{kindHighest})
 	}
 }
@@ -54,12 +54,12 @@ func (q *Queue) deleteNotes(info *jsapi.JobInfo) {
 // Purge forgets the errors and progress of all jobs.
 func (q *Queue) Purge() {
 	if q.On() {
-		q.highest = 0
+		q.highestNoted = 0
 		q.rows.DeleteRange([]byte{kindErrors}, []byte{kindHighest + 1})
 	}
 }
 
-func (q *Queue) progress(seq uint64) []byte {
+func (q *Queue) readProgress(seq uint64) []byte {
 	value, _ := q.rows.Get(noteKey(kindProgress, seq))
 	return value
 }
@@ -67,7 +67,7 @@ func (q *Queue) progress(seq uint64) []byte {
 // SetProgress replaces the progress of a stored job. An empty one removes it.
 func (q *Queue) SetProgress(seq uint64, progress []byte) {
 	switch {
-	case bytes.Equal(progress, q.progress(seq)):
+	case bytes.Equal(progress, q.readProgress(seq)):
 	case len(progress) == 0:
 		q.rows.Delete(noteKey(kindProgress, seq))
 	default:
@@ -80,7 +80,7 @@ func (q *Queue) WithProgress(m *record.Message) *record.Message {
 	if !q.mayHaveNotes(m.Seq) {
 		return m
 	}
-	progress := q.progress(m.Seq)
+	progress := q.readProgress(m.Seq)
 	if len(progress) == 0 {
 		return m
 	}
@@ -99,16 +99,16 @@ func (q *Queue) AddError(seq uint64, reason, text string) {
 func (q *Queue) AddReplyError(seq uint64, reason string, r *Reply) {
 	var all []jsapi.JobError
 	if q.mayHaveNotes(seq) {
-		all = q.errors(seq)
+		all = q.readErrors(seq)
 	}
-	now := time.Unix(0, q.st.Group.Clock.Now())
+	now := time.Unix(0, q.stream.Group.Clock.Now())
 	q.putErrors(seq, append(all, jsapi.JobError{Time: now, Reason: reason, Text: r.Error, Fields: r.Fields}))
 }
 
 // InheritErrors puts the errors of the job earlier before those of the stored job seq.
 func (q *Queue) InheritErrors(seq, earlier uint64) {
-	if inherited := q.errors(earlier); len(inherited) > 0 {
-		q.putErrors(seq, append(inherited, q.errors(seq)...))
+	if inherited := q.readErrors(earlier); len(inherited) > 0 {
+		q.putErrors(seq, append(inherited, q.readErrors(seq)...))
 	}
 }
 
@@ -132,14 +132,14 @@ func (q *Queue) putErrors(seq uint64, all []jsapi.JobError) {
 
 // LastError returns the latest error of a stored job. The reason is empty if it has none.
 func (q *Queue) LastError(seq uint64) jsapi.JobError {
-	if all := q.errors(seq); len(all) > 0 {
+	if all := q.readErrors(seq); len(all) > 0 {
 		return all[len(all)-1]
 	}
 	return jsapi.JobError{}
 }
 
-// errors returns the errors of a job, oldest first. It ignores the rest of a row that it cannot decode.
-func (q *Queue) errors(seq uint64) (all []jsapi.JobError) {
+// readErrors returns the errors of a job, oldest first. It ignores the rest of a row that it cannot decode.
+func (q *Queue) readErrors(seq uint64) (all []jsapi.JobError) {
 	value, _ := q.rows.Get(noteKey(kindErrors, seq))
 	for {
 		at, n := binary.Uvarint(value)

@@ -32,30 +32,30 @@ type Env struct {
 
 // Queue is the history of one loaded job queue for one leadership term.
 type Queue struct {
-	env   Env
-	st    *leader.Stream
-	rules jobs.Rules
-	rows  *plan.JobRows // of the queue
+	env    Env
+	stream *leader.Stream
+	rules  jobs.Rules
+	rows   *plan.JobRows // of the queue
 
 	maxPayload func() int
 	encoder    encoder
 
-	highest uint64 // the value of the row kindHighest
-	name    string // of the history stream, as planned
-	warned  int64  // when a lost record was last logged
-	lowSeq  uint64 // the queue's last sequence when the disk or a quota last had no space for jobs
+	highestNoted uint64 // the value of the row kindHighest
+	name         string // of the history stream, as planned
+	warnedAt     int64  // when a lost record was last logged
+	lowSeq       uint64 // the queue's last sequence when the disk or a quota last had no space for jobs
 }
 
 // New returns the Queue of a job queue whose plan has an Indexer. maxPayload returns the account's largest message in bytes.
 func New(env Env, st *leader.Stream, rules jobs.Rules, maxPayload func() int) *Queue {
-	q := &Queue{env: env, st: st, rules: rules, rows: st.Plan().JobRows(0), maxPayload: maxPayload}
+	q := &Queue{env: env, stream: st, rules: rules, rows: st.Plan().JobRows(0), maxPayload: maxPayload}
 	q.Reload()
 	return q
 }
 
 // Configure follows the queue's planned configuration.
 func (q *Queue) Configure() {
-	q.name = q.st.Config().History()
+	q.name = q.stream.Config().History()
 }
 
 // On reports whether the queue names a history stream. That stream may be missing.
@@ -63,27 +63,27 @@ func (q *Queue) On() bool { return q.name != "" }
 
 // Recording reports whether the queue's history stream exists.
 func (q *Queue) Recording() bool {
-	to, _ := q.target()
-	return to != nil
+	history, _ := q.historyStream()
+	return history != nil
 }
 
 // Plan returns the plan of the history stream, or nil.
 func (q *Queue) Plan() *plan.Stream {
-	_, s := q.target()
+	_, s := q.historyStream()
 	return s
 }
 
-// target returns the history stream and its plan, or nils if it is missing or not paired with the queue.
-func (q *Queue) target() (*leader.Stream, *plan.Stream) {
+// historyStream returns the history stream and its plan, or nils if it is missing or not paired with the queue.
+func (q *Queue) historyStream() (*leader.Stream, *plan.Stream) {
 	if !q.On() {
 		return nil, nil
 	}
-	to := q.env.Find(q.st, q.name)
-	if to == nil || to.Config().HistoryFor() != q.st.Row.Name {
+	history := q.env.Find(q.stream, q.name)
+	if history == nil || history.Config().HistoryFor() != q.stream.Row.Name {
 		return nil, nil
 	}
-	if s := to.Plan(); s != nil {
-		return to, s
+	if s := history.Plan(); s != nil {
+		return history, s
 	}
 	return nil, nil
 }
@@ -97,7 +97,7 @@ func (q *Queue) Describe(info *jsapi.JobInfo, m *record.Message) {
 	info.MsgID, info.TraceParent = string(msgID), string(jobs.HeaderValue(m.Header, jsapi.HdrTraceParent))
 	info.Data, info.Size = m.Payload[:min(len(m.Payload), jsapi.MaxJobData)], len(m.Payload)
 	if q.mayHaveNotes(m.Seq) {
-		info.Errors, info.Progress = q.errors(m.Seq), string(q.progress(m.Seq))
+		info.Errors, info.Progress = q.readErrors(m.Seq), string(q.readProgress(m.Seq))
 	}
 }
 
@@ -106,16 +106,16 @@ func (q *Queue) Describe(info *jsapi.JobInfo, m *record.Message) {
 func (q *Queue) End(info *jsapi.JobInfo, m *record.Message, id jobs.Name) {
 	q.Describe(info, m)
 	q.deleteNotes(info)
-	q.append(info, id)
+	q.appendRecord(info, id)
 }
 
 // Finish corrects the record of a dead job whose letter a late ack has removed.
 func (q *Queue) Finish(seq uint64, ack *Reply) {
-	to, s := q.target()
-	if to == nil {
+	history, s := q.historyStream()
+	if history == nil {
 		return
 	}
-	old := recordOf(s, q.st.Row.ID, seq)
+	old := recordOf(s, q.stream.Row.ID, seq)
 	info := decodeRecord(old)
 	if info == nil {
 		return
@@ -123,45 +123,45 @@ func (q *Queue) Finish(seq uint64, ack *Reply) {
 	info.State, info.Result, info.Reason, info.DeadSeq = jsapi.JobDone, ack.Result, "", 0
 	info.ResultTruncated = ack.Truncated
 	id := jobs.IDName(info.Tenant, info.ID)
-	if q.append(info, id) && !to.Config().DenyDelete {
+	if q.appendRecord(info, id) && !history.Config().DenyDelete {
 		s.Remove(old.Seq)
 	}
 }
 
-// append plans a record, and reports whether it was stored.
-func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
-	to, s := q.target()
+// appendRecord plans a record, and reports whether it was stored.
+func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name) bool {
+	history, s := q.historyStream()
 	subject := string(info.State) + "." + info.Subject
 	switch {
-	case to == nil:
-		return q.drop(fmt.Sprintf("the stream is missing; create it with the metadata %s=%s",
-			jsapi.MetaHistoryFor, q.st.Row.Name))
+	case history == nil:
+		return q.dropRecord(fmt.Sprintf("the stream is missing; create it with the metadata %s=%s",
+			jsapi.MetaHistoryFor, q.stream.Row.Name))
 	case len(subject) > record.MaxSubject:
-		return q.drop("the job's subject is too long")
+		return q.dropRecord("the job's subject is too long")
 	}
-	info.Ended = time.Unix(0, q.st.Group.Clock.Now()).UTC()
-	free, quota := q.freeQuota(to)
-	if free < keptUnder(quota) || to.Target.Full != nil && to.Target.Full() {
-		q.lowSeq = q.st.Plan().State().LastSeq
+	info.Ended = time.Unix(0, q.stream.Group.Clock.Now()).UTC()
+	free, quota := q.freeQuota(history)
+	if free < keptUnder(quota) || history.Target.Full != nil && history.Target.Full() {
+		q.lowSeq = q.stream.Plan().State().LastSeq
 	}
 	if info.Seq <= q.lowSeq || info.Published.UnixNano() <= q.env.Evictor.lowUntil {
 		info.Data = info.Data[:min(len(info.Data), lowData)]
 		abridgeRecord(info)
 	}
-	ref := reference{queue: q.st.Row.ID, seq: info.Seq, id: id, earlier: info.RedrivenFrom}
-	r, err := q.encodeToFit(to, subject, ref, info)
+	ref := reference{queue: q.stream.Row.ID, seq: info.Seq, id: id, earlier: info.RedrivenFrom}
+	r, err := q.encodeToFit(history, subject, ref, info)
 	if err != nil {
-		return q.drop(err.Error())
+		return q.dropRecord(err.Error())
 	}
 	size := int64(plan.PackedSize(&r))
-	if limit := to.Config().MaxBytes; limit > 0 && size > limit {
-		return q.drop("the record exceeds the stream's max_bytes") // it would evict all others, and then itself
+	if limit := history.Config().MaxBytes; limit > 0 && size > limit {
+		return q.dropRecord("the record exceeds the stream's max_bytes") // it would evict all others, and then itself
 	}
-	if free < math.MaxInt64 && !q.fitQuota(to, s, size, free, quota) {
-		return q.drop("the record does not fit the storage quota")
+	if free < math.MaxInt64 && !q.fitQuota(history, s, size, free, quota) {
+		return q.dropRecord("the record does not fit the storage quota")
 	}
-	if err := q.store(to, s, r); err != nil {
-		return q.drop(err.Description)
+	if err := q.storeRecord(history, s, r); err != nil {
+		return q.dropRecord(err.Description)
 	}
 	if info.Tenant != "" && (info.ID != "" || info.MsgID != "") {
 		q.noteTenant(s, info.Tenant)
@@ -169,17 +169,17 @@ func (q *Queue) append(info *jsapi.JobInfo, id jobs.Name) bool {
 	return true
 }
 
-// packs reports whether every node can read packed records and the rows of their tenants.
-func (q *Queue) packs() bool {
-	features := q.st.Group.Features
+// canPack reports whether every node can read packed records and the rows of their tenants.
+func (q *Queue) canPack() bool {
+	features := q.stream.Group.Features
 	return features == nil || features() >= feature.PackedRows
 }
 
-// store plans a record: packed, or rendered if a node may not know packs.
-func (q *Queue) store(to *leader.Stream, s *plan.Stream, r pack.Record) *jsapi.Error {
+// storeRecord plans a record: packed, or rendered if a node may not know packs.
+func (q *Queue) storeRecord(history *leader.Stream, s *plan.Stream, r pack.Record) *jsapi.Error {
 	var out publish.Appender
-	out.Begin(q.st.Group.Planner, to.Target)
-	if q.packs() {
+	out.Begin(q.stream.Group.Planner, history.Target)
+	if q.canPack() {
 		return out.MovePacked(s, r)
 	}
 	b, _ := r.AppendMessage(nil) // the encoder has just made it
@@ -188,9 +188,9 @@ func (q *Queue) store(to *leader.Stream, s *plan.Stream, r pack.Record) *jsapi.E
 }
 
 // encodeToFit returns a record. It abridges one that is too large for the history stream or for a delivery from it.
-func (q *Queue) encodeToFit(to *leader.Stream, subject string, ref reference, info *jsapi.JobInfo) (pack.Record, error) {
+func (q *Queue) encodeToFit(history *leader.Stream, subject string, ref reference, info *jsapi.JobInfo) (pack.Record, error) {
 	r, err := q.encoder.encode(subject, ref, info)
-	size, limit := int64(plan.PackedSize(&r)), to.Config().MaxBytes
+	size, limit := int64(plan.PackedSize(&r)), history.Config().MaxBytes
 	if size > int64(q.maxPayload()) || limit > 0 && size > limit {
 		abridgeRecord(info)
 		return q.encoder.encode(subject, ref, info)
@@ -209,25 +209,25 @@ func abridgeRecord(info *jsapi.JobInfo) {
 const lowData = 128
 
 // freeQuota is quota.Meter.Free for the history stream, without the jobs that have just ended.
-func (q *Queue) freeQuota(to *leader.Stream) (free, limit int64) {
-	if !to.Target.Quota.On() {
+func (q *Queue) freeQuota(history *leader.Stream) (free, limit int64) {
+	if !history.Target.Quota.On() {
 		return math.MaxInt64, math.MaxInt64
 	}
-	q.st.Target.Quota.Set(q.st.Plan().State().Bytes)
-	return to.Target.Quota.Free(to.Config())
+	q.stream.Target.Quota.Set(q.stream.Plan().State().Bytes)
+	return history.Target.Quota.Free(history.Config())
 }
 
 // fitQuota removes the oldest records if a new one of size bytes would not fit a quota. It also keeps a history without
 // max_bytes from growing against the Watcher's rule, because a small quota can fill between two of its checks. It
 // reports whether the record fits. The newest records stay even above the limit, because callers read outcomes from them.
-func (q *Queue) fitQuota(to *leader.Stream, s *plan.Stream, size, free, quota int64) bool {
+func (q *Queue) fitQuota(history *leader.Stream, s *plan.Stream, size, free, quota int64) bool {
 	before := int64(s.State().Bytes)
 	free = max(free, keptUnder(quota)-before)
 	if size > free+before {
 		return false // the others stay
 	}
 	need := size - free
-	if to.Config().MaxBytes <= 0 && before+size > max(free-size, keptUnder(quota)) {
+	if history.Config().MaxBytes <= 0 && before+size > max(free-size, keptUnder(quota)) {
 		need = max(need, size)
 	}
 	var removed uint64
@@ -235,9 +235,9 @@ func (q *Queue) fitQuota(to *leader.Stream, s *plan.Stream, size, free, quota in
 		removed++
 	}
 	if removed > 0 {
-		to.Target.Quota.Set(s.State().Bytes)
-		q.env.Evictor.note(s, removed, causeQuota)
-		q.env.Evictor.report(to, removed, causeQuota)
+		history.Target.Quota.Set(s.State().Bytes)
+		q.env.Evictor.recordEviction(s, removed, causeQuota)
+		q.env.Evictor.logEviction(history, removed, causeQuota)
 	}
 	return true
 }
@@ -245,13 +245,13 @@ func (q *Queue) fitQuota(to *leader.Stream, s *plan.Stream, size, free, quota in
 // warnEvery is how often a queue logs that it loses records.
 const warnEvery = int64(time.Minute)
 
-// drop counts a record that cannot be stored, and returns false.
-func (q *Queue) drop(cause string) bool {
+// dropRecord counts a record that cannot be stored, and returns false.
+func (q *Queue) dropRecord(cause string) bool {
 	q.env.Dropped.Add(1)
-	if now := q.st.Group.Clock.Now(); now-q.warned >= warnEvery {
-		q.warned = now
-		q.st.Group.Log.Warn("cannot write to a history stream; jobs end without a record",
-			zap.String("account", q.st.Row.Account), zap.String("stream", q.st.Row.Name),
+	if now := q.stream.Group.Clock.Now(); now-q.warnedAt >= warnEvery {
+		q.warnedAt = now
+		q.stream.Group.Log.Warn("cannot write to a history stream; jobs end without a record",
+			zap.String("account", q.stream.Row.Account), zap.String("stream", q.stream.Row.Name),
 			zap.String("history", q.name), zap.String("cause", cause))
 	}
 	return false
@@ -259,21 +259,21 @@ func (q *Queue) drop(cause string) bool {
 
 // Record returns the planned record of a job, or nil.
 func (q *Queue) Record(seq uint64) *jsapi.JobInfo {
-	_, s := q.target()
+	_, s := q.historyStream()
 	if s == nil {
 		return nil
 	}
-	return decodeRecord(recordOf(s, q.st.Row.ID, seq))
+	return decodeRecord(recordOf(s, q.stream.Row.ID, seq))
 }
 
 // RecordIf is Record for a list of the jobs that ended in a state, or in any if that is empty. It decodes no other record.
 // It reads ahead, because neighbouring jobs mostly have neighbouring records, and a single read expands a whole pack.
 func (q *Queue) RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo {
-	_, s := q.target()
+	_, s := q.historyStream()
 	if s == nil {
 		return nil
 	}
-	at := findRecord(s, q.st.Row.ID, seq)
+	at := findRecord(s, q.stream.Row.ID, seq)
 	if at >= s.State().FirstSeq {
 		s.Search(at, nil, jsapi.MaxJobListLimit)
 	}
@@ -297,26 +297,26 @@ func (q *Queue) SeqOfID(id jobs.Name) uint64 {
 	if seq, ok := (jobs.Unique{Rows: q.rows}).Holder(id); ok {
 		return seq
 	}
-	_, s := q.target()
+	_, s := q.historyStream()
 	if s == nil {
 		return 0
 	}
-	return getNumber(s.JobRows(0), reference{queue: q.st.Row.ID, id: id}.idKey())
+	return getNumber(s.JobRows(0), reference{queue: q.stream.Row.ID, id: id}.idKey())
 }
 
 // Latest returns the last recorded job that redrives have made of the job seq, or 0.
 func (q *Queue) Latest(seq uint64) uint64 {
-	_, s := q.target()
+	_, s := q.historyStream()
 	if s == nil {
 		return 0
 	}
-	return getNumber(s.JobRows(0), reference{queue: q.st.Row.ID}.latestKey(seq))
+	return getNumber(s.JobRows(0), reference{queue: q.stream.Row.ID}.latestKey(seq))
 }
 
 // DependsOn returns the envelope that must be applied before a reply shows the result of Record or SeqOfID.
 func (q *Queue) DependsOn() uint64 {
-	if to, _ := q.target(); to != nil {
-		return max(q.st.DependsOn(), to.DependsOn())
+	if history, _ := q.historyStream(); history != nil {
+		return max(q.stream.DependsOn(), history.DependsOn())
 	}
-	return q.st.DependsOn()
+	return q.stream.DependsOn()
 }

@@ -57,7 +57,7 @@ func (q *Queue) ParseReply(ack *jsapi.Ack, header, body []byte) (r Reply, reject
 	}
 	if ack.Kind == jsapi.AckNak || ack.Kind == jsapi.AckTerm {
 		r.Error = q.errorText(ack, header, body)
-		if q.st.Group.Features.Require(feature.ErrorFields, "") == nil {
+		if q.stream.Group.Features.Require(feature.ErrorFields, "") == nil {
 			r.Fields = parseErrorFields(jobs.HeaderValue(header, hdrErrorFields))
 			r.Succeeded = string(jobs.HeaderValue(header, hdrSucceeded)) == "true"
 		}
@@ -86,7 +86,7 @@ func (q *Queue) errorText(ack *jsapi.Ack, header, body []byte) string {
 		text = bytes.TrimSpace(body[len(jsapi.ReplyNak):])
 	}
 	limit := jsapi.MaxJobErrorBytes
-	if features := q.st.Group.Features; features != nil && features() < feature.LongErrors {
+	if features := q.stream.Group.Features; features != nil && features() < feature.LongErrors {
 		limit = jsapi.MaxJobErrorText
 	}
 	var b strings.Builder

@@ -13,62 +13,62 @@ const (
 	// A new tenant starts a sweep if the history has had sweepEvery records since the last one. That deletes up to
 	// sweepEvery rows.
 	sweepEvery = 1024
-	// unlisted stands for all tenants beyond maxTenants.
-	unlisted = ""
+	// otherTenants stands for all tenants beyond maxTenants.
+	otherTenants = ""
 )
 
 // tenants lists the tenants of the records that have an ID or a message ID. The keys of both include the tenant, so a
 // search across tenants has to try each one. A tenant costs one row, and its later records cost no read or write.
 type tenants struct {
-	s    *plan.Stream
-	rows *plan.JobRows
-	// last has, for each row, a sequence above which the tenant has no record. It is nil until the rows are read.
-	last  map[string]*uint64
-	swept uint64 // the stream's last sequence at the last sweep
+	planned *plan.Stream
+	rows    *plan.JobRows
+	// lastSeqs has, for each row, a sequence above which the tenant has no record. It is nil until the rows are read.
+	lastSeqs map[string]*uint64
+	sweptSeq uint64 // the stream's last sequence at the last sweep
 }
 
 func tenantKey(tenant string) []byte { return append([]byte{kindTenant}, tenant...) }
 
 // reset discards what is in memory.
-func (t *tenants) reset() { *t = tenants{s: t.s, rows: t.rows} }
+func (t *tenants) reset() { *t = tenants{planned: t.planned, rows: t.rows} }
 
 func (t *tenants) load() {
-	if t.last != nil {
+	if t.lastSeqs != nil {
 		return
 	}
-	t.last = make(map[string]*uint64)
+	t.lastSeqs = make(map[string]*uint64)
 	for from, to := []byte{kindTenant}, []byte{kindTenant + 1}; bytes.Compare(from, to) < 0; {
-		from = t.rows.Scan(from, to, maxTenants, func(key, _ []byte) { t.last[string(key[1:])] = new(t.s.State().LastSeq) })
+		from = t.rows.Scan(from, to, maxTenants, func(key, _ []byte) { t.lastSeqs[string(key[1:])] = new(t.planned.State().LastSeq) })
 	}
 }
 
 // add notes that the stream's last record is of a tenant.
 func (t *tenants) add(tenant string) {
 	t.load()
-	last := t.last[tenant]
+	last := t.lastSeqs[tenant]
 	if last == nil {
-		if t.sweep(); len(t.last) >= maxTenants {
-			tenant = unlisted
+		if t.sweep(); len(t.lastSeqs) >= maxTenants {
+			tenant = otherTenants
 		}
-		if last = t.last[tenant]; last == nil {
+		if last = t.lastSeqs[tenant]; last == nil {
 			last = new(uint64)
-			t.last[strings.Clone(tenant)] = last
+			t.lastSeqs[strings.Clone(tenant)] = last
 			t.rows.Put(tenantKey(tenant), nil)
 		}
 	}
-	*last = t.s.State().LastSeq
+	*last = t.planned.State().LastSeq
 }
 
 // sweep forgets tenants whose records have left the stream.
 func (t *tenants) sweep() {
-	state, deleted := t.s.State(), 0
-	if state.LastSeq-t.swept < sweepEvery {
+	state, deleted := t.planned.State(), 0
+	if state.LastSeq-t.sweptSeq < sweepEvery {
 		return
 	}
-	t.swept = state.LastSeq
-	for tenant, last := range t.last {
+	t.sweptSeq = state.LastSeq
+	for tenant, last := range t.lastSeqs {
 		if *last < state.FirstSeq && deleted < sweepEvery {
-			delete(t.last, tenant)
+			delete(t.lastSeqs, tenant)
 			t.rows.Delete(tenantKey(tenant))
 			deleted++
 		}
@@ -76,7 +76,7 @@ func (t *tenants) sweep() {
 }
 
 func (q *Queue) noteTenant(s *plan.Stream, tenant string) {
-	if x, ok := s.Indexer().(*index); ok && q.packs() {
+	if x, ok := s.Indexer().(*index); ok && q.canPack() {
 		x.tenants.add(tenant)
 	}
 }
@@ -84,7 +84,7 @@ func (q *Queue) noteTenant(s *plan.Stream, tenant string) {
 // Tenants returns the tenants that may have a record with an ID, in no order. The list is not complete while the history
 // has records from below feature level 11, or of more than maxTenants tenants.
 func (q *Queue) Tenants() (all []string, complete bool) {
-	_, s := q.target()
+	_, s := q.historyStream()
 	if s == nil || s.State().Messages == 0 {
 		return nil, true
 	}
@@ -95,10 +95,10 @@ func (q *Queue) Tenants() (all []string, complete bool) {
 	}
 	complete = getNumber(x.rows, referenceOf(oldest).seqKey()) != oldest.Seq // it is packed, and so are all later ones
 	x.tenants.load()
-	for tenant, last := range x.tenants.last {
+	for tenant, last := range x.tenants.lastSeqs {
 		switch {
 		case *last < oldest.Seq:
-		case tenant == unlisted:
+		case tenant == otherTenants:
 			complete = false
 		default:
 			all = append(all, tenant)

@@ -39,8 +39,8 @@ type Watcher struct {
 	// Remote is ports.Config.AskLeader.
 	Remote func(ctx context.Context, group uint32, query []byte) ([]byte, error)
 
-	began time.Time // of the round
-	size  int64     // what all streams on the disk may hold in this round
+	roundStart time.Time // of the round
+	roundSize  int64     // what all streams on the disk may hold in this round
 }
 
 // Run watches until ctx ends.
@@ -57,7 +57,7 @@ func (w *Watcher) Run(ctx context.Context) {
 			w.checkDisk(ctx)
 		}
 		for _, s := range w.Ledger.Crowded() { // every node sees the quotas, so each acts only as a leader
-			if groups, requests := shrink(s.Histories, excess(s.Histories, s.Free), keptUnder(s.Limit)); len(groups) > 0 {
+			if groups, requests := planShrink(s.Histories, excessBytes(s.Histories, s.Free), keptUnder(s.Limit)); len(groups) > 0 {
 				w.Local(groups[0], requests[groups[0]])
 			}
 		}
@@ -70,15 +70,15 @@ func (w *Watcher) checkDisk(ctx context.Context) {
 		return
 	}
 	stored, histories := w.Ledger.Stored()
-	low, remove := spare < min(2*total(histories), lowSpare), excess(histories, spare)
-	if age := time.Since(w.began); remove > 0 && (age >= round || spare < 0 && age >= lowRound) {
-		w.began, w.size = time.Now(), stored-remove
+	low, remove := spare < min(2*totalBytes(histories), lowSpare), excessBytes(histories, spare)
+	if age := time.Since(w.roundStart); remove > 0 && (age >= round || spare < 0 && age >= lowRound) {
+		w.roundStart, w.roundSize = time.Now(), stored-remove
 	}
 	// New jobs and records displace old records at once, and finished jobs spare them.
-	groups, requests := shrink(histories, min(remove, stored-w.size), maxKept)
+	groups, requests := planShrink(histories, min(remove, stored-w.roundSize), maxKept)
 	for _, group := range groups {
 		r := requests[group]
-		if r.Disk, r.Low = true, low; w.send(ctx, group, r) {
+		if r.Disk, r.Low = true, low; w.sendRequest(ctx, group, r) {
 			break
 		}
 	}
@@ -86,13 +86,13 @@ func (w *Watcher) checkDisk(ctx context.Context) {
 	for _, h := range histories {
 		if low && !told[h.Group] {
 			told[h.Group] = true
-			w.send(ctx, h.Group, &Request{Low: true})
+			w.sendRequest(ctx, h.Group, &Request{Low: true})
 		}
 	}
 }
 
-// send reports whether the leader of a group has taken a request.
-func (w *Watcher) send(ctx context.Context, group uint32, r *Request) bool {
+// sendRequest reports whether the leader of a group has taken a request.
+func (w *Watcher) sendRequest(ctx context.Context, group uint32, r *Request) bool {
 	if taken := w.Local(group, r); taken || w.Remote == nil {
 		return taken
 	}
@@ -105,25 +105,25 @@ func (w *Watcher) send(ctx context.Context, group uint32, r *Request) bool {
 // keptUnder returns how many bytes of records a quota always allows.
 func keptUnder(limit int64) int64 { return min(maxKept, limit/quotaShare) }
 
-// excess returns how many bytes of records must go for the rest to leave enough space free.
-func excess(histories []quota.History, free int64) int64 {
-	return min((total(histories)-free)/2, maxHeadroom-free)
+// excessBytes returns how many bytes of records must go for the rest to leave enough space free.
+func excessBytes(histories []quota.History, free int64) int64 {
+	return min((totalBytes(histories)-free)/2, maxHeadroom-free)
 }
 
-func total(histories []quota.History) (bytes int64) {
+func totalBytes(histories []quota.History) (bytes int64) {
 	for _, h := range histories {
 		bytes += h.Bytes
 	}
 	return bytes
 }
 
-// shrink returns the groups that can remove records, the one with the oldest first, and for each a request that removes
+// planShrink returns the groups that can remove records, the one with the oldest first, and for each a request that removes
 // that many bytes. The histories together keep at least kept bytes. It reorders them.
-func shrink(histories []quota.History, remove, kept int64) (groups []uint32, requests map[uint32]*Request) {
+func planShrink(histories []quota.History, remove, kept int64) (groups []uint32, requests map[uint32]*Request) {
 	if remove <= 0 {
 		return nil, nil
 	}
-	each := share(histories, kept)
+	each := fairShare(histories, kept)
 	slices.SortFunc(histories, func(a, b quota.History) int {
 		return cmp.Or(cmp.Compare(a.Oldest, b.Oldest), cmp.Compare(a.ID, b.ID))
 	})
@@ -144,8 +144,8 @@ func shrink(histories []quota.History, remove, kept int64) (groups []uint32, req
 	return groups, requests
 }
 
-// share returns the size to which the larger histories must be cut for all to take kept bytes. It reorders them.
-func share(histories []quota.History, kept int64) int64 {
+// fairShare returns the size to which the larger histories must be cut for all to take kept bytes. It reorders them.
+func fairShare(histories []quota.History, kept int64) int64 {
 	slices.SortFunc(histories, func(a, b quota.History) int { return cmp.Compare(a.Bytes, b.Bytes) })
 	var each int64
 	for i, h := range histories {

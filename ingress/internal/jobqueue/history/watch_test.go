@@ -14,7 +14,7 @@ func TestHistoriesLeaveAsMuchFreeAsTheyTake(t *testing.T) {
 	for _, c := range []struct{ bytes, free, want int64 }{
 		{100, 100, 0}, {100, 40, 30}, {100, -20, 60}, {10 * maxHeadroom, maxHeadroom, 0}, {10 * maxHeadroom, maxHeadroom - 7, 7},
 	} {
-		if got := excess([]quota.History{{Bytes: c.bytes - 1}, {Bytes: 1}}, c.free); got != c.want {
+		if got := excessBytes([]quota.History{{Bytes: c.bytes - 1}, {Bytes: 1}}, c.free); got != c.want {
 			t.Errorf("%+v: %d", c, got)
 		}
 	}
@@ -22,7 +22,7 @@ func TestHistoriesLeaveAsMuchFreeAsTheyTake(t *testing.T) {
 
 func TestTheGroupWithTheOldestRecordShrinksFirst(t *testing.T) {
 	t.Parallel()
-	groups, requests := shrink([]quota.History{
+	groups, requests := planShrink([]quota.History{
 		{Group: 1, ID: 1, Bytes: 900, Oldest: 30},
 		{Group: 2, ID: 2, Bytes: 500, Oldest: 40},
 		{Group: 2, ID: 3, Bytes: 200, Oldest: 20},
