@@ -18,9 +18,9 @@ type options struct {
 type cursor struct {
 	plan.PurgeCursor
 	options
-	source  uint64 // id of the dead-letter stream
-	limit   uint64
-	skipped uint64
+	letterStreamID uint64 // id of the dead-letter stream
+	limit          uint64
+	skipped        uint64
 
 	// The sequences of the first and the last new job. They are not stored, so they stay 0 if an earlier leader has
 	// moved letters.
@@ -49,7 +49,7 @@ const (
 
 func (c *cursor) encode() []byte {
 	var b []byte
-	source := c.source | uint64(len(c.forget))<<forgetShift
+	source := c.letterStreamID | uint64(len(c.forget))<<forgetShift
 	if c.force {
 		source |= flagForce
 	}
@@ -66,21 +66,21 @@ func (c *cursor) encode() []byte {
 }
 
 func parseCursor(b []byte) (c cursor, err error) {
-	for _, field := range []*uint64{&c.source, &c.limit, &c.skipped} {
+	for _, field := range []*uint64{&c.letterStreamID, &c.limit, &c.skipped} {
 		n, size := binary.Uvarint(b)
 		if size <= 0 {
 			return c, fmt.Errorf("%w: redrive cursor", record.ErrFormat)
 		}
 		*field, b = n, b[size:]
 	}
-	for range c.source >> forgetShift {
+	for range c.letterStreamID >> forgetShift {
 		n, size := binary.Uvarint(b)
 		if size <= 0 || n > uint64(len(b)-size) {
 			return c, fmt.Errorf("%w: redrive cursor", record.ErrFormat)
 		}
 		c.forget, b = append(c.forget, string(b[size:][:n])), b[size:][n:]
 	}
-	c.source, c.restart, c.force = c.source%flagRestart, c.source&flagRestart != 0, c.source&flagForce != 0
+	c.letterStreamID, c.restart, c.force = c.letterStreamID%flagRestart, c.letterStreamID&flagRestart != 0, c.letterStreamID&flagForce != 0
 	c.PurgeCursor, err = plan.ParsePurgeCursor(b)
 	return c, err
 }

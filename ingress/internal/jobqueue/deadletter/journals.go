@@ -49,14 +49,14 @@ func (q *Queue) restoreJournal(s *step, letter, seq uint64, how options) {
 	if s.bytes += from.Journals.CopyTo(journals, letter, seq); journals.Entries(seq) == 0 {
 		return
 	}
-	journals.Note(seq, journal.Note{Kind: "redrive"}, s.p.Now())
+	journals.Note(seq, journal.Note{Kind: "redrive"}, s.planner.Now())
 	for _, name := range how.forget {
-		journals.Note(seq, journal.Note{Kind: "forget", Name: name}, s.p.Now())
+		journals.Note(seq, journal.Note{Kind: "forget", Name: name}, s.planner.Now())
 	}
 }
 
 // Journals returns the Store that has the journal of a letter from Get under the letter's sequence.
 func (q *Queue) Journals() *journal.Store {
-	from, _ := q.target()
+	from, _ := q.letterStream()
 	return journal.Load(from.Plan().JobRows(0))
 }

@@ -47,7 +47,7 @@ type Streams interface {
 
 // Queue is the dead-letter handling of one loaded job queue for one leadership term.
 type Queue struct {
-	st      *leader.Stream
+	stream  *leader.Stream
 	streams Streams
 	jobs    Jobs
 	stores  Stores // of the queue
@@ -62,12 +62,12 @@ type Queue struct {
 
 // New returns the Queue of a job queue. maxPayload returns the account's largest message in bytes.
 func New(st *leader.Stream, streams Streams, jobs Jobs, stores Stores, maxPayload func() int) *Queue {
-	return &Queue{st: st, streams: streams, jobs: jobs, stores: stores, maxPayload: maxPayload}
+	return &Queue{stream: st, streams: streams, jobs: jobs, stores: stores, maxPayload: maxPayload}
 }
 
 // Has reports whether the dead-letter stream has a sequence. It does not load that stream.
 func (q *Queue) Has(seq uint64) bool {
-	s := q.streams.Plan(q.st, q.TargetName())
+	s := q.streams.Plan(q.stream, q.TargetName())
 	return s != nil && s.Planned(seq) != nil
 }
 
@@ -80,35 +80,35 @@ const (
 
 // TargetName returns the name of the dead-letter stream, or "" if the stream names none.
 func (q *Queue) TargetName() string {
-	if settings := q.st.Config().JobQueue(); settings != nil {
+	if settings := q.stream.Config().JobQueue(); settings != nil {
 		return settings.DeadLetter
 	}
 	return ""
 }
 
-// submit plans op after the events that wait now, once the dead-letter stream has loaded.
-func (q *Queue) submit(op plan.Op) {
-	g := q.st.Group
+// submitWhenLoaded plans op after the events that wait now, once the dead-letter stream has loaded.
+func (q *Queue) submitWhenLoaded(op plan.Op) {
+	g := q.stream.Group
 	g.Post(func() {
-		if name := q.TargetName(); name != "" && q.streams.Load(q.st, name) {
-			g.Later(loadPoll, func() { q.submit(op) })
+		if name := q.TargetName(); name != "" && q.streams.Load(q.stream, name) {
+			g.Later(loadPoll, func() { q.submitWhenLoaded(op) })
 			return
 		}
 		if _, answersAck := op.(*recallOp); answersAck {
-			q.st.SubmitReply(op)
+			q.stream.SubmitReply(op)
 		} else {
-			q.st.SubmitBackground(op)
+			q.stream.SubmitBackground(op)
 		}
 	})
 }
 
-// target returns the dead-letter stream, or the reason why the queue has none.
-func (q *Queue) target() (st *leader.Stream, reason string) {
-	name, queue := q.TargetName(), q.st.Row.Name
+// letterStream returns the dead-letter stream, or the reason why the queue has none.
+func (q *Queue) letterStream() (st *leader.Stream, reason string) {
+	name, queue := q.TargetName(), q.stream.Row.Name
 	if name == "" {
 		return nil, fmt.Sprintf("job queue %q has no dead-letter stream; set its metadata %s", queue, jsapi.MetaDeadLetter)
 	}
-	st, exists := q.streams.Find(q.st, name)
+	st, exists := q.streams.Find(q.stream, name)
 	switch {
 	case !exists:
 		return nil, fmt.Sprintf("dead-letter stream %q does not exist; create it with the metadata %s=%s",
@@ -122,7 +122,7 @@ func (q *Queue) target() (st *leader.Stream, reason string) {
 
 // step is one bounded step that moves messages from one stream to another.
 type step struct {
-	p        *plan.Planner
+	planner  *plan.Planner
 	from, to *leader.Stream
 	move     func(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error
 
@@ -132,14 +132,16 @@ type step struct {
 
 func newStep(p *plan.Planner, from, to *leader.Stream, out *publish.Appender) *step {
 	out.Begin(p, to.Target)
-	return &step{p: p, from: from, to: to, move: out.Move}
+	return &step{planner: p, from: from, to: to, move: out.Move}
 }
 
-// spent reports whether the rest of the work must wait for the next step.
-func (s *step) spent() bool { return s.read >= stepMessages || s.bytes >= plan.StepBytes || s.p.Full() }
+// exhausted reports whether the rest of the work must wait for the next step.
+func (s *step) exhausted() bool {
+	return s.read >= stepMessages || s.bytes >= plan.StepBytes || s.planner.Full()
+}
 
-// get returns a message of the source, or nil if it is removed in the planned state.
-func (s *step) get(seq uint64) *record.Message {
+// readMessage returns a message of the source, or nil if it is removed in the planned state.
+func (s *step) readMessage(seq uint64) *record.Message {
 	s.read++
 	m := s.from.Plan().Planned(seq)
 	if m != nil {
@@ -148,9 +150,9 @@ func (s *step) get(seq uint64) *record.Message {
 	return m
 }
 
-// store plans a copy of m with a new header block, after which the caller removes the original. Quotas are checked as
+// storeCopy plans a copy of m with a new header block, after which the caller removes the original. Quotas are checked as
 // if that had gone already, so that a full account can still move messages.
-func (s *step) store(m *record.Message, header []byte) *jsapi.Error {
+func (s *step) storeCopy(m *record.Message, header []byte) *jsapi.Error {
 	source, quota := s.from.Plan(), &s.from.Target.Quota
 	if quota.On() {
 		// A restart may have given the job larger arguments than its stored message has.
@@ -169,5 +171,5 @@ func (s *step) store(m *record.Message, header []byte) *jsapi.Error {
 // dependsOn returns the envelope that the result of the step depends on.
 func (s *step) dependsOn() uint64 { return max(s.from.DependsOn(), s.to.DependsOn()) }
 
-// exceeds reports whether n is above a stream limit, where 0 and -1 mean none.
-func exceeds(n uint64, limit int64) bool { return limit > 0 && n > uint64(limit) }
+// exceedsLimit reports whether n is above a stream limit, where 0 and -1 mean none.
+func exceedsLimit(n uint64, limit int64) bool { return limit > 0 && n > uint64(limit) }

@@ -23,16 +23,16 @@ func (q *Queue) Recall(ack *jsapi.AckReply, removed func(*record.Message), done 
 		done(jobs.Unknown)
 		return
 	}
-	op := &recallOp{q: q, ack: *ack, removed: removed, done: done}
-	op.Lane = ^q.st.Row.ID // with the other replies, not behind the group's background work
-	q.submit(op)
+	op := &recallOp{queue: q, ack: *ack, removed: removed, done: done}
+	op.Lane = ^q.stream.Row.ID // with the other replies, not behind the group's background work
+	q.submitWhenLoaded(op)
 }
 
 // hasNoLetter reports whether the index is complete and lacks a job. That is so for the acks that workers repeat under
 // overload. An operation for each would make a repeat slower than the message that timed out, and so sustain the overload.
 func (q *Queue) hasNoLetter(seq uint64) bool {
-	to, _ := q.target()
-	if to == nil || q.st.Detached {
+	to, _ := q.letterStream()
+	if to == nil || q.stream.Detached {
 		return false
 	}
 	letters, x := to.Plan(), &q.letters
@@ -81,7 +81,7 @@ func headerNumber(header []byte, name string) uint64 {
 // recallOp is a Recall. It is submitted again until the index is complete.
 type recallOp struct {
 	plan.OpBase
-	q       *Queue
+	queue   *Queue
 	ack     jsapi.AckReply
 	removed func(letter *record.Message)
 	done    func(jobs.Outcome)
@@ -94,21 +94,21 @@ type recallOp struct {
 // Plan implements plan.Op.
 func (o *recallOp) Plan(*plan.Planner) uint64 {
 	o.more, o.result = false, jobs.Unknown
-	to, _ := o.q.target()
-	if to == nil || o.q.st.Detached {
+	to, _ := o.queue.letterStream()
+	if to == nil || o.queue.stream.Detached {
 		return 0
 	}
 	letters := to.Plan()
-	if o.more = !o.q.letters.update(letters); o.more {
+	if o.more = !o.queue.letters.update(letters); o.more {
 		return 0
 	}
-	seq, ok := o.q.letters.byJob[o.ack.StreamSeq]
+	seq, ok := o.queue.letters.byJob[o.ack.StreamSeq]
 	if !ok {
 		return 0
 	}
 	switch m := letters.Planned(seq); {
 	case m == nil || !o.isOwnJob(m.Header):
-	case to.Config().DenyDelete || o.gaveUp(m.Header) || hasFailureJob(m):
+	case to.Config().DenyDelete || o.causedDeath(m.Header) || hasFailureJob(m):
 		o.result = jobs.LeaseLost
 	default:
 		letters.Remove(seq)
@@ -124,8 +124,8 @@ func (o *recallOp) isOwnJob(letter []byte) bool {
 	return err == nil && published.UnixNano() == o.ack.Timestamp
 }
 
-// gaveUp reports whether the delivery of the ack is the one whose nak or term made the letter.
-func (o *recallOp) gaveUp(letter []byte) bool {
+// causedDeath reports whether the delivery of the ack is the one whose nak or term made the letter.
+func (o *recallOp) causedDeath(letter []byte) bool {
 	reason := headerText(letter, jsapi.HdrDeadReason)
 	return reason != jsapi.JobReasonAckWait && reason != jsapi.JobReasonTimeout &&
 		headerNumber(letter, jsapi.HdrDeadDeliveries) <= o.ack.Delivered
@@ -134,7 +134,7 @@ func (o *recallOp) gaveUp(letter []byte) bool {
 // Done implements plan.Op.
 func (o *recallOp) Done(*plan.Planner) {
 	if o.more {
-		o.q.submit(o)
+		o.queue.submitWhenLoaded(o)
 		return
 	}
 	o.done(o.result)

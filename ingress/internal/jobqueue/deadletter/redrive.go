@@ -31,7 +31,7 @@ type request struct {
 	Task   string   `json:"task"`
 }
 
-func (r *request) options(features leader.Features) (options, *jsapi.Error) {
+func (r *request) parseOptions(features leader.Features) (options, *jsapi.Error) {
 	tooOld := features.Require(feature.Workflows, `"forget"`)
 	switch {
 	case len(r.Forget) == 0:
@@ -60,11 +60,11 @@ func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
 			req.Filter, maxFilter))
 		return
 	}
-	how, err := req.options(q.st.Group.Features)
+	how, err := req.parseOptions(q.stream.Group.Features)
 	if req.Task != "" && req.Filter != "" {
 		err = badRequest(`send only one of "task" and "filter"`)
 	} else if req.Task != "" && err == nil {
-		req.Filter, err = declare.FilterOf(q.st.Config(), req.Task)
+		req.Filter, err = declare.FilterOf(q.stream.Config(), req.Task)
 	}
 	if err != nil {
 		call.Error(err)
@@ -73,7 +73,7 @@ func (q *Queue) Redrive(call *api.Call, reply string, deadline int64) {
 	at := cursor{options: how, limit: req.Limit, PurgeCursor: plan.PurgeCursor{
 		Filter: req.Filter, From: req.Seq, UpTo: cmp.Or(req.Seq, math.MaxUint64), Reply: reply, Deadline: deadline,
 	}}
-	q.st.SubmitCall(q.newRedrive(call, at), call)
+	q.stream.SubmitCall(q.newRedrive(call, at), call)
 }
 
 // Resume continues the redrive that an earlier leader left in a sweep row. call returns the request to reply to.
@@ -84,7 +84,7 @@ func (q *Queue) Resume(row []byte, call func(*record.Request) *api.Call) error {
 	}
 	q.redrive = q.newRedrive(call(&record.Request{Reply: at.Reply, Deadline: at.Deadline}), at)
 	q.redrive.stored = true
-	q.submit(q.redrive)
+	q.submitWhenLoaded(q.redrive)
 	return nil
 }
 
@@ -103,7 +103,7 @@ func badRequest(format string, args ...any) *jsapi.Error {
 // redriveOp is a redrive. It is submitted once for each step.
 type redriveOp struct {
 	plan.OpBase
-	q       *Queue
+	queue   *Queue
 	call    *api.Call
 	finder  plan.Finder
 	out     publish.Appender
@@ -118,11 +118,11 @@ type redriveOp struct {
 }
 
 func (q *Queue) newRedrive(call *api.Call, at cursor) *redriveOp {
-	o := &redriveOp{q: q, call: call, applied: at}
+	o := &redriveOp{queue: q, call: call, applied: at}
 	o.finder.Wake = func(err error) {
 		if o.parked && err == nil { // after an error, the next leader continues
 			o.parked = false
-			q.submit(o)
+			q.submitWhenLoaded(o)
 		}
 	}
 	if at.Filter != "" {
@@ -133,19 +133,19 @@ func (q *Queue) newRedrive(call *api.Call, at cursor) *redriveOp {
 
 // Plan implements plan.Op.
 func (o *redriveOp) Plan(p *plan.Planner) uint64 {
-	q := o.q
+	q := o.queue
 	o.planned, o.more = o.applied, false
-	queue := q.st.Plan()
-	if queue == nil || q.st.Gone {
+	queue := q.stream.Plan()
+	if queue == nil || q.stream.Gone {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
 	var from *leader.Stream
-	if from, o.err = o.source(); o.err == nil {
+	if from, o.err = o.checkSource(); o.err == nil {
 		q.redrive = o
-		o.planned.source = uint64(from.Row.ID)
+		o.planned.letterStreamID = uint64(from.Row.ID)
 		o.planned.UpTo = min(o.planned.UpTo, from.Plan().Applied().LastSeq)
-		o.err = o.moveLetters(newStep(p, from, q.st, &o.out))
+		o.err = o.moveLetters(newStep(p, from, q.stream, &o.out))
 		o.more = o.err == nil && !o.planned.finished()
 	}
 	switch {
@@ -155,27 +155,27 @@ func (o *redriveOp) Plan(p *plan.Planner) uint64 {
 		queue.EndSweep(plan.SweepRedrive)
 	}
 	if from == nil {
-		return q.st.DependsOn()
+		return q.stream.DependsOn()
 	}
-	return max(q.st.DependsOn(), from.DependsOn())
+	return max(q.stream.DependsOn(), from.DependsOn())
 }
 
-// source returns the dead-letter stream, if there is one, and why the redrive cannot go on.
-func (o *redriveOp) source() (*leader.Stream, *jsapi.Error) {
-	q := o.q
-	switch cfg := q.st.Config(); {
+// checkSource returns the dead-letter stream, if there is one, and why the redrive cannot go on.
+func (o *redriveOp) checkSource() (*leader.Stream, *jsapi.Error) {
+	q := o.queue
+	switch cfg := q.stream.Config(); {
 	case cfg.Sealed:
 		return nil, jsapi.NewError(jsapi.CodeStreamSealed)
-	case q.st.Target.Import.Open():
+	case q.stream.Target.Import.Open():
 		return nil, jsapi.ErrImporting()
 	case q.redrive != nil && q.redrive != o:
 		return nil, badRequest("another redrive of %q is running; retry when it has finished", cfg.Name)
 	}
-	from, reason := q.target()
+	from, reason := q.letterStream()
 	switch {
 	case from == nil:
 		return nil, badRequest("%s", reason)
-	case o.stored && uint64(from.Row.ID) != o.applied.source:
+	case o.stored && uint64(from.Row.ID) != o.applied.letterStreamID:
 		return from, badRequest("the dead-letter stream was replaced during the redrive")
 	case from.Config().DenyDelete:
 		return from, badRequest("dead-letter stream %q has deny_delete, so its messages cannot be removed", from.Row.Name)
@@ -187,23 +187,23 @@ func (o *redriveOp) source() (*leader.Stream, *jsapi.Error) {
 func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 	at := &o.planned
 	o.finder.Step()
-	for !at.finished() && !s.spent() {
+	for !at.finished() && !s.exhausted() {
 		found, next := o.finder.Next(s.from.Plan(), at.From)
 		if at.From = next; found == nil || found.Seq > at.UpTo {
 			break
 		}
-		m := s.get(found.Seq)
+		m := s.readMessage(found.Seq)
 		if m == nil {
 			continue
 		}
 		was := headerNumber(m.Header, jsapi.HdrDeadSequence)
-		job, cause := o.q.jobOf(m, was, at.options)
+		job, cause := o.queue.jobOf(m, was, at.options)
 		if cause != skipNone {
 			at.skipped++
 			at.causes[cause]++
 			continue
 		}
-		if err := o.q.moveLetter(s, m, job, at.options); err != nil {
+		if err := o.queue.moveLetter(s, m, job, at.options); err != nil {
 			return err
 		}
 		at.countMoved(job.Seq)
@@ -214,10 +214,10 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 // moveLetter stores the job that a letter becomes, sets its sequence, and removes the letter.
 func (q *Queue) moveLetter(s *step, letter, job *record.Message, how options) *jsapi.Error {
 	from := steps.Origin{Seq: headerNumber(letter.Header, jsapi.HdrDeadSequence), Restart: how.restart}
-	if err := checkRoom(s.to, letter, job.Header); err != nil {
+	if err := checkQueueLimits(s.to, letter, job.Header); err != nil {
 		return err
 	}
-	if err := s.store(letter, job.Header); err != nil {
+	if err := s.storeCopy(letter, job.Header); err != nil {
 		return err
 	}
 	job.Seq = s.to.Plan().State().LastSeq
@@ -225,20 +225,20 @@ func (q *Queue) moveLetter(s *step, letter, job *record.Message, how options) *j
 	if hasJournal(letter) {
 		q.restoreJournal(s, letter.Seq, job.Seq, how)
 	}
-	q.restore(job.Seq, s.from.Plan(), letter, from)
+	q.restoreSaved(job.Seq, s.from.Plan(), letter, from)
 	s.from.Plan().Remove(letter.Seq)
 	return nil
 }
 
-// checkRoom rejects a job that would exceed a limit of the queue, whatever its discard policy: a redrive evicts nothing.
-func checkRoom(queue *leader.Stream, m *record.Message, header []byte) *jsapi.Error {
+// checkQueueLimits rejects a job that would exceed a limit of the queue, whatever its discard policy: a redrive evicts nothing.
+func checkQueueLimits(queue *leader.Stream, m *record.Message, header []byte) *jsapi.Error {
 	cfg, s := queue.Config(), queue.Plan()
 	switch {
-	case exceeds(s.State().Messages+1, cfg.MaxMsgs):
+	case exceedsLimit(s.State().Messages+1, cfg.MaxMsgs):
 		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgs)
-	case exceeds(s.State().Bytes+plan.StoredSize(m.Subject, header, m.Payload), cfg.MaxBytes):
+	case exceedsLimit(s.State().Bytes+plan.StoredSize(m.Subject, header, m.Payload), cfg.MaxBytes):
 		return jsapi.ErrStoreFailed(jsapi.TextMaxBytes)
-	case cfg.MaxMsgsPer > 0 && exceeds(s.SubjectStat(m.Subject).Count+1, cfg.MaxMsgsPer):
+	case cfg.MaxMsgsPer > 0 && exceedsLimit(s.SubjectStat(m.Subject).Count+1, cfg.MaxMsgsPer):
 		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgsPerSubject)
 	}
 	return nil
@@ -250,16 +250,16 @@ func (o *redriveOp) Done(*plan.Planner) {
 	if o.more {
 		o.stored, o.out = true, publish.Appender{}
 		if o.parked = o.finder.Waiting(); !o.parked {
-			o.q.submit(o)
+			o.queue.submitWhenLoaded(o)
 		}
 		return
 	}
-	if o.q.redrive == o {
-		o.q.redrive = nil
+	if o.queue.redrive == o {
+		o.queue.redrive = nil
 	}
 	reply := jsapi.RedriveResponse{
 		Response: jsapi.NewResponse(jsapi.VerbStreamRedrive), Redriven: o.applied.Purged, Skipped: o.applied.skipped,
-		FirstSeq: o.applied.firstJob, LastSeq: o.applied.lastJob, SkippedFor: o.applied.causes.named(),
+		FirstSeq: o.applied.firstJob, LastSeq: o.applied.lastJob, SkippedFor: o.applied.causes.toResponse(),
 	}
 	if reply.Error = o.err; o.err != nil {
 		o.call.Failed()

@@ -16,7 +16,7 @@ const hdrSaved = jsapi.HdrDeadPrefix + "Saved"
 // kindSaved is the first byte of the keys of these rows.
 const kindSaved = 1
 
-func savedOf(letters *plan.Stream, seq uint64) steps.Blob {
+func savedBlob(letters *plan.Stream, seq uint64) steps.Blob {
 	return steps.Blob{Rows: letters.JobRows(0), Key: binary.BigEndian.AppendUint64([]byte{kindSaved}, seq)}
 }
 
@@ -37,7 +37,7 @@ func (savedIndex) Stored(*record.Message) {}
 // Removed implements plan.Indexer.
 func (x savedIndex) Removed(m *record.Message) {
 	if hasSaved(m) {
-		savedOf(x.letters, m.Seq).Put(nil)
+		savedBlob(x.letters, m.Seq).Put(nil)
 	}
 	if hasJournal(m) {
 		stores := storesOf(x.letters)
@@ -57,10 +57,10 @@ func (x savedIndex) Purged() {
 // Seal implements plan.Indexer.
 func (savedIndex) Seal() {}
 
-// restore gives the job seq, which a redrive has just stored, what its letter has saved. The letter is still there.
-func (q *Queue) restore(seq uint64, letters *plan.Stream, letter *record.Message, from steps.Origin) {
+// restoreSaved gives the job seq, which a redrive has just stored, what its letter has saved. The letter is still there.
+func (q *Queue) restoreSaved(seq uint64, letters *plan.Stream, letter *record.Message, from steps.Origin) {
 	if hasSaved(letter) {
-		from.Saved = savedOf(letters, letter.Seq).Get()
+		from.Saved = savedBlob(letters, letter.Seq).Get()
 	}
 	q.jobs.Import(seq, letter.Seq, from)
 }

@@ -21,11 +21,11 @@ type Letter struct {
 }
 
 // Submit plans op once the dead-letter stream has loaded.
-func (q *Queue) Submit(op plan.Op) { q.submit(op) }
+func (q *Queue) Submit(op plan.Op) { q.submitWhenLoaded(op) }
 
 // Get returns the letter with a sequence of the dead-letter stream, or nil.
 func (q *Queue) Get(seq uint64) *Letter {
-	from, _ := q.target()
+	from, _ := q.letterStream()
 	if from == nil {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (q *Queue) Get(seq uint64) *Letter {
 
 // Stream returns the dead-letter stream, or nil unless it is loaded.
 func (q *Queue) Stream() *leader.Stream {
-	from, _ := q.target()
+	from, _ := q.letterStream()
 	return from
 }
 
@@ -66,7 +66,7 @@ func (*Queue) Describe(m *record.Message) *jsapi.JobInfo {
 // Search returns the sequence of a job's letter among the newest ones, or 0. Until it is complete, it must be repeated in
 // a later turn.
 func (q *Queue) Search(job uint64) (letter uint64, complete bool) {
-	from, _ := q.target()
+	from, _ := q.letterStream()
 	if from == nil {
 		return 0, true
 	}
@@ -76,7 +76,7 @@ func (q *Queue) Search(job uint64) (letter uint64, complete bool) {
 
 // Remove removes a letter that Get has returned.
 func (q *Queue) Remove(l *Letter) *jsapi.Error {
-	from, _ := q.target()
+	from, _ := q.letterStream()
 	if from.Config().DenyDelete || from.Config().Sealed {
 		return jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed,
 			fmt.Sprintf("cannot remove the dead letter: stream %q has deny_delete", from.Row.Name))
@@ -88,18 +88,18 @@ func (q *Queue) Remove(l *Letter) *jsapi.Error {
 // RedriveOne redrives a letter that Get has returned. The job is nil if the letter must stay. An error means that the queue
 // has no room for it now.
 func (q *Queue) RedriveOne(p *plan.Planner, out *publish.Appender, l *Letter) (*record.Message, *jsapi.Error) {
-	from, _ := q.target()
+	from, _ := q.letterStream()
 	job, cause := q.jobOf(l.Message, l.Job, options{})
-	if cause != skipNone || from.Config().DenyDelete || q.st.Config().Sealed {
+	if cause != skipNone || from.Config().DenyDelete || q.stream.Config().Sealed {
 		return nil, nil
 	}
-	return job, q.moveLetter(newStep(p, from, q.st, out), l.Message, job, options{})
+	return job, q.moveLetter(newStep(p, from, q.stream, out), l.Message, job, options{})
 }
 
 // DependsOn returns the envelope that the results of these methods depend on.
 func (q *Queue) DependsOn() uint64 {
-	if from, _ := q.target(); from != nil {
-		return max(q.st.DependsOn(), from.DependsOn())
+	if from, _ := q.letterStream(); from != nil {
+		return max(q.stream.DependsOn(), from.DependsOn())
 	}
-	return q.st.DependsOn()
+	return q.stream.DependsOn()
 }

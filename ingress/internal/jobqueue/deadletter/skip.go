@@ -11,11 +11,11 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// skip is why a redrive leaves a letter where it is.
-type skip uint8
+// skipCause is why a redrive leaves a letter where it is.
+type skipCause uint8
 
 const (
-	skipNone skip = iota
+	skipNone skipCause = iota
 	skipNotAccepted
 	skipDuplicate
 	skipForgotten
@@ -28,8 +28,8 @@ const (
 // skipCounts counts letters by cause.
 type skipCounts [skipCauses]uint64
 
-// named returns the counts for a reply.
-func (c *skipCounts) named() jsapi.RedriveSkips {
+// toResponse returns the counts for a reply.
+func (c *skipCounts) toResponse() jsapi.RedriveSkips {
 	return jsapi.RedriveSkips{
 		NotAccepted: c[skipNotAccepted], Duplicate: c[skipDuplicate],
 		BatchForgotten: c[skipForgotten], BatchCancelled: c[skipCancelled],
@@ -38,7 +38,7 @@ func (c *skipCounts) named() jsapi.RedriveSkips {
 }
 
 // jobOf returns the job that a letter becomes, given enough room, or why it is skipped. was is the sequence of its job.
-func (q *Queue) jobOf(letter *record.Message, was uint64, how options) (*record.Message, skip) {
+func (q *Queue) jobOf(letter *record.Message, was uint64, how options) (*record.Message, skipCause) {
 	job := &record.Message{Subject: letter.Subject, Header: jobHeader(letter.Header), Payload: letter.Payload}
 	switch {
 	case how.force:
@@ -58,14 +58,14 @@ func (q *Queue) jobOf(letter *record.Message, was uint64, how options) (*record.
 	case batches.Cancelled:
 		return nil, skipCancelled
 	default:
-		return job, checkAccepted(q.st, job)
+		return job, checkAccepted(q.stream, job)
 	}
 }
 
-func checkAccepted(queue *leader.Stream, job *record.Message) skip {
+func checkAccepted(queue *leader.Stream, job *record.Message) skipCause {
 	cfg := queue.Config()
-	if !storesSubject(cfg, job.Subject) || exceeds(uint64(len(job.Header)+len(job.Payload)), int64(cfg.MaxMsgSize)) ||
-		exceeds(plan.StoredSize(job.Subject, job.Header, job.Payload), cfg.MaxBytes) {
+	if !storesSubject(cfg, job.Subject) || exceedsLimit(uint64(len(job.Header)+len(job.Payload)), int64(cfg.MaxMsgSize)) ||
+		exceedsLimit(plan.StoredSize(job.Subject, job.Header, job.Payload), cfg.MaxBytes) {
 		return skipNotAccepted
 	}
 	switch duplicateOf, err := queue.Target.CheckJob(queue.Plan(), job.Subject, job.Header, job.Payload); {
