@@ -15,9 +15,9 @@ import (
 // cancelWait is how long the reply to the cancel of a batch waits for its members to end. Clients give up after 5 s.
 const cancelWait = 2 * time.Second
 
-// requireWorkflows returns why a part of workflows cannot be used on this queue, or nil.
-func (q *Queue) requireWorkflows(what string) *jsapi.Error {
-	if err := q.st.Group.Features.Require(feature.Batches, what); err != nil {
+// requireBatches returns why a part of workflows cannot be used on this queue, or nil.
+func (q *Queue) requireBatches(what string) *jsapi.Error {
+	if err := q.stream.Group.Features.Require(feature.Batches, what); err != nil {
 		return badRequest("%s", err.Description)
 	}
 	if !q.env.History.On() {
@@ -31,7 +31,7 @@ func (q *Queue) checkBatch(field, name string) *jsapi.Error {
 	if !jobs.ValidBatchName(name) {
 		return badRequest("invalid %s %.64q: use a name of 1 to %d bytes without commas or spaces", field, name, maxName)
 	}
-	return q.requireWorkflows(field)
+	return q.requireBatches(field)
 }
 
 // checkBatchRef validates a reference to a batch in a request with a verb.
@@ -47,7 +47,7 @@ func (q *Queue) checkBatchRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
 
 // findBatch returns the planned info of a batch.
 func (q *Queue) findBatch(tenant, name string) (*jsapi.BatchInfo, *jsapi.Error) {
-	if q.plan() == nil {
+	if q.planned() == nil {
 		return nil, jsapi.NewError(jsapi.CodeStreamNotFound)
 	}
 	info := q.env.Batches.Info(jobs.BatchName(tenant, name))
@@ -66,12 +66,12 @@ func (q *Queue) findBatch(tenant, name string) (*jsapi.BatchInfo, *jsapi.Error) 
 
 // lookupBatch sets batch or err, after the cancel that the request may ask for. It reports whether members are pending.
 func (o *infoOp) lookupBatch() (pending bool) {
-	q := o.q
-	if o.cancels && q.plan() != nil {
+	q := o.queue
+	if o.cancels && q.planned() != nil {
 		if o.err = q.checkDeletable(); o.err != nil {
 			return false
 		}
-		if name := jobs.BatchName(o.ref.Tenant, o.ref.Batch); o.tree {
+		if name := jobs.BatchName(o.ref.Tenant, o.ref.Batch); o.withDescendants {
 			q.env.Index.CancelTree(name)
 		} else {
 			q.env.Index.CancelBatch(name)
@@ -82,17 +82,17 @@ func (o *infoOp) lookupBatch() (pending bool) {
 }
 
 // Settled is called when the end of a batch's last pending member has been planned.
-func (q *Queue) Settled(name jobs.Name) { q.wake(watched{batch: name}) }
+func (q *Queue) Settled(name jobs.Name) { q.wakeWaiters(watched{batch: name}) }
 
 // batchSource is the source of the members or waiters of a batch. It sets err if there is no such batch.
 func (o *listOp) batchSource(s *plan.Stream) source {
-	q, req, role := o.q, &o.req, batches.Member
+	q, req, role := o.queue, &o.req, batches.Member
 	if req.After != "" {
 		role = batches.Waiter
 	}
 	text := cmp.Or(req.Batch, req.After)
 	_, o.err = q.findBatch(req.Tenant, text)
 	name := jobs.BatchName(req.Tenant, text)
-	return listed(func(from uint64) uint64 { return q.env.Batches.Next(name, role, from) },
+	return seqSource(func(from uint64) uint64 { return q.env.Batches.Next(name, role, from) },
 		func(seq uint64) { o.addJobOrRecord(s, seq) })
 }

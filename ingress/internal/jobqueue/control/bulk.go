@@ -14,9 +14,9 @@ import (
 // bulkStep is the most jobs that a JOB.BULK changes in one commit.
 const bulkStep = 32
 
-func (q *Queue) changeInBulk(ac *api.Call) *jsapi.Error {
+func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
 	var req jsapi.JobBulkRequest
-	if err := jsapi.DecodeStrict(ac.Body, &req); err != nil {
+	if err := jsapi.DecodeStrict(call.Body, &req); err != nil {
 		return err
 	}
 	wanted, err := q.storedSelector(&jsapi.JobListRequest{State: req.State, View: req.View})
@@ -30,21 +30,21 @@ func (q *Queue) changeInBulk(ac *api.Call) *jsapi.Error {
 	case len(req.Seqs) == 0 || len(req.Seqs) > jsapi.MaxJobListScan:
 		return badRequest(`"seqs" has %d sequences: send 1 to %d`, len(req.Seqs), jsapi.MaxJobListScan)
 	}
-	o := &bulkOp{q: q, ac: ac, wanted: wanted, cancels: req.Action == "cancel"}
+	o := &bulkOp{queue: q, call: call, wanted: wanted, cancels: req.Action == "cancel"}
 	// Cancelling the oldest job first would release the next one of its key, or fail the jobs that wait for its batch.
 	if slices.Sort(req.Seqs); o.cancels {
 		slices.Reverse(req.Seqs)
 	}
-	o.applied.left, o.applied.Response = slices.Compact(req.Seqs), jsapi.NewResponse(ac.Req.Verb)
-	q.st.SubmitCall(o, ac)
+	o.applied.left, o.applied.Response = slices.Compact(req.Seqs), jsapi.NewResponse(call.Req.Verb)
+	q.stream.SubmitCall(o, call)
 	return nil
 }
 
 // bulkOp is JOB.BULK. Each step waits for its commit, so the action cannot fill the group's log ahead of other queues.
 type bulkOp struct {
 	plan.OpBase
-	q       *Queue
-	ac      *api.Call
+	queue   *Queue
+	call    *api.Call
 	wanted  selector
 	cancels bool
 
@@ -60,7 +60,7 @@ type bulkProgress struct {
 
 // Plan implements plan.Op.
 func (o *bulkOp) Plan(p *plan.Planner) uint64 {
-	q, s, step := o.q, o.q.plan(), &o.planned
+	q, s, step := o.queue, o.queue.planned(), &o.planned
 	if *step, o.err = o.applied, nil; s == nil {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
@@ -76,7 +76,7 @@ func (o *bulkOp) Plan(p *plan.Planner) uint64 {
 		if step.left = step.left[1:]; m == nil {
 			continue
 		}
-		info := q.describe(s, m)
+		info := q.describeJob(s, m)
 		if read += len(m.Header) + len(m.Payload); !o.wanted.selectsJob(info) {
 			continue
 		}
@@ -90,9 +90,9 @@ func (o *bulkOp) Plan(p *plan.Planner) uint64 {
 }
 
 func (o *bulkOp) changeJob(m *record.Message, info *jsapi.JobInfo, now int64) *jsapi.Error {
-	switch q := o.q; {
+	switch q := o.queue; {
 	case o.cancels && info.State == jsapi.JobSchedule:
-		q.plan().Remove(m.Seq)
+		q.planned().Remove(m.Seq)
 	case o.cancels:
 		q.env.Index.Cancel(m.Subject, m.Seq)
 	case o.wanted.retrying() && len(info.Waits) > 0 && !journal.Waits(info.Waits).Earliest().Retry:
@@ -108,16 +108,16 @@ func (o *bulkOp) Done(*plan.Planner) {
 	switch o.applied = o.planned; {
 	case o.abandoned:
 	case o.err != nil:
-		o.ac.Error(o.err)
+		o.call.Error(o.err)
 	case len(o.applied.left) > 0:
-		o.q.st.YieldReply(o)
+		o.queue.stream.YieldReply(o)
 	default:
-		o.ac.Answer(o.applied.JobBulkResponse)
+		o.call.Answer(o.applied.JobBulkResponse)
 	}
 }
 
 // Fail implements plan.Op.
 func (o *bulkOp) Fail(bool) {
 	o.abandoned = true
-	o.ac.Abandon()
+	o.call.Abandon()
 }

@@ -12,29 +12,29 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-func (q *Queue) cancelJob(ac *api.Call) *jsapi.Error {
+func (q *Queue) cancelJob(call *api.Call) *jsapi.Error {
 	var req jsapi.JobCancelRequest
-	if err := q.decode(ac, &req, &req.JobRef); err != nil {
+	if err := q.decodeJobRequest(call, &req, &req.JobRef); err != nil {
 		return err
 	}
 	if req.Children {
-		if err := q.st.Group.Features.Require(feature.Children, `"children"`); err != nil {
+		if err := q.stream.Group.Features.Require(feature.Children, `"children"`); err != nil {
 			return badRequest("%s", err.Description)
 		}
 	}
-	o := &cancelOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, children: req.Children}
+	o := &cancelOp{jobOp: jobOp{queue: q, call: call, ref: req.JobRef}, children: req.Children}
 	if o.ref.Batch != "" {
-		until := q.st.Group.Clock.Now() + int64(cancelWait)
-		q.st.SubmitCall(&infoOp{jobOp: o.jobOp, cancels: true, tree: req.Children, until: until}, ac)
+		until := q.stream.Group.Clock.Now() + int64(cancelWait)
+		q.stream.SubmitCall(&infoOp{jobOp: o.jobOp, cancels: true, withDescendants: req.Children, until: until}, call)
 		return nil
 	}
-	q.st.SubmitCall(o, ac)
+	q.stream.SubmitCall(o, call)
 	return nil
 }
 
 // checkDeletable returns why no job of the queue can be cancelled, or nil.
 func (q *Queue) checkDeletable() *jsapi.Error {
-	if q.st.Config().DenyDelete || q.st.Config().Sealed {
+	if q.stream.Config().DenyDelete || q.stream.Config().Sealed {
 		return jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "cannot cancel a job: the queue has deny_delete")
 	}
 	return nil
@@ -48,18 +48,18 @@ type cancelOp struct {
 
 // Plan implements plan.Op.
 func (o *cancelOp) Plan(p *plan.Planner) uint64 {
-	q := o.q
-	m := o.lookup()
+	q := o.queue
+	m := o.lookupJob()
 	if o.children && o.err == nil && q.checkDeletable() == nil {
 		q.env.Index.CancelChildren(o.info.Seq)
 	}
 	switch {
-	case q.plan() == nil:
+	case q.planned() == nil:
 	case q.checkDeletable() != nil:
 		o.err = q.checkDeletable()
 	case m == nil:
 	case o.info.State == jsapi.JobSchedule:
-		q.plan().Remove(m.Seq)
+		q.planned().Remove(m.Seq)
 		o.info.State, o.info.Due, o.info.Ended = jsapi.JobCancelled, time.Time{}, jobs.Timestamp(p.Now())
 	default:
 		q.ending = &o.jobOp // Ended replaces its info
@@ -69,14 +69,14 @@ func (o *cancelOp) Plan(p *plan.Planner) uint64 {
 	return q.env.History.DependsOn()
 }
 
-func (q *Queue) run(ac *api.Call) *jsapi.Error {
+func (q *Queue) runJob(call *api.Call) *jsapi.Error {
 	var req jsapi.JobRunRequest
-	if err := q.decode(ac, &req, &req.JobRef); err != nil {
+	if err := q.decodeJobRequest(call, &req, &req.JobRef); err != nil {
 		return err
 	}
-	now := q.st.Group.Clock.Now()
-	offset := q.st.Group.Clock.Timeline().Ahead()
-	o := &runOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, due: now}
+	now := q.stream.Group.Clock.Now()
+	offset := q.stream.Group.Clock.Timeline().Ahead()
+	o := &runOp{jobOp: jobOp{queue: q, call: call, ref: req.JobRef}, due: now}
 	switch {
 	case req.Delay != "" && !req.At.IsZero():
 		return badRequest(`"delay" and "at" cannot be combined: send only one of them`)
@@ -93,7 +93,7 @@ func (q *Queue) run(ac *api.Call) *jsapi.Error {
 		o.due = max(o.at+offset, now)
 	default:
 	}
-	q.st.SubmitCall(o, ac)
+	q.stream.SubmitCall(o, call)
 	return nil
 }
 
@@ -105,12 +105,12 @@ type runOp struct {
 
 // Plan implements plan.Op.
 func (o *runOp) Plan(p *plan.Planner) uint64 {
-	if m := o.lookup(); o.err == nil {
-		if o.err = o.q.moveJob(m, o.info, o.due, o.at, p.Now()); o.err == nil {
-			o.info = o.q.details(o.q.plan(), m)
+	if m := o.lookupJob(); o.err == nil {
+		if o.err = o.queue.moveJob(m, o.info, o.due, o.at, p.Now()); o.err == nil {
+			o.info = o.queue.describeInDetail(o.queue.planned(), m)
 		}
 	}
-	return o.q.env.History.DependsOn()
+	return o.queue.env.History.DependsOn()
 }
 
 // moveJob changes the time of the job that info describes. m is nil if that has ended.
@@ -137,8 +137,8 @@ func (q *Queue) moveJob(m *record.Message, info *jsapi.JobInfo, due, at, now int
 		return jsapi.WithText(jsapi.CodeConsumerNotFound,
 			"no consumer of the queue selects the job's subject: create one first")
 	}
-	skipped := q.st.Group.Clock.Timeline().Skipped(m.Time)
-	if expiry, setting := expiryOf(q.st.Config(), m); due-skipped >= expiry && due > now {
+	skipped := q.stream.Group.Clock.Timeline().Skipped(m.Time)
+	if expiry, setting := expiryOf(q.stream.Config(), m); due-skipped >= expiry && due > now {
 		return badRequest("job %d would expire first, at %s by %s: use an earlier time",
 			info.Seq, jobs.Timestamp(expiry).Format(time.RFC3339), setting)
 	}

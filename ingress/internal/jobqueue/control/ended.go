@@ -21,15 +21,15 @@ const (
 
 // endedSource is the source of viewEnded. It opens the stream for each candidate, because that may be deleted between steps.
 func (o *listOp) endedSource(from uint64) (next uint64, cost int) {
-	env := &o.q.env
+	env := &o.queue.env
 	s, decode := env.History.Plan(), decodeRecord
 	if o.req.State == jsapi.JobDead {
-		s, decode = env.Letters.Plan(), o.q.describeLetter
+		s, decode = env.Letters.Plan(), o.queue.describeLetter
 	}
 	if s == nil {
 		return 0, 0
 	}
-	return scan(s, "", func(seq uint64) {
+	return scanSource(s, "", func(seq uint64) {
 		if m := s.Planned(seq); m != nil {
 			info := decode(m)
 			if o.bytes += len(m.Header) + len(m.Payload); o.selectsLabels(info) {
@@ -58,8 +58,8 @@ func (o *searchOp) searchLetters(q *Queue, wanted *selector) {
 		o.page.Next = 0
 		return
 	}
-	o.st = letters
-	o.open = func(s *plan.Stream, add func(uint64)) source { return scan(s, "", add) }
+	o.stream = letters
+	o.open = func(s *plan.Stream, add func(uint64)) source { return scanSource(s, "", add) }
 	o.matches = func(s *plan.Stream, m *record.Message) bool {
 		return wanted.selectsLabels(q.describeLetter(m)) && o.matchesLetter(s, m)
 	}
@@ -67,7 +67,7 @@ func (o *searchOp) searchLetters(q *Queue, wanted *selector) {
 
 // removeLetters is a step of a JOB.BULK with viewEnded.
 func (o *bulkOp) removeLetters() uint64 {
-	letters, step := o.q.env.Letters, &o.planned
+	letters, step := o.queue.env.Letters, &o.planned
 	for n, read := 0, 0; o.err == nil && len(step.left) > 0 && n < bulkStep && read < listStepBytes; n++ {
 		if letter := letters.Get(step.left[0]); letter != nil {
 			read, step.Changed = read+len(letter.Payload), step.Changed+1
@@ -78,9 +78,9 @@ func (o *bulkOp) removeLetters() uint64 {
 	return letters.DependsOn()
 }
 
-// summarize completes the counts for viewSummary.
-func (o *listOp) summarize() {
-	env := &o.q.env
+// completeSummary completes the counts for viewSummary.
+func (o *listOp) completeSummary() {
+	env := &o.queue.env
 	if o.page.Partial {
 		o.err = jsapi.WithText(jsapi.CodeClusterNotAvail, "no consumer has counted all jobs yet; repeat the request")
 	} else if letters := env.Letters.Plan(); letters != nil {

@@ -6,28 +6,28 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-func (q *Queue) finish(ac *api.Call) *jsapi.Error {
+func (q *Queue) finishJob(call *api.Call) *jsapi.Error {
 	o := new(finishOp)
-	if err := q.decodeFinish(ac, o); err != nil {
+	if err := q.decodeFinish(call, o); err != nil {
 		return err
 	}
-	q.st.SubmitCall(o, ac)
+	q.stream.SubmitCall(o, call)
 	return nil
 }
 
 // decodeFinish reads a JOB.FINISH or JOB.SKIP into o.
-func (q *Queue) decodeFinish(ac *api.Call, o *finishOp) *jsapi.Error {
+func (q *Queue) decodeFinish(call *api.Call, o *finishOp) *jsapi.Error {
 	var req jsapi.JobFinishRequest
-	if err := q.requireWorkflows(ac.Req.Verb.String()); err != nil {
+	if err := q.requireBatches(call.Req.Verb.String()); err != nil {
 		return err
 	}
-	if err := q.decode(ac, &req, &req.JobRef); err != nil {
+	if err := q.decodeJobRequest(call, &req, &req.JobRef); err != nil {
 		return err
 	}
 	if len(req.Result) > jsapi.MaxJobResult {
 		return badRequest(`"result" has %d bytes: use at most %d`, len(req.Result), jsapi.MaxJobResult)
 	}
-	o.q, o.ac, o.ref, o.result = q, ac, req.JobRef, req.Result
+	o.queue, o.call, o.ref, o.result = q, call, req.JobRef, req.Result
 	return nil
 }
 
@@ -39,8 +39,8 @@ type finishOp struct {
 
 // Plan implements plan.Op.
 func (o *finishOp) Plan(*plan.Planner) uint64 {
-	q := o.q
-	switch m := o.lookup(); {
+	q := o.queue
+	switch m := o.lookupJob(); {
 	case o.err != nil, o.info.State == jsapi.JobDone:
 	case m == nil:
 		o.err = badRequest("job %d has already ended as %s, so it cannot be finished", o.info.Seq, o.info.State)
@@ -48,7 +48,7 @@ func (o *finishOp) Plan(*plan.Planner) uint64 {
 		o.err = badRequest("job %d is running: let its worker finish it, or cancel it", o.info.Seq)
 	case o.info.State == jsapi.JobSchedule:
 		o.err = badRequest("message %d is a schedule: cancel it instead", o.info.Seq)
-	case q.st.Config().Sealed:
+	case q.stream.Config().Sealed:
 		o.err = jsapi.NewError(jsapi.CodeStreamSealed)
 	default:
 		q.ending = &o.jobOp // Ended replaces its info

@@ -8,15 +8,15 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-func (q *Queue) forgetStep(ac *api.Call) *jsapi.Error {
+func (q *Queue) forgetStep(call *api.Call) *jsapi.Error {
 	var req jsapi.JobForgetRequest
-	if err := q.decode(ac, &req, &req.JobRef); err != nil {
+	if err := q.decodeJobRequest(call, &req, &req.JobRef); err != nil {
 		return err
 	}
 	if req.Step == "" || len(req.Step) > journal.MaxName {
 		return badRequest(`invalid "step" %.64q: use the name of a step, of 1 to %d bytes`, req.Step, journal.MaxName)
 	}
-	q.st.SubmitCall(&forgetOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, step: req.Step}, ac)
+	q.stream.SubmitCall(&forgetOp{jobOp: jobOp{queue: q, call: call, ref: req.JobRef}, step: req.Step}, call)
 	return nil
 }
 
@@ -28,15 +28,15 @@ type forgetOp struct {
 
 // Plan implements plan.Op.
 func (o *forgetOp) Plan(*plan.Planner) uint64 {
-	if m := o.lookup(); o.err == nil {
+	if m := o.lookupJob(); o.err == nil {
 		o.err = o.appendEntry(m)
 	}
-	return o.q.env.History.DependsOn()
+	return o.queue.env.History.DependsOn()
 }
 
 // appendEntry changes the journal of the job that info describes. m is nil if that has ended.
 func (o *forgetOp) appendEntry(m *record.Message) *jsapi.Error {
-	q, info := o.q, o.info
+	q, info := o.queue, o.info
 	switch {
 	case info.State == jsapi.JobDead:
 		return badRequest(`job %d is dead: redrive it with "forget" to repeat a step`, info.Seq)
@@ -46,10 +46,10 @@ func (o *forgetOp) appendEntry(m *record.Message) *jsapi.Error {
 		return badRequest("job %d is running: try again when it waits", info.Seq)
 	case info.Journal == nil:
 		return badRequest("job %d has no journal: only the saved step of a workflow can be forgotten", info.Seq)
-	case q.st.Config().Sealed:
+	case q.stream.Config().Sealed:
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
 	q.env.Index.Forget(m, o.step)
-	o.info = q.details(q.plan(), m)
+	o.info = q.describeInDetail(q.planned(), m)
 	return nil
 }

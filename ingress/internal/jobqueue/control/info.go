@@ -31,14 +31,14 @@ func (q *Queue) checkInfo(req *infoRequest) *jsapi.Error {
 	return nil
 }
 
-func (q *Queue) info(ac *api.Call, age time.Duration) *jsapi.Error {
+func (q *Queue) getInfo(call *api.Call, age time.Duration) *jsapi.Error {
 	var req infoRequest
-	if err := cmp.Or(jsapi.DecodeStrict(ac.Body, &req), q.checkInfo(&req)); err != nil {
+	if err := cmp.Or(jsapi.DecodeStrict(call.Body, &req), q.checkInfo(&req)); err != nil {
 		return err
 	}
-	o := &infoOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef, page: req.JournalFrom}}
+	o := &infoOp{jobOp: jobOp{queue: q, call: call, ref: req.JobRef, journalFrom: req.JournalFrom}}
 	if req.Seqs != nil {
-		o.many = &outcomeSearch{q: q, asked: req.Seqs, limit: replyRoom(ac), watch: o.watch}
+		o.search = &outcomeSearch{queue: q, asked: req.Seqs, limit: replySpace(call), watch: o.addWatch}
 	}
 	if req.Wait != "" {
 		wait, err := jsapi.ParseDuration(req.Wait)
@@ -46,9 +46,9 @@ func (q *Queue) info(ac *api.Call, age time.Duration) *jsapi.Error {
 			return badRequest(`invalid "wait" %.64q: use a duration from 0s to %v`, req.Wait, jsapi.MaxJobWait)
 		}
 		// The timeout of the client also ran while the request was queued.
-		o.until = q.st.Group.Clock.Now() + int64(wait-age)
+		o.until = q.stream.Group.Clock.Now() + int64(wait-age)
 	}
-	return q.submitRead(o, ac)
+	return q.submitRead(o, call)
 }
 
 // watched is what a request waits for: a job or a batch.
@@ -60,63 +60,63 @@ type watched struct {
 // infoOp is JOB.INFO. One that waits is planned again whenever its job may have become final, and when its time is up.
 type infoOp struct {
 	jobOp
-	until   int64
-	cancels bool           // it is the CANCEL of a batch, until that is applied
-	tree    bool           // that CANCEL includes the descendants
-	many    *outcomeSearch // for a request with "seqs"
+	until           int64
+	cancels         bool           // it is the CANCEL of a batch, until that is applied
+	withDescendants bool           // that CANCEL includes the descendants
+	search          *outcomeSearch // for a request with "seqs"
 
-	watched  []watched      // its keys in Queue.waits
-	idle     bool           // it waits, and neither the planner nor Queue.woken has it
-	outdated bool           // it was woken after its last Plan
-	closed   bool           // it has been answered, or left to the next leader
-	final    *jsapi.JobInfo // from Queue.Ended, for a job that leaves no record
-	again    bool           // Plan decided to keep waiting
+	watched   []watched      // its keys in Queue.waits
+	idle      bool           // it waits, and neither the planner nor Queue.woken has it
+	outdated  bool           // it was woken after its last Plan
+	closed    bool           // it has been answered, or left to the next leader
+	final     *jsapi.JobInfo // from Queue.Ended, for a job that leaves no record
+	planAgain bool           // Plan decided to keep waiting
 }
 
 // Plan implements plan.Op. The wait begins here, so that no change after this state is missed.
 func (o *infoOp) Plan(p *plan.Planner) uint64 {
-	q := o.q
-	if o.many != nil {
-		return o.planMany(p)
+	q := o.queue
+	if o.search != nil {
+		return o.planOutcomes(p)
 	}
-	pending := o.find()
-	if o.outdated, o.again = false, !o.closed && pending && p.Now() < o.until; o.again && o.watched == nil {
+	pending := o.lookupTarget()
+	if o.outdated, o.planAgain = false, !o.closed && pending && p.Now() < o.until; o.planAgain && o.watched == nil {
 		if o.ref.Batch != "" {
-			o.watch(watched{batch: jobs.BatchName(o.ref.Tenant, o.ref.Batch)})
+			o.addWatch(watched{batch: jobs.BatchName(o.ref.Tenant, o.ref.Batch)})
 		} else {
 			o.ref = jsapi.JobRef{Seq: o.info.Seq}
-			o.watch(watched{seq: o.info.Seq})
+			o.addWatch(watched{seq: o.info.Seq})
 		}
 		o.enforceLimit()
 	}
-	if o.page == nil || o.again || q.plan() == nil {
+	if o.journalFrom == nil || o.planAgain || q.planned() == nil {
 		return q.env.History.DependsOn()
 	}
 	if l := o.findLetter(); l != nil {
-		o.addPage(q.env.Letters.Journals(), l.Seq)
+		o.addJournalPage(q.env.Letters.Journals(), l.Seq)
 	} else if o.err == nil {
-		o.addPage(q.env.Journals, o.info.Seq)
+		o.addJournalPage(q.env.Journals, o.info.Seq)
 	}
 	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
 }
 
-// planMany takes a step of a request for outcomes. Only the last one waits until the state that was read is applied.
-func (o *infoOp) planMany(p *plan.Planner) uint64 {
-	q, s := o.q, o.q.plan()
+// planOutcomes takes a step of a request for outcomes. Only the last one waits until the state that was read is applied.
+func (o *infoOp) planOutcomes(p *plan.Planner) uint64 {
+	q, s := o.queue, o.queue.planned()
 	if s == nil || o.closed {
-		o.again, o.err = false, jsapi.NewError(jsapi.CodeStreamNotFound)
+		o.planAgain, o.err = false, jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
 	if o.watched == nil {
-		for _, seq := range o.many.asked {
-			o.watch(watched{seq: seq})
+		for _, seq := range o.search.asked {
+			o.addWatch(watched{seq: seq})
 		}
 		if o.enforceLimit(); o.err != nil {
 			return 0
 		}
 	}
-	o.outdated = !o.many.step(s)
-	if o.again = o.outdated || len(o.many.outcomes) == 0 && p.Now() < o.until; o.again {
+	o.outdated = !o.search.step(s)
+	if o.planAgain = o.outdated || len(o.search.outcomes) == 0 && p.Now() < o.until; o.planAgain {
 		return 0
 	}
 	return q.env.History.DependsOn()
@@ -125,28 +125,28 @@ func (o *infoOp) planMany(p *plan.Planner) uint64 {
 // findLetter returns the dead letter of the job, or nil. A long search has the request planned again.
 func (o *infoOp) findLetter() *deadletter.Letter {
 	if o.err == nil {
-		return o.letter(o.info.Seq, o.info.DeadSeq)
+		return o.letterOfJob(o.info.Seq, o.info.DeadSeq)
 	}
 	l, complete := o.lookupUnrecorded()
-	o.again, o.outdated = !complete, !complete
+	o.planAgain, o.outdated = !complete, !complete
 	return l
 }
 
-// addPage adds as many lines of the journal as the reply has space for.
-func (o *infoOp) addPage(journals *journal.Store, seq uint64) {
+// addJournalPage adds as many lines of the journal as the reply has space for.
+func (o *infoOp) addJournalPage(journals *journal.Store, seq uint64) {
 	const otherFields = 1 << 10
-	env, info := &o.q.env, *o.info // other requests may share it
-	rest, _ := json.Marshal(&info) // it is encoded for every reply
-	journals.Page(seq, &info, *o.page, env.MaxPayload()-len(rest)-otherFields)
+	env, info := &o.queue.env, *o.info // other requests may share it
+	rest, _ := json.Marshal(&info)     // it is encoded for every reply
+	journals.Page(seq, &info, *o.journalFrom, env.MaxPayload()-len(rest)-otherFields)
 	o.info = &info
 }
 
-// find looks up the job or batch, and reports whether it is still pending.
-func (o *infoOp) find() (pending bool) {
+// lookupTarget looks up the job or batch, and reports whether it is still pending.
+func (o *infoOp) lookupTarget() (pending bool) {
 	if o.ref.Batch != "" {
 		return o.lookupBatch()
 	}
-	if m := o.lookup(); m != nil {
+	if m := o.lookupJob(); m != nil {
 		o.final = nil // a rebuild may have undone the end
 	} else if o.info == nil && o.final != nil {
 		o.info, o.err = o.final, nil
@@ -154,13 +154,13 @@ func (o *infoOp) find() (pending bool) {
 	return o.err == nil && !o.info.State.Final()
 }
 
-// watch has the operation woken by a change of a job or batch, and when its time is up.
-func (o *infoOp) watch(w watched) {
-	q := o.q
+// addWatch has the operation woken by a change of a job or batch, and when its time is up.
+func (o *infoOp) addWatch(w watched) {
+	q := o.queue
 	if o.watched == nil {
 		q.waiting++
-		q.env.Waits.bytes += requestBytes + len(o.ac.Body)
-		q.st.Group.Timers.Set(o, o.until)
+		q.env.Waits.bytes += requestBytes + len(o.call.Body)
+		q.stream.Group.Timers.Set(o, o.until)
 	}
 	if q.waits[w] == nil {
 		q.waits[w] = make(map[*infoOp]struct{})
@@ -171,18 +171,18 @@ func (o *infoOp) watch(w watched) {
 
 // enforceLimit ends a wait that has just begun if the group has no memory for it.
 func (o *infoOp) enforceLimit() {
-	if q := o.q; q.waiting <= assuredWaits || !q.env.Waits.overLimit() {
+	if q := o.queue; q.waiting <= assuredWaits || !q.env.Waits.overLimit() {
 		return
 	}
-	o.unwatch()
-	if o.again = false; !o.cancels {
+	o.removeWatches()
+	if o.planAgain = false; !o.cancels {
 		o.err = jsapi.WithText(jsapi.CodeStreamTooManyRequests,
 			"too many requests are waiting for jobs: try again, or raise the node's --memory")
 	}
 }
 
-func (o *infoOp) unwatch() {
-	q := o.q
+func (o *infoOp) removeWatches() {
+	q := o.queue
 	if o.watched == nil {
 		return
 	}
@@ -192,24 +192,24 @@ func (o *infoOp) unwatch() {
 		}
 	}
 	q.waiting--
-	q.env.Waits.bytes -= requestBytes + len(o.ac.Body) + watchBytes*len(o.watched)
+	q.env.Waits.bytes -= requestBytes + len(o.call.Body) + watchBytes*len(o.watched)
 	o.watched = nil
-	q.st.Group.Timers.Set(o, 0)
+	q.stream.Group.Timers.Set(o, 0)
 }
 
 func (o *infoOp) close() {
 	o.closed = true
-	o.unwatch()
+	o.removeWatches()
 }
 
 // Done implements plan.Op.
 func (o *infoOp) Done(p *plan.Planner) {
 	switch {
 	case o.closed:
-	case !o.again && o.many != nil && o.err == nil:
+	case !o.planAgain && o.search != nil && o.err == nil:
 		o.close()
-		o.ac.Answer(outcomesResponse{jsapi.NewResponse(jsapi.VerbJobInfo), o.many.outcomes})
-	case !o.again:
+		o.call.Answer(outcomesResponse{jsapi.NewResponse(jsapi.VerbJobInfo), o.search.outcomes})
+	case !o.planAgain:
 		o.close()
 		o.jobOp.Done(p)
 	default:
@@ -223,7 +223,7 @@ func (o *infoOp) Done(p *plan.Planner) {
 func (o *infoOp) Fail(bool) {
 	if !o.closed {
 		o.close()
-		o.ac.Abandon()
+		o.call.Abandon()
 	}
 }
 
@@ -235,12 +235,12 @@ func (o *infoOp) Due(int64) {
 
 // wake plans the operation again. That happens in a later turn, because an Indexer must not submit operations.
 func (o *infoOp) wake() {
-	q := o.q
+	q := o.queue
 	if o.outdated = true; !o.idle {
 		return
 	}
 	if o.idle, q.woken = false, append(q.woken, o); len(q.woken) == 1 {
-		q.st.Group.Post(q.submitWoken)
+		q.stream.Group.Post(q.submitWoken)
 	}
 }
 
@@ -249,14 +249,14 @@ func (q *Queue) submitWoken() {
 	q.woken = nil
 	for _, o := range woken {
 		if !o.closed {
-			q.st.Group.Submit(o)
+			q.stream.Group.Submit(o)
 		}
 	}
 }
 
 // Watches reports whether the owner must call Ended for a job.
 func (q *Queue) Watches(seq uint64) bool {
-	_, remembered := q.env.Waits.recall(q.key(seq))
+	_, remembered := q.env.Waits.recall(q.keyOf(seq))
 	return remembered || len(q.waits[watched{seq: seq}]) > 0 || q.ending != nil && q.ending.info.Seq == seq
 }
 
@@ -265,26 +265,26 @@ func (q *Queue) Ended(info *jsapi.JobInfo) {
 	if q.ending != nil && q.ending.info.Seq == info.Seq {
 		q.ending.info = info
 	}
-	_, remember := q.env.Waits.recall(q.key(info.Seq))
+	_, remember := q.env.Waits.recall(q.keyOf(info.Seq))
 	for o := range q.waits[watched{seq: info.Seq}] {
-		o.final, remember = info, remember || o.many != nil
+		o.final, remember = info, remember || o.search != nil
 	}
 	if remember {
-		q.env.Waits.remember(q.key(info.Seq), outcomeOf(info))
+		q.env.Waits.remember(q.keyOf(info.Seq), outcomeOf(info))
 	}
-	q.wake(watched{seq: info.Seq})
+	q.wakeWaiters(watched{seq: info.Seq})
 }
 
 // Changed is called when the death of a job or the removal of a schedule has been planned.
 func (q *Queue) Changed(seq uint64) {
-	q.env.Waits.forget(q.key(seq))
-	q.wake(watched{seq: seq})
+	q.env.Waits.forget(q.keyOf(seq))
+	q.wakeWaiters(watched{seq: seq})
 }
 
-func (q *Queue) wake(w watched) {
+func (q *Queue) wakeWaiters(w watched) {
 	for o := range q.waits[w] {
-		if o.wake(); o.many != nil {
-			o.many.changed = true
+		if o.wake(); o.search != nil {
+			o.search.changed = true
 		}
 	}
 }
@@ -293,7 +293,7 @@ func (q *Queue) wake(w watched) {
 func (q *Queue) Purged() {
 	q.epoch = q.env.Waits.newEpoch()
 	for w := range q.waits {
-		q.wake(w)
+		q.wakeWaiters(w)
 	}
 }
 
@@ -302,14 +302,14 @@ func (q *Queue) Leave() { q.closeWaits((*api.Call).Abandon) }
 
 // Deleted ends the waiting requests with the stream.
 func (q *Queue) Deleted() {
-	q.closeWaits(func(ac *api.Call) { ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound)) })
+	q.closeWaits(func(call *api.Call) { call.Error(jsapi.NewError(jsapi.CodeStreamNotFound)) })
 }
 
 func (q *Queue) closeWaits(answer func(*api.Call)) {
 	for _, waits := range q.waits {
 		for o := range waits {
 			o.close()
-			answer(o.ac)
+			answer(o.call)
 		}
 	}
 }

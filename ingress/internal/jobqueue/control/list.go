@@ -21,16 +21,16 @@ const (
 	maxListData = 256 << 10
 )
 
-func (q *Queue) list(ac *api.Call) *jsapi.Error {
-	o := &listOp{q: q, ac: ac}
-	err := jsapi.DecodeStrict(ac.Body, &o.req)
+func (q *Queue) listJobs(call *api.Call) *jsapi.Error {
+	o := &listOp{queue: q, call: call}
+	err := jsapi.DecodeStrict(call.Body, &o.req)
 	if err != nil {
 		return err
 	}
 	if o.selector, err = q.newSelector(&o.req); err != nil {
 		return err
 	}
-	return q.submitRead(o, ac)
+	return q.submitRead(o, call)
 }
 
 // listOp is JOB.LIST.
@@ -38,9 +38,9 @@ type listOp struct {
 	plan.OpBase
 	listing
 	selector
-	q   *Queue
-	ac  *api.Call
-	req jsapi.JobListRequest
+	queue *Queue
+	call  *api.Call
+	req   jsapi.JobListRequest
 }
 
 // listing is the progress of a listOp.
@@ -61,35 +61,35 @@ type source func(from uint64) (next uint64, cost int)
 
 // Plan implements plan.Op. It takes one step. Only the last one waits until the state that was read is applied.
 func (o *listOp) Plan(*plan.Planner) uint64 {
-	s := o.q.plan()
+	s := o.queue.planned()
 	if s == nil {
 		o.listing = listing{err: jsapi.NewError(jsapi.CodeStreamNotFound)}
 		return 0
 	}
-	if o.unfinished = o.req.State == jsapi.JobSchedule && !o.q.schedules.search(s); o.unfinished {
+	if o.unfinished = o.req.State == jsapi.JobSchedule && !o.queue.schedules.scanTimers(s); o.unfinished {
 		return 0
 	}
-	if o.source == nil || o.rebuilds != o.q.rebuilds {
-		o.listing = listing{rebuilds: o.q.rebuilds, page: jsapi.JobListResponse{
+	if o.source == nil || o.rebuilds != o.queue.rebuilds {
+		o.listing = listing{rebuilds: o.queue.rebuilds, page: jsapi.JobListResponse{
 			Response: jsapi.NewResponse(jsapi.VerbJobList), Jobs: []jsapi.JobInfo{}, Next: max(o.req.From, 1),
-			TenantToken: o.q.env.Rules.TenantToken,
+			TenantToken: o.queue.env.Rules.TenantToken,
 		}}
 		o.source = o.chooseSource(s)
 	}
-	for began, read := time.Now(), o.bytes; !o.ended(); {
+	for began, read := time.Now(), o.bytes; !o.pageComplete(); {
 		next, cost := o.source(o.page.Next)
 		o.page.Next, o.work = next, o.work+cost
-		if o.unfinished = !o.ended() && (time.Since(began) > listStep || o.bytes-read > listStepBytes); o.unfinished {
+		if o.unfinished = !o.pageComplete() && (time.Since(began) > listStep || o.bytes-read > listStepBytes); o.unfinished {
 			return 0
 		}
 	}
-	return o.q.env.History.DependsOn()
+	return o.queue.env.History.DependsOn()
 }
 
 func (o *listOp) limit() int { return cmp.Or(o.req.Limit, jsapi.DefaultJobListLimit) }
 
-// ended reports whether the page is complete. The sources of the views with one page have limits of their own.
-func (o *listOp) ended() bool {
+// pageComplete reports whether the page is complete. The sources of the views with one page have limits of their own.
+func (o *listOp) pageComplete() bool {
 	switch {
 	case o.err != nil || o.page.Next == 0:
 		return true
@@ -111,7 +111,7 @@ func (o *listOp) chooseSource(s *plan.Stream) source {
 	case req.View != "" && req.View != viewPending && !o.retrying():
 		return o.viewSource(s)
 	}
-	return o.q.storedSource(s, &o.req, func(seq uint64) { o.add(s, s.Planned(seq)) })
+	return o.queue.storedSource(s, &o.req, func(seq uint64) { o.addStored(s, s.Planned(seq)) })
 }
 
 // firstFrom returns the first of the sorted sequences at or above from, or 0.
@@ -122,8 +122,8 @@ func firstFrom(seqs []uint64, from uint64) uint64 {
 	return 0
 }
 
-// listed is the source of the sequences that first returns: the lowest at or above from, or 0.
-func listed(first func(from uint64) uint64, add func(seq uint64)) source {
+// seqSource is the source of the sequences that first returns: the lowest at or above from, or 0.
+func seqSource(first func(from uint64) uint64, add func(seq uint64)) source {
 	return func(from uint64) (uint64, int) {
 		seq := first(from)
 		if seq == 0 {
@@ -134,8 +134,8 @@ func listed(first func(from uint64) uint64, add func(seq uint64)) source {
 	}
 }
 
-// scan is the source of all messages. It uses the subject index for a filter without wildcards.
-func scan(s *plan.Stream, filter string, add func(seq uint64)) source {
+// scanSource is the source of all messages. It uses the subject index for a filter without wildcards.
+func scanSource(s *plan.Stream, filter string, add func(seq uint64)) source {
 	var filters []string
 	if filter != "" && !jsapi.HasWildcards(filter) {
 		filters = []string{filter}
@@ -153,24 +153,24 @@ func scan(s *plan.Stream, filter string, add func(seq uint64)) source {
 	}
 }
 
-// add appends a stored job to the page if it meets the conditions. m may be nil.
-func (o *listOp) add(s *plan.Stream, m *record.Message) {
+// addStored appends a stored job to the page if it meets the conditions. m may be nil.
+func (o *listOp) addStored(s *plan.Stream, m *record.Message) {
 	if m == nil {
 		return
 	}
 	o.bytes += len(m.Header) + len(m.Payload)
 	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
 	labels := jsapi.JobInfo{Subject: m.Subject, MsgID: string(msgID)}
-	if o.q.env.Rules.DescribeHeaders(&labels, m); o.selectsLabels(&labels) {
-		o.addInfo(o.q.describe(s, m))
+	if o.queue.env.Rules.DescribeHeaders(&labels, m); o.selectsLabels(&labels) {
+		o.addInfo(o.queue.describeJob(s, m))
 	}
 }
 
 // addJobOrRecord is add for a job that may have ended.
 func (o *listOp) addJobOrRecord(s *plan.Stream, seq uint64) {
 	if m := s.Planned(seq); m != nil {
-		o.add(s, m)
-	} else if info := o.q.env.History.RecordIf(seq, o.req.State); info != nil {
+		o.addStored(s, m)
+	} else if info := o.queue.env.History.RecordIf(seq, o.req.State); info != nil {
 		if o.bytes += len(info.Data) + len(info.Result); o.selectsLabels(info) {
 			o.addInfo(info)
 		}
@@ -194,13 +194,13 @@ func (o *listOp) addInfo(info *jsapi.JobInfo) {
 func (o *listOp) Done(*plan.Planner) {
 	switch {
 	case o.err != nil:
-		o.ac.Error(o.err)
+		o.call.Error(o.err)
 	case o.unfinished:
-		o.q.st.YieldReply(o)
+		o.queue.stream.YieldReply(o)
 	default:
-		o.ac.Answer(o.page)
+		o.call.Answer(o.page)
 	}
 }
 
 // Fail implements plan.Op.
-func (o *listOp) Fail(bool) { o.ac.Abandon() }
+func (o *listOp) Fail(bool) { o.call.Abandon() }

@@ -17,12 +17,12 @@ import (
 // maxName is the longest ID, tenant or key in bytes.
 const maxName = 255
 
-// decode reads the body of a request about one job into req, which contains ref.
-func (q *Queue) decode(ac *api.Call, req any, ref *jsapi.JobRef) *jsapi.Error {
-	if err := jsapi.DecodeStrict(ac.Body, req); err != nil {
+// decodeJobRequest reads the body of a request about one job into req, which contains ref.
+func (q *Queue) decodeJobRequest(call *api.Call, req any, ref *jsapi.JobRef) *jsapi.Error {
+	if err := jsapi.DecodeStrict(call.Body, req); err != nil {
 		return err
 	}
-	return q.checkRef(ac.Req.Verb, ref)
+	return q.checkRef(call.Req.Verb, ref)
 }
 
 func (q *Queue) checkRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
@@ -31,7 +31,7 @@ func (q *Queue) checkRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
 		if ref.Unique == "" || *ref != (jsapi.JobRef{Unique: ref.Unique, Task: ref.Task, Tenant: ref.Tenant}) {
 			return badRequest(`"unique" needs the job's "task", and otherwise takes only its "tenant"`)
 		}
-		_, err := declare.FilterOf(q.st.Config(), ref.Task)
+		_, err := declare.FilterOf(q.stream.Config(), ref.Task)
 		return err
 	case ref.Batch != "":
 		return q.checkBatchRef(verb, ref)
@@ -43,7 +43,7 @@ func (q *Queue) checkRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
 		return badRequest(`"id" needs a queue with history: name the job by "seq", or set the queue's metadata %s`,
 			jsapi.MetaHistory)
 	case ref.Follow:
-		if err := q.st.Group.Features.Require(feature.Checkpoints, `"follow"`); err != nil {
+		if err := q.stream.Group.Features.Require(feature.Checkpoints, `"follow"`); err != nil {
 			return badRequest("%s", err.Description)
 		}
 	}
@@ -53,27 +53,27 @@ func (q *Queue) checkRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
 // jobOp is the part that all operations about one job share.
 type jobOp struct {
 	plan.OpBase
-	q    *Queue
-	ac   *api.Call
-	ref  jsapi.JobRef
-	page *int // see jsapi.JobInfoRequest.JournalFrom
+	queue       *Queue
+	call        *api.Call
+	ref         jsapi.JobRef
+	journalFrom *int // see jsapi.JobInfoRequest.JournalFrom
 	// What Plan decided.
 	info  *jsapi.JobInfo
 	batch *jsapi.BatchInfo // in place of info, if ref names a batch
 	err   *jsapi.Error
 }
 
-// lookup sets info or err. It returns the job's message if it is stored.
-func (o *jobOp) lookup() *record.Message {
-	q, seq := o.q, o.ref.Seq
-	s := q.plan()
+// lookupJob sets info or err. It returns the job's message if it is stored.
+func (o *jobOp) lookupJob() *record.Message {
+	q, seq := o.queue, o.ref.Seq
+	s := q.planned()
 	if o.info, o.err = nil, nil; s == nil {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return nil
 	}
 	switch ref := &o.ref; {
 	case ref.Unique != "":
-		filter, _ := declare.FilterOf(q.st.Config(), ref.Task) // see decode
+		filter, _ := declare.FilterOf(q.stream.Config(), ref.Task) // see decode
 		name := jobs.UniqueName(ref.Tenant, strings.Replace(filter, "*", ref.Tenant, 1), ref.Unique)
 		seq, _ = jobs.Unique{Rows: s.JobRows(0)}.Holder(name)
 	case seq == 0:
@@ -82,7 +82,7 @@ func (o *jobOp) lookup() *record.Message {
 		seq = q.followRedrives(s, seq)
 	}
 	if m := s.Planned(seq); m != nil {
-		o.info = q.details(s, m)
+		o.info = q.describeInDetail(s, m)
 		return m
 	}
 	if o.info = q.env.History.Record(seq); o.info == nil {
@@ -114,7 +114,7 @@ func (o *jobOp) whyUnknown(s *plan.Stream) string {
 			ref.Seq, s.Skipped.First-1)
 	case ref.Seq > last:
 		return fmt.Sprintf("there is no job %d: the queue's last sequence is %d", ref.Seq, last)
-	case o.q.env.History.On():
+	case o.queue.env.History.On():
 		return fmt.Sprintf("job %d has left the queue, and its history has no record of it", ref.Seq)
 	default:
 		return fmt.Sprintf("job %d has left the queue, which keeps no history (%s)", ref.Seq, jsapi.MetaHistory)
@@ -124,19 +124,19 @@ func (o *jobOp) whyUnknown(s *plan.Stream) string {
 // Done implements plan.Op.
 func (o *jobOp) Done(*plan.Planner) {
 	if o.err != nil {
-		o.ac.Error(o.err)
+		o.call.Error(o.err)
 		return
 	}
 	if o.batch != nil {
-		o.ac.Answer(jsapi.BatchInfoResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), BatchInfo: o.batch})
+		o.call.Answer(jsapi.BatchInfoResponse{Response: jsapi.NewResponse(o.call.Req.Verb), BatchInfo: o.batch})
 		return
 	}
-	if j := o.info.Journal; j != nil && o.page == nil { // other requests may share the info of a record
+	if j := o.info.Journal; j != nil && o.journalFrom == nil { // other requests may share the info of a record
 		o.info = new(*o.info)
 		o.info.Journal = &jsapi.JobJournal{Entries: j.Entries, Bytes: j.Bytes, Omitted: j.Omitted}
 	}
-	o.ac.Answer(jsapi.JobInfoResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), JobInfo: o.info})
+	o.call.Answer(jsapi.JobInfoResponse{Response: jsapi.NewResponse(o.call.Req.Verb), JobInfo: o.info})
 }
 
 // Fail implements plan.Op.
-func (o *jobOp) Fail(bool) { o.ac.Abandon() }
+func (o *jobOp) Fail(bool) { o.call.Abandon() }

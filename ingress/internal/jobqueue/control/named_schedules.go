@@ -8,24 +8,24 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/publish"
 )
 
-func (q *Queue) changeSchedule(ac *api.Call) *jsapi.Error {
-	o := &scheduleOp{q: q, ac: ac}
-	if err := jsapi.DecodeStrict(ac.Body, &o.req); err != nil {
+func (q *Queue) changeSchedule(call *api.Call) *jsapi.Error {
+	o := &scheduleOp{queue: q, call: call}
+	if err := jsapi.DecodeStrict(call.Body, &o.req); err != nil {
 		return err
 	}
 	if err := schedule.CheckRequest(&o.req); err != nil {
 		return err
 	}
-	q.st.SubmitCall(o, ac)
+	q.stream.SubmitCall(o, call)
 	return nil
 }
 
 // scheduleOp is JOB.SCHEDULE.
 type scheduleOp struct {
 	plan.OpBase
-	q   *Queue
-	ac  *api.Call
-	req jsapi.ScheduleRequest
+	queue *Queue
+	call  *api.Call
+	req   jsapi.ScheduleRequest
 	// What Plan decided.
 	out   publish.Appender
 	reply jsapi.ScheduleResponse
@@ -34,26 +34,26 @@ type scheduleOp struct {
 
 // Plan implements plan.Op.
 func (o *scheduleOp) Plan(p *plan.Planner) uint64 {
-	o.out.Begin(p, o.q.st.Target)
-	s := o.q.plan()
+	o.out.Begin(p, o.queue.stream.Target)
+	s := o.queue.planned()
 	if s == nil {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
 	o.reply, o.err = o.out.Schedule(s, &o.req)
-	return o.q.env.History.DependsOn()
+	return o.queue.env.History.DependsOn()
 }
 
 // Done implements plan.Op.
 func (o *scheduleOp) Done(p *plan.Planner) {
 	o.out.Done(p)
 	if o.err != nil {
-		o.ac.Error(o.err)
+		o.call.Error(o.err)
 		return
 	}
-	o.reply.Response = jsapi.NewResponse(o.ac.Req.Verb)
-	o.ac.Answer(o.reply)
+	o.reply.Response = jsapi.NewResponse(o.call.Req.Verb)
+	o.call.Answer(o.reply)
 }
 
 // Fail implements plan.Op.
-func (o *scheduleOp) Fail(bool) { o.ac.Abandon() }
+func (o *scheduleOp) Fail(bool) { o.call.Abandon() }

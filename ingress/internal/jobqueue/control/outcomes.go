@@ -56,7 +56,7 @@ type outcomesResponse struct {
 
 // outcomeSearch is the part of an INFO with "seqs" that finds the jobs which have ended. It passes over them in steps.
 type outcomeSearch struct {
-	q     *Queue
+	queue *Queue
 	asked []uint64
 	limit int // of the size of all outcomes
 	watch func(watched)
@@ -71,8 +71,8 @@ type outcomeSearch struct {
 
 // step continues the search, and reports whether a pass is complete.
 func (x *outcomeSearch) step(s *plan.Stream) (complete bool) {
-	if x.epoch != x.q.epoch {
-		x.epoch, x.latest, x.outcomes = x.q.epoch, slices.Clone(x.asked), []outcome{}
+	if x.epoch != x.queue.epoch {
+		x.epoch, x.latest, x.outcomes = x.queue.epoch, slices.Clone(x.asked), []outcome{}
 		x.next, x.size = 0, 0
 	}
 	if x.changed && x.next == len(x.asked) && len(x.outcomes) == 0 {
@@ -82,8 +82,8 @@ func (x *outcomeSearch) step(s *plan.Stream) (complete bool) {
 		if work >= listStepBytes {
 			return false
 		}
-		ended, cost := x.find(s, &x.latest[x.next])
-		if work += cost; ended != nil && !x.add(*ended) {
+		ended, cost := x.findOutcome(s, &x.latest[x.next])
+		if work += cost; ended != nil && !x.addOutcome(*ended) {
 			x.next = len(x.asked)
 			break
 		}
@@ -91,8 +91,8 @@ func (x *outcomeSearch) step(s *plan.Stream) (complete bool) {
 	return len(x.outcomes) > 0 || !x.changed
 }
 
-// add reports whether the reply has space for the outcome of the current job.
-func (x *outcomeSearch) add(ended outcome) bool {
+// addOutcome reports whether the reply has space for the outcome of the current job.
+func (x *outcomeSearch) addOutcome(ended outcome) bool {
 	if ended.size() > x.limit {
 		ended = outcome{}
 	}
@@ -104,13 +104,13 @@ func (x *outcomeSearch) add(ended outcome) bool {
 	return true
 }
 
-// find returns the outcome of a job, or nil if it is pending, and the work in bytes. It moves seq through redrives.
-func (x *outcomeSearch) find(s *plan.Stream, seq *uint64) (ended *outcome, work int) {
-	q, waits := x.q, x.q.env.Waits
-	if waits.isPending(q.key(*seq)) {
+// findOutcome returns the outcome of a job, or nil if it is pending, and the work in bytes. It moves seq through redrives.
+func (x *outcomeSearch) findOutcome(s *plan.Stream, seq *uint64) (ended *outcome, work int) {
+	q, waits := x.queue, x.queue.env.Waits
+	if waits.isPending(q.keyOf(*seq)) {
 		return nil, 0
 	}
-	if ended, _ = waits.recall(q.key(*seq)); ended != nil && ended.State == jsapi.JobDone { // no redrive can follow
+	if ended, _ = waits.recall(q.keyOf(*seq)); ended != nil && ended.State == jsapi.JobDone { // no redrive can follow
 		return ended, 0
 	}
 	work = listStepBytes / lookupStep
@@ -120,16 +120,16 @@ func (x *outcomeSearch) find(s *plan.Stream, seq *uint64) (ended *outcome, work 
 	}
 	if m := s.Planned(*seq); m != nil {
 		work += len(m.Payload)
-		if info := q.describe(s, m); info.State.Final() {
+		if info := q.describeJob(s, m); info.State.Final() {
 			return outcomeOf(info), work
 		}
-		waits.remember(q.key(*seq), nil)
+		waits.remember(q.keyOf(*seq), nil)
 		return nil, work
 	}
 	if info := q.env.History.RecordIf(*seq, ""); info != nil {
 		return outcomeOf(info), work + len(info.Result)
 	}
-	if ended, _ = waits.recall(q.key(*seq)); ended == nil {
+	if ended, _ = waits.recall(q.keyOf(*seq)); ended == nil {
 		ended = &outcome{}
 	}
 	return ended, work

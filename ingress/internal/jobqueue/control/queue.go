@@ -89,27 +89,27 @@ type Env struct {
 
 // Queue answers the requests about one loaded job queue for one leadership term.
 type Queue struct {
-	env Env
-	st  *leader.Stream
+	env    Env
+	stream *leader.Stream
 
 	waits     map[watched]map[*infoOp]struct{}
 	waiting   int       // the requests in waits
 	epoch     int       // see jobKey
 	woken     []*infoOp // to be planned again in the next turn
 	ending    *jobOp    // is being planned, and removes its job
-	schedules unlisted
+	schedules unlistedSchedules
 	rebuilds  int // counts the calls of Rebuilt
 }
 
 // New returns the Queue of a stream.
 func New(env Env) *Queue {
-	return &Queue{env: env, st: env.Stream, waits: make(map[watched]map[*infoOp]struct{}), epoch: env.Waits.newEpoch()}
+	return &Queue{env: env, stream: env.Stream, waits: make(map[watched]map[*infoOp]struct{}), epoch: env.Waits.newEpoch()}
 }
 
 // Rebuilt is called when the planned state has been discarded.
 func (q *Queue) Rebuilt() { q.rebuilds, q.epoch = q.rebuilds+1, q.env.Waits.newEpoch() }
 
-func (q *Queue) key(seq uint64) jobKey { return jobKey{q.epoch, seq} }
+func (q *Queue) keyOf(seq uint64) jobKey { return jobKey{q.epoch, seq} }
 
 // ErrNotAQueue is the reply to a JOB request about any other stream.
 func ErrNotAQueue(stream string) *jsapi.Error {
@@ -117,36 +117,36 @@ func ErrNotAQueue(stream string) *jsapi.Error {
 }
 
 // Call answers a JOB request. The cluster has reached feature.JobControl. age is the time since the request arrived.
-func (q *Queue) Call(ac *api.Call, age time.Duration) {
+func (q *Queue) Call(call *api.Call, age time.Duration) {
 	var err *jsapi.Error
-	switch ac.Req.Verb {
+	switch call.Req.Verb {
 	case jsapi.VerbJobInfo:
-		err = q.info(ac, age)
+		err = q.getInfo(call, age)
 	case jsapi.VerbJobSchedule:
-		err = q.changeSchedule(ac)
+		err = q.changeSchedule(call)
 	case jsapi.VerbJobList:
-		err = q.list(ac)
+		err = q.listJobs(call)
 	case jsapi.VerbJobSearch:
-		err = q.search(ac)
+		err = q.searchJobs(call)
 	case jsapi.VerbJobBulk:
-		err = q.changeInBulk(ac)
+		err = q.changeInBulk(call)
 	case jsapi.VerbJobCancel:
-		err = q.cancelJob(ac)
+		err = q.cancelJob(call)
 	case jsapi.VerbJobSignal:
-		err = q.signal(ac)
+		err = q.signalJob(call)
 	case jsapi.VerbJobForget:
-		err = q.forgetStep(ac)
+		err = q.forgetStep(call)
 	case jsapi.VerbJobResults:
-		err = q.results(ac)
+		err = q.getResults(call)
 	case jsapi.VerbJobSkip:
-		err = q.skip(ac)
+		err = q.skipJob(call)
 	case jsapi.VerbJobFinish:
-		err = q.finish(ac)
+		err = q.finishJob(call)
 	default:
-		err = q.run(ac)
+		err = q.runJob(call)
 	}
 	if err != nil {
-		ac.Error(err)
+		call.Error(err)
 	}
 }
 
@@ -156,26 +156,26 @@ func badRequest(format string, args ...any) *jsapi.Error {
 
 // submitRead plans an operation that changes nothing. It follows the workers' replies instead of the publishes. Unlike
 // leader.Stream.SubmitCall it keeps the call's fence, because a deposed leader would read a stale state.
-func (q *Queue) submitRead(op plan.Op, ac *api.Call) *jsapi.Error {
+func (q *Queue) submitRead(op plan.Op, call *api.Call) *jsapi.Error {
 	b := op.Base()
-	b.Lane, b.Size, b.Query = ^q.st.Row.ID, len(ac.Body)+leader.EventOverhead, true
-	if !q.st.Group.Planner.AdmitOp(b, jsapi.DefaultPrefix) {
+	b.Lane, b.Size, b.Query = ^q.stream.Row.ID, len(call.Body)+leader.EventOverhead, true
+	if !q.stream.Group.Planner.AdmitOp(b, jsapi.DefaultPrefix) {
 		return jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	}
-	q.st.Group.Submit(op)
+	q.stream.Group.Submit(op)
 	return nil
 }
 
-// plan returns the plan of the queue, or nil if the queue is being deleted.
-func (q *Queue) plan() *plan.Stream {
-	if q.st.Gone {
+// planned returns the plan of the queue, or nil if the queue is being deleted.
+func (q *Queue) planned() *plan.Stream {
+	if q.stream.Gone {
 		return nil
 	}
-	return q.st.Plan()
+	return q.stream.Plan()
 }
 
-// describe returns the info of a stored job or schedule.
-func (q *Queue) describe(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
+// describeJob returns the info of a stored job or schedule.
+func (q *Queue) describeJob(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 	info := new(jsapi.JobInfo)
 	q.env.History.Describe(info, m)
 	if job, ok := q.env.Rules.Read(m); ok {
@@ -184,14 +184,14 @@ func (q *Queue) describe(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 			info.Due = info.Due.Add(-info.ClockOffset)
 		}
 	} else {
-		publish.DescribeSchedule(info, s, m, q.st.Group.Clock.Now())
+		publish.DescribeSchedule(info, s, m, q.stream.Group.Clock.Now())
 	}
 	return info
 }
 
-// details is describe with the checkpoint and the signals.
-func (q *Queue) details(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
-	info := q.describe(s, m)
+// describeInDetail is describe with the checkpoint and the signals.
+func (q *Queue) describeInDetail(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
+	info := q.describeJob(s, m)
 	q.env.Steps.Details(info)
 	return info
 }

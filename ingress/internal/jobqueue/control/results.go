@@ -10,23 +10,23 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-func (q *Queue) results(ac *api.Call) *jsapi.Error {
-	o := &resultsOp{q: q, ac: ac}
-	if err := jsapi.DecodeStrict(ac.Body, &o.req); err != nil {
+func (q *Queue) getResults(call *api.Call) *jsapi.Error {
+	o := &resultsOp{queue: q, call: call}
+	if err := jsapi.DecodeStrict(call.Body, &o.req); err != nil {
 		return err
 	}
 	if err := q.checkBatch(`"batch"`, o.req.Batch); err != nil {
 		return err
 	}
-	return q.submitRead(o, ac)
+	return q.submitRead(o, call)
 }
 
 // resultsOp is JOB.RESULTS.
 type resultsOp struct {
 	plan.OpBase
-	q   *Queue
-	ac  *api.Call
-	req jsapi.JobResultsRequest
+	queue *Queue
+	call  *api.Call
+	req   jsapi.JobResultsRequest
 	// What Plan decided.
 	page jsapi.JobResultsResponse
 	err  *jsapi.Error
@@ -34,7 +34,7 @@ type resultsOp struct {
 
 // Plan implements plan.Op.
 func (o *resultsOp) Plan(*plan.Planner) uint64 {
-	q, name := o.q, jobs.BatchName(o.req.Tenant, o.req.Batch)
+	q, name := o.queue, jobs.BatchName(o.req.Tenant, o.req.Batch)
 	_, o.err = q.findBatch(o.req.Tenant, o.req.Batch)
 	switch {
 	case o.err != nil:
@@ -42,10 +42,10 @@ func (o *resultsOp) Plan(*plan.Planner) uint64 {
 		o.err = jsapi.WithText(jsapi.CodeNoMessageFound, fmt.Sprintf("batch %q keeps no results: its members had no %s, "+
 			"or the jobs that waited for it have ended", o.req.Batch, jsapi.HdrJobPosition))
 	default:
-		o.page = q.ResultsPage(name, o.req.From, replyRoom(o.ac))
-		o.page.Response = jsapi.NewResponse(o.ac.Req.Verb)
+		o.page = q.ResultsPage(name, o.req.From, replySpace(o.call))
+		o.page.Response = jsapi.NewResponse(o.call.Req.Verb)
 	}
-	return q.st.DependsOn()
+	return q.stream.DependsOn()
 }
 
 // Upper bounds of the JSON around a page and around one result, and of the bytes for one byte of a text.
@@ -55,10 +55,10 @@ const (
 	escapedByte    = len(`\u0000`)
 )
 
-// replyRoom returns how many bytes the results in a reply may take.
-func replyRoom(ac *api.Call) int {
-	if ac.Limit != nil {
-		if limit, _ := ac.Limit(); limit > 0 {
+// replySpace returns how many bytes the results in a reply may take.
+func replySpace(call *api.Call) int {
+	if call.Limit != nil {
+		if limit, _ := call.Limit(); limit > 0 {
 			return min(plan.StepBytes, limit-pageOverhead)
 		}
 	}
@@ -90,11 +90,11 @@ func (q *Queue) ResultsPage(name jobs.Name, from uint64, room int) jsapi.JobResu
 // Done implements plan.Op.
 func (o *resultsOp) Done(*plan.Planner) {
 	if o.err != nil {
-		o.ac.Error(o.err)
+		o.call.Error(o.err)
 		return
 	}
-	o.ac.Answer(o.page)
+	o.call.Answer(o.page)
 }
 
 // Fail implements plan.Op.
-func (o *resultsOp) Fail(bool) { o.ac.Abandon() }
+func (o *resultsOp) Fail(bool) { o.call.Abandon() }

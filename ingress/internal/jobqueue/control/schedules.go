@@ -9,16 +9,16 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// unlisted finds the schedules that were stored below feature.JobControl, and so may be missing from jobs.Schedules.
+// unlistedSchedules finds the schedules that were stored below feature.JobControl, and so may be missing from jobs.Schedules.
 // It reads the queue's timers once per term.
-type unlisted struct {
+type unlistedSchedules struct {
 	from record.Timer
 	done bool
 	seqs []uint64 // sorted once done; some may have left the queue
 }
 
-// search reads the next timers, and reports whether all are read.
-func (u *unlisted) search(s *plan.Stream) bool {
+// scanTimers reads the next timers, and reports whether all are read.
+func (u *unlistedSchedules) scanTimers(s *plan.Stream) bool {
 	if u.done {
 		return true
 	}
@@ -36,7 +36,7 @@ func (u *unlisted) search(s *plan.Stream) bool {
 }
 
 // next returns the first sequence at or above from that may be a schedule, or 0.
-func (u *unlisted) next(s *plan.Stream, from uint64) uint64 {
+func (u *unlistedSchedules) next(s *plan.Stream, from uint64) uint64 {
 	old := firstFrom(u.seqs, from)
 	if seq, ok := (jobs.Schedules{Rows: s.JobRows(0)}).Next(from); ok && (old == 0 || seq < old) {
 		return seq

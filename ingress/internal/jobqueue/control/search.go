@@ -16,8 +16,8 @@ import (
 // searchOp is JOB.SEARCH. Like a list, it fills its page in short steps.
 type searchOp struct {
 	plan.OpBase
-	st     *leader.Stream
-	ac     *api.Call
+	stream *leader.Stream
+	call   *api.Call
 	req    jsapi.JobSearchRequest
 	finder textFinder
 	// open returns the source of the candidates, and matches checks one.
@@ -30,9 +30,9 @@ type searchOp struct {
 	work, bytes int
 }
 
-func newSearchOp(st *leader.Stream, ac *api.Call) (*searchOp, *jsapi.Error) {
-	o := &searchOp{st: st, ac: ac}
-	if err := jsapi.DecodeStrict(ac.Body, &o.req); err != nil {
+func newSearchOp(st *leader.Stream, call *api.Call) (*searchOp, *jsapi.Error) {
+	o := &searchOp{stream: st, call: call}
+	if err := jsapi.DecodeStrict(call.Body, &o.req); err != nil {
 		return nil, err
 	}
 	if len(o.req.Text) > maxSearchText {
@@ -40,14 +40,14 @@ func newSearchOp(st *leader.Stream, ac *api.Call) (*searchOp, *jsapi.Error) {
 	}
 	o.finder = newTextFinder(o.req.Text)
 	o.page = jsapi.JobSearchResponse{
-		Response: jsapi.NewResponse(ac.Req.Verb), Seqs: []uint64{},
+		Response: jsapi.NewResponse(call.Req.Verb), Seqs: []uint64{},
 		Next: max(o.req.From, 1), To: cmp.Or(o.req.To, math.MaxUint64),
 	}
 	return o, nil
 }
 
-func (q *Queue) search(ac *api.Call) *jsapi.Error {
-	o, err := newSearchOp(q.st, ac)
+func (q *Queue) searchJobs(call *api.Call) *jsapi.Error {
+	o, err := newSearchOp(q.stream, call)
 	if err != nil {
 		return err
 	}
@@ -59,21 +59,21 @@ func (q *Queue) search(ac *api.Call) *jsapi.Error {
 	o.matches = func(s *plan.Stream, m *record.Message) bool {
 		var info jsapi.JobInfo
 		q.env.History.Describe(&info, m)
-		return wanted.selectsLabels(&info) && o.finder.inJob(m.Payload, info.Errors) && wanted.selectsJob(q.describe(s, m))
+		return wanted.selectsLabels(&info) && o.finder.inJob(m.Payload, info.Errors) && wanted.selectsJob(q.describeJob(s, m))
 	}
 	if o.req.View == viewEnded {
 		o.searchLetters(q, &wanted)
 	}
-	return q.submitRead(o, ac)
+	return q.submitRead(o, call)
 }
 
 // SearchCompanion answers a JOB.SEARCH of a stream that is not a job queue.
-func SearchCompanion(st *leader.Stream, ac *api.Call) {
-	o, err := newSearchOp(st, ac)
+func SearchCompanion(st *leader.Stream, call *api.Call) {
+	o, err := newSearchOp(st, call)
 	switch {
 	case err != nil:
 	case st.Config().HistoryFor() == "" && st.Config().DeadLetterFor() == "":
-		err = ErrNotAQueue(ac.Req.Stream)
+		err = ErrNotAQueue(call.Req.Stream)
 	case o.req.JobListRequest != jsapi.JobListRequest{From: o.req.From}:
 		err = badRequest(`a search of a history or dead-letter stream accepts only "text", "from" and "to"`)
 	case st.Config().HistoryFor() != "":
@@ -82,11 +82,11 @@ func SearchCompanion(st *leader.Stream, ac *api.Call) {
 		o.matches = o.matchesLetter
 	}
 	if err != nil {
-		ac.Error(err)
+		call.Error(err)
 		return
 	}
-	o.open = func(s *plan.Stream, add func(uint64)) source { return scan(s, "", add) }
-	st.SubmitCall(o, ac)
+	o.open = func(s *plan.Stream, add func(uint64)) source { return scanSource(s, "", add) }
+	st.SubmitCall(o, call)
 }
 
 func (o *searchOp) matchesRecord(_ *plan.Stream, m *record.Message) bool {
@@ -104,26 +104,26 @@ func (o *searchOp) matchesLetter(_ *plan.Stream, m *record.Message) bool {
 
 // Plan implements plan.Op. It takes one step. It finds only committed messages, so a rebuild leaves the page valid.
 func (o *searchOp) Plan(*plan.Planner) uint64 {
-	if o.st.Gone || o.st.Plan() == nil {
+	if o.stream.Gone || o.stream.Plan() == nil {
 		o.opened = nil
 		return 0
 	}
-	if s := o.st.Plan(); s != o.opened {
-		o.opened, o.source, o.page.To = s, o.open(s, o.add), min(o.page.To, s.Applied().LastSeq)
+	if s := o.stream.Plan(); s != o.opened {
+		o.opened, o.source, o.page.To = s, o.open(s, o.addIfMatching), min(o.page.To, s.Applied().LastSeq)
 	}
-	for began, read := time.Now(), o.bytes; !o.ended(); {
+	for began, read := time.Now(), o.bytes; !o.pageComplete(); {
 		next, cost := o.source(o.page.Next)
 		if o.page.Next, o.work = next, o.work+cost; next > o.page.To {
 			o.page.Next = 0
 		}
-		if !o.ended() && (time.Since(began) > listStep || o.bytes-read > listStepBytes) {
+		if !o.pageComplete() && (time.Since(began) > listStep || o.bytes-read > listStepBytes) {
 			return 0
 		}
 	}
-	return o.st.DependsOn()
+	return o.stream.DependsOn()
 }
 
-func (o *searchOp) add(seq uint64) {
+func (o *searchOp) addIfMatching(seq uint64) {
 	if m := o.opened.Planned(seq); m != nil && seq <= o.page.To {
 		if o.bytes += len(m.Header) + len(m.Payload); o.matches(o.opened, m) {
 			o.page.Seqs = append(o.page.Seqs, seq)
@@ -131,7 +131,7 @@ func (o *searchOp) add(seq uint64) {
 	}
 }
 
-func (o *searchOp) ended() bool {
+func (o *searchOp) pageComplete() bool {
 	return o.page.Next == 0 || o.work >= jsapi.MaxJobListScan || o.bytes >= plan.StepBytes ||
 		o.req.Limit > 0 && len(o.page.Seqs) >= o.req.Limit
 }
@@ -140,13 +140,13 @@ func (o *searchOp) ended() bool {
 func (o *searchOp) Done(*plan.Planner) {
 	switch {
 	case o.opened == nil:
-		o.ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound))
-	case o.ended():
-		o.ac.Answer(o.page)
+		o.call.Error(jsapi.NewError(jsapi.CodeStreamNotFound))
+	case o.pageComplete():
+		o.call.Answer(o.page)
 	default:
-		o.st.YieldReply(o)
+		o.stream.YieldReply(o)
 	}
 }
 
 // Fail implements plan.Op.
-func (o *searchOp) Fail(bool) { o.ac.Abandon() }
+func (o *searchOp) Fail(bool) { o.call.Abandon() }

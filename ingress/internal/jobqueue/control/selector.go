@@ -36,7 +36,7 @@ func (q *Queue) newSelector(req *jsapi.JobListRequest) (_ selector, err *jsapi.E
 	case req.Limit < 0 || req.Limit > jsapi.MaxJobListLimit:
 		err = badRequest(`invalid "limit" %d: use a number from 1 to %d`, req.Limit, jsapi.MaxJobListLimit)
 	}
-	cfg := q.st.Config()
+	cfg := q.stream.Config()
 	return selector{req, stats.NewNamer(cfg.Subjects, cfg.JobQueue())}, err
 }
 
@@ -55,14 +55,14 @@ func (s *selector) retrying() bool { return s.req.View == jsapi.JobViewRetrying 
 // selectsLabels reports whether a job meets the conditions that do not depend on its state.
 func (s *selector) selectsLabels(job *jsapi.JobInfo) bool {
 	req := s.req
-	return (req.Filter == "" || jsapi.SubjectMatches(req.Filter, job.Subject)) && meets(req.Tenant, job.Tenant) &&
-		meets(req.Key, job.Key) && (meets(req.ID, job.ID) || req.ID == job.MsgID) &&
+	return (req.Filter == "" || jsapi.SubjectMatches(req.Filter, job.Subject)) && matchesIfSet(req.Tenant, job.Tenant) &&
+		matchesIfSet(req.Key, job.Key) && (matchesIfSet(req.ID, job.ID) || req.ID == job.MsgID) &&
 		(req.Task == "" || req.Task == s.tasks.Name(job.Subject))
 }
 
 func (s *selector) selectsState(job *jsapi.JobInfo) bool {
 	pending := job.State != jsapi.JobRunning && job.State != jsapi.JobSchedule && !job.State.Final()
-	return meets(s.req.State, job.State) && (pending || s.req.View != viewPending) && (!s.retrying() || job.Retrying())
+	return matchesIfSet(s.req.State, job.State) && (pending || s.req.View != viewPending) && (!s.retrying() || job.Retrying())
 }
 
 // selectsJob is selectsState, except that it selects a schedule only if the request names that state.
@@ -70,7 +70,7 @@ func (s *selector) selectsJob(job *jsapi.JobInfo) bool {
 	return s.selectsState(job) && (job.State != jsapi.JobSchedule || s.req.State != "")
 }
 
-func meets[T ~string](condition, value T) bool { return condition == "" || condition == value }
+func matchesIfSet[T ~string](condition, value T) bool { return condition == "" || condition == value }
 
 // storedSource returns the cheapest source that has all stored jobs in the state of a request.
 func (q *Queue) storedSource(s *plan.Stream, req *jsapi.JobListRequest, add func(seq uint64)) source {
@@ -87,12 +87,12 @@ func (q *Queue) storedSource(s *plan.Stream, req *jsapi.JobListRequest, add func
 			return seq + 1, 1
 		}
 	case req.State == jsapi.JobSchedule:
-		return listed(func(from uint64) uint64 { return q.schedules.next(s, from) }, add)
+		return seqSource(func(from uint64) uint64 { return q.schedules.next(s, from) }, add)
 	case req.State != "":
 		if seqs, ok := q.env.Index.Find(req.State); ok {
 			slices.Sort(seqs)
-			return listed(func(from uint64) uint64 { return firstFrom(seqs, from) }, add)
+			return seqSource(func(from uint64) uint64 { return firstFrom(seqs, from) }, add)
 		}
 	}
-	return scan(s, req.Filter, add)
+	return scanSource(s, req.Filter, add)
 }

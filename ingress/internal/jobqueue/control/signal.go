@@ -9,9 +9,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-func (q *Queue) signal(ac *api.Call) *jsapi.Error {
+func (q *Queue) signalJob(call *api.Call) *jsapi.Error {
 	var req jsapi.JobSignalRequest
-	switch err := q.decode(ac, &req, &req.JobRef); {
+	switch err := q.decodeJobRequest(call, &req, &req.JobRef); {
 	case err != nil:
 		return err
 	case req.Topic != "" || req.MessageID != "":
@@ -25,12 +25,12 @@ func (q *Queue) signal(ac *api.Call) *jsapi.Error {
 	if len(req.Value) > jsapi.MaxJobSignal {
 		return badRequest(`"value" has %d bytes: use at most %d`, len(req.Value), jsapi.MaxJobSignal)
 	}
-	q.st.SubmitCall(&signalOp{jobOp: jobOp{q: q, ac: ac, ref: req.JobRef}, req: req}, ac)
+	q.stream.SubmitCall(&signalOp{jobOp: jobOp{queue: q, call: call, ref: req.JobRef}, req: req}, call)
 	return nil
 }
 
 func (q *Queue) checkMessage(req *jsapi.JobSignalRequest) *jsapi.Error {
-	switch err := q.st.Group.Features.Require(feature.Workflows, `"topic"`); {
+	switch err := q.stream.Group.Features.Require(feature.Workflows, `"topic"`); {
 	case err != nil:
 		return badRequest("%s", err.Description)
 	case req.Name != "":
@@ -56,15 +56,15 @@ type signalOp struct {
 
 // Plan implements plan.Op.
 func (o *signalOp) Plan(*plan.Planner) uint64 {
-	if m := o.lookup(); o.err == nil {
-		o.err = o.store(m)
+	if m := o.lookupJob(); o.err == nil {
+		o.err = o.storeSignal(m)
 	}
-	return o.q.env.History.DependsOn()
+	return o.queue.env.History.DependsOn()
 }
 
-// store gives the signal or message to the job that info describes. m is nil if that has ended.
-func (o *signalOp) store(m *record.Message) *jsapi.Error {
-	q, info, req := o.q, o.info, &o.req
+// storeSignal gives the signal or message to the job that info describes. m is nil if that has ended.
+func (o *signalOp) storeSignal(m *record.Message) *jsapi.Error {
+	q, info, req := o.queue, o.info, &o.req
 	if req.Topic != "" {
 		o.duplicate = q.env.Journals.Mailbox(info.Seq).Seen(req.MessageID)
 	} else {
@@ -77,7 +77,7 @@ func (o *signalOp) store(m *record.Message) *jsapi.Error {
 		return badRequest("message %d is a schedule: send the signal to one of its jobs", info.Seq)
 	case o.duplicate:
 		return nil
-	case q.st.Config().Sealed:
+	case q.stream.Config().Sealed:
 		return jsapi.NewError(jsapi.CodeStreamSealed)
 	}
 	if err := q.env.Index.Admit(m.Seq, req); err != nil {
@@ -92,15 +92,15 @@ func (o *signalOp) store(m *record.Message) *jsapi.Error {
 	if err != nil {
 		return badRequest("%v", err)
 	}
-	o.info = q.details(q.plan(), m)
+	o.info = q.describeInDetail(q.planned(), m)
 	return nil
 }
 
 // Done implements plan.Op.
 func (o *signalOp) Done(*plan.Planner) {
 	if o.err != nil {
-		o.ac.Error(o.err)
+		o.call.Error(o.err)
 		return
 	}
-	o.ac.Answer(jsapi.JobSignalResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), JobInfo: o.info, Duplicate: o.duplicate})
+	o.call.Answer(jsapi.JobSignalResponse{Response: jsapi.NewResponse(o.call.Req.Verb), JobInfo: o.info, Duplicate: o.duplicate})
 }

@@ -14,23 +14,23 @@ type skipOp struct {
 	searching bool // Plan has not found the letter of a job without a record yet
 }
 
-func (q *Queue) skip(ac *api.Call) *jsapi.Error {
+func (q *Queue) skipJob(call *api.Call) *jsapi.Error {
 	o := new(skipOp)
-	if err := q.decodeFinish(ac, &o.finishOp); err != nil {
+	if err := q.decodeFinish(call, &o.finishOp); err != nil {
 		return err
 	}
-	q.st.SubmitCall(o, ac)
+	q.stream.SubmitCall(o, call)
 	return nil
 }
 
 // Plan implements plan.Op.
 func (o *skipOp) Plan(p *plan.Planner) uint64 {
-	q := o.q
+	q := o.queue
 	o.searching = false
-	switch m := o.lookup(); {
-	case q.plan() == nil:
+	switch m := o.lookupJob(); {
+	case q.planned() == nil:
 		return 0
-	case q.st.Config().Sealed:
+	case q.stream.Config().Sealed:
 		o.err = jsapi.NewError(jsapi.CodeStreamSealed)
 	case o.err != nil:
 		o.skipUnrecorded()
@@ -40,14 +40,14 @@ func (o *skipOp) Plan(p *plan.Planner) uint64 {
 	case m != nil: // its batches still wait for it
 		o.finishOp.Plan(p)
 	default:
-		o.skipEnded(o.letter(o.info.Seq, o.info.DeadSeq))
+		o.skipEnded(o.letterOfJob(o.info.Seq, o.info.DeadSeq))
 	}
 	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
 }
 
-// letter returns the letter with a sequence if it is that of the job.
-func (o *jobOp) letter(job, seq uint64) *deadletter.Letter {
-	if l := o.q.env.Letters.Get(seq); l != nil && l.Job == job {
+// letterOfJob returns the letter with a sequence if it is that of the job.
+func (o *jobOp) letterOfJob(job, seq uint64) *deadletter.Letter {
+	if l := o.queue.env.Letters.Get(seq); l != nil && l.Job == job {
 		return l
 	}
 	return nil
@@ -63,15 +63,15 @@ func (o *skipOp) skipUnrecorded() {
 
 // lookupUnrecorded follows a failed lookup, and sets info if the job has a letter. See deadletter.Queue.Search.
 func (o *jobOp) lookupUnrecorded() (l *deadletter.Letter, complete bool) {
-	q, job := o.q, o.ref.Seq
-	if job == 0 || job > q.plan().State().LastSeq {
+	q, job := o.queue, o.ref.Seq
+	if job == 0 || job > q.planned().State().LastSeq {
 		return nil, true
 	}
 	seq, complete := q.env.Letters.Search(job)
 	if !complete {
 		return nil, false
 	}
-	if l = o.letter(job, seq); l != nil {
+	if l = o.letterOfJob(job, seq); l != nil {
 		o.info, o.err = &jsapi.JobInfo{Seq: job, Subject: l.Subject, Size: len(l.Payload)}, nil
 		q.env.Rules.DescribeHeaders(o.info, l.Message)
 		o.info.State, o.info.Reason, o.info.DeadSeq = jsapi.JobDead, l.Reason, l.Seq
@@ -81,7 +81,7 @@ func (o *jobOp) lookupUnrecorded() (l *deadletter.Letter, complete bool) {
 
 // skipEnded skips the dead job that info describes. l is nil if it has no letter.
 func (o *skipOp) skipEnded(l *deadletter.Letter) {
-	q, info, links := o.q, o.info, jobs.RecordLinks(o.info)
+	q, info, links := o.queue, o.info, jobs.RecordLinks(o.info)
 	switch {
 	case l != nil:
 		o.err = q.env.Letters.Remove(l)
@@ -100,6 +100,6 @@ func (o *skipOp) Done(p *plan.Planner) {
 		o.jobOp.Done(p)
 		return
 	}
-	next := &skipOp{finishOp: finishOp{jobOp: jobOp{q: o.q, ac: o.ac, ref: o.ref}, result: o.result}}
-	o.q.st.Group.Post(func() { o.q.st.SubmitCall(next, o.ac) })
+	next := &skipOp{finishOp: finishOp{jobOp: jobOp{queue: o.queue, call: o.call, ref: o.ref}, result: o.result}}
+	o.queue.stream.Group.Post(func() { o.queue.stream.SubmitCall(next, o.call) })
 }

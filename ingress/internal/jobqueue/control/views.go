@@ -41,7 +41,7 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 }
 
 func (o *listOp) viewSource(s *plan.Stream) source {
-	counts, indexed := o.q.env.Index.Counts()
+	counts, indexed := o.queue.env.Index.Counts()
 	o.page.Partial = !indexed
 	switch o.req.View {
 	case jsapi.JobViewNext:
@@ -50,7 +50,7 @@ func (o *listOp) viewSource(s *plan.Stream) source {
 		return o.idSource(s)
 	default:
 		if o.page.Counts = counts; o.req.View == viewSummary {
-			o.summarize()
+			o.completeSummary()
 		}
 		return func(uint64) (uint64, int) { return 0, 0 }
 	}
@@ -58,9 +58,9 @@ func (o *listOp) viewSource(s *plan.Stream) source {
 
 // nextSource is the source of JobViewNext. Its position is the sequence of the next job, which it does not need.
 func (o *listOp) nextSource(s *plan.Stream) source {
-	seqs := append(o.q.env.Index.Upcoming(o.req.Tenant, o.limit()+1), 0, 0)
+	seqs := append(o.queue.env.Index.Upcoming(o.req.Tenant, o.limit()+1), 0, 0)
 	return func(uint64) (uint64, int) {
-		o.add(s, s.Planned(seqs[0]))
+		o.addStored(s, s.Planned(seqs[0]))
 		seqs = seqs[1:]
 		return seqs[0], 1
 	}
@@ -69,8 +69,8 @@ func (o *listOp) nextSource(s *plan.Stream) source {
 // idSearch finds an ID in all tenants. The rows of IDs are keyed by a hash that includes the tenant, so it tries the
 // tenants of the stored jobs and then those of the records. A job only moves in that direction.
 type idSearch struct {
-	o *listOp
-	s *plan.Stream
+	list    *listOp
+	planned *plan.Stream
 
 	walking bool      // through the lanes
 	lane    jobs.Name // the tenant of the last one
@@ -82,7 +82,7 @@ type idSearch struct {
 
 // idSource is the source of JobViewID. It has no position.
 func (o *listOp) idSource(s *plan.Stream) source {
-	x := &idSearch{o: o, s: s, tried: make(map[jobs.Name]struct{})}
+	x := &idSearch{list: o, planned: s, tried: make(map[jobs.Name]struct{})}
 	x.tryMsgID(jobs.Name{})
 	if o.req.Tenant != "" {
 		o.page.Partial, x.recorded = false, []string{o.req.Tenant}
@@ -93,7 +93,7 @@ func (o *listOp) idSource(s *plan.Stream) source {
 	return func(uint64) (uint64, int) {
 		tenant, more := x.nextTenant()
 		if more && len(x.tried) < maxSearchedTenants && len(o.page.Jobs) < o.limit() {
-			x.try(tenant)
+			x.tryTenant(tenant)
 			return 1, 0
 		}
 		o.page.Partial = o.page.Partial || more
@@ -104,18 +104,18 @@ func (o *listOp) idSource(s *plan.Stream) source {
 
 // addActive is called before and after the walk, during which a job may enter or leave a lane.
 func (x *idSearch) addActive() {
-	tenants, complete := x.o.q.env.Index.ActiveTenants()
-	x.active, x.o.page.Partial = append(x.active, tenants...), x.o.page.Partial || !complete
+	tenants, complete := x.list.queue.env.Index.ActiveTenants()
+	x.active, x.list.page.Partial = append(x.active, tenants...), x.list.page.Partial || !complete
 }
 
 func (x *idSearch) nextTenant() (tenant jobs.Name, ok bool) {
-	if env := &x.o.q.env; x.walking {
+	if env := &x.list.queue.env; x.walking {
 		if x.lane, x.walking = env.Index.NextTenant(x.lane); x.walking {
 			return x.lane, true
 		}
 		x.addActive()
 		recorded, complete := env.History.Tenants()
-		x.recorded, x.o.page.Partial = recorded, x.o.page.Partial || !complete
+		x.recorded, x.list.page.Partial = recorded, x.list.page.Partial || !complete
 	}
 	switch {
 	case len(x.active) > 0:
@@ -128,22 +128,22 @@ func (x *idSearch) nextTenant() (tenant jobs.Name, ok bool) {
 	return tenant, true
 }
 
-func (x *idSearch) try(tenant jobs.Name) {
+func (x *idSearch) tryTenant(tenant jobs.Name) {
 	if _, tried := x.tried[tenant]; !tried {
 		x.tried[tenant] = struct{}{}
-		x.add(x.o.q.env.History.SeqOfID(tenant.ID(x.o.req.ID)))
+		x.addJob(x.list.queue.env.History.SeqOfID(tenant.ID(x.list.req.ID)))
 		x.tryMsgID(tenant)
 	}
 }
 
 func (x *idSearch) tryMsgID(tenant jobs.Name) {
-	if seq, _, ok := x.s.Dedup(publish.DedupKey(tenant.MsgID([]byte(x.o.req.ID)))); ok {
-		x.add(seq)
+	if seq, _, ok := x.planned.Dedup(publish.DedupKey(tenant.MsgID([]byte(x.list.req.ID)))); ok {
+		x.addJob(seq)
 	}
 }
 
-func (x *idSearch) add(seq uint64) {
-	if seq != 0 && !slices.ContainsFunc(x.o.page.Jobs, func(job jsapi.JobInfo) bool { return job.Seq == seq }) {
-		x.o.addJobOrRecord(x.s, seq)
+func (x *idSearch) addJob(seq uint64) {
+	if seq != 0 && !slices.ContainsFunc(x.list.page.Jobs, func(job jsapi.JobInfo) bool { return job.Seq == seq }) {
+		x.list.addJobOrRecord(x.planned, seq)
 	}
 }
