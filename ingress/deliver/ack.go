@@ -279,7 +279,9 @@ func (c *Consumer) handleNak(out []Action, ack *jsapi.AckReply, parsed *jsapi.Ac
 		return out
 	}
 	c.pending.unlink(i)
-	s.kind, s.due, s.lateAck = record.PendingNak, jsapi.After(now, delay), false
+	s.kind = record.PendingNak
+	s.due = jsapi.After(now, delay)
+	s.lateAck = false
 	c.markSlotDirty(s)
 	switch {
 	case delay > 0:

@@ -49,17 +49,20 @@ type heldReply struct {
 // delivery is a delivery; in the outbox it waits for its record, and statuses
 // behind it for their turn.
 type delivery struct {
-	seq, consumerSeq, deliveries, pending uint64
-	msg                                   *record.Message
-	to                                    string
-	origin                                *Origin
-	pin                                   *Pin
-	size                                  int
-	since                                 int64 // when its request came
-	tag                                   uint64
-	status                                []byte // not a delivery but a status
-	reply                                 string // of the status
-	cancelled                             bool   // its request was dropped, or an earlier delivery to it failed
+	seq         uint64
+	consumerSeq uint64
+	deliveries  uint64 // of the message, including this one
+	pending     uint64 // undelivered messages after this one
+	msg         *record.Message
+	to          string
+	origin      *Origin
+	pin         *Pin
+	size        int
+	since       int64 // when its request came
+	tag         uint64
+	status      []byte // not a delivery but a status
+	reply       string // of the status
+	cancelled   bool   // its request was dropped, or an earlier delivery to it failed
 }
 
 func (l *changeLog) isIdle() bool {
@@ -120,20 +123,14 @@ func (c *Consumer) TakeChange(dst *command.ConsumerChange, tag uint64) bool {
 	if log == nil || !log.dirty {
 		return false
 	}
-	var b changeBatch
-	if n := len(log.spare); n > 0 {
-		b, log.spare = log.spare[n-1], log.spare[:n-1]
-	}
-	// The lists change hands: what was in the spare batch gathers from now on.
-	b, log.puts, log.deletes, log.settled, log.rows = changeBatch{tag, log.puts, log.deletes, log.settled, log.rows, log.deleteBelow},
-		b.puts[:0], b.deletes[:0], b.settled[:0], b.rows[:0]
-	log.deleteBelow = 0
-	log.inFlight = append(log.inFlight, b)
-	log.dirty = false
+	b := log.startBatch(tag)
 	c.recordedNext = c.state.Next
 
-	dst.Stream, dst.Consumer, dst.State = c.cfg.StreamID, c.cfg.ID, c.cursorRow()
-	dst.Puts, dst.Deletes, dst.Ranges = dst.Puts[:0], dst.Deletes[:0], dst.Ranges[:0]
+	dst.Stream, dst.Consumer = c.cfg.StreamID, c.cfg.ID
+	dst.State = c.cursorRow()
+	dst.Puts = dst.Puts[:0]
+	dst.Deletes = dst.Deletes[:0]
+	dst.Ranges = dst.Ranges[:0]
 	for _, seq := range b.puts {
 		if _, s := c.findPending(seq); s != nil {
 			s.dirty, s.stored = false, true
@@ -160,6 +157,27 @@ func (c *Consumer) TakeChange(dst *command.ConsumerChange, tag uint64) bool {
 		}
 	}
 	return true
+}
+
+// startBatch moves the collected changes into a new batch in flight, and returns it. Further changes are collected in
+// the slices of a spare batch.
+func (l *changeLog) startBatch(tag uint64) changeBatch {
+	var spare changeBatch
+	if n := len(l.spare); n > 0 {
+		spare = l.spare[n-1]
+		l.spare = l.spare[:n-1]
+	}
+	b := changeBatch{
+		tag: tag, puts: l.puts, deletes: l.deletes, settled: l.settled, rows: l.rows, deleteBelow: l.deleteBelow,
+	}
+	l.inFlight = append(l.inFlight, b)
+	l.puts = spare.puts[:0]
+	l.deletes = spare.deletes[:0]
+	l.settled = spare.settled[:0]
+	l.rows = spare.rows[:0]
+	l.deleteBelow = 0
+	l.dirty = false
+	return b
 }
 
 // takeDeletes names the rows to delete: those below every row that stays as one range.
@@ -322,7 +340,8 @@ func (c *Consumer) sendStatusInOrder(out []Action, a Action) []Action {
 		return append(out, a)
 	}
 	log := c.changes
-	log.outbox = append(log.outbox, delivery{to: a.To, status: a.Header, reply: a.Reply, tag: log.outbox[len(log.outbox)-1].tag})
+	tag := log.outbox[len(log.outbox)-1].tag
+	log.outbox = append(log.outbox, delivery{to: a.To, status: a.Header, reply: a.Reply, tag: tag})
 	return out
 }
 

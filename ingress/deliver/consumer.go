@@ -128,8 +128,12 @@ func (c *Consumer) loadRow(p *record.Pending) {
 		t := c.ensurePending()
 		i := t.add(p.Seq)
 		s := t.at(i)
-		s.firstConsumerSeq, s.lastConsumerSeq, s.deliveredAt, s.due = p.ConsumerSeq, p.LastSeq, p.Delivered, p.Due
-		s.deliveries, s.kind, s.stored = p.Count, p.Kind, true
+		s.firstConsumerSeq, s.lastConsumerSeq = p.ConsumerSeq, p.LastSeq
+		s.deliveredAt = p.Delivered
+		s.due = p.Due
+		s.deliveries = p.Count
+		s.kind = p.Kind
+		s.stored = true
 		if s.deliveries > 1 {
 			t.redelivered++
 		}

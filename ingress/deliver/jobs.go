@@ -63,7 +63,7 @@ func (c *Consumer) Used(now int64) { c.markUsed(now) }
 
 // Dispatch is Wake for jobs. Its deliveries are recorded in the envelope tag, and wait for ReleaseJobs or UndoJobs.
 func (c *Consumer) Dispatch(out []Action, tag uint64, now int64) []Action {
-	c.ready, c.paused, c.turnBytes = false, false, 0
+	c.beginTurn()
 	switch {
 	case c.closed || !c.hasReceiver() || c.retryDue != Never:
 		return out
@@ -100,12 +100,15 @@ func (c *Consumer) dispatchOne(out []Action, tag uint64, now int64) ([]Action, o
 	case a.Message == nil:
 		return out, noMessage
 	}
-	d := delivery{seq: a.Seq, consumerSeq: a.ConsumerSeq, deliveries: a.Delivered, pending: a.Pending, msg: a.Message, tag: tag}
+	d := delivery{
+		seq: a.Seq, consumerSeq: a.ConsumerSeq, deliveries: a.Delivered, pending: a.Pending, msg: a.Message, tag: tag,
+	}
 	out, res := c.selectRequest(out, &d, now)
 	if res != delivered {
 		return out, res
 	}
-	if jobs.chosen != 0 && jobs.chosen != c.requests.at(0).id { // that request has ended, because the job exceeds its max_bytes
+	if jobs.chosen != 0 && jobs.chosen != c.requests.at(0).id {
+		// The chosen request has ended, because the job exceeds its max_bytes.
 		c.markReady()
 		return out, unfinished
 	}
@@ -136,7 +139,8 @@ func (c *Consumer) sendFinalStatus(out []Action, r *request, a Action) []Action 
 	if jobs == nil || len(jobs.outbox) == 0 || r.served == 0 {
 		return c.sendStatusInOrder(out, a)
 	}
-	d := jobDelivery{delivery: delivery{to: a.To, status: a.Header, tag: jobs.outbox[len(jobs.outbox)-1].tag}, before: *r}
+	tag := jobs.outbox[len(jobs.outbox)-1].tag
+	d := jobDelivery{delivery: delivery{to: a.To, status: a.Header, tag: tag}, before: *r}
 	jobs.outbox = append(jobs.outbox, d)
 	return out
 }
@@ -157,13 +161,16 @@ func (c *Consumer) ReleaseJobs(out []Action, tag uint64, now int64) []Action {
 		if d.sent {
 			err = nil
 		} else if !d.cancelled && c.hasSubscriber(d.to, d.origin, d.since) {
-			err, out = c.sendJobs(out, jobs.outbox[n:], tag), out[:0]
+			err = c.sendJobs(out, jobs.outbox[n:], tag)
+			out = out[:0] // the outlet has executed these actions
 		}
 		if err != nil {
 			out = c.returnUnsentJob(out, jobs.outbox[n:], err, now)
 			continue
 		}
-		c.state.DeliveredConsumer, c.state.Next = d.consumerSeq, max(c.state.Next, d.seq+1) // for heartbeats
+		// Heartbeats report these two positions.
+		c.state.DeliveredConsumer = d.consumerSeq
+		c.state.Next = max(c.state.Next, d.seq+1)
 	}
 	jobs.outbox = slices.Delete(jobs.outbox, 0, n)
 	return out

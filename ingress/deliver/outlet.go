@@ -95,7 +95,8 @@ func (c *Consumer) offerDelivery(out []Action, d *delivery, now int64) ([]Action
 	to, _, _ := c.destination()
 	err := c.outlet.Send(out, d.toAction(to))
 	clear(out)
-	switch out = out[:0]; {
+	out = out[:0] // the outlet has executed these actions
+	switch {
 	case err == nil:
 		return out, delivered
 	case errors.Is(err, ErrNoRoom):

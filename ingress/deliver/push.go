@@ -44,7 +44,8 @@ func (c *Consumer) startPush(from *Loaded) {
 
 func (c *Consumer) resetFlow() {
 	p := c.push
-	p.outstanding, p.requested, p.flowSubject = 0, 0, ""
+	p.outstanding, p.requested = 0, 0
+	p.flowSubject = ""
 	if c.cfg.FlowControl {
 		p.window = min(firstFlowWindow, c.maxWindow())
 	}

@@ -261,7 +261,10 @@ func (c *Consumer) closeWithStatus(out []Action, text string) []Action {
 		}
 	}
 	out = c.endOutboxRequests(out, text)
-	c.pending, c.requests, c.changes, c.sparse = nil, nil, nil, nil
+	c.pending = nil
+	c.requests = nil
+	c.changes = nil
+	c.sparse = nil
 	return out
 }
 

@@ -305,7 +305,8 @@ func (c *Consumer) selectRequest(out []Action, d *delivery, now int64) ([]Action
 		default:
 			return out, delivered
 		}
-		if queue.pop(); queue.count > 0 && !c.rotateToWritable() {
+		queue.pop()
+		if queue.count > 0 && !c.rotateToWritable() {
 			return out, noRoom
 		}
 	}
@@ -324,8 +325,9 @@ func (c *Consumer) chargeRequest(out []Action, d *delivery, now int64) []Action 
 	queue := c.requests
 	r := queue.at(0)
 	if r.bytesLeft > 0 {
-		if r.bytesLeft -= c.deliverySize(d); r.bytesLeft == 0 {
-			r.batchLeft = 1
+		r.bytesLeft -= c.deliverySize(d)
+		if r.bytesLeft == 0 {
+			r.batchLeft = 1 // this delivery is the last
 		}
 	}
 	r.batchLeft--

@@ -9,9 +9,12 @@ func (c *Consumer) Reset(cursor *record.ConsumerState, now int64) {
 		return
 	}
 	c.state, c.recordedNext = *cursor, cursor.Next
-	c.pending, c.sparse, c.wasReset = nil, nil, true
+	c.pending, c.sparse = nil, nil
+	c.wasReset = true
 	if log := c.changes; log != nil { // it stays dirty: the next change releases the replies that are held
-		log.puts, log.deletes, log.rows, log.deleteBelow = nil, nil, nil, 0
+		log.puts, log.deletes = nil, nil
+		log.rows = nil
+		log.deleteBelow = 0
 	}
 	c.advanceCursor(c.source.First())
 	if c.push != nil {

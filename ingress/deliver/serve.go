@@ -57,7 +57,7 @@ func (c *Consumer) isDeliverable(m *record.Message) bool {
 // Wake delivers what there is to the requests that wait, at most MaxTurn
 // messages or maxTurnBytes; Ready then says whether to go on.
 func (c *Consumer) Wake(out []Action, now int64) []Action {
-	c.ready, c.paused, c.turnBytes = false, false, 0
+	c.beginTurn()
 	if c.closed || !c.hasReceiver() {
 		return out
 	}
@@ -95,6 +95,13 @@ func (c *Consumer) Wake(out []Action, now int64) []Action {
 	return out
 }
 
+// beginTurn resets the state that describes one call of Wake or Dispatch.
+func (c *Consumer) beginTurn() {
+	c.ready = false
+	c.paused = false
+	c.turnBytes = 0
+}
+
 // redeliverNext delivers the first message of the redelivery queue; noMessage if there is none.
 func (c *Consumer) redeliverNext(out []Action, now int64) ([]Action, outcome) {
 	for c.pending != nil && c.pending.redeliveries.head != 0 {
@@ -115,7 +122,8 @@ func (c *Consumer) redeliverNext(out []Action, now int64) ([]Action, outcome) {
 			pending: c.numPending, msg: m,
 		}
 		var res outcome
-		if out, res = c.offerDelivery(out, &d, now); res != delivered {
+		out, res = c.offerDelivery(out, &d, now)
+		if res != delivered {
 			return out, res
 		}
 		c.trackPending(i, &d, now)
@@ -136,7 +144,8 @@ func (c *Consumer) deliverNext(out []Action, now int64, scans *int) ([]Action, o
 	}
 	left := c.numPending - min(c.numPending, 1)
 	d := delivery{seq: m.Seq, consumerSeq: c.state.DeliveredConsumer + 1, deliveries: 1, pending: left, msg: m}
-	if out, res = c.offerDelivery(out, &d, now); res != delivered {
+	out, res = c.offerDelivery(out, &d, now)
+	if res != delivered {
 		return out, res
 	}
 	c.numPending = left
@@ -235,7 +244,10 @@ func (c *Consumer) trackPending(i int32, d *delivery, now int64) {
 	if s.deliveries == 0 && s.firstConsumerSeq == 0 {
 		s.firstConsumerSeq = d.consumerSeq
 	}
-	s.deliveries, s.lastConsumerSeq, s.kind, s.lateAck = uint32(d.deliveries), d.consumerSeq, record.PendingAck, false
+	s.deliveries = uint32(d.deliveries)
+	s.lastConsumerSeq = d.consumerSeq
+	s.kind = record.PendingAck
+	s.lateAck = false
 	if s.deliveries == 2 {
 		t.redelivered++
 	}
@@ -249,12 +261,17 @@ func (c *Consumer) trackPending(i int32, d *delivery, now int64) {
 
 // emitDelivery keeps a booked delivery until its record is applied, or gives it to the owner unless offer has sent it.
 func (c *Consumer) emitDelivery(out []Action, d *delivery) []Action {
-	switch to, origin, since := c.destination(); {
+	to, origin, since := c.destination()
+	switch {
 	case c.recordsBeforeSend:
-		kept, g := *d, c.ensureChanges()
-		kept.to, kept.origin, kept.since, kept.size, kept.msg = to, origin, since, c.deliverySize(d), nil
-		g.outbox = append(g.outbox, kept)
-		g.unreleased += kept.size
+		held := *d
+		held.to, held.origin = to, origin
+		held.since = since
+		held.size = c.deliverySize(d)
+		held.msg = nil // releaseOutbox reads it again
+		log := c.ensureChanges()
+		log.outbox = append(log.outbox, held)
+		log.unreleased += held.size
 	case c.outlet == nil:
 		out = append(out, d.toAction(to))
 	}

@@ -134,7 +134,8 @@ func (t *pendingTable) compactOrder() {
 			live = append(live, r)
 		}
 	}
-	t.order, t.head, t.removed = live, 0, 0
+	t.order = live
+	t.head, t.removed = 0, 0
 }
 
 // lowest returns the slot of the lowest sequence, 0 if none is pending.
@@ -175,9 +176,10 @@ func (t *pendingTable) listRemove(l *slotList, s *slot) {
 	s.prev, s.next = 0, 0
 }
 
-func (t *pendingTable) listAppend(l *slotList, i int32, h place) {
+func (t *pendingTable) listAppend(l *slotList, i int32, p place) {
 	s := t.at(i)
-	s.prev, s.next, s.place = l.tail, 0, h
+	s.prev, s.next = l.tail, 0
+	s.place = p
 	if l.tail != 0 {
 		t.slots[l.tail].next = i
 	} else {

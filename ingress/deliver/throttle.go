@@ -40,7 +40,9 @@ func (c *Consumer) throttleDelivery(d *delivery, now int64) bool {
 	}
 	if c.cfg.RateLimit > 0 {
 		perNano, burst := float64(c.cfg.RateLimit)/8/float64(time.Second), float64(c.cfg.RateBurst)
-		t.tokens, t.filledAt = min(t.tokens+float64(max(now-t.filledAt, 0))*perNano, burst), max(now, t.filledAt)
+		refill := float64(max(now-t.filledAt, 0)) * perNano
+		t.tokens = min(t.tokens+refill, burst)
+		t.filledAt = max(now, t.filledAt)
 		if missing := min(float64(c.deliverySize(d)), burst) - t.tokens; missing > 0 {
 			due = max(due, now+max(int64(min(missing/perNano, float64(time.Hour))), minDelay))
 		}
@@ -62,6 +64,7 @@ func (c *Consumer) chargeThrottle(d *delivery, now int64) {
 		t.tokens -= float64(c.deliverySize(d))
 	}
 	if d.deliveries == 1 {
-		t.replaying, t.lastStoredAt, t.lastSentAt = t.replaying && d.pending > 0, d.msg.Time, now
+		t.replaying = t.replaying && d.pending > 0
+		t.lastStoredAt, t.lastSentAt = d.msg.Time, now
 	}
 }
