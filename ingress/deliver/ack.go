@@ -7,7 +7,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Ack takes a message to an ack subject of this consumer.
+// Ack handles a message to an ack subject of this consumer. ack is the parsed subject, which identifies the delivery.
+// The payload selects an ack, nak, term, progress report, or an ack combined with a pull.
 func (c *Consumer) Ack(out []Action, ack *jsapi.AckReply, payload []byte, reply string, now int64) []Action {
 	if c.closed || ack.StreamSeq == 0 {
 		return out
@@ -50,7 +51,7 @@ func (c *Consumer) IsPending(ack *jsapi.AckReply) bool {
 	return s != nil && s.messageTime == uint32(ack.Timestamp)
 }
 
-// handleTerm settles what a term names, with an advisory if it has an effect.
+// handleTerm settles a message like an ack, and adds the terminated advisory if that had an effect.
 func (c *Consumer) handleTerm(
 	out []Action, ack *jsapi.AckReply, reason, reply string, now int64,
 ) []Action {
@@ -68,7 +69,7 @@ func (c *Consumer) handleTerm(
 	})
 }
 
-// handleAck settles what an ack names and answers it. It says whether the ack had an effect.
+// handleAck settles the messages that an ack covers, and replies to it. It reports whether the ack had an effect.
 func (c *Consumer) handleAck(out []Action, ack *jsapi.AckReply, reply string, now int64) ([]Action, bool) {
 	seq := ack.StreamSeq
 	if seq >= c.state.Next && c.wasReset {
@@ -84,7 +85,7 @@ func (c *Consumer) handleAck(out []Action, ack *jsapi.AckReply, reply string, no
 	i, s := c.findPending(seq)
 	switch {
 	case s == nil && c.isExhausted(seq):
-		// The last delivery took too long, and was successful.
+		// The worker of the last delivery succeeded after its ack wait had expired.
 		out = c.reportSettled(out, seq)
 		c.forgetExhausted(seq)
 		c.state.AckTime = now
@@ -98,8 +99,8 @@ func (c *Consumer) handleAck(out []Action, ack *jsapi.AckReply, reply string, no
 	return c.confirmAck(out, reply, now), true
 }
 
-// isSuperseded says that an ack is of a delivery that another one has replaced, whose
-// receiver still has the word.
+// isSuperseded reports whether an ack belongs to an earlier delivery than the latest, whose worker decides the outcome.
+// That worker loses this right when its ack wait expires and the message is queued for redelivery.
 func (c *Consumer) isSuperseded(s *slot, ack *jsapi.AckReply) bool {
 	if s.deliveries < 2 || ack.ConsumerSeq >= s.lastConsumerSeq || c.cfg.AckAnyDelivery {
 		return false
@@ -107,15 +108,15 @@ func (c *Consumer) isSuperseded(s *slot, ack *jsapi.AckReply) bool {
 	return s.place != placeRedelivery || s.kind == record.PendingNak
 }
 
-// noteLateAck remembers the refused ack of a replaced delivery: should the receiver of
-// the last one stay silent, it settles the message.
+// noteLateAck remembers the rejected ack of a superseded delivery. If the latest delivery's ack wait expires,
+// expireAckWaits settles the message instead of redelivering it.
 func (c *Consumer) noteLateAck(ack *jsapi.AckReply) {
 	if _, s := c.findPending(ack.StreamSeq); s != nil && c.cfg.Ack == jsapi.AckExplicit && c.isSuperseded(s, ack) {
 		s.lateAck = true
 	}
 }
 
-// settlePending settles a pending message.
+// settlePending settles the pending message in slot i.
 func (c *Consumer) settlePending(out []Action, i int32, now int64) []Action {
 	seq := c.pending.at(i).seq
 	c.dropPending(i)
@@ -123,9 +124,9 @@ func (c *Consumer) settlePending(out []Action, i int32, now int64) []Action {
 	return c.reportSettled(out, seq)
 }
 
-// dropPending takes a message out of pending. When it was the lowest the ack floor
-// moves: to just before the one that is now, to the last delivery when there is
-// none. A message that was given up below it holds the floor.
+// dropPending removes a pending message and updates the ack floor. If no message remains pending, the floor moves to
+// the last delivery. If the lowest was removed, the floor moves to just before the new lowest, unless an exhausted
+// message below holds it.
 func (c *Consumer) dropPending(i int32) {
 	lowest, cseq := c.pending.lowest() == i, c.pending.at(i).firstConsumerSeq
 	c.freeSlot(i)
@@ -137,7 +138,7 @@ func (c *Consumer) dropPending(i int32) {
 	}
 }
 
-// freeSlot frees the slot of a message, and its row.
+// freeSlot frees the slot of a message and deletes its row.
 func (c *Consumer) freeSlot(i int32) {
 	c.markCursorDirty()
 	if s := c.pending.at(i); s.stored {
@@ -149,14 +150,14 @@ func (c *Consumer) freeSlot(i int32) {
 	c.pending.remove(i)
 }
 
-// raiseAckFloor moves the ack floor, never back.
+// raiseAckFloor moves the ack floor forward to a consumer sequence and a stream sequence. It never moves it back.
 func (c *Consumer) raiseAckFloor(cseq, seq uint64) {
 	c.state.AckFloorConsumer = max(c.state.AckFloorConsumer, cseq)
 	c.state.AckFloorStream = max(c.state.AckFloorStream, seq)
 }
 
-// ackUpTo settles the pending messages up to a sequence that match the filters:
-// one that the consumer got while it had other filters, or did not get yet, is not meant.
+// ackUpTo settles the pending messages up to seq, for the ack policies all and flow_control. It reports whether the ack
+// had an effect.
 func (c *Consumer) ackUpTo(out []Action, seq, cseq uint64, now int64) ([]Action, bool) {
 	if c.pending == nil || seq <= c.state.AckFloorStream {
 		return out, false
@@ -191,6 +192,8 @@ func (c *Consumer) ackUpTo(out []Action, seq, cseq uint64, now int64) ([]Action,
 	return out, true
 }
 
+// coveredByAckAll reports whether the ack of a later message also settles a pending message. It does not if the message
+// has not been sent yet, or was delivered under earlier filters and does not match the current ones.
 func (c *Consumer) coveredByAckAll(s *slot) bool {
 	if s.place == placeNone || s.deliveries == 0 {
 		return false // not sent yet
@@ -202,9 +205,9 @@ func (c *Consumer) coveredByAckAll(s *slot) bool {
 	return !ok || c.cfg.matches(m.Subject)
 }
 
-// ackAhead settles a message above the cursor. An earlier term delivered it and
-// did not record that; the filter must match and the stream hold it, or there is neither an
-// effect nor an answer. Under ack all it stands for what is between, too.
+// ackAhead settles a message at or above the cursor, which an earlier leader delivered without recording it. If the
+// message is not in the stream or does not match, the ack has no effect and gets no reply. Under ack policy all, it
+// also settles the earlier messages.
 func (c *Consumer) ackAhead(out []Action, seq uint64, reply string, now int64) ([]Action, bool) {
 	if c.isAhead(seq) {
 		return c.confirmAck(out, reply, now), false
@@ -238,8 +241,8 @@ func (c *Consumer) ackAhead(out []Action, seq uint64, reply string, now int64) (
 	return c.confirmAck(out, reply, now), true
 }
 
-// undeliveredUpTo returns what the consumer would deliver up to a sequence and has not
-// settled, one more than room at most; nothing if that takes too long to find out.
+// undeliveredUpTo returns the unsettled messages to deliver from the cursor up to seq. It stops at limit+1 results, so
+// that the caller can detect an excess, and returns nil if the search takes too long.
 func (c *Consumer) undeliveredUpTo(seq uint64, limit int) []uint64 {
 	var seqs []uint64
 	from := c.state.Next
@@ -263,7 +266,7 @@ func (c *Consumer) undeliveredUpTo(seq uint64, limit int) []uint64 {
 	return nil
 }
 
-// handleNak gives a message back, if the delivery is its last one.
+// handleNak schedules a message for redelivery, if the nak belongs to its latest delivery.
 func (c *Consumer) handleNak(out []Action, ack *jsapi.AckReply, parsed *jsapi.Ack, now int64) []Action {
 	i, s := c.findPending(ack.StreamSeq)
 	if s == nil || s.lastConsumerSeq != ack.ConsumerSeq || s.deliveries == 0 {
@@ -295,7 +298,7 @@ func (c *Consumer) handleNak(out []Action, ack *jsapi.AckReply, parsed *jsapi.Ac
 	return out
 }
 
-// handleProgress restarts the ack wait, if the delivery is the message's last one and was not given back.
+// handleProgress restarts the ack wait, if the report belongs to the latest delivery and that has had no nak.
 func (c *Consumer) handleProgress(ack *jsapi.AckReply, now int64) {
 	i, s := c.findPending(ack.StreamSeq)
 	if s == nil || s.lastConsumerSeq != ack.ConsumerSeq || s.kind != record.PendingAck || s.place == placeNone {
@@ -307,7 +310,7 @@ func (c *Consumer) handleProgress(ack *jsapi.AckReply, now int64) {
 	c.markSlotDirty(s)
 }
 
-// markExhausted gives up a message that was delivered as often as it may be. It stays in the stream.
+// markExhausted stops delivering a message that has reached max_deliver. The message stays in the stream.
 func (c *Consumer) markExhausted(out []Action, i int32) []Action {
 	s := c.pending.at(i)
 	row := s.row()
@@ -322,7 +325,7 @@ func (c *Consumer) markExhausted(out []Action, i int32) []Action {
 	})
 }
 
-// forgetExhausted forgets a message that was given up.
+// forgetExhausted removes an exhausted message from memory and deletes its row.
 func (c *Consumer) forgetExhausted(seq uint64) {
 	at, ok := slices.BinarySearch(c.sparse.exhausted, seq)
 	if !ok {
@@ -333,7 +336,7 @@ func (c *Consumer) forgetExhausted(seq uint64) {
 	c.deleteRow(seq)
 }
 
-// sampleAck reports some of the acks that are about to settle a message; a term is none.
+// sampleAck adds ActSampled for a sample of the acks that are about to settle a message. Terms are not sampled.
 func (c *Consumer) sampleAck(out []Action, ack *jsapi.AckReply, now int64) []Action {
 	if c.cfg.SampleFreq == 0 || c.cfg.Ack != jsapi.AckExplicit || ack.StreamSeq >= c.state.Next {
 		return out
@@ -348,7 +351,7 @@ func (c *Consumer) sampleAck(out []Action, ack *jsapi.AckReply, now int64) []Act
 	})
 }
 
-// takeSample picks SampleFreq of every hundred acks.
+// takeSample returns true for SampleFreq of every hundred calls.
 func (c *Consumer) takeSample() bool {
 	c.sampleCredit += c.cfg.SampleFreq
 	if c.sampleCredit < 100 {

@@ -7,21 +7,20 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// ActionKind is what the owner is to do.
+// ActionKind selects what the owner must do for an Action.
 type ActionKind uint8
 
 // The kinds of actions.
 const (
-	// ActDeliver sends Message to To; Consumer.AckReply makes its reply subject. The owner
-	// that certainly sent nothing calls Consumer.Unsent.
+	// ActDeliver sends Message to To, with the reply subject that Consumer.AckReply returns. If the owner is certain
+	// that nothing was sent, it calls Consumer.Unsent.
 	ActDeliver ActionKind = iota + 1
-	// ActStatus sends a message without a body, of Header alone, to To.
+	// ActStatus sends a message with Header and no body to To.
 	ActStatus
-	// ActReply sends an empty message to To: the answer to a double ack.
+	// ActReply sends an empty message to To, to confirm a double ack.
 	ActReply
-	// ActSettle: this consumer does not need the message Seq any more. The owner
-	// removes it if the retention of the stream says so, in the same envelope
-	// as the change that TakeChange gives next. It may come again after Failed.
+	// ActSettle reports that this consumer no longer needs the message Seq. If the stream's retention policy removes
+	// the message, the owner does so in the envelope that carries the next TakeChange. Failed may repeat the action.
 	ActSettle
 	// ActMaxDeliver, ActNaked and ActTerminated are advisories about Seq.
 	ActMaxDeliver
@@ -31,7 +30,7 @@ const (
 	ActSampled
 	// ActResumed is the advisory that a pause is over.
 	ActResumed
-	// ActExpire: nobody used the consumer for its inactive threshold; it should be deleted.
+	// ActExpire asks the owner to delete the consumer, which was unused for its inactive threshold.
 	ActExpire
 	// ActPinned and ActUnpinned are advisories: Pin has begun, or has timed out.
 	ActPinned
@@ -45,9 +44,8 @@ type Action struct {
 	Header  []byte // ActStatus
 	Reply   string // ActStatus: set on a flow control request
 	Message *record.Message
-	// Seq is the stream sequence, ConsumerSeq that of the delivery meant,
-	// Delivered how often the message was delivered, Pending how many messages
-	// the consumer has left after this one.
+	// Seq and ConsumerSeq are the stream and consumer sequences of the delivery. Delivered is how often the message was
+	// delivered. Pending is how many undelivered messages follow it.
 	Seq, ConsumerSeq, Delivered, Pending uint64
 	Elapsed                              int64  // ActSampled
 	Reason                               string // ActTerminated
@@ -63,15 +61,15 @@ func (c *Consumer) AckReply(a *Action) jsapi.AckReply {
 	}
 }
 
-// AppendHeadersOnly appends the header block of a message delivered without its
-// payload: its own headers, and the size of what was left out.
+// AppendHeadersOnly appends the header block of a message that is delivered without its payload: the message's own
+// headers and the payload's size.
 func AppendHeadersOnly(dst []byte, m *record.Message) []byte {
 	dst = jsapi.BeginHeader(dst, m.Header)
 	dst = jsapi.AppendHeaderUint(dst, jsapi.HdrMsgSize, uint64(len(m.Payload)))
 	return jsapi.EndHeader(dst)
 }
 
-// ackSubjectBaseLen is the length of the part of a reply subject that all deliveries share.
+// ackSubjectBaseLen returns the length of the part of an ack subject that all deliveries share.
 func ackSubjectBaseLen(cfg *Config) int {
 	n := len("$JS.ACK..") + len(cfg.Stream) + len(cfg.Name) + 5
 	if cfg.Account != "" {
@@ -80,7 +78,8 @@ func ackSubjectBaseLen(cfg *Config) int {
 	return n
 }
 
-// deliverySize is what a delivery counts against the max_bytes of a request.
+// deliverySize returns the bytes that a delivery counts against the max_bytes of a request: its subject, ack subject,
+// header and payload.
 func (c *Consumer) deliverySize(d *delivery) int {
 	m := d.msg
 	n := ackSubjectBaseLen(&c.cfg) + len(m.Subject)

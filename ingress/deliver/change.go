@@ -8,30 +8,29 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// RangeFrom is from how many rows on a prefix of settled messages is deleted by
-// one range instead of one by one.
+// RangeFrom is the smallest number of leading rows that are deleted as one range instead of one by one.
 const RangeFrom = 8
 
-// changeLog is what is not applied yet: facts to hand over, those in flight, and
-// what waits for them.
+// changeLog holds the consumer's changes that are not yet applied, and the replies and deliveries that wait for them.
+// The fields up to deleteBelow collect the changes since the last TakeChange.
 type changeLog struct {
-	dirty       bool             // the cursor row differs
-	puts        []uint64         // pending messages whose rows differ
+	dirty       bool             // TakeChange has something to return, at least the cursor row
+	puts        []uint64         // pending messages whose rows must be written
 	deletes     []uint64         // rows to delete
-	settled     []uint64         // messages whose settling is not applied
+	settled     []uint64         // messages reported by ActSettle, which Failed must report again
 	rows        []record.Pending // rows of messages that have no slot
-	deleteBelow uint64           // all rows below go
-	inFlight    []changeBatch    // handed over, oldest first
-	spare       []changeBatch
+	deleteBelow uint64           // delete all rows below this sequence
+	inFlight    []changeBatch    // taken by TakeChange and not yet applied, oldest first
+	spare       []changeBatch    // finished batches, whose slices are reused
 
 	held   []heldReply
 	outbox []delivery
 	// unreleased is the size of the deliveries in outbox.
 	unreleased     int
-	droppedReplies uint64 // answers not given: too many, or too late
+	droppedReplies uint64 // see Consumer.Unanswered
 }
 
-// changeBatch is what one envelope carries.
+// changeBatch holds the changes that one envelope carries, so that Failed can repeat them.
 type changeBatch struct {
 	tag                    uint64
 	puts, deletes, settled []uint64
@@ -39,15 +38,15 @@ type changeBatch struct {
 	deleteBelow            uint64
 }
 
-// heldReply is the reply to a double ack that waits until what it rests on is applied.
+// heldReply is the reply to a double ack, which waits until the envelope with its tag is applied.
 type heldReply struct {
 	to    string
-	tag   uint64 // 0 = not handed over yet
-	until int64
+	tag   uint64 // 0 until TakeChange assigns the envelope
+	until int64  // when the reply is dropped
 }
 
-// delivery is a delivery; in the outbox it waits for its record, and statuses
-// behind it for their turn.
+// delivery is one delivery of a message. In an outbox, where deliveries wait for their record, it may instead be a
+// status that must not overtake them.
 type delivery struct {
 	seq         uint64
 	consumerSeq uint64
@@ -58,9 +57,9 @@ type delivery struct {
 	origin      *Origin
 	pin         *Pin
 	size        int
-	since       int64 // when its request came
-	tag         uint64
-	status      []byte // not a delivery but a status
+	since       int64  // when its request arrived
+	tag         uint64 // the envelope that records it; 0 until TakeChange assigns one
+	status      []byte // if set, this is a status with this header
 	reply       string // of the status
 	cancelled   bool   // its request was dropped, or an earlier delivery to it failed
 }
@@ -76,14 +75,14 @@ func (c *Consumer) ensureChanges() *changeLog {
 	return c.changes
 }
 
-// markCursorDirty notes that the cursor row differs from what was handed over.
+// markCursorDirty includes the cursor row in the next change.
 func (c *Consumer) markCursorDirty() {
 	if !c.cfg.Volatile {
 		c.ensureChanges().dirty = true
 	}
 }
 
-// markSlotDirty notes that the row of a pending message differs.
+// markSlotDirty includes the row of a pending message in the next change.
 func (c *Consumer) markSlotDirty(s *slot) {
 	c.markCursorDirty()
 	if !s.dirty {
@@ -92,19 +91,19 @@ func (c *Consumer) markSlotDirty(s *slot) {
 	}
 }
 
-// deleteRow notes that the row of a sequence goes.
+// deleteRow adds the deletion of a message's row to the next change.
 func (c *Consumer) deleteRow(seq uint64) {
 	c.markCursorDirty()
 	c.changes.deletes = append(c.changes.deletes, seq)
 }
 
-// putRow notes the row of a message without a slot.
+// putRow adds the row of a message that has no slot to the next change.
 func (c *Consumer) putRow(row *record.Pending) {
 	c.markCursorDirty()
 	c.changes.rows = append(c.changes.rows, *row)
 }
 
-// reportSettled tells the owner that this consumer does not need a message any more.
+// reportSettled adds ActSettle for a message, if the stream's retention policy needs it.
 func (c *Consumer) reportSettled(out []Action, seq uint64) []Action {
 	if !c.cfg.Settles {
 		return out
@@ -115,9 +114,8 @@ func (c *Consumer) reportSettled(out []Action, seq uint64) []Action {
 	return append(out, Action{Kind: ActSettle, Seq: seq})
 }
 
-// TakeChange fills dst with everything that changed since the last call, as
-// absolute rows, for the envelope named by tag; false if nothing did. Tags rise.
-// Every tag ends in Applied or Failed.
+// TakeChange fills dst with the rows that changed since the last call, for the envelope with the given tag. It returns
+// false if nothing changed. Tags must increase, and the owner must report the result of each with Applied or Failed.
 func (c *Consumer) TakeChange(dst *command.ConsumerChange, tag uint64) bool {
 	log := c.changes
 	if log == nil || !log.dirty {
@@ -180,7 +178,8 @@ func (l *changeLog) startBatch(tag uint64) changeBatch {
 	return b
 }
 
-// takeDeletes names the rows to delete: those below every row that stays as one range.
+// takeDeletes adds the rows to delete to dst. Those below every remaining row become one range, if there are at least
+// RangeFrom.
 func (c *Consumer) takeDeletes(dst *command.ConsumerChange, dels []uint64) {
 	slices.Sort(dels)
 	n, _ := slices.BinarySearch(dels, c.lowestRow())
@@ -192,7 +191,7 @@ func (c *Consumer) takeDeletes(dst *command.ConsumerChange, dels []uint64) {
 	dst.Deletes = append(dst.Deletes, dels[n:]...)
 }
 
-// lowestRow is a sequence that no row of the consumer is below.
+// lowestRow returns a lower bound for the sequences of the consumer's rows.
 func (c *Consumer) lowestRow() uint64 {
 	low := c.state.Next
 	if c.pending != nil && c.pending.count > 0 {
@@ -209,7 +208,7 @@ func (c *Consumer) lowestRow() uint64 {
 	return low
 }
 
-// needsRow says that the row of a message without a slot is still wanted.
+// needsRow reports whether a row from putRow still describes its message, which may have been settled or removed since.
 func (c *Consumer) needsRow(row *record.Pending) bool {
 	if row.Kind == record.PendingSettled {
 		return c.isAhead(row.Seq)
@@ -224,8 +223,8 @@ func (s *slot) row() record.Pending {
 	}
 }
 
-// Applied tells that the envelope of a tag, and so all before it, is applied
-// here: what rests on it is released.
+// Applied reports that the envelope with the given tag, and so every earlier envelope, is applied on this node. It
+// returns the replies and deliveries that waited for them.
 func (c *Consumer) Applied(out []Action, tag uint64, now int64) []Action {
 	log := c.changes
 	if log == nil || c.closed {
@@ -249,8 +248,8 @@ func (c *Consumer) Applied(out []Action, tag uint64, now int64) []Action {
 	return c.releaseOutbox(out, tag, now)
 }
 
-// Failed tells that the envelope of a tag, and so all after it, is and stays a
-// no-op: what it carried is handed over again, and settled messages are told again.
+// Failed reports that the envelope with the given tag, and so every later envelope, will never take effect. Their
+// changes become part of the next TakeChange, and their ActSettle actions are repeated.
 func (c *Consumer) Failed(out []Action, tag uint64) []Action {
 	log := c.changes
 	if log == nil || c.closed {
@@ -277,12 +276,13 @@ func (c *Consumer) Failed(out []Action, tag uint64) []Action {
 		log.spare = append(log.spare, b)
 	}
 	log.inFlight = slices.Delete(log.inFlight, at, len(log.inFlight))
-	// What waits keeps its tag: the next one applied is above it, and carries it all.
+	// Held replies and deliveries keep their tags. The next applied envelope has a higher tag and carries their
+	// changes.
 	return out
 }
 
-// confirmAck answers a double ack: at once if everything this consumer knows is
-// applied, otherwise when the last change of it is.
+// confirmAck replies to a double ack: at once if all of the consumer's changes are applied, and otherwise when they
+// are.
 func (c *Consumer) confirmAck(out []Action, to string, now int64) []Action {
 	if to == "" {
 		return out
@@ -303,7 +303,7 @@ func (c *Consumer) confirmAck(out []Action, to string, now int64) []Action {
 	return out
 }
 
-// dropExpiredReplies gives up on answers that waited too long; whoever asked has, too.
+// dropExpiredReplies drops the replies that have waited for Limits.HoldTimeout. Their clients have timed out by then.
 func (c *Consumer) dropExpiredReplies(now int64) {
 	log := c.changes
 	if log == nil {
@@ -317,7 +317,7 @@ func (c *Consumer) dropExpiredReplies(now int64) {
 	log.droppedReplies += uint64(n)
 }
 
-// Held is how many answers wait for a change to be applied.
+// Held returns how many replies wait for a change to be applied.
 func (c *Consumer) Held() int {
 	if c.changes == nil {
 		return 0
@@ -325,8 +325,7 @@ func (c *Consumer) Held() int {
 	return len(c.changes.held)
 }
 
-// Unanswered is how many double acks got no answer because too many waited, or
-// because it would have come too late.
+// Unanswered returns how many double acks got no reply, because of Limits.MaxHeld or Limits.HoldTimeout.
 func (c *Consumer) Unanswered() uint64 {
 	if c.changes == nil {
 		return 0
@@ -334,7 +333,7 @@ func (c *Consumer) Unanswered() uint64 {
 	return c.changes.droppedReplies
 }
 
-// sendStatusInOrder sends a status to a request, after the deliveries that wait for their record.
+// sendStatusInOrder sends a status, after any deliveries that wait for their record.
 func (c *Consumer) sendStatusInOrder(out []Action, a Action) []Action {
 	if c.changes == nil || len(c.changes.outbox) == 0 {
 		return append(out, a)
@@ -345,7 +344,7 @@ func (c *Consumer) sendStatusInOrder(out []Action, a Action) []Action {
 	return out
 }
 
-// releaseOutbox sends what waited in the outbox for a tag.
+// releaseOutbox sends the deliveries and statuses that waited for the envelopes up to tag.
 func (c *Consumer) releaseOutbox(out []Action, tag uint64, now int64) []Action {
 	log := c.changes
 	n := 0
@@ -367,9 +366,9 @@ func (c *Consumer) releaseOutbox(out []Action, tag uint64, now int64) []Action {
 			c.refundRequest(d.to)
 			continue
 		}
-		s.due = jsapi.After(now, c.cfg.ackWaitAfter(s.deliveries)) // not worth another record
+		s.due = jsapi.After(now, c.cfg.ackWaitAfter(s.deliveries)) // the ack wait starts now; the small shift is not recorded
 		if d.cancelled || !c.hasSubscriber(d.to, d.origin, d.since) {
-			c.takeBack(s, now) // for the next who asks
+			c.takeBack(s, now) // the next request gets the message
 			c.pending.requeue(i)
 			c.ready = true
 			continue
@@ -382,7 +381,7 @@ func (c *Consumer) releaseOutbox(out []Action, tag uint64, now int64) []Action {
 	return out
 }
 
-// rejectAck tells who acked a delivery that another one has replaced that it is not his any more.
+// rejectAck replies to an ack with status 503, if it has a reply subject.
 func rejectAck(out []Action, to string) []Action {
 	if to == "" {
 		return out

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Bounds of the work of one call, so that no consumer holds up its group.
+// These constants bound the work of one call, so that no consumer blocks its group.
 const (
 	// MaxTurn is how many messages one Wake delivers.
 	MaxTurn = 256
@@ -18,10 +18,9 @@ const (
 	MaxScan = 256
 	// MaxDue is how many ack waits one Tick ends.
 	MaxDue = 4096
-	// SweepEvery is how often a full queue of requests is searched for dead ones, nanoseconds.
+	// SweepEvery is how often a full queue is searched for requests whose client is gone, in nanoseconds.
 	SweepEvery = int64(time.Second)
-	// RecordSkipped is how far the cursor moves over messages that do not match
-	// before that alone is worth a change.
+	// RecordSkipped is how many sequences the cursor may skip without a delivery before it is recorded.
 	RecordSkipped = 4096
 )
 
@@ -36,10 +35,9 @@ type Limits struct {
 	// MaxExhausted is how many sequences that reached max_deliver are kept in
 	// memory; above it the lowest is known by its stored row only.
 	MaxExhausted int
-	// MaxHeld is how many answers may wait for a change to be applied; an ack
-	// beyond it counts, but is not answered.
+	// MaxHeld is how many replies may wait for a change to be applied. Further acks take effect, but get no reply.
 	MaxHeld int
-	// HoldTimeout is how long an answer waits, nanoseconds; then it is dropped.
+	// HoldTimeout is how long a reply waits before it is dropped, in nanoseconds.
 	HoldTimeout int64
 }
 
@@ -69,14 +67,13 @@ func (l Limits) WithDefaults() *Limits {
 	return &l
 }
 
-// Config is what a consumer needs to know. The zero value of a field means no
-// limit or off, unless its comment says otherwise.
+// Config configures a Consumer. The zero value of a field means no limit or off, unless its comment says otherwise.
 type Config struct {
 	// StreamID and ID name the rows of the consumer.
 	StreamID record.StreamID
 	ID       record.ConsumerID
-	// Stream and Name are the names in ack subjects; Account and Domain make
-	// them of the second form (see jsapi.AckReply).
+	// Stream and Name are the names in ack subjects. Account and Domain select the longer form of the subject (see
+	// jsapi.AckReply).
 	Stream, Name    string
 	Account, Domain string
 
@@ -84,7 +81,7 @@ type Config struct {
 	Ack jsapi.AckPolicy
 	// AckWait is when an unacked delivery is repeated; 0 = 30 s.
 	AckWait time.Duration
-	// Backoff replaces AckWait: entry n counts after the delivery n+1, the last one for all later.
+	// Backoff replaces AckWait. Entry n applies to delivery n+1, and the last entry to all later deliveries.
 	Backoff []time.Duration
 	// MaxDeliver is how often a message is delivered; below 1 = no limit. With 1
 	// a delivery is recorded before it is sent.
@@ -99,19 +96,19 @@ type Config struct {
 	MaxBytes   int
 	// Filters are the subjects delivered; none = all.
 	Filters []string
-	// InactiveThreshold is after how long without use the consumer expires.
+	// InactiveThreshold is how long the consumer may be unused before it expires.
 	InactiveThreshold time.Duration
-	// PauseUntil is before when nothing is delivered, cluster time in nanoseconds.
+	// PauseUntil suspends deliveries until that cluster time, in nanoseconds.
 	PauseUntil int64
 	// SampleFreq is how many acks of a hundred are reported.
 	SampleFreq int
-	// HeadersOnly: the payload is left out, and its size is told in a header.
+	// HeadersOnly replaces the payload with a header that gives its size.
 	HeadersOnly bool
-	// Push: messages go to a deliver subject; pull requests are refused.
+	// Push sends messages to a deliver subject. Pull requests are rejected.
 	Push bool
 	// DeliverSubject is that subject. Messages go there between Bind and Unbind.
 	DeliverSubject string
-	// Heartbeat is the longest silence of a push consumer.
+	// Heartbeat is how long a push consumer may be idle before it sends a heartbeat.
 	Heartbeat time.Duration
 	// FlowControl makes a push consumer wait for its subscriber to confirm what was sent.
 	FlowControl bool
@@ -127,20 +124,19 @@ type Config struct {
 	Priority   jsapi.PriorityPolicy
 	Groups     []string
 	PinTimeout time.Duration
-	// Settles: the stream's retention wants to hear of settled messages (interest, workqueue).
+	// Settles enables ActSettle, which the retention policies interest and workqueue need.
 	Settles bool
-	// Volatile: the cursor lives in the leader's memory only (ack none, mem_storage). It has no
-	// effect together with Settles.
+	// Volatile keeps the cursor only in the leader's memory (ack policy none with mem_storage). It has no effect
+	// together with Settles.
 	Volatile bool
-	// AckAnyDelivery: the ack of an earlier delivery settles a message that was
-	// delivered again since, as JetStream has it. See the package comment.
+	// AckAnyDelivery lets the ack of an earlier delivery settle a message that has since been redelivered, as in
+	// JetStream. See the package comment.
 	AckAnyDelivery bool
 	// Limits bounds memory; nil = the defaults.
 	Limits *Limits
 }
 
-// ConfigOf takes over what a consumer's JetStream configuration says. Names, ids
-// and what the stream decides (Settles) are set by the caller.
+// ConfigOf converts a consumer's JetStream configuration. The caller sets the stream's names, the IDs and Settles.
 func ConfigOf(c *jsapi.ConsumerConfig) Config {
 	cfg := Config{
 		Name: c.Name, Ack: c.AckPolicy, AckWait: c.AckWait, Backoff: c.BackOff,
@@ -158,7 +154,7 @@ func ConfigOf(c *jsapi.ConsumerConfig) Config {
 	return cfg
 }
 
-// Validate says what is wrong with c; a consumer is made of a valid Config only.
+// Validate returns an error if c is not a valid argument for New.
 func (c *Config) Validate() error {
 	switch {
 	case c.Stream == "" || c.Name == "":
@@ -180,8 +176,8 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// setDefaults sets the fields that have defaults. A cursor that nobody records can not
-// tell again what was settled, so under such a retention it is recorded.
+// setDefaults sets the fields that have defaults. It clears Volatile under Settles, because ActSettle can be repeated
+// after a failure only if the changes are recorded.
 func (c *Config) setDefaults() {
 	c.Volatile = c.Volatile && !c.Settles
 	if c.AckWait == 0 && c.Ack == jsapi.AckFlowControl && c.Push {
@@ -195,7 +191,7 @@ func (c *Config) setDefaults() {
 	}
 }
 
-// ackWaitAfter is the ack wait after the nth delivery, counted from 1.
+// ackWaitAfter returns the ack wait of a message's nth delivery, counted from 1.
 func (c *Config) ackWaitAfter(deliveries uint32) int64 {
 	if n := len(c.Backoff); n > 0 {
 		return int64(c.Backoff[min(max(int(deliveries), 1), n)-1])
@@ -215,5 +211,5 @@ func (c *Config) matches(subject string) bool {
 	return false
 }
 
-// Never is the time of what does not come.
+// Never is the due time of a timer that is not set.
 const Never = jsapi.Never

@@ -8,9 +8,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Consumer is the state machine of one consumer. Not safe for concurrent
-// use. Methods that take out append their actions to it and return it; what the
-// actions hold is valid until the owner is done with them.
+// Consumer is the state machine of one consumer. It is not safe for concurrent use. Methods with a parameter out append
+// their actions to it and return it. The data that the actions refer to stays valid until the owner has executed them.
 type Consumer struct {
 	cfg      Config
 	limits   *Limits
@@ -20,10 +19,10 @@ type Consumer struct {
 	outages  Outages
 
 	state        record.ConsumerState
-	numPending   uint64
-	recordedNext uint64 // cursor as it was last handed over
+	numPending   uint64 // matching messages that have never been delivered
+	recordedNext uint64 // state.Next at the last TakeChange
 
-	// Of a consumer that nobody uses these are nil.
+	// These are allocated on first use, so that an idle consumer is small. Trim frees all but the pin.
 	pending  *pendingTable
 	requests *requestQueue
 	changes  *changeLog
@@ -35,37 +34,38 @@ type Consumer struct {
 	throttle *throttle   // nil without a rate limit or replay
 
 	lastUsed    int64
-	idleDue     int64 // when to look whether the consumer is still used
+	idleDue     int64 // when to check the inactive threshold
 	pauseDue    int64 // when the pause ends
 	retryDue    int64 // when a delayed delivery is tried again
 	sendBackoff sendBackoff
 
-	turnBytes int // read by this Wake
+	turnBytes int // size of the messages that the current Wake or Dispatch has read
 
 	filterEpoch       uint16 // counts changes of the filters
-	sampleCredit      int
+	sampleCredit      int    // see takeSample
 	ready             bool
-	paused            bool
-	recordsBeforeSend bool // a delivery is recorded before it is sent
+	paused            bool // see Paused; unrelated to Config.PauseUntil
+	recordsBeforeSend bool // max_deliver is 1, so deliveries wait in the outbox until they are recorded
 	closed            bool
-	// wasReset: an ack at or above the cursor is of a delivery before the reset, not of one that was never recorded.
+	// wasReset is set by Reset. An ack at or above the cursor then belongs to a delivery before the reset, not to an
+	// unrecorded delivery, and is ignored.
 	wasReset bool
 }
 
-// sparseSeqs holds sequences that are few or none in most consumers, in ascending order.
+// sparseSeqs holds the sequences that have a row but are not pending, in ascending order. Most consumers have none.
 type sparseSeqs struct {
 	ahead       []uint64 // settled at or above the cursor
 	exhausted   []uint64 // reached max_deliver
-	evictedUpTo uint64   // exhausted sequences up to here may have left memory
+	evictedUpTo uint64   // exhausted sequences up to this one may exist only as stored rows
 }
 
-// Loaded is what a consumer starts from: stored rows, or those of a new one.
+// Loaded is the initial state of a consumer: its stored rows, or the cursor that Begin returned.
 type Loaded struct {
 	Cursor record.ConsumerState
 	// Pending are its rows in ascending sequence.
 	Pending []record.Pending
-	// NumPending is the number of messages at or above the cursor that it delivers (see
-	// CountPending), whether or not they are settled ahead of it.
+	// NumPending is the number of messages to deliver at or above the cursor (see CountPending), including those that
+	// are already settled.
 	NumPending uint64
 	// Now is the cluster time in nanoseconds.
 	Now int64
@@ -73,7 +73,7 @@ type Loaded struct {
 	Resumed bool
 }
 
-// New makes a consumer of a valid Config.
+// New returns a consumer. cfg must have passed Validate.
 func New(cfg Config, src Source, interest Interest, from *Loaded) *Consumer {
 	c := &Consumer{
 		cfg: cfg, source: src, interest: interest,
@@ -90,14 +90,14 @@ func New(cfg Config, src Source, interest Interest, from *Loaded) *Consumer {
 	c.dropPassedAhead()
 	c.dropBelow(nil, src.First(), "", from.Now)
 	c.SetNumPending(from.NumPending)
-	// Messages delivered before may be outside of filters that changed since.
+	// The filters may have changed since the loaded messages were delivered.
 	if len(from.Pending) > 0 {
 		c.filterEpoch = 1
 	}
 	return c
 }
 
-// applyConfig derives what depends on the configuration.
+// applyConfig sets the fields that are derived from the configuration.
 func (c *Consumer) applyConfig(now int64) {
 	if c.limits = c.cfg.Limits; c.limits == nil {
 		c.limits = Limits{}.WithDefaults()
@@ -117,6 +117,7 @@ func (c *Consumer) applyConfig(now int64) {
 	}
 }
 
+// loadRow restores one stored row into memory.
 func (c *Consumer) loadRow(p *record.Pending) {
 	switch p.Kind {
 	case record.PendingSettled:
@@ -162,7 +163,7 @@ func (c *Consumer) ensureSparse() *sparseSeqs {
 	return c.sparse
 }
 
-// findPending returns the slot of a pending message, nil if it is not pending.
+// findPending returns the index and the slot of a pending message, or 0 and nil if it is not pending.
 func (c *Consumer) findPending(seq uint64) (int32, *slot) {
 	if c.pending == nil {
 		return 0, nil
@@ -174,7 +175,7 @@ func (c *Consumer) findPending(seq uint64) (int32, *slot) {
 	return i, c.pending.at(i)
 }
 
-// queuedRedeliveries is how many messages wait for their redelivery.
+// queuedRedeliveries returns how many messages wait for redelivery.
 func (c *Consumer) queuedRedeliveries() uint64 {
 	if c.pending == nil {
 		return 0
@@ -182,7 +183,7 @@ func (c *Consumer) queuedRedeliveries() uint64 {
 	return uint64(c.pending.queued)
 }
 
-// markUsed notes that somebody uses the consumer.
+// markUsed restarts the inactive threshold from the given time.
 func (c *Consumer) markUsed(at int64) {
 	c.lastUsed = max(c.lastUsed, at)
 	if c.idleDue != Never {
@@ -190,12 +191,10 @@ func (c *Consumer) markUsed(at int64) {
 	}
 }
 
-// Ready says that Wake has something to do. The owner keeps a list of the
-// consumers that became ready and wakes them in turn.
+// Ready reports whether Wake has work to do. The owner keeps a list of the ready consumers and wakes them in turn.
 func (c *Consumer) Ready() bool { return c.ready }
 
-// NextDue is the time at which Tick has something to do, Never if there is none.
-// It may be early, never late.
+// NextDue returns when Tick must next be called, or Never. The time may be early, but is never late.
 func (c *Consumer) NextDue() int64 {
 	if c.closed {
 		return Never
@@ -215,13 +214,13 @@ func (c *Consumer) NextDue() int64 {
 	return due
 }
 
-// Matches says whether a message of this subject is for the consumer.
+// Matches reports whether a subject matches the consumer's filters.
 func (c *Consumer) Matches(subject string) bool { return c.cfg.matches(subject) }
 
 // Config returns the configuration in force.
 func (c *Consumer) Config() *Config { return &c.cfg }
 
-// Trim gives memory back that a consumer at rest does not need.
+// Trim frees the structures that are empty.
 func (c *Consumer) Trim() {
 	if c.pending != nil && c.pending.count == 0 {
 		c.pending = nil
@@ -237,9 +236,9 @@ func (c *Consumer) Trim() {
 	}
 }
 
-// Info is what ConsumerInfo shows of the state.
+// Info is the part of the state that JetStream's ConsumerInfo shows.
 type Info struct {
-	// State is the cursor; DeliveredStream, AckFloorStream and the others are what ConsumerInfo shows.
+	// State holds the cursor, the last delivery and the ack floor.
 	State          record.ConsumerState
 	NumAckPending  int
 	NumRedelivered int
@@ -249,7 +248,8 @@ type Info struct {
 	PauseRemaining time.Duration
 }
 
-// Info returns the counts of the consumer as planned. Requests that are over are not counted.
+// Info returns the consumer's counts, including changes that are not yet applied. It does not count requests that have
+// expired or whose client is gone.
 func (c *Consumer) Info(now int64) Info {
 	in := Info{State: c.state, NumPending: c.numPending}
 	if c.pending != nil {
@@ -273,22 +273,20 @@ func (c *Consumer) Info(now int64) Info {
 	return in
 }
 
-// Need says whether a consumer still needs a message.
+// Need is the result of Needs.
 type Need uint8
 
-// The answers of Needs.
+// The results of Needs.
 const (
 	NeedNo Need = iota
 	NeedYes
-	// NeedStored: the stored row of the message says: it is needed if there is
-	// one. Only for sequences below the cursor of a consumer that gave up more
-	// messages than it keeps in memory.
+	// NeedStored means that the message is needed if the store has a pending row for it. It occurs only below the
+	// cursor of a consumer that has more exhausted messages than it keeps in memory.
 	NeedStored
 )
 
-// Needs says whether the consumer still needs a message that it did not settle:
-// it has not delivered it, waits for its ack, or gave it up after max_deliver.
-// Interest retention removes a message that no consumer needs.
+// Needs reports whether the consumer still needs a message: the message is undelivered, pending or exhausted. Interest
+// retention removes a message that no consumer needs.
 func (c *Consumer) Needs(seq uint64, subject string) Need {
 	_, s := c.findPending(seq)
 	switch {
@@ -324,7 +322,8 @@ func (c *Consumer) isExhausted(seq uint64) bool {
 	return ok
 }
 
-// rememberExhausted keeps a sequence that reached max_deliver, forgetting the lowest if there are too many.
+// rememberExhausted adds a sequence that reached max_deliver. Above Limits.MaxExhausted it evicts the lowest from
+// memory.
 func (c *Consumer) rememberExhausted(seq uint64) {
 	r := c.ensureSparse()
 	if at, ok := slices.BinarySearch(r.exhausted, seq); !ok {

@@ -1,11 +1,11 @@
 package deliver
 
-// countPlaceholder stands for the number of messages to deliver while the owner counts them. What is stored and removed
-// meanwhile adds to it and subtracts from it as usual.
+// countPlaceholder is the value of numPending while the owner counts the messages. Messages that are stored and removed
+// meanwhile adjust it as usual, and EndCount adds that difference to the result.
 const countPlaceholder = 1 << 62
 
-// BeginCount is SetNumPending for a count of the present state whose result comes later. The owner must not call Wake
-// before EndCount: deliveries carry the number.
+// BeginCount replaces SetNumPending when the owner counts the current messages in the background. The owner must not
+// call Wake before EndCount, because deliveries carry the number.
 func (c *Consumer) BeginCount() { c.SetNumPending(countPlaceholder) }
 
 // EndCount takes the result of the count that the last BeginCount began.

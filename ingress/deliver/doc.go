@@ -1,7 +1,6 @@
 // Package deliver is the state machine of a consumer: it takes events and returns actions, without goroutines, clocks,
-// I/O or locks. Its owner, the engine of the stream's group, passes in the cluster time and executes the actions.
-//
-// # Use
+// I/O or locks. Its owner is package ingress/internal/consumer, which runs on the engine of the stream's Raft group.
+// The owner passes in the cluster time and executes the actions. The table lists the calls that it makes:
 //
 //	Pull, Ack                a pull request or an ack arrived
 //	Stored, Removed, …       the stream's applied state changed
@@ -13,15 +12,51 @@
 //
 // Events only update state, and Wake delivers. A burst of acks therefore costs one Wake.
 //
+// # A message, from pull to ack
+//
+//  1. request.go  PullFrom validates the request, adds it to the requestQueue and makes the consumer Ready.
+//  2. serve.go    Wake takes a message: from the redelivery queue (redeliverNext), else at the cursor (deliverNext).
+//  3. outlet.go   offerDelivery picks a request (selectRequest) and sends the message through the Outlet.
+//  4. serve.go    trackPending starts the ack wait in the pendingTable (table.go), and chargeRequest counts the
+//     delivery against the request. If the ack wait expires, Tick queues the message for step 2.
+//  5. ack.go      Ack calls handleAck, which settles the message and raises the ack floor.
+//  6. change.go   TakeChange gives the rows changed by steps 4 and 5 to an envelope. Applied confirms the ack.
+//
+// # A job, from pull to ack
+//
+// After ServeJobs a consumer keeps only the pull requests. Package ingress/internal/jobqueue is its JobSource, and
+// keeps the jobs and their leases. Unlike a message, a job is sent only after its delivery is replicated.
+//
+//  1. request.go  PullFrom queues the request, as above.
+//  2. jobs.go     Dispatch runs while jobqueue plans an envelope. It asks for the next job (JobSource.Peek), picks a
+//     request, has the job leased (JobSource.Take), and holds the delivery in the dispatcher's outbox.
+//  3. jobs.go     ReleaseJobs sends the delivery through the Outlet once the envelope is applied. If that fails,
+//     JobSource.Return undoes the lease. If the envelope fails, UndoJobs restores the requests.
+//  4. (jobqueue)  The worker's ack goes straight to jobqueue. It does not pass through this package.
+//
+// The deliveries of a request that asks for coalescing go to the Outlet together. The sections on replication, acks and
+// retention below do not apply to jobs.
+//
+// # Terms
+//
+//	envelope   one Raft entry, which carries the changes of many operations; its tag is its number
+//	cursor     the next stream sequence to deliver for the first time (ConsumerState.Next)
+//	pending    delivered and not yet acked; only JetStream's NumPending counts undelivered messages instead
+//	settled    no longer needed by this consumer: acked, terminated, or delivered under ack policy none
+//	ahead      settled at or above the cursor, because an earlier leader delivered it without recording that
+//	exhausted  delivered max_deliver times without an ack
+//	recorded   stored in a row by an envelope
+//	room       a receiver's capacity to take another delivery now
+//
 // # Replication
 //
 // Deliveries and acks take effect in memory at once and are never undone. TakeChange gives the changed rows to an
 // envelope. Applied releases the replies that depend on it, and Failed marks its rows as changed again. Rows hold
 // absolute values, so a retry neither loses nor repeats anything.
 //
-// A double ack, or a repeat of one, is confirmed once all of the consumer's changes are applied. After
-// Limits.HoldTimeout the reply is dropped, because the outcome is unknown. An unknown ack payload has no effect and is
-// answered at once.
+// A double ack (an ack with a reply subject), or a repeat of one, is confirmed once all of the consumer's changes are
+// applied. After Limits.HoldTimeout the reply is dropped, because the outcome is unknown. An unknown ack payload has no
+// effect and gets its reply at once.
 //
 // With max_deliver 1, a delivery is recorded before it is sent, and statuses queue behind it. If its request is gone by
 // then, the record is reverted.
@@ -56,16 +91,16 @@
 //
 // # Acks
 //
-// Policy explicit: with Config.AckAnyDelivery, which ingress sets, the ack of any delivery completes the message, as in
+// Policy explicit: with Config.AckAnyDelivery, which ingress sets, the ack of any delivery settles the message, as in
 // JetStream. Without it, the ack of a delivery known to be superseded is rejected (503), so that the newer worker
-// decides. If that worker's ack wait expires, the rejected ack completes the message after all; otherwise a worker that
-// is slower than its ack wait would get it forever. Naks and progress count only for the latest delivery, but always
-// get a reply. An exhausted message can still be acked.
+// decides. If that worker's ack wait expires, the rejected ack settles the message after all; otherwise a worker that
+// is slower than its ack wait would get the message forever. Naks and progress count only for the latest delivery, but
+// always get a reply. An exhausted message can still be acked.
 //
-// Policy all: an ack completes every pending, matching message up to its sequence. Policy none: delivery completes a
+// Policy all: an ack settles every pending, matching message up to its sequence. Policy none: delivery settles a
 // message, and acks are rejected.
 //
-// An ack at or above the cursor completes the message if it exists and matches, and under policy all the earlier ones
+// An ack at or above the cursor settles the message if it exists and matches, and under policy all the earlier ones
 // too. Otherwise it has no effect and gets no reply.
 //
 // The ack floor lies just before the lowest pending message, or at the last delivery if none is pending. Under policy
@@ -77,13 +112,6 @@
 // ActSettle reports that this consumer no longer needs a message. The owner removes the message unless another consumer
 // Needs it; on a work queue there is no other. An exhausted message is still needed. Needs is a binary search of the
 // pending messages, and reads the stream only while a last_per_subject consumer delivers its initial messages.
-//
-// # Job queues
-//
-// After ServeJobs a consumer keeps only its requests. Dispatch takes deliveries from a JobSource and holds them until
-// their record is applied. Each is held with its request as it was before, so that the request waits again if the
-// envelope fails or the delivery cannot be sent. The deliveries of a request that asks for coalescing go to the Outlet
-// together.
 //
 // # Bounds
 //

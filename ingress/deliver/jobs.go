@@ -9,12 +9,12 @@ import (
 
 // JobSource chooses and records the deliveries of a job queue's consumer.
 type JobSource interface {
-	// Peek returns the next ActDeliver, without its To. If there is none its Message is nil, and searching says whether
-	// a job may be ready all the same.
+	// Peek returns the next ActDeliver, without its To. If there is none, its Message is nil, and searching reports
+	// whether the search is incomplete, so that a job may still be ready.
 	Peek(now int64) (a Action, searching bool)
 	// Take records the delivery that Peek has just returned.
 	Take(a *Action, now int64)
-	// Return takes back a delivery whose record is applied, and that was not sent. It must not call the Consumer.
+	// Return undoes a delivery that was recorded but not sent. It must not call the Consumer.
 	Return(seq, consumerSeq uint64)
 }
 
@@ -24,29 +24,30 @@ type dispatcher struct {
 	outbox     []jobDelivery
 	unreleased int // size of the deliveries in outbox
 
-	workers workerSource // source, if it is one
-	chosen  uint64       // the request that the source has chosen during Peek, or 0
+	workers workerSource // source, if it implements workerSource
+	chosen  uint64       // ID of the request that the source chose during Peek, or 0
 
 	// Scratch space of sendJobs.
 	actions []Action
 	pull    jsapi.NextRequest
 }
 
-// jobDelivery is a delivery, or a status behind one, with its request as it was before.
+// jobDelivery is a delivery in the dispatcher's outbox, or a status that must follow one.
 type jobDelivery struct {
 	delivery
-	before request
-	sent   bool // in the message of an earlier letter
+	before request // the request before this delivery was charged, for restoreRequest
+	sent   bool    // already sent, coalesced with an earlier delivery
 }
 
 // jobsOutlet is an Outlet that knows the fields that Holdfast adds to a pull request.
 type jobsOutlet interface {
-	// SendJobs is Send for the first of some jobs of one request. It may put further ones in the same message.
+	// SendJobs is Send for jobs[0]. It may coalesce further jobs, which belong to the same request, into the same
+	// message, and returns how many it sent.
 	SendJobs(earlier, jobs []Action, pull *jsapi.NextRequest) (sent int, err error)
 }
 
 // ServeJobs makes this a consumer of a job queue, which needs an Outlet. It then keeps only requests, the pause and the
-// inactive threshold. The owner calls Dispatch instead of Wake, and tells it nothing of acks or messages.
+// inactive threshold. The owner calls Dispatch instead of Wake, and does not report acks or stored messages.
 func (c *Consumer) ServeJobs(source JobSource) {
 	c.jobs = &dispatcher{source: source}
 	if workers, ok := source.(workerSource); ok {
@@ -61,7 +62,8 @@ func (c *Consumer) JobsChanged() { c.markReady() }
 // Used restarts the inactive threshold.
 func (c *Consumer) Used(now int64) { c.markUsed(now) }
 
-// Dispatch is Wake for jobs. Its deliveries are recorded in the envelope tag, and wait for ReleaseJobs or UndoJobs.
+// Dispatch is Wake for jobs. Its deliveries are recorded in the envelope with the given tag, and wait in the outbox for
+// ReleaseJobs or UndoJobs.
 func (c *Consumer) Dispatch(out []Action, tag uint64, now int64) []Action {
 	c.beginTurn()
 	switch {
@@ -90,6 +92,7 @@ func (c *Consumer) Dispatch(out []Action, tag uint64, now int64) []Action {
 	return out
 }
 
+// dispatchOne leases the next job to a waiting request, and adds the delivery to the outbox.
 func (c *Consumer) dispatchOne(out []Action, tag uint64, now int64) ([]Action, outcome) {
 	jobs := c.jobs
 	jobs.chosen = 0
@@ -123,8 +126,8 @@ func (c *Consumer) dispatchOne(out []Action, tag uint64, now int64) ([]Action, o
 	return c.chargeRequest(out, &d, now), delivered
 }
 
-// justServed reports whether the latest delivery is for a request and in the envelope tag. Its receiver was then checked a
-// moment ago, and ReleaseJobs checks it again. d may be nil.
+// justServed reports whether the latest delivery went to r in the envelope with the given tag. Its subscriber was then
+// checked a moment ago, and ReleaseJobs checks it again. d may be nil.
 func (d *dispatcher) justServed(r *request, tag uint64) bool {
 	if d == nil || len(d.outbox) == 0 {
 		return false
@@ -133,7 +136,7 @@ func (d *dispatcher) justServed(r *request, tag uint64) bool {
 	return last.tag == tag && last.before.id == r.id
 }
 
-// sendFinalStatus sends the status that ends a request, after the deliveries that wait for their record.
+// sendFinalStatus sends the status that ends a request, after any deliveries that wait for their record.
 func (c *Consumer) sendFinalStatus(out []Action, r *request, a Action) []Action {
 	jobs := c.jobs
 	if jobs == nil || len(jobs.outbox) == 0 || r.served == 0 {
@@ -145,7 +148,7 @@ func (c *Consumer) sendFinalStatus(out []Action, r *request, a Action) []Action 
 	return out
 }
 
-// ReleaseJobs sends the deliveries of the envelopes up to tag, which are applied.
+// ReleaseJobs sends the deliveries of the envelopes up to tag. The owner calls it when those are applied.
 func (c *Consumer) ReleaseJobs(out []Action, tag uint64, now int64) []Action {
 	jobs, n := c.jobs, 0
 	for ; n < len(jobs.outbox) && jobs.outbox[n].tag <= tag; n++ {
@@ -176,7 +179,8 @@ func (c *Consumer) ReleaseJobs(out []Action, tag uint64, now int64) []Action {
 	return out
 }
 
-// sendJobs sends the first of the letters. If its request asks for that, the message also holds later letters up to tag.
+// sendJobs sends outbox[0]. If its request asks for coalescing, the message also holds the request's later deliveries
+// up to tag, which are marked as sent.
 func (c *Consumer) sendJobs(earlier []Action, outbox []jobDelivery, tag uint64) error {
 	jobs, first := c.jobs, &outbox[0]
 	r := &first.before
@@ -204,7 +208,8 @@ func (c *Consumer) sendJobs(earlier []Action, outbox []jobDelivery, tag uint64) 
 	return err
 }
 
-// returnUnsentJob takes the first of the letters back. Its request gets none of the later ones, and waits again or ends.
+// returnUnsentJob returns the job of outbox[0] to the source, and cancels the later deliveries to the same request.
+// After ErrNoRoom the request waits again. After any other error it ends.
 func (c *Consumer) returnUnsentJob(out []Action, outbox []jobDelivery, err error, now int64) []Action {
 	d := &outbox[0]
 	c.jobs.source.Return(d.seq, d.consumerSeq)
@@ -227,7 +232,7 @@ func (c *Consumer) returnUnsentJob(out []Action, outbox []jobDelivery, err error
 	return append(out, Action{Kind: ActStatus, To: d.to, Header: header})
 }
 
-// UndoJobs forgets the deliveries that wait, because their envelopes have failed. Their requests wait again.
+// UndoJobs discards the deliveries in the outbox, because their envelopes have failed. Their requests wait again.
 func (c *Consumer) UndoJobs() {
 	jobs := c.jobs
 	restored := make(map[uint64]bool)
@@ -241,7 +246,7 @@ func (c *Consumer) UndoJobs() {
 	c.markReady()
 }
 
-// restoreRequest puts a request back as it was.
+// restoreRequest puts an earlier state of a request back in the queue, in place of its current state.
 func (c *Consumer) restoreRequest(before *request) {
 	queue := c.ensureRequests()
 	queue.retain(func(r *request) bool { return r.id != before.id })

@@ -9,21 +9,22 @@ import (
 // ErrNoRoom is returned by an Outlet that cannot send now but may later.
 var ErrNoRoom = errors.New("deliver: no room for the message")
 
-// ErrNoReceiver is returned by an Outlet if nobody subscribes to the reply subject of a request.
+// ErrNoReceiver is returned by an Outlet if the reply subject of a request has no subscriber.
 var ErrNoReceiver = errors.New("deliver: the receiver has left")
 
 // Origin is the subscription behind a reply subject that a service import has replaced.
 type Origin struct{ Account, Inbox string }
 
-// Outlet sends a consumer's messages before they are booked, and pauses it. Its methods must not call the consumer's
-// event methods.
+// Outlet sends a consumer's messages before they count as delivered, and so can apply back-pressure. Its methods must
+// not call the consumer's event methods.
 type Outlet interface {
 	// Room reports whether a receiver can take a delivery now. origin may be nil.
 	Room(to string, origin *Origin) bool
 	// Listening is Interest for an origin.
 	Listening(origin *Origin, since int64) bool
-	// Send carries out the earlier actions and then sends an ActDeliver. Any error means that it was not sent.
-	// ErrNoReceiver drops the request, and any other but ErrNoRoom ends it with its text.
+	// Send executes the earlier actions and then sends an ActDeliver. Any error means that the delivery was not sent.
+	// After ErrNoRoom the request keeps waiting, and ErrNoReceiver drops it. Any other error ends the request with a
+	// status that holds the error's text.
 	Send(earlier []Action, a Action) error
 }
 
@@ -31,8 +32,8 @@ type Outlet interface {
 // sent still come from Applied.
 func (c *Consumer) SetOutlet(o Outlet) { c.outlet = o }
 
-// Paused reports whether the last Wake delivered nothing for lack of room. The owner calls Wake again when there may
-// be some.
+// Paused reports whether the last Wake delivered nothing because all receivers were full. The owner calls Wake again
+// when a receiver may have room.
 func (c *Consumer) Paused() bool { return c.paused }
 
 // Unreleased is the size in bytes of the deliveries that wait for their record.
@@ -53,6 +54,7 @@ func AppendUndeliverable(dst []byte, err error) []byte {
 
 func undeliverableStatus(err error) string { return "409 Message Cannot Be Delivered - " + err.Error() }
 
+// hasSubscriber reports whether the client of a request or of a push consumer still listens.
 func (c *Consumer) hasSubscriber(to string, origin *Origin, since int64) bool {
 	if c.push != nil {
 		return c.push.bound && to == c.cfg.DeliverSubject
@@ -63,7 +65,8 @@ func (c *Consumer) hasSubscriber(to string, origin *Origin, since int64) bool {
 	return c.interest(to, since)
 }
 
-// rotateToWritable moves the first request whose receiver has room to the head. It returns false if there is none.
+// rotateToWritable rotates the queue until the request at its head has a receiver with room. It returns false if no
+// receiver has room.
 func (c *Consumer) rotateToWritable() bool {
 	if c.outlet == nil {
 		return true
@@ -81,8 +84,9 @@ func (c *Consumer) rotateToWritable() bool {
 	return false
 }
 
-// offerDelivery finds the request that a delivery goes to, and sends it if the outlet can do that now. The result is delivered
-// if the delivery is to be booked; its request is then at the head.
+// offerDelivery selects the request for a delivery, and sends the delivery through the Outlet, if there is one and the
+// delivery need not be recorded first. If the result is delivered, the request is at the head of the queue, and the
+// caller must track the delivery and charge the request.
 func (c *Consumer) offerDelivery(out []Action, d *delivery, now int64) ([]Action, outcome) {
 	c.turnBytes += len(d.msg.Subject) + len(d.msg.Header) + len(d.msg.Payload)
 	if c.throttleDelivery(d, now) {

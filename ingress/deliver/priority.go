@@ -63,7 +63,7 @@ func (c *Consumer) checkGroup(p *jsapi.PriorityGroup) string {
 	return ""
 }
 
-// joinGroup returns what a valid request keeps of its priority fields, nil if nothing. It renews the client's pin.
+// joinGroup returns a copy of a valid request's priority fields, or nil if it has none. It renews the client's pin.
 func (c *Consumer) joinGroup(q *jsapi.NextRequest, now int64) *jsapi.PriorityGroup {
 	if q.Priority == (jsapi.PriorityGroup{}) {
 		return nil
@@ -75,7 +75,7 @@ func (c *Consumer) joinGroup(q *jsapi.NextRequest, now int64) *jsapi.PriorityGro
 	return &group
 }
 
-// selectByPriority is take for a consumer with a priority policy.
+// selectByPriority is selectRequest for a consumer with a priority policy.
 func (c *Consumer) selectByPriority(out []Action, d *delivery, now int64) ([]Action, outcome) {
 	queue := c.requests
 	for {
@@ -87,7 +87,7 @@ func (c *Consumer) selectByPriority(out []Action, d *delivery, now int64) ([]Act
 			out = c.expireRequest(out, r)
 		case c.hasStalePin(r):
 			out = c.endRequest(out, r, jsapi.StatusWrongPin)
-		case !c.hasSubscriber(r.reply, r.origin, r.received):
+		case !c.hasSubscriber(r.reply, r.origin, r.received): // the client is gone
 		case r.bytesLeft > 0 && c.deliverySize(d) > r.bytesLeft:
 			out = c.endRequest(out, r, jsapi.StatusMaxBytes)
 		default:
@@ -98,7 +98,7 @@ func (c *Consumer) selectByPriority(out []Action, d *delivery, now int64) ([]Act
 	}
 }
 
-// chooseByPriority moves the request whose turn it is under the policy, and whose receiver has room, to the head.
+// chooseByPriority moves the request that the policy serves next, among those whose receiver has room, to the head.
 func (c *Consumer) chooseByPriority(d *delivery) outcome {
 	queue := c.requests
 	best, res := -1, noRequest
@@ -122,7 +122,7 @@ func (c *Consumer) chooseByPriority(d *delivery) outcome {
 		queue.moveToHead(best)
 		return delivered
 	}
-	for range best { // those that were passed over have had their turn
+	for range best { // the skipped requests move to the tail
 		queue.rotate()
 	}
 	return delivered
@@ -167,8 +167,8 @@ func (c *Consumer) hasStalePin(r *request) bool {
 	return c.pin == nil || c.pin.ID != r.group.ID
 }
 
-// pinFor returns the pin of a delivery to r. A new one counts only once the delivery is booked (see keepPin): a client
-// that never learns its id would block the group until the timeout.
+// pinFor returns the pin of a delivery to r. A new pin takes effect only once the delivery has succeeded (see keepPin),
+// because a client that never learns its ID would block the group until the timeout.
 func (c *Consumer) pinFor(r *request, now int64) *Pin {
 	if c.pin != nil || c.cfg.Priority != jsapi.PriorityPinnedClient || r.group == nil || r.group.Group == "" {
 		return c.pin

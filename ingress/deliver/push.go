@@ -12,7 +12,8 @@ import (
 const (
 	// The flow control window, in bytes of deliveries. It doubles with each reply.
 	firstFlowWindow, maxFlowWindow = 2 << 20, 32 << 20
-	// resumeHeartbeat bounds the wait for the first heartbeat of a new leader: the subscriber has waited already.
+	// resumeHeartbeat bounds the wait for a new leader's first heartbeat, because the subscriber has already waited
+	// through the election.
 	resumeHeartbeat = int64(100 * time.Millisecond)
 	// undeliverablePause is the time between two tries of a message that the outlet rejects.
 	undeliverablePause = int64(time.Second)
@@ -22,16 +23,16 @@ const (
 
 // pushTarget is where a push consumer delivers, and how much it may send there.
 type pushTarget struct {
-	bound        bool  // the deliver subject has a subscriber
-	resumed      bool  // an earlier leader served the consumer, and this one has not been bound yet
-	heartbeatDue int64 // when the next heartbeat is due, while bound
-	start        record.ConsumerState
+	bound        bool                 // the deliver subject has a subscriber
+	resumed      bool                 // an earlier leader served the consumer, and this one has not been bound yet
+	heartbeatDue int64                // when the next heartbeat is due, while bound
+	start        record.ConsumerState // the cursor when the consumer was loaded or reset; see cursorRow
 
 	window      int    // 0 without flow control
 	outstanding int    // bytes sent and not confirmed
 	requested   int    // the part of outstanding that the open request covers
 	flowSubject string // reply subject of the open flow control request, or empty
-	lastFlowID  int64  // source of request ids; it starts at the time, so that terms do not share ids
+	lastFlowID  int64  // starts at the current time, so that leaders do not share IDs
 }
 
 func (c *Consumer) startPush(from *Loaded) {
@@ -68,7 +69,7 @@ func (c *Consumer) Bind(now int64) {
 		p.heartbeatDue = min(p.heartbeatDue, now+resumeHeartbeat)
 	}
 	p.resumed = false
-	if c.cfg.Ack == jsapi.AckFlowControl { // it has no ack wait, and its next ack would cover what was lost
+	if c.cfg.Ack == jsapi.AckFlowControl { // this policy has no ack wait, and the next ack would cover lost messages
 		c.requeuePending()
 	}
 }
@@ -86,7 +87,7 @@ func (c *Consumer) Unbind(now int64) {
 	}
 }
 
-// followDeliverSubject follows a change of the deliver subject: unacknowledged messages go to the new one at once.
+// followDeliverSubject handles a change of the deliver subject: unacknowledged messages go to the new subject at once.
 func (c *Consumer) followDeliverSubject(old *Config, now int64) {
 	if c.push != nil && old.DeliverSubject != c.cfg.DeliverSubject {
 		c.Unbind(now)
@@ -94,7 +95,7 @@ func (c *Consumer) followDeliverSubject(old *Config, now int64) {
 	}
 }
 
-// requeuePending ends every ack wait.
+// requeuePending ends every ack wait, and queues the messages for redelivery.
 func (c *Consumer) requeuePending() {
 	if c.pending == nil {
 		return
@@ -109,7 +110,7 @@ func (c *Consumer) requeuePending() {
 	}
 }
 
-// hasReceiver reports whether a message could go anywhere: to a waiting request, or to a subscriber within its window.
+// hasReceiver reports whether a request waits, or a push subscriber is within its flow control window.
 func (c *Consumer) hasReceiver() bool {
 	if p := c.push; p != nil {
 		return p.bound && p.outstanding <= p.window
@@ -117,7 +118,7 @@ func (c *Consumer) hasReceiver() bool {
 	return c.requests != nil && c.requests.count > 0
 }
 
-// destination returns where the delivery that offer has accepted goes, and when it was asked for.
+// destination returns the receiver that selectRequest has chosen, and when its request arrived.
 func (c *Consumer) destination() (to string, origin *Origin, since int64) {
 	if c.push != nil {
 		return c.cfg.DeliverSubject, nil, 0
@@ -126,12 +127,12 @@ func (c *Consumer) destination() (to string, origin *Origin, since int64) {
 	return r.reply, r.origin, r.received
 }
 
-// chargePush is charge for a push consumer.
+// chargePush is chargeRequest for a push consumer. It counts the delivery against the flow control window.
 func (c *Consumer) chargePush(out []Action, d *delivery, now int64) []Action {
 	p := c.push
 	c.postponeHeartbeat(now)
 	if d.consumerSeq == 1 && c.isOrdered() {
-		c.ensureChanges().dirty = true
+		c.ensureChanges().dirty = true // record the cursor once, although it is volatile; see cursorRow
 	}
 	if p.window == 0 {
 		return out
@@ -178,8 +179,8 @@ func (c *Consumer) requestFlow(out []Action) []Action {
 	return c.sendStatusInOrder(out, a)
 }
 
-// FlowReply takes a message to a flow control subject. Only the reply to the open request counts. Under the ack policy
-// flow_control its header acknowledges messages.
+// FlowReply handles a message to a flow control subject. Only the reply to the open request counts. Under the ack
+// policy flow_control its header acknowledges messages.
 func (c *Consumer) FlowReply(out []Action, subject string, header []byte, now int64) []Action {
 	p := c.push
 	if c.closed || p == nil || p.flowSubject == "" || subject != p.flowSubject {
@@ -191,7 +192,7 @@ func (c *Consumer) FlowReply(out []Action, subject string, header []byte, now in
 	if seq := headerUint(header, jsapi.HdrLastStream); seq > 0 && c.cfg.Ack == jsapi.AckFlowControl {
 		out, _ = c.ackUpTo(out, min(seq, c.state.Next-1), headerUint(header, jsapi.HdrLastConsumer), now)
 	}
-	if p.outstanding > p.window { // no delivery will follow that could ask
+	if p.outstanding > p.window { // the window is still full, so no delivery will trigger the next request
 		out = c.requestFlow(out)
 	}
 	c.markReady()

@@ -8,16 +8,15 @@ import (
 
 // Reasons of terminated advisories when a pending message leaves the stream.
 const (
-	// ReasonDeleted is for one removed by itself: limit, age, TTL, delete.
+	// ReasonDeleted is for a message that was removed individually: by a limit, its age, its TTL or a delete request.
 	ReasonDeleted = "Unacknowledged message was deleted"
-	// ReasonLimits is for those found below the first sequence.
+	// ReasonLimits is for messages that are found to be below the stream's first sequence.
 	ReasonLimits = "Message deleted by stream limits"
 )
 
-// Removed tells that a message has left the stream, and why if that was not the
-// consumers' doing; a purge or a settled message has no reason. It is called
-// after the removal is applied: Source does not have the message any more. Like an
-// ack, the end of a pending message is the time of the ack floor.
+// Removed reports that a message has left the stream. The owner calls it after the removal is applied, when Source no
+// longer has the message. reason is the text of the terminated advisory, and is empty for a purged or settled message.
+// Like an ack, the removal of a pending message updates the time of the ack floor.
 func (c *Consumer) Removed(out []Action, seq uint64, subject, reason string, now int64) []Action {
 	if c.closed {
 		return out
@@ -34,12 +33,13 @@ func (c *Consumer) Removed(out []Action, seq uint64, subject, reason string, now
 	return out
 }
 
-// InHistory says that a message is one that only the last of its subject is delivered of.
+// InHistory reports whether seq is in the undelivered range in which a last_per_subject consumer delivers only the last
+// message of each subject.
 func (c *Consumer) InHistory(seq uint64) bool { return seq >= c.state.Next && seq <= c.state.SkipTo }
 
-// uncountRemoved takes a removed message out of what is to deliver. One settled ahead
-// was not counted, and stays known until the cursor gets there. In the history of
-// a last_per_subject consumer only the last of a subject counts; an older one takes its place.
+// uncountRemoved subtracts a removed message from numPending. A message that was settled ahead was not counted, and
+// keeps its row until the cursor passes it. Up to SkipTo only the last message of a subject is counted, so an older
+// message of the subject may take its place.
 func (c *Consumer) uncountRemoved(seq uint64, subject string) {
 	if seq <= c.state.SkipTo {
 		last, ok := c.source.LastOf(subject, c.state.SkipTo)
@@ -55,7 +55,7 @@ func (c *Consumer) uncountRemoved(seq uint64, subject string) {
 	}
 }
 
-// dropRemoved drops a pending message that left the stream.
+// dropRemoved drops a pending message that has left the stream, with an advisory if there is a reason.
 func (c *Consumer) dropRemoved(out []Action, i int32, reason string, now int64) []Action {
 	s := c.pending.at(i)
 	if reason != "" {
@@ -68,8 +68,7 @@ func (c *Consumer) dropRemoved(out []Action, i int32, reason string, now int64) 
 	return out
 }
 
-// RemovedBelow tells that every message below first has left the stream, as
-// Removed does for one. recount: the owner is to call SetNumPending.
+// RemovedBelow is Removed for every message below first. If recount is true, the owner must call SetNumPending.
 func (c *Consumer) RemovedBelow(
 	out []Action, first uint64, reason string, now int64,
 ) (_ []Action, recount bool) {
@@ -84,7 +83,7 @@ func (c *Consumer) RemovedBelow(
 	return out, false
 }
 
-// dropBelow drops what is known of messages below first.
+// dropBelow drops the pending and exhausted messages below first.
 func (c *Consumer) dropBelow(out []Action, first uint64, reason string, now int64) []Action {
 	for c.pending != nil && c.pending.count > 0 && c.pending.at(c.pending.lowest()).seq < first {
 		out = c.dropRemoved(out, c.pending.lowest(), reason, now)
@@ -100,7 +99,7 @@ func (c *Consumer) dropBelow(out []Action, first uint64, reason string, now int6
 	r.exhausted = slices.Delete(r.exhausted, 0, n)
 	c.state.Redelivered -= min(c.state.Redelivered, uint64(n))
 	if r.evictedUpTo > 0 && r.evictedUpTo < first {
-		// Nobody knows their sequences any more; the range has them all.
+		// The evicted sequences are unknown, but all are below first, so a range deletes their rows.
 		r.evictedUpTo = 0
 		c.state.Redelivered = uint64(len(r.exhausted))
 		c.markCursorDirty()
@@ -113,7 +112,7 @@ func (c *Consumer) dropBelow(out []Action, first uint64, reason string, now int6
 	return out
 }
 
-// raiseFloorPastRemoved moves the ack floor when exhausted messages, which held it, have left the stream.
+// raiseFloorPastRemoved raises the ack floor after exhausted messages, which held it, have left the stream.
 func (c *Consumer) raiseFloorPastRemoved() {
 	if c.sparse.evictedUpTo > 0 {
 		return // the lowest exhausted message is not known
@@ -129,9 +128,8 @@ func (c *Consumer) raiseFloorPastRemoved() {
 	c.raiseAckFloor(cseq, seq)
 }
 
-// Purged tells that messages have left the stream that nobody names one by one:
-// pending ones that Source does not have are dropped. The owner is to call
-// SetNumPending afterwards.
+// Purged reports that an unspecified set of messages has left the stream. It drops the pending and exhausted messages
+// that Source no longer has. The owner must call SetNumPending afterwards.
 func (c *Consumer) Purged(now int64) {
 	if c.closed {
 		return
@@ -162,8 +160,8 @@ func (c *Consumer) Purged(now int64) {
 	}
 }
 
-// PurgedTo tells that a purge has left nothing for this consumer below first: the
-// cursor moves there, and the positions that are shown move with it.
+// PurgedTo reports that a purge has left no message for this consumer below first. The cursor moves there, and so do
+// the last delivery and the ack floor that Info shows.
 func (c *Consumer) PurgedTo(first uint64) {
 	if c.closed {
 		return
@@ -180,9 +178,8 @@ func (c *Consumer) PurgedTo(first uint64) {
 	c.markCursorDirty()
 }
 
-// Update takes a changed configuration; that it may be changed so is the caller's
-// to judge. What was delivered stays pending. recount: the owner is to call
-// SetNumPending.
+// Update applies a changed configuration. The caller checks that the change is allowed. Delivered messages stay
+// pending. If recount is true, the owner must call SetNumPending.
 func (c *Consumer) Update(cfg Config, now int64) (recount bool) {
 	old := c.cfg
 	c.cfg = cfg
@@ -192,7 +189,7 @@ func (c *Consumer) Update(cfg Config, now int64) (recount bool) {
 	recount = !slices.Equal(old.Filters, c.cfg.Filters)
 	if recount {
 		c.filterEpoch++
-		c.markCursorDirty() // the cursor may have passed, unrecorded, what matches now
+		c.markCursorDirty() // record the cursor: it may have skipped messages that match the new filters
 	}
 	if old.AckWait != c.cfg.AckWait || !slices.Equal(old.Backoff, c.cfg.Backoff) {
 		c.rescheduleAckWaits(&old)
@@ -201,7 +198,7 @@ func (c *Consumer) Update(cfg Config, now int64) (recount bool) {
 	return recount
 }
 
-// rescheduleAckWaits moves the ack waits that run to what the configuration says now.
+// rescheduleAckWaits recomputes the deadlines of the running ack waits after AckWait or Backoff has changed.
 func (c *Consumer) rescheduleAckWaits(old *Config) {
 	if c.pending == nil {
 		return
@@ -216,7 +213,7 @@ func (c *Consumer) rescheduleAckWaits(old *Config) {
 		}
 		c.pending.unlink(r.slot)
 		since := s.due - old.ackWaitAfter(s.deliveries)
-		if s.due == Never-1 { // it was to wait for ever, and the sum does not say since when
+		if s.due == Never-1 { // the deadline has saturated, so the start cannot be derived from it
 			since = s.deliveredAt
 		}
 		s.due = jsapi.After(since, c.cfg.ackWaitAfter(s.deliveries))
@@ -225,22 +222,22 @@ func (c *Consumer) rescheduleAckWaits(old *Config) {
 	}
 }
 
-// Deleted ends the consumer: it, or its stream, is deleted.
+// Deleted closes the consumer because it or its stream was deleted.
 func (c *Consumer) Deleted(out []Action) []Action {
 	return c.closeWithStatus(out, jsapi.StatusConsumerDeleted)
 }
 
-// LeadershipChange ends the consumer here: another node leads.
+// LeadershipChange closes the consumer on this node because another node leads.
 func (c *Consumer) LeadershipChange(out []Action) []Action {
 	return c.closeWithStatus(out, jsapi.StatusLeadershipChange)
 }
 
-// Shutdown ends the consumer here: the process stops.
+// Shutdown closes the consumer on this node because the process is stopping.
 func (c *Consumer) Shutdown(out []Action) []Action {
 	return c.closeWithStatus(out, jsapi.StatusServerShutdown)
 }
 
-// closeWithStatus tells every waiting request. Afterwards nothing has an effect.
+// closeWithStatus ends every waiting request with a status. Later events have no effect.
 func (c *Consumer) closeWithStatus(out []Action, text string) []Action {
 	if c.closed {
 		return out
@@ -268,7 +265,8 @@ func (c *Consumer) closeWithStatus(out []Action, text string) []Action {
 	return out
 }
 
-// endOutboxRequests tells those whose request was served in full, but by deliveries that wait for their record.
+// endOutboxRequests sends the status to the requests that have left the queue but whose deliveries are still in the
+// outbox.
 func (c *Consumer) endOutboxRequests(out []Action, text string) []Action {
 	if c.changes == nil || c.push != nil {
 		return out

@@ -12,34 +12,34 @@ type request struct {
 	reply        string
 	origin       *Origin              // nil unless the request came through a service import
 	group        *jsapi.PriorityGroup // nil without priority fields
-	batchLeft    int                  // messages left
-	bytesLeft    int                  // budget left; 0 = none was given
-	expires      int64                // Never = for ever
+	batchLeft    int
+	bytesLeft    int   // 0 if the request has no max_bytes
+	expires      int64 // Never if the request does not expire
 	received     int64
-	heartbeat    int64 // 0 = none
-	heartbeatDue int64 // when the next heartbeat is due
-	served       int   // messages delivered
+	heartbeat    int64 // interval; 0 for no heartbeats
+	heartbeatDue int64
+	served       int // messages delivered
 	noWait       bool
 	maxAttempts  int // see jsapi.NextRequest.MaxAttempts
 	coalesce     bool
-	workflows    bool
+	workflows    bool   // the worker supports workflows
 	versions     string // see jsapi.NextRequest.Versions
 	worker       string
 	process      uint64
 	workerID     uint64 // see workerID; 0 without a name
 }
 
-// requestQueue is the queue of pull requests: a ring, oldest turn first.
+// requestQueue holds the waiting pull requests in a ring buffer. The request at the head is served next.
 type requestQueue struct {
-	ring    []request
+	ring    []request // its length is a power of two
 	head    int
 	count   int
-	due     int64  // nothing falls due before
-	sweptAt int64  // when dead requests were last looked for
-	lastID  uint64 // see request.id
-	noWaits int    // requests that do not wait
+	due     int64 // no request expires or needs a heartbeat before this time
+	sweptAt int64 // when all requests were last checked for a subscriber
+	lastID  uint64
+	noWaits int // number of no_wait requests
 
-	workflows int // requests that support them
+	workflows int // number of requests that support workflows
 }
 
 func (w *requestQueue) at(i int) *request { return &w.ring[(w.head+i)&(len(w.ring)-1)] }
@@ -80,7 +80,7 @@ func (w *requestQueue) rotate() {
 	w.push(&r)
 }
 
-// retain keeps the requests for which f says so.
+// retain removes the requests for which f returns false, and keeps the order of the others.
 func (w *requestQueue) retain(f func(*request) bool) {
 	n := 0
 	for i := range w.count {
@@ -100,7 +100,7 @@ func (w *requestQueue) retain(f func(*request) bool) {
 	w.count = n
 }
 
-// messagesWanted is how many messages the waiting requests ask for.
+// messagesWanted returns how many more messages the waiting requests ask for.
 func (w *requestQueue) messagesWanted() uint64 {
 	n := 0
 	for i := range w.count {
@@ -109,8 +109,8 @@ func (w *requestQueue) messagesWanted() uint64 {
 	return uint64(max(n, 0))
 }
 
-// Pull takes a pull request. err is that of jsapi.ParseNextRequest; a required
-// API level (412) is the caller's to judge. A request that waits is served by Wake.
+// Pull handles a pull request: it rejects the request with a status, or queues it for Wake or Dispatch. q and err are
+// the results of jsapi.ParseNextRequest. The caller checks a required API level (status 412).
 func (c *Consumer) Pull(out []Action, q *jsapi.NextRequest, err error, reply string, now int64) []Action {
 	return c.PullFrom(out, q, err, reply, nil, now)
 }
@@ -133,7 +133,7 @@ func (c *Consumer) PullFrom(
 	if queue.count >= c.cfg.MaxWaiting && now-queue.sweptAt > SweepEvery {
 		out = c.sweepRequests(out, now)
 	}
-	if q.NoWait && c.jobs == nil { // only the index knows whether a job is ready
+	if q.NoWait && c.jobs == nil { // for jobs, only Dispatch finds out whether one is ready
 		left := c.numPending + c.queuedRedeliveries()
 		if left == 0 && q.Expires == 0 {
 			return append(out, statusAction(reply, jsapi.StatusNoMessages))
@@ -146,7 +146,7 @@ func (c *Consumer) PullFrom(
 		}
 	}
 	if queue.count >= c.cfg.MaxWaiting {
-		// A client that expects heartbeats misses them; told at once it would ask again at once.
+		// After a status the client would retry at once. If it expects heartbeats, it notices their absence instead.
 		if q.Heartbeat > 0 {
 			return out
 		}
@@ -175,12 +175,12 @@ func (c *Consumer) PullFrom(
 	return out
 }
 
-// MinHeartbeat is the shortest pause between two heartbeats of a request, whatever it asks for:
-// one nanosecond would keep the consumer busy with nothing else.
+// MinHeartbeat is the shortest interval between two heartbeats of a request. Without it, a request for one nanosecond
+// would keep the consumer permanently busy.
 const MinHeartbeat = 10 * time.Millisecond
 
-// checkRequest returns the status that refuses a request by the configuration, in the
-// order of the checks, or "".
+// checkRequest validates a request against the configuration. It returns the status of the first check that fails, or
+// "".
 func (c *Consumer) checkRequest(q *jsapi.NextRequest, err error) string {
 	cfg := &c.cfg
 	switch {
@@ -200,8 +200,8 @@ func (c *Consumer) checkRequest(q *jsapi.NextRequest, err error) string {
 	return ""
 }
 
-// sweepRequests ends the requests that expired, drops those whose client is gone, and
-// sends the heartbeats that are due.
+// sweepRequests ends the requests that expired, drops those whose client is gone, and sends the heartbeats that are
+// due.
 func (c *Consumer) sweepRequests(out []Action, now int64) []Action {
 	if c.requests == nil || c.requests.count == 0 {
 		return out
@@ -210,11 +210,11 @@ func (c *Consumer) sweepRequests(out []Action, now int64) []Action {
 	return c.sweepChecking(out, now, func(*request) bool { return true })
 }
 
-// fewRequests is up to how many waiting requests each expiry and heartbeat checks the clients of all.
+// fewRequests is the queue length up to which sweepDue checks every request for a subscriber.
 const fewRequests = 32
 
-// sweepDue is sweep for an expiry or a heartbeat. Many requests make those frequent, so it checks the clients of the
-// other requests only once in SweepEvery.
+// sweepDue is sweepRequests for Tick. In a long queue, expiries and heartbeats are frequent. It then checks only the
+// requests whose heartbeat is due for a subscriber, and the others once per SweepEvery.
 func (c *Consumer) sweepDue(out []Action, now int64) []Action {
 	if queue := c.requests; queue.count <= fewRequests || now-queue.sweptAt > SweepEvery {
 		return c.sweepRequests(out, now)
@@ -222,7 +222,7 @@ func (c *Consumer) sweepDue(out []Action, now int64) []Action {
 	return c.sweepChecking(out, now, func(r *request) bool { return r.heartbeat > 0 && now >= r.heartbeatDue })
 }
 
-// sweepChecking is sweep, but looks for the clients of only some requests.
+// sweepChecking is sweepRequests, but looks for a subscriber only where check returns true.
 func (c *Consumer) sweepChecking(out []Action, now int64, check func(*request) bool) []Action {
 	queue := c.requests
 	queue.due = Never
@@ -252,19 +252,21 @@ func (c *Consumer) sendHeartbeat(out []Action, to string) []Action {
 	return append(out, Action{Kind: ActStatus, To: to, Header: hdr})
 }
 
-// expireRequest ends an expired request.
+// expireRequest sends the timeout status of a request. The caller removes the request from the queue.
 func (c *Consumer) expireRequest(out []Action, r *request) []Action {
 	c.markUsed(r.expires)
 	return c.endRequest(out, r, jsapi.StatusRequestTimeout)
 }
 
-// endRequest sends the status that ends a request, with what is left of it.
+// endRequest sends a final status with the request's remaining messages and bytes. The caller removes the request from
+// the queue.
 func (c *Consumer) endRequest(out []Action, r *request, text string) []Action {
 	hdr := jsapi.AppendPendingStatus(nil, text, r.batchLeft, r.bytesLeft)
 	return c.sendFinalStatus(out, r, Action{Kind: ActStatus, To: r.reply, Header: hdr})
 }
 
-// endNoWaitRequests ends the one-shot requests: there are no more messages.
+// endNoWaitRequests ends the no_wait requests when no more messages are available. A request that has an expiry and has
+// received nothing keeps waiting.
 func (c *Consumer) endNoWaitRequests(out []Action, now int64) []Action {
 	if c.requests == nil || c.requests.noWaits == 0 {
 		return out
@@ -283,9 +285,9 @@ func (c *Consumer) endNoWaitRequests(out []Action, now int64) []Action {
 	return out
 }
 
-// selectRequest moves the request that a delivery goes to to the head, whose receiver
-// has room. Requests that can not take it end on the way; only the one that gets
-// the message pays for it.
+// selectRequest finds the request that gets a delivery, and leaves it at the head of the queue. The caller has rotated
+// a request with room to the head. Requests that have expired, have no subscriber, or have too few bytes left are
+// removed on the way. The result is delivered if a request was found.
 func (c *Consumer) selectRequest(out []Action, d *delivery, now int64) ([]Action, outcome) {
 	if c.push != nil {
 		return out, delivered
@@ -299,7 +301,7 @@ func (c *Consumer) selectRequest(out []Action, d *delivery, now int64) ([]Action
 		switch {
 		case now >= r.expires:
 			out = c.expireRequest(out, r)
-		case !c.jobs.justServed(r, d.tag) && !c.hasSubscriber(r.reply, r.origin, r.received):
+		case !c.jobs.justServed(r, d.tag) && !c.hasSubscriber(r.reply, r.origin, r.received): // the client is gone
 		case r.bytesLeft > 0 && c.deliverySize(d) > r.bytesLeft:
 			out = c.endRequest(out, r, jsapi.StatusMaxBytes)
 		default:
@@ -313,7 +315,7 @@ func (c *Consumer) selectRequest(out []Action, d *delivery, now int64) ([]Action
 	return out, noRequest
 }
 
-// chargeRequest books a delivery to the head request, which moves to the tail or ends.
+// chargeRequest counts a delivery against the request at the head, which then moves to the tail or ends.
 func (c *Consumer) chargeRequest(out []Action, d *delivery, now int64) []Action {
 	c.chargeThrottle(d, now)
 	if c.push != nil {
@@ -339,7 +341,8 @@ func (c *Consumer) chargeRequest(out []Action, d *delivery, now int64) []Action 
 		queue.rotate()
 		return out
 	}
-	// A worker that names its process counts its jobs. A status in its inbox could hide the loss of the next delivery.
+	// A worker that names its process counts its jobs, and gets no status: that could hide the loss of the next
+	// delivery.
 	if r.bytesLeft > 0 && r.process == 0 {
 		out = c.endRequest(out, r, jsapi.StatusBatchCompleted)
 	}

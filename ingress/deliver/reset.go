@@ -2,8 +2,9 @@ package deliver
 
 import "github.com/holdfast-mq/holdfast/storage/record"
 
-// Reset moves the cursor and forgets every delivery. Waiting requests stay. The owner has stored the cursor and deleted
-// all pending rows, has taken no change since it planned that, and calls SetNumPending afterwards.
+// Reset moves the cursor and forgets every delivery. Waiting requests stay. The owner must have stored the cursor and
+// deleted all pending rows, and must not have called TakeChange since it planned that. It calls SetNumPending
+// afterwards.
 func (c *Consumer) Reset(cursor *record.ConsumerState, now int64) {
 	if c.closed {
 		return
@@ -11,7 +12,7 @@ func (c *Consumer) Reset(cursor *record.ConsumerState, now int64) {
 	c.state, c.recordedNext = *cursor, cursor.Next
 	c.pending, c.sparse = nil, nil
 	c.wasReset = true
-	if log := c.changes; log != nil { // it stays dirty: the next change releases the replies that are held
+	if log := c.changes; log != nil { // the log stays dirty, so that the next change releases the held replies
 		log.puts, log.deletes = nil, nil
 		log.rows = nil
 		log.deleteBelow = 0
@@ -21,7 +22,7 @@ func (c *Consumer) Reset(cursor *record.ConsumerState, now int64) {
 		c.push.start = c.state
 	}
 	if c.throttle != nil {
-		c.throttle.lastStoredAt, c.throttle.lastSentAt = 0, 0 // the next message does not follow the last one
+		c.throttle.lastStoredAt, c.throttle.lastSentAt = 0, 0 // a replay must not wait for the gap to the previous message
 	}
 	c.markUsed(now)
 	c.ready = true

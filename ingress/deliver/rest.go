@@ -1,7 +1,7 @@
 package deliver
 
-// RecordCursor makes a cursor that has only moved over messages which do not match part of the next change. It reports
-// whether the cursor had moved.
+// RecordCursor includes the cursor in the next change even if it has only skipped messages that do not match. It
+// reports whether the cursor had moved.
 func (c *Consumer) RecordCursor() bool {
 	moved := c.recordedNext != c.state.Next && !c.cfg.Volatile
 	if moved {
@@ -18,7 +18,7 @@ func (c *Consumer) AtRest() bool {
 	return !waits && applied && !c.hasUnstoredState()
 }
 
-// hasUnstoredState reports whether the consumer knows something that no row holds.
+// hasUnstoredState reports whether the consumer has state that would be lost if it were loaded again from its rows.
 func (c *Consumer) hasUnstoredState() bool {
 	return c.cfg.Volatile || c.cfg.InactiveThreshold > 0 || c.push != nil || c.jobs != nil || c.throttle != nil ||
 		c.pin != nil || c.sampleCredit != 0 || c.wasReset

@@ -12,17 +12,16 @@ import (
 type outcome uint8
 
 const (
-	delivered  outcome = iota
-	noRequest          // nobody waits
-	noMessage          // the end of the stream
-	windowFull         // max_ack_pending
-	unfinished         // the search for the next message goes on another time
-	noRoom             // the outlet takes nothing for the requests that wait
-	delayed            // the next message waits until retryDue
+	delivered  outcome = iota // also returned by a single step that succeeded, such as selectRequest
+	noRequest                 // no request can take the message
+	noMessage                 // the end of the stream
+	windowFull                // max_ack_pending is reached
+	unfinished                // the attempt stopped early, and must be repeated
+	noRoom                    // the receivers of all waiting requests are full
+	delayed                   // the next message waits until retryDue
 )
 
-// Stored tells that a message was stored and applied. The owner calls Matches,
-// or knows the answer.
+// Stored reports that a message was stored and applied. matches is the result of Matches for its subject.
 //
 //nolint:revive // flag-parameter: a fact about the message.
 func (c *Consumer) Stored(seq uint64, matches bool) {
@@ -33,11 +32,11 @@ func (c *Consumer) Stored(seq uint64, matches bool) {
 	c.markReady()
 }
 
-// markReady makes the consumer ready if a message could go anywhere.
+// markReady makes the consumer Ready if it has a receiver.
 func (c *Consumer) markReady() { c.ready = c.ready || c.hasReceiver() }
 
-// SetNumPending sets the number of messages still to deliver, after a call that
-// asked for a recount. n is as in Loaded.
+// SetNumPending sets the number of messages still to deliver, after a call that asked for a recount. n is defined as
+// Loaded.NumPending.
 func (c *Consumer) SetNumPending(n uint64) {
 	if c.sparse != nil {
 		for _, seq := range c.sparse.ahead {
@@ -49,13 +48,13 @@ func (c *Consumer) SetNumPending(n uint64) {
 	c.numPending = n
 }
 
-// isDeliverable says that a message at or above the cursor is one to deliver.
+// isDeliverable reports whether the consumer's filters and deliver policy select a message at or above the cursor.
 func (c *Consumer) isDeliverable(m *record.Message) bool {
 	return c.cfg.matches(m.Subject) && passesLastPerSubject(c.source, c.state.SkipTo, m.Seq, m.Subject)
 }
 
-// Wake delivers what there is to the requests that wait, at most MaxTurn
-// messages or maxTurnBytes; Ready then says whether to go on.
+// Wake delivers available messages to the waiting requests or the push subscriber. It stops after MaxTurn messages or
+// maxTurnBytes. Ready then reports whether to call it again.
 func (c *Consumer) Wake(out []Action, now int64) []Action {
 	c.beginTurn()
 	if c.closed || !c.hasReceiver() {
@@ -84,7 +83,8 @@ func (c *Consumer) Wake(out []Action, now int64) []Action {
 			c.ready = true
 			return out
 		case noRoom:
-			// A consumer that has had its turn lines up again, behind those that have not.
+			// A consumer that has delivered something goes to the back of the ready list, so that others get their
+			// turn.
 			c.ready, c.paused = n > 0, n == 0
 			return out
 		default:
@@ -102,7 +102,7 @@ func (c *Consumer) beginTurn() {
 	c.turnBytes = 0
 }
 
-// redeliverNext delivers the first message of the redelivery queue; noMessage if there is none.
+// redeliverNext delivers the first message of the redelivery queue. It returns noMessage if the queue is empty.
 func (c *Consumer) redeliverNext(out []Action, now int64) ([]Action, outcome) {
 	for c.pending != nil && c.pending.redeliveries.head != 0 {
 		i := c.pending.redeliveries.head
@@ -113,7 +113,7 @@ func (c *Consumer) redeliverNext(out []Action, now int64) ([]Action, outcome) {
 		}
 		m, ok := c.source.Message(s.seq)
 		if !ok {
-			// It left the stream, and the leader that heard of it could not record that.
+			// The message was removed, and the leader at that time did not record the deletion of its row.
 			c.dropPending(i)
 			continue
 		}
@@ -133,7 +133,8 @@ func (c *Consumer) redeliverNext(out []Action, now int64) ([]Action, outcome) {
 	return out, noMessage
 }
 
-// deliverNext delivers the next message that was not delivered before.
+// deliverNext delivers the next message at the cursor for the first time. scans is the remaining search budget of this
+// Wake.
 func (c *Consumer) deliverNext(out []Action, now int64, scans *int) ([]Action, outcome) {
 	if c.ackWindowFull() {
 		return out, windowFull
@@ -161,8 +162,7 @@ func (c *Consumer) deliverNext(out []Action, now int64, scans *int) ([]Action, o
 	return c.chargeRequest(out, &d, now), delivered
 }
 
-// ackWindowFull says that the window of unacked messages is full. Naks that wait for
-// their delay count: they are unacked.
+// ackWindowFull reports whether the limit of unacked messages is reached. Delayed naks count as unacked.
 func (c *Consumer) ackWindowFull() bool {
 	if c.pending == nil || c.cfg.Ack == jsapi.AckNone {
 		return false
@@ -177,8 +177,8 @@ func (c *Consumer) ackWindow() int {
 	return c.limits.MaxUnacked
 }
 
-// findNextMessage finds the next message to deliver for the first time, and moves the
-// cursor over what is not.
+// findNextMessage returns the next message to deliver for the first time, and moves the cursor past the messages that
+// it skips. Each search that finds no such message decrements scans.
 func (c *Consumer) findNextMessage(scans *int) (*record.Message, outcome) {
 	for last := c.source.Last(); c.state.Next <= last; *scans-- {
 		if *scans == 0 {
@@ -196,12 +196,12 @@ func (c *Consumer) findNextMessage(scans *int) (*record.Message, outcome) {
 			c.markCursorDirty()
 		}
 	}
-	// A message that left while the cursor went by was counted and is not told of.
+	// Correct the count: the removal of a message that the cursor had already skipped is not subtracted.
 	c.numPending = 0
 	return nil, noMessage
 }
 
-// advanceCursor moves the cursor.
+// advanceCursor moves the cursor forward to next.
 func (c *Consumer) advanceCursor(next uint64) {
 	c.state.Next = max(next, c.state.Next)
 	if c.state.Next > c.state.SkipTo {
@@ -210,7 +210,7 @@ func (c *Consumer) advanceCursor(next uint64) {
 	c.dropPassedAhead()
 }
 
-// dropPassedAhead drops the rows of messages settled ahead that the cursor has reached.
+// dropPassedAhead deletes the rows of the messages that were settled ahead and are now below the cursor.
 func (c *Consumer) dropPassedAhead() {
 	if c.sparse == nil {
 		return
@@ -226,7 +226,7 @@ func (c *Consumer) dropPassedAhead() {
 	c.sparse.ahead = slices.Delete(c.sparse.ahead, 0, n)
 }
 
-// recordDelivery books a delivery in the cursor.
+// recordDelivery updates the last delivery in the cursor row.
 func (c *Consumer) recordDelivery(d *delivery, now int64) {
 	c.state.DeliveredConsumer = d.consumerSeq
 	c.state.DeliveredStream = max(c.state.DeliveredStream, d.seq)
@@ -235,7 +235,8 @@ func (c *Consumer) recordDelivery(d *delivery, now int64) {
 	c.markCursorDirty()
 }
 
-// trackPending books a delivery in its slot.
+// trackPending stores a delivery in slot i and starts its ack wait. If the delivery must be recorded first,
+// releaseOutbox starts the wait.
 func (c *Consumer) trackPending(i int32, d *delivery, now int64) {
 	c.recordDelivery(d, now)
 	t := c.pending
@@ -259,7 +260,8 @@ func (c *Consumer) trackPending(i int32, d *delivery, now int64) {
 	c.markSlotDirty(s)
 }
 
-// emitDelivery keeps a booked delivery until its record is applied, or gives it to the owner unless offer has sent it.
+// emitDelivery puts a delivery in the outbox if it must be recorded first, or returns it as an action if there is no
+// Outlet. In all other cases offerDelivery has already sent it.
 func (c *Consumer) emitDelivery(out []Action, d *delivery) []Action {
 	to, origin, since := c.destination()
 	switch {
@@ -278,14 +280,14 @@ func (c *Consumer) emitDelivery(out []Action, d *delivery) []Action {
 	return out
 }
 
-// Tick does what is due: ack waits, delays, expiries, heartbeats, inactivity.
+// Tick handles the timers that are due: ack waits, delays, expiries, heartbeats and inactivity.
 func (c *Consumer) Tick(out []Action, now int64) []Action {
 	if c.closed {
 		return out
 	}
 	c.dropExpiredReplies(now)
 	if c.requests != nil && c.requests.count > 0 && c.requests.due <= now {
-		if c.ackWindowFull() { // as in JetStream, a one-shot request waits for acks only until a heartbeat is due
+		if c.ackWindowFull() { // as in JetStream, a no_wait request waits for acks only until a heartbeat is due
 			out = c.endNoWaitRequests(out, now)
 		}
 		out = c.sweepDue(out, now)
@@ -305,8 +307,8 @@ func (c *Consumer) Tick(out []Action, now int64) []Action {
 	return c.checkInactivity(out, now)
 }
 
-// expireAckWaits ends ack waits and delays. What falls due together is redelivered in
-// the order of the stream.
+// expireAckWaits queues the messages whose ack wait or nak delay has ended for redelivery. Messages that are due
+// together are queued in stream order.
 func (c *Consumer) expireAckWaits(out []Action, now int64) []Action {
 	t := c.pending
 	if t == nil {
@@ -341,13 +343,13 @@ func (c *Consumer) expireAckWaits(out []Action, now int64) []Action {
 	return out
 }
 
-// reachedMaxDeliver says that a message was delivered as often as it may be.
+// reachedMaxDeliver reports whether a message has used all of its deliveries.
 func (c *Consumer) reachedMaxDeliver(s *slot) bool {
 	return c.cfg.MaxDeliver > 0 && int(s.deliveries) >= c.cfg.MaxDeliver
 }
 
-// checkInactivity expires the consumer if nobody used it for its threshold: no request
-// waits, and none of its messages is being worked on; or a push consumer had no subscriber.
+// checkInactivity returns ActExpire if the consumer was unused for its inactive threshold. A pull consumer is in use
+// while a request waits or an ack wait runs, and a push consumer while it has a subscriber.
 func (c *Consumer) checkInactivity(out []Action, now int64) []Action {
 	if now < c.idleDue {
 		return out
@@ -374,6 +376,6 @@ func (c *Consumer) checkInactivity(out []Action, now int64) []Action {
 		c.idleDue = due
 		return out
 	}
-	c.idleDue = jsapi.After(now, limit) // told again should the owner fail to delete it
+	c.idleDue = jsapi.After(now, limit) // repeat ActExpire if the owner fails to delete the consumer
 	return append(out, Action{Kind: ActExpire})
 }

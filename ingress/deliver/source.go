@@ -5,15 +5,14 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Source is the applied state of the stream that a consumer reads: what it does
-// not hold at or below Last has left the stream for good. Messages that it returns must stay
-// unchanged until the actions of the call are done with.
+// Source is the applied state of the stream that a consumer reads. A sequence at or below Last that it does not hold
+// has been removed permanently. The messages that it returns must stay unchanged until the owner has executed the
+// actions of the current call.
 type Source interface {
-	// Next returns the first message at or above from that matches one of the
-	// filters (none = every message). Without one it returns nil and the
-	// sequence below which it has looked: above Last it is the end of the
-	// stream, otherwise the search went on for long enough and is continued by
-	// another call. It never returns a next below from.
+	// Next returns the first message at or above from that matches one of the filters. An empty list matches every
+	// message. If it finds no message, it returns nil and the first sequence that it has not searched, which is never
+	// below from. A next above Last means the end of the stream. Otherwise the search reached its work limit, and the
+	// caller continues it with another call.
 	Next(from uint64, filters []string) (m *record.Message, next uint64)
 	// Message returns the message of a sequence.
 	Message(seq uint64) (*record.Message, bool)
@@ -24,12 +23,11 @@ type Source interface {
 	Last() uint64
 }
 
-// Interest says whether somebody listens on a reply subject. since is when the
-// request that named it came: interest may travel slower than the request, so
-// the owner says yes while a request is young.
+// Interest reports whether a reply subject has a subscriber. since is when the request with that subject arrived. A
+// subscription may reach this node later than the request, so the owner returns true for a recent request.
 type Interest func(reply string, since int64) bool
 
-// Positions answers where a new consumer starts, over applied state.
+// Positions looks up the sequences at which a new consumer may start, in the stream's applied state.
 type Positions interface {
 	First() uint64
 	Last() uint64
@@ -37,34 +35,32 @@ type Positions interface {
 	LastMatch(filters []string) (uint64, bool)
 	// FirstMatch returns the sequence of the first message that matches one of the filters.
 	FirstMatch(filters []string) (uint64, bool)
-	// LowestLast returns, of the last messages of all subjects that match, the lowest sequence.
+	// LowestLast takes the last message of each matching subject, and returns the lowest of their sequences.
 	LowestLast(filters []string) (uint64, bool)
 	// AtTime returns the first sequence with a message at or after a time, in nanoseconds.
 	AtTime(t int64) (uint64, bool)
 }
 
-// Start is what a new consumer's configuration says about its start.
+// Start is the part of a new consumer's configuration that determines its first message.
 type Start struct {
 	Policy  jsapi.DeliverPolicy
 	Seq     uint64 // by_start_sequence
 	Time    int64  // by_start_time, nanoseconds
 	Filters []string
-	// OnePerSubject: the stream keeps one message per subject, so that
-	// last_per_subject is all.
+	// OnePerSubject is set if the stream keeps one message per subject. The policy last_per_subject then equals all.
 	OnePerSubject bool
 }
 
-// Begin returns the cursor of a new consumer.
+// Begin returns the cursor of a new consumer. Its position depends on the deliver policy:
 //
-//	all                first sequence
-//	last               last match, else first sequence: nothing there matches
-//	new                last sequence + 1
-//	by_start_sequence  that sequence, not below the first; it may be in the future
-//	by_start_time      first message at or after the time, else new; if nothing before it matches and something
-//	                   between it and the last sequence does, the first of that
-//	last_per_subject   last sequence if nothing matches, else lowest of the last messages of the matching
-//	                   subjects; up to the last sequence of now only messages that are the last of their
-//	                   subject there are delivered
+//	all                the first sequence
+//	last               the last matching message, or the first sequence if no message matches
+//	new                the last sequence + 1
+//	by_start_sequence  that sequence, but not below the first; it may be in the future
+//	by_start_time      the first message at or after the time, or as for new if there is none; if the first
+//	                   matching message lies between that position and the last sequence, that message
+//	last_per_subject   Positions.LowestLast, or the last sequence if no message matches; SkipTo is set to the
+//	                   last sequence, and up to there only the last message of each subject is delivered
 func Begin(p Positions, s Start) record.ConsumerState {
 	var st record.ConsumerState
 	first, last := p.First(), p.Last()
@@ -105,9 +101,9 @@ func Begin(p Positions, s Start) record.ConsumerState {
 	return st
 }
 
-// CountPending walks a source and counts the messages at or above the cursor that
-// match the filters and, in the history of a last_per_subject consumer, are the last of
-// their subject. Its cost is that of reading all of them; an owner that keeps counts does better.
+// CountPending counts the messages to deliver at or above the cursor: those that match the filters and, up to
+// st.SkipTo, are the last of their subject. It reads all of them, so an owner that keeps counts should use those
+// instead.
 func CountPending(src Source, st *record.ConsumerState, filters []string) uint64 {
 	var n uint64
 	for from := st.Next; from <= src.Last(); {
@@ -124,8 +120,8 @@ func CountPending(src Source, st *record.ConsumerState, filters []string) uint64
 	return n
 }
 
-// passesLastPerSubject says whether a message is delivered by a last_per_subject consumer
-// whose history ends at skipTo.
+// passesLastPerSubject reports whether a message is above skipTo, or is the last of its subject up to skipTo. skipTo is
+// 0 unless a last_per_subject consumer is delivering its initial messages.
 func passesLastPerSubject(src Source, skipTo, seq uint64, subject string) bool {
 	if seq > skipTo {
 		return true

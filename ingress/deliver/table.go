@@ -2,58 +2,58 @@ package deliver
 
 import "github.com/holdfast-mq/holdfast/storage/record"
 
-// place is where a pending message waits.
+// place is the structure in which a pending message waits.
 type place uint8
 
 const (
-	placeNone       place = iota // nowhere: its delivery is not sent yet
+	placeNone       place = iota // its delivery is not sent yet
 	placeWaitList                // in the list of ack waits
-	placeWaitHeap                // in the heap, an ack wait out of order
-	placeNakDelay                // in the heap, a nak that waits for its delay
+	placeWaitHeap                // in the heap: an ack wait that is due before the list's tail
+	placeNakDelay                // in the heap: a nak that waits for its delay
 	placeRedelivery              // in the redelivery queue
 )
 
-// slot is one delivered and not settled message: the row, and where it waits.
+// slot is one pending message: the fields of its row, and its links in the pendingTable.
 type slot struct {
-	seq, firstConsumerSeq, lastConsumerSeq uint64 // stream sequence; consumer sequence of the first and the last delivery
+	seq, firstConsumerSeq, lastConsumerSeq uint64
 	deliveredAt, due                       int64
 	deliveries                             uint32
-	messageTime                            uint32 // low bits of the message's time; 0 if an earlier term delivered it
+	messageTime                            uint32 // low bits of the message's time; 0 if an earlier leader delivered it
 	prev, next                             int32  // neighbours in its list; next also chains free slots
-	heapIndex                              int32  // in the heap
+	heapIndex                              int32
 	kind                                   record.PendingKind
 	place                                  place
-	dirty                                  bool   // row differs from what was handed over
+	dirty                                  bool   // the row has changed since the last TakeChange
 	stored                                 bool   // a row may be in the store
-	lateAck                                bool   // an earlier delivery was acked after this one was sent
+	lateAck                                bool   // see Consumer.noteLateAck
 	graces                                 uint8  // how often outages have prolonged this wait
-	filterEpoch                            uint16 // of the filters it was delivered under
+	filterEpoch                            uint16 // Consumer.filterEpoch at the latest delivery
 }
 
-// orderEntry is an element of the order; slot 0 is a removed one.
+// orderEntry is an element of pendingTable.order. Its slot is 0 once the message is removed.
 type orderEntry struct {
 	seq  uint64
 	slot int32
 }
 
-// slotList is a doubly linked list of slots; 0 is none.
+// slotList is a doubly linked list of slots. The index 0 ends the list.
 type slotList struct{ head, tail int32 }
 
-// pendingTable holds the pending messages of a consumer. They come in ascending
-// sequence, so an ordered slice finds them, gives the lowest and walks them; the
-// slots do not move. Slot 0 is unused. The zero table is ready.
+// pendingTable holds the pending messages of a consumer, each in a slot whose index never changes. Slot 0 is unused, so
+// that the index 0 means none. Messages are added in ascending sequence, so the slice order stays sorted, and serves
+// for lookup and iteration. The zero value is ready for use.
 type pendingTable struct {
 	slots   []slot
-	free    int32
+	free    int32 // first free slot
 	order   []orderEntry
 	head    int // first live element of order
 	removed int // removed elements of order at or above head
-	count   int
+	count   int // pending messages
 
 	ackWaits     slotList // by due time
 	redeliveries slotList // in order of redelivery
-	heap         []int32
-	// scratch is reused by whoever gathers slots.
+	heap         []int32  // min-heap of slots, by due time
+	// scratch is a reusable buffer for callers that collect slots.
 	scratch []int32
 
 	queued      int // in the redelivery queue
@@ -70,7 +70,7 @@ func (t *pendingTable) find(seq uint64) int32 {
 	return 0
 }
 
-// search returns the first position in the order at or above seq, and whether seq is alive there.
+// search returns the first position in order at or above seq, and whether it holds the pending message seq.
 func (t *pendingTable) search(seq uint64) (int, bool) {
 	lo, hi := t.head, len(t.order)
 	for lo < hi {
@@ -83,7 +83,7 @@ func (t *pendingTable) search(seq uint64) (int, bool) {
 	return lo, lo < len(t.order) && t.order[lo].seq == seq && t.order[lo].slot != 0
 }
 
-// add makes a slot for seq, which is above all that were ever added.
+// add allocates a slot for seq, which must be above every sequence added before.
 func (t *pendingTable) add(seq uint64) int32 {
 	i := t.free
 	if i != 0 {
@@ -101,7 +101,7 @@ func (t *pendingTable) add(seq uint64) int32 {
 	return i
 }
 
-// remove takes a slot out of everything.
+// remove deletes a message from the table and frees its slot.
 func (t *pendingTable) remove(i int32) {
 	s := t.at(i)
 	t.unlink(i)
@@ -118,7 +118,7 @@ func (t *pendingTable) remove(i int32) {
 	t.compactOrder()
 }
 
-// compactOrder keeps the order short: at most as many removed elements as live ones, and a few.
+// compactOrder drops the removed entries of order once they outnumber the live entries by more than a few.
 func (t *pendingTable) compactOrder() {
 	for t.head < len(t.order) && t.order[t.head].slot == 0 {
 		t.head++
@@ -146,7 +146,7 @@ func (t *pendingTable) lowest() int32 {
 	return t.order[t.head].slot
 }
 
-// unlink takes a slot out of where it waits.
+// unlink removes a slot from the list or heap in which it waits.
 func (t *pendingTable) unlink(i int32) {
 	s := t.at(i)
 	switch s.place {
@@ -188,9 +188,9 @@ func (t *pendingTable) listAppend(l *slotList, i int32, p place) {
 	l.tail = i
 }
 
-// schedule lets a slot wait for its due time. Ack waits mostly come in the order of
-// their due times and go to a list; what does not goes to a heap, and so do
-// delayed naks, which would stop the list from taking ack waits.
+// schedule makes a slot wait for its due time. Most ack waits arrive in the order of their due times, and are appended
+// to a list. The others go to a heap. So do delayed naks, because a long delay at the list's tail would force all ack
+// waits into the heap.
 func (t *pendingTable) schedule(i int32) {
 	t.unlink(i)
 	s := t.at(i)
@@ -213,7 +213,7 @@ func (t *pendingTable) requeue(i int32) {
 	t.queued++
 }
 
-// firstDue returns the slot that falls due first, 0 if none waits.
+// firstDue returns the slot with the earliest due time, or 0 if none is scheduled.
 func (t *pendingTable) firstDue() int32 {
 	i := t.ackWaits.head
 	if len(t.heap) > 0 && (i == 0 || t.at(t.heap[0]).due < t.at(i).due) {

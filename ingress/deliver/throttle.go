@@ -11,11 +11,11 @@ const minDelay = int64(time.Millisecond)
 
 // throttle delays deliveries for a rate limit or a replay at the original pace.
 type throttle struct {
-	// tokens is how many bytes the rate limit allowed at the time filled. A message above the burst makes it negative.
+	// tokens is how many bytes the rate limit allowed at filledAt. A message larger than the burst makes it negative.
 	tokens   float64
 	filledAt int64
-	// replaying lasts until the consumer has caught up with the stream. stored and sent are the times of the last first
-	// delivery, 0 before there is one.
+	// replaying is set until the consumer has caught up with the stream. lastStoredAt and lastSentAt are when the
+	// latest message that was delivered for the first time was stored and sent. They are 0 before the first delivery.
 	replaying                bool
 	lastStoredAt, lastSentAt int64
 }
@@ -54,7 +54,7 @@ func (c *Consumer) throttleDelivery(d *delivery, now int64) bool {
 	return true
 }
 
-// chargeThrottle books a delivery in the throttle.
+// chargeThrottle counts a delivery against the rate limit, and notes its times for the replay.
 func (c *Consumer) chargeThrottle(d *delivery, now int64) {
 	t := c.throttle
 	if t == nil {

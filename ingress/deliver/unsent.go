@@ -7,7 +7,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// takeBack records that a delivery that was recorded was not sent.
+// takeBack undoes the count of a delivery that reached no client, and marks the message for redelivery at due. The
+// caller schedules or requeues the slot.
 func (c *Consumer) takeBack(s *slot, due int64) {
 	if s.deliveries == 2 {
 		c.pending.redelivered--
@@ -17,27 +18,28 @@ func (c *Consumer) takeBack(s *slot, due int64) {
 	c.markSlotDirty(s)
 }
 
-// A message that could not be sent waits as long as that has been so, within these bounds: the link may be down for long.
+// After a failed send, the pause before the next try equals the time for which sends have been failing, within these
+// bounds. It grows because the link may be down for a long time.
 const (
 	unsentPauseMin = int64(100 * time.Millisecond)
 	unsentPauseMax = int64(5 * time.Second)
 )
 
-// sendBackoff is a time in which nothing can be sent.
+// sendBackoff holds the times of the first and the latest of a series of failed sends.
 type sendBackoff struct{ begin, last int64 }
 
 // nextPause notes one more failure and returns how long to wait for the next try.
 func (o *sendBackoff) nextPause(now int64) int64 {
-	if now > jsapi.After(o.last, 2*unsentPauseMax) { // something was sent since
+	if now > jsapi.After(o.last, 2*unsentPauseMax) { // sends have succeeded since, so a new series begins
 		o.begin = now
 	}
 	o.last = now
 	return min(max(now-o.begin, unsentPauseMin), unsentPauseMax)
 }
 
-// Unsent tells that nothing was sent for an ActDeliver. Where deliveries are counted
-// against max_deliver it is recorded back: a message could be given up that nobody ever
-// got. Any other comes again by itself.
+// Unsent reports that an ActDeliver was not sent. With max_deliver, the delivery is taken back, because otherwise a
+// message that no client ever received could become exhausted. Without max_deliver, the message is simply redelivered
+// after its ack wait.
 func (c *Consumer) Unsent(a *Action, now int64) {
 	if c.closed || c.cfg.MaxDeliver < 1 {
 		return
@@ -57,8 +59,8 @@ func (c *Consumer) Awaits(seq, consumerSeq uint64) bool {
 	return s != nil && s.lastConsumerSeq == consumerSeq && s.kind == record.PendingAck
 }
 
-// Unreceived takes back a delivery that is known to have reached nobody. Its message is delivered again at once, with
-// the same count.
+// Unreceived takes back a delivery that is known to have reached no client. Its message is delivered again at once,
+// with the same count.
 func (c *Consumer) Unreceived(seq, consumerSeq uint64, now int64) {
 	if !c.Awaits(seq, consumerSeq) {
 		return
@@ -69,7 +71,8 @@ func (c *Consumer) Unreceived(seq, consumerSeq uint64, now int64) {
 	c.markReady()
 }
 
-// refundRequest gives a request back the message that it did not get after all, if it still waits.
+// refundRequest reverses the charge for a delivery that was not sent, if the request with that reply subject still
+// waits.
 func (c *Consumer) refundRequest(to string) {
 	if c.requests == nil {
 		return

@@ -6,7 +6,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// EachWaiting calls f with the reply subject of every waiting pull request and what is left of it.
+// EachWaiting calls f with the reply subject and the unserved remainder of every waiting pull request.
 func (c *Consumer) EachWaiting(f func(reply string, left jsapi.NextRequest)) {
 	if c.requests == nil {
 		return

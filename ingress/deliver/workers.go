@@ -15,11 +15,11 @@ type workerSource interface {
 
 // workerPulls gives a workerSource the waiting pulls by worker. Pulls without a name have the worker 0.
 type workerPulls = interface {
-	// Choose gives the next delivery to the first pull of an accepted worker, and reports whether there is one.
+	// Choose gives the next delivery to the first pull of an accepted worker, and reports whether there is such a pull.
 	Choose(accept func(worker uint64) bool, now int64) bool
 	// Next returns the worker of the delivery that is being taken.
 	Next() (worker uint64, name string)
-	// Expire makes the pulls of a worker due to end, so that it has to ask again.
+	// Expire makes the pulls of a worker expire now, so that it has to pull again.
 	Expire(worker uint64, now int64)
 }
 
@@ -59,7 +59,8 @@ func (d *dispatcher) identifyWorker(r *request) {
 	}
 }
 
-// jobPulls implements workerPulls, or with workflows set workflowPulls.
+// jobPulls is a view of the waiting requests that implements workerPulls. With workflows set it implements
+// workflowPulls, and includes only the requests that support workflows.
 type jobPulls struct {
 	*Consumer
 
