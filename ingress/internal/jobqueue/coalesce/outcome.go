@@ -29,7 +29,8 @@ func eachOutcome(outcomes []Outcome, f func(index int, o Outcome)) {
 	described := 0
 	for i, o := range outcomes {
 		if o.Err != nil {
-			if described += len(o.Err.Description); described > maxDescriptions {
+			described += len(o.Err.Description)
+			if described > maxDescriptions {
 				o.Err = &jsapi.Error{Code: o.Err.Code, ErrCode: o.Err.ErrCode}
 			}
 		}
@@ -41,7 +42,9 @@ func eachOutcome(outcomes []Outcome, f func(index int, o Outcome)) {
 func Reply(stream string, outcomes []Outcome) []byte {
 	const typicalSeq, typicalRest = len("1234567890,"), 64
 	name, _ := json.Marshal(stream) //nolint:errchkjson // a string cannot fail
-	b := append(append(make([]byte, 0, len(name)+len(outcomes)*typicalSeq+typicalRest), `{"stream":`...), name...)
+	b := make([]byte, 0, len(name)+len(outcomes)*typicalSeq+typicalRest)
+	b = append(b, `{"stream":`...)
+	b = append(b, name...)
 	var duplicates, rejections []byte
 	b = append(b, `,"seqs":[`...)
 	eachOutcome(outcomes, func(i int, o Outcome) {
@@ -53,8 +56,10 @@ func Reply(stream string, outcomes []Outcome) []byte {
 			rejections = append(appendRejection(rejections, i, *reason.Add(o.Err)), ',')
 		}
 	})
-	b[len(b)-1] = ']'
-	return append(appendList(appendList(b, "duplicates", duplicates), "errors", rejections), '}')
+	b[len(b)-1] = ']' // replaces the last comma
+	b = appendList(b, "duplicates", duplicates)
+	b = appendList(b, "errors", rejections)
+	return append(b, '}')
 }
 
 func appendRejection(dst []byte, index int, e jsapi.Error) []byte {
@@ -96,7 +101,8 @@ func Encode(outcomes []Outcome) []byte {
 		case o.Duplicate:
 			b = binary.AppendUvarint(append(b, tagDuplicate), o.Seq)
 		default:
-			b, last = binary.AppendUvarint(b, tagStored+o.Seq-last), o.Seq
+			b = binary.AppendUvarint(b, tagStored+o.Seq-last)
+			last = o.Seq
 		}
 	})
 	return b
@@ -109,14 +115,17 @@ func Decode(b []byte, count int) ([]Outcome, error) {
 	valid, last := true, uint64(0)
 	next := func() uint64 {
 		n, size := binary.Uvarint(b)
-		valid, b = valid && size > 0, b[max(size, 0):]
+		valid = valid && size > 0
+		b = b[max(size, 0):]
 		return n
 	}
 	outcomes := make([]Outcome, count)
 	for i := range outcomes {
 		switch tag := next(); tag {
 		case tagRejected:
-			code, errCode, size := next(), next(), next()
+			code := next()
+			errCode := next()
+			size := next()
 			if size > uint64(len(b)) {
 				return nil, errCorrupt
 			}
