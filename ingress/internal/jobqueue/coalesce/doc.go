@@ -1,4 +1,5 @@
-// Package coalesce is the format of coalesced messages, which hold many jobs, replies or answers. It does no I/O.
+// Package coalesce is the format of coalesced messages, which hold many entries of one kind: jobs to enqueue,
+// deliveries, workers' replies (acks, naks and the like), or the server's answers to those replies. It does no I/O.
 //
 // Such a message has the header Holdfast-Jobs with its number of entries. Its body is a sequence of fields, the same
 // number for each entry. A field is its length in 4 bytes, big-endian, and that many bytes.

@@ -52,7 +52,7 @@ func AppendHeader(dst []byte, entries int) []byte {
 	return jsapi.EndHeader(jsapi.AppendHeaderUint(jsapi.BeginHeader(dst, nil), Header, uint64(entries)))
 }
 
-// Fields is what remains to be read of a body that Parse has accepted.
+// Fields is the unread part of a body that Parse has accepted.
 type Fields []byte
 
 // Parse checks that a body has exactly the fields of its entries, whose number comes from Count.

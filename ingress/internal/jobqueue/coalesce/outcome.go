@@ -10,9 +10,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Outcome is what became of one job of an enqueue.
+// Outcome is the result of enqueueing one job.
 type Outcome struct {
-	// Seq is that of the job or, for a Duplicate, of its original. It is 0 if Err is set.
+	// Seq is the sequence of the job or, for a Duplicate, of its original. It is 0 if Err is set.
 	Seq       uint64
 	Duplicate bool
 	Err       *jsapi.Error
@@ -24,7 +24,7 @@ const maxDescriptions = 32 << 10
 // omittedDescription takes the place of the descriptions beyond maxDescriptions.
 const omittedDescription = "too many errors in one message: enqueue this job alone for the cause"
 
-// eachOutcome calls f for the outcomes, whose descriptions beyond maxDescriptions are empty.
+// eachOutcome calls f for each outcome. Once the descriptions exceed maxDescriptions, it passes errors without theirs.
 func eachOutcome(outcomes []Outcome, f func(index int, o Outcome)) {
 	described := 0
 	for i, o := range outcomes {
@@ -69,7 +69,7 @@ func appendRejection(dst []byte, index int, e jsapi.Error) []byte {
 	dst = strconv.AppendInt(append(dst, `{"index":`...), int64(index), 10)
 	brace := len(dst)
 	dst = e.AppendJSON(dst)
-	dst[brace] = ','
+	dst[brace] = ',' // merges the error's fields into the object that has the index
 	return dst
 }
 
@@ -81,7 +81,8 @@ func appendList(dst []byte, key string, items []byte) []byte {
 	return append(append(append(dst, `,"`+key+`":[`...), items[:len(items)-1]...), ']')
 }
 
-// The first number of an encoded outcome. A higher one is a stored job: tagStored plus its distance from the previous one.
+// The first number of an encoded outcome. For a stored job it is tagStored plus the difference between its sequence and
+// the previous stored job's.
 const (
 	tagRejected = iota
 	tagDuplicate
