@@ -58,7 +58,8 @@ func (h *Histogram) extendRange(from, to int) {
 		h.first = from
 	}
 	if from < h.first {
-		h.counts, h.first = slices.Insert(h.counts, 0, make([]uint64, h.first-from)...), from
+		h.counts = slices.Insert(h.counts, 0, make([]uint64, h.first-from)...)
+		h.first = from
 	}
 	if missing := to - h.first - len(h.counts); missing > 0 {
 		h.counts = append(h.counts, make([]uint64, missing)...)

@@ -49,7 +49,8 @@ func (n *Namer) appendName(name []byte, subject string) []byte {
 	}
 	for ; position <= n.tenantToken && rest != ""; position++ {
 		var token string
-		if token, rest, _ = strings.Cut(rest, "."); position != n.tenantToken {
+		token, rest, _ = strings.Cut(rest, ".")
+		if position != n.tenantToken {
 			name = append(append(name, token...), '.')
 		}
 	}

@@ -59,7 +59,8 @@ func (r *Report) Capture(rows Rows, unsaved *Slot, depth jsapi.JobCounts) {
 	for i := range r.planned {
 		r.planned[i], _ = rows.Get(slotKey(r.current - uint32(i)))
 	}
-	r.unsaved, r.depth, r.rejection = unsaved, depth, ReadSummary(rows, unsaved).LastRejection
+	r.unsaved, r.depth = unsaved, depth
+	r.rejection = ReadSummary(rows, unsaved).LastRejection
 }
 
 // Build follows Capture, and returns the reply. each calls its argument with the stored rows of a range of keys.

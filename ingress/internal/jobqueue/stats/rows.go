@@ -93,7 +93,8 @@ func decodeSlot(value []byte) *Slot {
 	d := decoder{rest: value}
 	s := &Slot{Number: uint32(d.readNumber()), tasks: Tallies{}}
 	d.readNumbers(&s.Depth.Blocked, &s.Depth.Waiting, &s.Depth.Delayed, &s.Depth.Ready, &s.Depth.Running, &s.Depth.Dead)
-	for s.rejected = d.readNumber(); len(d.rest) > 0; {
+	s.rejected = d.readNumber()
+	for len(d.rest) > 0 {
 		t := s.tasks.forTask(d.readText())
 		d.readNumbers(&t.Enqueued, &t.Done, &t.Failed, &t.Dead, &t.Cancelled)
 		t.Wait, t.Run = d.readHistogram(), d.readHistogram()

@@ -42,7 +42,8 @@ func ReadSummary(rows Rows, part *Slot) *Summary {
 	if part.Empty() {
 		return s
 	}
-	if s.Rejected += part.rejected; part.rejection != nil {
+	s.Rejected += part.rejected
+	if part.rejection != nil {
 		s.LastRejection = part.rejection
 	}
 	if len(s.slots) == 0 || s.slots[len(s.slots)-1].number != part.Number {

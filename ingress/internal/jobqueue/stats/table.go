@@ -148,7 +148,8 @@ func (t *Table) Take(number uint32) *Slot {
 	t.rejected, t.rejection = 0, nil
 	for _, known := range t.allTasks {
 		events := known.fresh.eventCount()
-		if known.score = known.score/2 + events; events > 0 {
+		known.score = known.score/2 + events
+		if events > 0 {
 			known.slot = number
 		}
 		known.taken.add(&known.fresh)
@@ -191,7 +192,9 @@ type Totals struct {
 // Totals returns a copy of the counts.
 func (t *Table) Totals() *Totals {
 	totals := &Totals{Rejected: t.rejectedTaken + t.rejected, Tasks: make(Tallies, len(t.tasks))}
-	totals.Unreadable, totals.NoVersion, totals.Unread = t.counters[Unreadable], t.counters[NoVersion], t.counters[Unread]
+	totals.Unreadable = t.counters[Unreadable]
+	totals.NoVersion = t.counters[NoVersion]
+	totals.Unread = t.counters[Unread]
 	for name, known := range t.allTasks {
 		sum := totals.Tasks.forTask(name)
 		sum.add(&known.taken)
