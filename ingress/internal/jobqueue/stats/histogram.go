@@ -14,9 +14,9 @@ const (
 	unitsPerSecond = 8192
 	// perOctave buckets divide each doubling, so a bucket is at most a quarter wider than its lower bound.
 	perOctave = 4
-	// maxDuration is where durations are cut.
+	// maxDuration is the longest duration that is told apart. Longer ones count as this.
 	maxDuration = 366 * 24 * time.Hour
-	// bucketCount is enough for longest.
+	// bucketCount is enough buckets for maxDuration.
 	bucketCount = 37 * perOctave
 )
 
@@ -52,7 +52,7 @@ func (h *Histogram) observe(d time.Duration) {
 	h.Seconds += float64(d) / float64(time.Second)
 }
 
-// extendRange extends the histogram to the buckets from one to before another.
+// extendRange extends counts to include the buckets in [from, to).
 func (h *Histogram) extendRange(from, to int) {
 	if len(h.counts) == 0 {
 		h.first = from

@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// maxName is where the name of a task is cut, in bytes.
+// maxName is the length in bytes to which the name of a task is truncated.
 const maxName = 128
 
 // Namer finds the task in the subject of a job. It leaves out the leading tokens that all subjects of the queue share,
@@ -40,7 +40,7 @@ func NewNamer(subjects []string, settings *jsapi.JobQueue) Namer {
 // Name returns the task of a subject, which is valid UTF-8.
 func (n *Namer) Name(subject string) string { return string(validText(n.appendName(nil, subject))) }
 
-// appendName writes the task of a subject to an empty buffer. It may not be valid UTF-8.
+// appendName writes the task of a subject to an empty buffer. The result may not be valid UTF-8.
 func (n *Namer) appendName(name []byte, subject string) []byte {
 	rest, hasPrefix := strings.CutPrefix(subject, n.prefix)
 	position := 1

@@ -18,19 +18,20 @@ const (
 	minSlowdown = 10 * time.Millisecond
 )
 
-// Report builds the reply to JOB.STATS. Capture runs on the goroutine that owns the queue, and the rest on any one other.
+// Report builds the reply to JOB.STATS. Capture runs on the goroutine that owns the queue. Build may then run on
+// another.
 type Report struct {
 	req            jsapi.JobStatsRequest
 	now            int64
 	first, current uint32 // slots of the window
 
-	// What Capture has found.
+	// Set by Capture.
 	planned   [2][]byte // the rows of the current and the previous slot
 	unsaved   *Slot
 	depth     jsapi.JobCounts
 	rejection *jsapi.JobRejection
 
-	window, earlier Tallies
+	window, earlier Tallies // the requested period, and the rest of the 24 hours before it
 	points          []point // one for each slot of the window
 }
 
@@ -38,7 +39,7 @@ type point struct {
 	Tally
 
 	rejected uint64
-	depth    *jsapi.JobCounts // at its start, if the slot has any part
+	depth    *jsapi.JobCounts // at the start of the slot; nil if the slot has no data
 }
 
 // NewReport returns an empty report, or why the request is invalid.
@@ -63,7 +64,7 @@ func (r *Report) Capture(rows Rows, unsaved *Slot, depth jsapi.JobCounts) {
 	r.rejection = ReadSummary(rows, unsaved).LastRejection
 }
 
-// Build follows Capture, and returns the reply. each calls its argument with the stored rows of a range of keys.
+// Build returns the reply. It is called after Capture. each must call f with the stored rows in a range of keys.
 func (r *Report) Build(each func(from, to []byte, f func(value []byte))) *jsapi.JobStatsResponse {
 	r.points = make([]point, r.current-r.first+1)
 	each([]byte{KindSlot}, []byte{KindSlot + 1}, func(value []byte) {

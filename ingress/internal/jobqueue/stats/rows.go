@@ -31,7 +31,7 @@ type Rows interface {
 	Put(key, value []byte)
 }
 
-// Slot is what happened in a queue during SlotLength, or a part of that.
+// Slot holds the counts of a queue for one period of SlotLength, or for a part of that period.
 type Slot struct {
 	Number uint32
 	// Depth counts the stored jobs at the start of the slot. A slot in which nothing changed has no row, so this is also

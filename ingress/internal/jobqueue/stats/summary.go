@@ -23,7 +23,7 @@ type slotCounts struct {
 	number uint32
 }
 
-// Summary is what a queue's info and a list of queues show.
+// Summary holds the statistics that a queue's info and a list of queues show.
 type Summary struct {
 	// Rejected counts all rejected publishes of the queue. LastRejection is nil if there was none.
 	Rejected      uint64
@@ -32,7 +32,8 @@ type Summary struct {
 	slots []slotCounts // of the last hour, in order
 }
 
-// ReadSummary returns the stored summary with a part that is not saved yet. The last hour ends with that part.
+// ReadSummary returns the stored summary plus the counts in part, which are not saved yet. The last hour ends with
+// part's slot.
 func ReadSummary(rows Rows, part *Slot) *Summary {
 	value, _ := rows.Get([]byte{KindSummary})
 	s := decodeSummary(value)

@@ -13,14 +13,15 @@ import (
 const (
 	// MaxTasks bounds the tasks that a Table counts by name.
 	MaxTasks = 100
-	// maxCandidates bounds the further tasks whose events it counts between two calls of Take.
+	// maxCandidates bounds the candidates. These are tasks without an entry in a full Table, whose events are counted
+	// between two calls of Take so that a busy task can replace a quiet one.
 	maxCandidates = 32
 	// minBusy is how many of those events let a candidate replace a task that is not idle. One job has about three, so
 	// subjects that are used once do not keep changing the names, each of which is a new series for Prometheus.
 	minBusy = 10
 	// idleSlots is how long a task must be without events until any candidate may replace it.
 	idleSlots = uint32(time.Hour / SlotLength)
-	// maxRejectionText is where the subject and the error of a rejection are cut, in bytes.
+	// maxRejectionText is the length in bytes to which the subject and the error of a rejection are truncated.
 	maxRejectionText = 1 << 10
 )
 
@@ -35,7 +36,7 @@ type task struct {
 type Table struct {
 	namer      Namer
 	tasks      map[string]*task
-	other      *task
+	other      *task // counts all tasks without an entry
 	candidates map[string]*uint64
 
 	rejected, rejectedTaken uint64
@@ -77,7 +78,7 @@ func (t *Table) Count(subject string, event Event, d time.Duration) {
 	known.fresh.countEvent(event, d)
 }
 
-// admitTask returns the entry that counts a task which the table may not have.
+// admitTask returns the entry for a task that was not found: a new entry, or other if the table is full.
 func (t *Table) admitTask(name []byte) *task {
 	if !utf8.Valid(name) { // names that differ only in invalid bytes would be equal in JSON and as labels
 		name = validText(name)
