@@ -174,7 +174,8 @@ func (b *Buffer) Flush(now int64) {
 	}
 	busy := b.changes >= b.pool.cfg.BusyChanges
 	if busy {
-		b.changes, b.countedFrom, b.busyUntil = 0, now, now+busyFor
+		b.changes, b.countedFrom = 0, now
+		b.busyUntil = now + busyFor
 	}
 	c := b.open
 	if c == nil {
@@ -188,7 +189,10 @@ func (b *Buffer) Flush(now int64) {
 	if now < b.busyUntil {
 		c.retireRecords(b.pool.journalShare(), b.pool.memoryShare(c.bytes)/2)
 		c.evictCleanRows()
-	} else if c.retireRecords(0, 0); len(c.sizes) == 0 {
+		return
+	}
+	c.retireRecords(0, 0)
+	if len(c.sizes) == 0 {
 		b.store.Delete([]byte{kindHead})
 		b.closeContents()
 	}

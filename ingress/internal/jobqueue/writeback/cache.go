@@ -48,7 +48,8 @@ func (c *cache) ensureRow(at cursor, exact bool, key []byte, room int) cursor { 
 		return at
 	}
 	r := &row{keyLen: int32(len(key)), linked: c.row(at).linked}
-	if r.data = append(slices.Grow(r.data, len(key)+room), key...); r.linked {
+	r.data = append(slices.Grow(r.data, len(key)+room), key...)
+	if r.linked {
 		r.presence = absent
 	}
 	c.addBytes(r.size())
@@ -62,8 +63,11 @@ func (c *cache) findOrAddRow(key []byte, room int) cursor {
 
 func (c *cache) setValue(r *row, value []byte) {
 	before := r.size()
-	r.data, r.presence, r.used = append(r.data[:r.keyLen], value...), present, true
-	if c.addBytes(r.size() - before); r.dirty() {
+	r.data = append(r.data[:r.keyLen], value...)
+	r.presence = present
+	r.used = true
+	c.addBytes(r.size() - before)
+	if r.dirty() {
 		c.dirtyBytes += r.size() - before
 	}
 }
@@ -104,7 +108,8 @@ func (c *cache) get(key []byte) (value []byte, ok bool) {
 		at, exact = c.floor(key)
 	}
 	r := c.row(at)
-	if r.used = true; !exact || r.presence != present {
+	r.used = true
+	if !exact || r.presence != present {
 		return nil, false
 	}
 	return r.value(), true
@@ -115,14 +120,16 @@ func (c *cache) readRow(key []byte) {
 	c.evictCleanRows()
 	value, ok := c.store.Get(key)
 	r := c.row(c.findOrAddRow(key, len(value)))
-	if r.presence, r.stored = absent, ok; ok {
+	r.presence, r.stored = absent, ok
+	if ok {
 		c.setValue(r, value)
 	}
 }
 
 // scanOnMiss counts a key that the cache knows nothing about, and reports whether it has scanned from there.
 func (c *cache) scanOnMiss(key []byte) bool {
-	if c.misses++; c.misses%scanEvery != 0 || key[0] >= kindHead {
+	c.misses++
+	if c.misses%scanEvery != 0 || key[0] >= kindHead {
 		return false
 	}
 	c.fillRange(key, []byte{key[0] + 1}, scanRows)
@@ -133,7 +140,8 @@ func (c *cache) seek(from, to []byte) (key, value []byte, ok bool) {
 	for bytes.Compare(from, to) < 0 {
 		at, exact := c.floor(from)
 		r := c.row(at)
-		switch r.used = true; {
+		r.used = true
+		switch {
 		case exact && r.presence == present:
 			return r.key(), r.value(), true
 		case !r.linked || !c.knowsKey(at, exact):
@@ -141,7 +149,8 @@ func (c *cache) seek(from, to []byte) (key, value []byte, ok bool) {
 			continue
 		}
 		r = c.row(c.next(at))
-		if from = r.key(); r.presence == present && bytes.Compare(from, to) < 0 {
+		from = r.key()
+		if r.presence == present && bytes.Compare(from, to) < 0 {
 			r.used = true
 			return from, r.value(), true
 		}
@@ -150,7 +159,8 @@ func (c *cache) seek(from, to []byte) (key, value []byte, ok bool) {
 }
 
 func (c *cache) readAhead(from, to []byte) {
-	if c.ahead = min(4*c.ahead, maxAhead); !bytes.Equal(to, c.aheadTo) {
+	c.ahead = min(4*c.ahead, maxAhead)
+	if !bytes.Equal(to, c.aheadTo) {
 		c.ahead, c.aheadTo = minAhead, append(c.aheadTo[:0], to...)
 	}
 	c.fillRange(from, to, c.ahead)
@@ -169,7 +179,8 @@ func (c *cache) fillRange(from, to []byte, limit int) {
 	last.used = true
 	at := c.findOrAddRow(from, 0)
 	for r := c.row(at); r != last; r = c.row(at) {
-		if r.linked, r.used = true, true; r.presence == unknown {
+		r.linked, r.used = true, true
+		if r.presence == unknown {
 			r.presence, r.stored = absent, false
 		}
 		at = c.next(c.dropIfRedundant(at))

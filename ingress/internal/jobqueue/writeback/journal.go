@@ -66,7 +66,8 @@ func (j *journal) nextRecord() uint64 { return j.first + uint64(len(j.sizes)) }
 
 func (j *journal) countRecord(record []byte) {
 	size := max(len(record), minRecordCost)
-	j.sizes, j.size = append(j.sizes, size), j.size+size
+	j.sizes = append(j.sizes, size)
+	j.size += size
 }
 
 func (c *contents) writeHead() {
@@ -113,14 +114,17 @@ func (c *contents) recordIfLarge() {
 func (c *contents) recordChanges() {
 	n := c.nextRecord()
 	for r := c.unrecorded.oldest(); r != nil; r = c.unrecorded.oldest() {
-		c.ops, r.record, r.unrecorded = appendOp(c.ops, opPut, r.key(), r.value()), n, false
+		c.ops = appendOp(c.ops, opPut, r.key(), r.value())
+		r.record, r.unrecorded = n, false
 		c.recorded.push(r)
-		if c.added++; len(c.ops) >= recordBytes {
+		c.added++
+		if len(c.ops) >= recordBytes {
 			c.writeRecord()
 			n++
 		}
 	}
-	if c.putBytes = 0; len(c.ops) > 0 {
+	c.putBytes = 0
+	if len(c.ops) > 0 {
 		c.writeRecord()
 	}
 }
@@ -142,9 +146,12 @@ func (c *contents) retireRecords(maxSize, maxDirtyBytes int) {
 			left--
 		}
 		c.store.Delete(recordKey(c.first))
-		c.first, c.size, c.sizes = c.first+1, c.size-c.sizes[0], c.sizes[1:]
+		c.first++
+		c.size -= c.sizes[0]
+		c.sizes = c.sizes[1:]
 	}
-	if c.added = 0; c.first-c.head >= headEvery {
+	c.added = 0
+	if c.first-c.head >= headEvery {
 		c.writeHead()
 	}
 }
