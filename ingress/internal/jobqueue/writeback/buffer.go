@@ -39,7 +39,7 @@ type Buffer struct {
 	busyUntil   int64
 }
 
-// contents is what a Buffer holds while it is open.
+// contents holds the cache and the journal of an open Buffer.
 type contents struct {
 	cache
 	journal
@@ -110,7 +110,8 @@ func (b *Buffer) Put(key, value []byte) {
 	c.changeRow(r, value)
 }
 
-// PutThrough is Put for a row that will not change soon. It takes no room in the journal or in memory.
+// PutThrough is Put for a row that will not change soon. It writes straight to the Store, and takes no space in the
+// journal or in memory.
 func (b *Buffer) PutThrough(key, value []byte) {
 	b.changes++
 	b.store.Put(key, value)
@@ -159,7 +160,8 @@ func (b *Buffer) Dirty() bool {
 	return b.open != nil && (len(b.open.ops) > 0 || b.open.unrecorded.oldest() != nil)
 }
 
-// Deadline returns from when Flush has records to retire even without a change, or math.MaxInt64. It is positive.
+// Deadline returns the time from which Flush has records to retire even without a change, or math.MaxInt64. The result
+// is always positive.
 func (b *Buffer) Deadline() int64 {
 	if b.open == nil {
 		return math.MaxInt64
@@ -167,7 +169,8 @@ func (b *Buffer) Deadline() int64 {
 	return max(b.busyUntil, 1)
 }
 
-// Flush makes the Store complete. It must be called before an envelope with changes is sealed. now is in nanoseconds.
+// Flush writes the changes to the Store as journal records, and opens or closes the Buffer. It must be called before an
+// envelope with changes is sealed. now is in nanoseconds.
 func (b *Buffer) Flush(now int64) {
 	if now-b.countedFrom > int64(time.Second) {
 		b.changes, b.countedFrom = 0, now

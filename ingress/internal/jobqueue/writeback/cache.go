@@ -34,7 +34,7 @@ func (c *cache) addBytes(bytes int) {
 	c.pool.bytes += bytes
 }
 
-// knowsKey reports whether the result of floor tells if the key has a row.
+// knowsKey takes the result of floor, and reports whether the cache knows if the key has a row.
 func (c *cache) knowsKey(at cursor, exact bool) bool { //nolint:revive // flag-parameter: a result of floor
 	if exact {
 		return c.row(at).presence != unknown
@@ -42,7 +42,8 @@ func (c *cache) knowsKey(at cursor, exact bool) bool { //nolint:revive // flag-p
 	return c.row(at).linked
 }
 
-// ensureRow takes the result of floor, and returns the position of the key. If it adds a row, that has room for a value.
+// ensureRow takes the result of floor, and returns the position of the key. If it has to add a row, it reserves room
+// bytes for the value.
 func (c *cache) ensureRow(at cursor, exact bool, key []byte, room int) cursor { //nolint:revive // flag-parameter: as above
 	if exact {
 		return at
@@ -72,7 +73,7 @@ func (c *cache) setValue(r *row, value []byte) {
 	}
 }
 
-// markClean takes a row out of the dirty ones.
+// markClean removes a row from its list of dirty rows.
 func (c *cache) markClean(r *row) {
 	if r.dirty() {
 		r.unlist()
@@ -81,7 +82,7 @@ func (c *cache) markClean(r *row) {
 	}
 }
 
-// dropRow removes a clean row and what was known around it. It returns the position before that row.
+// dropRow removes a clean row from memory, and unlinks its predecessor. It returns the position of that predecessor.
 func (c *cache) dropRow(at cursor) cursor {
 	c.addBytes(-c.row(at).size())
 	at = c.remove(at)
@@ -89,7 +90,8 @@ func (c *cache) dropRow(at cursor) cursor {
 	return at
 }
 
-// dropIfRedundant removes an absent key if its neighbours say the same. It returns the position of that row or the one before.
+// dropIfRedundant removes the row of an absent key if it and its predecessor are both linked, because one link then
+// says the same. It returns the position of the row, or of its predecessor if it was removed.
 func (c *cache) dropIfRedundant(at cursor) cursor {
 	if r := c.row(at); r.presence != absent || !r.linked || at == (cursor{}) || !c.row(c.previous(at)).linked {
 		return at
@@ -115,7 +117,7 @@ func (c *cache) get(key []byte) (value []byte, ok bool) {
 	return r.value(), true
 }
 
-// readRow looks up a key that the cache knows nothing about.
+// readRow caches the Store's row of a key that the cache knows nothing about.
 func (c *cache) readRow(key []byte) {
 	c.evictCleanRows()
 	value, ok := c.store.Get(key)
@@ -126,7 +128,7 @@ func (c *cache) readRow(key []byte) {
 	}
 }
 
-// scanOnMiss counts a key that the cache knows nothing about, and reports whether it has scanned from there.
+// scanOnMiss counts a cache miss. Every scanEvery misses it caches the rows from the key on, and returns true.
 func (c *cache) scanOnMiss(key []byte) bool {
 	c.misses++
 	if c.misses%scanEvery != 0 || key[0] >= kindHead {
@@ -166,7 +168,7 @@ func (c *cache) readAhead(from, to []byte) {
 	c.fillRange(from, to, c.ahead)
 }
 
-// fillRange reads the Store from a key on, and links the rows of the range that it has covered.
+// fillRange caches about limit rows of the Store from a key on, and links the rows of the range that it has covered.
 func (c *cache) fillRange(from, to []byte, limit int) {
 	c.evictCleanRows()
 	end := c.store.Scan(from, to, limit, func(key, value []byte) {
@@ -188,7 +190,8 @@ func (c *cache) fillRange(from, to []byte, limit int) {
 	c.dropIfRedundant(at)
 }
 
-// evictCleanRows drops clean rows while the cache exceeds its share. Dirty rows beyond their half wait for their retirement.
+// evictCleanRows drops clean rows while the cache exceeds its share. Dirty rows cannot be evicted, so the limit grows
+// while they take more than half of the share, until retireRecords has written them.
 func (c *cache) evictCleanRows() {
 	limit := max(c.pool.memoryShare(c.bytes), 2*c.dirtyBytes)
 	if c.bytes <= limit {

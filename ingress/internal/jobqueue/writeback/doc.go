@@ -1,5 +1,6 @@
 // Package writeback keeps the rows of a busy job index in the leader's memory, so that a row which is soon replaced or
-// deleted never reaches the store. It has no goroutine or clock.
+// deleted never reaches the store. It has no goroutine or clock. Buffer (buffer.go) is the entry point. It combines a
+// journal (journal.go) with a cache (cache.go), which keeps its rows in a sorted table (table.go).
 //
 // # Journal
 //
@@ -14,8 +15,9 @@
 //
 // # Cache
 //
-// An open Buffer also caches the rows that it has read or retired. It records between which of them the Store has no
-// other row, so seeks and lookups of absent keys need no read either. Clean rows are evicted by the CLOCK algorithm.
+// An open Buffer also caches the rows that it has read or retired. A row is linked if the Store is known to have no
+// other row between it and the next row in memory, so seeks and lookups of absent keys need no read either. Clean rows
+// are evicted by the CLOCK algorithm.
 //
 // # Memory
 //

@@ -15,8 +15,8 @@ const (
 // The operations of a record. Each is followed by two strings of bytes with uvarint lengths.
 const (
 	opPut         = iota + 1 // key, value
-	opForget                 // key, nothing: the Store is right about this key again
-	opForgetRange            // from, to: likewise
+	opForget                 // key, nothing: the Store's row of this key is current, so ignore earlier puts
+	opForgetRange            // from, to: opForget for a range of keys
 )
 
 const (
@@ -33,15 +33,15 @@ const (
 // ErrCorrupt reports a journal that cannot be decoded, or that lacks a record.
 var ErrCorrupt = errors.New("journal is corrupt")
 
-// journal tracks the records in the Store, and the changes that the next one will hold.
+// journal tracks the records in the Store, and the changes that the next record will hold.
 type journal struct {
-	head  uint64 // as stored in the head row
+	head  uint64 // the value of the head row, from which Load searches for records; at most first
 	first uint64 // the number of the oldest record
 	sizes []int  // of the records, oldest first
 	size  int    // their sum
 
-	recorded   rowList // by their last record
-	unrecorded rowList // changed since the last record
+	recorded   rowList // dirty rows, ordered by their last record
+	unrecorded rowList // dirty rows that have changed since the last record
 	ops        []byte  // of the next record; the puts of unrecorded will follow them
 	putBytes   int     // about the size of those puts
 	added      int     // rows and records since the last retirement
@@ -94,7 +94,7 @@ func (c *contents) changeRow(r *row, value []byte) {
 	c.recordIfLarge()
 }
 
-// forgetRow takes a row out of the journal, because the Store is right about its key.
+// forgetRow takes a row out of the journal, because the Store's state of its key is current.
 func (c *contents) forgetRow(r *row) {
 	if r.record != 0 {
 		c.ops = appendOp(c.ops, opForget, r.key(), nil)
@@ -103,7 +103,7 @@ func (c *contents) forgetRow(r *row) {
 	c.recordIfLarge()
 }
 
-// recordIfLarge lets the Store see how full the envelope is.
+// recordIfLarge writes a record early if the changes are large, so that the Store can tell how full the envelope is.
 func (c *contents) recordIfLarge() {
 	if len(c.ops)+c.putBytes >= recordBytes {
 		c.recordChanges()
@@ -136,7 +136,8 @@ func (c *contents) writeRecord() {
 	c.added++
 }
 
-// retireRecords takes one step towards the limits of the journal and of the dirty rows. All changes are recorded.
+// retireRecords retires the oldest records, in one bounded step, until the journal and the dirty rows are within the
+// given sizes. The caller has recorded all changes.
 func (c *contents) retireRecords(maxSize, maxDirtyBytes int) {
 	for left := c.added + retireStep; left > 0 && (c.size > maxSize || c.dirtyBytes > maxDirtyBytes); left-- {
 		for r := c.recorded.oldest(); r != nil && r.record == c.first; r = c.recorded.oldest() {
@@ -182,7 +183,7 @@ func Load(store Store, pool *Pool) (*Buffer, error) {
 // Discard deletes a journal that Load cannot read. The other rows may then be missing or outdated.
 func Discard(store Store) { store.DeleteRange([]byte{kindHead}, []byte{kindRecord + 1}) }
 
-// replayRecord restores the dirty rows of the next record, and reports whether that is valid.
+// replayRecord restores the dirty rows of the next record, and reports whether the record is valid.
 func (c *contents) replayRecord(recordKey, record []byte) bool {
 	if len(recordKey) != 1+8 {
 		return false

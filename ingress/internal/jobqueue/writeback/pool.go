@@ -30,7 +30,7 @@ func NewPool(cfg Config) *Pool {
 	return &Pool{cfg: cfg}
 }
 
-// mayOpen reports whether another Buffer may open. Those that are open make room for it at their next Flush.
+// mayOpen reports whether another Buffer may open. The open Buffers shrink to make space for it at their next Flush.
 func (p *Pool) mayOpen() bool {
 	return p.cfg.Bytes/(p.open+1) >= p.cfg.MinShare && (p.cfg.Allowed == nil || p.cfg.Allowed())
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// presence is what a Buffer knows about a key.
+// presence is whether a key has a row, as far as the Buffer knows.
 type presence uint8
 
 const (
@@ -24,7 +24,7 @@ type row struct {
 	presence     presence
 	linked       bool // no row exists between this key and the next one of the table
 	stored       bool // the Store may have a row of this key
-	used         bool // since the eviction last passed it
+	used         bool // accessed since the eviction last passed it
 	unrecorded   bool // it has changed since the last record
 }
 
@@ -69,7 +69,7 @@ type slot struct {
 	row  *row
 }
 
-// A head is the start of a key, padded with zeros. It reaches beyond a kind and a hash, which many rows share.
+// A head is the first 24 bytes of a key, padded with zeros. That is longer than the kind and hash that many keys share.
 type head struct{ high, middle, low uint64 }
 
 func headOf(key []byte) head {
@@ -92,7 +92,7 @@ func (s *slot) atMost(h head, key []byte) bool {
 	return bytes.Compare(s.row.key(), key) <= 0
 }
 
-// lastAtMost returns the last slot whose key is at most key. The first slot must be one.
+// lastAtMost returns the index of the last slot whose key is at most key. The first slot's key must be at most key.
 func lastAtMost(slots []slot, h head, key []byte) int {
 	low, high := 0, len(slots)
 	for high-low > 1 {
@@ -134,7 +134,7 @@ func (t *table) floor(key []byte) (at cursor, exact bool) {
 	return at, s.head == h && bytes.Equal(s.row.key(), key)
 }
 
-// next returns the following position. That of the last row is the first one.
+// next returns the following position. After the last row it wraps around to the first.
 func (t *table) next(at cursor) cursor {
 	switch {
 	case at.slot+1 < len(t.chunks[at.chunk]):
@@ -145,7 +145,7 @@ func (t *table) next(at cursor) cursor {
 	return cursor{}
 }
 
-// previous returns the position before one that is not the first.
+// previous returns the preceding position. at must not be the first.
 func (t *table) previous(at cursor) cursor {
 	if at.slot > 0 {
 		return cursor{at.chunk, at.slot - 1}
@@ -153,7 +153,7 @@ func (t *table) previous(at cursor) cursor {
 	return cursor{at.chunk - 1, len(t.chunks[at.chunk-1]) - 1}
 }
 
-// insertAfter returns the position of the new row.
+// insertAfter inserts a row, splitting a full chunk first, and returns the position of the new row.
 func (t *table) insertAfter(at cursor, r *row) cursor {
 	if full := t.chunks[at.chunk]; len(full) == chunkSlots {
 		const half = chunkSlots / 2
@@ -170,7 +170,7 @@ func (t *table) insertAfter(at cursor, r *row) cursor {
 	return at
 }
 
-// remove returns the position of the row before the removed one.
+// remove deletes a row, merging a small chunk into its predecessor, and returns the position of the preceding row.
 func (t *table) remove(at cursor) cursor {
 	before, i := t.previous(at), at.chunk
 	rest := slices.Delete(t.chunks[i], at.slot, at.slot+1)
