@@ -1,5 +1,6 @@
-// Package failure keeps the failure tasks of a job queue. A job that dies, is cancelled or expires is a failed job. If its
-// task has a failure task, the same envelope stores one job of that, its failure job.
+// Package failure keeps the failure tasks of a job queue. A job that dies, is cancelled or expires is a failed job. A
+// worker may declare a failure task for a task. When a job of that task fails, the same envelope (Raft entry) stores
+// one job of the failure task, which is called its failure job.
 //
 // Tasks holds the declarations and composes failure jobs. Store links failure jobs to their failed jobs. A job is a failure
 // job only if the Store has a Record of it, so no publisher can make one.

@@ -16,17 +16,18 @@ import (
 
 // The first byte of a key. A purge deletes all but kindTasks.
 const (
-	kindTasks = iota + 176
-	kindRecord
-	kindCheckpoint
-	kindFailed
-	kindStopping
+	kindTasks      = iota + 176 // the declarations; see Tasks
+	kindRecord                  // by failure job: its Record
+	kindCheckpoint              // by failure job: the failed job's checkpoint
+	kindFailed                  // by failed job: the sequence of its failure job
+	kindStopping                // by failed job: it has left the queue, but its worker still holds a lease
 	kindEnd
 )
 
 const (
 	hdrFailure = "Holdfast-Failure"
-	// copiedJournal and the sequence of a letter or a redriven failure job name its copy of the failed job's journal.
+	// copiedJournal is combined with the sequence of a dead letter or a redriven failure job. The result is the
+	// sequence under which its copy of the failed job's journal is stored.
 	copiedJournal = 1 << 62
 	// ReasonExpired is the Reason of a job that was cancelled by its TTL or by max_age.
 	ReasonExpired = "expired"
@@ -56,7 +57,7 @@ type Store struct {
 	rows     jobs.Rows
 	journals *journal.Store
 
-	mayHaveRows bool            // there may be rows
+	mayHaveRows bool
 	stopping    map[uint64]bool // the failed jobs that still have a lease
 }
 
@@ -67,7 +68,7 @@ func Load(rows jobs.Rows, journals *journal.Store) *Store {
 	return s
 }
 
-// Reload discards what is in memory.
+// Reload reads the state in memory from the rows again.
 func (s *Store) Reload() {
 	_, _, s.mayHaveRows = s.rows.Seek([]byte{kindRecord}, []byte{kindEnd})
 	s.stopping = map[uint64]bool{}
@@ -149,7 +150,7 @@ func (s *Store) MarkStopping(failed uint64) {
 // Stopping reports whether a job is between MarkStopping and Stopped. It reads no rows.
 func (s *Store) Stopping(failed uint64) bool { return s.stopping[failed] }
 
-// Stopped follows the end of a job's last lease. It returns the failure job that has waited for that, or 0.
+// Stopped is called when a job's last lease ends. It returns the failure job that has waited for that, or 0.
 func (s *Store) Stopped(failed uint64) uint64 {
 	if !s.stopping[failed] {
 		return 0
@@ -166,7 +167,7 @@ func (s *Store) SaveCheckpoint(failed uint64, checkpoint []byte) {
 	}
 }
 
-// EndFailed follows the removal of a failed job.
+// EndFailed is called after a failed job has been removed. Its journal stays while its failure job is stored.
 func (s *Store) EndFailed(failed uint64) {
 	if s.Record(s.FailureSeq(failed)) != nil {
 		s.journals.Keep(failed)
@@ -176,7 +177,7 @@ func (s *Store) EndFailed(failed uint64) {
 	s.journals.Drop(failed)
 }
 
-// End follows the removal of the failure job seq. stored reports whether a job is still in the queue.
+// End is called after the failure job seq has been removed. stored reports whether a job is still in the queue.
 func (s *Store) End(seq uint64, stored func(uint64) bool) {
 	r := s.Record(seq)
 	if r == nil {
@@ -201,8 +202,8 @@ func (s *Store) Purge() {
 	}
 }
 
-// CopyTo makes the job next of another stream a copy of the failure job seq, and returns the bytes that this takes. It does
-// nothing for any other job.
+// CopyTo copies the Record, checkpoint and journal of the failure job seq to the message next of another stream, and
+// returns their size in bytes. It does nothing for any other job.
 func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 	r := s.Record(seq)
 	if r == nil {
@@ -214,7 +215,8 @@ func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 	return uint64(size) + s.journals.CopyTo(to.journals, s.journalOf(seq, r), copiedJournal|next)
 }
 
-// Deliver returns a job as it is delivered: m itself, or a copy with the header of its Record.
+// Deliver returns a job as it is delivered: m itself, or a copy with its Record in a header. If that would exceed
+// maxPayload, it drops the error's fields and then shortens its text.
 func (s *Store) Deliver(m *record.Message, maxPayload func() int) *record.Message {
 	r := s.RecordOf(m)
 	if r == nil {

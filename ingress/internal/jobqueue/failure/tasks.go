@@ -19,11 +19,12 @@ import (
 )
 
 const (
-	// hdrWanted asks for a failure job although no worker may have declared its task yet.
+	// hdrWanted is set by a publisher to request a failure job, even if no worker has declared a failure task yet.
 	hdrWanted = "X-Holdfast-Failure-Task"
-	// hdrOf marks a stored failure job, so that other jobs need no lookup. It proves nothing.
+	// hdrOf marks a stored failure job, so that other jobs need no lookup. A publisher could set it too, so only a
+	// Record proves that a job is a failure job.
 	hdrOf = "X-Holdfast-Failure-Of"
-	// maxDeclared bounds the declarations of a queue as JSON, which each reply to a JOB.DECLARE has.
+	// maxDeclared bounds the JSON of a queue's declarations, because each reply to a JOB.DECLARE contains all of them.
 	maxDeclared = 256 << 10
 )
 
@@ -41,7 +42,7 @@ func LoadTasks(rows jobs.Rows, config func() *jsapi.StreamConfig) *Tasks {
 	return t
 }
 
-// Reload discards what is in memory.
+// Reload reads the declarations from the rows again.
 func (t *Tasks) Reload() {
 	t.declared = declare.FailureTasks{}
 	_ = json.Unmarshal(t.blob.Get(), &t.declared) // it is empty if there are none
@@ -109,7 +110,8 @@ func beginHeader(headers map[string]string) []byte {
 	return block
 }
 
-// Compose returns the task of a job, and the subject and headers of its failure job, which is nil if it gets none.
+// Compose returns the task of the failed job m, and a message with the subject and headers of its failure job. The
+// message is nil if m gets no failure job.
 func (t *Tasks) Compose(m *record.Message) (task string, job *record.Message) {
 	wanted := string(jobs.HeaderValue(m.Header, hdrWanted)) == "true"
 	if len(t.declared) == 0 && !wanted {
