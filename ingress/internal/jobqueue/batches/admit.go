@@ -45,7 +45,8 @@ func (p *Preview) Admit(links jobs.Links) *jsapi.Error {
 func (p *Preview) addFlag(batches []jobs.Batch, flag uint64) {
 	for _, named := range batches {
 		flags, ok := p.flagsOf(named.Name)
-		if p.flags[named.Name] = flags | flag; !ok {
+		p.flags[named.Name] = flags | flag
+		if !ok {
 			p.created++
 		}
 	}
@@ -64,7 +65,8 @@ func (p *Preview) flagsOf(name jobs.Name) (flags uint64, exists bool) {
 
 func (p *Preview) checkLinks(links jobs.Links) *jsapi.Error {
 	if links.Positioned && (p.placed[batchPosition{links.Batches[0].Name, links.Position}] || p.set.At(links) != 0) {
-		return jsapi.WithText(jsapi.CodeAtomicPublishContainsDuplicateMessage, // any other publish is a duplicate by now
+		// Only an atomic publish gets here. Any other was already found to be a duplicate.
+		return jsapi.WithText(jsapi.CodeAtomicPublishContainsDuplicateMessage,
 			fmt.Sprintf("position %d of batch %q is taken", links.Position, links.Batches[0].Text))
 	}
 	if err := p.set.checkAdoption(links, int(p.created)); err != nil {

@@ -50,7 +50,8 @@ func (s *Set) Restart(seq uint64, now int64) {
 			s.putMaybeIdle(&b, now)
 		}
 	}
-	if s.stopReading(ties); ties != nil {
+	s.stopReading(ties)
+	if ties != nil {
 		s.putTies(seq, slices.DeleteFunc(ties, tie.isHold))
 	}
 }

@@ -49,11 +49,14 @@ func (s *Set) Join(p Publish, o *Original, now int64) *jsapi.Error {
 		switch {
 		case containsBatch(o.Links.Batches, named.Name):
 		case o.Outcome == "":
-			link, joined = named.Name[:], append(joined, named)
+			link = named.Name[:]
+			joined = append(joined, named)
 		case o.Letter != 0:
-			link, joined = []byte{linkDead}, append(joined, named)
+			link = []byte{linkDead}
+			joined = append(joined, named)
 		}
-		if s.addMember(named.Name, o.Seq, link, now); o.Outcome != "" {
+		s.addMember(named.Name, o.Seq, link, now)
+		if o.Outcome != "" {
 			s.endMember(named.Name, o.Outcome, now)
 			s.keepForLetter(named.Name, o.Letter)
 		}
@@ -156,7 +159,8 @@ func (s *Set) endJoined(seq uint64, outcome jsapi.JobState, now int64) {
 		s.putJoined(seq, nil)
 	}
 	for _, named := range joined {
-		s.rows.Put(s.linkKey(s.endMember(named.Name, outcome, now), Member, seq), link)
+		id := s.endMember(named.Name, outcome, now)
+		s.rows.Put(s.linkKey(id, Member, seq), link)
 	}
 }
 

@@ -16,7 +16,8 @@ func (s *Set) AddLetter(seq uint64, links jobs.Links, letter uint64) {
 
 func (s *Set) keepForLetter(name jobs.Name, letter uint64) {
 	if b, ok := s.readBatch(name); ok && letter != 0 && s.hasExtendedRows() {
-		if s.putTag(&b, tagLetter, letter, nil); b.letter == 0 || letter < b.letter {
+		s.putTag(&b, tagLetter, letter, nil)
+		if b.letter == 0 || letter < b.letter {
 			b.letter = letter
 		}
 		s.putBatch(&b)
@@ -84,7 +85,8 @@ func (s *Set) Revive(seq, next uint64, links jobs.Links, now int64) {
 
 func (s *Set) unlinkRedriven(name jobs.Name, role Role, seq uint64) {
 	b, _ := s.readBatch(name)
-	if s.rows.Delete(s.linkKey(b.id, role, seq)); role == Member {
+	s.rows.Delete(s.linkKey(b.id, role, seq))
+	if role == Member {
 		b.failed -= min(b.failed, 1)
 	}
 	if s.hasExtendedRows() { // its Nats-Msg-Id still names the old sequence

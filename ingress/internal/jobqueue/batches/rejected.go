@@ -35,7 +35,8 @@ func (s *Set) Reject(batches []jobs.Batch, identity uint64, now int64) {
 		s.putTag(&b, tagRejected, identity, nil)
 		b.rejected++
 		s.rejected++
-		if s.saveState(); b.closed() { // its name must become free in the end
+		s.saveState()
+		if b.closed() { // keep its idle time, so that it is eventually forgotten and its name is free again
 			s.putBatch(&b)
 		} else {
 			s.putMaybeIdle(&b, now)
@@ -113,7 +114,8 @@ func (s *Set) CheckComplete(all ...Publish) *jsapi.Error {
 func (s *Set) closeBatch(b *batch) {
 	if !b.closed() && b.rejected > 0 {
 		s.rejected -= b.rejected
-		b.failed, b.rejected = b.failed+b.rejected, 0
+		b.failed += b.rejected
+		b.rejected = 0
 		s.saveState()
 	}
 	b.flags |= flagClosed

@@ -142,7 +142,8 @@ func (s *Set) Results(name jobs.Name, from uint64) iter.Seq[jsapi.JobResult] {
 		b, _ := s.readBatch(name)
 		for next := from; next <= jsapi.MaxJobPosition; next++ {
 			tag := s.nextLink(b.id, roleTag, tagPosition|next)
-			if next = tag & tagValue; tag&^tagValue != tagPosition || !yield(s.readResult(&b, next)) {
+			next = tag & tagValue
+			if tag&^tagValue != tagPosition || !yield(s.readResult(&b, next)) {
 				return
 			}
 		}

@@ -66,7 +66,8 @@ type Visit struct {
 // NextVisit returns the same Visit until Visited. It returns false if it has only finished a batch, or there is none.
 func (s *Set) NextVisit() (v Visit, ok bool) {
 	key, value, ok := s.rows.Seek([]byte{kindResume}, []byte{kindResume + 1})
-	if s.anyResume = ok; !ok {
+	s.anyResume = ok
+	if !ok {
 		return v, false
 	}
 	copy(v.name[:], key[1:])

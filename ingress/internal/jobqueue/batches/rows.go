@@ -123,7 +123,8 @@ func (s *Set) encodeNumbers(numbers ...uint64) []byte {
 func (s *Set) decodeNumbers(value []byte, numbers ...*uint64) []byte {
 	for _, n := range numbers {
 		var size int
-		if *n, size = binary.Uvarint(value); size <= 0 {
+		*n, size = binary.Uvarint(value)
+		if size <= 0 {
 			s.markCorrupt()
 			return nil
 		}
@@ -206,14 +207,16 @@ func (b *batch) hasResults() bool { return b.flags&(flagResults|flagDropped) == 
 
 // readBatch reads a batch, and reports whether it has had a member.
 func (s *Set) readBatch(name jobs.Name) (b batch, ok bool) {
-	if b.name = name; s.batches+s.empty == 0 {
+	b.name = name
+	if s.batches+s.empty == 0 {
 		return b, false
 	}
 	value, ok := s.rows.Get(s.batchKey(name))
 	if !ok {
 		return b, false
 	}
-	value = s.decodeNumbers(value, &b.id, &b.flags, &b.pending, &b.done, &b.failed, &b.waiters, &b.created, &b.ended, &b.idleSince)
+	value = s.decodeNumbers(value,
+		&b.id, &b.flags, &b.pending, &b.done, &b.failed, &b.waiters, &b.created, &b.ended, &b.idleSince)
 	if len(value) > 0 {
 		s.decodeNumbers(value, &b.rejected, &b.letter, &b.holders, &b.readers)
 	}
@@ -280,9 +283,11 @@ func (s *Set) readWait(seq uint64) (w wait, ok bool) {
 		return w, false
 	}
 	const nameLen = len(jobs.Name{})
-	for value = s.decodeNumbers(value, &w.flags); len(value) > 0; {
+	value = s.decodeNumbers(value, &w.flags)
+	for len(value) > 0 {
 		var size uint64
-		if value = s.decodeNumbers(value, &size); uint64(max(len(value)-nameLen, 0)) < max(size, 1) {
+		value = s.decodeNumbers(value, &size)
+		if uint64(max(len(value)-nameLen, 0)) < max(size, 1) {
 			s.markCorrupt()
 			return w, false
 		}

@@ -81,7 +81,8 @@ func (s *Set) Add(seq uint64, links jobs.Links, now int64) (waits bool) {
 	for _, named := range links.Empty {
 		if b, ok := s.readBatch(named.Name); !ok {
 			s.createBatch(&b, now)
-			b.flags, b.ended = b.flags|flagResults, uint64(now)
+			b.flags |= flagResults
+			b.ended = uint64(now)
 			s.putBatch(&b)
 		}
 	}
@@ -97,7 +98,8 @@ func (s *Set) addMember(name jobs.Name, seq uint64, link []byte, now int64) {
 	if !ok {
 		s.createBatch(&b, now)
 	}
-	b.pending, b.ended = b.pending+1, 0
+	b.pending++
+	b.ended = 0
 	s.putBatch(&b)
 	s.rows.Put(s.linkKey(b.id, Member, seq), link)
 }
@@ -110,7 +112,8 @@ func (s *Set) createBatch(b *batch, now int64) {
 		b.id = s.lastID
 	}
 	s.batches++
-	b.flags, b.created = b.flags&^flagEmpty, uint64(now)
+	b.flags &^= flagEmpty
+	b.created = uint64(now)
 	s.saveState()
 }
 
@@ -139,8 +142,10 @@ func (s *Set) endMember(name jobs.Name, outcome jsapi.JobState, now int64) (id u
 	} else {
 		b.failed++
 	}
-	if b.pending--; b.pending == 0 {
-		if b.ended = uint64(now); b.waiters > 0 {
+	b.pending--
+	if b.pending == 0 {
+		b.ended = uint64(now)
+		if b.waiters > 0 {
 			s.addTask(task{kind: taskDecide, id: b.id})
 		}
 		s.env.Settled(b.name)
@@ -152,7 +157,8 @@ func (s *Set) endMember(name jobs.Name, outcome jsapi.JobState, now int64) (id u
 // putMaybeIdle stores a batch that has just lost a member or a waiter, and so may have become idle.
 func (s *Set) putMaybeIdle(b *batch, now int64) {
 	if b.isIdle() {
-		if b.idleSince = uint64(now); b.flags&flagListed == 0 {
+		b.idleSince = uint64(now)
+		if b.flags&flagListed == 0 {
 			s.listIdle(b)
 		}
 	}
@@ -160,7 +166,8 @@ func (s *Set) putMaybeIdle(b *batch, now int64) {
 }
 
 func (s *Set) listIdle(b *batch) {
-	if b.flags |= flagListed; s.idle == 0 || b.idleSince < s.idleFloor {
+	b.flags |= flagListed
+	if s.idle == 0 || b.idleSince < s.idleFloor {
 		s.idleFloor = b.idleSince
 	}
 	s.idle++
@@ -186,7 +193,8 @@ func (s *Set) Cancel(name jobs.Name) {
 	}
 	s.closeBatch(&b)
 	b.flags |= flagCancelled
-	if s.putBatch(&b); b.pending > 0 {
+	s.putBatch(&b)
+	if b.pending > 0 {
 		s.addTask(task{kind: taskCancel, id: b.id})
 	}
 }

@@ -95,7 +95,8 @@ func (s *Set) Step(now int64, apply Apply) {
 			s.decodeNumbers(rest, &t.root)
 		}
 		var finished bool
-		if left, finished = s.advanceTask(&t, left, now, apply); !finished {
+		left, finished = s.advanceTask(&t, left, now, apply)
+		if !finished {
 			s.addTask(t)
 		}
 		s.rows.Delete(s.numberKey(kindTask, s.firstTask))
@@ -131,8 +132,10 @@ func (s *Set) advanceTask(t *task, budget int, now int64, apply Apply) (left int
 	}
 	for left = budget; left > 0; left-- {
 		role := t.role()
-		seq, more := s.nextLink(t.id, role, t.from), true
-		switch t.from = seq + 1; {
+		seq := s.nextLink(t.id, role, t.from)
+		t.from = seq + 1
+		more := true
+		switch {
 		case seq == 0 && t.kind == taskUnlinkTags:
 			t.kind = taskUnlinkMembers
 		case seq == 0 && t.kind == taskUnlinkMembers:
@@ -191,7 +194,8 @@ func (s *Set) decideWait(seq uint64, now int64, apply Apply) (more bool) {
 	case status == Waiting:
 		return true
 	case status == Failed:
-		w.flags, verdict = w.flags|waitFailed, Kill
+		w.flags |= waitFailed
+		verdict = Kill
 	case w.flags&waitStep != 0:
 		verdict = Resume
 	}
@@ -208,7 +212,8 @@ func (s *Set) visitIdle(limit, now int64) {
 		s.markCorrupt()
 		return
 	}
-	if s.idleFloor = binary.BigEndian.Uint64(key[1:]); s.ageFrom(s.idleFloor) > limit {
+	s.idleFloor = binary.BigEndian.Uint64(key[1:])
+	if s.ageFrom(s.idleFloor) > limit {
 		return
 	}
 	name := jobs.Name(key[1+8:])
@@ -223,7 +228,8 @@ func (s *Set) visitIdle(limit, now int64) {
 	}
 	s.rows.Delete(s.idleKey(int64(s.idleFloor), name))
 	s.idle--
-	switch b.flags &^= flagListed; {
+	b.flags &^= flagListed
+	switch {
 	case !b.isIdle():
 		s.putBatch(&b)
 	case s.ageFrom(b.idleSince) > limit:
@@ -236,7 +242,8 @@ func (s *Set) visitIdle(limit, now int64) {
 
 func (s *Set) forgetBatch(b *batch) {
 	s.rows.Delete(s.batchKey(b.name))
-	if s.rejected -= b.rejected; b.flags&flagEmpty != 0 {
+	s.rejected -= b.rejected
+	if b.flags&flagEmpty != 0 {
 		s.empty--
 	} else {
 		s.batches--

@@ -32,7 +32,8 @@ func (s *Set) readTies(seq uint64) (ties []tie) {
 	}
 	for value, _ := s.rows.Get(s.numberKey(kindTies, seq)); len(value) > 0; {
 		var t tie
-		if value = s.decodeNumbers(value, &t.id, &t.flags, &t.position); len(value) < len(t.name) {
+		value = s.decodeNumbers(value, &t.id, &t.flags, &t.position)
+		if len(value) < len(t.name) {
 			s.markCorrupt()
 			break
 		}
@@ -79,7 +80,8 @@ func (s *Set) addHold(seq uint64, name jobs.Name, flags uint64) {
 	}
 	b, _ := s.readBatch(name)
 	if i < 0 {
-		i, ties = len(ties), append(ties, tie{name: name, id: b.id})
+		i = len(ties)
+		ties = append(ties, tie{name: name, id: b.id})
 		b.holders++
 	}
 	if flags&^ties[i].flags&tieResults != 0 {
@@ -113,7 +115,8 @@ func (s *Set) releaseTies(seq, letter uint64, now int64) {
 		if !ok {
 			continue
 		}
-		if left = append(left, t); letter != 0 || t.flags&tieChildren != 0 {
+		left = append(left, t)
+		if letter != 0 || t.flags&tieChildren != 0 {
 			s.putTag(&b, tagTied, seq, nil)
 		}
 		if t.isHold() {
@@ -133,13 +136,15 @@ func (s *Set) stopReading(ties []tie) (left []tie) {
 	for _, t := range ties {
 		b, ok := s.batchOf(t)
 		if ok && t.flags&tieResults != 0 {
-			if b.readers--; b.readers == 0 && b.closed() && b.hasResults() {
+			b.readers--
+			if b.readers == 0 && b.closed() && b.hasResults() {
 				b.flags |= flagDropped
 				s.addTask(task{kind: taskDropResults, id: b.id, from: tagPosition})
 			}
 			s.putBatch(&b)
 		}
-		if t.flags &= tieChildren; ok && t.flags != 0 {
+		t.flags &= tieChildren
+		if ok && t.flags != 0 {
 			left = append(left, t)
 		}
 	}

@@ -152,7 +152,8 @@ func (s *Set) EndWait(seq uint64, now int64) {
 
 func (s *Set) endWait(seq uint64, w wait, now int64) {
 	s.uncountWaiter(w, now)
-	if w.flags |= waitOver; w.flags&(waitStep|waitFailed) != 0 {
+	w.flags |= waitOver
+	if w.flags&(waitStep|waitFailed) != 0 {
 		s.putWait(seq, w)
 	} else {
 		s.rows.Delete(s.numberKey(kindWait, seq))
@@ -178,7 +179,8 @@ func (s *Set) dropWait(seq uint64, now int64) (steps []jobs.Batch) {
 	if !ok {
 		return nil
 	}
-	if s.rows.Delete(s.numberKey(kindWait, seq)); w.flags&waitOver == 0 {
+	s.rows.Delete(s.numberKey(kindWait, seq))
+	if w.flags&waitOver == 0 {
 		s.uncountWaiter(w, now)
 	}
 	if w.flags&waitStep == 0 {
