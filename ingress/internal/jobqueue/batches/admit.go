@@ -26,7 +26,7 @@ func (s *Set) Preview() *Preview {
 	return &Preview{set: s, flags: make(map[jobs.Name]uint64), placed: make(map[batchPosition]bool)}
 }
 
-// Admit returns why a new job cannot be stored, or nil.
+// Admit returns an error if the batches of a new job do not allow it to be stored.
 func (s *Set) Admit(links jobs.Links) *jsapi.Error { return (&Preview{set: s}).checkLinks(links) }
 
 // Admit is Set.Admit for the job that follows those admitted so far.

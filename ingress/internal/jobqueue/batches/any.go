@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 )
 
-// Poll closes and holds batches as a wait does, for a job that keeps running. It follows CanSuspend and CanHold, and returns
-// the times of the batches that have ended, by their texts.
+// Poll closes and holds batches as a wait does, but for a job that keeps running. The caller has checked CanSuspend and
+// CanHold. It returns the end times of the batches that have ended, keyed by their names as the client wrote them.
 func (s *Set) Poll(seq uint64, batches []jobs.Batch) (ended map[string]int64) {
 	ended = map[string]int64{}
 	for _, named := range batches {

@@ -6,9 +6,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 )
 
-// A cascade cancels the descendants of a job that has ended, its root, and tells the owner when none of them can run any
-// more. Its row counts what it still waits for: its tasks, and the leases of descendants that have left the queue. It visits
-// each batch once, including those that were cancelled before, because their members may still have leases. A batch without
+// A cascade cancels the descendants of a job that has ended, its root, and notifies the owner when none of them can run
+// any more. Its row counts its unfinished tasks, and the leases of descendants that have left the queue. It visits each
+// batch once, including those that were cancelled before, because their members may still have leases. A batch without
 // pending members is not marked as cancelled, so its dead letters can still be redriven. This needs feature level 13.
 
 func (s *Set) pairKey(kind byte, first, second uint64) []byte {
@@ -25,7 +25,8 @@ func (s *Set) nextPair(kind byte, first, from uint64) (second uint64, value []by
 	return binary.BigEndian.Uint64(key[len(key)-8:]), value, true
 }
 
-// RememberChildren precedes Restart. A later Cascade finds the job's present children until their batches are forgotten.
+// RememberChildren must be called before Restart. It lets a later Cascade find the job's present children, until their
+// batches are forgotten.
 func (s *Set) RememberChildren(seq uint64) {
 	for _, b := range s.childrenOf(seq) {
 		s.putTag(&b, tagEarlier, seq, nil)
@@ -34,7 +35,7 @@ func (s *Set) RememberChildren(seq uint64) {
 	}
 }
 
-// childrenOf returns the batches of a job's children and of its latest step. One may occur twice.
+// childrenOf returns the batches of a job's children and of its latest step. A batch may occur twice.
 func (s *Set) childrenOf(seq uint64) []batch {
 	batches := s.latestStep(seq)
 	for _, t := range s.readTies(seq) {
@@ -45,7 +46,7 @@ func (s *Set) childrenOf(seq uint64) []batch {
 	return batches
 }
 
-// Cascade has Step cancel the descendants of a job. It precedes the job's End.
+// Cascade has Step cancel the descendants of a job. It must be called before the job's End.
 func (s *Set) Cascade(root uint64) { s.visitChildren(root, root) }
 
 // Cascading reports whether Env.Cascaded has yet to be called for a job.
@@ -102,7 +103,7 @@ func (s *Set) visitBatch(root uint64, name jobs.Name, id uint64) {
 	s.addCascadeTask(task{kind: taskCascade, id: id, root: root})
 }
 
-// continueCascade is work for a task of a cascade.
+// continueCascade is advanceTask for a task of a cascade.
 func (s *Set) continueCascade(t *task, budget int, now int64, apply Apply) (left int, finished bool) {
 	for left = budget; left > 0 && !finished; left-- {
 		if t.kind == taskCascadeEarlier {
@@ -141,7 +142,7 @@ func (s *Set) visitEarlier(t *task) bool {
 	return ok
 }
 
-// awaitLease makes a cascade wait for a descendant if that is Stopping.
+// awaitLease makes a cascade wait for the lease of a descendant, if the descendant is stopping.
 func (s *Set) awaitLease(root, seq uint64) {
 	if !s.anyStopping {
 		return
@@ -156,7 +157,7 @@ func (s *Set) awaitLease(root, seq uint64) {
 	}
 }
 
-// unblockCascades follows the end of the lease of a job that was Stopping.
+// unblockCascades is called when the lease of a stopping job ends.
 func (s *Set) unblockCascades(seq uint64) {
 	for root, _, ok := s.nextPair(kindBlocks, seq, 0); ok; root, _, ok = s.nextPair(kindBlocks, seq, root+1) {
 		s.rows.Delete(s.pairKey(kindBlocks, seq, root))

@@ -24,7 +24,7 @@ func (s *Set) hasParent(name jobs.Name, links jobs.Links) bool {
 	return ok && s.hasLink(b.id, Member, links.Parent.Seq)
 }
 
-// checkAdoption returns why a job's parent cannot hold its batches and some others, or nil.
+// checkAdoption returns an error if a job's parent would exceed MaxHeld with the job's batches and that many others.
 func (s *Set) checkAdoption(links jobs.Links, others int) *jsapi.Error {
 	if links.Parent == nil || s.holdsWith(links.Parent.Seq, s.childBatches(links))+others <= MaxHeld {
 		return nil
@@ -33,7 +33,7 @@ func (s *Set) checkAdoption(links jobs.Links, others int) *jsapi.Error {
 		"put more children into each batch, or continue in a new job", links.Parent.Seq, MaxHeld))
 }
 
-// Adopt follows the Add or Join of a job whose parent is running. The parent holds the batches of its children.
+// Adopt is called after the Add or Join of a job whose parent is running. It makes the parent hold the job's batches.
 func (s *Set) Adopt(links jobs.Links) {
 	if links.Parent == nil || !s.hasExtendedRows() {
 		return
@@ -43,8 +43,8 @@ func (s *Set) Adopt(links jobs.Links) {
 	}
 }
 
-// CancelChildren cancels the batches of a job's children and of its steps, and has Step do the same for their members. It
-// precedes the End of a stored job, and returns the number of batches.
+// CancelChildren cancels the batches of a job's children and of its steps, and has Step do the same for their members.
+// For a stored job it must be called before End. It returns the number of batches.
 func (s *Set) CancelChildren(seq uint64) (batches int) {
 	for _, t := range s.readTies(seq) {
 		if _, ok := s.batchOf(t); ok && t.flags&tieChildren != 0 {

@@ -1,5 +1,23 @@
-// Package batches keeps the batches of a job queue and the jobs that wait for them. It is a pure state machine over ordered
-// rows: it has no goroutine, clock or I/O, and knows nothing of consumers.
+// Package batches keeps the batches of a job queue and the jobs that wait for them. It is a pure state machine over
+// ordered rows: it has no goroutine, clock or I/O, and knows nothing of consumers. Its owner is package jobqueue.
+//
+// The main path is short. Add (set.go) counts a new job as a member of its batches, or begins its wait for other
+// batches (wait.go). End counts a member's outcome, and queues a task when no member is pending. Step (step.go) runs
+// that task: it decides each wait, and tells the owner to release or kill the waiter. rows.go has the stored form of
+// all this.
+//
+// # Terms
+//
+//	member    a job in a batch; it is pending until it ends
+//	waiter    a job that waits for batches to end
+//	step      a wait that a running job begins by its reply; unrelated to the method Step
+//	link      a row that relates a batch to a member or waiter
+//	tag       a link that records some other fact about a batch
+//	tie       a relation of a job to a batch that the job's headers do not show; a hold is a tie that keeps the batch
+//	stand-in  an existing job that joins a batch in place of a publish that duplicates it
+//	letter    the dead letter of a job
+//	stopping  describes a job that has left the queue while its worker still holds a lease
+//	task      stored background work on the links of a batch; unrelated to the task of a job
 //
 // # Use
 //
@@ -32,8 +50,8 @@
 // none of its batches has a pending member. A redrive makes a member pending again, even in a closed batch.
 // A wait also lasts while a member that has ended, such as a cancelled one, still has a lease.
 //
-// No publish that names a batch is lost to it. The original of a duplicate joins in its place. A rejected member is
-// remembered until it is published again; until then the batch takes no waiter that needs all members to be done.
+// A batch accounts for every publish that names it. The original of a duplicate joins in its place. A rejected member
+// is remembered until it is published again; until then the batch takes no waiter that needs all members to be done.
 //
 // A member may have a position, at which the batch keeps its result. A parent holds the batches of its children, and a
 // waiter those with results; see the type tie. A closed batch drops its results when the last of these jobs has ended and

@@ -20,9 +20,9 @@ type Original struct {
 	// Outcome is empty while it is stored. Letter is the sequence of its dead letter, or 0.
 	Outcome jsapi.JobState
 	Letter  uint64
-	// Identity is the strongest one of a stored job.
+	// Identity is the strongest of its jobs.Identities, if it is stored.
 	Identity uint64
-	// Result is that of its record, if it has one.
+	// Result is the result in its history record, if it has a record.
 	Result jsapi.JobResult
 }
 
@@ -94,7 +94,7 @@ func (s *Set) batchesToJoin(links jobs.Links, o *Original) (join []jobs.Batch, e
 	return join, cmp.Or(s.checkAdoption(links, 0), s.Admit(jobs.Links{Batches: join, Parent: links.Parent}))
 }
 
-// Counts reports whether the batches of a duplicate need no Join.
+// Counts reports whether the batches of a duplicate already count its original, so that Join is unnecessary.
 func (s *Set) Counts(links jobs.Links, o *Original) bool {
 	join, err := s.batchesToJoin(links, o)
 	return join == nil && err == nil
@@ -105,8 +105,8 @@ func (s *Set) hasOrHadRole(b *batch, role Role, seq uint64) bool {
 	return s.hasLink(b.id, role, seq) || s.hasTag(b, tagRedriven, seq)
 }
 
-// putAlias remembers the ID of a duplicate whose original has another. A publisher that starts over after the original has
-// ended would otherwise send a new member to a closed batch.
+// putAlias remembers the ID of a duplicate whose original has a different ID. A publisher that starts over after the
+// original has ended would otherwise send a new member to a closed batch.
 func (s *Set) putAlias(p Publish, o *Original) {
 	if o.Identity == 0 || len(p.Batches) == 0 || p.Positioned {
 		return
@@ -135,8 +135,8 @@ func (s *Set) Alias(p Publish) (seq uint64) {
 	return seq
 }
 
-// withdrawStandIn takes a stored job out of a cancelled batch, and reports whether it did. It does so if the job only stands in
-// for a duplicate there, because it is also somebody else's work.
+// withdrawStandIn takes a stored job out of a cancelled batch if it is only a stand-in there, and reports whether it
+// did. Such a job must not be cancelled, because its own publisher still wants it to run.
 func (s *Set) withdrawStandIn(id, seq uint64, now int64) bool {
 	link, _ := s.rows.Get(s.linkKey(id, Member, seq))
 	if len(link) != len(jobs.Name{}) {

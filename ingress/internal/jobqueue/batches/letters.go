@@ -7,7 +7,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// AddLetter follows the End of a job that became a dead letter. Its batches are remembered while that exists.
+// AddLetter is called after the End of a job that became a dead letter. Its batches are remembered while the letter
+// exists.
 func (s *Set) AddLetter(seq uint64, links jobs.Links, letter uint64) {
 	for _, named := range slices.Concat(s.memberships(seq, links), links.After) {
 		s.keepForLetter(named.Name, letter)
@@ -33,7 +34,7 @@ func (s *Set) nextLetter(b *batch) uint64 {
 	return next & tagValue
 }
 
-// Revival says whether the batches of a dead letter allow its redrive.
+// Revival is whether the batches of a dead letter allow its redrive.
 type Revival uint8
 
 // The results of CanRevive.
@@ -43,8 +44,8 @@ const (
 	Cancelled
 )
 
-// CanRevive reports whether the dead letter of the job seq may be redriven: none of its batches is forgotten or cancelled.
-// It may have waited for a cancelled batch if that would not kill it again.
+// CanRevive reports whether the dead letter of the job seq may be redriven: none of its batches is forgotten or
+// cancelled. A cancelled batch that the job only waited for is allowed, unless its failures would kill the job again.
 func (s *Set) CanRevive(seq uint64, links jobs.Links) Revival {
 	for _, named := range links.Batches {
 		if b, ok := s.readBatch(named.Name); !ok || !s.hasLink(b.id, Member, seq) {
@@ -63,7 +64,8 @@ func (s *Set) CanRevive(seq uint64, links jobs.Links) Revival {
 	return Revivable
 }
 
-// Revive takes back the failure of the job seq, after CanRevive and the Add of the job next that its letter has become.
+// Revive undoes the failure of the job seq, whose letter a redrive has turned into the job next. It is called after
+// CanRevive and after the Add of next.
 func (s *Set) Revive(seq, next uint64, links jobs.Links, now int64) {
 	joined := slices.DeleteFunc(s.joinedBy(seq), func(named jobs.Batch) bool {
 		b, ok := s.readBatch(named.Name)

@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// maxRejected bounds the rejected members that a queue remembers, because it does so even on a full disk. As many again
-// are allowed for batches that have none yet.
+// maxRejected bounds the rejected members that a queue remembers, because it writes these rows even on a full disk. Up
+// to twice as many are allowed for batches that have no rejected member yet.
 const maxRejected = 100_000
 
 // A Publish is a job as a client has sent it.
@@ -110,7 +110,7 @@ func (s *Set) CheckComplete(all ...Publish) *jsapi.Error {
 	return nil
 }
 
-// closeBatch closes a batch. The members that it lacks can no longer come, so they have failed.
+// closeBatch closes a batch. Its rejected members can no longer be published, so they count as failed.
 func (s *Set) closeBatch(b *batch) {
 	if !b.closed() && b.rejected > 0 {
 		s.rejected -= b.rejected

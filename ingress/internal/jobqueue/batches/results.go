@@ -37,7 +37,7 @@ func (s *Set) memberAt(b *batch, position uint64) (seq uint64) {
 	return seq
 }
 
-// assignPosition gives a position to a member. A redriven one takes it from its dead predecessor.
+// assignPosition gives a position to a member. A redriven member takes it from its dead predecessor.
 func (s *Set) assignPosition(name jobs.Name, position, seq uint64) {
 	b, _ := s.readBatch(name)
 	if s.memberAt(&b, position) != 0 {
@@ -48,7 +48,7 @@ func (s *Set) assignPosition(name jobs.Name, position, seq uint64) {
 	s.putBatch(&b)
 }
 
-// checkStandIn returns why an original cannot take one more position, or nil.
+// checkStandIn returns an error if an original cannot take one more position.
 func (s *Set) checkStandIn(o *Original) *jsapi.Error {
 	if len(slices.DeleteFunc(s.readTies(o.Seq), tie.isHold)) < MaxStandIns {
 		return nil
@@ -73,7 +73,7 @@ func (s *Set) standIn(links jobs.Links, o *Original) {
 	}
 }
 
-// ResultOf returns what a batch keeps of the final info of a job.
+// ResultOf returns the part of a job's final info that a batch keeps.
 func ResultOf(info *jsapi.JobInfo) jsapi.JobResult {
 	r := jsapi.JobResult{
 		Seq: info.Seq, State: info.State, Result: info.Result, ResultTruncated: info.ResultTruncated, Reason: info.Reason,
@@ -84,8 +84,8 @@ func ResultOf(info *jsapi.JobInfo) jsapi.JobResult {
 	return r
 }
 
-// Conclude follows the End of the job r.Seq. It keeps r at the job's positions, and releases the batches that the job holds.
-// letter is the sequence of its dead letter, or 0.
+// Conclude is called after the End of the job r.Seq. It keeps r at the job's positions, and releases the batches that
+// the job holds. letter is the sequence of its dead letter, or 0.
 func (s *Set) Conclude(links jobs.Links, r *jsapi.JobResult, letter uint64, now int64) {
 	s.putResults(links, r)
 	s.releaseTies(r.Seq, letter, now)
@@ -136,7 +136,8 @@ func (s *Set) HasResults(name jobs.Name) bool {
 	return b.hasResults()
 }
 
-// Results yields the positions of a batch that HasResults, starting at from. That of a pending member has no State.
+// Results yields the results of a batch that HasResults, from a position on. The result of a pending member has no
+// State.
 func (s *Set) Results(name jobs.Name, from uint64) iter.Seq[jsapi.JobResult] {
 	return func(yield func(jsapi.JobResult) bool) {
 		b, _ := s.readBatch(name)
@@ -175,7 +176,7 @@ func (s *Set) readResult(b *batch, position uint64) jsapi.JobResult {
 	return r
 }
 
-// ShareResults lets the job next, which has no ties, read the results that the stored job seq can.
+// ShareResults lets the job next, which has no ties, read the same results as the stored job seq.
 func (s *Set) ShareResults(seq, next uint64) {
 	var shared []tie
 	for _, t := range s.readTies(seq) {

@@ -6,7 +6,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 )
 
-// A batch whose failures were all skipped has a resume row until its dead letters have been visited.
+// When an operator has skipped all failed members of a batch, the waiters that died because of them can be redriven.
+// The batch then has a resume row, and the owner visits its dead letters one by one: NextVisit, Blocked, and Visited.
 
 func (s *Set) resumeKey(name jobs.Name) []byte {
 	return append(append(s.keyBuf[:0], kindResume), name[:]...)
@@ -20,8 +21,8 @@ func (s *Set) HasFailed(seq uint64, links jobs.Links) bool {
 	})
 }
 
-// Resume follows the Correct of a skipped job, or the Revive of one that Blocked had accepted. The dead letters of its
-// batches are then due for a visit, unless other members have failed.
+// Resume is called after the Correct of a skipped job, or after the Revive of a job that Blocked has accepted. It
+// schedules the visit of the dead letters of the job's batches, unless other members have failed.
 func (s *Set) Resume(seq uint64, links jobs.Links) {
 	for _, named := range s.memberships(seq, links) {
 		if b, ok := s.readBatch(named.Name); ok && b.failed == 0 && s.hasLink(b.id, Member, seq) {
@@ -32,7 +33,8 @@ func (s *Set) Resume(seq uint64, links jobs.Links) {
 	}
 }
 
-// ResumeLate follows the AddLetter of a job that died of a dependency. The cause may have been skipped meanwhile.
+// ResumeLate is called after the AddLetter of a job that died of a dependency, because the failed member may have been
+// skipped meanwhile.
 func (s *Set) ResumeLate(links jobs.Links, letter uint64) {
 	for _, named := range links.After {
 		if b, _ := s.readBatch(named.Name); b.flags&flagResumed != 0 && b.failed == 0 {
@@ -63,7 +65,8 @@ type Visit struct {
 	name   jobs.Name
 }
 
-// NextVisit returns the same Visit until Visited. It returns false if it has only finished a batch, or there is none.
+// NextVisit returns the next dead letter to visit, and the same letter again until Visited. It returns false if there
+// is none, or if it has only finished a batch; Resuming then tells whether to call it again.
 func (s *Set) NextVisit() (v Visit, ok bool) {
 	key, value, ok := s.rows.Seek([]byte{kindResume}, []byte{kindResume + 1})
 	s.anyResume = ok

@@ -19,20 +19,20 @@ type Rows interface {
 
 // The first byte of a key. Packages jobs and history use the lower values.
 const (
-	kindState = iota + 48
-	kindBatch
-	kindLink
-	kindWait
-	kindTask
-	kindIdle
-	kindJoined
-	kindStopping
-	kindTies
-	kindResult
-	kindResume
-	kindEarlier
-	kindCascade
-	kindBlocks
+	kindState    = iota + 48 // the counters; see state
+	kindBatch                // by name; see batch
+	kindLink                 // by batch ID, role and job
+	kindWait                 // by job; see wait
+	kindTask                 // by queue position; see task
+	kindIdle                 // by time and name: a batch that may be forgotten after Keep
+	kindJoined               // by job: the batches that it has joined as a stand-in
+	kindStopping             // by job and name: a member that has ended but still has a lease
+	kindTies                 // by job; see tie
+	kindResult               // by batch ID and position
+	kindResume               // by name: the next dead letter to visit; see resume.go
+	kindEarlier              // by job and batch ID: the job's children before a restart
+	kindCascade              // by root: the tasks and leases that its cascade waits for
+	kindBlocks               // by job and root: a lease that a cascade waits for
 	kindEnd
 )
 
@@ -43,7 +43,7 @@ type Role byte
 const (
 	Member Role = iota
 	Waiter
-	// roleTag holds what else a batch remembers. In place of a sequence, its key has a tag and a value of 56 bits.
+	// roleTag marks a link that is a tag. In place of a sequence, its key has the tag and a value of 56 bits.
 	roleTag
 )
 
@@ -61,8 +61,8 @@ const (
 	tagValue    uint64 = 1<<56 - 1
 )
 
-// The link of a member that stands in for a duplicate has the batch's name while the job is stored, and linkDead if it
-// has died and its joined row is left. Other links are empty.
+// The link of a stand-in holds the batch's name while the job is stored. It holds linkDead once the job has died and
+// its joined row remains for a redrive. Other links are empty.
 const linkDead = 1
 
 // The key functions share one buffer, so a key is valid until the next one is built.
@@ -110,7 +110,7 @@ func (s *Set) nextLink(id uint64, role Role, from uint64) uint64 {
 	return binary.BigEndian.Uint64(key[len(key)-8:])
 }
 
-// encodeNumbers returns a value that is valid until the next one is built.
+// encodeNumbers returns the numbers as uvarints, in a buffer that is valid until the next value is built.
 func (s *Set) encodeNumbers(numbers ...uint64) []byte {
 	b := s.valueBuf[:0]
 	for _, n := range numbers {
@@ -133,7 +133,7 @@ func (s *Set) decodeNumbers(value []byte, numbers ...*uint64) []byte {
 	return value
 }
 
-// hasExtendedRows reports whether every node can read the rows of feature level 11.
+// hasExtendedRows reports whether every node can read the rows and fields of feature level 11.
 func (s *Set) hasExtendedRows() bool { return s.env.Require("") == nil }
 
 // appendExtended appends the numbers of feature level 11 to a value, unless all are 0.
@@ -157,8 +157,8 @@ type state struct {
 	steps               uint64 // wait rows with waitStep
 	idle, idleFloor     uint64 // the number of idle rows, and a time before which there is none
 	empty, rejected     uint64 // batches with flagEmpty, which are not in batches; the sum of batch.rejected
-	joined              uint64 // joined rows
-	tied                uint64 // rows of ties
+	joined              uint64 // the number of joined rows
+	tied                uint64 // the number of rows of ties
 }
 
 func (s *Set) saveState() {
@@ -190,11 +190,11 @@ const (
 // batch is the value of a batch row.
 type batch struct {
 	name jobs.Name
-	// id tells its links from those of a forgotten batch of the same name.
+	// id distinguishes its links from those of a forgotten batch of the same name.
 	id, flags                      uint64
 	pending, done, failed, waiters uint64
 	created, ended, idleSince      uint64
-	rejected                       uint64 // members that were rejected and have not come since
+	rejected                       uint64 // members that were rejected and have not been published again
 	letter                         uint64 // the first of its dead letters that may still exist, or 0
 	holders, readers               uint64 // the stored jobs that hold it; the jobs and dead letters with tieResults
 }
@@ -205,7 +205,7 @@ func (b *batch) cancelled() bool { return b.flags&flagCancelled != 0 }
 
 func (b *batch) hasResults() bool { return b.flags&(flagResults|flagDropped) == flagResults }
 
-// readBatch reads a batch, and reports whether it has had a member.
+// readBatch returns a batch, and whether it exists. A batch whose members were all rejected is returned with false.
 func (s *Set) readBatch(name jobs.Name) (b batch, ok bool) {
 	b.name = name
 	if s.batches+s.empty == 0 {
@@ -271,7 +271,7 @@ const (
 	waitAny                // the first batch that ends decides it
 )
 
-// wait is the value of a wait row. The row outlasts its wait if that was a step or has failed.
+// wait is the value of a wait row. The row outlasts the wait itself if that was a step or has failed.
 type wait struct {
 	flags   uint64
 	batches []jobs.Batch

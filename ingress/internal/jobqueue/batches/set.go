@@ -67,7 +67,7 @@ func (s *Set) HasBatches() bool { return s.batches > 0 }
 // HasUnlinked reports whether the Set may know a job that has no links.
 func (s *Set) HasUnlinked() bool { return s.steps+s.joined+s.tied > 0 }
 
-// Add enters a job that was just stored, and reports whether it waits.
+// Add registers a job that was just stored as a member and a waiter of its batches, and reports whether it must wait.
 func (s *Set) Add(seq uint64, links jobs.Links, now int64) (waits bool) {
 	for _, named := range links.Batches {
 		s.addMember(named.Name, seq, nil, now)

@@ -15,7 +15,7 @@ const MaxStep = 128
 // queue behind all of those.
 const maxQueuedTasks = MaxStep / 4
 
-// Verdict is what the owner must do with a job.
+// Verdict is the action that Step asks the owner to take on a job.
 type Verdict uint8
 
 // The verdicts.
@@ -38,17 +38,17 @@ const (
 	taskCancel               // cancel its members
 	taskUnlinkMembers        // delete the links of a forgotten batch
 	taskUnlinkWaiters
-	taskDecideOne  // decide the wait of the job from
+	taskDecideOne  // decide the wait of one job, whose sequence is in from
 	taskUnlinkTags // precedes taskUnlinkMembers
 	taskCancelTree // cancel the members and their children
 	taskDropResults
 	taskMarkHandled    // mark the batches of the members' children
 	taskCascade        // cancel the members and their descendants for a root
-	taskCascadeEarlier // continue with the batches that the job id held before its restarts
+	taskCascadeEarlier // continue a cascade with the batches that the job with the sequence id held before its restarts
 )
 
-// task is the value of a task row: work on the links of the batch id, from a sequence on. Only those of a cascade
-// have a root.
+// task is the value of a task row. The task works on the links of the batch id, starting at the sequence from. Only the
+// tasks of a cascade have a root.
 type task struct{ kind, id, from, root uint64 }
 
 func (t *task) role() Role {
@@ -117,7 +117,7 @@ func (s *Set) mayForget(limit int64) bool {
 	return s.idle > 0 && s.ageFrom(s.idleFloor) <= limit && s.nextTask-s.firstTask < maxQueuedTasks && s.err == nil
 }
 
-// advanceTask advances a task within a budget, and returns the rest of that.
+// advanceTask works on a task for at most budget links, and returns the remaining budget.
 //
 //nolint:cyclop // one case per kind of task
 func (s *Set) advanceTask(t *task, budget int, now int64, apply Apply) (left int, finished bool) {
@@ -203,8 +203,9 @@ func (s *Set) decideWait(seq uint64, now int64, apply Apply) (more bool) {
 	return apply(seq, verdict)
 }
 
-// visitIdle handles the first idle row, unless that is later than limit. A batch that is used again keeps its row until
-// then, so that one whose members end as fast as they come does not write a row for each.
+// visitIdle handles the oldest idle row, unless it is later than limit: it forgets the batch if that is still idle. A
+// batch that is used again keeps its outdated row until this visit. Otherwise a batch whose members end as fast as they
+// arrive would write a row for each.
 func (s *Set) visitIdle(limit, now int64) {
 	defer s.saveState()
 	key, _, ok := s.rows.Seek(s.numberKey(kindIdle, s.idleFloor), []byte{kindIdle + 1})
@@ -219,7 +220,7 @@ func (s *Set) visitIdle(limit, now int64) {
 	name := jobs.Name(key[1+8:])
 	b, _ := s.readBatch(name)
 	if b.letter != 0 && b.isIdle() && s.ageFrom(b.idleSince) <= limit {
-		if !s.env.HasLetter(b.letter) { // the next visit checks the next one
+		if !s.env.HasLetter(b.letter) { // the next visit checks the batch's next letter
 			b.letter = s.nextLetter(&b)
 			s.putBatch(&b)
 			return

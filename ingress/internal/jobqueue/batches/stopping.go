@@ -6,8 +6,8 @@ func (s *Set) stoppingKey(seq uint64, name jobs.Name) []byte {
 	return append(s.numberKey(kindStopping, seq), name[:]...)
 }
 
-// Stopping precedes End for a job that still has a lease. The waits for its batches last until Stopped. It does
-// nothing below feature level 11.
+// Stopping must be called before End for a job that still has a lease. The waits for its batches then last until
+// Stopped. It does nothing below feature level 11.
 func (s *Set) Stopping(seq uint64, links jobs.Links) {
 	if !s.hasExtendedRows() {
 		return
@@ -22,8 +22,8 @@ func (s *Set) Stopping(seq uint64, links jobs.Links) {
 	}
 }
 
-// Stopped is called when a job's lease ends for good, and reports whether that changed anything. It reads no rows unless
-// some job is Stopping.
+// Stopped is called when a job's last lease ends, and reports whether that changed anything. It reads no rows unless
+// some job is stopping.
 func (s *Set) Stopped(seq uint64) (changed bool) {
 	for s.anyStopping {
 		end := append(s.valueBuf[:0], s.numberKey(kindStopping, seq+1)...)

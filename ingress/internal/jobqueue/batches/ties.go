@@ -10,15 +10,16 @@ import (
 // MaxHeld bounds the batches that one job holds. They share one row, and one step when the job ends.
 const MaxHeld = 1000
 
-// The flags of a tie. One without tiePosition is a hold: the batch is not forgotten while the job is stored.
+// The flags of a tie. A tie without tiePosition is a hold: the batch is not forgotten while the job is stored.
 const (
 	tieChildren = 1 << iota // the members are the job's children
 	tieResults              // the batch keeps its results for the job, and then for its dead letter
 	tiePosition             // the job stands in for a duplicate at a position
 )
 
-// A tie is a relation of a job to a batch that the job's headers do not show. The ties of a dead letter wait for its
-// redrive. Of any other job that has ended only tieChildren is left, so that a cancel still finds its descendants.
+// A tie is a relation of a job to a batch that the job's headers do not show. A job that becomes a dead letter keeps
+// its ties for its redrive. Any other job that has ended keeps only tieChildren, so that a cancel still finds its
+// descendants.
 type tie struct {
 	name                jobs.Name
 	id, flags, position uint64
@@ -92,7 +93,7 @@ func (s *Set) addHold(seq uint64, name jobs.Name, flags uint64) {
 	s.putBatch(&b)
 }
 
-// holdsWith returns how many batches a job would hold with these.
+// holdsWith returns how many batches a job would hold if it also held the given batches.
 func (s *Set) holdsWith(seq uint64, batches []jobs.Batch) (n int) {
 	holds := slices.DeleteFunc(s.readTies(seq), func(t tie) bool { return !t.isHold() })
 	for _, named := range batches {
@@ -131,7 +132,8 @@ func (s *Set) releaseTies(seq, letter uint64, now int64) {
 	s.putTies(seq, left)
 }
 
-// stopReading follows the end of a job that no redrive can bring back. It returns the ties that are left.
+// stopReading is called for a job that will not read results again. A closed batch drops its results with its last
+// reader. It returns the ties that remain.
 func (s *Set) stopReading(ties []tie) (left []tie) {
 	for _, t := range ties {
 		b, ok := s.batchOf(t)
@@ -171,7 +173,7 @@ func (s *Set) reviveTies(seq, next uint64) {
 	s.putTies(seq, nil)
 }
 
-// deleteTies deletes the ties of a job that has ended to a forgotten batch.
+// deleteTies deletes the ties between a job that has ended and the forgotten batch id.
 func (s *Set) deleteTies(seq, id uint64) {
 	if ties := s.readTies(seq); ties != nil {
 		s.putTies(seq, slices.DeleteFunc(ties, func(t tie) bool { return t.id == id }))

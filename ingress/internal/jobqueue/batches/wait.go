@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Status says whether batches keep a job from running.
+// Status is whether batches keep a job from running.
 type Status uint8
 
 // The statuses.
@@ -19,7 +19,7 @@ const (
 	Failed
 )
 
-// Status returns that of a stored job, and the cause if it is Failed.
+// Status returns the status of a stored job, and the cause if it is Failed.
 func (s *Set) Status(seq uint64) (status Status, cause string) {
 	switch w, ok := s.readWait(seq); {
 	case ok && w.flags&waitFailed != 0:
@@ -115,7 +115,7 @@ func (s *Set) beginWait(seq uint64, w wait, now int64) (waits bool) {
 	return true
 }
 
-// evaluateWait returns the status that the batches of a wait call for.
+// evaluateWait returns the status that follows from the current state of a wait's batches.
 func (s *Set) evaluateWait(w wait) Status {
 	if w.flags&waitAny != 0 && slices.ContainsFunc(w.batches, s.hasEnded) {
 		return Free
@@ -160,7 +160,7 @@ func (s *Set) endWait(seq uint64, w wait, now int64) {
 	}
 }
 
-// uncountWaiter takes a wait out of the counts of its batches.
+// uncountWaiter subtracts a wait from the waiter counts of its batches.
 func (s *Set) uncountWaiter(w wait, now int64) {
 	for _, named := range w.batches {
 		b, ok := s.readBatch(named.Name)
