@@ -162,7 +162,8 @@ func (o *evictOp) Plan(*plan.Planner) (dependsOn uint64) {
 		if st := o.evictor.find(id); st != nil {
 			s := st.Plan()
 			o.victims = append(o.victims, &victim{stream: st, planned: s, state: s.State()})
-			excess, limit = excess+int64(s.State().Bytes), min(limit, s.StepLimit(evictStep))
+			excess += int64(s.State().Bytes)
+			limit = min(limit, s.StepLimit(evictStep))
 		}
 	}
 	o.removeOldest(excess, limit)

@@ -115,7 +115,8 @@ func (q *Queue) InheritErrors(seq, earlier uint64) {
 func (q *Queue) putErrors(seq uint64, all []jsapi.JobError) {
 	size := 0
 	for i, e := range slices.Backward(all) {
-		if size += len(e.Text); size > fullErrorBytes {
+		size += len(e.Text)
+		if size > fullErrorBytes {
 			all[i].Text = jobs.CutText(e.Text, jsapi.MaxJobErrorText)
 		}
 	}
@@ -172,7 +173,8 @@ func cutText(b []byte) (text string, rest []byte) {
 // Abridge drops the checkpoint, the signals, the messages and the journal's lines of an info. It cuts its errors to
 // jsapi.MaxJobErrorText, and drops fields above that size.
 func Abridge(info *jsapi.JobInfo) {
-	info.Checkpoint, info.CheckpointTruncated, info.Signals, info.UnreadMessages = nil, false, nil, nil
+	info.Checkpoint, info.CheckpointTruncated = nil, false
+	info.Signals, info.UnreadMessages = nil, nil
 	if j := info.Journal; j != nil && j.Lines != "" {
 		j.Lines, j.Omitted = "", j.Entries
 	}

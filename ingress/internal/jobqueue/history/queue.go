@@ -92,7 +92,8 @@ func (q *Queue) historyStream() (*leader.Stream, *plan.Stream) {
 // info.Data shares the message's memory.
 func (q *Queue) Describe(info *jsapi.JobInfo, m *record.Message) {
 	q.rules.DescribeHeaders(info, m)
-	info.Seq, info.Subject, info.Published = m.Seq, m.Subject, time.Unix(0, m.Time).UTC()
+	info.Seq, info.Subject = m.Seq, m.Subject
+	info.Published = time.Unix(0, m.Time).UTC()
 	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
 	info.MsgID, info.TraceParent = string(msgID), string(jobs.HeaderValue(m.Header, jsapi.HdrTraceParent))
 	info.Data, info.Size = m.Payload[:min(len(m.Payload), jsapi.MaxJobData)], len(m.Payload)
@@ -120,7 +121,8 @@ func (q *Queue) Finish(seq uint64, ack *Reply) {
 	if info == nil {
 		return
 	}
-	info.State, info.Result, info.Reason, info.DeadSeq = jsapi.JobDone, ack.Result, "", 0
+	info.State, info.Result = jsapi.JobDone, ack.Result
+	info.Reason, info.DeadSeq = "", 0
 	info.ResultTruncated = ack.Truncated
 	id := jobs.IDName(info.Tenant, info.ID)
 	if q.appendRecord(info, id) && !history.Config().DenyDelete {

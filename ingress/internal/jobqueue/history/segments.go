@@ -58,7 +58,8 @@ func (r *run) eachRecord(f func(job, recordSeq uint64)) {
 		if n <= 0 {
 			return
 		}
-		job, b = job+uint64(delta), b[n:]
+		job += uint64(delta)
+		b = b[n:]
 		f(job, recordSeq)
 	}
 }
@@ -69,7 +70,9 @@ func appendToRuns(runs []run, queue record.StreamID, job, recordSeq uint64) []ru
 		runs = append(runs, run{first: recordSeq, queue: queue})
 	}
 	r := &runs[len(runs)-1]
-	r.jobDeltas, r.lastJob, r.next = binary.AppendVarint(r.jobDeltas, int64(job-r.lastJob)), job, recordSeq+1
+	r.jobDeltas = binary.AppendVarint(r.jobDeltas, int64(job-r.lastJob))
+	r.lastJob = job
+	r.next = recordSeq + 1
 	return runs
 }
 
@@ -91,13 +94,16 @@ func (x *segments) load() {
 		return
 	}
 	value, exists := x.rows.Get([]byte{kindSegments})
-	if x.loaded, x.exists = true, exists; exists {
-		var n int
-		x.oldest, n = binary.Uvarint(value)
-		x.open, _ = binary.Uvarint(value[max(n, 0):])
-		for _, r := range x.readRuns(x.open) {
-			r.eachRecord(func(job, recordSeq uint64) { x.runs = appendToRuns(x.runs, r.queue, job, recordSeq) })
-		}
+	x.loaded = true
+	x.exists = exists
+	if !exists {
+		return
+	}
+	var n int
+	x.oldest, n = binary.Uvarint(value)
+	x.open, _ = binary.Uvarint(value[max(n, 0):])
+	for _, r := range x.readRuns(x.open) {
+		r.eachRecord(func(job, recordSeq uint64) { x.runs = appendToRuns(x.runs, r.queue, job, recordSeq) })
 	}
 }
 
@@ -137,7 +143,8 @@ func (x *segments) addRecord(queue record.StreamID, job, recordSeq uint64) {
 		x.open = segment
 		x.saveRange()
 	}
-	x.runs, x.unwritten = appendToRuns(x.runs, queue, job, recordSeq), appendToRuns(x.unwritten, queue, job, recordSeq)
+	x.runs = appendToRuns(x.runs, queue, job, recordSeq)
+	x.unwritten = appendToRuns(x.unwritten, queue, job, recordSeq)
 	if x.cachedRecords != nil && x.cachedBucket == (bucket{queue, job / bucketSize}) {
 		x.cachedRecords[job%bucketSize] = recordSeq
 	}
@@ -180,7 +187,8 @@ func invertRuns(runs []run, f func(b bucket, value []byte)) {
 
 // findRecord returns the sequence of the latest packed record of a job, or 0.
 func (x *segments) findRecord(queue record.StreamID, job uint64) uint64 {
-	if x.load(); !x.exists {
+	x.load()
+	if !x.exists {
 		return 0
 	}
 	if b := (bucket{queue, job / bucketSize}); x.cachedRecords == nil || x.cachedBucket != b {
@@ -191,14 +199,17 @@ func (x *segments) findRecord(queue record.StreamID, job uint64) uint64 {
 
 // cacheBucket fills records from the rows of a bucket and the runs of the open segment.
 func (x *segments) cacheBucket(b bucket) {
-	if x.cachedBucket = b; x.cachedRecords == nil {
+	x.cachedBucket = b
+	if x.cachedRecords == nil {
 		x.cachedRecords = new([bucketSize]uint64)
 	}
 	clear(x.cachedRecords[:])
 	x.scanRows(b.key(x.oldest), b.key(math.MaxUint64), func(key, value []byte) {
-		first := binary.BigEndian.Uint64(key[len(key)-8:]) * segmentSize
+		segmentStart := binary.BigEndian.Uint64(key[len(key)-8:]) * segmentSize
 		for ; len(value) >= 4; value = value[4:] {
-			x.cachedRecords[binary.BigEndian.Uint16(value)%bucketSize] = first + uint64(binary.BigEndian.Uint16(value[2:]))
+			jobOffset := binary.BigEndian.Uint16(value) % bucketSize
+			recordOffset := binary.BigEndian.Uint16(value[2:])
+			x.cachedRecords[jobOffset] = segmentStart + uint64(recordOffset)
 		}
 	})
 	for _, r := range x.runs {
@@ -222,7 +233,8 @@ func (x *segments) noteRemoved(recordSeq uint64) {
 func (x *segments) seal() {
 	x.load()
 	state, shrunk := x.planned.State(), x.shrunk
-	if x.shrunk = nil; !x.exists {
+	x.shrunk = nil
+	if !x.exists {
 		return
 	}
 	if state.Messages == 0 {
@@ -249,13 +261,21 @@ func (x *segments) dropBelow(first uint64) {
 	for n := 0; n < maxDrops && x.oldest < first; n++ {
 		if x.dropSegment(x.oldest) {
 			x.oldest++
-		} else if key, _, ok := x.rows.Seek(runKey(x.oldest*segmentSize), runKey(first*segmentSize)); ok {
-			x.oldest = binary.BigEndian.Uint64(key[1:]) / segmentSize // a restore skips very many sequences
 		} else {
-			x.oldest = first
+			x.oldest = x.nextWithRows(x.oldest, first)
 		}
 		x.saveRange()
 	}
+}
+
+// nextWithRows returns the first segment in [from, to) that has a run row, or to if there is none. A restore from a
+// backup skips so many sequences that the segments cannot be visited one by one.
+func (x *segments) nextWithRows(from, to uint64) uint64 {
+	key, _, ok := x.rows.Seek(runKey(from*segmentSize), runKey(to*segmentSize))
+	if !ok {
+		return to
+	}
+	return binary.BigEndian.Uint64(key[1:]) / segmentSize
 }
 
 // dropSegment deletes the rows of a full segment, and reports whether it had any.

@@ -38,7 +38,9 @@ func (t *tenants) load() {
 	}
 	t.lastSeqs = make(map[string]*uint64)
 	for from, to := []byte{kindTenant}, []byte{kindTenant + 1}; bytes.Compare(from, to) < 0; {
-		from = t.rows.Scan(from, to, maxTenants, func(key, _ []byte) { t.lastSeqs[string(key[1:])] = new(t.planned.State().LastSeq) })
+		from = t.rows.Scan(from, to, maxTenants, func(key, _ []byte) {
+			t.lastSeqs[string(key[1:])] = new(t.planned.State().LastSeq)
+		})
 	}
 }
 
@@ -47,10 +49,12 @@ func (t *tenants) add(tenant string) {
 	t.load()
 	last := t.lastSeqs[tenant]
 	if last == nil {
-		if t.sweep(); len(t.lastSeqs) >= maxTenants {
+		t.sweep()
+		if len(t.lastSeqs) >= maxTenants {
 			tenant = otherTenants
 		}
-		if last = t.lastSeqs[tenant]; last == nil {
+		last = t.lastSeqs[tenant]
+		if last == nil {
 			last = new(uint64)
 			t.lastSeqs[strings.Clone(tenant)] = last
 			t.rows.Put(tenantKey(tenant), nil)
@@ -93,7 +97,8 @@ func (q *Queue) Tenants() (all []string, complete bool) {
 	if !ok || oldest == nil {
 		return nil, false
 	}
-	complete = getNumber(x.rows, referenceOf(oldest).seqKey()) != oldest.Seq // it is packed, and so are all later ones
+	// If the oldest record has no row of its own, it is packed, and so are all later records.
+	complete = getNumber(x.rows, referenceOf(oldest).seqKey()) != oldest.Seq
 	x.tenants.load()
 	for tenant, last := range x.tenants.lastSeqs {
 		switch {

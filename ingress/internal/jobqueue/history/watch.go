@@ -57,7 +57,8 @@ func (w *Watcher) Run(ctx context.Context) {
 			w.checkDisk(ctx)
 		}
 		for _, s := range w.Ledger.Crowded() { // every node sees the quotas, so each acts only as a leader
-			if groups, requests := planShrink(s.Histories, excessBytes(s.Histories, s.Free), keptUnder(s.Limit)); len(groups) > 0 {
+			groups, requests := planShrink(s.Histories, excessBytes(s.Histories, s.Free), keptUnder(s.Limit))
+			if len(groups) > 0 {
 				w.Local(groups[0], requests[groups[0]])
 			}
 		}
@@ -70,7 +71,8 @@ func (w *Watcher) checkDisk(ctx context.Context) {
 		return
 	}
 	stored, histories := w.Ledger.Stored()
-	low, remove := spare < min(2*totalBytes(histories), lowSpare), excessBytes(histories, spare)
+	low := spare < min(2*totalBytes(histories), lowSpare)
+	remove := excessBytes(histories, spare)
 	if age := time.Since(w.roundStart); remove > 0 && (age >= round || spare < 0 && age >= lowRound) {
 		w.roundStart, w.roundSize = time.Now(), stored-remove
 	}
@@ -78,7 +80,8 @@ func (w *Watcher) checkDisk(ctx context.Context) {
 	groups, requests := planShrink(histories, min(remove, stored-w.roundSize), maxKept)
 	for _, group := range groups {
 		r := requests[group]
-		if r.Disk, r.Low = true, low; w.sendRequest(ctx, group, r) {
+		r.Disk, r.Low = true, low
+		if w.sendRequest(ctx, group, r) {
 			break
 		}
 	}
@@ -135,10 +138,12 @@ func planShrink(histories []quota.History, remove, kept int64) (groups []uint32,
 		r := requests[h.Group]
 		if r == nil {
 			r = &Request{Keep: each, Size: -remove}
-			groups, requests[h.Group] = append(groups, h.Group), r
+			groups = append(groups, h.Group)
+			requests[h.Group] = r
 		}
 		if len(r.Streams) < maxStreams {
-			r.Streams, r.Size = append(r.Streams, h.ID), r.Size+h.Bytes
+			r.Streams = append(r.Streams, h.ID)
+			r.Size += h.Bytes
 		}
 	}
 	return groups, requests
@@ -149,7 +154,8 @@ func fairShare(histories []quota.History, kept int64) int64 {
 	slices.SortFunc(histories, func(a, b quota.History) int { return cmp.Compare(a.Bytes, b.Bytes) })
 	var each int64
 	for i, h := range histories {
-		if each = kept / int64(len(histories)-i); h.Bytes > each {
+		each = kept / int64(len(histories)-i)
+		if h.Bytes > each {
 			break
 		}
 		kept -= h.Bytes
