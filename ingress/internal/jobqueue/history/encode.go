@@ -11,7 +11,8 @@ import (
 // encoder composes records. The zero value is ready.
 type encoder struct{ pack.Writer }
 
-// encode returns a record whose payload renders to json.Marshal of info. Only that of an ordinary job is compact.
+// encode returns a record whose payload renders to json.Marshal of info. Only the record of an ordinary job (see
+// isOrdinary) is compact.
 func (e *encoder) encode(subject string, ref reference, info *jsapi.JobInfo) (pack.Record, error) {
 	ref.writeHeader(&e.Writer)
 	e.BeginPayload()
@@ -82,7 +83,7 @@ func (e *encoder) writeNumber(key string, value uint64) {
 	e.Number(value)
 }
 
-// text, constant, time and bytes write a key and its value, unless the value is empty.
+// writeText, writeConstant, writeTime and writeBytes write a key and its value, unless the value is empty.
 func (e *encoder) writeText(key, value string) {
 	if value != "" {
 		e.writeQuoted(key, value)
@@ -123,7 +124,7 @@ func (e *encoder) writeQuoted(key, value string) {
 	e.Literal(`"`)
 }
 
-// escapeJSON returns a string as JSON has it between its quotes.
+// escapeJSON returns a string as JSON encodes it, without the enclosing quotes.
 func escapeJSON(value string) string {
 	for _, c := range []byte(value) {
 		if c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {

@@ -17,15 +17,15 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Request is what a Watcher asks of a group's leader. Repeating it removes nothing more.
+// Request is a Watcher's request to a group's leader to evict records. Repeating it removes nothing more.
 type Request struct {
 	// Streams lose their oldest records until they hold Size bytes together. A stream of at most Keep bytes loses none.
 	Streams []record.StreamID `json:"streams,omitempty"`
 	Size    int64             `json:"size,omitempty"`
 	Keep    int64             `json:"keep,omitempty"`
-	// Disk says that the cause is a disk, not a quota.
+	// Disk is set if the cause is a disk, not a quota.
 	Disk bool `json:"disk,omitempty"`
-	// Low says that the sender's disk has too little space for full records.
+	// Low is set if the sender's disk has too little space for full records.
 	Low bool `json:"low,omitempty"`
 }
 
@@ -113,8 +113,8 @@ func (v *Evictor) logEviction(st *leader.Stream, records uint64, why cause) {
 	}
 }
 
-// Warning says that a loaded history stream has lost records early. It is empty if it has not, or if they would all have
-// expired by now.
+// Warning returns a text for operators if a loaded history stream has lost records early. It is empty if the stream has
+// not, or if those records would all have expired by now.
 func Warning(st *leader.Stream) string {
 	value, _ := st.Plan().JobRows(0).Get([]byte{kindEvicted})
 	records, n := binary.Uvarint(value)
@@ -141,9 +141,9 @@ type evictOp struct {
 	request *Request
 	until   int64
 
-	// What Plan decided.
+	// Results of Plan.
 	victims []*victim
-	more    bool
+	more    bool // the step reached its limit
 }
 
 // A victim is a stream of a Request.
@@ -175,7 +175,8 @@ func (o *evictOp) Plan(*plan.Planner) (dependsOn uint64) {
 	return dependsOn
 }
 
-// removeOldest plans the removal of the oldest records that take over bytes, as far as one step allows.
+// removeOldest removes the oldest records across the victims until excess bytes are freed, or the step has reached
+// limit records or plan.StepBytes.
 func (o *evictOp) removeOldest(excess int64, limit uint64) {
 	for records, freed := uint64(0), int64(0); freed < excess; records++ {
 		var oldest *victim

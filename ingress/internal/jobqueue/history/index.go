@@ -22,7 +22,7 @@ const (
 	kindBySeq   = iota + 1 // the sequence of a job's record, unless that is packed
 	kindByID               // the sequence of the last recorded job with an ID
 	kindEvicted            // how many records were removed early, when last, and why
-	kindLatest             // the sequence of the last recorded job that redrives have made of a job
+	kindLatest             // the sequence of a redriven job's last recorded successor
 	kindRun                // see segments
 	kindBucket
 	kindSegments
@@ -93,7 +93,7 @@ func recordOf(s *plan.Stream, queue record.StreamID, seq uint64) *record.Message
 	return s.Planned(findRecord(s, queue, seq))
 }
 
-// findRecord is index.find for a history stream.
+// findRecord is index.findRecord for a history stream.
 func findRecord(s *plan.Stream, queue record.StreamID, seq uint64) uint64 {
 	if x, ok := s.Indexer().(*index); ok {
 		return x.findRecord(reference{queue: queue, seq: seq})
@@ -132,7 +132,7 @@ type index struct {
 	tenants tenants
 }
 
-// isPacked reports whether a record that the Indexer is shown is packed.
+// isPacked reports whether a record that is passed to the Indexer is packed. Such a record comes without its payload.
 func isPacked(m *record.Message) bool { return len(m.Payload) == 0 }
 
 // findRecord returns the sequence of a job's latest record, which may have been removed, or 0.
@@ -159,8 +159,8 @@ func (x *index) Stored(m *record.Message) {
 	}
 }
 
-// Removed implements plan.Indexer. A later record may have taken over a row: the ID of a redriven job, or all rows of
-// a dead one (see Queue.Finish).
+// Removed implements plan.Indexer. It deletes only the rows that still point to this record. A later record may have
+// taken over the ID row of a redriven job, or all rows of a dead job (see Queue.Finish).
 func (x *index) Removed(m *record.Message) {
 	r, dead := referenceOf(m), strings.HasPrefix(m.Subject, string(jsapi.JobDead))
 	named := r.id != (jobs.Name{}) || len(r.earlier) > 0
@@ -193,7 +193,7 @@ func (x *index) Purged() {
 // Seal implements plan.Indexer.
 func (x *index) Seal() {
 	x.packed.seal()
-	if x.tenants.planned.State().Messages == 0 { // seal has deleted their rows too
+	if x.tenants.planned.State().Messages == 0 { // segments.seal has deleted the tenants' rows too
 		x.tenants.reset()
 	}
 }

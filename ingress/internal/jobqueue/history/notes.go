@@ -24,7 +24,7 @@ func noteKey(kind byte, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 9), kind), seq)
 }
 
-// Reload follows a rebuild of the planned state.
+// Reload must be called after the planned state has been rebuilt.
 func (q *Queue) Reload() { q.highestNoted = getNumber(q.rows, []byte{kindHighest}) }
 
 func (q *Queue) mayHaveNotes(seq uint64) bool { return q.On() && seq <= q.highestNoted }
@@ -75,7 +75,7 @@ func (q *Queue) SetProgress(seq uint64, progress []byte) {
 	}
 }
 
-// WithProgress returns a job as it is delivered: m itself, or a copy with the header of its progress.
+// WithProgress returns a job as it is delivered: m itself, or a copy with its progress in a header.
 func (q *Queue) WithProgress(m *record.Message) *record.Message {
 	if !q.mayHaveNotes(m.Seq) {
 		return m

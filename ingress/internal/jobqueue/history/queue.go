@@ -22,7 +22,7 @@ import (
 
 // Env connects the Queues of a group to their engine.
 type Env struct {
-	// Find returns the stream of a name in the queue's account if it is loaded in this group, or nil. It is called during
+	// Find returns the named stream of the queue's account if it is loaded in this group, or nil. It is called during
 	// Op.Plan.
 	Find func(queue *leader.Stream, name string) *leader.Stream
 	// Dropped counts the records that could not be stored.
@@ -33,7 +33,7 @@ type Env struct {
 // Queue is the history of one loaded job queue for one leadership term.
 type Queue struct {
 	env    Env
-	stream *leader.Stream
+	stream *leader.Stream // the job queue
 	rules  jobs.Rules
 	rows   *plan.JobRows // of the queue
 
@@ -53,7 +53,7 @@ func New(env Env, st *leader.Stream, rules jobs.Rules, maxPayload func() int) *Q
 	return q
 }
 
-// Configure follows the queue's planned configuration.
+// Configure reads the name of the history stream from the queue's planned configuration.
 func (q *Queue) Configure() {
 	q.name = q.stream.Config().History()
 }
@@ -102,15 +102,15 @@ func (q *Queue) Describe(info *jsapi.JobInfo, m *record.Message) {
 	}
 }
 
-// End appends the record of a job that has just been removed from the planned state. info holds the outcome and what the
-// caller knows of the last attempt. End completes it. id is the job's jobs.Job.ID.
+// End appends the record of a job that has just been removed from the planned state. The caller has set the outcome and
+// the details of the last attempt in info, and End completes it. id is the job's jobs.Job.ID.
 func (q *Queue) End(info *jsapi.JobInfo, m *record.Message, id jobs.Name) {
 	q.Describe(info, m)
 	q.deleteNotes(info)
 	q.appendRecord(info, id)
 }
 
-// Finish corrects the record of a dead job whose letter a late ack has removed.
+// Finish replaces the record of a dead job with one that says done, after a late ack has removed its dead letter.
 func (q *Queue) Finish(seq uint64, ack *Reply) {
 	history, s := q.historyStream()
 	if history == nil {
@@ -146,6 +146,7 @@ func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name) bool {
 	if free < keptUnder(quota) || history.Target.Full != nil && history.Target.Full() {
 		q.lowSeq = q.stream.Plan().State().LastSeq
 	}
+	// A job that was stored while space was low gets a short record; see lowData.
 	if info.Seq <= q.lowSeq || info.Published.UnixNano() <= q.env.Evictor.lowUntil {
 		info.Data = info.Data[:min(len(info.Data), lowData)]
 		abridgeRecord(info)
@@ -177,7 +178,7 @@ func (q *Queue) canPack() bool {
 	return features == nil || features() >= feature.PackedRows
 }
 
-// storeRecord plans a record: packed, or rendered if a node may not know packs.
+// storeRecord plans a record: packed, or as an ordinary message while some node cannot read packs.
 func (q *Queue) storeRecord(history *leader.Stream, s *plan.Stream, r pack.Record) *jsapi.Error {
 	var out publish.Appender
 	out.Begin(q.stream.Group.Planner, history.Target)
@@ -206,11 +207,11 @@ func abridgeRecord(info *jsapi.JobInfo) {
 	info.CheckpointTruncated = truncated
 }
 
-// lowData is how much of its payload a record holds if its job was stored while space was low. A full record is larger than
-// a job of up to jsapi.MaxJobData bytes, so draining a queue would free nothing.
+// lowData is how many bytes of payload a record holds if its job was stored while space was low. A full record is
+// larger than a job of up to jsapi.MaxJobData bytes, so draining a queue would free nothing.
 const lowData = 128
 
-// freeQuota is quota.Meter.Free for the history stream, without the jobs that have just ended.
+// freeQuota is quota.Meter.Free for the history stream, after releasing the space of the jobs that have just ended.
 func (q *Queue) freeQuota(history *leader.Stream) (free, limit int64) {
 	if !history.Target.Quota.On() {
 		return math.MaxInt64, math.MaxInt64
@@ -219,14 +220,14 @@ func (q *Queue) freeQuota(history *leader.Stream) (free, limit int64) {
 	return history.Target.Quota.Free(history.Config())
 }
 
-// fitQuota removes the oldest records if a new one of size bytes would not fit a quota. It also keeps a history without
-// max_bytes from growing against the Watcher's rule, because a small quota can fill between two of its checks. It
-// reports whether the record fits. The newest records stay even above the limit, because callers read outcomes from them.
+// fitQuota removes the oldest records if a new record of size bytes would not fit a quota, and reports whether it fits
+// then. It also applies the Watcher's rule to a history without max_bytes, because a small quota can fill between two
+// of the Watcher's checks. The newest records stay even above the limit, because callers read outcomes from them.
 func (q *Queue) fitQuota(history *leader.Stream, s *plan.Stream, size, free, quota int64) bool {
 	before := int64(s.State().Bytes)
 	free = max(free, keptUnder(quota)-before)
 	if size > free+before {
-		return false // the others stay
+		return false // even an empty history would have no space, so remove nothing
 	}
 	need := size - free
 	if history.Config().MaxBytes <= 0 && before+size > max(free-size, keptUnder(quota)) {
@@ -268,8 +269,9 @@ func (q *Queue) Record(seq uint64) *jsapi.JobInfo {
 	return decodeRecord(recordOf(s, q.stream.Row.ID, seq))
 }
 
-// RecordIf is Record for a list of the jobs that ended in a state, or in any if that is empty. It decodes no other record.
-// It reads ahead, because neighbouring jobs mostly have neighbouring records, and a single read expands a whole pack.
+// RecordIf is Record for a list of jobs. It returns nil, without decoding the record, if state is set and the job ended
+// in another state. It reads ahead, because neighbouring jobs mostly have neighbouring records, and a single read
+// expands a whole pack.
 func (q *Queue) RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo {
 	_, s := q.historyStream()
 	if s == nil {
@@ -277,7 +279,7 @@ func (q *Queue) RecordIf(seq uint64, state jsapi.JobState) *jsapi.JobInfo {
 	}
 	at := findRecord(s, q.stream.Row.ID, seq)
 	if at >= s.State().FirstSeq {
-		s.Search(at, nil, jsapi.MaxJobListLimit)
+		s.Search(at, nil, jsapi.MaxJobListLimit) // only to read ahead
 	}
 	if m := s.Planned(at); m != nil && strings.HasPrefix(m.Subject, string(state)) {
 		return decodeRecord(m)
@@ -306,7 +308,7 @@ func (q *Queue) SeqOfID(id jobs.Name) uint64 {
 	return getNumber(s.JobRows(0), reference{queue: q.stream.Row.ID, id: id}.idKey())
 }
 
-// Latest returns the last recorded job that redrives have made of the job seq, or 0.
+// Latest follows the redrives of the job seq, and returns the sequence of its last recorded successor, or 0.
 func (q *Queue) Latest(seq uint64) uint64 {
 	_, s := q.historyStream()
 	if s == nil {

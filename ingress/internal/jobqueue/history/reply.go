@@ -20,15 +20,15 @@ const (
 	hdrSucceeded = "X-Holdfast-Succeeded"
 )
 
-// Reply is what a worker's reply says about its job.
+// Reply is the information about a job in a worker's ack, nak, term or progress report.
 type Reply struct {
-	// Result is that of an ack. It shares the memory of the body.
+	// Result is the result in an ack. It shares the memory of the body.
 	Result []byte
-	// Truncated is set if the worker has cut the result.
+	// Truncated is set if the worker has truncated the result.
 	Truncated bool
-	// Error is that of a nak or term: valid UTF-8 of at most jsapi.MaxJobErrorBytes.
+	// Error is the error text of a nak or term: valid UTF-8 of at most jsapi.MaxJobErrorBytes.
 	Error string
-	// Fields are those of the error.
+	// Fields are the structured fields of that error.
 	Fields jsapi.ErrorFields
 	// Succeeded is set if the job fails although its handler has succeeded.
 	Succeeded bool
@@ -37,7 +37,7 @@ type Reply struct {
 }
 
 // ParseReply reads a worker's reply, whose body was parsed into ack. It changes ack to an AckAck if the body has a
-// result. rejection is the answer to a reply that must have no effect.
+// result. If rejection is not empty, the reply must have no effect, and the worker gets that text.
 func (q *Queue) ParseReply(ack *jsapi.Ack, header, body []byte) (r Reply, rejection string) {
 	if result, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyAck+" ")); ok {
 		ack.Kind, r.Result = jsapi.AckAck, result

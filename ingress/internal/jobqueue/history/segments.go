@@ -11,46 +11,56 @@ import (
 )
 
 const (
-	// A segment is this many sequences of a history, and a bucket as many of a queue.
+	// A segment is segmentSize consecutive record sequences, and a bucket is bucketSize consecutive job sequences.
 	segmentSize, bucketSize = 1024, 1024
 	// maxDrops bounds the segments whose rows one envelope deletes.
 	maxDrops = 8
 )
 
-// segments finds packed records by the sequence of their job, without a row for each.
+// segments is an index from a job's sequence in the queue to its record's sequence in the history stream. Jobs end in
+// any order, so one cannot be computed from the other. A row per job would be simple, but would undo the saving of
+// packing the records. Instead, the index has two kinds of shared rows:
 //
-// An envelope writes one run, which lists the jobs of its records. When a segment is full, its runs are inverted into one
-// row for each bucket that has jobs in it. A lookup reads the runs of the open segment, which are in memory, and then the
-// rows of one bucket. The rows of a segment are deleted together when it has no record left, so a lookup may find a removed
-// record.
+//	run row     record -> job   written by each envelope; lists the jobs of the records that it appends
+//	bucket row  job -> record   written when a segment is full; one for each bucket with a job in that segment
+//
+// For example, if jobs 7, 5 and 2000 end as records 100 to 102, the run row says "from record 100: 7, 5, 2000". When
+// segment 0 is full, the row (bucket 0, segment 0) gets 7->100 and 5->101, and the row (bucket 1, segment 0) gets
+// 2000->102.
+//
+// addRecord extends the runs of the open segment, which is the newest, and calls closeSegment when the next one begins.
+// findRecord reads the rows of the job's bucket, and the runs of the open segment, which are in memory. seal runs at
+// the end of each envelope: it writes the new runs, and deletes the rows of segments that have no record left. Rows are
+// deleted only by whole segments, so findRecord may return a record that has been removed.
 type segments struct {
-	planned *plan.Stream
+	planned *plan.Stream // the history stream
 	rows    *plan.JobRows
 
 	loaded bool
-	exists bool   // the row of kindSegments exists, and holds the next two
+	exists bool   // the kindSegments row exists; it stores oldest and open
 	oldest uint64 // no earlier segment has rows
-	open   uint64 // it has no bucket rows
+	open   uint64 // the segment that receives new records; it has no bucket rows yet
 	runs   []run  // of the open segment, joined where possible
 
-	// cachedRecords has the latest record of each job of the bucket that was last searched, because a list asks for neighbouring
-	// jobs. It is nil if a segment has been dropped since.
+	// cachedRecords maps each job of cachedBucket, modulo bucketSize, to its latest record, or to 0. The bucket of the
+	// last lookup is cached because a list asks for neighbouring jobs. Dropping a segment sets it to nil.
 	cachedRecords *[bucketSize]uint64
 	cachedBucket  bucket
 
-	// Of the forming envelope.
+	// The changes of the envelope that is being planned, which seal completes.
 	unwritten []run
-	shrunk    []uint64 // the segments of which it removes records
+	shrunk    []uint64 // the segments from which it removes records
 }
 
 // A run lists the jobs of consecutive records of one queue.
 type run struct {
 	first, next uint64 // the sequences of the records; next is excluded
 	queue       record.StreamID
-	jobDeltas   []byte // the difference of each job's sequence from the one before, as varints
-	lastJob     uint64
+	jobDeltas   []byte // for each record, its job's sequence minus the previous job's, as a varint
+	lastJob     uint64 // the base of the next delta
 }
 
+// eachRecord calls f with the job sequence and the record sequence of each entry, in order.
 func (r *run) eachRecord(f func(job, recordSeq uint64)) {
 	job, recordSeq := uint64(0), r.first
 	for b := r.jobDeltas; len(b) > 0; recordSeq++ {
@@ -64,7 +74,7 @@ func (r *run) eachRecord(f func(job, recordSeq uint64)) {
 	}
 }
 
-// appendToRuns adds the record at to the last run, or to a new one.
+// appendToRuns adds a record to the last run, or starts a new run if the record does not continue it.
 func appendToRuns(runs []run, queue record.StreamID, job, recordSeq uint64) []run {
 	if n := len(runs); n == 0 || runs[n-1].queue != queue || runs[n-1].next != recordSeq {
 		runs = append(runs, run{first: recordSeq, queue: queue})
@@ -78,17 +88,19 @@ func appendToRuns(runs []run, queue record.StreamID, job, recordSeq uint64) []ru
 
 func runKey(first uint64) []byte { return binary.BigEndian.AppendUint64([]byte{kindRun}, first) }
 
-// A bucket is a range of a queue's sequences.
+// A bucket is the jobs of one queue whose sequence divided by bucketSize equals number.
 type bucket struct {
 	queue  record.StreamID
 	number uint64
 }
 
+// key returns the key of the bucket's row for one segment. The rows of a bucket are adjacent, oldest segment first.
 func (b bucket) key(segment uint64) []byte {
 	key := binary.BigEndian.AppendUint64(reference{queue: b.queue}.key(kindBucket), b.number)
 	return binary.BigEndian.AppendUint64(key, segment)
 }
 
+// load reads the range of segments and the runs of the open segment, unless they are in memory.
 func (x *segments) load() {
 	if x.loaded {
 		return
@@ -107,21 +119,23 @@ func (x *segments) load() {
 	}
 }
 
+// saveRange writes oldest and open to the kindSegments row.
 func (x *segments) saveRange() {
 	x.exists = true
 	x.rows.Put([]byte{kindSegments}, binary.AppendUvarint(binary.AppendUvarint(nil, x.oldest), x.open))
 }
 
-// reset discards what is in memory.
+// reset discards the state in memory, so that the next use loads it from the rows.
 func (x *segments) reset() { *x = segments{planned: x.planned, rows: x.rows} }
 
-// scanRows calls f for the planned rows from one key to before another, in order.
+// scanRows calls f for the planned rows with from <= key < to, in order.
 func (x *segments) scanRows(from, to []byte, f func(key, value []byte)) {
 	for bytes.Compare(from, to) < 0 {
 		from = x.rows.Scan(from, to, segmentSize, f)
 	}
 }
 
+// readRuns returns the stored runs of a segment, with only first, queue and jobDeltas set.
 func (x *segments) readRuns(segment uint64) (runs []run) {
 	x.scanRows(runKey(segment*segmentSize), runKey((segment+1)*segmentSize), func(key, value []byte) {
 		queue, n := binary.Uvarint(value)
@@ -131,7 +145,7 @@ func (x *segments) readRuns(segment uint64) (runs []run) {
 	return runs
 }
 
-// addRecord notes that the record at is that of a job.
+// addRecord indexes a record that has just been appended.
 func (x *segments) addRecord(queue record.StreamID, job, recordSeq uint64) {
 	x.load()
 	switch segment := recordSeq / segmentSize; {
@@ -150,6 +164,7 @@ func (x *segments) addRecord(queue record.StreamID, job, recordSeq uint64) {
 	}
 }
 
+// writeRuns stores each unwritten run as a row. Its key has the first record, and its value the queue and the deltas.
 func (x *segments) writeRuns() {
 	for _, r := range x.unwritten {
 		x.rows.Put(runKey(r.first), append(binary.AppendUvarint(nil, uint64(r.queue)), r.jobDeltas...))
@@ -157,15 +172,16 @@ func (x *segments) writeRuns() {
 	x.unwritten = nil
 }
 
-// closeSegment writes the bucket rows of the open segment.
+// closeSegment writes the remaining run rows and all bucket rows of the open segment.
 func (x *segments) closeSegment() {
 	x.writeRuns()
 	invertRuns(x.runs, func(b bucket, value []byte) { x.rows.Put(b.key(x.open), value) })
 	x.runs = nil
-	x.noteRemoved(x.open * segmentSize) // it may be empty already
+	x.noteRemoved(x.open * segmentSize) // its records may all be removed already, so seal must check it
 }
 
-// invertRuns calls f with the value of each bucket row that follows from the runs of a segment.
+// invertRuns groups the entries of one segment's runs by bucket, and calls f with the value of each bucket row. An
+// entry of that value is two uint16s: the job's offset in the bucket, and the record's offset in the segment.
 func invertRuns(runs []run, f func(b bucket, value []byte)) {
 	var order []bucket
 	values := make(map[bucket][]byte)
@@ -197,7 +213,8 @@ func (x *segments) findRecord(queue record.StreamID, job uint64) uint64 {
 	return x.cachedRecords[job%bucketSize]
 }
 
-// cacheBucket fills records from the rows of a bucket and the runs of the open segment.
+// cacheBucket fills cachedRecords from the rows of a bucket and then from the runs of the open segment. It reads them
+// oldest first, so that a job's latest record wins.
 func (x *segments) cacheBucket(b bucket) {
 	x.cachedBucket = b
 	if x.cachedRecords == nil {
@@ -221,15 +238,15 @@ func (x *segments) cacheBucket(b bucket) {
 	}
 }
 
-// noteRemoved notes that the forming envelope removes the record at.
+// noteRemoved has seal check whether the segment of a removed record is empty. It notes at most maxDrops segments. Any
+// others keep their rows until dropBelow reaches them.
 func (x *segments) noteRemoved(recordSeq uint64) {
 	if segment := recordSeq / segmentSize; !slices.Contains(x.shrunk, segment) && len(x.shrunk) < maxDrops {
 		x.shrunk = append(x.shrunk, segment)
 	}
 }
 
-// seal writes the runs of the forming envelope, and deletes the rows of empty segments. A segment that exceeds maxDrops is
-// left until it is below the stream's first record.
+// seal ends an envelope: it writes the new runs, and deletes the rows of the segments that have no record left.
 func (x *segments) seal() {
 	x.load()
 	state, shrunk := x.planned.State(), x.shrunk
@@ -238,7 +255,7 @@ func (x *segments) seal() {
 		return
 	}
 	if state.Messages == 0 {
-		x.rows.DeleteRange([]byte{kindRun}, []byte{kindTenant + 1})
+		x.rows.DeleteRange([]byte{kindRun}, []byte{kindTenant + 1}) // includes the tenants' rows; see index.Seal
 		x.reset()
 		return
 	}
@@ -257,6 +274,7 @@ func (x *segments) isEmpty(segment uint64) bool {
 	return m == nil || m.Seq/segmentSize > segment
 }
 
+// dropBelow drops up to maxDrops segments below the segment first, and advances oldest past them.
 func (x *segments) dropBelow(first uint64) {
 	for n := 0; n < maxDrops && x.oldest < first; n++ {
 		if x.dropSegment(x.oldest) {
@@ -278,7 +296,8 @@ func (x *segments) nextWithRows(from, to uint64) uint64 {
 	return binary.BigEndian.Uint64(key[1:]) / segmentSize
 }
 
-// dropSegment deletes the rows of a full segment, and reports whether it had any.
+// dropSegment deletes the rows of a closed segment, and reports whether it had any. The run rows are kept until then
+// because they determine which bucket rows exist.
 func (x *segments) dropSegment(segment uint64) bool {
 	x.cachedRecords = nil
 	runs := x.readRuns(segment)

@@ -13,7 +13,7 @@ const (
 	// A new tenant starts a sweep if the history has had sweepEvery records since the last one. That deletes up to
 	// sweepEvery rows.
 	sweepEvery = 1024
-	// otherTenants stands for all tenants beyond maxTenants.
+	// otherTenants is the one entry that stands for all tenants beyond maxTenants.
 	otherTenants = ""
 )
 
@@ -22,7 +22,7 @@ const (
 type tenants struct {
 	planned *plan.Stream
 	rows    *plan.JobRows
-	// lastSeqs has, for each row, a sequence above which the tenant has no record. It is nil until the rows are read.
+	// lastSeqs has, for each listed tenant, a sequence above which it has no record. It is nil until the rows are read.
 	lastSeqs map[string]*uint64
 	sweptSeq uint64 // the stream's last sequence at the last sweep
 }
@@ -44,7 +44,7 @@ func (t *tenants) load() {
 	}
 }
 
-// add notes that the stream's last record is of a tenant.
+// add notes that the stream's last record belongs to a tenant.
 func (t *tenants) add(tenant string) {
 	t.load()
 	last := t.lastSeqs[tenant]

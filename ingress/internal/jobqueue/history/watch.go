@@ -17,12 +17,14 @@ const (
 	maxKept    = 32 << 20
 	quotaShare = 16
 
-	// lowSpare is the least free space for full records. A busy history turns over that much between two compactions.
+	// lowSpare is the free space below which records are abridged. A busy history writes that much between two
+	// compactions.
 	lowSpare = 64 << 20
 
 	watchEvery = 500 * time.Millisecond
-	// A disk shows removed records as free only after a compaction, or after a backup has ended. Its free space is
-	// therefore turned into a size for the streams once per round, which is shorter while jobs have no space.
+	// A disk shows removed records as free only after a compaction, or after a backup has ended. Evicting by the free
+	// space at every check would remove too much. The Watcher therefore computes a target size for the streams only
+	// once per round, which is shorter while jobs have no space.
 	round, lowRound = 30 * time.Second, 5 * time.Second
 	// maxStreams bounds the histories of one Request.
 	maxStreams = 128
@@ -39,8 +41,8 @@ type Watcher struct {
 	// Remote is ports.Config.AskLeader.
 	Remote func(ctx context.Context, group uint32, query []byte) ([]byte, error)
 
-	roundStart time.Time // of the round
-	roundSize  int64     // what all streams on the disk may hold in this round
+	roundStart time.Time
+	roundSize  int64 // the target size of all streams on the disk in this round, in bytes
 }
 
 // Run watches until ctx ends.
@@ -65,6 +67,8 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
+// checkDisk asks the leader with the oldest records to evict some if this node's disk is short of space. If it is very
+// short, it also asks all leaders to abridge new records.
 func (w *Watcher) checkDisk(ctx context.Context) {
 	spare := w.DiskSpare()
 	if spare >= maxHeadroom {
@@ -76,7 +80,8 @@ func (w *Watcher) checkDisk(ctx context.Context) {
 	if age := time.Since(w.roundStart); remove > 0 && (age >= round || spare < 0 && age >= lowRound) {
 		w.roundStart, w.roundSize = time.Now(), stored-remove
 	}
-	// New jobs and records displace old records at once, and finished jobs spare them.
+	// Within a round, every byte stored above the target size evicts a byte of records, and finished jobs reduce the
+	// excess.
 	groups, requests := planShrink(histories, min(remove, stored-w.roundSize), maxKept)
 	for _, group := range groups {
 		r := requests[group]
@@ -94,7 +99,7 @@ func (w *Watcher) checkDisk(ctx context.Context) {
 	}
 }
 
-// sendRequest reports whether the leader of a group has taken a request.
+// sendRequest sends a request to the leader of a group, and reports whether that accepted it.
 func (w *Watcher) sendRequest(ctx context.Context, group uint32, r *Request) bool {
 	if taken := w.Local(group, r); taken || w.Remote == nil {
 		return taken
@@ -108,7 +113,7 @@ func (w *Watcher) sendRequest(ctx context.Context, group uint32, r *Request) boo
 // keptUnder returns how many bytes of records a quota always allows.
 func keptUnder(limit int64) int64 { return min(maxKept, limit/quotaShare) }
 
-// excessBytes returns how many bytes of records must go for the rest to leave enough space free.
+// excessBytes returns how many bytes of records must be removed to satisfy the Watcher's rule. It may be negative.
 func excessBytes(histories []quota.History, free int64) int64 {
 	return min((totalBytes(histories)-free)/2, maxHeadroom-free)
 }
@@ -120,8 +125,8 @@ func totalBytes(histories []quota.History) (bytes int64) {
 	return bytes
 }
 
-// planShrink returns the groups that can remove records, the one with the oldest first, and for each a request that removes
-// that many bytes. The histories together keep at least kept bytes. It reorders them.
+// planShrink returns the groups that can remove records, ordered by their oldest record, and for each a request to
+// remove the given bytes. The histories together keep at least kept bytes. It reorders histories.
 func planShrink(histories []quota.History, remove, kept int64) (groups []uint32, requests map[uint32]*Request) {
 	if remove <= 0 {
 		return nil, nil
@@ -149,7 +154,8 @@ func planShrink(histories []quota.History, remove, kept int64) (groups []uint32,
 	return groups, requests
 }
 
-// fairShare returns the size to which the larger histories must be cut for all to take kept bytes. It reorders them.
+// fairShare returns the size to which the larger histories must shrink so that all together take kept bytes. It
+// reorders histories.
 func fairShare(histories []quota.History, kept int64) int64 {
 	slices.SortFunc(histories, func(a, b quota.History) int { return cmp.Compare(a.Bytes, b.Bytes) })
 	var each int64
