@@ -30,7 +30,8 @@ type cursor struct {
 
 // countMoved counts a letter that became the job seq.
 func (c *cursor) countMoved(seq uint64) {
-	if c.Purged++; c.Purged == 1 {
+	c.Purged++
+	if c.Purged == 1 {
 		c.firstJob = seq
 	}
 	if c.firstJob != 0 {
@@ -80,7 +81,9 @@ func parseCursor(b []byte) (c cursor, err error) {
 		}
 		c.forget, b = append(c.forget, string(b[size:][:n])), b[size:][n:]
 	}
-	c.letterStreamID, c.restart, c.force = c.letterStreamID%flagRestart, c.letterStreamID&flagRestart != 0, c.letterStreamID&flagForce != 0
+	c.restart = c.letterStreamID&flagRestart != 0
+	c.force = c.letterStreamID&flagForce != 0
+	c.letterStreamID %= flagRestart
 	c.PurgeCursor, err = plan.ParsePurgeCursor(b)
 	return c, err
 }

@@ -43,10 +43,12 @@ func (q *Queue) copyJournal(seq uint64, letters *plan.Stream, letter uint64) uin
 // restoreJournal reverses copyJournal for the job seq, which a redrive has just stored.
 func (q *Queue) restoreJournal(s *step, letter, seq uint64, how options) {
 	from, journals := storesOf(s.from.Plan()), q.stores.Journals
-	if s.bytes += from.Failures.CopyTo(q.stores.Failures, letter, seq); how.restart {
+	s.bytes += from.Failures.CopyTo(q.stores.Failures, letter, seq)
+	if how.restart {
 		return
 	}
-	if s.bytes += from.Journals.CopyTo(journals, letter, seq); journals.Entries(seq) == 0 {
+	s.bytes += from.Journals.CopyTo(journals, letter, seq)
+	if journals.Entries(seq) == 0 {
 		return
 	}
 	journals.Note(seq, journal.Note{Kind: "redrive"}, s.planner.Now())

@@ -42,7 +42,9 @@ type moveOp struct {
 // Plan implements plan.Op.
 func (o *moveOp) Plan(p *plan.Planner) uint64 {
 	q := o.queue
-	o.more, o.paced, o.jobsRemain, o.waitReason, q.woken = false, false, false, "", false
+	o.more, o.paced = false, false
+	o.jobsRemain, o.waitReason = false, ""
+	q.woken = false
 	if q.stream.Gone || q.stream.Plan() == nil {
 		return 0
 	}
@@ -92,7 +94,8 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 			return true
 		}
 		letter := s.to.Plan().State().LastSeq
-		if s.bytes += uint64(len(job.saved)); job.saved != nil && s.to.Plan().Planned(letter) != nil {
+		s.bytes += uint64(len(job.saved))
+		if job.saved != nil && s.to.Plan().Planned(letter) != nil {
 			savedBlob(s.to.Plan(), letter).Put(job.saved)
 		}
 		if job.journal && s.to.Plan().Planned(letter) != nil {

@@ -99,7 +99,8 @@ func (o *recallOp) Plan(*plan.Planner) uint64 {
 		return 0
 	}
 	letters := to.Plan()
-	if o.more = !o.queue.letters.update(letters); o.more {
+	o.more = !o.queue.letters.update(letters)
+	if o.more {
 		return 0
 	}
 	seq, ok := o.queue.letters.byJob[o.ack.StreamSeq]

@@ -141,7 +141,8 @@ func (o *redriveOp) Plan(p *plan.Planner) uint64 {
 		return 0
 	}
 	var from *leader.Stream
-	if from, o.err = o.checkSource(); o.err == nil {
+	from, o.err = o.checkSource()
+	if o.err == nil {
 		q.redrive = o
 		o.planned.letterStreamID = uint64(from.Row.ID)
 		o.planned.UpTo = min(o.planned.UpTo, from.Plan().Applied().LastSeq)
@@ -189,7 +190,8 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 	o.finder.Step()
 	for !at.finished() && !s.exhausted() {
 		found, next := o.finder.Next(s.from.Plan(), at.From)
-		if at.From = next; found == nil || found.Seq > at.UpTo {
+		at.From = next
+		if found == nil || found.Seq > at.UpTo {
 			break
 		}
 		m := s.readMessage(found.Seq)
@@ -249,7 +251,8 @@ func (o *redriveOp) Done(*plan.Planner) {
 	o.applied = o.planned
 	if o.more {
 		o.stored, o.out = true, publish.Appender{}
-		if o.parked = o.finder.Waiting(); !o.parked {
+		o.parked = o.finder.Waiting()
+		if !o.parked {
 			o.queue.submitWhenLoaded(o)
 		}
 		return
@@ -261,7 +264,8 @@ func (o *redriveOp) Done(*plan.Planner) {
 		Response: jsapi.NewResponse(jsapi.VerbStreamRedrive), Redriven: o.applied.Purged, Skipped: o.applied.skipped,
 		FirstSeq: o.applied.firstJob, LastSeq: o.applied.lastJob, SkippedFor: o.applied.causes.toResponse(),
 	}
-	if reply.Error = o.err; o.err != nil {
+	reply.Error = o.err
+	if o.err != nil {
 		o.call.Failed()
 	}
 	o.call.Answer(reply)
