@@ -8,17 +8,17 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// options say how a redrive treats each letter.
+// options control how a redrive treats each letter. They are the request's fields of the same names.
 type options struct {
 	restart, force bool
 	forget         []string
 }
 
-// cursor is a redrive and how far it has come. Purged counts the letters that were moved.
+// cursor holds the parameters and the progress of a redrive. Purged counts the letters that were moved.
 type cursor struct {
 	plan.PurgeCursor
 	options
-	letterStreamID uint64 // id of the dead-letter stream
+	letterStreamID uint64
 	limit          uint64
 	skipped        uint64
 
@@ -41,13 +41,15 @@ func (c *cursor) countMoved(seq uint64) {
 
 func (c *cursor) finished() bool { return c.From > c.UpTo || c.limit > 0 && c.Purged >= c.limit }
 
-// These are stored with the id of the dead-letter stream, which has 32 bits.
+// These share one stored number with the ID of the dead-letter stream, which has 32 bits.
 const (
 	flagRestart = 1 << 32
 	flagForce   = 1 << 33
 	forgetShift = 34 // of the number of steps to forget
 )
 
+// encode returns the value of the sweep row: the stream ID with the flags, the limit and the number skipped as
+// uvarints, then the names of the steps to forget, and a plan.PurgeCursor.
 func (c *cursor) encode() []byte {
 	var b []byte
 	source := c.letterStreamID | uint64(len(c.forget))<<forgetShift

@@ -53,7 +53,7 @@ func letterHeader(job *Job, m *record.Message) []byte {
 	return jsapi.EndHeader(append(h, own...))
 }
 
-// fittedHeader is letterHeader with the job's Detail cut, so that the block has at most room bytes if that is possible.
+// fittedHeader is letterHeader with the job's Detail truncated, so that the block has at most room bytes if possible.
 func fittedHeader(job *Job, m *record.Message, room int) []byte {
 	h := letterHeader(job, m)
 	if over := len(h) - min(room, jsapi.MaxHeaderLen); over > 0 {
@@ -63,8 +63,8 @@ func fittedHeader(job *Job, m *record.Message, room int) []byte {
 	return h
 }
 
-// jobHeader returns the header block of the job that a dead letter becomes: without dead-letter headers and delay. A job
-// that was still delayed forever when a dependency killed it stays so: it has not had its signal.
+// jobHeader returns the header block of the job that a dead letter becomes: without dead-letter headers and delay. A
+// job that was still delayed forever when a dependency killed it keeps that delay, because it has not had its signal.
 func jobHeader(letter []byte) []byte {
 	h := jsapi.HeaderRemovePrefix(letter, jsapi.HdrDeadPrefix)
 	for line := range strings.SplitSeq(string(h), crlf) {

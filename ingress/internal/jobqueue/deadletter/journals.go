@@ -34,7 +34,7 @@ func hasJournal(letter *record.Message) bool { return headerText(letter.Header, 
 
 func hasFailureJob(letter *record.Message) bool { return headerNumber(letter.Header, hdrFailure) != 0 }
 
-// copyJournal gives a letter the state of the job seq, and returns its size.
+// copyJournal copies the journal and the failure record of the job seq to its letter, and returns their size.
 func (q *Queue) copyJournal(seq uint64, letters *plan.Stream, letter uint64) uint64 {
 	to := storesOf(letters)
 	return q.stores.Journals.CopyTo(to.Journals, seq, letter) + q.stores.Failures.CopyTo(to.Failures, seq, letter)
@@ -57,7 +57,8 @@ func (q *Queue) restoreJournal(s *step, letter, seq uint64, how options) {
 	}
 }
 
-// Journals returns the Store that has the journal of a letter from Get under the letter's sequence.
+// Journals returns the journals of the dead-letter stream, which are keyed by the letters' sequences. It may be called
+// only after Get has returned a letter.
 func (q *Queue) Journals() *journal.Store {
 	from, _ := q.letterStream()
 	return journal.Load(from.Plan().JobRows(0))

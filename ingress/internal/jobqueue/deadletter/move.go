@@ -32,11 +32,11 @@ type moveOp struct {
 	queue *Queue
 	out   publish.Appender
 
-	// What Plan decided.
+	// Results of Plan.
 	more       bool   // it made progress, and the next step can follow at once
-	paced      bool   // it made progress on a low disk
-	jobsRemain bool   // some dead jobs stay
-	waitReason string // why
+	paced      bool   // it made progress while disk space is low
+	jobsRemain bool   // some dead jobs were not moved
+	waitReason string // why they were not
 }
 
 // Plan implements plan.Op.
@@ -65,7 +65,7 @@ func (o *moveOp) Plan(p *plan.Planner) uint64 {
 	return s.dependsOn()
 }
 
-// moveJobs moves jobs in order until the step is spent or the dead-letter stream is full. It passes over a job that the
+// moveJobs moves jobs in order until the step is exhausted or the dead-letter stream is full. It skips a job that the
 // stream could never hold, which would otherwise block the rest or, with discard old, evict everything.
 func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 	target, stores := s.to.Config(), o.queue.stores

@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Jobs are those of the Queue's job queue, as planned.
+// Jobs reads and changes the planned jobs of the job queue.
 type Jobs interface {
 	// Dead returns up to limit dead jobs, those of each consumer in the order in which they died. It may return fewer
 	// although there are more.
@@ -27,11 +27,11 @@ type Jobs interface {
 	CanRedrive(seq uint64, job *record.Message) batches.Revival
 	// Handled reports whether a parent has acted on the failure of that job.
 	Handled(seq uint64, job *record.Message) bool
-	// Redriven follows the planning of that job.
+	// Redriven is called after the new job has been planned.
 	Redriven(seq uint64, job *record.Message)
-	// Export returns what the letter of a dead job must keep for a redrive, or nil.
+	// Export returns the saved state that the letter of a dead job must keep for a redrive, or nil.
 	Export(seq uint64) []byte
-	// Import passes that to the job seq, which a redrive has just made of a letter.
+	// Import passes that state to the job seq, which a redrive has just made of a letter.
 	Import(seq, letter uint64, from steps.Origin)
 }
 
@@ -47,16 +47,16 @@ type Streams interface {
 
 // Queue is the dead-letter handling of one loaded job queue for one leadership term.
 type Queue struct {
-	stream  *leader.Stream
+	stream  *leader.Stream // the job queue
 	streams Streams
 	jobs    Jobs
 	stores  Stores // of the queue
 
 	maxPayload func() int
 
-	moving  bool // a step of the move is in flight or scheduled
-	woken   bool // a job has died since the last step was planned
-	redrive *redriveOp
+	moving  bool       // a step of the move is in flight or scheduled
+	woken   bool       // a job has died since the last step was planned
+	redrive *redriveOp // the running redrive, or nil
 	letters letterIndex
 }
 
@@ -86,7 +86,7 @@ func (q *Queue) TargetName() string {
 	return ""
 }
 
-// submitWhenLoaded plans op after the events that wait now, once the dead-letter stream has loaded.
+// submitWhenLoaded submits op in a later turn of the engine, once the dead-letter stream has loaded.
 func (q *Queue) submitWhenLoaded(op plan.Op) {
 	g := q.stream.Group
 	g.Post(func() {
@@ -135,7 +135,7 @@ func newStep(p *plan.Planner, from, to *leader.Stream, out *publish.Appender) *s
 	return &step{planner: p, from: from, to: to, move: out.Move}
 }
 
-// exhausted reports whether the rest of the work must wait for the next step.
+// exhausted reports whether the step has reached its limits, so that the rest of the work must wait for the next step.
 func (s *step) exhausted() bool {
 	return s.read >= stepMessages || s.bytes >= plan.StepBytes || s.planner.Full()
 }
@@ -150,8 +150,8 @@ func (s *step) readMessage(seq uint64) *record.Message {
 	return m
 }
 
-// storeCopy plans a copy of m with a new header block, after which the caller removes the original. Quotas are checked as
-// if that had gone already, so that a full account can still move messages.
+// storeCopy plans a copy of m with a new header block, after which the caller removes the original. Quotas are checked
+// as if the original were already removed, so that a full account can still move messages.
 func (s *step) storeCopy(m *record.Message, header []byte) *jsapi.Error {
 	source, quota := s.from.Plan(), &s.from.Target.Quota
 	if quota.On() {

@@ -16,8 +16,8 @@ const recallWindow = 16 << 10
 
 // Recall handles the ack of a job that has left the queue. If the job died before its worker could finish it, the ack
 // removes its dead letter. done is called once that is applied, and not at all if the term ends first. Its outcome is
-// Finished if the letter was removed, LeaseLost if it must stay, and Unknown if there is none. removed gets the
-// letter while its removal is planned.
+// Finished if the letter was removed, LeaseLost if it must stay, and Unknown if there is none. removed is called with
+// the letter while its removal is planned.
 func (q *Queue) Recall(ack *jsapi.AckReply, removed func(*record.Message), done func(jobs.Outcome)) {
 	if q.TargetName() == "" || q.hasNoLetter(ack.StreamSeq) {
 		done(jobs.Unknown)
@@ -28,8 +28,9 @@ func (q *Queue) Recall(ack *jsapi.AckReply, removed func(*record.Message), done 
 	q.submitWhenLoaded(op)
 }
 
-// hasNoLetter reports whether the index is complete and lacks a job. That is so for the acks that workers repeat under
-// overload. An operation for each would make a repeat slower than the message that timed out, and so sustain the overload.
+// hasNoLetter reports whether the index is complete and lacks a job. This is the fast path for the acks that workers
+// repeat under overload. An operation for each would make a repeat slower than the ack that timed out, and so sustain
+// the overload.
 func (q *Queue) hasNoLetter(seq uint64) bool {
 	to, _ := q.letterStream()
 	if to == nil || q.stream.Detached {
@@ -86,7 +87,7 @@ type recallOp struct {
 	removed func(letter *record.Message)
 	done    func(jobs.Outcome)
 
-	// What Plan decided.
+	// Results of Plan.
 	more   bool
 	result jobs.Outcome
 }
@@ -119,13 +120,14 @@ func (o *recallOp) Plan(*plan.Planner) uint64 {
 	return to.DependsOn()
 }
 
-// isOwnJob tells the job of the ack from one with the same sequence in an earlier queue of the same name.
+// isOwnJob reports whether a letter belongs to the acked job, and not to a job with the same sequence in an earlier
+// queue of the same name.
 func (o *recallOp) isOwnJob(letter []byte) bool {
 	published, err := time.Parse(time.RFC3339Nano, headerText(letter, jsapi.HdrDeadPublished))
 	return err == nil && published.UnixNano() == o.ack.Timestamp
 }
 
-// causedDeath reports whether the delivery of the ack is the one whose nak or term made the letter.
+// causedDeath reports whether the letter was made by a nak or term of the very delivery that is now acked.
 func (o *recallOp) causedDeath(letter []byte) bool {
 	reason := headerText(letter, jsapi.HdrDeadReason)
 	return reason != jsapi.JobReasonAckWait && reason != jsapi.JobReasonTimeout &&

@@ -24,7 +24,7 @@ const (
 	maxForget = 8 << 10
 )
 
-// request is the body of STREAM.REDRIVE. jsapi.RedriveRequest has no list, because it is comparable.
+// request is the body of STREAM.REDRIVE. Forget is not in jsapi.RedriveRequest, because that type must stay comparable.
 type request struct {
 	jsapi.RedriveRequest
 	Forget []string `json:"forget"`
@@ -42,7 +42,7 @@ func (r *request) parseOptions(features leader.Features) (options, *jsapi.Error)
 	case slices.Contains(r.Forget, "") || len(strings.Join(r.Forget, ",")) > maxForget:
 		return options{}, badRequest(`invalid "forget": use names of steps, with up to %d bytes in all`, maxForget)
 	}
-	// Below its level a flag would change nothing, and an older leader could not read it.
+	// Below its feature level a flag would have no effect, and an older leader could not read it from the cursor.
 	restart := r.Restart && features.Require(feature.Checkpoints, "") == nil
 	return options{restart: restart, force: r.Force && tooOld == nil, forget: r.Forget}, nil
 }
@@ -111,7 +111,7 @@ type redriveOp struct {
 	stored  bool // the applied state has the sweep row
 	parked  bool // the next step waits for the finder
 
-	// What Plan decided.
+	// Results of Plan.
 	planned cursor
 	more    bool
 	err     *jsapi.Error
@@ -161,7 +161,7 @@ func (o *redriveOp) Plan(p *plan.Planner) uint64 {
 	return max(q.stream.DependsOn(), from.DependsOn())
 }
 
-// checkSource returns the dead-letter stream, if there is one, and why the redrive cannot go on.
+// checkSource returns the dead-letter stream, if there is one, and an error if the redrive cannot continue.
 func (o *redriveOp) checkSource() (*leader.Stream, *jsapi.Error) {
 	q := o.queue
 	switch cfg := q.stream.Config(); {

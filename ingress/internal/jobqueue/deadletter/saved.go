@@ -9,8 +9,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// hdrSaved marks a letter whose job has a checkpoint, signals or earlier sequences, and has their size. They are in rows of
-// the dead-letter stream, where a publisher cannot put them, and where the limits of a message do not apply.
+// hdrSaved marks a letter whose job has saved state: a checkpoint, signals or earlier sequences. Its value is their
+// size. They are in rows of the dead-letter stream, which a publisher cannot write and which the limits of a message do
+// not bound.
 const hdrSaved = jsapi.HdrDeadPrefix + "Saved"
 
 // kindSaved is the first byte of the keys of these rows.
@@ -57,7 +58,8 @@ func (x savedIndex) Purged() {
 // Seal implements plan.Indexer.
 func (savedIndex) Seal() {}
 
-// restoreSaved gives the job seq, which a redrive has just stored, what its letter has saved. The letter is still there.
+// restoreSaved passes a letter's saved state to the job seq, which a redrive has just stored. It must be called before
+// the letter is removed.
 func (q *Queue) restoreSaved(seq uint64, letters *plan.Stream, letter *record.Message, from steps.Origin) {
 	if hasSaved(letter) {
 		from.Saved = savedBlob(letters, letter.Seq).Get()

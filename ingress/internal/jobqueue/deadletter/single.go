@@ -63,8 +63,8 @@ func (*Queue) Describe(m *record.Message) *jsapi.JobInfo {
 	}
 }
 
-// Search returns the sequence of a job's letter among the newest ones, or 0. Until it is complete, it must be repeated in
-// a later turn.
+// Search returns the sequence of a job's letter among the newest recallWindow letters, or 0. If complete is false, the
+// caller must repeat the search in a later turn.
 func (q *Queue) Search(job uint64) (letter uint64, complete bool) {
 	from, _ := q.letterStream()
 	if from == nil {
@@ -85,8 +85,8 @@ func (q *Queue) Remove(l *Letter) *jsapi.Error {
 	return nil
 }
 
-// RedriveOne redrives a letter that Get has returned. The job is nil if the letter must stay. An error means that the queue
-// has no room for it now.
+// RedriveOne redrives a letter that Get has returned. The job is nil if the letter must stay. An error means that the
+// queue has no space for it now.
 func (q *Queue) RedriveOne(p *plan.Planner, out *publish.Appender, l *Letter) (*record.Message, *jsapi.Error) {
 	from, _ := q.letterStream()
 	job, cause := q.jobOf(l.Message, l.Job, options{})

@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// skipCause is why a redrive leaves a letter where it is.
+// skipCause is why a redrive leaves a letter in the dead-letter stream. See jsapi.RedriveSkips.
 type skipCause uint8
 
 const (
@@ -22,7 +22,7 @@ const (
 	skipCancelled
 	skipHandled
 	skipFailureTask
-	skipCauses
+	skipCauses // the number of causes
 )
 
 // skipCounts counts letters by cause.
@@ -37,7 +37,8 @@ func (c *skipCounts) toResponse() jsapi.RedriveSkips {
 	}
 }
 
-// jobOf returns the job that a letter becomes, given enough room, or why it is skipped. was is the sequence of its job.
+// jobOf returns the job that a letter becomes if the queue has space, or why the letter is skipped. was is the sequence
+// that its job had.
 func (q *Queue) jobOf(letter *record.Message, was uint64, how options) (*record.Message, skipCause) {
 	job := &record.Message{Subject: letter.Subject, Header: jobHeader(letter.Header), Payload: letter.Payload}
 	switch {
@@ -77,7 +78,7 @@ func checkAccepted(queue *leader.Stream, job *record.Message) skipCause {
 	return skipNone
 }
 
-// storesSubject reports whether a subject is one of the stream's, or starts like the results of its transform.
+// storesSubject reports whether a subject matches the stream's subjects, or could be a result of its subject transform.
 func storesSubject(cfg *jsapi.StreamConfig, subject string) bool {
 	if slices.ContainsFunc(cfg.Subjects, func(filter string) bool { return jsapi.SubjectMatches(filter, subject) }) {
 		return true
