@@ -86,7 +86,8 @@ func (q *Queue) Settled(name jobs.Name) { q.wakeWaiters(watched{batch: name}) }
 
 // batchSource is the source of the members or waiters of a batch. It sets err if there is no such batch.
 func (o *listOp) batchSource(s *plan.Stream) source {
-	q, req, role := o.queue, &o.req, batches.Member
+	q, req := o.queue, &o.req
+	role := batches.Member
 	if req.After != "" {
 		role = batches.Waiter
 	}

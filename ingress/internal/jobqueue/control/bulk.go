@@ -31,11 +31,13 @@ func (q *Queue) changeInBulk(call *api.Call) *jsapi.Error {
 		return badRequest(`"seqs" has %d sequences: send 1 to %d`, len(req.Seqs), jsapi.MaxJobListScan)
 	}
 	o := &bulkOp{queue: q, call: call, wanted: wanted, cancels: req.Action == "cancel"}
+	slices.Sort(req.Seqs)
 	// Cancelling the oldest job first would release the next one of its key, or fail the jobs that wait for its batch.
-	if slices.Sort(req.Seqs); o.cancels {
+	if o.cancels {
 		slices.Reverse(req.Seqs)
 	}
-	o.applied.left, o.applied.Response = slices.Compact(req.Seqs), jsapi.NewResponse(call.Req.Verb)
+	o.applied.left = slices.Compact(req.Seqs)
+	o.applied.Response = jsapi.NewResponse(call.Req.Verb)
 	q.stream.SubmitCall(o, call)
 	return nil
 }
@@ -60,8 +62,10 @@ type bulkProgress struct {
 
 // Plan implements plan.Op.
 func (o *bulkOp) Plan(p *plan.Planner) uint64 {
-	q, s, step := o.queue, o.queue.planned(), &o.planned
-	if *step, o.err = o.applied, nil; s == nil {
+	q, s := o.queue, o.queue.planned()
+	o.planned, o.err = o.applied, nil
+	step := &o.planned
+	if s == nil {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	}
@@ -73,15 +77,18 @@ func (o *bulkOp) Plan(p *plan.Planner) uint64 {
 	}
 	for n, read := 0, 0; o.err == nil && len(step.left) > 0 && n < bulkStep && read < listStepBytes; n++ {
 		m := s.Planned(step.left[0])
-		if step.left = step.left[1:]; m == nil {
+		step.left = step.left[1:]
+		if m == nil {
 			continue
 		}
 		info := q.describeJob(s, m)
-		if read += len(m.Header) + len(m.Payload); !o.wanted.selectsJob(info) {
+		read += len(m.Header) + len(m.Payload)
+		if !o.wanted.selectsJob(info) {
 			continue
 		}
 		if err := o.changeJob(m, info, p.Now()); err != nil {
-			step.Skipped, step.Why = step.Skipped+1, cmp.Or(step.Why, err.Description)
+			step.Skipped++
+			step.Why = cmp.Or(step.Why, err.Description)
 		} else {
 			step.Changed++
 		}
@@ -105,7 +112,8 @@ func (o *bulkOp) changeJob(m *record.Message, info *jsapi.JobInfo, now int64) *j
 
 // Done implements plan.Op.
 func (o *bulkOp) Done(*plan.Planner) {
-	switch o.applied = o.planned; {
+	o.applied = o.planned
+	switch {
 	case o.abandoned:
 	case o.err != nil:
 		o.call.Error(o.err)

@@ -60,7 +60,9 @@ func (o *cancelOp) Plan(p *plan.Planner) uint64 {
 	case m == nil:
 	case o.info.State == jsapi.JobSchedule:
 		q.planned().Remove(m.Seq)
-		o.info.State, o.info.Due, o.info.Ended = jsapi.JobCancelled, time.Time{}, jobs.Timestamp(p.Now())
+		o.info.State = jsapi.JobCancelled
+		o.info.Due = time.Time{}
+		o.info.Ended = jobs.Timestamp(p.Now())
 	default:
 		q.ending = &o.jobOp // Ended replaces its info
 		q.env.Index.Cancel(m.Subject, m.Seq)
@@ -106,7 +108,8 @@ type runOp struct {
 // Plan implements plan.Op.
 func (o *runOp) Plan(p *plan.Planner) uint64 {
 	if m := o.lookupJob(); o.err == nil {
-		if o.err = o.queue.moveJob(m, o.info, o.due, o.at, p.Now()); o.err == nil {
+		o.err = o.queue.moveJob(m, o.info, o.due, o.at, p.Now())
+		if o.err == nil {
 			o.info = o.queue.describeInDetail(o.queue.planned(), m)
 		}
 	}

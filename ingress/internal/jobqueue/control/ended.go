@@ -29,14 +29,16 @@ func (o *listOp) endedSource(from uint64) (next uint64, cost int) {
 	if s == nil {
 		return 0, 0
 	}
-	return scanSource(s, "", func(seq uint64) {
+	add := func(seq uint64) {
 		if m := s.Planned(seq); m != nil {
 			info := decode(m)
-			if o.bytes += len(m.Header) + len(m.Payload); o.selectsLabels(info) {
+			o.bytes += len(m.Header) + len(m.Payload)
+			if o.selectsLabels(info) {
 				o.addInfo(info)
 			}
 		}
-	})(from)
+	}
+	return scanSource(s, "", add)(from)
 }
 
 func decodeRecord(m *record.Message) *jsapi.JobInfo {
@@ -70,7 +72,8 @@ func (o *bulkOp) removeLetters() uint64 {
 	letters, step := o.queue.env.Letters, &o.planned
 	for n, read := 0, 0; o.err == nil && len(step.left) > 0 && n < bulkStep && read < listStepBytes; n++ {
 		if letter := letters.Get(step.left[0]); letter != nil {
-			read, step.Changed = read+len(letter.Payload), step.Changed+1
+			read += len(letter.Payload)
+			step.Changed++
 			o.err = letters.Remove(letter)
 		}
 		step.left = step.left[1:]

@@ -27,7 +27,8 @@ func (q *Queue) decodeFinish(call *api.Call, o *finishOp) *jsapi.Error {
 	if len(req.Result) > jsapi.MaxJobResult {
 		return badRequest(`"result" has %d bytes: use at most %d`, len(req.Result), jsapi.MaxJobResult)
 	}
-	o.queue, o.call, o.ref, o.result = q, call, req.JobRef, req.Result
+	o.queue, o.call = q, call
+	o.ref, o.result = req.JobRef, req.Result
 	return nil
 }
 

@@ -80,7 +80,9 @@ func (o *infoOp) Plan(p *plan.Planner) uint64 {
 		return o.planOutcomes(p)
 	}
 	pending := o.lookupTarget()
-	if o.outdated, o.planAgain = false, !o.closed && pending && p.Now() < o.until; o.planAgain && o.watched == nil {
+	o.outdated = false
+	o.planAgain = !o.closed && pending && p.Now() < o.until
+	if o.planAgain && o.watched == nil {
 		if o.ref.Batch != "" {
 			o.addWatch(watched{batch: jobs.BatchName(o.ref.Tenant, o.ref.Batch)})
 		} else {
@@ -111,12 +113,14 @@ func (o *infoOp) planOutcomes(p *plan.Planner) uint64 {
 		for _, seq := range o.search.asked {
 			o.addWatch(watched{seq: seq})
 		}
-		if o.enforceLimit(); o.err != nil {
+		o.enforceLimit()
+		if o.err != nil {
 			return 0
 		}
 	}
 	o.outdated = !o.search.step(s)
-	if o.planAgain = o.outdated || len(o.search.outcomes) == 0 && p.Now() < o.until; o.planAgain {
+	o.planAgain = o.outdated || len(o.search.outcomes) == 0 && p.Now() < o.until
+	if o.planAgain {
 		return 0
 	}
 	return q.env.History.DependsOn()
@@ -165,7 +169,8 @@ func (o *infoOp) addWatch(w watched) {
 	if q.waits[w] == nil {
 		q.waits[w] = make(map[*infoOp]struct{})
 	}
-	q.waits[w][o], o.watched = struct{}{}, append(o.watched, w)
+	q.waits[w][o] = struct{}{}
+	o.watched = append(o.watched, w)
 	q.env.Waits.bytes += watchBytes
 }
 
@@ -175,7 +180,8 @@ func (o *infoOp) enforceLimit() {
 		return
 	}
 	o.removeWatches()
-	if o.planAgain = false; !o.cancels {
+	o.planAgain = false
+	if !o.cancels {
 		o.err = jsapi.WithText(jsapi.CodeStreamTooManyRequests,
 			"too many requests are waiting for jobs: try again, or raise the node's --memory")
 	}
@@ -187,7 +193,8 @@ func (o *infoOp) removeWatches() {
 		return
 	}
 	for _, w := range o.watched {
-		if delete(q.waits[w], o); len(q.waits[w]) == 0 {
+		delete(q.waits[w], o)
+		if len(q.waits[w]) == 0 {
 			delete(q.waits, w)
 		}
 	}
@@ -213,7 +220,10 @@ func (o *infoOp) Done(p *plan.Planner) {
 		o.close()
 		o.jobOp.Done(p)
 	default:
-		if o.info, o.idle, o.cancels = nil, true, false; o.outdated {
+		o.info = nil
+		o.idle = true
+		o.cancels = false
+		if o.outdated {
 			o.wake()
 		}
 	}
@@ -236,10 +246,13 @@ func (o *infoOp) Due(int64) {
 // wake plans the operation again. That happens in a later turn, because an Indexer must not submit operations.
 func (o *infoOp) wake() {
 	q := o.queue
-	if o.outdated = true; !o.idle {
+	o.outdated = true
+	if !o.idle {
 		return
 	}
-	if o.idle, q.woken = false, append(q.woken, o); len(q.woken) == 1 {
+	o.idle = false
+	q.woken = append(q.woken, o)
+	if len(q.woken) == 1 {
 		q.stream.Group.Post(q.submitWoken)
 	}
 }
@@ -267,7 +280,8 @@ func (q *Queue) Ended(info *jsapi.JobInfo) {
 	}
 	_, remember := q.env.Waits.recall(q.keyOf(info.Seq))
 	for o := range q.waits[watched{seq: info.Seq}] {
-		o.final, remember = info, remember || o.search != nil
+		o.final = info
+		remember = remember || o.search != nil
 	}
 	if remember {
 		q.env.Waits.remember(q.keyOf(info.Seq), outcomeOf(info))
@@ -283,7 +297,8 @@ func (q *Queue) Changed(seq uint64) {
 
 func (q *Queue) wakeWaiters(w watched) {
 	for o := range q.waits[w] {
-		if o.wake(); o.search != nil {
+		o.wake()
+		if o.search != nil {
 			o.search.changed = true
 		}
 	}

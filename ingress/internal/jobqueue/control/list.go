@@ -66,7 +66,8 @@ func (o *listOp) Plan(*plan.Planner) uint64 {
 		o.listing = listing{err: jsapi.NewError(jsapi.CodeStreamNotFound)}
 		return 0
 	}
-	if o.unfinished = o.req.State == jsapi.JobSchedule && !o.queue.schedules.scanTimers(s); o.unfinished {
+	o.unfinished = o.req.State == jsapi.JobSchedule && !o.queue.schedules.scanTimers(s)
+	if o.unfinished {
 		return 0
 	}
 	if o.source == nil || o.rebuilds != o.queue.rebuilds {
@@ -78,8 +79,10 @@ func (o *listOp) Plan(*plan.Planner) uint64 {
 	}
 	for began, read := time.Now(), o.bytes; !o.pageComplete(); {
 		next, cost := o.source(o.page.Next)
-		o.page.Next, o.work = next, o.work+cost
-		if o.unfinished = !o.pageComplete() && (time.Since(began) > listStep || o.bytes-read > listStepBytes); o.unfinished {
+		o.page.Next = next
+		o.work += cost
+		o.unfinished = !o.pageComplete() && (time.Since(began) > listStep || o.bytes-read > listStepBytes)
+		if o.unfinished {
 			return 0
 		}
 	}
@@ -161,7 +164,8 @@ func (o *listOp) addStored(s *plan.Stream, m *record.Message) {
 	o.bytes += len(m.Header) + len(m.Payload)
 	msgID, _ := jsapi.HeaderGet(m.Header, jsapi.HdrMsgID)
 	labels := jsapi.JobInfo{Subject: m.Subject, MsgID: string(msgID)}
-	if o.queue.env.Rules.DescribeHeaders(&labels, m); o.selectsLabels(&labels) {
+	o.queue.env.Rules.DescribeHeaders(&labels, m)
+	if o.selectsLabels(&labels) {
 		o.addInfo(o.queue.describeJob(s, m))
 	}
 }
@@ -171,7 +175,8 @@ func (o *listOp) addJobOrRecord(s *plan.Stream, seq uint64) {
 	if m := s.Planned(seq); m != nil {
 		o.addStored(s, m)
 	} else if info := o.queue.env.History.RecordIf(seq, o.req.State); info != nil {
-		if o.bytes += len(info.Data) + len(info.Result); o.selectsLabels(info) {
+		o.bytes += len(info.Data) + len(info.Result)
+		if o.selectsLabels(info) {
 			o.addInfo(info)
 		}
 	}
@@ -187,7 +192,8 @@ func (o *listOp) addInfo(info *jsapi.JobInfo) {
 	}
 	info.Data, info.Result = bytes.Clone(info.Data), nil // the page must not keep whole payloads in memory
 	history.Abridge(info)
-	o.page.Jobs, o.data = append(o.page.Jobs, *info), o.data+len(info.Data)
+	o.page.Jobs = append(o.page.Jobs, *info)
+	o.data += len(info.Data)
 }
 
 // Done implements plan.Op.

@@ -67,7 +67,8 @@ type jobOp struct {
 func (o *jobOp) lookupJob() *record.Message {
 	q, seq := o.queue, o.ref.Seq
 	s := q.planned()
-	if o.info, o.err = nil, nil; s == nil {
+	o.info, o.err = nil, nil
+	if s == nil {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return nil
 	}
@@ -85,7 +86,8 @@ func (o *jobOp) lookupJob() *record.Message {
 		o.info = q.describeInDetail(s, m)
 		return m
 	}
-	if o.info = q.env.History.Record(seq); o.info == nil {
+	o.info = q.env.History.Record(seq)
+	if o.info == nil {
 		o.err = jsapi.WithText(jsapi.CodeNoMessageFound, o.whyUnknown(s))
 	}
 	return nil

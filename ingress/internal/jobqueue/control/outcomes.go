@@ -72,7 +72,9 @@ type outcomeSearch struct {
 // step continues the search, and reports whether a pass is complete.
 func (x *outcomeSearch) step(s *plan.Stream) (complete bool) {
 	if x.epoch != x.queue.epoch {
-		x.epoch, x.latest, x.outcomes = x.queue.epoch, slices.Clone(x.asked), []outcome{}
+		x.epoch = x.queue.epoch
+		x.latest = slices.Clone(x.asked)
+		x.outcomes = []outcome{}
 		x.next, x.size = 0, 0
 	}
 	if x.changed && x.next == len(x.asked) && len(x.outcomes) == 0 {
@@ -83,7 +85,8 @@ func (x *outcomeSearch) step(s *plan.Stream) (complete bool) {
 			return false
 		}
 		ended, cost := x.findOutcome(s, &x.latest[x.next])
-		if work += cost; ended != nil && !x.addOutcome(*ended) {
+		work += cost
+		if ended != nil && !x.addOutcome(*ended) {
 			x.next = len(x.asked)
 			break
 		}
@@ -96,7 +99,8 @@ func (x *outcomeSearch) addOutcome(ended outcome) bool {
 	if ended.size() > x.limit {
 		ended = outcome{}
 	}
-	if x.size += ended.size(); x.size > min(x.limit, maxListData) && len(x.outcomes) > 0 {
+	x.size += ended.size()
+	if x.size > min(x.limit, maxListData) && len(x.outcomes) > 0 {
 		return false
 	}
 	ended.For = x.asked[x.next]
@@ -110,7 +114,8 @@ func (x *outcomeSearch) findOutcome(s *plan.Stream, seq *uint64) (ended *outcome
 	if waits.isPending(q.keyOf(*seq)) {
 		return nil, 0
 	}
-	if ended, _ = waits.recall(q.keyOf(*seq)); ended != nil && ended.State == jsapi.JobDone { // no redrive can follow
+	ended, _ = waits.recall(q.keyOf(*seq))
+	if ended != nil && ended.State == jsapi.JobDone { // no redrive can follow
 		return ended, 0
 	}
 	work = listStepBytes / lookupStep
@@ -129,7 +134,8 @@ func (x *outcomeSearch) findOutcome(s *plan.Stream, seq *uint64) (ended *outcome
 	if info := q.env.History.RecordIf(*seq, ""); info != nil {
 		return outcomeOf(info), work + len(info.Result)
 	}
-	if ended, _ = waits.recall(q.keyOf(*seq)); ended == nil {
+	ended, _ = waits.recall(q.keyOf(*seq))
+	if ended == nil {
 		ended = &outcome{}
 	}
 	return ended, work

@@ -107,7 +107,10 @@ func New(env Env) *Queue {
 }
 
 // Rebuilt is called when the planned state has been discarded.
-func (q *Queue) Rebuilt() { q.rebuilds, q.epoch = q.rebuilds+1, q.env.Waits.newEpoch() }
+func (q *Queue) Rebuilt() {
+	q.rebuilds++
+	q.epoch = q.env.Waits.newEpoch()
+}
 
 func (q *Queue) keyOf(seq uint64) jobKey { return jobKey{q.epoch, seq} }
 
@@ -158,7 +161,9 @@ func badRequest(format string, args ...any) *jsapi.Error {
 // leader.Stream.SubmitCall it keeps the call's fence, because a deposed leader would read a stale state.
 func (q *Queue) submitRead(op plan.Op, call *api.Call) *jsapi.Error {
 	b := op.Base()
-	b.Lane, b.Size, b.Query = ^q.stream.Row.ID, len(call.Body)+leader.EventOverhead, true
+	b.Lane = ^q.stream.Row.ID
+	b.Size = len(call.Body) + leader.EventOverhead
+	b.Query = true
 	if !q.stream.Group.Planner.AdmitOp(b, jsapi.DefaultPrefix) {
 		return jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	}
@@ -180,7 +185,8 @@ func (q *Queue) describeJob(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 	q.env.History.Describe(info, m)
 	if job, ok := q.env.Rules.Read(m); ok {
 		q.env.Index.Describe(info, &job)
-		if info.ClockOffset = time.Duration(s.Timeline().Ahead()); !info.Due.IsZero() {
+		info.ClockOffset = time.Duration(s.Timeline().Ahead())
+		if !info.Due.IsZero() {
 			info.Due = info.Due.Add(-info.ClockOffset)
 		}
 	} else {

@@ -29,7 +29,8 @@ func (u *unlistedSchedules) scanTimers(s *plan.Stream) bool {
 			u.seqs = append(u.seqs, t.Seq)
 		}
 	})
-	if u.done = !more; u.done {
+	u.done = !more
+	if u.done {
 		slices.Sort(u.seqs)
 	}
 	return u.done

@@ -59,7 +59,8 @@ func (q *Queue) searchJobs(call *api.Call) *jsapi.Error {
 	o.matches = func(s *plan.Stream, m *record.Message) bool {
 		var info jsapi.JobInfo
 		q.env.History.Describe(&info, m)
-		return wanted.selectsLabels(&info) && o.finder.inJob(m.Payload, info.Errors) && wanted.selectsJob(q.describeJob(s, m))
+		return wanted.selectsLabels(&info) && o.finder.inJob(m.Payload, info.Errors) &&
+			wanted.selectsJob(q.describeJob(s, m))
 	}
 	if o.req.View == viewEnded {
 		o.searchLetters(q, &wanted)
@@ -109,11 +110,15 @@ func (o *searchOp) Plan(*plan.Planner) uint64 {
 		return 0
 	}
 	if s := o.stream.Plan(); s != o.opened {
-		o.opened, o.source, o.page.To = s, o.open(s, o.addIfMatching), min(o.page.To, s.Applied().LastSeq)
+		o.opened = s
+		o.source = o.open(s, o.addIfMatching)
+		o.page.To = min(o.page.To, s.Applied().LastSeq)
 	}
 	for began, read := time.Now(), o.bytes; !o.pageComplete(); {
 		next, cost := o.source(o.page.Next)
-		if o.page.Next, o.work = next, o.work+cost; next > o.page.To {
+		o.page.Next = next
+		o.work += cost
+		if next > o.page.To {
 			o.page.Next = 0
 		}
 		if !o.pageComplete() && (time.Since(began) > listStep || o.bytes-read > listStepBytes) {
@@ -125,7 +130,8 @@ func (o *searchOp) Plan(*plan.Planner) uint64 {
 
 func (o *searchOp) addIfMatching(seq uint64) {
 	if m := o.opened.Planned(seq); m != nil && seq <= o.page.To {
-		if o.bytes += len(m.Header) + len(m.Payload); o.matches(o.opened, m) {
+		o.bytes += len(m.Header) + len(m.Payload)
+		if o.matches(o.opened, m) {
 			o.page.Seqs = append(o.page.Seqs, seq)
 		}
 	}

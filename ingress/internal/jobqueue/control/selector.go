@@ -22,9 +22,11 @@ func (q *Queue) newSelector(req *jsapi.JobListRequest) (_ selector, err *jsapi.E
 		jsapi.JobWaiting,
 	}
 	if name := cmp.Or(req.Batch, req.After); name != "" {
-		err, states = q.checkBatch(`"batch" or "after"`, name), append(states, jsapi.JobDone, jsapi.JobCancelled)
+		err = q.checkBatch(`"batch" or "after"`, name)
+		states = append(states, jsapi.JobDone, jsapi.JobCancelled)
 	}
-	switch err = cmp.Or(checkView(req), err); {
+	err = cmp.Or(checkView(req), err)
+	switch {
 	case err != nil:
 	case req.Batch != "" && req.After != "":
 		err = badRequest(`"batch" and "after" cannot be combined: send only one of them`)
@@ -55,14 +57,18 @@ func (s *selector) retrying() bool { return s.req.View == jsapi.JobViewRetrying 
 // selectsLabels reports whether a job meets the conditions that do not depend on its state.
 func (s *selector) selectsLabels(job *jsapi.JobInfo) bool {
 	req := s.req
-	return (req.Filter == "" || jsapi.SubjectMatches(req.Filter, job.Subject)) && matchesIfSet(req.Tenant, job.Tenant) &&
-		matchesIfSet(req.Key, job.Key) && (matchesIfSet(req.ID, job.ID) || req.ID == job.MsgID) &&
+	return (req.Filter == "" || jsapi.SubjectMatches(req.Filter, job.Subject)) &&
+		matchesIfSet(req.Tenant, job.Tenant) &&
+		matchesIfSet(req.Key, job.Key) &&
+		(matchesIfSet(req.ID, job.ID) || req.ID == job.MsgID) &&
 		(req.Task == "" || req.Task == s.tasks.Name(job.Subject))
 }
 
 func (s *selector) selectsState(job *jsapi.JobInfo) bool {
 	pending := job.State != jsapi.JobRunning && job.State != jsapi.JobSchedule && !job.State.Final()
-	return matchesIfSet(s.req.State, job.State) && (pending || s.req.View != viewPending) && (!s.retrying() || job.Retrying())
+	return matchesIfSet(s.req.State, job.State) &&
+		(pending || s.req.View != viewPending) &&
+		(!s.retrying() || job.Retrying())
 }
 
 // selectsJob is selectsState, except that it selects a schedule only if the request names that state.

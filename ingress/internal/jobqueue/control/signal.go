@@ -64,7 +64,8 @@ func (o *signalOp) Plan(*plan.Planner) uint64 {
 
 // storeSignal gives the signal or message to the job that info describes. m is nil if that has ended.
 func (o *signalOp) storeSignal(m *record.Message) *jsapi.Error {
-	q, info, req := o.queue, o.info, &o.req
+	q, info := o.queue, o.info
+	req := &o.req
 	if req.Topic != "" {
 		o.duplicate = q.env.Journals.Mailbox(info.Seq).Seen(req.MessageID)
 	} else {
@@ -102,5 +103,7 @@ func (o *signalOp) Done(*plan.Planner) {
 		o.call.Error(o.err)
 		return
 	}
-	o.call.Answer(jsapi.JobSignalResponse{Response: jsapi.NewResponse(o.call.Req.Verb), JobInfo: o.info, Duplicate: o.duplicate})
+	o.call.Answer(jsapi.JobSignalResponse{
+		Response: jsapi.NewResponse(o.call.Req.Verb), JobInfo: o.info, Duplicate: o.duplicate,
+	})
 }

@@ -56,7 +56,8 @@ func (o *jobOp) letterOfJob(job, seq uint64) *deadletter.Letter {
 // skipUnrecorded skips a job whose letter has outlived its record. It leaves the error of the lookup if there is none.
 func (o *skipOp) skipUnrecorded() {
 	l, complete := o.lookupUnrecorded()
-	if o.searching = !complete; l != nil {
+	o.searching = !complete
+	if l != nil {
 		o.skipEnded(l)
 	}
 }
@@ -71,17 +72,20 @@ func (o *jobOp) lookupUnrecorded() (l *deadletter.Letter, complete bool) {
 	if !complete {
 		return nil, false
 	}
-	if l = o.letterOfJob(job, seq); l != nil {
+	l = o.letterOfJob(job, seq)
+	if l != nil {
 		o.info, o.err = &jsapi.JobInfo{Seq: job, Subject: l.Subject, Size: len(l.Payload)}, nil
 		q.env.Rules.DescribeHeaders(o.info, l.Message)
-		o.info.State, o.info.Reason, o.info.DeadSeq = jsapi.JobDead, l.Reason, l.Seq
+		o.info.State = jsapi.JobDead
+		o.info.Reason, o.info.DeadSeq = l.Reason, l.Seq
 	}
 	return l, true
 }
 
 // skipEnded skips the dead job that info describes. l is nil if it has no letter.
 func (o *skipOp) skipEnded(l *deadletter.Letter) {
-	q, info, links := o.queue, o.info, jobs.RecordLinks(o.info)
+	q, info := o.queue, o.info
+	links := jobs.RecordLinks(info)
 	switch {
 	case l != nil:
 		o.err = q.env.Letters.Remove(l)
@@ -90,7 +94,8 @@ func (o *skipOp) skipEnded(l *deadletter.Letter) {
 	}
 	if o.err == nil {
 		q.env.Index.Skip(info.Seq, links, o.result)
-		info.State, info.Result, info.Reason, info.DeadSeq = jsapi.JobDone, o.result, "", 0
+		info.State, info.Result = jsapi.JobDone, o.result
+		info.Reason, info.DeadSeq = "", 0
 	}
 }
 

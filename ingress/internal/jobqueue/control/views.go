@@ -31,7 +31,8 @@ func checkView(req *jsapi.JobListRequest) *jsapi.Error {
 			return badRequest(`the view "next" accepts only "tenant", "limit" and "data"`)
 		}
 	case jsapi.JobViewID:
-		if accepted.ID = req.ID; *req != accepted || req.ID == "" {
+		accepted.ID = req.ID
+		if *req != accepted || req.ID == "" {
 			return badRequest(`the view "id" needs "id", and otherwise accepts only "tenant", "limit" and "data"`)
 		}
 	default:
@@ -49,7 +50,8 @@ func (o *listOp) viewSource(s *plan.Stream) source {
 	case jsapi.JobViewID:
 		return o.idSource(s)
 	default:
-		if o.page.Counts = counts; o.req.View == viewSummary {
+		o.page.Counts = counts
+		if o.req.View == viewSummary {
 			o.completeSummary()
 		}
 		return func(uint64) (uint64, int) { return 0, 0 }
@@ -105,17 +107,20 @@ func (o *listOp) idSource(s *plan.Stream) source {
 // addActive is called before and after the walk, during which a job may enter or leave a lane.
 func (x *idSearch) addActive() {
 	tenants, complete := x.list.queue.env.Index.ActiveTenants()
-	x.active, x.list.page.Partial = append(x.active, tenants...), x.list.page.Partial || !complete
+	x.active = append(x.active, tenants...)
+	x.list.page.Partial = x.list.page.Partial || !complete
 }
 
 func (x *idSearch) nextTenant() (tenant jobs.Name, ok bool) {
 	if env := &x.list.queue.env; x.walking {
-		if x.lane, x.walking = env.Index.NextTenant(x.lane); x.walking {
+		x.lane, x.walking = env.Index.NextTenant(x.lane)
+		if x.walking {
 			return x.lane, true
 		}
 		x.addActive()
 		recorded, complete := env.History.Tenants()
-		x.recorded, x.list.page.Partial = recorded, x.list.page.Partial || !complete
+		x.recorded = recorded
+		x.list.page.Partial = x.list.page.Partial || !complete
 	}
 	switch {
 	case len(x.active) > 0:

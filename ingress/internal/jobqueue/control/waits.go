@@ -69,7 +69,8 @@ func (w *Waits) remember(job jobKey, ended *outcome) {
 		w.Due(w.group.Clock.Now())
 	}
 	w.recent[job] = ended
-	if w.recentBytes += rememberedBytes; ended != nil {
+	w.recentBytes += rememberedBytes
+	if ended != nil {
 		w.recentBytes += ended.size()
 	}
 }
@@ -85,6 +86,8 @@ func (w *Waits) Due(now int64) {
 		w.recent, w.older = nil, nil
 		return
 	}
-	w.recent, w.older, w.recentBytes = make(map[jobKey]*outcome), w.recent, 0
+	w.older = w.recent
+	w.recent = make(map[jobKey]*outcome)
+	w.recentBytes = 0
 	w.group.Timers.Set(w, now+int64(generationTime))
 }
