@@ -15,7 +15,7 @@ import (
 // cancelWait is how long the reply to the cancel of a batch waits for its members to end. Clients give up after 5 s.
 const cancelWait = 2 * time.Second
 
-// requireBatches returns why a part of workflows cannot be used on this queue, or nil.
+// requireBatches returns an error if this queue cannot use batches. what names the field or verb that needs them.
 func (q *Queue) requireBatches(what string) *jsapi.Error {
 	if err := q.stream.Group.Features.Require(feature.Batches, what); err != nil {
 		return badRequest("%s", err.Description)
@@ -64,7 +64,8 @@ func (q *Queue) findBatch(tenant, name string) (*jsapi.BatchInfo, *jsapi.Error) 
 	return info, nil
 }
 
-// lookupBatch sets batch or err, after the cancel that the request may ask for. It reports whether members are pending.
+// lookupBatch sets batch or err. For a CANCEL it first starts to cancel the batch. It reports whether members are
+// pending.
 func (o *infoOp) lookupBatch() (pending bool) {
 	q := o.queue
 	if o.cancels && q.planned() != nil {

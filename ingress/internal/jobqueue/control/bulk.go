@@ -55,6 +55,8 @@ type bulkOp struct {
 	abandoned        bool
 }
 
+// bulkProgress holds the counts for the reply, and the sequences that remain. Each Plan starts from the applied
+// progress, because a step may be planned more than once.
 type bulkProgress struct {
 	jsapi.JobBulkResponse
 	left []uint64

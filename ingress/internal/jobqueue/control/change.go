@@ -32,7 +32,7 @@ func (q *Queue) cancelJob(call *api.Call) *jsapi.Error {
 	return nil
 }
 
-// checkDeletable returns why no job of the queue can be cancelled, or nil.
+// checkDeletable returns an error if the queue's configuration forbids cancelling jobs.
 func (q *Queue) checkDeletable() *jsapi.Error {
 	if q.stream.Config().DenyDelete || q.stream.Config().Sealed {
 		return jsapi.NewError(jsapi.CodeStreamMsgDeleteFailed, "cannot cancel a job: the queue has deny_delete")
@@ -116,7 +116,7 @@ func (o *runOp) Plan(p *plan.Planner) uint64 {
 	return o.queue.env.History.DependsOn()
 }
 
-// moveJob changes the time of the job that info describes. m is nil if that has ended.
+// moveJob changes the due time of the job that info describes, or returns why it cannot. m is nil if the job has ended.
 func (q *Queue) moveJob(m *record.Message, info *jsapi.JobInfo, due, at, now int64) *jsapi.Error {
 	switch {
 	case info.State == jsapi.JobDead:

@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// The views for the libraries' management of a queue.
+// These views serve the queue management API of the client libraries.
 const (
 	// viewEnded reads the dead letters for the state dead, and otherwise the history. Its positions, and the sequences of a
 	// search, are those of that stream.
@@ -19,7 +19,8 @@ const (
 	viewSummary jsapi.JobView = "summary"
 )
 
-// endedSource is the source of viewEnded. It opens the stream for each candidate, because that may be deleted between steps.
+// endedSource is the source of viewEnded. It looks the stream up for each candidate, because the stream may be deleted
+// between steps.
 func (o *listOp) endedSource(from uint64) (next uint64, cost int) {
 	env := &o.queue.env
 	s, decode := env.History.Plan(), decodeRecord
@@ -43,7 +44,7 @@ func (o *listOp) endedSource(from uint64) (next uint64, cost int) {
 
 func decodeRecord(m *record.Message) *jsapi.JobInfo {
 	info := new(jsapi.JobInfo)
-	_ = json.Unmarshal(m.Payload, info) // it then has no state, and is not selected
+	_ = json.Unmarshal(m.Payload, info) // an invalid record has no state, and so is not selected
 	return info
 }
 
@@ -53,7 +54,7 @@ func (q *Queue) describeLetter(m *record.Message) *jsapi.JobInfo {
 	return info
 }
 
-// searchLetters turns a search of a queue into one of its dead letters.
+// searchLetters redirects a search from the queue to its dead-letter stream.
 func (o *searchOp) searchLetters(q *Queue, wanted *selector) {
 	letters := q.env.Letters.Stream()
 	if letters == nil {

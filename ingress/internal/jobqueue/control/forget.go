@@ -34,7 +34,7 @@ func (o *forgetOp) Plan(*plan.Planner) uint64 {
 	return o.queue.env.History.DependsOn()
 }
 
-// appendEntry changes the journal of the job that info describes. m is nil if that has ended.
+// appendEntry adds the entry that forgets the step to the job's journal. m is nil if the job has ended.
 func (o *forgetOp) appendEntry(m *record.Message) *jsapi.Error {
 	q, info := o.queue, o.info
 	switch {

@@ -51,26 +51,27 @@ func (q *Queue) getInfo(call *api.Call, age time.Duration) *jsapi.Error {
 	return q.submitRead(o, call)
 }
 
-// watched is what a request waits for: a job or a batch.
+// watched identifies the job or the batch that a request waits for.
 type watched struct {
 	seq   uint64
 	batch jobs.Name
 }
 
-// infoOp is JOB.INFO. One that waits is planned again whenever its job may have become final, and when its time is up.
+// infoOp is JOB.INFO. A request that waits is planned again whenever its job may have become final, and when its wait
+// expires.
 type infoOp struct {
 	jobOp
-	until           int64
-	cancels         bool           // it is the CANCEL of a batch, until that is applied
+	until           int64          // when the wait expires
+	cancels         bool           // the request is the CANCEL of a batch, and that is not yet applied
 	withDescendants bool           // that CANCEL includes the descendants
 	search          *outcomeSearch // for a request with "seqs"
 
 	watched   []watched      // its keys in Queue.waits
-	idle      bool           // it waits, and neither the planner nor Queue.woken has it
-	outdated  bool           // it was woken after its last Plan
-	closed    bool           // it has been answered, or left to the next leader
+	idle      bool           // it waits for a wake, and is neither in the planner nor in Queue.woken
+	outdated  bool           // it was woken after its last Plan, or has more to read
+	closed    bool           // it has had its reply, or was left to the next leader
 	final     *jsapi.JobInfo // from Queue.Ended, for a job that leaves no record
-	planAgain bool           // Plan decided to keep waiting
+	planAgain bool           // the last Plan did not produce the reply
 }
 
 // Plan implements plan.Op. The wait begins here, so that no change after this state is missed.
@@ -102,7 +103,8 @@ func (o *infoOp) Plan(p *plan.Planner) uint64 {
 	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
 }
 
-// planOutcomes takes a step of a request for outcomes. Only the last one waits until the state that was read is applied.
+// planOutcomes takes one step of a request with "seqs". Only the last step waits until the state that was read is
+// applied.
 func (o *infoOp) planOutcomes(p *plan.Planner) uint64 {
 	q, s := o.queue, o.queue.planned()
 	if s == nil || o.closed {
@@ -126,7 +128,7 @@ func (o *infoOp) planOutcomes(p *plan.Planner) uint64 {
 	return q.env.History.DependsOn()
 }
 
-// findLetter returns the dead letter of the job, or nil. A long search has the request planned again.
+// findLetter returns the dead letter of the job, or nil. If the search is incomplete, the request is planned again.
 func (o *infoOp) findLetter() *deadletter.Letter {
 	if o.err == nil {
 		return o.letterOfJob(o.info.Seq, o.info.DeadSeq)
@@ -140,7 +142,7 @@ func (o *infoOp) findLetter() *deadletter.Letter {
 func (o *infoOp) addJournalPage(journals *journal.Store, seq uint64) {
 	const otherFields = 1 << 10
 	env, info := &o.queue.env, *o.info // other requests may share it
-	rest, _ := json.Marshal(&info)     // it is encoded for every reply
+	rest, _ := json.Marshal(&info)     // only to measure the rest of the reply
 	journals.Page(seq, &info, *o.journalFrom, env.MaxPayload()-len(rest)-otherFields)
 	o.info = &info
 }
@@ -158,7 +160,7 @@ func (o *infoOp) lookupTarget() (pending bool) {
 	return o.err == nil && !o.info.State.Final()
 }
 
-// addWatch has the operation woken by a change of a job or batch, and when its time is up.
+// addWatch registers the operation to be woken by a change of a job or batch, and when its wait expires.
 func (o *infoOp) addWatch(w watched) {
 	q := o.queue
 	if o.watched == nil {
@@ -273,7 +275,7 @@ func (q *Queue) Watches(seq uint64) bool {
 	return remembered || len(q.waits[watched{seq: seq}]) > 0 || q.ending != nil && q.ending.info.Seq == seq
 }
 
-// Ended takes the final info of a job whose removal has just been planned.
+// Ended passes the final info of a job whose removal has just been planned to the requests that wait for it.
 func (q *Queue) Ended(info *jsapi.JobInfo) {
 	if q.ending != nil && q.ending.info.Seq == info.Seq {
 		q.ending.info = info
@@ -312,10 +314,10 @@ func (q *Queue) Purged() {
 	}
 }
 
-// Leave ends the waiting requests with the term.
+// Leave abandons the waiting requests when this node's leadership ends.
 func (q *Queue) Leave() { q.closeWaits((*api.Call).Abandon) }
 
-// Deleted ends the waiting requests with the stream.
+// Deleted fails the waiting requests when the stream is deleted.
 func (q *Queue) Deleted() {
 	q.closeWaits(func(call *api.Call) { call.Error(jsapi.NewError(jsapi.CodeStreamNotFound)) })
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// listStep and listStepBytes end the reading of a list in one turn of the engine. It reads at least one candidate.
+	// listStep and listStepBytes bound one step of a list. A step reads at least one candidate.
 	listStep      = 100 * time.Microsecond
 	listStepBytes = 256 << 10
 	// maxListData ends a page whose jobs have this many bytes of Data.
@@ -50,16 +50,16 @@ type listing struct {
 	// page.Next is the position of the source.
 	page jsapi.JobListResponse
 	err  *jsapi.Error
-	// The candidates and their bytes that were read, and the bytes of Data in the page.
+	// work and bytes count the candidates that were read, and data the bytes of Data in the page.
 	work, bytes, data int
 	unfinished        bool // the operation is planned again
 }
 
-// A source offers the next candidate at or above a position to the page. It returns where to continue, which is 0 at the
-// end, and its work in messages.
+// A source is an iterator over the candidates of a page. Each call passes the next candidate at or above a position to
+// the function that adds it. It returns the next position, which is 0 at the end, and its cost in messages read.
 type source func(from uint64) (next uint64, cost int)
 
-// Plan implements plan.Op. It takes one step. Only the last one waits until the state that was read is applied.
+// Plan implements plan.Op. It takes one step. Only the last step waits until the state that was read is applied.
 func (o *listOp) Plan(*plan.Planner) uint64 {
 	s := o.queue.planned()
 	if s == nil {
@@ -91,7 +91,8 @@ func (o *listOp) Plan(*plan.Planner) uint64 {
 
 func (o *listOp) limit() int { return cmp.Or(o.req.Limit, jsapi.DefaultJobListLimit) }
 
-// pageComplete reports whether the page is complete. The sources of the views with one page have limits of their own.
+// pageComplete reports whether the page is full or the source has ended. The views "id" and "next" have only one page,
+// and limits of their own.
 func (o *listOp) pageComplete() bool {
 	switch {
 	case o.err != nil || o.page.Next == 0:
@@ -125,7 +126,7 @@ func firstFrom(seqs []uint64, from uint64) uint64 {
 	return 0
 }
 
-// seqSource is the source of the sequences that first returns: the lowest at or above from, or 0.
+// seqSource is a source over a set of sequences. first returns the lowest of them at or above from, or 0.
 func seqSource(first func(from uint64) uint64, add func(seq uint64)) source {
 	return func(from uint64) (uint64, int) {
 		seq := first(from)
@@ -137,7 +138,7 @@ func seqSource(first func(from uint64) uint64, add func(seq uint64)) source {
 	}
 }
 
-// scanSource is the source of all messages. It uses the subject index for a filter without wildcards.
+// scanSource is a source over all messages of a stream. It uses the subject index for a filter without wildcards.
 func scanSource(s *plan.Stream, filter string, add func(seq uint64)) source {
 	var filters []string
 	if filter != "" && !jsapi.HasWildcards(filter) {
@@ -148,7 +149,7 @@ func scanSource(s *plan.Stream, filter string, add func(seq uint64)) source {
 		if next > s.Applied().LastSeq {
 			next = 0
 		}
-		if m == nil { // the search has passed many rows
+		if m == nil { // the search reached its limit or the end without a match
 			return next, jsapi.MaxJobListScan
 		}
 		add(m.Seq)
@@ -170,7 +171,7 @@ func (o *listOp) addStored(s *plan.Stream, m *record.Message) {
 	}
 }
 
-// addJobOrRecord is add for a job that may have ended.
+// addJobOrRecord is addStored for a job that may have ended.
 func (o *listOp) addJobOrRecord(s *plan.Stream, seq uint64) {
 	if m := s.Planned(seq); m != nil {
 		o.addStored(s, m)

@@ -57,13 +57,14 @@ type jobOp struct {
 	call        *api.Call
 	ref         jsapi.JobRef
 	journalFrom *int // see jsapi.JobInfoRequest.JournalFrom
-	// What Plan decided.
+	// Results of Plan.
 	info  *jsapi.JobInfo
 	batch *jsapi.BatchInfo // in place of info, if ref names a batch
 	err   *jsapi.Error
 }
 
-// lookupJob sets info or err. It returns the job's message if it is stored.
+// lookupJob finds the job that ref names, in the queue or in its history, and sets info or err. It returns the job's
+// message if the job is still in the queue.
 func (o *jobOp) lookupJob() *record.Message {
 	q, seq := o.queue, o.ref.Seq
 	s := q.planned()
@@ -74,7 +75,7 @@ func (o *jobOp) lookupJob() *record.Message {
 	}
 	switch ref := &o.ref; {
 	case ref.Unique != "":
-		filter, _ := declare.FilterOf(q.stream.Config(), ref.Task) // see decode
+		filter, _ := declare.FilterOf(q.stream.Config(), ref.Task) // checkRef has validated the task
 		name := jobs.UniqueName(ref.Tenant, strings.Replace(filter, "*", ref.Tenant, 1), ref.Unique)
 		seq, _ = jobs.Unique{Rows: s.JobRows(0)}.Holder(name)
 	case seq == 0:
@@ -93,7 +94,7 @@ func (o *jobOp) lookupJob() *record.Message {
 	return nil
 }
 
-// followRedrives returns the sequence of the latest job that redrives have made of a job, or else its own.
+// followRedrives returns the sequence of a redriven job's latest successor, or seq if there is none.
 func (q *Queue) followRedrives(s *plan.Stream, seq uint64) uint64 {
 	if s.Planned(seq) != nil {
 		return seq

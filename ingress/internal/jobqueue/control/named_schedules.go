@@ -26,7 +26,7 @@ type scheduleOp struct {
 	queue *Queue
 	call  *api.Call
 	req   jsapi.ScheduleRequest
-	// What Plan decided.
+	// Results of Plan.
 	out   publish.Appender
 	reply jsapi.ScheduleResponse
 	err   *jsapi.Error

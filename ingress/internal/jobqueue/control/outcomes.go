@@ -12,12 +12,12 @@ import (
 const (
 	// maxAwaited is how many jobs one request may name.
 	maxAwaited = 256
-	// lookupStep is how many jobs it reads in one step, unless they have listStepBytes before.
+	// lookupStep is the most jobs that one step reads. The step ends earlier once it has read listStepBytes.
 	lookupStep = 32
 )
 
-// An outcome has the fields of a jsapi.JobInfo that tell how the job has ended. It has none of them if the job is unknown,
-// or they exceed a reply.
+// An outcome has the fields of a jsapi.JobInfo that describe how the job has ended. Only For is set if the job is
+// unknown, or if the fields do not fit in a reply.
 type outcome struct {
 	// For is the sequence in the request. Seq differs after a redrive.
 	For             uint64           `json:"for"`
@@ -54,16 +54,17 @@ type outcomesResponse struct {
 	Outcomes []outcome `json:"outcomes"`
 }
 
-// outcomeSearch is the part of an INFO with "seqs" that finds the jobs which have ended. It passes over them in steps.
+// outcomeSearch finds the jobs of an INFO with "seqs" that have ended. It makes passes over them, each in several
+// steps.
 type outcomeSearch struct {
 	queue *Queue
 	asked []uint64
 	limit int // of the size of all outcomes
 	watch func(watched)
 
-	epoch    int      // of the queue, when the following were reset
+	epoch    int      // Queue.epoch when the fields below were reset
 	latest   []uint64 // the sequences in asked, after their redrives
-	next     int      // the position of the pass
+	next     int      // the index in asked at which the pass continues
 	changed  bool     // a job may have ended since the pass began
 	outcomes []outcome
 	size     int
@@ -94,7 +95,7 @@ func (x *outcomeSearch) step(s *plan.Stream) (complete bool) {
 	return len(x.outcomes) > 0 || !x.changed
 }
 
-// addOutcome reports whether the reply has space for the outcome of the current job.
+// addOutcome adds the outcome of the current job to the reply. It returns false if the reply has no space for it.
 func (x *outcomeSearch) addOutcome(ended outcome) bool {
 	if ended.size() > x.limit {
 		ended = outcome{}
@@ -108,7 +109,8 @@ func (x *outcomeSearch) addOutcome(ended outcome) bool {
 	return true
 }
 
-// findOutcome returns the outcome of a job, or nil if it is pending, and the work in bytes. It moves seq through redrives.
+// findOutcome returns the outcome of a job, or nil if it is pending, and the cost in bytes. If the job was redriven, it
+// sets *seq to its latest successor.
 func (x *outcomeSearch) findOutcome(s *plan.Stream, seq *uint64) (ended *outcome, work int) {
 	q, waits := x.queue, x.queue.env.Waits
 	if waits.isPending(q.keyOf(*seq)) {

@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Index is what the consumers of a queue know about its stored jobs, as planned.
+// Index reads and changes the planned state of a queue's stored jobs, across all of its consumers.
 type Index interface {
 	// Describe adds the state of a job to an info that History.Describe has filled in.
 	Describe(info *jsapi.JobInfo, job *jobs.Job)
@@ -33,10 +33,10 @@ type Index interface {
 	NextRetry(from uint64) (seq uint64, retry bool)
 	NextTenant(after jobs.Name) (tenant jobs.Name, ok bool)
 	ActiveTenants() (tenants []jobs.Name, complete bool)
-	// Move changes the due time of a waiting job. It returns false while the job's consumer has not indexed it.
-	// at is the wall time from which due follows, or 0 if it follows from a delay.
+	// Move changes the due time of a waiting job. It returns false while the job's consumer has not indexed it. at is
+	// the wall-clock time that the request named, or 0 if it named a delay.
 	Move(subject string, job *jobs.Job, due, at int64) bool
-	// Cancel removes a job, and lets its worker know.
+	// Cancel removes a job, and notifies its worker.
 	Cancel(subject string, seq uint64)
 	// Finish removes a job that is not running as done.
 	Finish(seq uint64, result []byte)
@@ -53,11 +53,11 @@ type Index interface {
 	// CancelTree is CancelBatch for their descendants too, and CancelChildren for the descendants of one job.
 	CancelTree(name jobs.Name)
 	CancelChildren(seq uint64)
-	// Skip counts a job that has ended as dead as done, and starts to redrive the jobs that died because of it.
+	// Skip counts a dead job that has left the queue as done, and starts to redrive the jobs that died because of it.
 	Skip(seq uint64, links jobs.Links, result []byte)
 }
 
-// History is what a queue keeps about its jobs besides their state, as planned. See history.Queue for the methods.
+// History holds the planned records, errors and progress of a queue's jobs. See history.Queue for the methods.
 type History interface {
 	On() bool
 	Plan() *plan.Stream
@@ -87,16 +87,16 @@ type Env struct {
 	Waits      *Waits
 }
 
-// Queue answers the requests about one loaded job queue for one leadership term.
+// Queue serves the requests about one loaded job queue for one leadership term.
 type Queue struct {
 	env    Env
 	stream *leader.Stream
 
 	waits     map[watched]map[*infoOp]struct{}
-	waiting   int       // the requests in waits
+	waiting   int       // the number of requests in waits
 	epoch     int       // see jobKey
 	woken     []*infoOp // to be planned again in the next turn
-	ending    *jobOp    // is being planned, and removes its job
+	ending    *jobOp    // the operation that is removing its job right now; Ended gives it the final info
 	schedules unlistedSchedules
 	rebuilds  int // counts the calls of Rebuilt
 }
@@ -119,7 +119,8 @@ func ErrNotAQueue(stream string) *jsapi.Error {
 	return badRequest("stream %q is not a job queue, which is created with the metadata %s=true", stream, jsapi.MetaJobs)
 }
 
-// Call answers a JOB request. The cluster has reached feature.JobControl. age is the time since the request arrived.
+// Call serves a JOB request. The caller has checked that the cluster has feature.JobControl. age is the time since the
+// request arrived.
 func (q *Queue) Call(call *api.Call, age time.Duration) {
 	var err *jsapi.Error
 	switch call.Req.Verb {
@@ -157,8 +158,9 @@ func badRequest(format string, args ...any) *jsapi.Error {
 	return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(format, args...))
 }
 
-// submitRead plans an operation that changes nothing. It follows the workers' replies instead of the publishes. Unlike
-// leader.Stream.SubmitCall it keeps the call's fence, because a deposed leader would read a stale state.
+// submitRead submits an operation that changes nothing. It uses the planner lane of the workers' replies, so that it
+// does not queue behind publishes. Unlike leader.Stream.SubmitCall it keeps the call's check that this node still
+// leads, because a deposed leader would read stale state.
 func (q *Queue) submitRead(op plan.Op, call *api.Call) *jsapi.Error {
 	b := op.Base()
 	b.Lane = ^q.stream.Row.ID
@@ -171,7 +173,7 @@ func (q *Queue) submitRead(op plan.Op, call *api.Call) *jsapi.Error {
 	return nil
 }
 
-// planned returns the plan of the queue, or nil if the queue is being deleted.
+// planned returns the planned state of the queue, or nil if the queue is being deleted.
 func (q *Queue) planned() *plan.Stream {
 	if q.stream.Gone {
 		return nil
@@ -195,7 +197,7 @@ func (q *Queue) describeJob(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 	return info
 }
 
-// describeInDetail is describe with the checkpoint and the signals.
+// describeInDetail is describeJob with the checkpoint and the signals.
 func (q *Queue) describeInDetail(s *plan.Stream, m *record.Message) *jsapi.JobInfo {
 	info := q.describeJob(s, m)
 	q.env.Steps.Details(info)

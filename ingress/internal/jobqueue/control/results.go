@@ -27,7 +27,7 @@ type resultsOp struct {
 	queue *Queue
 	call  *api.Call
 	req   jsapi.JobResultsRequest
-	// What Plan decided.
+	// Results of Plan.
 	page jsapi.JobResultsResponse
 	err  *jsapi.Error
 }
@@ -65,8 +65,8 @@ func replySpace(call *api.Call) int {
 	return plan.StepBytes
 }
 
-// ResultsPage returns the results that fit room bytes, of a batch that keeps them. It takes the first one in any case, so
-// that a result which can never fit gets the error that names the limit.
+// ResultsPage returns the results of a batch, from a position on, that fit in room bytes. The batch must keep results.
+// The first result is always included, so that a result which can never fit causes the error that names the limit.
 func (q *Queue) ResultsPage(name jobs.Name, from uint64, room int) jsapi.JobResultsResponse {
 	page := jsapi.JobResultsResponse{Pending: q.env.Batches.Info(name).Pending, Results: []jsapi.JobResult{}}
 	visited := 0

@@ -25,7 +25,7 @@ type searchOp struct {
 	matches func(s *plan.Stream, m *record.Message) bool
 
 	source      source
-	opened      *plan.Stream // which source reads; nil if the stream was deleted
+	opened      *plan.Stream // the stream that source reads; nil if it was deleted
 	page        jsapi.JobSearchResponse
 	work, bytes int
 }
@@ -68,7 +68,7 @@ func (q *Queue) searchJobs(call *api.Call) *jsapi.Error {
 	return q.submitRead(o, call)
 }
 
-// SearchCompanion answers a JOB.SEARCH of a stream that is not a job queue.
+// SearchCompanion serves a JOB.SEARCH of a history or dead-letter stream, and rejects that of any other stream.
 func SearchCompanion(st *leader.Stream, call *api.Call) {
 	o, err := newSearchOp(st, call)
 	switch {

@@ -50,7 +50,7 @@ func (q *Queue) checkMessage(req *jsapi.JobSignalRequest) *jsapi.Error {
 type signalOp struct {
 	jobOp
 	req jsapi.JobSignalRequest
-	// What Plan decided.
+	// Result of Plan.
 	duplicate bool
 }
 
@@ -62,7 +62,7 @@ func (o *signalOp) Plan(*plan.Planner) uint64 {
 	return o.queue.env.History.DependsOn()
 }
 
-// storeSignal gives the signal or message to the job that info describes. m is nil if that has ended.
+// storeSignal gives the signal or message to the job that info describes. m is nil if the job has ended.
 func (o *signalOp) storeSignal(m *record.Message) *jsapi.Error {
 	q, info := o.queue, o.info
 	req := &o.req

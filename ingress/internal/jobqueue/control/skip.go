@@ -8,10 +8,11 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// skipOp is JOB.SKIP. The dead-letter stream has loaded. Repeating it is harmless: a job that is done keeps its result.
+// skipOp is JOB.SKIP, which counts a dead job as done. The caller has loaded the dead-letter stream. Repeating it is
+// harmless: a job that is done keeps its result.
 type skipOp struct {
 	finishOp
-	searching bool // Plan has not found the letter of a job without a record yet
+	searching bool // the job has no record, and the search for its dead letter is incomplete
 }
 
 func (q *Queue) skipJob(call *api.Call) *jsapi.Error {
@@ -37,7 +38,7 @@ func (o *skipOp) Plan(p *plan.Planner) uint64 {
 	case o.info.State == jsapi.JobDone:
 	case o.info.State != jsapi.JobDead:
 		o.err = badRequest("job %d is %s: only a dead job can be skipped", o.info.Seq, o.info.State)
-	case m != nil: // its batches still wait for it
+	case m != nil: // the dead job is still in the queue, and its batches still wait for it
 		o.finishOp.Plan(p)
 	default:
 		o.skipEnded(o.letterOfJob(o.info.Seq, o.info.DeadSeq))
@@ -45,7 +46,7 @@ func (o *skipOp) Plan(p *plan.Planner) uint64 {
 	return max(q.env.History.DependsOn(), q.env.Letters.DependsOn())
 }
 
-// letterOfJob returns the letter with a sequence if it is that of the job.
+// letterOfJob returns the dead letter seq if it belongs to the job, and otherwise nil.
 func (o *jobOp) letterOfJob(job, seq uint64) *deadletter.Letter {
 	if l := o.queue.env.Letters.Get(seq); l != nil && l.Job == job {
 		return l
@@ -53,7 +54,8 @@ func (o *jobOp) letterOfJob(job, seq uint64) *deadletter.Letter {
 	return nil
 }
 
-// skipUnrecorded skips a job whose letter has outlived its record. It leaves the error of the lookup if there is none.
+// skipUnrecorded skips a job whose dead letter has outlived its record. If there is no such letter, the error of the
+// lookup stays.
 func (o *skipOp) skipUnrecorded() {
 	l, complete := o.lookupUnrecorded()
 	o.searching = !complete
@@ -62,7 +64,8 @@ func (o *skipOp) skipUnrecorded() {
 	}
 }
 
-// lookupUnrecorded follows a failed lookup, and sets info if the job has a letter. See deadletter.Queue.Search.
+// lookupUnrecorded is called after lookupJob has failed. It sets info if the job has a dead letter. See
+// deadletter.Queue.Search for complete.
 func (o *jobOp) lookupUnrecorded() (l *deadletter.Letter, complete bool) {
 	q, job := o.queue, o.ref.Seq
 	if job == 0 || job > q.planned().State().LastSeq {

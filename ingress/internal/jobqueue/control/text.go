@@ -18,7 +18,7 @@ const (
 	maxSearchedBytes = 1 << 20
 )
 
-// textFinder looks for a text in any case. The zero value finds it everywhere.
+// textFinder searches for a text, ignoring case. The zero value matches everything.
 type textFinder struct{ text, buffer []byte }
 
 func newTextFinder(text string) textFinder {
@@ -31,7 +31,8 @@ func (f *textFinder) inJob(payload []byte, errs []jsapi.JobError) bool {
 		slices.ContainsFunc(errs, func(e jsapi.JobError) bool { return f.inBytes([]byte(e.Text)) })
 }
 
-// inBytes also decodes the escapes of JSON, because encoders differ in the characters that they escape.
+// inBytes reports whether data contains the text. It also tries data with its JSON escapes decoded, because encoders
+// differ in the characters that they escape.
 func (f *textFinder) inBytes(data []byte) bool {
 	data = data[:min(len(data), maxSearchedBytes)]
 	contains := func(unescape bool) bool {

@@ -58,7 +58,7 @@ func (o *listOp) viewSource(s *plan.Stream) source {
 	}
 }
 
-// nextSource is the source of JobViewNext. Its position is the sequence of the next job, which it does not need.
+// nextSource is the source of JobViewNext. It ignores the position that it is given. The appended zeros end the page.
 func (o *listOp) nextSource(s *plan.Stream) source {
 	seqs := append(o.queue.env.Index.Upcoming(o.req.Tenant, o.limit()+1), 0, 0)
 	return func(uint64) (uint64, int) {
@@ -69,14 +69,14 @@ func (o *listOp) nextSource(s *plan.Stream) source {
 }
 
 // idSearch finds an ID in all tenants. The rows of IDs are keyed by a hash that includes the tenant, so it tries the
-// tenants of the stored jobs and then those of the records. A job only moves in that direction.
+// tenants of the stored jobs and then those of the records. A job that ends during the search is therefore still found.
 type idSearch struct {
 	list    *listOp
 	planned *plan.Stream
 
-	walking bool      // through the lanes
-	lane    jobs.Name // the tenant of the last one
-	// The tenants that are left to try after the lanes.
+	walking bool      // it is iterating over the tenants that have a lane in a scheduler
+	lane    jobs.Name // the last tenant of that iteration
+	// The tenants that remain to be tried after that iteration.
 	active   []jobs.Name
 	recorded []string
 	tried    map[jobs.Name]struct{}
@@ -104,7 +104,8 @@ func (o *listOp) idSource(s *plan.Stream) source {
 	}
 }
 
-// addActive is called before and after the walk, during which a job may enter or leave a lane.
+// addActive adds the active tenants to the search. It is called before and after the iteration over the lanes, during
+// which a job may enter or leave a lane.
 func (x *idSearch) addActive() {
 	tenants, complete := x.list.queue.env.Index.ActiveTenants()
 	x.active = append(x.active, tenants...)

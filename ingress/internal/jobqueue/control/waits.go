@@ -15,24 +15,25 @@ const (
 	waitBudgets = 4
 	// minWaitBytes is enough for jsapi.MaxJobWaits requests.
 	minWaitBytes = 16 << 20
-	// assuredWaits is how many requests may wait in a queue however many wait in others.
+	// assuredWaits is how many requests may always wait in a queue, even if other queues have used up the memory.
 	assuredWaits = 16
 	// generationTime is the least time for which a job is remembered, unless memory is short.
 	generationTime = 30 * time.Second
 )
 
-// Waits is what the waiting requests of a group share. It bounds their memory, and remembers the jobs that requests for
-// outcomes have found pending. Clients repeat such a request whenever one of its jobs ends, which then costs no read.
+// Waits is shared by the waiting requests of a group. It bounds their memory, and caches the state of the jobs that
+// requests with "seqs" have found pending. Clients repeat such a request whenever one of its jobs ends, and the repeat
+// then needs no read. The cache has two generations, and Due discards the older.
 type Waits struct {
 	group *leader.Group
-	bytes int
+	bytes int // memory of the waiting requests
 
 	epochs        int
 	recent, older map[jobKey]*outcome // nil for a job that is pending
 	recentBytes   int
 }
 
-// jobKey names a job. Each queue has its own epoch, and takes a new one to forget its jobs.
+// jobKey identifies a job in the cache. Each queue has its own epoch, and takes a new epoch to invalidate its entries.
 type jobKey struct {
 	epoch int
 	seq   uint64
@@ -50,7 +51,7 @@ func (w *Waits) newEpoch() int {
 	return w.epochs
 }
 
-// recall returns the outcome of a job that is remembered, or nil if it is pending.
+// recall reports whether a job is in the cache, and returns its outcome, which is nil while it is pending.
 func (w *Waits) recall(job jobKey) (ended *outcome, remembered bool) {
 	if ended, remembered = w.recent[job]; !remembered {
 		ended, remembered = w.older[job]
@@ -58,7 +59,8 @@ func (w *Waits) recall(job jobKey) (ended *outcome, remembered bool) {
 	return ended, remembered
 }
 
-// isPending ignores the older generation, so that a job which is still awaited is remembered again in time.
+// isPending reports whether a job is cached as pending. It ignores the older generation, so that a job which is still
+// awaited is read and cached again before that generation is discarded.
 func (w *Waits) isPending(job jobKey) bool {
 	ended, remembered := w.recent[job]
 	return remembered && ended == nil
