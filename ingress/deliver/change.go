@@ -366,7 +366,8 @@ func (c *Consumer) releaseOutbox(out []Action, tag uint64, now int64) []Action {
 			c.refundRequest(d.to)
 			continue
 		}
-		s.due = jsapi.After(now, c.cfg.ackWaitAfter(s.deliveries)) // the ack wait starts now; the small shift is not recorded
+		// The ack wait starts now. The small shift is not worth another write of the row.
+		s.due = jsapi.After(now, c.cfg.ackWaitAfter(s.deliveries))
 		if d.cancelled || !c.hasSubscriber(d.to, d.origin, d.since) {
 			c.takeBack(s, now) // the next request gets the message
 			c.pending.requeue(i)

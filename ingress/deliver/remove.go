@@ -60,7 +60,8 @@ func (c *Consumer) dropRemoved(out []Action, i int32, reason string, now int64) 
 	s := c.pending.at(i)
 	if reason != "" {
 		out = append(out, Action{
-			Kind: ActTerminated, Seq: s.seq, ConsumerSeq: s.firstConsumerSeq, Delivered: uint64(s.deliveries), Reason: reason,
+			Kind: ActTerminated, Seq: s.seq, ConsumerSeq: s.firstConsumerSeq,
+			Delivered: uint64(s.deliveries), Reason: reason,
 		})
 	}
 	c.dropPending(i)

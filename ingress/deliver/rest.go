@@ -13,7 +13,9 @@ func (c *Consumer) RecordCursor() bool {
 // AtRest reports whether the consumer waits for nothing and its applied rows describe it fully, so that its owner may
 // drop it and load it again later.
 func (c *Consumer) AtRest() bool {
-	waits := c.ready || c.NextDue() != Never || c.pending != nil && c.pending.count > 0 || c.requests != nil && c.requests.count > 0
+	hasPending := c.pending != nil && c.pending.count > 0
+	hasRequests := c.requests != nil && c.requests.count > 0
+	waits := c.ready || c.NextDue() != Never || hasPending || hasRequests
 	applied := c.recordedNext == c.state.Next && (c.changes == nil || c.changes.isIdle())
 	return !waits && applied && !c.hasUnstoredState()
 }

@@ -14,9 +14,8 @@ func (c *Consumer) EachWaiting(f func(reply string, left jsapi.NextRequest)) {
 	for i := range c.requests.count {
 		r := c.requests.at(i)
 		f(r.reply, jsapi.NextRequest{
-			Batch: r.batchLeft, MaxBytes: r.bytesLeft, Heartbeat: time.Duration(r.heartbeat), Coalesce: r.coalesce, Worker: r.worker,
-			MaxAttempts: r.maxAttempts,
-			Workflows:   r.workflows,
+			Batch: r.batchLeft, MaxBytes: r.bytesLeft, Heartbeat: time.Duration(r.heartbeat),
+			Coalesce: r.coalesce, Worker: r.worker, MaxAttempts: r.maxAttempts, Workflows: r.workflows,
 		})
 	}
 }

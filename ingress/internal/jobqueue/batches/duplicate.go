@@ -75,7 +75,8 @@ func (s *Set) Join(p Publish, o *Original, now int64) *jsapi.Error {
 // batchesToJoin returns the batches of a duplicate that do not count its original yet.
 func (s *Set) batchesToJoin(links jobs.Links, o *Original) (join []jobs.Batch, err *jsapi.Error) {
 	for _, named := range links.After {
-		if b, ok := s.readBatch(named.Name); ok && !containsBatch(o.Links.After, named.Name) && !s.hasOrHadRole(&b, Waiter, o.Seq) {
+		b, ok := s.readBatch(named.Name)
+		if ok && !containsBatch(o.Links.After, named.Name) && !s.hasOrHadRole(&b, Waiter, o.Seq) {
 			return nil, badRequest("the job duplicates job %d, which does not wait for batch %q: give each waiter its "+
 				"own ID and unique name", o.Seq, named.Text)
 		}

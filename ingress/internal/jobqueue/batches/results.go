@@ -126,7 +126,8 @@ func (s *Set) putResult(name jobs.Name, position uint64, r *jsapi.JobResult) {
 	if r.ErrorFields != "" {
 		flags, rest = resultHasFields, []byte(r.ErrorFields)
 	}
-	value := s.encodeNumbers(uint64(slices.Index(storedStates(), r.State)), flags, uint64(len(r.Reason)), uint64(len(r.Error)))
+	state := uint64(slices.Index(storedStates(), r.State))
+	value := s.encodeNumbers(state, flags, uint64(len(r.Reason)), uint64(len(r.Error)))
 	s.resultAt(b.id, position).Put(append(append(append(value, r.Reason...), r.Error...), rest...))
 }
 

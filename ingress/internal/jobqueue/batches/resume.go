@@ -99,7 +99,10 @@ type Casualty struct {
 // that waited in a step saw the failure itself, so any death counts, unless it has acted on the failure.
 func (s *Set) Blocked(v Visit, c *Casualty) bool {
 	b, _ := s.readBatch(v.name)
-	if !s.hasLink(b.id, Waiter, c.Seq) || !c.Dependency && (containsBatch(c.Links.After, v.name) || b.flags&flagHandled != 0) {
+	if !s.hasLink(b.id, Waiter, c.Seq) {
+		return false
+	}
+	if !c.Dependency && (containsBatch(c.Links.After, v.name) || b.flags&flagHandled != 0) {
 		return false
 	}
 	return c.Links.RunOnFailure || !slices.ContainsFunc(c.Links.After, func(named jobs.Batch) bool {

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// unlistedSchedules finds the schedules that were stored below feature.JobControl, and so may be missing from jobs.Schedules.
-// It reads the queue's timers once per term.
+// unlistedSchedules finds the schedules that were stored below feature.JobControl, and so may be missing from
+// jobs.Schedules. It reads the queue's timers once per term.
 type unlistedSchedules struct {
 	from record.Timer
 	done bool

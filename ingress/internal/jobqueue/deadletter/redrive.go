@@ -232,7 +232,8 @@ func (q *Queue) moveLetter(s *step, letter, job *record.Message, how options) *j
 	return nil
 }
 
-// checkQueueLimits rejects a job that would exceed a limit of the queue, whatever its discard policy: a redrive evicts nothing.
+// checkQueueLimits rejects a job that would exceed a limit of the queue, whatever its discard policy: a redrive
+// evicts nothing.
 func checkQueueLimits(queue *leader.Stream, m *record.Message, header []byte) *jsapi.Error {
 	cfg, s := queue.Config(), queue.Plan()
 	switch {

@@ -191,7 +191,9 @@ func (q *Queue) storeRecord(history *leader.Stream, s *plan.Stream, r pack.Recor
 }
 
 // encodeToFit returns a record. It abridges one that is too large for the history stream or for a delivery from it.
-func (q *Queue) encodeToFit(history *leader.Stream, subject string, ref reference, info *jsapi.JobInfo) (pack.Record, error) {
+func (q *Queue) encodeToFit(
+	history *leader.Stream, subject string, ref reference, info *jsapi.JobInfo,
+) (pack.Record, error) {
 	r, err := q.encoder.encode(subject, ref, info)
 	size, limit := int64(plan.PackedSize(&r)), history.Config().MaxBytes
 	if size > int64(q.maxPayload()) || limit > 0 && size > limit {
