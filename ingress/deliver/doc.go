@@ -1,6 +1,6 @@
 // Package deliver is the state machine of a consumer: it takes events and returns actions, without goroutines, clocks,
 // I/O or locks. Its owner is package ingress/internal/consumer, which runs on the engine of the stream's Raft group.
-// The owner passes in the cluster time and executes the actions. The table lists the calls that it makes:
+// The owner passes in the cluster time and executes the actions. It makes these calls:
 //
 //	Pull, Ack                a pull request or an ack arrived
 //	Stored, Removed, …       the stream's applied state changed
@@ -14,25 +14,25 @@
 //
 // # A message, from pull to ack
 //
-//  1. request.go  PullFrom validates the request, adds it to the requestQueue and makes the consumer Ready.
-//  2. serve.go    Wake takes a message: from the redelivery queue (redeliverNext), else at the cursor (deliverNext).
-//  3. outlet.go   offerDelivery picks a request (selectRequest) and sends the message through the Outlet.
-//  4. serve.go    trackPending starts the ack wait in the pendingTable (table.go), and chargeRequest counts the
-//     delivery against the request. If the ack wait expires, Tick queues the message for step 2.
-//  5. ack.go      Ack calls handleAck, which settles the message and raises the ack floor.
-//  6. change.go   TakeChange gives the rows changed by steps 4 and 5 to an envelope. Applied confirms the ack.
+//  1. PullFrom (request.go) validates the request, adds it to the requestQueue and makes the consumer Ready.
+//  2. Wake (serve.go) takes a message from the redelivery queue (redeliverNext), or else at the cursor (deliverNext).
+//  3. offerDelivery (outlet.go) picks a request with selectRequest, and sends the message through the Outlet.
+//  4. trackPending (serve.go) starts the ack wait in the pendingTable (table.go), and chargeRequest counts the
+//     delivery against the request. If the ack wait expires, Tick queues the message for step 2 again.
+//  5. Ack (ack.go) calls handleAck, which settles the message and raises the ack floor.
+//  6. TakeChange (change.go) gives the rows changed by steps 4 and 5 to an envelope. Applied confirms the ack.
 //
 // # A job, from pull to ack
 //
 // After ServeJobs a consumer keeps only the pull requests. Package ingress/internal/jobqueue is its JobSource, and
 // keeps the jobs and their leases. Unlike a message, a job is sent only after its delivery is replicated.
 //
-//  1. request.go  PullFrom queues the request, as above.
-//  2. jobs.go     Dispatch runs while jobqueue plans an envelope. It asks for the next job (JobSource.Peek), picks a
+//  1. PullFrom (request.go) queues the request, as above.
+//  2. Dispatch (jobs.go) runs while jobqueue plans an envelope. It asks for the next job (JobSource.Peek), picks a
 //     request, has the job leased (JobSource.Take), and holds the delivery in the dispatcher's outbox.
-//  3. jobs.go     ReleaseJobs sends the delivery through the Outlet once the envelope is applied. If that fails,
+//  3. ReleaseJobs (jobs.go) sends the delivery through the Outlet once the envelope is applied. If sending fails,
 //     JobSource.Return undoes the lease. If the envelope fails, UndoJobs restores the requests.
-//  4. (jobqueue)  The worker's ack goes straight to jobqueue. It does not pass through this package.
+//  4. The owner passes the worker's ack straight to jobqueue (its ack.go). This package does not see it.
 //
 // The deliveries of a request that asks for coalescing go to the Outlet together. The sections on replication, acks and
 // retention below do not apply to jobs.

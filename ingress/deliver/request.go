@@ -213,8 +213,8 @@ func (c *Consumer) sweepRequests(out []Action, now int64) []Action {
 // fewRequests is the queue length up to which sweepDue checks every request for a subscriber.
 const fewRequests = 32
 
-// sweepDue is sweepRequests for Tick. In a long queue, expiries and heartbeats are frequent. It then checks only the
-// requests whose heartbeat is due for a subscriber, and the others once per SweepEvery.
+// sweepDue is sweepRequests for Tick. In a long queue, expiries and heartbeats are frequent. It then looks for a
+// subscriber only where a heartbeat is due, and for all requests once per SweepEvery.
 func (c *Consumer) sweepDue(out []Action, now int64) []Action {
 	if queue := c.requests; queue.count <= fewRequests || now-queue.sweptAt > SweepEvery {
 		return c.sweepRequests(out, now)

@@ -61,7 +61,8 @@ func (e *encoder) writeFields(info *jsapi.JobInfo) {
 	e.Literal("}")
 }
 
-// isOrdinary reports whether encoder.fields can write a record. A test fails if this function misses a field of JobInfo.
+// isOrdinary reports whether encoder.writeFields can write a record. A test fails if this function misses a field of
+// JobInfo.
 func isOrdinary(r *jsapi.JobInfo) bool {
 	required := r.Subject != "" && r.State != "" && !r.Published.IsZero() && min(r.Priority, r.MaxAttempts, r.Size) >= 0
 	texts := len(r.HeldBy) + len(r.OnFailure) + len(r.WaitingForSignal) + len(r.Reason) + len(r.Progress) + len(r.PutOff)
@@ -90,7 +91,7 @@ func (e *encoder) writeText(key, value string) {
 	}
 }
 
-// writeConstant is text for a value that most records share.
+// writeConstant is writeText for a value that most records share.
 func (e *encoder) writeConstant(key, value string) {
 	if value != "" {
 		e.Literal(key)

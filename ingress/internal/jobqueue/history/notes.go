@@ -87,7 +87,8 @@ func (q *Queue) WithProgress(m *record.Message) *record.Message {
 	return jobs.WithHeader(m, jsapi.HdrJobProgress, string(progress))
 }
 
-// fullErrorBytes is how many bytes of its latest errors a job keeps in full. Earlier ones are cut to jsapi.MaxJobErrorText.
+// fullErrorBytes is how many bytes of its latest errors a job keeps in full. Earlier errors are truncated to
+// jsapi.MaxJobErrorText.
 const fullErrorBytes = 32 << 10
 
 // AddError notes a failed attempt of a stored job. Only the last jsapi.MaxJobErrors are kept.

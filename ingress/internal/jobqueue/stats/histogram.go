@@ -14,7 +14,7 @@ const (
 	unitsPerSecond = 8192
 	// perOctave buckets divide each doubling, so a bucket is at most a quarter wider than its lower bound.
 	perOctave = 4
-	// maxDuration is the longest duration that is told apart. Longer ones count as this.
+	// maxDuration is the upper limit of a histogram. Longer durations are counted as this.
 	maxDuration = 366 * 24 * time.Hour
 	// bucketCount is enough buckets for maxDuration.
 	bucketCount = 37 * perOctave
