@@ -3,6 +3,7 @@ package jobqueue
 import (
 	"bytes"
 	"encoding/json"
+	"math"
 	"strings"
 	"time"
 
@@ -27,6 +28,10 @@ const hdrBlocked = "X-Holdfast-Blocked"
 
 // hdrUnstarted marks the snooze of a job whose handler was never called. Its delivery then uses no rate.
 const hdrUnstarted = "X-Holdfast-Unstarted"
+
+// unchanged is the outcome of a reply after which the job keeps its state and its lease: a renewal, a read, or a rejected
+// reply. The scheduler never returns it.
+const unchanged jobs.Outcome = math.MaxUint8
 
 // Ack implements consumer.Jobs.
 func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string) {
@@ -54,7 +59,7 @@ func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string
 	g.ackBytes += o.size
 	j.q.unplanned++
 	if o.wait != nil {
-		j.q.st.Submit(o) // behind the children that the worker has published
+		j.q.st.Submit(o) // in the lane of publishes, so that it follows the children that the worker has published
 		return
 	}
 	j.q.submit(o)
@@ -62,7 +67,8 @@ func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string
 
 // parse reads what a job queue accepts beyond JetStream's replies. It returns the answer to a reply that it rejects.
 func (o *ackOp) parse(header, body []byte) (rejection string) {
-	if body, rejection = o.parseJournal(body); rejection != "" {
+	body, rejection = o.parseJournal(body)
+	if rejection != "" {
 		return rejection
 	}
 	rejection = o.parseOrdinary(header, body)
@@ -73,20 +79,13 @@ func (o *ackOp) parse(header, body []byte) (rejection string) {
 }
 
 func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
-	valid := true
-	if arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyProgress)); ok {
-		o.ack.Kind = jsapi.AckProgress
-		o.ack.Delay, valid = jobs.ParseExtension(arg)
-	} else if arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplySnooze)); ok && o.j.q.controllable() {
-		o.snooze, o.blocked = true, string(jobs.HeaderValue(header, hdrBlocked)) == "true"
-		o.unstarted = string(jobs.HeaderValue(header, hdrUnstarted)) == "true"
-		o.unreadable = o.j.q.parseUnreadable(header)
-		o.ack.Delay, valid = jobs.ParseDelay(string(bytes.TrimSpace(arg)))
-	}
-	if rejection = o.parseWait(body); rejection != "" {
+	valid := o.parseRenewalOrSnooze(header, body)
+	rejection = o.parseWait(body)
+	if rejection != "" {
 		return rejection
 	}
-	if rejection = o.parseSteps(header, body); rejection != "" {
+	rejection = o.parseSteps(header, body)
+	if rejection != "" {
 		return rejection
 	}
 	if !valid {
@@ -97,18 +96,39 @@ func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
 		delayed, isText = o.parseNak(bytes.TrimSpace(body[len(jsapi.ReplyNak):]))
 	}
 	o.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
-	o.ack.HasDelay = delayed && !isText // the notes take the argument of a nak without a delay as its error
+	o.ack.HasDelay = delayed && !isText // parseReport takes the argument of a nak without a delay as its error text
 	rejection = o.parseNotes(header, body)
 	o.ack.HasDelay = delayed
 	if rejection == "" && o.ack.Kind == jsapi.AckUnknown && !o.snooze && o.wait == nil {
 		return jsapi.ReplyErrUnknown
 	}
 	if after := jobs.HeaderValue(header, jsapi.HdrJobRetryAfter); after != nil && o.ack.Kind == jsapi.AckNak {
-		if o.ack.Delay, o.ack.HasDelay = jobs.ParseDelay(string(after)); !o.ack.HasDelay {
+		o.ack.Delay, o.ack.HasDelay = jobs.ParseDelay(string(after))
+		if !o.ack.HasDelay {
 			return jsapi.ReplyErrBadDuration
 		}
 	}
 	return rejection
+}
+
+// parseRenewalOrSnooze reads the argument of these two replies, and ignores any other reply. It returns false if the
+// duration is invalid.
+func (o *ackOp) parseRenewalOrSnooze(header, body []byte) (valid bool) {
+	if arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyProgress)); ok {
+		o.ack.Kind = jsapi.AckProgress
+		o.ack.Delay, valid = jobs.ParseExtension(arg)
+		return valid
+	}
+	arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplySnooze))
+	if !ok || !o.j.q.controllable() {
+		return true
+	}
+	o.snooze = true
+	o.blocked = string(jobs.HeaderValue(header, hdrBlocked)) == "true"
+	o.unstarted = string(jobs.HeaderValue(header, hdrUnstarted)) == "true"
+	o.unreadable = o.j.q.parseUnreadable(header)
+	o.ack.Delay, valid = jobs.ParseDelay(string(bytes.TrimSpace(arg)))
+	return valid
 }
 
 // parseNak reports whether the argument of a nak gives a delay, and whether it is the text of an error. JetStream's parser
@@ -151,7 +171,8 @@ func (o *ackOp) parseWait(body []byte) (rejection string) {
 	case !q.history.On():
 		return jsapi.ReplyErrNoHistory
 	}
-	if o.wait = jobs.SplitBatches(bytes.TrimSpace(arg), jsapi.MaxJobAfter); o.wait == nil {
+	o.wait = jobs.SplitBatches(bytes.TrimSpace(arg), jsapi.MaxJobAfter)
+	if o.wait == nil {
 		return jsapi.ReplyErrBadBatch
 	}
 	return ""
@@ -168,37 +189,64 @@ func (o *ackOp) reject(answer string) {
 	o.answer([]byte(answer))
 }
 
-// ackOp is a worker's reply to a delivery. It is answered, and its advisories are sent, once it is applied.
+// ackOp is a worker's reply to a delivery: an ack, nak, term, renewal, snooze or wait, possibly with state to save. Plan
+// gives it its effect. Done sends the answer and the advisories once that effect is committed.
 type ackOp struct {
 	plan.OpBase
-	j                *jobConsumer
+	j *jobConsumer
+
+	// The delivery, from the ack subject.
 	seq, consumerSeq uint64
 	deliveries       uint64
 	published        int64
-	ack              jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
-	snooze           bool      // ack has no Kind, and its Delay is that of the snooze
-	blocked          bool      // see hdrBlocked
-	unstarted        bool      // see hdrUnstarted
-	unreadable       string    // see hdrUnreadable
-	wait             []string  // the batches of a reply that suspends the job; ack then has no Kind
-	outcome          ackOutcome
-	worker           []byte
-	notes            history.Reply
-	steps            *steps.Reply   // nil without a checkpoint or a signal
-	journal          *journal.Reply // nil unless it is the reply of a workflow
-	reply            string
-	entry            *replyEntry // gets the answer if the reply is part of a coalesced message
-	size             int         // in Group.ackBytes
-	planned          bool
-	// What Plan decided.
+
+	// The content of the reply.
+	ack        jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
+	snooze     bool      // ack has no Kind, and its Delay is that of the snooze
+	blocked    bool      // see hdrBlocked
+	unstarted  bool      // see hdrUnstarted
+	unreadable string    // see hdrUnreadable
+	wait       []string  // the batches of a reply that suspends the job; ack then has no Kind
+	outcome    ackOutcome
+	worker     []byte         // the worker's name, if it has sent one
+	notes      history.Reply  // the job's progress, result or error
+	steps      *steps.Reply   // nil without a checkpoint or a signal
+	journal    *journal.Reply // nil unless it is the reply of a workflow
+
+	reply   string      // the subject for the answer, or "" if the worker awaits none
+	entry   *replyEntry // gets the answer instead if the reply is part of a coalesced message
+	size    int         // its share of Group.ackBytes
+	planned bool        // Plan has run; it runs again after a plan rebuild
+
+	// The results of Plan.
 	result     jobs.Result
-	silent     bool
+	silent     bool         // the reply is not confirmed, so the worker sends it again
 	rejection  string       // the answer if the reply has no effect
-	signal     []byte       // the answer to a request that does not suspend the job, such as the value of a signal
+	signal     []byte       // the answer otherwise; empty unless the reply asks for data, such as the value of a signal
 	timedOut   bool         // the attempt had exceeded its timeout
-	cancelled  bool         // it extends the lease of a job that its worker should stop
-	diesUnread bool         // it would finish the job, which dies instead because of its unread messages
+	cancelled  bool         // the job has left the queue, so the answer tells the worker to stop
+	diesUnread bool         // the reply would finish the job, which dies instead because of its unread messages
 	attempt    jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
+}
+
+// resetResult clears the results of an earlier call of Plan.
+func (o *ackOp) resetResult() {
+	o.result = jobs.Result{}
+	o.rejection = ""
+	o.signal = nil
+	o.timedOut = false
+	o.cancelled = false
+	o.diesUnread = false
+}
+
+// holdsLease reports whether the reply belongs to the job's current attempt.
+func (o *ackOp) holdsLease(current jobs.Attempt) bool {
+	return current.Start != 0 && current.ConsumerSeq == o.consumerSeq
+}
+
+// hasTimedOut reports whether the reply's attempt has exceeded the job's timeout through its own fault.
+func (o *ackOp) hasTimedOut(now int64) bool {
+	return !o.blocked && o.j.sched.TimedOut(o.seq, o.consumerSeq, now)
 }
 
 // Plan implements plan.Op.
@@ -208,14 +256,14 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		o.planned = true
 		j.q.unplanned--
 	}
-	o.result, o.silent = jobs.Result{}, !j.live() || o.entry != nil && o.entry.deferred
+	o.resetResult()
+	o.silent = !j.live() || o.entry != nil && o.entry.deferred
 	if o.silent {
 		return j.q.st.DependsOn()
 	}
 	if len(o.worker) > 0 {
 		j.sched.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
 	}
-	o.rejection, o.signal, o.timedOut, o.cancelled, o.diesUnread = "", nil, false, false, false
 	switch {
 	case o.journal != nil:
 		o.result = o.applyJournal(p.Now())
@@ -246,7 +294,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 func (o *ackOp) checkUnknownJob() {
 	j, s := o.j, o.j.q.s
 	m := s.Planned(o.seq)
-	if m != nil && j.hasServices() && j.q.consumerOf(m.Subject) != j { // it has moved since its lease expired
+	if m != nil && j.hasServices() && j.q.consumerOf(m.Subject) != j { // a service has taken it since its lease expired
 		o.result.Outcome = jobs.LeaseLost
 	} else {
 		o.silent = o.seq > s.State().LastSeq || m != nil
@@ -255,7 +303,7 @@ func (o *ackOp) checkUnknownJob() {
 
 func (o *ackOp) apply(now int64) jobs.Result {
 	sched := o.j.sched
-	o.timedOut = !o.blocked && sched.TimedOut(o.seq, o.consumerSeq, now)
+	o.timedOut = o.hasTimedOut(now)
 	if o.wait != nil && !o.timedOut {
 		return o.suspend(now)
 	}
@@ -281,15 +329,32 @@ func (o *ackOp) apply(now int64) jobs.Result {
 	case jsapi.AckTerm:
 		return sched.Term(o.seq, o.consumerSeq, o.notes.Error, now)
 	case jsapi.AckProgress:
-		if sched.Extend(o.seq, o.consumerSeq, o.ack.Delay, now) && !o.timedOut {
-			gone, cancelled := sched.Orphaned(o.seq)
-			o.cancelled = cancelled || gone && o.j.q.history.On()
-			return jobs.Result{Outcome: jobs.Retrying} // the job stays, and nothing else follows from it
-		}
-		return jobs.Result{Outcome: jobs.LeaseLost}
+		return o.renewLease(now)
 	default:
 		return o.acknowledge(now)
 	}
+}
+
+// renewLease extends the lease of a job that is still running.
+func (o *ackOp) renewLease(now int64) jobs.Result {
+	sched := o.j.sched
+	extended := sched.Extend(o.seq, o.consumerSeq, o.ack.Delay, now)
+	if !extended || o.timedOut {
+		return jobs.Result{Outcome: jobs.LeaseLost}
+	}
+	gone, cancelled := sched.Orphaned(o.seq)
+	o.cancelled = cancelled || gone && o.j.q.history.On()
+	return jobs.Result{Outcome: unchanged}
+}
+
+// planAck finishes the job. A job that has a failure job can no longer succeed, but its worker may still end its lease.
+func (o *ackOp) acknowledge(now int64) jobs.Result {
+	sched, links := o.j.sched, o.j.q.failures.links
+	if !sched.Running(o.seq) && links.FailureSeq(o.seq) != 0 {
+		return jobs.Result{Outcome: jobs.LeaseLost}
+	}
+	o.cancelled = links.Stopping(o.seq)
+	return sched.Ack(o.seq, o.consumerSeq, now)
 }
 
 // tooLate reports whether the reply asks for something that an attempt which has timed out cannot have. It still shows

@@ -24,10 +24,10 @@ func (o *ackOp) takeNotes() {
 		return
 	}
 	o.attempt = o.j.sched.Attempt(o.seq)
-	if !h.On() || o.attempt.Start == 0 || o.attempt.ConsumerSeq != o.consumerSeq || o.attempt.Gone {
+	if !h.On() || !o.holdsLease(o.attempt) || o.attempt.Gone {
 		return
 	}
-	if o.timedOut { // its progress may belong to a wait that will not happen
+	if o.timedOut { // save only the error: the progress may describe a wait that will not happen
 		if o.ack.Kind == jsapi.AckNak || o.tooLate() {
 			h.AddReplyError(o.seq, jsapi.JobReasonTimeout, &o.notes)
 		}
@@ -78,9 +78,10 @@ func (o *ackOp) finishRecord(letter *record.Message) {
 func (o *ackOp) suspend(now int64) jobs.Result {
 	w, sched := o.j.q.workflows, o.j.sched
 	var s step
-	if attempt := sched.Attempt(o.seq); attempt.Start != 0 && attempt.ConsumerSeq == o.consumerSeq && !attempt.Gone {
-		if s, o.rejection = w.stepOf(o.seq, o.wait); o.rejection != "" {
-			return jobs.Result{Outcome: jobs.Retrying}
+	if attempt := sched.Attempt(o.seq); o.holdsLease(attempt) && !attempt.Gone {
+		s, o.rejection = w.stepOf(o.seq, o.wait)
+		if o.rejection != "" {
+			return jobs.Result{Outcome: unchanged}
 		}
 	}
 	o.takeNotes()
@@ -146,7 +147,7 @@ type lateAcks struct {
 // noteLateAck counts a late ack, and logs the first of a series.
 func (j *jobConsumer) noteLateAck() {
 	q := j.q
-	now := q.g.Clock.Now()
+	now := q.now()
 	if now-j.late.last >= warnFor {
 		j.late.count = 0
 	}
@@ -170,12 +171,12 @@ func (j *jobConsumer) warnings() jsapi.Warnings {
 }
 
 func (j *jobConsumer) lateWarning() string {
-	if j.late.count == 0 || j.q.g.Clock.Now()-j.late.last >= warnFor {
+	if j.late.count == 0 || j.q.now()-j.late.last >= warnFor {
 		return ""
 	}
-	jobs := "1 job was"
+	subject := "1 job was"
 	if j.late.count > 1 {
-		jobs = fmt.Sprintf("%d jobs were", j.late.count)
+		subject = fmt.Sprintf("%d jobs were", j.late.count)
 	}
-	return jobs + " acknowledged after the lease had ended, and may have run twice. " + j.lateRemedy()
+	return subject + " acknowledged after the lease had ended, and may have run twice. " + j.lateRemedy()
 }

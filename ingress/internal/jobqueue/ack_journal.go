@@ -18,10 +18,12 @@ import (
 // reply that it rejects.
 func (o *ackOp) parseJournal(body []byte) (rest []byte, rejection string) {
 	q := o.j.q
-	if o.journal, rest, rejection = journal.ParseReply(body); o.journal == nil || rejection != "" {
+	o.journal, rest, rejection = journal.ParseReply(body)
+	if o.journal == nil || rejection != "" {
 		return rest, rejection
 	}
-	switch o.ack = jsapi.ParseAck(rest); {
+	o.ack = jsapi.ParseAck(rest)
+	switch {
 	case !q.g.hasLevel(feature.Workflows) || o.ack.Kind == jsapi.AckNext,
 		o.journal.UsesOptions() && !q.g.hasLevel(feature.WorkflowOptions):
 		return nil, jsapi.ReplyErrUnknown
@@ -41,30 +43,32 @@ type journalAck struct {
 	gone     bool  // the job has left the queue, and only its lease remains
 	stopping bool  // the job is gone or has timed out, so the run may only save what it has finished
 	saved    int64 // the time of the reply's append, once that is stored
-	awaited  step  // of journal.VerbAwait
+	awaited  step  // the batches of journal.VerbAwait
 }
 
 // applyJournal is apply for the reply of a workflow.
 func (o *ackOp) applyJournal(now int64) jobs.Result {
 	a := journalAck{ackOp: o, q: o.j.q, sched: o.j.sched, now: now}
 	attempt := a.sched.Attempt(o.seq)
-	if attempt.Start == 0 || attempt.ConsumerSeq != o.consumerSeq {
+	if !o.holdsLease(attempt) {
 		return a.applyWithoutLease()
 	}
-	a.gone, a.stopping = attempt.Gone, attempt.Gone || !o.blocked && a.sched.TimedOut(o.seq, o.consumerSeq, now)
+	a.gone = attempt.Gone
+	a.stopping = attempt.Gone || o.hasTimedOut(now)
 	appends := o.journal.Append != nil && (!a.gone || a.q.journals.Has(o.seq))
 	if appends {
-		a.saved = a.q.journals.SavedAt(o.seq, o.consumerSeq, o.journal.Append)
+		a.saved = a.q.journals.SavedAt(o.seq, o.consumerSeq, o.journal.Append) // not 0 if the worker repeats the append
 		appends = a.saved == 0
 	}
-	if o.rejection = a.checkRest(); o.rejection == "" && appends {
+	o.rejection = a.checkRest()
+	if o.rejection == "" && appends {
 		o.rejection = a.checkAppend(o.journal.Append)
 	}
 	if o.rejection == "" && !a.gone {
 		o.rejection = a.checkQuota(a.growth())
 	}
 	if o.rejection != "" {
-		return jobs.Result{Outcome: jobs.Retrying}
+		return jobs.Result{Outcome: unchanged}
 	}
 	if appends {
 		a.saveAppend(o.journal.Append)
@@ -82,7 +86,7 @@ func (a *journalAck) applyWithoutLease() jobs.Result {
 		if m := a.q.s.Planned(a.seq); suspended && m != nil {
 			a.q.suspensions.interrupt(m, journal.Note{Kind: "busy", MS: int64(a.journal.Number)})
 		}
-	case suspended && repeats && a.journal.Await.Suspend:
+	case suspended && repeats && a.journal.Await.Suspend: // confirm the repeat of the reply that has suspended the job
 	case a.journal.RestartsIfUnread:
 		return a.confirmEnded()
 	case repeats || a.q.s.Planned(a.seq) == nil && !journals.Has(a.seq):
@@ -90,7 +94,7 @@ func (a *journalAck) applyWithoutLease() jobs.Result {
 	default: // a late ack must not finish the job without its entries
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
-	return jobs.Result{Outcome: jobs.Retrying}
+	return jobs.Result{Outcome: unchanged}
 }
 
 // checkRest returns the answer if the part of the reply that follows its append must be rejected.
@@ -143,7 +147,8 @@ func (a *journalAck) saveAppend(entries *journal.Append) {
 	if entries.At == 0 && entries.Count > 0 && !a.gone && q.steps.CheckpointSize(a.seq) == 0 {
 		q.journals.SetVersion(a.seq, entries.Version)
 	}
-	if a.saved = a.now; a.gone {
+	a.saved = a.now
+	if a.gone {
 		return
 	}
 	q.steps.Discard(a.seq, entries.Discard)
@@ -152,7 +157,8 @@ func (a *journalAck) saveAppend(entries *journal.Append) {
 		a.sched.RestartAttempts(a.seq)
 	}
 	for i, text := range entries.Errors {
-		if q.stats.countJob(a.seq, stats.Failed, 0); len(entries.Errors)-i <= jsapi.MaxJobErrors {
+		q.stats.countJob(a.seq, stats.Failed, 0)
+		if len(entries.Errors)-i <= jsapi.MaxJobErrors {
 			q.history.AddError(a.seq, jsapi.JobReasonNak, jobs.CutText(text, jsapi.MaxJobErrorBytes))
 		}
 	}
@@ -173,19 +179,20 @@ func (a *journalAck) applyRest() jobs.Result {
 	case journal.VerbRestart:
 		return a.restartJob()
 	case journal.VerbRead, journal.VerbResults:
-		if a.silent = a.entry != nil && a.entry.noRoom; !a.silent { // the worker asks again
+		a.silent = a.entry != nil && a.entry.noRoom // the worker then asks again
+		if !a.silent {
 			a.readPage()
 		}
 	case journal.VerbPolicy:
 		attempts, base, longest := a.sched.RetryPolicy(a.q.readJob(a.seq).Limits)
 		a.signal = fmt.Appendf(nil, `+POLICY {"attempts":%d,"base":%d,"max":%d}`,
 			attempts, base.Milliseconds(), longest.Milliseconds())
-	case journal.VerbWake: // the job has not been suspended
+	case journal.VerbWake: // the job still has its lease, so there is nothing to wake
 	default:
 		return a.applyPlainReply()
 	}
 	a.takeNotes()
-	return jobs.Result{Outcome: jobs.Retrying}
+	return jobs.Result{Outcome: unchanged}
 }
 
 // applyPlainReply applies a reply that a task could also send, behind an append.
@@ -224,7 +231,8 @@ func (a *journalAck) readPage() {
 		a.signal = append([]byte("+RESULTS "), text...)
 		return
 	}
-	if a.signal = []byte("+LINES\n"); a.journal.OfFailure {
+	a.signal = []byte("+LINES\n")
+	if a.journal.OfFailure {
 		a.signal = a.q.failures.links.Read(a.signal, a.seq, a.journal.Number, a.answerRoom())
 	} else {
 		a.signal = a.q.journals.Read(a.signal, a.seq, a.journal.Number, a.answerRoom())
@@ -232,7 +240,8 @@ func (a *journalAck) readPage() {
 }
 
 func (a *journalAck) awaitEvents() jobs.Result {
-	q, await := a.q, &a.journal.Await
+	q := a.q
+	await := &a.journal.Await
 	waits := await.Begin(cmp.Or(a.saved, a.now))
 	waits.Shift(q.g.Clock.Timeline(), a.sched.Attempt(a.seq).Start)
 	sources := journal.Sources{

@@ -10,7 +10,8 @@ import (
 // parseSteps reads the checkpoint and the signal of a reply. It returns the answer to one that it rejects.
 func (o *ackOp) parseSteps(header, body []byte) (rejection string) {
 	q := o.j.q
-	switch o.steps, rejection = steps.ParseReply(header, body); {
+	o.steps, rejection = steps.ParseReply(header, body)
+	switch {
 	case o.steps == nil:
 		return rejection
 	case !q.g.hasLevel(feature.Checkpoints):
@@ -27,12 +28,11 @@ func (o *ackOp) parseSteps(header, body []byte) (rejection string) {
 func (o *ackOp) applySteps(now int64) jobs.Result {
 	q, sched := o.j.q, o.j.sched
 	attempt := sched.Attempt(o.seq)
-	if attempt.Start == 0 || attempt.ConsumerSeq != o.consumerSeq ||
-		!o.blocked && sched.TimedOut(o.seq, o.consumerSeq, now) {
+	if !o.holdsLease(attempt) || o.hasTimedOut(now) {
 		return o.apply(now)
 	}
 	m := q.s.Planned(o.seq)
-	if attempt.Gone || m == nil {
+	if attempt.Gone || m == nil { // the job has left the queue, so only its failure job can use the checkpoint
 		if o.steps.Checkpoint != nil {
 			q.failures.links.SaveCheckpoint(o.seq, o.steps.Checkpoint)
 		}
@@ -47,7 +47,7 @@ func (o *ackOp) applySteps(now int64) jobs.Result {
 		o.silent = o.rejection != "" && o.entry != nil
 	}
 	if o.rejection != "" {
-		return jobs.Result{Outcome: jobs.Retrying}
+		return jobs.Result{Outcome: unchanged}
 	}
 	if name := o.steps.Signal; name != "" {
 		if value, ok := q.steps.Value(o.seq, name); ok {

@@ -12,14 +12,17 @@ import (
 // finishWorkflow applies journal.VerbDone. A message that was confirmed before this commit restarts the job, kills it, or is
 // reported to its worker. A later one finds the job ended.
 func (a *journalAck) finishWorkflow() (result jobs.Result) {
-	unread, outcome := a.q.journals.Mailbox(a.seq).Unread(), "done"
+	unread := a.q.journals.Mailbox(a.seq).Unread()
+	outcome := "done"
 	switch {
 	case unread == nil || !a.journal.RestartsIfUnread:
 		result = a.apply(a.now)
 	case a.q.journals.IgnoredUnread(a.seq):
-		result, outcome = a.killForUnread(unread), "dead"
+		result = a.killForUnread(unread)
+		outcome = "dead"
 	default:
-		result, outcome = a.restartJob(), "restarted"
+		result = a.restartJob()
+		outcome = "restarted"
 	}
 	if unread != nil && result.Outcome != jobs.Gone {
 		topics, _ := json.Marshal(unread) // texts and numbers

@@ -54,7 +54,8 @@ func (q *Queue) passOnAlias(job *jobs.Job, why *cause) {
 	if latest <= job.Seq {
 		return
 	}
-	if job.ID = (jobs.Name{}); why.retried && q.s.Planned(latest) != nil {
+	job.ID = (jobs.Name{})
+	if why.retried && q.s.Planned(latest) != nil {
 		q.history.InheritErrors(latest, job.Seq)
 	}
 }

@@ -20,8 +20,8 @@ const maxUnanswered = 4096
 // expired leases of the others.
 type nonASCIIJobs struct {
 	unanswered map[uint64]struct{} // the jobs that went to a client of unknown language
-	problem    string              // the latest, which happened at the time last
-	last       int64
+	problem    string              // the latest problem, for the consumer's warning
+	last       int64               // when that happened
 }
 
 // ForStockClient implements consumer.Jobs.
@@ -58,7 +58,7 @@ func (j *jobConsumer) explainSilence(seq uint64, text string) string {
 }
 
 func (j *jobConsumer) noteNonASCII(problem string) {
-	now := j.q.g.Clock.Now()
+	now := j.q.now()
 	if j.nonASCIIWarning() == "" {
 		j.q.g.Log.Warn("a job has a header that is not ASCII, which Java workers cannot read",
 			zap.String("account", j.q.st.Row.Account), zap.String("stream", j.q.st.Row.Name),
@@ -68,7 +68,7 @@ func (j *jobConsumer) noteNonASCII(problem string) {
 }
 
 func (j *jobConsumer) nonASCIIWarning() string {
-	if j.asciiHeaders || j.nonASCII.problem == "" || j.q.g.Clock.Now()-j.nonASCII.last >= warnFor {
+	if j.asciiHeaders || j.nonASCII.problem == "" || j.q.now()-j.nonASCII.last >= warnFor {
 		return ""
 	}
 	return j.nonASCII.problem + " For Java workers, " + j.asciiRemedy() + "."

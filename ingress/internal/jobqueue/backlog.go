@@ -19,7 +19,7 @@ const (
 // hasStep reports whether indexStep has work to do now.
 func (j *jobConsumer) hasStep() bool {
 	if rebuild := j.sched.Rebuild(); rebuild.Collecting() {
-		return rebuild.NotBefore() <= j.q.g.Clock.Now()
+		return rebuild.NotBefore() <= j.q.now()
 	}
 	return j.Indexing() || j.release.active()
 }
@@ -30,7 +30,7 @@ func (j *jobConsumer) indexStep() {
 	if j.hasStep() {
 		switch rebuild := j.sched.Rebuild(); {
 		case rebuild.Collecting():
-			rebuild.Collect(j.q.s.State().LastSeq, j.q.g.Planner.Full, j.q.g.Clock.Now())
+			rebuild.Collect(j.q.s.State().LastSeq, j.q.g.Planner.Full, j.q.now())
 		case j.release.active():
 			j.release.step()
 		default:
@@ -43,7 +43,9 @@ func (j *jobConsumer) indexStep() {
 
 func (j *jobConsumer) backlogStep() {
 	from, _ := j.sched.Backlog()
-	last, limit, now := j.q.s.State().LastSeq, IndexStep, j.q.g.Clock.Now()
+	last := j.q.s.State().LastSeq
+	limit := IndexStep
+	now := j.q.now()
 	if j.scanned != 0 && last > j.scanned {
 		limit += int(min(last-j.scanned, maxIndexStep-IndexStep))
 	}
@@ -74,9 +76,10 @@ func (j *jobConsumer) scan(from, last uint64, filters []string, limit int, visit
 	s, bytes := j.q.s, 0
 	for ; limit > 0 && from <= last && bytes < plan.StepBytes; limit-- {
 		var m *record.Message
-		if m, from = j.nextStored(from, filters); m == nil {
+		m, from = j.nextStored(from, filters)
+		if m == nil {
 			if from <= s.Applied().LastSeq {
-				limit -= IndexStep / 2 // the search has passed many rows
+				limit -= IndexStep / 2 // a search without a match has read many rows
 			}
 			continue
 		}
@@ -95,7 +98,7 @@ func (j *jobConsumer) scan(from, last uint64, filters []string, limit int, visit
 func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
 	if subject := m.Subject; j.q.consumers.Len() > 1 {
 		if j.q.consumerOf(subject) != j {
-			if j.sched.Rebuild().Restore(job, now) { // it runs, is dead, or has not moved yet
+			if j.sched.Rebuild().Restore(job, now) { // before the rebuild, it was running, dead or not yet transferred here
 				j.passOn(subject, job)
 			}
 			return
@@ -106,7 +109,8 @@ func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
 			return
 		}
 	}
-	if !j.sched.Rebuild().Restore(job, now) && j.sched.Index(job, now) {
+	restored := j.sched.Rebuild().Restore(job, now)
+	if !restored && j.sched.Index(job, now) {
 		j.limitDelay(job)
 		j.resumeWait(job, now)
 		j.q.workflows.indexed(job, j)
@@ -118,10 +122,12 @@ func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
 // The removal of the message may be planned.
 func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Message, next uint64) {
 	s := j.q.s
-	if from = max(from, s.State().FirstSeq); from <= s.Applied().LastSeq {
+	from = max(from, s.State().FirstSeq)
+	if from <= s.Applied().LastSeq {
 		return s.Search(from, filters, IndexStep)
 	}
-	if m = s.Planned(from); m != nil && (len(filters) == 0 || jsapi.SubjectListsOverlap(filters, []string{m.Subject})) {
+	m = s.Planned(from)
+	if m != nil && (len(filters) == 0 || jsapi.SubjectListsOverlap(filters, []string{m.Subject})) {
 		return m, from + 1
 	}
 	return nil, from + 1
@@ -134,7 +140,7 @@ func (j *jobConsumer) continueIndexing() {
 	}
 	j.indexing = true
 	submit := func() { j.q.submitTask(&indexOp{j: j}) }
-	if wait := j.sched.Rebuild().NotBefore() - j.q.g.Clock.Now(); wait > 0 {
+	if wait := j.sched.Rebuild().NotBefore() - j.q.now(); wait > 0 {
 		j.q.g.Later(min(time.Duration(wait), repairPoll), submit)
 	} else {
 		j.q.g.Post(submit)

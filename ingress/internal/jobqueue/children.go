@@ -14,7 +14,7 @@ import (
 func (q *Queue) grants(parent *jobs.Lease) bool {
 	for j := range q.allConsumers {
 		if !j.c.Gone() && j.c.Config().Name == parent.Consumer {
-			return parent.Queue == q.st.Row.Name && j.sched.Grants(parent, q.g.Clock.Now())
+			return parent.Queue == q.st.Row.Name && j.sched.Grants(parent, q.now())
 		}
 	}
 	return false
@@ -58,7 +58,7 @@ func (w members) AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error
 }
 
 func (x jobIndex) CancelChildren(seq uint64) {
-	if x.q.journals.CancelsChildren(seq) { // its end does that; see Queue.beginEnd
+	if x.q.journals.CancelsChildren(seq) { // the end of the job cancels them; see Queue.beginEnd
 		return
 	}
 	x.q.workflows.batches.CancelChildren(seq)

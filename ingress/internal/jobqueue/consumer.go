@@ -15,8 +15,8 @@ import (
 // jobConsumer runs the scheduler of one consumer of the queue. It implements consumer.Jobs, deliver.JobSource and
 // jobs.Owner.
 type jobConsumer struct {
-	c     consumer.Handle
-	m     *deliver.Consumer // keeps the waiting pulls
+	c     consumer.Handle   // its configuration and its place in the engine
+	m     *deliver.Consumer // keeps the waiting pulls, and sends the deliveries
 	pulls jobs.Pulls
 	q     *Queue
 	rows  *plan.JobRows
@@ -26,27 +26,27 @@ type jobConsumer struct {
 	repair        indexRepair
 	release       taskRelease
 
-	changedAt uint64 // tick of the last envelope that changes the scheduler
-	unflushed bool   // in queue.unflushed
-	// An operation of each kind waits for the planner.
+	changedAt uint64 // the number of the last envelope that changes the scheduler
+	unflushed bool   // it is in Queue.unflushed
+	// Each is set while an operation of its kind waits for the planner.
 	dispatching, ticking, indexing, reviewing bool
 
-	counting bool // see continueCensus
+	counting bool // a step of continueCensus is scheduled
 
 	readyAt  int64           // when the waiting pulls may get a job, or jobs.Never
 	timer    int64           // as set in the group's timers
-	peeked   jobs.Job        // see next
-	lastRead uint64          // see message
+	peeked   jobs.Job        // the job that Peek has returned, for Take
+	lastRead uint64          // the last argument of readMessage
 	scanned  uint64          // the stream's last sequence at the last step through the backlog
-	sampled  int             // see sample
-	unsent   []jobs.Delivery // see Return
-	requeued []uint64        // see noteRequeued
+	sampled  int             // in percent; see shouldSampleAck
+	unsent   []jobs.Delivery // wait for submitReturns
+	requeued []uint64        // jobs whose leases have ended, and wait for transferRequeued
 	late     lateAcks
 	nonASCII nonASCIIJobs
-	dying    int // see countDeath
+	dying    int // the size of the failure jobs that the current expireLeasesOp will store
 
 	asciiHeaders  bool // the setting, as of the last dispatch
-	warnedOfReply bool // see ackOp.reject
+	warnedOfReply bool // see ackOp.rejectReply
 }
 
 func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {
@@ -66,7 +66,8 @@ func (j *jobConsumer) env() jobs.Env {
 }
 
 func (j *jobConsumer) config() jobs.Config {
-	cfg, settings := j.m.Config(), j.c.Config().JobConsumer()
+	cfg := j.m.Config()
+	settings := j.c.Config().JobConsumer()
 	window := cfg.MaxAckPending
 	if window < 1 {
 		window = deliver.DefaultMaxUnacked
@@ -108,7 +109,7 @@ func (j *jobConsumer) Load() {
 	if j.sched != nil {
 		j.sched.Close()
 	}
-	j.sched, _ = jobs.Load(j.env(), j.config()) // check finds the error
+	j.sched, _ = jobs.Load(j.env(), j.config()) // repair.afterLoad reads the error from the scheduler
 	if j.sched.Info().Dead > 0 {
 		j.q.withDead[j] = struct{}{}
 	}
@@ -131,7 +132,8 @@ func (j *jobConsumer) Drop() {
 	j.sched.EndReplaced()
 	j.removeReplaced()
 	j.sched.ReportOrphans()
-	j.changedAt, j.unflushed = j.q.g.Planner.Tick(), false
+	j.changedAt = j.q.g.Planner.Tick()
+	j.unflushed = false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
 	j.q.stats.changed()
 	j.leaveJobs()
@@ -167,7 +169,8 @@ func (j *jobConsumer) written() {
 		return
 	}
 	j.q.s.Touch()
-	j.changedAt, j.unflushed = j.q.g.Planner.Tick(), true
+	j.changedAt = j.q.g.Planner.Tick()
+	j.unflushed = true
 	j.q.unflushed = append(j.q.unflushed, j)
 	j.q.stats.changed()
 }
@@ -225,7 +228,9 @@ type tickOp struct {
 // Plan implements plan.Op.
 func (o *tickOp) Plan(p *plan.Planner) uint64 {
 	j := o.j
-	j.ticking, j.dying, o.died = false, 0, nil
+	j.ticking = false
+	j.dying = 0
+	o.died = nil
 	if j.live() {
 		o.died = j.sched.Tick(nil, p.Now())
 		for _, d := range o.died {
@@ -233,7 +238,7 @@ func (o *tickOp) Plan(p *plan.Planner) uint64 {
 			j.q.died(d.Seq, false)
 		}
 		j.changed()
-		j.c.Run(nil) // for the timers, also of the pulls that Tick has ended
+		j.c.Run(nil) // updates the timers, also those of the pulls that Tick has ended
 	}
 	return j.q.st.DependsOn()
 }

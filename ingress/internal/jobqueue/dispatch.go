@@ -27,7 +27,7 @@ func (j *jobConsumer) Dispatching() bool { return j.dispatching }
 type dispatchOp struct {
 	plan.OpBase
 	j    *jobConsumer
-	last uint64 // the consumer sequence after Plan
+	last uint64 // the consumer sequence of the last lease that Plan has recorded
 }
 
 // Plan implements plan.Op.
@@ -36,12 +36,12 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 	j.dispatching, j.readyAt = false, jobs.Never
 	if j.live() {
 		j.asciiHeaders = j.c.Config().Metadata[jsapi.MetaASCIIHeaders] == "true"
-		actions := j.m.Dispatch(j.c.Scratch(), p.Tick(), p.Now())
+		actions := j.m.Dispatch(j.c.Scratch(), p.Tick(), p.Now()) // calls Peek and Take
 		o.last = j.sched.Info().DeliveredConsumer
 		j.written()
 		j.UpdateTimer()
 		j.c.PauseIfFull()
-		j.c.Run(actions)
+		j.c.Run(actions) // statuses for pulls, but no jobs
 	}
 	return j.q.st.DependsOn()
 }
@@ -69,7 +69,8 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	d, m, status := j.next(now)
 	switch status {
 	case jobs.Found:
-		if m = j.q.forWorker(m); j.asciiHeaders {
+		m = j.q.forWorker(m)
+		if j.asciiHeaders {
 			m = jobs.WithASCIIHeaders(m)
 		}
 		a = deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending}
@@ -77,14 +78,15 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	case jobs.Unfinished:
 		j.m.JobsChanged()
 		return a, true
-	case jobs.Indexing: // its last step wakes the consumer
+	case jobs.Indexing: // the last step of the indexing starts a new dispatch
 		return a, true
 	case jobs.Withheld:
 		j.readyAt = now + int64(jobs.WithheldPause)
 		return a, false
 	default:
 	}
-	if j.readyAt = j.sched.ReadyAt(); j.readyAt <= now {
+	j.readyAt = j.sched.ReadyAt()
+	if j.readyAt <= now {
 		j.readyAt = now + int64(time.Millisecond)
 	}
 	return a, false
@@ -105,14 +107,19 @@ func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Stat
 			return d, nil, jobs.Indexing
 		}
 		job := &j.peeked
-		if *job, _ = j.q.rules.Read(m); !j.sched.Confirm(job) {
+		*job, _ = j.q.rules.Read(m)
+		if !j.sched.Confirm(job) {
 			return d, nil, jobs.Indexing
 		}
 		if j.postpone(m) || j.postponeForQuota(m, now) {
 			continue
 		}
-		moved := (j.hasServices() || j.release.active()) && j.passOn(m.Subject, job) || j.sched.Park(job)
-		if !moved && j.route(m, job, now) {
+		mayBelongElsewhere := j.hasServices() || j.release.active()
+		if mayBelongElsewhere && j.passOn(m.Subject, job) {
+			continue
+		}
+		parked := j.sched.Park(job)
+		if !parked && j.route(m, job, now) {
 			return d, m, status
 		}
 	}
@@ -132,7 +139,8 @@ const nearby = 16
 // message returns a planned job. While jobs run in the order of the stream, a scan reads ahead of them.
 func (j *jobConsumer) message(seq uint64) *record.Message {
 	from := j.lastRead + 1
-	if j.lastRead = seq; seq < from || seq-from > nearby {
+	j.lastRead = seq
+	if seq < from || seq-from > nearby {
 		return j.q.s.Planned(seq)
 	}
 	for m := j.q.s.Next(from); m != nil && m.Seq <= seq; m = j.q.s.Next(m.Seq + 1) {
@@ -209,6 +217,8 @@ func (q *Queue) forWorker(m *record.Message) *record.Message {
 		delivered.Header = header
 		m = &delivered
 	}
-	m = q.failures.links.Deliver(q.steps.Deliver(q.history.WithProgress(m)), q.out.MaxPayload)
+	m = q.history.WithProgress(m)
+	m = q.steps.Deliver(m)
+	m = q.failures.links.Deliver(m, q.out.MaxPayload)
 	return q.journals.Deliver(m, q.out.MaxPayload)
 }

@@ -20,13 +20,13 @@ type cause struct {
 
 	ran     time.Duration // the length of the attempt that has finished the job, or 0
 	counted bool          // the statistics have counted the job as dead
-	retried bool          // they have counted a failed attempt, and another job is the next one
+	retried bool          // the statistics have counted a failed attempt, and another job is the retry
 
 	expired    bool   // by its TTL or by max_age
 	removed    bool   // by a limit, a purge or a delete request
 	cascaded   bool   // it is cancelled with its descendants, because an ancestor has ended
 	succeeded  bool   // it has died although its handler had returned
-	failureSeq uint64 // its failure job, or 0; Queue.ended sets it
+	failureSeq uint64 // its failure job, or 0; Queue.processEnd sets it
 }
 
 // fails reports whether the cause calls for a failure job. A job that has waited for its letter got that when it died.
@@ -70,7 +70,7 @@ func (q *Queue) beginEnd(m *record.Message, why *cause) (failureJob *record.Mess
 		failureJob = q.failures.prepare(m, why)
 	}
 	cascades := why.letter == 0 && q.journals.CancelsChildren(m.Seq)
-	if why.cascaded { // the ancestor's cascade cancels them, but a failure job needs its own to wait for
+	if why.cascaded { // the ancestor's cascade cancels them, but a failure job needs a cascade of its own to wait for
 		cascades = failureJob != nil
 	}
 	if cascades {
@@ -84,7 +84,7 @@ func (q *Queue) beginEnd(m *record.Message, why *cause) (failureJob *record.Mess
 func (q *Queue) ended(m *record.Message, why *cause) {
 	q.steps.Trim(q.s.State().FirstSeq)
 	job, ok := q.rules.Read(m)
-	if !ok {
+	if !ok { // the message is a schedule
 		q.schedules().Remove(m.Seq)
 		q.control.Changed(m.Seq)
 		return
@@ -97,7 +97,7 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 	}
 	j := q.holderOf(m.Subject, &job)
 	failureJob := q.beginEnd(m, why)
-	if why.state != jsapi.JobDone || why.attempt.Start == 0 { // a request can finish a dead job
+	if why.state != jsapi.JobDone || why.attempt.Start == 0 { // JOB.FINISH can end a dead job, with a failure job, as done
 		why.failureSeq = q.failures.links.FailureSeq(m.Seq)
 	}
 	if q.history.On() || q.control.Watches(m.Seq) {
@@ -109,7 +109,7 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 		q.quota.Release(m.Seq)
 	}
 	if j != nil {
-		j.sched.Remove(&job, q.g.Clock.Now())
+		j.sched.Remove(&job, q.now())
 		j.changed()
 	}
 	q.failures.store(failureJob)
@@ -136,9 +136,12 @@ func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why 
 		if attempt.Number == 0 {
 			attempt = j.sched.Attempt(m.Seq)
 		}
-		info.Consumer, info.Attempts = j.c.Config().Name, attempt.Number
-		if info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit); attempt.Start != 0 {
-			info.Started, info.Worker = jobs.Timestamp(attempt.Start), j.WorkerName(attempt.Worker)
+		info.Consumer = j.c.Config().Name
+		info.Attempts = attempt.Number
+		info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit)
+		if attempt.Start != 0 {
+			info.Started = jobs.Timestamp(attempt.Start)
+			info.Worker = j.WorkerName(attempt.Worker)
 		}
 	}
 	if q.history.On() {
@@ -148,7 +151,7 @@ func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why 
 	}
 	if q.control.Watches(m.Seq) {
 		final := info
-		final.Ended = cmp.Or(info.Ended, jobs.Timestamp(q.g.Clock.Now()))
+		final.Ended = cmp.Or(info.Ended, jobs.Timestamp(q.now()))
 		q.control.Ended(&final)
 	}
 }

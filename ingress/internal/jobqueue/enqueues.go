@@ -31,7 +31,7 @@ type Enqueues struct {
 func (q *Queue) Enqueues() *Enqueues { return &q.enqueues }
 
 func (e *Enqueues) periods() []byte {
-	list, _ := e.q.unique.Rows.Get([]byte{kindPeriods})
+	list, _ := e.q.rows.Get([]byte{kindPeriods})
 	return list
 }
 
@@ -43,7 +43,8 @@ func (e *Enqueues) rowKey(period, id []byte) []byte {
 // Get returns the outcomes that were stored under an ID.
 func (e *Enqueues) Get(id []byte) (outcomes []byte, ok bool) {
 	for period := range slices.Chunk(e.periods(), periodSize) {
-		if outcomes, ok = e.q.unique.Rows.Get(e.rowKey(period, id)); ok {
+		outcomes, ok = e.q.rows.Get(e.rowKey(period, id))
+		if ok {
 			break
 		}
 	}
@@ -52,8 +53,9 @@ func (e *Enqueues) Get(id []byte) (outcomes []byte, ok bool) {
 
 // Put stores the outcomes of a message.
 func (e *Enqueues) Put(id, outcomes []byte) {
-	rows, list := e.q.unique.Rows, e.periods()
-	current := uint32(e.q.g.Clock.Now() / enqueuePeriod)
+	rows := e.q.rows
+	list := e.periods()
+	current := uint32(e.q.now() / enqueuePeriod)
 	if len(list) == 0 || binary.BigEndian.Uint32(list[len(list)-periodSize:]) < current { // the clock may have gone back
 		list = binary.BigEndian.AppendUint32(slices.Clone(list), current)
 		rows.Put([]byte{kindPeriods}, list)
@@ -95,10 +97,11 @@ func (o *expireEnqueuesOp) Plan(p *plan.Planner) uint64 {
 	if !q.live() {
 		return 0
 	}
-	if rows, list := q.unique.Rows, o.e.periods(); len(list) > 0 && expiry(list) <= p.Now() {
+	if rows, list := q.rows, o.e.periods(); len(list) > 0 && expiry(list) <= p.Now() {
 		end := binary.BigEndian.AppendUint32([]byte{kindEnqueue}, binary.BigEndian.Uint32(list)+1)
 		rows.DeleteRange([]byte{kindEnqueue}, end)
-		if list = list[periodSize:]; len(list) > 0 {
+		list = list[periodSize:]
+		if len(list) > 0 {
 			rows.Put([]byte{kindPeriods}, list)
 		} else {
 			rows.Delete([]byte{kindPeriods})

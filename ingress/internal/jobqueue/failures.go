@@ -11,14 +11,22 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// failures connects the failure tasks of a queue to its stream and its schedulers.
+// failures starts failure jobs. When a job dies, is cancelled or expires, it is a failed job. If its task has a failure task,
+// the same envelope enqueues one job of that task, the failure job, which can read the failed job's saved state.
+//
+//  1. prepareFailureJob builds the failure job and links the two jobs, while the failed job still has its errors and state.
+//  2. storeFailureJob adds it to the stream. The failed job has been removed or marked as dead by then.
+//  3. holdIfBlocked keeps it from starting while the failed job or one of its descendants still runs.
+//  4. noteStopped and noteCascaded learn that these have stopped, and unblockFailureJobs makes the failure job ready.
+//  5. cleanUpJob deletes the link and the failed job's journal once both jobs have left the queue.
 type failures struct {
 	q     *Queue
-	tasks *failure.Tasks
-	links *failure.Store
+	tasks *failure.Tasks // which task has which failure task
+	links *failure.Store // the links between failure jobs and their failed jobs
 
-	released []uint64 // see noteStopped
-	// written sums the bytes of all failure jobs. An operation that ends many jobs bounds its envelope by that.
+	released []uint64 // the failure jobs that unblockFailureJobs has to check
+	// storedBytes sums the sizes of all failure jobs, and only rises. An operation that ends many jobs compares it with its
+	// earlier value to bound its envelope.
 	written uint64
 }
 
@@ -45,65 +53,81 @@ func (f *failures) declareTasks(changes declare.FailureTasks) (declare.FailureTa
 	return declared, nil
 }
 
-// compose returns the failure job that a job would get now, or nil, and the job's task and checkpoint.
-func (f *failures) compose(m *record.Message) (next *record.Message, task string, checkpoint []byte) {
+// composeFailureJob returns the failure job that the job m would get if it failed now, together with m's task and
+// checkpoint. failureJob is nil if m would get none. It changes nothing.
+func (f *failures) compose(m *record.Message) (failureJob *record.Message, task string, checkpoint []byte) {
 	q := f.q
-	if task, next = f.tasks.Compose(m); next == nil || !q.history.On() || !q.g.hasLevel(feature.FailureTasks) ||
-		q.st.Config().Sealed || f.links.FailureSeq(m.Seq) != 0 || f.links.RecordOf(m) != nil {
+	task, failureJob = f.tasks.Compose(m)
+	switch {
+	case failureJob == nil, // its task has no failure task
+		!q.history.On() || !q.g.hasLevel(feature.FailureTasks) || q.st.Config().Sealed,
+		f.links.FailureSeq(m.Seq) != 0, // it has a failure job already
+		f.links.RecordOf(m) != nil:     // it is a failure job itself
 		return nil, "", nil
 	}
-	next.Payload = q.journals.WithArguments(m).Payload
-	return next, task, q.steps.Checkpoint(m.Seq)
+	failureJob.Payload = q.journals.WithArguments(m).Payload
+	return failureJob, task, q.steps.Checkpoint(m.Seq)
 }
 
-// sizeFor returns the bytes that the death of a stored job would add to written.
+// failureJobSize returns the bytes that the death of a stored job would add to storedBytes.
 func (f *failures) sizeFor(seq uint64) int {
-	if m := f.q.s.Planned(seq); m != nil {
-		if next, _, checkpoint := f.compose(m); next != nil {
-			return len(next.Header) + len(next.Payload) + len(checkpoint)
-		}
+	m := f.q.s.Planned(seq)
+	if m == nil {
+		return 0
 	}
-	return 0
+	failureJob, _, checkpoint := f.compose(m)
+	if failureJob == nil {
+		return 0
+	}
+	return len(failureJob.Header) + len(failureJob.Payload) + len(checkpoint)
 }
 
-// prepare links a job to the queue's next sequence, and returns the failure job that store must put there, or nil. The job
-// still has its errors and its saved state.
+// prepareFailureJob returns the failure job of the failed job m, or nil if it gets none. It links m to the queue's next
+// sequence, so the caller must pass the result to storeFailureJob before any other message is stored.
 func (f *failures) prepare(m *record.Message, why *cause) *record.Message {
 	q := f.q
-	next, task, checkpoint := f.compose(m)
-	if next == nil {
+	failureJob, task, checkpoint := f.compose(m)
+	if failureJob == nil {
 		return nil
 	}
-	r := &failure.Record{Task: task, Seq: m.Seq, ID: string(jobs.HeaderValue(m.Header, jsapi.HdrJobID)), State: why.state}
-	r.Version, r.Succeeded = q.journals.Version(m.Seq), why.succeeded
+	failed := &failure.Record{
+		Task: task, Seq: m.Seq, ID: string(jobs.HeaderValue(m.Header, jsapi.HdrJobID)), State: why.state,
+		Version: q.journals.Version(m.Seq), Succeeded: why.succeeded,
+	}
 	if why.expired {
-		r.Reason = failure.ReasonExpired
+		failed.Reason = failure.ReasonExpired
 	} else if why.state == jsapi.JobDead {
 		last := q.history.LastError(m.Seq)
-		r.Reason, r.Error, r.ErrorFields = last.Reason, last.Text, last.Fields
+		failed.Reason = last.Reason
+		failed.Error = last.Text
+		failed.ErrorFields = last.Fields
 	}
-	f.links.Add(q.s.NextSeq(), r, checkpoint)
+	failureSeq := q.s.NextSeq()
+	f.links.Add(failureSeq, failed, checkpoint)
 	if q.g.hasLevel(feature.WorkflowOptions) {
-		q.workflows.batches.ShareResults(m.Seq, q.s.NextSeq())
+		q.workflows.batches.ShareResults(m.Seq, failureSeq) // the failure job may read the results of m's children
 	}
-	f.written += uint64(len(next.Header) + len(next.Payload) + len(checkpoint))
+	f.written += uint64(len(failureJob.Header) + len(failureJob.Payload) + len(checkpoint))
 	if j := q.runnerOf(m.Subject, m.Seq); j != nil && j.sched.Running(m.Seq) {
-		f.links.MarkStopping(m.Seq)
+		f.links.MarkStopping(m.Seq) // its handler runs until the worker notices, or the lease expires
 	}
 	q.workflows.markChildrenHandled(m.Seq)
-	return next
+	return failureJob
 }
 
-// store plans a result of prepare. No limit or quota applies, because it takes the place of the failed job.
-func (f *failures) store(next *record.Message) {
-	if next == nil {
+// storeFailureJob adds a result of prepareFailureJob to the stream, which calls Queue.Stored for it. No limit or quota can
+// reject it, because it takes the place of the failed job.
+func (f *failures) store(failureJob *record.Message) {
+	if failureJob == nil {
 		return
 	}
-	s, target := f.q.s, f.q.st.Target
-	if s.Store(next.Subject, next.Header, next.Payload, ""); target.Quota.On() {
-		target.Quota.Set(s.State().Bytes)
+	stream, target := f.q.s, f.q.st.Target
+	stream.Store(failureJob.Subject, failureJob.Header, failureJob.Payload, "")
+	// As after a publish, update the quota's usage, and schedule the job's expiry by max_age.
+	if target.Quota.On() {
+		target.Quota.Set(stream.State().Bytes)
 	}
-	target.Ages.Age(s, 0)
+	target.Ages.Age(stream, 0)
 }
 
 // dropJournal follows the removal of any job. It keeps the journal that a failure job needs.
@@ -113,17 +137,19 @@ func (f *failures) dropJournal(m *record.Message, why *cause) {
 		f.links.EndFailed(m.Seq)
 		return
 	}
-	if q.journals.Drop(m.Seq); f.links.IsFailureJob(m) {
-		f.links.End(m.Seq, func(seq uint64) bool { return q.s.Planned(seq) != nil })
+	q.journals.Drop(m.Seq)
+	if f.links.IsFailureJob(m) {
+		isStored := func(seq uint64) bool { return q.s.Planned(seq) != nil }
+		f.links.End(m.Seq, isStored)
 	}
 }
 
 // holdOf returns why the failure job of a failed job must wait, or "".
 func (f *failures) holdOf(failed uint64) jsapi.JobHold {
 	switch {
-	case f.links.Stopping(failed):
+	case f.links.Stopping(failed): // the failed job still has a lease
 		return jsapi.HeldByFailedJob
-	case f.q.workflows.batches.Cascading(failed):
+	case f.q.workflows.batches.Cascading(failed): // its descendants are being cancelled
 		return jsapi.HeldByChildren
 	}
 	return ""
@@ -132,17 +158,20 @@ func (f *failures) holdOf(failed uint64) jsapi.JobHold {
 // holdBack makes a failure job that a consumer has just added wait while it has a hold.
 func (f *failures) holdBack(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	if r := f.links.RecordOf(m); r != nil && f.holdOf(r.Seq) != "" {
-		j.sched.Move(job, jobs.Waiting, f.q.g.Clock.Now())
+		j.sched.Move(job, jobs.Waiting, f.q.now())
 	}
 }
 
 // indexed follows the indexing of a job by a new consumer. A dead job that has a failure job must not run again.
 func (f *failures) indexed(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	q := f.q
-	if f.holdBack(m, job, j); f.links.FailureSeq(m.Seq) == 0 {
+	f.holdBack(m, job, j)
+	if f.links.FailureSeq(m.Seq) == 0 {
 		return
 	}
-	if last := q.history.LastError(m.Seq); j.sched.Abandon(job, jobs.ParseReason(last.Reason), last.Text, q.g.Clock.Now()) {
+	last := q.history.LastError(m.Seq)
+	markedDead := j.sched.Abandon(job, jobs.ParseReason(last.Reason), last.Text, q.now())
+	if markedDead {
 		q.withDead[j] = struct{}{}
 		q.g.Post(q.notifyDead)
 	}
@@ -163,16 +192,16 @@ func (f *failures) noteCascaded(failed uint64) {
 }
 
 func (f *failures) releaseWaiting() {
-	q, released := f.q, f.released
+	q, noted := f.q, f.released
 	f.released = nil
-	for _, seq := range released {
+	for _, seq := range noted {
 		m := q.s.Planned(seq)
 		if r := f.links.Record(seq); m == nil || r == nil || f.holdOf(r.Seq) != "" {
 			continue
 		}
 		job, _ := q.rules.Read(m)
 		if j := q.holderOf(m.Subject, &job); j != nil {
-			j.sched.Move(&job, 0, q.g.Clock.Now())
+			j.sched.Move(&job, 0, q.now())
 			j.changed()
 		}
 	}
@@ -190,17 +219,10 @@ func (f *failures) describe(info *jsapi.JobInfo) {
 	if r := f.links.RecordOf(m); r != nil {
 		info.FailureOf = r.Seq
 		if hold := f.holdOf(r.Seq); hold != "" {
-			info.State, info.HeldBy, info.Holder, info.Due = jsapi.JobWaiting, hold, r.Seq, time.Time{}
+			info.State = jsapi.JobWaiting
+			info.HeldBy = hold
+			info.Holder = r.Seq
+			info.Due = time.Time{}
 		}
 	}
-}
-
-// acknowledge applies an ack. A job that has a failure job can no longer succeed, but its worker may end its lease.
-func (o *ackOp) acknowledge(now int64) jobs.Result {
-	sched, links := o.j.sched, o.j.q.failures.links
-	if !sched.Running(o.seq) && links.FailureSeq(o.seq) != 0 {
-		return jobs.Result{Outcome: jobs.LeaseLost}
-	}
-	o.cancelled = links.Stopping(o.seq)
-	return sched.Ack(o.seq, o.consumerSeq, now)
 }

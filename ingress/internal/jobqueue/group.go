@@ -30,8 +30,8 @@ type Group struct {
 	// Faults lists the indexes that are inconsistent, or were.
 	Faults IndexFaults
 
-	events  []plannedEvent         // of the envelopes that are not applied, in order
-	unsaved map[*recorder]struct{} // have a timer for their next save
+	events  []plannedEvent         // for the statistics, from the envelopes that are not applied yet, in order
+	unsaved map[*recorder]struct{} // the queues with statistics that wait for their next save
 }
 
 // NewGroup returns the Group of a term.

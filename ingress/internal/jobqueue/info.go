@@ -47,10 +47,12 @@ func (j *jobConsumer) Indexing() bool {
 
 // Describe implements consumer.Jobs.
 func (j *jobConsumer) Describe(out *jsapi.ConsumerInfo) {
-	in, state := j.sched.Info(), j.q.s.State()
+	in := j.sched.Info()
+	state := j.q.s.State()
 	describePosition(out, &in, state.FirstSeq)
 	out.Holdfast = j.counts()
-	census, now := j.sched.Census(), j.q.g.Clock.Now()
+	census := j.sched.Census()
+	now := j.q.now()
 	j.continueCensus()
 	out.Runnable = new(in.Running)
 	if until := j.c.Config().PauseUntil; until == nil || !until.After(jobs.Timestamp(now-j.q.g.Clock.Timeline().Ahead())) {
@@ -71,7 +73,8 @@ func (j *jobConsumer) continueCensus() {
 	}
 	j.counting = true
 	j.q.g.Post(func() {
-		if j.counting = false; j.live() {
+		j.counting = false
+		if j.live() {
 			j.sched.Census().Step()
 			j.continueCensus()
 		}
@@ -141,7 +144,9 @@ func (o *countOp) Fail(bool) { o.ac.Abandon() }
 func describePosition(out *jsapi.ConsumerInfo, in *jobs.Info, first uint64) {
 	out.Delivered = consumer.Sequence(in.DeliveredConsumer, in.DeliveredStream, in.DeliveredTime)
 	out.AckFloor = consumer.Sequence(in.AckFloorConsumer, min(in.DeliveredStream, first-1), in.AckTime)
-	out.NumAckPending, out.NumRedelivered, out.NumPending = int(in.Running), int(in.Redelivered), in.Ready+in.Blocked
+	out.NumAckPending = int(in.Running)
+	out.NumRedelivered = int(in.Redelivered)
+	out.NumPending = in.Ready + in.Blocked
 }
 
 // DescribeStored adds the positions and counts of a queue's consumer to its info. It reads a replica that need not be led
@@ -177,7 +182,8 @@ func (r *indexReader) Get(key []byte) (value []byte, ok bool) {
 }
 
 func (r *indexReader) Each(from, to []byte, f func(value []byte)) {
-	from, to = slices.Concat(r.prefix, from), slices.Concat(r.prefix, to)
+	from = slices.Concat(r.prefix, from)
+	to = slices.Concat(r.prefix, to)
 	_, err := r.store.JobRows(r.stream, from, to, math.MaxInt/2, func(_, value []byte) bool {
 		f(value)
 		return true

@@ -44,7 +44,7 @@ func (j *jobConsumer) KeyHeld(key jobs.Name, seq uint64) bool {
 // KeyReleased implements jobs.Owner.
 func (j *jobConsumer) KeyReleased(key jobs.Name) {
 	for peer := range j.peers() {
-		if peer.sched.Unpark(key, j.q.g.Clock.Now()) {
+		if peer.sched.Unpark(key, j.q.now()) {
 			peer.changed()
 			return
 		}
@@ -134,9 +134,9 @@ type releaseOp struct {
 	ac      *api.Call
 	req     jsapi.ReleaseRequest
 	earlier int // leases ended by the steps that are applied
-	// What Plan decided.
+	// The results of Plan.
 	released int
-	next     uint64
+	next     uint64 // the job that holds the key afterwards, or 0
 }
 
 // Plan implements plan.Op.

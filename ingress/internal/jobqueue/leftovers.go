@@ -26,7 +26,8 @@ const (
 
 // FindLeftovers implements consumer.Jobs.
 func (j *jobConsumer) FindLeftovers(code *declare.Code) (warnings []string) {
-	queue, cfg := j.q.st.Config(), j.c.Config()
+	queue := j.q.st.Config()
+	cfg := j.c.Config()
 	for _, filter := range cfg.Filters() {
 		if task := declare.TaskOf(queue, filter); cfg.IsService() && !slices.Contains(code.Tasks, task) {
 			warnings = append(warnings, fmt.Sprintf("service %s still takes the jobs of task %q, for which this worker "+
@@ -39,7 +40,9 @@ func (j *jobConsumer) FindLeftovers(code *declare.Code) (warnings []string) {
 }
 
 func leftoverSchedules(q *Queue, j *jobConsumer, code *declare.Code) (warnings []string) {
-	rows, key, queue := q.unique.Rows, []byte{kindDeclared}, q.st.Config()
+	rows := q.rows
+	key := []byte{kindDeclared}
+	queue := q.st.Config()
 	before, _ := rows.Get(key)
 	before = bytes.Clone(before)
 	known := make(map[string]bool)
@@ -49,13 +52,17 @@ func leftoverSchedules(q *Queue, j *jobConsumer, code *declare.Code) (warnings [
 	var after []byte
 	seq, ok := q.schedules().Next(0)
 	for n := 0; ok && n < maxCheckedSchedules; n++ {
-		m, entry := q.s.Planned(seq), binary.BigEndian.AppendUint64(nil, seq)
-		if seq, ok = q.schedules().Next(seq + 1); m == nil || !schedule.IsNamed(m.Subject) {
+		m := q.s.Planned(seq)
+		entry := binary.BigEndian.AppendUint64(nil, seq)
+		seq, ok = q.schedules().Next(seq + 1)
+		if m == nil || !schedule.IsNamed(m.Subject) {
 			continue
 		}
 		target, _ := jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTarget)
-		name, task := schedule.NameOf(m.Subject), declare.TaskOf(queue, string(target))
-		own, declared := q.consumerOf(string(target)) == j, slices.Contains(code.Schedules, name)
+		name := schedule.NameOf(m.Subject)
+		task := declare.TaskOf(queue, string(target))
+		own := q.consumerOf(string(target)) == j
+		declared := slices.Contains(code.Schedules, name)
 		if known[string(entry)] || own && declared {
 			after = append(after, entry...)
 		}

@@ -30,8 +30,9 @@ func (w members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Err
 	if p.Batches == nil && p.After == nil && p.Parent == nil {
 		return duplicateOf, nil
 	}
-	placed := w.batches.At(p.Links)
-	if duplicateOf = cmp.Or(placed, w.batches.Alias(p), duplicateOf); duplicateOf == 0 {
+	placed := w.batches.At(p.Links) // the job that already has this position in the batch, or 0
+	duplicateOf = cmp.Or(placed, w.batches.Alias(p), duplicateOf)
+	if duplicateOf == 0 {
 		if w.batches.HasRejected() {
 			return 0, w.batches.CheckComplete(p)
 		}
@@ -78,7 +79,9 @@ func (w *workflows) original(seq uint64) *batches.Original {
 	o := &batches.Original{Seq: seq, Outcome: jsapi.JobCancelled}
 	if m := w.q.s.Planned(seq); m != nil {
 		if _, isJob := w.q.rules.Read(m); isJob {
-			o.Links, o.Outcome, o.Identity = w.links(m), "", jobs.Identities(m)[0]
+			o.Links = w.links(m)
+			o.Outcome = ""
+			o.Identity = jobs.Identities(m)[0]
 		}
 		return o
 	}
@@ -91,7 +94,9 @@ func (w *workflows) original(seq uint64) *batches.Original {
 			return w.original(redriven)
 		}
 	}
-	o.Links, o.Outcome, o.Letter = jobs.RecordLinks(info), info.State, info.DeadSeq
+	o.Links = jobs.RecordLinks(info)
+	o.Outcome = info.State
+	o.Letter = info.DeadSeq
 	o.Result = batches.ResultOf(info)
 	return o
 }

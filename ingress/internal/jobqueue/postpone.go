@@ -14,9 +14,9 @@ func (j *jobConsumer) postpone(m *record.Message) bool {
 		return false
 	}
 	job, _ := q.rules.Read(m)
-	from, to, moved := j.sched.Postpone(&job, q.g.Clock.Now())
+	from, to, moved := j.sched.Postpone(&job, q.now())
 	if moved {
-		q.steps.Reschedule(m.Seq, to, from-1)
+		q.steps.Reschedule(m.Seq, to, from-1) // only a wait that was to end at from, or later
 	}
 	return moved
 }
@@ -39,7 +39,7 @@ const untrustedWait = time.Second
 func (q *Queue) batchAgeFrom(idleSince int64) int64 {
 	from := q.g.Clock.Timeline().Shift(idleSince)
 	if trusted := q.g.AgesTrusted; trusted != nil && !trusted() {
-		from = max(from, q.g.Clock.Now()-int64(q.workflows.batches.Keep-untrustedWait))
+		from = max(from, q.now()-int64(q.workflows.batches.Keep-untrustedWait))
 	}
 	return from
 }

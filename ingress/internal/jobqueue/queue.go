@@ -19,8 +19,9 @@ import (
 // stream: Call rejects requests, and the methods that follow the stream's life do nothing.
 type Queue struct {
 	g         *Group
-	st        *leader.Stream
-	s         *plan.Stream
+	st        *leader.Stream // the stream's configuration and its place in the engine
+	s         *plan.Stream   // its messages, including the changes that are not committed yet
+	rows      *plan.JobRows  // the rows of the queue itself; each consumer has its own
 	consumers *consumer.Set
 	out       consumer.Sender
 
@@ -40,20 +41,21 @@ type Queue struct {
 
 	deadLetter     bool   // a dead-letter stream is set
 	keyPriority    bool   // see jobs.Config
-	deadWaitingFor string // why dead jobs are not moved there
+	deadWaitingFor string // why dead jobs are not being moved to that stream, or ""
 	loading        bool   // not all consumers are loaded, so none may change: they share keys
-	replacedSince  int64  // when the chain of the job began that the next stored one replaces, or 0
+	replacedSince  int64  // passes the start of a chain of replacements from replacer.Replace to Stored; otherwise 0
 
 	unflushed []*jobConsumer            // changed by the forming envelope
 	withDead  map[*jobConsumer]struct{} // may have dead jobs
-	releasing map[*jobConsumer]struct{} // may have jobs of tasks that they have released
+	releasing map[*jobConsumer]struct{} // services with a taskHandover in progress
 	unplanned int                       // acks that wait for the planner
 }
 
 // Open returns the Queue of a stream whose description is loaded, or nil if it is not a job queue. Configure and the
 // loading of the consumers follow.
 func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Sender) *Queue {
-	settings, s := st.Config().JobQueue(), st.Plan()
+	settings := st.Config().JobQueue()
+	s := st.Plan()
 	if settings == nil || s == nil {
 		return nil
 	}
@@ -68,10 +70,12 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	rows.Filter(jobs.UniqueKind)
 	rows.Filter(kindEnqueue)
 	rows.Filter(journal.HeadKind)
+	q.rows = rows
 	q.unique.Rows = rows
-	q.journals, q.suspensions.q = journal.Load(rows), q
+	q.journals = journal.Load(rows)
+	q.suspensions.q = q
 	q.journals.UseTimeline(g.Clock.Timeline)
-	q.steps = steps.Load(q.unique.Rows)
+	q.steps = steps.Load(q.rows)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
 	q.failures = newFailures(q)
 	stores := deadletter.Stores{Journals: q.journals, Failures: q.failures.links}
@@ -97,7 +101,8 @@ func (q *Queue) Configure() {
 	q.st.Target.UseReplacer(replacer{q})
 	q.st.Target.UseRejections(q)
 	q.stats.table.SetNamer(stats.NewNamer(q.st.Config().Subjects, q.st.Config().JobQueue()))
-	deadLetter, keyPriority := q.deadLetters.TargetName() != "", q.st.Config().JobQueue().KeyPriority
+	deadLetter := q.deadLetters.TargetName() != ""
+	keyPriority := q.st.Config().JobQueue().KeyPriority
 	if deadLetter != q.deadLetter || keyPriority != q.keyPriority {
 		q.deadLetter, q.keyPriority = deadLetter, keyPriority
 		for j := range q.allConsumers {
@@ -203,7 +208,10 @@ func (q *Queue) submitTask(op plan.Op) {
 	}
 }
 
+// now returns the cluster time, which stands still during a turn of the engine.
+func (q *Queue) now() int64 { return q.g.Clock.Now() }
+
 // controllable reports whether every node knows the rows and replies of job control.
 func (q *Queue) controllable() bool { return q.g.hasLevel(feature.JobControl) }
 
-func (q *Queue) schedules() jobs.Schedules { return jobs.Schedules{Rows: q.unique.Rows} }
+func (q *Queue) schedules() jobs.Schedules { return jobs.Schedules{Rows: q.rows} }

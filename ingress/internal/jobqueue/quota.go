@@ -19,7 +19,7 @@ func (q *Queue) UseCounter(c *saved.Counter) {
 func (x jobIndex) Admit(seq uint64, req *jsapi.JobSignalRequest) *jsapi.Error {
 	q := x.q
 	return q.quota.AdmitEvent(seq, len(req.Name)+len(req.Topic)+len(req.Value), func() bool {
-		now := q.g.Clock.Now()
+		now := q.now()
 		if q.steps.Awaits(seq, req.Name, now) {
 			return true
 		}

@@ -29,9 +29,9 @@ type plannedEvent struct {
 }
 
 // Applied counts the events of the envelopes up to a tick.
-func (g *Group) Applied(tick uint64) {
+func (g *Group) Applied(envelope uint64) {
 	applied := 0
-	for ; applied < len(g.events) && g.events[applied].tick <= tick; applied++ {
+	for ; applied < len(g.events) && g.events[applied].tick <= envelope; applied++ {
 		e := &g.events[applied]
 		if e.count > 0 {
 			e.recorder.table.Add(e.counter, uint64(e.count))
@@ -68,7 +68,7 @@ func (q *Queue) SaveStats() {
 type recorder struct {
 	q     *Queue
 	table stats.Table
-	slot  uint32          // that the unsaved changes belong to, or 0 if there are none
+	slot  uint32          // the time slot that the unsaved changes belong to, or 0 if there are none
 	depth jsapi.JobCounts // at the last save, or else when the queue was loaded
 }
 
@@ -124,7 +124,7 @@ func (o *ackOp) countFailure() {
 // CountRejected counts publishes that the queue has rejected for one cause.
 func (q *Queue) CountRejected(count int, subject string, err *jsapi.Error) {
 	if q != nil {
-		q.stats.table.Reject(count, q.g.Clock.Now(), subject, err.Description)
+		q.stats.table.Reject(count, q.now(), subject, err.Description)
 		q.stats.changed()
 	}
 }
@@ -136,7 +136,8 @@ func (r *recorder) changed() {
 	}
 	g := r.q.g
 	now := g.Clock.Now()
-	r.slot, g.unsaved[r] = stats.SlotAt(now), struct{}{}
+	r.slot = stats.SlotAt(now)
+	g.unsaved[r] = struct{}{}
 	g.Timers.Set(r, now-now%saveEvery+saveEvery)
 }
 
@@ -151,7 +152,8 @@ func (r *recorder) Due(int64) { r.save() }
 func (r *recorder) save() {
 	r.cancelSave()
 	op := &saveStatsOp{r: r}
-	if op.Lane = ^r.q.st.Row.ID; r.q.g.Planner.Admit(leader.EventOverhead) {
+	op.Lane = ^r.q.st.Row.ID
+	if r.q.g.Planner.Admit(leader.EventOverhead) {
 		op.Size = leader.EventOverhead
 	}
 	r.q.st.SubmitReply(op)
@@ -161,7 +163,7 @@ func (r *recorder) save() {
 type saveStatsOp struct {
 	plan.OpBase
 	r     *recorder
-	taken bool
+	taken bool        // Plan has run; after a plan rebuild it saves the same part again
 	part  *stats.Slot // nil if nothing has changed
 }
 
@@ -169,12 +171,13 @@ type saveStatsOp struct {
 func (o *saveStatsOp) Plan(*plan.Planner) uint64 {
 	q := o.r.q
 	if !o.taken {
-		o.taken, o.part = true, o.r.take()
+		o.taken = true
+		o.part = o.r.take()
 	}
 	if o.part == nil || !q.live() || !q.g.hasLevel(feature.Statistics) {
 		return 0
 	}
-	stats.Save(q.unique.Rows, o.part)
+	stats.Save(q.rows, o.part)
 	return q.st.DependsOn()
 }
 
@@ -187,7 +190,8 @@ func (o *saveStatsOp) Fail(bool) {}
 // take returns the unsaved changes, or nil if there are none.
 func (r *recorder) take() *stats.Slot {
 	part := r.table.Take(r.slot)
-	if part.Depth, r.slot = r.depth, 0; r.q.live() {
+	part.Depth, r.slot = r.depth, 0
+	if r.q.live() {
 		r.depth = r.q.depth()
 	}
 	if part.Empty() && part.Depth == r.depth {
@@ -200,7 +204,7 @@ func (r *recorder) take() *stats.Slot {
 func (r *recorder) peek() *stats.Slot {
 	slot := r.slot
 	if slot == 0 {
-		slot = stats.SlotAt(r.q.g.Clock.Now())
+		slot = stats.SlotAt(r.q.now())
 	}
 	part := r.table.Peek(slot)
 	part.Depth = r.depth

@@ -46,10 +46,11 @@ func (r *taskRelease) check(filters []string) (problem string) {
 	}
 	for from, work := uint64(1), 0; !r.inSteps() && from <= q.s.State().LastSeq; {
 		var m *record.Message
-		if m, from = r.j.nextStored(from, filters); m != nil {
+		m, from = r.j.nextStored(from, filters)
+		if m != nil {
 			work += 1 + len(m.Payload)/jsapi.MaxJobData
 		} else if from <= q.s.Applied().LastSeq {
-			work += IndexStep / 16 // the search has passed many rows
+			work += IndexStep / 16 // a search without a match has read many rows
 		}
 		if work > maxReleased {
 			return "too many jobs would move at once: upgrade every node, cancel those of the task, or remove the service"
@@ -60,7 +61,8 @@ func (r *taskRelease) check(filters []string) (problem string) {
 
 // begin follows the change of the service's filters, and takes the first step.
 func (r *taskRelease) begin(filters []string) {
-	j, state := r.j, r.j.q.s.State()
+	j := r.j
+	state := r.j.q.s.State()
 	if !r.active() {
 		r.filters = filters
 	} else if r.filters != nil {
@@ -107,7 +109,8 @@ func (r *taskRelease) track() {
 }
 
 func (r *taskRelease) step() {
-	j, handover := r.j, r.j.sched.Handover()
+	j := r.j
+	handover := r.j.sched.Handover()
 	from, last := handover.Remaining()
 	next := j.scan(from, last, r.filters, handoverStep, func(m *record.Message) {
 		if job, ok := j.q.rules.Read(m); ok {

@@ -99,7 +99,8 @@ func (r *indexRepair) begin() {
 	if !r.due() || !r.allowed() {
 		return
 	}
-	now, notBefore := j.q.g.Clock.Now(), int64(0)
+	now := j.q.now()
+	notBefore := int64(0)
 	if j.sched.Rebuild().Active() {
 		notBefore = now + repairPause
 	} else if r.ended != 0 {
@@ -114,7 +115,8 @@ func (r *indexRepair) begin() {
 // finish follows the last step of a rebuild.
 func (r *indexRepair) finish() {
 	j := r.j
-	r.cause, r.ended = nil, j.q.g.Clock.Now()
+	r.cause = nil
+	r.ended = j.q.now()
 	r.log().Warn("a job index was rebuilt; its consumer starts jobs again")
 	j.q.g.Faults.set(r, r.describe(), true)
 	j.continueReview()
@@ -138,14 +140,15 @@ func (r *indexRepair) warning() string {
 		return fmt.Sprintf("The %v. It is rebuilt automatically once every node is upgraded.", r.cause)
 	case r.cause != nil:
 		return fmt.Sprintf("The %v. It is being rebuilt; until then no job starts, and the counts are too low.", r.cause)
-	case r.ended != 0 && r.j.q.g.Clock.Now()-r.ended < warnFor:
+	case r.ended != 0 && r.j.q.now()-r.ended < warnFor:
 		return "The job index was inconsistent, and has been rebuilt. No action is needed unless this repeats."
 	}
 	return ""
 }
 
 func (r *indexRepair) describe() string {
-	row, name := &r.j.q.st.Row, r.j.c.Config().Name
+	row := &r.j.q.st.Row
+	name := r.j.c.Config().Name
 	return fmt.Sprintf("consumer %q of job queue %q in account %q: %s", name, row.Name, row.Account, r.warning())
 }
 
@@ -157,7 +160,8 @@ type repairOp struct {
 
 // Plan implements plan.Op.
 func (o *repairOp) Plan(*plan.Planner) uint64 {
-	if o.r.pending = false; o.r.j.live() {
+	o.r.pending = false
+	if o.r.j.live() {
 		o.r.begin()
 	}
 	return o.r.j.q.st.DependsOn()
@@ -201,7 +205,9 @@ func verifyCounts(q *Queue) {
 	}
 	schedules := q.schedules().Count(maxCountedSchedules)
 	stored := q.s.State().Messages - min(schedules, q.s.State().Messages)
-	if indexed > stored || indexed < stored && schedules < maxCountedSchedules && q.defaultConsumer() != nil {
+	// Without a default consumer, jobs may be in no index. With too many schedules to count, stored is too high.
+	mustMatch := schedules < maxCountedSchedules && q.defaultConsumer() != nil
+	if indexed > stored || indexed < stored && mustMatch {
 		suspect.repair.report(fmt.Errorf("%w: the queue has %d jobs, but its consumers count %d",
 			jobs.ErrCorrupt, stored, int64(indexed)))
 	}

@@ -18,19 +18,19 @@ type repliesOp struct {
 	worker  any // the name for jobs.Scheduler.SetWorker, or nil
 	size    int // in Group.ackBytes
 	entries []replyEntry
-	open    int // entries without an answer, and one more until all are read
+	open    int // entries without an answer, plus one until AckMany has returned
 }
 
 // replyEntry is one reply of a repliesOp.
 type replyEntry struct {
 	ack      ackOp
 	of       *repliesOp
-	planned  bool // by the repliesOp
-	noRoom   bool // the earlier answers fill the message
-	deferred bool // the failure jobs of the earlier replies fill the envelope
+	planned  bool // repliesOp.Plan plans it; otherwise it is answered already, or is an operation of its own
+	noRoom   bool // the answers to earlier entries fill the message
+	deferred bool // the failure jobs of earlier entries fill the envelope, so the worker must repeat this reply
 	answer   []byte
 	answered bool
-	fenced   bool // only a leader may send the answer
+	fenced   bool // the answer may be sent only while this node leads; see answerLeaseLost
 }
 
 // replyOverhead is about the size of a replyEntry.
@@ -63,7 +63,7 @@ func (j *jobConsumer) AckMany(prefix string, header, body []byte, reply string) 
 	j.q.submit(o)
 	for i := range o.entries {
 		if e := &o.entries[i]; !e.planned && !e.answered && e.ack.wait != nil {
-			j.q.st.Submit(&e.ack) // behind the children that the worker has published
+			j.q.st.Submit(&e.ack) // in the lane of publishes, so that it follows the children that the worker has published
 		}
 	}
 	o.countAnswer()
@@ -81,10 +81,13 @@ func (o *repliesOp) read(prefix string, fields coalesce.Fields) {
 	for i := range o.entries {
 		start := subjects.Len()
 		_, _ = subjects.Write(fields.Next()) // it cannot fail
-		subject, header, body := subjects.String()[start:], coalesce.AppendBlock(nil, fields.Next()), fields.Next()
+		subject := subjects.String()[start:]
+		header := coalesce.AppendBlock(nil, fields.Next())
+		body := fields.Next()
 		tok, ok := jsapi.ParseAckReply(subject)
 		e := &o.entries[i]
-		e.of, e.ack = o, ackOp{
+		e.of = o
+		e.ack = ackOp{
 			j: o.j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, deliveries: tok.Delivered, published: tok.Timestamp,
 			ack: jsapi.ParseAck(body), reply: o.reply, entry: e,
 		}
@@ -109,21 +112,23 @@ func hasAckPrefix(subject, prefix string) bool {
 }
 
 // Plan implements plan.Op.
-func (o *repliesOp) Plan(p *plan.Planner) (rests uint64) {
+func (o *repliesOp) Plan(p *plan.Planner) (dependsOn uint64) {
 	q := o.j.q
-	room, written := q.out.MaxPayload(), q.failures.written
+	room := q.out.MaxPayload()
+	written := q.failures.written
 	for i := range o.entries {
 		e := &o.entries[i]
 		if o.worker != nil && !e.answered && o.j.live() {
 			o.j.sched.SetWorker(e.ack.seq, e.ack.consumerSeq, o.worker)
 		}
 		if e.planned {
-			e.noRoom, e.deferred = room <= 0, q.failures.written-written >= plan.StepBytes
-			rests = max(rests, e.ack.Plan(p))
+			e.noRoom = room <= 0
+			e.deferred = q.failures.written-written >= plan.StepBytes
+			dependsOn = max(dependsOn, e.ack.Plan(p))
 			room -= len(e.ack.signal)
 		}
 	}
-	return rests
+	return dependsOn
 }
 
 // Done implements plan.Op.
@@ -140,13 +145,15 @@ func (o *repliesOp) Fail(bool) {}
 
 // countAnswer sends the answers once the last one is known.
 func (o *repliesOp) countAnswer() {
-	if o.open--; o.open > 0 {
+	o.open--
+	if o.open > 0 {
 		return
 	}
 	q := o.j.q
 	q.g.ackBytes -= o.size
 	// Answers that do not fit are asked for again. The first always goes, so the worker makes progress.
-	send, body := q.out.Send, make([]byte, 0, len(o.entries)*coalesce.FieldOverhead)
+	send := q.out.Send
+	body := make([]byte, 0, len(o.entries)*coalesce.FieldOverhead)
 	room := q.out.MaxPayload() - len(o.entries)*(coalesce.FieldOverhead+len(coalesce.AnswerAgain)) - answerHeaderRoom
 	for i := range o.entries {
 		e := &o.entries[i]
@@ -156,7 +163,8 @@ func (o *repliesOp) countAnswer() {
 		case e.fenced:
 			send = q.out.SendFenced
 		}
-		body, room = coalesce.AppendField(body, e.answer), room-len(e.answer)
+		body = coalesce.AppendField(body, e.answer)
+		room -= len(e.answer)
 	}
 	send(o.reply, coalesce.AppendHeader(make([]byte, 0, answerHeaderRoom), len(o.entries)), body)
 }

@@ -39,7 +39,7 @@ func Search(st *leader.Stream, q *Queue, ac *api.Call) {
 type jobIndex struct{ q *Queue }
 
 func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
-	now := x.q.g.Clock.Now()
+	now := x.q.now()
 	defer x.q.failures.describe(info)
 	x.q.steps.Describe(info, now)
 	j := x.q.holderOf(info.Subject, job)
@@ -58,11 +58,13 @@ func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	case jsapi.JobRunning:
 		info.Worker = j.WorkerName(j.sched.Worker(job.Seq))
 	case jsapi.JobBlocked:
-		info.HeldBy, info.Holder = jsapi.HeldByKey, j.keyHolder(job)
+		info.HeldBy = jsapi.HeldByKey
+		info.Holder = j.keyHolder(job)
 	case jsapi.JobWaiting:
 		info.HeldBy = jsapi.HeldByBatch
 	case jsapi.JobDelayed:
-		if info.HeldBy = jsapi.HeldByTime; info.WaitingForSignal != "" {
+		info.HeldBy = jsapi.HeldByTime
+		if info.WaitingForSignal != "" {
 			info.HeldBy = jsapi.HeldBySignal
 		}
 	case jsapi.JobReady:
@@ -88,7 +90,7 @@ func (j *jobConsumer) keyHolder(job *jobs.Job) uint64 {
 			first = min(first, seq)
 		}
 	}
-	if first == job.Seq { // it waits for the backlog of a new consumer
+	if first == job.Seq { // it waits only until a new consumer has indexed its backlog
 		return 0
 	}
 	return first
@@ -99,13 +101,13 @@ func (j *jobConsumer) heldBy(job *jobs.Job, now int64) jsapi.JobHold {
 	if j.m.Config().PauseUntil > now {
 		return jsapi.HeldByPaused
 	}
-	rest := jsapi.HeldByBacklog
+	otherwise := jsapi.HeldByBacklog
 	if j.sched.Reserved(job.Seq) {
-		rest = jsapi.HeldByWorkflowWorker
+		otherwise = jsapi.HeldByWorkflowWorker
 	} else if j.sched.Info().Running == 0 && j.m.Info(now).NumWaiting == 0 {
-		rest = jsapi.HeldByNoWorker
+		otherwise = jsapi.HeldByNoWorker
 	}
-	return cmp.Or(j.sched.Limited(job, now), rest)
+	return cmp.Or(j.sched.Limited(job, now), otherwise)
 }
 
 func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
@@ -118,28 +120,30 @@ func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 		if j.c.Gone() {
 			continue
 		}
-		seqs, ok := j.sched.Find(state, x.q.g.Clock.Now())
+		seqs, ok := j.sched.Find(state, x.q.now())
 		j.check()
 		if !ok {
 			return nil, false
 		}
-		all, indexed = append(all, seqs...), indexed && !j.Indexing()
+		all = append(all, seqs...)
+		indexed = indexed && !j.Indexing()
 	}
 	return all, indexed || state != jsapi.JobReady && state != jsapi.JobDelayed
 }
 
 func (x jobIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
 	q := x.q
-	j, now := q.holderOf(subject, job), q.g.Clock.Now()
+	j := q.holderOf(subject, job)
+	now := q.now()
 	if m := q.s.Planned(job.Seq); m != nil {
-		j.postpone(m) // its wait may only seem to be over
+		j.postpone(m) // after a correction of the clock, its wait may only seem to be over
 	}
 	moved := j.sched.Move(job, due, now)
 	switch waits := q.journals.Waits(job.Seq, now); {
 	case !moved:
-	case waits != nil && waits.Earliest().Until == 0: // its next run registers its waits again
+	case waits != nil && waits.Earliest().Until == 0: // a workflow without a deadline; its next run sends its waits again
 		q.journals.Wake(job.Seq, now)
-	case waits != nil:
+	case waits != nil: // a workflow, whose earliest deadline moves
 		j.sched.Move(job, q.journals.MoveDeadline(job.Seq, due, now), now)
 	default:
 		if at != 0 {

@@ -15,7 +15,8 @@ import (
 const resumePause = time.Second
 
 func (x jobIndex) Skip(seq uint64, links jobs.Links, result []byte) {
-	w, ack := x.q.workflows, &history.Reply{Result: result}
+	w := x.q.workflows
+	ack := &history.Reply{Result: result}
 	x.q.history.Finish(seq, ack)
 	w.corrected(seq, links, ack)
 	w.batches.Resume(seq, links)
@@ -35,9 +36,9 @@ type resumeOp struct {
 	plan.OpBase
 	w   *workflows
 	out publish.Appender
-	// What Plan decided.
-	bytes int
-	full  bool
+	// The results of Plan.
+	bytes int  // of the dead letters that it has read
+	full  bool // the queue has rejected a job
 }
 
 // Plan implements plan.Op.
@@ -52,7 +53,8 @@ func (o *resumeOp) Plan(p *plan.Planner) uint64 {
 		if !ok {
 			continue
 		}
-		if o.full = o.visit(p, v) != nil; o.full {
+		o.full = o.visit(p, v) != nil
+		if o.full {
 			break
 		}
 		w.batches.Visited(v)

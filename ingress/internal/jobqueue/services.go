@@ -52,9 +52,9 @@ func (j *jobConsumer) passOn(subject string, job *jobs.Job) bool {
 	case j:
 		return false
 	case nil:
-		j.sched.Remove(job, j.q.g.Clock.Now())
+		j.sched.Remove(job, j.q.now())
 	default:
-		j.sched.Transfer(job, to.sched, j.q.g.Clock.Now())
+		j.sched.Transfer(job, to.sched, j.q.now())
 		to.noteAdoptedDead()
 		to.changed()
 	}

@@ -19,13 +19,13 @@ func (q *Queue) PrepareStats(ac *api.Call) (reply func()) {
 	var report *stats.Report
 	bad := jsapi.DecodeOptional(ac.Body, &req)
 	if bad == nil {
-		report, bad = stats.NewReport(req, q.g.Clock.Now())
+		report, bad = stats.NewReport(req, q.now())
 	}
 	if bad != nil {
 		ac.Error(bad)
 		return nil
 	}
-	report.Capture(q.unique.Rows, q.stats.peek(), q.depth())
+	report.Capture(q.rows, q.stats.peek(), q.depth())
 	store, _ := q.g.Store.(jobStore) // any other store cannot hold a job queue
 	rows := &indexReader{store: store, stream: q.st.Row.ID, prefix: []byte{0, 0, 0, 0}}
 	return func() {
@@ -42,7 +42,7 @@ func (q *Queue) Summary() *stats.Summary {
 	if q == nil || !q.g.hasLevel(feature.Statistics) {
 		return new(stats.Summary)
 	}
-	return stats.ReadSummary(q.unique.Rows, q.stats.peek())
+	return stats.ReadSummary(q.rows, q.stats.peek())
 }
 
 // Totals returns what the queue has counted since this leader loaded it, or nil for a nil Queue.

@@ -20,15 +20,17 @@ func (j *jobConsumer) resumeWait(job *jobs.Job, now int64) {
 
 // fenceRuns precedes the deletion of the consumer. It keeps the earlier runs of stored jobs from writing checkpoints.
 func (j *jobConsumer) fenceRuns() {
-	q, in := j.q, j.sched.Info()
+	q := j.q
+	in := j.sched.Info()
 	if q.history.On() && in.DeliveredStream >= q.s.State().FirstSeq && q.g.hasLevel(feature.Checkpoints) {
 		q.steps.RaiseFence(in.DeliveredConsumer, in.DeliveredStream)
 	}
 }
 
 func (x jobIndex) Signal(m *record.Message, name string, value []byte) error {
-	q, now := x.q, x.q.g.Clock.Now()
-	q.postpone(m) // its wait may only seem to be over
+	q := x.q
+	now := x.q.now()
+	q.postpone(m) // after a correction of the clock, its wait may only seem to be over
 	wakes, err := q.steps.Signal(m.Seq, steps.Signal{Name: name, Value: value, Time: q.suspensions.stampArrival()}, now)
 	if wakes {
 		q.suspensions.wake(m)
@@ -46,8 +48,9 @@ func (d deadJobs) Import(seq, letter uint64, from steps.Origin) {
 		return
 	}
 	// The letter may be from an earlier queue of the same name, whose sequences now belong to other jobs.
-	if old := q.history.Record(from.Seq); from.Seq >= seq || q.s.Planned(from.Seq) != nil ||
-		old != nil && (old.State != jsapi.JobDead || old.DeadSeq != letter) {
+	old := q.history.Record(from.Seq)
+	recordIsOfAnotherJob := old != nil && (old.State != jsapi.JobDead || old.DeadSeq != letter)
+	if from.Seq >= seq || q.s.Planned(from.Seq) != nil || recordIsOfAnotherJob {
 		from.Seq = 0
 	}
 	q.steps.Import(seq, from)

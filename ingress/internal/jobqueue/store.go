@@ -13,7 +13,7 @@ func (q *Queue) Stored(m *record.Message) {
 	began := q.replacedSince
 	q.replacedSince = 0
 	job, ok := q.rules.Read(m)
-	if !ok {
+	if !ok { // the message is a schedule
 		if q.controllable() {
 			q.schedules().Put(m.Seq, jobs.Firings{})
 		}
@@ -32,7 +32,7 @@ func (q *Queue) Stored(m *record.Message) {
 		q.debounces().Continue(&job, began)
 	}
 	if j != nil {
-		j.sched.Add(&job, q.g.Clock.Now())
+		j.sched.Add(&job, q.now())
 		if job.At != 0 {
 			j.postpone(m)
 		}
@@ -112,7 +112,7 @@ func (r replacer) RetryNow(seq uint64) bool {
 	}
 	job, _ := r.q.rules.Read(m)
 	j := r.q.holderOf(m.Subject, &job)
-	if j == nil || !j.live() || !j.sched.RetryNow(seq, r.q.g.Clock.Now()) {
+	if j == nil || !j.live() || !j.sched.RetryNow(seq, r.q.now()) {
 		return false
 	}
 	j.changed()
@@ -131,12 +131,12 @@ func (r replacer) Replace(seq uint64) {
 	q.endReplaced(seq, jobs.Attempt{})
 }
 
-func (q *Queue) debounces() jobs.Debounces { return jobs.Debounces{Rows: q.unique.Rows} }
+func (q *Queue) debounces() jobs.Debounces { return jobs.Debounces{Rows: q.rows} }
 
 // limitDelay brings a job forward that was just indexed, if its chain of replacements has waited long enough.
 func (j *jobConsumer) limitDelay(job *jobs.Job) {
 	if due := j.q.debounces().Due(job); due < job.Due {
-		j.sched.Move(job, due, j.q.g.Clock.Now())
+		j.sched.Move(job, due, j.q.now())
 	}
 }
 

@@ -30,7 +30,7 @@ func (s *suspensions) stampArrival() int64 {
 // wakeIf wakes a job if one of its waits matches.
 func (s *suspensions) wakeIf(m *record.Message, matches func(jsapi.JobWait) bool) {
 	q := s.q
-	if slices.ContainsFunc(q.journals.Waits(m.Seq, q.g.Clock.Now()), matches) {
+	if slices.ContainsFunc(q.journals.Waits(m.Seq, q.now()), matches) {
 		s.wake(m)
 	}
 }
@@ -38,7 +38,7 @@ func (s *suspensions) wakeIf(m *record.Message, matches func(jsapi.JobWait) bool
 // wake makes a job that is not running due.
 func (s *suspensions) wake(m *record.Message) {
 	q := s.q
-	now := q.g.Clock.Now()
+	now := q.now()
 	job, _ := q.rules.Read(m)
 	q.journals.Wake(m.Seq, now)
 	if j := q.holderOf(m.Subject, &job); j != nil {
@@ -51,7 +51,7 @@ func (s *suspensions) wake(m *record.Message) {
 func (s *suspensions) interrupt(m *record.Message, note journal.Note) {
 	q := s.q
 	job, _ := q.rules.Read(m)
-	q.journals.Note(m.Seq, note, q.g.Clock.Now())
+	q.journals.Note(m.Seq, note, q.now())
 	s.resume(&job)
 	if status, _ := q.workflows.batches.Status(m.Seq); status == batches.Free {
 		s.wake(m)
@@ -61,7 +61,7 @@ func (s *suspensions) interrupt(m *record.Message, note journal.Note) {
 // endBackoffs makes a suspended job retry its failed steps now, and reports whether it has any. Its other waits stay.
 func (s *suspensions) endBackoffs(m *record.Message) bool {
 	q := s.q
-	ended := q.journals.EndBackoffs(m.Seq, q.g.Clock.Now())
+	ended := q.journals.EndBackoffs(m.Seq, q.now())
 	if ended {
 		s.wake(m)
 	}
@@ -83,7 +83,7 @@ func (s *suspensions) saveMapOutcome(seq uint64, awaited *journal.Map) (size int
 	if entries == nil || !q.quota.Fits(seq, len(entries)) {
 		return 0
 	}
-	q.journals.AppendOwn(seq, entries, q.g.Clock.Now())
+	q.journals.AppendOwn(seq, entries, q.now())
 	return len(entries)
 }
 
@@ -97,7 +97,8 @@ func (s *suspensions) resume(job *jobs.Job) {
 // describe adds the state of a workflow to the info of a stored job, which has its state and HeldBy.
 func (s *suspensions) describe(info *jsapi.JobInfo, now int64) {
 	journals := s.q.journals
-	if journals.Describe(info); info.State == jsapi.JobDelayed {
+	journals.Describe(info)
+	if info.State == jsapi.JobDelayed {
 		journals.Waits(info.Seq, now).Describe(info)
 	}
 	if info.Waits != nil && info.Due.Equal(jobs.Timestamp(jobs.Waiting)) {

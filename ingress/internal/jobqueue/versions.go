@@ -39,7 +39,8 @@ type requirement struct {
 // matcher returns a test of jsapi.NextRequest.Versions.
 func (r requirement) matcher() func(versions string) bool {
 	name, _ := json.Marshal(r.task) // a string always encodes
-	first, later := "{"+string(name)+":", ","+string(name)+":"
+	first := "{" + string(name) + ":"
+	later := "," + string(name) + ":"
 	return func(versions string) bool {
 		rest, ok := strings.CutPrefix(versions, first)
 		if !ok {
@@ -79,7 +80,8 @@ func (j *jobConsumer) route(m *record.Message, job *jobs.Job, now int64) bool {
 		}
 		return !j.needsRouting(m) || !j.sched.Reserve(job)
 	}
-	first, last := needs[0].matcher(), needs[len(needs)-1].matcher()
+	first := needs[0].matcher()
+	last := needs[len(needs)-1].matcher()
 	capable := j.workflowPulls.WithVersions(func(versions string) bool { return first(versions) && last(versions) })
 	if j.sched.Route(job, capable, avoid) {
 		return true

@@ -36,7 +36,8 @@ func (x jobIndex) Counts() (map[jsapi.JobState]uint64, bool) {
 		if _, indexing := s.Backlog(); indexing {
 			return nil, false
 		}
-		in, waiting := s.Info(), s.CountWaiting()
+		in := s.Info()
+		waiting := s.CountWaiting()
 		running, _ := s.Find(jsapi.JobRunning, 0) // unlike in.Running, without the leases of removed jobs
 		counts[jsapi.JobBlocked] += in.Blocked
 		counts[jsapi.JobWaiting] += waiting
@@ -56,10 +57,11 @@ func (x jobIndex) Counts() (map[jsapi.JobState]uint64, bool) {
 }
 
 func (x jobIndex) Paused() (paused bool) {
-	now := x.q.g.Clock.Now()
+	now := x.q.now()
 	for j := range x.q.allConsumers {
 		if !j.c.Gone() {
-			if paused = j.m.Config().PauseUntil > now; !paused {
+			paused = j.m.Config().PauseUntil > now
+			if !paused {
 				break
 			}
 		}
@@ -75,7 +77,7 @@ func (x jobIndex) hasSchedules(n uint64) bool {
 func (x jobIndex) Upcoming(tenant string, limit int) (seqs []uint64) {
 	var all []jobs.Upcoming
 	for s := range x.schedulers {
-		all = append(all, s.Upcoming(jobs.TenantName(tenant), limit, x.q.g.Clock.Now())...)
+		all = append(all, s.Upcoming(jobs.TenantName(tenant), limit, x.q.now())...)
 	}
 	slices.SortStableFunc(all, func(a, b jobs.Upcoming) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), a.Round-b.Round)
@@ -88,12 +90,13 @@ func (x jobIndex) Upcoming(tenant string, limit int) (seqs []uint64) {
 
 func (x jobIndex) NextRetry(from uint64) (first uint64, retry bool) {
 	for s := range x.schedulers {
-		if seq, is := s.NextRetry(from, x.q.g.Clock.Now()); seq != 0 && (first == 0 || seq < first || seq == first && is) {
-			first, retry = seq, is
+		seq, isRetry := s.NextRetry(from, x.q.now())
+		if seq != 0 && (first == 0 || seq < first || seq == first && isRetry) {
+			first, retry = seq, isRetry
 		}
 	}
 	retries := func(w jsapi.JobWait) bool { return w.Retry }
-	return first, retry || first != 0 && slices.ContainsFunc(x.q.journals.Waits(first, x.q.g.Clock.Now()), retries)
+	return first, retry || first != 0 && slices.ContainsFunc(x.q.journals.Waits(first, x.q.now()), retries)
 }
 
 func (x jobIndex) NextTenant(after jobs.Name) (first jobs.Name, found bool) {
@@ -109,7 +112,8 @@ func (x jobIndex) ActiveTenants() (all []jobs.Name, complete bool) {
 	complete = true
 	for s := range x.schedulers {
 		tenants, ok := s.ActiveTenants()
-		all, complete = append(all, tenants...), complete && ok
+		all = append(all, tenants...)
+		complete = complete && ok
 	}
 	return all, complete
 }

@@ -69,7 +69,8 @@ func (l *workerList) workersOf(j *jobConsumer) (all []jsapi.JobWorker) {
 	})
 	for seq, attempt := range j.sched.Leases {
 		w := find(attempt.Worker)
-		if w.Running++; len(w.Jobs) < maxJobsPerWorker && l.jobsLeft > 0 && l.bytesLeft > 0 {
+		w.Running++
+		if len(w.Jobs) < maxJobsPerWorker && l.jobsLeft > 0 && l.bytesLeft > 0 {
 			w.Jobs = append(w.Jobs, l.describe(seq, attempt))
 		}
 	}

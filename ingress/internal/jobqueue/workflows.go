@@ -20,10 +20,10 @@ type workflows struct {
 	batches *batches.Set
 	reader  jobs.LinkReader
 
-	stepping  bool  // a workflowOp is in flight
-	resuming  bool  // a resumeOp is in flight
+	stepping  bool  // a batchStepOp is in flight
+	resuming  bool  // a redriveDependentsOp is in flight
 	timer     int64 // as set in the group's timers
-	rejectOps int   // that are not done
+	rejectOps int   // the number of those in flight
 }
 
 func newWorkflows(q *Queue) *workflows {
@@ -82,7 +82,7 @@ func (w *workflows) Due(int64) {
 	w.q.submitTask(&workflowOp{w: w})
 }
 
-func (w *workflows) now() int64 { return w.q.g.Clock.Now() }
+func (w *workflows) now() int64 { return w.q.now() }
 
 func (w *workflows) links(m *record.Message) jobs.Links { return w.reader.Read(m.Subject, m.Header) }
 
@@ -115,7 +115,7 @@ func (w *workflows) stored(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	if w.batches.Add(m.Seq, p.Links, w.now()) && j != nil {
 		j.sched.Move(job, jobs.Waiting, w.now())
 	}
-	if p.Parent != nil && w.q.grants(p.Parent) { // a redriven child names a lease that is over
+	if p.Parent != nil && w.q.grants(p.Parent) { // a redriven child names a lease that has ended
 		w.batches.Adopt(p.Links)
 	}
 	w.changed()
@@ -147,25 +147,29 @@ func (w *workflows) abandon(job *jobs.Job, j *jobConsumer, detail string) {
 
 // ended counts a job that has left the queue, and completes its final info. Its consumer j may be nil.
 func (w *workflows) ended(m *record.Message, job *jobs.Job, j *jobConsumer, info *jsapi.JobInfo) {
-	if w.knows(job) {
-		links := w.links(m)
-		if j != nil && j.sched.Running(m.Seq) {
-			w.batches.Stopping(m.Seq, links)
-		}
-		if info.Steps = jobs.BatchTexts(w.batches.End(m.Seq, links, info.State, w.now())); info.DeadSeq != 0 {
-			w.batches.AddLetter(m.Seq, links, info.DeadSeq)
-		}
-		final := *info
-		if final.Seq = m.Seq; final.State == jsapi.JobDead {
-			w.q.history.Describe(&final, m) // for its last error
-		}
-		result := batches.ResultOf(&final)
-		w.batches.Conclude(links, &result, info.DeadSeq, w.now())
-		if info.Reason == jsapi.JobReasonDependency {
-			w.batches.ResumeLate(links, info.DeadSeq)
-		}
-		w.changed()
+	if !w.knows(job) {
+		return
 	}
+	links := w.links(m)
+	if j != nil && j.sched.Running(m.Seq) {
+		w.batches.Stopping(m.Seq, links)
+	}
+	awaited := w.batches.End(m.Seq, links, info.State, w.now())
+	info.Steps = jobs.BatchTexts(awaited)
+	if info.DeadSeq != 0 {
+		w.batches.AddLetter(m.Seq, links, info.DeadSeq)
+	}
+	final := *info
+	final.Seq = m.Seq
+	if final.State == jsapi.JobDead {
+		w.q.history.Describe(&final, m) // for its last error
+	}
+	result := batches.ResultOf(&final)
+	w.batches.Conclude(links, &result, info.DeadSeq, w.now())
+	if info.Reason == jsapi.JobReasonDependency {
+		w.batches.ResumeLate(links, info.DeadSeq)
+	}
+	w.changed()
 }
 
 // corrected counts a job that had ended as dead as done.
@@ -200,13 +204,16 @@ func (w *workflows) endWait(job *jobs.Job) {
 // describe corrects the info of a stored job that waits, or is delayed forever.
 func (w *workflows) describe(info *jsapi.JobInfo, job *jobs.Job) {
 	if job.Latest != 0 {
-		limited := *job
-		if limited.Due, job = w.q.debounces().Due(job), &limited; info.Consumer == "" {
+		debounced := *job
+		debounced.Due = w.q.debounces().Due(job)
+		job = &debounced
+		if info.Consumer == "" {
 			job.Describe(info, w.now())
 		}
 	}
 	if w.knows(job) && w.batches.Describe(info) != batches.Free && info.State != jsapi.JobDead {
-		if info.Due = (time.Time{}); job.Due > max(w.now(), job.Time) && len(info.Steps) == 0 {
+		info.Due = (time.Time{})
+		if job.Due > max(w.now(), job.Time) && len(info.Steps) == 0 {
 			info.Due = jobs.Timestamp(job.Due)
 		}
 		if info.State != jsapi.JobBlocked {

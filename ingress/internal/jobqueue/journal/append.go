@@ -48,16 +48,19 @@ type Append struct {
 // parse reads the options and the entries, and returns the rest of the reply.
 func (a *Append) parse(text []byte) (rest []byte, rejection string) {
 	options, entries, _ := bytes.Cut(text, []byte{'\n'})
-	if rejection = decodeOptions(options, a); rejection != "" {
+	rejection = decodeOptions(options, a)
+	if rejection != "" {
 		return nil, rejection
 	}
-	if rejection = cmp.Or(checkVersion(a.Version), checkOption("children", a.Children, "cancel")); rejection != "" {
+	rejection = cmp.Or(checkVersion(a.Version), checkOption("children", a.Children, "cancel"))
+	if rejection != "" {
 		return nil, rejection
 	}
 	rest = entries
 	for i := range a.Count {
 		entry, after, complete := bytes.Cut(rest, []byte{'\n'})
-		switch rest = after; {
+		rest = after
+		switch {
 		case !complete || len(entry) == 0 || !utf8.Valid(entry):
 			return nil, badJournal("entry %d of %d must be UTF-8 text that ends with a line feed", i+1, a.Count)
 		case len(entry) > MaxEntry:
@@ -65,7 +68,8 @@ func (a *Append) parse(text []byte) (rest []byte, rejection string) {
 				"return a reference from the step", len(entry), MaxEntry)
 		}
 	}
-	a.Entries, a.sum = entries[:len(entries)-len(rest)], uint64(crc32.ChecksumIEEE(text[:len(text)-len(rest)]))
+	a.Entries = entries[:len(entries)-len(rest)]
+	a.sum = uint64(crc32.ChecksumIEEE(text[:len(text)-len(rest)]))
 	return rest, ""
 }
 
@@ -92,7 +96,8 @@ func (s *Store) Check(seq uint64, a *Append) (rejection string) {
 	if len(a.Take) == 0 {
 		return ""
 	}
-	box, taken := s.Mailbox(seq), map[string]uint64{}
+	box := s.Mailbox(seq)
+	taken := map[string]uint64{}
 	for _, t := range a.Take {
 		if m, ok := box.Peek(t.Topic, taken[t.Topic]); !ok || m.Seq != t.Seq {
 			return badJournal("message %d is not the oldest unread one of topic %.64q", t.Seq, t.Topic)
@@ -109,13 +114,16 @@ func (s *Store) Append(seq, run uint64, a *Append, now int64) {
 		h.flags |= flagCancelsChildren
 	}
 	s.putLines(&h, a.Entries, now)
-	h.lastRun, h.lastSum, h.lastNow = run, a.sum, uint64(now)
+	h.lastRun = run
+	h.lastSum = a.sum
+	h.lastNow = uint64(now)
 	if len(a.Take) > 0 {
 		box := s.Mailbox(seq)
 		for _, t := range a.Take {
 			box.Take(t.Topic)
 		}
-		h.flags, h.mailBytes = h.flags&^flagUnreadRound, uint64(box.Bytes())
+		h.flags &^= flagUnreadRound
+		h.mailBytes = uint64(box.Bytes())
 	}
 	s.putHead(seq, &h)
 }

@@ -17,7 +17,8 @@ func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 		flags: from.flags & (flagSplit | flagCancelsChildren), version: from.version,
 		entries: from.entries, bytes: from.bytes, mailBytes: from.mailBytes,
 	}
-	h.journal, h.mailbox = s.copyRows(to, kindLine, from.journal), s.copyRows(to, mailbox.Kind, from.mailbox)
+	h.journal = s.copyRows(to, kindLine, from.journal)
+	h.mailbox = s.copyRows(to, mailbox.Kind, from.mailbox)
 	to.putHead(next, &h)
 	return h.size()
 }
@@ -28,7 +29,8 @@ func (s *Store) copyRows(to *Store, kind byte, number uint64) (copied uint64) {
 		return 0
 	}
 	to.assignNumber(&copied)
-	prefix, end := key(kind, copied), key(kind, number+1)
+	prefix := key(kind, copied)
+	end := key(kind, number+1)
 	for at := key(kind, number); bytes.Compare(at, end) < 0; {
 		at = s.rows.Scan(at, end, scanRows, func(k, value []byte) { to.rows.Put(append(prefix, k[len(prefix):]...), value) })
 	}

@@ -10,11 +10,13 @@ import (
 )
 
 const (
-	// A record holds up to recordEntries of the newest entries in recordBytes. About recordReads bytes are read for it.
+	// The history record of a job holds up to recordEntries of its newest entries, in recordBytes. About recordReads bytes are
+	// read for it.
 	recordEntries = 256
 	recordBytes   = 16 << 10
 	recordReads   = 1 << 20
-	// envelopeReads is after how many bytes an envelope reads little for each record, as when many jobs expire at once.
+	// After envelopeReads bytes were read for the records of one envelope, as when many jobs expire at once, only recordBytes
+	// are read for each further one.
 	envelopeReads = 32 << 20
 	// recordMessages is how many bytes of unread messages a record holds.
 	recordMessages = 32 << 10
@@ -34,7 +36,8 @@ func (s *Store) Describe(info *jsapi.JobInfo) {
 	}
 	if h.flags&flagArguments != 0 {
 		start := s.blob(kindArguments, info.Seq).Start()
-		info.Data, info.Size = start[:min(len(start), jsapi.MaxJobData)], int(h.argumentBytes)
+		info.Data = start[:min(len(start), jsapi.MaxJobData)]
+		info.Size = int(h.argumentBytes)
 	}
 }
 
@@ -48,7 +51,8 @@ func (ws Waits) Describe(info *jsapi.JobInfo) {
 		if len(w.Signals) > 0 && info.WaitingForSignal == "" {
 			info.WaitingForSignal = w.Signals[0]
 		}
-		switch info.Sleeping = info.Sleeping && isTimer(&w) && !w.Retry; {
+		info.Sleeping = info.Sleeping && isTimer(&w) && !w.Retry
+		switch {
 		case w.Batch != "":
 			info.HeldBy = jsapi.HeldByBatch
 		case !isTimer(&w) && info.HeldBy != jsapi.HeldByBatch:
@@ -80,32 +84,41 @@ func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo, envelope uint64) {
 		info.UnreadMessages = s.Mailbox(seq).Oldest(recordMessages)
 		s.summarized += recordMessages
 	}
-	if info.Journal == nil {
-		return
+	if info.Journal != nil {
+		s.summarizeLines(seq, info.Journal)
 	}
-	h, j, budget := s.head(seq), info.Journal, recordReads
+}
+
+// summarizeLines sets the Lines of a record to at most recordBytes. It leaves out the largest values, and then the oldest
+// entries.
+func (s *Store) summarizeLines(seq uint64, summary *jsapi.JobJournal) {
+	readBudget := recordReads
 	if s.summarized > envelopeReads {
-		budget = recordBytes
+		readBudget = recordBytes
 	}
-	j.Omitted = j.Entries - min(j.Entries, recordEntries, budget/(j.Bytes/j.Entries))
+	averageLine := summary.Bytes / summary.Entries
+	summary.Omitted = summary.Entries - min(summary.Entries, recordEntries, readBudget/averageLine)
+	h := s.head(seq)
 	var lines []byte
-	limit := recordBytes
-	s.eachLine(&h, j.Omitted, recordReads, func(line []byte) bool {
-		lines, s.summarized = appendAbridged(lines, line, limit), s.summarized+len(line)
-		for len(lines) > recordBytes && limit > shortValue {
+	valueLimit := recordBytes
+	s.eachLine(&h, summary.Omitted, recordReads, func(line []byte) bool {
+		lines = appendAbridged(lines, line, valueLimit)
+		s.summarized += len(line)
+		for len(lines) > recordBytes && valueLimit > shortValue {
 			var shorter []byte
-			limit /= 2
+			valueLimit /= 2
 			for line := range bytes.Lines(lines) {
-				shorter = appendAbridged(shorter, line, limit)
+				shorter = appendAbridged(shorter, line, valueLimit)
 			}
 			lines = shorter
 		}
 		return true
 	})
-	for ; len(lines) > recordBytes; j.Omitted++ {
+	for len(lines) > recordBytes {
 		_, lines, _ = bytes.Cut(lines, []byte{'\n'})
+		summary.Omitted++
 	}
-	j.Lines = string(lines)
+	summary.Lines = string(lines)
 }
 
 // Page sets the lines of an info to those from an index on that fit room bytes of JSON. They come from the job's journal
@@ -126,11 +139,14 @@ func (s *Store) Page(seq uint64, info *jsapi.JobInfo, from, room int) {
 	next := from
 	s.eachLine(&h, from, pageBytes, func(line []byte) bool {
 		quoted, _ := json.Marshal(string(line)) // a string always encodes
-		switch room -= len(quoted); {
+		room -= len(quoted)
+		switch {
 		case room >= 0:
-			lines, next = append(lines, line...), next+1
-		case next == from:
-			lines, next = appendAbridged(nil, line, shortValue), next+1
+			lines = append(lines, line...)
+			next++
+		case next == from: // even the first line does not fit
+			lines = appendAbridged(nil, line, shortValue)
+			next++
 		}
 		return room > 0 && len(lines) < pageBytes
 	})

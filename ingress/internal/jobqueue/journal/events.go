@@ -35,8 +35,8 @@ type event struct {
 // inbox has the next message of each topic that no earlier event has.
 type inbox struct {
 	box   *mailbox.Box
-	given map[string]uint64
-	next  map[string]mailbox.Message
+	given map[string]uint64          // the number of used messages, by topic
+	next  map[string]mailbox.Message // a cache for peekNext
 }
 
 func (in *inbox) peek(topic string) mailbox.Message {
@@ -71,7 +71,9 @@ func (src *Sources) firstEvent(w *jsapi.JobWait, in *inbox) (first event) {
 	if at, ok := src.Ended[w.Batch]; ok {
 		offer(event{Type: "batch", at: at})
 	}
-	first.Wait, first.Time, first.wait = w.Name, first.at/millisecond, w
+	first.Wait = w.Name
+	first.Time = first.at / millisecond
+	first.wait = w
 	return first
 }
 
@@ -86,7 +88,7 @@ func (src *Sources) eachEvent(waits Waits, yield func(*event) bool) {
 		var first *event
 		for i := range events {
 			e := &events[i]
-			if e.Seq != 0 && e.Seq != in.peek(e.Name).Seq {
+			if e.Seq != 0 && e.Seq != in.peek(e.Name).Seq { // another wait has used its message
 				*e = src.firstEvent(e.wait, in)
 			}
 			if e.Type != "" && (first == nil || e.at < first.at) {
@@ -107,7 +109,8 @@ func (src *Sources) eachEvent(waits Waits, yield func(*event) bool) {
 // Events returns the answer to VerbAwait, and the number of its events: the first one, and those that fit room bytes. saved
 // is the time of the reply's append, or 0.
 func (src *Sources) Events(waits Waits, saved int64, room int) (answer []byte, count int) {
-	if answer = fmt.Appendf(nil, `+EVENTS {"now":%d`, src.Now/millisecond); saved != 0 {
+	answer = fmt.Appendf(nil, `+EVENTS {"now":%d`, src.Now/millisecond)
+	if saved != 0 {
 		answer = fmt.Appendf(answer, `,"saved":%d`, saved/millisecond)
 	}
 	answer = append(answer, `,"events":[`...)
@@ -119,7 +122,8 @@ func (src *Sources) Events(waits Waits, saved int64, room int) (answer []byte, c
 			}
 			answer = append(answer, ',')
 		}
-		answer, count = append(answer, text...), count+1
+		answer = append(answer, text...)
+		count++
 		return true
 	})
 	return append(answer, "]}"...), count

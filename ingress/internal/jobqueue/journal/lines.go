@@ -41,14 +41,17 @@ func (s *Store) putLines(h *head, entries []byte, now int64) {
 	var line []byte
 	for entry := range bytes.Lines(entries) {
 		s.assignNumber(&h.journal)
-		line = append(append(strconv.AppendInt(line[:0], now/millisecond, 10), '\t'), entry...)
+		line = strconv.AppendInt(line[:0], now/millisecond, 10)
+		line = append(line, '\t')
+		line = append(line, entry...)
 		for at := 0; at < len(line); at += partSize {
 			s.rows.Put(lineKey(h.journal, h.entries, byte(at/partSize)), line[at:min(at+partSize, len(line))])
 		}
 		if len(line) > partSize {
 			h.flags |= flagSplit
 		}
-		h.entries, h.bytes = h.entries+1, h.bytes+uint64(len(line))
+		h.entries++
+		h.bytes += uint64(len(line))
 	}
 }
 
@@ -60,7 +63,10 @@ func (s *Store) dropLines(h *head) {
 			s.rows.Delete(lineKey(h.journal, i, 0))
 		}
 	}
-	h.flags, h.journal, h.entries, h.bytes = h.flags&^flagSplit, 0, 0, 0
+	h.flags &^= flagSplit
+	h.journal = 0
+	h.entries = 0
+	h.bytes = 0
 }
 
 // Note is an entry that the server writes.
@@ -90,15 +96,18 @@ func (s *Store) eachLine(h *head, from, want int, yield func(line []byte) bool) 
 		return
 	}
 	limit := min(scanRows, 1+want/min(int(h.bytes/h.entries), partSize))
-	at, end := lineKey(h.journal, uint64(from), 0), lineKey(h.journal, h.entries, 0)
+	at := lineKey(h.journal, uint64(from), 0)
+	end := lineKey(h.journal, h.entries, 0)
 	var line []byte
 	for more := true; more && bytes.Compare(at, end) < 0; {
 		at = s.rows.Scan(at, end, limit, func(_, part []byte) {
 			if !more {
 				return
 			}
-			if line = append(line, part...); bytes.HasSuffix(part, []byte{'\n'}) {
-				more, line = yield(line), line[:0]
+			line = append(line, part...)
+			if bytes.HasSuffix(part, []byte{'\n'}) {
+				more = yield(line)
+				line = line[:0]
 			}
 		})
 	}
@@ -106,7 +115,8 @@ func (s *Store) eachLine(h *head, from, want int, yield func(line []byte) bool) 
 
 // Read appends to dst the lines of a job from an index on: the first one, and those that keep dst within room bytes.
 func (s *Store) Read(dst []byte, seq uint64, from, room int) []byte {
-	h, start := s.head(seq), len(dst)
+	h := s.head(seq)
+	start := len(dst)
 	room = min(room, pageBytes)
 	s.eachLine(&h, from, max(room, 0), func(line []byte) bool {
 		fits := len(dst) == start || len(dst)+len(line) <= room

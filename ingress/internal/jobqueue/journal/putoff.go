@@ -47,7 +47,9 @@ func (s *Store) PutOff(seq uint64, cause PutOff, now int64, random func(int64) i
 		h.flags |= flagNoVersion
 	} else {
 		s.blob(kindPutOff, seq).Put([]byte(cause.Unreadable))
-		h.flags, h.putOffBy, h.putOffBytes = h.flags|flagUnreadable, cause.By, uint64(len(cause.Unreadable))
+		h.flags |= flagUnreadable
+		h.putOffBy = cause.By
+		h.putOffBytes = uint64(len(cause.Unreadable))
 	}
 	s.putHead(seq, &h)
 	return int64(h.putOffUntil), age
@@ -58,7 +60,9 @@ func (s *Store) dropPutOff(seq uint64, h *head) {
 	if h.putOffBytes > 0 {
 		s.blob(kindPutOff, seq).Put(nil)
 	}
-	h.flags, h.putOffBy, h.putOffBytes = h.flags&^(flagUnreadable|flagNoVersion), 0, 0
+	h.flags &^= flagUnreadable | flagNoVersion
+	h.putOffBy = 0
+	h.putOffBytes = 0
 }
 
 // endSeries follows a sign that the job has found code that can run it.

@@ -81,7 +81,8 @@ func ParseReply(body []byte) (r *Reply, rest []byte, rejection string) {
 	var entries *Append
 	if text, ok := bytes.CutPrefix(body, []byte("+JOURNAL ")); ok {
 		entries = new(Append)
-		if body, rejection = entries.parse(text); rejection != "" {
+		body, rejection = entries.parse(text)
+		if rejection != "" {
 			return nil, nil, rejection
 		}
 	}
@@ -118,7 +119,8 @@ func (r *Reply) parseArguments(args []byte) (rejection string) {
 		return cmp.Or(rejection, checkVersion(r.Round.Version))
 	case VerbResults:
 		position, batch, _ := bytes.Cut(args, []byte{' '})
-		args, r.Batch = position, string(batch)
+		args = position
+		r.Batch = string(batch)
 	case VerbPolicy, VerbDone: // the options of +DONE are parsed with its result
 		return ""
 	case VerbRead:
@@ -129,7 +131,8 @@ func (r *Reply) parseArguments(args []byte) (rejection string) {
 		}
 	}
 	var err error
-	if r.Number, err = strconv.Atoi(string(args)); err != nil || r.Number < 0 {
+	r.Number, err = strconv.Atoi(string(args))
+	if err != nil || r.Number < 0 {
 		return badJournal("%s takes a whole number from 0, not %.64q", r.Verb, args)
 	}
 	return ""
@@ -141,7 +144,8 @@ func (r *Reply) parseDone(args []byte) (rejection string) {
 		OnUnread string `json:"on_unread"`
 	}
 	args, r.Result, _ = bytes.Cut(args, []byte{'\n'})
-	if rejection = decodeOptions(args, &options); rejection != "" {
+	rejection = decodeOptions(args, &options)
+	if rejection != "" {
 		return rejection
 	}
 	if len(r.Result) > MaxResult {
@@ -157,7 +161,8 @@ const maxArguments = 1 << 20
 
 // CheckArguments returns the answer to a restart whose arguments exceed their limit, or the room in the job's message.
 func (r *Reply) CheckArguments(room int) (rejection string) {
-	if room = max(min(room, maxArguments), 0); len(r.Arguments) > room {
+	room = max(min(room, maxArguments), 0)
+	if len(r.Arguments) > room {
 		return tooLarge("the arguments of the restart have %d bytes, and the limit is %d: pass a reference to large data",
 			len(r.Arguments), room)
 	}

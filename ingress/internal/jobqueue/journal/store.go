@@ -34,30 +34,45 @@ func key(kind byte, n uint64) []byte {
 
 // The flags of a head.
 const (
-	flagSplit     = 1 << iota // a line has several rows
-	flagArguments             // a restart has replaced the payload
-	flagCancelsChildren
-	flagUnreadRound // unread messages have restarted the job, and it has taken none since
-	flagUnreadable  // a worker has put the job off, and it has not been delivered since
-	flagNoVersion   // likewise, because no free worker had its version
+	flagSplit           = 1 << iota // a line has several rows
+	flagArguments                   // a restart has replaced the payload
+	flagCancelsChildren             // the job's descendants end with it
+	flagUnreadRound                 // unread messages have restarted the job, and it has taken none since
+	flagUnreadable                  // a worker has put the job off, and it has not been delivered since
+	flagNoVersion                   // likewise, because no free worker had its version
 )
 
-// head is the row of a job that has any state.
+// head is the row of a job that has any state. It names and sums up the job's other rows.
 type head struct {
-	flags                     uint64
-	journal, entries, bytes   uint64 // its number or 0, and its size
-	mailbox, mailBytes        uint64 // likewise
-	argumentBytes, waitBytes  uint64
-	lastRun, lastSum, lastNow uint64 // the consumer sequence, checksum and time of a worker's last append
-	suspendedBy, due          uint64 // the consumer sequence of the run that has suspended the job, and when that ends
+	flags uint64
+
+	journal uint64 // 0 if the job has no journal
+	entries uint64
+	bytes   uint64 // of the journal's lines
+
+	mailbox       uint64 // 0 if the job has no mailbox
+	mailBytes     uint64
+	argumentBytes uint64
+	waitBytes     uint64
+
+	// A worker's last append, to recognize its repeat.
+	lastRun uint64
+	lastSum uint64
+	lastNow uint64
+
+	suspendedBy uint64 // the run that has suspended the job
+	due         uint64 // when that suspension ends
 
 	// From feature level 13.
-	version                  uint64
-	putOffSince, putOffUntil uint64 // the start of a series of delays, and the end of its latest
-	putOffBy, putOffBytes    uint64 // the worker that could not read the job, and the size of its text
+	version     uint64
+	putOffSince uint64 // the start of a series of delays
+	putOffUntil uint64 // the end of its latest delay
+	putOffBy    uint64 // the worker that could not read the job
+	putOffBytes uint64 // the size of that worker's explanation
 
-	stored  bool
-	counted uint64 // its part of Store.bytes
+	// Not part of the row.
+	stored  bool   // the row exists
+	counted uint64 // its share of Store.bytes when it was read
 }
 
 func (h *head) fields() []*uint64 {
@@ -70,8 +85,8 @@ func (h *head) fields() []*uint64 {
 
 // storedFields leaves out the last fields of a head that are 0 and belong to feature level 13.
 func storedFields(fields []*uint64) []*uint64 {
-	const level12 = 13
-	for len(fields) > level12 && *fields[len(fields)-1] == 0 {
+	const fieldsOfLevel12 = 13
+	for len(fields) > fieldsOfLevel12 && *fields[len(fields)-1] == 0 {
 		fields = fields[:len(fields)-1]
 	}
 	return fields
@@ -87,11 +102,13 @@ type Store struct {
 	timeline func() *timeline.Timeline // may be nil
 
 	// The state row.
-	count, highest uint64 // of the heads; no job above highest has one
-	numbers        uint64 // the last one that a journal or a mailbox has got
-	bytes          uint64
+	count   uint64 // of the heads
+	highest uint64 // no job above this sequence has a head
+	numbers uint64 // the last ID that a journal or a mailbox has got
+	bytes   uint64
 
-	envelope   uint64 // the last one with a record
+	// The work of Summarize, which is bounded for each envelope.
+	envelope   uint64 // the last envelope with a history record
 	summarized int    // the bytes that were read for its records
 }
 
@@ -143,7 +160,8 @@ func (s *Store) head(seq uint64) (h head) {
 
 func (s *Store) putHead(seq uint64, h *head) {
 	if !h.stored {
-		s.count, s.highest = s.count+1, max(s.highest, seq)
+		s.count++
+		s.highest = max(s.highest, seq)
 	}
 	s.bytes += h.size() - h.counted
 	s.putNumbers(key(HeadKind, seq), storedFields(h.fields())...)
@@ -198,7 +216,8 @@ func (s *Store) Send(seq uint64, topic, id string, value []byte, now int64) erro
 func (s *Store) Restart(seq uint64, arguments []byte, version uint32, now int64) {
 	h := s.head(seq)
 	s.blob(kindArguments, seq).Put(arguments)
-	h.flags, h.argumentBytes = h.flags|flagArguments, uint64(len(arguments))
+	h.flags |= flagArguments
+	h.argumentBytes = uint64(len(arguments))
 	s.beginRound(seq, &h, version, now)
 }
 
@@ -239,7 +258,8 @@ func (s *Store) Drop(seq uint64) {
 	s.dropLines(&h)
 	s.dropWaits(seq, &h)
 	s.dropPutOff(seq, &h)
-	if s.dropArguments(seq, &h); h.mailbox != 0 {
+	s.dropArguments(seq, &h)
+	if h.mailbox != 0 {
 		mailbox.Open(s.rows, h.mailbox).Delete()
 	}
 	s.rows.Delete(key(HeadKind, seq))
@@ -251,20 +271,25 @@ func (s *Store) dropArguments(seq uint64, h *head) {
 	if h.argumentBytes > 0 {
 		s.blob(kindArguments, seq).Put(nil)
 	}
-	h.flags, h.argumentBytes = h.flags&^flagArguments, 0
+	h.flags &^= flagArguments
+	h.argumentBytes = 0
 }
 
 func (s *Store) dropWaits(seq uint64, h *head) {
 	if h.waitBytes > 0 {
 		s.blob(kindWaits, seq).Put(nil)
 	}
-	h.waitBytes, h.suspendedBy, h.due = 0, 0, 0
+	h.waitBytes = 0
+	h.suspendedBy = 0
+	h.due = 0
 }
 
 // Purge deletes the state of all jobs, including the kept ones.
 func (s *Store) Purge() {
 	if s.count > 0 {
 		s.rows.DeleteRange([]byte{kindState}, []byte{mailbox.Kind + 1})
-		s.count, s.highest, s.bytes = 0, 0, 0
+		s.count = 0
+		s.highest = 0
+		s.bytes = 0
 	}
 }

@@ -25,7 +25,8 @@ func (s *Store) appendShifted(dst, line []byte) []byte {
 // Shift corrects the deadlines of a run that read its journal at the given time, if the clock has since jumped past them.
 // The later ones are corrected by the next run.
 func (ws Waits) Shift(t *timeline.Timeline, started int64) {
-	skipped, jumpedTo := t.Skipped(started), t.LastGap().To
+	skipped := t.Skipped(started)
+	jumpedTo := t.LastGap().To
 	for i := range ws {
 		if until := ws[i].Until; skipped > 0 && until != 0 && until < jumpedTo/millisecond {
 			ws[i].Until += (skipped + millisecond - 1) / millisecond

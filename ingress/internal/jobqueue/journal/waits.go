@@ -37,12 +37,14 @@ type Await struct {
 func isTimer(w *jsapi.JobWait) bool { return len(w.Signals)+len(w.Topics)+len(w.Batch) == 0 }
 
 func (a *Await) parse(text []byte) (rejection string) {
-	if rejection = decodeOptions(text, a); rejection != "" {
+	rejection = decodeOptions(text, a)
+	if rejection != "" {
 		return rejection
 	}
 	var counted, size int
 	for _, w := range a.Waits {
-		if rejection = checkWait(&w.JobWait); rejection != "" {
+		rejection = checkWait(&w.JobWait)
+		if rejection != "" {
 			return rejection
 		}
 		for _, name := range slices.Concat(w.Signals, w.Topics) {
@@ -138,7 +140,9 @@ func (s *Store) Suspend(seq, run uint64, waits Waits) (due int64) {
 	value, _ := json.Marshal(waits) // texts and numbers
 	s.blob(kindWaits, seq).Put(value)
 	h.endSeries()
-	h.waitBytes, h.suspendedBy, h.due = uint64(len(value)), run, uint64(dueOf(waits.Earliest()))
+	h.waitBytes = uint64(len(value))
+	h.suspendedBy = run
+	h.due = uint64(dueOf(waits.Earliest()))
 	s.putHead(seq, &h)
 	return int64(h.due)
 }
@@ -182,7 +186,8 @@ func (s *Store) Wake(seq uint64, now int64) {
 	if h := s.head(seq); int64(h.due) > now {
 		run := h.suspendedBy
 		s.dropWaits(seq, &h)
-		h.suspendedBy, h.due = run, uint64(now)
+		h.suspendedBy = run
+		h.due = uint64(now)
 		s.putHead(seq, &h)
 	}
 }

@@ -32,10 +32,10 @@ const (
 
 // The byte that follows the number of the mailbox in a key.
 const (
-	rowIndex = iota
-	rowMessage
-	rowSeen
-	rowRing
+	rowIndex   = iota // the type index, as JSON
+	rowMessage        // an unread message, by sequence and topic
+	rowSeen           // the digest of a remembered ID
+	rowRing           // the same digest by the message's number modulo MaxSeen, to forget the oldest ID
 	rowEnd
 )
 

@@ -46,7 +46,7 @@ type Counter struct {
 
 	// The row.
 	total  uint64
-	exempt uint64 // the jobs up to this sequence were accepted when saved state was free
+	exempt uint64 // the jobs up to this sequence were accepted before saved state counted, so no quota stops them
 	sizes  [len(kinds)]uint64
 	next   []byte // the keys from this one on are not counted yet; empty once all are
 }
@@ -78,7 +78,8 @@ func (c *Counter) Reload() {
 		*n, size = binary.Uvarint(value)
 		value = value[max(size, 0):]
 	}
-	if c.next = value; !ok {
+	c.next = value
+	if !ok {
 		c.next = kinds[:1]
 	}
 	c.continueScan()
@@ -104,7 +105,10 @@ func (c *Counter) store() {
 			value = binary.AppendUvarint(value, *n)
 		}
 		c.rows.Put([]byte{quota.SavedKind}, append(value, c.next...))
-	} else if c.exempt = 0; stored {
+		return
+	}
+	c.exempt = 0
+	if stored {
 		c.rows.Delete([]byte{quota.SavedKind})
 	}
 }
@@ -161,11 +165,12 @@ func (c *Counter) scan() {
 			continue
 		}
 		c.next = c.rows.Scan(c.next, []byte{kind + 1}, scanRows, func(key, value []byte) {
-			if c.sizes[i] += sizeOf(key, value); kind < journal.SizeKind {
+			c.sizes[i] += sizeOf(key, value)
+			if kind < journal.SizeKind { // state of a kind that release 0.4.0 stored without a quota
 				c.exempt = cmp.Or(c.exempt, c.st.Plan().State().LastSeq)
 			}
 		})
-		if c.next[0] != kind {
+		if c.next[0] != kind { // this kind is complete, so continue with the next one, if there is any
 			c.next = kinds[i+1 : min(i+2, len(kinds))]
 		}
 	}
@@ -177,7 +182,8 @@ func (c *Counter) continueScan() {
 		return
 	}
 	op := &scanOp{c: c}
-	if c.scanning = true; c.enabled() {
+	c.scanning = true
+	if c.enabled() {
 		c.st.Yield(op)
 	} else {
 		c.st.Group.Later(levelPoll, func() { op.Done(nil) })

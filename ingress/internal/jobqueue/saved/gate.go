@@ -30,7 +30,7 @@ type Gate struct {
 	counter     *Counter
 	overdraft   overdraft
 	largestSave map[string]int // by task
-	rejectedAt  int64          // the last save that has to wait
+	rejectedAt  int64          // when a save was last rejected
 	lastDue     int64          // of the last postponed job
 }
 
@@ -98,7 +98,7 @@ func (g *Gate) Postpone(seq uint64, task string) (due int64) {
 		return 0
 	}
 	now := g.now()
-	if g.overdraft.holder == 0 && now-g.rejectedAt > int64(retryWithin) {
+	if g.overdraft.holder == 0 && now-g.rejectedAt > int64(retryWithin) { // the job can get the permit
 		return 0
 	}
 	g.lastDue = max(now+int64(postponeBy), g.lastDue+int64(postponeGap))

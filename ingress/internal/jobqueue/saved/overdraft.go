@@ -37,7 +37,7 @@ type overdraft struct {
 	since  int64  // when the round began, or 0 if there is none
 	before uint64 // the saved bytes under the quota at that time
 
-	holder uint64 // the job that has the turn, or 0
+	holder uint64 // the job that has the permit, or 0
 	lent   [reserves]int
 	loans  map[uint64]loan
 }

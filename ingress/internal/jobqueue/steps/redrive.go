@@ -29,14 +29,16 @@ type Origin struct {
 // Import gives a job that has just been stored the state of its origin.
 func (s *Store) Import(seq uint64, from Origin) {
 	r := reader(from.Saved)
-	h, signals := decodeHead(r.bytes()), r.bytes()
+	h := decodeHead(r.bytes())
+	signals := r.bytes()
 	if from.Restart {
 		h.checkpoint, h.signals = 0, 0
 	} else if len(from.Saved) > 0 {
 		s.blob(kindSignals, seq).Put(signals)
-		s.blob(kindCheckpoint, seq).Put(r)
+		s.blob(kindCheckpoint, seq).Put(r) // the rest
 	}
-	if h.earlier = append(h.earlier, from.Seq); from.Seq == 0 {
+	h.earlier = append(h.earlier, from.Seq)
+	if from.Seq == 0 {
 		h.earlier = nil
 	} else if len(h.earlier) > maxEarlier {
 		h.earlier = slices.Delete(h.earlier, 1, 2)

@@ -62,9 +62,12 @@ func overLimit() string {
 
 func (r *Reply) parseSignal(args string) (valid bool) {
 	name, timeout, _ := strings.Cut(strings.TrimSpace(args), " ")
-	if r.Signal, r.Timeout, valid = name, noTimeout, true; timeout != jsapi.DelayForever {
-		r.Timeout, valid = jobs.ParseDelay(timeout)
+	r.Signal = name
+	if timeout == jsapi.DelayForever {
+		r.Timeout = noTimeout
+		return ValidName(name)
 	}
+	r.Timeout, valid = jobs.ParseDelay(timeout)
 	return valid && ValidName(name)
 }
 

@@ -15,7 +15,7 @@ const (
 	kindHead = iota + 96
 	kindCheckpoint
 	kindSignals
-	kindLatest
+	kindLatest // maps an earlier sequence of a redriven job to its current one
 	kindState
 )
 
@@ -51,13 +51,15 @@ func (b Blob) Start() []byte {
 
 // Put replaces the value.
 func (b Blob) Put(value []byte) {
-	for i, more := 0, true; more || len(value) > 0; i++ {
+	oldHasMore := true
+	for i := 0; oldHasMore || len(value) > 0; i++ {
 		var old []byte
-		if more {
+		if oldHasMore {
 			old, _ = b.Rows.Get(b.partKey(i))
 		}
+		oldHasMore = len(old) == partSize
 		part := value[:min(len(value), partSize)]
-		value, more = value[len(part):], len(old) == partSize
+		value = value[len(part):]
 		switch {
 		case bytes.Equal(part, old):
 		case len(part) == 0:
@@ -70,8 +72,8 @@ func (b Blob) Put(value []byte) {
 
 // head is the row that every job with any state has.
 type head struct {
-	checkpoint int      // its size
-	signals    int      // their number
+	checkpoint int
+	signals    int
 	until      int64    // when the job's latest suspension ends, or 0
 	awaited    string   // the signal that would end it earlier
 	earlier    []uint64 // the job's sequences before its redrives, oldest first
@@ -83,7 +85,10 @@ func (h *head) encode() []byte {
 }
 
 func decodeHead(r reader) (h head) {
-	h.checkpoint, h.signals, h.until, h.awaited = int(r.number()), int(r.number()), int64(r.number()), string(r.bytes())
+	h.checkpoint = int(r.number())
+	h.signals = int(r.number())
+	h.until = int64(r.number())
+	h.awaited = string(r.bytes())
 	for len(r) > 0 {
 		h.earlier = append(h.earlier, r.number())
 	}

@@ -17,8 +17,8 @@ type Store struct {
 	// The state row.
 	count   uint64 // of the jobs that have a head
 	highest uint64 // no job above it has one
-	fence   uint64
-	fenced  uint64 // the highest job that the fence protects
+	fence   uint64 // see ConsumerSeqFloor
+	fenced  uint64 // the highest job that a deleted consumer has delivered
 }
 
 // Load returns the Store of a queue's rows.
@@ -32,7 +32,10 @@ func Load(rows jobs.Rows) *Store {
 func (s *Store) Reload() {
 	value, _ := s.rows.Get([]byte{kindState})
 	r := reader(value)
-	s.count, s.highest, s.fence, s.fenced = r.number(), r.number(), r.number(), r.number()
+	s.count = r.number()
+	s.highest = r.number()
+	s.fence = r.number()
+	s.fenced = r.number()
 }
 
 func (s *Store) saveState() {
@@ -56,7 +59,8 @@ func (s *Store) head(seq uint64) (h head, ok bool) {
 
 func (s *Store) putHead(seq uint64, h *head) {
 	if _, ok := s.head(seq); !ok {
-		s.count, s.highest = s.count+1, max(s.highest, seq)
+		s.count++
+		s.highest = max(s.highest, seq)
 		s.saveState()
 	}
 	s.rows.Put(key(kindHead, seq), h.encode())
@@ -67,7 +71,8 @@ func (s *Store) blob(kind byte, seq uint64) Blob { return Blob{Rows: s.rows, Key
 // Save replaces the checkpoint of a stored job. An empty one removes it.
 func (s *Store) Save(seq uint64, checkpoint []byte) {
 	h, _ := s.head(seq)
-	if s.blob(kindCheckpoint, seq).Put(checkpoint); h.checkpoint != len(checkpoint) {
+	s.blob(kindCheckpoint, seq).Put(checkpoint)
+	if h.checkpoint != len(checkpoint) {
 		h.checkpoint = len(checkpoint)
 		s.putHead(seq, &h)
 	}
@@ -138,7 +143,8 @@ func (s *Store) Discard(seq uint64, names []string) {
 func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err error) {
 	h, _ := s.head(seq)
 	blob := s.blob(kindSignals, seq)
-	encoded, size := blob.Get(), len(sent.Value)
+	encoded := blob.Get()
+	size := len(sent.Value)
 	for _, signal := range decodeSignals(encoded) {
 		size += len(signal.Value)
 	}
@@ -150,7 +156,8 @@ func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err erro
 			"send a reference in place of the value", seq, size, jsapi.MaxJobSignalBytes)
 	}
 	blob.Put(appendSignal(encoded, sent))
-	if wakes = h.awaited == sent.Name && h.until > now; wakes {
+	wakes = h.awaited == sent.Name && h.until > now
+	if wakes {
 		h.awaited, h.until = "", now
 	}
 	h.signals++
@@ -190,8 +197,10 @@ func (s *Store) Due(seq uint64) int64 {
 // Describe adds the wait and the earlier sequences to the info of a stored job.
 func (s *Store) Describe(info *jsapi.JobInfo, now int64) {
 	h, _ := s.head(info.Seq)
-	if info.RedrivenFrom = h.earlier; h.until > now {
-		info.WaitingForSignal, info.Sleeping = h.awaited, h.awaited == "" && h.checkpoint > 0
+	info.RedrivenFrom = h.earlier
+	if h.until > now {
+		info.WaitingForSignal = h.awaited
+		info.Sleeping = h.awaited == "" && h.checkpoint > 0
 	}
 }
 
@@ -230,7 +239,9 @@ func (s *Store) End(seq uint64) {
 func (s *Store) Purge() {
 	if s.count > 0 || s.fence > 0 {
 		s.rows.DeleteRange([]byte{kindHead}, []byte{kindState})
-		s.count, s.fence, s.fenced = 0, 0, 0
+		s.count = 0
+		s.fence = 0
+		s.fenced = 0
 		s.saveState()
 	}
 }
@@ -242,7 +253,8 @@ func (s *Store) Fence() uint64 { return s.fence }
 // RaiseFence takes the last consumer sequence and the highest delivered job of a consumer that is deleted.
 func (s *Store) RaiseFence(consumerSeq, job uint64) {
 	if consumerSeq > 0 {
-		s.fence, s.fenced = max(s.fence, consumerSeq), max(s.fenced, job)
+		s.fence = max(s.fence, consumerSeq)
+		s.fenced = max(s.fenced, job)
 		s.saveState()
 	}
 }

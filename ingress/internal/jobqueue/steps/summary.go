@@ -21,8 +21,10 @@ func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo) {
 		return
 	}
 	info.Seq, info.RedrivenFrom = seq, h.earlier
-	if s.Details(info); len(info.Checkpoint) > recordCheckpoint {
-		info.Checkpoint, info.CheckpointTruncated = shorten(info.Checkpoint), true
+	s.Details(info)
+	if len(info.Checkpoint) > recordCheckpoint {
+		info.Checkpoint = shorten(info.Checkpoint)
+		info.CheckpointTruncated = true
 	}
 	room := recordSignals
 	for i := range info.Signals {
