@@ -19,21 +19,21 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// maxAckBytes bounds the acks of jobs that wait for their commit in one group. They do not share the budget of
+// maxAckBytes bounds the workers' replies that wait for their commit in one group. They do not share the budget of
 // publishes, which a flood can use up.
 const maxAckBytes = 64 << 20
 
-// hdrBlocked marks the snooze of a job whose thread another job has blocked. Its timeout is then not its own failure.
+// hdrBlocked marks the snooze of a job whose thread was blocked by another job. A timeout then does not count as a failure.
 const hdrBlocked = "X-Holdfast-Blocked"
 
-// hdrUnstarted marks the snooze of a job whose handler was never called. Its delivery then uses no rate.
+// hdrUnstarted marks the snooze of a job whose handler was never called. Its delivery does not count against the rate limit.
 const hdrUnstarted = "X-Holdfast-Unstarted"
 
 // unchanged is the outcome of a reply after which the job keeps its state and its lease: a renewal, a read, or a rejected
 // reply. The scheduler never returns it.
 const unchanged jobs.Outcome = math.MaxUint8
 
-// Ack implements consumer.Jobs.
+// Ack implements consumer.Jobs. It parses a worker's reply of any kind, and submits it to the planner as an ackOp.
 func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string) {
 	g := j.q.g
 	j.m.Used(g.Clock.Now())
@@ -65,7 +65,8 @@ func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string
 	j.q.submit(o)
 }
 
-// parse reads what a job queue accepts beyond JetStream's replies. It returns the answer to a reply that it rejects.
+// parseReply fills in the parts of a reply that only job queues accept; jsapi.ParseAck has read JetStream's part. Like all
+// parse and check methods of a reply, it returns the answer if the reply must be rejected, and otherwise "".
 func (o *ackOp) parse(header, body []byte) (rejection string) {
 	body, rejection = o.parseJournal(body)
 	if rejection != "" {
@@ -78,6 +79,7 @@ func (o *ackOp) parse(header, body []byte) (rejection string) {
 	return rejection
 }
 
+// parseOrdinary reads a reply without its workflow part: the verb and its argument, the checkpoint, and the report.
 func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
 	valid := o.parseRenewalOrSnooze(header, body)
 	rejection = o.parseWait(body)
@@ -159,7 +161,7 @@ func parseNakDelay(arg []byte) (time.Duration, bool) {
 	return delay, err == nil
 }
 
-// parseWait reads a reply that asks to wait, and ignores any other. It returns the answer to one that it rejects.
+// parseWait reads a reply that asks to wait for batches, and ignores any other reply.
 func (o *ackOp) parseWait(body []byte) (rejection string) {
 	q := o.j.q
 	arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyWait))
@@ -178,7 +180,7 @@ func (o *ackOp) parseWait(body []byte) (rejection string) {
 	return ""
 }
 
-// reject answers a reply that has no effect. It logs the first one of a consumer that cannot be answered.
+// rejectReply answers a reply that has no effect. If the worker awaits no answer, it logs the rejection, once per consumer.
 func (o *ackOp) reject(answer string) {
 	if j, q := o.j, o.j.q; o.reply == "" && !j.warnedOfReply {
 		j.warnedOfReply = true
@@ -249,7 +251,8 @@ func (o *ackOp) hasTimedOut(now int64) bool {
 	return !o.blocked && o.j.sched.TimedOut(o.seq, o.consumerSeq, now)
 }
 
-// Plan implements plan.Op.
+// Plan implements plan.Op. It passes the reply to the scheduler, and then removes the job or marks it as dead if the
+// scheduler's result calls for that.
 func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	j := o.j
 	if !o.planned {
@@ -290,7 +293,8 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	return j.q.st.DependsOn()
 }
 
-// checkUnknownJob keeps an ack that had no effect from being confirmed, unless its job has left the queue.
+// checkUnknownJob handles an ack for a job that this consumer does not have. It is confirmed only if the job has left the
+// queue, as when the worker repeats an ack.
 func (o *ackOp) checkUnknownJob() {
 	j, s := o.j, o.j.q.s
 	m := s.Planned(o.seq)
@@ -301,6 +305,7 @@ func (o *ackOp) checkUnknownJob() {
 	}
 }
 
+// planOrdinary saves the reply's report, and calls the scheduler's method for its verb.
 func (o *ackOp) apply(now int64) jobs.Result {
 	sched := o.j.sched
 	o.timedOut = o.hasTimedOut(now)
@@ -357,8 +362,8 @@ func (o *ackOp) acknowledge(now int64) jobs.Result {
 	return sched.Ack(o.seq, o.consumerSeq, now)
 }
 
-// tooLate reports whether the reply asks for something that an attempt which has timed out cannot have. It still shows
-// that the job has stopped.
+// voidedByTimeout reports whether the reply is a snooze, wait or term from an attempt that has timed out. Such a reply still
+// shows that the handler has stopped, so it counts as a nak.
 func (o *ackOp) tooLate() bool {
 	return o.timedOut && (o.snooze || o.wait != nil || o.ack.Kind == jsapi.AckTerm)
 }
@@ -395,7 +400,8 @@ func (o *ackOp) Done(*plan.Planner) {
 	}
 }
 
-// recall completes the ack of a job that has left the queue, and may be a dead letter.
+// recallDeadLetter completes the ack of a job that has left the queue. If the job has become a dead letter, the ack can
+// still remove that letter and count the job as done.
 func (o *ackOp) recall() {
 	q := o.j.q
 	ack := jsapi.AckReply{StreamSeq: o.seq, Delivered: o.deliveries, Timestamp: o.published}

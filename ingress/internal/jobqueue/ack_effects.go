@@ -15,8 +15,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// takeNotes stores the progress, checkpoint and error of a reply from the lease's holder. It precedes the reply's other
-// effects.
+// saveReport stores the progress, checkpoint and error of a reply, if that comes from the holder of the lease. Call it
+// before the scheduler gets the reply, because that may end the attempt.
 func (o *ackOp) takeNotes() {
 	h := o.j.q.history
 	o.attempt = jobs.Attempt{}
@@ -48,7 +48,7 @@ func (o *ackOp) takeNotes() {
 	}
 }
 
-// cause returns the cause for a reply that has finished its job. A term does so if there is no dead-letter stream.
+// endCause describes a reply that removes its job from the queue. A term does so if there is no dead-letter stream.
 func (o *ackOp) cause() cause {
 	switch {
 	case o.outcome == outcomeCancelled:
@@ -64,17 +64,18 @@ func (o *ackOp) cause() cause {
 	}
 }
 
-// succeeded reports whether the handler of a job that this reply has killed had returned a result.
+// handlerSucceeded reports whether the job dies although its handler has returned a result.
 func (o *ackOp) succeeded() bool { return o.notes.Succeeded || o.diesUnread }
 
-// finishRecord corrects the record and the batches of a dead job whose letter this ack removes.
+// finishRecord changes a dead job to done in its history record and its batches, when a late ack removes its dead letter.
 func (o *ackOp) finishRecord(letter *record.Message) {
 	q := o.j.q
 	q.history.Finish(o.seq, &o.notes)
 	q.workflows.corrected(o.seq, q.workflows.links(letter), &o.notes)
 }
 
-// suspend ends the lease of a reply that asks to wait. It sets the rejection of one that names a bad batch.
+// waitForBatches ends the lease, and holds the job until the batches in the reply have ended. It rejects a reply that names
+// a batch for which the job cannot wait.
 func (o *ackOp) suspend(now int64) jobs.Result {
 	w, sched := o.j.q.workflows, o.j.sched
 	var s step
@@ -93,6 +94,7 @@ func (o *ackOp) suspend(now int64) jobs.Result {
 	return result
 }
 
+// sendAdvisories publishes JetStream's advisories for a nak, a term or a sampled ack.
 func (o *ackOp) advise() {
 	r := &o.result
 	if r.Outcome == jobs.Unknown || r.Outcome == jobs.Gone {
@@ -126,7 +128,7 @@ func (o *ackOp) advise() {
 	}
 }
 
-// sample picks sample_freq of every hundred acks.
+// shouldSampleAck returns true for sample_freq of every hundred acks.
 func (j *jobConsumer) sample() bool {
 	j.sampled += j.m.Config().SampleFreq
 	picked := j.sampled >= 100
@@ -134,7 +136,7 @@ func (j *jobConsumer) sample() bool {
 	return picked
 }
 
-// warnFor is how long the warning about late acks lasts after the last one.
+// warningLifetime is how long a consumer's info shows a warning after the last event that caused it.
 const warnFor = int64(15 * time.Minute)
 
 // lateAcks counts the jobs that a worker finished after their lease had ended. Such a worker is alive, so either the job

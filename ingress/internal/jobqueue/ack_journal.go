@@ -14,8 +14,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// parseJournal reads what a reply says about a workflow. It returns the ordinary reply that is left, or the answer to a
-// reply that it rejects.
+// parseJournal reads the workflow part of a reply: journal entries to append, and a verb such as +AWAIT. It returns the
+// ordinary reply that follows that part.
 func (o *ackOp) parseJournal(body []byte) (rest []byte, rejection string) {
 	q := o.j.q
 	o.journal, rest, rejection = journal.ParseReply(body)
@@ -33,7 +33,8 @@ func (o *ackOp) parseJournal(body []byte) (rest []byte, rejection string) {
 	return rest, ""
 }
 
-// journalAck plans the reply of a workflow once. Every check precedes the first change, so a rejected reply has no effect.
+// journalAck holds the state of one Plan of a workflow's reply. Every check precedes the first change, so a rejected reply
+// has no effect.
 type journalAck struct {
 	*ackOp
 	q     *Queue
@@ -46,7 +47,7 @@ type journalAck struct {
 	awaited  step  // the batches of journal.VerbAwait
 }
 
-// applyJournal is apply for the reply of a workflow.
+// planJournal checks the reply of a workflow, appends its entries, and carries out its verb.
 func (o *ackOp) applyJournal(now int64) jobs.Result {
 	a := journalAck{ackOp: o, q: o.j.q, sched: o.j.sched, now: now}
 	attempt := a.sched.Attempt(o.seq)
@@ -76,6 +77,7 @@ func (o *ackOp) applyJournal(now int64) jobs.Result {
 	return a.applyRest()
 }
 
+// planWithoutLease handles a reply that arrives after its lease has ended. It never appends the worker's entries.
 func (a *journalAck) applyWithoutLease() jobs.Result {
 	journals := a.q.journals
 	suspended := a.consumerSeq != 0 && journals.SuspendedBy(a.seq) == a.consumerSeq
@@ -97,7 +99,7 @@ func (a *journalAck) applyWithoutLease() jobs.Result {
 	return jobs.Result{Outcome: unchanged}
 }
 
-// checkRest returns the answer if the part of the reply that follows its append must be rejected.
+// checkVerb validates the part of the reply that follows its entries.
 func (a *journalAck) checkRest() (rejection string) {
 	q := a.q
 	switch {
@@ -121,6 +123,7 @@ func (a *journalAck) checkRest() (rejection string) {
 	return rejection
 }
 
+// checkRestart validates that the job can still be delivered with its new arguments.
 func (a *journalAck) checkRestart() (rejection string) {
 	q := a.q
 	m := q.s.Planned(a.seq)
@@ -141,6 +144,7 @@ func (a *journalAck) checkAppend(entries *journal.Append) (rejection string) {
 	return a.q.journals.Check(a.seq, entries)
 }
 
+// saveAppend stores the entries, and carries out the options of the append.
 func (a *journalAck) saveAppend(entries *journal.Append) {
 	q := a.q
 	q.journals.Append(a.seq, a.consumerSeq, entries, a.now)
@@ -164,6 +168,7 @@ func (a *journalAck) saveAppend(entries *journal.Append) {
 	}
 }
 
+// planVerb carries out the part of the reply that follows its entries.
 func (a *journalAck) applyRest() jobs.Result {
 	if a.journal.Verb == journal.VerbDone && !a.gone {
 		return a.finishWorkflow()
@@ -195,7 +200,7 @@ func (a *journalAck) applyRest() jobs.Result {
 	return jobs.Result{Outcome: unchanged}
 }
 
-// applyPlainReply applies a reply that a task could also send, behind an append.
+// planPlainReply handles entries that are followed by a reply which a plain task could also send, or by none.
 func (a *journalAck) applyPlainReply() jobs.Result {
 	if a.steps != nil && a.steps.Signal != "" {
 		return a.applySteps(a.now)
@@ -206,7 +211,7 @@ func (a *journalAck) applyPlainReply() jobs.Result {
 	return a.apply(a.now)
 }
 
-// answerRoom returns the size up to which an answer takes further lines or events.
+// answerLimit returns the size up to which further journal lines or events are added to the answer.
 func (a *journalAck) answerRoom() int {
 	room := a.q.out.MaxPayload() / 2
 	if a.entry != nil {
@@ -223,6 +228,7 @@ func (a *journalAck) checkResults() (rejection string) {
 	return ""
 }
 
+// readPage answers +RESULTS with a page of a batch's results, and +READ with a page of a journal.
 func (a *journalAck) readPage() {
 	if a.journal.Verb == journal.VerbResults {
 		name := a.q.workflows.batchOf(a.seq, a.journal.Batch)
@@ -239,6 +245,8 @@ func (a *journalAck) readPage() {
 	}
 }
 
+// awaitEvents answers +AWAIT with the events that have ended its waits. If there is none, it suspends the job if the reply
+// asks for that.
 func (a *journalAck) awaitEvents() jobs.Result {
 	q := a.q
 	await := &a.journal.Await
@@ -275,6 +283,7 @@ func (a *journalAck) awaitEvents() jobs.Result {
 	return result
 }
 
+// restartJob ends the lease, and makes the job ready with a new journal and fresh attempts.
 func (a *journalAck) restartJob() jobs.Result {
 	q := a.q
 	a.takeNotes()

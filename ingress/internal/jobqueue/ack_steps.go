@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// parseSteps reads the checkpoint and the signal of a reply. It returns the answer to one that it rejects.
+// parseSteps reads the checkpoint and the awaited signal of a reply.
 func (o *ackOp) parseSteps(header, body []byte) (rejection string) {
 	q := o.j.q
 	o.steps, rejection = steps.ParseReply(header, body)
@@ -24,7 +24,8 @@ func (o *ackOp) parseSteps(header, body []byte) (rejection string) {
 	return ""
 }
 
-// applySteps is apply for a reply with a checkpoint or a signal. Only a run that may continue reads or writes them.
+// planSteps handles a reply with a checkpoint or an awaited signal. Both are ignored unless the reply holds the lease and
+// has not timed out.
 func (o *ackOp) applySteps(now int64) jobs.Result {
 	q, sched := o.j.q, o.j.sched
 	attempt := sched.Attempt(o.seq)
@@ -74,7 +75,7 @@ func (o *ackOp) awaitSignal(job *jobs.Job, now int64) jobs.Result {
 	return result
 }
 
-// sleep ends the lease of a snooze.
+// planSnooze ends the lease, and delays the job without using an attempt.
 func (o *ackOp) sleep(now int64) jobs.Result {
 	result := o.j.sched.Snooze(o.seq, o.consumerSeq, o.ack.Delay, now)
 	if result.Outcome == jobs.Retrying {

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// finishWorkflow applies journal.VerbDone. A message that was confirmed before this commit restarts the job, kills it, or is
-// reported to its worker. A later one finds the job ended.
+// finishWorkflow handles +DONE. If the job's mailbox has unread messages, they restart the job, kill it, or are reported to
+// its worker. A message that is sent after this commit is rejected, because the job has ended.
 func (a *journalAck) finishWorkflow() (result jobs.Result) {
 	unread := a.q.journals.Mailbox(a.seq).Unread()
 	outcome := "done"
@@ -31,6 +31,7 @@ func (a *journalAck) finishWorkflow() (result jobs.Result) {
 	return result
 }
 
+// killForUnread kills a job that was restarted for its messages and has received none, because it would restart for ever.
 func (a *journalAck) killForUnread(unread map[string]int) jobs.Result {
 	topics, _ := json.Marshal(unread) // texts and numbers
 	text := fmt.Sprintf("unread messages: the workflow was restarted for its messages, but ended again without receiving "+
@@ -41,7 +42,7 @@ func (a *journalAck) killForUnread(unread map[string]int) jobs.Result {
 	return a.sched.Term(a.seq, a.consumerSeq, text, a.now)
 }
 
-// applyLate is apply for the reply of a workflow whose lease has ended.
+// planLate handles a reply without new entries whose lease has ended. A late ack can still finish the job.
 func (a *journalAck) applyLate() jobs.Result {
 	if a.journal.Verb == journal.VerbDone {
 		return a.finishWorkflow()
@@ -49,8 +50,9 @@ func (a *journalAck) applyLate() jobs.Result {
 	return a.apply(a.now)
 }
 
-// confirmEnded answers a journal.VerbDone that may restart its job, after its lease. Unlike an ack it changes nothing:
-// it may be the repeat of one that has restarted the job, and a dead letter may hold messages.
+// confirmEnded handles a late +DONE with the option on_unread, and confirms it only if the job has ended without dying.
+// Unlike a late ack it changes nothing: it may repeat a reply that has restarted the job, and a dead letter may hold unread
+// messages.
 func (a *journalAck) confirmEnded() jobs.Result {
 	q := a.q
 	if q.s.Planned(a.seq) != nil || q.failures.links.FailureSeq(a.seq) != 0 {

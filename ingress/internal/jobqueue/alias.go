@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// A framework with its own retries, such as Celery, publishes a job for each try of a task. These jobs share an alias,
-// and the ack of a failed try says that it was replaced.
+// A framework with its own retries, such as Celery, publishes a job for each try of a task. These jobs share an alias: an ID
+// that always names the latest of them. The ack of a failed try reports that its job was replaced.
 
 // hdrOutcome makes an ack end its job as cancelled. The ack's text is then an error. Release 0.4.0 ignores the header.
 const hdrOutcome = "X-Holdfast-Outcome"
@@ -22,7 +22,7 @@ const (
 	outcomeReplaced
 )
 
-// parseNotes reads what a reply says about its job. It returns the answer to a reply that it rejects.
+// parseReport reads the progress, result or error in a reply, and its hdrOutcome.
 func (o *ackOp) parseNotes(header, body []byte) (rejection string) {
 	q := o.j.q
 	switch string(jobs.HeaderValue(header, hdrOutcome)) {
@@ -44,8 +44,8 @@ func (o *ackOp) parseNotes(header, body []byte) (rejection string) {
 	return rejection
 }
 
-// passOnAlias is called when a job with an alias has ended. If a later job has taken the alias, that one inherits the
-// errors of a failed try, and the record of this one must not take the alias back.
+// passOnAlias is called when a job with an alias has ended. If a later job has taken the alias, it clears job.ID, so that
+// the history record does not take the alias back. The later job also inherits the errors of a failed try.
 func (q *Queue) passOnAlias(job *jobs.Job, why *cause) {
 	if !q.history.On() {
 		return

@@ -12,12 +12,12 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// maxUnanswered bounds nonASCIIJobs.unanswered, from which a cancelled job is never removed.
+// maxUnanswered bounds nonASCIIJobs.unanswered, because a cancelled job is never removed from it.
 const maxUnanswered = 4096
 
-// nonASCIIJobs follows the deliveries that stop Java's jnats: it reads nothing after a header that is not ASCII, but keeps
-// pulling. Only a worker's own node knows its language, so the leader encodes headers for its own clients, and explains the
-// expired leases of the others.
+// nonASCIIJobs tracks the deliveries that stop Java's jnats: it reads nothing after a header that is not ASCII, but keeps
+// pulling. Only the node that a worker is connected to knows its language. The leader therefore encodes headers for its own
+// Java clients, and adds an explanation to the expired leases of other nodes' clients.
 type nonASCIIJobs struct {
 	unanswered map[uint64]struct{} // the jobs that went to a client of unknown language
 	problem    string              // the latest problem, for the consumer's warning

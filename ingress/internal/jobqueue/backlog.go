@@ -9,6 +9,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// A new consumer starts with an empty index, and adds the stored jobs, its backlog, in steps. The same steps carry out the
+// rebuild of an index (repair.go) and the handover of a task's jobs (handover.go).
+
 // One step through the backlog of a new consumer covers IndexStep messages and as many as were published since the last
 // step, so that it outpaces publishes, but at most maxIndexStep.
 const (
@@ -24,8 +27,8 @@ func (j *jobConsumer) hasStep() bool {
 	return j.Indexing() || j.release.active()
 }
 
-// indexStep plans the next step that the index needs to be complete, if there is one. A release precedes the backlog,
-// because the end of a rebuild would forget the attempts of its jobs.
+// indexStep plans the next step that the index needs to be complete, if there is one. A handover goes before the backlog,
+// because the end of a rebuild would forget the attempts of the jobs that are still to be handed over.
 func (j *jobConsumer) indexStep() {
 	if j.hasStep() {
 		switch rebuild := j.sched.Rebuild(); {
@@ -41,6 +44,7 @@ func (j *jobConsumer) indexStep() {
 	j.continueIndexing()
 }
 
+// backlogStep indexes the next jobs of the backlog.
 func (j *jobConsumer) backlogStep() {
 	from, _ := j.sched.Backlog()
 	last := j.q.s.State().LastSeq
@@ -55,7 +59,7 @@ func (j *jobConsumer) backlogStep() {
 		if job, ok := j.q.rules.Read(m); ok {
 			j.index(m, &job, now)
 		} else if rebuilding && !j.q.schedules().Has(m.Seq) {
-			// It is from release 0.2.0, and verifyCounts would take it for a lost job again.
+			// This schedule is from release 0.2.0 and has no row. Without one, verifyCounts would count it as a lost job again.
 			j.q.schedules().Put(m.Seq, jobs.Firings{})
 		}
 	})
@@ -70,8 +74,8 @@ func (j *jobConsumer) backlogStep() {
 	}
 }
 
-// scan is one step through the planned messages from one sequence to another. It visits up to limit that the filters
-// select, and returns where to continue.
+// scanStream is one step through the planned messages between two sequences. It visits up to limit messages that the filters
+// select, and returns the sequence at which to continue.
 func (j *jobConsumer) scan(from, last uint64, filters []string, limit int, visit func(*record.Message)) (next uint64) {
 	s, bytes := j.q.s, 0
 	for ; limit > 0 && from <= last && bytes < plan.StepBytes; limit-- {
@@ -94,7 +98,8 @@ func (j *jobConsumer) scan(from, last uint64, filters []string, limit int, visit
 	return from
 }
 
-// index adds a job of the backlog, unless a service has claimed it. It takes a job that another consumer has from there.
+// indexJob adds a job of the backlog to the scheduler, unless its subject belongs to another consumer. If the job belongs
+// here but is still in another consumer's index, it is transferred.
 func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
 	if subject := m.Subject; j.q.consumers.Len() > 1 {
 		if j.q.consumerOf(subject) != j {
@@ -118,8 +123,8 @@ func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
 	}
 }
 
-// nextStored returns the next message that the filters select, or nil after a bounded search, and where to continue.
-// The removal of the message may be planned.
+// nextStored returns the next message that the filters select, or nil after a bounded search, and the sequence at which to
+// continue. The message may be one whose removal is planned but not applied.
 func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Message, next uint64) {
 	s := j.q.s
 	from = max(from, s.State().FirstSeq)
@@ -133,7 +138,7 @@ func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Messa
 	return nil, from + 1
 }
 
-// continueIndexing plans the next step in a later turn.
+// continueIndexing submits the next indexStep in a later turn, if there is one.
 func (j *jobConsumer) continueIndexing() {
 	if j.indexing || !j.Indexing() && !j.release.active() {
 		return

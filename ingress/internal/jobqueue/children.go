@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// grants reports whether the lease that a job names as its parent lasts.
+// leaseIsValid reports whether the lease that a child names as its parent is still in force.
 func (q *Queue) grants(parent *jobs.Lease) bool {
 	for j := range q.allConsumers {
 		if !j.c.Gone() && j.c.Config().Name == parent.Consumer {
@@ -20,7 +20,7 @@ func (q *Queue) grants(parent *jobs.Lease) bool {
 	return false
 }
 
-// checkParent returns why a job cannot be published under the lease that it names, which may be nil.
+// checkParent returns an error if a child names a parent's lease that is not valid. parent is nil for any other job.
 func (q *Queue) checkParent(parent *jobs.Lease) *jsapi.Error {
 	switch {
 	case parent == nil || q.grants(parent):
@@ -57,6 +57,7 @@ func (w members) AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error
 	return jsapi.HeaderSet(header, jsapi.HdrJobPriority, strconv.Itoa(priority)), nil
 }
 
+// CancelChildren implements control.Index.
 func (x jobIndex) CancelChildren(seq uint64) {
 	if x.q.journals.CancelsChildren(seq) { // the end of the job cancels them; see Queue.beginEnd
 		return
@@ -65,6 +66,7 @@ func (x jobIndex) CancelChildren(seq uint64) {
 	x.q.workflows.changed()
 }
 
+// CancelTree implements control.Index.
 func (x jobIndex) CancelTree(name jobs.Name) {
 	x.q.workflows.batches.CancelTree(name)
 	x.q.workflows.changed()
@@ -76,7 +78,8 @@ func (w *workflows) batchOf(seq uint64, text string) jobs.Name {
 	return job.Batches([]string{text})[0].Name
 }
 
-// canAct reports whether the failures on which an append of the job seq acts still stand.
+// canAct reports whether the batches in entries.Acted still have the failures that the workflow has seen. A redrive of a
+// child may have changed them.
 func (w *workflows) canAct(seq uint64, entries *journal.Append) bool {
 	for _, acted := range entries.Acted {
 		if !w.batches.CanAct(w.batchOf(seq, acted.Batch), acted.Failed) {
@@ -86,6 +89,7 @@ func (w *workflows) canAct(seq uint64, entries *journal.Append) bool {
 	return true
 }
 
+// markActed keeps redrives from running the failed children of the batches in entries.Acted.
 func (w *workflows) markActed(seq uint64, entries *journal.Append) {
 	for _, acted := range entries.Acted {
 		w.batches.MarkHandled(w.batchOf(seq, acted.Batch))

@@ -118,7 +118,7 @@ func (j *jobConsumer) Load() {
 	j.resume()
 }
 
-// resume starts the work that the rows call for.
+// continueBackgroundWork schedules the unfinished work that the scheduler's rows record, and sets the timer.
 func (j *jobConsumer) resume() {
 	j.continueIndexing()
 	j.continueCensus()
@@ -126,7 +126,7 @@ func (j *jobConsumer) resume() {
 	j.UpdateTimer()
 }
 
-// Drop implements consumer.Jobs.
+// Drop implements consumer.Jobs. It plans the deletion of the consumer's index. The jobs stay in the queue.
 func (j *jobConsumer) Drop() {
 	j.fenceRuns()
 	j.sched.EndReplaced()
@@ -154,15 +154,16 @@ func (j *jobConsumer) live() bool {
 	return !j.c.Gone() && j.q.live()
 }
 
-// check must follow every call that has read the scheduler's rows.
+// checkScheduler starts a repair if the scheduler has found an inconsistent row. It must follow every call that has read
+// the scheduler's rows.
 func (j *jobConsumer) check() {
 	if err := j.sched.Err(); err != nil {
 		j.repair.fail(err)
 	}
 }
 
-// written adds the scheduler's changes to the forming envelope. It must follow every call that may have changed the
-// scheduler.
+// recordChanges registers the scheduler with the forming envelope, so that Queue.Seal writes its changed rows. It must follow
+// every call that may have changed the scheduler.
 func (j *jobConsumer) written() {
 	j.check()
 	if j.unflushed || !j.sched.Dirty() {
@@ -175,7 +176,8 @@ func (j *jobConsumer) written() {
 	j.q.stats.changed()
 }
 
-// changed is written for a change that may have made a job ready, or ended a lease.
+// recordAndDispatch is recordChanges for a change that may have made a job ready, or ended a lease. It also does the work
+// that the scheduler's callbacks have left for later, and requests a dispatch.
 func (j *jobConsumer) changed() {
 	j.removeReplaced()
 	j.passOnRequeued()
@@ -185,7 +187,8 @@ func (j *jobConsumer) changed() {
 	j.c.Enqueue()
 }
 
-// UpdateTimer implements consumer.Jobs. The timer is for leases, counts and waiting pulls.
+// UpdateTimer implements consumer.Jobs. The timer fires at the scheduler's deadline, such as the expiry of a lease, or when
+// a waiting pull may get a job.
 func (j *jobConsumer) UpdateTimer() {
 	at := j.readyAt
 	if !j.ticking {
@@ -271,7 +274,8 @@ func (j *jobConsumer) noteStopped(seq uint64) {
 	j.q.failures.noteStopped(seq)
 }
 
-// countDeath implements jobs.Env.Spent. It bounds the bytes of the failure jobs that one tickOp stores.
+// chargeFailureJob implements jobs.Env.Spent. It adds up the failure jobs of the jobs that die in one expireLeasesOp, and
+// reports whether they have used up its budget.
 func (j *jobConsumer) countDeath(seq uint64) bool {
 	j.dying += j.q.failures.sizeFor(seq)
 	return j.dying >= plan.StepBytes

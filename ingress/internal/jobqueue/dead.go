@@ -8,7 +8,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// deadJobs implements deadletter.Jobs.
+// deadJobs implements deadletter.Jobs, through which package deadletter takes dead jobs out of the queue and redrives them.
+// Its methods for saved state are in steps.go.
 type deadJobs struct{ q *Queue }
 
 func (d deadJobs) Dead(limit int) (dead []deadletter.Job) {
@@ -52,14 +53,14 @@ func (d deadJobs) Redriven(seq uint64, job *record.Message) {
 	w.batches.Revive(seq, job.Seq, w.links(job), w.now())
 }
 
-// markDead notes that a job of the consumer has died in the planned state. notifyDead follows once that is applied.
+// markDead notes that a job of the consumer has died in the planned state. The caller calls notifyDead once that is applied.
 func (j *jobConsumer) markDead(seq uint64) {
 	j.q.withDead[j] = struct{}{}
 	j.q.stats.countJob(seq, stats.Dead, 0)
 	j.q.control.Changed(seq)
 }
 
-// noteAdoptedDead follows a step in which the consumer may have got jobs that were dead already.
+// noteAdoptedDead is called after the consumer has taken over jobs, some of which may be dead already.
 func (j *jobConsumer) noteAdoptedDead() {
 	if _, known := j.q.withDead[j]; !known && j.sched.Info().Dead > 0 {
 		j.q.withDead[j] = struct{}{}

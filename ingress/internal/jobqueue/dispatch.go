@@ -14,6 +14,14 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// A job reaches a worker through package deliver, which owns the waiting pulls and calls back into this file:
+//
+//  1. When a pull arrives or a job may be ready, package consumer calls Dispatch, which submits a dispatchOp.
+//  2. dispatchOp.Plan calls deliver.Consumer.Dispatch. While pulls wait, that calls Peek for the next job, chooses a pull,
+//     and calls Take, which records the lease. It keeps the delivery in its outbox.
+//  3. Once the lease is committed, dispatchOp.Done calls deliver.Consumer.ReleaseJobs, which sends the outbox.
+//  4. If a delivery cannot be sent, deliver calls Return, and a returnOp undoes its lease.
+
 // Dispatch implements consumer.Jobs.
 func (j *jobConsumer) Dispatch() {
 	j.dispatching = true
@@ -23,7 +31,7 @@ func (j *jobConsumer) Dispatch() {
 // Dispatching implements consumer.Jobs.
 func (j *jobConsumer) Dispatching() bool { return j.dispatching }
 
-// dispatchOp leases jobs to the waiting pulls, and sends them once that is applied.
+// dispatchOp leases jobs to the waiting pulls, and sends them once the leases are committed.
 type dispatchOp struct {
 	plan.OpBase
 	j    *jobConsumer
@@ -64,7 +72,8 @@ func (j *jobConsumer) UsePulls(all jobs.Pulls, supporting jobs.WorkflowPulls) {
 // Pulled is called by the deliver.Consumer for each pull that names its worker.
 func (j *jobConsumer) Pulled(worker uint64, now int64) { j.sched.Pulled(worker, now) }
 
-// Peek implements deliver.JobSource.
+// Peek implements deliver.JobSource. It returns the next job as a worker gets it, without leasing it. If there is none,
+// searching reports whether a later call may find one although nothing has changed.
 func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	d, m, status := j.next(now)
 	switch status {
@@ -92,9 +101,9 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	return a, false
 }
 
-// next returns the next delivery and its job. It parks the jobs whose keys another consumer holds, passes on those that
-// a service has claimed, passes over those that no free worker can run, and postpones those that are early or that a quota
-// holds back.
+// nextDelivery returns the next delivery and its job, which it also keeps in j.peeked. It first moves the jobs that cannot
+// start out of the way: those that are early, are held back by a quota, belong to another consumer, have a key that another
+// consumer holds, or need a worker that is not free. After jobs.MaxStep of those it returns jobs.Unfinished.
 func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
 	for range jobs.MaxStep {
 		d, status := j.sched.Peek(now)
@@ -133,10 +142,11 @@ func (j *jobConsumer) needsRouting(m *record.Message) bool {
 	return others > 0 && (q.journals.Entries(m.Seq) > 0 || q.failures.links.IsFailureJob(m))
 }
 
-// nearby is up to how many sequences after the last delivered one a job counts as next in the stream.
+// maxReadAheadGap is the largest gap between the sequences of two deliveries that still counts as stream order.
 const nearby = 16
 
-// message returns a planned job. While jobs run in the order of the stream, a scan reads ahead of them.
+// readMessage returns the message of a stored job, or nil. While jobs run in stream order, it uses plan.Stream.Next, which
+// reads ahead.
 func (j *jobConsumer) message(seq uint64) *record.Message {
 	from := j.lastRead + 1
 	j.lastRead = seq
@@ -151,14 +161,14 @@ func (j *jobConsumer) message(seq uint64) *record.Message {
 	return nil
 }
 
-// Take implements deliver.JobSource.
+// Take implements deliver.JobSource. It leases the job that Peek has just returned.
 func (j *jobConsumer) Take(a *deliver.Action, now int64) {
 	a.Pending = j.sched.Take(&j.peeked, now).Pending
 	j.q.suspensions.resume(&j.peeked)
 	j.q.stats.count(a.Message.Subject, stats.Started, j.sched.Waited())
 }
 
-// Return implements deliver.JobSource.
+// Return implements deliver.JobSource. It notes a delivery that could not be sent; submitReturns undoes its lease.
 func (j *jobConsumer) Return(seq, consumerSeq uint64) {
 	j.unsent = append(j.unsent, jobs.Delivery{Seq: seq, ConsumerSeq: consumerSeq})
 }
@@ -181,7 +191,7 @@ func (j *jobConsumer) submitReturns() {
 	}
 }
 
-// returnOp takes back deliveries that were recorded and could not be sent.
+// returnOp undoes the leases of deliveries that could not be sent.
 type returnOp struct {
 	plan.OpBase
 	j      *jobConsumer
@@ -205,7 +215,7 @@ func (o *returnOp) Done(*plan.Planner) {}
 // Fail implements plan.Op.
 func (o *returnOp) Fail(bool) {}
 
-// forWorker returns a job as it is delivered: m itself, or a copy with other headers.
+// forWorker returns a job as it is delivered: m itself, or a copy with its saved state and other added headers.
 func (q *Queue) forWorker(m *record.Message) *record.Message {
 	header := jobs.Readable(m)
 	// An older leader would reject the added headers if a worker copied them to a new job.

@@ -1,44 +1,54 @@
-// Package jobqueue turns a stream into a job queue. A Queue is one job queue in one leadership term. Everything runs on the
-// engine's goroutine and changes the planned state (package plan), so a reply or a delivery leaves the node only once its
-// change is committed.
+// Package jobqueue turns a stream into a job queue. A Queue is one job queue in one leadership term, and a jobConsumer is one
+// of its consumers, with the scheduler (package jobs) that decides which job runs next.
 //
-// # From publish to record
+// Everything runs on the engine's goroutine. Each change is an operation (plan.Op): its Plan method changes the planned state
+// and adds rows to the forming envelope, which becomes one Raft entry. Its Done method runs once that is committed and
+// applied, and only then sends an answer or a job. If an envelope fails, the plan is rebuilt and Plan runs again.
 //
-// Package declare creates a queue with its dead letters, history and consumer. A job comes from a client, from a schedule,
-// or from a running job as its child (children.go).
+// # A job from enqueue to ack
 //
-//  1. Package publish splits a coalesced message into its jobs, and validates each job's headers with jobs.Rules. It asks
-//     the Queue for duplicates, replacements and batches through the hooks that Queue.Configure installs (store.go,
-//     members.go). The outcomes of a coalesced message are kept, so that its repeat stores nothing (enqueues.go).
-//  2. The stream stores the message and calls Queue.Stored, which claims the job's ID and unique name, joins its batches
-//     (workflows.go) and adds it to the scheduler of its consumer. A consumer that is created later finds it in backlog.go,
-//     and a service that claims its task takes it over (services.go), until it releases that task (release.go).
-//  3. A worker pulls. The scheduler picks the next job by time, priority, key and tenant, and records a lease. The job
-//     is sent with its checkpoint once the lease is committed (dispatch.go), coalesced if the pull asked for that.
-//  4. The holder of the lease may save a checkpoint, and suspend the job until a time or a signal (ack_steps.go), or until
-//     its children have ended. A workflow appends to its journal instead, and waits for the first of several events
-//     (ack_journal.go, suspensions.go). The job then returns to step 3.
-//  5. The worker's reply (ack.go; replies.go for many in one message) or the end of the lease (consumer.go) retries,
-//     kills or finishes the job.
-//  6. A dead job stays in the queue until package deadletter has moved it, with its checkpoint and signals (dead.go).
-//  7. Queue.end is given the cause and removes the job (end.go). The same envelope frees its names and its key, counts it in
-//     its batches, which may keep its result, and appends its record to the history. The records of one envelope share a
-//     row (package storage/pack).
+//  1. Package publish validates the job with jobs.Rules, and checks it for duplicates, replacements and batches through the
+//     hooks that Queue.Configure installs.
+//  2. The stream stores the message and calls Queue.Stored (store.go). That claims the job's ID and unique name, adds the job
+//     to its batches and to its consumer's scheduler, and requests a dispatch.
+//  3. In the same turn of the engine, package consumer calls jobConsumer.Dispatch (dispatch.go), which submits a dispatchOp.
+//  4. The waiting pulls belong to package deliver, so dispatchOp.Plan calls deliver.Consumer.Dispatch. That calls back:
+//     jobConsumer.Peek asks the scheduler for the next job, and jobConsumer.Take leases it. The delivery waits in deliver's
+//     outbox.
+//  5. Queue.Seal writes the scheduler's rows, and the envelope is proposed with both the job and its lease. After the commit,
+//     dispatchOp.Done calls deliver.Consumer.ReleaseJobs, which sends the job.
+//  6. The worker's reply arrives at jobConsumer.Ack (ack.go), or with others at AckMany (replies.go). ackOp.Plan passes it to
+//     the scheduler, which renews the lease, or retries, kills or finishes the job. Without a reply, expireLeasesOp
+//     (consumer.go) ends the lease.
+//  7. For a finished job, Queue.endJob (end.go) removes the message. The same envelope frees the job's names and key, counts
+//     it in its batches, and appends its record to the history. ackOp.Done then confirms the ack.
 //
-// The envelope of a death, a cancel or an expiry also stores the job's failure job, if it has one (failures.go).
+// A dead job stays in the queue until package deadletter has moved it (dead.go).
 //
-// A workflow is put off while no worker's code can run it (versions.go). Its unread messages may restart it in place of its
-// end (ack_unread.go), and its descendants may end with it (end.go).
+// # Other files
 //
-// JOB requests read and change jobs at any step (requests.go). After a dead job was skipped, the jobs that died because of
-// it are redriven (resume.go).
+//	ack_steps.go, steps.go      checkpoints and signals
+//	ack_journal.go              the replies of workflows; also ack_unread.go, suspensions.go and versions.go
+//	batches.go                  batches and their waiters; also members.go, children.go and skip.go
+//	failures.go                 failure jobs
+//	requests.go                 the JOB requests; also views.go, workers.go, stats.go and release.go
+//	services.go                 several consumers on one queue; also keys.go and handover.go
+//	backlog.go, repair.go       building an index, and rebuilding an inconsistent one
+//	info.go                     a consumer's info; its warnings are in warnings.go, ascii.go and leftovers.go
+//	recorder.go                 counting for the statistics
+//	quota.go, postpone.go       delays for a full quota, and for a corrected clock
+//	enqueues.go, alias.go       repeated coalesced enqueues, and IDs that several jobs share
+//	processes.go                what worker processes run for other Raft groups
 //
-// An index that turns out to be inconsistent stops only its consumer, and is rebuilt (repair.go).
+// # Terms
 //
-// A full quota limits what jobs save, and postpones new ones (quota.go). The leaders of different groups exchange what their
-// workers run, so that a crash is blamed on the right job (processes.go).
-//
-// Each step is counted for the statistics once it is applied (recorder.go).
+//	reply, answer   a worker sends a reply to a job's ack subject, and the server answers it
+//	lease           a worker's right to run one attempt of a job, until it replies or the lease expires
+//	index           the rows of one consumer's scheduler
+//	batch           a named group of jobs, its members, for which other jobs can wait
+//	workflow        a job that saves its steps in a journal, and replays them in each run
+//	service         a consumer that takes some of the queue's tasks; the default consumer takes the rest
+//	record          the entry of an ended job in the queue's history
 //
 // # Packages
 //
@@ -46,7 +56,7 @@
 //	batches     batches, their waiters and results, and the children of jobs; no I/O
 //	steps       checkpoints, signals and the earlier sequences of redriven jobs; no I/O
 //	failure     failure tasks, and the jobs that run them; no I/O
-//	saved       the size of all saved state, and who may save more at a full quota
+//	saved       the size of all saved state, and which jobs may save more at a full quota
 //	journal     the entries, waits and restarts of workflows; no I/O
 //	mailbox     the messages of one job; no I/O
 //	history     records of ended jobs, and the errors and progress of stored ones
@@ -55,6 +65,4 @@
 //	control     the JOB requests
 //	coalesce    the format of messages with many jobs or replies; no I/O
 //	writeback   the buffer and journal of a busy index
-//
-// Package consumer keeps the waiting pulls and sends the messages. It calls this package through consumer.Jobs.
 package jobqueue

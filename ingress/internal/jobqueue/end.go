@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// A cause is why a job leaves its queue.
+// An endCause describes why a job leaves its queue.
 type cause struct {
 	state     jsapi.JobState
 	reason    string
@@ -29,12 +29,13 @@ type cause struct {
 	failureSeq uint64 // its failure job, or 0; Queue.processEnd sets it
 }
 
-// fails reports whether the cause calls for a failure job. A job that has waited for its letter got that when it died.
+// needsFailureJob reports whether the cause starts the job's failure task. A job that leaves for its dead letter has started
+// that already, when it died.
 func (c *cause) fails() bool {
 	return c.state != jsapi.JobDone && c.reason != jsapi.JobReasonReplaced && !c.removed && c.letter == 0
 }
 
-// end removes a job from the stream for a cause.
+// endJob removes a job from the stream, and plans all that follows from that.
 func (q *Queue) end(seq uint64, why cause) {
 	if m := q.s.RemoveJob(seq); m != nil {
 		q.ended(m, &why)
@@ -46,7 +47,8 @@ func (q *Queue) Removed(m *record.Message) {
 	q.ended(m, &cause{state: jsapi.JobCancelled, removed: true})
 }
 
-// expire implements leader.Stream.ExpireJob. The children of a workflow end with it.
+// expireJob implements leader.Stream.ExpireJob. The children of a workflow end with it. It returns the size of the failure
+// job that it has stored, if any.
 func (q *Queue) expire(seq uint64) (stored uint64) {
 	before := q.failures.written
 	if q.journals.Entries(seq) > 0 {
@@ -56,15 +58,16 @@ func (q *Queue) expire(seq uint64) (stored uint64) {
 	return q.failures.written - before
 }
 
-// died follows the death of a job that stays in the queue until it is moved to the dead letters.
+// processDeath stores the failure job of a job that has just died. The dead job stays in the queue until it is moved to the
+// dead letters.
 func (q *Queue) died(seq uint64, succeeded bool) {
 	if m := q.s.Planned(seq); m != nil {
 		q.failures.store(q.beginEnd(m, &cause{state: jsapi.JobDead, succeeded: succeeded}))
 	}
 }
 
-// beginEnd cancels the descendants of a job that will not run again, if its option asks for that. It returns the job's
-// failure job for failures.store, or nil.
+// beginEnd is called for a job that will not run again. It cancels the job's descendants if its option asks for that. It
+// returns the job's failure job, or nil, which the caller passes to storeFailureJob.
 func (q *Queue) beginEnd(m *record.Message, why *cause) (failureJob *record.Message) {
 	if why.fails() {
 		failureJob = q.failures.prepare(m, why)
@@ -80,7 +83,7 @@ func (q *Queue) beginEnd(m *record.Message, why *cause) (failureJob *record.Mess
 	return failureJob
 }
 
-// ended plans everything that follows from the removal of a job or a schedule. Only a full purge bypasses it.
+// processEnd plans everything that follows from the removal of a job or a schedule. Only a full purge bypasses it.
 func (q *Queue) ended(m *record.Message, why *cause) {
 	q.steps.Trim(q.s.State().FirstSeq)
 	job, ok := q.rules.Read(m)

@@ -14,14 +14,15 @@ const (
 	kindEnqueue
 )
 
-// enqueuePeriod is how long the outcomes of a coalesced enqueue are kept at least, and half as long as at most.
+// The outcomes of a coalesced enqueue are kept for at least one enqueuePeriod, and at most two.
 const enqueuePeriod = int64(2 * time.Minute)
 
-// periodSize is that of an encoded period: the time divided by enqueuePeriod.
+// periodSize is the size of an encoded period, which is a time divided by enqueuePeriod.
 const periodSize = 4
 
-// Enqueues stores the outcomes of recent coalesced enqueues, in one row each. The rows are grouped by period, and a period
-// is deleted as one range. Another row lists the periods, so nothing in memory depends on the planned state.
+// Enqueues stores the outcomes of recent coalesced enqueues, so that a repeated message gets the same reply and stores no
+// job. Each has one row. The rows are grouped by period, and a period is deleted as one range. Another row lists the periods,
+// so there is nothing in memory to reload after a plan rebuild.
 type Enqueues struct {
 	q   *Queue
 	key []byte // scratch space

@@ -35,7 +35,7 @@ func newFailures(q *Queue) *failures {
 	return &failures{q: q, tasks: failure.LoadTasks(rows, q.st.Config), links: failure.Load(rows, q.journals)}
 }
 
-// reload follows a rebuild of the plan.
+// reload discards the planned state, after the plan was rebuilt.
 func (f *failures) reload() {
 	f.tasks.Reload()
 	f.links.Reload()
@@ -130,7 +130,8 @@ func (f *failures) store(failureJob *record.Message) {
 	target.Ages.Age(stream, 0)
 }
 
-// dropJournal follows the removal of any job. It keeps the journal that a failure job needs.
+// cleanUpJob is called for every job that leaves the queue. It deletes the job's journal, unless a failure job still needs
+// that. If the job is a failure job itself, it also deletes what was kept of its failed job.
 func (f *failures) dropJournal(m *record.Message, why *cause) {
 	q := f.q
 	if why.failureSeq != 0 {
@@ -144,7 +145,7 @@ func (f *failures) dropJournal(m *record.Message, why *cause) {
 	}
 }
 
-// holdOf returns why the failure job of a failed job must wait, or "".
+// waitReason returns why the failure job of a failed job cannot start yet, or "" if it can.
 func (f *failures) holdOf(failed uint64) jsapi.JobHold {
 	switch {
 	case f.links.Stopping(failed): // the failed job still has a lease
@@ -155,14 +156,16 @@ func (f *failures) holdOf(failed uint64) jsapi.JobHold {
 	return ""
 }
 
-// holdBack makes a failure job that a consumer has just added wait while it has a hold.
+// holdIfBlocked is called for every job that the consumer j has just added. It makes a failure job wait if that has a
+// waitReason.
 func (f *failures) holdBack(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	if r := f.links.RecordOf(m); r != nil && f.holdOf(r.Seq) != "" {
 		j.sched.Move(job, jobs.Waiting, f.q.now())
 	}
 }
 
-// indexed follows the indexing of a job by a new consumer. A dead job that has a failure job must not run again.
+// restoreIndexed is called for every job that a new consumer finds in its backlog. It holds a blocked failure job. It also
+// marks a stored job that has a failure job as dead: that job died under an earlier consumer, and must not run again.
 func (f *failures) indexed(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	q := f.q
 	f.holdBack(m, job, j)
@@ -177,20 +180,22 @@ func (f *failures) indexed(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	}
 }
 
-// noteStopped is called by a scheduler at the end of a job's last lease. releaseWaiting follows once that has returned.
+// noteStopped is called by a scheduler when the last lease of a job ends. A callback must not change a scheduler, so it only
+// notes the failure job for unblockFailureJobs.
 func (f *failures) noteStopped(failed uint64) {
 	if seq := f.links.Stopped(failed); seq != 0 {
 		f.released = append(f.released, seq)
 	}
 }
 
-// noteCascaded implements batches.Env.Cascaded. releaseWaiting follows.
+// noteCascaded implements batches.Env.Cascaded. It is noteStopped for the last descendant of a failed job.
 func (f *failures) noteCascaded(failed uint64) {
 	if seq := f.links.FailureSeq(failed); seq != 0 {
 		f.released = append(f.released, seq)
 	}
 }
 
+// unblockFailureJobs makes the noted failure jobs ready, unless they still have a waitReason.
 func (f *failures) releaseWaiting() {
 	q, noted := f.q, f.released
 	f.released = nil
@@ -207,7 +212,7 @@ func (f *failures) releaseWaiting() {
 	}
 }
 
-// describe completes the info of a stored job.
+// describeJob adds the link between a failed job and its failure job to the info of either, and why a failure job waits.
 func (f *failures) describe(info *jsapi.JobInfo) {
 	if info.State == jsapi.JobDead {
 		info.FailureSeq = f.links.FailureSeq(info.Seq)

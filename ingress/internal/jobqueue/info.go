@@ -66,7 +66,8 @@ func (j *jobConsumer) Describe(out *jsapi.ConsumerInfo) {
 	}
 }
 
-// continueCensus takes one step of an incomplete census in each of the next turns.
+// continueCensus takes one step of an incomplete census in each of the next turns. The census counts the jobs that could
+// start now, for the consumer's info.
 func (j *jobConsumer) continueCensus() {
 	if j.counting || j.sched.Census().Complete() {
 		return
@@ -110,7 +111,7 @@ type countOp struct {
 	reply     func()
 }
 
-// indexing returns a consumer whose steps the call still waits for, or nil.
+// indexingConsumer returns a consumer for whose indexing the call still waits, or nil.
 func (o *countOp) indexing() *jobConsumer {
 	for _, c := range o.consumers {
 		if j, ok := c.(*jobConsumer); ok && j.hasStep() && j.live() && !time.Now().After(o.deadline) {
@@ -120,7 +121,7 @@ func (o *countOp) indexing() *jobConsumer {
 	return nil
 }
 
-// Plan implements plan.Op. It takes a step itself, so that Done follows in a later turn.
+// Plan implements plan.Op. It takes a step of the indexing itself, so that Done runs in a later turn and does not spin.
 func (o *countOp) Plan(*plan.Planner) uint64 {
 	if j := o.indexing(); j != nil {
 		j.indexStep()

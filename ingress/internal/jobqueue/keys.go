@@ -10,7 +10,10 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// peers iterates over the other consumers of the queue, as far as they can have jobs of the same keys.
+// Jobs with the same key run one at a time, in order, even if they belong to different consumers. A scheduler parks a job
+// whose key another consumer holds, and unparks it when that consumer releases the key.
+
+// keyPeers iterates over the other consumers of the queue, if they can have jobs with the same keys.
 func (j *jobConsumer) peers() iter.Seq[*jobConsumer] {
 	return func(yield func(*jobConsumer) bool) {
 		if !j.q.sharesKeys() {
@@ -24,8 +27,8 @@ func (j *jobConsumer) peers() iter.Seq[*jobConsumer] {
 	}
 }
 
-// sharesKeys reports whether jobs of one key can belong to several consumers. Those of one subject can only
-// while they move to or from a service.
+// sharesKeys reports whether jobs of one key can belong to several consumers. If the key is the subject, that happens only
+// while jobs move to or from a service.
 func (q *Queue) sharesKeys() bool {
 	return q.consumers.Len() > 1 && (!q.rules.KeyFromSubject || q.defaultConsumer() != nil || len(q.releasing) > 0)
 }
@@ -66,7 +69,7 @@ func (j *jobConsumer) Level11() bool { return j.q.g.hasLevel(feature.PackedRows)
 // Level12 implements jobs.Owner.
 func (j *jobConsumer) Level12() bool { return j.q.g.hasLevel(feature.LostWorkers) }
 
-// reviewPeers has the other consumers look for the jobs that waited for this one.
+// reviewPeers makes the other consumers check their parked jobs, which may have waited for this consumer.
 func (j *jobConsumer) reviewPeers() {
 	for peer := range j.peers() {
 		peer.sched.ReviewParked()
@@ -75,7 +78,7 @@ func (j *jobConsumer) reviewPeers() {
 	}
 }
 
-// continueReview plans the next step of a review in a later turn.
+// continueReview submits the next reviewOp in a later turn, if a review is in progress.
 func (j *jobConsumer) continueReview() {
 	if j.sched.Reviewing() && !j.reviewing {
 		j.reviewing = true
@@ -83,7 +86,7 @@ func (j *jobConsumer) continueReview() {
 	}
 }
 
-// reviewOp is one step of a review; see jobs.Scheduler.Review.
+// reviewOp is one step of a review, which checks waiting jobs again; see jobs.Scheduler.Review.
 type reviewOp struct {
 	plan.OpBase
 	j *jobConsumer
@@ -107,10 +110,11 @@ func (o *reviewOp) Done(*plan.Planner) {}
 // Fail implements plan.Op.
 func (o *reviewOp) Fail(bool) {}
 
-// releaseStep bounds the leases that one step of a release ends.
+// releaseStep bounds the leases that one releaseOp ends.
 const releaseStep = 1024
 
-// release serves STREAM.RELEASE.
+// answerRelease serves STREAM.RELEASE. A job that is removed while it runs keeps its lease, and so its key, until its worker
+// replies. With this request an operator ends such leases early.
 func (q *Queue) release(ac *api.Call) {
 	var req jsapi.ReleaseRequest
 	bad := jsapi.DecodeOptional(ac.Body, &req)

@@ -14,7 +14,7 @@ import (
 )
 
 // Leftovers are the schedules and the tasks of a service that a worker's code no longer has. A schedule may also come from a
-// producer or the command line, so it is missed only if a worker has once declared it.
+// producer or the command line, so it is a leftover only if a worker has once declared it, or its task has no handler.
 
 const (
 	// kindDeclared is the key of the queue's row with the sequences of the schedules that workers have declared.
@@ -39,6 +39,7 @@ func (j *jobConsumer) FindLeftovers(code *declare.Code) (warnings []string) {
 	return warnings[:min(len(warnings), maxLeftovers)]
 }
 
+// leftoverSchedules returns a warning for each leftover schedule of the consumer j, and updates the row kindDeclared.
 func leftoverSchedules(q *Queue, j *jobConsumer, code *declare.Code) (warnings []string) {
 	rows := q.rows
 	key := []byte{kindDeclared}

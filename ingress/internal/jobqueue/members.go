@@ -14,14 +14,17 @@ import (
 // maxRejectOps bounds the rejectOps of a queue that wait for the planner. An overload can cause any number.
 const maxRejectOps = 4096
 
-// members accounts for the publishes that name batches and are not stored. It is the argument of publish.Target.UseMembers.
+// members implements the argument of publish.Target.UseMembers. A member is a job in a batch. A publish that names a batch
+// must count there even if it is not stored: the original of a duplicate joins in its place, and a rejected job leaves the
+// batch incomplete until it is published again.
 type members struct{ *workflows }
 
 func (w *workflows) publishOf(m *record.Message) batches.Publish {
 	return batches.Publish{Links: w.links(m), Message: *m}
 }
 
-// Check returns the job that a publish duplicates, or 0, and why its batches reject it.
+// Check returns the job that a publish duplicates, or 0, and an error if its batches reject it. The original of a duplicate
+// joins those batches.
 func (w members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error) {
 	if duplicateOf == 0 && !w.batches.HasBatches() {
 		return 0, nil
@@ -53,7 +56,7 @@ func (w members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Err
 	return duplicateOf, nil
 }
 
-// FreesID reports whether a publish may take the ID of the job seq.
+// FreesID reports whether a publish may take the ID of the job seq: it asks for that, and the job is dead or cancelled.
 func (w members) FreesID(header []byte, seq uint64) bool {
 	if !jobs.ReusesID(header) {
 		return false
@@ -68,13 +71,14 @@ func (w members) FreesID(header []byte, seq uint64) bool {
 	return info != nil && info.State != jsapi.JobDone
 }
 
-// lacks reports whether the batches of a rejected job are incomplete without it. A stale run publishes no members, and a
-// position needs only one.
+// needsMember reports whether the batches of a rejected job are incomplete without it. They are not if its parent has lost
+// the lease, or another job has its position.
 func (w *workflows) lacks(links jobs.Links) bool {
 	return (links.Parent == nil || w.q.grants(links.Parent)) && w.batches.At(links) == 0
 }
 
-// original describes a job that is stored or has ended. One without a record is not known to be done, so it has failed.
+// describeOriginal describes the job that a publish duplicates. If that has left the queue without a record, it counts as
+// cancelled. If it is dead and was redriven, the redriven job takes its place.
 func (w *workflows) original(seq uint64) *batches.Original {
 	o := &batches.Original{Seq: seq, Outcome: jsapi.JobCancelled}
 	if m := w.q.s.Planned(seq); m != nil {
@@ -113,8 +117,8 @@ func (w members) CheckAtomic(messages []record.Message) *jsapi.Error {
 	return w.batches.CheckComplete(all...)
 }
 
-// Retried reports whether an atomic batch is stored already: the job seq is in the batches of its duplicate m. An earlier
-// retry may have been rejected for another cause, which then no longer counts.
+// Retried reports whether an atomic publish repeats one that is stored: the job seq, which m duplicates, is already in m's
+// batches. It then forgets any rejection of these messages by an earlier repeat.
 func (w members) Retried(messages []record.Message, m record.Message, seq uint64) bool {
 	if !w.batches.Counts(w.links(&m), w.original(seq)) {
 		return false
@@ -125,8 +129,8 @@ func (w members) Retried(messages []record.Message, m record.Message, seq uint64
 	return true
 }
 
-// Rejected remembers jobs that were rejected together, and reports whether one was a member. It leaves out a batch that
-// one of them waits for: its publisher will send that again with the members.
+// Rejected records jobs that were rejected together, and reports whether any was a member. It leaves out a batch for which a
+// later one of these jobs waits, because the publisher will send the members again together with that waiter.
 func (w members) Rejected(messages ...record.Message) (member bool) {
 	var awaited map[jobs.Name]bool
 	for i := range slices.Backward(messages) {
@@ -155,7 +159,7 @@ func (w members) Refused(m record.Message) {
 	}
 }
 
-// rejectOp takes the place of such a job among the publishes.
+// rejectOp records the rejection of a refused job. It is planned in order with the publishes, as the job would have been.
 type rejectOp struct {
 	plan.OpBase
 	w        *workflows

@@ -6,7 +6,10 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// postpone moves a waiting job that a correction of the clock has made due too early, and reports whether it did.
+// After the cluster's clock has jumped ahead, delays and waits seem to be over too early. The timeline (package
+// storage/timeline) records such jumps. A job is corrected when it is next stored, dispatched or changed by a request.
+
+// postponeIfEarly delays a job that a correction of the clock has made due too early, and reports whether it did.
 func (j *jobConsumer) postpone(m *record.Message) bool {
 	q := j.q
 	// A suspended workflow runs instead: it computes its deadlines again from the corrected times of its journal.
@@ -21,7 +24,7 @@ func (j *jobConsumer) postpone(m *record.Message) bool {
 	return moved
 }
 
-// postpone lets the consumer of a job postpone it.
+// postponeIfEarly calls jobConsumer.postponeIfEarly on the consumer that has the job.
 func (q *Queue) postpone(m *record.Message) {
 	if !q.g.Clock.Timeline().Affects(m.Time) {
 		return
@@ -35,7 +38,8 @@ func (q *Queue) postpone(m *record.Message) {
 // untrustedWait is the pause between two attempts to forget batches while nothing may expire by age.
 const untrustedWait = time.Second
 
-// batchAgeFrom implements batches.Env.AgeFrom.
+// batchAgeFrom implements batches.Env.AgeFrom. It corrects the time since which a batch is idle for jumps of the clock. While
+// nothing may expire by age, it keeps every batch at least untrustedWait away from its expiry.
 func (q *Queue) batchAgeFrom(idleSince int64) int64 {
 	from := q.g.Clock.Timeline().Shift(idleSince)
 	if trusted := q.g.AgesTrusted; trusted != nil && !trusted() {

@@ -5,6 +5,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 )
 
+// One worker process can run the jobs of queues in several Raft groups. To blame a crash of that process on the right job,
+// the leaders of the groups exchange what each process runs; see jobs.Processes.
+
 // A ProcessReport tells the leaders of other groups what the worker processes of each account run for one group.
 type ProcessReport struct {
 	Group    uint32                 `json:"group"`
@@ -15,8 +18,8 @@ type ProcessReport struct {
 type Peers interface {
 	// Own returns the number of this group, and whether there are others.
 	Own() (group uint32, shared bool)
-	// Send passes a report to WorkerProcesses.Answer of each, without waiting. It calls receive with each reply, on the
-	// engine's goroutine.
+	// Send passes a report to WorkerProcesses.Answer of each other leader, without waiting. It calls receive with each
+	// reply, on the engine's goroutine.
 	Send(report *ProcessReport, receive func(*ProcessReport))
 }
 
@@ -46,7 +49,8 @@ func (w *WorkerProcesses) Exchange() {
 	}
 }
 
-// sendReport also sends the first report that is not needed, which reopens the processes in the other groups.
+// sendReport sends this group's report, and repeats that while it is needed. It also sends the first report that is no longer
+// needed, so that the other groups lift their restrictions on the processes.
 func (w *WorkerProcesses) sendReport() {
 	report, needed := w.report()
 	w.peers.Send(report, w.receive)

@@ -15,8 +15,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// Queue is one loaded job queue for one leadership term. It implements plan.Indexer. A nil Queue stands for any other
-// stream: Call rejects requests, and the methods that follow the stream's life do nothing.
+// Queue is one loaded job queue for one leadership term. It implements plan.Indexer. The engine has a nil Queue for a stream
+// that is not a job queue: Call then rejects requests, and the lifecycle methods do nothing.
 type Queue struct {
 	g         *Group
 	st        *leader.Stream // the stream's configuration and its place in the engine
@@ -51,8 +51,8 @@ type Queue struct {
 	unplanned int                       // acks that wait for the planner
 }
 
-// Open returns the Queue of a stream whose description is loaded, or nil if it is not a job queue. Configure and the
-// loading of the consumers follow.
+// Open returns the Queue of a stream whose description is loaded, or nil if it is not a job queue. The caller then calls
+// Configure, and loads the consumers.
 func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Sender) *Queue {
 	settings := st.Config().JobQueue()
 	s := st.Plan()
@@ -111,7 +111,7 @@ func (q *Queue) Configure() {
 	}
 }
 
-// SetUnloaded records how many consumers are not loaded yet. After the last one, the queue's stored work resumes.
+// SetUnloaded records how many consumers are not loaded yet. Once all are loaded, the queue's background work continues.
 func (q *Queue) SetUnloaded(consumers int) {
 	if q == nil {
 		return
@@ -184,7 +184,7 @@ func (q *Queue) allConsumers(yield func(*jobConsumer) bool) {
 	q.consumers.EachJobs(func(j consumer.Jobs) bool { return yield(j.(*jobConsumer)) }) //nolint:errcheck // see Open
 }
 
-// consumerOf returns the consumer that takes new jobs of a subject, or nil. For a stored job, see holderOf.
+// consumerOf returns the consumer that takes new jobs of a subject, or nil. For a stored job, use holderOf.
 func (q *Queue) consumerOf(subject string) *jobConsumer {
 	j, _ := q.consumers.JobsOf(subject).(*jobConsumer)
 	return j
@@ -193,14 +193,14 @@ func (q *Queue) consumerOf(subject string) *jobConsumer {
 // live reports whether operations may change the queue.
 func (q *Queue) live() bool { return !q.loading && !q.st.Gone && q.st.Plan() != nil }
 
-// submit plans an operation on the jobs. Those have a lane of their own, so that workers do not wait for a flood of
-// publishes.
+// submitOp passes an operation on the jobs to the planner. These have a lane of their own, numbered with the complement of
+// the stream's ID, so that workers do not wait behind a flood of publishes.
 func (q *Queue) submit(op plan.Op) {
 	op.Base().Lane = ^q.st.Row.ID
 	q.g.Submit(op)
 }
 
-// submitTask is submit for a step of the queue's own work, which waits while the stream is paused.
+// submitBackgroundOp is submitOp for a step of the queue's background work, which waits while the stream is paused.
 func (q *Queue) submitTask(op plan.Op) {
 	op.Base().Lane = ^q.st.Row.ID
 	if !q.st.Postpone(op) {

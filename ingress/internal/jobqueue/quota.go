@@ -9,13 +9,14 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// UseCounter follows Open. The engine owns the Counter, because dead-letter streams have one too.
+// UseCounter must be called after Open. The engine owns the Counter, because dead-letter streams have one too.
 func (q *Queue) UseCounter(c *saved.Counter) {
 	if q != nil {
 		q.quota = saved.NewGate(c)
 	}
 }
 
+// Admit implements control.Index. It returns an error if a full quota rejects a signal or message for a job.
 func (x jobIndex) Admit(seq uint64, req *jsapi.JobSignalRequest) *jsapi.Error {
 	q := x.q
 	return q.quota.AdmitEvent(seq, len(req.Name)+len(req.Topic)+len(req.Value), func() bool {
@@ -34,7 +35,8 @@ func (q *Queue) hasSaved(seq uint64) bool {
 	return q.journals.Entries(seq) > 0 || q.steps.CheckpointSize(seq) > 0
 }
 
-// postponeForQuota follows a Peek. It delays a new job that a full quota holds back, and reports whether it did.
+// postponeForQuota delays the job that the scheduler has just offered, if that has saved nothing yet and a full quota holds
+// it back. It reports whether it did.
 func (j *jobConsumer) postponeForQuota(m *record.Message, now int64) bool {
 	q := j.q
 	if !q.quota.On() || q.hasSaved(m.Seq) {
@@ -48,7 +50,8 @@ func (j *jobConsumer) postponeForQuota(m *record.Message, now int64) bool {
 	return j.sched.Move(&job, due, now)
 }
 
-// checkQuota returns the answer if a reply must wait before it saves its checkpoint and size more bytes. An ack frees them.
+// checkQuota rejects a reply that must wait for quota before it saves its checkpoint and size more bytes. An ack is never
+// rejected, because it frees the job's state.
 func (o *ackOp) checkQuota(size int) (rejection string) {
 	q := o.j.q
 	if o.ack.Kind == jsapi.AckAck || o.ack.Kind == jsapi.AckNext {

@@ -16,19 +16,20 @@ import (
 // them. It divides stats.SlotLength, so that each save belongs to one slot.
 const saveEvery = int64(15 * time.Second)
 
-// plannedEvent is counted once its envelope is applied. A plan rebuild therefore counts nothing twice.
+// plannedEvent is an event for the statistics. It is counted only once its envelope is applied, so a plan rebuild counts
+// nothing twice.
 type plannedEvent struct {
 	recorder *recorder
 	subject  string
 	duration time.Duration
 	tick     uint64
 	event    stats.Event
-	// If count is not 0, the event is one of the whole queue.
+	// If count is not 0, it is added to this counter of the whole queue, and the fields for a task are unused.
 	counter stats.Counter
 	count   uint32
 }
 
-// Applied counts the events of the envelopes up to a tick.
+// Applied counts the events of the envelopes up to the given number.
 func (g *Group) Applied(envelope uint64) {
 	applied := 0
 	for ; applied < len(g.events) && g.events[applied].tick <= envelope; applied++ {
@@ -79,7 +80,7 @@ func (r *recorder) count(subject string, event stats.Event, d time.Duration) {
 	g.events = append(g.events, planned)
 }
 
-// countQueue is count for a counter that only the metrics have.
+// countQueue is countEvent for a counter of the whole queue, which only the metrics show.
 func (r *recorder) countQueue(counter stats.Counter, count int) {
 	g := r.q.g
 	g.events = append(g.events, plannedEvent{recorder: r, tick: g.Planner.Tick(), counter: counter, count: uint32(count)})
@@ -92,7 +93,7 @@ func (r *recorder) countUnread(unread map[string]int) {
 	}
 }
 
-// countJob is count for a stored job whose subject the caller does not have. Only failures need that.
+// countJob is countEvent for a stored job whose subject the caller does not have. It reads the job, so only failures use it.
 func (r *recorder) countJob(seq uint64, event stats.Event, d time.Duration) {
 	if m := r.q.s.Planned(seq); m != nil {
 		r.count(m.Subject, event, d)
@@ -112,7 +113,7 @@ func (r *recorder) countEnd(subject string, why *cause) {
 	}
 }
 
-// countFailure counts the attempt if the reply has made it fail. It precedes the removal of the job.
+// countFailure counts the attempt if the reply has made it fail. Call it before the job is removed.
 func (o *ackOp) countFailure() {
 	fails := o.ack.Kind == jsapi.AckNak || o.ack.Kind == jsapi.AckTerm || o.tooLate() ||
 		o.outcome == outcomeReplaced || o.diesUnread
@@ -129,7 +130,7 @@ func (q *Queue) CountRejected(count int, subject string, err *jsapi.Error) {
 	}
 }
 
-// changed schedules a save. It is also called when the depth of the queue may have changed.
+// scheduleSave sets the timer for the next save. It is also called when the depth of the queue may have changed.
 func (r *recorder) changed() {
 	if r.slot != 0 || r.q.st.Gone {
 		return
@@ -159,7 +160,7 @@ func (r *recorder) save() {
 	r.q.st.SubmitReply(op)
 }
 
-// saveStatsOp adds the unsaved changes to the rows. Below the feature level of those, only the metrics keep them.
+// saveStatsOp adds the unsaved changes to the rows. Below feature.Statistics it drops them, and only the metrics have them.
 type saveStatsOp struct {
 	plan.OpBase
 	r     *recorder
@@ -187,7 +188,7 @@ func (o *saveStatsOp) Done(*plan.Planner) {}
 // Fail implements plan.Op.
 func (o *saveStatsOp) Fail(bool) {}
 
-// take returns the unsaved changes, or nil if there are none.
+// takeUnsaved returns the unsaved changes and forgets them. It returns nil if there are none.
 func (r *recorder) take() *stats.Slot {
 	part := r.table.Take(r.slot)
 	part.Depth, r.slot = r.depth, 0
@@ -200,7 +201,7 @@ func (r *recorder) take() *stats.Slot {
 	return part
 }
 
-// peek is take without its effect. It never returns nil.
+// peekUnsaved returns the unsaved changes and keeps them. It never returns nil.
 func (r *recorder) peek() *stats.Slot {
 	slot := r.slot
 	if slot == 0 {

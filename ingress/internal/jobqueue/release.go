@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// handoverStep bounds the jobs that one step of a taskRelease moves.
+	// handoverStep bounds the jobs that one step of a taskHandover moves.
 	handoverStep = 256
-	// maxReleased bounds the jobs of a release below feature level 13, where all move in one step.
+	// maxReleased bounds the jobs of a handover below feature.IndexRepair, where all move in one step.
 	maxReleased = 10_000
 )
 
-// taskRelease moves the jobs of the tasks that a service has released to the consumer that now takes them, in steps. Until
+// taskHandover moves the jobs of the tasks that a service has released to the consumer that now takes them, in steps. Until
 // a job has moved, the service keeps it and its key, but does not start it.
 type taskRelease struct {
 	j *jobConsumer
-	// filters select the jobs. They are not stored, so without them a new leader reads all jobs.
+	// filters select the jobs. They are not stored, so a new leader has none, and reads all jobs.
 	filters []string
 }
 
@@ -44,6 +44,7 @@ func (r *taskRelease) check(filters []string) (problem string) {
 			return fmt.Sprintf("job %d is running, and cannot move now: try again, or cancel it", seq)
 		}
 	}
+	// Without steps, all jobs move in one envelope, so estimate that work first.
 	for from, work := uint64(1), 0; !r.inSteps() && from <= q.s.State().LastSeq; {
 		var m *record.Message
 		m, from = r.j.nextStored(from, filters)
@@ -59,7 +60,8 @@ func (r *taskRelease) check(filters []string) (problem string) {
 	return ""
 }
 
-// begin follows the change of the service's filters, and takes the first step.
+// beginHandover is called after the service's filters have changed, and takes the first step. If a handover is in progress,
+// it starts again with the filters of both.
 func (r *taskRelease) begin(filters []string) {
 	j := r.j
 	state := r.j.q.s.State()
@@ -94,12 +96,13 @@ func (r *taskRelease) rescanOthers() {
 
 func (r *taskRelease) active() bool { return !r.j.c.Gone() && r.j.sched.Handover().Active() }
 
-// loaded follows each Load of the scheduler.
+// afterLoad is called after each Load of the scheduler.
 func (r *taskRelease) loaded() {
 	r.filters = nil
 	r.track()
 }
 
+// updateRegistry keeps Queue.handingOver up to date.
 func (r *taskRelease) track() {
 	if r.j.sched.Handover().Active() {
 		r.j.q.releasing[r.j] = struct{}{}

@@ -15,7 +15,7 @@ import (
 const (
 	// repairPoll is how often a repair that waits checks whether it may continue.
 	repairPoll = 250 * time.Millisecond
-	// repairPause is the least time between two rebuilds of one index, so that a fault which returns uses little work.
+	// repairPause is the least time between two rebuilds of one index, so that a recurring fault causes little work.
 	repairPause = int64(10 * time.Second)
 )
 
@@ -30,7 +30,8 @@ type indexRepair struct {
 	ended   int64 // when the last rebuild of this term ended, or 0
 }
 
-// fail is report for an error of the scheduler, whose changes may be committed only together with the start of a rebuild.
+// reportSchedulerError is reportFault for an error of the scheduler, whose changes may then be committed only together with
+// the start of a rebuild. If the cluster cannot rebuild indexes yet, the term ends instead.
 func (r *indexRepair) fail(cause error) {
 	j := r.j
 	if !r.allowed() {
@@ -39,7 +40,7 @@ func (r *indexRepair) fail(cause error) {
 	r.report(cause)
 }
 
-// report arranges for a rebuild. It changes no scheduler, so it may be called while one runs.
+// reportFault logs the fault and schedules a rebuild. It changes no scheduler, so a scheduler's callback may call it.
 func (r *indexRepair) report(cause error) {
 	g := r.j.q.g
 	if g.Planner.Err() != nil {
@@ -63,6 +64,7 @@ func (r *indexRepair) due() bool {
 	return r.j.sched.Err() != nil || r.cause != nil && !r.j.sched.Rebuild().Active()
 }
 
+// submitRebuild submits a repairOp as soon as the queue is loaded and the cluster can rebuild indexes.
 func (r *indexRepair) submit() {
 	q := r.j.q
 	switch {
@@ -75,7 +77,7 @@ func (r *indexRepair) submit() {
 	}
 }
 
-// loaded follows each Load of the scheduler.
+// afterLoad is called after each Load of the scheduler.
 func (r *indexRepair) loaded() {
 	r.j.check()
 	if r.cause != nil {
@@ -94,6 +96,7 @@ func (r *indexRepair) beforeFlush() {
 	r.begin()
 }
 
+// beginRebuild starts a rebuild in the forming envelope, if one is needed. Its steps wait for repairPause after the last one.
 func (r *indexRepair) begin() {
 	j := r.j
 	if !r.due() || !r.allowed() {
@@ -112,7 +115,7 @@ func (r *indexRepair) begin() {
 	j.continueIndexing()
 }
 
-// finish follows the last step of a rebuild.
+// finishRebuild is called after the last step of a rebuild.
 func (r *indexRepair) finish() {
 	j := r.j
 	r.cause = nil
@@ -124,7 +127,7 @@ func (r *indexRepair) finish() {
 	j.q.g.Post(func() { verifyCounts(j.q) })
 }
 
-// close follows the end of the consumer, or its move to another group.
+// close is called when the consumer is deleted, or moves to another group.
 func (r *indexRepair) close() { r.j.q.g.Faults.remove(r) }
 
 func (r *indexRepair) log() *zap.Logger {
@@ -173,8 +176,9 @@ func (o *repairOp) Done(*plan.Planner) {}
 // Fail implements plan.Op.
 func (o *repairOp) Fail(bool) {}
 
-// verifyCounts compares the counts of a queue's indexes with each other and with the stream. A wrong sum does not show
-// which index is at fault, so it has one after the other rebuilt, each once in a term. The default consumer is first.
+// verifyCounts compares the counts of a queue's indexes with their rows and with the stream. A wrong sum does not show which
+// index is at fault, so the indexes are rebuilt one after the other, each once in a term, starting with the default
+// consumer's.
 func verifyCounts(q *Queue) {
 	if !q.live() {
 		return

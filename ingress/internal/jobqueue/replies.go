@@ -10,7 +10,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// repliesOp is a coalesced message of replies. It plans an ackOp for each, and answers when all of them have an answer.
+// repliesOp is a coalesced message with many replies of one worker. It plans an ackOp for each, and sends all their answers
+// in one message.
 type repliesOp struct {
 	plan.OpBase
 	j       *jobConsumer
@@ -73,7 +74,7 @@ func (j *jobConsumer) rejectMany(reply, cause string) {
 	(&ackOp{j: j, reply: reply}).reject("-ERR " + cause)
 }
 
-// read parses the replies, and answers those that have no effect.
+// parseReplies fills in the entries, and answers those that are rejected.
 func (o *repliesOp) read(prefix string, fields coalesce.Fields) {
 	const typicalNumbers = 48
 	var subjects strings.Builder // converts them to strings with one allocation
@@ -151,7 +152,7 @@ func (o *repliesOp) countAnswer() {
 	}
 	q := o.j.q
 	q.g.ackBytes -= o.size
-	// Answers that do not fit are asked for again. The first always goes, so the worker makes progress.
+	// An answer that does not fit becomes AnswerAgain. The first one is always sent, so the worker makes progress.
 	send := q.out.Send
 	body := make([]byte, 0, len(o.entries)*coalesce.FieldOverhead)
 	room := q.out.MaxPayload() - len(o.entries)*(coalesce.FieldOverhead+len(coalesce.AnswerAgain)) - answerHeaderRoom
@@ -169,7 +170,7 @@ func (o *repliesOp) countAnswer() {
 	send(o.reply, coalesce.AppendHeader(make([]byte, 0, answerHeaderRoom), len(o.entries)), body)
 }
 
-// answerHeaderRoom holds the header block of the answers.
+// answerHeaderRoom is enough bytes for the header block of the answers.
 const answerHeaderRoom = 40
 
 // setAnswer records the first answer to a reply.
@@ -191,7 +192,8 @@ func (o *ackOp) answerLeaseLost() {
 	}
 }
 
-// answerUnknown makes the worker repeat a reply. For a single one, that takes no answer.
+// answerUnknown makes the worker repeat a reply. A reply that is not coalesced gets no answer, and is repeated after a
+// timeout.
 func (o *ackOp) answerUnknown() {
 	if o.entry != nil {
 		o.entry.setAnswer([]byte(coalesce.AnswerAgain))

@@ -35,7 +35,8 @@ func Search(st *leader.Stream, q *Queue, ac *api.Call) {
 	q.Call(ac, 0)
 }
 
-// jobIndex implements control.Index.
+// controlIndex implements control.Index, through which the JOB requests read and change the queue's schedulers. That
+// interface documents the methods. Those for a particular feature are in the feature's file.
 type jobIndex struct{ q *Queue }
 
 func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
@@ -114,7 +115,7 @@ func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 	if state == jsapi.JobWaiting { // to a scheduler it is delayed
 		state = jsapi.JobDelayed
 	}
-	// A job that no consumer has indexed is ready or delayed.
+	// A job that no consumer has indexed is ready or delayed, so the lists of those states need complete indexes.
 	indexed := x.q.defaultConsumer() != nil
 	for j := range x.q.allConsumers {
 		if j.c.Gone() {
@@ -158,7 +159,8 @@ func (x jobIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
 
 func (x jobIndex) Cancel(subject string, seq uint64) { x.q.cancel(subject, seq, false) }
 
-// cancel removes a job, and tells its worker. For cascaded, see the type cause.
+// cancelJob removes a job. If it is running, its worker learns that from the answer to its next reply. For cascaded, see
+// endCause.
 func (q *Queue) cancel(subject string, seq uint64, cascaded bool) {
 	q.end(seq, cause{state: jsapi.JobCancelled, cascaded: cascaded})
 	if j := q.runnerOf(subject, seq); j != nil {

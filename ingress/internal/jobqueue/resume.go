@@ -11,9 +11,10 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/publish"
 )
 
-// resumePause is the pause between two attempts to bring a job back into a queue that is full.
+// redrivePause is the pause between two attempts to redrive a job into a queue that is full.
 const resumePause = time.Second
 
+// Skip implements control.Index. It counts a dead job as done, and starts to redrive the jobs that died because of it.
 func (x jobIndex) Skip(seq uint64, links jobs.Links, result []byte) {
 	w := x.q.workflows
 	ack := &history.Reply{Result: result}
@@ -23,7 +24,7 @@ func (x jobIndex) Skip(seq uint64, links jobs.Links, result []byte) {
 	w.changed()
 }
 
-// continueResuming plans the next resumeOp in a later turn, if there is work for one.
+// continueRedrives submits the next redriveDependentsOp for a later turn, if there is work for one.
 func (w *workflows) continueResuming() {
 	if w.batches.Resuming() && !w.resuming && w.q.live() {
 		w.resuming = true
@@ -63,6 +64,8 @@ func (o *resumeOp) Plan(p *plan.Planner) uint64 {
 	return w.q.deadLetters.DependsOn()
 }
 
+// visitLetter redrives a dead letter if the skipped member was the cause of its death, and then continues with the jobs that
+// depend on that one.
 func (o *resumeOp) visit(p *plan.Planner, v batches.Visit) *jsapi.Error {
 	w := o.w
 	letter := w.q.deadLetters.Get(v.Letter)

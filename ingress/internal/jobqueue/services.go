@@ -10,7 +10,7 @@ import "github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 //   - The default consumer would deliver it.
 //   - Its lease ends. A running job cannot move, because its worker replies to the default consumer.
 //
-// The jobs of a task that a service releases move the other way; see taskRelease.
+// The jobs of a task that a service releases move the other way; see taskHandover.
 
 // defaultConsumer returns the consumer without filters, or nil.
 func (q *Queue) defaultConsumer() *jobConsumer {
@@ -32,7 +32,8 @@ func (q *Queue) holderOf(subject string, job *jobs.Job) *jobConsumer {
 	return j
 }
 
-// runnerOf is holderOf for a caller that cares only about the job's lease.
+// runnerOf returns the consumer that has the lease of a job, if the job is running. It is cheaper than holderOf, and also
+// works for a job that has left the queue.
 func (q *Queue) runnerOf(subject string, seq uint64) *jobConsumer {
 	if d := q.defaultConsumer(); d != nil && d.sched.Running(seq) {
 		return d
@@ -45,7 +46,8 @@ func (j *jobConsumer) hasServices() bool {
 	return j.q.consumers.Len() > 1 && j.q.defaultConsumer() == j
 }
 
-// passOn moves a job of this consumer to the one that takes its subject, and reports whether that is not this one.
+// transferJob moves a job of this consumer to the consumer that takes its subject, and reports whether the job has left this
+// one. If no consumer takes the subject, the job only leaves the index.
 func (j *jobConsumer) passOn(subject string, job *jobs.Job) bool {
 	to := j.q.consumerOf(subject)
 	switch to {
@@ -68,7 +70,7 @@ func (j *jobConsumer) noteRequeued(seq uint64) {
 	}
 }
 
-// passOnRequeued follows the end of leases.
+// transferRequeued calls transferJob for the jobs whose leases have just ended.
 func (j *jobConsumer) passOnRequeued() {
 	requeued := j.requeued
 	j.requeued = nil
@@ -96,8 +98,8 @@ func (j *jobConsumer) Rescan() {
 	}
 }
 
-// leaveJobs follows the deletion of the consumer. The default consumer takes the jobs of a service, and the services take
-// those of their jobs that the default consumer has kept.
+// reassignJobs is called when the consumer is deleted. The default consumer then indexes the jobs of a deleted service. If the
+// default consumer itself is deleted, the services index those of their jobs that it still had.
 func (j *jobConsumer) leaveJobs() {
 	if d := j.q.defaultConsumer(); d != nil {
 		d.Rescan()

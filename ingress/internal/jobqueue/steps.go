@@ -11,14 +11,16 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// resumeWait gives a job that a new consumer has just found in its backlog the time at which its sleep or wait ends.
+// restoreWait is called for a job that a new consumer has found in its backlog. It delays the job until its sleep or wait
+// ends.
 func (j *jobConsumer) resumeWait(job *jobs.Job, now int64) {
 	if due := cmp.Or(j.q.journals.Due(job.Seq), j.q.steps.Due(job.Seq)); due != 0 {
 		j.sched.Move(job, due, now)
 	}
 }
 
-// fenceRuns precedes the deletion of the consumer. It keeps the earlier runs of stored jobs from writing checkpoints.
+// reserveConsumerSeqs is called before the consumer is deleted. A successor with the same name then continues its consumer
+// sequences, so that an earlier run of a stored job cannot pass for the holder of a new lease and write a checkpoint.
 func (j *jobConsumer) fenceRuns() {
 	q := j.q
 	in := j.sched.Info()
@@ -27,6 +29,7 @@ func (j *jobConsumer) fenceRuns() {
 	}
 }
 
+// Signal implements control.Index. It stores a signal, and wakes the job if that waits for it.
 func (x jobIndex) Signal(m *record.Message, name string, value []byte) error {
 	q := x.q
 	now := x.q.now()
@@ -40,8 +43,10 @@ func (x jobIndex) Signal(m *record.Message, name string, value []byte) error {
 	return err
 }
 
+// Export implements deadletter.Jobs. It returns the checkpoint and signals that a dead letter keeps.
 func (d deadJobs) Export(seq uint64) []byte { return d.q.steps.Export(seq) }
 
+// Import implements deadletter.Jobs. It gives the redriven job seq the checkpoint and signals from its dead letter.
 func (d deadJobs) Import(seq, letter uint64, from steps.Origin) {
 	q := d.q
 	if !q.g.hasLevel(feature.Checkpoints) {

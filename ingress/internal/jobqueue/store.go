@@ -8,7 +8,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Stored implements plan.Indexer.
+// Stored implements plan.Indexer. The stream calls it for each new message, in the same envelope. It claims the job's names,
+// and adds the job to its consumer's scheduler and to its batches.
 func (q *Queue) Stored(m *record.Message) {
 	began := q.replacedSince
 	q.replacedSince = 0
@@ -65,7 +66,7 @@ func (q *Queue) Purged() {
 	}
 }
 
-// Seal implements plan.Indexer.
+// Seal implements plan.Indexer. It writes the rows of the changed schedulers, just before the envelope is proposed.
 func (q *Queue) Seal() {
 	for _, j := range q.unflushed {
 		if j.unflushed {
@@ -84,7 +85,7 @@ func (q *Queue) Seal() {
 	q.unflushed = q.unflushed[:0]
 }
 
-// replacer implements publish.Replacer, and the access of package publish to the jobs that others duplicate.
+// replacer implements publish.Replacer, through which a publish inspects, retries or replaces the job that it duplicates.
 type replacer struct{ q *Queue }
 
 func (r replacer) Running(subject string, seq uint64) bool {
@@ -119,7 +120,8 @@ func (r replacer) RetryNow(seq uint64) bool {
 	return true
 }
 
-// Replace precedes Stored for the new job, which continues the chain of one that has not run yet.
+// Replace cancels a job, just before Stored is called for its replacement. If the job has never run, the replacement
+// continues its chain, whose start limits the total delay of a debounce.
 func (r replacer) Replace(seq uint64) {
 	q := r.q
 	if m := q.s.Planned(seq); m != nil {
@@ -133,14 +135,15 @@ func (r replacer) Replace(seq uint64) {
 
 func (q *Queue) debounces() jobs.Debounces { return jobs.Debounces{Rows: q.rows} }
 
-// limitDelay brings a job forward that was just indexed, if its chain of replacements has waited long enough.
+// limitDebounce makes a newly indexed job due earlier, if its chain of replacements would otherwise exceed its longest delay.
 func (j *jobConsumer) limitDelay(job *jobs.Job) {
 	if due := j.q.debounces().Due(job); due < job.Due {
 		j.sched.Move(job, due, j.q.now())
 	}
 }
 
-// releaseNames frees the names of a job that has left the queue. Another may have taken an alias, or a dead job's ID.
+// freeNames frees the unique name and the ID of a job that has left the queue. Another job may have taken an alias, or the
+// ID of a dead job; Release checks for that, and Drop spares the read.
 func (q *Queue) releaseNames(job *jobs.Job) {
 	q.unique.Release(job.Unique, job.Seq)
 	q.debounces().Remove(job)
@@ -155,7 +158,8 @@ func (q *Queue) endReplaced(seq uint64, attempt jobs.Attempt) {
 	q.end(seq, cause{state: jsapi.JobCancelled, reason: jsapi.JobReasonReplaced, attempt: attempt})
 }
 
-// replaceRunning precedes the claim of a unique name by a job that replaces its holder. If there still is one, it runs.
+// replaceRunning marks the holder of a unique name as replaced, before its replacement claims the name. A holder that still
+// exists at that point is running, because replacer.Replace has removed any other.
 func (q *Queue) replaceRunning(subject string, name jobs.Name) {
 	if holder, ok := q.unique.Holder(name); ok && q.g.hasLevel(feature.ReplaceRunning) {
 		j := q.runnerOf(subject, holder)

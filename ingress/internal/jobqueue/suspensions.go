@@ -19,7 +19,7 @@ type suspensions struct {
 }
 
 // stampArrival returns the time of a new signal or message. Each is later than the one before, although the clock stands
-// still during a turn. It is 0 while some node cannot read such times.
+// still during a turn. It returns 0 until every node can read such times.
 func (s *suspensions) stampArrival() int64 {
 	if g := s.q.g; g.hasLevel(feature.Workflows) {
 		s.lastArrival = max(s.lastArrival+1, g.Clock.Now())
@@ -35,7 +35,7 @@ func (s *suspensions) wakeIf(m *record.Message, matches func(jsapi.JobWait) bool
 	}
 }
 
-// wake makes a job that is not running due.
+// wakeJob makes a job that is not running due now.
 func (s *suspensions) wake(m *record.Message) {
 	q := s.q
 	now := q.now()
@@ -47,7 +47,8 @@ func (s *suspensions) wake(m *record.Message) {
 	}
 }
 
-// interrupt adds an entry to the journal of a job that is not running, and lets the job run to read it.
+// wakeWithNote adds an entry to the journal of a job that is not running, and lets the job run to read it, unless a batch
+// still holds the job.
 func (s *suspensions) interrupt(m *record.Message, note journal.Note) {
 	q := s.q
 	job, _ := q.rules.Read(m)
@@ -94,7 +95,8 @@ func (s *suspensions) resume(job *jobs.Job) {
 	}
 }
 
-// describe adds the state of a workflow to the info of a stored job, which has its state and HeldBy.
+// describeWaits adds the journal and the waits of a workflow to the info of a stored job. The info's State and HeldBy must
+// be set already.
 func (s *suspensions) describe(info *jsapi.JobInfo, now int64) {
 	journals := s.q.journals
 	journals.Describe(info)
@@ -106,6 +108,7 @@ func (s *suspensions) describe(info *jsapi.JobInfo, now int64) {
 	}
 }
 
+// Send implements control.Index. It adds a message to a job's mailbox, and wakes the job if that waits for the topic.
 func (x jobIndex) Send(m *record.Message, topic, id string, value []byte) error {
 	q := x.q
 	if err := q.journals.Send(m.Seq, topic, id, value, q.suspensions.stampArrival()); err != nil {
@@ -115,6 +118,7 @@ func (x jobIndex) Send(m *record.Message, topic, id string, value []byte) error 
 	return nil
 }
 
+// Forget implements control.Index. It tells a workflow to run a step again.
 func (x jobIndex) Forget(m *record.Message, step string) {
 	x.q.suspensions.interrupt(m, journal.Note{Kind: "forget", Name: step})
 }

@@ -17,16 +17,17 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// A workflow waits for code that can run it. It goes only to a pull that names at least its version, and a worker that
-// cannot read its saved state returns it. In both cases the job is put off; see journal.PutOff.
+// A workflow waits for code that can run it. It is delivered only to a pull that names at least its version, and a worker
+// that cannot read its saved state returns it. In both cases the job is put off: it is delayed without using an attempt. See
+// journal.PutOff.
 
 const (
 	// hdrUnreadable marks the snooze of a job whose saved state the worker cannot read, and says why.
 	hdrUnreadable = "X-Holdfast-Unreadable"
 	// maxUnreadableText is how many bytes of that are kept.
 	maxUnreadableText = 1 << 10
-	// stuckAfter is for how long a job must have been put off until the metrics count that. Shorter delays are normal while
-	// old and new code run together.
+	// stuckAfter is how long a job must have been put off before the metrics count it. Shorter delays are normal while old
+	// and new code run together.
 	stuckAfter = 30 * time.Second
 )
 
@@ -36,7 +37,8 @@ type requirement struct {
 	version int
 }
 
-// matcher returns a test of jsapi.NextRequest.Versions.
+// versionMatcher returns a function that reports whether the Versions of a pull (see jsapi.NextRequest) meet the
+// requirement. They are a compact JSON object from task to version, which it searches without decoding.
 func (r requirement) matcher() func(versions string) bool {
 	name, _ := json.Marshal(r.task) // a string always encodes
 	first := "{" + string(name) + ":"
@@ -51,8 +53,9 @@ func (r requirement) matcher() func(versions string) bool {
 	}
 }
 
-// requirementsOf returns those of a job that has saved a version, which may be 0. A failure job must also understand the
-// steps of its failed job, unless another service runs that: its workers then know nothing of the failed task.
+// requirementsOf returns the requirements of a job that has saved a version, which may be 0. A failure job also needs the
+// version of its failed job, whose steps it reads. That does not apply if another service runs the failed task, because this
+// consumer's workers then name no version for it.
 func (j *jobConsumer) requirementsOf(m *record.Message, version int) (needs []requirement) {
 	q := j.q
 	failed := q.failures.links.RecordOf(m)
@@ -69,8 +72,8 @@ func (j *jobConsumer) requirementsOf(m *record.Message, version int) (needs []re
 	return needs
 }
 
-// route follows a Peek, and chooses among the pulls that can run the job. If none is free, it moves the job out of the way
-// and returns false.
+// routeToWorker is called for the job that the scheduler has just offered. It restricts the delivery to the pulls that can
+// run the job. If none of those is free, it reserves the job for them or puts it off, and returns false.
 func (j *jobConsumer) route(m *record.Message, job *jobs.Job, now int64) bool {
 	version, avoid := j.q.journals.Routing(m.Seq)
 	needs := j.requirementsOf(m, version)
@@ -90,7 +93,7 @@ func (j *jobConsumer) route(m *record.Message, job *jobs.Job, now int64) bool {
 	return false
 }
 
-// putOff delays a job that is not running.
+// putOff delays a job that is not running, because no code can run it now.
 func (j *jobConsumer) putOff(job *jobs.Job, why journal.PutOff, now int64) {
 	due, age := j.q.journals.PutOff(job.Seq, why, now, rand.Int64N)
 	j.sched.Move(job, due, now)
@@ -102,7 +105,7 @@ func (j *jobConsumer) putOff(job *jobs.Job, why journal.PutOff, now int64) {
 	}
 }
 
-// describePutOff completes the info of a stored job.
+// describePutOff adds to the info of a stored job why it is put off, if it is.
 func (j *jobConsumer) describePutOff(info *jsapi.JobInfo) {
 	hold, text := j.q.journals.PutOffFor(info.Seq)
 	if hold == "" {

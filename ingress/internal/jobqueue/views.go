@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// The methods in this file are those of control.Index for the views of JOB.LIST.
+// This file has the methods of control.Index for the views of JOB.LIST. They combine the results of all consumers.
 
 // maxCountedSchedules bounds the rows that Counts reads.
 const maxCountedSchedules = 4096

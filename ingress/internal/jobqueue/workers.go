@@ -45,6 +45,7 @@ type workerList struct {
 	jobsLeft, bytesLeft int
 }
 
+// workersOf returns the workers of a consumer: those with a waiting pull, and those with a lease.
 func (l *workerList) workersOf(j *jobConsumer) (all []jsapi.JobWorker) {
 	byName, names := map[string]*jsapi.JobWorker{}, map[any]string{}
 	find := func(worker any) *jsapi.JobWorker {

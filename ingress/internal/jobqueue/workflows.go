@@ -13,8 +13,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// workflows connects the batches of a queue to its stream and its schedulers. The batches decide which jobs wait. A
-// scheduler only keeps such a job at the time jobs.Waiting, so a new consumer learns the waits as it indexes its backlog.
+// batchCoordinator connects the batches of a queue (package batches) to its stream and its schedulers. The batches decide
+// which jobs wait. A scheduler only treats such a job as delayed until the time jobs.Waiting, so a new consumer asks the
+// batches about each job of its backlog.
 type workflows struct {
 	q       *Queue
 	batches *batches.Set
@@ -40,7 +41,7 @@ func newWorkflows(q *Queue) *workflows {
 	return w
 }
 
-// configure follows the queue's planned configuration.
+// applyConfig takes the limits from the queue's planned configuration, and installs the hooks for publishes.
 func (w *workflows) configure() {
 	w.q.st.Target.UseBatches(w.admit)
 	w.q.st.Target.UseBatchPreview(w.preview)
@@ -52,7 +53,7 @@ func (w *workflows) configure() {
 	}
 }
 
-// reload follows a rebuild of the plan.
+// reload discards the planned state, after the plan was rebuilt.
 func (w *workflows) reload() {
 	w.batches.Load()
 	w.changed()
@@ -86,6 +87,7 @@ func (w *workflows) now() int64 { return w.q.now() }
 
 func (w *workflows) links(m *record.Message) jobs.Links { return w.reader.Read(m.Subject, m.Header) }
 
+// admitJob returns an error if its parent or its batches reject a new job.
 func (w *workflows) admit(subject string, header []byte) *jsapi.Error {
 	links := w.reader.Read(subject, header)
 	if err := w.q.checkParent(links.Parent); err != nil {
@@ -94,6 +96,7 @@ func (w *workflows) admit(subject string, header []byte) *jsapi.Error {
 	return w.batches.Admit(links)
 }
 
+// previewAdmission returns an admitJob for the jobs of an atomic publish. Each call takes the earlier ones into account.
 func (w *workflows) preview() func(subject string, header []byte) *jsapi.Error {
 	p := w.batches.Preview()
 	return func(subject string, header []byte) *jsapi.Error {
@@ -105,7 +108,7 @@ func (w *workflows) preview() func(subject string, header []byte) *jsapi.Error {
 	}
 }
 
-// stored enters a job that its consumer j, which may be nil, has just added.
+// addJob adds a new job to its batches, and holds it if it waits for any. Its consumer j, which may be nil, has added it.
 func (w *workflows) stored(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	if !job.Linked {
 		return
@@ -121,10 +124,11 @@ func (w *workflows) stored(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	w.changed()
 }
 
-// knows reports whether the batches may know a job.
+// mayKnowJob returns false if the batches certainly have no row about a job. It reads no rows.
 func (w *workflows) knows(job *jobs.Job) bool { return job.Linked || w.batches.HasUnlinked() }
 
-// indexed holds back a job that a new consumer has just found in its backlog.
+// restoreIndexed is called for every job that a new consumer finds in its backlog. It holds the job if that waits for a
+// batch, and marks it as dead if its wait has failed.
 func (w *workflows) indexed(job *jobs.Job, j *jobConsumer) {
 	if !w.knows(job) {
 		return
@@ -139,13 +143,14 @@ func (w *workflows) indexed(job *jobs.Job, j *jobConsumer) {
 	}
 }
 
+// killIndexed marks a job of the consumer j as dead because of a dependency.
 func (w *workflows) abandon(job *jobs.Job, j *jobConsumer, detail string) {
 	if j.sched.Abandon(job, jobs.ReasonDependency, detail, w.now()) {
 		j.markDead(job.Seq)
 	}
 }
 
-// ended counts a job that has left the queue, and completes its final info. Its consumer j may be nil.
+// countEnd counts a job that has left the queue in its batches, and sets info.Steps. Its consumer j may be nil.
 func (w *workflows) ended(m *record.Message, job *jobs.Job, j *jobConsumer, info *jsapi.JobInfo) {
 	if !w.knows(job) {
 		return
@@ -172,7 +177,7 @@ func (w *workflows) ended(m *record.Message, job *jobs.Job, j *jobConsumer, info
 	w.changed()
 }
 
-// corrected counts a job that had ended as dead as done.
+// correctToDone changes a job from failed to done in its batches, after a late ack or JOB.SKIP.
 func (w *workflows) corrected(seq uint64, links jobs.Links, ack *history.Reply) {
 	w.batches.Correct(links, &jsapi.JobResult{
 		Seq: seq, State: jsapi.JobDone, Result: ack.Result, ResultTruncated: ack.Truncated,
@@ -180,7 +185,7 @@ func (w *workflows) corrected(seq uint64, links jobs.Links, ack *history.Reply) 
 	w.changed()
 }
 
-// stopped follows the end of a job's last lease.
+// noteStopped is called when the last lease of a job ends. A batch may have waited for that.
 func (w *workflows) stopped(seq uint64) {
 	if w.batches.Stopped(seq) {
 		w.changed()
@@ -193,7 +198,7 @@ func (w *workflows) markChildrenHandled(seq uint64) {
 	w.changed()
 }
 
-// endWait follows a request that has given a job a time of its own.
+// endWait ends a job's wait for batches, because a request or another event has made the job due.
 func (w *workflows) endWait(job *jobs.Job) {
 	if w.knows(job) {
 		w.batches.EndWait(job.Seq, w.now())
@@ -201,7 +206,7 @@ func (w *workflows) endWait(job *jobs.Job) {
 	}
 }
 
-// describe corrects the info of a stored job that waits, or is delayed forever.
+// describeJob corrects the info of a stored job that is debounced, waits for batches, or is delayed for ever.
 func (w *workflows) describe(info *jsapi.JobInfo, job *jobs.Job) {
 	if job.Latest != 0 {
 		debounced := *job
@@ -225,13 +230,14 @@ func (w *workflows) describe(info *jsapi.JobInfo, job *jobs.Job) {
 	}
 }
 
-// step is the wait that a worker's reply asks for.
+// batchWait is a wait for batches that a worker's reply asks for.
 type step struct {
 	job     jobs.Job
 	batches []jobs.Batch
 }
 
-// stepOf returns the step of a running job, or the answer if it cannot wait for these batches.
+// prepareWait resolves the names of the batches for which a running job wants to wait. It returns the answer to the worker if
+// the job cannot wait for them.
 func (w *workflows) stepOf(seq uint64, names []string) (s step, rejection string) {
 	m := w.q.s.Planned(seq)
 	if m == nil {
@@ -249,7 +255,7 @@ func (w *workflows) stepOf(seq uint64, names []string) (s step, rejection string
 	return s, ""
 }
 
-// workflowOp is one step of the work on batches; see batches.Set.Step.
+// batchStepOp is one step of the background work on batches, such as releasing waiters; see batches.Set.Step.
 type workflowOp struct {
 	plan.OpBase
 	w     *workflows
@@ -267,7 +273,7 @@ func (o *workflowOp) Plan(p *plan.Planner) uint64 {
 	return o.w.q.history.DependsOn()
 }
 
-// apply implements batches.Apply.
+// handleJob implements batches.Apply. It cancels, kills or releases a job, as the batches have decided.
 func (o *workflowOp) apply(seq uint64, v batches.Verdict) (more bool) {
 	w, q := o.w, o.w.q
 	m := q.s.Planned(seq)
@@ -297,8 +303,8 @@ func (o *workflowOp) apply(seq uint64, v batches.Verdict) (more bool) {
 	return o.bytes < plan.StepBytes && !q.g.Planner.Full()
 }
 
-// kill makes a job dead because of a dependency. Like a term, it ends the job if the queue has no dead-letter stream.
-// Otherwise a job that no consumer has indexed dies when one does.
+// killJob makes a job dead because of a dependency. Like a term, it removes the job if the queue has no dead-letter stream.
+// Otherwise a job that no consumer has indexed yet dies in restoreIndexed.
 func (w *workflows) kill(job *jobs.Job, j *jobConsumer) {
 	_, detail := w.batches.Status(job.Seq)
 	w.q.history.AddError(job.Seq, jsapi.JobReasonDependency, detail)

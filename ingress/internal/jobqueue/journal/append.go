@@ -30,7 +30,7 @@ type Append struct {
 		Seq   uint64 `json:"seq"`
 	} `json:"take"`
 	Discard []string `json:"discard"`
-	// Acted are the batches on whose failures the workflow acts, with the number that it has seen.
+	// Acted are the batches on whose failures the workflow acts, each with the number of failures that it has seen.
 	Acted []struct {
 		Batch  string `json:"batch"`
 		Failed uint64 `json:"failed"`
@@ -73,7 +73,7 @@ func (a *Append) parse(text []byte) (rest []byte, rejection string) {
 	return rest, ""
 }
 
-// SavedAt returns the time of a job's last append if a is its repeat, and otherwise 0. run is the consumer sequence.
+// SavedAt returns the time of the job's last append if a repeats that append, and otherwise 0. run is the consumer sequence.
 func (s *Store) SavedAt(seq, run uint64, a *Append) int64 {
 	if h := s.head(seq); h.lastRun == run && h.lastSum == a.sum && h.entries == a.At+a.Count {
 		return int64(h.lastNow)
@@ -81,7 +81,8 @@ func (s *Store) SavedAt(seq, run uint64, a *Append) int64 {
 	return 0
 }
 
-// Check returns the answer to a new append that the job cannot take.
+// Check returns the answer to the worker if a new append does not continue the journal, exceeds a limit, or takes messages
+// out of order. Otherwise it returns "".
 func (s *Store) Check(seq uint64, a *Append) (rejection string) {
 	const remedy = "call restart in long loops, or move work into child jobs"
 	switch h := s.head(seq); {
@@ -107,7 +108,8 @@ func (s *Store) Check(seq uint64, a *Append) (rejection string) {
 	return ""
 }
 
-// Append stores the entries and takes the messages of an append that has passed Check. The owner applies its other options.
+// Append stores the entries and takes the messages of an append that has passed Check. The caller carries out its other
+// options.
 func (s *Store) Append(seq, run uint64, a *Append, now int64) {
 	h := s.head(seq)
 	if a.Children != "" {

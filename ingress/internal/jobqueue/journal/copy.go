@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/mailbox"
 )
 
-// CopyTo gives the journal and the mailbox of a job to the job next, which has no state, in the Store of another stream. It
-// returns their size.
+// CopyTo copies the journal and the mailbox of the job seq to the Store of another stream, for the job next, which must have
+// no state there. It returns their size.
 func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 	from := s.head(seq)
 	if from.journal == 0 && from.mailbox == 0 {
@@ -23,7 +23,7 @@ func (s *Store) CopyTo(to *Store, seq, next uint64) uint64 {
 	return h.size()
 }
 
-// copyRows copies the journal or the mailbox with a number, and returns the number of the copy. Both are 0 for none.
+// copyRows copies the journal or the mailbox with an ID, and returns the ID of the copy. Both are 0 if there is none.
 func (s *Store) copyRows(to *Store, kind byte, number uint64) (copied uint64) {
 	if number == 0 {
 		return 0

@@ -72,8 +72,8 @@ func appendAbridged(dst, line []byte, limit int) []byte {
 	return append(strconv.AppendInt(dst, int64(len(value)-1), 10), '\n')
 }
 
-// Summarize adds to the final info of a job as much of its state as a record holds: the journal loses its largest values,
-// and then its first entries. envelope is the number of the forming one. It precedes Drop.
+// Summarize adds to the final info of a job as much of its state as a history record holds. envelope is the number of the
+// forming envelope. Call it before Drop.
 func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo, envelope uint64) {
 	info.Seq = seq
 	s.Describe(info)
@@ -121,8 +121,8 @@ func (s *Store) summarizeLines(seq uint64, summary *jsapi.JobJournal) {
 	summary.Lines = string(lines)
 }
 
-// Page sets the lines of an info to those from an index on that fit room bytes of JSON. They come from the job's journal
-// while that exists, and otherwise from the info, which is then a record.
+// Page sets the lines of an info to those from an index on that fit freeBytes of JSON. They come from the job's journal while
+// that exists. Otherwise the info is a history record, and Page drops its lines before the index.
 func (s *Store) Page(seq uint64, info *jsapi.JobInfo, from, room int) {
 	h := s.head(seq)
 	if h.entries == 0 {

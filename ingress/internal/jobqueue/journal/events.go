@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// Sources are what can end the waits of a job.
+// Sources holds everything that can end the waits of a job.
 type Sources struct {
 	Signals []steps.Signal
 	Mailbox *mailbox.Box
@@ -32,13 +32,14 @@ type event struct {
 	wait *jsapi.JobWait
 }
 
-// inbox has the next message of each topic that no earlier event has.
+// inbox is a cursor over a mailbox. It skips the messages that earlier events of the same answer have used.
 type inbox struct {
 	box   *mailbox.Box
 	given map[string]uint64          // the number of used messages, by topic
 	next  map[string]mailbox.Message // a cache for peekNext
 }
 
+// peekNext returns the oldest unused message of a topic. Its Seq is 0 if there is none.
 func (in *inbox) peek(topic string) mailbox.Message {
 	m, known := in.next[topic]
 	if !known {
@@ -48,7 +49,7 @@ func (in *inbox) peek(topic string) mailbox.Message {
 	return m
 }
 
-// firstEvent returns the event that has ended a wait. It has no Type if the wait lasts.
+// firstEvent returns the earliest event that ends a wait. Its Type is empty if the wait is still open.
 func (src *Sources) firstEvent(w *jsapi.JobWait, in *inbox) (first event) {
 	offer := func(e event) {
 		if first.Type == "" || e.at < first.at {
@@ -106,7 +107,7 @@ func (src *Sources) eachEvent(waits Waits, yield func(*event) bool) {
 	}
 }
 
-// Events returns the answer to VerbAwait, and the number of its events: the first one, and those that fit room bytes. saved
+// Events returns the answer to VerbAwait, and the number of its events: the first one, and those that fit freeBytes. saved
 // is the time of the reply's append, or 0.
 func (src *Sources) Events(waits Waits, saved int64, room int) (answer []byte, count int) {
 	answer = fmt.Appendf(nil, `+EVENTS {"now":%d`, src.Now/millisecond)

@@ -17,14 +17,14 @@ const (
 	partSize = 32 << 10
 	// timeSize is the size of a line's time and tab.
 	timeSize = 14
-	// maxSingleDeletes is up to how many entries a journal is deleted row by row. A range costs every later read.
+	// maxSingleDeletes is the length up to which a journal is deleted row by row. A range deletion slows later reads.
 	maxSingleDeletes = 128
-	// pageBytes bounds a Read, which takes up to scanRows rows from the store at once.
+	// pageBytes bounds the result of a Read, and scanRows the rows that it takes from the store at once.
 	pageBytes = 256 << 10
 	scanRows  = 128
 	// inlineBytes is the size of the largest journal that travels with its delivery.
 	inlineBytes = 16 << 10
-	// DeliveryRoom is what a delivery needs for the job's progress and the names of the added headers.
+	// DeliveryRoom is the bytes that a delivery needs for the job's progress and the names of the added headers.
 	DeliveryRoom = 1 << 10
 
 	hdrJournal  = "Holdfast-Journal"
@@ -90,7 +90,8 @@ func (s *Store) AppendOwn(seq uint64, entries []byte, now int64) {
 	s.putHead(seq, &h)
 }
 
-// eachLine yields the lines from an index on. Each is valid until the next. The caller expects to take about want bytes.
+// eachLine yields the lines from an index on. Each is valid only until the next. want is about how many bytes the caller will
+// take, and sizes the reads.
 func (s *Store) eachLine(h *head, from, want int, yield func(line []byte) bool) {
 	if uint64(from) >= h.entries {
 		return
@@ -113,7 +114,7 @@ func (s *Store) eachLine(h *head, from, want int, yield func(line []byte) bool) 
 	}
 }
 
-// Read appends to dst the lines of a job from an index on: the first one, and those that keep dst within room bytes.
+// Read appends the lines of a job from an index on to dst: the first one, and those that keep dst within freeBytes.
 func (s *Store) Read(dst []byte, seq uint64, from, room int) []byte {
 	h := s.head(seq)
 	start := len(dst)

@@ -18,10 +18,10 @@ func checkOption(name, value, valid string) (rejection string) {
 	return ""
 }
 
-// Version returns that of a job, which is 0 unless it has saved another.
+// Version returns the version of the code that a job needs, which is 0 unless it has saved another.
 func (s *Store) Version(seq uint64) int { return int(s.head(seq).version) }
 
-// SetVersion follows the Append of a job's first entries.
+// SetVersion is called after the Append of a job's first entries.
 func (s *Store) SetVersion(seq uint64, version uint32) {
 	if version != 0 {
 		h := s.head(seq)

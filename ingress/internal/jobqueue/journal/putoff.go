@@ -6,8 +6,9 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// A job is put off if a worker cannot read its saved state, or no free worker has its version. The delay grows with the time
-// since the first one. A job thus soon finds the right worker during a deploy, and costs little while there is none.
+// A job is put off if a worker cannot read its saved state, or no free worker has its version. Delays that follow each other
+// form a series, and grow with its age. A job thus soon finds the right worker during a deploy, and costs little while there
+// is none.
 
 const (
 	// MaxPutOff is the longest delay, and so the longest time from a rollback or a fix until a job continues.
@@ -55,7 +56,7 @@ func (s *Store) PutOff(seq uint64, cause PutOff, now int64, random func(int64) i
 	return int64(h.putOffUntil), age
 }
 
-// dropPutOff forgets the cause, but not the series.
+// dropPutOff forgets why the job was put off, but not the series of delays.
 func (s *Store) dropPutOff(seq uint64, h *head) {
 	if h.putOffBytes > 0 {
 		s.blob(kindPutOff, seq).Put(nil)
@@ -65,7 +66,7 @@ func (s *Store) dropPutOff(seq uint64, h *head) {
 	h.putOffBytes = 0
 }
 
-// endSeries follows a sign that the job has found code that can run it.
+// endSeries is called when the job has found code that can run it.
 func (h *head) endSeries() { h.putOffSince, h.putOffUntil = 0, 0 }
 
 // Routing returns the version of a job, and the worker that has just put it off, or 0.

@@ -23,7 +23,7 @@ const (
 	VerbResults Verb = "+RESULTS"
 )
 
-// Reply is what a worker's reply says about its workflow. It shares the memory of the body.
+// Reply is the workflow part of a worker's reply. It shares the memory of the body.
 type Reply struct {
 	// Append is nil if the reply has none.
 	Append *Append
@@ -54,7 +54,7 @@ type Round struct {
 	Version uint32 `json:"version"`
 }
 
-// UsesOptions reports whether the reply needs feature level 13.
+// UsesOptions reports whether the reply needs feature.WorkflowOptions.
 func (r *Reply) UsesOptions() bool {
 	return r.Verb == VerbDone || r.Verb == VerbResults || r.Round.Version != 0 ||
 		r.Append != nil && (r.Append.Version != 0 || r.Append.Children != "")
@@ -75,8 +75,8 @@ func decodeOptions(text []byte, options any) (rejection string) {
 	return ""
 }
 
-// ParseReply reads a worker's reply, and returns nil if it is an ordinary one. Otherwise rest is the ordinary reply that it
-// ends with, by default a renewal. rejection is the answer to a reply that must have no effect.
+// ParseReply reads the workflow part of a worker's reply, and returns nil if it has none. rest is the ordinary reply that
+// follows that part: an ack after +DONE, and by default a renewal. rejection is the answer if the reply is invalid.
 func ParseReply(body []byte) (r *Reply, rest []byte, rejection string) {
 	var entries *Append
 	if text, ok := bytes.CutPrefix(body, []byte("+JOURNAL ")); ok {
@@ -159,7 +159,7 @@ func (r *Reply) parseDone(args []byte) (rejection string) {
 // maxArguments bounds the arguments of a restart.
 const maxArguments = 1 << 20
 
-// CheckArguments returns the answer to a restart whose arguments exceed their limit, or the room in the job's message.
+// CheckArguments rejects a restart whose arguments exceed their limit, or the free bytes in the job's message.
 func (r *Reply) CheckArguments(room int) (rejection string) {
 	room = max(min(room, maxArguments), 0)
 	if len(r.Arguments) > room {

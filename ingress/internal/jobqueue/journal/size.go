@@ -5,7 +5,7 @@ import "encoding/binary"
 // SizeKind is the key of the row that holds Store.Bytes.
 const SizeKind = kindState
 
-// SizeIn returns the Store.Bytes in a value of that row. It is the fourth number.
+// SizeIn returns Store.Bytes from a value of that row, where it is the fourth number.
 func SizeIn(value []byte) (size uint64) {
 	for range 4 {
 		var n int

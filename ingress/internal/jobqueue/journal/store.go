@@ -13,7 +13,7 @@ import (
 // The first byte of a key. A purge deletes them as one range that ends with mailbox.Kind.
 const (
 	kindState = iota + 160
-	// HeadKind is that of the only row that a job without any state looks for.
+	// HeadKind is the kind of a head. That is the only row that is looked up for a job without any state.
 	HeadKind
 	kindLine
 	kindWaits
@@ -75,6 +75,7 @@ type head struct {
 	counted uint64 // its share of Store.bytes when it was read
 }
 
+// encodedFields returns the fields of the row, in their stored order.
 func (h *head) fields() []*uint64 {
 	return []*uint64{
 		&h.flags, &h.journal, &h.entries, &h.bytes, &h.mailbox, &h.mailBytes, &h.argumentBytes, &h.waitBytes,
@@ -83,7 +84,7 @@ func (h *head) fields() []*uint64 {
 	}
 }
 
-// storedFields leaves out the last fields of a head that are 0 and belong to feature level 13.
+// storedFields leaves out the trailing fields of feature level 13 that are 0, so that older nodes can read the row.
 func storedFields(fields []*uint64) []*uint64 {
 	const fieldsOfLevel12 = 13
 	for len(fields) > fieldsOfLevel12 && *fields[len(fields)-1] == 0 {
@@ -150,6 +151,7 @@ func (s *Store) putNumbers(key []byte, numbers ...*uint64) {
 	s.rows.Put(key, value)
 }
 
+// readHead returns the head of a job, which is zero if the job has no state.
 func (s *Store) head(seq uint64) (h head) {
 	if seq <= s.highest {
 		h.stored = s.getNumbers(key(HeadKind, seq), h.fields()...)
@@ -168,6 +170,7 @@ func (s *Store) putHead(seq uint64, h *head) {
 	s.saveState()
 }
 
+// assignID gives a journal or a mailbox an ID, unless it has one.
 func (s *Store) assignNumber(n *uint64) {
 	if *n == 0 {
 		s.numbers++
@@ -221,6 +224,7 @@ func (s *Store) Restart(seq uint64, arguments []byte, version uint32, now int64)
 	s.beginRound(seq, &h, version, now)
 }
 
+// beginRound replaces the journal by the note of a restart, and stores the head.
 func (s *Store) beginRound(seq uint64, h *head, version uint32, now int64) {
 	s.dropLines(h)
 	h.endSeries()
@@ -239,8 +243,8 @@ func (s *Store) WithArguments(m *record.Message) *record.Message {
 	return &restarted
 }
 
-// Keep lets the journal and the mailbox of a job that has left the queue stay under its sequence until Drop. The job then
-// Has state, even if it had none.
+// Keep is called for a job that has left the queue. Its journal and mailbox stay under its sequence until Drop, and its other
+// state is deleted. Has then returns true, even if the job had no state.
 func (s *Store) Keep(seq uint64) {
 	h := s.head(seq)
 	s.dropWaits(seq, &h)

@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
-// UseTimeline makes Read return the times of lines as the current timeline shifts them. A worker adds the length of a wait
-// to the time of its line, so the wait keeps its length.
+// UseTimeline makes Read correct the times of lines for jumps of the clock. A worker computes a deadline by adding the length
+// of a wait to the time of its line, so the wait then keeps its length.
 func (s *Store) UseTimeline(current func() *timeline.Timeline) { s.timeline = current }
 
 // appendShifted appends a line with its corrected time.
@@ -22,8 +22,8 @@ func (s *Store) appendShifted(dst, line []byte) []byte {
 	return append(strconv.AppendInt(dst, shifted, 10), line[len(text):]...)
 }
 
-// Shift corrects the deadlines of a run that read its journal at the given time, if the clock has since jumped past them.
-// The later ones are corrected by the next run.
+// Shift corrects the deadlines that the clock has jumped past since the run started and read its journal. The next run
+// corrects the later deadlines.
 func (ws Waits) Shift(t *timeline.Timeline, started int64) {
 	skipped := t.Skipped(started)
 	jumpedTo := t.LastGap().To

@@ -13,13 +13,13 @@ import (
 const (
 	// maxWaits is the most waits for signals, messages or batches in one reply, and the most names in one of them.
 	maxWaits = 64
-	// maxTimers is how many of the other waits matter: the rest end later, so the next reply lists them again.
+	// maxTimers is how many waits that have only a deadline are kept. The others end later, and the next reply lists them again.
 	maxTimers = 256
 	// MaxName is the longest name of a wait in bytes.
 	MaxName = 1 << 10
 	// maxNameBytes bounds the names of all signals and topics in one reply.
 	maxNameBytes = 64 << 10
-	// latest is the last deadline, in milliseconds, that a scheduler can tell from jobs.Waiting.
+	// maxDeadline is the last deadline, in milliseconds, that a scheduler can distinguish from jobs.Waiting.
 	latest = jobs.Waiting/millisecond - 1000
 )
 
@@ -89,7 +89,7 @@ func checkWait(w *jsapi.JobWait) (rejection string) {
 // Waits are the open waits of a job.
 type Waits []jsapi.JobWait
 
-// Begin returns the waits that matter, with their timeouts counted from a time.
+// Begin turns the timeouts of the waits into deadlines, counted from start. Of too many waits, it drops the latest timers.
 func (a *Await) Begin(start int64) Waits {
 	waits := make(Waits, len(a.Waits))
 	for i, w := range a.Waits {
@@ -112,7 +112,7 @@ func (a *Await) Begin(start int64) Waits {
 	return waits[:maxWaits+maxTimers]
 }
 
-// dueOf returns where a scheduler keeps a job that has only this wait.
+// dueOf returns the time until which a scheduler delays a job that has only this wait.
 func dueOf(w *jsapi.JobWait) int64 {
 	switch {
 	case w.Until != 0:
@@ -134,7 +134,8 @@ func (ws Waits) Earliest() *jsapi.JobWait {
 	return first
 }
 
-// Suspend records the waits of a job whose lease has just ended, and returns its Due. run is the consumer sequence.
+// Suspend records the waits of a job whose lease has just ended, and returns when the job is due. run is the consumer
+// sequence.
 func (s *Store) Suspend(seq, run uint64, waits Waits) (due int64) {
 	h := s.head(seq)
 	value, _ := json.Marshal(waits) // texts and numbers
@@ -147,7 +148,7 @@ func (s *Store) Suspend(seq, run uint64, waits Waits) (due int64) {
 	return int64(h.due)
 }
 
-// Waits returns the waits of a job until the first of them ends.
+// Waits returns the waits of a suspended job, or nil once the first of them has ended.
 func (s *Store) Waits(seq uint64, now int64) (waits Waits) {
 	if h := s.head(seq); h.waitBytes > 0 && int64(h.due) > now {
 		_ = json.Unmarshal(s.blob(kindWaits, seq).Get(), &waits) // Suspend has encoded them
@@ -161,7 +162,8 @@ func (s *Store) SuspendedBy(seq uint64) (run uint64) { return s.head(seq).suspen
 // Due returns when the suspension of a job ends or has ended, or 0 if the job has run since.
 func (s *Store) Due(seq uint64) int64 { return int64(s.head(seq).due) }
 
-// MoveDeadline changes the earliest deadline of a job that has Waits, notes that in its journal, and returns its Due.
+// MoveDeadline changes the earliest deadline of a job that has Waits, and notes that in its journal. It returns when the job
+// is due.
 func (s *Store) MoveDeadline(seq uint64, until, now int64) (due int64) {
 	waits := s.Waits(seq, now)
 	w := waits.Earliest()

@@ -22,11 +22,12 @@ const (
 	// Kind is the first byte of every key.
 	Kind = 167
 
-	// rowOverhead is what a message or a remembered ID counts besides its value.
+	// rowOverhead is the bytes that a message or a remembered ID counts in quotas besides its value.
 	rowOverhead = 64
 	digestSize  = 16
 	timeSize    = 8
-	// maxSingleDeletes is up to how many messages a mailbox is deleted row by row. A range costs every later read.
+	// maxSingleDeletes is the number of messages up to which a mailbox is deleted row by row. A range deletion slows later
+	// reads.
 	maxSingleDeletes = 32
 )
 
@@ -53,13 +54,15 @@ type span struct {
 	Count uint64 `json:"count"`
 }
 
+// index sums up a mailbox. Sent counts all messages that it has ever received.
 type index struct {
 	Sent   uint64          `json:"sent"`
 	Bytes  int             `json:"bytes"`
 	Topics map[string]span `json:"topics"`
 }
 
-// Box is one mailbox. It is valid until its rows change in any other way. The zero Box is empty, and can only be read.
+// Box is one mailbox. It caches the index, so it is valid only while nothing else changes its rows. The zero Box is empty,
+// and can only be read.
 type Box struct {
 	rows   jobs.Rows
 	number uint64
@@ -158,7 +161,7 @@ func (b *Box) forgetID(sent uint64) {
 	}
 }
 
-// Peek returns the message of a topic that follows its skip oldest ones.
+// Peek returns an unread message of a topic: the oldest one if skip is 0, the next one if it is 1, and so on.
 func (b *Box) Peek(topic string, skip uint64) (m Message, ok bool) {
 	unread := b.index.Topics[topic]
 	if skip >= unread.Count {
@@ -171,8 +174,8 @@ func (b *Box) Peek(topic string, skip uint64) (m Message, ok bool) {
 	return Message{Seq: unread.First + skip, Time: int64(binary.BigEndian.Uint64(row)), Value: row[timeSize:]}, true
 }
 
-// Oldest returns as many unread messages as fit room bytes, in the order of their arrival. If some do not fit, it prefers
-// the topics that have had unread messages for longest.
+// Oldest returns as many unread messages as fit freeBytes, in the order of their arrival. If some do not fit, it prefers the
+// topics that have had unread messages for longest.
 func (b *Box) Oldest(room int) (messages []jsapi.JobMessage) {
 	topics := slices.SortedFunc(maps.Keys(b.index.Topics), func(x, y string) int {
 		return cmp.Or(cmp.Compare(b.index.Topics[x].First, b.index.Topics[y].First), cmp.Compare(x, y))

@@ -1,3 +1,4 @@
-// Package mailbox keeps the unread messages of one job by topic, and the IDs of its latest messages. It is a pure state
-// machine over rows, which are described in docs/contributing/formats.md.
+// Package mailbox keeps the unread messages of one job by topic, and the IDs of its latest messages, by which a repeated
+// message is recognized. Box.Add stores a message, Peek reads it, and Take removes it. Package journal owns the mailboxes.
+// This package is a pure state machine over rows, which are described in docs/contributing/formats.md.
 package mailbox

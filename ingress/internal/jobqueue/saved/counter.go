@@ -21,7 +21,7 @@ const (
 	levelPoll = time.Minute
 )
 
-// kinds are the first bytes of the keys that count. The row has a size for each, in this order.
+// kinds are the first bytes of the keys that count as saved state. The Counter's row has a size for each, in this order.
 var kinds = [...]byte{ //nolint:gochecknoglobals // never changed
 	1,      // the checkpoints and signals of dead letters
 	57,     // kept results
@@ -30,7 +30,8 @@ var kinds = [...]byte{ //nolint:gochecknoglobals // never changed
 	177, 178, // what failure jobs know of their failed jobs
 }
 
-// sizeOf returns what a row counts. Journals and mailboxes keep a sum of their own, which spares each step a read.
+// sizeOf returns the bytes that a row counts. Package journal keeps the sum of journals and mailboxes in one row, so only
+// that row counts for them. This spares each step of a workflow a read.
 func sizeOf(key, value []byte) uint64 {
 	if key[0] == journal.SizeKind {
 		return journal.SizeIn(value)
@@ -38,7 +39,7 @@ func sizeOf(key, value []byte) uint64 {
 	return uint64(len(key) + len(value))
 }
 
-// Counter follows the size of the saved state of one led stream. A nil Counter stands for a stream without jobs.
+// Counter tracks the size of the saved state of a stream that this node leads. It is nil for a stream without jobs.
 type Counter struct {
 	st       *leader.Stream
 	rows     *plan.JobRows
@@ -93,6 +94,7 @@ func (c *Counter) Bytes() uint64 {
 	return c.total
 }
 
+// saveRow updates the total, and stores the row. It deletes the row if there is no saved state.
 func (c *Counter) store() {
 	stored := c.total > 0
 	c.total = 0
@@ -177,6 +179,7 @@ func (c *Counter) scan() {
 	c.store()
 }
 
+// continueScan schedules the next scanOp, while rows are uncounted. Below the feature level, it only polls for that level.
 func (c *Counter) continueScan() {
 	if c.scanning || len(c.next) == 0 || c.st.Gone {
 		return

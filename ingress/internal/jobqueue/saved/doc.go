@@ -4,5 +4,5 @@
 // stream without saved state has no such row. Rows from below feature level 12 are counted in the background.
 //
 // A job frees its state only by ending, and it has to save more to get there. A full quota therefore slows the jobs down
-// instead of stopping them; see Gate and overdraft.
+// instead of stopping them. A Gate checks each write, and admits some above the quota within the bounds of an overdraft.
 package saved

@@ -34,13 +34,14 @@ type Gate struct {
 	lastDue     int64          // of the last postponed job
 }
 
-// NewGate returns the Gate of the queue that a Counter follows.
+// NewGate returns the Gate for the queue of a Counter.
 func NewGate(c *Counter) *Gate { return &Gate{counter: c, largestSave: make(map[string]int)} }
 
 // On reports whether a byte limit is set. Otherwise everything is admitted.
 func (g *Gate) On() bool { return g.counter.st.Target.Quota.On() }
 
-// check returns the quota's error if a job needs the overdraft for size more bytes.
+// checkQuota returns the quota's error if a job needs the overdraft for size more bytes. It also resets an overdraft that is
+// no longer needed, or is repaid.
 func (g *Gate) check(seq uint64, size int) *jsapi.Error {
 	c := g.counter
 	if !g.On() || seq <= c.exempt {
@@ -75,7 +76,8 @@ func (g *Gate) AdmitSave(s *Save) *jsapi.Error {
 }
 
 // AdmitEvent returns an error that names the quota if a job cannot receive a signal or message now. awaited reports
-// whether the job is suspended until it comes. An event never gets the turn, which would let a sender fill a mailbox.
+// whether the job is suspended until it comes. An event never gets the overdraft's permit, which would let a sender fill a
+// mailbox.
 func (g *Gate) AdmitEvent(seq uint64, size int, awaited func() bool) *jsapi.Error {
 	err := g.check(seq, size)
 	if err == nil ||
@@ -86,12 +88,12 @@ func (g *Gate) AdmitEvent(seq uint64, size int, awaited func() bool) *jsapi.Erro
 	return err
 }
 
-// Release follows the end of a job that has left no state behind.
+// Release is called when a job has ended and has left no state behind.
 func (g *Gate) Release(seq uint64) { g.overdraft.release(seq) }
 
 // Postpone returns when to try again to start a job that has saved nothing, or 0 if it can start now. It holds back a job
-// whose save would probably wait, because that job would keep a worker's slot from those that can finish. The job that has
-// the turn frees its slot, so at least that one stays available.
+// whose save would probably be rejected, because that job would occupy a worker's slot that other jobs need to finish. The
+// job that has the overdraft's permit can always finish, so at least its slot becomes free.
 func (g *Gate) Postpone(seq uint64, task string) (due int64) {
 	size := g.largestSave[task]
 	if size == 0 || g.check(seq, size) == nil || g.overdraft.fits(forFirstRuns, size) {

@@ -3,7 +3,7 @@ package saved
 import "time"
 
 const (
-	// overdraftRate is the bytes per second by which the jobs of a queue can lastingly exceed a quota.
+	// overdraftRate is the bytes per second by which the jobs of a queue can exceed a quota in the long run.
 	overdraftRate = 4 << 10
 	// reserveBytes is the size of each reserve.
 	reserveBytes = 512 << 10
@@ -22,17 +22,18 @@ const (
 	reserves
 )
 
-// A loan is what one job has taken from the reserves.
+// A loan is the bytes that one job has taken from the reserves.
 type loan struct {
 	bytes    [reserves]int
 	firstRun uint64 // the consumer sequence of the run that has used forFirstRuns
 }
 
-// overdraft bounds how far the jobs of a queue exceed a quota. Writes that fit take a loan from a reserve. For larger
-// saves, one job at a time has the turn. A job returns its loan and the turn when it is done.
+// overdraft bounds how far the jobs of a queue exceed a quota. A write that fits takes a loan from a reserve. For larger
+// saves, one job at a time has the permit, which admits all its saves. A job returns its loan and the permit when it is done.
 //
-// A job may instead sleep, die, or wait for one of those that it holds up. A new round therefore begins once the growth
-// of the current one is paid off, by freed space or by time. Nothing is stored: a new leader begins a new round.
+// But a job may instead sleep, die, or wait for a job that is held up by the quota. A new round, with full reserves and a free
+// permit, therefore begins once the growth of the current round is repaid: by freed space, or by time at overdraftRate.
+// Nothing is stored, so a new leader begins a new round.
 type overdraft struct {
 	since  int64  // when the round began, or 0 if there is none
 	before uint64 // the saved bytes under the quota at that time
@@ -42,7 +43,7 @@ type overdraft struct {
 	loans  map[uint64]loan
 }
 
-// settle begins a new round if the current one is paid off. saved is the saved bytes under the quota.
+// renewIfRepaid begins a new round if the current one is repaid. saved is the saved bytes under the quota.
 func (o *overdraft) settle(saved uint64, now int64) {
 	paid := uint64(max(time.Duration(now-o.since).Seconds(), 0) * overdraftRate)
 	if o.since == 0 || saved <= o.before+paid {
@@ -50,7 +51,7 @@ func (o *overdraft) settle(saved uint64, now int64) {
 	}
 }
 
-// fits reports whether a write takes at most half of the rest of a reserve. Large writes thus leave room for small ones.
+// fitsReserve reports whether a write takes at most half of the rest of a reserve, so that it leaves space for small ones.
 func (o *overdraft) fits(from reserve, size int) bool {
 	return size+rowOverhead <= (reserveBytes-o.lent[from])/2
 }
@@ -73,7 +74,7 @@ func (o *overdraft) lend(from reserve, seq, run uint64, size int) bool {
 	return true
 }
 
-// admitSave reports whether a save fits its reserve, or its job has or gets the turn.
+// admitSave reports whether a save fits its reserve, or its job has or gets the permit.
 func (o *overdraft) admitSave(s *Save) bool {
 	from := forFirstRuns
 	if s.Started && o.loans[s.Seq].firstRun != s.Run {
@@ -88,7 +89,7 @@ func (o *overdraft) admitSave(s *Save) bool {
 	return s.Seq == o.holder
 }
 
-// release takes back the loan and the turn of a job whose state is gone.
+// returnLoan takes back the loan and the permit of a job whose state is gone.
 func (o *overdraft) release(seq uint64) {
 	if o.holder == seq {
 		o.holder = 0

@@ -1,6 +1,7 @@
-// Package steps keeps what lets a job continue where it stopped: its checkpoint, its signals, the time until which it is
-// suspended, and the sequences that it had before a redrive. It is a pure state machine over rows: it has no goroutine,
-// clock or I/O, and knows nothing of leases. Its owner checks that a writer holds the lease, and moves the jobs.
+// Package steps keeps the state with which a job continues where it stopped: its checkpoint, its signals, the time until
+// which it is suspended, and the sequences that it had before a redrive. It is a pure state machine over rows: it has no
+// goroutine, clock or I/O, and knows nothing of leases. Its caller, package jobqueue, checks that a writer holds the lease,
+// and moves the jobs in their schedulers.
 //
 // # Use
 //
@@ -11,9 +12,9 @@
 //	Export, Import, Latest        a job becomes a dead letter, is redriven, and is found by an earlier sequence
 //	Describe, Details, Summarize  inspect
 //	End, Purge                    jobs leave the queue
-//	Fence, RaiseFence, Trim       keep the deliveries of a deleted consumer apart from those of its successor
+//	ConsumerSeqFloor              keep the deliveries of a deleted consumer apart from those of its successor
 //
-// A Store follows the planned state and writes its rows at once. Its owner calls Reload after a plan rebuild. The rows
+// A Store follows the planned state and writes its rows at once. Its caller calls Reload after a plan rebuild. The rows
 // belong to the queue, so they outlast its consumers. They are described in docs/contributing/formats.md.
 //
 // # Cost

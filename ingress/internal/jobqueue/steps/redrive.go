@@ -2,10 +2,10 @@ package steps
 
 import "slices"
 
-// maxEarlier is how many earlier sequences lead to a redriven job: its first one, and the latest of the others.
+// maxEarlier is how many earlier sequences of a redriven job are kept: its first one, and the latest of the others.
 const maxEarlier = 32
 
-// Export returns what a stored job needs after a redrive, or nil if it has no state.
+// Export encodes the state that a stored job needs after a redrive. It returns nil if the job has no state.
 func (s *Store) Export(seq uint64) []byte {
 	h, ok := s.head(seq)
 	if !ok {
@@ -20,7 +20,7 @@ func (s *Store) Export(seq uint64) []byte {
 type Origin struct {
 	// Seq is its sequence, or 0 if it was in an earlier queue of the same name.
 	Seq uint64
-	// Saved is its Export.
+	// Saved is the result of its Export.
 	Saved []byte
 	// Restart drops its checkpoint and its signals.
 	Restart bool
@@ -49,7 +49,7 @@ func (s *Store) Import(seq uint64, from Origin) {
 	s.putHead(seq, &h)
 }
 
-// Latest returns the stored job that redrives have made of the job seq, or 0.
+// Latest returns the current sequence of a stored job that had the sequence seq before a redrive, or 0.
 func (s *Store) Latest(seq uint64) uint64 {
 	if seq >= s.highest {
 		return 0

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Reply is what a worker's reply says about the steps of its job.
+// Reply is the checkpoint and the awaited signal in a worker's reply.
 type Reply struct {
 	// Checkpoint is nil if the reply has none. An empty one removes the job's checkpoint.
 	Checkpoint []byte
@@ -26,8 +26,8 @@ type Reply struct {
 // noTimeout is the Timeout of a wait without a deadline.
 const noTimeout time.Duration = -1
 
-// ParseReply reads a worker's reply. It returns nil for one without a checkpoint or a signal. rejection is the answer to a
-// reply that must have no effect.
+// ParseReply reads a worker's reply. It returns nil if that has neither a checkpoint nor an awaited signal. rejection is the
+// answer if the reply is invalid.
 func ParseReply(header, body []byte) (r *Reply, rejection string) {
 	encoded := jobs.HeaderValue(header, jsapi.HdrJobCheckpoint)
 	args, asks := bytes.CutPrefix(body, []byte(jsapi.ReplySignal))
@@ -79,7 +79,7 @@ func (r *Reply) Deadline(now int64) int64 {
 	return jsapi.After(now, int64(r.Timeout))
 }
 
-// deliveryRoom is what a delivery needs for the job's progress and the names of the added headers.
+// deliveryRoom is the bytes that a delivery needs for the job's progress and the names of the added headers.
 const deliveryRoom = 1 << 10
 
 // CheckDelivery returns the answer to a reply whose checkpoint would make the delivery of a job exceed maxPayload.

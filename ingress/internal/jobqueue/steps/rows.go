@@ -34,7 +34,7 @@ type Blob struct {
 
 func (b Blob) partKey(i int) []byte { return append(slices.Clip(b.Key), byte(i)) }
 
-// Get returns a copy of the value.
+// Get returns a copy of the value, which ends with the first part that is not full.
 func (b Blob) Get() (value []byte) {
 	for i := 0; len(value) == i*partSize; i++ {
 		part, _ := b.Rows.Get(b.partKey(i))
@@ -49,7 +49,7 @@ func (b Blob) Start() []byte {
 	return part
 }
 
-// Put replaces the value.
+// Put replaces the value. It writes only the parts that change, and deletes those that the new value does not need.
 func (b Blob) Put(value []byte) {
 	oldHasMore := true
 	for i := 0; oldHasMore || len(value) > 0; i++ {
@@ -103,6 +103,7 @@ type Signal struct {
 	Time int64
 }
 
+// appendSignal encodes a signal. Its time follows its name after a space, which a name cannot contain.
 func appendSignal(b []byte, signal Signal) []byte {
 	name := []byte(signal.Name)
 	if signal.Time != 0 {

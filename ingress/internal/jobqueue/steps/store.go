@@ -118,7 +118,7 @@ func (s *Store) Signals(seq uint64) []Signal {
 	return decodeSignals(s.blob(kindSignals, seq).Get())
 }
 
-// Discard removes those of the named signals that a job has, so that they can be sent again.
+// Discard removes the named signals of a job, so that they can be sent again. It ignores those that the job does not have.
 func (s *Store) Discard(seq uint64, names []string) {
 	if len(names) == 0 {
 		return
@@ -138,8 +138,8 @@ func (s *Store) Discard(seq uint64, names []string) {
 	}
 }
 
-// Signal stores a signal that a stored job does not have. It reports whether that ends the job's wait, which makes the job
-// due. The error names the limit that the signal would exceed.
+// Signal stores a signal that the job does not have yet. It reports whether that ends the job's wait; the caller must then
+// make the job due. The error names the limit that the signal would exceed.
 func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err error) {
 	h, _ := s.head(seq)
 	blob := s.blob(kindSignals, seq)
@@ -165,8 +165,9 @@ func (s *Store) Signal(seq uint64, sent Signal, now int64) (wakes bool, err erro
 	return wakes, nil
 }
 
-// Suspend records that a job waits until a time, or until it has the signal awaited, which may be empty. The snooze of a
-// job without any state is left to its consumer: an early run would skip no step.
+// Suspend records that a job waits until a time, or until it has the signal awaited, which may be empty. For the snooze of a
+// job without any state it writes nothing. Only its consumer then knows the time, which suffices because an early run under
+// a new consumer would skip no step.
 func (s *Store) Suspend(seq uint64, awaited string, until int64) {
 	if h, ok := s.head(seq); ok || awaited != "" {
 		h.awaited, h.until = awaited, until
@@ -246,11 +247,12 @@ func (s *Store) Purge() {
 	}
 }
 
-// Fence returns a consumer sequence that new deliveries must exceed. A consumer that was created again under its name would
-// otherwise repeat the ack subject of a run that has lost its lease.
+// ConsumerSeqFloor returns a consumer sequence that new deliveries must exceed, or 0. A consumer that was deleted and created
+// again under its name would otherwise repeat the ack subject of a run that has lost its lease.
 func (s *Store) Fence() uint64 { return s.fence }
 
-// RaiseFence takes the last consumer sequence and the highest delivered job of a consumer that is deleted.
+// RaiseConsumerSeqFloor is called for a consumer that is deleted, with its last consumer sequence and its highest delivered
+// job.
 func (s *Store) RaiseFence(consumerSeq, job uint64) {
 	if consumerSeq > 0 {
 		s.fence = max(s.fence, consumerSeq)
@@ -259,7 +261,7 @@ func (s *Store) RaiseFence(consumerSeq, job uint64) {
 	}
 }
 
-// Trim removes the fence once its jobs have left. first is the first sequence of the queue.
+// TrimConsumerSeqFloor removes the floor once all jobs of deleted consumers have left. first is the queue's first sequence.
 func (s *Store) Trim(first uint64) {
 	if s.fence > 0 && first > s.fenced {
 		s.fence, s.fenced = 0, 0

@@ -8,13 +8,13 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// The most bytes of its checkpoint and of its signals' values that the record of a job holds.
+// The most bytes of its checkpoint and of its signals' values that the history record of a job holds.
 const (
 	recordCheckpoint = 16 << 10
 	recordSignals    = 4 << 10
 )
 
-// Summarize adds to the final info of a job as much of its state as a record holds. It precedes End.
+// Summarize adds to the final info of a job as much of its state as a history record holds. Call it before End.
 func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo) {
 	h, ok := s.head(seq)
 	if !ok {
