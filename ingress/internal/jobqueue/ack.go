@@ -35,46 +35,46 @@ const unchanged jobs.Outcome = math.MaxUint8
 
 // Ack implements consumer.Jobs. It parses a worker's reply of any kind, and submits it to the planner as an ackOp.
 func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string) {
-	g := j.q.g
-	j.m.Used(g.Clock.Now())
+	g := j.queue.group
+	j.delivery.Used(g.Clock.Now())
 	delete(j.nonASCII.unanswered, tok.StreamSeq)
-	o := &ackOp{j: j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, ack: jsapi.ParseAck(body), reply: reply}
+	o := &ackOp{consumer: j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, ack: jsapi.ParseAck(body), inbox: reply}
 	o.deliveries, o.published = tok.Delivered, tok.Timestamp
-	if rejection := o.parse(header, body); rejection != "" {
-		o.reject(rejection)
+	if rejection := o.parseReply(header, body); rejection != "" {
+		o.rejectReply(rejection)
 		return
 	}
 	o.size = leader.EventOverhead + len(reply) + len(header) + len(body)
 	switch {
 	case g.ackBytes+o.size > maxAckBytes:
 		if reply != "" {
-			j.q.out.Send(reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
+			j.queue.sender.Send(reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
 		}
 		return
 	case o.ack.Kind == jsapi.AckNext: // the reply subject receives the next job
-		o.reply = ""
+		o.inbox = ""
 		q, err := jsapi.ParseNextRequest(o.ack.Next)
-		j.c.Run(j.m.Pull(j.c.Scratch(), &q, err, reply, g.Clock.Now()))
+		j.handle.Run(j.delivery.Pull(j.handle.Scratch(), &q, err, reply, g.Clock.Now()))
 	}
 	g.ackBytes += o.size
-	j.q.unplanned++
-	if o.wait != nil {
-		j.q.st.Submit(o) // in the lane of publishes, so that it follows the children that the worker has published
+	j.queue.unplannedAcks++
+	if o.awaitedBatches != nil {
+		j.queue.stream.Submit(o) // in the lane of publishes, so that it follows the children that the worker has published
 		return
 	}
-	j.q.submit(o)
+	j.queue.submitOp(o)
 }
 
 // parseReply fills in the parts of a reply that only job queues accept; jsapi.ParseAck has read JetStream's part. Like all
 // parse and check methods of a reply, it returns the answer if the reply must be rejected, and otherwise "".
-func (o *ackOp) parse(header, body []byte) (rejection string) {
+func (o *ackOp) parseReply(header, body []byte) (rejection string) {
 	body, rejection = o.parseJournal(body)
 	if rejection != "" {
 		return rejection
 	}
 	rejection = o.parseOrdinary(header, body)
 	if o.journal != nil && o.journal.Verb == journal.VerbDone {
-		o.notes.Result = o.journal.Result
+		o.report.Result = o.journal.Result
 	}
 	return rejection
 }
@@ -99,9 +99,9 @@ func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
 	}
 	o.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
 	o.ack.HasDelay = delayed && !isText // parseReport takes the argument of a nak without a delay as its error text
-	rejection = o.parseNotes(header, body)
+	rejection = o.parseReport(header, body)
 	o.ack.HasDelay = delayed
-	if rejection == "" && o.ack.Kind == jsapi.AckUnknown && !o.snooze && o.wait == nil {
+	if rejection == "" && o.ack.Kind == jsapi.AckUnknown && !o.snooze && o.awaitedBatches == nil {
 		return jsapi.ReplyErrUnknown
 	}
 	if after := jobs.HeaderValue(header, jsapi.HdrJobRetryAfter); after != nil && o.ack.Kind == jsapi.AckNak {
@@ -122,13 +122,13 @@ func (o *ackOp) parseRenewalOrSnooze(header, body []byte) (valid bool) {
 		return valid
 	}
 	arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplySnooze))
-	if !ok || !o.j.q.controllable() {
+	if !ok || !o.consumer.queue.supportsJobControl() {
 		return true
 	}
 	o.snooze = true
 	o.blocked = string(jobs.HeaderValue(header, hdrBlocked)) == "true"
 	o.unstarted = string(jobs.HeaderValue(header, hdrUnstarted)) == "true"
-	o.unreadable = o.j.q.parseUnreadable(header)
+	o.unreadable = o.consumer.queue.parseUnreadable(header)
 	o.ack.Delay, valid = jobs.ParseDelay(string(bytes.TrimSpace(arg)))
 	return valid
 }
@@ -163,39 +163,39 @@ func parseNakDelay(arg []byte) (time.Duration, bool) {
 
 // parseWait reads a reply that asks to wait for batches, and ignores any other reply.
 func (o *ackOp) parseWait(body []byte) (rejection string) {
-	q := o.j.q
+	q := o.consumer.queue
 	arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyWait))
 	switch {
 	case !ok:
 		return ""
-	case len(arg) > 0 && arg[0] != ' ' || !q.g.hasLevel(feature.Batches):
+	case len(arg) > 0 && arg[0] != ' ' || !q.group.hasLevel(feature.Batches):
 		return jsapi.ReplyErrUnknown
 	case !q.history.On():
 		return jsapi.ReplyErrNoHistory
 	}
-	o.wait = jobs.SplitBatches(bytes.TrimSpace(arg), jsapi.MaxJobAfter)
-	if o.wait == nil {
+	o.awaitedBatches = jobs.SplitBatches(bytes.TrimSpace(arg), jsapi.MaxJobAfter)
+	if o.awaitedBatches == nil {
 		return jsapi.ReplyErrBadBatch
 	}
 	return ""
 }
 
 // rejectReply answers a reply that has no effect. If the worker awaits no answer, it logs the rejection, once per consumer.
-func (o *ackOp) reject(answer string) {
-	if j, q := o.j, o.j.q; o.reply == "" && !j.warnedOfReply {
+func (o *ackOp) rejectReply(answer string) {
+	if j, q := o.consumer, o.consumer.queue; o.inbox == "" && !j.warnedOfReply {
 		j.warnedOfReply = true
-		q.g.Log.Warn("rejected the reply of a worker that awaits no answer; its job will run again",
-			zap.String("account", q.st.Row.Account), zap.String("stream", q.st.Row.Name),
-			zap.String("consumer", j.c.Config().Name), zap.String("answer", answer))
+		q.group.Log.Warn("rejected the reply of a worker that awaits no answer; its job will run again",
+			zap.String("account", q.stream.Row.Account), zap.String("stream", q.stream.Row.Name),
+			zap.String("consumer", j.handle.Config().Name), zap.String("answer", answer))
 	}
-	o.answer([]byte(answer))
+	o.sendAnswer([]byte(answer))
 }
 
 // ackOp is a worker's reply to a delivery: an ack, nak, term, renewal, snooze or wait, possibly with state to save. Plan
 // gives it its effect. Done sends the answer and the advisories once that effect is committed.
 type ackOp struct {
 	plan.OpBase
-	j *jobConsumer
+	consumer *jobConsumer
 
 	// The delivery, from the ack subject.
 	seq, consumerSeq uint64
@@ -203,39 +203,39 @@ type ackOp struct {
 	published        int64
 
 	// The content of the reply.
-	ack        jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
-	snooze     bool      // ack has no Kind, and its Delay is that of the snooze
-	blocked    bool      // see hdrBlocked
-	unstarted  bool      // see hdrUnstarted
-	unreadable string    // see hdrUnreadable
-	wait       []string  // the batches of a reply that suspends the job; ack then has no Kind
-	outcome    ackOutcome
-	worker     []byte         // the worker's name, if it has sent one
-	notes      history.Reply  // the job's progress, result or error
-	steps      *steps.Reply   // nil without a checkpoint or a signal
-	journal    *journal.Reply // nil unless it is the reply of a workflow
+	ack            jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
+	snooze         bool      // ack has no Kind, and its Delay is that of the snooze
+	blocked        bool      // see hdrBlocked
+	unstarted      bool      // see hdrUnstarted
+	unreadable     string    // see hdrUnreadable
+	awaitedBatches []string  // the batches of a reply that suspends the job; ack then has no Kind
+	statedOutcome  ackOutcome
+	worker         []byte         // the worker's name, if it has sent one
+	report         history.Reply  // the job's progress, result or error
+	steps          *steps.Reply   // nil without a checkpoint or a signal
+	journal        *journal.Reply // nil unless it is the reply of a workflow
 
-	reply   string      // the subject for the answer, or "" if the worker awaits none
+	inbox   string      // the subject for the answer, or "" if the worker awaits none
 	entry   *replyEntry // gets the answer instead if the reply is part of a coalesced message
 	size    int         // its share of Group.ackBytes
 	planned bool        // Plan has run; it runs again after a plan rebuild
 
 	// The results of Plan.
-	result     jobs.Result
-	silent     bool         // the reply is not confirmed, so the worker sends it again
-	rejection  string       // the answer if the reply has no effect
-	signal     []byte       // the answer otherwise; empty unless the reply asks for data, such as the value of a signal
-	timedOut   bool         // the attempt had exceeded its timeout
-	cancelled  bool         // the job has left the queue, so the answer tells the worker to stop
-	diesUnread bool         // the reply would finish the job, which dies instead because of its unread messages
-	attempt    jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
+	result      jobs.Result
+	unconfirmed bool         // the reply is not confirmed, so the worker sends it again
+	rejection   string       // the answer if the reply has no effect
+	answer      []byte       // the answer otherwise; empty unless the reply asks for data, such as the value of a signal
+	timedOut    bool         // the attempt had exceeded its timeout
+	cancelled   bool         // the job has left the queue, so the answer tells the worker to stop
+	diesUnread  bool         // the reply would finish the job, which dies instead because of its unread messages
+	attempt     jobs.Attempt // before the reply took effect; empty unless a record or a request needs it
 }
 
 // resetResult clears the results of an earlier call of Plan.
 func (o *ackOp) resetResult() {
 	o.result = jobs.Result{}
 	o.rejection = ""
-	o.signal = nil
+	o.answer = nil
 	o.timedOut = false
 	o.cancelled = false
 	o.diesUnread = false
@@ -248,81 +248,81 @@ func (o *ackOp) holdsLease(current jobs.Attempt) bool {
 
 // hasTimedOut reports whether the reply's attempt has exceeded the job's timeout through its own fault.
 func (o *ackOp) hasTimedOut(now int64) bool {
-	return !o.blocked && o.j.sched.TimedOut(o.seq, o.consumerSeq, now)
+	return !o.blocked && o.consumer.scheduler.TimedOut(o.seq, o.consumerSeq, now)
 }
 
 // Plan implements plan.Op. It passes the reply to the scheduler, and then removes the job or marks it as dead if the
 // scheduler's result calls for that.
 func (o *ackOp) Plan(p *plan.Planner) uint64 {
-	j := o.j
+	j := o.consumer
 	if !o.planned {
 		o.planned = true
-		j.q.unplanned--
+		j.queue.unplannedAcks--
 	}
 	o.resetResult()
-	o.silent = !j.live() || o.entry != nil && o.entry.deferred
-	if o.silent {
-		return j.q.st.DependsOn()
+	o.unconfirmed = !j.canChange() || o.entry != nil && o.entry.deferred
+	if o.unconfirmed {
+		return j.queue.stream.DependsOn()
 	}
 	if len(o.worker) > 0 {
-		j.sched.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
+		j.scheduler.SetWorker(o.seq, o.consumerSeq, cutWorkerName(string(o.worker)))
 	}
 	switch {
 	case o.journal != nil:
-		o.result = o.applyJournal(p.Now())
+		o.result = o.planJournal(p.Now())
 	case o.steps != nil:
-		o.result = o.applySteps(p.Now())
+		o.result = o.planSteps(p.Now())
 	default:
-		o.result = o.apply(p.Now())
+		o.result = o.planOrdinary(p.Now())
 	}
 	o.countFailure()
 	switch o.result.Outcome {
 	case jobs.Finished:
-		j.q.end(o.seq, o.cause())
+		j.queue.endJob(o.seq, o.endCause())
 	case jobs.Died:
-		if (o.ack.Kind == jsapi.AckNak || o.timedOut) && o.notes.Error != "" {
-			j.sched.Explain(o.seq, o.notes.Error)
+		if (o.ack.Kind == jsapi.AckNak || o.timedOut) && o.report.Error != "" {
+			j.scheduler.Explain(o.seq, o.report.Error)
 		}
 		j.markDead(o.seq)
-		j.q.died(o.seq, o.succeeded())
+		j.queue.processDeath(o.seq, o.handlerSucceeded())
 	case jobs.Unknown:
 		o.checkUnknownJob()
 	default:
 	}
-	j.changed()
-	return j.q.st.DependsOn()
+	j.recordAndDispatch()
+	return j.queue.stream.DependsOn()
 }
 
 // checkUnknownJob handles an ack for a job that this consumer does not have. It is confirmed only if the job has left the
 // queue, as when the worker repeats an ack.
 func (o *ackOp) checkUnknownJob() {
-	j, s := o.j, o.j.q.s
+	j, s := o.consumer, o.consumer.queue.planned
 	m := s.Planned(o.seq)
-	if m != nil && j.hasServices() && j.q.consumerOf(m.Subject) != j { // a service has taken it since its lease expired
+	if m != nil && j.hasServices() && j.queue.consumerOf(m.Subject) != j { // a service has taken it since its lease expired
 		o.result.Outcome = jobs.LeaseLost
 	} else {
-		o.silent = o.seq > s.State().LastSeq || m != nil
+		o.unconfirmed = o.seq > s.State().LastSeq || m != nil
 	}
 }
 
 // planOrdinary saves the reply's report, and calls the scheduler's method for its verb.
-func (o *ackOp) apply(now int64) jobs.Result {
-	sched := o.j.sched
+func (o *ackOp) planOrdinary(now int64) jobs.Result {
+	sched := o.consumer.scheduler
 	o.timedOut = o.hasTimedOut(now)
-	if o.wait != nil && !o.timedOut {
-		return o.suspend(now)
+	if o.awaitedBatches != nil && !o.timedOut {
+		return o.waitForBatches(now)
 	}
-	o.takeNotes()
+	o.saveReport()
 	if o.unstarted {
 		sched.RefundRate(o.seq, o.consumerSeq, now)
 	}
 	switch {
-	case o.tooLate():
+	case o.voidedByTimeout():
 		return sched.Nak(o.seq, o.consumerSeq, jobs.Backoff, now)
 	case o.unreadable != "":
-		return o.putOff(now)
+		return o.planPutOff(now)
 	case o.snooze:
-		return o.sleep(now)
+		return o.planSnooze(now)
 	}
 	switch o.ack.Kind {
 	case jsapi.AckNak:
@@ -332,29 +332,29 @@ func (o *ackOp) apply(now int64) jobs.Result {
 		}
 		return sched.Nak(o.seq, o.consumerSeq, delay, now)
 	case jsapi.AckTerm:
-		return sched.Term(o.seq, o.consumerSeq, o.notes.Error, now)
+		return sched.Term(o.seq, o.consumerSeq, o.report.Error, now)
 	case jsapi.AckProgress:
 		return o.renewLease(now)
 	default:
-		return o.acknowledge(now)
+		return o.planAck(now)
 	}
 }
 
 // renewLease extends the lease of a job that is still running.
 func (o *ackOp) renewLease(now int64) jobs.Result {
-	sched := o.j.sched
+	sched := o.consumer.scheduler
 	extended := sched.Extend(o.seq, o.consumerSeq, o.ack.Delay, now)
 	if !extended || o.timedOut {
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
 	gone, cancelled := sched.Orphaned(o.seq)
-	o.cancelled = cancelled || gone && o.j.q.history.On()
+	o.cancelled = cancelled || gone && o.consumer.queue.history.On()
 	return jobs.Result{Outcome: unchanged}
 }
 
 // planAck finishes the job. A job that has a failure job can no longer succeed, but its worker may still end its lease.
-func (o *ackOp) acknowledge(now int64) jobs.Result {
-	sched, links := o.j.sched, o.j.q.failures.links
+func (o *ackOp) planAck(now int64) jobs.Result {
+	sched, links := o.consumer.scheduler, o.consumer.queue.failures.links
 	if !sched.Running(o.seq) && links.FailureSeq(o.seq) != 0 {
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
@@ -364,36 +364,36 @@ func (o *ackOp) acknowledge(now int64) jobs.Result {
 
 // voidedByTimeout reports whether the reply is a snooze, wait or term from an attempt that has timed out. Such a reply still
 // shows that the handler has stopped, so it counts as a nak.
-func (o *ackOp) tooLate() bool {
-	return o.timedOut && (o.snooze || o.wait != nil || o.ack.Kind == jsapi.AckTerm)
+func (o *ackOp) voidedByTimeout() bool {
+	return o.timedOut && (o.snooze || o.awaitedBatches != nil || o.ack.Kind == jsapi.AckTerm)
 }
 
 // Done implements plan.Op.
 func (o *ackOp) Done(*plan.Planner) {
-	q := o.j.q
-	if !o.silent && o.result.Outcome == jobs.Unknown && o.outcome == outcomeDone {
-		o.recall()
+	q := o.consumer.queue
+	if !o.unconfirmed && o.result.Outcome == jobs.Unknown && o.statedOutcome == outcomeDone {
+		o.recallDeadLetter()
 		return
 	}
-	q.g.ackBytes -= o.size
+	q.group.ackBytes -= o.size
 	if o.result.Late {
-		o.j.noteLateAck()
+		o.consumer.noteLateAck()
 	}
 	switch {
-	case o.silent:
+	case o.unconfirmed:
 		o.answerUnknown()
 	case o.result.Outcome == jobs.LeaseLost:
 		o.answerLeaseLost()
-	case o.tooLate():
-		o.answer([]byte(jsapi.ReplyErrLeaseLost))
-		o.advise()
+	case o.voidedByTimeout():
+		o.sendAnswer([]byte(jsapi.ReplyErrLeaseLost))
+		o.sendAdvisories()
 	case o.rejection != "":
-		o.reject(o.rejection)
+		o.rejectReply(o.rejection)
 	case o.cancelled:
-		o.answer([]byte(jsapi.ReplyErrCancelled))
+		o.sendAnswer([]byte(jsapi.ReplyErrCancelled))
 	default:
-		o.answer(o.signal)
-		o.advise()
+		o.sendAnswer(o.answer)
+		o.sendAdvisories()
 	}
 	if o.result.Outcome == jobs.Died {
 		q.notifyDead()
@@ -402,19 +402,19 @@ func (o *ackOp) Done(*plan.Planner) {
 
 // recallDeadLetter completes the ack of a job that has left the queue. If the job has become a dead letter, the ack can
 // still remove that letter and count the job as done.
-func (o *ackOp) recall() {
-	q := o.j.q
+func (o *ackOp) recallDeadLetter() {
+	q := o.consumer.queue
 	ack := jsapi.AckReply{StreamSeq: o.seq, Delivered: o.deliveries, Timestamp: o.published}
 	q.deadLetters.Recall(&ack, o.finishRecord, func(outcome jobs.Outcome) {
-		q.g.ackBytes -= o.size
+		q.group.ackBytes -= o.size
 		switch outcome {
 		case jobs.LeaseLost:
-			o.answer([]byte(jsapi.ReplyErrLeaseLost))
+			o.sendAnswer([]byte(jsapi.ReplyErrLeaseLost))
 		case jobs.Finished:
-			o.j.noteLateAck()
-			o.answer(nil)
+			o.consumer.noteLateAck()
+			o.sendAnswer(nil)
 		default:
-			o.answer(nil)
+			o.sendAnswer(nil)
 		}
 	})
 }
@@ -422,10 +422,10 @@ func (o *ackOp) recall() {
 // Fail implements plan.Op. The outcome is unknown, so the worker gets no reply and asks again.
 func (o *ackOp) Fail(bool) {}
 
-func (o *ackOp) answer(body []byte) {
+func (o *ackOp) sendAnswer(body []byte) {
 	if o.entry != nil {
 		o.entry.setAnswer(body)
-	} else if o.reply != "" {
-		o.j.q.out.Send(o.reply, nil, body)
+	} else if o.inbox != "" {
+		o.consumer.queue.sender.Send(o.inbox, nil, body)
 	}
 }

@@ -17,97 +17,99 @@ import (
 
 // saveReport stores the progress, checkpoint and error of a reply, if that comes from the holder of the lease. Call it
 // before the scheduler gets the reply, because that may end the attempt.
-func (o *ackOp) takeNotes() {
-	h := o.j.q.history
+func (o *ackOp) saveReport() {
+	h := o.consumer.queue.history
 	o.attempt = jobs.Attempt{}
-	if !h.On() && !o.j.q.control.Watches(o.seq) {
+	if !h.On() && !o.consumer.queue.control.Watches(o.seq) {
 		return
 	}
-	o.attempt = o.j.sched.Attempt(o.seq)
+	o.attempt = o.consumer.scheduler.Attempt(o.seq)
 	if !h.On() || !o.holdsLease(o.attempt) || o.attempt.Gone {
 		return
 	}
 	if o.timedOut { // save only the error: the progress may describe a wait that will not happen
-		if o.ack.Kind == jsapi.AckNak || o.tooLate() {
-			h.AddReplyError(o.seq, jsapi.JobReasonTimeout, &o.notes)
+		if o.ack.Kind == jsapi.AckNak || o.voidedByTimeout() {
+			h.AddReplyError(o.seq, jsapi.JobReasonTimeout, &o.report)
 		}
 		return
 	}
-	if o.notes.Progress != nil {
-		h.SetProgress(o.seq, o.notes.Progress)
+	if o.report.Progress != nil {
+		h.SetProgress(o.seq, o.report.Progress)
 	}
 	if o.steps != nil && o.steps.Checkpoint != nil {
-		o.j.q.steps.Save(o.seq, o.steps.Checkpoint)
+		o.consumer.queue.steps.Save(o.seq, o.steps.Checkpoint)
 	}
 	switch {
-	case o.ack.Kind == jsapi.AckNak, o.outcome != outcomeDone && o.notes.Error != "":
-		h.AddReplyError(o.seq, jsapi.JobReasonNak, &o.notes)
+	case o.ack.Kind == jsapi.AckNak, o.statedOutcome != outcomeDone && o.report.Error != "":
+		h.AddReplyError(o.seq, jsapi.JobReasonNak, &o.report)
 	case o.ack.Kind == jsapi.AckTerm:
-		h.AddReplyError(o.seq, jsapi.JobReasonTerm, &o.notes)
+		h.AddReplyError(o.seq, jsapi.JobReasonTerm, &o.report)
 	default:
 	}
 }
 
 // endCause describes a reply that removes its job from the queue. A term does so if there is no dead-letter stream.
-func (o *ackOp) cause() cause {
+func (o *ackOp) endCause() endCause {
 	switch {
-	case o.outcome == outcomeCancelled:
-		return cause{state: jsapi.JobCancelled, attempt: o.attempt}
-	case o.outcome == outcomeReplaced:
-		return cause{state: jsapi.JobCancelled, attempt: o.attempt, reason: jsapi.JobReasonReplaced, retried: true}
+	case o.statedOutcome == outcomeCancelled:
+		return endCause{state: jsapi.JobCancelled, attempt: o.attempt}
+	case o.statedOutcome == outcomeReplaced:
+		return endCause{state: jsapi.JobCancelled, attempt: o.attempt, reason: jsapi.JobReasonReplaced, retried: true}
 	case o.ack.Kind == jsapi.AckTerm || o.diesUnread:
-		return cause{state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm, succeeded: o.succeeded()}
+		return endCause{
+			state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm, succeeded: o.handlerSucceeded(),
+		}
 	}
-	return cause{
-		state: jsapi.JobDone, attempt: o.attempt, result: o.notes.Result, truncated: o.notes.Truncated,
+	return endCause{
+		state: jsapi.JobDone, attempt: o.attempt, result: o.report.Result, truncated: o.report.Truncated,
 		ran: o.result.Elapsed,
 	}
 }
 
 // handlerSucceeded reports whether the job dies although its handler has returned a result.
-func (o *ackOp) succeeded() bool { return o.notes.Succeeded || o.diesUnread }
+func (o *ackOp) handlerSucceeded() bool { return o.report.Succeeded || o.diesUnread }
 
 // finishRecord changes a dead job to done in its history record and its batches, when a late ack removes its dead letter.
 func (o *ackOp) finishRecord(letter *record.Message) {
-	q := o.j.q
-	q.history.Finish(o.seq, &o.notes)
-	q.workflows.corrected(o.seq, q.workflows.links(letter), &o.notes)
+	q := o.consumer.queue
+	q.history.Finish(o.seq, &o.report)
+	q.batches.correctToDone(o.seq, q.batches.linksOf(letter), &o.report)
 }
 
 // waitForBatches ends the lease, and holds the job until the batches in the reply have ended. It rejects a reply that names
 // a batch for which the job cannot wait.
-func (o *ackOp) suspend(now int64) jobs.Result {
-	w, sched := o.j.q.workflows, o.j.sched
-	var s step
+func (o *ackOp) waitForBatches(now int64) jobs.Result {
+	c, sched := o.consumer.queue.batches, o.consumer.scheduler
+	var s batchWait
 	if attempt := sched.Attempt(o.seq); o.holdsLease(attempt) && !attempt.Gone {
-		s, o.rejection = w.stepOf(o.seq, o.wait)
+		s, o.rejection = c.prepareWait(o.seq, o.awaitedBatches)
 		if o.rejection != "" {
 			return jobs.Result{Outcome: unchanged}
 		}
 	}
-	o.takeNotes()
+	o.saveReport()
 	result := sched.Snooze(o.seq, o.consumerSeq, 0, now)
-	if result.Outcome == jobs.Retrying && w.batches.Suspend(o.seq, s.batches, now) {
+	if result.Outcome == jobs.Retrying && c.set.Suspend(o.seq, s.batches, now) {
 		sched.Move(&s.job, jobs.Waiting, now)
 	}
-	w.changed()
+	c.scheduleNextStep()
 	return result
 }
 
 // sendAdvisories publishes JetStream's advisories for a nak, a term or a sampled ack.
-func (o *ackOp) advise() {
+func (o *ackOp) sendAdvisories() {
 	r := &o.result
 	if r.Outcome == jobs.Unknown || r.Outcome == jobs.Gone {
 		return
 	}
 	advise := func(kind deliver.ActionKind) {
-		o.j.c.Advise(&deliver.Action{
+		o.consumer.handle.Advise(&deliver.Action{
 			Kind: kind, Seq: o.seq, ConsumerSeq: o.consumerSeq, Delivered: r.Deliveries,
 			Reason: o.ack.Reason, Elapsed: int64(r.Elapsed),
 		})
 	}
 	kind := o.ack.Kind
-	if o.tooLate() {
+	if o.voidedByTimeout() {
 		kind = jsapi.AckNak
 	} else if o.diesUnread {
 		kind = jsapi.AckTerm
@@ -121,7 +123,7 @@ func (o *ackOp) advise() {
 	case jsapi.AckTerm:
 		advise(deliver.ActTerminated)
 	case jsapi.AckAck, jsapi.AckNext:
-		if o.j.sample() {
+		if o.consumer.shouldSampleAck() {
 			advise(deliver.ActSampled)
 		}
 	default:
@@ -129,15 +131,15 @@ func (o *ackOp) advise() {
 }
 
 // shouldSampleAck returns true for sample_freq of every hundred acks.
-func (j *jobConsumer) sample() bool {
-	j.sampled += j.m.Config().SampleFreq
-	picked := j.sampled >= 100
-	j.sampled %= 100
+func (j *jobConsumer) shouldSampleAck() bool {
+	j.sampleCredit += j.delivery.Config().SampleFreq
+	picked := j.sampleCredit >= 100
+	j.sampleCredit %= 100
 	return picked
 }
 
 // warningLifetime is how long a consumer's info shows a warning after the last event that caused it.
-const warnFor = int64(15 * time.Minute)
+const warningLifetime = int64(15 * time.Minute)
 
 // lateAcks counts the jobs that a worker finished after their lease had ended. Such a worker is alive, so either the job
 // waited in its prefetch buffer, or it ran for too long without a progress report.
@@ -148,37 +150,37 @@ type lateAcks struct {
 
 // noteLateAck counts a late ack, and logs the first of a series.
 func (j *jobConsumer) noteLateAck() {
-	q := j.q
+	q := j.queue
 	now := q.now()
-	if now-j.late.last >= warnFor {
-		j.late.count = 0
+	if now-j.lateAcks.last >= warningLifetime {
+		j.lateAcks.count = 0
 	}
-	j.late.last = now
-	j.late.count++
-	if j.late.count == 1 {
-		q.g.Log.Warn("a job was acknowledged after its lease had ended, so jobs may run twice",
-			zap.String("account", q.st.Row.Account), zap.String("stream", q.st.Row.Name),
-			zap.String("consumer", j.c.Config().Name), zap.String("remedy", j.lateRemedy()))
+	j.lateAcks.last = now
+	j.lateAcks.count++
+	if j.lateAcks.count == 1 {
+		q.group.Log.Warn("a job was acknowledged after its lease had ended, so jobs may run twice",
+			zap.String("account", q.stream.Row.Account), zap.String("stream", q.stream.Row.Name),
+			zap.String("consumer", j.handle.Config().Name), zap.String("remedy", j.lateRemedy()))
 	}
 }
 
 func (j *jobConsumer) lateRemedy() string {
 	return fmt.Sprintf("Prefetched jobs use up their ack_wait of %v while they wait, so pull only as many as you run at "+
-		"once (nats.go: PullMaxMessages(1)). For long jobs, report progress or raise ack_wait.", j.m.Config().AckWait)
+		"once (nats.go: PullMaxMessages(1)). For long jobs, report progress or raise ack_wait.", j.delivery.Config().AckWait)
 }
 
-func (j *jobConsumer) warnings() jsapi.Warnings {
-	all := append(consumer.UnitWarnings(j.c.Config()), j.nonASCIIWarning(), j.lateWarning())
+func (j *jobConsumer) collectWarnings() jsapi.Warnings {
+	all := append(consumer.UnitWarnings(j.handle.Config()), j.nonASCIIWarning(), j.lateWarning())
 	return jsapi.Warnings(strings.Join(slices.DeleteFunc(all, func(text string) bool { return text == "" }), "\n"))
 }
 
 func (j *jobConsumer) lateWarning() string {
-	if j.late.count == 0 || j.q.now()-j.late.last >= warnFor {
+	if j.lateAcks.count == 0 || j.queue.now()-j.lateAcks.last >= warningLifetime {
 		return ""
 	}
 	subject := "1 job was"
-	if j.late.count > 1 {
-		subject = fmt.Sprintf("%d jobs were", j.late.count)
+	if j.lateAcks.count > 1 {
+		subject = fmt.Sprintf("%d jobs were", j.lateAcks.count)
 	}
 	return subject + " acknowledged after the lease had ended, and may have run twice. " + j.lateRemedy()
 }

@@ -17,15 +17,15 @@ import (
 // parseJournal reads the workflow part of a reply: journal entries to append, and a verb such as +AWAIT. It returns the
 // ordinary reply that follows that part.
 func (o *ackOp) parseJournal(body []byte) (rest []byte, rejection string) {
-	q := o.j.q
+	q := o.consumer.queue
 	o.journal, rest, rejection = journal.ParseReply(body)
 	if o.journal == nil || rejection != "" {
 		return rest, rejection
 	}
 	o.ack = jsapi.ParseAck(rest)
 	switch {
-	case !q.g.hasLevel(feature.Workflows) || o.ack.Kind == jsapi.AckNext,
-		o.journal.UsesOptions() && !q.g.hasLevel(feature.WorkflowOptions):
+	case !q.group.hasLevel(feature.Workflows) || o.ack.Kind == jsapi.AckNext,
+		o.journal.UsesOptions() && !q.group.hasLevel(feature.WorkflowOptions):
 		return nil, jsapi.ReplyErrUnknown
 	case !q.history.On():
 		return nil, jsapi.ReplyErrNoHistory
@@ -37,36 +37,36 @@ func (o *ackOp) parseJournal(body []byte) (rest []byte, rejection string) {
 // has no effect.
 type journalAck struct {
 	*ackOp
-	q     *Queue
-	sched *jobs.Scheduler
-	now   int64
+	queue     *Queue
+	scheduler *jobs.Scheduler
+	now       int64
 
-	gone     bool  // the job has left the queue, and only its lease remains
-	stopping bool  // the job is gone or has timed out, so the run may only save what it has finished
-	saved    int64 // the time of the reply's append, once that is stored
-	awaited  step  // the batches of journal.VerbAwait
+	gone     bool      // the job has left the queue, and only its lease remains
+	stopping bool      // the job is gone or has timed out, so the run may only save what it has finished
+	savedAt  int64     // the time of the reply's append, once that is stored
+	awaited  batchWait // the batches of journal.VerbAwait
 }
 
 // planJournal checks the reply of a workflow, appends its entries, and carries out its verb.
-func (o *ackOp) applyJournal(now int64) jobs.Result {
-	a := journalAck{ackOp: o, q: o.j.q, sched: o.j.sched, now: now}
-	attempt := a.sched.Attempt(o.seq)
+func (o *ackOp) planJournal(now int64) jobs.Result {
+	a := journalAck{ackOp: o, queue: o.consumer.queue, scheduler: o.consumer.scheduler, now: now}
+	attempt := a.scheduler.Attempt(o.seq)
 	if !o.holdsLease(attempt) {
-		return a.applyWithoutLease()
+		return a.planWithoutLease()
 	}
 	a.gone = attempt.Gone
 	a.stopping = attempt.Gone || o.hasTimedOut(now)
-	appends := o.journal.Append != nil && (!a.gone || a.q.journals.Has(o.seq))
+	appends := o.journal.Append != nil && (!a.gone || a.queue.journals.Has(o.seq))
 	if appends {
-		a.saved = a.q.journals.SavedAt(o.seq, o.consumerSeq, o.journal.Append) // not 0 if the worker repeats the append
-		appends = a.saved == 0
+		a.savedAt = a.queue.journals.SavedAt(o.seq, o.consumerSeq, o.journal.Append) // not 0 for a repeat
+		appends = a.savedAt == 0
 	}
-	o.rejection = a.checkRest()
+	o.rejection = a.checkVerb()
 	if o.rejection == "" && appends {
 		o.rejection = a.checkAppend(o.journal.Append)
 	}
 	if o.rejection == "" && !a.gone {
-		o.rejection = a.checkQuota(a.growth())
+		o.rejection = a.checkQuota(a.stateGrowth())
 	}
 	if o.rejection != "" {
 		return jobs.Result{Outcome: unchanged}
@@ -74,25 +74,25 @@ func (o *ackOp) applyJournal(now int64) jobs.Result {
 	if appends {
 		a.saveAppend(o.journal.Append)
 	}
-	return a.applyRest()
+	return a.planVerb()
 }
 
 // planWithoutLease handles a reply that arrives after its lease has ended. It never appends the worker's entries.
-func (a *journalAck) applyWithoutLease() jobs.Result {
-	journals := a.q.journals
+func (a *journalAck) planWithoutLease() jobs.Result {
+	journals := a.queue.journals
 	suspended := a.consumerSeq != 0 && journals.SuspendedBy(a.seq) == a.consumerSeq
 	entries := a.journal.Append
 	repeats := entries == nil || entries.Count == 0 || journals.SavedAt(a.seq, a.consumerSeq, entries) != 0
 	switch {
 	case a.journal.Verb == journal.VerbWake:
-		if m := a.q.s.Planned(a.seq); suspended && m != nil {
-			a.q.suspensions.interrupt(m, journal.Note{Kind: "busy", MS: int64(a.journal.Number)})
+		if m := a.queue.planned.Planned(a.seq); suspended && m != nil {
+			a.queue.suspensions.wakeWithNote(m, journal.Note{Kind: "busy", MS: int64(a.journal.Number)})
 		}
 	case suspended && repeats && a.journal.Await.Suspend: // confirm the repeat of the reply that has suspended the job
 	case a.journal.RestartsIfUnread:
 		return a.confirmEnded()
-	case repeats || a.q.s.Planned(a.seq) == nil && !journals.Has(a.seq):
-		return a.applyLate()
+	case repeats || a.queue.planned.Planned(a.seq) == nil && !journals.Has(a.seq):
+		return a.planLate()
 	default: // a late ack must not finish the job without its entries
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
@@ -100,15 +100,15 @@ func (a *journalAck) applyWithoutLease() jobs.Result {
 }
 
 // checkVerb validates the part of the reply that follows its entries.
-func (a *journalAck) checkRest() (rejection string) {
-	q := a.q
+func (a *journalAck) checkVerb() (rejection string) {
+	q := a.queue
 	switch {
 	case a.stopping:
 		return ""
-	case a.wait != nil:
-		_, rejection = q.workflows.stepOf(a.seq, a.wait)
+	case a.awaitedBatches != nil:
+		_, rejection = q.batches.prepareWait(a.seq, a.awaitedBatches)
 	case a.journal.Verb == journal.VerbAwait:
-		a.awaited, rejection = q.workflows.stepOf(a.seq, a.journal.Await.Batches)
+		a.awaited, rejection = q.batches.prepareWait(a.seq, a.journal.Await.Batches)
 	case a.journal.Verb == journal.VerbRestart:
 		return a.checkRestart()
 	case a.journal.Verb == journal.VerbResults:
@@ -117,48 +117,48 @@ func (a *journalAck) checkRest() (rejection string) {
 	if a.steps == nil || rejection != "" {
 		return rejection
 	}
-	if m := q.s.Planned(a.seq); m != nil {
-		rejection = a.steps.CheckDelivery(q.journals.WithArguments(m), q.out.MaxPayload())
+	if m := q.planned.Planned(a.seq); m != nil {
+		rejection = a.steps.CheckDelivery(q.journals.WithArguments(m), q.sender.MaxPayload())
 	}
 	return rejection
 }
 
 // checkRestart validates that the job can still be delivered with its new arguments.
 func (a *journalAck) checkRestart() (rejection string) {
-	q := a.q
-	m := q.s.Planned(a.seq)
+	q := a.queue
+	m := q.planned.Planned(a.seq)
 	if m == nil {
 		return jsapi.ReplyErrCancelled
 	}
-	room := q.out.MaxPayload() - journal.DeliveryRoom - 2*len(m.Subject) // see jobs.Rules.WithNames
-	if limit := int(q.st.Config().MaxMsgSize); limit > 0 {
-		room = min(room, limit)
+	freeBytes := q.sender.MaxPayload() - journal.DeliveryRoom - 2*len(m.Subject) // see jobs.Rules.WithNames
+	if limit := int(q.stream.Config().MaxMsgSize); limit > 0 {
+		freeBytes = min(freeBytes, limit)
 	}
-	return a.journal.CheckArguments(room - len(m.Header))
+	return a.journal.CheckArguments(freeBytes - len(m.Header))
 }
 
 func (a *journalAck) checkAppend(entries *journal.Append) (rejection string) {
-	if !a.gone && !a.q.workflows.canAct(a.seq, entries) {
+	if !a.gone && !a.queue.batches.canAct(a.seq, entries) {
 		return "-ERR batch changed"
 	}
-	return a.q.journals.Check(a.seq, entries)
+	return a.queue.journals.Check(a.seq, entries)
 }
 
 // saveAppend stores the entries, and carries out the options of the append.
 func (a *journalAck) saveAppend(entries *journal.Append) {
-	q := a.q
+	q := a.queue
 	q.journals.Append(a.seq, a.consumerSeq, entries, a.now)
 	if entries.At == 0 && entries.Count > 0 && !a.gone && q.steps.CheckpointSize(a.seq) == 0 {
 		q.journals.SetVersion(a.seq, entries.Version)
 	}
-	a.saved = a.now
+	a.savedAt = a.now
 	if a.gone {
 		return
 	}
 	q.steps.Discard(a.seq, entries.Discard)
-	q.workflows.markActed(a.seq, entries)
+	q.batches.markActed(a.seq, entries)
 	if entries.Progress {
-		a.sched.RestartAttempts(a.seq)
+		a.scheduler.RestartAttempts(a.seq)
 	}
 	for i, text := range entries.Errors {
 		q.stats.countJob(a.seq, stats.Failed, 0)
@@ -169,13 +169,13 @@ func (a *journalAck) saveAppend(entries *journal.Append) {
 }
 
 // planVerb carries out the part of the reply that follows its entries.
-func (a *journalAck) applyRest() jobs.Result {
+func (a *journalAck) planVerb() jobs.Result {
 	if a.journal.Verb == journal.VerbDone && !a.gone {
 		return a.finishWorkflow()
 	}
 	if a.stopping {
-		result := a.apply(a.now)
-		a.cancelled = a.gone && (a.ack.Kind == jsapi.AckProgress || a.snooze || a.wait != nil)
+		result := a.planOrdinary(a.now)
+		a.cancelled = a.gone && (a.ack.Kind == jsapi.AckProgress || a.snooze || a.awaitedBatches != nil)
 		return result
 	}
 	switch a.journal.Verb {
@@ -184,45 +184,45 @@ func (a *journalAck) applyRest() jobs.Result {
 	case journal.VerbRestart:
 		return a.restartJob()
 	case journal.VerbRead, journal.VerbResults:
-		a.silent = a.entry != nil && a.entry.noRoom // the worker then asks again
-		if !a.silent {
+		a.unconfirmed = a.entry != nil && a.entry.answersFull // the worker then asks again
+		if !a.unconfirmed {
 			a.readPage()
 		}
 	case journal.VerbPolicy:
-		attempts, base, longest := a.sched.RetryPolicy(a.q.readJob(a.seq).Limits)
-		a.signal = fmt.Appendf(nil, `+POLICY {"attempts":%d,"base":%d,"max":%d}`,
+		attempts, base, longest := a.scheduler.RetryPolicy(a.queue.readJob(a.seq).Limits)
+		a.answer = fmt.Appendf(nil, `+POLICY {"attempts":%d,"base":%d,"max":%d}`,
 			attempts, base.Milliseconds(), longest.Milliseconds())
 	case journal.VerbWake: // the job still has its lease, so there is nothing to wake
 	default:
-		return a.applyPlainReply()
+		return a.planPlainReply()
 	}
-	a.takeNotes()
+	a.saveReport()
 	return jobs.Result{Outcome: unchanged}
 }
 
 // planPlainReply handles entries that are followed by a reply which a plain task could also send, or by none.
-func (a *journalAck) applyPlainReply() jobs.Result {
+func (a *journalAck) planPlainReply() jobs.Result {
 	if a.steps != nil && a.steps.Signal != "" {
-		return a.applySteps(a.now)
+		return a.planSteps(a.now)
 	}
 	if a.ack.Kind == jsapi.AckProgress {
-		a.signal = strconv.AppendInt([]byte("+SAVED "), a.saved/int64(time.Millisecond), 10)
+		a.answer = strconv.AppendInt([]byte("+SAVED "), a.savedAt/int64(time.Millisecond), 10)
 	}
-	return a.apply(a.now)
+	return a.planOrdinary(a.now)
 }
 
 // answerLimit returns the size up to which further journal lines or events are added to the answer.
-func (a *journalAck) answerRoom() int {
-	room := a.q.out.MaxPayload() / 2
+func (a *journalAck) answerLimit() int {
+	freeBytes := a.queue.sender.MaxPayload() / 2
 	if a.entry != nil {
-		room /= len(a.entry.of.entries)
+		freeBytes /= len(a.entry.message.entries)
 	}
-	return room
+	return freeBytes
 }
 
 func (a *journalAck) checkResults() (rejection string) {
-	w := a.q.workflows
-	if !w.batches.KeepsResultsFor(a.seq, w.batchOf(a.seq, a.journal.Batch)) {
+	c := a.queue.batches
+	if !c.set.KeepsResultsFor(a.seq, c.batchOf(a.seq, a.journal.Batch)) {
 		return fmt.Sprintf("%s: batch %.255q keeps no results for this job", jsapi.ReplyErrBadBatch, a.journal.Batch)
 	}
 	return ""
@@ -231,33 +231,33 @@ func (a *journalAck) checkResults() (rejection string) {
 // readPage answers +RESULTS with a page of a batch's results, and +READ with a page of a journal.
 func (a *journalAck) readPage() {
 	if a.journal.Verb == journal.VerbResults {
-		name := a.q.workflows.batchOf(a.seq, a.journal.Batch)
-		page := a.q.control.ResultsPage(name, uint64(a.journal.Number), a.answerRoom())
+		name := a.queue.batches.batchOf(a.seq, a.journal.Batch)
+		page := a.queue.control.ResultsPage(name, uint64(a.journal.Number), a.answerLimit())
 		text, _ := json.Marshal(page) // the fields of its errors were validated
-		a.signal = append([]byte("+RESULTS "), text...)
+		a.answer = append([]byte("+RESULTS "), text...)
 		return
 	}
-	a.signal = []byte("+LINES\n")
+	a.answer = []byte("+LINES\n")
 	if a.journal.OfFailure {
-		a.signal = a.q.failures.links.Read(a.signal, a.seq, a.journal.Number, a.answerRoom())
+		a.answer = a.queue.failures.links.Read(a.answer, a.seq, a.journal.Number, a.answerLimit())
 	} else {
-		a.signal = a.q.journals.Read(a.signal, a.seq, a.journal.Number, a.answerRoom())
+		a.answer = a.queue.journals.Read(a.answer, a.seq, a.journal.Number, a.answerLimit())
 	}
 }
 
 // awaitEvents answers +AWAIT with the events that have ended its waits. If there is none, it suspends the job if the reply
 // asks for that.
 func (a *journalAck) awaitEvents() jobs.Result {
-	q := a.q
+	q := a.queue
 	await := &a.journal.Await
-	waits := await.Begin(cmp.Or(a.saved, a.now))
-	waits.Shift(q.g.Clock.Timeline(), a.sched.Attempt(a.seq).Start)
+	waits := await.Begin(cmp.Or(a.savedAt, a.now))
+	waits.Shift(q.group.Clock.Timeline(), a.scheduler.Attempt(a.seq).Start)
 	sources := journal.Sources{
 		Signals: q.steps.Signals(a.seq), Mailbox: q.journals.Mailbox(a.seq),
-		Ended: q.workflows.batches.Poll(a.seq, a.awaited.batches), Now: a.now,
+		Ended: q.batches.set.Poll(a.seq, a.awaited.batches), Now: a.now,
 	}
-	defer q.workflows.changed()
-	answer, events := sources.Events(waits, a.saved, a.answerRoom())
+	defer q.batches.scheduleNextStep()
+	answer, events := sources.Events(waits, a.savedAt, a.answerLimit())
 	var awaitedMap *journal.Map
 	if await.Suspend {
 		awaitedMap = q.journals.AwaitedMap(a.seq, waits)
@@ -265,19 +265,19 @@ func (a *journalAck) awaitEvents() jobs.Result {
 	// If the map has already ended, the job runs again at once: its next lease shares this commit, but an append would not.
 	mapDone := events > 0 && q.suspensions.saveMapOutcome(a.seq, awaitedMap) > 0
 	if !await.Suspend || events > 0 && !mapDone {
-		a.signal = answer
-		return a.apply(a.now)
+		a.answer = answer
+		return a.planOrdinary(a.now)
 	}
-	a.takeNotes()
+	a.saveReport()
 	if awaitedMap != nil {
 		// The worker would report progress with the outcome. Attempts can be restarted only while there is a lease.
-		a.sched.RestartAttempts(a.seq)
+		a.scheduler.RestartAttempts(a.seq)
 	}
-	result := a.sched.Snooze(a.seq, a.consumerSeq, 0, a.now)
+	result := a.scheduler.Snooze(a.seq, a.consumerSeq, 0, a.now)
 	if result.Outcome == jobs.Retrying && !mapDone {
-		a.sched.Move(&a.awaited.job, q.journals.Suspend(a.seq, a.consumerSeq, waits), a.now)
+		a.scheduler.Move(&a.awaited.job, q.journals.Suspend(a.seq, a.consumerSeq, waits), a.now)
 		if len(a.awaited.batches) > 0 {
-			q.workflows.batches.SuspendAny(a.seq, a.awaited.batches, a.now)
+			q.batches.set.SuspendAny(a.seq, a.awaited.batches, a.now)
 		}
 	}
 	return result
@@ -285,10 +285,10 @@ func (a *journalAck) awaitEvents() jobs.Result {
 
 // restartJob ends the lease, and makes the job ready with a new journal and fresh attempts.
 func (a *journalAck) restartJob() jobs.Result {
-	q := a.q
-	a.takeNotes()
-	a.sched.RestartAttempts(a.seq)
-	result := a.sched.Snooze(a.seq, a.consumerSeq, 0, a.now)
+	q := a.queue
+	a.saveReport()
+	a.scheduler.RestartAttempts(a.seq)
+	result := a.scheduler.Snooze(a.seq, a.consumerSeq, 0, a.now)
 	if result.Outcome != jobs.Retrying {
 		return result
 	}
@@ -300,10 +300,10 @@ func (a *journalAck) restartJob() jobs.Result {
 	}
 	q.steps.Save(a.seq, nil)
 	q.steps.Discard(a.seq, round.Consumed)
-	if q.g.hasLevel(feature.WorkflowOptions) {
-		q.workflows.batches.RememberChildren(a.seq)
+	if q.group.hasLevel(feature.WorkflowOptions) {
+		q.batches.set.RememberChildren(a.seq)
 	}
-	q.workflows.batches.Restart(a.seq, a.now)
-	q.workflows.changed()
+	q.batches.set.Restart(a.seq, a.now)
+	q.batches.scheduleNextStep()
 	return result
 }

@@ -12,12 +12,12 @@ import (
 // finishWorkflow handles +DONE. If the job's mailbox has unread messages, they restart the job, kill it, or are reported to
 // its worker. A message that is sent after this commit is rejected, because the job has ended.
 func (a *journalAck) finishWorkflow() (result jobs.Result) {
-	unread := a.q.journals.Mailbox(a.seq).Unread()
+	unread := a.queue.journals.Mailbox(a.seq).Unread()
 	outcome := "done"
 	switch {
 	case unread == nil || !a.journal.RestartsIfUnread:
-		result = a.apply(a.now)
-	case a.q.journals.IgnoredUnread(a.seq):
+		result = a.planOrdinary(a.now)
+	case a.queue.journals.IgnoredUnread(a.seq):
 		result = a.killForUnread(unread)
 		outcome = "dead"
 	default:
@@ -26,7 +26,7 @@ func (a *journalAck) finishWorkflow() (result jobs.Result) {
 	}
 	if unread != nil && result.Outcome != jobs.Gone {
 		topics, _ := json.Marshal(unread) // texts and numbers
-		a.signal = fmt.Appendf(nil, `+UNREAD {"outcome":%q,"topics":%s}`, outcome, topics)
+		a.answer = fmt.Appendf(nil, `+UNREAD {"outcome":%q,"topics":%s}`, outcome, topics)
 	}
 	return result
 }
@@ -36,26 +36,26 @@ func (a *journalAck) killForUnread(unread map[string]int) jobs.Result {
 	topics, _ := json.Marshal(unread) // texts and numbers
 	text := fmt.Sprintf("unread messages: the workflow was restarted for its messages, but ended again without receiving "+
 		"one of %.1024s. Let it receive these topics, and redrive it", topics)
-	a.takeNotes()
-	a.q.history.AddError(a.seq, jsapi.JobReasonTerm, text)
+	a.saveReport()
+	a.queue.history.AddError(a.seq, jsapi.JobReasonTerm, text)
 	a.diesUnread = true
-	return a.sched.Term(a.seq, a.consumerSeq, text, a.now)
+	return a.scheduler.Term(a.seq, a.consumerSeq, text, a.now)
 }
 
 // planLate handles a reply without new entries whose lease has ended. A late ack can still finish the job.
-func (a *journalAck) applyLate() jobs.Result {
+func (a *journalAck) planLate() jobs.Result {
 	if a.journal.Verb == journal.VerbDone {
 		return a.finishWorkflow()
 	}
-	return a.apply(a.now)
+	return a.planOrdinary(a.now)
 }
 
 // confirmEnded handles a late +DONE with the option on_unread, and confirms it only if the job has ended without dying.
 // Unlike a late ack it changes nothing: it may repeat a reply that has restarted the job, and a dead letter may hold unread
 // messages.
 func (a *journalAck) confirmEnded() jobs.Result {
-	q := a.q
-	if q.s.Planned(a.seq) != nil || q.failures.links.FailureSeq(a.seq) != 0 {
+	q := a.queue
+	if q.planned.Planned(a.seq) != nil || q.failures.links.FailureSeq(a.seq) != 0 {
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
 	if record := q.history.Record(a.seq); record != nil && record.State == jsapi.JobDead {

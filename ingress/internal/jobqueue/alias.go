@@ -23,30 +23,30 @@ const (
 )
 
 // parseReport reads the progress, result or error in a reply, and its hdrOutcome.
-func (o *ackOp) parseNotes(header, body []byte) (rejection string) {
-	q := o.j.q
+func (o *ackOp) parseReport(header, body []byte) (rejection string) {
+	q := o.consumer.queue
 	switch string(jobs.HeaderValue(header, hdrOutcome)) {
 	case "":
-		o.notes, rejection = q.history.ParseReply(&o.ack, header, body)
+		o.report, rejection = q.history.ParseReply(&o.ack, header, body)
 		return rejection
 	case string(jsapi.JobCancelled):
-		o.outcome = outcomeCancelled
+		o.statedOutcome = outcomeCancelled
 	case jsapi.JobReasonReplaced:
-		o.outcome = outcomeReplaced
+		o.statedOutcome = outcomeReplaced
 	}
 	verb, text, _ := strings.Cut(string(body), " ")
-	if o.outcome == outcomeDone || verb != jsapi.ReplyAck {
+	if o.statedOutcome == outcomeDone || verb != jsapi.ReplyAck {
 		return jsapi.ReplyErrUnknown
 	}
 	o.ack.Kind = jsapi.AckAck
-	o.notes, rejection = q.history.ParseReply(&o.ack, header, body[:len(verb)])
-	o.notes.Error = jobs.CutText(strings.ToValidUTF8(text, "\uFFFD"), jsapi.MaxJobErrorBytes)
+	o.report, rejection = q.history.ParseReply(&o.ack, header, body[:len(verb)])
+	o.report.Error = jobs.CutText(strings.ToValidUTF8(text, "\uFFFD"), jsapi.MaxJobErrorBytes)
 	return rejection
 }
 
 // passOnAlias is called when a job with an alias has ended. If a later job has taken the alias, it clears job.ID, so that
 // the history record does not take the alias back. The later job also inherits the errors of a failed try.
-func (q *Queue) passOnAlias(job *jobs.Job, why *cause) {
+func (q *Queue) passOnAlias(job *jobs.Job, why *endCause) {
 	if !q.history.On() {
 		return
 	}
@@ -55,7 +55,7 @@ func (q *Queue) passOnAlias(job *jobs.Job, why *cause) {
 		return
 	}
 	job.ID = (jobs.Name{})
-	if why.retried && q.s.Planned(latest) != nil {
+	if why.retried && q.planned.Planned(latest) != nil {
 		q.history.InheritErrors(latest, job.Seq)
 	}
 }

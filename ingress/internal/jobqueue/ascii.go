@@ -30,8 +30,8 @@ func (j *jobConsumer) ForStockClient(m *record.Message, inbox string) *record.Me
 		return m
 	}
 	language := ""
-	if subscription, _ := j.q.out.FindReceiver(inbox); subscription != nil {
-		language = j.q.out.ReceiverLanguage(subscription)
+	if subscription, _ := j.queue.sender.FindReceiver(inbox); subscription != nil {
+		language = j.queue.sender.ReceiverLanguage(subscription)
 	}
 	switch n := &j.nonASCII; language {
 	case "java":
@@ -47,8 +47,8 @@ func (j *jobConsumer) ForStockClient(m *record.Message, inbox string) *record.Me
 	return m
 }
 
-// explainSilence extends the error text of an expired lease, if the job's headers may be the cause.
-func (j *jobConsumer) explainSilence(seq uint64, text string) string {
+// explainExpiry extends the error text of an expired lease, if the job's headers may be the cause.
+func (j *jobConsumer) explainExpiry(seq uint64, text string) string {
 	if _, suspect := j.nonASCII.unanswered[seq]; !suspect {
 		return text
 	}
@@ -58,17 +58,18 @@ func (j *jobConsumer) explainSilence(seq uint64, text string) string {
 }
 
 func (j *jobConsumer) noteNonASCII(problem string) {
-	now := j.q.now()
+	now := j.queue.now()
 	if j.nonASCIIWarning() == "" {
-		j.q.g.Log.Warn("a job has a header that is not ASCII, which Java workers cannot read",
-			zap.String("account", j.q.st.Row.Account), zap.String("stream", j.q.st.Row.Name),
-			zap.String("consumer", j.c.Config().Name), zap.String("event", problem), zap.String("remedy", j.asciiRemedy()))
+		j.queue.group.Log.Warn("a job has a header that is not ASCII, which Java workers cannot read",
+			zap.String("account", j.queue.stream.Row.Account), zap.String("stream", j.queue.stream.Row.Name),
+			zap.String("consumer", j.handle.Config().Name), zap.String("event", problem),
+			zap.String("remedy", j.asciiRemedy()))
 	}
 	j.nonASCII.problem, j.nonASCII.last = problem, now
 }
 
 func (j *jobConsumer) nonASCIIWarning() string {
-	if j.asciiHeaders || j.nonASCII.problem == "" || j.q.now()-j.nonASCII.last >= warnFor {
+	if j.asciiHeaders || j.nonASCII.problem == "" || j.queue.now()-j.nonASCII.last >= warningLifetime {
 		return ""
 	}
 	return j.nonASCII.problem + " For Java workers, " + j.asciiRemedy() + "."
@@ -76,5 +77,5 @@ func (j *jobConsumer) nonASCIIWarning() string {
 
 func (j *jobConsumer) asciiRemedy() string {
 	return fmt.Sprintf(`run "holdfast queue edit %s --consumer %s --ascii-headers", and restart the worker`,
-		j.q.st.Row.Name, j.c.Config().Name)
+		j.queue.stream.Row.Name, j.handle.Config().Name)
 }

@@ -19,65 +19,66 @@ const (
 	maxIndexStep = 16 * IndexStep
 )
 
-// hasStep reports whether indexStep has work to do now.
-func (j *jobConsumer) hasStep() bool {
-	if rebuild := j.sched.Rebuild(); rebuild.Collecting() {
-		return rebuild.NotBefore() <= j.q.now()
+// hasIndexWork reports whether indexStep has work to do now.
+func (j *jobConsumer) hasIndexWork() bool {
+	if rebuild := j.scheduler.Rebuild(); rebuild.Collecting() {
+		return rebuild.NotBefore() <= j.queue.now()
 	}
-	return j.Indexing() || j.release.active()
+	return j.Indexing() || j.handover.inProgress()
 }
 
 // indexStep plans the next step that the index needs to be complete, if there is one. A handover goes before the backlog,
 // because the end of a rebuild would forget the attempts of the jobs that are still to be handed over.
 func (j *jobConsumer) indexStep() {
-	if j.hasStep() {
-		switch rebuild := j.sched.Rebuild(); {
+	if j.hasIndexWork() {
+		switch rebuild := j.scheduler.Rebuild(); {
 		case rebuild.Collecting():
-			rebuild.Collect(j.q.s.State().LastSeq, j.q.g.Planner.Full, j.q.now())
-		case j.release.active():
-			j.release.step()
+			rebuild.Collect(j.queue.planned.State().LastSeq, j.queue.group.Planner.Full, j.queue.now())
+		case j.handover.inProgress():
+			j.handover.moveNextJobs()
 		default:
 			j.backlogStep()
 		}
-		j.changed()
+		j.recordAndDispatch()
 	}
 	j.continueIndexing()
 }
 
 // backlogStep indexes the next jobs of the backlog.
 func (j *jobConsumer) backlogStep() {
-	from, _ := j.sched.Backlog()
-	last := j.q.s.State().LastSeq
+	from, _ := j.scheduler.Backlog()
+	last := j.queue.planned.State().LastSeq
 	limit := IndexStep
-	now := j.q.now()
+	now := j.queue.now()
 	if j.scanned != 0 && last > j.scanned {
 		limit += int(min(last-j.scanned, maxIndexStep-IndexStep))
 	}
 	j.scanned = last
-	rebuilding := j.sched.Rebuild().Active()
-	next := j.scan(from, last, j.m.Config().Filters, limit, func(m *record.Message) {
-		if job, ok := j.q.rules.Read(m); ok {
-			j.index(m, &job, now)
-		} else if rebuilding && !j.q.schedules().Has(m.Seq) {
-			// This schedule is from release 0.2.0 and has no row. Without one, verifyCounts would count it as a lost job again.
-			j.q.schedules().Put(m.Seq, jobs.Firings{})
+	rebuilding := j.scheduler.Rebuild().Active()
+	next := j.scanStream(from, last, j.delivery.Config().Filters, limit, func(m *record.Message) {
+		if job, ok := j.queue.rules.Read(m); ok {
+			j.indexJob(m, &job, now)
+		} else if rebuilding && !j.queue.scheduleRows().Has(m.Seq) {
+			// This schedule is from release 0.2.0 and has no row. Without one, verifyCounts would count it as a lost job
+			// again.
+			j.queue.scheduleRows().Put(m.Seq, jobs.Firings{})
 		}
 	})
-	j.sched.Indexed(next, last)
+	j.scheduler.Indexed(next, last)
 	j.noteAdoptedDead()
 	if j.Indexing() {
 		return
 	}
 	j.reviewPeers()
 	if rebuilding {
-		j.repair.finish()
+		j.repair.finishRebuild()
 	}
 }
 
 // scanStream is one step through the planned messages between two sequences. It visits up to limit messages that the filters
 // select, and returns the sequence at which to continue.
-func (j *jobConsumer) scan(from, last uint64, filters []string, limit int, visit func(*record.Message)) (next uint64) {
-	s, bytes := j.q.s, 0
+func (j *jobConsumer) scanStream(from, last uint64, filters []string, limit int, visit func(*record.Message)) (next uint64) {
+	s, bytes := j.queue.planned, 0
 	for ; limit > 0 && from <= last && bytes < plan.StepBytes; limit-- {
 		var m *record.Message
 		m, from = j.nextStored(from, filters)
@@ -91,7 +92,7 @@ func (j *jobConsumer) scan(from, last uint64, filters []string, limit int, visit
 		if s.Planned(m.Seq) != nil {
 			visit(m)
 		}
-		if j.q.g.Planner.Full() {
+		if j.queue.group.Planner.Full() {
 			break
 		}
 	}
@@ -100,33 +101,34 @@ func (j *jobConsumer) scan(from, last uint64, filters []string, limit int, visit
 
 // indexJob adds a job of the backlog to the scheduler, unless its subject belongs to another consumer. If the job belongs
 // here but is still in another consumer's index, it is transferred.
-func (j *jobConsumer) index(m *record.Message, job *jobs.Job, now int64) {
-	if subject := m.Subject; j.q.consumers.Len() > 1 {
-		if j.q.consumerOf(subject) != j {
-			if j.sched.Rebuild().Restore(job, now) { // before the rebuild, it was running, dead or not yet transferred here
-				j.passOn(subject, job)
+func (j *jobConsumer) indexJob(m *record.Message, job *jobs.Job, now int64) {
+	if subject := m.Subject; j.queue.consumers.Len() > 1 {
+		if j.queue.consumerOf(subject) != j {
+			// A rebuild may have saved it as running, dead or not yet transferred.
+			if j.scheduler.Rebuild().Restore(job, now) {
+				j.transferJob(subject, job)
 			}
 			return
 		}
-		if holder := j.q.holderOf(subject, job); holder != j {
-			holder.passOn(subject, job)
-			holder.changed()
+		if holder := j.queue.holderOf(subject, job); holder != j {
+			holder.transferJob(subject, job)
+			holder.recordAndDispatch()
 			return
 		}
 	}
-	restored := j.sched.Rebuild().Restore(job, now)
-	if !restored && j.sched.Index(job, now) {
-		j.limitDelay(job)
-		j.resumeWait(job, now)
-		j.q.workflows.indexed(job, j)
-		j.q.failures.indexed(m, job, j)
+	restored := j.scheduler.Rebuild().Restore(job, now)
+	if !restored && j.scheduler.Index(job, now) {
+		j.limitDebounce(job)
+		j.restoreWait(job, now)
+		j.queue.batches.restoreIndexed(job, j)
+		j.queue.failures.restoreIndexed(m, job, j)
 	}
 }
 
 // nextStored returns the next message that the filters select, or nil after a bounded search, and the sequence at which to
 // continue. The message may be one whose removal is planned but not applied.
 func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Message, next uint64) {
-	s := j.q.s
+	s := j.queue.planned
 	from = max(from, s.State().FirstSeq)
 	if from <= s.Applied().LastSeq {
 		return s.Search(from, filters, IndexStep)
@@ -140,31 +142,31 @@ func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Messa
 
 // continueIndexing submits the next indexStep in a later turn, if there is one.
 func (j *jobConsumer) continueIndexing() {
-	if j.indexing || !j.Indexing() && !j.release.active() {
+	if j.indexing || !j.Indexing() && !j.handover.inProgress() {
 		return
 	}
 	j.indexing = true
-	submit := func() { j.q.submitTask(&indexOp{j: j}) }
-	if wait := j.sched.Rebuild().NotBefore() - j.q.now(); wait > 0 {
-		j.q.g.Later(min(time.Duration(wait), repairPoll), submit)
+	submit := func() { j.queue.submitBackgroundOp(&indexOp{consumer: j}) }
+	if wait := j.scheduler.Rebuild().NotBefore() - j.queue.now(); wait > 0 {
+		j.queue.group.Later(min(time.Duration(wait), repairPoll), submit)
 	} else {
-		j.q.g.Post(submit)
+		j.queue.group.Post(submit)
 	}
 }
 
 // indexOp plans one indexStep.
 type indexOp struct {
 	plan.OpBase
-	j *jobConsumer
+	consumer *jobConsumer
 }
 
 // Plan implements plan.Op.
 func (o *indexOp) Plan(*plan.Planner) uint64 {
-	o.j.indexing = false
-	if o.j.live() {
-		o.j.indexStep()
+	o.consumer.indexing = false
+	if o.consumer.canChange() {
+		o.consumer.indexStep()
 	}
-	return o.j.q.st.DependsOn()
+	return o.consumer.queue.stream.DependsOn()
 }
 
 // Done implements plan.Op.

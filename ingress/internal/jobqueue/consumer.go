@@ -15,59 +15,60 @@ import (
 // jobConsumer runs the scheduler of one consumer of the queue. It implements consumer.Jobs, deliver.JobSource and
 // jobs.Owner.
 type jobConsumer struct {
-	c     consumer.Handle   // its configuration and its place in the engine
-	m     *deliver.Consumer // keeps the waiting pulls, and sends the deliveries
-	pulls jobs.Pulls
-	q     *Queue
-	rows  *plan.JobRows
-	sched *jobs.Scheduler
+	handle    consumer.Handle   // its configuration and its place in the engine
+	delivery  *deliver.Consumer // keeps the waiting pulls, and sends the deliveries
+	pulls     jobs.Pulls
+	queue     *Queue
+	rows      *plan.JobRows
+	scheduler *jobs.Scheduler
 
 	workflowPulls jobs.WorkflowPulls
 	repair        indexRepair
-	release       taskRelease
+	handover      taskHandover
 
 	changedAt uint64 // the number of the last envelope that changes the scheduler
 	unflushed bool   // it is in Queue.unflushed
 	// Each is set while an operation of its kind waits for the planner.
-	dispatching, ticking, indexing, reviewing bool
+	dispatching, expiring, indexing, reviewing bool
 
 	counting bool // a step of continueCensus is scheduled
 
-	readyAt  int64           // when the waiting pulls may get a job, or jobs.Never
-	timer    int64           // as set in the group's timers
-	peeked   jobs.Job        // the job that Peek has returned, for Take
-	lastRead uint64          // the last argument of readMessage
-	scanned  uint64          // the stream's last sequence at the last step through the backlog
-	sampled  int             // in percent; see shouldSampleAck
-	unsent   []jobs.Delivery // wait for submitReturns
-	requeued []uint64        // jobs whose leases have ended, and wait for transferRequeued
-	late     lateAcks
-	nonASCII nonASCIIJobs
-	dying    int // the size of the failure jobs that the current expireLeasesOp will store
+	readyAt         int64           // when the waiting pulls may get a job, or jobs.Never
+	timer           int64           // as set in the group's timers
+	peeked          jobs.Job        // the job that Peek has returned, for Take
+	lastRead        uint64          // the last argument of readMessage
+	scanned         uint64          // the stream's last sequence at the last step through the backlog
+	sampleCredit    int             // in percent; see shouldSampleAck
+	unsent          []jobs.Delivery // wait for submitReturns
+	requeued        []uint64        // jobs whose leases have ended, and wait for transferRequeued
+	lateAcks        lateAcks
+	nonASCII        nonASCIIJobs
+	failureJobBytes int // the size of the failure jobs that the current expireLeasesOp will store
 
 	asciiHeaders  bool // the setting, as of the last dispatch
 	warnedOfReply bool // see ackOp.rejectReply
 }
 
 func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {
-	j := &jobConsumer{c: c, m: c.Machine(), q: q, rows: q.s.JobRows(c.ID()), readyAt: jobs.Never}
-	j.repair.j, j.release.j = j, j
-	j.m.ServeJobs(j)
+	j := &jobConsumer{handle: c, delivery: c.Machine(), queue: q, rows: q.planned.JobRows(c.ID()), readyAt: jobs.Never}
+	j.repair.consumer, j.handover.consumer = j, j
+	j.delivery.ServeJobs(j)
 	return j
 }
 
-func (j *jobConsumer) env() jobs.Env {
+func (j *jobConsumer) schedulerEnv() jobs.Env {
 	return jobs.Env{
-		Rows: j.rows, Pool: j.q.g.indexPool(), Unique: j.q.unique, Owner: j, Rand: rand.Int64N, Expired: j.noteExpiry,
-		Stopped: j.noteStopped, Spent: j.countDeath, Requeued: j.noteRequeued, Job: j.q.readJob,
-		Pulls: j.pulls, WorkflowPulls: j.workflowPulls, Processes: j.q.g.Processes.of(j.q.st.Row.Account),
-		Timeline: j.q.g.Clock.Timeline, Level13: func() bool { return j.q.g.hasLevel(timeline.Level) },
+		Rows: j.rows, Pool: j.queue.group.indexPool(), Unique: j.queue.unique, Owner: j, Rand: rand.Int64N,
+		Expired: j.noteExpiry, Stopped: j.noteStopped, Spent: j.chargeFailureJob, Requeued: j.noteRequeued,
+		Job: j.queue.readJob, Pulls: j.pulls, WorkflowPulls: j.workflowPulls,
+		Processes: j.queue.group.Processes.forAccount(j.queue.stream.Row.Account),
+		Timeline:  j.queue.group.Clock.Timeline, Level13: func() bool { return j.queue.group.hasLevel(timeline.Level) },
 	}
 }
 
-func (j *jobConsumer) config() jobs.Config {
-	cfg := j.m.Config()
-	settings := j.c.Config().JobConsumer()
+func (j *jobConsumer) schedulerConfig() jobs.Config {
+	cfg := j.delivery.Config()
+	settings := j.handle.Config().JobConsumer()
 	window := cfg.MaxAckPending
 	if window < 1 {
 		window = deliver.DefaultMaxUnacked
@@ -75,18 +76,18 @@ func (j *jobConsumer) config() jobs.Config {
 	return jobs.Config{
 		AckWait: cfg.AckWait, MaxDeliver: cfg.MaxDeliver, MaxAckPending: window,
 		RetryBase: settings.RetryBase, RetryMax: settings.RetryMax, TenantMaxRunning: settings.TenantMaxRunning,
-		RateCount: settings.RateCount, RatePeriod: settings.RatePeriod, DeadLetter: j.q.deadLetter,
-		KeyPriority:     j.q.keyPriority,
+		RateCount: settings.RateCount, RatePeriod: settings.RatePeriod, DeadLetter: j.queue.hasDeadLetterStream,
+		KeyPriority:     j.queue.keyPriority,
 		TenantRateCount: settings.TenantRateCount, TenantRatePeriod: settings.TenantRatePeriod,
-		SkipConsumerSeqs: max(j.q.s.Skipped.Last, j.q.steps.Fence()),
+		SkipConsumerSeqs: max(j.queue.planned.Skipped.Last, j.queue.steps.ConsumerSeqFloor()),
 	}
 }
 
 // Configure implements consumer.Jobs.
 func (j *jobConsumer) Configure() {
-	j.sched.Configure(j.config())
-	if j.sched.Reviewing() && j.q.g.Planner.Planning() && j.live() {
-		j.written() // the review is stored with the settings that started it
+	j.scheduler.Configure(j.schedulerConfig())
+	if j.scheduler.Reviewing() && j.queue.group.Planner.Planning() && j.canChange() {
+		j.recordChanges() // the review is stored with the settings that started it
 	}
 	j.continueReview()
 	j.continueCensus()
@@ -96,30 +97,30 @@ func (j *jobConsumer) Configure() {
 // Create implements consumer.Jobs. It also takes the first step through the backlog.
 func (j *jobConsumer) Create() {
 	var first uint64
-	if state := j.q.s.State(); state.Messages > 0 {
+	if state := j.queue.planned.State(); state.Messages > 0 {
 		first = state.FirstSeq
 	}
-	j.sched = jobs.Create(j.env(), j.config(), first)
-	j.changed()
+	j.scheduler = jobs.Create(j.schedulerEnv(), j.schedulerConfig(), first)
+	j.recordAndDispatch()
 	j.indexStep()
 }
 
 // Load implements consumer.Jobs. It reads the applied rows.
 func (j *jobConsumer) Load() {
-	if j.sched != nil {
-		j.sched.Close()
+	if j.scheduler != nil {
+		j.scheduler.Close()
 	}
-	j.sched, _ = jobs.Load(j.env(), j.config()) // repair.afterLoad reads the error from the scheduler
-	if j.sched.Info().Dead > 0 {
-		j.q.withDead[j] = struct{}{}
+	j.scheduler, _ = jobs.Load(j.schedulerEnv(), j.schedulerConfig()) // repair.afterLoad reads the error from the scheduler
+	if j.scheduler.Info().Dead > 0 {
+		j.queue.withDead[j] = struct{}{}
 	}
-	j.release.loaded()
-	j.repair.loaded()
-	j.resume()
+	j.handover.afterLoad()
+	j.repair.afterLoad()
+	j.continueBackgroundWork()
 }
 
 // continueBackgroundWork schedules the unfinished work that the scheduler's rows record, and sets the timer.
-func (j *jobConsumer) resume() {
+func (j *jobConsumer) continueBackgroundWork() {
 	j.continueIndexing()
 	j.continueCensus()
 	j.continueReview()
@@ -128,155 +129,155 @@ func (j *jobConsumer) resume() {
 
 // Drop implements consumer.Jobs. It plans the deletion of the consumer's index. The jobs stay in the queue.
 func (j *jobConsumer) Drop() {
-	j.fenceRuns()
-	j.sched.EndReplaced()
+	j.reserveConsumerSeqs()
+	j.scheduler.EndReplaced()
 	j.removeReplaced()
-	j.sched.ReportOrphans()
-	j.changedAt = j.q.g.Planner.Tick()
+	j.scheduler.ReportOrphans()
+	j.changedAt = j.queue.group.Planner.Tick()
 	j.unflushed = false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
-	j.q.stats.changed()
-	j.leaveJobs()
-	j.q.failures.releaseWaiting()
+	j.queue.stats.scheduleSave()
+	j.reassignJobs()
+	j.queue.failures.unblockFailureJobs()
 	j.reviewPeers()
 }
 
 // Close implements consumer.Jobs.
 func (j *jobConsumer) Close() {
-	j.sched.Close()
+	j.scheduler.Close()
 	j.repair.close()
-	delete(j.q.releasing, j)
+	delete(j.queue.handingOver, j)
 	j.UpdateTimer()
 }
 
-// live reports whether operations may change the scheduler.
-func (j *jobConsumer) live() bool {
-	return !j.c.Gone() && j.q.live()
+// canChange reports whether operations may change the scheduler.
+func (j *jobConsumer) canChange() bool {
+	return !j.handle.Gone() && j.queue.canChange()
 }
 
 // checkScheduler starts a repair if the scheduler has found an inconsistent row. It must follow every call that has read
 // the scheduler's rows.
-func (j *jobConsumer) check() {
-	if err := j.sched.Err(); err != nil {
-		j.repair.fail(err)
+func (j *jobConsumer) checkScheduler() {
+	if err := j.scheduler.Err(); err != nil {
+		j.repair.reportSchedulerError(err)
 	}
 }
 
-// recordChanges registers the scheduler with the forming envelope, so that Queue.Seal writes its changed rows. It must follow
-// every call that may have changed the scheduler.
-func (j *jobConsumer) written() {
-	j.check()
-	if j.unflushed || !j.sched.Dirty() {
+// recordChanges registers the scheduler with the forming envelope, so that Queue.Seal writes its changed rows. It must
+// follow every call that may have changed the scheduler.
+func (j *jobConsumer) recordChanges() {
+	j.checkScheduler()
+	if j.unflushed || !j.scheduler.Dirty() {
 		return
 	}
-	j.q.s.Touch()
-	j.changedAt = j.q.g.Planner.Tick()
+	j.queue.planned.Touch()
+	j.changedAt = j.queue.group.Planner.Tick()
 	j.unflushed = true
-	j.q.unflushed = append(j.q.unflushed, j)
-	j.q.stats.changed()
+	j.queue.unflushed = append(j.queue.unflushed, j)
+	j.queue.stats.scheduleSave()
 }
 
 // recordAndDispatch is recordChanges for a change that may have made a job ready, or ended a lease. It also does the work
 // that the scheduler's callbacks have left for later, and requests a dispatch.
-func (j *jobConsumer) changed() {
+func (j *jobConsumer) recordAndDispatch() {
 	j.removeReplaced()
-	j.passOnRequeued()
-	j.q.failures.releaseWaiting()
-	j.written()
-	j.m.JobsChanged()
-	j.c.Enqueue()
+	j.transferRequeued()
+	j.queue.failures.unblockFailureJobs()
+	j.recordChanges()
+	j.delivery.JobsChanged()
+	j.handle.Enqueue()
 }
 
 // UpdateTimer implements consumer.Jobs. The timer fires at the scheduler's deadline, such as the expiry of a lease, or when
 // a waiting pull may get a job.
 func (j *jobConsumer) UpdateTimer() {
 	at := j.readyAt
-	if !j.ticking {
-		at = min(at, j.sched.Deadline())
+	if !j.expiring {
+		at = min(at, j.scheduler.Deadline())
 	}
-	if at == jobs.Never || j.c.Gone() {
+	if at == jobs.Never || j.handle.Gone() {
 		at = 0
 	}
 	if at != j.timer {
 		j.timer = at
-		j.q.g.Timers.Set(j, at)
+		j.queue.group.Timers.Set(j, at)
 	}
 }
 
 // Due implements leader.Timer.
 func (j *jobConsumer) Due(now int64) {
 	j.timer = 0
-	if !j.live() {
+	if !j.canChange() {
 		return
 	}
 	if j.readyAt <= now {
 		j.readyAt = jobs.Never
-		j.m.JobsChanged()
-		j.c.Enqueue()
+		j.delivery.JobsChanged()
+		j.handle.Enqueue()
 	}
-	if j.sched.Deadline() <= now && !j.ticking {
-		j.ticking = true
-		j.q.submitTask(&tickOp{j: j})
+	if j.scheduler.Deadline() <= now && !j.expiring {
+		j.expiring = true
+		j.queue.submitBackgroundOp(&expireLeasesOp{consumer: j})
 	}
 	j.UpdateTimer()
 }
 
-// tickOp ends the leases that have expired.
-type tickOp struct {
+// expireLeasesOp ends the leases that have expired.
+type expireLeasesOp struct {
 	plan.OpBase
-	j    *jobConsumer
-	died []jobs.DeadJob
+	consumer *jobConsumer
+	died     []jobs.DeadJob
 }
 
 // Plan implements plan.Op.
-func (o *tickOp) Plan(p *plan.Planner) uint64 {
-	j := o.j
-	j.ticking = false
-	j.dying = 0
+func (o *expireLeasesOp) Plan(p *plan.Planner) uint64 {
+	j := o.consumer
+	j.expiring = false
+	j.failureJobBytes = 0
 	o.died = nil
-	if j.live() {
-		o.died = j.sched.Tick(nil, p.Now())
+	if j.canChange() {
+		o.died = j.scheduler.Tick(nil, p.Now())
 		for _, d := range o.died {
 			j.markDead(d.Seq)
-			j.q.died(d.Seq, false)
+			j.queue.processDeath(d.Seq, false)
 		}
-		j.changed()
-		j.c.Run(nil) // updates the timers, also those of the pulls that Tick has ended
+		j.recordAndDispatch()
+		j.handle.Run(nil) // updates the timers, also those of the pulls that Tick has ended
 	}
-	return j.q.st.DependsOn()
+	return j.queue.stream.DependsOn()
 }
 
 // Done implements plan.Op.
-func (o *tickOp) Done(*plan.Planner) {
+func (o *expireLeasesOp) Done(*plan.Planner) {
 	for _, d := range o.died {
-		o.j.c.Advise(&deliver.Action{Kind: deliver.ActMaxDeliver, Seq: d.Seq, Delivered: d.Deliveries})
+		o.consumer.handle.Advise(&deliver.Action{Kind: deliver.ActMaxDeliver, Seq: d.Seq, Delivered: d.Deliveries})
 	}
 	if len(o.died) > 0 {
-		o.j.q.notifyDead()
+		o.consumer.queue.notifyDead()
 	}
 }
 
 // Fail implements plan.Op.
-func (o *tickOp) Fail(bool) {}
+func (o *expireLeasesOp) Fail(bool) {}
 
 // noteExpiry implements jobs.Env.Expired.
 func (j *jobConsumer) noteExpiry(seq uint64, reason jobs.Reason, text string) {
-	j.q.stats.countJob(seq, stats.Failed, 0)
-	text = j.explainSilence(seq, text)
-	if j.q.history.On() {
-		j.q.history.AddError(seq, reason.String(), text)
+	j.queue.stats.countJob(seq, stats.Failed, 0)
+	text = j.explainExpiry(seq, text)
+	if j.queue.history.On() {
+		j.queue.history.AddError(seq, reason.String(), text)
 	}
 }
 
 // noteStopped implements jobs.Env.Stopped.
 func (j *jobConsumer) noteStopped(seq uint64) {
-	j.q.workflows.stopped(seq)
-	j.q.failures.noteStopped(seq)
+	j.queue.batches.noteStopped(seq)
+	j.queue.failures.noteStopped(seq)
 }
 
 // chargeFailureJob implements jobs.Env.Spent. It adds up the failure jobs of the jobs that die in one expireLeasesOp, and
 // reports whether they have used up its budget.
-func (j *jobConsumer) countDeath(seq uint64) bool {
-	j.dying += j.q.failures.sizeFor(seq)
-	return j.dying >= plan.StepBytes
+func (j *jobConsumer) chargeFailureJob(seq uint64) bool {
+	j.failureJobBytes += j.queue.failures.failureJobSize(seq)
+	return j.failureJobBytes >= plan.StepBytes
 }

@@ -25,7 +25,7 @@ import (
 // Dispatch implements consumer.Jobs.
 func (j *jobConsumer) Dispatch() {
 	j.dispatching = true
-	j.q.submit(&dispatchOp{j: j})
+	j.queue.submitOp(&dispatchOp{consumer: j})
 }
 
 // Dispatching implements consumer.Jobs.
@@ -34,31 +34,31 @@ func (j *jobConsumer) Dispatching() bool { return j.dispatching }
 // dispatchOp leases jobs to the waiting pulls, and sends them once the leases are committed.
 type dispatchOp struct {
 	plan.OpBase
-	j    *jobConsumer
-	last uint64 // the consumer sequence of the last lease that Plan has recorded
+	consumer        *jobConsumer
+	lastConsumerSeq uint64 // the consumer sequence of the last lease that Plan has recorded
 }
 
 // Plan implements plan.Op.
 func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
-	j := o.j
+	j := o.consumer
 	j.dispatching, j.readyAt = false, jobs.Never
-	if j.live() {
-		j.asciiHeaders = j.c.Config().Metadata[jsapi.MetaASCIIHeaders] == "true"
-		actions := j.m.Dispatch(j.c.Scratch(), p.Tick(), p.Now()) // calls Peek and Take
-		o.last = j.sched.Info().DeliveredConsumer
-		j.written()
+	if j.canChange() {
+		j.asciiHeaders = j.handle.Config().Metadata[jsapi.MetaASCIIHeaders] == "true"
+		actions := j.delivery.Dispatch(j.handle.Scratch(), p.Tick(), p.Now()) // calls Peek and Take
+		o.lastConsumerSeq = j.scheduler.Info().DeliveredConsumer
+		j.recordChanges()
 		j.UpdateTimer()
-		j.c.PauseIfFull()
-		j.c.Run(actions) // statuses for pulls, but no jobs
+		j.handle.PauseIfFull()
+		j.handle.Run(actions) // statuses for pulls, but no jobs
 	}
-	return j.q.st.DependsOn()
+	return j.queue.stream.DependsOn()
 }
 
 // Done implements plan.Op.
 func (o *dispatchOp) Done(p *plan.Planner) {
-	o.j.c.Run(o.j.m.ReleaseJobs(nil, p.AppliedTick(), p.Now()))
-	o.j.sched.Sent(o.last, p.Now())
-	o.j.submitReturns()
+	o.consumer.handle.Run(o.consumer.delivery.ReleaseJobs(nil, p.AppliedTick(), p.Now()))
+	o.consumer.scheduler.Sent(o.lastConsumerSeq, p.Now())
+	o.consumer.submitReturns()
 }
 
 // Fail implements plan.Op.
@@ -70,22 +70,22 @@ func (j *jobConsumer) UsePulls(all jobs.Pulls, supporting jobs.WorkflowPulls) {
 }
 
 // Pulled is called by the deliver.Consumer for each pull that names its worker.
-func (j *jobConsumer) Pulled(worker uint64, now int64) { j.sched.Pulled(worker, now) }
+func (j *jobConsumer) Pulled(worker uint64, now int64) { j.scheduler.Pulled(worker, now) }
 
 // Peek implements deliver.JobSource. It returns the next job as a worker gets it, without leasing it. If there is none,
 // searching reports whether a later call may find one although nothing has changed.
 func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
-	d, m, status := j.next(now)
+	d, m, status := j.nextDelivery(now)
 	switch status {
 	case jobs.Found:
-		m = j.q.forWorker(m)
+		m = j.queue.forWorker(m)
 		if j.asciiHeaders {
 			m = jobs.WithASCIIHeaders(m)
 		}
 		a = deliver.Action{Message: m, Seq: d.Seq, ConsumerSeq: d.ConsumerSeq, Delivered: d.Deliveries, Pending: d.Pending}
 		return a, false
 	case jobs.Unfinished:
-		j.m.JobsChanged()
+		j.delivery.JobsChanged()
 		return a, true
 	case jobs.Indexing: // the last step of the indexing starts a new dispatch
 		return a, true
@@ -94,7 +94,7 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 		return a, false
 	default:
 	}
-	j.readyAt = j.sched.ReadyAt()
+	j.readyAt = j.scheduler.ReadyAt()
 	if j.readyAt <= now {
 		j.readyAt = now + int64(time.Millisecond)
 	}
@@ -104,31 +104,31 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 // nextDelivery returns the next delivery and its job, which it also keeps in j.peeked. It first moves the jobs that cannot
 // start out of the way: those that are early, are held back by a quota, belong to another consumer, have a key that another
 // consumer holds, or need a worker that is not free. After jobs.MaxStep of those it returns jobs.Unfinished.
-func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
+func (j *jobConsumer) nextDelivery(now int64) (jobs.Delivery, *record.Message, jobs.Status) {
 	for range jobs.MaxStep {
-		d, status := j.sched.Peek(now)
+		d, status := j.scheduler.Peek(now)
 		if status != jobs.Found {
 			return d, nil, status
 		}
-		m := j.message(d.Seq)
+		m := j.readMessage(d.Seq)
 		if m == nil {
-			j.repair.report(fmt.Errorf("%w: job %d is not in the stream", jobs.ErrCorrupt, d.Seq))
+			j.repair.reportFault(fmt.Errorf("%w: job %d is not in the stream", jobs.ErrCorrupt, d.Seq))
 			return d, nil, jobs.Indexing
 		}
 		job := &j.peeked
-		*job, _ = j.q.rules.Read(m)
-		if !j.sched.Confirm(job) {
+		*job, _ = j.queue.rules.Read(m)
+		if !j.scheduler.Confirm(job) {
 			return d, nil, jobs.Indexing
 		}
-		if j.postpone(m) || j.postponeForQuota(m, now) {
+		if j.postponeIfEarly(m) || j.postponeForQuota(m, now) {
 			continue
 		}
-		mayBelongElsewhere := j.hasServices() || j.release.active()
-		if mayBelongElsewhere && j.passOn(m.Subject, job) {
+		mayBelongElsewhere := j.hasServices() || j.handover.inProgress()
+		if mayBelongElsewhere && j.transferJob(m.Subject, job) {
 			continue
 		}
-		parked := j.sched.Park(job)
-		if !parked && j.route(m, job, now) {
+		parked := j.scheduler.Park(job)
+		if !parked && j.routeToWorker(m, job, now) {
 			return d, m, status
 		}
 	}
@@ -137,23 +137,23 @@ func (j *jobConsumer) next(now int64) (jobs.Delivery, *record.Message, jobs.Stat
 
 // needsRouting reports whether a job needs support for workflows that some waiting pull lacks.
 func (j *jobConsumer) needsRouting(m *record.Message) bool {
-	q := j.q
+	q := j.queue
 	_, others := j.workflowPulls.Count()
 	return others > 0 && (q.journals.Entries(m.Seq) > 0 || q.failures.links.IsFailureJob(m))
 }
 
 // maxReadAheadGap is the largest gap between the sequences of two deliveries that still counts as stream order.
-const nearby = 16
+const maxReadAheadGap = 16
 
 // readMessage returns the message of a stored job, or nil. While jobs run in stream order, it uses plan.Stream.Next, which
 // reads ahead.
-func (j *jobConsumer) message(seq uint64) *record.Message {
+func (j *jobConsumer) readMessage(seq uint64) *record.Message {
 	from := j.lastRead + 1
 	j.lastRead = seq
-	if seq < from || seq-from > nearby {
-		return j.q.s.Planned(seq)
+	if seq < from || seq-from > maxReadAheadGap {
+		return j.queue.planned.Planned(seq)
 	}
-	for m := j.q.s.Next(from); m != nil && m.Seq <= seq; m = j.q.s.Next(m.Seq + 1) {
+	for m := j.queue.planned.Next(from); m != nil && m.Seq <= seq; m = j.queue.planned.Next(m.Seq + 1) {
 		if m.Seq == seq {
 			return m
 		}
@@ -163,9 +163,9 @@ func (j *jobConsumer) message(seq uint64) *record.Message {
 
 // Take implements deliver.JobSource. It leases the job that Peek has just returned.
 func (j *jobConsumer) Take(a *deliver.Action, now int64) {
-	a.Pending = j.sched.Take(&j.peeked, now).Pending
-	j.q.suspensions.resume(&j.peeked)
-	j.q.stats.count(a.Message.Subject, stats.Started, j.sched.Waited())
+	a.Pending = j.scheduler.Take(&j.peeked, now).Pending
+	j.queue.suspensions.endSuspension(&j.peeked)
+	j.queue.stats.countEvent(a.Message.Subject, stats.Started, j.scheduler.Waited())
 }
 
 // Return implements deliver.JobSource. It notes a delivery that could not be sent; submitReturns undoes its lease.
@@ -181,32 +181,32 @@ func (j *jobConsumer) TakeBack(seq, consumerSeq uint64) {
 
 // SetReceiver implements consumer.Jobs.
 func (j *jobConsumer) SetReceiver(seq, consumerSeq uint64, subscription any) {
-	j.sched.SetWorker(seq, consumerSeq, subscription)
+	j.scheduler.SetWorker(seq, consumerSeq, subscription)
 }
 
 func (j *jobConsumer) submitReturns() {
 	if unsent := j.unsent; len(unsent) > 0 {
 		j.unsent = nil
-		j.q.submit(&returnOp{j: j, unsent: unsent})
+		j.queue.submitOp(&returnOp{consumer: j, unsent: unsent})
 	}
 }
 
 // returnOp undoes the leases of deliveries that could not be sent.
 type returnOp struct {
 	plan.OpBase
-	j      *jobConsumer
-	unsent []jobs.Delivery
+	consumer *jobConsumer
+	unsent   []jobs.Delivery
 }
 
 // Plan implements plan.Op.
 func (o *returnOp) Plan(p *plan.Planner) uint64 {
-	if j := o.j; j.live() {
+	if j := o.consumer; j.canChange() {
 		for _, d := range o.unsent {
-			j.sched.Return(d.Seq, d.ConsumerSeq, p.Now())
+			j.scheduler.Return(d.Seq, d.ConsumerSeq, p.Now())
 		}
-		j.changed()
+		j.recordAndDispatch()
 	}
-	return o.j.q.st.DependsOn()
+	return o.consumer.queue.stream.DependsOn()
 }
 
 // Done implements plan.Op.
@@ -219,7 +219,7 @@ func (o *returnOp) Fail(bool) {}
 func (q *Queue) forWorker(m *record.Message) *record.Message {
 	header := jobs.Readable(m)
 	// An older leader would reject the added headers if a worker copied them to a new job.
-	if q.g.hasLevel(feature.SubjectHeaders) {
+	if q.group.hasLevel(feature.SubjectHeaders) {
 		header = q.rules.WithNames(m.Subject, header)
 	}
 	if !bytes.Equal(header, m.Header) {
@@ -229,6 +229,6 @@ func (q *Queue) forWorker(m *record.Message) *record.Message {
 	}
 	m = q.history.WithProgress(m)
 	m = q.steps.Deliver(m)
-	m = q.failures.links.Deliver(m, q.out.MaxPayload)
-	return q.journals.Deliver(m, q.out.MaxPayload)
+	m = q.failures.links.Deliver(m, q.sender.MaxPayload)
+	return q.journals.Deliver(m, q.sender.MaxPayload)
 }

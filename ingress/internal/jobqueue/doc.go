@@ -1,24 +1,24 @@
-// Package jobqueue turns a stream into a job queue. A Queue is one job queue in one leadership term, and a jobConsumer is one
-// of its consumers, with the scheduler (package jobs) that decides which job runs next.
+// Package jobqueue turns a stream into a job queue. A Queue is one job queue in one leadership term, and a jobConsumer is
+// one of its consumers, with the scheduler (package jobs) that decides which job runs next.
 //
-// Everything runs on the engine's goroutine. Each change is an operation (plan.Op): its Plan method changes the planned state
-// and adds rows to the forming envelope, which becomes one Raft entry. Its Done method runs once that is committed and
+// Everything runs on the engine's goroutine. Each change is an operation (plan.Op): its Plan method changes the planned
+// state and adds rows to the forming envelope, which becomes one Raft entry. Its Done method runs once that is committed and
 // applied, and only then sends an answer or a job. If an envelope fails, the plan is rebuilt and Plan runs again.
 //
 // # A job from enqueue to ack
 //
 //  1. Package publish validates the job with jobs.Rules, and checks it for duplicates, replacements and batches through the
 //     hooks that Queue.Configure installs.
-//  2. The stream stores the message and calls Queue.Stored (store.go). That claims the job's ID and unique name, adds the job
-//     to its batches and to its consumer's scheduler, and requests a dispatch.
+//  2. The stream stores the message and calls Queue.Stored (store.go). That claims the job's ID and unique name, adds the
+//     job to its batches and to its consumer's scheduler, and requests a dispatch.
 //  3. In the same turn of the engine, package consumer calls jobConsumer.Dispatch (dispatch.go), which submits a dispatchOp.
 //  4. The waiting pulls belong to package deliver, so dispatchOp.Plan calls deliver.Consumer.Dispatch. That calls back:
 //     jobConsumer.Peek asks the scheduler for the next job, and jobConsumer.Take leases it. The delivery waits in deliver's
 //     outbox.
-//  5. Queue.Seal writes the scheduler's rows, and the envelope is proposed with both the job and its lease. After the commit,
-//     dispatchOp.Done calls deliver.Consumer.ReleaseJobs, which sends the job.
-//  6. The worker's reply arrives at jobConsumer.Ack (ack.go), or with others at AckMany (replies.go). ackOp.Plan passes it to
-//     the scheduler, which renews the lease, or retries, kills or finishes the job. Without a reply, expireLeasesOp
+//  5. Queue.Seal writes the scheduler's rows, and the envelope is proposed with both the job and its lease. After the
+//     commit, dispatchOp.Done calls deliver.Consumer.ReleaseJobs, which sends the job.
+//  6. The worker's reply arrives at jobConsumer.Ack (ack.go), or with others at AckMany (replies.go). ackOp.Plan passes it
+//     to the scheduler, which renews the lease, or retries, kills or finishes the job. Without a reply, expireLeasesOp
 //     (consumer.go) ends the lease.
 //  7. For a finished job, Queue.endJob (end.go) removes the message. The same envelope frees the job's names and key, counts
 //     it in its batches, and appends its record to the history. ackOp.Done then confirms the ack.

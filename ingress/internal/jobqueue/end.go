@@ -10,7 +10,7 @@ import (
 )
 
 // An endCause describes why a job leaves its queue.
-type cause struct {
+type endCause struct {
 	state     jsapi.JobState
 	reason    string
 	attempt   jobs.Attempt // empty to ask the job's consumer
@@ -31,70 +31,70 @@ type cause struct {
 
 // needsFailureJob reports whether the cause starts the job's failure task. A job that leaves for its dead letter has started
 // that already, when it died.
-func (c *cause) fails() bool {
+func (c *endCause) needsFailureJob() bool {
 	return c.state != jsapi.JobDone && c.reason != jsapi.JobReasonReplaced && !c.removed && c.letter == 0
 }
 
 // endJob removes a job from the stream, and plans all that follows from that.
-func (q *Queue) end(seq uint64, why cause) {
-	if m := q.s.RemoveJob(seq); m != nil {
-		q.ended(m, &why)
+func (q *Queue) endJob(seq uint64, why endCause) {
+	if m := q.planned.RemoveJob(seq); m != nil {
+		q.processEnd(m, &why)
 	}
 }
 
 // Removed implements plan.Indexer. A job that the stream removes, as for a limit or a delete request, is cancelled.
 func (q *Queue) Removed(m *record.Message) {
-	q.ended(m, &cause{state: jsapi.JobCancelled, removed: true})
+	q.processEnd(m, &endCause{state: jsapi.JobCancelled, removed: true})
 }
 
 // expireJob implements leader.Stream.ExpireJob. The children of a workflow end with it. It returns the size of the failure
 // job that it has stored, if any.
-func (q *Queue) expire(seq uint64) (stored uint64) {
-	before := q.failures.written
+func (q *Queue) expireJob(seq uint64) (stored uint64) {
+	before := q.failures.storedBytes
 	if q.journals.Entries(seq) > 0 {
-		jobIndex{q}.CancelChildren(seq)
+		controlIndex{q}.CancelChildren(seq)
 	}
-	q.end(seq, cause{state: jsapi.JobCancelled, expired: true})
-	return q.failures.written - before
+	q.endJob(seq, endCause{state: jsapi.JobCancelled, expired: true})
+	return q.failures.storedBytes - before
 }
 
 // processDeath stores the failure job of a job that has just died. The dead job stays in the queue until it is moved to the
 // dead letters.
-func (q *Queue) died(seq uint64, succeeded bool) {
-	if m := q.s.Planned(seq); m != nil {
-		q.failures.store(q.beginEnd(m, &cause{state: jsapi.JobDead, succeeded: succeeded}))
+func (q *Queue) processDeath(seq uint64, succeeded bool) {
+	if m := q.planned.Planned(seq); m != nil {
+		q.failures.storeFailureJob(q.beginEnd(m, &endCause{state: jsapi.JobDead, succeeded: succeeded}))
 	}
 }
 
 // beginEnd is called for a job that will not run again. It cancels the job's descendants if its option asks for that. It
 // returns the job's failure job, or nil, which the caller passes to storeFailureJob.
-func (q *Queue) beginEnd(m *record.Message, why *cause) (failureJob *record.Message) {
-	if why.fails() {
-		failureJob = q.failures.prepare(m, why)
+func (q *Queue) beginEnd(m *record.Message, why *endCause) (failureJob *record.Message) {
+	if why.needsFailureJob() {
+		failureJob = q.failures.prepareFailureJob(m, why)
 	}
 	cascades := why.letter == 0 && q.journals.CancelsChildren(m.Seq)
 	if why.cascaded { // the ancestor's cascade cancels them, but a failure job needs a cascade of its own to wait for
 		cascades = failureJob != nil
 	}
 	if cascades {
-		q.workflows.batches.Cascade(m.Seq)
-		q.workflows.changed()
+		q.batches.set.Cascade(m.Seq)
+		q.batches.scheduleNextStep()
 	}
 	return failureJob
 }
 
 // processEnd plans everything that follows from the removal of a job or a schedule. Only a full purge bypasses it.
-func (q *Queue) ended(m *record.Message, why *cause) {
-	q.steps.Trim(q.s.State().FirstSeq)
+func (q *Queue) processEnd(m *record.Message, why *endCause) {
+	q.steps.TrimConsumerSeqFloor(q.planned.State().FirstSeq)
 	job, ok := q.rules.Read(m)
 	if !ok { // the message is a schedule
-		q.schedules().Remove(m.Seq)
+		q.scheduleRows().Remove(m.Seq)
 		q.control.Changed(m.Seq)
 		return
 	}
 	m = q.journals.WithArguments(m)
 	q.stats.countEnd(m.Subject, why)
-	q.releaseNames(&job)
+	q.freeNames(&job)
 	if job.Aliased {
 		q.passOnAlias(&job, why)
 	}
@@ -107,20 +107,20 @@ func (q *Queue) ended(m *record.Message, why *cause) {
 		q.reportEnd(m, &job, j, why)
 	}
 	q.steps.End(m.Seq)
-	q.failures.dropJournal(m, why)
+	q.failures.cleanUpJob(m, why)
 	if why.state == jsapi.JobDone { // otherwise a dead letter or a failure job may keep the state
 		q.quota.Release(m.Seq)
 	}
 	if j != nil {
-		j.sched.Remove(&job, q.now())
-		j.changed()
+		j.scheduler.Remove(&job, q.now())
+		j.recordAndDispatch()
 	}
-	q.failures.store(failureJob)
+	q.failures.storeFailureJob(failureJob)
 }
 
 // reportEnd passes the final info of a job to its batches, its history and the requests that wait for it. Its consumer j,
 // which may be nil, still knows the job.
-func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why *cause) {
+func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why *endCause) {
 	info := jsapi.JobInfo{
 		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letter,
 		FailureSeq: why.failureSeq,
@@ -128,18 +128,18 @@ func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why 
 	if r := q.failures.links.RecordOf(m); r != nil {
 		info.FailureOf = r.Seq
 	}
-	q.workflows.ended(m, job, j, &info)
+	q.batches.countEnd(m, job, j, &info)
 	q.steps.Summarize(m.Seq, &info)
-	q.journals.Summarize(m.Seq, &info, q.g.Planner.Tick())
+	q.journals.Summarize(m.Seq, &info, q.group.Planner.Tick())
 	if why.state == jsapi.JobDone {
 		q.stats.countUnread(info.Unread)
 	}
 	if j != nil {
 		attempt := why.attempt
 		if attempt.Number == 0 {
-			attempt = j.sched.Attempt(m.Seq)
+			attempt = j.scheduler.Attempt(m.Seq)
 		}
-		info.Consumer = j.c.Config().Name
+		info.Consumer = j.handle.Config().Name
 		info.Attempts = attempt.Number
 		info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit)
 		if attempt.Start != 0 {

@@ -21,18 +21,18 @@ const enqueuePeriod = int64(2 * time.Minute)
 const periodSize = 4
 
 // Enqueues stores the outcomes of recent coalesced enqueues, so that a repeated message gets the same reply and stores no
-// job. Each has one row. The rows are grouped by period, and a period is deleted as one range. Another row lists the periods,
-// so there is nothing in memory to reload after a plan rebuild.
+// job. Each has one row. The rows are grouped by period, and a period is deleted as one range. Another row lists the
+// periods, so there is nothing in memory to reload after a plan rebuild.
 type Enqueues struct {
-	q   *Queue
-	key []byte // scratch space
+	queue *Queue
+	key   []byte // scratch space
 }
 
 // Enqueues returns the argument of publish.NewCoalesced.
 func (q *Queue) Enqueues() *Enqueues { return &q.enqueues }
 
-func (e *Enqueues) periods() []byte {
-	list, _ := e.q.rows.Get([]byte{kindPeriods})
+func (e *Enqueues) readPeriods() []byte {
+	list, _ := e.queue.rows.Get([]byte{kindPeriods})
 	return list
 }
 
@@ -43,8 +43,8 @@ func (e *Enqueues) rowKey(period, id []byte) []byte {
 
 // Get returns the outcomes that were stored under an ID.
 func (e *Enqueues) Get(id []byte) (outcomes []byte, ok bool) {
-	for period := range slices.Chunk(e.periods(), periodSize) {
-		outcomes, ok = e.q.rows.Get(e.rowKey(period, id))
+	for period := range slices.Chunk(e.readPeriods(), periodSize) {
+		outcomes, ok = e.queue.rows.Get(e.rowKey(period, id))
 		if ok {
 			break
 		}
@@ -54,9 +54,9 @@ func (e *Enqueues) Get(id []byte) (outcomes []byte, ok bool) {
 
 // Put stores the outcomes of a message.
 func (e *Enqueues) Put(id, outcomes []byte) {
-	rows := e.q.rows
-	list := e.periods()
-	current := uint32(e.q.now() / enqueuePeriod)
+	rows := e.queue.rows
+	list := e.readPeriods()
+	current := uint32(e.queue.now() / enqueuePeriod)
 	if len(list) == 0 || binary.BigEndian.Uint32(list[len(list)-periodSize:]) < current { // the clock may have gone back
 		list = binary.BigEndian.AppendUint32(slices.Clone(list), current)
 		rows.Put([]byte{kindPeriods}, list)
@@ -65,8 +65,8 @@ func (e *Enqueues) Put(id, outcomes []byte) {
 	rows.Put(e.rowKey(list[len(list)-periodSize:], id), outcomes)
 }
 
-// expiry returns when the first of some periods may be deleted, or 0 if there is none.
-func expiry(periods []byte) int64 {
+// firstExpiry returns when the first of some periods may be deleted, or 0 if there is none.
+func firstExpiry(periods []byte) int64 {
 	if len(periods) < periodSize {
 		return 0
 	}
@@ -74,31 +74,31 @@ func expiry(periods []byte) int64 {
 }
 
 func (e *Enqueues) updateTimer() {
-	if e.q.live() { // otherwise SetUnloaded calls it, or the queue is gone
-		e.q.g.Timers.Set(e, expiry(e.periods()))
+	if e.queue.canChange() { // otherwise SetUnloaded calls it, or the queue is gone
+		e.queue.group.Timers.Set(e, firstExpiry(e.readPeriods()))
 	}
 }
 
 // Due implements leader.Timer.
 func (e *Enqueues) Due(int64) {
-	if e.q.live() {
-		e.q.submitTask(&expireEnqueuesOp{e: e})
+	if e.queue.canChange() {
+		e.queue.submitBackgroundOp(&expireEnqueuesOp{enqueues: e})
 	}
 }
 
 // expireEnqueuesOp deletes the oldest period.
 type expireEnqueuesOp struct {
 	plan.OpBase
-	e *Enqueues
+	enqueues *Enqueues
 }
 
 // Plan implements plan.Op.
 func (o *expireEnqueuesOp) Plan(p *plan.Planner) uint64 {
-	q := o.e.q
-	if !q.live() {
+	q := o.enqueues.queue
+	if !q.canChange() {
 		return 0
 	}
-	if rows, list := q.rows, o.e.periods(); len(list) > 0 && expiry(list) <= p.Now() {
+	if rows, list := q.rows, o.enqueues.readPeriods(); len(list) > 0 && firstExpiry(list) <= p.Now() {
 		end := binary.BigEndian.AppendUint32([]byte{kindEnqueue}, binary.BigEndian.Uint32(list)+1)
 		rows.DeleteRange([]byte{kindEnqueue}, end)
 		list = list[periodSize:]
@@ -108,11 +108,11 @@ func (o *expireEnqueuesOp) Plan(p *plan.Planner) uint64 {
 			rows.Delete([]byte{kindPeriods})
 		}
 	}
-	return q.st.DependsOn()
+	return q.stream.DependsOn()
 }
 
 // Done implements plan.Op.
-func (o *expireEnqueuesOp) Done(*plan.Planner) { o.e.updateTimer() }
+func (o *expireEnqueuesOp) Done(*plan.Planner) { o.enqueues.updateTimer() }
 
 // Fail implements plan.Op.
 func (o *expireEnqueuesOp) Fail(bool) {}

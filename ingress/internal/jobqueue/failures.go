@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// failures starts failure jobs. When a job dies, is cancelled or expires, it is a failed job. If its task has a failure task,
-// the same envelope enqueues one job of that task, the failure job, which can read the failed job's saved state.
+// failures starts failure jobs. When a job dies, is cancelled or expires, it is a failed job. If its task has a failure
+// task, the same envelope enqueues one job of that task, the failure job, which can read the failed job's saved state.
 //
 //  1. prepareFailureJob builds the failure job and links the two jobs, while the failed job still has its errors and state.
 //  2. storeFailureJob adds it to the stream. The failed job has been removed or marked as dead by then.
@@ -20,19 +20,19 @@ import (
 //  4. noteStopped and noteCascaded learn that these have stopped, and unblockFailureJobs makes the failure job ready.
 //  5. cleanUpJob deletes the link and the failed job's journal once both jobs have left the queue.
 type failures struct {
-	q     *Queue
+	queue *Queue
 	tasks *failure.Tasks // which task has which failure task
 	links *failure.Store // the links between failure jobs and their failed jobs
 
-	released []uint64 // the failure jobs that unblockFailureJobs has to check
+	maybeUnblocked []uint64 // the failure jobs that unblockFailureJobs has to check
 	// storedBytes sums the sizes of all failure jobs, and only rises. An operation that ends many jobs compares it with its
 	// earlier value to bound its envelope.
-	written uint64
+	storedBytes uint64
 }
 
 func newFailures(q *Queue) *failures {
-	rows := q.s.JobRows(0)
-	return &failures{q: q, tasks: failure.LoadTasks(rows, q.st.Config), links: failure.Load(rows, q.journals)}
+	rows := q.planned.JobRows(0)
+	return &failures{queue: q, tasks: failure.LoadTasks(rows, q.stream.Config), links: failure.Load(rows, q.journals)}
 }
 
 // reload discards the planned state, after the plan was rebuilt.
@@ -43,7 +43,7 @@ func (f *failures) reload() {
 
 // declareTasks implements consumer.Set.DeclareFailureTasks.
 func (f *failures) declareTasks(changes declare.FailureTasks) (declare.FailureTasks, *jsapi.Error) {
-	if err := f.q.g.Features.Require(feature.FailureTasks, "a failure task"); err != nil && len(changes) > 0 {
+	if err := f.queue.group.Features.Require(feature.FailureTasks, "a failure task"); err != nil && len(changes) > 0 {
 		return nil, jsapi.WithText(jsapi.CodeBadRequest, err.Description)
 	}
 	declared, err := f.tasks.Declare(changes)
@@ -55,12 +55,12 @@ func (f *failures) declareTasks(changes declare.FailureTasks) (declare.FailureTa
 
 // composeFailureJob returns the failure job that the job m would get if it failed now, together with m's task and
 // checkpoint. failureJob is nil if m would get none. It changes nothing.
-func (f *failures) compose(m *record.Message) (failureJob *record.Message, task string, checkpoint []byte) {
-	q := f.q
+func (f *failures) composeFailureJob(m *record.Message) (failureJob *record.Message, task string, checkpoint []byte) {
+	q := f.queue
 	task, failureJob = f.tasks.Compose(m)
 	switch {
 	case failureJob == nil, // its task has no failure task
-		!q.history.On() || !q.g.hasLevel(feature.FailureTasks) || q.st.Config().Sealed,
+		!q.history.On() || !q.group.hasLevel(feature.FailureTasks) || q.stream.Config().Sealed,
 		f.links.FailureSeq(m.Seq) != 0, // it has a failure job already
 		f.links.RecordOf(m) != nil:     // it is a failure job itself
 		return nil, "", nil
@@ -70,12 +70,12 @@ func (f *failures) compose(m *record.Message) (failureJob *record.Message, task 
 }
 
 // failureJobSize returns the bytes that the death of a stored job would add to storedBytes.
-func (f *failures) sizeFor(seq uint64) int {
-	m := f.q.s.Planned(seq)
+func (f *failures) failureJobSize(seq uint64) int {
+	m := f.queue.planned.Planned(seq)
 	if m == nil {
 		return 0
 	}
-	failureJob, _, checkpoint := f.compose(m)
+	failureJob, _, checkpoint := f.composeFailureJob(m)
 	if failureJob == nil {
 		return 0
 	}
@@ -84,9 +84,9 @@ func (f *failures) sizeFor(seq uint64) int {
 
 // prepareFailureJob returns the failure job of the failed job m, or nil if it gets none. It links m to the queue's next
 // sequence, so the caller must pass the result to storeFailureJob before any other message is stored.
-func (f *failures) prepare(m *record.Message, why *cause) *record.Message {
-	q := f.q
-	failureJob, task, checkpoint := f.compose(m)
+func (f *failures) prepareFailureJob(m *record.Message, why *endCause) *record.Message {
+	q := f.queue
+	failureJob, task, checkpoint := f.composeFailureJob(m)
 	if failureJob == nil {
 		return nil
 	}
@@ -102,26 +102,26 @@ func (f *failures) prepare(m *record.Message, why *cause) *record.Message {
 		failed.Error = last.Text
 		failed.ErrorFields = last.Fields
 	}
-	failureSeq := q.s.NextSeq()
+	failureSeq := q.planned.NextSeq()
 	f.links.Add(failureSeq, failed, checkpoint)
-	if q.g.hasLevel(feature.WorkflowOptions) {
-		q.workflows.batches.ShareResults(m.Seq, failureSeq) // the failure job may read the results of m's children
+	if q.group.hasLevel(feature.WorkflowOptions) {
+		q.batches.set.ShareResults(m.Seq, failureSeq) // the failure job may read the results of m's children
 	}
-	f.written += uint64(len(failureJob.Header) + len(failureJob.Payload) + len(checkpoint))
-	if j := q.runnerOf(m.Subject, m.Seq); j != nil && j.sched.Running(m.Seq) {
+	f.storedBytes += uint64(len(failureJob.Header) + len(failureJob.Payload) + len(checkpoint))
+	if j := q.runnerOf(m.Subject, m.Seq); j != nil && j.scheduler.Running(m.Seq) {
 		f.links.MarkStopping(m.Seq) // its handler runs until the worker notices, or the lease expires
 	}
-	q.workflows.markChildrenHandled(m.Seq)
+	q.batches.markChildrenHandled(m.Seq)
 	return failureJob
 }
 
 // storeFailureJob adds a result of prepareFailureJob to the stream, which calls Queue.Stored for it. No limit or quota can
 // reject it, because it takes the place of the failed job.
-func (f *failures) store(failureJob *record.Message) {
+func (f *failures) storeFailureJob(failureJob *record.Message) {
 	if failureJob == nil {
 		return
 	}
-	stream, target := f.q.s, f.q.st.Target
+	stream, target := f.queue.planned, f.queue.stream.Target
 	stream.Store(failureJob.Subject, failureJob.Header, failureJob.Payload, "")
 	// As after a publish, update the quota's usage, and schedule the job's expiry by max_age.
 	if target.Quota.On() {
@@ -132,25 +132,25 @@ func (f *failures) store(failureJob *record.Message) {
 
 // cleanUpJob is called for every job that leaves the queue. It deletes the job's journal, unless a failure job still needs
 // that. If the job is a failure job itself, it also deletes what was kept of its failed job.
-func (f *failures) dropJournal(m *record.Message, why *cause) {
-	q := f.q
+func (f *failures) cleanUpJob(m *record.Message, why *endCause) {
+	q := f.queue
 	if why.failureSeq != 0 {
 		f.links.EndFailed(m.Seq)
 		return
 	}
 	q.journals.Drop(m.Seq)
 	if f.links.IsFailureJob(m) {
-		isStored := func(seq uint64) bool { return q.s.Planned(seq) != nil }
+		isStored := func(seq uint64) bool { return q.planned.Planned(seq) != nil }
 		f.links.End(m.Seq, isStored)
 	}
 }
 
 // waitReason returns why the failure job of a failed job cannot start yet, or "" if it can.
-func (f *failures) holdOf(failed uint64) jsapi.JobHold {
+func (f *failures) waitReason(failed uint64) jsapi.JobHold {
 	switch {
 	case f.links.Stopping(failed): // the failed job still has a lease
 		return jsapi.HeldByFailedJob
-	case f.q.workflows.batches.Cascading(failed): // its descendants are being cancelled
+	case f.queue.batches.set.Cascading(failed): // its descendants are being cancelled
 		return jsapi.HeldByChildren
 	}
 	return ""
@@ -158,25 +158,25 @@ func (f *failures) holdOf(failed uint64) jsapi.JobHold {
 
 // holdIfBlocked is called for every job that the consumer j has just added. It makes a failure job wait if that has a
 // waitReason.
-func (f *failures) holdBack(m *record.Message, job *jobs.Job, j *jobConsumer) {
-	if r := f.links.RecordOf(m); r != nil && f.holdOf(r.Seq) != "" {
-		j.sched.Move(job, jobs.Waiting, f.q.now())
+func (f *failures) holdIfBlocked(m *record.Message, job *jobs.Job, j *jobConsumer) {
+	if r := f.links.RecordOf(m); r != nil && f.waitReason(r.Seq) != "" {
+		j.scheduler.Move(job, jobs.Waiting, f.queue.now())
 	}
 }
 
 // restoreIndexed is called for every job that a new consumer finds in its backlog. It holds a blocked failure job. It also
 // marks a stored job that has a failure job as dead: that job died under an earlier consumer, and must not run again.
-func (f *failures) indexed(m *record.Message, job *jobs.Job, j *jobConsumer) {
-	q := f.q
-	f.holdBack(m, job, j)
+func (f *failures) restoreIndexed(m *record.Message, job *jobs.Job, j *jobConsumer) {
+	q := f.queue
+	f.holdIfBlocked(m, job, j)
 	if f.links.FailureSeq(m.Seq) == 0 {
 		return
 	}
 	last := q.history.LastError(m.Seq)
-	markedDead := j.sched.Abandon(job, jobs.ParseReason(last.Reason), last.Text, q.now())
+	markedDead := j.scheduler.Abandon(job, jobs.ParseReason(last.Reason), last.Text, q.now())
 	if markedDead {
 		q.withDead[j] = struct{}{}
-		q.g.Post(q.notifyDead)
+		q.group.Post(q.notifyDead)
 	}
 }
 
@@ -184,46 +184,46 @@ func (f *failures) indexed(m *record.Message, job *jobs.Job, j *jobConsumer) {
 // notes the failure job for unblockFailureJobs.
 func (f *failures) noteStopped(failed uint64) {
 	if seq := f.links.Stopped(failed); seq != 0 {
-		f.released = append(f.released, seq)
+		f.maybeUnblocked = append(f.maybeUnblocked, seq)
 	}
 }
 
 // noteCascaded implements batches.Env.Cascaded. It is noteStopped for the last descendant of a failed job.
 func (f *failures) noteCascaded(failed uint64) {
 	if seq := f.links.FailureSeq(failed); seq != 0 {
-		f.released = append(f.released, seq)
+		f.maybeUnblocked = append(f.maybeUnblocked, seq)
 	}
 }
 
 // unblockFailureJobs makes the noted failure jobs ready, unless they still have a waitReason.
-func (f *failures) releaseWaiting() {
-	q, noted := f.q, f.released
-	f.released = nil
+func (f *failures) unblockFailureJobs() {
+	q, noted := f.queue, f.maybeUnblocked
+	f.maybeUnblocked = nil
 	for _, seq := range noted {
-		m := q.s.Planned(seq)
-		if r := f.links.Record(seq); m == nil || r == nil || f.holdOf(r.Seq) != "" {
+		m := q.planned.Planned(seq)
+		if r := f.links.Record(seq); m == nil || r == nil || f.waitReason(r.Seq) != "" {
 			continue
 		}
 		job, _ := q.rules.Read(m)
 		if j := q.holderOf(m.Subject, &job); j != nil {
-			j.sched.Move(&job, 0, q.now())
-			j.changed()
+			j.scheduler.Move(&job, 0, q.now())
+			j.recordAndDispatch()
 		}
 	}
 }
 
 // describeJob adds the link between a failed job and its failure job to the info of either, and why a failure job waits.
-func (f *failures) describe(info *jsapi.JobInfo) {
+func (f *failures) describeJob(info *jsapi.JobInfo) {
 	if info.State == jsapi.JobDead {
 		info.FailureSeq = f.links.FailureSeq(info.Seq)
 	}
-	m := f.q.s.Planned(info.Seq)
+	m := f.queue.planned.Planned(info.Seq)
 	if m == nil {
 		return
 	}
 	if r := f.links.RecordOf(m); r != nil {
 		info.FailureOf = r.Seq
-		if hold := f.holdOf(r.Seq); hold != "" {
+		if hold := f.waitReason(r.Seq); hold != "" {
 			info.State = jsapi.JobWaiting
 			info.HeldBy = hold
 			info.Holder = r.Seq

@@ -18,50 +18,51 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-func (j *jobConsumer) counts() *jsapi.JobCounts {
-	in := j.sched.Info()
+func (j *jobConsumer) jobCounts() *jsapi.JobCounts {
+	in := j.scheduler.Info()
 	counts := &jsapi.JobCounts{Blocked: in.Blocked, Delayed: in.Delayed, Ready: in.Ready, Running: in.Running, Dead: in.Dead}
-	counts.Waiting = j.sched.CountWaiting()
+	counts.Waiting = j.scheduler.CountWaiting()
 	counts.Delayed -= counts.Waiting
 	if in.Dead > 0 {
-		counts.DeadWaitingFor = j.q.deadWaitingFor
+		counts.DeadWaitingFor = j.queue.deadWaitingFor
 	}
-	counts.Warnings = j.warnings()
-	if text := j.repair.warning(); text != "" {
+	counts.Warnings = j.collectWarnings()
+	if text := j.repair.warningText(); text != "" {
 		counts.Warnings = jsapi.Warnings(strings.Join(append(counts.Warnings.List(), text), "\n"))
 	}
 	return counts
 }
 
 // HasHistory implements consumer.Jobs.
-func (j *jobConsumer) HasHistory() bool { return j.q.history.Recording() }
+func (j *jobConsumer) HasHistory() bool { return j.queue.history.Recording() }
 
 // Running implements consumer.Jobs.
-func (j *jobConsumer) Running() int { return int(j.sched.Info().Running) }
+func (j *jobConsumer) Running() int { return int(j.scheduler.Info().Running) }
 
 // Indexing implements consumer.Jobs.
 func (j *jobConsumer) Indexing() bool {
-	_, indexing := j.sched.Backlog()
+	_, indexing := j.scheduler.Backlog()
 	return indexing
 }
 
 // Describe implements consumer.Jobs.
 func (j *jobConsumer) Describe(out *jsapi.ConsumerInfo) {
-	in := j.sched.Info()
-	state := j.q.s.State()
+	in := j.scheduler.Info()
+	state := j.queue.planned.State()
 	describePosition(out, &in, state.FirstSeq)
-	out.Holdfast = j.counts()
-	census := j.sched.Census()
-	now := j.q.now()
+	out.Holdfast = j.jobCounts()
+	census := j.scheduler.Census()
+	now := j.queue.now()
 	j.continueCensus()
 	out.Runnable = new(in.Running)
-	if until := j.c.Config().PauseUntil; until == nil || !until.After(jobs.Timestamp(now-j.q.g.Clock.Timeline().Ahead())) {
+	wallTime := jobs.Timestamp(now - j.queue.group.Clock.Timeline().Ahead())
+	if until := j.handle.Config().PauseUntil; until == nil || !until.After(wallTime) {
 		*out.Runnable += census.Startable(now)
 	}
 	if since := census.ReadySince(now); since != 0 {
 		out.ReadySince = jobs.Timestamp(since)
 	}
-	if j.Indexing() && j.q.consumers.Len() == 1 && len(j.c.Config().Filters()) == 0 {
+	if j.Indexing() && j.queue.consumers.Len() == 1 && len(j.handle.Config().Filters()) == 0 {
 		out.NumPending = state.Messages - min(state.Messages, in.Delayed) // the rest counts as pending until it is indexed
 	}
 }
@@ -69,14 +70,14 @@ func (j *jobConsumer) Describe(out *jsapi.ConsumerInfo) {
 // continueCensus takes one step of an incomplete census in each of the next turns. The census counts the jobs that could
 // start now, for the consumer's info.
 func (j *jobConsumer) continueCensus() {
-	if j.counting || j.sched.Census().Complete() {
+	if j.counting || j.scheduler.Census().Complete() {
 		return
 	}
 	j.counting = true
-	j.q.g.Post(func() {
+	j.queue.group.Post(func() {
 		j.counting = false
-		if j.live() {
-			j.sched.Census().Step()
+		if j.canChange() {
+			j.scheduler.Census().Step()
 			j.continueCensus()
 		}
 	})
@@ -88,33 +89,33 @@ const indexWait = 2 * time.Second
 // WhenCounted implements consumer.Jobs. It calls reply once the acks received so far are planned and, unless that takes
 // longer than indexWait, the backlogs of the consumers are indexed.
 func (j *jobConsumer) WhenCounted(ac *api.Call, consumers []consumer.Jobs, reply func()) {
-	j.q.whenCounted(ac, consumers, time.Now().Add(indexWait), reply)
+	j.queue.whenCounted(ac, consumers, time.Now().Add(indexWait), reply)
 }
 
 func (q *Queue) whenCounted(ac *api.Call, consumers []consumer.Jobs, deadline time.Time, reply func()) {
-	o := &countOp{q: q, ac: ac, consumers: consumers, deadline: deadline, reply: reply}
+	o := &countOp{queue: q, call: ac, consumers: consumers, deadline: deadline, reply: reply}
 	o.Size, o.Query = leader.EventOverhead, true
-	if q.unplanned == 0 && o.indexing() == nil || !q.g.Planner.Admit(o.Size) {
+	if q.unplannedAcks == 0 && o.indexingConsumer() == nil || !q.group.Planner.Admit(o.Size) {
 		reply()
 		return
 	}
-	q.submit(o)
+	q.submitOp(o)
 }
 
 // countOp is a call that waits in Queue.whenCounted.
 type countOp struct {
 	plan.OpBase
-	q         *Queue
-	ac        *api.Call
+	queue     *Queue
+	call      *api.Call
 	consumers []consumer.Jobs
 	deadline  time.Time
 	reply     func()
 }
 
 // indexingConsumer returns a consumer for whose indexing the call still waits, or nil.
-func (o *countOp) indexing() *jobConsumer {
+func (o *countOp) indexingConsumer() *jobConsumer {
 	for _, c := range o.consumers {
-		if j, ok := c.(*jobConsumer); ok && j.hasStep() && j.live() && !time.Now().After(o.deadline) {
+		if j, ok := c.(*jobConsumer); ok && j.hasIndexWork() && j.canChange() && !time.Now().After(o.deadline) {
 			return j
 		}
 	}
@@ -123,23 +124,23 @@ func (o *countOp) indexing() *jobConsumer {
 
 // Plan implements plan.Op. It takes a step of the indexing itself, so that Done runs in a later turn and does not spin.
 func (o *countOp) Plan(*plan.Planner) uint64 {
-	if j := o.indexing(); j != nil {
+	if j := o.indexingConsumer(); j != nil {
 		j.indexStep()
 	}
-	return o.q.st.DependsOn()
+	return o.queue.stream.DependsOn()
 }
 
 // Done implements plan.Op.
 func (o *countOp) Done(*plan.Planner) {
-	if o.indexing() == nil {
+	if o.indexingConsumer() == nil {
 		o.reply()
 		return
 	}
-	o.q.whenCounted(o.ac, o.consumers, o.deadline, o.reply)
+	o.queue.whenCounted(o.call, o.consumers, o.deadline, o.reply)
 }
 
 // Fail implements plan.Op.
-func (o *countOp) Fail(bool) { o.ac.Abandon() }
+func (o *countOp) Fail(bool) { o.call.Abandon() }
 
 // describePosition sets the sequences and counts of a consumer whose queue begins at first.
 func describePosition(out *jsapi.ConsumerInfo, in *jobs.Info, first uint64) {

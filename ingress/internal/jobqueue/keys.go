@@ -14,13 +14,13 @@ import (
 // whose key another consumer holds, and unparks it when that consumer releases the key.
 
 // keyPeers iterates over the other consumers of the queue, if they can have jobs with the same keys.
-func (j *jobConsumer) peers() iter.Seq[*jobConsumer] {
+func (j *jobConsumer) keyPeers() iter.Seq[*jobConsumer] {
 	return func(yield func(*jobConsumer) bool) {
-		if !j.q.sharesKeys() {
+		if !j.queue.sharesKeys() {
 			return
 		}
-		for peer := range j.q.allConsumers {
-			if peer != j && !peer.c.Gone() && !yield(peer) {
+		for peer := range j.queue.allConsumers {
+			if peer != j && !peer.handle.Gone() && !yield(peer) {
 				return
 			}
 		}
@@ -30,78 +30,78 @@ func (j *jobConsumer) peers() iter.Seq[*jobConsumer] {
 // sharesKeys reports whether jobs of one key can belong to several consumers. If the key is the subject, that happens only
 // while jobs move to or from a service.
 func (q *Queue) sharesKeys() bool {
-	return q.consumers.Len() > 1 && (!q.rules.KeyFromSubject || q.defaultConsumer() != nil || len(q.releasing) > 0)
+	return q.consumers.Len() > 1 && (!q.rules.KeyFromSubject || q.defaultConsumer() != nil || len(q.handingOver) > 0)
 }
 
 // KeyHeld implements jobs.Owner.
 func (j *jobConsumer) KeyHeld(key jobs.Name, seq uint64) bool {
-	for peer := range j.peers() {
-		if peer.sched.Holds(key, seq) {
+	for peer := range j.keyPeers() {
+		if peer.scheduler.Holds(key, seq) {
 			return true
 		}
-		peer.check()
+		peer.checkScheduler()
 	}
 	return false
 }
 
 // KeyReleased implements jobs.Owner.
 func (j *jobConsumer) KeyReleased(key jobs.Name) {
-	for peer := range j.peers() {
-		if peer.sched.Unpark(key, j.q.now()) {
-			peer.changed()
+	for peer := range j.keyPeers() {
+		if peer.scheduler.Unpark(key, j.queue.now()) {
+			peer.recordAndDispatch()
 			return
 		}
-		peer.check()
+		peer.checkScheduler()
 	}
 }
 
 // Grace implements jobs.Owner.
 func (j *jobConsumer) Grace(due, heard, wait int64) (until, began int64) {
-	return j.q.consumers.Grace(due, heard, wait)
+	return j.queue.consumers.Grace(due, heard, wait)
 }
 
 // Level6 implements jobs.Owner.
-func (j *jobConsumer) Level6() bool { return j.q.g.hasLevel(feature.SharedKeys) }
+func (j *jobConsumer) Level6() bool { return j.queue.group.hasLevel(feature.SharedKeys) }
 
 // Level11 implements jobs.Owner.
-func (j *jobConsumer) Level11() bool { return j.q.g.hasLevel(feature.PackedRows) }
+func (j *jobConsumer) Level11() bool { return j.queue.group.hasLevel(feature.PackedRows) }
 
 // Level12 implements jobs.Owner.
-func (j *jobConsumer) Level12() bool { return j.q.g.hasLevel(feature.LostWorkers) }
+func (j *jobConsumer) Level12() bool { return j.queue.group.hasLevel(feature.LostWorkers) }
 
 // reviewPeers makes the other consumers check their parked jobs, which may have waited for this consumer.
 func (j *jobConsumer) reviewPeers() {
-	for peer := range j.peers() {
-		peer.sched.ReviewParked()
-		peer.written()
+	for peer := range j.keyPeers() {
+		peer.scheduler.ReviewParked()
+		peer.recordChanges()
 		peer.continueReview()
 	}
 }
 
 // continueReview submits the next reviewOp in a later turn, if a review is in progress.
 func (j *jobConsumer) continueReview() {
-	if j.sched.Reviewing() && !j.reviewing {
+	if j.scheduler.Reviewing() && !j.reviewing {
 		j.reviewing = true
-		j.q.g.Post(func() { j.q.submitTask(&reviewOp{j: j}) })
+		j.queue.group.Post(func() { j.queue.submitBackgroundOp(&reviewOp{consumer: j}) })
 	}
 }
 
 // reviewOp is one step of a review, which checks waiting jobs again; see jobs.Scheduler.Review.
 type reviewOp struct {
 	plan.OpBase
-	j *jobConsumer
+	consumer *jobConsumer
 }
 
 // Plan implements plan.Op.
 func (o *reviewOp) Plan(p *plan.Planner) uint64 {
-	j := o.j
+	j := o.consumer
 	j.reviewing = false
-	if j.live() {
-		j.sched.Review(p.Now())
-		j.changed()
+	if j.canChange() {
+		j.scheduler.Review(p.Now())
+		j.recordAndDispatch()
 		j.continueReview()
 	}
-	return j.q.st.DependsOn()
+	return j.queue.stream.DependsOn()
 }
 
 // Done implements plan.Op.
@@ -115,7 +115,7 @@ const releaseStep = 1024
 
 // answerRelease serves STREAM.RELEASE. A job that is removed while it runs keeps its lease, and so its key, until its worker
 // replies. With this request an operator ends such leases early.
-func (q *Queue) release(ac *api.Call) {
+func (q *Queue) answerRelease(ac *api.Call) {
 	var req jsapi.ReleaseRequest
 	bad := jsapi.DecodeOptional(ac.Body, &req)
 	switch {
@@ -127,52 +127,54 @@ func (q *Queue) release(ac *api.Call) {
 		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, `cannot release: send either "key", with its "tenant" if it has `+
 			`one, or "all": true`))
 	default:
-		q.st.SubmitCall(&releaseOp{q: q, ac: ac, req: req}, ac)
+		q.stream.SubmitCall(&releaseOp{queue: q, call: ac, req: req}, ac)
 	}
 }
 
 // releaseOp ends leases whose jobs have left the queue. It is submitted once for each step.
 type releaseOp struct {
 	plan.OpBase
-	q       *Queue
-	ac      *api.Call
+	queue   *Queue
+	call    *api.Call
 	req     jsapi.ReleaseRequest
 	earlier int // leases ended by the steps that are applied
 	// The results of Plan.
-	released int
-	next     uint64 // the job that holds the key afterwards, or 0
+	released  int
+	keyHolder uint64 // the job that holds the key afterwards, or 0
 }
 
 // Plan implements plan.Op.
 func (o *releaseOp) Plan(p *plan.Planner) uint64 {
-	o.released, o.next = 0, 0
+	o.released, o.keyHolder = 0, 0
 	key := jobs.KeyName(o.req.Tenant, o.req.Key)
-	for j := range o.q.allConsumers {
+	for j := range o.queue.allConsumers {
 		switch {
-		case !j.live():
+		case !j.canChange():
 			continue
 		case o.req.All:
-			o.released += j.sched.ReleaseAll(releaseStep-o.released, p.Now())
-		case j.sched.Release(key, p.Now()):
+			o.released += j.scheduler.ReleaseAll(releaseStep-o.released, p.Now())
+		case j.scheduler.Release(key, p.Now()):
 			o.released++
 		}
-		if seq, ok := j.sched.KeyOwner(key); ok && (o.next == 0 || seq < o.next) {
-			o.next = seq
+		if seq, ok := j.scheduler.KeyOwner(key); ok && (o.keyHolder == 0 || seq < o.keyHolder) {
+			o.keyHolder = seq
 		}
-		j.changed()
+		j.recordAndDispatch()
 	}
-	return o.q.st.DependsOn()
+	return o.queue.stream.DependsOn()
 }
 
 // Done implements plan.Op.
 func (o *releaseOp) Done(*plan.Planner) {
 	total := o.earlier + o.released
 	if o.released == releaseStep {
-		o.q.submit(&releaseOp{q: o.q, ac: o.ac, req: o.req, earlier: total})
+		o.queue.submitOp(&releaseOp{queue: o.queue, call: o.call, req: o.req, earlier: total})
 		return
 	}
-	o.ac.Answer(jsapi.ReleaseResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), Released: uint64(total), HeldBy: o.next})
+	o.call.Answer(jsapi.ReleaseResponse{
+		Response: jsapi.NewResponse(o.call.Req.Verb), Released: uint64(total), HeldBy: o.keyHolder,
+	})
 }
 
 // Fail implements plan.Op.
-func (o *releaseOp) Fail(bool) { o.ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }
+func (o *releaseOp) Fail(bool) { o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }

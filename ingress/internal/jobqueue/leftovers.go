@@ -26,8 +26,8 @@ const (
 
 // FindLeftovers implements consumer.Jobs.
 func (j *jobConsumer) FindLeftovers(code *declare.Code) (warnings []string) {
-	queue := j.q.st.Config()
-	cfg := j.c.Config()
+	queue := j.queue.stream.Config()
+	cfg := j.handle.Config()
 	for _, filter := range cfg.Filters() {
 		if task := declare.TaskOf(queue, filter); cfg.IsService() && !slices.Contains(code.Tasks, task) {
 			warnings = append(warnings, fmt.Sprintf("service %s still takes the jobs of task %q, for which this worker "+
@@ -35,7 +35,7 @@ func (j *jobConsumer) FindLeftovers(code *declare.Code) (warnings []string) {
 				cfg.Name, task, shellWords(queue.Name, cfg.Name, task)))
 		}
 	}
-	warnings = append(warnings, leftoverSchedules(j.q, j, code)...)
+	warnings = append(warnings, leftoverSchedules(j.queue, j, code)...)
 	return warnings[:min(len(warnings), maxLeftovers)]
 }
 
@@ -43,7 +43,7 @@ func (j *jobConsumer) FindLeftovers(code *declare.Code) (warnings []string) {
 func leftoverSchedules(q *Queue, j *jobConsumer, code *declare.Code) (warnings []string) {
 	rows := q.rows
 	key := []byte{kindDeclared}
-	queue := q.st.Config()
+	queue := q.stream.Config()
 	before, _ := rows.Get(key)
 	before = bytes.Clone(before)
 	known := make(map[string]bool)
@@ -51,11 +51,11 @@ func leftoverSchedules(q *Queue, j *jobConsumer, code *declare.Code) (warnings [
 		known[string(entry)] = true
 	}
 	var after []byte
-	seq, ok := q.schedules().Next(0)
+	seq, ok := q.scheduleRows().Next(0)
 	for n := 0; ok && n < maxCheckedSchedules; n++ {
-		m := q.s.Planned(seq)
+		m := q.planned.Planned(seq)
 		entry := binary.BigEndian.AppendUint64(nil, seq)
-		seq, ok = q.schedules().Next(seq + 1)
+		seq, ok = q.scheduleRows().Next(seq + 1)
 		if m == nil || !schedule.IsNamed(m.Subject) {
 			continue
 		}

@@ -10,14 +10,14 @@ import (
 // storage/timeline) records such jumps. A job is corrected when it is next stored, dispatched or changed by a request.
 
 // postponeIfEarly delays a job that a correction of the clock has made due too early, and reports whether it did.
-func (j *jobConsumer) postpone(m *record.Message) bool {
-	q := j.q
+func (j *jobConsumer) postponeIfEarly(m *record.Message) bool {
+	q := j.queue
 	// A suspended workflow runs instead: it computes its deadlines again from the corrected times of its journal.
-	if !q.g.Clock.Timeline().Affects(m.Time) || q.journals.Due(m.Seq) != 0 {
+	if !q.group.Clock.Timeline().Affects(m.Time) || q.journals.Due(m.Seq) != 0 {
 		return false
 	}
 	job, _ := q.rules.Read(m)
-	from, to, moved := j.sched.Postpone(&job, q.now())
+	from, to, moved := j.scheduler.Postpone(&job, q.now())
 	if moved {
 		q.steps.Reschedule(m.Seq, to, from-1) // only a wait that was to end at from, or later
 	}
@@ -25,25 +25,25 @@ func (j *jobConsumer) postpone(m *record.Message) bool {
 }
 
 // postponeIfEarly calls jobConsumer.postponeIfEarly on the consumer that has the job.
-func (q *Queue) postpone(m *record.Message) {
-	if !q.g.Clock.Timeline().Affects(m.Time) {
+func (q *Queue) postponeIfEarly(m *record.Message) {
+	if !q.group.Clock.Timeline().Affects(m.Time) {
 		return
 	}
 	job, _ := q.rules.Read(m)
-	if j := q.holderOf(m.Subject, &job); j != nil && j.postpone(m) {
-		j.changed()
+	if j := q.holderOf(m.Subject, &job); j != nil && j.postponeIfEarly(m) {
+		j.recordAndDispatch()
 	}
 }
 
 // untrustedWait is the pause between two attempts to forget batches while nothing may expire by age.
 const untrustedWait = time.Second
 
-// batchAgeFrom implements batches.Env.AgeFrom. It corrects the time since which a batch is idle for jumps of the clock. While
-// nothing may expire by age, it keeps every batch at least untrustedWait away from its expiry.
+// batchAgeFrom implements batches.Env.AgeFrom. It corrects the time since which a batch is idle for jumps of the clock.
+// While nothing may expire by age, it keeps every batch at least untrustedWait away from its expiry.
 func (q *Queue) batchAgeFrom(idleSince int64) int64 {
-	from := q.g.Clock.Timeline().Shift(idleSince)
-	if trusted := q.g.AgesTrusted; trusted != nil && !trusted() {
-		from = max(from, q.now()-int64(q.workflows.batches.Keep-untrustedWait))
+	from := q.group.Clock.Timeline().Shift(idleSince)
+	if trusted := q.group.AgesTrusted; trusted != nil && !trusted() {
+		from = max(from, q.now()-int64(q.batches.set.Keep-untrustedWait))
 	}
 	return from
 }

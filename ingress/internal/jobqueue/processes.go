@@ -31,7 +31,7 @@ type WorkerProcesses struct {
 	exchanging bool
 }
 
-func (w *WorkerProcesses) of(account string) *jobs.Processes {
+func (w *WorkerProcesses) forAccount(account string) *jobs.Processes {
 	if w.byAccount[account] == nil {
 		w.byAccount[account] = jobs.NewProcesses(w)
 	}
@@ -49,18 +49,18 @@ func (w *WorkerProcesses) Exchange() {
 	}
 }
 
-// sendReport sends this group's report, and repeats that while it is needed. It also sends the first report that is no longer
-// needed, so that the other groups lift their restrictions on the processes.
+// sendReport sends this group's report, and repeats that while it is needed. It also sends the first report that is no
+// longer needed, so that the other groups lift their restrictions on the processes.
 func (w *WorkerProcesses) sendReport() {
-	report, needed := w.report()
-	w.peers.Send(report, w.receive)
+	report, needed := w.buildReport()
+	w.peers.Send(report, w.receiveReport)
 	w.exchanging = needed
 	if needed {
 		w.group.Later(jobs.ReportEvery, w.sendReport)
 	}
 }
 
-func (w *WorkerProcesses) report() (all *ProcessReport, needed bool) {
+func (w *WorkerProcesses) buildReport() (all *ProcessReport, needed bool) {
 	all = &ProcessReport{Accounts: map[string]jobs.Report{}}
 	all.Group, _ = w.Own()
 	for account, processes := range w.byAccount {
@@ -73,7 +73,7 @@ func (w *WorkerProcesses) report() (all *ProcessReport, needed bool) {
 	return all, needed
 }
 
-func (w *WorkerProcesses) receive(report *ProcessReport) {
+func (w *WorkerProcesses) receiveReport(report *ProcessReport) {
 	for account, processes := range w.byAccount {
 		processes.Receive(report.Group, report.Accounts[account], w.group.Clock.Now())
 	}
@@ -81,7 +81,7 @@ func (w *WorkerProcesses) receive(report *ProcessReport) {
 
 // Answer takes the report of another group, and returns that of this one.
 func (w *WorkerProcesses) Answer(report *ProcessReport) *ProcessReport {
-	w.receive(report)
-	own, _ := w.report()
+	w.receiveReport(report)
+	own, _ := w.buildReport()
 	return own
 }

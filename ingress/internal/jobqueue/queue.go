@@ -18,12 +18,12 @@ import (
 // Queue is one loaded job queue for one leadership term. It implements plan.Indexer. The engine has a nil Queue for a stream
 // that is not a job queue: Call then rejects requests, and the lifecycle methods do nothing.
 type Queue struct {
-	g         *Group
-	st        *leader.Stream // the stream's configuration and its place in the engine
-	s         *plan.Stream   // its messages, including the changes that are not committed yet
+	group     *Group
+	stream    *leader.Stream // the stream's configuration and its place in the engine
+	planned   *plan.Stream   // its messages, including the changes that are not committed yet
 	rows      *plan.JobRows  // the rows of the queue itself; each consumer has its own
 	consumers *consumer.Set
-	out       consumer.Sender
+	sender    consumer.Sender
 
 	rules       jobs.Rules
 	unique      jobs.Unique // unique names and IDs
@@ -34,21 +34,21 @@ type Queue struct {
 	quota       *saved.Gate
 	deadLetters *deadletter.Queue
 	control     *control.Queue
-	workflows   *workflows
+	batches     *batchCoordinator
 	failures    *failures
 	enqueues    Enqueues
 	stats       recorder
 
-	deadLetter     bool   // a dead-letter stream is set
-	keyPriority    bool   // see jobs.Config
-	deadWaitingFor string // why dead jobs are not being moved to that stream, or ""
-	loading        bool   // not all consumers are loaded, so none may change: they share keys
-	replacedSince  int64  // passes the start of a chain of replacements from replacer.Replace to Stored; otherwise 0
+	hasDeadLetterStream bool   // a dead-letter stream is set
+	keyPriority         bool   // see jobs.Config
+	deadWaitingFor      string // why dead jobs are not being moved to that stream, or ""
+	loading             bool   // not all consumers are loaded, so none may change: they share keys
+	replacedSince       int64  // passes the start of a chain of replacements from replacer.Replace to Stored; otherwise 0
 
-	unflushed []*jobConsumer            // changed by the forming envelope
-	withDead  map[*jobConsumer]struct{} // may have dead jobs
-	releasing map[*jobConsumer]struct{} // services with a taskHandover in progress
-	unplanned int                       // acks that wait for the planner
+	unflushed     []*jobConsumer            // changed by the forming envelope
+	withDead      map[*jobConsumer]struct{} // may have dead jobs
+	handingOver   map[*jobConsumer]struct{} // services with a taskHandover in progress
+	unplannedAcks int                       // acks that wait for the planner
 }
 
 // Open returns the Queue of a stream whose description is loaded, or nil if it is not a job queue. The caller then calls
@@ -60,12 +60,12 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 		return nil
 	}
 	q := &Queue{
-		g: g, st: st, s: s, consumers: consumers, out: out, withDead: make(map[*jobConsumer]struct{}),
-		releasing: make(map[*jobConsumer]struct{}),
-		rules:     jobs.Rules{KeyFromSubject: settings.KeyFromSubject, TenantToken: settings.TenantToken},
+		group: g, stream: st, planned: s, consumers: consumers, sender: out, withDead: make(map[*jobConsumer]struct{}),
+		handingOver: make(map[*jobConsumer]struct{}),
+		rules:       jobs.Rules{KeyFromSubject: settings.KeyFromSubject, TenantToken: settings.TenantToken},
 	}
 	s.SetIndexer(q)
-	q.enqueues.q, q.stats.q = q, q
+	q.enqueues.queue, q.stats.queue = q, q
 	rows := s.JobRows(0)
 	rows.Filter(jobs.UniqueKind)
 	rows.Filter(kindEnqueue)
@@ -73,38 +73,38 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	q.rows = rows
 	q.unique.Rows = rows
 	q.journals = journal.Load(rows)
-	q.suspensions.q = q
+	q.suspensions.queue = q
 	q.journals.UseTimeline(g.Clock.Timeline)
 	q.steps = steps.Load(q.rows)
 	q.history = history.New(g.cfg.History, st, q.rules, out.MaxPayload)
 	q.failures = newFailures(q)
 	stores := deadletter.Stores{Journals: q.journals, Failures: q.failures.links}
 	q.deadLetters = deadletter.New(st, g.cfg.Streams, deadJobs{q}, stores, out.MaxPayload)
-	q.workflows = newWorkflows(q)
+	q.batches = newBatchCoordinator(q)
 	q.control = control.New(control.Env{
-		Stream: st, Rules: q.rules, Index: jobIndex{q}, History: q.history, Waits: g.waits, Batches: q.workflows.batches,
+		Stream: st, Rules: q.rules, Index: controlIndex{q}, History: q.history, Waits: g.waits, Batches: q.batches.set,
 		Steps: q.steps, Journals: q.journals, MaxPayload: out.MaxPayload, Letters: q.deadLetters,
 	})
-	st.ExpireJob, consumers.DeclareFailureTasks = q.expire, q.failures.declareTasks
+	st.ExpireJob, consumers.DeclareFailureTasks = q.expireJob, q.failures.declareTasks
 	consumers.NewJobs = func(c consumer.Handle) consumer.Jobs { return newJobConsumer(q, c) }
 	return q
 }
 
 // Configure applies the stream's planned configuration, and adds the rules of jobs to its new publish.Target.
 func (q *Queue) Configure() {
-	if q == nil || q.st.Plan() == nil {
+	if q == nil || q.stream.Plan() == nil {
 		return
 	}
 	q.history.Configure()
-	q.workflows.configure()
-	q.st.Target.UseIDs(q.history.SeqOfID)
-	q.st.Target.UseReplacer(replacer{q})
-	q.st.Target.UseRejections(q)
-	q.stats.table.SetNamer(stats.NewNamer(q.st.Config().Subjects, q.st.Config().JobQueue()))
+	q.batches.applyConfig()
+	q.stream.Target.UseIDs(q.history.SeqOfID)
+	q.stream.Target.UseReplacer(replacer{q})
+	q.stream.Target.UseRejections(q)
+	q.stats.table.SetNamer(stats.NewNamer(q.stream.Config().Subjects, q.stream.Config().JobQueue()))
 	deadLetter := q.deadLetters.TargetName() != ""
-	keyPriority := q.st.Config().JobQueue().KeyPriority
-	if deadLetter != q.deadLetter || keyPriority != q.keyPriority {
-		q.deadLetter, q.keyPriority = deadLetter, keyPriority
+	keyPriority := q.stream.Config().JobQueue().KeyPriority
+	if deadLetter != q.hasDeadLetterStream || keyPriority != q.keyPriority {
+		q.hasDeadLetterStream, q.keyPriority = deadLetter, keyPriority
 		for j := range q.allConsumers {
 			j.Configure()
 		}
@@ -121,13 +121,13 @@ func (q *Queue) SetUnloaded(consumers int) {
 		return
 	}
 	for j := range q.allConsumers {
-		j.resume()
+		j.continueBackgroundWork()
 	}
 	verifyCounts(q)
-	q.workflows.changed()
+	q.batches.scheduleNextStep()
 	q.enqueues.updateTimer()
-	q.stats.depth = q.depth()
-	q.g.Post(q.notifyDead)
+	q.stats.depth = q.sumJobCounts()
+	q.group.Post(q.notifyDead)
 }
 
 // Reload discards the planned state of the jobs, after the plan was rebuilt and the consumers were restored.
@@ -141,13 +141,13 @@ func (q *Queue) Reload() {
 	q.history.Reload()
 	q.failures.reload()
 	q.control.Rebuilt()
-	q.workflows.reload()
+	q.batches.reload()
 	for j := range q.allConsumers {
-		if j.changedAt > q.g.Planner.AppliedTick() {
+		if j.changedAt > q.group.Planner.AppliedTick() {
 			j.changedAt, j.unflushed = 0, false
-			j.m.UndoJobs()
+			j.delivery.UndoJobs()
 			j.Load()
-			j.c.Run(nil)
+			j.handle.Run(nil)
 		}
 	}
 }
@@ -170,8 +170,8 @@ func (q *Queue) Delete() {
 // Detach stops the timers of a queue that has moved to another group.
 func (q *Queue) Detach() {
 	if q != nil {
-		q.g.Timers.Set(q.workflows, 0)
-		q.g.Timers.Set(&q.enqueues, 0)
+		q.group.Timers.Set(q.batches, 0)
+		q.group.Timers.Set(&q.enqueues, 0)
 		q.stats.cancelSave()
 		for j := range q.allConsumers {
 			j.repair.close()
@@ -190,28 +190,28 @@ func (q *Queue) consumerOf(subject string) *jobConsumer {
 	return j
 }
 
-// live reports whether operations may change the queue.
-func (q *Queue) live() bool { return !q.loading && !q.st.Gone && q.st.Plan() != nil }
+// canChange reports whether operations may change the queue.
+func (q *Queue) canChange() bool { return !q.loading && !q.stream.Gone && q.stream.Plan() != nil }
 
 // submitOp passes an operation on the jobs to the planner. These have a lane of their own, numbered with the complement of
 // the stream's ID, so that workers do not wait behind a flood of publishes.
-func (q *Queue) submit(op plan.Op) {
-	op.Base().Lane = ^q.st.Row.ID
-	q.g.Submit(op)
+func (q *Queue) submitOp(op plan.Op) {
+	op.Base().Lane = ^q.stream.Row.ID
+	q.group.Submit(op)
 }
 
 // submitBackgroundOp is submitOp for a step of the queue's background work, which waits while the stream is paused.
-func (q *Queue) submitTask(op plan.Op) {
-	op.Base().Lane = ^q.st.Row.ID
-	if !q.st.Postpone(op) {
-		q.g.Submit(op)
+func (q *Queue) submitBackgroundOp(op plan.Op) {
+	op.Base().Lane = ^q.stream.Row.ID
+	if !q.stream.Postpone(op) {
+		q.group.Submit(op)
 	}
 }
 
 // now returns the cluster time, which stands still during a turn of the engine.
-func (q *Queue) now() int64 { return q.g.Clock.Now() }
+func (q *Queue) now() int64 { return q.group.Clock.Now() }
 
-// controllable reports whether every node knows the rows and replies of job control.
-func (q *Queue) controllable() bool { return q.g.hasLevel(feature.JobControl) }
+// supportsJobControl reports whether every node knows the rows and replies of job control.
+func (q *Queue) supportsJobControl() bool { return q.group.hasLevel(feature.JobControl) }
 
-func (q *Queue) schedules() jobs.Schedules { return jobs.Schedules{Rows: q.rows} }
+func (q *Queue) scheduleRows() jobs.Schedules { return jobs.Schedules{Rows: q.rows} }

@@ -17,8 +17,8 @@ func (q *Queue) UseCounter(c *saved.Counter) {
 }
 
 // Admit implements control.Index. It returns an error if a full quota rejects a signal or message for a job.
-func (x jobIndex) Admit(seq uint64, req *jsapi.JobSignalRequest) *jsapi.Error {
-	q := x.q
+func (x controlIndex) Admit(seq uint64, req *jsapi.JobSignalRequest) *jsapi.Error {
+	q := x.queue
 	return q.quota.AdmitEvent(seq, len(req.Name)+len(req.Topic)+len(req.Value), func() bool {
 		now := q.now()
 		if q.steps.Awaits(seq, req.Name, now) {
@@ -38,7 +38,7 @@ func (q *Queue) hasSaved(seq uint64) bool {
 // postponeForQuota delays the job that the scheduler has just offered, if that has saved nothing yet and a full quota holds
 // it back. It reports whether it did.
 func (j *jobConsumer) postponeForQuota(m *record.Message, now int64) bool {
-	q := j.q
+	q := j.queue
 	if !q.quota.On() || q.hasSaved(m.Seq) {
 		return false
 	}
@@ -47,13 +47,13 @@ func (j *jobConsumer) postponeForQuota(m *record.Message, now int64) bool {
 		return false
 	}
 	job, _ := q.rules.Read(m)
-	return j.sched.Move(&job, due, now)
+	return j.scheduler.Move(&job, due, now)
 }
 
 // checkQuota rejects a reply that must wait for quota before it saves its checkpoint and size more bytes. An ack is never
 // rejected, because it frees the job's state.
 func (o *ackOp) checkQuota(size int) (rejection string) {
-	q := o.j.q
+	q := o.consumer.queue
 	if o.ack.Kind == jsapi.AckAck || o.ack.Kind == jsapi.AckNext {
 		return ""
 	}
@@ -64,7 +64,7 @@ func (o *ackOp) checkQuota(size int) (rejection string) {
 		return ""
 	}
 	save := saved.Save{Seq: o.seq, Run: o.consumerSeq, Size: size, Started: q.hasSaved(o.seq)}
-	if m := q.s.Planned(o.seq); m != nil {
+	if m := q.planned.Planned(o.seq); m != nil {
 		save.Task = q.stats.table.Name(m.Subject)
 	}
 	if err := q.quota.AdmitSave(&save); err != nil {
@@ -73,12 +73,12 @@ func (o *ackOp) checkQuota(size int) (rejection string) {
 	return ""
 }
 
-// growth returns about how many bytes the reply of a stored workflow adds to its state.
-func (a *journalAck) growth() int {
+// stateGrowth returns about how many bytes the reply of a stored workflow adds to its state.
+func (a *journalAck) stateGrowth() int {
 	if a.journal.Verb == journal.VerbRestart && !a.stopping {
-		return len(a.journal.Arguments) - a.q.journals.Replaceable(a.seq)
+		return len(a.journal.Arguments) - a.queue.journals.Replaceable(a.seq)
 	}
-	if entries := a.journal.Append; entries != nil && a.saved == 0 {
+	if entries := a.journal.Append; entries != nil && a.savedAt == 0 {
 		return len(entries.Entries)
 	}
 	return 0

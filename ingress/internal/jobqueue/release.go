@@ -17,40 +17,40 @@ const (
 
 // taskHandover moves the jobs of the tasks that a service has released to the consumer that now takes them, in steps. Until
 // a job has moved, the service keeps it and its key, but does not start it.
-type taskRelease struct {
-	j *jobConsumer
+type taskHandover struct {
+	consumer *jobConsumer
 	// filters select the jobs. They are not stored, so a new leader has none, and reads all jobs.
 	filters []string
 }
 
 // PrepareRelease implements consumer.Jobs.
 func (j *jobConsumer) PrepareRelease(filters []string) (move func(), err *jsapi.Error) {
-	if problem := j.release.check(filters); problem != "" {
+	if problem := j.handover.checkMovable(filters); problem != "" {
 		return nil, jsapi.WithText(jsapi.CodeBadRequest, problem)
 	}
-	return func() { j.release.begin(filters) }, nil
+	return func() { j.handover.beginHandover(filters) }, nil
 }
 
-func (r *taskRelease) inSteps() bool { return r.j.q.g.hasLevel(feature.IndexRepair) }
+func (r *taskHandover) inSteps() bool { return r.consumer.queue.group.hasLevel(feature.IndexRepair) }
 
-// check returns why the service cannot release the jobs that some filters select, or "".
-func (r *taskRelease) check(filters []string) (problem string) {
-	q := r.j.q
+// checkMovable returns why the service cannot release the jobs that some filters select, or "".
+func (r *taskHandover) checkMovable(filters []string) (problem string) {
+	q := r.consumer.queue
 	if to := q.defaultConsumer(); to == nil || to.Indexing() {
 		return "the queue's default consumer is missing or still indexing: try again once it takes jobs"
 	}
-	for seq := range r.j.sched.Leases {
-		if m := q.s.Planned(seq); m != nil && jsapi.SubjectListsOverlap(filters, []string{m.Subject}) {
+	for seq := range r.consumer.scheduler.Leases {
+		if m := q.planned.Planned(seq); m != nil && jsapi.SubjectListsOverlap(filters, []string{m.Subject}) {
 			return fmt.Sprintf("job %d is running, and cannot move now: try again, or cancel it", seq)
 		}
 	}
 	// Without steps, all jobs move in one envelope, so estimate that work first.
-	for from, work := uint64(1), 0; !r.inSteps() && from <= q.s.State().LastSeq; {
+	for from, work := uint64(1), 0; !r.inSteps() && from <= q.planned.State().LastSeq; {
 		var m *record.Message
-		m, from = r.j.nextStored(from, filters)
+		m, from = r.consumer.nextStored(from, filters)
 		if m != nil {
 			work += 1 + len(m.Payload)/jsapi.MaxJobData
-		} else if from <= q.s.Applied().LastSeq {
+		} else if from <= q.planned.Applied().LastSeq {
 			work += IndexStep / 16 // a search without a match has read many rows
 		}
 		if work > maxReleased {
@@ -62,64 +62,66 @@ func (r *taskRelease) check(filters []string) (problem string) {
 
 // beginHandover is called after the service's filters have changed, and takes the first step. If a handover is in progress,
 // it starts again with the filters of both.
-func (r *taskRelease) begin(filters []string) {
-	j := r.j
-	state := r.j.q.s.State()
-	if !r.active() {
+func (r *taskHandover) beginHandover(filters []string) {
+	j := r.consumer
+	state := r.consumer.queue.planned.State()
+	if !r.inProgress() {
 		r.filters = filters
 	} else if r.filters != nil {
 		r.filters = append(r.filters, filters...)
 	}
-	j.sched.Handover().SetRemaining(max(state.FirstSeq, 1), state.LastSeq)
-	r.track()
+	j.scheduler.Handover().SetRemaining(max(state.FirstSeq, 1), state.LastSeq)
+	r.updateRegistry()
 	if j.Indexing() {
 		r.rescanOthers()
 	}
-	for !r.inSteps() && r.active() && j.q.g.Planner.Planning() {
-		r.step()
+	for !r.inSteps() && r.inProgress() && j.queue.group.Planner.Planning() {
+		r.moveNextJobs()
 	}
 	j.indexStep()
-	j.changed()
+	j.recordAndDispatch()
 }
 
 // rescanOthers makes the other consumers search for the released jobs that the service's index lacks.
-func (r *taskRelease) rescanOthers() {
-	state := r.j.q.s.State()
-	for other := range r.j.q.allConsumers {
-		if other != r.j && !other.c.Gone() && r.active() {
-			other.sched.Rescan(state.FirstSeq, state.LastSeq)
-			other.written()
+func (r *taskHandover) rescanOthers() {
+	state := r.consumer.queue.planned.State()
+	for other := range r.consumer.queue.allConsumers {
+		if other != r.consumer && !other.handle.Gone() && r.inProgress() {
+			other.scheduler.Rescan(state.FirstSeq, state.LastSeq)
+			other.recordChanges()
 			other.continueIndexing()
 		}
 	}
 }
 
-func (r *taskRelease) active() bool { return !r.j.c.Gone() && r.j.sched.Handover().Active() }
+func (r *taskHandover) inProgress() bool {
+	return !r.consumer.handle.Gone() && r.consumer.scheduler.Handover().Active()
+}
 
 // afterLoad is called after each Load of the scheduler.
-func (r *taskRelease) loaded() {
+func (r *taskHandover) afterLoad() {
 	r.filters = nil
-	r.track()
+	r.updateRegistry()
 }
 
 // updateRegistry keeps Queue.handingOver up to date.
-func (r *taskRelease) track() {
-	if r.j.sched.Handover().Active() {
-		r.j.q.releasing[r.j] = struct{}{}
+func (r *taskHandover) updateRegistry() {
+	if r.consumer.scheduler.Handover().Active() {
+		r.consumer.queue.handingOver[r.consumer] = struct{}{}
 	} else {
-		delete(r.j.q.releasing, r.j)
+		delete(r.consumer.queue.handingOver, r.consumer)
 	}
 }
 
-func (r *taskRelease) step() {
-	j := r.j
-	handover := r.j.sched.Handover()
+func (r *taskHandover) moveNextJobs() {
+	j := r.consumer
+	handover := r.consumer.scheduler.Handover()
 	from, last := handover.Remaining()
-	next := j.scan(from, last, r.filters, handoverStep, func(m *record.Message) {
-		if job, ok := j.q.rules.Read(m); ok {
-			j.passOn(m.Subject, &job)
+	next := j.scanStream(from, last, r.filters, handoverStep, func(m *record.Message) {
+		if job, ok := j.queue.rules.Read(m); ok {
+			j.transferJob(m.Subject, &job)
 		}
 	})
 	handover.SetRemaining(next, last)
-	r.track()
+	r.updateRegistry()
 }

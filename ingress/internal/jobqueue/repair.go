@@ -24,150 +24,153 @@ const (
 // Replicas copy an index without reading it, so another leader would find the same fault. A corrupt disk is different: the
 // store fails the read, which ends the term before anything is planned from it.
 type indexRepair struct {
-	j       *jobConsumer
-	cause   error // set from the report of a fault until its rebuild ends
-	pending bool  // a repairOp waits
-	ended   int64 // when the last rebuild of this term ended, or 0
+	consumer  *jobConsumer
+	cause     error // set from the report of a fault until its rebuild ends
+	pending   bool  // a repairOp waits
+	rebuiltAt int64 // when the last rebuild of this term ended, or 0
 }
 
 // reportSchedulerError is reportFault for an error of the scheduler, whose changes may then be committed only together with
 // the start of a rebuild. If the cluster cannot rebuild indexes yet, the term ends instead.
-func (r *indexRepair) fail(cause error) {
-	j := r.j
-	if !r.allowed() {
-		j.q.g.Planner.Fatal(fmt.Errorf("consumer %s of job queue %s: %w", j.c.Config().Name, j.q.st.Row.Name, cause))
+func (r *indexRepair) reportSchedulerError(cause error) {
+	j := r.consumer
+	if !r.canRebuild() {
+		err := fmt.Errorf("consumer %s of job queue %s: %w", j.handle.Config().Name, j.queue.stream.Row.Name, cause)
+		j.queue.group.Planner.Fatal(err)
 	}
-	r.report(cause)
+	r.reportFault(cause)
 }
 
 // reportFault logs the fault and schedules a rebuild. It changes no scheduler, so a scheduler's callback may call it.
-func (r *indexRepair) report(cause error) {
-	g := r.j.q.g
+func (r *indexRepair) reportFault(cause error) {
+	g := r.consumer.queue.group
 	if g.Planner.Err() != nil {
 		return
 	}
 	if r.cause == nil {
 		r.cause = cause
-		r.log().Error("a job index is inconsistent; its consumer starts no job while it is rebuilt", zap.Error(cause))
-		g.Faults.set(r, r.describe(), false)
+		r.consumerLog().Error("a job index is inconsistent; its consumer starts no job while it is rebuilt",
+			zap.Error(cause))
+		g.Faults.set(r, r.describeFault(), false)
 	}
-	if !r.pending && r.due() {
+	if !r.pending && r.needsRebuild() {
 		r.pending = true
-		g.Post(r.submit)
+		g.Post(r.submitRebuild)
 	}
 }
 
-func (r *indexRepair) allowed() bool { return r.j.q.g.hasLevel(feature.IndexRepair) }
+func (r *indexRepair) canRebuild() bool { return r.consumer.queue.group.hasLevel(feature.IndexRepair) }
 
-// due reports whether a rebuild must begin, or begin again.
-func (r *indexRepair) due() bool {
-	return r.j.sched.Err() != nil || r.cause != nil && !r.j.sched.Rebuild().Active()
+// needsRebuild reports whether a rebuild must begin, or begin again.
+func (r *indexRepair) needsRebuild() bool {
+	return r.consumer.scheduler.Err() != nil || r.cause != nil && !r.consumer.scheduler.Rebuild().Active()
 }
 
 // submitRebuild submits a repairOp as soon as the queue is loaded and the cluster can rebuild indexes.
-func (r *indexRepair) submit() {
-	q := r.j.q
+func (r *indexRepair) submitRebuild() {
+	q := r.consumer.queue
 	switch {
-	case r.j.c.Gone() || q.st.Gone:
+	case r.consumer.handle.Gone() || q.stream.Gone:
 		r.pending = false
-	case q.loading || !r.allowed():
-		q.g.Later(repairPoll, r.submit)
+	case q.loading || !r.canRebuild():
+		q.group.Later(repairPoll, r.submitRebuild)
 	default:
-		q.submitTask(&repairOp{r: r})
+		q.submitBackgroundOp(&repairOp{repair: r})
 	}
 }
 
 // afterLoad is called after each Load of the scheduler.
-func (r *indexRepair) loaded() {
-	r.j.check()
+func (r *indexRepair) afterLoad() {
+	r.consumer.checkScheduler()
 	if r.cause != nil {
-		r.report(r.cause)
-	} else if r.j.sched.Rebuild().Active() {
-		r.report(fmt.Errorf("%w: its rebuild was interrupted", jobs.ErrCorrupt))
+		r.reportFault(r.cause)
+	} else if r.consumer.scheduler.Rebuild().Active() {
+		r.reportFault(fmt.Errorf("%w: its rebuild was interrupted", jobs.ErrCorrupt))
 	}
 }
 
 // beforeFlush keeps a scheduler that has failed, or has miscounted, from storing its changes without a rebuild.
 func (r *indexRepair) beforeFlush() {
-	r.j.check()
-	if err := r.j.sched.Census().Verify(); err != nil {
-		r.report(err)
+	r.consumer.checkScheduler()
+	if err := r.consumer.scheduler.Census().Verify(); err != nil {
+		r.reportFault(err)
 	}
-	r.begin()
+	r.beginRebuild()
 }
 
-// beginRebuild starts a rebuild in the forming envelope, if one is needed. Its steps wait for repairPause after the last one.
-func (r *indexRepair) begin() {
-	j := r.j
-	if !r.due() || !r.allowed() {
+// beginRebuild starts a rebuild in the forming envelope, if one is needed. Its steps wait for repairPause after the last
+// one.
+func (r *indexRepair) beginRebuild() {
+	j := r.consumer
+	if !r.needsRebuild() || !r.canRebuild() {
 		return
 	}
-	now := j.q.now()
+	now := j.queue.now()
 	notBefore := int64(0)
-	if j.sched.Rebuild().Active() {
+	if j.scheduler.Rebuild().Active() {
 		notBefore = now + repairPause
-	} else if r.ended != 0 {
-		notBefore = r.ended + repairPause
+	} else if r.rebuiltAt != 0 {
+		notBefore = r.rebuiltAt + repairPause
 	}
-	j.sched.Rebuild().Begin(notBefore, now)
-	j.written()
-	j.release.rescanOthers()
+	j.scheduler.Rebuild().Begin(notBefore, now)
+	j.recordChanges()
+	j.handover.rescanOthers()
 	j.continueIndexing()
 }
 
 // finishRebuild is called after the last step of a rebuild.
-func (r *indexRepair) finish() {
-	j := r.j
+func (r *indexRepair) finishRebuild() {
+	j := r.consumer
 	r.cause = nil
-	r.ended = j.q.now()
-	r.log().Warn("a job index was rebuilt; its consumer starts jobs again")
-	j.q.g.Faults.set(r, r.describe(), true)
+	r.rebuiltAt = j.queue.now()
+	r.consumerLog().Warn("a job index was rebuilt; its consumer starts jobs again")
+	j.queue.group.Faults.set(r, r.describeFault(), true)
 	j.continueReview()
 	j.continueCensus()
-	j.q.g.Post(func() { verifyCounts(j.q) })
+	j.queue.group.Post(func() { verifyCounts(j.queue) })
 }
 
 // close is called when the consumer is deleted, or moves to another group.
-func (r *indexRepair) close() { r.j.q.g.Faults.remove(r) }
+func (r *indexRepair) close() { r.consumer.queue.group.Faults.remove(r) }
 
-func (r *indexRepair) log() *zap.Logger {
-	row := &r.j.q.st.Row
-	return r.j.q.g.Log.With(zap.String("account", row.Account), zap.String("stream", row.Name),
-		zap.String("consumer", r.j.c.Config().Name))
+func (r *indexRepair) consumerLog() *zap.Logger {
+	row := &r.consumer.queue.stream.Row
+	return r.consumer.queue.group.Log.With(zap.String("account", row.Account), zap.String("stream", row.Name),
+		zap.String("consumer", r.consumer.handle.Config().Name))
 }
 
-// warning returns the text for the consumer's info, or "".
-func (r *indexRepair) warning() string {
+// warningText returns the text for the consumer's info, or "".
+func (r *indexRepair) warningText() string {
 	switch {
-	case r.cause != nil && !r.allowed():
+	case r.cause != nil && !r.canRebuild():
 		return fmt.Sprintf("The %v. It is rebuilt automatically once every node is upgraded.", r.cause)
 	case r.cause != nil:
 		return fmt.Sprintf("The %v. It is being rebuilt; until then no job starts, and the counts are too low.", r.cause)
-	case r.ended != 0 && r.j.q.now()-r.ended < warnFor:
+	case r.rebuiltAt != 0 && r.consumer.queue.now()-r.rebuiltAt < warningLifetime:
 		return "The job index was inconsistent, and has been rebuilt. No action is needed unless this repeats."
 	}
 	return ""
 }
 
-func (r *indexRepair) describe() string {
-	row := &r.j.q.st.Row
-	name := r.j.c.Config().Name
-	return fmt.Sprintf("consumer %q of job queue %q in account %q: %s", name, row.Name, row.Account, r.warning())
+func (r *indexRepair) describeFault() string {
+	row := &r.consumer.queue.stream.Row
+	name := r.consumer.handle.Config().Name
+	return fmt.Sprintf("consumer %q of job queue %q in account %q: %s", name, row.Name, row.Account, r.warningText())
 }
 
 // repairOp begins a rebuild, unless an envelope with other changes of the scheduler has done so.
 type repairOp struct {
 	plan.OpBase
-	r *indexRepair
+	repair *indexRepair
 }
 
 // Plan implements plan.Op.
 func (o *repairOp) Plan(*plan.Planner) uint64 {
-	o.r.pending = false
-	if o.r.j.live() {
-		o.r.begin()
+	o.repair.pending = false
+	if o.repair.consumer.canChange() {
+		o.repair.beginRebuild()
 	}
-	return o.r.j.q.st.DependsOn()
+	return o.repair.consumer.queue.stream.DependsOn()
 }
 
 // Done implements plan.Op.
@@ -180,39 +183,39 @@ func (o *repairOp) Fail(bool) {}
 // index is at fault, so the indexes are rebuilt one after the other, each once in a term, starting with the default
 // consumer's.
 func verifyCounts(q *Queue) {
-	if !q.live() {
+	if !q.canChange() {
 		return
 	}
-	if !q.g.Planner.Planning() {
-		q.g.Later(repairPoll, func() { verifyCounts(q) })
+	if !q.group.Planner.Planning() {
+		q.group.Later(repairPoll, func() { verifyCounts(q) })
 		return
 	}
 	var indexed uint64
 	var suspect *jobConsumer
 	complete := true
 	for j := range q.allConsumers {
-		if j.c.Gone() {
+		if j.handle.Gone() {
 			continue
 		}
-		if err := j.sched.Census().VerifyRows(); err != nil {
-			j.repair.report(err)
+		if err := j.scheduler.Census().VerifyRows(); err != nil {
+			j.repair.reportFault(err)
 		}
-		j.check()
-		indexed += j.sched.Census().Jobs()
+		j.checkScheduler()
+		indexed += j.scheduler.Census().Jobs()
 		complete = complete && !j.Indexing() && j.repair.cause == nil
-		if j.repair.ended == 0 && (suspect == nil || j == q.defaultConsumer()) {
+		if j.repair.rebuiltAt == 0 && (suspect == nil || j == q.defaultConsumer()) {
 			suspect = j
 		}
 	}
 	if !complete || suspect == nil {
 		return
 	}
-	schedules := q.schedules().Count(maxCountedSchedules)
-	stored := q.s.State().Messages - min(schedules, q.s.State().Messages)
+	schedules := q.scheduleRows().Count(maxCountedSchedules)
+	stored := q.planned.State().Messages - min(schedules, q.planned.State().Messages)
 	// Without a default consumer, jobs may be in no index. With too many schedules to count, stored is too high.
 	mustMatch := schedules < maxCountedSchedules && q.defaultConsumer() != nil
 	if indexed > stored || indexed < stored && mustMatch {
-		suspect.repair.report(fmt.Errorf("%w: the queue has %d jobs, but its consumers count %d",
+		suspect.repair.reportFault(fmt.Errorf("%w: the queue has %d jobs, but its consumers count %d",
 			jobs.ErrCorrupt, stored, int64(indexed)))
 	}
 }
@@ -251,7 +254,7 @@ func (f *IndexFaults) Describe() (inconsistent, rebuilt []string) {
 	for _, fault := range f.faults {
 		if !fault.rebuilt {
 			inconsistent = append(inconsistent, fault.text)
-		} else if time.Since(fault.since) < time.Duration(warnFor) {
+		} else if time.Since(fault.since) < time.Duration(warningLifetime) {
 			rebuilt = append(rebuilt, fault.text)
 		}
 	}

@@ -14,24 +14,24 @@ import (
 // in one message.
 type repliesOp struct {
 	plan.OpBase
-	j       *jobConsumer
-	reply   string
-	worker  any // the name for jobs.Scheduler.SetWorker, or nil
-	size    int // in Group.ackBytes
-	entries []replyEntry
-	open    int // entries without an answer, plus one until AckMany has returned
+	consumer   *jobConsumer
+	inbox      string
+	worker     any // the name for jobs.Scheduler.SetWorker, or nil
+	size       int // in Group.ackBytes
+	entries    []replyEntry
+	unanswered int // entries without an answer, plus one until AckMany has returned
 }
 
 // replyEntry is one reply of a repliesOp.
 type replyEntry struct {
-	ack      ackOp
-	of       *repliesOp
-	planned  bool // repliesOp.Plan plans it; otherwise it is answered already, or is an operation of its own
-	noRoom   bool // the answers to earlier entries fill the message
-	deferred bool // the failure jobs of earlier entries fill the envelope, so the worker must repeat this reply
-	answer   []byte
-	answered bool
-	fenced   bool // the answer may be sent only while this node leads; see answerLeaseLost
+	ack         ackOp
+	message     *repliesOp
+	planned     bool // repliesOp.Plan plans it; otherwise it is answered already, or is an operation of its own
+	answersFull bool // the answers to earlier entries fill the message
+	deferred    bool // the failure jobs of earlier entries fill the envelope, so the worker must repeat this reply
+	answer      []byte
+	answered    bool
+	leaderOnly  bool // the answer may be sent only while this node leads; see answerLeaseLost
 }
 
 // replyOverhead is about the size of a replyEntry.
@@ -39,7 +39,7 @@ const replyOverhead = 512
 
 // AckMany implements consumer.Jobs.
 func (j *jobConsumer) AckMany(prefix string, header, body []byte, reply string) {
-	g := j.q.g
+	g := j.queue.group
 	count, _ := coalesce.Count(header)
 	fields, err := coalesce.Parse(body, count, coalesce.ReplyFields)
 	size := leader.EventOverhead + len(reply) + len(header) + len(body) + count*replyOverhead
@@ -51,31 +51,32 @@ func (j *jobConsumer) AckMany(prefix string, header, body []byte, reply string) 
 		j.rejectMany(reply, err.Error())
 		return
 	case g.ackBytes+size > maxAckBytes:
-		j.q.out.Send(reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
+		j.queue.sender.Send(reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
 		return
 	}
-	j.m.Used(g.Clock.Now())
+	j.delivery.Used(g.Clock.Now())
 	g.ackBytes += size
-	o := &repliesOp{j: j, reply: reply, size: size, entries: make([]replyEntry, count), open: count + 1}
+	o := &repliesOp{consumer: j, inbox: reply, size: size, entries: make([]replyEntry, count), unanswered: count + 1}
 	if name, _ := jsapi.HeaderGet(header, jsapi.HdrJobWorker); len(name) > 0 {
 		o.worker = cutWorkerName(string(name))
 	}
-	o.read(prefix, fields)
-	j.q.submit(o)
+	o.parseReplies(prefix, fields)
+	j.queue.submitOp(o)
 	for i := range o.entries {
-		if e := &o.entries[i]; !e.planned && !e.answered && e.ack.wait != nil {
-			j.q.st.Submit(&e.ack) // in the lane of publishes, so that it follows the children that the worker has published
+		if e := &o.entries[i]; !e.planned && !e.answered && e.ack.awaitedBatches != nil {
+			// Use the lane of publishes, so that the wait follows the children that the worker has published.
+			j.queue.stream.Submit(&e.ack)
 		}
 	}
 	o.countAnswer()
 }
 
 func (j *jobConsumer) rejectMany(reply, cause string) {
-	(&ackOp{j: j, reply: reply}).reject("-ERR " + cause)
+	(&ackOp{consumer: j, inbox: reply}).rejectReply("-ERR " + cause)
 }
 
 // parseReplies fills in the entries, and answers those that are rejected.
-func (o *repliesOp) read(prefix string, fields coalesce.Fields) {
+func (o *repliesOp) parseReplies(prefix string, fields coalesce.Fields) {
 	const typicalNumbers = 48
 	var subjects strings.Builder // converts them to strings with one allocation
 	subjects.Grow(len(o.entries) * (len(prefix) + typicalNumbers))
@@ -87,20 +88,20 @@ func (o *repliesOp) read(prefix string, fields coalesce.Fields) {
 		body := fields.Next()
 		tok, ok := jsapi.ParseAckReply(subject)
 		e := &o.entries[i]
-		e.of = o
+		e.message = o
 		e.ack = ackOp{
-			j: o.j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, deliveries: tok.Delivered, published: tok.Timestamp,
-			ack: jsapi.ParseAck(body), reply: o.reply, entry: e,
+			consumer: o.consumer, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, deliveries: tok.Delivered,
+			published: tok.Timestamp, ack: jsapi.ParseAck(body), inbox: o.inbox, entry: e,
 		}
 		if !ok || !hasAckPrefix(subject, prefix) || e.ack.ack.Kind == jsapi.AckNext {
-			e.ack.reject(jsapi.ReplyErrUnknown)
-		} else if o.j.c.IsStale(&tok) {
+			e.ack.rejectReply(jsapi.ReplyErrUnknown)
+		} else if o.consumer.handle.IsStale(&tok) {
 			e.ack.answerLeaseLost()
-		} else if rejection := e.ack.parse(header, body); rejection != "" {
-			e.ack.reject(rejection)
+		} else if rejection := e.ack.parseReply(header, body); rejection != "" {
+			e.ack.rejectReply(rejection)
 		} else {
-			e.planned = e.ack.wait == nil
-			o.j.q.unplanned++
+			e.planned = e.ack.awaitedBatches == nil
+			o.consumer.queue.unplannedAcks++
 		}
 	}
 }
@@ -114,19 +115,19 @@ func hasAckPrefix(subject, prefix string) bool {
 
 // Plan implements plan.Op.
 func (o *repliesOp) Plan(p *plan.Planner) (dependsOn uint64) {
-	q := o.j.q
-	room := q.out.MaxPayload()
-	written := q.failures.written
+	q := o.consumer.queue
+	freeBytes := q.sender.MaxPayload()
+	written := q.failures.storedBytes
 	for i := range o.entries {
 		e := &o.entries[i]
-		if o.worker != nil && !e.answered && o.j.live() {
-			o.j.sched.SetWorker(e.ack.seq, e.ack.consumerSeq, o.worker)
+		if o.worker != nil && !e.answered && o.consumer.canChange() {
+			o.consumer.scheduler.SetWorker(e.ack.seq, e.ack.consumerSeq, o.worker)
 		}
 		if e.planned {
-			e.noRoom = room <= 0
-			e.deferred = q.failures.written-written >= plan.StepBytes
+			e.answersFull = freeBytes <= 0
+			e.deferred = q.failures.storedBytes-written >= plan.StepBytes
 			dependsOn = max(dependsOn, e.ack.Plan(p))
-			room -= len(e.ack.signal)
+			freeBytes -= len(e.ack.answer)
 		}
 	}
 	return dependsOn
@@ -146,28 +147,28 @@ func (o *repliesOp) Fail(bool) {}
 
 // countAnswer sends the answers once the last one is known.
 func (o *repliesOp) countAnswer() {
-	o.open--
-	if o.open > 0 {
+	o.unanswered--
+	if o.unanswered > 0 {
 		return
 	}
-	q := o.j.q
-	q.g.ackBytes -= o.size
+	q := o.consumer.queue
+	q.group.ackBytes -= o.size
 	// An answer that does not fit becomes AnswerAgain. The first one is always sent, so the worker makes progress.
-	send := q.out.Send
+	send := q.sender.Send
 	body := make([]byte, 0, len(o.entries)*coalesce.FieldOverhead)
-	room := q.out.MaxPayload() - len(o.entries)*(coalesce.FieldOverhead+len(coalesce.AnswerAgain)) - answerHeaderRoom
+	freeBytes := q.sender.MaxPayload() - len(o.entries)*(coalesce.FieldOverhead+len(coalesce.AnswerAgain)) - answerHeaderRoom
 	for i := range o.entries {
 		e := &o.entries[i]
 		switch {
-		case e.fenced && q.g.Term.Check() != nil, len(e.answer) > max(room, len(coalesce.AnswerAgain)) && i > 0:
+		case e.leaderOnly && q.group.Term.Check() != nil, len(e.answer) > max(freeBytes, len(coalesce.AnswerAgain)) && i > 0:
 			e.answer = []byte(coalesce.AnswerAgain)
-		case e.fenced:
-			send = q.out.SendFenced
+		case e.leaderOnly:
+			send = q.sender.SendFenced
 		}
 		body = coalesce.AppendField(body, e.answer)
-		room -= len(e.answer)
+		freeBytes -= len(e.answer)
 	}
-	send(o.reply, coalesce.AppendHeader(make([]byte, 0, answerHeaderRoom), len(o.entries)), body)
+	send(o.inbox, coalesce.AppendHeader(make([]byte, 0, answerHeaderRoom), len(o.entries)), body)
 }
 
 // answerHeaderRoom is enough bytes for the header block of the answers.
@@ -177,18 +178,18 @@ const answerHeaderRoom = 40
 func (e *replyEntry) setAnswer(body []byte) {
 	if !e.answered {
 		e.answer, e.answered = body, true
-		e.of.countAnswer()
+		e.message.countAnswer()
 	}
 }
 
 // answerLeaseLost answers only while this node leads: a later leader may have made the delivery, and answers itself.
 func (o *ackOp) answerLeaseLost() {
-	switch q := o.j.q; {
+	switch q := o.consumer.queue; {
 	case o.entry != nil:
-		o.entry.fenced = true
+		o.entry.leaderOnly = true
 		o.entry.setAnswer([]byte(jsapi.ReplyErrLeaseLost))
-	case o.reply != "" && q.g.Term.Check() == nil:
-		q.out.SendFenced(o.reply, nil, []byte(jsapi.ReplyErrLeaseLost))
+	case o.inbox != "" && q.group.Term.Check() == nil:
+		q.sender.SendFenced(o.inbox, nil, []byte(jsapi.ReplyErrLeaseLost))
 	}
 }
 

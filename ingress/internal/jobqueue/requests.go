@@ -16,7 +16,7 @@ import (
 func (q *Queue) Call(ac *api.Call, age time.Duration) {
 	switch {
 	case ac.Req.Verb == jsapi.VerbStreamRelease:
-		q.release(ac)
+		q.answerRelease(ac)
 	case q == nil:
 		ac.Error(control.ErrNotAQueue(ac.Req.Stream))
 	case ac.Req.Verb == jsapi.VerbJobWorkers:
@@ -37,27 +37,28 @@ func Search(st *leader.Stream, q *Queue, ac *api.Call) {
 
 // controlIndex implements control.Index, through which the JOB requests read and change the queue's schedulers. That
 // interface documents the methods. Those for a particular feature are in the feature's file.
-type jobIndex struct{ q *Queue }
+type controlIndex struct{ queue *Queue }
 
-func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
-	now := x.q.now()
-	defer x.q.failures.describe(info)
-	x.q.steps.Describe(info, now)
-	j := x.q.holderOf(info.Subject, job)
+func (x controlIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
+	now := x.queue.now()
+	defer x.queue.failures.describeJob(info)
+	x.queue.steps.Describe(info, now)
+	j := x.queue.holderOf(info.Subject, job)
 	if j == nil {
-		job.Due = cmp.Or(x.q.journals.Due(job.Seq), x.q.steps.Due(job.Seq), job.CorrectedDue(x.q.g.Clock.Timeline()))
+		delayEnd := job.CorrectedDue(x.queue.group.Clock.Timeline())
+		job.Due = cmp.Or(x.queue.journals.Due(job.Seq), x.queue.steps.Due(job.Seq), delayEnd)
 		job.Describe(info, now)
-		x.q.workflows.describe(info, job)
-		x.q.suspensions.describe(info, now)
+		x.queue.batches.describeJob(info, job)
+		x.queue.suspensions.describeWaits(info, now)
 		info.HeldBy = jsapi.HeldByNoConsumer
 		return
 	}
-	info.Consumer = j.c.Config().Name
-	j.sched.Describe(job, info, now)
-	x.q.workflows.describe(info, job)
+	info.Consumer = j.handle.Config().Name
+	j.scheduler.Describe(job, info, now)
+	x.queue.batches.describeJob(info, job)
 	switch info.State {
 	case jsapi.JobRunning:
-		info.Worker = j.WorkerName(j.sched.Worker(job.Seq))
+		info.Worker = j.WorkerName(j.scheduler.Worker(job.Seq))
 	case jsapi.JobBlocked:
 		info.HeldBy = jsapi.HeldByKey
 		info.Holder = j.keyHolder(job)
@@ -72,22 +73,22 @@ func (x jobIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 		info.HeldBy = j.heldBy(job, now)
 	default:
 	}
-	x.q.suspensions.describe(info, now)
+	x.queue.suspensions.describeWaits(info, now)
 	j.describePutOff(info)
-	j.check()
+	j.checkScheduler()
 }
 
 // keyHolder returns the job that has a lease on the key of a blocked job, or else the first job of that key.
 func (j *jobConsumer) keyHolder(job *jobs.Job) uint64 {
-	if seq, ok := j.sched.KeyLeased(job.Key); ok {
+	if seq, ok := j.scheduler.KeyLeased(job.Key); ok {
 		return seq
 	}
-	first, _ := j.sched.KeyOwner(job.Key)
-	for peer := range j.peers() {
-		if seq, ok := peer.sched.KeyLeased(job.Key); ok {
+	first, _ := j.scheduler.KeyOwner(job.Key)
+	for peer := range j.keyPeers() {
+		if seq, ok := peer.scheduler.KeyLeased(job.Key); ok {
 			return seq
 		}
-		if seq, ok := peer.sched.KeyOwner(job.Key); ok {
+		if seq, ok := peer.scheduler.KeyOwner(job.Key); ok {
 			first = min(first, seq)
 		}
 	}
@@ -99,30 +100,30 @@ func (j *jobConsumer) keyHolder(job *jobs.Job) uint64 {
 
 // heldBy returns why a ready job is not running.
 func (j *jobConsumer) heldBy(job *jobs.Job, now int64) jsapi.JobHold {
-	if j.m.Config().PauseUntil > now {
+	if j.delivery.Config().PauseUntil > now {
 		return jsapi.HeldByPaused
 	}
 	otherwise := jsapi.HeldByBacklog
-	if j.sched.Reserved(job.Seq) {
+	if j.scheduler.Reserved(job.Seq) {
 		otherwise = jsapi.HeldByWorkflowWorker
-	} else if j.sched.Info().Running == 0 && j.m.Info(now).NumWaiting == 0 {
+	} else if j.scheduler.Info().Running == 0 && j.delivery.Info(now).NumWaiting == 0 {
 		otherwise = jsapi.HeldByNoWorker
 	}
-	return cmp.Or(j.sched.Limited(job, now), otherwise)
+	return cmp.Or(j.scheduler.Limited(job, now), otherwise)
 }
 
-func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
+func (x controlIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 	if state == jsapi.JobWaiting { // to a scheduler it is delayed
 		state = jsapi.JobDelayed
 	}
 	// A job that no consumer has indexed is ready or delayed, so the lists of those states need complete indexes.
-	indexed := x.q.defaultConsumer() != nil
-	for j := range x.q.allConsumers {
-		if j.c.Gone() {
+	indexed := x.queue.defaultConsumer() != nil
+	for j := range x.queue.allConsumers {
+		if j.handle.Gone() {
 			continue
 		}
-		seqs, ok := j.sched.Find(state, x.q.now())
-		j.check()
+		seqs, ok := j.scheduler.Find(state, x.queue.now())
+		j.checkScheduler()
 		if !ok {
 			return nil, false
 		}
@@ -132,50 +133,50 @@ func (x jobIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 	return all, indexed || state != jsapi.JobReady && state != jsapi.JobDelayed
 }
 
-func (x jobIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
-	q := x.q
+func (x controlIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
+	q := x.queue
 	j := q.holderOf(subject, job)
 	now := q.now()
-	if m := q.s.Planned(job.Seq); m != nil {
-		j.postpone(m) // after a correction of the clock, its wait may only seem to be over
+	if m := q.planned.Planned(job.Seq); m != nil {
+		j.postponeIfEarly(m) // after a correction of the clock, its wait may only seem to be over
 	}
-	moved := j.sched.Move(job, due, now)
+	moved := j.scheduler.Move(job, due, now)
 	switch waits := q.journals.Waits(job.Seq, now); {
 	case !moved:
 	case waits != nil && waits.Earliest().Until == 0: // a workflow without a deadline; its next run sends its waits again
 		q.journals.Wake(job.Seq, now)
 	case waits != nil: // a workflow, whose earliest deadline moves
-		j.sched.Move(job, q.journals.MoveDeadline(job.Seq, due, now), now)
+		j.scheduler.Move(job, q.journals.MoveDeadline(job.Seq, due, now), now)
 	default:
 		if at != 0 {
-			j.sched.MoveTo(job, at, now)
+			j.scheduler.MoveTo(job, at, now)
 		}
-		q.workflows.endWait(job)
+		q.batches.endWait(job)
 		q.steps.Reschedule(job.Seq, due, now)
 	}
-	j.changed()
+	j.recordAndDispatch()
 	return moved
 }
 
-func (x jobIndex) Cancel(subject string, seq uint64) { x.q.cancel(subject, seq, false) }
+func (x controlIndex) Cancel(subject string, seq uint64) { x.queue.cancelJob(subject, seq, false) }
 
 // cancelJob removes a job. If it is running, its worker learns that from the answer to its next reply. For cascaded, see
 // endCause.
-func (q *Queue) cancel(subject string, seq uint64, cascaded bool) {
-	q.end(seq, cause{state: jsapi.JobCancelled, cascaded: cascaded})
+func (q *Queue) cancelJob(subject string, seq uint64, cascaded bool) {
+	q.endJob(seq, endCause{state: jsapi.JobCancelled, cascaded: cascaded})
 	if j := q.runnerOf(subject, seq); j != nil {
-		j.sched.Cancel(seq)
-		j.written()
+		j.scheduler.Cancel(seq)
+		j.recordChanges()
 	}
 }
 
-func (x jobIndex) Finish(seq uint64, result []byte) {
-	x.q.end(seq, cause{state: jsapi.JobDone, result: result})
+func (x controlIndex) Finish(seq uint64, result []byte) {
+	x.queue.endJob(seq, endCause{state: jsapi.JobDone, result: result})
 }
 
-func (x jobIndex) CancelBatch(name jobs.Name) {
-	x.q.workflows.batches.Cancel(name)
-	x.q.workflows.changed()
+func (x controlIndex) CancelBatch(name jobs.Name) {
+	x.queue.batches.set.Cancel(name)
+	x.queue.batches.scheduleNextStep()
 }
 
 // maxWorkerName is how many bytes of a worker's name are kept.
@@ -186,7 +187,7 @@ const maxWorkerName = 255
 func (j *jobConsumer) WorkerName(worker any) string {
 	name, named := worker.(string)
 	if !named && worker != nil {
-		name = j.q.out.ReceiverName(worker)
+		name = j.queue.sender.ReceiverName(worker)
 	}
 	return cutWorkerName(name)
 }

@@ -12,91 +12,91 @@ import (
 )
 
 // redrivePause is the pause between two attempts to redrive a job into a queue that is full.
-const resumePause = time.Second
+const redrivePause = time.Second
 
 // Skip implements control.Index. It counts a dead job as done, and starts to redrive the jobs that died because of it.
-func (x jobIndex) Skip(seq uint64, links jobs.Links, result []byte) {
-	w := x.q.workflows
+func (x controlIndex) Skip(seq uint64, links jobs.Links, result []byte) {
+	c := x.queue.batches
 	ack := &history.Reply{Result: result}
-	x.q.history.Finish(seq, ack)
-	w.corrected(seq, links, ack)
-	w.batches.Resume(seq, links)
-	w.changed()
+	x.queue.history.Finish(seq, ack)
+	c.correctToDone(seq, links, ack)
+	c.set.Resume(seq, links)
+	c.scheduleNextStep()
 }
 
 // continueRedrives submits the next redriveDependentsOp for a later turn, if there is work for one.
-func (w *workflows) continueResuming() {
-	if w.batches.Resuming() && !w.resuming && w.q.live() {
-		w.resuming = true
-		w.q.deadLetters.Submit(&resumeOp{w: w})
+func (c *batchCoordinator) continueRedrives() {
+	if c.set.Resuming() && !c.redriving && c.queue.canChange() {
+		c.redriving = true
+		c.queue.deadLetters.Submit(&redriveDependentsOp{coordinator: c})
 	}
 }
 
-// resumeOp is one step of redriving the jobs that died because of a member that has since been skipped.
-type resumeOp struct {
+// redriveDependentsOp is one step of redriving the jobs that died because of a member that has since been skipped.
+type redriveDependentsOp struct {
 	plan.OpBase
-	w   *workflows
-	out publish.Appender
+	coordinator *batchCoordinator
+	appender    publish.Appender
 	// The results of Plan.
 	bytes int  // of the dead letters that it has read
 	full  bool // the queue has rejected a job
 }
 
 // Plan implements plan.Op.
-func (o *resumeOp) Plan(p *plan.Planner) uint64 {
-	w := o.w
+func (o *redriveDependentsOp) Plan(p *plan.Planner) uint64 {
+	c := o.coordinator
 	o.bytes, o.full = 0, false
-	if !w.q.live() {
+	if !c.queue.canChange() {
 		return 0
 	}
-	for left := batches.MaxStep; left > 0 && w.batches.Resuming() && o.bytes < plan.StepBytes && !p.Full(); left-- {
-		v, ok := w.batches.NextVisit()
+	for left := batches.MaxStep; left > 0 && c.set.Resuming() && o.bytes < plan.StepBytes && !p.Full(); left-- {
+		v, ok := c.set.NextVisit()
 		if !ok {
 			continue
 		}
-		o.full = o.visit(p, v) != nil
+		o.full = o.visitLetter(p, v) != nil
 		if o.full {
 			break
 		}
-		w.batches.Visited(v)
+		c.set.Visited(v)
 	}
-	w.changed()
-	return w.q.deadLetters.DependsOn()
+	c.scheduleNextStep()
+	return c.queue.deadLetters.DependsOn()
 }
 
 // visitLetter redrives a dead letter if the skipped member was the cause of its death, and then continues with the jobs that
 // depend on that one.
-func (o *resumeOp) visit(p *plan.Planner, v batches.Visit) *jsapi.Error {
-	w := o.w
-	letter := w.q.deadLetters.Get(v.Letter)
+func (o *redriveDependentsOp) visitLetter(p *plan.Planner, v batches.Visit) *jsapi.Error {
+	c := o.coordinator
+	letter := c.queue.deadLetters.Get(v.Letter)
 	if letter == nil {
 		return nil
 	}
 	o.bytes += len(letter.Header) + len(letter.Payload)
-	links := w.links(letter.Message)
+	links := c.linksOf(letter.Message)
 	dead := &batches.Casualty{Seq: letter.Job, Links: links, Dependency: letter.Reason == jsapi.JobReasonDependency}
-	if !w.batches.Blocked(v, dead) {
+	if !c.set.Blocked(v, dead) {
 		return nil
 	}
-	job, err := w.q.deadLetters.RedriveOne(p, &o.out, letter)
+	job, err := c.queue.deadLetters.RedriveOne(p, &o.appender, letter)
 	if job != nil && err == nil {
-		w.batches.Resume(job.Seq, links)
+		c.set.Resume(job.Seq, links)
 	}
 	return err
 }
 
 // Done implements plan.Op.
-func (o *resumeOp) Done(*plan.Planner) {
+func (o *redriveDependentsOp) Done(*plan.Planner) {
 	next := func() {
-		o.w.resuming = false
-		o.w.continueResuming()
+		o.coordinator.redriving = false
+		o.coordinator.continueRedrives()
 	}
 	if o.full {
-		o.w.q.g.Later(resumePause, next)
+		o.coordinator.queue.group.Later(redrivePause, next)
 	} else {
 		next()
 	}
 }
 
 // Fail implements plan.Op. The next leader continues.
-func (o *resumeOp) Fail(bool) {}
+func (o *redriveDependentsOp) Fail(bool) {}

@@ -21,11 +21,11 @@ func (q *Queue) defaultConsumer() *jobConsumer {
 // holderOf returns the consumer that has indexed a stored job, or else the one that will, or nil.
 func (q *Queue) holderOf(subject string, job *jobs.Job) *jobConsumer {
 	j := q.consumerOf(subject)
-	if d := q.defaultConsumer(); d != nil && d != j && !j.sched.Runs(job.Seq) && d.sched.Has(job) {
+	if d := q.defaultConsumer(); d != nil && d != j && !j.scheduler.Runs(job.Seq) && d.scheduler.Has(job) {
 		return d
 	}
-	for service := range q.releasing {
-		if service != j && service.release.active() && service.sched.Has(job) {
+	for service := range q.handingOver {
+		if service != j && service.handover.inProgress() && service.scheduler.Has(job) {
 			return service
 		}
 	}
@@ -35,7 +35,7 @@ func (q *Queue) holderOf(subject string, job *jobs.Job) *jobConsumer {
 // runnerOf returns the consumer that has the lease of a job, if the job is running. It is cheaper than holderOf, and also
 // works for a job that has left the queue.
 func (q *Queue) runnerOf(subject string, seq uint64) *jobConsumer {
-	if d := q.defaultConsumer(); d != nil && d.sched.Running(seq) {
+	if d := q.defaultConsumer(); d != nil && d.scheduler.Running(seq) {
 		return d
 	}
 	return q.consumerOf(subject)
@@ -43,22 +43,22 @@ func (q *Queue) runnerOf(subject string, seq uint64) *jobConsumer {
 
 // hasServices reports whether this is the default consumer and services may have claimed some of its jobs.
 func (j *jobConsumer) hasServices() bool {
-	return j.q.consumers.Len() > 1 && j.q.defaultConsumer() == j
+	return j.queue.consumers.Len() > 1 && j.queue.defaultConsumer() == j
 }
 
 // transferJob moves a job of this consumer to the consumer that takes its subject, and reports whether the job has left this
 // one. If no consumer takes the subject, the job only leaves the index.
-func (j *jobConsumer) passOn(subject string, job *jobs.Job) bool {
-	to := j.q.consumerOf(subject)
+func (j *jobConsumer) transferJob(subject string, job *jobs.Job) bool {
+	to := j.queue.consumerOf(subject)
 	switch to {
 	case j:
 		return false
 	case nil:
-		j.sched.Remove(job, j.q.now())
+		j.scheduler.Remove(job, j.queue.now())
 	default:
-		j.sched.Transfer(job, to.sched, j.q.now())
+		j.scheduler.Transfer(job, to.scheduler, j.queue.now())
 		to.noteAdoptedDead()
-		to.changed()
+		to.recordAndDispatch()
 	}
 	return true
 }
@@ -71,20 +71,20 @@ func (j *jobConsumer) noteRequeued(seq uint64) {
 }
 
 // transferRequeued calls transferJob for the jobs whose leases have just ended.
-func (j *jobConsumer) passOnRequeued() {
+func (j *jobConsumer) transferRequeued() {
 	requeued := j.requeued
 	j.requeued = nil
 	for _, seq := range requeued {
-		if m := j.q.s.Planned(seq); m != nil {
-			job, _ := j.q.rules.Read(m)
-			j.passOn(m.Subject, &job)
+		if m := j.queue.planned.Planned(seq); m != nil {
+			job, _ := j.queue.rules.Read(m)
+			j.transferJob(m.Subject, &job)
 		}
 	}
 }
 
 // readJob implements jobs.Env.Job.
 func (q *Queue) readJob(seq uint64) (job jobs.Job) {
-	if m := q.s.Planned(seq); m != nil {
+	if m := q.planned.Planned(seq); m != nil {
 		job, _ = q.rules.Read(m)
 	}
 	return job
@@ -92,20 +92,20 @@ func (q *Queue) readJob(seq uint64) (job jobs.Job) {
 
 // Rescan implements consumer.Jobs.
 func (j *jobConsumer) Rescan() {
-	if state := j.q.s.State(); state.Messages > 0 {
-		j.sched.Rescan(state.FirstSeq, state.LastSeq)
+	if state := j.queue.planned.State(); state.Messages > 0 {
+		j.scheduler.Rescan(state.FirstSeq, state.LastSeq)
 		j.indexStep()
 	}
 }
 
-// reassignJobs is called when the consumer is deleted. The default consumer then indexes the jobs of a deleted service. If the
-// default consumer itself is deleted, the services index those of their jobs that it still had.
-func (j *jobConsumer) leaveJobs() {
-	if d := j.q.defaultConsumer(); d != nil {
+// reassignJobs is called when the consumer is deleted. The default consumer then indexes the jobs of a deleted service. If
+// the default consumer itself is deleted, the services index those of their jobs that it still had.
+func (j *jobConsumer) reassignJobs() {
+	if d := j.queue.defaultConsumer(); d != nil {
 		d.Rescan()
-	} else if len(j.c.Config().Filters()) == 0 {
-		for service := range j.q.allConsumers {
-			if !service.c.Gone() {
+	} else if len(j.handle.Config().Filters()) == 0 {
+		for service := range j.queue.allConsumers {
+			if !service.handle.Gone() {
 				service.Rescan()
 			}
 		}

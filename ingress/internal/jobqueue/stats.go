@@ -25,9 +25,9 @@ func (q *Queue) PrepareStats(ac *api.Call) (reply func()) {
 		ac.Error(bad)
 		return nil
 	}
-	report.Capture(q.rows, q.stats.peek(), q.depth())
-	store, _ := q.g.Store.(jobStore) // any other store cannot hold a job queue
-	rows := &indexReader{store: store, stream: q.st.Row.ID, prefix: []byte{0, 0, 0, 0}}
+	report.Capture(q.rows, q.stats.peekUnsaved(), q.sumJobCounts())
+	store, _ := q.group.Store.(jobStore) // any other store cannot hold a job queue
+	rows := &indexReader{store: store, stream: q.stream.Row.ID, prefix: []byte{0, 0, 0, 0}}
 	return func() {
 		if out := report.Build(rows.Each); rows.err == nil {
 			ac.Answer(out)
@@ -39,10 +39,10 @@ func (q *Queue) PrepareStats(ac *api.Call) (reply func()) {
 
 // Summary returns the recent counts and the rejected publishes of the queue. They are empty for a nil Queue.
 func (q *Queue) Summary() *stats.Summary {
-	if q == nil || !q.g.hasLevel(feature.Statistics) {
+	if q == nil || !q.group.hasLevel(feature.Statistics) {
 		return new(stats.Summary)
 	}
-	return stats.ReadSummary(q.rows, q.stats.peek())
+	return stats.ReadSummary(q.rows, q.stats.peekUnsaved())
 }
 
 // Totals returns what the queue has counted since this leader loaded it, or nil for a nil Queue.
@@ -51,6 +51,6 @@ func (q *Queue) Totals() *stats.Totals {
 		return nil
 	}
 	totals := q.stats.table.Totals()
-	totals.SkippedFirings = q.st.SkippedFirings
+	totals.SkippedFirings = q.stream.SkippedFirings
 	return totals
 }

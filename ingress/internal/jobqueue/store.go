@@ -15,34 +15,34 @@ func (q *Queue) Stored(m *record.Message) {
 	q.replacedSince = 0
 	job, ok := q.rules.Read(m)
 	if !ok { // the message is a schedule
-		if q.controllable() {
-			q.schedules().Put(m.Seq, jobs.Firings{})
+		if q.supportsJobControl() {
+			q.scheduleRows().Put(m.Seq, jobs.Firings{})
 		}
 		return
 	}
-	q.stats.count(m.Subject, stats.Enqueued, 0)
+	q.stats.countEvent(m.Subject, stats.Enqueued, 0)
 	j := q.consumerOf(m.Subject)
 	if j != nil && job.Replaces {
 		q.replaceRunning(m.Subject, job.Unique)
 	}
 	q.unique.Claim(job.Unique, job.Seq)
-	if !job.Aliased || q.g.hasLevel(feature.JobAliases) {
+	if !job.Aliased || q.group.hasLevel(feature.JobAliases) {
 		q.unique.Claim(job.ID, job.Seq)
 	}
 	if began != 0 {
-		q.debounces().Continue(&job, began)
+		q.debounceRows().Continue(&job, began)
 	}
 	if j != nil {
-		j.sched.Add(&job, q.now())
+		j.scheduler.Add(&job, q.now())
 		if job.At != 0 {
-			j.postpone(m)
+			j.postponeIfEarly(m)
 		}
-		j.limitDelay(&job)
-		q.failures.holdBack(m, &job, j)
+		j.limitDebounce(&job)
+		q.failures.holdIfBlocked(m, &job, j)
 	}
-	q.workflows.stored(m, &job, j)
+	q.batches.addJob(m, &job, j)
 	if j != nil {
-		j.changed()
+		j.recordAndDispatch()
 	}
 }
 
@@ -53,15 +53,15 @@ func (q *Queue) Purged() {
 	q.steps.Purge()
 	q.failures.links.Purge()
 	q.journals.Purge()
-	q.schedules().Purge()
-	q.debounces().Purge()
-	q.workflows.batches.Purge()
-	q.workflows.changed()
+	q.scheduleRows().Purge()
+	q.debounceRows().Purge()
+	q.batches.set.Purge()
+	q.batches.scheduleNextStep()
 	q.control.Purged()
 	for j := range q.allConsumers {
-		if !j.c.Gone() {
-			j.sched.Purge(q.s.State().LastSeq + 1)
-			j.changed()
+		if !j.handle.Gone() {
+			j.scheduler.Purge(q.planned.State().LastSeq + 1)
+			j.recordAndDispatch()
 		}
 	}
 }
@@ -76,8 +76,8 @@ func (q *Queue) Seal() {
 	for _, j := range q.unflushed {
 		if j.unflushed {
 			j.unflushed = false
-			j.sched.Flush()
-			j.check()
+			j.scheduler.Flush()
+			j.checkScheduler()
 			j.UpdateTimer()
 		}
 	}
@@ -86,67 +86,68 @@ func (q *Queue) Seal() {
 }
 
 // replacer implements publish.Replacer, through which a publish inspects, retries or replaces the job that it duplicates.
-type replacer struct{ q *Queue }
+type replacer struct{ queue *Queue }
 
 func (r replacer) Running(subject string, seq uint64) bool {
-	j := r.q.runnerOf(subject, seq)
-	return j != nil && j.sched.Running(seq)
+	j := r.queue.runnerOf(subject, seq)
+	return j != nil && j.scheduler.Running(seq)
 }
 
 func (r replacer) TenantOf(seq uint64) (tenant jobs.Name, known bool) {
-	if m := r.q.s.Planned(seq); m != nil {
-		return r.q.rules.Tenant(m.Subject, m.Header), true
+	if m := r.queue.planned.Planned(seq); m != nil {
+		return r.queue.rules.Tenant(m.Subject, m.Header), true
 	}
-	if info := r.q.history.Record(seq); info != nil {
+	if info := r.queue.history.Record(seq); info != nil {
 		return jobs.TenantName(info.Tenant), true
 	}
 	return tenant, false
 }
 
 func (r replacer) RetryNow(seq uint64) bool {
-	m := r.q.s.Planned(seq)
+	m := r.queue.planned.Planned(seq)
 	if m == nil {
 		return false
 	}
-	if r.q.suspensions.endBackoffs(m) {
+	if r.queue.suspensions.endBackoffs(m) {
 		return true
 	}
-	job, _ := r.q.rules.Read(m)
-	j := r.q.holderOf(m.Subject, &job)
-	if j == nil || !j.live() || !j.sched.RetryNow(seq, r.q.now()) {
+	job, _ := r.queue.rules.Read(m)
+	j := r.queue.holderOf(m.Subject, &job)
+	if j == nil || !j.canChange() || !j.scheduler.RetryNow(seq, r.queue.now()) {
 		return false
 	}
-	j.changed()
+	j.recordAndDispatch()
 	return true
 }
 
 // Replace cancels a job, just before Stored is called for its replacement. If the job has never run, the replacement
 // continues its chain, whose start limits the total delay of a debounce.
 func (r replacer) Replace(seq uint64) {
-	q := r.q
-	if m := q.s.Planned(seq); m != nil {
+	q := r.queue
+	if m := q.planned.Planned(seq); m != nil {
 		job, _ := q.rules.Read(m)
-		if j := q.holderOf(m.Subject, &job); j == nil || j.sched.Attempt(seq).Number == 0 {
-			q.replacedSince = q.debounces().Began(&job)
+		if j := q.holderOf(m.Subject, &job); j == nil || j.scheduler.Attempt(seq).Number == 0 {
+			q.replacedSince = q.debounceRows().Began(&job)
 		}
 	}
 	q.endReplaced(seq, jobs.Attempt{})
 }
 
-func (q *Queue) debounces() jobs.Debounces { return jobs.Debounces{Rows: q.rows} }
+func (q *Queue) debounceRows() jobs.Debounces { return jobs.Debounces{Rows: q.rows} }
 
-// limitDebounce makes a newly indexed job due earlier, if its chain of replacements would otherwise exceed its longest delay.
-func (j *jobConsumer) limitDelay(job *jobs.Job) {
-	if due := j.q.debounces().Due(job); due < job.Due {
-		j.sched.Move(job, due, j.q.now())
+// limitDebounce makes a newly indexed job due earlier, if its chain of replacements would otherwise exceed its longest
+// delay.
+func (j *jobConsumer) limitDebounce(job *jobs.Job) {
+	if due := j.queue.debounceRows().Due(job); due < job.Due {
+		j.scheduler.Move(job, due, j.queue.now())
 	}
 }
 
 // freeNames frees the unique name and the ID of a job that has left the queue. Another job may have taken an alias, or the
 // ID of a dead job; Release checks for that, and Drop spares the read.
-func (q *Queue) releaseNames(job *jobs.Job) {
+func (q *Queue) freeNames(job *jobs.Job) {
 	q.unique.Release(job.Unique, job.Seq)
-	q.debounces().Remove(job)
+	q.debounceRows().Remove(job)
 	if len(q.withDead) > 0 || job.Aliased {
 		q.unique.Release(job.ID, job.Seq)
 	} else {
@@ -155,22 +156,22 @@ func (q *Queue) releaseNames(job *jobs.Job) {
 }
 
 func (q *Queue) endReplaced(seq uint64, attempt jobs.Attempt) {
-	q.end(seq, cause{state: jsapi.JobCancelled, reason: jsapi.JobReasonReplaced, attempt: attempt})
+	q.endJob(seq, endCause{state: jsapi.JobCancelled, reason: jsapi.JobReasonReplaced, attempt: attempt})
 }
 
 // replaceRunning marks the holder of a unique name as replaced, before its replacement claims the name. A holder that still
 // exists at that point is running, because replacer.Replace has removed any other.
 func (q *Queue) replaceRunning(subject string, name jobs.Name) {
-	if holder, ok := q.unique.Holder(name); ok && q.g.hasLevel(feature.ReplaceRunning) {
+	if holder, ok := q.unique.Holder(name); ok && q.group.hasLevel(feature.ReplaceRunning) {
 		j := q.runnerOf(subject, holder)
-		j.sched.Replace(holder)
-		j.written()
+		j.scheduler.Replace(holder)
+		j.recordChanges()
 	}
 }
 
 // removeReplaced removes the jobs that were replaced during an attempt which has now failed.
 func (j *jobConsumer) removeReplaced() {
-	for seq, attempt := range j.sched.Replaced() {
-		j.q.endReplaced(seq, attempt)
+	for seq, attempt := range j.scheduler.Replaced() {
+		j.queue.endReplaced(seq, attempt)
 	}
 }

@@ -14,14 +14,14 @@ import (
 
 // suspensions connects the waits of workflows to the schedulers, which know only the time at which each job is due.
 type suspensions struct {
-	q           *Queue
+	queue       *Queue
 	lastArrival int64
 }
 
 // stampArrival returns the time of a new signal or message. Each is later than the one before, although the clock stands
 // still during a turn. It returns 0 until every node can read such times.
 func (s *suspensions) stampArrival() int64 {
-	if g := s.q.g; g.hasLevel(feature.Workflows) {
+	if g := s.queue.group; g.hasLevel(feature.Workflows) {
 		s.lastArrival = max(s.lastArrival+1, g.Clock.Now())
 	}
 	return s.lastArrival
@@ -29,42 +29,42 @@ func (s *suspensions) stampArrival() int64 {
 
 // wakeIf wakes a job if one of its waits matches.
 func (s *suspensions) wakeIf(m *record.Message, matches func(jsapi.JobWait) bool) {
-	q := s.q
+	q := s.queue
 	if slices.ContainsFunc(q.journals.Waits(m.Seq, q.now()), matches) {
-		s.wake(m)
+		s.wakeJob(m)
 	}
 }
 
 // wakeJob makes a job that is not running due now.
-func (s *suspensions) wake(m *record.Message) {
-	q := s.q
+func (s *suspensions) wakeJob(m *record.Message) {
+	q := s.queue
 	now := q.now()
 	job, _ := q.rules.Read(m)
 	q.journals.Wake(m.Seq, now)
 	if j := q.holderOf(m.Subject, &job); j != nil {
-		j.sched.Move(&job, now, now)
-		j.changed()
+		j.scheduler.Move(&job, now, now)
+		j.recordAndDispatch()
 	}
 }
 
 // wakeWithNote adds an entry to the journal of a job that is not running, and lets the job run to read it, unless a batch
 // still holds the job.
-func (s *suspensions) interrupt(m *record.Message, note journal.Note) {
-	q := s.q
+func (s *suspensions) wakeWithNote(m *record.Message, note journal.Note) {
+	q := s.queue
 	job, _ := q.rules.Read(m)
 	q.journals.Note(m.Seq, note, q.now())
-	s.resume(&job)
-	if status, _ := q.workflows.batches.Status(m.Seq); status == batches.Free {
-		s.wake(m)
+	s.endSuspension(&job)
+	if status, _ := q.batches.set.Status(m.Seq); status == batches.Free {
+		s.wakeJob(m)
 	}
 }
 
 // endBackoffs makes a suspended job retry its failed steps now, and reports whether it has any. Its other waits stay.
 func (s *suspensions) endBackoffs(m *record.Message) bool {
-	q := s.q
+	q := s.queue
 	ended := q.journals.EndBackoffs(m.Seq, q.now())
 	if ended {
-		s.wake(m)
+		s.wakeJob(m)
 	}
 	return ended
 }
@@ -75,12 +75,12 @@ func (s *suspensions) saveMapOutcome(seq uint64, awaited *journal.Map) (size int
 	if awaited == nil {
 		return 0
 	}
-	q := s.q
-	batch := q.workflows.batchOf(seq, awaited.Batch)
-	if !q.workflows.batches.HasResults(batch) {
+	q := s.queue
+	batch := q.batches.batchOf(seq, awaited.Batch)
+	if !q.batches.set.HasResults(batch) {
 		return 0
 	}
-	entries := awaited.Outcome(q.workflows.batches.Results(batch, 0), q.out.MaxPayload()/4)
+	entries := awaited.Outcome(q.batches.set.Results(batch, 0), q.sender.MaxPayload()/4)
 	if entries == nil || !q.quota.Fits(seq, len(entries)) {
 		return 0
 	}
@@ -88,17 +88,17 @@ func (s *suspensions) saveMapOutcome(seq uint64, awaited *journal.Map) (size int
 	return len(entries)
 }
 
-// resume ends the suspension of a job, if it has one.
-func (s *suspensions) resume(job *jobs.Job) {
-	if s.q.journals.Resume(job.Seq) {
-		s.q.workflows.endWait(job)
+// endSuspension ends the suspension of a job, if it has one.
+func (s *suspensions) endSuspension(job *jobs.Job) {
+	if s.queue.journals.Resume(job.Seq) {
+		s.queue.batches.endWait(job)
 	}
 }
 
 // describeWaits adds the journal and the waits of a workflow to the info of a stored job. The info's State and HeldBy must
 // be set already.
-func (s *suspensions) describe(info *jsapi.JobInfo, now int64) {
-	journals := s.q.journals
+func (s *suspensions) describeWaits(info *jsapi.JobInfo, now int64) {
+	journals := s.queue.journals
 	journals.Describe(info)
 	if info.State == jsapi.JobDelayed {
 		journals.Waits(info.Seq, now).Describe(info)
@@ -109,8 +109,8 @@ func (s *suspensions) describe(info *jsapi.JobInfo, now int64) {
 }
 
 // Send implements control.Index. It adds a message to a job's mailbox, and wakes the job if that waits for the topic.
-func (x jobIndex) Send(m *record.Message, topic, id string, value []byte) error {
-	q := x.q
+func (x controlIndex) Send(m *record.Message, topic, id string, value []byte) error {
+	q := x.queue
 	if err := q.journals.Send(m.Seq, topic, id, value, q.suspensions.stampArrival()); err != nil {
 		return err
 	}
@@ -119,6 +119,6 @@ func (x jobIndex) Send(m *record.Message, topic, id string, value []byte) error 
 }
 
 // Forget implements control.Index. It tells a workflow to run a step again.
-func (x jobIndex) Forget(m *record.Message, step string) {
-	x.q.suspensions.interrupt(m, journal.Note{Kind: "forget", Name: step})
+func (x controlIndex) Forget(m *record.Message, step string) {
+	x.queue.suspensions.wakeWithNote(m, journal.Note{Kind: "forget", Name: step})
 }

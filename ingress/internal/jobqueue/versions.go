@@ -39,7 +39,7 @@ type requirement struct {
 
 // versionMatcher returns a function that reports whether the Versions of a pull (see jsapi.NextRequest) meet the
 // requirement. They are a compact JSON object from task to version, which it searches without decoding.
-func (r requirement) matcher() func(versions string) bool {
+func (r requirement) versionMatcher() func(versions string) bool {
 	name, _ := json.Marshal(r.task) // a string always encodes
 	first := "{" + string(name) + ":"
 	later := "," + string(name) + ":"
@@ -57,16 +57,17 @@ func (r requirement) matcher() func(versions string) bool {
 // version of its failed job, whose steps it reads. That does not apply if another service runs the failed task, because this
 // consumer's workers then name no version for it.
 func (j *jobConsumer) requirementsOf(m *record.Message, version int) (needs []requirement) {
-	q := j.q
+	q := j.queue
 	failed := q.failures.links.RecordOf(m)
 	if version == 0 && (failed == nil || failed.Version == 0) {
 		return nil
 	}
-	task, tenant, _ := declare.SplitSubject(q.st.Config(), m.Subject)
+	task, tenant, _ := declare.SplitSubject(q.stream.Config(), m.Subject)
 	if version > 0 {
 		needs = append(needs, requirement{task, version})
 	}
-	if failed != nil && failed.Version > 0 && q.consumerOf(declare.JoinSubject(q.st.Config(), failed.Task, tenant)) == j {
+	if failed != nil && failed.Version > 0 &&
+		q.consumerOf(declare.JoinSubject(q.stream.Config(), failed.Task, tenant)) == j {
 		needs = append(needs, requirement{failed.Task, failed.Version})
 	}
 	return needs
@@ -74,19 +75,19 @@ func (j *jobConsumer) requirementsOf(m *record.Message, version int) (needs []re
 
 // routeToWorker is called for the job that the scheduler has just offered. It restricts the delivery to the pulls that can
 // run the job. If none of those is free, it reserves the job for them or puts it off, and returns false.
-func (j *jobConsumer) route(m *record.Message, job *jobs.Job, now int64) bool {
-	version, avoid := j.q.journals.Routing(m.Seq)
+func (j *jobConsumer) routeToWorker(m *record.Message, job *jobs.Job, now int64) bool {
+	version, avoid := j.queue.journals.Routing(m.Seq)
 	needs := j.requirementsOf(m, version)
 	if needs == nil {
-		if avoid != 0 && j.sched.Route(job, j.workflowPulls, avoid) {
+		if avoid != 0 && j.scheduler.Route(job, j.workflowPulls, avoid) {
 			return true
 		}
-		return !j.needsRouting(m) || !j.sched.Reserve(job)
+		return !j.needsRouting(m) || !j.scheduler.Reserve(job)
 	}
-	first := needs[0].matcher()
-	last := needs[len(needs)-1].matcher()
+	first := needs[0].versionMatcher()
+	last := needs[len(needs)-1].versionMatcher()
 	capable := j.workflowPulls.WithVersions(func(versions string) bool { return first(versions) && last(versions) })
-	if j.sched.Route(job, capable, avoid) {
+	if j.scheduler.Route(job, capable, avoid) {
 		return true
 	}
 	j.putOff(job, journal.PutOff{}, now)
@@ -95,23 +96,23 @@ func (j *jobConsumer) route(m *record.Message, job *jobs.Job, now int64) bool {
 
 // putOff delays a job that is not running, because no code can run it now.
 func (j *jobConsumer) putOff(job *jobs.Job, why journal.PutOff, now int64) {
-	due, age := j.q.journals.PutOff(job.Seq, why, now, rand.Int64N)
-	j.sched.Move(job, due, now)
+	due, age := j.queue.journals.PutOff(job.Seq, why, now, rand.Int64N)
+	j.scheduler.Move(job, due, now)
 	switch {
 	case why.Unreadable != "":
-		j.q.stats.countQueue(stats.Unreadable, 1)
+		j.queue.stats.countQueue(stats.Unreadable, 1)
 	case age >= stuckAfter:
-		j.q.stats.countQueue(stats.NoVersion, 1)
+		j.queue.stats.countQueue(stats.NoVersion, 1)
 	}
 }
 
 // describePutOff adds to the info of a stored job why it is put off, if it is.
 func (j *jobConsumer) describePutOff(info *jsapi.JobInfo) {
-	hold, text := j.q.journals.PutOffFor(info.Seq)
+	hold, text := j.queue.journals.PutOffFor(info.Seq)
 	if hold == "" {
 		return
 	}
-	if m := j.q.s.Planned(info.Seq); hold == jsapi.HeldByVersion && m != nil {
+	if m := j.queue.planned.Planned(info.Seq); hold == jsapi.HeldByVersion && m != nil {
 		text = "no free worker had its version"
 		if needs := j.requirementsOf(m, info.Version); needs != nil {
 			need := needs[len(needs)-1]
@@ -127,19 +128,19 @@ func (j *jobConsumer) describePutOff(info *jsapi.JobInfo) {
 // parseUnreadable returns the text of hdrUnreadable, or "" if the reply is an ordinary snooze.
 func (q *Queue) parseUnreadable(header []byte) string {
 	text := jobs.HeaderValue(header, hdrUnreadable)
-	if len(text) == 0 || !q.history.On() || !q.g.hasLevel(feature.WorkflowOptions) {
+	if len(text) == 0 || !q.history.On() || !q.group.hasLevel(feature.WorkflowOptions) {
 		return ""
 	}
 	return jobs.CutText(strings.ToValidUTF8(string(text), "\uFFFD"), maxUnreadableText)
 }
 
-// putOff ends the lease of a snooze with hdrUnreadable.
-func (o *ackOp) putOff(now int64) jobs.Result {
-	j := o.j
-	worker := j.sched.WorkerID(o.seq)
-	result := j.sched.Snooze(o.seq, o.consumerSeq, 0, now)
+// planPutOff ends the lease of a snooze with hdrUnreadable.
+func (o *ackOp) planPutOff(now int64) jobs.Result {
+	j := o.consumer
+	worker := j.scheduler.WorkerID(o.seq)
+	result := j.scheduler.Snooze(o.seq, o.consumerSeq, 0, now)
 	if result.Outcome == jobs.Retrying {
-		job := j.q.readJob(o.seq)
+		job := j.queue.readJob(o.seq)
 		j.putOff(&job, journal.PutOff{Unreadable: o.unreadable, By: worker}, now)
 	}
 	return result

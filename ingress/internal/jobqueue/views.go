@@ -15,24 +15,24 @@ import (
 // maxCountedSchedules bounds the rows that Counts reads.
 const maxCountedSchedules = 4096
 
-// schedulers iterates over the schedulers of the queue's consumers.
-func (x jobIndex) schedulers(yield func(*jobs.Scheduler) bool) {
-	for j := range x.q.allConsumers {
-		if j.c.Gone() {
+// allSchedulers iterates over the schedulers of the queue's consumers.
+func (x controlIndex) allSchedulers(yield func(*jobs.Scheduler) bool) {
+	for j := range x.queue.allConsumers {
+		if j.handle.Gone() {
 			continue
 		}
-		more := yield(j.sched)
-		j.check()
+		more := yield(j.scheduler)
+		j.checkScheduler()
 		if !more {
 			return
 		}
 	}
 }
 
-func (x jobIndex) Counts() (map[jsapi.JobState]uint64, bool) {
+func (x controlIndex) Counts() (map[jsapi.JobState]uint64, bool) {
 	counts := make(map[jsapi.JobState]uint64)
 	var indexed uint64
-	for s := range x.schedulers {
+	for s := range x.allSchedulers {
 		if _, indexing := s.Backlog(); indexing {
 			return nil, false
 		}
@@ -47,8 +47,8 @@ func (x jobIndex) Counts() (map[jsapi.JobState]uint64, bool) {
 		counts[jsapi.JobDead] += in.Dead
 		indexed += in.Blocked + in.Delayed + in.Ready + uint64(len(running)) + in.Dead
 	}
-	stored := x.q.s.State().Messages
-	if indexed > stored || x.q.defaultConsumer() == nil && !x.hasSchedules(stored-indexed) {
+	stored := x.queue.planned.State().Messages
+	if indexed > stored || x.queue.defaultConsumer() == nil && !x.hasSchedules(stored-indexed) {
 		return nil, false
 	}
 	counts[jsapi.JobSchedule] = stored - indexed
@@ -56,11 +56,11 @@ func (x jobIndex) Counts() (map[jsapi.JobState]uint64, bool) {
 	return counts, true
 }
 
-func (x jobIndex) Paused() (paused bool) {
-	now := x.q.now()
-	for j := range x.q.allConsumers {
-		if !j.c.Gone() {
-			paused = j.m.Config().PauseUntil > now
+func (x controlIndex) Paused() (paused bool) {
+	now := x.queue.now()
+	for j := range x.queue.allConsumers {
+		if !j.handle.Gone() {
+			paused = j.delivery.Config().PauseUntil > now
 			if !paused {
 				break
 			}
@@ -70,14 +70,14 @@ func (x jobIndex) Paused() (paused bool) {
 }
 
 // hasSchedules reports whether the queue is known to have at least n schedules.
-func (x jobIndex) hasSchedules(n uint64) bool {
-	return n <= maxCountedSchedules && x.q.schedules().Count(n) == n
+func (x controlIndex) hasSchedules(n uint64) bool {
+	return n <= maxCountedSchedules && x.queue.scheduleRows().Count(n) == n
 }
 
-func (x jobIndex) Upcoming(tenant string, limit int) (seqs []uint64) {
+func (x controlIndex) Upcoming(tenant string, limit int) (seqs []uint64) {
 	var all []jobs.Upcoming
-	for s := range x.schedulers {
-		all = append(all, s.Upcoming(jobs.TenantName(tenant), limit, x.q.now())...)
+	for s := range x.allSchedulers {
+		all = append(all, s.Upcoming(jobs.TenantName(tenant), limit, x.queue.now())...)
 	}
 	slices.SortStableFunc(all, func(a, b jobs.Upcoming) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), a.Round-b.Round)
@@ -88,19 +88,19 @@ func (x jobIndex) Upcoming(tenant string, limit int) (seqs []uint64) {
 	return seqs
 }
 
-func (x jobIndex) NextRetry(from uint64) (first uint64, retry bool) {
-	for s := range x.schedulers {
-		seq, isRetry := s.NextRetry(from, x.q.now())
+func (x controlIndex) NextRetry(from uint64) (first uint64, retry bool) {
+	for s := range x.allSchedulers {
+		seq, isRetry := s.NextRetry(from, x.queue.now())
 		if seq != 0 && (first == 0 || seq < first || seq == first && isRetry) {
 			first, retry = seq, isRetry
 		}
 	}
 	retries := func(w jsapi.JobWait) bool { return w.Retry }
-	return first, retry || first != 0 && slices.ContainsFunc(x.q.journals.Waits(first, x.q.now()), retries)
+	return first, retry || first != 0 && slices.ContainsFunc(x.queue.journals.Waits(first, x.queue.now()), retries)
 }
 
-func (x jobIndex) NextTenant(after jobs.Name) (first jobs.Name, found bool) {
-	for s := range x.schedulers {
+func (x controlIndex) NextTenant(after jobs.Name) (first jobs.Name, found bool) {
+	for s := range x.allSchedulers {
 		if tenant, ok := s.NextTenant(after); ok && (!found || bytes.Compare(tenant[:], first[:]) < 0) {
 			first, found = tenant, true
 		}
@@ -108,9 +108,9 @@ func (x jobIndex) NextTenant(after jobs.Name) (first jobs.Name, found bool) {
 	return first, found
 }
 
-func (x jobIndex) ActiveTenants() (all []jobs.Name, complete bool) {
+func (x controlIndex) ActiveTenants() (all []jobs.Name, complete bool) {
 	complete = true
-	for s := range x.schedulers {
+	for s := range x.allSchedulers {
 		tenants, ok := s.ActiveTenants()
 		all = append(all, tenants...)
 		complete = complete && ok

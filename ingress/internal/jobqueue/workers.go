@@ -23,10 +23,10 @@ func (q *Queue) answerWorkers(ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	list := workerList{q: q, jobsLeft: maxListedJobs, bytesLeft: maxListedBytes}
+	list := workerList{queue: q, jobsLeft: maxListedJobs, bytesLeft: maxListedBytes}
 	all := []jsapi.JobWorker{}
 	for j := range q.allConsumers {
-		if !j.c.Gone() {
+		if !j.handle.Gone() {
 			all = append(all, list.workersOf(j)...)
 		}
 	}
@@ -41,7 +41,7 @@ func (q *Queue) answerWorkers(ac *api.Call) {
 
 // workerList collects the workers of a queue within the limits of one reply.
 type workerList struct {
-	q                   *Queue
+	queue               *Queue
 	jobsLeft, bytesLeft int
 }
 
@@ -55,12 +55,12 @@ func (l *workerList) workersOf(j *jobConsumer) (all []jsapi.JobWorker) {
 			names[worker] = name
 		}
 		if byName[name] == nil {
-			byName[name] = &jsapi.JobWorker{Name: name, Consumer: j.c.Config().Name}
+			byName[name] = &jsapi.JobWorker{Name: name, Consumer: j.handle.Config().Name}
 		}
 		return byName[name]
 	}
-	j.m.EachWaiting(func(reply string, left jsapi.NextRequest) {
-		worker, reachable := l.q.out.FindReceiver(reply)
+	j.delivery.EachWaiting(func(reply string, left jsapi.NextRequest) {
+		worker, reachable := l.queue.sender.FindReceiver(reply)
 		if left.Worker != "" {
 			worker = left.Worker
 		}
@@ -68,11 +68,11 @@ func (l *workerList) workersOf(j *jobConsumer) (all []jsapi.JobWorker) {
 			find(worker).Free += left.Batch
 		}
 	})
-	for seq, attempt := range j.sched.Leases {
+	for seq, attempt := range j.scheduler.Leases {
 		w := find(attempt.Worker)
 		w.Running++
 		if len(w.Jobs) < maxJobsPerWorker && l.jobsLeft > 0 && l.bytesLeft > 0 {
-			w.Jobs = append(w.Jobs, l.describe(seq, attempt))
+			w.Jobs = append(w.Jobs, l.describeLease(seq, attempt))
 		}
 	}
 	for _, w := range byName {
@@ -81,11 +81,11 @@ func (l *workerList) workersOf(j *jobConsumer) (all []jsapi.JobWorker) {
 	return all
 }
 
-func (l *workerList) describe(seq uint64, attempt jobs.Attempt) jsapi.JobLease {
+func (l *workerList) describeLease(seq uint64, attempt jobs.Attempt) jsapi.JobLease {
 	lease := jsapi.JobLease{Seq: seq, Started: jobs.Timestamp(attempt.Start), Attempts: attempt.Number}
 	l.jobsLeft--
-	if m := l.q.s.Planned(seq); m != nil {
-		lease.Task = l.q.stats.table.Name(m.Subject)
+	if m := l.queue.planned.Planned(seq); m != nil {
+		lease.Task = l.queue.stats.table.Name(m.Subject)
 		l.bytesLeft -= len(m.Header) + len(m.Payload)
 	}
 	return lease

@@ -16,92 +16,95 @@ import (
 // batchCoordinator connects the batches of a queue (package batches) to its stream and its schedulers. The batches decide
 // which jobs wait. A scheduler only treats such a job as delayed until the time jobs.Waiting, so a new consumer asks the
 // batches about each job of its backlog.
-type workflows struct {
-	q       *Queue
-	batches *batches.Set
-	reader  jobs.LinkReader
+type batchCoordinator struct {
+	queue      *Queue
+	set        *batches.Set
+	linkReader jobs.LinkReader
 
 	stepping  bool  // a batchStepOp is in flight
-	resuming  bool  // a redriveDependentsOp is in flight
+	redriving bool  // a redriveDependentsOp is in flight
 	timer     int64 // as set in the group's timers
 	rejectOps int   // the number of those in flight
 }
 
-func newWorkflows(q *Queue) *workflows {
-	w := &workflows{q: q, batches: batches.New(batches.Env{
-		Rows: q.s.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.deadLetters.Has,
-		Require: func(what string) *jsapi.Error { return q.g.Features.Require(feature.Children, what) },
+func newBatchCoordinator(q *Queue) *batchCoordinator {
+	c := &batchCoordinator{queue: q, set: batches.New(batches.Env{
+		Rows: q.planned.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.deadLetters.Has,
+		Require: func(what string) *jsapi.Error { return q.group.Features.Require(feature.Children, what) },
 		AgeFrom: q.batchAgeFrom, Cascaded: q.failures.noteCascaded,
 	})}
-	w.reader.Rules = q.rules
-	w.batches.Keep, w.batches.Max = q.st.Config().BatchLimits()
-	if q.st.Config().History() != "" {
-		w.batches.Load()
+	c.linkReader.Rules = q.rules
+	c.set.Keep, c.set.Max = q.stream.Config().BatchLimits()
+	if q.stream.Config().History() != "" {
+		c.set.Load()
 	}
-	return w
+	return c
 }
 
 // applyConfig takes the limits from the queue's planned configuration, and installs the hooks for publishes.
-func (w *workflows) configure() {
-	w.q.st.Target.UseBatches(w.admit)
-	w.q.st.Target.UseBatchPreview(w.preview)
-	w.q.st.Target.UseMembers(members{w})
-	keep := w.batches.Keep
-	w.batches.Keep, w.batches.Max = w.q.st.Config().BatchLimits()
-	if keep != w.batches.Keep {
-		w.changed()
+func (c *batchCoordinator) applyConfig() {
+	c.queue.stream.Target.UseBatches(c.admitJob)
+	c.queue.stream.Target.UseBatchPreview(c.previewAdmission)
+	c.queue.stream.Target.UseMembers(members{c})
+	keep := c.set.Keep
+	c.set.Keep, c.set.Max = c.queue.stream.Config().BatchLimits()
+	if keep != c.set.Keep {
+		c.scheduleNextStep()
 	}
 }
 
 // reload discards the planned state, after the plan was rebuilt.
-func (w *workflows) reload() {
-	w.batches.Load()
-	w.changed()
+func (c *batchCoordinator) reload() {
+	c.set.Load()
+	c.scheduleNextStep()
 }
 
-// changed follows every call that may have changed the batches. It sets the timer for their next step. The engine
-// runs timers before it dispatches and proposes, so the end of a batch and the next lease of its waiter share a commit.
-func (w *workflows) changed() {
-	q := w.q
-	if err := w.batches.Err(); err != nil {
-		q.g.Planner.Fatal(fmt.Errorf("job queue %s: %w", q.st.Row.Name, err))
+// scheduleNextStep must follow every call that may have changed the batches. It sets the timer for their next step. The
+// engine runs timers before it dispatches and proposes, so the end of a batch and the next lease of its waiter share a
+// commit.
+func (c *batchCoordinator) scheduleNextStep() {
+	q := c.queue
+	if err := c.set.Err(); err != nil {
+		q.group.Planner.Fatal(fmt.Errorf("job queue %s: %w", q.stream.Row.Name, err))
 	}
-	w.continueResuming()
-	at := w.batches.Deadline()
-	if at == jobs.Never || w.stepping || q.st.Gone {
+	c.continueRedrives()
+	at := c.set.Deadline()
+	if at == jobs.Never || c.stepping || q.stream.Gone {
 		at = 0
 	}
-	if at != w.timer {
-		w.timer = at
-		q.g.Timers.Set(w, at)
+	if at != c.timer {
+		c.timer = at
+		q.group.Timers.Set(c, at)
 	}
 }
 
 // Due implements leader.Timer.
-func (w *workflows) Due(int64) {
-	w.timer, w.stepping = 0, true
-	w.q.submitTask(&workflowOp{w: w})
+func (c *batchCoordinator) Due(int64) {
+	c.timer, c.stepping = 0, true
+	c.queue.submitBackgroundOp(&batchStepOp{coordinator: c})
 }
 
-func (w *workflows) now() int64 { return w.q.now() }
+func (c *batchCoordinator) now() int64 { return c.queue.now() }
 
-func (w *workflows) links(m *record.Message) jobs.Links { return w.reader.Read(m.Subject, m.Header) }
+func (c *batchCoordinator) linksOf(m *record.Message) jobs.Links {
+	return c.linkReader.Read(m.Subject, m.Header)
+}
 
 // admitJob returns an error if its parent or its batches reject a new job.
-func (w *workflows) admit(subject string, header []byte) *jsapi.Error {
-	links := w.reader.Read(subject, header)
-	if err := w.q.checkParent(links.Parent); err != nil {
+func (c *batchCoordinator) admitJob(subject string, header []byte) *jsapi.Error {
+	links := c.linkReader.Read(subject, header)
+	if err := c.queue.checkParent(links.Parent); err != nil {
 		return err
 	}
-	return w.batches.Admit(links)
+	return c.set.Admit(links)
 }
 
 // previewAdmission returns an admitJob for the jobs of an atomic publish. Each call takes the earlier ones into account.
-func (w *workflows) preview() func(subject string, header []byte) *jsapi.Error {
-	p := w.batches.Preview()
+func (c *batchCoordinator) previewAdmission() func(subject string, header []byte) *jsapi.Error {
+	p := c.set.Preview()
 	return func(subject string, header []byte) *jsapi.Error {
-		links := w.reader.Read(subject, header)
-		if err := w.q.checkParent(links.Parent); err != nil {
+		links := c.linkReader.Read(subject, header)
+		if err := c.queue.checkParent(links.Parent); err != nil {
 			return err
 		}
 		return p.Admit(links)
@@ -109,116 +112,116 @@ func (w *workflows) preview() func(subject string, header []byte) *jsapi.Error {
 }
 
 // addJob adds a new job to its batches, and holds it if it waits for any. Its consumer j, which may be nil, has added it.
-func (w *workflows) stored(m *record.Message, job *jobs.Job, j *jobConsumer) {
+func (c *batchCoordinator) addJob(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	if !job.Linked {
 		return
 	}
-	p := w.publishOf(m)
-	w.batches.Accept(p)
-	if w.batches.Add(m.Seq, p.Links, w.now()) && j != nil {
-		j.sched.Move(job, jobs.Waiting, w.now())
+	p := c.publishOf(m)
+	c.set.Accept(p)
+	if c.set.Add(m.Seq, p.Links, c.now()) && j != nil {
+		j.scheduler.Move(job, jobs.Waiting, c.now())
 	}
-	if p.Parent != nil && w.q.grants(p.Parent) { // a redriven child names a lease that has ended
-		w.batches.Adopt(p.Links)
+	if p.Parent != nil && c.queue.leaseIsValid(p.Parent) { // a redriven child names a lease that has ended
+		c.set.Adopt(p.Links)
 	}
-	w.changed()
+	c.scheduleNextStep()
 }
 
 // mayKnowJob returns false if the batches certainly have no row about a job. It reads no rows.
-func (w *workflows) knows(job *jobs.Job) bool { return job.Linked || w.batches.HasUnlinked() }
+func (c *batchCoordinator) mayKnowJob(job *jobs.Job) bool { return job.Linked || c.set.HasUnlinked() }
 
 // restoreIndexed is called for every job that a new consumer finds in its backlog. It holds the job if that waits for a
 // batch, and marks it as dead if its wait has failed.
-func (w *workflows) indexed(job *jobs.Job, j *jobConsumer) {
-	if !w.knows(job) {
+func (c *batchCoordinator) restoreIndexed(job *jobs.Job, j *jobConsumer) {
+	if !c.mayKnowJob(job) {
 		return
 	}
-	switch status, detail := w.batches.Status(job.Seq); status {
+	switch status, detail := c.set.Status(job.Seq); status {
 	case batches.Waiting:
-		j.sched.Move(job, jobs.Waiting, w.now())
+		j.scheduler.Move(job, jobs.Waiting, c.now())
 	case batches.Failed:
-		w.abandon(job, j, detail)
-		w.q.g.Post(w.q.notifyDead)
+		c.killIndexed(job, j, detail)
+		c.queue.group.Post(c.queue.notifyDead)
 	case batches.Free:
 	}
 }
 
 // killIndexed marks a job of the consumer j as dead because of a dependency.
-func (w *workflows) abandon(job *jobs.Job, j *jobConsumer, detail string) {
-	if j.sched.Abandon(job, jobs.ReasonDependency, detail, w.now()) {
+func (c *batchCoordinator) killIndexed(job *jobs.Job, j *jobConsumer, detail string) {
+	if j.scheduler.Abandon(job, jobs.ReasonDependency, detail, c.now()) {
 		j.markDead(job.Seq)
 	}
 }
 
 // countEnd counts a job that has left the queue in its batches, and sets info.Steps. Its consumer j may be nil.
-func (w *workflows) ended(m *record.Message, job *jobs.Job, j *jobConsumer, info *jsapi.JobInfo) {
-	if !w.knows(job) {
+func (c *batchCoordinator) countEnd(m *record.Message, job *jobs.Job, j *jobConsumer, info *jsapi.JobInfo) {
+	if !c.mayKnowJob(job) {
 		return
 	}
-	links := w.links(m)
-	if j != nil && j.sched.Running(m.Seq) {
-		w.batches.Stopping(m.Seq, links)
+	links := c.linksOf(m)
+	if j != nil && j.scheduler.Running(m.Seq) {
+		c.set.Stopping(m.Seq, links)
 	}
-	awaited := w.batches.End(m.Seq, links, info.State, w.now())
+	awaited := c.set.End(m.Seq, links, info.State, c.now())
 	info.Steps = jobs.BatchTexts(awaited)
 	if info.DeadSeq != 0 {
-		w.batches.AddLetter(m.Seq, links, info.DeadSeq)
+		c.set.AddLetter(m.Seq, links, info.DeadSeq)
 	}
 	final := *info
 	final.Seq = m.Seq
 	if final.State == jsapi.JobDead {
-		w.q.history.Describe(&final, m) // for its last error
+		c.queue.history.Describe(&final, m) // for its last error
 	}
 	result := batches.ResultOf(&final)
-	w.batches.Conclude(links, &result, info.DeadSeq, w.now())
+	c.set.Conclude(links, &result, info.DeadSeq, c.now())
 	if info.Reason == jsapi.JobReasonDependency {
-		w.batches.ResumeLate(links, info.DeadSeq)
+		c.set.ResumeLate(links, info.DeadSeq)
 	}
-	w.changed()
+	c.scheduleNextStep()
 }
 
 // correctToDone changes a job from failed to done in its batches, after a late ack or JOB.SKIP.
-func (w *workflows) corrected(seq uint64, links jobs.Links, ack *history.Reply) {
-	w.batches.Correct(links, &jsapi.JobResult{
+func (c *batchCoordinator) correctToDone(seq uint64, links jobs.Links, ack *history.Reply) {
+	c.set.Correct(links, &jsapi.JobResult{
 		Seq: seq, State: jsapi.JobDone, Result: ack.Result, ResultTruncated: ack.Truncated,
 	})
-	w.changed()
+	c.scheduleNextStep()
 }
 
 // noteStopped is called when the last lease of a job ends. A batch may have waited for that.
-func (w *workflows) stopped(seq uint64) {
-	if w.batches.Stopped(seq) {
-		w.changed()
+func (c *batchCoordinator) noteStopped(seq uint64) {
+	if c.set.Stopped(seq) {
+		c.scheduleNextStep()
 	}
 }
 
 // markChildrenHandled keeps redrives from running the children of a job that has a failure job.
-func (w *workflows) markChildrenHandled(seq uint64) {
-	w.batches.MarkChildrenHandled(seq)
-	w.changed()
+func (c *batchCoordinator) markChildrenHandled(seq uint64) {
+	c.set.MarkChildrenHandled(seq)
+	c.scheduleNextStep()
 }
 
 // endWait ends a job's wait for batches, because a request or another event has made the job due.
-func (w *workflows) endWait(job *jobs.Job) {
-	if w.knows(job) {
-		w.batches.EndWait(job.Seq, w.now())
-		w.changed()
+func (c *batchCoordinator) endWait(job *jobs.Job) {
+	if c.mayKnowJob(job) {
+		c.set.EndWait(job.Seq, c.now())
+		c.scheduleNextStep()
 	}
 }
 
 // describeJob corrects the info of a stored job that is debounced, waits for batches, or is delayed for ever.
-func (w *workflows) describe(info *jsapi.JobInfo, job *jobs.Job) {
+func (c *batchCoordinator) describeJob(info *jsapi.JobInfo, job *jobs.Job) {
 	if job.Latest != 0 {
 		debounced := *job
-		debounced.Due = w.q.debounces().Due(job)
+		debounced.Due = c.queue.debounceRows().Due(job)
 		job = &debounced
 		if info.Consumer == "" {
-			job.Describe(info, w.now())
+			job.Describe(info, c.now())
 		}
 	}
-	if w.knows(job) && w.batches.Describe(info) != batches.Free && info.State != jsapi.JobDead {
+	if c.mayKnowJob(job) && c.set.Describe(info) != batches.Free && info.State != jsapi.JobDead {
 		info.Due = (time.Time{})
-		if job.Due > max(w.now(), job.Time) && len(info.Steps) == 0 {
+		if job.Due > max(c.now(), job.Time) && len(info.Steps) == 0 {
 			info.Due = jobs.Timestamp(job.Due)
 		}
 		if info.State != jsapi.JobBlocked {
@@ -231,24 +234,24 @@ func (w *workflows) describe(info *jsapi.JobInfo, job *jobs.Job) {
 }
 
 // batchWait is a wait for batches that a worker's reply asks for.
-type step struct {
+type batchWait struct {
 	job     jobs.Job
 	batches []jobs.Batch
 }
 
-// prepareWait resolves the names of the batches for which a running job wants to wait. It returns the answer to the worker if
-// the job cannot wait for them.
-func (w *workflows) stepOf(seq uint64, names []string) (s step, rejection string) {
-	m := w.q.s.Planned(seq)
+// prepareWait resolves the names of the batches for which a running job wants to wait. It returns the answer to the worker
+// if the job cannot wait for them.
+func (c *batchCoordinator) prepareWait(seq uint64, names []string) (s batchWait, rejection string) {
+	m := c.queue.planned.Planned(seq)
 	if m == nil {
 		return s, jsapi.ReplyErrBadBatch
 	}
-	s.job, _ = w.q.rules.Read(m)
+	s.job, _ = c.queue.rules.Read(m)
 	s.batches = s.job.Batches(names)
 	switch {
-	case !w.batches.CanSuspend(seq, w.links(m), s.batches):
+	case !c.set.CanSuspend(seq, c.linksOf(m), s.batches):
 		return s, jsapi.ReplyErrBadBatch
-	case !w.batches.CanHold(seq, s.batches):
+	case !c.set.CanHold(seq, s.batches):
 		return s, fmt.Sprintf("%s: a job may hold %d batches of children or results",
 			jsapi.ReplyErrBadBatch, batches.MaxHeld)
 	}
@@ -256,77 +259,77 @@ func (w *workflows) stepOf(seq uint64, names []string) (s step, rejection string
 }
 
 // batchStepOp is one step of the background work on batches, such as releasing waiters; see batches.Set.Step.
-type workflowOp struct {
+type batchStepOp struct {
 	plan.OpBase
-	w     *workflows
-	bytes int // of the jobs that Plan has read
+	coordinator *batchCoordinator
+	bytes       int // of the jobs that Plan has read
 }
 
 // Plan implements plan.Op.
-func (o *workflowOp) Plan(p *plan.Planner) uint64 {
+func (o *batchStepOp) Plan(p *plan.Planner) uint64 {
 	o.bytes = 0
-	if o.w.q.live() {
-		o.w.batches.Step(p.Now(), o.apply)
-		o.w.q.failures.releaseWaiting()
-		o.w.changed()
+	if o.coordinator.queue.canChange() {
+		o.coordinator.set.Step(p.Now(), o.handleJob)
+		o.coordinator.queue.failures.unblockFailureJobs()
+		o.coordinator.scheduleNextStep()
 	}
-	return o.w.q.history.DependsOn()
+	return o.coordinator.queue.history.DependsOn()
 }
 
 // handleJob implements batches.Apply. It cancels, kills or releases a job, as the batches have decided.
-func (o *workflowOp) apply(seq uint64, v batches.Verdict) (more bool) {
-	w, q := o.w, o.w.q
-	m := q.s.Planned(seq)
+func (o *batchStepOp) handleJob(seq uint64, v batches.Verdict) (more bool) {
+	c, q := o.coordinator, o.coordinator.queue
+	m := q.planned.Planned(seq)
 	if m == nil {
 		return true
 	}
 	job, _ := q.rules.Read(m)
 	if v == batches.Resume {
-		awaitedMap := q.journals.AwaitedMap(seq, q.journals.Waits(seq, w.now()))
+		awaitedMap := q.journals.AwaitedMap(seq, q.journals.Waits(seq, c.now()))
 		o.bytes += q.suspensions.saveMapOutcome(seq, awaitedMap)
-		q.journals.Wake(seq, w.now())
+		q.journals.Wake(seq, c.now())
 	}
 	switch j := q.holderOf(m.Subject, &job); {
-	case v == batches.Cancel || v == batches.CancelDescendant || w.batches.Cancelled(w.links(m)):
-		q.cancel(m.Subject, seq, v == batches.CancelDescendant)
+	case v == batches.Cancel || v == batches.CancelDescendant || c.set.Cancelled(c.linksOf(m)):
+		q.cancelJob(m.Subject, seq, v == batches.CancelDescendant)
 	case v == batches.Kill:
-		w.kill(&job, j)
+		c.killJob(&job, j)
 	case j != nil:
-		due := q.debounces().Due(&job)
+		due := q.debounceRows().Due(&job)
 		if v == batches.Resume {
 			due = 0
 		}
-		j.sched.Move(&job, due, w.now())
-		j.changed()
+		j.scheduler.Move(&job, due, c.now())
+		j.recordAndDispatch()
 	}
 	o.bytes += len(m.Header) + len(m.Payload)
-	return o.bytes < plan.StepBytes && !q.g.Planner.Full()
+	return o.bytes < plan.StepBytes && !q.group.Planner.Full()
 }
 
 // killJob makes a job dead because of a dependency. Like a term, it removes the job if the queue has no dead-letter stream.
 // Otherwise a job that no consumer has indexed yet dies in restoreIndexed.
-func (w *workflows) kill(job *jobs.Job, j *jobConsumer) {
-	_, detail := w.batches.Status(job.Seq)
-	w.q.history.AddError(job.Seq, jsapi.JobReasonDependency, detail)
-	if !w.q.deadLetter {
-		w.q.end(job.Seq, cause{state: jsapi.JobDead, reason: jsapi.JobReasonDependency})
+func (c *batchCoordinator) killJob(job *jobs.Job, j *jobConsumer) {
+	_, detail := c.set.Status(job.Seq)
+	c.queue.history.AddError(job.Seq, jsapi.JobReasonDependency, detail)
+	if !c.queue.hasDeadLetterStream {
+		c.queue.endJob(job.Seq, endCause{state: jsapi.JobDead, reason: jsapi.JobReasonDependency})
 		return
 	}
 	if j != nil {
-		w.abandon(job, j, detail)
-		j.changed()
+		c.killIndexed(job, j, detail)
+		j.recordAndDispatch()
 	}
-	w.q.died(job.Seq, false)
+	c.queue.processDeath(job.Seq, false)
 }
 
 // Done implements plan.Op.
-func (o *workflowOp) Done(*plan.Planner) {
-	o.w.stepping = false
-	if o.w.q.live() {
-		o.w.changed()
-		o.w.q.notifyDead()
+func (o *batchStepOp) Done(*plan.Planner) {
+	o.coordinator.stepping = false
+	if o.coordinator.queue.canChange() {
+		o.coordinator.scheduleNextStep()
+		o.coordinator.queue.notifyDead()
 	}
 }
 
 // Fail implements plan.Op. The next leader continues.
-func (o *workflowOp) Fail(bool) {}
+func (o *batchStepOp) Fail(bool) {}

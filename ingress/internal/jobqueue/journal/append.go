@@ -41,8 +41,8 @@ type Append struct {
 	Children string `json:"children"`
 
 	// Entries each end with a line feed.
-	Entries []byte `json:"-"`
-	sum     uint64 // of the options and the entries
+	Entries  []byte `json:"-"`
+	checksum uint64 // of the options and the entries
 }
 
 // parse reads the options and the entries, and returns the rest of the reply.
@@ -69,14 +69,14 @@ func (a *Append) parse(text []byte) (rest []byte, rejection string) {
 		}
 	}
 	a.Entries = entries[:len(entries)-len(rest)]
-	a.sum = uint64(crc32.ChecksumIEEE(text[:len(text)-len(rest)]))
+	a.checksum = uint64(crc32.ChecksumIEEE(text[:len(text)-len(rest)]))
 	return rest, ""
 }
 
 // SavedAt returns the time of the job's last append if a repeats that append, and otherwise 0. run is the consumer sequence.
 func (s *Store) SavedAt(seq, run uint64, a *Append) int64 {
-	if h := s.head(seq); h.lastRun == run && h.lastSum == a.sum && h.entries == a.At+a.Count {
-		return int64(h.lastNow)
+	if h := s.readHead(seq); h.lastRun == run && h.lastChecksum == a.checksum && h.entries == a.At+a.Count {
+		return int64(h.lastAppendAt)
 	}
 	return 0
 }
@@ -85,7 +85,7 @@ func (s *Store) SavedAt(seq, run uint64, a *Append) int64 {
 // out of order. Otherwise it returns "".
 func (s *Store) Check(seq uint64, a *Append) (rejection string) {
 	const remedy = "call restart in long loops, or move work into child jobs"
-	switch h := s.head(seq); {
+	switch h := s.readHead(seq); {
 	case a.At != h.entries:
 		return badJournal("it has %d entries, so an append cannot begin at %d", h.entries, a.At)
 	case a.Count == 0:
@@ -111,14 +111,14 @@ func (s *Store) Check(seq uint64, a *Append) (rejection string) {
 // Append stores the entries and takes the messages of an append that has passed Check. The caller carries out its other
 // options.
 func (s *Store) Append(seq, run uint64, a *Append, now int64) {
-	h := s.head(seq)
+	h := s.readHead(seq)
 	if a.Children != "" {
 		h.flags |= flagCancelsChildren
 	}
 	s.putLines(&h, a.Entries, now)
 	h.lastRun = run
-	h.lastSum = a.sum
-	h.lastNow = uint64(now)
+	h.lastChecksum = a.checksum
+	h.lastAppendAt = uint64(now)
 	if len(a.Take) > 0 {
 		box := s.Mailbox(seq)
 		for _, t := range a.Take {

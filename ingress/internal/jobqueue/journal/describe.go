@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// The history record of a job holds up to recordEntries of its newest entries, in recordBytes. About recordReads bytes are
-	// read for it.
+	// The history record of a job holds up to recordEntries of its newest entries, in recordBytes. About recordReads bytes
+	// are read for it.
 	recordEntries = 256
 	recordBytes   = 16 << 10
 	recordReads   = 1 << 20
-	// After envelopeReads bytes were read for the records of one envelope, as when many jobs expire at once, only recordBytes
-	// are read for each further one.
+	// After envelopeReads bytes were read for the records of one envelope, as when many jobs expire at once, only
+	// recordBytes are read for each further one.
 	envelopeReads = 32 << 20
 	// recordMessages is how many bytes of unread messages a record holds.
 	recordMessages = 32 << 10
@@ -26,16 +26,16 @@ const (
 
 // Describe adds the size of the journal, the unread messages and the latest arguments to the info of a job.
 func (s *Store) Describe(info *jsapi.JobInfo) {
-	h := s.head(info.Seq)
+	h := s.readHead(info.Seq)
 	info.Version = int(h.version)
 	if h.entries > 0 {
 		info.Journal = &jsapi.JobJournal{Entries: int(h.entries), Bytes: int(h.bytes)}
 	}
-	if h.mailbox != 0 {
+	if h.mailboxID != 0 {
 		info.Unread = s.Mailbox(info.Seq).Unread()
 	}
 	if h.flags&flagArguments != 0 {
-		start := s.blob(kindArguments, info.Seq).Start()
+		start := s.blobOf(kindArguments, info.Seq).Start()
 		info.Data = start[:min(len(start), jsapi.MaxJobData)]
 		info.Size = int(h.argumentBytes)
 	}
@@ -98,7 +98,7 @@ func (s *Store) summarizeLines(seq uint64, summary *jsapi.JobJournal) {
 	}
 	averageLine := summary.Bytes / summary.Entries
 	summary.Omitted = summary.Entries - min(summary.Entries, recordEntries, readBudget/averageLine)
-	h := s.head(seq)
+	h := s.readHead(seq)
 	var lines []byte
 	valueLimit := recordBytes
 	s.eachLine(&h, summary.Omitted, recordReads, func(line []byte) bool {
@@ -121,10 +121,10 @@ func (s *Store) summarizeLines(seq uint64, summary *jsapi.JobJournal) {
 	summary.Lines = string(lines)
 }
 
-// Page sets the lines of an info to those from an index on that fit freeBytes of JSON. They come from the job's journal while
-// that exists. Otherwise the info is a history record, and Page drops its lines before the index.
-func (s *Store) Page(seq uint64, info *jsapi.JobInfo, from, room int) {
-	h := s.head(seq)
+// Page sets the lines of an info to those from an index on that fit freeBytes of JSON. They come from the job's journal
+// while that exists. Otherwise the info is a history record, and Page drops its lines before the index.
+func (s *Store) Page(seq uint64, info *jsapi.JobInfo, from, freeBytes int) {
+	h := s.readHead(seq)
 	if h.entries == 0 {
 		if info.Journal != nil {
 			j := *info.Journal
@@ -139,16 +139,16 @@ func (s *Store) Page(seq uint64, info *jsapi.JobInfo, from, room int) {
 	next := from
 	s.eachLine(&h, from, pageBytes, func(line []byte) bool {
 		quoted, _ := json.Marshal(string(line)) // a string always encodes
-		room -= len(quoted)
+		freeBytes -= len(quoted)
 		switch {
-		case room >= 0:
+		case freeBytes >= 0:
 			lines = append(lines, line...)
 			next++
 		case next == from: // even the first line does not fit
 			lines = appendAbridged(nil, line, shortValue)
 			next++
 		}
-		return room > 0 && len(lines) < pageBytes
+		return freeBytes > 0 && len(lines) < pageBytes
 	})
 	info.Journal = &jsapi.JobJournal{Entries: int(h.entries), Bytes: int(h.bytes), Lines: string(lines)}
 	if next < int(h.entries) {

@@ -22,7 +22,7 @@
 //
 // # Cost
 //
-// An append writes its entries and two small rows, and reads no earlier entry. Each journal and each mailbox has an ID of its
-// own in its keys, so a restart never reuses a deleted range of keys. The Store holds nothing about a job in memory. A queue
-// without workflows has no rows, and its jobs read none.
+// An append writes its entries and two small rows, and reads no earlier entry. Each journal and each mailbox has an ID of
+// its own in its keys, so a restart never reuses a deleted range of keys. The Store holds nothing about a job in memory. A
+// queue without workflows has no rows, and its jobs read none.
 package journal

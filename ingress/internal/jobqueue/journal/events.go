@@ -34,16 +34,16 @@ type event struct {
 
 // inbox is a cursor over a mailbox. It skips the messages that earlier events of the same answer have used.
 type inbox struct {
-	box   *mailbox.Box
-	given map[string]uint64          // the number of used messages, by topic
-	next  map[string]mailbox.Message // a cache for peekNext
+	box  *mailbox.Box
+	used map[string]uint64          // the number of used messages, by topic
+	next map[string]mailbox.Message // a cache for peekNext
 }
 
 // peekNext returns the oldest unused message of a topic. Its Seq is 0 if there is none.
-func (in *inbox) peek(topic string) mailbox.Message {
+func (in *inbox) peekNext(topic string) mailbox.Message {
 	m, known := in.next[topic]
 	if !known {
-		m, _ = in.box.Peek(topic, in.given[topic])
+		m, _ = in.box.Peek(topic, in.used[topic])
 		in.next[topic] = m
 	}
 	return m
@@ -65,7 +65,7 @@ func (src *Sources) firstEvent(w *jsapi.JobWait, in *inbox) (first event) {
 		}
 	}
 	for _, topic := range w.Topics {
-		if m := in.peek(topic); m.Seq != 0 {
+		if m := in.peekNext(topic); m.Seq != 0 {
 			offer(event{Type: "message", Name: topic, Seq: m.Seq, Value: m.Value, at: m.Time})
 		}
 	}
@@ -80,7 +80,7 @@ func (src *Sources) firstEvent(w *jsapi.JobWait, in *inbox) (first event) {
 
 // eachEvent yields the event of each wait that has ended, oldest first. A message ends only one wait.
 func (src *Sources) eachEvent(waits Waits, yield func(*event) bool) {
-	in := &inbox{box: src.Mailbox, given: map[string]uint64{}, next: map[string]mailbox.Message{}}
+	in := &inbox{box: src.Mailbox, used: map[string]uint64{}, next: map[string]mailbox.Message{}}
 	events := make([]event, len(waits))
 	for i := range waits {
 		events[i] = src.firstEvent(&waits[i], in)
@@ -89,7 +89,7 @@ func (src *Sources) eachEvent(waits Waits, yield func(*event) bool) {
 		var first *event
 		for i := range events {
 			e := &events[i]
-			if e.Seq != 0 && e.Seq != in.peek(e.Name).Seq { // another wait has used its message
+			if e.Seq != 0 && e.Seq != in.peekNext(e.Name).Seq { // another wait has used its message
 				*e = src.firstEvent(e.wait, in)
 			}
 			if e.Type != "" && (first == nil || e.at < first.at) {
@@ -100,7 +100,7 @@ func (src *Sources) eachEvent(waits Waits, yield func(*event) bool) {
 			return
 		}
 		if first.Seq != 0 {
-			in.given[first.Name]++
+			in.used[first.Name]++
 			delete(in.next, first.Name)
 		}
 		*first = event{}
@@ -109,7 +109,7 @@ func (src *Sources) eachEvent(waits Waits, yield func(*event) bool) {
 
 // Events returns the answer to VerbAwait, and the number of its events: the first one, and those that fit freeBytes. saved
 // is the time of the reply's append, or 0.
-func (src *Sources) Events(waits Waits, saved int64, room int) (answer []byte, count int) {
+func (src *Sources) Events(waits Waits, saved int64, freeBytes int) (answer []byte, count int) {
 	answer = fmt.Appendf(nil, `+EVENTS {"now":%d`, src.Now/millisecond)
 	if saved != 0 {
 		answer = fmt.Appendf(answer, `,"saved":%d`, saved/millisecond)
@@ -118,7 +118,7 @@ func (src *Sources) Events(waits Waits, saved int64, room int) (answer []byte, c
 	src.eachEvent(waits, func(e *event) bool {
 		text, _ := json.Marshal(e) // texts and numbers
 		if count > 0 {
-			if count == maxTimers || len(answer)+len(text) > min(room, pageBytes) {
+			if count == maxTimers || len(answer)+len(text) > min(freeBytes, pageBytes) {
 				return false
 			}
 			answer = append(answer, ',')

@@ -33,19 +33,19 @@ const (
 )
 
 func lineKey(journal, index uint64, part byte) []byte {
-	return append(binary.BigEndian.AppendUint32(key(kindLine, journal), uint32(index)), part)
+	return append(binary.BigEndian.AppendUint32(rowKey(kindLine, journal), uint32(index)), part)
 }
 
 // putLines adds entries, each of which ends with a line feed. The caller stores the head.
 func (s *Store) putLines(h *head, entries []byte, now int64) {
 	var line []byte
 	for entry := range bytes.Lines(entries) {
-		s.assignNumber(&h.journal)
+		s.assignID(&h.journalID)
 		line = strconv.AppendInt(line[:0], now/millisecond, 10)
 		line = append(line, '\t')
 		line = append(line, entry...)
 		for at := 0; at < len(line); at += partSize {
-			s.rows.Put(lineKey(h.journal, h.entries, byte(at/partSize)), line[at:min(at+partSize, len(line))])
+			s.rows.Put(lineKey(h.journalID, h.entries, byte(at/partSize)), line[at:min(at+partSize, len(line))])
 		}
 		if len(line) > partSize {
 			h.flags |= flagSplit
@@ -57,14 +57,14 @@ func (s *Store) putLines(h *head, entries []byte, now int64) {
 
 func (s *Store) dropLines(h *head) {
 	if h.entries > maxSingleDeletes || h.flags&flagSplit != 0 {
-		s.rows.DeleteRange(key(kindLine, h.journal), key(kindLine, h.journal+1))
+		s.rows.DeleteRange(rowKey(kindLine, h.journalID), rowKey(kindLine, h.journalID+1))
 	} else {
 		for i := range h.entries {
-			s.rows.Delete(lineKey(h.journal, i, 0))
+			s.rows.Delete(lineKey(h.journalID, i, 0))
 		}
 	}
 	h.flags &^= flagSplit
-	h.journal = 0
+	h.journalID = 0
 	h.entries = 0
 	h.bytes = 0
 }
@@ -85,20 +85,20 @@ func (s *Store) Note(seq uint64, n Note, now int64) {
 
 // AppendOwn appends entries that the server has written. Each ends with a line feed.
 func (s *Store) AppendOwn(seq uint64, entries []byte, now int64) {
-	h := s.head(seq)
+	h := s.readHead(seq)
 	s.putLines(&h, entries, now)
 	s.putHead(seq, &h)
 }
 
-// eachLine yields the lines from an index on. Each is valid only until the next. want is about how many bytes the caller will
-// take, and sizes the reads.
+// eachLine yields the lines from an index on. Each is valid only until the next. want is about how many bytes the caller
+// will take, and sizes the reads.
 func (s *Store) eachLine(h *head, from, want int, yield func(line []byte) bool) {
 	if uint64(from) >= h.entries {
 		return
 	}
 	limit := min(scanRows, 1+want/min(int(h.bytes/h.entries), partSize))
-	at := lineKey(h.journal, uint64(from), 0)
-	end := lineKey(h.journal, h.entries, 0)
+	at := lineKey(h.journalID, uint64(from), 0)
+	end := lineKey(h.journalID, h.entries, 0)
 	var line []byte
 	for more := true; more && bytes.Compare(at, end) < 0; {
 		at = s.rows.Scan(at, end, limit, func(_, part []byte) {
@@ -115,12 +115,12 @@ func (s *Store) eachLine(h *head, from, want int, yield func(line []byte) bool) 
 }
 
 // Read appends the lines of a job from an index on to dst: the first one, and those that keep dst within freeBytes.
-func (s *Store) Read(dst []byte, seq uint64, from, room int) []byte {
-	h := s.head(seq)
+func (s *Store) Read(dst []byte, seq uint64, from, freeBytes int) []byte {
+	h := s.readHead(seq)
 	start := len(dst)
-	room = min(room, pageBytes)
-	s.eachLine(&h, from, max(room, 0), func(line []byte) bool {
-		fits := len(dst) == start || len(dst)+len(line) <= room
+	freeBytes = min(freeBytes, pageBytes)
+	s.eachLine(&h, from, max(freeBytes, 0), func(line []byte) bool {
+		fits := len(dst) == start || len(dst)+len(line) <= freeBytes
 		if fits {
 			dst = s.appendShifted(dst, line)
 		}
@@ -131,7 +131,7 @@ func (s *Store) Read(dst []byte, seq uint64, from, room int) []byte {
 
 // Deliver returns a job as it is delivered: m itself, or a copy with its arguments and the header of its journal.
 func (s *Store) Deliver(m *record.Message, maxPayload func() int) *record.Message {
-	h := s.head(m.Seq)
+	h := s.readHead(m.Seq)
 	if h.entries == 0 {
 		return m
 	}

@@ -42,7 +42,7 @@ func (s *Store) AwaitedMap(seq uint64, waits Waits) *Map {
 	if w.Batch == "" || w.Until != 0 || len(w.Signals)+len(w.Topics) > 0 {
 		return nil
 	}
-	h := s.head(seq)
+	h := s.readHead(seq)
 	if h.entries == 0 || h.entries >= maxJournalLength || h.bytes >= maxJournalBytes {
 		return nil
 	}

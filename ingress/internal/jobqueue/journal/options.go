@@ -19,26 +19,28 @@ func checkOption(name, value, valid string) (rejection string) {
 }
 
 // Version returns the version of the code that a job needs, which is 0 unless it has saved another.
-func (s *Store) Version(seq uint64) int { return int(s.head(seq).version) }
+func (s *Store) Version(seq uint64) int { return int(s.readHead(seq).version) }
 
 // SetVersion is called after the Append of a job's first entries.
 func (s *Store) SetVersion(seq uint64, version uint32) {
 	if version != 0 {
-		h := s.head(seq)
+		h := s.readHead(seq)
 		h.version = uint64(version)
 		s.putHead(seq, &h)
 	}
 }
 
 // CancelsChildren reports whether the descendants of a job end with it.
-func (s *Store) CancelsChildren(seq uint64) bool { return s.head(seq).flags&flagCancelsChildren != 0 }
+func (s *Store) CancelsChildren(seq uint64) bool {
+	return s.readHead(seq).flags&flagCancelsChildren != 0
+}
 
 // RestartForUnread is Restart with the same arguments, for a job that would end with unread messages.
 func (s *Store) RestartForUnread(seq uint64, version uint32, now int64) {
-	h := s.head(seq)
+	h := s.readHead(seq)
 	h.flags |= flagUnreadRound
 	s.beginRound(seq, &h, version, now)
 }
 
 // IgnoredUnread reports whether a job has taken no message since its last RestartForUnread.
-func (s *Store) IgnoredUnread(seq uint64) bool { return s.head(seq).flags&flagUnreadRound != 0 }
+func (s *Store) IgnoredUnread(seq uint64) bool { return s.readHead(seq).flags&flagUnreadRound != 0 }

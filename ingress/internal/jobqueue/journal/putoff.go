@@ -24,9 +24,9 @@ type PutOff struct {
 	By         uint64
 }
 
-// delay returns the longest delay of a job that has been put off for some time. An unreadable job costs a
+// longestDelay returns the longest delay of a job that has been put off for some time. An unreadable job costs a
 // delivery each time, so its delay grows faster.
-func (p PutOff) delay(age time.Duration) time.Duration {
+func (p PutOff) longestDelay(age time.Duration) time.Duration {
 	if p.Unreadable != "" {
 		return min(max(age, 250*time.Millisecond), MaxPutOff)
 	}
@@ -36,18 +36,18 @@ func (p PutOff) delay(age time.Duration) time.Duration {
 // PutOff records the cause for a stored job that is not running. It returns when the job is due, and for how long it has
 // been put off. random returns a number below its argument.
 func (s *Store) PutOff(seq uint64, cause PutOff, now int64, random func(int64) int64) (due int64, age time.Duration) {
-	h := s.head(seq)
+	h := s.readHead(seq)
 	s.dropPutOff(seq, &h)
 	if h.putOffSince == 0 || now-int64(h.putOffUntil) > seriesGap {
 		h.putOffSince = uint64(now)
 	}
 	age = time.Duration(now - int64(h.putOffSince))
-	delay := int64(cause.delay(age))
+	delay := int64(cause.longestDelay(age))
 	h.putOffUntil = uint64(now + delay - random(delay/2))
 	if cause.Unreadable == "" {
 		h.flags |= flagNoVersion
 	} else {
-		s.blob(kindPutOff, seq).Put([]byte(cause.Unreadable))
+		s.blobOf(kindPutOff, seq).Put([]byte(cause.Unreadable))
 		h.flags |= flagUnreadable
 		h.putOffBy = cause.By
 		h.putOffBytes = uint64(len(cause.Unreadable))
@@ -59,7 +59,7 @@ func (s *Store) PutOff(seq uint64, cause PutOff, now int64, random func(int64) i
 // dropPutOff forgets why the job was put off, but not the series of delays.
 func (s *Store) dropPutOff(seq uint64, h *head) {
 	if h.putOffBytes > 0 {
-		s.blob(kindPutOff, seq).Put(nil)
+		s.blobOf(kindPutOff, seq).Put(nil)
 	}
 	h.flags &^= flagUnreadable | flagNoVersion
 	h.putOffBy = 0
@@ -71,15 +71,15 @@ func (h *head) endSeries() { h.putOffSince, h.putOffUntil = 0, 0 }
 
 // Routing returns the version of a job, and the worker that has just put it off, or 0.
 func (s *Store) Routing(seq uint64) (version int, avoid uint64) {
-	h := s.head(seq)
+	h := s.readHead(seq)
 	return int(h.version), h.putOffBy
 }
 
 // PutOffFor returns why a job has been put off since its last delivery, and the worker's explanation. Both may be empty.
 func (s *Store) PutOffFor(seq uint64) (hold jsapi.JobHold, text string) {
-	switch h := s.head(seq); {
+	switch h := s.readHead(seq); {
 	case h.flags&flagUnreadable != 0:
-		return jsapi.HeldByUnreadable, string(s.blob(kindPutOff, seq).Get())
+		return jsapi.HeldByUnreadable, string(s.blobOf(kindPutOff, seq).Get())
 	case h.flags&flagNoVersion != 0:
 		return jsapi.HeldByVersion, ""
 	}

@@ -160,11 +160,11 @@ func (r *Reply) parseDone(args []byte) (rejection string) {
 const maxArguments = 1 << 20
 
 // CheckArguments rejects a restart whose arguments exceed their limit, or the free bytes in the job's message.
-func (r *Reply) CheckArguments(room int) (rejection string) {
-	room = max(min(room, maxArguments), 0)
-	if len(r.Arguments) > room {
+func (r *Reply) CheckArguments(freeBytes int) (rejection string) {
+	freeBytes = max(min(freeBytes, maxArguments), 0)
+	if len(r.Arguments) > freeBytes {
 		return tooLarge("the arguments of the restart have %d bytes, and the limit is %d: pass a reference to large data",
-			len(r.Arguments), room)
+			len(r.Arguments), freeBytes)
 	}
 	return ""
 }

@@ -17,6 +17,6 @@ func SizeIn(value []byte) (size uint64) {
 
 // Replaceable returns how many bytes a Restart of a job frees.
 func (s *Store) Replaceable(seq uint64) int {
-	h := s.head(seq)
+	h := s.readHead(seq)
 	return int(h.bytes + h.argumentBytes)
 }

@@ -28,7 +28,7 @@ type Rows interface {
 	Scan(from, to []byte, limit int, f func(key, value []byte)) (end []byte)
 }
 
-func key(kind byte, n uint64) []byte {
+func rowKey(kind byte, n uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 16), kind), n)
 }
 
@@ -46,19 +46,19 @@ const (
 type head struct {
 	flags uint64
 
-	journal uint64 // 0 if the job has no journal
-	entries uint64
-	bytes   uint64 // of the journal's lines
+	journalID uint64 // 0 if the job has no journal
+	entries   uint64
+	bytes     uint64 // of the journal's lines
 
-	mailbox       uint64 // 0 if the job has no mailbox
+	mailboxID     uint64 // 0 if the job has no mailbox
 	mailBytes     uint64
 	argumentBytes uint64
 	waitBytes     uint64
 
 	// A worker's last append, to recognize its repeat.
-	lastRun uint64
-	lastSum uint64
-	lastNow uint64
+	lastRun      uint64
+	lastChecksum uint64
+	lastAppendAt uint64
 
 	suspendedBy uint64 // the run that has suspended the job
 	due         uint64 // when that suspension ends
@@ -76,10 +76,10 @@ type head struct {
 }
 
 // encodedFields returns the fields of the row, in their stored order.
-func (h *head) fields() []*uint64 {
+func (h *head) encodedFields() []*uint64 {
 	return []*uint64{
-		&h.flags, &h.journal, &h.entries, &h.bytes, &h.mailbox, &h.mailBytes, &h.argumentBytes, &h.waitBytes,
-		&h.lastRun, &h.lastSum, &h.lastNow, &h.suspendedBy, &h.due,
+		&h.flags, &h.journalID, &h.entries, &h.bytes, &h.mailboxID, &h.mailBytes, &h.argumentBytes, &h.waitBytes,
+		&h.lastRun, &h.lastChecksum, &h.lastAppendAt, &h.suspendedBy, &h.due,
 		&h.version, &h.putOffSince, &h.putOffUntil, &h.putOffBy, &h.putOffBytes,
 	}
 }
@@ -93,7 +93,7 @@ func storedFields(fields []*uint64) []*uint64 {
 	return fields
 }
 
-func (h *head) size() uint64 {
+func (h *head) stateBytes() uint64 {
 	return h.bytes + h.mailBytes + h.argumentBytes + h.waitBytes + h.putOffBytes
 }
 
@@ -105,7 +105,7 @@ type Store struct {
 	// The state row.
 	count   uint64 // of the heads
 	highest uint64 // no job above this sequence has a head
-	numbers uint64 // the last ID that a journal or a mailbox has got
+	lastID  uint64 // the last ID that a journal or a mailbox has got
 	bytes   uint64
 
 	// The work of Summarize, which is bounded for each envelope.
@@ -121,14 +121,14 @@ func Load(rows Rows) *Store {
 }
 
 // Reload discards what the Store has in memory.
-func (s *Store) Reload() { s.getNumbers([]byte{kindState}, &s.count, &s.highest, &s.numbers, &s.bytes) }
+func (s *Store) Reload() { s.getNumbers([]byte{kindState}, &s.count, &s.highest, &s.lastID, &s.bytes) }
 
 func (s *Store) saveState() {
 	if s.count == 0 {
 		s.highest = 0
 		s.rows.Delete([]byte{kindState})
 	} else {
-		s.putNumbers([]byte{kindState}, &s.count, &s.highest, &s.numbers, &s.bytes)
+		s.putNumbers([]byte{kindState}, &s.count, &s.highest, &s.lastID, &s.bytes)
 	}
 }
 
@@ -152,10 +152,10 @@ func (s *Store) putNumbers(key []byte, numbers ...*uint64) {
 }
 
 // readHead returns the head of a job, which is zero if the job has no state.
-func (s *Store) head(seq uint64) (h head) {
+func (s *Store) readHead(seq uint64) (h head) {
 	if seq <= s.highest {
-		h.stored = s.getNumbers(key(HeadKind, seq), h.fields()...)
-		h.counted = h.size()
+		h.stored = s.getNumbers(rowKey(HeadKind, seq), h.encodedFields()...)
+		h.counted = h.stateBytes()
 	}
 	return h
 }
@@ -165,21 +165,21 @@ func (s *Store) putHead(seq uint64, h *head) {
 		s.count++
 		s.highest = max(s.highest, seq)
 	}
-	s.bytes += h.size() - h.counted
-	s.putNumbers(key(HeadKind, seq), storedFields(h.fields())...)
+	s.bytes += h.stateBytes() - h.counted
+	s.putNumbers(rowKey(HeadKind, seq), storedFields(h.encodedFields())...)
 	s.saveState()
 }
 
 // assignID gives a journal or a mailbox an ID, unless it has one.
-func (s *Store) assignNumber(n *uint64) {
+func (s *Store) assignID(n *uint64) {
 	if *n == 0 {
-		s.numbers++
-		*n = s.numbers
+		s.lastID++
+		*n = s.lastID
 	}
 }
 
-func (s *Store) blob(kind byte, seq uint64) steps.Blob {
-	return steps.Blob{Rows: s.rows, Key: key(kind, seq)}
+func (s *Store) blobOf(kind byte, seq uint64) steps.Blob {
+	return steps.Blob{Rows: s.rows, Key: rowKey(kind, seq)}
 }
 
 // Bytes returns the size of all state, including that of jobs which have ended. It reads no rows.
@@ -189,24 +189,24 @@ func (s *Store) Bytes() uint64 { return s.bytes }
 func (s *Store) Empty() bool { return s.count == 0 }
 
 // Has reports whether a job has any state.
-func (s *Store) Has(seq uint64) bool { return s.head(seq).stored }
+func (s *Store) Has(seq uint64) bool { return s.readHead(seq).stored }
 
 // Entries returns the length of a job's journal.
-func (s *Store) Entries(seq uint64) int { return int(s.head(seq).entries) }
+func (s *Store) Entries(seq uint64) int { return int(s.readHead(seq).entries) }
 
 // Mailbox returns the mailbox of a job, which must only be read.
 func (s *Store) Mailbox(seq uint64) *mailbox.Box {
-	if h := s.head(seq); h.mailbox != 0 {
-		return mailbox.Open(s.rows, h.mailbox)
+	if h := s.readHead(seq); h.mailboxID != 0 {
+		return mailbox.Open(s.rows, h.mailboxID)
 	}
 	return new(mailbox.Box)
 }
 
 // Send is mailbox.Box.Add for a stored job.
 func (s *Store) Send(seq uint64, topic, id string, value []byte, now int64) error {
-	h := s.head(seq)
-	s.assignNumber(&h.mailbox)
-	box := mailbox.Open(s.rows, h.mailbox)
+	h := s.readHead(seq)
+	s.assignID(&h.mailboxID)
+	box := mailbox.Open(s.rows, h.mailboxID)
 	if err := box.Add(topic, id, value, now); err != nil {
 		return err
 	}
@@ -217,8 +217,8 @@ func (s *Store) Send(seq uint64, topic, id string, value []byte, now int64) erro
 
 // Restart begins a new journal for a stored job, and replaces its payload. The mailbox stays.
 func (s *Store) Restart(seq uint64, arguments []byte, version uint32, now int64) {
-	h := s.head(seq)
-	s.blob(kindArguments, seq).Put(arguments)
+	h := s.readHead(seq)
+	s.blobOf(kindArguments, seq).Put(arguments)
 	h.flags |= flagArguments
 	h.argumentBytes = uint64(len(arguments))
 	s.beginRound(seq, &h, version, now)
@@ -235,18 +235,18 @@ func (s *Store) beginRound(seq uint64, h *head, version uint32, now int64) {
 
 // WithArguments returns m itself, or a copy with the payload of the job's latest restart.
 func (s *Store) WithArguments(m *record.Message) *record.Message {
-	if s.head(m.Seq).flags&flagArguments == 0 {
+	if s.readHead(m.Seq).flags&flagArguments == 0 {
 		return m
 	}
 	restarted := *m
-	restarted.Payload = s.blob(kindArguments, m.Seq).Get()
+	restarted.Payload = s.blobOf(kindArguments, m.Seq).Get()
 	return &restarted
 }
 
-// Keep is called for a job that has left the queue. Its journal and mailbox stay under its sequence until Drop, and its other
-// state is deleted. Has then returns true, even if the job had no state.
+// Keep is called for a job that has left the queue. Its journal and mailbox stay under its sequence until Drop, and its
+// other state is deleted. Has then returns true, even if the job had no state.
 func (s *Store) Keep(seq uint64) {
-	h := s.head(seq)
+	h := s.readHead(seq)
 	s.dropWaits(seq, &h)
 	s.dropArguments(seq, &h)
 	s.dropPutOff(seq, &h)
@@ -255,7 +255,7 @@ func (s *Store) Keep(seq uint64) {
 
 // Drop deletes the state of a job.
 func (s *Store) Drop(seq uint64) {
-	h := s.head(seq)
+	h := s.readHead(seq)
 	if !h.stored {
 		return
 	}
@@ -263,17 +263,17 @@ func (s *Store) Drop(seq uint64) {
 	s.dropWaits(seq, &h)
 	s.dropPutOff(seq, &h)
 	s.dropArguments(seq, &h)
-	if h.mailbox != 0 {
-		mailbox.Open(s.rows, h.mailbox).Delete()
+	if h.mailboxID != 0 {
+		mailbox.Open(s.rows, h.mailboxID).Delete()
 	}
-	s.rows.Delete(key(HeadKind, seq))
+	s.rows.Delete(rowKey(HeadKind, seq))
 	s.count, s.bytes = s.count-1, s.bytes-h.counted
 	s.saveState()
 }
 
 func (s *Store) dropArguments(seq uint64, h *head) {
 	if h.argumentBytes > 0 {
-		s.blob(kindArguments, seq).Put(nil)
+		s.blobOf(kindArguments, seq).Put(nil)
 	}
 	h.flags &^= flagArguments
 	h.argumentBytes = 0
@@ -281,7 +281,7 @@ func (s *Store) dropArguments(seq uint64, h *head) {
 
 func (s *Store) dropWaits(seq uint64, h *head) {
 	if h.waitBytes > 0 {
-		s.blob(kindWaits, seq).Put(nil)
+		s.blobOf(kindWaits, seq).Put(nil)
 	}
 	h.waitBytes = 0
 	h.suspendedBy = 0

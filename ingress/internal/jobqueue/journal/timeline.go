@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
-// UseTimeline makes Read correct the times of lines for jumps of the clock. A worker computes a deadline by adding the length
-// of a wait to the time of its line, so the wait then keeps its length.
+// UseTimeline makes Read correct the times of lines for jumps of the clock. A worker computes a deadline by adding the
+// length of a wait to the time of its line, so the wait then keeps its length.
 func (s *Store) UseTimeline(current func() *timeline.Timeline) { s.timeline = current }
 
 // appendShifted appends a line with its corrected time.

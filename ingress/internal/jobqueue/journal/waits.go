@@ -13,14 +13,15 @@ import (
 const (
 	// maxWaits is the most waits for signals, messages or batches in one reply, and the most names in one of them.
 	maxWaits = 64
-	// maxTimers is how many waits that have only a deadline are kept. The others end later, and the next reply lists them again.
+	// maxTimers is how many waits that have only a deadline are kept. The others end later, and the next reply lists them
+	// again.
 	maxTimers = 256
 	// MaxName is the longest name of a wait in bytes.
 	MaxName = 1 << 10
 	// maxNameBytes bounds the names of all signals and topics in one reply.
 	maxNameBytes = 64 << 10
 	// maxDeadline is the last deadline, in milliseconds, that a scheduler can distinguish from jobs.Waiting.
-	latest = jobs.Waiting/millisecond - 1000
+	maxDeadline = jobs.Waiting/millisecond - 1000
 )
 
 // Await is the argument of VerbAwait.
@@ -94,9 +95,9 @@ func (a *Await) Begin(start int64) Waits {
 	waits := make(Waits, len(a.Waits))
 	for i, w := range a.Waits {
 		if w.Timeout != nil {
-			w.Until = start/millisecond + int64(min(*w.Timeout, uint64(latest)))
+			w.Until = start/millisecond + int64(min(*w.Timeout, uint64(maxDeadline)))
 		}
-		w.Until = min(w.Until, latest)
+		w.Until = min(w.Until, maxDeadline)
 		waits[i] = w.JobWait
 	}
 	if len(waits) <= maxWaits+maxTimers {
@@ -137,9 +138,9 @@ func (ws Waits) Earliest() *jsapi.JobWait {
 // Suspend records the waits of a job whose lease has just ended, and returns when the job is due. run is the consumer
 // sequence.
 func (s *Store) Suspend(seq, run uint64, waits Waits) (due int64) {
-	h := s.head(seq)
+	h := s.readHead(seq)
 	value, _ := json.Marshal(waits) // texts and numbers
-	s.blob(kindWaits, seq).Put(value)
+	s.blobOf(kindWaits, seq).Put(value)
 	h.endSeries()
 	h.waitBytes = uint64(len(value))
 	h.suspendedBy = run
@@ -150,17 +151,17 @@ func (s *Store) Suspend(seq, run uint64, waits Waits) (due int64) {
 
 // Waits returns the waits of a suspended job, or nil once the first of them has ended.
 func (s *Store) Waits(seq uint64, now int64) (waits Waits) {
-	if h := s.head(seq); h.waitBytes > 0 && int64(h.due) > now {
-		_ = json.Unmarshal(s.blob(kindWaits, seq).Get(), &waits) // Suspend has encoded them
+	if h := s.readHead(seq); h.waitBytes > 0 && int64(h.due) > now {
+		_ = json.Unmarshal(s.blobOf(kindWaits, seq).Get(), &waits) // Suspend has encoded them
 	}
 	return waits
 }
 
 // SuspendedBy returns the run that has suspended a job, or 0 if the job has run since.
-func (s *Store) SuspendedBy(seq uint64) (run uint64) { return s.head(seq).suspendedBy }
+func (s *Store) SuspendedBy(seq uint64) (run uint64) { return s.readHead(seq).suspendedBy }
 
 // Due returns when the suspension of a job ends or has ended, or 0 if the job has run since.
-func (s *Store) Due(seq uint64) int64 { return int64(s.head(seq).due) }
+func (s *Store) Due(seq uint64) int64 { return int64(s.readHead(seq).due) }
 
 // MoveDeadline changes the earliest deadline of a job that has Waits, and notes that in its journal. It returns when the job
 // is due.
@@ -185,7 +186,7 @@ func (s *Store) EndBackoffs(seq uint64, now int64) (ended bool) {
 
 // Wake ends the waits of a suspended job, which is then due.
 func (s *Store) Wake(seq uint64, now int64) {
-	if h := s.head(seq); int64(h.due) > now {
+	if h := s.readHead(seq); int64(h.due) > now {
 		run := h.suspendedBy
 		s.dropWaits(seq, &h)
 		h.suspendedBy = run
@@ -196,7 +197,7 @@ func (s *Store) Wake(seq uint64, now int64) {
 
 // Resume forgets the suspension of a job and why it was put off. It reports whether the job was suspended.
 func (s *Store) Resume(seq uint64) (suspended bool) {
-	h := s.head(seq)
+	h := s.readHead(seq)
 	suspended = h.due != 0
 	if suspended || h.flags&(flagUnreadable|flagNoVersion) != 0 {
 		s.dropWaits(seq, &h)

@@ -176,15 +176,15 @@ func (b *Box) Peek(topic string, skip uint64) (m Message, ok bool) {
 
 // Oldest returns as many unread messages as fit freeBytes, in the order of their arrival. If some do not fit, it prefers the
 // topics that have had unread messages for longest.
-func (b *Box) Oldest(room int) (messages []jsapi.JobMessage) {
+func (b *Box) Oldest(freeBytes int) (messages []jsapi.JobMessage) {
 	topics := slices.SortedFunc(maps.Keys(b.index.Topics), func(x, y string) int {
 		return cmp.Or(cmp.Compare(b.index.Topics[x].First, b.index.Topics[y].First), cmp.Compare(x, y))
 	})
 	for _, topic := range topics {
-		for skip := uint64(0); skip < b.index.Topics[topic].Count && room > 0; skip++ {
+		for skip := uint64(0); skip < b.index.Topics[topic].Count && freeBytes > 0; skip++ {
 			m, _ := b.Peek(topic, skip)
-			room -= rowOverhead + len(topic) + len(m.Value)
-			if room >= 0 {
+			freeBytes -= rowOverhead + len(topic) + len(m.Value)
+			if freeBytes >= 0 {
 				message := jsapi.JobMessage{Topic: topic, Time: jobs.Timestamp(m.Time), Value: slices.Clone(m.Value)}
 				messages = append(messages, message)
 			}

@@ -41,27 +41,27 @@ func sizeOf(key, value []byte) uint64 {
 
 // Counter tracks the size of the saved state of a stream that this node leads. It is nil for a stream without jobs.
 type Counter struct {
-	st       *leader.Stream
+	stream   *leader.Stream
 	rows     *plan.JobRows
 	scanning bool // a scanOp is pending
 
 	// The row.
-	total  uint64
-	exempt uint64 // the jobs up to this sequence were accepted before saved state counted, so no quota stops them
-	sizes  [len(kinds)]uint64
-	next   []byte // the keys from this one on are not counted yet; empty once all are
+	total         uint64
+	exemptUpTo    uint64 // the jobs up to this sequence were accepted before saved state counted, so no quota stops them
+	sizes         [len(kinds)]uint64
+	uncountedFrom []byte // the keys from this one on are not counted yet; empty once all are
 }
 
 // Count returns the Counter of a stream that has a plan.Indexer.
 func Count(st *leader.Stream) *Counter {
-	c := &Counter{st: st, rows: st.Plan().JobRows(0)}
+	c := &Counter{stream: st, rows: st.Plan().JobRows(0)}
 	st.Plan().WatchJobRows(c)
 	c.Reload()
 	return c
 }
 
-func (c *Counter) numbers() []*uint64 {
-	all := []*uint64{&c.total, &c.exempt}
+func (c *Counter) encodedFields() []*uint64 {
+	all := []*uint64{&c.total, &c.exemptUpTo}
 	for i := range c.sizes {
 		all = append(all, &c.sizes[i])
 	}
@@ -74,14 +74,14 @@ func (c *Counter) Reload() {
 		return
 	}
 	value, ok := c.rows.Get([]byte{quota.SavedKind})
-	for _, n := range c.numbers() {
+	for _, n := range c.encodedFields() {
 		var size int
 		*n, size = binary.Uvarint(value)
 		value = value[max(size, 0):]
 	}
-	c.next = value
+	c.uncountedFrom = value
 	if !ok {
-		c.next = kinds[:1]
+		c.uncountedFrom = kinds[:1]
 	}
 	c.continueScan()
 }
@@ -95,7 +95,7 @@ func (c *Counter) Bytes() uint64 {
 }
 
 // saveRow updates the total, and stores the row. It deletes the row if there is no saved state.
-func (c *Counter) store() {
+func (c *Counter) saveRow() {
 	stored := c.total > 0
 	c.total = 0
 	for _, size := range c.sizes {
@@ -103,27 +103,29 @@ func (c *Counter) store() {
 	}
 	if c.total > 0 {
 		var value []byte
-		for _, n := range c.numbers() {
+		for _, n := range c.encodedFields() {
 			value = binary.AppendUvarint(value, *n)
 		}
-		c.rows.Put([]byte{quota.SavedKind}, append(value, c.next...))
+		c.rows.Put([]byte{quota.SavedKind}, append(value, c.uncountedFrom...))
 		return
 	}
-	c.exempt = 0
+	c.exemptUpTo = 0
 	if stored {
 		c.rows.Delete([]byte{quota.SavedKind})
 	}
 }
 
-func (c *Counter) counted(key []byte) bool { return len(c.next) == 0 || bytes.Compare(key, c.next) < 0 }
+func (c *Counter) isCounted(key []byte) bool {
+	return len(c.uncountedFrom) == 0 || bytes.Compare(key, c.uncountedFrom) < 0
+}
 
 // Changing is called by the plan before it sets a row, or with a nil value deletes it.
 func (c *Counter) Changing(key, value []byte) {
 	i := slices.Index(kinds[:], key[0])
-	if i >= 0 && !c.counted(key) && c.enabled() {
-		c.scan()
+	if i >= 0 && !c.isCounted(key) && c.levelAllows() {
+		c.countNextRows()
 	}
-	if i < 0 || !c.counted(key) {
+	if i < 0 || !c.isCounted(key) {
 		return
 	}
 	if old, ok := c.rows.Get(key); ok {
@@ -132,7 +134,7 @@ func (c *Counter) Changing(key, value []byte) {
 	if value != nil {
 		c.sizes[i] += sizeOf(key, value)
 	}
-	c.store()
+	c.saveRow()
 }
 
 // Deleting is called by the plan before it deletes a range: either of whole kinds, as in a purge, or within one kind.
@@ -145,75 +147,75 @@ func (c *Counter) Deleting(from, to []byte) {
 		case bytes.HasPrefix(from, []byte{kind}):
 			for at := from; bytes.Compare(at, to) < 0; {
 				at = c.rows.Scan(at, to, scanRows, func(key, value []byte) {
-					if c.counted(key) {
+					if c.isCounted(key) {
 						c.sizes[i] -= sizeOf(key, value)
 					}
 				})
 			}
 		}
 	}
-	c.store()
+	c.saveRow()
 }
 
-func (c *Counter) enabled() bool {
-	level := c.st.Group.Features
+func (c *Counter) levelAllows() bool {
+	level := c.stream.Group.Features
 	return level == nil || level() >= feature.SavedStateSize
 }
 
-// scan counts the next rows that were stored without being counted.
-func (c *Counter) scan() {
+// countNextRows counts the next rows that were stored without being counted.
+func (c *Counter) countNextRows() {
 	for i, kind := range kinds {
-		if len(c.next) == 0 || c.next[0] != kind {
+		if len(c.uncountedFrom) == 0 || c.uncountedFrom[0] != kind {
 			continue
 		}
-		c.next = c.rows.Scan(c.next, []byte{kind + 1}, scanRows, func(key, value []byte) {
+		c.uncountedFrom = c.rows.Scan(c.uncountedFrom, []byte{kind + 1}, scanRows, func(key, value []byte) {
 			c.sizes[i] += sizeOf(key, value)
 			if kind < journal.SizeKind { // state of a kind that release 0.4.0 stored without a quota
-				c.exempt = cmp.Or(c.exempt, c.st.Plan().State().LastSeq)
+				c.exemptUpTo = cmp.Or(c.exemptUpTo, c.stream.Plan().State().LastSeq)
 			}
 		})
-		if c.next[0] != kind { // this kind is complete, so continue with the next one, if there is any
-			c.next = kinds[i+1 : min(i+2, len(kinds))]
+		if c.uncountedFrom[0] != kind { // this kind is complete, so continue with the next one, if there is any
+			c.uncountedFrom = kinds[i+1 : min(i+2, len(kinds))]
 		}
 	}
-	c.store()
+	c.saveRow()
 }
 
 // continueScan schedules the next scanOp, while rows are uncounted. Below the feature level, it only polls for that level.
 func (c *Counter) continueScan() {
-	if c.scanning || len(c.next) == 0 || c.st.Gone {
+	if c.scanning || len(c.uncountedFrom) == 0 || c.stream.Gone {
 		return
 	}
-	op := &scanOp{c: c}
+	op := &scanOp{counter: c}
 	c.scanning = true
-	if c.enabled() {
-		c.st.Yield(op)
+	if c.levelAllows() {
+		c.stream.Yield(op)
 	} else {
-		c.st.Group.Later(levelPoll, func() { op.Done(nil) })
+		c.stream.Group.Later(levelPoll, func() { op.Done(nil) })
 	}
 }
 
 // scanOp is one step of the count in the background.
 type scanOp struct {
 	plan.OpBase
-	c *Counter
+	counter *Counter
 }
 
 // Plan implements plan.Op.
 func (o *scanOp) Plan(*plan.Planner) uint64 {
-	st := o.c.st
+	st := o.counter.stream
 	if st.Gone || st.Plan() == nil {
-		o.c.next = nil
+		o.counter.uncountedFrom = nil
 		return 0
 	}
-	o.c.scan()
+	o.counter.countNextRows()
 	return st.DependsOn()
 }
 
 // Done implements plan.Op.
 func (o *scanOp) Done(*plan.Planner) {
-	o.c.scanning = false
-	o.c.continueScan()
+	o.counter.scanning = false
+	o.counter.continueScan()
 }
 
 // Fail implements plan.Op. The next leader continues.

@@ -38,28 +38,28 @@ type Gate struct {
 func NewGate(c *Counter) *Gate { return &Gate{counter: c, largestSave: make(map[string]int)} }
 
 // On reports whether a byte limit is set. Otherwise everything is admitted.
-func (g *Gate) On() bool { return g.counter.st.Target.Quota.On() }
+func (g *Gate) On() bool { return g.counter.stream.Target.Quota.On() }
 
 // checkQuota returns the quota's error if a job needs the overdraft for size more bytes. It also resets an overdraft that is
 // no longer needed, or is repaid.
-func (g *Gate) check(seq uint64, size int) *jsapi.Error {
+func (g *Gate) checkQuota(seq uint64, size int) *jsapi.Error {
 	c := g.counter
-	if !g.On() || seq <= c.exempt {
+	if !g.On() || seq <= c.exemptUpTo {
 		return nil
 	}
-	all, err := c.st.Target.Quota.CheckSaved(c.st.Config(), c.st.Plan().State().Bytes, c.total, uint64(size))
+	all, err := c.stream.Target.Quota.CheckSaved(c.stream.Config(), c.stream.Plan().State().Bytes, c.total, uint64(size))
 	if err == nil {
 		g.overdraft = overdraft{}
 	} else {
-		g.overdraft.settle(all, g.now())
+		g.overdraft.renewIfRepaid(all, g.now())
 	}
 	return err
 }
 
-func (g *Gate) now() int64 { return g.counter.st.Group.Clock.Now() }
+func (g *Gate) now() int64 { return g.counter.stream.Group.Clock.Now() }
 
 // Fits reports whether a job can save size more bytes without the overdraft.
-func (g *Gate) Fits(seq uint64, size int) bool { return g.check(seq, size) == nil }
+func (g *Gate) Fits(seq uint64, size int) bool { return g.checkQuota(seq, size) == nil }
 
 // AdmitSave returns an error that names the quota if a job must wait before it saves.
 func (g *Gate) AdmitSave(s *Save) *jsapi.Error {
@@ -67,7 +67,7 @@ func (g *Gate) AdmitSave(s *Save) *jsapi.Error {
 		clear(g.largestSave)
 	}
 	g.largestSave[s.Task] = max(g.largestSave[s.Task], s.Size)
-	err := g.check(s.Seq, s.Size)
+	err := g.checkQuota(s.Seq, s.Size)
 	if err == nil || g.overdraft.admitSave(s) {
 		return nil
 	}
@@ -79,28 +79,28 @@ func (g *Gate) AdmitSave(s *Save) *jsapi.Error {
 // whether the job is suspended until it comes. An event never gets the overdraft's permit, which would let a sender fill a
 // mailbox.
 func (g *Gate) AdmitEvent(seq uint64, size int, awaited func() bool) *jsapi.Error {
-	err := g.check(seq, size)
+	err := g.checkQuota(seq, size)
 	if err == nil ||
-		awaited() && g.overdraft.lend(forAwaitedEvents, seq, 0, size) ||
-		g.overdraft.lend(forOtherEvents, seq, 0, size) {
+		awaited() && g.overdraft.tryLoan(forAwaitedEvents, seq, 0, size) ||
+		g.overdraft.tryLoan(forOtherEvents, seq, 0, size) {
 		return nil
 	}
 	return err
 }
 
 // Release is called when a job has ended and has left no state behind.
-func (g *Gate) Release(seq uint64) { g.overdraft.release(seq) }
+func (g *Gate) Release(seq uint64) { g.overdraft.returnLoan(seq) }
 
 // Postpone returns when to try again to start a job that has saved nothing, or 0 if it can start now. It holds back a job
 // whose save would probably be rejected, because that job would occupy a worker's slot that other jobs need to finish. The
 // job that has the overdraft's permit can always finish, so at least its slot becomes free.
 func (g *Gate) Postpone(seq uint64, task string) (due int64) {
 	size := g.largestSave[task]
-	if size == 0 || g.check(seq, size) == nil || g.overdraft.fits(forFirstRuns, size) {
+	if size == 0 || g.checkQuota(seq, size) == nil || g.overdraft.fitsReserve(forFirstRuns, size) {
 		return 0
 	}
 	now := g.now()
-	if g.overdraft.holder == 0 && now-g.rejectedAt > int64(retryWithin) { // the job can get the permit
+	if g.overdraft.permitHolder == 0 && now-g.rejectedAt > int64(retryWithin) { // the job can get the permit
 		return 0
 	}
 	g.lastDue = max(now+int64(postponeBy), g.lastDue+int64(postponeGap))

@@ -29,22 +29,23 @@ type loan struct {
 }
 
 // overdraft bounds how far the jobs of a queue exceed a quota. A write that fits takes a loan from a reserve. For larger
-// saves, one job at a time has the permit, which admits all its saves. A job returns its loan and the permit when it is done.
+// saves, one job at a time has the permit, which admits all its saves. A job returns its loan and the permit when it is
+// done.
 //
-// But a job may instead sleep, die, or wait for a job that is held up by the quota. A new round, with full reserves and a free
-// permit, therefore begins once the growth of the current round is repaid: by freed space, or by time at overdraftRate.
+// But a job may instead sleep, die, or wait for a job that is held up by the quota. A new round, with full reserves and a
+// free permit, therefore begins once the growth of the current round is repaid: by freed space, or by time at overdraftRate.
 // Nothing is stored, so a new leader begins a new round.
 type overdraft struct {
 	since  int64  // when the round began, or 0 if there is none
 	before uint64 // the saved bytes under the quota at that time
 
-	holder uint64 // the job that has the permit, or 0
-	lent   [reserves]int
-	loans  map[uint64]loan
+	permitHolder uint64 // the job that has the permit, or 0
+	lent         [reserves]int
+	loans        map[uint64]loan
 }
 
 // renewIfRepaid begins a new round if the current one is repaid. saved is the saved bytes under the quota.
-func (o *overdraft) settle(saved uint64, now int64) {
+func (o *overdraft) renewIfRepaid(saved uint64, now int64) {
 	paid := uint64(max(time.Duration(now-o.since).Seconds(), 0) * overdraftRate)
 	if o.since == 0 || saved <= o.before+paid {
 		*o = overdraft{since: now, before: saved}
@@ -52,13 +53,13 @@ func (o *overdraft) settle(saved uint64, now int64) {
 }
 
 // fitsReserve reports whether a write takes at most half of the rest of a reserve, so that it leaves space for small ones.
-func (o *overdraft) fits(from reserve, size int) bool {
+func (o *overdraft) fitsReserve(from reserve, size int) bool {
 	return size+rowOverhead <= (reserveBytes-o.lent[from])/2
 }
 
-// lend charges a write to a reserve, and reports whether it fits.
-func (o *overdraft) lend(from reserve, seq, run uint64, size int) bool {
-	if !o.fits(from, size) {
+// tryLoan charges a write to a reserve, and reports whether it fits.
+func (o *overdraft) tryLoan(from reserve, seq, run uint64, size int) bool {
+	if !o.fitsReserve(from, size) {
 		return false
 	}
 	if o.loans == nil {
@@ -80,19 +81,19 @@ func (o *overdraft) admitSave(s *Save) bool {
 	if s.Started && o.loans[s.Seq].firstRun != s.Run {
 		from = forLaterRuns
 	}
-	if s.Seq == o.holder || o.lend(from, s.Seq, s.Run, s.Size) {
+	if s.Seq == o.permitHolder || o.tryLoan(from, s.Seq, s.Run, s.Size) {
 		return true
 	}
-	if o.holder == 0 {
-		o.holder = s.Seq
+	if o.permitHolder == 0 {
+		o.permitHolder = s.Seq
 	}
-	return s.Seq == o.holder
+	return s.Seq == o.permitHolder
 }
 
 // returnLoan takes back the loan and the permit of a job whose state is gone.
-func (o *overdraft) release(seq uint64) {
-	if o.holder == seq {
-		o.holder = 0
+func (o *overdraft) returnLoan(seq uint64) {
+	if o.permitHolder == seq {
+		o.permitHolder = 0
 	}
 	for from, size := range o.loans[seq].bytes {
 		o.lent[from] -= size

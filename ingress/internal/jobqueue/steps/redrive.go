@@ -7,13 +7,13 @@ const maxEarlier = 32
 
 // Export encodes the state that a stored job needs after a redrive. It returns nil if the job has no state.
 func (s *Store) Export(seq uint64) []byte {
-	h, ok := s.head(seq)
+	h, ok := s.readHead(seq)
 	if !ok {
 		return nil
 	}
 	h.awaited, h.until = "", 0
-	saved := appendBytes(appendBytes(nil, h.encode()), s.blob(kindSignals, seq).Get())
-	return append(saved, s.blob(kindCheckpoint, seq).Get()...)
+	saved := appendBytes(appendBytes(nil, h.encode()), s.blobOf(kindSignals, seq).Get())
+	return append(saved, s.blobOf(kindCheckpoint, seq).Get()...)
 }
 
 // Origin is the dead job that a redrive has turned into a new one.
@@ -29,22 +29,22 @@ type Origin struct {
 // Import gives a job that has just been stored the state of its origin.
 func (s *Store) Import(seq uint64, from Origin) {
 	r := reader(from.Saved)
-	h := decodeHead(r.bytes())
-	signals := r.bytes()
+	h := decodeHead(r.nextBytes())
+	signals := r.nextBytes()
 	if from.Restart {
-		h.checkpoint, h.signals = 0, 0
+		h.checkpointSize, h.signalCount = 0, 0
 	} else if len(from.Saved) > 0 {
-		s.blob(kindSignals, seq).Put(signals)
-		s.blob(kindCheckpoint, seq).Put(r) // the rest
+		s.blobOf(kindSignals, seq).Put(signals)
+		s.blobOf(kindCheckpoint, seq).Put(r) // the rest
 	}
-	h.earlier = append(h.earlier, from.Seq)
+	h.earlierSeqs = append(h.earlierSeqs, from.Seq)
 	if from.Seq == 0 {
-		h.earlier = nil
-	} else if len(h.earlier) > maxEarlier {
-		h.earlier = slices.Delete(h.earlier, 1, 2)
+		h.earlierSeqs = nil
+	} else if len(h.earlierSeqs) > maxEarlier {
+		h.earlierSeqs = slices.Delete(h.earlierSeqs, 1, 2)
 	}
-	for _, was := range h.earlier {
-		s.rows.Put(key(kindLatest, was), appendNumbers(nil, seq))
+	for _, was := range h.earlierSeqs {
+		s.rows.Put(rowKey(kindLatest, was), appendNumbers(nil, seq))
 	}
 	s.putHead(seq, &h)
 }
@@ -54,7 +54,7 @@ func (s *Store) Latest(seq uint64) uint64 {
 	if seq >= s.highest {
 		return 0
 	}
-	value, _ := s.rows.Get(key(kindLatest, seq))
+	value, _ := s.rows.Get(rowKey(kindLatest, seq))
 	r := reader(value)
-	return r.number()
+	return r.nextNumber()
 }

@@ -19,7 +19,7 @@ const (
 	kindState
 )
 
-func key(kind byte, seq uint64) []byte {
+func rowKey(kind byte, seq uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 10), kind), seq)
 }
 
@@ -72,25 +72,25 @@ func (b Blob) Put(value []byte) {
 
 // head is the row that every job with any state has.
 type head struct {
-	checkpoint int
-	signals    int
-	until      int64    // when the job's latest suspension ends, or 0
-	awaited    string   // the signal that would end it earlier
-	earlier    []uint64 // the job's sequences before its redrives, oldest first
+	checkpointSize int
+	signalCount    int
+	until          int64    // when the job's latest suspension ends, or 0
+	awaited        string   // the signal that would end it earlier
+	earlierSeqs    []uint64 // the job's sequences before its redrives, oldest first
 }
 
 func (h *head) encode() []byte {
-	b := appendNumbers(nil, uint64(h.checkpoint), uint64(h.signals), uint64(h.until))
-	return appendNumbers(appendBytes(b, []byte(h.awaited)), h.earlier...)
+	b := appendNumbers(nil, uint64(h.checkpointSize), uint64(h.signalCount), uint64(h.until))
+	return appendNumbers(appendBytes(b, []byte(h.awaited)), h.earlierSeqs...)
 }
 
 func decodeHead(r reader) (h head) {
-	h.checkpoint = int(r.number())
-	h.signals = int(r.number())
-	h.until = int64(r.number())
-	h.awaited = string(r.bytes())
+	h.checkpointSize = int(r.nextNumber())
+	h.signalCount = int(r.nextNumber())
+	h.until = int64(r.nextNumber())
+	h.awaited = string(r.nextBytes())
 	for len(r) > 0 {
-		h.earlier = append(h.earlier, r.number())
+		h.earlierSeqs = append(h.earlierSeqs, r.nextNumber())
 	}
 	return h
 }
@@ -114,9 +114,9 @@ func appendSignal(b []byte, signal Signal) []byte {
 
 func decodeSignals(r reader) (all []Signal) {
 	for len(r) > 0 {
-		name, arrival, _ := strings.Cut(string(r.bytes()), " ")
+		name, arrival, _ := strings.Cut(string(r.nextBytes()), " ")
 		at, _ := strconv.ParseInt(arrival, 10, 64)
-		all = append(all, Signal{Name: name, Value: r.bytes(), Time: at})
+		all = append(all, Signal{Name: name, Value: r.nextBytes(), Time: at})
 	}
 	return all
 }
@@ -135,7 +135,7 @@ func appendBytes(b, field []byte) []byte {
 // reader reads the fields of a value. Past its end it reads zeros.
 type reader []byte
 
-func (r *reader) number() uint64 {
+func (r *reader) nextNumber() uint64 {
 	n, size := binary.Uvarint(*r)
 	if size <= 0 {
 		*r = nil
@@ -145,8 +145,8 @@ func (r *reader) number() uint64 {
 	return n
 }
 
-func (r *reader) bytes() []byte {
-	size := r.number()
+func (r *reader) nextBytes() []byte {
+	size := r.nextNumber()
 	size = min(size, uint64(len(*r)))
 	field := (*r)[:size:size]
 	*r = (*r)[size:]

@@ -16,7 +16,7 @@ func TestAJobWithoutStepsNeedsNoRowAndNoAllocation(t *testing.T) {
 			t.Fatal("the job has steps")
 		}
 		s.Suspend(m.Seq, "", 1)
-		s.Trim(m.Seq + 1)
+		s.TrimConsumerSeqFloor(m.Seq + 1)
 		s.Summarize(m.Seq, info)
 		s.End(m.Seq)
 	})

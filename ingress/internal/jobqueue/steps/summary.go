@@ -16,22 +16,22 @@ const (
 
 // Summarize adds to the final info of a job as much of its state as a history record holds. Call it before End.
 func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo) {
-	h, ok := s.head(seq)
+	h, ok := s.readHead(seq)
 	if !ok {
 		return
 	}
-	info.Seq, info.RedrivenFrom = seq, h.earlier
+	info.Seq, info.RedrivenFrom = seq, h.earlierSeqs
 	s.Details(info)
 	if len(info.Checkpoint) > recordCheckpoint {
-		info.Checkpoint = shorten(info.Checkpoint)
+		info.Checkpoint = shortenCheckpoint(info.Checkpoint)
 		info.CheckpointTruncated = true
 	}
-	room := recordSignals
+	freeBytes := recordSignals
 	for i := range info.Signals {
-		if signal := &info.Signals[i]; len(signal.Value) > room {
+		if signal := &info.Signals[i]; len(signal.Value) > freeBytes {
 			signal.Value, signal.Omitted = nil, true
 		} else {
-			room -= len(signal.Value)
+			freeBytes -= len(signal.Value)
 		}
 	}
 }
@@ -47,9 +47,9 @@ type step struct {
 	Omitted bool            `json:"omitted,omitempty"`
 }
 
-// shorten fits a checkpoint into a record. A list of steps stays valid JSON: it loses its largest values, and then its
-// first steps. Of any other checkpoint, the start remains.
-func shorten(checkpoint []byte) []byte {
+// shortenCheckpoint fits a checkpoint into a record. A list of steps stays valid JSON: it loses its largest values, and then
+// its first steps. Of any other checkpoint, the start remains.
+func shortenCheckpoint(checkpoint []byte) []byte {
 	var list struct {
 		Steps []*step `json:"steps"`
 	}
