@@ -1,127 +1,77 @@
 package jobqueue
 
 import (
-	"fmt"
-
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
+	"github.com/holdfast-mq/holdfast/ingress/api"
+	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
-	"github.com/holdfast-mq/holdfast/storage/record"
+	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-const (
-	// handoverStep bounds the jobs that one step of a taskHandover moves.
-	handoverStep = 256
-	// maxReleased bounds the jobs of a handover below feature.IndexRepair, where all move in one step.
-	maxReleased = 10_000
-)
+// releaseStep bounds the leases that one releaseOp ends.
+const releaseStep = 1024
 
-// taskHandover moves the jobs of the tasks that a service has released to the consumer that now takes them, in steps. Until
-// a job has moved, the service keeps it and its key, but does not start it.
-type taskHandover struct {
-	consumer *jobConsumer
-	// filters select the jobs. They are not stored, so a new leader has none, and reads all jobs.
-	filters []string
+// answerRelease serves STREAM.RELEASE. A job that is removed while it runs keeps its lease, and so its key, until its worker
+// replies. With this request an operator ends such leases early.
+func (q *Queue) answerRelease(ac *api.Call) {
+	var req jsapi.ReleaseRequest
+	bad := jsapi.DecodeOptional(ac.Body, &req)
+	switch {
+	case bad != nil:
+		ac.Error(bad)
+	case q == nil:
+		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, "cannot release: the stream is not a job queue ("+jsapi.MetaJobs+")"))
+	case req.All == (req.Key != "") || req.All && req.Tenant != "":
+		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, `cannot release: send either "key", with its "tenant" if it has `+
+			`one, or "all": true`))
+	default:
+		q.stream.SubmitCall(&releaseOp{queue: q, call: ac, req: req}, ac)
+	}
 }
 
-// PrepareRelease implements consumer.Jobs.
-func (j *jobConsumer) PrepareRelease(filters []string) (move func(), err *jsapi.Error) {
-	if problem := j.handover.checkMovable(filters); problem != "" {
-		return nil, jsapi.WithText(jsapi.CodeBadRequest, problem)
-	}
-	return func() { j.handover.beginHandover(filters) }, nil
+// releaseOp ends leases whose jobs have left the queue. It is submitted once for each step.
+type releaseOp struct {
+	plan.OpBase
+	queue   *Queue
+	call    *api.Call
+	req     jsapi.ReleaseRequest
+	earlier int // leases ended by the steps that are applied
+	// The results of Plan.
+	released  int
+	keyHolder uint64 // the job that holds the key afterwards, or 0
 }
 
-func (r *taskHandover) inSteps() bool { return r.consumer.queue.group.hasLevel(feature.IndexRepair) }
-
-// checkMovable returns why the service cannot release the jobs that some filters select, or "".
-func (r *taskHandover) checkMovable(filters []string) (problem string) {
-	q := r.consumer.queue
-	if to := q.defaultConsumer(); to == nil || to.Indexing() {
-		return "the queue's default consumer is missing or still indexing: try again once it takes jobs"
-	}
-	for seq := range r.consumer.scheduler.Leases {
-		if m := q.planned.Planned(seq); m != nil && jsapi.SubjectListsOverlap(filters, []string{m.Subject}) {
-			return fmt.Sprintf("job %d is running, and cannot move now: try again, or cancel it", seq)
+// Plan implements plan.Op.
+func (o *releaseOp) Plan(p *plan.Planner) uint64 {
+	o.released, o.keyHolder = 0, 0
+	key := jobs.KeyName(o.req.Tenant, o.req.Key)
+	for j := range o.queue.allConsumers {
+		switch {
+		case !j.canChange():
+			continue
+		case o.req.All:
+			o.released += j.scheduler.ReleaseAll(releaseStep-o.released, p.Now())
+		case j.scheduler.Release(key, p.Now()):
+			o.released++
 		}
-	}
-	// Without steps, all jobs move in one envelope, so estimate that work first.
-	for from, work := uint64(1), 0; !r.inSteps() && from <= q.planned.State().LastSeq; {
-		var m *record.Message
-		m, from = r.consumer.nextStored(from, filters)
-		if m != nil {
-			work += 1 + len(m.Payload)/jsapi.MaxJobData
-		} else if from <= q.planned.Applied().LastSeq {
-			work += IndexStep / 16 // a search without a match has read many rows
+		if seq, ok := j.scheduler.KeyOwner(key); ok && (o.keyHolder == 0 || seq < o.keyHolder) {
+			o.keyHolder = seq
 		}
-		if work > maxReleased {
-			return "too many jobs would move at once: upgrade every node, cancel those of the task, or remove the service"
-		}
+		j.recordAndDispatch()
 	}
-	return ""
+	return o.queue.stream.DependsOn()
 }
 
-// beginHandover is called after the service's filters have changed, and takes the first step. If a handover is in progress,
-// it starts again with the filters of both.
-func (r *taskHandover) beginHandover(filters []string) {
-	j := r.consumer
-	state := r.consumer.queue.planned.State()
-	if !r.inProgress() {
-		r.filters = filters
-	} else if r.filters != nil {
-		r.filters = append(r.filters, filters...)
+// Done implements plan.Op.
+func (o *releaseOp) Done(*plan.Planner) {
+	total := o.earlier + o.released
+	if o.released == releaseStep {
+		o.queue.submitOp(&releaseOp{queue: o.queue, call: o.call, req: o.req, earlier: total})
+		return
 	}
-	j.scheduler.Handover().SetRemaining(max(state.FirstSeq, 1), state.LastSeq)
-	r.updateRegistry()
-	if j.Indexing() {
-		r.rescanOthers()
-	}
-	for !r.inSteps() && r.inProgress() && j.queue.group.Planner.Planning() {
-		r.moveNextJobs()
-	}
-	j.indexStep()
-	j.recordAndDispatch()
-}
-
-// rescanOthers makes the other consumers search for the released jobs that the service's index lacks.
-func (r *taskHandover) rescanOthers() {
-	state := r.consumer.queue.planned.State()
-	for other := range r.consumer.queue.allConsumers {
-		if other != r.consumer && !other.handle.Gone() && r.inProgress() {
-			other.scheduler.Rescan(state.FirstSeq, state.LastSeq)
-			other.recordChanges()
-			other.continueIndexing()
-		}
-	}
-}
-
-func (r *taskHandover) inProgress() bool {
-	return !r.consumer.handle.Gone() && r.consumer.scheduler.Handover().Active()
-}
-
-// afterLoad is called after each Load of the scheduler.
-func (r *taskHandover) afterLoad() {
-	r.filters = nil
-	r.updateRegistry()
-}
-
-// updateRegistry keeps Queue.handingOver up to date.
-func (r *taskHandover) updateRegistry() {
-	if r.consumer.scheduler.Handover().Active() {
-		r.consumer.queue.handingOver[r.consumer] = struct{}{}
-	} else {
-		delete(r.consumer.queue.handingOver, r.consumer)
-	}
-}
-
-func (r *taskHandover) moveNextJobs() {
-	j := r.consumer
-	handover := r.consumer.scheduler.Handover()
-	from, last := handover.Remaining()
-	next := j.scanStream(from, last, r.filters, handoverStep, func(m *record.Message) {
-		if job, ok := j.queue.rules.Read(m); ok {
-			j.transferJob(m.Subject, &job)
-		}
+	o.call.Answer(jsapi.ReleaseResponse{
+		Response: jsapi.NewResponse(o.call.Req.Verb), Released: uint64(total), HeldBy: o.keyHolder,
 	})
-	handover.SetRemaining(next, last)
-	r.updateRegistry()
 }
+
+// Fail implements plan.Op.
+func (o *releaseOp) Fail(bool) { o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail)) }
