@@ -65,10 +65,10 @@ func (p *Planner) AdmitOp(op *OpBase, reply string) bool {
 	}
 	if p.backlog.Bytes(op.Lane) > free || op.Query && p.backlog.Bytes(queryLane(op.Lane)) > free {
 		from := sender{op.Lane, reply[:max(strings.LastIndexByte(reply, '.'), 0)]}
-		if p.reserve[from] || free < 3*op.Size { // large messages leave room for small ones
+		if p.usingReserve[from] || free < 3*op.Size { // large messages leave room for small ones
 			return false
 		}
-		p.reserve[from], op.reserved = true, new(from)
+		p.usingReserve[from], op.reserved = true, new(from)
 	}
 	p.held += op.Size
 	return true
@@ -85,8 +85,8 @@ func (p *Planner) AdmitInTransit(op *OpBase) bool {
 	return true
 }
 
-// release takes an operation that has ended out of the budget.
-func (p *Planner) release(op *OpBase) {
+// releaseBudget takes an operation that has ended out of the budget.
+func (p *Planner) releaseBudget(op *OpBase) {
 	if op.inTransit {
 		p.inTransit -= op.Size
 	} else {
@@ -94,7 +94,7 @@ func (p *Planner) release(op *OpBase) {
 	}
 	op.Size = 0
 	if op.reserved != nil {
-		delete(p.reserve, *op.reserved)
+		delete(p.usingReserve, *op.reserved)
 		op.reserved = nil
 	}
 }

@@ -10,82 +10,82 @@ import (
 )
 
 const (
-	// maxStretch and maxStretchBytes bound what one read ahead brings into memory.
-	maxStretch      = 1024
-	maxStretchBytes = 256 << 10
-	// maxStretches bounds the stretches of one stream: so many consumers read it
+	// maxReadAheadMessages and maxStretchBytes bound what one read ahead brings into memory.
+	maxReadAheadMessages = 1024
+	maxReadAheadBytes    = 256 << 10
+	// maxReadAheads bounds the stretches of one stream: so many consumers read it
 	// at different places without disturbing each other.
-	maxStretches = 32
-	// stretchGrowth is how much longer the stretch is that follows on another.
+	maxReadAheads = 32
+	// readAheadGrowth is how much longer the stretch is that follows on another.
 	// The first is one message, so that a single read costs no more than itself.
-	stretchGrowth = 4
+	readAheadGrowth = 4
 )
 
 // A stretch is a part of the applied state below the tail that one scan read:
 // all messages with low ≤ sequence < high that match the filters, without those
 // removed since. Consumers go through a stream in order, and an iterator of
 // the store costs as much as hundreds of messages do.
-type stretch struct {
-	s         *Stream
-	filters   []string
-	low, high uint64
-	msgs      []*record.Message // by sequence
-	size      int               // messages asked for
-	bytes     int
-	place     *list.Element // in Planner.ahead
+type readAhead struct {
+	stream      *Stream
+	filters     []string
+	low, high   uint64
+	msgs        []*record.Message // by sequence
+	maxMessages int               // messages asked for
+	bytes       int
+	element     *list.Element // in Planner.ahead
 }
 
-func (r *stretch) search(seq uint64) (int, bool) {
+func (r *readAhead) indexOf(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(r.msgs, seq, func(m *record.Message, seq uint64) int { return cmp.Compare(m.Seq, seq) })
 }
 
-// first returns the first message at or above from, nil if the stretch has none.
-func (r *stretch) first(from uint64) *record.Message {
-	if i, _ := r.search(from); i < len(r.msgs) {
+// firstFrom returns the first message at or above from, nil if the stretch has none.
+func (r *readAhead) firstFrom(from uint64) *record.Message {
+	if i, _ := r.indexOf(from); i < len(r.msgs) {
 		return r.msgs[i]
 	}
 	return nil
 }
 
-func (r *stretch) add(m *record.Message) (full bool) {
+func (r *readAhead) add(m *record.Message) (full bool) {
 	r.msgs = append(r.msgs, m)
 	r.bytes += tailSize(m)
-	return len(r.msgs) >= r.size || r.bytes >= min(maxStretchBytes, r.s.p.cfg.AheadBytes/4)
+	return len(r.msgs) >= r.maxMessages || r.bytes >= min(maxReadAheadBytes, r.stream.planner.cfg.AheadBytes/4)
 }
 
-// keepAhead keeps a stretch as the one used last, and drops those that were not
+// addReadAhead keeps a stretch as the one used last, and drops those that were not
 // used for longest while there are too many of them.
-func (p *Planner) keepAhead(r *stretch) {
-	s := r.s
-	r.place = p.ahead.PushBack(r)
-	p.aheadBytes += r.bytes
-	s.ahead = append(s.ahead, r)
-	if len(s.ahead) > maxStretches {
-		p.dropAhead(s.ahead[0])
+func (p *Planner) addReadAhead(r *readAhead) {
+	s := r.stream
+	r.element = p.readAheads.PushBack(r)
+	p.readAheadBytes += r.bytes
+	s.readAheads = append(s.readAheads, r)
+	if len(s.readAheads) > maxReadAheads {
+		p.dropReadAhead(s.readAheads[0])
 	}
-	for p.aheadBytes > p.cfg.AheadBytes && p.ahead.Len() > 1 {
-		oldest, _ := p.ahead.Front().Value.(*stretch)
-		p.dropAhead(oldest)
-	}
-}
-
-func (p *Planner) dropAhead(r *stretch) {
-	p.ahead.Remove(r.place)
-	p.aheadBytes -= r.bytes
-	i := slices.Index(r.s.ahead, r)
-	r.s.ahead = slices.Delete(r.s.ahead, i, i+1)
-}
-
-// forgetAhead drops all stretches of the stream.
-func (s *Stream) forgetAhead() {
-	for len(s.ahead) > 0 {
-		s.p.dropAhead(s.ahead[0])
+	for p.readAheadBytes > p.cfg.AheadBytes && p.readAheads.Len() > 1 {
+		oldest, _ := p.readAheads.Front().Value.(*readAhead)
+		p.dropReadAhead(oldest)
 	}
 }
 
-// aheadAt returns the newest stretch of these filters that reaches from.
-func (s *Stream) aheadAt(filters []string, from uint64) *stretch {
-	for _, r := range slices.Backward(s.ahead) {
+func (p *Planner) dropReadAhead(r *readAhead) {
+	p.readAheads.Remove(r.element)
+	p.readAheadBytes -= r.bytes
+	i := slices.Index(r.stream.readAheads, r)
+	r.stream.readAheads = slices.Delete(r.stream.readAheads, i, i+1)
+}
+
+// dropReadAheads drops all stretches of the stream.
+func (s *Stream) dropReadAheads() {
+	for len(s.readAheads) > 0 {
+		s.planner.dropReadAhead(s.readAheads[0])
+	}
+}
+
+// findReadAhead returns the newest stretch of these filters that reaches from.
+func (s *Stream) findReadAhead(filters []string, from uint64) *readAhead {
+	for _, r := range slices.Backward(s.readAheads) {
 		if r.low <= from && from <= r.high && slices.Equal(r.filters, filters) {
 			return r
 		}
@@ -93,11 +93,11 @@ func (s *Stream) aheadAt(filters []string, from uint64) *stretch {
 	return nil
 }
 
-// aheadGet returns the message of seq if a stretch holds it.
-func (s *Stream) aheadGet(seq uint64) *record.Message {
-	for _, r := range slices.Backward(s.ahead) {
+// getFromReadAheads returns the message of seq if a stretch holds it.
+func (s *Stream) getFromReadAheads(seq uint64) *record.Message {
+	for _, r := range slices.Backward(s.readAheads) {
 		if r.low <= seq && seq < r.high {
-			if i, ok := r.search(seq); ok {
+			if i, ok := r.indexOf(seq); ok {
 				return r.msgs[i]
 			}
 		}
@@ -105,13 +105,13 @@ func (s *Stream) aheadGet(seq uint64) *record.Message {
 	return nil
 }
 
-// aheadRemoved forgets the message of seq.
-func (s *Stream) aheadRemoved(seq uint64) {
-	for _, r := range s.ahead {
+// removeFromReadAheads forgets the message of seq.
+func (s *Stream) removeFromReadAheads(seq uint64) {
+	for _, r := range s.readAheads {
 		if r.low <= seq && seq < r.high {
-			if i, ok := r.search(seq); ok {
+			if i, ok := r.indexOf(seq); ok {
 				r.bytes -= tailSize(r.msgs[i])
-				s.p.aheadBytes -= tailSize(r.msgs[i])
+				s.planner.readAheadBytes -= tailSize(r.msgs[i])
 				copy(r.msgs[1:], r.msgs[:i]) // the oldest messages go first
 				r.msgs[0], r.msgs = nil, r.msgs[1:]
 			}
@@ -124,12 +124,12 @@ func (s *Stream) aheadRemoved(seq uint64) {
 // if it returns no message.
 func (s *Stream) searchStore(from uint64, filters []string, limit int) (m *record.Message, next uint64, more bool) {
 	size := 1
-	for r := s.aheadAt(filters, from); r != nil; r = s.aheadAt(filters, from) {
-		s.p.ahead.MoveToBack(r.place)
-		if m := r.first(from); m != nil {
+	for r := s.findReadAhead(filters, from); r != nil; r = s.findReadAhead(filters, from) {
+		s.planner.readAheads.MoveToBack(r.element)
+		if m := r.firstFrom(from); m != nil {
 			return m, m.Seq + 1, false
 		}
-		size = min(r.size*stretchGrowth, maxStretch)
+		size = min(r.maxMessages*readAheadGrowth, maxReadAheadMessages)
 		if from == r.high {
 			break
 		}
@@ -138,41 +138,41 @@ func (s *Stream) searchStore(from uint64, filters []string, limit int) (m *recor
 	if from >= s.tail.Base() {
 		return nil, s.tail.Base(), false
 	}
-	r := &stretch{s: s, filters: slices.Clone(filters), low: from, size: size}
-	if literal(filters) {
-		r.high, more = s.readSubject(r, filters[0], limit)
+	r := &readAhead{stream: s, filters: slices.Clone(filters), low: from, maxMessages: size}
+	if isLiteral(filters) {
+		r.high, more = s.fillBySubject(r, filters[0], limit)
 	} else {
-		r.high, more = s.read(r, limit)
+		r.high, more = s.fillByScan(r, limit)
 	}
 	if len(r.msgs) == 0 {
 		return nil, r.high, more || r.high < s.tail.Base()
 	}
-	s.p.keepAhead(r)
+	s.planner.addReadAhead(r)
 	return r.msgs[0], r.msgs[0].Seq + 1, false
 }
 
-// read fills a stretch by one scan of the messages and returns where it ends; more
+// fillByScan fills a stretch by one scan of the messages and returns where it ends; more
 // says that it looked at limit messages.
-func (s *Stream) read(r *stretch, limit int) (high uint64, more bool) {
+func (s *Stream) fillByScan(r *readAhead, limit int) (high uint64, more bool) {
 	high = s.tail.Base()
-	looked := 0
+	scanned := 0
 	visit := func(seq uint64, b []byte) bool {
 		if seq >= s.tail.Base() {
 			return false
 		}
-		if looked++; looked > limit {
+		if scanned++; scanned > limit {
 			high, more = seq, true
 			return false
 		}
 		subject, err := record.MessageSubject(b)
 		if err != nil {
-			s.p.Fatal(err)
+			s.planner.Fatal(err)
 			return false
 		}
-		if len(r.filters) > 0 && !matches(r.filters, string(subject)) {
+		if len(r.filters) > 0 && !matchesAny(r.filters, string(subject)) {
 			return true
 		}
-		m := s.parse(seq, slices.Clone(b))
+		m := s.parseMessage(seq, slices.Clone(b))
 		if m == nil {
 			return false
 		}
@@ -182,34 +182,34 @@ func (s *Stream) read(r *stretch, limit int) (high uint64, more bool) {
 		}
 		return true
 	}
-	if at := s.step(limit, func(store Store) error { return store.Scan(s.ID, r.low, visit) }); at != nil && at.Seq < high {
-		return at.Seq + 1, true
+	if stopped := s.scanLimited(limit, func(store Store) error { return store.Scan(s.ID, r.low, visit) }); stopped != nil && stopped.Seq < high {
+		return stopped.Seq + 1, true
 	}
 	return high, more
 }
 
-// readSubject fills a stretch with the messages of one subject, by its index, and returns where it ends.
-func (s *Stream) readSubject(r *stretch, subject string, limit int) (high uint64, more bool) {
+// fillBySubject fills a stretch with the messages of one subject, by its index, and returns where it ends.
+func (s *Stream) fillBySubject(r *readAhead, subject string, limit int) (high uint64, more bool) {
 	high = s.tail.Base()
 	var seqs []uint64
 	visit := func(seq uint64) bool {
-		if seq >= s.tail.Base() || len(seqs) == r.size {
+		if seq >= s.tail.Base() || len(seqs) == r.maxMessages {
 			high = min(high, seq)
 			return false
 		}
 		seqs = append(seqs, seq)
 		return true
 	}
-	at := s.step(limit, func(store Store) error { return store.ScanSubject(s.ID, subject, r.low, visit) })
-	if at != nil && at.Seq < high {
-		high, more = at.Seq+1, true
+	stopped := s.scanLimited(limit, func(store Store) error { return store.ScanSubject(s.ID, subject, r.low, visit) })
+	if stopped != nil && stopped.Seq < high {
+		high, more = stopped.Seq+1, true
 	}
 	for _, seq := range seqs {
-		m, err := s.p.store.Message(s.ID, seq)
+		m, err := s.planner.store.Message(s.ID, seq)
 		switch {
 		case errors.Is(err, record.ErrNotFound):
 		case err != nil:
-			s.p.Fatal(err)
+			s.planner.Fatal(err)
 			return high, false
 		case r.add(&m) && seq < seqs[len(seqs)-1]:
 			return seq + 1, false

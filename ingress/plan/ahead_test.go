@@ -83,7 +83,7 @@ func TestReadingInOrderReadsAhead(t *testing.T) {
 			if got != c.want {
 				t.Errorf("found %d messages, want %d", got, c.want)
 			}
-			if limit := 6 + c.want/maxStretch; count.scans > limit {
+			if limit := 6 + c.want/maxReadAheadMessages; count.scans > limit {
 				t.Errorf("%d scans for %d messages, want at most %d", count.scans, c.want, limit)
 			}
 			count.gets = 0
@@ -103,8 +103,8 @@ func TestOneReadCostsOneMessage(t *testing.T) {
 	if m, _ := s.Search(500, nil, 4096); m == nil || m.Seq != 500 {
 		t.Fatalf("found %v at 500", m)
 	}
-	if len(s.ahead) != 1 || len(s.ahead[0].msgs) != 1 {
-		t.Errorf("one search keeps %d messages, want 1", len(s.ahead[0].msgs))
+	if len(s.readAheads) != 1 || len(s.readAheads[0].msgs) != 1 {
+		t.Errorf("one search keeps %d messages, want 1", len(s.readAheads[0].msgs))
 	}
 }
 
@@ -113,18 +113,18 @@ func TestReadAheadIsBounded(t *testing.T) {
 	w, s, _ := belowTail(t, 3000, Config{AheadBytes: 40_000})
 	check := func() {
 		t.Helper()
-		if w.p.aheadBytes > 40_000 {
-			t.Fatalf("%d bytes are read ahead, the limit is 40000", w.p.aheadBytes)
+		if w.p.readAheadBytes > 40_000 {
+			t.Fatalf("%d bytes are read ahead, the limit is 40000", w.p.readAheadBytes)
 		}
 		sum := 0
-		for _, r := range s.ahead {
+		for _, r := range s.readAheads {
 			for _, m := range r.msgs {
 				sum += tailSize(m)
 			}
 		}
-		if sum != w.p.aheadBytes || w.p.ahead.Len() != len(s.ahead) {
+		if sum != w.p.readAheadBytes || w.p.readAheads.Len() != len(s.readAheads) {
 			t.Fatalf("counted %d bytes in %d stretches, there are %d in %d",
-				w.p.aheadBytes, w.p.ahead.Len(), sum, len(s.ahead))
+				w.p.readAheadBytes, w.p.readAheads.Len(), sum, len(s.readAheads))
 		}
 	}
 	for from := uint64(1); from < 3000; {
@@ -134,13 +134,13 @@ func TestReadAheadIsBounded(t *testing.T) {
 	for seq := uint64(1); seq < 3000; seq += 40 {
 		s.Search(seq, nil, 4096)
 		check()
-		if len(s.ahead) > maxStretches {
-			t.Fatalf("%d stretches, the limit is %d", len(s.ahead), maxStretches)
+		if len(s.readAheads) > maxReadAheads {
+			t.Fatalf("%d stretches, the limit is %d", len(s.readAheads), maxReadAheads)
 		}
 	}
 	w.p.Forget(1)
-	if w.p.aheadBytes != 0 || w.p.ahead.Len() != 0 {
-		t.Errorf("a forgotten stream keeps %d bytes in %d stretches", w.p.aheadBytes, w.p.ahead.Len())
+	if w.p.readAheadBytes != 0 || w.p.readAheads.Len() != 0 {
+		t.Errorf("a forgotten stream keeps %d bytes in %d stretches", w.p.readAheadBytes, w.p.readAheads.Len())
 	}
 }
 
@@ -231,7 +231,7 @@ func TestPrefetchReadsTheNextStepAndNoMore(t *testing.T) {
 	if count.scans != scans || count.gets != 0 {
 		t.Errorf("%d scans and %d gets after the prefetch, want none", count.scans-scans, count.gets)
 	}
-	if s.aheadGet(2001) != nil {
+	if s.getFromReadAheads(2001) != nil {
 		t.Error("the prefetch went far beyond its step")
 	}
 }

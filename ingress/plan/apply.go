@@ -8,46 +8,46 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// seal writes what the forming envelope changes beside its messages.
-func (s *Stream) seal(p *Planner) {
+// sealChanges writes what the forming envelope changes beside its messages.
+func (s *Stream) sealChanges(p *Planner) {
 	if s.gone {
 		return
 	}
 	if s.indexer != nil {
 		s.indexer.Seal()
-		s.jobIndex.seal()
+		s.jobIndex.sealChanges()
 	}
-	var d command.Deletes
-	if s.state.FirstSeq > s.cutFrom {
-		d.Ranges = []command.Range{{Stream: s.ID, First: s.cutFrom, Last: s.state.FirstSeq - 1}}
-		s.cutFrom = s.state.FirstSeq
+	var deletes command.Deletes
+	if s.state.FirstSeq > s.deleteFrom {
+		deletes.Ranges = []command.Range{{Stream: s.ID, First: s.deleteFrom, Last: s.state.FirstSeq - 1}}
+		s.deleteFrom = s.state.FirstSeq
 	}
-	s.deleteRows(&d)
+	s.deleteRows(&deletes)
 	for _, r := range s.removed {
 		if !r.packed {
-			d.Index = append(d.Index, command.IndexEntry{
+			deletes.Index = append(deletes.Index, command.IndexEntry{
 				Kind: command.IndexSubject, Stream: s.ID, Name: r.subject, Seq: r.seq,
 			})
 		}
 	}
-	rests := s.sealPacks(&d)
-	if len(d.Keys)+len(d.Ranges)+len(d.Index) > 0 {
-		p.b.Delete(&d)
+	remainders := s.sealPacks(&deletes)
+	if len(deletes.Keys)+len(deletes.Ranges)+len(deletes.Index) > 0 {
+		p.builder.Delete(&deletes)
 	}
-	s.storeRests(rests)
-	if len(s.puts)+len(s.drops) > 0 {
-		p.b.Index(s.puts, s.drops)
+	s.storeRemainders(remainders)
+	if len(s.indexPuts)+len(s.indexDeletes) > 0 {
+		p.builder.Index(s.indexPuts, s.indexDeletes)
 	}
 	s.sealTimers()
 	s.sealGenerations()
-	rows := make([]command.SubjectRow, 0, len(s.changed))
-	for _, subject := range s.changed {
+	rows := make([]command.SubjectRow, 0, len(s.changedSubjects))
+	for _, subject := range s.changedSubjects {
 		st, _ := s.subjects.Get(subject)
 		rows = append(rows, command.SubjectRow{Subject: subject, Stat: st})
 	}
-	p.b.Counters(s.ID, &s.state, rows)
-	s.changed, s.removed = s.changed[:0], s.removed[:0]
-	s.puts, s.drops = s.puts[:0], s.drops[:0]
+	p.builder.Counters(s.ID, &s.state, rows)
+	s.changedSubjects, s.removed = s.changedSubjects[:0], s.removed[:0]
+	s.indexPuts, s.indexDeletes = s.indexPuts[:0], s.indexDeletes[:0]
 }
 
 // minRun is how many consecutive removals become one range: readers skip a range at once, and single rows one by one.
@@ -73,49 +73,49 @@ func (s *Stream) deleteRows(d *command.Deletes) {
 	}
 }
 
-func (s *Stream) apply(p *Planner, tick uint64, st *record.StreamState) {
+func (s *Stream) applyEnvelope(p *Planner, envelopeNumber uint64, st *record.StreamState) {
 	s.applied = *st
-	if s.deadTick != 0 && s.deadTick <= tick {
-		s.dead, s.deadTick = true, 0
+	if s.purgedIn != 0 && s.purgedIn <= envelopeNumber {
+		s.needsSweep, s.purgedIn = true, 0
 	}
-	s.subjects.Applied(tick, nil)
-	s.dedup.Applied(tick, nil)
+	s.subjects.Applied(envelopeNumber, nil)
+	s.dedup.Applied(envelopeNumber, nil)
 	if s.generations != nil {
-		s.generations.planned.Applied(tick, nil)
+		s.generations.planned.Applied(envelopeNumber, nil)
 	}
 	if s.jobIndex != nil {
-		s.jobIndex.apply(tick)
+		s.jobIndex.applyEnvelope(envelopeNumber)
 	}
 	if s.packs != nil {
-		s.applyPacks(tick)
+		s.applyPacks(envelopeNumber)
 	}
-	s.deleted.Applied(tick, func(seq uint64, subject string) {
+	s.deleted.Applied(envelopeNumber, func(seq uint64, subject string) {
 		s.tail.Drop(seq)
-		s.aheadRemoved(seq)
-		p.recent.drop(messageKey{s.ID, seq})
-		s.untold.telling = seq
-		p.hear.Removed(s, seq, subject)
+		s.removeFromReadAheads(seq)
+		p.recentJobs.drop(messageKey{s.ID, seq})
+		s.pendingRemovals.notifying = seq
+		p.listener.Removed(s, seq, subject)
 	})
-	s.untold = untold{}
+	s.pendingRemovals = pendingRemovals{}
 	s.loadOccupancy()
 }
 
 // jobTailFactor is how many times Config.TailBytes the tail of a job queue may take.
 const jobTailFactor = 4
 
-// evict bounds the tail, after the listener was shown what is new: the store may be
+// evictTail bounds the tail, after the listener was shown what is new: the store may be
 // ahead, without a message whose removal is told later.
-func (s *Stream) evict(p *Planner) {
+func (s *Stream) evictTail(p *Planner) {
 	limit := p.cfg.TailBytes
 	if s.indexer != nil && s.packs == nil { // jobs run in any order, so no scan reads ahead of them; a history has packs
 		limit = max(limit, min(jobTailFactor*limit, p.cfg.TailsBytes/2))
 	}
 	s.tail.Evict(limit, s.applied.LastSeq)
-	p.keepTail(s)
+	p.trackTail(s)
 }
 
-// rebuild drops the planned state; false if the stream is not there any more.
-func (s *Stream) rebuild(p *Planner) bool {
+// discardPlan drops the planned state; false if the stream is not there any more.
+func (s *Stream) discardPlan(p *Planner) bool {
 	st, err := p.store.StreamState(s.ID)
 	if err != nil {
 		if !errors.Is(err, record.ErrNotFound) {
@@ -123,9 +123,9 @@ func (s *Stream) rebuild(p *Planner) bool {
 		}
 		return false
 	}
-	s.applied, s.state, s.cutFrom = st, st, st.FirstSeq
+	s.applied, s.state, s.deleteFrom = st, st, st.FirstSeq
 	// Of two purges the first may be applied, which waited for the other to be swept with.
-	s.dead, s.deadTick = s.dead || s.deadTick != 0, 0
+	s.needsSweep, s.purgedIn = s.needsSweep || s.purgedIn != 0, 0
 	s.subjects.Reset()
 	s.dedup.Reset()
 	s.generations, s.occupancy = nil, nil
@@ -136,34 +136,34 @@ func (s *Stream) rebuild(p *Planner) bool {
 	if s.packs != nil {
 		*s.packs = packs{}
 	}
-	s.forgetAhead()
+	s.dropReadAheads()
 	s.tail.Cut(st.LastSeq)
-	s.changed, s.removed, s.puts, s.drops = nil, nil, nil, nil
-	s.touchedAt, s.trimmed, s.gone, s.ids, s.looked = 0, 0, false, true, idLookup{}
-	s.counted, s.passed, s.untold, s.timers = countMemo{}, gap{}, untold{}, timers{}
-	p.keepTail(s)
+	s.changedSubjects, s.removed, s.indexPuts, s.indexDeletes = nil, nil, nil, nil
+	s.lastChangedIn, s.idsTrimmedTo, s.gone, s.mayHaveIDs, s.lastIDLookup = 0, 0, false, true, idLookup{}
+	s.countMemo, s.lastGap, s.pendingRemovals, s.timers = countMemo{}, gap{}, pendingRemovals{}, timers{}
+	p.trackTail(s)
 	return true
 }
 
-// keepTail counts the tail of s as the one used last, and empties the tails that
+// trackTail counts the tail of s as the one used last, and empties the tails that
 // were not used for longest while all of them together are too large.
-func (p *Planner) keepTail(s *Stream) {
-	p.tailBytes += s.tail.Bytes() - s.tailed
-	s.tailed = s.tail.Bytes()
+func (p *Planner) trackTail(s *Stream) {
+	p.tailBytes += s.tail.Bytes() - s.trackedTailBytes
+	s.trackedTailBytes = s.tail.Bytes()
 	switch {
-	case s.tailed == 0:
-		p.dropTail(s)
-	case s.inTails == nil:
-		s.inTails = p.tails.PushBack(s)
+	case s.trackedTailBytes == 0:
+		p.untrackTail(s)
+	case s.tailElement == nil:
+		s.tailElement = p.tails.PushBack(s)
 	default:
-		p.tails.MoveToBack(s.inTails)
+		p.tails.MoveToBack(s.tailElement)
 	}
 	for at := p.tails.Front(); p.tailBytes > p.cfg.TailsBytes && at != nil; {
 		old, next := tailOf(at), at.Next()
 		p.tailBytes -= old.tail.Evict(0, old.applied.LastSeq)
-		old.tailed = old.tail.Bytes()
-		if old.tailed == 0 {
-			p.dropTail(old)
+		old.trackedTailBytes = old.tail.Bytes()
+		if old.trackedTailBytes == 0 {
+			p.untrackTail(old)
 		}
 		at = next
 	}
@@ -174,11 +174,11 @@ func tailOf(e *list.Element) *Stream {
 	return s
 }
 
-func (p *Planner) dropTail(s *Stream) {
-	p.tailBytes -= s.tailed
-	s.tailed = 0
-	if s.inTails != nil {
-		p.tails.Remove(s.inTails)
-		s.inTails = nil
+func (p *Planner) untrackTail(s *Stream) {
+	p.tailBytes -= s.trackedTailBytes
+	s.trackedTailBytes = 0
+	if s.tailElement != nil {
+		p.tails.Remove(s.tailElement)
+		s.tailElement = nil
 	}
 }

@@ -37,30 +37,30 @@ type viewStore struct {
 
 type unviewed struct{ Store }
 
-// failed ends the term if a read of the store failed.
-func (s *Stream) failed(err error) bool {
+// fatalIf ends the term if a read of the store failed.
+func (s *Stream) fatalIf(err error) bool {
 	if err != nil {
-		s.p.Fatal(err)
+		s.planner.Fatal(err)
 	}
 	return err != nil
 }
 
-// step runs one scan of the store and stops it after about this many rows, deleted ones included. It then returns the
+// scanLimited runs one scan of the store and stops it after about this many rows, deleted ones included. It then returns the
 // last row that was passed.
-func (s *Stream) step(rows int, scan func(Store) error) (stoppedAt *record.LimitError) {
-	store, ok := s.p.store.(viewer)
+func (s *Stream) scanLimited(rows int, scan func(Store) error) (stoppedAt *record.LimitError) {
+	store, ok := s.planner.store.(viewer)
 	if !ok {
-		s.failed(scan(s.p.store))
+		s.fatalIf(scan(s.planner.store))
 		return nil
 	}
 	view, err := store.ReadLimited(max(rows, minRows))
-	if s.failed(err) {
+	if s.fatalIf(err) {
 		return nil
 	}
-	if err := scan(viewStore{view, unviewed{s.p.store}}); !errors.As(err, &stoppedAt) {
-		s.failed(err)
+	if err := scan(viewStore{view, unviewed{s.planner.store}}); !errors.As(err, &stoppedAt) {
+		s.fatalIf(err)
 	}
-	s.failed(view.Close())
+	s.fatalIf(view.Close())
 	return stoppedAt
 }
 
@@ -80,7 +80,7 @@ type Read struct {
 	Optional bool
 }
 
-func (r *Read) finish(err error) {
+func (r *Read) callFinish(err error) {
 	if r.Finish != nil && err == nil {
 		r.Finish()
 	}
@@ -91,8 +91,8 @@ func (s *Stream) Read(r *Read) {
 	switch {
 	case r.Prepare != nil && !r.Prepare():
 	case s.TryRead(r.Run):
-		r.finish(s.p.err)
-		r.Done(s.p.err)
+		r.callFinish(s.planner.err)
+		r.Done(s.planner.err)
 	default:
 		s.queueRead(r)
 	}
@@ -106,64 +106,64 @@ func (s *Stream) AfterReads(done func(err error)) {
 // TryRead calls run with a copy of the stream on this goroutine. If it returns false, run needed too many rows and its
 // results are invalid.
 func (s *Stream) TryRead(run func(*Stream)) bool {
-	p := s.p
+	p := s.planner
 	store, ok := p.store.(viewer)
 	if !ok || p.notify.Background == nil {
 		run(s)
 		return true
 	}
 	view, err := store.ReadLimited(min(max(turnRows-p.inlineRows, minRows), stepRows))
-	if s.failed(err) {
+	if s.fatalIf(err) {
 		return true
 	}
-	c := s.copyOn(view)
-	run(c)
+	streamCopy := s.copyOn(view)
+	run(streamCopy)
 	p.inlineRows += view.Used()
-	s.failed(view.Close())
-	if limit := (*record.LimitError)(nil); errors.As(c.p.err, &limit) {
+	s.fatalIf(view.Close())
+	if limit := (*record.LimitError)(nil); errors.As(streamCopy.planner.err, &limit) {
 		return false
 	}
-	s.adopt(c)
+	s.adoptMemos(streamCopy)
 	return true
 }
 
 // copyOn returns a copy of the stream that reads through view. It shares the tail and the overlays.
 func (s *Stream) copyOn(view record.View) *Stream {
 	return &Stream{
-		ID: s.ID, p: &Planner{cfg: s.p.cfg, store: viewStore{view, unviewed{s.p.store}}, applied: s.p.applied},
+		ID: s.ID, planner: &Planner{cfg: s.planner.cfg, store: viewStore{view, unviewed{s.planner.store}}, appliedNumber: s.planner.appliedNumber},
 		applied: s.applied, state: s.state, tail: s.tail, subjects: s.subjects, deleted: s.deleted,
-		untold: untold{telling: s.untold.telling}, rare: s.rare, listed: s.listed, counted: s.counted,
+		pendingRemovals: pendingRemovals{notifying: s.pendingRemovals.notifying}, rareMemos: s.rareMemos, listMemo: s.listMemo, countMemo: s.countMemo,
 	}
 }
 
-// freeze is copyOn for another goroutine. Of the tail it keeps only what the snapshot may lack.
-func (s *Stream) freeze(view record.View) *Stream {
+// frozenCopy is copyOn for another goroutine. Of the tail it keeps only what the snapshot may lack.
+func (s *Stream) frozenCopy(view record.View) *Stream {
 	c := s.copyOn(view)
 	c.frozen = true
-	c.subjects = Overlay[string, record.SubjectStat]{m: maps.Clone(s.subjects.m)}
-	c.deleted = Overlay[uint64, string]{m: maps.Clone(s.deleted.m)}
+	c.subjects = Overlay[string, record.SubjectStat]{entries: maps.Clone(s.subjects.entries)}
+	c.deleted = Overlay[uint64, string]{entries: maps.Clone(s.deleted.entries)}
 	base := max(s.tail.base, s.applied.LastSeq+1)
 	c.tail = Tail{base: base, msgs: slices.Clone(s.tail.msgs[base-s.tail.base:])}
 	return c
 }
 
-// adopt takes over the error or the memos of a copy.
-func (s *Stream) adopt(c *Stream) {
-	if !s.failed(c.p.err) {
-		s.rare, s.listed, s.counted = c.rare, c.listed, c.counted
+// adoptMemos takes over the error or the memos of a copy.
+func (s *Stream) adoptMemos(c *Stream) {
+	if !s.fatalIf(c.planner.err) {
+		s.rareMemos, s.listMemo, s.countMemo = c.rareMemos, c.listMemo, c.countMemo
 	}
 }
 
 func (s *Stream) queueRead(r *Read) {
 	switch {
-	case s.p.err != nil:
-		r.Done(s.p.err)
+	case s.planner.err != nil:
+		r.Done(s.planner.err)
 	case r.Optional && s.optionalReads() >= MaxQueuedReads:
 		r.Done(ErrBusy)
 	default:
 		s.reads = append(s.reads, r)
-		if _, running := s.p.reading[s]; !running {
-			s.p.reading[s] = struct{}{}
+		if _, running := s.planner.reading[s]; !running {
+			s.planner.reading[s] = struct{}{}
 			s.runReads()
 		}
 	}
@@ -184,13 +184,13 @@ func (s *Stream) runReads() {
 		switch r := s.reads[0]; {
 		case r.Prepare != nil && !r.Prepare():
 			s.popRead()
-		case r.Run != nil && s.p.err == nil && s.startRead(r):
+		case r.Run != nil && s.planner.err == nil && s.startRead(r):
 			return
 		default:
-			s.popRead().Done(s.p.err)
+			s.popRead().Done(s.planner.err)
 		}
 	}
-	delete(s.p.reading, s)
+	delete(s.planner.reading, s)
 }
 
 func (s *Stream) popRead() *Read {
@@ -200,22 +200,22 @@ func (s *Stream) popRead() *Read {
 }
 
 func (s *Stream) startRead(r *Read) bool {
-	store, _ := s.p.store.(viewer) // TryRead has run the Read otherwise
-	view, err := store.ReadSnapshot(s.p.stopped)
-	if s.failed(err) {
+	store, _ := s.planner.store.(viewer) // TryRead has run the Read otherwise
+	view, err := store.ReadSnapshot(s.planner.stopped)
+	if s.fatalIf(err) {
 		return false
 	}
-	c := s.freeze(view)
-	s.p.notify.Background(func() {
-		r.Run(c)
-		c.failed(view.Close())
-		r.finish(c.p.err)
+	frozen := s.frozenCopy(view)
+	s.planner.notify.Background(func() {
+		r.Run(frozen)
+		frozen.fatalIf(view.Close())
+		r.callFinish(frozen.planner.err)
 	}, func() {
 		if len(s.reads) == 0 { // Stop has ended it
 			return
 		}
-		s.adopt(c)
-		s.popRead().Done(s.p.err)
+		s.adoptMemos(frozen)
+		s.popRead().Done(s.planner.err)
 		s.runReads()
 	})
 	return true

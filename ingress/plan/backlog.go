@@ -14,15 +14,15 @@ func (p *Planner) SetTimeLimit(overtime func() bool) { p.overtime = overtime }
 // order within its lane, and the lanes in turn.
 func (p *Planner) Submit(op Op) {
 	p.arrivals++
-	op.Base().n = p.arrivals
+	op.Base().arrivalOrder = p.arrivals
 	if p.commitPolicy != nil {
 		p.commitPolicy.Arrived()
 	}
-	if p.followsBacklog(op.Base()) || p.overtime() || !p.room() {
-		p.postpone(op)
+	if p.followsBacklog(op.Base()) || p.overtime() || !p.makeRoom() {
+		p.addToBacklog(op)
 		return
 	}
-	p.plan(op)
+	p.planOp(op)
 }
 
 // maxOrderedQueries is how many queries wait in order with the changes of their lanes. Further ones may overtake those.
@@ -43,21 +43,21 @@ func (b *OpBase) waitingLane() record.StreamID {
 // are planned in the time slice of their caller, and do not accumulate.
 func (p *Planner) followsBacklog(b *OpBase) bool {
 	if b.Query {
-		return p.backlog.Has(b.Lane) && p.ordered < maxOrderedQueries
+		return p.backlog.Has(b.Lane) && p.orderedQueries < maxOrderedQueries
 	}
 	return p.backlog.Len() > 0
 }
 
-func (p *Planner) postpone(op Op) {
+func (p *Planner) addToBacklog(op Op) {
 	b := op.Base()
 	if b.ordered = b.Query && p.followsBacklog(b); b.ordered {
-		p.ordered++
+		p.orderedQueries++
 	}
 	p.backlog.Push(b.waitingLane(), op, b.Size)
 }
 
-// room reports whether an operation can be planned now. It proposes a full envelope if the window allows.
-func (p *Planner) room() bool { return p.phase == planning && (!p.full() || p.seal()) }
+// makeRoom reports whether an operation can be planned now. It proposes a full envelope if the window allows.
+func (p *Planner) makeRoom() bool { return p.phase == planning && (!p.full() || p.sealAndPropose()) }
 
 // Runnable reports whether operations wait only for the next Flush.
 func (p *Planner) Runnable() bool {
@@ -77,12 +77,12 @@ func (p *Planner) Flush() {
 }
 
 func (p *Planner) drainBacklog() {
-	for p.backlog.Len() > 0 && p.room() {
+	for p.backlog.Len() > 0 && p.makeRoom() {
 		op := p.backlog.Pop()
 		if op.Base().ordered {
-			p.ordered--
+			p.orderedQueries--
 		}
-		p.plan(op)
+		p.planOp(op)
 		if p.overtime() {
 			p.backlog.Yield(op.Base().waitingLane())
 			return
@@ -93,6 +93,6 @@ func (p *Planner) drainBacklog() {
 // takeBacklog removes and returns the operations that wait.
 func (p *Planner) takeBacklog() []Op {
 	ops := slices.Collect(p.backlog.All())
-	p.backlog, p.ordered = fair.Queue[record.StreamID, Op]{}, 0
+	p.backlog, p.orderedQueries = fair.Queue[record.StreamID, Op]{}, 0
 	return ops
 }

@@ -8,13 +8,13 @@ func (p *Planner) SetCommitPolicy(policy *groupcommit.Policy) { p.commitPolicy =
 
 // ExpectLeaderAck notes that an operation in the open envelope replies once the leader has fsynced it. That envelope is then
 // not held until earlier ones are committed.
-func (p *Planner) ExpectLeaderAck() { p.cur.leaderAcks = true }
+func (p *Planner) ExpectLeaderAck() { p.open.leaderAcks = true }
 
 // proposeReady proposes envelopes until the window is full, nothing is left, or the commit policy holds a partial one.
 func (p *Planner) proposeReady() {
 	for {
 		p.holding = p.policyHolds() && !p.full()
-		if p.holding || !p.seal() {
+		if p.holding || !p.sealAndPropose() {
 			return
 		}
 	}
@@ -24,7 +24,7 @@ func (p *Planner) policyHolds() bool {
 	if p.commitPolicy == nil {
 		return false
 	}
-	pipeline := groupcommit.Pipeline{InFlight: len(p.inflight), Bytes: p.b.Size(), LeaderAcks: p.cur.leaderAcks}
+	pipeline := groupcommit.Pipeline{InFlight: len(p.inflight), Bytes: p.builder.Size(), LeaderAcks: p.open.leaderAcks}
 	for _, e := range p.inflight {
 		if !e.durable {
 			pipeline.Unsynced++

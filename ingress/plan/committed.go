@@ -16,11 +16,11 @@ import (
 // no Read.
 func (s *Stream) CommittedLast(subject string) *record.Message {
 	for tried := uint64(0); ; {
-		st, ok, err := s.p.store.SubjectStat(s.ID, subject)
-		if s.failed(err) || !ok || st.Count == 0 || st.Last < s.applied.FirstSeq || st.Last == tried {
+		st, ok, err := s.planner.store.SubjectStat(s.ID, subject)
+		if s.fatalIf(err) || !ok || st.Count == 0 || st.Last < s.applied.FirstSeq || st.Last == tried {
 			return nil
 		}
-		if m := s.get(st.Last); m != nil {
+		if m := s.loadMessage(st.Last); m != nil {
 			return m
 		}
 		tried = st.Last // replaced between the two lookups
@@ -29,18 +29,18 @@ func (s *Stream) CommittedLast(subject string) *record.Message {
 
 // ReadCommitted is Read on a snapshot whose state stands in for the applied one, so all that Run reads is of one moment.
 func (s *Stream) ReadCommitted(r *Read) {
-	if _, ok := s.p.store.(viewer); !ok || s.p.notify.Background == nil {
+	if _, ok := s.planner.store.(viewer); !ok || s.planner.notify.Background == nil {
 		s.Read(r)
 		return
 	}
 	run := r.Run
-	r.Run = func(c *Stream) { run(c.committed()) }
+	r.Run = func(c *Stream) { run(c.committedCopy()) }
 	s.queueRead(r)
 }
 
-// committed returns a frozen copy as its snapshot has it.
-func (s *Stream) committed() *Stream {
-	store, _ := s.p.store.(viewStore)
+// committedCopy returns a frozen copy as its snapshot has it.
+func (s *Stream) committedCopy() *Stream {
+	store, _ := s.planner.store.(viewStore)
 	view, ok := store.View.(interface {
 		StreamState(record.StreamID) (record.StreamState, error)
 	})
@@ -48,10 +48,10 @@ func (s *Stream) committed() *Stream {
 		return s
 	}
 	st, err := view.StreamState(s.ID)
-	if errors.Is(err, record.ErrNotFound) || s.failed(err) { // its deletion is committed
+	if errors.Is(err, record.ErrNotFound) || s.fatalIf(err) { // its deletion is committed
 		st = record.StreamState{FirstSeq: s.applied.LastSeq + 1, LastSeq: s.applied.LastSeq}
 	}
-	c := &Stream{ID: s.ID, p: s.p, applied: st, state: st, frozen: true}
+	c := &Stream{ID: s.ID, planner: s.planner, applied: st, state: st, frozen: true}
 	c.tail.Start(st.LastSeq + 1)
 	return c
 }
@@ -76,7 +76,7 @@ func (s *Stream) AppliedLasts(filters []string, upTo uint64, limit int) ([]uint6
 		if jsapi.ValidSubject(filter) {
 			s.storedSubjects(filter, "", visit)
 		}
-		if len(found) > limit || s.p.err != nil {
+		if len(found) > limit || s.planner.err != nil {
 			return nil, false
 		}
 	}

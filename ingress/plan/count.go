@@ -29,22 +29,22 @@ func (s *Stream) AppliedCount(from uint64, filters []string) uint64 {
 // countMemo is the last count without filters, for the next one above it: the
 // consumers of a stream are loaded in the order of their cursors.
 type countMemo struct {
-	applied uint64 // tick that it was made after
-	from, n uint64
+	appliedNumber uint64 // tick that it was made after
+	from, count   uint64
 }
 
 func (s *Stream) countAll(from uint64) uint64 {
 	st := &s.applied
 	var n uint64
-	switch memo := &s.counted; {
-	case memo.applied == s.p.applied && memo.from >= st.FirstSeq && memo.from > 0 && memo.from <= from:
-		n = memo.n - min(memo.n, s.countRange(memo.from, from))
+	switch memo := &s.countMemo; {
+	case memo.appliedNumber == s.planner.appliedNumber && memo.from >= st.FirstSeq && memo.from > 0 && memo.from <= from:
+		n = memo.count - min(memo.count, s.countRange(memo.from, from))
 	case from-st.FirstSeq < st.LastSeq-from:
 		n = st.Messages - min(st.Messages, s.countRange(st.FirstSeq, from))
 	default:
 		n = s.countRange(from, st.LastSeq+1)
 	}
-	s.counted = countMemo{s.p.applied, from, n}
+	s.countMemo = countMemo{s.planner.appliedNumber, from, n}
 	return n
 }
 
@@ -60,7 +60,7 @@ func (s *Stream) countRange(low, high uint64) uint64 {
 	if low >= end {
 		return n
 	}
-	err := s.p.store.ScanKeys(s.ID, low, func(seq uint64) bool {
+	err := s.planner.store.ScanKeys(s.ID, low, func(seq uint64) bool {
 		if seq >= end {
 			return false
 		}
@@ -70,7 +70,7 @@ func (s *Stream) countRange(low, high uint64) uint64 {
 		return true
 	})
 	if err != nil {
-		s.p.Fatal(err)
+		s.planner.Fatal(err)
 	}
 	s.deleted.All(func(seq uint64, _ string) bool {
 		if seq >= low && seq < end {
@@ -83,7 +83,7 @@ func (s *Stream) countRange(low, high uint64) uint64 {
 
 // countMatches counts by the subject index, or by the messages if they are few.
 func (s *Stream) countMatches(from uint64, filters []string) (n uint64) {
-	if !literal(filters) && s.preferScan(from) {
+	if !isLiteral(filters) && s.preferScan(from) {
 		n = s.countByScan(from, filters)
 	} else if seqs, ok := s.rareMatches(filters); ok {
 		n = s.countListed(from, seqs)
@@ -91,7 +91,7 @@ func (s *Stream) countMatches(from uint64, filters []string) (n uint64) {
 		n = s.countByIndex(from, filters)
 	}
 	s.deleted.All(func(seq uint64, subject string) bool {
-		if seq >= from && seq <= s.applied.LastSeq && matches(filters, subject) {
+		if seq >= from && seq <= s.applied.LastSeq && matchesAny(filters, subject) {
 			n++
 		}
 		return true
@@ -102,7 +102,7 @@ func (s *Stream) countMatches(from uint64, filters []string) (n uint64) {
 // countByScan counts the applied matches whose removal is not in flight.
 func (s *Stream) countByScan(from uint64, filters []string) (n uint64) {
 	s.scanMatches(from, filters, func(seq uint64) bool {
-		if !s.removing(seq) {
+		if !s.removalInFlight(seq) {
 			n++
 		}
 		return true
@@ -113,7 +113,7 @@ func (s *Stream) countByScan(from uint64, filters []string) (n uint64) {
 // countListed is countByScan for the messages of a list.
 func (s *Stream) countListed(from uint64, seqs []uint64) (n uint64) {
 	for _, seq := range seqs {
-		if seq >= from && !s.removing(seq) && s.Get(seq) != nil {
+		if seq >= from && !s.removalInFlight(seq) && s.Get(seq) != nil {
 			n++
 		}
 	}
@@ -125,7 +125,7 @@ func (s *Stream) countListed(from uint64, seqs []uint64) (n uint64) {
 func (s *Stream) countByIndex(from uint64, filters []string) (n uint64) {
 	unapplied := make(map[string]uint64)
 	for seq := max(s.applied.LastSeq+1, s.state.FirstSeq, s.tail.Base()); seq <= s.state.LastSeq; seq++ {
-		if m := s.Planned(seq); m != nil && matches(filters, m.Subject) {
+		if m := s.Planned(seq); m != nil && matchesAny(filters, m.Subject) {
 			unapplied[m.Subject]++
 		}
 	}
@@ -136,8 +136,8 @@ func (s *Stream) countByIndex(from uint64, filters []string) (n uint64) {
 		case st.First >= from || from == s.state.FirstSeq:
 			n += st.Count - unapplied[subject]
 		default:
-			s.failed(s.p.store.ScanSubject(s.ID, subject, from, func(seq uint64) bool {
-				if seq <= s.applied.LastSeq && !s.removing(seq) {
+			s.fatalIf(s.planner.store.ScanSubject(s.ID, subject, from, func(seq uint64) bool {
+				if seq <= s.applied.LastSeq && !s.removalInFlight(seq) {
 					n++
 				}
 				return seq < s.applied.LastSeq

@@ -11,14 +11,14 @@ import (
 // StepBytes bounds the size of the messages that one step of a purge, of expiry or of a limit removes: each is read.
 const StepBytes = 4 << 20
 
-// cut plans that the messages below first leave without being named. The caller sets the counters.
-func (s *Stream) cut(first uint64) {
+// purgePrefix plans that the messages below first leave without being named. The caller sets the counters.
+func (s *Stream) purgePrefix(first uint64) {
 	s.PutSweep(SweepDead, nil)
-	s.deadTick, s.cutTo, s.occupancy = s.p.tick, max(s.cutTo, first), nil
+	s.purgedIn, s.purgedBelow, s.occupancy = s.planner.openNumber, max(s.purgedBelow, first), nil
 }
 
 // CutBelow returns a sequence at and above which the Listener is told of every removal.
-func (s *Stream) CutBelow() uint64 { return s.cutTo }
+func (s *Stream) CutBelow() uint64 { return s.purgedBelow }
 
 // PurgeBelow plans the removal of all messages below first as PurgeAll does, at the cost of reading those that stay.
 // It returns how many go. If too much stays for one step, or a movable timer, it plans nothing and ok is false.
@@ -45,10 +45,10 @@ func (s *Stream) PurgeBelow(first uint64) (n uint64, ok bool) {
 		}
 		stats[m.Subject] = record.SubjectStat{Count: st.Count + 1, First: st.First, Last: m.Seq}
 	}
-	if s.p.err != nil {
+	if s.planner.err != nil {
 		return 0, false
 	}
-	s.cut(left.FirstSeq)
+	s.purgePrefix(left.FirstSeq)
 	s.resetTimers(kept)
 	for _, subject := range slices.Sorted(maps.Keys(stats)) {
 		s.putStat(subject, stats[subject])
@@ -78,9 +78,9 @@ func (s *Stream) nthFromEnd(filter string, keep, last uint64) uint64 {
 		return last - keep
 	}
 	// The complements of the sequences are selected, so that the newest are the lowest.
-	newest := lowest{n: int(keep) + 1, high: math.MaxUint64}
+	newest := lowestSeqs{limit: int(keep) + 1, high: math.MaxUint64}
 	// Without a filter, the range grows from the end until it holds enough messages.
-	for high, width := last, 2*(keep+1); high >= first && len(newest.seqs) < newest.n; width *= 2 {
+	for high, width := last, 2*(keep+1); high >= first && len(newest.seqs) < newest.limit; width *= 2 {
 		low := first
 		if filter == "" && high-first > width {
 			low = high - width
@@ -88,7 +88,7 @@ func (s *Stream) nthFromEnd(filter string, keep, last uint64) uint64 {
 		s.eachPlanned(filter, low, high, func(seq uint64) { newest.add(^seq) })
 		high = low - 1
 	}
-	if newest.trim(); len(newest.seqs) < newest.n {
+	if newest.trim(); len(newest.seqs) < newest.limit {
 		return 0
 	}
 	return ^newest.seqs[keep]
@@ -102,7 +102,7 @@ func (s *Stream) eachPlanned(filter string, low, high uint64, f func(seq uint64)
 	}
 	stored := func(seq uint64) bool {
 		more := seq <= high && seq < s.tail.Base()
-		if more && !s.removing(seq) {
+		if more && !s.removalInFlight(seq) {
 			f(seq)
 		}
 		return more
@@ -110,12 +110,12 @@ func (s *Stream) eachPlanned(filter string, low, high uint64, f func(seq uint64)
 	switch {
 	case low >= s.tail.Base():
 	case filter == "":
-		s.failed(s.p.store.ScanKeys(s.ID, low, stored))
+		s.fatalIf(s.planner.store.ScanKeys(s.ID, low, stored))
 	default:
 		s.storedMatches(filters, func(subject string, st record.SubjectStat) { s.storedSeqs(subject, st, low, stored) })
 	}
 	for seq := max(low, s.tail.Base()); seq <= high; seq++ {
-		if m, _ := s.tail.peek(seq); m != nil && matches(filters, m.Subject) && !s.removing(seq) {
+		if m, _ := s.tail.peek(seq); m != nil && matchesAny(filters, m.Subject) && !s.removalInFlight(seq) {
 			f(seq)
 		}
 	}

@@ -26,7 +26,7 @@ func (s *Stream) Dedup(id string) (seq uint64, at int64, ok bool) {
 		return e.seq, e.at, true
 	}
 	e := s.storedID(id)
-	s.looked = idLookup{id: id, row: e}
+	s.lastIDLookup = idLookup{id: id, row: e}
 	return e.seq, e.at, e.seq != 0
 }
 
@@ -38,7 +38,7 @@ func (s *Stream) findID(id string) dedupEntry {
 	if e, ok := s.dedup.Get(id); ok {
 		return e
 	}
-	if seq, at, ok, err := s.p.store.Dedup(s.ID, id); !s.failed(err) && ok {
+	if seq, at, ok, err := s.planner.store.Dedup(s.ID, id); !s.fatalIf(err) && ok {
 		return dedupEntry{seq, at}
 	}
 	return dedupEntry{}
@@ -60,14 +60,14 @@ func (s *Stream) LastID() (last string) {
 		return last
 	}
 	at := s.state.LastTime // no two messages of a stream have one time
-	err := s.p.store.DedupUntil(s.ID, at, at, func(_ int64, id string) bool {
+	err := s.planner.store.DedupUntil(s.ID, at, at, func(_ int64, id string) bool {
 		if _, changed := s.dedup.Get(id); !changed {
 			last = id
 		}
 		return false
 	})
 	if err != nil {
-		s.p.Fatal(err)
+		s.planner.Fatal(err)
 	}
 	return last
 }
@@ -80,8 +80,8 @@ func (s *Stream) useID(id string, m *record.Message) (itemID string) {
 		s.addDedupRow(id, m)
 		itemID = id
 	}
-	s.filters.ids.add(s.p, id)
-	s.ids = true
+	s.filters.ids.add(s.planner, id)
+	s.mayHaveIDs = true
 	return itemID
 }
 
@@ -90,26 +90,26 @@ func (s *Stream) useID(id string, m *record.Message) (itemID string) {
 func (s *Stream) addDedupRow(id string, m *record.Message) {
 	old, planned := s.dedup.Get(id)
 	if !planned {
-		if s.looked.id != id {
+		if s.lastIDLookup.id != id {
 			s.Dedup(id)
 		}
-		old = s.looked.row
+		old = s.lastIDLookup.row
 	}
 	if old.seq != 0 {
-		s.p.b.Index(nil, []command.IndexEntry{{
+		s.planner.builder.Index(nil, []command.IndexEntry{{
 			Kind: command.IndexDedup, Stream: s.ID, Name: id, Time: uint64(old.at),
 		}})
 	}
-	s.looked = idLookup{}
-	s.dedup.Put(id, dedupEntry{m.Seq, m.Time}, s.p.tick)
+	s.lastIDLookup = idLookup{}
+	s.dedup.Put(id, dedupEntry{m.Seq, m.Time}, s.planner.openNumber)
 }
 
 // HasIDs says that the stream may hold message ids: TrimDedup has something to do
 // at some time.
-func (s *Stream) HasIDs() bool { return s.ids }
+func (s *Stream) HasIDs() bool { return s.mayHaveIDs }
 
 // AssumeNoIDs is for a stream that is opened again, and whose HasIDs was false when it was forgotten.
-func (s *Stream) AssumeNoIDs() { s.ids = false }
+func (s *Stream) AssumeNoIDs() { s.mayHaveIDs = false }
 
 // TrimDedup plans the removal of up to limit message ids that are not newer than
 // the time. It returns how many, and the time of the oldest that is left, 0 if
@@ -121,14 +121,14 @@ func (s *Stream) TrimDedup(until int64, limit int) (n int, next int64) {
 	if due != 0 && (next == 0 || due < next) {
 		next = due
 	}
-	s.ids = next != 0 || s.dedup.Len() > n
+	s.mayHaveIDs = next != 0 || s.dedup.Len() > n
 	return n + changes, next
 }
 
 // trimDedupRows is TrimDedup for the IDs that were stored below feature level 5.
 func (s *Stream) trimDedupRows(until int64, limit int) (n int, next int64) {
 	var drops []command.IndexEntry
-	err := s.p.store.DedupUntil(s.ID, s.trimmed, math.MaxInt64, func(at int64, id string) bool {
+	err := s.planner.store.DedupUntil(s.ID, s.idsTrimmedTo, math.MaxInt64, func(at int64, id string) bool {
 		if e, ok := s.dedup.Get(id); ok && e.at != at {
 			return true // stored anew, or its removal is in flight
 		}
@@ -139,20 +139,20 @@ func (s *Stream) trimDedupRows(until int64, limit int) (n int, next int64) {
 			next = at
 			return false
 		}
-		s.trimmed = at
+		s.idsTrimmedTo = at
 		drops = append(drops, command.IndexEntry{
 			Kind: command.IndexDedup, Stream: s.ID, Name: id, Time: uint64(at),
 		})
-		s.dedup.Put(id, dedupEntry{}, s.p.tick)
+		s.dedup.Put(id, dedupEntry{}, s.planner.openNumber)
 		n++
 		return true
 	})
 	if err != nil {
-		s.p.Fatal(err)
+		s.planner.Fatal(err)
 	}
 	if n > 0 {
-		s.p.touch(s)
-		s.p.b.Index(nil, drops) // now: the same id may be used again in this envelope
+		s.planner.markChanged(s)
+		s.planner.builder.Index(nil, drops) // now: the same id may be used again in this envelope
 	}
 	return n, next
 }

@@ -34,7 +34,7 @@ type SkippedSeqs struct {
 func (r SkippedSeqs) Contains(seq uint64) bool { return seq != 0 && r.First <= seq && seq <= r.Last }
 
 // Encode returns the stored form.
-func (d *StreamDescription) Encode() []byte { return encode(d) }
+func (d *StreamDescription) Encode() []byte { return encodeDescription(d) }
 
 // ParseStreamDescription reads the stored form.
 func ParseStreamDescription(b []byte) (*StreamDescription, error) {
@@ -60,7 +60,7 @@ type ConsumerDescription struct {
 }
 
 // Encode returns the stored form.
-func (d *ConsumerDescription) Encode() []byte { return encode(d) }
+func (d *ConsumerDescription) Encode() []byte { return encodeDescription(d) }
 
 // ParseConsumerDescription reads the stored form.
 func ParseConsumerDescription(b []byte) (*ConsumerDescription, error) {
@@ -74,9 +74,9 @@ func ParseConsumerDescription(b []byte) (*ConsumerDescription, error) {
 	return &d, nil
 }
 
-// encode marshals a description; its types hold nothing that can fail, but for
+// encodeDescription marshals a description; its types hold nothing that can fail, but for
 // an enum out of range, which validation keeps out.
-func encode(v any) []byte {
+func encodeDescription(v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {
 		panic(fmt.Sprintf("description of validated configuration: %v", err))

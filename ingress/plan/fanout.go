@@ -7,10 +7,10 @@ const consumersPerMessage = 32
 // hold fewer messages, so that applying one takes no longer than without consumers.
 func (s *Stream) SetFanout(consumers int) { s.fanout = consumers }
 
-// weight is what one message counts against Config.MaxMessages.
-func (s *Stream) weight() int { return 1 + s.fanout/consumersPerMessage }
+// messageWeight is what one message counts against Config.MaxMessages.
+func (s *Stream) messageWeight() int { return 1 + s.fanout/consumersPerMessage }
 
 // StepLimit returns how many messages one step of a background task may remove, at most limit.
 func (s *Stream) StepLimit(limit uint64) uint64 {
-	return min(limit, uint64(max(DefaultMaxMessages/s.weight(), 1)))
+	return min(limit, uint64(max(DefaultMaxMessages/s.messageWeight(), 1)))
 }

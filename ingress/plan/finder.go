@@ -23,14 +23,14 @@ type Finder struct {
 	// Wake is called when the Finder stops Waiting. If err is not nil, the term is ending.
 	Wake func(err error)
 
-	filters []string
-	lastsTo uint64
-	low     uint64 // the candidates are all matches from low to found.high
-	found   lowest
-	scanTo  uint64 // the index was judged more expensive than a scan up to here
-	misses  uint64 // sequences passed, less missesPerMatch for each match
-	spent   uint64 // rows of this step
-	lookup  *Read  // queued or running
+	filters    []string
+	lastsTo    uint64
+	low        uint64 // the candidates are all matches from low to found.high
+	candidates lowestSeqs
+	scanTo     uint64 // the index was judged more expensive than a scan up to here
+	misses     uint64 // sequences passed, less missesPerMatch for each match
+	rowsSpent  uint64 // rows of this step
+	lookup     *Read  // queued or running
 }
 
 // Filter sets the filters (none = every message). Up to the sequence lastsTo only the last message of each subject
@@ -40,7 +40,7 @@ func (f *Finder) Filter(filters []string, lastsTo uint64) {
 }
 
 // Step allows the calls of Next another bounded amount of work.
-func (f *Finder) Step() { f.spent = 0 }
+func (f *Finder) Step() { f.rowsSpent = 0 }
 
 // Waiting reports whether the Finder cannot continue before Wake is called.
 func (f *Finder) Waiting() bool { return f.lookup != nil }
@@ -49,18 +49,18 @@ func (f *Finder) Waiting() bool { return f.lookup != nil }
 // above the last applied one if there is no match, and may equal from if the step is used up or the Finder is Waiting.
 func (f *Finder) Next(s *Stream, from uint64) (m *record.Message, next uint64) {
 	next = max(from, s.applied.FirstSeq)
-	for m == nil && next <= s.applied.LastSeq && f.spent < stepRows && !f.Waiting() && s.p.err == nil {
+	for m == nil && next <= s.applied.LastSeq && f.rowsSpent < stepRows && !f.Waiting() && s.planner.err == nil {
 		switch {
-		case f.low <= next && next <= f.found.high:
-			m, next = f.candidate(s, next)
+		case f.low <= next && next <= f.candidates.high:
+			m, next = f.nextCandidate(s, next)
 		case f.misses > probeRows && next > f.scanTo:
 			f.useIndex(s, next)
 		default:
-			m, next = f.scan(s, next)
+			m, next = f.nextByScan(s, next)
 		}
 	}
-	if next > f.found.high {
-		f.found = lowest{}
+	if next > f.candidates.high {
+		f.candidates = lowestSeqs{}
 	}
 	return m, next
 }
@@ -68,11 +68,11 @@ func (f *Finder) Next(s *Stream, from uint64) (m *record.Message, next uint64) {
 // Prefetch reads up to n matches from a sequence on at the end of the next Flush, so that a step is read while the one
 // before it is being replicated. It is only a hint: a Flush follows the last one, and only while the Finder scans.
 func (f *Finder) Prefetch(s *Stream, from, n uint64) {
-	if f.Waiting() || from <= f.found.high || f.misses > probeRows {
+	if f.Waiting() || from <= f.candidates.high || f.misses > probeRows {
 		return
 	}
 	filters, end := f.filters, from+n+stepRows
-	s.p.prefetch = func() {
+	s.planner.prefetch = func() {
 		for bytes := 0; n > 0 && bytes < StepBytes && from < min(end, s.tail.Base()) && !s.gone; n-- {
 			m, next := s.Search(from, filters, 2*probeRows)
 			if m == nil {
@@ -83,33 +83,33 @@ func (f *Finder) Prefetch(s *Stream, from, n uint64) {
 	}
 }
 
-func (f *Finder) candidate(s *Stream, from uint64) (m *record.Message, next uint64) {
-	i, _ := slices.BinarySearch(f.found.seqs, from)
-	if i == len(f.found.seqs) {
-		return nil, f.found.high + 1
+func (f *Finder) nextCandidate(s *Stream, from uint64) (m *record.Message, next uint64) {
+	i, _ := slices.BinarySearch(f.candidates.seqs, from)
+	if i == len(f.candidates.seqs) {
+		return nil, f.candidates.high + 1
 	}
-	seq := f.found.seqs[i]
+	seq := f.candidates.seqs[i]
 	if m = s.Get(seq); m == nil {
-		f.spent += missesPerMatch
+		f.rowsSpent += missesPerMatch
 	}
 	return m, seq + 1
 }
 
-func (f *Finder) scan(s *Stream, from uint64) (m *record.Message, next uint64) {
+func (f *Finder) nextByScan(s *Stream, from uint64) (m *record.Message, next uint64) {
 	// Search does not scan for a single subject, and without a filter there is nothing to pass.
-	passes := len(f.filters) > 0 && !literal(f.filters)
+	skips := len(f.filters) > 0 && !isLiteral(f.filters)
 	rows := stepRows
-	if passes && from > f.scanTo {
+	if skips && from > f.scanTo {
 		rows = 2 * probeRows
 	}
 	m, next = s.Search(from, f.filters, rows)
 	var missed uint64
 	switch {
-	case m == nil && next <= s.applied.LastSeq && !passes:
-		f.spent = stepRows
+	case m == nil && next <= s.applied.LastSeq && !skips:
+		f.rowsSpent = stepRows
 	case m == nil && next <= s.applied.LastSeq:
 		missed = uint64(rows)
-	case passes:
+	case skips:
 		missed = next - from
 	}
 	if m != nil && m.Seq <= f.lastsTo {
@@ -122,19 +122,19 @@ func (f *Finder) scan(s *Stream, from uint64) (m *record.Message, next uint64) {
 		f.misses -= min(f.misses, missesPerMatch)
 		missed -= min(missed, 1)
 	}
-	f.spent += missed
+	f.rowsSpent += missed
 	return m, next
 }
 
 // useIndex looks up the next candidates, or decides to continue the scan.
 func (f *Finder) useIndex(s *Stream, from uint64) {
 	f.misses = 0
-	span := s.span(from)
+	span := s.maxMessagesFrom(from)
 	if span <= probeRows || from >= s.tail.Base() && span <= stepRows {
 		f.scanTo = s.applied.LastSeq
 		return
 	}
-	var found lowest
+	var found lowestSeqs
 	filters, lastsTo := f.filters, f.lastsTo
 	n := int(min(max(s.applied.Subjects/subjectsPerCandidate, minCandidates), maxCandidates))
 	run := func(s *Stream) {
@@ -144,10 +144,10 @@ func (f *Finder) useIndex(s *Stream, from uint64) {
 			found = s.lowestMatches(filters, from, n)
 		}
 	}
-	f.spent += stepRows / 2
+	f.rowsSpent += stepRows / 2
 	switch {
 	case s.TryRead(run):
-		f.low, f.found = from, found
+		f.low, f.candidates = from, found
 	case span*subjectsPerMessage <= s.applied.Subjects:
 		f.scanTo = s.applied.LastSeq
 	default:
@@ -158,7 +158,7 @@ func (f *Finder) useIndex(s *Stream, from uint64) {
 				return
 			}
 			if f.lookup = nil; err == nil {
-				f.low, f.found = from, found
+				f.low, f.candidates = from, found
 			}
 			if f.Wake != nil {
 				f.Wake(err)

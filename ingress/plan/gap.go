@@ -18,16 +18,16 @@ func (s *Stream) prevStored(subject string, upTo, low uint64) uint64 {
 			break
 		}
 		floor = max(floor, low)
-		if g := &s.passed; g.subject == subject && at > g.low {
+		if g := &s.lastGap; g.subject == subject && at > g.low {
 			if at <= g.high {
 				at = g.low
 				continue
 			}
 			floor = max(floor, g.high+1)
 		}
-		seq, ok, err := s.p.store.PrevBySubject(s.ID, subject, floor, at)
+		seq, ok, err := s.planner.store.PrevBySubject(s.ID, subject, floor, at)
 		if err != nil {
-			s.p.Fatal(err)
+			s.planner.Fatal(err)
 			return 0
 		}
 		if !ok {
@@ -40,7 +40,7 @@ func (s *Stream) prevStored(subject string, upTo, low uint64) uint64 {
 		}
 	}
 	if upTo >= low {
-		s.passed = gap{subject, max(found, low-1), upTo}
+		s.lastGap = gap{subject, max(found, low-1), upTo}
 	}
 	return found
 }

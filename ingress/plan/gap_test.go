@@ -126,8 +126,8 @@ func TestGapEndsWithTheRebuild(t *testing.T) {
 		w.p.Flush()
 	}
 	remove(2, 3) // not again after the rebuild
-	if st := s.SubjectStat("jobs"); st.Last != 1 || s.passed.low != 1 {
-		t.Fatalf("the last of the subject is %d, above it a gap from %d, want 1 twice", st.Last, s.passed.low)
+	if st := s.SubjectStat("jobs"); st.Last != 1 || s.lastGap.low != 1 {
+		t.Fatalf("the last of the subject is %d, above it a gap from %d, want 1 twice", st.Last, s.lastGap.low)
 	}
 	w.refuse(record.ErrRefused)
 	w.p.BarrierDone(nil)

@@ -26,26 +26,28 @@ type idStore interface {
 type generations struct {
 	idIndex
 
-	store   idStore // nil if the store cannot hold them
-	planned Overlay[string, dedupEntry]
-	forming command.IDChange
-	changed bool // by the forming envelope
+	store    idStore // nil if the store cannot hold them
+	planned  Overlay[string, dedupEntry]
+	unsealed command.IDChange
+	changed  bool // by the forming envelope
 }
 
 // AllowIDGenerations makes streams store their message IDs in generations once allowed returns true. It is asked at most
 // once per envelope.
-func (p *Planner) AllowIDGenerations(allowed func() bool) { p.idLevel = idLevel{ask: allowed} }
-
-// idLevel remembers whether generations are allowed.
-type idLevel struct {
-	ask     func() bool
-	askedAt uint64 // tick
-	allowed bool
+func (p *Planner) AllowIDGenerations(allowed func() bool) {
+	p.generationGate = generationGate{check: allowed}
 }
 
-func (l *idLevel) allows(tick uint64) bool {
-	if !l.allowed && l.ask != nil && l.askedAt != tick {
-		l.allowed, l.askedAt = l.ask(), tick
+// generationGate remembers whether generations are allowed.
+type generationGate struct {
+	check     func() bool
+	checkedIn uint64 // tick
+	allowed   bool
+}
+
+func (l *generationGate) allows(envelopeNumber uint64) bool {
+	if !l.allowed && l.check != nil && l.checkedIn != envelopeNumber {
+		l.allowed, l.checkedIn = l.check(), envelopeNumber
 	}
 	return l.allowed
 }
@@ -56,11 +58,11 @@ func (s *Stream) idGenerations() *generations {
 		return s.generations
 	}
 	s.generations = &generations{}
-	if store, ok := s.p.store.(idStore); ok {
+	if store, ok := s.planner.store.(idStore); ok {
 		s.generations.store = store
-		if row, err := store.IDIndex(s.ID); !s.failed(err) && row != nil {
+		if row, err := store.IDIndex(s.ID); !s.fatalIf(err) && row != nil {
 			if s.generations.idIndex, err = parseIDIndex(row); err != nil {
-				s.p.Fatal(fmt.Errorf("stream %d: %w", s.ID, err))
+				s.planner.Fatal(fmt.Errorf("stream %d: %w", s.ID, err))
 			}
 		}
 	}
@@ -71,24 +73,24 @@ func (s *Stream) idGenerations() *generations {
 // lookups prefer generations, and a new leader may not have heard yet that the feature level has risen.
 func (s *Stream) usesGenerations() bool {
 	g := s.idGenerations()
-	return g.store != nil && (g.lastSeq != 0 || s.p.idLevel.allows(s.p.tick))
+	return g.store != nil && (g.lastSeq != 0 || s.planner.generationGate.allows(s.planner.openNumber))
 }
 
 // addToGeneration plans the row of the ID of m.
 func (s *Stream) addToGeneration(id string, m *record.Message) {
 	g := s.generations
-	if len(g.forming.Puts) == 0 && g.needsGeneration(s.p.minGenerationIDs) { // a command adds to one generation
+	if len(g.unsealed.Puts) == 0 && g.needsGeneration(s.planner.minGenerationIDs) { // a command adds to one generation
 		g.list, g.closed = append(g.list, generation{number: m.Seq, oldest: m.Time, newest: m.Time}), false
 	}
 	last := &g.list[len(g.list)-1]
 	last.ids++
 	last.oldest, last.newest = min(last.oldest, m.Time), max(last.newest, m.Time) // imported times need not rise
 	g.lastSeq, g.lastID = m.Seq, id
-	g.forming.Generation = last.number
-	g.forming.Puts = append(g.forming.Puts, command.IDUse{ID: id, Seq: m.Seq, Time: m.Time})
-	g.planned.Put(id, dedupEntry{m.Seq, m.Time}, s.p.tick)
+	g.unsealed.Generation = last.number
+	g.unsealed.Puts = append(g.unsealed.Puts, command.IDUse{ID: id, Seq: m.Seq, Time: m.Time})
+	g.planned.Put(id, dedupEntry{m.Seq, m.Time}, s.planner.openNumber)
 	g.changed = true
-	s.p.cur.unsealed += command.IDUseSize + len(id)
+	s.planner.open.unsealedBytes += command.IDUseSize + len(id)
 }
 
 // findInGenerations returns the newest stored use of an ID; a seq of 0 means none.
@@ -102,7 +104,7 @@ func (s *Stream) findInGenerations(id string) dedupEntry {
 		numbers = append(numbers, gen.number)
 	}
 	seq, at, err := g.store.FindID(s.ID, numbers, id)
-	s.failed(err)
+	s.fatalIf(err)
 	return dedupEntry{seq, at}
 }
 
@@ -112,11 +114,11 @@ func (s *Stream) findInGenerations(id string) dedupEntry {
 func (s *Stream) trimGenerations(until int64) (changes int, next int64) {
 	g := s.idGenerations()
 	for ; len(g.list) > 0 && g.list[0].newest <= until; changes++ {
-		g.forming.Deletes, g.list = append(g.forming.Deletes, g.list[0].number), g.list[1:]
+		g.unsealed.Deletes, g.list = append(g.unsealed.Deletes, g.list[0].number), g.list[1:]
 	}
 	switch {
 	case len(g.list) == 0:
-		g.list, g.forming.Puts = nil, nil
+		g.list, g.unsealed.Puts = nil, nil
 	case len(g.list) > 1 || g.closed:
 		next = g.list[0].newest
 	case g.list[0].oldest > until:
@@ -127,7 +129,7 @@ func (s *Stream) trimGenerations(until int64) (changes int, next int64) {
 	}
 	if changes > 0 {
 		g.changed = true
-		s.p.touch(s)
+		s.planner.markChanged(s)
 	}
 	return changes, next
 }
@@ -138,7 +140,7 @@ func (s *Stream) sealGenerations() {
 	if g == nil || !g.changed {
 		return
 	}
-	g.forming.Stream, g.forming.Index = s.ID, g.encode()
-	s.p.b.MessageIDs(&g.forming)
-	g.forming, g.changed = command.IDChange{}, false
+	g.unsealed.Stream, g.unsealed.Index = s.ID, g.encode()
+	s.planner.builder.MessageIDs(&g.unsealed)
+	g.unsealed, g.changed = command.IDChange{}, false
 }

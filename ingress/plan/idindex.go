@@ -22,8 +22,8 @@ type idIndex struct {
 	lastID  string
 }
 
-// count returns the number of IDs in all generations.
-func (x *idIndex) count() (ids uint64) {
+// countIDs returns the number of IDs in all generations.
+func (x *idIndex) countIDs() (ids uint64) {
 	for _, gen := range x.list {
 		ids += gen.ids
 	}
@@ -36,7 +36,7 @@ func (x *idIndex) needsGeneration(least uint64) bool {
 		return true
 	}
 	ids := x.list[len(x.list)-1].ids
-	return ids >= max(least, (x.count()-ids)/generationShare)
+	return ids >= max(least, (x.countIDs()-ids)/generationShare)
 }
 
 func (x *idIndex) encode() (dst []byte) {

@@ -11,7 +11,7 @@ func (s *Stream) SkipTo(last uint64, at int64) {
 	if last <= s.state.LastSeq {
 		return
 	}
-	s.p.touch(s)
+	s.planner.markChanged(s)
 	if s.state.LastSeq == s.applied.LastSeq && last-s.state.LastSeq > MaxShortGap {
 		s.tail.Start(last + 1) // the store has all that the tail had
 	} else {
@@ -30,6 +30,6 @@ func (s *Stream) SkipTo(last uint64, at int64) {
 func (s *Stream) Import(m *record.Message, id string) {
 	latest := max(s.state.LastTime, m.Time)
 	s.SkipTo(m.Seq-1, 0)
-	s.storeMessage(m, id)
+	s.addToStoreBatch(m, id)
 	s.state.LastTime = latest
 }

@@ -17,18 +17,18 @@ const (
 	skipAfter = 64
 )
 
-// literal reports whether the filters are one subject without wildcards.
-func literal(filters []string) bool { return len(filters) == 1 && !jsapi.HasWildcards(filters[0]) }
+// isLiteral reports whether the filters are one subject without wildcards.
+func isLiteral(filters []string) bool { return len(filters) == 1 && !jsapi.HasWildcards(filters[0]) }
 
-// span returns an upper bound on the applied messages at or above from.
-func (s *Stream) span(from uint64) uint64 {
+// maxMessagesFrom returns an upper bound on the applied messages at or above from.
+func (s *Stream) maxMessagesFrom(from uint64) uint64 {
 	return min(s.applied.LastSeq+1-min(from, s.applied.LastSeq+1), s.applied.Messages)
 }
 
 // preferScan reports whether the messages from a sequence on cost less to scan than the subjects. A filter may select
 // few subjects of many, so the attempt on the owner's goroutine goes to the index unless the scan is short.
 func (s *Stream) preferScan(from uint64) bool {
-	n := s.span(from)
+	n := s.maxMessagesFrom(from)
 	return n <= probeRows || s.frozen && n*subjectsPerMessage <= s.applied.Subjects
 }
 
@@ -36,7 +36,7 @@ func (s *Stream) preferScan(from uint64) bool {
 // until f returns false. Some may be dead.
 func (s *Stream) storedSubjects(filter, after string, f func(string, record.SubjectStat) bool) {
 	if !jsapi.HasWildcards(filter) {
-		if st, ok, err := s.p.store.SubjectStat(s.ID, filter); !s.failed(err) && ok && filter > after {
+		if st, ok, err := s.planner.store.SubjectStat(s.ID, filter); !s.fatalIf(err) && ok && filter > after {
 			f(filter, st)
 		}
 		return
@@ -44,7 +44,7 @@ func (s *Stream) storedSubjects(filter, after string, f func(string, record.Subj
 	for again := true; again; {
 		again = false
 		misses := 0
-		s.failed(s.p.store.Subjects(s.ID, LiteralPrefix(filter), after, func(subject string, st record.SubjectStat) bool {
+		s.fatalIf(s.planner.store.Subjects(s.ID, LiteralPrefix(filter), after, func(subject string, st record.SubjectStat) bool {
 			if jsapi.SubjectMatches(filter, subject) {
 				misses = 0
 				return f(subject, st)
@@ -90,7 +90,7 @@ func (s *Stream) storedMatches(filters []string, f func(string, record.SubjectSt
 	}
 	for i, filter := range filters {
 		s.storedSubjects(filter, "", func(subject string, st record.SubjectStat) bool {
-			if i == 0 || !matches(filters[:i], subject) {
+			if i == 0 || !matchesAny(filters[:i], subject) {
 				f(subject, st)
 			}
 			return true
@@ -106,7 +106,7 @@ func (s *Stream) plannedMatches(filters []string, f func(string, record.SubjectS
 		}
 	})
 	s.subjects.All(func(subject string, st record.SubjectStat) bool {
-		if matches(filters, subject) {
+		if matchesAny(filters, subject) {
 			f(subject, st)
 		}
 		return true
@@ -120,39 +120,39 @@ func (s *Stream) storedSeqs(subject string, st record.SubjectStat, from uint64, 
 	case st.Count == 1:
 		f(st.Last)
 	default:
-		s.failed(s.p.store.ScanSubject(s.ID, subject, max(from, st.First), f))
+		s.fatalIf(s.planner.store.ScanSubject(s.ID, subject, max(from, st.First), f))
 	}
 }
 
-// lowest selects the n lowest of the numbers up to high that it is given in any order.
-type lowest struct {
-	n    int
-	high uint64 // seqs holds all numbers up to it
-	seqs []uint64
+// lowestSeqs selects the n lowest of the numbers up to high that it is given in any order.
+type lowestSeqs struct {
+	limit int
+	high  uint64 // seqs holds all numbers up to it
+	seqs  []uint64
 }
 
 // add reports whether a higher number can still be selected.
-func (l *lowest) add(seq uint64) bool {
+func (l *lowestSeqs) add(seq uint64) bool {
 	if seq > l.high {
 		return false
 	}
-	if l.seqs = append(l.seqs, seq); len(l.seqs)/2 >= l.n {
+	if l.seqs = append(l.seqs, seq); len(l.seqs)/2 >= l.limit {
 		l.trim()
 	}
 	return true
 }
 
 // trim sorts the numbers and drops all but the n lowest.
-func (l *lowest) trim() {
+func (l *lowestSeqs) trim() {
 	slices.Sort(l.seqs)
-	if len(l.seqs) > l.n {
-		l.seqs, l.high = l.seqs[:l.n], l.seqs[l.n-1]
+	if len(l.seqs) > l.limit {
+		l.seqs, l.high = l.seqs[:l.limit], l.seqs[l.limit-1]
 	}
 }
 
 // lowestMatches returns at least the n lowest applied sequences at or above from whose subject matches one of the filters.
-func (s *Stream) lowestMatches(filters []string, from uint64, n int) lowest {
-	found := lowest{n: n, high: s.applied.LastSeq}
+func (s *Stream) lowestMatches(filters []string, from uint64, n int) lowestSeqs {
+	found := lowestSeqs{limit: n, high: s.applied.LastSeq}
 	if seqs, ok := s.rareMatches(filters); ok {
 		i, _ := slices.BinarySearch(seqs, from)
 		found.seqs = seqs[i:]
@@ -169,8 +169,8 @@ func (s *Stream) lowestMatches(filters []string, from uint64, n int) lowest {
 }
 
 // lowestLasts is lowestMatches for the messages that are the last of their subject up to upTo.
-func (s *Stream) lowestLasts(filters []string, from, upTo uint64, n int) lowest {
-	found := lowest{n: n, high: upTo}
+func (s *Stream) lowestLasts(filters []string, from, upTo uint64, n int) lowestSeqs {
+	found := lowestSeqs{limit: n, high: upTo}
 	s.storedMatches(filters, func(subject string, st record.SubjectStat) {
 		if st.Last > upTo && st.First <= found.high {
 			st.Last = s.lastStored(subject, upTo)

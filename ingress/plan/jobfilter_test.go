@@ -56,7 +56,7 @@ func TestTheFilterOfJobRowsKnowsEveryKeyAndSavesMostLookups(t *testing.T) {
 	if store.reads > 2*filterAfter {
 		t.Errorf("%d new keys took %d lookups", keys-before, store.reads)
 	}
-	w.p.jobRows = memo[[]byte]{}
+	w.p.jobRowMemo = memo[[]byte]{}
 	for i := range keys {
 		if _, ok := rows.Get(key(i)); !ok {
 			t.Fatalf("key %d is not found", i)

@@ -51,7 +51,7 @@ func (s *Stream) JobRows(consumer record.ConsumerID) *JobRows {
 
 // Touch makes the forming envelope one that changes the stream: it calls Indexer.Seal, and if it fails, the stream is
 // rebuilt.
-func (s *Stream) Touch() { s.p.touch(s) }
+func (s *Stream) Touch() { s.planner.markChanged(s) }
 
 // jobStore is a Store that holds the indexes of job queues, as storage.Store does.
 type jobStore interface {
@@ -74,7 +74,7 @@ func (r *JobRows) Get(key []byte) (value []byte, ok bool) { return r.index.get(r
 // Filter declares that the keys with this first byte are often looked up before they exist, which a Bloom filter can
 // answer. The kind is below 0xff. A stream declares all such kinds before it looks up any of them.
 func (r *JobRows) Filter(kind byte) {
-	if f, prefix := &r.index.s.filters, r.prefix+string([]byte{kind}); !f.filtersJobRow(prefix) {
+	if f, prefix := &r.index.stream.filters, r.prefix+string([]byte{kind}); !f.filtersJobRow(prefix) {
 		f.jobPrefixes = append(f.jobPrefixes, prefix)
 	}
 }
@@ -91,7 +91,7 @@ func (r *JobRows) Seek(from, to []byte) (key, value []byte, ok bool) {
 // Scan calls f for all rows from one key to before end, which is at most to. It stops after about limit rows, or after
 // many deleted ones. Unlike Seek, it caches nothing.
 func (r *JobRows) Scan(from, to []byte, limit int, f func(key, value []byte)) (end []byte) {
-	rows, stop := r.index.read(r.prefix+string(from), r.prefix+string(to), limit)
+	rows, stop := r.index.readPlanned(r.prefix+string(from), r.prefix+string(to), limit)
 	var key []byte
 	for _, row := range rows {
 		key = append(key[:0], row.key[len(r.prefix):]...)
@@ -105,12 +105,14 @@ func (r *JobRows) Put(key, value []byte) { r.set(key, append([]byte{}, value...)
 
 func (r *JobRows) set(key, value []byte) {
 	if r.watched() {
-		r.index.s.watcher.Changing(key, value)
+		r.index.stream.watcher.Changing(key, value)
 	}
 	r.index.set(r.prefix+string(key), value)
 }
 
-func (r *JobRows) watched() bool { return r.index.s.watcher != nil && r.prefix == "\x00\x00\x00\x00" }
+func (r *JobRows) watched() bool {
+	return r.index.stream.watcher != nil && r.prefix == "\x00\x00\x00\x00"
+}
 
 // Delete removes a key.
 func (r *JobRows) Delete(key []byte) { r.set(key, nil) }
@@ -118,7 +120,7 @@ func (r *JobRows) Delete(key []byte) { r.set(key, nil) }
 // DeleteRange removes the keys from one to before another. Its cost does not depend on the applied rows.
 func (r *JobRows) DeleteRange(from, to []byte) {
 	if r.watched() {
-		r.index.s.watcher.Deleting(from, to)
+		r.index.stream.watcher.Deleting(from, to)
 	}
 	r.index.deleteRange(r.prefix+string(from), r.prefix+string(to))
 }
@@ -134,7 +136,7 @@ type emptiedRange struct{ from, to, lowest, highest string }
 
 // jobIndex is the whole index of a job queue: the applied rows under the changes in flight.
 type jobIndex struct {
-	s       *Stream
+	stream  *Stream
 	points  Overlay[string, []byte] // nil for a deleted row
 	puts    *btree.BTreeG[string]   // the keys of points that have a row
 	ranges  []deletedRange          // in flight; a key in points was changed later
@@ -144,28 +146,28 @@ type jobIndex struct {
 }
 
 type deletedRange struct {
-	from, to string
-	tick     uint64
+	from, to  string
+	deletedIn uint64
 }
 
 // putsDegree is that of the tree of keys.
 const putsDegree = 16
 
 func newJobIndex(s *Stream) *jobIndex {
-	return &jobIndex{s: s, puts: btree.NewOrderedG[string](putsDegree)}
+	return &jobIndex{stream: s, puts: btree.NewOrderedG[string](putsDegree)}
 }
 
 func (r *jobIndex) get(key string) (value []byte, ok bool) {
 	if value, planned := r.points.Get(key); planned {
 		return value, value != nil
 	}
-	if w := r.cache.covering(key); w != nil {
+	if w := r.cache.windowOf(key); w != nil {
 		return w.get(key)
 	}
 	if slices.ContainsFunc(r.ranges, func(d deletedRange) bool { return d.from <= key && key < d.to }) {
 		return nil, false
 	}
-	if value, known := r.s.p.jobRows.get(memoKey{r.s.ID, key}); known {
+	if value, known := r.stream.planner.jobRowMemo.get(memoKey{r.stream.ID, key}); known {
 		return value, value != nil
 	}
 	return r.getApplied(key)
@@ -176,26 +178,26 @@ const maxMemoValue = 1 << 10
 
 // getApplied reads a row that has no change in flight.
 func (r *jobIndex) getApplied(key string) (value []byte, ok bool) {
-	s := r.s
-	store, isJobStore := s.p.store.(jobStore)
+	s := r.stream
+	store, isJobStore := s.planner.store.(jobStore)
 	if !isJobStore {
-		s.failed(errNoJobStore)
+		s.fatalIf(errNoJobStore)
 		return nil, false
 	}
 	filter, filtered := &s.filters.jobRows, s.filters.filtersJobRow(key)
-	if !filtered || !filter.excludes(s.p, key) {
+	if !filtered || !filter.excludes(s.planner, key) {
 		var err error
-		if value, ok, err = store.JobRow(s.ID, []byte(key)); s.failed(err) {
+		if value, ok, err = store.JobRow(s.ID, []byte(key)); s.fatalIf(err) {
 			return nil, false
 		}
 		if ok && value == nil {
 			value = []byte{}
 		}
 		if len(value) <= maxMemoValue {
-			s.p.jobRows.add(memoKey{s.ID, key}, value)
+			s.planner.jobRowMemo.add(memoKey{s.ID, key}, value)
 		}
 	}
-	if !ok && filtered && filter.missed(int(s.state.Messages)) {
+	if !ok && filtered && filter.countMiss(int(s.state.Messages)) {
 		s.loadFilter(filter, s.jobRowKeys(store))
 	}
 	return value, ok
@@ -203,25 +205,25 @@ func (r *jobIndex) getApplied(key string) (value []byte, ok bool) {
 
 // set changes a row, or with a nil value deletes it.
 func (r *jobIndex) set(key string, value []byte) {
-	r.s.Touch()
+	r.stream.Touch()
 	switch old, _ := r.points.Get(key); {
 	case old == nil && value != nil:
 		r.puts.ReplaceOrInsert(key)
 	case old != nil && value == nil:
 		r.puts.Delete(key)
 	}
-	if r.points.Put(key, value, r.s.p.tick) {
+	if r.points.Put(key, value, r.stream.planner.openNumber) {
 		r.changed = append(r.changed, key)
-		r.s.p.cur.unsealed += len(key) + len(value)
+		r.stream.planner.open.unsealedBytes += len(key) + len(value)
 	}
-	if value != nil && r.s.filters.filtersJobRow(key) {
-		r.s.filters.jobRows.add(r.s.p, key)
+	if value != nil && r.stream.filters.filtersJobRow(key) {
+		r.stream.filters.jobRows.add(r.stream.planner, key)
 	}
 	r.cache.set(key, value)
-	if k := (memoKey{r.s.ID, key}); len(value) <= maxMemoValue {
-		r.s.p.jobRows.changed(k, value)
+	if k := (memoKey{r.stream.ID, key}); len(value) <= maxMemoValue {
+		r.stream.planner.jobRowMemo.update(k, value)
 	} else {
-		r.s.p.jobRows.forget(k)
+		r.stream.planner.jobRowMemo.forget(k)
 	}
 }
 
@@ -229,8 +231,8 @@ func (r *jobIndex) deleteRange(from, to string) {
 	if from >= to {
 		return
 	}
-	r.s.Touch()
-	r.cache, r.s.p.jobRows = rowCache{}, memo[[]byte]{}
+	r.stream.Touch()
+	r.cache, r.stream.planner.jobRowMemo = rowCache{}, memo[[]byte]{}
 	var planned []string
 	r.puts.AscendRange(from, to, func(key string) bool {
 		planned = append(planned, key)
@@ -239,12 +241,12 @@ func (r *jobIndex) deleteRange(from, to string) {
 	for _, key := range planned {
 		r.set(key, nil)
 	}
-	r.ranges = append(r.ranges, deletedRange{from, to, r.s.p.tick})
+	r.ranges = append(r.ranges, deletedRange{from, to, r.stream.planner.openNumber})
 }
 
 func (r *jobIndex) seek(from, to string) (row jobRow, ok bool) {
-	for from < to && r.s.p.err == nil {
-		w := r.cache.covering(from)
+	for from < to && r.stream.planner.err == nil {
+		w := r.cache.windowOf(from)
 		if w == nil {
 			w = r.readAhead(from, to)
 		}
@@ -258,15 +260,15 @@ func (r *jobIndex) seek(from, to string) (row jobRow, ok bool) {
 
 // readAhead caches planned rows from a key on that no window covers, and returns their window.
 func (r *jobIndex) readAhead(from, to string) *rowWindow {
-	w, to := r.cache.open(from, to)
-	rows, to := r.read(from, to, w.size)
-	r.cache.extend(w, rows, to)
+	w, to := r.cache.openWindow(from, to)
+	rows, to := r.readPlanned(from, to, w.readSize)
+	r.cache.extendWindow(w, rows, to)
 	return w
 }
 
-// read returns the planned rows from a key to before end, which is at most to. It takes up to limit applied rows, and
+// readPlanned returns the planned rows from a key to before end, which is at most to. It takes up to limit applied rows, and
 // as many that are in flight.
-func (r *jobIndex) read(from, to string, limit int) (rows []jobRow, end string) {
+func (r *jobIndex) readPlanned(from, to string, limit int) (rows []jobRow, end string) {
 	rows, to = r.readApplied(from, to, limit)
 	applied := len(rows)
 	r.puts.AscendRange(from, to, func(key string) bool {
@@ -297,46 +299,46 @@ func (r *jobIndex) readApplied(from, to string, limit int) (rows []jobRow, end s
 			to = min(to, d.from)
 		}
 	}
-	store, ok := r.s.p.store.(jobStore)
+	store, ok := r.stream.planner.store.(jobStore)
 	if !ok {
-		r.s.failed(errNoJobStore)
+		r.stream.fatalIf(errNoJobStore)
 		return nil, to
 	}
 	end = to
-	resume, err := store.JobRows(r.s.ID, []byte(from), []byte(to), limit+minRows, func(key, value []byte) bool {
+	resume, err := store.JobRows(r.stream.ID, []byte(from), []byte(to), limit+minRows, func(key, value []byte) bool {
 		if len(rows) == limit { // a seek from anywhere behind the last row then continues this window
 			end = string(key)
 			return false
 		}
-		if _, planned := r.points.m[string(key)]; !planned {
+		if _, planned := r.points.entries[string(key)]; !planned {
 			rows = append(rows, jobRow{string(key), append([]byte{}, value...)})
 		}
 		return true
 	})
-	if !r.s.failed(err) && resume != nil {
+	if !r.stream.fatalIf(err) && resume != nil {
 		end = string(resume)
 	}
 	return rows, end
 }
 
-// seal writes the changes of the forming envelope: its ranges, then each key once.
-func (r *jobIndex) seal() {
-	p, id := r.s.p, r.s.ID
+// sealChanges writes the changes of the forming envelope: its ranges, then each key once.
+func (r *jobIndex) sealChanges() {
+	p, id := r.stream.planner, r.stream.ID
 	for _, d := range r.ranges {
-		if d.tick == p.tick {
-			p.b.JobRow(id, command.JobDeleteRange, d.from, []byte(d.to))
+		if d.deletedIn == p.openNumber {
+			p.builder.JobRow(id, command.JobDeleteRange, d.from, []byte(d.to))
 		}
 	}
 	for _, key := range r.changed {
 		if value, _ := r.points.Get(key); value != nil {
-			p.b.JobRow(id, command.JobPut, key, value)
+			p.builder.JobRow(id, command.JobPut, key, value)
 		} else if !r.inEmptied(key) {
-			p.b.JobRow(id, command.JobDelete, key, nil)
+			p.builder.JobRow(id, command.JobDelete, key, nil)
 		}
 	}
 	for _, e := range r.emptied {
 		if e.lowest != "" {
-			p.b.JobRow(id, command.JobDeleteRange, e.lowest, append([]byte(e.highest), 0))
+			p.builder.JobRow(id, command.JobDeleteRange, e.lowest, append([]byte(e.highest), 0))
 		}
 	}
 	clear(r.changed)
@@ -354,11 +356,11 @@ func (r *jobIndex) inEmptied(key string) bool {
 	return false
 }
 
-func (r *jobIndex) apply(tick uint64) {
-	r.points.Applied(tick, func(key string, value []byte) {
+func (r *jobIndex) applyEnvelope(envelopeNumber uint64) {
+	r.points.Applied(envelopeNumber, func(key string, value []byte) {
 		if value != nil {
 			r.puts.Delete(key)
 		}
 	})
-	r.ranges = slices.DeleteFunc(r.ranges, func(d deletedRange) bool { return d.tick <= tick })
+	r.ranges = slices.DeleteFunc(r.ranges, func(d deletedRange) bool { return d.deletedIn <= envelopeNumber })
 }

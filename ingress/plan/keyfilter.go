@@ -67,7 +67,7 @@ func (f *keyFilter) excludes(p *Planner, key string) bool {
 	if f.words == nil {
 		return false
 	}
-	word, mask := f.words.locate(maphash.String(p.seed, key))
+	word, mask := f.words.locate(maphash.String(p.filterSeed, key))
 	return *word&mask != mask
 }
 
@@ -76,7 +76,7 @@ func (f *keyFilter) add(p *Planner, key string) {
 	if f.words == nil && !f.loading {
 		return
 	}
-	hash := maphash.String(p.seed, key)
+	hash := maphash.String(p.filterSeed, key)
 	if f.loading {
 		f.planned = append(f.planned, hash)
 	}
@@ -85,8 +85,8 @@ func (f *keyFilter) add(p *Planner, key string) {
 	}
 }
 
-// missed counts a lookup that found nothing, and reports whether the filter should now be loaded with about this many keys.
-func (f *keyFilter) missed(keys int) bool {
+// countMiss counts a lookup that found nothing, and reports whether the filter should now be loaded with about this many keys.
+func (f *keyFilter) countMiss(keys int) bool {
 	if f.words != nil {
 		return f.keys >= f.reloadAt && !f.loading
 	}
@@ -96,18 +96,18 @@ func (f *keyFilter) missed(keys int) bool {
 
 // loadFilter fills a filter in the background. The rows that it reads are bounded by the lookups that it would have saved.
 func (s *Stream) loadFilter(f *keyFilter, source keySource) {
-	p := s.p
+	p := s.planner
 	if p.notify.Background == nil {
 		return
 	}
 	f.loading, f.loadAfter = true, 2*f.misses
 	source.planned(func(key string) bool {
-		f.planned = append(f.planned, maphash.String(p.seed, key))
+		f.planned = append(f.planned, maphash.String(p.filterSeed, key))
 		return true
 	})
 	size := min(2*max(f.keys, source.count, 4*f.misses, minFilterKeys)*bitsPerKey/64, p.filterBudget())
-	store, release := s.snapshot()
-	seed, stopped := p.seed, p.stopped
+	store, release := s.openSnapshot()
+	seed, stopped := p.filterSeed, p.stopped
 	var words bloom
 	var keys int
 	p.notify.Background(func() {
@@ -137,25 +137,25 @@ func (s *Stream) loadFilter(f *keyFilter, source keySource) {
 			keys += words.add(hash)
 		}
 		*f = keyFilter{words: words, keys: keys, reloadAt: max(2*keys, minFilterKeys)}
-		p.keepFilter(f)
+		p.trackFilter(f)
 	})
 }
 
-// snapshot returns the store for a long read on another goroutine.
-func (s *Stream) snapshot() (store Store, release func() error) { //nolint:ireturn // a view, or the store itself
-	if v, ok := s.p.store.(viewer); ok {
-		if view, err := v.ReadSnapshot(s.p.stopped); !s.failed(err) {
-			return viewStore{view, unviewed{s.p.store}}, view.Close
+// openSnapshot returns the store for a long read on another goroutine.
+func (s *Stream) openSnapshot() (store Store, release func() error) { //nolint:ireturn // a view, or the store itself
+	if v, ok := s.planner.store.(viewer); ok {
+		if view, err := v.ReadSnapshot(s.planner.stopped); !s.fatalIf(err) {
+			return viewStore{view, unviewed{s.planner.store}}, view.Close
 		}
 	}
-	return s.p.store, func() error { return nil }
+	return s.planner.store, func() error { return nil }
 }
 
 // filterBudget bounds the words of all filters of the group: half as many bytes as its tails.
 func (p *Planner) filterBudget() int { return max(p.cfg.TailsBytes/2/8, 1) }
 
-// keepFilter counts a loaded filter, and drops the oldest ones while all together are too large.
-func (p *Planner) keepFilter(f *keyFilter) {
+// trackFilter counts a loaded filter, and drops the oldest ones while all together are too large.
+func (p *Planner) trackFilter(f *keyFilter) {
 	p.filters = append(p.filters, f)
 	p.filterWords += len(f.words)
 	for p.filterWords > p.filterBudget() {
@@ -180,7 +180,7 @@ type keyFilters struct {
 func (s *Stream) idKeys() keySource {
 	g := s.idGenerations()
 	return keySource{
-		count: int(g.count()),
+		count: int(g.countIDs()),
 		planned: func(each func(string) bool) {
 			g.planned.All(func(id string, _ dedupEntry) bool { return each(id) })
 			s.dedup.All(func(id string, _ dedupEntry) bool { return each(id) })
@@ -240,19 +240,19 @@ func (s *Stream) jobRowKeys(store jobStore) keySource {
 
 // storedStat returns the row of a subject that has no change in flight; a Count of 0 means none.
 func (s *Stream) storedStat(subject string) record.SubjectStat {
-	p, key, filter := s.p, memoKey{s.ID, subject}, &s.filters.subjects
-	st, ok := p.stats.get(key)
+	p, key, filter := s.planner, memoKey{s.ID, subject}, &s.filters.subjects
+	st, ok := p.subjectMemo.get(key)
 	if ok {
 		return st
 	}
 	if !filter.excludes(p, subject) {
 		var err error
-		if st, ok, err = p.store.SubjectStat(s.ID, subject); s.failed(err) {
+		if st, ok, err = p.store.SubjectStat(s.ID, subject); s.fatalIf(err) {
 			return record.SubjectStat{}
 		}
-		p.stats.add(key, st)
+		p.subjectMemo.add(key, st)
 	}
-	if !ok && filter.missed(int(s.state.Subjects)) {
+	if !ok && filter.countMiss(int(s.state.Subjects)) {
 		s.loadFilter(filter, s.subjectKeys())
 	}
 	return st
@@ -261,12 +261,12 @@ func (s *Stream) storedStat(subject string) record.SubjectStat {
 // storedID is findID behind the filter.
 func (s *Stream) storedID(id string) dedupEntry {
 	filter := &s.filters.ids
-	if !filter.excludes(s.p, id) {
+	if !filter.excludes(s.planner, id) {
 		if e := s.findID(id); e.seq != 0 {
 			return e
 		}
 	}
-	if filter.missed(int(s.generations.count())) {
+	if filter.countMiss(int(s.generations.countIDs())) {
 		s.loadFilter(filter, s.idKeys())
 	}
 	return dedupEntry{}

@@ -142,7 +142,7 @@ func TestMemoNeverReturnsAnOldValue(t *testing.T) {
 		k := memoKey{record.StreamID(rng.IntN(2)), strconv.Itoa(rng.IntN(2 * generation))}
 		if rng.IntN(3) == 0 {
 			rows[k] = step
-			m.changed(k, step)
+			m.update(k, step)
 		} else if v, ok := m.get(k); !ok {
 			m.add(k, rows[k])
 		} else if v != rows[k] {

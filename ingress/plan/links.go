@@ -33,9 +33,9 @@ func (l *links) add(seq, prev, first uint64) {
 	}
 }
 
-// before returns the sequence of the last planned message of subject from low to before seq, 0 if none. seq is, or
+// prevByLinks returns the sequence of the last planned message of subject from low to before seq, 0 if none. seq is, or
 // was, a message of the subject.
-func (s *Stream) before(subject string, seq, low uint64) uint64 {
+func (s *Stream) prevByLinks(subject string, seq, low uint64) uint64 {
 	for l := &s.links; l.has(seq); {
 		if seq = l.prev[seq-l.base] &^ removedLink; seq < max(low, s.state.FirstSeq, 1) {
 			return 0
@@ -44,5 +44,5 @@ func (s *Stream) before(subject string, seq, low uint64) uint64 {
 			return seq
 		}
 	}
-	return s.prev(subject, seq-1, low)
+	return s.prevPlanned(subject, seq-1, low)
 }

@@ -44,8 +44,8 @@ func (m *memo[V]) add(k memoKey, v V) {
 	m.bytes += memoRowBytes + len(k.key)
 }
 
-// changed records the new value of a row, if the memo has that row.
-func (m *memo[V]) changed(k memoKey, v V) {
+// update records the new value of a row, if the memo has that row.
+func (m *memo[V]) update(k memoKey, v V) {
 	if _, ok := m.recent[k]; ok {
 		m.recent[k] = v
 	} else {

@@ -32,8 +32,8 @@ type block struct {
 	counts [1 << classBits]int16
 }
 
-// count returns the counter of a subject's class. The classes differ by block, so no two subjects always share one.
-func (b *block) count(subjectHash uint64) *int16 {
+// counterFor returns the counter of a subject's class. The classes differ by block, so no two subjects always share one.
+func (b *block) counterFor(subjectHash uint64) *int16 {
 	const mix = 0x9e3779b97f4a7c15
 	return &b.counts[(subjectHash^b.number*mix)*mix>>(64-classBits)]
 }
@@ -43,7 +43,7 @@ func (o *occupancy) search(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(o.blocks, seq/blockSeqs, func(b *block, n uint64) int { return cmp.Compare(b.number, n) })
 }
 
-func (o *occupancy) change(seq uint64, f func(*block)) {
+func (o *occupancy) changeBlock(seq uint64, f func(*block)) {
 	i, found := o.search(seq)
 	if !found {
 		o.blocks = slices.Insert(o.blocks, i, &block{number: seq / blockSeqs})
@@ -55,7 +55,7 @@ func (o *occupancy) change(seq uint64, f func(*block)) {
 
 func (o *occupancy) add(seq uint64, subject string, delta int16) {
 	if o != nil {
-		o.change(seq, func(b *block) { *b.count(record.SubjectHash(subject)) += delta })
+		o.changeBlock(seq, func(b *block) { *b.counterFor(record.SubjectHash(subject)) += delta })
 	}
 }
 
@@ -68,7 +68,7 @@ func (o *occupancy) next(subject string, seq uint64) uint64 {
 	i, _ := o.search(seq)
 	hash := record.SubjectHash(subject)
 	for _, b := range o.blocks[i:] {
-		if subject == "" || *b.count(hash) > 0 {
+		if subject == "" || *b.counterFor(hash) > 0 {
 			return max(seq, b.number*blockSeqs)
 		}
 	}
@@ -83,7 +83,7 @@ func (o *occupancy) prev(subject string, seq uint64) (low, high uint64) {
 	i, _ := o.search(seq + blockSeqs)
 	hash := record.SubjectHash(subject)
 	for _, b := range slices.Backward(o.blocks[:i]) {
-		if first := b.number * blockSeqs; *b.count(hash) > 0 {
+		if first := b.number * blockSeqs; *b.counterFor(hash) > 0 {
 			return first, min(seq, first+blockSeqs-1)
 		}
 	}
@@ -94,19 +94,19 @@ func (o *occupancy) prev(subject string, seq uint64) (low, high uint64) {
 // with packs, whose subject index has no row for each message.
 func (s *Stream) loadOccupancy() {
 	first, stored := s.state.FirstSeq, s.applied.LastSeq
-	if s.occupancy != nil || s.packs != nil || s.gone || s.p.notify.Background == nil ||
+	if s.occupancy != nil || s.packs != nil || s.gone || s.planner.notify.Background == nil ||
 		s.state.LastSeq+1-first-s.state.Messages < max(minHoles, s.state.Messages/messagesPerHole) {
 		return
 	}
-	changes, counted, removing := &occupancy{}, &occupancy{}, maps.Clone(s.deleted.m)
+	changes, counted, removing := &occupancy{}, &occupancy{}, maps.Clone(s.deleted.entries)
 	s.occupancy = changes
 	for seq := max(first, stored+1, s.tail.Base()); seq <= s.state.LastSeq; seq++ {
-		if m, _ := s.tail.peek(seq); m != nil && !s.removing(seq) {
+		if m, _ := s.tail.peek(seq); m != nil && !s.removalInFlight(seq) {
 			changes.add(seq, m.Subject, 1)
 		}
 	}
-	store, release := s.snapshot()
-	s.p.notify.Background(func() {
+	store, release := s.openSnapshot()
+	s.planner.notify.Background(func() {
 		err := store.SubjectRows(s.ID, "", 0, math.MaxUint64, func(subject string, seq uint64) bool {
 			if _, gone := removing[seq]; !gone && first <= seq && seq <= stored {
 				counted.add(seq, subject, 1)
@@ -124,7 +124,7 @@ func (s *Stream) loadOccupancy() {
 
 func (o *occupancy) merge(changes *occupancy) {
 	for _, changed := range changes.blocks {
-		o.change(changed.number*blockSeqs, func(b *block) {
+		o.changeBlock(changed.number*blockSeqs, func(b *block) {
 			for class, delta := range &changed.counts {
 				b.counts[class] += delta
 			}

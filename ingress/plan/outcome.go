@@ -14,9 +14,9 @@ import (
 // of the envelopes up to the first that is not, each once. One behind an envelope
 // that was refused is never among them: the fence makes it a no-op, so it counts for
 // nothing that it is on the disk.
-func (p *Planner) Durable(tick uint64) []Op {
+func (p *Planner) Durable(envelopeNumber uint64) []Op {
 	for _, e := range p.inflight {
-		e.durable = e.durable || e.tick == tick
+		e.durable = e.durable || e.number == envelopeNumber
 	}
 	if p.phase != planning {
 		return nil
@@ -26,8 +26,8 @@ func (p *Planner) Durable(tick uint64) []Op {
 		if !e.durable || e.ended && e.err != nil {
 			break
 		}
-		if !e.told {
-			e.told = true
+		if !e.durableReported {
+			e.durableReported = true
 			ops = append(ops, e.ops...)
 			plantEarlyAck(p, e)
 		}
@@ -38,7 +38,7 @@ func (p *Planner) Durable(tick uint64) []Op {
 // Ended takes the outcome of a proposal.
 func (p *Planner) Ended(r Result) {
 	for _, e := range p.inflight {
-		if e.tick == r.Tick {
+		if e.number == r.Tick {
 			e.ended, e.err = true, r.Err
 		}
 	}
@@ -46,28 +46,28 @@ func (p *Planner) Ended(r Result) {
 		e := p.inflight[0]
 		p.inflight[0] = nil
 		p.inflight = p.inflight[1:]
-		p.settle(e)
+		p.handleOutcome(e)
 	}
 	if p.phase == draining && len(p.inflight) == 0 {
-		p.barrier()
+		p.requestBarrier()
 	}
 }
 
-func (p *Planner) settle(e *envelope) {
+func (p *Planner) handleOutcome(e *envelope) {
 	switch {
 	case e.err == nil:
-		p.apply(e)
+		p.applyEnvelope(e)
 		return
 	case errors.Is(e.err, record.ErrStalePlan), errors.Is(e.err, record.ErrRefused):
-		p.failed = append(p.failed, e.ops...)
-		p.hear.Failed(e.tick)
+		p.failedOps = append(p.failedOps, e.ops...)
+		p.listener.Failed(e.number)
 	case errors.Is(e.err, record.ErrNotLeader):
-		p.failed = append(p.failed, e.ops...)
+		p.failedOps = append(p.failedOps, e.ops...)
 		p.Fatal(e.err)
 		return
 	default:
 		for _, op := range e.ops { // may be committed, or not: said so, and never planned again
-			p.fail(op, false)
+			p.failOp(op, false)
 		}
 		p.Fatal(e.err)
 		return
@@ -77,28 +77,28 @@ func (p *Planner) settle(e *envelope) {
 	}
 }
 
-func (p *Planner) apply(e *envelope) {
-	p.applied = e.tick
+func (p *Planner) applyEnvelope(e *envelope) {
+	p.appliedNumber = e.number
 	if p.commitPolicy != nil {
 		p.commitPolicy.Applied(e.proposedAt, len(e.ops))
 	}
-	for _, t := range e.streams {
-		t.s.apply(p, e.tick, &t.state)
+	for _, changed := range e.streams {
+		changed.stream.applyEnvelope(p, e.number, &changed.state)
 	}
-	p.hear.Applied(e.tick)
+	p.listener.Applied(e.number)
 	for _, op := range e.ops {
-		p.finish(op)
+		p.finishOp(op)
 	}
-	for _, t := range e.streams {
-		p.hear.Stored(t.s)
+	for _, changed := range e.streams {
+		p.listener.Stored(changed.stream)
 	}
-	for _, t := range e.streams {
-		t.s.evict(p)
+	for _, changed := range e.streams {
+		changed.stream.evictTail(p)
 	}
 }
 
-func (p *Planner) barrier() {
-	p.phase = barrier
+func (p *Planner) requestBarrier() {
+	p.phase = awaitingBarrier
 	p.notify.Barrier()
 }
 
@@ -106,33 +106,33 @@ func (p *Planner) barrier() {
 // dropped, the next epoch begins on the fence applied now, and the operations of
 // failed envelopes and those that waited are planned, in arrival order.
 func (p *Planner) BarrierDone(err error) {
-	if p.phase != barrier {
+	if p.phase != awaitingBarrier {
 		return
 	}
 	if err != nil {
 		p.Fatal(fmt.Errorf("barrier of a rebuild: %w", err))
 		return
 	}
-	p.hear.Failed(p.tick) // what the forming envelope had gathered goes with it
-	ops := slices.Concat(p.failed, p.cur.ops)
-	slices.SortStableFunc(ops, func(a, b Op) int { return int(int64(a.Base().n) - int64(b.Base().n)) })
-	p.failed, p.stats, p.jobRows = nil, memo[record.SubjectStat]{}, memo[[]byte]{}
-	p.recent = recentJobs{} // an envelope that failed may have removed some after all
+	p.listener.Failed(p.openNumber) // what the forming envelope had gathered goes with it
+	ops := slices.Concat(p.failedOps, p.open.ops)
+	slices.SortStableFunc(ops, func(a, b Op) int { return int(int64(a.Base().arrivalOrder) - int64(b.Base().arrivalOrder)) })
+	p.failedOps, p.subjectMemo, p.jobRowMemo = nil, memo[record.SubjectStat]{}, memo[[]byte]{}
+	p.recentJobs = recentJobs{} // an envelope that failed may have removed some after all
 	for _, op := range append(ops, p.takeBacklog()...) {
-		p.postpone(op)
+		p.addToBacklog(op)
 	}
 	for id, s := range p.streams {
-		if s.touchedAt > p.applied && !s.rebuild(p) {
+		if s.lastChangedIn > p.appliedNumber && !s.discardPlan(p) {
 			p.Forget(id)
 		}
 	}
 	if p.phase == suspended {
 		return
 	}
-	p.hear.Rebuilt()
+	p.listener.Rebuilt()
 	p.phase = planning
 	p.nextEpoch()
-	p.form()
+	p.openEnvelope()
 	p.drainBacklog()
 }
 
@@ -151,28 +151,28 @@ func (p *Planner) nextEpoch() {
 // wait: their outcome is unknown. They stay planned; a later Done gives no second reply.
 // While envelopes are being applied, the wait is due to overload, and operations that can be are shed instead.
 func (p *Planner) Expire(before int64) {
-	p.shed(before)
+	p.shedBacklog(before)
 	for _, e := range p.inflight {
-		p.expire(slices.Values(e.ops), before)
+		p.expireOps(slices.Values(e.ops), before)
 	}
-	p.expire(slices.Values(p.cur.ops), before)
-	p.expire(slices.Values(p.failed), before)
-	p.expire(p.backlog.All(), before)
+	p.expireOps(slices.Values(p.open.ops), before)
+	p.expireOps(slices.Values(p.failedOps), before)
+	p.expireOps(p.backlog.All(), before)
 }
 
-func (p *Planner) expire(ops iter.Seq[Op], before int64) {
+func (p *Planner) expireOps(ops iter.Seq[Op], before int64) {
 	for op := range ops {
-		if b := op.Base(); b.Arrived < before && !b.late {
-			b.late = true
+		if b := op.Base(); b.Arrived < before && !b.failed {
+			b.failed = true
 			op.Fail(false)
 		}
 	}
 }
 
-func (p *Planner) fail(op Op, certain bool) {
-	p.release(op.Base())
-	if !op.Base().late {
-		op.Base().late = true
+func (p *Planner) failOp(op Op, certain bool) {
+	p.releaseBudget(op.Base())
+	if !op.Base().failed {
+		op.Base().failed = true
 		op.Fail(certain)
 	}
 }
@@ -183,15 +183,15 @@ func (p *Planner) Stop() {
 	for _, e := range p.inflight {
 		certain := e.ended && e.err != nil && !errors.Is(e.err, record.ErrUnknownOutcome)
 		for _, op := range e.ops {
-			p.fail(op, certain)
+			p.failOp(op, certain)
 		}
 	}
-	for _, ops := range [][]Op{p.failed, p.cur.ops, p.takeBacklog()} {
+	for _, ops := range [][]Op{p.failedOps, p.open.ops, p.takeBacklog()} {
 		for _, op := range ops {
-			p.fail(op, true)
+			p.failOp(op, true)
 		}
 	}
-	p.inflight, p.failed = nil, nil
+	p.inflight, p.failedOps = nil, nil
 	p.Fatal(record.ErrClosed)
 	p.cancelReads()
 }

@@ -4,64 +4,64 @@ package plan
 // change that makes them is in flight. Not safe for concurrent use. The zero
 // Overlay is ready.
 type Overlay[K comparable, V any] struct {
-	m map[K]overlaid[V]
-	q []mark[K]
-	h int // head of q
+	entries map[K]overlayEntry[V]
+	changes []overlayChange[K]
+	head    int // head of q
 }
 
-type overlaid[V any] struct {
-	v    V
-	tick uint64
+type overlayEntry[V any] struct {
+	value     V
+	changedIn uint64
 }
 
-type mark[K comparable] struct {
-	tick uint64
-	k    K
+type overlayChange[K comparable] struct {
+	changedIn uint64
+	key       K
 }
 
 // Get returns the planned value of k, if a change of it is in flight.
 func (o *Overlay[K, V]) Get(k K) (v V, ok bool) {
-	e, ok := o.m[k]
-	return e.v, ok
+	e, ok := o.entries[k]
+	return e.value, ok
 }
 
 // Put sets the planned value of k by a change in the envelope tick; ticks never
 // fall. It says whether this is the first change of k in that envelope.
-func (o *Overlay[K, V]) Put(k K, v V, tick uint64) (first bool) {
-	if o.m == nil {
-		o.m = make(map[K]overlaid[V])
+func (o *Overlay[K, V]) Put(k K, v V, envelopeNumber uint64) (first bool) {
+	if o.entries == nil {
+		o.entries = make(map[K]overlayEntry[V])
 	}
-	old, ok := o.m[k]
-	o.m[k] = overlaid[V]{v, tick}
-	if ok && old.tick == tick {
+	old, ok := o.entries[k]
+	o.entries[k] = overlayEntry[V]{v, envelopeNumber}
+	if ok && old.changedIn == envelopeNumber {
 		return false
 	}
-	o.q = append(o.q, mark[K]{tick, k})
+	o.changes = append(o.changes, overlayChange[K]{envelopeNumber, k})
 	return true
 }
 
 // Applied drops every entry whose last change is in an envelope up to tick,
 // calling f (if given) for each before it goes.
-func (o *Overlay[K, V]) Applied(tick uint64, f func(K, V)) {
-	for o.h < len(o.q) && o.q[o.h].tick <= tick {
-		k := o.q[o.h].k
-		if e, ok := o.m[k]; ok && e.tick <= tick {
+func (o *Overlay[K, V]) Applied(envelopeNumber uint64, f func(K, V)) {
+	for o.head < len(o.changes) && o.changes[o.head].changedIn <= envelopeNumber {
+		k := o.changes[o.head].key
+		if e, ok := o.entries[k]; ok && e.changedIn <= envelopeNumber {
 			if f != nil {
-				f(k, e.v)
+				f(k, e.value)
 			}
-			delete(o.m, k)
+			delete(o.entries, k)
 		}
-		o.h++
+		o.head++
 	}
 	switch {
-	case o.h == len(o.q) && cap(o.q) == 1: // a stream with one message at a time is mostly idle
+	case o.head == len(o.changes) && cap(o.changes) == 1: // a stream with one message at a time is mostly idle
 		o.Reset()
-	case o.h == len(o.q):
-		o.q, o.h = o.q[:0], 0
-	case o.h > len(o.q)/2:
-		n := copy(o.q, o.q[o.h:])
-		clear(o.q[n:])
-		o.q, o.h = o.q[:n], 0
+	case o.head == len(o.changes):
+		o.changes, o.head = o.changes[:0], 0
+	case o.head > len(o.changes)/2:
+		n := copy(o.changes, o.changes[o.head:])
+		clear(o.changes[n:])
+		o.changes, o.head = o.changes[:n], 0
 	}
 }
 
@@ -69,12 +69,12 @@ func (o *Overlay[K, V]) Applied(tick uint64, f func(K, V)) {
 func (o *Overlay[K, V]) Reset() { *o = Overlay[K, V]{} }
 
 // Len returns the number of entries.
-func (o *Overlay[K, V]) Len() int { return len(o.m) }
+func (o *Overlay[K, V]) Len() int { return len(o.entries) }
 
 // All calls f for every entry, in no order, until it returns false.
 func (o *Overlay[K, V]) All(f func(K, V) bool) {
-	for k, e := range o.m {
-		if !f(k, e.v) {
+	for k, e := range o.entries {
+		if !f(k, e.value) {
 			return
 		}
 	}

@@ -32,7 +32,7 @@ type packs struct {
 	known   []*plannedPack // by key: those with changes in flight, and those that were read ahead
 	changed []*plannedPack // the forming envelope removes records of them
 	open    *plannedPack   // it takes the next record, and is not in the forming envelope yet
-	shown   record.Message // see show
+	scratch record.Message // see show
 }
 
 // plannedPack holds all packed messages from first to key. Without records it stands for a range of ordinary messages.
@@ -40,7 +40,7 @@ type plannedPack struct {
 	first, key uint64
 	records    []pack.Record // a removed one has no template
 	bytes      int
-	tick       uint64 // of the last change
+	changedIn  uint64 // of the last change
 	changed    bool   // it is in packs.changed
 	holes      bool   // the forming envelope removes a record other than the stream's first
 }
@@ -68,25 +68,25 @@ func PackedSize(r *pack.Record) uint64 {
 // level 11.
 func (s *Stream) StorePacked(r pack.Record) {
 	s.SkipTo(s.Skipped.Last, 0)
-	s.p.touch(s)
+	s.planner.markChanged(s)
 	r.Seq, r.Time = s.state.LastSeq+1, s.NextTime()
 	size := len(r.Subject) + len(r.Values)
 	if k := s.packs.open; k == nil || k.key+1 != r.Seq || len(k.records) == pack.MaxRecords || k.bytes+size > packBytes {
 		s.closePack()
-		s.packs.open = &plannedPack{first: r.Seq, tick: s.p.tick}
+		s.packs.open = &plannedPack{first: r.Seq, changedIn: s.planner.openNumber}
 		s.packs.known = append(s.packs.known, s.packs.open)
 	}
 	k := s.packs.open
 	k.key, k.records, k.bytes = r.Seq, append(k.records, r), k.bytes+size
 	s.tail.Append(&record.Message{Seq: unrendered, Time: r.Time, Subject: r.Subject, Header: r.Template, Payload: r.Values})
-	s.countStored(s.show(&r), PackedSize(&r))
+	s.countStored(s.withoutPayload(&r), PackedSize(&r))
 }
 
 // unrendered is the sequence of a packed message in the tail. Its header is its template, and its payload its values.
 const unrendered = math.MaxUint64
 
-// rendered returns the message that an entry of the tail stands for.
-func rendered(seq uint64, entry *record.Message) *record.Message {
+// renderEntry returns the message that an entry of the tail stands for.
+func renderEntry(seq uint64, entry *record.Message) *record.Message {
 	if entry == nil || entry.Seq != unrendered {
 		return entry
 	}
@@ -96,11 +96,11 @@ func rendered(seq uint64, entry *record.Message) *record.Message {
 	return &m
 }
 
-// show returns a packed message without its payload. It is valid until the next call.
-func (s *Stream) show(r *pack.Record) *record.Message {
-	m := &s.packs.shown
+// withoutPayload returns a packed message without its payload. It is valid until the next call.
+func (s *Stream) withoutPayload(r *pack.Record) *record.Message {
+	m := &s.packs.scratch
 	header, err := r.AppendHeader(m.Header[:0])
-	s.failed(err)
+	s.fatalIf(err)
 	*m = record.Message{Seq: r.Seq, Time: r.Time, Subject: r.Subject, Header: header}
 	return m
 }
@@ -108,8 +108,8 @@ func (s *Stream) show(r *pack.Record) *record.Message {
 // closePack adds the open pack to the forming envelope.
 func (s *Stream) closePack() {
 	if k := s.packs.open; k != nil {
-		s.p.packBuffer = pack.Append(s.p.packBuffer[:0], k.records)
-		s.p.b.StorePack(s.ID, k.key, s.p.packBuffer)
+		s.planner.packBuffer = pack.Append(s.planner.packBuffer[:0], k.records)
+		s.planner.builder.StorePack(s.ID, k.key, s.planner.packBuffer)
 		s.packs.open = nil
 	}
 }
@@ -118,7 +118,7 @@ func (s *Stream) closePack() {
 // no pack has the message.
 func (s *Stream) removePacked(seq uint64) (m *record.Message, size uint64) {
 	k, r := s.nextPacked(seq)
-	if r == nil || r.Seq != seq || s.p.phase != planning {
+	if r == nil || r.Seq != seq || s.planner.phase != planning {
 		return nil, 0
 	}
 	if k == s.packs.open {
@@ -127,8 +127,8 @@ func (s *Stream) removePacked(seq uint64) (m *record.Message, size uint64) {
 	if !k.changed {
 		s.packs.changed = append(s.packs.changed, k)
 	}
-	k.tick, k.changed, k.holes = s.p.tick, true, k.holes || seq != s.state.FirstSeq
-	m = s.show(r)
+	k.changedIn, k.changed, k.holes = s.planner.openNumber, true, k.holes || seq != s.state.FirstSeq
+	m = s.withoutPayload(r)
 	r.Template = nil
 	return m, PackedSize(r)
 }
@@ -141,10 +141,10 @@ func (s *Stream) nextPacked(from uint64) (*plannedPack, *pack.Record) {
 	if m, known := s.tail.peek(from); known && (m == nil || m.Seq != unrendered) {
 		return nil, nil
 	}
-	k := s.packs.at(from)
+	k := s.packs.packAt(from)
 	if k == nil {
 		s.readPacks(from)
-		if k = s.packs.at(from); k == nil {
+		if k = s.packs.packAt(from); k == nil {
 			return nil, nil
 		}
 	}
@@ -168,8 +168,8 @@ func (c *packs) search(seq uint64) int {
 	return i
 }
 
-// at returns the known pack that spans seq, or nil.
-func (c *packs) at(seq uint64) *plannedPack {
+// packAt returns the known pack that spans seq, or nil.
+func (c *packs) packAt(seq uint64) *plannedPack {
 	if i := c.search(seq); i < len(c.known) && c.known[i].first <= seq {
 		return c.known[i]
 	}
@@ -179,18 +179,18 @@ func (c *packs) at(seq uint64) *plannedPack {
 // readPacks reads the pack at from, and at the start of the stream also the following ones. It stops at a known pack, whose
 // row may be outdated.
 func (s *Stream) readPacks(from uint64) {
-	store, ok := s.p.store.(packStore)
+	store, ok := s.planner.store.(packStore)
 	if !ok {
-		s.failed(errors.New("the store cannot hold packs"))
+		s.fatalIf(errors.New("the store cannot hold packs"))
 		return
 	}
-	s.p.notePackReader(s)
-	s.packs.forget(s.p.applied, 0)
+	s.planner.notePackReader(s)
+	s.packs.dropUnchanged(s.planner.appliedNumber, 0)
 	c, left, ahead := s.packs, packReadBytes, from <= s.state.FirstSeq+pack.MaxRecords
 	var plain *plannedPack
-	s.failed(store.ScanRows(s.ID, from, from+packReadSeqs, func(key uint64, row []byte) bool {
+	s.fatalIf(store.ScanRows(s.ID, from, from+packReadSeqs, func(key uint64, row []byte) bool {
 		switch {
-		case c.at(key) != nil:
+		case c.packAt(key) != nil:
 			return false
 		case plain != nil && !pack.Is(row):
 			plain.key = key
@@ -210,7 +210,7 @@ func (s *Stream) parsePack(from, key uint64, row []byte) *plannedPack {
 	k := &plannedPack{first: from, key: key}
 	if pack.Is(row) {
 		k.bytes, k.records = len(row), make([]pack.Record, 0, min(key-from+1, pack.MaxRecords))
-		s.failed(pack.Each(key, bytes.Clone(row), func(r pack.Record) bool {
+		s.fatalIf(pack.Each(key, bytes.Clone(row), func(r pack.Record) bool {
 			k.first, k.records = min(k.first, r.Seq), append(k.records, r)
 			return true
 		}))
@@ -222,47 +222,47 @@ func (s *Stream) parsePack(from, key uint64, row []byte) *plannedPack {
 func (p *Planner) notePackReader(s *Stream) {
 	p.packReaders = append(slices.DeleteFunc(p.packReaders, func(x *Stream) bool { return x == s }), s)
 	if len(p.packReaders) > maxPackReaders {
-		p.packReaders[0].packs.forget(p.applied, 0)
+		p.packReaders[0].packs.dropUnchanged(p.appliedNumber, 0)
 		p.packReaders = slices.Delete(p.packReaders, 0, 1)
 	}
 }
 
-// forget drops the packs that have no change after the envelope applied, except those that start below keep.
-func (c *packs) forget(applied, keep uint64) {
+// dropUnchanged drops the packs that have no change after the envelope applied, except those that start below keep.
+func (c *packs) dropUnchanged(applied, keep uint64) {
 	c.known = slices.DeleteFunc(c.known, func(k *plannedPack) bool {
-		return k.tick <= applied && (k.first >= keep || k.bytes > packReadBytes)
+		return k.changedIn <= applied && (k.first >= keep || k.bytes > packReadBytes)
 	})
 }
 
 // applyPacks drops the packs that are not needed once an envelope is applied.
-func (s *Stream) applyPacks(tick uint64) {
+func (s *Stream) applyPacks(envelopeNumber uint64) {
 	keep := uint64(0)
-	if slices.Contains(s.p.packReaders, s) {
+	if slices.Contains(s.planner.packReaders, s) {
 		keep = s.state.FirstSeq + packReadSeqs
 	}
-	s.packs.forget(tick, keep)
+	s.packs.dropUnchanged(envelopeNumber, keep)
 	s.packs.known = slices.DeleteFunc(s.packs.known, func(k *plannedPack) bool {
-		return k.tick <= tick && (k.key < s.state.FirstSeq || k.first > s.state.FirstSeq && k.tick > 0)
+		return k.changedIn <= envelopeNumber && (k.key < s.state.FirstSeq || k.first > s.state.FirstSeq && k.changedIn > 0)
 	})
 }
 
 // sealPacks adds the rows to d that the removals from packs make obsolete. It returns the packs that replace those with new
 // holes, which must follow d. A pack that only loses the stream's first messages stays as it is.
-func (s *Stream) sealPacks(d *command.Deletes) (rests []plannedPack) {
+func (s *Stream) sealPacks(d *command.Deletes) (remainders []plannedPack) {
 	if s.packs == nil {
 		return nil
 	}
 	s.closePack()
-	left := func(r pack.Record) bool { return r.Template != nil && r.Seq >= s.state.FirstSeq }
+	remains := func(r pack.Record) bool { return r.Template != nil && r.Seq >= s.state.FirstSeq }
 	for _, k := range s.packs.changed {
 		holes := k.holes
-		if k.changed, k.holes = false, false; !holes && slices.ContainsFunc(k.records, left) {
+		if k.changed, k.holes = false, false; !holes && slices.ContainsFunc(k.records, remains) {
 			continue
 		}
 		rest := plannedPack{key: k.key}
 		stays := make(map[string]bool) // by subject
 		for _, r := range k.records {
-			if stays[r.Subject] = stays[r.Subject] || left(r); left(r) {
+			if stays[r.Subject] = stays[r.Subject] || remains(r); remains(r) {
 				rest.records = append(rest.records, r)
 			}
 		}
@@ -275,18 +275,18 @@ func (s *Stream) sealPacks(d *command.Deletes) (rests []plannedPack) {
 			}
 		}
 		if len(rest.records) > 0 {
-			rests = append(rests, rest)
+			remainders = append(remainders, rest)
 		} else if k.key >= s.state.FirstSeq {
 			d.Keys = append(d.Keys, command.Key{Stream: s.ID, Seq: k.key})
 		}
 	}
 	s.packs.changed = nil
-	return rests
+	return remainders
 }
 
-// storeRests adds the result of sealPacks to the forming envelope.
-func (s *Stream) storeRests(rests []plannedPack) {
-	for _, k := range rests {
-		s.p.b.StorePack(s.ID, k.key, pack.AppendRest(nil, k.key, k.records))
+// storeRemainders adds the result of sealPacks to the forming envelope.
+func (s *Stream) storeRemainders(remainders []plannedPack) {
+	for _, k := range remainders {
+		s.planner.builder.StorePack(s.ID, k.key, pack.AppendRest(nil, k.key, k.records))
 	}
 }

@@ -76,7 +76,7 @@ type Result struct {
 // Durable and BarrierDone on its own goroutine.
 type Notify struct {
 	Ended   func(Result)
-	Durable func(tick uint64)
+	Durable func(envelopeNumber uint64)
 	// Barrier asks the owner to run Term.Barrier and to feed its result to BarrierDone.
 	Barrier func()
 	// Background runs work on another goroutine and then done on the owner's, unless the term has ended by then.
@@ -87,87 +87,87 @@ type Notify struct {
 type phase uint8
 
 const (
-	planning  phase = iota
-	draining        // waits for the proposals in flight
-	barrier         // waits for the barrier
-	suspended       // an outcome is unknown, or a read failed: only the end of the term helps
+	planning        phase = iota
+	draining              // waits for the proposals in flight
+	awaitingBarrier       // waits for the barrier
+	suspended             // an outcome is unknown, or a read failed: only the end of the term helps
 )
 
 type envelope struct {
-	tick     uint64
-	fence    record.Fence
-	base     record.Fence
-	id       record.ProposalID
-	ops      []Op
-	streams  []touched
-	messages int
-	unsealed int  // bytes of job rows and message IDs, which are written when it is sealed
-	durable  bool // fsynced by the leader
-	told     bool // by Durable
-	ended    bool
-	err      error
+	number          uint64
+	fence           record.Fence
+	base            record.Fence
+	id              record.ProposalID
+	ops             []Op
+	streams         []changedStream
+	messages        int
+	unsealedBytes   int  // bytes of job rows and message IDs, which are written when it is sealed
+	durable         bool // fsynced by the leader
+	durableReported bool // by Durable
+	ended           bool
+	err             error
 
 	leaderAcks bool          // see ExpectLeaderAck
 	proposedAt time.Duration // on the commit policy's clock
 }
 
-type touched struct {
-	s     *Stream
-	state record.StreamState
+type changedStream struct {
+	stream *Stream
+	state  record.StreamState
 }
 
 // Planner plans one term of one group. Not safe for concurrent use.
 type Planner struct {
-	cfg    Config
-	term   Term
-	store  Store
-	hear   Listener
-	notify Notify
+	cfg      Config
+	term     Term
+	store    Store
+	listener Listener
+	notify   Notify
 
-	phase     phase
-	err       error
-	epoch     uint64
-	ordinal   uint64
-	base      record.Fence
-	tick      uint64 // of the envelope that is forming
-	applied   uint64 // highest tick applied here
-	arrivals  uint64
-	held      int
-	staged    int             // the part of held that Stage has counted
-	inTransit int             // see AdmitInTransit
-	reserve   map[sender]bool // who has an operation that was admitted past the budget
-	overtime  func() bool
-	progress  progress
+	phase         phase
+	err           error
+	epoch         uint64
+	ordinal       uint64
+	base          record.Fence
+	openNumber    uint64 // of the envelope that is forming
+	appliedNumber uint64 // highest tick applied here
+	arrivals      uint64
+	held          int
+	staged        int             // the part of held that Stage has counted
+	inTransit     int             // see AdmitInTransit
+	usingReserve  map[sender]bool // who has an operation that was admitted past the budget
+	overtime      func() bool
+	progress      progress
 
 	commitPolicy *groupcommit.Policy // may be nil
 	holding      bool                // the last Flush left the open envelope open, and did not ask the Listener for changes
 
-	cur      *envelope
-	b        *command.Builder
-	inflight []*envelope // oldest first; from ended ones on, nothing after is applied
-	failed   []Op
-	backlog  fair.Queue[record.StreamID, Op] // by OpBase.Lane, or its queryLane
-	ordered  int                             // the queries that wait there in their OpBase.Lane
-	streams  map[record.StreamID]*Stream
+	open           *envelope
+	builder        *command.Builder
+	inflight       []*envelope // oldest first; from ended ones on, nothing after is applied
+	failedOps      []Op
+	backlog        fair.Queue[record.StreamID, Op] // by OpBase.Lane, or its queryLane
+	orderedQueries int                             // the queries that wait there in their OpBase.Lane
+	streams        map[record.StreamID]*Stream
 
 	tails     list.List // of *Stream with messages in their tail, the one used last at the back
 	tailBytes int
 
-	ahead      list.List // of *stretch, the one used last at the back
-	aheadBytes int
-	prefetch   func() // see Finder.Prefetch
-	recent     recentJobs
+	readAheads     list.List // of *stretch, the one used last at the back
+	readAheadBytes int
+	prefetch       func() // see Finder.Prefetch
+	recentJobs     recentJobs
 
 	packReaders []*Stream // see notePackReader
 	packBuffer  []byte
 
-	stats       memo[record.SubjectStat]
-	jobRows     memo[[]byte] // nil for a row that does not exist
-	seed        maphash.Seed
+	subjectMemo memo[record.SubjectStat]
+	jobRowMemo  memo[[]byte] // nil for a row that does not exist
+	filterSeed  maphash.Seed
 	filters     []*keyFilter // those that are loaded, oldest first
 	filterWords int
 
-	idLevel          idLevel
+	generationGate   generationGate
 	minGenerationIDs uint64
 
 	inlineRows int                  // read by Reads on this goroutine since the last Flush
@@ -176,15 +176,15 @@ type Planner struct {
 }
 
 // New returns a Planner for a term that has just begun (its Barrier is behind it).
-func New(cfg Config, term Term, store Store, hear Listener, notify Notify) *Planner {
+func New(cfg Config, term Term, store Store, listener Listener, notify Notify) *Planner {
 	p := &Planner{
-		cfg: cfg.withDefaults(), term: term, store: store, hear: hear, notify: notify,
+		cfg: cfg.withDefaults(), term: term, store: store, listener: listener, notify: notify,
 		streams: make(map[record.StreamID]*Stream), reading: make(map[*Stream]struct{}), stopped: make(chan struct{}),
-		reserve: make(map[sender]bool), overtime: func() bool { return false }, seed: maphash.MakeSeed(),
+		usingReserve: make(map[sender]bool), overtime: func() bool { return false }, filterSeed: maphash.MakeSeed(),
 		minGenerationIDs: minGenerationIDs,
 	}
 	p.nextEpoch()
-	p.form()
+	p.openEnvelope()
 	return p
 }
 
@@ -200,20 +200,20 @@ func (p *Planner) Err() error { return p.err }
 
 // Tick is the tick of the envelope that is forming: what an operation returns
 // that has just written into it.
-func (p *Planner) Tick() uint64 { return p.tick }
+func (p *Planner) Tick() uint64 { return p.openNumber }
 
 // AppliedTick is the highest tick applied here.
-func (p *Planner) AppliedTick() uint64 { return p.applied }
+func (p *Planner) AppliedTick() uint64 { return p.appliedNumber }
 
 // Builder is the envelope that is forming.
-func (p *Planner) Builder() *command.Builder { return p.b }
+func (p *Planner) Builder() *command.Builder { return p.builder }
 
 // Planning says that operations are judged now; otherwise they wait for a rebuild.
 func (p *Planner) Planning() bool { return p.phase == planning }
 
 // Idle says that nothing is forming, in flight or waiting.
 func (p *Planner) Idle() bool {
-	return p.phase == planning && len(p.inflight) == 0 && p.backlog.Len() == 0 && p.b.Empty() && !p.holding
+	return p.phase == planning && len(p.inflight) == 0 && p.backlog.Len() == 0 && p.builder.Empty() && !p.holding
 }
 
 // Settled reports whether a stream may be forgotten: its changes are applied, and no Read and no operation of its lane
@@ -221,7 +221,7 @@ func (p *Planner) Idle() bool {
 func (p *Planner) Settled(id record.StreamID) bool {
 	s := p.streams[id]
 	return p.phase == planning && !p.backlog.Has(id) && !p.backlog.Has(queryLane(id)) &&
-		(s == nil || max(s.touchedAt, s.awaited) <= p.applied && len(s.reads) == 0 && !s.dead)
+		(s == nil || max(s.lastChangedIn, s.lastAwaited) <= p.appliedNumber && len(s.reads) == 0 && !s.needsSweep)
 }
 
 // Fatal records that a read of the applied state failed: nothing more is
@@ -233,97 +233,97 @@ func (p *Planner) Fatal(err error) {
 	p.phase = suspended
 }
 
-func (p *Planner) form() {
-	p.tick++
-	p.cur = &envelope{tick: p.tick}
-	if p.b == nil || p.b.Size() > 2*p.cfg.MaxBytes { // the buffer of a huge message is not kept
-		p.b = command.NewBuilder(0)
+func (p *Planner) openEnvelope() {
+	p.openNumber++
+	p.open = &envelope{number: p.openNumber}
+	if p.builder == nil || p.builder.Size() > 2*p.cfg.MaxBytes { // the buffer of a huge message is not kept
+		p.builder = command.NewBuilder(0)
 	}
-	p.b.Reset()
+	p.builder.Reset()
 }
 
 func (p *Planner) full() bool {
-	return p.b.Size()+p.cur.unsealed >= p.cfg.MaxBytes || p.cur.messages >= p.cfg.MaxMessages
+	return p.builder.Size()+p.open.unsealedBytes >= p.cfg.MaxBytes || p.open.messages >= p.cfg.MaxMessages
 }
 
 // Full says that the envelope that is forming takes no more than what is being
 // written into it: whoever gathers changes leaves the rest for the next one.
 func (p *Planner) Full() bool { return p.full() }
 
-func (p *Planner) plan(op Op) {
-	rests := op.Plan(p)
+func (p *Planner) planOp(op Op) {
+	dependsOn := op.Plan(p)
 	if s := p.streams[op.Base().Lane]; s != nil {
-		s.awaited = max(s.awaited, rests)
+		s.lastAwaited = max(s.lastAwaited, dependsOn)
 	}
 	switch {
 	case p.phase == suspended:
-		p.failed = append(p.failed, op)
-	case rests <= p.applied:
-		p.finish(op)
-	case rests == p.tick:
-		p.cur.ops = append(p.cur.ops, op)
+		p.failedOps = append(p.failedOps, op)
+	case dependsOn <= p.appliedNumber:
+		p.finishOp(op)
+	case dependsOn == p.openNumber:
+		p.open.ops = append(p.open.ops, op)
 	default:
-		e := p.find(rests)
+		e := p.findEnvelope(dependsOn)
 		e.ops = append(e.ops, op)
 	}
 }
 
-func (p *Planner) find(tick uint64) *envelope {
-	i, ok := slices.BinarySearchFunc(p.inflight, tick, func(e *envelope, t uint64) int {
-		return int(int64(e.tick) - int64(t))
+func (p *Planner) findEnvelope(envelopeNumber uint64) *envelope {
+	i, ok := slices.BinarySearchFunc(p.inflight, envelopeNumber, func(e *envelope, t uint64) int {
+		return int(int64(e.number) - int64(t))
 	})
 	if !ok {
-		return p.cur // a change that is not sealed yet
+		return p.open // a change that is not sealed yet
 	}
 	return p.inflight[i]
 }
 
-func (p *Planner) finish(op Op) {
-	p.release(op.Base())
+func (p *Planner) finishOp(op Op) {
+	p.releaseBudget(op.Base())
 	op.Done(p)
 }
 
-// seal proposes the forming envelope; false if the window is full or there is nothing in it.
-func (p *Planner) seal() bool {
+// sealAndPropose proposes the forming envelope; false if the window is full or there is nothing in it.
+func (p *Planner) sealAndPropose() bool {
 	if p.phase != planning || len(p.inflight) >= p.cfg.InFlight {
 		return false
 	}
-	p.hear.Gather(p.tick)
-	for i := range p.cur.streams {
-		t := &p.cur.streams[i]
-		t.s.seal(p)
-		t.state = t.s.state
+	p.listener.Gather(p.openNumber)
+	for i := range p.open.streams {
+		changed := &p.open.streams[i]
+		changed.stream.sealChanges(p)
+		changed.state = changed.stream.state
 	}
-	if p.b.Empty() || p.phase != planning {
+	if p.builder.Empty() || p.phase != planning {
 		return false
 	}
-	e := p.cur
+	e := p.open
 	p.ordinal++
 	e.fence = record.Fence{Term: p.term.Number(), Epoch: p.epoch, Ordinal: p.ordinal}
 	if p.ordinal == 1 {
 		e.base = p.base
 	}
 	e.id = p.term.NextID()
-	entry := p.b.Finish(&command.Header{Fence: e.fence, Base: e.base, Proposal: e.id, Time: p.term.Now()})
+	entry := p.builder.Finish(&command.Header{Fence: e.fence, Base: e.base, Proposal: e.id, Time: p.term.Now()})
 	entry = bytes.Clone(entry) // the log keeps it
 	if p.commitPolicy != nil {
 		e.proposedAt = p.commitPolicy.Now()
 	}
 	p.inflight = append(p.inflight, e)
-	p.form()
-	tick, notify := e.tick, p.notify
+	p.openEnvelope()
+	envelopeNumber, notify := e.number, p.notify
 	p.term.Propose(&record.Proposal{
 		ID: e.id, Entry: entry,
-		Durable: func() { notify.Durable(tick) },
-		Done:    func(err error) { notify.Ended(Result{tick, err}) },
+		Durable: func() { notify.Durable(envelopeNumber) },
+		Done:    func(err error) { notify.Ended(Result{envelopeNumber, err}) },
 	})
 	return true
 }
 
-// touch registers that the forming envelope changes s.
-func (p *Planner) touch(s *Stream) {
-	if s.touchedAt != p.tick {
-		s.touchedAt = p.tick
-		p.cur.streams = append(p.cur.streams, touched{s: s})
+// markChanged registers that the forming envelope changes s.
+func (p *Planner) markChanged(s *Stream) {
+	if s.lastChangedIn != p.openNumber {
+		s.lastChangedIn = p.openNumber
+		p.open.streams = append(p.open.streams, changedStream{stream: s})
 	}
 }

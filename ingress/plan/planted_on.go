@@ -6,7 +6,7 @@ package plan
 // the leader alone has it. The test of the answers must catch it.
 func plantEarlyAck(p *Planner, e *envelope) {
 	for _, op := range e.ops {
-		p.finish(op)
+		p.finishOp(op)
 	}
 	e.ops = nil
 }

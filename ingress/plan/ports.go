@@ -66,12 +66,12 @@ type Store interface {
 type Listener interface {
 	// Gather is asked for changes before an envelope is sealed: it may write
 	// commands into the Planner's Builder. Their fate is told by tick.
-	Gather(tick uint64)
+	Gather(envelopeNumber uint64)
 	// Applied: the envelope of this tick is applied here.
-	Applied(tick uint64)
+	Applied(envelopeNumber uint64)
 	// Failed: the envelope of this tick is a no-op everywhere and never will be
 	// applied; its facts have to be proposed again.
-	Failed(tick uint64)
+	Failed(envelopeNumber uint64)
 	// Stored: the applied state of a stream moved.
 	Stored(s *Stream)
 	// Rebuilt: all planned state was dropped; what the listener keeps of plans goes
@@ -87,7 +87,7 @@ type Op interface {
 	// Plan judges the operation and writes what follows from it. It returns the
 	// tick of the envelope that its answer rests on, 0 for none. It may be called
 	// again after a rebuild, on another state.
-	Plan(p *Planner) (rests uint64)
+	Plan(p *Planner) (dependsOn uint64)
 	// Done: the envelope that the last verdict rests on is applied; answer.
 	Done(p *Planner)
 	// Fail: the term ended, or the operation waited too long. certain: it was
@@ -109,11 +109,11 @@ type OpBase struct {
 	// Query marks a request for information. Any number of them delay their lane by at most maxOrderedQueries operations.
 	Query bool
 
-	ordered   bool    // a query that waits in its Lane
-	reserved  *sender // see AdmitOp
-	n         uint64
-	late      bool
-	inTransit bool // see AdmitInTransit
+	ordered      bool    // a query that waits in its Lane
+	reserved     *sender // see AdmitOp
+	arrivalOrder uint64
+	failed       bool
+	inTransit    bool // see AdmitInTransit
 }
 
 // Base implements Op for every operation that embeds OpBase.

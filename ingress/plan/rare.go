@@ -25,21 +25,21 @@ type rareMemo struct {
 // rareMatches returns the sequences of all applied matches, in order, and perhaps of removed ones. ok is false if they
 // are not rare, or if the stream has few subjects.
 func (s *Stream) rareMatches(filters []string) (seqs []uint64, ok bool) {
-	if len(filters) == 0 || literal(filters) || s.applied.Subjects < manySubjects {
+	if len(filters) == 0 || isLiteral(filters) || s.applied.Subjects < manySubjects {
 		return nil, false
 	}
 	same := func(m rareMemo) bool { return slices.Equal(m.filters, filters) }
-	i := slices.IndexFunc(s.rare, same)
-	if i >= 0 && s.span(s.rare[i].high+1)*subjectsPerMessage <= s.applied.Subjects {
-		seqs = s.extendRare(&s.rare[i])
+	i := slices.IndexFunc(s.rareMemos, same)
+	if i >= 0 && s.maxMessagesFrom(s.rareMemos[i].high+1)*subjectsPerMessage <= s.applied.Subjects {
+		seqs = s.extendRare(&s.rareMemos[i])
 	} else {
 		seqs = s.findRare(filters)
 	}
-	memos := slices.DeleteFunc(slices.Clone(s.rare), same)
+	memos := slices.DeleteFunc(slices.Clone(s.rareMemos), same)
 	if ok = len(seqs) <= maxRare; ok {
 		memos = append(memos, rareMemo{filters: filters, high: s.applied.LastSeq, seqs: seqs})
 	}
-	s.rare = memos[max(len(memos)-maxRareMemos, 0):]
+	s.rareMemos = memos[max(len(memos)-maxRareMemos, 0):]
 	return seqs, ok
 }
 
@@ -79,8 +79,8 @@ func (s *Stream) extendRare(memo *rareMemo) []uint64 {
 
 // scanMatches calls f for the stored applied messages at or above from that match, until f returns false.
 func (s *Stream) scanMatches(from uint64, filters []string, f func(seq uint64) bool) {
-	s.failed(s.p.store.Scan(s.ID, from, func(seq uint64, b []byte) bool {
+	s.fatalIf(s.planner.store.Scan(s.ID, from, func(seq uint64, b []byte) bool {
 		subject, err := record.MessageSubject(b)
-		return !s.failed(err) && seq <= s.applied.LastSeq && (!matches(filters, string(subject)) || f(seq))
+		return !s.fatalIf(err) && seq <= s.applied.LastSeq && (!matchesAny(filters, string(subject)) || f(seq))
 	}))
 }

@@ -42,23 +42,23 @@ func (s *Stream) AppliedSubjects(filter string) []SubjectCount {
 
 // listMemo lets the pages of a subject list start near their offset, as long as the stream does not change.
 type listMemo struct {
-	filter string
-	state  record.StreamState
-	total  int
-	marks  []string // the subject before each multiple of markEvery
+	filter    string
+	state     record.StreamState
+	total     int
+	bookmarks []string // the subject before each multiple of markEvery
 }
 
-const markEvery = 4096
+const bookmarkEvery = 4096
 
 // AppliedSubjectsPage returns at most limit of the AppliedSubjects from an offset on, and how many there are in all.
 func (s *Stream) AppliedSubjectsPage(filter string, offset, limit int) (page []SubjectCount, total int) {
-	memo, after := s.listed, ""
-	known := memo.marks != nil && memo.filter == filter && memo.state == s.applied
+	memo, after := s.listMemo, ""
+	known := memo.bookmarks != nil && memo.filter == filter && memo.state == s.applied
 	if known {
-		mark := min(max(offset, 0)/markEvery, len(memo.marks)-1)
-		total, after = mark*markEvery, memo.marks[mark]
+		mark := min(max(offset, 0)/bookmarkEvery, len(memo.bookmarks)-1)
+		total, after = mark*bookmarkEvery, memo.bookmarks[mark]
 	} else {
-		memo = listMemo{filter: filter, state: s.applied, marks: []string{""}}
+		memo = listMemo{filter: filter, state: s.applied, bookmarks: []string{""}}
 	}
 	s.storedSubjects(filter, after, func(subject string, st record.SubjectStat) bool {
 		if st.Count == 0 || st.Last < s.applied.FirstSeq {
@@ -67,16 +67,16 @@ func (s *Stream) AppliedSubjectsPage(filter string, offset, limit int) (page []S
 		if total >= offset && len(page) < limit {
 			page = append(page, SubjectCount{subject, st.Count})
 		}
-		if total++; !known && total%markEvery == 0 {
-			memo.marks = append(memo.marks, subject)
+		if total++; !known && total%bookmarkEvery == 0 {
+			memo.bookmarks = append(memo.bookmarks, subject)
 		}
 		return !known || len(page) < limit
 	})
 	if known {
 		return page, memo.total
 	}
-	if memo.total = total; len(memo.marks) > 1 {
-		s.listed = memo
+	if memo.total = total; len(memo.bookmarks) > 1 {
+		s.listMemo = memo
 	}
 	return page, total
 }
@@ -92,14 +92,14 @@ func (s *Stream) AppliedGaps() []uint64 {
 	want, gaps := st.FirstSeq, int(min(st.LastSeq+1-st.FirstSeq-st.Messages, MaxGaps))
 	found := func(seq uint64) bool {
 		for ; want < min(seq, st.LastSeq+1) && len(out) < gaps; want++ {
-			if !s.removing(want) {
+			if !s.removalInFlight(want) {
 				out = append(out, want)
 			}
 		}
 		want = seq + 1
 		return len(out) < gaps
 	}
-	if !s.failed(s.p.store.ScanKeys(s.ID, want, found)) {
+	if !s.fatalIf(s.planner.store.ScanKeys(s.ID, want, found)) {
 		found(st.LastSeq + 1)
 	}
 	return out
@@ -142,7 +142,7 @@ func (s *Stream) AppliedNext(from uint64, filter string) *record.Message {
 	if m != nil || from > s.applied.LastSeq {
 		return m
 	}
-	if literal(filters) || s.preferScan(from) {
+	if isLiteral(filters) || s.preferScan(from) {
 		return s.searchAll(from, filters)
 	}
 	for m == nil && from <= s.applied.LastSeq {
@@ -159,7 +159,7 @@ func (s *Stream) AppliedNext(from uint64, filter string) *record.Message {
 func (s *Stream) searchAll(from uint64, filters []string) *record.Message {
 	for {
 		m, next := s.Search(from, filters, stepRows)
-		if m != nil || next > s.applied.LastSeq || s.p.err != nil {
+		if m != nil || next > s.applied.LastSeq || s.planner.err != nil {
 			return m
 		}
 		from = next
@@ -217,14 +217,14 @@ func (s *Stream) Search(from uint64, filters []string, limit int) (*record.Messa
 		if (seq-from)/tailRowsPerRow > uint64(limit) {
 			return nil, seq
 		}
-		if m != nil && matches(filters, m.Subject) {
-			return rendered(seq, m), seq + 1
+		if m != nil && matchesAny(filters, m.Subject) {
+			return renderEntry(seq, m), seq + 1
 		}
 	}
 	return nil, last + 1
 }
 
-func matches(filters []string, subject string) bool {
+func matchesAny(filters []string, subject string) bool {
 	if len(filters) == 0 {
 		return true
 	}
@@ -256,7 +256,7 @@ func (s *Stream) SubjectsAbove(n uint64, after string, rows int) (over []string,
 		}
 		return true
 	}
-	if at := s.step(sweepRows, func(store Store) error { return store.Subjects(s.ID, "", after, visit) }); at != nil {
+	if at := s.scanLimited(sweepRows, func(store Store) error { return store.Subjects(s.ID, "", after, visit) }); at != nil {
 		return over, at.Subject, false
 	}
 	if stored := over; end { // those that are not stored yet
@@ -274,7 +274,7 @@ func (s *Stream) SubjectsAbove(n uint64, after string, rows int) (over []string,
 // message of exactly this subject. A message counts until the Listener is told of its removal.
 func (s *Stream) AppliedLastOf(subject string, upTo uint64) (uint64, bool) {
 	upTo = min(upTo, s.applied.LastSeq)
-	last := max(s.lastStored(subject, upTo), s.lastUntold(subject, upTo))
+	last := max(s.lastStored(subject, upTo), s.lastPendingRemoval(subject, upTo))
 	return last, last != 0
 }
 
@@ -287,38 +287,38 @@ func (s *Stream) lastStored(subject string, upTo uint64) uint64 {
 	if upTo < s.applied.FirstSeq {
 		return 0
 	}
-	seq, ok, err := s.p.store.PrevBySubject(s.ID, subject, s.applied.FirstSeq, upTo)
-	if s.failed(err) || !ok {
+	seq, ok, err := s.planner.store.PrevBySubject(s.ID, subject, s.applied.FirstSeq, upTo)
+	if s.fatalIf(err) || !ok {
 		return 0
 	}
 	return seq
 }
 
-// untold indexes the removals in flight by subject. It is built on demand and lasts until the next envelope is applied.
-type untold struct {
+// pendingRemovals indexes the removals in flight by subject. It is built on demand and lasts until the next envelope is applied.
+type pendingRemovals struct {
 	bySubject map[string][]uint64
-	telling   uint64 // the removal that the Listener is being told of
+	notifying uint64 // the removal that the Listener is being told of
 }
 
-func (u *untold) add(subject string, seq uint64) {
+func (u *pendingRemovals) add(subject string, seq uint64) {
 	if u.bySubject != nil {
 		u.bySubject[subject] = append(u.bySubject[subject], seq)
 	}
 }
 
-func (s *Stream) lastUntold(subject string, upTo uint64) (last uint64) {
+func (s *Stream) lastPendingRemoval(subject string, upTo uint64) (last uint64) {
 	if s.deleted.Len() == 0 {
 		return 0
 	}
-	if s.untold.bySubject == nil {
-		s.untold.bySubject = make(map[string][]uint64)
+	if s.pendingRemovals.bySubject == nil {
+		s.pendingRemovals.bySubject = make(map[string][]uint64)
 		s.deleted.All(func(seq uint64, subject string) bool {
-			s.untold.add(subject, seq)
+			s.pendingRemovals.add(subject, seq)
 			return true
 		})
 	}
-	for _, seq := range s.untold.bySubject[subject] {
-		if seq > last && seq <= upTo && seq != s.untold.telling && s.removing(seq) {
+	for _, seq := range s.pendingRemovals.bySubject[subject] {
+		if seq > last && seq <= upTo && seq != s.pendingRemovals.notifying && s.removalInFlight(seq) {
 			last = seq
 		}
 	}

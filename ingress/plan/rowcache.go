@@ -28,8 +28,8 @@ func compareRow(row jobRow, key string) int { return strings.Compare(row.key, ke
 type rowWindow struct {
 	from, to string
 	rows     []jobRow
-	size     int    // of the next read
-	used     uint64 // see rowCache.uses
+	readSize int    // of the next read
+	lastUse  uint64 // see rowCache.uses
 }
 
 func (w *rowWindow) search(key string) (int, bool) {
@@ -51,51 +51,51 @@ type rowCache struct {
 	uses    uint64
 }
 
-// after returns the position of the first window that ends above key.
-func (c *rowCache) after(key string) int {
+// indexAfter returns the position of the first window that ends above key.
+func (c *rowCache) indexAfter(key string) int {
 	return sort.Search(len(c.windows), func(i int) bool { return c.windows[i].to > key })
 }
 
-// covering returns the window of a key, or nil.
-func (c *rowCache) covering(key string) *rowWindow {
-	i := c.after(key)
+// windowOf returns the window of a key, or nil.
+func (c *rowCache) windowOf(key string) *rowWindow {
+	i := c.indexAfter(key)
 	if i == len(c.windows) || c.windows[i].from > key {
 		return nil
 	}
 	c.uses++
-	c.windows[i].used = c.uses
+	c.windows[i].lastUse = c.uses
 	return c.windows[i]
 }
 
-// open returns a window that ends at a key which none covers, and how far it may be extended, at most to limit.
-func (c *rowCache) open(key, limit string) (*rowWindow, string) {
+// openWindow returns a window that ends at a key which none covers, and how far it may be extended, at most to limit.
+func (c *rowCache) openWindow(key, limit string) (*rowWindow, string) {
 	c.evict()
-	i := c.after(key)
+	i := c.indexAfter(key)
 	if i < len(c.windows) {
 		limit = min(limit, c.windows[i].from)
 	}
 	if i == 0 || c.windows[i-1].to != key {
-		c.windows = slices.Insert(c.windows, i, &rowWindow{from: key, to: key, size: firstRead})
+		c.windows = slices.Insert(c.windows, i, &rowWindow{from: key, to: key, readSize: firstRead})
 		return c.windows[i], limit
 	}
 	w := c.windows[i-1]
-	if w.size = min(w.size*stretchGrowth, maxRead); len(w.rows) >= maxRead { // the reader has passed them
+	if w.readSize = min(w.readSize*readAheadGrowth, maxRead); len(w.rows) >= maxRead { // the reader has passed them
 		c.rows -= len(w.rows)
 		w.from, w.rows = key, nil
 	}
 	return w, limit
 }
 
-func (c *rowCache) extend(w *rowWindow, rows []jobRow, to string) {
+func (c *rowCache) extendWindow(w *rowWindow, rows []jobRow, to string) {
 	c.uses++
 	c.rows += len(rows)
-	w.rows, w.to, w.used = append(w.rows, rows...), to, c.uses
+	w.rows, w.to, w.lastUse = append(w.rows, rows...), to, c.uses
 }
 
 // evict drops the least recently used windows while the cache is too large.
 func (c *rowCache) evict() {
 	for len(c.windows) >= maxWindows || c.rows > maxCachedRows {
-		oldest := slices.MinFunc(c.windows, func(a, b *rowWindow) int { return cmp.Compare(a.used, b.used) })
+		oldest := slices.MinFunc(c.windows, func(a, b *rowWindow) int { return cmp.Compare(a.lastUse, b.lastUse) })
 		i := slices.Index(c.windows, oldest)
 		c.rows -= len(oldest.rows)
 		c.windows = slices.Delete(c.windows, i, i+1)
@@ -104,7 +104,7 @@ func (c *rowCache) evict() {
 
 // set changes a row, or with a nil value deletes it.
 func (c *rowCache) set(key string, value []byte) {
-	w := c.covering(key)
+	w := c.windowOf(key)
 	if w == nil {
 		return
 	}

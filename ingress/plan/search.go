@@ -5,22 +5,22 @@ import "github.com/holdfast-mq/holdfast/storage/record"
 // tailProbe is how many entries of the tail cost about as much as a lookup in the subject index.
 const tailProbe = 256
 
-// removing reports whether the removal of seq is in flight.
-func (s *Stream) removing(seq uint64) bool {
+// removalInFlight reports whether the removal of seq is in flight.
+func (s *Stream) removalInFlight(seq uint64) bool {
 	_, ok := s.deleted.Get(seq)
 	return ok
 }
 
 // Next returns the first message at or above from in the planned state, nil if none.
 func (s *Stream) Next(from uint64) *record.Message {
-	return s.next(max(from, s.state.FirstSeq), s.state.LastSeq)
+	return s.nextPlanned(max(from, s.state.FirstSeq), s.state.LastSeq)
 }
 
-func (s *Stream) next(from, last uint64) *record.Message {
+func (s *Stream) nextPlanned(from, last uint64) *record.Message {
 	var found *record.Message
-	for found == nil && from < s.tail.Base() && from <= last && s.p.err == nil {
+	for found == nil && from < s.tail.Base() && from <= last && s.planner.err == nil {
 		found, from, _ = s.searchStore(min(s.occupancy.next("", from), s.tail.Base()), nil, stepRows)
-		if found != nil && s.removing(found.Seq) {
+		if found != nil && s.removalInFlight(found.Seq) {
 			found = nil
 		}
 	}
@@ -37,8 +37,8 @@ func (s *Stream) next(from, last uint64) *record.Message {
 	return found
 }
 
-// prev returns the sequence of the last planned message of subject from low to upTo, 0 if none.
-func (s *Stream) prev(subject string, upTo, low uint64) uint64 {
+// prevPlanned returns the sequence of the last planned message of subject from low to upTo, 0 if none.
+func (s *Stream) prevPlanned(subject string, upTo, low uint64) uint64 {
 	low = max(low, s.state.FirstSeq, 1)
 	for seq := upTo; seq >= max(s.tail.Base(), low); seq-- {
 		m, _ := s.tail.peek(seq)
@@ -63,14 +63,14 @@ func (s *Stream) FirstOf(subject string, from uint64) uint64 {
 		from += tailProbe
 	}
 	for from = s.occupancy.next(subject, from); from <= s.applied.LastSeq; {
-		seq, ok, err := s.p.store.NextBySubject(s.ID, subject, from)
-		if s.failed(err) {
+		seq, ok, err := s.planner.store.NextBySubject(s.ID, subject, from)
+		if s.fatalIf(err) {
 			return 0
 		}
 		if !ok || seq > s.applied.LastSeq {
 			break
 		}
-		if !s.removing(seq) {
+		if !s.removalInFlight(seq) {
 			return seq
 		}
 		from = seq + 1
@@ -80,7 +80,7 @@ func (s *Stream) FirstOf(subject string, from uint64) uint64 {
 
 func (s *Stream) firstInTail(subject string, from, last uint64) uint64 {
 	for seq := max(from, s.tail.Base()); seq <= last; seq++ {
-		if m, _ := s.tail.peek(seq); m != nil && m.Subject == subject && !s.removing(seq) {
+		if m, _ := s.tail.peek(seq); m != nil && m.Subject == subject && !s.removalInFlight(seq) {
 			return seq
 		}
 	}

@@ -2,17 +2,17 @@ package plan
 
 // progress is when Expire last saw that another envelope had been applied.
 type progress struct {
-	applied uint64
-	at      int64
+	appliedNumber uint64
+	at            int64
 }
 
-// shed offers the operations in the backlog that arrived before the given time a definite rejection. Without recent
+// shedBacklog offers the operations in the backlog that arrived before the given time a definite rejection. Without recent
 // progress it does nothing: the group may have another leader, which may have received them too.
-func (p *Planner) shed(before int64) {
-	if p.applied != p.progress.applied {
-		p.progress = progress{p.applied, before}
+func (p *Planner) shedBacklog(before int64) {
+	if p.appliedNumber != p.progress.appliedNumber {
+		p.progress = progress{p.appliedNumber, before}
 	}
-	if p.phase != planning || p.applied == 0 || before-p.progress.at > p.cfg.Timeout/2 {
+	if p.phase != planning || p.appliedNumber == 0 || before-p.progress.at > p.cfg.Timeout/2 {
 		return
 	}
 	for op := range p.backlog.All() {

@@ -14,37 +14,37 @@ type Stream struct {
 	// ID is the stream's id.
 	ID record.StreamID
 
-	p       *Planner
-	applied record.StreamState
-	state   record.StreamState
-	tail    Tail
-	ahead   []*stretch // the one read last at the end
+	planner    *Planner
+	applied    record.StreamState
+	state      record.StreamState
+	tail       Tail
+	readAheads []*readAhead // the one read last at the end
 
 	subjects Overlay[string, record.SubjectStat]
 	dedup    Overlay[string, dedupEntry]
 	deleted  Overlay[uint64, string] // sequence → subject
 	filters  keyFilters
 
-	touchedAt uint64 // tick of the last envelope with a change
-	awaited   uint64 // tick of the last envelope that an operation of its lane waits for
-	cutFrom   uint64 // first sequence that may still have a row below state.FirstSeq
-	changed   []string
-	removed   []removal
-	puts      []command.IndexEntry
-	drops     []command.IndexEntry
-	gone      bool
-	fanout    int  // see SetFanout
-	frozen    bool // a copy that a Read uses on another goroutine
+	lastChangedIn   uint64 // tick of the last envelope with a change
+	lastAwaited     uint64 // tick of the last envelope that an operation of its lane waits for
+	deleteFrom      uint64 // first sequence that may still have a row below state.FirstSeq
+	changedSubjects []string
+	removed         []removal
+	indexPuts       []command.IndexEntry
+	indexDeletes    []command.IndexEntry
+	gone            bool
+	fanout          int  // see SetFanout
+	frozen          bool // a copy that a Read uses on another goroutine
 
-	ids      bool  // it may have message ids
-	trimmed  int64 // no message id older than this is left
-	looked   idLookup
-	deadTick uint64 // of the last purge of everything in flight
-	dead     bool   // such a purge is applied, its rows are not swept
+	mayHaveIDs   bool  // it may have message ids
+	idsTrimmedTo int64 // no message id older than this is left
+	lastIDLookup idLookup
+	purgedIn     uint64 // of the last purge of everything in flight
+	needsSweep   bool   // such a purge is applied, its rows are not swept
 
 	generations *generations // see idGenerations
 
-	cutTo uint64 // see CutBelow
+	purgedBelow uint64 // see CutBelow
 
 	// Skipped is that of the stream's description. The next message is stored after these sequences.
 	Skipped SkippedSeqs
@@ -60,17 +60,17 @@ type Stream struct {
 
 	packs *packs // see UsePacks
 
-	reads   []*Read // the first one is running
-	untold  untold
-	rare    []rareMemo
-	listed  listMemo
-	counted countMemo
-	passed  gap // of the last search of the index
+	reads           []*Read // the first one is running
+	pendingRemovals pendingRemovals
+	rareMemos       []rareMemo
+	listMemo        listMemo
+	countMemo       countMemo
+	lastGap         gap // of the last search of the index
 
 	occupancy *occupancy // see loadOccupancy
 
-	inTails *list.Element // in Planner.tails
-	tailed  int           // bytes of the tail as Planner.tailBytes counts them
+	tailElement      *list.Element // in Planner.tails
+	trackedTailBytes int           // bytes of the tail as Planner.tailBytes counts them
 }
 
 type removal struct {
@@ -95,7 +95,7 @@ func (p *Planner) Open(id record.StreamID) (*Stream, error) {
 		}
 		return nil, err
 	}
-	s := &Stream{ID: id, p: p, applied: st, state: st, cutFrom: st.FirstSeq, ids: true}
+	s := &Stream{ID: id, planner: p, applied: st, state: st, deleteFrom: st.FirstSeq, mayHaveIDs: true}
 	s.tail.Start(st.LastSeq + 1)
 	p.streams[id] = s
 	return s, nil
@@ -104,32 +104,32 @@ func (p *Planner) Open(id record.StreamID) (*Stream, error) {
 // Create plans a new stream with its description and first sequence (at least 1).
 func (p *Planner) Create(id record.StreamID, description []byte, first uint64) *Stream {
 	st := record.StreamState{FirstSeq: first, LastSeq: first - 1}
-	s := &Stream{ID: id, p: p, applied: st, state: st, cutFrom: first}
+	s := &Stream{ID: id, planner: p, applied: st, state: st, deleteFrom: first}
 	s.tail.Start(first)
 	p.streams[id] = s
-	p.b.PutStream(id, description)
-	p.touch(s)
+	p.builder.PutStream(id, description)
+	p.markChanged(s)
 	return s
 }
 
 // Describe plans a new description of the stream.
 func (s *Stream) Describe(description []byte) {
-	s.p.b.PutStream(s.ID, description)
-	s.p.touch(s)
+	s.planner.builder.PutStream(s.ID, description)
+	s.planner.markChanged(s)
 }
 
 // Delete plans the removal of the stream with all its rows.
 func (s *Stream) Delete() {
-	s.p.touch(s)
+	s.planner.markChanged(s)
 	s.gone = true
-	s.p.b.DeleteStream(s.ID)
+	s.planner.builder.DeleteStream(s.ID)
 }
 
 // Forget drops the plan of a stream that is gone, or that nobody needs loaded.
 func (p *Planner) Forget(id record.StreamID) {
 	if s := p.streams[id]; s != nil {
-		p.dropTail(s)
-		s.forgetAhead()
+		p.untrackTail(s)
+		s.dropReadAheads()
 		p.dropFilter(&s.filters.ids)
 		p.dropFilter(&s.filters.subjects)
 		p.dropFilter(&s.filters.jobRows)
@@ -143,7 +143,7 @@ func (p *Planner) Detach(id record.StreamID) {
 		s.gone = true
 	}
 	p.Forget(id)
-	p.stats, p.jobRows, p.recent = memo[record.SubjectStat]{}, memo[[]byte]{}, recentJobs{}
+	p.subjectMemo, p.jobRowMemo, p.recentJobs = memo[record.SubjectStat]{}, memo[[]byte]{}, recentJobs{}
 }
 
 // State is the planned counters.
@@ -153,11 +153,11 @@ func (s *Stream) State() record.StreamState { return s.state }
 func (s *Stream) Applied() record.StreamState { return s.applied }
 
 // Rests is the tick that an answer about the planned state of s rests on.
-func (s *Stream) Rests() uint64 { return s.touchedAt }
+func (s *Stream) Rests() uint64 { return s.lastChangedIn }
 
 // NewConsumer plans the use of the next consumer id.
 func (s *Stream) NewConsumer() record.ConsumerID {
-	s.p.touch(s)
+	s.planner.markChanged(s)
 	s.state.NextConsumer++
 	return s.state.NextConsumer
 }
@@ -179,7 +179,7 @@ func (s *Stream) SubjectStat(subject string) record.SubjectStat {
 // go: the caller bounds it by the prefix.
 func (s *Stream) SubjectRows(prefix string, f func(string, record.SubjectStat) bool) {
 	stop := false
-	err := s.p.store.Subjects(s.ID, prefix, "", func(subject string, st record.SubjectStat) bool {
+	err := s.planner.store.Subjects(s.ID, prefix, "", func(subject string, st record.SubjectStat) bool {
 		if _, ok := s.subjects.Get(subject); ok || st.Last < s.state.FirstSeq {
 			return true
 		}
@@ -187,7 +187,7 @@ func (s *Stream) SubjectRows(prefix string, f func(string, record.SubjectStat) b
 		return !stop
 	})
 	if err != nil {
-		s.p.Fatal(err)
+		s.planner.Fatal(err)
 	}
 	if stop {
 		return
@@ -201,17 +201,17 @@ func (s *Stream) SubjectRows(prefix string, f func(string, record.SubjectStat) b
 }
 
 func (s *Stream) putStat(subject string, st record.SubjectStat) {
-	if s.subjects.Put(subject, st, s.p.tick) {
-		s.changed = append(s.changed, subject)
+	if s.subjects.Put(subject, st, s.planner.openNumber) {
+		s.changedSubjects = append(s.changedSubjects, subject)
 	}
-	s.p.stats.changed(memoKey{s.ID, subject}, st)
+	s.planner.subjectMemo.update(memoKey{s.ID, subject}, st)
 	if st.Count > 0 {
-		s.filters.subjects.add(s.p, subject)
+		s.filters.subjects.add(s.planner, subject)
 	}
 }
 
 // NextTime is the time the next message gets: cluster time, but later than the last message's.
-func (s *Stream) NextTime() int64 { return max(s.state.LastTime+1, s.p.Now()) }
+func (s *Stream) NextTime() int64 { return max(s.state.LastTime+1, s.planner.Now()) }
 
 // NextSeq is the sequence that the next message gets.
 func (s *Stream) NextSeq() uint64 { return max(s.state.LastSeq, s.Skipped.Last) + 1 }
@@ -223,19 +223,19 @@ func (s *Stream) Store(subject string, header, payload []byte, id string) *recor
 	m := &record.Message{
 		Seq: s.state.LastSeq + 1, Time: s.NextTime(), Subject: subject, Header: header, Payload: payload,
 	}
-	s.storeMessage(m, id)
+	s.addToStoreBatch(m, id)
 	return m
 }
 
-// storeMessage plans a message that has the next sequence.
-func (s *Stream) storeMessage(m *record.Message, id string) {
+// addToStoreBatch plans a message that has the next sequence.
+func (s *Stream) addToStoreBatch(m *record.Message, id string) {
 	subject, header, payload := m.Subject, m.Header, m.Payload
-	it := command.Item{Seq: m.Seq, Hash: record.SubjectHash(subject)}
-	s.p.touch(s)
+	item := command.Item{Seq: m.Seq, Hash: record.SubjectHash(subject)}
+	s.planner.markChanged(s)
 	if id != "" {
-		it.MsgID = s.useID(id, m)
+		item.MsgID = s.useID(id, m)
 	}
-	s.p.b.Store(s.ID, &it, m)
+	s.planner.builder.Store(s.ID, &item, m)
 	s.tail.Append(m)
 	s.countStored(m, StoredSize(subject, header, payload))
 }
@@ -243,7 +243,7 @@ func (s *Stream) storeMessage(m *record.Message, id string) {
 // countStored plans the counters and derived rows of the next message.
 func (s *Stream) countStored(m *record.Message, size uint64) {
 	subject := m.Subject
-	s.p.cur.messages += s.weight()
+	s.planner.open.messages += s.messageWeight()
 	s.state.LastSeq, s.state.LastTime = m.Seq, m.Time
 	if s.state.Messages == 0 {
 		s.state.FirstSeq, s.state.FirstTime = m.Seq, m.Time
@@ -287,7 +287,7 @@ func (s *Stream) Planned(seq uint64) *record.Message {
 	if _, gone := s.deleted.Get(seq); gone {
 		return nil
 	}
-	return s.get(seq)
+	return s.loadMessage(seq)
 }
 
 // Get returns the message of seq in the applied state, nil if there is none. A
@@ -296,36 +296,36 @@ func (s *Stream) Get(seq uint64) *record.Message {
 	if seq < s.applied.FirstSeq || seq > s.applied.LastSeq {
 		return nil
 	}
-	return s.get(seq)
+	return s.loadMessage(seq)
 }
 
-func (s *Stream) get(seq uint64) *record.Message {
+func (s *Stream) loadMessage(seq uint64) *record.Message {
 	if m, known := s.tail.Get(seq); known {
 		return m
 	}
-	if m := s.aheadGet(seq); m != nil {
+	if m := s.getFromReadAheads(seq); m != nil {
 		return m
 	}
-	if m := s.p.recent.msgs[messageKey{s.ID, seq}]; m != nil {
+	if m := s.planner.recentJobs.msgs[messageKey{s.ID, seq}]; m != nil {
 		return m
 	}
-	m, err := s.p.store.Message(s.ID, seq)
+	m, err := s.planner.store.Message(s.ID, seq)
 	if err != nil {
 		if !errors.Is(err, record.ErrNotFound) {
-			s.p.Fatal(err)
+			s.planner.Fatal(err)
 		}
 		return nil
 	}
 	if s.indexer != nil && !s.frozen {
-		s.p.recent.add(s.ID, &m, s.p.cfg.AheadBytes/4)
+		s.planner.recentJobs.add(s.ID, &m, s.planner.cfg.AheadBytes/4)
 	}
 	return &m
 }
 
-func (s *Stream) parse(seq uint64, b []byte) *record.Message {
+func (s *Stream) parseMessage(seq uint64, b []byte) *record.Message {
 	m, err := record.ParseMessage(seq, b)
 	if err != nil {
-		s.p.Fatal(err)
+		s.planner.Fatal(err)
 		return nil
 	}
 	return &m
@@ -345,21 +345,21 @@ func (s *Stream) RemoveJob(seq uint64) *record.Message {
 	m, size := s.removePacked(seq)
 	packed := m != nil
 	if !packed {
-		if m = s.Planned(seq); m == nil || s.p.phase != planning {
+		if m = s.Planned(seq); m == nil || s.planner.phase != planning {
 			return nil
 		}
 		size = StoredSize(m.Subject, m.Header, m.Payload)
 	}
-	s.p.touch(s)
-	s.deleted.Put(seq, m.Subject, s.p.tick)
+	s.planner.markChanged(s)
+	s.deleted.Put(seq, m.Subject, s.planner.openNumber)
 	s.removed = append(s.removed, removal{seq, m.Subject, packed})
-	s.untold.add(m.Subject, seq)
+	s.pendingRemovals.add(m.Subject, seq)
 	s.links.remove(seq)
 	s.occupancy.add(seq, m.Subject, -1)
 	if s.timerOf != nil {
 		s.dropTimer(s.timerOf(m))
 	}
-	s.p.cur.messages += s.weight()
+	s.planner.open.messages += s.messageWeight()
 	s.state.Messages--
 	s.state.Bytes -= min(s.state.Bytes, size)
 	var st record.SubjectStat
@@ -373,7 +373,7 @@ func (s *Stream) RemoveJob(seq uint64) *record.Message {
 	default:
 		st.Count--
 		if st.Last == seq {
-			st.Last = s.before(m.Subject, seq, st.First)
+			st.Last = s.prevByLinks(m.Subject, seq, st.First)
 		}
 		if st.First == seq {
 			st.First++
@@ -384,7 +384,7 @@ func (s *Stream) RemoveJob(seq uint64) *record.Message {
 	}
 	s.putStat(m.Subject, st)
 	if seq == s.state.FirstSeq {
-		s.advance(seq + 1)
+		s.advanceFirstSeq(seq + 1)
 	}
 	return m
 }
@@ -403,8 +403,8 @@ func (s *Stream) RemoveOldest(seq uint64) bool {
 	return true
 }
 
-// advance moves the first sequence to the first message at or above from.
-func (s *Stream) advance(from uint64) {
+// advanceFirstSeq moves the first sequence to the first message at or above from.
+func (s *Stream) advanceFirstSeq(from uint64) {
 	if s.state.Messages == 0 {
 		s.state.FirstSeq, s.state.FirstTime, s.occupancy = s.state.LastSeq+1, 0, nil
 		return
@@ -413,7 +413,7 @@ func (s *Stream) advance(from uint64) {
 		s.state.FirstSeq, s.state.FirstTime = r.Seq, r.Time
 		return
 	}
-	m := s.next(from, s.state.LastSeq)
+	m := s.nextPlanned(from, s.state.LastSeq)
 	if m == nil {
 		return // a failed read, told by Fatal
 	}
@@ -425,9 +425,9 @@ func (s *Stream) advance(from uint64) {
 // many messages there were.
 func (s *Stream) PurgeAll() uint64 {
 	n := s.state.Messages
-	s.p.touch(s)
+	s.planner.markChanged(s)
 	if n > 0 {
-		s.cut(s.state.LastSeq + 1)
+		s.purgePrefix(s.state.LastSeq + 1)
 		s.resetTimers(nil)
 	}
 	s.state.FirstSeq, s.state.FirstTime = s.state.LastSeq+1, 0
@@ -440,15 +440,15 @@ func (s *Stream) PurgeAll() uint64 {
 
 // Due plans a due row: what falls due at bucket (nanoseconds) under a ticket.
 func (s *Stream) Due(kind uint8, bucket int64, ticket uint64) {
-	s.p.touch(s)
-	s.puts = append(s.puts, command.IndexEntry{
+	s.planner.markChanged(s)
+	s.indexPuts = append(s.indexPuts, command.IndexEntry{
 		Kind: command.IndexDue, Value: kind, Stream: s.ID, Seq: ticket, Time: uint64(bucket),
 	})
 }
 
 // DropDue plans the removal of a due row.
 func (p *Planner) DropDue(stream record.StreamID, bucket int64, ticket uint64) {
-	p.b.Index(nil, []command.IndexEntry{{
+	p.builder.Index(nil, []command.IndexEntry{{
 		Kind: command.IndexDue, Stream: stream, Seq: ticket, Time: uint64(bucket),
 	}})
 }

@@ -46,26 +46,26 @@ func (s *Stream) PutSweep(kind uint8, cursor []byte) {
 	if len(cursor) > maxCursor {
 		cursor = nil
 	}
-	s.p.touch(s)
-	s.p.b.Sweep(&command.SweepStep{Stream: s.ID, Kind: kind, Cursor: cursor})
+	s.planner.markChanged(s)
+	s.planner.builder.Sweep(&command.SweepStep{Stream: s.ID, Kind: kind, Cursor: cursor})
 }
 
 // SweepCursor returns the applied cursor of a kind, or nil.
 func (s *Stream) SweepCursor(kind uint8) []byte {
-	store, ok := s.p.store.(timerStore)
+	store, ok := s.planner.store.(timerStore)
 	if !ok {
-		s.failed(errors.New("the store cannot read the cursor of a background task"))
+		s.fatalIf(errors.New("the store cannot read the cursor of a background task"))
 		return nil
 	}
 	cursor, _, err := store.SweepCursor(s.ID, kind)
-	s.failed(err)
+	s.fatalIf(err)
 	return cursor
 }
 
 // EndSweep plans the removal of the row of long work that is done.
 func (s *Stream) EndSweep(kind uint8) {
-	s.p.touch(s)
-	s.p.b.Sweep(&command.SweepStep{Stream: s.ID, Kind: kind, Done: true})
+	s.planner.markChanged(s)
+	s.planner.builder.Sweep(&command.SweepStep{Stream: s.ID, Kind: kind, Done: true})
 }
 
 // SweepCursor is how far a sweep has come. First go the rows of messages in the index of
@@ -91,9 +91,9 @@ func ParseSweepCursor(b []byte) (SweepCursor, error) {
 	if len(b) == 0 {
 		return SweepCursor{}, nil
 	}
-	r := cursorReader{b: b}
-	c := SweepCursor{After: r.text(), Subject: r.text(), Seq: r.number()}
-	return c, r.end("sweep cursor")
+	r := cursorReader{rest: b}
+	c := SweepCursor{After: r.readString(), Subject: r.readString(), Seq: r.readUvarint()}
+	return c, r.checkEnd("sweep cursor")
 }
 
 // PurgeCursor is a purge of a part of a stream, and how far it has come.
@@ -121,12 +121,12 @@ func (c *PurgeCursor) Encode() []byte {
 
 // ParsePurgeCursor reads what Encode wrote. Errors wrap record.ErrFormat.
 func ParsePurgeCursor(b []byte) (PurgeCursor, error) {
-	r := cursorReader{b: b}
+	r := cursorReader{rest: b}
 	c := PurgeCursor{
-		Filter: r.text(), From: r.number(), UpTo: r.number(), Purged: r.number(), Reply: r.text(),
-		Deadline: int64(r.number()),
+		Filter: r.readString(), From: r.readUvarint(), UpTo: r.readUvarint(), Purged: r.readUvarint(), Reply: r.readString(),
+		Deadline: int64(r.readUvarint()),
 	}
-	return c, r.end("purge cursor")
+	return c, r.checkEnd("purge cursor")
 }
 
 func appendString(b []byte, s string) []byte {
@@ -135,33 +135,33 @@ func appendString(b []byte, s string) []byte {
 
 // cursorReader reads the parts of a cursor; after an error it reads zeros.
 type cursorReader struct {
-	b   []byte
-	bad bool
+	rest    []byte
+	invalid bool
 }
 
-func (r *cursorReader) number() uint64 {
-	v, n := binary.Uvarint(r.b)
+func (r *cursorReader) readUvarint() uint64 {
+	v, n := binary.Uvarint(r.rest)
 	if n <= 0 {
-		r.b, r.bad = nil, true
+		r.rest, r.invalid = nil, true
 		return 0
 	}
-	r.b = r.b[n:]
+	r.rest = r.rest[n:]
 	return v
 }
 
-func (r *cursorReader) text() string {
-	n := r.number()
-	if n > uint64(len(r.b)) {
-		r.b, r.bad = nil, true
+func (r *cursorReader) readString() string {
+	n := r.readUvarint()
+	if n > uint64(len(r.rest)) {
+		r.rest, r.invalid = nil, true
 		return ""
 	}
-	s := string(r.b[:n])
-	r.b = r.b[n:]
+	s := string(r.rest[:n])
+	r.rest = r.rest[n:]
 	return s
 }
 
-func (r *cursorReader) end(what string) error {
-	if r.bad || len(r.b) > 0 {
+func (r *cursorReader) checkEnd(what string) error {
+	if r.invalid || len(r.rest) > 0 {
 		return fmt.Errorf("%w: %s", record.ErrFormat, what)
 	}
 	return nil
@@ -170,8 +170,8 @@ func (r *cursorReader) end(what string) error {
 // TakeDead says that a purge of everything was applied since the last call, and
 // left dead rows to sweep.
 func (s *Stream) TakeDead() bool {
-	dead := s.dead
-	s.dead = false
+	dead := s.needsSweep
+	s.needsSweep = false
 	return dead
 }
 
@@ -179,7 +179,7 @@ func (s *Stream) TakeDead() bool {
 // that it looks at and leaves.
 type SweepLimit struct{ Rows, Subjects int }
 
-func (l SweepLimit) spent() bool { return l.Rows <= 0 || l.Subjects <= 0 }
+func (l SweepLimit) exhausted() bool { return l.Rows <= 0 || l.Subjects <= 0 }
 
 // Sweep plans the removal of rows of messages below the first sequence, which a
 // purge of everything left behind: those in the index of subjects, and the counters
@@ -199,7 +199,7 @@ func (s *Stream) Sweep(at SweepCursor, limit SweepLimit) (next SweepCursor, more
 	switch {
 	case more && left.Rows == limit.Rows:
 		return next, true
-	case s.dead || s.deadTick != 0: // another purge waits to be swept, from the begin
+	case s.needsSweep || s.purgedIn != 0: // another purge waits to be swept, from the begin
 		s.PutSweep(SweepDead, nil)
 	case more:
 		s.PutSweep(SweepDead, next.Encode())
@@ -214,20 +214,20 @@ func (s *Stream) sweepRows(at SweepCursor, left *SweepLimit) (next SweepCursor, 
 	next = SweepCursor{After: at.After, Seq: 1}
 	visit := func(subject string, seq uint64) bool {
 		switch {
-		case left.spent():
+		case left.exhausted():
 			next.Subject, next.Seq, more = subject, seq, true
 			return false
 		case seq >= first:
 			left.Subjects--
 		default:
 			left.Rows--
-			s.drops = append(s.drops, command.IndexEntry{
+			s.indexDeletes = append(s.indexDeletes, command.IndexEntry{
 				Kind: command.IndexSubject, Stream: s.ID, Name: subject, Seq: seq,
 			})
 		}
 		return true
 	}
-	end := s.step(sweepRows, func(store Store) error { return store.SubjectRows(s.ID, at.Subject, at.Seq, first, visit) })
+	end := s.scanLimited(sweepRows, func(store Store) error { return store.SubjectRows(s.ID, at.Subject, at.Seq, first, visit) })
 	if end != nil {
 		next.Subject, next.Seq, more = end.Subject, end.Seq+1, true
 	}
@@ -237,7 +237,7 @@ func (s *Stream) sweepRows(at SweepCursor, left *SweepLimit) (next SweepCursor, 
 func (s *Stream) sweepCounters(after string, left *SweepLimit) (next string, more bool) {
 	next = after
 	visit := func(subject string, st record.SubjectStat) bool {
-		if more = left.spent(); more {
+		if more = left.exhausted(); more {
 			return false
 		}
 		if _, planned := s.subjects.Get(subject); planned || st.Last >= s.state.FirstSeq {
@@ -249,7 +249,7 @@ func (s *Stream) sweepCounters(after string, left *SweepLimit) (next string, mor
 		next = subject
 		return true
 	}
-	if end := s.step(sweepRows, func(store Store) error { return store.Subjects(s.ID, "", after, visit) }); end != nil {
+	if end := s.scanLimited(sweepRows, func(store Store) error { return store.Subjects(s.ID, "", after, visit) }); end != nil {
 		return end.Subject, true
 	}
 	return next, more

@@ -327,7 +327,7 @@ func (z *sweeper) settle() {
 }
 
 func (z *sweeper) rebuild() {
-	if z.w.p.phase == barrier {
+	if z.w.p.phase == awaitingBarrier {
 		z.w.p.BarrierDone(nil)
 		z.look(z.w.stream())
 	}

@@ -13,7 +13,7 @@ type Tail struct {
 }
 
 const (
-	tailEntry = 64 // what an entry costs beside its bytes
+	tailEntryBytes = 64 // what an entry costs beside its bytes
 	// gapFactor and gapSlack bound the entries for each one that holds a message: one old
 	// message must not keep an entry for everything that came and went after it.
 	gapFactor = 4
@@ -24,7 +24,7 @@ func tailSize(m *record.Message) int {
 	if m == nil {
 		return 0
 	}
-	return tailEntry + len(m.Subject) + len(m.Header) + len(m.Payload)
+	return tailEntryBytes + len(m.Subject) + len(m.Header) + len(m.Payload)
 }
 
 // Start empties the tail; the next message appended has sequence next.
@@ -45,7 +45,7 @@ func (t *Tail) Base() uint64 { return t.base }
 // Get returns the message of seq, nil if it has none, and whether the tail knows.
 func (t *Tail) Get(seq uint64) (m *record.Message, known bool) {
 	m, known = t.peek(seq)
-	return rendered(seq, m), known
+	return renderEntry(seq, m), known
 }
 
 // peek is Get for a caller that needs only the message's subject and time.
@@ -59,12 +59,12 @@ func (t *Tail) peek(seq uint64) (m *record.Message, known bool) {
 // Drop forgets the message of seq.
 func (t *Tail) Drop(seq uint64) {
 	if _, ok := t.peek(seq); ok {
-		t.clear(int(seq - t.base))
+		t.clearEntry(int(seq - t.base))
 	}
 }
 
-// clear empties an entry.
-func (t *Tail) clear(i int) {
+// clearEntry empties an entry.
+func (t *Tail) clearEntry(i int) {
 	if m := t.msgs[i]; m != nil {
 		t.bytes -= tailSize(m)
 		t.live--
@@ -75,7 +75,7 @@ func (t *Tail) clear(i int) {
 // Cut removes everything above seq.
 func (t *Tail) Cut(seq uint64) {
 	for n := len(t.msgs); n > 0 && t.base+uint64(n)-1 > seq; n = len(t.msgs) {
-		t.clear(n - 1)
+		t.clearEntry(n - 1)
 		t.msgs = t.msgs[:n-1]
 	}
 	if len(t.msgs) == 0 && t.base > seq+1 {
@@ -90,7 +90,7 @@ func (t *Tail) Evict(limit int, applied uint64) int {
 	before, n := t.bytes, 0
 	for n < len(t.msgs) && t.base+uint64(n) <= applied &&
 		(t.bytes > limit || t.msgs[n] == nil || len(t.msgs)-n > gapFactor*t.live+gapSlack) {
-		t.clear(n)
+		t.clearEntry(n)
 		n++
 	}
 	if n == 0 {

@@ -21,7 +21,7 @@ type timerStore interface {
 // noTimer is the floor of a stream without timers.
 func noTimer() record.Timer { return record.Timer{At: math.MaxInt64, Seq: math.MaxUint64} }
 
-func earlier(a, b record.Timer) record.Timer {
+func earlierTimer(a, b record.Timer) record.Timer {
 	if b.Compare(a) < 0 {
 		return b
 	}
@@ -33,13 +33,13 @@ type timers struct {
 	// No planned timer is below floor. It is read from the sweep row on first use, and written when it has moved.
 	floor         record.Timer
 	loaded, moved bool
-	forming       command.TimerChange
+	unsealed      command.TimerChange
 	// unapplied holds the earliest put of each envelope in flight, which a scan of the store may miss.
 	unapplied []earliestPut
 }
 
 type earliestPut struct {
-	tick  uint64
+	putIn uint64
 	timer record.Timer
 }
 
@@ -57,9 +57,9 @@ func (s *Stream) NextTimer() int64 {
 
 // ParseTimerCursor returns the time in a sweep row of kind SweepTimers. Errors wrap record.ErrFormat.
 func ParseTimerCursor(cursor []byte) (at int64, err error) {
-	r := cursorReader{b: cursor}
-	at = int64(r.number())
-	return at, r.end("timer cursor")
+	r := cursorReader{rest: cursor}
+	at = int64(r.readUvarint())
+	return at, r.checkEnd("timer cursor")
 }
 
 func (s *Stream) timerFloor() record.Timer {
@@ -68,9 +68,9 @@ func (s *Stream) timerFloor() record.Timer {
 		return t.floor
 	}
 	t.loaded, t.floor = true, noTimer()
-	store, ok := s.p.store.(timerStore)
+	store, ok := s.planner.store.(timerStore)
 	if !ok {
-		s.failed(errors.New("the store cannot hold the timers of messages"))
+		s.fatalIf(errors.New("the store cannot hold the timers of messages"))
 		return t.floor
 	}
 	cursor, ok, err := store.SweepCursor(s.ID, SweepTimers)
@@ -78,13 +78,13 @@ func (s *Stream) timerFloor() record.Timer {
 		t.floor = record.Timer{}
 		t.floor.At, err = ParseTimerCursor(cursor)
 	}
-	s.failed(err)
+	s.fatalIf(err)
 	return t.floor
 }
 
 func (s *Stream) moveTimerFloor(to record.Timer) {
 	if to != s.timerFloor() {
-		s.p.touch(s)
+		s.planner.markChanged(s)
 		s.timers.floor, s.timers.moved = to, true
 	}
 }
@@ -107,15 +107,15 @@ func (s *Stream) MoveTimer(timer record.Timer) {
 		return
 	}
 	t := &s.timers
-	s.p.touch(s)
-	t.forming.Puts = append(t.forming.Puts, timer)
-	s.moveTimerFloor(earlier(s.timerFloor(), timer))
-	if n := len(t.unapplied); n > 0 && t.unapplied[n-1].tick == s.p.tick {
-		t.unapplied[n-1].timer = earlier(t.unapplied[n-1].timer, timer)
+	s.planner.markChanged(s)
+	t.unsealed.Puts = append(t.unsealed.Puts, timer)
+	s.moveTimerFloor(earlierTimer(s.timerFloor(), timer))
+	if n := len(t.unapplied); n > 0 && t.unapplied[n-1].putIn == s.planner.openNumber {
+		t.unapplied[n-1].timer = earlierTimer(t.unapplied[n-1].timer, timer)
 		return
 	}
-	t.unapplied = slices.DeleteFunc(t.unapplied, func(e earliestPut) bool { return e.tick <= s.p.applied })
-	t.unapplied = append(t.unapplied, earliestPut{s.p.tick, timer})
+	t.unapplied = slices.DeleteFunc(t.unapplied, func(e earliestPut) bool { return e.putIn <= s.planner.appliedNumber })
+	t.unapplied = append(t.unapplied, earliestPut{s.planner.openNumber, timer})
 }
 
 // ReplaceTimer plans a movable timer in place of an applied one, like FireTimers and MoveTimer together.
@@ -126,7 +126,7 @@ func (s *Stream) ReplaceTimer(old, timer record.Timer) {
 
 // Timeline returns the corrections of the cluster clock, or nil if the planner's Term has none.
 func (s *Stream) Timeline() *timeline.Timeline {
-	if source, ok := s.p.term.(timeline.Source); ok {
+	if source, ok := s.planner.term.(timeline.Source); ok {
 		return source.Timeline()
 	}
 	return nil
@@ -135,9 +135,9 @@ func (s *Stream) Timeline() *timeline.Timeline {
 // dropTimer plans the removal of a timer, unless that was the last thing planned: a handler that removes the message
 // names the row a second time.
 func (s *Stream) dropTimer(timer record.Timer) {
-	c := &s.timers.forming
+	c := &s.timers.unsealed
 	if n := len(c.Deletes); timer.At != 0 && (n == 0 || c.Deletes[n-1] != timer) {
-		s.p.touch(s)
+		s.planner.markChanged(s)
 		c.Deletes = append(c.Deletes, timer)
 	}
 }
@@ -147,7 +147,7 @@ func (s *Stream) resetTimers(keep []*record.Message) {
 	if s.NextTimer() == 0 {
 		return
 	}
-	s.timers.forming, s.timers.unapplied = command.TimerChange{Clear: true}, nil
+	s.timers.unsealed, s.timers.unapplied = command.TimerChange{Clear: true}, nil
 	s.moveTimerFloor(noTimer())
 	for _, m := range keep {
 		s.putTimer(m)
@@ -158,7 +158,7 @@ func (s *Stream) resetTimers(keep []*record.Message) {
 // whatever fire plans for it. It stops when spent returns true, and after a bounded number of rows; NextTimer tells
 // what is left. The envelope of one call must be applied before the next call.
 func (s *Stream) FireTimers(now int64, spent func() bool, fire func(record.Timer, *record.Message)) {
-	store, ok := s.p.store.(timerStore)
+	store, ok := s.planner.store.(timerStore)
 	if next := s.NextTimer(); !ok || next == 0 || next > now {
 		return
 	}
@@ -172,18 +172,18 @@ func (s *Stream) FireTimers(now int64, spent func() bool, fire func(record.Timer
 		if m := s.Planned(timer.Seq); m != nil {
 			fire(timer, m)
 		}
-		return s.p.err == nil
+		return s.planner.err == nil
 	})
 	if err != nil {
-		s.failed(fmt.Errorf("reading the timers of stream %d: %w", s.ID, err))
+		s.fatalIf(fmt.Errorf("reading the timers of stream %d: %w", s.ID, err))
 		return
 	}
 	if resume != nil {
 		next = *resume
 	}
 	for _, e := range s.timers.unapplied {
-		if e.tick > s.p.applied {
-			next = earlier(next, e.timer)
+		if e.putIn > s.planner.appliedNumber {
+			next = earlierTimer(next, e.timer)
 		}
 	}
 	s.moveTimerFloor(next)
@@ -192,7 +192,7 @@ func (s *Stream) FireTimers(now int64, spent func() bool, fire func(record.Timer
 // ScanTimers calls f for a bounded number of the applied timers from one on, in order. more says that others follow from
 // next on.
 func (s *Stream) ScanTimers(from record.Timer, f func(record.Timer)) (next record.Timer, more bool) {
-	store, ok := s.p.store.(timerStore)
+	store, ok := s.planner.store.(timerStore)
 	if !ok || s.NextTimer() == 0 {
 		return from, false
 	}
@@ -203,7 +203,7 @@ func (s *Stream) ScanTimers(from record.Timer, f func(record.Timer)) (next recor
 		f(timer)
 		return true
 	})
-	if s.failed(err) || resume == nil {
+	if s.fatalIf(err) || resume == nil {
 		return from, false
 	}
 	return *resume, true
@@ -211,8 +211,8 @@ func (s *Stream) ScanTimers(from record.Timer, f func(record.Timer)) (next recor
 
 // sealTimers writes what the forming envelope changes of the timers.
 func (s *Stream) sealTimers() {
-	t, b := &s.timers, s.p.b
-	if c := &t.forming; c.Clear || len(c.Puts)+len(c.Deletes) > 0 {
+	t, b := &s.timers, s.planner.builder
+	if c := &t.unsealed; c.Clear || len(c.Puts)+len(c.Deletes) > 0 {
 		c.Stream = s.ID
 		b.Timers(c)
 		*c = command.TimerChange{}
