@@ -6,8 +6,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Admit counts size against the budget; false means overload: the request is
-// refused with "too many requests", never dropped.
+// Admit counts size bytes against the admission budget. False means overload, and the caller must then reject the request
+// with "too many requests" rather than drop it.
 func (p *Planner) Admit(size int) bool {
 	if p.held+size > p.cfg.Budget {
 		return false
@@ -16,7 +16,7 @@ func (p *Planner) Admit(size int) bool {
 	return true
 }
 
-// Release gives back what Admit counted for something that is not an operation.
+// Release undoes an Admit that is not followed by Submit. The Planner itself releases the Size of a submitted operation.
 func (p *Planner) Release(size int) { p.held -= size }
 
 // Held is the sum of the sizes of admitted operations that are not done.
@@ -34,7 +34,7 @@ func (p *Planner) Stage(size int) bool {
 	return true
 }
 
-// Unstage gives back what Stage counted.
+// Unstage undoes a Stage.
 func (p *Planner) Unstage(size int) {
 	p.staged -= size
 	p.held -= size
@@ -52,9 +52,10 @@ type sender struct {
 	client string
 }
 
-// AdmitOp is Admit for an operation whose Size and Lane are set. So that a flood is rejected and others are not, a
-// reserve of a quarter of the budget stays open to a stream that has less waiting than the reserve has free, and to
-// one operation at a time of each client. A client is known by its reply subject up to the last token.
+// AdmitOp is Admit for an operation whose Size and Lane are set. Past the budget it uses a reserve of another quarter, so
+// that one flood does not get all other requests rejected. The reserve admits the operations of a stream whose backlog is
+// smaller than the reserve's free space, and otherwise one operation at a time of each client. A client is identified by
+// its reply subject up to the last token.
 func (p *Planner) AdmitOp(op *OpBase, reply string) bool {
 	if p.Admit(op.Size) {
 		return true

@@ -9,37 +9,42 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// Messages older than a stream's in-memory Tail have to be read from the store. Opening an iterator there costs as much as
+// reading hundreds of messages, and consumers read in order. A search therefore reads more messages than it returns, and
+// caches them as a readAhead for the following searches. searchStore is the entry point.
+//
+// A stream has one readAhead for each position and filter that is being read. The Planner keeps those of all streams in one
+// list, to evict the least recently used. Messages below the tail change only by removal (removeFromReadAheads).
+
 const (
-	// maxReadAheadMessages and maxStretchBytes bound what one read ahead brings into memory.
+	// maxReadAheadMessages and maxReadAheadBytes bound one readAhead.
 	maxReadAheadMessages = 1024
 	maxReadAheadBytes    = 256 << 10
-	// maxReadAheads bounds the stretches of one stream: so many consumers read it
-	// at different places without disturbing each other.
+	// maxReadAheads bounds the readAheads of one stream. This many consumers can read it at different positions without
+	// evicting each other's messages.
 	maxReadAheads = 32
-	// readAheadGrowth is how much longer the stretch is that follows on another.
-	// The first is one message, so that a single read costs no more than itself.
+	// readAheadGrowth is the factor by which a readAhead is longer than the one that it continues. The first holds one
+	// message, so that an isolated read costs nothing extra.
 	readAheadGrowth = 4
 )
 
-// A stretch is a part of the applied state below the tail that one scan read:
-// all messages with low ≤ sequence < high that match the filters, without those
-// removed since. Consumers go through a stream in order, and an iterator of
-// the store costs as much as hundreds of messages do.
+// A readAhead caches the result of one read of the store: every applied message with low ≤ sequence < high that matches
+// the filters. A sequence in that range that is not in msgs is known not to match.
 type readAhead struct {
 	stream      *Stream
-	filters     []string
+	filters     []string // none = every message
 	low, high   uint64
-	msgs        []*record.Message // by sequence
-	maxMessages int               // messages asked for
+	msgs        []*record.Message // sorted by sequence
+	maxMessages int               // the read stopped at this many messages, if not earlier
 	bytes       int
-	element     *list.Element // in Planner.ahead
+	element     *list.Element // in Planner.readAheads
 }
 
 func (r *readAhead) indexOf(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(r.msgs, seq, func(m *record.Message, seq uint64) int { return cmp.Compare(m.Seq, seq) })
 }
 
-// firstFrom returns the first message at or above from, nil if the stretch has none.
+// firstFrom returns the first cached message at or above from, or nil.
 func (r *readAhead) firstFrom(from uint64) *record.Message {
 	if i, _ := r.indexOf(from); i < len(r.msgs) {
 		return r.msgs[i]
@@ -47,14 +52,15 @@ func (r *readAhead) firstFrom(from uint64) *record.Message {
 	return nil
 }
 
+// add appends a message, and reports whether the read should stop.
 func (r *readAhead) add(m *record.Message) (full bool) {
 	r.msgs = append(r.msgs, m)
 	r.bytes += tailSize(m)
 	return len(r.msgs) >= r.maxMessages || r.bytes >= min(maxReadAheadBytes, r.stream.planner.cfg.AheadBytes/4)
 }
 
-// addReadAhead keeps a stretch as the one used last, and drops those that were not
-// used for longest while there are too many of them.
+// addReadAhead puts r into the cache. If its stream then has too many, the oldest of them is evicted. If the group exceeds
+// Config.AheadBytes, the least recently used of any stream are.
 func (p *Planner) addReadAhead(r *readAhead) {
 	s := r.stream
 	r.element = p.readAheads.PushBack(r)
@@ -76,14 +82,14 @@ func (p *Planner) dropReadAhead(r *readAhead) {
 	r.stream.readAheads = slices.Delete(r.stream.readAheads, i, i+1)
 }
 
-// dropReadAheads drops all stretches of the stream.
+// dropReadAheads removes all readAheads of the stream from the cache.
 func (s *Stream) dropReadAheads() {
 	for len(s.readAheads) > 0 {
 		s.planner.dropReadAhead(s.readAheads[0])
 	}
 }
 
-// findReadAhead returns the newest stretch of these filters that reaches from.
+// findReadAhead returns the newest readAhead with these filters that covers from or ends exactly there, or nil.
 func (s *Stream) findReadAhead(filters []string, from uint64) *readAhead {
 	for _, r := range slices.Backward(s.readAheads) {
 		if r.low <= from && from <= r.high && slices.Equal(r.filters, filters) {
@@ -93,7 +99,7 @@ func (s *Stream) findReadAhead(filters []string, from uint64) *readAhead {
 	return nil
 }
 
-// getFromReadAheads returns the message of seq if a stretch holds it.
+// getFromReadAheads returns the message of seq if any readAhead holds it, or nil.
 func (s *Stream) getFromReadAheads(seq uint64) *record.Message {
 	for _, r := range slices.Backward(s.readAheads) {
 		if r.low <= seq && seq < r.high {
@@ -105,7 +111,7 @@ func (s *Stream) getFromReadAheads(seq uint64) *record.Message {
 	return nil
 }
 
-// removeFromReadAheads forgets the message of seq.
+// removeFromReadAheads evicts a message whose removal has been applied.
 func (s *Stream) removeFromReadAheads(seq uint64) {
 	for _, r := range s.readAheads {
 		if r.low <= seq && seq < r.high {
@@ -119,9 +125,11 @@ func (s *Stream) removeFromReadAheads(seq uint64) {
 	}
 }
 
-// searchStore is Search for what is below the tail. more says that it looked at
-// limit messages and goes on at next; otherwise nothing below the tail matches
-// if it returns no message.
+// searchStore is Search for the messages below the tail. It has three results:
+//
+//   - A match: m is set, and next is the sequence after it.
+//   - No match yet: more is true, because it has passed limit rows. The caller continues at next.
+//   - No match below the tail: m is nil, and more is false.
 func (s *Stream) searchStore(from uint64, filters []string, limit int) (m *record.Message, next uint64, more bool) {
 	size := 1
 	for r := s.findReadAhead(filters, from); r != nil; r = s.findReadAhead(filters, from) {
@@ -151,8 +159,8 @@ func (s *Stream) searchStore(from uint64, filters []string, limit int) (m *recor
 	return r.msgs[0], r.msgs[0].Seq + 1, false
 }
 
-// fillByScan fills a stretch by one scan of the messages and returns where it ends; more
-// says that it looked at limit messages.
+// fillByScan fills r by scanning the messages from r.low up to the tail. It returns the first sequence that it has not
+// covered. more is true if it stopped because it had passed limit rows.
 func (s *Stream) fillByScan(r *readAhead, limit int) (high uint64, more bool) {
 	high = s.tail.Base()
 	scanned := 0
@@ -188,7 +196,8 @@ func (s *Stream) fillByScan(r *readAhead, limit int) (high uint64, more bool) {
 	return high, more
 }
 
-// fillBySubject fills a stretch with the messages of one subject, by its index, and returns where it ends.
+// fillBySubject is fillByScan for one literal subject. It takes the sequences from the subject index, and then reads each
+// message.
 func (s *Stream) fillBySubject(r *readAhead, subject string, limit int) (high uint64, more bool) {
 	high = s.tail.Base()
 	var seqs []uint64

@@ -8,7 +8,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// sealChanges writes what the forming envelope changes beside its messages.
+// sealChanges writes the commands that the stream has collected for the open envelope: job rows, one DeleteBatch for all
+// removals, index rows, timers, message IDs and counters. Stored messages are already in the envelope's StoreBatch.
 func (s *Stream) sealChanges(p *Planner) {
 	if s.gone {
 		return
@@ -50,10 +51,11 @@ func (s *Stream) sealChanges(p *Planner) {
 	s.indexPuts, s.indexDeletes = s.indexPuts[:0], s.indexDeletes[:0]
 }
 
-// minRun is how many consecutive removals become one range: readers skip a range at once, and single rows one by one.
+// minRun is how many consecutive removals are deleted as one range. Readers skip a range at once, but keys one by one.
 const minRun = 256
 
-// deleteRows adds the rows of the removed messages that are not below the first sequence.
+// deleteRows adds the rows of the removed messages to a DeleteBatch, except those below the first sequence, which
+// sealChanges deletes as one range.
 func (s *Stream) deleteRows(d *command.Deletes) {
 	for left := s.removed; len(left) > 0; {
 		first, n := left[0].seq, 1
@@ -61,7 +63,7 @@ func (s *Stream) deleteRows(d *command.Deletes) {
 			n++
 		}
 		switch {
-		case first < s.state.FirstSeq: // then the whole run is: the first sequence is not a removed one
+		case first < s.state.FirstSeq: // the whole run is below it, because the first sequence is never a removed one
 		case n >= minRun:
 			d.Ranges = append(d.Ranges, command.Range{Stream: s.ID, First: first, Last: left[n-1].seq})
 		default:
@@ -73,6 +75,8 @@ func (s *Stream) deleteRows(d *command.Deletes) {
 	}
 }
 
+// applyEnvelope advances the applied state to st, the counters that an envelope was sealed with. It drops the overlay
+// entries of that envelope, and notifies the Listener of its removals.
 func (s *Stream) applyEnvelope(p *Planner, envelopeNumber uint64, st *record.StreamState) {
 	s.applied = *st
 	if s.purgedIn != 0 && s.purgedIn <= envelopeNumber {
@@ -103,8 +107,8 @@ func (s *Stream) applyEnvelope(p *Planner, envelopeNumber uint64, st *record.Str
 // jobTailFactor is how many times Config.TailBytes the tail of a job queue may take.
 const jobTailFactor = 4
 
-// evictTail bounds the tail, after the listener was shown what is new: the store may be
-// ahead, without a message whose removal is told later.
+// evictTail shrinks the tail to its limit. It runs after the Listener has seen the new messages, because the store may be
+// ahead of the Planner and already lack a message whose removal the Listener learns of later.
 func (s *Stream) evictTail(p *Planner) {
 	limit := p.cfg.TailBytes
 	if s.indexer != nil && s.packs == nil { // jobs run in any order, so no scan reads ahead of them; a history has packs
@@ -114,7 +118,7 @@ func (s *Stream) evictTail(p *Planner) {
 	p.trackTail(s)
 }
 
-// discardPlan drops the planned state; false if the stream is not there any more.
+// discardPlan resets the planned state to the stored one. It returns false if the stream no longer exists or cannot be read.
 func (s *Stream) discardPlan(p *Planner) bool {
 	st, err := p.store.StreamState(s.ID)
 	if err != nil {
@@ -124,7 +128,7 @@ func (s *Stream) discardPlan(p *Planner) bool {
 		return false
 	}
 	s.applied, s.state, s.deleteFrom = st, st, st.FirstSeq
-	// Of two purges the first may be applied, which waited for the other to be swept with.
+	// An applied purge may have left its sweep to a later purge, which has now failed.
 	s.needsSweep, s.purgedIn = s.needsSweep || s.purgedIn != 0, 0
 	s.subjects.Reset()
 	s.dedup.Reset()
@@ -145,8 +149,8 @@ func (s *Stream) discardPlan(p *Planner) bool {
 	return true
 }
 
-// trackTail counts the tail of s as the one used last, and empties the tails that
-// were not used for longest while all of them together are too large.
+// trackTail records the size of the tail of s and marks it most recently used. While all tails together exceed
+// Config.TailsBytes, it empties the least recently used.
 func (p *Planner) trackTail(s *Stream) {
 	p.tailBytes += s.tail.Bytes() - s.trackedTailBytes
 	s.trackedTailBytes = s.tail.Bytes()

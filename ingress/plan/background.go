@@ -11,7 +11,7 @@ import (
 const (
 	// stepRows bounds the rows that one step or one Read takes from the store on the owner's goroutine.
 	stepRows = 4096
-	// turnRows bounds those of all Reads between two calls of Flush. Past it a Read still gets minRows, which is enough
+	// turnRows bounds the rows of all Reads between two calls of Flush. Past it a Read still gets minRows, which is enough
 	// for a lookup.
 	turnRows = 4 * stepRows
 	minRows  = 64
@@ -29,7 +29,8 @@ type viewer interface {
 	ReadSnapshot(cancel <-chan struct{}) (record.View, error)
 }
 
-// viewStore is a Store that reads through a view. The methods that a view lacks are embedded one level deeper.
+// viewStore is a Store that reads through a view. The underlying Store is embedded one level deeper, in unviewed, so that
+// Go selects the view's method where both have one.
 type viewStore struct {
 	record.View
 	unviewed
@@ -37,7 +38,7 @@ type viewStore struct {
 
 type unviewed struct{ Store }
 
-// fatalIf ends the term if a read of the store failed.
+// fatalIf calls Planner.Fatal if err is not nil, and reports whether it did.
 func (s *Stream) fatalIf(err error) bool {
 	if err != nil {
 		s.planner.Fatal(err)
@@ -45,8 +46,8 @@ func (s *Stream) fatalIf(err error) bool {
 	return err != nil
 }
 
-// scanLimited runs one scan of the store and stops it after about this many rows, deleted ones included. It then returns the
-// last row that was passed.
+// scanLimited runs one scan of the store, and interrupts it after about this many rows, deleted ones included. It returns
+// the position of the last row that was passed, or nil if the scan was not interrupted.
 func (s *Stream) scanLimited(rows int, scan func(Store) error) (stoppedAt *record.LimitError) {
 	store, ok := s.planner.store.(viewer)
 	if !ok {
@@ -136,7 +137,7 @@ func (s *Stream) copyOn(view record.View) *Stream {
 	}
 }
 
-// frozenCopy is copyOn for another goroutine. Of the tail it keeps only what the snapshot may lack.
+// frozenCopy is copyOn for another goroutine. It clones the overlays, and the part of the tail that the snapshot may lack.
 func (s *Stream) frozenCopy(view record.View) *Stream {
 	c := s.copyOn(view)
 	c.frozen = true
@@ -147,7 +148,7 @@ func (s *Stream) frozenCopy(view record.View) *Stream {
 	return c
 }
 
-// adoptMemos takes over the error or the memos of a copy.
+// adoptMemos takes the cached results from a copy that a Read has used. If the copy's read failed, it calls Fatal instead.
 func (s *Stream) adoptMemos(c *Stream) {
 	if !s.fatalIf(c.planner.err) {
 		s.rareMemos, s.listMemo, s.countMemo = c.rareMemos, c.listMemo, c.countMemo
@@ -199,6 +200,7 @@ func (s *Stream) popRead() *Read {
 	return r
 }
 
+// startRead runs r in the background, and continues with the queue afterwards. It returns false if it got no snapshot.
 func (s *Stream) startRead(r *Read) bool {
 	store, _ := s.planner.store.(viewer) // TryRead has run the Read otherwise
 	view, err := store.ReadSnapshot(s.planner.stopped)

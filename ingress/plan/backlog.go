@@ -7,11 +7,12 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// SetTimeLimit makes the Planner put operations aside while overtime returns true. Flush plans at least one.
+// SetTimeLimit makes operations wait in the backlog while overtime returns true. Flush still plans at least one.
 func (p *Planner) SetTimeLimit(overtime func() bool) { p.overtime = overtime }
 
-// Submit takes an operation that Admit has counted. It is planned now, or when there is room and time: in arrival
-// order within its lane, and the lanes in turn.
+// Submit takes an operation that Admit has counted, and plans it. The operation waits in the backlog instead if others wait
+// there, the owner's time slice is over, or the open envelope cannot take it. Flush then plans it: in arrival order within
+// its lane, and the lanes in turn.
 func (p *Planner) Submit(op Op) {
 	p.arrivals++
 	op.Base().arrivalOrder = p.arrivals
@@ -28,7 +29,7 @@ func (p *Planner) Submit(op Op) {
 // maxOrderedQueries is how many queries wait in order with the changes of their lanes. Further ones may overtake those.
 const maxOrderedQueries = 32
 
-// queryLane returns the lane of the queries that do not wait in their own.
+// queryLane returns the separate lane for the queries of a stream that need not keep their order.
 func queryLane(lane record.StreamID) record.StreamID { return lane ^ 1<<31 }
 
 // waitingLane returns the lane of the backlog that has the operation.
@@ -56,7 +57,7 @@ func (p *Planner) addToBacklog(op Op) {
 	p.backlog.Push(b.waitingLane(), op, b.Size)
 }
 
-// makeRoom reports whether an operation can be planned now. It proposes a full envelope if the window allows.
+// makeRoom reports whether an operation can be planned now. If the open envelope is full, it tries to propose it first.
 func (p *Planner) makeRoom() bool { return p.phase == planning && (!p.full() || p.sealAndPropose()) }
 
 // Runnable reports whether operations wait only for the next Flush.
@@ -64,8 +65,8 @@ func (p *Planner) Runnable() bool {
 	return p.backlog.Len() > 0 && p.phase == planning && (!p.full() || len(p.inflight) < p.cfg.InFlight)
 }
 
-// Flush plans what waited, as far as room and time allow, and proposes what has formed, as far as the window allows.
-// The owner calls it when it has no event left to feed.
+// Flush plans operations from the backlog while there is space and time, and then proposes the open envelope if
+// Config.InFlight and the commit policy allow. The owner calls it at the end of each turn.
 func (p *Planner) Flush() {
 	p.inlineRows = 0
 	p.drainBacklog()

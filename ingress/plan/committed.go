@@ -38,7 +38,7 @@ func (s *Stream) ReadCommitted(r *Read) {
 	s.queueRead(r)
 }
 
-// committedCopy returns a frozen copy as its snapshot has it.
+// committedCopy takes a frozen copy, and returns a stream whose counters are those in the copy's snapshot.
 func (s *Stream) committedCopy() *Stream {
 	store, _ := s.planner.store.(viewStore)
 	view, ok := store.View.(interface {

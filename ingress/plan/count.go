@@ -2,14 +2,12 @@ package plan
 
 import "github.com/holdfast-mq/holdfast/storage/record"
 
-// AppliedCount counts the applied messages at or above from that match one of the
-// filters (none = all). Where counters tell, nothing else is read; otherwise it reads
-// the sequences of the subjects that match and have some on both sides of from, or,
-// without filters and with gaps, the sequences of the shorter side.
+// AppliedCount counts the applied messages at or above from that match one of the filters (none = all). It uses counters
+// alone where they suffice. Otherwise it reads the sequences of the matching subjects that have messages on both sides of
+// from or, without filters, the sequences on the shorter side of from.
 //
-// The store may be ahead of the applied state, which moves when an outcome is told:
-// what is in flight is therefore taken from the overlay, so that a removal told
-// later was counted before.
+// The store may be ahead of the applied state, which advances only when the Planner gets an envelope's outcome. Changes in
+// flight are therefore taken from the overlays, so that a message is counted until the Listener is notified of its removal.
 func (s *Stream) AppliedCount(from uint64, filters []string) uint64 {
 	st := &s.applied
 	from = max(from, st.FirstSeq)
@@ -26,10 +24,10 @@ func (s *Stream) AppliedCount(from uint64, filters []string) uint64 {
 	return s.countAll(from)
 }
 
-// countMemo is the last count without filters, for the next one above it: the
-// consumers of a stream are loaded in the order of their cursors.
+// countMemo caches the last count without filters. A count from a higher sequence then scans only the difference, which
+// helps because the consumers of a stream are loaded in the order of their cursors.
 type countMemo struct {
-	appliedNumber uint64 // tick that it was made after
+	appliedNumber uint64 // it is valid while this is the last applied envelope
 	from, count   uint64
 }
 

@@ -11,19 +11,21 @@ import (
 // StepBytes bounds the size of the messages that one step of a purge, of expiry or of a limit removes: each is read.
 const StepBytes = 4 << 20
 
-// purgePrefix plans that the messages below first leave without being named. The caller sets the counters.
+// purgePrefix plans the removal of all messages below first at once. Their index rows are left for Sweep, and the Listener
+// is not notified of each message. The caller sets the counters.
 func (s *Stream) purgePrefix(first uint64) {
 	s.PutSweep(SweepDead, nil)
 	s.purgedIn, s.purgedBelow, s.occupancy = s.planner.openNumber, max(s.purgedBelow, first), nil
 }
 
-// CutBelow returns a sequence at and above which the Listener is told of every removal.
+// CutBelow returns the end of the last purged prefix. The Listener is notified of every removal at or above it.
 func (s *Stream) CutBelow() uint64 { return s.purgedBelow }
 
-// PurgeBelow plans the removal of all messages below first as PurgeAll does, at the cost of reading those that stay.
-// It returns how many go. If too much stays for one step, or a movable timer, it plans nothing and ok is false.
+// PurgeBelow plans the removal of all messages below first as PurgeAll does, at the cost of reading those that remain.
+// It returns the number removed. It plans nothing, and ok is false, if too many remain for one step, if one of them has a
+// movable timer, or if the stream has an Indexer, which must see each removal.
 func (s *Stream) PurgeBelow(first uint64) (n uint64, ok bool) {
-	if first <= s.state.FirstSeq || first+stepRows <= s.state.LastSeq || s.indexer != nil { // which needs each removal
+	if first <= s.state.FirstSeq || first+stepRows <= s.state.LastSeq || s.indexer != nil {
 		return 0, false
 	}
 	left := s.state

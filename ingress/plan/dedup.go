@@ -18,9 +18,8 @@ type idLookup struct {
 	row dedupEntry // seq 0 = it has none
 }
 
-// Dedup returns the sequence under which a message id was stored and when; ok is
-// false when the id is not known. That its time is within the window is the
-// caller's to judge.
+// Dedup returns the sequence and time of the message that was stored with an ID; ok is false if the ID is unknown. The
+// caller checks whether that time is within the duplicate window.
 func (s *Stream) Dedup(id string) (seq uint64, at int64, ok bool) {
 	if e, ok := s.idGenerations().planned.Get(id); ok {
 		return e.seq, e.at, true
@@ -30,7 +29,7 @@ func (s *Stream) Dedup(id string) (seq uint64, at int64, ok bool) {
 	return e.seq, e.at, e.seq != 0
 }
 
-// findID returns the newest use of a message ID that is in no generation in flight; a seq of 0 means none.
+// findID returns the newest use of a message ID, ignoring unapplied additions to generations. A seq of 0 means none.
 func (s *Stream) findID(id string) dedupEntry {
 	if e := s.findInGenerations(id); e.seq != 0 {
 		return e
@@ -85,8 +84,8 @@ func (s *Stream) useID(id string, m *record.Message) (itemID string) {
 	return itemID
 }
 
-// addDedupRow is useID below feature level 5. A row that is there, expired and not trimmed
-// yet, goes first: its twin in the order of time would take the new one with it.
+// addDedupRow is useID below feature level 5. If the ID has an expired row that is not trimmed yet, that row is deleted
+// first. Otherwise trimming its entry in the time index would later delete the new row.
 func (s *Stream) addDedupRow(id string, m *record.Message) {
 	old, planned := s.dedup.Get(id)
 	if !planned {
@@ -104,17 +103,15 @@ func (s *Stream) addDedupRow(id string, m *record.Message) {
 	s.dedup.Put(id, dedupEntry{m.Seq, m.Time}, s.planner.openNumber)
 }
 
-// HasIDs says that the stream may hold message ids: TrimDedup has something to do
-// at some time.
+// HasIDs reports whether the stream may hold message IDs, so that TrimDedup has to be called at some time.
 func (s *Stream) HasIDs() bool { return s.mayHaveIDs }
 
 // AssumeNoIDs is for a stream that is opened again, and whose HasIDs was false when it was forgotten.
 func (s *Stream) AssumeNoIDs() { s.mayHaveIDs = false }
 
-// TrimDedup plans the removal of up to limit message ids that are not newer than
-// the time. It returns how many, and the time of the oldest that is left, 0 if
-// none is known. The id of the last message does not count: it stays for LastID.
-// A generation of IDs counts as one, and may exceed the limit. It stays until its newest ID is not newer than the time.
+// TrimDedup plans the removal of up to limit message IDs that are not newer than until. It returns their number, and the
+// time of the oldest remaining ID, or 0 if none is known. The ID of the last message is kept for LastID, and not reported.
+// A generation of IDs counts as one, and may exceed the limit. It stays as long as its newest ID is newer than until.
 func (s *Stream) TrimDedup(until int64, limit int) (n int, next int64) {
 	n, next = s.trimDedupRows(until, limit)
 	changes, due := s.trimGenerations(until)
@@ -130,7 +127,7 @@ func (s *Stream) trimDedupRows(until int64, limit int) (n int, next int64) {
 	var drops []command.IndexEntry
 	err := s.planner.store.DedupUntil(s.ID, s.idsTrimmedTo, math.MaxInt64, func(at int64, id string) bool {
 		if e, ok := s.dedup.Get(id); ok && e.at != at {
-			return true // stored anew, or its removal is in flight
+			return true // stored again, or its removal is in flight
 		}
 		if at == s.state.LastTime {
 			return false

@@ -52,8 +52,7 @@ func ParseStreamDescription(b []byte) (*StreamDescription, error) {
 type ConsumerDescription struct {
 	Config  *jsapi.ConsumerConfig `json:"config"`
 	Created time.Time             `json:"created"`
-	// Nameless is set if the server made the name: it is not shown as a part of the
-	// configuration.
+	// Nameless is set if the server generated the name, which is then not shown as part of the configuration.
 	Nameless bool `json:"nameless,omitempty"`
 	// Paused is set while the consumer is paused; the configuration has it too.
 	Paused *time.Time `json:"paused,omitempty"`
@@ -74,8 +73,7 @@ func ParseConsumerDescription(b []byte) (*ConsumerDescription, error) {
 	return &d, nil
 }
 
-// encodeDescription marshals a description; its types hold nothing that can fail, but for
-// an enum out of range, which validation keeps out.
+// encodeDescription marshals a description. Only an enum out of range could make that fail, and validation rejects those.
 func encodeDescription(v any) []byte {
 	b, err := json.Marshal(v)
 	if err != nil {

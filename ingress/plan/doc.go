@@ -1,27 +1,61 @@
-// Package plan builds the envelopes of a stream group's leader, and tracks the state that will exist once they are
-// applied.
+// Package plan batches the changes of a stream group's leader into Raft entries, and tracks the state that will exist once
+// they are applied.
 //
-// # Contract
+// An envelope is a batch of commands that becomes one Raft entry. To plan a change is to write it into the open envelope.
+// Sealing that envelope proposes it and opens the next. An envelope is in flight from then until this node has applied it.
+// A Planner numbers its envelopes 1, 2, 3 and so on; exported names call this envelope number a tick.
 //
-// A Planner belongs to one leadership term of one group, and to one goroutine. It takes operations (Op) in arrival
-// order. Each validates itself against the planned state and writes its changes into the open envelope. Flush proposes
-// that envelope if fewer than Config.InFlight are in flight, so batching needs no timer. When that window is full or
-// the owner's turn is over, operations wait in one lane per stream, and the lanes take turns by bytes and count.
-// Queries have lanes of their own.
+// The planned state of a stream is its applied state plus the changes of the open envelope and of those in flight, which
+// are kept in Overlays. Requests are validated against it, so they need not wait for earlier ones to commit.
 //
-// The planned state is the applied state plus an Overlay of the changes in flight. An overlay entry hides the stored
-// row until its envelope is applied on this node.
+// A Planner belongs to one leadership term of one group, and to one goroutine: that of its owner, ingress/internal/engine.
 //
-// Op.Plan returns the number (tick) of the envelope that the operation's reply depends on. Op.Done is called when that
-// envelope is applied, so no reply shows uncommitted state. For tick 0, or one already applied, it is called at once.
-// Stop fails every open operation, with a known outcome if its envelope was rejected, stale or never proposed.
+// # The path of a publish
+//
+//  1. The owner counts the request against the memory budget (admit.go), and passes it as an Op to Planner.Submit
+//     (backlog.go).
+//  2. planOp (planner.go) calls Op.Plan. A publish (package publish) validates itself there and calls Stream.Store
+//     (stream.go), which assigns the sequence and updates the planned counters. Its addToStoreBatch appends the message to
+//     the open envelope's StoreBatch command. Stream.Remove likewise collects removals for a DeleteBatch command.
+//  3. Op.Plan returns the number of the envelope that its reply depends on, and planOp adds the Op to that envelope. If the
+//     number is 0 or that envelope is already applied, Op.Done is called at once.
+//  4. At the end of its turn the owner calls Planner.Flush, which reaches sealAndPropose (planner.go) through proposeReady
+//     (batching.go). Each changed stream adds its DeleteBatch and its counters (Stream.sealChanges, apply.go), and
+//     Term.Propose passes the encoded envelope to Raft.
+//  5. When the leader has fsynced the entry, Notify.Durable fires. The owner calls Planner.Durable (outcome.go), which
+//     returns the operations that may now be acknowledged at the ack level leader.
+//  6. When the entry is committed and written to this node's store, Notify.Ended fires. The owner calls Planner.Ended
+//     (outcome.go). Its applyEnvelope advances the applied state of each stream, notifies the Listener, and calls Op.Done,
+//     which replies. So Done never shows uncommitted state.
+//
+// Op.Fail is called instead if the term ends (Stop) or the operation times out (Expire).
+//
+// # When an envelope is proposed
+//
+// At most Config.InFlight envelopes are in flight. Within that window, a full envelope is proposed as soon as another
+// operation needs space. A partial one is proposed by Flush, unless the commit policy (batching.go, and package
+// ingress/internal/groupcommit) holds it open so that more requests share its fsync. The policy holds it while another
+// envelope is in flight, and briefly after a commit whose callers are expected to send again. The owner calls Flush again
+// when that wait is over. Without a policy, Flush proposes whenever the window allows.
+//
+// If both the open envelope and the window are full, or the owner's time slice is over, operations wait in the backlog. It
+// has one lane per stream, and the lanes take turns by bytes and count. Queries have lanes of their own.
 //
 // # Rebuild
 //
-// If a proposal is rejected, is stale or has an unknown outcome, later envelopes depend on changes that may not exist.
-// The Planner then waits for all proposals, runs a Barrier, discards the planned state, and starts a new epoch on the
-// applied fence. It plans the operations of the failed envelopes again, in arrival order. Deliveries sent and acks
-// received cannot be undone, so their owners propose them again after Listener.Failed.
+// Each envelope carries a fence (record.Fence): its term, its epoch and its ordinal in that epoch. Replicas apply an
+// envelope only if it directly follows the one that it was planned on, and otherwise treat it as a stale no-op.
+//
+// If a proposal is rejected or stale, later envelopes depend on changes that do not exist. The Planner then waits for all
+// proposals, runs a Barrier, discards the planned state, and starts a new epoch on the applied fence. It plans the
+// operations of the failed envelopes again, in arrival order. Deliveries sent and acks received cannot be undone, so their
+// owners propose them again after Listener.Failed. After any other failure of a proposal, or a failed read of the store,
+// the Planner plans nothing more (Fatal), and the owner ends the term.
+//
+// # Reads
+//
+// A stream keeps its newest messages in memory (tail.go), and reads ahead of consumers that are further back (ahead.go).
+// The methods whose names start with Applied, and Get and Search, read the applied state. Most others read the planned state.
 //
 // # Bounded work
 //
@@ -61,6 +95,9 @@
 // stream's first message changes no row until its pack is empty. Any other removal writes the rest of the pack again.
 //
 // # Sweep rows
+//
+// A sweep is a background task that runs in steps. Its row holds a cursor, from which the next leader continues. A dead
+// row is a row of the subject index or a subject's counters that a purge has left below the stream's first sequence.
 //
 //	kind     work                       cursor: strings are uvarint length and bytes
 //	1        dead rows of a purge       after string, subject string, seq uvarint; empty = the start,

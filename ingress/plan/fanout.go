@@ -1,13 +1,13 @@
 package plan
 
-// consumersPerMessage is how many consumers can be told of a message in the time it takes to plan one.
+// consumersPerMessage is how many consumers can be notified of a message in the time it takes to plan one.
 const consumersPerMessage = 32
 
-// SetFanout tells the plan how many consumers hear of each message that is stored or removed. Envelopes and steps then
+// SetFanout sets how many consumers are notified of each message that is stored or removed. Envelopes and steps then
 // hold fewer messages, so that applying one takes no longer than without consumers.
 func (s *Stream) SetFanout(consumers int) { s.fanout = consumers }
 
-// messageWeight is what one message counts against Config.MaxMessages.
+// messageWeight returns how much one message counts against Config.MaxMessages.
 func (s *Stream) messageWeight() int { return 1 + s.fanout/consumersPerMessage }
 
 // StepLimit returns how many messages one step of a background task may remove, at most limit.

@@ -23,14 +23,17 @@ type Finder struct {
 	// Wake is called when the Finder stops Waiting. If err is not nil, the term is ending.
 	Wake func(err error)
 
-	filters    []string
-	lastsTo    uint64
-	low        uint64 // the candidates are all matches from low to found.high
+	filters []string
+	lastsTo uint64 // see Filter
+
+	// candidates holds the sequences of all matches from low to candidates.high, as the subject index gave them.
+	low        uint64
 	candidates lowestSeqs
-	scanTo     uint64 // the index was judged more expensive than a scan up to here
-	misses     uint64 // sequences passed, less missesPerMatch for each match
-	rowsSpent  uint64 // rows of this step
-	lookup     *Read  // queued or running
+
+	scanTo    uint64 // up to this sequence, a scan is estimated to be cheaper than the index
+	misses    uint64 // sequences passed without a match, less missesPerMatch for each match; see probeRows
+	rowsSpent uint64 // cost of the current step, which ends at stepRows
+	lookup    *Read  // the read of the index that is queued or running
 }
 
 // Filter sets the filters (none = every message). Up to the sequence lastsTo only the last message of each subject
@@ -66,7 +69,7 @@ func (f *Finder) Next(s *Stream, from uint64) (m *record.Message, next uint64) {
 }
 
 // Prefetch reads up to n matches from a sequence on at the end of the next Flush, so that a step is read while the one
-// before it is being replicated. It is only a hint: a Flush follows the last one, and only while the Finder scans.
+// before it is being replicated. It is only a hint: the next call replaces it, and it has no effect unless the Finder scans.
 func (f *Finder) Prefetch(s *Stream, from, n uint64) {
 	if f.Waiting() || from <= f.candidates.high || f.misses > probeRows {
 		return
@@ -83,6 +86,7 @@ func (f *Finder) Prefetch(s *Stream, from, n uint64) {
 	}
 }
 
+// nextCandidate reads the first candidate at or above from. m is nil if there is none, or if it has been removed.
 func (f *Finder) nextCandidate(s *Stream, from uint64) (m *record.Message, next uint64) {
 	i, _ := slices.BinarySearch(f.candidates.seqs, from)
 	if i == len(f.candidates.seqs) {
@@ -95,8 +99,9 @@ func (f *Finder) nextCandidate(s *Stream, from uint64) (m *record.Message, next 
 	return m, seq + 1
 }
 
+// nextByScan calls Search once, and adds the messages that it skipped to misses and to the cost of the step.
 func (f *Finder) nextByScan(s *Stream, from uint64) (m *record.Message, next uint64) {
-	// Search does not scan for a single subject, and without a filter there is nothing to pass.
+	// Only wildcards or several filters make Search skip messages. For a single subject it uses the index.
 	skips := len(f.filters) > 0 && !isLiteral(f.filters)
 	rows := stepRows
 	if skips && from > f.scanTo {

@@ -1,15 +1,13 @@
 package plan
 
-// gap is what a search of the index found: no planned message of subject has a sequence
-// above low up to high.
+// gap caches the result of a backward search: subject has no planned message with low < sequence ≤ high.
 type gap struct {
 	subject   string
 	low, high uint64
 }
 
-// prevStored is prev for what is below the tail. The store goes over the rows of
-// deleted messages one by one for long; they are passed once, not with each search
-// that begins above them.
+// prevStored is prevPlanned for the messages below the tail. Until a compaction, the store steps over deleted rows one by
+// one. Stream.lastGap lets the next search jump over the range that this one has found empty.
 func (s *Stream) prevStored(subject string, upTo, low uint64) uint64 {
 	found := uint64(0)
 	for at := upTo; at >= low && found == 0; {

@@ -28,8 +28,8 @@ type generations struct {
 
 	store    idStore // nil if the store cannot hold them
 	planned  Overlay[string, dedupEntry]
-	unsealed command.IDChange
-	changed  bool // by the forming envelope
+	unsealed command.IDChange // the changes of the open envelope
+	changed  bool             // by the open envelope
 }
 
 // AllowIDGenerations makes streams store their message IDs in generations once allowed returns true. It is asked at most
@@ -38,10 +38,10 @@ func (p *Planner) AllowIDGenerations(allowed func() bool) {
 	p.generationGate = generationGate{check: allowed}
 }
 
-// generationGate remembers whether generations are allowed.
+// generationGate caches whether the feature level allows generations.
 type generationGate struct {
 	check     func() bool
-	checkedIn uint64 // tick
+	checkedIn uint64 // number of the envelope that was open at the last check
 	allowed   bool
 }
 
@@ -70,7 +70,7 @@ func (s *Stream) idGenerations() *generations {
 }
 
 // usesGenerations reports whether the next ID goes into a generation. A stream that has had one never goes back, because
-// lookups prefer generations, and a new leader may not have heard yet that the feature level has risen.
+// lookups prefer generations, and a new leader may not know yet that the feature level has risen.
 func (s *Stream) usesGenerations() bool {
 	g := s.idGenerations()
 	return g.store != nil && (g.lastSeq != 0 || s.planner.generationGate.allows(s.planner.openNumber))

@@ -25,8 +25,8 @@ func (s *Stream) maxMessagesFrom(from uint64) uint64 {
 	return min(s.applied.LastSeq+1-min(from, s.applied.LastSeq+1), s.applied.Messages)
 }
 
-// preferScan reports whether the messages from a sequence on cost less to scan than the subjects. A filter may select
-// few subjects of many, so the attempt on the owner's goroutine goes to the index unless the scan is short.
+// preferScan reports whether scanning the messages from a sequence on costs less than scanning the subjects. A filter may
+// select few subjects of many, so on the owner's goroutine the index is preferred unless the scan is short.
 func (s *Stream) preferScan(from uint64) bool {
 	n := s.maxMessagesFrom(from)
 	return n <= probeRows || s.frozen && n*subjectsPerMessage <= s.applied.Subjects
@@ -124,7 +124,7 @@ func (s *Stream) storedSeqs(subject string, st record.SubjectStat, from uint64, 
 	}
 }
 
-// lowestSeqs selects the n lowest of the numbers up to high that it is given in any order.
+// lowestSeqs selects the lowest numbers up to high, at most limit of them, from numbers that are added in any order.
 type lowestSeqs struct {
 	limit int
 	high  uint64 // seqs holds all numbers up to it
@@ -142,7 +142,7 @@ func (l *lowestSeqs) add(seq uint64) bool {
 	return true
 }
 
-// trim sorts the numbers and drops all but the n lowest.
+// trim sorts the numbers and drops those beyond the limit.
 func (l *lowestSeqs) trim() {
 	slices.Sort(l.seqs)
 	if len(l.seqs) > l.limit {

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// An Indexer keeps the index of a job queue in step with its messages. It is called while their envelope forms, and
+// An Indexer keeps the index of a job queue consistent with its messages. It is called while their envelope is open, and
 // must not submit operations.
 type Indexer interface {
 	// Stored and Removed are called for each message, after the stream's planned state has changed.
@@ -49,8 +49,8 @@ func (s *Stream) JobRows(consumer record.ConsumerID) *JobRows {
 	return &JobRows{s.jobIndex, string(binary.BigEndian.AppendUint32(nil, uint32(consumer)))}
 }
 
-// Touch makes the forming envelope one that changes the stream: it calls Indexer.Seal, and if it fails, the stream is
-// rebuilt.
+// Touch marks the stream as changed by the open envelope. Sealing that envelope then calls Indexer.Seal, and if the envelope
+// fails, the stream is rebuilt.
 func (s *Stream) Touch() { s.planner.markChanged(s) }
 
 // jobStore is a Store that holds the indexes of job queues, as storage.Store does.
@@ -61,8 +61,8 @@ type jobStore interface {
 
 var errNoJobStore = errors.New("the store cannot hold the index of a job queue")
 
-// JobRows is a part of the index of a job queue as planned: an ordered map. It copies what it is given, and what it
-// returns must not be changed. A failed read ends the term.
+// JobRows is an ordered map: the planned rows of one part of a job queue's index. It copies its arguments, and its results
+// must not be modified. A failed read ends the term.
 type JobRows struct {
 	index  *jobIndex
 	prefix string
@@ -79,7 +79,7 @@ func (r *JobRows) Filter(kind byte) {
 	}
 }
 
-// Seek returns the first row from one key to before another.
+// Seek returns the first row with from ≤ key < to.
 func (r *JobRows) Seek(from, to []byte) (key, value []byte, ok bool) {
 	row, ok := r.index.seek(r.prefix+string(from), r.prefix+string(to))
 	if !ok {
@@ -88,8 +88,8 @@ func (r *JobRows) Seek(from, to []byte) (key, value []byte, ok bool) {
 	return []byte(row.key[len(r.prefix):]), row.value, true
 }
 
-// Scan calls f for all rows from one key to before end, which is at most to. It stops after about limit rows, or after
-// many deleted ones. Unlike Seek, it caches nothing.
+// Scan calls f for the rows with from ≤ key < to. It stops after about limit rows, or after many deleted ones, and returns
+// the key from which to continue, which equals to at the end. Unlike Seek, it caches nothing.
 func (r *JobRows) Scan(from, to []byte, limit int, f func(key, value []byte)) (end []byte) {
 	rows, stop := r.index.readPlanned(r.prefix+string(from), r.prefix+string(to), limit)
 	var key []byte
@@ -117,7 +117,7 @@ func (r *JobRows) watched() bool {
 // Delete removes a key.
 func (r *JobRows) Delete(key []byte) { r.set(key, nil) }
 
-// DeleteRange removes the keys from one to before another. Its cost does not depend on the applied rows.
+// DeleteRange removes the rows with from ≤ key < to. Its cost does not depend on the applied rows.
 func (r *JobRows) DeleteRange(from, to []byte) {
 	if r.watched() {
 		r.index.stream.watcher.Deleting(from, to)
@@ -125,7 +125,7 @@ func (r *JobRows) DeleteRange(from, to []byte) {
 	r.index.deleteRange(r.prefix+string(from), r.prefix+string(to))
 }
 
-// Emptied declares that no key from one to before another is left. It is valid only within Indexer.Seal. The envelope
+// Emptied declares that no row with from ≤ key < to is left. It is valid only within Indexer.Seal. The envelope
 // then deletes one range instead of each of the keys that it removed there.
 func (r *JobRows) Emptied(from, to []byte) {
 	r.index.emptied = append(r.index.emptied, emptiedRange{from: r.prefix + string(from), to: r.prefix + string(to)})
@@ -134,7 +134,7 @@ func (r *JobRows) Emptied(from, to []byte) {
 // emptiedRange is a range without rows, and the lowest and highest key that the forming envelope deletes in it.
 type emptiedRange struct{ from, to, lowest, highest string }
 
-// jobIndex is the whole index of a job queue: the applied rows under the changes in flight.
+// jobIndex is the whole index of a job queue: the applied rows, overlaid by the changes in flight.
 type jobIndex struct {
 	stream  *Stream
 	points  Overlay[string, []byte] // nil for a deleted row
@@ -150,7 +150,7 @@ type deletedRange struct {
 	deletedIn uint64
 }
 
-// putsDegree is that of the tree of keys.
+// putsDegree is the degree of the B-tree jobIndex.puts.
 const putsDegree = 16
 
 func newJobIndex(s *Stream) *jobIndex {
@@ -266,8 +266,8 @@ func (r *jobIndex) readAhead(from, to string) *rowWindow {
 	return w
 }
 
-// readPlanned returns the planned rows from a key to before end, which is at most to. It takes up to limit applied rows, and
-// as many that are in flight.
+// readPlanned returns the planned rows with from ≤ key < end, where end is at most to. It takes up to limit applied rows,
+// and up to limit rows in flight.
 func (r *jobIndex) readPlanned(from, to string, limit int) (rows []jobRow, end string) {
 	rows, to = r.readApplied(from, to, limit)
 	applied := len(rows)
@@ -287,7 +287,7 @@ func (r *jobIndex) readPlanned(from, to string, limit int) (rows []jobRow, end s
 	return rows[:n], to
 }
 
-// readApplied returns the applied rows without a change in flight from a key to before end, which is at most to. It
+// readApplied returns the applied rows with from ≤ key < end that have no change in flight, where end is at most to. It
 // stops after limit rows, or after many deleted ones.
 func (r *jobIndex) readApplied(from, to string, limit int) (rows []jobRow, end string) {
 	for _, d := range r.ranges {
@@ -345,7 +345,7 @@ func (r *jobIndex) sealChanges() {
 	r.changed, r.emptied = r.changed[:0], nil
 }
 
-// inEmptied reports whether an emptied range has a deleted key, and if so records it there.
+// inEmptied reports whether a deleted key is in an emptied range, and if so extends that range's delete to cover it.
 func (r *jobIndex) inEmptied(key string) bool {
 	for i := range r.emptied {
 		if e := &r.emptied[i]; e.from <= key && key < e.to {

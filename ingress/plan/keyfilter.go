@@ -85,7 +85,7 @@ func (f *keyFilter) add(p *Planner, key string) {
 	}
 }
 
-// countMiss counts a lookup that found nothing, and reports whether the filter should now be loaded with about this many keys.
+// countMiss counts a lookup that found nothing, and reports whether to load the filter now. keys estimates its size.
 func (f *keyFilter) countMiss(keys int) bool {
 	if f.words != nil {
 		return f.keys >= f.reloadAt && !f.loading
@@ -207,7 +207,7 @@ func (s *Stream) subjectKeys() keySource {
 	}
 }
 
-// filtersJobRow reports whether a key of the job index belongs into its filter.
+// filtersJobRow reports whether a key of the job index belongs in the filter.
 func (f *keyFilters) filtersJobRow(key string) bool {
 	return slices.ContainsFunc(f.jobPrefixes, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }
@@ -258,7 +258,7 @@ func (s *Stream) storedStat(subject string) record.SubjectStat {
 	return st
 }
 
-// storedID is findID behind the filter.
+// storedID is findID, but skips the lookup if the filter excludes the ID.
 func (s *Stream) storedID(id string) dedupEntry {
 	filter := &s.filters.ids
 	if !filter.excludes(s.planner, id) {

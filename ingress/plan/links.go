@@ -3,9 +3,9 @@ package plan
 // maxLinks bounds the newest messages of a job queue whose predecessors are known.
 const maxLinks = 1 << 16
 
-// links lead from each of the newest messages of a job queue to the one that was the last of its subject before it.
-// Jobs finish in any order, and behind a delayed one the last message of a subject is removed again and again. Without
-// links, each such removal would search across all that were removed before it.
+// links maps each of the newest messages of a job queue to the previous message of its subject. When a subject's last
+// message is removed, the one before it has to be found. Behind a delayed job that happens again and again, and without
+// links each search would pass all the jobs that were removed before.
 type links struct {
 	base uint64   // sequence of prev[0]
 	prev []uint64 // 0 for none; see removedLink
@@ -22,7 +22,7 @@ func (l *links) remove(seq uint64) {
 	}
 }
 
-// add notes the predecessor of the next message, and forgets those of the messages below first.
+// add records the predecessor of the newest message, and drops the links of the messages below first.
 func (l *links) add(seq, prev, first uint64) {
 	if seq != l.base+uint64(len(l.prev)) {
 		*l = links{base: seq}
@@ -33,8 +33,8 @@ func (l *links) add(seq, prev, first uint64) {
 	}
 }
 
-// prevByLinks returns the sequence of the last planned message of subject from low to before seq, 0 if none. seq is, or
-// was, a message of the subject.
+// prevByLinks returns the sequence of the last planned message of subject with low ≤ sequence < seq, or 0. seq is, or
+// was, a message of the subject. Where the links end, it falls back to prevPlanned.
 func (s *Stream) prevByLinks(subject string, seq, low uint64) uint64 {
 	for l := &s.links; l.has(seq); {
 		if seq = l.prev[seq-l.base] &^ removedLink; seq < max(low, s.state.FirstSeq, 1) {

@@ -13,8 +13,9 @@ type memoKey struct {
 	key    string
 }
 
-// A memo holds the planned values of recently read rows, of all streams. Every change is written through, so it is valid
-// until the plan is rebuilt. The zero memo is ready.
+// A memo caches the planned values of recently read rows, of all streams. Every change is written through, so it is valid
+// until the plan is rebuilt. When the map recent is full it replaces older, which evicts the rows that have not been read
+// since the previous swap. The zero memo is ready.
 type memo[V any] struct {
 	recent, older map[memoKey]V
 	bytes         int // of recent

@@ -43,6 +43,7 @@ func (o *occupancy) search(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(o.blocks, seq/blockSeqs, func(b *block, n uint64) int { return cmp.Compare(b.number, n) })
 }
 
+// changeBlock calls f with the block of seq. It creates that block if needed, and removes it if f leaves it empty.
 func (o *occupancy) changeBlock(seq uint64, f func(*block)) {
 	i, found := o.search(seq)
 	if !found {
@@ -90,8 +91,8 @@ func (o *occupancy) prev(subject string, seq uint64) (low, high uint64) {
 	return 0, 0
 }
 
-// loadOccupancy starts to count the messages on another goroutine, if the stream has enough holes. It leaves out a stream
-// with packs, whose subject index has no row for each message.
+// loadOccupancy starts to count the messages on another goroutine, if the stream has enough holes. It skips a stream with
+// packs, whose subject index does not have a row for each message.
 func (s *Stream) loadOccupancy() {
 	first, stored := s.state.FirstSeq, s.applied.LastSeq
 	if s.occupancy != nil || s.packs != nil || s.gone || s.planner.notify.Background == nil ||

@@ -9,11 +9,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Durable takes the news that the leader has fsynced the envelope of a tick. It
-// returns the operations that are on its disk with all they were planned on: those
-// of the envelopes up to the first that is not, each once. One behind an envelope
-// that was refused is never among them: the fence makes it a no-op, so it counts for
-// nothing that it is on the disk.
+// Durable records that the leader has fsynced the envelope with this number. It returns the operations whose envelope and
+// all earlier ones are now on the leader's disk, each operation once. Operations behind a rejected envelope are never
+// returned: the fence makes their envelope a no-op, even if it is on disk.
 func (p *Planner) Durable(envelopeNumber uint64) []Op {
 	for _, e := range p.inflight {
 		e.durable = e.durable || e.number == envelopeNumber
@@ -35,7 +33,7 @@ func (p *Planner) Durable(envelopeNumber uint64) []Op {
 	return ops
 }
 
-// Ended takes the outcome of a proposal.
+// Ended records the outcome of a proposal. Outcomes may arrive in any order, and are handled in the order of the envelopes.
 func (p *Planner) Ended(r Result) {
 	for _, e := range p.inflight {
 		if e.number == r.Tick {
@@ -53,6 +51,7 @@ func (p *Planner) Ended(r Result) {
 	}
 }
 
+// handleOutcome applies an envelope that was committed. For one that failed, it starts a rebuild or suspends the Planner.
 func (p *Planner) handleOutcome(e *envelope) {
 	switch {
 	case e.err == nil:
@@ -66,7 +65,7 @@ func (p *Planner) handleOutcome(e *envelope) {
 		p.Fatal(e.err)
 		return
 	default:
-		for _, op := range e.ops { // may be committed, or not: said so, and never planned again
+		for _, op := range e.ops { // the outcome is unknown, so they must not be planned again
 			p.failOp(op, false)
 		}
 		p.Fatal(e.err)
@@ -77,6 +76,7 @@ func (p *Planner) handleOutcome(e *envelope) {
 	}
 }
 
+// applyEnvelope brings the Planner up to an envelope that the store has applied, and calls Done on its operations.
 func (p *Planner) applyEnvelope(e *envelope) {
 	p.appliedNumber = e.number
 	if p.commitPolicy != nil {
@@ -102,9 +102,8 @@ func (p *Planner) requestBarrier() {
 	p.notify.Barrier()
 }
 
-// BarrierDone goes on after the barrier of a rebuild: all planned state is
-// dropped, the next epoch begins on the fence applied now, and the operations of
-// failed envelopes and those that waited are planned, in arrival order.
+// BarrierDone completes a rebuild after its barrier. It discards all planned state, starts the next epoch on the applied
+// fence, and plans the operations of the failed envelopes and of the backlog, in arrival order.
 func (p *Planner) BarrierDone(err error) {
 	if p.phase != awaitingBarrier {
 		return
@@ -113,7 +112,7 @@ func (p *Planner) BarrierDone(err error) {
 		p.Fatal(fmt.Errorf("barrier of a rebuild: %w", err))
 		return
 	}
-	p.listener.Failed(p.openNumber) // what the forming envelope had gathered goes with it
+	p.listener.Failed(p.openNumber) // the open envelope is discarded too
 	ops := slices.Concat(p.failedOps, p.open.ops)
 	slices.SortStableFunc(ops, func(a, b Op) int { return int(int64(a.Base().arrivalOrder) - int64(b.Base().arrivalOrder)) })
 	p.failedOps, p.subjectMemo, p.jobRowMemo = nil, memo[record.SubjectStat]{}, memo[[]byte]{}
@@ -136,9 +135,8 @@ func (p *Planner) BarrierDone(err error) {
 	p.drainBacklog()
 }
 
-// nextEpoch begins an epoch on the fence that is applied now. A term can be
-// entered twice (news of its loss came after it was won again), so the base's
-// epoch counts too.
+// nextEpoch starts an epoch on the applied fence. One term can have two Planners, if the notice that leadership was lost
+// arrives after it was won again. The new epoch must therefore also exceed that of the applied fence.
 func (p *Planner) nextEpoch() {
 	p.base, p.ordinal = p.term.Base(), 0
 	if p.base.Term == p.term.Number() {
@@ -147,9 +145,9 @@ func (p *Planner) nextEpoch() {
 	p.epoch++
 }
 
-// Expire answers the operations that arrived before the given time and still
-// wait: their outcome is unknown. They stay planned; a later Done gives no second reply.
-// While envelopes are being applied, the wait is due to overload, and operations that can be are shed instead.
+// Expire fails the unfinished operations that arrived before the given time, with an unknown outcome. They stay planned,
+// and a later Done must not reply again. While envelopes are being applied the delay is due to overload, so operations in
+// the backlog are first offered a definite rejection (shedBacklog).
 func (p *Planner) Expire(before int64) {
 	p.shedBacklog(before)
 	for _, e := range p.inflight {
@@ -177,8 +175,8 @@ func (p *Planner) failOp(op Op, certain bool) {
 	}
 }
 
-// Stop ends the plan with the term: what is in flight has an unknown outcome,
-// what was refused, stale or never proposed was certainly not stored.
+// Stop fails all unfinished operations at the end of the term. Those in flight have an unknown outcome. Those that were
+// rejected, stale or never proposed were certainly not stored.
 func (p *Planner) Stop() {
 	for _, e := range p.inflight {
 		certain := e.ended && e.err != nil && !errors.Is(e.err, record.ErrUnknownOutcome)

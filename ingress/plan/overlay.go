@@ -1,12 +1,11 @@
 package plan
 
-// Overlay holds the values that differ from the applied state because the
-// change that makes them is in flight. Not safe for concurrent use. The zero
-// Overlay is ready.
+// Overlay holds planned values, each of which hides a stored row until the envelope that last changed it is applied. It is
+// not safe for concurrent use. The zero Overlay is ready.
 type Overlay[K comparable, V any] struct {
 	entries map[K]overlayEntry[V]
-	changes []overlayChange[K]
-	head    int // head of q
+	changes []overlayChange[K] // a queue in envelope order, from which Applied finds the entries to drop
+	head    int                // index of the first change that is not applied
 }
 
 type overlayEntry[V any] struct {
@@ -25,8 +24,8 @@ func (o *Overlay[K, V]) Get(k K) (v V, ok bool) {
 	return e.value, ok
 }
 
-// Put sets the planned value of k by a change in the envelope tick; ticks never
-// fall. It says whether this is the first change of k in that envelope.
+// Put sets the planned value of k as a change of the given envelope. Envelope numbers must not decrease. It reports whether
+// this is the first change of k in that envelope.
 func (o *Overlay[K, V]) Put(k K, v V, envelopeNumber uint64) (first bool) {
 	if o.entries == nil {
 		o.entries = make(map[K]overlayEntry[V])
@@ -40,8 +39,8 @@ func (o *Overlay[K, V]) Put(k K, v V, envelopeNumber uint64) (first bool) {
 	return true
 }
 
-// Applied drops every entry whose last change is in an envelope up to tick,
-// calling f (if given) for each before it goes.
+// Applied drops every entry whose last change is in the given envelope or an earlier one. If f is not nil, it is called for
+// each entry before that is dropped.
 func (o *Overlay[K, V]) Applied(envelopeNumber uint64, f func(K, V)) {
 	for o.head < len(o.changes) && o.changes[o.head].changedIn <= envelopeNumber {
 		k := o.changes[o.head].key

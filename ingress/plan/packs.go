@@ -27,12 +27,13 @@ type packStore interface {
 	ScanRows(stream record.StreamID, first, last uint64, f func(key uint64, row []byte) bool) error
 }
 
-// packs is the plan of a stream's packs. The store expands them for all reads, so only changes need it.
+// packs is the planned state of a stream's packs. A pack is one row that holds many consecutive messages, and its key is
+// the last of their sequences. The store expands packs for all reads, so only changes need this state.
 type packs struct {
-	known   []*plannedPack // by key: those with changes in flight, and those that were read ahead
-	changed []*plannedPack // the forming envelope removes records of them
-	open    *plannedPack   // it takes the next record, and is not in the forming envelope yet
-	scratch record.Message // see show
+	known   []*plannedPack // sorted by key: the packs with changes in flight, and those that were read ahead
+	changed []*plannedPack // the packs from which the open envelope removes records
+	open    *plannedPack   // the pack that takes the next record; it is not written to the open envelope yet
+	scratch record.Message // the result of withoutPayload
 }
 
 // plannedPack holds all packed messages from first to key. Without records it stands for a range of ordinary messages.
@@ -40,7 +41,7 @@ type plannedPack struct {
 	first, key uint64
 	records    []pack.Record // a removed one has no template
 	bytes      int
-	changedIn  uint64 // of the last change
+	changedIn  uint64 // number of the envelope with its last change
 	changed    bool   // it is in packs.changed
 	holes      bool   // the forming envelope removes a record other than the stream's first
 }
@@ -54,7 +55,7 @@ func (s *Stream) UsePacks() {
 	}
 }
 
-// Indexer returns what SetIndexer was given, or nil.
+// Indexer returns the argument of SetIndexer, or nil.
 //
 //nolint:ireturn // the caller knows its type
 func (s *Stream) Indexer() Indexer { return s.indexer }
@@ -82,7 +83,8 @@ func (s *Stream) StorePacked(r pack.Record) {
 	s.countStored(s.withoutPayload(&r), PackedSize(&r))
 }
 
-// unrendered is the sequence of a packed message in the tail. Its header is its template, and its payload its values.
+// unrendered is the Seq of a tail entry that stands for a packed message. The entry's Header holds the record's template,
+// and its Payload the record's values.
 const unrendered = math.MaxUint64
 
 // renderEntry returns the message that an entry of the tail stands for.
@@ -227,7 +229,7 @@ func (p *Planner) notePackReader(s *Stream) {
 	}
 }
 
-// dropUnchanged drops the packs that have no change after the envelope applied, except those that start below keep.
+// dropUnchanged drops the packs with no change after the envelope number applied, except small ones that start below keep.
 func (c *packs) dropUnchanged(applied, keep uint64) {
 	c.known = slices.DeleteFunc(c.known, func(k *plannedPack) bool {
 		return k.changedIn <= applied && (k.first >= keep || k.bytes > packReadBytes)
@@ -246,8 +248,8 @@ func (s *Stream) applyPacks(envelopeNumber uint64) {
 	})
 }
 
-// sealPacks adds the rows to d that the removals from packs make obsolete. It returns the packs that replace those with new
-// holes, which must follow d. A pack that only loses the stream's first messages stays as it is.
+// sealPacks adds to d the rows that the removals from packs make obsolete. A pack with new holes has to be written again
+// after d, so its remaining records are returned. A pack that only loses the stream's first messages stays as it is.
 func (s *Stream) sealPacks(d *command.Deletes) (remainders []plannedPack) {
 	if s.packs == nil {
 		return nil

@@ -24,7 +24,7 @@ type Config struct {
 	// Budget is the sum of Size of all operations that are not done. Default 64 MiB.
 	// AdmitOp may exceed it by a quarter.
 	Budget int
-	// Timeout is how long an operation may wait for its answer. Default 5 s, in nanoseconds.
+	// Timeout is how long an operation may wait for its reply, in nanoseconds. Default 5 s.
 	Timeout int64
 	// TailBytes bounds the in-memory tail of one stream, TailsBytes those of all
 	// streams of the group together. Defaults 8 MiB and 64 MiB. See also jobTailFactor.
@@ -65,15 +65,14 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Result is how the proposal of one envelope ended; the owner feeds it to Ended.
+// Result is the outcome of the proposal of one envelope. The owner passes it to Planner.Ended.
 type Result struct {
-	Tick uint64
+	Tick uint64 // the envelope number
 	Err  error
 }
 
-// Notify is how a Planner hears of its proposals: the functions are called from
-// other goroutines and must not block; the owner carries the values to Ended,
-// Durable and BarrierDone on its own goroutine.
+// Notify holds the owner's callbacks. Ended and Durable are called from other goroutines and must not block. The owner
+// passes their arguments to Planner.Ended and Planner.Durable on its own goroutine.
 type Notify struct {
 	Ended   func(Result)
 	Durable func(envelopeNumber uint64)
@@ -88,29 +87,31 @@ type phase uint8
 
 const (
 	planning        phase = iota
-	draining              // waits for the proposals in flight
-	awaitingBarrier       // waits for the barrier
-	suspended             // an outcome is unknown, or a read failed: only the end of the term helps
+	draining              // an envelope has failed; a rebuild waits for the other proposals in flight
+	awaitingBarrier       // the rebuild waits for BarrierDone
+	suspended             // Fatal was called; nothing more is planned in this term
 )
 
+// envelope is the bookkeeping for one Raft entry. While it is open, its commands are in Planner.builder.
 type envelope struct {
 	number          uint64
 	fence           record.Fence
-	base            record.Fence
+	base            record.Fence // set only in the first envelope of an epoch
 	id              record.ProposalID
-	ops             []Op
+	ops             []Op // the operations whose replies depend on it
 	streams         []changedStream
-	messages        int
-	unsealedBytes   int  // bytes of job rows and message IDs, which are written when it is sealed
+	messages        int  // stored and removed, weighted by messageWeight
+	unsealedBytes   int  // of job rows and message IDs, which are written when it is sealed
 	durable         bool // fsynced by the leader
-	durableReported bool // by Durable
-	ended           bool
+	durableReported bool // Planner.Durable has returned its operations
+	ended           bool // the proposal has ended, with err
 	err             error
 
 	leaderAcks bool          // see ExpectLeaderAck
 	proposedAt time.Duration // on the commit policy's clock
 }
 
+// changedStream is a stream that an envelope changes, with its planned counters when that envelope was sealed.
 type changedStream struct {
 	stream *Stream
 	state  record.StreamState
@@ -126,34 +127,34 @@ type Planner struct {
 
 	phase         phase
 	err           error
-	epoch         uint64
-	ordinal       uint64
-	base          record.Fence
-	openNumber    uint64 // of the envelope that is forming
-	appliedNumber uint64 // highest tick applied here
-	arrivals      uint64
-	held          int
+	epoch         uint64          // increases with each rebuild
+	ordinal       uint64          // envelopes proposed in this epoch
+	base          record.Fence    // the applied fence when this epoch started
+	openNumber    uint64          // number of the open envelope
+	appliedNumber uint64          // number of the last envelope that is applied on this node
+	arrivals      uint64          // operations submitted so far
+	held          int             // bytes counted against Config.Budget
 	staged        int             // the part of held that Stage has counted
 	inTransit     int             // see AdmitInTransit
-	usingReserve  map[sender]bool // who has an operation that was admitted past the budget
-	overtime      func() bool
+	usingReserve  map[sender]bool // the clients with an operation that AdmitOp admitted past the budget
+	overtime      func() bool     // see SetTimeLimit
 	progress      progress
 
 	commitPolicy *groupcommit.Policy // may be nil
 	holding      bool                // the last Flush left the open envelope open, and did not ask the Listener for changes
 
 	open           *envelope
-	builder        *command.Builder
-	inflight       []*envelope // oldest first; from ended ones on, nothing after is applied
-	failedOps      []Op
+	builder        *command.Builder                // encodes the commands of the open envelope
+	inflight       []*envelope                     // oldest first
+	failedOps      []Op                            // not stored; a rebuild plans them again, or Stop fails them
 	backlog        fair.Queue[record.StreamID, Op] // by OpBase.Lane, or its queryLane
-	orderedQueries int                             // the queries that wait there in their OpBase.Lane
+	orderedQueries int                             // the queries that wait in the backlog in their OpBase.Lane
 	streams        map[record.StreamID]*Stream
 
-	tails     list.List // of *Stream with messages in their tail, the one used last at the back
+	tails     list.List // of *Stream with messages in their tail, the most recently used at the back
 	tailBytes int
 
-	readAheads     list.List // of *stretch, the one used last at the back
+	readAheads     list.List // of *readAhead, the most recently used at the back
 	readAheadBytes int
 	prefetch       func() // see Finder.Prefetch
 	recentJobs     recentJobs
@@ -175,7 +176,7 @@ type Planner struct {
 	stopped    chan struct{}        // closed by Stop
 }
 
-// New returns a Planner for a term that has just begun (its Barrier is behind it).
+// New returns a Planner for a term that has just begun, and whose first barrier has completed.
 func New(cfg Config, term Term, store Store, listener Listener, notify Notify) *Planner {
 	p := &Planner{
 		cfg: cfg.withDefaults(), term: term, store: store, listener: listener, notify: notify,
@@ -194,24 +195,22 @@ func (p *Planner) Now() int64 { return p.term.Now() }
 // Config returns the bounds in force.
 func (p *Planner) Config() Config { return p.cfg }
 
-// Err returns why the Planner can not go on, nil while it can. The owner then
-// gives leadership away.
+// Err returns the error that has suspended the Planner, or nil. After an error the owner gives up leadership.
 func (p *Planner) Err() error { return p.err }
 
-// Tick is the tick of the envelope that is forming: what an operation returns
-// that has just written into it.
+// Tick returns the number of the open envelope. Op.Plan returns it after writing into that envelope.
 func (p *Planner) Tick() uint64 { return p.openNumber }
 
-// AppliedTick is the highest tick applied here.
+// AppliedTick returns the number of the last envelope that is applied on this node.
 func (p *Planner) AppliedTick() uint64 { return p.appliedNumber }
 
-// Builder is the envelope that is forming.
+// Builder returns the encoder of the open envelope's commands.
 func (p *Planner) Builder() *command.Builder { return p.builder }
 
-// Planning says that operations are judged now; otherwise they wait for a rebuild.
+// Planning reports whether operations can be planned. It is false during a rebuild and after Fatal.
 func (p *Planner) Planning() bool { return p.phase == planning }
 
-// Idle says that nothing is forming, in flight or waiting.
+// Idle reports whether the open envelope is empty and not held, no envelope is in flight, and the backlog is empty.
 func (p *Planner) Idle() bool {
 	return p.phase == planning && len(p.inflight) == 0 && p.backlog.Len() == 0 && p.builder.Empty() && !p.holding
 }
@@ -224,8 +223,8 @@ func (p *Planner) Settled(id record.StreamID) bool {
 		(s == nil || max(s.lastChangedIn, s.lastAwaited) <= p.appliedNumber && len(s.reads) == 0 && !s.needsSweep)
 }
 
-// Fatal records that a read of the applied state failed: nothing more is
-// planned in this term.
+// Fatal suspends the Planner for the rest of the term, for example after a failed read of the store. Err returns the first
+// such error.
 func (p *Planner) Fatal(err error) {
 	if p.err == nil {
 		p.err = err
@@ -246,10 +245,10 @@ func (p *Planner) full() bool {
 	return p.builder.Size()+p.open.unsealedBytes >= p.cfg.MaxBytes || p.open.messages >= p.cfg.MaxMessages
 }
 
-// Full says that the envelope that is forming takes no more than what is being
-// written into it: whoever gathers changes leaves the rest for the next one.
+// Full reports whether the open envelope has reached its limits. A caller with more changes keeps them for the next one.
 func (p *Planner) Full() bool { return p.full() }
 
+// planOp plans an operation, and attaches it to the envelope that its reply depends on.
 func (p *Planner) planOp(op Op) {
 	dependsOn := op.Plan(p)
 	if s := p.streams[op.Base().Lane]; s != nil {
@@ -283,7 +282,8 @@ func (p *Planner) finishOp(op Op) {
 	op.Done(p)
 }
 
-// sealAndPropose proposes the forming envelope; false if the window is full or there is nothing in it.
+// sealAndPropose completes the open envelope, proposes it to Raft and opens the next. It returns false if the Planner is
+// not planning, Config.InFlight envelopes are in flight, or the envelope is empty.
 func (p *Planner) sealAndPropose() bool {
 	if p.phase != planning || len(p.inflight) >= p.cfg.InFlight {
 		return false
@@ -320,7 +320,7 @@ func (p *Planner) sealAndPropose() bool {
 	return true
 }
 
-// markChanged registers that the forming envelope changes s.
+// markChanged records that the open envelope changes s.
 func (p *Planner) markChanged(s *Stream) {
 	if s.lastChangedIn != p.openNumber {
 		s.lastChangedIn = p.openNumber

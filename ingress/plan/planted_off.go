@@ -2,6 +2,5 @@
 
 package plan
 
-// plantEarlyAck is the place of a planted bug: what asked for a quorum is answered when
-// the leader alone has it. The test of the answers must catch it.
+// plantEarlyAck does nothing in a normal build. planted_on.go injects a bug here.
 func plantEarlyAck(*Planner, *envelope) {}

@@ -2,8 +2,8 @@
 
 package plan
 
-// plantEarlyAck is the place of a planted bug: what asked for a quorum is answered when
-// the leader alone has it. The test of the answers must catch it.
+// plantEarlyAck injects a bug that the tests must catch: operations that need a quorum are acknowledged when only the
+// leader has fsynced them.
 func plantEarlyAck(p *Planner, e *envelope) {
 	for _, op := range e.ops {
 		p.finishOp(op)

@@ -12,7 +12,7 @@ type Term interface {
 	Base() record.Fence
 	// NextID returns a proposal id that no other proposal of this boot has.
 	NextID() record.ProposalID
-	// Propose hands an entry over; it never blocks. See record.Proposal.
+	// Propose submits an entry to Raft, and never blocks. See record.Proposal.
 	Propose(p *record.Proposal)
 	// Now is the cluster time in nanoseconds.
 	Now() int64
@@ -44,14 +44,14 @@ type Index interface {
 	// Subjects calls f for the subject rows whose subject starts with prefix and
 	// is greater than after, in order, until f returns false.
 	Subjects(stream record.StreamID, prefix, after string, f func(string, record.SubjectStat) bool) error
-	// SubjectRows calls f for the rows of messages in the index of subjects, also dead ones, from one on, in
-	// the order of subject and sequence, until f returns false: those of sequences below below, and the first
-	// other one of each subject.
+	// SubjectRows calls f for the rows of the subject index, dead ones included, until f returns false. It starts at subject
+	// and from, and continues in the order of subject and sequence. Of each subject it visits the rows with a sequence less
+	// than below, and the first row after those.
 	SubjectRows(stream record.StreamID, subject string, from, below uint64, f func(subject string, seq uint64) bool) error
 	// Dedup returns sequence and time of a message id; ok is false if it has none.
 	Dedup(stream record.StreamID, id string) (seq uint64, at int64, ok bool, err error)
-	// DedupUntil calls f for the ids used from one time to another, oldest first, until f returns
-	// false; nothing older than from is left.
+	// DedupUntil calls f for the IDs used between two times, oldest first, until f returns false. The caller knows that no ID
+	// older than from is left.
 	DedupUntil(stream record.StreamID, from, until int64, f func(at int64, id string) bool) error
 }
 
@@ -61,37 +61,35 @@ type Store interface {
 	Index
 }
 
-// Listener hears what becomes of envelopes, for the parts of the plan that live
-// outside of it (consumers).
+// Listener is notified of the progress of envelopes. It serves the planned state that is kept outside this package, such as
+// that of consumers.
 type Listener interface {
-	// Gather is asked for changes before an envelope is sealed: it may write
-	// commands into the Planner's Builder. Their fate is told by tick.
+	// Gather is called before an envelope is sealed, and may write commands into the Planner's Builder. Applied or Failed
+	// later reports their outcome with the same envelope number.
 	Gather(envelopeNumber uint64)
-	// Applied: the envelope of this tick is applied here.
+	// Applied is called when an envelope is applied on this node.
 	Applied(envelopeNumber uint64)
-	// Failed: the envelope of this tick is a no-op everywhere and never will be
-	// applied; its facts have to be proposed again.
+	// Failed is called for an envelope that no replica will ever apply. Its changes have to be proposed again.
 	Failed(envelopeNumber uint64)
-	// Stored: the applied state of a stream moved.
+	// Stored is called when the applied state of a stream has changed.
 	Stored(s *Stream)
-	// Rebuilt: all planned state was dropped; what the listener keeps of plans goes
-	// too. The operations that made it are planned again after this call.
+	// Rebuilt is called when all planned state has been discarded, and the Listener must discard its own. The operations
+	// that made that state are planned again after this call.
 	Rebuilt()
-	// Removed: the message left the stream; it is not delivered any more. Messages
-	// below the stream's first sequence leave without a call when a prefix is cut.
+	// Removed is called when the removal of a message is applied. It is not called for the messages of a purged prefix
+	// (see Stream.CutBelow).
 	Removed(s *Stream, seq uint64, subject string)
 }
 
-// Op is an operation: a request that is judged against the plan.
+// Op is an operation: a request that is validated against the planned state, and may change it.
 type Op interface {
-	// Plan judges the operation and writes what follows from it. It returns the
-	// tick of the envelope that its answer rests on, 0 for none. It may be called
-	// again after a rebuild, on another state.
+	// Plan validates the operation and writes its changes into the open envelope. It returns the number of the envelope
+	// that its reply depends on, or 0 for none. After a rebuild it may be called again, on a different state.
 	Plan(p *Planner) (dependsOn uint64)
-	// Done: the envelope that the last verdict rests on is applied; answer.
+	// Done is called when the envelope that the last call of Plan returned is applied. It sends the reply.
 	Done(p *Planner)
-	// Fail: the term ended, or the operation waited too long. certain: it was
-	// not stored and never will be. It may be called before a late Done.
+	// Fail is called when the term has ended or the operation has timed out. certain means that the operation was not
+	// stored and never will be. After a timeout, Done may still follow.
 	Fail(certain bool)
 	// Base returns the bookkeeping of the operation.
 	Base() *OpBase
@@ -99,7 +97,7 @@ type Op interface {
 
 // OpBase is embedded in every operation.
 type OpBase struct {
-	// Arrived is when the operation came, nanoseconds of a monotonic clock of the owner.
+	// Arrived is the arrival time, in nanoseconds of the owner's monotonic clock.
 	Arrived int64
 	// Size counts against the admission budget, in bytes.
 	Size int
@@ -112,7 +110,7 @@ type OpBase struct {
 	ordered      bool    // a query that waits in its Lane
 	reserved     *sender // see AdmitOp
 	arrivalOrder uint64
-	failed       bool
+	failed       bool // Fail has been called
 	inTransit    bool // see AdmitInTransit
 }
 

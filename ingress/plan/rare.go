@@ -43,7 +43,7 @@ func (s *Stream) rareMatches(filters []string) (seqs []uint64, ok bool) {
 	return seqs, ok
 }
 
-// findRare asks the subject index, and gives up after maxRare matches.
+// findRare reads the matches from the subject index, and stops once it has more than maxRare.
 func (s *Stream) findRare(filters []string) (seqs []uint64) {
 	add := func(seq uint64) bool {
 		if seq <= s.applied.LastSeq {
@@ -64,7 +64,7 @@ func (s *Stream) findRare(filters []string) (seqs []uint64) {
 	return slices.Compact(seqs) // filters may overlap
 }
 
-// extendRare adds the messages that came after the memo, and gives up after maxRare matches.
+// extendRare adds the matches that are newer than the memo, and stops once it has more than maxRare.
 func (s *Stream) extendRare(memo *rareMemo) []uint64 {
 	live, _ := slices.BinarySearch(memo.seqs, s.applied.FirstSeq)
 	seqs := slices.Clone(memo.seqs[live:])

@@ -45,7 +45,7 @@ type listMemo struct {
 	filter    string
 	state     record.StreamState
 	total     int
-	bookmarks []string // the subject before each multiple of markEvery
+	bookmarks []string // the subject before each multiple of bookmarkEvery
 }
 
 const bookmarkEvery = 4096
@@ -126,7 +126,7 @@ func (s *Stream) AppliedLast(filter string) (uint64, bool) {
 		if st.Count == 0 || st.Last < s.applied.FirstSeq {
 			return true
 		}
-		if st.Last > s.applied.LastSeq { // the store is ahead of what was told
+		if st.Last > s.applied.LastSeq { // the store is ahead of the Planner
 			st.Last, _ = s.AppliedLastOf(subject, s.applied.LastSeq)
 		}
 		last = max(last, st.Last)
@@ -167,7 +167,7 @@ func (s *Stream) searchAll(from uint64, filters []string) *record.Message {
 }
 
 // AppliedAt returns the sequence of the first applied message at or after a time.
-// Times rise with sequences, so it is a search by halves.
+// Times rise with sequences, so it uses a binary search.
 func (s *Stream) AppliedAt(at int64) (uint64, bool) {
 	low, high := s.applied.FirstSeq, s.applied.LastSeq+1
 	for low < high {
@@ -192,10 +192,9 @@ func (s *Stream) AppliedAt(at int64) (uint64, bool) {
 // tailRowsPerRow is how many entries of the tail cost as much as a row of the store.
 const tailRowsPerRow = 4
 
-// Search returns the first message at or above from in the applied state that
-// matches one of the filters (none = every message). After looking at limit
-// messages it returns nil and the sequence to go on from; one above the last
-// sequence means that there is none.
+// Search returns the first applied message at or above from that matches one of the filters (none = every message), and
+// the sequence to continue from. It returns nil after passing about limit messages. If there is no match at all, it returns
+// nil and a sequence above the last one.
 func (s *Stream) Search(from uint64, filters []string, limit int) (*record.Message, uint64) {
 	from = max(from, s.applied.FirstSeq)
 	last := s.applied.LastSeq
@@ -236,9 +235,8 @@ func matchesAny(filters []string, subject string) bool {
 	return false
 }
 
-// SubjectsAbove returns subjects after a cursor with more than n planned messages,
-// looking at up to rows of them; next is the cursor to go on from, and end says that
-// there is nothing beyond it.
+// SubjectsAbove returns the subjects after a cursor that have more than n planned messages. It checks up to rows subjects.
+// next is the cursor to continue from, and end reports that no subject follows it.
 func (s *Stream) SubjectsAbove(n uint64, after string, rows int) (over []string, next string, end bool) {
 	next, end = after, true
 	above := func(st record.SubjectStat) bool { return st.Count > n && st.Last >= s.state.FirstSeq }
@@ -271,7 +269,7 @@ func (s *Stream) SubjectsAbove(n uint64, after string, rows int) (over []string,
 }
 
 // AppliedLastOf returns the last applied sequence at or below upTo that holds a
-// message of exactly this subject. A message counts until the Listener is told of its removal.
+// message of exactly this subject. A message counts until the Listener is notified of its removal.
 func (s *Stream) AppliedLastOf(subject string, upTo uint64) (uint64, bool) {
 	upTo = min(upTo, s.applied.LastSeq)
 	last := max(s.lastStored(subject, upTo), s.lastPendingRemoval(subject, upTo))
@@ -294,10 +292,10 @@ func (s *Stream) lastStored(subject string, upTo uint64) uint64 {
 	return seq
 }
 
-// pendingRemovals indexes the removals in flight by subject. It is built on demand and lasts until the next envelope is applied.
+// pendingRemovals indexes the removals in flight by subject. It is built on demand, and dropped when an envelope is applied.
 type pendingRemovals struct {
 	bySubject map[string][]uint64
-	notifying uint64 // the removal that the Listener is being told of
+	notifying uint64 // the sequence for which Listener.Removed is being called
 }
 
 func (u *pendingRemovals) add(subject string, seq uint64) {

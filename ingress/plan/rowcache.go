@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// A window first reads firstRead rows. Each time a seek reaches its end it reads stretchGrowth times as many, up to
+	// A window first reads firstRead rows. Each time a seek reaches its end it reads readAheadGrowth times as many, up to
 	// maxRead.
 	firstRead = 4
 	maxRead   = 256
@@ -24,12 +24,12 @@ type jobRow struct {
 
 func compareRow(row jobRow, key string) int { return strings.Compare(row.key, key) }
 
-// rowWindow holds all planned rows of a job index from one key to before another.
+// rowWindow holds all planned rows of a job index with from ≤ key < to.
 type rowWindow struct {
 	from, to string
 	rows     []jobRow
-	readSize int    // of the next read
-	lastUse  uint64 // see rowCache.uses
+	readSize int    // rows of the next read
+	lastUse  uint64 // rowCache.uses at that time
 }
 
 func (w *rowWindow) search(key string) (int, bool) {
@@ -43,8 +43,8 @@ func (w *rowWindow) get(key string) ([]byte, bool) {
 	return nil, false
 }
 
-// rowCache saves the seeks of a job index their iterators, each of which costs as much as dozens of rows. Every change
-// is written through, so it is valid until the plan is rebuilt.
+// rowCache caches ranges of a job index, so that most seeks need no iterator, which costs as much as dozens of rows. Every
+// change is written through, so it is valid until the plan is rebuilt.
 type rowCache struct {
 	windows []*rowWindow // disjoint, in order
 	rows    int
@@ -67,7 +67,8 @@ func (c *rowCache) windowOf(key string) *rowWindow {
 	return c.windows[i]
 }
 
-// openWindow returns a window that ends at a key which none covers, and how far it may be extended, at most to limit.
+// openWindow takes a key that no window covers. It returns the window that ends at that key, creating an empty one if
+// needed, and the key up to which it may be extended, at most limit.
 func (c *rowCache) openWindow(key, limit string) (*rowWindow, string) {
 	c.evict()
 	i := c.indexAfter(key)

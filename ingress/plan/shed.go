@@ -6,8 +6,9 @@ type progress struct {
 	at            int64
 }
 
-// shedBacklog offers the operations in the backlog that arrived before the given time a definite rejection. Without recent
-// progress it does nothing: the group may have another leader, which may have received them too.
+// shedBacklog calls Shed, a definite rejection, on the operations in the backlog that have that method and arrived before
+// the given time. If no envelope was applied recently it does nothing, because the group may have another leader, which may
+// have received them too.
 func (p *Planner) shedBacklog(before int64) {
 	if p.appliedNumber != p.progress.appliedNumber {
 		p.progress = progress{p.appliedNumber, before}

@@ -15,38 +15,41 @@ type Stream struct {
 	ID record.StreamID
 
 	planner    *Planner
-	applied    record.StreamState
-	state      record.StreamState
+	applied    record.StreamState // the applied counters
+	state      record.StreamState // the planned counters
 	tail       Tail
-	readAheads []*readAhead // the one read last at the end
+	readAheads []*readAhead // oldest first
 
 	subjects Overlay[string, record.SubjectStat]
-	dedup    Overlay[string, dedupEntry]
-	deleted  Overlay[uint64, string] // sequence → subject
+	dedup    Overlay[string, dedupEntry] // by message ID, below feature level 5
+	deleted  Overlay[uint64, string]     // sequence → subject
 	filters  keyFilters
 
-	lastChangedIn   uint64 // tick of the last envelope with a change
-	lastAwaited     uint64 // tick of the last envelope that an operation of its lane waits for
-	deleteFrom      uint64 // first sequence that may still have a row below state.FirstSeq
+	lastChangedIn uint64 // number of the last envelope that changes the stream
+	lastAwaited   uint64 // number of the last envelope that an operation of its lane waits for
+
+	// The changes of the open envelope that sealChanges has yet to write.
+	deleteFrom      uint64 // the rows from here to below state.FirstSeq are deleted as one range
 	changedSubjects []string
 	removed         []removal
 	indexPuts       []command.IndexEntry
 	indexDeletes    []command.IndexEntry
-	gone            bool
-	fanout          int  // see SetFanout
-	frozen          bool // a copy that a Read uses on another goroutine
 
-	mayHaveIDs   bool  // it may have message ids
-	idsTrimmedTo int64 // no message id older than this is left
+	gone   bool // its deletion is planned, or it is detached
+	fanout int  // see SetFanout
+	frozen bool // a copy that a Read uses on another goroutine
+
+	mayHaveIDs   bool  // see HasIDs
+	idsTrimmedTo int64 // no message ID older than this time is left
 	lastIDLookup idLookup
-	purgedIn     uint64 // of the last purge of everything in flight
-	needsSweep   bool   // such a purge is applied, its rows are not swept
+	purgedIn     uint64 // number of the envelope with the last unapplied purgePrefix, or 0
+	needsSweep   bool   // such a purge is applied, and TakeDead has not reported it yet
 
 	generations *generations // see idGenerations
 
 	purgedBelow uint64 // see CutBelow
 
-	// Skipped is that of the stream's description. The next message is stored after these sequences.
+	// Skipped is a copy of StreamDescription.Skipped. The next message is stored after these sequences.
 	Skipped SkippedSeqs
 
 	timerOf func(*record.Message) record.Timer // see SetTimerRule
@@ -65,7 +68,7 @@ type Stream struct {
 	rareMemos       []rareMemo
 	listMemo        listMemo
 	countMemo       countMemo
-	lastGap         gap // of the last search of the index
+	lastGap         gap
 
 	occupancy *occupancy // see loadOccupancy
 
@@ -79,7 +82,7 @@ type removal struct {
 	packed  bool
 }
 
-// Open returns the plan of a stream, loading its counters on first touch. It
+// Open returns the plan of a stream, and loads its counters on first use. It
 // returns record.ErrNotFound for a stream that the group does not hold.
 func (p *Planner) Open(id record.StreamID) (*Stream, error) {
 	if s, ok := p.streams[id]; ok {
@@ -125,7 +128,7 @@ func (s *Stream) Delete() {
 	s.planner.builder.DeleteStream(s.ID)
 }
 
-// Forget drops the plan of a stream that is gone, or that nobody needs loaded.
+// Forget drops the plan of a stream that is deleted or no longer needs to be loaded.
 func (p *Planner) Forget(id record.StreamID) {
 	if s := p.streams[id]; s != nil {
 		p.untrackTail(s)
@@ -146,13 +149,13 @@ func (p *Planner) Detach(id record.StreamID) {
 	p.subjectMemo, p.jobRowMemo, p.recentJobs = memo[record.SubjectStat]{}, memo[[]byte]{}, recentJobs{}
 }
 
-// State is the planned counters.
+// State returns the planned counters.
 func (s *Stream) State() record.StreamState { return s.state }
 
-// Applied is the applied counters.
+// Applied returns the applied counters.
 func (s *Stream) Applied() record.StreamState { return s.applied }
 
-// Rests is the tick that an answer about the planned state of s rests on.
+// Rests returns the number of the last envelope that changes s. A reply about the planned state of s depends on it.
 func (s *Stream) Rests() uint64 { return s.lastChangedIn }
 
 // NewConsumer plans the use of the next consumer id.
@@ -169,14 +172,13 @@ func (s *Stream) SubjectStat(subject string) record.SubjectStat {
 		st = s.storedStat(subject)
 	}
 	if st.Count == 0 || st.Last < s.state.FirstSeq {
-		return record.SubjectStat{} // absent, or dead: its messages went with a prefix
+		return record.SubjectStat{} // absent, or a dead row that a purge has left
 	}
 	return st
 }
 
-// SubjectRows calls f for the planned rows of the subjects that start with
-// prefix, in no order, until f returns false. It reads the applied rows in one
-// go: the caller bounds it by the prefix.
+// SubjectRows calls f for the planned rows of the subjects that start with prefix, in no order, until f returns false. It
+// reads all their stored rows in one scan, so the caller must choose a prefix that bounds them.
 func (s *Stream) SubjectRows(prefix string, f func(string, record.SubjectStat) bool) {
 	stop := false
 	err := s.planner.store.Subjects(s.ID, prefix, "", func(subject string, st record.SubjectStat) bool {
@@ -216,8 +218,8 @@ func (s *Stream) NextTime() int64 { return max(s.state.LastTime+1, s.planner.Now
 // NextSeq is the sequence that the next message gets.
 func (s *Stream) NextSeq() uint64 { return max(s.state.LastSeq, s.Skipped.Last) + 1 }
 
-// Store plans the next message and returns it. header and payload are kept, not
-// copied. id, if not empty, is remembered for duplicates.
+// Store plans the next message, by adding it to the open envelope's StoreBatch command, and returns it. header and payload
+// are kept, not copied. id, if not empty, is recorded for duplicate detection.
 func (s *Stream) Store(subject string, header, payload []byte, id string) *record.Message {
 	s.SkipTo(s.Skipped.Last, 0)
 	m := &record.Message{
@@ -227,7 +229,8 @@ func (s *Stream) Store(subject string, header, payload []byte, id string) *recor
 	return m
 }
 
-// addToStoreBatch plans a message that has the next sequence.
+// addToStoreBatch appends a message that has the next sequence to the open envelope's StoreBatch command, and to the
+// planned state.
 func (s *Stream) addToStoreBatch(m *record.Message, id string) {
 	subject, header, payload := m.Subject, m.Header, m.Payload
 	item := command.Item{Seq: m.Seq, Hash: record.SubjectHash(subject)}
@@ -269,8 +272,7 @@ func (s *Stream) countStored(m *record.Message, size uint64) {
 	}
 }
 
-// StoredSize is what a message counts in max_bytes and in the stream's bytes:
-// the accounting of a JetStream file store.
+// StoredSize returns the bytes that a message counts in max_bytes and in the stream's size, as in a JetStream file store.
 func StoredSize(subject string, header, payload []byte) uint64 {
 	n := 30 + len(subject) + len(header) + len(payload)
 	if len(header) > 0 {
@@ -290,8 +292,8 @@ func (s *Stream) Planned(seq uint64) *record.Message {
 	return s.loadMessage(seq)
 }
 
-// Get returns the message of seq in the applied state, nil if there is none. A
-// removal in flight does not hide it: it may come to nothing.
+// Get returns the message of seq in the applied state, nil if there is none. A removal in flight does not hide it, because
+// that envelope may fail.
 func (s *Stream) Get(seq uint64) *record.Message {
 	if seq < s.applied.FirstSeq || seq > s.applied.LastSeq {
 		return nil
@@ -299,6 +301,7 @@ func (s *Stream) Get(seq uint64) *record.Message {
 	return s.loadMessage(seq)
 }
 
+// loadMessage looks for a message in the tail, the caches and then the store.
 func (s *Stream) loadMessage(seq uint64) *record.Message {
 	if m, known := s.tail.Get(seq); known {
 		return m
@@ -331,7 +334,8 @@ func (s *Stream) parseMessage(seq uint64, b []byte) *record.Message {
 	return &m
 }
 
-// Remove plans the removal of the message of seq; false if there is none.
+// Remove plans the removal of the message of seq, and returns false if there is none. When the envelope is sealed, the
+// stream's removals become one DeleteBatch command.
 func (s *Stream) Remove(seq uint64) bool {
 	m := s.RemoveJob(seq)
 	if m != nil && s.indexer != nil {
@@ -415,14 +419,13 @@ func (s *Stream) advanceFirstSeq(from uint64) {
 	}
 	m := s.nextPlanned(from, s.state.LastSeq)
 	if m == nil {
-		return // a failed read, told by Fatal
+		return // a read has failed, and Fatal was called
 	}
 	s.state.FirstSeq, s.state.FirstTime = m.Seq, m.Time
 }
 
-// PurgeAll plans the removal of every message: O(1), the rows below the new
-// first sequence are dead until they are swept (TakeDead, Sweep). It returns how
-// many messages there were.
+// PurgeAll plans the removal of every message in constant time, and returns their number. Their index rows stay, dead,
+// until they are swept (TakeDead, Sweep).
 func (s *Stream) PurgeAll() uint64 {
 	n := s.state.Messages
 	s.planner.markChanged(s)
@@ -435,10 +438,10 @@ func (s *Stream) PurgeAll() uint64 {
 	if s.indexer != nil { // an empty job queue may still have batches
 		s.indexer.Purged()
 	}
-	return n // the rows of subjects stay, dead: the sweep finds by them what else is dead
+	return n
 }
 
-// Due plans a due row: what falls due at bucket (nanoseconds) under a ticket.
+// Due plans a row of the due index, which says that ticket is due at the time bucket, in nanoseconds.
 func (s *Stream) Due(kind uint8, bucket int64, ticket uint64) {
 	s.planner.markChanged(s)
 	s.indexPuts = append(s.indexPuts, command.IndexEntry{

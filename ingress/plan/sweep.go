@@ -37,11 +37,11 @@ const (
 // sweepRows bounds the rows, deleted ones included, that one step of a sweep passes.
 const sweepRows = 4 * stepRows
 
-// maxCursor is what a Sweep command holds.
+// maxCursor is the size of the longest cursor that a Sweep command can hold.
 const maxCursor = 1<<16 - 1
 
-// PutSweep plans the row that stands for long work that is not done, with its cursor.
-// One that is too long is left out: the next leader begins anew.
+// PutSweep plans the row of an unfinished background task, with its cursor. A cursor that is too long is omitted, and the
+// next leader then starts the task from the beginning.
 func (s *Stream) PutSweep(kind uint8, cursor []byte) {
 	if len(cursor) > maxCursor {
 		cursor = nil
@@ -62,15 +62,15 @@ func (s *Stream) SweepCursor(kind uint8) []byte {
 	return cursor
 }
 
-// EndSweep plans the removal of the row of long work that is done.
+// EndSweep plans the removal of the row of a finished background task.
 func (s *Stream) EndSweep(kind uint8) {
 	s.planner.markChanged(s)
 	s.planner.builder.Sweep(&command.SweepStep{Stream: s.ID, Kind: kind, Done: true})
 }
 
-// SweepCursor is how far a sweep has come. First go the rows of messages in the index of
-// subjects: those before Seq of Subject are done, and with a Seq and no Subject all of
-// them. Then go the counters of subjects: those up to After are done.
+// SweepCursor is the position of a sweep, which has two phases. The first passes the subject index, and continues at the
+// row of Subject and Seq. A Seq without a Subject means that this phase is done. The second passes the counters of the
+// subjects, and continues behind the subject After.
 type SweepCursor struct {
 	After, Subject string
 	Seq            uint64
@@ -85,8 +85,7 @@ func (c SweepCursor) Encode() []byte {
 	return binary.AppendUvarint(b, c.Seq)
 }
 
-// ParseSweepCursor reads what Encode wrote; an empty one is the begin. Errors wrap
-// record.ErrFormat.
+// ParseSweepCursor decodes the result of Encode. An empty cursor is the start. Errors wrap record.ErrFormat.
 func ParseSweepCursor(b []byte) (SweepCursor, error) {
 	if len(b) == 0 {
 		return SweepCursor{}, nil
@@ -96,15 +95,15 @@ func ParseSweepCursor(b []byte) (SweepCursor, error) {
 	return c, r.checkEnd("sweep cursor")
 }
 
-// PurgeCursor is a purge of a part of a stream, and how far it has come.
+// PurgeCursor describes a purge of a part of a stream, and its progress.
 type PurgeCursor struct {
 	// Filter is the subject that is purged, empty for all.
 	Filter string
-	// From is where the next step begins, UpTo the last sequence that may go.
+	// From is the sequence at which the next step begins, and UpTo the last one that may be removed.
 	From, UpTo uint64
-	// Purged counts the messages that went.
+	// Purged counts the messages removed so far.
 	Purged uint64
-	// Reply is where the answer goes, until Deadline (nanoseconds since 1970).
+	// Reply is the subject for the reply, which is sent only until Deadline (nanoseconds since 1970).
 	Reply    string
 	Deadline int64
 }
@@ -119,7 +118,7 @@ func (c *PurgeCursor) Encode() []byte {
 	return binary.AppendUvarint(b, uint64(c.Deadline))
 }
 
-// ParsePurgeCursor reads what Encode wrote. Errors wrap record.ErrFormat.
+// ParsePurgeCursor decodes the result of Encode. Errors wrap record.ErrFormat.
 func ParsePurgeCursor(b []byte) (PurgeCursor, error) {
 	r := cursorReader{rest: b}
 	c := PurgeCursor{
@@ -167,27 +166,24 @@ func (r *cursorReader) checkEnd(what string) error {
 	return nil
 }
 
-// TakeDead says that a purge of everything was applied since the last call, and
-// left dead rows to sweep.
+// TakeDead reports whether a PurgeAll or PurgeBelow was applied since the last call, and left dead rows for Sweep.
 func (s *Stream) TakeDead() bool {
 	dead := s.needsSweep
 	s.needsSweep = false
 	return dead
 }
 
-// SweepLimit bounds one step of a sweep: the rows that it removes, and the subjects
-// that it looks at and leaves.
+// SweepLimit bounds one step of a sweep: the rows that it removes, and the subjects that it checks and keeps.
 type SweepLimit struct{ Rows, Subjects int }
 
 func (l SweepLimit) exhausted() bool { return l.Rows <= 0 || l.Subjects <= 0 }
 
-// Sweep plans the removal of rows of messages below the first sequence, which a
-// purge of everything left behind: those in the index of subjects, and the counters
-// of subjects that have no message any more. The index is read by itself: the
-// counters of a subject go with its last message, its dead rows do not. A step goes
-// on from a cursor, and returns the next one and whether there is more to do. The
-// sweep's own row is planned with it, so that another leader can go on; a step that
-// only looked writes none.
+// Sweep plans one step of the removal of the dead rows that a purge left below the first sequence: rows of the subject
+// index, and the counters of subjects without messages. The index is scanned separately from the counters, because a
+// subject's counters are deleted with its last message while its dead index rows are not.
+//
+// The step starts at a cursor, and returns the next cursor and whether there is more to do. It plans the sweep's own row
+// too, so that another leader can continue, unless it has removed nothing and is not the last.
 func (s *Stream) Sweep(at SweepCursor, limit SweepLimit) (next SweepCursor, more bool) {
 	left := limit
 	if next = at; !at.rowsDone() {
@@ -199,7 +195,7 @@ func (s *Stream) Sweep(at SweepCursor, limit SweepLimit) (next SweepCursor, more
 	switch {
 	case more && left.Rows == limit.Rows:
 		return next, true
-	case s.needsSweep || s.purgedIn != 0: // another purge waits to be swept, from the begin
+	case s.needsSweep || s.purgedIn != 0: // a later purge needs a sweep from the start
 		s.PutSweep(SweepDead, nil)
 	case more:
 		s.PutSweep(SweepDead, next.Encode())

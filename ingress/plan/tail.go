@@ -2,9 +2,8 @@ package plan
 
 import "github.com/holdfast-mq/holdfast/storage/record"
 
-// Tail keeps the newest messages of a stream in memory, without gaps in
-// sequence from its first one: the part of a stream that its consumers read
-// most. A sequence without a message (absent, removed) is a nil entry.
+// Tail keeps the newest messages of a stream in memory, because consumers read those most. It has an entry for every
+// sequence from Base on. The entry of a sequence without a message is nil.
 type Tail struct {
 	base  uint64 // sequence of msgs[0]
 	msgs  []*record.Message
@@ -13,9 +12,9 @@ type Tail struct {
 }
 
 const (
-	tailEntryBytes = 64 // what an entry costs beside its bytes
-	// gapFactor and gapSlack bound the entries for each one that holds a message: one old
-	// message must not keep an entry for everything that came and went after it.
+	tailEntryBytes = 64 // overhead of an entry
+	// gapFactor and gapSlack bound the number of entries per message, so that one old message does not keep a nil entry for
+	// every later message that has been removed.
 	gapFactor = 4
 	gapSlack  = 1024
 )
@@ -30,7 +29,7 @@ func tailSize(m *record.Message) int {
 // Start empties the tail; the next message appended has sequence next.
 func (t *Tail) Start(next uint64) { *t = Tail{base: next, msgs: t.msgs[:0]} }
 
-// Append adds the message of the next sequence; nil for a consumed one.
+// Append adds the message of the next sequence, or nil if that sequence is skipped.
 func (t *Tail) Append(m *record.Message) {
 	t.msgs = append(t.msgs, m)
 	t.bytes += tailSize(m)
@@ -39,10 +38,10 @@ func (t *Tail) Append(m *record.Message) {
 	}
 }
 
-// Base returns the first sequence that the tail knows about.
+// Base returns the first sequence that the tail covers.
 func (t *Tail) Base() uint64 { return t.base }
 
-// Get returns the message of seq, nil if it has none, and whether the tail knows.
+// Get returns the message of seq, or nil if there is none. known reports whether the tail covers seq.
 func (t *Tail) Get(seq uint64) (m *record.Message, known bool) {
 	m, known = t.peek(seq)
 	return renderEntry(seq, m), known
@@ -83,9 +82,8 @@ func (t *Tail) Cut(seq uint64) {
 	}
 }
 
-// Evict drops the oldest entries, none above applied, until the tail holds at
-// most limit bytes and not too many entries for its messages; leading nil entries
-// go in any case. It returns the bytes freed.
+// Evict drops the oldest entries, but none above the sequence applied, until the tail holds at most limit bytes and not too
+// many nil entries. Leading nil entries are always dropped. It returns the bytes freed.
 func (t *Tail) Evict(limit int, applied uint64) int {
 	before, n := t.bytes, 0
 	for n < len(t.msgs) && t.base+uint64(n) <= applied &&
@@ -104,5 +102,5 @@ func (t *Tail) Evict(limit int, applied uint64) int {
 	return before - t.bytes
 }
 
-// Bytes returns what the tail holds, in bytes of messages.
+// Bytes returns the size of the messages in the tail.
 func (t *Tail) Bytes() int { return t.bytes }

@@ -132,8 +132,8 @@ func (s *Stream) Timeline() *timeline.Timeline {
 	return nil
 }
 
-// dropTimer plans the removal of a timer, unless that was the last thing planned: a handler that removes the message
-// names the row a second time.
+// dropTimer plans the removal of a timer. It skips a repetition of the previous call, which happens when FireTimers drops a
+// timer and its handler then removes the message.
 func (s *Stream) dropTimer(timer record.Timer) {
 	c := &s.timers.unsealed
 	if n := len(c.Deletes); timer.At != 0 && (n == 0 || c.Deletes[n-1] != timer) {
@@ -154,9 +154,9 @@ func (s *Stream) resetTimers(keep []*record.Message) {
 	}
 }
 
-// FireTimers takes the timers that are due at now, in order, and plans the removal of each in the same envelope as
-// whatever fire plans for it. It stops when spent returns true, and after a bounded number of rows; NextTimer tells
-// what is left. The envelope of one call must be applied before the next call.
+// FireTimers calls fire for the timers that are due at now, in order, and plans the removal of each in the same envelope as
+// the changes of fire. It stops when spent returns true, and after a bounded number of rows; NextTimer reports whether any
+// are left. The envelope of one call must be applied before the next call.
 func (s *Stream) FireTimers(now int64, spent func() bool, fire func(record.Timer, *record.Message)) {
 	store, ok := s.planner.store.(timerStore)
 	if next := s.NextTimer(); !ok || next == 0 || next > now {
@@ -189,8 +189,8 @@ func (s *Stream) FireTimers(now int64, spent func() bool, fire func(record.Timer
 	s.moveTimerFloor(next)
 }
 
-// ScanTimers calls f for a bounded number of the applied timers from one on, in order. more says that others follow from
-// next on.
+// ScanTimers calls f for a bounded number of the applied timers at or after from, in order. If more is true, the scan
+// continues at next.
 func (s *Stream) ScanTimers(from record.Timer, f func(record.Timer)) (next record.Timer, more bool) {
 	store, ok := s.planner.store.(timerStore)
 	if !ok || s.NextTimer() == 0 {
@@ -209,7 +209,7 @@ func (s *Stream) ScanTimers(from record.Timer, f func(record.Timer)) (next recor
 	return *resume, true
 }
 
-// sealTimers writes what the forming envelope changes of the timers.
+// sealTimers writes the open envelope's changes of the timers and of their sweep row.
 func (s *Stream) sealTimers() {
 	t, b := &s.timers, s.planner.builder
 	if c := &t.unsealed; c.Clear || len(c.Puts)+len(c.Deletes) > 0 {
