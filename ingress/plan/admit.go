@@ -69,7 +69,8 @@ func (p *Planner) AdmitOp(op *OpBase, reply string) bool {
 		if p.usingReserve[from] || free < 3*op.Size { // large messages leave room for small ones
 			return false
 		}
-		p.usingReserve[from], op.reserved = true, new(from)
+		p.usingReserve[from] = true
+		op.reserved = new(from)
 	}
 	p.held += op.Size
 	return true

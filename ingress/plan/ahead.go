@@ -118,8 +118,10 @@ func (s *Stream) removeFromReadAheads(seq uint64) {
 			if i, ok := r.indexOf(seq); ok {
 				r.bytes -= tailSize(r.msgs[i])
 				s.planner.readAheadBytes -= tailSize(r.msgs[i])
-				copy(r.msgs[1:], r.msgs[:i]) // the oldest messages go first
-				r.msgs[0], r.msgs = nil, r.msgs[1:]
+				// Messages are mostly removed oldest first, so shifting the ones before i is cheapest.
+				copy(r.msgs[1:], r.msgs[:i])
+				r.msgs[0] = nil
+				r.msgs = r.msgs[1:]
 			}
 		}
 	}
@@ -131,13 +133,14 @@ func (s *Stream) removeFromReadAheads(seq uint64) {
 //   - No match yet: more is true, because it has passed limit rows. The caller continues at next.
 //   - No match below the tail: m is nil, and more is false.
 func (s *Stream) searchStore(from uint64, filters []string, limit int) (m *record.Message, next uint64, more bool) {
-	size := 1
+	// Follow the cached ranges. Each one that the reader has used up makes the next read longer.
+	maxMessages := 1
 	for r := s.findReadAhead(filters, from); r != nil; r = s.findReadAhead(filters, from) {
 		s.planner.readAheads.MoveToBack(r.element)
 		if m := r.firstFrom(from); m != nil {
 			return m, m.Seq + 1, false
 		}
-		size = min(r.maxMessages*readAheadGrowth, maxReadAheadMessages)
+		maxMessages = min(r.maxMessages*readAheadGrowth, maxReadAheadMessages)
 		if from == r.high {
 			break
 		}
@@ -146,7 +149,9 @@ func (s *Stream) searchStore(from uint64, filters []string, limit int) (m *recor
 	if from >= s.tail.Base() {
 		return nil, s.tail.Base(), false
 	}
-	r := &readAhead{stream: s, filters: slices.Clone(filters), low: from, maxMessages: size}
+
+	// The cache ends at from, so read the store from there.
+	r := &readAhead{stream: s, filters: slices.Clone(filters), low: from, maxMessages: maxMessages}
 	if isLiteral(filters) {
 		r.high, more = s.fillBySubject(r, filters[0], limit)
 	} else {
@@ -168,7 +173,8 @@ func (s *Stream) fillByScan(r *readAhead, limit int) (high uint64, more bool) {
 		if seq >= s.tail.Base() {
 			return false
 		}
-		if scanned++; scanned > limit {
+		scanned++
+		if scanned > limit {
 			high, more = seq, true
 			return false
 		}
@@ -184,13 +190,15 @@ func (s *Stream) fillByScan(r *readAhead, limit int) (high uint64, more bool) {
 		if m == nil {
 			return false
 		}
-		if r.add(m) {
+		if full := r.add(m); full {
 			high = seq + 1
 			return false
 		}
 		return true
 	}
-	if stopped := s.scanLimited(limit, func(store Store) error { return store.Scan(s.ID, r.low, visit) }); stopped != nil && stopped.Seq < high {
+	// visit counts only live rows. scanLimited also interrupts a scan that passes too many deleted ones.
+	stopped := s.scanLimited(limit, func(store Store) error { return store.Scan(s.ID, r.low, visit) })
+	if stopped != nil && stopped.Seq < high {
 		return stopped.Seq + 1, true
 	}
 	return high, more
@@ -215,12 +223,14 @@ func (s *Stream) fillBySubject(r *readAhead, subject string, limit int) (high ui
 	}
 	for _, seq := range seqs {
 		m, err := s.planner.store.Message(s.ID, seq)
-		switch {
-		case errors.Is(err, record.ErrNotFound):
-		case err != nil:
-			s.planner.Fatal(err)
+		if errors.Is(err, record.ErrNotFound) {
+			continue
+		}
+		if s.fatalIf(err) {
 			return high, false
-		case r.add(&m) && seq < seqs[len(seqs)-1]:
+		}
+		full := r.add(&m)
+		if full && seq < seqs[len(seqs)-1] {
 			return seq + 1, false
 		}
 	}

@@ -127,24 +127,35 @@ func (s *Stream) discardPlan(p *Planner) bool {
 		}
 		return false
 	}
-	s.applied, s.state, s.deleteFrom = st, st, st.FirstSeq
+	s.applied, s.state = st, st
+	s.deleteFrom = st.FirstSeq
 	// An applied purge may have left its sweep to a later purge, which has now failed.
-	s.needsSweep, s.purgedIn = s.needsSweep || s.purgedIn != 0, 0
+	s.needsSweep = s.needsSweep || s.purgedIn != 0
+	s.purgedIn = 0
 	s.subjects.Reset()
 	s.dedup.Reset()
 	s.generations, s.occupancy = nil, nil
 	s.deleted.Reset()
 	if s.jobIndex != nil {
-		*s.jobIndex, s.links = *newJobIndex(s), links{}
+		*s.jobIndex = *newJobIndex(s)
+		s.links = links{}
 	}
 	if s.packs != nil {
 		*s.packs = packs{}
 	}
 	s.dropReadAheads()
 	s.tail.Cut(st.LastSeq)
-	s.changedSubjects, s.removed, s.indexPuts, s.indexDeletes = nil, nil, nil, nil
-	s.lastChangedIn, s.idsTrimmedTo, s.gone, s.mayHaveIDs, s.lastIDLookup = 0, 0, false, true, idLookup{}
-	s.countMemo, s.lastGap, s.pendingRemovals, s.timers = countMemo{}, gap{}, pendingRemovals{}, timers{}
+	s.changedSubjects, s.removed = nil, nil
+	s.indexPuts, s.indexDeletes = nil, nil
+	s.lastChangedIn = 0
+	s.gone = false
+	s.mayHaveIDs = true
+	s.idsTrimmedTo = 0
+	s.lastIDLookup = idLookup{}
+	s.countMemo = countMemo{}
+	s.lastGap = gap{}
+	s.pendingRemovals = pendingRemovals{}
+	s.timers = timers{}
 	p.trackTail(s)
 	return true
 }

@@ -131,9 +131,13 @@ func (s *Stream) TryRead(run func(*Stream)) bool {
 // copyOn returns a copy of the stream that reads through view. It shares the tail and the overlays.
 func (s *Stream) copyOn(view record.View) *Stream {
 	return &Stream{
-		ID: s.ID, planner: &Planner{cfg: s.planner.cfg, store: viewStore{view, unviewed{s.planner.store}}, appliedNumber: s.planner.appliedNumber},
+		ID: s.ID,
+		planner: &Planner{
+			cfg: s.planner.cfg, store: viewStore{view, unviewed{s.planner.store}}, appliedNumber: s.planner.appliedNumber,
+		},
 		applied: s.applied, state: s.state, tail: s.tail, subjects: s.subjects, deleted: s.deleted,
-		pendingRemovals: pendingRemovals{notifying: s.pendingRemovals.notifying}, rareMemos: s.rareMemos, listMemo: s.listMemo, countMemo: s.countMemo,
+		pendingRemovals: pendingRemovals{notifying: s.pendingRemovals.notifying},
+		rareMemos:       s.rareMemos, listMemo: s.listMemo, countMemo: s.countMemo,
 	}
 }
 
@@ -151,7 +155,9 @@ func (s *Stream) frozenCopy(view record.View) *Stream {
 // adoptMemos takes the cached results from a copy that a Read has used. If the copy's read failed, it calls Fatal instead.
 func (s *Stream) adoptMemos(c *Stream) {
 	if !s.fatalIf(c.planner.err) {
-		s.rareMemos, s.listMemo, s.countMemo = c.rareMemos, c.listMemo, c.countMemo
+		s.rareMemos = c.rareMemos
+		s.listMemo = c.listMemo
+		s.countMemo = c.countMemo
 	}
 }
 

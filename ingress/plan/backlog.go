@@ -51,14 +51,23 @@ func (p *Planner) followsBacklog(b *OpBase) bool {
 
 func (p *Planner) addToBacklog(op Op) {
 	b := op.Base()
-	if b.ordered = b.Query && p.followsBacklog(b); b.ordered {
+	b.ordered = b.Query && p.followsBacklog(b)
+	if b.ordered {
 		p.orderedQueries++
 	}
 	p.backlog.Push(b.waitingLane(), op, b.Size)
 }
 
 // makeRoom reports whether an operation can be planned now. If the open envelope is full, it tries to propose it first.
-func (p *Planner) makeRoom() bool { return p.phase == planning && (!p.full() || p.sealAndPropose()) }
+func (p *Planner) makeRoom() bool {
+	if p.phase != planning {
+		return false
+	}
+	if p.full() {
+		return p.sealAndPropose()
+	}
+	return true
+}
 
 // Runnable reports whether operations wait only for the next Flush.
 func (p *Planner) Runnable() bool {

@@ -15,7 +15,9 @@ const StepBytes = 4 << 20
 // is not notified of each message. The caller sets the counters.
 func (s *Stream) purgePrefix(first uint64) {
 	s.PutSweep(SweepDead, nil)
-	s.purgedIn, s.purgedBelow, s.occupancy = s.planner.openNumber, max(s.purgedBelow, first), nil
+	s.purgedIn = s.planner.openNumber
+	s.purgedBelow = max(s.purgedBelow, first)
+	s.occupancy = nil
 }
 
 // CutBelow returns the end of the last purged prefix. The Listener is notified of every removal at or above it.
@@ -29,7 +31,8 @@ func (s *Stream) PurgeBelow(first uint64) (n uint64, ok bool) {
 		return 0, false
 	}
 	left := s.state
-	left.FirstSeq, left.FirstTime, left.Messages, left.Bytes = left.LastSeq+1, 0, 0, 0
+	left.FirstSeq, left.FirstTime = left.LastSeq+1, 0
+	left.Messages, left.Bytes = 0, 0
 	stats := make(map[string]record.SubjectStat)
 	var kept []*record.Message
 	for m := s.Next(first); m != nil; m = s.Next(m.Seq + 1) {
@@ -38,7 +41,8 @@ func (s *Stream) PurgeBelow(first uint64) (n uint64, ok bool) {
 			left.FirstSeq, left.FirstTime = m.Seq, m.Time
 		}
 		left.Messages++
-		if left.Bytes += StoredSize(m.Subject, m.Header, m.Payload); left.Bytes > StepBytes || s.timerMayHaveMoved(m) {
+		left.Bytes += StoredSize(m.Subject, m.Header, m.Payload)
+		if left.Bytes > StepBytes || s.timerMayHaveMoved(m) {
 			return 0, false
 		}
 		st := stats[m.Subject]
@@ -56,7 +60,8 @@ func (s *Stream) PurgeBelow(first uint64) (n uint64, ok bool) {
 		s.putStat(subject, stats[subject])
 	}
 	left.Subjects = uint64(len(stats))
-	n, s.state = s.state.Messages-left.Messages, left
+	n = s.state.Messages - left.Messages
+	s.state = left
 	return n, true
 }
 
@@ -90,7 +95,8 @@ func (s *Stream) nthFromEnd(filter string, keep, last uint64) uint64 {
 		s.eachPlanned(filter, low, high, func(seq uint64) { newest.add(^seq) })
 		high = low - 1
 	}
-	if newest.trim(); len(newest.seqs) < newest.limit {
+	newest.trim()
+	if len(newest.seqs) < newest.limit {
 		return 0
 	}
 	return ^newest.seqs[keep]

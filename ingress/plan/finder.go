@@ -162,7 +162,8 @@ func (f *Finder) useIndex(s *Stream, from uint64) {
 			if f.lookup != r {
 				return
 			}
-			if f.lookup = nil; err == nil {
+			f.lookup = nil
+			if err == nil {
 				f.low, f.candidates = from, found
 			}
 			if f.Wake != nil {

@@ -12,7 +12,8 @@ func (s *Stream) prevStored(subject string, upTo, low uint64) uint64 {
 	found := uint64(0)
 	for at := upTo; at >= low && found == 0; {
 		var floor uint64
-		if floor, at = s.occupancy.prev(subject, at); at < low {
+		floor, at = s.occupancy.prev(subject, at)
+		if at < low {
 			break
 		}
 		floor = max(floor, low)

@@ -80,7 +80,8 @@ func (s *Stream) usesGenerations() bool {
 func (s *Stream) addToGeneration(id string, m *record.Message) {
 	g := s.generations
 	if len(g.unsealed.Puts) == 0 && g.needsGeneration(s.planner.minGenerationIDs) { // a command adds to one generation
-		g.list, g.closed = append(g.list, generation{number: m.Seq, oldest: m.Time, newest: m.Time}), false
+		g.list = append(g.list, generation{number: m.Seq, oldest: m.Time, newest: m.Time})
+		g.closed = false
 	}
 	last := &g.list[len(g.list)-1]
 	last.ids++
@@ -114,7 +115,8 @@ func (s *Stream) findInGenerations(id string) dedupEntry {
 func (s *Stream) trimGenerations(until int64) (changes int, next int64) {
 	g := s.idGenerations()
 	for ; len(g.list) > 0 && g.list[0].newest <= until; changes++ {
-		g.unsealed.Deletes, g.list = append(g.unsealed.Deletes, g.list[0].number), g.list[1:]
+		g.unsealed.Deletes = append(g.unsealed.Deletes, g.list[0].number)
+		g.list = g.list[1:]
 	}
 	switch {
 	case len(g.list) == 0:

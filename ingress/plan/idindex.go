@@ -59,10 +59,13 @@ func parseIDIndex(row []byte) (idIndex, error) {
 	valid := true
 	next := func() uint64 {
 		n, size := binary.Uvarint(row)
-		valid, row = valid && size > 0, row[max(size, 0):]
+		valid = valid && size > 0
+		row = row[max(size, 0):]
 		return n
 	}
-	lastSeq, closed, count := next(), next(), next()
+	lastSeq := next()
+	closed := next()
+	count := next()
 	x := idIndex{lastSeq: lastSeq, closed: closed == 1}
 	for ; count > 0 && valid; count-- {
 		x.list = append(x.list, generation{number: next(), ids: next(), oldest: int64(next()), newest: int64(next())})

@@ -44,12 +44,14 @@ func (s *Stream) storedSubjects(filter, after string, f func(string, record.Subj
 	for again := true; again; {
 		again = false
 		misses := 0
-		s.fatalIf(s.planner.store.Subjects(s.ID, LiteralPrefix(filter), after, func(subject string, st record.SubjectStat) bool {
+		prefix := LiteralPrefix(filter)
+		s.fatalIf(s.planner.store.Subjects(s.ID, prefix, after, func(subject string, st record.SubjectStat) bool {
 			if jsapi.SubjectMatches(filter, subject) {
 				misses = 0
 				return f(subject, st)
 			}
-			if misses++; misses%skipAfter == 0 {
+			misses++
+			if misses%skipAfter == 0 {
 				after = skipTarget(filter, subject)
 				again = after > subject
 			}
@@ -136,7 +138,8 @@ func (l *lowestSeqs) add(seq uint64) bool {
 	if seq > l.high {
 		return false
 	}
-	if l.seqs = append(l.seqs, seq); len(l.seqs)/2 >= l.limit {
+	l.seqs = append(l.seqs, seq)
+	if len(l.seqs)/2 >= l.limit {
 		l.trim()
 	}
 	return true

@@ -74,7 +74,9 @@ func (r *JobRows) Get(key []byte) (value []byte, ok bool) { return r.index.get(r
 // Filter declares that the keys with this first byte are often looked up before they exist, which a Bloom filter can
 // answer. The kind is below 0xff. A stream declares all such kinds before it looks up any of them.
 func (r *JobRows) Filter(kind byte) {
-	if f, prefix := &r.index.stream.filters, r.prefix+string([]byte{kind}); !f.filtersJobRow(prefix) {
+	f := &r.index.stream.filters
+	prefix := r.prefix + string([]byte{kind})
+	if !f.filtersJobRow(prefix) {
 		f.jobPrefixes = append(f.jobPrefixes, prefix)
 	}
 }
@@ -232,7 +234,8 @@ func (r *jobIndex) deleteRange(from, to string) {
 		return
 	}
 	r.stream.Touch()
-	r.cache, r.stream.planner.jobRowMemo = rowCache{}, memo[[]byte]{}
+	r.cache = rowCache{}
+	r.stream.planner.jobRowMemo = memo[[]byte]{}
 	var planned []string
 	r.puts.AscendRange(from, to, func(key string) bool {
 		planned = append(planned, key)

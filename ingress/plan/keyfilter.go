@@ -240,7 +240,9 @@ func (s *Stream) jobRowKeys(store jobStore) keySource {
 
 // storedStat returns the row of a subject that has no change in flight; a Count of 0 means none.
 func (s *Stream) storedStat(subject string) record.SubjectStat {
-	p, key, filter := s.planner, memoKey{s.ID, subject}, &s.filters.subjects
+	p := s.planner
+	key := memoKey{s.ID, subject}
+	filter := &s.filters.subjects
 	st, ok := p.subjectMemo.get(key)
 	if ok {
 		return st

@@ -37,7 +37,8 @@ func (l *links) add(seq, prev, first uint64) {
 // was, a message of the subject. Where the links end, it falls back to prevPlanned.
 func (s *Stream) prevByLinks(subject string, seq, low uint64) uint64 {
 	for l := &s.links; l.has(seq); {
-		if seq = l.prev[seq-l.base] &^ removedLink; seq < max(low, s.state.FirstSeq, 1) {
+		seq = l.prev[seq-l.base] &^ removedLink
+		if seq < max(low, s.state.FirstSeq, 1) {
 			return 0
 		}
 		if removed := l.has(seq) && l.prev[seq-l.base]&removedLink != 0; !removed && s.Planned(seq) != nil {

@@ -36,7 +36,8 @@ func (m *memo[V]) get(k memoKey) (v V, ok bool) {
 func (m *memo[V]) add(k memoKey, v V) {
 	if m.bytes >= memoBytes {
 		clear(m.older)
-		m.recent, m.older, m.bytes = m.older, m.recent, 0
+		m.recent, m.older = m.older, m.recent
+		m.bytes = 0
 	}
 	if m.recent == nil {
 		m.recent = make(map[memoKey]V)

@@ -49,7 +49,8 @@ func (o *occupancy) changeBlock(seq uint64, f func(*block)) {
 	if !found {
 		o.blocks = slices.Insert(o.blocks, i, &block{number: seq / blockSeqs})
 	}
-	if f(o.blocks[i]); o.blocks[i].counts == (block{}).counts {
+	f(o.blocks[i])
+	if o.blocks[i].counts == (block{}).counts {
 		o.blocks = slices.Delete(o.blocks, i, i+1)
 	}
 }
@@ -99,7 +100,9 @@ func (s *Stream) loadOccupancy() {
 		s.state.LastSeq+1-first-s.state.Messages < max(minHoles, s.state.Messages/messagesPerHole) {
 		return
 	}
-	changes, counted, removing := &occupancy{}, &occupancy{}, maps.Clone(s.deleted.entries)
+	changes := &occupancy{} // the unapplied messages, and the changes during the scan
+	counted := &occupancy{} // the result of the scan
+	removing := maps.Clone(s.deleted.entries)
 	s.occupancy = changes
 	for seq := max(first, stored+1, s.tail.Base()); seq <= s.state.LastSeq; seq++ {
 		if m, _ := s.tail.peek(seq); m != nil && !s.removalInFlight(seq) {

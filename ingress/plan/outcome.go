@@ -115,7 +115,9 @@ func (p *Planner) BarrierDone(err error) {
 	p.listener.Failed(p.openNumber) // the open envelope is discarded too
 	ops := slices.Concat(p.failedOps, p.open.ops)
 	slices.SortStableFunc(ops, func(a, b Op) int { return int(int64(a.Base().arrivalOrder) - int64(b.Base().arrivalOrder)) })
-	p.failedOps, p.subjectMemo, p.jobRowMemo = nil, memo[record.SubjectStat]{}, memo[[]byte]{}
+	p.failedOps = nil
+	p.subjectMemo = memo[record.SubjectStat]{}
+	p.jobRowMemo = memo[[]byte]{}
 	p.recentJobs = recentJobs{} // an envelope that failed may have removed some after all
 	for _, op := range append(ops, p.takeBacklog()...) {
 		p.addToBacklog(op)

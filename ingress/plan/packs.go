@@ -78,7 +78,9 @@ func (s *Stream) StorePacked(r pack.Record) {
 		s.packs.known = append(s.packs.known, s.packs.open)
 	}
 	k := s.packs.open
-	k.key, k.records, k.bytes = r.Seq, append(k.records, r), k.bytes+size
+	k.key = r.Seq
+	k.records = append(k.records, r)
+	k.bytes += size
 	s.tail.Append(&record.Message{Seq: unrendered, Time: r.Time, Subject: r.Subject, Header: r.Template, Payload: r.Values})
 	s.countStored(s.withoutPayload(&r), PackedSize(&r))
 }
@@ -129,7 +131,9 @@ func (s *Stream) removePacked(seq uint64) (m *record.Message, size uint64) {
 	if !k.changed {
 		s.packs.changed = append(s.packs.changed, k)
 	}
-	k.changedIn, k.changed, k.holes = s.planner.openNumber, true, k.holes || seq != s.state.FirstSeq
+	k.changedIn = s.planner.openNumber
+	k.changed = true
+	k.holes = k.holes || seq != s.state.FirstSeq
 	m = s.withoutPayload(r)
 	r.Template = nil
 	return m, PackedSize(r)
@@ -188,8 +192,10 @@ func (s *Stream) readPacks(from uint64) {
 	}
 	s.planner.notePackReader(s)
 	s.packs.dropUnchanged(s.planner.appliedNumber, 0)
-	c, left, ahead := s.packs, packReadBytes, from <= s.state.FirstSeq+pack.MaxRecords
-	var plain *plannedPack
+	c := s.packs
+	left := packReadBytes
+	ahead := from <= s.state.FirstSeq+pack.MaxRecords
+	var plain *plannedPack // stands for the current run of ordinary messages
 	s.fatalIf(store.ScanRows(s.ID, from, from+packReadSeqs, func(key uint64, row []byte) bool {
 		switch {
 		case c.packAt(key) != nil:
@@ -198,7 +204,9 @@ func (s *Stream) readPacks(from uint64) {
 			plain.key = key
 		default:
 			k := s.parsePack(from, key, row)
-			if c.known, plain = slices.Insert(c.known, c.search(key), k), nil; k.records == nil {
+			c.known = slices.Insert(c.known, c.search(key), k)
+			plain = nil
+			if k.records == nil {
 				plain = k
 			}
 		}
@@ -211,9 +219,11 @@ func (s *Stream) readPacks(from uint64) {
 func (s *Stream) parsePack(from, key uint64, row []byte) *plannedPack {
 	k := &plannedPack{first: from, key: key}
 	if pack.Is(row) {
-		k.bytes, k.records = len(row), make([]pack.Record, 0, min(key-from+1, pack.MaxRecords))
+		k.bytes = len(row)
+		k.records = make([]pack.Record, 0, min(key-from+1, pack.MaxRecords))
 		s.fatalIf(pack.Each(key, bytes.Clone(row), func(r pack.Record) bool {
-			k.first, k.records = min(k.first, r.Seq), append(k.records, r)
+			k.first = min(k.first, r.Seq)
+			k.records = append(k.records, r)
 			return true
 		}))
 	}
@@ -258,13 +268,15 @@ func (s *Stream) sealPacks(d *command.Deletes) (remainders []plannedPack) {
 	remains := func(r pack.Record) bool { return r.Template != nil && r.Seq >= s.state.FirstSeq }
 	for _, k := range s.packs.changed {
 		holes := k.holes
-		if k.changed, k.holes = false, false; !holes && slices.ContainsFunc(k.records, remains) {
+		k.changed, k.holes = false, false
+		if !holes && slices.ContainsFunc(k.records, remains) {
 			continue
 		}
 		rest := plannedPack{key: k.key}
 		stays := make(map[string]bool) // by subject
 		for _, r := range k.records {
-			if stays[r.Subject] = stays[r.Subject] || remains(r); remains(r) {
+			if remains(r) {
+				stays[r.Subject] = true
 				rest.records = append(rest.records, r)
 			}
 		}

@@ -36,7 +36,8 @@ func (s *Stream) rareMatches(filters []string) (seqs []uint64, ok bool) {
 		seqs = s.findRare(filters)
 	}
 	memos := slices.DeleteFunc(slices.Clone(s.rareMemos), same)
-	if ok = len(seqs) <= maxRare; ok {
+	ok = len(seqs) <= maxRare
+	if ok {
 		memos = append(memos, rareMemo{filters: filters, high: s.applied.LastSeq, seqs: seqs})
 	}
 	s.rareMemos = memos[max(len(memos)-maxRareMemos, 0):]

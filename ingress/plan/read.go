@@ -67,7 +67,8 @@ func (s *Stream) AppliedSubjectsPage(filter string, offset, limit int) (page []S
 		if total >= offset && len(page) < limit {
 			page = append(page, SubjectCount{subject, st.Count})
 		}
-		if total++; !known && total%bookmarkEvery == 0 {
+		total++
+		if !known && total%bookmarkEvery == 0 {
 			memo.bookmarks = append(memo.bookmarks, subject)
 		}
 		return !known || len(page) < limit
@@ -75,7 +76,8 @@ func (s *Stream) AppliedSubjectsPage(filter string, offset, limit int) (page []S
 	if known {
 		return page, memo.total
 	}
-	if memo.total = total; len(memo.bookmarks) > 1 {
+	memo.total = total
+	if len(memo.bookmarks) > 1 {
 		s.listMemo = memo
 	}
 	return page, total
@@ -241,7 +243,8 @@ func (s *Stream) SubjectsAbove(n uint64, after string, rows int) (over []string,
 	next, end = after, true
 	above := func(st record.SubjectStat) bool { return st.Count > n && st.Last >= s.state.FirstSeq }
 	visit := func(subject string, st record.SubjectStat) bool {
-		if end = rows > 0; !end {
+		end = rows > 0
+		if !end {
 			return false
 		}
 		rows--

@@ -80,7 +80,8 @@ func (c *rowCache) openWindow(key, limit string) (*rowWindow, string) {
 		return c.windows[i], limit
 	}
 	w := c.windows[i-1]
-	if w.readSize = min(w.readSize*readAheadGrowth, maxRead); len(w.rows) >= maxRead { // the reader has passed them
+	w.readSize = min(w.readSize*readAheadGrowth, maxRead)
+	if len(w.rows) >= maxRead { // the reader has passed these rows
 		c.rows -= len(w.rows)
 		w.from, w.rows = key, nil
 	}
@@ -90,7 +91,9 @@ func (c *rowCache) openWindow(key, limit string) (*rowWindow, string) {
 func (c *rowCache) extendWindow(w *rowWindow, rows []jobRow, to string) {
 	c.uses++
 	c.rows += len(rows)
-	w.rows, w.to, w.lastUse = append(w.rows, rows...), to, c.uses
+	w.rows = append(w.rows, rows...)
+	w.to = to
+	w.lastUse = c.uses
 }
 
 // evict drops the least recently used windows while the cache is too large.
@@ -121,7 +124,8 @@ func (c *rowCache) set(key string, value []byte) {
 		w.rows = slices.Insert(w.rows, i, jobRow{key, value})
 	}
 	if len(w.rows) > 2*maxRead {
-		w.to, w.rows = w.rows[maxRead].key, slices.Delete(w.rows, maxRead, len(w.rows))
+		w.to = w.rows[maxRead].key
+		w.rows = slices.Delete(w.rows, maxRead, len(w.rows))
 	}
 	c.rows += len(w.rows) - before
 	if c.rows > maxCachedRows {

@@ -146,7 +146,9 @@ func (p *Planner) Detach(id record.StreamID) {
 		s.gone = true
 	}
 	p.Forget(id)
-	p.subjectMemo, p.jobRowMemo, p.recentJobs = memo[record.SubjectStat]{}, memo[[]byte]{}, recentJobs{}
+	p.subjectMemo = memo[record.SubjectStat]{}
+	p.jobRowMemo = memo[[]byte]{}
+	p.recentJobs = recentJobs{}
 }
 
 // State returns the planned counters.
@@ -232,15 +234,14 @@ func (s *Stream) Store(subject string, header, payload []byte, id string) *recor
 // addToStoreBatch appends a message that has the next sequence to the open envelope's StoreBatch command, and to the
 // planned state.
 func (s *Stream) addToStoreBatch(m *record.Message, id string) {
-	subject, header, payload := m.Subject, m.Header, m.Payload
-	item := command.Item{Seq: m.Seq, Hash: record.SubjectHash(subject)}
+	item := command.Item{Seq: m.Seq, Hash: record.SubjectHash(m.Subject)}
 	s.planner.markChanged(s)
 	if id != "" {
 		item.MsgID = s.useID(id, m)
 	}
 	s.planner.builder.Store(s.ID, &item, m)
 	s.tail.Append(m)
-	s.countStored(m, StoredSize(subject, header, payload))
+	s.countStored(m, StoredSize(m.Subject, m.Header, m.Payload))
 }
 
 // countStored plans the counters and derived rows of the next message.
@@ -410,7 +411,8 @@ func (s *Stream) RemoveOldest(seq uint64) bool {
 // advanceFirstSeq moves the first sequence to the first message at or above from.
 func (s *Stream) advanceFirstSeq(from uint64) {
 	if s.state.Messages == 0 {
-		s.state.FirstSeq, s.state.FirstTime, s.occupancy = s.state.LastSeq+1, 0, nil
+		s.state.FirstSeq, s.state.FirstTime = s.state.LastSeq+1, 0
+		s.occupancy = nil
 		return
 	}
 	if _, r := s.nextPacked(from); r != nil {
@@ -434,7 +436,8 @@ func (s *Stream) PurgeAll() uint64 {
 		s.resetTimers(nil)
 	}
 	s.state.FirstSeq, s.state.FirstTime = s.state.LastSeq+1, 0
-	s.state.Messages, s.state.Bytes, s.state.Subjects = 0, 0, 0
+	s.state.Messages, s.state.Bytes = 0, 0
+	s.state.Subjects = 0
 	if s.indexer != nil { // an empty job queue may still have batches
 		s.indexer.Purged()
 	}

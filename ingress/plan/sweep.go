@@ -186,7 +186,8 @@ func (l SweepLimit) exhausted() bool { return l.Rows <= 0 || l.Subjects <= 0 }
 // too, so that another leader can continue, unless it has removed nothing and is not the last.
 func (s *Stream) Sweep(at SweepCursor, limit SweepLimit) (next SweepCursor, more bool) {
 	left := limit
-	if next = at; !at.rowsDone() {
+	next = at
+	if !at.rowsDone() {
 		next, more = s.sweepRows(at, &left)
 	}
 	if !more {
@@ -211,7 +212,8 @@ func (s *Stream) sweepRows(at SweepCursor, left *SweepLimit) (next SweepCursor, 
 	visit := func(subject string, seq uint64) bool {
 		switch {
 		case left.exhausted():
-			next.Subject, next.Seq, more = subject, seq, true
+			next.Subject, next.Seq = subject, seq
+			more = true
 			return false
 		case seq >= first:
 			left.Subjects--
@@ -225,7 +227,8 @@ func (s *Stream) sweepRows(at SweepCursor, left *SweepLimit) (next SweepCursor, 
 	}
 	end := s.scanLimited(sweepRows, func(store Store) error { return store.SubjectRows(s.ID, at.Subject, at.Seq, first, visit) })
 	if end != nil {
-		next.Subject, next.Seq, more = end.Subject, end.Seq+1, true
+		next.Subject, next.Seq = end.Subject, end.Seq+1
+		more = true
 	}
 	return next, more
 }
@@ -233,7 +236,8 @@ func (s *Stream) sweepRows(at SweepCursor, left *SweepLimit) (next SweepCursor, 
 func (s *Stream) sweepCounters(after string, left *SweepLimit) (next string, more bool) {
 	next = after
 	visit := func(subject string, st record.SubjectStat) bool {
-		if more = left.exhausted(); more {
+		more = left.exhausted()
+		if more {
 			return false
 		}
 		if _, planned := s.subjects.Get(subject); planned || st.Last >= s.state.FirstSeq {
