@@ -34,9 +34,9 @@
 //
 // At most Config.InFlight envelopes are in flight. Within that window, a full envelope is proposed as soon as another
 // operation needs space. A partial one is proposed by Flush, unless the commit policy (batching.go, and package
-// ingress/internal/groupcommit) holds it open so that more requests share its fsync. The policy holds it while another
-// envelope is in flight, and briefly after a commit whose callers are expected to send again. The owner calls Flush again
-// when that wait is over. Without a policy, Flush proposes whenever the window allows.
+// ingress/internal/groupcommit) holds it open so that more requests share its fsync. The policy holds a small envelope
+// while another is in flight, and briefly after a commit whose callers are expected to send again. The owner calls Flush
+// again when that wait is over. Without a policy, Flush proposes whenever the window allows.
 //
 // If both the open envelope and the window are full, or the owner's time slice is over, operations wait in the backlog. It
 // has one lane per stream, and the lanes take turns by bytes and count. Queries have lanes of their own.
@@ -54,8 +54,8 @@
 //
 // # Reads
 //
-// A stream keeps its newest messages in memory (tail.go), and reads ahead of consumers that are further back (ahead.go).
-// The methods whose names start with Applied, and Get and Search, read the applied state. Most others read the planned state.
+// A stream keeps its newest messages in memory (tail.go), and reads ahead of consumers that lag behind (readahead.go).
+// Get, Search and the methods whose names start with Applied read the applied state. Most others read the planned state.
 //
 // # Bounded work
 //

@@ -136,7 +136,7 @@ func (s *Stream) trimGenerations(until int64) (changes int, next int64) {
 	return changes, next
 }
 
-// sealGenerations writes the changes of the forming envelope.
+// sealGenerations writes the changes of the open envelope.
 func (s *Stream) sealGenerations() {
 	g := s.generations
 	if g == nil || !g.changed {

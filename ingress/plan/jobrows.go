@@ -133,7 +133,7 @@ func (r *JobRows) Emptied(from, to []byte) {
 	r.index.emptied = append(r.index.emptied, emptiedRange{from: r.prefix + string(from), to: r.prefix + string(to)})
 }
 
-// emptiedRange is a range without rows, and the lowest and highest key that the forming envelope deletes in it.
+// emptiedRange is a range without rows, and the lowest and highest key that the open envelope deletes in it.
 type emptiedRange struct{ from, to, lowest, highest string }
 
 // jobIndex is the whole index of a job queue: the applied rows, overlaid by the changes in flight.
@@ -142,8 +142,8 @@ type jobIndex struct {
 	points  Overlay[string, []byte] // nil for a deleted row
 	puts    *btree.BTreeG[string]   // the keys of points that have a row
 	ranges  []deletedRange          // in flight; a key in points was changed later
-	changed []string                // by the forming envelope
-	emptied []emptiedRange          // by the forming envelope
+	changed []string                // by the open envelope
+	emptied []emptiedRange          // by the open envelope
 	cache   rowCache
 }
 
@@ -324,7 +324,7 @@ func (r *jobIndex) readApplied(from, to string, limit int) (rows []jobRow, end s
 	return rows, end
 }
 
-// sealChanges writes the changes of the forming envelope: its ranges, then each key once.
+// sealChanges writes the changes of the open envelope: its ranges, then each key once.
 func (r *jobIndex) sealChanges() {
 	p, id := r.stream.planner, r.stream.ID
 	for _, d := range r.ranges {

@@ -43,7 +43,7 @@ type plannedPack struct {
 	bytes      int
 	changedIn  uint64 // number of the envelope with its last change
 	changed    bool   // it is in packs.changed
-	holes      bool   // the forming envelope removes a record other than the stream's first
+	holes      bool   // the open envelope removes a record other than the stream's first
 }
 
 // UsePacks declares that the stream may have packed messages (see package pack). It must precede any change of the
@@ -109,7 +109,7 @@ func (s *Stream) withoutPayload(r *pack.Record) *record.Message {
 	return m
 }
 
-// closePack adds the open pack to the forming envelope.
+// closePack adds the open pack to the open envelope.
 func (s *Stream) closePack() {
 	if k := s.packs.open; k != nil {
 		s.planner.packBuffer = pack.Append(s.planner.packBuffer[:0], k.records)
@@ -298,7 +298,7 @@ func (s *Stream) sealPacks(d *command.Deletes) (remainders []plannedPack) {
 	return remainders
 }
 
-// storeRemainders adds the result of sealPacks to the forming envelope.
+// storeRemainders adds the result of sealPacks to the open envelope.
 func (s *Stream) storeRemainders(remainders []plannedPack) {
 	for _, k := range remainders {
 		s.planner.builder.StorePack(s.ID, k.key, pack.AppendRest(nil, k.key, k.records))

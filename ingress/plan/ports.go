@@ -50,8 +50,8 @@ type Index interface {
 	SubjectRows(stream record.StreamID, subject string, from, below uint64, f func(subject string, seq uint64) bool) error
 	// Dedup returns sequence and time of a message id; ok is false if it has none.
 	Dedup(stream record.StreamID, id string) (seq uint64, at int64, ok bool, err error)
-	// DedupUntil calls f for the IDs used between two times, oldest first, until f returns false. The caller knows that no ID
-	// older than from is left.
+	// DedupUntil calls f for the IDs used between two times, oldest first, until f returns false. The caller knows that no
+	// ID older than from is left.
 	DedupUntil(stream record.StreamID, from, until int64, f func(at int64, id string) bool) error
 }
 

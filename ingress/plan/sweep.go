@@ -225,7 +225,9 @@ func (s *Stream) sweepRows(at SweepCursor, left *SweepLimit) (next SweepCursor, 
 		}
 		return true
 	}
-	end := s.scanLimited(sweepRows, func(store Store) error { return store.SubjectRows(s.ID, at.Subject, at.Seq, first, visit) })
+	end := s.scanLimited(sweepRows, func(store Store) error {
+		return store.SubjectRows(s.ID, at.Subject, at.Seq, first, visit)
+	})
 	if end != nil {
 		next.Subject, next.Seq = end.Subject, end.Seq+1
 		more = true
@@ -249,7 +251,8 @@ func (s *Stream) sweepCounters(after string, left *SweepLimit) (next string, mor
 		next = subject
 		return true
 	}
-	if end := s.scanLimited(sweepRows, func(store Store) error { return store.Subjects(s.ID, "", after, visit) }); end != nil {
+	end := s.scanLimited(sweepRows, func(store Store) error { return store.Subjects(s.ID, "", after, visit) })
+	if end != nil {
 		return end.Subject, true
 	}
 	return next, more
