@@ -349,6 +349,8 @@ async function execute(holdfast: Holdfast, command: Command): Promise<unknown> {
       return job().result();
     case "cancel":
       return job().cancel();
+    case "redrive":
+      return job().redrive();
     case "run_now":
       return job().runNow();
     case "signal":

@@ -1,8 +1,10 @@
 package suite
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -41,6 +43,9 @@ func listedJob(task, state string, value any) object {
 	return object{"task": task, "state": state, "args": object{"value": value}}
 }
 
+// redrivesFromHandles lists the languages whose programs have the command redrive.
+var redrivesFromHandles = []string{"js", "python", "python-async"}
+
 func TestManagement(t *testing.T) {
 	t.Parallel()
 	var backends []backend
@@ -60,6 +65,12 @@ func TestManagement(t *testing.T) {
 		cases := []func(*trial){configuresAQueue, listsAndPurges, findsAUniqueJob, pausesAndRedrives}
 		if !b.inMemory {
 			cases = append(cases, pagesThroughTenantsInSubjects, resizesAWorker)
+		}
+		if slices.Contains(redrivesFromHandles, b.library.name) {
+			cases = append(cases, redrivesOneJob, redrivesAWorkflow)
+			if !b.inMemory {
+				cases = append(cases, redrivesNoOtherJob)
+			}
 		}
 		for i, play := range cases {
 			q.name = fmt.Sprint(prefix, "_", i)
@@ -166,6 +177,69 @@ func pausesAndRedrives(c *trial) {
 	r.finish(nil)
 	c.becomes(j, "done")
 	c.manage("jobs", object{"state": "done"}).is(list{listedJob("remote", "done", 1)})
+}
+
+func redrivesOneJob(c *trial) {
+	c.start()
+	first, deleted := c.add(nil), c.add(object{"tenant": "acme"})
+	second, duplicate := c.add(nil), c.add(object{"unique": "taken"})
+	for _, j := range []job{first, deleted, second, duplicate} {
+		c.kill(j)
+	}
+	delayed := c.add(object{"unique": "taken", "delay_ms": 3_600_000})
+	c.manage("purge", object{"state": "dead", "tenant": "acme"}).is(1)
+	delayed.send("redrive").fails("rejected", "delayed, not dead")
+	deleted.send("redrive").fails("rejected", "has no dead letter")
+	duplicate.send("redrive").fails("rejected", "was not redriven", "unique name")
+	c.counts(object{"dead": 3, "delayed": 1})
+
+	// The handle follows its job through a second death, and need not wait until the dead letter is stored.
+	first.send("redrive").ok()
+	c.next().send("permanent", object{"text": "still no such user"}).ok()
+	c.ends(first, "dead", "still no such user")
+	for _, concurrent := range []call{first.send("redrive"), second.send("redrive")} {
+		concurrent.ok()
+	}
+	for range 2 {
+		c.next().finish("sent")
+	}
+	for _, j := range []job{first, second} {
+		c.becomes(j, "done")
+		j.result().is("sent")
+	}
+	first.send("redrive").fails("rejected", "done, not dead")
+	c.counts(object{"dead": 1, "delayed": 1})
+}
+
+func redrivesAWorkflow(c *trial) {
+	c.start(object{"workflow": true})
+	j := c.add(nil)
+	r := c.next()
+	r.send("step", object{"name": "charge", "value": 1}).is(object{"ran": true, "value": 1})
+	r.send("permanent", object{"text": "no such address"}).ok()
+	c.ends(j, "dead")
+	j.send("redrive").ok()
+	r = c.next()
+	r.send("step", object{"name": "charge", "value": 2}).is(object{"ran": false, "value": 1})
+	r.finish("shipped")
+	c.becomes(j, "done")
+	j.result().is("shipped")
+}
+
+// redrivesNoOtherJob replaces the dead-letter stream, which then reuses the sequence of a letter.
+func redrivesNoOtherJob(c *trial) {
+	c.start()
+	old := c.add(nil)
+	c.kill(old)
+	letters := c.queue + "_DEAD"
+	stream := decode[struct{ Config json.RawMessage }](c.t, c.server.request("$JS.API.STREAM.INFO."+letters, ""))
+	c.server.request("$JS.API.STREAM.DELETE."+letters, "")
+	contains(c.t, string(c.server.request("$JS.API.STREAM.CREATE."+letters, string(stream.Config))), `"created"`)
+	other := c.add(nil)
+	c.kill(other)
+	equal(c.t, "the sequence of the new letter", c.server.info(other.Seq).DeadSeq, c.server.info(old.Seq).DeadSeq)
+	old.send("redrive").fails("rejected", "has no dead letter")
+	c.counts(object{"dead": 1})
 }
 
 func pagesThroughTenantsInSubjects(c *trial) {

@@ -13,6 +13,7 @@ import type { RemoteQueue } from "../transport/queue.js";
 import type { CallOptions } from "../transport/requests.js";
 import { type Ending, WAIT } from "../transport/waits.js";
 import { History } from "../workflow/history.js";
+import { redriveJob } from "./redrive.js";
 
 /** How long a wait that has timed out asks for the job's state, to explain the timeout. */
 const EXPLAIN_TIME = 250;
@@ -203,6 +204,17 @@ export class JobHandle<Args = unknown, Result = unknown> {
   /** Ends the job's delay, backoff or sleep. A workflow that waits without a deadline runs again, and renews its waits. */
   async runNow(): Promise<void> {
     await this.#call("RUN");
+  }
+
+  /**
+   * Gives a dead job new attempts. It keeps its ID and its saved steps, and gets a new sequence number. This handle follows
+   * it, so `result` then waits for the new outcome. It needs Holdfast 0.5.0.
+   *
+   * @throws {HoldfastError} With the code `rejected` if the job is not dead, its dead letter is gone, its failure was
+   * handled, or another job has its ID or unique name.
+   */
+  async redrive(): Promise<void> {
+    await redriveJob(this.#queue, await this.#call("INFO"));
   }
 
   /**

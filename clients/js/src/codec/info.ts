@@ -11,6 +11,7 @@ export interface WireInfo extends Partial<Record<Texts | "data" | "result" | "ch
   max_attempts?: number;
   published: string;
   size?: number;
+  dead_seq?: number;
   duplicate?: boolean;
   unread?: Record<string, number>;
   journal?: { lines?: string; next?: number };

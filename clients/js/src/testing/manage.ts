@@ -8,7 +8,9 @@ import type { FakeJob } from "./server.js";
 const PENDING = ["blocked", "waiting", "delayed", "ready"];
 
 export interface ManageRequest extends Partial<Record<"state" | "view" | "task" | "tenant" | "unique", string | undefined>> {
+  seq?: number;
   seqs?: number[];
+  from?: number;
   paused?: boolean;
   consumer?: Record<string, unknown>;
 }
@@ -74,7 +76,8 @@ export class FakeManagement {
 
   #list(queue: QueueState, request: ManageRequest): object {
     if (request.state === "schedule") return { jobs: [...this.#schedules(queue)] };
-    const infos = this.#select(queue, request).map((job) => this.store.info(job));
+    const jobs = this.#select(queue, request).filter(({ seq }) => seq >= (request.from ?? 0));
+    const infos = jobs.map((job) => this.store.info(job));
     if (request.view !== "summary") return { jobs: infos };
     const counts: Record<string, number> = { dead: this.#select(queue, { state: "dead", view: "ended" }).length };
     for (const { state } of infos) counts[state] = (counts[state] ?? 0) + 1;
@@ -90,16 +93,23 @@ export class FakeManagement {
     }
   }
 
-  #redrive(queue: QueueState, { task }: ManageRequest): object {
-    const counts = { redriven: 0, skipped: 0 };
+  #redrive(queue: QueueState, { task, seq }: ManageRequest): object {
+    const reply = { redriven: 0, skipped: 0, skipped_for: {} as Record<string, number> };
     for (const job of this.#select(queue, { state: "dead", view: "ended", task })) {
+      if (seq && seq !== job.seq) continue;
       const { "Holdfast-Tenant": tenant, "Holdfast-Unique": unique, "Holdfast-Id": id } = job.headers;
       const hasId = ({ headers }: FakeJob) => headers["Holdfast-Id"] === id && headers["Holdfast-Tenant"] === tenant;
       const taken = this.holder(queue, { task: job.task, tenant, unique }) ?? (id && this.#select(queue, {}).some(hasId));
-      const skip = Boolean(taken) || this.store.jobs.some(({ failed }) => failed === job);
-      if (!skip) this.store.revive(job);
-      counts[skip ? "skipped" : "redriven"]++;
+      const hasFailureJob = this.store.jobs.some(({ failed }) => failed === job);
+      if (hasFailureJob || taken) {
+        const cause = hasFailureJob ? "failure_task" : "duplicate";
+        reply.skipped_for[cause] = (reply.skipped_for[cause] ?? 0) + 1;
+        reply.skipped++;
+      } else {
+        this.store.revive(job);
+        reply.redriven++;
+      }
     }
-    return counts;
+    return reply;
   }
 }

@@ -467,6 +467,7 @@ export class FakeServer implements Transport, Leases {
       size: wire.toBytes(job.payload).length,
       result: end?.result,
       reason: end?.reason,
+      dead_seq: end?.state === "dead" ? seq : undefined,
       errors: job.errors.slice(-10).map((text, i, all) => ({
         time: published,
         reason: text === end?.error ? end.reason! : "nak",

@@ -55,6 +55,9 @@ export const isTransient = (error: ApiError) => [10008, 10023, 10167].includes(e
 /** The run that a child names as its parent has ended. */
 export class ParentLost extends HoldfastError {}
 
+/** The server runs one redrive per queue at a time, and has rejected a second one. */
+export class RedriveRunning extends HoldfastError {}
+
 export function toError(error: ApiError, queue: string): HoldfastError {
   const { err_code: code, description } = error;
   const reason = error.reason ?? PHRASES.find(([, phrase]) => phrase.test(description))?.[0];
@@ -73,6 +76,7 @@ export function toError(error: ApiError, queue: string): HoldfastError {
     const need = SINCE_0_5.test(description) ? "this request needs Holdfast 0.5.0" : "this library needs Holdfast 0.4.0";
     return new HoldfastError("too_old", `${need} or later on every node: ${description}`);
   }
+  if (description.includes("another redrive of")) return new RedriveRunning("rejected", `queue ${queue}: ${description}`);
   return new (reason === "lease_lost" ? ParentLost : HoldfastError)("rejected", `queue ${queue}: ${description}`);
 }
 
