@@ -20,6 +20,7 @@ const typeScriptExamples = "../../docs/examples/typescript"
 
 func TestTypeScriptTutorialQuotesItsExamples(t *testing.T) {
 	quotesExamples(t, "typescript.md", typeScriptExamples)
+	quotesExamples(t, "testing.md", typeScriptExamples)
 }
 
 // quotesExamples requires that each block of TypeScript in a guide is a part of a file below dir.
@@ -96,10 +97,12 @@ func TestTypeScriptTutorial(t *testing.T) {
 	t.Parallel()
 	p := newNodeProject(t, typeScriptExamples)
 	p.succeeds(t, "node_modules/.bin/tsc", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022",
-		"--types", "node", "mail.test.ts", "worker.ts", "main.ts", "workflows.test.ts", "edge.ts")
+		"--types", "node", "mail.test.ts", "worker.ts", "main.ts", "workflows.test.ts", "node.test.ts", "edge.ts")
 
 	t.Run("tests", func(t *testing.T) {
-		for file, want := range map[string]string{"mail.test.js": "# pass 2\n", "workflows.test.js": "# pass 6\n"} {
+		for file, want := range map[string]string{
+			"mail.test.js": "# pass 2\n", "workflows.test.js": "# pass 6\n", "node.test.js": "# pass 1\n",
+		} {
 			if out := p.succeeds(t, "node", "--test-reporter=tap", file); !strings.Contains(out, want) {
 				t.Errorf("%s should print %q:\n%s", file, want, out)
 			}
@@ -129,6 +132,7 @@ func TestTypeScriptTutorial(t *testing.T) {
 		})
 	}
 	t.Run("process", p.testProcess)
+	t.Run("test node", p.testTestNode)
 	t.Run("production", p.testInProduction)
 	t.Run("WebSocket", func(t *testing.T) {
 		// For this platform, esbuild rejects any import of a Node module.

@@ -3,6 +3,6 @@ import { threads } from "./api/client.js";
 import "./runtime/context.js";
 import { SharedThread } from "./worker/thread/shared.js";
 
-threads.open = (options) => new SharedThread(options);
+threads.open = (options, forTestNode) => new SharedThread(options, forTestNode);
 
 export * from "./index.js";

@@ -4,8 +4,10 @@ import type { Holdfast } from "./api/holdfast.js";
 import type { Task } from "./api/task.js";
 import { fromJson, type Json } from "./codec/json.js";
 import { checkOptions, toMillis } from "./codec/options.js";
+import { invalid } from "./errors.js";
 import { readCompat } from "./runtime/compat.js";
 import type { Duration } from "./runtime/duration.js";
+import { DevProcess } from "./testing/dev-process.js";
 import { FakeServer } from "./testing/server.js";
 
 /**
@@ -74,4 +76,83 @@ export class TestClient {
   restore(): void {
     if (this.#client.fake === this.#server) this.#client.fake = undefined;
   }
+}
+
+/** The clients whose test node is starting or running. */
+const clientsWithNode = new WeakSet<Client>();
+
+/**
+ * A real, empty node on free ports. Time is real, and jobs need a worker. The node and its data never outlive this process.
+ *
+ * The server is the one in `HOLDFAST_BINARY`, or else that of the package `@holdfast-mq/server`, or else `holdfast` on `PATH`.
+ *
+ * @example
+ * await using node = await TestNode.start(holdfast);
+ * mail.worker();
+ * const job = await send.enqueue({ to: "ada@example.com" });
+ * assert.equal(await job.result(), "sent");
+ */
+export class TestNode {
+  /** The node's address, for other clients and processes. */
+  readonly url: string;
+  /** The address of its web console. */
+  readonly console: string;
+  readonly #stop: () => Promise<void>;
+  #closing: Promise<void> | undefined;
+
+  private constructor(addresses: { url: string; console: string }, stop: () => Promise<void>) {
+    this.url = addresses.url;
+    this.console = addresses.console;
+    this.#stop = stop;
+  }
+
+  /**
+   * Starts a node, and connects a client to it. That client ignores its own address and credentials from then on, so
+   * that a late job never reaches another server. After `close`, it can be given the next test's node.
+   */
+  static async start(holdfast?: Holdfast): Promise<TestNode> {
+    const client = holdfast === undefined ? undefined : checkClient(holdfast);
+    const dev = new DevProcess();
+    let disconnect: (() => Promise<void>) | undefined;
+    const stop = async () => {
+      try {
+        await disconnect?.();
+      } finally {
+        if (client) clientsWithNode.delete(client);
+        await dev.stop();
+      }
+    };
+    if (client) clientsWithNode.add(client);
+    try {
+      const addresses = await dev.ready();
+      disconnect = client?.useTestNode(addresses.url);
+      return new TestNode(addresses, stop);
+    } catch (error) {
+      await stop();
+      throw error;
+    }
+  }
+
+  /** Stops the client's workers without a grace period, ends the node, and removes its data. */
+  close(): Promise<void> {
+    return (this.#closing ??= this.#stop());
+  }
+
+  /** Closes the node at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+/** Returns the state of a client that is free for a test node. */
+function checkClient(holdfast: Holdfast): Client {
+  const client = (holdfast as Partial<Holdfast> | null)?.client;
+  if (!client?.useTestNode) throw invalid("TestNode.start takes a Holdfast client, or no argument");
+  if (clientsWithNode.has(client)) {
+    throw invalid("the client already has a test node; close that first, or give each concurrent test its own client");
+  }
+  if (client.workers.size > 0 && !client.fake) {
+    throw invalid("the client has a worker on another server; start its workers after TestNode.start");
+  }
+  return client;
 }

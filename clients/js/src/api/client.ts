@@ -7,7 +7,7 @@ import { type Layer, through } from "../runtime/middleware.js";
 import type { ConnectOptions } from "../transport/options.js";
 import { RETRY_TIME } from "../transport/requests.js";
 import { SuppliedTransport, type Transport } from "../transport/transport.js";
-import type { QueueState, WorkerClient } from "../worker/queue.js";
+import type { QueueState, StoppableWorker, WorkerClient } from "../worker/queue.js";
 import type { Run } from "../worker/run.js";
 import type { WorkerThread } from "../worker/thread/protocol.js";
 import type { SharedThread } from "../worker/thread/shared.js";
@@ -16,11 +16,11 @@ import { Job } from "./job.js";
 import type { HoldfastOptions } from "./options.js";
 
 /** Only the entry point for Node can open a connection thread. */
-export const threads: { open?: (options: ConnectOptions) => SharedThread } = {};
+export const threads: { open?: (options: ConnectOptions, forTestNode?: boolean) => SharedThread } = {};
 
 export class Client implements WorkerClient {
   readonly queues = new Map<string, QueueState>();
-  readonly workers = new Set<{ stop(): Promise<void> }>();
+  readonly workers = new Set<StoppableWorker>();
   readonly aroundEnqueue: AroundEnqueue;
   readonly log: Log;
   readonly patience: number;
@@ -31,6 +31,8 @@ export class Client implements WorkerClient {
   readonly #supplied: Transport | undefined;
   readonly #options: ConnectOptions;
   #thread: SharedThread | undefined;
+  /** The connection to a test node, which replaces all others. */
+  #testThread: SharedThread | undefined;
   #closing: Promise<void> | undefined;
   #closed = false;
 
@@ -47,11 +49,12 @@ export class Client implements WorkerClient {
   }
 
   get transport(): Transport {
-    return this.fake ?? this.#supplied ?? this.#ownThread();
+    return this.fake ?? this.#testThread ?? this.#supplied ?? this.#ownThread();
   }
 
   workerThread(): WorkerThread {
     if (this.fake) return this.fake.workerThread();
+    if (this.#testThread) return this.#testThread;
     if (this.#closing) throw closed();
     if (this.#supplied && !this.#options.servers) {
       throw invalid("a worker needs a connection of its own; give the option servers beside connection");
@@ -73,21 +76,42 @@ export class Client implements WorkerClient {
     return (this.#thread ??= threads.open(this.#options));
   }
 
+  /** Sends all requests and jobs to a test node. It returns the function that stops the workers and disconnects. */
+  useTestNode(url: string): () => Promise<void> {
+    if (!threads.open) throw invalid("a test node needs the library's entry point for Node, not that for edge runtimes");
+    const thread = threads.open({ servers: url, name: this.#options.name }, true);
+    this.#testThread = thread;
+    this.fake = undefined;
+    this.stopped.clear();
+    for (const queue of this.queues.values()) queue.forgetServer();
+    return async () => {
+      await Promise.all([...this.workers].map((worker) => worker.abort()));
+      await thread.close();
+    };
+  }
+
   async problem(): Promise<string | undefined> {
-    if (this.#closing) return closed().message;
+    if (this.#closing && !this.#testThread) return closed().message;
     if (this.stopped.size > 0) return [...this.stopped.values()].join("; ");
     const { transport } = this;
+    if (this.#testThread) return transport.problem();
     return (await transport.problem()) ?? (transport === this.#thread ? undefined : this.#thread?.problem());
   }
 
   close(): Promise<void> {
-    // Under the test client, each test may start and close the same application.
+    // Under a test client or a test node, each test may start and close the same application.
     const stopping = Promise.all([...this.workers].map((worker) => worker.stop()));
+    if (this.#testThread) return stopping.then(() => this.#flush());
     return (this.#closing ??= (async () => {
       await stopping;
-      await Promise.all([...this.queues.values()].map((queue) => queue.producer.idle()));
+      await this.#flush();
       this.#closed = true;
       await Promise.all([this.#supplied?.close(), this.#thread?.close()]);
     })());
+  }
+
+  /** Waits for the enqueues that are under way. */
+  async #flush(): Promise<void> {
+    await Promise.all([...this.queues.values()].map((queue) => queue.producer.idle()));
   }
 }

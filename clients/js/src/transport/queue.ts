@@ -79,6 +79,13 @@ export class RemoteQueue<Client extends Connection = Connection> {
     return declared;
   }
 
+  /** Forgets that the queue exists, because a test has replaced the server. */
+  forgetServer(): void {
+    this.#description = undefined;
+    this.#stream = undefined;
+    this.hasHistory = false;
+  }
+
   /** Records the layout that the server reports. */
   learn(tenantToken: number): void {
     if (this.tenantToken && this.tenantToken !== tenantToken) {

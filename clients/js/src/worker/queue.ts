@@ -4,10 +4,16 @@ import type { Definition } from "./definition.js";
 import type { JobView, Run } from "./run.js";
 import type { WorkerThread } from "./thread/protocol.js";
 
+export interface StoppableWorker {
+  stop(): Promise<void>;
+  /** Stops without a grace period. */
+  abort(): Promise<void>;
+}
+
 /** What workers and runs need from their client. */
 export interface WorkerClient extends Connection {
   /** The running workers, which the client stops when it closes. */
-  readonly workers: Set<{ stop(): Promise<void> }>;
+  readonly workers: Set<StoppableWorker>;
   /** Why workers have ended without the application asking for it, by queue. */
   readonly stopped: Map<string, string>;
   /** Returns the thread for a new worker. */

@@ -178,6 +178,11 @@ export class Worker implements Leases {
     await this.#done?.catch(() => {}); // The caller of run gets the error.
   }
 
+  abort(): Promise<void> {
+    this.#thread.post({ op: "abort", worker: this.#id });
+    return this.stop();
+  }
+
   ask(lease: number, headers: string, body: string, suspends: boolean): Promise<string> {
     return this.#thread.ask({ op: "ask", worker: this.#id, lease, headers, body, suspends });
   }

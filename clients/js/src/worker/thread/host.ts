@@ -5,11 +5,15 @@
 import type { Worker } from "node:worker_threads";
 import { LEASE_LOST } from "../../codec/wire.js";
 import { closed, HoldfastError } from "../../errors.js";
+import { timers } from "../../runtime/globals.js";
 import { platform } from "../../runtime/platform.js";
 import { FIRST_MESSAGE_SIZE } from "../../transport/flow.js";
 import { abortable, type Reply, type Request } from "../../transport/transport.js";
 import type { Ask, Call, ConsumerConfig, ConsumerEvent, FromThread, Notice, ThreadData } from "./protocol.js";
 import { source } from "./source.js";
+
+/** How long the workers of a test node keep the process alive after their last activity. A test may forget to close it. */
+const TEST_IDLE_TIME = 5000;
 
 export class Thread {
   messageSize = FIRST_MESSAGE_SIZE;
@@ -20,7 +24,16 @@ export class Thread {
   #lastId = 0;
   #closed = false;
 
-  constructor(private readonly data: ThreadData) {}
+  /** Only the thread of a test node has this timer, and becomes idle. */
+  #idleTimer: NodeJS.Timeout | undefined;
+  #idle = false;
+
+  constructor(
+    private readonly data: ThreadData,
+    forTestNode: boolean,
+  ) {
+    if (forTestNode) this.#idleTimer = timers.setTimeout(() => this.#becomeIdle(), TEST_IDLE_TIME).unref();
+  }
 
   request(request: Request, signal: AbortSignal | undefined, client: object): Promise<Reply> {
     return this.#call({ op: "request", request }, signal, client);
@@ -39,6 +52,7 @@ export class Thread {
   async work(config: ConsumerConfig, listener: (event: ConsumerEvent) => void): Promise<void> {
     const { worker } = config;
     this.#listeners.set(worker, listener);
+    this.#noteActivity();
     await this.#call({ op: "work", config }).finally(() => this.#listeners.delete(worker));
   }
 
@@ -47,12 +61,15 @@ export class Thread {
   }
 
   post(notice: Notice): void {
+    this.#noteActivity();
     this.#use((thread) => thread.postMessage(notice));
   }
 
   async close(): Promise<void> {
     const closing = this.#thread && this.#call({ op: "close" });
     this.#closed = true;
+    timers.clearTimeout(this.#idleTimer);
+    this.#idleTimer = undefined;
     await closing;
     await (await this.#thread)?.terminate();
   }
@@ -71,8 +88,26 @@ export class Thread {
       return (await abortable(answer, signal)) as T;
     } finally {
       this.#calls.delete(id);
-      this.#use((thread) => this.#calls.size === 0 && !this.#closed && thread.unref());
+      this.#noteActivity();
+      this.#releaseProcess();
     }
+  }
+
+  /** Lets the process end unless a call is open. Each worker has one, which does not count while the thread is idle. */
+  #releaseProcess(): void {
+    this.#use((thread) => this.#calls.size <= (this.#idle ? this.#listeners.size : 0) && !this.#closed && thread.unref());
+  }
+
+  #becomeIdle(): void {
+    this.#idle = true;
+    this.#releaseProcess();
+  }
+
+  #noteActivity(): void {
+    if (!this.#idleTimer) return;
+    if (this.#idle && this.#listeners.size > 0) this.#use((thread) => thread.ref());
+    this.#idle = false;
+    this.#idleTimer.refresh();
   }
 
   #use(action: (thread: Worker) => unknown): void {

@@ -13,11 +13,13 @@ class Pool {
   readonly #unclosed = new FinalizationRegistry((key: string) => void this.#release(key).catch(() => {}));
 
   /** Returns a thread, which ends when all its clients have released it or were garbage collected. */
-  acquire(client: object, options: ConnectOptions): [Thread, release: () => Promise<void>] {
+  acquire(client: object, options: ConnectOptions, forTestNode: boolean): [Thread, release: () => Promise<void>] {
     const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => /^NATS_|^HOLDFAST_COMPAT$/.test(name)));
-    const key = JSON.stringify([options, env]);
+    // The variables are meant for another server. An empty one counts as unset.
+    if (forTestNode) for (const name in env) if (name.startsWith("NATS_")) env[name] = "";
+    const key = JSON.stringify([options, env, forTestNode]);
     const family = process.send ? process.ppid : process.pid;
-    const entry = this.#threads.get(key) ?? { thread: new Thread({ options, env, family }), clients: 0 };
+    const entry = this.#threads.get(key) ?? { thread: new Thread({ options, env, family }, forTestNode), clients: 0 };
     this.#threads.set(key, entry);
     entry.clients++;
     this.#unclosed.register(client, key, client);
@@ -41,9 +43,9 @@ export class SharedThread implements Transport, WorkerThread {
   readonly #workers = new Set<number>();
   #closed = false;
 
-  constructor(options: ConnectOptions) {
+  constructor(options: ConnectOptions, forTestNode = false) {
     if (!pools.has(source)) pools.set(source, new Pool());
-    [this.#thread, this.#release] = pools.get(source)!.acquire(this, options);
+    [this.#thread, this.#release] = pools.get(source)!.acquire(this, options, forTestNode);
   }
 
   get messageSize(): number {
