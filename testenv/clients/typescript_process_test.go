@@ -101,6 +101,8 @@ process.on("SIGHUP", () => {});
 await queue.task("t", () => signal("SIGHUP")).enqueue();
 await queue.work();
 console.log("stopped");
+signal(); // makes it a requested stop, which ends with code 0
+await sleep(100);
 `, "stopped\n"},
 
 	{"a domain from the environment is named when nothing answers", `

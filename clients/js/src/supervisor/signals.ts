@@ -60,7 +60,8 @@ class Shutdown {
   #restarted = false;
   #warned = false;
 
-  constructor() {
+  constructor(private readonly cause: NodeJS.Signals) {
+    watchExit();
     for (const worker of signalled()) worker.drain(false);
     setInterval(() => this.#poll(), 100).unref();
   }
@@ -76,6 +77,15 @@ class Shutdown {
     this.#graceEnd = 0;
     for (const worker of signalled()) worker.drain(true);
     if (signalled().length === 0 && !applicationHandles(signal)) process.exit(signal === "SIGINT" ? 130 : 143);
+  }
+
+  /** Ends the process by the signal that would have killed it, unless a stop was requested. Service managers tell these apart. */
+  raiseSignal(): void {
+    if (this.#stop || process.exitCode) return;
+    // The first process of a container is immune to its own signals.
+    process.exitCode = 128 + (process.getBuiltinModule?.("node:os").constants.signals[this.cause] ?? 0);
+    process.removeAllListeners(this.cause);
+    process.kill(process.pid, this.cause);
   }
 
   /** Reports whether a worker of this queue has already drained. A loop that restarts it would never finish. */
@@ -122,13 +132,20 @@ class Shutdown {
 
 function onSignal(signal: NodeJS.Signals): void {
   const stops = STOP_SIGNALS.includes(signal);
-  if (stops || !applicationHandles(signal)) shutdown ??= new Shutdown();
-  if (stops) shutdown?.stop(signal);
+  if (!stops && applicationHandles(signal)) return;
+  shutdown ??= new Shutdown(signal);
+  if (stops) shutdown.stop(signal);
 }
 ownListeners.add(onSignal);
 
 function onExit(): void {
   if (hasUnfinishedHandlers()) killSubprocesses();
+  shutdown?.raiseSignal();
+}
+
+/** Makes `onExit` the last listener of the exit. */
+function watchExit(): void {
+  process.off("exit", onExit).on("exit", onExit);
 }
 
 function register(worker: Drainable): () => void {
@@ -141,8 +158,8 @@ function register(worker: Drainable): () => void {
   return () => {
     workers.delete(worker);
     unfinished = [...unfinished, worker].filter((ended) => ended.hasHandlers());
-    process.off("exit", onExit);
-    if (unfinished.length > 0) process.on("exit", onExit);
+    if (shutdown || unfinished.length > 0) watchExit();
+    else process.off("exit", onExit);
     shutdown?.ended(worker);
     if (!shutdown && signalled().length === 0) for (const name of SIGNALS) process.off(name, onSignal);
   };
