@@ -76,6 +76,7 @@ async function setUp(t: TestContext, exitOnHang = true, compat = { abandon: fals
     name: "w",
     healthListen: undefined,
     exitOnHang,
+    killSubprocesses: false,
     compat,
     worker: 1,
     exchange: exchange.memory,

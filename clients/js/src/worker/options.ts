@@ -26,6 +26,11 @@ export interface WorkerOptions {
    * handlers. With `false`, only its health checks fail.
    */
   exitOnHang?: boolean | undefined;
+  /**
+   * If the process exits while handlers are still running, it kills its subprocesses, except those started with
+   * `detached: true`. This needs Linux and Node 20.16. By default it only warns of them.
+   */
+  killSubprocesses?: boolean | undefined;
 }
 
 /** A worker that `Queue.worker` has started. */

@@ -1,4 +1,5 @@
-// Ends the subprocesses that unfinished handlers would leave behind. It needs Linux's /proc, and does nothing elsewhere.
+// Finds the subprocesses that unfinished handlers would leave behind. It needs Linux's /proc, and does nothing elsewhere.
+import type { Warn } from "../runtime/log.js";
 
 /** The module is loaded on demand, because edge runtimes import this file. */
 const loadFileSystem = () => process.getBuiltinModule?.("node:fs");
@@ -25,21 +26,30 @@ function listProcesses(): Process[] {
   });
 }
 
-/**
- * Kills the descendants of this process, except those in a session of their own, as with `detached: true`.
- * Call it just before the exit, so that no handler takes their end for the end of their work.
- */
-export function killSubprocesses(): void {
+/** Returns the descendants of this process, except those in a session of their own, as with `detached: true`. */
+function findSubprocesses(): number[] {
   try {
     const processes = listProcesses();
     const family = processes.filter(({ pid }) => pid === process.pid);
     for (const { pid, session } of family) {
       family.push(...processes.filter((other) => other.parent === pid && other.session === session));
     }
-    for (const { pid } of family.slice(1)) kill(pid);
+    return family.slice(1).map(({ pid }) => pid);
   } catch {
-    // Node's permission model may deny /proc, which must not prevent the exit.
+    return []; // Node's permission model may deny /proc, which must not prevent the exit.
   }
+}
+
+/**
+ * Kills the subprocesses if a worker has that option, and otherwise warns of them.
+ * Call it just before the exit, so that no handler takes their end for the end of their work.
+ */
+export function handleSubprocesses(workers: { readonly killSubprocesses: boolean }[], warn: Warn): void {
+  const pids = findSubprocesses();
+  if (workers.some((worker) => worker.killSubprocesses)) return pids.forEach(kill);
+  if (pids.length === 0) return;
+  const risk = `its subprocesses (${pids.join(", ")}) may run beside the retries of their jobs`;
+  warn(`the process exits with unfinished handlers, and ${risk}; the option killSubprocesses ends them`);
 }
 
 function kill(pid: number): void {

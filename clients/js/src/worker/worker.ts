@@ -31,6 +31,7 @@ export interface Drainable {
   readonly grace: number;
   /** It has its own abort signal. */
   readonly ignoresSignals: boolean;
+  readonly killSubprocesses: boolean;
   readonly warn: Warn;
   /** Takes no more jobs, and with `now` ends the grace period. */
   drain(now: boolean): void;
@@ -89,12 +90,24 @@ export class Worker implements Leases {
     private readonly options: WorkerOptions & { onError?(error: unknown, job?: JobView): unknown },
     private readonly supervisor: Supervisor,
   ) {
-    checkOptions(options, ["concurrency", "service", "grace", "signal", "name", "healthListen", "exitOnHang", "onError"]);
-    const { concurrency = 10, service, grace = "25s", name, exitOnHang = true } = options;
+    checkOptions(options, [
+      "concurrency",
+      "service",
+      "grace",
+      "signal",
+      "name",
+      "healthListen",
+      "exitOnHang",
+      "killSubprocesses",
+      "onError",
+    ]);
+    const { concurrency = 10, service, grace = "25s", name, exitOnHang = true, killSubprocesses = false } = options;
     checkConcurrency(concurrency);
     if (queue.tasks.size === 0) throw invalid(`queue ${queue.name} has no task with a handler; import them before work()`);
     if (name !== undefined && /\p{Cc}/u.test(name)) throw invalid("a worker's name must not contain control characters");
-    if (typeof exitOnHang !== "boolean") throw invalid("exitOnHang must be true or false");
+    for (const [option, value] of Object.entries({ exitOnHang, killSubprocesses })) {
+      if (typeof value !== "boolean") throw invalid(`${option} must be true or false`);
+    }
     const compat = { abandon: restores("abandon"), outages: restores("outages") };
     this.#thread = queue.client.workerThread();
     this.#exchange = new Exchange();
@@ -114,6 +127,7 @@ export class Worker implements Leases {
       name,
       healthListen: (options.healthListen ?? process.env.HOLDFAST_HEALTH_LISTEN) || undefined,
       exitOnHang,
+      killSubprocesses,
       compat,
       worker: this.#id,
       exchange: this.#exchange.memory,
@@ -152,6 +166,7 @@ export class Worker implements Leases {
       queue,
       grace: this.#config.grace,
       ignoresSignals: Boolean(signal),
+      killSubprocesses: this.#config.killSubprocesses,
       warn: queue.log.once,
       drain,
       hasHandlers: () => this.#runs.size > 0,

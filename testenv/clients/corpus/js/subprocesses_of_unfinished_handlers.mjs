@@ -1,4 +1,4 @@
-// The subprocesses of a handler that outlasts the grace period end with the worker, unless they are detached.
+// On request, the subprocesses of a handler that outlasts the grace period end with the worker, unless they are detached.
 // Since: 0.6.0
 // Output:
 // ordinary: ended
@@ -19,7 +19,7 @@ if (process.argv[2] === "worker") {
     await once(shell, "exit");
   });
   await task.enqueue();
-  await queue.work({ grace: 0 });
+  await queue.work({ grace: 0, killSubprocesses: true });
 } else {
   const [ordinary, detached] = execFileSync("node", [process.argv[1], "worker"], { encoding: "utf8" })
     .split(" ")

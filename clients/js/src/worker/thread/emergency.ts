@@ -1,7 +1,7 @@
 // Logs and exits without the application's event loop, which `console` and `process.exit` of a thread depend on.
 import { writeSync } from "node:fs";
 import { toLogEntry } from "../../runtime/log.js";
-import { killSubprocesses } from "../subprocesses.js";
+import { handleSubprocesses } from "../subprocesses.js";
 import type { Emergency } from "./hangs.js";
 
 export const emergency: Emergency = {
@@ -12,8 +12,8 @@ export const emergency: Emergency = {
       // Standard error is closed or full. The probe and the job's error still name the cause.
     }
   },
-  exit() {
-    killSubprocesses();
+  exit(worker) {
+    handleSubprocesses([worker], (message) => this.log(message));
     process.kill(process.pid, "SIGKILL");
     // The first process of a container is immune to its own signals, but the inspector can interrupt its JavaScript.
     import("node:inspector")

@@ -24,7 +24,7 @@ interface Abandoned {
 /** The effects on the process that work while its event loop is blocked. */
 export interface Emergency {
   log(message: string): void;
-  exit(): void;
+  exit(worker: Pick<ConsumerConfig, "killSubprocesses">): void;
 }
 
 export class Hangs {
@@ -82,7 +82,7 @@ export class Hangs {
     emergency.log(
       `queue ${config.queue}: ${hung}; the process exits so that it can be restarted (option exitOnHang, or HOLDFAST_COMPAT=abandon)`,
     );
-    emergency.exit();
+    emergency.exit(this.config);
   }
 
   /** Returns the abandoned handlers that may hold the loop, or nothing if another job may hold it. */

@@ -33,6 +33,7 @@ export interface ConsumerConfig {
   name: string | undefined;
   healthListen: string | undefined;
   exitOnHang: boolean;
+  killSubprocesses: boolean;
   /** As in release 0.4.0, a handler keeps its slot until it returns, and a rejected declare always ends the worker. */
   compat: { abandon: boolean; outages: boolean };
   /** The worker's number in this process. */
