@@ -143,6 +143,23 @@ console.log(await job.result());
 await holdfast.close();
 `, "200\n"},
 
+	{"a peer takes the port of a probe that closes", `
+const [server, healthListen] = await listen();
+await once(server.close(), "close");
+const workers = [];
+for (const name of ["first", "second"]) { // each name has its own thread
+  const other = new Holdfast({ name }).queue(queue.name + name);
+  const job = await other.task("t", () => {}).enqueue();
+  workers.push(other.worker({ healthListen }));
+  await job.result();
+}
+const status = () => fetch("http://" + healthListen + "/readyz").then((reply) => reply.status, () => "refused");
+await workers[0].stop();
+while ((await status()) !== 200) await sleep(20);
+await workers[1].stop();
+console.log(await status());
+`, "refused\n"},
+
 	{"clients and copies of the package share a thread and their errors", `
 let threads = 0;
 process.on("worker", () => threads++);

@@ -75,6 +75,7 @@ async function setUp(t: TestContext, exitOnHang = true, compat = { abandon: fals
     grace: 25_000,
     name: "w",
     healthListen: undefined,
+    keepHealthPort: false,
     exitOnHang,
     killSubprocesses: false,
     compat,

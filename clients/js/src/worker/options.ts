@@ -20,6 +20,8 @@ export interface WorkerOptions {
    * may share an address. The default is the variable `HOLDFAST_HEALTH_LISTEN`, and `""` turns the probe off.
    */
   healthListen?: string | undefined;
+  /** Keeps the probe open after this worker has stopped, until the client is closed. It is then live, but not ready. */
+  keepHealthPort?: boolean | undefined;
   /**
    * By default a worker that cannot recover ends, so that its supervisor replaces it. It kills the process if a handler
    * still blocks the event loop 20 s after its timeout, and `work` rejects after a minute at the limit of abandoned

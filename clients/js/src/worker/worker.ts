@@ -97,15 +97,24 @@ export class Worker implements Leases {
       "signal",
       "name",
       "healthListen",
+      "keepHealthPort",
       "exitOnHang",
       "killSubprocesses",
       "onError",
     ]);
-    const { concurrency = 10, service, grace = "25s", name, exitOnHang = true, killSubprocesses = false } = options;
+    const {
+      concurrency = 10,
+      service,
+      grace = "25s",
+      name,
+      keepHealthPort = false,
+      exitOnHang = true,
+      killSubprocesses = false,
+    } = options;
     checkConcurrency(concurrency);
     if (queue.tasks.size === 0) throw invalid(`queue ${queue.name} has no task with a handler; import them before work()`);
     if (name !== undefined && /\p{Cc}/u.test(name)) throw invalid("a worker's name must not contain control characters");
-    for (const [option, value] of Object.entries({ exitOnHang, killSubprocesses })) {
+    for (const [option, value] of Object.entries({ keepHealthPort, exitOnHang, killSubprocesses })) {
       if (typeof value !== "boolean") throw invalid(`${option} must be true or false`);
     }
     const compat = { abandon: restores("abandon"), outages: restores("outages") };
@@ -126,6 +135,7 @@ export class Worker implements Leases {
       grace: toMillis(grace, "grace", queue.log.once),
       name,
       healthListen: (options.healthListen ?? process.env.HOLDFAST_HEALTH_LISTEN) || undefined,
+      keepHealthPort,
       exitOnHang,
       killSubprocesses,
       compat,

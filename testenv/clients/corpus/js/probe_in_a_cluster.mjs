@@ -1,4 +1,4 @@
-// The processes of node:cluster share one health port. It reports on all of them, and outlives each worker and process.
+// The processes of node:cluster share one health port. It reports on all of them, and can outlive each worker and process.
 // Since: 0.6.0
 // Output:
 // both work: 200 200
@@ -19,10 +19,10 @@ if (cluster.isWorker) {
     void worker.stop();
     await once(process, "message");
   });
-  let worker = queue.worker();
+  let worker = queue.worker({ keepHealthPort: true });
   while (!(await holdfast.health()).ok) await sleep(20);
   process.on("message", (command) =>
-    command === "drain" ? task.enqueue() : command === "start" && (worker = queue.worker()),
+    command === "drain" ? task.enqueue() : command === "start" && (worker = queue.worker({ keepHealthPort: true })),
   );
   process.send("ready");
 } else {

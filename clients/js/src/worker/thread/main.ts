@@ -45,12 +45,12 @@ async function answer(call: Call): Promise<unknown> {
     }
     case "work": {
       const { config } = call;
-      const { worker, healthListen } = config;
+      const { worker, healthListen, keepHealthPort } = config;
       config.name ??= options.name ?? `${hostname()}-${process.pid}`;
       const consumer = new Consumer(link, config, emergency, (event) => post({ op: "event", worker, event }));
       consumers.set(worker, consumer);
-      const running =
-        healthListen === undefined ? consumer.run() : probes.serve(healthListen, consumer, () => consumer.run());
+      const run = () => consumer.run();
+      const running = healthListen === undefined ? run() : probes.serve({ healthListen, keepHealthPort }, consumer, run);
       return running.finally(() => consumers.delete(worker));
     }
     case "ask":

@@ -7,6 +7,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { onAbort } from "../../runtime/abort.js";
 
 const REPORT_INTERVAL = 200;
 
@@ -27,10 +28,14 @@ export function peerAddress(family: number, port: number): string {
   return NAMESPACE ? NAMESPACE + name : join(tmpdir(), name);
 }
 
-/** Keeps the last report of each connected peer in `reports`. If it cannot listen, peers find the port in use. */
-export function acceptPeers(address: string, reports: Map<Socket, Health[]>): void {
+/** Keeps the last report of each connected peer in `reports`, until `signal`. If it cannot listen, peers find the port in use. */
+export function acceptPeers(address: string, reports: Map<Socket, Health[]>, signal: AbortSignal): void {
   const server = createServer((socket) => {
-    socket.on("close", () => reports.delete(socket));
+    const unwatch = onAbort(signal, () => socket.destroy());
+    socket.on("close", () => {
+      unwatch();
+      reports.delete(socket);
+    });
     const lines = createInterface(socket).on("error", () => socket.destroy());
     lines.on("line", (line) => {
       try {
@@ -43,15 +48,20 @@ export function acceptPeers(address: string, reports: Map<Socket, Health[]>): vo
   });
   try {
     if (!NAMESPACE) rmSync(address, { force: true }); // A process that was killed has left it.
-    server.on("error", () => {}).listen({ path: address, exclusive: true });
+    server.on("error", () => {}).listen({ path: address, exclusive: true, signal });
   } catch {
     // The probe still serves this thread.
   }
 }
 
-/** Reports to the peer that has the port, and calls `lost` when that has ended. It returns false if there is none. */
-export async function reportToPeer(address: string, read: () => Health[], lost: () => void): Promise<boolean> {
-  const socket = connect(address).on("error", () => {}); // A close follows.
+/** Reports to the peer that has the port, and calls `lost` when that or `signal` has ended. It returns false if there is none. */
+export async function reportToPeer(
+  address: string,
+  read: () => Health[],
+  lost: () => void,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const socket = connect({ path: address, signal }).on("error", () => {}); // A close follows.
   try {
     await once(socket, "connect");
   } catch {

@@ -14,11 +14,14 @@ export interface Probed extends Health {
   readonly queue: string;
 }
 
-/** The probes of one address. They last as long as the thread, so a process stays live between two workers. */
+/** The probes of one address. */
 class Probe {
   readonly workers = new Set<Probed>();
   /** Resolves when this thread or a peer serves the address. */
   readonly opened: Promise<void>;
+  /** It stays open without workers, so that the process is live between two of them. */
+  keepOpen = false;
+  readonly #closing = new AbortController();
   readonly #peers = new Map<Socket, Health[]>();
   readonly #host: string | undefined;
   readonly #port: number;
@@ -33,15 +36,21 @@ class Probe {
     this.opened = this.#openWithin(PEER_TIME);
   }
 
+  /** Frees the port, which a peer then takes over, or stops reporting to the peer that has it. */
+  close(): void {
+    this.#closing.abort();
+  }
+
   async #openWithin(patience: number): Promise<void> {
     const end = performance.now() + patience;
-    for (;;) {
+    const { signal } = this.#closing;
+    while (!signal.aborted) {
       try {
         return await this.#listen();
       } catch (error) {
         const inUse = (error as NodeJS.ErrnoException).code === "EADDRINUSE";
         const takeOver = () => void this.#openWithin(Infinity);
-        if (inUse && (await reportToPeer(this.#peerAddress, () => this.#ownHealth(), takeOver))) return;
+        if (inUse && (await reportToPeer(this.#peerAddress, () => this.#ownHealth(), takeOver, signal))) return;
         if (performance.now() >= end || (!inUse && patience < Infinity)) throw error;
       }
       await pause(RETRY_PAUSE);
@@ -52,7 +61,11 @@ class Probe {
     const server = createServer((request, response) => this.#reply(request, response));
     server.on("error", () => {}); // A failed accept must not end the thread.
     await once(server.listen({ host: this.#host, port: this.#port, exclusive: true }), "listening");
-    acceptPeers(this.#peerAddress, this.#peers);
+    const { signal } = this.#closing;
+    const close = () => server.close().closeAllConnections();
+    if (signal.aborted) return close();
+    signal.addEventListener("abort", close);
+    acceptPeers(this.#peerAddress, this.#peers, signal);
   }
 
   #ownHealth(): Health[] {
@@ -82,8 +95,14 @@ export class Probes {
   constructor(private readonly family: number) {}
 
   /** Reports on a worker during `run`. If that fails, the probes fail until its queue has a new worker. */
-  async serve(address: string, worker: Probed, run: () => Promise<void>): Promise<void> {
-    const { workers } = await this.#join(address, worker);
+  async serve(
+    options: { healthListen: string; keepHealthPort: boolean },
+    worker: Probed,
+    run: () => Promise<void>,
+  ): Promise<void> {
+    const probe = await this.#join(options.healthListen, worker);
+    const { workers } = probe;
+    probe.keepOpen ||= options.keepHealthPort;
     for (const other of workers) if (other.queue === worker.queue && this.#failed.has(other)) workers.delete(other);
     try {
       await run();
@@ -92,6 +111,9 @@ export class Probes {
       throw error;
     }
     workers.delete(worker);
+    if (workers.size > 0 || probe.keepOpen) return;
+    this.#probes.delete(options.healthListen);
+    probe.close();
   }
 
   async #join(address: string, worker: Probed): Promise<Probe> {

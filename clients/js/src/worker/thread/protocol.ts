@@ -32,6 +32,7 @@ export interface ConsumerConfig {
   grace: number;
   name: string | undefined;
   healthListen: string | undefined;
+  keepHealthPort: boolean;
   exitOnHang: boolean;
   killSubprocesses: boolean;
   /** As in release 0.4.0, a handler keeps its slot until it returns, and a rejected declare always ends the worker. */
