@@ -36,7 +36,7 @@ await queue.task("t", async (_, job) => {
   await sleep(1500);
   console.log("aborted", job.abortSignal.aborted);
 }).enqueue();
-await queue.work({ grace: "7s" }); // the interval gets all of it
+await queue.work({ grace: "1h" });
 console.log("healthy", (await holdfast.health()).ok);
 await sleep(2000);
 execFile("sleep", ["2"], () => console.log("cleaned up"));

@@ -1,4 +1,5 @@
 // Finds the work that an exit would interrupt, whenever it has begun. Listening sockets and idle connections are none.
+import { countBackgroundTimers } from "./timers.js";
 
 const KINDS: [resource: RegExp, description: string][] = [
   [/^(Timeout|Immediate)$/, "a timer"],
@@ -25,10 +26,17 @@ const isFetching = (socket: Handle) => Object.getOwnPropertySymbols(socket).some
 
 export class PendingWork {
   readonly #traffic = new WeakMap<Handle, number>();
+  #firstCall: number | undefined;
 
   /** Describes some work that is pending now, or has used a connection since the last call. */
-  find(includeSubprocesses: boolean): string | undefined {
-    const resources = process.getActiveResourcesInfo().filter((type) => includeSubprocesses || type !== "ProcessWrap");
+  find(includeSubprocesses: boolean, graceLeft: number): string | undefined {
+    const waited = performance.now() - (this.#firstCall ??= performance.now());
+    const active = process.getActiveResourcesInfo();
+    const timers = active.filter((type) => type === "Timeout").length;
+    const includeTimers = timers > 0 && timers > countBackgroundTimers(waited, graceLeft);
+    const resources = active.filter((type) =>
+      type === "Timeout" ? includeTimers : includeSubprocesses || type !== "ProcessWrap",
+    );
     const busySockets = activeHandles().filter((handle) => this.#isBusy(handle));
     const kind = KINDS.find(([pattern]) => resources.some((type) => pattern.test(type)));
     return kind?.[1] ?? (busySockets.length > 0 ? "a connection in use" : undefined);

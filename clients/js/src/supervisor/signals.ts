@@ -106,7 +106,7 @@ class Shutdown {
     if (workers.size > 0) return;
     const now = performance.now();
     // The subprocess of an unfinished handler is not worth a wait, and cannot be told from others.
-    const description = this.#pending.find(!hasUnfinishedHandlers());
+    const description = this.#pending.find(!hasUnfinishedHandlers(), this.#graceEnd - now);
     if (description) this.#lastWork = { at: now, description };
     if (!this.#cleanedUp()) return;
     if (now >= this.#graceEnd || !this.#lastWork || now - this.#lastWork.at >= SETTLE_TIME) return process.exit();
