@@ -39,7 +39,7 @@ func (s *Server) SetTotals(group uint32, totals json.RawMessage) error {
 	return s.quota.SetTotals(group, totals)
 }
 
-// GroupLoad is what the streams that a group owns cost it.
+// GroupLoad is the load that its streams put on a group.
 type GroupLoad struct {
 	// Units counts the streams, except dead-letter and history streams.
 	Units int

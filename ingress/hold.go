@@ -68,7 +68,7 @@ func (s *Server) leadsGroup(group uint32) bool {
 
 // holdForCreation keeps a copy of a request about a stream that this node's directory shows as being created. The leader
 // of group 0 may already see the stream as live, and then leaves the request to the stream's group, while that group's
-// leader would leave it to group 0. If both see it in time the request gets two replies, as any spare may.
+// leader would leave it to group 0. If both see it in time, the request gets two replies, as with any held copy.
 func (s *Server) holdForCreation(c *request.Call) {
 	row, version := s.dir.Row(c.Account.Name, c.Req.Stream)
 	own := row.Request != nil && row.Request.Reply == c.Msg.Reply

@@ -19,7 +19,7 @@ func (s *Server) Serving(group uint32) bool {
 
 // Transfer runs transfer, which moves the leadership of a group to another node, so that no request falls between
 // the two leaders. It first lets the operations in flight commit. If transfer succeeds, Transfer returns once the
-// successor serves and the open pulls have been ended. If it fails, this node resumes with what arrived meanwhile.
+// successor serves and the open pulls have been ended. If it fails, this node handles the requests that arrived meanwhile.
 func (s *Server) Transfer(ctx context.Context, group uint32, transfer func(context.Context) error) error {
 	return s.engines.Transfer(ctx, group, transfer)
 }

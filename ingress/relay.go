@@ -56,7 +56,7 @@ func (s *Server) routesGets() bool { return ports.RoutesGets(&s.cfg) }
 func (s *Server) relaysGetsOf(a *accounts.Account) bool { return a.JetStream && s.cfg.RelayGets != nil }
 
 // attractGets subscribes to all gets of the other nodes while this node needs them. They are handled by the subscription
-// to ports.LocalGets, which receives whatever reaches this hub.
+// to ports.LocalGets, which receives every get that reaches this hub.
 func (s *Server) attractGets() {
 	r := &s.router
 	r.mu.Lock()

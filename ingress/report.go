@@ -23,7 +23,7 @@ type (
 	ConsumerReport = engine.ConsumerReport
 )
 
-// Usage is what the streams of all accounts take on a node, and what their max_bytes reserve, in bytes.
+// Usage is the bytes that the streams of all accounts use on a node, and the bytes that their max_bytes reserve.
 type Usage = quota.Usage
 
 // Replicas reports streams as this node has stored them. It needs no leader.

@@ -80,7 +80,7 @@ func (e *Edit) Plan(p *plan.Planner) {
 	}
 }
 
-// WhenMoved calls reply once the jobs of the tasks that some edits release have moved, or that has taken long.
+// WhenMoved calls reply once the jobs of the tasks that the edits release have moved, or that wait has timed out.
 func (st *Set) WhenMoved(ac *api.Call, edits []Edit, reply func()) {
 	for _, e := range edits {
 		if e.moveJobs != nil {

@@ -17,26 +17,26 @@ import (
 type consumer struct {
 	st *Set
 	id record.ConsumerID
-	// cfg is the configuration as planned; shown the one that is applied, nil until
-	// the consumer itself is: before that it delivers nothing and no answer shows it.
+	// cfg is the planned configuration, and shown the applied one. shown is nil until the consumer's creation is applied;
+	// until then the consumer delivers nothing and appears in no reply.
 	cfg, shown *jsapi.ConsumerConfig
-	nameless   bool // the server made the name, so the configuration that is shown has none
+	nameless   bool // the server generated the name, so replies omit it from the configuration
 	created    time.Time
 	timeline   *timeline.Timeline // as of the last sync
 	// before is the consumer of the same name whose removal is planned, until this one is applied.
 	before   *consumer
 	m        *deliver.Consumer
 	jobs     Jobs     // nil unless the stream is a job queue
-	settling []uint64 // to be removed from the stream with the next change
+	settling []uint64 // settled (acked or terminated) messages, which the retention may remove in the next envelope
 	dirty    bool     // in Scheduler.dirty
 	queued   bool     // in Scheduler.ready
 	paused   bool     // in Scheduler.paused
 	gone     bool     // its removal is planned, or done
 	unloaded bool     // gone from memory only; see Set.Unload
-	used     bool     // since it was found inactive
+	used     bool     // it has been used since it was found inactive
 	dueAt    int64    // time of a due row that this engine wrote
 	first    uint64   // first sequence of the stream as the machine knows it
-	found    uint64   // round of the matcher that found it last
+	found    uint64   // the last matcher.round that matched it
 	finder   plan.Finder
 	skipTo   uint64 // where the history of a last_per_subject consumer ends
 	starting bool   // see delayStart
@@ -78,7 +78,7 @@ func (c *consumer) config() deliver.Config {
 	return cfg
 }
 
-// inactive is how long a consumer may be unused: an ephemeral one always has a bound.
+// inactive returns how long the consumer may be unused before it is deleted. An ephemeral consumer always has a limit.
 func (c *consumer) inactive() time.Duration {
 	if c.cfg.InactiveThreshold <= 0 && !c.cfg.IsDurable() {
 		return jsapi.DefaultInactiveThreshold
@@ -86,15 +86,15 @@ func (c *consumer) inactive() time.Duration {
 	return c.cfg.InactiveThreshold
 }
 
-// minInactiveDue bounds how often a consumer's due row is written anew.
+// minInactiveDue bounds how often a consumer's due row is rewritten.
 const minInactiveDue = int64(time.Minute)
 
-// watchInactive keeps a due row behind the inactivity of a consumer, so that the
-// next leader comes back to one that nobody touches. It loads push consumers anyway.
+// watchInactive stores a due row for the consumer's inactivity threshold, so that the next leader checks the consumer even
+// if no client uses it. A push consumer needs no row, because every leader loads it.
 func (c *consumer) watchInactive(e *Scheduler) {
 	d := c.inactive()
 	due := jsapi.After(e.Clock.Now(), max(int64(d), minInactiveDue))
-	if d <= 0 || c.gone || c.cfg.IsPush() || c.dueAt != 0 && c.dueAt <= due { // later: the threshold was lowered
+	if d <= 0 || c.gone || c.cfg.IsPush() || c.dueAt != 0 && c.dueAt <= due { // a later row predates a lower threshold
 		return
 	}
 	c.dueAt = due
@@ -108,9 +108,9 @@ func (c *consumer) Due(now int64) {
 	c.after(e, c.m.Tick(e.actions[:0], now))
 }
 
-// sync tells the machine of the stream's first sequence, if that moved. It is told
-// when the consumer has something to do, not when the sequence moves: that would
-// cost a step for every consumer of the stream.
+// sync updates the machine if the clock was corrected, the retention has changed or the stream's first sequence has moved.
+// It is called when the consumer has work to do. Calling it at each such change would cost a step for every consumer of
+// the stream.
 func (c *consumer) sync(e *Scheduler) {
 	if t := e.Clock.Timeline(); t != c.timeline { // a jump of the clock is no inactivity, and a pause ends by wall time
 		c.timeline = t
@@ -136,7 +136,7 @@ func (c *consumer) sync(e *Scheduler) {
 	c.after(e, out)
 }
 
-// use puts a configuration in force.
+// use makes cfg the consumer's planned configuration, and passes it to the machine.
 func (c *consumer) use(p *plan.Planner, cfg *jsapi.ConsumerConfig) {
 	st := c.st
 	st.match.remove(c)
@@ -153,11 +153,11 @@ func (c *consumer) use(p *plan.Planner, cfg *jsapi.ConsumerConfig) {
 	c.after(st.e, nil)
 }
 
-// forget takes a consumer that was never applied out of its stream. It returns the one
-// whose place it was to take, which has it again.
+// forget removes a consumer whose creation was never applied. The consumer that it was to replace gets the name back, and
+// is returned.
 func (c *consumer) forget() *consumer {
 	e := c.st.e
-	c.after(e, c.m.LeadershipChange(e.actions[:0])) // its requests come again
+	c.after(e, c.m.LeadershipChange(e.actions[:0])) // its workers will pull again
 	c.gone = true
 	e.Timers.Set(c, 0)
 	c.unlist()
@@ -168,7 +168,8 @@ func (c *consumer) forget() *consumer {
 	return c.before
 }
 
-// after carries out the actions of a call and notes what the machine wants next.
+// after must follow every call into the machine. It carries out the actions that the call returned, updates the timer,
+// marks the consumer for the next Gather, and queues it if it can deliver.
 func (c *consumer) after(e *Scheduler, actions []deliver.Action) {
 	if actions != nil {
 		e.actions = nil // an action may lead to others; these are still being read
@@ -194,7 +195,7 @@ func (c *consumer) after(e *Scheduler, actions []deliver.Action) {
 	c.enqueue(e)
 }
 
-// enqueue lines the consumer up for a turn if it has something to deliver, and may.
+// enqueue queues the consumer for a turn if it has something to deliver and is allowed to.
 func (c *consumer) enqueue(e *Scheduler) {
 	resumed := c.m.Paused() && !c.paused
 	if (c.m.Ready() || resumed) && !c.queued && c.shown != nil && !c.starting && !c.reading() {
@@ -228,15 +229,15 @@ func (c *consumer) act(e *Scheduler, actions []deliver.Action) {
 	}
 }
 
-// take writes what changed into the envelope of tick and has its fate told.
+// take writes the consumer's changes into the open envelope, and registers it to be notified of that envelope's outcome.
 func (c *consumer) take(e *Scheduler, tick uint64) {
 	if c.gather(e, tick) {
 		e.gathered[tick] = append(e.gathered[tick], c)
 	}
 }
 
-// gather writes what changed into the envelope of tick; false if nothing did. Nothing is
-// written behind the removal of the consumer or of its stream: nobody would remove it.
+// gather writes the consumer's changes into the open envelope, and returns false if there are none. It writes nothing once
+// the removal of the consumer or its stream is planned, because those rows would never be deleted.
 func (c *consumer) gather(e *Scheduler, tick uint64) bool {
 	if c.gone || c.st.Gone || c.reset != nil {
 		return false
@@ -255,7 +256,7 @@ func (c *consumer) gather(e *Scheduler, tick uint64) bool {
 
 func (c *consumer) applied(e *Scheduler, tick uint64) {
 	if c.st.Gone {
-		return // its messages can not be read any more
+		return // its messages can no longer be read
 	}
 	c.after(e, c.m.Applied(e.actions[:0], tick, e.Clock.Now()))
 }
@@ -269,9 +270,9 @@ func (c *consumer) stored(e *Scheduler, seq uint64) {
 
 func (c *consumer) removed(e *Scheduler, seq uint64, subject, reason string) {
 	if c.st.Gone {
-		return // its messages can not be read any more
+		return // its messages can no longer be read
 	}
-	if c.gone || c.reset != nil { // it has given up its deliveries, which may be why the message left
+	if c.gone || c.reset != nil { // it has dropped its deliveries, which may be why the message was removed
 		reason = ""
 	}
 	if c.m.InHistory(seq) {

@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// recount counts what the consumer has still to deliver. A long count runs on another goroutine; the consumer's
+// recount counts the messages that the consumer has yet to deliver. A long count runs on another goroutine; the consumer's
 // deliveries and infos wait for it.
 func (c *consumer) recount(e *Scheduler) {
 	s := c.st.Plan()

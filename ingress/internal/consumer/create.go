@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// DecodeCreate reads a consumer create call and judges its form.
+// DecodeCreate decodes a request to create a consumer, and validates its form.
 func DecodeCreate(ac *api.Call) (*jsapi.CreateConsumerRequest, *jsapi.Error) {
 	req := new(jsapi.CreateConsumerRequest)
 	if bad := jsapi.DecodeStrict(ac.Body, req); bad != nil {
@@ -58,7 +58,7 @@ type createConsumerOp struct {
 	generated bool                  // the server made the name
 	found     *record.ConsumerState // the start, if submit searched for it
 	source    string                // of the import that creates it
-	// What Plan decided: the consumer, whether it is new, its configuration if that changes.
+	// The results of Plan: the consumer, whether it is new, and its configuration if that changes.
 	is   *consumer
 	made bool
 	cfg  *jsapi.ConsumerConfig
@@ -134,7 +134,7 @@ func start(cfg *jsapi.ConsumerConfig, sc *jsapi.StreamConfig) deliver.Start {
 	return s
 }
 
-// checkNew judges a consumer that is not there yet against the others.
+// checkNew validates a new consumer against the stream's limits and its other consumers.
 func (o *createConsumerOp) checkNew(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 	st := o.st
 	if o.req.Action == jsapi.ActionUpdate {
@@ -162,7 +162,7 @@ func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.Con
 	cfg.PauseUntil = old.cfg.PauseUntil
 	cfg = cfg.WithStaticMetadata()
 	if !old.cfg.IsDurable() && cfg.InactiveThreshold <= 0 {
-		cfg.InactiveThreshold = jsapi.DefaultInactiveThreshold // an update does not make it live for ever
+		cfg.InactiveThreshold = jsapi.DefaultInactiveThreshold // an update must not make it permanent
 	}
 	same := jsapi.ConsumerConfigEqual(old.cfg, cfg)
 	switch {
@@ -225,7 +225,7 @@ func (o *createConsumerOp) applied() {
 	if o.cfg != nil {
 		o.is.shown = o.cfg
 		o.is.logUnitWarnings()
-		o.is.nameless = o.made && o.generated // whoever changes it names it
+		o.is.nameless = o.made && o.generated // an update states the name
 		o.is.watchInactive(e)
 	}
 	if o.made {

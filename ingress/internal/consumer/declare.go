@@ -28,7 +28,7 @@ type declareOp struct {
 	st  *Set
 	ac  *api.Call
 	req *declare.Request
-	// What Plan decided.
+	// The results of Plan.
 	puts []*createConsumerOp
 	is   *consumer
 	err  *jsapi.Error

@@ -18,7 +18,7 @@ func (c *consumer) leave(e *Scheduler) {
 	}
 }
 
-// deleted ends the consumer for good.
+// deleted ends a consumer whose removal is final.
 func (c *consumer) deleted(e *Scheduler) {
 	if c.m == nil {
 		return
@@ -31,7 +31,7 @@ func (c *consumer) deleted(e *Scheduler) {
 	}
 	for next := c.st.consumers[c.cfg.Name]; next != nil; next = next.before {
 		if next.before == c {
-			next.before = nil // it does not come back if the next one is forgotten
+			next.before = nil // it must not return if the next one's creation is undone
 		}
 	}
 	c.unlist()
@@ -50,7 +50,7 @@ func (c *consumer) unlist() {
 	}
 }
 
-// End ends all consumers, those too whose place others are to take.
+// End ends all consumers, including those that are being replaced.
 func (st *Set) End() {
 	st.match = matcher{} // removing them one by one would take quadratic time
 	for _, c := range st.consumers {
@@ -62,12 +62,12 @@ func (st *Set) End() {
 	}
 }
 
-// Leave ends the consumers with the term, and tells the waiting pulls and requests.
+// Leave ends the consumers with the term, and sends a status to their waiting pulls.
 func (st *Set) Leave() {
 	st.each(func(c *consumer) { c.leave(st.e) })
 }
 
-// TakePulls ends the consumers with the term without telling their workers. It calls waiting for each open request,
+// TakePulls ends the consumers with the term without notifying their workers. It calls waiting for each open request,
 // and ended for each inbox that is owed a status, which includes requests whose deliveries were never sent.
 func (st *Set) TakePulls(waiting func(reply string, left jsapi.NextRequest), ended func(reply string)) {
 	st.each(func(c *consumer) {

@@ -13,7 +13,7 @@ import (
 // info builds ConsumerInfo.
 func (c *consumer) info(e *Scheduler) *jsapi.ConsumerInfo {
 	if s := c.st.Plan(); s != nil {
-		c.st.Show(s) // an operation replies before the new messages of its envelope are shown
+		c.st.Show(s) // Op.Done runs before the consumers are notified of the new messages of its envelope
 	}
 	c.sync(e)
 	in := c.m.Info(e.Term.Now())
@@ -35,7 +35,7 @@ func (c *consumer) info(e *Scheduler) *jsapi.ConsumerInfo {
 	return out
 }
 
-// public is the applied configuration as its owner gave it.
+// public returns the applied configuration as the client gave it, without a generated name.
 func (c *consumer) public() *jsapi.ConsumerConfig {
 	if !c.nameless {
 		return c.shown

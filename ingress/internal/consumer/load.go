@@ -47,7 +47,7 @@ func ReadRows(store leader.Store, stream record.StreamID, budget int) ([]Row, er
 	if err == nil && budget < 0 {
 		err = ErrTooManyRows
 	}
-	// In the order of their cursors, one count goes on where the one before ended.
+	// In the order of their cursors, each count of pending messages can reuse the previous one.
 	slices.SortFunc(rows, func(a, b Row) int { return cmp.Compare(a.state.Next, b.state.Next) })
 	return rows, err
 }

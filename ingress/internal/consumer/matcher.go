@@ -7,8 +7,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// matcher finds the consumers of a stream that a subject is for, each once. What it
-// costs depends on how many there are, not on how many the stream has.
+// matcher finds the consumers of a stream whose filters match a subject, each once. Its cost depends on the number of
+// matches, not on the number of the stream's consumers.
 type matcher struct {
 	all     []*consumer            // no filter
 	literal map[string][]*consumer // one filter without wildcards
@@ -16,12 +16,12 @@ type matcher struct {
 	// several are the consumers with more than one filter, of which a subject may match two: no filter of a
 	// consumer covers another one, but a.* and *.b overlap.
 	several map[*consumer]struct{}
-	round   uint64 // of looking for them
-	matched int    // consumers with filters that the last subject was for
+	round   uint64 // counts the searches that had to skip duplicates
+	matched int    // consumers with filters that matched the last subject
 	lastHit uint64 // see probe
 }
 
-// plain says that the filters are one subject.
+// plain reports whether the filters are one subject without wildcards.
 func plain(filters []string) bool { return len(filters) == 1 && !jsapi.HasWildcards(filters[0]) }
 
 func (m *matcher) add(c *consumer) {
@@ -45,7 +45,7 @@ func (m *matcher) add(c *consumer) {
 	}
 }
 
-// remove takes out a consumer that was added with the configuration that it has.
+// remove removes a consumer, whose filters must be those that it was added with.
 func (m *matcher) remove(c *consumer) {
 	is := func(o *consumer) bool { return o == c }
 	filters := c.cfg.Filters()
@@ -64,7 +64,7 @@ func (m *matcher) remove(c *consumer) {
 	}
 }
 
-// fanout estimates how many consumers the next message is for.
+// fanout estimates how many consumers the next message will match.
 func (m *matcher) fanout() int { return len(m.all) + m.matched }
 
 func (m *matcher) each(subject string, f func(*consumer)) {
@@ -98,7 +98,7 @@ func (m *matcher) eachFiltered(subject string, f func(*consumer)) {
 	}
 }
 
-// any reports whether f is true for a consumer that a subject is for.
+// any reports whether f is true for any consumer that matches a subject.
 func (m *matcher) any(subject string, f func(*consumer) bool) bool {
 	probe := func(list []*consumer) bool { return m.probe(list, f) }
 	return probe(m.all) || probe(m.literal[subject]) || m.other.Any(subject, probe)

@@ -20,7 +20,7 @@ func (st *Set) Resume() {
 	st.each(func(c *consumer) { c.enqueue(st.e) })
 }
 
-// Detach is End for a stream that lives on elsewhere, so it tells no client. It follows TakePulls.
+// Detach is End for a stream that moves to another group, so it notifies no client. It follows TakePulls.
 func (st *Set) Detach() {
 	st.match = matcher{}
 	st.each(func(c *consumer) {

@@ -14,9 +14,9 @@ type deleteConsumerOp struct {
 	plan.OpBase
 	st *Set
 	ac *api.Call
-	// idle is the consumer that nobody used for its threshold.
+	// idle is the consumer that was unused for its inactivity threshold.
 	idle *consumer
-	// What Plan decided.
+	// The results of Plan.
 	c   *consumer
 	err *jsapi.Error
 }
@@ -31,15 +31,15 @@ func (o *deleteConsumerOp) Plan(p *plan.Planner) uint64 {
 		return 0
 	case c == nil:
 		c = o.st.consumers[o.ac.Req.Consumer]
-	case c.used: // while this waited
+	case c.used: // it was used while this operation waited
 		c = nil
 	}
 	if c == nil || c.gone {
 		o.err = jsapi.NewError(jsapi.CodeConsumerNotFound)
 		return o.st.DependsOn()
 	}
-	c.take(o.st.e, p.Tick()) // what it acked is a fact
-	o.c, c.gone = c, true    // nothing of it is written any more
+	c.take(o.st.e, p.Tick()) // its acks have happened, and may remove messages
+	o.c, c.gone = c, true    // none of its rows is written from now on
 	p.Builder().DeleteConsumer(o.st.Row.ID, c.id)
 	if c.jobs != nil {
 		c.jobs.Drop()
@@ -89,10 +89,10 @@ type pauseOp struct {
 	st    *Set
 	ac    *api.Call
 	until time.Time
-	// What Plan decided; c is nil if there is no such consumer.
+	// The results of Plan; c is nil if there is no such consumer.
 	c    *consumer
 	cfg  *jsapi.ConsumerConfig
-	same bool // it was paused until then
+	same bool // it was already paused until that time
 }
 
 // Plan implements plan.Op.
@@ -137,7 +137,7 @@ func (o *pauseOp) Done(*plan.Planner) {
 	}
 }
 
-// advisePause tells that the consumer was paused or goes on.
+// advisePause publishes the advisory that the consumer was paused or has resumed.
 func (c *consumer) advisePause(until time.Time, paused bool) {
 	st := c.st
 	st.out.Advise(jsapi.SubjectConsumerPause+st.Row.Name+"."+c.cfg.Name, &jsapi.ConsumerPauseAdvisory{

@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// Hush implements api.Purged and publish.Purged.
+// Hush implements api.Purged and publish.Purged. The removal of this message will cause no advisory.
 func (st *Set) Hush(seq uint64) {
 	if st.hushed == nil {
 		st.hushed = make(map[uint64]struct{})
@@ -15,8 +15,8 @@ func (st *Set) Hush(seq uint64) {
 	st.hushed[seq] = struct{}{}
 }
 
-// Purged implements api.Purged and publish.Purged. A consumer that can want nothing
-// but what was purged goes on behind it, one that wants more where the stream begins.
+// Purged implements api.Purged and publish.Purged. A consumer whose filters lie wholly within the purged subject continues
+// at that subject's first remaining message. One whose filters overlap it continues at the stream's first sequence.
 func (st *Set) Purged(subject string) {
 	s := st.Plan()
 	if s == nil || st.isJobQueue() {
@@ -40,7 +40,7 @@ func (st *Set) Purged(subject string) {
 	}
 }
 
-// skipPurged moves consumers that want nothing but subject to the first message of it that is left.
+// skipPurged moves consumers whose filters lie within subject to its first remaining message.
 func skipPurged(s *plan.Stream, subject string, consumers []*consumer) {
 	var next uint64
 	s.Read(&plan.Read{
@@ -61,8 +61,7 @@ func skipPurged(s *plan.Stream, subject string, consumers []*consumer) {
 	})
 }
 
-// wants reports whether all that a consumer's filters match lies within subject, and
-// whether some of it does.
+// wants reports whether the consumer's filters lie wholly within subject, and whether they do at least in part.
 func (c *consumer) wants(subject string) (all, some bool) {
 	filters := c.shown.Filters()
 	within := func(f string) bool { return jsapi.SubjectIsSubset(f, subject) }
@@ -81,14 +80,14 @@ func (c *consumer) wants(subject string) (all, some bool) {
 func (c *consumer) purgedTo(first uint64) {
 	c.sync(c.st.e)
 	c.m.PurgedTo(first)
-	if c.cfg != c.shown { // the cursor may have passed what it wants from now on
+	if c.cfg != c.shown { // the cursor may have passed messages that the planned filters match
 		c.recount(c.st.e)
 	}
 	c.after(c.st.e, nil)
 }
 
-// Hushed returns the number of messages whose removal is planned and hushed.
+// Hushed returns the number of messages that were passed to Hush and are not removed yet.
 func (st *Set) Hushed() int { return len(st.hushed) }
 
-// Unhush forgets them, when the plan is rebuilt.
+// Unhush undoes all calls of Hush. It is called when the plan is rebuilt.
 func (st *Set) Unhush() { clear(st.hushed) }

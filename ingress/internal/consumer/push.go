@@ -58,7 +58,7 @@ func (c *consumer) unwatchSubscribers() {
 	}
 }
 
-// rebind tells the machine whether the deliver subject has a subscriber now.
+// rebind notifies the machine of whether the deliver subject has a subscriber now.
 func (c *consumer) rebind() {
 	now := c.st.e.Clock.Now()
 	if c.subscribed() {
@@ -69,12 +69,12 @@ func (c *consumer) rebind() {
 	}
 }
 
-// subscribed is push_bound.
+// subscribed reports whether a push consumer is bound to a subscriber: push_bound of its info.
 func (c *consumer) subscribed() bool {
 	return c.cfg.IsPush() && c.st.out.Subscribed(c.cfg.DeliverSubject, c.cfg.DeliverGroup)
 }
 
-// listened reports whether anybody listens on the deliver subject, which then cannot be changed.
+// listened reports whether the deliver subject has any subscriber. It cannot be changed then.
 func (c *consumer) listened() bool {
 	return c.cfg.IsPush() && c.st.out.HasSubscriber(c.cfg.DeliverSubject)
 }

@@ -58,7 +58,7 @@ func (st *Set) Pull(m *Pull) {
 		return
 	}
 	if v, _ := jsapi.HeaderGet(m.Header, jsapi.HdrRequiredLevel); !c.cfg.IsPush() && !jsapi.APILevelSupported(v, api.Level) {
-		st.out.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusRequiredLevel), nil) // whoever leads says so
+		st.out.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusRequiredLevel), nil) // any leader would reply the same
 		return
 	}
 	if c.cfg.AckPolicy != jsapi.AckNone {

@@ -45,7 +45,7 @@ type resetOp struct {
 	c        *consumer // the one that had the name when the call came, or nil
 	seq      uint64    // 0 for the ack floor
 	startSeq uint64    // first sequence at the consumer's start time
-	// What Plan decided.
+	// The results of Plan.
 	cursor *record.ConsumerState
 	err    *jsapi.Error
 }

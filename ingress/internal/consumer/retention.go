@@ -13,7 +13,7 @@ func (st *Set) settles() bool {
 	return st.settled
 }
 
-// removeSettled plans the removal of the messages that a consumer has settled, as far as the retention says so.
+// removeSettled plans the removal of the messages that a consumer has settled, if the retention policy allows it.
 func (st *Set) removeSettled(seqs []uint64) {
 	s, retention := st.Plan(), st.Config().Retention
 	for _, seq := range seqs {

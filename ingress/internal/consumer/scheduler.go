@@ -38,19 +38,19 @@ type Scheduler struct {
 	cfg     Config
 	blocked bool // something is ready, and the lease is not valid
 	dirty   []*consumer
-	// gathered: the consumers with changes in each envelope in flight, by tick.
+	// gathered lists the consumers with changes in each envelope in flight, by envelope number.
 	gathered map[uint64][]*consumer
-	// ready have something to deliver, by stream; resumed too, and they go first.
+	// ready holds the consumers that have something to deliver, by stream. Those in resumed go first.
 	ready   fair.Queue[*Set, *consumer]
 	resumed []*consumer
-	paused  []*consumer // have something to deliver and no room for it
+	paused  []*consumer // have something to deliver, but their receivers are behind
 	pace    *pace.Sender
 	watches map[*consumer]func() // ends the watch of each push consumer
 	// receipts follow the deliveries of each account to the hub.
 	receipts map[Receivers]*receipts
 	routed   []routedReceipt // and from there to other nodes, oldest first
 	offsets  offsets
-	// unreleased is the size of the deliveries that wait for their record.
+	// unreleased is the size of the deliveries that are sent only once their record is applied.
 	unreleased int
 	// Scratch space of the calls into consumers.
 	actions []deliver.Action
@@ -78,7 +78,7 @@ func (e *Scheduler) Blocked() bool { return e.blocked }
 func (e *Scheduler) Committed() bool { return len(e.dirty) == 0 && len(e.gathered) == 0 }
 
 // WakeReady gives the consumers that are ready one turn each, stream by stream, until the engine's time is up.
-// Without a valid lease nothing may be delivered, so nothing is booked as delivered.
+// Without a valid lease nothing may be delivered, so nothing is recorded as delivered.
 func (e *Scheduler) WakeReady() {
 	e.blocked = e.Ready() && e.Term.Check() != nil
 	if e.blocked {

@@ -16,7 +16,7 @@ import (
 )
 
 // maxUnreleased bounds the bytes of a group's deliveries that wait for their record (jobs, and max_deliver 1).
-// They are sent when it is applied, whether or not there is room.
+// They are sent when that is applied, even if their receivers are behind.
 const maxUnreleased = 4 << 20
 
 // originOf returns the requester of a pull that came through a service import, or nil. The server sets the header and
@@ -170,7 +170,7 @@ func (c *consumer) countUnreleased() {
 	}
 }
 
-// pauseIfFull sets the consumer aside if its turn found no room.
+// pauseIfFull pauses the consumer if its turn ended because its receivers are behind.
 func (c *consumer) pauseIfFull() {
 	if e := c.st.e; c.m.Paused() && !c.paused {
 		if len(e.paused) == 0 {
@@ -181,7 +181,7 @@ func (c *consumer) pauseIfFull() {
 	}
 }
 
-// resume lines the paused consumers up, ahead of those that have had a turn since.
+// resume queues the paused consumers again, ahead of those that have had a turn since.
 func (e *Scheduler) resume() {
 	front := slices.DeleteFunc(e.paused, func(c *consumer) bool {
 		queued := c.queued

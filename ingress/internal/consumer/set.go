@@ -29,11 +29,11 @@ type Audience interface {
 type Sender interface {
 	PushSender
 
-	// Send sends a message that stays true whoever leads when it arrives.
+	// Send sends a message that stays valid after a leader change.
 	Send(subject string, header, body []byte)
 	// SendFenced sends a message that only a leader may send. The caller has just checked the lease.
 	SendFenced(subject string, header, body []byte)
-	// NoResponders tells a requester that nobody serves subject. The caller has just checked the lease.
+	// NoResponders replies that subject has no responders. The caller has just checked the lease.
 	NoResponders(subject, reply string)
 	// Deliver sends a stored message to an inbox. See ingress.Link.
 	Deliver(inbox string, ack []byte, subject string, header, body []byte) error
@@ -56,9 +56,9 @@ type Set struct {
 	byID      map[record.ConsumerID]*consumer
 	byName    []*consumer // the values of consumers, sorted; nil after a change
 	match     matcher
-	seenLast  uint64 // messages up to it were shown to the consumers
-	// hushed are messages that a purge or rollup removes: no advisory tells of those that
-	// were delivered.
+	seenLast  uint64 // the consumers have been notified of the messages up to this sequence
+	// hushed holds the messages that a purge or rollup removes. Their removal causes no advisory, even if they were
+	// delivered.
 	hushed  map[uint64]struct{}
 	settled bool // see settles
 	sweep   sweep
@@ -98,7 +98,7 @@ func (st *Set) InactiveRowDue(r *leader.DueRow) {
 	c.watchInactive(st.e)
 }
 
-// Restore takes back what was planned and not applied: everything is planned again.
+// Restore undoes the planned changes that were not applied, before a rebuild plans them again.
 func (st *Set) Restore() {
 	e := st.e
 	for _, c := range slices.Collect(maps.Values(st.consumers)) {
@@ -122,7 +122,7 @@ func (st *Set) interest(reply string, since int64) bool {
 	return st.out.Interest(reply, time.Now().Add(-age))
 }
 
-// Show tells the consumers of the applied messages that they were not told of.
+// Show notifies the consumers of the messages that were applied since the last call.
 func (st *Set) Show(s *plan.Stream) {
 	last := s.Applied().LastSeq
 	if len(st.consumers) == 0 || st.isJobQueue() {
@@ -144,7 +144,7 @@ func (st *Set) Show(s *plan.Stream) {
 	s.SetFanout(st.match.fanout())
 }
 
-// Removed tells the consumers that a message has left the stream.
+// Removed notifies the consumers that a message has left the stream.
 func (st *Set) Removed(seq uint64, subject string) {
 	_, hushed := st.hushed[seq]
 	delete(st.hushed, seq)
@@ -158,7 +158,7 @@ func (st *Set) Removed(seq uint64, subject string) {
 	st.match.each(subject, func(c *consumer) { c.removed(st.e, seq, subject, reason) })
 }
 
-// Count is how many consumers infos count.
+// Count returns the number of consumers that stream info reports.
 func (st *Set) Count() int {
 	n := 0
 	for _, c := range st.consumers {
@@ -191,7 +191,7 @@ func (st *Set) Names() []string {
 	return names
 }
 
-// configs iterates over the consumers' configurations, but for one.
+// configs iterates over the consumers' configurations, without except and the consumers of mirrors and sources.
 func (st *Set) configs(except *consumer) func(func(*jsapi.ConsumerConfig) bool) {
 	return func(yield func(*jsapi.ConsumerConfig) bool) {
 		for _, c := range st.consumers {

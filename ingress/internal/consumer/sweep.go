@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// SweepStep bounds the messages that one step of an interest sweep looks at.
+// SweepStep bounds the messages that one step of an interest sweep checks.
 const SweepStep = 1024
 
 // span is a range of stream sequences, both ends included.

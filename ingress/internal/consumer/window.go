@@ -38,7 +38,7 @@ func (st *Set) ExtendWindowsAfterOutage() {
 	}
 }
 
-// discount raises max_ack_pending by a number of messages for a while.
+// discount raises max_ack_pending by a number of messages, for the duration left.
 func (c *consumer) discount(e *Scheduler, messages int, left time.Duration) {
 	if messages == 0 || c.gone || c.cfg.MaxAckPending < jsapi.DefaultMaxAckPending || left <= 0 {
 		return

@@ -17,8 +17,8 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// arrival is the first moments of streams that have moved to this group. For a while both leaders receive their requests.
-// As after a planned transfer, a gate orders this leader's behind the source's, and drops the copies.
+// arrival is the state of streams that have just moved to this group. For a while both leaders receive their requests. As
+// after a planned transfer, a gate orders this leader's requests behind those of the source, and drops the duplicates.
 type arrival struct {
 	gate *handover.Gate
 	// heard is set once the source has passed requests on. It then accounts for the open pulls too.

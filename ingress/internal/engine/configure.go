@@ -35,7 +35,7 @@ type configureOp struct {
 	st      *stream
 	ac      *api.Call
 	changes *declare.Changes
-	// What Plan decided.
+	// The results of Plan.
 	streams   []*updateOp
 	consumers []consumer.Edit
 	err       *jsapi.Error

@@ -25,8 +25,8 @@ import (
 // departure is the pause of streams that are about to leave the group. It belongs to the engine's goroutine.
 //
 // First the streams are paused: their requests are parked and they start no work. Once nothing is in flight they are
-// frozen: each is replaced by an unloaded stream that keeps its subscriptions, and whatever still refers to the old one
-// finds it gone. If the move is aborted, the replacement is loaded like a stream that has arrived.
+// frozen: each is replaced by an unloaded stream that keeps its subscriptions, and the old one is marked Gone for any code
+// that still refers to it. If the move is aborted, the replacement is loaded like a stream that has arrived.
 type departure struct {
 	t       *transit
 	account *accounts.Account
@@ -99,7 +99,8 @@ func (mgr *Manager) Leaving(key directory.Key) (group uint32, found bool) {
 	return group, found
 }
 
-// tick causes a turn, and gives up the publishes that have waited too long. Only a commit in doubt takes that long.
+// tick runs periodically during the departure, and thereby causes a turn. It moves the parked publishes that have timed out
+// to limbo. They wait that long only if the outcome of the move's commit is unknown.
 func (d *departure) tick() {
 	e := d.t.e
 	if d.t.departure != d {
@@ -148,8 +149,8 @@ func (d *departure) park(ev *event) {
 	}
 }
 
-// checkQuiet freezes the streams once nothing was in flight at the end of two turns. The second one runs what the first
-// has posted. d may be nil.
+// checkQuiet freezes the streams once nothing was in flight at the end of two consecutive turns. The second turn runs the
+// functions that the first has posted. d may be nil.
 func (d *departure) checkQuiet() {
 	if d == nil || d.frozen {
 		return
@@ -277,7 +278,7 @@ func (t *transit) Leave(pass func(*move.Handover) error) {
 	if err != nil {
 		return
 	}
-	d.account.Flush() // what the hub had sent is in the queue afterwards
+	d.account.Flush() // afterwards, every message that the hub had sent is in the queue
 	passed := make(chan error, 1)
 	e.Post(func() {
 		d.end()

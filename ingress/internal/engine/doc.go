@@ -3,9 +3,18 @@
 // An Engine is one leadership term of one group. One goroutine owns its planner (package plan), its consumers (package
 // consumer), its background tasks (package maintenance) and their timers. Other goroutines reach it through a bounded
 // queue that never blocks: a request that finds it full gets error 10167. The publishes and changing requests that one
-// connection sends to one stream are planned in order. Each phase of a turn has a time slice, in which streams take turns.
+// connection sends to one stream are planned in order.
 //
 // The Manager starts an engine for each term, and is safe for concurrent use.
+//
+// # The path of a request
+//
+// A subscription's callback puts the request into the queue (queue.go) as an event: onPublish (publish.go), onWorker for
+// pulls and acks (subscribe.go), or Offer for API requests (api.go). The loop Engine.run (engine.go) takes all queued events
+// and calls runTurn. A turn handles those events (handlePublish, handlePull, handleAck, scheduleCall), runs the due timers,
+// lets the consumers deliver, and ends with plan.Planner.Flush, which proposes the changes to Raft. The outcome of the
+// proposal comes back as another event, and causes the replies. Each phase of a turn has a time slice, in which the streams
+// take turns.
 //
 // # Replies
 //

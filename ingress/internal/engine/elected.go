@@ -44,7 +44,7 @@ func adviseElected(a *accounts.Account, group *jsapi.ClusterInfo, stream, consum
 }
 
 // adviseNewTerm reports the new leader of every stream and consumer of a replicated group. It reads nothing for an account
-// in which nobody listens.
+// without a subscriber to those advisories.
 func (e *Engine) adviseNewTerm() {
 	select {
 	case <-e.serving:

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/ports"
 )
 
-// termLayout is what a term makes of the set of groups.
+// termLayout is the state of a term that depends on how many groups the cluster has.
 type termLayout struct {
 	// alone is true if the group was the only one when the term began.
 	alone bool

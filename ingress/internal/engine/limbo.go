@@ -11,8 +11,8 @@ import (
 )
 
 // limbo holds the publishes that were not planned because the lease was invalid. Another leader may have stored them, and
-// its PubAck must arrive first, so each gets "outcome unknown" only after a timeout. Above max, the oldest get that reply
-// early.
+// its PubAck must arrive first, so each gets "outcome unknown" only after a timeout. If more than max are waiting, the
+// oldest get that reply early.
 type limbo struct {
 	after time.Duration
 	max   int

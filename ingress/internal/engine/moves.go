@@ -18,10 +18,11 @@ type transit struct {
 	e     *Engine
 	mover *move.Mover // nil if the server moves no streams
 
-	// streams are those of the current move, or nil; marked has their IDs. Their due rows stay.
+	// streams are those of the current move, or nil; marked has their IDs. Their due rows are not handled meanwhile.
 	streams *move.Streams
 	marked  map[record.StreamID]bool
-	// withheld is set while the directory cannot be trusted about them, and expected while they are being copied here.
+	// withheld is set while this node's directory may be wrong about their owner, so that the engine does not serve them.
+	// expected is set while they are being copied to this group.
 	withheld, expected bool
 	// reread is set once their background tasks have been read.
 	reread bool

@@ -102,9 +102,9 @@ const (
 	sweepLoopsEvery = time.Minute
 	// maxExpired is how many pulls in a row are ended early because their inbox was subscribed again.
 	maxExpired = 3
-	// subscriberEvery is how often a pull looks for the subscriber of its inbox, for up to inboxes.Grace.
+	// subscriberEvery is how often a pull polls for the subscriber of its inbox, for up to inboxes.Grace.
 	subscriberEvery = 20 * time.Millisecond
-	// maxAwaitingBytes bounds the pulls that wait for a subscriber. Others go on to their consumer.
+	// maxAwaitingBytes bounds the pulls that wait for a subscriber. Further ones are passed to their consumer.
 	maxAwaitingBytes = 4 << 20
 )
 
@@ -113,14 +113,15 @@ type resubscriptions interface {
 	TakeResubscribed(subject string) bool
 }
 
-// pullGate holds back the pulls that would get a message which nobody is ready to work on. It belongs to the engine's
+// pullGate holds back the pulls that would get a message which no worker is ready to process. It belongs to the engine's
 // goroutine.
 //
 // A pull whose inbox has no subscriber waits for one, because the subscription may be on its way, and is then dropped.
 //
-// A loop is a worker that pulls one message at a time, with heartbeats. Nobody knows after a crash whether a loop is
-// idle or busy, so each is woken. A busy one reads that status after its job, when it has just pulled, and pulls a second
-// time. From then on it would buffer a job whose lease it does not renew. The two pulls are therefore merged.
+// A loop is a worker that pulls one message at a time, with heartbeats. To wake it is to send it a status that ends its
+// pull, so that it pulls again. After a crash the leader cannot know whether a loop is idle or busy, so it wakes each. A
+// busy loop reads that status after its job, when it has just pulled, and pulls a second time. From then on it would buffer
+// a job whose lease it does not renew. The two pulls are therefore merged.
 //
 // A busy loop also pulls when it reconnects. That pull is ended at once, which wakes the loop in the same way.
 //

@@ -43,13 +43,13 @@ type stream struct {
 
 	// subscribed is set from subscribe until the deletion of the stream begins.
 	subscribed atomic.Bool
-	// rejectedEarly is what countRejectedEarly has not passed to the engine yet.
+	// rejectedEarly counts the publishes that countRejectedEarly has not reported to the engine yet.
 	rejectedEarly atomic.Int64
 
 	// gate, if set, orders its publishes behind those of the previous leader. Like arrival, it never changes.
 	gate    *handover.Gate
 	arrival *arrival // nil unless it has moved here in this term
-	// frozen keeps it from loading while it moves away, and replacement has taken its place; see departure.
+	// frozen prevents a load while the stream moves away. replacement is the stream that took its place; see departure.
 	frozen      bool
 	replacement *stream
 

@@ -76,7 +76,7 @@ func (st *stream) cancelSubscriptions() {
 	st.e.mgr.unserved.Delete(st)
 }
 
-// unsubscribe ends the subscriptions of the term. What the hub has already sent still reaches its stream.
+// unsubscribe ends the subscriptions of the term. Messages that the hub has already sent still reach their stream.
 func (e *Engine) unsubscribe() {
 	for _, cancel := range e.wildcards {
 		cancel()

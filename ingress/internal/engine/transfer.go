@@ -116,7 +116,7 @@ func (e *Engine) mayExecute(c *request.Call) bool {
 	return true
 }
 
-// checkDrained tells Transfer when every operation, delivery and ack so far is committed.
+// checkDrained notifies Transfer when every operation, delivery and ack so far is committed.
 func (e *Engine) checkDrained() {
 	h := e.handoff
 	if h == nil || h.drained == nil || time.Since(e.lastChange) < routeGrace {
@@ -137,7 +137,7 @@ func (e *Engine) cancelHandoff() {
 	}
 }
 
-// takePulls ends the consumers of the term without telling their workers yet.
+// takePulls ends the consumers of the term and returns their open pulls, without notifying the workers yet.
 func (e *Engine) takePulls() pullwatch.OpenPulls {
 	pulls := make(pullwatch.OpenPulls)
 	for _, st := range e.streams {
@@ -193,7 +193,7 @@ func (e *Engine) finishHandoff(pulls pullwatch.OpenPulls, publishes []handover.P
 		scope.Sleep(ctx, routeGrace)
 	}
 	e.unsubscribe()
-	mgr.Accounts.Flush() // what the hub had sent is in the queue afterwards
+	mgr.Accounts.Flush() // afterwards, every message that the hub had sent is in the queue
 	for _, ev := range append(e.handoff.parked.close(), e.q.close()...) {
 		switch ev.kind {
 		case evPublish:

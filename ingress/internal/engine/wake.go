@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// claimWait is how long a new leader waits to hear that its predecessor accounts for the open pulls.
+	// claimWait is how long a new leader waits for its predecessor's Claim, a promise to end the open pulls itself.
 	claimWait = 100 * time.Millisecond
 	// wakeFor is how long a new leader waits for the route to a worker, checking every wakeEvery.
 	wakeFor   = 10 * time.Second

@@ -2,18 +2,17 @@ package leader
 
 import "github.com/holdfast-mq/holdfast/storage/timeline"
 
-// turnReads is how often a turn's clock is read before it looks at the time again.
+// turnReads is how many calls of Clock.Now share one reading of the cluster clock.
 const turnReads = 64
 
-// Clock is the term as an engine's own goroutine sees it: its clock stands
-// still for a few reads. Reading the cluster clock costs a system call, as it runs
-// on CLOCK_BOOTTIME, and that was 5 to 7 % of a leader's work at one read a message.
-// The lease and whether the term still leads are never kept.
+// Clock is a Term whose Now is cached for a few calls, for use on the engine's goroutine. Reading the cluster clock costs a
+// system call, because it runs on CLOCK_BOOTTIME. At one reading per message that takes 5 to 7 % of a leader's time. The
+// lease and the leadership are never cached.
 type Clock struct {
 	Term
 
 	now  int64
-	left int
+	left int // calls of Now until the next reading
 
 	source   timeline.Source // nil if the term has no corrections
 	timeline *timeline.Timeline
@@ -52,5 +51,5 @@ func (c *Clock) Now() int64 {
 	return c.now
 }
 
-// Turn begins a turn.
+// Turn discards the cached time. The engine calls it at the start of each turn.
 func (c *Clock) Turn() { c.left = 0 }

@@ -2,12 +2,12 @@ package leader
 
 import "github.com/holdfast-mq/holdfast/ingress/plan"
 
-// Kinds of due rows.
+// Kinds of due rows. A due row is a stored timer, which makes any later leader check a stream or consumer at that time.
 const (
-	// DueAge: a stream's oldest message may have reached max_age. A lower bound: it
-	// is written again for a later time when it was too early.
+	// DueAge says that a stream's oldest message may have reached max_age. If the row falls due too early, it is written
+	// again for a later time.
 	DueAge uint8 = 1
-	// DueConsumer: a consumer may have been inactive for its threshold; a lower bound too.
+	// DueConsumer says that a consumer may have been inactive for its threshold. It too may fall due early.
 	DueConsumer uint8 = 2
 )
 

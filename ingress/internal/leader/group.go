@@ -11,14 +11,14 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/plan"
 )
 
-// EventOverhead is what a request counts in queues and budgets besides its own bytes.
+// EventOverhead is the size that a request counts in queues and budgets in addition to its own bytes.
 const EventOverhead = 256
 
 // Group is one leadership term of one group on this node.
 type Group struct {
 	Log      *zap.Logger
 	Term     Term
-	Clock    *Clock // Term, for what happens in a turn
+	Clock    *Clock // Term with a cached time, for use within a turn
 	Store    Store
 	Planner  *plan.Planner
 	Timers   *Timers
@@ -49,8 +49,8 @@ func (g *Group) Wall() time.Time { return time.Unix(0, g.Term.Now()).UTC() }
 // Event starts an advisory.
 func Event(kind string) jsapi.Event { return jsapi.NewEvent(kind, nuid.Next(), time.Now().UTC()) }
 
-// Arrived is a time as operations keep it: since the engine began, so that a wall clock
-// that is set makes nobody wait shorter or longer.
+// Arrived converts a time to plan.OpBase.Arrived: monotonic nanoseconds since the engine began, so that setting the wall
+// clock does not affect timeouts.
 func (g *Group) Arrived(at time.Time) int64 { return int64(at.Sub(g.Began)) }
 
 // Submit plans an operation of the engine's own. Unless its Lane is set, it shares one lane with all background work.
@@ -59,8 +59,8 @@ func (g *Group) Submit(op plan.Op) {
 	g.Planner.Submit(op)
 }
 
-// Yield plans an operation after the events that wait now, so that long work in
-// steps lets others in between.
+// Yield plans an operation after the events that are queued now, so that requests are served between the steps of a
+// background task.
 func (g *Group) Yield(op plan.Op) {
 	g.Post(func() { g.Submit(op) })
 }
@@ -71,14 +71,13 @@ const slice = 2 * time.Millisecond
 // BeginSlice begins a phase of a turn.
 func (g *Group) BeginSlice() { g.sliceBegan = time.Now() }
 
-// Overtime reports whether the phase has used its time. What is left must wait for the next turn.
+// Overtime reports whether the phase has used its time slice. Remaining work must wait for the next turn.
 func (g *Group) Overtime() bool { return time.Since(g.sliceBegan) >= slice }
 
 // maxDue bounds the timers that one turn runs.
 const maxDue = 64
 
-// Tick runs what fell due: each thing once, so that one that falls due again at
-// once lets others in between.
+// Tick runs the timers that are due, each at most once, so that a timer that is due again at once cannot starve other work.
 func (g *Group) Tick() {
 	now := g.Term.Now()
 	due := g.due[:0]
@@ -96,7 +95,7 @@ func (g *Group) Tick() {
 	g.due = due
 }
 
-// Later runs f on the engine's goroutine after a while of cluster time.
+// Later runs f on the engine's goroutine after d has passed in cluster time.
 func (g *Group) Later(d time.Duration, f func()) {
 	g.Timers.Set(&delayed{f}, g.Term.Now()+int64(d))
 }

@@ -82,7 +82,7 @@ func (o *Outages) Reattached() {
 }
 
 // Grace returns the time until which an ack wait that expired at due continues, and the start of the latest outage.
-// The worker was last heard from at heard. It gets a whole wait after its reports may have been lost, and the length
+// heard is the time of the worker's last report. It gets a whole wait after its reports may have been lost, and the length
 // of a stall otherwise. The result is due if no outage has affected it.
 func (o *Outages) Grace(account string, now, due, heard, wait int64) (until, began int64) {
 	if now-o.last.Now >= minStall { // within this turn

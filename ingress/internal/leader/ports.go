@@ -24,14 +24,14 @@ type Store interface {
 	Due(until int64, f func(DueRow) bool) error
 }
 
-// SweepRow is long work of a stream, its kind (see package plan) and how far it has come.
+// SweepRow is an unfinished background task of a stream: its kind (see package plan) and its progress.
 type SweepRow struct {
 	Stream record.StreamID
 	Kind   uint8
 	Cursor []byte
 }
 
-// DueRow is one due row.
+// DueRow is a stored timer of one of the kinds DueAge and DueConsumer. Bucket is its time, in nanoseconds.
 type DueRow struct {
 	Bucket int64
 	Stream record.StreamID

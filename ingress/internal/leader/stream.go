@@ -15,10 +15,10 @@ type Stream struct {
 	Group *Group
 	Row   record.StreamRow
 	Gone  bool
-	// Target is what publishes are checked against, as planned. It is nil unless the stream is loaded.
+	// Target holds the planned configuration that publishes are checked against. It is nil unless the stream is loaded.
 	Target  *publish.Target
 	Created time.Time
-	// ChangedAt is the tick of the last planned change of a description of the stream or a consumer.
+	// ChangedAt is the number of the last envelope that changes the description of the stream or of a consumer.
 	ChangedAt uint64
 	// ExpireJob is set for a loaded job queue. It removes a planned message whose time has passed, and returns the bytes
 	// that it has stored in its place.
@@ -52,7 +52,7 @@ func (st *Stream) Plan() *plan.Stream {
 	return s
 }
 
-// DependsOn returns the envelope that must be applied before replying about this stream or its consumers.
+// DependsOn returns the number of the envelope that must be applied before a reply about this stream or its consumers.
 func (st *Stream) DependsOn() uint64 {
 	if s := st.Plan(); s != nil {
 		return max(s.Rests(), st.ChangedAt)
@@ -60,7 +60,7 @@ func (st *Stream) DependsOn() uint64 {
 	return st.ChangedAt
 }
 
-// Changed notes that the forming envelope changes a description, and returns its tick.
+// Changed records that the open envelope changes a description, and returns that envelope's number.
 func (st *Stream) Changed(p *plan.Planner) uint64 {
 	st.ChangedAt = p.Tick()
 	return st.ChangedAt
@@ -72,8 +72,8 @@ func (st *Stream) Submit(op plan.Op) {
 	st.Group.Submit(op)
 }
 
-// SubmitCall plans the operation of an API call. It counts in the group's budget
-// until it is done: what waits for a commit is bounded.
+// SubmitCall plans the operation of an API call. It counts in the group's budget until it is done, which bounds the calls
+// that wait for a commit.
 func (st *Stream) SubmitCall(op plan.Op, ac *api.Call) {
 	b := op.Base()
 	b.Lane, b.Size = st.Row.ID, len(ac.Body)+EventOverhead
@@ -81,7 +81,7 @@ func (st *Stream) SubmitCall(op plan.Op, ac *api.Call) {
 		ac.Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
 		return
 	}
-	ac.Fence = nil // the answer rests on what is applied, and stays true
+	ac.Fence = nil // the reply depends only on applied state, so it needs no lease
 	st.Submit(op)
 }
 

@@ -1,10 +1,9 @@
 package leader
 
-// Timers is a heap of things by the time they fall due; each stands in it at
-// most once.
+// Timers is a min-heap of timers by deadline. Each timer is in it at most once.
 type Timers struct {
 	heap []deadline
-	at   map[Timer]int
+	at   map[Timer]int // index in heap
 }
 
 type deadline struct {

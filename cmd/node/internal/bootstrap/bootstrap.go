@@ -108,7 +108,7 @@ func (b *Bootstrapper) runBootstrap(ctx context.Context, voters func(context.Con
 		}
 		begun := list != nil
 		if begun && b.peers.SeesMember() {
-			return true // the configuration is that of a running cluster, whose id is on its way
+			return true // the configuration is that of a running cluster, whose ID has not arrived yet
 		}
 		if agreed := b.checkGroupCounts(b.fetchGroupCounts(ctx)); !begun {
 			if !agreed {
@@ -166,8 +166,8 @@ func (b *Bootstrapper) storedVoters() []replication.Founder {
 	return out
 }
 
-// othersObject reports whether another waiting node objects to a bootstrap or does not reply. A second first
-// configuration would create a second cluster.
+// othersObject reports whether another waiting node objects to a bootstrap or does not reply. If two nodes each wrote a
+// first configuration, there would be two clusters.
 func (b *Bootstrapper) othersObject(ctx context.Context, voters []replication.Founder) bool {
 	ids := make([]string, 0, len(voters))
 	for _, f := range voters {

@@ -39,7 +39,7 @@ func (b *Bootstrapper) votersFromGossip(context.Context) []replication.Founder {
 		if m.Status != discovery.Alive || m.Tags.Expect == 0 && m.Tags.ClusterID == "" {
 			continue
 		}
-		if m.Tags.ClusterID != "" || m.Tags.Expect != b.cfg.BootstrapExpect { // whether or not it expected anybody
+		if m.Tags.ClusterID != "" || m.Tags.Expect != b.cfg.BootstrapExpect { // a cluster member blocks, whatever its Expect
 			return nil
 		}
 		out = append(out, replication.Founder{Node: m.NodeID, Incarnation: m.Tags.Incarnations})

@@ -16,7 +16,7 @@ import (
 const (
 	// announceEvery is the pause between two announcements of a leader.
 	announceEvery = 250 * time.Millisecond
-	// leadLife is how long a leader is named after its last announcement, about as long as a replica names a dead one.
+	// leadLife is how long an announcement is valid: about as long as a replica takes to notice that its leader is dead.
 	leadLife = 2 * time.Second
 )
 
@@ -66,7 +66,7 @@ func (s *leads) put(l heardLead) bool {
 	return true
 }
 
-// full drops the expired announcements, and returns the groups that the others call full.
+// full drops the expired announcements, and returns the groups that other leaders have announced as full.
 func (s *leads) full() (groups []uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,9 +87,9 @@ type Totals interface {
 	SetTotals(group uint32, totals json.RawMessage) error
 }
 
-// An Announcer tells all nodes which stream groups this node leads under its lease, and receives the same from them. The
-// replies tell the leader of any group which nodes are low on disk space. While the layout is not placed, announcements
-// are empty, because every node then has a replica that knows the leader.
+// An Announcer sends all nodes the list of stream groups that this node leads under its lease, and receives their lists.
+// From the replies, the leader of any group learns which nodes are low on disk space. While the layout is not placed (see
+// Layout.Placed), announcements are empty, because every node then has a replica that knows the leader.
 type Announcer struct {
 	view    *View
 	lowDisk func() bool

@@ -21,7 +21,7 @@ type Census struct {
 	// members has the replicas of every group. Without a report from the leader, each of them appears healthy.
 	members     map[uint32][]membership.Member
 	unavailable map[string]string
-	// running and staying are generous: a node that missed this survey counts until gossip finds it dead.
+	// running and staying are optimistic: a node that missed this survey counts until gossip finds it dead.
 	running map[string]bool
 	staying []string // running, and neither stopping nor leaving
 }
@@ -88,7 +88,7 @@ func (c *Census) votes(id string, group uint32) bool {
 	return slices.ContainsFunc(c.members[group], func(m membership.Member) bool { return m.Node == id && m.Voter })
 }
 
-// obstacle says why a group could not do without a node now, or returns "".
+// obstacle returns why a group cannot lose a node now, or "".
 func (c *Census) obstacle(id string, group uint32) string {
 	led, row := c.survey.Leader(group) != "", c.layout.Placement(group)
 	if group != replication.Metadata && !row.Uniform && !c.votes(id, group) && (led || !row.Has(id)) {

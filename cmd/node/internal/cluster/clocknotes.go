@@ -29,7 +29,7 @@ func (v *View) clockWarnings() []clockWarning {
 		name, lag := fmt.Sprintf("group %d", g.ID()), roundSeconds(time.Duration(h.Median-h.Now))
 		switch {
 		case !h.Running:
-		case (h.Behind || h.Ahead) && !h.Split && g.Term() == nil: // only the leader hears every voter
+		case (h.Behind || h.Ahead) && !h.Split && g.Term() == nil: // only the leader knows the clock of every voter
 		case h.Behind && !h.Split:
 			warnings = append(warnings, clockWarning{name + " behind", fmt.Sprintf(
 				"%s: its clock is %v behind the wall clocks; it will be corrected in %v, "+

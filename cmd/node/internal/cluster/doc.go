@@ -7,5 +7,5 @@
 // Every node announces the highest feature level that it supports, in gossip and in its registry row. The metadata group
 // holds the cluster's level, which rises when every member supports a higher one, and never falls.
 //
-// An Announcer tells the nodes that lack a group who leads it; View.Leader answers for any group.
+// An Announcer notifies the nodes without a replica of a group of its leader, so View.Leader works for any group.
 package cluster

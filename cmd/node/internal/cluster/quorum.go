@@ -13,8 +13,9 @@ const quorumTick = 250 * time.Millisecond
 // AwaitQuorum returns when this stopping node can exit without costing a group its majority, or when ctx ends. After each
 // census that forbids the exit, it calls waiting with the reason.
 //
-// Other stopping nodes count on a node while it reports that it is held here, or two would wait for each other. It
-// withdraws that report before its deciding census, so of two nodes that decide at once, at least one sees the other go.
+// A node that waits here reports that it is held, and other stopping nodes count it as available. Otherwise two would wait
+// for each other. It withdraws that report before its deciding census, so if two nodes decide at once, at least one sees
+// that the other is about to exit.
 func (sv *Surveyor) AwaitQuorum(ctx context.Context, waiting func(why string)) {
 	defer sv.held.Store(false)
 	for {
