@@ -57,7 +57,9 @@ func (s *Server) Load(group uint32) (load GroupLoad, ok bool) {
 		return load, false
 	}
 	for _, st := range s.quota.StreamLoads(group) {
-		if load.Bytes, load.Rate = load.Bytes+st.Bytes, load.Rate+st.Rate; !st.Partner {
+		load.Bytes += st.Bytes
+		load.Rate += st.Rate
+		if !st.Partner {
 			load.Units++
 		}
 		name := StreamName{Account: st.Account, Name: st.Name}

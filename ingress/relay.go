@@ -70,7 +70,8 @@ func (s *Server) attractGets() {
 		}
 		return
 	}
-	if r.led = time.Now(); r.cancels != nil {
+	r.led = time.Now()
+	if r.cancels != nil {
 		return
 	}
 	for _, a := range s.accounts.All() {

@@ -57,7 +57,8 @@ func (s *Server) dispatch(c *request.Call) {
 func (s *Server) dispatchToGroup(c *request.Call, group uint32) {
 	c.Group = group
 	if e := s.engines.Engine(group); e != nil {
-		if c.Mine = true; s.metaAPI.NeedsOrigins(c) {
+		c.Mine = true
+		if s.metaAPI.NeedsOrigins(c) {
 			s.metaAPI.Submit(c)
 		} else {
 			e.Offer(c)

@@ -60,7 +60,8 @@ func (e *Edit) merge(st *Set, changes *declare.Changes) (bad *jsapi.Error) {
 		}
 	}
 	if changes.Paused != nil {
-		if e.cfg.PauseUntil = nil; *changes.Paused {
+		e.cfg.PauseUntil = nil
+		if *changes.Paused {
 			e.cfg.PauseUntil = new(st.e.Wall().AddDate(pauseYears, 0, 0))
 		}
 	}

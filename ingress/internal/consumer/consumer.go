@@ -55,7 +55,8 @@ type consumer struct {
 
 func (c *consumer) config() deliver.Config {
 	cfg := deliver.ConfigOf(c.cfg)
-	cfg.StreamID, cfg.ID, cfg.Stream = c.st.Row.ID, c.id, c.st.Row.Name
+	cfg.StreamID, cfg.Stream = c.st.Row.ID, c.st.Row.Name
+	cfg.ID = c.id
 	cfg.Domain, cfg.Account = c.st.out.AckScope()
 	cfg.Settles = c.st.settles()
 	cfg.InactiveThreshold = c.inactive()

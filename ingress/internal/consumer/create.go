@@ -68,7 +68,8 @@ type createConsumerOp struct {
 // Plan implements plan.Op.
 func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	st := o.st
-	o.err, o.is, o.made, o.cfg = nil, nil, false, nil
+	o.is, o.made = nil, false
+	o.cfg, o.err = nil, nil
 	s := st.Plan()
 	if s == nil || st.Gone {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
@@ -104,7 +105,8 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	p.Builder().Consumer(&command.ConsumerChange{Stream: st.Row.ID, Consumer: id, State: cur})
 	c := st.newConsumer(id, d, &deliver.Loaded{Cursor: cur, Now: p.Now()})
 	c.before = old
-	o.made, o.is, o.cfg = true, c, cfg
+	o.is, o.made = c, true
+	o.cfg = cfg
 	c.after(st.e, nil)
 	return st.Changed(p)
 }

@@ -40,7 +40,8 @@ type declareOp struct {
 // Plan implements plan.Op.
 func (o *declareOp) Plan(p *plan.Planner) uint64 {
 	st := o.st
-	if o.puts = nil; st.Plan() == nil || st.Gone {
+	o.puts = nil
+	if st.Plan() == nil || st.Gone {
 		o.err = jsapi.WithText(jsapi.CodeClusterNotAvail, "the queue is being deleted; retry")
 		return 0
 	}
@@ -114,7 +115,8 @@ func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfi
 func (o *declareOp) put(p *plan.Planner, cfg *jsapi.ConsumerConfig) (*consumer, *jsapi.Error) {
 	op := &createConsumerOp{st: o.st, ac: o.ac, req: &jsapi.CreateConsumerRequest{Config: *cfg}, created: o.st.e.Wall()}
 	op.req.Config.Name = cfg.Durable
-	if op.Plan(p); jsapi.IsCode(op.err, jsapi.CodeConsumerMaxPendingAckExcess) {
+	op.Plan(p)
+	if jsapi.IsCode(op.err, jsapi.CodeConsumerMaxPendingAckExcess) {
 		op.req.Config.MaxAckPending = 0
 		op.Plan(p)
 	}

@@ -33,14 +33,16 @@ func ReadRows(store leader.Store, stream record.StreamID, budget int) ([]Row, er
 	err := store.Consumers(stream, func(id record.ConsumerID, b []byte, state record.ConsumerState) bool {
 		row := Row{id: id, state: state}
 		row.d, bad = plan.ParseConsumerDescription(b)
-		rows, budget = append(rows, row), budget-descriptionCost
+		rows = append(rows, row)
+		budget -= descriptionCost
 		return bad == nil && budget >= 0
 	})
 	err = cmp.Or(err, bad)
 	for i := 0; i < len(rows) && err == nil && budget >= 0; i++ {
 		r := &rows[i]
 		err = store.Pendings(stream, r.id, func(p record.Pending) bool {
-			r.pending, budget = append(r.pending, p), budget-1
+			r.pending = append(r.pending, p)
+			budget--
 			return budget >= 0
 		})
 	}
@@ -72,7 +74,8 @@ func (st *Set) Load(rows []Row) (rest []Row) {
 		c.extendWindow(e)
 		c.watchInactive(e)
 		c.after(e, nil)
-		if rows = rows[1:]; e.Overtime() {
+		rows = rows[1:]
+		if e.Overtime() {
 			break
 		}
 	}
@@ -87,9 +90,12 @@ func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, fr
 	c.m = deliver.New(c.config(), source{c}, st.interest, from)
 	c.m.SetOutlet(c)
 	c.m.SetOutages(st)
-	c.skipTo, c.finder.Wake = from.Cursor.SkipTo, func(error) { c.enqueue(st.e) }
+	c.skipTo = from.Cursor.SkipTo
+	c.finder.Wake = func(error) { c.enqueue(st.e) }
 	c.finder.Filter(c.cfg.Filters(), c.skipTo)
-	st.consumers[d.Config.Name], st.byID[id], st.byName = c, c, nil
+	st.consumers[d.Config.Name] = c
+	st.byID[id] = c
+	st.byName = nil
 	st.match.add(c)
 	if st.isJobQueue() {
 		c.jobs = st.NewJobs(Handle{c})

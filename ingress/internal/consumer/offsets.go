@@ -35,16 +35,19 @@ func (s *offsets) notePull(out Receivers, account, inbox string) {
 	if o == nil {
 		s.sweep()
 		o = &offset{out: out}
-		o.Account, o.Subscription, o.Open = account, subscription, true
+		o.Account, o.Subscription = account, subscription
+		o.Open = true
 		s.known[subscription] = o
 	}
-	if o.Inbox = inbox; o.measured || o.pending {
+	o.Inbox = inbox
+	if o.measured || o.pending {
 		return
 	}
 	if len(s.pending) == 0 {
 		s.e.Later(routedDelay, s.measure) // the worker's node has seen the pull by then
 	}
-	o.pending, s.pending = true, append(s.pending, o)
+	o.pending = true
+	s.pending = append(s.pending, o)
 }
 
 // measure asks the workers' nodes. A worker without a reply is asked about again after its next pull.
@@ -59,7 +62,8 @@ func (s *offsets) measure() {
 	s.pending = nil
 	subscriptions := make([]RoutedSubscription, len(asked))
 	for i, o := range asked {
-		o.pending, subscriptions[i] = false, o.RoutedSubscription
+		o.pending = false
+		subscriptions[i] = o.RoutedSubscription
 	}
 	s.e.cfg.AskReceived(subscriptions, func(received map[int]uint64) {
 		for i, o := range asked {
@@ -89,7 +93,8 @@ func (s *offsets) sweep() {
 	maps.DeleteFunc(s.known, func(subscription any, o *offset) bool {
 		wasOpen := o.Open
 		current, _ := o.out.FindReceiver(o.Inbox)
-		if o.Open = current == subscription; o.Open {
+		o.Open = current == subscription
+		if o.Open {
 			s.kept++
 		}
 		return !wasOpen && !o.Open

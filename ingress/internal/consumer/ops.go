@@ -51,8 +51,8 @@ func (o *deleteConsumerOp) Plan(p *plan.Planner) uint64 {
 // Done implements plan.Op.
 func (o *deleteConsumerOp) Done(*plan.Planner) {
 	if o.c != nil {
-		e, st, name := o.st.e, o.st, o.c.cfg.Name
-		o.c.deleted(e)
+		st, name := o.st, o.c.cfg.Name
+		o.c.deleted(st.e)
 		st.out.Advise(jsapi.SubjectConsumerDeleted+st.Row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
 			Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: st.Row.Name, Consumer: name,
 			Action: jsapi.ActionDeleted,

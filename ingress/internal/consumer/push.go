@@ -42,7 +42,8 @@ func (c *consumer) watchSubscribers() {
 			return
 		}
 		e.Post(func() {
-			if posted.Store(false); e.watches[c] != nil {
+			posted.Store(false)
+			if e.watches[c] != nil {
 				c.rebind()
 				c.after(e, nil)
 			}

@@ -84,7 +84,8 @@ func (rs *receipts) expect(subscription any, inbox string) *receipt {
 
 // check forgets the deliveries that have arrived, and flushes the link if there are others.
 func (rs *receipts) check() {
-	if rs.confirm(); len(rs.open) == 0 {
+	rs.confirm()
+	if len(rs.open) == 0 {
 		rs.open = nil
 		return
 	}
@@ -110,8 +111,10 @@ func (rs *receipts) confirm() {
 		if arrived > 0 && rs.out.Routed(subscription) {
 			rs.e.followRoute(subscription, receipt{inbox: r.inbox, count: r.count, sent: r.sent[:arrived]})
 		}
-		r.count, r.flushed = r.count+uint64(arrived), max(r.flushed-arrived, 0)
-		if r.sent = r.sent[arrived:]; len(r.sent) == 0 {
+		r.count += uint64(arrived)
+		r.flushed = max(r.flushed-arrived, 0)
+		r.sent = r.sent[arrived:]
+		if len(r.sent) == 0 {
 			delete(rs.open, subscription)
 		}
 	}

@@ -50,7 +50,8 @@ func (e *Scheduler) checkRouted() {
 			ended = append(ended, RoutedSubscription{Account: account, Inbox: r.inbox, Subscription: r.subscription})
 		}
 	}
-	if e.routed = slices.Delete(e.routed, 0, n); len(e.routed) > 0 {
+	e.routed = slices.Delete(e.routed, 0, n)
+	if len(e.routed) > 0 {
 		e.Later(routedDelay/5, e.checkRouted)
 	}
 	e.cfg.AskReceived(ended, func(received map[int]uint64) {

@@ -40,11 +40,14 @@ func (p *Probe) Read(now int64) (info jsapi.ConsumerInfo, counting bool) {
 		c.sync(c.st.e)
 	}
 	in := c.m.Info(now)
-	if counting = c.m.Counting() || c.purges > 0; counting {
+	counting = c.m.Counting() || c.purges > 0
+	if counting {
 		in.NumPending = 0
 	}
 	info = summarize(&in)
-	info.Stream, info.Name, info.Created, info.Config = c.st.Row.Name, c.cfg.Name, c.created, c.public()
+	info.Stream, info.Name = c.st.Row.Name, c.cfg.Name
+	info.Created = c.created
+	info.Config = c.public()
 	info.PushBound = c.subscribed()
 	if c.jobs != nil {
 		c.jobs.Describe(&info)
@@ -110,7 +113,8 @@ func StoredInfos(
 }
 
 func (r *Row) info(s *plan.Stream) jsapi.ConsumerInfo {
-	next, skipTo, filters := max(r.state.Next, 1), r.state.SkipTo, r.d.Config.Filters()
+	next, skipTo := max(r.state.Next, 1), r.state.SkipTo
+	filters := r.d.Config.Filters()
 	return r.infoWith(s, s.AppliedCountLasts(next, skipTo, filters)+s.AppliedCount(max(next, skipTo+1), filters))
 }
 

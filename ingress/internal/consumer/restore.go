@@ -46,7 +46,8 @@ func (r *RestoreCheck) Add(name string, archived *jsapi.ConsumerConfig) (*jsapi.
 	if bad != nil {
 		return nil, bad
 	}
-	if r.names[name] = true; !cfg.Sourcing {
+	r.names[name] = true
+	if !cfg.Sourcing {
 		r.counted = append(r.counted, cfg)
 	}
 	return cfg, nil

@@ -32,7 +32,8 @@ func (s source) Last() uint64 { return s.st.Plan().Applied().LastSeq }
 
 // wake gives the consumer a turn, with one step of searching.
 func (c *consumer) wake(e *Scheduler) {
-	if c.sync(e); c.reading() {
+	c.sync(e)
+	if c.reading() {
 		return
 	}
 	if c.jobs != nil {

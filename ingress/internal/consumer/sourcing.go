@@ -41,8 +41,11 @@ func (st *Set) prepareCopy(ac *api.Call, cfg *jsapi.ConsumerConfig) *jsapi.Error
 	case st.Config().Retention == jsapi.LimitsPolicy:
 		cfg.Name += "-" + nuid.Next()[14:]
 	default:
-		cfg.Direct, cfg.Durable, cfg.AckPolicy = false, cfg.Name, jsapi.AckFlowControl
-		cfg.AckWait, cfg.MaxDeliver, cfg.InactiveThreshold = 0, 0, 0
+		cfg.Direct = false
+		cfg.Durable = cfg.Name
+		cfg.AckPolicy = jsapi.AckFlowControl
+		cfg.AckWait, cfg.MaxDeliver = 0, 0
+		cfg.InactiveThreshold = 0
 	}
 	if old := st.consumers[cfg.Name]; old != nil && !old.gone && cfg.Sourcing && cfg.IsDurable() {
 		cfg.DeliverPolicy = old.cfg.DeliverPolicy

@@ -75,7 +75,8 @@ func (st *Set) continueSweep(rest span) {
 	if rest.empty() {
 		rest, st.sweep.queued = st.sweep.queued, span{}
 	}
-	if st.sweep.pass = rest; !rest.empty() {
+	st.sweep.pass = rest
+	if !rest.empty() {
 		st.Yield(&sweepOp{st: st})
 	}
 }
@@ -120,7 +121,8 @@ type sweepOp struct {
 // Plan implements plan.Op.
 func (o *sweepOp) Plan(p *plan.Planner) uint64 {
 	st, s := o.st, o.st.Plan()
-	if o.rest = (span{}); s == nil || st.Gone {
+	o.rest = span{}
+	if s == nil || st.Gone {
 		return 0
 	}
 	o.rest = st.sweepStep(s, st.sweep.pass)

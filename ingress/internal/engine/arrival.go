@@ -46,7 +46,8 @@ func (t *transit) arrive() *arrival {
 	if !t.expected {
 		return nil
 	}
-	e, id, account := t.e, t.streams.Move, t.e.mgr.Accounts.Get(t.streams.Account)
+	e, id := t.e, t.streams.Move
+	account := e.mgr.Accounts.Get(t.streams.Account)
 	if a := t.arrivals[id]; a != nil {
 		return a
 	}
@@ -69,7 +70,8 @@ func (t *transit) arrive() *arrival {
 
 // wakeWorkers wakes the group's workers as after a crash, once the hub has the subscriptions of an account.
 func (t *transit) wakeWorkers(a *accounts.Account) {
-	if a.Flush(); t.e.mgr.cfg.CollectWorkers != nil {
+	a.Flush()
+	if t.e.mgr.cfg.CollectWorkers != nil {
 		t.e.collectWorkers()
 	}
 }

@@ -77,7 +77,9 @@ func (o *configureOp) prepare() (bad *jsapi.Error) {
 
 // prepareUpdate validates a patch as the STREAM.UPDATE that it amounts to.
 func (o *configureOp) prepareUpdate(st *stream, patch declare.Patch) *jsapi.Error {
-	mgr, old, cfg := o.e.mgr, st.Config(), *st.Config()
+	mgr := o.e.mgr
+	old := st.Config()
+	cfg := *old
 	switch bad := patch.Apply(&cfg, &cfg.Metadata); {
 	case bad != nil:
 		return bad

@@ -69,7 +69,8 @@ func (d *departure) pause(s *move.Streams) error {
 		case !e.loadStream(st) || st.changing():
 			return fmt.Errorf("stream %q %w with a load, an update or a purge", st.name, move.ErrBusy)
 		default:
-			d.streams, d.account = append(d.streams, st), st.account
+			d.streams = append(d.streams, st)
+			d.account = st.account
 		}
 	}
 	d.t.mark(s)
@@ -141,7 +142,8 @@ func (t *transit) divert(ev *event) bool {
 func (d *departure) park(ev *event) {
 	switch e := d.t.e; {
 	case d.parkedBytes+ev.size() <= e.cfg.QueueBytes:
-		d.parked, d.parkedBytes = append(d.parked, *ev), d.parkedBytes+ev.size()
+		d.parked = append(d.parked, *ev)
+		d.parkedBytes += ev.size()
 	case ev.kind == evPublish && d.frozen: // the target may have stored it
 		e.mgr.addToLimbo(ev)
 	default:
@@ -201,8 +203,10 @@ func (st *stream) replace() *stream {
 	e.mgr.unserved.Delete(st)
 
 	next := e.addStream(&st.Row, st.arrival)
-	next.Paused, next.frozen, next.ignored = true, true, st.ignored
-	next.subs, st.subs, st.replacement = st.subs, nil, next
+	next.Paused, next.frozen = true, true
+	next.ignored = st.ignored
+	next.subs, st.subs = st.subs, nil
+	st.replacement = next
 	next.subscribed.Store(true)
 	return next
 }

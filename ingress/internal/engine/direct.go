@@ -46,7 +46,8 @@ type seenGets struct {
 }
 
 func (g *seenGets) extendMemory() {
-	if g.until = time.Now().Add(rememberFor); g.hashes == nil {
+	g.until = time.Now().Add(rememberFor)
+	if g.hashes == nil {
 		g.seed, g.hashes = maphash.MakeSeed(), make(map[uint64]struct{})
 	}
 }

@@ -94,7 +94,8 @@ func (e *Engine) adviseAccount(a *accounts.Account, group *jsapi.ClusterInfo) er
 		}
 		for _, name := range names {
 			adviseElected(a, group, row.Name, name)
-			if sent++; sent%electedBurst != 0 {
+			sent++
+			if sent%electedBurst != 0 {
 				continue
 			}
 			if err := link.Flush(e.ctx); err != nil {

@@ -102,7 +102,9 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
-	e.Features, e.reporter, e.handover = mgr.cfg.FeatureLevel, newReporter(), newHandover(e)
+	e.Features = mgr.cfg.FeatureLevel
+	e.reporter = newReporter()
+	e.handover = newHandover(e)
 	e.AgesTrusted = func() bool { return mgr.cfg.AgesTrusted == nil || mgr.cfg.AgesTrusted(group) }
 	e.runner = maintenance.NewRunner(e.Group, e.AgesTrusted, &mgr.counts.firings)
 	e.evictor = history.NewEvictor(e.Group, e.findEvictable, &mgr.counts.recordsEvicted)
@@ -116,14 +118,18 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 		Streams: siblings{e}, Peers: processPeers{e},
 	})
 	e.noConsumers = e.consumers.NewSet(nil, nil)
-	e.gate, e.uploads, e.layout = newPullGate(e), newUploads(e), newTermLayout(e)
+	e.gate = newPullGate(e)
+	e.uploads = newUploads(e)
+	e.layout = newTermLayout(e)
 	e.latencies = ackLatencies{group: e.Group, observe: mgr.cfg.ObservePublish}
 	e.unloader = unload.New(e.Group, cfg.MaxLoadedStreams)
 	e.gets = direct.NewScheduler(e.Group, mgr.Pacer)
 	e.seenGets.extendMemory()
 	e.sources = source.NewScheduler(e.Group, source.Config{Budget: cfg.QueueBytes, Go: e.tasks.Go})
 	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*Engine) { f() }}) }
-	e.Quota, e.rows, e.Outages.Detached = mgr.Quota, store, mgr.cfg.Detached
+	e.Quota = mgr.Quota
+	e.rows = store
+	e.Outages.Detached = mgr.cfg.Detached
 	e.Planner = plan.New(cfg.Plan, e.Clock, store, e, plan.Notify{
 		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
 		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
@@ -369,7 +375,8 @@ func (e *Engine) Rebuilt() {
 		if st.loaded {
 			st.reportSize(st.Plan())
 			history.Rebuilt(st.Plan())
-			if st.sources.Rebuilt(); st.isHistory() || st.sources != nil {
+			st.sources.Rebuilt()
+			if st.isHistory() || st.sources != nil {
 				st.tasks.ForgetAgeRow()
 			}
 		}

@@ -58,7 +58,8 @@ func (o *importOp) Plan(p *plan.Planner) uint64 {
 	if o.err != nil && next.LastSeq == before || o.state != nil && *next == *o.state {
 		return st.DependsOn()
 	}
-	o.state, o.d = next, &plan.StreamDescription{
+	o.state = next
+	o.d = &plan.StreamDescription{
 		Account: st.Row.Account, Config: st.Config(), Created: st.Created, IDsExpired: st.Target.IDsExpired, Import: next,
 	}
 	st.useDescription(o.d)
@@ -133,12 +134,14 @@ func (o *importOp) append(s *plan.Stream, now int64) *jsapi.Error {
 func (o *importOp) Done(*plan.Planner) {
 	if o.d != nil {
 		changed := o.st.applied.Import.Open() != o.d.Import.Open()
-		if o.st.applied = o.d; changed {
+		o.st.applied = o.d
+		if changed {
 			o.st.syncSources()
 		}
 	}
 	reply := jsapi.ImportResponse{Response: jsapi.NewResponse(jsapi.VerbStreamImport), Import: o.state}
-	if reply.Error = o.err; o.err != nil {
+	reply.Error = o.err
+	if o.err != nil {
 		o.ac.Failed()
 	}
 	o.ac.Answer(reply)

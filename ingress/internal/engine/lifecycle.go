@@ -83,7 +83,8 @@ func (e *Engine) activateStream(st *stream) {
 		e.retryStepLater(st, "cannot subscribe to the subjects of a new stream", err)
 		return
 	}
-	mgr, acct, ctx := e.mgr, st.account, e.ctx
+	mgr, ctx := e.mgr, e.ctx
+	acct := st.account
 	info := st.view().Info(e.Wall())
 	info.Domain, info.Cluster = "", metaapi.Clustered(info.Cluster)
 	mgr.Scope.Go(func() {
@@ -162,7 +163,8 @@ func (e *Engine) deleteStream(st *stream, c *request.Call, ac *api.Call) {
 		return
 	}
 	ac.Fence = nil
-	row, mgr, ctx := st.Row, e.mgr, e.ctx
+	mgr, ctx := e.mgr, e.ctx
+	row := st.Row
 	st.deleting = append(st.deleting, c)
 	st.deletingBytes += size
 	e.tasks.Go(func() {

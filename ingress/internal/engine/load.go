@@ -73,7 +73,8 @@ func (e *Engine) loadStep(st *stream) bool {
 		}
 		l.read, l.rows = true, rows
 	}
-	for l.rows = st.consumers.Load(l.rows); len(l.rows) > 0 && st.isHistory(); {
+	l.rows = st.consumers.Load(l.rows)
+	for len(l.rows) > 0 && st.isHistory() {
 		l.rows = st.consumers.Load(l.rows)
 	}
 	st.queue.SetUnloaded(len(l.rows))
@@ -104,7 +105,9 @@ func (e *Engine) loadDescription(st *stream) bool {
 	if st.Plan() == nil {
 		return false
 	}
-	st.Target, st.consumers, st.queue = new(publish.Target), e.consumers.NewSet(&st.Stream, st.account), nil
+	st.Target = new(publish.Target)
+	st.consumers = e.consumers.NewSet(&st.Stream, st.account)
+	st.queue = nil
 	st.useDescription(d)
 	st.applied = d
 	e.loadHistory(st, d.Config)
@@ -301,7 +304,8 @@ func (st *stream) Unload() {
 	st.consumers = st.e.noConsumers
 	st.tasks.Unload()
 	st.e.Planner.Forget(st.Row.ID)
-	st.loaded, st.deferred, st.applied, st.Target = false, false, nil, nil
+	st.loaded, st.deferred = false, false
+	st.applied, st.Target = nil, nil
 	st.sources = nil
 	st.e.mgr.counts.unloads.Add(1)
 }

@@ -50,7 +50,8 @@ func newTransit(e *Engine, store ports.Store) *transit {
 		e.Planner.Fatal(err)
 		return t
 	}
-	if t.mover = mover; mover.Unresolved() != nil {
+	t.mover = mover
+	if mover.Unresolved() != nil {
 		t.mark(mover.Unresolved())
 		t.withheld = true
 	}
@@ -73,7 +74,9 @@ func (mgr *Manager) Mover(group uint32) (*move.Mover, error) {
 }
 
 func (t *transit) mark(s *move.Streams) {
-	t.streams, t.marked, t.reread = s, make(map[record.StreamID]bool), false
+	t.streams = s
+	t.marked = make(map[record.StreamID]bool)
+	t.reread = false
 	for _, st := range s.List {
 		t.marked[st.ID] = true
 	}
@@ -106,11 +109,13 @@ func (t *transit) await(ctx context.Context, result <-chan error) error {
 func (t *transit) Resume() { t.e.Post(t.resume) }
 
 func (t *transit) resume() {
-	e, s, d, withheld := t.e, t.streams, t.departure, t.withheld
+	e, s := t.e, t.streams
 	if s == nil {
 		return
 	}
-	if t.withheld = false; d != nil {
+	d, withheld := t.departure, t.withheld
+	t.withheld = false
+	if d != nil {
 		d.unpause()
 	}
 	e.syncDirectory()
@@ -121,7 +126,8 @@ func (t *transit) resume() {
 		e.applyRow(key, &row, ok && e.ownsRow(&row))
 		served = served || e.streams[st.ID] != nil
 	}
-	t.streams, t.marked, t.expected = nil, nil, false
+	t.streams, t.marked = nil, nil
+	t.expected = false
 	if d != nil {
 		d.replay()
 	}

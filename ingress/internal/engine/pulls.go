@@ -191,7 +191,9 @@ func (g *pullGate) expectPull(in inboxes.Inbox) *wokenLoop {
 		g.e.Later(sweepLoopsEvery, g.sweepLoops)
 	}
 	loop := g.woken[in]
-	loop.pull, loop.status, loop.recount = nil, time.Now(), true // the status ends the pull
+	loop.pull = nil // the status ends the pull
+	loop.status = time.Now()
+	loop.recount = true
 	return loop
 }
 
@@ -228,7 +230,9 @@ func (g *pullGate) reconnected(w inboxes.Worker, subscription any) bool {
 func (g *pullGate) rememberSubscription(w inboxes.Worker) {
 	mgr := g.e.mgr
 	if subscription, _ := mgr.Accounts.Get(w.Inbox.Account).FindReceiver(w.Inbox.Subject); subscription != nil {
-		w.Pull.Batch, w.Pull.Stale, w.Pull.Served, w.Pull.Keep = 1, false, false, pullwatch.KeepInbox
+		w.Pull.Batch = 1
+		w.Pull.Stale, w.Pull.Served = false, false
+		w.Pull.Keep = pullwatch.KeepInbox
 		mgr.Watcher.Registry(g.e.group).Moved(w, subscription, time.Now())
 	}
 }
@@ -236,7 +240,8 @@ func (g *pullGate) rememberSubscription(w inboxes.Worker) {
 // expirePulls ends the pulls of a loop at once, and reports whether it did.
 func (g *pullGate) expirePulls(st *stream, in inboxes.Inbox, subject string) bool {
 	loop := g.expectPull(in)
-	if loop.expired++; loop.expired > maxExpired {
+	loop.expired++
+	if loop.expired > maxExpired {
 		return false
 	}
 	st.consumers.DropPulls(subject, in.Subject)
@@ -252,7 +257,8 @@ func (g *pullGate) awaitSubscriber(ev *event) {
 			return
 		}
 		delete(g.awaiting, ev)
-		if g.awaitingBytes -= ev.size(); reachable {
+		g.awaitingBytes -= ev.size()
+		if reachable {
 			g.e.handlePull(ev)
 		}
 	})
@@ -262,7 +268,8 @@ func (g *pullGate) sweepLoops() {
 	maps.DeleteFunc(g.woken, func(in inboxes.Inbox, loop *wokenLoop) bool {
 		return loop.pull == nil && !g.e.mgr.Watcher.MaySubscribe(in)
 	})
-	if g.sweeping = len(g.woken) > 0; g.sweeping {
+	g.sweeping = len(g.woken) > 0
+	if g.sweeping {
 		g.e.Later(sweepLoopsEvery, g.sweepLoops)
 	}
 }

@@ -132,7 +132,8 @@ func (q *queue) take(buf []event) []event {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	evs := q.mu.events
-	q.mu.events, q.mu.bytes, q.mu.spare = buf[:0], 0, publishReserve{}
+	q.mu.events, q.mu.bytes = buf[:0], 0
+	q.mu.spare = publishReserve{}
 	return evs
 }
 

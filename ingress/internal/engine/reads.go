@@ -71,7 +71,8 @@ func (e *Engine) answerRead(c *request.Call) {
 		if len(r.paused) == 0 {
 			r.pace.Wait()
 		}
-		r.paused, r.pausedBytes = append(r.paused, c), r.pausedBytes+ports.Size(c.Msg)
+		r.paused = append(r.paused, c)
+		r.pausedBytes += ports.Size(c.Msg)
 	default:
 		e.mgr.rejectOverloaded(e.Term, &event{kind: evAPI, call: c})
 	}

@@ -271,7 +271,8 @@ func (c *collection) run(ctx context.Context) ([]StreamReport, error) {
 			return nil, err
 		case <-time.After(pause):
 		}
-		c.todo, c.later, c.probes, c.counting = c.later, nil, c.counting, nil
+		c.todo, c.later = c.later, nil
+		c.probes, c.counting = c.counting, nil
 		c.impatient = time.Since(began) > reportCountWait
 	}
 }

@@ -104,7 +104,8 @@ func (r *restoredStream) SetReply(subject string) error {
 			return nil, record.ErrNotLeader // a newer leader has ended it
 		}
 		next := *row
-		*request, next.Request = *row.Request, request
+		*request = *row.Request
+		next.Request = request
 		request.Reply, request.Deadline = subject, e.mgr.Clock.Deadline(time.Now())
 		return &next, nil
 	})

@@ -28,21 +28,25 @@ func (st *stream) subscribe() error {
 	if !st.e.usesWildcards(st.account) {
 		for _, w := range st.e.mgr.workerSubjects(st.account) {
 			subject := w.before + st.name + w.after
-			order, want[subject] = append(order, subject), func(m *ports.Msg) { st.onWorker(w.kind, m) }
+			order = append(order, subject)
+			want[subject] = func(m *ports.Msg) { st.onWorker(w.kind, m) }
 		}
 	}
 	for _, subject := range st.getSubjects() {
-		order, want[subject] = append(order, subject), func(*ports.Msg) {}
+		order = append(order, subject)
+		want[subject] = func(*ports.Msg) {}
 	}
 	if !st.e.draining {
 		for _, subject := range st.subscribableSubjects(st.servedSubjects()) {
-			order, want[subject] = append(order, subject), st.onPublish
+			order = append(order, subject)
+			want[subject] = st.onPublish
 		}
 	}
 	// Unsubscribe first: two overlapping subscriptions would store a message twice.
 	st.subs = slices.DeleteFunc(st.subs, func(s subscription) bool {
 		unwanted := want[s.subject] == nil
-		if delete(want, s.subject); unwanted {
+		delete(want, s.subject)
+		if unwanted {
 			s.cancel()
 		}
 		return unwanted

@@ -162,8 +162,10 @@ func (e *Engine) wakeListed(workers []inboxes.Worker, woken wokenInboxes, began 
 		if !mgr.Watcher.Subscribed(w.Inbox) {
 			return false
 		}
-		if woken[w.Inbox] = true; pullwatch.IsLoop(w.Pull) {
-			if e.gate.rememberSubscription(w); !w.Pull.Served {
+		woken[w.Inbox] = true
+		if pullwatch.IsLoop(w.Pull) {
+			e.gate.rememberSubscription(w)
+			if !w.Pull.Served {
 				e.gate.expectPull(w.Inbox)
 			}
 		}

@@ -104,7 +104,8 @@ func (d *Timers) up(i int) bool {
 
 func (d *Timers) down(i int) {
 	for {
-		least, l, r := i, 2*i+1, 2*i+2
+		least := i
+		l, r := 2*i+1, 2*i+2
 		if l < len(d.heap) && d.heap[l].due < d.heap[least].due {
 			least = l
 		}

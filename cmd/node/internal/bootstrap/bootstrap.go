@@ -110,7 +110,8 @@ func (b *Bootstrapper) runBootstrap(ctx context.Context, voters func(context.Con
 		if begun && b.peers.SeesMember() {
 			return true // the configuration is that of a running cluster, whose ID has not arrived yet
 		}
-		if agreed := b.checkGroupCounts(b.fetchGroupCounts(ctx)); !begun {
+		agreed := b.checkGroupCounts(b.fetchGroupCounts(ctx))
+		if !begun {
 			if !agreed {
 				return true
 			}

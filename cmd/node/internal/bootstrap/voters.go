@@ -174,7 +174,8 @@ func (b *Bootstrapper) onGroups(context.Context, string, uint32, []byte) ([]byte
 func describeGroupMismatch(groups map[string]int) string {
 	each, numbers := make([]string, 0, len(groups)), make(map[int]bool)
 	for id, number := range groups {
-		each, numbers[number] = append(each, fmt.Sprintf("%s has %d", id, number)), true
+		each = append(each, fmt.Sprintf("%s has %d", id, number))
+		numbers[number] = true
 	}
 	if len(numbers) < 2 {
 		return ""

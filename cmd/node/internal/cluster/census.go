@@ -43,7 +43,8 @@ func (sv *Surveyor) takeCensus(ctx context.Context, ids []string) *Census {
 		members: make(map[uint32][]membership.Member), running: make(map[string]bool),
 	}
 	for _, group := range c.layout.AllGroups() {
-		if c.members[group] = s.Reported(group); c.members[group] != nil {
+		c.members[group] = s.Reported(group)
+		if c.members[group] != nil {
 			continue
 		}
 		for _, m := range sv.view.groupMembers(group) {
@@ -202,7 +203,8 @@ func (c *Census) moves(group uint32) []CopyProgress {
 			case m.Voter:
 				p.Phase = copyFinishing
 			case m.Installing:
-				p.Phase, p.Sent, p.Total = copySending, m.Sent, m.Total
+				p.Phase = copySending
+				p.Sent, p.Total = m.Sent, m.Total
 			case m.Contact >= 0 && c.survey.Leader(group) != "":
 				p.Phase, p.Behind = copyCatchingUp, m.Behind
 			}

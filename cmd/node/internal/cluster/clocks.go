@@ -88,7 +88,8 @@ func (c *Clocks) Rewind(ctx context.Context) ([]AcceptedClock, error) {
 		if err != nil {
 			return nil, err
 		}
-		offsets[group], known = offset, binary.BigEndian.AppendUint64(known, uint64(offset))
+		offsets[group] = offset
+		known = binary.BigEndian.AppendUint64(known, uint64(offset))
 	}
 	out, err := c.Accept(ctx)
 	for i := range out {

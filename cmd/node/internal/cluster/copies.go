@@ -68,7 +68,8 @@ func (v *View) GroupsOpening() bool {
 	nodes, recent := 0, false
 	for _, m := range v.Peers.Members() {
 		if m.Status == discovery.Alive && !m.Tags.Draining {
-			nodes, recent = nodes+1, recent || time.Since(m.Since) < openingFor
+			nodes++
+			recent = recent || time.Since(m.Since) < openingFor
 		}
 	}
 	return recent && nodes > max(v.cfg.Copies, len(v.Layout().Open)) && v.cfg.PlacementRules().Grow < openingFor &&

@@ -42,7 +42,11 @@ func (v *View) MemberStatus() []MemberStatus {
 		m := of(strings.TrimPrefix(r.Key, replication.NodePrefix))
 		var row replication.NodeRow
 		if json.Unmarshal(r.Value, &row) == nil {
-			m.NATS, m.Admin, m.Raft, m.Version, m.Zone = row.NATS, row.Admin, row.Raft, row.Version, row.Zone
+			m.NATS = row.NATS
+			m.Admin = row.Admin
+			m.Raft = row.Raft
+			m.Version = row.Version
+			m.Zone = row.Zone
 		}
 		return true
 	})

@@ -145,7 +145,9 @@ func (sv *Surveyor) Survey(ctx context.Context, ids []string) *Survey {
 		held: make(map[string]bool),
 	}
 	for i, id := range ids {
-		s.Stopping[id], s.lowDisk[id], s.disks[id] = reports[i].Stopping, reports[i].LowDisk, reports[i].Disk
+		s.Stopping[id] = reports[i].Stopping
+		s.lowDisk[id] = reports[i].LowDisk
+		s.disks[id] = reports[i].Disk
 		s.held[id] = reports[i].Held
 		s.clocks = append(s.clocks, reports[i].Clocks...)
 		s.outdated[id] = errors.Is(errs[i], transport.ErrRefused)

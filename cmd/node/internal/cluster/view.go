@@ -237,8 +237,11 @@ func ReplicaStates(g *replication.Group, members []replication.Member, last uint
 			if !contacted {
 				p.Contact = -1
 			}
-			mm.Behind, mm.Contact, mm.OutOfService = last-min(p.Match, last), p.Contact, p.OutOfService
-			mm.Installing, mm.Sent, mm.Total = p.Installing, p.Sent, p.Total
+			mm.Behind = last - min(p.Match, last)
+			mm.Contact = p.Contact
+			mm.OutOfService = p.OutOfService
+			mm.Installing = p.Installing
+			mm.Sent, mm.Total = p.Sent, p.Total
 		}
 		out = append(out, mm)
 	}

@@ -25,7 +25,9 @@ type copiesChange struct {
 
 // reviewCopies decides whether the cluster takes this node's --copies.
 func (p *placer) reviewCopies(layout *cluster.Layout, s *cluster.Survey) copiesChange {
-	settings, desired, wanted := p.view.CopiesSettings(), layout.Desired(replication.Metadata), p.cfg.Copies
+	settings := p.view.CopiesSettings()
+	desired := layout.Desired(replication.Metadata)
+	wanted := p.cfg.Copies
 	if wanted == layout.Copies || len(settings[wanted]) < len(desired.Voters)+len(desired.Followers) {
 		delete(settings, layout.Copies)
 		return copiesChange{disputed: len(settings) > 0}
@@ -66,7 +68,8 @@ func diskNote(layout *cluster.Layout, nodes []membership.Node, s *cluster.Survey
 	sum, count := 0.0, 0
 	for i := range nodes {
 		if disk := s.Disk(nodes[i].ID); disk != (membership.Disk{}) && !nodes[i].Stopping && !nodes[i].Leaving {
-			sum, count = sum+disk.Use(), count+1
+			sum += disk.Use()
+			count++
 		}
 	}
 	if layout.Copies == 0 || sum <= highDiskUse*float64(count) {

@@ -93,7 +93,9 @@ func (c *Controller) changeGroup(ctx context.Context, g *replication.Group) memb
 	if t := g.Term(); t == nil || t.Check() != nil {
 		return membership.None
 	}
-	st, layout, rules := g.Status(), c.view.Layout(), c.cfg.MembershipRules()
+	st := g.Status()
+	layout := c.view.Layout()
+	rules := c.cfg.MembershipRules()
 	v, ok := c.observeGroup(g, &st, layout)
 	if !ok {
 		return membership.None

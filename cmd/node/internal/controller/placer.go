@@ -53,7 +53,8 @@ func (b *batch) put(key string, version uint64, value any) {
 		write.Value, err = json.Marshal(value)
 		b.err = errors.Join(b.err, err)
 	}
-	b.conds, b.writes = append(b.conds, record.MetaCond{Key: key, Version: version}), append(b.writes, write)
+	b.conds = append(b.conds, record.MetaCond{Key: key, Version: version})
+	b.writes = append(b.writes, write)
 }
 
 func (b *batch) commit(ctx context.Context, meta *cluster.Meta) error {
