@@ -8,8 +8,8 @@ import (
 
 // advise publishes the advisory of a consumer's action.
 func (c *consumer) advise(act *deliver.Action) {
-	out := c.st.out
-	s, n := c.st.Row.Name, c.cfg.Name
+	out := c.set.out
+	s, n := c.set.Row.Name, c.cfg.Name
 	at := s + "." + n
 	switch act.Kind {
 	case deliver.ActMaxDeliver:

@@ -24,8 +24,8 @@ const (
 
 // SendJobs is deliver.Outlet.Send for the first of some jobs of one pull, and for as many others as fit in its message.
 func (c *consumer) SendJobs(earlier, jobs []deliver.Action, pull *jsapi.NextRequest) (sent int, err error) {
-	e := c.st.e
-	c.act(e, earlier)
+	e := c.set.scheduler
+	c.runActions(e, earlier)
 	allowed := e.Features == nil || e.Features() >= feature.Coalescing
 	if pull.Coalesce && allowed && !c.cfg.HeadersOnly && jobs[0].Pin == nil {
 		var added []byte
@@ -55,10 +55,10 @@ func (c *consumer) SendJobs(earlier, jobs []deliver.Action, pull *jsapi.NextRequ
 // Each job also gets the header lines in added.
 func (c *consumer) pack(jobs []deliver.Action, added []byte) int {
 	const fields = 4
-	e, limit := c.st.e, min(maxCoalesced, c.st.out.MaxPayload())-headerRoom
+	e, limit := c.set.scheduler, min(maxCoalesced, c.set.out.MaxPayload())-headerRoom
 	e.packed = e.packed[:0]
 	for i := range jobs {
-		m, reply := jobs[i].Message, c.m.AckReply(&jobs[i])
+		m, reply := jobs[i].Message, c.machine.AckReply(&jobs[i])
 		e.ackBuf = jsapi.AppendAckReply(e.ackBuf[:0], &reply)
 		size := fields*coalesce.FieldOverhead + len(m.Subject) + len(e.ackBuf) + len(m.Header) + len(m.Payload)
 		headers := coalesce.Headers(m.Header)
@@ -78,21 +78,21 @@ func (c *consumer) pack(jobs []deliver.Action, added []byte) int {
 
 // sendPacked is send for the jobs that pack has written.
 func (c *consumer) sendPacked(jobs []deliver.Action) error {
-	e, to := c.st.e, jobs[0].To
+	e, to := c.set.scheduler, jobs[0].To
 	if !c.mayDeliver() {
 		return deliver.ErrNoRoom
 	}
-	subscription, reachable := c.st.out.FindReceiver(to)
+	subscription, reachable := c.set.out.FindReceiver(to)
 	if !reachable {
 		return deliver.ErrNoReceiver
 	}
 	var expected *receipt
 	if subscription != nil {
-		expected = e.receiptsOf(c.st.out).expect(subscription, to)
+		expected = e.receiptsOf(c.set.out).expect(subscription, to)
 	}
 	// An ack subject that is empty but not nil gives a message without a reply subject that is buffered as a delivery.
 	e.ackBuf = coalesce.AppendHeader(e.ackBuf[:0], len(jobs))
-	switch err := c.st.out.Deliver(to, []byte{}, "", e.ackBuf, e.packed); {
+	switch err := c.set.out.Deliver(to, []byte{}, "", e.ackBuf, e.packed); {
 	case errors.Is(err, link.ErrDown), errors.Is(err, link.ErrOverflow):
 		return deliver.ErrNoRoom
 	case err != nil:
@@ -122,7 +122,7 @@ func (st *Set) ackMany(subject, reply string, header, body []byte) bool {
 	if _, hash := st.out.AckScope(); hash != "" {
 		dots += strings.Count("domain.hash.", ".")
 	}
-	c := st.pulled(prefix)
+	c := st.consumerOfPull(prefix)
 	if strings.Count(prefix, ".") != dots || c == nil || c.gone || c.jobs == nil {
 		return false
 	}
@@ -132,4 +132,4 @@ func (st *Set) ackMany(subject, reply string, header, body []byte) bool {
 }
 
 // IsStale reports whether a reply is for a job that this queue never had.
-func (h Handle) IsStale(tok *jsapi.AckReply) bool { return h.c.st.isStale(h.c, tok) }
+func (h Handle) IsStale(tok *jsapi.AckReply) bool { return h.c.set.isStale(h.c, tok) }

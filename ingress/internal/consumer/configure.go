@@ -62,7 +62,7 @@ func (e *Edit) merge(st *Set, changes *declare.Changes) (bad *jsapi.Error) {
 	if changes.Paused != nil {
 		e.cfg.PauseUntil = nil
 		if *changes.Paused {
-			e.cfg.PauseUntil = new(st.e.Wall().AddDate(pauseYears, 0, 0))
+			e.cfg.PauseUntil = new(st.scheduler.Wall().AddDate(pauseYears, 0, 0))
 		}
 	}
 	env := st.Group.Quota.Limits().ConsumerEnv(st.Row.Account, st.Config())
@@ -95,10 +95,10 @@ func (st *Set) WhenMoved(ac *api.Call, edits []Edit, reply func()) {
 // Done follows the commit of the change.
 func (e *Edit) Done() {
 	end := func(cfg *jsapi.ConsumerConfig) time.Time { return *cmp.Or(cfg.PauseUntil, new(time.Time)) }
-	if until := end(e.cfg); e.c.shown != nil && !until.Equal(end(e.c.shown)) {
+	if until := end(e.cfg); e.c.appliedCfg != nil && !until.Equal(end(e.c.appliedCfg)) {
 		e.c.advisePause(until, !until.IsZero())
 	}
-	e.c.shown = e.cfg
+	e.c.appliedCfg = e.cfg
 	e.c.logUnitWarnings()
 }
 

@@ -10,8 +10,8 @@ import (
 // recount counts the messages that the consumer has yet to deliver. A long count runs on another goroutine; the consumer's
 // deliveries and infos wait for it.
 func (c *consumer) recount(e *Scheduler) {
-	s := c.st.Plan()
-	if s == nil || c.st.isJobQueue() {
+	s := c.set.Plan()
+	if s == nil || c.set.isJobQueue() {
 		return
 	}
 	c.counts++
@@ -19,13 +19,13 @@ func (c *consumer) recount(e *Scheduler) {
 	var next, skipTo, n uint64
 	s.Read(&plan.Read{
 		Prepare: func() bool {
-			if run != c.counts || c.st.consumers[c.cfg.Name] == nil {
+			if run != c.counts || c.set.consumers[c.cfg.Name] == nil {
 				return false
 			}
-			c.st.Show(s)
-			cur := c.m.Info(e.Clock.Now()).State
+			c.set.NotifyStored(s)
+			cur := c.machine.Info(e.Clock.Now()).State
 			next, skipTo = cur.Next, cur.SkipTo
-			c.m.BeginCount()
+			c.machine.BeginCount()
 			return true
 		},
 		Run: func(s *plan.Stream) {
@@ -33,17 +33,17 @@ func (c *consumer) recount(e *Scheduler) {
 		},
 		Done: func(err error) {
 			if err == nil && run == c.counts {
-				c.m.EndCount(n)
+				c.machine.EndCount(n)
 				c.enqueue(e)
 			}
 		},
 	})
 }
 
-// reading reports whether the consumer waits for a read on another goroutine, for its reset or for the planner,
+// isWaiting reports whether the consumer waits for a read on another goroutine, for its reset or for the planner,
 // before it can deliver.
-func (c *consumer) reading() bool {
-	return c.m.Counting() || c.finder.Waiting() || c.reset != nil || c.jobs != nil && c.jobs.Dispatching()
+func (c *consumer) isWaiting() bool {
+	return c.machine.Counting() || c.finder.Waiting() || c.reset != nil || c.jobs != nil && c.jobs.Dispatching()
 }
 
 // whenCounted calls reply once the infos of the consumers are exact, which is at once unless a long read is running.
@@ -58,8 +58,8 @@ func (st *Set) whenCounted(ac *api.Call, consumers []*consumer, reply func()) {
 	}
 	s := st.Plan()
 	counting := func(c *consumer) bool {
-		c.sync(st.e)
-		return !c.gone && (c.m.Counting() || c.purges > 0)
+		c.syncMachine(st.scheduler)
+		return !c.gone && (c.machine.Counting() || c.purges > 0)
 	}
 	if s == nil || !slices.ContainsFunc(consumers, counting) {
 		reply()

@@ -34,14 +34,14 @@ func DecodeCreate(ac *api.Call) (*jsapi.CreateConsumerRequest, *jsapi.Error) {
 
 func (e *Scheduler) createConsumer(st *Set, ac *api.Call) {
 	req, bad := DecodeCreate(ac)
-	if bad == nil && copies(&req.Config) {
+	if bad == nil && servesCopy(&req.Config) {
 		bad = st.prepareCopy(ac, &req.Config)
 	}
 	if bad != nil {
 		ac.Error(bad)
 		return
 	}
-	o := &createConsumerOp{st: st, ac: ac, req: req, created: e.Wall(), generated: req.Config.Name == ""}
+	o := &createConsumerOp{set: st, ac: ac, req: req, created: e.Wall(), generated: req.Config.Name == ""}
 	if o.generated {
 		o.req.Config.Name = nuid.Next()[14:]
 	}
@@ -51,7 +51,7 @@ func (e *Scheduler) createConsumer(st *Set, ac *api.Call) {
 // createConsumerOp is CONSUMER.CREATE in all its forms.
 type createConsumerOp struct {
 	plan.OpBase
-	st        *Set
+	set       *Set
 	ac        *api.Call
 	req       *jsapi.CreateConsumerRequest
 	created   time.Time
@@ -59,16 +59,16 @@ type createConsumerOp struct {
 	found     *record.ConsumerState // the start, if submit searched for it
 	source    string                // of the import that creates it
 	// The results of Plan: the consumer, whether it is new, and its configuration if that changes.
-	is   *consumer
-	made bool
-	cfg  *jsapi.ConsumerConfig
-	err  *jsapi.Error
+	consumer *consumer
+	isNew    bool
+	cfg      *jsapi.ConsumerConfig
+	err      *jsapi.Error
 }
 
 // Plan implements plan.Op.
 func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
-	st := o.st
-	o.is, o.made = nil, false
+	st := o.set
+	o.consumer, o.isNew = nil, false
 	o.cfg, o.err = nil, nil
 	s := st.Plan()
 	if s == nil || st.Gone {
@@ -104,17 +104,17 @@ func (o *createConsumerOp) Plan(p *plan.Planner) uint64 {
 	p.Builder().PutConsumer(st.Row.ID, id, d.Encode())
 	p.Builder().Consumer(&command.ConsumerChange{Stream: st.Row.ID, Consumer: id, State: cur})
 	c := st.newConsumer(id, d, &deliver.Loaded{Cursor: cur, Now: p.Now()})
-	c.before = old
-	o.is, o.made = c, true
+	c.predecessor = old
+	o.consumer, o.isNew = c, true
 	o.cfg = cfg
-	c.after(st.e, nil)
+	c.afterCall(st.scheduler, nil)
 	return st.Changed(p)
 }
 
 // checkLevel rejects the settings that an older node of the cluster would not honor.
 func (o *createConsumerOp) checkLevel(cfg *jsapi.ConsumerConfig) (bad *jsapi.Error) {
-	features := o.st.e.Features
-	if copies(cfg) {
+	features := o.set.scheduler.Features
+	if servesCopy(cfg) {
 		bad = features.Require(feature.StreamFeatures, "the consumer of a mirror or source")
 	}
 	if cfg.PriorityPolicy != jsapi.PriorityNone {
@@ -126,7 +126,7 @@ func (o *createConsumerOp) checkLevel(cfg *jsapi.ConsumerConfig) (bad *jsapi.Err
 	return bad
 }
 
-func start(cfg *jsapi.ConsumerConfig, sc *jsapi.StreamConfig) deliver.Start {
+func startOf(cfg *jsapi.ConsumerConfig, sc *jsapi.StreamConfig) deliver.Start {
 	s := deliver.Start{
 		Policy: cfg.DeliverPolicy, Seq: cfg.OptStartSeq, Filters: cfg.Filters(), OnePerSubject: sc.MaxMsgsPer == 1,
 	}
@@ -138,14 +138,14 @@ func start(cfg *jsapi.ConsumerConfig, sc *jsapi.StreamConfig) deliver.Start {
 
 // checkNew validates a new consumer against the stream's limits and its other consumers.
 func (o *createConsumerOp) checkNew(cfg *jsapi.ConsumerConfig) *jsapi.Error {
-	st := o.st
+	st := o.set
 	if o.req.Action == jsapi.ActionUpdate {
 		return jsapi.NewError(jsapi.CodeConsumerDoesNotExist)
 	}
-	if bad := st.e.requirePushLevel(cfg); bad != nil {
+	if bad := st.scheduler.requirePushLevel(cfg); bad != nil {
 		return bad
 	}
-	if copies(cfg) {
+	if servesCopy(cfg) {
 		return jsapi.CheckDurableLen(cfg)
 	}
 	if n := st.Group.Quota.Limits().MaxConsumers(st.Row.Account, st.Config()); n > 0 && st.plannedConsumers() >= n {
@@ -172,20 +172,20 @@ func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.Con
 		o.err = jsapi.NewError(jsapi.CodeConsumerAlreadyExists)
 	case !same:
 		from := *old.cfg
-		if o.st.Config().IsJobQueue() {
+		if o.set.Config().IsJobQueue() {
 			from.MaxWaiting = cfg.MaxWaiting // JetStream forbids the change, but a new consumer would run leased jobs again
 		}
-		o.err = jsapi.CheckConsumerUpdate(&from, cfg, old.listened())
+		o.err = jsapi.CheckConsumerUpdate(&from, cfg, old.hasSubscriber())
 		if o.err == nil {
-			o.err = jsapi.CheckJobConsumerUpdate(o.st.Config(), old.cfg, cfg)
+			o.err = jsapi.CheckJobConsumerUpdate(o.set.Config(), old.cfg, cfg)
 		}
-		if o.err == nil && o.st.Config().Retention == jsapi.WorkQueuePolicy && !copies(cfg) {
-			o.err = jsapi.CheckWorkQueue(cfg, o.st.configs(old), true)
+		if o.err == nil && o.set.Config().Retention == jsapi.WorkQueuePolicy && !servesCopy(cfg) {
+			o.err = jsapi.CheckWorkQueue(cfg, o.set.configs(old), true)
 		}
 	}
-	o.is = old
+	o.consumer = old
 	if same || o.err != nil {
-		return o.st.DependsOn()
+		return o.set.DependsOn()
 	}
 	o.cfg = cfg
 	return old.describe(p, &plan.ConsumerDescription{Config: cfg, Created: old.created})
@@ -193,18 +193,18 @@ func (o *createConsumerOp) update(p *plan.Planner, old *consumer, cfg *jsapi.Con
 
 // describe plans a changed description of c.
 func (c *consumer) describe(p *plan.Planner, d *plan.ConsumerDescription) uint64 {
-	p.Builder().PutConsumer(c.st.Row.ID, c.id, d.Encode())
+	p.Builder().PutConsumer(c.set.Row.ID, c.id, d.Encode())
 	old := c.cfg.Filters()
 	refiltered := !slices.Equal(old, d.Config.Filters())
-	c.use(p, d.Config)
+	c.useConfig(p, d.Config)
 	if refiltered && c.jobs != nil && c.cfg.IsService() { // other consumers of a job queue can only reorder their filters
 		if slices.ContainsFunc(c.cfg.Filters(), func(filter string) bool { return !slices.Contains(old, filter) }) {
 			c.jobs.Rescan()
 		}
 	} else if refiltered {
-		c.st.releaseFrom(c.lowestNeeded())
+		c.set.removeUnneededFrom(c.lowestNeeded())
 	}
-	return c.st.Changed(p)
+	return c.set.Changed(p)
 }
 
 // Done implements plan.Op.
@@ -213,27 +213,27 @@ func (o *createConsumerOp) Done(*plan.Planner) {
 		o.ac.Error(o.err)
 		return
 	}
-	o.applied()
-	if !o.made && o.is.cfg.Sourcing {
+	o.activate()
+	if !o.isNew && o.consumer.cfg.Sourcing {
 		o.resumeCopy()
 		return
 	}
-	o.st.whenCounted(o.ac, []*consumer{o.is}, o.reply)
+	o.set.whenCounted(o.ac, []*consumer{o.consumer}, o.reply)
 }
 
-// applied puts the planned consumer or configuration into service.
-func (o *createConsumerOp) applied() {
-	e, st := o.st.e, o.st
+// activate puts the planned consumer or configuration into service.
+func (o *createConsumerOp) activate() {
+	e, st := o.set.scheduler, o.set
 	if o.cfg != nil {
-		o.is.shown = o.cfg
-		o.is.logUnitWarnings()
-		o.is.nameless = o.made && o.generated // an update states the name
-		o.is.watchInactive(e)
+		o.consumer.appliedCfg = o.cfg
+		o.consumer.logUnitWarnings()
+		o.consumer.nameless = o.isNew && o.generated // an update states the name
+		o.consumer.watchInactive(e)
 	}
-	if o.made {
-		o.is.before = nil
-		o.is.delayStart()
-		o.is.after(e, nil) // it may deliver from now on
+	if o.isNew {
+		o.consumer.predecessor = nil
+		o.consumer.delayStart()
+		o.consumer.afterCall(e, nil) // it may deliver from now on
 		name := o.cfg.Name
 		st.out.Advise(jsapi.SubjectConsumerCreated+st.Row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
 			Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: st.Row.Name, Consumer: name,
@@ -247,9 +247,9 @@ func (o *createConsumerOp) reply() {
 		o.ac.Error(bad)
 		return
 	}
-	info := o.is.info(o.st.e)
+	info := o.consumer.info(o.set.scheduler)
 	if until := info.Config.PauseUntil; until != nil && info.Paused { // JetStream repeats it after every such request
-		o.is.advisePause(*until, true)
+		o.consumer.advisePause(*until, true)
 	}
 	o.ac.Answer(jsapi.ConsumerResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), ConsumerInfo: info})
 }

@@ -18,20 +18,20 @@ func (st *Set) declareConsumer(ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	st.SubmitCall(&declareOp{st: st, ac: ac, req: req}, ac)
+	st.SubmitCall(&declareOp{set: st, ac: ac, req: req}, ac)
 }
 
 // declareOp finds the consumer that the sender of a JOB.DECLARE pulls from. It creates the default consumer and that of a
 // service if they are missing, and adds the service's new tasks.
 type declareOp struct {
 	plan.OpBase
-	st  *Set
+	set *Set
 	ac  *api.Call
 	req *declare.Request
 	// The results of Plan.
-	puts []*createConsumerOp
-	is   *consumer
-	err  *jsapi.Error
+	puts     []*createConsumerOp
+	consumer *consumer
+	err      *jsapi.Error
 
 	failureTasks declare.FailureTasks
 	warnings     []string
@@ -39,20 +39,20 @@ type declareOp struct {
 
 // Plan implements plan.Op.
 func (o *declareOp) Plan(p *plan.Planner) uint64 {
-	st := o.st
+	st := o.set
 	o.puts = nil
 	if st.Plan() == nil || st.Gone {
 		o.err = jsapi.WithText(jsapi.CodeClusterNotAvail, "the queue is being deleted; retry")
 		return 0
 	}
 	settings := declare.Parts(st.Row.Name, o.req).Consumer
-	o.is, o.err = o.ensureDefault(p, settings)
+	o.consumer, o.err = o.ensureDefault(p, settings)
 	switch noRoom := jsapi.IsCode(o.err, jsapi.CodeConsumerWQMultipleUnfiltered); {
 	case o.req.Service != "" && (o.err == nil || noRoom):
-		if o.is != nil && len(o.is.cfg.Filters()) == 0 {
-			settings = o.is.cfg
+		if o.consumer != nil && len(o.consumer.cfg.Filters()) == 0 {
+			settings = o.consumer.cfg
 		}
-		o.is, o.err = o.ensureService(p, settings)
+		o.consumer, o.err = o.ensureService(p, settings)
 	case noRoom:
 		o.err = declare.ErrNoDefault(st.Row.Name)
 	}
@@ -60,16 +60,16 @@ func (o *declareOp) Plan(p *plan.Planner) uint64 {
 		o.failureTasks, o.err = st.DeclareFailureTasks(o.req.FailureTasks)
 	}
 	if o.err == nil && o.req.Code != nil && st.Group.Features.Require(feature.Workflows, "") == nil {
-		o.warnings = o.is.jobs.FindLeftovers(o.req.Code)
+		o.warnings = o.consumer.jobs.FindLeftovers(o.req.Code)
 	}
 	return st.DependsOn()
 }
 
 func (o *declareOp) ensureDefault(p *plan.Planner, cfg *jsapi.ConsumerConfig) (*consumer, *jsapi.Error) {
-	if c := o.st.defaultConsumer(); c != nil {
+	if c := o.set.defaultConsumer(); c != nil {
 		return c, nil
 	}
-	if c := o.st.consumers[cfg.Durable]; c != nil && !c.gone {
+	if c := o.set.consumers[cfg.Durable]; c != nil && !c.gone {
 		return c, nil
 	}
 	return o.put(p, cfg)
@@ -77,7 +77,7 @@ func (o *declareOp) ensureDefault(p *plan.Planner, cfg *jsapi.ConsumerConfig) (*
 
 // ensureService gives the service its tasks. A new one gets the given settings.
 func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfig) (*consumer, *jsapi.Error) {
-	st, name := o.st, o.req.Service
+	st, name := o.set, o.req.Service
 	c := st.consumers[name]
 	if c != nil && c.gone {
 		c = nil
@@ -88,7 +88,7 @@ func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfi
 		if bad != nil {
 			return nil, bad
 		}
-		switch other := st.selecting(filter); {
+		switch other := st.consumerFor(filter); {
 		case other != nil && other == c:
 		case other != nil && other != st.defaultConsumer():
 			return nil, declare.ErrClaimed(st.Row.Name, task, other.cfg.Name)
@@ -113,7 +113,7 @@ func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfi
 
 // put plans a consumer as CONSUMER.CREATE would. It lowers max_ack_pending to what the limits allow.
 func (o *declareOp) put(p *plan.Planner, cfg *jsapi.ConsumerConfig) (*consumer, *jsapi.Error) {
-	op := &createConsumerOp{st: o.st, ac: o.ac, req: &jsapi.CreateConsumerRequest{Config: *cfg}, created: o.st.e.Wall()}
+	op := &createConsumerOp{set: o.set, ac: o.ac, req: &jsapi.CreateConsumerRequest{Config: *cfg}, created: o.set.scheduler.Wall()}
 	op.req.Config.Name = cfg.Durable
 	op.Plan(p)
 	if jsapi.IsCode(op.err, jsapi.CodeConsumerMaxPendingAckExcess) {
@@ -124,30 +124,30 @@ func (o *declareOp) put(p *plan.Planner, cfg *jsapi.ConsumerConfig) (*consumer, 
 		return nil, op.err
 	}
 	o.puts = append(o.puts, op)
-	return op.is, nil
+	return op.consumer, nil
 }
 
 // Done implements plan.Op.
 func (o *declareOp) Done(*plan.Planner) {
 	var created bool
 	for _, op := range o.puts {
-		op.applied()
-		created = created || op.made
+		op.activate()
+		created = created || op.isNew
 	}
 	if o.err != nil {
 		o.ac.Error(o.err)
 		return
 	}
-	queue, cfg := o.st.Config(), o.is.cfg
+	queue, cfg := o.set.Config(), o.consumer.cfg
 	reply := declare.Response{FailureTasks: o.failureTasks, MaxAttempts: cfg.MaxDeliver, Warnings: o.warnings}
 	reply.Warnings = append(reply.Warnings, UnitWarnings(cfg)...)
 	reply.DeclareResponse = jsapi.DeclareResponse{
 		Response: jsapi.NewResponse(o.ac.Req.Verb), Created: created,
-		Subjects: queue.Subjects, TenantToken: queue.JobQueue().TenantToken, History: o.is.jobs.HasHistory(),
+		Subjects: queue.Subjects, TenantToken: queue.JobQueue().TenantToken, History: o.consumer.jobs.HasHistory(),
 		Consumer: cfg.Name, AckWait: cfg.AckWait, MaxBatch: cfg.MaxRequestBatch, MaxExpires: cfg.MaxRequestExpires,
-		Workflows: o.st.Group.Features.Require(feature.Workflows, "") == nil,
+		Workflows: o.set.Group.Features.Require(feature.Workflows, "") == nil,
 	}
-	reply.WorkflowOptions = o.st.Group.Features.Require(feature.WorkflowOptions, "") == nil
+	reply.WorkflowOptions = o.set.Group.Features.Require(feature.WorkflowOptions, "") == nil
 	o.ac.Answer(reply)
 }
 

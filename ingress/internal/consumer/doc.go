@@ -4,7 +4,7 @@
 //
 // # The path of a delivery
 //
-//  1. Set.Pull (request.go) passes a pull to the consumer's state machine. Set.Show (set.go) notifies it of new messages.
+//  1. Set.Pull (request.go) passes a pull to the consumer's state machine. Set.NotifyStored (set.go) reports new messages.
 //  2. Every call into the machine is followed by consumer.afterCall (consumer.go). That carries out the actions that the
 //     machine returned, sets its timer, marks the consumer dirty, and queues it for a turn if it can deliver.
 //  3. Scheduler.WakeReady (scheduler.go) gives each queued consumer a turn, in which its machine calls Send (send.go).

@@ -5,33 +5,33 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 )
 
-// leave ends the consumer with the term.
-func (c *consumer) leave(e *Scheduler) {
-	status := c.m.LeadershipChange
+// endWithTerm ends the consumer with the term.
+func (c *consumer) endWithTerm(e *Scheduler) {
+	status := c.machine.LeadershipChange
 	if e.cfg.Closing() {
-		status = c.m.Shutdown
+		status = c.machine.Shutdown
 	}
 	for _, act := range status(nil) {
 		if act.Kind == deliver.ActStatus {
-			c.st.out.Send(act.To, act.Header, nil)
+			c.set.out.Send(act.To, act.Header, nil)
 		}
 	}
 }
 
-// deleted ends a consumer whose removal is final.
-func (c *consumer) deleted(e *Scheduler) {
-	if c.m == nil {
+// endDeleted ends a consumer whose removal is final.
+func (c *consumer) endDeleted(e *Scheduler) {
+	if c.machine == nil {
 		return
 	}
 	c.gone = true
-	c.after(e, c.m.Deleted(e.actions[:0]))
+	c.afterCall(e, c.machine.Deleted(e.actions[:0]))
 	e.Timers.Set(c, 0)
-	if c.st.consumers[c.cfg.Name] == c {
-		delete(c.st.consumers, c.cfg.Name)
+	if c.set.consumers[c.cfg.Name] == c {
+		delete(c.set.consumers, c.cfg.Name)
 	}
-	for next := c.st.consumers[c.cfg.Name]; next != nil; next = next.before {
-		if next.before == c {
-			next.before = nil // it must not return if the next one's creation is undone
+	for next := c.set.consumers[c.cfg.Name]; next != nil; next = next.predecessor {
+		if next.predecessor == c {
+			next.predecessor = nil // it must not return if the next one's creation is undone
 		}
 	}
 	c.unlist()
@@ -43,10 +43,10 @@ func (c *consumer) unlist() {
 		c.jobs.Close()
 	}
 	c.unwatchSubscribers()
-	c.st.match.remove(c)
-	c.st.byName = nil
-	if c.st.byID[c.id] == c {
-		delete(c.st.byID, c.id)
+	c.set.match.remove(c)
+	c.set.byName = nil
+	if c.set.byID[c.id] == c {
+		delete(c.set.byID, c.id)
 	}
 }
 
@@ -55,8 +55,8 @@ func (st *Set) End() {
 	st.match = matcher{} // removing them one by one would take quadratic time
 	for _, c := range st.consumers {
 		for c != nil {
-			before := c.before
-			c.deleted(st.e)
+			before := c.predecessor
+			c.endDeleted(st.scheduler)
 			c = before
 		}
 	}
@@ -64,15 +64,15 @@ func (st *Set) End() {
 
 // Leave ends the consumers with the term, and sends a status to their waiting pulls.
 func (st *Set) Leave() {
-	st.each(func(c *consumer) { c.leave(st.e) })
+	st.each(func(c *consumer) { c.endWithTerm(st.scheduler) })
 }
 
 // TakePulls ends the consumers with the term without notifying their workers. It calls waiting for each open request,
 // and ended for each inbox that is owed a status, which includes requests whose deliveries were never sent.
 func (st *Set) TakePulls(waiting func(reply string, left jsapi.NextRequest), ended func(reply string)) {
 	st.each(func(c *consumer) {
-		c.m.EachWaiting(waiting)
-		for _, act := range c.m.LeadershipChange(nil) {
+		c.machine.EachWaiting(waiting)
+		for _, act := range c.machine.LeadershipChange(nil) {
 			ended(act.To)
 		}
 	})

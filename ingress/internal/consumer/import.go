@@ -15,7 +15,7 @@ func (st *Set) Import(ac *api.Call, source string, c *jsapi.ImportConsumer) {
 		return
 	}
 	start := &record.ConsumerState{Next: c.NextSeq, SkipTo: c.LastValuesTo}
-	st.SubmitCall(&createConsumerOp{st: st, ac: ac, req: req, created: st.e.Wall(), found: start, source: source}, ac)
+	st.SubmitCall(&createConsumerOp{set: st, ac: ac, req: req, created: st.scheduler.Wall(), found: start, source: source}, ac)
 }
 
 // Empty reports whether the stream has no consumer, neither planned nor applied.
@@ -23,7 +23,7 @@ func (st *Set) Empty() bool { return len(st.consumers) == 0 }
 
 // checkImport admits only the import's own consumers while it is open, and none of them at another time.
 func (o *createConsumerOp) checkImport() *jsapi.Error {
-	state, s := o.st.Target.Import, o.st.Plan()
+	state, s := o.set.Target.Import, o.set.Plan()
 	switch {
 	case o.source == "" && state.Open():
 		return jsapi.ErrImporting()
@@ -40,10 +40,10 @@ func (o *createConsumerOp) checkImport() *jsapi.Error {
 
 // checkIndexed makes an import repeat its request until the job counts of the reply are complete, because it verifies them.
 func (o *createConsumerOp) checkIndexed() *jsapi.Error {
-	if o.source == "" || o.is.jobs == nil {
+	if o.source == "" || o.consumer.jobs == nil {
 		return nil
 	}
-	if o.is.jobs.Indexing() {
+	if o.consumer.jobs.Indexing() {
 		return jsapi.WithText(jsapi.CodeStreamTooManyRequests, "its jobs are still being indexed; retry, or raise --timeout")
 	}
 	return nil

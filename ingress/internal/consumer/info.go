@@ -12,17 +12,17 @@ import (
 
 // info builds ConsumerInfo.
 func (c *consumer) info(e *Scheduler) *jsapi.ConsumerInfo {
-	if s := c.st.Plan(); s != nil {
-		c.st.Show(s) // Op.Done runs before the consumers are notified of the new messages of its envelope
+	if s := c.set.Plan(); s != nil {
+		c.set.NotifyStored(s) // Op.Done runs before the consumers are notified of the new messages of its envelope
 	}
-	c.sync(e)
-	in := c.m.Info(e.Term.Now())
-	if c.m.Counting() { // it was deleted before its count ended
+	c.syncMachine(e)
+	in := c.machine.Info(e.Term.Now())
+	if c.machine.Counting() { // it was deleted before its count ended
 		in.NumPending = 0
 	}
 	out := &jsapi.ConsumerInfo{
-		Stream: c.st.Row.Name, Name: c.cfg.Name, Created: c.created,
-		Config:        c.public().WithDynamicMetadata(e.cfg.Version, api.Level),
+		Stream: c.set.Row.Name, Name: c.cfg.Name, Created: c.created,
+		Config:        c.publicConfig().WithDynamicMetadata(e.cfg.Version, api.Level),
 		Delivered:     Sequence(in.State.DeliveredConsumer, in.State.DeliveredStream, in.State.DeliveredTime),
 		AckFloor:      Sequence(in.State.AckFloorConsumer, in.State.AckFloorStream, in.State.AckTime),
 		NumAckPending: in.NumAckPending, NumRedelivered: in.NumRedelivered, NumWaiting: in.NumWaiting,
@@ -35,12 +35,12 @@ func (c *consumer) info(e *Scheduler) *jsapi.ConsumerInfo {
 	return out
 }
 
-// public returns the applied configuration as the client gave it, without a generated name.
-func (c *consumer) public() *jsapi.ConsumerConfig {
+// publicConfig returns the applied configuration as the client gave it, without a generated name.
+func (c *consumer) publicConfig() *jsapi.ConsumerConfig {
 	if !c.nameless {
-		return c.shown
+		return c.appliedCfg
 	}
-	cfg := *c.shown
+	cfg := *c.appliedCfg
 	cfg.Name = ""
 	return &cfg
 }
@@ -58,7 +58,7 @@ func Sequence(consumer, stream uint64, at int64) jsapi.SequenceInfo {
 // lookupConsumer returns the consumer that a call names, or answers 10014.
 func (st *Set) lookupConsumer(ac *api.Call) *consumer {
 	c := st.consumers[ac.Req.Consumer]
-	if c == nil || c.shown == nil {
+	if c == nil || c.appliedCfg == nil {
 		ac.Error(jsapi.NewError(jsapi.CodeConsumerNotFound))
 		return nil
 	}
@@ -84,7 +84,7 @@ func (st *Set) sorted() []*consumer {
 			return cmp.Compare(a.cfg.Name, b.cfg.Name)
 		})
 	}
-	return slices.DeleteFunc(slices.Clone(st.byName), func(c *consumer) bool { return c.shown == nil || c.shown.Direct })
+	return slices.DeleteFunc(slices.Clone(st.byName), func(c *consumer) bool { return c.appliedCfg == nil || c.appliedCfg.Direct })
 }
 
 func (e *Scheduler) consumerNames(st *Set, ac *api.Call) {
@@ -117,7 +117,7 @@ func (e *Scheduler) replyList(ac *api.Call, page jsapi.Paged, consumers []*consu
 	infos := []*jsapi.ConsumerInfo{}
 	for _, c := range consumers {
 		info := c.info(e)
-		info.Config = c.public() // lists show no dynamic metadata
+		info.Config = c.publicConfig() // lists show no dynamic metadata
 		infos = append(infos, info)
 	}
 	ac.Answer(jsapi.ConsumerListResponse{Response: jsapi.NewResponse(ac.Req.Verb), Paged: page, Consumers: infos})

@@ -69,16 +69,16 @@ func (h Handle) Config() *jsapi.ConsumerConfig { return h.c.cfg }
 func (h Handle) Gone() bool { return h.c.gone }
 
 // Machine returns the state machine that keeps the waiting pulls.
-func (h Handle) Machine() *deliver.Consumer { return h.c.m }
+func (h Handle) Machine() *deliver.Consumer { return h.c.machine }
 
 // Scratch returns an empty slice for the actions of one call into the machine.
-func (h Handle) Scratch() []deliver.Action { return h.c.st.e.actions[:0] }
+func (h Handle) Scratch() []deliver.Action { return h.c.set.scheduler.actions[:0] }
 
 // Run carries out the actions of a call into the machine.
-func (h Handle) Run(actions []deliver.Action) { h.c.after(h.c.st.e, actions) }
+func (h Handle) Run(actions []deliver.Action) { h.c.afterCall(h.c.set.scheduler, actions) }
 
 // Enqueue schedules a Dispatch if a pull is waiting.
-func (h Handle) Enqueue() { h.c.enqueue(h.c.st.e) }
+func (h Handle) Enqueue() { h.c.enqueue(h.c.set.scheduler) }
 
 // PauseIfFull suspends deliveries while the receivers are behind.
 func (h Handle) PauseIfFull() { h.c.pauseIfFull() }
@@ -92,7 +92,7 @@ func (st *Set) Len() int { return len(st.consumers) }
 // EachJobs calls f for every consumer of a job queue, including those whose removal is planned, until it returns false.
 func (st *Set) EachJobs(f func(Jobs) bool) {
 	for _, c := range st.consumers {
-		for ; c != nil; c = c.before {
+		for ; c != nil; c = c.predecessor {
 			if !f(c.jobs) {
 				return
 			}
@@ -102,7 +102,7 @@ func (st *Set) EachJobs(f func(Jobs) bool) {
 
 // JobsOf returns the consumer of a job queue that takes a subject, or nil.
 func (st *Set) JobsOf(subject string) Jobs { //nolint:ireturn // only package jobqueue knows the type
-	if c := st.selecting(subject); c != nil {
+	if c := st.consumerFor(subject); c != nil {
 		return c.jobs
 	}
 	return nil
@@ -116,9 +116,9 @@ func (st *Set) DefaultJobs() Jobs { //nolint:ireturn // only package jobqueue kn
 	return nil
 }
 
-// selecting returns the consumer of a job queue whose filters match a subject, or else the default one, or nil. The filters
+// consumerFor returns the consumer of a job queue whose filters match a subject, or else the default one, or nil. The filters
 // of the consumers are disjoint.
-func (st *Set) selecting(subject string) (found *consumer) {
+func (st *Set) consumerFor(subject string) (found *consumer) {
 	st.match.each(subject, func(c *consumer) { // those with filters come last
 		if !c.gone {
 			found = c

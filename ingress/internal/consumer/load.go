@@ -56,13 +56,13 @@ func ReadRows(store leader.Store, stream record.StreamID, budget int) ([]Row, er
 
 // Load starts the consumers of rows until the engine's time is up, and returns the rest.
 func (st *Set) Load(rows []Row) (rest []Row) {
-	e := st.e
-	st.seenLast = st.Plan().Applied().LastSeq
+	e := st.scheduler
+	st.notifiedTo = st.Plan().Applied().LastSeq
 	for len(rows) > 0 {
 		r := &rows[0]
 		from := &deliver.Loaded{Cursor: r.state, Pending: r.pending, Now: e.Term.Now(), Resumed: true}
 		c := st.newConsumer(r.id, r.d, from)
-		c.shown = c.cfg
+		c.appliedCfg = c.cfg
 		for i := range r.pending {
 			if r.pending[i].Kind == record.PendingAck {
 				c.inherited++
@@ -73,7 +73,7 @@ func (st *Set) Load(rows []Row) (rest []Row) {
 		}
 		c.extendWindow(e)
 		c.watchInactive(e)
-		c.after(e, nil)
+		c.afterCall(e, nil)
 		rows = rows[1:]
 		if e.Overtime() {
 			break
@@ -85,13 +85,13 @@ func (st *Set) Load(rows []Row) (rest []Row) {
 // newConsumer makes a consumer and puts it into its stream.
 func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, from *deliver.Loaded) *consumer {
 	c := &consumer{
-		st: st, id: id, cfg: d.Config, nameless: d.Nameless, created: d.Created, first: st.Plan().Applied().FirstSeq,
+		set: st, id: id, cfg: d.Config, nameless: d.Nameless, created: d.Created, firstSeq: st.Plan().Applied().FirstSeq,
 	}
-	c.m = deliver.New(c.config(), source{c}, st.interest, from)
-	c.m.SetOutlet(c)
-	c.m.SetOutages(st)
+	c.machine = deliver.New(c.config(), source{c}, st.interest, from)
+	c.machine.SetOutlet(c)
+	c.machine.SetOutages(st)
 	c.skipTo = from.Cursor.SkipTo
-	c.finder.Wake = func(error) { c.enqueue(st.e) }
+	c.finder.Wake = func(error) { c.enqueue(st.scheduler) }
 	c.finder.Filter(c.cfg.Filters(), c.skipTo)
 	st.consumers[d.Config.Name] = c
 	st.byID[id] = c
@@ -106,7 +106,7 @@ func (st *Set) newConsumer(id record.ConsumerID, d *plan.ConsumerDescription, fr
 		}
 	}
 	st.Plan().SetFanout(st.match.fanout())
-	c.recount(st.e)
+	c.recount(st.scheduler)
 	c.watchSubscribers()
 	return c
 }

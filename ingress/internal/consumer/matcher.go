@@ -21,15 +21,15 @@ type matcher struct {
 	lastHit uint64 // see probe
 }
 
-// plain reports whether the filters are one subject without wildcards.
-func plain(filters []string) bool { return len(filters) == 1 && !jsapi.HasWildcards(filters[0]) }
+// isLiteral reports whether the filters are one subject without wildcards.
+func isLiteral(filters []string) bool { return len(filters) == 1 && !jsapi.HasWildcards(filters[0]) }
 
 func (m *matcher) add(c *consumer) {
 	filters := c.cfg.Filters()
 	switch {
 	case len(filters) == 0:
 		m.all = append(m.all, c)
-	case plain(filters):
+	case isLiteral(filters):
 		if m.literal == nil {
 			m.literal = make(map[string][]*consumer)
 		}
@@ -52,7 +52,7 @@ func (m *matcher) remove(c *consumer) {
 	switch {
 	case len(filters) == 0:
 		m.all = slices.DeleteFunc(m.all, is)
-	case plain(filters):
+	case isLiteral(filters):
 		if left := slices.DeleteFunc(m.literal[filters[0]], is); len(left) > 0 {
 			m.literal[filters[0]] = left
 		} else {
@@ -90,8 +90,8 @@ func (m *matcher) eachFiltered(subject string, f func(*consumer)) {
 		m.round++
 		round := m.round
 		m.other.Each(subject, func(c *consumer) {
-			if c.found != round {
-				c.found = round
+			if c.matchRound != round {
+				c.matchRound = round
 				f(c)
 			}
 		})

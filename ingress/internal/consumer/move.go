@@ -6,18 +6,18 @@ import (
 
 // Settled reports whether every delivery and ack of the stream so far is committed.
 func (st *Set) Settled() bool {
-	own := func(c *consumer) bool { return c.st == st }
-	for _, gathered := range st.e.gathered {
+	own := func(c *consumer) bool { return c.set == st }
+	for _, gathered := range st.scheduler.gathered {
 		if slices.ContainsFunc(gathered, own) {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(st.e.dirty, own) && st.e.Planner.Settled(^st.Row.ID) // the lane of a job queue's operations
+	return !slices.ContainsFunc(st.scheduler.dirty, own) && st.scheduler.Planner.Settled(^st.Row.ID) // the lane of a job queue's operations
 }
 
 // Resume lets the consumers deliver again after their stream was paused.
 func (st *Set) Resume() {
-	st.each(func(c *consumer) { c.enqueue(st.e) })
+	st.each(func(c *consumer) { c.enqueue(st.scheduler) })
 }
 
 // Detach is End for a stream that moves to another group, so it notifies no client. It follows TakePulls.
@@ -26,7 +26,7 @@ func (st *Set) Detach() {
 	st.each(func(c *consumer) {
 		c.gone = true
 		c.countUnreleased()
-		st.e.Timers.Set(c, 0)
+		st.scheduler.Timers.Set(c, 0)
 		c.unlist()
 	})
 	clear(st.consumers)

@@ -12,8 +12,8 @@ import (
 // deleteConsumerOp is CONSUMER.DELETE, or the end of an inactive consumer (no call).
 type deleteConsumerOp struct {
 	plan.OpBase
-	st *Set
-	ac *api.Call
+	set *Set
+	ac  *api.Call
 	// idle is the consumer that was unused for its inactivity threshold.
 	idle *consumer
 	// The results of Plan.
@@ -26,33 +26,33 @@ func (o *deleteConsumerOp) Plan(p *plan.Planner) uint64 {
 	o.c, o.err = nil, nil
 	c := o.idle
 	switch {
-	case o.st.Gone:
+	case o.set.Gone:
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
 	case c == nil:
-		c = o.st.consumers[o.ac.Req.Consumer]
+		c = o.set.consumers[o.ac.Req.Consumer]
 	case c.used: // it was used while this operation waited
 		c = nil
 	}
 	if c == nil || c.gone {
 		o.err = jsapi.NewError(jsapi.CodeConsumerNotFound)
-		return o.st.DependsOn()
+		return o.set.DependsOn()
 	}
-	c.take(o.st.e, p.Tick()) // its acks have happened, and may remove messages
-	o.c, c.gone = c, true    // none of its rows is written from now on
-	p.Builder().DeleteConsumer(o.st.Row.ID, c.id)
+	c.gatherNow(o.set.scheduler, p.Tick()) // its acks have happened, and may remove messages
+	o.c, c.gone = c, true                  // none of its rows is written from now on
+	p.Builder().DeleteConsumer(o.set.Row.ID, c.id)
 	if c.jobs != nil {
 		c.jobs.Drop()
 	}
-	o.st.releaseFrom(c.lowestNeeded())
-	return o.st.Changed(p)
+	o.set.removeUnneededFrom(c.lowestNeeded())
+	return o.set.Changed(p)
 }
 
 // Done implements plan.Op.
 func (o *deleteConsumerOp) Done(*plan.Planner) {
 	if o.c != nil {
-		st, name := o.st, o.c.cfg.Name
-		o.c.deleted(st.e)
+		st, name := o.set, o.c.cfg.Name
+		o.c.endDeleted(st.scheduler)
 		st.out.Advise(jsapi.SubjectConsumerDeleted+st.Row.Name+"."+name, &jsapi.ConsumerActionAdvisory{
 			Event: leader.Event(jsapi.AdvisoryConsumerAction), Stream: st.Row.Name, Consumer: name,
 			Action: jsapi.ActionDeleted,
@@ -81,12 +81,12 @@ func (e *Scheduler) pauseConsumer(st *Set, ac *api.Call) {
 		ac.Error(bad)
 		return
 	}
-	st.SubmitCall(&pauseOp{st: st, ac: ac, until: req.PauseUntil}, ac)
+	st.SubmitCall(&pauseOp{set: st, ac: ac, until: req.PauseUntil}, ac)
 }
 
 type pauseOp struct {
 	plan.OpBase
-	st    *Set
+	set   *Set
 	ac    *api.Call
 	until time.Time
 	// The results of Plan; c is nil if there is no such consumer.
@@ -97,10 +97,10 @@ type pauseOp struct {
 
 // Plan implements plan.Op.
 func (o *pauseOp) Plan(p *plan.Planner) uint64 {
-	o.c = o.st.consumers[o.ac.Req.Consumer]
-	if o.st.Gone || o.c == nil || o.c.gone {
+	o.c = o.set.consumers[o.ac.Req.Consumer]
+	if o.set.Gone || o.c == nil || o.c.gone {
 		o.c = nil
-		return o.st.DependsOn()
+		return o.set.DependsOn()
 	}
 	cfg := o.c.cfg.Clone()
 	before := time.Time{}
@@ -121,13 +121,13 @@ func (o *pauseOp) Plan(p *plan.Planner) uint64 {
 
 // Done implements plan.Op.
 func (o *pauseOp) Done(*plan.Planner) {
-	c, st := o.c, o.st
+	c, st := o.c, o.set
 	if c == nil {
 		o.ac.Error(jsapi.NewError(jsapi.CodeConsumerNotFound))
 		return
 	}
-	c.shown = o.cfg
-	in := c.m.Info(st.e.Term.Now())
+	c.appliedCfg = o.cfg
+	in := c.machine.Info(st.scheduler.Term.Now())
 	o.ac.Answer(jsapi.PauseResponse{
 		Response: jsapi.NewResponse(o.ac.Req.Verb), Paused: in.Paused, PauseUntil: o.until,
 		PauseRemaining: in.PauseRemaining,
@@ -139,7 +139,7 @@ func (o *pauseOp) Done(*plan.Planner) {
 
 // advisePause publishes the advisory that the consumer was paused or has resumed.
 func (c *consumer) advisePause(until time.Time, paused bool) {
-	st := c.st
+	st := c.set
 	st.out.Advise(jsapi.SubjectConsumerPause+st.Row.Name+"."+c.cfg.Name, &jsapi.ConsumerPauseAdvisory{
 		Event: leader.Event(jsapi.AdvisoryConsumerPause), Stream: st.Row.Name, Consumer: c.cfg.Name,
 		Paused: paused, PauseUntil: until,

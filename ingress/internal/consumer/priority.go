@@ -36,23 +36,23 @@ func (st *Set) unpin(ac *api.Call) {
 	if c == nil {
 		return
 	}
-	if !slices.Contains(c.shown.PriorityGroups, group) {
+	if !slices.Contains(c.appliedCfg.PriorityGroups, group) {
 		ac.Error(jsapi.NewError(jsapi.CodeConsumerInvalidPriorityGroup))
 		return
 	}
-	c.m.Unpin()
-	c.after(st.e, nil)
+	c.machine.Unpin()
+	c.afterCall(st.scheduler, nil)
 	c.adviseUnpinned(group, jsapi.UnpinAdmin)
 	ac.Answer(jsapi.NewResponse(ac.Req.Verb))
 }
 
 // groupStates is priority_groups of ConsumerInfo. As in JetStream, all groups share one pin, shown under the first.
 func (c *consumer) groupStates() []jsapi.PriorityGroupState {
-	if len(c.shown.PriorityGroups) == 0 {
+	if len(c.appliedCfg.PriorityGroups) == 0 {
 		return nil
 	}
-	state := jsapi.PriorityGroupState{Group: c.shown.PriorityGroups[0]}
-	if pin := c.m.Pin(); pin != nil {
+	state := jsapi.PriorityGroupState{Group: c.appliedCfg.PriorityGroups[0]}
+	if pin := c.machine.Pin(); pin != nil {
 		state.PinnedClientID, state.PinnedTS = pin.ID, time.Unix(0, pin.Since).UTC()
 	}
 	return []jsapi.PriorityGroupState{state}
@@ -65,17 +65,17 @@ func withPin(header []byte, pin *deliver.Pin) []byte {
 }
 
 func (c *consumer) advisePinned(pin *deliver.Pin) {
-	row := &c.st.Row
-	c.st.out.Advise(jsapi.SubjectPinned+row.Name+"."+c.cfg.Name, &jsapi.PinnedAdvisory{
+	row := &c.set.Row
+	c.set.out.Advise(jsapi.SubjectPinned+row.Name+"."+c.cfg.Name, &jsapi.PinnedAdvisory{
 		Event: leader.Event(jsapi.AdvisoryPinned), Account: row.Account, Stream: row.Name, Consumer: c.cfg.Name,
-		Domain: c.st.Target.Domain, Group: pin.Group, PinnedID: pin.ID,
+		Domain: c.set.Target.Domain, Group: pin.Group, PinnedID: pin.ID,
 	})
 }
 
 func (c *consumer) adviseUnpinned(group, reason string) {
-	row := &c.st.Row
-	c.st.out.Advise(jsapi.SubjectUnpinned+row.Name+"."+c.cfg.Name, &jsapi.UnpinnedAdvisory{
+	row := &c.set.Row
+	c.set.out.Advise(jsapi.SubjectUnpinned+row.Name+"."+c.cfg.Name, &jsapi.UnpinnedAdvisory{
 		Event: leader.Event(jsapi.AdvisoryUnpinned), Account: row.Account, Stream: row.Name, Consumer: c.cfg.Name,
-		Domain: c.st.Target.Domain, Group: group, Reason: reason,
+		Domain: c.set.Target.Domain, Group: group, Reason: reason,
 	})
 }

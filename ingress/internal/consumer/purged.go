@@ -24,10 +24,10 @@ func (st *Set) Purged(subject string) {
 	}
 	var within []*consumer
 	for _, c := range st.consumers {
-		if c.shown == nil {
+		if c.appliedCfg == nil {
 			continue
 		}
-		switch all, some := c.wants(subject); {
+		switch all, some := c.filtersWithin(subject); {
 		case all && subject != "":
 			c.purges++
 			within = append(within, c)
@@ -53,7 +53,7 @@ func skipPurged(s *plan.Stream, subject string, consumers []*consumer) {
 		Done: func(err error) {
 			for _, c := range consumers {
 				c.purges--
-				if all, _ := c.wants(subject); all && err == nil && !c.st.Gone {
+				if all, _ := c.filtersWithin(subject); all && err == nil && !c.set.Gone {
 					c.purgedTo(next)
 				}
 			}
@@ -61,9 +61,9 @@ func skipPurged(s *plan.Stream, subject string, consumers []*consumer) {
 	})
 }
 
-// wants reports whether the consumer's filters lie wholly within subject, and whether they do at least in part.
-func (c *consumer) wants(subject string) (all, some bool) {
-	filters := c.shown.Filters()
+// filtersWithin reports whether the consumer's filters lie wholly within subject, and whether they do at least in part.
+func (c *consumer) filtersWithin(subject string) (all, some bool) {
+	filters := c.appliedCfg.Filters()
 	within := func(f string) bool { return jsapi.SubjectIsSubset(f, subject) }
 	switch {
 	case subject == "":
@@ -78,12 +78,12 @@ func (c *consumer) wants(subject string) (all, some bool) {
 }
 
 func (c *consumer) purgedTo(first uint64) {
-	c.sync(c.st.e)
-	c.m.PurgedTo(first)
-	if c.cfg != c.shown { // the cursor may have passed messages that the planned filters match
-		c.recount(c.st.e)
+	c.syncMachine(c.set.scheduler)
+	c.machine.PurgedTo(first)
+	if c.cfg != c.appliedCfg { // the cursor may have passed messages that the planned filters match
+		c.recount(c.set.scheduler)
 	}
-	c.after(c.st.e, nil)
+	c.afterCall(c.set.scheduler, nil)
 }
 
 // Hushed returns the number of messages that were passed to Hush and are not removed yet.

@@ -34,10 +34,10 @@ func (c *consumer) watchSubscribers() {
 	if !c.cfg.IsPush() {
 		return
 	}
-	e := c.st.e
+	e := c.set.scheduler
 	c.unwatchSubscribers()
 	var posted atomic.Bool // a client that subscribes in a loop must not fill the engine's queue
-	e.watches[c] = c.st.out.WatchSubscribers(c.cfg.DeliverSubject, func() {
+	e.watches[c] = c.set.out.WatchSubscribers(c.cfg.DeliverSubject, func() {
 		if posted.Swap(true) {
 			return
 		}
@@ -45,7 +45,7 @@ func (c *consumer) watchSubscribers() {
 			posted.Store(false)
 			if e.watches[c] != nil {
 				c.rebind()
-				c.after(e, nil)
+				c.afterCall(e, nil)
 			}
 		})
 	})
@@ -53,31 +53,31 @@ func (c *consumer) watchSubscribers() {
 }
 
 func (c *consumer) unwatchSubscribers() {
-	if cancel := c.st.e.watches[c]; cancel != nil {
+	if cancel := c.set.scheduler.watches[c]; cancel != nil {
 		cancel()
-		delete(c.st.e.watches, c)
+		delete(c.set.scheduler.watches, c)
 	}
 }
 
 // rebind notifies the machine of whether the deliver subject has a subscriber now.
 func (c *consumer) rebind() {
-	now := c.st.e.Clock.Now()
+	now := c.set.scheduler.Clock.Now()
 	if c.subscribed() {
 		c.used = true
-		c.m.Bind(now)
+		c.machine.Bind(now)
 	} else {
-		c.m.Unbind(now)
+		c.machine.Unbind(now)
 	}
 }
 
 // subscribed reports whether a push consumer is bound to a subscriber: push_bound of its info.
 func (c *consumer) subscribed() bool {
-	return c.cfg.IsPush() && c.st.out.Subscribed(c.cfg.DeliverSubject, c.cfg.DeliverGroup)
+	return c.cfg.IsPush() && c.set.out.Subscribed(c.cfg.DeliverSubject, c.cfg.DeliverGroup)
 }
 
-// listened reports whether the deliver subject has any subscriber. It cannot be changed then.
-func (c *consumer) listened() bool {
-	return c.cfg.IsPush() && c.st.out.HasSubscriber(c.cfg.DeliverSubject)
+// hasSubscriber reports whether the deliver subject has any subscriber. It cannot be changed then.
+func (c *consumer) hasSubscriber() bool {
+	return c.cfg.IsPush() && c.set.out.HasSubscriber(c.cfg.DeliverSubject)
 }
 
 // Stop ends the watches of the term.
@@ -99,12 +99,12 @@ func (st *Set) FlowReply(subject, reply string, header []byte) bool {
 	if !ok {
 		return false
 	}
-	e := st.e
+	e := st.scheduler
 	switch c := st.consumers[fc.Consumer]; {
 	case fc.Stream != st.Row.Name: // the long form, for a domain that is named like this stream
 	case c != nil && !c.gone && c.cfg.FlowControl:
-		c.sync(e)
-		c.after(e, c.m.FlowReply(e.actions[:0], subject, header, e.Clock.Now()))
+		c.syncMachine(e)
+		c.afterCall(e, c.machine.FlowReply(e.actions[:0], subject, header, e.Clock.Now()))
 	case e.Term.Check() == nil:
 		st.out.NoResponders(subject, reply)
 	}
@@ -138,8 +138,8 @@ func (e *Scheduler) requirePushLevel(cfg *jsapi.ConsumerConfig) *jsapi.Error {
 // cluster describes the consumer's group. A consumer that asks for one replica and keeps its position in the leader's
 // memory, as ordered ones do, has no other replicas.
 func (c *consumer) cluster() *jsapi.ClusterInfo {
-	group := c.st.e.cfg.Cluster()
-	if group == nil || c.cfg.Replicas != 1 || !c.m.Config().Volatile {
+	group := c.set.scheduler.cfg.Cluster()
+	if group == nil || c.cfg.Replicas != 1 || !c.machine.Config().Volatile {
 		return group
 	}
 	alone := *group
@@ -153,7 +153,7 @@ const startDelay = 2 * time.Millisecond
 
 // delayStart holds a new push consumer back for startDelay.
 func (c *consumer) delayStart() {
-	if e := c.st.e; c.cfg.IsPush() {
+	if e := c.set.scheduler; c.cfg.IsPush() {
 		c.starting = true
 		e.Later(startDelay, func() {
 			c.starting = false

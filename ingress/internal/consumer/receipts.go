@@ -143,11 +143,11 @@ func (rs *receipts) takeBack() {
 // takeBack makes a delivery that reached nobody due again, without using an attempt.
 func (c *consumer) takeBack(seq, consumerSeq uint64) {
 	switch {
-	case c.gone || c.st.Gone:
+	case c.gone || c.set.Gone:
 	case c.jobs != nil:
 		c.jobs.TakeBack(seq, consumerSeq)
 	default:
-		c.m.Unreceived(seq, consumerSeq, c.st.e.Clock.Now())
-		c.after(c.st.e, nil)
+		c.machine.Unreceived(seq, consumerSeq, c.set.scheduler.Clock.Now())
+		c.afterCall(c.set.scheduler, nil)
 	}
 }

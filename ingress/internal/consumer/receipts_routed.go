@@ -41,12 +41,12 @@ func (e *Scheduler) checkRouted() {
 	for ; n < len(e.routed) && time.Since(e.routed[n].at) >= routedDelay; n++ {
 		r := e.routed[n]
 		last := r.sent[len(r.sent)-1]
-		if last.c.jobs == nil && !last.c.m.Awaits(last.seq, last.consumerSeq) {
+		if last.c.jobs == nil && !last.c.machine.Awaits(last.seq, last.consumerSeq) {
 			continue
 		}
-		if _, reachable := last.c.st.out.FindReceiver(r.inbox); !reachable {
+		if _, reachable := last.c.set.out.FindReceiver(r.inbox); !reachable {
 			doubtful = append(doubtful, r)
-			account := last.c.st.Row.Account
+			account := last.c.set.Row.Account
 			ended = append(ended, RoutedSubscription{Account: account, Inbox: r.inbox, Subscription: r.subscription})
 		}
 	}

@@ -20,7 +20,7 @@ type Probe struct {
 func (st *Set) Probes() []Probe {
 	probes := make([]Probe, 0, len(st.consumers))
 	for _, c := range st.consumers {
-		if c.shown != nil && !c.shown.Direct {
+		if c.appliedCfg != nil && !c.appliedCfg.Direct {
 			probes = append(probes, Probe{c: c})
 		}
 	}
@@ -29,7 +29,7 @@ func (st *Set) Probes() []Probe {
 
 // Gone reports whether the consumer or its stream is being deleted. Read must not be called then.
 func (p *Probe) Gone() bool {
-	return p.c.st.Gone || !p.c.unloaded && (p.c.gone || p.c.st.Plan() == nil)
+	return p.c.set.Gone || !p.c.unloaded && (p.c.gone || p.c.set.Plan() == nil)
 }
 
 // Read returns the consumer's info, without cluster and dynamic metadata. While counting is true, NumPending is 0.
@@ -37,17 +37,17 @@ func (p *Probe) Read(now int64) (info jsapi.ConsumerInfo, counting bool) {
 	c := p.c
 	if !p.synced && !c.unloaded { // only once, because it can start another count
 		p.synced = true
-		c.sync(c.st.e)
+		c.syncMachine(c.set.scheduler)
 	}
-	in := c.m.Info(now)
-	counting = c.m.Counting() || c.purges > 0
+	in := c.machine.Info(now)
+	counting = c.machine.Counting() || c.purges > 0
 	if counting {
 		in.NumPending = 0
 	}
 	info = summarize(&in)
-	info.Stream, info.Name = c.st.Row.Name, c.cfg.Name
+	info.Stream, info.Name = c.set.Row.Name, c.cfg.Name
 	info.Created = c.created
-	info.Config = c.public()
+	info.Config = c.publicConfig()
 	info.PushBound = c.subscribed()
 	if c.jobs != nil {
 		c.jobs.Describe(&info)
@@ -61,7 +61,7 @@ func (p *Probe) Unheld() deliver.Unheld {
 	if p.c.jobs != nil {
 		return deliver.Unheld{}
 	}
-	return p.c.m.Unheld()
+	return p.c.machine.Unheld()
 }
 
 // Stored is a consumer of a stream that is not loaded.
@@ -124,7 +124,7 @@ func (r *Row) infoWith(s *plan.Stream, numPending uint64) jsapi.ConsumerInfo {
 	in := deliver.New(deliver.ConfigOf(cfg), storedSource{s}, nil, from).Info(0)
 	info := summarize(&in)
 	info.Name, info.Created = cfg.Name, r.d.Created
-	info.Config = (&consumer{shown: cfg, nameless: r.d.Nameless}).public()
+	info.Config = (&consumer{appliedCfg: cfg, nameless: r.d.Nameless}).publicConfig()
 	return info
 }
 

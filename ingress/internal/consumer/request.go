@@ -9,7 +9,7 @@ import (
 
 // Call answers an API request about the consumers of the stream. It returns false if the verb is another one.
 func (st *Set) Call(ac *api.Call) bool {
-	e := st.e
+	e := st.scheduler
 	switch ac.Req.Verb {
 	case jsapi.VerbConsumerCreate, jsapi.VerbConsumerDurableCreate:
 		e.createConsumer(st, ac)
@@ -26,7 +26,7 @@ func (st *Set) Call(ac *api.Call) bool {
 			ac.Error(bad)
 			return true
 		}
-		st.SubmitCall(&deleteConsumerOp{st: st, ac: ac}, ac)
+		st.SubmitCall(&deleteConsumerOp{set: st, ac: ac}, ac)
 	case jsapi.VerbConsumerPause:
 		e.pauseConsumer(st, ac)
 	case jsapi.VerbConsumerReset:
@@ -49,8 +49,8 @@ type Pull struct {
 
 // Pull handles a pull request.
 func (st *Set) Pull(m *Pull) {
-	e := st.e
-	c := st.pulled(m.Subject)
+	e := st.scheduler
+	c := st.consumerOfPull(m.Subject)
 	if c == nil || c.gone {
 		if e.Term.Check() == nil {
 			st.out.NoResponders(m.Subject, m.Reply)
@@ -65,26 +65,26 @@ func (st *Set) Pull(m *Pull) {
 		e.offsets.notePull(st.out, st.Row.Account, m.Reply)
 	}
 	c.used = true
-	c.sync(e)
-	c.after(e, c.m.PullFrom(e.actions[:0], &m.Request, m.Err, m.Reply, originOf(m), e.Clock.Now()))
+	c.syncMachine(e)
+	c.afterCall(e, c.machine.PullFrom(e.actions[:0], &m.Request, m.Err, m.Reply, originOf(m), e.Clock.Now()))
 }
 
-// pulled returns the consumer that the subject of a pull names, or nil.
-func (st *Set) pulled(subject string) *consumer {
+// consumerOfPull returns the consumer that the subject of a pull names, or nil.
+func (st *Set) consumerOfPull(subject string) *consumer {
 	return st.consumers[subject[strings.LastIndexByte(subject, '.')+1:]]
 }
 
 // DropPulls silently ends the waiting pulls that were sent to subject with a reply subject.
 func (st *Set) DropPulls(subject, reply string) {
-	if c := st.pulled(subject); c != nil && !c.gone {
-		c.m.DropRequests(reply)
+	if c := st.consumerOfPull(subject); c != nil && !c.gone {
+		c.machine.DropRequests(reply)
 	}
 }
 
 // isStale reports whether an ack is for a message that this stream never had: one of an earlier stream with its name, or
 // one that a restore has lost. Its sequence may now be that of a message which the worker has never seen.
 func (st *Set) isStale(c *consumer, tok *jsapi.AckReply) bool {
-	if c.m.IsPending(tok) {
+	if c.machine.IsPending(tok) {
 		return false
 	}
 	s, created := st.Plan(), st.Created.UnixNano()
@@ -98,7 +98,7 @@ func (st *Set) isStale(c *consumer, tok *jsapi.AckReply) bool {
 
 // Ack handles an acknowledgement.
 func (st *Set) Ack(subject, reply string, header, body []byte) {
-	e := st.e
+	e := st.scheduler
 	tok, ok := jsapi.ParseAckReply(subject)
 	if !ok {
 		if !st.ackMany(subject, reply, header, body) && e.Term.Check() == nil {
@@ -131,6 +131,6 @@ func (st *Set) Ack(subject, reply string, header, body []byte) {
 		c.jobs.Ack(&tok, header, body, reply)
 		return
 	}
-	c.sync(e)
-	c.after(e, c.m.Ack(e.actions[:0], &tok, body, reply, e.Clock.Now()))
+	c.syncMachine(e)
+	c.afterCall(e, c.machine.Ack(e.actions[:0], &tok, body, reply, e.Clock.Now()))
 }

@@ -22,7 +22,7 @@ func (st *Set) resetConsumer(ac *api.Call) {
 	if _, asked := jsapi.HeaderGet(ac.Header, jsapi.HdrStreamIdentity); asked {
 		st.addIdentity(ac)
 	}
-	o := &resetOp{st: st, ac: ac, seq: req.Seq, c: st.consumers[ac.Req.Consumer]}
+	o := &resetOp{set: st, ac: ac, seq: req.Seq, c: st.consumers[ac.Req.Consumer]}
 	if o.c == nil || o.seq == 0 || o.c.cfg.DeliverPolicy != jsapi.DeliverByStartTime {
 		st.SubmitCall(o, ac)
 		return
@@ -40,7 +40,7 @@ func (st *Set) resetConsumer(ac *api.Call) {
 // applied, so a failed envelope leaves nothing to undo. In between the consumer delivers and writes nothing.
 type resetOp struct {
 	plan.OpBase
-	st       *Set
+	set      *Set
 	ac       *api.Call
 	c        *consumer // the one that had the name when the call came, or nil
 	seq      uint64    // 0 for the ack floor
@@ -52,7 +52,7 @@ type resetOp struct {
 
 // Plan implements plan.Op.
 func (o *resetOp) Plan(p *plan.Planner) uint64 {
-	st, s := o.st, o.st.Plan()
+	st, s := o.set, o.set.Plan()
 	if s == nil || st.Gone {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
 		return 0
@@ -61,8 +61,8 @@ func (o *resetOp) Plan(p *plan.Planner) uint64 {
 		return st.DependsOn()
 	}
 	c := o.c
-	c.sync(st.e)
-	c.take(st.e, p.Tick())
+	c.syncMachine(st.scheduler)
+	c.gatherNow(st.scheduler, p.Tick())
 	from := c.lowestNeeded()
 	o.cursor = c.resetCursor(s, o.seq)
 	c.reset = o.cursor
@@ -70,16 +70,16 @@ func (o *resetOp) Plan(p *plan.Planner) uint64 {
 		Stream: st.Row.ID, Consumer: c.id, State: *o.cursor, Ranges: [][2]uint64{{1, max(s.State().LastSeq, 1)}},
 	})
 	if o.cursor.SkipTo > 0 {
-		st.releaseFrom(from)
+		st.removeUnneededFrom(from)
 	} else {
-		st.release(from, o.cursor.Next-1)
+		st.removeUnneeded(from, o.cursor.Next-1)
 	}
 	return st.Changed(p)
 }
 
 // check finds the consumer and validates the sequence against its deliver policy.
 func (o *resetOp) check() *jsapi.Error {
-	c := o.st.consumers[o.ac.Req.Consumer]
+	c := o.set.consumers[o.ac.Req.Consumer]
 	if c == nil || c.gone {
 		return jsapi.NewError(jsapi.CodeConsumerNotFound)
 	}
@@ -113,11 +113,11 @@ func (c *consumer) resetCursor(s *plan.Stream, seq uint64) *record.ConsumerState
 	case c.reset != nil:
 		seq = c.reset.Next
 	default:
-		seq = c.m.Info(c.st.e.Clock.Now()).State.AckFloorStream + 1
+		seq = c.machine.Info(c.set.scheduler.Clock.Now()).State.AckFloorStream + 1
 	}
 	cursor := &record.ConsumerState{Next: seq, DeliveredStream: seq - 1, AckFloorStream: seq - 1}
 	last := s.Applied().LastSeq
-	if c.cfg.DeliverPolicy == jsapi.DeliverLastPerSubject && c.st.Config().MaxMsgsPer != 1 && seq <= last {
+	if c.cfg.DeliverPolicy == jsapi.DeliverLastPerSubject && c.set.Config().MaxMsgsPer != 1 && seq <= last {
 		cursor.SkipTo = last
 	}
 	return cursor
@@ -129,24 +129,24 @@ func (o *resetOp) Done(*plan.Planner) {
 		o.ac.Error(o.err)
 		return
 	}
-	c, e := o.c, o.st.e
-	if o.st.Gone { // its removal was planned meanwhile
+	c, e := o.c, o.set.scheduler
+	if o.set.Gone { // its removal was planned meanwhile
 		o.ac.Error(jsapi.NewError(jsapi.CodeStreamNotFound))
 		return
 	}
 	if c.reset == o.cursor {
 		c.reset = nil
 	}
-	c.m.Reset(o.cursor, e.Clock.Now())
+	c.machine.Reset(o.cursor, e.Clock.Now())
 	c.skipTo = o.cursor.SkipTo
 	c.finder.Filter(c.cfg.Filters(), c.skipTo)
 	c.recount(e)
-	c.after(e, nil)
-	o.st.whenCounted(o.ac, []*consumer{c}, o.reply)
+	c.afterCall(e, nil)
+	o.set.whenCounted(o.ac, []*consumer{c}, o.reply)
 }
 
 func (o *resetOp) reply() {
-	info := o.c.info(o.st.e)
+	info := o.c.info(o.set.scheduler)
 	info.Delivered.Consumer, info.Delivered.Stream = 0, o.cursor.DeliveredStream // it may have delivered since
 	info.AckFloor.Consumer, info.AckFloor.Stream = 0, o.cursor.AckFloorStream
 	o.ac.Answer(jsapi.ResetResponse{Response: jsapi.NewResponse(o.ac.Req.Verb), ConsumerInfo: info, ResetSeq: o.cursor.Next})

@@ -41,7 +41,7 @@ func (c *consumer) needs(seq uint64, subject string) bool {
 	case c.gone:
 		return false
 	case cursor == nil:
-		return c.m.Needs(seq, subject) != deliver.NeedNo
+		return c.machine.Needs(seq, subject) != deliver.NeedNo
 	case seq < cursor.Next:
 		return false
 	case seq > cursor.SkipTo:
@@ -56,11 +56,11 @@ func (c *consumer) lowestNeeded() uint64 {
 	if c.reset != nil {
 		return c.reset.Next
 	}
-	return c.m.LowestNeeded()
+	return c.machine.LowestNeeded()
 }
 
 // RetentionChanged is called when an update has planned another retention.
-func (st *Set) RetentionChanged() { st.releaseFrom(1) }
+func (st *Set) RetentionChanged() { st.removeUnneededFrom(1) }
 
 // purgeUnwatched plans the removal of all messages if the stream has no consumer, and reports whether it did.
 func (st *Set) purgeUnwatched(s *plan.Stream) bool {

@@ -92,7 +92,7 @@ func (e *Scheduler) WakeReady() {
 			c = e.ready.Pop()
 		}
 		c.queued = false
-		if !c.gone && !c.st.Gone && !c.st.Paused {
+		if !c.gone && !c.set.Gone && !c.set.Paused {
 			c.wake(e)
 		}
 		if e.Overtime() {
@@ -102,29 +102,33 @@ func (e *Scheduler) WakeReady() {
 }
 
 // Gather implements plan.Listener.
-func (e *Scheduler) Gather(tick uint64) {
+func (e *Scheduler) Gather(envelopeNumber uint64) {
 	n := 0
 	for ; n < len(e.dirty) && !e.Planner.Full(); n++ {
 		c := e.dirty[n]
 		e.dirty[n] = nil
 		c.dirty = false
-		if c.gather(e, tick) {
-			e.gathered[tick] = append(e.gathered[tick], c)
+		if c.writeChanges(e, envelopeNumber) {
+			e.gathered[envelopeNumber] = append(e.gathered[envelopeNumber], c)
 		}
 	}
 	e.dirty = e.dirty[n:]
 }
 
 // Applied implements plan.Listener.
-func (e *Scheduler) Applied(tick uint64) { e.eachGathered(tick, (*consumer).applied) }
+func (e *Scheduler) Applied(envelopeNumber uint64) {
+	e.eachGathered(envelopeNumber, (*consumer).onApplied)
+}
 
 // Failed implements plan.Listener.
-func (e *Scheduler) Failed(tick uint64) { e.eachGathered(tick, (*consumer).failed) }
+func (e *Scheduler) Failed(envelopeNumber uint64) {
+	e.eachGathered(envelopeNumber, (*consumer).onFailed)
+}
 
-func (e *Scheduler) eachGathered(tick uint64, f func(*consumer, *Scheduler, uint64)) {
-	consumers := e.gathered[tick]
-	delete(e.gathered, tick)
+func (e *Scheduler) eachGathered(envelopeNumber uint64, f func(*consumer, *Scheduler, uint64)) {
+	consumers := e.gathered[envelopeNumber]
+	delete(e.gathered, envelopeNumber)
 	for _, c := range consumers {
-		f(c, e, tick)
+		f(c, e, envelopeNumber)
 	}
 }

@@ -38,25 +38,25 @@ func originOf(m *Pull) *deliver.Origin {
 
 // Listening implements deliver.Outlet.
 func (c *consumer) Listening(origin *deliver.Origin, since int64) bool {
-	age := time.Duration(c.st.e.Clock.Now() - since)
-	return c.st.out.InterestIn(origin.Account, origin.Inbox, time.Now().Add(-age))
+	age := time.Duration(c.set.scheduler.Clock.Now() - since)
+	return c.set.out.InterestIn(origin.Account, origin.Inbox, time.Now().Add(-age))
 }
 
 // Room implements deliver.Outlet.
 func (c *consumer) Room(to string, origin *deliver.Origin) bool {
-	e := c.st.e
+	e := c.set.scheduler
 	switch {
 	case e.unreleased >= maxUnreleased && (c.jobs != nil || c.cfg.MaxDeliver == 1 && c.cfg.AckPolicy != jsapi.AckNone):
 		return false
 	case origin != nil:
 		return e.pace.Room(origin.Account, origin.Inbox)
 	}
-	return e.pace.Room(c.st.Row.Account, to)
+	return e.pace.Room(c.set.Row.Account, to)
 }
 
 // Send implements deliver.Outlet.
 func (c *consumer) Send(earlier []deliver.Action, act deliver.Action) error {
-	c.act(c.st.e, earlier)
+	c.runActions(c.set.scheduler, earlier)
 	if c.jobs != nil { // the pulls of Holdfast's own workers are served by SendJobs
 		act.Message = c.jobs.ForStockClient(act.Message, act.To)
 	}
@@ -65,24 +65,24 @@ func (c *consumer) Send(earlier []deliver.Action, act deliver.Action) error {
 
 // send returns deliver.ErrNoRoom if a later try may succeed.
 func (c *consumer) send(act *deliver.Action) error {
-	e, m := c.st.e, act.Message
+	e, m := c.set.scheduler, act.Message
 	if !c.mayDeliver() { // the lease may be valid again before the term is over
 		return deliver.ErrNoRoom
 	}
 	var expected *receipt
 	if !c.cfg.IsPush() {
-		subscription, reachable := c.st.out.FindReceiver(act.To)
+		subscription, reachable := c.set.out.FindReceiver(act.To)
 		if !reachable {
 			return deliver.ErrNoReceiver
 		}
 		if subscription != nil && c.cfg.AckPolicy != jsapi.AckNone {
-			expected = e.receiptsOf(c.st.out).expect(subscription, act.To)
+			expected = e.receiptsOf(c.set.out).expect(subscription, act.To)
 		}
 		if subscription != nil && c.jobs != nil {
 			c.jobs.SetReceiver(act.Seq, act.ConsumerSeq, subscription)
 		}
 	}
-	reply := c.m.AckReply(act)
+	reply := c.machine.AckReply(act)
 	e.ackBuf = jsapi.AppendAckReply(e.ackBuf[:0], &reply)
 	header, body := m.Header, m.Payload
 	if c.cfg.HeadersOnly {
@@ -91,7 +91,7 @@ func (c *consumer) send(act *deliver.Action) error {
 	if act.Pin != nil {
 		header = withPin(header, act.Pin)
 	}
-	switch err := c.st.out.Deliver(act.To, e.ackBuf, m.Subject, header, body); {
+	switch err := c.set.out.Deliver(act.To, e.ackBuf, m.Subject, header, body); {
 	case err == nil:
 		if expected != nil {
 			expected.sent = append(expected.sent, sentMessage{c: c, delivery: delivery{act.Seq, act.ConsumerSeq}})
@@ -105,7 +105,7 @@ func (c *consumer) send(act *deliver.Action) error {
 		if c.warned != m.Seq {
 			c.warned = m.Seq
 			e.Log.Warn("cannot deliver a message; its consumer waits until the limit is raised or the message is deleted",
-				zap.String("stream", c.st.Row.Name), zap.String("consumer", c.cfg.Name), zap.Uint64("seq", m.Seq),
+				zap.String("stream", c.set.Row.Name), zap.String("consumer", c.cfg.Name), zap.Uint64("seq", m.Seq),
 				zap.Error(err))
 		}
 		return fmt.Errorf("sequence %d: %w", m.Seq, err)
@@ -122,7 +122,7 @@ func (c *consumer) mayDeliver() bool {
 		c.covered--
 		return true
 	}
-	if c.st.e.Term.Check() != nil {
+	if c.set.scheduler.Term.Check() != nil {
 		return false
 	}
 	if c.waking && c.cfg.AckPolicy == jsapi.AckNone {
@@ -138,30 +138,30 @@ func (c *consumer) sendRecorded(act *deliver.Action) {
 		return
 	}
 	if errors.Is(err, deliver.ErrNoReceiver) {
-		c.m.DropRequests(act.To)
-		c.m.Unreceived(act.Seq, act.ConsumerSeq, c.st.e.Clock.Now())
+		c.machine.DropRequests(act.To)
+		c.machine.Unreceived(act.Seq, act.ConsumerSeq, c.set.scheduler.Clock.Now())
 		return
 	}
-	c.m.Unsent(act, c.st.e.Clock.Now())
+	c.machine.Unsent(act, c.set.scheduler.Clock.Now())
 	if !errors.Is(err, deliver.ErrNoRoom) && !c.cfg.IsPush() {
-		c.st.out.SendFenced(act.To, deliver.AppendUndeliverable(nil, err), nil)
+		c.set.out.SendFenced(act.To, deliver.AppendUndeliverable(nil, err), nil)
 	}
 }
 
 // sendStatus sends a status if the lease is valid.
 func (c *consumer) sendStatus(act *deliver.Action) {
 	switch {
-	case c.st.e.Term.Check() != nil:
+	case c.set.scheduler.Term.Check() != nil:
 	case act.Reply != "":
-		c.st.out.RequestFenced(act.To, act.Reply, act.Header)
+		c.set.out.RequestFenced(act.To, act.Reply, act.Header)
 	default:
-		c.st.out.SendFenced(act.To, act.Header, nil)
+		c.set.out.SendFenced(act.To, act.Header, nil)
 	}
 }
 
 // countUnreleased updates the consumer's share of Scheduler.unreleased.
 func (c *consumer) countUnreleased() {
-	e, now := c.st.e, c.m.Unreleased()
+	e, now := c.set.scheduler, c.machine.Unreleased()
 	wasFull := e.unreleased >= maxUnreleased
 	e.unreleased += now - c.unreleased
 	c.unreleased = now
@@ -172,7 +172,7 @@ func (c *consumer) countUnreleased() {
 
 // pauseIfFull pauses the consumer if its turn ended because its receivers are behind.
 func (c *consumer) pauseIfFull() {
-	if e := c.st.e; c.m.Paused() && !c.paused {
+	if e := c.set.scheduler; c.machine.Paused() && !c.paused {
 		if len(e.paused) == 0 {
 			e.pace.Wait()
 		}

@@ -50,13 +50,13 @@ type Set struct {
 	// DeclareFailureTasks is set with it. It plans the changes, and returns all failure tasks of the queue.
 	DeclareFailureTasks func(changes declare.FailureTasks) (declare.FailureTasks, *jsapi.Error)
 
-	e         *Scheduler
-	out       Sender
-	consumers map[string]*consumer
-	byID      map[record.ConsumerID]*consumer
-	byName    []*consumer // the values of consumers, sorted; nil after a change
-	match     matcher
-	seenLast  uint64 // the consumers have been notified of the messages up to this sequence
+	scheduler  *Scheduler
+	out        Sender
+	consumers  map[string]*consumer
+	byID       map[record.ConsumerID]*consumer
+	byName     []*consumer // the values of consumers, sorted; nil after a change
+	match      matcher
+	notifiedTo uint64 // the consumers have been notified of the messages up to this sequence
 	// hushed holds the messages that a purge or rollup removes. Their removal causes no advisory, even if they were
 	// delivered.
 	hushed  map[uint64]struct{}
@@ -67,14 +67,14 @@ type Set struct {
 // NewSet returns the set of a stream. It is empty until Load.
 func (e *Scheduler) NewSet(st *leader.Stream, out Sender) *Set {
 	return &Set{
-		Stream: st, e: e, out: out, consumers: make(map[string]*consumer), byID: make(map[record.ConsumerID]*consumer),
+		Stream: st, scheduler: e, out: out, consumers: make(map[string]*consumer), byID: make(map[record.ConsumerID]*consumer),
 	}
 }
 
 // each calls f for every consumer, including those that are being replaced.
 func (st *Set) each(f func(*consumer)) {
 	for _, c := range st.consumers {
-		for ; c != nil; c = c.before {
+		for ; c != nil; c = c.predecessor {
 			f(c)
 		}
 	}
@@ -83,7 +83,7 @@ func (st *Set) each(f func(*consumer)) {
 // Has reports whether a consumer of this name is applied.
 func (st *Set) Has(name string) bool {
 	c := st.consumers[name]
-	return c != nil && c.shown != nil
+	return c != nil && c.appliedCfg != nil
 }
 
 // InactiveRowDue is called when the due row of a consumer has come due.
@@ -95,40 +95,40 @@ func (st *Set) InactiveRowDue(r *leader.DueRow) {
 	if c.dueAt == r.Bucket {
 		c.dueAt = 0
 	}
-	c.watchInactive(st.e)
+	c.watchInactive(st.scheduler)
 }
 
 // Restore undoes the planned changes that were not applied, before a rebuild plans them again.
 func (st *Set) Restore() {
-	e := st.e
+	e := st.scheduler
 	for _, c := range slices.Collect(maps.Values(st.consumers)) {
-		for c != nil && c.shown == nil {
-			c = c.forget()
+		for c != nil && c.appliedCfg == nil {
+			c = c.undoCreate()
 		}
 		if c == nil {
 			continue
 		}
 		c.gone, c.reset = false, nil
-		if c.cfg != c.shown {
-			c.use(e.Planner, c.shown)
+		if c.cfg != c.appliedCfg {
+			c.useConfig(e.Planner, c.appliedCfg)
 		}
-		c.after(e, nil)
+		c.afterCall(e, nil)
 	}
 }
 
 // interest implements deliver.Interest.
 func (st *Set) interest(reply string, since int64) bool {
-	age := time.Duration(st.e.Clock.Now() - since)
+	age := time.Duration(st.scheduler.Clock.Now() - since)
 	return st.out.Interest(reply, time.Now().Add(-age))
 }
 
-// Show notifies the consumers of the messages that were applied since the last call.
-func (st *Set) Show(s *plan.Stream) {
+// NotifyStored notifies the consumers of the messages that were applied since the last call.
+func (st *Set) NotifyStored(s *plan.Stream) {
 	last := s.Applied().LastSeq
 	if len(st.consumers) == 0 || st.isJobQueue() {
-		st.seenLast = last
+		st.notifiedTo = last
 	}
-	for seq := st.seenLast + 1; seq <= last; seq++ {
+	for seq := st.notifiedTo + 1; seq <= last; seq++ {
 		m := s.Get(seq)
 		if m == nil { // a mirror may have skipped any number of sequences
 			next, after := s.Search(seq+1, nil, plan.MaxShortGap)
@@ -138,9 +138,9 @@ func (st *Set) Show(s *plan.Stream) {
 			seq = max(seq, after-1)
 			continue
 		}
-		st.match.each(m.Subject, func(c *consumer) { c.stored(st.e, seq) })
+		st.match.each(m.Subject, func(c *consumer) { c.onStored(st.scheduler, seq) })
 	}
-	st.seenLast = max(st.seenLast, last)
+	st.notifiedTo = max(st.notifiedTo, last)
 	s.SetFanout(st.match.fanout())
 }
 
@@ -148,21 +148,21 @@ func (st *Set) Show(s *plan.Stream) {
 func (st *Set) Removed(seq uint64, subject string) {
 	_, hushed := st.hushed[seq]
 	delete(st.hushed, seq)
-	if seq > st.seenLast || st.isJobQueue() {
+	if seq > st.notifiedTo || st.isJobQueue() {
 		return
 	}
 	reason := deliver.ReasonDeleted
 	if hushed {
 		reason = ""
 	}
-	st.match.each(subject, func(c *consumer) { c.removed(st.e, seq, subject, reason) })
+	st.match.each(subject, func(c *consumer) { c.onRemoved(st.scheduler, seq, subject, reason) })
 }
 
 // Count returns the number of consumers that stream info reports.
 func (st *Set) Count() int {
 	n := 0
 	for _, c := range st.consumers {
-		if c.shown != nil && !c.shown.Direct {
+		if c.appliedCfg != nil && !c.appliedCfg.Direct {
 			n++
 		}
 	}
@@ -173,7 +173,7 @@ func (st *Set) Count() int {
 func (st *Set) plannedConsumers() int {
 	n := 0
 	for _, c := range st.consumers {
-		if !copies(c.cfg) && !c.gone {
+		if !servesCopy(c.cfg) && !c.gone {
 			n++
 		}
 	}
@@ -195,7 +195,7 @@ func (st *Set) Names() []string {
 func (st *Set) configs(except *consumer) func(func(*jsapi.ConsumerConfig) bool) {
 	return func(yield func(*jsapi.ConsumerConfig) bool) {
 		for _, c := range st.consumers {
-			if c != except && !c.gone && !copies(c.cfg) && !yield(c.cfg) {
+			if c != except && !c.gone && !servesCopy(c.cfg) && !yield(c.cfg) {
 				return
 			}
 		}

@@ -11,9 +11,9 @@ import (
 
 // Mirrors and sources, here or on nats-server, read their origin through a consumer that is direct, sourcing or both.
 
-// copies reports whether a consumer serves a mirror or a source. Such a consumer counts against no limit, and may share
+// servesCopy reports whether a consumer serves a mirror or a source. Such a consumer counts against no limit, and may share
 // a work queue with others.
-func copies(cfg *jsapi.ConsumerConfig) bool { return cfg.Direct || cfg.Sourcing }
+func servesCopy(cfg *jsapi.ConsumerConfig) bool { return cfg.Direct || cfg.Sourcing }
 
 // copyWindow is the flow control window of such a consumer. Its deliveries share their connections with the publishes and
 // replies of the whole account, which would wait behind a larger one.
@@ -60,6 +60,6 @@ func (st *Set) addIdentity(ac *api.Call) {
 
 // resumeCopy returns a durable consumer that was requested again to its ack floor, and then replies.
 func (o *createConsumerOp) resumeCopy() {
-	o.ac.Req.Consumer = o.is.cfg.Name
-	o.st.Yield(&resetOp{st: o.st, ac: o.ac, c: o.is})
+	o.ac.Req.Consumer = o.consumer.cfg.Name
+	o.set.Yield(&resetOp{set: o.set, ac: o.ac, c: o.consumer})
 }

@@ -9,7 +9,7 @@ import (
 
 // submit plans the operation. If it creates a consumer whose start has to be searched for, it does that first.
 func (o *createConsumerOp) submit() {
-	st, cfg := o.st, &o.req.Config
+	st, cfg := o.set, &o.req.Config
 	searches := cfg.DeliverPolicy == jsapi.DeliverLast || cfg.DeliverPolicy == jsapi.DeliverLastPerSubject ||
 		cfg.DeliverPolicy == jsapi.DeliverByStartTime
 	if old := st.consumers[cfg.Name]; !searches || old != nil && !old.gone {
@@ -17,7 +17,7 @@ func (o *createConsumerOp) submit() {
 		return
 	}
 	var cur record.ConsumerState
-	from := start(cfg, st.Config())
+	from := startOf(cfg, st.Config())
 	o.ac.Read(st.Plan(), func(s *plan.Stream) { cur = deliver.Begin(positions{s}, from) }, func() {
 		o.found = &cur
 		st.SubmitCall(o, o.ac)
@@ -30,7 +30,7 @@ func (o *createConsumerOp) cursor(s *plan.Stream, cfg *jsapi.ConsumerConfig) rec
 		return deliver.Begin(positions{s}, deliver.Start{Policy: jsapi.DeliverNew})
 	}
 	if o.found == nil {
-		return deliver.Begin(positions{s}, start(cfg, o.st.Config()))
+		return deliver.Begin(positions{s}, startOf(cfg, o.set.Config()))
 	}
 	// Messages may have left since the search.
 	cur := deliver.Begin(positions{s}, deliver.Start{Policy: jsapi.DeliverByStartSequence, Seq: o.found.Next})

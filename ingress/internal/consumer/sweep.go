@@ -35,12 +35,12 @@ type sweep struct {
 	queued span
 }
 
-// releaseFrom is release up to the end of the stream.
-func (st *Set) releaseFrom(from uint64) { st.release(from, math.MaxUint64) }
+// removeUnneededFrom is removeUnneeded up to the end of the stream.
+func (st *Set) removeUnneededFrom(from uint64) { st.removeUnneeded(from, math.MaxUint64) }
 
-// release plans the removal of the messages in a range that no consumer needs, if the stream has interest retention.
+// removeUnneeded plans the removal of the messages in a range that no consumer needs, if the stream has interest retention.
 // The first step goes into the envelope of the change that calls for it, and so does the row for the rest.
-func (st *Set) release(from, to uint64) {
+func (st *Set) removeUnneeded(from, to uint64) {
 	s := st.Plan()
 	if s == nil {
 		return
@@ -77,7 +77,7 @@ func (st *Set) continueSweep(rest span) {
 	}
 	st.sweep.pass = rest
 	if !rest.empty() {
-		st.Yield(&sweepOp{st: st})
+		st.Yield(&sweepOp{set: st})
 	}
 }
 
@@ -114,13 +114,13 @@ func (st *Set) sweepStep(s *plan.Stream, r span) (rest span) {
 // sweepOp is one step of the running pass.
 type sweepOp struct {
 	plan.OpBase
-	st   *Set
+	set  *Set
 	rest span
 }
 
 // Plan implements plan.Op.
 func (o *sweepOp) Plan(p *plan.Planner) uint64 {
-	st, s := o.st, o.st.Plan()
+	st, s := o.set, o.set.Plan()
 	o.rest = span{}
 	if s == nil || st.Gone {
 		return 0
@@ -131,7 +131,7 @@ func (o *sweepOp) Plan(p *plan.Planner) uint64 {
 }
 
 // Done implements plan.Op.
-func (o *sweepOp) Done(*plan.Planner) { o.st.continueSweep(o.rest) }
+func (o *sweepOp) Done(*plan.Planner) { o.set.continueSweep(o.rest) }
 
 // Fail implements plan.Op.
 func (o *sweepOp) Fail(bool) {}

@@ -32,7 +32,7 @@ func UnitWarnings(cfg *jsapi.ConsumerConfig) (warnings []string) {
 // logUnitWarnings is called when a configuration has been stored.
 func (c *consumer) logUnitWarnings() {
 	for _, warning := range UnitWarnings(c.cfg) {
-		c.st.e.Log.Warn("a consumer has an implausibly short duration", zap.String("account", c.st.Row.Account),
-			zap.String("stream", c.st.Row.Name), zap.String("consumer", c.cfg.Name), zap.String("warning", warning))
+		c.set.scheduler.Log.Warn("a consumer has an implausibly short duration", zap.String("account", c.set.Row.Account),
+			zap.String("stream", c.set.Row.Name), zap.String("consumer", c.cfg.Name), zap.String("warning", warning))
 	}
 }

@@ -7,7 +7,7 @@ func (st *Set) Quiesce() bool {
 		return false
 	}
 	for _, c := range st.consumers {
-		if !c.quiesce(st.e) {
+		if !c.quiesce(st.scheduler) {
 			return false
 		}
 	}
@@ -18,19 +18,19 @@ func (c *consumer) quiesce(e *Scheduler) bool {
 	if c.changing() || c.scheduled() {
 		return false
 	}
-	c.sync(e)
-	if c.m.RecordCursor() {
-		c.after(e, nil)
+	c.syncMachine(e)
+	if c.machine.RecordCursor() {
+		c.afterCall(e, nil)
 	}
-	return !c.scheduled() && c.m.AtRest()
+	return !c.scheduled() && c.machine.AtRest()
 }
 
 // changing reports whether the creation, update or removal of the consumer is not applied yet.
-func (c *consumer) changing() bool { return c.gone || c.cfg != c.shown || c.before != nil }
+func (c *consumer) changing() bool { return c.gone || c.cfg != c.appliedCfg || c.predecessor != nil }
 
 // scheduled reports whether the scheduler or a read will come back to the consumer.
 func (c *consumer) scheduled() bool {
-	return c.dirty || c.queued || c.paused || c.purges > 0 || len(c.settling) > 0 || c.reading()
+	return c.dirty || c.queued || c.paused || c.purges > 0 || len(c.settling) > 0 || c.isWaiting()
 }
 
 // Unload ends the use of a set for which Quiesce has just returned true. Probes that were taken can still be read.

@@ -9,7 +9,7 @@ import (
 // ExtendWindows applies extendWindow to the consumers of the stream; see Scheduler.Crashed.
 func (st *Set) ExtendWindows() {
 	for _, c := range st.consumers {
-		c.extendWindow(st.e)
+		c.extendWindow(st.scheduler)
 	}
 }
 
@@ -18,35 +18,35 @@ func (st *Set) ExtendWindows() {
 // leader do not count for that long. A limit below the default was chosen to bound concurrency and stays strict.
 func (c *consumer) extendWindow(e *Scheduler) {
 	if e.Crashed {
-		c.discount(e, c.inherited, c.cfg.AckWait-time.Since(e.Began))
+		c.raiseWindow(e, c.inherited, c.cfg.AckWait-time.Since(e.Began))
 	}
 }
 
 // ExtendWindowsAfterOutage does the same for the messages that await an ack now, after an uplink was lost. It
 // also prolongs their ack waits.
 func (st *Set) ExtendWindowsAfterOutage() {
-	st.e.Outages.Reattached()
+	st.scheduler.Outages.Reattached()
 	for _, c := range st.consumers {
-		if c.m == nil || c.gone {
+		if c.machine == nil || c.gone {
 			continue
 		}
-		unacked := c.m.Info(st.e.Term.Now()).NumAckPending
+		unacked := c.machine.Info(st.scheduler.Term.Now()).NumAckPending
 		if c.jobs != nil {
 			unacked = c.jobs.Running()
 		}
-		c.discount(st.e, unacked, c.cfg.AckWait)
+		c.raiseWindow(st.scheduler, unacked, c.cfg.AckWait)
 	}
 }
 
-// discount raises max_ack_pending by a number of messages, for the duration left.
-func (c *consumer) discount(e *Scheduler, messages int, left time.Duration) {
+// raiseWindow raises max_ack_pending by a number of messages, for the duration left.
+func (c *consumer) raiseWindow(e *Scheduler, messages int, left time.Duration) {
 	if messages == 0 || c.gone || c.cfg.MaxAckPending < jsapi.DefaultMaxAckPending || left <= 0 {
 		return
 	}
 	resize := func(extra int) {
 		c.extraWindow = extra
-		if !c.gone && !c.st.Gone {
-			c.use(e.Planner, c.cfg)
+		if !c.gone && !c.set.Gone {
+			c.useConfig(e.Planner, c.cfg)
 		}
 	}
 	resize(messages)
@@ -62,7 +62,7 @@ const moveGrace = int64(5 * time.Second)
 
 // Grace implements deliver.Outages.
 func (st *Set) Grace(due, heard, wait int64) (until, began int64) {
-	until, began = st.e.Outages.Grace(st.Row.Account, st.e.Term.Now(), due, heard, wait)
+	until, began = st.scheduler.Outages.Grace(st.Row.Account, st.scheduler.Term.Now(), due, heard, wait)
 	if moved := st.ServedSince + min(wait, moveGrace); heard < st.ServedSince && until < moved {
 		return moved, max(began, st.ServedSince)
 	}

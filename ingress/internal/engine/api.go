@@ -17,7 +17,7 @@ import (
 
 // Offer queues an API request about a live stream of the engine's group. It may be called from any goroutine.
 func (e *Engine) Offer(c *request.Call) {
-	switch e.q.offer(event{kind: evAPI, call: c}, len(c.Msg.Data)+leader.EventOverhead) {
+	switch e.events.offer(event{kind: evAPI, call: c}, len(c.Msg.Data)+leader.EventOverhead) {
 	case full:
 		c.RejectOverloaded()
 	case closed:
@@ -185,7 +185,7 @@ func (e *Engine) runCallInBackground(ac *api.Call, f func()) {
 	ac.Fence = nil // the reply depends only on applied state
 	e.tasks.Go(func() {
 		f()
-		e.q.push(event{kind: evRun, fn: func(e *Engine) { e.Planner.Release(size) }})
+		e.events.push(event{kind: evRun, fn: func(e *Engine) { e.Planner.Release(size) }})
 	})
 }
 

@@ -21,21 +21,21 @@ import (
 // after a planned transfer, a gate orders this leader's requests behind those of the source, and drops the duplicates.
 type arrival struct {
 	gate *handover.Gate
-	// heard is set once the source has passed requests on. It then accounts for the open pulls too.
-	heard atomic.Bool
+	// sourceReported is set once the source has passed requests on. It then accounts for the open pulls too.
+	sourceReported atomic.Bool
 	// pulls are those that the streams have received here, until the gate has ended.
 	pulls *inboxes.Registry
 }
 
 // Expect implements move.Engine.
 func (t *transit) Expect(ctx context.Context, s *move.Streams) error {
-	return t.do(ctx, func() error { //nolint:contextcheck // streams run under the term's context
+	return t.runOnEngine(ctx, func() error { //nolint:contextcheck // streams run under the term's context
 		e := t.e
 		if a := e.mgr.Accounts.Get(s.Account); a == nil || !a.JetStream {
 			return fmt.Errorf("the leader of group %d has no account %q with JetStream", e.group, s.Account)
 		}
 		e.syncDirectory()
-		t.mark(s)
+		t.markMoving(s)
 		t.expected = true
 		return nil
 	})
@@ -61,7 +61,7 @@ func (t *transit) arrive() *arrival {
 		})
 	})
 	e.Later(handover.HoldFor, func() {
-		if !a.heard.Load() {
+		if !a.sourceReported.Load() {
 			e.tasks.Go(func() { t.wakeWorkers(account) })
 		}
 	})
@@ -111,7 +111,7 @@ func messageOf(p *handover.Publish) *ports.Msg {
 // Serving implements move.Engine.
 func (t *transit) Serving(ctx context.Context, s *move.Streams) error {
 	e := t.e
-	err := t.do(ctx, func() error { //nolint:contextcheck // streams run under the term's context
+	err := t.runOnEngine(ctx, func() error { //nolint:contextcheck // streams run under the term's context
 		e.syncDirectory()
 		if !slices.ContainsFunc(s.List, func(st move.Stream) bool { return e.streams[st.ID] != nil }) {
 			return fmt.Errorf("group %d does not serve the streams yet", e.group)
@@ -127,11 +127,11 @@ func (t *transit) Serving(ctx context.Context, s *move.Streams) error {
 // Accept implements move.Engine.
 func (t *transit) Accept(ctx context.Context, id string, h *move.Handover) error {
 	var a *arrival
-	err := t.do(ctx, func() error {
+	err := t.runOnEngine(ctx, func() error {
 		if a = t.arrivals[id]; a == nil {
 			return handover.ErrTooLate
 		}
-		a.heard.Store(true)
+		a.sourceReported.Store(true)
 		pulledHere := func(w inboxes.Worker) bool { return a.pulls.Refilled(t.e.Term.Number(), w) }
 		t.e.wakeMoved(slices.DeleteFunc(h.Workers, pulledHere))
 		return nil

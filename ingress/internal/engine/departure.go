@@ -28,7 +28,7 @@ import (
 // frozen: each is replaced by an unloaded stream that keeps its subscriptions, and the old one is marked Gone for any code
 // that still refers to it. If the move is aborted, the replacement is loaded like a stream that has arrived.
 type departure struct {
-	t       *transit
+	transit *transit
 	account *accounts.Account
 	streams []*stream
 
@@ -45,9 +45,9 @@ type departure struct {
 
 // Freeze implements move.Engine.
 func (t *transit) Freeze(ctx context.Context, s *move.Streams) error {
-	d := &departure{t: t, result: make(chan error, 1), pulls: make(pullwatch.OpenPulls)}
+	d := &departure{transit: t, result: make(chan error, 1), pulls: make(pullwatch.OpenPulls)}
 	pause := func() error { return d.pause(s) } //nolint:contextcheck // streams run under the term's context
-	if err := t.do(ctx, pause); err != nil {
+	if err := t.runOnEngine(ctx, pause); err != nil {
 		return err
 	}
 	if err := t.await(ctx, d.result); err != nil {
@@ -57,7 +57,7 @@ func (t *transit) Freeze(ctx context.Context, s *move.Streams) error {
 }
 
 func (d *departure) pause(s *move.Streams) error {
-	e := d.t.e
+	e := d.transit.e
 	if e.handoff != nil || e.draining {
 		return errors.New("the group's leadership is being transferred")
 	}
@@ -66,28 +66,28 @@ func (d *departure) pause(s *move.Streams) error {
 		switch st := e.streams[id]; {
 		case st == nil || st.Gone || st.Row.Phase != record.StreamLive:
 			return errors.New("a stream has been deleted, or the group's leader lacks its account")
-		case !e.loadStream(st) || st.changing():
+		case !e.loadStream(st) || st.hasOpenRequest():
 			return fmt.Errorf("stream %q %w with a load, an update or a purge", st.name, move.ErrBusy)
 		default:
 			d.streams = append(d.streams, st)
 			d.account = st.account
 		}
 	}
-	d.t.mark(s)
-	d.t.departure = d
+	d.transit.markMoving(s)
+	d.transit.departure = d
 	for _, st := range d.streams {
 		st.Paused = true
 		e.mgr.leaving.Store(st.key(), e.group)
 	}
 	e.mgr.departures.Add(1)
-	d.tick()
+	d.expireParked()
 	return nil
 }
 
 func (st *stream) key() directory.Key { return directory.Key{Account: st.account.Name, Name: st.name} }
 
-// changing reports whether a stream has a request in progress that only this engine can answer.
-func (st *stream) changing() bool {
+// hasOpenRequest reports whether a stream has a request in progress that only this engine can answer.
+func (st *stream) hasOpenRequest() bool {
 	return st.busy || len(st.deleting) > 0 || st.Row.Request != nil || st.purges != api.Slots{}
 }
 
@@ -100,11 +100,11 @@ func (mgr *Manager) Leaving(key directory.Key) (group uint32, found bool) {
 	return group, found
 }
 
-// tick runs periodically during the departure, and thereby causes a turn. It moves the parked publishes that have timed out
+// expireParked runs periodically during the departure, and thereby causes a turn. It moves the parked publishes that have timed out
 // to limbo. They wait that long only if the outcome of the move's commit is unknown.
-func (d *departure) tick() {
-	e := d.t.e
-	if d.t.departure != d {
+func (d *departure) expireParked() {
+	e := d.transit.e
+	if d.transit.departure != d {
 		return
 	}
 	oldest := time.Now().Add(-time.Duration(e.Planner.Config().Timeout))
@@ -116,7 +116,7 @@ func (d *departure) tick() {
 		}
 		return expired
 	})
-	e.Later(checkEvery/5, d.tick)
+	e.Later(checkEvery/5, d.expireParked)
 }
 
 // divert redirects an event of a paused or replaced stream, and reports whether that has disposed of it.
@@ -140,7 +140,7 @@ func (t *transit) divert(ev *event) bool {
 }
 
 func (d *departure) park(ev *event) {
-	switch e := d.t.e; {
+	switch e := d.transit.e; {
 	case d.parkedBytes+ev.size() <= e.cfg.QueueBytes:
 		d.parked = append(d.parked, *ev)
 		d.parkedBytes += ev.size()
@@ -157,9 +157,9 @@ func (d *departure) checkQuiet() {
 	if d == nil || d.frozen {
 		return
 	}
-	e, wasQuiet := d.t.e, d.quiet
+	e, wasQuiet := d.transit.e, d.quiet
 	d.quiet = !slices.ContainsFunc(d.streams, func(st *stream) bool {
-		return st.changing() || !st.Settled() || !st.consumers.Settled() || e.gets.Serving(&st.Stream)
+		return st.hasOpenRequest() || !st.Settled() || !st.consumers.Settled() || e.gets.Serving(&st.Stream)
 	})
 	switch {
 	case !d.quiet:
@@ -213,14 +213,14 @@ func (st *stream) replace() *stream {
 
 // end stops the parking of requests.
 func (d *departure) end() {
-	d.t.departure = nil
-	d.t.e.mgr.departures.Add(-1)
+	d.transit.departure = nil
+	d.transit.e.mgr.departures.Add(-1)
 	d.releaseNames()
 }
 
 func (d *departure) releaseNames() {
 	for _, st := range d.streams {
-		d.t.e.mgr.leaving.CompareAndDelete(st.key(), d.t.e.group)
+		d.transit.e.mgr.leaving.CompareAndDelete(st.key(), d.transit.e.group)
 	}
 }
 
@@ -230,7 +230,7 @@ func (d *departure) unpause() {
 	for _, st := range d.streams {
 		if st.frozen {
 			st.Paused, st.frozen = false, false
-			d.t.adopt(st)
+			d.transit.adopt(st)
 			continue
 		}
 		st.Unpause()
@@ -241,7 +241,7 @@ func (d *departure) unpause() {
 
 // replay handles the requests of an aborted move. No other group has served the streams.
 func (d *departure) replay() {
-	e := d.t.e
+	e := d.transit.e
 	var events []event
 	for i := range d.staged {
 		p := &d.staged[i]
@@ -263,7 +263,7 @@ func (d *departure) stop() []event {
 		return nil
 	}
 	d.end()
-	d.t.e.endPulls(d.pulls.Workers())
+	d.transit.e.endPulls(d.pulls.Workers())
 	return d.parked
 }
 
@@ -271,7 +271,7 @@ func (d *departure) stop() []event {
 func (t *transit) Leave(pass func(*move.Handover) error) {
 	e := t.e
 	var d *departure
-	err := t.do(e.ctx, func() error {
+	err := t.runOnEngine(e.ctx, func() error {
 		d = t.departure
 		d.releaseNames()
 		for _, st := range d.streams {
@@ -300,7 +300,7 @@ func (t *transit) Leave(pass func(*move.Handover) error) {
 
 // passOn gives the parked requests to the new owner, and answers those that it may not have taken.
 func (d *departure) passOn(pass func(*move.Handover) error) {
-	e, requests := d.t.e, d.staged
+	e, requests := d.transit.e, d.staged
 	for _, ev := range d.parked {
 		switch ev.kind {
 		case evPublish:
@@ -329,7 +329,7 @@ func (d *departure) passOn(pass func(*move.Handover) error) {
 
 // rejectUnknown replies "outcome unknown", after a delay that lets a reply of the new owner arrive first.
 func (d *departure) rejectUnknown(requests []handover.Publish) {
-	mgr := d.t.e.mgr
+	mgr := d.transit.e.mgr
 	scope.Sleep(mgr.Scope.Ctx, unknownAfter)
 	for i := range requests {
 		p := &requests[i]

@@ -40,19 +40,19 @@ func (e *Engine) ownsRow(row *record.StreamRow) bool {
 }
 
 // applyRow applies the directory row of a stream name. there is false if this group has no stream of that name.
-func (e *Engine) applyRow(key directory.Key, row *record.StreamRow, there bool) { //nolint:revive // flag-parameter: a fact
+func (e *Engine) applyRow(key directory.Key, row *record.StreamRow, exists bool) { //nolint:revive // flag-parameter: a fact
 	st := e.byName[key]
 	if st != nil && st.Paused {
 		return // transit.resume applies the row
 	}
-	if st != nil && (!there || st.Row.ID != row.ID) {
+	if st != nil && (!exists || st.Row.ID != row.ID) {
 		e.dropStream(st)
 		st = nil
 	}
-	if !there {
+	if !exists {
 		return
 	}
-	moved := e.transit.marked[row.ID]
+	moved := e.transit.moving[row.ID]
 	switch {
 	case st != nil:
 	case moved:
@@ -157,5 +157,5 @@ func (e *Engine) retryStepLater(st *stream, what string, err error) {
 		return
 	}
 	e.Log.Warn(what, zap.String("stream", st.name), zap.Error(err))
-	e.q.push(event{kind: evRun, fn: func(e *Engine) { e.Later(retryStep, func() { e.endStep(st) }) }})
+	e.events.push(event{kind: evRun, fn: func(e *Engine) { e.Later(retryStep, func() { e.endStep(st) }) }})
 }

@@ -31,12 +31,12 @@ import (
 type Engine struct {
 	*leader.Group
 
-	mgr   *Manager
-	cfg   ports.Config // of this term
-	group uint32
-	ctx   context.Context //nolint:containedctx // the engine's scope; cancel ends it
-	q     *queue
-	tasks sync.WaitGroup // the term's other goroutines; they end with ctx
+	mgr    *Manager
+	cfg    ports.Config // of this term
+	group  uint32
+	ctx    context.Context //nolint:containedctx // the engine's scope; cancel ends it
+	events *queue
+	tasks  sync.WaitGroup // the term's other goroutines; they end with ctx
 
 	cancel  context.CancelFunc
 	serving chan struct{} // closed when the hub has the subscriptions of the term
@@ -50,32 +50,32 @@ type Engine struct {
 	handoff      *handoff       // nil unless a transfer is in progress
 	lastChange   time.Time      // of the last request that must not be executed twice
 
-	expired     time.Time     // when waiting operations were last checked for their timeout
-	draining    bool          // the stream subjects are unsubscribed; see Manager.Settle
-	idle        chan struct{} // closed when no operation is open; nil unless Settle waits
-	dirPosition int           // position in the directory's journal of changes
-	dirMayLag   bool          // until catchUpDirectory has run
-	consumers   *consumer.Scheduler
-	jobQueues   *jobqueue.Group
-	commits     *groupcommit.Policy
-	gate        *pullGate
-	gets        *direct.Scheduler
-	seenGets    seenGets
-	runner      *maintenance.Runner
-	evictor     *history.Evictor
-	sources     *source.Scheduler
-	reads       readQueue
-	loader      loader
-	unloader    *unload.Policy
-	uploads     uploads
-	reporter    reporter
-	latencies   ackLatencies
-	layout      *termLayout
-	transit     *transit
-	streams     map[record.StreamID]*stream
-	byName      map[directory.Key]*stream
-	byNameMu    sync.RWMutex // held to write byName, and to read it on another goroutine
-	wildcards   []func()     // cancel the subscriptions of subscribeWildcards
+	expiryChecked time.Time     // when waiting operations were last checked for their timeout
+	draining      bool          // the stream subjects are unsubscribed; see Manager.Settle
+	idle          chan struct{} // closed when no operation is open; nil unless Settle waits
+	dirPosition   int           // position in the directory's journal of changes
+	dirMayLag     bool          // until catchUpDirectory has run
+	consumers     *consumer.Scheduler
+	jobQueues     *jobqueue.Group
+	commits       *groupcommit.Policy
+	pullGate      *pullGate
+	gets          *direct.Scheduler
+	seenGets      seenGets
+	runner        *maintenance.Runner
+	evictor       *history.Evictor
+	sources       *source.Scheduler
+	reads         readQueue
+	loader        loader
+	unloader      *unload.Policy
+	uploads       uploads
+	reporter      reporter
+	latencies     ackLatencies
+	layout        *termLayout
+	transit       *transit
+	streams       map[record.StreamID]*stream
+	byName        map[directory.Key]*stream
+	byNameMu      sync.RWMutex // held to write byName, and to read it on another goroutine
+	wildcards     []func()     // cancel the subscriptions of subscribeWildcards
 
 	syncedInTurn bool          // see endStep
 	noConsumers  *consumer.Set // always empty; the streams that are not loaded share it
@@ -98,7 +98,7 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	}
 	e := &Engine{
 		Group: leader.NewGroup(log, term, store), cfg: cfg,
-		mgr: mgr, cancel: cancel, serving: make(chan struct{}), group: group, ctx: ctx, q: newQueue(cfg.QueueBytes),
+		mgr: mgr, cancel: cancel, serving: make(chan struct{}), group: group, ctx: ctx, events: newQueue(cfg.QueueBytes),
 		streams: make(map[record.StreamID]*stream), byName: make(map[directory.Key]*stream),
 		released: make(chan struct{}), transferring: make(chan struct{}, 1), stepDowns: make(chan struct{}, maxStepDowns),
 	}
@@ -118,7 +118,7 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 		Streams: siblings{e}, Peers: processPeers{e},
 	})
 	e.noConsumers = e.consumers.NewSet(nil, nil)
-	e.gate = newPullGate(e)
+	e.pullGate = newPullGate(e)
 	e.uploads = newUploads(e)
 	e.layout = newTermLayout(e)
 	e.latencies = ackLatencies{group: e.Group, observe: mgr.cfg.ObservePublish}
@@ -126,13 +126,15 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 	e.gets = direct.NewScheduler(e.Group, mgr.Pacer)
 	e.seenGets.extendMemory()
 	e.sources = source.NewScheduler(e.Group, source.Config{Budget: cfg.QueueBytes, Go: e.tasks.Go})
-	e.Post = func(f func()) { e.q.push(event{kind: evRun, fn: func(*Engine) { f() }}) }
+	e.Post = func(f func()) { e.events.push(event{kind: evRun, fn: func(*Engine) { f() }}) }
 	e.Quota = mgr.Quota
 	e.rows = store
 	e.Outages.Detached = mgr.cfg.Detached
 	e.Planner = plan.New(cfg.Plan, e.Clock, store, e, plan.Notify{
-		Ended:   func(r plan.Result) { e.q.push(event{kind: evEnded, result: r}) },
-		Durable: func(tick uint64) { e.q.push(event{kind: evDurable, result: plan.Result{Tick: tick}}) },
+		Ended: func(r plan.Result) { e.events.push(event{kind: evEnded, result: r}) },
+		Durable: func(envelopeNumber uint64) {
+			e.events.push(event{kind: evDurable, result: plan.Result{Tick: envelopeNumber}})
+		},
 		Background: func(work, done func()) {
 			e.tasks.Go(func() {
 				work()
@@ -142,7 +144,7 @@ func newEngine(ctx context.Context, mgr *Manager, group uint32, term ports.Term,
 		Barrier: func() {
 			e.tasks.Go(func() {
 				err := term.Barrier(ctx)
-				e.q.push(event{kind: evRun, fn: func(e *Engine) { e.Planner.BarrierDone(err) }})
+				e.events.push(event{kind: evRun, fn: func(e *Engine) { e.Planner.BarrierDone(err) }})
 			})
 		},
 	})
@@ -192,11 +194,11 @@ func (e *Engine) run() error {
 		case <-changed:
 			changed = e.mgr.Meta.Changed()
 			e.syncDirectory()
-		case <-e.q.wake:
+		case <-e.events.wake:
 		case <-e.Clock.TimelineChanged():
 		case <-timer.C:
 		}
-		evs = e.q.take(evs)
+		evs = e.events.take(evs)
 		e.runTurn(evs)
 		if err := e.Planner.Err(); err != nil {
 			return err
@@ -260,7 +262,7 @@ func (e *Engine) handleEvents(evs []event) {
 			e.handlePublish(ev, leading)
 		case evAck:
 			e.handleAck(ev)
-		case evNext:
+		case evPull:
 			e.handlePull(ev)
 		case evAPI:
 			e.scheduleCall(ev.call)
@@ -284,10 +286,10 @@ func (e *Engine) handleDurable(ev *event) {
 
 // expireOperations fails the operations that have timed out. It checks at most once per checkEvery.
 func (e *Engine) expireOperations(now time.Time) {
-	if now.Sub(e.expired) < checkEvery {
+	if now.Sub(e.expiryChecked) < checkEvery {
 		return
 	}
-	e.expired = now
+	e.expiryChecked = now
 	e.Planner.Expire(e.Arrived(now.Add(-time.Duration(e.Planner.Config().Timeout))))
 }
 
@@ -331,7 +333,7 @@ func (e *Engine) stop() {
 	}
 	defer close(e.released)
 	e.unsubscribe()
-	for _, ev := range append(e.takeWaiting(), e.q.close()...) {
+	for _, ev := range append(e.takeWaiting(), e.events.close()...) {
 		switch ev.kind {
 		case evEnded:
 			e.Planner.Ended(ev.result) // reply to the operations whose outcome is known
@@ -339,7 +341,7 @@ func (e *Engine) stop() {
 			e.mgr.addToLimbo(&ev)
 		case evAPI:
 			e.mgr.Held.Hold(ev.call)
-		case evNext:
+		case evPull:
 			ev.stream.endLatePull(ev.msg)
 		default: // internal events of the term that has ended
 		}
@@ -355,16 +357,16 @@ func (e *Engine) stop() {
 }
 
 // Gather implements plan.Listener.
-func (e *Engine) Gather(tick uint64) { e.consumers.Gather(tick) }
+func (e *Engine) Gather(envelopeNumber uint64) { e.consumers.Gather(envelopeNumber) }
 
 // Applied implements plan.Listener.
-func (e *Engine) Applied(tick uint64) {
-	e.jobQueues.Applied(tick)
-	e.consumers.Applied(tick)
+func (e *Engine) Applied(envelopeNumber uint64) {
+	e.jobQueues.Applied(envelopeNumber)
+	e.consumers.Applied(envelopeNumber)
 }
 
 // Failed implements plan.Listener.
-func (e *Engine) Failed(tick uint64) { e.consumers.Failed(tick) }
+func (e *Engine) Failed(envelopeNumber uint64) { e.consumers.Failed(envelopeNumber) }
 
 // Rebuilt implements plan.Listener.
 func (e *Engine) Rebuilt() {

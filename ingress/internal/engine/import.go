@@ -53,7 +53,7 @@ func (o *importOp) Plan(p *plan.Planner) uint64 {
 		return st.DependsOn()
 	}
 	before := s.State().LastSeq
-	o.err = o.append(s, p.Now())
+	o.err = o.appendMessages(s, p.Now())
 	next := &jsapi.ImportState{Source: o.req.Source, LastSeq: s.State().LastSeq, Done: o.req.Done}
 	if o.err != nil && next.LastSeq == before || o.state != nil && *next == *o.state {
 		return st.DependsOn()
@@ -97,8 +97,8 @@ func (o *importOp) check(s *plan.Stream) *jsapi.Error {
 	return nil
 }
 
-// append plans the messages and the gap of the request that the stream lacks, up to the first that fails.
-func (o *importOp) append(s *plan.Stream, now int64) *jsapi.Error {
+// appendMessages plans the messages and the gap of the request that the stream lacks, up to the first that fails.
+func (o *importOp) appendMessages(s *plan.Stream, now int64) *jsapi.Error {
 	req, last := o.req, s.State().LastSeq
 	messages := req.Messages
 	for ; len(messages) > 0 && messages[0].Sequence <= last; messages = messages[1:] {

@@ -29,8 +29,8 @@ func newTermLayout(e *Engine) *termLayout {
 	return t
 }
 
-// all returns the engines of the groups that this node leads.
-func (mgr *Manager) all() []*Engine {
+// allEngines returns the engines of the groups that this node leads.
+func (mgr *Manager) allEngines() []*Engine {
 	mgr.mu.RLock()
 	defer mgr.mu.RUnlock()
 	return slices.Collect(maps.Values(mgr.mu.engines))
@@ -51,9 +51,9 @@ func (mgr *Manager) FollowLayout() {
 	if l := mgr.cfg.Layout(); !l.Placed || len(l.Groups) == 1 {
 		return
 	}
-	for _, e := range mgr.all() {
+	for _, e := range mgr.allEngines() {
 		if ports.RoutesGets(mgr.cfg) && !e.layout.attractsGets.Swap(true) {
-			e.q.push(event{kind: evRun, fn: (*Engine).resubscribe})
+			e.events.push(event{kind: evRun, fn: (*Engine).resubscribe})
 		}
 		if e.layout.resignAt.IsZero() {
 			e.layout.resignAt = time.Now().Add(layoutLag)
@@ -92,9 +92,9 @@ func (e *Engine) resubscribe() {
 	}
 }
 
-// getSubjects returns the subjects that bring the stream's direct gets to this node. The server's subscription to
+// directGetSubjects returns the subjects that bring the stream's direct gets to this node. The server's subscription to
 // ports.LocalGets handles them.
-func (st *stream) getSubjects() (subjects []string) {
+func (st *stream) directGetSubjects() (subjects []string) {
 	if !st.e.layout.attractsGets.Load() || st.account.Silent {
 		return nil
 	}

@@ -118,7 +118,7 @@ func (e *Engine) activateStream(st *stream) {
 		if info.Cluster != nil && info.Config.Replicas > 1 {
 			adviseElected(acct, info.Cluster, row.Name, "")
 		}
-		e.q.push(event{kind: evRun, fn: func(e *Engine) { e.endStep(st) }})
+		e.events.push(event{kind: evRun, fn: func(e *Engine) { e.endStep(st) }})
 	})
 }
 
@@ -136,7 +136,7 @@ func (e *Engine) abortCreate(st *stream, row record.StreamRow, why *jsapi.Error)
 		return
 	}
 	e.Log.Warn("cannot create a stream; releasing its name and subjects", zap.String("stream", row.Name), zap.Error(why))
-	e.q.push(event{kind: evRun, fn: func(e *Engine) { e.endStep(st) }})
+	e.events.push(event{kind: evRun, fn: func(e *Engine) { e.endStep(st) }})
 	for e.ctx.Err() == nil {
 		changed := mgr.Meta.Changed()
 		if now, _ := mgr.Dir.Row(row.Account, row.Name); now.ID != row.ID {
@@ -184,7 +184,7 @@ func (e *Engine) deleteStream(st *stream, c *request.Call, ac *api.Call) {
 		}
 		e.Log.Warn("cannot delete a stream", zap.String("stream", row.Name), zap.Error(err))
 		ac.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
-		e.q.push(event{kind: evRun, fn: func(e *Engine) {
+		e.events.push(event{kind: evRun, fn: func(e *Engine) {
 			st.deleting = slices.DeleteFunc(st.deleting, func(o *request.Call) bool { return o == c })
 			st.deletingBytes -= size
 			e.Planner.Release(size)
@@ -200,7 +200,7 @@ func (e *Engine) finishDelete(st *stream) {
 	st.busy = true
 	st.unsubscribe()
 	st.sources.Delete()
-	st.lastNames = st.consumers.Names()
+	st.deletedConsumers = st.consumers.Names()
 	st.queue.Delete()
 	st.consumers.End()
 	st.Submit(&deleteOp{st: st})
@@ -232,7 +232,7 @@ func (o *deleteOp) Fail(bool) {} // the next leader finds the row
 // removeRow removes the directory row of a stream that its group has deleted, and replies to the delete requests.
 func (e *Engine) removeRow(st *stream) {
 	row, mgr := st.Row, e.mgr
-	calls, names := slices.Clone(st.deleting), st.lastNames
+	calls, names := slices.Clone(st.deleting), st.deletedConsumers
 	st.reportSize(nil)
 	e.Planner.Forget(row.ID)
 	e.Planner.Release(st.deletingBytes)

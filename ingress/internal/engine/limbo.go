@@ -30,16 +30,16 @@ type unknownPublish struct {
 	at            time.Time // of arrival
 }
 
-func newLimbo(after time.Duration, limit int, tell func(*unknownPublish)) *limbo {
-	return &limbo{after: after, max: limit, reply: tell, wake: make(chan struct{}, 1)}
+func newLimbo(after time.Duration, limit int, reply func(*unknownPublish)) *limbo {
+	return &limbo{after: after, max: limit, reply: reply, wake: make(chan struct{}, 1)}
 }
 
 func (l *limbo) add(p unknownPublish) {
 	l.mu.Lock()
 	l.waiting = append(l.waiting, p)
-	first := len(l.waiting) == 1 || len(l.waiting) > l.max
+	mustWake := len(l.waiting) == 1 || len(l.waiting) > l.max
 	l.mu.Unlock()
-	if first {
+	if mustWake {
 		select {
 		case l.wake <- struct{}{}:
 		default:

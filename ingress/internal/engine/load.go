@@ -175,7 +175,7 @@ func (e *Engine) deferUntilLoaded(st *stream, ev *event) bool {
 
 // takeWaiting ends all loads with the term. It returns the requests that waited for them, for a move or in the pull gate.
 func (e *Engine) takeWaiting() []event {
-	all := append(e.transit.departure.stop(), e.gate.waitingPulls()...)
+	all := append(e.transit.departure.stop(), e.pullGate.waitingPulls()...)
 	for st := range e.loader.all {
 		all = append(all, e.endLoad(st)...)
 	}
@@ -222,7 +222,7 @@ func (st *stream) resumeTask(r *leader.SweepRow) error {
 // handleDueRow runs the timer that a due row stands for. It returns false while the row's stream is loading or moving,
 // or may be missing only because the directory lags.
 func (e *Engine) handleDueRow(r *leader.DueRow) bool {
-	if e.transit.marked[r.Stream] && r.Bucket != 0 { // without one it only asks for the load
+	if e.transit.moving[r.Stream] && r.Bucket != 0 { // without one it only asks for the load
 		return false
 	}
 	st := e.streams[r.Stream]

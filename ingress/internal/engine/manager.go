@@ -199,7 +199,7 @@ func (mgr *Manager) Stats() Stats {
 	mgr.mu.RLock()
 	defer mgr.mu.RUnlock()
 	for _, e := range mgr.mu.engines {
-		out.QueuedBytes += e.q.size()
+		out.QueuedBytes += e.events.size()
 	}
 	return out
 }

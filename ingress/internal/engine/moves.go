@@ -18,9 +18,9 @@ type transit struct {
 	e     *Engine
 	mover *move.Mover // nil if the server moves no streams
 
-	// streams are those of the current move, or nil; marked has their IDs. Their due rows are not handled meanwhile.
+	// streams are those of the current move, or nil; moving has their IDs. Their due rows are not handled meanwhile.
 	streams *move.Streams
-	marked  map[record.StreamID]bool
+	moving  map[record.StreamID]bool
 	// withheld is set while this node's directory may be wrong about their owner, so that the engine does not serve them.
 	// expected is set while they are being copied to this group.
 	withheld, expected bool
@@ -52,7 +52,7 @@ func newTransit(e *Engine, store ports.Store) *transit {
 	}
 	t.mover = mover
 	if mover.Unresolved() != nil {
-		t.mark(mover.Unresolved())
+		t.markMoving(mover.Unresolved())
 		t.withheld = true
 	}
 	return t
@@ -73,22 +73,22 @@ func (mgr *Manager) Mover(group uint32) (*move.Mover, error) {
 	return nil, fmt.Errorf("group %d is changing its leader; retry: %w", group, record.ErrNotLeader)
 }
 
-func (t *transit) mark(s *move.Streams) {
+func (t *transit) markMoving(s *move.Streams) {
 	t.streams = s
-	t.marked = make(map[record.StreamID]bool)
+	t.moving = make(map[record.StreamID]bool)
 	t.reread = false
 	for _, st := range s.List {
-		t.marked[st.ID] = true
+		t.moving[st.ID] = true
 	}
 }
 
 // withholds reports whether the engine must act as if its group did not own a stream.
-func (t *transit) withholds(id record.StreamID) bool { return t.withheld && t.marked[id] }
+func (t *transit) withholds(id record.StreamID) bool { return t.withheld && t.moving[id] }
 
 var errTermEnded = errors.New("the group's leader has changed")
 
-// do runs f on the engine's goroutine. If ctx ends first, f may still run.
-func (t *transit) do(ctx context.Context, f func() error) error {
+// runOnEngine runs f on the engine's goroutine. If ctx ends first, f may still run.
+func (t *transit) runOnEngine(ctx context.Context, f func() error) error {
 	result := make(chan error, 1)
 	t.e.Post(func() { result <- f() })
 	return t.await(ctx, result)
@@ -126,7 +126,7 @@ func (t *transit) resume() {
 		e.applyRow(key, &row, ok && e.ownsRow(&row))
 		served = served || e.streams[st.ID] != nil
 	}
-	t.streams, t.marked = nil, nil
+	t.streams, t.moving = nil, nil
 	t.expected = false
 	if d != nil {
 		d.replay()
@@ -140,7 +140,7 @@ func (t *transit) resume() {
 func (t *transit) adopt(st *stream) {
 	if !t.reread {
 		t.reread = true
-		t.e.runner.Reread(t.marked)
+		t.e.runner.Reread(t.moving)
 	}
 	st.ServedSince = t.e.Term.Now()
 }

@@ -42,7 +42,7 @@ func (st *stream) rejectOversized(m *ports.Msg) bool {
 
 func (st *stream) enqueuePublish(m *ports.Msg) {
 	ev := event{kind: evPublish, stream: st, msg: m, at: time.Now()}
-	switch st.e.q.offer(ev, ports.Size(m)) {
+	switch st.e.events.offer(ev, ports.Size(m)) {
 	case full:
 		st.e.mgr.rejectOverloaded(st.e.Term, &ev)
 	case closed:

@@ -23,15 +23,15 @@ func (e *Engine) handlePull(ev *event) {
 	}
 	st, m := ev.stream, ev.msg
 	q, err := jsapi.ParseNextRequest(m.Data)
-	if !ev.noted {
-		ev.noted = true
+	if !ev.passedGate {
+		ev.passedGate = true
 		e.mgr.counts.pulls.Add(1)
 		if m.Reply == "" || st.Gone {
 			return
 		}
 		e.recordPull(st.account, m, &q)
 		st.arrival.recordPull(st, m.Reply, &q)
-		if e.gate.holdPull(ev, &q) {
+		if e.pullGate.holdPull(ev, &q) {
 			return
 		}
 	}

@@ -17,7 +17,7 @@ type eventKind uint8
 const (
 	evPublish eventKind = iota
 	evAck
-	evNext
+	evPull
 	evAPI // call
 	evRun // fn
 	evEnded
@@ -26,14 +26,14 @@ const (
 
 // event is one item in an engine's queue.
 type event struct {
-	kind   eventKind
-	stream *stream
-	msg    *ports.Msg
-	at     time.Time // of arrival
-	call   *request.Call
-	fn     func(*Engine)
-	result plan.Result
-	noted  bool // a pull that has been counted and has passed the gate
+	kind       eventKind
+	stream     *stream
+	msg        *ports.Msg
+	at         time.Time // of arrival
+	call       *request.Call
+	fn         func(*Engine)
+	result     plan.Result
+	passedGate bool // a pull that has been counted and has passed the gate
 }
 
 // size returns how many bytes a client's request counts in a queue.
@@ -155,7 +155,7 @@ func (mgr *Manager) rejectOverloaded(term ports.Term, ev *event) {
 	switch {
 	case ev.kind == evAPI:
 		ev.call.API().Error(jsapi.NewError(jsapi.CodeStreamTooManyRequests))
-	case ev.kind == evNext:
+	case ev.kind == evPull:
 		st.account.Send(m.Reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
 	case ev.kind == evAck && leading: // clients take any other reply for a confirmation
 		st.account.NoResponders(m.Subject, m.Reply)

@@ -150,7 +150,7 @@ func (b *readBarrier) requeueCall() {
 	}
 	b.c, c.PassedBarrier = nil, true
 	ev := event{kind: evAPI, call: c}
-	switch e.q.offer(ev, ports.Size(c.Msg)) {
+	switch e.events.offer(ev, ports.Size(c.Msg)) {
 	case full:
 		e.mgr.rejectOverloaded(e.Term, &ev)
 	case closed:
@@ -185,7 +185,7 @@ func (e *Engine) deferForInterest(st *stream, c *request.Call) bool {
 		defer cancel()
 		_ = l.Flush(ctx) // if the link is down or slow, use what it knows now
 		ev := event{kind: evAPI, call: c}
-		switch e.q.offer(ev, ev.size()) {
+		switch e.events.offer(ev, ev.size()) {
 		case full:
 			e.mgr.rejectOverloaded(e.Term, &ev)
 		case closed:

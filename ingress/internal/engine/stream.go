@@ -29,13 +29,13 @@ import (
 type stream struct {
 	leader.Stream
 
-	e         *Engine
-	name      string // a copy of Row.Name that other goroutines may read
-	account   *accounts.Account
-	subs      []subscription
-	busy      bool     // a step of creation, update or deletion is under way
-	restoring bool     // its archive is not stored yet, so it must not be loaded
-	lastNames []string // of the consumers, when it was deleted
+	e                *Engine
+	name             string // a copy of Row.Name that other goroutines may read
+	account          *accounts.Account
+	subs             []subscription
+	busy             bool     // a step of creation, update or deletion is under way
+	restoring        bool     // its archive is not stored yet, so it must not be loaded
+	deletedConsumers []string // of the consumers, when it was deleted
 	// deleting are the delete calls that wait for the end of the deletion, and deletingBytes is their share of the
 	// group's budget.
 	deleting      []*request.Call
@@ -124,7 +124,7 @@ func (st *stream) notifyStored(s *plan.Stream) {
 	if !st.loaded {
 		return
 	}
-	st.consumers.Show(s)
+	st.consumers.NotifyStored(s)
 	st.sources.Changed()
 	st.tasks.Watch(s)
 	if s.TakeDead() {

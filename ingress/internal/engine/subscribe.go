@@ -32,7 +32,7 @@ func (st *stream) subscribe() error {
 			want[subject] = func(m *ports.Msg) { st.onWorker(w.kind, m) }
 		}
 	}
-	for _, subject := range st.getSubjects() {
+	for _, subject := range st.directGetSubjects() {
 		order = append(order, subject)
 		want[subject] = func(*ports.Msg) {}
 	}
@@ -130,7 +130,7 @@ func (mgr *Manager) workerSubjects(a *accounts.Account) []workerSubject {
 	start := a.AckPrefix()
 	subjects := []workerSubject{{start, ".>", evAck}, {"$JS.FC." + start[len("$JS.ACK."):], ".>", evAck}}
 	for _, prefix := range mgr.Accounts.APIPrefixes() {
-		subjects = append(subjects, workerSubject{prefix + pullwatch.NextPrefix, ".*", evNext})
+		subjects = append(subjects, workerSubject{prefix + pullwatch.NextPrefix, ".*", evPull})
 	}
 	return subjects
 }
@@ -178,11 +178,11 @@ func (e *Engine) routeWildcard(a *accounts.Account, w workerSubject, m *ports.Ms
 // onWorker passes an ack or a pull to the engine. It runs on the connection's goroutine.
 func (st *stream) onWorker(kind eventKind, m *ports.Msg) {
 	ev := event{kind: kind, stream: st, msg: m, at: time.Now()}
-	switch st.e.q.offer(ev, ports.Size(m)) {
+	switch st.e.events.offer(ev, ports.Size(m)) {
 	case full:
 		st.e.mgr.rejectOverloaded(st.e.Term, &ev)
 	case closed:
-		if kind == evNext {
+		if kind == evPull {
 			st.endLatePull(m)
 		}
 	case taken:

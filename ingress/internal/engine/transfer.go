@@ -53,7 +53,7 @@ func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(co
 		to.Announce(ctx, group, handover.Announcement(e.Term.Number()))
 	}
 	drained := make(chan struct{})
-	e.q.push(event{kind: evRun, fn: func(e *Engine) {
+	e.events.push(event{kind: evRun, fn: func(e *Engine) {
 		e.handoff = &handoff{parked: newQueue(e.cfg.QueueBytes), drained: drained}
 	}})
 	select {
@@ -63,7 +63,7 @@ func (mgr *Manager) Transfer(ctx context.Context, group uint32, transfer func(co
 	case <-ctx.Done():
 	}
 	if err := transfer(ctx); err != nil {
-		e.q.push(event{kind: evRun, fn: (*Engine).cancelHandoff})
+		e.events.push(event{kind: evRun, fn: (*Engine).cancelHandoff})
 		return err
 	}
 	select {
@@ -91,7 +91,7 @@ func (mgr *Manager) predecessorEndsPulls(group uint32, term uint64) bool {
 
 // parkEvent keeps a client's message for after the transfer. It returns false for any other event.
 func (e *Engine) parkEvent(ev *event) bool {
-	if ev.kind != evPublish && ev.kind != evAck && ev.kind != evNext {
+	if ev.kind != evPublish && ev.kind != evAck && ev.kind != evPull {
 		return false
 	}
 	if e.handoff.parked.offer(*ev, ports.Size(ev.msg)) != taken {
@@ -143,7 +143,7 @@ func (e *Engine) takePulls() pullwatch.OpenPulls {
 	for _, st := range e.streams {
 		st.takePulls(pulls)
 	}
-	e.gate.addLoops(pulls)
+	e.pullGate.addLoops(pulls)
 	return pulls
 }
 
@@ -160,7 +160,7 @@ func (st *stream) takePulls(pulls pullwatch.OpenPulls) {
 
 // stopForHandoff ends the term's own work and leaves the subscriptions to finishHandoff.
 func (e *Engine) stopForHandoff() {
-	for _, ev := range append(e.takeWaiting(), e.q.take(nil)...) {
+	for _, ev := range append(e.takeWaiting(), e.events.take(nil)...) {
 		switch {
 		case e.parkEvent(&ev):
 		case ev.kind == evEnded:
@@ -194,13 +194,13 @@ func (e *Engine) finishHandoff(pulls pullwatch.OpenPulls, publishes []handover.P
 	}
 	e.unsubscribe()
 	mgr.Accounts.Flush() // afterwards, every message that the hub had sent is in the queue
-	for _, ev := range append(e.handoff.parked.close(), e.q.close()...) {
+	for _, ev := range append(e.handoff.parked.close(), e.events.close()...) {
 		switch ev.kind {
 		case evPublish:
 			publishes = append(publishes, describePublish(ev.stream, ev.msg))
 		case evAck:
 			ev.stream.account.ForwardAck(ev.msg)
-		case evNext:
+		case evPull:
 			q, _ := jsapi.ParseNextRequest(ev.msg.Data) // the successor reports a bad request
 			pulls.Add(ev.stream.account, ev.msg.Reply, &q)
 		case evAPI:
@@ -301,7 +301,7 @@ func (mgr *Manager) Settle(ctx context.Context) {
 // drainPublishes is Settle for one group.
 func (e *Engine) drainPublishes(ctx context.Context) {
 	done := make(chan struct{})
-	e.q.push(event{kind: evRun, fn: func(e *Engine) {
+	e.events.push(event{kind: evRun, fn: func(e *Engine) {
 		e.draining = true
 		for _, st := range e.streams {
 			if !st.subscribed.Load() {
@@ -316,7 +316,7 @@ func (e *Engine) drainPublishes(ctx context.Context) {
 				_ = a.Conn.Flush(e.ctx) // a connection that is down has nothing in transit
 			}
 			// This event follows every message that the hub had sent.
-			e.q.push(event{kind: evRun, fn: func(e *Engine) {
+			e.events.push(event{kind: evRun, fn: func(e *Engine) {
 				e.idle = done
 				e.jobQueues.SaveStats()
 			}})

@@ -185,7 +185,7 @@ func (e *Engine) releaseUpdate(st *stream, row record.StreamRow, ac *api.Call, i
 		e.retryStepLater(st, "cannot release the old subjects of an updated stream", err)
 		return
 	}
-	e.q.push(event{kind: evRun, fn: func(e *Engine) { e.endStep(st) }})
+	e.events.push(event{kind: evRun, fn: func(e *Engine) { e.endStep(st) }})
 	answerUpdate(st.account, ac, info)
 }
 

@@ -48,7 +48,7 @@ func (mgr *Manager) WakeWorkers(group uint32, page []byte) error {
 	}
 	// Through the queue, so that the pulls which reached both leaders are received first.
 	done := make(chan struct{})
-	e.q.push(event{kind: evRun, fn: func(e *Engine) {
+	e.events.push(event{kind: evRun, fn: func(e *Engine) {
 		e.wakeListed(workers, make(wokenInboxes), time.Now())
 		close(done)
 	}})
@@ -77,7 +77,7 @@ func (e *Engine) wakeAfterLeaderChange(known int) {
 	}
 	var collected time.Time
 	if !mgr.predecessorEndsPulls(e.group, e.Term.Number()) {
-		e.q.push(event{kind: evRun, fn: (*Engine).extendWindows})
+		e.events.push(event{kind: evRun, fn: (*Engine).extendWindows})
 		collected = e.collectWorkers()
 	}
 	// A restarted node can lead a group before it has replayed the directory. Pulls of the streams that it did not know
@@ -164,9 +164,9 @@ func (e *Engine) wakeListed(workers []inboxes.Worker, woken wokenInboxes, began 
 		}
 		woken[w.Inbox] = true
 		if pullwatch.IsLoop(w.Pull) {
-			e.gate.rememberSubscription(w)
+			e.pullGate.rememberSubscription(w)
 			if !w.Pull.Served {
-				e.gate.expectPull(w.Inbox)
+				e.pullGate.expectPull(w.Inbox)
 			}
 		}
 		mgr.Watcher.EndPulls(w.Inbox, w.Pull)
@@ -190,7 +190,7 @@ func (mgr *Manager) Reattached(account string, dialed time.Time) {
 	if mgr.cfg.CollectWorkers == nil {
 		return
 	}
-	for _, e := range mgr.all() {
+	for _, e := range mgr.allEngines() {
 		e.Post(func() { e.wakeAfterReattach(account, dialed) })
 	}
 }

@@ -30,7 +30,7 @@ type lead struct {
 	Totals json.RawMessage `json:"totals,omitempty"`
 }
 
-type heardLead struct {
+type receivedLead struct {
 	lead
 
 	node string
@@ -40,11 +40,11 @@ type heardLead struct {
 // leads holds the latest announcement that other nodes made of each group. The zero value is empty.
 type leads struct {
 	mu      sync.RWMutex
-	byGroup map[uint32]heardLead
+	byGroup map[uint32]receivedLead
 }
 
 // get returns the announcement of a group, unless it has expired.
-func (s *leads) get(group uint32) (heardLead, bool) {
+func (s *leads) get(group uint32) (receivedLead, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	l, ok := s.byGroup[group]
@@ -52,14 +52,14 @@ func (s *leads) get(group uint32) (heardLead, bool) {
 }
 
 // put records an announcement, and returns false if one of a later term has overtaken it.
-func (s *leads) put(l heardLead) bool {
+func (s *leads) put(l receivedLead) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if known := s.byGroup[l.Group]; known.Term > l.Term && l.at.Sub(known.at) < leadLife {
 		return false
 	}
 	if s.byGroup == nil {
-		s.byGroup = make(map[uint32]heardLead)
+		s.byGroup = make(map[uint32]receivedLead)
 	}
 	l.Totals = nil
 	s.byGroup[l.Group] = l
@@ -174,7 +174,7 @@ func (a *Announcer) receive(from string, payload []byte, totals Totals) error {
 	}
 	now := time.Now()
 	for _, l := range announced {
-		if !a.view.Meta.leads.put(heardLead{lead: l, node: from, at: now}) {
+		if !a.view.Meta.leads.put(receivedLead{lead: l, node: from, at: now}) {
 			continue
 		}
 		if err := totals.SetTotals(l.Group, l.Totals); err != nil {

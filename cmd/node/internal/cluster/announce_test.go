@@ -12,7 +12,7 @@ func TestAnnouncementsYieldToLaterTermsAndExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s leads
 		announce := func(node string, term uint64) {
-			s.put(heardLead{lead: lead{Group: 7, Term: term, Full: true}, node: node, at: time.Now()})
+			s.put(receivedLead{lead: lead{Group: 7, Term: term, Full: true}, node: node, at: time.Now()})
 		}
 		want := func(node string) {
 			t.Helper()

@@ -169,7 +169,7 @@ func (c *Census) placement(group uint32) *GroupPlacement {
 	p := &GroupPlacement{
 		State: row.State, Leader: c.survey.Leader(group), Members: []replication.Member{},
 		Bytes: c.survey.Size(group), Rate: load.Rate, Streams: load.Units,
-		Missing: c.missing(group), Moves: c.moves(group), Waiting: row.Waiting,
+		Missing: c.missingCopies(group), Moves: c.copiesInProgress(group), Waiting: row.Waiting,
 	}
 	for _, m := range c.members[group] {
 		p.Members = append(p.Members, replication.Member{Server: m.Server, Node: m.Node, Voter: m.Voter})
@@ -196,11 +196,11 @@ func (sv *Surveyor) StopObstacles(ctx context.Context, id string) []string {
 		return []string{fmt.Sprintf("there is no node %q in the cluster (nodes: %s)", id, strings.Join(ids, ", "))}
 	}
 	var obstacles []string
-	for _, group := range c.serving() {
+	for _, group := range c.servingGroups() {
 		if leader, _ := sv.view.Meta.GroupLeader(group); c.survey.Leader(group) == "" && c.survey.outdated[leader] {
 			obstacles = append(obstacles, fmt.Sprintf("group %d is led by %s, whose version cannot report on its "+
 				"replicas; move it to an upgraded voter with holdfast cluster transfer", group, leader))
-		} else if why := c.obstacle(id, group); why != "" {
+		} else if why := c.stopObstacle(id, group); why != "" {
 			obstacles = append(obstacles, why)
 		}
 	}

@@ -78,21 +78,21 @@ func (l *Layout) WantedCopies(group uint32) int {
 	return l.Copies
 }
 
-// serving returns the groups that clients depend on. A new group holds no streams yet.
-func (c *Census) serving() []uint32 {
+// servingGroups returns the groups that clients depend on. A new group holds no streams yet.
+func (c *Census) servingGroups() []uint32 {
 	return slices.DeleteFunc(c.layout.AllGroups(), func(group uint32) bool {
 		return c.layout.Placement(group).State == replication.GroupNew
 	})
 }
 
-func (c *Census) votes(id string, group uint32) bool {
+func (c *Census) isVoter(id string, group uint32) bool {
 	return slices.ContainsFunc(c.members[group], func(m membership.Member) bool { return m.Node == id && m.Voter })
 }
 
-// obstacle returns why a group cannot lose a node now, or "".
-func (c *Census) obstacle(id string, group uint32) string {
+// stopObstacle returns why a group cannot lose a node now, or "".
+func (c *Census) stopObstacle(id string, group uint32) string {
 	led, row := c.survey.Leader(group) != "", c.layout.Placement(group)
-	if group != replication.Metadata && !row.Uniform && !c.votes(id, group) && (led || !row.Has(id)) {
+	if group != replication.Metadata && !row.Uniform && !c.isVoter(id, group) && (led || !row.Has(id)) {
 		return "" // the group does not depend on this node
 	}
 	if !led {
@@ -119,8 +119,8 @@ func (c *Census) Needs(id string) string {
 	if !c.layout.Limited() {
 		return ""
 	}
-	for _, group := range c.serving() {
-		if why := c.obstacle(id, group); why != "" && c.votes(id, group) && c.canRepair(group) {
+	for _, group := range c.servingGroups() {
+		if why := c.stopObstacle(id, group); why != "" && c.isVoter(id, group) && c.canRepair(group) {
 			return why + c.describeProgress(group)
 		}
 	}
@@ -129,13 +129,13 @@ func (c *Census) Needs(id string) string {
 
 // Replacing names a group in which the copy of a stopping node is being replaced, or returns "".
 func (c *Census) Replacing(id string) string {
-	for _, group := range c.serving()[1:] {
+	for _, group := range c.servingGroups()[1:] {
 		row := c.layout.Placement(group)
 		balancing := slices.ContainsFunc(row.Moves, func(m replication.ReplicaMove) bool {
 			return m.From == id && !m.Repair
 		})
 		planned := !row.Has(id) && !balancing || row.Waiting != "" // it may be queued behind other repairs
-		if !row.Uniform && c.votes(id, group) && planned && c.canRepair(group) {
+		if !row.Uniform && c.isVoter(id, group) && planned && c.canRepair(group) {
 			return fmt.Sprintf("its copy of group %d is being replaced", group) + c.describeProgress(group)
 		}
 	}
@@ -171,18 +171,18 @@ const repairDiskUse = 0.95
 // Lacking names a group that lacks a copy which a node could take, or returns "". A group without a leader cannot be copied.
 func (c *Census) Lacking(id string) string {
 	disk := c.survey.Disk(id)
-	for _, group := range c.serving()[1:] {
+	for _, group := range c.servingGroups()[1:] {
 		after := membership.Disk{Used: disk.Used + c.survey.Size(group), Free: disk.Free - c.survey.Size(group)}
 		fits := disk == (membership.Disk{}) || after.Use() <= repairDiskUse || c.layout.Placement(group).Has(id)
-		if !c.layout.Uniform(group) && c.survey.Leader(group) != "" && !c.votes(id, group) && fits && c.missing(group) > 0 {
+		if !c.layout.Uniform(group) && c.survey.Leader(group) != "" && !c.isVoter(id, group) && fits && c.missingCopies(group) > 0 {
 			return fmt.Sprintf("group %d lacks a copy", group) + c.describeProgress(group)
 		}
 	}
 	return ""
 }
 
-// missing counts the copies of a group that are absent, out of service, or on a node that is unreachable or stopping.
-func (c *Census) missing(group uint32) int {
+// missingCopies counts the copies of a group that are absent, out of service, or on a node that is unreachable or stopping.
+func (c *Census) missingCopies(group uint32) int {
 	missing := c.layout.WantedCopies(group)
 	for _, m := range c.members[group] {
 		if m.Voter && !m.OutOfService && c.unavailable[m.Node] == "" {
@@ -192,8 +192,8 @@ func (c *Census) missing(group uint32) int {
 	return max(missing, 0)
 }
 
-// moves returns the copies of a group that are in progress.
-func (c *Census) moves(group uint32) []CopyProgress {
+// copiesInProgress returns the copies of a group that are in progress.
+func (c *Census) copiesInProgress(group uint32) []CopyProgress {
 	var out []CopyProgress
 	for _, move := range c.layout.Placement(group).Moves {
 		p := CopyProgress{From: move.From, To: move.To, Repair: move.Repair, Since: move.Since, Phase: copyStarting}
@@ -217,7 +217,7 @@ func (c *Census) moves(group uint32) []CopyProgress {
 // describeProgress returns a clause about a group's copies in progress, and why one waits. It may be empty.
 func (c *Census) describeProgress(group uint32) string {
 	clauses := []string{""}
-	for _, move := range c.moves(group) {
+	for _, move := range c.copiesInProgress(group) {
 		clause := fmt.Sprintf("the copy to %s is %s", move.To, move.Phase)
 		if move.Total > 0 {
 			clause += fmt.Sprintf(" (%d%%)", 100*move.Sent/move.Total)

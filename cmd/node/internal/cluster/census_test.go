@@ -109,8 +109,8 @@ func TestAGroupIsAnObstacleOnlyForItsOwnNodes(t *testing.T) {
 		if dead == "bc" {
 			delete(c.survey.groups, 4)
 		}
-		if c.obstacle("a", 4) == "" || c.obstacle("d", 4) != "" {
-			t.Errorf("without %s: %q for a holder, %q for another node", dead, c.obstacle("a", 4), c.obstacle("d", 4))
+		if c.stopObstacle("a", 4) == "" || c.stopObstacle("d", 4) != "" {
+			t.Errorf("without %s: %q for a holder, %q for another node", dead, c.stopObstacle("a", 4), c.stopObstacle("d", 4))
 		}
 	}
 }

@@ -17,7 +17,7 @@ type CopyWait struct {
 // census or be replaced. So a group without a report counts as lacking a copy, until it seems to have no leader for good.
 func (w *CopyWait) Reason(c *Census, id string, now time.Time) string {
 	why, unreported := c.Lacking(id), make(map[uint32]time.Time)
-	for _, group := range c.serving()[1:] {
+	for _, group := range c.servingGroups()[1:] {
 		if c.layout.Uniform(group) || c.survey.Leader(group) != "" {
 			continue
 		}

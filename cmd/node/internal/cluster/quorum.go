@@ -44,8 +44,8 @@ func (c *Census) quorumNeeds(id string) string {
 	withHeld := *c
 	withHeld.unavailable = maps.Clone(c.unavailable)
 	maps.DeleteFunc(withHeld.unavailable, func(node, _ string) bool { return c.survey.held[node] })
-	for _, group := range c.serving() {
-		if why := withHeld.obstacle(id, group); why != "" && c.votes(id, group) && c.majorityRuns(group) {
+	for _, group := range c.servingGroups() {
+		if why := withHeld.stopObstacle(id, group); why != "" && c.isVoter(id, group) && c.majorityRuns(group) {
 			return why
 		}
 	}
