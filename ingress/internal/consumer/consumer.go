@@ -79,7 +79,7 @@ func (c *consumer) config() deliver.Config {
 	return cfg
 }
 
-// inactiveThreshold returns how long the consumer may be unused before it is deleted. An ephemeral consumer always has a limit.
+// inactiveThreshold returns how long the consumer may be unused before it is deleted. An ephemeral one always has a limit.
 func (c *consumer) inactiveThreshold() time.Duration {
 	if c.cfg.InactiveThreshold <= 0 && !c.cfg.IsDurable() {
 		return jsapi.DefaultInactiveThreshold
@@ -109,9 +109,9 @@ func (c *consumer) Due(now int64) {
 	c.afterCall(e, c.machine.Tick(e.actions[:0], now))
 }
 
-// syncMachine updates the machine if the clock was corrected, the retention has changed or the stream's first sequence has moved.
-// It is called when the consumer has work to do. Calling it at each such change would cost a step for every consumer of
-// the stream.
+// syncMachine updates the machine if the clock was corrected, the retention has changed or the stream's first sequence has
+// moved. It is called when the consumer has work to do. Calling it at each such change would cost a step for every consumer
+// of the stream.
 func (c *consumer) syncMachine(e *Scheduler) {
 	if t := e.Clock.Timeline(); t != c.timeline { // a jump of the clock is no inactivity, and a pause ends by wall time
 		c.timeline = t
@@ -154,8 +154,8 @@ func (c *consumer) useConfig(p *plan.Planner, cfg *jsapi.ConsumerConfig) {
 	c.afterCall(st.scheduler, nil)
 }
 
-// undoCreate removes a consumer whose creation was never applied. The consumer that it was to replace gets the name back, and
-// is returned.
+// undoCreate removes a consumer whose creation was never applied. The consumer that it was to replace gets the name back,
+// and is returned.
 func (c *consumer) undoCreate() *consumer {
 	e := c.set.scheduler
 	c.afterCall(e, c.machine.LeadershipChange(e.actions[:0])) // its workers will pull again
@@ -230,15 +230,15 @@ func (c *consumer) runActions(e *Scheduler, actions []deliver.Action) {
 	}
 }
 
-// gatherNow writes the consumer's changes into the open envelope, and registers it to be notified of that envelope's outcome.
+// gatherNow calls writeChanges, and registers the consumer to be notified of the envelope's outcome.
 func (c *consumer) gatherNow(e *Scheduler, envelopeNumber uint64) {
 	if c.writeChanges(e, envelopeNumber) {
 		e.gathered[envelopeNumber] = append(e.gathered[envelopeNumber], c)
 	}
 }
 
-// writeChanges writes the consumer's changes into the open envelope, and returns false if there are none. It writes nothing once
-// the removal of the consumer or its stream is planned, because those rows would never be deleted.
+// writeChanges writes the consumer's changes into the open envelope, and returns false if there are none. It writes nothing
+// once the removal of the consumer or its stream is planned, because those rows would never be deleted.
 func (c *consumer) writeChanges(e *Scheduler, envelopeNumber uint64) bool {
 	if c.gone || c.set.Gone || c.reset != nil {
 		return false

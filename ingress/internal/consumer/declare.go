@@ -113,7 +113,9 @@ func (o *declareOp) ensureService(p *plan.Planner, settings *jsapi.ConsumerConfi
 
 // put plans a consumer as CONSUMER.CREATE would. It lowers max_ack_pending to what the limits allow.
 func (o *declareOp) put(p *plan.Planner, cfg *jsapi.ConsumerConfig) (*consumer, *jsapi.Error) {
-	op := &createConsumerOp{set: o.set, ac: o.ac, req: &jsapi.CreateConsumerRequest{Config: *cfg}, created: o.set.scheduler.Wall()}
+	op := &createConsumerOp{
+		set: o.set, ac: o.ac, req: &jsapi.CreateConsumerRequest{Config: *cfg}, created: o.set.scheduler.Wall(),
+	}
 	op.req.Config.Name = cfg.Durable
 	op.Plan(p)
 	if jsapi.IsCode(op.err, jsapi.CodeConsumerMaxPendingAckExcess) {

@@ -15,7 +15,8 @@ func (st *Set) Import(ac *api.Call, source string, c *jsapi.ImportConsumer) {
 		return
 	}
 	start := &record.ConsumerState{Next: c.NextSeq, SkipTo: c.LastValuesTo}
-	st.SubmitCall(&createConsumerOp{set: st, ac: ac, req: req, created: st.scheduler.Wall(), found: start, source: source}, ac)
+	op := &createConsumerOp{set: st, ac: ac, req: req, created: st.scheduler.Wall(), found: start, source: source}
+	st.SubmitCall(op, ac)
 }
 
 // Empty reports whether the stream has no consumer, neither planned nor applied.

@@ -84,7 +84,8 @@ func (st *Set) sorted() []*consumer {
 			return cmp.Compare(a.cfg.Name, b.cfg.Name)
 		})
 	}
-	return slices.DeleteFunc(slices.Clone(st.byName), func(c *consumer) bool { return c.appliedCfg == nil || c.appliedCfg.Direct })
+	unlisted := func(c *consumer) bool { return c.appliedCfg == nil || c.appliedCfg.Direct }
+	return slices.DeleteFunc(slices.Clone(st.byName), unlisted)
 }
 
 func (e *Scheduler) consumerNames(st *Set, ac *api.Call) {

@@ -116,8 +116,8 @@ func (st *Set) DefaultJobs() Jobs { //nolint:ireturn // only package jobqueue kn
 	return nil
 }
 
-// consumerFor returns the consumer of a job queue whose filters match a subject, or else the default one, or nil. The filters
-// of the consumers are disjoint.
+// consumerFor returns the consumer of a job queue whose filters match a subject, or else the default one, or nil. The
+// filters of the consumers are disjoint.
 func (st *Set) consumerFor(subject string) (found *consumer) {
 	st.match.each(subject, func(c *consumer) { // those with filters come last
 		if !c.gone {

@@ -12,7 +12,8 @@ func (st *Set) Settled() bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(st.scheduler.dirty, own) && st.scheduler.Planner.Settled(^st.Row.ID) // the lane of a job queue's operations
+	jobLane := ^st.Row.ID // the lane of a job queue's operations
+	return !slices.ContainsFunc(st.scheduler.dirty, own) && st.scheduler.Planner.Settled(jobLane)
 }
 
 // Resume lets the consumers deliver again after their stream was paused.

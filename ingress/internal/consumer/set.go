@@ -67,7 +67,8 @@ type Set struct {
 // NewSet returns the set of a stream. It is empty until Load.
 func (e *Scheduler) NewSet(st *leader.Stream, out Sender) *Set {
 	return &Set{
-		Stream: st, scheduler: e, out: out, consumers: make(map[string]*consumer), byID: make(map[record.ConsumerID]*consumer),
+		Stream: st, scheduler: e, out: out,
+		consumers: make(map[string]*consumer), byID: make(map[record.ConsumerID]*consumer),
 	}
 }
 

@@ -100,8 +100,8 @@ func (mgr *Manager) Leaving(key directory.Key) (group uint32, found bool) {
 	return group, found
 }
 
-// expireParked runs periodically during the departure, and thereby causes a turn. It moves the parked publishes that have timed out
-// to limbo. They wait that long only if the outcome of the move's commit is unknown.
+// expireParked runs periodically during the departure, and thereby causes a turn. It moves the parked publishes that have
+// timed out to limbo. They wait that long only if the outcome of the move's commit is unknown.
 func (d *departure) expireParked() {
 	e := d.transit.e
 	if d.transit.departure != d {

@@ -174,7 +174,8 @@ func (c *Census) Lacking(id string) string {
 	for _, group := range c.servingGroups()[1:] {
 		after := membership.Disk{Used: disk.Used + c.survey.Size(group), Free: disk.Free - c.survey.Size(group)}
 		fits := disk == (membership.Disk{}) || after.Use() <= repairDiskUse || c.layout.Placement(group).Has(id)
-		if !c.layout.Uniform(group) && c.survey.Leader(group) != "" && !c.isVoter(id, group) && fits && c.missingCopies(group) > 0 {
+		if !c.layout.Uniform(group) && c.survey.Leader(group) != "" && !c.isVoter(id, group) && fits &&
+			c.missingCopies(group) > 0 {
 			return fmt.Sprintf("group %d lacks a copy", group) + c.describeProgress(group)
 		}
 	}
