@@ -147,6 +147,10 @@ func invalidf(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrInvalid, fmt.Errorf(format, args...))
 }
 
+func rejectedf(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrRejected, fmt.Sprintf(format, args...))
+}
+
 // The consequences of a call without an answer.
 const (
 	mayHaveEffect   = "the request may have taken effect"

@@ -199,7 +199,7 @@ func (q *Queue) list(ctx context.Context, f Filter, visit func(job *listedJob, t
 // Redrive gives the dead jobs of a task new attempts, or those of all tasks if it is empty. It skips those whose failure was
 // handled, or whose ID or unique name another job has.
 func (q *Queue) Redrive(ctx context.Context, task string) (redriven, skipped int, err error) {
-	var reply struct{ Redriven, Skipped int }
+	var reply redriveReply
 	err = q.call(ctx, "REDRIVE", apiRequest{Task: task, hold: longRequest}, &reply)
 	return reply.Redriven, reply.Skipped, err
 }

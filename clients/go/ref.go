@@ -299,6 +299,7 @@ type jobInfo struct {
 
 	Unread  map[string]int
 	Journal journalPage
+	DeadSeq uint64 `json:"dead_seq"` // the sequence of its dead letter, or 0
 	For     uint64 // the sequence by which a shared request has named the job
 }
 

@@ -314,6 +314,8 @@ func (m *memory) members(job *memoryJob) []member {
 func (m *memory) describe(job *memoryJob) *jobInfo {
 	info := job.jobInfo
 	switch {
+	case info.State == stateDead:
+		info.DeadSeq = job.Seq
 	case info.State != "":
 	case job.Key != "" && slices.ContainsFunc(m.open, func(other *memoryJob) bool {
 		return other.Seq < job.Seq && other.queue == job.queue && other.Tenant == job.Tenant && other.Key == job.Key

@@ -23,7 +23,7 @@ func (q memoryQueue) answer(verb string, request *apiRequest) (any, error) {
 	case verb == "CONFIGURE":
 		return nil, q.configure(request)
 	case verb == "REDRIVE":
-		return q.redrive(request.Task), nil
+		return q.redrive(request), nil
 	case verb == "BULK":
 		for _, seq := range slices.Backward(request.Seqs) {
 			job := q.jobs[seq-1]
@@ -69,8 +69,8 @@ func (q memoryQueue) selectJobs(request *apiRequest) (jobs []*memoryJob) {
 	meets := func(condition, value string) bool { return condition == "" || condition == value }
 	for _, job := range q.jobs {
 		inView := job.ended() == (request.View == viewEnded) && (request.View != viewPending || job.State == "")
-		if job.queue == q.name && inView && !job.letterDeleted && meets(request.Task, job.task) &&
-			meets(request.Tenant, job.Tenant) && meets(request.State, q.describe(job).State) {
+		if job.queue == q.name && inView && !job.letterDeleted && job.Seq >= uint64(request.From) &&
+			meets(request.Task, job.task) && meets(request.Tenant, job.Tenant) && meets(request.State, q.describe(job).State) {
 			jobs = append(jobs, job)
 		}
 	}
@@ -104,19 +104,37 @@ func (q memoryQueue) listSchedules() (found page) {
 	return found
 }
 
-func (q memoryQueue) redrive(task string) (counts struct{ Redriven, Skipped int }) {
-	for _, job := range q.letters(task) {
-		named := q.find(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
-		if named != nil && !named.ended() || q.holder(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil ||
-			slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failed == job }) {
-			counts.Skipped++
+func (q memoryQueue) redrive(request *apiRequest) redriveReply {
+	reply := redriveReply{SkippedFor: map[string]int{}}
+	for _, job := range q.letters(request.Task) {
+		if request.Seq != 0 && request.Seq != job.Seq {
 			continue
 		}
-		counts.Redriven++
-		job.State, job.Reason, job.Ended, job.Due, job.Attempts, job.forgiven = "", "", time.Time{}, q.now, 0, 0
-		if q.open = append(q.open, job); len(job.lines) > 0 {
+		if reason := q.reasonToSkip(job); reason != "" {
+			reply.Skipped++
+			reply.SkippedFor[reason]++
+			continue
+		}
+		reply.Redriven++
+		job.State, job.Reason = "", ""
+		job.Ended, job.Due = time.Time{}, q.now
+		job.Attempts, job.forgiven = 0, 0
+		q.open = append(q.open, job)
+		if len(job.lines) > 0 {
 			job.appendLine(q.now, (&journalEntry{Kind: kindRedrive}).format())
 		}
 	}
-	return counts
+	return reply
+}
+
+// reasonToSkip returns why a dead job cannot be redriven, or "".
+func (q memoryQueue) reasonToSkip(job *memoryJob) string {
+	sameID := q.find(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
+	switch {
+	case slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failed == job }):
+		return skippedFailureTask
+	case sameID != nil && !sameID.ended(), q.holder(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil:
+		return skippedDuplicate
+	}
+	return ""
 }

@@ -23,10 +23,6 @@ const (
 	testMaxMessages = 1000
 )
 
-func rejectedf(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", ErrRejected, fmt.Sprintf(format, args...))
-}
-
 func isBadName(name string) bool { return name == "" || len(name) > maxName }
 
 func isSpan(text string, least time.Duration) bool {

@@ -180,6 +180,8 @@ func control(ctx context.Context, job *rawRef, c *command) (any, error) {
 		return nil, job.Cancel(ctx)
 	case "run_now":
 		return nil, job.RunNow(ctx)
+	case "redrive":
+		return nil, job.Redrive(ctx)
 	case "signal":
 		duplicate, err := job.SendSignal(ctx, c.Name, c.Value)
 		return object{"duplicate": duplicate}, err

@@ -1,0 +1,122 @@
+package holdfast
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Redrive gives a dead job new attempts. The job keeps its ID, and a workflow continues after its saved steps. It gets a new
+// sequence, but every Ref follows it, so [Ref.Result] then waits for the new outcome.
+//
+// The error is [ErrRejected] if the job is not dead, if its dead letter was deleted or has expired, or if [Queue.Redrive]
+// would skip it. The call needs Holdfast 0.5.0, and the permissions of [Queue.Jobs] and [Queue.Redrive].
+func (r *Ref[A, R]) Redrive(ctx context.Context) error {
+	var job jobInfo
+	if err := r.call(ctx, "INFO", apiRequest{}, &job); err != nil {
+		return err
+	}
+	return r.client.Queue(r.task.template.Queue).redriveJob(ctx, &job)
+}
+
+// A redriveNotReadyError is a rejection that is likely to end soon, so the redrive is tried again.
+type redriveNotReadyError struct{ error }
+
+// redriveJob retries a redrive for the time of the request timeout. It also succeeds if another request has redriven the job
+// meanwhile, which may be an earlier try whose reply was lost.
+func (q *Queue) redriveJob(ctx context.Context, job *jobInfo) error {
+	seq := job.Seq
+	deadline := time.Now().Add(q.client.requestTimeout)
+	for try := 0; ; try++ {
+		redriven, err := q.tryRedrive(ctx, job)
+		var notReady redriveNotReadyError
+		retry := errors.As(err, &notReady)
+		switch {
+		case retry && time.Now().After(deadline):
+			return notReady.error
+		case retry:
+			sleep(ctx, backoff(try)) // if ctx ends, the next request fails
+		case redriven, err != nil:
+			return err
+		}
+		job = &jobInfo{}
+		if err := q.client.call(ctx, "INFO", q.name, &apiRequest{Seq: seq, Follow: true}, job); err != nil {
+			return err
+		}
+		if job.Seq != seq {
+			return nil
+		}
+		if !retry {
+			return rejectedf("job %d of queue %s has no dead letter: it was deleted or has expired; enqueue the job again",
+				seq, q.name)
+		}
+	}
+}
+
+// tryRedrive asks the server once to redrive a job's dead letter. It returns false and no error if there is no such letter.
+func (q *Queue) tryRedrive(ctx context.Context, job *jobInfo) (redriven bool, err error) {
+	name := fmt.Sprintf("job %d of queue %s", job.Seq, q.name)
+	switch {
+	case job.State != stateDead:
+		return false, rejectedf("%s is %s, not dead; only a dead job can be redriven", name, job.State)
+	case job.DeadSeq == 0 && job.Ended.IsZero(): // a job is dead shortly before its letter is stored
+		return false, redriveNotReadyError{
+			rejectedf(`%s has not reached the dead-letter stream; "holdfast queue info %s" says why`, name, q.name),
+		}
+	}
+	if exists, err := q.hasDeadLetter(ctx, job); !exists {
+		return false, err
+	}
+	var reply redriveReply
+	err = q.call(ctx, "REDRIVE", apiRequest{Seq: job.DeadSeq}, &reply)
+	switch {
+	case errors.Is(err, ErrRejected) && strings.Contains(err.Error(), "another redrive of"): // a queue runs one at a time
+		return false, redriveNotReadyError{err}
+	case err == nil && reply.Redriven == 0 && reply.Skipped > 0:
+		return false, rejectedf(`%s was not redriven: %s; "holdfast queue redrive %s --seq %d" names the remedy`,
+			name, reply.skipCause(), q.name, job.DeadSeq)
+	}
+	return reply.Redriven > 0, err
+}
+
+// hasDeadLetter reports whether the letter at the job's DeadSeq exists and belongs to the job. A dead-letter stream that was
+// deleted and created again may have given that sequence to another job's letter.
+func (q *Queue) hasDeadLetter(ctx context.Context, job *jobInfo) (bool, error) {
+	if job.DeadSeq == 0 {
+		return false, nil
+	}
+	var found page
+	request := apiRequest{View: viewEnded, State: stateDead, From: int(job.DeadSeq), Limit: 1}
+	if err := q.call(ctx, "LIST", request, &found); err != nil {
+		return false, err
+	}
+	return len(found.Jobs) > 0 && found.Jobs[0].Seq == job.Seq && found.Jobs[0].DeadSeq == job.DeadSeq, nil
+}
+
+// The reasons for which a redrive skips a dead letter.
+const (
+	skippedDuplicate   = "duplicate"
+	skippedFailureTask = "failure_task"
+	skippedHandled     = "handled"
+)
+
+type redriveReply struct {
+	Redriven, Skipped int
+	SkippedFor        map[string]int `json:"skipped_for"`
+}
+
+// skipCause explains why the only letter of a request was skipped.
+func (r *redriveReply) skipCause() string {
+	causes := map[string]string{
+		skippedDuplicate:   "another job has its ID or unique name",
+		skippedFailureTask: "its failure task may have undone its steps",
+		skippedHandled:     "its parent has handled the failure",
+	}
+	for reason := range r.SkippedFor {
+		return cmp.Or(causes[reason], reason)
+	}
+	return "the queue did not accept it"
+}

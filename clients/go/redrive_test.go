@@ -1,0 +1,63 @@
+package holdfast
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// The shared suite has the cases that a server produces on demand.
+func TestRedriveThroughRacesAndOldServers(t *testing.T) {
+	const (
+		unmoved = `INFO {"seq":7,"state":"dead"}`
+		dead    = `INFO {"seq":7,"state":"dead","dead_seq":3}`
+		listed  = `LIST {"jobs":[{"seq":7,"dead_seq":3}]}`
+		busy    = `REDRIVE {"error":{"err_code":10003,"description":"another redrive of Q is running"}}`
+		done    = `REDRIVE {"redriven":1}`
+	)
+	for name, test := range map[string]struct {
+		replies []string // each with the verb of its request; the last one is repeated
+		want    error
+		text    string
+	}{
+		"letter is stored late": {replies: []string{unmoved, unmoved, dead, listed, done}},
+		"another redrive runs":  {replies: []string{dead, listed, busy, dead, listed, done}},
+		"already redriven":      {replies: []string{dead, listed, `REDRIVE {}`, `INFO {"seq":9,"state":"ready"}`}},
+		"letter is never stored": {
+			[]string{unmoved}, ErrRejected, "job 7 of queue Q has not reached the dead-letter stream",
+		},
+		"letter has expired": {[]string{dead, listed, `REDRIVE {}`, dead}, ErrRejected, "has no dead letter"},
+		"unknown reason": {
+			[]string{dead, listed, `REDRIVE {"skipped":1,"skipped_for":{"new":1}}`},
+			ErrRejected, `not redriven: new; "holdfast queue redrive Q --seq 3"`,
+		},
+		"old server": {
+			[]string{dead, `LIST {"error":{"err_code":10003,"description":"invalid \"view\""}}`}, ErrTooOld, "0.5.0",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFake(t, func(t *testing.T, s *fakeServer, client *Client) {
+				requests := 0
+				s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
+					verb, reply, _ := strings.Cut(test.replies[min(requests, len(test.replies)-1)], " ")
+					requests++
+					if !strings.HasSuffix(m.Subject, "."+verb+".Q") || verb == "REDRIVE" && string(m.Data) != `{"seq":3}` {
+						t.Errorf("request %d is %s %s, want %s", requests, m.Subject, m.Data, verb)
+					}
+					return text(reply), nil
+				}
+				start := time.Now()
+				err := numberTask.BySeq(client, 7).Redrive(t.Context())
+				equal(t, time.Since(start) < defaultRequestTimeout+time.Second, true)
+				if test.want != nil {
+					wantError(t, err, test.want, test.text)
+					return
+				}
+				equal(t, err, nil)
+				equal(t, requests, len(test.replies))
+			})
+		})
+	}
+}
