@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// abandonAfter is how long a handler gets to return after it was told to stop.
+	// abandonAfter is how long a handler gets to return after its context has ended.
 	abandonAfter = 15 * time.Second
 	// minAbandoned is how many abandoned handlers a worker with few slots tolerates.
 	minAbandoned = 10
@@ -17,11 +17,11 @@ const (
 	giveUpAfter = time.Minute
 )
 
-// errHung fails the attempt of a handler that keeps its slot. It stands for the error that the handler has not returned.
+// errHung fails the attempt of a hung handler that keeps its slot. Its text follows "the handler returned: ".
 var errHung = errors.New("nothing, although it was told to stop; it still uses a slot of the worker")
 
-// ignoresStop reports whether the job's handler has had its time to return. An outage never makes that so: a lease that
-// merely cannot be renewed may still be valid, and a step cannot return before the server answers.
+// ignoresStop reports whether the handler still runs abandonAfter after its timeout or the revocation of its lease. An outage
+// does not count: a lease that cannot be renewed may still be valid, and a step cannot return before the server answers.
 func (j *Job) ignoresStop(now time.Time) bool {
 	l := &j.lease
 	if l.stopped.IsZero() || l.saving.Load() {
@@ -71,7 +71,8 @@ func (w *worker) setAbandoned(jobs []*Job) {
 	w.health.abandoned.set(err)
 }
 
-// giveUpIfHung ends a worker that will not recover. A handler that ignores a cancellation may return until its timeout.
+// abortIfHung stops a worker that has been at its limit of abandoned handlers for giveUpAfter. It counts only the handlers
+// that are past their timeouts, because one that ignores a cancellation may still return before then.
 func (w *worker) giveUpIfHung(now time.Time) {
 	err := w.health.abandoned.failureFor(giveUpAfter)
 	if err == nil {

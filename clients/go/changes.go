@@ -31,8 +31,8 @@ func (t *Task[A, R]) encodeArgs(c *Client, args *A) ([]byte, error) {
 	return data, nil
 }
 
-// encodeValue returns the JSON of a task's result, step, signal or message, which what names. Only a strict test client
-// rejects one that JSON changes: a job must not die, and repeat its work, for the form of a value.
+// encodeValue returns the JSON of a task's result, step, signal or message. The parameter what names it in a warning. Only a
+// strict test client rejects a value that JSON changes, because a job must not fail and repeat its work for that reason.
 func (c *Client) encodeValue(task *Request, what string, value any) ([]byte, error) {
 	data, changed, err := encode(value)
 	switch {
@@ -49,6 +49,7 @@ func (j *Job) encodeStep(name string, value any) ([]byte, error) {
 	return j.client.encodeValue(j.handler.task, "the value of step "+name, value)
 }
 
+// errForChange returns the error that rejects a value which JSON would change.
 func (c *Client) rejection(changed *change) error {
 	if c.strict {
 		return changed.explain()
@@ -63,7 +64,7 @@ func (c *Client) warnOfChange(task *Request, what string, changed *change) {
 	}
 }
 
-// A change is a part of a value that does not arrive as it was sent.
+// A jsonChange is a part of a value that encoding/json silently alters or drops.
 type change struct {
 	// path leads from the value to the part, as in .Items[2].Name.
 	path         string
@@ -78,7 +79,7 @@ func (c *change) explain() error {
 	return fmt.Errorf("at %s, %w", c.path, c.cause)
 }
 
-// encode returns the JSON of a value, and what encoding/json has silently changed, if anything.
+// encodeAndInspect returns the JSON of a value, and the change that the encoding has made to it, or nil.
 func encode(value any) ([]byte, *change, error) {
 	data, err := json.Marshal(value)
 	// Each change leaves one of these traces, so most values need no inspection.
@@ -149,7 +150,8 @@ func changeOfStruct(v reflect.Value) *change {
 	return &change{cause: err, losesContent: true}
 }
 
-// holdsNoData reports whether a type is one that travels beside a job's data, such as an error, a lock or a logger.
+// holdsNoData reports whether values of a type are no part of a job's data, like errors, locks and loggers. Losing their
+// content is only worth a warning.
 func holdsNoData(t reflect.Type) bool {
 	return implements[error](t) || t.PkgPath() == "sync" && implements[sync.Locker](t) ||
 		slices.Contains([]string{"context", "database/sql", "log", "log/slog"}, t.PkgPath())

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// defaultRequestTimeout covers an election.
+// defaultRequestTimeout is long enough for a leader election.
 const defaultRequestTimeout = 15 * time.Second
 
 // A Client enqueues and runs jobs. It is safe for concurrent use; share one, because concurrent enqueues then share
@@ -40,9 +40,9 @@ type Client struct {
 
 func (c *Client) isTestClient() bool { return c.conn.transport == nil }
 
-// A backend stores jobs: it is a server, or the memory of a [TestClient].
+// A backend stores jobs and serves the job API. It is a publisher, which uses a server, or the memory of a [TestClient].
 type backend interface {
-	// publish sets the seq or the err of each job. All have the same subject.
+	// publish stores jobs that all have the same subject. It sets the seq or the err field of each.
 	publish(ctx context.Context, jobs []*Request)
 	// call sends one request of the job API, and decodes its reply.
 	call(ctx context.Context, verb, queue string, request *apiRequest, reply any) error
@@ -63,6 +63,7 @@ func New(nc *nats.Conn, options ...ClientOption) *Client {
 	return c
 }
 
+// newClientOn returns a client that uses a transport. Invalid options fail each later call, because New returns no error.
 func connect(t transport, options []ClientOption) *Client {
 	c := newClient(options)
 	c.attach(t)
@@ -138,7 +139,7 @@ type Middleware struct {
 	Run func(ctx context.Context, job *Job, next func(context.Context) error) error
 }
 
-// wrap calls next inside the functions that pick takes from the middleware.
+// runMiddleware calls next inside the middleware's hooks of one kind, which pick selects. The first hook is the outermost.
 func wrap[T any](ctx context.Context, middleware []Middleware, pick func(Middleware) hook[T], value T,
 	next func(context.Context) error,
 ) error {
@@ -165,7 +166,8 @@ func (c *Client) log() *slog.Logger {
 	return slog.Default()
 }
 
-// call repeats a request of the job API through leader changes.
+// callAPI sends a request of the job API, and retries it after temporary failures, such as a leader change. A request that
+// carries the application's data first waits for the upload window, and that time does not count towards its timeout.
 func (c *Client) call(ctx context.Context, verb, queue string, request *apiRequest, reply any) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
@@ -190,7 +192,7 @@ func (c *Client) call(ctx context.Context, verb, queue string, request *apiReque
 	}
 }
 
-// unconfirmed returns the error of a call that ended without an answer. last is the failure of its last try.
+// errUnconfirmed returns the error of a call that ended without an answer. last is the failure of its last try.
 func (c *Client) unconfirmed(ctx context.Context, consequence string, last error) error {
 	return unconfirmedError{limit: c.requestTimeout, consequence: consequence, last: last, ended: ctx.Err()}
 }

@@ -5,18 +5,19 @@ import (
 	"sync"
 )
 
-// maxInFlight is how many messages of one subject may wait for their answers. Further entries gather meanwhile.
+// maxInFlight is how many messages of one subject may wait for their answers. Further entries accumulate meanwhile.
 const maxInFlight = 3
 
-// An entry is one or more jobs, or a reply.
+// A coalescable is an entry of a coalesced message: a part with one or more jobs, or a worker's reply.
 type entry interface {
 	// measure returns the number of jobs or replies, and their size in a message.
 	measure() (count, bytes int)
 }
 
-// A coalescer puts the entries that are waiting anyway into one message. It has no timer, and no goroutine while idle.
+// A coalescer combines the entries that are already waiting into one message; it has no timer that waits for more. It starts
+// up to maxInFlight goroutines, the senders, and has none while it is idle.
 type coalescer[T entry] struct {
-	// limit returns up to which size entries share a message.
+	// limit returns the maximum size of a message with several entries.
 	limit func() int
 	// send sends entries that fit one message, and returns when it has finished with them.
 	send func([]T)
@@ -55,6 +56,7 @@ func (c *coalescer[T]) aboutToSend() bool {
 	return c.gathering
 }
 
+// startSender starts a sender if entries are waiting and no sender is about to take them. The caller holds c.mu.
 func (c *coalescer[T]) startSender() {
 	if len(c.waiting) > 0 && !c.gathering && c.senders < maxInFlight {
 		c.senders++
@@ -77,7 +79,8 @@ func (c *coalescer[T]) run() {
 	}
 }
 
-// take removes the entries of one message. If there are none, the sender ends; last says whether it was the only one.
+// takeEntries removes the entries for one message. If there are none, the calling sender must exit, and last reports whether
+// it was the only sender.
 func (c *coalescer[T]) take(limit int) (entries []T, last bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// decodeCheckOf returns a function that rejects the JSON of a value in a field such as a fmt.Stringer, for which a decoder
-// knows no type. It costs nothing unless T has such a field.
+// decodeCheckOf returns a function that checks whether the JSON of a T can be decoded again. That fails for a value in a
+// field of an interface type, such as fmt.Stringer. The check costs nothing unless T has such a field.
 func decodeCheckOf[T any]() func([]byte) error {
 	t := reflect.TypeFor[T]()
 	suspect := t.Kind() != reflect.Interface && holdsInterface(t, 1, map[reflect.Type]bool{})
@@ -29,7 +29,8 @@ func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
-// A selector leads from a value to one of its elements. The zero value leads through a pointer or an interface.
+// A selector is one step of a path into a value: a field, a map key or a list position. The zero value stands for the
+// step through a pointer or an interface.
 type selector struct {
 	field    string
 	key      reflect.Value
@@ -48,7 +49,7 @@ func (s selector) String() string {
 	return ""
 }
 
-// eachElement visits what a pointer, an interface, a list or a struct contributes to JSON.
+// eachElement visits the elements of a pointer, an interface, a list or a struct that encoding/json would encode.
 func eachElement(v reflect.Value, visit func(reflect.Value, selector)) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
@@ -90,7 +91,7 @@ func decode[T any](data []byte) (T, error) {
 	return value, err
 }
 
-// largeIntegerHint explains the panic of a handler that takes every number in an any for a float64.
+// largeIntegerHint returns an explanation if a handler panicked because it asserted that a large integer is a float64.
 func largeIntegerHint(panicked any) string {
 	if err, ok := panicked.(*runtime.TypeAssertionError); ok && (strings.HasSuffix(err.Error(), "is int64, not float64") ||
 		strings.HasSuffix(err.Error(), "is json.Number, not float64")) && !restores(compatLargeIntegers) {
@@ -99,7 +100,7 @@ func largeIntegerHint(panicked any) string {
 	return ""
 }
 
-// hasLongNumber reports whether data has more digits in a row than a float64 always holds.
+// hasLongNumber reports whether data has 16 digits in a row, which a float64 may not represent exactly.
 func hasLongNumber(data []byte) bool {
 	const length = 16
 	for end := length; end <= len(data); {
@@ -115,7 +116,7 @@ func hasLongNumber(data []byte) bool {
 	return false
 }
 
-// holdsInterface reports whether the JSON of t may go into an interface with at least so many methods.
+// holdsInterface reports whether t is or contains an interface type with at least the given number of methods.
 func holdsInterface(t reflect.Type, methods int, seen map[reflect.Type]bool) bool {
 	if seen[t] {
 		return false
@@ -152,7 +153,7 @@ func convertNumbers(v reflect.Value) {
 	}
 }
 
-// exactNumber returns the usual float64, unless that would change an integer.
+// exactNumber converts a JSON number to a float64. If that would round an integer, it returns an int64 or a json.Number.
 func exactNumber(text string) any {
 	float, err := strconv.ParseFloat(text, 64)
 	same := err == nil && (strings.ContainsAny(text, ".eE") || strconv.FormatFloat(float, 'f', -1, 64) == text)

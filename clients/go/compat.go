@@ -19,7 +19,7 @@ var compatNames = []string{ //nolint:gochecknoglobals // a constant list
 	compatLargeIntegers, "nats-variables", "outages", "span-names", "supervisor", compatValues,
 }
 
-// restores reports whether HOLDFAST_COMPAT selects a name.
+// compatEnabled reports whether HOLDFAST_COMPAT selects the old behaviour with this name.
 func restores(name string) bool { return slices.Contains(selectedNames(), name) }
 
 // checkCompat returns an error if HOLDFAST_COMPAT has an unknown name.

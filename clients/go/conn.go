@@ -18,9 +18,9 @@ import (
 const (
 	// answerTimeout is how long a request that has reached the server waits for its answer before it is sent again.
 	answerTimeout = 2 * time.Second
-	// watchAfter is when a request without an answer starts to look for the cause.
+	// watchAfter is how long a request waits for its answer before watchRequest starts to check why there is none.
 	watchAfter = 50 * time.Millisecond
-	// maxPacked is the most that entries are coalesced to. It fits the default limit of a node behind another NATS server.
+	// maxPacked is the maximum size of a coalesced message. It fits the default limit of a node behind another NATS server.
 	maxPacked = 1<<20 - headerRoom
 	apiPrefix = "$JS.API."
 	// headerRoom is the part of max_payload that is left for the headers of a coalesced message.
@@ -37,13 +37,13 @@ func (connectionError) Unwrap() error { return errTransient }
 // errDisconnected means that nothing was written.
 const errDisconnected = connectionError("the NATS connection is down")
 
-// conn sends requests to a server.
+// A conn sends requests to a server over a transport. It limits the bytes in flight, and detects a frozen connection.
 type conn struct {
 	transport
 
-	// api is the prefix of the API's subjects, with the JetStream domain.
+	// api is the prefix of the API's subjects, including the JetStream domain.
 	api string
-	// invalid is the error of the client's options, which fails each use.
+	// optionsErr is the error of invalid client options. Every call returns it.
 	invalid       error
 	window        window
 	pinger        pinger
@@ -61,12 +61,12 @@ func (c *conn) bodyLimit() int {
 	return int(limit)
 }
 
-// packLimit returns up to which size entries share a message. It never blocks.
+// packLimit returns the maximum size of a message with several entries. It never blocks.
 func (c *conn) packLimit() int {
 	return atMost(min(c.window.size()/2, maxPacked), int(c.lastBodyLimit.Load()))
 }
 
-// ready returns an error unless a message would be sent now. nats.go would keep it until it has reconnected.
+// checkReady returns an error unless a message would be sent now. Otherwise nats.go would buffer it until it has reconnected.
 func (c *conn) ready() error {
 	var err error
 	switch c.Status() {
@@ -129,7 +129,8 @@ func (c *conn) request(ctx context.Context, m *nats.Msg, timeout time.Duration, 
 	return nil, fmt.Errorf("%w: %s: %w", errTransient, m.Subject, err)
 }
 
-// watch returns when a request is denied, has timed out, has lost its connection or has ended.
+// watchRequest returns the cause once a request is denied, has timed out, has lost its connection or has ended. The timeout
+// starts only when a ping has shown that the request has reached the server.
 func (c *conn) watch(ctx context.Context, subject string, earlier error, timeout time.Duration, f *flight) error {
 	if err := c.roundTrip(ctx); err != nil {
 		return err
@@ -148,7 +149,7 @@ func (c *conn) watch(ctx context.Context, subject string, earlier error, timeout
 			return ctx.Err()
 		}
 	}
-	// The answer may be behind a download. nats.go hands it over a little later than the pong that follows it.
+	// The answer may be queued behind a download. nats.go delivers it a little later than the pong that follows it.
 	if err := c.roundTrip(ctx); err != nil {
 		return err
 	}
@@ -166,8 +167,9 @@ func (c *conn) roundTrip(ctx context.Context) error {
 	}
 }
 
-// denied returns an error if the server has denied a publish to subject since the connection's error was earlier, or the
-// subscription for inbox. NATS reports both only to the connection, whose error handler belongs to the application.
+// checkDenied returns an error if the server has denied a publish to subject, or the subscription for inbox. NATS reports
+// both only to the connection, whose error handler belongs to the application, so this reads the connection's last error.
+// earlier is that error from before the publish; if it is unchanged, it is not about this publish.
 func (c *conn) denied(subject, inbox string, earlier error) error {
 	err := c.LastError()
 	if !errors.Is(err, nats.ErrPermissionViolation) {

@@ -82,7 +82,7 @@ func parseServers(list string) ([]*url.URL, error) {
 	return urls, nil
 }
 
-// variables has the NATS_ variables as they were when the client was made.
+// natsVariables has the NATS_ environment variables as they were when the client was created.
 type variables map[string]string
 
 func readVariables() variables {
@@ -136,6 +136,7 @@ func (v variables) apply(o *nats.Options, name string, option func(value string)
 	return nil
 }
 
+// applyLogin sets the credentials from the variables, unless the options already have some.
 func (v variables) applyLogin(o *nats.Options) error {
 	switch {
 	case o.User != "", o.UserInfo != nil, o.Token != "", o.TokenHandler != nil, o.UserJWT != nil, o.Nkey != "":
@@ -156,6 +157,7 @@ func (v variables) applyLogin(o *nats.Options) error {
 	return v.apply(o, "NATS_CREDS", func(file string) nats.Option { return nats.UserCredentials(file) })
 }
 
+// applyTLS sets each TLS setting from its variable, unless the options already have it.
 func (v variables) applyTLS(o *nats.Options) error {
 	first, err := strconv.ParseBool(cmp.Or(v["NATS_TLS_FIRST"], "false"))
 	if err != nil {

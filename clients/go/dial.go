@@ -27,8 +27,8 @@ type dialer struct {
 	origin *url.URL
 }
 
-// leaveAfter is how long a client stays after the notice of lame duck mode. A stopping node sends its last replies and
-// closes the connection sooner.
+// lameDuckDelay is how long a client stays connected after the notice of lame duck mode. A node that is shutting down sends
+// its last replies and closes the connection sooner.
 const leaveAfter = time.Second
 
 // A session is a NATS connection that never reconnects.
@@ -38,17 +38,17 @@ type session struct {
 	server *url.URL
 	socket *socket
 	ended  chan struct{}
-	// advised gets a value leaveAfter after the server has advised its client to leave.
+	// lameDuck gets a value lameDuckDelay after the server has announced lame duck mode.
 	advised chan struct{}
-	// known has the servers as of the latest addition. A node withdraws those that it is cut off from.
+	// knownServers is the server list as of its last addition. A node withdraws the servers that it cannot reach.
 	known atomic.Pointer[[]string]
-	// cause, if set, says more about the end than LastError does.
+	// cause, if set, explains the end of the session better than LastError does.
 	cause atomic.Pointer[error]
 }
 
-// dial tries all configured servers, and then announced ones. Unreachable announced servers take turns, so that they never
-// keep the client from a configured one for long. The server that the client is leaving, if any, comes last: a balancer may
-// lead elsewhere this time. onError gets the errors that do not end the connection.
+// dial tries all configured servers, and then announced ones for about a second. Those are rotated, so that unreachable ones
+// never delay the next try of a configured server for long. The server that the client is leaving, if any, comes last,
+// because a load balancer may choose another node this time. onError gets the errors that do not end the connection.
 func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
 	o, err := d.options()
 	if err != nil {
@@ -93,7 +93,7 @@ func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
 	return nil, joinFailures(failures)
 }
 
-// A loginError says that no server has accepted the client, and that one has refused its credentials.
+// A loginError means that no server has accepted the client, and that at least one has rejected its credentials.
 type loginError struct{ error }
 
 func isLoginFailure(err error) bool {
@@ -111,7 +111,8 @@ func joinFailures(failures []error) error {
 	return errors.New(strings.Join(texts, "; "))
 }
 
-// forAnnounced expects the configured host's certificate from a server that is known only by its address.
+// forAnnounced returns the options for an announced server. If only its IP address is known, they expect the certificate of
+// the configured host.
 func (d *dialer) forAnnounced(o nats.Options, server *url.URL) nats.Options {
 	if net.ParseIP(server.Hostname()) != nil && net.ParseIP(d.origin.Hostname()) == nil {
 		o.TLSConfig = cmp.Or(o.TLSConfig.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
@@ -120,14 +121,16 @@ func (d *dialer) forAnnounced(o nats.Options, server *url.URL) nats.Options {
 	return o
 }
 
-// learnFrom takes the servers that an ended session has announced. Its own server is tried last among its kind.
+// useAnnouncedServers replaces the announced servers with those of an ended session, and moves that session's server to the
+// end of its list.
 func (d *dialer) learnFrom(s *session) {
 	d.announced = d.parseAnnounced(s.Servers())
 	moveToEnd(d.configured, s.server)
 	moveToEnd(d.announced, s.server)
 }
 
-// learnOthers takes the servers that a session's node has lost contact with.
+// useWithdrawnServers replaces the announced servers with those that a session's node has withdrawn. If the node is cut off
+// from its cluster, they are on the other side of the partition.
 func (d *dialer) learnOthers(s *session) {
 	sameSide := s.Servers()
 	isOnSameSide := func(server string) bool { return slices.Contains(sameSide, server) }
@@ -161,8 +164,8 @@ func shuffle(servers []*url.URL) {
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
 }
 
-// connect opens a session with one server. After a failed handshake, nats.go moves on to the servers that it has just heard
-// of, and forgets the cause. Only a second handshake that ignores those servers reveals it.
+// connectTo opens a session with one server. After a failed handshake, nats.go tries the servers that it has just
+// discovered, and discards the cause. Only a second handshake that ignores those servers reveals the cause.
 func (d *dialer) connect(o nats.Options, server *url.URL, onError func(error)) (*session, error) {
 	s, err := d.open(o, server, onError)
 	if !errors.Is(err, errHandshake) {
@@ -178,6 +181,7 @@ func (d *dialer) connect(o nats.Options, server *url.URL, onError func(error)) (
 
 var errHandshake = errors.New("the handshake failed")
 
+// openSession makes one attempt to connect to a server, with the reconnects of nats.go turned off.
 func (d *dialer) open(o nats.Options, server *url.URL, onError func(error)) (*session, error) {
 	sockets := &socketDialer{dialer: o.CustomDialer}
 	if sockets.dialer == nil {
@@ -199,7 +203,7 @@ func (d *dialer) open(o nats.Options, server *url.URL, onError func(error)) (*se
 		return nil, joinFailures(sockets.failures)
 	}
 	if err == nil {
-		// The limits of the account follow the handshake, and so may its refusal.
+		// The server applies the account's limits after the handshake, so it may still reject the client.
 		if err = nc.FlushTimeout(nc.Opts.Timeout); err == nil {
 			s.noteServers(nc)
 			return s, nil
@@ -237,6 +241,7 @@ func (s *session) noteAdvice(*nats.Conn) {
 	})
 }
 
+// handshakeHint returns the likely cause of a failed TLS handshake as a suffix for its error, or "".
 func handshakeHint(err error, s *socket) string {
 	var record tls.RecordHeaderError
 	switch {
@@ -301,7 +306,7 @@ func (d *socketDialer) SkipTLSHandshake() bool {
 	return ok && skipper.SkipTLSHandshake()
 }
 
-// A socket counts the bytes that it receives, which tells a slow download from a frozen connection.
+// A socket counts the bytes that it receives, which distinguishes a slow download from a frozen connection.
 type socket struct {
 	net.Conn
 
@@ -314,7 +319,7 @@ func (s *socket) Read(buffer []byte) (int, error) {
 	return n, err
 }
 
-// Write leaves it to Read to report a connection that the server has closed, because its reason may still be unread.
+// Write hides the error of a connection that the server has closed. Read reports it, after any reason that the server sent.
 func (s *socket) Write(data []byte) (int, error) {
 	n, err := s.Conn.Write(data)
 	if errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) {

@@ -33,6 +33,7 @@ func (b *pullBudget) limit(batch int, now time.Time) int {
 	return pullBytes << b.doublings
 }
 
+// noteDelivery records the mean size of the jobs in a delivery.
 func (b *pullBudget) noteDelivery(jobs []*Job, now time.Time) {
 	bytes := 0
 	for _, job := range jobs {

@@ -14,7 +14,8 @@ import (
 const (
 	// lingerTime is how long a handler with several goroutines must make no durable call before its job is suspended.
 	lingerTime = 20 * time.Millisecond
-	// maxWakes is how often a job is woken for late calls without saving anything. The suspension itself may cause them.
+	// maxWakes is how often in a row a job is woken for a late call without saving an entry. The limit prevents an endless
+	// loop, because the suspension itself may cause such calls.
 	maxWakes = 3
 	// strayStepWait is how long a handler's success waits for the steps that it has left running.
 	strayStepWait = 5 * time.Second
@@ -28,13 +29,13 @@ var (
 
 // An engineHost connects an engine to its job, on a server or in a test client.
 type engineHost interface {
-	// request sends a reply that keeps the lease. If the answer says that the run is over, the error is the cause.
+	// request sends a reply that keeps the lease. If the answer shows that the run is over, the error is the cause.
 	request(body string) (answer string, err error)
-	// release is request for a reply that may end the run. The answer is empty if it has.
+	// release is like request, for a reply that may end the run. The answer is empty if the run has ended.
 	release(body string) (answer string, err error)
 	// wake makes the job ready again after a suspension.
 	wake(body string)
-	// appendLimit returns up to which size entries share an append.
+	// appendLimit returns the maximum size of an append with several entries.
 	appendLimit() int
 	draining() bool
 	warn(err error)
@@ -58,12 +59,14 @@ type engine struct {
 	entered map[string]bool
 	// steps has the names of the entered steps, in order.
 	steps []string
-	// newest is the last outcome of earlier runs, until this run reaches it. Only then are new outcomes progress.
+	// unreachedOutcome names the call with the newest outcome of earlier runs, until this run reaches it. New outcomes count
+	// as progress, which resets the job's attempts, only after that.
 	newest     string
 	progressed bool
-	// lastBegun is the call with the newest entry of earlier runs, until this run reaches it.
+	// unreachedCall names the call with the newest entry of earlier runs, until this run reaches it.
 	lastBegun string
-	// unacted has the failures that the handler has seen, until its next new call. acting is the entry that saves them.
+	// unacted names the failures that the handler has seen since its last new call. If it continues, it has acted on them,
+	// and a redrive must not undo them. actedEntry is the latest entry that saves this.
 	unacted []string
 	acting  *pendingEntry
 
@@ -75,7 +78,7 @@ type engine struct {
 	nextPoll   time.Time
 	suspending bool
 
-	// halted is why no further call may start.
+	// haltCause is the reason why no further call may start, or nil.
 	halted    error
 	suspended bool
 	// unwinding is set once the handler's own goroutine has got ErrSuspended.
@@ -115,7 +118,7 @@ func (e *engine) unlocked(work func()) {
 	work()
 }
 
-// halt rejects all further calls, and returns the first cause of that. It does nothing if cause is nil.
+// halt rejects all further calls, and returns the cause of the first halt. It changes nothing if cause is nil.
 func (e *engine) halt(cause error) error {
 	if e.halted == nil && cause != nil {
 		e.halted = cause
@@ -156,7 +159,7 @@ func (e *engine) explainTimeout(err error) error {
 	return fmt.Errorf("%w; the run timed out outside any durable call, so move slow work and locks into steps", err)
 }
 
-// endRun saves the running steps, and restarts the job if the handler has asked for that.
+// endRun waits until the running steps are saved, and restarts the job if the handler has asked for that.
 func (e *engine) endRun(err error) error {
 	succeeded := err == nil || errors.Is(err, errRestarting)
 	if _ = e.halt(errReturned); succeeded {
@@ -236,7 +239,7 @@ func (e *engine) sendRestart() (err error) {
 	return cmp.Or(err, ErrSuspended)
 }
 
-// wakeJob undoes a suspension that came while a goroutine of the handler had more to do.
+// wakeJob undoes a suspension that happened while a goroutine of the handler was still busy.
 func (e *engine) wakeJob() {
 	if e.woken || len(e.journal.busy) >= maxWakes {
 		return
@@ -249,7 +252,8 @@ func (e *engine) wakeJob() {
 	e.unlocked(func() { e.host.wake("+WAKE " + strconv.FormatInt(busy.Milliseconds()+1, 10)) })
 }
 
-// admit returns an error if no call may start.
+// admitCall returns an error if no call may start. A call that arrives after the suspension wakes the job, unless it comes
+// from the handler's own goroutine while that returns ErrSuspended.
 func (e *engine) admit(from caller) error {
 	e.waitUntil(func() bool { return !e.suspending })
 	if e.suspended && (from != fromHandler || !e.unwinding) {
@@ -261,7 +265,7 @@ func (e *engine) admit(from caller) error {
 	return e.halt(context.Cause(e.ctx))
 }
 
-// actOnFailures saves that the handler has continued after the failures that it has seen.
+// actOnFailures queues an entry which records that the handler has continued after the failures that it has seen.
 func (e *engine) actOnFailures() {
 	if len(e.unacted) == 0 {
 		return
@@ -281,7 +285,7 @@ func (e *engine) noteFailure(name string) {
 	}
 }
 
-// asSuspension returns the error with which a halt reaches the handler.
+// asSuspension makes the cause of a halt match [ErrSuspended], so that the handler returns it.
 func asSuspension(cause error) error {
 	if errors.Is(cause, ErrSuspended) {
 		return cause
@@ -296,12 +300,12 @@ type durableCall struct {
 	callCtx    context.Context //nolint:containedctx // it lasts for one call
 	name, kind string
 	from       caller
-	// innerFailed says that a step inside another has failed. The outer one gets the error, and is retried.
+	// innerFailed is true if this step runs inside another and has failed. The outer step gets the error, and is retried.
 	innerFailed bool
 }
 
-// call runs a durable call. perform holds the lock, and returns nil once the call has a saved outcome. Its error halts
-// the run.
+// runCall runs a durable call, and returns its saved failure, if any. perform is called with the lock held, and returns nil
+// once the call has a saved outcome. An error of perform halts the run.
 func (e *engine) call(ctx context.Context, name, kind string, perform func(*durableCall) error) error {
 	c := &durableCall{engine: e, callCtx: ctx, name: name, kind: kind, from: findCaller()}
 	e.mu.Lock()
@@ -333,6 +337,7 @@ func (c *durableCall) saved() *savedCall {
 	return &saved
 }
 
+// claimName admits the call, and checks that its name is unused in this run and was not saved for another kind of call.
 func (c *durableCall) claimName() error {
 	if err := c.admit(c.from); err != nil {
 		return err
@@ -360,6 +365,7 @@ func (c *durableCall) claimName() error {
 	return err
 }
 
+// whileActive calls perform, and counts the call as active meanwhile.
 func (c *durableCall) whileActive(perform func(*durableCall) error) error {
 	c.active++
 	defer func() {
@@ -378,7 +384,7 @@ func (c *durableCall) whileActive(perform func(*durableCall) error) error {
 	return err
 }
 
-// beginIfNew returns when the call may take effect, which is after the failures before it are saved as acted on.
+// beginIfNew returns once a new call may take effect, which is when the failures before it are saved as acted on.
 func (c *durableCall) beginIfNew() error {
 	if c.saved().State != "" {
 		return nil
@@ -391,8 +397,8 @@ func (c *durableCall) beginIfNew() error {
 	return c.awaitSave(c.acting)
 }
 
-// stopped returns the reason why the call cannot continue, if there is one. A deadline of its context is none, because
-// a later run would have another.
+// stopCause returns the reason why the call cannot continue, or nil. A deadline of the call's context does not stop it,
+// because a later run would have a different deadline.
 func (c *durableCall) stopped() error {
 	cancelled := errors.Is(c.callCtx.Err(), context.Canceled) // first, because the run's context may be the cause
 	if err := c.halt(context.Cause(c.ctx)); err != nil || !cancelled {
@@ -411,8 +417,8 @@ func (c *durableCall) interrupt(cause error) error {
 	return asSuspension(cause)
 }
 
-// awaitEvent blocks until the call has an event, and the outcome is saved if the event is one. If the wait is new, begun
-// is its queued entry.
+// awaitEvent blocks until the wait has an event. If that event is the call's outcome, it also waits until it is saved. If
+// the wait is new, begun is its queued entry.
 func (c *durableCall) awaitEvent(w *openWait, begun *pendingEntry) error {
 	unwatch := context.AfterFunc(c.callCtx, c.broadcast)
 	defer unwatch()

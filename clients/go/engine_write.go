@@ -20,7 +20,7 @@ const (
 	quotaPause = time.Second
 )
 
-// A pendingEntry is on its way to the journal.
+// A pendingEntry is a journal entry that is queued, or whose append has not been answered yet.
 type pendingEntry struct {
 	*journalEntry
 
@@ -41,6 +41,7 @@ type openWait struct {
 	closed         bool
 }
 
+// queueEntry queues an entry for writeLoop. effects are the options that the append must carry for it.
 func (e *engine) queueEntry(entry *journalEntry, effects appendOptions) *pendingEntry {
 	p := &pendingEntry{journalEntry: entry, line: entry.format(), effects: effects}
 	if size := len(p.line) - 1; size > maxEntry {
@@ -68,7 +69,8 @@ func (e *engine) closeWait(w *openWait) {
 	w.closed, e.waits = true, slices.DeleteFunc(e.waits, func(other *openWait) bool { return other == w })
 }
 
-// writeLoop sends one reply at a time, until the run has ended.
+// writeLoop sends one reply at a time, until the run has ended. It appends the pending entries, and polls for the events of
+// the open waits. It asks for a suspension once all active calls are waits and none has begun or ended for e.linger.
 func (e *engine) writeLoop() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -197,6 +199,7 @@ func rejection(subject, answer string) error {
 	return Permanent(err)
 }
 
+// confirmEntries adds the first pending entries to the journal, with the server's time at, and completes them with err.
 func (e *engine) confirmEntries(count int, at int64, err error) {
 	for _, p := range e.pending[:count] {
 		e.journal.add(p.journalEntry, at)
@@ -256,7 +259,7 @@ func (e *engine) applyEvents(asked []*openWait, found *awaitAnswer) {
 	}
 }
 
-// saveEvent queues an event as the outcome of its wait. If its value is invalid, it quarantines it and returns the cause.
+// saveEvent queues an event as the outcome of its wait. If the value is invalid, it quarantines the event and returns why.
 func (e *engine) saveEvent(w *openWait, event waitEvent) error {
 	entry, effects := &journalEntry{Kind: w.kind, Name: w.Name, State: stepDone}, appendOptions{}
 	switch {

@@ -50,7 +50,7 @@ type Item[A any] struct {
 	Options []Option
 }
 
-// An Outcome has the job that an [Item] became, or the reason why it did not.
+// An Outcome is the result of enqueuing one [Item]: the stored job, or the error.
 type Outcome[A, R any] struct {
 	Job *Ref[A, R]
 	Err error
@@ -79,6 +79,7 @@ func (t *Task[A, R]) EnqueueMany(
 	return outcomes, err
 }
 
+// newRequests returns empty requests that share one allocation.
 func newRequests(count int) []*Request {
 	memory, jobs := make([]Request, count), make([]*Request, count)
 	for i := range jobs {
@@ -107,7 +108,7 @@ func (t *Task[A, R]) OutboxRow(ctx context.Context, c *Client, args A, options .
 
 var errNotSubmitted = errors.New("holdfast: middleware did not pass the job on")
 
-// submit passes the valid jobs through the middleware to store. Each job that fails gets its err.
+// submitJobs passes the valid jobs through the middleware, and then to store. It sets the err field of each job that fails.
 func (c *Client) submit(ctx context.Context, jobs []*Request, store func(context.Context, []*Request)) error {
 	valid := withoutFailed(jobs)
 	if len(valid) == 0 {
@@ -132,7 +133,7 @@ func (c *Client) submit(ctx context.Context, jobs []*Request, store func(context
 	return firstFailure(jobs)
 }
 
-// address validates the headers of jobs, and moves their tenants into their subjects if the queue has them there.
+// assignSubjects validates the jobs' headers. If the queue has a tenant token, it moves each tenant into the job's subject.
 func (c *Client) address(ctx context.Context, jobs []*Request) {
 	for _, job := range jobs {
 		job.err = job.headers.validate()
@@ -151,7 +152,7 @@ func (c *Client) address(ctx context.Context, jobs []*Request) {
 	}
 }
 
-// store publishes jobs, each subject's in order.
+// storeJobs publishes jobs. Those with the same subject keep their order, and different subjects are published concurrently.
 func (c *Client) store(ctx context.Context, jobs []*Request) {
 	if len(jobs) == 0 {
 		return
@@ -201,6 +202,8 @@ func fail(jobs []*Request, err error) {
 	}
 }
 
+// firstFailure returns the error of a whole call: that of its first failed job, with the number of failures. It matches
+// [ErrNotStored] only if none of the jobs may be stored.
 func firstFailure(jobs []*Request) error {
 	first := slices.IndexFunc(jobs, failed)
 	switch {

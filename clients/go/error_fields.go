@@ -12,10 +12,11 @@ const (
 	noFields       = "{}"
 )
 
-// credentials matches the members that must not leave a worker. The errors of HTTP clients may hold the whole request.
+// credentialPattern matches the JSON members that must not leave a worker. The errors of HTTP clients may hold the whole
+// request.
 var credentials = regexp.MustCompile(`(?i)"[\w-]*(authorization|cookie|password|api[-_]?key)":`)
 
-// ownFields returns the JSON object of an error value, which is empty if that has none or too many fields.
+// ownFields returns an error value as a JSON object. It returns {} if the value encodes as no object, or is too large.
 func ownFields(cause any) json.RawMessage {
 	var fields []byte
 	invalid := catchPanic(func() (err error) {
@@ -28,7 +29,8 @@ func ownFields(cause any) json.RawMessage {
 	return fields
 }
 
-// jobErrorFields returns the fields that reach a failed job's parent and callers. Those of a failed step or child pass on.
+// jobErrorFields returns the fields of a handler's error, without credentials, for the job's parent and callers. If the
+// error is that of a failed step or child, it returns the fields of that failure.
 func jobErrorFields(err error) json.RawMessage {
 	var fields json.RawMessage
 	var child *JobError
@@ -51,7 +53,7 @@ func jobErrorFields(err error) json.RawMessage {
 	return json.RawMessage(toJSON(members))
 }
 
-// mergeFields returns an object with the members of both. Those of the second win.
+// mergeFields returns a JSON object with the members of both objects. If a name is in both, the second takes precedence.
 func mergeFields(first, second json.RawMessage) json.RawMessage {
 	members, _ := decode[map[string]json.RawMessage](first)
 	if len(members) == 0 {

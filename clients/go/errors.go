@@ -30,7 +30,7 @@ var (
 	ErrTooOld = errors.New("holdfast: the server is too old")
 	// ErrUnknownJob means that there is no such job, or that its record has left the queue's history.
 	ErrUnknownJob = errors.New("holdfast: unknown job")
-	// ErrDead means that a job has failed for good. The error is a [*JobError].
+	// ErrDead means that a job has failed and will not be retried. The error is a [*JobError].
 	ErrDead = errors.New("holdfast: the job is dead")
 	// ErrCancelled means that a job was cancelled. From a call, the error is a [*JobError]. It is also the cause with
 	// which the context of the job's handler ends.
@@ -51,7 +51,7 @@ var (
 	ErrShutdown = errors.New("holdfast: the worker is shutting down")
 )
 
-// A JobError says why a job has no result. It matches [ErrDead] or [ErrCancelled].
+// A JobError explains why a job has no result. It matches [ErrDead] or [ErrCancelled].
 type JobError struct {
 	Seq uint64
 	// State is "dead" or "cancelled".
@@ -110,7 +110,7 @@ func RetryAfter(err error, delay time.Duration) error {
 	return retryError{err, delay}
 }
 
-// Snooze returns the error with which a handler has its job run again after delay, without using an attempt. It
+// Snooze returns an error that a handler returns to run its job again after delay, without using an attempt. It
 // matches [ErrSuspended].
 func Snooze(delay time.Duration) error { return snoozeError{delay} }
 
@@ -120,7 +120,7 @@ func (e permanentError) Unwrap() error { return e.error }
 
 func permanentf(format string, args ...any) error { return permanentError{fmt.Errorf(format, args...)} }
 
-// An unsavedResultError says that a handler has succeeded, but that its result cannot be saved.
+// An unsavedResultError means that a handler has succeeded, but that its result cannot be saved.
 type unsavedResultError struct{ error }
 
 func (e unsavedResultError) Unwrap() error { return e.error }
@@ -159,6 +159,7 @@ const (
 	someMayBeStored = "this job was not stored, but others may be"
 )
 
+// An unconfirmedError is the error of a call that got no answer. It matches [ErrUnconfirmed].
 type unconfirmedError struct {
 	limit       time.Duration
 	consequence string
@@ -179,7 +180,7 @@ func (e unconfirmedError) Is(target error) bool {
 
 func (e unconfirmedError) Unwrap() error { return e.ended }
 
-// withConsequence changes what an unconfirmedError says about its job. It returns other errors as they are.
+// withConsequence replaces the consequence that an unconfirmedError states. It returns other errors unchanged.
 func withConsequence(err error, consequence string) error {
 	var e unconfirmedError
 	if !errors.As(err, &e) {
@@ -195,7 +196,7 @@ var errTransient = errors.New("temporary failure")
 var errNoWorkflows = fmt.Errorf(
 	"%w: workflows and failure tasks need Holdfast 0.5.0 or later (feature level 12) on every node", ErrTooOld)
 
-// unknownToRelease matches the replies of Holdfast 0.4.0 to the fields that a [Queue] and [Task.ByUnique] send.
+// oldServerRejection matches the errors with which Holdfast 0.4.0 rejects the requests of a [Queue] and [Task.ByUnique].
 var unknownToRelease = regexp.MustCompile(`unknown field "(task|unique)"|^invalid "view"`)
 
 // apiError is an error in a reply of the server.
@@ -205,12 +206,13 @@ type apiError struct {
 	Reason      string `json:"reason"`
 }
 
-// has reports whether the error has a reason. A server before 0.6.0 sends none, so there the phrase decides.
+// hasReason reports whether the error has the given reason. A server before 0.6.0 sends no reasons, so then it looks for
+// the phrase in the description.
 func (e *apiError) has(reason, phrase string) bool {
 	return e.Reason == reason || e.Reason == "" && strings.Contains(e.Description, phrase)
 }
 
-// A parentEndedError rejects the children of a run that has lost its lease.
+// A parentEndedError means that the server has rejected the children of a run, because that run has lost its lease.
 type parentEndedError string
 
 func (e parentEndedError) Error() string { return string(e) }
@@ -249,7 +251,7 @@ func (e *apiError) classify(queue string) error {
 	return fmt.Errorf("%w: %s", ErrRejected, e.Description)
 }
 
-// classifyByPhrase recognizes the ways in which a server before 0.6.0 says that it is too old.
+// classifyByPhrase classifies an error without a reason. Its text shows whether a server before 0.6.0 lacks a feature.
 func (e *apiError) classifyByPhrase() error {
 	switch {
 	case strings.Contains(e.Description, `unknown field "topic"`), strings.Contains(e.Description, "feature level 12"):

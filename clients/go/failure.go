@@ -55,7 +55,7 @@ type Failure struct {
 	Steps map[string]json.RawMessage
 	// Children has the other maps, each with the results of its finished children by position.
 	Children map[string]map[int]json.RawMessage
-	// Succeeded says that the handler had succeeded, and that the job died only because its result could not be saved, or
+	// Succeeded is true if the handler had succeeded, and the job died only because its result could not be saved, or
 	// because of unread messages.
 	Succeeded bool
 }
@@ -72,6 +72,7 @@ func (j *Job) readFailure(handlers map[string]*Handler) {
 	}
 }
 
+// readSteps fills in Steps and Children from the failed job's journal.
 func (f *Failure) readSteps(host jobHost) (err error) {
 	saved := newJournal()
 	for more := true; more; {
@@ -98,6 +99,7 @@ func orNull(value []byte) json.RawMessage {
 	return value
 }
 
+// readMap adds a map of the failed job to Steps if all its children are done, and otherwise to Children.
 func (f *Failure) readMap(host jobHost, saved *journal, call *savedCall) (err error) {
 	page := resultsPage{Results: saved.savedResults(call.Batch)}
 	if page.Results == nil && call.Count > 0 && host.hasWorkflowOptions {
@@ -121,7 +123,7 @@ func (f *Failure) readMap(host jobHost, saved *journal, call *savedCall) (err er
 	return err
 }
 
-// readFailedBatch returns the children of the failed job. It asks on the lease, which needs no permission.
+// readFailedBatch returns the children of the failed job. It uses the ack subject, so it needs no further permission.
 func (h jobHost) readFailedBatch(batch string) (resultsPage, error) {
 	return readPages(func(from int) (resultsPage, error) {
 		answer, err := h.request(answerResults + strconv.Itoa(from) + " " + batch)
@@ -135,7 +137,7 @@ func (h jobHost) readFailedBatch(batch string) (resultsPage, error) {
 	})
 }
 
-// A failureTask is a worker's declaration of the task that follows another's failure.
+// A failureTask declares to the server which task it enqueues after a job has failed.
 type failureTask struct {
 	Task    string            `json:"task"`
 	Headers map[string]string `json:"headers,omitempty"`

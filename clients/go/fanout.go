@@ -51,7 +51,8 @@ func Map[A, R any](ctx context.Context, job *Job, name string, task *Task[A, R],
 	return nil, err
 }
 
-// startChildren saves the step, and then enqueues its children. A repeat finds those that exist by their positions.
+// startChildren saves the step, and then enqueues its children. If that is repeated, the server recognizes the existing
+// children by their positions.
 func (t *Task[A, R]) startChildren(ctx context.Context, parent *Job, step savedStep, items []A) error {
 	children, err := t.prepareChildren(parent, step, items, nil)
 	if err == nil {
@@ -140,7 +141,7 @@ func (t *Task[A, R]) FanOut(ctx context.Context, c *Client, items []A, options .
 }
 
 // Results returns the results of the [Task.FanOut] that join has waited for, in the order of its items. If one of its jobs
-// is dead or cancelled, which takes [RunOnFailure], the error is a [Permanent] [*JobError].
+// is dead or cancelled, the join runs only with [RunOnFailure], and the error is a [Permanent] [*JobError].
 func (t *Task[A, R]) Results(ctx context.Context, join *Job) ([]R, error) {
 	batch, _, _ := strings.Cut(join.Header(hdrAfter), ",")
 	switch batch {

@@ -130,7 +130,7 @@ func (h *workerHealth) readiness() error {
 	return cmp.Or(h.abandoned.failure(), h.phase.failure(), h.declaration.failure(), h.pulls.failure(), h.replies.failure())
 }
 
-// A condition is a problem that is present or absent. The zero value is absent.
+// A healthCondition is a problem that is present or absent. The zero value is absent.
 type condition struct {
 	present atomic.Bool // spares a healthy worker the lock
 
@@ -142,7 +142,7 @@ type condition struct {
 // set makes err the problem at once. A nil err ends it.
 func (c *condition) set(err error) { c.setAfter(0, err) }
 
-// setAfter makes err the problem, which counts as a failure once there has been a problem for delay.
+// setAfter records err as the problem. It counts as a failure once some problem has been present for delay.
 func (c *condition) setAfter(delay time.Duration, err error) {
 	if err == nil && !c.isSet() {
 		return

@@ -58,13 +58,13 @@ type Job struct {
 	lease    lease
 
 	queueAttempts int // see [Job.MaxAttempts]
-	// hasWorkflowOptions says that the server knows the replies +DONE and +RESULTS.
+	// hasWorkflowOptions is true if the server supports the replies +DONE and +RESULTS.
 	hasWorkflowOptions bool
 	// failedOptions are those of the workflow whose failure this job handles.
 	failedOptions workflowOptions
 }
 
-// An owner runs jobs: it is a worker, or a [TestClient].
+// A jobOwner runs jobs: it is a worker, or a [TestClient].
 type owner interface {
 	// send repeats a reply until it is answered, and then calls its done function.
 	send(r *reply)
@@ -76,7 +76,7 @@ type owner interface {
 	draining() bool
 }
 
-// A reply is a message about a running job.
+// A reply is a message to a running job's ack subject, such as +ACK or +WPI. The server's response to it is its answer.
 type reply struct {
 	job     *Job
 	headers headers
@@ -85,7 +85,7 @@ type reply struct {
 
 	answer string
 	sent   time.Time // of the try that was answered
-	// repeated says that an earlier try may have taken effect.
+	// repeated is true if an earlier try may have taken effect.
 	repeated bool
 }
 
@@ -239,7 +239,8 @@ func (e panicError) Error() string {
 	return fmt.Sprintf("panic: %v%s\n%s", e.value, largeIntegerHint(e.value), e.stack)
 }
 
-// finish sends the outcome of the run, unless it has one.
+// sendOutcome ends the run with the reply that fits the handler's result or error, and the cause with which its context has
+// ended. It sends nothing if the run already has an outcome.
 func (j *Job) finish(result []byte, err error) {
 	if j.ended.Swap(true) {
 		if errors.As(err, new(panicError)) {
@@ -297,6 +298,7 @@ func ackedResult(body string) string {
 	return result
 }
 
+// checkAck handles the answer to an +ACK or a +DONE.
 func checkAck(r *reply) {
 	switch j := r.job; {
 	case r.answer == "":
@@ -316,6 +318,7 @@ func checkAck(r *reply) {
 	}
 }
 
+// sendFailure logs a failed attempt, and sends +TERM for a permanent error or else -NAK.
 func (j *Job) fail(err error) {
 	j.owner.report(j, err)
 	var details headers
@@ -358,7 +361,8 @@ func (j *Job) awaitAnswer(body string, h headers) *reply {
 	return <-answered
 }
 
-// endIfSuspended ends the run if a reply that may suspend the job has done so, and reports whether it has.
+// endIfSuspended ends the run if the answer shows that the reply has suspended the job, and reports whether it has. If a
+// repeated reply finds the lease lost, an earlier try is assumed to have suspended the job.
 func (j *Job) endIfSuspended(r *reply) bool {
 	if r.answer != "" && (r.answer != answerLeaseLost || !r.repeated) {
 		return false
@@ -382,7 +386,8 @@ func cutText(text string, limit int) string {
 	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
 }
 
-// errorType returns the first type in the chain of err that says more than its message does, and its value.
+// errorType returns the type name and the value of the first error in the chain that is more than a plain message or
+// wrapper, which means that it is not from the packages errors, fmt or holdfast.
 func errorType(err error) (name string, value any) {
 	for ; err != nil; err = errors.Unwrap(err) {
 		name := strings.TrimPrefix(fmt.Sprintf("%T", err), "*")

@@ -103,16 +103,16 @@ type savedCall struct {
 	dropped []string
 }
 
-// A journal is the state that a workflow's entries add up to.
+// A journal is the state of a workflow's durable calls, built by applying its entries in order.
 type journal struct {
 	length int
 	calls  map[string]savedCall
 	// droppedBy indexes savedCall.dropped. It may name failures that a redrive has removed since.
 	droppedBy map[string]string
 	order     int
-	// busy has the spans of the busy entries at the journal's end.
+	// busy has the durations of the consecutive entries of kindBusy at the journal's end.
 	busy []time.Duration
-	// results has the values of the entries of that kind by batch, and resultBytes their size.
+	// results has the values of the entries of kindResults by batch, and resultBytes their total size.
 	results     map[string]json.RawMessage
 	resultBytes int
 	// edited is set after a forget or a redrive, which let steps run before the newest outcome.
@@ -153,6 +153,7 @@ func (j *journal) addLines(lines string) {
 	}
 }
 
+// addEntry applies one entry, which the server saved at the Unix time at, in milliseconds. It ignores unknown kinds.
 func (j *journal) add(e *journalEntry, at int64) {
 	if j.length++; e.Kind == kindBusy && e.MS != nil {
 		j.busy = append(j.busy, fromMillis(*e.MS))
@@ -182,6 +183,7 @@ func (j *journal) add(e *journalEntry, at int64) {
 	}
 }
 
+// addCall makes an entry the latest of its call. A map keeps the failures of its earlier parts, unless it waits again.
 func (j *journal) addCall(e *journalEntry, at int64) {
 	j.order++
 	c := savedCall{journalEntry: *e, order: j.order}

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// tick is how often a worker looks at its leases and pulls.
+	// tick is how often a worker checks its leases and pulls.
 	tick = 200 * time.Millisecond
 	// maxRenewEvery is the longest time between two renewals, and so until a cancellation is noticed.
 	maxRenewEvery = 5 * time.Second
@@ -24,7 +24,7 @@ type lease struct {
 	suspending atomic.Bool
 	// saving is set while the handler waits for the answer to a checkpoint.
 	saving atomic.Bool
-	// revoked is set once the server has said that the run is over.
+	// revoked is set once an answer of the server has shown that the run is over.
 	revoked atomic.Bool
 	// stopped is when keepLeases saw that the handler must stop.
 	stopped time.Time
@@ -73,7 +73,8 @@ func (w *worker) keepLeases() {
 	}
 }
 
-// renewIfDue returns the time since the last confirmed renewal.
+// renewIfDue renews a lease if it is time, or the job's progress has changed. It returns the time since the last confirmed
+// renewal.
 func (w *worker) renewIfDue(job *Job, ackWait time.Duration) time.Duration {
 	now, l, progress := time.Now(), &job.lease, job.progress.Load()
 	w.mu.Lock()
@@ -89,10 +90,11 @@ func (w *worker) renewIfDue(job *Job, ackWait time.Duration) time.Duration {
 	return unconfirmed
 }
 
+// keepLease renews a job's lease, and stops the job before an unconfirmed lease can expire.
 func (w *worker) keepLease(job *Job, ackWait time.Duration) {
 	unconfirmed := w.renewIfDue(job, ackWait)
-	// The worker cannot tell whether it is cut off, and the lease runs out, or the cluster is down, and it does not. It
-	// assumes the first, except that an election may take longer than a short lease.
+	// If only this worker is cut off, the lease expires; if the whole cluster is down, it does not. The worker cannot
+	// distinguish the two, and assumes the first. But while pings are answered, it allows the time for an election.
 	if !w.OutlastOutages && unconfirmed >= ackWait-min(ackWait/3, stopMargin) &&
 		(unconfirmed >= electionTime || w.ping() > max(ackWait/4, time.Second)) {
 		job.stop(errNotRenewed)
@@ -111,7 +113,7 @@ func (w *worker) renewed(r *reply) {
 	}
 }
 
-// ping starts a ping unless one is unanswered, and returns how long that one has waited.
+// pendingPingAge returns how long the current ping has been unanswered. If there is none, it starts one.
 func (w *worker) ping() time.Duration {
 	if since := w.pingSince.Load(); since != nil {
 		return time.Since(*since)

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// startTime is how long after a worker's start its client may still declare schedules.
+	// startupTime is how long after a worker's start its client may still declare schedules.
 	startTime = 3 * time.Second
 	// maxDeclared is the most schedules that the server checks.
 	maxDeclared = 1000
 )
 
-// localQueue is what the application has told a client about a queue, for its workers.
+// localQueue holds the settings and schedule names that the application has given a client for a queue. Workers read them.
 type localQueue struct {
 	concurrency atomic.Int64 // 0 until [Queue.SetConcurrency]
 
@@ -44,7 +44,8 @@ func (l *localQueue) scheduleNames() []string {
 	return slices.Clone(l.schedules)
 }
 
-// reportLeftovers warns of the schedules and the tasks of a service that the worker's code no longer has.
+// reportLeftovers sends the server the names of the code's tasks and schedules. It logs the server's warnings about stored
+// schedules and service tasks that the code no longer has.
 func (w *worker) reportLeftovers(ctx context.Context) {
 	ask := func() []string {
 		tasks := slices.Sorted(maps.Keys(w.handlers))

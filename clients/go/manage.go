@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// longRequest is how long a request may take that changes many jobs.
+	// longRequest is the additional time allowed for a request that changes many jobs.
 	longRequest = time.Minute
 	pageSize    = 256
 
@@ -71,7 +71,7 @@ func (q *Queue) Configure(ctx context.Context, s QueueSettings) error {
 	return q.call(ctx, "CONFIGURE", request, nil)
 }
 
-// Pause keeps all workers from getting jobs until [Queue.Resume]. Running jobs finish, and enqueues continue.
+// Pause stops the delivery of jobs to all workers until [Queue.Resume]. Running jobs finish, and enqueues continue.
 func (q *Queue) Pause(ctx context.Context) error {
 	paused := true
 	return q.call(ctx, "CONFIGURE", apiRequest{Paused: &paused}, nil)
@@ -112,7 +112,8 @@ func (q *Queue) Counts(ctx context.Context) (Counts, error) {
 // A Filter selects the jobs that match each of its fields that is not empty. State is one of those of [Info].
 type Filter struct{ State, Task, Tenant string }
 
-// requests returns one request for each place in which the jobs may be.
+// requests returns one request for each place that may hold the jobs: the queue itself, and the view of ended jobs.
+// A dead job stays in the queue until its dead letter is stored, so it may be in either.
 func (f Filter) requests() []apiRequest {
 	stored := apiRequest{State: f.State, Task: f.Task, Tenant: f.Tenant}
 	ended := stored
@@ -170,7 +171,7 @@ type listedJob struct {
 	Next                           []time.Time
 }
 
-// page is the reply to a list or a search.
+// listPage is the reply to LIST or SEARCH. Next is 0 on the last page.
 type page struct {
 	Jobs        []listedJob
 	Seqs        []uint64
@@ -178,6 +179,7 @@ type page struct {
 	TenantToken int `json:"tenant_token"`
 }
 
+// list calls visit for each job that matches the filter, until visit returns false.
 func (q *Queue) list(ctx context.Context, f Filter, visit func(job *listedJob, tenantToken int) bool) error {
 	for _, request := range f.requests() {
 		request.Limit, request.withData = pageSize, true
@@ -252,6 +254,7 @@ func (q *Queue) warnOfEmptyFilter() {
 	}
 }
 
+// call sends a management request. If the queue does not exist, it declares the queue and repeats the request.
 func (q *Queue) call(ctx context.Context, verb string, request apiRequest, reply any) error {
 	if !isWord(q.name, `.*>/\`) {
 		return invalidf(`the queue name %.100q is empty, or has a space or one of . * > / \`, q.name)

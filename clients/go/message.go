@@ -11,16 +11,16 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// errWithdrawn is the outcome of a part whose call has ended.
+// errWithdrawn is the outcome of a part whose call has timed out or was cancelled, so that the part is not sent again.
 var errWithdrawn = errors.New("the call has ended")
 
-// A part is as many jobs of one call as fit a message. Its sender and its caller share no other memory, so the caller can
-// leave at any time.
+// A part is a run of jobs from one enqueue call that fits into one message. The caller is the goroutine of that call, and
+// the sender is the lane's goroutine that sends the message. They share only the part, so the caller can return at any time.
 type part struct {
 	jobs []*Request // only for the caller
 	body []byte
 	lane *enqueueLane
-	// awaited is set while the caller waits for done. A sender that clears it counts the caller in the lane's latch.
+	// awaited is set while the caller waits for done. A sender that clears it adds the caller to the lane's latch.
 	awaited atomic.Bool
 	// done is closed when err or reply is set. offset is the index of the first job in the reply.
 	done   chan struct{}
@@ -32,12 +32,12 @@ type part struct {
 	state partState
 }
 
-// partState is what a caller needs to know if its part gets no answer.
+// partState decides when the caller times out, and whether its error then says that the jobs may be stored.
 type partState struct {
-	// since is the time from which the call's limit counts. While the part waits behind other messages, which it has done
-	// from queued on, their progress moves it forward.
+	// The call's timeout counts from limitStart. queuedAt is when the part began to wait behind other messages, or zero.
+	// While it waits, the progress of those messages moves both times forward.
 	since, queued time.Time
-	// answerDue is zero unless a try is under way.
+	// answerDue is until when the caller waits for the try that is in flight. It is zero if there is none.
 	answerDue   time.Time
 	last        error // of the last try
 	mayBeStored bool
@@ -46,7 +46,7 @@ type partState struct {
 
 func (p *part) measure() (count, bytes int) { return len(p.jobs), len(p.body) }
 
-// update changes the part's state, and returns a copy.
+// updateState changes the part's state under its lock, and returns a copy.
 func (p *part) update(change func(*partState)) partState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,8 +54,8 @@ func (p *part) update(change func(*partState)) partState {
 	return p.state
 }
 
-// timeLeft returns how long the caller should wait. Once its limit has passed, it withdraws the part, and leaves only the
-// time for a try that is under way.
+// timeLeft returns how much longer the caller should wait. Once the limit has passed, it withdraws the part, and allows
+// only the time for a try that is in flight.
 func (p *part) timeLeft(limit time.Duration) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -73,7 +73,7 @@ func (p *part) timeLeft(limit time.Duration) time.Duration {
 
 func (s *partState) withdraw() { s.withdrawn = true }
 
-// credit takes the time off the call's clock in which the part was queued and others made progress.
+// creditQueueTime extends the call's timeout by the time that the part has waited while other messages made progress.
 func (s *partState) credit(progress time.Time) {
 	if !s.queued.IsZero() && progress.After(s.queued) {
 		s.since, s.queued = s.since.Add(progress.Sub(s.queued)), progress
@@ -116,18 +116,19 @@ type enqueueReply struct {
 
 func (r *enqueueReply) storedAny() bool { return len(r.Errors) < len(r.Seqs) }
 
-// A message is a coalesced enqueue. It keeps its ID through all tries.
+// An enqueueMessage is one NATS message with the parts of one or more calls. It keeps its ID through all tries, so that the
+// server recognizes a repeat.
 type message struct {
 	id    string
 	parts []*part
 	// mayBeStored is set once a try may have reached the queue. From then on, each job must keep its index.
 	mayBeStored bool
 	firstSent   time.Time // of that try
-	// denied is set if the user may not declare the queue. It is the error if no try finds one.
+	// denied is set if the NATS user may not declare the queue. It becomes the error if no try finds the queue.
 	denied error
 }
 
-// update changes the state of each part, and ends those whose calls have ended. It reports whether any are left.
+// updateParts changes the state of each part, and ends the withdrawn ones. It reports whether any caller still waits.
 func (m *message) update(change func(*partState)) (waiting bool) {
 	for _, p := range m.parts {
 		switch {
@@ -145,7 +146,7 @@ func (m *message) update(change func(*partState)) (waiting bool) {
 	return waiting
 }
 
-// recordFailure tells the callers how a try has ended. It reports whether any are left.
+// recordFailure stores the error of a try in each part. It reports whether any caller still waits.
 func (m *message) recordFailure(err error) bool {
 	return m.update(func(s *partState) {
 		s.last, s.mayBeStored, s.queued, s.answerDue = err, s.mayBeStored || m.mayBeStored, time.Time{}, time.Time{}
@@ -159,8 +160,8 @@ func (m *message) measure() (count, bytes int) {
 	return count, bytes
 }
 
-// body returns the jobs. Those of a call that has ended are replaced, so that they are not stored later and the others
-// keep their indexes.
+// body returns the encoded jobs. Those of a withdrawn part are replaced by placeholders, so that they are not stored later
+// and the other jobs keep their indexes.
 func (m *message) body() []byte {
 	if len(m.parts) == 1 {
 		return m.parts[0].body
@@ -174,7 +175,7 @@ func (m *message) body() []byte {
 	return slices.Concat(bodies...)
 }
 
-// placeholders returns jobs that the server rejects.
+// placeholderJobs returns encoded jobs with an empty ID, which the server rejects.
 func placeholders(count int) []byte {
 	return slices.Repeat(appendField(headers{{hdrID, ""}}.appendField(nil), ""), count)
 }
@@ -184,7 +185,8 @@ func (m *message) header() nats.Header {
 	return nats.Header{hdrJobs: {strconv.Itoa(count)}, nats.MsgIdHdr: {m.id}}
 }
 
-// finish passes the outcome to the callers, and counts those that it wakes in woken.
+// finishParts passes the outcome to the callers. It first adds the waiting ones to the latch woken, so that their next jobs
+// can share a message.
 func (m *message) finish(woken *latch, reply *enqueueReply, err error) {
 	offset := 0
 	for _, p := range m.parts {

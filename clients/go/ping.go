@@ -21,8 +21,8 @@ const (
 	errConnectionLost = connectionError("the NATS connection was lost")
 )
 
-// A ping is a round trip to the NATS server. If it succeeds, all that was written before it has arrived, and so has all
-// that the server had sent by then.
+// A ping is a round trip to the NATS server. If it succeeds, all data that was written before it has reached the server, and
+// all data that the server had sent by then has reached the client.
 type ping struct {
 	done chan struct{}
 	err  error
@@ -64,7 +64,7 @@ func (p *pinger) ping() *ping {
 	return p.next
 }
 
-// watchWorker pings, and allows a worker's longer silence, until stop is closed.
+// watchWorker pings until stop is closed. Meanwhile the connection may be silent for workerSilence.
 func (p *pinger) watchWorker(stop <-chan struct{}) {
 	p.workers.Add(1)
 	defer p.workers.Add(-1)
@@ -89,6 +89,7 @@ func (p *pinger) frozen() bool {
 	return overdue != nil && time.Now().After(*overdue)
 }
 
+// sendPings sends the requested pings one after another, and exits when none is requested.
 func (p *pinger) run() {
 	for {
 		p.mu.Lock()
@@ -106,6 +107,7 @@ func (p *pinger) run() {
 	}
 }
 
+// roundTrip sends one ping. It forces a reconnect if neither the pong nor any other byte arrives within the silence limit.
 func (p *pinger) roundTrip() error {
 	left := p.restartClock()
 	before := p.transport.Stats()

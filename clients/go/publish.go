@@ -15,13 +15,13 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// lastTry is how long a try may outlast its call. Without an answer, it would leave open whether the job is stored.
+// lastTryGrace is how long a call waits past its timeout for a try in flight, whose answer shows whether the job is stored.
 const lastTry = 250 * time.Millisecond
 
-// repeatFor is how long a message that may be stored is repeated. The server recognizes a repeat for two minutes.
+// maxRepeatTime is how long a message that may be stored is repeated. The server recognizes a repeat for two minutes.
 const repeatFor = 100 * time.Second
 
-// errSplit says that a message stored nothing, and that its jobs are to be sent in smaller ones.
+// errSplit means that a message stored nothing, and that its entries must be sent in smaller messages.
 var errSplit = errors.New("the message is too large")
 
 // A jobTooLargeError fails one job, and not the rest of its call.
@@ -29,7 +29,8 @@ type jobTooLargeError struct{ error }
 
 func (e jobTooLargeError) Unwrap() error { return e.error }
 
-// A publisher is the backend of a client with a server.
+// A publisher is the backend of a client with a server. It splits the jobs of a call into parts, queues those in the lane
+// of their subject, and waits for their outcomes. The lane combines the parts of concurrent calls into messages.
 type publisher struct {
 	*conn
 
@@ -44,11 +45,11 @@ type destination struct {
 	hasTenant      bool // in the subject
 }
 
-// queueFacts is what the answers to enqueues have shown about a queue.
+// queueFacts records the properties of a queue that the client has inferred from the answers to its enqueues.
 type queueFacts struct {
-	// answers is set unless no enqueue was answered yet, or the last one timed out.
+	// responsive is false before the first answer, and after a timeout.
 	answers atomic.Bool
-	// needsNoTenant is set once the queue has stored a job that said that it has no tenant in its subject.
+	// needsNoTenant is set once the queue has stored a job with hdrNoTenant, which proves that it has no tenant token.
 	needsNoTenant atomic.Bool
 	// bodyLimit is 0 unless the queue's node has a lower limit than the NATS server in front of it.
 	bodyLimit atomic.Int64
@@ -60,7 +61,7 @@ func (p *publisher) publish(ctx context.Context, jobs []*Request) {
 	_ = p.publishParts(ctx, jobs) // the jobs have the error
 }
 
-// publishParts returns the error, if any, that has kept it from sending all jobs.
+// publishParts sends jobs in parts, with up to maxInFlight open at once. It returns the error that stopped it, if any.
 func (p *publisher) publishParts(ctx context.Context, jobs []*Request) error {
 	maxOpen := maxInFlight
 	ordered := func(job *Request) bool { return job.Header(hdrKey) != "" || job.Header(hdrUnique) != "" }
@@ -84,7 +85,7 @@ func (p *publisher) publishParts(ctx context.Context, jobs []*Request) error {
 	return err
 }
 
-// fitting returns how many of the first jobs share a message.
+// countFitting returns how many of the first jobs fit into one message. That is at least one, even if it is too large.
 func fitting(jobs []*Request, limit int) int {
 	for n, job := range jobs {
 		if limit -= job.size(); limit < 0 || n == maxEntries {
@@ -94,8 +95,8 @@ func fitting(jobs []*Request, limit int) int {
 	return len(jobs)
 }
 
-// lane returns the lane of a job. An idle one is dropped, because each tenant may have a subject; it still works for a
-// caller that holds it.
+// laneFor returns the lane for a job's subject. An idle lane is removed from the map, because each tenant may have its own
+// subject. A caller that still holds such a lane can continue to use it.
 func (p *publisher) lane(job *Request) *enqueueLane {
 	to := destination{job.Queue, job.subject, job.tenantInSubject}
 	value, found := p.lanes.Load(to)
@@ -111,7 +112,8 @@ func (p *publisher) lane(job *Request) *enqueueLane {
 	return lane
 }
 
-// await sets the outcomes of a part's jobs. It returns the error, if any, that the rest of the call would get too.
+// awaitOutcomes waits for a part's reply, sets the outcomes of its jobs, and sends again those that failed temporarily. It
+// returns an error only if the rest of the call would fail in the same way.
 func (p *publisher) await(ctx context.Context, sent *part) error {
 	for try := 0; ; try++ {
 		switch err := p.wait(ctx, sent); {
@@ -140,7 +142,7 @@ func (p *publisher) await(ctx context.Context, sent *part) error {
 	}
 }
 
-// wait returns nil once a part has its reply. After an error, the part is not sent any more.
+// awaitReply returns nil once a part has its reply. After an error, the part is not sent again.
 func (p *publisher) wait(ctx context.Context, sent *part) error {
 	sent.awaited.Store(true)
 	done := p.waitForSender(ctx, sent)
@@ -196,13 +198,13 @@ type enqueueLane struct {
 	stall  atomic.Pointer[stall] // nil unless the last try has failed
 }
 
-// A stall is a series of failed tries.
+// A laneStall describes a series of failed tries. During it, the progress of other lanes extends no timeout in this lane.
 type stall struct {
 	progress time.Time // of the connection, when it began
 	last     error
 }
 
-// progress returns when the parts that wait in the lane last came closer to being sent.
+// lastProgress returns when a message ahead of the lane's waiting parts was last answered.
 func (l *enqueueLane) progress() time.Time {
 	if s := l.stall.Load(); s != nil {
 		return s.progress
@@ -210,7 +212,7 @@ func (l *enqueueLane) progress() time.Time {
 	return l.conn.window.progress()
 }
 
-// failure returns why the parts that wait in the lane are not sent.
+// stallCause returns why the lane's waiting parts have not been sent.
 func (l *enqueueLane) failure() error {
 	if s := l.stall.Load(); s != nil {
 		return s.last
@@ -222,7 +224,7 @@ func (l *enqueueLane) packLimit() int {
 	return atMost(l.conn.packLimit(), int(l.facts.bodyLimit.Load()))
 }
 
-// start hands jobs to the senders.
+// queuePart encodes jobs as a part, and queues it for the lane's senders.
 func (l *enqueueLane) start(jobs []*Request, state partState) *part {
 	size := 0
 	for _, job := range jobs {
@@ -237,7 +239,7 @@ func (l *enqueueLane) start(jobs []*Request, state partState) *part {
 	return started
 }
 
-// sendParts repeats the message of some parts until it is answered, or all their calls have ended.
+// sendParts sends parts as one message, and repeats it until it is answered or all their calls have ended.
 func (l *enqueueLane) sendParts(parts []*part) {
 	m := &message{id: rand.Text(), parts: parts}
 	for try := 0; ; try++ {
@@ -258,7 +260,7 @@ func (l *enqueueLane) sendParts(parts []*part) {
 	}
 }
 
-// try sends a message once.
+// trySend sends a message once. If it exceeds max_payload, the error is errSplit, or a jobTooLargeError for a single job.
 func (l *enqueueLane) try(m *message) (*enqueueReply, error) {
 	if len(m.parts) == 0 {
 		return nil, errWithdrawn
@@ -283,7 +285,8 @@ func (l *enqueueLane) try(m *message) (*enqueueReply, error) {
 	}
 }
 
-// exchange waits for the window, writes a message, and reads the answer.
+// sendAndRead waits for space in the upload window, writes a message, and reads the answer. body is called only after the
+// withdrawn parts have been removed.
 func (l *enqueueLane) exchange(m *message, size int, body func() []byte) (*enqueueReply, error) {
 	window := &l.conn.window
 	f := window.admit(context.Background(), size)
@@ -322,6 +325,7 @@ func (l *enqueueLane) exchange(m *message, size int, body func() []byte) (*enque
 	return l.readAnswer(m, answer.Data)
 }
 
+// readAnswer decodes the answer to a message, and updates the facts about the queue.
 func (l *enqueueLane) readAnswer(m *message, data []byte) (*enqueueReply, error) {
 	count, size := m.measure()
 	reply := &enqueueReply{}

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// pullExpiry bounds the time until an idle worker notices that nothing serves its pulls. From then on probeExpiry
-	// applies, so that it notices the recovery soon.
+	// pullExpiry bounds the time until an idle worker notices that no server serves its pulls. After that it uses
+	// probeExpiry, so that it notices the recovery soon.
 	pullExpiry  = 10 * time.Second
 	probeExpiry = time.Second
 	// pullMargin is how long after its expiry a pull without a status counts as lost.
 	pullMargin = 2 * time.Second
-	// rejectedPause follows a pull that the server has rejected, and separates two declarations.
+	// rejectedPause is the pause after a pull that the server has rejected, and the minimum between two declarations.
 	rejectedPause = time.Second
 	// spareReplies is how many replies, beyond two for each slot, may be unanswered before pulling stops.
 	spareReplies = 1000
@@ -31,7 +31,7 @@ const (
 	maxUnknown    = 10_000
 )
 
-// processID tells the server which jobs of different queues a crash ends together.
+// processID identifies this process in pulls, so that the server knows which jobs of different queues one crash ends.
 var processID = rand.Uint64N(1 << 53) //nolint:gochecknoglobals,gosec // one for all clients, and no secret
 
 // A pull is an open request for jobs.
@@ -39,7 +39,7 @@ type pull struct {
 	inbox   string
 	left    int
 	overdue time.Time
-	// flush is sent once the pull is overdue. Until it returns, the deliveries may still be on their way.
+	// flush is a ping that is sent once the pull is overdue. Until it is answered, deliveries may still be in flight.
 	flush *ping
 }
 
@@ -129,8 +129,8 @@ func (w *worker) sendPulls() error {
 	}
 }
 
-// openPull records a pull once the free slots that no pull covers are as many as the open pulls still ask for. This keeps
-// few pulls open. The request's Batch is 0 if none is due.
+// openPull records a new pull and returns its request, whose Batch is 0 if no pull is due. A pull is due once the free slots
+// that no open pull covers are at least as many as the open pulls still ask for. This keeps the number of open pulls low.
 func (w *worker) openPull() (request pullRequest, inbox string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -203,7 +203,7 @@ func (w *worker) dropPulls() {
 	w.health.pulls.set(nil) // the connection explains their failure
 }
 
-// receive handles a message in the worker's inbox.
+// handleMessage handles a message in the worker's inbox: a single job, a coalesced delivery, or the status of a pull.
 func (w *worker) receive(m *nats.Msg) {
 	switch {
 	case m.Reply != "":
@@ -299,7 +299,8 @@ func (w *worker) accept(inbox string, jobs []*Job) {
 	}
 }
 
-// charge counts jobs against their pull. An ordinary delivery does not name its pull, and counts against the oldest.
+// deductFromPulls subtracts delivered jobs from their pull. A single job does not name its pull, so it counts against the
+// oldest. The caller holds w.mu.
 func (w *worker) charge(inbox string, count int) {
 	for count > 0 && len(w.pulls) > 0 {
 		i := slices.IndexFunc(w.pulls, func(p pull) bool { return p.inbox == inbox })
@@ -311,7 +312,7 @@ func (w *worker) charge(inbox string, count int) {
 	}
 }
 
-// putOff returns a job whose task has no handler here. During a deploy, a newer worker has one.
+// snoozeUnknownTask returns a job to the queue because its task has no handler here. During a deploy, a newer worker has one.
 func (w *worker) putOff(job *Job) {
 	if job.Header(hdrJournal) != "" {
 		job.putOff(errors.New("it has a journal, but this worker does not declare its task with NewWorkflow"))
@@ -335,7 +336,7 @@ func (w *worker) putOff(job *Job) {
 	job.returnUnstarted(unknownSnooze)
 }
 
-// returnUnstarted sends the snooze of a job whose handler was never called, which therefore uses no rate.
+// returnUnstarted snoozes a job whose handler was never called, so that it does not count towards the rate limit.
 func (j *Job) returnUnstarted(snooze string) {
 	j.reply(snooze, headers{{hdrUnstarted, "true"}}, j.checkOutcome)
 }

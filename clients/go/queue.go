@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// queueInfo is the reply to a declaration.
+// queueInfo is the server's reply to DECLARE: the settings of a queue, and the features that the server supports.
 type queueInfo struct {
 	Subjects    []string      `json:"subjects"`
 	TenantToken int           `json:"tenant_token"`
@@ -42,14 +42,15 @@ func (c *Client) declare(ctx context.Context, queue string, request apiRequest) 
 	return info, nil
 }
 
-// known returns the last description of a queue, or nil.
+// cachedQueueInfo returns the reply to the queue's last declaration, or nil.
 func (c *Client) known(queue string) *queueInfo {
 	value, _ := c.queues.Load(queue)
 	info, _ := value.(*queueInfo)
 	return info
 }
 
-// describe declares a queue once. For a user who may not do that, it assumes the defaults.
+// describeQueue returns a queue's settings, and declares it if none are cached. If the NATS user may not declare the
+// queue, it assumes the defaults.
 func (c *Client) describe(ctx context.Context, queue string) (*queueInfo, error) {
 	if info := c.known(queue); info != nil {
 		return info, nil
@@ -81,13 +82,14 @@ func (c *Client) tenantToken(ctx context.Context, jobs []*Request) (int, error) 
 	return info.TenantToken, nil
 }
 
-// mayHaveTenantToken reports whether the client has not been told the layout of a queue's subjects.
+// mayHaveTenantToken reports whether it is still unknown if the queue's subjects contain the tenant.
 func (c *Client) mayHaveTenantToken(queue string) bool {
 	info := c.known(queue)
 	return !c.isTestClient() && (info == nil || info.assumed)
 }
 
-// learnName records which queue has stored a job. Subjects are in lower case, so its name may differ in case.
+// recordStoredName records the name of the queue that has stored a job. Subjects are in lower case, so that name may differ
+// in case from the name that the application gave.
 func (c *Client) learnName(queue, stored string) {
 	if !strings.EqualFold(queue, stored) {
 		return

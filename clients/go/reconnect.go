@@ -15,7 +15,7 @@ import (
 const stableAfter = time.Second
 
 // An ownedConn is the transport of [Connect]: a series of sessions. It does not use the reconnects of nats.go, which hide
-// the cause of a refusal, block all calls while they dial, and stop for good at an error that nats.go does not know.
+// the cause of a rejection, block all calls while they dial, and stop permanently at an error that nats.go does not know.
 type ownedConn struct {
 	dialer *dialer
 	// changed gets the cause of each failed reconnect, and nil after each connect.
@@ -30,12 +30,13 @@ type ownedConn struct {
 
 type connState struct {
 	status nats.Status
-	// session is the latest one, which may have ended. It is nil before the first, when conn.ready lets nothing be sent.
+	// session is the latest session, which may have ended. It is nil before the first; conn.checkReady then fails all sends.
 	session  *session
 	sessions uint64
 	cause    error // of the status RECONNECTING
 }
 
+// A listener is a subscription that is renewed in each new session.
 type listener struct {
 	receive     nats.MsgHandler
 	unsubscribe func(time.Duration) // nil if the session had ended
@@ -52,6 +53,7 @@ func newOwnedConn(d *dialer, changed func(error), logger func() *slog.Logger) *o
 // start tries each server once, and then keeps the client connected in the background.
 func (c *ownedConn) start() { go c.keepConnected(c.connect()) }
 
+// keepConnected replaces each session that ends, until the client is closed. s is the current session, or nil.
 func (c *ownedConn) keepConnected(s *session) {
 	for try := 0; ; try++ {
 		if since := time.Now(); s != nil {
@@ -93,8 +95,8 @@ func (c *ownedConn) connect() *session {
 	return s
 }
 
-// leave replaces a session whose server is cut off from its cluster or about to stop. It keeps that session if no server
-// accepts another.
+// replaceSession moves away from a server in lame duck mode, which is cut off from its cluster or about to stop. It keeps
+// the old session if no server accepts a new one.
 func (c *ownedConn) leave(old *session) *session {
 	c.dialer.learnOthers(old)
 	s, err := c.dialer.dial(old.server, c.logError)
@@ -120,6 +122,7 @@ func (c *ownedConn) logError(err error) {
 	c.logger().Warn("holdfast: NATS reported an error", "error", err)
 }
 
+// setConnected renews the subscriptions in a new session, and makes it current. It returns false if the client is closed.
 func (c *ownedConn) setUp(s *session) bool {
 	return c.update(func(state *connState) {
 		for subject, l := range c.listeners {

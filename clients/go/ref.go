@@ -20,7 +20,7 @@ const resultWait = 5 * time.Second
 type Ref[A, R any] struct {
 	// Seq is the job's sequence in its queue. It is 0 in the Ref of [Task.ByID].
 	Seq uint64
-	// Duplicate says that nothing was stored, because this job already had the ID or unique name.
+	// Duplicate is true if nothing was stored, because this existing job already had the ID or unique name.
 	Duplicate bool
 
 	client *Client
@@ -61,6 +61,7 @@ func (t *Task[A, R]) BySeq(c *Client, seq uint64) *Ref[A, R] {
 	return &Ref[A, R]{Seq: seq, client: c, task: t}
 }
 
+// call sends a request about this job. It names the job by its ID, or else by its sequence, following any redrives.
 func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, reply any) error {
 	switch {
 	case r.task.template.err != nil:
@@ -90,7 +91,8 @@ func (r *Ref[A, R]) Result(ctx context.Context) (R, error) {
 	return resultOf[R](info.outcome())
 }
 
-// awaitShared is resultWaits.share for this job. It leaves the time to learn the job's state before the deadline of ctx.
+// awaitShared waits for the job's end in a request that it shares with other jobs. It returns nil if the caller must send
+// its own request. It stops before the deadline of ctx, so that the caller can still fetch the job's state for its error.
 func (r *Ref[A, R]) awaitShared(ctx context.Context, waits *resultWaits) *jobInfo {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -104,6 +106,7 @@ func (r *Ref[A, R]) awaitShared(ctx context.Context, waits *resultWaits) *jobInf
 	return waits.share(ctx, job.Seq)
 }
 
+// awaitEnd returns the job's info once it has ended. While many calls wait for the same queue, they share requests.
 func (r *Ref[A, R]) awaitEnd(ctx context.Context) (*jobInfo, error) {
 	waits := r.client.waitsOf(r.task.template.Queue)
 	if waits.shouldShare() {
@@ -116,6 +119,7 @@ func (r *Ref[A, R]) awaitEnd(ctx context.Context) (*jobInfo, error) {
 	return r.awaitAlone(ctx)
 }
 
+// awaitUnshared repeats a long-polling INFO request for this job until the job or ctx has ended.
 func (r *Ref[A, R]) awaitAlone(ctx context.Context) (*jobInfo, error) {
 	var last jobInfo
 	for wait := firstWait(ctx); ; wait = resultWait {
@@ -138,7 +142,7 @@ func (r *Ref[A, R]) awaitAlone(ctx context.Context) (*jobInfo, error) {
 	}
 }
 
-// firstWait is short enough to learn the job's state before the deadline of ctx.
+// firstWait returns the duration of the first long poll, which is short enough to end before the deadline of ctx.
 func firstWait(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return min(resultWait, max(time.Until(deadline)/2, time.Millisecond))
@@ -153,7 +157,7 @@ func (c *Client) warnNoWorker(ctx context.Context, queue string) {
 	}
 }
 
-// explainNoResult returns err, unless the queue cannot keep results.
+// explainNoResult returns an error that names the remedy if the queue has no history, and otherwise err.
 func (r *Ref[A, R]) explainNoResult(ctx context.Context, err error) error {
 	queue := r.task.template.Queue
 	if info, _ := r.client.describe(ctx, queue); info != nil && !info.History {
@@ -232,7 +236,7 @@ type Info[A, R any] struct {
 	// State is "blocked" (by its key), "waiting" (for other jobs), "delayed", "ready", "running", "done", "dead" or
 	// "cancelled".
 	State string
-	// HeldBy says why the job is not running, such as "time", "key", "signal" or "no_worker".
+	// HeldBy is the reason why the job is not running, such as "time", "key", "signal" or "no_worker".
 	HeldBy string
 	// Attempts includes a running attempt, but no run that was suspended or snoozed.
 	Attempts, MaxAttempts int
@@ -338,6 +342,7 @@ func (e attemptError) String() string {
 	return e.Text
 }
 
+// typedInfo converts the server's description of a job into the public form.
 func typedInfo[A, R any](job *jobInfo) *Info[A, R] {
 	info := &Info[A, R]{
 		Seq: job.Seq, ID: job.ID, Tenant: job.Tenant, Key: job.Key, Priority: job.Priority, State: job.State,
@@ -366,7 +371,7 @@ func typedInfo[A, R any](job *jobInfo) *Info[A, R] {
 	return info
 }
 
-// An outcome is the end of a job, as the results of a batch list it.
+// An outcome is the final state of a job, with its result or error, as RESULTS lists it for the members of a batch.
 type outcome struct {
 	Position             int
 	Seq                  uint64
@@ -385,6 +390,7 @@ func (j *jobInfo) outcome() outcome {
 	return o
 }
 
+// resultOf decodes the result of a job that is done, and returns a [*JobError] for any other outcome.
 func resultOf[R any](o outcome) (R, error) {
 	var none R
 	if o.State != stateDone {

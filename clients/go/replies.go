@@ -12,10 +12,11 @@ import (
 // answerAbandoned stands for the answer to a reply that the worker has stopped repeating.
 const answerAbandoned = "the worker has stopped"
 
-// manyReplies is from how many replies on their sender also pulls, so that the server commits both together.
+// manyReplies is the number of replies from which their sender also sends pulls, so that the server commits both together.
 const manyReplies = 16
 
-// hasFewSlots reports whether the worker pulls with every message of replies. That saves a write for each job or two.
+// hasFewSlots reports whether the worker has so few slots that it sends pulls with every message of replies. That saves the
+// server a write for every one or two jobs.
 func (w *worker) hasFewSlots() bool { return w.slots() < manyReplies }
 
 // A replyLane coalesces the replies under one ack prefix.
@@ -107,7 +108,7 @@ func (w *worker) deliver(subject string, replies []*reply) {
 	}
 }
 
-// noteReplies records whether the queue has answered a message of replies.
+// noteReplies updates the worker's health with the outcome of a message of replies.
 func (w *worker) noteReplies(err error) {
 	if !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, nats.ErrTimeout) {
 		w.health.replies.set(nil)

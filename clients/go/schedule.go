@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// A Schedule says when a job is repeated.
+// A Schedule defines when a job is repeated.
 type Schedule struct {
 	// Name is unique within the queue.
 	Name string
@@ -17,7 +17,7 @@ type Schedule struct {
 	Overlap bool
 }
 
-// Schedule has the server enqueue a job at each firing of s. Call it at every start of the application: an unchanged
+// Schedule makes the server enqueue a job at each firing of s. Call it at every start of the application: an unchanged
 // schedule stays as it is, and fires once however many processes declare it.
 func (t *Task[A, R]) Schedule(ctx context.Context, c *Client, s Schedule, args A, options ...Option) error {
 	job := &Request{}

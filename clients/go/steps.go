@@ -152,7 +152,7 @@ type savedStep struct {
 	Count int             `json:"count,omitempty"`
 }
 
-// steps is the state of a run's steps in a task. A workflow has an engine instead.
+// taskSteps is the state of a run's steps in a plain task, which saves them in its checkpoint. A workflow uses an engine.
 type steps struct {
 	// mu is held during each write of the checkpoint, so that an older one cannot overtake a newer one.
 	mu      sync.Mutex
@@ -221,7 +221,7 @@ func claimName(entered map[string]bool, name, kind, savedKind string) error {
 	return nil
 }
 
-// noteRejectedCall recognizes a wait that another one's suspension has overtaken.
+// noteRejectedCall recommends a workflow if a wait was rejected because another wait has already suspended the job.
 func (j *Job) noteRejectedCall(kind string, cause error) {
 	if kind != kindStep && errors.Is(cause, ErrSuspended) {
 		j.recommendWorkflow("opens two waits at once, which then run one after the other")
@@ -235,7 +235,7 @@ func (j *Job) recommendWorkflow(pattern string) {
 	}
 }
 
-// execute calls work, and keeps the job from being suspended meanwhile.
+// runStep calls work, and keeps the job from being suspended meanwhile. findCaller looks for its name on the stack.
 func (j *Job) execute(ctx context.Context, work func() error) error {
 	s := &j.steps
 	s.mu.Lock()
@@ -257,7 +257,7 @@ func (j *Job) execute(ctx context.Context, work func() error) error {
 	return work()
 }
 
-// A caller is the place of a durable call.
+// A callOrigin is the place from which a durable call is made.
 type caller int
 
 const (
@@ -266,7 +266,8 @@ const (
 	fromStep                    // the function of a step, where a suspension would wait for itself
 )
 
-// findCaller reads the stack, because the function of a step has no context of its own.
+// findCaller returns the origin of the current durable call. It reads the stack, because the function of a step has no
+// context of its own. The function names below must match those in the code.
 func findCaller() caller {
 	callers := make([]uintptr, 128)
 	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers)])
@@ -287,7 +288,7 @@ func errWaitInStep(name string) error {
 	return permanentf("step %q suspends the job, so it cannot be inside the function of another step", name)
 }
 
-// save stores a step. It does so even if the handler was told to stop, because the step's work is done.
+// saveStep stores a step. It does so even if the handler's context has ended, because the step's work is done.
 func (j *Job) save(step savedStep) error {
 	j.steps.mu.Lock()
 	defer j.steps.mu.Unlock()
@@ -373,7 +374,7 @@ func (j *Job) stepError(step savedStep, answer string) error {
 	return rejection(fmt.Sprintf("step %q", step.Name), answer)
 }
 
-// stopFor ends the handler's context if an answer says that the run is over, and reports whether it does.
+// stopIfRunOver ends the handler's context if an answer shows that the run is over, and reports whether it does.
 func (j *Job) stopFor(answer string) bool {
 	switch {
 	case answer == answerCancelled:

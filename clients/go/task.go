@@ -25,7 +25,7 @@ import (
 //
 // If A has the method Validate() error, an enqueue calls it, and so does a worker before the handler.
 type Task[A, R any] struct {
-	// template has the defaults, and the error of an invalid name or default.
+	// template is copied for each new job. It has the default options, and the error of an invalid name or default.
 	template Request
 	// validate calls the Validate method of the arguments, if they have one.
 	validate     func(*A) error
@@ -69,6 +69,7 @@ func checkExported[T any]() error {
 	return checkFields(t)
 }
 
+// checkFields returns an error if t is a struct that has only unexported fields and no encoding of its own.
 func checkFields(t reflect.Type) error {
 	if t.Kind() != reflect.Struct || t.NumField() == 0 {
 		return nil
@@ -147,6 +148,7 @@ func indexHandlers(handlers []Handler) (map[string]map[string]*Handler, error) {
 	return queues, nil
 }
 
+// validatorOf returns a function that calls the Validate method of A or *A, if there is one.
 func validatorOf[A any]() func(*A) error {
 	type validator interface{ Validate() error }
 	isPointer := reflect.TypeFor[A]().Kind() == reflect.Pointer
@@ -164,7 +166,7 @@ func validatorOf[A any]() func(*A) error {
 	}
 }
 
-// with returns the template with further options.
+// templateWith returns a copy of the task's template, with further options applied.
 func (t *Task[A, R]) with(options []Option) *Request {
 	job := t.template
 	job.headers = slices.Clone(job.headers)
@@ -174,7 +176,7 @@ func (t *Task[A, R]) with(options []Option) *Request {
 	return &job
 }
 
-// prepare fills in a new job. If it is invalid, its err is set.
+// prepareJob fills in a new job from the template, the options and the arguments. If the job is invalid, it sets job.err.
 func (t *Task[A, R]) prepare(c *Client, job *Request, args *A, options ...[]Option) {
 	*job = t.template
 	job.headers = slices.Clone(job.headers)

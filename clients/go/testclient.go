@@ -70,6 +70,7 @@ func (c *TestClient) Advance(ctx context.Context, d time.Duration, handlers ...H
 	return c.runUntil(ctx, end, handlers)
 }
 
+// runUntil runs jobs one at a time, until none is due by the virtual time end. A zero end means no limit.
 func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Handler) error {
 	queues, err := indexHandlers(handlers)
 	err = cmp.Or(c.conn.invalid, err)
@@ -121,12 +122,14 @@ type memory struct {
 
 type batchName struct{ queue, tenant, name string }
 
+// A member is a job in a batch.
 type member struct {
 	*memoryJob
 
 	position int
 }
 
+// A memoryJob is a job that a test client has stored.
 type memoryJob struct {
 	jobInfo // its State is empty while it waits
 	memoryWorkflow
@@ -174,6 +177,8 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 	}
 }
 
+// storeJob adds a job unless it is a duplicate or is rejected, and sets the request's outcome. A duplicate's original joins
+// the batches in its place.
 func (m *memory) store(request *Request) {
 	job := m.newJob(request)
 	original, replaced := m.original(job)
@@ -197,7 +202,7 @@ func (m *memory) store(request *Request) {
 	}
 }
 
-// add stores a job, which takes the unique name of replaced unless that is nil.
+// addJob stores a job. If replaced is not nil, the job takes its unique name, and cancels it unless it is running.
 func (m *memory) add(job, replaced *memoryJob) {
 	if replaced != nil && replaced.State == "" {
 		if replaced.runs == 0 && !replaced.latest.IsZero() && replaced.latest.Before(job.latest) {
@@ -243,14 +248,14 @@ func (m *memory) newJob(r *Request) *memoryJob {
 	return job
 }
 
-// delay sets when a job is due. A job that waits forever is held by time, without being due.
+// setDelay sets when a job is due. With the text "forever", the job has no due time, and is held until RunNow.
 func (m *memory) delay(job *memoryJob, text string) {
 	if job.Due, job.HeldBy = m.now.Add(parseDuration(text)), ""; text == "forever" {
 		job.Due, job.HeldBy = time.Time{}, "time"
 	}
 }
 
-// original returns the job of which job is a duplicate, or else the one that it replaces.
+// findDuplicate returns the existing job that makes job a duplicate, or else the job that it replaces. Both may be nil.
 func (m *memory) original(job *memoryJob) (original, replaced *memoryJob) {
 	if other := m.find(job.queue, &apiRequest{ID: job.ID, Tenant: job.Tenant}); other != nil &&
 		(job.headers.get(hdrReuseID) == "" || !other.ended() || other.State == stateDone) {
@@ -272,6 +277,7 @@ func (m *memory) original(job *memoryJob) (original, replaced *memoryJob) {
 	return nil, nil
 }
 
+// findJob returns the newest job with the unique name, the sequence or the ID of a request, or nil.
 func (m *memory) find(queue string, request *apiRequest) *memoryJob {
 	if request.Unique != "" {
 		return memoryQueue{m, queue}.holder(request.Task, request.Tenant, request.Unique)
@@ -288,6 +294,7 @@ func (m *memory) find(queue string, request *apiRequest) *memoryJob {
 	return nil
 }
 
+// endJob gives a job its final state, wakes the workflows that wait for it, and enqueues its failure task if one is due.
 func (m *memory) end(job *memoryJob, state, reason string) {
 	if !job.ended() {
 		job.State, job.Reason, job.Ended, job.HeldBy = state, reason, m.now, ""
@@ -310,7 +317,7 @@ func (m *memory) members(job *memoryJob) []member {
 	return members
 }
 
-// describe returns the info of a job, with the state of one that waits.
+// describeJob returns the info of a job. For a job that is neither running nor ended, it computes the state and the cause.
 func (m *memory) describe(job *memoryJob) *jobInfo {
 	info := job.jobInfo
 	switch {
@@ -336,6 +343,7 @@ func (m *memory) describe(job *memoryJob) *jobInfo {
 	return &info
 }
 
+// call serves a request of the job API. The reply passes through JSON, as that of a server does.
 func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest, reply any) error {
 	if err := m.client.conn.invalid; err != nil {
 		return err
@@ -388,6 +396,7 @@ func (m *memory) results(batch batchName) resultsPage {
 	return page
 }
 
+// handleJobRequest serves the requests about one job: INFO, CANCEL, RUN and SIGNAL.
 func (m *memory) control(verb string, job *memoryJob, request *apiRequest) (answer any, err error) {
 	switch {
 	case verb == "INFO" && request.Wait != "" && !job.ended() && job.putOff != "":

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A pattern returns the first firing of a test client's schedule after a time, or the zero time.
+// A firingFunc returns the first firing of a test client's schedule after a time, or the zero time if there is none.
 type pattern func(after time.Time) time.Time
 
 func parsePattern(text, zone string) (pattern, error) {
@@ -36,6 +36,8 @@ func parsePattern(text, zone string) (pattern, error) {
 	}
 }
 
+// A cron is a parsed cron pattern. Each array is true at the values that match. If eitherDay is set, the pattern restricts
+// both the day of the month and the weekday, and a day that matches either one fires.
 type cron struct {
 	seconds, minutes, hours, days, months, weekdays [60]bool
 	eitherDay                                       bool
@@ -77,6 +79,8 @@ func parseCron(text, zone string) (pattern, error) {
 	return c.next, nil
 }
 
+// next returns the first firing after a time, or the zero time if there is none within five years. It skips whole days,
+// hours and minutes that cannot match.
 func (c *cron) next(after time.Time) time.Time {
 	_, offset := after.In(c.zone).Zone()
 	local := after.UTC().Add(time.Duration(offset+1) * time.Second).Truncate(time.Second) // the zone's clock, as UTC
@@ -132,7 +136,7 @@ func (f cronField) add(item string) bool {
 	return true
 }
 
-// parseValue returns less than low for an unknown name.
+// parseValue returns the number that a word stands for. For an unknown name, that is less than f.low.
 func (f cronField) parseValue(word string, ifEmpty int) int {
 	if n, err := strconv.Atoi(cmp.Or(word, strconv.Itoa(ifEmpty))); err == nil {
 		return n

@@ -15,6 +15,7 @@ type memoryQueue struct {
 	name string
 }
 
+// handleRequest serves CONFIGURE, REDRIVE, BULK, LIST and SEARCH. A list always fits one page.
 func (q memoryQueue) answer(verb string, request *apiRequest) (any, error) {
 	const states = "blocked waiting delayed ready running dead schedule"
 	switch {
@@ -81,7 +82,7 @@ func (q memoryQueue) letters(task string) []*memoryJob {
 	return q.selectJobs(&apiRequest{State: stateDead, View: viewEnded, Task: task})
 }
 
-// holder returns the job that has a unique name, or nil.
+// findByUnique returns the unfinished job that has a unique name, or nil.
 func (q memoryQueue) holder(task, tenant, unique string) *memoryJob {
 	for _, job := range slices.Backward(q.selectJobs(&apiRequest{Task: task})) {
 		if unique != "" && job.Tenant == tenant && job.headers.get(hdrUnique) == unique {

@@ -65,7 +65,7 @@ func checkHeader(h header) (ok bool, accepts string) {
 	}
 }
 
-// checkJobHeaders returns the rejections that do not depend on what the queue holds.
+// checkJobHeaders validates a job's headers by the server's rules that do not depend on the queue's content.
 func checkJobHeaders(all headers) error {
 	needs := map[string]string{hdrReuseID: hdrID, hdrOnFailure: hdrAfter}
 	for _, h := range all {
@@ -94,7 +94,7 @@ func checkJobSize(job *Request) error {
 	return nil
 }
 
-// batchRules has the batches that exist, and whether a waiter has closed them.
+// batchRules has an entry for each batch that exists. It is true once a job waits for the batch, which closes it.
 type batchRules map[batchName]bool
 
 // admit records the batches of a job, or rejects it.

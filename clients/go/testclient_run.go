@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// next returns the job that runs next, or nil.
+// nextJob returns the job that runs next, or nil: the one that is due first, and among those the one with the highest
+// priority. On the way, it puts off jobs of a newer version, and ends jobs whose dependencies have failed.
 func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
 	var best *memoryJob
 	rank := m.ranks()
@@ -39,7 +40,8 @@ func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
 	return best
 }
 
-// ranks returns the priority at which a job runs. The holder of a key has the highest one that waits behind it.
+// effectivePriorities returns a function that gives the priority at which a job runs. In a strict test client, a job with a
+// key inherits the highest priority of the jobs that have the same key.
 func (m *memory) ranks() func(*memoryJob) Priority {
 	highest := map[[3]string]Priority{}
 	for _, job := range m.open {
@@ -52,8 +54,8 @@ func (m *memory) ranks() func(*memoryJob) Priority {
 	}
 }
 
-// fireTimer applies the first expiry or firing that precedes the job next and the time end, and reports whether there was
-// one. next may be nil. If end is zero, time has no limit, so schedules do not fire.
+// fireTimer expires one job or fires one schedule, whichever is earlier, and reports whether it did. It considers only
+// events up to the time end, and up to when the job next is due. next may be nil. If end is zero, schedules do not fire.
 func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 	until := end
 	if next != nil && (end.IsZero() || next.Due.Before(end)) {
@@ -78,7 +80,8 @@ func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 	return true
 }
 
-// start begins the next run, or returns nil. Unless end is zero, time passes only until then.
+// startRun advances the virtual time to the next job and begins its run, or returns nil. Time stops at end, unless that
+// is zero.
 func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Handler, end time.Time) *memoryRun {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -125,7 +128,7 @@ type memoryRun struct {
 	err    error
 }
 
-// execute runs the handler, and returns its error, unless a strict test client retries that.
+// execute runs the handler, and returns its error. A strict test client returns the error only if the job is dead.
 func (r *memoryRun) execute() error {
 	if deadline, _ := r.job.ctx.Deadline(); r.strict {
 		defer time.AfterFunc(time.Until(deadline), func() { r.job.stop(errTimeout) }).Stop()
@@ -161,7 +164,7 @@ func (r *memoryRun) send(sent *reply) {
 	sent.done(sent)
 }
 
-// apply changes the job as a reply says, and returns the answer.
+// applyReply changes the job as the server would for a worker's reply, and returns the server's answer.
 func (r *memoryRun) apply(sent *reply) string {
 	job := r.stored
 	if text := sent.headers.get(hdrCheckpoint); text != "" {
@@ -202,7 +205,7 @@ func (r *memoryRun) apply(sent *reply) string {
 	return ""
 }
 
-// fail ends an attempt. delay is the handler's own, or "".
+// failAttempt records a failed attempt, and schedules the retry or ends the job. delay is that of [RetryAfter], or "".
 func (r *memoryRun) fail(failure attemptError, delay string) {
 	job := r.stored
 	if errors.Is(context.Cause(&r.job.ctx), errTimeout) {

@@ -17,6 +17,7 @@ type memorySchedule struct {
 // memorySchedules are the schedules of a test client.
 type memorySchedules struct{ stored []*memorySchedule }
 
+// apply serves a SCHEDULE request, which stores or deletes a schedule. An unchanged schedule keeps its next firing.
 func (s *memorySchedules) apply(queue string, tenantToken int, request *apiRequest, now time.Time) error {
 	same := func(other *memorySchedule) bool { return other.job.Queue == queue && other.Name == request.Name }
 	if isBadName(request.Name) {
@@ -45,6 +46,7 @@ func (s *memorySchedules) apply(queue string, tenantToken int, request *apiReque
 	return nil
 }
 
+// scheduledJob returns the job that each firing of a schedule enqueues.
 func scheduledJob(queue string, tenantToken int, request *apiRequest) (Request, error) {
 	tokens := strings.Split(request.Subject, ".")
 	if tenantToken > 0 {

@@ -30,7 +30,7 @@ type memoryWorkflow struct {
 	putOff          string // why the handlers of this Drain or Advance cannot run the job
 	cancelsChildren bool
 	succeeded       bool // although it is dead
-	// ignoresMessages says that the job has restarted for unread messages, and has taken none since.
+	// ignoresMessages is true if the job has restarted for unread messages, and has received none since.
 	ignoresMessages bool
 }
 
@@ -92,7 +92,7 @@ func (w *memoryWorkflow) firstDeadline() (first waitSpec) {
 	return first
 }
 
-// firstEvent returns the earliest event of any wait, or nothing.
+// firstEvent returns a list with the earliest event of any of the waits, which is empty if there is no event.
 func (m *memory) firstEvent(job *memoryJob, waits []waitSpec) []waitEvent {
 	var events []waitEvent
 	for _, w := range waits {
@@ -117,7 +117,7 @@ func (m *memory) firstEvent(job *memoryJob, waits []waitSpec) []waitEvent {
 	return events[:min(len(events), 1)]
 }
 
-// wakeWorkflows makes the suspended workflows ready that have an event.
+// wakeWorkflows makes each suspended workflow ready if one of its waits has an event.
 func (m *memory) wakeWorkflows() {
 	for _, job := range m.open {
 		if job.waits != nil && len(m.firstEvent(job, job.waits)) > 0 {
@@ -142,7 +142,7 @@ func (m *memory) retryPutOff() {
 	}
 }
 
-// cancelDescendants also reaches those below a child that has ended.
+// cancelDescendants cancels all descendants of a job, including those below a child that has ended.
 func (m *memory) cancelDescendants(parent *memoryJob) {
 	for _, job := range m.jobs[parent.Seq:] {
 		if job.headers.get(hdrParent) == strconv.FormatUint(parent.Seq, 10) {
@@ -274,6 +274,7 @@ func (r *memoryRun) appendEntries(text string) string {
 	return text
 }
 
+// awaitEvents applies the text of an +AWAIT. It answers with the first event, or else suspends the job if that was requested.
 func (r *memoryRun) awaitEvents(text string) string {
 	job, saved := r.stored, r.now.UnixMilli()
 	request, _ := decode[awaitRequest]([]byte(text))

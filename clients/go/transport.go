@@ -19,7 +19,7 @@ type transport interface {
 	MaxPayload() int64
 	NewInbox() string
 	NewRespInbox() string
-	// listen subscribes. The function that it returns ends the subscription, after the messages on their way or a time.
+	// listen subscribes, and returns a function that unsubscribes. That waits for the messages in flight, up to a time limit.
 	listen(subject string, receive nats.MsgHandler) (func(time.Duration), error)
 	// silenceLimit returns how long InBytes may stay the same while a ping is unanswered.
 	silenceLimit() time.Duration
@@ -29,8 +29,8 @@ type transport interface {
 
 const (
 	// borrowedSilence is longer than the limit of the client's own connection, because nats.go counts a message only once
-	// all of it has arrived. A very slow download looks like a freeze each time, so from the third recent one on the limit
-	// doubles, until the download gets through.
+	// all of it has arrived. A very slow download therefore looks like a frozen connection. From the third recent reconnect
+	// on, the limit doubles each time, until the download completes.
 	borrowedSilence = 8 * time.Second
 	maxDoublings    = 3
 	recentReconnect = 5 * time.Minute

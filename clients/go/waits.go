@@ -11,21 +11,21 @@ import (
 )
 
 const (
-	// maxAlone is how many waits for the jobs of a queue have a request of their own.
+	// maxUnsharedWaits is how many waits for the jobs of a queue have a request of their own.
 	maxAlone       = 16
 	jobsPerRequest = 256
-	// With manyRequests open, the next one collects waits for waitLinger.
+	// While manyRequests are open, the next request first collects waits for waitLinger.
 	manyRequests = 64
 	waitLinger   = 10 * time.Millisecond
 	// retrySharing is when a server that is too old for shared requests is tried again.
 	retrySharing = time.Minute
 )
 
-// resultWaits lets the waits for many jobs of a queue share requests.
+// resultWaits lets the calls of [Ref.Result] for many jobs of a queue share INFO requests.
 type resultWaits struct {
 	client *Client
 	queue  string
-	// alone counts the waits that have a request of their own, and requests the shared requests.
+	// unshared counts the waits that have a request of their own, and requests counts the open shared requests.
 	alone, requests atomic.Int32
 	tooOldAt        atomic.Pointer[time.Time]
 
@@ -33,6 +33,7 @@ type resultWaits struct {
 	unsent []sharedWait
 }
 
+// A sharedWait is one caller's wait for a job. abandoned returns an error once the caller has stopped waiting.
 type sharedWait struct {
 	seq       uint64
 	abandoned func() error
@@ -53,7 +54,7 @@ func (w *resultWaits) shouldShare() bool {
 	return w.alone.Load() >= maxAlone && !w.client.isTestClient() && (tooOld == nil || time.Since(*tooOld) > retrySharing)
 }
 
-// share returns how a job has ended. It returns nil when ctx ends, or if the caller has to ask by itself.
+// await returns a job's info once it has ended. It returns nil when ctx ends, or if the caller must send its own request.
 func (w *resultWaits) share(ctx context.Context, seq uint64) *jobInfo {
 	wait := sharedWait{seq, ctx.Err, make(chan *jobInfo, 1)}
 	w.add(context.WithoutCancel(ctx), wait)
@@ -87,6 +88,7 @@ func (w *resultWaits) flush(ctx context.Context) {
 	w.unsent = nil
 }
 
+// sendRequest sends one long poll for several waits, and queues again those whose jobs have not ended.
 func (w *resultWaits) ask(ctx context.Context, waits []sharedWait) {
 	request := apiRequest{Wait: resultWait.String()}
 	for _, wait := range waits {

@@ -15,7 +15,7 @@ const (
 	windowTime = 500 * time.Millisecond
 	// maxLatency is the longest round trip that is added to windowTime.
 	maxLatency = time.Second
-	// windowGrowth is the most that the window can exceed the bytes that have been seen to arrive in time.
+	// windowGrowth limits the window to this multiple of the bytes that have been seen to arrive within the target time.
 	windowGrowth = 8
 	// uploadMargin is how many times slower than expected an upload may be.
 	uploadMargin = 4
@@ -39,7 +39,7 @@ type flight struct {
 	window   *window
 	bytes    int
 	admitted chan struct{} // nil if it did not wait
-	// ahead is the bytes in flight when it started, with its own. It is 0 before and after the flight.
+	// ahead is the total of bytes in flight when this flight started, including its own. It is 0 before and after the flight.
 	ahead   int
 	started time.Time
 }
@@ -97,7 +97,8 @@ func (w *window) progress() time.Time {
 	return w.answered
 }
 
-// A flightEnd says what is known about a message.
+// A flightEnd is the reason why a flight ends: the sender has released it, a later ping has proved that the message has
+// arrived, or the message was answered.
 type flightEnd int
 
 const (
@@ -106,7 +107,7 @@ const (
 	flightAnswered
 )
 
-// end frees the flight's bytes. It may be called again as more becomes known.
+// end frees the flight's bytes, and admits waiting messages. It may be called more than once, but frees the bytes only once.
 func (f *flight) end(how flightEnd) {
 	if f == nil {
 		return
@@ -130,7 +131,8 @@ func (f *flight) end(how flightEnd) {
 	}
 }
 
-// adapt resizes the window after some bytes have arrived.
+// resize estimates how many bytes the link carries in the target time, given that bytes have arrived in the time took.
+// A fast arrival can only grow the window, and a slow one can only shrink it.
 func (w *window) adapt(bytes int, took time.Duration) {
 	if bytes <= minWindow {
 		w.latency.Store(int64(atMost(min(took+1, maxLatency), time.Duration(w.latency.Load()))))

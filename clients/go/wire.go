@@ -87,6 +87,7 @@ const (
 	maxDelay = 366 * 24 * time.Hour
 )
 
+// appendField appends one field of a coalesced message: its length in four bytes, and then its content.
 func appendField[T ~string | ~[]byte](body []byte, field T) []byte {
 	return append(binary.BigEndian.AppendUint32(body, uint32(len(field))), field...)
 }
@@ -175,7 +176,8 @@ func (h headers) validate() error {
 
 func notInName(r rune) bool { return r <= ' ' || r > '~' || r == ':' }
 
-// findHeader returns the value of a header in lines of the form "Name: value\r\n". An exact name comes before other cases.
+// findHeader returns the value of a header in lines of the form "Name: value\r\n". It prefers an exact match of the name to
+// one that differs in case.
 func findHeader(lines, name string) string {
 	found := ""
 	for line := range strings.Lines(lines) {

@@ -105,7 +105,8 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	return nil
 }
 
-// A worker runs the jobs of one queue.
+// A worker runs the jobs of one queue. keepPulling asks for jobs, handleMessage starts each in a goroutine, keepLeases renews
+// their leases, and a replyLane sends their outcomes.
 type worker struct {
 	Worker
 
@@ -121,7 +122,7 @@ type worker struct {
 	info   atomic.Pointer[queueInfo]
 	inbox  string
 	health workerHealth
-	// wake says that a slot is free, a pull is over or replies are answered.
+	// wake is signalled when a slot is free, a pull is over or replies are answered.
 	wake chan struct{}
 	// handoff passes a job to an idle goroutine, whose stack has grown already.
 	handoff chan *Job
@@ -130,12 +131,12 @@ type worker struct {
 	stopped   chan struct{}
 	// starting counts the jobs that have a slot, and whose goroutines have not run yet.
 	starting latch
-	// pulling is held while pulls are sent, so that they leave in the order of worker.pulls.
+	// pullMu is held while pulls are sent, so that they leave in the order of worker.pulls.
 	pulling sync.Mutex
 
 	replies    atomic.Pointer[replyLane]
 	unanswered atomic.Int64
-	// suspect says that the queue may have been deleted or edited.
+	// needsRedeclare is set if the queue may have been deleted or edited.
 	suspect   atomic.Bool
 	pingSince atomic.Pointer[time.Time] // nil unless a ping is unanswered
 
@@ -151,6 +152,7 @@ type worker struct {
 	warned    map[string]time.Time
 }
 
+// runQueue is the life of a worker: it declares the queue, pulls jobs until ctx ends, and shuts down.
 func (w *worker) work(ctx context.Context) {
 	w.health.phase.set(errStarting)
 	w.client.workers.Store(&w.health, w.queue)
@@ -182,7 +184,7 @@ func (w *worker) work(ctx context.Context) {
 	w.shutDown(unsubscribe)
 }
 
-// start declares the queue. With a connection of its own, the client waits through an outage, but not for a valid login.
+// declareAtStart declares the queue. A client of [Connect] waits through an outage, but fails if its login is rejected.
 func (w *worker) start(ctx context.Context) error {
 	for {
 		if cause := w.conn.LastError(); errors.As(cause, new(loginError)) {
@@ -198,6 +200,7 @@ func (w *worker) start(ctx context.Context) error {
 	}
 }
 
+// declareQueue declares the queue and any changed failure tasks, and checks that the server supports the handlers.
 func (w *worker) declare(ctx context.Context) error {
 	request := apiRequest{Service: w.Service}
 	if w.Service != "" {
@@ -224,6 +227,8 @@ func (w *worker) declare(ctx context.Context) error {
 	return err
 }
 
+// shutDown waits for the running jobs during the grace period, stops and returns the remaining ones, and then waits until
+// the server has answered the replies.
 func (w *worker) shutDown(unsubscribe func(time.Duration)) {
 	graceEnd := time.Now().Add(w.Grace)
 	w.mu.Lock()
@@ -294,7 +299,7 @@ func (w *worker) jobs() []*Job {
 	return slices.Collect(maps.Keys(w.running))
 }
 
-// dispatch runs a job that has a slot.
+// dispatchJob passes a job that has a slot to an idle goroutine, or else to a new one.
 func (w *worker) dispatch(job *Job) {
 	select {
 	case w.handoff <- job:
@@ -329,6 +334,7 @@ func (w *worker) run(job *Job) {
 	job.run()
 }
 
+// report logs the failure of a job, or of the worker if job is nil. A dropped result is only a warning.
 func (w *worker) report(job *Job, err error) {
 	switch {
 	case job == nil:

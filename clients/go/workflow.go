@@ -67,6 +67,7 @@ func encodeError(err error) json.RawMessage {
 	return json.RawMessage(toJSON(savedError{name, cutText(fmt.Sprint(err), maxErrorText/2), ownFields(cause)}))
 }
 
+// stepError returns the [*StepFailedError] of a saved failure.
 func (c *savedCall) stepError() error {
 	if len(c.children) > 0 {
 		child := c.children[0]
@@ -121,7 +122,7 @@ type retryPolicy struct {
 	Base, Max int64
 }
 
-// parseStepOptions leaves those settings 0 that come from the job.
+// parseStepOptions returns a step's own retry settings. Those that it leaves at 0 come from the job.
 func parseStepOptions(options []Option) (p retryPolicy, err error) {
 	for _, option := range options {
 		switch h, _ := option.(header); h.name {
@@ -154,7 +155,7 @@ func (p retryPolicy) pauseAfter(try int, err error) time.Duration {
 	return fromMillis(limit - rand.N(limit/2+1)) //nolint:gosec // jitter
 }
 
-// completePolicy adds the job's settings to those of a step.
+// completePolicy fills the unset settings of a step with the job's, which it requests from the server once per run.
 func (e *engine) completePolicy(own retryPolicy) (retryPolicy, error) {
 	if e.policy == nil {
 		answer, err := e.sendWithinQuota(e.host.request, "+POLICY")
@@ -218,6 +219,8 @@ func (c *durableCall) tryStep(
 // callStepFunction marks the stack for findCaller.
 func callStepFunction(run func() error) error { return catchPanic(run) }
 
+// saveFailedTry saves a failed try as "retrying", with its pause, or as "failed" if the error is permanent or no try is
+// left. It saves nothing if the run or the call was cancelled.
 func (c *durableCall) saveFailedTry(entry *journalEntry, policy retryPolicy, cause error) error {
 	if c.ctx.Err() != nil || errors.Is(c.callCtx.Err(), context.Canceled) {
 		return c.stopped()
@@ -279,6 +282,7 @@ func WaitForAny[T any](
 	return waitDurably[T](ctx, job.engine, wait, timeout)
 }
 
+// waitDurably implements Sleep, WaitFor, Receive and WaitForAny in a workflow. wait is the entry that describes the wait.
 func waitDurably[T any](
 	ctx context.Context, e *engine, wait journalEntry, timeout time.Duration,
 ) (event Event[T], received bool, err error) {
@@ -299,6 +303,7 @@ func waitDurably[T any](
 	return event, received, err
 }
 
+// awaitOutcome validates a wait, saves it if it is new, and blocks until its outcome is saved. check validates a value.
 func (c *durableCall) awaitOutcome(wait *journalEntry, timeout time.Duration, check func([]byte) error) error {
 	sources := slices.Concat(wait.Signals, wait.Topics)
 	switch {

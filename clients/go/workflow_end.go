@@ -10,11 +10,11 @@ import (
 	"unicode"
 )
 
-// maxPutOffReason is the most bytes that the server keeps.
+// maxPutOffReason is the most bytes that the server keeps of the reason for which a job is put off.
 const maxPutOffReason = 1 << 10
 
-// An unreadableError says that this code cannot read what a workflow's job has saved. The job is put off, because a rollback
-// or a fix lets it continue.
+// An unreadableError means that this code cannot read the data that a workflow's job has saved. The job is put off, because
+// a rollback or a fix lets it continue.
 type unreadableError struct{ error }
 
 func unreadablef(format string, args ...any) error {
@@ -29,7 +29,7 @@ func asUnreadable(err error) error {
 	return unreadableError{errors.New(err.Error())}
 }
 
-// hasEntries reports whether an earlier run has saved something.
+// hasEntries reports whether an earlier run has saved a journal or a checkpoint.
 func (j *Job) hasEntries() bool { return j.Header(hdrJournal) != "" || j.Header(hdrCheckpoint) != "" }
 
 // savedVersion returns the job's version, given that of the code.
@@ -41,7 +41,7 @@ func (j *Job) savedVersion(code int) int {
 	return saved
 }
 
-// putOff returns a job that this code cannot read. That uses no attempt.
+// putOffUnreadable snoozes a job that this code cannot read. That uses no attempt.
 func (j *Job) putOff(cause error) {
 	j.owner.warn(j, fmt.Errorf("jobs of task %s are put off, because this code cannot read them: %w; "+
 		"they continue after a rollback or a fix", j.Task, cause))
@@ -57,7 +57,7 @@ type roundOptions struct {
 	OnUnread string   `json:"on_unread,omitempty"`
 }
 
-// unreadAnswer is the answer to a +DONE that has met unread messages.
+// unreadAnswer is the answer to a +DONE of a job that still has unread messages.
 type unreadAnswer struct {
 	Outcome string         `json:"outcome"`
 	Topics  map[string]int `json:"topics"`

@@ -76,6 +76,7 @@ func (h jobHost) release(body string) (string, error) {
 	return "", nil
 }
 
+// checkAnswer returns the answer, with the cause as an error if it shows that the run is over.
 func (h jobHost) checkAnswer(answer string) (string, error) {
 	if h.stopFor(answer) {
 		return answer, context.Cause(&h.ctx)
@@ -89,6 +90,7 @@ func (h jobHost) appendLimit() int { return h.client.conn.packLimit() }
 
 func (h jobHost) draining() bool { return h.owner.draining() }
 
+// warn logs a problem. An adviceError is logged only once per task and topic.
 func (h jobHost) warn(err error) {
 	type taskTopic struct{ queue, task, topic string }
 	if advice := (adviceError{}); errors.As(err, &advice) {

@@ -9,13 +9,13 @@ import (
 	"slices"
 )
 
-// failuresPerEntry keeps the entries of a map small enough with their fields, even if JSON escapes their whole errors.
+// failuresPerEntry is how many failures of a map fit one journal entry, even if JSON escapes every byte of their errors.
 const failuresPerEntry = 65
 
 // maxMapFields bounds the error fields that the failures of one map keep.
 const maxMapFields = 32 << 10
 
-// A journal keeps the results of its maps within these bounds, which leave its limits to the handler.
+// A journal keeps the results of its maps only within these bounds, so that most of its space remains for the handler.
 const (
 	maxSavedResults    = 128 << 10
 	maxAllSavedResults = 1 << 20
@@ -106,7 +106,8 @@ func (m *mapCall[A, R]) run(ctx context.Context, name string) (results []Settled
 	return results, err
 }
 
-// startChildren saves the name of their batch first. A repeat finds those that exist by their positions.
+// startChildren saves the name of the batch, and then enqueues the children. If that is repeated, the server recognizes the
+// existing children by their positions.
 func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 	if c.host.draining() {
 		return errDraining
