@@ -65,7 +65,8 @@ func (w *worker) maxAbandoned() int { return max(w.slots(), minAbandoned) }
 // setAbandoned records the abandoned handlers that still run. The caller holds w.mu.
 func (w *worker) setAbandoned(jobs []*Job) {
 	var err error
-	if w.abandoned = jobs; len(jobs) >= w.maxAbandoned() {
+	w.abandoned = jobs
+	if len(jobs) >= w.maxAbandoned() {
 		err = fmt.Errorf("%d abandoned handlers are still running; restart the process", len(jobs))
 	}
 	w.health.abandoned.set(err)

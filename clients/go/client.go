@@ -67,7 +67,8 @@ func New(nc *nats.Conn, options ...ClientOption) *Client {
 func connect(t transport, options []ClientOption) *Client {
 	c := newClient(options)
 	c.attach(t)
-	if c.conn.invalid = c.checkOptions(); len(c.natsOptions) > 0 {
+	c.conn.invalid = c.checkOptions()
+	if len(c.natsOptions) > 0 {
 		c.conn.invalid = invalidf("WithNATSOptions is for Connect; with New, pass the options to nats.Connect")
 	}
 	return c
@@ -184,9 +185,11 @@ func (c *Client) call(ctx context.Context, verb, queue string, request *apiReque
 		request.flight.end(flightReleased)
 		temporary := errors.Is(err, errTransient)
 		again := temporary && sleep(bounded, backoff(try))
-		if cancel(); !temporary {
+		cancel()
+		if !temporary {
 			return err
-		} else if !again {
+		}
+		if !again {
 			return c.unconfirmed(ctx, mayHaveEffect, err)
 		}
 	}

@@ -38,7 +38,8 @@ func (c *coalescer[T]) add(e T) {
 	_, bytes := e.measure()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.waiting, c.bytes = append(c.waiting, e), c.bytes+bytes
+	c.waiting = append(c.waiting, e)
+	c.bytes += bytes
 	c.startSender()
 }
 
@@ -88,12 +89,15 @@ func (c *coalescer[T]) take(limit int) (entries []T, last bool) {
 	n, room := 0, maxEntries
 	for ; n < len(c.waiting); n++ {
 		count, bytes := c.waiting[n].measure()
-		if room, limit = room-count, limit-bytes; n > 0 && (room < 0 || limit < 0) {
+		room -= count
+		limit -= bytes
+		if n > 0 && (room < 0 || limit < 0) {
 			break
 		}
 		c.bytes -= bytes
 	}
-	if entries, c.waiting = c.waiting[:n:n], c.waiting[n:]; len(c.waiting) == 0 {
+	entries, c.waiting = c.waiting[:n:n], c.waiting[n:]
+	if len(c.waiting) == 0 {
 		c.waiting = nil
 	}
 	if n == 0 {
@@ -114,7 +118,8 @@ type latch struct {
 func (l *latch) add(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.count += n; l.count == 0 && l.opened != nil {
+	l.count += n
+	if l.count == 0 && l.opened != nil {
 		close(l.opened)
 		l.opened = nil
 	}

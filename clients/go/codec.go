@@ -121,7 +121,8 @@ func holdsInterface(t reflect.Type, methods int, seen map[reflect.Type]bool) boo
 	if seen[t] {
 		return false
 	}
-	switch seen[t] = true; t.Kind() {
+	seen[t] = true
+	switch t.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return holdsInterface(t.Elem(), methods, seen)
 	case reflect.Struct:

@@ -35,7 +35,8 @@ func checkCompat() error {
 
 func selectedNames() (names []string) {
 	for word := range strings.SplitSeq(os.Getenv("HOLDFAST_COMPAT"), ",") {
-		switch word = strings.ToLower(strings.TrimSpace(word)); word {
+		word = strings.ToLower(strings.TrimSpace(word))
+		switch word {
 		case "":
 		case "0.4", "0.4.0":
 			names = append(names, compatNames...)

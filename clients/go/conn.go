@@ -218,7 +218,8 @@ func (c *conn) call(ctx context.Context, verb, queue string, request *apiRequest
 		return err
 	}
 	var failure struct{ Error *apiError }
-	if err = json.Unmarshal(answer.Data, &failure); failure.Error != nil {
+	err = json.Unmarshal(answer.Data, &failure)
+	if failure.Error != nil {
 		return failure.Error.classify(queue)
 	}
 	if err == nil && reply != nil {

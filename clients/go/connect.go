@@ -146,7 +146,9 @@ func (v variables) applyLogin(o *nats.Options) error {
 	case v["NATS_CREDS"] != "" && v["NATS_NKEY"] != "":
 		return errors.New("NATS_CREDS and NATS_NKEY are both set; remove one")
 	}
-	o.User, o.Password, o.Token = v["NATS_USER"], v["NATS_PASSWORD"], v["NATS_TOKEN"]
+	o.User = v["NATS_USER"]
+	o.Password = v["NATS_PASSWORD"]
+	o.Token = v["NATS_TOKEN"]
 	if file := v["NATS_NKEY"]; file != "" {
 		option, err := nats.NkeyOptionFromSeed(file)
 		if err != nil {

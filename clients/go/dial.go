@@ -190,7 +190,10 @@ func (d *dialer) open(o nats.Options, server *url.URL, onError func(error)) (*se
 	s := &session{server: server, ended: make(chan struct{}), advised: make(chan struct{}, 1)}
 	o.DiscoveredServersCB = chainHandlers(s.noteServers, o.DiscoveredServersCB)
 	o.LameDuckModeHandler = chainHandlers(s.noteAdvice, o.LameDuckModeHandler)
-	o.Url, o.CustomDialer, o.AllowReconnect, o.RetryOnFailedConnect = server.String(), sockets, false, false
+	o.Url = server.String()
+	o.CustomDialer = sockets
+	o.AllowReconnect = false
+	o.RetryOnFailedConnect = false
 	// As in nats.go, one secure URL requires TLS of all servers.
 	secure := func(u *url.URL) bool { return u.Scheme == "tls" || u.Scheme == "wss" }
 	o.Secure = o.Secure || slices.ContainsFunc(d.configured, secure)
@@ -199,7 +202,8 @@ func (d *dialer) open(o nats.Options, server *url.URL, onError func(error)) (*se
 		o.AsyncErrorCB = func(_ *nats.Conn, _ *nats.Subscription, err error) { s.handleError(err, onError) }
 	}
 	nc, err := o.Connect()
-	if s.Conn, s.socket = nc, sockets.socket; s.socket == nil && len(sockets.failures) > 0 {
+	s.Conn, s.socket = nc, sockets.socket
+	if s.socket == nil && len(sockets.failures) > 0 {
 		return nil, joinFailures(sockets.failures)
 	}
 	if err == nil {

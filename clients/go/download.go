@@ -39,7 +39,8 @@ func (b *pullBudget) noteDelivery(jobs []*Job, now time.Time) {
 	for _, job := range jobs {
 		bytes += len(job.Args) + len(job.headers)
 	}
-	b.jobSize, b.delivered = bytes/max(len(jobs), 1), now
+	b.jobSize = bytes / max(len(jobs), 1)
+	b.delivered = now
 }
 
 // noteStatus reports whether a pull has ended because of its max_bytes.

@@ -135,7 +135,8 @@ func (e *engine) runHandler(handler func() error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	defer func() { // also after runtime.Goexit
-		e.closed, e.halted = true, cmp.Or(e.halted, errReturned)
+		e.closed = true
+		e.halted = cmp.Or(e.halted, errReturned)
 		e.changed.Broadcast()
 	}()
 	var err error
@@ -162,15 +163,18 @@ func (e *engine) explainTimeout(err error) error {
 // endRun waits until the running steps are saved, and restarts the job if the handler has asked for that.
 func (e *engine) endRun(err error) error {
 	succeeded := err == nil || errors.Is(err, errRestarting)
-	if _ = e.halt(errReturned); succeeded {
+	_ = e.halt(errReturned)
+	if succeeded {
 		e.actOnFailures()
 	}
 	deadline := time.Now().Add(strayStepWait)
-	defer time.AfterFunc(strayStepWait, e.broadcast).Stop()
+	timer := time.AfterFunc(strayStepWait, e.broadcast)
+	defer timer.Stop()
 	e.waitUntil(func() bool {
 		return len(e.pending) == 0 && (e.active == 0 || succeeded && !time.Now().Before(deadline))
 	})
-	if e.closed = true; e.active > 0 {
+	e.closed = true
+	if e.active > 0 {
 		e.warnf("the handler has returned while a step runs, whose value is not saved; wait for its goroutine")
 	}
 	if errors.As(err, new(*StepFailedError)) {
@@ -259,7 +263,8 @@ func (e *engine) admit(from caller) error {
 	if e.suspended && (from != fromHandler || !e.unwinding) {
 		e.wakeJob()
 	}
-	if e.lastCall = time.Now(); from == fromGoroutine {
+	e.lastCall = time.Now()
+	if from == fromGoroutine {
 		e.linger = max(e.linger, lingerTime)
 	}
 	return e.halt(context.Cause(e.ctx))
@@ -276,7 +281,8 @@ func (e *engine) actOnFailures() {
 			effects.Acted = append(effects.Acted, actedBatch{c.Batch, c.Failed})
 		}
 	}
-	e.acting, e.unacted = e.queueEntry(&journalEntry{Kind: kindActed, Names: e.unacted}, effects), nil
+	e.acting = e.queueEntry(&journalEntry{Kind: kindActed, Names: e.unacted}, effects)
+	e.unacted = nil
 }
 
 func (e *engine) noteFailure(name string) {
@@ -378,8 +384,10 @@ func (c *durableCall) whileActive(perform func(*durableCall) error) error {
 		err = perform(c)
 	}
 	// If another step's failure has cancelled the call, a later run must not start it before that failure is replayed.
-	if failed := new(StepFailedError); errors.Is(err, errWithdrawnCall) && errors.As(context.Cause(c.callCtx), &failed) {
-		return cmp.Or(c.saveEntry(&journalEntry{Kind: kindDropped, Name: c.name, Names: []string{failed.Step}}), err)
+	var failed *StepFailedError
+	if errors.Is(err, errWithdrawnCall) && errors.As(context.Cause(c.callCtx), &failed) {
+		dropped := &journalEntry{Kind: kindDropped, Name: c.name, Names: []string{failed.Step}}
+		return cmp.Or(c.saveEntry(dropped), err)
 	}
 	return err
 }
@@ -391,7 +399,8 @@ func (c *durableCall) beginIfNew() error {
 	} else if err := c.stopped(); err != nil {
 		return err
 	}
-	if c.actOnFailures(); c.acting == nil {
+	c.actOnFailures()
+	if c.acting == nil {
 		return nil
 	}
 	return c.awaitSave(c.acting)
@@ -422,8 +431,12 @@ func (c *durableCall) interrupt(cause error) error {
 func (c *durableCall) awaitEvent(w *openWait, begun *pendingEntry) error {
 	unwatch := context.AfterFunc(c.callCtx, c.broadcast)
 	defer unwatch()
-	w.Name, w.kind, w.begun = c.name, c.kind, begun
-	c.waits, c.lastCall, c.nextPoll = append(c.waits, w), time.Now(), time.Time{}
+	w.Name = c.name
+	w.kind = c.kind
+	w.begun = begun
+	c.waits = append(c.waits, w)
+	c.lastCall = time.Now()
+	c.nextPoll = time.Time{}
 	c.changed.Broadcast()
 	c.waitUntil(func() bool { return w.closed || !c.suspending && c.stopped() != nil })
 	if w.outcome != nil {

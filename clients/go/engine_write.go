@@ -45,7 +45,8 @@ type openWait struct {
 func (e *engine) queueEntry(entry *journalEntry, effects appendOptions) *pendingEntry {
 	p := &pendingEntry{journalEntry: entry, line: entry.format(), effects: effects}
 	if size := len(p.line) - 1; size > maxEntry {
-		p.answered, p.err = true, permanentf("step %q is too large: it has %d bytes, and the limit is 256 KiB; "+
+		p.answered = true
+		p.err = permanentf("step %q is too large: it has %d bytes, and the limit is 256 KiB; "+
 			"store large values elsewhere, and return a reference", entry.Name, size)
 		return p
 	}
@@ -55,7 +56,8 @@ func (e *engine) queueEntry(entry *journalEntry, effects appendOptions) *pending
 }
 
 func (e *engine) awaitSave(p *pendingEntry) error {
-	if e.waitUntil(func() bool { return p.answered || e.closed || e.suspended }); !p.answered {
+	e.waitUntil(func() bool { return p.answered || e.closed || e.suspended })
+	if !p.answered {
 		return e.halted
 	}
 	return p.err
@@ -66,7 +68,8 @@ func (e *engine) saveEntry(entry *journalEntry) error {
 }
 
 func (e *engine) closeWait(w *openWait) {
-	w.closed, e.waits = true, slices.DeleteFunc(e.waits, func(other *openWait) bool { return other == w })
+	w.closed = true
+	e.waits = slices.DeleteFunc(e.waits, func(other *openWait) bool { return other == w })
 }
 
 // writeLoop sends one reply at a time, until the run has ended. It appends the pending entries, and polls for the events of
@@ -79,7 +82,8 @@ func (e *engine) writeLoop() {
 		pause, suspend := time.Until(e.nextPoll), false
 		if e.active == len(e.waits) {
 			left := e.linger - time.Since(e.lastCall)
-			pause, suspend = min(pause, left), left <= 0
+			pause = min(pause, left)
+			suspend = left <= 0
 		}
 		switch {
 		case waiting && pause <= 0:
@@ -107,10 +111,12 @@ func (e *engine) nextAppend() (options appendOptions, lines []byte) {
 			break
 		}
 		options.Count++
-		options.Errors, options.Take = append(options.Errors, p.effects.Errors...), append(options.Take, p.effects.Take...)
+		options.Errors = append(options.Errors, p.effects.Errors...)
+		options.Take = append(options.Take, p.effects.Take...)
 		options.Discard = append(options.Discard, p.effects.Discard...)
 		options.Acted = append(options.Acted, p.effects.Acted...)
-		lines, e.progressed = append(lines, p.line...), e.progressed || p.isOutcome()
+		lines = append(lines, p.line...)
+		e.progressed = e.progressed || p.isOutcome()
 	}
 	if options.Count > 0 && e.newest == "" {
 		options.Progress, e.progressed = e.progressed, false
@@ -122,7 +128,9 @@ func (e *engine) nextAppend() (options appendOptions, lines []byte) {
 func (e *engine) write(await *awaitRequest) {
 	defer e.changed.Broadcast()
 	options, lines := e.nextAppend()
-	body, send, asked := "", e.host.request, slices.Clone(e.waits)
+	body := ""
+	send := e.host.request
+	asked := slices.Clone(e.waits)
 	if options.Count > 0 {
 		body = "+JOURNAL " + toJSON(options) + "\n" + string(lines)
 	}
@@ -130,13 +138,16 @@ func (e *engine) write(await *awaitRequest) {
 		for _, w := range asked {
 			await.Waits = append(await.Waits, e.describeWait(w))
 		}
-		body, e.nextPoll = body+"+AWAIT "+toJSON(await), time.Now().Add(pollEvery)
-		if e.suspending = await.Suspend; await.Suspend {
+		body += "+AWAIT " + toJSON(await)
+		e.nextPoll = time.Now().Add(pollEvery)
+		e.suspending = await.Suspend
+		if await.Suspend {
 			send = e.host.release
 		}
 	}
 	answer, err := e.sendWithinQuota(send, body)
-	e.suspended, e.suspending = e.suspending && answer == "", false
+	e.suspended = e.suspending && answer == ""
+	e.suspending = false
 	verb, text, _ := strings.Cut(answer, " ")
 	var found awaitAnswer
 	switch {
@@ -226,7 +237,8 @@ func (e *engine) reopenMaps() {
 			e.pending = append(e.pending, p)
 			continue
 		}
-		p.answered, p.err = true, Snooze(0)
+		p.answered = true
+		p.err = Snooze(0)
 		for _, name := range p.Names {
 			if c := e.journal.calls[name]; c.Kind == kindMap {
 				e.queueEntry(c.mapEntry(stepWaiting), appendOptions{})
@@ -277,7 +289,8 @@ func (e *engine) saveEvent(w *openWait, event waitEvent) error {
 	} else if len(bytes.TrimSpace(event.Value)) > 0 {
 		err = cmp.Or(json.Compact(&value, event.Value), catchPanic(func() error { return w.check(event.Value) }))
 	}
-	if entry.value = value.Bytes(); err == nil {
+	entry.value = value.Bytes()
+	if err == nil {
 		w.outcome = e.queueEntry(entry, effects)
 		e.closeWait(w)
 		return nil
@@ -285,7 +298,9 @@ func (e *engine) saveEvent(w *openWait, event waitEvent) error {
 	if event.Type == eventSignal {
 		effects.Discard = []string{event.Name}
 	}
-	entry.Kind, entry.State, entry.Error = kindQuarantined, "", cutText(err.Error(), maxShortError)
+	entry.Kind = kindQuarantined
+	entry.State = ""
+	entry.Error = cutText(err.Error(), maxShortError)
 	entry.value = json.RawMessage(toJSON(event.Value))
 	e.queueEntry(entry, effects)
 	return err

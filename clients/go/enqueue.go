@@ -71,7 +71,8 @@ func (t *Task[A, R]) EnqueueMany(
 	err := c.submit(ctx, jobs, c.store)
 	outcomes, refs := make([]Outcome[A, R], len(jobs)), make([]Ref[A, R], len(jobs))
 	for i, job := range jobs {
-		if outcomes[i].Err = job.err; job.err == nil {
+		outcomes[i].Err = job.err
+		if job.err == nil {
 			refs[i] = Ref[A, R]{Seq: job.seq, Duplicate: job.duplicate, client: c, task: t}
 			outcomes[i].Job = &refs[i]
 		}
@@ -138,7 +139,8 @@ func (c *Client) address(ctx context.Context, jobs []*Request) {
 	for _, job := range jobs {
 		job.err = job.headers.validate()
 	}
-	if jobs = withoutFailed(jobs); len(jobs) == 0 {
+	jobs = withoutFailed(jobs)
+	if len(jobs) == 0 {
 		return
 	}
 	token, err := c.tenantToken(ctx, jobs)
@@ -147,7 +149,8 @@ func (c *Client) address(ctx context.Context, jobs []*Request) {
 	} else if token != 0 {
 		for _, job := range jobs {
 			job.subject, job.err = insertTenant(job.subject, job.Header(hdrTenant), token)
-			job.headers, job.tenantInSubject = job.headers.without(hdrTenant), true
+			job.headers = job.headers.without(hdrTenant)
+			job.tenantInSubject = true
 		}
 	}
 }
@@ -212,7 +215,8 @@ func firstFailure(jobs []*Request) error {
 	case len(jobs) == 1:
 		return jobs[0].err
 	}
-	err, mayBeStored := jobs[first].err, func(job *Request) bool { return !errors.Is(job.err, ErrNotStored) }
+	err := jobs[first].err
+	mayBeStored := func(job *Request) bool { return !errors.Is(job.err, ErrNotStored) }
 	if errors.Is(err, ErrNotStored) && slices.ContainsFunc(jobs, mayBeStored) {
 		err = withConsequence(err, someMayBeStored)
 	}

@@ -40,7 +40,9 @@ func Map[A, R any](ctx context.Context, job *Job, name string, task *Task[A, R],
 		return []R{}, nil
 	default:
 		if !saved {
-			step.State, step.Batch, step.Count = stepStarting, rand.Text(), len(items)
+			step.State = stepStarting
+			step.Batch = rand.Text()
+			step.Count = len(items)
 		}
 		if err := job.execute(ctx, func() error { return task.startChildren(ctx, job, step, items) }); err != nil {
 			return nil, err
@@ -72,11 +74,13 @@ func (t *Task[A, R]) prepareChildren(parent *Job, step savedStep, items []A, opt
 	if len(items) != step.Count {
 		return nil, errChangedItems(step.Name, step.Count, len(items))
 	}
-	children, err := t.members(parent.client, step.Batch, items, append(options, optionFunc(func(child *Request) {
-		if child.headers = child.headers.with(hdrParent, parent.ackSubject).without(hdrTenant); parent.Tenant != "" {
+	setParent := optionFunc(func(child *Request) {
+		child.headers = child.headers.with(hdrParent, parent.ackSubject).without(hdrTenant)
+		if parent.Tenant != "" {
 			child.SetHeader(hdrTenant, parent.Tenant)
 		}
-	})))
+	})
+	children, err := t.members(parent.client, step.Batch, items, append(options, setParent))
 	if err != nil {
 		return nil, permanentf("step %q: %w", step.Name, err)
 	}
@@ -134,7 +138,8 @@ func (t *Task[A, R]) FanOut(ctx context.Context, c *Client, items []A, options .
 		return nil, err
 	}
 	return optionFunc(func(job *Request) {
-		if join.apply(job); job.Queue != t.template.Queue {
+		join.apply(job)
+		if job.Queue != t.template.Queue {
 			job.err = invalidf("the join is in queue %s, but its fan-out is in %s", job.Queue, t.template.Queue)
 		}
 	}), nil
@@ -176,7 +181,8 @@ func readPages(read func(from int) (resultsPage, error)) (all resultsPage, err e
 		if err != nil {
 			return all, err
 		}
-		all.Pending, all.Results = max(all.Pending, page.Pending), append(all.Results, page.Results...)
+		all.Pending = max(all.Pending, page.Pending)
+		all.Results = append(all.Results, page.Results...)
 		if page.Next == 0 {
 			return all, nil
 		}
@@ -194,7 +200,8 @@ func batchResults[R any](ctx context.Context, job *Job, batch string) ([]R, erro
 		if member.Position != i {
 			return nil, permanentf("item %d of the fan-out has no result", i)
 		}
-		if results[i], err = resultOf[R](member); err != nil {
+		results[i], err = resultOf[R](member)
+		if err != nil {
 			return nil, Permanent(fmt.Errorf("item %d: %w", i, err))
 		}
 	}

@@ -178,7 +178,8 @@ func (w *worker) logHealth() {
 		if errors.Is(err, errDisconnected) {
 			err = fmt.Errorf("%w; the worker continues when it is back", err)
 		}
-		switch err = cmp.Or(err, w.health.readiness()); {
+		err = cmp.Or(err, w.health.readiness())
+		switch {
 		case isClosed(w.stopped): // Work has returned meanwhile, and its caller may have closed the connection
 		case err == nil && log.recovered():
 			w.client.log().InfoContext(w.values, "holdfast: the worker is ready again", "queue", w.queue)

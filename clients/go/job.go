@@ -161,7 +161,9 @@ func (j *Job) findHandler(handlers map[string]*Handler) *Handler {
 func (j *Job) begin(ctx context.Context, handler *Handler, now time.Time) {
 	timeout := handler.timeout
 	if j.headers != "" {
-		j.ID, j.Tenant, j.Key = j.Header(hdrID), j.Header(hdrTenant), j.Header(hdrKey)
+		j.ID = j.Header(hdrID)
+		j.Tenant = j.Header(hdrTenant)
+		j.Key = j.Header(hdrKey)
 		if own := j.Header(hdrTimeout); own != "" {
 			timeout = cmp.Or(parseDuration(own), maxDelay) // a newer server may accept more spellings
 		}
@@ -172,7 +174,8 @@ func (j *Job) begin(ctx context.Context, handler *Handler, now time.Time) {
 	if handler.workflow {
 		j.Version = j.savedVersion(handler.options.version)
 	}
-	j.handler, j.ctx.deadline = handler, now.Add(timeout)
+	j.handler = handler
+	j.ctx.deadline = now.Add(timeout)
 	j.ctx.Context, j.stop = context.WithCancelCause(ctx) //nolint:fatcontext // each job has its own
 }
 

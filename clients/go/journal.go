@@ -128,7 +128,8 @@ func (j *journal) addCheckpoint(data []byte) bool {
 	saved, err := decode[checkpoint](data)
 	for _, s := range saved.Steps {
 		e := journalEntry{Kind: s.Kind, Name: s.Name, State: cmp.Or(s.State, stepDone), Batch: s.Batch, Count: s.Count}
-		if e.value = s.Value; s.State == stepReceived {
+		e.value = s.Value
+		if s.State == stepReceived {
 			e.State, e.Signal = stepDone, s.Name
 		} else if s.Kind == kindSignal {
 			e.MS = toMillis(0)
@@ -155,11 +156,13 @@ func (j *journal) addLines(lines string) {
 
 // addEntry applies one entry, which the server saved at the Unix time at, in milliseconds. It ignores unknown kinds.
 func (j *journal) add(e *journalEntry, at int64) {
-	if j.length++; e.Kind == kindBusy && e.MS != nil {
+	j.length++
+	if e.Kind == kindBusy && e.MS != nil {
 		j.busy = append(j.busy, fromMillis(*e.MS))
 		return
 	}
-	switch j.busy = nil; e.Kind {
+	j.busy = nil
+	switch e.Kind {
 	case kindStep, kindSleep, kindSignal, kindReceive, kindAny, kindMap:
 		j.addCall(e, at)
 	case kindCheckpoint:
@@ -167,7 +170,10 @@ func (j *journal) add(e *journalEntry, at int64) {
 	case kindActed:
 		j.update(e.Names, func(c *savedCall) { c.acted = true })
 	case kindDropped:
-		j.update(e.Names, func(c *savedCall) { c.dropped, j.droppedBy[e.Name] = append(c.dropped, e.Name), c.Name })
+		j.update(e.Names, func(c *savedCall) {
+			c.dropped = append(c.dropped, e.Name)
+			j.droppedBy[e.Name] = c.Name
+		})
 	case kindWake:
 		j.update([]string{e.Name}, func(c *savedCall) { c.Until = e.Until })
 	case kindResults:
@@ -193,7 +199,8 @@ func (j *journal) addCall(e *journalEntry, at int64) {
 	if e.Kind == kindMap && e.State != stepWaiting {
 		earlier := j.calls[e.Name]
 		children, _ := decode[[]childFailure](e.value)
-		c.Batch, c.Count = cmp.Or(c.Batch, earlier.Batch), cmp.Or(c.Count, earlier.Count)
+		c.Batch = cmp.Or(c.Batch, earlier.Batch)
+		c.Count = cmp.Or(c.Count, earlier.Count)
 		c.children = slices.Concat(earlier.children, children)
 	}
 	j.calls[e.Name] = c

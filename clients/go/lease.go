@@ -76,11 +76,15 @@ func (w *worker) keepLeases() {
 // renewIfDue renews a lease if it is time, or the job's progress has changed. It returns the time since the last confirmed
 // renewal.
 func (w *worker) renewIfDue(job *Job, ackWait time.Duration) time.Duration {
-	now, l, progress := time.Now(), &job.lease, job.progress.Load()
+	now := time.Now()
+	l := &job.lease
+	progress := job.progress.Load()
 	w.mu.Lock()
 	due := !l.renewing && (now.Sub(l.sent) >= min(ackWait/3, maxRenewEvery-tick) || progress != l.progress)
 	if due {
-		l.renewing, l.sent, l.progress = true, now, progress
+		l.renewing = true
+		l.sent = now
+		l.progress = progress
 	}
 	unconfirmed := now.Sub(l.renewed)
 	w.mu.Unlock()
@@ -104,7 +108,8 @@ func (w *worker) keepLease(job *Job, ackWait time.Duration) {
 func (w *worker) renewed(r *reply) {
 	job := r.job
 	w.mu.Lock()
-	if job.lease.renewing = false; r.answer == "" {
+	job.lease.renewing = false
+	if r.answer == "" {
 		job.lease.renewed = r.sent
 	}
 	w.mu.Unlock()

@@ -117,7 +117,8 @@ type Filter struct{ State, Task, Tenant string }
 func (f Filter) requests() []apiRequest {
 	stored := apiRequest{State: f.State, Task: f.Task, Tenant: f.Tenant}
 	ended := stored
-	switch ended.View = viewEnded; f.State {
+	ended.View = viewEnded
+	switch f.State {
 	case stateDead:
 		return []apiRequest{stored, ended}
 	case stateDone, stateCancelled:
@@ -224,7 +225,9 @@ func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
 		}
 		var found [][]uint64
 		for reply := (page{Next: 1}); reply.Next != 0; {
-			search.From, search.To, reply = reply.Next, reply.To, page{}
+			search.From = reply.Next
+			search.To = reply.To
+			reply = page{}
 			if err := q.call(ctx, "SEARCH", search, &reply); err != nil {
 				return purged, err
 			}
@@ -261,7 +264,8 @@ func (q *Queue) call(ctx context.Context, verb string, request apiRequest, reply
 	}
 	err := q.client.call(ctx, verb, q.name, &request, reply)
 	if errors.Is(err, ErrNoQueue) {
-		if _, err = q.client.declare(ctx, q.name, apiRequest{}); err == nil {
+		_, err = q.client.declare(ctx, q.name, apiRequest{})
+		if err == nil {
 			err = q.client.call(ctx, verb, q.name, &request, reply)
 		}
 	}

@@ -76,14 +76,16 @@ func (s *partState) withdraw() { s.withdrawn = true }
 // creditQueueTime extends the call's timeout by the time that the part has waited while other messages made progress.
 func (s *partState) credit(progress time.Time) {
 	if !s.queued.IsZero() && progress.After(s.queued) {
-		s.since, s.queued = s.since.Add(progress.Sub(s.queued)), progress
+		s.since = s.since.Add(progress.Sub(s.queued))
+		s.queued = progress
 	}
 }
 
 // readReply sets the outcomes of the jobs, and returns those that are to be sent again.
 func (p *part) readReply() []*Request {
 	for i, job := range p.jobs {
-		job.seq, job.err = p.reply.Seqs[p.offset+i], nil
+		job.seq = p.reply.Seqs[p.offset+i]
+		job.err = nil
 	}
 	for _, index := range p.reply.Duplicates {
 		if i := index - p.offset; i >= 0 && i < len(p.jobs) {
@@ -94,7 +96,8 @@ func (p *part) readReply() []*Request {
 	for _, failure := range p.reply.Errors {
 		if i := failure.Index - p.offset; i >= 0 && i < len(p.jobs) {
 			job := p.jobs[i]
-			if job.err = failure.classify(job.Queue); errors.Is(job.err, errTransient) {
+			job.err = failure.classify(job.Queue)
+			if errors.Is(job.err, errTransient) {
 				again = append(again, job)
 			}
 		}
@@ -149,13 +152,17 @@ func (m *message) update(change func(*partState)) (waiting bool) {
 // recordFailure stores the error of a try in each part. It reports whether any caller still waits.
 func (m *message) recordFailure(err error) bool {
 	return m.update(func(s *partState) {
-		s.last, s.mayBeStored, s.queued, s.answerDue = err, s.mayBeStored || m.mayBeStored, time.Time{}, time.Time{}
+		s.last = err
+		s.mayBeStored = s.mayBeStored || m.mayBeStored
+		s.queued = time.Time{}
+		s.answerDue = time.Time{}
 	})
 }
 
 func (m *message) measure() (count, bytes int) {
 	for _, p := range m.parts {
-		count, bytes = count+len(p.jobs), bytes+len(p.body)
+		count += len(p.jobs)
+		bytes += len(p.body)
 	}
 	return count, bytes
 }
@@ -168,7 +175,8 @@ func (m *message) body() []byte {
 	}
 	bodies := make([][]byte, len(m.parts))
 	for i, p := range m.parts {
-		if bodies[i] = p.body; p.err != nil {
+		bodies[i] = p.body
+		if p.err != nil {
 			bodies[i] = placeholders(len(p.jobs))
 		}
 	}
@@ -188,15 +196,18 @@ func (m *message) header() nats.Header {
 // finishParts passes the outcome to the callers. It first adds the waiting ones to the latch woken, so that their next jobs
 // can share a message.
 func (m *message) finish(woken *latch, reply *enqueueReply, err error) {
-	offset := 0
 	for _, p := range m.parts {
-		if woken.add(1); p.err != nil || !p.awaited.Swap(false) {
+		woken.add(1) // before the swap, after which the caller may subtract itself
+		if p.err != nil || !p.awaited.Swap(false) {
 			woken.add(-1)
 		}
 	}
+	offset := 0
 	for _, p := range m.parts {
 		if p.err == nil {
-			p.reply, p.offset, p.err = reply, offset, err
+			p.reply = reply
+			p.offset = offset
+			p.err = err
 			close(p.done)
 		}
 		offset += len(p.jobs)

@@ -122,7 +122,8 @@ func batches(name string, names []string) Option {
 				job.err = invalidf("the batch name %.100q is empty, or has a space, a comma or a control character", batch)
 			}
 		}
-		if job.headers = job.headers.without(name); len(names) > 0 {
+		job.headers = job.headers.without(name)
+		if len(names) > 0 {
 			job.SetHeader(name, strings.Join(names, ","))
 		}
 	})

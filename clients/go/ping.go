@@ -99,7 +99,8 @@ func (p *pinger) run() {
 		if current == nil {
 			return
 		}
-		if current.err = p.roundTrip(); current.err != nil {
+		current.err = p.roundTrip()
+		if current.err != nil {
 			p.window.reset()
 		}
 		p.overdue.Store(nil)

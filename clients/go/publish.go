@@ -72,12 +72,15 @@ func (p *publisher) publishParts(ctx context.Context, jobs []*Request) error {
 	err := context.Cause(ctx)
 	for len(open) > 0 || len(jobs) > 0 && err == nil {
 		if len(open) == maxOpen || len(jobs) == 0 || err != nil {
-			err, open = cmp.Or(err, p.await(ctx, open[0])), open[1:]
+			err = cmp.Or(err, p.await(ctx, open[0]))
+			open = open[1:]
 			continue
 		}
 		lane, now := p.lane(jobs[0]), time.Now()
 		n := fitting(jobs, lane.limit())
-		open, jobs = append(open, lane.start(jobs[:n], partState{since: now, queued: now})), jobs[n:]
+		queued := lane.start(jobs[:n], partState{since: now, queued: now})
+		open = append(open, queued)
+		jobs = jobs[n:]
 	}
 	if len(jobs) > 0 {
 		fail(jobs, withConsequence(err, jobNotStored))
@@ -88,7 +91,8 @@ func (p *publisher) publishParts(ctx context.Context, jobs []*Request) error {
 // countFitting returns how many of the first jobs fit into one message. That is at least one, even if it is too large.
 func fitting(jobs []*Request, limit int) int {
 	for n, job := range jobs {
-		if limit -= job.size(); limit < 0 || n == maxEntries {
+		limit -= job.size()
+		if limit < 0 || n == maxEntries {
 			return max(n, 1)
 		}
 	}
@@ -104,7 +108,9 @@ func (p *publisher) lane(job *Request) *enqueueLane {
 		facts, _ := p.queues.LoadOrStore(to.queue, &queueFacts{})
 		lane := &enqueueLane{destination: to, conn: p.conn, client: p.client}
 		lane.facts, _ = facts.(*queueFacts)
-		lane.woken, lane.send, lane.limit = &latch{}, lane.sendParts, lane.packLimit
+		lane.woken = &latch{}
+		lane.send = lane.sendParts
+		lane.limit = lane.packLimit
 		lane.idle = func() { p.lanes.CompareAndDelete(lane.destination, lane) }
 		value, _ = p.lanes.LoadOrStore(to, lane)
 	}
@@ -132,7 +138,8 @@ func (p *publisher) await(ctx context.Context, sent *part) error {
 			return nil
 		}
 		state := partState{since: sent.update((*partState).withdraw).since, last: again[0].err}
-		if pause := backoff(try); time.Since(state.since)+pause > p.client.requestTimeout || !sleep(ctx, pause) {
+		pause := backoff(try)
+		if time.Since(state.since)+pause > p.client.requestTimeout || !sleep(ctx, pause) {
 			err := p.client.unconfirmed(ctx, jobNotStored, state.last)
 			fail(again, err)
 			return err
@@ -273,7 +280,8 @@ func (l *enqueueLane) try(m *message) (*enqueueReply, error) {
 	if m.mayBeStored {
 		// The limit has fallen since an earlier try. If that was stored, a repeat without the jobs gets its reply.
 		body := placeholders(count)
-		if reply, err := l.exchange(m, len(body), func() []byte { return body }); err != nil || reply.storedAny() {
+		reply, err := l.exchange(m, len(body), func() []byte { return body })
+		if err != nil || reply.storedAny() {
 			return reply, err
 		}
 	}
@@ -296,18 +304,23 @@ func (l *enqueueLane) exchange(m *message, size int, body func() []byte) (*enque
 	} else if time.Since(m.firstSent) > repeatFor {
 		return nil, unconfirmedError{limit: repeatFor, consequence: jobMayBeStored, last: l.failure()}
 	}
-	err, progress, due := l.conn.ready(), l.progress(), time.Now().Add(lastTry)
+	err := l.conn.ready()
+	progress := l.progress()
+	due := time.Now().Add(lastTry)
 	if size > window.size() {
 		due = due.Add(window.uploadTime())
 	}
-	if !m.update(func(s *partState) {
+	waiting := m.update(func(s *partState) {
 		s.credit(progress)
-		if s.queued = (time.Time{}); err == nil && !s.withdrawn {
+		s.queued = time.Time{}
+		if err == nil && !s.withdrawn {
 			s.answerDue = due
 		}
-	}) {
+	})
+	if !waiting {
 		return nil, errWithdrawn
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	encoded := &nats.Msg{Subject: l.subject, Header: m.header(), Data: body()}

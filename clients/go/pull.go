@@ -59,7 +59,9 @@ type pullRequest struct {
 func (w *worker) keepPulling(ctx context.Context) error {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
-	earlier, reconnects, declared := w.conn.LastError(), w.conn.Stats().Reconnects, time.Now()
+	earlier := w.conn.LastError()
+	reconnects := w.conn.Stats().Reconnects
+	declared := time.Now()
 	for ctx.Err() == nil {
 		err := w.conn.ready()
 		if now := w.conn.Stats().Reconnects; err != nil || now != reconnects {
@@ -67,7 +69,8 @@ func (w *worker) keepPulling(ctx context.Context) error {
 			w.dropPulls()
 		}
 		if err == nil && time.Since(declared) >= rejectedPause && w.suspect.Swap(false) {
-			err, declared = w.redeclare(ctx), time.Now()
+			err = w.redeclare(ctx)
+			declared = time.Now()
 		}
 		if err == nil {
 			err = w.sendPulls()
@@ -151,8 +154,8 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 	}
 	batch := atMost(uncovered, info.MaxBatch)
 	request = pullRequest{
-		batch, atMost(expiry, info.MaxExpires), true, w.Name, processID, w.budget.limit(batch, now), info.Workflows,
-		info.MaxAttempts, w.versions,
+		Batch: batch, Expires: atMost(expiry, info.MaxExpires), MaxBytes: w.budget.limit(batch, now), Coalesce: true,
+		Worker: w.Name, Process: processID, Workflows: info.Workflows, Attempts: info.MaxAttempts, Versions: w.versions,
 	}
 	w.pulled++
 	inbox = w.inbox + strconv.Itoa(w.pulled)
@@ -224,7 +227,7 @@ func (w *worker) receive(m *nats.Msg) {
 		}
 		jobs := make([]*Job, 0, count)
 		subject := ""
-		for f := range slices.Chunk(fields, 4) {
+		for f := range slices.Chunk(fields, 4) { // the subject, the ack subject, the headers and the payload
 			if subject != string(f[0]) { // most jobs of a delivery share it
 				subject = string(f[0])
 			}
@@ -278,7 +281,8 @@ func (w *worker) accept(inbox string, jobs []*Job) {
 	before := len(w.running)
 	for _, job := range jobs {
 		if job.handler != nil && w.freeSlots() > 0 {
-			w.running[job], job.lease.hasSlot = struct{}{}, true
+			w.running[job] = struct{}{}
+			job.lease.hasSlot = true
 		}
 	}
 	w.starting.add(len(w.running) - before)
@@ -306,7 +310,9 @@ func (w *worker) charge(inbox string, count int) {
 		i := slices.IndexFunc(w.pulls, func(p pull) bool { return p.inbox == inbox })
 		i = max(i, 0)
 		taken := min(count, w.pulls[i].left)
-		if count, w.pulls[i].left = count-taken, w.pulls[i].left-taken; w.pulls[i].left == 0 {
+		count -= taken
+		w.pulls[i].left -= taken
+		if w.pulls[i].left == 0 {
 			w.pulls = slices.Delete(w.pulls, i, i+1)
 		}
 	}

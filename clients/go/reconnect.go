@@ -56,7 +56,8 @@ func (c *ownedConn) start() { go c.keepConnected(c.connect()) }
 // keepConnected replaces each session that ends, until the client is closed. s is the current session, or nil.
 func (c *ownedConn) keepConnected(s *session) {
 	for try := 0; ; try++ {
-		if since := time.Now(); s != nil {
+		if s != nil {
+			since := time.Now()
 			select {
 			case <-s.ended:
 			case <-s.advised:

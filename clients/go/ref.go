@@ -71,7 +71,8 @@ func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, r
 	case r.name.err != nil:
 		return r.name.err
 	default:
-		request.ID, request.Tenant = r.name.Header(hdrID), r.name.Header(hdrTenant)
+		request.ID = r.name.Header(hdrID)
+		request.Tenant = r.name.Header(hdrTenant)
 	}
 	return r.client.call(ctx, verb, r.task.template.Queue, &request, reply)
 }
@@ -100,8 +101,10 @@ func (r *Ref[A, R]) awaitShared(ctx context.Context, waits *resultWaits) *jobInf
 		defer cancel()
 	}
 	job := struct{ Seq uint64 }{r.Seq}
-	if (r.name != nil || r.task.template.err != nil) && r.call(ctx, "INFO", apiRequest{}, &job) != nil {
-		return nil
+	if r.name != nil || r.task.template.err != nil { // a shared request needs a valid task and the job's sequence
+		if err := r.call(ctx, "INFO", apiRequest{}, &job); err != nil {
+			return nil
+		}
 	}
 	return waits.share(ctx, job.Seq)
 }
@@ -135,7 +138,8 @@ func (r *Ref[A, R]) awaitAlone(ctx context.Context) (*jobInfo, error) {
 		case err != nil, info.State == stateDone, info.State == stateDead, info.State == stateCancelled:
 			return &info, err
 		default:
-			if last = info; info.lacksWorker() && wait == resultWait {
+			last = info
+			if info.lacksWorker() && wait == resultWait {
 				r.client.warnNoWorker(ctx, r.task.template.Queue)
 			}
 		}
@@ -198,7 +202,8 @@ func (r *Ref[A, R]) Send(ctx context.Context, topic string, value any, id ...Opt
 	request := apiRequest{Topic: topic, MessageID: rand.Text()}
 	for _, option := range id {
 		h, _ := option.(header)
-		if request.MessageID = h.value; h.name != hdrID || h.value == "" {
+		request.MessageID = h.value
+		if h.name != hdrID || h.value == "" {
 			return false, invalidf("Send takes no option but an ID that is not empty")
 		}
 	}
@@ -211,7 +216,8 @@ func (r *Ref[A, R]) Send(ctx context.Context, topic string, value any, id ...Opt
 
 func (r *Ref[A, R]) sendValue(ctx context.Context, request apiRequest, value any) (duplicate bool, err error) {
 	name := request.Name + request.Topic
-	if request.Value, err = r.client.encodeValue(&r.task.template, "the value for "+name, value); err != nil {
+	request.Value, err = r.client.encodeValue(&r.task.template, "the value for "+name, value)
+	if err != nil {
 		return false, invalidf("the value for %q: %w", name, err)
 	}
 	var reply signalReply
@@ -279,7 +285,8 @@ func (r *Ref[A, R]) Info(ctx context.Context) (*Info[A, R], error) {
 		if err := r.call(ctx, "INFO", apiRequest{JournalFrom: from}, &page); err != nil {
 			return nil, err
 		}
-		info.Journal.Lines, from = info.Journal.Lines+page.Journal.Lines, page.Journal.Next
+		info.Journal.Lines += page.Journal.Lines
+		from = page.Journal.Next
 	}
 	return typedInfo[A, R](&info), nil
 }

@@ -82,17 +82,21 @@ func (w *worker) deliver(subject string, replies []*reply) {
 		w.noteReplies(err)
 		var again []*reply
 		for i, r := range replies {
-			if r.sent = sent; err == nil && string(answers[i]) != answerAgain {
+			r.sent = sent
+			if err == nil && string(answers[i]) != answerAgain {
 				w.answer(r, string(answers[i]))
 			} else {
-				r.repeated, again = r.repeated || !errors.Is(err, errDisconnected), append(again, r)
+				r.repeated = r.repeated || !errors.Is(err, errDisconnected)
+				again = append(again, r)
 			}
 		}
 		w.notify()
 		progressed := len(again) < len(replies)
-		if replies = again; len(replies) == 0 {
+		replies = again
+		if len(replies) == 0 {
 			return
-		} else if progressed {
+		}
+		if progressed {
 			continue
 		}
 		fatal := err != nil && !errors.Is(err, errTransient)
@@ -141,7 +145,9 @@ func (w *worker) exchange(subject string, replies []*reply) ([][]byte, error) {
 	}
 	body := make([]byte, 0, size)
 	for _, r := range replies {
-		body = appendField(r.headers.appendField(appendField(body, r.job.ackSubject)), r.body)
+		body = appendField(body, r.job.ackSubject)
+		body = r.headers.appendField(body)
+		body = appendField(body, r.body)
 	}
 	header := nats.Header{hdrJobs: {strconv.Itoa(len(replies))}, hdrWorker: {w.Name}}
 	var f *flight

@@ -30,7 +30,8 @@ func (t *Task[A, R]) Schedule(ctx context.Context, c *Client, s Schedule, args A
 	if err != nil {
 		return err
 	}
-	if c.address(ctx, []*Request{job}); job.err != nil {
+	c.address(ctx, []*Request{job})
+	if job.err != nil {
 		return job.err
 	}
 	if !info.takes(job.subject) {

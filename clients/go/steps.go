@@ -43,7 +43,8 @@ func Step[T any](ctx context.Context, job *Job, name string, run func() (T, erro
 				job.steps.failed.Store(true)
 				return err
 			}
-			if step.Value, err = job.encodeStep(name, &value); err != nil {
+			step.Value, err = job.encodeStep(name, &value)
+			if err != nil {
 				return permanentf("step %q succeeded, but its value is not JSON: %w", name, err)
 			}
 			return job.save(step)
@@ -95,7 +96,8 @@ func WaitFor[T any](ctx context.Context, job *Job, name string, timeout time.Dur
 	if err != nil || step.State != stepReceived {
 		return value, false, err
 	}
-	if value, err = decode[T](step.Value); err != nil {
+	value, err = decode[T](step.Value)
+	if err != nil {
 		return value, false, permanentf("the value of signal %q does not decode: %w", name, err)
 	}
 	return value, true, nil
@@ -110,7 +112,8 @@ func (j *Job) awaitSignal(ctx context.Context, step savedStep, timeout time.Dura
 	}
 	step.State = stepTimeout
 	if value, received := strings.CutPrefix(answer, answerValue); received {
-		step.State, step.Value = stepReceived, json.RawMessage(strings.TrimSpace(value))
+		step.State = stepReceived
+		step.Value = json.RawMessage(strings.TrimSpace(value))
 	}
 	if len(step.Value) > 0 && !json.Valid(step.Value) {
 		return step, permanentf("the value of signal %q is not JSON: %.100q", step.Name, step.Value)
@@ -243,14 +246,16 @@ func (j *Job) execute(ctx context.Context, work func() error) error {
 		s.mu.Unlock()
 		return err
 	}
-	if s.running++; s.running == 1 {
+	s.running++
+	if s.running == 1 {
 		s.idle = make(chan struct{})
 	}
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.running--; s.running == 0 {
+		s.running--
+		if s.running == 0 {
 			close(s.idle)
 		}
 	}()

@@ -155,7 +155,8 @@ func validatorOf[A any]() func(*A) error {
 	return func(args *A) error {
 		v, ok := any(args).(validator)
 		if isPointer {
-			if v, ok = any(*args).(validator); ok && reflect.ValueOf(v).IsNil() {
+			v, ok = any(*args).(validator)
+			if ok && reflect.ValueOf(v).IsNil() {
 				return errors.New("they are null")
 			}
 		}

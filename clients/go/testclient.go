@@ -168,7 +168,8 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, request := range jobs {
-		if request.err = cmp.Or(m.client.conn.invalid, checkJobHeaders(request.headers)); request.err == nil && m.strict {
+		request.err = cmp.Or(m.client.conn.invalid, checkJobHeaders(request.headers))
+		if request.err == nil && m.strict {
 			request.err = checkJobSize(request)
 		}
 		if request.err == nil {
@@ -192,7 +193,8 @@ func (m *memory) store(request *Request) {
 	default:
 		m.add(job, replaced)
 	}
-	if request.seq = job.Seq; err != nil {
+	request.seq = job.Seq
+	if err != nil {
 		return
 	}
 	position, _ := strconv.Atoi(request.Header(hdrPosition))
@@ -213,7 +215,8 @@ func (m *memory) add(job, replaced *memoryJob) {
 	if !job.latest.IsZero() && job.latest.Before(job.Due) {
 		job.Due = job.latest
 	}
-	m.jobs, m.open = append(m.jobs, job), append(m.open, job)
+	m.jobs = append(m.jobs, job)
+	m.open = append(m.open, job)
 }
 
 func (m *memory) newJob(r *Request) *memoryJob {
@@ -242,7 +245,8 @@ func (m *memory) newJob(r *Request) *memoryJob {
 	if longest := r.Header(hdrMaxDelay); longest != "" {
 		job.latest = m.now.Add(parseDuration(longest))
 	}
-	if job.Due, _ = time.Parse(time.RFC3339, r.Header(hdrDeliverAt)); r.Header(hdrDelay) != "" {
+	job.Due, _ = time.Parse(time.RFC3339, r.Header(hdrDeliverAt))
+	if r.Header(hdrDelay) != "" {
 		m.delay(job, r.Header(hdrDelay))
 	}
 	return job
@@ -250,7 +254,9 @@ func (m *memory) newJob(r *Request) *memoryJob {
 
 // setDelay sets when a job is due. With the text "forever", the job has no due time, and is held until RunNow.
 func (m *memory) delay(job *memoryJob, text string) {
-	if job.Due, job.HeldBy = m.now.Add(parseDuration(text)), ""; text == "forever" {
+	job.Due = m.now.Add(parseDuration(text))
+	job.HeldBy = ""
+	if text == "forever" {
 		job.Due, job.HeldBy = time.Time{}, "time"
 	}
 }
@@ -297,12 +303,16 @@ func (m *memory) find(queue string, request *apiRequest) *memoryJob {
 // endJob gives a job its final state, wakes the workflows that wait for it, and enqueues its failure task if one is due.
 func (m *memory) end(job *memoryJob, state, reason string) {
 	if !job.ended() {
-		job.State, job.Reason, job.Ended, job.HeldBy = state, reason, m.now, ""
+		job.State = state
+		job.Reason = reason
+		job.Ended = m.now
+		job.HeldBy = ""
 		m.open = slices.DeleteFunc(slices.Clone(m.open), (*memoryJob).ended)
 		if job.cancelsChildren {
 			m.cancelDescendants(job)
 		}
-		if m.wakeWorkflows(); job.onFailure != nil && job.failed == nil && state != stateDone && reason != "replaced" {
+		m.wakeWorkflows()
+		if job.onFailure != nil && job.failed == nil && state != stateDone && reason != "replaced" {
 			m.enqueueFailureTask(job)
 		}
 	}
@@ -358,7 +368,8 @@ func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest
 		return m.schedules.apply(queue, m.client.tenantTokens[queue], request, m.now)
 	case "CONFIGURE", "LIST", "SEARCH", "BULK", "REDRIVE":
 		var err error
-		if answer, err = (memoryQueue{m, queue}).answer(verb, request); err != nil {
+		answer, err = (memoryQueue{m, queue}).answer(verb, request)
+		if err != nil {
 			return err
 		}
 	case "RESULTS":
@@ -369,7 +380,8 @@ func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest
 			return fmt.Errorf("%w in queue %s", ErrUnknownJob, queue)
 		}
 		var err error
-		if answer, err = m.control(verb, job, request); err != nil {
+		answer, err = m.control(verb, job, request)
+		if err != nil {
 			return err
 		}
 	}
@@ -432,7 +444,8 @@ func (m *memory) signal(job *memoryJob, request *apiRequest) (answer signalReply
 	if err := job.checkInputSize(request); err != nil && m.strict {
 		return answer, err
 	}
-	if answer = (signalReply{job.store(m.now, request)}); job.findSignal(job.signal) >= 0 {
+	answer = (signalReply{job.store(m.now, request)})
+	if job.findSignal(job.signal) >= 0 {
 		m.makeReady(job)
 	}
 	m.wakeWorkflows()

@@ -85,7 +85,9 @@ func (c *cron) next(after time.Time) time.Time {
 	_, offset := after.In(c.zone).Zone()
 	local := after.UTC().Add(time.Duration(offset+1) * time.Second).Truncate(time.Second) // the zone's clock, as UTC
 	for local.Year() <= after.Year()+5 {
-		day, weekday, unit := c.days[local.Day()], c.weekdays[local.Weekday()], time.Second
+		day := c.days[local.Day()]
+		weekday := c.weekdays[local.Weekday()]
+		unit := time.Second
 		switch hour, minute, second := local.Clock(); {
 		case !c.months[local.Month()], !day && !weekday, day != weekday && !c.eitherDay:
 			unit = 24 * time.Hour
@@ -118,7 +120,9 @@ func (f cronField) add(item string) bool {
 	if match == nil {
 		return false
 	}
-	first, last, step := match[1], match[2], match[3]
+	first := match[1]
+	last := match[2]
+	step := match[3]
 	if step == "" {
 		last = cmp.Or(last, first)
 	}

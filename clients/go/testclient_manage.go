@@ -40,7 +40,8 @@ func (q memoryQueue) answer(verb string, request *apiRequest) (any, error) {
 	for _, job := range q.selectJobs(request) {
 		listed := listedJob{jobInfo: *q.describe(job), Subject: q.name + "." + job.task}
 		listed.Result, listed.Checkpoint = nil, nil
-		found.Jobs, found.Seqs = append(found.Jobs, listed), append(found.Seqs, job.Seq)
+		found.Jobs = append(found.Jobs, listed)
+		found.Seqs = append(found.Seqs, job.Seq)
 		counts[listed.State]++
 	}
 	if request.View == viewSummary {

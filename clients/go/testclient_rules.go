@@ -123,7 +123,9 @@ func (closed batchRules) admit(job *memoryJob) error {
 
 // checkInputSize rejects a signal or message that the job has no space for.
 func (w *memoryWorkflow) checkInputSize(request *apiRequest) error {
-	kind, most, count := eventSignal, testMaxSignals, 0
+	kind := eventSignal
+	most := testMaxSignals
+	count := 0
 	if request.Topic != "" {
 		kind, most = eventMessage, testMaxMessages
 	}

@@ -27,7 +27,8 @@ func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
 			continue
 		}
 		if code := handlers[job.queue][job.task].options.version; job.version > code {
-			job.HeldBy, job.putOff = "version", fmt.Sprintf("it has version %d, and the code %d", job.version, code)
+			job.HeldBy = "version"
+			job.putOff = fmt.Sprintf("it has version %d, and the code %d", job.version, code)
 			continue
 		}
 		if !job.suspended && job.headers.get(hdrOnFailure) != "run" &&
@@ -94,7 +95,10 @@ func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Hand
 		return nil
 	}
 	m.now = later(m.now, stored.Due)
-	stored.State, stored.Started, stored.Due, stored.signal = "running", m.now, time.Time{}, ""
+	stored.State = "running"
+	stored.Started = m.now
+	stored.Due = time.Time{}
+	stored.signal = ""
 	handler := handlers[stored.queue][stored.task]
 	stored.waits, stored.onFailure = nil, handler.task.onFailure
 	stored.Attempts++
@@ -154,7 +158,8 @@ func (r *memoryRun) report(job *Job, err error) {
 
 func (r *memoryRun) send(sent *reply) {
 	r.mu.Lock()
-	if sent.answer = ""; r.strict {
+	sent.answer = ""
+	if r.strict {
 		sent.answer = r.stored.checkReplySize(sent)
 	}
 	if sent.answer == "" {
@@ -196,7 +201,8 @@ func (r *memoryRun) apply(sent *reply) string {
 		job.after, job.suspended = []string{text}, true
 	default:
 		r.delay(job, text)
-		if job.putOff = sent.headers.get(hdrUnreadable); job.putOff != "" {
+		job.putOff = sent.headers.get(hdrUnreadable)
+		if job.putOff != "" {
 			job.Due, job.HeldBy = r.now, "unreadable"
 		}
 	}
@@ -211,7 +217,8 @@ func (r *memoryRun) fail(failure attemptError, delay string) {
 	if errors.Is(context.Cause(&r.job.ctx), errTimeout) {
 		failure.Reason = "timeout"
 	}
-	job.State, job.Errors = "", append(job.Errors, failure)
+	job.State = ""
+	job.Errors = append(job.Errors, failure)
 	policy, failures := job.policy(), job.Attempts-job.forgiven
 	if delay == "" && r.strict {
 		delay = fmt.Sprint(min(policy.Base<<min(failures-1, 27), policy.Max), "ms") // more doublings could overflow

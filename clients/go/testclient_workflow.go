@@ -50,7 +50,9 @@ func (w *memoryWorkflow) store(now time.Time, request *apiRequest) (duplicate bo
 		return true
 	}
 	if request.Topic != "" {
-		event.Type, event.Name, w.messageIDs[request.MessageID] = eventMessage, request.Topic, true
+		event.Type = eventMessage
+		event.Name = request.Topic
+		w.messageIDs[request.MessageID] = true
 	}
 	w.inbox = append(w.inbox, event)
 	return false
@@ -127,7 +129,9 @@ func (m *memory) wakeWorkflows() {
 }
 
 func (m *memory) makeReady(job *memoryJob) {
-	job.waits, job.signal, job.putOff = nil, "", ""
+	job.waits = nil
+	job.signal = ""
+	job.putOff = ""
 	m.delay(job, "0s")
 }
 
@@ -158,10 +162,12 @@ func (m *memory) enqueueFailureTask(failed *memoryJob) {
 		Error: failed.outcome().Error, Succeeded: failed.succeeded && failed.State == stateDead,
 	}
 	request := *failed.onFailure
-	request.Args, request.headers = failed.Data, append(slices.Clone(request.headers), header{hdrTenant, failed.Tenant},
+	request.Args = failed.Data
+	request.headers = append(slices.Clone(request.headers), header{hdrTenant, failed.Tenant},
 		header{hdrFailure, base64.StdEncoding.EncodeToString([]byte(toJSON(failure)))})
 	job := m.newJob(&request)
-	if job.failed = failed; request.Header(hdrPriority) == "" {
+	job.failed = failed
+	if request.Header(hdrPriority) == "" {
 		job.Priority = failed.Priority
 	}
 	for _, h := range failed.headers {
@@ -206,7 +212,8 @@ func (r *memoryRun) applyToWorkflow(sent *reply) string {
 	case "+RESTART":
 		head, args, _ := strings.Cut(text, "\n")
 		round, _ := decode[roundOptions]([]byte(head))
-		job.Data, job.Size = []byte(args), len(args)
+		job.Data = []byte(args)
+		job.Size = len(args)
 		r.restart(round)
 	case "+DONE":
 		return r.finishWorkflow(text)
@@ -224,8 +231,11 @@ func (r *memoryRun) restart(round roundOptions) {
 	job.remove(round.Signals, nil)
 	job.lines, job.Checkpoint = nil, nil
 	job.appendLine(r.now, (&journalEntry{Kind: kindRestart}).format())
-	job.State, job.Attempts, job.forgiven = "", 0, 0
-	job.version, job.ignoresMessages = max(job.version, round.Version), round.OnUnread != ""
+	job.State = ""
+	job.Attempts = 0
+	job.forgiven = 0
+	job.version = max(job.version, round.Version)
+	job.ignoresMessages = round.OnUnread != ""
 }
 
 // finishWorkflow applies the text of a +DONE, and returns the answer.
@@ -268,7 +278,8 @@ func (r *memoryRun) appendEntries(text string) string {
 	for _, failure := range options.Errors {
 		job.Errors = append(job.Errors, attemptError{Reason: "step", Text: failure})
 	}
-	if job.remove(options.Discard, options.Take); options.Progress {
+	job.remove(options.Discard, options.Take)
+	if options.Progress {
 		job.forgiven = job.Attempts - 1
 	}
 	return text

@@ -56,7 +56,10 @@ func (c *borrowedConn) silenceLimit() time.Duration {
 	return borrowedSilence << min(max(c.freezes-1, 0), maxDoublings)
 }
 
-func (c *borrowedConn) noteFreeze() { c.freezes, c.reconnected = c.freezes+1, time.Now() }
+func (c *borrowedConn) noteFreeze() {
+	c.freezes++
+	c.reconnected = time.Now()
+}
 
 func (c *borrowedConn) reconnect() bool {
 	if !c.Opts.AllowReconnect || c.Opts.MaxReconnect == 0 {

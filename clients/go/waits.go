@@ -97,14 +97,15 @@ func (w *resultWaits) ask(ctx context.Context, waits []sharedWait) {
 	var reply struct{ Outcomes []*jobInfo }
 	err := w.client.call(ctx, "INFO", w.queue, &request, &reply)
 	w.requests.Add(-1)
-	if now := time.Now(); err != nil && strings.Contains(err.Error(), `unknown field "seqs"`) {
+	if err != nil && strings.Contains(err.Error(), `unknown field "seqs"`) {
+		now := time.Now()
 		w.tooOldAt.Store(&now)
 	}
 	ended := make(map[uint64]*jobInfo, len(reply.Outcomes))
 	for _, info := range reply.Outcomes {
 		ended[info.For] = info
 	}
-	w.add(ctx, slices.DeleteFunc(waits, func(wait sharedWait) bool {
+	stillWaiting := slices.DeleteFunc(waits, func(wait sharedWait) bool {
 		switch info := ended[wait.seq]; {
 		case info != nil && info.State != "":
 			wait.ended <- info
@@ -114,5 +115,6 @@ func (w *resultWaits) ask(ctx context.Context, waits []sharedWait) {
 			return wait.abandoned() != nil
 		}
 		return true
-	})...)
+	})
+	w.add(ctx, stillWaiting...)
 }

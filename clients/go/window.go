@@ -124,7 +124,8 @@ func (f *flight) end(how flightEnd) {
 	if how != flightReleased {
 		w.adapt(f.ahead, time.Since(f.started))
 	}
-	w.inFlight, f.ahead = w.inFlight-f.bytes, 0
+	w.inFlight -= f.bytes
+	f.ahead = 0
 	for len(w.queue) > 0 && w.tryStart(w.queue[0]) {
 		close(w.queue[0].admitted)
 		w.queue = w.queue[1:]

@@ -100,7 +100,8 @@ func splitFields(body []byte, expected int) [][]byte {
 		if end > uint64(len(body)) {
 			return nil
 		}
-		fields, body = append(fields, body[fieldPrefix:end:end]), body[end:]
+		fields = append(fields, body[fieldPrefix:end:end])
+		body = body[end:]
 	}
 	if len(body) > 0 || len(fields) != expected {
 		return nil
@@ -140,7 +141,10 @@ func (h headers) size() int {
 
 func (h headers) appendLines(body []byte) []byte {
 	for _, entry := range h {
-		body = append(append(append(append(body, entry.name...), ": "...), entry.value...), "\r\n"...)
+		body = append(body, entry.name...)
+		body = append(body, ": "...)
+		body = append(body, entry.value...)
+		body = append(body, "\r\n"...)
 	}
 	return body
 }
@@ -217,7 +221,8 @@ func parseDuration(text string) time.Duration {
 	if d, err := time.ParseDuration(cmp.Or(text, "0")); err == nil || splitNumber.MatchString(text) {
 		return d
 	}
-	if text = longUnit.ReplaceAllString(strings.ToLower(text), "$1$2$3$4"); strings.Trim(text, "+.0123456789") == "" {
+	text = longUnit.ReplaceAllString(strings.ToLower(text), "$1$2$3$4")
+	if strings.Trim(text, "+.0123456789") == "" {
 		text += "s"
 	}
 	match := durationForm.FindStringSubmatch(text)

@@ -218,7 +218,8 @@ func (w *worker) declare(ctx context.Context) error {
 			return errNoWorkflows
 		}
 	}
-	if request.FailureTasks = changedFailureTasks(w.handlers, info.FailureTasks); len(request.FailureTasks) > 0 {
+	request.FailureTasks = changedFailureTasks(w.handlers, info.FailureTasks)
+	if len(request.FailureTasks) > 0 {
 		info, err = w.client.declare(ctx, w.queue, request)
 	}
 	if err == nil {
@@ -322,7 +323,8 @@ func (w *worker) serve(job *Job) {
 func (w *worker) run(job *Job) {
 	defer func() { // also after runtime.Goexit
 		w.mu.Lock()
-		if delete(w.running, job); job.lease.abandoned {
+		delete(w.running, job)
+		if job.lease.abandoned {
 			w.setAbandoned(slices.DeleteFunc(w.abandoned, func(other *Job) bool { return other == job }))
 		}
 		w.mu.Unlock()
@@ -355,7 +357,8 @@ func (w *worker) warn(job *Job, err error) {
 	w.mu.Lock()
 	maps.DeleteFunc(w.warned, func(_ string, at time.Time) bool { return time.Since(at) >= warnEvery })
 	_, repeated := w.warned[err.Error()]
-	if repeated = repeated || len(w.warned) >= maxWarnings; !repeated {
+	repeated = repeated || len(w.warned) >= maxWarnings
+	if !repeated {
 		w.warned[err.Error()] = time.Now()
 	}
 	w.mu.Unlock()

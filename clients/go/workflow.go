@@ -127,12 +127,14 @@ func parseStepOptions(options []Option) (p retryPolicy, err error) {
 	for _, option := range options {
 		switch h, _ := option.(header); h.name {
 		case hdrMaxAttempts:
-			if p.Attempts, _ = strconv.Atoi(h.value); p.Attempts < 1 {
+			p.Attempts, _ = strconv.Atoi(h.value)
+			if p.Attempts < 1 {
 				return p, errors.New("its MaxAttempts must be 1 or more")
 			}
 		case hdrBackoff:
 			base, longest, _ := strings.Cut(h.value, ",")
-			p.Base, p.Max = parseDuration(base).Milliseconds(), parseDuration(longest).Milliseconds()
+			p.Base = parseDuration(base).Milliseconds()
+			p.Max = parseDuration(longest).Milliseconds()
 			if p.Base < 1 || longest != "" && p.Max < p.Base {
 				return p, errors.New("its Backoff must start at a millisecond or more, and not above its longest pause")
 			}
@@ -182,7 +184,8 @@ func (c *durableCall) tryStep(
 	} else if c.from != fromStep && c.host.draining() {
 		return errDraining
 	}
-	entry, started := &journalEntry{Kind: kindStep, Name: c.name, State: stepDone, Tries: c.saved().Tries + 1}, time.Now()
+	entry := &journalEntry{Kind: kindStep, Name: c.name, State: stepDone, Tries: c.saved().Tries + 1}
+	started := time.Now()
 	var invalid error
 	inner := len(c.steps)
 	c.unlocked(func() {
@@ -227,14 +230,16 @@ func (c *durableCall) saveFailedTry(entry *journalEntry, policy retryPolicy, cau
 	} else if errors.Is(cause, ErrSuspended) { // a Snooze, or the halt of an inner step
 		return cause
 	}
-	entry.State, entry.value = stepFailed, encodeError(cause)
+	entry.State = stepFailed
+	entry.value = encodeError(cause)
 	if !errors.As(cause, new(permanentError)) && !errors.As(cause, new(*StepFailedError)) {
 		policy, err := c.completePolicy(policy)
 		if err != nil {
 			return err
 		}
 		if policy.Attempts <= 0 || entry.Tries < policy.Attempts {
-			entry.State, entry.MS = stepRetrying, toMillis(policy.pauseAfter(entry.Tries, cause))
+			entry.State = stepRetrying
+			entry.MS = toMillis(policy.pauseAfter(entry.Tries, cause))
 		}
 	}
 	failure := failedTryError{fmt.Errorf("step %q, try %d: %w", c.name, entry.Tries, cause)}
@@ -295,7 +300,8 @@ func waitDurably[T any](
 		}
 		if saved := c.saved(); err == nil && saved.State == stepDone {
 			event.Value, err = stepValue[T](c.name, saved.value)
-			event.Name, received = cmp.Or(saved.Signal, saved.Topic), err == nil
+			event.Name = cmp.Or(saved.Signal, saved.Topic)
+			received = err == nil
 			return asUnreadable(err)
 		}
 		return err
@@ -316,7 +322,8 @@ func (c *durableCall) awaitOutcome(wait *journalEntry, timeout time.Duration, ch
 			c.name, sources)
 	}
 	saved := c.saved()
-	wait.State, wait.MS = stepWaiting, cmp.Or(saved.MS, toMillis(timeout))
+	wait.State = stepWaiting
+	wait.MS = cmp.Or(saved.MS, toMillis(timeout))
 	var begun *pendingEntry
 	if saved.State == "" || saved.MS != nil && saved.Until == 0 { // a checkpoint's wait has no time
 		begun = c.queueEntry(wait, appendOptions{})

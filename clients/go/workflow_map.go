@@ -85,17 +85,20 @@ func (m *mapCall[A, R]) run(ctx context.Context, name string) (results []Settled
 	err = m.job.engine.call(ctx, name, kindMap, func(c *durableCall) error {
 		var page resultsPage
 		var err error
-		switch saved = c.saved(); {
+		saved = c.saved()
+		switch {
 		case saved.State == "" && len(m.items) == 0:
 			err = c.saveEntry(&journalEntry{Kind: kindMap, Name: name, State: stepDone})
 		case !saved.isOutcome():
 			page, err = m.awaitChildren(c)
 		case saved.State == stepDone && saved.Count > saved.Failed:
-			if page.Results = c.journal.savedResults(saved.Batch); page.Results == nil {
+			page.Results = c.journal.savedResults(saved.Batch)
+			if page.Results == nil {
 				c.unlocked(func() { page, err = readBatch(c.ctx, m.job, saved.Batch) })
 			}
 		}
-		if saved = c.saved(); err == nil && saved.State == stepDone {
+		saved = c.saved()
+		if err == nil && saved.State == stepDone {
 			results, err = settleChildren[R](saved, page.Results)
 		}
 		return err
@@ -114,7 +117,9 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 	}
 	entry := c.saved().mapEntry(stepStarting)
 	if entry.Batch == "" {
-		entry.Name, entry.Batch, entry.Count = c.name, rand.Text(), len(m.items)
+		entry.Name = c.name
+		entry.Batch = rand.Text()
+		entry.Count = len(m.items)
 	}
 	if entry.Count != len(m.items) {
 		return asUnreadable(errChangedItems(c.name, entry.Count, len(m.items)))
@@ -124,9 +129,11 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 			child.err = invalidf("a child with its parent's key %q could never run; give it another key", m.job.Key)
 		}
 	})
-	if asked := new(Task[A, R]).with(m.options); asked.Header(hdrTenant) != "" && asked.Header(hdrTenant) != m.job.Tenant {
+	asked := new(Task[A, R]).with(m.options)
+	if asked.Header(hdrTenant) != "" && asked.Header(hdrTenant) != m.job.Tenant {
 		return permanentf("step %q: children have their parent's tenant; remove the option Tenant", c.name)
-	} else if asked.Header(hdrID)+asked.Header(hdrUnique) != "" && len(m.items) > 1 {
+	}
+	if asked.Header(hdrID)+asked.Header(hdrUnique) != "" && len(m.items) > 1 {
 		return permanentf("step %q: children cannot share an ID or a unique name; remove that option", c.name)
 	}
 	step := savedStep{Name: c.name, Batch: entry.Batch, Count: entry.Count}
@@ -177,7 +184,8 @@ func (m *mapCall[A, R]) saveOutcome(c *durableCall, members []outcome) error {
 		c.queueResults(members)
 	}
 	entry := saved.mapEntry(stepDone)
-	if entry.Failed = len(failures); entry.Failed > 0 && !m.settled {
+	entry.Failed = len(failures)
+	if entry.Failed > 0 && !m.settled {
 		entry.State, failures = stepFailed, failures[:1]
 	}
 	for ; len(failures) > failuresPerEntry; failures = failures[failuresPerEntry:] {
