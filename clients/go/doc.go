@@ -28,4 +28,19 @@
 // # Tests
 //
 // [NewTestClient] returns a client that needs no server. It records jobs, and runs them on request.
+//
+// # Source map
+//
+// For contributors: a file's prefix names its part. Each part builds on those after it.
+//
+//   - No prefix: the public API for clients, tasks, enqueues, refs and queues.
+//   - testclient: a server in memory.
+//   - worker: pulls jobs, renews their leases, runs handlers and sends their outcomes.
+//   - workflow: durable calls, with the engine that replays a journal, and the steps of plain tasks.
+//   - transport: the NATS connection, requests with retries, and coalesced messages.
+//   - codec and errors: JSON, headers and error types.
+//
+// An enqueue goes from enqueue.go through transport_publish.go to transport_conn.go. A delivered job goes from
+// worker_pull.go through worker_job.go to worker_replies.go. A worker's message about a job is called a reply, and the
+// server's response to it an answer.
 package holdfast
