@@ -34,7 +34,7 @@ type Client struct {
 	storedNames    sync.Map // name to that of the queue, where they differ in case
 	waits          sync.Map // queue to *resultWaits
 	noWorker       sync.Map // the queues whose lack of a worker was logged, as keys
-	advised        sync.Map // a key for each warning that is logged only once
+	warnedOnce     sync.Map // a key for each warning that is logged only once
 	strict         bool     // true in a strict test client
 }
 
@@ -58,23 +58,23 @@ func New(nc *nats.Conn, options ...ClientOption) *Client {
 	if nc == nil {
 		panic("holdfast: New needs a connection; check the error of nats.Connect, and that the server is running")
 	}
-	c := connect(&borrowedConn{Conn: nc}, options)
+	c := newClientOn(&borrowedConn{Conn: nc}, options)
 	c.name = nc.Opts.Name
 	return c
 }
 
 // newClientOn returns a client that uses a transport. Invalid options fail each later call, because New returns no error.
-func connect(t transport, options []ClientOption) *Client {
+func newClientOn(t transport, options []ClientOption) *Client {
 	c := newClient(options)
-	c.attach(t)
-	c.conn.invalid = c.checkOptions()
+	c.attachTransport(t)
+	c.conn.optionsErr = c.checkOptions()
 	if len(c.natsOptions) > 0 {
-		c.conn.invalid = invalidf("WithNATSOptions is for Connect; with New, pass the options to nats.Connect")
+		c.conn.optionsErr = invalidf("WithNATSOptions is for Connect; with New, pass the options to nats.Connect")
 	}
 	return c
 }
 
-func (c *Client) attach(t transport) {
+func (c *Client) attachTransport(t transport) {
 	c.conn = &conn{transport: t, api: apiPrefix}
 	c.conn.pinger = pinger{transport: t, window: &c.conn.window}
 	if c.domain != "" {
@@ -141,13 +141,13 @@ type Middleware struct {
 }
 
 // runMiddleware calls next inside the middleware's hooks of one kind, which pick selects. The first hook is the outermost.
-func wrap[T any](ctx context.Context, middleware []Middleware, pick func(Middleware) hook[T], value T,
+func runMiddleware[T any](ctx context.Context, middleware []Middleware, pick func(Middleware) hook[T], value T,
 	next func(context.Context) error,
 ) error {
 	for i, m := range middleware {
 		if around := pick(m); around != nil {
 			return around(ctx, value, func(ctx context.Context) error {
-				return wrap(ctx, middleware[i+1:], pick, value, next)
+				return runMiddleware(ctx, middleware[i+1:], pick, value, next)
 			})
 		}
 	}
@@ -169,11 +169,11 @@ func (c *Client) log() *slog.Logger {
 
 // callAPI sends a request of the job API, and retries it after temporary failures, such as a leader change. A request that
 // carries the application's data first waits for the upload window, and that time does not count towards its timeout.
-func (c *Client) call(ctx context.Context, verb, queue string, request *apiRequest, reply any) error {
+func (c *Client) callAPI(ctx context.Context, verb, queue string, request *apiRequest, reply any) error {
 	if err := context.Cause(ctx); err != nil {
 		return err
 	}
-	deadline := time.Now().Add(c.requestTimeout + parseDuration(request.Wait) + request.hold)
+	deadline := time.Now().Add(c.requestTimeout + parseDuration(request.Wait) + request.extraTime)
 	for try := 0; ; try++ {
 		if size := len(request.Value) + len(request.Data); size > 0 {
 			queued := time.Now()
@@ -190,12 +190,12 @@ func (c *Client) call(ctx context.Context, verb, queue string, request *apiReque
 			return err
 		}
 		if !again {
-			return c.unconfirmed(ctx, mayHaveEffect, err)
+			return c.errUnconfirmed(ctx, mayHaveEffect, err)
 		}
 	}
 }
 
 // errUnconfirmed returns the error of a call that ended without an answer. last is the failure of its last try.
-func (c *Client) unconfirmed(ctx context.Context, consequence string, last error) error {
+func (c *Client) errUnconfirmed(ctx context.Context, consequence string, last error) error {
 	return unconfirmedError{limit: c.requestTimeout, consequence: consequence, last: last, ended: ctx.Err()}
 }

@@ -80,7 +80,7 @@ func decode[T any](data []byte) (T, error) {
 		return value, nil
 	}
 	if !hasLongNumber(data) || !holdsInterface(reflect.TypeFor[T](), 0, map[reflect.Type]bool{}) ||
-		restores(compatLargeIntegers) || !json.Valid(data) {
+		compatEnabled(compatLargeIntegers) || !json.Valid(data) {
 		err := json.Unmarshal(data, &value)
 		return value, err
 	}
@@ -94,7 +94,7 @@ func decode[T any](data []byte) (T, error) {
 // largeIntegerHint returns an explanation if a handler panicked because it asserted that a large integer is a float64.
 func largeIntegerHint(panicked any) string {
 	if err, ok := panicked.(*runtime.TypeAssertionError); ok && (strings.HasSuffix(err.Error(), "is int64, not float64") ||
-		strings.HasSuffix(err.Error(), "is json.Number, not float64")) && !restores(compatLargeIntegers) {
+		strings.HasSuffix(err.Error(), "is json.Number, not float64")) && !compatEnabled(compatLargeIntegers) {
 		return " (an integer that a float64 would round keeps its value; HOLDFAST_COMPAT=large-integers rounds it)"
 	}
 	return ""

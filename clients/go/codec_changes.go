@@ -14,17 +14,17 @@ import (
 // encodeArgs returns the JSON of a job's arguments. It rejects those whose content would be lost, or that a worker could
 // not decode.
 func (t *Task[A, R]) encodeArgs(c *Client, args *A) ([]byte, error) {
-	data, changed, err := encode(args)
+	data, changed, err := encodeAndInspect(args)
 	if err != nil {
 		return nil, err
 	}
 	if err := t.checkDecodes(data); err != nil {
-		changed = &change{cause: err, losesContent: true}
+		changed = &jsonChange{cause: err, losesContent: true}
 	}
 	switch {
 	case changed == nil:
-	case c.strict, changed.losesContent && !restores(compatValues):
-		return nil, c.rejection(changed)
+	case c.strict, changed.losesContent && !compatEnabled(compatValues):
+		return nil, c.errForChange(changed)
 	default:
 		c.warnOfChange(&t.template, "the arguments", changed)
 	}
@@ -34,11 +34,11 @@ func (t *Task[A, R]) encodeArgs(c *Client, args *A) ([]byte, error) {
 // encodeValue returns the JSON of a task's result, step, signal or message. The parameter what names it in a warning. Only a
 // strict test client rejects a value that JSON changes, because a job must not fail and repeat its work for that reason.
 func (c *Client) encodeValue(task *Request, what string, value any) ([]byte, error) {
-	data, changed, err := encode(value)
+	data, changed, err := encodeAndInspect(value)
 	switch {
 	case changed == nil:
 	case c.strict:
-		return nil, c.rejection(changed)
+		return nil, c.errForChange(changed)
 	default:
 		c.warnOfChange(task, what, changed)
 	}
@@ -50,29 +50,29 @@ func (j *Job) encodeStep(name string, value any) ([]byte, error) {
 }
 
 // errForChange returns the error that rejects a value which JSON would change.
-func (c *Client) rejection(changed *change) error {
+func (c *Client) errForChange(changed *jsonChange) error {
 	if c.strict {
 		return changed.explain()
 	}
 	return fmt.Errorf("%w; HOLDFAST_COMPAT=values sends them anyway", changed.explain())
 }
 
-func (c *Client) warnOfChange(task *Request, what string, changed *change) {
+func (c *Client) warnOfChange(task *Request, what string, changed *jsonChange) {
 	type changedTask struct{ queue, name string }
-	if _, repeated := c.advised.LoadOrStore(changedTask{task.Queue, task.Task}, true); !repeated {
+	if _, repeated := c.warnedOnce.LoadOrStore(changedTask{task.Queue, task.Task}, true); !repeated {
 		c.log().Warn("holdfast: JSON changes "+what, "queue", task.Queue, "task", task.Task, "change", changed.explain())
 	}
 }
 
 // A jsonChange is a part of a value that encoding/json silently alters or drops.
-type change struct {
+type jsonChange struct {
 	// path leads from the value to the part, as in .Items[2].Name.
 	path         string
 	cause        error
 	losesContent bool
 }
 
-func (c *change) explain() error {
+func (c *jsonChange) explain() error {
 	if c.path == "" {
 		return c.cause
 	}
@@ -80,7 +80,7 @@ func (c *change) explain() error {
 }
 
 // encodeAndInspect returns the JSON of a value, and the change that the encoding has made to it, or nil.
-func encode(value any) ([]byte, *change, error) {
+func encodeAndInspect(value any) ([]byte, *jsonChange, error) {
 	data, err := json.Marshal(value)
 	// Each change leaves one of these traces, so most values need no inspection.
 	if err == nil && (bytes.Contains(data, []byte(`\ufffd`)) || bytes.Contains(data, []byte("{}"))) {
@@ -94,7 +94,7 @@ const maxDepth = 64
 
 // findChange finds a string that is not UTF-8, or a struct whose content is all in unexported fields. It prefers a change
 // that loses content.
-func findChange(v reflect.Value, depth int) (found *change) {
+func findChange(v reflect.Value, depth int) (found *jsonChange) {
 	if !v.IsValid() || depth > maxDepth || implements[json.Marshaler](v.Type()) ||
 		implements[encoding.TextMarshaler](v.Type()) {
 		return nil
@@ -127,15 +127,15 @@ func findChange(v reflect.Value, depth int) (found *change) {
 	return found
 }
 
-func changeOfString(text string) *change {
+func changeOfString(text string) *jsonChange {
 	if utf8.ValidString(text) {
 		return nil
 	}
-	return &change{cause: fmt.Errorf("a string of %d bytes is not UTF-8, so its invalid bytes become U+FFFD; "+
+	return &jsonChange{cause: fmt.Errorf("a string of %d bytes is not UTF-8, so its invalid bytes become U+FFFD; "+
 		"use []byte, or strings.ToValidUTF8", len(text))}
 }
 
-func changeOfStruct(v reflect.Value) *change {
+func changeOfStruct(v reflect.Value) *jsonChange {
 	err := checkFields(v.Type())
 	switch {
 	case err == nil || v.IsZero():
@@ -147,7 +147,7 @@ func changeOfStruct(v reflect.Value) *change {
 	default:
 		err = fmt.Errorf(`%w, or tag the field that holds it with json:"-"`, err)
 	}
-	return &change{cause: err, losesContent: true}
+	return &jsonChange{cause: err, losesContent: true}
 }
 
 // holdsNoData reports whether values of a type are no part of a job's data, like errors, locks and loggers. Losing their

@@ -167,7 +167,7 @@ func (h headers) validate() error {
 		switch {
 		case entry.name == "" || strings.ContainsFunc(entry.name, notInName):
 			return invalidf("%.100q is not a header name", entry.name)
-		case !printable(entry.value):
+		case !isPrintable(entry.value):
 			return invalidf("%s %.100q has a control character or is not UTF-8", entry.name, entry.value)
 		case strings.TrimSpace(entry.value) != entry.value:
 			return invalidf("%s %.100q starts or ends with a space", entry.name, entry.value)
@@ -197,13 +197,13 @@ func findHeader(lines, name string) string {
 	return found
 }
 
-func printable(text string) bool {
+func isPrintable(text string) bool {
 	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
 // isWord reports whether text is printable, not empty, and free of spaces and the forbidden characters.
 func isWord(text, forbidden string) bool {
-	return text != "" && printable(text) && !strings.ContainsFunc(text, unicode.IsSpace) &&
+	return text != "" && isPrintable(text) && !strings.ContainsFunc(text, unicode.IsSpace) &&
 		!strings.ContainsAny(text, forbidden)
 }
 

@@ -20,11 +20,11 @@ var compatNames = []string{ //nolint:gochecknoglobals // a constant list
 }
 
 // compatEnabled reports whether HOLDFAST_COMPAT selects the old behaviour with this name.
-func restores(name string) bool { return slices.Contains(selectedNames(), name) }
+func compatEnabled(name string) bool { return slices.Contains(selectedCompatNames(), name) }
 
 // checkCompat returns an error if HOLDFAST_COMPAT has an unknown name.
 func checkCompat() error {
-	for _, name := range selectedNames() {
+	for _, name := range selectedCompatNames() {
 		if !slices.Contains(compatNames, name) {
 			return invalidf("HOLDFAST_COMPAT has the unknown name %.100q; use 0.4, or any of these, separated by commas: %s",
 				name, strings.Join(compatNames, ", "))
@@ -33,7 +33,7 @@ func checkCompat() error {
 	return nil
 }
 
-func selectedNames() (names []string) {
+func selectedCompatNames() (names []string) {
 	for word := range strings.SplitSeq(os.Getenv("HOLDFAST_COMPAT"), ",") {
 		word = strings.ToLower(strings.TrimSpace(word))
 		switch word {

@@ -25,7 +25,7 @@ func TestCompatSpellings(t *testing.T) {
 			continue
 		}
 		equal(t, checkCompat(), nil)
-		equal(t, []bool{restores("context"), restores(compatValues)}, []bool{c.Context, c.Values})
+		equal(t, []bool{compatEnabled("context"), compatEnabled(compatValues)}, []bool{c.Context, c.Values})
 	}
 }
 

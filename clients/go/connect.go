@@ -38,7 +38,7 @@ func Connect(servers string, options ...ClientOption) (*Client, error) {
 		return nil, invalidf("%w", err)
 	}
 	c.owned = newOwnedConn(d, c.logConnection(), c.log)
-	c.attach(c.owned)
+	c.attachTransport(c.owned)
 	c.owned.start()
 	go c.conn.pinger.keepAlive(c.owned.closed)
 	return c, nil
@@ -83,10 +83,10 @@ func parseServers(list string) ([]*url.URL, error) {
 }
 
 // natsVariables has the NATS_ environment variables as they were when the client was created.
-type variables map[string]string
+type natsVariables map[string]string
 
-func readVariables() variables {
-	values := variables{}
+func readVariables() natsVariables {
+	values := natsVariables{}
 	for _, entry := range os.Environ() {
 		if name, value, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "NATS_") {
 			values[name] = value
@@ -96,7 +96,7 @@ func readVariables() variables {
 }
 
 // natsOptions returns the settings of one connection. It reads their files.
-func natsOptions(options []nats.Option, v variables) (nats.Options, error) {
+func natsOptions(options []nats.Option, v natsVariables) (nats.Options, error) {
 	o := nats.GetDefaultOptions()
 	for _, option := range options {
 		if option == nil {
@@ -126,7 +126,7 @@ func configuresReconnects(o *nats.Options) bool {
 }
 
 // apply applies the option of a variable, if that is set.
-func (v variables) apply(o *nats.Options, name string, option func(value string) nats.Option) error {
+func (v natsVariables) apply(o *nats.Options, name string, option func(value string) nats.Option) error {
 	if v[name] == "" {
 		return nil
 	}
@@ -137,7 +137,7 @@ func (v variables) apply(o *nats.Options, name string, option func(value string)
 }
 
 // applyLogin sets the credentials from the variables, unless the options already have some.
-func (v variables) applyLogin(o *nats.Options) error {
+func (v natsVariables) applyLogin(o *nats.Options) error {
 	switch {
 	case o.User != "", o.UserInfo != nil, o.Token != "", o.TokenHandler != nil, o.UserJWT != nil, o.Nkey != "":
 		return nil
@@ -160,7 +160,7 @@ func (v variables) applyLogin(o *nats.Options) error {
 }
 
 // applyTLS sets each TLS setting from its variable, unless the options already have it.
-func (v variables) applyTLS(o *nats.Options) error {
+func (v natsVariables) applyTLS(o *nats.Options) error {
 	first, err := strconv.ParseBool(cmp.Or(v["NATS_TLS_FIRST"], "false"))
 	if err != nil {
 		return fmt.Errorf("NATS_TLS_FIRST is %q; use true or false", v["NATS_TLS_FIRST"])

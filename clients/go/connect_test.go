@@ -185,16 +185,16 @@ func TestInvalidSettingsAreNamed(t *testing.T) {
 }
 
 func TestOptionsComeBeforeVariables(t *testing.T) {
-	v := variables{"NATS_USER": "ada", "NATS_INBOX_PREFIX": "_a", "NATS_TLS_FIRST": "1"}
+	v := natsVariables{"NATS_USER": "ada", "NATS_INBOX_PREFIX": "_a", "NATS_TLS_FIRST": "1"}
 	o := must(natsOptions([]nats.Option{nats.Token("token")}, v))
 	equal(t, []any{o.Token, o.User, o.InboxPrefix, o.TLSHandshakeFirst}, "[token  _a true]")
 }
 
 func TestOptionsOfABorrowedConnection(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, _ *Client) {
-		_, err := numberTask.Enqueue(t.Context(), connect(s, []ClientOption{WithNATSOptions(nats.Token("a"))}), 1)
+		_, err := numberTask.Enqueue(t.Context(), newClientOn(s, []ClientOption{WithNATSOptions(nats.Token("a"))}), 1)
 		wantError(t, err, ErrInvalid, "is for Connect")
-		startWorker(t, connect(s, []ClientOption{WithJSDomain("hub")}), Worker{}, untilStopped)()
+		startWorker(t, newClientOn(s, []ClientOption{WithJSDomain("hub")}), Worker{}, untilStopped)()
 		equal(t, s.requests[0].Subject, "$JS.hub.API.JOB.DECLARE.Q")
 		equal(t, s.pulls[0].Subject, "$JS.hub.API.CONSUMER.MSG.NEXT.Q.workers")
 	})

@@ -37,8 +37,8 @@ func (r *Request) SetHeader(name, value string) { r.headers = r.headers.with(nam
 // If the job is a duplicate by its [ID] or [Unique] name, there is no error, and the Ref is that of the stored job.
 func (t *Task[A, R]) Enqueue(ctx context.Context, c *Client, args A, options ...Option) (*Ref[A, R], error) {
 	job := &Request{}
-	t.prepare(c, job, &args, options)
-	if err := c.submit(ctx, []*Request{job}, c.store); err != nil {
+	t.prepareJob(c, job, &args, options)
+	if err := c.submitJobs(ctx, []*Request{job}, c.storeJobs); err != nil {
 		return nil, err
 	}
 	return &Ref[A, R]{Seq: job.seq, Duplicate: job.duplicate, client: c, task: t}, nil
@@ -66,9 +66,9 @@ func (t *Task[A, R]) EnqueueMany(
 ) ([]Outcome[A, R], error) {
 	jobs := newRequests(len(items))
 	for i := range items {
-		t.prepare(c, jobs[i], &items[i].Args, options, items[i].Options)
+		t.prepareJob(c, jobs[i], &items[i].Args, options, items[i].Options)
 	}
-	err := c.submit(ctx, jobs, c.store)
+	err := c.submitJobs(ctx, jobs, c.storeJobs)
 	outcomes, refs := make([]Outcome[A, R], len(jobs)), make([]Ref[A, R], len(jobs))
 	for i, job := range jobs {
 		outcomes[i].Err = job.err
@@ -96,8 +96,8 @@ type OutboxRow struct{ Subject, Headers, PayloadText string }
 // commits.
 func (t *Task[A, R]) OutboxRow(ctx context.Context, c *Client, args A, options ...Option) (OutboxRow, error) {
 	job := &Request{}
-	t.prepare(c, job, &args, options)
-	if err := c.submit(ctx, []*Request{job}, func(context.Context, []*Request) {}); err != nil {
+	t.prepareJob(c, job, &args, options)
+	if err := c.submitJobs(ctx, []*Request{job}, func(context.Context, []*Request) {}); err != nil {
 		return OutboxRow{}, err
 	}
 	if !job.tenantInSubject && strings.Contains(job.Task, ".") && c.mayHaveTenantToken(job.Queue) {
@@ -110,23 +110,23 @@ func (t *Task[A, R]) OutboxRow(ctx context.Context, c *Client, args A, options .
 var errNotSubmitted = errors.New("holdfast: middleware did not pass the job on")
 
 // submitJobs passes the valid jobs through the middleware, and then to store. It sets the err field of each job that fails.
-func (c *Client) submit(ctx context.Context, jobs []*Request, store func(context.Context, []*Request)) error {
+func (c *Client) submitJobs(ctx context.Context, jobs []*Request, store func(context.Context, []*Request)) error {
 	valid := withoutFailed(jobs)
 	if len(valid) == 0 {
 		return firstFailure(jobs)
 	}
 	submitted := false
-	err := wrap(ctx, c.middleware, enqueueHook, valid, func(ctx context.Context) error {
+	err := runMiddleware(ctx, c.middleware, enqueueHook, valid, func(ctx context.Context) error {
 		if submitted {
 			return errors.New("holdfast: middleware passed the same jobs on twice")
 		}
 		submitted = true
-		c.address(ctx, valid)
+		c.assignSubjects(ctx, valid)
 		store(ctx, withoutFailed(valid))
 		return firstFailure(jobs)
 	})
 	if !submitted {
-		fail(valid, cmp.Or(err, errNotSubmitted))
+		failAll(valid, cmp.Or(err, errNotSubmitted))
 	}
 	if err != nil {
 		return err
@@ -135,7 +135,7 @@ func (c *Client) submit(ctx context.Context, jobs []*Request, store func(context
 }
 
 // assignSubjects validates the jobs' headers. If the queue has a tenant token, it moves each tenant into the job's subject.
-func (c *Client) address(ctx context.Context, jobs []*Request) {
+func (c *Client) assignSubjects(ctx context.Context, jobs []*Request) {
 	for _, job := range jobs {
 		job.err = job.headers.validate()
 	}
@@ -145,7 +145,7 @@ func (c *Client) address(ctx context.Context, jobs []*Request) {
 	}
 	token, err := c.tenantToken(ctx, jobs)
 	if err != nil {
-		fail(jobs, withConsequence(err, jobNotStored))
+		failAll(jobs, withConsequence(err, jobNotStored))
 	} else if token != 0 {
 		for _, job := range jobs {
 			job.subject, job.err = insertTenant(job.subject, job.Header(hdrTenant), token)
@@ -156,7 +156,7 @@ func (c *Client) address(ctx context.Context, jobs []*Request) {
 }
 
 // storeJobs publishes jobs. Those with the same subject keep their order, and different subjects are published concurrently.
-func (c *Client) store(ctx context.Context, jobs []*Request) {
+func (c *Client) storeJobs(ctx context.Context, jobs []*Request) {
 	if len(jobs) == 0 {
 		return
 	}
@@ -190,16 +190,16 @@ func (c *Client) store(ctx context.Context, jobs []*Request) {
 // maxSubjects is how many subjects of one call are published at once.
 const maxSubjects = 32
 
-func failed(job *Request) bool { return job.err != nil }
+func hasFailed(job *Request) bool { return job.err != nil }
 
 func withoutFailed(jobs []*Request) []*Request {
-	if !slices.ContainsFunc(jobs, failed) {
+	if !slices.ContainsFunc(jobs, hasFailed) {
 		return jobs
 	}
-	return slices.DeleteFunc(slices.Clone(jobs), failed)
+	return slices.DeleteFunc(slices.Clone(jobs), hasFailed)
 }
 
-func fail(jobs []*Request, err error) {
+func failAll(jobs []*Request, err error) {
 	for _, job := range jobs {
 		job.err = err
 	}
@@ -208,7 +208,7 @@ func fail(jobs []*Request, err error) {
 // firstFailure returns the error of a whole call: that of its first failed job, with the number of failures. It matches
 // [ErrNotStored] only if none of the jobs may be stored.
 func firstFailure(jobs []*Request) error {
-	first := slices.IndexFunc(jobs, failed)
+	first := slices.IndexFunc(jobs, hasFailed)
 	switch {
 	case first < 0:
 		return nil

@@ -197,7 +197,7 @@ var errNoWorkflows = fmt.Errorf(
 	"%w: workflows and failure tasks need Holdfast 0.5.0 or later (feature level 12) on every node", ErrTooOld)
 
 // oldServerRejection matches the errors with which Holdfast 0.4.0 rejects the requests of a [Queue] and [Task.ByUnique].
-var unknownToRelease = regexp.MustCompile(`unknown field "(task|unique)"|^invalid "view"`)
+var oldServerRejection = regexp.MustCompile(`unknown field "(task|unique)"|^invalid "view"`)
 
 // apiError is an error in a reply of the server.
 type apiError struct {
@@ -208,7 +208,7 @@ type apiError struct {
 
 // hasReason reports whether the error has the given reason. A server before 0.6.0 sends no reasons, so then it looks for
 // the phrase in the description.
-func (e *apiError) has(reason, phrase string) bool {
+func (e *apiError) hasReason(reason, phrase string) bool {
 	return e.Reason == reason || e.Reason == "" && strings.Contains(e.Description, phrase)
 }
 
@@ -234,11 +234,11 @@ func (e *apiError) classify(queue string) error {
 		return fmt.Errorf("%w: %s", errTransient, e.Description)
 	case e.Code == codeNotFound:
 		return fmt.Errorf("%w in queue %s: %s", ErrUnknownJob, queue, e.Description)
-	case e.Code == codeBadRequest && e.has("tenant_required", "each job needs a tenant"):
+	case e.Code == codeBadRequest && e.hasReason("tenant_required", "each job needs a tenant"):
 		return invalidf("%s", e.Description)
-	case e.Code == codeBadRequest && e.has("lease_lost", "lease lost"):
+	case e.Code == codeBadRequest && e.hasReason("lease_lost", "lease lost"):
 		return fmt.Errorf("%w: %w", ErrRejected, parentEndedError(e.Description))
-	case e.Code == codeNoStream && e.has("queue_case", "differs only in case"):
+	case e.Code == codeNoStream && e.hasReason("queue_case", "differs only in case"):
 		return fmt.Errorf("%w: %s", ErrNoQueue, e.Description)
 	case e.Code == codeNoStream:
 		return fmt.Errorf(`%w is named %s (case matters); enqueue a job, or run "holdfast queue add %[2]s"`,
@@ -256,7 +256,7 @@ func (e *apiError) classifyByPhrase() error {
 	switch {
 	case strings.Contains(e.Description, `unknown field "topic"`), strings.Contains(e.Description, "feature level 12"):
 		return errNoWorkflows
-	case unknownToRelease.MatchString(e.Description):
+	case oldServerRejection.MatchString(e.Description):
 		return errNoManagement
 	case e.tooOld():
 		return fmt.Errorf("%w: this library needs Holdfast 0.4.0 or later (feature level 11) on every node: %s",

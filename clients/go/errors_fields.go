@@ -14,7 +14,7 @@ const (
 
 // credentialPattern matches the JSON members that must not leave a worker. The errors of HTTP clients may hold the whole
 // request.
-var credentials = regexp.MustCompile(`(?i)"[\w-]*(authorization|cookie|password|api[-_]?key)":`)
+var credentialPattern = regexp.MustCompile(`(?i)"[\w-]*(authorization|cookie|password|api[-_]?key)":`)
 
 // ownFields returns an error value as a JSON object. It returns {} if the value encodes as no object, or is too large.
 func ownFields(cause any) json.RawMessage {
@@ -45,7 +45,7 @@ func jobErrorFields(err error) json.RawMessage {
 	}
 	members, _ := decode[map[string]json.RawMessage](fields)
 	maps.DeleteFunc(members, func(name string, value json.RawMessage) bool {
-		return credentials.MatchString(toJSON(name) + ":" + string(value))
+		return credentialPattern.MatchString(toJSON(name) + ":" + string(value))
 	})
 	if len(members) == 0 {
 		return nil

@@ -49,7 +49,7 @@ type fakeServer struct {
 func withFake(t *testing.T, test func(*testing.T, *fakeServer, *Client)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeServer{t: t, status: nats.CONNECTED, answers: map[string]string{}, maxPayload: 1 << 20}
-		test(t, s, connect(s, []ClientOption{WithLogger(slog.New(slog.NewTextHandler(s, nil)))}))
+		test(t, s, newClientOn(s, []ClientOption{WithLogger(slog.New(slog.NewTextHandler(s, nil)))}))
 		pass(time.Minute) // for senders whose callers have left
 	})
 }
@@ -98,7 +98,7 @@ func (s *fakeServer) upload(bytes int) error {
 	var arrival time.Time
 	s.set(func() {
 		if s.written += bytes; s.rate > 0 {
-			s.uploaded = later(s.uploaded, time.Now()).Add(time.Duration(bytes) * time.Second / time.Duration(s.rate))
+			s.uploaded = laterOf(s.uploaded, time.Now()).Add(time.Duration(bytes) * time.Second / time.Duration(s.rate))
 			arrival = s.uploaded.Add(s.roundTrip)
 		}
 	})

@@ -173,7 +173,7 @@ type listedJob struct {
 }
 
 // listPage is the reply to LIST or SEARCH. Next is 0 on the last page.
-type page struct {
+type listPage struct {
 	Jobs        []listedJob
 	Seqs        []uint64
 	Next, To    int
@@ -184,8 +184,8 @@ type page struct {
 func (q *Queue) list(ctx context.Context, f Filter, visit func(job *listedJob, tenantToken int) bool) error {
 	for _, request := range f.requests() {
 		request.Limit, request.withData = pageSize, true
-		for reply := (page{Next: 1}); reply.Next != 0; {
-			request.From, reply = reply.Next, page{TenantToken: q.client.tenantTokens[q.name]}
+		for reply := (listPage{Next: 1}); reply.Next != 0; {
+			request.From, reply = reply.Next, listPage{TenantToken: q.client.tenantTokens[q.name]}
 			if err := q.call(ctx, "LIST", request, &reply); err != nil {
 				return err
 			}
@@ -203,7 +203,7 @@ func (q *Queue) list(ctx context.Context, f Filter, visit func(job *listedJob, t
 // handled, or whose ID or unique name another job has.
 func (q *Queue) Redrive(ctx context.Context, task string) (redriven, skipped int, err error) {
 	var reply redriveReply
-	err = q.call(ctx, "REDRIVE", apiRequest{Task: task, hold: longRequest}, &reply)
+	err = q.call(ctx, "REDRIVE", apiRequest{Task: task, extraTime: longRequest}, &reply)
 	return reply.Redriven, reply.Skipped, err
 }
 
@@ -224,10 +224,10 @@ func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
 			search.View = "" // for the server's error about the state
 		}
 		var found [][]uint64
-		for reply := (page{Next: 1}); reply.Next != 0; {
+		for reply := (listPage{Next: 1}); reply.Next != 0; {
 			search.From = reply.Next
 			search.To = reply.To
-			reply = page{}
+			reply = listPage{}
 			if err := q.call(ctx, "SEARCH", search, &reply); err != nil {
 				return purged, err
 			}
@@ -237,7 +237,7 @@ func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
 		}
 		for _, seqs := range slices.Backward(found) { // so that no job is released from behind its key
 			var reply struct{ Changed int }
-			request := apiRequest{Action: "cancel", Seqs: seqs, State: f.State, View: search.View, hold: longRequest}
+			request := apiRequest{Action: "cancel", Seqs: seqs, State: f.State, View: search.View, extraTime: longRequest}
 			if err := q.call(ctx, "BULK", request, &reply); err != nil {
 				return purged, err
 			}
@@ -250,7 +250,7 @@ func (q *Queue) Purge(ctx context.Context, f Filter) (purged int, err error) {
 // warnOfEmptyFilter can only warn, because a field that was left out looks the same as an empty variable.
 func (q *Queue) warnOfEmptyFilter() {
 	type purgedQueue string
-	if _, repeated := q.client.advised.LoadOrStore(purgedQueue(q.name), true); !repeated {
+	if _, repeated := q.client.warnedOnce.LoadOrStore(purgedQueue(q.name), true); !repeated {
 		q.client.log().Warn(
 			"holdfast: the filter of Purge has an empty Tenant and Task, so it selects the jobs of all tenants",
 			"queue", q.name)
@@ -262,11 +262,11 @@ func (q *Queue) call(ctx context.Context, verb string, request apiRequest, reply
 	if !isWord(q.name, `.*>/\`) {
 		return invalidf(`the queue name %.100q is empty, or has a space or one of . * > / \`, q.name)
 	}
-	err := q.client.call(ctx, verb, q.name, &request, reply)
+	err := q.client.callAPI(ctx, verb, q.name, &request, reply)
 	if errors.Is(err, ErrNoQueue) {
-		_, err = q.client.declare(ctx, q.name, apiRequest{})
+		_, err = q.client.declareQueue(ctx, q.name, apiRequest{})
 		if err == nil {
-			err = q.client.call(ctx, verb, q.name, &request, reply)
+			err = q.client.callAPI(ctx, verb, q.name, &request, reply)
 		}
 	}
 	if errors.Is(err, ErrTooOld) {

@@ -110,12 +110,12 @@ func TTL(d time.Duration) Option { return header{hdrTTL, d.String()} }
 
 // Batch makes the job a member of up to 4 batches, for which other jobs can wait with [After]. [Task.FanOut] and [Map]
 // need neither option.
-func Batch(names ...string) Option { return batches(hdrBatch, names) }
+func Batch(names ...string) Option { return batchOption(hdrBatch, names) }
 
 // After runs the job when all members of up to 16 batches have ended. It closes them, so enqueue the members first.
-func After(names ...string) Option { return batches(hdrAfter, names) }
+func After(names ...string) Option { return batchOption(hdrAfter, names) }
 
-func batches(name string, names []string) Option {
+func batchOption(name string, names []string) Option {
 	return optionFunc(func(job *Request) {
 		for _, batch := range names {
 			if !isWord(batch, ",") {

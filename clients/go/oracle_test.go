@@ -70,7 +70,7 @@ func (o *oracleCase) syncClock() {
 		in := o.Inputs[0]
 		m.now = o.began.Add(fromMillis(in.At))
 		request := &apiRequest{Name: in.Signal, Topic: in.Topic, MessageID: fmt.Sprint(len(o.Inputs)), Value: []byte(toJSON(in.Value))}
-		_, _ = m.control("SIGNAL", m.jobs[0], request) // fails after the job's end
+		_, _ = m.handleJobRequest("SIGNAL", m.jobs[0], request) // fails after the job's end
 	}
 	m.now = time.Now()
 }
@@ -92,7 +92,7 @@ func (o *oracleCase) runJob(ctx context.Context) string {
 	for !job.ended() && job.runs < 200 {
 		pass(time.Until(o.upFrom))
 		o.syncClock()
-		if started := o.client.memory.start(ctx, handlers, time.Now()); started != nil {
+		if started := o.client.memory.startRun(ctx, handlers, time.Now()); started != nil {
 			run := &oracleRun{memoryRun: started, oracle: o, over: make(chan bool, 2)}
 			o.current, run.job.owner = run, run
 			run.record("run", traceFields{})
@@ -171,7 +171,7 @@ func (r *oracleRun) injectFaults(when string) {
 			continue
 		}
 		r.recordLocked(fault.Kind, traceFields{})
-		r.oracle.upFrom = later(r.oracle.upFrom, time.Now().Add(fromMillis(fault.Down)))
+		r.oracle.upFrom = laterOf(r.oracle.upFrom, time.Now().Add(fromMillis(fault.Down)))
 		if r.stopped, r.crashed = true, fault.Kind == "crash"; r.crashed {
 			if !r.stored.ended() {
 				r.stored.State = ""

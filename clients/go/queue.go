@@ -27,11 +27,11 @@ type queueInfo struct {
 	assumed bool // because the user may not declare the queue
 }
 
-// declare creates a queue if it is missing, and describes it.
-func (c *Client) declare(ctx context.Context, queue string, request apiRequest) (*queueInfo, error) {
+// declareQueue creates a queue if it is missing, and describes it.
+func (c *Client) declareQueue(ctx context.Context, queue string, request apiRequest) (*queueInfo, error) {
 	info := &queueInfo{AckWait: 30 * time.Second}
 	request.TenantToken = c.tenantTokens[queue]
-	if err := c.call(ctx, "DECLARE", queue, &request, info); err != nil {
+	if err := c.callAPI(ctx, "DECLARE", queue, &request, info); err != nil {
 		return nil, err
 	}
 	if request.TenantToken != 0 && request.TenantToken != info.TenantToken {
@@ -43,7 +43,7 @@ func (c *Client) declare(ctx context.Context, queue string, request apiRequest) 
 }
 
 // cachedQueueInfo returns the reply to the queue's last declaration, or nil.
-func (c *Client) known(queue string) *queueInfo {
+func (c *Client) cachedQueueInfo(queue string) *queueInfo {
 	value, _ := c.queues.Load(queue)
 	info, _ := value.(*queueInfo)
 	return info
@@ -51,11 +51,11 @@ func (c *Client) known(queue string) *queueInfo {
 
 // describeQueue returns a queue's settings, and declares it if none are cached. If the NATS user may not declare the
 // queue, it assumes the defaults.
-func (c *Client) describe(ctx context.Context, queue string) (*queueInfo, error) {
-	if info := c.known(queue); info != nil {
+func (c *Client) describeQueue(ctx context.Context, queue string) (*queueInfo, error) {
+	if info := c.cachedQueueInfo(queue); info != nil {
 		return info, nil
 	}
-	info, err := c.declare(ctx, queue, apiRequest{})
+	info, err := c.declareQueue(ctx, queue, apiRequest{})
 	if errors.Is(err, ErrPermission) {
 		info, err = &queueInfo{History: true, assumed: true}, nil
 		c.queues.Store(queue, info)
@@ -69,13 +69,13 @@ func (c *Client) tenantToken(ctx context.Context, jobs []*Request) (int, error) 
 	if token := c.tenantTokens[queue]; token != 0 {
 		return token, nil
 	}
-	if info := c.known(queue); info != nil {
+	if info := c.cachedQueueInfo(queue); info != nil {
 		return info.TenantToken, nil
 	}
 	if !slices.ContainsFunc(jobs, func(job *Request) bool { return job.Header(hdrTenant) != "" }) {
 		return 0, nil
 	}
-	info, err := c.describe(ctx, queue)
+	info, err := c.describeQueue(ctx, queue)
 	if err != nil {
 		return 0, err
 	}
@@ -84,13 +84,13 @@ func (c *Client) tenantToken(ctx context.Context, jobs []*Request) (int, error) 
 
 // mayHaveTenantToken reports whether it is still unknown if the queue's subjects contain the tenant.
 func (c *Client) mayHaveTenantToken(queue string) bool {
-	info := c.known(queue)
+	info := c.cachedQueueInfo(queue)
 	return !c.isTestClient() && (info == nil || info.assumed)
 }
 
 // recordStoredName records the name of the queue that has stored a job. Subjects are in lower case, so that name may differ
 // in case from the name that the application gave.
-func (c *Client) learnName(queue, stored string) {
+func (c *Client) recordStoredName(queue, stored string) {
 	if !strings.EqualFold(queue, stored) {
 		return
 	}
@@ -109,8 +109,8 @@ func (c *Client) storedName(queue string) string {
 	return queue
 }
 
-// takes reports whether the queue stores the jobs of a subject.
-func (q *queueInfo) takes(subject string) bool {
+// storesSubject reports whether the queue stores the jobs of a subject.
+func (q *queueInfo) storesSubject(subject string) bool {
 	return slices.ContainsFunc(q.Subjects, func(filter string) bool {
 		patterns, tokens := strings.Split(filter, "."), strings.Split(subject, ".")
 		if last := len(patterns) - 1; patterns[last] == ">" && len(tokens) > last {
@@ -120,7 +120,7 @@ func (q *queueInfo) takes(subject string) bool {
 	})
 }
 
-func (q *queueInfo) errNotTaken(queue, subject string) error {
+func (q *queueInfo) errWrongSubject(queue, subject string) error {
 	if q.TenantToken != 0 {
 		subject += " (its jobs need the option Tenant)"
 	}

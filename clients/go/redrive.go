@@ -43,7 +43,7 @@ func (q *Queue) redriveJob(ctx context.Context, job *jobInfo) error {
 			return err
 		}
 		job = &jobInfo{}
-		if err := q.client.call(ctx, "INFO", q.name, &apiRequest{Seq: seq, Follow: true}, job); err != nil {
+		if err := q.client.callAPI(ctx, "INFO", q.name, &apiRequest{Seq: seq, Follow: true}, job); err != nil {
 			return err
 		}
 		if job.Seq != seq {
@@ -88,7 +88,7 @@ func (q *Queue) hasDeadLetter(ctx context.Context, job *jobInfo) (bool, error) {
 	if job.DeadSeq == 0 {
 		return false, nil
 	}
-	var found page
+	var found listPage
 	request := apiRequest{View: viewEnded, State: stateDead, From: int(job.DeadSeq), Limit: 1}
 	if err := q.call(ctx, "LIST", request, &found); err != nil {
 		return false, err

@@ -25,12 +25,12 @@ type Ref[A, R any] struct {
 
 	client *Client
 	task   *Task[A, R]
-	name   *Request // with the ID and tenant
+	byID   *Request // with the ID and tenant
 }
 
 // ByID refers to the job with an [ID]. If the job has a [Tenant], pass that option.
 func (t *Task[A, R]) ByID(c *Client, id string, tenant ...Option) *Ref[A, R] {
-	name := t.with(tenant)
+	name := t.templateWith(tenant)
 	name.SetHeader(hdrID, id)
 	if id == "" || slices.ContainsFunc(tenant, func(option Option) bool {
 		h, ok := option.(header)
@@ -38,19 +38,19 @@ func (t *Task[A, R]) ByID(c *Client, id string, tenant ...Option) *Ref[A, R] {
 	}) {
 		name.err = invalidf("ByID needs an ID, and takes no option but Tenant")
 	}
-	return &Ref[A, R]{client: c, task: t, name: name}
+	return &Ref[A, R]{client: c, task: t, byID: name}
 }
 
 // ByUnique finds the waiting or running job that has a [Unique] name or [Debounce], or returns [ErrUnknownJob]. If the job
 // has a [Tenant], pass that option.
 func (t *Task[A, R]) ByUnique(ctx context.Context, c *Client, name string, tenant ...Option) (*Ref[A, R], error) {
-	named := t.ByID(c, name, tenant...).name
+	named := t.ByID(c, name, tenant...).byID
 	if named.err != nil {
 		return nil, cmp.Or(t.template.err, invalidf("ByUnique needs a name, and takes no option but Tenant"))
 	}
 	var info jobInfo
 	request := apiRequest{Unique: name, Task: t.template.Task, Tenant: named.Header(hdrTenant)}
-	if err := c.call(ctx, "INFO", t.template.Queue, &request, &info); err != nil {
+	if err := c.callAPI(ctx, "INFO", t.template.Queue, &request, &info); err != nil {
 		return nil, err
 	}
 	return t.BySeq(c, info.Seq), nil
@@ -66,15 +66,15 @@ func (r *Ref[A, R]) call(ctx context.Context, verb string, request apiRequest, r
 	switch {
 	case r.task.template.err != nil:
 		return r.task.template.err
-	case r.name == nil:
+	case r.byID == nil:
 		request.Seq, request.Follow = r.Seq, true
-	case r.name.err != nil:
-		return r.name.err
+	case r.byID.err != nil:
+		return r.byID.err
 	default:
-		request.ID = r.name.Header(hdrID)
-		request.Tenant = r.name.Header(hdrTenant)
+		request.ID = r.byID.Header(hdrID)
+		request.Tenant = r.byID.Header(hdrTenant)
 	}
-	return r.client.call(ctx, verb, r.task.template.Queue, &request, reply)
+	return r.client.callAPI(ctx, verb, r.task.template.Queue, &request, reply)
 }
 
 // Result waits until the job has ended, or ctx has, and returns the result. It waits through retries and outages. If the
@@ -101,12 +101,12 @@ func (r *Ref[A, R]) awaitShared(ctx context.Context, waits *resultWaits) *jobInf
 		defer cancel()
 	}
 	job := struct{ Seq uint64 }{r.Seq}
-	if r.name != nil || r.task.template.err != nil { // a shared request needs a valid task and the job's sequence
+	if r.byID != nil || r.task.template.err != nil { // a shared request needs a valid task and the job's sequence
 		if err := r.call(ctx, "INFO", apiRequest{}, &job); err != nil {
 			return nil
 		}
 	}
-	return waits.share(ctx, job.Seq)
+	return waits.await(ctx, job.Seq)
 }
 
 // awaitEnd returns the job's info once it has ended. While many calls wait for the same queue, they share requests.
@@ -117,13 +117,13 @@ func (r *Ref[A, R]) awaitEnd(ctx context.Context) (*jobInfo, error) {
 			return info, nil
 		}
 	}
-	waits.alone.Add(1)
-	defer waits.alone.Add(-1)
-	return r.awaitAlone(ctx)
+	waits.unshared.Add(1)
+	defer waits.unshared.Add(-1)
+	return r.awaitUnshared(ctx)
 }
 
 // awaitUnshared repeats a long-polling INFO request for this job until the job or ctx has ended.
-func (r *Ref[A, R]) awaitAlone(ctx context.Context) (*jobInfo, error) {
+func (r *Ref[A, R]) awaitUnshared(ctx context.Context) (*jobInfo, error) {
 	var last jobInfo
 	for wait := firstWait(ctx); ; wait = resultWait {
 		var info jobInfo
@@ -164,7 +164,7 @@ func (c *Client) warnNoWorker(ctx context.Context, queue string) {
 // explainNoResult returns an error that names the remedy if the queue has no history, and otherwise err.
 func (r *Ref[A, R]) explainNoResult(ctx context.Context, err error) error {
 	queue := r.task.template.Queue
-	if info, _ := r.client.describe(ctx, queue); info != nil && !info.History {
+	if info, _ := r.client.describeQueue(ctx, queue); info != nil && !info.History {
 		return fmt.Errorf(`%w: queue %s has no history, so it keeps no results; run "holdfast queue edit %[2]s --history"`,
 			ErrUnknownJob, queue)
 	}

@@ -21,24 +21,24 @@ type Schedule struct {
 // schedule stays as it is, and fires once however many processes declare it.
 func (t *Task[A, R]) Schedule(ctx context.Context, c *Client, s Schedule, args A, options ...Option) error {
 	job := &Request{}
-	t.prepare(c, job, &args, options)
+	t.prepareJob(c, job, &args, options)
 	if job.err != nil {
 		return job.err
 	}
 	c.localQueue(job.Queue).addSchedule(s.Name)
-	info, err := c.declare(ctx, job.Queue, apiRequest{})
+	info, err := c.declareQueue(ctx, job.Queue, apiRequest{})
 	if err != nil {
 		return err
 	}
-	c.address(ctx, []*Request{job})
+	c.assignSubjects(ctx, []*Request{job})
 	if job.err != nil {
 		return job.err
 	}
-	if !info.takes(job.subject) {
-		return info.errNotTaken(job.Queue, job.subject)
+	if !info.storesSubject(job.subject) {
+		return info.errWrongSubject(job.Queue, job.subject)
 	}
 	var reply struct{ Warnings []string }
-	err = c.call(ctx, "SCHEDULE", job.Queue, &apiRequest{
+	err = c.callAPI(ctx, "SCHEDULE", job.Queue, &apiRequest{
 		Name: s.Name, Pattern: s.Pattern, TimeZone: s.TimeZone, Overlap: s.Overlap,
 		Subject: job.subject, Headers: job.headers.asMap(), Data: job.Args,
 	}, &reply)
@@ -53,7 +53,7 @@ func (t *Task[A, R]) Unschedule(ctx context.Context, c *Client, name string) err
 	if t.template.err != nil {
 		return t.template.err
 	}
-	err := c.call(ctx, "SCHEDULE", t.template.Queue, &apiRequest{Action: "delete", Name: name}, nil)
+	err := c.callAPI(ctx, "SCHEDULE", t.template.Queue, &apiRequest{Action: "delete", Name: name}, nil)
 	if errors.Is(err, ErrUnknownJob) || errors.Is(err, ErrNoQueue) {
 		return nil
 	}

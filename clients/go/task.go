@@ -168,7 +168,7 @@ func validatorOf[A any]() func(*A) error {
 }
 
 // templateWith returns a copy of the task's template, with further options applied.
-func (t *Task[A, R]) with(options []Option) *Request {
+func (t *Task[A, R]) templateWith(options []Option) *Request {
 	job := t.template
 	job.headers = slices.Clone(job.headers)
 	for _, option := range options {
@@ -178,7 +178,7 @@ func (t *Task[A, R]) with(options []Option) *Request {
 }
 
 // prepareJob fills in a new job from the template, the options and the arguments. If the job is invalid, it sets job.err.
-func (t *Task[A, R]) prepare(c *Client, job *Request, args *A, options ...[]Option) {
+func (t *Task[A, R]) prepareJob(c *Client, job *Request, args *A, options ...[]Option) {
 	*job = t.template
 	job.headers = slices.Clone(job.headers)
 	for _, list := range options {

@@ -34,7 +34,7 @@ func NewTestClient(options ...ClientOption) *TestClient {
 	m := &memory{
 		client: c, now: time.Now(), paused: map[string]bool{}, batches: map[batchName][]member{}, batchRules: batchRules{},
 	}
-	c.backend, c.conn.invalid = m, checkCompat()
+	c.backend, c.conn.optionsErr = m, checkCompat()
 	return &TestClient{Client: c, memory: m}
 }
 
@@ -73,10 +73,10 @@ func (c *TestClient) Advance(ctx context.Context, d time.Duration, handlers ...H
 // runUntil runs jobs one at a time, until none is due by the virtual time end. A zero end means no limit.
 func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Handler) error {
 	queues, err := indexHandlers(handlers)
-	err = cmp.Or(c.conn.invalid, err)
+	err = cmp.Or(c.conn.optionsErr, err)
 	c.memory.retryPutOff()
 	for err == nil {
-		run := c.memory.start(ctx, queues, end)
+		run := c.memory.startRun(ctx, queues, end)
 		if run == nil {
 			return nil
 		}
@@ -96,7 +96,7 @@ func (t *Task[A, R]) Enqueued(c *TestClient) []*Info[A, R] {
 	var jobs []*Info[A, R]
 	for _, job := range c.memory.jobs {
 		if job.queue == t.template.Queue && job.task == t.template.Task && (!c.memory.strict || !job.ended()) {
-			info := c.memory.describe(job)
+			info := c.memory.describeJob(job)
 			job.addToInfo(info)
 			jobs = append(jobs, typedInfo[A, R](info))
 		}
@@ -134,18 +134,18 @@ type memoryJob struct {
 	jobInfo // its State is empty while it waits
 	memoryWorkflow
 
-	queue, task string
-	headers     headers
-	after       []string // the batches that it waits for
-	suspended   bool     // so after is from Map, and it runs whatever becomes of the members
-	signal      string   // that it waits for
-	runs        int
-	forgiven    int                     // the attempts before a workflow's last progress
-	expires     time.Time               // zero without a TTL
-	latest      time.Time               // when a chain of debounced jobs runs at the latest, or zero
-	stop        context.CancelCauseFunc // of its last run
-	onFailure   *Request
-	failed      *memoryJob // whose failure task this is
+	queue, task        string
+	headers            headers
+	awaitedBatches     []string // the batches that it waits for
+	suspended          bool     // so after is from Map, and it runs whatever becomes of the members
+	awaitedSignal      string   // that it waits for
+	runs               int
+	attemptsAtProgress int                     // the attempts before a workflow's last progress
+	expires            time.Time               // zero without a TTL
+	latestDue          time.Time               // when a chain of debounced jobs runs at the latest, or zero
+	stop               context.CancelCauseFunc // of its last run
+	onFailure          *Request
+	failureOf          *memoryJob // whose failure task this is
 
 	letterDeleted bool
 }
@@ -168,21 +168,21 @@ func (m *memory) publish(_ context.Context, jobs []*Request) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, request := range jobs {
-		request.err = cmp.Or(m.client.conn.invalid, checkJobHeaders(request.headers))
+		request.err = cmp.Or(m.client.conn.optionsErr, checkJobHeaders(request.headers))
 		if request.err == nil && m.strict {
 			request.err = checkJobSize(request)
 		}
 		if request.err == nil {
-			m.store(request)
+			m.storeJob(request)
 		}
 	}
 }
 
 // storeJob adds a job unless it is a duplicate or is rejected, and sets the request's outcome. A duplicate's original joins
 // the batches in its place.
-func (m *memory) store(request *Request) {
+func (m *memory) storeJob(request *Request) {
 	job := m.newJob(request)
-	original, replaced := m.original(job)
+	original, replaced := m.findDuplicate(job)
 	err := m.batchRules.admit(job)
 	switch {
 	case original != nil:
@@ -191,7 +191,7 @@ func (m *memory) store(request *Request) {
 		request.err = err
 		return
 	default:
-		m.add(job, replaced)
+		m.addJob(job, replaced)
 	}
 	request.seq = job.Seq
 	if err != nil {
@@ -205,15 +205,15 @@ func (m *memory) store(request *Request) {
 }
 
 // addJob stores a job. If replaced is not nil, the job takes its unique name, and cancels it unless it is running.
-func (m *memory) add(job, replaced *memoryJob) {
+func (m *memory) addJob(job, replaced *memoryJob) {
 	if replaced != nil && replaced.State == "" {
-		if replaced.runs == 0 && !replaced.latest.IsZero() && replaced.latest.Before(job.latest) {
-			job.latest = replaced.latest
+		if replaced.runs == 0 && !replaced.latestDue.IsZero() && replaced.latestDue.Before(job.latestDue) {
+			job.latestDue = replaced.latestDue
 		}
-		m.end(replaced, stateCancelled, "replaced")
+		m.endJob(replaced, stateCancelled, "replaced")
 	}
-	if !job.latest.IsZero() && job.latest.Before(job.Due) {
-		job.Due = job.latest
+	if !job.latestDue.IsZero() && job.latestDue.Before(job.Due) {
+		job.Due = job.latestDue
 	}
 	m.jobs = append(m.jobs, job)
 	m.open = append(m.open, job)
@@ -221,7 +221,7 @@ func (m *memory) add(job, replaced *memoryJob) {
 
 func (m *memory) newJob(r *Request) *memoryJob {
 	job := &memoryJob{
-		queue: r.Queue, task: r.Task, headers: r.headers, after: splitNames(r.Header(hdrAfter)),
+		queue: r.Queue, task: r.Task, headers: r.headers, awaitedBatches: splitNames(r.Header(hdrAfter)),
 		onFailure: r.onFailure, memoryWorkflow: memoryWorkflow{messageIDs: map[string]bool{}},
 		jobInfo: jobInfo{
 			Seq: uint64(len(m.jobs) + 1), ID: r.Header(hdrID), Tenant: r.Header(hdrTenant), Key: r.Header(hdrKey),
@@ -243,17 +243,17 @@ func (m *memory) newJob(r *Request) *memoryJob {
 		job.expires = m.now.Add(ttl)
 	}
 	if longest := r.Header(hdrMaxDelay); longest != "" {
-		job.latest = m.now.Add(parseDuration(longest))
+		job.latestDue = m.now.Add(parseDuration(longest))
 	}
 	job.Due, _ = time.Parse(time.RFC3339, r.Header(hdrDeliverAt))
 	if r.Header(hdrDelay) != "" {
-		m.delay(job, r.Header(hdrDelay))
+		m.setDelay(job, r.Header(hdrDelay))
 	}
 	return job
 }
 
 // setDelay sets when a job is due. With the text "forever", the job has no due time, and is held until RunNow.
-func (m *memory) delay(job *memoryJob, text string) {
+func (m *memory) setDelay(job *memoryJob, text string) {
 	job.Due = m.now.Add(parseDuration(text))
 	job.HeldBy = ""
 	if text == "forever" {
@@ -262,8 +262,8 @@ func (m *memory) delay(job *memoryJob, text string) {
 }
 
 // findDuplicate returns the existing job that makes job a duplicate, or else the job that it replaces. Both may be nil.
-func (m *memory) original(job *memoryJob) (original, replaced *memoryJob) {
-	if other := m.find(job.queue, &apiRequest{ID: job.ID, Tenant: job.Tenant}); other != nil &&
+func (m *memory) findDuplicate(job *memoryJob) (original, replaced *memoryJob) {
+	if other := m.findJob(job.queue, &apiRequest{ID: job.ID, Tenant: job.Tenant}); other != nil &&
 		(job.headers.get(hdrReuseID) == "" || !other.ended() || other.State == stateDone) {
 		return other, nil
 	}
@@ -284,9 +284,9 @@ func (m *memory) original(job *memoryJob) (original, replaced *memoryJob) {
 }
 
 // findJob returns the newest job with the unique name, the sequence or the ID of a request, or nil.
-func (m *memory) find(queue string, request *apiRequest) *memoryJob {
+func (m *memory) findJob(queue string, request *apiRequest) *memoryJob {
 	if request.Unique != "" {
-		return memoryQueue{m, queue}.holder(request.Task, request.Tenant, request.Unique)
+		return memoryQueue{m, queue}.findByUnique(request.Task, request.Tenant, request.Unique)
 	}
 	if request.Seq == 0 && request.ID == "" {
 		return nil
@@ -301,7 +301,7 @@ func (m *memory) find(queue string, request *apiRequest) *memoryJob {
 }
 
 // endJob gives a job its final state, wakes the workflows that wait for it, and enqueues its failure task if one is due.
-func (m *memory) end(job *memoryJob, state, reason string) {
+func (m *memory) endJob(job *memoryJob, state, reason string) {
 	if !job.ended() {
 		job.State = state
 		job.Reason = reason
@@ -312,23 +312,23 @@ func (m *memory) end(job *memoryJob, state, reason string) {
 			m.cancelDescendants(job)
 		}
 		m.wakeWorkflows()
-		if job.onFailure != nil && job.failed == nil && state != stateDone && reason != "replaced" {
+		if job.onFailure != nil && job.failureOf == nil && state != stateDone && reason != "replaced" {
 			m.enqueueFailureTask(job)
 		}
 	}
 }
 
-// members returns the members of the batches that a job waits for.
-func (m *memory) members(job *memoryJob) []member {
+// awaitedMembers returns the members of the batches that a job waits for.
+func (m *memory) awaitedMembers(job *memoryJob) []member {
 	var members []member
-	for _, batch := range job.after {
+	for _, batch := range job.awaitedBatches {
 		members = append(members, m.batches[batchName{job.queue, job.Tenant, batch}]...)
 	}
 	return members
 }
 
 // describeJob returns the info of a job. For a job that is neither running nor ended, it computes the state and the cause.
-func (m *memory) describe(job *memoryJob) *jobInfo {
+func (m *memory) describeJob(job *memoryJob) *jobInfo {
 	info := job.jobInfo
 	switch {
 	case info.State == stateDead:
@@ -338,10 +338,11 @@ func (m *memory) describe(job *memoryJob) *jobInfo {
 		return other.Seq < job.Seq && other.queue == job.queue && other.Tenant == job.Tenant && other.Key == job.Key
 	}):
 		info.State, info.HeldBy = "blocked", "key"
-	case slices.ContainsFunc(m.members(job), func(other member) bool { return !other.ended() }),
+	case slices.ContainsFunc(m.awaitedMembers(job), func(other member) bool { return !other.ended() }),
 		slices.ContainsFunc(job.waits, func(w waitSpec) bool { return w.Batch != "" }):
 		info.State, info.HeldBy = "waiting", "batch"
-	case job.signal != "", slices.ContainsFunc(job.waits, func(w waitSpec) bool { return len(w.Signals)+len(w.Topics) > 0 }):
+	case job.awaitedSignal != "",
+		slices.ContainsFunc(job.waits, func(w waitSpec) bool { return len(w.Signals)+len(w.Topics) > 0 }):
 		info.State, info.HeldBy = "delayed", "signal"
 	case job.putOff != "":
 		info.State = "delayed"
@@ -355,7 +356,7 @@ func (m *memory) describe(job *memoryJob) *jobInfo {
 
 // call serves a request of the job API. The reply passes through JSON, as that of a server does.
 func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest, reply any) error {
-	if err := m.client.conn.invalid; err != nil {
+	if err := m.client.conn.optionsErr; err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -368,19 +369,19 @@ func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest
 		return m.schedules.apply(queue, m.client.tenantTokens[queue], request, m.now)
 	case "CONFIGURE", "LIST", "SEARCH", "BULK", "REDRIVE":
 		var err error
-		answer, err = (memoryQueue{m, queue}).answer(verb, request)
+		answer, err = (memoryQueue{m, queue}).handleRequest(verb, request)
 		if err != nil {
 			return err
 		}
 	case "RESULTS":
-		answer = m.results(batchName{queue, request.Tenant, request.Batch})
+		answer = m.batchResults(batchName{queue, request.Tenant, request.Batch})
 	default:
-		job := m.find(queue, request)
+		job := m.findJob(queue, request)
 		if job == nil {
 			return fmt.Errorf("%w in queue %s", ErrUnknownJob, queue)
 		}
 		var err error
-		answer, err = m.control(verb, job, request)
+		answer, err = m.handleJobRequest(verb, job, request)
 		if err != nil {
 			return err
 		}
@@ -392,7 +393,7 @@ func (m *memory) call(_ context.Context, verb, queue string, request *apiRequest
 	return json.Unmarshal(data, reply)
 }
 
-func (m *memory) results(batch batchName) resultsPage {
+func (m *memory) batchResults(batch batchName) resultsPage {
 	var page resultsPage
 	for _, job := range m.batches[batch] {
 		if !job.ended() {
@@ -409,43 +410,43 @@ func (m *memory) results(batch batchName) resultsPage {
 }
 
 // handleJobRequest serves the requests about one job: INFO, CANCEL, RUN and SIGNAL.
-func (m *memory) control(verb string, job *memoryJob, request *apiRequest) (answer any, err error) {
+func (m *memory) handleJobRequest(verb string, job *memoryJob, request *apiRequest) (answer any, err error) {
 	switch {
 	case verb == "INFO" && request.Wait != "" && !job.ended() && job.putOff != "":
 		err = errors.New("holdfast: the job is put off, because the handler cannot read it: " + job.putOff)
 	case verb == "INFO" && request.Wait != "" && !job.ended():
 		err = errors.New("holdfast: the job has not ended; call Drain with its handler before Result")
 	case verb == "INFO":
-		info := m.describe(job)
+		info := m.describeJob(job)
 		job.addToInfo(info)
 		answer = info
 	case verb == "CANCEL":
-		m.cancel(job, "")
+		m.cancelWithChildren(job, "")
 	case job.ended():
 		err = fmt.Errorf("%w: job %d has ended", ErrRejected, job.Seq)
 	case verb == "RUN" && job.State != "":
 		err = rejectedf("job %d is running: only a waiting job can be moved", job.Seq)
 	case verb == "RUN":
 		if first := job.firstDeadline(); first.Until != 0 {
-			job.appendLine(m.now, (&journalEntry{Kind: kindWake, Name: first.Name, Until: m.now.UnixMilli()}).format())
+			job.appendLine(m.now, (&journalEntry{Kind: kindWake, Name: first.Name, Until: m.now.UnixMilli()}).formatLine())
 		}
-		job.after = nil
+		job.awaitedBatches = nil
 		m.makeReady(job)
 	default:
-		return m.signal(job, request)
+		return m.deliverSignal(job, request)
 	}
 	return answer, err
 }
 
-func (m *memory) signal(job *memoryJob, request *apiRequest) (answer signalReply, err error) {
+func (m *memory) deliverSignal(job *memoryJob, request *apiRequest) (answer signalReply, err error) {
 	if name := cmp.Or(request.Topic, request.Name); isBadName(name) || !isWord(name, "") {
 		return answer, rejectedf("invalid name %.64q: use 1 to 255 bytes without spaces", name)
 	}
 	if err := job.checkInputSize(request); err != nil && m.strict {
 		return answer, err
 	}
-	answer = (signalReply{job.store(m.now, request)})
-	if job.findSignal(job.signal) >= 0 {
+	answer = (signalReply{job.storeInput(m.now, request)})
+	if job.findSignal(job.awaitedSignal) >= 0 {
 		m.makeReady(job)
 	}
 	m.wakeWorkflows()
@@ -456,14 +457,14 @@ func (m *memory) cancelOne(job *memoryJob, reason string) {
 	if m.strict && job.State == "running" {
 		job.stop(ErrCancelled)
 	}
-	m.end(job, stateCancelled, reason)
+	m.endJob(job, stateCancelled, reason)
 }
 
-func (m *memory) cancel(job *memoryJob, reason string) {
+func (m *memory) cancelWithChildren(job *memoryJob, reason string) {
 	m.cancelOne(job, reason)
 	for _, other := range m.open {
 		if other.headers.get(hdrParent) == strconv.FormatUint(job.Seq, 10) {
-			m.cancel(other, "")
+			m.cancelWithChildren(other, "")
 		}
 	}
 }

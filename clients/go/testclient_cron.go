@@ -10,9 +10,9 @@ import (
 )
 
 // A firingFunc returns the first firing of a test client's schedule after a time, or the zero time if there is none.
-type pattern func(after time.Time) time.Time
+type firingFunc func(after time.Time) time.Time
 
-func parsePattern(text, zone string) (pattern, error) {
+func parsePattern(text, zone string) (firingFunc, error) {
 	switch kind, value, _ := strings.Cut(text, " "); {
 	case kind != "@at" && kind != "@every":
 		return parseCron(text, zone)
@@ -44,7 +44,7 @@ type cron struct {
 	zone                                            *time.Location
 }
 
-func parseCron(text, zone string) (pattern, error) {
+func parseCron(text, zone string) (firingFunc, error) {
 	named := map[string]string{
 		"@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *", "@monthly": "0 0 1 * *", "@weekly": "0 0 * * 0",
 		"@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",

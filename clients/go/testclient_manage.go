@@ -16,7 +16,7 @@ type memoryQueue struct {
 }
 
 // handleRequest serves CONFIGURE, REDRIVE, BULK, LIST and SEARCH. A list always fits one page.
-func (q memoryQueue) answer(verb string, request *apiRequest) (any, error) {
+func (q memoryQueue) handleRequest(verb string, request *apiRequest) (any, error) {
 	const states = "blocked waiting delayed ready running dead schedule"
 	switch {
 	case request.State != "" && request.View != viewEnded && !slices.Contains(strings.Fields(states), request.State):
@@ -35,10 +35,10 @@ func (q memoryQueue) answer(verb string, request *apiRequest) (any, error) {
 	case request.State == stateSchedule:
 		return q.listSchedules(), nil
 	}
-	var found page
-	counts := map[string]int{stateDead: len(q.letters(""))}
+	var found listPage
+	counts := map[string]int{stateDead: len(q.deadLetters(""))}
 	for _, job := range q.selectJobs(request) {
-		listed := listedJob{jobInfo: *q.describe(job), Subject: q.name + "." + job.task}
+		listed := listedJob{jobInfo: *q.describeJob(job), Subject: q.name + "." + job.task}
 		listed.Result, listed.Checkpoint = nil, nil
 		found.Jobs = append(found.Jobs, listed)
 		found.Seqs = append(found.Seqs, job.Seq)
@@ -72,19 +72,20 @@ func (q memoryQueue) selectJobs(request *apiRequest) (jobs []*memoryJob) {
 	for _, job := range q.jobs {
 		inView := job.ended() == (request.View == viewEnded) && (request.View != viewPending || job.State == "")
 		if job.queue == q.name && inView && !job.letterDeleted && job.Seq >= uint64(request.From) &&
-			meets(request.Task, job.task) && meets(request.Tenant, job.Tenant) && meets(request.State, q.describe(job).State) {
+			meets(request.Task, job.task) && meets(request.Tenant, job.Tenant) &&
+			meets(request.State, q.describeJob(job).State) {
 			jobs = append(jobs, job)
 		}
 	}
 	return jobs
 }
 
-func (q memoryQueue) letters(task string) []*memoryJob {
+func (q memoryQueue) deadLetters(task string) []*memoryJob {
 	return q.selectJobs(&apiRequest{State: stateDead, View: viewEnded, Task: task})
 }
 
 // findByUnique returns the unfinished job that has a unique name, or nil.
-func (q memoryQueue) holder(task, tenant, unique string) *memoryJob {
+func (q memoryQueue) findByUnique(task, tenant, unique string) *memoryJob {
 	for _, job := range slices.Backward(q.selectJobs(&apiRequest{Task: task})) {
 		if unique != "" && job.Tenant == tenant && job.headers.get(hdrUnique) == unique {
 			return job
@@ -93,7 +94,7 @@ func (q memoryQueue) holder(task, tenant, unique string) *memoryJob {
 	return nil
 }
 
-func (q memoryQueue) listSchedules() (found page) {
+func (q memoryQueue) listSchedules() (found listPage) {
 	for _, s := range q.schedules.stored {
 		listed := listedJob{Name: s.Name, Target: q.name + "." + s.job.Task, Pattern: s.Pattern, TimeZone: s.TimeZone}
 		for at := s.next; !at.IsZero() && len(listed.Next) < 3; at = s.firings(at) {
@@ -108,7 +109,7 @@ func (q memoryQueue) listSchedules() (found page) {
 
 func (q memoryQueue) redrive(request *apiRequest) redriveReply {
 	reply := redriveReply{SkippedFor: map[string]int{}}
-	for _, job := range q.letters(request.Task) {
+	for _, job := range q.deadLetters(request.Task) {
 		if request.Seq != 0 && request.Seq != job.Seq {
 			continue
 		}
@@ -120,10 +121,10 @@ func (q memoryQueue) redrive(request *apiRequest) redriveReply {
 		reply.Redriven++
 		job.State, job.Reason = "", ""
 		job.Ended, job.Due = time.Time{}, q.now
-		job.Attempts, job.forgiven = 0, 0
+		job.Attempts, job.attemptsAtProgress = 0, 0
 		q.open = append(q.open, job)
 		if len(job.lines) > 0 {
-			job.appendLine(q.now, (&journalEntry{Kind: kindRedrive}).format())
+			job.appendLine(q.now, (&journalEntry{Kind: kindRedrive}).formatLine())
 		}
 	}
 	return reply
@@ -131,11 +132,11 @@ func (q memoryQueue) redrive(request *apiRequest) redriveReply {
 
 // reasonToSkip returns why a dead job cannot be redriven, or "".
 func (q memoryQueue) reasonToSkip(job *memoryJob) string {
-	sameID := q.find(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
+	sameID := q.findJob(q.name, &apiRequest{ID: job.ID, Tenant: job.Tenant})
 	switch {
-	case slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failed == job }):
+	case slices.ContainsFunc(q.jobs, func(other *memoryJob) bool { return other.failureOf == job }):
 		return skippedFailureTask
-	case sameID != nil && !sameID.ended(), q.holder(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil:
+	case sameID != nil && !sameID.ended(), q.findByUnique(job.task, job.Tenant, job.headers.get(hdrUnique)) != nil:
 		return skippedDuplicate
 	}
 	return ""

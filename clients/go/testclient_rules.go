@@ -25,7 +25,7 @@ const (
 
 func isBadName(name string) bool { return name == "" || len(name) > maxName }
 
-func isSpan(text string, least time.Duration) bool {
+func isDurationFrom(text string, least time.Duration) bool {
 	return parseDuration(text) >= least && parseDuration(text) <= maxDelay
 }
 
@@ -35,15 +35,15 @@ func isSpan(text string, least time.Duration) bool {
 func checkHeader(h header) (ok bool, accepts string) {
 	switch name := textproto.CanonicalMIMEHeaderKey(h.name); name {
 	case hdrDelay, hdrMaxDelay:
-		return isSpan(h.value, 0), "a duration from 0s to 8784h"
+		return isDurationFrom(h.value, 0), "a duration from 0s to 8784h"
 	case hdrDeliverAt:
 		at, err := time.Parse(time.RFC3339, h.value)
 		return err == nil && time.Until(at) <= maxDelay, "a time at most 366 days ahead"
 	case hdrTimeout:
-		return isSpan(h.value, time.Second), "a duration from 1s to 8784h"
+		return isDurationFrom(h.value, time.Second), "a duration from 1s to 8784h"
 	case hdrBackoff:
 		base, longest, _ := strings.Cut(h.value, ",")
-		return isSpan(base, 0) && isSpan(cmp.Or(longest, base), parseDuration(base)),
+		return isDurationFrom(base, 0) && isDurationFrom(cmp.Or(longest, base), parseDuration(base)),
 			"a duration from 0s to 8784h, and a longest wait that is not shorter"
 	case hdrPriority:
 		return len(h.value) == 1 && h.value >= "0" && h.value <= "9", "a number from 0 to 9"
@@ -106,7 +106,7 @@ func (closed batchRules) admit(job *memoryJob) error {
 			return rejectedf("batch %q is closed, because a job has waited for it: use new names for each run", batch)
 		}
 	}
-	for _, batch := range job.after {
+	for _, batch := range job.awaitedBatches {
 		if slices.Contains(joins, batch) {
 			return rejectedf("the job would wait for its own batch %q: use two names", batch)
 		}
@@ -115,8 +115,8 @@ func (closed batchRules) admit(job *memoryJob) error {
 				hdrAfter, batch)
 		}
 	}
-	for _, batch := range slices.Concat(joins, job.after) {
-		closed[key(batch)] = closed[key(batch)] || slices.Contains(job.after, batch)
+	for _, batch := range slices.Concat(joins, job.awaitedBatches) {
+		closed[key(batch)] = closed[key(batch)] || slices.Contains(job.awaitedBatches, batch)
 	}
 	return nil
 }

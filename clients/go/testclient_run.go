@@ -14,16 +14,16 @@ import (
 
 // nextJob returns the job that runs next, or nil: the one that is due first, and among those the one with the highest
 // priority. On the way, it puts off jobs of a newer version, and ends jobs whose dependencies have failed.
-func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
+func (m *memory) nextJob(handlers map[string]map[string]*Handler) *memoryJob {
 	var best *memoryJob
-	rank := m.ranks()
+	rank := m.effectivePriorities()
 	for _, job := range m.open {
 		better := best == nil ||
-			cmp.Or(later(job.Due, m.now).Compare(later(best.Due, m.now)), cmp.Compare(rank(best), rank(job))) < 0
+			cmp.Or(laterOf(job.Due, m.now).Compare(laterOf(best.Due, m.now)), cmp.Compare(rank(best), rank(job))) < 0
 		if !better || job.HeldBy != "" || m.paused[job.queue] || !job.runsWith(handlers[job.queue][job.task]) {
 			continue
 		}
-		if state := m.describe(job).State; state != "ready" && state != "delayed" && job.waits == nil {
+		if state := m.describeJob(job).State; state != "ready" && state != "delayed" && job.waits == nil {
 			continue
 		}
 		if code := handlers[job.queue][job.task].options.version; job.version > code {
@@ -32,9 +32,9 @@ func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
 			continue
 		}
 		if !job.suspended && job.headers.get(hdrOnFailure) != "run" &&
-			slices.ContainsFunc(m.members(job), func(other member) bool { return other.State != stateDone }) {
-			m.end(job, stateDead, "dependency")
-			return m.next(handlers)
+			slices.ContainsFunc(m.awaitedMembers(job), func(other member) bool { return other.State != stateDone }) {
+			m.endJob(job, stateDead, "dependency")
+			return m.nextJob(handlers)
 		}
 		best = job
 	}
@@ -43,7 +43,7 @@ func (m *memory) next(handlers map[string]map[string]*Handler) *memoryJob {
 
 // effectivePriorities returns a function that gives the priority at which a job runs. In a strict test client, a job with a
 // key inherits the highest priority of the jobs that have the same key.
-func (m *memory) ranks() func(*memoryJob) Priority {
+func (m *memory) effectivePriorities() func(*memoryJob) Priority {
 	highest := map[[3]string]Priority{}
 	for _, job := range m.open {
 		if key := [3]string{job.queue, job.Tenant, job.Key}; m.strict && job.Key != "" {
@@ -60,7 +60,7 @@ func (m *memory) ranks() func(*memoryJob) Priority {
 func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 	until := end
 	if next != nil && (end.IsZero() || next.Due.Before(end)) {
-		until = later(m.now, next.Due)
+		until = laterOf(m.now, next.Due)
 	}
 	var expired *memoryJob
 	for _, job := range m.open {
@@ -70,11 +70,11 @@ func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 	}
 	switch schedule := m.schedules.firstUntil(until); {
 	case schedule != nil && !end.IsZero() && (expired == nil || schedule.next.Before(until)):
-		m.now = later(m.now, schedule.next)
-		m.store(m.schedules.fire(schedule, m.now))
+		m.now = laterOf(m.now, schedule.next)
+		m.storeJob(m.schedules.fire(schedule, m.now))
 	case expired != nil:
-		m.now = later(m.now, until)
-		m.cancel(expired, "expired")
+		m.now = laterOf(m.now, until)
+		m.cancelWithChildren(expired, "expired")
 	default:
 		return false
 	}
@@ -83,22 +83,22 @@ func (m *memory) fireTimer(next *memoryJob, end time.Time) bool {
 
 // startRun advances the virtual time to the next job and begins its run, or returns nil. Time stops at end, unless that
 // is zero.
-func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Handler, end time.Time) *memoryRun {
+func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*Handler, end time.Time) *memoryRun {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	stored := m.next(handlers)
+	stored := m.nextJob(handlers)
 	for m.strict && m.fireTimer(stored, end) {
-		stored = m.next(handlers)
+		stored = m.nextJob(handlers)
 	}
 	if stored == nil || !end.IsZero() && stored.Due.After(end) {
-		m.now = later(m.now, end)
+		m.now = laterOf(m.now, end)
 		return nil
 	}
-	m.now = later(m.now, stored.Due)
+	m.now = laterOf(m.now, stored.Due)
 	stored.State = "running"
 	stored.Started = m.now
 	stored.Due = time.Time{}
-	stored.signal = ""
+	stored.awaitedSignal = ""
 	handler := handlers[stored.queue][stored.task]
 	stored.waits, stored.onFailure = nil, handler.task.onFailure
 	stored.Attempts++
@@ -116,7 +116,7 @@ func (m *memory) start(ctx context.Context, handlers map[string]map[string]*Hand
 		ackSubject: strconv.FormatUint(stored.Seq, 10), queueAttempts: testAttempts, hasWorkflowOptions: true,
 	}
 	run.job.readFailure(handlers[stored.queue])
-	run.job.begin(ctx, handler, run.began)
+	run.job.prepareRun(ctx, handler, run.began)
 	stored.stop = run.job.stop
 	return run
 }
@@ -170,7 +170,7 @@ func (r *memoryRun) send(sent *reply) {
 }
 
 // applyReply changes the job as the server would for a worker's reply, and returns the server's answer.
-func (r *memoryRun) apply(sent *reply) string {
+func (r *memoryRun) applyReply(sent *reply) string {
 	job := r.stored
 	if text := sent.headers.get(hdrCheckpoint); text != "" {
 		job.Checkpoint, _ = base64.StdEncoding.DecodeString(text)
@@ -181,12 +181,12 @@ func (r *memoryRun) apply(sent *reply) string {
 		return ""
 	case "+ACK":
 		job.Result = []byte(text)
-		r.end(job, stateDone, "")
+		r.endJob(job, stateDone, "")
 		return ""
 	case "-NAK", "+TERM":
 		fields, _ := base64.StdEncoding.DecodeString(sent.headers.get(hdrErrorFields))
 		job.succeeded = sent.headers.get(hdrSucceeded) != ""
-		r.fail(attemptError{strings.ToLower(verb[1:]), text, fields}, sent.headers.get(hdrRetryAfter))
+		r.failAttempt(attemptError{strings.ToLower(verb[1:]), text, fields}, sent.headers.get(hdrRetryAfter))
 		return ""
 	case "+SIGNAL":
 		name, timeout, _ := strings.Cut(text, " ")
@@ -195,12 +195,12 @@ func (r *memoryRun) apply(sent *reply) string {
 		} else if timeout == "0s" {
 			return answerNoSignal
 		}
-		job.signal = name
-		r.delay(job, timeout)
+		job.awaitedSignal = name
+		r.setDelay(job, timeout)
 	case "+WAIT":
-		job.after, job.suspended = []string{text}, true
+		job.awaitedBatches, job.suspended = []string{text}, true
 	default:
-		r.delay(job, text)
+		r.setDelay(job, text)
 		job.putOff = sent.headers.get(hdrUnreadable)
 		if job.putOff != "" {
 			job.Due, job.HeldBy = r.now, "unreadable"
@@ -212,19 +212,19 @@ func (r *memoryRun) apply(sent *reply) string {
 }
 
 // failAttempt records a failed attempt, and schedules the retry or ends the job. delay is that of [RetryAfter], or "".
-func (r *memoryRun) fail(failure attemptError, delay string) {
+func (r *memoryRun) failAttempt(failure attemptError, delay string) {
 	job := r.stored
 	if errors.Is(context.Cause(&r.job.ctx), errTimeout) {
 		failure.Reason = "timeout"
 	}
 	job.State = ""
 	job.Errors = append(job.Errors, failure)
-	policy, failures := job.policy(), job.Attempts-job.forgiven
+	policy, failures := job.policy(), job.Attempts-job.attemptsAtProgress
 	if delay == "" && r.strict {
 		delay = fmt.Sprint(min(policy.Base<<min(failures-1, 27), policy.Max), "ms") // more doublings could overflow
 	}
-	r.delay(job, delay)
+	r.setDelay(job, delay)
 	if failure.Reason == "term" || failures >= policy.Attempts {
-		r.end(job, stateDead, failure.Reason)
+		r.endJob(job, stateDead, failure.Reason)
 	}
 }

@@ -10,7 +10,7 @@ type memorySchedule struct {
 	Schedule
 
 	job     Request
-	firings pattern
+	firings firingFunc
 	next    time.Time
 }
 

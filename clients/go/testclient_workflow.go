@@ -42,8 +42,8 @@ func (w *memoryWorkflow) findSignal(name string) int {
 	return slices.IndexFunc(w.inbox, func(e waitEvent) bool { return e.Type == eventSignal && e.Name == name })
 }
 
-// store adds a signal or a message, unless it is a duplicate.
-func (w *memoryWorkflow) store(now time.Time, request *apiRequest) (duplicate bool) {
+// storeInput adds a signal or a message, unless it is a duplicate.
+func (w *memoryWorkflow) storeInput(now time.Time, request *apiRequest) (duplicate bool) {
 	w.arrivals++
 	event := waitEvent{Type: eventSignal, Name: request.Name, Seq: w.arrivals, Time: now.UnixMilli(), Value: request.Value}
 	if w.messageIDs[request.MessageID] || w.findSignal(request.Name) >= 0 {
@@ -58,7 +58,7 @@ func (w *memoryWorkflow) store(now time.Time, request *apiRequest) (duplicate bo
 	return false
 }
 
-func (w *memoryWorkflow) remove(signals []string, messages []messageRef) {
+func (w *memoryWorkflow) removeInputs(signals []string, messages []messageRef) {
 	w.inbox = slices.DeleteFunc(w.inbox, func(e waitEvent) bool {
 		return e.Type == eventSignal && slices.Contains(signals, e.Name) ||
 			slices.Contains(messages, messageRef{e.Name, e.Seq})
@@ -130,9 +130,9 @@ func (m *memory) wakeWorkflows() {
 
 func (m *memory) makeReady(job *memoryJob) {
 	job.waits = nil
-	job.signal = ""
+	job.awaitedSignal = ""
 	job.putOff = ""
-	m.delay(job, "0s")
+	m.setDelay(job, "0s")
 }
 
 // retryPutOff lets the jobs that were put off run again, because the test may have other handlers now.
@@ -166,7 +166,7 @@ func (m *memory) enqueueFailureTask(failed *memoryJob) {
 	request.headers = append(slices.Clone(request.headers), header{hdrTenant, failed.Tenant},
 		header{hdrFailure, base64.StdEncoding.EncodeToString([]byte(toJSON(failure)))})
 	job := m.newJob(&request)
-	job.failed = failed
+	job.failureOf = failed
 	if request.Header(hdrPriority) == "" {
 		job.Priority = failed.Priority
 	}
@@ -175,7 +175,7 @@ func (m *memory) enqueueFailureTask(failed *memoryJob) {
 			job.headers = append(job.headers, h)
 		}
 	}
-	m.add(job, nil)
+	m.addJob(job, nil)
 }
 
 // applyToWorkflow answers the replies that only workflows and failure tasks send, and passes on the others.
@@ -197,8 +197,8 @@ func (r *memoryRun) applyToWorkflow(sent *reply) string {
 		from, source, _ := strings.Cut(text, " ")
 		lines := job.lines
 		if source != "" {
-			first := &journalEntry{Kind: kindCheckpoint, value: job.failed.Checkpoint}
-			lines = append([]string{"0\t" + first.format()}, job.failed.lines...)
+			first := &journalEntry{Kind: kindCheckpoint, value: job.failureOf.Checkpoint}
+			lines = append([]string{"0\t" + first.formatLine()}, job.failureOf.lines...)
 		}
 		index, _ := strconv.Atoi(from)
 		return answerLines + strings.Join(lines[index:], "")
@@ -206,7 +206,7 @@ func (r *memoryRun) applyToWorkflow(sent *reply) string {
 		return "+POLICY " + toJSON(job.policy())
 	case "+WAKE":
 		if job.runs == r.number {
-			job.appendLine(r.now, (&journalEntry{Kind: kindBusy, MS: toMillis(parseDuration(text + "ms"))}).format())
+			job.appendLine(r.now, (&journalEntry{Kind: kindBusy, MS: toMillis(parseDuration(text + "ms"))}).formatLine())
 			r.makeReady(job)
 		}
 	case "+RESTART":
@@ -219,21 +219,21 @@ func (r *memoryRun) applyToWorkflow(sent *reply) string {
 		return r.finishWorkflow(text)
 	case "+RESULTS":
 		_, batch, _ := strings.Cut(text, " ")
-		return answerResults + toJSON(r.results(batchName{job.queue, job.Tenant, batch}))
+		return answerResults + toJSON(r.batchResults(batchName{job.queue, job.Tenant, batch}))
 	default:
-		return r.apply(sent)
+		return r.applyReply(sent)
 	}
 	return ""
 }
 
 func (r *memoryRun) restart(round roundOptions) {
 	job := r.stored
-	job.remove(round.Signals, nil)
+	job.removeInputs(round.Signals, nil)
 	job.lines, job.Checkpoint = nil, nil
-	job.appendLine(r.now, (&journalEntry{Kind: kindRestart}).format())
+	job.appendLine(r.now, (&journalEntry{Kind: kindRestart}).formatLine())
 	job.State = ""
 	job.Attempts = 0
-	job.forgiven = 0
+	job.attemptsAtProgress = 0
 	job.version = max(job.version, round.Version)
 	job.ignoresMessages = round.OnUnread != ""
 }
@@ -247,10 +247,11 @@ func (r *memoryRun) finishWorkflow(text string) string {
 	switch {
 	case answer.Topics == nil || round.OnUnread == "":
 		job.Result = []byte(result)
-		r.end(job, stateDone, "")
+		r.endJob(job, stateDone, "")
 	case job.ignoresMessages:
 		answer.Outcome, job.succeeded = stateDead, true
-		r.fail(attemptError{Reason: "term", Text: "unread messages: the job has restarted for them, and received none"}, "")
+		const cause = "unread messages: the job has restarted for them, and received none"
+		r.failAttempt(attemptError{Reason: "term", Text: cause}, "")
 	default:
 		answer.Outcome = "restarted"
 		r.restart(round)
@@ -278,14 +279,14 @@ func (r *memoryRun) appendEntries(text string) string {
 	for _, failure := range options.Errors {
 		job.Errors = append(job.Errors, attemptError{Reason: "step", Text: failure})
 	}
-	job.remove(options.Discard, options.Take)
+	job.removeInputs(options.Discard, options.Take)
 	if options.Progress {
-		job.forgiven = job.Attempts - 1
+		job.attemptsAtProgress = job.Attempts - 1
 	}
 	return text
 }
 
-// awaitEvents applies the text of an +AWAIT. It answers with the first event, or else suspends the job if that was requested.
+// awaitEvents applies the text of an +AWAIT. It answers with the first event, or else suspends the job if asked to.
 func (r *memoryRun) awaitEvents(text string) string {
 	job, saved := r.stored, r.now.UnixMilli()
 	request, _ := decode[awaitRequest]([]byte(text))
@@ -295,7 +296,7 @@ func (r *memoryRun) awaitEvents(text string) string {
 		}
 		// Time is not skipped while a step runs, but that step may need the retry of another.
 		if due := time.UnixMilli(w.Until); w.Retry && due.Sub(job.Started) <= time.Since(r.began) {
-			r.now = later(r.now, due)
+			r.now = laterOf(r.now, due)
 		}
 	}
 	if events := r.firstEvent(job, request.Waits); len(events) > 0 || !request.Suspend {
@@ -306,7 +307,7 @@ func (r *memoryRun) awaitEvents(text string) string {
 	if until := job.firstDeadline().Until; until != 0 {
 		job.Due = time.UnixMilli(until)
 	} else {
-		r.delay(job, "forever")
+		r.setDelay(job, "forever")
 	}
 	return ""
 }

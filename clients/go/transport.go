@@ -19,7 +19,7 @@ type transport interface {
 	MaxPayload() int64
 	NewInbox() string
 	NewRespInbox() string
-	// listen subscribes, and returns a function that unsubscribes. That waits for the messages in flight, up to a time limit.
+	// listen subscribes, and returns a function that unsubscribes. That waits for messages in flight, up to a limit.
 	listen(subject string, receive nats.MsgHandler) (func(time.Duration), error)
 	// silenceLimit returns how long InBytes may stay the same while a ping is unanswered.
 	silenceLimit() time.Duration

@@ -9,14 +9,14 @@ import (
 const maxInFlight = 3
 
 // A coalescable is an entry of a coalesced message: a part with one or more jobs, or a worker's reply.
-type entry interface {
+type coalescable interface {
 	// measure returns the number of jobs or replies, and their size in a message.
 	measure() (count, bytes int)
 }
 
 // A coalescer combines the entries that are already waiting into one message; it has no timer that waits for more. It starts
 // up to maxInFlight goroutines, the senders, and has none while it is idle.
-type coalescer[T entry] struct {
+type coalescer[T coalescable] struct {
 	// limit returns the maximum size of a message with several entries.
 	limit func() int
 	// send sends entries that fit one message, and returns when it has finished with them.
@@ -62,14 +62,14 @@ func (c *coalescer[T]) startSender() {
 	if len(c.waiting) > 0 && !c.gathering && c.senders < maxInFlight {
 		c.senders++
 		c.gathering = true
-		go c.run()
+		go c.runSender()
 	}
 }
 
-func (c *coalescer[T]) run() {
+func (c *coalescer[T]) runSender() {
 	for {
 		c.woken.wait()
-		entries, last := c.take(c.limit())
+		entries, last := c.takeEntries(c.limit())
 		if len(entries) == 0 {
 			if last && c.idle != nil {
 				c.idle()
@@ -82,16 +82,16 @@ func (c *coalescer[T]) run() {
 
 // takeEntries removes the entries for one message. If there are none, the calling sender must exit, and last reports whether
 // it was the only sender.
-func (c *coalescer[T]) take(limit int) (entries []T, last bool) {
+func (c *coalescer[T]) takeEntries(limit int) (entries []T, last bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.gathering = false
-	n, room := 0, maxEntries
+	n, freeEntries := 0, maxEntries
 	for ; n < len(c.waiting); n++ {
 		count, bytes := c.waiting[n].measure()
-		room -= count
+		freeEntries -= count
 		limit -= bytes
-		if n > 0 && (room < 0 || limit < 0) {
+		if n > 0 && (freeEntries < 0 || limit < 0) {
 			break
 		}
 		c.bytes -= bytes

@@ -21,10 +21,10 @@ const (
 	// watchAfter is how long a request waits for its answer before watchRequest starts to check why there is none.
 	watchAfter = 50 * time.Millisecond
 	// maxPacked is the maximum size of a coalesced message. It fits the default limit of a node behind another NATS server.
-	maxPacked = 1<<20 - headerRoom
+	maxPacked = 1<<20 - headerReserve
 	apiPrefix = "$JS.API."
-	// headerRoom is the part of max_payload that is left for the headers of a coalesced message.
-	headerRoom = 384
+	// headerReserve is the part of max_payload that is left for the headers of a coalesced message.
+	headerReserve = 384
 )
 
 // A connectionError is a temporary failure of the connection.
@@ -44,7 +44,7 @@ type conn struct {
 	// api is the prefix of the API's subjects, including the JetStream domain.
 	api string
 	// optionsErr is the error of invalid client options. Every call returns it.
-	invalid       error
+	optionsErr    error
 	window        window
 	pinger        pinger
 	lastBodyLimit atomic.Int64
@@ -56,7 +56,7 @@ func (c *conn) bodyLimit() int {
 	if payload <= 0 {
 		return math.MaxInt
 	}
-	limit := max(payload-headerRoom, 1)
+	limit := max(payload-headerReserve, 1)
 	c.lastBodyLimit.Store(limit)
 	return int(limit)
 }
@@ -66,12 +66,12 @@ func (c *conn) packLimit() int {
 	return atMost(min(c.window.size()/2, maxPacked), int(c.lastBodyLimit.Load()))
 }
 
-// checkReady returns an error unless a message would be sent now. Otherwise nats.go would buffer it until it has reconnected.
-func (c *conn) ready() error {
+// checkReady returns an error unless a message would be sent now. Otherwise nats.go would buffer it until a reconnect.
+func (c *conn) checkReady() error {
 	var err error
 	switch c.Status() {
 	case nats.CONNECTED, nats.DRAINING_SUBS:
-		return c.invalid
+		return c.optionsErr
 	case nats.CLOSED, nats.DRAINING_PUBS:
 		err = fmt.Errorf("holdfast: %w", nats.ErrConnectionClosed)
 	default:
@@ -84,34 +84,34 @@ func (c *conn) ready() error {
 	return err
 }
 
-// health returns an error unless the connection works.
-func (c *conn) health() error {
-	if c.pinger.frozen() {
+// checkHealth returns an error unless the connection works.
+func (c *conn) checkHealth() error {
+	if c.pinger.isFrozen() {
 		return errFrozen
 	}
 	if state := c.Status(); state == nats.DRAINING_SUBS {
 		return nats.ErrConnectionDraining
 	}
-	return c.ready()
+	return c.checkReady()
 }
 
 // request sends m once, and ends its flight, which may be nil. The timeout counts from its arrival at the server. If sending
 // it again may help, the error is errTransient.
 func (c *conn) request(ctx context.Context, m *nats.Msg, timeout time.Duration, f *flight) (*nats.Msg, error) {
 	defer f.end(flightReleased)
-	if err := c.ready(); err != nil {
+	if err := c.checkReady(); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	earlier := c.LastError()
-	watch := time.AfterFunc(watchAfter, func() { cancel(c.watch(ctx, m.Subject, earlier, timeout, f)) })
+	watch := time.AfterFunc(watchAfter, func() { cancel(c.watchRequest(ctx, m.Subject, earlier, timeout, f)) })
 	defer watch.Stop()
 
 	answer, err := c.RequestMsgWithContext(ctx, m)
 	switch {
 	case err == nil && len(answer.Data) == 0 && answer.Header.Get("Status") != "":
-		return nil, fmt.Errorf("%w: %s", errTransient, status(answer))
+		return nil, fmt.Errorf("%w: %s", errTransient, statusText(answer))
 	case err == nil:
 		f.end(flightAnswered)
 		return answer, nil
@@ -131,14 +131,14 @@ func (c *conn) request(ctx context.Context, m *nats.Msg, timeout time.Duration, 
 
 // watchRequest returns the cause once a request is denied, has timed out, has lost its connection or has ended. The timeout
 // starts only when a ping has shown that the request has reached the server.
-func (c *conn) watch(ctx context.Context, subject string, earlier error, timeout time.Duration, f *flight) error {
+func (c *conn) watchRequest(ctx context.Context, subject string, earlier error, timeout time.Duration, f *flight) error {
 	if err := c.roundTrip(ctx); err != nil {
 		return err
 	}
 	f.end(flightArrived)
 	deadline := time.Now().Add(timeout)
 	for pause := watchAfter; ; pause *= 2 {
-		if err := c.denied(subject, c.NewRespInbox(), earlier); err != nil {
+		if err := c.checkDenied(subject, c.NewRespInbox(), earlier); err != nil {
 			return err
 		}
 		left := time.Until(deadline)
@@ -170,7 +170,7 @@ func (c *conn) roundTrip(ctx context.Context) error {
 // checkDenied returns an error if the server has denied a publish to subject, or the subscription for inbox. NATS reports
 // both only to the connection, whose error handler belongs to the application, so this reads the connection's last error.
 // earlier is that error from before the publish; if it is unchanged, it is not about this publish.
-func (c *conn) denied(subject, inbox string, earlier error) error {
+func (c *conn) checkDenied(subject, inbox string, earlier error) error {
 	err := c.LastError()
 	if !errors.Is(err, nats.ErrPermissionViolation) {
 		return nil
@@ -190,7 +190,7 @@ func (c *conn) denied(subject, inbox string, earlier error) error {
 	return nil
 }
 
-func status(m *nats.Msg) string {
+func statusText(m *nats.Msg) string {
 	return strings.TrimSpace(m.Header.Get("Status") + " " + m.Header.Get("Description"))
 }
 
@@ -213,7 +213,7 @@ func (c *conn) call(ctx context.Context, verb, queue string, request *apiRequest
 		api = "STREAM."
 	}
 	m := &nats.Msg{Subject: c.api + api + verb + "." + queue, Data: body}
-	answer, err := c.request(ctx, m, answerTimeout+parseDuration(request.Wait)+request.hold, request.flight)
+	answer, err := c.request(ctx, m, answerTimeout+parseDuration(request.Wait)+request.extraTime, request.flight)
 	if err != nil {
 		return err
 	}
@@ -275,9 +275,9 @@ type apiRequest struct {
 	Paused   *bool               `json:"paused,omitempty"`
 	Code     map[string][]string `json:"code,omitempty"`
 
-	withData bool          // sends "data":true, which a list takes in place of Data
-	hold     time.Duration // how much longer than usual the reply may take
-	flight   *flight       // of the current try, if the request carries the application's data
+	withData  bool          // sends "data":true, which a list takes in place of Data
+	extraTime time.Duration // how much longer than usual the reply may take
+	flight    *flight       // of the current try, if the request carries the application's data
 }
 
 // backoff returns the pause after a failed try, which counts from 0.

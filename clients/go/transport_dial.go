@@ -29,7 +29,7 @@ type dialer struct {
 
 // lameDuckDelay is how long a client stays connected after the notice of lame duck mode. A node that is shutting down sends
 // its last replies and closes the connection sooner.
-const leaveAfter = time.Second
+const lameDuckDelay = time.Second
 
 // A session is a NATS connection that never reconnects.
 type session struct {
@@ -39,9 +39,9 @@ type session struct {
 	socket *socket
 	ended  chan struct{}
 	// lameDuck gets a value lameDuckDelay after the server has announced lame duck mode.
-	advised chan struct{}
+	lameDuck chan struct{}
 	// knownServers is the server list as of its last addition. A node withdraws the servers that it cannot reach.
-	known atomic.Pointer[[]string]
+	knownServers atomic.Pointer[[]string]
 	// cause, if set, explains the end of the session better than LastError does.
 	cause atomic.Pointer[error]
 }
@@ -55,7 +55,7 @@ func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
 		return nil, err
 	}
 	if d.origin == nil && !o.NoRandomize {
-		shuffle(d.configured)
+		shuffleServers(d.configured)
 	}
 	var failures []error
 	tryConfigured := func(last bool) *session {
@@ -63,7 +63,7 @@ func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
 			if (server == leaving) != last {
 				continue
 			}
-			s, err := d.connect(o, server, onError)
+			s, err := d.connectTo(o, server, onError)
 			if err == nil {
 				d.origin = server
 				return s
@@ -78,7 +78,7 @@ func (d *dialer) dial(leaving *url.URL, onError func(error)) (*session, error) {
 	for tried, start := 0, time.Now(); tried < len(d.announced) && time.Since(start) < time.Second; tried++ {
 		server := d.announced[0]
 		moveToEnd(d.announced, server)
-		s, err := d.connect(d.forAnnounced(o, server), server, onError)
+		s, err := d.connectTo(d.forAnnounced(o, server), server, onError)
 		if err == nil {
 			return s, nil
 		}
@@ -123,7 +123,7 @@ func (d *dialer) forAnnounced(o nats.Options, server *url.URL) nats.Options {
 
 // useAnnouncedServers replaces the announced servers with those of an ended session, and moves that session's server to the
 // end of its list.
-func (d *dialer) learnFrom(s *session) {
+func (d *dialer) useAnnouncedServers(s *session) {
 	d.announced = d.parseAnnounced(s.Servers())
 	moveToEnd(d.configured, s.server)
 	moveToEnd(d.announced, s.server)
@@ -131,10 +131,10 @@ func (d *dialer) learnFrom(s *session) {
 
 // useWithdrawnServers replaces the announced servers with those that a session's node has withdrawn. If the node is cut off
 // from its cluster, they are on the other side of the partition.
-func (d *dialer) learnOthers(s *session) {
+func (d *dialer) useWithdrawnServers(s *session) {
 	sameSide := s.Servers()
 	isOnSameSide := func(server string) bool { return slices.Contains(sameSide, server) }
-	d.announced = d.parseAnnounced(slices.DeleteFunc(slices.Clone(*s.known.Load()), isOnSameSide))
+	d.announced = d.parseAnnounced(slices.DeleteFunc(slices.Clone(*s.knownServers.Load()), isOnSameSide))
 	moveToEnd(d.configured, s.server)
 }
 
@@ -159,20 +159,20 @@ func moveToEnd(servers []*url.URL, server *url.URL) {
 	}
 }
 
-func shuffle(servers []*url.URL) {
+func shuffleServers(servers []*url.URL) {
 	//nolint:gosec // it only spreads the load
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
 }
 
 // connectTo opens a session with one server. After a failed handshake, nats.go tries the servers that it has just
 // discovered, and discards the cause. Only a second handshake that ignores those servers reveals the cause.
-func (d *dialer) connect(o nats.Options, server *url.URL, onError func(error)) (*session, error) {
-	s, err := d.open(o, server, onError)
+func (d *dialer) connectTo(o nats.Options, server *url.URL, onError func(error)) (*session, error) {
+	s, err := d.openSession(o, server, onError)
 	if !errors.Is(err, errHandshake) {
 		return s, err
 	}
 	o.IgnoreDiscoveredServers = true
-	s, cause := d.open(o, server, onError)
+	s, cause := d.openSession(o, server, onError)
 	if cause == nil {
 		s.Close() // it would know no server to fail over to
 	}
@@ -182,14 +182,14 @@ func (d *dialer) connect(o nats.Options, server *url.URL, onError func(error)) (
 var errHandshake = errors.New("the handshake failed")
 
 // openSession makes one attempt to connect to a server, with the reconnects of nats.go turned off.
-func (d *dialer) open(o nats.Options, server *url.URL, onError func(error)) (*session, error) {
+func (d *dialer) openSession(o nats.Options, server *url.URL, onError func(error)) (*session, error) {
 	sockets := &socketDialer{dialer: o.CustomDialer}
 	if sockets.dialer == nil {
 		sockets.dialer = cmp.Or(o.Dialer, &net.Dialer{Timeout: o.Timeout})
 	}
-	s := &session{server: server, ended: make(chan struct{}), advised: make(chan struct{}, 1)}
+	s := &session{server: server, ended: make(chan struct{}), lameDuck: make(chan struct{}, 1)}
 	o.DiscoveredServersCB = chainHandlers(s.noteServers, o.DiscoveredServersCB)
-	o.LameDuckModeHandler = chainHandlers(s.noteAdvice, o.LameDuckModeHandler)
+	o.LameDuckModeHandler = chainHandlers(s.noteLameDuck, o.LameDuckModeHandler)
 	o.Url = server.String()
 	o.CustomDialer = sockets
 	o.AllowReconnect = false
@@ -233,13 +233,13 @@ func chainHandlers(ours, theirs nats.ConnHandler) nats.ConnHandler {
 
 func (s *session) noteServers(nc *nats.Conn) {
 	servers := nc.Servers()
-	s.known.Store(&servers)
+	s.knownServers.Store(&servers)
 }
 
-func (s *session) noteAdvice(*nats.Conn) {
-	time.AfterFunc(leaveAfter, func() {
+func (s *session) noteLameDuck(*nats.Conn) {
+	time.AfterFunc(lameDuckDelay, func() {
 		select {
-		case s.advised <- struct{}{}:
+		case s.lameDuck <- struct{}{}:
 		default:
 		}
 	})
@@ -275,8 +275,8 @@ func (s *session) drop(cause error) {
 	_ = s.socket.Close() // it may have ended already
 }
 
-// failure returns why the session has ended.
-func (s *session) failure() error {
+// endCause returns why the session has ended.
+func (s *session) endCause() error {
 	err := cmp.Or(s.LastError(), nats.ErrConnectionClosed)
 	if cause := s.cause.Load(); cause != nil {
 		err = *cause

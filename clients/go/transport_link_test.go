@@ -258,7 +258,7 @@ func TestRepeatsEndBeforeTheServerForgetsTheMessage(t *testing.T) {
 		start := time.Now()
 		_, err := call()
 		wantError(t, err, ErrUnconfirmed, "for 100 s, so the job may be stored")
-		equal(t, time.Since(start).Round(20*time.Second), repeatFor)
+		equal(t, time.Since(start).Round(20*time.Second), maxRepeatTime)
 	})
 }
 

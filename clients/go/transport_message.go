@@ -36,10 +36,10 @@ type part struct {
 type partState struct {
 	// The call's timeout counts from limitStart. queuedAt is when the part began to wait behind other messages, or zero.
 	// While it waits, the progress of those messages moves both times forward.
-	since, queued time.Time
+	limitStart, queuedAt time.Time
 	// answerDue is until when the caller waits for the try that is in flight. It is zero if there is none.
 	answerDue   time.Time
-	last        error // of the last try
+	lastErr     error // of the last try
 	mayBeStored bool
 	withdrawn   bool
 }
@@ -47,7 +47,7 @@ type partState struct {
 func (p *part) measure() (count, bytes int) { return len(p.jobs), len(p.body) }
 
 // updateState changes the part's state under its lock, and returns a copy.
-func (p *part) update(change func(*partState)) partState {
+func (p *part) updateState(change func(*partState)) partState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	change(&p.state)
@@ -60,11 +60,11 @@ func (p *part) timeLeft(limit time.Duration) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := &p.state
-	if left := limit - time.Since(s.since); left > 0 {
+	if left := limit - time.Since(s.limitStart); left > 0 {
 		return left
 	}
-	s.credit(p.lane.progress())
-	if left := limit - time.Since(s.since); left > 0 {
+	s.creditQueueTime(p.lane.lastProgress())
+	if left := limit - time.Since(s.limitStart); left > 0 {
 		return left
 	}
 	s.withdraw()
@@ -74,10 +74,10 @@ func (p *part) timeLeft(limit time.Duration) time.Duration {
 func (s *partState) withdraw() { s.withdrawn = true }
 
 // creditQueueTime extends the call's timeout by the time that the part has waited while other messages made progress.
-func (s *partState) credit(progress time.Time) {
-	if !s.queued.IsZero() && progress.After(s.queued) {
-		s.since = s.since.Add(progress.Sub(s.queued))
-		s.queued = progress
+func (s *partState) creditQueueTime(progress time.Time) {
+	if !s.queuedAt.IsZero() && progress.After(s.queuedAt) {
+		s.limitStart = s.limitStart.Add(progress.Sub(s.queuedAt))
+		s.queuedAt = progress
 	}
 }
 
@@ -121,7 +121,7 @@ func (r *enqueueReply) storedAny() bool { return len(r.Errors) < len(r.Seqs) }
 
 // An enqueueMessage is one NATS message with the parts of one or more calls. It keeps its ID through all tries, so that the
 // server recognizes a repeat.
-type message struct {
+type enqueueMessage struct {
 	id    string
 	parts []*part
 	// mayBeStored is set once a try may have reached the queue. From then on, each job must keep its index.
@@ -132,11 +132,11 @@ type message struct {
 }
 
 // updateParts changes the state of each part, and ends the withdrawn ones. It reports whether any caller still waits.
-func (m *message) update(change func(*partState)) (waiting bool) {
+func (m *enqueueMessage) updateParts(change func(*partState)) (waiting bool) {
 	for _, p := range m.parts {
 		switch {
 		case p.err != nil:
-		case p.update(change).withdrawn:
+		case p.updateState(change).withdrawn:
 			p.err = errWithdrawn
 			close(p.done)
 		default:
@@ -150,16 +150,16 @@ func (m *message) update(change func(*partState)) (waiting bool) {
 }
 
 // recordFailure stores the error of a try in each part. It reports whether any caller still waits.
-func (m *message) recordFailure(err error) bool {
-	return m.update(func(s *partState) {
-		s.last = err
+func (m *enqueueMessage) recordFailure(err error) bool {
+	return m.updateParts(func(s *partState) {
+		s.lastErr = err
 		s.mayBeStored = s.mayBeStored || m.mayBeStored
-		s.queued = time.Time{}
+		s.queuedAt = time.Time{}
 		s.answerDue = time.Time{}
 	})
 }
 
-func (m *message) measure() (count, bytes int) {
+func (m *enqueueMessage) measure() (count, bytes int) {
 	for _, p := range m.parts {
 		count += len(p.jobs)
 		bytes += len(p.body)
@@ -169,7 +169,7 @@ func (m *message) measure() (count, bytes int) {
 
 // body returns the encoded jobs. Those of a withdrawn part are replaced by placeholders, so that they are not stored later
 // and the other jobs keep their indexes.
-func (m *message) body() []byte {
+func (m *enqueueMessage) body() []byte {
 	if len(m.parts) == 1 {
 		return m.parts[0].body
 	}
@@ -177,25 +177,25 @@ func (m *message) body() []byte {
 	for i, p := range m.parts {
 		bodies[i] = p.body
 		if p.err != nil {
-			bodies[i] = placeholders(len(p.jobs))
+			bodies[i] = placeholderJobs(len(p.jobs))
 		}
 	}
 	return slices.Concat(bodies...)
 }
 
 // placeholderJobs returns encoded jobs with an empty ID, which the server rejects.
-func placeholders(count int) []byte {
+func placeholderJobs(count int) []byte {
 	return slices.Repeat(appendField(headers{{hdrID, ""}}.appendField(nil), ""), count)
 }
 
-func (m *message) header() nats.Header {
+func (m *enqueueMessage) header() nats.Header {
 	count, _ := m.measure()
 	return nats.Header{hdrJobs: {strconv.Itoa(count)}, nats.MsgIdHdr: {m.id}}
 }
 
 // finishParts passes the outcome to the callers. It first adds the waiting ones to the latch woken, so that their next jobs
 // can share a message.
-func (m *message) finish(woken *latch, reply *enqueueReply, err error) {
+func (m *enqueueMessage) finishParts(woken *latch, reply *enqueueReply, err error) {
 	for _, p := range m.parts {
 		woken.add(1) // before the swap, after which the caller may subtract itself
 		if p.err != nil || !p.awaited.Swap(false) {

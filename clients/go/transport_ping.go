@@ -59,7 +59,7 @@ func (p *pinger) ping() *ping {
 	}
 	if !p.running {
 		p.running = true
-		go p.run()
+		go p.sendPings()
 	}
 	return p.next
 }
@@ -83,14 +83,14 @@ func (p *pinger) keepAlive(stop <-chan struct{}) {
 	}
 }
 
-// frozen reports whether a ping is overdue. It does not call nats.go, which blocks while a write does.
-func (p *pinger) frozen() bool {
+// isFrozen reports whether a ping is overdue. It does not call nats.go, which blocks while a write does.
+func (p *pinger) isFrozen() bool {
 	overdue := p.overdue.Load()
 	return overdue != nil && time.Now().After(*overdue)
 }
 
 // sendPings sends the requested pings one after another, and exits when none is requested.
-func (p *pinger) run() {
+func (p *pinger) sendPings() {
 	for {
 		p.mu.Lock()
 		current := p.next

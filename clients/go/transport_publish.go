@@ -16,10 +16,10 @@ import (
 )
 
 // lastTryGrace is how long a call waits past its timeout for a try in flight, whose answer shows whether the job is stored.
-const lastTry = 250 * time.Millisecond
+const lastTryGrace = 250 * time.Millisecond
 
 // maxRepeatTime is how long a message that may be stored is repeated. The server recognizes a repeat for two minutes.
-const repeatFor = 100 * time.Second
+const maxRepeatTime = 100 * time.Second
 
 // errSplit means that a message stored nothing, and that its entries must be sent in smaller messages.
 var errSplit = errors.New("the message is too large")
@@ -48,7 +48,7 @@ type destination struct {
 // queueFacts records the properties of a queue that the client has inferred from the answers to its enqueues.
 type queueFacts struct {
 	// responsive is false before the first answer, and after a timeout.
-	answers atomic.Bool
+	responsive atomic.Bool
 	// needsNoTenant is set once the queue has stored a job with hdrNoTenant, which proves that it has no tenant token.
 	needsNoTenant atomic.Bool
 	// bodyLimit is 0 unless the queue's node has a lower limit than the NATS server in front of it.
@@ -72,24 +72,24 @@ func (p *publisher) publishParts(ctx context.Context, jobs []*Request) error {
 	err := context.Cause(ctx)
 	for len(open) > 0 || len(jobs) > 0 && err == nil {
 		if len(open) == maxOpen || len(jobs) == 0 || err != nil {
-			err = cmp.Or(err, p.await(ctx, open[0]))
+			err = cmp.Or(err, p.awaitOutcomes(ctx, open[0]))
 			open = open[1:]
 			continue
 		}
-		lane, now := p.lane(jobs[0]), time.Now()
-		n := fitting(jobs, lane.limit())
-		queued := lane.start(jobs[:n], partState{since: now, queued: now})
+		lane, now := p.laneFor(jobs[0]), time.Now()
+		n := countFitting(jobs, lane.limit())
+		queued := lane.queuePart(jobs[:n], partState{limitStart: now, queuedAt: now})
 		open = append(open, queued)
 		jobs = jobs[n:]
 	}
 	if len(jobs) > 0 {
-		fail(jobs, withConsequence(err, jobNotStored))
+		failAll(jobs, withConsequence(err, jobNotStored))
 	}
 	return err
 }
 
 // countFitting returns how many of the first jobs fit into one message. That is at least one, even if it is too large.
-func fitting(jobs []*Request, limit int) int {
+func countFitting(jobs []*Request, limit int) int {
 	for n, job := range jobs {
 		limit -= job.size()
 		if limit < 0 || n == maxEntries {
@@ -101,7 +101,7 @@ func fitting(jobs []*Request, limit int) int {
 
 // laneFor returns the lane for a job's subject. An idle lane is removed from the map, because each tenant may have its own
 // subject. A caller that still holds such a lane can continue to use it.
-func (p *publisher) lane(job *Request) *enqueueLane {
+func (p *publisher) laneFor(job *Request) *enqueueLane {
 	to := destination{job.Queue, job.subject, job.tenantInSubject}
 	value, found := p.lanes.Load(to)
 	if !found {
@@ -120,37 +120,37 @@ func (p *publisher) lane(job *Request) *enqueueLane {
 
 // awaitOutcomes waits for a part's reply, sets the outcomes of its jobs, and sends again those that failed temporarily. It
 // returns an error only if the rest of the call would fail in the same way.
-func (p *publisher) await(ctx context.Context, sent *part) error {
+func (p *publisher) awaitOutcomes(ctx context.Context, sent *part) error {
 	for try := 0; ; try++ {
-		switch err := p.wait(ctx, sent); {
+		switch err := p.awaitReply(ctx, sent); {
 		case err == nil:
 		case errors.Is(err, errSplit):
 			return p.publishParts(ctx, sent.jobs)
 		case errors.As(err, new(jobTooLargeError)):
-			fail(sent.jobs, err)
+			failAll(sent.jobs, err)
 			return nil
 		default:
-			fail(sent.jobs, err)
+			failAll(sent.jobs, err)
 			return err
 		}
 		again := sent.readReply()
 		if len(again) == 0 {
 			return nil
 		}
-		state := partState{since: sent.update((*partState).withdraw).since, last: again[0].err}
+		state := partState{limitStart: sent.updateState((*partState).withdraw).limitStart, lastErr: again[0].err}
 		pause := backoff(try)
-		if time.Since(state.since)+pause > p.client.requestTimeout || !sleep(ctx, pause) {
-			err := p.client.unconfirmed(ctx, jobNotStored, state.last)
-			fail(again, err)
+		if time.Since(state.limitStart)+pause > p.client.requestTimeout || !sleep(ctx, pause) {
+			err := p.client.errUnconfirmed(ctx, jobNotStored, state.lastErr)
+			failAll(again, err)
 			return err
 		}
-		state.queued = time.Now()
-		sent = p.lane(again[0]).start(again, state)
+		state.queuedAt = time.Now()
+		sent = p.laneFor(again[0]).queuePart(again, state)
 	}
 }
 
 // awaitReply returns nil once a part has its reply. After an error, the part is not sent again.
-func (p *publisher) wait(ctx context.Context, sent *part) error {
+func (p *publisher) awaitReply(ctx context.Context, sent *part) error {
 	sent.awaited.Store(true)
 	done := p.waitForSender(ctx, sent)
 	if !sent.awaited.Swap(false) {
@@ -159,15 +159,15 @@ func (p *publisher) wait(ctx context.Context, sent *part) error {
 	if done && !errors.Is(sent.err, errWithdrawn) {
 		return sent.err
 	}
-	state := sent.update((*partState).withdraw)
-	last := cmp.Or(state.last, sent.lane.failure())
+	state := sent.updateState((*partState).withdraw)
+	last := cmp.Or(state.lastErr, sent.lane.stallCause())
 	switch {
 	case state.mayBeStored || !state.answerDue.IsZero():
-		return p.client.unconfirmed(ctx, jobMayBeStored, last)
+		return p.client.errUnconfirmed(ctx, jobMayBeStored, last)
 	case errors.Is(last, ErrNoQueue) && ctx.Err() == nil:
 		return last
 	}
-	return p.client.unconfirmed(ctx, jobNotStored, last)
+	return p.client.errUnconfirmed(ctx, jobNotStored, last)
 }
 
 // waitForSender reports whether a part is done before ctx ends or the call's time is up.
@@ -202,25 +202,25 @@ type enqueueLane struct {
 	conn   *conn
 	client *Client
 	facts  *queueFacts
-	stall  atomic.Pointer[stall] // nil unless the last try has failed
+	stall  atomic.Pointer[laneStall] // nil unless the last try has failed
 }
 
 // A laneStall describes a series of failed tries. During it, the progress of other lanes extends no timeout in this lane.
-type stall struct {
+type laneStall struct {
 	progress time.Time // of the connection, when it began
 	last     error
 }
 
 // lastProgress returns when a message ahead of the lane's waiting parts was last answered.
-func (l *enqueueLane) progress() time.Time {
+func (l *enqueueLane) lastProgress() time.Time {
 	if s := l.stall.Load(); s != nil {
 		return s.progress
 	}
-	return l.conn.window.progress()
+	return l.conn.window.lastProgress()
 }
 
 // stallCause returns why the lane's waiting parts have not been sent.
-func (l *enqueueLane) failure() error {
+func (l *enqueueLane) stallCause() error {
 	if s := l.stall.Load(); s != nil {
 		return s.last
 	}
@@ -232,7 +232,7 @@ func (l *enqueueLane) packLimit() int {
 }
 
 // queuePart encodes jobs as a part, and queues it for the lane's senders.
-func (l *enqueueLane) start(jobs []*Request, state partState) *part {
+func (l *enqueueLane) queuePart(jobs []*Request, state partState) *part {
 	size := 0
 	for _, job := range jobs {
 		size += job.size()
@@ -248,39 +248,39 @@ func (l *enqueueLane) start(jobs []*Request, state partState) *part {
 
 // sendParts sends parts as one message, and repeats it until it is answered or all their calls have ended.
 func (l *enqueueLane) sendParts(parts []*part) {
-	m := &message{id: rand.Text(), parts: parts}
+	m := &enqueueMessage{id: rand.Text(), parts: parts}
 	for try := 0; ; try++ {
-		reply, err := l.try(m)
+		reply, err := l.trySend(m)
 		if errors.Is(err, errTransient) {
 			err = l.prepareRetry(m, err)
 			if err == nil {
 				time.Sleep(backoff(try))
 				now := time.Now()
-				m.update(func(s *partState) { s.queued = now })
+				m.updateParts(func(s *partState) { s.queuedAt = now })
 				continue
 			}
 		} else if !errors.Is(err, errWithdrawn) {
 			l.stall.Store(nil)
 		}
-		m.finish(l.woken, reply, err)
+		m.finishParts(l.woken, reply, err)
 		return
 	}
 }
 
 // trySend sends a message once. If it exceeds max_payload, the error is errSplit, or a jobTooLargeError for a single job.
-func (l *enqueueLane) try(m *message) (*enqueueReply, error) {
+func (l *enqueueLane) trySend(m *enqueueMessage) (*enqueueReply, error) {
 	if len(m.parts) == 0 {
 		return nil, errWithdrawn
 	}
 	count, size := m.measure()
 	limit := l.conn.bodyLimit()
 	if size <= limit {
-		return l.exchange(m, size, m.body)
+		return l.sendAndRead(m, size, m.body)
 	}
 	if m.mayBeStored {
 		// The limit has fallen since an earlier try. If that was stored, a repeat without the jobs gets its reply.
-		body := placeholders(count)
-		reply, err := l.exchange(m, len(body), func() []byte { return body })
+		body := placeholderJobs(count)
+		reply, err := l.sendAndRead(m, len(body), func() []byte { return body })
 		if err != nil || reply.storedAny() {
 			return reply, err
 		}
@@ -295,24 +295,24 @@ func (l *enqueueLane) try(m *message) (*enqueueReply, error) {
 
 // sendAndRead waits for space in the upload window, writes a message, and reads the answer. body is called only after the
 // withdrawn parts have been removed.
-func (l *enqueueLane) exchange(m *message, size int, body func() []byte) (*enqueueReply, error) {
+func (l *enqueueLane) sendAndRead(m *enqueueMessage, size int, body func() []byte) (*enqueueReply, error) {
 	window := &l.conn.window
 	f := window.admit(context.Background(), size)
 	defer f.end(flightReleased)
 	if !m.mayBeStored {
 		m.firstSent = time.Now()
-	} else if time.Since(m.firstSent) > repeatFor {
-		return nil, unconfirmedError{limit: repeatFor, consequence: jobMayBeStored, last: l.failure()}
+	} else if time.Since(m.firstSent) > maxRepeatTime {
+		return nil, unconfirmedError{limit: maxRepeatTime, consequence: jobMayBeStored, last: l.stallCause()}
 	}
-	err := l.conn.ready()
-	progress := l.progress()
-	due := time.Now().Add(lastTry)
+	err := l.conn.checkReady()
+	progress := l.lastProgress()
+	due := time.Now().Add(lastTryGrace)
 	if size > window.size() {
 		due = due.Add(window.uploadTime())
 	}
-	waiting := m.update(func(s *partState) {
-		s.credit(progress)
-		s.queued = time.Time{}
+	waiting := m.updateParts(func(s *partState) {
+		s.creditQueueTime(progress)
+		s.queuedAt = time.Time{}
 		if err == nil && !s.withdrawn {
 			s.answerDue = due
 		}
@@ -339,7 +339,7 @@ func (l *enqueueLane) exchange(m *message, size int, body func() []byte) (*enque
 }
 
 // readAnswer decodes the answer to a message, and updates the facts about the queue.
-func (l *enqueueLane) readAnswer(m *message, data []byte) (*enqueueReply, error) {
+func (l *enqueueLane) readAnswer(m *enqueueMessage, data []byte) (*enqueueReply, error) {
 	count, size := m.measure()
 	reply := &enqueueReply{}
 	switch err := json.Unmarshal(data, reply); {
@@ -355,25 +355,25 @@ func (l *enqueueLane) readAnswer(m *message, data []byte) (*enqueueReply, error)
 		l.facts.bodyLimit.Store(int64(atMost(size/2, int(l.facts.bodyLimit.Load()))))
 		return nil, errSplit
 	}
-	l.facts.answers.Store(true)
+	l.facts.responsive.Store(true)
 	if !l.hasTenant && reply.storedAny() {
 		l.facts.needsNoTenant.Store(true)
 	}
 	if reply.Stream != l.queue {
-		l.client.learnName(l.queue, reply.Stream)
+		l.client.recordStoredName(l.queue, reply.Stream)
 	}
 	return reply, nil
 }
 
 // prepareRetry records a temporary failure, and declares the queue if it may be missing. It returns an error if the message
 // is not to be sent again.
-func (l *enqueueLane) prepareRetry(m *message, cause error) error {
+func (l *enqueueLane) prepareRetry(m *enqueueMessage, cause error) error {
 	// Any subscriber, such as "nats sub '>'", turns "no responders" into a timeout.
-	missing := errors.Is(cause, nats.ErrNoResponders) || errors.Is(cause, nats.ErrTimeout) && !l.facts.answers.Swap(false)
+	missing := errors.Is(cause, nats.ErrNoResponders) || errors.Is(cause, nats.ErrTimeout) && !l.facts.responsive.Swap(false)
 	if missing && m.denied != nil {
 		cause, missing = m.denied, false
 	}
-	l.stall.Store(&stall{l.progress(), cause})
+	l.stall.Store(&laneStall{l.lastProgress(), cause})
 	if !m.recordFailure(cause) {
 		return errWithdrawn
 	}
@@ -382,10 +382,10 @@ func (l *enqueueLane) prepareRetry(m *message, cause error) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 	defer cancel()
-	info, err := l.client.declare(ctx, l.queue, apiRequest{})
+	info, err := l.client.declareQueue(ctx, l.queue, apiRequest{})
 	switch {
-	case err == nil && !info.takes(l.subject):
-		return info.errNotTaken(l.queue, l.subject)
+	case err == nil && !info.storesSubject(l.subject):
+		return info.errWrongSubject(l.queue, l.subject)
 	case err == nil && errors.Is(cause, nats.ErrNoResponders):
 		l.stall.Store(nil)
 	case errors.Is(err, ErrPermission): // the queue may be between two leaders, or a worker may be about to create it

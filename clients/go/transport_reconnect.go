@@ -18,11 +18,11 @@ const stableAfter = time.Second
 // the cause of a rejection, block all calls while they dial, and stop permanently at an error that nats.go does not know.
 type ownedConn struct {
 	dialer *dialer
-	// changed gets the cause of each failed reconnect, and nil after each connect.
-	changed func(error)
-	logger  func() *slog.Logger
-	closed  chan struct{}
-	state   atomic.Pointer[connState]
+	// onDialResult gets the cause of each failed reconnect, and nil after each connect.
+	onDialResult func(error)
+	logger       func() *slog.Logger
+	closed       chan struct{}
+	state        atomic.Pointer[connState]
 
 	mu        sync.Mutex // held while state changes
 	listeners map[string]*listener
@@ -44,7 +44,7 @@ type listener struct {
 
 func newOwnedConn(d *dialer, changed func(error), logger func() *slog.Logger) *ownedConn {
 	c := &ownedConn{
-		dialer: d, changed: changed, logger: logger, closed: make(chan struct{}), listeners: map[string]*listener{},
+		dialer: d, onDialResult: changed, logger: logger, closed: make(chan struct{}), listeners: map[string]*listener{},
 	}
 	c.state.Store(&connState{status: nats.CONNECTING})
 	return c
@@ -60,16 +60,16 @@ func (c *ownedConn) keepConnected(s *session) {
 			since := time.Now()
 			select {
 			case <-s.ended:
-			case <-s.advised:
-				s = c.leave(s)
+			case <-s.lameDuck:
+				s = c.replaceSession(s)
 				continue
 			case <-c.closed:
 				return
 			}
-			c.setDown(s.failure())
-			c.dialer.learnFrom(s)
+			c.setDisconnected(s.endCause())
+			c.dialer.useAnnouncedServers(s)
 			if time.Since(since) > stableAfter && c.Status() != nats.CLOSED {
-				c.logger().Info("holdfast: the NATS connection has ended; reconnecting", "error", s.failure())
+				c.logger().Info("holdfast: the NATS connection has ended; reconnecting", "error", s.endCause())
 				try = 0
 			}
 		}
@@ -86,20 +86,20 @@ func (c *ownedConn) keepConnected(s *session) {
 func (c *ownedConn) connect() *session {
 	s, err := c.dialer.dial(nil, c.logError)
 	if err != nil {
-		c.setDown(err)
-	} else if !c.setUp(s) {
+		c.setDisconnected(err)
+	} else if !c.setConnected(s) {
 		s.Close()
 	}
 	if c.Status() != nats.CLOSED {
-		c.changed(err)
+		c.onDialResult(err)
 	}
 	return s
 }
 
 // replaceSession moves away from a server in lame duck mode, which is cut off from its cluster or about to stop. It keeps
 // the old session if no server accepts a new one.
-func (c *ownedConn) leave(old *session) *session {
-	c.dialer.learnOthers(old)
+func (c *ownedConn) replaceSession(old *session) *session {
+	c.dialer.useWithdrawnServers(old)
 	s, err := c.dialer.dial(old.server, c.logError)
 	if err != nil {
 		return old
@@ -109,13 +109,13 @@ func (c *ownedConn) leave(old *session) *session {
 	case <-old.ended:
 	case <-c.closed:
 	}
-	c.setDown(old.failure())
-	if !c.setUp(s) {
+	c.setDisconnected(old.endCause())
+	if !c.setConnected(s) {
 		s.Close()
 		return s
 	}
-	c.logger().Warn("holdfast: replaced the NATS connection", "server", s.server.Host, "cause", old.failure())
-	c.changed(nil)
+	c.logger().Warn("holdfast: replaced the NATS connection", "server", s.server.Host, "cause", old.endCause())
+	c.onDialResult(nil)
 	return s
 }
 
@@ -124,8 +124,8 @@ func (c *ownedConn) logError(err error) {
 }
 
 // setConnected renews the subscriptions in a new session, and makes it current. It returns false if the client is closed.
-func (c *ownedConn) setUp(s *session) bool {
-	return c.update(func(state *connState) {
+func (c *ownedConn) setConnected(s *session) bool {
+	return c.updateState(func(state *connState) {
 		for subject, l := range c.listeners {
 			l.unsubscribe, _ = subscribe(s.Conn, subject, l.receive) // fails only if the session has ended
 		}
@@ -133,12 +133,12 @@ func (c *ownedConn) setUp(s *session) bool {
 	})
 }
 
-func (c *ownedConn) setDown(cause error) {
-	c.update(func(state *connState) { state.status, state.cause = nats.RECONNECTING, cause })
+func (c *ownedConn) setDisconnected(cause error) {
+	c.updateState(func(state *connState) { state.status, state.cause = nats.RECONNECTING, cause })
 }
 
-// update changes the state, unless the connection is closed. It reports whether it did.
-func (c *ownedConn) update(change func(*connState)) bool {
+// updateState changes the state, unless the connection is closed. It reports whether it did.
+func (c *ownedConn) updateState(change func(*connState)) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	state := *c.state.Load()
@@ -151,7 +151,7 @@ func (c *ownedConn) update(change func(*connState)) bool {
 }
 
 func (c *ownedConn) close() {
-	if !c.update(func(state *connState) { state.status, state.cause = nats.CLOSED, nil }) {
+	if !c.updateState(func(state *connState) { state.status, state.cause = nats.CLOSED, nil }) {
 		return
 	}
 	close(c.closed)

@@ -12,8 +12,8 @@ import (
 
 const (
 	// maxUnsharedWaits is how many waits for the jobs of a queue have a request of their own.
-	maxAlone       = 16
-	jobsPerRequest = 256
+	maxUnsharedWaits = 16
+	jobsPerRequest   = 256
 	// While manyRequests are open, the next request first collects waits for waitLinger.
 	manyRequests = 64
 	waitLinger   = 10 * time.Millisecond
@@ -26,8 +26,8 @@ type resultWaits struct {
 	client *Client
 	queue  string
 	// unshared counts the waits that have a request of their own, and requests counts the open shared requests.
-	alone, requests atomic.Int32
-	tooOldAt        atomic.Pointer[time.Time]
+	unshared, requests atomic.Int32
+	tooOldAt           atomic.Pointer[time.Time]
 
 	mu     sync.Mutex
 	unsent []sharedWait
@@ -51,11 +51,12 @@ func (c *Client) waitsOf(queue string) *resultWaits {
 
 func (w *resultWaits) shouldShare() bool {
 	tooOld := w.tooOldAt.Load()
-	return w.alone.Load() >= maxAlone && !w.client.isTestClient() && (tooOld == nil || time.Since(*tooOld) > retrySharing)
+	return w.unshared.Load() >= maxUnsharedWaits && !w.client.isTestClient() &&
+		(tooOld == nil || time.Since(*tooOld) > retrySharing)
 }
 
 // await returns a job's info once it has ended. It returns nil when ctx ends, or if the caller must send its own request.
-func (w *resultWaits) share(ctx context.Context, seq uint64) *jobInfo {
+func (w *resultWaits) await(ctx context.Context, seq uint64) *jobInfo {
 	wait := sharedWait{seq, ctx.Err, make(chan *jobInfo, 1)}
 	w.add(context.WithoutCancel(ctx), wait)
 	select {
@@ -83,19 +84,19 @@ func (w *resultWaits) flush(ctx context.Context) {
 	defer w.mu.Unlock()
 	for waits := range slices.Chunk(w.unsent, jobsPerRequest) {
 		w.requests.Add(1)
-		go w.ask(ctx, waits)
+		go w.sendRequest(ctx, waits)
 	}
 	w.unsent = nil
 }
 
 // sendRequest sends one long poll for several waits, and queues again those whose jobs have not ended.
-func (w *resultWaits) ask(ctx context.Context, waits []sharedWait) {
+func (w *resultWaits) sendRequest(ctx context.Context, waits []sharedWait) {
 	request := apiRequest{Wait: resultWait.String()}
 	for _, wait := range waits {
 		request.Seqs = append(request.Seqs, wait.seq)
 	}
 	var reply struct{ Outcomes []*jobInfo }
-	err := w.client.call(ctx, "INFO", w.queue, &request, &reply)
+	err := w.client.callAPI(ctx, "INFO", w.queue, &request, &reply)
 	w.requests.Add(-1)
 	if err != nil && strings.Contains(err.Error(), `unknown field "seqs"`) {
 		now := time.Now()

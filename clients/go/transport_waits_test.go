@@ -46,7 +46,7 @@ func TestManyWaitsShareRequests(t *testing.T) {
 					})
 					synctest.Wait()
 				}
-				if pass(2 * waitLinger); len(locked(s, &s.requests)) != maxAlone+manyRequests+1 {
+				if pass(2 * waitLinger); len(locked(s, &s.requests)) != maxUnsharedWaits+manyRequests+1 {
 					t.Errorf("300 waits took %d requests", len(locked(s, &s.requests)))
 				}
 				if result, err := task.BySeq(client, 1000).Result(ctx); result != 7 || err != nil {

@@ -39,7 +39,7 @@ type flight struct {
 	window   *window
 	bytes    int
 	admitted chan struct{} // nil if it did not wait
-	// ahead is the total of bytes in flight when this flight started, including its own. It is 0 before and after the flight.
+	// ahead counts the bytes in flight when this flight started, with its own. It is 0 before and after the flight.
 	ahead   int
 	started time.Time
 }
@@ -90,8 +90,8 @@ func (w *window) uploadTime() time.Duration {
 	return uploadMargin * windowTime * time.Duration(w.inFlight) / time.Duration(w.size())
 }
 
-// progress returns when a message of the window was last answered.
-func (w *window) progress() time.Time {
+// lastProgress returns when a message of the window was last answered.
+func (w *window) lastProgress() time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.answered
@@ -122,7 +122,7 @@ func (f *flight) end(how flightEnd) {
 		return
 	}
 	if how != flightReleased {
-		w.adapt(f.ahead, time.Since(f.started))
+		w.resize(f.ahead, time.Since(f.started))
 	}
 	w.inFlight -= f.bytes
 	f.ahead = 0
@@ -134,7 +134,7 @@ func (f *flight) end(how flightEnd) {
 
 // resize estimates how many bytes the link carries in the target time, given that bytes have arrived in the time took.
 // A fast arrival can only grow the window, and a slow one can only shrink it.
-func (w *window) adapt(bytes int, took time.Duration) {
+func (w *window) resize(bytes int, took time.Duration) {
 	if bytes <= minWindow {
 		w.latency.Store(int64(atMost(min(took+1, maxLatency), time.Duration(w.latency.Load()))))
 	}

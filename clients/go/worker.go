@@ -66,11 +66,11 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	settings.Concurrency = cmp.Or(settings.Concurrency, defaultConcurrency)
 	settings.Grace = cmp.Or(settings.Grace, defaultGrace)
 	switch {
-	case err != nil || c.conn.invalid != nil:
-		return cmp.Or(err, c.conn.invalid)
+	case err != nil || c.conn.optionsErr != nil:
+		return cmp.Or(err, c.conn.optionsErr)
 	case len(handlers) == 0 || settings.Concurrency < 0:
 		return invalidf("Work needs a handler, and a concurrency that is not negative")
-	case !printable(settings.Name) || len(settings.Name) > maxName:
+	case !isPrintable(settings.Name) || len(settings.Name) > maxName:
 		return invalidf("the worker's name %.100q has a control character or over 255 bytes", settings.Name)
 	case c.isTestClient(): // the test runs the jobs, with Drain or Advance
 		<-ctx.Done()
@@ -82,9 +82,9 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	var failure atomic.Pointer[error]
 	for queue, tasks := range queues {
 		w := &worker{
-			Worker: settings, client: c, conn: c.conn, queue: queue, handlers: tasks, values: context.WithoutCancel(ctx),
+			Worker: settings, client: c, conn: c.conn, queue: queue, handlers: tasks, baseCtx: context.WithoutCancel(ctx),
 			wake: make(chan struct{}, 1), handoff: make(chan *Job), stopped: make(chan struct{}),
-			running: map[*Job]struct{}{}, unknown: map[string]time.Time{}, warned: map[string]time.Time{},
+			running: map[*Job]struct{}{}, unknownSince: map[string]time.Time{}, warned: map[string]time.Time{},
 			versions: versionsOf(tasks), local: c.localQueue(queue), cancelled: ctx.Done(),
 			abort: func(err error) {
 				failure.CompareAndSwap(nil, &err)
@@ -92,7 +92,7 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 			},
 		}
 		c.failedWorkers.Delete(queue)
-		running.Go(func() { w.work(ctx) })
+		running.Go(func() { w.runQueue(ctx) })
 	}
 	running.Wait()
 	if err := failure.Load(); err != nil {
@@ -105,8 +105,8 @@ func (c *Client) Work(ctx context.Context, settings Worker, handlers ...Handler)
 	return nil
 }
 
-// A worker runs the jobs of one queue. keepPulling asks for jobs, handleMessage starts each in a goroutine, keepLeases renews
-// their leases, and a replyLane sends their outcomes.
+// A worker runs the jobs of one queue. keepPulling asks for jobs, handleMessage starts each in a goroutine, keepLeases
+// renews their leases, and a replyLane sends their outcomes.
 type worker struct {
 	Worker
 
@@ -116,7 +116,7 @@ type worker struct {
 	local    *localQueue
 	handlers map[string]*Handler
 	versions map[string]int
-	values   context.Context //nolint:containedctx // the parent of the handlers' contexts
+	baseCtx  context.Context //nolint:containedctx // the parent of the handlers' contexts
 	// abort shuts down all workers of the call to Work, which returns the error.
 	abort  func(error)
 	info   atomic.Pointer[queueInfo]
@@ -132,28 +132,28 @@ type worker struct {
 	// starting counts the jobs that have a slot, and whose goroutines have not run yet.
 	starting latch
 	// pullMu is held while pulls are sent, so that they leave in the order of worker.pulls.
-	pulling sync.Mutex
+	pullMu sync.Mutex
 
 	replies    atomic.Pointer[replyLane]
 	unanswered atomic.Int64
 	// needsRedeclare is set if the queue may have been deleted or edited.
-	suspect   atomic.Bool
-	pingSince atomic.Pointer[time.Time] // nil unless a ping is unanswered
+	needsRedeclare atomic.Bool
+	pingSince      atomic.Pointer[time.Time] // nil unless a ping is unanswered
 
-	mu        sync.Mutex
-	running   map[*Job]struct{}
-	pulls     []pull // oldest first
-	pulled    int    // makes their inboxes unique
-	pausedTo  time.Time
-	budget    pullBudget
-	abandoned []*Job // whose handlers still run
-	closing   bool
-	unknown   map[string]time.Time // when each task without a handler was first seen
-	warned    map[string]time.Time
+	mu           sync.Mutex
+	running      map[*Job]struct{}
+	pulls        []pull // oldest first
+	pullCount    int    // makes their inboxes unique
+	pausedUntil  time.Time
+	budget       pullBudget
+	abandoned    []*Job // whose handlers still run
+	closing      bool
+	unknownSince map[string]time.Time // when each task without a handler was first seen
+	warned       map[string]time.Time
 }
 
 // runQueue is the life of a worker: it declares the queue, pulls jobs until ctx ends, and shuts down.
-func (w *worker) work(ctx context.Context) {
+func (w *worker) runQueue(ctx context.Context) {
 	w.health.phase.set(errStarting)
 	w.client.workers.Store(&w.health, w.queue)
 	defer w.client.workers.Delete(&w.health)
@@ -161,14 +161,14 @@ func (w *worker) work(ctx context.Context) {
 	go w.logHealth()
 	go w.conn.pinger.watchWorker(w.stopped)
 
-	if err := w.start(ctx); err != nil {
+	if err := w.declareAtStart(ctx); err != nil {
 		if ctx.Err() == nil {
 			w.abort(err)
 		}
 		return
 	}
 	w.inbox = w.conn.NewInbox() + "."
-	unsubscribe, err := w.conn.listen(w.inbox+"*", w.receive)
+	unsubscribe, err := w.conn.listen(w.inbox+"*", w.handleMessage)
 	if err != nil {
 		w.abort(fmt.Errorf("holdfast: subscribing for jobs: %w", err))
 		return
@@ -185,28 +185,28 @@ func (w *worker) work(ctx context.Context) {
 }
 
 // declareAtStart declares the queue. A client of [Connect] waits through an outage, but fails if its login is rejected.
-func (w *worker) start(ctx context.Context) error {
+func (w *worker) declareAtStart(ctx context.Context) error {
 	for {
 		if cause := w.conn.LastError(); errors.As(cause, new(loginError)) {
 			return fmt.Errorf("%w: check the NATS credentials: %w", ErrPermission, cause)
 		}
-		err := w.declare(ctx)
+		err := w.declareQueue(ctx)
 		if w.client.owned == nil || ctx.Err() != nil || !errors.Is(err, ErrUnconfirmed) {
 			return err
 		}
-		if w.conn.ready() == nil {
+		if w.conn.checkReady() == nil {
 			w.health.phase.set(fmt.Errorf("%w, or need a JetStream domain: %w", errNoLeader, err))
 		}
 	}
 }
 
 // declareQueue declares the queue and any changed failure tasks, and checks that the server supports the handlers.
-func (w *worker) declare(ctx context.Context) error {
+func (w *worker) declareQueue(ctx context.Context) error {
 	request := apiRequest{Service: w.Service}
 	if w.Service != "" {
 		request.Tasks = slices.Sorted(maps.Keys(w.handlers))
 	}
-	info, err := w.client.declare(ctx, w.queue, request)
+	info, err := w.client.declareQueue(ctx, w.queue, request)
 	if err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func (w *worker) declare(ctx context.Context) error {
 	}
 	request.FailureTasks = changedFailureTasks(w.handlers, info.FailureTasks)
 	if len(request.FailureTasks) > 0 {
-		info, err = w.client.declare(ctx, w.queue, request)
+		info, err = w.client.declareQueue(ctx, w.queue, request)
 	}
 	if err == nil {
 		w.info.Store(info)
@@ -238,20 +238,20 @@ func (w *worker) shutDown(unsubscribe func(time.Duration)) {
 	w.mu.Unlock()
 	w.health.phase.set(errStopping)
 	if running > 0 {
-		w.client.log().InfoContext(w.values, "holdfast: the worker is shutting down", "queue", w.queue, "running", running)
+		w.client.log().InfoContext(w.baseCtx, "holdfast: the worker is shutting down", "queue", w.queue, "running", running)
 	}
 	unsubscribe(max(w.Grace, answerTimeout))
 
-	idle := func() bool { return len(w.jobs()) == 0 }
-	w.waitUntil(graceEnd, func() bool { return idle() || w.closed() })
-	for _, job := range w.jobs() {
+	idle := func() bool { return len(w.runningJobs()) == 0 }
+	w.waitUntil(graceEnd, func() bool { return idle() || w.isConnClosed() })
+	for _, job := range w.runningJobs() {
 		job.stop(ErrShutdown)
 	}
 	w.waitUntil(time.Now().Add(stopWait), idle)
-	for _, job := range w.jobs() {
-		job.finish(nil, ErrShutdown)
+	for _, job := range w.runningJobs() {
+		job.sendOutcome(nil, ErrShutdown)
 	}
-	w.waitUntil(later(graceEnd, time.Now().Add(confirmWait)), func() bool { return w.unanswered.Load() == 0 })
+	w.waitUntil(laterOf(graceEnd, time.Now().Add(confirmWait)), func() bool { return w.unanswered.Load() == 0 })
 	if count := w.unanswered.Load(); count > 0 {
 		w.report(nil, fmt.Errorf("%w: stopping with %d replies, whose jobs may run again", ErrUnconfirmed, count))
 	}
@@ -265,15 +265,15 @@ func (w *worker) draining() bool {
 	return w.closing
 }
 
-func later(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}
 	return b
 }
 
-func (w *worker) closed() bool {
-	err := w.conn.ready()
+func (w *worker) isConnClosed() bool {
+	err := w.conn.checkReady()
 	return err != nil && !errors.Is(err, errTransient)
 }
 
@@ -286,32 +286,32 @@ func (w *worker) waitUntil(deadline time.Time, done func() bool) {
 	}
 }
 
-func (w *worker) notify() {
+func (w *worker) signalWake() {
 	select {
 	case w.wake <- struct{}{}:
 	default:
 	}
 }
 
-// jobs returns the jobs that have a slot.
-func (w *worker) jobs() []*Job {
+// runningJobs returns the jobs that have a slot.
+func (w *worker) runningJobs() []*Job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Collect(maps.Keys(w.running))
 }
 
 // dispatchJob passes a job that has a slot to an idle goroutine, or else to a new one.
-func (w *worker) dispatch(job *Job) {
+func (w *worker) dispatchJob(job *Job) {
 	select {
 	case w.handoff <- job:
 	default:
-		go w.serve(job)
+		go w.serveJobs(job)
 	}
 }
 
-func (w *worker) serve(job *Job) {
+func (w *worker) serveJobs(job *Job) {
 	for {
-		w.run(job)
+		w.runJob(job)
 		select {
 		case job = <-w.handoff:
 		case <-w.stopped:
@@ -320,7 +320,7 @@ func (w *worker) serve(job *Job) {
 	}
 }
 
-func (w *worker) run(job *Job) {
+func (w *worker) runJob(job *Job) {
 	defer func() { // also after runtime.Goexit
 		w.mu.Lock()
 		delete(w.running, job)
@@ -329,7 +329,7 @@ func (w *worker) run(job *Job) {
 		}
 		w.mu.Unlock()
 		if !w.hasFewSlots() || !job.lease.replies.others.aboutToSend() { // otherwise that sender pulls for the slot
-			w.notify()
+			w.signalWake()
 		}
 	}()
 	w.starting.add(-1)
@@ -344,14 +344,14 @@ func (w *worker) report(job *Job, err error) {
 	case errors.Is(err, errNoHistory) && !errors.As(err, new(permanentError)):
 		w.warn(job, err)
 	default:
-		w.log(slog.LevelError, "job failed", job, err)
+		w.logFailure(slog.LevelError, "job failed", job, err)
 	}
 }
 
 // warn reports a problem, unless it has done so recently.
 func (w *worker) warn(job *Job, err error) {
 	if errors.As(err, new(failedTryError)) {
-		w.log(slog.LevelError, "step failed", job, err)
+		w.logFailure(slog.LevelError, "step failed", job, err)
 		return
 	}
 	w.mu.Lock()
@@ -363,16 +363,16 @@ func (w *worker) warn(job *Job, err error) {
 	}
 	w.mu.Unlock()
 	if !repeated {
-		w.log(slog.LevelWarn, "worker problem", job, err)
+		w.logFailure(slog.LevelWarn, "worker problem", job, err)
 	}
 }
 
-func (w *worker) log(level slog.Level, event string, job *Job, err error) {
+func (w *worker) logFailure(level slog.Level, event string, job *Job, err error) {
 	attrs := []any{"queue", w.queue}
 	if job != nil {
 		attrs = append(attrs, "task", job.Task, "seq", job.Seq, "attempt", job.Attempt)
 	}
-	w.client.log().Log(w.values, level, "holdfast: "+event, append(attrs, "error", err)...)
+	w.client.log().Log(w.baseCtx, level, "holdfast: "+event, append(attrs, "error", err)...)
 	if w.OnError == nil {
 		return
 	}

@@ -20,8 +20,9 @@ const (
 // errHung fails the attempt of a hung handler that keeps its slot. Its text follows "the handler returned: ".
 var errHung = errors.New("nothing, although it was told to stop; it still uses a slot of the worker")
 
-// ignoresStop reports whether the handler still runs abandonAfter after its timeout or the revocation of its lease. An outage
-// does not count: a lease that cannot be renewed may still be valid, and a step cannot return before the server answers.
+// ignoresStop reports whether the handler still runs abandonAfter after its timeout or the revocation of its lease.
+// An outage does not count: a lease that cannot be renewed may still be valid, and a step cannot return before the server
+// answers.
 func (j *Job) ignoresStop(now time.Time) bool {
 	l := &j.lease
 	if l.stopped.IsZero() || l.saving.Load() {
@@ -33,8 +34,8 @@ func (j *Job) ignoresStop(now time.Time) bool {
 	return now.Sub(l.stopped) >= abandonAfter
 }
 
-// abandon frees the slot of a job whose handler does not return, and fails the job. Go cannot end the goroutine.
-func (w *worker) abandon(job *Job) {
+// abandonJob frees the slot of a job whose handler does not return, and fails the job. Go cannot end the goroutine.
+func (w *worker) abandonJob(job *Job) {
 	w.mu.Lock()
 	_, running := w.running[job]
 	if running {
@@ -53,11 +54,11 @@ func (w *worker) abandon(job *Job) {
 	err := fmt.Errorf("the job %s, and its handler did not stop within %s, so it is abandoned; "+
 		"make it return when its context ends (%w)", event, abandonAfter, cause)
 	if !job.ended.Swap(true) {
-		job.reply("-NAK "+describe(err), nil, job.checkOutcome)
+		job.sendReply("-NAK "+errorText(err), nil, job.checkOutcome)
 	}
-	w.notify()
+	w.signalWake()
 	err = fmt.Errorf("%w; HOLDFAST_COMPAT=abandon keeps its slot instead", err)
-	go w.log(slog.LevelError, "job failed", job, err) // the application's logger must not delay renewals
+	go w.logFailure(slog.LevelError, "job failed", job, err) // the application's logger must not delay renewals
 }
 
 func (w *worker) maxAbandoned() int { return max(w.slots(), minAbandoned) }
@@ -74,7 +75,7 @@ func (w *worker) setAbandoned(jobs []*Job) {
 
 // abortIfHung stops a worker that has been at its limit of abandoned handlers for giveUpAfter. It counts only the handlers
 // that are past their timeouts, because one that ignores a cancellation may still return before then.
-func (w *worker) giveUpIfHung(now time.Time) {
+func (w *worker) abortIfHung(now time.Time) {
 	err := w.health.abandoned.failureFor(giveUpAfter)
 	if err == nil {
 		return

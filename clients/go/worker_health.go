@@ -22,7 +22,7 @@ func (c *Client) Health() error {
 	if c.isTestClient() {
 		return nil
 	}
-	if err := c.conn.health(); err != nil {
+	if err := c.conn.checkHealth(); err != nil {
 		return errors.Join(fmt.Errorf("holdfast: %w", err), c.checkWorkers((*workerHealth).liveness))
 	}
 	return c.checkWorkers((*workerHealth).readiness)
@@ -121,7 +121,7 @@ var (
 
 // workerHealth has the reasons, other than its connection, why a worker takes no jobs.
 type workerHealth struct {
-	phase, abandoned, declaration, pulls, replies condition
+	phase, abandoned, declaration, pulls, replies healthCondition
 }
 
 func (h *workerHealth) liveness() error { return h.abandoned.failure() }
@@ -131,7 +131,7 @@ func (h *workerHealth) readiness() error {
 }
 
 // A healthCondition is a problem that is present or absent. The zero value is absent.
-type condition struct {
+type healthCondition struct {
 	present atomic.Bool // spares a healthy worker the lock
 
 	mu   sync.Mutex
@@ -140,10 +140,10 @@ type condition struct {
 }
 
 // set makes err the problem at once. A nil err ends it.
-func (c *condition) set(err error) { c.setAfter(0, err) }
+func (c *healthCondition) set(err error) { c.setAfter(0, err) }
 
 // setAfter records err as the problem. It counts as a failure once some problem has been present for delay.
-func (c *condition) setAfter(delay time.Duration, err error) {
+func (c *healthCondition) setAfter(delay time.Duration, err error) {
 	if err == nil && !c.isSet() {
 		return
 	}
@@ -156,12 +156,12 @@ func (c *condition) setAfter(delay time.Duration, err error) {
 	c.present.Store(err != nil)
 }
 
-func (c *condition) isSet() bool { return c.present.Load() }
+func (c *healthCondition) isSet() bool { return c.present.Load() }
 
-func (c *condition) failure() error { return c.failureFor(0) }
+func (c *healthCondition) failure() error { return c.failureFor(0) }
 
 // failureFor returns the problem if it has been a failure for d.
-func (c *condition) failureFor(d time.Duration) error {
+func (c *healthCondition) failureFor(d time.Duration) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil || time.Since(c.from) < d {
@@ -173,8 +173,8 @@ func (c *condition) failureFor(d time.Duration) error {
 // logHealth logs each cause of an outage once, and the recovery, until the worker has stopped.
 func (w *worker) logHealth() {
 	var log outageLog
-	for w.pause(tick) {
-		err := w.conn.health()
+	for w.sleepUnlessStopped(tick) {
+		err := w.conn.checkHealth()
 		if errors.Is(err, errDisconnected) {
 			err = fmt.Errorf("%w; the worker continues when it is back", err)
 		}
@@ -182,10 +182,10 @@ func (w *worker) logHealth() {
 		switch {
 		case isClosed(w.stopped): // Work has returned meanwhile, and its caller may have closed the connection
 		case err == nil && log.recovered():
-			w.client.log().InfoContext(w.values, "holdfast: the worker is ready again", "queue", w.queue)
+			w.client.log().InfoContext(w.baseCtx, "holdfast: the worker is ready again", "queue", w.queue)
 		case err == nil, errors.Is(err, errStarting), errors.Is(err, errStopping):
 		case log.isNew(err):
-			w.log(slog.LevelWarn, "worker problem", nil, err)
+			w.logFailure(slog.LevelWarn, "worker problem", nil, err)
 		}
 	}
 }

@@ -203,7 +203,7 @@ func (c closingTransport) Status() nats.Status {
 
 func TestStoppedWorkerDoesNotReportTheClosedConnection(t *testing.T) {
 	withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
-		w := &worker{client: c, values: t.Context(), stopped: make(chan struct{})}
+		w := &worker{client: c, baseCtx: t.Context(), stopped: make(chan struct{})}
 		w.conn = &conn{transport: closingTransport{s, sync.OnceFunc(func() { close(w.stopped) })}}
 		w.logHealth()
 		equal(t, s.logged("connection closed"), 0)

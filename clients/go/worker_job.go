@@ -44,7 +44,7 @@ type Job struct {
 	Version int
 
 	client     *Client
-	owner      owner
+	owner      jobOwner
 	handler    *Handler
 	ackSubject string
 	headers    string // lines of the form "Name: value\r\n"
@@ -53,7 +53,7 @@ type Job struct {
 	// ended is set once the outcome or suspension is on its way. A run has only one.
 	ended    atomic.Bool
 	progress atomic.Pointer[string] // nil until this run sets it
-	steps    steps
+	steps    taskSteps
 	engine   *engine // nil unless the task is a workflow
 	lease    lease
 
@@ -65,7 +65,7 @@ type Job struct {
 }
 
 // A jobOwner runs jobs: it is a worker, or a [TestClient].
-type owner interface {
+type jobOwner interface {
 	// send repeats a reply until it is answered, and then calls its done function.
 	send(r *reply)
 	// report logs a failure of the job.
@@ -129,7 +129,7 @@ func (j *Job) Progress() string {
 // SetProgress reports how far the job is, in one line of up to 512 bytes. It does not block: the latest text is sent in
 // the background, and with the job's outcome.
 func (j *Job) SetProgress(text string) error {
-	if len(text) > maxProgress || !printable(text) {
+	if len(text) > maxProgress || !isPrintable(text) {
 		return invalidf("progress must be one line of at most %d bytes, without control characters", maxProgress)
 	}
 	j.progress.Store(&text)
@@ -157,8 +157,8 @@ func (j *Job) findHandler(handlers map[string]*Handler) *Handler {
 	return handler
 }
 
-// begin prepares the run of a job whose headers are set. ctx supplies the values of the handler's context.
-func (j *Job) begin(ctx context.Context, handler *Handler, now time.Time) {
+// prepareRun prepares the run of a job whose headers are set. ctx supplies the values of the handler's context.
+func (j *Job) prepareRun(ctx context.Context, handler *Handler, now time.Time) {
 	timeout := handler.timeout
 	if j.headers != "" {
 		j.ID = j.Header(hdrID)
@@ -187,7 +187,7 @@ func (j *Job) run() {
 		if value := recover(); value != nil { // in middleware
 			err = panicError{value, debug.Stack()}
 		}
-		j.finish(result, err)
+		j.sendOutcome(result, err)
 		j.stop(errReturned)
 	}()
 	if len(j.client.middleware) == 0 {
@@ -200,7 +200,7 @@ func (j *Job) run() {
 var errGoexit = errors.New("the handler called runtime.Goexit")
 
 func (j *Job) callMiddleware() (result []byte, err error) {
-	err = wrap(&j.ctx, j.client.middleware, runHook, j, func(ctx context.Context) (err error) {
+	err = runMiddleware(&j.ctx, j.client.middleware, runHook, j, func(ctx context.Context) (err error) {
 		result, err = j.callHandler(ctx)
 		return err
 	})
@@ -244,7 +244,7 @@ func (e panicError) Error() string {
 
 // sendOutcome ends the run with the reply that fits the handler's result or error, and the cause with which its context has
 // ended. It sends nothing if the run already has an outcome.
-func (j *Job) finish(result []byte, err error) {
+func (j *Job) sendOutcome(result []byte, err error) {
 	if j.ended.Swap(true) {
 		if errors.As(err, new(panicError)) {
 			j.owner.report(j, err)
@@ -252,7 +252,7 @@ func (j *Job) finish(result []byte, err error) {
 		return
 	}
 	if err == nil {
-		j.ack(result)
+		j.sendAck(result)
 		return
 	}
 	var snooze snoozeError
@@ -260,34 +260,34 @@ func (j *Job) finish(result []byte, err error) {
 	var unreadable unreadableError
 	switch cause := context.Cause(&j.ctx); {
 	case cause == nil && errors.As(err, &unreadable):
-		j.putOff(unreadable)
+		j.putOffUnreadable(unreadable)
 	case errors.Is(cause, ErrShutdown), cause == nil && snoozed:
-		j.reply("+SNOOZE "+formatDelay(snooze.delay), nil, j.checkOutcome)
+		j.sendReply("+SNOOZE "+formatDelay(snooze.delay), nil, j.checkOutcome)
 	case errors.Is(cause, errNotRenewed): // after an outage of the cluster, the lease is still valid
 		j.owner.report(j, cause)
-		j.reply("+SNOOZE 0s", nil, j.checkOutcome)
+		j.sendReply("+SNOOZE 0s", nil, j.checkOutcome)
 	case errors.Is(cause, ErrCancelled): // the reply frees the job's key
-		j.reply("-NAK "+describe(cause), nil, j.checkOutcome)
+		j.sendReply("-NAK "+errorText(cause), nil, j.checkOutcome)
 	case cause != nil && !errors.Is(err, cause):
-		j.fail(fmt.Errorf("%w; the handler returned: %s", cause, fmt.Sprint(err)))
+		j.sendFailure(fmt.Errorf("%w; the handler returned: %s", cause, fmt.Sprint(err)))
 	default:
-		j.fail(err)
+		j.sendFailure(err)
 	}
 }
 
 var errNoHistory = errors.New(`the queue has no history; add one with "holdfast queue edit --history"`)
 
-func (j *Job) ack(result []byte) {
+func (j *Job) sendAck(result []byte) {
 	if string(result) == "null" {
 		result = nil
 	}
 	switch {
 	case j.engine != nil && j.hasWorkflowOptions:
-		j.reply("+DONE "+toJSON(j.engine.doneOptions())+"\n"+string(result), nil, checkAck)
+		j.sendReply("+DONE "+toJSON(j.engine.doneOptions())+"\n"+string(result), nil, checkAck)
 	case len(result) == 0:
-		j.reply("+ACK", nil, checkAck)
+		j.sendReply("+ACK", nil, checkAck)
 	default:
-		j.reply("+ACK "+string(result), nil, checkAck)
+		j.sendReply("+ACK "+string(result), nil, checkAck)
 	}
 }
 
@@ -309,9 +309,9 @@ func checkAck(r *reply) {
 		if ackedResult(r.body) != "" {
 			j.owner.report(j, fmt.Errorf("the job is done, but its result is dropped: %w", errNoHistory))
 		}
-		j.reply("+ACK", nil, checkAck)
+		j.sendReply("+ACK", nil, checkAck)
 	case strings.HasPrefix(r.answer, answerTooLarge):
-		j.fail(unsavedResultf("of %d bytes is too large", len(ackedResult(r.body))))
+		j.sendFailure(unsavedResultf("of %d bytes is too large", len(ackedResult(r.body))))
 	case strings.HasPrefix(r.answer, answerUnread):
 		j.reportUnread(strings.TrimPrefix(r.answer, answerUnread))
 	case r.answer == answerLeaseLost && !r.repeated:
@@ -322,7 +322,7 @@ func checkAck(r *reply) {
 }
 
 // sendFailure logs a failed attempt, and sends +TERM for a permanent error or else -NAK.
-func (j *Job) fail(err error) {
+func (j *Job) sendFailure(err error) {
 	j.owner.report(j, err)
 	var details headers
 	if errors.As(err, new(unsavedResultError)) {
@@ -331,13 +331,13 @@ func (j *Job) fail(err error) {
 		details = details.with(hdrErrorFields, base64.StdEncoding.EncodeToString(fields))
 	}
 	var retry retryError
-	switch text := describe(err); {
+	switch text := errorText(err); {
 	case errors.As(err, new(permanentError)):
-		j.reply("+TERM "+text, details, j.checkOutcome)
+		j.sendReply("+TERM "+text, details, j.checkOutcome)
 	case errors.As(err, &retry):
-		j.reply("-NAK "+text, details.with(hdrRetryAfter, formatDelay(retry.delay)), j.checkOutcome)
+		j.sendReply("-NAK "+text, details.with(hdrRetryAfter, formatDelay(retry.delay)), j.checkOutcome)
 	default:
-		j.reply("-NAK "+text, details, j.checkOutcome)
+		j.sendReply("-NAK "+text, details, j.checkOutcome)
 	}
 }
 
@@ -348,7 +348,7 @@ func (j *Job) checkOutcome(r *reply) {
 	}
 }
 
-func (j *Job) reply(body string, h headers, done func(*reply)) {
+func (j *Job) sendReply(body string, h headers, done func(*reply)) {
 	if text := j.progress.Load(); text != nil {
 		h = append(h, header{hdrProgress, *text})
 	}
@@ -360,7 +360,7 @@ func (j *Job) awaitAnswer(body string, h headers) *reply {
 	j.lease.saving.Store(true)
 	defer j.lease.saving.Store(false)
 	answered := make(chan *reply, 1)
-	j.reply(body, h, func(r *reply) { answered <- r })
+	j.sendReply(body, h, func(r *reply) { answered <- r })
 	return <-answered
 }
 
@@ -375,8 +375,8 @@ func (j *Job) endIfSuspended(r *reply) bool {
 	return true
 }
 
-// describe returns the text that is stored for an error: its type, its message, and a stack if it has one.
-func describe(err error) string {
+// errorText returns the text that is stored for an error: its type, its message, and a stack if it has one.
+func errorText(err error) string {
 	text := fmt.Sprintf("%+v", err)
 	if _, panicked := err.(panicError); !panicked { //nolint:errorlint // a wrapped panic does not start the text
 		name, _ := errorType(err)

@@ -39,7 +39,7 @@ type lease struct {
 // keepLeases renews the leases of all running jobs and enforces their timeouts, until the worker has stopped. It never
 // calls the connection, which blocks while it dials.
 func (w *worker) keepLeases() {
-	keepsSlots := restores(compatAbandon)
+	keepsSlots := compatEnabled(compatAbandon)
 	for {
 		ackWait := w.info.Load().AckWait
 		select {
@@ -48,16 +48,16 @@ func (w *worker) keepLeases() {
 			return
 		}
 		now := time.Now()
-		for _, job := range w.jobs() {
+		for _, job := range w.runningJobs() {
 			if now.After(job.ctx.deadline) {
 				job.stop(errTimeout)
 			}
 			switch {
 			case !keepsSlots && job.ignoresStop(now):
-				w.abandon(job)
+				w.abandonJob(job)
 			case job.ended.Load():
 			case keepsSlots && now.Sub(job.ctx.deadline) > abandonAfter:
-				go job.finish(nil, errHung) // the application's logger must not delay renewals
+				go job.sendOutcome(nil, errHung) // the application's logger must not delay renewals
 			default:
 				w.keepLease(job, ackWait)
 			}
@@ -69,7 +69,7 @@ func (w *worker) keepLeases() {
 				w.renewIfDue(r.job, ackWait)
 			}
 		}
-		w.giveUpIfHung(now)
+		w.abortIfHung(now)
 	}
 }
 
@@ -89,7 +89,7 @@ func (w *worker) renewIfDue(job *Job, ackWait time.Duration) time.Duration {
 	unconfirmed := now.Sub(l.renewed)
 	w.mu.Unlock()
 	if due {
-		job.reply("+WPI", nil, w.renewed)
+		job.sendReply("+WPI", nil, w.handleRenewalAnswer)
 	}
 	return unconfirmed
 }
@@ -100,12 +100,12 @@ func (w *worker) keepLease(job *Job, ackWait time.Duration) {
 	// If only this worker is cut off, the lease expires; if the whole cluster is down, it does not. The worker cannot
 	// distinguish the two, and assumes the first. But while pings are answered, it allows the time for an election.
 	if !w.OutlastOutages && unconfirmed >= ackWait-min(ackWait/3, stopMargin) &&
-		(unconfirmed >= electionTime || w.ping() > max(ackWait/4, time.Second)) {
+		(unconfirmed >= electionTime || w.pendingPingAge() > max(ackWait/4, time.Second)) {
 		job.stop(errNotRenewed)
 	}
 }
 
-func (w *worker) renewed(r *reply) {
+func (w *worker) handleRenewalAnswer(r *reply) {
 	job := r.job
 	w.mu.Lock()
 	job.lease.renewing = false
@@ -113,13 +113,13 @@ func (w *worker) renewed(r *reply) {
 		job.lease.renewed = r.sent
 	}
 	w.mu.Unlock()
-	if !job.lease.suspending.Load() && !job.ended.Load() && job.stopFor(r.answer) && r.answer == answerLeaseLost {
-		w.suspect.Store(true) // the queue's leases may have become shorter
+	if !job.lease.suspending.Load() && !job.ended.Load() && job.stopIfRunOver(r.answer) && r.answer == answerLeaseLost {
+		w.needsRedeclare.Store(true) // the queue's leases may have become shorter
 	}
 }
 
 // pendingPingAge returns how long the current ping has been unanswered. If there is none, it starts one.
-func (w *worker) ping() time.Duration {
+func (w *worker) pendingPingAge() time.Duration {
 	if since := w.pingSince.Load(); since != nil {
 		return time.Since(*since)
 	}
@@ -127,8 +127,8 @@ func (w *worker) ping() time.Duration {
 	w.pingSince.Store(&now)
 	go func() {
 		defer w.pingSince.Store(nil)
-		for w.conn.roundTrip(w.values) != nil {
-			if !w.pause(tick) {
+		for w.conn.roundTrip(w.baseCtx) != nil {
+			if !w.sleepUnlessStopped(tick) {
 				return
 			}
 		}
@@ -136,8 +136,8 @@ func (w *worker) ping() time.Duration {
 	return 0
 }
 
-// pause waits for d, and reports whether the worker is still running.
-func (w *worker) pause(d time.Duration) bool {
+// sleepUnlessStopped waits for d, and reports whether the worker is still running.
+func (w *worker) sleepUnlessStopped(d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true

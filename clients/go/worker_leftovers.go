@@ -11,7 +11,7 @@ import (
 
 const (
 	// startupTime is how long after a worker's start its client may still declare schedules.
-	startTime = 3 * time.Second
+	startupTime = 3 * time.Second
 	// maxDeclared is the most schedules that the server checks.
 	maxDeclared = 1000
 )
@@ -57,13 +57,13 @@ func (w *worker) reportLeftovers(ctx context.Context) {
 			request.Service, request.Tasks = w.Service, tasks
 		}
 		var reply struct{ Warnings []string }
-		_ = w.client.call(ctx, "DECLARE", w.queue, &request, &reply) // the worker reports an outage by itself
+		_ = w.client.callAPI(ctx, "DECLARE", w.queue, &request, &reply) // the worker reports an outage by itself
 		return reply.Warnings
 	}
 	if len(w.local.scheduleNames()) > 0 {
 		ask() // the worker may not live until the second request
 	}
-	if sleep(ctx, startTime) {
+	if sleep(ctx, startupTime) {
 		for _, warning := range ask() {
 			w.client.log().WarnContext(ctx, "holdfast: "+warning, "queue", w.queue)
 		}

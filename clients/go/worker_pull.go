@@ -36,9 +36,9 @@ var processID = rand.Uint64N(1 << 53) //nolint:gochecknoglobals,gosec // one for
 
 // A pull is an open request for jobs.
 type pull struct {
-	inbox   string
-	left    int
-	overdue time.Time
+	inbox     string
+	remaining int
+	overdue   time.Time
 	// flush is a ping that is sent once the pull is overdue. Until it is answered, deliveries may still be in flight.
 	flush *ping
 }
@@ -63,12 +63,12 @@ func (w *worker) keepPulling(ctx context.Context) error {
 	reconnects := w.conn.Stats().Reconnects
 	declared := time.Now()
 	for ctx.Err() == nil {
-		err := w.conn.ready()
+		err := w.conn.checkReady()
 		if now := w.conn.Stats().Reconnects; err != nil || now != reconnects {
 			reconnects = now
 			w.dropPulls()
 		}
-		if err == nil && time.Since(declared) >= rejectedPause && w.suspect.Swap(false) {
+		if err == nil && time.Since(declared) >= rejectedPause && w.needsRedeclare.Swap(false) {
 			err = w.redeclare(ctx)
 			declared = time.Now()
 		}
@@ -83,7 +83,7 @@ func (w *worker) keepPulling(ctx context.Context) error {
 			w.starting.wait() // handlers that return at once free their slots first
 		case <-ticker.C:
 			w.dropLostPulls()
-			if err := w.conn.denied(w.pullSubject(), w.inbox, earlier); err != nil {
+			if err := w.conn.checkDenied(w.pullSubject(), w.inbox, earlier); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -94,7 +94,7 @@ func (w *worker) keepPulling(ctx context.Context) error {
 
 // redeclare restores a deleted queue or consumer, and reads its settings again.
 func (w *worker) redeclare(ctx context.Context) error {
-	err := w.declare(ctx)
+	err := w.declareQueue(ctx)
 	switch {
 	case ctx.Err() != nil, !errors.Is(err, ErrUnconfirmed) && !errors.Is(err, ErrRejected):
 		w.health.declaration.set(nil)
@@ -104,7 +104,7 @@ func (w *worker) redeclare(ctx context.Context) error {
 	default:
 		w.health.declaration.set(fmt.Errorf("%w: %w", errNoLeader, err))
 	}
-	w.suspect.Store(true)
+	w.needsRedeclare.Store(true)
 	return nil
 }
 
@@ -114,8 +114,8 @@ func (w *worker) pullSubject() string {
 
 // sendPulls sends the pulls that are due.
 func (w *worker) sendPulls() error {
-	w.pulling.Lock()
-	defer w.pulling.Unlock()
+	w.pullMu.Lock()
+	defer w.pullMu.Unlock()
 	for {
 		request, inbox := w.openPull()
 		if request.Batch == 0 {
@@ -139,10 +139,10 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 	defer w.mu.Unlock()
 	now, asked := time.Now(), 0
 	for _, p := range w.pulls {
-		asked += p.left
+		asked += p.remaining
 	}
 	uncovered := w.freeSlots() - asked
-	if uncovered < max(asked, 1) || now.Before(w.pausedTo) || w.unanswered.Load() > int64(2*w.slots()+spareReplies) {
+	if uncovered < max(asked, 1) || now.Before(w.pausedUntil) || w.unanswered.Load() > int64(2*w.slots()+spareReplies) {
 		return request, ""
 	}
 	if _, bytes := w.replyBacklog(); bytes > 2*w.conn.window.size() {
@@ -157,9 +157,9 @@ func (w *worker) openPull() (request pullRequest, inbox string) {
 		Batch: batch, Expires: atMost(expiry, info.MaxExpires), MaxBytes: w.budget.limit(batch, now), Coalesce: true,
 		Worker: w.Name, Process: processID, Workflows: info.Workflows, Attempts: info.MaxAttempts, Versions: w.versions,
 	}
-	w.pulled++
-	inbox = w.inbox + strconv.Itoa(w.pulled)
-	w.pulls = append(w.pulls, pull{inbox: inbox, left: request.Batch, overdue: now.Add(request.Expires + pullMargin)})
+	w.pullCount++
+	inbox = w.inbox + strconv.Itoa(w.pullCount)
+	w.pulls = append(w.pulls, pull{inbox: inbox, remaining: request.Batch, overdue: now.Add(request.Expires + pullMargin)})
 	return request, inbox
 }
 
@@ -178,7 +178,7 @@ func (w *worker) dropLostPulls() {
 	open := len(w.pulls)
 	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool { return p.flush != nil && isClosed(p.flush.done) })
 	if len(w.pulls) < open {
-		w.suspect.Store(true)
+		w.needsRedeclare.Store(true)
 		w.health.pulls.setAfter(leaderlessAfter, errNoLeader)
 	}
 	if w.freeSlots() <= 0 { // no pull will show a recovery
@@ -207,7 +207,7 @@ func (w *worker) dropPulls() {
 }
 
 // handleMessage handles a message in the worker's inbox: a single job, a coalesced delivery, or the status of a pull.
-func (w *worker) receive(m *nats.Msg) {
+func (w *worker) handleMessage(m *nats.Msg) {
 	switch {
 	case m.Reply != "":
 		var lines headers
@@ -216,7 +216,7 @@ func (w *worker) receive(m *nats.Msg) {
 				lines = append(lines, header{name, value})
 			}
 		}
-		w.accept("", []*Job{w.newJob(m.Subject, m.Reply, string(lines.appendLines(nil)), m.Data)})
+		w.acceptJobs("", []*Job{w.newJob(m.Subject, m.Reply, string(lines.appendLines(nil)), m.Data)})
 	case m.Header.Get(hdrJobs) != "":
 		count, _ := strconv.Atoi(m.Header.Get(hdrJobs))
 		fields := splitFields(m.Data, 4*count)
@@ -233,9 +233,9 @@ func (w *worker) receive(m *nats.Msg) {
 			}
 			jobs = append(jobs, w.newJob(subject, string(f[1]), string(f[2]), f[3]))
 		}
-		w.accept(m.Subject, jobs)
+		w.acceptJobs(m.Subject, jobs)
 	default:
-		text := status(m)
+		text := statusText(m)
 		w.mu.Lock()
 		if w.budget.noteStatus(m) {
 			text = ""
@@ -265,19 +265,19 @@ func (w *worker) newJob(subject, ackSubject, headers string, payload []byte) *Jo
 	return job
 }
 
-// accept starts the jobs of a delivery, and returns those that have no slot or no handler.
-func (w *worker) accept(inbox string, jobs []*Job) {
+// acceptJobs starts the jobs of a delivery, and returns those that have no slot or no handler.
+func (w *worker) acceptJobs(inbox string, jobs []*Job) {
 	now := time.Now()
 	for _, job := range jobs {
 		if handler := job.findHandler(w.handlers); handler != nil {
-			job.begin(w.values, handler, now)
+			job.prepareRun(w.baseCtx, handler, now)
 			job.lease.sent, job.lease.renewed = now, now
 		}
 	}
 	w.mu.Lock()
 	w.health.pulls.set(nil)
 	w.budget.noteDelivery(jobs, now)
-	w.charge(inbox, len(jobs))
+	w.deductFromPulls(inbox, len(jobs))
 	before := len(w.running)
 	for _, job := range jobs {
 		if job.handler != nil && w.freeSlots() > 0 {
@@ -291,43 +291,43 @@ func (w *worker) accept(inbox string, jobs []*Job) {
 	for _, job := range jobs {
 		switch {
 		case job.lease.hasSlot:
-			w.dispatch(job)
+			w.dispatchJob(job)
 		case job.handler != nil:
 			job.returnUnstarted("+SNOOZE 0s")
 		default:
-			w.putOff(job)
+			w.snoozeUnknownTask(job)
 		}
 	}
 	if !full || !w.hasFewSlots() {
-		w.notify()
+		w.signalWake()
 	}
 }
 
 // deductFromPulls subtracts delivered jobs from their pull. A single job does not name its pull, so it counts against the
 // oldest. The caller holds w.mu.
-func (w *worker) charge(inbox string, count int) {
+func (w *worker) deductFromPulls(inbox string, count int) {
 	for count > 0 && len(w.pulls) > 0 {
 		i := slices.IndexFunc(w.pulls, func(p pull) bool { return p.inbox == inbox })
 		i = max(i, 0)
-		taken := min(count, w.pulls[i].left)
+		taken := min(count, w.pulls[i].remaining)
 		count -= taken
-		w.pulls[i].left -= taken
-		if w.pulls[i].left == 0 {
+		w.pulls[i].remaining -= taken
+		if w.pulls[i].remaining == 0 {
 			w.pulls = slices.Delete(w.pulls, i, i+1)
 		}
 	}
 }
 
-// snoozeUnknownTask returns a job to the queue because its task has no handler here. During a deploy, a newer worker has one.
-func (w *worker) putOff(job *Job) {
+// snoozeUnknownTask returns a job whose task has no handler here to the queue. During a deploy, a newer worker has one.
+func (w *worker) snoozeUnknownTask(job *Job) {
 	if job.Header(hdrJournal) != "" {
-		job.putOff(errors.New("it has a journal, but this worker does not declare its task with NewWorkflow"))
+		job.putOffUnreadable(errors.New("it has a journal, but this worker does not declare its task with NewWorkflow"))
 		return
 	}
 	w.mu.Lock()
-	since, seen := w.unknown[job.Task]
-	if !seen && len(w.unknown) < maxUnknown {
-		w.unknown[job.Task] = time.Now()
+	since, seen := w.unknownSince[job.Task]
+	if !seen && len(w.unknownSince) < maxUnknown {
+		w.unknownSince[job.Task] = time.Now()
 	}
 	w.mu.Unlock()
 	remedy := "add a handler, or set Worker.Service"
@@ -335,7 +335,7 @@ func (w *worker) putOff(job *Job) {
 		remedy = "they come from a version that declares it with NewWorkflow or OnFailure, so deploy that"
 	}
 	if seen && time.Since(since) >= unknownLimit {
-		job.fail(fmt.Errorf("unknown task %q: this worker has had no handler for it for an hour", job.Task))
+		job.sendFailure(fmt.Errorf("unknown task %q: this worker has had no handler for it for an hour", job.Task))
 		return
 	}
 	w.warn(job, fmt.Errorf("unknown task %q: its jobs are put off; %s", job.Task, remedy))
@@ -344,7 +344,7 @@ func (w *worker) putOff(job *Job) {
 
 // returnUnstarted snoozes a job whose handler was never called, so that it does not count towards the rate limit.
 func (j *Job) returnUnstarted(snooze string) {
-	j.reply(snooze, headers{{hdrUnstarted, "true"}}, j.checkOutcome)
+	j.sendReply(snooze, headers{{hdrUnstarted, "true"}}, j.checkOutcome)
 }
 
 // endPull handles the status that ends a pull.
@@ -363,9 +363,9 @@ func (w *worker) endPull(inbox, status string) {
 	w.mu.Lock()
 	w.pulls = slices.DeleteFunc(w.pulls, func(p pull) bool { return p.inbox == inbox })
 	if pause > 0 {
-		w.pausedTo = time.Now().Add(pause)
-		w.suspect.Store(true)
+		w.pausedUntil = time.Now().Add(pause)
+		w.needsRedeclare.Store(true)
 	}
 	w.mu.Unlock()
-	w.notify()
+	w.signalWake()
 }

@@ -45,7 +45,7 @@ func (b *pullBudget) noteDelivery(jobs []*Job, now time.Time) {
 
 // noteStatus reports whether a pull has ended because of its max_bytes.
 func (b *pullBudget) noteStatus(m *nats.Msg) bool {
-	switch text := status(m); {
+	switch text := statusText(m); {
 	case strings.HasPrefix(text, statusPullTooLarge):
 		b.rejected = true
 	case text != statusPullFull:

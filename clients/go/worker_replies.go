@@ -39,13 +39,13 @@ func (w *worker) replyLane(prefix string) *replyLane {
 		lane = &replyLane{prefix: prefix}
 		subject := prefix + ".many"
 		lane.renewals.limit, lane.renewals.woken = w.conn.packLimit, &w.starting
-		lane.renewals.send = func(replies []*reply) { w.deliver(subject, replies) }
+		lane.renewals.send = func(replies []*reply) { w.deliverReplies(subject, replies) }
 		lane.others.limit, lane.others.woken = w.conn.packLimit, &w.starting
 		lane.others.send = func(replies []*reply) {
-			if (len(replies) >= manyReplies || w.hasFewSlots()) && !isClosed(w.cancelled) && w.conn.ready() == nil {
+			if (len(replies) >= manyReplies || w.hasFewSlots()) && !isClosed(w.cancelled) && w.conn.checkReady() == nil {
 				_ = w.sendPulls() // keepPulling repeats them
 			}
-			w.deliver(subject, replies)
+			w.deliverReplies(subject, replies)
 		}
 		w.replies.Store(lane)
 	}
@@ -69,13 +69,13 @@ func (w *worker) replyBacklog() (replies []*reply, bytes int) {
 	return nil, 0
 }
 
-// deliver repeats replies until each is answered, or the worker has stopped.
-func (w *worker) deliver(subject string, replies []*reply) {
+// deliverReplies repeats replies until each is answered, or the worker has stopped.
+func (w *worker) deliverReplies(subject string, replies []*reply) {
 	for try := 0; ; try++ {
 		sent := time.Now()
-		answers, err := w.exchange(subject, replies)
+		answers, err := w.sendRepliesOnce(subject, replies)
 		if errors.Is(err, errSplit) {
-			w.deliver(subject, replies[:len(replies)/2])
+			w.deliverReplies(subject, replies[:len(replies)/2])
 			replies = replies[len(replies)/2:]
 			continue
 		}
@@ -84,13 +84,13 @@ func (w *worker) deliver(subject string, replies []*reply) {
 		for i, r := range replies {
 			r.sent = sent
 			if err == nil && string(answers[i]) != answerAgain {
-				w.answer(r, string(answers[i]))
+				w.completeReply(r, string(answers[i]))
 			} else {
 				r.repeated = r.repeated || !errors.Is(err, errDisconnected)
 				again = append(again, r)
 			}
 		}
-		w.notify()
+		w.signalWake()
 		progressed := len(again) < len(replies)
 		replies = again
 		if len(replies) == 0 {
@@ -103,9 +103,9 @@ func (w *worker) deliver(subject string, replies []*reply) {
 		if fatal {
 			w.abort(err)
 		}
-		if fatal || !w.pause(backoff(try)) {
+		if fatal || !w.sleepUnlessStopped(backoff(try)) {
 			for _, r := range replies {
-				w.answer(r, answerAbandoned)
+				w.completeReply(r, answerAbandoned)
 			}
 			return
 		}
@@ -120,18 +120,18 @@ func (w *worker) noteReplies(err error) {
 	}
 	w.health.replies.setAfter(leaderlessAfter, errNoLeader)
 	if errors.Is(err, nats.ErrNoResponders) || w.health.replies.failure() != nil {
-		w.suspect.Store(true)
+		w.needsRedeclare.Store(true)
 	}
 }
 
-func (w *worker) answer(r *reply, answer string) {
+func (w *worker) completeReply(r *reply, answer string) {
 	r.answer = answer
 	r.done(r)
 	w.unanswered.Add(-1)
 }
 
-// exchange sends replies once, and returns an answer for each.
-func (w *worker) exchange(subject string, replies []*reply) ([][]byte, error) {
+// sendRepliesOnce sends replies once, and returns an answer for each.
+func (w *worker) sendRepliesOnce(subject string, replies []*reply) ([][]byte, error) {
 	size := 0
 	for _, r := range replies {
 		_, bytes := r.measure()
@@ -152,9 +152,9 @@ func (w *worker) exchange(subject string, replies []*reply) ([][]byte, error) {
 	header := nats.Header{hdrJobs: {strconv.Itoa(len(replies))}, hdrWorker: {w.Name}}
 	var f *flight
 	if !replies[0].isRenewal() {
-		f = w.conn.window.admit(w.values, size)
+		f = w.conn.window.admit(w.baseCtx, size)
 	}
-	answer, err := w.conn.request(w.values, &nats.Msg{Subject: subject, Header: header, Data: body}, answerTimeout, f)
+	answer, err := w.conn.request(w.baseCtx, &nats.Msg{Subject: subject, Header: header, Data: body}, answerTimeout, f)
 	if errors.Is(err, nats.ErrMaxPayload) { // it has just fallen
 		return nil, fmt.Errorf("%w: %w", errTransient, nats.ErrMaxPayload)
 	} else if err != nil {

@@ -40,7 +40,7 @@ func TestJobTimeoutInAnUnknownSpellingIsLeftToTheServer(t *testing.T) {
 		"": defaultTimeout, "90s": 90 * time.Second, "1d12h": 36 * time.Hour, "2 hours": 2 * time.Hour, "1 week": maxDelay,
 	} {
 		now, job := time.Now(), &Job{headers: hdrTimeout + ": " + header + "\r\n"}
-		job.begin(t.Context(), &Handler{}, now)
+		job.prepareRun(t.Context(), &Handler{}, now)
 		equal(t, job.ctx.deadline.Sub(now), want)
 	}
 }

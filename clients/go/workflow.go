@@ -90,9 +90,9 @@ func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, 
 	if job.engine == nil {
 		return result, errNeedsWorkflow("StepWith")
 	}
-	err := job.engine.call(ctx, name, kindStep, func(c *durableCall) error {
+	err := job.engine.runCall(ctx, name, kindStep, func(c *durableCall) error {
 		policy, err := parseStepOptions(options)
-		if len(options) > 0 && c.from == fromStep {
+		if len(options) > 0 && c.origin == fromStep {
 			err = errors.New("it is retried with the step around it, so give the options to that one")
 		}
 		if err = cmp.Or(err, checkExported[T]()); err != nil {
@@ -163,7 +163,7 @@ func (e *engine) completePolicy(own retryPolicy) (retryPolicy, error) {
 		answer, err := e.sendWithinQuota(e.host.request, "+POLICY")
 		policy, invalid := decode[retryPolicy]([]byte(strings.TrimPrefix(answer, "+POLICY ")))
 		if invalid != nil {
-			return own, cmp.Or(err, rejection("a failed try", answer))
+			return own, cmp.Or(err, errForAnswer("a failed try", answer))
 		}
 		e.policy = &policy
 	}
@@ -175,20 +175,20 @@ func (e *engine) completePolicy(own retryPolicy) (retryPolicy, error) {
 func (c *durableCall) tryStep(
 	policy retryPolicy, encodeStep func(name string, value any) ([]byte, error), run func() (any, error),
 ) error {
-	err := c.stopped()
+	err := c.stopCause()
 	if err == nil && c.saved().State == stepRetrying {
 		err = c.awaitEvent(&openWait{waitSpec: waitSpec{Retry: true}}, nil)
 	}
 	if err != nil {
 		return err
-	} else if c.from != fromStep && c.host.draining() {
+	} else if c.origin != fromStep && c.host.draining() {
 		return errDraining
 	}
 	entry := &journalEntry{Kind: kindStep, Name: c.name, State: stepDone, Tries: c.saved().Tries + 1}
 	started := time.Now()
 	var invalid error
 	inner := len(c.steps)
-	c.unlocked(func() {
+	c.withoutLock(func() {
 		err = callStepFunction(func() error {
 			value, err := run()
 			if err == nil {
@@ -197,14 +197,14 @@ func (c *durableCall) tryStep(
 			return err
 		})
 	})
-	if entry.Tries == 1 && c.from == fromHandler && c.newest != "" && !c.journal.edited {
-		passed := passedStepAdvice(c.name, c.newest)
-		c.unlocked(func() { c.host.warn(passed) })
+	if entry.Tries == 1 && c.origin == fromHandler && c.unreachedOutcome != "" && !c.journal.edited {
+		passed := passedStepAdvice(c.name, c.unreachedOutcome)
+		c.withoutLock(func() { c.host.warn(passed) })
 	}
 	switch {
 	case invalid != nil:
 		return permanentf("step %q succeeded, but its value is not JSON: %w", c.name, invalid)
-	case err != nil && c.from == fromStep:
+	case err != nil && c.origin == fromStep:
 		c.innerFailed = true
 		return err
 	case err != nil:
@@ -226,7 +226,7 @@ func callStepFunction(run func() error) error { return catchPanic(run) }
 // left. It saves nothing if the run or the call was cancelled.
 func (c *durableCall) saveFailedTry(entry *journalEntry, policy retryPolicy, cause error) error {
 	if c.ctx.Err() != nil || errors.Is(c.callCtx.Err(), context.Canceled) {
-		return c.stopped()
+		return c.stopCause()
 	} else if errors.Is(cause, ErrSuspended) { // a Snooze, or the halt of an inner step
 		return cause
 	}
@@ -243,8 +243,8 @@ func (c *durableCall) saveFailedTry(entry *journalEntry, policy retryPolicy, cau
 		}
 	}
 	failure := failedTryError{fmt.Errorf("step %q, try %d: %w", c.name, entry.Tries, cause)}
-	pending := c.queueEntry(entry, appendOptions{Errors: []string{describe(failure)}})
-	c.unlocked(func() { c.host.warn(failure) })
+	pending := c.queueEntry(entry, appendOptions{Errors: []string{errorText(failure)}})
+	c.withoutLock(func() { c.host.warn(failure) })
 	return c.awaitSave(pending)
 }
 
@@ -291,7 +291,7 @@ func WaitForAny[T any](
 func waitDurably[T any](
 	ctx context.Context, e *engine, wait journalEntry, timeout time.Duration,
 ) (event Event[T], received bool, err error) {
-	err = e.call(ctx, wait.Name, wait.Kind, func(c *durableCall) (err error) {
+	err = e.runCall(ctx, wait.Name, wait.Kind, func(c *durableCall) (err error) {
 		if !c.saved().isOutcome() {
 			err = c.awaitOutcome(&wait, timeout, func(value []byte) error {
 				_, err := decode[T](value)
@@ -339,12 +339,12 @@ func (t *Task[A, R]) Restart(ctx context.Context, job *Job, args A) error {
 		return errNeedsWorkflow("Restart")
 	}
 	var next Request
-	t.prepare(job.client, &next, &args)
+	t.prepareJob(job.client, &next, &args)
 	switch {
 	case next.Queue != job.Queue || next.Task != job.Task:
 		next.err = fmt.Errorf("a job of %s cannot restart as %s; enqueue that task in a step", job.Task, next.Task)
 	case findCaller() == fromStep:
 		next.err = errors.New("a workflow cannot restart inside the function of a step")
 	}
-	return job.engine.restart(next.Args, cmp.Or(Permanent(next.err), context.Cause(ctx)))
+	return job.engine.requestRestart(next.Args, cmp.Or(Permanent(next.err), context.Cause(ctx)))
 }

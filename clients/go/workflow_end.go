@@ -42,12 +42,12 @@ func (j *Job) savedVersion(code int) int {
 }
 
 // putOffUnreadable snoozes a job that this code cannot read. That uses no attempt.
-func (j *Job) putOff(cause error) {
+func (j *Job) putOffUnreadable(cause error) {
 	j.owner.warn(j, fmt.Errorf("jobs of task %s are put off, because this code cannot read them: %w; "+
 		"they continue after a rollback or a fix", j.Task, cause))
 	words := strings.FieldsFunc(cause.Error(), func(r rune) bool { return unicode.IsControl(r) || unicode.IsSpace(r) })
 	reason := strings.TrimSpace(cutText(strings.Join(words, " "), maxPutOffReason))
-	j.reply(unknownSnooze, headers{{hdrUnstarted, "true"}, {hdrUnreadable, reason}}, j.checkOutcome)
+	j.sendReply(unknownSnooze, headers{{hdrUnstarted, "true"}, {hdrUnreadable, reason}}, j.checkOutcome)
 }
 
 // roundOptions are the options of +RESTART and +DONE.

@@ -61,25 +61,25 @@ type engine struct {
 	steps []string
 	// unreachedOutcome names the call with the newest outcome of earlier runs, until this run reaches it. New outcomes count
 	// as progress, which resets the job's attempts, only after that.
-	newest     string
-	progressed bool
+	unreachedOutcome string
+	progressed       bool
 	// unreachedCall names the call with the newest entry of earlier runs, until this run reaches it.
-	lastBegun string
+	unreachedCall string
 	// unacted names the failures that the handler has seen since its last new call. If it continues, it has acted on them,
 	// and a redrive must not undo them. actedEntry is the latest entry that saves this.
-	unacted []string
-	acting  *pendingEntry
+	unacted    []string
+	actedEntry *pendingEntry
 
-	active     int // the calls that have not returned, including those in waits
-	waits      []*openWait
-	pending    []*pendingEntry
-	linger     time.Duration
-	lastCall   time.Time
-	nextPoll   time.Time
-	suspending bool
+	activeCalls int // the calls that have not returned, including those in waits
+	waits       []*openWait
+	pending     []*pendingEntry
+	linger      time.Duration
+	lastCall    time.Time
+	nextPoll    time.Time
+	suspending  bool
 
 	// haltCause is the reason why no further call may start, or nil.
-	halted    error
+	haltCause error
 	suspended bool
 	// unwinding is set once the handler's own goroutine has got ErrSuspended.
 	unwinding   bool
@@ -90,8 +90,8 @@ type engine struct {
 
 func newEngine(ctx context.Context, host engineHost, saved *journal, linger time.Duration) *engine {
 	e := &engine{host: host, ctx: ctx, journal: saved, entered: map[string]bool{}}
-	e.newest = saved.newestCall((*journalEntry).isOutcome)
-	e.lastBegun = saved.newestCall(func(*journalEntry) bool { return true })
+	e.unreachedOutcome = saved.newestCall((*journalEntry).isOutcome)
+	e.unreachedCall = saved.newestCall(func(*journalEntry) bool { return true })
 	e.changed.L, e.linger = &e.mu, linger
 	for _, busy := range saved.busy {
 		e.linger = 2 * max(e.linger, busy, lingerTime)
@@ -112,7 +112,7 @@ func (e *engine) waitUntil(done func() bool) {
 	}
 }
 
-func (e *engine) unlocked(work func()) {
+func (e *engine) withoutLock(work func()) {
 	e.mu.Unlock()
 	defer e.mu.Lock()
 	work()
@@ -120,11 +120,11 @@ func (e *engine) unlocked(work func()) {
 
 // halt rejects all further calls, and returns the cause of the first halt. It changes nothing if cause is nil.
 func (e *engine) halt(cause error) error {
-	if e.halted == nil && cause != nil {
-		e.halted = cause
+	if e.haltCause == nil && cause != nil {
+		e.haltCause = cause
 		e.changed.Broadcast()
 	}
-	return e.halted
+	return e.haltCause
 }
 
 // runHandler calls the handler, and returns the error with which the run ends.
@@ -136,14 +136,14 @@ func (e *engine) runHandler(handler func() error) error {
 	defer e.mu.Unlock()
 	defer func() { // also after runtime.Goexit
 		e.closed = true
-		e.halted = cmp.Or(e.halted, errReturned)
+		e.haltCause = cmp.Or(e.haltCause, errReturned)
 		e.changed.Broadcast()
 	}()
 	var err error
-	e.unlocked(func() { err = catchPanic(handler) })
+	e.withoutLock(func() { err = catchPanic(handler) })
 	e.waitUntil(func() bool { return !e.suspending })
 	if !e.suspended {
-		return e.endRun(cmp.Or(e.halted, e.explainTimeout(err)))
+		return e.endRun(cmp.Or(e.haltCause, e.explainTimeout(err)))
 	}
 	if !e.unwinding && !errors.Is(err, ErrSuspended) {
 		e.wakeJob()
@@ -154,7 +154,7 @@ func (e *engine) runHandler(handler func() error) error {
 // explainTimeout adds to a handler's error that its run has timed out while it was in no durable call.
 func (e *engine) explainTimeout(err error) error {
 	deadline, _ := e.ctx.Deadline()
-	if err == nil || !errors.Is(context.Cause(e.ctx), errTimeout) || e.active > 0 || e.lastCall.After(deadline) {
+	if err == nil || !errors.Is(context.Cause(e.ctx), errTimeout) || e.activeCalls > 0 || e.lastCall.After(deadline) {
 		return err
 	}
 	return fmt.Errorf("%w; the run timed out outside any durable call, so move slow work and locks into steps", err)
@@ -171,10 +171,10 @@ func (e *engine) endRun(err error) error {
 	timer := time.AfterFunc(strayStepWait, e.broadcast)
 	defer timer.Stop()
 	e.waitUntil(func() bool {
-		return len(e.pending) == 0 && (e.active == 0 || succeeded && !time.Now().Before(deadline))
+		return len(e.pending) == 0 && (e.activeCalls == 0 || succeeded && !time.Now().Before(deadline))
 	})
 	e.closed = true
-	if e.active > 0 {
+	if e.activeCalls > 0 {
 		e.warnf("the handler has returned while a step runs, whose value is not saved; wait for its goroutine")
 	}
 	if errors.As(err, new(*StepFailedError)) {
@@ -184,8 +184,8 @@ func (e *engine) endRun(err error) error {
 		e.warnOfOpenMap()
 	}
 	switch {
-	case succeeded && e.acting != nil && e.acting.err != nil:
-		return e.acting.err
+	case succeeded && e.actedEntry != nil && e.actedEntry.err != nil:
+		return e.actedEntry.err
 	case errors.Is(err, errRestarting):
 		return e.sendRestart()
 	}
@@ -195,19 +195,19 @@ func (e *engine) endRun(err error) error {
 func (e *engine) warnOfOpenMap() {
 	open := e.journal.newestCall(func(entry *journalEntry) bool { return entry.Kind == kindMap && !entry.isOutcome() })
 	if open != "" && e.options.children == "" {
-		e.unlocked(func() { e.host.warn(openMapAdvice(open)) })
+		e.withoutLock(func() { e.host.warn(openMapAdvice(open)) })
 	}
 }
 
 func (e *engine) warnf(format string, args ...any) {
-	e.unlocked(func() { e.host.warn(fmt.Errorf(format, args...)) })
+	e.withoutLock(func() { e.host.warn(fmt.Errorf(format, args...)) })
 }
 
-// restart halts the run, which then ends with new arguments. If invalid is not nil, it ends with that error.
-func (e *engine) restart(args []byte, invalid error) error {
+// requestRestart halts the run, which then ends with new arguments. If invalid is not nil, it ends with that error.
+func (e *engine) requestRestart(args []byte, invalid error) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.admit(findCaller()) == nil {
+	if e.admitCall(findCaller()) == nil {
 		e.restartArgs = args
 	}
 	return asSuspension(e.halt(cmp.Or(invalid, errRestarting)))
@@ -238,7 +238,7 @@ func (e *engine) doneOptions() (round roundOptions) {
 func (e *engine) sendRestart() (err error) {
 	answer, err := e.sendWithinQuota(e.host.release, "+RESTART "+toJSON(e.nextRound())+"\n"+string(e.restartArgs))
 	if err == nil && answer != "" {
-		err = rejection("the restart", answer)
+		err = errForAnswer("the restart", answer)
 	}
 	return cmp.Or(err, ErrSuspended)
 }
@@ -253,12 +253,12 @@ func (e *engine) wakeJob() {
 	if busy > e.linger+5*lingerTime {
 		e.warnf("the handler was busy outside a step when its job was suspended; move slow work into steps")
 	}
-	e.unlocked(func() { e.host.wake("+WAKE " + strconv.FormatInt(busy.Milliseconds()+1, 10)) })
+	e.withoutLock(func() { e.host.wake("+WAKE " + strconv.FormatInt(busy.Milliseconds()+1, 10)) })
 }
 
 // admitCall returns an error if no call may start. A call that arrives after the suspension wakes the job, unless it comes
 // from the handler's own goroutine while that returns ErrSuspended.
-func (e *engine) admit(from caller) error {
+func (e *engine) admitCall(from callOrigin) error {
 	e.waitUntil(func() bool { return !e.suspending })
 	if e.suspended && (from != fromHandler || !e.unwinding) {
 		e.wakeJob()
@@ -281,7 +281,7 @@ func (e *engine) actOnFailures() {
 			effects.Acted = append(effects.Acted, actedBatch{c.Batch, c.Failed})
 		}
 	}
-	e.acting = e.queueEntry(&journalEntry{Kind: kindActed, Names: e.unacted}, effects)
+	e.actedEntry = e.queueEntry(&journalEntry{Kind: kindActed, Names: e.unacted}, effects)
 	e.unacted = nil
 }
 
@@ -305,19 +305,19 @@ type durableCall struct {
 
 	callCtx    context.Context //nolint:containedctx // it lasts for one call
 	name, kind string
-	from       caller
+	origin     callOrigin
 	// innerFailed is true if this step runs inside another and has failed. The outer step gets the error, and is retried.
 	innerFailed bool
 }
 
 // runCall runs a durable call, and returns its saved failure, if any. perform is called with the lock held, and returns nil
 // once the call has a saved outcome. An error of perform halts the run.
-func (e *engine) call(ctx context.Context, name, kind string, perform func(*durableCall) error) error {
-	c := &durableCall{engine: e, callCtx: ctx, name: name, kind: kind, from: findCaller()}
+func (e *engine) runCall(ctx context.Context, name, kind string, perform func(*durableCall) error) error {
+	c := &durableCall{engine: e, callCtx: ctx, name: name, kind: kind, origin: findCaller()}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err := c.claimName(); err != nil {
-		return c.interrupt(err)
+		return c.haltRun(err)
 	}
 	if cause := e.journal.calls[e.journal.droppedBy[name]]; slices.Contains(cause.dropped, name) {
 		e.noteFailure(cause.Name)
@@ -329,7 +329,7 @@ func (e *engine) call(ctx context.Context, name, kind string, perform func(*dura
 	case err != nil && c.innerFailed:
 		return err
 	case err != nil:
-		return c.interrupt(err)
+		return c.haltRun(err)
 	}
 	e.noteFailure(name)
 	if saved := c.saved(); saved.State == stepFailed {
@@ -345,19 +345,19 @@ func (c *durableCall) saved() *savedCall {
 
 // claimName admits the call, and checks that its name is unused in this run and was not saved for another kind of call.
 func (c *durableCall) claimName() error {
-	if err := c.admit(c.from); err != nil {
+	if err := c.admitCall(c.origin); err != nil {
 		return err
 	}
 	if c.kind == kindStep {
 		c.steps = append(c.steps, c.name)
-	} else if c.from == fromStep {
+	} else if c.origin == fromStep {
 		return errWaitInStep(c.name)
 	}
-	if c.name == c.newest {
-		c.newest = ""
+	if c.name == c.unreachedOutcome {
+		c.unreachedOutcome = ""
 	}
-	if c.name == c.lastBegun {
-		c.lastBegun = ""
+	if c.name == c.unreachedCall {
+		c.unreachedCall = ""
 	}
 	repeated, savedKind := c.entered[c.name], c.saved().Kind
 	err := claimName(c.entered, c.name, c.kind, savedKind)
@@ -365,7 +365,7 @@ func (c *durableCall) claimName() error {
 		err = permanentf("the step name %q is used twice in one run; use WaitForAny with a new name", c.name)
 	}
 	// An earlier run got past this place, or saved another kind of call, so the code has changed.
-	if repeated && c.lastBegun != "" || !repeated && savedKind != "" {
+	if repeated && c.unreachedCall != "" || !repeated && savedKind != "" {
 		return asUnreadable(err)
 	}
 	return err
@@ -373,9 +373,9 @@ func (c *durableCall) claimName() error {
 
 // whileActive calls perform, and counts the call as active meanwhile.
 func (c *durableCall) whileActive(perform func(*durableCall) error) error {
-	c.active++
+	c.activeCalls++
 	defer func() {
-		c.active--
+		c.activeCalls--
 		c.lastCall = time.Now()
 		c.changed.Broadcast()
 	}()
@@ -396,19 +396,19 @@ func (c *durableCall) whileActive(perform func(*durableCall) error) error {
 func (c *durableCall) beginIfNew() error {
 	if c.saved().State != "" {
 		return nil
-	} else if err := c.stopped(); err != nil {
+	} else if err := c.stopCause(); err != nil {
 		return err
 	}
 	c.actOnFailures()
-	if c.acting == nil {
+	if c.actedEntry == nil {
 		return nil
 	}
-	return c.awaitSave(c.acting)
+	return c.awaitSave(c.actedEntry)
 }
 
 // stopCause returns the reason why the call cannot continue, or nil. A deadline of the call's context does not stop it,
 // because a later run would have a different deadline.
-func (c *durableCall) stopped() error {
+func (c *durableCall) stopCause() error {
 	cancelled := errors.Is(c.callCtx.Err(), context.Canceled) // first, because the run's context may be the cause
 	if err := c.halt(context.Cause(c.ctx)); err != nil || !cancelled {
 		return err
@@ -416,13 +416,14 @@ func (c *durableCall) stopped() error {
 	return errWithdrawnCall
 }
 
-// interrupt halts the run, and returns the error for the handler.
-func (c *durableCall) interrupt(cause error) error {
+// haltRun halts the run, and returns the error for the handler.
+func (c *durableCall) haltRun(cause error) error {
 	cause = c.halt(cause)
-	if (errors.Is(cause, errDraining) || errors.As(cause, new(unreadableError))) && c.from != fromStep {
-		c.waitUntil(func() bool { return c.active == 0 || c.ctx.Err() != nil }) // an errgroup would cancel the other steps
+	if (errors.Is(cause, errDraining) || errors.As(cause, new(unreadableError))) && c.origin != fromStep {
+		// Let the other steps finish first, because an errgroup would cancel them when this call returns.
+		c.waitUntil(func() bool { return c.activeCalls == 0 || c.ctx.Err() != nil })
 	}
-	c.unwinding = c.unwinding || c.from == fromHandler
+	c.unwinding = c.unwinding || c.origin == fromHandler
 	return asSuspension(cause)
 }
 
@@ -438,10 +439,10 @@ func (c *durableCall) awaitEvent(w *openWait, begun *pendingEntry) error {
 	c.lastCall = time.Now()
 	c.nextPoll = time.Time{}
 	c.changed.Broadcast()
-	c.waitUntil(func() bool { return w.closed || !c.suspending && c.stopped() != nil })
+	c.waitUntil(func() bool { return w.closed || !c.suspending && c.stopCause() != nil })
 	if w.outcome != nil {
 		return c.awaitSave(w.outcome)
 	}
 	c.closeWait(w)
-	return c.stopped()
+	return c.stopCause()
 }

@@ -43,8 +43,8 @@ type openWait struct {
 
 // queueEntry queues an entry for writeLoop. effects are the options that the append must carry for it.
 func (e *engine) queueEntry(entry *journalEntry, effects appendOptions) *pendingEntry {
-	p := &pendingEntry{journalEntry: entry, line: entry.format(), effects: effects}
-	if size := len(p.line) - 1; size > maxEntry {
+	p := &pendingEntry{journalEntry: entry, line: entry.formatLine(), effects: effects}
+	if size := len(p.line) - 1; size > maxJournalEntryBytes {
 		p.answered = true
 		p.err = permanentf("step %q is too large: it has %d bytes, and the limit is 256 KiB; "+
 			"store large values elsewhere, and return a reference", entry.Name, size)
@@ -58,7 +58,7 @@ func (e *engine) queueEntry(entry *journalEntry, effects appendOptions) *pending
 func (e *engine) awaitSave(p *pendingEntry) error {
 	e.waitUntil(func() bool { return p.answered || e.closed || e.suspended })
 	if !p.answered {
-		return e.halted
+		return e.haltCause
 	}
 	return p.err
 }
@@ -78,18 +78,18 @@ func (e *engine) writeLoop() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for !e.closed && !e.suspended {
-		waiting := len(e.waits) > 0 && e.halted == nil && e.ctx.Err() == nil
+		waiting := len(e.waits) > 0 && e.haltCause == nil && e.ctx.Err() == nil
 		pause, suspend := time.Until(e.nextPoll), false
-		if e.active == len(e.waits) {
+		if e.activeCalls == len(e.waits) {
 			left := e.linger - time.Since(e.lastCall)
 			pause = min(pause, left)
 			suspend = left <= 0
 		}
 		switch {
 		case waiting && pause <= 0:
-			e.write(&awaitRequest{Suspend: suspend})
+			e.sendAppend(&awaitRequest{Suspend: suspend})
 		case len(e.pending) > 0:
-			e.write(nil)
+			e.sendAppend(nil)
 		case waiting:
 			timer := time.AfterFunc(pause, e.broadcast)
 			e.changed.Wait()
@@ -118,14 +118,14 @@ func (e *engine) nextAppend() (options appendOptions, lines []byte) {
 		lines = append(lines, p.line...)
 		e.progressed = e.progressed || p.isOutcome()
 	}
-	if options.Count > 0 && e.newest == "" {
+	if options.Count > 0 && e.unreachedOutcome == "" {
 		options.Progress, e.progressed = e.progressed, false
 	}
 	return options, lines
 }
 
-// write appends pending entries. Unless await is nil, it also asks for the events of the open waits.
-func (e *engine) write(await *awaitRequest) {
+// sendAppend appends pending entries. Unless await is nil, it also asks for the events of the open waits.
+func (e *engine) sendAppend(await *awaitRequest) {
 	defer e.changed.Broadcast()
 	options, lines := e.nextAppend()
 	body := ""
@@ -162,9 +162,9 @@ func (e *engine) write(await *awaitRequest) {
 		e.confirmEntries(options.Count, found.Saved, nil)
 		e.applyEvents(asked, &found)
 	case options.Count > 0:
-		e.removeEntries(options.Count, cmp.Or(err, rejection(fmt.Sprintf("step %q", e.pending[0].Name), answer)))
+		e.removeEntries(options.Count, cmp.Or(err, errForAnswer(fmt.Sprintf("step %q", e.pending[0].Name), answer)))
 	default:
-		e.removeEntries(0, cmp.Or(err, rejection("a wait", answer)))
+		e.removeEntries(0, cmp.Or(err, errForAnswer("a wait", answer)))
 	}
 }
 
@@ -195,8 +195,8 @@ func (e *engine) sendWithinQuota(send func(string) (string, error), body string)
 	}
 }
 
-// rejection returns the error for an unexpected answer.
-func rejection(subject, answer string) error {
+// errForAnswer returns the error for an unexpected answer.
+func errForAnswer(subject, answer string) error {
 	switch answer {
 	case answerNoHistory:
 		return permanentf("%s cannot be saved: %w", subject, errNoHistory)
@@ -213,7 +213,7 @@ func rejection(subject, answer string) error {
 // confirmEntries adds the first pending entries to the journal, with the server's time at, and completes them with err.
 func (e *engine) confirmEntries(count int, at int64, err error) {
 	for _, p := range e.pending[:count] {
-		e.journal.add(p.journalEntry, at)
+		e.journal.addEntry(p.journalEntry, at)
 	}
 	e.removeEntries(count, err)
 }
@@ -259,7 +259,7 @@ func (e *engine) applyEvents(asked []*openWait, found *awaitAnswer) {
 	for n, event := range found.Events {
 		e.nextPoll = time.Time{} // the answer may have left events out
 		i := slices.IndexFunc(asked, func(w *openWait) bool { return w.Name == event.Wait })
-		if e.halted != nil || i < 0 || asked[i].closed || n > 0 && event.Type == eventMessage {
+		if e.haltCause != nil || i < 0 || asked[i].closed || n > 0 && event.Type == eventMessage {
 			return
 		}
 		if w := asked[i]; w.Retry || w.Batch != "" {

@@ -24,7 +24,7 @@ func Map[A, R any](ctx context.Context, job *Job, name string, task *Task[A, R],
 	if job.engine != nil {
 		return MapWith(ctx, job, name, task, items)
 	}
-	step, saved, err := job.enter(ctx, name, kindMap)
+	step, saved, err := job.enterStep(ctx, name, kindMap)
 	switch {
 	case err != nil:
 		return nil, err
@@ -44,12 +44,12 @@ func Map[A, R any](ctx context.Context, job *Job, name string, task *Task[A, R],
 			step.Batch = rand.Text()
 			step.Count = len(items)
 		}
-		if err := job.execute(ctx, func() error { return task.startChildren(ctx, job, step, items) }); err != nil {
+		if err := job.runStep(ctx, func() error { return task.startChildren(ctx, job, step, items) }); err != nil {
 			return nil, err
 		}
 	}
 	step.State = stepWaiting
-	_, err = job.suspend(ctx, step, "+WAIT "+step.Batch)
+	_, err = job.suspendAtStep(ctx, step, "+WAIT "+step.Batch)
 	return nil, err
 }
 
@@ -58,7 +58,7 @@ func Map[A, R any](ctx context.Context, job *Job, name string, task *Task[A, R],
 func (t *Task[A, R]) startChildren(ctx context.Context, parent *Job, step savedStep, items []A) error {
 	children, err := t.prepareChildren(parent, step, items, nil)
 	if err == nil {
-		err = parent.save(step)
+		err = parent.saveStep(step)
 	}
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (t *Task[A, R]) prepareChildren(parent *Job, step savedStep, items []A, opt
 			child.SetHeader(hdrTenant, parent.Tenant)
 		}
 	})
-	children, err := t.members(parent.client, step.Batch, items, append(options, setParent))
+	children, err := t.prepareMembers(parent.client, step.Batch, items, append(options, setParent))
 	if err != nil {
 		return nil, permanentf("step %q: %w", step.Name, err)
 	}
@@ -92,25 +92,25 @@ func errChangedItems(step string, saved, given int) error {
 }
 
 func (j *Job) enqueueChildren(ctx context.Context, step string, children []*Request) error {
-	err := j.client.submit(ctx, children, j.client.store)
+	err := j.client.submitJobs(ctx, children, j.client.storeJobs)
 	switch {
 	case errors.Is(err, ErrInvalid):
 		return permanentf("step %q: %w", step, err)
 	case errors.As(err, new(parentEndedError)):
-		j.stopFor(answerLeaseLost)
+		j.stopIfRunOver(answerLeaseLost)
 		return context.Cause(&j.ctx)
 	}
 	return err
 }
 
-// members returns the jobs of a fan-out, or an error if any is invalid.
-func (t *Task[A, R]) members(c *Client, batch string, items []A, options []Option) ([]*Request, error) {
+// prepareMembers returns the jobs of a fan-out, or an error if any is invalid.
+func (t *Task[A, R]) prepareMembers(c *Client, batch string, items []A, options []Option) ([]*Request, error) {
 	if len(items) > maxMembers {
 		return nil, invalidf("a fan-out has %d items; the limit is %d", len(items), maxMembers)
 	}
 	jobs := newRequests(len(items))
 	for i, job := range jobs {
-		t.prepare(c, job, &items[i], options)
+		t.prepareJob(c, job, &items[i], options)
 		job.SetHeader(hdrBatch, strings.TrimSuffix(batch+","+job.Header(hdrBatch), ","))
 		job.SetHeader(hdrPosition, strconv.Itoa(i))
 	}
@@ -123,7 +123,7 @@ func (t *Task[A, R]) members(c *Client, batch string, items []A, options []Optio
 // Inside a handler, use [Map].
 func (t *Task[A, R]) FanOut(ctx context.Context, c *Client, items []A, options ...Option) (Option, error) {
 	batch := rand.Text()
-	jobs, err := t.members(c, batch, items, options)
+	jobs, err := t.prepareMembers(c, batch, items, options)
 	if err != nil {
 		return nil, err
 	}
@@ -131,10 +131,10 @@ func (t *Task[A, R]) FanOut(ctx context.Context, c *Client, items []A, options .
 	if len(jobs) == 0 {
 		join = join.with(hdrEmpty, batch)
 	}
-	if tenant := t.with(options).Header(hdrTenant); tenant != "" {
+	if tenant := t.templateWith(options).Header(hdrTenant); tenant != "" {
 		join = join.with(hdrTenant, tenant)
 	}
-	if err := c.submit(ctx, jobs, c.store); err != nil {
+	if err := c.submitJobs(ctx, jobs, c.storeJobs); err != nil {
 		return nil, err
 	}
 	return optionFunc(func(job *Request) {
@@ -169,7 +169,7 @@ type resultsPage struct {
 // readBatch returns the outcomes of a batch in the queue and tenant of job, as one page.
 func readBatch(ctx context.Context, job *Job, batch string) (resultsPage, error) {
 	return readPages(func(from int) (page resultsPage, err error) {
-		err = job.client.call(ctx, "RESULTS", job.Queue, &apiRequest{Batch: batch, Tenant: job.Tenant, From: from}, &page)
+		err = job.client.callAPI(ctx, "RESULTS", job.Queue, &apiRequest{Batch: batch, Tenant: job.Tenant, From: from}, &page)
 		return page, err
 	})
 }

@@ -78,7 +78,7 @@ func (h jobHost) release(body string) (string, error) {
 
 // checkAnswer returns the answer, with the cause as an error if it shows that the run is over.
 func (h jobHost) checkAnswer(answer string) (string, error) {
-	if h.stopFor(answer) {
+	if h.stopIfRunOver(answer) {
 		return answer, context.Cause(&h.ctx)
 	}
 	return answer, nil
@@ -94,7 +94,7 @@ func (h jobHost) draining() bool { return h.owner.draining() }
 func (h jobHost) warn(err error) {
 	type taskTopic struct{ queue, task, topic string }
 	if advice := (adviceError{}); errors.As(err, &advice) {
-		if _, repeated := h.client.advised.LoadOrStore(taskTopic{h.Queue, h.Task, advice.topic}, true); repeated {
+		if _, repeated := h.client.warnedOnce.LoadOrStore(taskTopic{h.Queue, h.Task, advice.topic}, true); repeated {
 			return
 		}
 	}

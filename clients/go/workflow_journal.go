@@ -32,8 +32,8 @@ const (
 	stepRetrying = "retrying"
 )
 
-// maxEntry is the most bytes of one entry.
-const maxEntry = 256 << 10
+// maxJournalEntryBytes is the most bytes of one entry.
+const maxJournalEntryBytes = 256 << 10
 
 // A journalEntry is one line of a workflow's journal, in the format that all libraries and the console share.
 type journalEntry struct {
@@ -68,7 +68,7 @@ func (e *journalEntry) isFailure() bool {
 	return e.State == stepFailed || e.State == stepDone && e.Failed > 0
 }
 
-func (e *journalEntry) format() string {
+func (e *journalEntry) formatLine() string {
 	if len(e.value) == 0 {
 		return toJSON(e) + "\n"
 	}
@@ -150,12 +150,12 @@ func (j *journal) addLines(lines string) {
 			e.value = json.RawMessage(value)
 		}
 		at, _ := strconv.ParseInt(stamp, 10, 64)
-		j.add(&e, at)
+		j.addEntry(&e, at)
 	}
 }
 
 // addEntry applies one entry, which the server saved at the Unix time at, in milliseconds. It ignores unknown kinds.
-func (j *journal) add(e *journalEntry, at int64) {
+func (j *journal) addEntry(e *journalEntry, at int64) {
 	j.length++
 	if e.Kind == kindBusy && e.MS != nil {
 		j.busy = append(j.busy, fromMillis(*e.MS))
@@ -168,14 +168,14 @@ func (j *journal) add(e *journalEntry, at int64) {
 	case kindCheckpoint:
 		j.addCheckpoint(e.value)
 	case kindActed:
-		j.update(e.Names, func(c *savedCall) { c.acted = true })
+		j.updateCalls(e.Names, func(c *savedCall) { c.acted = true })
 	case kindDropped:
-		j.update(e.Names, func(c *savedCall) {
+		j.updateCalls(e.Names, func(c *savedCall) {
 			c.dropped = append(c.dropped, e.Name)
 			j.droppedBy[e.Name] = c.Name
 		})
 	case kindWake:
-		j.update([]string{e.Name}, func(c *savedCall) { c.Until = e.Until })
+		j.updateCalls([]string{e.Name}, func(c *savedCall) { c.Until = e.Until })
 	case kindResults:
 		j.results[e.Batch] = e.value
 		j.resultBytes += len(e.value)
@@ -206,7 +206,7 @@ func (j *journal) addCall(e *journalEntry, at int64) {
 	j.calls[e.Name] = c
 }
 
-func (j *journal) update(names []string, change func(*savedCall)) {
+func (j *journal) updateCalls(names []string, change func(*savedCall)) {
 	for _, name := range names {
 		if c, ok := j.calls[name]; ok {
 			change(&c)

@@ -82,7 +82,7 @@ func (m *mapCall[A, R]) run(ctx context.Context, name string) (results []Settled
 		return nil, errNeedsWorkflow("a map with options or settled results")
 	}
 	var saved *savedCall
-	err = m.job.engine.call(ctx, name, kindMap, func(c *durableCall) error {
+	err = m.job.engine.runCall(ctx, name, kindMap, func(c *durableCall) error {
 		var page resultsPage
 		var err error
 		saved = c.saved()
@@ -94,7 +94,7 @@ func (m *mapCall[A, R]) run(ctx context.Context, name string) (results []Settled
 		case saved.State == stepDone && saved.Count > saved.Failed:
 			page.Results = c.journal.savedResults(saved.Batch)
 			if page.Results == nil {
-				c.unlocked(func() { page, err = readBatch(c.ctx, m.job, saved.Batch) })
+				c.withoutLock(func() { page, err = readBatch(c.ctx, m.job, saved.Batch) })
 			}
 		}
 		saved = c.saved()
@@ -129,7 +129,7 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 			child.err = invalidf("a child with its parent's key %q could never run; give it another key", m.job.Key)
 		}
 	})
-	asked := new(Task[A, R]).with(m.options)
+	asked := new(Task[A, R]).templateWith(m.options)
 	if asked.Header(hdrTenant) != "" && asked.Header(hdrTenant) != m.job.Tenant {
 		return permanentf("step %q: children have their parent's tenant; remove the option Tenant", c.name)
 	}
@@ -147,7 +147,7 @@ func (m *mapCall[A, R]) startChildren(c *durableCall) error {
 		defer cancel()
 		unwatch := context.AfterFunc(c.ctx, cancel)
 		defer unwatch()
-		c.unlocked(func() { err = m.job.enqueueChildren(ctx, c.name, children) })
+		c.withoutLock(func() { err = m.job.enqueueChildren(ctx, c.name, children) })
 	}
 	return err
 }
@@ -168,7 +168,7 @@ func (m *mapCall[A, R]) awaitChildren(c *durableCall) (page resultsPage, err err
 	}
 	for pending := true; pending; pending = page.Pending > 0 { // a redrive may follow the event
 		if err = c.awaitEvent(&openWait{waitSpec: waitSpec{Batch: saved.Batch}}, nil); err == nil {
-			c.unlocked(func() { page, err = readBatch(c.ctx, m.job, saved.Batch) })
+			c.withoutLock(func() { page, err = readBatch(c.ctx, m.job, saved.Batch) })
 		}
 		if err != nil {
 			return page, err

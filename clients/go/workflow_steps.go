@@ -32,9 +32,9 @@ func Step[T any](ctx context.Context, job *Job, name string, run func() (T, erro
 		return StepWith(ctx, job, name, run)
 	}
 	var none T
-	step, saved, err := job.enter(ctx, name, kindStep)
+	step, saved, err := job.enterStep(ctx, name, kindStep)
 	if err == nil && !saved {
-		err = job.execute(ctx, func() error {
+		err = job.runStep(ctx, func() error {
 			if err := checkExported[T](); err != nil {
 				return permanentf("step %q: %w", name, err)
 			}
@@ -47,7 +47,7 @@ func Step[T any](ctx context.Context, job *Job, name string, run func() (T, erro
 			if err != nil {
 				return permanentf("step %q succeeded, but its value is not JSON: %w", name, err)
 			}
-			return job.save(step)
+			return job.saveStep(step)
 		})
 	}
 	if err != nil {
@@ -62,14 +62,14 @@ func Sleep(ctx context.Context, job *Job, name string, d time.Duration) error {
 		_, _, err := waitDurably[any](ctx, job.engine, journalEntry{Kind: kindSleep, Name: name}, d)
 		return err
 	}
-	step, saved, err := job.enter(ctx, name, kindSleep)
+	step, saved, err := job.enterStep(ctx, name, kindSleep)
 	if err != nil || saved {
 		return err
 	}
 	if d > maxDelay {
 		return permanentf("step %q sleeps for %s; the limit is 366 days", name, d)
 	}
-	_, err = job.suspend(ctx, step, "+SNOOZE "+formatDelay(d))
+	_, err = job.suspendAtStep(ctx, step, "+SNOOZE "+formatDelay(d))
 	return err
 }
 
@@ -86,7 +86,7 @@ func WaitFor[T any](ctx context.Context, job *Job, name string, timeout time.Dur
 	if err := checkSignalName(name); err != nil {
 		return value, false, Permanent(err)
 	}
-	step, saved, err := job.enter(ctx, name, kindSignal)
+	step, saved, err := job.enterStep(ctx, name, kindSignal)
 	if saved {
 		timeout = 0 // the wait is over
 	}
@@ -106,7 +106,7 @@ func WaitFor[T any](ctx context.Context, job *Job, name string, timeout time.Dur
 // awaitSignal suspends the job, or saves the step with its signal or timeout.
 func (j *Job) awaitSignal(ctx context.Context, step savedStep, timeout time.Duration) (savedStep, error) {
 	step.State = stepWaiting
-	answer, err := j.suspend(ctx, step, "+SIGNAL "+step.Name+" "+formatWait(timeout))
+	answer, err := j.suspendAtStep(ctx, step, "+SIGNAL "+step.Name+" "+formatWait(timeout))
 	if err != nil {
 		return step, err
 	}
@@ -118,7 +118,7 @@ func (j *Job) awaitSignal(ctx context.Context, step savedStep, timeout time.Dura
 	if len(step.Value) > 0 && !json.Valid(step.Value) {
 		return step, permanentf("the value of signal %q is not JSON: %.100q", step.Name, step.Value)
 	}
-	return step, j.save(step)
+	return step, j.saveStep(step)
 }
 
 func stepValue[T any](name string, saved []byte) (T, error) {
@@ -156,7 +156,7 @@ type savedStep struct {
 }
 
 // taskSteps is the state of a run's steps in a plain task, which saves them in its checkpoint. A workflow uses an engine.
-type steps struct {
+type taskSteps struct {
 	// mu is held during each write of the checkpoint, so that an older one cannot overtake a newer one.
 	mu      sync.Mutex
 	saved   []savedStep
@@ -168,12 +168,12 @@ type steps struct {
 	failed atomic.Bool
 }
 
-func (s *steps) index(name string) int {
+func (s *taskSteps) index(name string) int {
 	return slices.IndexFunc(s.saved, func(step savedStep) bool { return step.Name == name })
 }
 
-// stopped returns the reason why no further step may start, if there is one.
-func (j *Job) stopped(ctx context.Context) error {
+// stopCause returns the reason why no further step may start, if there is one.
+func (j *Job) stopCause(ctx context.Context) error {
 	if j.owner == nil {
 		return invalidf("steps need a job from Client.Work or from a TestClient")
 	}
@@ -183,15 +183,15 @@ func (j *Job) stopped(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// enter claims the name of a step for this run. It returns the saved step, or else a new one.
-func (j *Job) enter(ctx context.Context, name, kind string) (step savedStep, saved bool, err error) {
+// enterStep claims the name of a step for this run. It returns the saved step, or else a new one.
+func (j *Job) enterStep(ctx context.Context, name, kind string) (step savedStep, saved bool, err error) {
 	s := &j.steps
 	if s.failed.Load() {
 		j.recommendWorkflow("continues after a failed step, which a later run repeats")
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := j.stopped(ctx); err != nil {
+	if err := j.stopCause(ctx); err != nil {
 		j.noteRejectedCall(kind, err)
 		return step, false, err
 	}
@@ -213,7 +213,7 @@ func (j *Job) enter(ctx context.Context, name, kind string) (step savedStep, sav
 // claimName adds the name of a durable call to those that a run has entered.
 func claimName(entered map[string]bool, name, kind, savedKind string) error {
 	switch {
-	case name == "" || !printable(name):
+	case name == "" || !isPrintable(name):
 		return permanentf("the step name %.100q is empty or has a control character", name)
 	case entered[name]:
 		return permanentf("the step name %q is used twice in one run; in a loop, add the index to it", name)
@@ -232,17 +232,17 @@ func (j *Job) noteRejectedCall(kind string, cause error) {
 }
 
 func (j *Job) recommendWorkflow(pattern string) {
-	if _, repeated := j.client.advised.LoadOrStore(j.handler.task, true); !repeated {
+	if _, repeated := j.client.warnedOnce.LoadOrStore(j.handler.task, true); !repeated {
 		j.client.log().Warn("holdfast: the handler "+pattern+"; declare it as a workflow, with NewWorkflow",
 			"queue", j.Queue, "task", j.Task)
 	}
 }
 
 // runStep calls work, and keeps the job from being suspended meanwhile. findCaller looks for its name on the stack.
-func (j *Job) execute(ctx context.Context, work func() error) error {
+func (j *Job) runStep(ctx context.Context, work func() error) error {
 	s := &j.steps
 	s.mu.Lock()
-	if err := j.stopped(ctx); err != nil {
+	if err := j.stopCause(ctx); err != nil {
 		s.mu.Unlock()
 		return err
 	}
@@ -263,23 +263,23 @@ func (j *Job) execute(ctx context.Context, work func() error) error {
 }
 
 // A callOrigin is the place from which a durable call is made.
-type caller int
+type callOrigin int
 
 const (
-	fromHandler   caller = iota // the handler's own goroutine
-	fromGoroutine               // another one
-	fromStep                    // the function of a step, where a suspension would wait for itself
+	fromHandler   callOrigin = iota // the handler's own goroutine
+	fromGoroutine                   // another one
+	fromStep                        // the function of a step, where a suspension would wait for itself
 )
 
 // findCaller returns the origin of the current durable call. It reads the stack, because the function of a step has no
 // context of its own. The function names below must match those in the code.
-func findCaller() caller {
+func findCaller() callOrigin {
 	callers := make([]uintptr, 128)
 	frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers)])
 	for {
 		frame, more := frames.Next()
 		switch _, name, _ := strings.Cut(frame.Function, "/clients/go."); {
-		case name == "(*Job).execute", name == "callStepFunction":
+		case name == "(*Job).runStep", name == "callStepFunction":
 			return fromStep
 		case name == "(*Job).callHandler":
 			return fromHandler
@@ -294,26 +294,26 @@ func errWaitInStep(name string) error {
 }
 
 // saveStep stores a step. It does so even if the handler's context has ended, because the step's work is done.
-func (j *Job) save(step savedStep) error {
+func (j *Job) saveStep(step savedStep) error {
 	j.steps.mu.Lock()
 	defer j.steps.mu.Unlock()
-	r, err := j.write(step, "+WPI")
+	r, err := j.writeCheckpoint(step, "+WPI")
 	if err != nil {
 		return err
 	}
 	return j.stepError(step, r.answer)
 }
 
-// suspend stores a step with a reply that may suspend the job, once no other step is running. If the job keeps running,
-// it returns the server's answer.
-func (j *Job) suspend(ctx context.Context, step savedStep, body string) (string, error) {
+// suspendAtStep stores a step with a reply that may suspend the job, once no other step is running. If the job keeps
+// running, it returns the server's answer.
+func (j *Job) suspendAtStep(ctx context.Context, step savedStep, body string) (string, error) {
 	if findCaller() == fromStep {
 		return "", errWaitInStep(step.Name)
 	}
 	s := &j.steps
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.running > 0 && j.stopped(ctx) == nil {
+	for s.running > 0 && j.stopCause(ctx) == nil {
 		idle := s.idle
 		s.mu.Unlock()
 		select {
@@ -323,13 +323,13 @@ func (j *Job) suspend(ctx context.Context, step savedStep, body string) (string,
 		}
 		s.mu.Lock()
 	}
-	if err := j.stopped(ctx); err != nil {
+	if err := j.stopCause(ctx); err != nil {
 		j.noteRejectedCall(step.Kind, err)
 		return "", err
 	}
 	j.lease.suspending.Store(true)
 	defer j.lease.suspending.Store(false)
-	r, err := j.write(step, body)
+	r, err := j.writeCheckpoint(step, body)
 	switch {
 	case err != nil:
 		return "", err
@@ -339,8 +339,8 @@ func (j *Job) suspend(ctx context.Context, step savedStep, body string) (string,
 	return r.answer, j.stepError(step, r.answer)
 }
 
-// write sends a reply with the checkpoint that includes step, and waits for the answer. The caller holds steps.mu.
-func (j *Job) write(step savedStep, body string) (*reply, error) {
+// writeCheckpoint sends a reply with the checkpoint that includes step, and waits for the answer. The caller holds steps.mu.
+func (j *Job) writeCheckpoint(step savedStep, body string) (*reply, error) {
 	if j.ended.Load() {
 		return nil, cmp.Or(context.Cause(&j.ctx), errReturned)
 	}
@@ -355,32 +355,32 @@ func (j *Job) write(step savedStep, body string) (*reply, error) {
 		return nil, permanentf("step %q: %w", step.Name, err)
 	}
 	r := j.awaitAnswer(body, headers{{hdrCheckpoint, base64.StdEncoding.EncodeToString(data)}})
-	if accepted(r.answer) {
+	if checkpointAccepted(r.answer) {
 		j.steps.saved = next
 	}
 	return r, nil
 }
 
-func accepted(answer string) bool {
+func checkpointAccepted(answer string) bool {
 	return answer == "" || answer == answerNoSignal || strings.HasPrefix(answer, answerValue)
 }
 
 // stepError returns the error for the answer to a write of the checkpoint.
 func (j *Job) stepError(step savedStep, answer string) error {
 	switch {
-	case accepted(answer):
+	case checkpointAccepted(answer):
 		return nil
-	case j.stopFor(answer):
+	case j.stopIfRunOver(answer):
 		return context.Cause(&j.ctx)
 	case strings.HasPrefix(answer, answerTooLarge):
 		return permanentf("step %q makes the job's checkpoint too large%s; store large values elsewhere",
 			step.Name, strings.TrimPrefix(answer, answerTooLarge))
 	}
-	return rejection(fmt.Sprintf("step %q", step.Name), answer)
+	return errForAnswer(fmt.Sprintf("step %q", step.Name), answer)
 }
 
 // stopIfRunOver ends the handler's context if an answer shows that the run is over, and reports whether it does.
-func (j *Job) stopFor(answer string) bool {
+func (j *Job) stopIfRunOver(answer string) bool {
 	switch {
 	case answer == answerCancelled:
 		j.stop(ErrCancelled)

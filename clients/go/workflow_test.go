@@ -38,7 +38,7 @@ type flow struct {
 }
 
 type flowOwner struct {
-	owner
+	jobOwner
 
 	flow *flow
 }
@@ -47,7 +47,7 @@ func (o flowOwner) draining() bool { return locked(&o.flow.log, &o.flow.draining
 
 func (o flowOwner) send(r *reply) {
 	if r.answer = o.flow.intercept(r.body); r.answer == "" {
-		o.owner.send(r)
+		o.jobOwner.send(r)
 	} else {
 		r.done(r)
 	}
@@ -549,7 +549,7 @@ func TestMisuseKillsAWorkflowWithoutCompensation(t *testing.T) {
 			return errors.Join(first, again)
 		},
 		"256 KiB": func(ctx context.Context, job *Job) error {
-			return second(Step(ctx, job, "a", value(make([]byte, maxEntry))))
+			return second(Step(ctx, job, "a", value(make([]byte, maxJournalEntryBytes))))
 		},
 		"not JSON":   func(ctx context.Context, job *Job) error { return second(Step(ctx, job, "a", value(second))) },
 		"no options": func(ctx context.Context, job *Job) error { return second(StepWith(ctx, job, "a", value(1), Key("k"))) },
