@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -43,9 +42,6 @@ func listedJob(task, state string, value any) object {
 	return object{"task": task, "state": state, "args": object{"value": value}}
 }
 
-// redrivesFromHandles lists the languages whose programs have the command redrive.
-var redrivesFromHandles = []string{"js", "python", "python-async"}
-
 func TestManagement(t *testing.T) {
 	t.Parallel()
 	var backends []backend
@@ -63,14 +59,9 @@ func TestManagement(t *testing.T) {
 		}
 		p, prefix := q.start(b.library, env...), q.name
 		cases := []func(*trial){configuresAQueue, listsAndPurges, findsAUniqueJob, pausesAndRedrives}
+		cases = append(cases, redrivesOneJob, redrivesAWorkflow)
 		if !b.inMemory {
-			cases = append(cases, pagesThroughTenantsInSubjects, resizesAWorker)
-		}
-		if slices.Contains(redrivesFromHandles, b.library.name) {
-			cases = append(cases, redrivesOneJob, redrivesAWorkflow)
-			if !b.inMemory {
-				cases = append(cases, redrivesNoOtherJob)
-			}
+			cases = append(cases, pagesThroughTenantsInSubjects, resizesAWorker, redrivesNoOtherJob)
 		}
 		for i, play := range cases {
 			q.name = fmt.Sprint(prefix, "_", i)
