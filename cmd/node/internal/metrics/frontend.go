@@ -14,7 +14,7 @@ func (c collector) collectIngress(e emitter) {
 	e.counter("pulls_total", "Pull requests of consumers.", float64(s.Pulls))
 	e.counter("api_requests_total", "API requests answered.", float64(s.Requests))
 	e.counter("api_errors_total", "API requests answered with an error.", float64(s.Errors))
-	e.counter("refused_total", "Requests rejected because a queue was full.", float64(s.Refused))
+	e.counter("refused_total", "Requests rejected because of overload.", float64(s.Refused))
 	e.counter("stream_unloads_total", "Idle streams dropped from memory until their next use.", float64(s.Unloads))
 	e.gauge("held_requests", "API requests that wait for a leader.", float64(s.Held))
 	e.gauge("held_bytes", "Requests that wait for the groups led here.", float64(s.QueuedBytes))
