@@ -19,6 +19,7 @@ jobs:
           fetch-depth: 0 # the compatibility checks read earlier releases
           persist-credentials: false
       - uses: ./.github/actions/setup
+      - run: apt-get install -qy --no-install-recommends default-jdk-headless maven
       - run: make soak
         timeout-minutes: 335 # leaves time to upload the logs
       - if: failure()
