@@ -36,9 +36,8 @@ func TestGoTutorialQuotesItsExample(t *testing.T) {
 		check(t, err)
 		code.Write(text)
 	}
-	page, err := os.ReadFile("../../" + goTutorial)
-	check(t, err)
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	page := firstJob.ReplaceAllString(readPage(t, goTutorial), "")
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1)
 	if len(blocks) == 0 {
 		t.Fatal("the tutorial has no Go code")
 	}
@@ -56,7 +55,9 @@ func TestGoTutorialInstallsOnlyNatsGo(t *testing.T) {
 	t.Parallel()
 	source, err := filepath.Abs("../..")
 	check(t, err)
-	out := runGo(t, t.TempDir(), commandsOf(t, goTutorial, "Install")+"go mod graph", "HOLDFAST_SOURCE="+source)
+	dir := t.TempDir()
+	check(t, os.Symlink(source, filepath.Join(dir, "holdfast")))
+	out := runGo(t, dir, "mkdir shop; cd shop\n"+commandsOf(t, goTutorial, "Install")+"go mod graph")
 	var required []string
 	for line := range strings.Lines(out) {
 		if module, ok := strings.CutPrefix(line, "github.com/holdfast-mq/holdfast/clients/go@v0.0.0 "); ok {

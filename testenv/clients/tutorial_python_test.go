@@ -19,8 +19,7 @@ import (
 const pythonExamples = "../../docs/examples/python"
 
 func TestPythonTutorialQuotesItsExamples(t *testing.T) {
-	page, err := os.ReadFile("../../docs/guide/python.md")
-	check(t, err)
+	page := firstJob.ReplaceAllString(readPage(t, "docs/guide/python.md"), "") + readPage(t, "docs/guide/python-reference.md")
 	paths, err := filepath.Glob(filepath.Join(pythonExamples, "*.py"))
 	check(t, err)
 	var sources []string
@@ -29,7 +28,7 @@ func TestPythonTutorialQuotesItsExamples(t *testing.T) {
 		check(t, err)
 		sources = append(sources, string(source))
 	}
-	blocks := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	blocks := regexp.MustCompile("(?s)```python\n(.*?)```").FindAllStringSubmatch(page, -1)
 	if len(blocks) == 0 {
 		t.Fatal("the page has no Python block")
 	}

@@ -37,7 +37,7 @@ func quotesExamples(t *testing.T, guide, dir string) {
 		sources = append(sources, source)
 		return err
 	}))
-	blocks := regexp.MustCompile("(?s)```(?:ts|typescript)\n(.*?)```").FindAllSubmatch(page, -1)
+	blocks := regexp.MustCompile("(?s)```(?:ts|typescript)\n(.*?)```").FindAllSubmatch(firstJob.ReplaceAll(page, nil), -1)
 	if len(blocks) == 0 {
 		t.Fatal("the tutorial has no TypeScript")
 	}
