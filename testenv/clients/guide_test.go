@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"bufio"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -27,28 +26,6 @@ func commandsOf(t *testing.T, path, heading string) string {
 	return script.String()
 }
 
-// runUntil runs a script whose last command is a worker, and presses Ctrl-C at the line that contains last.
-func (c cluster) runUntil(t *testing.T, script, last string) string {
-	t.Helper()
-	cmd := c.command(t, "bash", "-ec", script)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	pipe, err := cmd.StdoutPipe()
-	check(t, err)
-	cmd.Stderr = cmd.Stdout
-	check(t, cmd.Start())
-	var out strings.Builder
-	for lines := bufio.NewScanner(pipe); lines.Scan(); {
-		if out.WriteString(lines.Text() + "\n"); strings.Contains(lines.Text(), last) {
-			check(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
-		}
-	}
-	if err := cmd.Wait(); err != nil {
-		t.Fatalf("%s: %v\n%s", cmd, err, out.String())
-	}
-	return out.String()
-}
-
 func checkOrder(t *testing.T, out string, wants ...string) {
 	t.Helper()
 	rest := out
@@ -63,7 +40,13 @@ func checkOrder(t *testing.T, out string, wants ...string) {
 // runGuide runs the commands of a page from top to bottom in a new directory, and returns their output.
 func (c cluster) runGuide(t *testing.T, path string, env ...string) string {
 	t.Helper()
-	cmd := c.command(t, "bash", "-ec", "PATH=$PATH${MORE_PATH:+:$MORE_PATH}\n"+commandsOf(t, path, ""))
+	return c.runScript(t, commandsOf(t, path, ""), env...)
+}
+
+// runScript runs commands in a new directory, and returns their output.
+func (c cluster) runScript(t *testing.T, script string, env ...string) string {
+	t.Helper()
+	cmd := c.command(t, "bash", "-ec", "PATH=$PATH${MORE_PATH:+:$MORE_PATH}\n"+script)
 	cmd.Dir, cmd.Env = t.TempDir(), append(cmd.Env, env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	out, err := cmd.CombinedOutput()

@@ -1,53 +1,63 @@
 package clients
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-mq/holdfast/testenv"
+	"github.com/holdfast-mq/holdfast/testenv/process"
 )
 
-// readmeExample matches the name of a file, its language, its content, and the commands that install the library and run it.
-var readmeExample = regexp.MustCompile("(?s)`(hello\\.\\w+)`[^\n]*\n\n```(\\w+)\n(.*?)```\n\n```sh\n(.*?)```")
+// firstJob matches the name of a tutorial's first program, its language, its content, and the command that runs it.
+var firstJob = regexp.MustCompile("(?s)`(hello\\.\\w+)`[^\n]*\n\n```(\\w+)\n(.*?)```\n\n```sh\n(.*?)```")
 
-// Each program of the README runs by the README's commands, beside a copy of the libraries' sources.
-// The middleware guide's program in the same language then takes its place, and runs by the last of these commands.
+// Each tutorial's first job runs by the tutorial's commands, beside a checkout that has the libraries' packages.
+// `make first-job` tests those of the server. The middleware guide's program then takes the place of the first job.
 func TestReadmeFirstJob(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../README.md")
-	check(t, err)
-	examples := readmeExample.FindAllStringSubmatch(string(page), -1)
-	if len(examples) != 3 {
-		t.Fatalf("the README has %d programs, want one for each of three languages", len(examples))
-	}
 	dir, c := t.TempDir(), startCluster(t, 1)
-	runGo(t, "../..", `mkdir "$CLONE"; tar -c --exclude node_modules --exclude '.*_cache' LICENSE clients | tar -xC "$CLONE"`,
+	runGo(t, "../..", `mkdir "$CLONE"
+		tar -c clients/go bin/dist/holdfast_mq-*.whl bin/dist/holdfast-mq-client-*.tgz | tar -xC "$CLONE"`,
 		"CLONE="+filepath.Join(dir, "holdfast"))
-	for _, example := range examples { // in turn, because they share a queue
-		name, language, program, commands := example[1], example[2], example[3], example[4]
-		if os.Getenv("SOAK") != "1" { // make packages has run these commands already
-			commands = regexp.MustCompile(`.*npm pack.*`).ReplaceAllLiteralString(commands, `cp "$DIST"/*.tgz .`)
-		}
-		t.Run(name, func(t *testing.T) {
-			project := filepath.Join(dir, strings.ReplaceAll(name, ".", "-"))
-			check(t, os.Mkdir(project, 0o700))
-			run := func(source, script, want string) {
-				check(t, os.WriteFile(filepath.Join(project, name), []byte(source), 0o600))
-				cmd := exec.CommandContext(bounded(t), "bash", "-ec", script)
-				cmd.Dir = project
-				cmd.Env = append(os.Environ(), "NATS_URL="+c.url, "DIST="+filepath.Join(c.bin, "dist"),
-					"npm_config_prefer_offline=true", "npm_config_audit=false")
-				if out, err := cmd.CombinedOutput(); err != nil || !strings.HasSuffix(string(out), want) {
-					t.Fatalf("%s: %v; want %q at the end of:\n%s", script, err, want, out)
-				}
+	for _, tutorial := range []string{"typescript", "python", "go"} { // in turn, because they share a queue
+		t.Run(tutorial, func(t *testing.T) {
+			path := "docs/guide/" + tutorial + ".md"
+			example := firstJob.FindStringSubmatch(readPage(t, path))
+			if example == nil {
+				t.Fatal("the tutorial has no first job")
 			}
-			run(program, commands, "Hello, Ada\n")
-			steps := strings.Split(commands, "&&")
-			run(middlewareBlock(t, language), steps[len(steps)-1], middlewareBlock(t, "text"))
+			name, language, program, command := example[1], example[2], example[3], example[4]
+			install := commandsOf(t, path, "Install")
+			if tutorial == "python" { // the README shows this one
+				checkOrder(t, readPage(t, "README.md"), "`"+name+"`", "```python\n"+program+"```", "```sh\n"+install+command+"```")
+			}
+
+			project := filepath.Join(dir, tutorial)
+			check(t, os.Mkdir(project, 0o700))
+			script := install + `printf %s "$FIRST" >` + name + "\n" + command + `printf %s "$SECOND" >` + name + "\n" + command
+			cmd := exec.CommandContext(bounded(t), "bash", "-ec", script)
+			cmd.Dir = project
+			cmd.Env = append(os.Environ(), "NATS_URL="+c.url, "FIRST="+program, "SECOND="+middlewareBlock(t, language),
+				"npm_config_prefer_offline=true", "npm_config_audit=false")
+			out, err := cmd.CombinedOutput()
+			if err != nil {
+				t.Fatalf("%s: %v\n%s", script, err, out)
+			}
+			checkOrder(t, string(out), "Hello, Ada\n", middlewareBlock(t, "text"))
 		})
 	}
+}
+
+func readPage(t *testing.T, path string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../" + path)
+	check(t, err)
+	return string(page)
 }
 
 // middlewareBlock returns the middleware guide's only block in a language.
@@ -62,8 +72,31 @@ func middlewareBlock(t *testing.T, language string) string {
 	return blocks[0][1]
 }
 
-func TestReadmeShell(t *testing.T) {
+// The README's cluster starts, takes a publish at each ack level, grows by a node, and survives the death of its leader.
+func TestReadmeCluster(t *testing.T) {
 	t.Parallel()
-	checkOrder(t, startCluster(t, 1).runUntil(t, commandsOf(t, "README.md", "From the shell"), "sending reminder"),
-		"1 ready, 1 delayed", "sending welcome", ": done", "sending reminder", ": done")
+	start, rest, found := strings.Cut(commandsOf(t, "README.md", "A cluster"), "start 4\n")
+	if !found {
+		t.Fatal("the README starts no fourth node")
+	}
+	script := start + commandsOf(t, "README.md", "Publish and consume") + "start 4\n" + rest
+
+	// Each port of the README becomes an index into an array of free ports.
+	prefixes := []string{"423", "623", "723", "733", "823"}
+	script = regexp.MustCompile(`\b(`+strings.Join(prefixes, "|")+`)(\d|\$1)`).ReplaceAllString(script, "$${port[$0]}")
+	var assignments strings.Builder
+	ports := testenv.NewPorts(t)
+	for _, prefix := range prefixes {
+		for node := 1; node <= 4; node++ {
+			port, err := ports.Reserve()
+			check(t, err)
+			fmt.Fprintf(&assignments, "port[%s%d]=%d\n", prefix, node, port)
+		}
+	}
+
+	bin, err := filepath.Abs(binDir)
+	check(t, err)
+	out := cluster{Cluster: &process.Cluster{}, bin: bin}.runScript(t, assignments.String()+script, "NATS_TIMEOUT=20s")
+	checkOrder(t, out, `{"stream":"EVENTS","seq":1}`, `{"stream":"EVENTS","seq":2}`, `{"stream":"EVENTS","seq":0}`, "\n120\n",
+		"Stored in Stream: EVENTS", "EVENTS#1", "\n120\n")
 }
