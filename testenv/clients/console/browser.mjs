@@ -49,10 +49,10 @@ async function operate(t, browser) {
     await sees(page.locator("tbody tr").first(), "EVENTS_39");
     await page.locator("h1").press("/");
     await page.keyboard.type("events_39");
-    await sees(page, "1 queue found");
+    await sees(page, "1 stream found");
     await page.getByRole("link", { name: "EVENTS_39" }).focus();
     await Promise.all([sees(page.locator("[data-label=In]"), /[1-9].*\/s/), js.publish("events.29", "one more")]);
-    await sees(page.locator("[data-label=Depth]"), "26");
+    await sees(page.locator("[data-label=Depth]"), "26 stored");
     assert.equal(await page.locator("canvas:visible").count(), 4);
     await page.keyboard.press("Enter");
     await sees(message(20), "event");

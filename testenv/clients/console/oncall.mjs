@@ -14,10 +14,12 @@ const errors = ["550 no mailbox user#", "550 no mailbox user#", "550 no mailbox 
  * Fills the queue EMAILS with jobs in every state, and returns their sequences.
  * @param {Awaited<ReturnType<typeof open>>} session
  */
-async function fill({ nc, js, addQueue }) {
+async function fill({ nc, js, jsm, addQueue }) {
   await addQueue("EMAILS", "--subjects", "emails.>", "--schedules", "--max-deliver", "2", "--retry-base", "0s", "--ack-wait", "1h");
   await addQueue("CRON", "--subjects", "cron.>", "--schedules");
   for (let i = 2; i < size.queues; i++) await addQueue(`QUEUE_${i}`, "--subjects", `queue${i}.>`);
+  await jsm.streams.add({ name: "results", subjects: ["results.>"] });
+  await times(61, (i) => js.publish(`results.${i}`, "{}"));
   const workers = await js.consumers.get("EMAILS", "workers");
   /** @type {(fields: Record<string, string>, subject?: string) => Promise<number>} */
   const publish = async (fields, subject = "emails.send") =>
@@ -74,11 +76,16 @@ export async function onCall(t, browser) {
     await sees(page.getByLabel("Reasons"), "550 no mailbox *");
     assert.equal(await page.locator(".reason").count(), 4);
     await inspectBoth(page, "reasons");
-    await click(link(`Job ${jobs.failed}`));
+    for (const text of [`Dead letter ${size.dead + 1}`, "Attempts 2"]) await sees(row(jobs.failed), text);
+    await click(link(`#${jobs.failed}`));
+    await sees(page.getByLabel("Details"), "2 of 2");
     await sees(timeline, "Attempt 1 failed");
     await sees(timeline, "connection refused");
     await button("Redrive").waitFor();
     await inspectBoth(page, "job-dead");
+    await click(button("Redrive"));
+    await sees(page.getByRole("dialog"), `This is the dead letter of job ${jobs.failed}.`);
+    await page.keyboard.press("Escape");
   });
 
   await ask("why does this job wait for a retry?", async () => {
@@ -163,6 +170,20 @@ export async function onCall(t, browser) {
     await sees(page.getByRole("figure").filter({ hasText: "Oldest ready job" }), /^[1-9].*[sm]$/);
     await sees(page, `${size.queues} queues`); // without their history and dead-letter streams
     await inspectBoth(page, "overview");
+  });
+
+  await ask("how many jobs are there, without schedules and other streams?", async () => {
+    const depth = (/** @type {string} */ stream) => page.getByRole("row").filter({ hasText: stream }).locator("[data-label=Depth]");
+    await sees(page, `${size.queues} queues and 1 other stream`);
+    await page.getByRole("figure").filter({ hasText: "Depth" }).getByText((size.backlog + 6).toLocaleString("en"), { exact: true }).waitFor();
+    await sees(depth("CRON"), /^1$/);
+    await click(link("CRON"));
+    await button("Jobs 1").waitFor();
+    await sees(rows.first(), "cron.tick");
+    assert.equal(await rows.count(), 1);
+    await click(button("Purge all"));
+    await sees(page.getByRole("dialog"), "Purge 2 messages (jobs and schedules)?");
+    await page.keyboard.press("Escape");
   });
 
   await ask("run these jobs now", async () => {

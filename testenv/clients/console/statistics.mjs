@@ -30,10 +30,10 @@ export async function statistics(t, browser) {
   const task = (/** @type {string} */ name) => page.getByRole("table", { name: "Tasks" }).getByRole("row").filter({ hasText: name });
 
   await ask("which task fails?", async () => {
-    await link("1 rejected").waitFor();
+    await link("1 rejected publish").waitFor();
     await inspectBoth(page, "marks");
-    await click(link("3 failed"));
-    await sees(task(bad), "75% fail");
+    await click(link("3 failed attempts"));
+    await sees(task(bad), "75% of attempts fail");
     assert.equal(await task(good).locator("[data-label=Done]").textContent(), "3");
     assert.match(await task(good).locator('[data-label="Run p95"]').textContent() ?? "", /\dm?s$/);
     await click(link(bad));

@@ -21,13 +21,13 @@ export async function timeline(t, browser) {
     assert.equal((await nc.request(job.reply ?? "", append, options({}))).string(), "");
   }
   await addQueue("TRIPS", "--ack-wait", "1h");
-  await js.publish("trips.book", "{}", options({ "X-Holdfast-Failure-Task": "true" }));
+  await js.publish("trips.book", '{"city":"Lisbon"}', options({ "X-Holdfast-Failure-Task": "true" }));
   const waits = [{ name: "decision", signals: ["approve"], topics: ["chat"] }, { name: "hotel", timeout: 7_200_000, retry: true }];
   await run(0, [
     entry({ kind: "step", name: "quote", state: "done" }, "the first value"),
     ...Array.from({ length: 50 }, (_, i) => entry({ kind: "step", name: "flight", state: "retrying", tries: i + 1 }, { message: "busy" })),
     entry({ kind: "step", name: "flight", state: "done", tries: 51, took: 1200 }, { seat: markup }),
-    entry({ kind: "step", name: "hotel", state: "retrying", tries: 1 }, { type: "Error", message: markup }),
+    entry({ kind: "step", name: "hotel", state: "retrying", tries: 3 }, { type: "Error", message: markup }),
     entry({ kind: "quarantined", name: "decision", topic: "chat", error: "not JSON" }, btoa("yes")),
   ], `+AWAIT ${JSON.stringify({ suspend: true, waits })}`);
   const [events, pending, dialog] = [page.getByLabel("Timeline"), page.getByLabel("Waits and messages"), page.getByRole("dialog")];
@@ -36,6 +36,10 @@ export async function timeline(t, browser) {
     await page.goto(`${home}#/job?stream=TRIPS&seq=1`);
     for (const text of ["Entries 5–54 of 54", "Done at try 51 · took 1.2s", `Error: ${markup}`]) await sees(events, text);
     for (const text of ["the signal approve or a message on chat", "the next try of hotel"]) await sees(pending, text);
+    await sees(page.getByLabel("Details"), /^hotel: 3 failed$/);
+    assert.equal(await page.getByLabel("Details").getByText("Attempts").count(), 0);
+    const box = await page.getByLabel("Arguments").getByText("Lisbon").boundingBox();
+    assert.ok(box && box.y < 400, "the arguments are on the first screen");
     await inspectBoth(page, "timeline");
     await press(events, "Previous");
     await sees(events, "the first value");
@@ -68,6 +72,10 @@ export async function timeline(t, browser) {
     await press(page.getByLabel("Details"), "job 1", "link");
     await press(page, "Redrive");
     await confirm(page, "Redrive", "Skipped 1: a failure task may have undone");
+    await page.goto(`${home}#/queue?stream=TRIPS&tab=dead`);
+    await sees(page, "Dead letter 1");
+    assert.equal(await page.locator(".messages .facts").getByText("Attempts").count(), 0);
+    await press(page, "#1", "link");
     await jsm.streams.purge("TRIPS_HISTORY"); // dead letters outlive records
     await page.reload();
     await sees(events, "Done at try 51");

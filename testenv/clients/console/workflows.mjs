@@ -27,7 +27,7 @@ export async function workflows(t, browser) {
   await (await next()).ackAck();
   const [failing, running] = [await next(), await next()];
 
-  const graph = page.getByLabel("Workflow");
+  const graph = page.getByLabel("Dependencies");
   const node = (/** @type {string} */ id) => graph.locator(".box-row").filter({ has: page.getByText(id, { exact: true }) });
 
   await t.test("a waiting job leads to its batch and the graph", async () => {
@@ -62,7 +62,7 @@ export async function workflows(t, browser) {
     await page.keyboard.press("Enter");
     await sees(node("publish"), "not run");
     await inspectBoth(page, "batch-failed");
-    await press(page, "Redrive workflow");
+    await press(page, "Redrive dead jobs");
     await confirm(page, "Redrive", "Redrove 2 dead letters.");
     await sees(node("publish"), "waiting");
     assert.equal(await node("720p").count(), 1);
@@ -84,7 +84,7 @@ export async function workflows(t, browser) {
     assert.equal(await graph.locator(".box-row").count(), 6);
     await sees(node("last-frame"), "dead");
     await inspect(page, "batch-large");
-    await press(page, "Redrive workflow");
+    await press(page, "Redrive dead jobs");
     await confirm(page, "Redrive", "Redrove 1 dead letter.");
     await press(page, "Cancel batch");
     await confirm(page, "Cancel batch", "Cancelled the batch.");

@@ -97,6 +97,34 @@ func TestQueueList(t *testing.T) {
 	}
 }
 
+func TestJobsLeaveOutSchedulesAndOtherStreams(t *testing.T) {
+	t.Parallel()
+	consumer := func(jobs jsapi.JobCounts, filter string) []ingress.ConsumerReport {
+		info := jsapi.ConsumerInfo{Holdfast: &jobs, Config: &jsapi.ConsumerConfig{FilterSubject: filter}}
+		return []ingress.ConsumerReport{{ConsumerInfo: info}}
+	}
+	seven := jsapi.JobCounts{Ready: 2, Blocked: 1, Waiting: 1, Delayed: 1, Running: 1, Dead: 1}
+	for name, c := range map[string]struct {
+		consumers []ingress.ConsumerReport
+		want      uint64
+	}{
+		"one schedule":            {consumer(seven, ""), 7},
+		"the subject as a filter": {consumer(seven, "on.JOBS"), 7},
+		"a narrower filter":       {consumer(seven, "on.other"), 8},
+		"no consumer":             {nil, 8},
+		"leases of removed jobs":  {consumer(jsapi.JobCounts{Running: 9}, ""), 8},
+	} {
+		f := &fakeBackend{}
+		f.add("A", "JOBS", 8, map[string]string{"holdfast.jobs": "true"})
+		f.add("A", "A-RESULTS", 61, nil)
+		f.report.Streams[0].Consumers = c.consumers
+		list := ask[queueList](t, f, http.MethodGet, "queues?sort=jobs", "")
+		if list.Queues[0].Jobs != c.want || list.JobSum.Jobs != c.want || list.JobSum.Messages != 8 || list.Sum.Messages != 69 {
+			t.Errorf("%s: %+v, want %d jobs", name, list, c.want)
+		}
+	}
+}
+
 func TestGroupWithoutALeaderIsNotShownAsEmpty(t *testing.T) {
 	t.Parallel()
 	f := &fakeBackend{}

@@ -14,7 +14,7 @@
 //	GET  messages            a page of previews: account, stream, from, filter
 //	GET  job                 one job with its info, or null: account, stream, seq
 //	GET  jobs                a page of a queue's jobs: account, stream, from, state, job, key, tenant, filter, batch,
-//	                         after, text; the state may be "retrying"
+//	                         after, text, skip_schedules; the state may be "retrying"
 //	GET  matches             the sequences of all those jobs, in parts: the same, and to
 //	GET  records             a page of its history, newest first: the same, and within
 //	GET  letters             a page of its dead letters, newest first: the same, and letter, group, error

@@ -26,6 +26,7 @@ const (
 type sample struct {
 	Time      float64 `json:"time"` // Unix seconds
 	Messages  uint64  `json:"messages"`
+	Jobs      uint64  `json:"jobs"`
 	Age       float64 `json:"age"`
 	ReadyAge  float64 `json:"ready_age"`
 	Dead      uint64  `json:"dead"`
@@ -83,7 +84,7 @@ func (h *history) record(report *monitor.Report) {
 			return s.Time < now-historySpan.Seconds() || s.Time >= now
 		})
 		next[r.target] = append(kept, sample{
-			now, r.Messages, r.Age, r.ReadyAge, r.Dead, r.Published, r.Delivered, r.Consumers,
+			now, r.Messages, r.Jobs, r.Age, r.ReadyAge, r.Dead, r.Published, r.Delivered, r.Consumers,
 		})
 	}
 	h.series = next
@@ -107,7 +108,7 @@ func (h *history) sum(rows []row) []sample {
 			sums[s.Time] = sample{
 				Time: s.Time, Messages: t.Messages + s.Messages, Age: max(t.Age, s.Age), Dead: t.Dead + s.Dead,
 				Published: t.Published + s.Published, Delivered: t.Delivered + s.Delivered, Scope: t.Scope + 1,
-				ReadyAge: max(t.ReadyAge, s.ReadyAge),
+				ReadyAge: max(t.ReadyAge, s.ReadyAge), Jobs: t.Jobs + s.Jobs,
 			}
 		}
 	}

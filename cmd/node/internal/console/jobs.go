@@ -27,6 +27,8 @@ type job struct {
 	// Abridged is set if a list has read only the start of the record.
 	Abridged bool `json:"abridged,omitempty"`
 
+	// Workflow is set if the job has a journal. Its attempts then leave out the tries of its steps.
+	Workflow   bool   `json:"workflow,omitempty"`
 	Parent     uint64 `json:"parent,string,omitempty"`
 	FailureSeq uint64 `json:"failure_seq,string,omitempty"`
 	FailureOf  uint64 `json:"failure_of,string,omitempty"`
@@ -50,6 +52,7 @@ type unreadMessage struct {
 func newJobPreview(info *jsapi.JobInfo) preview {
 	j := &job{JobInfo: *info, Seq: info.Seq, Holder: info.Holder, DeadSeq: info.DeadSeq}
 	j.PayloadCut = len(info.Data) < info.Size
+	j.Workflow = info.Journal != nil
 	j.Parent, j.FailureSeq, j.FailureOf = info.Parent, info.FailureSeq, info.FailureOf
 	if jobclient.IsSuspended(info) {
 		j.Awaited = clip(jobclient.DescribeWaits(info.Waits...))
@@ -216,6 +219,9 @@ func (a *api) list(ctx context.Context, s *search) (found []jsapi.JobInfo, next 
 			return nil, 0, err
 		}
 		for i := range reply.Jobs {
+			if s.skipSchedules && reply.Jobs[i].State == jsapi.JobSchedule {
+				continue
+			}
 			if len(found) == pageMessages {
 				return found, reply.Jobs[i].Seq, nil
 			}

@@ -81,6 +81,8 @@ type death struct {
 	Job        string `json:"job"`
 	Consumer   string `json:"consumer"`
 	Deliveries string `json:"deliveries"`
+	// Workflow is set if the job has a journal.
+	Workflow bool `json:"workflow,omitempty"`
 	// ID, Key and Tenant are set only in the list of a queue's dead letters.
 	ID     string `json:"id,omitempty"`
 	Key    string `json:"key,omitempty"`
@@ -146,6 +148,7 @@ func newPreview(m *jsapi.StoredMsg) preview {
 		p.Dead = &death{
 			Reason: reason, Detail: header(jsapi.HdrDeadDetail), Job: header(jsapi.HdrDeadSequence),
 			Consumer: header(jsapi.HdrDeadConsumer), Deliveries: header(jsapi.HdrDeadDeliveries),
+			Workflow: header(jsapi.HdrDeadPrefix+"Journal") != "",
 		}
 	}
 	_, fields, _ := strings.Cut(string(m.Header), "\r\n")

@@ -26,6 +26,8 @@ const (
 type counts struct {
 	Messages uint64 `json:"messages"`
 	Bytes    uint64 `json:"bytes"`
+	// Jobs counts the messages of a job queue without its schedules. It is 0 for other streams.
+	Jobs uint64 `json:"jobs"`
 	// Age is that of the oldest message, and ReadyAge how long the oldest ready job has waited, in seconds.
 	Age      float64 `json:"age"`
 	ReadyAge float64 `json:"ready_age"`
@@ -48,6 +50,7 @@ func (c *counts) add(o *counts) {
 		ReadyAge: max(c.ReadyAge, o.ReadyAge), Blocked: c.Blocked + o.Blocked, Dependent: c.Dependent + o.Dependent,
 		Waiting: c.Waiting + o.Waiting, Delayed: c.Delayed + o.Delayed, Running: c.Running + o.Running,
 		Dead: c.Dead + o.Dead, Published: c.Published + o.Published, Delivered: c.Delivered + o.Delivered,
+		Jobs: c.Jobs + o.Jobs,
 	}
 }
 
@@ -90,8 +93,10 @@ type queueList struct {
 	// Sum and History cover all pages.
 	Sum     counts   `json:"sum"`
 	History []sample `json:"history,omitempty"`
-	// JobQueues counts the job queues of all pages.
-	JobQueues int `json:"job_queues"`
+	// JobQueues counts the job queues of all pages. JobSum and JobHistory cover only those.
+	JobQueues  int      `json:"job_queues"`
+	JobSum     counts   `json:"job_sum"`
+	JobHistory []sample `json:"job_history,omitempty"`
 	// Missing counts the streams whose leader did not report, and Problem says why.
 	Missing int    `json:"missing"`
 	Problem string `json:"problem,omitempty"`
@@ -112,12 +117,15 @@ func (a *api) queues(ctx context.Context, q url.Values) (any, error) {
 		list.Missing += len(report.Groups[i].Missing)
 	}
 	rows := matchingRows(report.Streams, strings.ToLower(strings.TrimSpace(q.Get("search"))), report.Now)
+	var jobQueues []row
 	for i := range rows {
 		list.Sum.add(&rows[i].counts)
 		if rows[i].Kind == jobQueueKind {
-			list.JobQueues++
+			list.JobSum.add(&rows[i].counts)
+			jobQueues = append(jobQueues, rows[i])
 		}
 	}
+	list.JobQueues = len(jobQueues)
 	slices.SortFunc(rows, func(a, b row) int {
 		if c := order(&a, &b); c != 0 {
 			return c
@@ -127,6 +135,7 @@ func (a *api) queues(ctx context.Context, q url.Values) (any, error) {
 	list.Queues, list.paging = pageOf(rows, offset)
 	if q.Get("history") != "" {
 		list.History = a.history.sum(rows)
+		list.JobHistory = a.history.sum(jobQueues)
 		for i := range list.Queues {
 			list.Queues[i].History = a.history.of(list.Queues[i].target)
 		}
@@ -139,6 +148,8 @@ func ordering(name string) (func(a, b *row) int, error) {
 	switch name {
 	case "", "name":
 		return func(_, _ *row) int { return 0 }, nil
+	case "jobs":
+		return func(a, b *row) int { return cmp.Compare(b.Jobs, a.Jobs) }, nil
 	case "depth":
 		return func(a, b *row) int { return cmp.Compare(b.Messages, a.Messages) }, nil
 	case "age":
@@ -150,7 +161,7 @@ func ordering(name string) (func(a, b *row) int, error) {
 	case "failed":
 		return func(a, b *row) int { return cmp.Compare(b.Failed, a.Failed) }, nil
 	}
-	return nil, fail(http.StatusBadRequest, "cannot sort by %.32q; give name, depth, age, ready_age, dead or failed", name)
+	return nil, fail(http.StatusBadRequest, "cannot sort by %.32q; give name, jobs, depth, age, ready_age, dead or failed", name)
 }
 
 // matchingRows lists the streams whose name, account or subjects contain search. Dead-letter and history streams
@@ -205,7 +216,35 @@ func newRow(s, letters *ingress.StreamReport, now time.Time) row {
 			}
 		}
 	}
+	if r.Kind == jobQueueKind {
+		r.Jobs = countJobs(s)
+	}
 	return r
+}
+
+// countJobs returns the number of jobs in a job queue. Consumers do not count schedules. If they may not cover all jobs,
+// it returns the number of messages, so that it never hides a job.
+func countJobs(s *ingress.StreamReport) uint64 {
+	var jobs uint64
+	coversAll := false
+	for i := range s.Consumers {
+		c := &s.Consumers[i]
+		n := c.Holdfast
+		if n == nil || c.Counting {
+			return s.State.Msgs
+		}
+		jobs += n.Ready + n.Blocked + n.Waiting + n.Delayed + n.Running + n.Dead
+		coversAll = coversAll || c.Config != nil && selectsAll(c.Config.Filters(), s.Config.Subjects)
+	}
+	if !coversAll {
+		return s.State.Msgs
+	}
+	return min(jobs, s.State.Msgs) // a removed job counts as running until its lease ends
+}
+
+// selectsAll reports whether a consumer has no filters, or has each subject of its stream as a filter.
+func selectsAll(filters, subjects []string) bool {
+	return len(filters) == 0 || !slices.ContainsFunc(subjects, func(s string) bool { return !slices.Contains(filters, s) })
 }
 
 func consumerCounts(c *ingress.ConsumerReport, now time.Time) counts {

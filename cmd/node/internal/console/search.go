@@ -31,6 +31,8 @@ type search struct {
 	group, errorText string
 	// text is a part of the payload or of an error. The server compares it.
 	text string
+	// skipSchedules leaves the schedules out of a list of jobs.
+	skipSchedules bool
 	// within is the greatest age of a record or dead letter.
 	within   time.Duration
 	deadline time.Time
@@ -50,6 +52,7 @@ func searchOf(q url.Values) (*search, error) {
 		tenant: q.Get("tenant"), filter: filter, group: q.Get("group"), text: q.Get("text"),
 		errorText: strings.ToLower(q.Get("error")), within: time.Duration(min(within, math.MaxUint32)) * time.Second,
 		batch: q.Get("batch"), after: q.Get("after"), letterSeq: letter, deadline: time.Now().Add(searchTime),
+		skipSchedules: q.Get("skip_schedules") != "",
 	}, cmp.Or(targetErr, fromErr, letterErr, withinErr, filterErr)
 }
 

@@ -139,7 +139,7 @@ export function finish(queue, seqs) {
   return confirm({
     title: `Finish ${subject(seqs, "job")}?`,
     body: [
-      h("p", {}, seqs.length === 1 ? "It ends" : "They end", " as done without running, and the workflow continues."),
+      h("p", {}, seqs.length === 1 ? "It ends" : "They end", " as done without running, and dependent jobs continue."),
       h("label", {}, "Result", result),
     ],
     verb: "Finish",
@@ -192,15 +192,17 @@ export const remove = (target, seqs, noun, note) =>
  * @param {string} account
  * @param {Store} store
  * @param {string} noun
+ * @param {boolean} [withSchedules] whether some of the messages are schedules
  */
-export function purge(account, { stream, messages, last_seq: seq }, noun) {
+export function purge(account, { stream, messages, last_seq: seq }, noun, withSchedules) {
+  const amount = (/** @type {number} */ n) => (withSchedules ? `${plural(n, "message")} (jobs and schedules)` : plural(n, noun));
   /** @type {HTMLInputElement} */
   const typed = h("input", {
     required: true, autocomplete: "off", autocapitalize: "off", spellcheck: "false",
     oninput: () => typed.setCustomValidity(typed.value.trim() === stream ? "" : "The name does not match."),
   });
   return confirm({
-    title: `Purge ${plural(messages, noun)}?`,
+    title: `Purge ${amount(messages)}?`,
     body: [
       h("p", {}, "Everything in ", strong(stream), ` up to sequence ${seq} is permanently removed`,
         noun === "job" ? ", including delayed jobs and schedules. No dead letters are made." : "."),
@@ -208,7 +210,7 @@ export function purge(account, { stream, messages, last_seq: seq }, noun) {
     ],
     verb: "Purge",
     destructive: true,
-    run: async () => `Purged ${plural((await post("purge", { account, stream, seq })).purged, noun)}.`,
+    run: async () => `Purged ${amount((await post("purge", { account, stream, seq })).purged)}.`,
   });
 }
 

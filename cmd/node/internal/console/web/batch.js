@@ -1,4 +1,4 @@
-// One batch: its progress, the workflow around it, and its jobs.
+// One batch: its progress, the graph around it, and its jobs.
 
 import { cancelBatch, redrive } from "./actions.js";
 import { get } from "./api.js";
@@ -78,7 +78,7 @@ function batchLists(params, refresh) {
  */
 function drawing(queue, flow) {
   const { boxes, cut } = boxesOf(flow);
-  return boxes.length > 0 && h("section", { class: "card", "aria-label": "Workflow" }, h("h2", {}, "Workflow"),
+  return boxes.length > 0 && h("section", { class: "card", "aria-label": "Dependencies" }, h("h2", {}, "Dependencies"),
     h("div", { class: "graph", tabindex: "0" }, graph(queue, flow.batches, boxes)),
     (cut || flow.partial) && h("p", { class: "padded muted small" },
       "This shows the nearest batches, with the first jobs of each and its first dead ones. A batch's counts and its own page cover all of its jobs."));
@@ -108,7 +108,7 @@ export function batchView({ params, signal }) {
     const letters = flow.jobs.flatMap((job) => job.dead_seq ?? []).sort((x, y) => Number(x) - Number(y));
     const resumable = !flow.more_dead && letters.length > 0 && queue.letters?.may_delete && !flow.batches.some((o) => o.cancelled) &&
       flow.batches.some((o) => o.failed > 0);
-    const note = h("p", {}, "These are the dead jobs of this workflow. Jobs that are done do not run again.");
+    const note = h("p", {}, "These are the dead jobs of this batch and of the batches connected to it. Jobs that are done do not run again.");
     patch(content,
       h("div", { class: `card verdict line ${tone}` },
         h("div", {}, h("h2", {}, title),
@@ -116,7 +116,7 @@ export function batchView({ params, signal }) {
         h("div", { class: "buttons" },
           !resumable && b.failed > 0 && !b.cancelled && queue.letters &&
             h("a", { href: address("queue", target, { tab: "dead", tenant }) }, "Dead letters"),
-          resumable && actionButton("Redrive workflow", () => redrive(target, letters, note).then(refresh)),
+          resumable && actionButton("Redrive dead jobs", () => redrive(target, letters, note).then(refresh)),
           b.pending > 0 && !b.cancelled && queue.store.may_delete && actionButton("Cancel batch", () => cancelBatch(target, b).then(refresh))),
         progress(b)),
       drawing(target, flow));

@@ -19,7 +19,8 @@ const countAxis = { value: compact, tick: compact, steps: wholeSteps };
 
 /** @type {Spec[]} */
 export const liveCharts = [
-  { title: "Depth", lines: [{ field: "messages", color: "accent" }], value: integer, tick: compact, steps: wholeSteps },
+  { title: "Depth", lines: [{ field: "jobs", color: "accent" }], jobs: true, value: integer, tick: compact, steps: wholeSteps },
+  { title: "Stored messages", lines: [{ field: "messages", color: "accent" }], jobs: false, value: integer, tick: compact, steps: wholeSteps },
   { title: "Oldest ready job", lines: [{ field: "ready_age", color: "warn" }], jobs: true, ...timeAxis },
   { title: "Oldest message", lines: [{ field: "age", color: "warn" }], jobs: false, ...timeAxis },
   {
@@ -43,7 +44,7 @@ export const dayCharts = [
   {
     title: "Failures",
     lines: [
-      { field: "failed", color: "warn", label: "failed" }, { field: "dead", color: "bad", label: "dead" },
+      { field: "failed", color: "warn", label: "failed attempts" }, { field: "dead", color: "bad", label: "dead" },
       { field: "rejected", color: "muted", label: "rejected" },
     ],
     summary: "total",
@@ -203,9 +204,10 @@ export function charts(specs, signal) {
 /**
  * The recent depth of a queue, small enough for a table row.
  * @param {Sample[]} samples
+ * @param {"jobs" | "messages"} field
  */
-export function sparkline(samples) {
-  const depths = samples.slice(-30).map((s) => s.messages);
+export function sparkline(samples, field) {
+  const depths = samples.slice(-30).map((s) => s[field]);
   const top = Math.max(...depths, 1);
   const points = depths.map((n, i) => `${(i * 60) / Math.max(depths.length - 1, 1)},${17 - (16 * n) / top}`).join(" ");
   return svg("svg", { class: "sparkline", "aria-hidden": "true" }, svg("polyline", { points }));

@@ -94,8 +94,22 @@ export function situation(queue, job) {
   return [holds.get(job.held_by ?? "") ?? job.held_by];
 }
 
-/** @param {Job} job */
-export const attempts = (job) => (job.max_attempts ? `${job.attempts} of ${job.max_attempts}` : String(job.attempts));
+/**
+ * A job's attempts. A workflow's steps have their own tries, and its attempts restart with each saved value, so they are
+ * left out unless it has failed outside a step.
+ * @param {Job} job
+ */
+export function attempts(job) {
+  const used = job.max_attempts ? `${job.attempts} of ${job.max_attempts}` : String(job.attempts);
+  if (!job.workflow) return used;
+  return job.attempts > 1 && `${used} since its last saved value`;
+}
+
+/**
+ * Names the job of a dead letter, whose own sequence is another one.
+ * @param {Preview} m
+ */
+export const letterNote = ({ dead }) => dead?.job && h("p", {}, "This is the dead letter of job ", name(dead.job), ".");
 
 /**
  * A key or a tenant, as a link to the other jobs that have it.
@@ -142,15 +156,18 @@ async function download(target, seq) {
   }
 }
 
-/**
- * The headers and the payload of a message.
- * @param {Target} target its stream
- * @param {Preview} m
- */
-export const contents = (target, m) => [
+/** @param {Preview} m */
+export const headerList = (m) => [
   m.headers.length > 0 &&
     h("dl", { class: "headers" }, ...m.headers.flatMap(([key, value]) => [h("dt", {}, name(key)), h("dd", {}, name(value))])),
   m.more_headers > 0 && h("p", { class: "muted" }, `Not shown: ${plural(m.more_headers, "more header")}`),
+];
+
+/**
+ * @param {Target} target the message's stream
+ * @param {Preview} m
+ */
+export const payloadView = (target, m) => [
   m.size > 0 && dump(m),
   m.size > 0 && h("div", { class: "line muted" }, extent(m), !m.job?.ended && button("Download", () => download(target, m.seq))),
 ];

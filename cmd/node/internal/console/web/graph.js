@@ -1,4 +1,4 @@
-// Draws a workflow. Jobs that are in the same batches and wait for the same batches share a box.
+// Draws connected batches. Jobs that are in the same batches and wait for the same batches share a box.
 
 import { batchLink, jobLink, stateBadge } from "./describe.js";
 import { h, svg } from "./dom.js";

@@ -36,7 +36,7 @@ function append(samples, point) {
  * @param {Counts & { history?: Point[] }} counts with a history, which replaces the earlier samples
  * @param {number} scope how many queues or consumers the counts add up; a change in it is no traffic
  */
-export function record(id, now, { history, messages, age, ready_age, dead, published, delivered }, scope) {
+export function record(id, now, { history, messages, jobs, age, ready_age, dead, published, delivered }, scope) {
   const time = Date.parse(now) / 1000;
   for (const [key, samples] of series) {
     if (samples[samples.length - 1].time < time - span) series.delete(key);
@@ -45,7 +45,7 @@ export function record(id, now, { history, messages, age, ready_age, dead, publi
   const recent = (point) => point.time >= time - span && point.time < time;
   const samples = history ? [] : (series.get(JSON.stringify(id)) ?? []).filter(recent);
   for (const point of history?.filter(recent) ?? []) append(samples, point);
-  append(samples, { time, scope, messages, age, ready_age, dead, published, delivered });
+  append(samples, { time, scope, messages, jobs, age, ready_age, dead, published, delivered });
   series.set(JSON.stringify(id), samples);
   return samples;
 }

@@ -3,7 +3,7 @@
 import { cancel, finish, mayFinish, mayRun, redrive, runNow } from "./actions.js";
 import { runAgain } from "./add.js";
 import { access, get } from "./api.js";
-import { attempts, batchLinks, contents, dump, extent, failure, jobLink, related, situation, tones } from "./describe.js";
+import { attempts, batchLinks, dump, extent, failure, headerList, jobLink, letterNote, payloadView, related, situation, tones } from "./describe.js";
 import { h, patch } from "./dom.js";
 import { capital, plural, sentence } from "./format.js";
 import { forget, journalPager, journalSteps, pendingSteps } from "./journal.js";
@@ -114,6 +114,10 @@ function timeline(job, journal) {
 const stepCard = (title, steps) =>
   steps.length > 0 && h("section", { class: "card", "aria-label": title, "data-key": title }, h("h2", {}, title), stepList(steps));
 
+/** @type {(title: string, content: Child[]) => HTMLElement} */
+const textCard = (title, content) =>
+  h("section", { class: "card", "aria-label": title, "data-key": title }, h("h2", {}, title), h("div", { class: "padded" }, ...content));
+
 /** @param {(Step | false | "" | undefined)[]} steps */
 function stepList(steps) {
   return h("ol", { class: "timeline" }, ...steps.map((step) => step &&
@@ -122,6 +126,14 @@ function stepList(steps) {
         step.time && h("span", { class: "muted small" }, new Date(step.time).toLocaleString(), " · ", moment(step.time))),
       ...(step.body ?? []))));
 }
+
+/**
+ * The tries of the steps that are being retried or have failed, in the current page of the timeline.
+ * @param {Job} job
+ */
+const stepTries = (job) => (job.timeline?.events ?? [])
+  .filter(({ kind, state }) => kind === "step" && (state === "retrying" || state === "failed"))
+  .map((step) => `${step.name}: ${step.tries} failed`).join(", ");
 
 /**
  * @param {Target} queue
@@ -135,7 +147,8 @@ function details(queue, subject, job) {
     Batches: batchLinks(queue, job, job.batches), "Runs after": batchLinks(queue, job, job.after),
     "On failure": job.after && (job.on_failure ?? "die"), "Latest wait": batchLinks(queue, job, job.steps),
     Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target, "Skipped firings": schedule && skippedFirings(job),
-    Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && attempts(job), Consumer: job.consumer,
+    Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && attempts(job), "Step tries": stepTries(job),
+    Consumer: job.consumer,
     Version: job.version !== undefined && String(job.version), "Error fields": job.error_fields,
     Backoff: job.backoff, Trace: job.traceparent, Parent: job.parent && jobLink(queue, job.parent),
     "Failure task": job.failure_seq && jobLink(queue, job.failure_seq), "Failure of": job.failure_of && jobLink(queue, job.failure_of),
@@ -157,7 +170,7 @@ function fromLetter(letter, journal) {
   const published = letter.headers.find(([header]) => header === "Holdfast-Dead-Published")?.[1] ?? letter.time;
   return {
     seq, id, key, tenant, consumer, published, state: "dead", priority: -1, ended: letter.time, attempts: Number(deliveries),
-    errors: [{ time: letter.time, reason, text }], timeline: journal,
+    errors: [{ time: letter.time, reason, text }], timeline: journal, workflow: letter.dead.workflow,
     failure_seq: letter.headers.find(([header]) => header === "Holdfast-Dead-Failure")?.[1],
   };
 }
@@ -219,9 +232,11 @@ export function jobView({ params, signal }) {
           mayRun(job) && action("Run now", () => runNow(target, [seq])),
           queue.records && mayFinish(job) && action("Finish", () => finish(target, [seq])),
           job.timeline && mayFinish(job) && action("Forget a step", () => forget(target, seq)),
-          letter && queue.letters?.may_delete && action("Redrive", () => redrive(target, [letter.seq], undefined, job.timeline && seq)),
+          letter && queue.letters?.may_delete && action("Redrive", () => redrive(target, [letter.seq], letterNote(letter), job.timeline && seq)),
           job.ended && !letter && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
           !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => cancel(target, [seq], noun)))),
+      !access.hidesPayloads && message.size > 0 &&
+        textCard("Arguments", payloadView({ ...target, stream: (letter && queue.letters?.stream) ?? target.stream }, message)),
       h("div", { class: "columns" },
         h("section", { class: "card", "aria-label": "Timeline" }, h("h2", {}, "Timeline"),
           job.timeline && journalPager(job.timeline, (from) => (setParams(params, { from }), refresh())),
@@ -230,9 +245,7 @@ export function jobView({ params, signal }) {
           stepCard("Waits and messages", [...pendingSteps(target, job, refresh), ...(job.timeline ? savedSteps(job, "signal") : [])]),
           h("section", { class: "card", "aria-label": "Details" }, h("h2", {}, "Details"), details(target, message.subject, job)),
           job.timeline && stepCard("Latest errors", errorSteps(job)))),
-      !access.hidesPayloads && (message.size > 0 || message.headers.length > 0) &&
-        h("section", { class: "card" }, h("h2", {}, message.headers.length > 0 ? "Headers and payload" : "Payload"),
-          h("div", { class: "padded" }, ...contents({ ...target, stream: (letter && queue.letters?.stream) ?? target.stream }, message))));
+      !access.hidesPayloads && message.headers.length > 0 && textCard("Headers", headerList(message)));
   }
   const refresh = poll(signal, load, show, (error) => patch(problem, notice("bad", sentence(error))));
   return [

@@ -1,6 +1,7 @@
 // A paged list with actions on a selection. Its rows change only on request, so that they can be read.
 
 import { access, get, retrying } from "./api.js";
+import { letterNote } from "./describe.js";
 import { toast } from "./dialog.js";
 import { h, patch } from "./dom.js";
 import { integer, sentence } from "./format.js";
@@ -23,6 +24,7 @@ import { button, empty, notice, steps } from "./widgets.js";
  * @typedef {object} Source
  * @property {"messages" | "jobs" | "records" | "letters"} route
  * @property {Record<string, string>} query the search
+ * @property {Record<string, string>} [options] parameters of the route that are not part of the search
  * @property {string} noun
  * @property {Layout} layout
  * @property {(queue: QueueDetail) => Store} store
@@ -84,7 +86,7 @@ export function pagedList(queue, source, refreshQueue) {
       m,
       box: possible.length > 0 && checkbox(`Select ${what}`, [m]),
       buttons: [...scheduleButtons(queue, m.job, after),
-        ...possible.map((o) => button(o.verb, () => after(o.run([m.seq])), { "aria-label": `${o.verb} ${what}` }))],
+        ...possible.map((o) => button(o.verb, () => after(o.run([m.seq], letterNote(m))), { "aria-label": `${o.verb} ${what}` }))],
     };
   }
 
@@ -134,7 +136,7 @@ export function pagedList(queue, source, refreshQueue) {
   /** @param {string} from */
   function fetchPage(from) {
     const request = latest;
-    return retrying(() => get(source.route, { account: queue.account, stream: queue.stream, ...source.query, from }),
+    return retrying(() => get(source.route, { account: queue.account, stream: queue.stream, ...source.query, ...source.options, from }),
       () => searching && request === latest && element.isConnected);
   }
 

@@ -1,7 +1,7 @@
 // The rows of the lists: messages, jobs, records and dead letters, and the table of schedules.
 
 import { access } from "./api.js";
-import { attempts, batchLinks, contents, failure, jobLink, related, situation, snippet, stateBadge } from "./describe.js";
+import { attempts, batchLinks, failure, headerList, jobLink, payloadView, related, situation, snippet, stateBadge } from "./describe.js";
 import { h } from "./dom.js";
 import { plural } from "./format.js";
 import { isJobQueue } from "./queues.js";
@@ -30,14 +30,14 @@ const fact = (label, value) => value && h("span", {}, `${label} `, h("span", { c
  * @param {QueueDetail} queue
  * @param {Preview} m
  */
-function facts(queue, { job, dead, time }) {
+function facts(queue, { seq, job, dead, time }) {
   const named = job ?? dead ?? {};
   const id = job ? (job.id ?? job.msg_id) : dead?.id;
   const result = job?.result && !job.result.binary ? short(job.result.text) : "";
   return [
     job ? h("span", {}, ...situation(queue, job)) : h("span", {}, dead ? "Died " : "Stored ", moment(time)),
-    dead?.job && h("span", {}, isJobQueue(queue) ? jobLink(queue, dead.job, `Job ${dead.job}`) : name(`Job ${dead.job}`),
-      `, after ${plural(Number(dead.deliveries), "attempt")} on `, name(dead.consumer)),
+    dead?.job && (isJobQueue(queue) ? fact("Dead letter", seq) : fact("Job", name(dead.job))),
+    dead && !dead.workflow && fact("Attempts", name(dead.deliveries)), dead && fact("Consumer", name(dead.consumer)),
     fact("ID", id && name(id)), fact("Tenant", related(queue, "tenant", named)), fact("Key", related(queue, "key", named)),
     job?.abridged && jobLink(queue, job.seq, "Open this large record"),
     job && fact("Batch", batchLinks(queue, job, job.batches)),
@@ -54,10 +54,12 @@ function facts(queue, { job, dead, time }) {
 function item(queue, target, { m, box, buttons }) {
   const ignored = isJobQueue(queue) || queue.kind === "dead letters" ? [] : jobHeaders(m);
   const error = m.dead ?? (m.job?.state !== "done" && m.job?.errors?.at(-1));
+  // A job has the same number in every list of its queue.
+  const jobSeq = m.job ? m.seq : isJobQueue(queue) && m.dead?.job;
   return h("li", { "data-key": m.seq },
     h("div", { class: "line" },
       h("div", { class: "inline" }, box,
-        m.job ? jobLink(queue, m.seq, `#${m.seq}`) : h("span", { class: "muted" }, `#${m.seq}`), h("strong", {}, name(m.job?.name ?? m.subject)),
+        jobSeq ? jobLink(queue, jobSeq, `#${jobSeq}`) : h("span", { class: "muted" }, `#${m.seq}`), h("strong", {}, name(m.job?.name ?? m.subject)),
         m.job ? stateBadge(m.job.state) : m.schedule && stateBadge("schedule"),
         ignored.length > 0 && badge(`${ignored.join(", ")} ignored: not a job queue`, "warn")),
       h("div", { class: "buttons" }, ...buttons)),
@@ -65,7 +67,7 @@ function item(queue, target, { m, box, buttons }) {
       h("span", { class: "muted" }, m.job?.started && m.job.state !== "dead" && "Earlier attempt · ", failure(error.reason, m.error))),
     h("p", { class: "facts" }, ...facts(queue, m)),
     !access.hidesPayloads && (m.size > 0 || m.headers.length > 0) &&
-      h("details", {}, h("summary", {}, name(m.size === 0 ? "No payload" : snippet(m))), ...contents(target, m)));
+      h("details", {}, h("summary", {}, name(m.size === 0 ? "No payload" : snippet(m))), ...payloadView(target, m), ...headerList(m)));
 }
 
 /** @type {Layout} */

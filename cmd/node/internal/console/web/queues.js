@@ -3,7 +3,7 @@
 import { get } from "./api.js";
 import { sparkline } from "./charts.js";
 import { h, patch } from "./dom.js";
-import { compact, duration, plural, rate, sentence } from "./format.js";
+import { compact, duration, integer, plural, rate, sentence } from "./format.js";
 import { record, withHistory } from "./history.js";
 import { periodCharts } from "./periods.js";
 import { poll } from "./poll.js";
@@ -15,8 +15,8 @@ import { address, badge, count, empty, name, notice, pager, setParams, table } f
 const searchDelay = 200;
 
 const orders = {
-  name: "Sort by name", depth: "Deepest first", ready_age: "Longest wait", age: "Oldest first", dead: "Most dead first",
-  failed: "Most failures first",
+  name: "Sort by name", jobs: "Deepest first", depth: "Most stored first", ready_age: "Longest wait", age: "Oldest first",
+  dead: "Most dead first", failed: "Most failures first",
 };
 const columns = ["Queue", "Depth", "Ready", "Blocked", "Waiting", "Delayed", "Running", "Dead", "Done (1h)", "Oldest ready", "In", "Out"];
 
@@ -50,8 +50,10 @@ export const tags = (queue) => [
   queue.paused > 0 && badge(queue.paused === queue.consumers ? "paused" : "partly paused", "warn"),
   queue.warnings && badge(plural(queue.warnings.length, "warning"), "warn"),
   queue.no_worker && mark(queue, "no worker", "bad", "workers", "Jobs are ready, and no worker asks for them"),
-  queue.failed > 0 && mark(queue, `${compact(queue.failed)} failed`, "warn", "tasks", "Failed attempts in the last hour"),
-  queue.rejected > 0 && mark(queue, `${compact(queue.rejected)} rejected`, "warn", "tasks", "Rejected publishes in the last hour"),
+  queue.failed > 0 && mark(queue, `${compact(queue.failed)} failed attempt${queue.failed === 1 ? "" : "s"}`, "warn", "tasks",
+    "In the last hour, with the failed tries of steps. A job can fail several times."),
+  queue.rejected > 0 && mark(queue, `${compact(queue.rejected)} rejected publish${queue.rejected === 1 ? "" : "es"}`, "warn", "tasks",
+    "In the last hour"),
 ];
 
 /**
@@ -71,7 +73,9 @@ function row(queue, now) {
     key: href,
     cells: [
       h("div", { class: "inline" }, h("a", { href }, name(stream)), ...tags(queue)),
-      h("span", { class: "depth" }, sparkline(samples), count(queue.messages)),
+      isJobQueue(queue)
+        ? h("span", { class: "depth" }, sparkline(samples, "jobs"), count(queue.jobs))
+        : h("span", { class: "depth" }, sparkline(samples, "messages"), h("span", { class: "muted" }, `${integer(queue.messages)} stored`)),
       ...Object.entries(byState(queue)).map(([state, n]) => link(n, state, { state })),
       link(queue.dead, "dead", { tab: "dead" }, "bad"),
       isJobQueue(queue)
@@ -91,6 +95,12 @@ function nothing(list, search) {
   if (list.problem) return empty("No queues to show", "They return when the cluster does.");
   if (search) return empty("No queue matches", "The search covers names, subjects and accounts.");
   return empty("No queues yet", "Create one, and it appears here:", h("code", {}, "holdfast queue add EMAILS --subjects 'emails.>'"));
+}
+
+/** @param {QueueList} list */
+function totals({ total, job_queues: queues }) {
+  if (total === queues) return plural(queues, "queue");
+  return queues === 0 ? plural(total, "stream") : `${plural(queues, "queue")} and ${plural(total - queues, "other stream")}`;
 }
 
 /** @param {Visit} visit */
@@ -127,11 +137,14 @@ export function queuesView({ params, signal }) {
   const content = h("div", {}, empty("Loading…"));
   /** @param {QueueList} list */
   function show(list) {
-    patch(total, !list.problem && `${plural(list.total, "queue")}${query.search ? " found" : ""}`);
+    patch(total, !list.problem && `${totals(list)}${query.search ? " found" : ""}`);
     patch(problem, list.problem && notice("bad", `Not shown: ${plural(list.missing, "stream")}. ${sentence(list.problem)}`));
     sums.element.hidden = Boolean(list.problem); // the sums are incomplete
     if (!list.problem) {
-      sums.show(record([query.search], list.now, { ...list.sum, history: list.history }, list.total), list.job_queues > 0);
+      // Other streams, such as that of Celery's results, would distort the depth and the rates of the job queues.
+      const jobs = list.job_queues > 0;
+      const sum = jobs ? { ...list.job_sum, history: list.job_history } : { ...list.sum, history: list.history };
+      sums.show(record([query.search], list.now, sum, list.job_queues || list.total), jobs);
     }
     patch(content,
       list.total === 0 ? nothing(list, query.search) : table("Queues", columns, list.queues.map((q) => row(q, list.now))),

@@ -65,13 +65,13 @@ export function storedSource(queue, query) {
       { verb: "Cancel", applies: (m) => mayDelete && Boolean(m.job && !m.job.ended), run: (seqs) => cancel(target, seqs, noun) },
       { verb: "Delete", applies: (m) => mayDelete && !m.job, run: (seqs) => remove(target, seqs, noun) },
     ],
-    buttons: ({ store }, after, listed) => [
+    buttons: ({ store, jobs }, after, listed) => [
       ...(noun === "job" && listed > 0 && narrowed ? [
         ["retrying", "delayed"].includes(query.state) && actionButton("Run all now", () => after(changeAll("run", target, query))),
         mayDelete && actionButton("Cancel all", () => after(changeAll("cancel", target, query)), { class: "danger" }),
       ] : []),
       store.may_purge && store.messages > 0 && !Object.values(query).some(Boolean) &&
-        actionButton("Purge all", () => after(purge(queue.account, store, noun)), { class: "danger" }),
+        actionButton("Purge all", () => after(purge(queue.account, store, noun, noun === "job" && store.messages > jobs)), { class: "danger" }),
     ],
   };
 }
@@ -173,7 +173,8 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     }
     if (tab === "history") return [list(recordSource(queue, query))];
     if (tab === "dead") return [letterPanel(queue, query, refreshQueue, go)];
-    return [list(storedSource(queue, tab === "schedules" ? { ...query, state: "schedule" } : query))];
+    if (tab === "schedules") return [list(storedSource(queue, { ...query, state: "schedule" }))];
+    return [list({ ...storedSource(queue, query), options: { skip_schedules: "1" } })];
   }
 
   /** @type {(text: string, pressed: boolean, change: Query, n?: number, alarming?: boolean) => HTMLElement} */
@@ -184,7 +185,7 @@ export function tabbedLists({ session, params, signal }, refreshQueue) {
     const [current, jobs] = [currentTab(), isJobQueue(queue)];
     /** @type {(tab: string, text: string, n?: number) => HTMLElement} */
     const tab = (tab, text, n) => counted(text, tab === current, { tab, job: "", state: "", group: "" }, n, tab === "dead");
-    patch(tabs, jobs ? tab("stored", "Jobs", queue.messages) : tab("messages", "Messages", queue.messages),
+    patch(tabs, jobs ? tab("stored", "Jobs", queue.jobs) : tab("messages", "Messages", queue.messages),
       jobs && tab("tasks", "Tasks"), jobs && tab("workers", "Workers"),
       jobs && tab("schedules", "Schedules"), jobs && tab("history", "History", queue.records?.messages),
       queue.letters && tab("dead", "Dead letters", queue.letters.messages));

@@ -28,7 +28,7 @@ const row = (title, t) => ({
 function marks({ done, failed, slower, earlier_run: earlier }) {
   const share = (100 * failed) / (done + failed);
   return [
-    failed > 0 && badge(`${share < 1 ? "<1" : Math.floor(share)}% fail`, "bad"),
+    failed > 0 && badge(`${share < 1 ? "<1" : Math.floor(share)}% of attempts fail`, "bad"),
     slower && earlier && badge(`slower: p95 was ${elapsed(earlier.p95 / 1e9)}`, "warn"),
   ];
 }

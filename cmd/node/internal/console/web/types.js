@@ -21,14 +21,14 @@
 /**
  * @typedef {{ account: string, stream: string }} Target
  * @typedef {{ offset: number, limit: number, total: number }} Paging
- * @typedef {{ messages: number, bytes: number, age: number, ready_age: number, waiting: number, blocked: number,
+ * @typedef {{ messages: number, jobs: number, bytes: number, age: number, ready_age: number, waiting: number, blocked: number,
  *   dependent: number, delayed: number, running: number, dead: number, published: number, delivered: number }} Counts
- * @typedef {{ time: number, scope: number, messages: number, age: number, ready_age: number, dead: number, published: number,
- *   delivered: number }} Point a sample
+ * @typedef {{ time: number, scope: number, messages: number, jobs: number, age: number, ready_age: number, dead: number,
+ *   published: number, delivered: number }} Point a sample
  * @typedef {Target & Counts & { kind: string, consumers: number, paused: number, no_worker: boolean, done: number,
  *   failed: number, rejected: number, warnings?: string[], history?: Point[] }} Row
  * @typedef {Paging & { now: string, queues: Row[], sum: Counts, history?: Point[], missing: number,
- *   job_queues: number, problem?: string }} QueueList
+ *   job_queues: number, job_sum: Counts, job_history?: Point[], problem?: string }} QueueList
  * @typedef {{ stream: string, messages: number, bytes: number, first_seq: string, last_seq: string,
  *   may_delete: boolean, may_purge: boolean }} Store
  * @typedef {Counts & { name: string, filters?: string[], counting: boolean, redelivered: number, pulls: number,
@@ -54,7 +54,7 @@
 
 /**
  * @typedef {{ reason: string, detail: string, job: string, consumer: string, deliveries: string, id?: string, key?: string,
- *   tenant?: string }} Death
+ *   tenant?: string, workflow?: boolean }} Death
  * @typedef {{ text: string, binary: boolean, shown: number, size: number }} Content
  * @typedef {"ready" | "running" | "delayed" | "blocked" | "waiting" | "schedule" | "done" | "dead" | "cancelled"} State
  * @typedef {{ time: string, reason: string, text?: string }} Failure
@@ -68,10 +68,10 @@
  *   redriven_from?: string[], payload_cut?: boolean, parent?: string, failure_seq?: string, failure_of?: string,
  *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
  *   version?: number, put_off?: string, error_fields?: string, unread_messages?: { topic: string, time: string, value: Content }[],
- *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean }} Job
+ *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean, workflow?: boolean }} Job
  * @typedef {{ name: string, text: string, signals?: string[], topics?: string[], batch?: string, until?: number,
  *   retry?: boolean }} Wait
- * @typedef {{ time: string, kind: string, name?: string, state?: string, status: string, took_ms?: number, signal?: string,
+ * @typedef {{ time: string, kind: string, name?: string, state?: string, status: string, tries?: number, took_ms?: number, signal?: string,
  *   topic?: string, batch?: string, value?: Content, error?: string }} JournalEvent
  * @typedef {{ first: number, last: number, entries: number, limit: number, omitted?: number, events: JournalEvent[] }} Timeline
  * @typedef {{ kind: "step" | "signal" | "checkpoint", name?: string, status?: string, open?: boolean, value?: Content }} Saved
