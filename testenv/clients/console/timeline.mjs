@@ -88,5 +88,18 @@ export async function timeline(t, browser) {
     await page.goto(`${home}#/job?stream=TRIPS&seq=3`);
     await sees(events, "Forget flight");
   });
+
+  await t.test("a Celery retry counts the failure that it has inherited", async () => {
+    await addQueue("CELERY", "--max-deliver", "5", "--ack-wait", "1h");
+    const publish = () => js.publish("celery.add", "{}", options({ "X-Holdfast-Alias": "task-1" }));
+    await publish();
+    const first = await nc.request("$JS.API.CONSUMER.MSG.NEXT.CELERY.workers", '{"batch":1}', { noMux: true, timeout: 30_000 });
+    await publish();
+    await nc.request(first.reply ?? "", "+ACK no stock", options({ "X-Holdfast-Outcome": "replaced" }));
+    await page.goto(`${home}#/job?stream=CELERY&seq=1`);
+    await sees(page.getByLabel("Details"), /^1 of 5$/);
+    await page.goto(`${home}#/job?stream=CELERY&seq=2`);
+    await sees(page.getByLabel("Details"), "0 of 5, after at least 1 earlier failure");
+  });
   await close();
 }

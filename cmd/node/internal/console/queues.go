@@ -161,7 +161,8 @@ func ordering(name string) (func(a, b *row) int, error) {
 	case "failed":
 		return func(a, b *row) int { return cmp.Compare(b.Failed, a.Failed) }, nil
 	}
-	return nil, fail(http.StatusBadRequest, "cannot sort by %.32q; give name, jobs, depth, age, ready_age, dead or failed", name)
+	return nil, fail(http.StatusBadRequest,
+		"cannot sort by %.32q; give name, jobs, depth, age, ready_age, dead or failed", name)
 }
 
 // matchingRows lists the streams whose name, account or subjects contain search. Dead-letter and history streams

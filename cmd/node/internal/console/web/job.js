@@ -30,14 +30,31 @@ function errorBody(reason, text = "") {
 }
 
 /**
+ * Compares a job's attempts with its errors. unlisted is negative if it has errors from before its attempts, such as those
+ * that a Celery retry inherits.
+ * @param {Job} job
+ */
+function attemptErrors(job) {
+  const errors = (job.errors ?? []).filter(({ reason }) => reason !== "dependency");
+  // The last attempt of a dead job has failed. That of any other job with a start has not.
+  const open = job.state !== "dead" && job.started !== undefined;
+  return { errors, open, unlisted: job.attempts - errors.length - Number(open) };
+}
+
+/** @param {Job} job */
+function allAttempts(job) {
+  const { errors, unlisted } = attemptErrors(job);
+  // The last error of a cancelled job may be that of its last attempt.
+  const earlier = job.state === "cancelled" ? errors.length - job.attempts : -unlisted;
+  return job.workflow || earlier <= 0 ? attempts(job) : `${attempts(job)}, after at least ${plural(earlier, "earlier failure")}`;
+}
+
+/**
  * @param {Job} job
  * @returns {Step[]}
  */
 function attemptSteps(job) {
-  const errors = (job.errors ?? []).filter(({ reason }) => reason !== "dependency");
-  // The last attempt of a dead job has failed. That of any other job with a start has not.
-  const open = job.state !== "dead" && job.started !== undefined;
-  const unlisted = job.attempts - errors.length - Number(open);
+  const { errors, open, unlisted } = attemptErrors(job);
   const label = (/** @type {number} */ n) => (unlisted < 0 ? "An attempt" : `Attempt ${n}`);
   /** @type {Step[]} */
   const steps = errors.map(({ time, reason, text }, i) => ({
@@ -147,7 +164,7 @@ function details(queue, subject, job) {
     Batches: batchLinks(queue, job, job.batches), "Runs after": batchLinks(queue, job, job.after),
     "On failure": job.after && (job.on_failure ?? "die"), "Latest wait": batchLinks(queue, job, job.steps),
     Pattern: job.pattern, Zone: schedule && (job.time_zone ?? "UTC"), Target: job.target, "Skipped firings": schedule && skippedFirings(job),
-    Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && attempts(job), "Step tries": stepTries(job),
+    Priority: job.priority >= 0 && String(job.priority), Attempts: !schedule && allAttempts(job), "Step tries": stepTries(job),
     Consumer: job.consumer,
     Version: job.version !== undefined && String(job.version), "Error fields": job.error_fields,
     Backoff: job.backoff, Trace: job.traceparent, Parent: job.parent && jobLink(queue, job.parent),

@@ -3,7 +3,6 @@
 import { access } from "./api.js";
 import { attempts, batchLinks, failure, headerList, jobLink, payloadView, related, situation, snippet, stateBadge } from "./describe.js";
 import { h } from "./dom.js";
-import { plural } from "./format.js";
 import { isJobQueue } from "./queues.js";
 import { skippedFirings } from "./schedules.js";
 import { badge, moment, name, table } from "./widgets.js";

@@ -32,7 +32,7 @@ export function periodCharts(params, signal, selection) {
   function showDay({ slots, step, omitted }) {
     const task = params.get("task") ?? "";
     day.show(slots, true);
-    patch(note, h("p", { class: "muted small" }, `Each point covers ${duration(step)}. `,
+    patch(note, h("p", { class: "muted small" }, `Each point covers ${duration(step)}, and has the depth at its end. `,
       !selection().stream && "Times are those of the slowest queue. ", omitted > 0 && `Not included: ${plural(omitted, "job queue")}. `,
       task && h("span", {}, "Only the task ", h("strong", {}, name(task)), ", except for depth and rejected publishes. ",
         button("Show all tasks", () => go({ task: "" }), { class: "link" }))));

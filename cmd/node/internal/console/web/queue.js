@@ -78,7 +78,7 @@ export function queueView({ session, params, signal }) {
     figures.show(record([queue.account, queue.stream], queue.now, queue, queue.consumers), isJobQueue(queue));
     patch(consumers,
       queue.total === 0
-        ? empty("No consumers", "Messages wait here until one is created.")
+        ? empty("No consumers", isJobQueue(queue) && "Jobs wait here until one is created.")
         : table("Consumers", columns, queue.page.map((c) => consumerRow(c, toggle(c)))),
       pager(queue, (to) => {
         offset = to;

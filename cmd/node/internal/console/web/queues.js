@@ -33,7 +33,7 @@ export const byState = ({ waiting, blocked, dependent, delayed, running }) =>
  */
 function oldest(queue) {
   if (isJobQueue(queue) && byState(queue).ready > 0) return duration(queue.ready_age);
-  const stored = !isJobQueue(queue) && queue.messages > 0;
+  const stored = !isJobQueue(queue) && byState(queue).ready > 0;
   return h("span", { class: "muted", title: stored && "The age of the oldest message" }, stored ? `${duration(queue.age)} old` : "–");
 }
 
