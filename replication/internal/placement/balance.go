@@ -5,13 +5,19 @@ import (
 	"slices"
 )
 
+// This file starts the replica moves that are no repairs: off full disks, across zones, and to nodes with fewer replicas.
+
 // reliefLimit is the fraction of its disk above which a node gives up copies. The gap to balanceLimit keeps a copy from
 // moving back.
 const reliefLimit = 0.85
 
+// minImbalance is the least difference between two counts for which a move helps. With a difference of one, the move would
+// only swap the counts.
+const minImbalance = 2
+
 // mayMoveForBalance reports whether a balancing copy of a group may start.
 func (r *round) mayMoveForBalance(g *group) bool {
-	if !g.managed() || g.row.State != Open || len(g.voters) != r.wantedCopies(g) || !g.isIdle() {
+	if !g.managed() || g.newRow.State != Open || len(g.desired) != r.wantedCopies(g) || !g.isIdle() {
 		return false
 	}
 	leader := r.node(g.Leader)
@@ -21,7 +27,7 @@ func (r *round) mayMoveForBalance(g *group) bool {
 // mayReceive reports whether a node may receive a balancing copy of a group now.
 func (n *node) mayReceive(g *group) bool {
 	return n.receiving == nil && n.repairsIn == 0 && !n.avoided && n.up() &&
-		!slices.Contains(g.voters, n) && n.fits(g.Size, balanceLimit) && !n.hasLaggingVoter()
+		!slices.Contains(g.desired, n) && n.fits(g.Size, balanceLimit) && !n.hasLaggingVoter()
 }
 
 // hasLaggingVoter reports whether one of a node's voters has yet to catch up, so that it needs more space than it uses.
@@ -34,20 +40,20 @@ func (n *node) hasLaggingVoter() bool {
 }
 
 // crowding returns how many more of a group's other copies share a zone with to than with from. A move from one to the
-// other improves the spread if that is negative.
+// other improves the spread if that is negative. With copies in zones a, a and b, a move from a to c has -1, and to b 0.
 func (g *group) crowding(from, to *node) int {
 	if from.zone == to.zone {
 		return 0
 	}
-	return inZone(g.voters, to) - (inZone(g.voters, from) - 1)
+	return inZone(g.desired, to) - (inZone(g.desired, from) - 1)
 }
 
 // bestTarget returns the lightest node of the best zone to which a copy may move with at most the given crowding.
-func (r *round) bestTarget(g *group, from *node, crowding int) (best *node) {
+func (r *round) bestTarget(g *group, from *node, maxCrowding int) (best *node) {
 	for _, n := range r.nodes {
 		c := g.crowding(from, n)
-		if c <= crowding && n.mayReceive(g) && (best == nil || c < crowding || compareLoad(n, best) < 0) {
-			best, crowding = n, c
+		if c <= maxCrowding && n.mayReceive(g) && (best == nil || c < maxCrowding || compareLoad(n, best) < 0) {
+			best, maxCrowding = n, c
 		}
 	}
 	return best
@@ -60,15 +66,15 @@ func (r *round) relieveDisks() {
 		if !n.up() || n.fits(-n.outgoing, reliefLimit) {
 			continue
 		}
-		crowding := 0
+		maxCrowding := 0
 		if !n.fits(-n.outgoing, repairLimit) {
-			crowding = 1
+			maxCrowding = 1
 		}
 		for _, g := range slices.Backward(bySize(n.groups)) {
 			if !r.mayMoveForBalance(g) {
 				continue
 			}
-			if to := r.bestTarget(g, n, crowding); to != nil {
+			if to := r.bestTarget(g, n, maxCrowding); to != nil {
 				r.startMove(g, Move{From: n.ID, To: to.ID})
 				break
 			}
@@ -94,14 +100,15 @@ func (r *round) spreadOverZones() {
 		if !r.mayMoveForBalance(g) {
 			continue
 		}
-		from := slices.MaxFunc(g.voters, func(a, b *node) int {
+		from := slices.MaxFunc(g.desired, func(a, b *node) int {
 			return cmp.Or(
-				inZone(g.voters, a)-inZone(g.voters, b),
+				inZone(g.desired, a)-inZone(g.desired, b),
 				compareLoad(a, b),
 				compareBools(a.ID != g.Leader, b.ID != g.Leader),
 			)
 		})
-		if inZone(g.voters, from) < 2 || !slices.ContainsFunc(zones, func(n *node) bool { return g.crowding(from, n) < 0 }) {
+		improves := func(n *node) bool { return g.crowding(from, n) < 0 }
+		if inZone(g.desired, from) < minImbalance || !slices.ContainsFunc(zones, improves) {
 			continue
 		}
 		if to := r.bestTarget(g, from, -1); to != nil {
@@ -118,7 +125,7 @@ func (r *round) evenReplicas() {
 	nodes := slices.DeleteFunc(slices.Clone(r.nodes), func(n *node) bool { return !n.up() })
 	slices.SortStableFunc(nodes, compareLoad)
 	for _, from := range slices.Backward(nodes) {
-		if len(from.groups) < len(nodes[0].groups)+2 {
+		if len(from.groups) < len(nodes[0].groups)+minImbalance {
 			continue
 		}
 		for _, g := range bySize(from.groups) {
@@ -136,7 +143,7 @@ func (r *round) evenReplicas() {
 // lighterNode returns the first of the nodes that holds at least two copies fewer than from, and may take its copy.
 func (g *group) lighterNode(from *node, nodes []*node) *node {
 	for _, to := range nodes {
-		if len(to.groups)+2 <= len(from.groups) && g.crowding(from, to) <= 0 && to.mayReceive(g) {
+		if len(to.groups)+minImbalance <= len(from.groups) && g.crowding(from, to) <= 0 && to.mayReceive(g) {
 			return to
 		}
 	}

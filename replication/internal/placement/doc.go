@@ -6,6 +6,13 @@
 // repair replaces a lost copy (repair.go), and a balancing copy only evens out the cluster (balance.go). A stream move
 // takes streams to another group (streams.go). A group is uniform if every node holds it (uniform.go).
 //
+// # Terms
+//
+//   - A group's Row is the plan: its desired voters. Its Members are the actual Raft configuration, which follows the row.
+//   - A copy is a node's replica of a group, and also the transfer that creates one. A follower is a non-voter.
+//   - The founder of a new group is the node that bootstraps it. A retired group is deleted, and its number is never reused.
+//   - A unit is a stream together with the streams that must stay in its group.
+//
 // # Priorities
 //
 //  1. Replace the copies on nodes that are gone, leaving or stopping, starting with the groups that have the fewest.

@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+// This file decides how many stream groups exist. A group goes from New to Open to Retiring, and is then retired.
+
 const (
 	// maxNewGroups is how many groups may be waiting for their voters at a time.
 	maxNewGroups = 16
@@ -16,20 +18,20 @@ const (
 
 // reviewNew opens a new group once it has its voters, and retires it if it will not get them.
 func (r *round) reviewNew(g *group) {
-	missing := slices.DeleteFunc(slices.Clone(g.voters), func(n *node) bool {
+	missing := slices.DeleteFunc(slices.Clone(g.desired), func(n *node) bool {
 		m, _ := g.member(n)
 		return m.Voter && m.Healthy
 	})
 	switch {
 	case len(missing) == 0:
-		g.row.State = Open
-		g.row.Founder, g.row.FounderServer = "", ""
+		g.newRow.State = Open
+		g.newRow.Founder, g.newRow.FounderServer = "", ""
 		g.memory.moved = r.Now // the other nodes must learn of it before streams can move there
-	case slices.ContainsFunc(g.voters, func(n *node) bool { return !n.active() }):
+	case slices.ContainsFunc(g.desired, func(n *node) bool { return !n.active() }):
 		g.retire()
 	case r.Now.Sub(g.memory.firstSeen) >= r.Stuck:
 		if g.Leader == "" {
-			missing = []*node{r.node(g.row.Founder)}
+			missing = []*node{r.node(g.newRow.Founder)}
 		}
 		for _, n := range missing {
 			r.avoid(g, n)
@@ -42,7 +44,7 @@ func (r *round) reviewNew(g *group) {
 func (r *round) retireEmptyGroups() {
 	for _, g := range r.groups {
 		switch {
-		case g.row.State != Retiring || !g.Empty || g.Moving:
+		case g.newRow.State != Retiring || !g.Empty || g.Moving:
 			g.memory.emptySince = time.Time{}
 		case g.memory.emptySince.IsZero():
 			g.memory.emptySince = r.Now
@@ -53,7 +55,7 @@ func (r *round) retireEmptyGroups() {
 }
 
 // scaledOut reports whether more nodes are meant to stay than there are copies.
-func (r *round) scaledOut() bool { return r.Copies != 0 && len(r.memory.active) > r.Copies }
+func (r *round) scaledOut() bool { return r.Copies != allCopies && len(r.memory.active) > r.Copies }
 
 // wantedGroups returns how many groups should take streams. They exist before the streams do, so that those are spread
 // from the start.
@@ -67,7 +69,9 @@ func (r *round) wantedGroups() int {
 // adjustGroupCount adds groups, or begins to empty those that have been surplus for long enough.
 func (r *round) adjustGroupCount() {
 	wanted := r.wantedGroups()
-	staying := slices.DeleteFunc(slices.Clone(r.groups), func(g *group) bool { return g.retired || g.row.State == Retiring })
+	staying := slices.DeleteFunc(slices.Clone(r.groups), func(g *group) bool {
+		return g.retired || g.newRow.State == Retiring
+	})
 	switch {
 	case len(staying) <= wanted:
 		r.memory.surplusSince = time.Time{}
@@ -86,12 +90,12 @@ func (r *round) adjustGroupCount() {
 
 // retireSmallest marks the groups with the least data as retiring. The first groups, those of --groups, stay.
 func (r *round) retireSmallest(staying []*group, count int) {
-	if slices.ContainsFunc(staying, func(g *group) bool { return g.row.State == New }) {
+	if slices.ContainsFunc(staying, func(g *group) bool { return g.newRow.State == New }) {
 		return
 	}
-	staying = slices.DeleteFunc(staying, func(g *group) bool { return g.Load == nil || int(g.row.Group) <= r.MinGroups })
+	staying = slices.DeleteFunc(staying, func(g *group) bool { return g.Load == nil || int(g.newRow.Group) <= r.MinGroups })
 	slices.SortFunc(staying, func(a, b *group) int {
-		return cmp.Or(cmp.Compare(a.Load.Bytes, b.Load.Bytes), cmp.Compare(b.row.Group, a.row.Group))
+		return cmp.Or(cmp.Compare(a.Load.Bytes, b.Load.Bytes), cmp.Compare(b.newRow.Group, a.newRow.Group))
 	})
 	for _, g := range staying[:min(count, len(staying))] {
 		g.setState(Retiring)
@@ -106,13 +110,13 @@ func (r *round) addGroups(count int) {
 		switch {
 		case g.retired:
 			continue
-		case g.row.State == New:
+		case g.newRow.State == New:
 			creating++
-		case g.row.State == Retiring && count > 0:
+		case g.newRow.State == Retiring && count > 0:
 			g.setState(Open)
 			count--
 		}
-		led[cmp.Or(g.row.Leader, g.Leader)]++
+		led[cmp.Or(g.newRow.Leader, g.Leader)]++
 	}
 	for range min(count, maxNewGroups-creating) {
 		voters := r.firstVoters(led)
@@ -123,7 +127,7 @@ func (r *round) addGroups(count int) {
 		led[founder.ID]++
 		r.LastGroup++
 		g := &group{
-			Group: &Group{}, row: Row{Group: r.LastGroup, State: New, Founder: founder.ID},
+			Group: &Group{}, newRow: Row{Group: r.LastGroup, State: New, Founder: founder.ID},
 			memory: groupMemory{firstSeen: r.Now},
 		}
 		g.setVoters(voters)

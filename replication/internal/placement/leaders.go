@@ -2,19 +2,23 @@ package placement
 
 import "slices"
 
+// This file chooses each group's preferred leader (Row.Leader), to which the actual leader then transfers leadership.
+
 // mayLead reports whether a node may be the preferred leader of a group. A leader with a full disk rejects publishes.
 func (g *group) mayLead(n *node) bool {
-	return n.active() && slices.Contains(g.voters, n) && n.Disk.Use() < repairLimit
+	return n.active() && slices.Contains(g.desired, n) && n.Disk.Use() < repairLimit
 }
 
 // hasPreference reports whether a group gets a preferred leader. The leaders of uniform groups balance themselves.
-func (g *group) hasPreference() bool { return !g.row.Uniform && !g.retired && g.row.State != Retiring }
+func (g *group) hasPreference() bool {
+	return !g.newRow.Uniform && !g.retired && g.newRow.State != Retiring
+}
 
 func (g *group) setPreferredLeader(n *node) {
-	if g.leader != nil {
-		g.leader.leads--
+	if g.preferred != nil {
+		g.preferred.leads--
 	}
-	g.leader = n
+	g.preferred = n
 	if n != nil {
 		n.leads++
 	}
@@ -27,8 +31,8 @@ func (r *round) keepLeaders() {
 			continue
 		}
 		switch preferred, actual := r.node(g.Row.Leader), r.node(g.Leader); {
-		case g.row.State == New:
-			g.setPreferredLeader(r.node(g.row.Founder))
+		case g.newRow.State == New:
+			g.setPreferredLeader(r.node(g.newRow.Founder))
 		case g.Leader == "" || g.mayLead(preferred):
 			g.setPreferredLeader(preferred)
 		case g.mayLead(actual):
@@ -39,10 +43,11 @@ func (r *round) keepLeaders() {
 	}
 }
 
+// preferIdlest prefers the voter that leads the fewest groups, or none if no voter may lead.
 func (g *group) preferIdlest() {
 	g.setPreferredLeader(nil)
-	for _, n := range g.voters {
-		if g.mayLead(n) && (g.leader == nil || n.leads < g.leader.leads) {
+	for _, n := range g.desired {
+		if g.mayLead(n) && (g.preferred == nil || n.leads < g.preferred.leads) {
 			g.setPreferredLeader(n)
 		}
 	}
@@ -57,7 +62,7 @@ func (r *round) evenLeaders() {
 		case !g.hasPreference() || !g.managed():
 		case g.mayLead(actual):
 			g.setPreferredLeader(actual)
-		case g.leader == nil || !g.mayLead(g.leader):
+		case g.preferred == nil || !g.mayLead(g.preferred):
 			g.preferIdlest()
 		}
 	}
@@ -66,7 +71,7 @@ func (r *round) evenLeaders() {
 		busiest := slices.SortedStableFunc(slices.Values(r.nodes), func(a, b *node) int { return b.leads - a.leads })
 		seen := make(map[*node]*group)
 		for _, n := range busiest {
-			if _, searched := seen[n]; !searched && n.leads >= 2 && shiftLeadership(n, seen) {
+			if _, searched := seen[n]; !searched && n.leads >= minImbalance && shiftLeadership(n, seen) {
 				improved = true
 			}
 		}
@@ -75,24 +80,27 @@ func (r *round) evenLeaders() {
 
 // shiftLeadership searches for the shortest chain of transfers from a node to one that leads at least two groups fewer,
 // and makes them. It skips the nodes in seen, and adds those that it visits, each with the group that led to it.
+//
+// For example, A leads 3 groups, B leads 2 and C leads 1, but C votes in none of A's. A passes a group to B, and B another
+// to C, so that each leads 2.
 func shiftLeadership(start *node, seen map[*node]*group) bool {
 	seen[start] = nil
 	for queue := []*node{start}; len(queue) > 0; queue = queue[1:] {
 		n := queue[0]
-		if n.leads+2 <= start.leads {
+		if n.leads+minImbalance <= start.leads {
 			for n != start {
 				g := seen[n]
-				previous := g.leader
+				previous := g.preferred
 				g.setPreferredLeader(n)
 				n = previous
 			}
 			return true
 		}
 		for _, g := range n.groups {
-			if g.leader != n || !g.managed() {
+			if g.preferred != n || !g.managed() {
 				continue
 			}
-			for _, next := range g.voters {
+			for _, next := range g.desired {
 				if _, visited := seen[next]; !visited && g.mayLead(next) {
 					seen[next] = g
 					queue = append(queue, next)

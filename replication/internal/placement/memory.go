@@ -74,7 +74,7 @@ func (r *round) restoreMemory() {
 		}
 	}
 	for _, g := range r.groups {
-		g.memory = r.before.groups[g.row.Group]
+		g.memory = r.before.groups[g.newRow.Group]
 		if g.memory.firstSeen.IsZero() {
 			g.memory.firstSeen = r.Now
 		}
@@ -89,34 +89,35 @@ func (r *round) restoreMemory() {
 
 // avoid records that a node failed to provide a replica of a group.
 func (r *round) avoid(g *group, n *node) {
-	r.memory.avoided[replica{g.row.Group, n.ID}] = r.Now.Add(avoidFactor * r.Stuck)
+	r.memory.avoided[replica{g.newRow.Group, n.ID}] = r.Now.Add(avoidFactor * r.Stuck)
 	n.avoided = true
 }
 
 // failedBefore reports whether a recent copy of a group to a node got stuck.
 func (r *round) failedBefore(g *group, n *node) bool {
-	return n.avoided && !r.memory.avoided[replica{g.row.Group, n.ID}].IsZero()
+	return n.avoided && !r.memory.avoided[replica{g.newRow.Group, n.ID}].IsZero()
 }
 
-// stalledVoters returns the desired voters that have no vote or do not reply, and have made no progress for too long. A
-// voter that only lags is left alone: a copy would add to the load that it cannot keep up with.
-func (r *round) stalledVoters(g *group) (stalled []*node) {
-	for _, n := range g.voters {
+// trackProgress returns the desired voters that have no vote or do not reply, and have made no progress for too long. A
+// voter that only lags is left alone: a copy would add to the load that it cannot keep up with. It also records the
+// progress of each such voter for the next round.
+func (r *round) trackProgress(g *group) (stalled []*node) {
+	for _, n := range g.desired {
 		m, member := g.member(n)
 		if m.Voter && (m.Healthy || m.Lagging) {
 			continue
 		}
 		if !member {
-			m.Behind = ^uint64(0)
+			m.Behind = ^uint64(0) // the maximum, so that being added counts as progress
 		}
-		key := replica{g.row.Group, n.ID}
+		key := replica{g.newRow.Group, n.ID}
 		p := r.before.progress[key]
 		if p.leader != g.Leader || p.sent != m.Sent || m.Behind < p.behind {
 			p = progress{at: r.Now, leader: g.Leader, sent: m.Sent, behind: m.Behind}
 		}
 		r.memory.progress[key] = p
 		limit := r.Stuck
-		if m.Sent == m.Total {
+		if m.Sent == m.Total { // it has the whole snapshot, and reports no progress while it verifies that
 			limit += time.Duration(m.Total/verifyRate) * time.Second
 		}
 		if r.Now.Sub(p.at) >= limit {

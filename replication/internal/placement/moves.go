@@ -5,20 +5,27 @@ import (
 	"slices"
 )
 
+// A replica move from node A to node B replaces A with B in the group's desired voters at once. The group's leader then adds
+// B as a non-voter, promotes it when it has the data, and removes A. The move stays in Row.Moves until then. This file
+// starts moves, compares them with the group's actual members in each round, and charges them to the nodes' limits.
+
 // reviewMoves drops the moves that have finished, and cancels those that are pointless or stuck.
 func (r *round) reviewMoves(g *group) {
 	r.pairSources(g)
-	moves := g.row.Moves
-	g.row.Moves = nil
+	moves := g.newRow.Moves
+	g.newRow.Moves = nil
 	for _, m := range moves {
 		from, to := r.node(m.From), r.node(m.To)
 		target, _ := g.member(to)
 		_, sourceRemains := g.member(from)
+		finished := target.Voter && !sourceRemains
+		superseded := !slices.Contains(g.desired, to)
+		sourceReturned := m.Repair && g.healthy(from)
 		switch {
-		case target.Voter && !sourceRemains, !slices.Contains(g.voters, to):
+		case finished || superseded:
 			continue
 		case target.Voter: // the source is removed next
-		case !to.active(), m.Repair && g.healthy(from):
+		case !to.active() || sourceReturned:
 			r.revertMove(g, m)
 			continue
 		case slices.Contains(g.stalled, to):
@@ -28,32 +35,37 @@ func (r *round) reviewMoves(g *group) {
 		case !from.active():
 			m.Repair = true
 		}
-		g.row.Moves = append(g.row.Moves, m)
+		g.newRow.Moves = append(g.newRow.Moves, m)
 	}
 }
 
 // pairSources gives each unfinished move a source that still votes, if there is one. With several moves in progress, the
 // leader removes the least useful source after a promotion, whichever move names it.
+//
+// For example, with the moves A to X and B to Y, the leader promotes X and removes B. Y now replaces A, so the second move
+// becomes A to Y. The first loses its source, and so is finished.
 func (r *round) pairSources(g *group) {
-	moves := g.row.Moves
+	moves := g.newRow.Moves
 	unfinished := func(m Move) bool {
 		target, _ := g.member(r.node(m.To))
 		return !target.Voter
 	}
-	for i, n := range g.members {
-		named := slices.IndexFunc(moves, func(m Move) bool { return m.From == n.ID })
-		if !g.Members[i].Voter || slices.Contains(g.voters, n) || named >= 0 && unfinished(moves[named]) {
+	for i, n := range g.memberNodes {
+		outgoing := g.Members[i].Voter && !slices.Contains(g.desired, n) // it has a vote, but is not desired
+		ownIndex := slices.IndexFunc(moves, func(m Move) bool { return m.From == n.ID })
+		paired := ownIndex >= 0 && unfinished(moves[ownIndex])
+		if !outgoing || paired {
 			continue
 		}
-		j := slices.IndexFunc(moves, func(m Move) bool {
-			return unfinished(m) && !slices.Contains(g.members, r.node(m.From))
+		sourcelessIndex := slices.IndexFunc(moves, func(m Move) bool {
+			return unfinished(m) && !slices.Contains(g.memberNodes, r.node(m.From))
 		})
-		if j < 0 {
+		if sourcelessIndex < 0 {
 			return
 		}
-		moves[j].From = n.ID
-		if named >= 0 {
-			moves[named].From = ""
+		moves[sourcelessIndex].From = n.ID
+		if ownIndex >= 0 {
+			moves[ownIndex].From = ""
 		}
 	}
 }
@@ -62,28 +74,28 @@ func (r *round) pairSources(g *group) {
 func (r *round) revertMove(g *group, m Move) {
 	from, to := r.node(m.From), r.node(m.To)
 	g.removeVoter(to)
-	delete(r.memory.progress, replica{g.row.Group, m.To})
-	if _, member := g.member(from); member && !slices.Contains(g.voters, from) {
+	delete(r.memory.progress, replica{g.newRow.Group, m.To})
+	if _, member := g.member(from); member && !slices.Contains(g.desired, from) {
 		g.addVoter(from)
 	}
 }
 
 // dropSurplusVoters drops the voters beyond a group's number of copies, the least useful first.
 func (r *round) dropSurplusVoters(g *group) {
-	for len(g.voters) > r.wantedCopies(g) {
-		n := slices.MaxFunc(g.voters, func(a, b *node) int {
+	for len(g.desired) > r.wantedCopies(g) {
+		n := slices.MaxFunc(g.desired, func(a, b *node) int {
 			ma, _ := g.member(a)
 			mb, _ := g.member(b)
 			return cmp.Or(
 				compareBools(!a.up() || !ma.Healthy, !b.up() || !mb.Healthy),
-				inZone(g.voters, a)-inZone(g.voters, b),
+				inZone(g.desired, a)-inZone(g.desired, b),
 				len(a.groups)-len(b.groups),
 				compareBools(!ma.Voter, !mb.Voter),
 				compareBools(a.ID != g.Leader, b.ID != g.Leader),
 			)
 		})
 		g.removeVoter(n)
-		g.row.Moves = slices.DeleteFunc(g.row.Moves, func(m Move) bool { return m.To == n.ID })
+		g.newRow.Moves = slices.DeleteFunc(g.newRow.Moves, func(m Move) bool { return m.To == n.ID })
 	}
 }
 
@@ -102,12 +114,12 @@ func compareBools[B ~bool](a, b B) int {
 // recordUnlistedMoves adds a move for each desired voter that has no vote and no move, such as a node that returned with
 // an empty disk. Its progress is then shown and watched like that of any other.
 func (r *round) recordUnlistedMoves(g *group) {
-	for _, n := range g.voters {
+	for _, n := range g.desired {
 		target, _ := g.member(n)
-		if target.Voter || !n.active() || slices.ContainsFunc(g.row.Moves, func(m Move) bool { return m.To == n.ID }) {
+		if target.Voter || !n.active() || slices.ContainsFunc(g.newRow.Moves, func(m Move) bool { return m.To == n.ID }) {
 			continue
 		}
-		g.row.Moves = append(g.row.Moves, Move{To: n.ID, Repair: !target.Healthy, Since: r.Now})
+		g.newRow.Moves = append(g.newRow.Moves, Move{To: n.ID, Repair: !target.Healthy, Since: r.Now})
 	}
 	r.pairSources(g)
 }
@@ -117,13 +129,13 @@ func (r *round) startMove(g *group, m Move) {
 	m.Since = r.Now
 	g.removeVoter(r.node(m.From))
 	g.addVoter(r.node(m.To))
-	g.row.Moves = slices.DeleteFunc(g.row.Moves, func(earlier Move) bool { return earlier.To == m.From })
-	for i := range g.row.Moves {
-		if g.row.Moves[i].From == m.To {
-			g.row.Moves[i].From = ""
+	g.newRow.Moves = slices.DeleteFunc(g.newRow.Moves, func(earlier Move) bool { return earlier.To == m.From })
+	for i := range g.newRow.Moves {
+		if g.newRow.Moves[i].From == m.To {
+			g.newRow.Moves[i].From = ""
 		}
 	}
-	g.row.Moves = append(g.row.Moves, m)
+	g.newRow.Moves = append(g.newRow.Moves, m)
 	r.chargeMove(g, m)
 }
 
@@ -140,7 +152,7 @@ func (r *round) chargeMove(g *group, m Move) {
 	case !m.Repair:
 		to.receiving, leader.sending = g, g
 	case r.failedBefore(g, to): // it does not count against the limits on repairs
-		g.row.Waiting = "an earlier copy to " + m.To + " made no progress, and no other node can take it"
+		g.newRow.Waiting = "an earlier copy to " + m.To + " made no progress, and no other node can take it"
 	default:
 		to.repairsIn++
 		leader.repairsOut++
@@ -150,7 +162,7 @@ func (r *round) chargeMove(g *group, m Move) {
 
 // cancelBalancingMoves cancels the balancing copies of a group that still have data to send.
 func (r *round) cancelBalancingMoves(g *group) {
-	g.row.Moves = slices.DeleteFunc(g.row.Moves, func(m Move) bool {
+	g.newRow.Moves = slices.DeleteFunc(g.newRow.Moves, func(m Move) bool {
 		from, to := r.node(m.From), r.node(m.To)
 		target, _ := g.member(to)
 		if _, sourceRemains := g.member(from); m.Repair || target.Voter || target.Healthy || !sourceRemains {

@@ -51,7 +51,7 @@ type round struct {
 type node struct {
 	Node
 
-	zone    int
+	zone    int      // equal for the nodes of one zone; unique for a node that has none or is unknown
 	groups  []*group // of which it is a desired voter, except those that are retiring
 	leads   int      // groups of which it is the preferred leader
 	avoided bool     // a copy to it got stuck recently
@@ -98,22 +98,24 @@ func inZone(nodes []*node, n *node) int {
 	return count
 }
 
-// A group is a Group of the input, whose Row stays as stored, with the new row that the round is building.
+// A group is a Group of the input, with what the round is planning for it. The embedded fields (Row, Members, Leader) are
+// the stored row and the actual state, and never change. The fields below are the round's.
 type group struct {
 	*Group
 
-	row     Row     // the new row; Voters and Leader are filled in last
-	voters  []*node // the desired voters
-	members []*node // in the order of Members
-	stalled []*node
-	leader  *node // the preferred one
-	retired bool
-	moving  bool // it is in a stream move, or is about to be
-	memory  groupMemory
+	newRow      Row     // the new row; Voters and Leader are filled in last
+	desired     []*node // the desired voters
+	memberNodes []*node // the node of each of Members, in the same order
+	stalled     []*node // the desired voters whose copies make no progress
+	preferred   *node   // the preferred one
+	retired     bool
+	moving      bool // it is in a stream move, or is about to be
+	memory      groupMemory
 }
 
+// member returns a node's replica in the actual configuration, or a zero Member and false.
 func (g *group) member(n *node) (Member, bool) {
-	if i := slices.Index(g.members, n); i >= 0 {
+	if i := slices.Index(g.memberNodes, n); i >= 0 {
 		return g.Members[i], true
 	}
 	return Member{}, false
@@ -127,30 +129,30 @@ func (g *group) healthy(n *node) bool {
 
 // managed reports whether the replicas of a group can be chosen individually now.
 func (g *group) managed() bool {
-	return !g.row.Uniform && g.row.State != New && g.Leader != "" && !g.retired
+	return !g.newRow.Uniform && g.newRow.State != New && g.Leader != "" && !g.retired
 }
 
 // isIdle reports whether a group is healthy and in no move of either kind.
 func (g *group) isIdle() bool {
-	return g.Leader != "" && !g.moving && !g.retired && len(g.row.Moves) == 0 &&
-		!slices.ContainsFunc(g.voters, func(n *node) bool { return !g.healthy(n) })
+	return g.Leader != "" && !g.moving && !g.retired && len(g.newRow.Moves) == 0 &&
+		!slices.ContainsFunc(g.desired, func(n *node) bool { return !g.healthy(n) })
 }
 
 func (g *group) addVoter(n *node) {
-	g.voters = append(g.voters, n)
-	if g.row.State != Retiring {
+	g.desired = append(g.desired, n)
+	if g.newRow.State != Retiring {
 		n.groups = append(n.groups, g)
 	}
 }
 
 func (g *group) removeVoter(n *node) {
-	g.voters = slices.DeleteFunc(g.voters, func(v *node) bool { return v == n })
+	g.desired = slices.DeleteFunc(g.desired, func(v *node) bool { return v == n })
 	n.groups = slices.DeleteFunc(n.groups, func(held *group) bool { return held == g })
 }
 
 func (g *group) setVoters(voters []*node) {
-	for len(g.voters) > 0 {
-		g.removeVoter(g.voters[0])
+	for len(g.desired) > 0 {
+		g.removeVoter(g.desired[0])
 	}
 	for _, n := range voters {
 		g.addVoter(n)
@@ -158,8 +160,8 @@ func (g *group) setVoters(voters []*node) {
 }
 
 func (g *group) setState(state State) {
-	g.row.State = state
-	g.setVoters(slices.Clone(g.voters)) // whether it counts for its nodes depends on the state
+	g.newRow.State = state
+	g.setVoters(slices.Clone(g.desired)) // whether it counts for its nodes depends on the state
 }
 
 func (g *group) retire() {
@@ -181,15 +183,15 @@ func newRound(s Settings, c Cluster, before Memory) *round {
 	}
 	slices.SortFunc(r.nodes, func(a, b *node) int { return cmp.Compare(a.ID, b.ID) })
 	for i := range c.Groups {
-		g := &group{Group: &c.Groups[i], row: c.Groups[i].Row, moving: c.Groups[i].Moving}
-		g.row.Moves = slices.Clone(g.row.Moves)
-		g.setVoters(r.nodesOf(g.row.Voters))
+		g := &group{Group: &c.Groups[i], newRow: c.Groups[i].Row, moving: c.Groups[i].Moving}
+		g.newRow.Moves = slices.Clone(g.newRow.Moves)
+		g.setVoters(r.nodesOf(g.newRow.Voters))
 		for _, m := range g.Members {
-			g.members = append(g.members, r.node(m.Node))
+			g.memberNodes = append(g.memberNodes, r.node(m.Node))
 		}
 		r.groups = append(r.groups, g)
 	}
-	slices.SortFunc(r.groups, func(a, b *group) int { return cmp.Compare(a.row.Group, b.row.Group) })
+	slices.SortFunc(r.groups, func(a, b *group) int { return cmp.Compare(a.newRow.Group, b.newRow.Group) })
 	r.restoreMemory()
 	return r
 }
@@ -232,20 +234,20 @@ func (r *round) stableFor(d time.Duration) bool {
 // reviewGroup brings a group's row up to date with what has happened to the group.
 func (r *round) reviewGroup(g *group) {
 	switch {
-	case g.row.State == New:
+	case g.newRow.State == New:
 		r.reviewNew(g)
-	case g.row.Uniform && r.uniform():
+	case g.newRow.Uniform && r.uniform():
 		r.copyMetadataMembers(g)
 	case g.Leader != "":
-		if g.row.Uniform {
+		if g.newRow.Uniform {
 			g.leaveUniform()
 		}
-		g.row.Waiting = ""
-		g.stalled = r.stalledVoters(g)
+		g.newRow.Waiting = ""
+		g.stalled = r.trackProgress(g)
 		r.reviewMoves(g)
 		r.dropSurplusVoters(g)
 		r.recordUnlistedMoves(g)
-		for _, m := range g.row.Moves {
+		for _, m := range g.newRow.Moves {
 			r.chargeMove(g, m)
 		}
 	}
@@ -257,17 +259,17 @@ func (r *round) result() Result {
 		if g.retired {
 			continue
 		}
-		g.row.Voters, g.row.Leader = make([]string, len(g.voters)), ""
-		for i, n := range g.voters {
-			g.row.Voters[i] = n.ID
+		g.newRow.Voters, g.newRow.Leader = make([]string, len(g.desired)), ""
+		for i, n := range g.desired {
+			g.newRow.Voters[i] = n.ID
 		}
-		slices.Sort(g.row.Voters)
-		if slices.Contains(g.voters, g.leader) {
-			g.row.Leader = g.leader.ID
+		slices.Sort(g.newRow.Voters)
+		if slices.Contains(g.desired, g.preferred) {
+			g.newRow.Leader = g.preferred.ID
 		}
 		g.memory.moving = g.moving
-		out.Rows = append(out.Rows, g.row)
-		out.Memory.groups[g.row.Group] = g.memory
+		out.Rows = append(out.Rows, g.newRow)
+		out.Memory.groups[g.newRow.Group] = g.memory
 	}
 	return out
 }

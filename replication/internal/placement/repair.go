@@ -21,24 +21,24 @@ func (g *group) isLost(n *node) bool {
 		return true
 	}
 	return n.Stopping &&
-		(g.Data < largeGroup || slices.ContainsFunc(g.voters, func(v *node) bool { return v != n && !g.healthy(v) }))
+		(g.Data < largeGroup || slices.ContainsFunc(g.desired, func(v *node) bool { return v != n && !g.healthy(v) }))
 }
 
 // keptVoters returns the voters whose copies stay.
-func (g *group) keptVoters() []*node { return slices.DeleteFunc(slices.Clone(g.voters), g.isLost) }
+func (g *group) keptVoters() []*node { return slices.DeleteFunc(slices.Clone(g.desired), g.isLost) }
 
 // repairGroups replaces lost copies and adds missing ones. Every group gets its second copy before any gets its third.
 func (r *round) repairGroups() {
 	var needy []*group
-	most := 0
+	mostCopies := 0
 	for _, g := range r.groups {
-		if g.managed() && (len(g.voters) < r.wantedCopies(g) || slices.ContainsFunc(g.voters, g.isLost)) {
+		if g.managed() && (len(g.desired) < r.wantedCopies(g) || slices.ContainsFunc(g.desired, g.isLost)) {
 			r.cancelBalancingMoves(g)
 			needy = append(needy, g)
-			most = max(most, r.wantedCopies(g))
+			mostCopies = max(mostCopies, r.wantedCopies(g))
 		}
 	}
-	for have := range most {
+	for have := range mostCopies {
 		for _, g := range needy {
 			if kept := g.keptVoters(); len(kept) == have && have < r.wantedCopies(g) {
 				r.repairOne(g, kept)
@@ -50,8 +50,8 @@ func (r *round) repairGroups() {
 // repairOne starts one copy of a group, or says why it cannot.
 func (r *round) repairOne(g *group, kept []*node) {
 	move, what := Move{Repair: true}, "a missing copy"
-	if len(g.voters) >= r.wantedCopies(g) {
-		lost := slices.DeleteFunc(slices.Clone(g.voters), func(n *node) bool { return slices.Contains(kept, n) })
+	if len(g.desired) >= r.wantedCopies(g) {
+		lost := slices.DeleteFunc(slices.Clone(g.desired), func(n *node) bool { return slices.Contains(kept, n) })
 		move.From = slices.MinFunc(lost, func(a, b *node) int { return compareBools(a.Ready, b.Ready) }).ID
 		what = "the copy on " + move.From
 	}
@@ -59,11 +59,11 @@ func (r *round) repairOne(g *group, kept []*node) {
 	target, _ := g.member(to)
 	switch {
 	case candidates == 0:
-		g.row.Waiting = "no node can take " + what + ": the others hold the group already, or are stopping or unreachable"
+		g.newRow.Waiting = "no node can take " + what + ": the others hold the group already, or are stopping or unreachable"
 	case to == nil:
-		g.row.Waiting = "no node has the disk space to take " + what + "; add a node or delete messages"
+		g.newRow.Waiting = "no node has the disk space to take " + what + "; add a node or delete messages"
 	case !target.Healthy && (to.repairsIn >= maxRepairs || r.node(g.Leader).repairsOut >= maxRepairs):
-		g.row.Waiting = what + " is queued behind other repairs"
+		g.newRow.Waiting = what + " is queued behind other repairs"
 	default:
 		if to.receiving != nil {
 			r.cancelBalancingMoves(to.receiving)
@@ -77,7 +77,7 @@ func (r *round) repairOne(g *group, kept []*node) {
 func (r *round) repairTarget(g *group, kept []*node) (best *node, candidates int) {
 	var bestRank int
 	for _, n := range r.nodes {
-		if !n.up() || slices.Contains(g.voters, n) {
+		if !n.up() || slices.Contains(g.desired, n) {
 			continue
 		}
 		candidates++
@@ -85,7 +85,9 @@ func (r *round) repairTarget(g *group, kept []*node) (best *node, candidates int
 		if !m.Voter && !m.Healthy && !n.fits(g.Size-m.Sent, repairLimit) {
 			continue
 		}
-		// A rank packs the criteria in descending importance. A queue at a node in the right zone is worth the wait.
+		// A rank packs the criteria into bits, in descending importance, and the lowest wins: an earlier copy of this group
+		// got stuck, copies in the same zone (five bits), it has no replica yet, any copy got stuck, its repairs are at the
+		// limit. A queue at a node in the right zone is thus worth the wait.
 		rank := compareBools(r.failedBefore(g, n), false)<<8 | inZone(kept, n)<<3 |
 			compareBools(!member, false)<<2 | compareBools(n.avoided, false)<<1 |
 			compareBools(n.repairsIn >= maxRepairs, false)

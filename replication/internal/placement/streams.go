@@ -6,13 +6,15 @@ import (
 	"slices"
 )
 
+// This file requests stream moves. They empty the retiring groups, and even out the bytes and message rates of the others.
+
 // A measure is a quantity by which the streams are spread over the groups.
 type measure int
 
 const (
 	byBytes measure = iota
 	byRate
-	measures
+	measures // the number of measures
 )
 
 const (
@@ -41,7 +43,9 @@ func (r *round) significant(g *group, m measure) bool {
 }
 
 // opening reports whether a group is about to take streams, but its stored row does not say so yet.
-func (g *group) opening() bool { return !g.retired && g.row.State != Retiring && g.Row.State != Open }
+func (g *group) opening() bool {
+	return !g.retired && g.newRow.State != Retiring && g.Row.State != Open
+}
 
 // moveStreams asks for the stream moves that empty the retiring groups and even out the others.
 func (r *round) moveStreams() {
@@ -50,7 +54,7 @@ func (r *round) moveStreams() {
 		if g.opening() {
 			return // it is about to be the best target
 		}
-		if g.row.State == Open && g.Load != nil {
+		if g.newRow.State == Open && g.Load != nil {
 			open = append(open, g)
 		}
 	}
@@ -59,7 +63,7 @@ func (r *round) moveStreams() {
 	}
 	emptying := false
 	for _, g := range r.groups {
-		if g.Row.State == Retiring && g.row.State == Retiring && g.Load != nil && !g.Empty && !g.retired {
+		if g.Row.State == Retiring && g.newRow.State == Retiring && g.Load != nil && !g.Empty && !g.retired {
 			emptying = r.emptyGroup(g, open) || emptying
 		}
 	}
@@ -75,7 +79,7 @@ func (r *round) mayMoveStreams(g *group) bool {
 }
 
 func (r *round) requestStreamMove(from, to *group, move StreamMove) {
-	move.From, move.To = from.row.Group, to.row.Group
+	move.From, move.To = from.newRow.Group, to.newRow.Group
 	r.streamMoves = append(r.streamMoves, move)
 	from.memory.asked, from.memory.units = r.Now, from.Load.Units
 	for _, g := range []*group{from, to} {
@@ -87,8 +91,8 @@ func (r *round) requestStreamMove(from, to *group, move StreamMove) {
 // node that holds both groups needs the space only during the move.
 func (g *group) freeSpace(from *group, limit float64) int64 {
 	space := int64(math.MaxInt64)
-	for _, n := range g.voters {
-		if slices.Contains(from.voters, n) {
+	for _, n := range g.desired {
+		if slices.Contains(from.desired, n) {
 			space = min(space, n.freeSpace(repairLimit))
 		} else {
 			space = min(space, n.freeSpace(limit))
@@ -113,7 +117,7 @@ func (r *round) emptyGroup(g *group, open []*group) bool {
 	}
 	switch {
 	case !possible:
-		g.row.Waiting = cmp.Or(g.row.Waiting, "no other group has the disk space for its streams")
+		g.newRow.Waiting = cmp.Or(g.newRow.Waiting, "no other group has the disk space for its streams")
 	case best != nil && r.mayMoveStreams(g):
 		r.requestStreamMove(g, best, StreamMove{All: true})
 	}
