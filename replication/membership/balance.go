@@ -10,14 +10,14 @@ import "slices"
 // the gap between the most and the fewest, down to one.
 func Balance(self string, leaders map[uint32]string, voters []string) (group uint32, to string, ok bool) {
 	count := make(map[string]int)
-	own := uint32(0)
+	highestLed := uint32(0)
 	for g, leader := range leaders {
 		if leader == "" {
 			return 0, "", false
 		}
 		count[leader]++
 		if leader == self {
-			own = max(own, g)
+			highestLed = max(highestLed, g)
 		}
 	}
 	for _, id := range slices.Sorted(slices.Values(voters)) {
@@ -28,5 +28,5 @@ func Balance(self string, leaders map[uint32]string, voters []string) (group uin
 	if to == "" || count[self] < count[to]+2 {
 		return 0, "", false
 	}
-	return own, to, true
+	return highestLed, to, true
 }

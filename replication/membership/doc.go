@@ -1,14 +1,15 @@
 // Package membership decides which nodes belong to the Raft groups. Its functions are pure: the caller collects the
 // inputs and executes the results.
 //
-// Plan runs on the metadata leader. From gossip, the registry and the previous plan, it chooses the voters and
-// non-voters. The result is one row of the metadata group.
+// Plan runs on the metadata leader. From gossip, the registry (the metadata group's rows about nodes) and the previous
+// plan, it chooses the voters and non-voters. The result, a Desired, is one row of the metadata group.
 //
 // Step runs on each group's leader. It compares the group's configuration with that row, and returns the next change or
 // the reason why there is none. Changes are made one at a time, each on the configuration for which it was computed.
 //
-// With a number of copies, that row applies only to the metadata group. Place, also on the metadata leader, chooses the
-// voters of each stream group, and StepPlaced carries that out. The rules are in replication/internal/placement.
+// A uniform stream group has the same members as the metadata group, and follows that row too. If --copies is below the
+// number of nodes, Place, also on the metadata leader, chooses the voters of each stream group instead, and StepPlaced
+// carries that out. The rules are in replication/internal/placement.
 //
 // # From gossip to a voter
 //
@@ -17,9 +18,10 @@
 //  1. Gossip (package discovery) lists the node, and it becomes a Node in the input of Plan (plan.go), which puts it
 //     into Desired.Followers. In this package's exported names, a follower is a non-voter.
 //  2. Once a leader knows the server ID of the node's replica (View.Replicas), Step (step.go) returns AddFollower. The
-//     leader executes it with replication.Group.Configure, and Raft sends the replica the log or a snapshot.
-//  3. When the node has caught up in every group and has been alive for Settings.Stable, Plan moves it into
-//     Desired.Voters, if the rules below call for another voter.
+//     leader executes it with replication.Group.Configure, and Raft sends the replica the log or a snapshot. The ID comes
+//     from View.Replica in cmd/node/internal/cluster, which reads the node's registry row and its gossip tags.
+//  3. When the node has caught up in the metadata group and in the uniform groups, and has been alive for Settings.Stable,
+//     Plan moves it into Desired.Voters, if the rules below call for another voter.
 //  4. Step returns Promote in each group whose leader sees that the replica has caught up.
 //
 // docs/contributing/architecture.md describes the whole join.

@@ -74,8 +74,8 @@ func Without(s Settings, members []Member, node string, unavailable map[string]s
 	return out
 }
 
-// Observe corrects gossip's view of a node with the view of the metadata leader. members are the replicas of the
-// metadata group, and leads is how long the leader has led; earlier time does not count. Gossip takes seconds to notice
+// Observe corrects n.For and n.Silent, which come from gossip, with the metadata leader's view. members are the replicas of
+// the metadata group, and leads is how long the leader has led; earlier time does not count. Gossip takes seconds to notice
 // a failure, so the absence of a member counts from its last reply.
 func (n *Node) Observe(members []Member, leads time.Duration) {
 	silent, member := leads, false

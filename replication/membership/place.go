@@ -67,7 +67,7 @@ func StepPlaced(s Settings, v View) Change {
 	}
 	m := v.findMember(next.Server)
 	switch {
-	case v.Desired.Has(m.Node):
+	case v.Desired.Has(m.Node): // an old replica of a node that stays
 	case m.Voter && voters <= s.MinVoters:
 		return Change{Reason: fmt.Sprintf("%s keeps its vote: the group has only %d voters", m.Server, voters)}
 	default:

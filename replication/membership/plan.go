@@ -57,11 +57,12 @@ type Node struct {
 	Flaps int
 	// Leaving means that an operator or the node itself has asked for its removal.
 	Leaving bool
-	// Draining means that it is about to stop and will return. It gets no new duties.
+	// Draining means that it is about to stop and will return. It gets no new vote. The server never sets this field: it
+	// maps gossip's Draining tag to Stopping.
 	Draining bool
 	// Stopping means that it was asked to stop and may never return, so another node should take its vote.
 	Stopping bool
-	// Lagging means that it is unreachable, or has not caught up in some group.
+	// Lagging means that it is unreachable, or has not caught up in the metadata group or in a uniform group.
 	Lagging bool
 	// Silent is how long it has not replied to the leader of the metadata group, whatever gossip says.
 	Silent time.Duration
@@ -108,11 +109,11 @@ func largestOdd(n int) int { return max(1, n-(n+1)%2) }
 type nodeClasses struct {
 	keep    []*Node  // voters that are alive or only briefly absent, the most useful first
 	lost    []string // voters that are stopping or gone, those that still run first
-	spare   []string // non-voters that have caught up and are stable
-	standby []string // non-voters that have caught up and are not stable yet
+	stable  []string // non-voters that have caught up and are stable
+	recent  []string // non-voters that have caught up and are not stable yet
 	lagging []string // non-voters that are stable and have not caught up
 	healthy int      // nodes that are running and will stay
-	missed  int      // voters in keep that are briefly absent
+	absent  int      // voters in keep that are briefly absent
 	byID    map[string]*Node
 }
 
@@ -124,7 +125,7 @@ func Plan(s Settings, before Desired, nodes []Node) Desired {
 	if len(out.Voters) == 0 {
 		return before
 	}
-	spare := slices.Clone(classes.spare)
+	spare := slices.Clone(classes.stable)
 	for _, n := range classes.keep { // voters that chooseVoters has dropped have caught up too
 		if n.isSteady() {
 			spare = append(spare, n.ID)
@@ -132,19 +133,19 @@ func Plan(s Settings, before Desired, nodes []Node) Desired {
 	}
 	out.Voters = spreadOverZones(out.Voters, spare, classes.byID)
 	// Live nodes without a vote become non-voters. A briefly absent node stays one, because it may return.
-	var missed []*Node
+	var absent []*Node
 	for i := range nodes {
 		switch n := &nodes[i]; {
 		case n.Leaving || slices.Contains(out.Voters, n.ID):
 		case n.Alive:
 			out.Followers = append(out.Followers, n.ID)
 		case before.Has(n.ID) && n.For < s.ReapAfter:
-			missed = append(missed, n)
+			absent = append(absent, n)
 		}
 	}
 	// In a rapid series of replacements no leader lasts for ReapAfter, so the number is bounded as well.
-	slices.SortFunc(missed, func(a, b *Node) int { return cmp.Or(cmp.Compare(a.For, b.For), cmp.Compare(a.ID, b.ID)) })
-	for _, n := range missed[:min(len(missed), s.MaxVoters)] {
+	slices.SortFunc(absent, func(a, b *Node) int { return cmp.Or(cmp.Compare(a.For, b.For), cmp.Compare(a.ID, b.ID)) })
+	for _, n := range absent[:min(len(absent), s.MaxVoters)] {
 		out.Followers = append(out.Followers, n.ID)
 	}
 	slices.Sort(out.Voters)
@@ -195,9 +196,9 @@ func (s Settings) classifyNodes(before Desired, nodes []Node) nodeClasses {
 			out.lagging = append(out.lagging, id)
 		case n.Lagging:
 		case stable:
-			out.spare = append(out.spare, id)
+			out.stable = append(out.stable, id)
 		default:
-			out.standby = append(out.standby, id)
+			out.recent = append(out.recent, id)
 		}
 	}
 	out.classifyVoters(s, before.Voters, byID)
@@ -217,7 +218,7 @@ func (out *nodeClasses) classifyVoters(s Settings, voters []string, byID map[str
 		default:
 			out.keep = append(out.keep, n)
 			if !n.Alive {
-				out.missed++
+				out.absent++
 			}
 		}
 	}
@@ -240,23 +241,31 @@ func (n *Node) voterRank() int {
 }
 
 // chooseVoters picks the voters in order of preference: the current voters to keep, then non-voters that have caught
-// up. Only to stay at the floor does it also take lost voters, and then lagging non-voters.
+// up. Only to stay at the floor does it also take lost voters, and then lagging non-voters. It uses four sizes:
+//
+//	floor    the voters are never reduced below it automatically
+//	target   the size that the healthy nodes call for; only stable nodes are added to reach it
+//	ceiling  the most voters that may stay; unlike target, it counts the voters that are briefly absent
+//	seats    the current size, up to ceiling; a vacancy within it is filled even by a node that is not stable yet
+//
+// For example, with three voters of which one is stopping, and a new node that has just caught up, all four are 3. The new
+// node takes the vacant seat at once. Without it, the stopping voter stays, because of the floor.
 func (s Settings) chooseVoters(before Desired, nodes *nodeClasses) []string {
 	floor := cmp.Or(before.Floor, s.MinVoters)
 	target := largestOdd(min(s.MaxVoters, nodes.healthy))
-	most := max(floor, largestOdd(min(s.MaxVoters, nodes.healthy+nodes.missed))) // an absent voter may be back in a moment
+	ceiling := max(floor, largestOdd(min(s.MaxVoters, nodes.healthy+nodes.absent))) // an absent voter may be back in a moment
 	var voters []string
 	// fill adds nodes from ids until there are size voters.
 	fill := func(size int, ids []string) {
 		voters = append(voters, ids[:max(0, min(len(ids), size-len(voters)))]...)
 	}
-	for _, n := range nodes.keep[:min(most, len(nodes.keep))] {
+	for _, n := range nodes.keep[:min(ceiling, len(nodes.keep))] {
 		voters = append(voters, n.ID)
 	}
 	// A replacement need not be stable: any node that has caught up is better than a voter that is going or gone.
-	seats := min(most, len(nodes.keep)+len(nodes.lost))
-	fill(max(target, seats), nodes.spare)
-	fill(seats, nodes.standby)
+	seats := min(ceiling, len(nodes.keep)+len(nodes.lost))
+	fill(max(target, seats), nodes.stable)
+	fill(seats, nodes.recent)
 	// The floor is capped by the previous number of voters: a cluster that never had three does not need three.
 	fill(min(floor, len(before.Voters)), nodes.lost)
 	fill(min(floor, len(before.Voters), target), nodes.lagging)

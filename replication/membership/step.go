@@ -128,7 +128,8 @@ func (v *View) hasVote(node string) bool {
 func (v *View) nothingToRemove() bool {
 	for i := range v.Members {
 		m := &v.Members[i]
-		if v.Replicas[m.Node] != m.Server && v.Replicas[m.Node] != "" || !v.Desired.Has(m.Node) {
+		replaced := v.Replicas[m.Node] != "" && v.Replicas[m.Node] != m.Server
+		if replaced || !v.Desired.Has(m.Node) {
 			return false
 		}
 	}
@@ -196,9 +197,9 @@ func (v *View) votersWithout(s Settings, server string) (voters, responsive int)
 func removeReplaced(v *View) (out []Change) {
 	for i := range v.Members {
 		m := &v.Members[i]
-		now := v.Replicas[m.Node]
-		if now != "" && now != m.Server && v.findMember(now) != nil {
-			out = append(out, Change{Remove, m.Server, "node " + m.Node + " has a new replica, " + now})
+		current := v.Replicas[m.Node]
+		if current != "" && current != m.Server && v.findMember(current) != nil {
+			out = append(out, Change{Remove, m.Server, "node " + m.Node + " has a new replica, " + current})
 		}
 	}
 	return out
@@ -244,7 +245,8 @@ func removeUndesired(s Settings, v *View) (out []Change, waiting string) {
 	for i := range v.Members {
 		m := &v.Members[i]
 		switch {
-		case v.Desired.Has(m.Node) || len(v.Desired.Voters) == 0, m.Voter && !v.allDesiredVote():
+		case v.Desired.Has(m.Node) || len(v.Desired.Voters) == 0: // it stays, or there is no plan yet
+		case m.Voter && !v.allDesiredVote(): // its replacement has no vote yet
 		case m.Node == v.Leader:
 			leads = true
 		default:
@@ -263,9 +265,9 @@ func removeUndesired(s Settings, v *View) (out []Change, waiting string) {
 
 // isSilent reports whether a replica has not replied to this leader for Settings.Silence.
 func (v *View) isSilent(s Settings, m *Member) bool {
-	missed := v.Leads
+	silence := v.Leads
 	if m.Contact >= 0 {
-		missed = min(missed, m.Contact)
+		silence = min(silence, m.Contact)
 	}
-	return missed >= s.Silence
+	return silence >= s.Silence
 }

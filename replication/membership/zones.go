@@ -22,17 +22,17 @@ func spreadOverZones(voters, spare []string, byID map[string]*Node) []string {
 		if len(spare) == 0 {
 			return voters
 		}
-		out := 0
+		crowdedIndex := 0
 		for i, id := range voters {
-			if inZone(id) >= inZone(voters[out]) {
-				out = i
+			if inZone(id) >= inZone(voters[crowdedIndex]) {
+				crowdedIndex = i
 			}
 		}
-		in := slices.MinFunc(spare, func(a, b string) int { return inZone(a) - inZone(b) })
-		if inZone(in)+2 > inZone(voters[out]) {
+		replacement := slices.MinFunc(spare, func(a, b string) int { return inZone(a) - inZone(b) })
+		if inZone(replacement)+2 > inZone(voters[crowdedIndex]) {
 			return voters
 		}
-		voters = slices.Insert(slices.Delete(voters, out, out+1), 0, in)
+		voters = slices.Insert(slices.Delete(voters, crowdedIndex, crowdedIndex+1), 0, replacement)
 	}
 }
 

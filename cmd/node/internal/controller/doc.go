@@ -10,8 +10,8 @@
 //
 // Controller.Run (controller.go) repeats these steps, so a join takes several rounds.
 //
-//  1. The new node appears in gossip. collectNodes (observe.go) lists it, and on the metadata leader surveyNodes asks
-//     it for its state.
+//  1. The new node appears in gossip. collectNodes (observe.go) lists it, and on the metadata leader surveyAndUpdateNodes
+//     asks it for its state.
 //  2. updateDesired (membership.go) calls membership.Plan, and writes the desired voters and non-voters to the metadata
 //     group. With a number of copies, the placer (placer.go) chooses the voters of each stream group.
 //  3. On the leader of each group, changeGroup (membership.go) asks membership.Step or StepPlaced for one change, and

@@ -26,7 +26,7 @@ func (c *Controller) runMetadataRound(ctx context.Context, nodes []membership.No
 		if c.leadingSince.IsZero() {
 			c.leadingSince = time.Now()
 		}
-		s = c.surveyNodes(ctx, nodes)
+		s = c.surveyAndUpdateNodes(ctx, nodes)
 		if err = c.updateDesired(ctx, nodes); err != nil && ctx.Err() == nil {
 			c.log.Warn("cannot update the desired membership; retrying", zap.Error(err))
 		}

@@ -79,8 +79,9 @@ func (c *Controller) collectNodes() []membership.Node {
 	return out
 }
 
-// surveyNodes surveys the live nodes and adds the results to nodes. It runs on the metadata leader.
-func (c *Controller) surveyNodes(ctx context.Context, nodes []membership.Node) *cluster.Survey {
+// surveyAndUpdateNodes surveys the live nodes, and updates the elements of nodes in place with the results. It runs on the
+// metadata leader.
+func (c *Controller) surveyAndUpdateNodes(ctx context.Context, nodes []membership.Node) *cluster.Survey {
 	var alive []string
 	for i := range nodes {
 		if nodes[i].Alive {
