@@ -145,6 +145,12 @@ func (c Config) pingEvery() time.Duration { return c.IdleTimeout / 10 }
 // pingEvery.
 func (c Config) pingGap() time.Duration { return c.pingEvery() * 3 / 2 }
 
+// redialPause is how long a failed dial is not repeated.
+func (c Config) redialPause() time.Duration { return c.HeartbeatTimeout / 10 }
+
+// snapshotKeepAlive is how often either side of a slow snapshot transfer sends something, well within SnapshotIdle.
+func (c Config) snapshotKeepAlive() time.Duration { return c.SnapshotIdle / 4 }
+
 // maxNodeID leaves room for '/' and an incarnation in an address.
 const maxNodeID = 127
 

@@ -241,12 +241,13 @@ func (c *conn) nextFrame(limit int) (frame, error) {
 
 // watchdog decides when to ping and when a connection is dead.
 type watchdog struct {
-	conn   *conn
-	pinged time.Duration // uptime of the last ping
-	probe  time.Duration // uptime of a ping, after a timed-out request, that must get a reply; 0 = none
+	conn     *conn
+	pingedAt time.Duration // uptime of the last ping
+	probedAt time.Duration // uptime of a ping, after a timed-out request, that must get a reply; 0 = none
 }
 
-// tick reports whether a ping is due, or returns the reason to close the connection.
+// tick updates the watchdog, and reports whether a ping is due or returns the reason to close the connection. After a
+// request has timed out, the peer is pinged at once, and must send something within a heartbeat timeout.
 func (w *watchdog) tick(now time.Duration) (ping bool, err error) {
 	cfg, heard := &w.conn.transport.cfg, time.Duration(w.conn.received.Load())
 	if now-heard > cfg.IdleTimeout {
@@ -255,18 +256,18 @@ func (w *watchdog) tick(now time.Duration) (ping bool, err error) {
 	if w.conn.learnedClusterID() {
 		return false, errors.New("cluster id became known")
 	}
-	if w.probe != 0 && heard < w.probe && now-w.probe > cfg.HeartbeatTimeout {
-		return false, fmt.Errorf("%w: no reply to a ping for %v", ErrTimeout, now-w.probe)
+	if w.probedAt != 0 && heard < w.probedAt && now-w.probedAt > cfg.HeartbeatTimeout {
+		return false, fmt.Errorf("%w: no reply to a ping for %v", ErrTimeout, now-w.probedAt)
 	}
-	if w.probe != 0 && heard >= w.probe {
-		w.probe = 0
+	if w.probedAt != 0 && heard >= w.probedAt {
+		w.probedAt = 0
 	}
-	if w.probe == 0 && w.conn.suspect.Swap(false) {
-		w.probe, w.pinged = now, now
+	if w.probedAt == 0 && w.conn.suspect.Swap(false) {
+		w.probedAt, w.pingedAt = now, now
 		return true, nil
 	}
-	if now-w.pinged >= cfg.pingEvery() {
-		w.pinged = now
+	if now-w.pingedAt >= cfg.pingEvery() {
+		w.pingedAt = now
 		return true, nil
 	}
 	return false, nil

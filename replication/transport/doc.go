@@ -17,10 +17,16 @@
 //
 // # Terms
 //
-//	hello  a replica's term and end of log, with a beat; sent once per connection and group
-//	beat   the clocks and the marks; sent with every append and heartbeat
-//	mark   how far a replica is known to have acknowledged the log (package marks)
-//	twin   a second live process with the same node ID (process.go)
+//	hello       a replica's term and end of log, with a beat; sent once per connection and group
+//	beat        the clocks and the marks; sent with every append and heartbeat
+//	mark        how far a replica is known to have acknowledged the log (package marks)
+//	twin        a second live process with the same node ID (process.go)
+//	boot nonce  a random number that identifies one process of a node
+//	embargo     the time after its start in which a Raft instance takes no part in elections (embargo.go)
+//	tail        the end of a log, which is unconfirmed after a crash; the tail guard then restricts votes (tail.go)
+//	lease       the time for which a leader knows that no other can be elected; void means suspended (package lease)
+//	quarantine  the rejection of all frames of a group whose replica is corrupt on this node
+//	owner       the caller that runs the Raft instance, package replication
 //
 // # Guarantees
 //

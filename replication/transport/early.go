@@ -6,7 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// earlyAppend is the state of the early appends to one follower.
+// earlyAppend is the state of the early appends to one follower. Raft writes entries to the leader's log before it
+// replicates them. An early append sends them during that write (SendEarly), and keeps the reply until Raft asks for the
+// same append (takeIfMatches).
 type earlyAppend struct {
 	// next is the header of the append that continues the follower's log. Its Term is 0 unless Raft's last append
 	// succeeded.
@@ -24,8 +26,9 @@ type earlyAppend struct {
 // followers hold entries that their leader does not. That is safe, because the term ends in both cases, so no other entry
 // gets the same term and index.
 func (g *GroupTransport) SendEarly(entries []*raft.Log, commit uint64) {
-	if n, _ := trimEntries(entries, g.transport.cfg.AppendBytes); n == 0 || n < len(entries) ||
-		slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand }) {
+	n, _ := entriesThatFit(entries, g.transport.cfg.AppendBytes)
+	fitsOneFrame := n > 0 && n == len(entries)
+	if !fitsOneFrame || slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand }) {
 		return
 	}
 	g.mu.Lock()

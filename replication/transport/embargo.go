@@ -59,8 +59,8 @@ func (e *embargo) hasEnoughHellos() bool {
 	return n > len(e.voters)/2
 }
 
-// isOver reports whether votes may be requested and granted at now.
-func (e *embargo) isOver(now time.Duration) bool {
+// liftIfDue lifts the embargo if both conditions hold at now, and reports whether it is lifted.
+func (e *embargo) liftIfDue(now time.Duration) bool {
 	if !e.lifted && now-e.created >= e.wait && e.hasEnoughHellos() {
 		e.lifted = true
 	}

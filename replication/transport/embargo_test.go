@@ -56,15 +56,15 @@ func TestEmbargo(t *testing.T) {
 				ev(e)
 			}
 			if tc.over == never {
-				if e.isOver(created + 24*time.Hour) {
+				if e.liftIfDue(created + 24*time.Hour) {
 					t.Error("over")
 				}
 				return
 			}
-			if e.isOver(created) || e.isOver(created+tc.over-1) {
+			if e.liftIfDue(created) || e.liftIfDue(created+tc.over-1) {
 				t.Error("over too early")
 			}
-			if !e.isOver(created + tc.over) {
+			if !e.liftIfDue(created + tc.over) {
 				t.Error("not over in time")
 			}
 		})
@@ -74,21 +74,21 @@ func TestEmbargo(t *testing.T) {
 func TestEmbargoOnceOverStaysOver(t *testing.T) {
 	t.Parallel()
 	e := newEmbargo(0, time.Second, "a")
-	if !e.isOver(time.Second) {
+	if !e.liftIfDue(time.Second) {
 		t.Fatal("without a configuration time is enough")
 	}
 	e.setVoters([]string{"a", "b", "c"})
 	e.forgetHello("b")
-	if !e.isOver(time.Second) {
+	if !e.liftIfDue(time.Second) {
 		t.Error("it came back")
 	}
 	late := newEmbargo(0, time.Second, "a")
 	late.setVoters([]string{"a", "b", "c"})
-	if late.isOver(2 * time.Second) {
+	if late.liftIfDue(2 * time.Second) {
 		t.Error("over before a hello")
 	}
 	late.recordHello("c")
-	if !late.isOver(2 * time.Second) {
+	if !late.liftIfDue(2 * time.Second) {
 		t.Error("not over with the hello")
 	}
 }

@@ -12,8 +12,9 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/lease"
 )
 
-// GroupTransport is the transport of one Raft instance. A restarted instance needs a new one, whose embargo starts
-// again.
+// GroupTransport is the transport of one Raft instance. Besides carrying its RPCs (rpc.go, serve.go), it decides when the
+// replica may vote, by the embargo and the tail guard, and when it may act as the leader, by the lease. doc.go explains
+// these. A restarted instance needs a new GroupTransport, whose embargo starts again.
 type GroupTransport struct {
 	transport *Transport
 	cfg       GroupConfig
@@ -229,14 +230,14 @@ func (g *GroupTransport) Lease() lease.Status {
 func (g *GroupTransport) mayVote() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.state.embargo.isOver(g.cfg.Boottime())
+	return g.state.embargo.liftIfDue(g.cfg.Boottime())
 }
 
 // Embargoed reports whether this replica may not request or grant votes yet.
 func (g *GroupTransport) Embargoed() bool { return !g.mayVote() }
 
-// checkHello has the Source check a peer's hello, and records the result for the embargo and the tail guard.
-func (g *GroupTransport) checkHello(peer raft.ServerAddress, h Hello) error {
+// acceptHello has the Source check a peer's hello, and records the result for the embargo and the tail guard.
+func (g *GroupTransport) acceptHello(peer raft.ServerAddress, h Hello) error {
 	err := g.cfg.Source.CheckHello(peer, h)
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -316,21 +317,21 @@ func (g *GroupTransport) peerStateOf(addr raft.ServerAddress) *peerState {
 func (g *GroupTransport) exchangeHellos(ctx context.Context) {
 	every := time.NewTicker(g.transport.cfg.HeartbeatTimeout / 4)
 	defer every.Stop()
-	busy := make(chan string, maxVoters)
+	finished := make(chan string, maxHelloRequests)
 	asking := map[string]bool{}
 	for {
 		for _, v := range append(g.votersWithoutHello(), g.tailVotersToAsk()...) {
-			if asking[v] || len(asking) == maxVoters {
+			if asking[v] || len(asking) == maxHelloRequests {
 				continue
 			}
 			asking[v] = true
 			g.transport.spawn(func(context.Context) {
 				g.askHello(raft.ServerAddress(v))
-				busy <- v
+				finished <- v
 			})
 		}
 		select {
-		case v := <-busy:
+		case v := <-finished:
 			delete(asking, v)
 			select { // no faster than the ticker
 			case <-every.C:
@@ -352,8 +353,8 @@ func (g *GroupTransport) exchangeHellos(ctx context.Context) {
 	}
 }
 
-// maxVoters bounds the concurrent requests of exchangeHellos.
-const maxVoters = 16
+// maxHelloRequests bounds the concurrent requests of exchangeHellos.
+const maxHelloRequests = 16
 
 // votersWithoutHello returns the voters on other nodes with which no hellos were exchanged. It skips this node, because
 // a new replica that replays the log may pass a configuration with its predecessor.
@@ -381,6 +382,6 @@ func (g *GroupTransport) askHello(peer raft.ServerAddress) {
 			c.forgetHello(g, peer) // forces a new exchange; see tailVotersToAsk
 		}
 	}
-	_, err := g.connectWithHello(peer, w) // checkHello records a hello that arrives
+	_, err := g.connectWithHello(peer, w) // acceptHello records a hello that arrives
 	g.recordOutOfService(peer, err)
 }

@@ -46,6 +46,7 @@ type HelloSource interface {
 	ObserveMatch(peer raft.ServerAddress, term, index uint64)
 }
 
+// noSource is the default HelloSource: it sends empty hellos and accepts all.
 type noSource struct{}
 
 func (noSource) LocalHello() Hello                          { return Hello{} }

@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// This file is the accepting side of a connection: the handshake, the replacement of the peer's previous connection, and
+// the dispatch of frames to one worker per group. serve.go handles those frames.
+
 // inboundKey identifies the connection that a new inbound one replaces: the peer's control connection, or its snapshot
 // connection for one group.
 type inboundKey struct {

@@ -12,6 +12,8 @@ import (
 	"go.uber.org/zap"
 )
 
+// This file is the dialling side of a connection: the dial, the handshake, and the matching of replies to requests.
+
 // link is the outbound side to one node: at most one control connection, which is dialled when a request needs it.
 type link struct {
 	transport *Transport
@@ -93,7 +95,7 @@ func (l *link) dial(ctx context.Context) {
 	l.mu.Lock()
 	l.state.conn, l.state.err = c, err
 	if err != nil {
-		l.state.retry = l.transport.uptime() + l.transport.cfg.HeartbeatTimeout/10
+		l.state.retry = l.transport.uptime() + l.transport.cfg.redialPause()
 	}
 	close(l.state.dialing)
 	l.state.dialing = nil

@@ -17,18 +17,18 @@ const (
 
 // pacer spaces out the snapshot chunks and appends of a node's throttled copies, which share one rate.
 type pacer struct {
-	mu     sync.Mutex // guards the fields below
-	next   time.Time  // when the next throttled chunk may be sent
-	urgent time.Time  // when the latest unthrottled chunk was sent
+	mu       sync.Mutex // guards the fields below
+	next     time.Time  // when the next throttled chunk may be sent
+	urgentAt time.Time  // when the latest unthrottled chunk was sent
 }
 
-// delay returns how long a chunk of n bytes must wait to keep to rate, in bytes per second; 0 means unthrottled. While an
+// reserve returns how long a chunk of n bytes must wait to keep to rate, in bytes per second; 0 means unthrottled. While an
 // unthrottled snapshot is in progress, throttled ones send only a chunk per keepAlive.
-func (p *pacer) delay(now time.Time, n, rate int64, keepAlive time.Duration) time.Duration {
+func (p *pacer) reserve(now time.Time, n, rate int64, keepAlive time.Duration) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if rate <= 0 {
-		p.urgent = now
+		p.urgentAt = now
 		return 0
 	}
 	cost := time.Duration(float64(n) / float64(rate) * float64(time.Second))
@@ -38,7 +38,7 @@ func (p *pacer) delay(now time.Time, n, rate int64, keepAlive time.Duration) tim
 	}
 	wait := max(p.next.Sub(now), 0)
 	p.next = p.next.Add(cost)
-	if now.Sub(p.urgent) < urgentFor {
+	if now.Sub(p.urgentAt) < urgentFor {
 		wait = max(wait, keepAlive)
 	}
 	return wait
@@ -53,7 +53,7 @@ func (s *snapSender) waitForRate() (n int64, r reply, err error) {
 	if rate > 0 {
 		n = min(n, max(rate/pacedChunks, 1))
 	}
-	wait := s.group.transport.pacer.delay(time.Now(), n, rate, cfg.SnapshotIdle/4)
+	wait := s.group.transport.pacer.reserve(time.Now(), n, rate, cfg.snapshotKeepAlive())
 	if wait == 0 {
 		return n, reply{}, nil
 	}
@@ -73,8 +73,8 @@ func (g *GroupTransport) paceReplay(to raft.ServerAddress, args *raft.AppendEntr
 	if rate <= 0 {
 		return
 	}
-	_, size := trimEntries(args.Entries, g.transport.cfg.AppendBytes)
-	timer := time.NewTimer(g.transport.pacer.delay(time.Now(), int64(size), rate, g.transport.cfg.SnapshotIdle/4))
+	_, size := entriesThatFit(args.Entries, g.transport.cfg.AppendBytes)
+	timer := time.NewTimer(g.transport.pacer.reserve(time.Now(), int64(size), rate, g.transport.cfg.snapshotKeepAlive()))
 	defer timer.Stop()
 	select {
 	case <-timer.C:

@@ -9,11 +9,14 @@ import (
 	"go.uber.org/zap"
 )
 
+// This file detects two live processes with one node ID. The first half rejects a peer's second process. The second half
+// notices that this process is the one being rejected (Twin).
+
 // process is the one process of a peer that this node talks to. While it is live, another process with the same node ID
 // is rejected: the two could vote for different candidates in one term.
 type process struct {
 	boot uint64
-	// conns are its connections, dialled and accepted. lastHeard removes the closed ones.
+	// conns are its connections, dialled and accepted. pruneConns removes the closed ones.
 	conns      map[*conn]struct{}
 	challenger challenger
 }
@@ -37,9 +40,9 @@ func (*duplicateIDError) Unwrap() error { return ErrTwin }
 
 var errReplacedProcess = errors.New("another process with this node id has replaced this one")
 
-// lastHeard returns when a whole frame last arrived on an open connection of the process, and its address. ok is false
-// if no connection is open. It also drops the closed connections.
-func (p *process) lastHeard() (at time.Duration, where net.Addr, ok bool) {
+// pruneConns drops the closed connections of the process. It returns when a whole frame last arrived on an open one, and
+// the process's address. ok is false if no connection is open.
+func (p *process) pruneConns() (at time.Duration, where net.Addr, ok bool) {
 	for c := range p.conns {
 		if !c.alive() {
 			delete(p.conns, c)
@@ -54,10 +57,10 @@ func (p *process) lastHeard() (at time.Duration, where net.Addr, ok bool) {
 	return at, where, ok
 }
 
-// mayBeReplacedBy records an attempt by the process boot, and reports whether it may replace the current one, which was
+// challenge records an attempt by the process boot, and reports whether it may replace the current one, which was
 // last heard at heard. The challenger must also have been trying for a while: after a pause of this node, it may be
 // seen first although frames of the current process are waiting to be read.
-func (p *process) mayBeReplacedBy(boot uint64, now, heard, silence time.Duration) bool {
+func (p *process) challenge(boot uint64, now, heard, silence time.Duration) bool {
 	r := &p.challenger
 	if r.boot != boot || now-r.last > silence/2 {
 		*r = challenger{boot: boot, first: now}
@@ -73,7 +76,7 @@ func (t *Transport) claimNodeID(c *conn) (old []*conn, err error) {
 	p := t.state.processes[c.peer]
 	if p != nil && p.boot != c.boot {
 		now := t.uptime()
-		if at, where, ok := p.lastHeard(); ok && !p.mayBeReplacedBy(c.boot, now, at, t.cfg.ProcessSilence) {
+		if at, where, ok := p.pruneConns(); ok && !p.challenge(c.boot, now, at, t.cfg.ProcessSilence) {
 			t.counters.TwinsRefused.Add(1)
 			return nil, &duplicateIDError{node: c.peer, at: where.String()}
 		}
@@ -90,7 +93,7 @@ func (t *Transport) claimNodeID(c *conn) (old []*conn, err error) {
 		p = &process{boot: c.boot, conns: make(map[*conn]struct{})}
 		t.state.processes[c.peer] = p
 	}
-	p.lastHeard() // drops the closed connections
+	p.pruneConns()
 	p.conns[c] = struct{}{}
 	return old, nil
 }
@@ -98,7 +101,7 @@ func (t *Transport) claimNodeID(c *conn) (old []*conn, err error) {
 // forgetProcesses drops the processes that have no connection any more. t.mu is held.
 func (t *Transport) forgetProcesses() {
 	for node, p := range t.state.processes {
-		if _, _, ok := p.lastHeard(); !ok {
+		if _, _, ok := p.pruneConns(); !ok {
 			delete(t.state.processes, node)
 		}
 	}
@@ -188,8 +191,9 @@ func (t *Transport) Meet(node string) { t.linkTo(node).dialIfIdle() }
 func (l *link) dialIfIdle() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.state.conn != nil && l.state.conn.alive() || l.state.dialing != nil ||
-		l.state.err != nil && l.transport.uptime() < l.state.retry {
+	connected := l.state.conn != nil && l.state.conn.alive()
+	pausing := l.state.err != nil && l.transport.uptime() < l.state.retry
+	if connected || l.state.dialing != nil || pausing {
 		return
 	}
 	l.startDial()

@@ -89,7 +89,7 @@ func (g *GroupTransport) transfersBefore(addr raft.ServerAddress, c *conn) []lea
 // recordFailedAppend marks a replica as out of service if its node says so. Decisions about the group's majority must
 // know at once that it will never reply, and not only when its last reply has grown old.
 func (g *GroupTransport) recordFailedAppend(addr raft.ServerAddress, err error) {
-	if !outOfService(err) {
+	if !isOutOfService(err) {
 		return
 	}
 	g.mu.Lock()
@@ -97,8 +97,8 @@ func (g *GroupTransport) recordFailedAppend(addr raft.ServerAddress, err error) 
 	g.peerStateOf(addr).outOfService = true
 }
 
-// outOfService reports whether err says that the peer's node does not serve the replica that was addressed.
-func outOfService(err error) bool {
+// isOutOfService reports whether err says that the peer's node does not serve the replica that was addressed.
+func isOutOfService(err error) bool {
 	r, ok := errors.AsType[*rejectionError](err)
 	return ok && (r.status == statusQuarantine || r.status == statusReceiver)
 }

@@ -6,6 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// This file frees the state of nodes and groups that are gone, which would otherwise grow for as long as the process runs.
+
 // Retain drops the state kept for disconnected nodes for which keep returns false. keep must accept every node
 // that is in a group's configuration, and must not call the transport.
 func (t *Transport) Retain(keep func(node string) bool) {

@@ -10,6 +10,9 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/lease"
 )
 
+// This file sends Raft's requests: appends, votes, pre-votes and TimeoutNow. Each is preceded by an exchange of hellos,
+// once per connection. serve.go is the receiving side.
+
 // helloState is the exchange of hellos for one group on one dialled connection.
 type helloState struct {
 	group  *GroupTransport
@@ -69,7 +72,7 @@ func (h *helloState) failed() bool {
 
 func (c *conn) askHello(g *GroupTransport, target raft.ServerAddress, w *wait) error {
 	own := g.cfg.Source.LocalHello()
-	r, err := c.roundTrip(frameHello, g.cfg.ID, frameSlack/64+len(own.Beat.Marks), w, func(b []byte) []byte {
+	r, err := c.roundTrip(frameHello, g.cfg.ID, smallFrame+len(own.Beat.Marks), w, func(b []byte) []byte {
 		return appendHello(
 			appendRoute(b, route{version: raft.ProtocolVersionMax, from: g.cfg.Local, to: target}),
 			own,
@@ -90,7 +93,7 @@ func (c *conn) askHello(g *GroupTransport, target raft.ServerAddress, w *wait) e
 		c.close(err)
 		return err
 	}
-	return g.checkHello(target, h)
+	return g.acceptHello(target, h)
 }
 
 // forgetHello drops an exchange of hellos, so that the next request repeats it.
@@ -118,7 +121,7 @@ type groupRequest struct {
 // sendRequest exchanges hellos if necessary, sends the request, and returns the payload of the reply and the
 // connection. If the peer asks for a new hello, it retries once.
 func (g *GroupTransport) sendRequest(q groupRequest, w *wait) ([]byte, *conn, error) {
-	for again := false; ; again = true {
+	for retried := false; ; retried = true {
 		c, err := g.connectWithHello(q.target, w)
 		if err != nil {
 			return nil, nil, err
@@ -135,7 +138,7 @@ func (g *GroupTransport) sendRequest(q groupRequest, w *wait) ([]byte, *conn, er
 		}
 		if r.status == statusNeedHello {
 			c.forgetHello(g, q.target)
-			if !again {
+			if !retried {
 				continue
 			}
 		}
@@ -242,10 +245,10 @@ func (g *GroupTransport) finishAppend(
 func (g *GroupTransport) sendAppend(
 	addr raft.ServerAddress, args *raft.AppendEntriesRequest, w *wait,
 ) (*appendResult, error) {
-	n, size := trimEntries(args.Entries, g.transport.cfg.AppendBytes)
+	n, size := entriesThatFit(args.Entries, g.transport.cfg.AppendBytes)
 	args.Entries = args.Entries[:n]
 	beat := g.cfg.Source.LocalBeat()
-	size += frameSlack/64 + beatSize(beat)
+	size += smallFrame + beatSize(beat)
 	if size > g.transport.cfg.MaxFrameBytes {
 		return nil, fmt.Errorf("%w: append of %d bytes, the limit is %d", ErrTooLarge, size, g.transport.cfg.MaxFrameBytes)
 	}
@@ -280,7 +283,7 @@ func (g *GroupTransport) RequestVote(
 ) error {
 	r := g.routeTo(args.RPCHeader, addr)
 	b, err := g.requestBallot(id, args.Term, logEnd{term: args.LastLogTerm, index: args.LastLogIndex}, groupRequest{
-		typ: frameVote, target: addr, size: frameSlack / 64, transfer: args.LeadershipTransfer,
+		typ: frameVote, target: addr, size: smallFrame, transfer: args.LeadershipTransfer,
 		fill: func(dst []byte) []byte { return appendVote(dst, r, args) },
 	})
 	if err != nil {
@@ -298,7 +301,7 @@ func (g *GroupTransport) RequestPreVote(
 ) error {
 	r := g.routeTo(args.RPCHeader, addr)
 	b, err := g.requestBallot(id, args.Term, logEnd{term: args.LastLogTerm, index: args.LastLogIndex}, groupRequest{
-		typ: framePreVote, target: addr, size: frameSlack / 64,
+		typ: framePreVote, target: addr, size: smallFrame,
 		fill: func(dst []byte) []byte { return appendPreVote(dst, r, args) },
 	})
 	if err != nil {
@@ -333,7 +336,8 @@ func (g *GroupTransport) requestBallot(id raft.ServerID, term uint64, own logEnd
 	defer g.endUse()
 	g.forgetLeader()
 	ok, skipped := g.maySupport(own)
-	if !ok || !q.transfer && g.promisedAgainst(g.cfg.Local) {
+	promised := ok && !q.transfer && g.promisedAgainst(g.cfg.Local)
+	if !ok || promised {
 		return ballot{}, fmt.Errorf("%w: this replica does not request votes yet", ErrEmbargo)
 	}
 	if q.typ == frameVote {
@@ -408,7 +412,7 @@ func (g *GroupTransport) sendTimeoutNow(
 	req := g.transport.requests.Add(1)
 	ch, err := c.expectReply(req)
 	if err == nil {
-		b := beginFrame(g.transport.getBuffer(headerSize+frameSlack/64), frameTimeout, g.cfg.ID, req)
+		b := beginFrame(g.transport.getBuffer(headerSize+smallFrame), frameTimeout, g.cfg.ID, req)
 		err = c.queueFrame(endFrame(appendTimeoutNow(b, r, term)), w)
 	}
 	g.mu.Lock()

@@ -8,6 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// This file serves the requests that rpc.go sends: it checks each frame, passes it to Raft, and sends Raft's reply.
+
 // handleFrame serves one frame of a group on a control connection.
 func (c *conn) handleFrame(w *worker, f frame) {
 	g, st, text := c.transport.lookupGroup(f.group)
@@ -30,22 +32,22 @@ func (c *conn) handleFrame(w *worker, f frame) {
 	switch f.typ {
 	case frameAppend:
 		r, a, b := d.appendEntries()
-		if c.checkRoute(w, g, f, &d, r) {
+		if c.admitFrame(w, g, f, &d, r) {
 			c.serveAppend(w, f, a, b)
 		}
 	case frameVote:
 		r, v := d.vote()
-		if c.checkRoute(w, g, f, &d, r) {
+		if c.admitFrame(w, g, f, &d, r) {
 			c.serveVote(g, f, v)
 		}
 	case framePreVote:
 		r, v := d.preVote()
-		if c.checkRoute(w, g, f, &d, r) {
+		if c.admitFrame(w, g, f, &d, r) {
 			c.servePreVote(g, f, v)
 		}
 	case frameTimeout:
 		r, term := d.timeoutNow()
-		if c.checkRoute(w, g, f, &d, r) {
+		if c.admitFrame(w, g, f, &d, r) {
 			c.serveTimeoutNow(g, f, r, term)
 		}
 	default:
@@ -53,9 +55,10 @@ func (c *conn) handleFrame(w *worker, f frame) {
 	}
 }
 
-// checkRoute reports whether a frame was decoded completely, is addressed to this incarnation, and comes from the
-// sender of the hello on this connection. Otherwise it replies with the reason.
-func (c *conn) checkRoute(w *worker, g *GroupTransport, f frame, d *decoder, r route) bool {
+// admitFrame reports whether a frame was decoded completely, is addressed to this incarnation, and comes from the
+// sender of the hello on this connection. Otherwise it replies with the reason, and closes the connection if the frame is
+// malformed.
+func (c *conn) admitFrame(w *worker, g *GroupTransport, f frame, d *decoder, r route) bool {
 	if err := d.end(); err != nil {
 		c.replyError(f, statusMalformed, err.Error())
 		c.close(err)
@@ -97,7 +100,7 @@ func (c *conn) serveHello(g *GroupTransport, f frame) (string, bool) {
 		return "", false
 	}
 	own := g.cfg.Source.LocalHello()
-	err := g.checkHello(r.from, h)
+	err := g.acceptHello(r.from, h)
 	if err != nil && !errors.Is(err, ErrBelow) {
 		c.replyError(f, statusHello, err.Error())
 		return "", false
@@ -170,7 +173,7 @@ func (c *conn) serveAppend(w *worker, f frame, a *raft.AppendEntriesRequest, b B
 
 func (c *conn) replyToAppend(g *GroupTransport, f frame, resp *raft.AppendEntriesResponse) {
 	own := Beat{Wall: g.cfg.Source.LocalBeat().Wall}
-	c.replyOK(f, frameSlack/64, func(b []byte) []byte { return appendAppendReply(b, resp, own) })
+	c.replyOK(f, smallFrame, func(b []byte) []byte { return appendAppendReply(b, resp, own) })
 }
 
 // raftErrorText returns the text for the peer when Raft gave no usable reply. Do not use it for a pre-vote: a candidate
@@ -217,7 +220,7 @@ func (c *conn) serveVote(g *GroupTransport, f frame, v *raft.RequestVoteRequest)
 		g.recordVote(v.Term, skipped)
 	}
 	b := ballot{version: resp.ProtocolVersion, term: resp.Term, granted: resp.Granted}
-	c.replyOK(f, frameSlack/64, func(dst []byte) []byte { return appendBallot(dst, b) })
+	c.replyOK(f, smallFrame, func(dst []byte) []byte { return appendBallot(dst, b) })
 }
 
 func (c *conn) servePreVote(g *GroupTransport, f frame, v *raft.RequestPreVoteRequest) {
@@ -240,7 +243,7 @@ func (c *conn) servePreVote(g *GroupTransport, f frame, v *raft.RequestPreVoteRe
 		return
 	}
 	b := ballot{version: resp.ProtocolVersion, term: resp.Term, granted: resp.Granted}
-	c.replyOK(f, frameSlack/64, func(dst []byte) []byte { return appendBallot(dst, b) })
+	c.replyOK(f, smallFrame, func(dst []byte) []byte { return appendBallot(dst, b) })
 }
 
 // serveTimeoutNow starts an election, if the request comes from the current leader, in the term and on the connection

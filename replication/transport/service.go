@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// A call is a request from one node to another that is not part of Raft, such as a write for the metadata leader. Its kind
+// selects the Handler.
+
 // Handler serves a call. The context ends when the caller's connection or the transport does. The handler may retain
 // payload. An error reaches the caller as a RemoteError with its text.
 type Handler func(ctx context.Context, from string, group uint32, payload []byte) ([]byte, error)

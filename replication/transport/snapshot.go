@@ -11,6 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// This file is the sending side of a snapshot transfer (InstallSnapshot). snapshot_serve.go is the receiving side.
+
 // SnapshotID uniquely identifies the byte stream of one snapshot. Zero means none.
 type SnapshotID [16]byte
 
@@ -123,20 +125,21 @@ func (g *GroupTransport) dialSnapshot(addr raft.ServerAddress) (*conn, error) {
 
 // snapSender is one install in progress on the sending side.
 type snapSender struct {
-	group *GroupTransport
-	conn  *conn
-	idle  *time.Timer
-	to    raft.ServerAddress
-	size  int64            // of the whole stream
-	acked int64            // progress that the idle timer was reset for
-	sent  int64            // offset of the next chunk in the stream
-	final chan reply       // receives the follower's reply to the request
-	due   <-chan time.Time // when the next chunk may be sent; nil unless it waits
-	data  io.Reader        // the stream from sent on
+	group      *GroupTransport
+	conn       *conn
+	idle       *time.Timer
+	to         raft.ServerAddress
+	size       int64            // of the whole stream
+	acked      int64            // progress that the idle timer was reset for; -1 before the first acknowledgement
+	sent       int64            // offset of the next chunk in the stream
+	finalReply chan reply       // receives the follower's reply to the request
+	due        <-chan time.Time // when the next chunk may be sent; nil unless it waits
+	data       io.Reader        // the stream from sent on
 	// source is the stream if it is resumable, and otherwise nil.
 	source Resumable
 }
 
+// run exchanges hellos, sends the request and then the chunks from the follower's offset on, and waits for its reply.
 func (s *snapSender) run(
 	addr raft.ServerAddress,
 	args *raft.InstallSnapshotRequest,
@@ -149,7 +152,7 @@ func (s *snapSender) run(
 	}
 	req := s.group.transport.requests.Add(1)
 	var err error
-	if s.final, err = s.conn.expectReply(req); err != nil {
+	if s.finalReply, err = s.conn.expectReply(req); err != nil {
 		return reply{}, err
 	}
 	r := s.group.routeTo(args.RPCHeader, addr)
@@ -157,7 +160,7 @@ func (s *snapSender) run(
 	if s.source != nil {
 		id = s.source.SnapshotID()
 	}
-	b := beginFrame(s.group.transport.getBuffer(frameSlack/64+len(args.Configuration)), frameSnapOpen, s.group.cfg.ID, req)
+	b := beginFrame(s.group.transport.getBuffer(smallFrame+len(args.Configuration)), frameSnapOpen, s.group.cfg.ID, req)
 	if err := s.conn.queueFrame(endFrame(appendSnapOpen(b, r, id, args)), w); err != nil {
 		return reply{}, err
 	}
@@ -238,7 +241,7 @@ func (s *snapSender) sendChunk(req uint64, size int64) (r reply, done bool, err 
 // limit is nil until the last byte is sent.
 func (s *snapSender) awaitEvent(limit <-chan time.Time) (r reply, done bool, err error) {
 	select {
-	case r := <-s.final:
+	case r := <-s.finalReply:
 		if r.err != nil {
 			return reply{}, false, r.err
 		}

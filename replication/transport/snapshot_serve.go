@@ -13,7 +13,7 @@ import (
 // serveSnapshot serves one install on a connection of its own: a hello, the
 // request, its bytes.
 func (c *conn) serveSnapshot() {
-	f, err := c.readSnapshot(c.group, frameHello)
+	f, err := c.readSnapshotFrame(c.group, frameHello)
 	if err != nil {
 		c.close(err)
 		return
@@ -38,14 +38,14 @@ func (c *conn) serveInstall(g *GroupTransport, f frame) {
 	if !ok {
 		return
 	}
-	f, err := c.readSnapshot(g.cfg.ID, frameSnapOpen)
+	f, err := c.readSnapshotFrame(g.cfg.ID, frameSnapOpen)
 	if err != nil {
 		c.close(err)
 		return
 	}
 	d := decoder{rest: f.payload}
 	r, id, req := d.snapOpen()
-	if !c.checkRoute(&worker{group: g, from: from}, g, f, &d, r) {
+	if !c.admitFrame(&worker{group: g, from: from}, g, f, &d, r) {
 		return
 	}
 	in := &snapReader{
@@ -73,8 +73,8 @@ func (c *conn) serveInstall(g *GroupTransport, f frame) {
 	<-read
 }
 
-// readSnapshot reads the next frame of a snapshot connection, answering pings.
-func (c *conn) readSnapshot(group uint32, want frameType) (frame, error) {
+// readSnapshotFrame reads the next frame of a snapshot connection, and replies to pings.
+func (c *conn) readSnapshotFrame(group uint32, want frameType) (frame, error) {
 	for {
 		f, err := c.nextFrame(c.transport.cfg.MaxFrameBytes)
 		switch {
@@ -136,7 +136,7 @@ func (c *conn) installSnapshot(g *GroupTransport, f frame, req *raft.InstallSnap
 	if resp.Success {
 		c.transport.counters.SnapshotsReceived.Add(1)
 	}
-	c.replyOK(f, frameSlack/64, func(b []byte) []byte { return appendSnapReply(b, resp) })
+	c.replyOK(f, smallFrame, func(b []byte) []byte { return appendSnapReply(b, resp) })
 }
 
 // injectHeartbeat gives Raft a heartbeat from the leader that sent a snapshot, which makes it a follower.
@@ -162,10 +162,10 @@ func (g *GroupTransport) injectHeartbeat(req *raft.InstallSnapshotRequest) {
 // it regularly tells the sender that the install continues, for up to RestoreTimeout. It waits for Raft even after the
 // connection has ended, so that the next install finds the bytes that this one leaves behind.
 func (c *conn) awaitInstall(g *GroupTransport, ch chan raft.RPCResponse, in *snapReader) (raft.RPCResponse, bool) {
-	tick := time.NewTicker(c.transport.cfg.SnapshotIdle / 4)
+	tick := time.NewTicker(c.transport.cfg.snapshotKeepAlive())
 	defer tick.Stop()
-	var since time.Time
-	done := c.done
+	var since time.Time // when all bytes had been consumed
+	done := c.done      // nil once the connection has ended
 	for {
 		select {
 		case r := <-ch:
@@ -246,9 +246,9 @@ func (r *snapReader) Read(p []byte) (int, error) {
 
 // receiveChunks reads chunks off the connection until it ends.
 func (r *snapReader) receiveChunks() {
-	got := int64(-1)
+	got := int64(-1) // the offset in the stream; -1 until the first chunk
 	for {
-		f, err := r.conn.readSnapshot(r.group.cfg.ID, frameSnapChunk)
+		f, err := r.conn.readSnapshotFrame(r.group.cfg.ID, frameSnapChunk)
 		if err != nil {
 			r.conn.close(err)
 			return

@@ -7,8 +7,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// stallLimit is how long a log write may take before its replica stops supporting the current leader. An election
-// fails the publishes in flight and takes up to three heartbeat timeouts, so it is better to wait for a disk that pauses.
+// This file keeps a slow log write from causing an election. A follower whose Raft is blocked in a write acknowledges
+// heartbeats without Raft, and a leader keeps sending them during its own write. Both stop at stallLimit.
+
+// stallLimit, 5.5 heartbeat timeouts, is how long a log write may take before its replica stops supporting the current
+// leader. An election fails the publishes in flight and takes up to three heartbeat timeouts, so it is better to wait for a
+// disk that pauses.
 func (g *GroupTransport) stallLimit() time.Duration { return g.transport.cfg.HeartbeatTimeout * 11 / 2 }
 
 // checkStall returns ErrStalled if this leader's log write has exceeded the limit. Its heartbeats would otherwise keep the
@@ -88,8 +92,8 @@ func (c *conn) acknowledgeHeartbeat(w *worker, f frame, term uint64) bool {
 	}
 	g, d := w.group, decoder{rest: f.payload}
 	r, a, _ := d.appendEntries()
-	if d.end() != nil || !isHeartbeat(a) || a.Term != term || r.to != g.cfg.Local || string(r.from) != w.from ||
-		!g.makePromise(leaderState{addr: r.from, term: term, conn: c}) {
+	isLeaderHeartbeat := d.end() == nil && isHeartbeat(a) && a.Term == term && r.to == g.cfg.Local && string(r.from) == w.from
+	if !isLeaderHeartbeat || !g.makePromise(leaderState{addr: r.from, term: term, conn: c}) {
 		return false
 	}
 	// Raft ignores LastLog in the reply to a heartbeat.

@@ -45,6 +45,9 @@ func (e logEnd) behind(o logEnd) bool {
 // Raft relies on a voter to reject a candidate that lacks an entry which the voter acknowledged. This replica cannot,
 // so it compares the candidate with logs that must hold such an entry: those of all voters, or that of a leader. The
 // most recent log among the voters passes on every replica, so the guards cannot block each other.
+//
+// For example, A and B have acknowledged entry 10, and A loses it in a crash. C ends at entry 9. Without the guard, A would
+// elect C and the entry would be lost. With it, A waits for B's hello, and then supports only a log that reaches entry 10.
 type tailGuard struct {
 	wait time.Duration
 	self string
@@ -196,7 +199,7 @@ func (g *GroupTransport) recordVote(term uint64, skipped []string) {
 
 // recordOutOfService stops waiting for a peer if err says that its replica is corrupt or was replaced.
 func (g *GroupTransport) recordOutOfService(peer raft.ServerAddress, err error) {
-	if outOfService(err) {
+	if isOutOfService(err) {
 		g.withTail(func(t *tailGuard, now time.Duration) { t.recordHello(now, string(peer), logEnd{}) })
 	}
 }

@@ -230,7 +230,7 @@ func (t *Transport) acceptLoop(ctx context.Context) {
 		nc, err := t.listener.Accept()
 		if err == nil {
 			backoff = acceptBackoffMin
-			if !t.admitInbound() {
+			if !t.reserveInbound() {
 				t.cfg.Rejected(nc.RemoteAddr(), ErrTooManyConnections)
 				_ = nc.Close() // the peer sees it end
 			} else if !t.spawn(func(ctx context.Context) { t.serveInbound(ctx, nc) }) {
@@ -252,7 +252,8 @@ func (t *Transport) acceptLoop(ctx context.Context) {
 	}
 }
 
-func (t *Transport) admitInbound() bool {
+// reserveInbound counts one more inbound connection, unless Config.MaxInbound are open.
+func (t *Transport) reserveInbound() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.state.inboundCount >= t.cfg.MaxInbound {

@@ -55,9 +55,10 @@ const (
 	lengthBase = headerSize - 4
 	// maxHandshake bounds the payload of frames before a connection is admitted.
 	maxHandshake = 4 << 10
-	// frameSlack is the space for everything in a frame but entries and chunk bytes. A 64th of it is the buffer size
-	// for small frames.
+	// frameSlack is the space for everything in a frame but entries and chunk bytes.
 	frameSlack = 64 << 10
+	// smallFrame is the buffer size for a frame without those.
+	smallFrame = 1 << 10
 	// eagerRead is the most memory that is allocated for a payload before its bytes arrive.
 	eagerRead = 8 << 20
 )

@@ -9,6 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// This file encodes (appendX) and decodes (decoder.x) the payloads of Raft's frames. doc.go lists their fields.
+
 // route begins every frame of a group, and names its sender and receiver. Both addresses include the incarnation, so
 // that a frame never reaches a different one.
 type route struct {
@@ -91,9 +93,9 @@ func (d *decoder) entry(e *raft.Log) {
 	e.Extensions, e.Data = d.long(), d.long()
 }
 
-// trimEntries returns how many of the entries go into one frame: as many as fit
+// entriesThatFit returns how many of the entries go into one frame, and their size: as many as fit
 // limit, at least one.
-func trimEntries(entries []*raft.Log, limit int) (n, size int) {
+func entriesThatFit(entries []*raft.Log, limit int) (n, size int) {
 	for i, e := range entries {
 		s := entrySize(e)
 		if i > 0 && size+s > limit {

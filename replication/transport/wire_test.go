@@ -200,7 +200,7 @@ func TestTrimEntries(t *testing.T) {
 		{"the first alone is over", []*raft.Log{e(101), e(40)}, 1, 101},
 		{"the rest waits", []*raft.Log{e(40), e(40), e(40)}, 2, 80},
 	} {
-		if n, size := trimEntries(tc.entries, 100); n != tc.n || size != tc.size {
+		if n, size := entriesThatFit(tc.entries, 100); n != tc.n || size != tc.size {
 			t.Errorf("%s: %d entries of %d bytes, want %d of %d", tc.name, n, size, tc.n, tc.size)
 		}
 	}
