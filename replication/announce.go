@@ -50,8 +50,8 @@ func (h *Host) announceNew(ctx context.Context, g *Group) error {
 	}
 	// A replica that has a configuration without itself was removed, or displaced by another process, and must stay
 	// out. The exception is the replacement of a corrupt replica, which is announced until its repair is complete.
-	d, known := g.damage.Load(), len(in.raft.GetConfiguration().Configuration().Servers) > 0
-	if known && (d == nil || d.Aside == "") {
+	d, hasConfiguration := g.damage.Load(), len(in.raft.GetConfiguration().Configuration().Servers) > 0
+	if hasConfiguration && (d == nil || d.awaitsQuarantine()) {
 		return nil
 	}
 	b, err := json.Marshal(newReplica{Group: g.id, Server: g.Server(), Incarnation: h.Incarnation()})
@@ -73,6 +73,9 @@ func parseNewReplica(from string, payload []byte) (newReplica, error) {
 	}
 	return r, nil
 }
+
+// replyConfirmed is the reply to a call that has no result but its success. Callers do not read it.
+const replyConfirmed = "\x01"
 
 // serveNewReplica writes a node's new replica into its row.
 func (h *Host) serveNewReplica(ctx context.Context, from string, _ uint32, payload []byte) ([]byte, error) {
@@ -98,7 +101,7 @@ func (h *Host) serveNewReplica(ctx context.Context, from string, _ uint32, paylo
 			r.Incarnation = row.Incarnation
 		}
 		if row.Servers[r.Group] == r.Server && row.Incarnation == r.Incarnation {
-			return []byte{1}, nil
+			return []byte(replyConfirmed), nil
 		}
 		if row.Servers == nil || row.Incarnation != r.Incarnation {
 			// The node has a new data directory, so all its old replicas are gone, including those not yet announced.
@@ -112,7 +115,7 @@ func (h *Host) serveNewReplica(ctx context.Context, from string, _ uint32, paylo
 		err = h.meta.Write(ctx, []record.MetaCond{{Key: NodeKey(from), Version: at.Version}},
 			[]record.MetaWrite{{Key: NodeKey(from), Value: value}})
 		if !errors.Is(err, record.ErrConflict) {
-			return []byte{1}, err
+			return []byte(replyConfirmed), err
 		}
 		if err := t.Check(); err != nil { // by now the caller may have announced a newer replica to the next leader
 			return nil, err

@@ -12,11 +12,11 @@ import (
 // stored. It would promote one with seconds of entries to apply, all held in memory, and could transfer leadership to it.
 // Voters never wait, because commits may depend on them.
 type catchUp struct {
-	// applied returns when the command at index is applied.
-	applied func(ctx context.Context, index uint64) error
-	limit   time.Duration   // of one wait
-	stopped context.Context //nolint:containedctx // ends with the Raft instance, whose calls have no context
-	voter   atomic.Bool
+	// waitApplied returns when the command at index is applied.
+	waitApplied func(ctx context.Context, index uint64) error
+	limit       time.Duration   // of one wait
+	stopped     context.Context //nolint:containedctx // ends with the Raft instance, whose calls have no context
+	voter       atomic.Bool
 
 	previous uint64 // the last command of the previous append, or 0; used only by Raft's main goroutine
 }
@@ -25,7 +25,7 @@ type catchUp struct {
 func (c *catchUp) beforeStoring(logs []*raft.Log, commit uint64) {
 	if c.previous != 0 && c.previous <= commit && !c.voter.Load() {
 		ctx, cancel := context.WithTimeout(c.stopped, c.limit)
-		_ = c.applied(ctx, c.previous) // the entries are stored in any case
+		_ = c.waitApplied(ctx, c.previous) // the entries are stored in any case
 		cancel()
 	}
 	c.previous = 0

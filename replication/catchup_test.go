@@ -20,13 +20,14 @@ func TestOnlyNonVotersWaitForCommittedEntries(t *testing.T) {
 		"a voter":                          {voter: true, commit: 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := catchUp{limit: time.Second, stopped: t.Context(), applied: func(ctx context.Context, index uint64) error {
+			c := catchUp{limit: time.Second, stopped: t.Context()}
+			c.waitApplied = func(ctx context.Context, index uint64) error {
 				if index != 1 {
 					t.Errorf("%s waits for entry %d, want the command at 1", name, index)
 				}
 				<-ctx.Done()
 				return ctx.Err()
-			}}
+			}
 			c.voter.Store(tt.voter)
 			start := time.Now()
 			c.beforeStoring([]*raft.Log{{Index: 1, Type: raft.LogCommand}, {Index: 2, Type: raft.LogNoop}}, 0)

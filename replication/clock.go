@@ -80,6 +80,7 @@ func (c *groupClock) timelineVersion() uint64 {
 	return c.version
 }
 
+// acceptAfter and tolerance return the settings of those names in clock.Config, with their defaults.
 func (c *groupClock) acceptAfter() time.Duration {
 	return cmp.Or(c.cfg.AcceptAfter, clock.DefaultAcceptAfter)
 }
@@ -96,9 +97,9 @@ func (c *groupClock) persist() error {
 	offset, resumesAt := now-int64(boot), boot+wait
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	moved := time.Duration(offset - c.offset).Abs()
-	held := (resumesAt - c.expiryResumesAt).Abs()
-	if running == c.running && moved < clockDrift && (held < clockDrift || wait == 0) {
+	offsetDrift := time.Duration(offset - c.offset).Abs()
+	resumeDrift := (resumesAt - c.expiryResumesAt).Abs()
+	if running == c.running && offsetDrift < clockDrift && (resumeDrift < clockDrift || wait == 0) {
 		return nil
 	}
 	c.running = running
@@ -135,7 +136,7 @@ func (g *Group) Clock() *clock.Clock { return g.replica.Load().clock.Clock }
 
 // maintainClock runs every clockTick on every replica and persists its clock. A leader transfers leadership if its wall
 // clock has differed from the voters' median for wallOffLimit; off accumulates that time.
-func (g *Group) maintainClock(off *time.Duration) {
+func (g *Group) maintainClock(wallOffFor *time.Duration) {
 	in := g.instance.Load()
 	if in == nil {
 		return
@@ -147,15 +148,15 @@ func (g *Group) maintainClock(off *time.Duration) {
 		g.log.Warn("cannot persist the cluster clock", zap.Error(err))
 	}
 	if in.term.Load() == nil || !in.replica.clock.Health().WallOff {
-		*off = 0
+		*wallOffFor = 0
 		return
 	}
-	*off += clockTick
-	if *off < wallOffLimit {
+	*wallOffFor += clockTick
+	if *wallOffFor < wallOffLimit {
 		return
 	}
 	// Retry until the term ends, because a transfer needs a successor that has caught up at that moment.
-	if (*off-wallOffLimit)%wallOffRetry == 0 {
+	if (*wallOffFor-wallOffLimit)%wallOffRetry == 0 {
 		g.log.Warn("this node's wall clock differs from the median of the voters; transferring leadership")
 		in.transferInBackground()
 	}

@@ -22,7 +22,7 @@ const (
 	// them. Within these bounds, TrailingBytes decides.
 	MinTrailing    = 1024
 	MaxTrailing    = 65536
-	lowestTrailing = 4
+	lowestTrailing = 4 // the least that Retention.MinTrailing may be
 	// TrailingBytes is the size of the trailing entries. They let a replica that was briefly absent catch up without a
 	// snapshot.
 	TrailingBytes = 256 << 20
@@ -53,6 +53,9 @@ const (
 	// stuckTransfer is how long, in election timeouts, Raft may reject all proposals for a leadership transfer before
 	// the instance is restarted.
 	stuckTransfer = 3
+	// voidLease is how long, in election timeouts, a failed transfer may leave a leader without a lease before the instance
+	// is restarted.
+	voidLease = 2
 	// stuckWrite is how long a log write may block before the process must exit. The transport has stopped the leader's
 	// heartbeats long before.
 	stuckWrite = 30 * time.Second

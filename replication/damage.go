@@ -56,6 +56,10 @@ func newDamage(group uint32, dir, server string, err error) *Damage {
 	return d
 }
 
+// awaitsQuarantine reports whether the corrupt files are still in place, so that no new replica exists yet. It is false for
+// a nil Damage.
+func (d *Damage) awaitsQuarantine() bool { return d != nil && d.Aside == "" }
+
 // err returns the error with which reads of the corrupt replica fail.
 func (d *Damage) err() error {
 	return fmt.Errorf("%w: group %d: %s", record.ErrDamaged, d.Group, d.Reason)
@@ -195,7 +199,7 @@ func (g *Group) takeOutOfService(err error) {
 	}
 	for {
 		old := g.damage.Load()
-		if old != nil && old.Aside == "" {
+		if old.awaitsQuarantine() {
 			return // already known
 		}
 		if g.damage.CompareAndSwap(old, d) {
@@ -225,7 +229,7 @@ func (g *Group) rejectFrames(d *Damage) {
 // already out of service. Any other failure to write the marker stops the process.
 func (g *Group) closeCorruptReplica() error {
 	d := g.damage.Load()
-	if d == nil || d.Aside != "" || g.replica.Load().logStore == nil {
+	if !d.awaitsQuarantine() || g.replica.Load().isPlaceholder() {
 		return nil // advanceRepair has already done it
 	}
 	if err := d.writeMarker(g.cfg.FS, g.cfg.Dir); err != nil {

@@ -14,17 +14,20 @@ import (
 // leaderlessLimit is how long a replica must be without a leader before it asks whether it has been displaced.
 const leaderlessLimit = 5 * time.Second
 
-// A leaderlessTimer measures how long a replica has been without a leader.
+// A leaderlessTimer measures how long a replica has been without a leader. That may mean that it has been displaced: the
+// group has replaced it with another replica of the same node ID (see evictIfDisplaced).
 type leaderlessTimer struct{ since time.Time }
 
-// expired updates the timer, and reports whether the replica should ask if it has been displaced.
+// update advances the timer, and reports whether the replica should ask if it has been displaced.
 //
 // A removed replica cannot find that out through Raft: the leader no longer contacts it, and the others reject its
 // elections because they have a leader. The timer does not run for a replica that was never in the group, which waits
 // to be added however long that takes, nor for a corrupt one.
-func (p *leaderlessTimer) expired(st Status, now time.Time) bool {
+func (p *leaderlessTimer) update(st Status, now time.Time) bool {
+	exempt := st.Damage.awaitsQuarantine() || len(st.Members) == 0
+	hasLeader := st.Role == RoleLeader || st.Leader != ""
 	switch {
-	case st.Damage != nil && st.Damage.Aside == "" || len(st.Members) == 0, st.Role == RoleLeader || st.Leader != "":
+	case exempt || hasLeader:
 		p.since = time.Time{}
 	case p.since.IsZero():
 		p.since = now
@@ -32,7 +35,7 @@ func (p *leaderlessTimer) expired(st Status, now time.Time) bool {
 	return !p.since.IsZero() && now.Sub(p.since) >= leaderlessLimit
 }
 
-// watchDisplacement calls checkDisplaced for each replica at an interval.
+// watchDisplacement calls evictIfDisplaced for each replica at an interval.
 func (h *Host) watchDisplacement(ctx context.Context) {
 	tick := time.NewTicker(topologyCheck)
 	defer tick.Stop()
@@ -43,22 +46,22 @@ func (h *Host) watchDisplacement(ctx context.Context) {
 		case <-tick.C:
 		}
 		for _, g := range h.Groups() {
-			if err := h.checkDisplaced(ctx, g); err != nil && ctx.Err() == nil {
+			if err := h.evictIfDisplaced(ctx, g); err != nil && ctx.Err() == nil {
 				h.log.Debug("cannot check whether a replica was displaced", zap.Uint32("group", g.id), zap.Error(err))
 			}
 		}
 	}
 }
 
-// checkDisplaced detects that the group has replaced this replica with another replica of the same node. That one
+// evictIfDisplaced detects that the group has replaced this replica with another replica of the same node. That one
 // belonged to a second process with this node's ID, or to newer files that an old copy has since overwritten. This
 // replica may have forgotten its votes, so it must not return under its server ID. It is treated as corrupt: its files
 // are quarantined, and an empty replica joins.
 //
 // The metadata group names the node's current replica, but its rows may reflect a change that was never committed. The
 // group's own leader must therefore confirm that a majority is healthy and that this replica is not in the group.
-func (h *Host) checkDisplaced(ctx context.Context, g *Group) error {
-	if h.ClusterID() == "" || !g.leaderless.expired(g.Status(), time.Now()) {
+func (h *Host) evictIfDisplaced(ctx context.Context, g *Group) error {
+	if h.ClusterID() == "" || !g.leaderless.update(g.Status(), time.Now()) {
 		return nil
 	}
 	mine := g.Server()

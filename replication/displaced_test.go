@@ -178,7 +178,7 @@ func TestPlaceAsksInTime(t *testing.T) {
 		{leaderlessLimit, Status{Role: RoleFollower}, false},
 	} {
 		now = now.Add(step.after)
-		if got := p.expired(step.st, now); got != step.lost {
+		if got := p.update(step.st, now); got != step.lost {
 			t.Errorf("step %d: %t, want %t", i, got, step.lost)
 		}
 	}

@@ -22,6 +22,18 @@
 // A replica's incarnation is a random ID that changes whenever its files are created again. Its Raft server ID is
 // "nodeID/incarnation", so Raft never mistakes an empty replica for the one that it replaces.
 //
+// # Vocabulary
+//
+//	row       a key and a JSON value with a version, which is 0 if the row is missing; rows.go lists the metadata group's
+//	registry  the metadata group's rows about nodes (NodeRow) and groups (GroupRow)
+//	envelope  a log entry with a batch of commands (package command)
+//	fence     an envelope's position in its leader's sequence; one that does not follow the last applied is ignored
+//	mark      the highest entry that a replica has acknowledged; its peers remember it, to expose lost writes
+//	seal      a log record which proves that the batches before it were written completely (storage/seglog)
+//	lease     the time for which a leader knows that no other can be elected (package lease)
+//	hello     what two replicas exchange before any Raft traffic; a beat is the part that every append repeats (hello.go)
+//	evicted   excluded for good by an operator's recovery from another replica (recover.go, generation.go)
+//
 // # The path of a proposal
 //
 //  1. Term.Propose (term.go) calls instance.propose (instance.go), which bounds the proposals in flight, passes the
@@ -34,7 +46,8 @@
 //     append, the transport returns the stored reply and sends nothing. A follower stores entries as in step 3.
 //  5. Once a majority has the entries, Raft calls fsm.Machine.ApplyBatch: at once on the leader, and on a follower when
 //     it learns the commit index. The machine checks each envelope's fence (record.Fence), turns its commands into row
-//     changes (internal/fsm/write.go) and commits one storage.Batch to Pebble.
+//     changes (internal/fsm/write.go) and commits one storage.Batch. A leader writes it to Pebble at once. A follower
+//     of a stream group may defer that write, to combine several batches (storage.Batch.CommitDeferred).
 //  6. The collector takes the result from the future and calls Proposal.Done, in the order of the proposals.
 //
 // # Joining a cluster
@@ -53,13 +66,19 @@
 //	Raft's result                                        Done
 //	applied, and admitted by the fence                   nil
 //	applied, not admitted                                record.ErrStalePlan
-//	row version differs (metadata group)                 record.ErrConflict
+//	a meta row's version differs                         record.ErrConflict
 //	not the leader                                       record.ErrNotLeader
 //	a transfer is running, or the queue is full          record.ErrRefused
 //	anything else: leadership lost, shutdown, log error  record.ErrUnknownOutcome
 //
 // Proposal.Durable is called when the entry has been fsynced on this node. An unknown entry or a failed write stops
 // the node.
+//
+// # The cluster clock
+//
+// Each group has a clock that timestamps messages, survives failovers and never goes back (package clock; clock.go
+// connects it to the transport and the log). During a Term, a clockKeeper (timeline.go) starts and corrects it. The
+// corrections are committed as the group's timeline (storage/timeline), so that they make no timer fire early.
 //
 // # Log retention
 //
@@ -96,7 +115,7 @@
 // # Placement
 //
 // Once the cluster has placement rows, they decide which stream groups a node holds. Its data directory is then called
-// sparse, because the group numbers may have gaps. The keeper (keeper.go) takes these steps:
+// sparse, because the group numbers may have gaps. The keeper (keeper.go; unrelated to the clockKeeper) takes these steps:
 //
 //	create     write the files with a random incarnation, list the group in NODE, register the replica
 //	bootstrap  write the replica's name into the row of a new group, then make it the only voter

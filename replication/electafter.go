@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// raftTimeouts applies Config.ElectAfter.
+// raftTimeouts returns the timeouts that Raft gets. They are c.Timeouts, unless a test has extended them with
+// Config.ElectAfter so that a busy machine causes no elections.
 func (c *groupConfig) raftTimeouts() Timeouts {
 	t := c.Timeouts
 	if c.ElectAfter <= t.Heartbeat {

@@ -43,7 +43,7 @@ func syncDir(fsys storage.FS, dir string) error {
 // replaceFile replaces a file durably and atomically.
 func replaceFile(fsys storage.FS, path string, data []byte) error {
 	tmp := path + ".tmp"
-	f, err := fsys.Create(tmp, "unspecified")
+	f, err := fsys.Create(tmp, "unspecified") // the category is for Pebble's write statistics
 	if err != nil {
 		return fmt.Errorf("create %s: %w", tmp, err)
 	}
@@ -130,8 +130,9 @@ func readIncarnation(fsys storage.FS, dir string) (id string, ok bool, err error
 		return "", false, err
 	}
 	text := strings.TrimSuffix(string(b), "\n")
-	if _, sealed, has := strings.Cut(text, " "); has && isIncarnation(sealed) && bytes.Equal(b, encodeIncarnation(sealed)) {
-		return sealed, true, nil
+	_, afterSum, hasSum := strings.Cut(text, " ")
+	if hasSum && isIncarnation(afterSum) && bytes.Equal(b, encodeIncarnation(afterSum)) {
+		return afterSum, true, nil
 	}
 	if isIncarnation(text) && len(b) == len(text)+1 { // of an older build, without a checksum
 		return text, true, nil

@@ -49,9 +49,9 @@ func (g *Group) evictIfOlder(r *replica, term uint64) error {
 	return err
 }
 
-// checkRegistry takes this replica out of service, and returns why, if group 0 says that it is evicted or that its group was
-// dropped. Replicas that return together need not meet a newer one.
-func (g *Group) checkRegistry() error {
+// evictIfObsolete takes this replica out of service, and returns why, if the rows of the metadata group say that it is
+// evicted or that its group was dropped. Hellos are not enough: replicas that return together need not meet a newer one.
+func (g *Group) evictIfObsolete() error {
 	r := g.replica.Load()
 	if row, _ := g.host.meta.Get(DroppedKey(g.id)); row.Version != 0 && r.position().LastIndex > 0 {
 		err := record.Damaged(g.cfg.Dir, "the group was dropped while replica %s was away", r.server)
@@ -62,15 +62,15 @@ func (g *Group) checkRegistry() error {
 	return g.evictIfOlder(r, row.Term)
 }
 
-// awaitRegistry is checkRegistry for a leader that is about to serve. A node that started with placed groups first catches
-// up with group 0, once: they may have been recovered or dropped while it was down.
+// awaitRegistry is evictIfObsolete for a leader that is about to serve. A node that started with placed groups first catches
+// up with the metadata group, once: they may have been recovered or dropped while it was down.
 func (g *Group) awaitRegistry(ctx context.Context) error {
 	if g.id == Metadata || !g.host.sparse.Load() {
 		return nil
 	}
 	select {
 	case <-g.host.caughtUp:
-		return g.checkRegistry()
+		return g.evictIfObsolete()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -95,7 +95,7 @@ func (h *Host) watchRegistry(ctx context.Context) {
 	for ; ctx.Err() == nil; sleep(ctx, topologyCheck) {
 		for _, g := range h.Groups()[1:] {
 			if h.sparse.Load() {
-				_ = g.checkRegistry() // it takes the replica out of service itself
+				_ = g.evictIfObsolete() // it takes the replica out of service itself
 			}
 		}
 	}

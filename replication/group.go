@@ -204,7 +204,7 @@ func (g *Group) supervise(ctx context.Context) {
 				err = fmt.Errorf("group %d: restart the Raft instance: %w", g.id, err)
 			}
 		case <-tick.C:
-			g.checkInstance()
+			g.superviseInstance()
 		case <-clockTicker.C:
 			g.maintainClock(&clockOff)
 		case <-ctx.Done():
@@ -258,9 +258,9 @@ func (g *Group) restartInstance(ctx context.Context) error {
 	return g.startInstance(ctx)
 }
 
-// checkInstance polls for conditions that no event reports: a hung disk, voters that a log truncation has changed, a
-// leader without a usable metadata replica, and a lease that a failed transfer has left void.
-func (g *Group) checkInstance() {
+// superviseInstance polls for conditions that no event reports, and acts on them: a hung disk, voters that a log truncation
+// has changed, a leader without a usable metadata replica, and a lease that a failed transfer has left void.
+func (g *Group) superviseInstance() {
 	in := g.instance.Load()
 	if in == nil {
 		return
@@ -274,7 +274,7 @@ func (g *Group) checkInstance() {
 		in.transferInBackground()
 	}
 	lease := in.transport.Lease()
-	if lease.Void && in.isLeader() && g.host.cfg.Clock.Boottime()-lease.Since > 2*g.cfg.Timeouts.Election {
+	if lease.Void && in.isLeader() && g.host.cfg.Clock.Boottime()-lease.Since > voidLease*g.cfg.Timeouts.Election {
 		g.requestRestart(silentTarget)
 	}
 }

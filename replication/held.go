@@ -5,14 +5,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/hashicorp/raft"
-
-	"github.com/holdfast-mq/holdfast/replication/transport"
-	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// heldGroups is the set of replicas that a node holds. Readers take an immutable snapshot without a lock.
+// heldGroups is the set of replicas that a node holds, in memory. The NODE file lists them durably (editHeld). Readers take
+// an immutable snapshot without a lock.
 type heldGroups struct {
 	list     atomic.Pointer[[]*Group] // ascending
 	watchers notifier
@@ -103,66 +99,4 @@ func (h *Host) editHeld(edit func([]uint32) []uint32) error {
 	h.identity.Held = next.Held
 	h.sparse.Store(true)
 	return nil
-}
-
-// Buffers are the sizes of a replica's largest buffers, in bytes.
-type Buffers struct {
-	MemTable int
-	LogTail  int64
-	// SmallLog quarters the log on disk: its segments, and its trailing entries after a snapshot.
-	SmallLog bool
-}
-
-// smallLogPart is the ratio of a log's usual size to that with Buffers.SmallLog.
-const smallLogPart = 4
-
-// sizeBuffers sizes a replica for a node that holds this many replicas of stream groups.
-func (h *Host) sizeBuffers(c *groupConfig, id uint32, replicas int) {
-	b := Buffers{MemTable: c.Store.MemTableSize, LogTail: c.Log.TailBytes}
-	if h.cfg.Buffers != nil {
-		b = h.cfg.Buffers(replicas)
-	}
-	if b.SmallLog && id != Metadata {
-		const small = seglog.DefaultSegmentSize / smallLogPart
-		c.Log.SmallSegments, c.Retention = min(cmp.Or(c.Log.SmallSegments, small), small), c.Retention.forSmallLog()
-	}
-	if !h.sparse.Load() {
-		return
-	}
-	c.Store.MemTableSize, c.Log.TailBytes = b.MemTable, b.LogTail
-	if id != Metadata && (c.Timeouts == LAN() || c.Timeouts == timeoutsFor(h.cfg.Groups)) {
-		c.Timeouts = timeoutsFor(replicas)
-	}
-}
-
-// timeoutsFor returns the default timeouts of a node that holds this many replicas of stream groups.
-func timeoutsFor(replicas int) Timeouts {
-	t := LAN()
-	if replicas > fewGroups {
-		t.Commit = idleCommit
-	}
-	return t
-}
-
-// snapshotRate returns the limit, in bytes per second, on a snapshot to a replica of this group; 0 means none. Only copies
-// that the group can do without are limited.
-func (g *Group) snapshotRate(to raft.ServerAddress) int64 {
-	h := g.host
-	if g.id == Metadata || !h.sparse.Load() {
-		return 0
-	}
-	row, _, _ := Row[PlacementRow](h.meta, PlacementKey(g.id)) // an unreadable row limits nothing
-	if node, _ := transport.NodeOf(to); row.Balancing(node) {
-		return h.cfg.MoveRate
-	}
-	return 0
-}
-
-// replayRate is snapshotRate for a copy that is made from the log. It limits only the entries from before the replica was
-// added, so that the copy ends however busy the group is.
-func (g *Group) replayRate(to raft.ServerAddress, index uint64) int64 {
-	if !g.host.sparse.Load() || index >= g.replica.Load().applied().ConfIndex {
-		return 0
-	}
-	return g.snapshotRate(to)
 }

@@ -42,7 +42,7 @@ func (s source) CheckHello(peer raft.ServerAddress, h transport.Hello) error {
 	if err := s.replica.marks.Merge(h.Beat.Marks); err != nil {
 		return err
 	}
-	if err := s.checkSelf(); err != nil {
+	if err := s.stopIfBelowMark(); err != nil {
 		return fmt.Errorf("%w: %w", transport.ErrBelow, err)
 	}
 	theirs := marks.Position{Term: h.Term, LastIndex: h.LastIndex, LastTerm: h.LastTerm, TruncTerm: h.TruncTerm}
@@ -55,8 +55,8 @@ func (s source) CheckHello(peer raft.ServerAddress, h transport.Hello) error {
 	return nil
 }
 
-// checkSelf takes this replica out of service if it is below its own mark.
-func (s source) checkSelf() error {
+// stopIfBelowMark takes this replica out of service, and returns why, if it is below its own mark.
+func (s source) stopIfBelowMark() error {
 	err := s.replica.checkOwnMark()
 	if err != nil && s.group.replica.Load() == s.replica {
 		s.group.takeOutOfService(err)
@@ -104,6 +104,6 @@ func (s source) ObserveBeat(peer raft.ServerAddress, leading bool, b transport.B
 		s.replica.clock.followLeader(b)
 	}
 	if s.replica.marks.Merge(b.Marks) == nil {
-		_ = s.checkSelf() // it takes the replica out of service itself
+		_ = s.stopIfBelowMark() // it takes the replica out of service itself
 	}
 }

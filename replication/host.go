@@ -215,7 +215,7 @@ func (h *Host) start(ctx context.Context) error {
 	for _, id := range slices.Concat([]uint32{Metadata}, streams) {
 		cfg := h.groupConfig(id)
 		cfg.Required = h.requiresReplica(id)
-		h.sizeBuffers(&cfg, id, len(streams))
+		h.scaleToReplicaCount(&cfg, id, len(streams))
 		g, err := openGroup(ctx, h, id, cfg, h.handlerFor(id))
 		if err != nil {
 			return errors.Join(err, h.Shutdown())
@@ -415,11 +415,11 @@ func (h *Host) closeGroups() error {
 		return nil
 	}
 	errs := make([]error, len(groups))
-	var events sync.WaitGroup
+	var closing sync.WaitGroup
 	for i, g := range groups[Metadata+1:] {
-		events.Go(func() { errs[i+1] = g.close() })
+		closing.Go(func() { errs[i+1] = g.close() })
 	}
-	events.Wait()
+	closing.Wait()
 	errs[Metadata] = groups[Metadata].close()
 	return errors.Join(errs...)
 }

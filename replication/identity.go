@@ -26,7 +26,8 @@ const (
 	checksumSize = len(`,"checksum":"01234567"}` + "\n")
 )
 
-// identity is the content of the NODE file, which says which node and cluster a data directory belongs to.
+// identity is the content of the NODE file, which says which node and cluster a data directory belongs to. Other packages
+// see a part of it, as an Identity.
 type identity struct {
 	Version int    `json:"version"`
 	Node    string `json:"node"`
@@ -92,10 +93,12 @@ func parseIdentity(path string, b []byte) (identity, error) {
 		return identity{}, record.Damaged(path, "is unreadable: %w", err)
 	}
 	body := b[:max(len(b)-checksumSize, 0)]
-	if whole := bytes.Equal(b, appendChecksum(body)); whole && id.Version != identityVersion && !id.sparse() {
+	hasChecksum := bytes.Equal(b, appendChecksum(body))
+	if hasChecksum && id.Version != identityVersion && !id.sparse() {
 		return identity{}, fmt.Errorf("%w: %s has version %d, this build knows %d and %d",
 			record.ErrFormat, path, id.Version, identityVersion, sparseVersion)
-	} else if !whole {
+	}
+	if !hasChecksum {
 		if old, err := json.Marshal(&id); err != nil || id.Version != identityVersion || !bytes.Equal(b, append(old, '\n')) {
 			return identity{}, record.Damaged(path, "does not match its checksum")
 		}

@@ -14,6 +14,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
+// This file reads the metadata group's rows straight from a data directory, without a Host or Raft.
+
 // ReadCluster returns the row of the cluster with the given id from a data directory, or a zero row if it cannot be
 // read. It writes nothing and takes no lock, so a node may be running on the directory. Feature may be out of date.
 func ReadCluster(fsys storage.FS, dir, id string) ClusterRow {

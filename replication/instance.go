@@ -72,11 +72,11 @@ func (g *Group) newInstance(ctx context.Context, r *replica) (*instance, error) 
 	in.setVoters(in.raft.GetConfiguration().Configuration())
 	in.collector = newCollector(in.watchForStuckTransfer)
 	ctx, in.cancel = context.WithCancel(ctx)
-	in.catchUp.applied = r.fsm.Wait
+	in.catchUp.waitApplied = r.fsm.Wait
 	in.catchUp.limit = 2 * g.cfg.Timeouts.Heartbeat
 	in.catchUp.stopped = ctx
 	in.routines.Go(func() { in.watchLeadership(ctx) })
-	in.routines.Go(func() { in.watchLeaders(ctx) })
+	in.routines.Go(func() { in.watchKnownLeader(ctx) })
 	if g.cfg.raftTimeouts() != g.cfg.Timeouts {
 		in.routines.Go(func() { in.startFirstElection(ctx) })
 	}
@@ -210,10 +210,10 @@ func (in *instance) watchForStuckTransfer(err error) {
 // timeouts for a leader that cannot exist.
 func (in *instance) electIfOnlyVoter() {
 	servers := in.raft.GetConfiguration().Configuration().Servers
-	only := func(s raft.Server) bool {
+	votesOnlyIfSelf := func(s raft.Server) bool {
 		return (s.ID == raft.ServerID(in.replica.server)) == (s.Suffrage == raft.Voter)
 	}
-	if len(servers) == 0 || in.isLeader() || !all(servers, only) {
+	if len(servers) == 0 || in.isLeader() || !all(servers, votesOnlyIfSelf) {
 		return
 	}
 	in.expireFollowerTimer()

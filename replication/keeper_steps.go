@@ -13,6 +13,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// This file executes the steps that keeper.nextStep (keeper.go) chooses: it creates, registers, bootstraps and deletes
+// replicas.
+
 // errWaiting marks a step that must wait for other nodes.
 var errWaiting = errors.New("waiting")
 
@@ -106,8 +109,8 @@ func (k *keeper) openAndList(ctx context.Context, id uint32) error {
 	h.mu.Lock()
 	cfg := h.groupConfig(id)
 	h.mu.Unlock()
-	h.sizeBuffers(&cfg, id, len(h.Groups())) // the stream groups, with this one
-	h.transport.Unquarantine(id)             // an earlier replica may have been corrupt
+	h.scaleToReplicaCount(&cfg, id, len(h.Groups())) // the stream groups, with this one
+	h.transport.Unquarantine(id)                     // an earlier replica may have been corrupt
 	g, err := openGroup(ctx, h, id, cfg, h.handlerFor(id))
 	if err != nil {
 		return err
@@ -166,7 +169,7 @@ func (k *keeper) deleteReplica(g *Group, reason string, unneeded func() bool) er
 		return waitingFor("a backup", errors.New("it is reading the replica"))
 	}
 	defer g.pins.Unlock()
-	_ = g.checkRegistry() // it marks a replica that may hold the only copy of some entries, whose files are then kept
+	_ = g.evictIfObsolete() // it marks a replica that may hold the only copy of some entries, whose files are then kept
 	// First, since a replica that NODE lists is corrupt if it is missing.
 	err := h.editHeld(func(held []uint32) []uint32 {
 		return slices.DeleteFunc(held, func(id uint32) bool { return id == g.id })
@@ -183,7 +186,7 @@ func (k *keeper) deleteReplica(g *Group, reason string, unneeded func() bool) er
 	if !unneeded() {
 		return waitingFor("another confirmation", errors.New("the replica has received entries since its removal"))
 	}
-	if d := g.Damage(); d != nil && d.Aside == "" { // a full disk may have had no space for the marker
+	if d := g.Damage(); d.awaitsQuarantine() { // a full disk may have had no space for the marker
 		if err := d.writeMarker(g.cfg.FS, g.cfg.Dir); err != nil {
 			return err
 		}
@@ -222,5 +225,5 @@ func (h *Host) serveRemoved(ctx context.Context, from string, group uint32, _ []
 	if err := t.Barrier(ctx); err != nil {
 		return nil, err
 	}
-	return []byte{1}, check()
+	return []byte(replyConfirmed), check()
 }

@@ -403,8 +403,8 @@ func TestCopyFromTheLogKeepsToTheMoveRate(t *testing.T) {
 func TestSmallLogsAreOnlyForStreamGroups(t *testing.T) {
 	h := &Host{cfg: Config{Buffers: func(int) Buffers { return Buffers{SmallLog: true} }}}
 	meta, stream := groupConfig{Retention: MetaRetention()}, groupConfig{Retention: DefaultRetention()}
-	h.sizeBuffers(&meta, Metadata, 3)
-	h.sizeBuffers(&stream, 1, 3)
+	h.scaleToReplicaCount(&meta, Metadata, 3)
+	h.scaleToReplicaCount(&stream, 1, 3)
 	if meta.Retention != MetaRetention() || meta.Log.SmallSegments != 0 {
 		t.Errorf("the metadata group has %+v", meta)
 	}
@@ -431,7 +431,7 @@ func TestReplicasAreSizedByHowManyAreHeld(t *testing.T) {
 		}
 		for replicas, want := range map[int]time.Duration{fewGroups: LAN().Commit, fewGroups + 1: idleCommit} {
 			c := groupConfig{Timeouts: LAN()}
-			if d.host().sizeBuffers(&c, 2, replicas); c.Timeouts.Commit != want {
+			if d.host().scaleToReplicaCount(&c, 2, replicas); c.Timeouts.Commit != want {
 				p.t.Errorf("the commit interval with %d replicas is %v, want %v", replicas, c.Timeouts.Commit, want)
 			}
 		}

@@ -55,8 +55,8 @@ func (in *instance) watchLeadership(ctx context.Context) {
 	}
 }
 
-// watchLeaders wakes the group's watchers whenever the known leader changes.
-func (in *instance) watchLeaders(ctx context.Context) {
+// watchKnownLeader wakes the group's watchers whenever the known leader changes.
+func (in *instance) watchKnownLeader(ctx context.Context) {
 	seen := make(chan raft.Observation, notifyBuffer)
 	o := raft.NewObserver(seen, false, func(o *raft.Observation) bool {
 		_, leader := o.Data.(raft.LeaderObservation)

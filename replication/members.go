@@ -205,8 +205,10 @@ func (in *instance) chooseSuccessor(node string) (raft.ServerAddress, error) {
 	}
 	fit := slices.DeleteFunc(in.transport.Progress(), func(p transport.Progress) bool {
 		n, voter := voters[p.Address]
-		return !voter || (node != "" && n != node) || p.OutOfService || now.Sub(p.Contact) > transferFresh ||
-			p.Match+uint64(in.maxInFlight) < last
+		eligible := voter && (node == "" || n == node)
+		silent := p.OutOfService || now.Sub(p.Contact) > transferFresh
+		lagging := p.Match+uint64(in.maxInFlight) < last
+		return !eligible || silent || lagging
 	})
 	switch {
 	case node == in.group.host.cfg.NodeID:

@@ -51,7 +51,7 @@ func TestQuietness(t *testing.T) {
 		quiet  bool
 	}{{0, false}, {quietBytes - 1, false}, {0, true}, {0, true}, {quietBytes, false}, {0, false}, {0, false}, {0, true}} {
 		written += c.growth
-		if got := q.check(written, time.Second); got != c.quiet {
+		if got := q.update(written, time.Second); got != c.quiet {
 			t.Errorf("check %d: quiet is %v", i, got)
 		}
 	}

@@ -41,8 +41,8 @@ func RecoverGroups(cfg Config, groups []uint32) ([]Recovered, error) {
 	return finishRecoveries(all, err)
 }
 
-// beginGeneration makes writeConfiguration begin a generation after the replica's own, and after that of the term in
-// the group's row.
+// beginGeneration makes writeConfiguration begin a generation (see generation.go) after the replica's own, and after that
+// of registered, the term in the group's row.
 func (r *recovery) beginGeneration(registered uint64) {
 	own := r.replica.position().Term
 	r.minTerm = nextGeneration(max(own, registered))
@@ -59,7 +59,7 @@ func (g *Group) Recover(ctx context.Context) (Recovered, error) {
 	if !g.host.sparse.Load() {
 		return Recovered{}, ErrNotPlaced
 	}
-	if d := g.Damage(); d != nil && d.Aside == "" {
+	if d := g.Damage(); d.awaitsQuarantine() {
 		return Recovered{}, d.err()
 	}
 	done := make(chan recoveryResult, 1)

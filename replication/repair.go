@@ -38,12 +38,12 @@ func (g *Group) advanceRepair(ctx context.Context) error {
 	switch {
 	case d == nil:
 		return nil
-	case d.Aside == "" && g.replica.Load().logStore != nil:
+	case d.awaitsQuarantine() && !g.replica.Load().isPlaceholder():
 		if d.Waits == diskTooFullToRepair {
 			return g.closeCorruptReplica() // the disk was too full for the marker
 		}
 		return nil // supervise has yet to close the replica
-	case d.Aside == "":
+	case d.awaitsQuarantine():
 		return g.quarantineAndReplace(ctx, d)
 	case g.instance.Load() == nil:
 		return g.startReplacement(ctx, d)
@@ -65,15 +65,15 @@ func (g *Group) quarantineAndReplace(ctx context.Context, d *Damage) error {
 		return g.retryIfDiskFull(d, fmt.Errorf("group %d: %w", g.id, err))
 	}
 	g.log.Warn("quarantined the corrupt files; an empty replica replaces them", zap.String("aside", aside))
-	now := *d
-	now.Aside = aside
-	g.damage.Store(&now)
-	return g.startReplacement(ctx, &now)
+	updated := *d
+	updated.Aside = aside
+	g.damage.Store(&updated)
+	return g.startReplacement(ctx, &updated)
 }
 
 // startReplacement opens an empty replica in place of the quarantined one, and starts Raft on it.
 func (g *Group) startReplacement(ctx context.Context, d *Damage) error {
-	if g.replica.Load().logStore == nil {
+	if g.replica.Load().isPlaceholder() {
 		r, err := g.openReplica("")
 		if err != nil {
 			return g.retryIfDiskFull(d, fmt.Errorf("group %d: %w", g.id, err))
@@ -102,9 +102,9 @@ func (g *Group) retryIfDiskFull(d *Damage, err error) error {
 // setWaitReason publishes what the repair is waiting for in Damage.Waits.
 func (g *Group) setWaitReason(d *Damage, why string) {
 	if d.Waits != why {
-		now := *d
-		now.Waits = why
-		g.damage.CompareAndSwap(d, &now)
+		updated := *d
+		updated.Waits = why
+		g.damage.CompareAndSwap(d, &updated)
 		g.notifyChanged()
 	}
 }
@@ -117,7 +117,7 @@ func (g *Group) finishRepair(d *Damage) {
 		return
 	}
 	var self *raft.Server
-	old := false
+	oldRemains := false
 	servers := in.raft.GetConfiguration().Configuration().Servers
 	for i := range servers {
 		s := &servers[i]
@@ -126,13 +126,13 @@ func (g *Group) finishRepair(d *Damage) {
 		case s.Address == in.replica.server:
 			self = s
 		case node == g.host.cfg.NodeID:
-			old = true
+			oldRemains = true
 		}
 	}
 	switch {
 	case self == nil:
 		return
-	case self.Suffrage == raft.Voter && !old, !old && time.Since(g.replacedAt) > nonVoterAfter:
+	case !oldRemains && (self.Suffrage == raft.Voter || time.Since(g.replacedAt) > nonVoterAfter):
 		g.log.Info("the new replica has replaced the corrupt one", zap.String("aside", d.Aside))
 		g.damage.CompareAndSwap(d, nil)
 		g.notifyChanged()
@@ -173,5 +173,5 @@ func (h *Host) serveMayReplace(_ context.Context, from string, group uint32, pay
 	if healthy <= voters/2 {
 		return nil, fmt.Errorf("%w: %d of %d voters are healthy without %s", record.ErrRefused, healthy, voters, from)
 	}
-	return []byte{1}, t.Check()
+	return []byte(replyConfirmed), t.Check()
 }

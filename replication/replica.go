@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/seglog"
 )
 
-// DueMessage is the kind of the due row that is written for a stored message with an expiry bucket.
+// DueMessage is the kind of a due row, an entry in the store's index by time, that stands for the expiry of a message.
 const DueMessage = fsm.DueMessage
 
 // replica is one incarnation of a group on this node: its files and the stores on them. A corrupt replica is replaced
@@ -37,6 +37,8 @@ type replica struct {
 	clock     *groupClock // never nil
 	marks     *logstore.Marks
 }
+
+func (r *replica) isPlaceholder() bool { return r.logStore == nil }
 
 // placeholderReplica returns the replica that stands in for one whose files are corrupt.
 func (g *Group) placeholderReplica(d *Damage) *replica {
@@ -206,7 +208,7 @@ func (r *replica) checkOwnMark() error {
 
 // position returns the end of the replica's log, or of its snapshot if that is later. It is zero for a placeholder.
 func (r *replica) position() marks.Position {
-	if r.logStore == nil {
+	if r.isPlaceholder() {
 		return marks.Position{}
 	}
 	// Read the log before the snapshot: an install publishes the snapshot before it drops the log.

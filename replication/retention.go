@@ -210,8 +210,8 @@ type quietDetector struct {
 	reclaimed uint64 // the applied index at the last compaction
 }
 
-// check reports whether the group has been quiet for long enough.
-func (q *quietDetector) check(written uint64, interval time.Duration) bool {
+// update records how many bytes the log has written so far, and reports whether the group has been quiet for long enough.
+func (q *quietDetector) update(written uint64, interval time.Duration) bool {
 	q.checks++
 	grown := written - min(q.written, written)
 	if float64(grown) >= quietBytes*interval.Seconds() {
@@ -229,15 +229,15 @@ func (g *Group) keepStateSmall(ctx context.Context) {
 	defer tick.Stop()
 	defer often.Stop()
 	var q quietDetector
-	var tight uint64 // the applied index at the last compaction for tightSpare
+	var reclaimedWhenTight uint64 // the applied index at the last compaction for tightSpare
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-often.C:
 			in, spare := g.instance.Load(), g.host.cfg.Spare
-			if in != nil && spare != nil && spare() < tightSpare && in.replica.applied().Index != tight {
-				tight = in.reclaimSpace(ctx)
+			if in != nil && spare != nil && spare() < tightSpare && in.replica.applied().Index != reclaimedWhenTight {
+				reclaimedWhenTight = in.reclaimSpace(ctx)
 			}
 			continue
 		case <-tick.C:
@@ -246,9 +246,10 @@ func (g *Group) keepStateSmall(ctx context.Context) {
 		if in == nil {
 			continue
 		}
-		quiet := q.check(in.replica.log.Stats().BatchBytes, interval)
+		quiet := q.update(in.replica.log.Stats().BatchBytes, interval)
 		_, short := g.currentRetention()
-		if short || quiet && q.checks%quietChecks == 0 && in.replica.applied().Index != q.reclaimed {
+		quietReclaimDue := quiet && q.checks%quietChecks == 0
+		if short || quietReclaimDue && in.replica.applied().Index != q.reclaimed {
 			q.reclaimed = in.reclaimSpace(ctx)
 		}
 		if quiet && g.id != Metadata {

@@ -16,6 +16,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// This file restores a backup: it writes, without running Raft, the data directory of a new cluster that starts with data.
+
 // SeedGroup is the state that one group of a new cluster starts with.
 type SeedGroup struct {
 	// Index, Term and Time are the position and the cluster time of the state's source. The new group continues after them.

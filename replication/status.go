@@ -67,7 +67,7 @@ func (g *Group) Status() Status {
 		Group: g.id, Server: string(r.server), Role: RoleStopped, Applied: p.Index, Configured: p.ConfIndex,
 		LastLog: r.position().LastIndex, Instances: g.instanceCount.Load(), Damage: g.damage.Load(), Members: []Member{},
 	}
-	if r.logStore != nil {
+	if !r.isPlaceholder() {
 		s.FirstLog = r.log.FirstIndex()
 	}
 	in := g.instance.Load()
@@ -158,7 +158,7 @@ func (g *Group) Leader() (node string, heard time.Time) {
 // LogStats returns the counters and sizes of the replica's log, or zeros if the replica is corrupt.
 func (g *Group) LogStats() seglog.Stats {
 	r := g.replica.Load()
-	if r.logStore == nil {
+	if r.isPlaceholder() {
 		return seglog.Stats{}
 	}
 	return r.log.Stats()

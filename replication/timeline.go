@@ -14,6 +14,17 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/timeline"
 )
 
+// This file is the leader's side of the cluster clock. Package replication/clock has the clock itself, which never goes
+// back, and storage/timeline has the record of its corrections, the timeline:
+//
+//   - A gap is cluster time that did not really pass. A wait, such as a job's delay, that spans a gap is extended by it.
+//   - The offset is how far the clock is permanently ahead of wall time. A set time, which is a wall time that a user has
+//     given, is due that much later in cluster time.
+//
+// "The wall clocks" means the median of the voters' wall clocks. If they are an hour ahead of the clock for long enough,
+// the clock jumps an hour and records a gap, so a 10-minute delay still takes 10 minutes. If they are an hour behind, the
+// clock stays ahead until an operator confirms an offset of an hour, so that a job set for 09:00 runs at 09:00 again.
+
 const (
 	// timelineKey is the row in which each group, and not only the metadata group, stores its timeline.
 	timelineKey = "clock"
@@ -58,8 +69,9 @@ func (h *Host) storesTimelines() bool {
 	return row.Feature >= timeline.Level
 }
 
-// A clockKeeper starts and corrects the clock of a group for one leadership term. It commits each correction before the
-// clock and the timers follow it, so the next leader knows every correction that has had an effect.
+// A clockKeeper starts and corrects the clock of a group for one leadership term: runTerm calls start, and then run. It
+// commits each correction before the clock and the timers follow it, so the next leader knows every correction that has
+// had an effect.
 type clockKeeper struct {
 	term    *Term
 	group   *Group
@@ -102,8 +114,8 @@ func (k *clockKeeper) commitTimeline(ctx context.Context, next *timeline.Timelin
 	return k.replica.loadTimeline()
 }
 
-// clusterClock returns this node's clock of the metadata group, or nil if that is the group's own or is not running.
-func (k *clockKeeper) clusterClock() *clock.Clock {
+// metadataClock returns this node's clock of the metadata group, or nil if that is the group's own or is not running.
+func (k *clockKeeper) metadataClock() *clock.Clock {
 	meta := k.group.host.meta.group.Load()
 	if meta == nil || k.group.id == Metadata || !meta.Clock().Running() {
 		return nil
@@ -128,14 +140,14 @@ func (k *clockKeeper) start(ctx context.Context) error {
 	c.SetTimeline(c.Timeline()) // the last leader may have committed a jump without making it
 	isNew := applied == 0 && k.group.id != Metadata
 	k.awaitSources(ctx, isNew)
-	stopped, running := c.Now()
+	stoppedAt, running := c.Now() // a clock that is not running returns the last stored time, or 0
 	var err error
-	switch cluster := k.clusterClock(); {
+	switch metadata := k.metadataClock(); {
 	case running:
-	case isNew && cluster != nil:
-		err = k.copyClock(ctx, cluster)
-	case stopped != 0:
-		err = k.restartClock(ctx, cluster)
+	case isNew && metadata != nil:
+		err = k.copyClock(ctx, metadata)
+	case stoppedAt != 0:
+		err = k.restartClock(ctx, metadata)
 	}
 	if err != nil {
 		return err
@@ -151,8 +163,9 @@ func (k *clockKeeper) start(ctx context.Context) error {
 func (k *clockKeeper) awaitSources(ctx context.Context, isNew bool) {
 	c := k.replica.clock
 	for waited := time.Duration(0); waited < clockWait && ctx.Err() == nil && !c.Running(); waited += clockPoll {
-		joins := isNew && k.group.host.sparse.Load() // its first voter is alone
-		if !c.Health().Split && (!joins || k.clusterClock() != nil) {
+		// With placement rows, a new group starts with one voter, and so with one wall clock.
+		needsMetadataClock := isNew && k.group.host.sparse.Load()
+		if !c.Health().Split && (!needsMetadataClock || k.metadataClock() != nil) {
 			return
 		}
 		sleep(ctx, clockPoll)
@@ -160,28 +173,28 @@ func (k *clockKeeper) awaitSources(ctx context.Context, isNew bool) {
 }
 
 // copyClock starts the clock of a group without data from that of the metadata group.
-func (k *clockKeeper) copyClock(ctx context.Context, cluster *clock.Clock) error {
+func (k *clockKeeper) copyClock(ctx context.Context, metadata *clock.Clock) error {
 	c := k.replica.clock
-	if copied := cluster.Timeline(); copied != nil {
-		now, _ := cluster.Now()
+	if copied := metadata.Timeline(); copied != nil {
+		now, _ := metadata.Now()
 		c.Stored(now)
 		if _, err := k.commitTimeline(ctx, copied); err != nil {
 			return err
 		}
 	}
-	now, _ := cluster.Now()
+	now, _ := metadata.Now()
 	c.Observe(now, 0)
 	return nil
 }
 
 // restartClock starts the clock after a reboot or a restore, and records the jump in case the wall clocks turn out to
 // be ahead.
-func (k *clockKeeper) restartClock(ctx context.Context, cluster *clock.Clock) error {
+func (k *clockKeeper) restartClock(ctx context.Context, metadata *clock.Clock) error {
 	c := k.replica.clock
 	health, began := c.Health(), c.cfg.Boottime()
 	start := health.Median
-	if cluster != nil { // it may never have stopped
-		if shared := wallTime(cluster) + c.Timeline().Ahead(); time.Duration(start-shared) > c.tolerance() {
+	if metadata != nil { // it may never have stopped
+		if shared := wallTime(metadata) + c.Timeline().Ahead(); time.Duration(start-shared) > c.tolerance() {
 			start = shared
 		}
 	}
@@ -243,7 +256,7 @@ func (k *clockKeeper) correctClock(ctx context.Context) error {
 	if k.group.host.sparse.Load() { // streams move only between groups whose clocks agree
 		c.Slew()
 	}
-	if lag := c.Overdue(); lag != 0 && k.clusterAgrees() {
+	if lag := c.Overdue(); lag != 0 && k.behindMetadataClock() {
 		by, err := k.jumpForward(ctx, lag)
 		if by != 0 {
 			k.group.log.Warn("the cluster clock was behind the wall clocks and has been moved forward",
@@ -252,7 +265,7 @@ func (k *clockKeeper) correctClock(ctx context.Context) error {
 		return err
 	}
 	health, current := c.Health(), c.Timeline()
-	if current == nil || !health.Ahead || time.Duration(health.Now-current.Started) > c.acceptAfter()+c.tolerance() {
+	if current == nil || !health.Ahead || time.Duration(health.Now-current.Started) > c.aheadAtStartWindow() {
 		return nil
 	}
 	next := current.Overshot(health.Now-health.Median, int64(c.tolerance()))
@@ -265,11 +278,19 @@ func (k *clockKeeper) correctClock(ctx context.Context) error {
 	return err
 }
 
-// clusterAgrees reports whether the clock is also behind that of the metadata group. The few voters of a stream group may
-// all be wrong.
-func (k *clockKeeper) clusterAgrees() bool {
-	cluster := k.clusterClock()
-	return cluster == nil || time.Duration(wallTime(cluster)-wallTime(k.replica.clock.Clock)) > sameOffset
+// aheadAtStartWindow is for how long after its start a clock that is found ahead is taken to have started from wall clocks
+// that were ahead. It is the pause of expiry that follows a start.
+func (c *groupClock) aheadAtStartWindow() time.Duration { return c.acceptAfter() + c.tolerance() }
+
+// behindAtStartWindow is for how long after its start a jump is taken to mean that the clock started from wall clocks that
+// were behind. They have one acceptAfter to be corrected, as above, and the jump waits for a second one.
+func (c *groupClock) behindAtStartWindow() time.Duration { return 2*c.acceptAfter() + c.tolerance() }
+
+// behindMetadataClock reports whether the clock is also behind that of the metadata group, or there is none to compare with.
+// The few voters of a stream group may all be wrong.
+func (k *clockKeeper) behindMetadataClock() bool {
+	metadata := k.metadataClock()
+	return metadata == nil || time.Duration(wallTime(metadata)-wallTime(k.replica.clock.Clock)) > sameOffset
 }
 
 // jumpForward moves the clock forward by lag, without shortening a wait.
@@ -279,9 +300,10 @@ func (k *clockKeeper) jumpForward(ctx context.Context, lag time.Duration) (time.
 		return c.Tick(), nil
 	}
 	current, now := c.Timeline(), c.time()
-	var since int64
-	// If the clock started too early, the jump is downtime, which counts for the waits from before.
-	if current != nil && time.Duration(now-current.Started) <= 2*c.acceptAfter()+c.tolerance() {
+	var since int64 // the waits that began at or after it are extended; 0 means all
+	// If the clock started from wall clocks that were behind, the jump is downtime that really passed. The waits from
+	// before the start are then not extended.
+	if current != nil && time.Duration(now-current.Started) <= c.behindAtStartWindow() {
 		since = current.Started
 	}
 	return k.commitTimeline(ctx, current.Jumped(since, now, int64(lag)))
@@ -310,8 +332,9 @@ var (
 	errWallsDiffer = fmt.Errorf("%w: the wall clocks of the group's voters disagree: correct them first", record.ErrRefused)
 )
 
-// rewind gives a clock that is ahead an offset, which is one of known if that is close enough.
-func (k *clockKeeper) rewind(ctx context.Context, known []time.Duration) error {
+// raiseOffset records how far the clock is ahead of the wall clocks as its offset. It does not move the clock. It prefers
+// an offset from known, those of the other groups, if one is within sameOffset.
+func (k *clockKeeper) raiseOffset(ctx context.Context, known []time.Duration) error {
 	c := k.replica.clock
 	health, current := c.Health(), c.Timeline()
 	offset := time.Duration(current.Ahead() + health.Now - health.Median)
@@ -351,13 +374,14 @@ func (t *Term) AcceptClock(ctx context.Context) (by time.Duration, err error) {
 	return by, err
 }
 
-// RewindClock confirms that the wall clocks are right although the clock is ahead of them. Set times and schedules follow
-// them from then on. Streams move only between groups with one offset, so known lists those of the other groups.
+// RewindClock confirms that the wall clocks are right although the clock is ahead of them. The clock does not go back: its
+// offset is raised, so that set times and schedules follow the wall clocks from then on. Streams move only between groups
+// with one offset, so known lists those of the other groups.
 func (t *Term) RewindClock(ctx context.Context, known []time.Duration) error {
 	if err := t.Check(); err != nil {
 		return err
 	}
-	return t.clock.exclusively(ctx, func() error { return t.clock.rewind(ctx, known) })
+	return t.clock.exclusively(ctx, func() error { return t.clock.raiseOffset(ctx, known) })
 }
 
 // Timeline returns the corrections of the cluster clock, or nil if it has none.

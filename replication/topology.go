@@ -16,6 +16,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// This file keeps the registry current: the cluster's ID, this node's row, and the rows of the groups that it leads.
+
 const (
 	// topologyCheck is how often the group rows are compared with the groups, in addition to after every change.
 	topologyCheck = 2 * time.Second
@@ -187,18 +189,18 @@ func (h *Host) publishGroup(ctx context.Context, g *Group) error {
 	if err != nil {
 		return err
 	}
-	now := GroupRow{
+	current := GroupRow{
 		Group: g.id, Leader: h.cfg.NodeID, Term: t.Number(), Members: g.Status().Members,
 		Desired: old.Desired, Epoch: old.Epoch + 1,
 	}
-	if at.Version != 0 && old.Term >= now.Term && old.Leader == now.Leader &&
-		slices.Equal(old.Members, now.Members) {
+	if at.Version != 0 && old.Term >= current.Term && old.Leader == current.Leader &&
+		slices.Equal(old.Members, current.Members) {
 		return nil
 	}
-	if old.Term > now.Term {
+	if old.Term > current.Term {
 		return nil // a later leader has written the row
 	}
-	value, err := json.Marshal(now)
+	value, err := json.Marshal(current)
 	if err != nil {
 		return err
 	}

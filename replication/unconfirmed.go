@@ -10,6 +10,9 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/transport"
 )
 
+// After a crash, a replica cannot tell a torn last batch from a corrupt one that it had acknowledged. It therefore restricts
+// its votes until the end of its log is confirmed. The transport enforces that; this file configures and reports it.
+
 // DefaultRecoveryWait is the default of Config.RecoveryWait.
 const DefaultRecoveryWait = 30 * time.Second
 

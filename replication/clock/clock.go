@@ -180,20 +180,23 @@ func (c *Clock) Tick() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
-	if lag := c.overdueLag(now); lag != 0 {
+	if lag := c.trackLag(now); lag != 0 {
 		return c.jumpForward(now, lag)
 	}
 	return 0
 }
 
-// Overdue is Tick for a leader that makes the correction with SetTimeline. It only returns its size.
+// Overdue is Tick for a leader that makes the correction with SetTimeline. Like Tick it times how long the clock has been
+// behind, but it only returns the size of the jump that is due.
 func (c *Clock) Overdue() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.overdueLag(c.cfg.Boottime())
+	return c.trackLag(c.cfg.Boottime())
 }
 
-func (c *Clock) overdueLag(now time.Duration) time.Duration {
+// trackLag starts or resets the time for which the clock has been behind. It returns the lag once that has reached
+// AcceptAfter, and otherwise 0.
+func (c *Clock) trackLag(now time.Duration) time.Duration {
 	lag := c.lag(now)
 	if !c.running || lag <= c.cfg.Tolerance {
 		c.isBehind = false

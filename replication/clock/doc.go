@@ -4,6 +4,9 @@
 // The caller supplies CLOCK_BOOTTIME and the wall clock; Boottime and BootID read the machine's. Times are Unix
 // nanoseconds.
 //
+// A Timeline (storage/timeline) records the clock's corrections: a gap is cluster time that did not really pass, and the
+// offset is how far the clock is permanently ahead of wall time.
+//
 // # Rules
 //
 //   - A follower copies its leader's clock (Observe) and advances it with its own CLOCK_BOOTTIME, so a new leader

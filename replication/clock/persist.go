@@ -12,7 +12,7 @@ var ErrFormat = errors.New("clock: malformed persisted clock")
 
 const (
 	persistVersion = 1
-	persistFixed   = 1 + 1 + 8 + 8 + 8 + 1
+	persistFixed   = 1 + 1 + 8 + 8 + 8 + 1 // the size without the boot ID; doc.go lists the fields
 )
 
 // Persist returns the encoding of the clock, for Restore.
@@ -47,21 +47,22 @@ func (c *Clock) Restore(b []byte) error {
 	defer c.mu.Unlock()
 	now := c.cfg.Boottime()
 	c.stored = max(c.stored, p.time)
-	if !p.ran || c.cfg.BootID == "" || p.boot != c.cfg.BootID || now < p.at {
+	sameBoot := c.cfg.BootID != "" && p.bootID == c.cfg.BootID && now >= p.boottime
+	if !p.running || !sameBoot {
 		return nil
 	}
 	c.running = true
-	c.setTime(p.time, p.at)
-	c.expiryResumesAt = p.at + p.wait
+	c.setTime(p.time, p.boottime)
+	c.expiryResumesAt = p.boottime + p.ageWait
 	return nil
 }
 
 type persisted struct {
-	boot string
-	at   time.Duration
-	time int64
-	wait time.Duration
-	ran  bool
+	bootID   string
+	boottime time.Duration
+	time     int64
+	ageWait  time.Duration
+	running  bool
 }
 
 func parsePersisted(b []byte) (persisted, error) {
@@ -80,13 +81,13 @@ func parsePersisted(b []byte) (persisted, error) {
 	}
 	w := b[2+n:]
 	p := persisted{
-		boot: string(b[2 : 2+n]),
-		at:   time.Duration(binary.BigEndian.Uint64(w)),
-		time: int64(binary.BigEndian.Uint64(w[8:])),
-		wait: time.Duration(binary.BigEndian.Uint64(w[16:])),
-		ran:  w[24] == 1,
+		bootID:   string(b[2 : 2+n]),
+		boottime: time.Duration(binary.BigEndian.Uint64(w)),
+		time:     int64(binary.BigEndian.Uint64(w[8:])),
+		ageWait:  time.Duration(binary.BigEndian.Uint64(w[16:])),
+		running:  w[24] == 1,
 	}
-	if p.at < 0 || p.time < 0 || p.wait < 0 || w[24] > 1 {
+	if p.boottime < 0 || p.time < 0 || p.ageWait < 0 || w[24] > 1 {
 		return persisted{}, fmt.Errorf("%w: a field is out of range", ErrFormat)
 	}
 	return p, nil

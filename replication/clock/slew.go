@@ -2,6 +2,9 @@ package clock
 
 import "time"
 
+// A stream that moves between groups keeps its timestamps, so the groups' clocks must agree more closely than Tolerance.
+// The methods in this file make the small corrections for that. To slew a clock is to correct it gradually.
+
 const (
 	// maxLateness is by how much late replies may distort the median of the wall clocks.
 	maxLateness = 200 * time.Millisecond
@@ -50,7 +53,8 @@ func (c *Clock) CatchUp() {
 }
 
 // slewDistance returns by how much the clock should move to agree with those of other groups. The own wall clock is the only
-// one that is read without a delay, so it is the goal as far as the median allows. c.mu is held.
+// one that is read without a delay, so it is the goal, within maxLateness of the median. The result is negative only if the
+// clock is more than maxLateness ahead of the median. c.mu is held.
 func (c *Clock) slewDistance(now time.Duration) time.Duration {
 	lag := c.lag(now)
 	switch {

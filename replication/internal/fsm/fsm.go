@@ -26,11 +26,12 @@ type Snapshots interface {
 
 // Group receives the events of a Machine. Its methods run on Raft's goroutine and must not block.
 type Group interface {
-	// StateChanged is called after a configuration, metadata rows or a snapshot have been applied.
+	// StateChanged is called after a configuration, meta rows or a snapshot have been applied.
 	StateChanged()
 	// ApplyFailed is called once, with the error that stopped the Machine.
 	ApplyFailed(error)
-	// DeferCommits reports whether the state is rarely read, as on a follower of a stream group.
+	// DeferCommits reports whether the store may delay its writes to Pebble, to combine them. That suits a state that is
+	// rarely read, as on a follower of a stream group.
 	DeferCommits() bool
 }
 
@@ -179,7 +180,7 @@ func (f *Machine) ApplyBatch(logs []*raft.Log) []any {
 func (f *Machine) applyEntries(logs []*raft.Log, out []any) error {
 	start := f.pending.Index
 	var changed bool
-	var clock int64
+	var latestTime int64
 	for i, l := range logs {
 		if l.Index <= f.pending.Index {
 			continue
@@ -194,7 +195,7 @@ func (f *Machine) applyEntries(logs []*raft.Log, out []any) error {
 			var e result
 			e, err = f.applyCommand(l)
 			out[i] = e.response
-			clock = max(clock, e.time)
+			latestTime = max(latestTime, e.time)
 			changed = changed || e.wroteRows
 		default:
 			err = fmt.Errorf("%w: Raft entry of type %v", record.ErrFormat, l.Type)
@@ -208,7 +209,7 @@ func (f *Machine) applyEntries(logs []*raft.Log, out []any) error {
 	if f.pending.Index == start {
 		return nil
 	}
-	f.batch.SetApplied(f.pending.Index, f.pending.Term, f.pending.Fence, clock)
+	f.batch.SetApplied(f.pending.Index, f.pending.Term, f.pending.Fence, latestTime)
 	commit := f.batch.Commit
 	if f.group.DeferCommits() {
 		commit = f.batch.CommitDeferred
@@ -227,7 +228,7 @@ func (f *Machine) applyEntries(logs []*raft.Log, out []any) error {
 type result struct {
 	response  any   // nil or an error, the same on every replica
 	time      int64 // cluster time of an envelope
-	wroteRows bool  // metadata rows changed
+	wroteRows bool  // meta rows changed
 }
 
 func (f *Machine) applyCommand(l *raft.Log) (result, error) {
@@ -254,7 +255,7 @@ func staleError(at record.Fence, e *command.Envelope, term uint64) error {
 		record.ErrStalePlan, e.Fence, e.Base, term, at)
 }
 
-// applyMeta applies a conditional write of the metadata group. A row's version is the index of the entry that wrote it.
+// applyMeta applies a conditional write of meta rows, in any group. A row's version is the index of the entry that wrote it.
 // A retry of a write that was already applied succeeds and changes nothing.
 func (f *Machine) applyMeta(l *raft.Log) (result, error) {
 	m, err := command.ParseMetaBatch(l.Data)

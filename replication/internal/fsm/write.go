@@ -8,7 +8,10 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// DueMessage is the kind of the due row that is written for a stored message with an expiry bucket.
+// This file translates each command of an envelope (replication/command) into changes of the rows that package storage
+// describes. The leader has made every decision already, so nothing here reads the state.
+
+// DueMessage is the kind of a due row, an entry in the store's index by time, that stands for the expiry of a message.
 const DueMessage = 0
 
 // Write adds the row changes of an envelope's commands to b.
@@ -86,7 +89,9 @@ func writeDeletes(b *storage.Batch, body []byte) error {
 		return err
 	}
 	for _, k := range d.Keys {
-		if !k.Packed { // a limited scan that stopped at its tombstone would skip the earlier messages of the pack
+		// A packed message shares one row with its neighbours, and gets no tombstone of its own: a limited scan that stopped
+		// at the tombstone would skip the earlier messages of the pack.
+		if !k.Packed {
 			b.DeleteMessage(k.Stream, k.Seq)
 		}
 		if k.Bucket != 0 {

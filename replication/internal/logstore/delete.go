@@ -49,7 +49,7 @@ func (s *Store) compactTo(hi uint64) error {
 	if hi < s.log.FirstIndex() {
 		return nil
 	}
-	return s.checkWrite(s.log.TruncatePrefix(hi))
+	return s.stopIfFailed(s.log.TruncatePrefix(hi))
 }
 
 // ResumeCompaction deletes the entries that Config.RetainFrom held back, as far as it now allows.
@@ -89,7 +89,7 @@ func (s *Store) truncateFrom(lo uint64) error {
 		s.group.Fatal(err)
 		return err
 	}
-	err := s.checkWrite(s.log.TruncateSuffix(lo))
+	err := s.stopIfFailed(s.log.TruncateSuffix(lo))
 	if err == nil {
 		s.truncated.Store(true)
 	}
@@ -150,5 +150,5 @@ func (s *Store) resetLog(first, last uint64) error {
 		return fmt.Errorf("drop of entries %d to %d, but only %d is durable", first, last, durable)
 	}
 	s.lastStored.Store(0)
-	return s.checkWrite(s.log.Reset())
+	return s.stopIfFailed(s.log.Reset())
 }

@@ -1,8 +1,8 @@
 // Package logstore stores a group's Raft entries, term and vote in a segment log (storage/seglog).
 //
 // Store.StoreLogs (store.go) is the write path of leaders and followers. It tells the Group about the entries, which a
-// leader uses for early appends, writes them with one fsync, and then runs their OnDurable callbacks. delete.go compacts
-// and truncates the log, vote.go stores the term and the vote, and lazy.go delays the reading of large entries.
+// leader sends to its followers meanwhile, writes them with one fsync, and then runs their OnDurable callbacks. delete.go
+// compacts and truncates the log, vote.go stores the term and the vote, and lazy.go delays the reading of large entries.
 //
 // # Compaction
 //
@@ -18,8 +18,9 @@
 //
 // # Marks
 //
-// A replica's acknowledged high-water marks (package marks) and its cluster clock are stored in the payload of the log's
-// seals. There they need no fsync of their own, share the log's checksums, and are at most 50 ms older than the log.
+// A mark is the highest entry that a replica has acknowledged (package marks). A seal is a record that the segment log
+// writes after its last batch, with a payload of the caller's. The marks and the cluster clock are stored in that payload.
+// There they need no fsync of their own, share the log's checksums, and are at most 50 ms older than the log.
 // Version 2 of the payload is big-endian; version 1 is a clock alone.
 //
 //	1  version, 2

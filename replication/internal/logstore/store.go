@@ -146,10 +146,10 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 		}
 	}
 	s.group.StoringEntries(logs)
-	if planted.SentIsStored {
+	if planted.SentIsStored { // an injected bug, for tests
 		s.reportStored(logs)
 	}
-	err := s.checkWrite(s.log.Append(entries))
+	err := s.stopIfFailed(s.log.Append(entries))
 	if truncated := s.truncated.Swap(false); err != nil && (truncated || errors.Is(err, seglog.ErrOutOfOrder)) {
 		last := s.log.LastIndex()
 		s.group.RestartRaft(fmt.Sprintf("the log ends at %d, which differs from Raft's last index: %v", last, err))
@@ -162,10 +162,10 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 }
 
 // Seal writes a seal, which persists the current SealPayload.
-func (s *Store) Seal() error { return s.checkWrite(s.log.Seal()) }
+func (s *Store) Seal() error { return s.stopIfFailed(s.log.Seal()) }
 
-// checkWrite stops the node if err leaves the result of a write unknown. It returns err.
-func (s *Store) checkWrite(err error) error {
+// stopIfFailed stops the node if err leaves the result of a write unknown. It returns err.
+func (s *Store) stopIfFailed(err error) error {
 	if errors.Is(err, seglog.ErrFailed) {
 		s.group.Fatal(err)
 	}

@@ -23,7 +23,7 @@ func (s *Store) Set(key, val []byte) error {
 	if string(key) != keyLastVoteCand {
 		return fmt.Errorf("%w: stable key %q", record.ErrFormat, key)
 	}
-	return s.checkWrite(s.log.SetVote(s.voteTerm.Load(), val))
+	return s.stopIfFailed(s.log.SetVote(s.voteTerm.Load(), val))
 }
 
 // Get implements raft.StableStore.
@@ -46,7 +46,7 @@ func (s *Store) SetUint64(key []byte, val uint64) error {
 		if val == 0 && s.bootstrapInterrupted() {
 			return nil // what GetUint64 returned
 		}
-		if err := s.checkWrite(s.log.SetTerm(val)); err != nil {
+		if err := s.stopIfFailed(s.log.SetTerm(val)); err != nil {
 			s.group.Fatal(fmt.Errorf("store term %d: %w", val, err))
 			runtime.Goexit()
 		}
