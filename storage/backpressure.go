@@ -67,6 +67,8 @@ func (s *Store) waitForCapacity(h *handle, size int) {
 // or is due: tables that each overlap just the next one add sublevels, but Pebble leaves them until there are l0Tables.
 func (s *Store) isBacklogged(h *handle) bool {
 	m := h.db.Metrics()
-	return m.MemTable.Size > uint64(s.cfg.MemTables)*uint64(s.cfg.MemTableSize) ||
-		m.Levels[0].Sublevels >= l0StopWrites && (m.Levels[0].FillFactor >= 1 || m.Compact.NumInProgress > 0)
+	level0 := &m.Levels[0]
+	memTablesFull := m.MemTable.Size > uint64(s.cfg.MemTables)*uint64(s.cfg.MemTableSize)
+	compacting := level0.FillFactor >= 1 || m.Compact.NumInProgress > 0
+	return memTablesFull || level0.Sublevels >= l0StopWrites && compacting
 }

@@ -29,7 +29,7 @@ type Batch struct {
 	changeCount   uint32                    // number of changes so far
 	externalBytes int                       // total size of the values outside the arena
 	sortBuffer    []sortEntry               // reused by sortedByKey
-	metaRows      map[string]record.MetaRow // the changed rows of group 0, for Meta
+	metaRows      map[string]record.MetaRow // the changed meta rows, for Meta
 	err           error                     // the first invalid call; Commit returns it
 
 	newMessages bool // every put of a message row creates that row; see CommitDeferred
@@ -143,7 +143,7 @@ func (b *Batch) deleteSequences(start int, first, last uint64) {
 	}
 }
 
-// PutMeta stores a row of group 0.
+// PutMeta stores a meta row.
 func (b *Batch) PutMeta(row record.MetaRow) {
 	at := len(b.arena)
 	b.arena = metaRowKey(b.arena, row.Key)
@@ -153,7 +153,7 @@ func (b *Batch) PutMeta(row record.MetaRow) {
 	b.rememberMetaRow(row)
 }
 
-// DeleteMeta removes a row of group 0.
+// DeleteMeta removes a meta row.
 func (b *Batch) DeleteMeta(key string) {
 	at := len(b.arena)
 	b.arena = metaRowKey(b.arena, key)
@@ -168,7 +168,7 @@ func (b *Batch) rememberMetaRow(row record.MetaRow) {
 	b.metaRows[row.Key] = row
 }
 
-// Meta returns a row of group 0, including the changes of this batch. Version is 0 if the row does not exist.
+// Meta returns a meta row, including the changes of this batch. Version is 0 if the row does not exist.
 func (b *Batch) Meta(key string) (record.MetaRow, error) {
 	if row, ok := b.metaRows[key]; ok {
 		return row, nil

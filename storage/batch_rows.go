@@ -8,6 +8,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// Each method here encodes a key, and perhaps a value, at the end of the batch's arena, and adds an operation that refers to
+// them: at is the offset of the key, and val that of the value. doc.go lists the rows.
+
 // PutMessage stores a serialized message or a pack, and its subject rows. The error wraps
 // record.ErrFormat if its subject cannot be read.
 func (b *Batch) PutMessage(stream record.StreamID, seq uint64, serialized []byte) error {

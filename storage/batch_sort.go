@@ -7,6 +7,9 @@ import (
 	"slices"
 )
 
+// This file sorts a batch's operations by key, which is on the path of every commit. Keys often share a long prefix, such as
+// their row kind and stream, so it skips that and compares the next eight bytes, the head, as one integer.
+
 // sortEntry stands for one operation during a sort.
 type sortEntry struct {
 	head uint64 // the eight bytes of its key that are being compared

@@ -170,10 +170,11 @@ func (h *handle) deleteByPoints(pb *pebble.Batch, start, end []byte) bool {
 
 // encodedSize estimates the size of the Pebble batch, so that its buffer is allocated once.
 func (b *Batch) encodedSize() int {
-	const perOp = 12
+	const perOp = 12 // an upper estimate of Pebble's kind byte and two lengths
 	return batchHeader + len(b.arena) + b.externalBytes + perOp*int(b.changeCount)
 }
 
+// batchHeader is ample space for the header of a Pebble batch.
 const batchHeader = 64
 
 // rangeCoverage finds the range deletes of a batch that cover a key. Keys must be looked up in ascending order.

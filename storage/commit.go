@@ -9,7 +9,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Deferred commits are written once they hold this many changes, or this share of a memtable.
+// This file commits a Batch: at once (Commit), or merged with the following ones in a deferredBatch (CommitDeferred).
+
+// Deferred commits are written once they hold maxDeferredChanges changes, or 1/deferredShare of a memtable.
 const (
 	maxDeferredChanges = 1 << 16
 	deferredShare      = 8

@@ -29,9 +29,15 @@
 //   - The active database is the one that serves reads and commits. A handle (handle.go) is an open database with a
 //     reference count, so that a snapshot can replace it while reads are running.
 //   - The reach of a state is the index up to which it includes every Raft entry.
-//   - An envelope is the set of commands in one Raft entry (package replication/command).
-//   - Group 0 is the Raft group that holds the cluster's metadata, as record.MetaRow.
+//   - An envelope is the set of commands in one Raft entry (package replication/command), and its fence is its position
+//     in its leader's sequence of envelopes.
+//   - Group 0 is the Raft group that holds the cluster's metadata, as meta rows (record.MetaRow). Every group may also
+//     store the corrections of its clock in a meta row.
+//   - A due row says that an item of a stream, such as the expiry of a message, is due in a bucket, an interval of time.
+//   - A pending row is a message that a consumer has delivered and that is not acknowledged yet.
+//   - A generation is a set of message IDs that are deleted together, after the duplicate window.
 //   - A sweep is a background task of a stream that works in steps and stores its cursor in a row.
+//   - A meter (view.go) counts the rows that a read visits, and stops the read at a limit.
 //   - The stream of a Checkpoint is its files serialized as one byte stream. It is unrelated to streams of messages.
 //
 // # Rows
@@ -60,7 +66,7 @@
 //	Q       stream u32, key (opaque)                row of the index of a job queue (opaque; feature level 3)
 //	T       stream u32, time u64, seq u64, kind u8  – (a timer of a message; feature level 2)
 //	W       stream u32, kind u8                     cursor of an unfinished sweep
-//	R       key of a row of group 0                 u64 version, author (16 B), value
+//	R       key of a meta row                       u64 version, author (16 B), value
 //
 // J, N, B and D to G are derived rows. Those below their stream's first sequence are obsolete, and sweeps remove them in
 // steps. Readers are given a start position, because skipping the tombstones at the start of a prefix is slow.

@@ -15,6 +15,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// This file copies all rows of a state out for a backup (ExportRows), and into a new store for a restore (ImportRows).
+
 // importFile is the table that ImportRows is writing, in the group's directory.
 const importFile = "import.sst"
 

@@ -66,6 +66,8 @@ const (
 // release has to open checkpoints of them.
 const pebbleFormat = pebble.FormatTableFormatV6
 
+// Pebble's tuning. l0CompactionThreshold and l0StopWrites count the sublevels of level 0: at the first Pebble compacts it,
+// and at the second commits wait (isBacklogged).
 const (
 	bloomBitsPerKey       = 10
 	blockSize             = 16 << 10
@@ -88,7 +90,7 @@ func (s *Store) openDB(name string, mode openMode) (*handle, error) {
 		if err := makeDir(s.fs, h.path); err != nil {
 			return nil, err
 		}
-	} else if err := h.checkFormat(s.fs); err != nil {
+	} else if err := h.inspectFiles(s.fs); err != nil {
 		return nil, err
 	}
 	var err error
@@ -160,7 +162,7 @@ func fileNamedIn(fsys FS, dir, text string) string {
 	return dir
 }
 
-// tableNumber returns the first number of at least six digits in text, or "" if there is none.
+// tableNumber returns the first number of at least six digits in text, as Pebble numbers its tables, or "".
 func tableNumber(text string) string {
 	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return r < '0' || r > '9' }) {
 		if len(word) >= 6 {
@@ -173,11 +175,11 @@ func tableNumber(text string) string {
 // formatMarker starts the name of Pebble's format marker file. The name ends in the format's number.
 const formatMarker = "marker.format-version."
 
-// checkFormat rejects the files of a newer Pebble with record.ErrFormat, so that they are not reported as corrupt.
+// inspectFiles rejects the files of a newer Pebble with record.ErrFormat, so that they are not reported as corrupt.
 //
 // It also sets manifestPath. Pebble treats a corrupt end of the manifest as a torn write and silently omits the tables
 // listed there, so errors about missing rows name the manifest.
-func (h *handle) checkFormat(fsys FS) error {
+func (h *handle) inspectFiles(fsys FS) error {
 	names, err := fsys.List(h.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return record.Damaged(h.path, "is missing")

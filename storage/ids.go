@@ -11,9 +11,12 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// This file stores the message IDs by which a stream detects duplicate publishes (rows F and G in doc.go). They are grouped
+// in generations, so that expired IDs are deleted as one range.
+
 const (
-	generationSize = 1 + 4 + 8
-	idValueSize    = 8 + 8
+	idKeyPrefixSize = 1 + 4 + 8 // the key before the ID: prefix, stream, generation
+	idValueSize     = 8 + 8     // sequence, time
 )
 
 func generationPrefix(dst []byte, stream record.StreamID, generation uint64) []byte {
@@ -64,7 +67,7 @@ func (s *Store) FindID(stream record.StreamID, generations []uint64, id string) 
 		if err != nil {
 			return h.wrapCorruption(err)
 		}
-		key := make([]byte, 0, generationSize+len(id))
+		key := make([]byte, 0, idKeyPrefixSize+len(id))
 		for i := 0; i < len(generations) && seq == 0 && it.Error() == nil; i++ {
 			key = append(generationPrefix(key[:0], stream, generations[i]), id...)
 			if !it.SeekPrefixGE(key) {
@@ -86,9 +89,9 @@ func (s *Store) FindID(stream record.StreamID, generations []uint64, id string) 
 func (s *Store) IDs(stream record.StreamID, f func(id string) bool) error {
 	lower := appendStream(nil, prefixID, stream)
 	return s.scan(lower, appendSuccessor(nil, lower), func(it *pebble.Iterator) (bool, error) {
-		if len(it.Key()) < generationSize {
+		if len(it.Key()) < idKeyPrefixSize {
 			return false, fmt.Errorf("%w: ID row with a key of %d bytes", record.ErrFormat, len(it.Key()))
 		}
-		return f(string(it.Key()[generationSize:])), nil
+		return f(string(it.Key()[idKeyPrefixSize:])), nil
 	})
 }

@@ -14,6 +14,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// This file lets an interrupted Install (install.go) resume, even after a restart. The install saves its progress in the
+// file INCOMING (incoming_record.go), and ContinueInstall rebuilds it from there.
+
 // CheckpointID identifies a checkpoint. It is random, and so unique across nodes. The zero value means no checkpoint.
 type CheckpointID [16]byte
 
@@ -28,6 +31,7 @@ const (
 	InstallSyncBytes = 8 << 20
 )
 
+// maxConfSize bounds the group configuration that is read from INCOMING.
 const maxConfSize = 1 << 24
 
 // readIncoming returns the record of the unfinished install in a group's directory, or nil if there is none.
@@ -214,7 +218,8 @@ func (i *Install) reopenFile(f *receivedFile) error {
 
 // saveProgress syncs the bytes received so far, and then records them in INCOMING.
 func (i *Install) saveProgress() error {
-	if i.id == (CheckpointID{}) || i.step <= stepHead || i.step >= stepEnd || i.written == i.synced {
+	betweenHeadAndEnd := i.step > stepHead && i.step < stepEnd
+	if i.id == (CheckpointID{}) || !betweenHeadAndEnd || i.written == i.synced {
 		return nil
 	}
 	if i.file != nil {

@@ -78,7 +78,7 @@ type fieldReader struct {
 func (c *fieldReader) readBytes(n int) []byte {
 	if n < 0 || n > len(c.data) {
 		c.malformed, c.data = true, nil
-		return make([]byte, max(0, min(n, sha256.Size)))
+		return make([]byte, max(0, min(n, sha256.Size))) // enough for the largest field of a fixed size
 	}
 	out := c.data[:n]
 	c.data = c.data[n:]
@@ -94,7 +94,8 @@ func (c *fieldReader) readUint64() uint64 { return binary.BigEndian.Uint64(c.rea
 // parseIncoming decodes the output of marshal. The error wraps record.ErrFormat for an unknown version, and
 // record.ErrDamaged for any other invalid input.
 func parseIncoming(b []byte) (*installRecord, error) {
-	if len(b) < 12 || string(b[:4]) != incomingMagic ||
+	const minSize = 4 + 4 + 4 // magic, version, checksum
+	if len(b) < minSize || string(b[:4]) != incomingMagic ||
 		castagnoliSum(b[:len(b)-4]) != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return nil, fmt.Errorf("%w: %d bytes are not a snapshot install record", record.ErrDamaged, len(b))
 	}
@@ -147,10 +148,10 @@ func (r *installRecord) inFile() bool { return r.step == stepFileData || r.step 
 
 // validate checks that the fields of a record are consistent, which resumeInstall relies on.
 func (r *installRecord) validate() error {
-	_, named := parseDirNumber(r.dbName, dbPrefix)
+	_, validName := parseDirNumber(r.dbName, dbPrefix)
 	received := uint64(len(r.received))
 	switch {
-	case !named, r.meta.Index == 0, r.id == CheckpointID{}:
+	case !validName, r.meta.Index == 0, r.id == CheckpointID{}:
 		return badIncoming("directory %q, index %d, id %x", r.dbName, r.meta.Index, r.id)
 	case r.partSize != r.step.partSize(r.partSize):
 		return badIncoming("step %d of %d bytes", r.step, r.partSize)

@@ -10,7 +10,7 @@ import (
 )
 
 // jobPrefixSize is the length of the prefix byte and stream ID that precede the caller's key in a row of a job index.
-const jobPrefixSize = 1 + 4
+const jobPrefixSize = streamPrefixSize
 
 func jobKey(dst []byte, stream record.StreamID, key []byte) []byte {
 	return append(appendStream(dst, prefixJob, stream), key...)

@@ -7,6 +7,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// This file encodes the keys that doc.go lists. Each function appends to dst.
+
 // Key prefixes, in byte order: the batch and the state hash visit them in this order.
 const (
 	prefixStore     = '!'
@@ -43,6 +45,9 @@ const (
 	partDescription = 0
 	partState       = 1
 )
+
+// streamPrefixSize is the length of the prefix byte and the stream ID, with which most keys begin.
+const streamPrefixSize = 1 + 4
 
 // Lengths of the fixed-size keys.
 const (
@@ -130,7 +135,7 @@ func subjectKey[T string | []byte](dst []byte, stream record.StreamID, subject T
 
 // parseSubjectKey is the inverse of subjectKey.
 func parseSubjectKey(key []byte) (subject []byte, seq uint64, err error) {
-	subject, rest, err := cutEscaped(key[5:])
+	subject, rest, err := cutEscaped(key[streamPrefixSize:])
 	if err == nil && len(rest) != 8 {
 		err = fmt.Errorf("%w: subject row with %d bytes after the subject", record.ErrFormat, len(rest))
 	}
@@ -157,6 +162,7 @@ func dedupKey(dst []byte, stream record.StreamID, id string) []byte {
 // orderedTime maps a signed time to an unsigned integer with the same order.
 func orderedTime(t int64) uint64 { return uint64(t) ^ 1<<63 }
 
+// timeOf is the inverse of orderedTime.
 func timeOf(word uint64) int64 { return int64(word ^ 1<<63) }
 
 func dedupTimeKey(dst []byte, stream record.StreamID, time int64, id string) []byte {

@@ -9,6 +9,10 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// A pack (package pack) stores several messages of a stream in one row, whose key is its highest sequence. This file writes
+// packs and expands them for readers. For example, a pack with key 12 that holds 10 and 12 on one subject has one subject
+// row for it, with the key 12 and the value {2, 0}.
+
 // putPack stores a pack under key, its highest sequence. For each subject in the pack it adds one subject row, whose value
 // has one byte per message: the distance of its sequence below key.
 func (b *Batch) putPack(stream record.StreamID, key uint64, row []byte) error {

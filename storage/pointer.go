@@ -70,6 +70,7 @@ func marshalPointer(p *Pointer) []byte {
 	return binary.BigEndian.AppendUint32(dst, castagnoliSum(dst))
 }
 
+// pointerFixed is the size of a pointer file without the configuration and the name; doc.go lists the fields.
 const pointerFixed = 4 + 4 + 4 + 3*8 + 4 + 2 + 4
 
 // parsePointer decodes the output of marshalPointer. The error wraps record.ErrFormat for an unknown version or flag, and

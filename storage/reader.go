@@ -11,6 +11,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// This file reads streams, consumers, pending rows, due rows, sweeps and meta rows. reader_message.go reads messages and
+// their indexes. Both are built on Store.get and Store.scan.
+
 // scan calls f for the rows with keys in [lower, upper), in order, until f returns false. Key and value are valid during
 // the call. It reads the state as of its start. An error of f is reported as a malformed row.
 func (h *handle) scan(lower, upper []byte, f func(it *pebble.Iterator) (bool, error)) error {
@@ -179,7 +182,7 @@ func (s *Store) scanConsumers(lower, upper []byte, f func(*ConsumerRow) bool) er
 		if len(key) != consumerKeySize {
 			return false, fmt.Errorf("%w: key of %d bytes", record.ErrFormat, len(key))
 		}
-		stream, id := keyStream(key), record.ConsumerID(binary.BigEndian.Uint32(key[5:]))
+		stream, id := keyStream(key), record.ConsumerID(binary.BigEndian.Uint32(key[streamPrefixSize:]))
 		if row != nil && (row.ID != id || row.Stream != stream) {
 			stopped = !f(row)
 			if stopped {
@@ -275,7 +278,7 @@ func (s *Store) Sweeps(f func(SweepRow) bool) error {
 	})
 }
 
-// Meta returns a row of group 0. Version is 0 if the row does not exist.
+// Meta returns a meta row. Version is 0 if the row does not exist.
 func (s *Store) Meta(key string) (record.MetaRow, error) {
 	row := record.MetaRow{Key: key}
 	_, err := s.get(metaRowKey(nil, key), func(v []byte) (err error) {
@@ -285,7 +288,7 @@ func (s *Store) Meta(key string) (record.MetaRow, error) {
 	return row, err
 }
 
-// ScanMeta calls f for the rows of group 0 whose keys start with prefix, in key
+// ScanMeta calls f for the meta rows whose keys start with prefix, in key
 // order, until it returns false. The row may be kept.
 func (s *Store) ScanMeta(prefix string, f func(record.MetaRow) bool) error {
 	lower := metaRowKey(nil, prefix)

@@ -188,7 +188,7 @@ func (s *Store) Subjects(
 	}
 	return s.scan(lower, upper, func(it *pebble.Iterator) (bool, error) {
 		stat, err := record.ParseSubjectStat(it.Value())
-		return err == nil && f(string(it.Key()[5:]), stat), err
+		return err == nil && f(string(it.Key()[streamPrefixSize:]), stat), err
 	})
 }
 
@@ -203,7 +203,7 @@ type DedupRow struct {
 // the duplicate window.
 func (s *Store) Dedup(stream record.StreamID, id string) (row DedupRow, ok bool, err error) {
 	ok, err = s.get(dedupKey(nil, stream, id), func(v []byte) error {
-		if len(v) != 16 {
+		if len(v) != idValueSize {
 			return fmt.Errorf("%w: dedup row of %d bytes", record.ErrFormat, len(v))
 		}
 		row = DedupRow{ID: id, Seq: binary.BigEndian.Uint64(v), Time: int64(binary.BigEndian.Uint64(v[8:]))}
@@ -222,14 +222,15 @@ func (s *Store) DedupUntil(stream record.StreamID, from, until int64, f func(Ded
 	upper := appendSuccessor(nil, dedupTimeKey(nil, stream, until, ""))
 	return s.scan(lower, upper, func(it *pebble.Iterator) (bool, error) {
 		key := it.Key()
-		if len(key) < 13 || len(it.Value()) != 8 {
+		const idOffset = streamPrefixSize + 8 // after the time
+		if len(key) < idOffset || len(it.Value()) != 8 {
 			return false, fmt.Errorf("%w: dedup time row of %d and %d bytes",
 				record.ErrFormat, len(key), len(it.Value()))
 		}
 		return f(DedupRow{
-			ID:   string(key[13:]),
+			ID:   string(key[idOffset:]),
 			Seq:  binary.BigEndian.Uint64(it.Value()),
-			Time: timeOf(binary.BigEndian.Uint64(key[5:])),
+			Time: timeOf(binary.BigEndian.Uint64(key[streamPrefixSize:])),
 		}), nil
 	})
 }

@@ -221,9 +221,9 @@ func bindSeek[F, T any](f func([]byte, F) T, key []byte) func() T {
 const seekWidth = messageKeySize
 
 // skipCorruptBlock moves to the first readable row after a corrupt block. That row's key is unknown, so it treats keys as
-// integers: it doubles the distance until a seek succeeds, and then bisects for the lowest key at which one does. row
+// integers: it doubles the distance until a seek succeeds, and then bisects for the lowest key at which one does. found
 // reports that it found a row, and end that no seek succeeded.
-func (t *salvagedTable) skipCorruptBlock() (row, end bool) {
+func (t *salvagedTable) skipCorruptBlock() (found, end bool) {
 	var at [seekWidth]byte
 	copy(at[:], t.key)
 	low, step := new(big.Int).SetBytes(at[:]), big.NewInt(1)

@@ -47,8 +47,8 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	defer s.release(h)
 	unblock := h.compactions.pause.block()
 	defer unblock()
-	table := uint64(s.cfg.MemTableSize)
-	r := reclaimer{db: h.db, minFreed: table / reclaimMinShare, maxLive: table * reclaimMaxMemTables}
+	memTable := uint64(s.cfg.MemTableSize)
+	r := reclaimer{db: h.db, minFreed: memTable / reclaimMinShare, maxLive: memTable * reclaimMaxMemTables}
 	return h.wrapCorruption(errors.Join(r.compactBetween(ctx, messages), r.compactBetween(ctx, jobs)))
 }
 
@@ -94,8 +94,11 @@ type reclaimer struct {
 }
 
 func (r reclaimer) worthCompacting(used, live uint64) bool {
-	return live <= r.maxLive && used >= 2*live+r.minFreed
+	return live <= r.maxLive && r.mostlyDeleted(used, live)
 }
+
+// mostlyDeleted reports whether tables of used bytes are more than half deleted rows, by at least minFreed.
+func (r reclaimer) mostlyDeleted(used, live uint64) bool { return used >= 2*live+r.minFreed }
 
 // compactBetween compacts from the first boundary to the last if that is worthwhile, and otherwise tries each half. Many
 // small queues thus share one compaction, and the deleted rows at the start of a large queue are still found.
@@ -113,7 +116,7 @@ func (r reclaimer) compactBetween(ctx context.Context, boundaries []boundary) er
 		return r.db.Compact(ctx, from.key(), to.key(), false)
 	}
 	withinStream := len(boundaries) == 2 && from.prefix == prefixMessage && from.stream == to.stream
-	if withinStream && used >= 2*live+r.minFreed {
+	if withinStream && r.mostlyDeleted(used, live) {
 		return r.compactInParts(ctx, from, to)
 	}
 	if used < r.minFreed || len(boundaries) == 2 {

@@ -16,12 +16,16 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// rowStream returns the stream that a row belongs to, or 0 for a row of the replica, of its group or of group 0.
+// This file copies streams to another group while they are in use. The source calls CopyRows, and then reads the existing
+// rows with Next, the changes made meanwhile with Changes, and the streams' descriptions and states with Heads. The target
+// passes each of those to Batch.ApplyRow.
+
+// rowStream returns the stream that a row belongs to, or 0 for a row of the store itself or a meta row.
 func rowStream(key []byte) record.StreamID {
 	switch {
 	case len(key) == dueKeySize && key[0] == prefixDue:
 		return record.StreamID(binary.BigEndian.Uint32(key[9:]))
-	case len(key) >= 1+4 && strings.IndexByte(streamPrefixes, key[0]) >= 0:
+	case len(key) >= streamPrefixSize && strings.IndexByte(streamPrefixes, key[0]) >= 0:
 		return keyStream(key)
 	}
 	return 0

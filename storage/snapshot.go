@@ -11,6 +11,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// This file changes the pointer file (pointer.go), and so the group's snapshot: PublishLocal for a snapshot of this state,
+// and Activate after one from another replica was installed. See "Snapshots" in doc.go.
+
 // acquirePointer is acquireWithoutDeferred that also returns the pointer as of the same moment.
 func (s *Store) acquirePointer() (*handle, Pointer, error) {
 	s.mu.Lock()

@@ -17,8 +17,9 @@ const (
 	maxBusyStreams = 2 * busyShare
 )
 
-// busyStreams decides where tables are split. A table that holds a stream's newest messages together with rows of a lower
-// key spans all its older messages, and every compaction of that table would rewrite them.
+// busyStreams decides where Pebble splits its tables. A table that holds a stream's newest messages together with rows of a
+// lower key spans all its older messages, and every compaction of that table would rewrite them. The streams that write the
+// most therefore get tables of their own.
 type busyStreams struct {
 	// Message bytes of the current round, which lasts until they total one memtable; guarded by Store.commitMu.
 	written map[record.StreamID]int

@@ -164,7 +164,7 @@ func (s *Store) loadOrCreatePointer() (Pointer, []string, error) {
 // initDirNumber sets nextDirNumber above the numbers of all existing directories. Even a leftover's number is not reused,
 // because a crash may bring a removed directory back.
 func (s *Store) initDirNumber(names []string) {
-	s.nextDirNumber = 2
+	s.nextDirNumber = 2 // 1 is the first database's
 	for _, name := range names {
 		for _, prefix := range []string{dbPrefix, outPrefix} {
 			if n, ok := parseDirNumber(name, prefix); ok {

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// timerKeySize is the length of a timer's key: prefix, stream, time, sequence, kind. A timer has no value.
 const timerKeySize = 1 + 4 + 8 + 8 + 1
 
 func timerKey(dst []byte, stream record.StreamID, t record.Timer) []byte {

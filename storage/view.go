@@ -135,9 +135,9 @@ func limitErrorAt(key []byte) error {
 		return &record.LimitError{Timer: parseTimerKey(key)}
 	case len(key) >= jobPrefixSize && key[0] == prefixJob:
 		return &record.LimitError{JobKey: string(key[jobPrefixSize:])}
-	case len(key) > 5 && key[0] == prefixStat:
-		return &record.LimitError{Subject: string(key[5:])}
-	case len(key) > 5 && key[0] == prefixSubject:
+	case len(key) > streamPrefixSize && key[0] == prefixStat:
+		return &record.LimitError{Subject: string(key[streamPrefixSize:])}
+	case len(key) > streamPrefixSize && key[0] == prefixSubject:
 		subject, seq, err := parseSubjectKey(key)
 		if err != nil {
 			return err
