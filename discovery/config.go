@@ -95,7 +95,7 @@ type timings struct {
 	leaveDelay    time.Duration // pause after a leave, so that it spreads before this node stops replying
 	reconcile     time.Duration // between two full reconciliations of the member list
 	firstRetry    time.Duration // pause after the first failed join; doubled each time
-	lastRetry     time.Duration // longest pause between two joins
+	maxRetry      time.Duration // longest pause between two joins
 	audit         time.Duration // between two checks of a disputed address
 	keepRejection time.Duration // how long a rejected node stays in Conflicts after its latest attempt
 }
@@ -111,7 +111,7 @@ func timingsOf(p Profile) (timings, error) {
 			gossip: 200 * time.Millisecond, pushPull: 30 * time.Second, dial: 5 * time.Second,
 			reclaim: time.Second, reap: 30 * time.Second, reconnect: 30 * time.Second,
 			broadcast: 5 * time.Second, leaveDelay: time.Second,
-			reconcile: 10 * time.Second, firstRetry: 250 * time.Millisecond, lastRetry: 5 * time.Second,
+			reconcile: 10 * time.Second, firstRetry: 250 * time.Millisecond, maxRetry: 5 * time.Second,
 			audit: 5 * time.Second, keepRejection: time.Minute,
 		}, nil
 	case Local:
@@ -122,7 +122,7 @@ func timingsOf(p Profile) (timings, error) {
 			reclaim: 300 * time.Millisecond, reap: 300 * time.Millisecond, reconnect: time.Second,
 			broadcast: time.Second, leaveDelay: 50 * time.Millisecond,
 			reconcile:  500 * time.Millisecond,
-			firstRetry: 20 * time.Millisecond, lastRetry: 200 * time.Millisecond,
+			firstRetry: 20 * time.Millisecond, maxRetry: 200 * time.Millisecond,
 			audit: 200 * time.Millisecond, keepRejection: 5 * time.Second,
 		}, nil
 	}

@@ -209,9 +209,9 @@ func (d *Discovery) maintainMembers(ctx context.Context) {
 		for _, a := range d.queue.take() {
 			r.applyEvent(a.event, a.at)
 		}
-		members, strangers := r.listMembers(time.Now(), d.serf.Members(), d.Tags().ClusterID)
+		members, foreign := r.listMembers(time.Now(), d.serf.Members(), d.Tags().ClusterID)
 		d.gate.setLiveMembers(members)
-		for at, err := range strangers {
+		for at, err := range foreign {
 			_ = d.gate.rejectNode(at, err)
 		}
 		if d.gate.isDisplaced() {

@@ -13,6 +13,13 @@
 // Gossip changes no Raft group. cmd/node/internal/cluster takes the peers' addresses from the list, and
 // replication/membership describes how a listed node becomes a voter.
 //
+// # Terms
+//
+//   - A merge is memberlist's exchange of two complete member lists during a join.
+//   - A foreign node belongs to another cluster, or is not a Holdfast node.
+//   - A dispute is a second address that gossip gives for a known node ID. It becomes a Conflict if both addresses reply.
+//   - A twin is another live node with this node's ID.
+//
 // # Contract
 //
 //   - A Discovery runs from Start until Shutdown or the end of Start's context. Its channel and sockets are then closed

@@ -9,7 +9,7 @@ import (
 )
 
 // ForeignSeed returns the error of the latest join if it reached another cluster at one of seeds (host:port), and
-// nil otherwise. Unlike Conflicts, it ignores nodes that contacted this one.
+// nil otherwise. Unlike Conflicts, it ignores nodes that contacted this one, so an error means that a seed is wrong.
 func (d *Discovery) ForeignSeed(ctx context.Context, seeds []string) error {
 	latest := d.seeds.latest.Load()
 	if latest == nil {

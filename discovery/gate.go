@@ -145,12 +145,12 @@ func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 	want := g.requiredCluster()
 	live := g.live
 	g.mu.Unlock()
-	others, elsewhere := false, false
+	hasLivePeers, listedElsewhere := false, false
 	for _, n := range nodes {
 		at := nodeAt{n.Name, addrPort(n.Addr, n.Port)}
 		if at.name == g.self.name {
-			elsewhere = at.addr != g.self.addr
-			g.setMoved(elsewhere)
+			listedElsewhere = at.addr != g.self.addr
+			g.setMoved(listedElsewhere)
 		}
 		if n.State != memberlist.StateAlive && n.State != memberlist.StateSuspect {
 			continue // the identity of a dead or departed node does not matter
@@ -165,12 +165,13 @@ func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 		if want == "" {
 			want = tags.ClusterID
 		}
-		if err := g.checkDuplicateID(at, live); err != nil {
+		if err := g.probeDuplicateID(at, live); err != nil {
 			return err
 		}
-		others = others || at.name != g.self.name
+		hasLivePeers = hasLivePeers || at.name != g.self.name
 	}
-	if others && !elsewhere { // a node with this ID at another address may just have replied too slowly to the probe
+	// A node with this ID at another address may just have replied too slowly to the probe.
+	if hasLivePeers && !listedElsewhere {
 		g.mu.Lock()
 		g.admitted = true
 		g.mu.Unlock()
@@ -178,9 +179,9 @@ func (g *gate) NotifyMerge(nodes []*memberlist.Node) error {
 	return nil
 }
 
-// checkDuplicateID returns ErrNodeIDInUse if the other side of a merge has a node ID at a different address than this
-// side, and both addresses reply.
-func (g *gate) checkDuplicateID(at nodeAt, live map[string]liveNode) error {
+// probeDuplicateID returns ErrNodeIDInUse if the other side of a merge has a node ID at a different address than this
+// side, and both addresses reply. It records the dispute.
+func (g *gate) probeDuplicateID(at nodeAt, live map[string]liveNode) error {
 	holder := g.self.addr
 	if at.name != g.self.name {
 		n, known := live[at.name]
@@ -266,23 +267,23 @@ func (g *gate) verifyDispute(at nodeAt) bool {
 	if !ok {
 		return false
 	}
-	both := g.probe(at.name, at.addr) && (at.name == g.self.name || g.probe(at.name, holder))
+	bothReply := g.probe(at.name, at.addr) && (at.name == g.self.name || g.probe(at.name, holder))
 
 	g.mu.Lock()
-	news := d.verified != both
-	d.verified = both
-	if both {
+	changed := d.verified != bothReply
+	d.verified = bothReply
+	if bothReply {
 		d.last = time.Now()
 	}
 	g.mu.Unlock()
-	if news && both {
+	if changed && bothReply {
 		g.log.logEntry(zap.ErrorLevel, "two live nodes have the same node id", zap.String("node", at.name),
 			zap.Stringer("addr", holder), zap.Stringer("other", at.addr))
 	}
-	if news {
+	if changed {
 		g.changed()
 	}
-	return both
+	return bothReply
 }
 
 // recheckDisputes verifies every dispute again, and drops the expired records.
@@ -378,10 +379,10 @@ func (g *gate) isDisplaced() bool {
 // ownIDConflict returns the conflict about this node's own ID, if there is one and this node was never admitted.
 func (g *gate) ownIDConflict() (Conflict, bool) {
 	g.mu.Lock()
-	letIn := g.admitted
+	admitted := g.admitted
 	g.mu.Unlock()
 	for _, c := range g.conflicts() {
-		if !letIn && c.NodeID == g.self.name && c.Addr.IsValid() {
+		if !admitted && c.NodeID == g.self.name && c.Addr.IsValid() {
 			return c, true
 		}
 	}

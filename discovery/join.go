@@ -80,14 +80,14 @@ func (d *Discovery) joinNow(addrs []string) (int, error) {
 	}
 	n, err := d.serf.Join(addrs, true)
 	if err != nil {
-		d.checkDuplicateID()
+		d.recordOwnIDConflict()
 		return n, fmt.Errorf("discovery: join: %w", err)
 	}
 	return n, nil
 }
 
-// checkDuplicateID records whether a failed join showed that another live node has this node's id.
-func (d *Discovery) checkDuplicateID() {
+// recordOwnIDConflict records whether a failed join showed that another live node has this node's id.
+func (d *Discovery) recordOwnIDConflict() {
 	if c, ok := d.gate.ownIDConflict(); ok {
 		d.duplicate.CompareAndSwap(nil, &c)
 	}
@@ -98,7 +98,7 @@ func (d *Discovery) joinSeeds(ctx context.Context) {
 	pause := d.timings.firstRetry
 	failures := 0
 	for first := true; ; first = false {
-		wait := d.timings.lastRetry
+		wait := d.timings.maxRetry
 		if first || d.mustJoin() {
 			if d.joinRound(ctx) && ctx.Err() == nil && d.isAlone() {
 				failures++
@@ -108,7 +108,7 @@ func (d *Discovery) joinSeeds(ctx context.Context) {
 			}
 			// Jitter keeps nodes that started together from always retrying at the same moment.
 			wait = pause/2 + rand.N(pause) //nolint:gosec // Jitter, not a secret.
-			pause = min(2*pause, d.timings.lastRetry)
+			pause = min(2*pause, d.timings.maxRetry)
 		} else {
 			pause, failures = d.timings.firstRetry, 0
 		}
@@ -166,7 +166,7 @@ func (d *Discovery) joinRound(ctx context.Context) (failed bool) {
 				announced = r.err == nil
 			}
 			if r.err != nil {
-				d.checkDuplicateID()
+				d.recordOwnIDConflict()
 				failures = append(failures, r)
 			}
 		}
@@ -188,7 +188,7 @@ func (d *Discovery) liveAddrs() []netip.AddrPort {
 
 // reportJoin logs the first failure in a row and then each that doubles the count.
 func (d *Discovery) reportJoin(failures int) {
-	if failures&(failures-1) != 0 {
+	if failures&(failures-1) != 0 { // not a power of two
 		return
 	}
 	level := zap.WarnLevel

@@ -8,6 +8,9 @@ import (
 	"go.uber.org/zap"
 )
 
+// Serf and memberlist report events only as log lines. This file recognizes, by their text, the lines that libraryLog.Write
+// (log.go) should log at a lower level or with a field.
+
 // failedSend matches a line about a packet that the network did not take. Its group is the destination.
 var failedSend = regexp.MustCompile(`^memberlist: Failed to (?:send|forward) .* write udp \S+->(\S+): `)
 

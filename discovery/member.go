@@ -65,9 +65,9 @@ type roster struct {
 
 // A statusChange is the latest change of a member's status.
 type statusChange struct {
-	status Status
-	since  time.Time
-	early  bool // it comes from the member list, and its event has not arrived
+	status      Status
+	since       time.Time
+	beforeEvent bool // it comes from the member list, and its event has not arrived
 }
 
 func newRoster() *roster {
@@ -98,7 +98,7 @@ func (r *roster) applyEvent(e serf.Event, at time.Time) {
 
 // recordStatus notes a change of status. If the member list has already shown that change, its time stands.
 func (r *roster) recordStatus(name string, status Status, at time.Time) {
-	if s := r.seen[name]; s.early && s.status == status {
+	if s := r.seen[name]; s.beforeEvent && s.status == status {
 		at = s.since
 	}
 	r.seen[name] = statusChange{status: status, since: at}
@@ -117,7 +117,7 @@ func (r *roster) listMembers(now time.Time, all []serf.Member, cluster string) (
 		s, ok := r.seen[m.Name]
 		if !ok || s.status != status {
 			// The event of this change was lost, or has not arrived yet.
-			s = statusChange{status: status, since: now, early: true}
+			s = statusChange{status: status, since: now, beforeEvent: true}
 			r.seen[m.Name] = s
 		}
 		at := nodeAt{m.Name, addrPort(m.Addr, m.Port)}

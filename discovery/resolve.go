@@ -12,6 +12,8 @@ import (
 	"sync"
 )
 
+// This file resolves the seeds to addresses, and describes those that could not be joined for the operator.
+
 // A seedFailure is a seed name that did not resolve, or a seed address that could not be joined.
 type seedFailure struct {
 	name string         // set if the name did not resolve
@@ -38,8 +40,8 @@ func (d *Discovery) ReachedAllBut(limit int) bool {
 	return len(problems) == 0 && len(silent) <= limit
 }
 
-// unreachedSeeds returns the addresses that do not reply in silent, and a phrase for each other problem in out.
-func (d *Discovery) unreachedSeeds() (out, silent []string) {
+// unreachedSeeds returns the addresses that do not reply in silent, and a phrase for each other problem in problems.
+func (d *Discovery) unreachedSeeds() (problems, silent []string) {
 	latest := d.seeds.latest.Load()
 	if latest == nil {
 		if seeds := d.seeds.all(); len(seeds) > 0 {
@@ -51,16 +53,16 @@ func (d *Discovery) unreachedSeeds() (out, silent []string) {
 	for _, f := range *latest {
 		switch text := f.err.Error(); {
 		case f.name != "":
-			out = append(out, "the name "+f.name+" does not resolve")
+			problems = append(problems, "the name "+f.name+" does not resolve")
 		case slices.Contains(live, f.addr):
 		case strings.Contains(text, "dial tcp") || strings.Contains(text, "i/o timeout"): // memberlist returns text
 			silent = append(silent, f.addr.String())
 		default:
 			_, reason, _ := strings.Cut(text, f.addr.String()+": ")
-			out = append(out, fmt.Sprintf("cannot join %s (%s)", f.addr, strings.TrimSpace(reason)))
+			problems = append(problems, fmt.Sprintf("cannot join %s (%s)", f.addr, strings.TrimSpace(reason)))
 		}
 	}
-	return out, silent
+	return problems, silent
 }
 
 // resolveSeeds returns the current addresses of the seeds, and the names that have none.

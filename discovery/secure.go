@@ -97,6 +97,7 @@ func (t *securedTransport) Shutdown() error {
 	return err
 }
 
+// handshake passes a new stream through Config.Secure, and closes it if that fails.
 func (t *securedTransport) handshake(raw net.Conn, deadline time.Time, dialer bool) (net.Conn, error) {
 	_ = raw.SetDeadline(deadline) // fails only on a closed connection, as does the handshake then
 	conn, err := t.secure(raw, dialer)
