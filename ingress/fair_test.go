@@ -37,7 +37,7 @@ func TestAPublishDoesNotWaitBehindAnotherStreamsBacklog(t *testing.T) {
 			n.Term.Hold()
 			replies := n.flood(min(2000, 4<<20/size), size)
 			other := n.Publish("t", "", "x")
-			// The envelopes in flight, the one that is forming, and one round of the flooded stream.
+			// The envelopes in flight, the open one, and one round of the flooded stream.
 			for range plan.DefaultInFlight + 3 {
 				n.Term.Commit()
 			}

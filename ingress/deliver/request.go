@@ -194,7 +194,7 @@ func (c *Consumer) checkRequest(q *jsapi.NextRequest, err error) string {
 		return jsapi.StatusMaxRequestExpires(cfg.MaxExpires)
 	case cfg.MaxBytes > 0 && q.MaxBytes > cfg.MaxBytes:
 		return jsapi.StatusMaxRequestMaxBytes(cfg.MaxBytes)
-	case q.HasPriority:
+	case q.HasPriority: // the body was JSON
 		return c.checkGroup(&q.Priority)
 	}
 	return ""

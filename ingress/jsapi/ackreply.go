@@ -56,7 +56,7 @@ func ParseAckReply(subject string) (AckReply, bool) {
 	var toks [ackTokensV2]string
 	n := splitTokens(subject[len(ackPrefix):], toks[:])
 	var r AckReply
-	nums := toks[2:ackTokensV1]
+	nums := toks[2:ackTokensV1] // delivered, sseq, cseq, ts and pending
 	switch {
 	case n == ackTokensV1:
 		r.Stream, r.Consumer = toks[0], toks[1]

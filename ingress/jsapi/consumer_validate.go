@@ -22,7 +22,7 @@ type ConsumerEnv struct {
 	Pedantic bool
 }
 
-// consumerCheck is one run of CheckConsumerConfig. Its steps validate cfg, and adjust it in place.
+// consumerCheck is one run of CheckConsumerConfig. A step named check… only validates cfg; the others adjust it in place.
 type consumerCheck struct {
 	cfg *ConsumerConfig
 	env *ConsumerEnv

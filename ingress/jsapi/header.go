@@ -81,10 +81,11 @@ func HeaderRemovePrefix(hdr []byte, prefix string) []byte {
 	})
 }
 
-// removeLines is HeaderRemove for the lines that match. It keeps the first line, and a last line without CRLF.
+// removeLines is HeaderRemove for the lines that match. It keeps the first line, and a last line without CRLF. It allocates
+// only at the first match, when it copies the lines before that match at once.
 func removeLines(hdr []byte, match func(line []byte) bool) []byte {
 	first, rest := cutLine(hdr)
-	var out []byte
+	var out []byte // nil until the first match
 	kept := len(first) + len(crlf)
 	for len(rest) > 0 {
 		line, next := cutLine(rest)

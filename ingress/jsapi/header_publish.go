@@ -53,7 +53,7 @@ func (h *PublishHeaders) Parse(hdr []byte) {
 	h.Status = len(line) > versionLen && string(line[:versionLen]) == HeaderVersion[:versionLen]
 	for len(rest) > 0 {
 		line, rest = cutLine(rest)
-		if len(line) == 0 || line[0] != 'N' {
+		if len(line) == 0 || line[0] != 'N' { // it cannot be a Nats- header
 			if isHoldfastHeader(line) {
 				h.parseHoldfast(line)
 			}
@@ -66,11 +66,13 @@ func (h *PublishHeaders) Parse(hdr []byte) {
 		field := h.fieldFor(line[:colon])
 		if field != nil && *field == nil {
 			*field = slices.Clip(trimSpaces(line[colon+1:]))
+		} else if string(line[:colon]) == HdrRequestInfo {
+			h.RequestInfo = true
 		}
 	}
 }
 
-// fieldFor returns the field that holds the value of key, or nil if there is none. It sets h.RequestInfo for that key.
+// fieldFor returns the field that holds the value of key, or nil if there is none.
 func (h *PublishHeaders) fieldFor(key []byte) *[]byte {
 	switch string(key) {
 	case HdrMsgID:
@@ -85,9 +87,6 @@ func (h *PublishHeaders) fieldFor(key []byte) *[]byte {
 		return &h.RequiredLevel
 	case HdrStreamSource:
 		return &h.StreamSource
-	case HdrRequestInfo:
-		h.RequestInfo = true
-		return nil
 	case HdrBatchID:
 		return &h.BatchID
 	case HdrBatchSeq:

@@ -118,8 +118,8 @@ func isInherited(stored map[string]string, key, value string) bool {
 	return ok && old == value && !strings.HasPrefix(key, MetaHoldfast)
 }
 
-// readLevelsWithInherited reads the levels of cfg. stored is the stream's current metadata. Inherited entries take effect,
-// unless they are invalid or contradict the others; see isInherited.
+// readLevelsWithInherited reads the levels of cfg. stored is the stream's current metadata. It first lets the inherited
+// entries that are valid ack levels take effect. If they contradict the others, it reads again without any; see isInherited.
 func readLevelsWithInherited(cfg *StreamConfig, stored map[string]string) (AckLevels, *Error) {
 	levels, err := readAckLevels(cfg, func(key, value string) bool {
 		return isInherited(stored, key, value) && (!isAckKey(key) || lookupAckLevel(value) == LevelUnset)

@@ -26,7 +26,8 @@ func (h *PublishHeaders) parseHoldfast(line []byte) {
 		return
 	}
 	value = trimSpaces(value)
-	if len(h.HoldfastAck) == 0 || len(value) > 0 && rankAck(value) > rankAck(h.HoldfastAck) {
+	isStronger := len(value) > 0 && rankAck(value) > rankAck(h.HoldfastAck)
+	if len(h.HoldfastAck) == 0 || isStronger {
 		h.HoldfastAck = slices.Clip(value)
 	}
 }

@@ -59,7 +59,7 @@ type ImportState struct {
 	Done    bool   `json:"done,omitempty"`
 }
 
-// Open reports whether an import has begun and is not done. s may be nil.
+// Open reports whether an import has begun and is not done; it opens nothing. s may be nil.
 func (s *ImportState) Open() bool { return s != nil && !s.Done }
 
 // ImportResponse is the reply to STREAM.IMPORT. Import is nil if none has begun. After an error it has the stored state.

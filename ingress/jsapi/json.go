@@ -11,7 +11,8 @@ import (
 
 const hexDigits = "0123456789abcdef"
 
-// appendJSONString appends s quoted as encoding/json does, HTML escapes included.
+// appendJSONString appends s quoted as encoding/json does, HTML escapes included. It copies each run of bytes that need no
+// escape at once; start is where the current run begins.
 func appendJSONString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	start := 0

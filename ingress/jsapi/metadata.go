@@ -16,7 +16,7 @@ const (
 	MetaServerLevel   = "_nats.level"
 )
 
-// The API levels that introduced each feature.
+// The JetStream API levels that introduced each feature. They are unrelated to ack levels and to cluster feature levels.
 const (
 	levelTTL      = 1
 	levelPriority = 1

@@ -22,9 +22,10 @@ type NextRequest struct {
 	Heartbeat time.Duration
 	// NoWait ends the request when no message is left.
 	NoWait bool
-	// Priority holds the fields of priority groups. HasPriority is set when the body was JSON:
-	// other bodies bypass the checks of groups.
-	Priority    PriorityGroup
+	// Priority holds the fields of priority groups.
+	Priority PriorityGroup
+	// HasPriority is set for every request whose body was a JSON object, even if Priority is zero. It enables the checks
+	// of priority groups in package deliver, which a plain number or an empty body bypasses, as in JetStream.
 	HasPriority bool
 	// Coalesce lets a job queue deliver several jobs in one message. It is the field holdfast_coalesce.
 	Coalesce bool
@@ -122,7 +123,7 @@ func unmarshalNext(body []byte) (NextRequest, error) {
 		Expires:     req.Expires,
 		Heartbeat:   req.Heartbeat,
 		NoWait:      req.NoWait,
-		HasPriority: true,
+		HasPriority: true, // the body was JSON
 		Priority:    req.PriorityGroup,
 		Coalesce:    req.Coalesce,
 		Workflows:   req.Workflows,

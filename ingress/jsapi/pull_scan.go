@@ -6,8 +6,10 @@ import (
 )
 
 // scanNextJSON reads a pull request as clients usually write it: compact, with plain numbers and no priority group. It
-// is several times faster than encoding/json, which gets every body for which ok is false.
+// is several times faster than encoding/json, which gets every body for which ok is false. Each round of the loop consumes
+// one "{" or ",", a key and its value.
 func scanNextJSON(body []byte) (q NextRequest, ok bool) {
+	sawField := false
 	for separator := byte('{'); len(body) > 0 && body[0] == separator; separator = ',' {
 		key, rest, _ := bytes.Cut(body[1:], []byte(":"))
 		end := bytes.IndexAny(rest, ",}")
@@ -15,9 +17,10 @@ func scanNextJSON(body []byte) (q NextRequest, ok bool) {
 			return q, false
 		}
 		body = rest[end:]
-		q.HasPriority = true
+		sawField = true
 	}
-	return q, q.HasPriority && string(body) == "}"
+	q.HasPriority = true // despite its name, this says that the body was JSON, so that the checks of priority groups apply
+	return q, sawField && string(body) == "}"
 }
 
 // setScanned sets one field, and reports whether its key and value have the usual form.

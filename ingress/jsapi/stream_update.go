@@ -73,8 +73,9 @@ func checkFeatureChanges(old, updated *StreamConfig) *Error {
 // of the consumers that exceed them.
 func CheckConsumerLimits(old, updated *StreamConfig, consumers iter.Seq[*ConsumerConfig]) *Error {
 	oldLimits, limits := old.ConsumerLimits, updated.ConsumerLimits
-	if (limits.InactiveThreshold <= 0 || limits.InactiveThreshold == oldLimits.InactiveThreshold) &&
-		(limits.MaxAckPending <= 0 || limits.MaxAckPending == oldLimits.MaxAckPending) {
+	newThreshold := limits.InactiveThreshold > 0 && limits.InactiveThreshold != oldLimits.InactiveThreshold
+	newMaxAckPending := limits.MaxAckPending > 0 && limits.MaxAckPending != oldLimits.MaxAckPending
+	if !newThreshold && !newMaxAckPending {
 		return nil
 	}
 	var over []string

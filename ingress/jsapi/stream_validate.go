@@ -36,7 +36,8 @@ func (e *StreamEnv) findStream(name string) *StreamConfig {
 	return e.Lookup(name)
 }
 
-// streamCheck is one run of CheckStreamConfig. Its steps validate cfg, and adjust it in place.
+// streamCheck is one run of CheckStreamConfig. A step named check… only validates cfg; one named normalize… also adjusts it
+// in place.
 type streamCheck struct {
 	cfg *StreamConfig
 	env *StreamEnv

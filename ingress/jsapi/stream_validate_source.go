@@ -250,7 +250,8 @@ func (c *streamCheck) allSources() []*StreamSource {
 	return append([]*StreamSource{c.cfg.Mirror}, c.cfg.Sources...)
 }
 
-// checkCycles follows sources and mirrors through the account's streams, and rejects a cycle.
+// checkCycles follows sources and mirrors through the account's streams, breadth first, and rejects a cycle. A source that
+// leads back to a visited stream is allowed if its filter selects none of the subjects of the stream that has it.
 func (c *streamCheck) checkCycles() *Error {
 	visited := make(map[string]bool)
 	for queue := []*StreamConfig{c.cfg}; len(queue) > 0; {
@@ -294,6 +295,8 @@ func SubjectListsOverlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(s string) bool { return overlapsAny(b, s) })
 }
 
+// checkSubjects gives a stream without subjects and origins its name as its subject. Otherwise it rejects subjects that are
+// invalid, are reserved or overlap each other.
 func (c *streamCheck) checkSubjects() *Error {
 	cfg := c.cfg
 	if len(cfg.Subjects) == 0 {

@@ -81,7 +81,7 @@ func (t *Transform) compileToken(tok string, wildcards []int) (destToken, error)
 	if err != nil {
 		return token, fmt.Errorf("%w in %s", err, tok)
 	}
-	if len(wildcards) == 0 && !t.endsInFullWildcard {
+	if len(wildcards) == 0 && !t.endsInFullWildcard { // the source is a literal, so no function can read a wildcard
 		if token.fn != fnLiteral && token.fn != fnRandom && token.fn != fnPartition {
 			return token, fmt.Errorf("%w in %s", errTransformIndex, tok)
 		}

@@ -27,7 +27,7 @@ func NewAtomic(id string, messages []*Op, commit *Op) *Atomic {
 		replier: commit.replier, replySubject: commit.replySubject,
 		level: jsapi.LevelQuorum, replied: commit.replySubject == "" || commit.target.Config.NoAck,
 	}}
-	if last := messages[len(messages)-1]; last != commit {
+	if last := messages[len(messages)-1]; last != commit { // commit is not stored, so the last message marks the batch's end
 		last.header = jsapi.HeaderSet(last.header, jsapi.HdrBatchCommit, "1")
 	}
 	for _, o := range messages {
@@ -46,13 +46,13 @@ func (a *Atomic) Plan(p *plan.Planner) uint64 {
 	s, err := p.Open(a.target.ID)
 	if err != nil {
 		a.err = jsapi.NewError(jsapi.CodeStreamNotFound)
-		return 0
+		return noEnvelope
 	}
 	a.err = a.checkAndReserve(s)
 	if a.err != nil {
 		a.reportRejectedMembers()
 		a.unplanMessages()
-		return s.Rests()
+		return envelopeOfLastChange(s)
 	}
 	for _, o := range a.messages {
 		o.planMessage(p, s)
@@ -62,7 +62,7 @@ func (a *Atomic) Plan(p *plan.Planner) uint64 {
 	a.ack.BatchID = a.id
 	a.ack.BatchSize = len(a.messages)
 	a.wasPlanned, a.stored = true, true
-	return p.Tick()
+	return p.Tick() // the number of the open envelope
 }
 
 func (a *Atomic) unplanMessages() {
@@ -262,7 +262,9 @@ func (v *batchPreview) checkRollup(o *Op) *jsapi.Error {
 		return err
 	}
 	kind, _ := o.parsed.RollupKind()
-	if kind == jsapi.RollupSubject && v.subjects[o.subject].count > 0 || kind == jsapi.RollupAll && v.messages > 0 {
+	removesEarlier := kind == jsapi.RollupSubject && v.subjects[o.subject].count > 0 ||
+		kind == jsapi.RollupAll && v.messages > 0
+	if removesEarlier {
 		return jsapi.NewError(jsapi.CodeStreamRollupFailed, "batch rollup "+kind+" invalid")
 	}
 	return nil
@@ -285,7 +287,7 @@ func (v *batchPreview) checkJob(o *Op) *jsapi.Error {
 	if o.ack.Duplicate {
 		return reject(duplicate, fmt.Sprintf("it duplicates job %d, so the batch was not stored", o.ack.Seq))
 	}
-	unique, _ := t.jobs.rules.Check(o.subject, o.header, v.stream.NextTime()-v.stream.Timeline().Ahead())
+	unique, _ := t.jobs.rules.Check(o.subject, o.header, nextWallTime(v.stream))
 	for _, name := range [...]jobs.Name{unique, t.idOf(o.subject, o.header)} {
 		if earlier, repeated := v.names[name]; repeated {
 			return reject(duplicate, fmt.Sprintf("it has the %s or %s of message %d; remove one of them",
@@ -318,12 +320,13 @@ func (v *batchPreview) addAndCheckLimits(o *Op) *jsapi.Error {
 		return nil
 	}
 	state := v.stream.State()
+	removesFromSubject := o.replacedSeq != 0 || len(o.parsed.Rollup) > 0
 	switch {
 	case cfg.MaxMsgs > 0 && state.Messages+v.messages > uint64(cfg.MaxMsgs)+v.replacedJobs:
 		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgs)
 	case cfg.MaxBytes > 0 && state.Bytes+v.bytes > uint64(cfg.MaxBytes)+v.replacedBytes:
 		return jsapi.ErrStoreFailed(jsapi.TextMaxBytes)
-	case cfg.DiscardNewPer && cfg.MaxMsgsPer > 0 && o.replacedSeq == 0 && len(o.parsed.Rollup) == 0 &&
+	case cfg.DiscardNewPer && cfg.MaxMsgsPer > 0 && !removesFromSubject &&
 		v.stream.SubjectStat(o.subject).Count+subject.count > uint64(cfg.MaxMsgsPer):
 		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgsPerSubject)
 	}

@@ -77,7 +77,7 @@ func (o *Op) joinBatch(s *plan.Stream) *jsapi.Error {
 
 // admitBatchBytes checks the disk space and the quotas for size bytes of a batch, and charges them; see quota.Meter.Admit.
 func (t *Target) admitBatchBytes(s *plan.Stream, size uint64) *jsapi.Error {
-	if t.Full != nil && t.Full() {
+	if t.lowOnDisk() {
 		return jsapi.ErrLowDiskSpace()
 	}
 	if t.Quota.On() {

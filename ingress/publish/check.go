@@ -109,46 +109,54 @@ func (o *Op) checkFeatureHeaders() *jsapi.Error {
 	return nil
 }
 
-// checkAgainstState runs the checks that need the planned state. If stop is true, the message must not be stored: o.err
-// rejects it, or o.ack marks it as a duplicate. dependsOn is then the number of the envelope that this result depends on.
+// noEnvelope is the envelope number of a result that does not depend on planned state, so its reply need not wait.
+const noEnvelope = 0
+
+// envelopeOfLastChange returns the number of the last envelope that changes s. A result that was computed from the planned
+// state of s is not final until that envelope is applied, so its reply must wait for it.
+func envelopeOfLastChange(s *plan.Stream) uint64 { return s.Rests() }
+
+// checkAgainstState runs the checks that need the planned state, and charges the quotas if they pass. If stop is true, the
+// message must not be stored: o.err rejects it, or o.ack marks it as a duplicate. dependsOn is then the number of the
+// envelope that the reply must wait for.
 func (o *Op) checkAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
 	if len(o.header) > 0 {
 		if o.err = o.checkExpected(s); o.err != nil {
-			return s.Rests(), true
+			return envelopeOfLastChange(s), true
 		}
 		if o.err = o.checkSchedule(s); o.err != nil {
-			return s.Rests(), true
+			return envelopeOfLastChange(s), true
 		}
 		if o.parsed.StreamSource != nil {
 			o.err = jsapi.NewError(jsapi.CodeMessageSourceHdrNotAllowed)
-			return 0, true
+			return noEnvelope, true
 		}
 	}
 	if o.detectDuplicate(s) {
-		o.checkMember()
-		return s.Rests(), true
+		o.checkMember() // a duplicate is not stored, but its original must join the job batches that it names
+		return envelopeOfLastChange(s), true
 	}
 	if len(o.header) > 0 {
 		if o.err = o.checkAfterDedup(s); o.err != nil {
-			return s.Rests(), true
+			return envelopeOfLastChange(s), true
 		}
 	}
 	if o.target.Config.AllowMsgCounter {
 		if o.err = o.applyIncrement(lastMessage(s, o.subject)); o.err != nil {
-			return s.Rests(), true
+			return envelopeOfLastChange(s), true
 		}
 	}
 	if o.target.jobs != nil && o.checkJob(s) {
-		return s.Rests(), true
+		return envelopeOfLastChange(s), true
 	}
-	if o.target.Full != nil && !o.wasPlanned && o.target.Full() {
+	if !o.wasPlanned && o.target.lowOnDisk() { // a message that was planned before may have been acknowledged
 		o.err = jsapi.ErrLowDiskSpace()
-		return 0, true
+		return noEnvelope, true
 	}
 	if o.err = o.checkQuotaAndLimits(s); o.err != nil {
-		return s.Rests(), true
+		return envelopeOfLastChange(s), true
 	}
-	return 0, false
+	return noEnvelope, false
 }
 
 // checkExpected checks the headers that expect a last sequence, of the stream or of a subject.
@@ -190,7 +198,7 @@ func lastSeqMatching(s *plan.Stream, filter string) uint64 {
 }
 
 // checkAfterDedup runs the header checks that JetStream skips for a duplicate: the expected last message ID, the rollup
-// and the TTL.
+// and the TTL. It also raises a TTL that is too short; see raiseTTL.
 func (o *Op) checkAfterDedup(s *plan.Stream) *jsapi.Error {
 	if want := o.parsed.ExpectedLastMsgID; len(want) > 0 {
 		if got := o.target.lastMsgID(s); got != string(want) && got != DedupKey(want) {
@@ -227,10 +235,13 @@ func (o *Op) checkSize() *jsapi.Error {
 	return nil
 }
 
+// plannedMessage returns the message seq of the planned state, or nil if there is none.
+func plannedMessage(s *plan.Stream, seq uint64) *record.Message { return s.Planned(seq) }
+
 // lastMessage returns the last planned message of a subject, or nil.
 func lastMessage(s *plan.Stream, subject string) *record.Message {
 	if stat := s.SubjectStat(subject); stat.Count > 0 {
-		return s.Planned(stat.Last)
+		return plannedMessage(s, stat.Last)
 	}
 	return nil
 }

@@ -71,8 +71,9 @@ func (c *Coalesced) checkOwnHeaders() *jsapi.Error {
 			continue
 		}
 		const prefix = "holdfast"
-		if len(name) > len(prefix) && bytes.EqualFold(name[:len(prefix)], []byte(prefix)) ||
-			slices.ContainsFunc(natsHeaders(), func(known string) bool { return sameLetters(string(name), known) }) {
+		hasHoldfastPrefix := len(name) > len(prefix) && bytes.EqualFold(name[:len(prefix)], []byte(prefix))
+		resemblesName := func(known string) bool { return sameLetters(string(name), known) }
+		if hasHoldfastPrefix || slices.ContainsFunc(natsHeaders(), resemblesName) {
 			return jsapi.WithText(jsapi.CodeBadRequest, fmt.Sprintf(
 				"coalesced message has the header %.64q: it takes only %s and %s, and each job has its own headers",
 				name, coalesce.Header, jsapi.HdrMsgID))
@@ -135,11 +136,12 @@ func (c *Coalesced) replyWithError() {
 // Shed is Op.Shed for the whole message.
 func (c *Coalesced) Shed() { c.message.Shed() }
 
-// Plan implements plan.Op.
+// Plan implements plan.Op. A repeat of an earlier message gets that message's outcomes. Otherwise Plan stores the jobs, and
+// also their outcomes if the message has an ID and at least one job was accepted.
 func (c *Coalesced) Plan(p *plan.Planner) uint64 {
 	m := c.message
-	if c.count == 0 {
-		return 0
+	if c.count == 0 { // the message is malformed, and NewCoalesced has set its error
+		return noEnvelope
 	}
 	m.err = nil
 	c.outcomes = nil
@@ -147,14 +149,14 @@ func (c *Coalesced) Plan(p *plan.Planner) uint64 {
 	s, err := p.Open(m.target.ID)
 	if err != nil {
 		m.err = jsapi.NewError(jsapi.CodeStreamNotFound)
-		return 0
+		return noEnvelope
 	}
 	m.wasPlanned = true
 	key := c.outcomesKey()
 	if key != nil {
 		if stored, repeated := c.recentOutcomes.Get(key); repeated {
 			c.replayOutcomes(p, stored)
-			return s.Rests()
+			return envelopeOfLastChange(s)
 		}
 	}
 	c.storeJobs(p, s)
@@ -167,7 +169,7 @@ func (c *Coalesced) Plan(p *plan.Planner) uint64 {
 		// client from also sending them in a new message.
 		m.err = c.outcomes[i].Err
 	}
-	return s.Rests()
+	return envelopeOfLastChange(s)
 }
 
 // outcomesKey returns the key of the message's outcomes, or nil if it has no ID. The key includes the subject, so that a
@@ -229,7 +231,7 @@ func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 			due = 0
 		}
 		if o.err != nil {
-			o.reportRejectedMember(s, 0)
+			o.reportRejectedMember(s, noEnvelope)
 			blocked.blockKeyOf(o)
 			o.ack = jsapi.PubAck{}
 		}
@@ -240,7 +242,8 @@ func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 	}
 }
 
-// checkCoalesced reports whether a job of a coalesced message is rejected (o.err) or a duplicate (o.ack).
+// checkCoalesced runs the checks of one job of a coalesced message. If stop is true, the job must not be stored: it is
+// rejected (o.err) or a duplicate (o.ack).
 func (o *Op) checkCoalesced(s *plan.Stream, blocked *blockedKeys) (stop bool) {
 	if o.shed {
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)

@@ -64,6 +64,7 @@ func (o *Op) endCopiedSchedule(s *plan.Stream) {
 	}
 }
 
+// checkCopy applies the stream's subject transform to a copied message, and runs the few checks that apply to a copy.
 func (o *Op) checkCopy() *jsapi.Error {
 	t := o.target
 	if t.transform != nil {
@@ -74,7 +75,7 @@ func (o *Op) checkCopy() *jsapi.Error {
 	switch {
 	case t.Config.Sealed:
 		return jsapi.NewError(jsapi.CodeStreamSealed)
-	case t.Full != nil && t.Full():
+	case t.lowOnDisk():
 		return jsapi.ErrLowDiskSpace()
 	case strings.ContainsAny(o.subject, " \t\r\n"): // it would split a delivery's protocol line
 		return jsapi.ErrStoreFailed("its subject contains white space")

@@ -46,7 +46,7 @@ func (o *Op) findID(s *plan.Stream) (seq uint64, at int64, ok bool) {
 			return seq, at, owner == tenant
 		}
 	}
-	return seq, at, queue.rules.TenantToken > 0 // otherwise the row may be that of a recent job without a tenant
+	return seq, at, queue.rules.TenantToken > 0 // with a tenant in every subject, no recent job can have written the row
 }
 
 // dedupKey returns the key under which the message's ID is stored, which includes its tenant.
@@ -71,7 +71,7 @@ func digestID(id []byte) string {
 // lastMsgID returns the message ID of the stream's last sequence. If that message was removed, the ID comes from its
 // deduplication row, in the form of DedupKey. A stream without a duplicate window has no such row.
 func (t *Target) lastMsgID(s *plan.Stream) string {
-	m := s.Planned(s.State().LastSeq)
+	m := plannedMessage(s, s.State().LastSeq)
 	if m == nil && t.jobs != nil {
 		return jobs.BareMsgID(s.LastID())
 	}

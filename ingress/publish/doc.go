@@ -1,8 +1,11 @@
 // Package publish validates a message on a stream's subject, plans its storage and replies to the publisher.
 //
 // To plan a change is to write it into the open envelope, the batch of commands that becomes the group's next Raft entry
-// (package plan). The planned state of a stream is its applied state plus the changes of the envelopes in flight. This
-// package commits nothing itself, and it runs on the goroutine of the group's engine.
+// (package plan). The planned state of a stream is its applied state plus the changes of the open envelope and of those in
+// flight. This package commits nothing itself, and it runs on the goroutine of the group's engine.
+//
+// Envelopes are numbered in order, and a reply waits until the envelope that it depends on is applied. In package plan,
+// Planner.Tick returns the number of the open envelope, and Stream.Rests that of the last one that changes a stream.
 //
 // # The path of a publish
 //
@@ -16,8 +19,9 @@
 //     envelope's StoreBatch command. Messages that the stream's limits evict are deleted by the same envelope.
 //  4. Plan returns the number of the envelope that the reply depends on. plan.Planner.Flush proposes the envelope to Raft.
 //  5. When the leader has fsynced the entry, the engine calls Op.Durable (reply.go).
-//  6. When a majority has fsynced it, the entry is committed, and each replica writes its StoreBatch to Pebble
-//     (replication/internal/fsm). Once the leader has done so, the planner calls Op.Done (reply.go).
+//  6. When a majority has fsynced it, the entry is committed. The leader writes its StoreBatch to Pebble
+//     (replication/internal/fsm), and the planner then calls Op.Done (reply.go). Followers may defer that write: the
+//     message is durable because it is in their Raft logs.
 //
 // If the envelope is rejected, the planner calls Plan again on a rebuilt state. If the term ends or the publish times out,
 // it calls Op.Fail, which tells the client whether the message may have been stored.
@@ -46,6 +50,11 @@
 //     letters and job records (move.go), and the firings of schedules (schedule_fire.go).
 //
 // A Target (target.go) holds the stream's configuration and the engine's callbacks for all of them.
+//
+// # Names
+//
+// A method named check… changes nothing, unless its name has a second verb. One named prepare… also adjusts the message,
+// and one named resolve… sets fields of the Op, such as its outcome (Op.err and Op.ack).
 //
 // # Terms
 //

@@ -65,7 +65,7 @@ func (t *Target) checkImported(s *plan.Stream, m *record.Message, size uint64) *
 		return exceeds("max_bytes", cfg.MaxBytes)
 	case cfg.MaxMsgsPer > 0 && s.SubjectStat(m.Subject).Count >= uint64(cfg.MaxMsgsPer):
 		return exceeds("max_msgs_per_subject", cfg.MaxMsgsPer)
-	case t.Full != nil && t.Full():
+	case t.lowOnDisk():
 		return jsapi.ErrLowDiskSpace()
 	case cfg.AllowSchedules && isSchedule(m):
 		if target, _ := jsapi.HeaderGet(m.Header, jsapi.HdrScheduleTarget); !jsapi.ValidLiteral(string(target)) {

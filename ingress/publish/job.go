@@ -76,7 +76,7 @@ func (t *Target) HoldsID(s *plan.Stream, subject string, header []byte) bool {
 	if id == (jobs.Name{}) {
 		return false
 	}
-	_, held := jobs.Unique{Rows: s.JobRows(0)}.Holder(id)
+	_, held := jobs.Unique{Rows: s.JobRows(wholeQueue)}.Holder(id)
 	return held
 }
 
@@ -88,13 +88,19 @@ func (t *Target) requireSyntax(syntax string) *jsapi.Error {
 	return t.Require(feature.ScheduleSyntax, syntax)
 }
 
+// wholeQueue is the consumer ID under which plan.Stream.JobRows keeps the rows that belong to no consumer.
+const wholeQueue = 0
+
+// nextWallTime returns the time of the stream's next message, less the known lead of the cluster's clock over wall time.
+func nextWallTime(s *plan.Stream) int64 { return s.NextTime() - s.Timeline().Ahead() }
+
 // CheckJob validates the headers and the size of a job, and returns the sequence of the planned job that has its unique
 // name, or 0. It accepts every message of a stream that is not a job queue.
 func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte) (duplicateOf uint64, err *jsapi.Error) {
 	if t.jobs == nil {
 		return 0, nil
 	}
-	name, err := t.jobs.rules.Check(subject, header, s.NextTime()-s.Timeline().Ahead())
+	name, err := t.jobs.rules.Check(subject, header, nextWallTime(s))
 	if err != nil {
 		return 0, err
 	}
@@ -109,13 +115,13 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 			max(limit-deadLetterReserve, 0), deadLetterReserve))
 	}
 	if name != (jobs.Name{}) {
-		duplicateOf, _ = jobs.Unique{Rows: s.JobRows(0)}.Holder(name)
+		duplicateOf, _ = jobs.Unique{Rows: s.JobRows(wholeQueue)}.Holder(name)
 	}
 	return duplicateOf, nil
 }
 
-// checkJob reports whether the message is an invalid or a duplicate job or schedule.
-// o.err or o.ack then holds the result.
+// checkJob runs the checks of a job or a schedule. If stop is true, the message must not be stored: o.err rejects it, or
+// o.ack marks it as a duplicate.
 func (o *Op) checkJob(s *plan.Stream) (stop bool) {
 	o.identifyJob(s)
 	if o.err == nil {
@@ -127,8 +133,11 @@ func (o *Op) checkJob(s *plan.Stream) (stop bool) {
 	return o.ack.Duplicate || o.err != nil
 }
 
-// identifyJob is checkJob without the job batches. It sets o.err if the job is invalid, o.ack if it duplicates a job (by
-// unique name or ID) or a schedule, and o.replacedSeq if it replaces a job.
+// identifyJob is checkJob without the job batches. It sets o.err if the job is invalid, o.ack if it duplicates a job or a
+// schedule, and o.replacedSeq if it replaces a job.
+//
+// Until the last line, o.ack.Seq is the original that the message duplicates so far, or 0. It starts as the holder of the
+// unique name, which Holdfast-Replace clears. The holder of the job's ID, or an equal schedule, then takes precedence.
 func (o *Op) identifyJob(s *plan.Stream) {
 	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
 	if m, ok := o.target.batchMembers().(childAdapter); ok && o.err == nil && len(o.header) > 0 {

@@ -43,7 +43,7 @@ func (o *Op) checkLimits(s *plan.Stream) *jsapi.Error {
 	size := plan.StoredSize(o.subject, o.header, o.payload)
 	state := s.State()
 	freed, evicts := o.evictedSize(s)
-	if evicts && cfg.DiscardNewPer && o.replacedSeq == 0 && len(o.parsed.Rollup) == 0 {
+	if evicts && cfg.DiscardNewPer && o.replacedSeq == 0 && len(o.parsed.Rollup) == 0 { // only the subject's limit evicts
 		return jsapi.ErrStoreFailed(jsapi.TextMaxMsgsPerSubject)
 	}
 	if n := cfg.MaxMsgs; n > 0 && state.Messages >= uint64(n) && !evicts {
@@ -69,7 +69,7 @@ func (o *Op) evictedSize(s *plan.Stream) (size uint64, evicts bool) {
 	if stat.Count < uint64(n) {
 		return 0, false
 	}
-	if m := s.Planned(oldestSeqOf(s, o.subject, stat)); m != nil {
+	if m := plannedMessage(s, oldestSeqOf(s, o.subject, stat)); m != nil {
 		size = plan.StoredSize(m.Subject, m.Header, m.Payload)
 	}
 	return size, true
@@ -122,11 +122,16 @@ func (l limits) removeExcess(s *plan.Stream, subject string) {
 	if l.discard != jsapi.DiscardOld {
 		return
 	}
-	for l.messages > 0 && s.State().Messages > l.messages || l.bytes > 0 && s.State().Bytes > l.bytes {
+	for l.exceededBy(s) {
 		if !s.Remove(s.State().FirstSeq) {
 			return
 		}
 	}
+}
+
+// exceededBy reports whether a stream has too many messages or bytes.
+func (l limits) exceededBy(s *plan.Stream) bool {
+	return l.messages > 0 && s.State().Messages > l.messages || l.bytes > 0 && s.State().Bytes > l.bytes
 }
 
 // trimSubject removes all but the newest keep messages of a subject. listener may be nil.

@@ -17,14 +17,15 @@ type childAdapter interface {
 // members notifies the job batches of a queue of the publishes that are not stored: duplicates and rejected jobs. A batch
 // needs them to know whether all its members have arrived.
 type members interface {
-	// Check returns the sequence of the job that a publish duplicates, or 0, and an error if its job batches reject it. The
-	// original of a duplicate joins the duplicate's batches.
+	// Check adds a publish to its job batches if it is a duplicate: its original joins them in its place. It returns that
+	// original, which the batches may find even if duplicateOf is 0, and an error if they reject the publish.
 	Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error)
 	// FreesID reports whether a publish may take the ID of the job seq.
 	FreesID(header []byte, seq uint64) bool
 	// CheckAtomic returns an error if the job batches reject the jobs of an atomic batch.
 	CheckAtomic(messages []record.Message) *jsapi.Error
-	// Retried reports whether an atomic batch is stored already, given that its message m duplicates the job seq.
+	// Retried reports whether an atomic batch is stored already, given that its message m duplicates the job seq. If so, it
+	// clears the rejections that earlier repeats of these messages have recorded.
 	Retried(messages []record.Message, m record.Message, seq uint64) bool
 	// Rejected records jobs that were rejected during Plan, and reports whether any of them was a member of a job batch.
 	Rejected(messages ...record.Message) bool
@@ -60,7 +61,8 @@ func (o *Op) asJob() record.Message {
 	return record.Message{Subject: o.subject, Header: o.header, Payload: o.payload}
 }
 
-// checkMember lets the job batches revise the outcome. They may turn a new job into a duplicate, and reject either.
+// checkMember passes the publish to its job batches, and overwrites o.ack and o.err with their result. They may turn a new
+// job into a duplicate, and reject either.
 func (o *Op) checkMember() {
 	if m := o.target.batchMembers(); m != nil && len(o.header) > 0 {
 		o.ack.Seq, o.err = m.Check(o.asJob(), o.ack.Seq)
@@ -72,7 +74,7 @@ func (o *Op) checkMember() {
 // depends on. It returns the envelope that the reply must wait for, which is later if the batches have planned a change.
 func (o *Op) reportRejectedMember(s *plan.Stream, dependsOn uint64) uint64 {
 	if m := o.target.batchMembers(); m != nil && len(o.header) > 0 && m.Rejected(o.asJob()) {
-		return max(dependsOn, s.Rests())
+		return max(dependsOn, envelopeOfLastChange(s))
 	}
 	return dependsOn
 }

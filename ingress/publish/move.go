@@ -9,7 +9,7 @@ import (
 // Move is Append for a message that comes from another stream, such as a dead letter. Disk space, quotas, limits and expiry
 // apply to it. It is not deduplicated or republished, and rolls nothing up, so Done need not be called for it.
 func (a *Appender) Move(s *plan.Stream, subject string, header, payload []byte) *jsapi.Error {
-	if a.target.Full != nil && a.target.Full() {
+	if a.target.lowOnDisk() {
 		return jsapi.ErrLowDiskSpace()
 	}
 	return a.MoveOnLowDisk(s, subject, header, payload)

@@ -83,7 +83,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	s, err := p.Open(o.target.ID)
 	if err != nil {
 		o.err = jsapi.NewError(jsapi.CodeStreamNotFound)
-		return 0
+		return noEnvelope
 	}
 	if o.shed {
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
@@ -91,7 +91,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 		o.err = o.checkMessage()
 	}
 	if o.err != nil {
-		return o.reportRejectedMember(s, 0)
+		return o.reportRejectedMember(s, noEnvelope)
 	}
 	dependsOn, stop := o.checkAgainstState(s)
 	if o.err != nil {
@@ -101,7 +101,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 		return dependsOn
 	}
 	if len(o.parsed.Rollup) > 0 && !o.reserveRollup(s, s.NextSeq()) {
-		return 0
+		return noEnvelope
 	}
 	o.planMessage(p, s)
 	o.cancelSchedule(s)
@@ -111,7 +111,7 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	if o.level == jsapi.LevelLeader {
 		p.ExpectLeaderAck()
 	}
-	return p.Tick()
+	return p.Tick() // the number of the open envelope
 }
 
 // Unplan discards the result of an earlier Plan, whose envelope has failed. Plan calls it.

@@ -32,7 +32,11 @@ func (t *Target) UseReplacer(r Replacer) {
 // With the header, the new job is no duplicate, and it replaces the holder unless that is running.
 func (o *Op) checkReplace() {
 	holder, t := o.ack.Seq, o.target
-	if t.jobs == nil || holder == 0 && !t.Config.DenyDelete || !jobs.Replaces(o.header) {
+	if t.jobs == nil {
+		return
+	}
+	headerMatters := holder != 0 || t.Config.DenyDelete // tested first, to spare parsing the headers
+	if !headerMatters || !jobs.Replaces(o.header) {
 		return
 	}
 	o.ack.Seq = 0
@@ -47,7 +51,7 @@ func (o *Op) checkReplace() {
 
 // replacedSize returns the stored size of the job that the message replaces.
 func (o *Op) replacedSize(s *plan.Stream) uint64 {
-	m := s.Planned(o.replacedSeq)
+	m := plannedMessage(s, o.replacedSeq)
 	if m == nil {
 		return 0
 	}

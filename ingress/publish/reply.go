@@ -59,7 +59,8 @@ func (o *Op) Done(p *plan.Planner) {
 		o.rollup.Done(p) // it calls sendReply after its last step
 		return
 	}
-	if len(o.parsed.Rollup) > 0 && o.err == nil && !o.ack.Duplicate && o.target.Hear != nil {
+	rolledUp := len(o.parsed.Rollup) > 0 && o.err == nil && !o.ack.Duplicate
+	if rolledUp && o.target.Hear != nil {
 		subject := o.subject
 		if kind, _ := o.parsed.RollupKind(); kind == jsapi.RollupAll {
 			subject = ""

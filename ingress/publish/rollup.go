@@ -28,7 +28,8 @@ func (t *Target) allowsRollups() bool { return t.Config.AllowRollup && !t.Config
 func (o *Op) reserveRollup(s *plan.Stream, seq uint64) bool {
 	kind, _ := o.parsed.RollupKind()
 	isJobSchedule := o.target.jobs != nil && len(o.parsed.Schedule) > 0
-	if kind != jsapi.RollupSubject || !jsapi.HasWildcards(o.subject) || o.target.Rollup == nil || isJobSchedule {
+	rollsUpFilter := kind == jsapi.RollupSubject && jsapi.HasWildcards(o.subject)
+	if !rollsUpFilter || o.target.Rollup == nil || isJobSchedule {
 		return true
 	}
 	o.rollup = o.target.Rollup(o.subject, seq, o.sendReply)

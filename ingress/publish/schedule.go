@@ -10,7 +10,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// checkSchedule validates the headers that create or cancel a schedule, in JetStream's order.
+// checkSchedule validates the headers that create or cancel a schedule, in JetStream's order. It adds the headers that a
+// new schedule is stored with.
 func (o *Op) checkSchedule(s *plan.Stream) *jsapi.Error {
 	if err := o.checkNotNamed(); err != nil {
 		return err

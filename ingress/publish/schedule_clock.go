@@ -39,7 +39,7 @@ func (a *Appender) CorrectTimer(s *plan.Stream, m *record.Message, timer record.
 	}
 	var firings jobs.Firings
 	if a.target.jobs != nil {
-		firings = jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq)
+		firings = jobs.Schedules{Rows: s.JobRows(wholeQueue)}.Get(m.Seq)
 	}
 	due := timetableOf(t, pattern, m.Time).Corrected(timer.At, max(firings.Last, firings.SkippedAt))
 	if due == timer.At {

@@ -45,9 +45,14 @@ func firstTimer(t *timeline.Timeline, d schedule.Dialect, m *record.Message) rec
 	}
 }
 
-// nextTimer returns the timer for the time firing (0 for none) or for the message's TTL, whichever is earlier.
+// noFiring is the time of the next firing of a schedule that has none.
+const noFiring = 0
+
+// nextTimer returns the timer for the time firing, which may be noFiring, or for the message's TTL, whichever is earlier.
 func nextTimer(t *timeline.Timeline, m *record.Message, firing int64) record.Timer {
-	if expiry := correctedTTL(t, m); firing == 0 || expiry.At != 0 && expiry.At <= firing {
+	expiry := correctedTTL(t, m)
+	expiresFirst := expiry.At != 0 && expiry.At <= firing
+	if firing == noFiring || expiresFirst {
 		return expiry
 	}
 	return record.Timer{At: firing, Seq: m.Seq, Kind: TimerSchedule}
@@ -70,7 +75,7 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 	now := a.planner.Now()
 	t := s.Timeline()
 	if !a.isScheduleActive(s, m, now) {
-		s.MoveTimer(nextTimer(t, m, 0))
+		s.MoveTimer(nextTimer(t, m, noFiring))
 		return FiringStopped, nil
 	}
 	pattern, err := patternOf(dialectOf(a.target.Config), m)
@@ -80,14 +85,14 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 		return FiringRejected, err
 	}
 	next := timetableOf(t, pattern, m.Time).Next(due, now)
-	if a.target.Full != nil && a.target.Full() {
+	if a.target.lowOnDisk() {
 		s.MoveTimer(nextTimer(t, m, cmp.Or(next, now+firingRetryDelay)))
 		a.recordSkippedFiring(s, m.Seq, 0, jsapi.ErrLowDiskSpace())
 		return FiringRejected, jsapi.ErrLowDiskSpace()
 	}
 	o := a.composeFiring(s, m, next, read)
 	isJobQueue := a.target.Config.IsJobQueue()
-	if next == 0 && isJobQueue {
+	if next == noFiring && isJobQueue {
 		a.target.removeSchedule(s, m.Seq) // first, so that a full queue has room for the job
 	}
 	outcome, err := a.appendFiring(s, o)
@@ -97,7 +102,7 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 		a.recordSkippedFiring(s, m.Seq, o.ack.Seq, err)
 	}
 	switch {
-	case next != 0:
+	case next != noFiring:
 		s.MoveTimer(nextTimer(t, m, next))
 		a.recordFiring(s, m.Seq, outcome, next)
 	case isJobQueue: // the schedule was removed above
@@ -113,7 +118,9 @@ func (a *Appender) Fire(s *plan.Stream, m *record.Message, due int64, read func(
 // published on its subject ends it, as in JetStream.
 func (a *Appender) isScheduleActive(s *plan.Stream, m *record.Message, now int64) bool {
 	cfg := a.target.Config
-	if expiry := correctedTTL(s.Timeline(), m).At; cfg.Sealed || expiry != 0 && expiry <= now {
+	expiry := correctedTTL(s.Timeline(), m).At
+	expired := expiry != 0 && expiry <= now
+	if cfg.Sealed || expired {
 		return false
 	}
 	if cfg.IsJobQueue() || s.SubjectStat(m.Subject).Last == m.Seq {
@@ -124,10 +131,10 @@ func (a *Appender) isScheduleActive(s *plan.Stream, m *record.Message, now int64
 		return false
 	}
 	scheduler, _ := jsapi.HeaderGet(last.Header, jsapi.HdrScheduler)
-	return len(scheduler) > 0 && !isSchedule(last)
+	return len(scheduler) > 0 && !isSchedule(last) // the firing of another schedule does not end it
 }
 
-// composeFiring returns the message that the schedule m produces. next is the time of its following firing, or 0.
+// composeFiring returns the message that the schedule m produces. next is the time of its following firing, or noFiring.
 func (a *Appender) composeFiring(s *plan.Stream, m *record.Message, next int64, read func(*record.Message)) *Op {
 	var h jsapi.PublishHeaders
 	h.Parse(m.Header)
@@ -142,7 +149,7 @@ func (a *Appender) composeFiring(s *plan.Stream, m *record.Message, next int64, 
 		}
 	}
 	following := jsapi.ScheduleNextPurge
-	if next != 0 {
+	if next != noFiring {
 		following = time.Unix(0, next-s.Timeline().Ahead()).In(zoneOf(&h)).Format(time.RFC3339Nano)
 	}
 	header = jsapi.BeginHeader(make([]byte, 0, len(header)+len(m.Subject)+64), jsapi.FiredHeader(header))
@@ -184,7 +191,7 @@ func (a *Appender) appendFiring(s *plan.Stream, o *Op) (Firing, *jsapi.Error) {
 	switch {
 	case err != nil:
 		return FiringRejected, err
-	case seq <= last:
+	case seq <= last: // Append has returned an earlier message
 		return FiringDuplicate, nil
 	}
 	return FiringStored, nil

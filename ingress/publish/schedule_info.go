@@ -19,7 +19,7 @@ func (a *Appender) recordFiring(s *plan.Stream, seq uint64, outcome Firing, next
 	if !a.recordsFirings(s, seq, jsapi.JobControlLevel) {
 		return
 	}
-	rows := jobs.Schedules{Rows: s.JobRows(0)}
+	rows := jobs.Schedules{Rows: s.JobRows(wholeQueue)}
 	firings := rows.Get(seq)
 	firings.Next = next
 	if outcome == FiringStored {
@@ -34,7 +34,7 @@ func (a *Appender) recordSkippedFiring(s *plan.Stream, seq, holder uint64, err *
 	if !a.recordsFirings(s, seq, feature.SkippedFirings) {
 		return
 	}
-	rows := jobs.Schedules{Rows: s.JobRows(0)}
+	rows := jobs.Schedules{Rows: s.JobRows(wholeQueue)}
 	firings := rows.Get(seq)
 	firings.Skipped++
 	firings.SkippedAt = a.planner.Now()
@@ -48,7 +48,7 @@ func (a *Appender) recordSkippedFiring(s *plan.Stream, seq, holder uint64, err *
 // recordsFirings reports whether the schedule seq is still stored in a job queue, and the cluster has the feature level.
 func (a *Appender) recordsFirings(s *plan.Stream, seq uint64, level int) bool {
 	t := a.target
-	return t.jobs != nil && (t.Require == nil || t.Require(level, "") == nil) && s.Planned(seq) != nil
+	return t.jobs != nil && (t.Require == nil || t.Require(level, "") == nil) && plannedMessage(s, seq) != nil
 }
 
 // shownFirings is the number of upcoming firings that DescribeSchedule lists.
@@ -61,7 +61,7 @@ func DescribeSchedule(info *jsapi.JobInfo, s *plan.Stream, m *record.Message, no
 	info.State, info.Pattern = jsapi.JobSchedule, string(h.Schedule)
 	info.TimeZone, info.Target = string(h.ScheduleTimeZone), string(h.ScheduleTarget)
 	info.Name, info.Paused = schedule.NameOf(m.Subject), schedule.IsPaused(m.Subject, m.Header)
-	firings := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq)
+	firings := jobs.Schedules{Rows: s.JobRows(wholeQueue)}.Get(m.Seq)
 	if firings.Last != 0 {
 		info.LastFired = jobs.Timestamp(firings.Last)
 	}
@@ -90,6 +90,8 @@ func NextFiring(m *record.Message, known, now int64) int64 {
 	return nextFiring(nil, m, jobs.Firings{Next: known}, now)
 }
 
+// nextFiring implements NextFiring. It starts from the recorded time or else the first firing, applies the corrections of
+// the clock, and skips to the following firing if that time has passed. It returns 0 if the schedule expires before.
 func nextFiring(t *timeline.Timeline, m *record.Message, firings jobs.Firings, now int64) int64 {
 	pattern, err := patternOf(schedule.Jobs, m)
 	if err != nil {

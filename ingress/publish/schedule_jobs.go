@@ -105,7 +105,7 @@ func (o *Op) continueInterval(old *record.Message, pattern schedule.Pattern, now
 		return
 	}
 	next := firstFiring(nil, pattern, old) // an interval has no offset
-	if next <= now {
+	if next <= now {                       // advance it by whole intervals to the first time after now
 		next = jsapi.After(now, every-(now-next)%every)
 	}
 	o.header = jsapi.HeaderSet(o.header, hdrScheduleFirst, time.Unix(0, next).UTC().Format(time.RFC3339Nano))

@@ -73,7 +73,7 @@ func (a *Appender) putSchedule(s *plan.Stream, o *Op, old *record.Message) *jsap
 	if err := o.checkNamedSchedule(s); err != nil {
 		return err
 	}
-	if a.target.Full != nil && a.target.Full() {
+	if a.target.lowOnDisk() {
 		return jsapi.ErrLowDiskSpace()
 	}
 	if err := o.checkQuotaAndLimits(s); err != nil {
@@ -103,7 +103,7 @@ func (o *Op) checkNamedSchedule(s *plan.Stream) *jsapi.Error {
 // replaceSchedule stores a named schedule in place of old, which may be nil. It keeps the interval's phase and the record of
 // past firings. It checks no limit, so that a schedule can be paused in a full queue.
 func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
-	rows := jobs.Schedules{Rows: s.JobRows(0)}
+	rows := jobs.Schedules{Rows: s.JobRows(wholeQueue)}
 	var fired jobs.Firings
 	if old != nil {
 		pattern, _ := patternOf(schedule.Jobs, &record.Message{Header: o.header})
@@ -114,8 +114,8 @@ func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 	o.replacedSeq, o.ack = 0, jsapi.PubAck{}
 	o.storeAndEvict(a.planner, s)
 	o.updateQuota(s)
-	fired.Next = 0
-	if fired != (jobs.Firings{}) && s.Planned(o.ack.Seq) != nil {
+	fired.Next = 0 // the new schedule may have another pattern
+	if fired != (jobs.Firings{}) && plannedMessage(s, o.ack.Seq) != nil {
 		rows.Put(o.ack.Seq, fired)
 	}
 }
@@ -123,10 +123,10 @@ func (a *Appender) replaceSchedule(s *plan.Stream, o *Op, old *record.Message) {
 // runSchedule stores the job of a schedule now. seq is that job, or the stored job that has its unique name. retried is the
 // result of retryDuplicate.
 func (a *Appender) runSchedule(s *plan.Stream, m *record.Message) (seq uint64, retried bool, err *jsapi.Error) {
-	if a.target.Full != nil && a.target.Full() {
+	if a.target.lowOnDisk() {
 		return 0, false, jsapi.ErrLowDiskSpace()
 	}
-	firings := jobs.Schedules{Rows: s.JobRows(0)}.Get(m.Seq)
+	firings := jobs.Schedules{Rows: s.JobRows(wholeQueue)}.Get(m.Seq)
 	o := a.composeFiring(s, m, nextFiring(s.Timeline(), m, firings, a.planner.Now()), nil)
 	outcome, err := a.appendFiring(s, o)
 	a.recordFiring(s, m.Seq, outcome, firings.Next)

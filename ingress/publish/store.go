@@ -44,7 +44,7 @@ func (o *Op) storeAndEvict(p *plan.Planner, s *plan.Stream) *record.Message {
 	}
 	before := s.State()
 	header, payload := o.header, o.payload
-	unwanted := o.lacksInterest(s)
+	unwanted := o.lacksInterest(s) // it is stored empty and removed again, to use up its sequence and its ID
 	if unwanted {
 		header, payload = nil, nil
 	}

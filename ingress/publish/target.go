@@ -48,6 +48,9 @@ type Target struct {
 	maxPayload func() int
 }
 
+// lowOnDisk reports whether disk space is too low for new messages.
+func (t *Target) lowOnDisk() bool { return t.Full != nil && t.Full() }
+
 // Ages stores the time of a stream's next expiry in the envelope of a message, so that the next leader expires it, too.
 type Ages interface {
 	// Age is called after a message is planned. due is 0 the first time. If the same message is planned again, due is the

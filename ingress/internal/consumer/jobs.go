@@ -77,8 +77,8 @@ func (h Handle) Scratch() []deliver.Action { return h.c.set.scheduler.actions[:0
 // Run carries out the actions of a call into the machine.
 func (h Handle) Run(actions []deliver.Action) { h.c.afterCall(h.c.set.scheduler, actions) }
 
-// Enqueue schedules a Dispatch if a pull is waiting.
-func (h Handle) Enqueue() { h.c.enqueue(h.c.set.scheduler) }
+// QueueForTurn schedules a Dispatch if a pull is waiting.
+func (h Handle) QueueForTurn() { h.c.enqueue(h.c.set.scheduler) }
 
 // PauseIfFull suspends deliveries while the receivers are behind.
 func (h Handle) PauseIfFull() { h.c.pauseIfFull() }

@@ -31,7 +31,7 @@ type Sender interface {
 
 	// Send sends a message that stays valid after a leader change.
 	Send(subject string, header, body []byte)
-	// SendFenced sends a message that only a leader may send. The caller has just checked the lease.
+	// SendFenced sends a message that only a leader may send, now or never. The caller must just have checked the lease.
 	SendFenced(subject string, header, body []byte)
 	// NoResponders replies that subject has no responders. The caller has just checked the lease.
 	NoResponders(subject, reply string)

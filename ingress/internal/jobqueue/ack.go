@@ -59,7 +59,7 @@ func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string
 	g.ackBytes += o.size
 	j.queue.unplannedAcks++
 	if o.awaitedBatches != nil {
-		j.queue.stream.Submit(o) // in the lane of publishes, so that it follows the children that the worker has published
+		j.queue.stream.Submit(o) // the planner's lane of publishes, so it follows the worker's children
 		return
 	}
 	j.queue.submitOp(o)
@@ -218,7 +218,7 @@ type ackOp struct {
 	inbox   string      // the subject for the answer, or "" if the worker awaits none
 	entry   *replyEntry // gets the answer instead if the reply is part of a coalesced message
 	size    int         // its share of Group.ackBytes
-	planned bool        // Plan has run; it runs again after a plan rebuild
+	planned bool        // Plan has run at least once; it runs again after a plan rebuild
 
 	// The results of Plan.
 	result      jobs.Result
@@ -243,7 +243,7 @@ func (o *ackOp) resetResult() {
 
 // holdsLease reports whether the reply belongs to the job's current attempt.
 func (o *ackOp) holdsLease(current jobs.Attempt) bool {
-	return current.Start != 0 && current.ConsumerSeq == o.consumerSeq
+	return current.HasLease() && current.ConsumerSeq == o.consumerSeq
 }
 
 // hasTimedOut reports whether the reply's attempt has exceeded the job's timeout through its own fault.
@@ -260,7 +260,8 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		j.queue.unplannedAcks--
 	}
 	o.resetResult()
-	o.unconfirmed = !j.canChange() || o.entry != nil && o.entry.deferred
+	deferred := o.entry != nil && o.entry.deferred
+	o.unconfirmed = !j.canChange() || deferred
 	if o.unconfirmed {
 		return j.queue.stream.DependsOn()
 	}
@@ -297,7 +298,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 // queue, as when the worker repeats an ack.
 func (o *ackOp) checkUnknownJob() {
 	j, s := o.consumer, o.consumer.queue.planned
-	m := s.Planned(o.seq)
+	m := j.queue.plannedMessage(o.seq)
 	if m != nil && j.hasServices() && j.queue.consumerOf(m.Subject) != j { // a service has taken it since its lease expired
 		o.result.Outcome = jobs.LeaseLost
 	} else {
@@ -348,7 +349,7 @@ func (o *ackOp) renewLease(now int64) jobs.Result {
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
 	gone, cancelled := sched.Orphaned(o.seq)
-	o.cancelled = cancelled || gone && o.consumer.queue.history.On()
+	o.cancelled = cancelled || gone && o.consumer.queue.history.On() // with history, any removal counts
 	return jobs.Result{Outcome: unchanged}
 }
 
@@ -371,7 +372,8 @@ func (o *ackOp) voidedByTimeout() bool {
 // Done implements plan.Op.
 func (o *ackOp) Done(*plan.Planner) {
 	q := o.consumer.queue
-	if !o.unconfirmed && o.result.Outcome == jobs.Unknown && o.statedOutcome == outcomeDone {
+	mayHaveDeadLetter := !o.unconfirmed && o.result.Outcome == jobs.Unknown && o.statedOutcome == outcomeDone
+	if mayHaveDeadLetter {
 		o.recallDeadLetter()
 		return
 	}

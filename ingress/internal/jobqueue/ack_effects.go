@@ -71,20 +71,20 @@ func (o *ackOp) finishRecord(letter *record.Message) {
 // waitForBatches ends the lease, and holds the job until the batches in the reply have ended. It rejects a reply that names
 // a batch for which the job cannot wait.
 func (o *ackOp) waitForBatches(now int64) jobs.Result {
-	c, sched := o.consumer.queue.batches, o.consumer.scheduler
-	var s batchWait
+	coordinator, sched := o.consumer.queue.batches, o.consumer.scheduler
+	var wait batchWait
 	if attempt := sched.Attempt(o.seq); o.holdsLease(attempt) && !attempt.Gone {
-		s, o.rejection = c.prepareWait(o.seq, o.awaitedBatches)
+		wait, o.rejection = coordinator.prepareWait(o.seq, o.awaitedBatches)
 		if o.rejection != "" {
 			return jobs.Result{Outcome: unchanged}
 		}
 	}
 	o.saveReport()
 	result := sched.Snooze(o.seq, o.consumerSeq, 0, now)
-	if result.Outcome == jobs.Retrying && c.set.Suspend(o.seq, s.batches, now) {
-		sched.Move(&s.job, jobs.Waiting, now)
+	if result.Outcome == jobs.Retrying && coordinator.set.Suspend(o.seq, wait.batches, now) {
+		sched.Move(&wait.job, jobs.Waiting, now)
 	}
-	c.scheduleNextStep()
+	coordinator.scheduleNextStep()
 	return result
 }
 
@@ -122,7 +122,7 @@ func (o *ackOp) sendAdvisories() {
 	}
 }
 
-// shouldSampleAck returns true for sample_freq of every hundred acks.
+// shouldSampleAck counts an ack, and returns true for sample_freq of every hundred.
 func (j *jobConsumer) shouldSampleAck() bool {
 	j.sampleCredit += j.delivery.Config().SampleFreq
 	picked := j.sampleCredit >= 100

@@ -56,7 +56,7 @@ func (o *ackOp) planJournal(now int64) jobs.Result {
 	}
 	a.gone = attempt.Gone
 	a.stopping = attempt.Gone || o.hasTimedOut(now)
-	appends := o.journal.Append != nil && (!a.gone || a.queue.journals.Has(o.seq))
+	appends := o.journal.Append != nil && (!a.gone || a.queue.journals.Has(o.seq)) // a failure job may keep the journal
 	if appends {
 		a.savedAt = a.queue.journals.SavedAt(o.seq, o.consumerSeq, o.journal.Append) // not 0 for a repeat
 		appends = a.savedAt == 0
@@ -85,13 +85,13 @@ func (a *journalAck) planWithoutLease() jobs.Result {
 	repeats := entries == nil || entries.Count == 0 || journals.SavedAt(a.seq, a.consumerSeq, entries) != 0
 	switch {
 	case a.journal.Verb == journal.VerbWake:
-		if m := a.queue.planned.Planned(a.seq); suspended && m != nil {
+		if m := a.queue.plannedMessage(a.seq); suspended && m != nil {
 			a.queue.suspensions.wakeWithNote(m, journal.Note{Kind: "busy", MS: int64(a.journal.Number)})
 		}
 	case suspended && repeats && a.journal.Await.Suspend: // confirm the repeat of the reply that has suspended the job
 	case a.journal.RestartsIfUnread:
 		return a.confirmEnded()
-	case repeats || a.queue.planned.Planned(a.seq) == nil && !journals.Has(a.seq):
+	case repeats || a.queue.plannedMessage(a.seq) == nil && !journals.Has(a.seq):
 		return a.planLate()
 	default: // a late ack must not finish the job without its entries
 		return jobs.Result{Outcome: jobs.LeaseLost}
@@ -117,7 +117,7 @@ func (a *journalAck) checkVerb() (rejection string) {
 	if a.steps == nil || rejection != "" {
 		return rejection
 	}
-	if m := q.planned.Planned(a.seq); m != nil {
+	if m := q.plannedMessage(a.seq); m != nil {
 		rejection = a.steps.CheckDelivery(q.journals.WithArguments(m), q.sender.MaxPayload())
 	}
 	return rejection
@@ -126,7 +126,7 @@ func (a *journalAck) checkVerb() (rejection string) {
 // checkRestart validates that the job can still be delivered with its new arguments.
 func (a *journalAck) checkRestart() (rejection string) {
 	q := a.queue
-	m := q.planned.Planned(a.seq)
+	m := q.plannedMessage(a.seq)
 	if m == nil {
 		return jsapi.ReplyErrCancelled
 	}
@@ -148,7 +148,8 @@ func (a *journalAck) checkAppend(entries *journal.Append) (rejection string) {
 func (a *journalAck) saveAppend(entries *journal.Append) {
 	q := a.queue
 	q.journals.Append(a.seq, a.consumerSeq, entries, a.now)
-	if entries.At == 0 && entries.Count > 0 && !a.gone && q.steps.CheckpointSize(a.seq) == 0 {
+	startsJournal := entries.At == 0 && entries.Count > 0
+	if startsJournal && !a.gone && q.steps.CheckpointSize(a.seq) == 0 {
 		q.journals.SetVersion(a.seq, entries.Version)
 	}
 	a.savedAt = a.now
@@ -264,7 +265,8 @@ func (a *journalAck) awaitEvents() jobs.Result {
 	}
 	// If the map has already ended, the job runs again at once: its next lease shares this commit, but an append would not.
 	mapDone := events > 0 && q.suspensions.saveMapOutcome(a.seq, awaitedMap) > 0
-	if !await.Suspend || events > 0 && !mapDone {
+	hasEventsForWorker := events > 0 && !mapDone
+	if !await.Suspend || hasEventsForWorker {
 		a.answer = answer
 		return a.planOrdinary(a.now)
 	}

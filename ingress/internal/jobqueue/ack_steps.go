@@ -32,7 +32,7 @@ func (o *ackOp) planSteps(now int64) jobs.Result {
 	if !o.holdsLease(attempt) || o.hasTimedOut(now) {
 		return o.planOrdinary(now)
 	}
-	m := q.planned.Planned(o.seq)
+	m := q.plannedMessage(o.seq)
 	if attempt.Gone || m == nil { // the job has left the queue, so only its failure job can use the checkpoint
 		if o.steps.Checkpoint != nil {
 			q.failures.links.SaveCheckpoint(o.seq, o.steps.Checkpoint)

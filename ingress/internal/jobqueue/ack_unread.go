@@ -55,7 +55,7 @@ func (a *journalAck) planLate() jobs.Result {
 // messages.
 func (a *journalAck) confirmEnded() jobs.Result {
 	q := a.queue
-	if q.planned.Planned(a.seq) != nil || q.failures.links.FailureSeq(a.seq) != 0 {
+	if q.plannedMessage(a.seq) != nil || q.failures.links.FailureSeq(a.seq) != 0 {
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
 	if record := q.history.Record(a.seq); record != nil && record.State == jsapi.JobDead {

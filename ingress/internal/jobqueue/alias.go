@@ -55,7 +55,7 @@ func (q *Queue) passOnAlias(job *jobs.Job, why *endCause) {
 		return
 	}
 	job.ID = (jobs.Name{})
-	if why.retried && q.planned.Planned(latest) != nil {
+	if why.retried && q.plannedMessage(latest) != nil {
 		q.history.InheritErrors(latest, job.Seq)
 	}
 }

@@ -89,7 +89,7 @@ func (j *jobConsumer) scanStream(from, last uint64, filters []string, limit int,
 			continue
 		}
 		bytes += len(m.Header) + len(m.Payload)
-		if s.Planned(m.Seq) != nil {
+		if j.queue.plannedMessage(m.Seq) != nil {
 			visit(m)
 		}
 		if j.queue.group.Planner.Full() {
@@ -133,7 +133,7 @@ func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Messa
 	if from <= s.Applied().LastSeq {
 		return s.Search(from, filters, IndexStep)
 	}
-	m = s.Planned(from)
+	m = j.queue.plannedMessage(from)
 	if m != nil && (len(filters) == 0 || jsapi.SubjectListsOverlap(filters, []string{m.Subject})) {
 		return m, from + 1
 	}

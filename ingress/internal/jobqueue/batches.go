@@ -24,14 +24,15 @@ type batchCoordinator struct {
 	stepping  bool  // a batchStepOp is in flight
 	redriving bool  // a redriveDependentsOp is in flight
 	timer     int64 // as set in the group's timers
-	rejectOps int   // the number of those in flight
+	rejectOps int   // the number of rejectOps in flight
 }
 
 func newBatchCoordinator(q *Queue) *batchCoordinator {
 	c := &batchCoordinator{queue: q, set: batches.New(batches.Env{
-		Rows: q.planned.JobRows(0), Settled: func(name jobs.Name) { q.control.Settled(name) }, HasLetter: q.deadLetters.Has,
-		Require: func(what string) *jsapi.Error { return q.group.Features.Require(feature.Children, what) },
-		AgeFrom: q.batchAgeFrom, Cascaded: q.failures.noteCascaded,
+		Rows: q.planned.JobRows(wholeQueue), HasLetter: q.deadLetters.Has,
+		BatchEnded: func(name jobs.Name) { q.control.BatchEnded(name) },
+		Require:    func(what string) *jsapi.Error { return q.group.Features.Require(feature.Children, what) },
+		AgeFrom:    q.batchAgeFrom, Cascaded: q.failures.noteCascaded,
 	})}
 	c.linkReader.Rules = q.rules
 	c.set.Keep, c.set.Max = q.stream.Config().BatchLimits()
@@ -70,7 +71,7 @@ func (c *batchCoordinator) scheduleNextStep() {
 	c.continueRedrives()
 	at := c.set.Deadline()
 	if at == jobs.Never || c.stepping || q.stream.Gone {
-		at = 0
+		at = noTimer
 	}
 	if at != c.timer {
 		c.timer = at
@@ -80,7 +81,7 @@ func (c *batchCoordinator) scheduleNextStep() {
 
 // Due implements leader.Timer.
 func (c *batchCoordinator) Due(int64) {
-	c.timer, c.stepping = 0, true
+	c.timer, c.stepping = noTimer, true
 	c.queue.submitBackgroundOp(&batchStepOp{coordinator: c})
 }
 
@@ -211,7 +212,7 @@ func (c *batchCoordinator) endWait(job *jobs.Job) {
 
 // describeJob corrects the info of a stored job that is debounced, waits for batches, or is delayed for ever.
 func (c *batchCoordinator) describeJob(info *jsapi.JobInfo, job *jobs.Job) {
-	if job.Latest != 0 {
+	if job.Latest != 0 { // it is debounced
 		debounced := *job
 		debounced.Due = c.queue.debounceRows().Due(job)
 		job = &debounced
@@ -221,7 +222,8 @@ func (c *batchCoordinator) describeJob(info *jsapi.JobInfo, job *jobs.Job) {
 	}
 	if c.mayKnowJob(job) && c.set.Describe(info) != batches.Free && info.State != jsapi.JobDead {
 		info.Due = (time.Time{})
-		if job.Due > max(c.now(), job.Time) && len(info.Steps) == 0 {
+		hasOwnDelay := job.Due > max(c.now(), job.Time) && len(info.Steps) == 0
+		if hasOwnDelay {
 			info.Due = jobs.Timestamp(job.Due)
 		}
 		if info.State != jsapi.JobBlocked {
@@ -242,7 +244,7 @@ type batchWait struct {
 // prepareWait resolves the names of the batches for which a running job wants to wait. It returns the answer to the worker
 // if the job cannot wait for them.
 func (c *batchCoordinator) prepareWait(seq uint64, names []string) (s batchWait, rejection string) {
-	m := c.queue.planned.Planned(seq)
+	m := c.queue.plannedMessage(seq)
 	if m == nil {
 		return s, jsapi.ReplyErrBadBatch
 	}
@@ -279,7 +281,7 @@ func (o *batchStepOp) Plan(p *plan.Planner) uint64 {
 // handleJob implements batches.Apply. It cancels, kills or releases a job, as the batches have decided.
 func (o *batchStepOp) handleJob(seq uint64, v batches.Verdict) (more bool) {
 	c, q := o.coordinator, o.coordinator.queue
-	m := q.planned.Planned(seq)
+	m := q.plannedMessage(seq)
 	if m == nil {
 		return true
 	}

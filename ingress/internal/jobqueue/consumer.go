@@ -28,7 +28,7 @@ type jobConsumer struct {
 
 	changedAt uint64 // the number of the last envelope that changes the scheduler
 	unflushed bool   // it is in Queue.unflushed
-	// Each is set while an operation of its kind waits for the planner.
+	// Each is set while an operation of its kind waits for the planner, so that no second one is submitted.
 	dispatching, expiring, indexing, reviewing bool
 
 	counting bool // a step of continueCensus is scheduled
@@ -62,7 +62,7 @@ func (j *jobConsumer) schedulerEnv() jobs.Env {
 		Expired: j.noteExpiry, Stopped: j.noteStopped, Spent: j.chargeFailureJob, Requeued: j.noteRequeued,
 		Job: j.queue.readJob, Pulls: j.pulls, WorkflowPulls: j.workflowPulls,
 		Processes: j.queue.group.Processes.forAccount(j.queue.stream.Row.Account),
-		Timeline:  j.queue.group.Clock.Timeline, Level13: func() bool { return j.queue.group.hasLevel(timeline.Level) },
+		Timeline:  j.queue.group.Clock.Timeline, SupportsRequestedWaits: func() bool { return j.queue.group.hasLevel(timeline.Level) },
 	}
 }
 
@@ -133,7 +133,7 @@ func (j *jobConsumer) Drop() {
 	j.scheduler.EndReplaced()
 	j.removeReplaced()
 	j.scheduler.ReportOrphans()
-	j.changedAt = j.queue.group.Planner.Tick()
+	j.changedAt = j.queue.group.openEnvelope()
 	j.unflushed = false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
 	j.queue.stats.scheduleSave()
@@ -163,7 +163,7 @@ func (j *jobConsumer) checkScheduler() {
 	}
 }
 
-// recordChanges registers the scheduler with the forming envelope, so that Queue.Seal writes its changed rows. It must
+// recordChanges registers the scheduler with the open envelope, so that Queue.Seal writes its changed rows. It must
 // follow every call that may have changed the scheduler.
 func (j *jobConsumer) recordChanges() {
 	j.checkScheduler()
@@ -171,22 +171,30 @@ func (j *jobConsumer) recordChanges() {
 		return
 	}
 	j.queue.planned.Touch()
-	j.changedAt = j.queue.group.Planner.Tick()
+	j.changedAt = j.queue.group.openEnvelope()
 	j.unflushed = true
 	j.queue.unflushed = append(j.queue.unflushed, j)
 	j.queue.stats.scheduleSave()
 }
 
 // recordAndDispatch is recordChanges for a change that may have made a job ready, or ended a lease. It also does the work
-// that the scheduler's callbacks have left for later, and requests a dispatch.
+// that the scheduler's callbacks have left for later, and calls requestDispatch.
 func (j *jobConsumer) recordAndDispatch() {
 	j.removeReplaced()
 	j.transferRequeued()
 	j.queue.failures.unblockFailureJobs()
 	j.recordChanges()
-	j.delivery.JobsChanged()
-	j.handle.Enqueue()
+	j.requestDispatch()
 }
+
+// requestDispatch puts the consumer in line for consumer.Scheduler.WakeReady, which calls Dispatch later if pulls wait.
+func (j *jobConsumer) requestDispatch() {
+	j.delivery.JobsChanged()
+	j.handle.QueueForTurn()
+}
+
+// noTimer is the time that cancels a timer of the group.
+const noTimer = 0
 
 // UpdateTimer implements consumer.Jobs. The timer fires at the scheduler's deadline, such as the expiry of a lease, or when
 // a waiting pull may get a job.
@@ -196,7 +204,7 @@ func (j *jobConsumer) UpdateTimer() {
 		at = min(at, j.scheduler.Deadline())
 	}
 	if at == jobs.Never || j.handle.Gone() {
-		at = 0
+		at = noTimer
 	}
 	if at != j.timer {
 		j.timer = at
@@ -206,14 +214,13 @@ func (j *jobConsumer) UpdateTimer() {
 
 // Due implements leader.Timer.
 func (j *jobConsumer) Due(now int64) {
-	j.timer = 0
+	j.timer = noTimer
 	if !j.canChange() {
 		return
 	}
 	if j.readyAt <= now {
 		j.readyAt = jobs.Never
-		j.delivery.JobsChanged()
-		j.handle.Enqueue()
+		j.requestDispatch()
 	}
 	if j.scheduler.Deadline() <= now && !j.expiring {
 		j.expiring = true
@@ -242,7 +249,7 @@ func (o *expireLeasesOp) Plan(p *plan.Planner) uint64 {
 			j.queue.processDeath(d.Seq, false)
 		}
 		j.recordAndDispatch()
-		j.handle.Run(nil) // updates the timers, also those of the pulls that Tick has ended
+		j.handle.Run(nil) // updates the timers, also those of the pulls that ProcessDue has ended
 	}
 	return j.queue.stream.DependsOn()
 }

@@ -44,7 +44,8 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 	j.dispatching, j.readyAt = false, jobs.Never
 	if j.canChange() {
 		j.asciiHeaders = j.handle.Config().Metadata[jsapi.MetaASCIIHeaders] == "true"
-		actions := j.delivery.Dispatch(j.handle.Scratch(), p.Tick(), p.Now()) // calls Peek and Take
+		envelope := j.queue.group.openEnvelope()                              // its commit releases the deliveries
+		actions := j.delivery.Dispatch(j.handle.Scratch(), envelope, p.Now()) // calls Peek and Take
 		o.lastConsumerSeq = j.scheduler.Info().DeliveredConsumer
 		j.recordChanges()
 		j.UpdateTimer()
@@ -56,7 +57,8 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 
 // Done implements plan.Op.
 func (o *dispatchOp) Done(p *plan.Planner) {
-	o.consumer.handle.Run(o.consumer.delivery.ReleaseJobs(nil, p.AppliedTick(), p.Now()))
+	appliedEnvelope := p.AppliedTick()
+	o.consumer.handle.Run(o.consumer.delivery.ReleaseJobs(nil, appliedEnvelope, p.Now()))
 	o.consumer.scheduler.Sent(o.lastConsumerSeq, p.Now())
 	o.consumer.submitReturns()
 }
@@ -95,7 +97,7 @@ func (j *jobConsumer) Peek(now int64) (a deliver.Action, searching bool) {
 	default:
 	}
 	j.readyAt = j.scheduler.ReadyAt()
-	if j.readyAt <= now {
+	if j.readyAt <= now { // Peek has just found nothing, so a timer that is already due would spin
 		j.readyAt = now + int64(time.Millisecond)
 	}
 	return a, false
@@ -151,7 +153,7 @@ func (j *jobConsumer) readMessage(seq uint64) *record.Message {
 	from := j.lastRead + 1
 	j.lastRead = seq
 	if seq < from || seq-from > maxReadAheadGap {
-		return j.queue.planned.Planned(seq)
+		return j.queue.plannedMessage(seq)
 	}
 	for m := j.queue.planned.Next(from); m != nil && m.Seq <= seq; m = j.queue.planned.Next(m.Seq + 1) {
 		if m.Seq == seq {

@@ -2,7 +2,7 @@
 // one of its consumers, with the scheduler (package jobs) that decides which job runs next.
 //
 // Everything runs on the engine's goroutine. Each change is an operation (plan.Op): its Plan method changes the planned
-// state and adds rows to the forming envelope, which becomes one Raft entry. Its Done method runs once that is committed and
+// state and adds rows to the open envelope, which becomes one Raft entry. Its Done method runs once that is committed and
 // applied, and only then sends an answer or a job. If an envelope fails, the plan is rebuilt and Plan runs again.
 //
 // # A job from enqueue to ack
@@ -11,12 +11,13 @@
 //     hooks that Queue.Configure installs.
 //  2. The stream stores the message and calls Queue.Stored (store.go). That claims the job's ID and unique name, adds the
 //     job to its batches and to its consumer's scheduler, and requests a dispatch.
-//  3. In the same turn of the engine, package consumer calls jobConsumer.Dispatch (dispatch.go), which submits a dispatchOp.
+//  3. consumer.Scheduler.WakeReady calls jobConsumer.Dispatch (dispatch.go), which submits a dispatchOp. That usually
+//     happens at the end of the same turn of the engine, but later if the turn's time is up or the leader's lease has lapsed.
 //  4. The waiting pulls belong to package deliver, so dispatchOp.Plan calls deliver.Consumer.Dispatch. That calls back:
 //     jobConsumer.Peek asks the scheduler for the next job, and jobConsumer.Take leases it. The delivery waits in deliver's
 //     outbox.
-//  5. Queue.Seal writes the scheduler's rows, and the envelope is proposed with both the job and its lease. After the
-//     commit, dispatchOp.Done calls deliver.Consumer.ReleaseJobs, which sends the job.
+//  5. Queue.Seal writes the scheduler's rows, and the envelope is proposed, usually with both the job and its lease. After
+//     the commit, dispatchOp.Done calls deliver.Consumer.ReleaseJobs, which sends the job.
 //  6. The worker's reply arrives at jobConsumer.Ack (ack.go), or with others at AckMany (replies.go). ackOp.Plan passes it
 //     to the scheduler, which renews the lease, or retries, kills or finishes the job. Without a reply, expireLeasesOp
 //     (consumer.go) ends the lease.
@@ -29,7 +30,7 @@
 //
 //	ack_steps.go, steps.go      checkpoints and signals
 //	ack_journal.go              the replies of workflows; also ack_unread.go, suspensions.go and versions.go
-//	batches.go                  batches and their waiters; also members.go, children.go and skip.go
+//	batches.go                  batches and their waiters; also batches_members.go, batches_skip.go and children.go
 //	failures.go                 failure jobs
 //	requests.go                 the JOB requests; also views.go, workers.go, stats.go and release.go
 //	services.go                 several consumers on one queue; also keys.go and handover.go
@@ -44,6 +45,8 @@
 //
 //	reply, answer   a worker sends a reply to a job's ack subject, and the server answers it
 //	lease           a worker's right to run one attempt of a job, until it replies or the lease expires
+//	envelope        the changes that become one Raft entry; Plan returns the number of the one that its Done waits for
+//	planner's lane  a queue of operations that wait for the planner; unrelated to a lane of jobs in package jobs
 //	index           the rows of one consumer's scheduler
 //	batch           a named group of jobs, its members, for which other jobs can wait
 //	workflow        a job that saves its steps in a journal, and replays them in each run

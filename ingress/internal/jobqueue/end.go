@@ -9,11 +9,22 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
+// A job ends in these steps, all in one envelope:
+//
+//  1. endJob removes its message. If the stream removes the message itself, it calls Removed instead.
+//  2. Both call processEnd, which frees the job's names, and then takes the next steps in order.
+//  3. beginEnd builds the failure job and cancels the descendants, while the job still has its saved state.
+//  4. reportEnd passes the final info to the batches, the history and the waiting requests.
+//  5. processEnd deletes the saved state, removes the job from its scheduler, and stores the failure job.
+//
+// A job that dies stays in the queue at first, so processDeath only takes step 3 and stores the failure job. The other steps
+// follow when its dead letter is stored.
+
 // An endCause describes why a job leaves its queue.
 type endCause struct {
 	state     jsapi.JobState
 	reason    string
-	attempt   jobs.Attempt // empty to ask the job's consumer
+	attempt   jobs.Attempt // the attempt whose reply has ended the job; if empty, reportEnd asks the job's consumer
 	result    []byte
 	truncated bool   // the worker has truncated the result
 	letter    uint64 // the sequence of the dead letter
@@ -25,14 +36,20 @@ type endCause struct {
 	expired    bool   // by its TTL or by max_age
 	removed    bool   // by a limit, a purge or a delete request
 	cascaded   bool   // it is cancelled with its descendants, because an ancestor has ended
-	succeeded  bool   // it has died although its handler had returned
+	succeeded  bool   // only for a dead job: it has died although its handler had returned a result
 	failureSeq uint64 // its failure job, or 0; Queue.processEnd sets it
 }
+
+// doneByWorker reports whether the ack of a running attempt has finished the job. Such a job cannot have a failure job.
+func (c *endCause) doneByWorker() bool { return c.state == jsapi.JobDone && c.attempt.HasLease() }
+
+// leavesForLetter reports whether the job has died earlier, and now moves to the dead-letter stream.
+func (c *endCause) leavesForLetter() bool { return c.letter != 0 }
 
 // needsFailureJob reports whether the cause starts the job's failure task. A job that leaves for its dead letter has started
 // that already, when it died.
 func (c *endCause) needsFailureJob() bool {
-	return c.state != jsapi.JobDone && c.reason != jsapi.JobReasonReplaced && !c.removed && c.letter == 0
+	return c.state != jsapi.JobDone && c.reason != jsapi.JobReasonReplaced && !c.removed && !c.leavesForLetter()
 }
 
 // endJob removes a job from the stream, and plans all that follows from that.
@@ -59,10 +76,11 @@ func (q *Queue) expireJob(seq uint64) (stored uint64) {
 }
 
 // processDeath stores the failure job of a job that has just died. The dead job stays in the queue until it is moved to the
-// dead letters.
-func (q *Queue) processDeath(seq uint64, succeeded bool) {
-	if m := q.planned.Planned(seq); m != nil {
-		q.failures.storeFailureJob(q.beginEnd(m, &endCause{state: jsapi.JobDead, succeeded: succeeded}))
+// dead letters. For handlerReturned, see endCause.
+func (q *Queue) processDeath(seq uint64, handlerReturned bool) {
+	if m := q.plannedMessage(seq); m != nil {
+		failureJob := q.beginEnd(m, &endCause{state: jsapi.JobDead, succeeded: handlerReturned})
+		q.failures.storeFailureJob(failureJob)
 	}
 }
 
@@ -72,7 +90,7 @@ func (q *Queue) beginEnd(m *record.Message, why *endCause) (failureJob *record.M
 	if why.needsFailureJob() {
 		failureJob = q.failures.prepareFailureJob(m, why)
 	}
-	cascades := why.letter == 0 && q.journals.CancelsChildren(m.Seq)
+	cascades := !why.leavesForLetter() && q.journals.CancelsChildren(m.Seq)
 	if why.cascaded { // the ancestor's cascade cancels them, but a failure job needs a cascade of its own to wait for
 		cascades = failureJob != nil
 	}
@@ -100,7 +118,7 @@ func (q *Queue) processEnd(m *record.Message, why *endCause) {
 	}
 	j := q.holderOf(m.Subject, &job)
 	failureJob := q.beginEnd(m, why)
-	if why.state != jsapi.JobDone || why.attempt.Start == 0 { // JOB.FINISH can end a dead job, with a failure job, as done
+	if !why.doneByWorker() { // even a done job may have a failure job, if JOB.FINISH ends it after its death
 		why.failureSeq = q.failures.links.FailureSeq(m.Seq)
 	}
 	if q.history.On() || q.control.Watches(m.Seq) {
@@ -130,7 +148,7 @@ func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why 
 	}
 	q.batches.countEnd(m, job, j, &info)
 	q.steps.Summarize(m.Seq, &info)
-	q.journals.Summarize(m.Seq, &info, q.group.Planner.Tick())
+	q.journals.Summarize(m.Seq, &info, q.group.openEnvelope())
 	if why.state == jsapi.JobDone {
 		q.stats.countUnread(info.Unread)
 	}
@@ -142,7 +160,7 @@ func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why 
 		info.Consumer = j.handle.Config().Name
 		info.Attempts = attempt.Number
 		info.MaxAttempts = cmp.Or(job.Limits.Attempts, attempt.Limit)
-		if attempt.Start != 0 {
+		if attempt.HasLease() {
 			info.Started = jobs.Timestamp(attempt.Start)
 			info.Worker = j.WorkerName(attempt.Worker)
 		}

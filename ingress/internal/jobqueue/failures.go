@@ -31,7 +31,7 @@ type failures struct {
 }
 
 func newFailures(q *Queue) *failures {
-	rows := q.planned.JobRows(0)
+	rows := q.planned.JobRows(wholeQueue)
 	return &failures{queue: q, tasks: failure.LoadTasks(rows, q.stream.Config), links: failure.Load(rows, q.journals)}
 }
 
@@ -71,7 +71,7 @@ func (f *failures) composeFailureJob(m *record.Message) (failureJob *record.Mess
 
 // failureJobSize returns the bytes that the death of a stored job would add to storedBytes.
 func (f *failures) failureJobSize(seq uint64) int {
-	m := f.queue.planned.Planned(seq)
+	m := f.queue.plannedMessage(seq)
 	if m == nil {
 		return 0
 	}
@@ -140,7 +140,7 @@ func (f *failures) cleanUpJob(m *record.Message, why *endCause) {
 	}
 	q.journals.Drop(m.Seq)
 	if f.links.IsFailureJob(m) {
-		isStored := func(seq uint64) bool { return q.planned.Planned(seq) != nil }
+		isStored := func(seq uint64) bool { return q.plannedMessage(seq) != nil }
 		f.links.End(m.Seq, isStored)
 	}
 }
@@ -200,7 +200,7 @@ func (f *failures) unblockFailureJobs() {
 	q, noted := f.queue, f.maybeUnblocked
 	f.maybeUnblocked = nil
 	for _, seq := range noted {
-		m := q.planned.Planned(seq)
+		m := q.plannedMessage(seq)
 		if r := f.links.Record(seq); m == nil || r == nil || f.waitReason(r.Seq) != "" {
 			continue
 		}
@@ -217,7 +217,7 @@ func (f *failures) describeJob(info *jsapi.JobInfo) {
 	if info.State == jsapi.JobDead {
 		info.FailureSeq = f.links.FailureSeq(info.Seq)
 	}
-	m := f.queue.planned.Planned(info.Seq)
+	m := f.queue.plannedMessage(info.Seq)
 	if m == nil {
 		return
 	}

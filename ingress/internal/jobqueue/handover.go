@@ -40,7 +40,7 @@ func (r *taskHandover) checkMovable(filters []string) (problem string) {
 		return "the queue's default consumer is missing or still indexing: try again once it takes jobs"
 	}
 	for seq := range r.consumer.scheduler.Leases {
-		if m := q.planned.Planned(seq); m != nil && jsapi.SubjectListsOverlap(filters, []string{m.Subject}) {
+		if m := q.plannedMessage(seq); m != nil && jsapi.SubjectListsOverlap(filters, []string{m.Subject}) {
 			return fmt.Sprintf("job %d is running, and cannot move now: try again, or cancel it", seq)
 		}
 	}

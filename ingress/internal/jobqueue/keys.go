@@ -58,14 +58,14 @@ func (j *jobConsumer) Grace(due, heard, wait int64) (until, began int64) {
 	return j.queue.consumers.Grace(due, heard, wait)
 }
 
-// Level6 implements jobs.Owner.
-func (j *jobConsumer) Level6() bool { return j.queue.group.hasLevel(feature.SharedKeys) }
+// SupportsSharedKeys implements jobs.Owner.
+func (j *jobConsumer) SupportsSharedKeys() bool { return j.queue.group.hasLevel(feature.SharedKeys) }
 
-// Level11 implements jobs.Owner.
-func (j *jobConsumer) Level11() bool { return j.queue.group.hasLevel(feature.PackedRows) }
+// SupportsPackedRows implements jobs.Owner.
+func (j *jobConsumer) SupportsPackedRows() bool { return j.queue.group.hasLevel(feature.PackedRows) }
 
-// Level12 implements jobs.Owner.
-func (j *jobConsumer) Level12() bool { return j.queue.group.hasLevel(feature.LostWorkers) }
+// SupportsLostWorkers implements jobs.Owner.
+func (j *jobConsumer) SupportsLostWorkers() bool { return j.queue.group.hasLevel(feature.LostWorkers) }
 
 // reviewPeers makes the other consumers check their parked jobs, which may have waited for this consumer.
 func (j *jobConsumer) reviewPeers() {

@@ -53,7 +53,7 @@ func leftoverSchedules(q *Queue, j *jobConsumer, code *declare.Code) (warnings [
 	var after []byte
 	seq, ok := q.scheduleRows().Next(0)
 	for n := 0; ok && n < maxCheckedSchedules; n++ {
-		m := q.planned.Planned(seq)
+		m := q.plannedMessage(seq)
 		entry := binary.BigEndian.AppendUint64(nil, seq)
 		seq, ok = q.scheduleRows().Next(seq + 1)
 		if m == nil || !schedule.IsNamed(m.Subject) {

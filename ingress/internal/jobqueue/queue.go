@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
+	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
 // Queue is one loaded job queue for one leadership term. It implements plan.Indexer. The engine has a nil Queue for a stream
@@ -45,7 +46,7 @@ type Queue struct {
 	loading             bool   // not all consumers are loaded, so none may change: they share keys
 	replacedSince       int64  // passes the start of a chain of replacements from replacer.Replace to Stored; otherwise 0
 
-	unflushed     []*jobConsumer            // changed by the forming envelope
+	unflushed     []*jobConsumer            // changed by the open envelope
 	withDead      map[*jobConsumer]struct{} // may have dead jobs
 	handingOver   map[*jobConsumer]struct{} // services with a taskHandover in progress
 	unplannedAcks int                       // acks that wait for the planner
@@ -66,7 +67,7 @@ func (g *Group) Open(st *leader.Stream, consumers *consumer.Set, out consumer.Se
 	}
 	s.SetIndexer(q)
 	q.enqueues.queue, q.stats.queue = q, q
-	rows := s.JobRows(0)
+	rows := s.JobRows(wholeQueue)
 	rows.Filter(jobs.UniqueKind)
 	rows.Filter(kindEnqueue)
 	rows.Filter(journal.HeadKind)
@@ -143,7 +144,7 @@ func (q *Queue) Reload() {
 	q.control.Rebuilt()
 	q.batches.reload()
 	for j := range q.allConsumers {
-		if j.changedAt > q.group.Planner.AppliedTick() {
+		if j.changedAt > q.group.Planner.AppliedTick() { // the envelope with its last change has failed
 			j.changedAt, j.unflushed = 0, false
 			j.delivery.UndoJobs()
 			j.Load()
@@ -170,8 +171,8 @@ func (q *Queue) Delete() {
 // Detach stops the timers of a queue that has moved to another group.
 func (q *Queue) Detach() {
 	if q != nil {
-		q.group.Timers.Set(q.batches, 0)
-		q.group.Timers.Set(&q.enqueues, 0)
+		q.group.Timers.Set(q.batches, noTimer)
+		q.group.Timers.Set(&q.enqueues, noTimer)
 		q.stats.cancelSave()
 		for j := range q.allConsumers {
 			j.repair.close()
@@ -193,16 +194,25 @@ func (q *Queue) consumerOf(subject string) *jobConsumer {
 // canChange reports whether operations may change the queue.
 func (q *Queue) canChange() bool { return !q.loading && !q.stream.Gone && q.stream.Plan() != nil }
 
-// submitOp passes an operation on the jobs to the planner. These have a lane of their own, numbered with the complement of
-// the stream's ID, so that workers do not wait behind a flood of publishes.
+// wholeQueue is the consumer ID under which plan.Stream.JobRows keeps the rows that belong to no consumer.
+const wholeQueue = 0
+
+// plannedMessage returns the message seq of the planned state, or nil if it is not in the queue.
+func (q *Queue) plannedMessage(seq uint64) *record.Message { return q.planned.Planned(seq) }
+
+// plannerLane returns the planner's lane for the operations on the jobs. Publishes use the stream's ID and these use its
+// complement, so that workers do not wait behind a flood of publishes.
+func (q *Queue) plannerLane() record.StreamID { return ^q.stream.Row.ID }
+
+// submitOp passes an operation on the jobs to the planner.
 func (q *Queue) submitOp(op plan.Op) {
-	op.Base().Lane = ^q.stream.Row.ID
+	op.Base().Lane = q.plannerLane()
 	q.group.Submit(op)
 }
 
 // submitBackgroundOp is submitOp for a step of the queue's background work, which waits while the stream is paused.
 func (q *Queue) submitBackgroundOp(op plan.Op) {
-	op.Base().Lane = ^q.stream.Row.ID
+	op.Base().Lane = q.plannerLane()
 	if !q.stream.Postpone(op) {
 		q.group.Submit(op)
 	}

@@ -64,7 +64,7 @@ func (o *ackOp) checkQuota(size int) (rejection string) {
 		return ""
 	}
 	save := saved.Save{Seq: o.seq, Run: o.consumerSeq, Size: size, Started: q.hasSaved(o.seq)}
-	if m := q.planned.Planned(o.seq); m != nil {
+	if m := q.plannedMessage(o.seq); m != nil {
 		save.Task = q.stats.table.Name(m.Subject)
 	}
 	if err := q.quota.AdmitSave(&save); err != nil {

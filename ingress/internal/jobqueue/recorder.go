@@ -73,17 +73,17 @@ type recorder struct {
 	depth jsapi.JobCounts // at the last save, or else when the queue was loaded
 }
 
-// countEvent notes an event of the forming envelope.
+// countEvent notes an event of the open envelope.
 func (r *recorder) countEvent(subject string, event stats.Event, d time.Duration) {
 	g := r.queue.group
-	planned := plannedEvent{recorder: r, subject: subject, duration: d, envelope: g.Planner.Tick(), event: event}
+	planned := plannedEvent{recorder: r, subject: subject, duration: d, envelope: g.openEnvelope(), event: event}
 	g.events = append(g.events, planned)
 }
 
 // countQueue is countEvent for a counter of the whole queue, which only the metrics show.
 func (r *recorder) countQueue(counter stats.Counter, count int) {
 	g := r.queue.group
-	planned := plannedEvent{recorder: r, envelope: g.Planner.Tick(), counter: counter, count: uint32(count)}
+	planned := plannedEvent{recorder: r, envelope: g.openEnvelope(), counter: counter, count: uint32(count)}
 	g.events = append(g.events, planned)
 }
 
@@ -96,7 +96,7 @@ func (r *recorder) countUnread(unread map[string]int) {
 
 // countJob is countEvent for a stored job whose subject the caller does not have. It reads the job, so only failures use it.
 func (r *recorder) countJob(seq uint64, event stats.Event, d time.Duration) {
-	if m := r.queue.planned.Planned(seq); m != nil {
+	if m := r.queue.plannedMessage(seq); m != nil {
 		r.countEvent(m.Subject, event, d)
 	}
 }
@@ -133,7 +133,8 @@ func (q *Queue) CountRejected(count int, subject string, err *jsapi.Error) {
 
 // scheduleSave sets the timer for the next save. It is also called when the depth of the queue may have changed.
 func (r *recorder) scheduleSave() {
-	if r.slot != 0 || r.queue.stream.Gone {
+	alreadyScheduled := r.slot != 0
+	if alreadyScheduled || r.queue.stream.Gone {
 		return
 	}
 	g := r.queue.group
@@ -145,7 +146,7 @@ func (r *recorder) scheduleSave() {
 
 func (r *recorder) cancelSave() {
 	delete(r.queue.group.unsaved, r)
-	r.queue.group.Timers.Set(r, 0)
+	r.queue.group.Timers.Set(r, noTimer)
 }
 
 // Due implements leader.Timer.
@@ -154,7 +155,7 @@ func (r *recorder) Due(int64) { r.submitSave() }
 func (r *recorder) submitSave() {
 	r.cancelSave()
 	op := &saveStatsOp{recorder: r}
-	op.Lane = ^r.queue.stream.Row.ID
+	op.Lane = r.queue.plannerLane()
 	if r.queue.group.Planner.Admit(leader.EventOverhead) {
 		op.Size = leader.EventOverhead
 	}

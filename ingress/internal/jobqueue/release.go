@@ -20,7 +20,7 @@ func (q *Queue) answerRelease(ac *api.Call) {
 		ac.Error(bad)
 	case q == nil:
 		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, "cannot release: the stream is not a job queue ("+jsapi.MetaJobs+")"))
-	case req.All == (req.Key != "") || req.All && req.Tenant != "":
+	case req.All == (req.Key != "") || req.All && req.Tenant != "": // both or neither, or a tenant without a key
 		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, `cannot release: send either "key", with its "tenant" if it has `+
 			`one, or "all": true`))
 	default:

@@ -98,7 +98,7 @@ func (r *indexRepair) beforeFlush() {
 	r.beginRebuild()
 }
 
-// beginRebuild starts a rebuild in the forming envelope, if one is needed. Its steps wait for repairPause after the last
+// beginRebuild starts a rebuild in the open envelope, if one is needed. Its steps wait for repairPause after the last
 // one.
 func (r *indexRepair) beginRebuild() {
 	j := r.consumer

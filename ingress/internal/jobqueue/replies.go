@@ -26,7 +26,7 @@ type repliesOp struct {
 type replyEntry struct {
 	ack         ackOp
 	message     *repliesOp
-	planned     bool // repliesOp.Plan plans it; otherwise it is answered already, or is an operation of its own
+	planned     bool // repliesOp.Plan is to plan it; otherwise it is answered already, or is an operation of its own
 	answersFull bool // the answers to earlier entries fill the message
 	deferred    bool // the failure jobs of earlier entries fill the envelope, so the worker must repeat this reply
 	answer      []byte
@@ -64,7 +64,7 @@ func (j *jobConsumer) AckMany(prefix string, header, body []byte, reply string) 
 	j.queue.submitOp(o)
 	for i := range o.entries {
 		if e := &o.entries[i]; !e.planned && !e.answered && e.ack.awaitedBatches != nil {
-			// Use the lane of publishes, so that the wait follows the children that the worker has published.
+			// Use the planner's lane of publishes, so that the wait follows the children that the worker has published.
 			j.queue.stream.Submit(&e.ack)
 		}
 	}
@@ -113,11 +113,12 @@ func hasAckPrefix(subject, prefix string) bool {
 	return ok && strings.HasPrefix(rest, ".") && strings.Count(rest, ".") == numbers
 }
 
-// Plan implements plan.Op.
+// Plan implements plan.Op. It plans the replies in order, and tells each whether the earlier ones have used up the space in
+// the answer or in the envelope.
 func (o *repliesOp) Plan(p *plan.Planner) (dependsOn uint64) {
 	q := o.consumer.queue
 	freeBytes := q.sender.MaxPayload()
-	written := q.failures.storedBytes
+	failureBytesBefore := q.failures.storedBytes
 	for i := range o.entries {
 		e := &o.entries[i]
 		if o.worker != nil && !e.answered && o.consumer.canChange() {
@@ -125,7 +126,7 @@ func (o *repliesOp) Plan(p *plan.Planner) (dependsOn uint64) {
 		}
 		if e.planned {
 			e.answersFull = freeBytes <= 0
-			e.deferred = q.failures.storedBytes-written >= plan.StepBytes
+			e.deferred = q.failures.storedBytes-failureBytesBefore >= plan.StepBytes
 			dependsOn = max(dependsOn, e.ack.Plan(p))
 			freeBytes -= len(e.ack.answer)
 		}
@@ -145,25 +146,32 @@ func (o *repliesOp) Done(p *plan.Planner) {
 // Fail implements plan.Op. The outcome is unknown, so the worker gets no answer and sends the replies again.
 func (o *repliesOp) Fail(bool) {}
 
-// countAnswer sends the answers once the last one is known.
+// countAnswer counts one answer as known, and calls sendAnswers after the last.
 func (o *repliesOp) countAnswer() {
 	o.unanswered--
-	if o.unanswered > 0 {
-		return
+	if o.unanswered == 0 {
+		o.sendAnswers()
 	}
+}
+
+// sendAnswers sends all answers in one message. An answer that cannot be sent becomes AnswerAgain, which makes the worker
+// repeat that reply.
+func (o *repliesOp) sendAnswers() {
 	q := o.consumer.queue
 	q.group.ackBytes -= o.size
-	// An answer that does not fit becomes AnswerAgain. The first one is always sent, so the worker makes progress.
 	send := q.sender.Send
 	body := make([]byte, 0, len(o.entries)*coalesce.FieldOverhead)
 	freeBytes := q.sender.MaxPayload() - len(o.entries)*(coalesce.FieldOverhead+len(coalesce.AnswerAgain)) - answerHeaderRoom
 	for i := range o.entries {
 		e := &o.entries[i]
+		fits := i == 0 || len(e.answer) <= max(freeBytes, len(coalesce.AnswerAgain)) // the first must, to make progress
 		switch {
-		case e.leaderOnly && q.group.Term.Check() != nil, len(e.answer) > max(freeBytes, len(coalesce.AnswerAgain)) && i > 0:
+		case e.leaderOnly && !q.group.holdsLeaderLease():
+			e.answer = []byte(coalesce.AnswerAgain)
+		case !fits:
 			e.answer = []byte(coalesce.AnswerAgain)
 		case e.leaderOnly:
-			send = q.sender.SendFenced
+			send = q.sender.SendFenced // see holdsLeaderLease
 		}
 		body = coalesce.AppendField(body, e.answer)
 		freeBytes -= len(e.answer)
@@ -182,13 +190,17 @@ func (e *replyEntry) setAnswer(body []byte) {
 	}
 }
 
+// holdsLeaderLease reports whether this node is certain to lead now. It must precede every SendFenced, which checks
+// nothing itself: it only sends its message now or never, so that the message cannot leave after the leader has changed.
+func (g *Group) holdsLeaderLease() bool { return g.Term.Check() == nil }
+
 // answerLeaseLost answers only while this node leads: a later leader may have made the delivery, and answers itself.
 func (o *ackOp) answerLeaseLost() {
 	switch q := o.consumer.queue; {
 	case o.entry != nil:
 		o.entry.leaderOnly = true
 		o.entry.setAnswer([]byte(jsapi.ReplyErrLeaseLost))
-	case o.inbox != "" && q.group.Term.Check() == nil:
+	case o.inbox != "" && q.group.holdsLeaderLease():
 		q.sender.SendFenced(o.inbox, nil, []byte(jsapi.ReplyErrLeaseLost))
 	}
 }

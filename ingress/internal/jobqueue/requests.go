@@ -130,14 +130,15 @@ func (x controlIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 		all = append(all, seqs...)
 		indexed = indexed && !j.Indexing()
 	}
-	return all, indexed || state != jsapi.JobReady && state != jsapi.JobDelayed
+	needsCompleteIndexes := state == jsapi.JobReady || state == jsapi.JobDelayed
+	return all, indexed || !needsCompleteIndexes
 }
 
 func (x controlIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
 	q := x.queue
 	j := q.holderOf(subject, job)
 	now := q.now()
-	if m := q.planned.Planned(job.Seq); m != nil {
+	if m := q.plannedMessage(job.Seq); m != nil {
 		j.postponeIfEarly(m) // after a correction of the clock, its wait may only seem to be over
 	}
 	moved := j.scheduler.Move(job, due, now)

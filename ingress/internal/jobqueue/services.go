@@ -21,6 +21,7 @@ func (q *Queue) defaultConsumer() *jobConsumer {
 // holderOf returns the consumer that has indexed a stored job, or else the one that will, or nil.
 func (q *Queue) holderOf(subject string, job *jobs.Job) *jobConsumer {
 	j := q.consumerOf(subject)
+	// The default consumer keeps a job that a service has claimed until the job is transferred.
 	if d := q.defaultConsumer(); d != nil && d != j && !j.scheduler.Runs(job.Seq) && d.scheduler.Has(job) {
 		return d
 	}
@@ -75,7 +76,7 @@ func (j *jobConsumer) transferRequeued() {
 	requeued := j.requeued
 	j.requeued = nil
 	for _, seq := range requeued {
-		if m := j.queue.planned.Planned(seq); m != nil {
+		if m := j.queue.plannedMessage(seq); m != nil {
 			job, _ := j.queue.rules.Read(m)
 			j.transferJob(m.Subject, &job)
 		}
@@ -84,7 +85,7 @@ func (j *jobConsumer) transferRequeued() {
 
 // readJob implements jobs.Env.Job.
 func (q *Queue) readJob(seq uint64) (job jobs.Job) {
-	if m := q.planned.Planned(seq); m != nil {
+	if m := q.plannedMessage(seq); m != nil {
 		job, _ = q.rules.Read(m)
 	}
 	return job

@@ -55,7 +55,7 @@ func (d deadJobs) Import(seq, letter uint64, from steps.Origin) {
 	// The letter may be from an earlier queue of the same name, whose sequences now belong to other jobs.
 	old := q.history.Record(from.Seq)
 	recordIsOfAnotherJob := old != nil && (old.State != jsapi.JobDead || old.DeadSeq != letter)
-	if from.Seq >= seq || q.planned.Planned(from.Seq) != nil || recordIsOfAnotherJob {
+	if from.Seq >= seq || q.plannedMessage(from.Seq) != nil || recordIsOfAnotherJob {
 		from.Seq = 0
 	}
 	q.steps.Import(seq, from)

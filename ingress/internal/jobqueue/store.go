@@ -94,7 +94,7 @@ func (r replacer) Running(subject string, seq uint64) bool {
 }
 
 func (r replacer) TenantOf(seq uint64) (tenant jobs.Name, known bool) {
-	if m := r.queue.planned.Planned(seq); m != nil {
+	if m := r.queue.plannedMessage(seq); m != nil {
 		return r.queue.rules.Tenant(m.Subject, m.Header), true
 	}
 	if info := r.queue.history.Record(seq); info != nil {
@@ -104,7 +104,7 @@ func (r replacer) TenantOf(seq uint64) (tenant jobs.Name, known bool) {
 }
 
 func (r replacer) RetryNow(seq uint64) bool {
-	m := r.queue.planned.Planned(seq)
+	m := r.queue.plannedMessage(seq)
 	if m == nil {
 		return false
 	}
@@ -124,7 +124,7 @@ func (r replacer) RetryNow(seq uint64) bool {
 // continues its chain, whose start limits the total delay of a debounce.
 func (r replacer) Replace(seq uint64) {
 	q := r.queue
-	if m := q.planned.Planned(seq); m != nil {
+	if m := q.plannedMessage(seq); m != nil {
 		job, _ := q.rules.Read(m)
 		if j := q.holderOf(m.Subject, &job); j == nil || j.scheduler.Attempt(seq).Number == 0 {
 			q.replacedSince = q.debounceRows().Began(&job)

@@ -84,7 +84,7 @@ func (j *jobConsumer) routeToWorker(m *record.Message, job *jobs.Job, now int64)
 		}
 		return !j.needsRouting(m) || !j.scheduler.Reserve(job)
 	}
-	first := needs[0].versionMatcher()
+	first := needs[0].versionMatcher() // there are at most two requirements
 	last := needs[len(needs)-1].versionMatcher()
 	capable := j.workflowPulls.WithVersions(func(versions string) bool { return first(versions) && last(versions) })
 	if j.scheduler.Route(job, capable, avoid) {
@@ -112,7 +112,7 @@ func (j *jobConsumer) describePutOff(info *jsapi.JobInfo) {
 	if hold == "" {
 		return
 	}
-	if m := j.queue.planned.Planned(info.Seq); hold == jsapi.HeldByVersion && m != nil {
+	if m := j.queue.plannedMessage(info.Seq); hold == jsapi.HeldByVersion && m != nil {
 		text = "no free worker had its version"
 		if needs := j.requirementsOf(m, info.Version); needs != nil {
 			need := needs[len(needs)-1]

@@ -48,6 +48,7 @@ func (x controlIndex) Counts() (map[jsapi.JobState]uint64, bool) {
 		indexed += in.Blocked + in.Delayed + in.Ready + uint64(len(running)) + in.Dead
 	}
 	stored := x.queue.planned.State().Messages
+	// A message in no index is a schedule, but without a default consumer it may also be a job.
 	if indexed > stored || x.queue.defaultConsumer() == nil && !x.hasSchedules(stored-indexed) {
 		return nil, false
 	}

@@ -84,7 +84,7 @@ func (l *workerList) workersOf(j *jobConsumer) (all []jsapi.JobWorker) {
 func (l *workerList) describeLease(seq uint64, attempt jobs.Attempt) jsapi.JobLease {
 	lease := jsapi.JobLease{Seq: seq, Started: jobs.Timestamp(attempt.Start), Attempts: attempt.Number}
 	l.jobsLeft--
-	if m := l.queue.planned.Planned(seq); m != nil {
+	if m := l.queue.plannedMessage(seq); m != nil {
 		lease.Task = l.queue.stats.table.Name(m.Subject)
 		l.bytesLeft -= len(m.Header) + len(m.Payload)
 	}

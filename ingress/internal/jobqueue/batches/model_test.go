@@ -57,7 +57,7 @@ func (m *memRows) DeleteRange(from, to []byte) {
 func newSet() (*Set, *memRows) {
 	rows := &memRows{values: map[string][]byte{}}
 	s := New(Env{
-		Rows: rows, Settled: func(jobs.Name) {}, HasLetter: func(uint64) bool { return false },
+		Rows: rows, BatchEnded: func(jobs.Name) {}, HasLetter: func(uint64) bool { return false },
 		Require: func(string) *jsapi.Error { return nil },
 	})
 	s.Keep, s.Max = time.Minute, 6

@@ -13,8 +13,8 @@ type Env struct {
 	// AgeFrom, if set, corrects the time since which a batch is idle. A later time never has an earlier result.
 	AgeFrom func(idleSince int64) int64
 	Rows    Rows
-	// Settled is called when the last pending member of a batch ends.
-	Settled func(jobs.Name)
+	// BatchEnded is called when the last pending member of a batch ends.
+	BatchEnded func(jobs.Name)
 	// Cascaded is called when the last descendant of a job that was passed to Cascade has stopped.
 	Cascaded func(root uint64)
 	// HasLetter reports whether the dead-letter stream has a sequence.
@@ -148,7 +148,7 @@ func (s *Set) endMember(name jobs.Name, outcome jsapi.JobState, now int64) (id u
 		if b.waiters > 0 {
 			s.addTask(task{kind: taskDecide, id: b.id})
 		}
-		s.env.Settled(b.name)
+		s.env.BatchEnded(b.name)
 	}
 	s.putMaybeIdle(&b, now)
 	return b.id

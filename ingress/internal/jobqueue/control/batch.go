@@ -82,8 +82,8 @@ func (o *infoOp) lookupBatch() (pending bool) {
 	return o.err == nil && o.batch.Pending > 0
 }
 
-// Settled is called when the end of a batch's last pending member has been planned.
-func (q *Queue) Settled(name jobs.Name) { q.wakeWaiters(watched{batch: name}) }
+// BatchEnded is called when the end of a batch's last pending member has been planned.
+func (q *Queue) BatchEnded(name jobs.Name) { q.wakeWaiters(watched{batch: name}) }
 
 // batchSource is the source of the members or waiters of a batch. It sets err if there is no such batch.
 func (o *listOp) batchSource(s *plan.Stream) source {

@@ -68,6 +68,7 @@ func (c *cursor) encode() []byte {
 	return append(b, c.Encode()...)
 }
 
+// parseCursor reverses encode. letterStreamID first receives the whole stored number, and loses its flags at the end.
 func parseCursor(b []byte) (c cursor, err error) {
 	for _, field := range []*uint64{&c.letterStreamID, &c.limit, &c.skipped} {
 		n, size := binary.Uvarint(b)

@@ -69,8 +69,8 @@ func jobHeader(letter []byte) []byte {
 	h := jsapi.HeaderRemovePrefix(letter, jsapi.HdrDeadPrefix)
 	for line := range strings.SplitSeq(string(h), crlf) {
 		name, value, _ := strings.Cut(line, ":")
-		if strings.EqualFold(name, jsapi.HdrJobDelay) && strings.TrimSpace(value) == jsapi.DelayForever &&
-			headerText(letter, jsapi.HdrDeadReason) == jsapi.JobReasonDependency {
+		delayedForever := strings.EqualFold(name, jsapi.HdrJobDelay) && strings.TrimSpace(value) == jsapi.DelayForever
+		if delayedForever && headerText(letter, jsapi.HdrDeadReason) == jsapi.JobReasonDependency {
 			break
 		}
 		if strings.EqualFold(name, jsapi.HdrJobDelay) || strings.EqualFold(name, jsapi.HdrJobDeliverAt) {

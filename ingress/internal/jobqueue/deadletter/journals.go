@@ -26,8 +26,8 @@ type Stores struct {
 
 // storesOf returns the Stores of a dead-letter stream. They are valid until a letter is removed.
 func storesOf(letters *plan.Stream) Stores {
-	journals := journal.Load(letters.JobRows(0))
-	return Stores{journals, failure.Load(letters.JobRows(0), journals)}
+	journals := journal.Load(letters.JobRows(wholeStream))
+	return Stores{journals, failure.Load(letters.JobRows(wholeStream), journals)}
 }
 
 func hasJournal(letter *record.Message) bool { return headerText(letter.Header, hdrJournal) != "" }
@@ -61,5 +61,5 @@ func (q *Queue) restoreJournal(s *step, letter, seq uint64, how options) {
 // only after Get has returned a letter.
 func (q *Queue) Journals() *journal.Store {
 	from, _ := q.letterStream()
-	return journal.Load(from.Plan().JobRows(0))
+	return journal.Load(from.Plan().JobRows(wholeStream))
 }

@@ -39,7 +39,7 @@ type moveOp struct {
 	waitReason string // why they were not
 }
 
-// Plan implements plan.Op.
+// Plan implements plan.Op. It moves the next dead jobs, and leaves in the results what Done needs to schedule the next step.
 func (o *moveOp) Plan(p *plan.Planner) uint64 {
 	q := o.queue
 	o.more, o.paced = false, false
@@ -95,11 +95,15 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 		}
 		letter := s.to.Plan().State().LastSeq
 		s.bytes += uint64(len(job.saved))
-		if job.saved != nil && s.to.Plan().Planned(letter) != nil {
-			savedBlob(s.to.Plan(), letter).Put(job.saved)
-		}
-		if job.journal && s.to.Plan().Planned(letter) != nil {
-			s.bytes += o.queue.copyJournal(m.Seq, s.to.Plan(), letter)
+		// Storing a letter also enforces the stream's limits. The size check above should keep them from evicting the new
+		// letter itself. If they did, nothing would ever delete the rows that are written for it here.
+		if hasRows := job.saved != nil || job.journal; hasRows && plannedMessage(s.to.Plan(), letter) != nil {
+			if job.saved != nil {
+				savedBlob(s.to.Plan(), letter).Put(job.saved)
+			}
+			if job.journal {
+				s.bytes += o.queue.copyJournal(m.Seq, s.to.Plan(), letter)
+			}
 		}
 		o.queue.jobs.End(job, letter)
 	}

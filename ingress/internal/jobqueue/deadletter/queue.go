@@ -65,10 +65,16 @@ func New(st *leader.Stream, streams Streams, jobs Jobs, stores Stores, maxPayloa
 	return &Queue{stream: st, streams: streams, jobs: jobs, stores: stores, maxPayload: maxPayload}
 }
 
+// wholeStream is the consumer ID under which plan.Stream.JobRows keeps the rows that belong to no consumer.
+const wholeStream = 0
+
+// plannedMessage returns the message seq of the planned state, or nil if there is none.
+func plannedMessage(s *plan.Stream, seq uint64) *record.Message { return s.Planned(seq) }
+
 // Has reports whether the dead-letter stream has a sequence. It does not load that stream.
 func (q *Queue) Has(seq uint64) bool {
 	s := q.streams.Plan(q.stream, q.TargetName())
-	return s != nil && s.Planned(seq) != nil
+	return s != nil && plannedMessage(s, seq) != nil
 }
 
 const (
@@ -143,7 +149,7 @@ func (s *step) exhausted() bool {
 // readMessage returns a message of the source, or nil if it is removed in the planned state.
 func (s *step) readMessage(seq uint64) *record.Message {
 	s.read++
-	m := s.from.Plan().Planned(seq)
+	m := plannedMessage(s.from.Plan(), seq)
 	if m != nil {
 		s.bytes += plan.StoredSize(m.Subject, m.Header, m.Payload)
 	}

@@ -24,7 +24,7 @@ func (q *Queue) Recall(ack *jsapi.AckReply, removed func(*record.Message), done 
 		return
 	}
 	op := &recallOp{queue: q, ack: *ack, removed: removed, done: done}
-	op.Lane = ^q.stream.Row.ID // with the other replies, not behind the group's background work
+	op.Lane = ^q.stream.Row.ID // the planner's lane of the other replies, so it does not wait behind background work
 	q.submitWhenLoaded(op)
 }
 
@@ -38,7 +38,11 @@ func (q *Queue) hasNoLetter(seq uint64) bool {
 	}
 	letters, x := to.Plan(), &q.letters
 	_, found := x.byJob[seq]
-	return letters != nil && !found && x.stream == uint64(letters.ID) && x.next > letters.State().LastSeq
+	if found || letters == nil {
+		return false
+	}
+	indexIsComplete := x.stream == uint64(letters.ID) && x.next > letters.State().LastSeq
+	return indexIsComplete
 }
 
 // letterIndex finds the newest applied letters by the sequences of their jobs. It is filled only when an ack needs it.
@@ -108,9 +112,9 @@ func (o *recallOp) Plan(*plan.Planner) uint64 {
 	if !ok {
 		return 0
 	}
-	switch m := letters.Planned(seq); {
-	case m == nil || !o.isOwnJob(m.Header):
-	case to.Config().DenyDelete || o.causedDeath(m.Header) || hasFailureJob(m):
+	switch m := plannedMessage(letters, seq); {
+	case m == nil || !o.isOwnJob(m.Header): // the job has no letter
+	case to.Config().DenyDelete || o.causedDeath(m.Header) || hasFailureJob(m): // the letter must stay
 		o.result = jobs.LeaseLost
 	default:
 		letters.Remove(seq)

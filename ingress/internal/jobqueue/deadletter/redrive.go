@@ -131,7 +131,8 @@ func (q *Queue) newRedrive(call *api.Call, at cursor) *redriveOp {
 	return o
 }
 
-// Plan implements plan.Op.
+// Plan implements plan.Op. It moves one step of letters. While more steps follow, the sweep row holds the cursor; a step
+// that has only skipped letters need not rewrite it, because the next leader can skip them again.
 func (o *redriveOp) Plan(p *plan.Planner) uint64 {
 	q := o.queue
 	o.planned, o.more = o.applied, false
@@ -145,7 +146,7 @@ func (o *redriveOp) Plan(p *plan.Planner) uint64 {
 	if o.err == nil {
 		q.redrive = o
 		o.planned.letterStreamID = uint64(from.Row.ID)
-		o.planned.UpTo = min(o.planned.UpTo, from.Plan().Applied().LastSeq)
+		o.planned.UpTo = min(o.planned.UpTo, from.Plan().Applied().LastSeq) // a job that dies again is not redriven twice
 		o.err = o.moveLetters(newStep(p, from, q.stream, &o.out))
 		o.more = o.err == nil && !o.planned.finished()
 	}

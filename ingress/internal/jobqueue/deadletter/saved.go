@@ -18,7 +18,7 @@ const hdrSaved = jsapi.HdrDeadPrefix + "Saved"
 const kindSaved = 1
 
 func savedBlob(letters *plan.Stream, seq uint64) steps.Blob {
-	return steps.Blob{Rows: letters.JobRows(0), Key: binary.BigEndian.AppendUint64([]byte{kindSaved}, seq)}
+	return steps.Blob{Rows: letters.JobRows(wholeStream), Key: binary.BigEndian.AppendUint64([]byte{kindSaved}, seq)}
 }
 
 func hasSaved(letter *record.Message) bool {
@@ -49,7 +49,7 @@ func (x savedIndex) Removed(m *record.Message) {
 
 // Purged implements plan.Indexer.
 func (x savedIndex) Purged() {
-	x.letters.JobRows(0).DeleteRange([]byte{kindSaved}, []byte{kindSaved + 1})
+	x.letters.JobRows(wholeStream).DeleteRange([]byte{kindSaved}, []byte{kindSaved + 1})
 	stores := storesOf(x.letters)
 	stores.Journals.Purge()
 	stores.Failures.Purge()

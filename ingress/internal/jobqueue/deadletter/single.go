@@ -29,7 +29,7 @@ func (q *Queue) Get(seq uint64) *Letter {
 	if from == nil {
 		return nil
 	}
-	m := from.Plan().Planned(seq)
+	m := plannedMessage(from.Plan(), seq)
 	if m == nil {
 		return nil
 	}

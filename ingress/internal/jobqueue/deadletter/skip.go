@@ -63,6 +63,7 @@ func (q *Queue) jobOf(letter *record.Message, was uint64, how options) (*record.
 	}
 }
 
+// checkAccepted returns why the queue would never store a job or sees it as a duplicate, or skipNone.
 func checkAccepted(queue *leader.Stream, job *record.Message) skipCause {
 	cfg := queue.Config()
 	if !storesSubject(cfg, job.Subject) || exceedsLimit(uint64(len(job.Header)+len(job.Payload)), int64(cfg.MaxMsgSize)) ||

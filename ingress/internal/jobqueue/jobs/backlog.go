@@ -8,9 +8,12 @@ type backlog struct {
 	overlap uint64
 }
 
+// pending reports whether some stored jobs are not indexed yet.
+func (b *backlog) pending() bool { return b.next != 0 }
+
 // Backlog returns the first sequence that is not indexed yet, or false if all jobs are indexed. The owner passes the
 // consumer's stored jobs from there on to Index.
-func (s *Scheduler) Backlog() (from uint64, ok bool) { return s.backlog.next, s.backlog.next != 0 }
+func (s *Scheduler) Backlog() (from uint64, ok bool) { return s.backlog.next, s.backlog.pending() }
 
 // Index indexes the next job of the backlog. Jobs must come in the order of their sequences. It returns false for a job
 // that is indexed already.
@@ -29,7 +32,7 @@ func (s *Scheduler) Index(job *Job, now int64) bool {
 
 // Indexed ends a step of indexing that covered the sequences below next. last is the stream's last planned sequence.
 func (s *Scheduler) Indexed(next, last uint64) {
-	if s.backlog.next == 0 {
+	if !s.backlog.pending() {
 		return
 	}
 	s.rows.dirty = true
@@ -37,7 +40,7 @@ func (s *Scheduler) Indexed(next, last uint64) {
 	if s.backlog.next > last {
 		s.backlog.next = 0
 	}
-	if s.backlog.next == 0 && s.rows.rebuilding() {
+	if !s.backlog.pending() && s.rows.rebuilding() {
 		s.rebuild.finish()
 	}
 }
@@ -51,5 +54,6 @@ func (s *Scheduler) Rescan(first, last uint64) {
 
 // inBacklog reports whether a job is still waiting to be indexed.
 func (ix *jobIndex) inBacklog(job *Job) bool {
-	return ix.backlog.next != 0 && job.Seq >= ix.backlog.next && (job.Seq > ix.backlog.overlap || !ix.contains(job))
+	pastCursor := ix.backlog.pending() && job.Seq >= ix.backlog.next
+	return pastCursor && (job.Seq > ix.backlog.overlap || !ix.contains(job))
 }

@@ -15,7 +15,8 @@ import (
 // While a consumer has few blocked jobs, and below feature level 11, each job has a block and a chain row of its own.
 type chain struct {
 	length uint64 // the number of jobs
-	// lastSeq is the highest sequence that has joined, or 0 while each job has its own row.
+	// lastSeq is the highest sequence that has joined the chain, even if that job has left since. The value 0 marks the
+	// format with one row per job; see usesBlocks.
 	lastSeq    uint64
 	inlineJobs uint64 // the jobs in head and tail
 	head, tail []byte
@@ -24,8 +25,13 @@ type chain struct {
 // blockBytes is the size at which a block takes no more jobs.
 const blockBytes = 128
 
+// usesBlocks reports whether jobs may share blocks. Otherwise each job has its own chain row, and nothing is inline. A
+// chain keeps the shared format until it is empty.
+func (c *chain) usesBlocks() bool { return c.lastSeq != 0 }
+
+// appendInline encodes the chain's part of a key row, and decoder.inlineBlocks decodes it.
 func (c *chain) appendInline(b []byte) []byte {
-	if c.lastSeq == 0 {
+	if !c.usesBlocks() {
 		return appendUints(b, 0)
 	}
 	b = appendUints(b, c.lastSeq, c.inlineJobs, uint64(len(c.head)), uint64(len(c.tail)))
@@ -34,7 +40,7 @@ func (c *chain) appendInline(b []byte) []byte {
 
 func (d *decoder) inlineBlocks(c *chain) {
 	c.lastSeq = d.number()
-	if c.lastSeq == 0 {
+	if !c.usesBlocks() {
 		return
 	}
 	c.inlineJobs = d.upTo(c.length)
@@ -52,7 +58,7 @@ func (d *decoder) inlineBlocks(c *chain) {
 // appendChained encodes a job of a chain. In a shared block it omits the key and the tenant, which are the same for all
 // jobs of the chain.
 func (c *chain) appendChained(b []byte, e entry) []byte {
-	if c.lastSeq != 0 {
+	if c.usesBlocks() {
 		e.key, e.lane.tenant = Name{}, Name{}
 	}
 	return e.appendTo(b)
@@ -79,7 +85,7 @@ func (kt *keyTable) nextInBlock(l *blockCursor, peer *entry) bool {
 		kt.rows.reportCorrupt("chain")
 		return false
 	}
-	if l.key == (Name{}) {
+	if !l.hasKey() {
 		l.key, l.lane.tenant = peer.key, peer.lane.tenant
 	}
 	return true
@@ -136,11 +142,13 @@ func (kt *keyTable) spillBlock(c *chain, key Name, block *[]byte) {
 	}
 }
 
-// addToBlocks adds a job to a chain. The caller stores the key row.
+// addToBlocks adds a job to a chain: in a row of its own, in the middle of a block, or, as is usual with shared blocks, at
+// the end of the tail. A chain changes to shared blocks once the consumer has many blocked jobs. The caller stores the key
+// row.
 func (kt *keyTable) addToBlocks(c *chain, e *entry) {
-	sharesBlocks := c.lastSeq != 0 ||
-		kt.blocked >= cmp.Or(kt.policy.cfg.shareBlocksFrom, maxFind) && kt.policy.owner.Level11()
-	maybeOutOfOrder := c.length > 0 && (c.lastSeq == 0 || e.seq <= c.lastSeq)
+	manyBlocked := kt.blocked >= cmp.Or(kt.policy.cfg.shareBlocksFrom, maxFind)
+	sharesBlocks := c.usesBlocks() || manyBlocked && kt.policy.owner.SupportsPackedRows()
+	maybeOutOfOrder := c.length > 0 && (!c.usesBlocks() || e.seq <= c.lastSeq)
 	switch {
 	case !sharesBlocks && kt.blocked >= longQueueLength && c.length > 0: // it will wait too long for buffering to help
 		kt.rows.putThrough(kt.rows.chainKey(e.key, e.seq), e.appendTo(kt.rows.valueBuf[:0]))
@@ -164,7 +172,7 @@ func (kt *keyTable) insertOutOfOrder(c *chain, e *entry) bool {
 	kt.spillBlock(c, e.key, &c.head)
 	kt.spillBlock(c, e.key, &c.tail)
 	block, rowSeq := kt.seekBlock(e.key, e.seq)
-	if rowSeq == 0 && e.seq > c.lastSeq {
+	if rowSeq == 0 && e.seq > c.lastSeq { // no later job exists
 		return false
 	}
 	l, _ := kt.searchBlock(block, e)
@@ -203,7 +211,7 @@ func (kt *keyTable) popFirst(c *chain, peer *entry, from uint64) (entry, bool) {
 func (c *chain) decrementLength() {
 	c.length--
 	if c.length == 0 {
-		c.lastSeq = 0
+		c.lastSeq = 0 // back to one row per job
 	}
 }
 
@@ -214,19 +222,21 @@ type chainLocation struct {
 	rowSeq      uint64  // the sequence in the key of that chain row
 }
 
-// findChained looks for a job in the chain of its key.
+// findChained looks for a job in the chain of its key: first in the inline blocks, and then in the one chain row that could
+// hold it.
 func (kt *keyTable) findChained(row *keyRow, e *entry) (chainLocation, bool) {
 	for _, block := range [...]*[]byte{&row.head, &row.tail} {
 		if l, ok := kt.searchBlock(*block, e); ok {
 			return chainLocation{blockCursor: l, inlineBlock: block}, true
 		}
 	}
-	if row.length == row.inlineJobs || e.seq < kt.chainStart(row) {
+	hasChainRows := row.length != row.inlineJobs
+	if !hasChainRows || e.seq < kt.chainStart(row) {
 		return chainLocation{}, false
 	}
 	var block []byte
 	rowSeq := e.seq
-	if row.lastSeq == 0 {
+	if !row.usesBlocks() {
 		block, _ = kt.rows.get(kt.rows.chainKey(e.key, e.seq))
 	} else {
 		block, rowSeq = kt.seekBlock(e.key, e.seq)

@@ -22,6 +22,7 @@ func (s *Scheduler) Move(job *Job, due, now int64) bool {
 	return s.index.moveJob(job, due, s.policy.waitUntil(due))
 }
 
+// moveJob gives a waiting job a new due time, wherever the index holds it. w records how that time was requested.
 func (ix *jobIndex) moveJob(job *Job, due int64, w requestedWait) bool {
 	e, where := ix.locate(job)
 	keepsPlace := e.resumed && ix.policy.correctedDue(job, &e) <= ix.policy.clock

@@ -52,6 +52,7 @@
 //   - Jobs with the same key run one at a time, in order. The first is the key's owner, and the others wait in its chain.
 //     The key's owner is parked while another consumer of the queue holds the key.
 //   - A lease is a delivery whose worker has not replied yet. Its job is gone if it has left the stream meanwhile.
+//   - "The owner" alone is always the caller of the Scheduler (see Owner), never a key's owner.
 //   - A suspect is a job whose worker was lost. A trial runs it alone, to find the job that crashes workers (lost.go).
 //
 // # Cost

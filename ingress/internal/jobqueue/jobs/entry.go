@@ -56,6 +56,8 @@ func newEntry(job *Job) entry {
 	}
 }
 
+func (e *entry) hasKey() bool { return e.key != Name{} }
+
 func (e *entry) pos() pos { return pos{e.at, e.seq} }
 
 func (e *entry) appendTo(b []byte) []byte {

@@ -86,7 +86,8 @@ func (kt *keyTable) findBlocked() (seqs []uint64, ok bool) {
 }
 
 // findEntries returns the jobs of all lanes whose times are from first to last. atMost is an upper bound for their number,
-// at which the search stops.
+// at which the search stops. It walks the entry rows of all lanes in key order, and within each list seeks past the rows
+// that are too early or too late.
 func (ls *laneSet) findEntries(first, last int64, atMost uint64) (seqs []uint64, ok bool) {
 	if atMost > maxFind {
 		return nil, false

@@ -12,7 +12,7 @@ func (lt *leaseTable) prolongAfterOutage(l *lease) bool {
 	if until <= lt.policy.clock {
 		return false
 	}
-	if l.heardAt < began {
+	if l.heardAt < began { // a new outage; being prolonged again for the same one costs no grace
 		if l.graces == maxGraces {
 			return false
 		}

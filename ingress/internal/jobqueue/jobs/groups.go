@@ -210,6 +210,7 @@ func (ps *Processes) Receive(group uint32, report Report, now int64) {
 // is kept for as long as it may succeed.
 func (r *roster) claimLeastBusy(now int64) {
 	o := &r.processes.others
+	// Choose stops at the first accepted worker, so it is called until no worker is better than the best so far.
 	var best, bestLoad, candidate, candidateLoad uint64
 	better := func(worker uint64) bool {
 		a := o.activity(worker, now)

@@ -126,6 +126,9 @@ type Attempt struct {
 	Worker any
 }
 
+// HasLease reports whether the attempt was running when it was described.
+func (a Attempt) HasLease() bool { return a.Start != 0 }
+
 // Attempt returns the latest delivery of a job.
 func (s *Scheduler) Attempt(seq uint64) Attempt {
 	if l := s.leases.bySeq[seq]; l != nil {

@@ -24,7 +24,7 @@ type jobIndex struct {
 // Add indexes a job that was just stored. While the backlog is being indexed it does nothing, because the job is then
 // part of the backlog.
 func (s *Scheduler) Add(job *Job, now int64) {
-	if s.backlog.next == 0 {
+	if !s.backlog.pending() {
 		s.index.addEntry(newEntry(job), max(now, job.Time))
 	}
 }
@@ -40,6 +40,7 @@ func (ix *jobIndex) addEntry(e entry, now int64) {
 	case ix.keys.heldElsewhere(&e):
 		ix.keys.park(e)
 	case e.resumed, e.seq <= ix.backlog.overlap && ix.keys.inheritedPriority(&e) != e.lane.priority:
+		// A job that was indexed out of order may already have a chain to inherit from, which only a resumed job can.
 		ix.resume(e, e.at)
 	default:
 		ix.enqueue(&e)
@@ -52,7 +53,7 @@ func (s *Scheduler) Remove(job *Job, now int64) { s.index.removeJob(job, now) }
 
 // removeJob implements Scheduler.Remove.
 func (ix *jobIndex) removeJob(job *Job, now int64) {
-	if job.Seq == ix.leases.finished {
+	if job.Seq == ix.leases.finished { // its ack has already taken it out of the index
 		return
 	}
 	if ix.inBacklog(job) {
@@ -65,7 +66,7 @@ func (ix *jobIndex) removeJob(job *Job, now int64) {
 		return
 	}
 	e, ok := ix.rows.jobRow(job.Seq)
-	if !ok {
+	if !ok { // it is new, so it can only be in a chain or among the new jobs of its lane
 		e = newEntry(job)
 		if ix.removeChained(&e) {
 			return

@@ -61,7 +61,7 @@ func (kt *keyTable) floorOf(e *entry) uint8 {
 // inheritedPriority returns the priority at which the owner of a key should run.
 func (kt *keyTable) inheritedPriority(e *entry) uint8 {
 	own := e.lane.priority - e.raisedBy
-	if e.key == (Name{}) || !kt.policy.cfg.KeyPriority || kt.blocked == 0 {
+	if !e.hasKey() || !kt.policy.cfg.KeyPriority || kt.blocked == 0 {
 		return own
 	}
 	row, _ := kt.keyRow(e.key)

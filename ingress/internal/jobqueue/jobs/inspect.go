@@ -21,7 +21,8 @@ const (
 	inDeadList
 )
 
-// locate returns the entry of a stored job, and where the index holds it.
+// locate returns the entry of a stored job, and where the index holds it. It tries the leases, the kept rows (for a job of
+// the backlog), the job rows, the chain of the job's key, and the new jobs of its lane, in this order.
 func (ix *jobIndex) locate(job *Job) (entry, location) {
 	if l := ix.leases.bySeq[job.Seq]; l != nil {
 		return l.entry, inLease
@@ -47,7 +48,7 @@ func (ix *jobIndex) locate(job *Job) (entry, location) {
 	case e.parked:
 		where = inParking
 	}
-	e.at = cmp.Or(e.at, job.Due)
+	e.at = cmp.Or(e.at, job.Due) // a chain may omit the time; see acquireKey
 	return e, where
 }
 

@@ -114,11 +114,12 @@ func (r Rules) tenantOf(subject string, h *headers) []byte {
 	return h.tenant
 }
 
+// jobOf returns the attributes of a job that is stored at the time now, except for its sequence. It ignores invalid values.
 func (r Rules) jobOf(subject string, h *headers, now int64) Job {
 	job := Job{Time: now, Due: now, Priority: jsapi.DefaultJobPriority, Limits: h.parseLimits(), Linked: h.hasLinks()}
 	job.Replaces = h.replace != nil
 	d, ok := h.parseWait(now)
-	if ok && h.delay == nil {
+	if ok && h.delay == nil { // the wait comes from Holdfast-Deliver-At
 		job.At = max(jsapi.After(now, int64(d)), 1)
 	}
 	if ok && d > 0 {

@@ -49,9 +49,9 @@ func (d *decoder) keyRow() keyRow {
 // earlier releases can read the row.
 func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
 	value := appendUints(kt.rows.valueBuf[:0], row.owner, row.length)
-	if row.lastSeq != 0 || row.chainPriorities != (chainPriorities{}) {
+	if row.usesBlocks() || row.chainPriorities != (chainPriorities{}) {
 		value = row.appendInline(value)
-		value = row.appendTo(value) // the chainPriorities
+		value = row.appendTo(value)
 	}
 	kt.rows.put(kt.rows.nameKey(kindKey, key), value)
 }
@@ -71,7 +71,7 @@ func (kt *keyTable) appendToChain(e *entry, row *keyRow) (raises bool) {
 
 // chainedEntry returns the entry of a job if it is in the chain of its key.
 func (kt *keyTable) chainedEntry(e *entry) (entry, bool) {
-	if e.key == (Name{}) || kt.blocked == 0 {
+	if !e.hasKey() || kt.blocked == 0 {
 		return entry{}, false
 	}
 	row, _ := kt.keyRow(e.key)

@@ -3,7 +3,7 @@ package jobs
 // acquireKey makes a job the owner of its key, and reports whether the job may enter its lane. If another job owns the key,
 // it adds the job to the key's chain instead. A job without a key may always enter.
 func (ix *jobIndex) acquireKey(e *entry) bool {
-	if e.key == (Name{}) {
+	if !e.hasKey() {
 		return true
 	}
 	row, held := ix.keys.keyRow(e.key)
@@ -14,7 +14,7 @@ func (ix *jobIndex) acquireKey(e *entry) bool {
 	if ix.precedeOwner(e, &row) {
 		return true
 	}
-	if !e.delayed && !e.resumed && row.lastSeq != 0 {
+	if !e.delayed && !e.resumed && row.usesBlocks() {
 		e.at = 0 // 0 takes fewer bytes, and locate restores the time from the message
 	}
 	if ix.keys.appendToChain(e, &row) {
@@ -51,7 +51,7 @@ func (ix *jobIndex) precedeOwner(e *entry, row *keyRow) bool {
 
 // releaseKey passes the key that a job owns to the first job in its chain.
 func (ix *jobIndex) releaseKey(e *entry) {
-	if e.key == (Name{}) || ix.rows.collecting() {
+	if !e.hasKey() || ix.rows.collecting() {
 		return
 	}
 	row, _ := ix.keys.keyRow(e.key)
@@ -88,7 +88,7 @@ func (ix *jobIndex) offerKey(key Name) {
 // yieldKey passes a key from a job whose lease has ended to an earlier job that joined the chain during that lease. It
 // removes that job and adds it again, so that precedeOwner makes it the key's owner.
 func (ix *jobIndex) yieldKey(key Name) {
-	if ix.backlog.overlap == 0 || ix.keys.blocked == 0 {
+	if ix.backlog.overlap == 0 || ix.keys.blocked == 0 { // only a job that is indexed out of order can be earlier
 		return
 	}
 	row, _ := ix.keys.keyRow(key)
@@ -113,7 +113,7 @@ func (ix *jobIndex) yieldKey(key Name) {
 
 // removeChained removes a job from the chain of its key, and reports whether it was there.
 func (ix *jobIndex) removeChained(e *entry) bool {
-	if e.key == (Name{}) {
+	if !e.hasKey() {
 		return false
 	}
 	row, _ := ix.keys.keyRow(e.key)

@@ -7,16 +7,21 @@ type laneID struct {
 	reserved bool // see reserve.go
 }
 
-// classes is the number of lanes that a tenant can have: an ordinary and a reserved one for each priority.
-const classes = 2 * priorities
+const (
+	// classes is the number of lanes that a tenant can have: an ordinary and a reserved one for each priority.
+	classes = 2 * priorities
+	// The class of a lane is one of these plus its priority.
+	firstOrdinaryClass = 0
+	firstReservedClass = priorities
+)
 
 // class returns the number of the lane among those of its tenant, which is part of its row keys. For an ordinary lane it
 // equals the priority, and the reserved lanes follow.
-func (id laneID) class() uint8 { return id.priority + uint8(valueIf(id.reserved, priorities)) }
+func (id laneID) class() uint8 { return id.priority + uint8(valueIf(id.reserved, firstReservedClass)) }
 
 // laneOf reverses laneID.class.
 func laneOf(tenant Name, class uint8) laneID {
-	return laneID{tenant, class % priorities, class >= priorities}
+	return laneID{tenant, class % priorities, class >= firstReservedClass}
 }
 
 // A lane is the queue of the jobs that have one tenant and one priority. Lanes take turns to deliver, so that a tenant with

@@ -39,7 +39,7 @@ func (lt *leaseTable) newLease(e *entry) *lease {
 // add adds a lease to memory. Leases come in the order of their consumer sequences.
 func (lt *leaseTable) add(l *lease) {
 	lt.bySeq[l.seq] = l
-	if l.key != (Name{}) {
+	if l.hasKey() {
 		lt.byKey[l.key] = l
 	}
 	lt.expiries.add(l)
@@ -59,7 +59,7 @@ func (lt *leaseTable) remove(l *lease) {
 	lt.rows.dirty = true
 	lt.ended = append(lt.ended, l.consumerSeq)
 	delete(lt.bySeq, l.seq)
-	if l.key != (Name{}) {
+	if l.hasKey() {
 		delete(lt.byKey, l.key)
 	}
 	lt.expiries.remove(l.heapIndex)
@@ -78,7 +78,7 @@ func (lt *leaseTable) remove(l *lease) {
 
 func (lt *leaseTable) putRow(l *lease) {
 	flags := valueIf(l.gone, flagGone) | valueIf(l.cancelled, flagCancelled) | valueIf(l.replaced, flagReplaced)
-	if l.graces > 0 && lt.policy.owner.Level6() {
+	if l.graces > 0 && lt.policy.owner.SupportsSharedKeys() {
 		flags |= l.graces << 1
 	}
 	if l.holder.named() {

@@ -85,12 +85,14 @@ func (r *roster) lossOf(l *lease, limit int, now int64) workerLoss {
 // usesAttempt reports whether the loss counts against the job's attempts.
 func (l workerLoss) usesAttempt() bool {
 	switch {
-	case !l.named || l.limit == 1 || l.jobs == 0 && !l.maybeOthers:
+	case !l.named || l.limit == 1: // these losses always count; see the top of the file
 		return true
-	case l.limit > 0 && l.attempt >= l.limit:
+	case l.jobs == 0 && !l.maybeOthers: // it ran alone
+		return true
+	case l.limit > 0 && l.attempt >= l.limit: // the last attempt is used only if no other job is a likely cause
 		return l.suspects == 0 && l.losses+1 >= guiltyLosses
 	}
-	return l.suspect() || l.suspects == 0
+	return l.suspect() || l.suspects == 0 // an ordinary job is spared if it ran beside a suspect
 }
 
 // nextSuspicion returns the suspicion of the job after the loss.
@@ -107,9 +109,11 @@ func (l workerLoss) nextSuspicion() suspicion {
 func (r *roster) needsTrial(l workerLoss, now int64) bool {
 	repeated := l.losses+1 >= trialLosses
 	if !l.named {
-		return repeated && l.suspects > 0 && l.attempt+1 == l.limit
+		nextIsLastAttempt := l.attempt+1 == l.limit
+		return repeated && l.suspects > 0 && nextIsLastAttempt
 	}
-	return repeated || now-r.singleAttemptAt < 2*r.trialWindow
+	singleAttemptJobsRun := now-r.singleAttemptAt < 2*r.trialWindow
+	return repeated || singleAttemptJobsRun
 }
 
 // errorText returns the error to record for the job. It is empty if the worker has neither a name nor an ID, because the
@@ -145,7 +149,7 @@ func workerPhrase(name string) string {
 
 // tracksWorkers reports whether the rows may hold workers and suspicions.
 func (lt *leaseTable) tracksWorkers() bool {
-	return lt.roster.pulls != nil && lt.policy.owner.Level12()
+	return lt.roster.pulls != nil && lt.policy.owner.SupportsLostWorkers()
 }
 
 // Pulled records the arrival of a worker's pull, which shows that the worker is alive.
@@ -270,10 +274,12 @@ func (s *Scheduler) suspectRetryAt() int64 {
 // ended to make it pull again, and the lease is prolonged meanwhile.
 func (s *Scheduler) handleLostDelivery(l *lease) bool {
 	h := l.holder
+	unconfirmedSinceFailover := l.loaded && l.graces > 0 && !l.renewed
+	workerHasMadeContact := h.named() && h.firstHeard != 0
 	switch {
-	case !l.loaded || l.graces == 0 || l.renewed || !h.named() || h.firstHeard == 0:
+	case !unconfirmedSinceFailover || !workerHasMadeContact:
 		return false
-	case h.lastHeard-h.firstHeard >= s.roster.trialWindow/2:
+	case h.lastHeard-h.firstHeard >= s.roster.trialWindow/2: // it would have renewed the job by now
 		e := l.entry
 		if s.endAttempt(l) {
 			s.index.refundAttempt(&e)

@@ -92,14 +92,14 @@ func (rl *rateLimiter) nextSweep() int64 {
 // restartSweep makes a pass due at once, if there are pace rows.
 func (rl *rateLimiter) restartSweep() {
 	if rl.sweep.at != Never {
-		rl.sweep = sweep{at: 1}
+		rl.sweep = sweep{at: longAgo}
 	}
 }
 
 // loadSweep makes a pass due at once if any pace row is stored.
 func (rl *rateLimiter) loadSweep() {
 	if _, _, ok := rl.rows.seek([]byte{kindPace}, []byte{kindPace + 1}); ok {
-		rl.sweep.at = 1
+		rl.sweep.at = longAgo
 	}
 }
 

@@ -7,7 +7,7 @@ package jobs
 // key, has an earlier job of the key, or may still find an earlier job in its backlog.
 func (s *Scheduler) Holds(key Name, seq uint64) bool {
 	switch {
-	case s.leases.byKey[key] != nil, s.backlog.next != 0 && s.backlog.next < seq:
+	case s.leases.byKey[key] != nil, s.backlog.pending() && s.backlog.next < seq:
 		return true
 	case s.lanes.entries+s.keys.blocked == 0:
 		return false
@@ -57,7 +57,7 @@ func (s *Scheduler) Park(job *Job) bool {
 }
 
 func (kt *keyTable) heldElsewhere(e *entry) bool {
-	return e.key != (Name{}) && kt.policy.owner.KeyHeld(e.key, e.seq) && kt.policy.owner.Level6()
+	return e.hasKey() && kt.policy.owner.KeyHeld(e.key, e.seq) && kt.policy.owner.SupportsSharedKeys()
 }
 
 // park blocks the owner of a key until no other consumer holds that key.

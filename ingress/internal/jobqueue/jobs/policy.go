@@ -16,9 +16,9 @@ type policy struct {
 	random func(n int64) int64
 	owner  Owner
 
-	timeline     *timeline.Timeline        // as of the last jobIndex.advanceClock
-	readTimeline func() *timeline.Timeline // may be nil
-	level13      func() bool               // may be nil
+	timeline               *timeline.Timeline        // as of the last jobIndex.advanceClock
+	readTimeline           func() *timeline.Timeline // may be nil
+	supportsRequestedWaits func() bool               // may be nil
 }
 
 // maxAttempts returns the number of deliveries at which a failure kills a job, or 0 for no limit.

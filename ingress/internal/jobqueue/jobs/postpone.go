@@ -22,7 +22,7 @@ func (w requestedWait) correctedEnd(t *timeline.Timeline) int64 {
 
 // waitUntil returns the wait that begins now and ends at due.
 func (p *policy) waitUntil(due int64) requestedWait {
-	if due >= Waiting || p.level13 == nil || !p.level13() {
+	if due >= Waiting || p.supportsRequestedWaits == nil || !p.supportsRequestedWaits() {
 		return requestedWait{}
 	}
 	return requestedWait{since: p.clock, until: max(due, p.clock)}
@@ -71,7 +71,7 @@ func (p *policy) correctedDue(job *Job, e *entry) int64 {
 	case e.at >= Waiting || !t.Affects(job.Time):
 	case e.wait != requestedWait{}:
 		return max(e.at, min(e.wait.correctedEnd(t), Waiting-1))
-	case e.deliveries == 0 && !e.snoozed && e.at >= job.Due:
+	case e.deliveries == 0 && !e.snoozed && e.at >= job.Due: // it has never run, and no request has brought it forward
 		return max(e.at, min(job.CorrectedDue(t), Waiting-1))
 	}
 	return e.at

@@ -130,7 +130,8 @@ func (rl *rateLimiter) markSent(consumerSeq uint64, now int64) {
 		rl.unsent = rl.unsent[1:]
 		w := u.window
 		until := now + u.rate.period + u.rate.margin/2
-		if n := len(w.late); now-u.slot > u.rate.margin/2 && (n == 0 || w.late[n-1].until < until) {
+		sentLate := now-u.slot > u.rate.margin/2
+		if n := len(w.late); sentLate && (n == 0 || w.late[n-1].until < until) {
 			w.late = append(w.late, lateSend{u.number, until})
 		}
 		w.sent = u.number

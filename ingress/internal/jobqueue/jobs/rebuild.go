@@ -48,7 +48,8 @@ func (r *Rebuild) Collecting() bool { return r.index.rows.collecting() }
 // NotBefore returns the time from which the owner may call Collect.
 func (r *Rebuild) NotBefore() int64 { return r.notBefore }
 
-// Begin starts the Rebuild, or starts it again, and clears Scheduler.Err.
+// Begin starts the Rebuild, or starts it again, and clears Scheduler.Err. It keeps the leases, deletes the rows that Collect
+// does not need (lanes, turns and buckets), and makes every stored job part of the backlog.
 func (r *Rebuild) Begin(notBefore, now int64) {
 	ix := r.index
 	ix.advanceClock(now)
@@ -100,7 +101,8 @@ func (r *Rebuild) load() {
 	}
 }
 
-// Collect takes one step of the first phase, and stops early once full returns true. last is the stream's last sequence.
+// Collect takes one step of the first phase, and stops early once full returns true. It visits the old rows kind by kind,
+// and begins the second phase after the last. last is the stream's last sequence.
 func (r *Rebuild) Collect(last uint64, full func() bool, now int64) {
 	ix := r.index
 	ix.advanceClock(now)
@@ -207,7 +209,7 @@ func (r *Rebuild) Restore(job *Job, now int64) bool {
 // restoreKeyRow rewrites the row of the key that a lease holds, which the first phase of a Rebuild has deleted. The row
 // must exist before the lease's job can wait again.
 func (kt *keyTable) restoreKeyRow(l *lease) {
-	if kt.rows.rebuilding() && !kt.rows.collecting() && !l.gone && l.key != (Name{}) {
+	if kt.rows.rebuilding() && !kt.rows.collecting() && !l.gone && l.hasKey() {
 		row, _ := kt.keyRow(l.key)
 		kt.putKeyRow(l.key, &row)
 		kt.rows.dirty = true

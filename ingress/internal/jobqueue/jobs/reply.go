@@ -58,7 +58,8 @@ func (s *Scheduler) Ack(seq, consumerSeq uint64, now int64) Result {
 		s.index.orphanLease(l)
 	} else {
 		e, ok := s.rows.jobRow(seq)
-		if !ok || e.deliveries == 0 && !e.snoozed {
+		neverDelivered := e.deliveries == 0 && !e.snoozed
+		if !ok || neverDelivered {
 			return Result{Outcome: Unknown}
 		}
 		r.Deliveries = e.deliveries

@@ -70,5 +70,5 @@ func (s *Scheduler) nextReservedTurn() int64 {
 	if s.workflowWorkers.waitingPulls() == 0 {
 		return Never
 	}
-	return s.lanes.firstTurn(priorities)
+	return s.lanes.firstTurn(firstReservedClass)
 }

@@ -36,7 +36,7 @@ func (s *Scheduler) Review(now int64) {
 	for n := 0; n < MaxStep && s.review.next != 0; n++ {
 		s.rows.dirty = true
 		key, value, ok := rows.seek(s.rows.numberKey(kindJob, s.review.next))
-		if !ok && key != nil {
+		if !ok && key != nil { // the seeker has passed many deleted rows, so the next call continues there
 			s.review.next = lastNumber(key)
 			return
 		}
@@ -72,7 +72,7 @@ func (r *review) load() {
 
 func (r *review) flush() {
 	switch {
-	case r.next == r.stored || !r.policy.owner.Level6():
+	case r.next == r.stored || !r.policy.owner.SupportsSharedKeys():
 		return
 	case r.next == 0:
 		r.rows.delete([]byte{kindReview})

@@ -143,11 +143,11 @@ type surroundings struct {
 
 func (o *surroundings) KeyHeld(key Name, _ uint64) bool { return o.heldByPeer[key] }
 func (o *surroundings) KeyReleased(Name)                {}
-func (o *surroundings) Level6() bool                    { return !o.level5 }
-func (o *surroundings) Level11() bool                   { return !o.level5 && !o.level10 }
+func (o *surroundings) SupportsSharedKeys() bool        { return !o.level5 }
+func (o *surroundings) SupportsPackedRows() bool        { return !o.level5 && !o.level10 }
 
-func (o *surroundings) Level12() bool         { return o.Level11() }
-func (o *surroundings) WorkerName(any) string { return "" }
+func (o *surroundings) SupportsLostWorkers() bool { return o.SupportsPackedRows() }
+func (o *surroundings) WorkerName(any) string     { return "" }
 
 func (o *surroundings) Grace(due, heard, wait int64) (until, began int64) {
 	if heard < o.outage {

@@ -13,6 +13,8 @@ import (
 const (
 	// Never is later than every other time.
 	Never int64 = math.MaxInt64
+	// longAgo is a time that is due on any clock. It is not 0, which stands for no time.
+	longAgo int64 = 1
 	// MaxStep bounds the leases, buckets, turns or dead jobs that one call handles.
 	MaxStep = 128
 )
@@ -50,12 +52,12 @@ type Owner interface {
 	// Grace returns the time until which outages prolong a lease that expired at due, and the start of the latest outage.
 	// heard is the last contact with the lease's worker, and wait is the consumer's ack wait.
 	Grace(due, heard, wait int64) (until, began int64)
-	// Level6 reports whether every node can read the rows of feature level 6.
-	Level6() bool
-	// Level11 reports whether every node can read packs.
-	Level11() bool
-	// Level12 reports whether every node can read the rows that record the worker of a lease, and suspects.
-	Level12() bool
+	// SupportsSharedKeys reports whether every node can read the rows of feature level 6.
+	SupportsSharedKeys() bool
+	// SupportsPackedRows reports whether every node can read packs.
+	SupportsPackedRows() bool
+	// SupportsLostWorkers reports whether every node can read the rows that record the worker of a lease, and suspects.
+	SupportsLostWorkers() bool
 	// WorkerName returns the name of a worker that was passed to SetWorker, or "".
 	WorkerName(worker any) string
 }
@@ -87,10 +89,10 @@ type Env struct {
 	Requeued func(seq uint64)
 	// Job returns a stored job, or the zero Job. Only Rescan, Transfer, Rebuild and Config.KeyPriority need it.
 	Job func(seq uint64) Job
-	// Timeline, if set, returns the corrections of the clock. Level13 then reports whether every node can read an entry's
+	// Timeline, if set, returns the corrections of the clock. SupportsRequestedWaits then reports whether every node can read an entry's
 	// requestedWait.
-	Timeline func() *timeline.Timeline
-	Level13  func() bool
+	Timeline               func() *timeline.Timeline
+	SupportsRequestedWaits func() bool
 }
 
 // Scheduler decides which job a consumer delivers next. It is not safe for concurrent use.
@@ -123,7 +125,7 @@ type Scheduler struct {
 
 func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 	s := &Scheduler{onExpired: env.Expired, onRequeued: env.Requeued, mustStopTick: env.Spent}
-	s.policy = policy{cfg: cfg, owner: env.Owner, random: env.Rand, readTimeline: env.Timeline, level13: env.Level13}
+	s.policy = policy{cfg: cfg, owner: env.Owner, random: env.Rand, readTimeline: env.Timeline, supportsRequestedWaits: env.SupportsRequestedWaits}
 	s.rows = rowStore{buffer: buffer, store: env.Rows}
 	s.roster = roster{
 		pulls: env.Pulls, processes: env.Processes, holders: map[uint64]*leaseHolder{},

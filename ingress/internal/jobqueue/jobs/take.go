@@ -35,7 +35,7 @@ type Delivery struct {
 func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 	s.index.advanceClock(now)
 	switch {
-	case s.backlog.next != 0 || s.rows.err != nil:
+	case s.backlog.pending() || s.rows.err != nil:
 		return Delivery{}, Indexing
 	case s.leases.windowFull():
 		return Delivery{}, WindowFull
@@ -98,7 +98,7 @@ func (s *Scheduler) pickLane() (*lane, Status) {
 	for priority := priorities - 1; priority >= 0 && s.rows.err == nil; {
 		l := s.lanes.firstOfClass(uint8(priority))
 		if serveReserved {
-			l = earlierLane(l, s.lanes.firstOfClass(uint8(priorities+priority)))
+			l = earlierLane(l, s.lanes.firstOfClass(uint8(firstReservedClass+priority)))
 		}
 		if l == nil {
 			priority--
@@ -132,7 +132,8 @@ func (ix *jobIndex) peekedEntry(job *Job) (entry, bool) {
 		return e, true
 	}
 	e, ok := ix.rows.jobRow(job.Seq)
-	if !ok || e.dead || e.parked || e.at > ix.policy.clock && !e.suspect() {
+	tooEarly := e.at > ix.policy.clock && !e.suspect() // a suspect on trial starts before its time
+	if !ok || e.dead || e.parked || tooEarly {
 		ix.rows.reportCorrupt("job")
 		return e, false
 	}
@@ -200,18 +201,18 @@ func (s *Scheduler) Return(seq, consumerSeq uint64, now int64) {
 }
 
 // ReadyAt returns the earliest time at which Peek can find a job, or Never if another call has to change something
-// first. A time that has passed is returned as 1, so that it is due on any clock. It reads no rows.
+// first. A time that has passed is returned as longAgo. It reads no rows.
 func (s *Scheduler) ReadyAt() int64 {
-	if s.backlog.next != 0 || s.leases.windowFull() || s.rows.err != nil {
+	if s.backlog.pending() || s.leases.windowFull() || s.rows.err != nil {
 		return Never
 	}
-	at := min(s.roster.nextTrialAt(s.policy.clock), s.lanes.firstTurn(0), s.nextReservedTurn())
+	at := min(s.roster.nextTrialAt(s.policy.clock), s.lanes.firstTurn(firstOrdinaryClass), s.nextReservedTurn())
 	if l := s.lanes.sleeping.first(); l != nil {
 		at = min(at, l.turn.at)
 	}
 	at = max(at, s.rates.consumerAllowedAt())
 	if at <= s.policy.clock {
-		return 1
+		return longAgo
 	}
 	return at
 }

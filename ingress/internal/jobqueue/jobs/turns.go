@@ -133,8 +133,8 @@ func earlierLane(a, b *lane) *lane {
 	return a
 }
 
-// firstTurn returns the time of the earliest turn among the ordinary lanes (lowest is 0) or the reserved lanes (lowest is
-// priorities). It returns 0 if a resident lane is ready, and ignores the sleeping lanes.
+// firstTurn returns the time of the earliest turn among the ordinary or the reserved lanes; lowest is firstOrdinaryClass or
+// firstReservedClass. It returns 0 if a resident lane is ready, and ignores the sleeping lanes.
 func (ls *laneSet) firstTurn(lowest int) int64 {
 	at := Never
 	for class := lowest; class < lowest+priorities; class++ {

@@ -20,7 +20,8 @@ func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 	}
 	d := decoder{rest: value}
 	e := d.entry()
-	return e.seq, e.deliveries > 0 && !e.dead && !e.parked && e.at > max(now, s.policy.clock) && e.at < Waiting
+	delayed := e.at > max(now, s.policy.clock) && e.at < Waiting
+	return e.seq, e.deliveries > 0 && !e.dead && !e.parked && delayed
 }
 
 // NextTenant returns the first tenant above a name that has a lane row. ActiveTenants returns the tenants that may have
@@ -63,7 +64,7 @@ func (s *Scheduler) Upcoming(tenant Name, limit int, now int64) (found []Upcomin
 	now = max(now, s.policy.clock)
 	for priority := priorities - 1; priority >= 0 && len(found) < limit; priority-- {
 		var lanes []*lane
-		for _, class := range [...]uint8{uint8(priority), uint8(priorities + priority)} {
+		for _, class := range [...]uint8{uint8(priority), uint8(firstReservedClass + priority)} {
 			if tenant == (Name{}) {
 				lanes = append(lanes, s.lanes.copyFirstLanes(class, limit, now)...)
 			} else {

@@ -73,7 +73,7 @@ func appendAbridged(dst, line []byte, limit int) []byte {
 }
 
 // Summarize adds to the final info of a job as much of its state as a history record holds. envelope is the number of the
-// forming envelope. Call it before Drop.
+// open envelope. Call it before Drop.
 func (s *Store) Summarize(seq uint64, info *jsapi.JobInfo, envelope uint64) {
 	info.Seq = seq
 	s.Describe(info)

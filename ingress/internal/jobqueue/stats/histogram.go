@@ -29,6 +29,8 @@ type Histogram struct {
 	counts []uint64
 }
 
+// bucketOf returns the bucket of a duration. Like a floating-point number, a bucket is an exponent (shift) and the leading
+// bits of the duration in units, so each doubling has perOctave buckets.
 func bucketOf(d time.Duration) int {
 	const common = 512 // a divisor of both constants, which keeps the product in range
 	units := uint64(d) * (unitsPerSecond / common) / uint64(time.Second/common)
@@ -45,7 +47,7 @@ func lowerBound(bucket int) float64 {
 func (h *Histogram) observe(d time.Duration) {
 	d = min(max(d, 0), maxDuration)
 	bucket := bucketOf(d)
-	if uint(bucket-h.first) >= uint(len(h.counts)) {
+	if uint(bucket-h.first) >= uint(len(h.counts)) { // below or above the range; a negative offset wraps around
 		h.extendRange(bucket, bucket+1)
 	}
 	h.counts[bucket-h.first]++

@@ -19,7 +19,8 @@ type Namer struct {
 	keyed        bool
 }
 
-// NewNamer returns the Namer of a queue with these subjects and settings.
+// NewNamer returns the Namer of a queue with these subjects and settings. It grows the prefix token by token, for as long
+// as all subjects share the token, and it is neither a wildcard nor the last.
 func NewNamer(subjects []string, settings *jsapi.JobQueue) Namer {
 	n := Namer{tenantToken: settings.TenantToken, keyed: settings.KeyFromSubject}
 	for len(subjects) > 0 {
@@ -40,7 +41,8 @@ func NewNamer(subjects []string, settings *jsapi.JobQueue) Namer {
 // Name returns the task of a subject, which is valid UTF-8.
 func (n *Namer) Name(subject string) string { return string(validText(n.appendName(nil, subject))) }
 
-// appendName writes the task of a subject to an empty buffer. The result may not be valid UTF-8.
+// appendName writes the task of a subject to an empty buffer. It cuts off the prefix, copies the tokens before the tenant,
+// skips the tenant, and copies the rest. The result may not be valid UTF-8.
 func (n *Namer) appendName(name []byte, subject string) []byte {
 	rest, hasPrefix := strings.CutPrefix(subject, n.prefix)
 	position := 1

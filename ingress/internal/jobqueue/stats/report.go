@@ -68,7 +68,7 @@ func (r *Report) Capture(rows Rows, unsaved *Slot, depth jsapi.JobCounts) {
 func (r *Report) Build(each func(from, to []byte, f func(value []byte))) *jsapi.JobStatsResponse {
 	r.points = make([]point, r.current-r.first+1)
 	each([]byte{KindSlot}, []byte{KindSlot + 1}, func(value []byte) {
-		if s := decodeSlot(value); s != nil && s.Number <= r.current-uint32(len(r.planned)) {
+		if s := decodeSlot(value); s != nil && s.Number <= r.current-uint32(len(r.planned)) { // Capture has the newer ones
 			r.addSlot(s)
 		}
 	})
@@ -95,6 +95,7 @@ func (r *Report) Build(each func(from, to []byte, f func(value []byte))) *jsapi.
 	return out
 }
 
+// addSlot adds a slot to the window and its point, or to the earlier period. It ignores a slot outside of the last 24 hours.
 func (r *Report) addSlot(s *Slot) {
 	if s.Number > r.current || s.Number+ringSlots <= r.current {
 		return
@@ -124,6 +125,7 @@ func (r *Report) describeTasks() []jsapi.JobTaskStats {
 	return all
 }
 
+// mergeQuietTasks counts all but the maxReportTasks busiest tasks of the window as jsapi.JobOtherTasks.
 func (r *Report) mergeQuietTasks() {
 	events := make(map[string]uint64, len(r.window))
 	for name, t := range r.window {
@@ -146,6 +148,8 @@ func describeTask(name string, window, earlier *Tally) jsapi.JobTaskStats {
 	return t
 }
 
+// buildSeries returns a point for each slot of the window. A point shows the depth at the end of its slot, which is the
+// depth at the start of the next slot with data, so the loop runs backwards from the current depth.
 func (r *Report) buildSeries() []jsapi.JobStatsPoint {
 	all, depth := make([]jsapi.JobStatsPoint, len(r.points)), r.depth
 	for i := range slices.Backward(all) {

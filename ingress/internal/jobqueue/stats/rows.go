@@ -59,7 +59,7 @@ func (s *Slot) Empty() bool { return len(s.tasks) == 0 && s.rejected == 0 }
 func Save(rows Rows, part *Slot) {
 	value, _ := rows.Get(slotKey(part.Number))
 	slot := decodeSlot(value)
-	if slot == nil || slot.Number != part.Number {
+	if slot == nil || slot.Number != part.Number { // the ring still holds the slot of the day before
 		slot = &Slot{Number: part.Number, Depth: part.Depth, tasks: Tallies{}}
 	}
 	slot.rejected += part.rejected

@@ -63,6 +63,8 @@ func (s *Summary) LastHour() (sum Counts) {
 	return sum
 }
 
+// encode returns the summary row. No flag marks the last rejection: decodeSummary expects it if Rejected is above 0. That
+// is the same condition as here, because Table.Reject counts at least one publish whenever it sets a rejection.
 func (s *Summary) encode() []byte {
 	b := appendNumbers(nil, s.Rejected)
 	if last := s.LastRejection; last != nil {
@@ -77,7 +79,7 @@ func (s *Summary) encode() []byte {
 func decodeSummary(value []byte) *Summary {
 	d := decoder{rest: value}
 	s := &Summary{Rejected: d.readNumber()}
-	if s.Rejected > 0 {
+	if s.Rejected > 0 { // exactly then the row has a LastRejection; see encode
 		s.LastRejection = &jsapi.JobRejection{
 			Time: time.Unix(0, int64(d.readNumber())).UTC(), Subject: d.readText(), Error: d.readText(),
 		}

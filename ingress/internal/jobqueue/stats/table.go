@@ -105,7 +105,7 @@ func (t *Table) admitTask(name []byte) *task {
 	return t.other
 }
 
-// Reject counts rejected publishes with one cause.
+// Reject counts rejected publishes with one cause. count must be at least 1; see Summary.encode.
 func (t *Table) Reject(count int, now int64, subject, description string) {
 	if t.rejection == nil {
 		t.rejection = new(jsapi.JobRejection)
@@ -162,6 +162,8 @@ func (t *Table) Take(number uint32) *Slot {
 	return s
 }
 
+// promoteCandidates pairs the busiest candidates with the quietest tasks, and lets each candidate replace its task until it
+// finds a pair whose task is neither idle nor clearly quieter.
 func (t *Table) promoteCandidates(now uint32) {
 	quietest := slices.SortedFunc(maps.Keys(t.tasks), func(a, b string) int {
 		return cmp.Or(cmp.Compare(t.tasks[a].score, t.tasks[b].score), cmp.Compare(t.tasks[a].slot, t.tasks[b].slot))
@@ -171,7 +173,9 @@ func (t *Table) promoteCandidates(now uint32) {
 	})
 	for i, name := range busiest {
 		events, old := *t.candidates[name], t.tasks[quietest[i]]
-		if old.slot+idleSlots > now && (events < minBusy || events <= old.score) {
+		idle := old.slot+idleSlots <= now
+		busier := events >= minBusy && events > old.score
+		if !idle && !busier {
 			break
 		}
 		delete(t.tasks, quietest[i])

@@ -23,14 +23,14 @@ func (c *batchCoordinator) publishOf(m *record.Message) batches.Publish {
 	return batches.Publish{Links: c.linksOf(m), Message: *m}
 }
 
-// Check returns the job that a publish duplicates, or 0, and an error if its batches reject it. The original of a duplicate
-// joins those batches.
+// Check returns the job that a publish duplicates, or 0, and an error if its batches reject it. For a duplicate it also
+// changes the batches: the original joins them in its place.
 func (c members) Check(m record.Message, duplicateOf uint64) (uint64, *jsapi.Error) {
 	if duplicateOf == 0 && !c.set.HasBatches() {
 		return 0, nil
 	}
 	p := c.publishOf(&m)
-	if p.Batches == nil && p.After == nil && p.Parent == nil {
+	if p.Batches == nil && p.After == nil && p.Parent == nil { // it has nothing to do with batches
 		return duplicateOf, nil
 	}
 	placed := c.set.At(p.Links) // the job that already has this position in the batch, or 0
@@ -61,7 +61,7 @@ func (c members) FreesID(header []byte, seq uint64) bool {
 	if !jobs.ReusesID(header) {
 		return false
 	}
-	if m := c.queue.planned.Planned(seq); m != nil {
+	if m := c.queue.plannedMessage(seq); m != nil {
 		job, _ := c.queue.rules.Read(m)
 		info := jsapi.JobInfo{Seq: seq, Subject: m.Subject}
 		controlIndex{c.queue}.Describe(&info, &job)
@@ -81,7 +81,7 @@ func (c *batchCoordinator) needsMember(links jobs.Links) bool {
 // cancelled. If it is dead and was redriven, the redriven job takes its place.
 func (c *batchCoordinator) describeOriginal(seq uint64) *batches.Original {
 	o := &batches.Original{Seq: seq, Outcome: jsapi.JobCancelled}
-	if m := c.queue.planned.Planned(seq); m != nil {
+	if m := c.queue.plannedMessage(seq); m != nil {
 		if _, isJob := c.queue.rules.Read(m); isJob {
 			o.Links = c.linksOf(m)
 			o.Outcome = ""
