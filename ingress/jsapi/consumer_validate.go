@@ -49,7 +49,7 @@ func CheckConsumerConfig(cfg *ConsumerConfig, env *ConsumerEnv) (*ConsumerConfig
 		c.checkSampling,
 		c.checkRemainingFields,
 		c.checkPriorityGroups,
-		c.checkJobSettings,
+		c.normalizeJobSettings,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {

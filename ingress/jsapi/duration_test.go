@@ -50,7 +50,7 @@ func TestJobDurationsAreStoredAsOlderReleasesReadThem(t *testing.T) {
 		{MetaRetryMax, "367d", ""},
 	} {
 		cfg := &ConsumerConfig{Durable: "w", Metadata: map[string]string{tc.key: tc.value}}
-		if err := checkJobConsumer(cfg); (err != nil) != (tc.stored == "") || err == nil && cfg.Metadata[tc.key] != tc.stored {
+		if err := normalizeJobConsumer(cfg); (err != nil) != (tc.stored == "") || err == nil && cfg.Metadata[tc.key] != tc.stored {
 			t.Errorf("%s=%s is stored as %q (%v), want %q", tc.key, tc.value, cfg.Metadata[tc.key], err, tc.stored)
 		}
 	}

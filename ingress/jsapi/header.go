@@ -135,18 +135,18 @@ func HeaderSet(hdr []byte, key, value string) []byte {
 // empty. AppendHeader adds to the block, and EndHeader closes it. If the last line of hdr lacks its CRLF, that is added, so
 // that the next header starts a new line.
 func BeginHeader(dst, hdr []byte) []byte {
-	lines, end := openHeader(hdr)
+	lines, end := splitOpenHeader(hdr)
 	return append(append(dst, lines...), end...)
 }
 
 // OpenHeaderLen is the number of bytes that BeginHeader appends.
 func OpenHeaderLen(hdr []byte) int {
-	lines, end := openHeader(hdr)
+	lines, end := splitOpenHeader(hdr)
 	return len(lines) + len(end)
 }
 
-// openHeader returns a block without its closing empty line, and the text to add so that a header can follow.
-func openHeader(hdr []byte) (lines []byte, end string) {
+// splitOpenHeader returns a block without its closing empty line, and the text to add so that a header can follow.
+func splitOpenHeader(hdr []byte) (lines []byte, end string) {
 	switch {
 	case len(hdr) <= len(crlf):
 		return nil, HeaderVersion

@@ -30,8 +30,8 @@ func lowerJobKeys(kind string, metadata, stored map[string]string, known []strin
 	return nil
 }
 
-// checkJobValues validates the settings that have one of the traits, and rewrites them to their stored spelling.
-func checkJobValues(kind string, metadata map[string]string, traits int) *Error {
+// normalizeJobValues validates the settings that have one of the traits, and rewrites them to their stored spelling.
+func normalizeJobValues(kind string, metadata map[string]string, traits int) *Error {
 	for _, s := range jobSettings {
 		if text, set := metadata[s.key]; set && s.traits&traits != 0 {
 			v, valid := s.parse(text)
@@ -61,14 +61,14 @@ func firstViolation(subject string, rules []settingRule) *Error {
 	return nil
 }
 
-// checkJobSettings validates the metadata of job queues and their paired streams (for dead letters and history), and
+// normalizeJobSettings validates the metadata of job queues and their paired streams (for dead letters and history), and
 // rejects the settings that such streams cannot have.
-func (c *streamCheck) checkJobSettings() *Error {
+func (c *streamCheck) normalizeJobSettings() *Error {
 	cfg := c.cfg
 	if err := lowerJobKeys("stream", cfg.Metadata, c.env.StoredMetadata, jobKeys(onStream)); err != nil {
 		return err
 	}
-	if err := checkJobValues("stream", cfg.Metadata, onStream); err != nil {
+	if err := normalizeJobValues("stream", cfg.Metadata, onStream); err != nil {
 		return err
 	}
 	if cfg.IsJobQueue() {
@@ -167,8 +167,8 @@ func changedFixedKey(traits int, old, updated map[string]string) string {
 	return ""
 }
 
-// checkJobSettings validates a consumer's holdfast.* metadata, and rejects the settings that a job queue rules out.
-func (c *consumerCheck) checkJobSettings() *Error {
+// normalizeJobSettings validates a consumer's holdfast.* metadata, and rejects the settings that a job queue rules out.
+func (c *consumerCheck) normalizeJobSettings() *Error {
 	cfg, stored := c.cfg, c.env.StoredMetadata
 	if err := lowerJobKeys("consumer", cfg.Metadata, stored, jobKeys(onConsumer)); err != nil {
 		return err
@@ -192,11 +192,11 @@ func (c *consumerCheck) checkJobSettings() *Error {
 	if !c.env.Stream.IsJobQueue() {
 		return nil
 	}
-	return checkJobConsumer(cfg)
+	return normalizeJobConsumer(cfg)
 }
 
-func checkJobConsumer(cfg *ConsumerConfig) *Error {
-	if err := checkJobValues("consumer", cfg.Metadata, onConsumer); err != nil {
+func normalizeJobConsumer(cfg *ConsumerConfig) *Error {
+	if err := normalizeJobValues("consumer", cfg.Metadata, onConsumer); err != nil {
 		return err
 	}
 	if longest := cfg.JobConsumer().RetryMax; readSetting(cfg.Metadata, MetaRetryBase).duration > longest {

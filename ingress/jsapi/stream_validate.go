@@ -65,29 +65,29 @@ func CheckStreamConfig(cfg *StreamConfig, env *StreamEnv) (*StreamConfig, *Error
 	c := streamCheck{cfg: cfg.Clone(), env: env}
 	steps := [...]func() *Error{
 		c.checkNameAndSizes,
-		c.checkEnums,
-		c.checkReplicas,
+		c.normalizeEnums,
+		c.normalizeReplicas,
 		c.normalizeLimits,
-		c.checkJobSettings,
+		c.normalizeJobSettings,
 		c.checkMaxAge,
-		c.checkDuplicateWindow,
+		c.normalizeDuplicateWindow,
 		c.checkDenyPurge,
 		c.checkCounter,
 		c.checkDiscardPerSubject,
-		c.checkDeleteMarkers,
-		c.checkSchedules,
+		c.normalizeDeleteMarkers,
+		c.normalizeSchedules,
 		c.checkPersistMode,
-		c.checkMirror,
+		c.normalizeMirror,
 		c.checkSources,
 		c.checkExternals,
 		c.checkCycles,
-		c.checkSubjects,
+		c.normalizeSubjects,
 		c.checkMaxBytes,
 		c.checkSubjectTransform,
-		c.checkRepublish,
-		c.checkPlacement,
+		c.normalizeRepublish,
+		c.normalizePlacement,
 		c.checkVoters,
-		c.checkAckLevels,
+		c.normalizeAckLevels,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -113,7 +113,7 @@ func (c *streamCheck) checkNameAndSizes() *Error {
 	return nil
 }
 
-func (c *streamCheck) checkEnums() *Error {
+func (c *streamCheck) normalizeEnums() *Error {
 	cfg := c.cfg
 	if cfg.Storage == StorageUnset {
 		cfg.Storage = FileStorage
@@ -131,7 +131,7 @@ func (c *streamCheck) checkEnums() *Error {
 	return nil
 }
 
-func (c *streamCheck) checkReplicas() *Error {
+func (c *streamCheck) normalizeReplicas() *Error {
 	if c.cfg.Replicas == 0 {
 		c.cfg.Replicas = 1
 	}
@@ -184,7 +184,7 @@ func (c *streamCheck) checkMaxAge() *Error {
 	return nil
 }
 
-func (c *streamCheck) checkDuplicateWindow() *Error {
+func (c *streamCheck) normalizeDuplicateWindow() *Error {
 	cfg, limit := c.cfg, c.env.MaxDuplicates
 	if cfg.Duplicates == 0 && cfg.Mirror == nil && len(cfg.Sources) == 0 {
 		if err := c.applyDefaultWindow(); err != nil {
@@ -256,7 +256,7 @@ func (c *streamCheck) checkDiscardPerSubject() *Error {
 	return nil
 }
 
-func (c *streamCheck) checkDeleteMarkers() *Error {
+func (c *streamCheck) normalizeDeleteMarkers() *Error {
 	cfg := c.cfg
 	switch ttl := cfg.DeleteMarkerTTL; {
 	case ttl == 0:
@@ -287,7 +287,7 @@ func (c *streamCheck) forceRollup(pedanticText string) *Error {
 	return nil
 }
 
-func (c *streamCheck) checkSchedules() *Error {
+func (c *streamCheck) normalizeSchedules() *Error {
 	if !c.cfg.AllowSchedules {
 		return nil
 	}
@@ -349,7 +349,7 @@ func checkTransform(t *SubjectTransform, badSource, badDest ErrCode) *Error {
 	return nil
 }
 
-func (c *streamCheck) checkRepublish() *Error {
+func (c *streamCheck) normalizeRepublish() *Error {
 	cfg, r := c.cfg, c.cfg.RePublish
 	if r == nil {
 		return nil
@@ -385,7 +385,7 @@ func (c *streamCheck) checkRepublish() *Error {
 	return nil
 }
 
-func (c *streamCheck) checkPlacement() *Error {
+func (c *streamCheck) normalizePlacement() *Error {
 	p := c.cfg.Placement
 	if p != nil && p.Preferred != "" {
 		return ErrInvalidConfig("preferred server not permitted in placement")
@@ -409,7 +409,7 @@ func (c *streamCheck) checkVoters() *Error {
 	}
 }
 
-func (c *streamCheck) checkAckLevels() *Error {
+func (c *streamCheck) normalizeAckLevels() *Error {
 	if _, err := readLevelsWithInherited(c.cfg, c.env.StoredMetadata); err != nil {
 		return err
 	}

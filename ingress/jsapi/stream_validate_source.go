@@ -8,7 +8,7 @@ import (
 	"github.com/holdfast-mq/holdfast/ingress/internal/subjecttree"
 )
 
-func (c *streamCheck) checkMirror() *Error {
+func (c *streamCheck) normalizeMirror() *Error {
 	cfg, m := c.cfg, c.cfg.Mirror
 	if m == nil {
 		return nil
@@ -40,7 +40,7 @@ func (c *streamCheck) checkMirror() *Error {
 	if m.External != nil {
 		return nil
 	}
-	return c.checkMirrorOrigin()
+	return c.normalizeAgainstOrigin()
 }
 
 func (c *streamCheck) checkMirrorConflicts() *Error {
@@ -63,8 +63,8 @@ func (c *streamCheck) checkMirrorConflicts() *Error {
 	return nil
 }
 
-// checkMirrorOrigin compares a mirror with its origin, and copies allow_direct from it. The origin need not exist yet.
-func (c *streamCheck) checkMirrorOrigin() *Error {
+// normalizeAgainstOrigin compares a mirror with its origin, and copies allow_direct from it. The origin need not exist yet.
+func (c *streamCheck) normalizeAgainstOrigin() *Error {
 	cfg := c.cfg
 	if !ValidName(cfg.Mirror.Name) {
 		return NewError(CodeMirrorInvalidStreamName)
@@ -295,9 +295,9 @@ func SubjectListsOverlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(s string) bool { return overlapsAny(b, s) })
 }
 
-// checkSubjects gives a stream without subjects and origins its name as its subject. Otherwise it rejects subjects that are
-// invalid, are reserved or overlap each other.
-func (c *streamCheck) checkSubjects() *Error {
+// normalizeSubjects gives a stream without subjects and origins its name as its subject. Otherwise it rejects subjects that
+// are invalid, are reserved or overlap each other.
+func (c *streamCheck) normalizeSubjects() *Error {
 	cfg := c.cfg
 	if len(cfg.Subjects) == 0 {
 		if cfg.Mirror == nil && len(cfg.Sources) == 0 {

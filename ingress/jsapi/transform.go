@@ -324,7 +324,7 @@ func parseTransformFn(name string, args []string) (destToken, error) {
 	return destToken{}, errTransformUnknown
 }
 
-func transformArg(s string) (int, error) {
+func parseTransformArg(s string) (int, error) {
 	n, err := strconv.Atoi(strings.TrimSpace(s))
 	if err != nil || n > math.MaxInt32 {
 		return 0, errTransformBadArg
@@ -339,18 +339,18 @@ func parseWildcard(args []string) (destToken, error) {
 	if args[0] == "" {
 		return destToken{}, errTransformFewArgs
 	}
-	n, err := transformArg(args[0])
+	n, err := parseTransformArg(args[0])
 	return destToken{fn: fnWildcard, positions: []int{n}}, err
 }
 
 func parsePartition(args []string) (destToken, error) {
 	t := destToken{fn: fnPartition}
 	var err error
-	if t.number, err = transformArg(args[0]); err != nil {
+	if t.number, err = parseTransformArg(args[0]); err != nil {
 		return destToken{}, err
 	}
 	for _, a := range args[1:] {
-		n, err := transformArg(a)
+		n, err := parseTransformArg(a)
 		if err != nil {
 			return destToken{}, err
 		}
@@ -363,7 +363,7 @@ func parseRandom(args []string) (destToken, error) {
 	if len(args) != 1 {
 		return destToken{}, errTransformFewArgs
 	}
-	n, err := transformArg(args[0])
+	n, err := parseTransformArg(args[0])
 	return destToken{fn: fnRandom, number: n}, err
 }
 
@@ -381,7 +381,7 @@ func parseSplit(args []string) (destToken, error) {
 	if err := checkTwoArgs(args); err != nil {
 		return destToken{}, err
 	}
-	n, err := transformArg(args[0])
+	n, err := parseTransformArg(args[0])
 	delim := strings.TrimLeft(args[1], " \t")
 	if err != nil || strings.ContainsAny(delim, " .") {
 		return destToken{}, errTransformBadArg
@@ -394,10 +394,10 @@ func parseIndexInt(fn transformFn, args []string) (destToken, error) {
 	if err := checkTwoArgs(args); err != nil {
 		return destToken{}, err
 	}
-	index, err := transformArg(args[0])
+	index, err := parseTransformArg(args[0])
 	if err != nil {
 		return destToken{}, err
 	}
-	n, err := transformArg(args[1])
+	n, err := parseTransformArg(args[1])
 	return destToken{fn: fn, positions: []int{index}, number: n}, err
 }

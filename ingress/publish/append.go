@@ -36,10 +36,10 @@ func (a *Appender) Append(s *plan.Stream, subject string, header, payload []byte
 	if a.target.Config.Sealed {
 		return 0, jsapi.NewError(jsapi.CodeStreamSealed)
 	}
-	if o.detectDuplicate(s) || o.checkJob(s) {
+	if o.resolveDuplicate(s) || o.resolveJob(s) {
 		return o.ack.Seq, o.err
 	}
-	if err := o.checkQuotaAndLimits(s); err != nil {
+	if err := o.chargeQuotaAndCheckLimits(s); err != nil {
 		return 0, err
 	}
 	o.planMessage(a.planner, s)

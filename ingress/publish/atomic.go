@@ -179,16 +179,16 @@ func (v *batchPreview) checkAndAdd(o *Op) *jsapi.Error {
 	if len(o.parsed.ExpectedLastMsgID) > 0 {
 		return jsapi.NewError(jsapi.CodeAtomicPublishUnsupportedHeaderBatch, jsapi.HdrExpectedLastMsgID)
 	}
-	if err := o.checkMessage(); err != nil {
+	if err := o.prepareMessage(); err != nil {
 		return err
 	}
 	for _, check := range [...]func(*batchPreview, *Op) *jsapi.Error{
-		(*batchPreview).checkTTLAndID,
-		(*batchPreview).checkCounter,
+		(*batchPreview).checkTTLAndAddID,
+		(*batchPreview).prepareCounter,
 		(*batchPreview).checkExpected,
-		(*batchPreview).checkSchedule,
-		(*batchPreview).checkRollup,
-		(*batchPreview).checkJob,
+		(*batchPreview).prepareSchedule,
+		(*batchPreview).prepareRollup,
+		(*batchPreview).resolveJob,
 		(*batchPreview).addAndCheckLimits,
 	} {
 		if err := check(v, o); err != nil {
@@ -198,8 +198,8 @@ func (v *batchPreview) checkAndAdd(o *Op) *jsapi.Error {
 	return nil
 }
 
-// checkTTLAndID rejects an invalid TTL, a duplicate message ID and a client's Nats-Stream-Source.
-func (v *batchPreview) checkTTLAndID(o *Op) *jsapi.Error {
+// checkTTLAndAddID rejects an invalid TTL, a duplicate message ID and a client's Nats-Stream-Source.
+func (v *batchPreview) checkTTLAndAddID(o *Op) *jsapi.Error {
 	if _, err := jsapi.ParseTTL(o.parsed.TTL); err != nil {
 		if !v.target.Config.AllowMsgTTL {
 			return jsapi.NewError(jsapi.CodeMessageTTLDisabled)
@@ -208,7 +208,7 @@ func (v *batchPreview) checkTTLAndID(o *Op) *jsapi.Error {
 	}
 	if len(o.parsed.MsgID) > 0 {
 		id := o.dedupKey()
-		if _, repeated := v.ids[id]; repeated || o.detectDuplicate(v.stream) {
+		if _, repeated := v.ids[id]; repeated || o.resolveDuplicate(v.stream) {
 			return jsapi.NewError(jsapi.CodeAtomicPublishContainsDuplicateMessage)
 		}
 		v.ids[id] = struct{}{}
@@ -219,7 +219,7 @@ func (v *batchPreview) checkTTLAndID(o *Op) *jsapi.Error {
 	return nil
 }
 
-func (v *batchPreview) checkCounter(o *Op) *jsapi.Error {
+func (v *batchPreview) prepareCounter(o *Op) *jsapi.Error {
 	if !v.target.Config.AllowMsgCounter {
 		return nil
 	}
@@ -245,8 +245,8 @@ func (v *batchPreview) checkExpected(o *Op) *jsapi.Error {
 	return o.checkExpected(v.stream)
 }
 
-func (v *batchPreview) checkSchedule(o *Op) *jsapi.Error {
-	if err := o.checkSchedule(v.stream); err != nil {
+func (v *batchPreview) prepareSchedule(o *Op) *jsapi.Error {
+	if err := o.prepareSchedule(v.stream); err != nil {
 		return err
 	}
 	if last := v.subjects[string(o.parsed.Scheduler)].last; last != nil && len(last.parsed.Schedule) == 0 {
@@ -256,9 +256,9 @@ func (v *batchPreview) checkSchedule(o *Op) *jsapi.Error {
 	return nil
 }
 
-// checkRollup rejects a rollup that would remove an earlier message of the batch.
-func (v *batchPreview) checkRollup(o *Op) *jsapi.Error {
-	if err := o.checkAfterDedup(v.stream); err != nil {
+// prepareRollup rejects a rollup that would remove an earlier message of the batch.
+func (v *batchPreview) prepareRollup(o *Op) *jsapi.Error {
+	if err := o.prepareAfterDedup(v.stream); err != nil {
 		return err
 	}
 	kind, _ := o.parsed.RollupKind()
@@ -270,8 +270,8 @@ func (v *batchPreview) checkRollup(o *Op) *jsapi.Error {
 	return nil
 }
 
-// checkJob rejects a duplicate job like a duplicate Nats-Msg-Id: a batch is stored whole, and a retried one only once.
-func (v *batchPreview) checkJob(o *Op) *jsapi.Error {
+// resolveJob rejects a duplicate job like a duplicate Nats-Msg-Id: a batch is stored whole, and a retried one only once.
+func (v *batchPreview) resolveJob(o *Op) *jsapi.Error {
 	t, position := v.target, v.messages+1
 	if t.jobs == nil {
 		return nil
@@ -280,7 +280,7 @@ func (v *batchPreview) checkJob(o *Op) *jsapi.Error {
 		return jsapi.WithText(code, fmt.Sprintf("message %d of the atomic batch: %s", position, problem))
 	}
 	const duplicate = jsapi.CodeAtomicPublishContainsDuplicateMessage
-	o.identifyJob(v.stream)
+	o.resolveJobIdentity(v.stream)
 	if o.err != nil {
 		return reject(o.err.ErrCode, o.err.Description)
 	}

@@ -15,9 +15,9 @@ const MaxRecord = 32 << 20
 // hdrTraceDest is the header that asks the server to trace a message.
 const hdrTraceDest = "Nats-Trace-Dest"
 
-// checkMessage runs the checks that need only the message and the configuration. It also applies the subject transform,
+// prepareMessage runs the checks that need only the message and the configuration. It also applies the subject transform,
 // removes the headers that are never stored, and resolves the ack level.
-func (o *Op) checkMessage() *jsapi.Error {
+func (o *Op) prepareMessage() *jsapi.Error {
 	if o.target.Import.Open() {
 		return jsapi.ErrImporting()
 	}
@@ -26,11 +26,11 @@ func (o *Op) checkMessage() *jsapi.Error {
 			return e
 		}
 	}
-	return o.checkSubjectAndHeaders()
+	return o.prepareSubjectAndHeaders()
 }
 
-// checkSubjectAndHeaders is checkMessage without the import check and the subject transform.
-func (o *Op) checkSubjectAndHeaders() *jsapi.Error {
+// prepareSubjectAndHeaders is prepareMessage without the import check and the subject transform.
+func (o *Op) prepareSubjectAndHeaders() *jsapi.Error {
 	cfg := o.target.Config
 	if plan.StoredSize(o.subject, o.header, o.payload) > MaxRecord || len(o.subject) > record.MaxSubject {
 		return jsapi.ErrStoreFailed(jsapi.TextMsgTooLarge)
@@ -45,7 +45,7 @@ func (o *Op) checkSubjectAndHeaders() *jsapi.Error {
 		return jsapi.NewError(jsapi.CodeBatchPublishDisabled)
 	}
 	if len(o.header) > 0 {
-		if e := o.checkJobHeaderBlock(); e != nil {
+		if e := o.prepareJobHeaderBlock(); e != nil {
 			return e
 		}
 		o.stripHeaders()
@@ -99,7 +99,7 @@ func (o *Op) checkFeatureHeaders() *jsapi.Error {
 	if v := o.parsed.ExpectedStream; len(v) > 0 && string(v) != o.target.Config.Name {
 		return jsapi.NewError(jsapi.CodeStreamNotMatch)
 	}
-	// A malformed TTL is reported later, by checkAfterDedup, as in JetStream.
+	// A malformed TTL is reported later, by prepareAfterDedup, as in JetStream.
 	if ttl, err := jsapi.ParseTTL(o.parsed.TTL); err == nil && ttl != 0 && !o.target.Config.AllowMsgTTL {
 		return jsapi.NewError(jsapi.CodeMessageTTLDisabled)
 	}
@@ -116,15 +116,15 @@ const noEnvelope = 0
 // state of s is not final until that envelope is applied, so its reply must wait for it.
 func envelopeOfLastChange(s *plan.Stream) uint64 { return s.Rests() }
 
-// checkAgainstState runs the checks that need the planned state, and charges the quotas if they pass. If stop is true, the
+// resolveAgainstState runs the checks that need the planned state, and charges the quotas if they pass. If stop is true, the
 // message must not be stored: o.err rejects it, or o.ack marks it as a duplicate. dependsOn is then the number of the
 // envelope that the reply must wait for.
-func (o *Op) checkAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
+func (o *Op) resolveAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
 	if len(o.header) > 0 {
 		if o.err = o.checkExpected(s); o.err != nil {
 			return envelopeOfLastChange(s), true
 		}
-		if o.err = o.checkSchedule(s); o.err != nil {
+		if o.err = o.prepareSchedule(s); o.err != nil {
 			return envelopeOfLastChange(s), true
 		}
 		if o.parsed.StreamSource != nil {
@@ -132,12 +132,12 @@ func (o *Op) checkAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
 			return noEnvelope, true
 		}
 	}
-	if o.detectDuplicate(s) {
-		o.checkMember() // a duplicate is not stored, but its original must join the job batches that it names
+	if o.resolveDuplicate(s) {
+		o.resolveWithBatches() // a duplicate is not stored, but its original must join the job batches that it names
 		return envelopeOfLastChange(s), true
 	}
 	if len(o.header) > 0 {
-		if o.err = o.checkAfterDedup(s); o.err != nil {
+		if o.err = o.prepareAfterDedup(s); o.err != nil {
 			return envelopeOfLastChange(s), true
 		}
 	}
@@ -146,14 +146,14 @@ func (o *Op) checkAgainstState(s *plan.Stream) (dependsOn uint64, stop bool) {
 			return envelopeOfLastChange(s), true
 		}
 	}
-	if o.target.jobs != nil && o.checkJob(s) {
+	if o.target.jobs != nil && o.resolveJob(s) {
 		return envelopeOfLastChange(s), true
 	}
 	if !o.wasPlanned && o.target.lowOnDisk() { // a message that was planned before may have been acknowledged
 		o.err = jsapi.ErrLowDiskSpace()
 		return noEnvelope, true
 	}
-	if o.err = o.checkQuotaAndLimits(s); o.err != nil {
+	if o.err = o.chargeQuotaAndCheckLimits(s); o.err != nil {
 		return envelopeOfLastChange(s), true
 	}
 	return noEnvelope, false
@@ -197,9 +197,9 @@ func lastSeqMatching(s *plan.Stream, filter string) uint64 {
 	return last
 }
 
-// checkAfterDedup runs the header checks that JetStream skips for a duplicate: the expected last message ID, the rollup
+// prepareAfterDedup runs the header checks that JetStream skips for a duplicate: the expected last message ID, the rollup
 // and the TTL. It also raises a TTL that is too short; see raiseTTL.
-func (o *Op) checkAfterDedup(s *plan.Stream) *jsapi.Error {
+func (o *Op) prepareAfterDedup(s *plan.Stream) *jsapi.Error {
 	if want := o.parsed.ExpectedLastMsgID; len(want) > 0 {
 		if got := o.target.lastMsgID(s); got != string(want) && got != DedupKey(want) {
 			return jsapi.ErrWrongLastMsgID(got)

@@ -223,7 +223,7 @@ func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 	due := m.expiryDue // from an earlier Plan; the first stored job writes that row again
 	for i, o := range c.eachJob() {
 		o.shed, o.err = m.shed, commonErr
-		stop := o.checkCoalesced(s, &blocked)
+		stop := o.resolveCoalesced(s, &blocked)
 		if !stop {
 			o.expiryDue = due
 			o.planMessage(p, s)
@@ -242,16 +242,16 @@ func (c *Coalesced) storeJobs(p *plan.Planner, s *plan.Stream) {
 	}
 }
 
-// checkCoalesced runs the checks of one job of a coalesced message. If stop is true, the job must not be stored: it is
+// resolveCoalesced runs the checks of one job of a coalesced message. If stop is true, the job must not be stored: it is
 // rejected (o.err) or a duplicate (o.ack).
-func (o *Op) checkCoalesced(s *plan.Stream, blocked *blockedKeys) (stop bool) {
+func (o *Op) resolveCoalesced(s *plan.Stream, blocked *blockedKeys) (stop bool) {
 	if o.shed {
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	} else if o.err == nil && len(o.header) > 0 {
 		o.err = checkCoalescibleHeaders(o.parsed)
 	}
 	if o.err == nil {
-		o.err = o.checkMessage()
+		o.err = o.prepareMessage()
 	}
 	if o.err == nil && *blocked != nil {
 		o.err = (*blocked)[o.jobKey()]
@@ -259,7 +259,7 @@ func (o *Op) checkCoalesced(s *plan.Stream, blocked *blockedKeys) (stop bool) {
 	if o.err != nil {
 		return true
 	}
-	_, stop = o.checkAgainstState(s)
+	_, stop = o.resolveAgainstState(s)
 	return stop
 }
 

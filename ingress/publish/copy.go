@@ -21,10 +21,10 @@ func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 	if len(m.Header) > 0 {
 		o.adaptRemovals()
 	}
-	if err := o.checkCopy(); err != nil {
+	if err := o.prepareCopy(); err != nil {
 		return err
 	}
-	if o.mirrored == nil && o.detectDuplicate(s) {
+	if o.mirrored == nil && o.resolveDuplicate(s) {
 		return nil
 	}
 	if t.Config.AllowMsgCounter {
@@ -34,7 +34,7 @@ func (a *Appender) Copy(s *plan.Stream, m *record.Message) *jsapi.Error {
 			return err
 		}
 	}
-	if err := o.checkQuotaAndLimits(s); err != nil {
+	if err := o.chargeQuotaAndCheckLimits(s); err != nil {
 		return err
 	}
 	o.planMessage(a.planner, s)
@@ -64,8 +64,8 @@ func (o *Op) endCopiedSchedule(s *plan.Stream) {
 	}
 }
 
-// checkCopy applies the stream's subject transform to a copied message, and runs the few checks that apply to a copy.
-func (o *Op) checkCopy() *jsapi.Error {
+// prepareCopy applies the stream's subject transform to a copied message, and runs the few checks that apply to a copy.
+func (o *Op) prepareCopy() *jsapi.Error {
 	t := o.target
 	if t.transform != nil {
 		if err := o.transformSubject(); err != nil {

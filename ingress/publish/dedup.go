@@ -10,9 +10,9 @@ import (
 	"github.com/holdfast-mq/holdfast/replication/command"
 )
 
-// detectDuplicate reports whether the message's ID was used within the duplicate window. If so, it sets o.ack to the PubAck
+// resolveDuplicate reports whether the message's ID was used within the duplicate window. If so, it sets o.ack to the PubAck
 // of a duplicate.
-func (o *Op) detectDuplicate(s *plan.Stream) bool {
+func (o *Op) resolveDuplicate(s *plan.Stream) bool {
 	window := int64(o.target.Config.Duplicates)
 	if len(o.parsed.MsgID) == 0 || window <= 0 {
 		return false

@@ -11,8 +11,8 @@
 //
 //  1. On the leader, ingress/internal/engine/publish.go receives the message (onPublish) and queues it for the engine.
 //     handlePublish wraps it in an Op (New) and passes that to plan.Planner.Submit.
-//  2. The planner calls Op.Plan (op.go), which runs JetStream's checks in JetStream's order (check.go). checkMessage
-//     needs only the message and the configuration, and resolves the ack level. checkAgainstState uses the planned state:
+//  2. The planner calls Op.Plan (op.go), which runs JetStream's checks in JetStream's order (check.go). prepareMessage
+//     needs only the message and the configuration, and resolves the ack level. resolveAgainstState uses the planned state:
 //     expected sequences, duplicates, job rules, quotas and limits. The first failure becomes the reply.
 //  3. planMessage (store.go) plans a message that has passed. Through storeAndEvict and addToStoreBatch it calls
 //     plan.Stream.Store, which assigns the sequence and calls command.Builder.Store. That appends the message to the

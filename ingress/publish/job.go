@@ -120,12 +120,12 @@ func (t *Target) CheckJob(s *plan.Stream, subject string, header, payload []byte
 	return duplicateOf, nil
 }
 
-// checkJob runs the checks of a job or a schedule. If stop is true, the message must not be stored: o.err rejects it, or
+// resolveJob runs the checks of a job or a schedule. If stop is true, the message must not be stored: o.err rejects it, or
 // o.ack marks it as a duplicate.
-func (o *Op) checkJob(s *plan.Stream) (stop bool) {
-	o.identifyJob(s)
+func (o *Op) resolveJob(s *plan.Stream) (stop bool) {
+	o.resolveJobIdentity(s)
 	if o.err == nil {
-		o.checkMember()
+		o.resolveWithBatches()
 	}
 	if !o.ack.Duplicate && o.err == nil {
 		o.err = o.target.checkBatches(o.subject, o.header)
@@ -133,25 +133,25 @@ func (o *Op) checkJob(s *plan.Stream) (stop bool) {
 	return o.ack.Duplicate || o.err != nil
 }
 
-// identifyJob is checkJob without the job batches. It sets o.err if the job is invalid, o.ack if it duplicates a job or a
-// schedule, and o.replacedSeq if it replaces a job.
+// resolveJobIdentity is resolveJob without the job batches. It sets o.err if the job is invalid, o.ack if it duplicates a
+// job or a schedule, and o.replacedSeq if it replaces a job.
 //
 // Until the last line, o.ack.Seq is the original that the message duplicates so far, or 0. It starts as the holder of the
 // unique name, which Holdfast-Replace clears. The holder of the job's ID, or an equal schedule, then takes precedence.
-func (o *Op) identifyJob(s *plan.Stream) {
+func (o *Op) resolveJobIdentity(s *plan.Stream) {
 	o.ack.Seq, o.err = o.target.CheckJob(s, o.subject, o.header, o.payload)
 	if m, ok := o.target.batchMembers().(childAdapter); ok && o.err == nil && len(o.header) > 0 {
 		o.header, o.err = m.AdaptChild(o.subject, o.header)
 	}
 	o.replacedSeq = 0
 	if o.err == nil {
-		o.checkReplace()
+		o.resolveReplacement()
 	}
 	if id := o.target.idOf(o.subject, o.header); o.err == nil && id != (jobs.Name{}) {
 		o.ack.Seq = cmp.Or(o.holderOfID(id), o.ack.Seq)
 	}
 	if o.err == nil && len(o.parsed.Schedule) > 0 {
-		o.ack.Seq = o.unchangedSchedule(s)
+		o.ack.Seq = o.seqOfEqualSchedule(s)
 	}
 	o.ack.Duplicate = o.ack.Seq != 0
 }

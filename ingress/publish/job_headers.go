@@ -21,10 +21,10 @@ func natsHeaders() []string {
 	}
 }
 
-// checkJobHeaderBlock rejects a client's publish to a job queue if workers would misread its header block, and removes the
+// prepareJobHeaderBlock rejects a client's publish to a job queue if workers would misread its header block, and removes the
 // headers that the client has copied from a delivery. Firings and redrives are not checked, because every delivery's
 // header block is made readable.
-func (o *Op) checkJobHeaderBlock() *jsapi.Error {
+func (o *Op) prepareJobHeaderBlock() *jsapi.Error {
 	if o.target.jobs == nil {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (o *Op) checkJobHeaderBlock() *jsapi.Error {
 		return err
 	}
 	o.header = o.target.jobs.rules.WithoutCopiedNames(o.subject, o.header)
-	return o.checkNoTenant()
+	return o.checkAndRemoveNoTenant()
 }
 
 // checkSpelling rejects a client's publish to a job queue if JetStream's exact matching would ignore one of its Nats-

@@ -6,9 +6,9 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// checkQuotaAndLimits charges the message to the quotas, and then checks the stream's own limits. A message that is planned
-// again skips the quotas: it has passed them before, and may have been acknowledged.
-func (o *Op) checkQuotaAndLimits(s *plan.Stream) *jsapi.Error {
+// chargeQuotaAndCheckLimits charges the message to the quotas, and then checks the stream's own limits. A message that is
+// planned again skips the quotas: it has passed them before, and may have been acknowledged.
+func (o *Op) chargeQuotaAndCheckLimits(s *plan.Stream) *jsapi.Error {
 	if o.lacksInterest(s) {
 		return nil
 	}
@@ -26,7 +26,7 @@ func (o *Op) checkQuotaAndLimits(s *plan.Stream) *jsapi.Error {
 	return err
 }
 
-// updateQuota sets the stream's usage to its planned size, which replaces the charge of checkQuotaAndLimits.
+// updateQuota sets the stream's usage to its planned size, which replaces the charge of chargeQuotaAndCheckLimits.
 func (o *Op) updateQuota(s *plan.Stream) {
 	if o.target.Quota.On() {
 		o.target.Quota.Set(s.State().Bytes)

@@ -56,14 +56,14 @@ func (o *Op) holderOfID(id jobs.Name) uint64 {
 // asJob returns the message with the subject that it would be stored on.
 func (o *Op) asJob() record.Message {
 	if o.target.transform != nil {
-		_ = o.transformSubject() // checkMessage reports the error
+		_ = o.transformSubject() // prepareMessage reports the error
 	}
 	return record.Message{Subject: o.subject, Header: o.header, Payload: o.payload}
 }
 
-// checkMember passes the publish to its job batches, and overwrites o.ack and o.err with their result. They may turn a new
-// job into a duplicate, and reject either.
-func (o *Op) checkMember() {
+// resolveWithBatches passes the publish to its job batches, and overwrites o.ack and o.err with their result. They may turn
+// a new job into a duplicate, and reject either.
+func (o *Op) resolveWithBatches() {
 	if m := o.target.batchMembers(); m != nil && len(o.header) > 0 {
 		o.ack.Seq, o.err = m.Check(o.asJob(), o.ack.Seq)
 		o.ack.Duplicate = o.ack.Seq != 0

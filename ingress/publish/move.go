@@ -22,7 +22,7 @@ func (a *Appender) MoveOnLowDisk(s *plan.Stream, subject string, header, payload
 		parsed:  &noHeaders, // the headers of a moved message have no effect
 		replied: true, moved: true, expiryDue: a.expiryDue,
 	}
-	if err := o.checkQuotaAndLimits(s); err != nil {
+	if err := o.chargeQuotaAndCheckLimits(s); err != nil {
 		return err
 	}
 	o.planMessage(a.planner, s)

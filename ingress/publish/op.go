@@ -88,12 +88,12 @@ func (o *Op) Plan(p *plan.Planner) uint64 {
 	if o.shed {
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	} else {
-		o.err = o.checkMessage()
+		o.err = o.prepareMessage()
 	}
 	if o.err != nil {
 		return o.reportRejectedMember(s, noEnvelope)
 	}
-	dependsOn, stop := o.checkAgainstState(s)
+	dependsOn, stop := o.resolveAgainstState(s)
 	if o.err != nil {
 		return o.reportRejectedMember(s, dependsOn)
 	}

@@ -28,9 +28,9 @@ func (t *Target) UseReplacer(r Replacer) {
 	t.jobs.earlier, _ = r.(earlierJobs)
 }
 
-// checkReplace handles Holdfast-Replace on a valid job. On entry, o.ack.Seq is the job that holds its unique name, or 0.
-// With the header, the new job is no duplicate, and it replaces the holder unless that is running.
-func (o *Op) checkReplace() {
+// resolveReplacement handles Holdfast-Replace on a valid job. On entry, o.ack.Seq is the job that holds its unique name, or
+// 0. With the header, the new job is no duplicate, and it replaces the holder unless that is running.
+func (o *Op) resolveReplacement() {
 	holder, t := o.ack.Seq, o.target
 	if t.jobs == nil {
 		return

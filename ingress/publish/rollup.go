@@ -34,7 +34,7 @@ func (o *Op) reserveRollup(s *plan.Stream, seq uint64) bool {
 	}
 	o.rollup = o.target.Rollup(o.subject, seq, o.sendReply)
 	if o.rollup == nil {
-		o.updateQuota(s) // releases the charge of checkQuotaAndLimits
+		o.updateQuota(s) // releases the charge of chargeQuotaAndCheckLimits
 		o.err = jsapi.NewError(jsapi.CodeStreamTooManyRequests)
 	}
 	return o.rollup != nil

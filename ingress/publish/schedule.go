@@ -10,14 +10,14 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// checkSchedule validates the headers that create or cancel a schedule, in JetStream's order. It adds the headers that a
+// prepareSchedule validates the headers that create or cancel a schedule, in JetStream's order. It adds the headers that a
 // new schedule is stored with.
-func (o *Op) checkSchedule(s *plan.Stream) *jsapi.Error {
+func (o *Op) prepareSchedule(s *plan.Stream) *jsapi.Error {
 	if err := o.checkNotNamed(); err != nil {
 		return err
 	}
 	if len(o.parsed.Schedule) > 0 || o.parsed.ScheduleTimeZone != nil {
-		if err := o.checkNewSchedule(s); err != nil {
+		if err := o.prepareNewSchedule(s); err != nil {
 			return err
 		}
 	}
@@ -27,7 +27,7 @@ func (o *Op) checkSchedule(s *plan.Stream) *jsapi.Error {
 	return nil
 }
 
-func (o *Op) checkNewSchedule(s *plan.Stream) *jsapi.Error {
+func (o *Op) prepareNewSchedule(s *plan.Stream) *jsapi.Error {
 	_, zoneErr := schedule.Zone(o.parsed.ScheduleTimeZone)
 	if zoneErr == nil && len(o.parsed.Schedule) == 0 { // a valid time zone alone has no effect
 		return nil
@@ -41,7 +41,7 @@ func (o *Op) checkNewSchedule(s *plan.Stream) *jsapi.Error {
 	}
 	dialect := dialectOf(o.target.Config)
 	if dialect == schedule.Jobs {
-		if err := o.checkRecurringJob(s, pattern); err != nil {
+		if err := o.prepareRecurringJob(s, pattern); err != nil {
 			return err
 		}
 	}

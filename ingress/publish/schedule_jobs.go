@@ -28,9 +28,9 @@ func dialectOf(cfg *jsapi.StreamConfig) schedule.Dialect {
 	return schedule.JetStream
 }
 
-// checkRecurringJob applies the rules that only a job queue has for a new schedule. They keep it from reaching other
+// prepareRecurringJob applies the rules that only a job queue has for a new schedule. They keep it from reaching other
 // tenants, and its rollup from removing jobs.
-func (o *Op) checkRecurringJob(s *plan.Stream, pattern schedule.Pattern) *jsapi.Error {
+func (o *Op) prepareRecurringJob(s *plan.Stream, pattern schedule.Pattern) *jsapi.Error {
 	if err := o.checkSameTenant(jsapi.HdrScheduleTarget, o.parsed.ScheduleTarget); err != nil {
 		return err
 	}
@@ -121,10 +121,10 @@ func firstFiring(t *timeline.Timeline, pattern schedule.Pattern, m *record.Messa
 	return timetableOf(t, pattern, m.Time).First()
 }
 
-// unchangedSchedule returns the sequence of the planned schedule that the message declares again, or 0. Leaving that
+// seqOfEqualSchedule returns the sequence of the planned schedule that the message declares again, or 0. Leaving that
 // schedule in place keeps its timer, even if a firing is overdue. A message that renews a TTL or cancels another schedule
 // has an effect, and must be stored.
-func (o *Op) unchangedSchedule(s *plan.Stream) uint64 {
+func (o *Op) seqOfEqualSchedule(s *plan.Stream) uint64 {
 	if ttl, _ := jsapi.ParseTTL(o.parsed.TTL); ttl > 0 || len(o.parsed.Scheduler) > 0 {
 		return 0
 	}

@@ -58,7 +58,7 @@ func (a *Appender) newSchedule(subject string, header, payload []byte) *Op {
 
 // putSchedule stores a named schedule in place of old, which may be nil, unless they are the same.
 func (a *Appender) putSchedule(s *plan.Stream, o *Op, old *record.Message) *jsapi.Error {
-	if err := o.checkSubjectAndHeaders(); err != nil {
+	if err := o.prepareSubjectAndHeaders(); err != nil {
 		return err
 	}
 	if old != nil {
@@ -67,7 +67,7 @@ func (a *Appender) putSchedule(s *plan.Stream, o *Op, old *record.Message) *jsap
 			o.header = jsapi.HeaderSet(o.header, schedule.HdrPaused, "true")
 		}
 	}
-	if o.unchangedSchedule(s) != 0 {
+	if o.seqOfEqualSchedule(s) != 0 {
 		return nil
 	}
 	if err := o.checkNamedSchedule(s); err != nil {
@@ -76,7 +76,7 @@ func (a *Appender) putSchedule(s *plan.Stream, o *Op, old *record.Message) *jsap
 	if a.target.lowOnDisk() {
 		return jsapi.ErrLowDiskSpace()
 	}
-	if err := o.checkQuotaAndLimits(s); err != nil {
+	if err := o.chargeQuotaAndCheckLimits(s); err != nil {
 		return err
 	}
 	a.replaceSchedule(s, o, old)

@@ -12,9 +12,9 @@ import (
 // because release 0.4.0 would then reject it.
 const hdrNoTenant = "X-Holdfast-No-Tenant"
 
-// checkNoTenant rejects a job with hdrNoTenant if the queue would mistake a token of its task name for a tenant. Otherwise
-// it removes that header.
-func (o *Op) checkNoTenant() *jsapi.Error {
+// checkAndRemoveNoTenant rejects a job with hdrNoTenant if the queue would mistake a token of its task name for a tenant.
+// Otherwise it removes that header.
+func (o *Op) checkAndRemoveNoTenant() *jsapi.Error {
 	if _, ok := jsapi.HeaderGet(o.header, hdrNoTenant); !ok {
 		return nil
 	}

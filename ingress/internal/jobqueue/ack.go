@@ -215,10 +215,10 @@ type ackOp struct {
 	steps          *steps.Reply   // nil without a checkpoint or a signal
 	journal        *journal.Reply // nil unless it is the reply of a workflow
 
-	inbox   string      // the subject for the answer, or "" if the worker awaits none
-	entry   *replyEntry // gets the answer instead if the reply is part of a coalesced message
-	size    int         // its share of Group.ackBytes
-	planned bool        // Plan has run at least once; it runs again after a plan rebuild
+	inbox      string      // the subject for the answer, or "" if the worker awaits none
+	entry      *replyEntry // gets the answer instead if the reply is part of a coalesced message
+	size       int         // its share of Group.ackBytes
+	wasPlanned bool        // Plan has run at least once; it runs again after a plan rebuild
 
 	// The results of Plan.
 	result      jobs.Result
@@ -255,8 +255,8 @@ func (o *ackOp) hasTimedOut(now int64) bool {
 // scheduler's result calls for that.
 func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	j := o.consumer
-	if !o.planned {
-		o.planned = true
+	if !o.wasPlanned {
+		o.wasPlanned = true
 		j.queue.unplannedAcks--
 	}
 	o.resetResult()
@@ -282,21 +282,21 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 		j.queue.endJob(o.seq, o.endCause())
 	case jobs.Died:
 		if (o.ack.Kind == jsapi.AckNak || o.timedOut) && o.report.Error != "" {
-			j.scheduler.Explain(o.seq, o.report.Error)
+			j.scheduler.SetDeathDetail(o.seq, o.report.Error)
 		}
-		j.markDead(o.seq)
-		j.queue.processDeath(o.seq, o.handlerSucceeded())
+		j.noteDeath(o.seq)
+		j.queue.processDeath(o.seq, o.diesAfterHandlerReturned())
 	case jobs.Unknown:
-		o.checkUnknownJob()
+		o.resolveUnknownJob()
 	default:
 	}
-	j.recordAndDispatch()
+	j.recordAndRequestDispatch()
 	return j.queue.stream.DependsOn()
 }
 
-// checkUnknownJob handles an ack for a job that this consumer does not have. It is confirmed only if the job has left the
+// resolveUnknownJob handles an ack for a job that this consumer does not have. It is confirmed only if the job has left the
 // queue, as when the worker repeats an ack.
-func (o *ackOp) checkUnknownJob() {
+func (o *ackOp) resolveUnknownJob() {
 	j, s := o.consumer, o.consumer.queue.planned
 	m := j.queue.plannedMessage(o.seq)
 	if m != nil && j.hasServices() && j.queue.consumerOf(m.Subject) != j { // a service has taken it since its lease expired
@@ -383,7 +383,7 @@ func (o *ackOp) Done(*plan.Planner) {
 	}
 	switch {
 	case o.unconfirmed:
-		o.answerUnknown()
+		o.askToRepeat()
 	case o.result.Outcome == jobs.LeaseLost:
 		o.answerLeaseLost()
 	case o.voidedByTimeout():
@@ -398,7 +398,7 @@ func (o *ackOp) Done(*plan.Planner) {
 		o.sendAdvisories()
 	}
 	if o.result.Outcome == jobs.Died {
-		q.notifyDead()
+		q.startMovingDead()
 	}
 }
 

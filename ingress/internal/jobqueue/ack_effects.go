@@ -49,17 +49,18 @@ func (o *ackOp) endCause() endCause {
 		return endCause{state: jsapi.JobCancelled, attempt: o.attempt, reason: jsapi.JobReasonReplaced, retried: true}
 	case o.ack.Kind == jsapi.AckTerm || o.diesUnread:
 		return endCause{
-			state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm, succeeded: o.handlerSucceeded(),
+			state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm,
+			handlerReturned: o.diesAfterHandlerReturned(),
 		}
 	}
 	return endCause{
 		state: jsapi.JobDone, attempt: o.attempt, result: o.report.Result, truncated: o.report.Truncated,
-		ran: o.result.Elapsed,
+		runTime: o.result.Elapsed,
 	}
 }
 
-// handlerSucceeded reports whether the job dies although its handler has returned a result.
-func (o *ackOp) handlerSucceeded() bool { return o.report.Succeeded || o.diesUnread }
+// diesAfterHandlerReturned reports whether the job dies although its handler has returned a result.
+func (o *ackOp) diesAfterHandlerReturned() bool { return o.report.Succeeded || o.diesUnread }
 
 // finishRecord changes a dead job to done in its history record and its batches, when a late ack removes its dead letter.
 func (o *ackOp) finishRecord(letter *record.Message) {
@@ -115,15 +116,15 @@ func (o *ackOp) sendAdvisories() {
 	case jsapi.AckTerm:
 		advise(deliver.ActTerminated)
 	case jsapi.AckAck, jsapi.AckNext:
-		if o.consumer.shouldSampleAck() {
+		if o.consumer.countAckForSampling() {
 			advise(deliver.ActSampled)
 		}
 	default:
 	}
 }
 
-// shouldSampleAck counts an ack, and returns true for sample_freq of every hundred.
-func (j *jobConsumer) shouldSampleAck() bool {
+// countAckForSampling counts an ack, and returns true for sample_freq of every hundred.
+func (j *jobConsumer) countAckForSampling() bool {
 	j.sampleCredit += j.delivery.Config().SampleFreq
 	picked := j.sampleCredit >= 100
 	j.sampleCredit %= 100

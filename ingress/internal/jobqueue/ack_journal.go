@@ -66,7 +66,7 @@ func (o *ackOp) planJournal(now int64) jobs.Result {
 		o.rejection = a.checkAppend(o.journal.Append)
 	}
 	if o.rejection == "" && !a.gone {
-		o.rejection = a.checkQuota(a.stateGrowth())
+		o.rejection = a.admitToQuota(a.stateGrowth())
 	}
 	if o.rejection != "" {
 		return jobs.Result{Outcome: unchanged}

@@ -43,7 +43,7 @@ func (o *ackOp) planSteps(now int64) jobs.Result {
 	}
 	o.rejection = o.steps.CheckDelivery(q.journals.WithArguments(m), q.sender.MaxPayload())
 	if o.rejection == "" && o.journal == nil {
-		o.rejection = o.checkQuota(0)
+		o.rejection = o.admitToQuota(0)
 		// The libraries of release 0.4.0 would kill the job for this answer. Without one, they repeat the reply.
 		o.unconfirmed = o.rejection != "" && o.entry != nil
 	}

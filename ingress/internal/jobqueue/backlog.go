@@ -39,7 +39,7 @@ func (j *jobConsumer) indexStep() {
 		default:
 			j.backlogStep()
 		}
-		j.recordAndDispatch()
+		j.recordAndRequestDispatch()
 	}
 	j.continueIndexing()
 }
@@ -50,10 +50,10 @@ func (j *jobConsumer) backlogStep() {
 	last := j.queue.planned.State().LastSeq
 	limit := IndexStep
 	now := j.queue.now()
-	if j.scanned != 0 && last > j.scanned {
-		limit += int(min(last-j.scanned, maxIndexStep-IndexStep))
+	if j.lastSeqAtIndexStep != 0 && last > j.lastSeqAtIndexStep {
+		limit += int(min(last-j.lastSeqAtIndexStep, maxIndexStep-IndexStep))
 	}
-	j.scanned = last
+	j.lastSeqAtIndexStep = last
 	rebuilding := j.scheduler.Rebuild().Active()
 	next := j.scanStream(from, last, j.delivery.Config().Filters, limit, func(m *record.Message) {
 		if job, ok := j.queue.rules.Read(m); ok {
@@ -64,7 +64,7 @@ func (j *jobConsumer) backlogStep() {
 			j.queue.scheduleRows().Put(m.Seq, jobs.Firings{})
 		}
 	})
-	j.scheduler.Indexed(next, last)
+	j.scheduler.EndIndexStep(next, last)
 	j.noteAdoptedDead()
 	if j.Indexing() {
 		return
@@ -110,9 +110,9 @@ func (j *jobConsumer) indexJob(m *record.Message, job *jobs.Job, now int64) {
 			}
 			return
 		}
-		if holder := j.queue.holderOf(subject, job); holder != j {
+		if holder := j.queue.consumerWithJob(subject, job); holder != j {
 			holder.transferJob(subject, job)
-			holder.recordAndDispatch()
+			holder.recordAndRequestDispatch()
 			return
 		}
 	}
@@ -142,10 +142,10 @@ func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Messa
 
 // continueIndexing submits the next indexStep in a later turn, if there is one.
 func (j *jobConsumer) continueIndexing() {
-	if j.indexing || !j.Indexing() && !j.handover.inProgress() {
+	if j.indexOpPending || !j.Indexing() && !j.handover.inProgress() {
 		return
 	}
-	j.indexing = true
+	j.indexOpPending = true
 	submit := func() { j.queue.submitBackgroundOp(&indexOp{consumer: j}) }
 	if wait := j.scheduler.Rebuild().NotBefore() - j.queue.now(); wait > 0 {
 		j.queue.group.Later(min(time.Duration(wait), repairPoll), submit)
@@ -162,7 +162,7 @@ type indexOp struct {
 
 // Plan implements plan.Op.
 func (o *indexOp) Plan(*plan.Planner) uint64 {
-	o.consumer.indexing = false
+	o.consumer.indexOpPending = false
 	if o.consumer.canChange() {
 		o.consumer.indexStep()
 	}

@@ -142,7 +142,7 @@ func (c *batchCoordinator) restoreIndexed(job *jobs.Job, j *jobConsumer) {
 		j.scheduler.Move(job, jobs.Waiting, c.now())
 	case batches.Failed:
 		c.killIndexed(job, j, detail)
-		c.queue.group.Post(c.queue.notifyDead)
+		c.queue.group.Post(c.queue.startMovingDead)
 	case batches.Free:
 	}
 }
@@ -150,7 +150,7 @@ func (c *batchCoordinator) restoreIndexed(job *jobs.Job, j *jobConsumer) {
 // killIndexed marks a job of the consumer j as dead because of a dependency.
 func (c *batchCoordinator) killIndexed(job *jobs.Job, j *jobConsumer, detail string) {
 	if j.scheduler.Abandon(job, jobs.ReasonDependency, detail, c.now()) {
-		j.markDead(job.Seq)
+		j.noteDeath(job.Seq)
 	}
 }
 
@@ -291,7 +291,7 @@ func (o *batchStepOp) handleJob(seq uint64, v batches.Verdict) (more bool) {
 		o.bytes += q.suspensions.saveMapOutcome(seq, awaitedMap)
 		q.journals.Wake(seq, c.now())
 	}
-	switch j := q.holderOf(m.Subject, &job); {
+	switch j := q.consumerWithJob(m.Subject, &job); {
 	case v == batches.Cancel || v == batches.CancelDescendant || c.set.Cancelled(c.linksOf(m)):
 		q.cancelJob(m.Subject, seq, v == batches.CancelDescendant)
 	case v == batches.Kill:
@@ -302,7 +302,7 @@ func (o *batchStepOp) handleJob(seq uint64, v batches.Verdict) (more bool) {
 			due = 0
 		}
 		j.scheduler.Move(&job, due, c.now())
-		j.recordAndDispatch()
+		j.recordAndRequestDispatch()
 	}
 	o.bytes += len(m.Header) + len(m.Payload)
 	return o.bytes < plan.StepBytes && !q.group.Planner.Full()
@@ -319,7 +319,7 @@ func (c *batchCoordinator) killJob(job *jobs.Job, j *jobConsumer) {
 	}
 	if j != nil {
 		c.killIndexed(job, j, detail)
-		j.recordAndDispatch()
+		j.recordAndRequestDispatch()
 	}
 	c.queue.processDeath(job.Seq, false)
 }
@@ -329,7 +329,7 @@ func (o *batchStepOp) Done(*plan.Planner) {
 	o.coordinator.stepping = false
 	if o.coordinator.queue.canChange() {
 		o.coordinator.scheduleNextStep()
-		o.coordinator.queue.notifyDead()
+		o.coordinator.queue.startMovingDead()
 	}
 }
 

@@ -59,7 +59,7 @@ func (c members) AdaptChild(subject string, header []byte) ([]byte, *jsapi.Error
 
 // CancelChildren implements control.Index.
 func (x controlIndex) CancelChildren(seq uint64) {
-	if x.queue.journals.CancelsChildren(seq) { // the end of the job cancels them; see Queue.beginEnd
+	if x.queue.journals.CancelsChildren(seq) { // the end of the job cancels them; see Queue.prepareFailureAndCascade
 		return
 	}
 	x.queue.batches.set.CancelChildren(seq)

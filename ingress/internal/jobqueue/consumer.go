@@ -26,24 +26,24 @@ type jobConsumer struct {
 	repair        indexRepair
 	handover      taskHandover
 
-	changedAt uint64 // the number of the last envelope that changes the scheduler
-	unflushed bool   // it is in Queue.unflushed
+	changedInEnvelope uint64 // the number of the last envelope that changes the scheduler
+	unflushed         bool   // it is in Queue.unflushed
 	// Each is set while an operation of its kind waits for the planner, so that no second one is submitted.
-	dispatching, expiring, indexing, reviewing bool
+	dispatchOpPending, expireOpPending, indexOpPending, reviewOpPending bool
 
-	counting bool // a step of continueCensus is scheduled
+	censusStepPending bool // a step of continueCensus is scheduled
 
-	readyAt         int64           // when the waiting pulls may get a job, or jobs.Never
-	timer           int64           // as set in the group's timers
-	peeked          jobs.Job        // the job that Peek has returned, for Take
-	lastRead        uint64          // the last argument of readMessage
-	scanned         uint64          // the stream's last sequence at the last step through the backlog
-	sampleCredit    int             // in percent; see shouldSampleAck
-	unsent          []jobs.Delivery // wait for submitReturns
-	requeued        []uint64        // jobs whose leases have ended, and wait for transferRequeued
-	lateAcks        lateAcks
-	nonASCII        nonASCIIJobs
-	failureJobBytes int // the size of the failure jobs that the current expireLeasesOp will store
+	readyAt            int64           // when the waiting pulls may get a job, or jobs.Never
+	timer              int64           // as set in the group's timers
+	peeked             jobs.Job        // the job that Peek has returned, for Take
+	lastRead           uint64          // the last argument of readMessage
+	lastSeqAtIndexStep uint64          // the stream's last sequence at the last step through the backlog
+	sampleCredit       int             // in percent; see countAckForSampling
+	unsent             []jobs.Delivery // wait for submitReturns
+	requeued           []uint64        // jobs whose leases have ended, and wait for transferRequeued
+	lateAcks           lateAcks
+	nonASCII           nonASCIIJobs
+	failureJobBytes    int // the size of the failure jobs that the current expireLeasesOp will store
 
 	asciiHeaders  bool // the setting, as of the last dispatch
 	warnedOfReply bool // see ackOp.rejectReply
@@ -59,10 +59,11 @@ func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {
 func (j *jobConsumer) schedulerEnv() jobs.Env {
 	return jobs.Env{
 		Rows: j.rows, Pool: j.queue.group.indexPool(), Unique: j.queue.unique, Owner: j, Rand: rand.Int64N,
-		Expired: j.noteExpiry, Stopped: j.noteStopped, Spent: j.chargeFailureJob, Requeued: j.noteRequeued,
+		Expired: j.noteExpiry, Stopped: j.noteStopped, MustStopAfterDeath: j.chargeFailureJob, Requeued: j.noteRequeued,
 		Job: j.queue.readJob, Pulls: j.pulls, WorkflowPulls: j.workflowPulls,
-		Processes: j.queue.group.Processes.forAccount(j.queue.stream.Row.Account),
-		Timeline:  j.queue.group.Clock.Timeline, SupportsRequestedWaits: func() bool { return j.queue.group.hasLevel(timeline.Level) },
+		Processes:              j.queue.group.Processes.forAccount(j.queue.stream.Row.Account),
+		Timeline:               j.queue.group.Clock.Timeline,
+		SupportsRequestedWaits: func() bool { return j.queue.group.hasLevel(timeline.Level) },
 	}
 }
 
@@ -101,7 +102,7 @@ func (j *jobConsumer) Create() {
 		first = state.FirstSeq
 	}
 	j.scheduler = jobs.Create(j.schedulerEnv(), j.schedulerConfig(), first)
-	j.recordAndDispatch()
+	j.recordAndRequestDispatch()
 	j.indexStep()
 }
 
@@ -133,7 +134,7 @@ func (j *jobConsumer) Drop() {
 	j.scheduler.EndReplaced()
 	j.removeReplaced()
 	j.scheduler.ReportOrphans()
-	j.changedAt = j.queue.group.openEnvelope()
+	j.changedInEnvelope = j.queue.group.openEnvelope()
 	j.unflushed = false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
 	j.queue.stats.scheduleSave()
@@ -155,9 +156,9 @@ func (j *jobConsumer) canChange() bool {
 	return !j.handle.Gone() && j.queue.canChange()
 }
 
-// checkScheduler starts a repair if the scheduler has found an inconsistent row. It must follow every call that has read
-// the scheduler's rows.
-func (j *jobConsumer) checkScheduler() {
+// repairIfInconsistent starts a repair if the scheduler has found an inconsistent row. It must follow every call that has
+// read the scheduler's rows.
+func (j *jobConsumer) repairIfInconsistent() {
 	if err := j.scheduler.Err(); err != nil {
 		j.repair.reportSchedulerError(err)
 	}
@@ -166,20 +167,20 @@ func (j *jobConsumer) checkScheduler() {
 // recordChanges registers the scheduler with the open envelope, so that Queue.Seal writes its changed rows. It must
 // follow every call that may have changed the scheduler.
 func (j *jobConsumer) recordChanges() {
-	j.checkScheduler()
+	j.repairIfInconsistent()
 	if j.unflushed || !j.scheduler.Dirty() {
 		return
 	}
 	j.queue.planned.Touch()
-	j.changedAt = j.queue.group.openEnvelope()
+	j.changedInEnvelope = j.queue.group.openEnvelope()
 	j.unflushed = true
 	j.queue.unflushed = append(j.queue.unflushed, j)
 	j.queue.stats.scheduleSave()
 }
 
-// recordAndDispatch is recordChanges for a change that may have made a job ready, or ended a lease. It also does the work
-// that the scheduler's callbacks have left for later, and calls requestDispatch.
-func (j *jobConsumer) recordAndDispatch() {
+// recordAndRequestDispatch is recordChanges for a change that may have made a job ready, or ended a lease. It also does the
+// work that the scheduler's callbacks have left for later, and calls requestDispatch.
+func (j *jobConsumer) recordAndRequestDispatch() {
 	j.removeReplaced()
 	j.transferRequeued()
 	j.queue.failures.unblockFailureJobs()
@@ -200,7 +201,7 @@ const noTimer = 0
 // a waiting pull may get a job.
 func (j *jobConsumer) UpdateTimer() {
 	at := j.readyAt
-	if !j.expiring {
+	if !j.expireOpPending {
 		at = min(at, j.scheduler.Deadline())
 	}
 	if at == jobs.Never || j.handle.Gone() {
@@ -222,8 +223,8 @@ func (j *jobConsumer) Due(now int64) {
 		j.readyAt = jobs.Never
 		j.requestDispatch()
 	}
-	if j.scheduler.Deadline() <= now && !j.expiring {
-		j.expiring = true
+	if j.scheduler.Deadline() <= now && !j.expireOpPending {
+		j.expireOpPending = true
 		j.queue.submitBackgroundOp(&expireLeasesOp{consumer: j})
 	}
 	j.UpdateTimer()
@@ -239,16 +240,16 @@ type expireLeasesOp struct {
 // Plan implements plan.Op.
 func (o *expireLeasesOp) Plan(p *plan.Planner) uint64 {
 	j := o.consumer
-	j.expiring = false
+	j.expireOpPending = false
 	j.failureJobBytes = 0
 	o.died = nil
 	if j.canChange() {
-		o.died = j.scheduler.Tick(nil, p.Now())
+		o.died = j.scheduler.ProcessDue(nil, p.Now())
 		for _, d := range o.died {
-			j.markDead(d.Seq)
+			j.noteDeath(d.Seq)
 			j.queue.processDeath(d.Seq, false)
 		}
-		j.recordAndDispatch()
+		j.recordAndRequestDispatch()
 		j.handle.Run(nil) // updates the timers, also those of the pulls that ProcessDue has ended
 	}
 	return j.queue.stream.DependsOn()
@@ -260,7 +261,7 @@ func (o *expireLeasesOp) Done(*plan.Planner) {
 		o.consumer.handle.Advise(&deliver.Action{Kind: deliver.ActMaxDeliver, Seq: d.Seq, Delivered: d.Deliveries})
 	}
 	if len(o.died) > 0 {
-		o.consumer.queue.notifyDead()
+		o.consumer.queue.startMovingDead()
 	}
 }
 
@@ -282,8 +283,8 @@ func (j *jobConsumer) noteStopped(seq uint64) {
 	j.queue.failures.noteStopped(seq)
 }
 
-// chargeFailureJob implements jobs.Env.Spent. It adds up the failure jobs of the jobs that die in one expireLeasesOp, and
-// reports whether they have used up its budget.
+// chargeFailureJob implements jobs.Env.MustStopAfterDeath. It adds up the failure jobs of the jobs that die in one
+// expireLeasesOp, and reports whether they have used up its budget.
 func (j *jobConsumer) chargeFailureJob(seq uint64) bool {
 	j.failureJobBytes += j.queue.failures.failureJobSize(seq)
 	return j.failureJobBytes >= plan.StepBytes

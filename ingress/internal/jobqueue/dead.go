@@ -27,13 +27,13 @@ func (d deadJobs) Dead(limit int) (dead []deadletter.Job) {
 				Reason: job.Reason.String(), Detail: job.Detail,
 			})
 		}
-		j.checkScheduler()
+		j.repairIfInconsistent()
 	}
 	return dead
 }
 
 func (d deadJobs) End(job *deadletter.Job, letter uint64) {
-	d.queue.endJob(job.Seq, endCause{state: jsapi.JobDead, reason: job.Reason, letter: letter, counted: true})
+	d.queue.endJob(job.Seq, endCause{state: jsapi.JobDead, reason: job.Reason, letterSeq: letter, countedAsDead: true})
 }
 
 func (d deadJobs) SetWaiting(reason string) { d.queue.deadWaitingFor = reason }
@@ -53,8 +53,9 @@ func (d deadJobs) Redriven(seq uint64, job *record.Message) {
 	c.set.Revive(seq, job.Seq, c.linksOf(job), c.now())
 }
 
-// markDead notes that a job of the consumer has died in the planned state. The caller calls notifyDead once that is applied.
-func (j *jobConsumer) markDead(seq uint64) {
+// noteDeath notes that a job of the consumer has died in the planned state. The caller calls startMovingDead once that is
+// applied.
+func (j *jobConsumer) noteDeath(seq uint64) {
 	j.queue.withDead[j] = struct{}{}
 	j.queue.stats.countJob(seq, stats.Dead, 0)
 	j.queue.control.Changed(seq)
@@ -64,12 +65,12 @@ func (j *jobConsumer) markDead(seq uint64) {
 func (j *jobConsumer) noteAdoptedDead() {
 	if _, known := j.queue.withDead[j]; !known && j.scheduler.Info().Dead > 0 {
 		j.queue.withDead[j] = struct{}{}
-		j.queue.group.Post(j.queue.notifyDead)
+		j.queue.group.Post(j.queue.startMovingDead)
 	}
 }
 
-// notifyDead starts to move the dead jobs to the dead-letter stream.
-func (q *Queue) notifyDead() {
+// startMovingDead starts to move the dead jobs to the dead-letter stream.
+func (q *Queue) startMovingDead() {
 	if !q.stream.Gone && len(q.withDead) > 0 {
 		q.deadLetters.Wake()
 	}

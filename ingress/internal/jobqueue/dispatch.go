@@ -24,12 +24,12 @@ import (
 
 // Dispatch implements consumer.Jobs.
 func (j *jobConsumer) Dispatch() {
-	j.dispatching = true
+	j.dispatchOpPending = true
 	j.queue.submitOp(&dispatchOp{consumer: j})
 }
 
 // Dispatching implements consumer.Jobs.
-func (j *jobConsumer) Dispatching() bool { return j.dispatching }
+func (j *jobConsumer) Dispatching() bool { return j.dispatchOpPending }
 
 // dispatchOp leases jobs to the waiting pulls, and sends them once the leases are committed.
 type dispatchOp struct {
@@ -41,7 +41,7 @@ type dispatchOp struct {
 // Plan implements plan.Op.
 func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 	j := o.consumer
-	j.dispatching, j.readyAt = false, jobs.Never
+	j.dispatchOpPending, j.readyAt = false, jobs.Never
 	if j.canChange() {
 		j.asciiHeaders = j.handle.Config().Metadata[jsapi.MetaASCIIHeaders] == "true"
 		envelope := j.queue.group.openEnvelope()                              // its commit releases the deliveries
@@ -59,7 +59,7 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 func (o *dispatchOp) Done(p *plan.Planner) {
 	appliedEnvelope := p.AppliedTick()
 	o.consumer.handle.Run(o.consumer.delivery.ReleaseJobs(nil, appliedEnvelope, p.Now()))
-	o.consumer.scheduler.Sent(o.lastConsumerSeq, p.Now())
+	o.consumer.scheduler.MarkSent(o.lastConsumerSeq, p.Now())
 	o.consumer.submitReturns()
 }
 
@@ -119,7 +119,7 @@ func (j *jobConsumer) nextDelivery(now int64) (jobs.Delivery, *record.Message, j
 		}
 		job := &j.peeked
 		*job, _ = j.queue.rules.Read(m)
-		if !j.scheduler.Confirm(job) {
+		if !j.scheduler.VerifyPeeked(job) {
 			return d, nil, jobs.Indexing
 		}
 		if j.postponeIfEarly(m) || j.postponeForQuota(m, now) {
@@ -167,7 +167,7 @@ func (j *jobConsumer) readMessage(seq uint64) *record.Message {
 func (j *jobConsumer) Take(a *deliver.Action, now int64) {
 	a.Pending = j.scheduler.Take(&j.peeked, now).Pending
 	j.queue.suspensions.endSuspension(&j.peeked)
-	j.queue.stats.countEvent(a.Message.Subject, stats.Started, j.scheduler.Waited())
+	j.queue.stats.countEvent(a.Message.Subject, stats.Started, j.scheduler.WaitOfLastTake())
 }
 
 // Return implements deliver.JobSource. It notes a delivery that could not be sent; submitReturns undoes its lease.
@@ -206,7 +206,7 @@ func (o *returnOp) Plan(p *plan.Planner) uint64 {
 		for _, d := range o.unsent {
 			j.scheduler.Return(d.Seq, d.ConsumerSeq, p.Now())
 		}
-		j.recordAndDispatch()
+		j.recordAndRequestDispatch()
 	}
 	return o.consumer.queue.stream.DependsOn()
 }

@@ -12,7 +12,7 @@
 //  2. The stream stores the message and calls Queue.Stored (store.go). That claims the job's ID and unique name, adds the
 //     job to its batches and to its consumer's scheduler, and requests a dispatch.
 //  3. consumer.Scheduler.WakeReady calls jobConsumer.Dispatch (dispatch.go), which submits a dispatchOp. That usually
-//     happens at the end of the same turn of the engine, but later if the turn's time is up or the leader's lease has lapsed.
+//     happens at the end of the same turn of the engine, but later if time is up or the leader's lease has lapsed.
 //  4. The waiting pulls belong to package deliver, so dispatchOp.Plan calls deliver.Consumer.Dispatch. That calls back:
 //     jobConsumer.Peek asks the scheduler for the next job, and jobConsumer.Take leases it. The delivery waits in deliver's
 //     outbox.

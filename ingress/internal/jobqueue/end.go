@@ -12,10 +12,10 @@ import (
 // A job ends in these steps, all in one envelope:
 //
 //  1. endJob removes its message. If the stream removes the message itself, it calls Removed instead.
-//  2. Both call processEnd, which frees the job's names, and then takes the next steps in order.
-//  3. beginEnd builds the failure job and cancels the descendants, while the job still has its saved state.
-//  4. reportEnd passes the final info to the batches, the history and the waiting requests.
-//  5. processEnd deletes the saved state, removes the job from its scheduler, and stores the failure job.
+//  2. Both call planEffectsOfRemoval, which frees the job's names, and then takes the next steps in order.
+//  3. prepareFailureAndCascade builds the failure job and cancels the descendants, while the job still has its saved state.
+//  4. reportFinalInfo passes the final info to the batches, the history and the waiting requests.
+//  5. planEffectsOfRemoval deletes the saved state, removes the job from its scheduler, and stores the failure job.
 //
 // A job that dies stays in the queue at first, so processDeath only takes step 3 and stores the failure job. The other steps
 // follow when its dead letter is stored.
@@ -24,27 +24,27 @@ import (
 type endCause struct {
 	state     jsapi.JobState
 	reason    string
-	attempt   jobs.Attempt // the attempt whose reply has ended the job; if empty, reportEnd asks the job's consumer
+	attempt   jobs.Attempt // the attempt whose reply has ended the job; if empty, reportFinalInfo asks the job's consumer
 	result    []byte
 	truncated bool   // the worker has truncated the result
-	letter    uint64 // the sequence of the dead letter
+	letterSeq uint64 // the sequence of the dead letter
 
-	ran     time.Duration // the length of the attempt that has finished the job, or 0
-	counted bool          // the statistics have counted the job as dead
-	retried bool          // the statistics have counted a failed attempt, and another job is the retry
+	runTime       time.Duration // the length of the attempt that has finished the job, or 0
+	countedAsDead bool          // the statistics have counted the job as dead
+	retried       bool          // the statistics have counted a failed attempt, and another job is the retry
 
-	expired    bool   // by its TTL or by max_age
-	removed    bool   // by a limit, a purge or a delete request
-	cascaded   bool   // it is cancelled with its descendants, because an ancestor has ended
-	succeeded  bool   // only for a dead job: it has died although its handler had returned a result
-	failureSeq uint64 // its failure job, or 0; Queue.processEnd sets it
+	expired         bool   // by its TTL or by max_age
+	removed         bool   // by a limit, a purge or a delete request
+	cascaded        bool   // it is cancelled with its descendants, because an ancestor has ended
+	handlerReturned bool   // only for a dead job: it has died although its handler had returned a result
+	failureSeq      uint64 // its failure job, or 0; Queue.planEffectsOfRemoval sets it
 }
 
 // doneByWorker reports whether the ack of a running attempt has finished the job. Such a job cannot have a failure job.
 func (c *endCause) doneByWorker() bool { return c.state == jsapi.JobDone && c.attempt.HasLease() }
 
 // leavesForLetter reports whether the job has died earlier, and now moves to the dead-letter stream.
-func (c *endCause) leavesForLetter() bool { return c.letter != 0 }
+func (c *endCause) leavesForLetter() bool { return c.letterSeq != 0 }
 
 // needsFailureJob reports whether the cause starts the job's failure task. A job that leaves for its dead letter has started
 // that already, when it died.
@@ -55,13 +55,13 @@ func (c *endCause) needsFailureJob() bool {
 // endJob removes a job from the stream, and plans all that follows from that.
 func (q *Queue) endJob(seq uint64, why endCause) {
 	if m := q.planned.RemoveJob(seq); m != nil {
-		q.processEnd(m, &why)
+		q.planEffectsOfRemoval(m, &why)
 	}
 }
 
 // Removed implements plan.Indexer. A job that the stream removes, as for a limit or a delete request, is cancelled.
 func (q *Queue) Removed(m *record.Message) {
-	q.processEnd(m, &endCause{state: jsapi.JobCancelled, removed: true})
+	q.planEffectsOfRemoval(m, &endCause{state: jsapi.JobCancelled, removed: true})
 }
 
 // expireJob implements leader.Stream.ExpireJob. The children of a workflow end with it. It returns the size of the failure
@@ -79,14 +79,14 @@ func (q *Queue) expireJob(seq uint64) (stored uint64) {
 // dead letters. For handlerReturned, see endCause.
 func (q *Queue) processDeath(seq uint64, handlerReturned bool) {
 	if m := q.plannedMessage(seq); m != nil {
-		failureJob := q.beginEnd(m, &endCause{state: jsapi.JobDead, succeeded: handlerReturned})
+		failureJob := q.prepareFailureAndCascade(m, &endCause{state: jsapi.JobDead, handlerReturned: handlerReturned})
 		q.failures.storeFailureJob(failureJob)
 	}
 }
 
-// beginEnd is called for a job that will not run again. It cancels the job's descendants if its option asks for that. It
-// returns the job's failure job, or nil, which the caller passes to storeFailureJob.
-func (q *Queue) beginEnd(m *record.Message, why *endCause) (failureJob *record.Message) {
+// prepareFailureAndCascade is called for a job that will not run again. It cancels the job's descendants if its option asks
+// for that. It returns the job's failure job, or nil, which the caller passes to storeFailureJob.
+func (q *Queue) prepareFailureAndCascade(m *record.Message, why *endCause) (failureJob *record.Message) {
 	if why.needsFailureJob() {
 		failureJob = q.failures.prepareFailureJob(m, why)
 	}
@@ -101,8 +101,8 @@ func (q *Queue) beginEnd(m *record.Message, why *endCause) (failureJob *record.M
 	return failureJob
 }
 
-// processEnd plans everything that follows from the removal of a job or a schedule. Only a full purge bypasses it.
-func (q *Queue) processEnd(m *record.Message, why *endCause) {
+// planEffectsOfRemoval plans everything that follows from the removal of a job or a schedule. Only a full purge bypasses it.
+func (q *Queue) planEffectsOfRemoval(m *record.Message, why *endCause) {
 	q.steps.TrimConsumerSeqFloor(q.planned.State().FirstSeq)
 	job, ok := q.rules.Read(m)
 	if !ok { // the message is a schedule
@@ -116,13 +116,13 @@ func (q *Queue) processEnd(m *record.Message, why *endCause) {
 	if job.Aliased {
 		q.passOnAlias(&job, why)
 	}
-	j := q.holderOf(m.Subject, &job)
-	failureJob := q.beginEnd(m, why)
+	j := q.consumerWithJob(m.Subject, &job)
+	failureJob := q.prepareFailureAndCascade(m, why)
 	if !why.doneByWorker() { // even a done job may have a failure job, if JOB.FINISH ends it after its death
 		why.failureSeq = q.failures.links.FailureSeq(m.Seq)
 	}
 	if q.history.On() || q.control.Watches(m.Seq) {
-		q.reportEnd(m, &job, j, why)
+		q.reportFinalInfo(m, &job, j, why)
 	}
 	q.steps.End(m.Seq)
 	q.failures.cleanUpJob(m, why)
@@ -131,16 +131,16 @@ func (q *Queue) processEnd(m *record.Message, why *endCause) {
 	}
 	if j != nil {
 		j.scheduler.Remove(&job, q.now())
-		j.recordAndDispatch()
+		j.recordAndRequestDispatch()
 	}
 	q.failures.storeFailureJob(failureJob)
 }
 
-// reportEnd passes the final info of a job to its batches, its history and the requests that wait for it. Its consumer j,
-// which may be nil, still knows the job.
-func (q *Queue) reportEnd(m *record.Message, job *jobs.Job, j *jobConsumer, why *endCause) {
+// reportFinalInfo passes the final info of a job to its batches, its history and the requests that wait for it. Its consumer
+// j, which may be nil, still knows the job.
+func (q *Queue) reportFinalInfo(m *record.Message, job *jobs.Job, j *jobConsumer, why *endCause) {
 	info := jsapi.JobInfo{
-		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letter,
+		State: why.state, Reason: why.reason, Result: why.result, ResultTruncated: why.truncated, DeadSeq: why.letterSeq,
 		FailureSeq: why.failureSeq,
 	}
 	if r := q.failures.links.RecordOf(m); r != nil {

@@ -92,7 +92,7 @@ func (f *failures) prepareFailureJob(m *record.Message, why *endCause) *record.M
 	}
 	failed := &failure.Record{
 		Task: task, Seq: m.Seq, ID: string(jobs.HeaderValue(m.Header, jsapi.HdrJobID)), State: why.state,
-		Version: q.journals.Version(m.Seq), Succeeded: why.succeeded,
+		Version: q.journals.Version(m.Seq), Succeeded: why.handlerReturned,
 	}
 	if why.expired {
 		failed.Reason = failure.ReasonExpired
@@ -108,7 +108,7 @@ func (f *failures) prepareFailureJob(m *record.Message, why *endCause) *record.M
 		q.batches.set.ShareResults(m.Seq, failureSeq) // the failure job may read the results of m's children
 	}
 	f.storedBytes += uint64(len(failureJob.Header) + len(failureJob.Payload) + len(checkpoint))
-	if j := q.runnerOf(m.Subject, m.Seq); j != nil && j.scheduler.Running(m.Seq) {
+	if j := q.consumerWithLease(m.Subject, m.Seq); j != nil && j.scheduler.Running(m.Seq) {
 		f.links.MarkStopping(m.Seq) // its handler runs until the worker notices, or the lease expires
 	}
 	q.batches.markChildrenHandled(m.Seq)
@@ -176,7 +176,7 @@ func (f *failures) restoreIndexed(m *record.Message, job *jobs.Job, j *jobConsum
 	markedDead := j.scheduler.Abandon(job, jobs.ParseReason(last.Reason), last.Text, q.now())
 	if markedDead {
 		q.withDead[j] = struct{}{}
-		q.group.Post(q.notifyDead)
+		q.group.Post(q.startMovingDead)
 	}
 }
 
@@ -205,9 +205,9 @@ func (f *failures) unblockFailureJobs() {
 			continue
 		}
 		job, _ := q.rules.Read(m)
-		if j := q.holderOf(m.Subject, &job); j != nil {
+		if j := q.consumerWithJob(m.Subject, &job); j != nil {
 			j.scheduler.Move(&job, 0, q.now())
-			j.recordAndDispatch()
+			j.recordAndRequestDispatch()
 		}
 	}
 }

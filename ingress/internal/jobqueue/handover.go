@@ -79,7 +79,7 @@ func (r *taskHandover) beginHandover(filters []string) {
 		r.moveNextJobs()
 	}
 	j.indexStep()
-	j.recordAndDispatch()
+	j.recordAndRequestDispatch()
 }
 
 // rescanOthers makes the other consumers search for the released jobs that the service's index lacks.

@@ -70,12 +70,12 @@ func (j *jobConsumer) Describe(out *jsapi.ConsumerInfo) {
 // continueCensus takes one step of an incomplete census in each of the next turns. The census counts the jobs that could
 // start now, for the consumer's info.
 func (j *jobConsumer) continueCensus() {
-	if j.counting || j.scheduler.Census().Complete() {
+	if j.censusStepPending || j.scheduler.Census().Complete() {
 		return
 	}
-	j.counting = true
+	j.censusStepPending = true
 	j.queue.group.Post(func() {
-		j.counting = false
+		j.censusStepPending = false
 		if j.canChange() {
 			j.scheduler.Census().Step()
 			j.continueCensus()

@@ -37,7 +37,7 @@ func (j *jobConsumer) KeyHeld(key jobs.Name, seq uint64) bool {
 		if peer.scheduler.Holds(key, seq) {
 			return true
 		}
-		peer.checkScheduler()
+		peer.repairIfInconsistent()
 	}
 	return false
 }
@@ -46,10 +46,10 @@ func (j *jobConsumer) KeyHeld(key jobs.Name, seq uint64) bool {
 func (j *jobConsumer) KeyReleased(key jobs.Name) {
 	for peer := range j.keyPeers() {
 		if peer.scheduler.Unpark(key, j.queue.now()) {
-			peer.recordAndDispatch()
+			peer.recordAndRequestDispatch()
 			return
 		}
-		peer.checkScheduler()
+		peer.repairIfInconsistent()
 	}
 }
 
@@ -78,8 +78,8 @@ func (j *jobConsumer) reviewPeers() {
 
 // continueReview submits the next reviewOp in a later turn, if a review is in progress.
 func (j *jobConsumer) continueReview() {
-	if j.scheduler.Reviewing() && !j.reviewing {
-		j.reviewing = true
+	if j.scheduler.Reviewing() && !j.reviewOpPending {
+		j.reviewOpPending = true
 		j.queue.group.Post(func() { j.queue.submitBackgroundOp(&reviewOp{consumer: j}) })
 	}
 }
@@ -93,10 +93,10 @@ type reviewOp struct {
 // Plan implements plan.Op.
 func (o *reviewOp) Plan(p *plan.Planner) uint64 {
 	j := o.consumer
-	j.reviewing = false
+	j.reviewOpPending = false
 	if j.canChange() {
 		j.scheduler.Review(p.Now())
-		j.recordAndDispatch()
+		j.recordAndRequestDispatch()
 		j.continueReview()
 	}
 	return j.queue.stream.DependsOn()

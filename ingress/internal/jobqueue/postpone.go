@@ -30,8 +30,8 @@ func (q *Queue) postponeIfEarly(m *record.Message) {
 		return
 	}
 	job, _ := q.rules.Read(m)
-	if j := q.holderOf(m.Subject, &job); j != nil && j.postponeIfEarly(m) {
-		j.recordAndDispatch()
+	if j := q.consumerWithJob(m.Subject, &job); j != nil && j.postponeIfEarly(m) {
+		j.recordAndRequestDispatch()
 	}
 }
 

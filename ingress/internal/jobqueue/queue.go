@@ -128,7 +128,7 @@ func (q *Queue) SetUnloaded(consumers int) {
 	q.batches.scheduleNextStep()
 	q.enqueues.updateTimer()
 	q.stats.depth = q.sumJobCounts()
-	q.group.Post(q.notifyDead)
+	q.group.Post(q.startMovingDead)
 }
 
 // Reload discards the planned state of the jobs, after the plan was rebuilt and the consumers were restored.
@@ -144,8 +144,8 @@ func (q *Queue) Reload() {
 	q.control.Rebuilt()
 	q.batches.reload()
 	for j := range q.allConsumers {
-		if j.changedAt > q.group.Planner.AppliedTick() { // the envelope with its last change has failed
-			j.changedAt, j.unflushed = 0, false
+		if j.changedInEnvelope > q.group.Planner.AppliedTick() { // the envelope with its last change has failed
+			j.changedInEnvelope, j.unflushed = 0, false
 			j.delivery.UndoJobs()
 			j.Load()
 			j.handle.Run(nil)
@@ -185,7 +185,7 @@ func (q *Queue) allConsumers(yield func(*jobConsumer) bool) {
 	q.consumers.EachJobs(func(j consumer.Jobs) bool { return yield(j.(*jobConsumer)) }) //nolint:errcheck // see Open
 }
 
-// consumerOf returns the consumer that takes new jobs of a subject, or nil. For a stored job, use holderOf.
+// consumerOf returns the consumer that takes new jobs of a subject, or nil. For a stored job, use consumerWithJob.
 func (q *Queue) consumerOf(subject string) *jobConsumer {
 	j, _ := q.consumers.JobsOf(subject).(*jobConsumer)
 	return j

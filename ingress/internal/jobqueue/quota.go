@@ -50,9 +50,9 @@ func (j *jobConsumer) postponeForQuota(m *record.Message, now int64) bool {
 	return j.scheduler.Move(&job, due, now)
 }
 
-// checkQuota rejects a reply that must wait for quota before it saves its checkpoint and size more bytes. An ack is never
+// admitToQuota rejects a reply that must wait for quota before it saves its checkpoint and size more bytes. An ack is never
 // rejected, because it frees the job's state.
-func (o *ackOp) checkQuota(size int) (rejection string) {
+func (o *ackOp) admitToQuota(size int) (rejection string) {
 	q := o.consumer.queue
 	if o.ack.Kind == jsapi.AckAck || o.ack.Kind == jsapi.AckNext {
 		return ""

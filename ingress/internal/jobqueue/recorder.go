@@ -35,10 +35,10 @@ func (g *Group) Applied(envelope uint64) {
 	for ; applied < len(g.events) && g.events[applied].envelope <= envelope; applied++ {
 		e := &g.events[applied]
 		if e.count > 0 {
-			e.recorder.table.Add(e.counter, uint64(e.count))
+			e.recorder.table.AddToCounter(e.counter, uint64(e.count))
 			continue
 		}
-		e.recorder.table.Count(e.subject, e.event, e.duration)
+		e.recorder.table.CountEvent(e.subject, e.event, e.duration)
 		e.recorder.scheduleSave()
 	}
 	g.events = slices.Delete(g.events, 0, applied)
@@ -106,10 +106,10 @@ func (r *recorder) countEnd(subject string, why *endCause) {
 	switch {
 	case why.retried:
 	case why.state == jsapi.JobDone:
-		r.countEvent(subject, stats.Done, why.ran)
+		r.countEvent(subject, stats.Done, why.runTime)
 	case why.state == jsapi.JobCancelled:
 		r.countEvent(subject, stats.Cancelled, 0)
-	case !why.counted:
+	case !why.countedAsDead:
 		r.countEvent(subject, stats.Dead, 0)
 	}
 }
@@ -126,7 +126,7 @@ func (o *ackOp) countFailure() {
 // CountRejected counts publishes that the queue has rejected for one cause.
 func (q *Queue) CountRejected(count int, subject string, err *jsapi.Error) {
 	if q != nil {
-		q.stats.table.Reject(count, q.now(), subject, err.Description)
+		q.stats.table.CountRejected(count, q.now(), subject, err.Description)
 		q.stats.scheduleSave()
 	}
 }
@@ -165,16 +165,16 @@ func (r *recorder) submitSave() {
 // saveStatsOp adds the unsaved changes to the rows. Below feature.Statistics it drops them, and only the metrics have them.
 type saveStatsOp struct {
 	plan.OpBase
-	recorder *recorder
-	taken    bool        // Plan has run; after a plan rebuild it saves the same part again
-	part     *stats.Slot // nil if nothing has changed
+	recorder   *recorder
+	wasPlanned bool        // Plan has run; after a plan rebuild it saves the same part again
+	part       *stats.Slot // nil if nothing has changed
 }
 
 // Plan implements plan.Op.
 func (o *saveStatsOp) Plan(*plan.Planner) uint64 {
 	q := o.recorder.queue
-	if !o.taken {
-		o.taken = true
+	if !o.wasPlanned {
+		o.wasPlanned = true
 		o.part = o.recorder.takeUnsaved()
 	}
 	if o.part == nil || !q.canChange() || !q.group.hasLevel(feature.Statistics) {

@@ -56,7 +56,7 @@ func (o *releaseOp) Plan(p *plan.Planner) uint64 {
 		if seq, ok := j.scheduler.KeyOwner(key); ok && (o.keyHolder == 0 || seq < o.keyHolder) {
 			o.keyHolder = seq
 		}
-		j.recordAndDispatch()
+		j.recordAndRequestDispatch()
 	}
 	return o.queue.stream.DependsOn()
 }

@@ -81,7 +81,7 @@ func (r *indexRepair) submitRebuild() {
 
 // afterLoad is called after each Load of the scheduler.
 func (r *indexRepair) afterLoad() {
-	r.consumer.checkScheduler()
+	r.consumer.repairIfInconsistent()
 	if r.cause != nil {
 		r.reportFault(r.cause)
 	} else if r.consumer.scheduler.Rebuild().Active() {
@@ -91,7 +91,7 @@ func (r *indexRepair) afterLoad() {
 
 // beforeFlush keeps a scheduler that has failed, or has miscounted, from storing its changes without a rebuild.
 func (r *indexRepair) beforeFlush() {
-	r.consumer.checkScheduler()
+	r.consumer.repairIfInconsistent()
 	if err := r.consumer.scheduler.Census().Verify(); err != nil {
 		r.reportFault(err)
 	}
@@ -200,7 +200,7 @@ func verifyCounts(q *Queue) {
 		if err := j.scheduler.Census().VerifyRows(); err != nil {
 			j.repair.reportFault(err)
 		}
-		j.checkScheduler()
+		j.repairIfInconsistent()
 		indexed += j.scheduler.Census().Jobs()
 		complete = complete && !j.Indexing() && j.repair.cause == nil
 		if j.repair.rebuiltAt == 0 && (suspect == nil || j == q.defaultConsumer()) {

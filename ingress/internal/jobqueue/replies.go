@@ -24,14 +24,14 @@ type repliesOp struct {
 
 // replyEntry is one reply of a repliesOp.
 type replyEntry struct {
-	ack         ackOp
-	message     *repliesOp
-	planned     bool // repliesOp.Plan is to plan it; otherwise it is answered already, or is an operation of its own
-	answersFull bool // the answers to earlier entries fill the message
-	deferred    bool // the failure jobs of earlier entries fill the envelope, so the worker must repeat this reply
-	answer      []byte
-	answered    bool
-	leaderOnly  bool // the answer may be sent only while this node leads; see answerLeaseLost
+	ack              ackOp
+	message          *repliesOp
+	plannedByMessage bool // repliesOp.Plan is to plan it; otherwise it is answered already, or is an operation of its own
+	answersFull      bool // the answers to earlier entries fill the message
+	deferred         bool // the failure jobs of earlier entries fill the envelope, so the worker must repeat this reply
+	answer           []byte
+	answered         bool
+	leaderOnly       bool // the answer may be sent only while this node leads; see answerLeaseLost
 }
 
 // replyOverhead is about the size of a replyEntry.
@@ -63,7 +63,7 @@ func (j *jobConsumer) AckMany(prefix string, header, body []byte, reply string) 
 	o.parseReplies(prefix, fields)
 	j.queue.submitOp(o)
 	for i := range o.entries {
-		if e := &o.entries[i]; !e.planned && !e.answered && e.ack.awaitedBatches != nil {
+		if e := &o.entries[i]; !e.plannedByMessage && !e.answered && e.ack.awaitedBatches != nil {
 			// Use the planner's lane of publishes, so that the wait follows the children that the worker has published.
 			j.queue.stream.Submit(&e.ack)
 		}
@@ -100,7 +100,7 @@ func (o *repliesOp) parseReplies(prefix string, fields coalesce.Fields) {
 		} else if rejection := e.ack.parseReply(header, body); rejection != "" {
 			e.ack.rejectReply(rejection)
 		} else {
-			e.planned = e.ack.awaitedBatches == nil
+			e.plannedByMessage = e.ack.awaitedBatches == nil
 			o.consumer.queue.unplannedAcks++
 		}
 	}
@@ -124,7 +124,7 @@ func (o *repliesOp) Plan(p *plan.Planner) (dependsOn uint64) {
 		if o.worker != nil && !e.answered && o.consumer.canChange() {
 			o.consumer.scheduler.SetWorker(e.ack.seq, e.ack.consumerSeq, o.worker)
 		}
-		if e.planned {
+		if e.plannedByMessage {
 			e.answersFull = freeBytes <= 0
 			e.deferred = q.failures.storedBytes-failureBytesBefore >= plan.StepBytes
 			dependsOn = max(dependsOn, e.ack.Plan(p))
@@ -137,7 +137,7 @@ func (o *repliesOp) Plan(p *plan.Planner) (dependsOn uint64) {
 // Done implements plan.Op.
 func (o *repliesOp) Done(p *plan.Planner) {
 	for i := range o.entries {
-		if e := &o.entries[i]; e.planned {
+		if e := &o.entries[i]; e.plannedByMessage {
 			e.ack.Done(p)
 		}
 	}
@@ -205,9 +205,9 @@ func (o *ackOp) answerLeaseLost() {
 	}
 }
 
-// answerUnknown makes the worker repeat a reply. A reply that is not coalesced gets no answer, and is repeated after a
+// askToRepeat makes the worker repeat a reply. A reply that is not coalesced gets no answer, and is repeated after a
 // timeout.
-func (o *ackOp) answerUnknown() {
+func (o *ackOp) askToRepeat() {
 	if o.entry != nil {
 		o.entry.setAnswer([]byte(coalesce.AnswerAgain))
 	}

@@ -43,7 +43,7 @@ func (x controlIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	now := x.queue.now()
 	defer x.queue.failures.describeJob(info)
 	x.queue.steps.Describe(info, now)
-	j := x.queue.holderOf(info.Subject, job)
+	j := x.queue.consumerWithJob(info.Subject, job)
 	if j == nil {
 		delayEnd := job.CorrectedDue(x.queue.group.Clock.Timeline())
 		job.Due = cmp.Or(x.queue.journals.Due(job.Seq), x.queue.steps.Due(job.Seq), delayEnd)
@@ -75,17 +75,17 @@ func (x controlIndex) Describe(info *jsapi.JobInfo, job *jobs.Job) {
 	}
 	x.queue.suspensions.describeWaits(info, now)
 	j.describePutOff(info)
-	j.checkScheduler()
+	j.repairIfInconsistent()
 }
 
 // keyHolder returns the job that has a lease on the key of a blocked job, or else the first job of that key.
 func (j *jobConsumer) keyHolder(job *jobs.Job) uint64 {
-	if seq, ok := j.scheduler.KeyLeased(job.Key); ok {
+	if seq, ok := j.scheduler.JobLeasingKey(job.Key); ok {
 		return seq
 	}
 	first, _ := j.scheduler.KeyOwner(job.Key)
 	for peer := range j.keyPeers() {
-		if seq, ok := peer.scheduler.KeyLeased(job.Key); ok {
+		if seq, ok := peer.scheduler.JobLeasingKey(job.Key); ok {
 			return seq
 		}
 		if seq, ok := peer.scheduler.KeyOwner(job.Key); ok {
@@ -109,7 +109,7 @@ func (j *jobConsumer) heldBy(job *jobs.Job, now int64) jsapi.JobHold {
 	} else if j.scheduler.Info().Running == 0 && j.delivery.Info(now).NumWaiting == 0 {
 		otherwise = jsapi.HeldByNoWorker
 	}
-	return cmp.Or(j.scheduler.Limited(job, now), otherwise)
+	return cmp.Or(j.scheduler.BlockingLimit(job, now), otherwise)
 }
 
 func (x controlIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
@@ -123,7 +123,7 @@ func (x controlIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 			continue
 		}
 		seqs, ok := j.scheduler.Find(state, x.queue.now())
-		j.checkScheduler()
+		j.repairIfInconsistent()
 		if !ok {
 			return nil, false
 		}
@@ -136,7 +136,7 @@ func (x controlIndex) Find(state jsapi.JobState) (all []uint64, ok bool) {
 
 func (x controlIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
 	q := x.queue
-	j := q.holderOf(subject, job)
+	j := q.consumerWithJob(subject, job)
 	now := q.now()
 	if m := q.plannedMessage(job.Seq); m != nil {
 		j.postponeIfEarly(m) // after a correction of the clock, its wait may only seem to be over
@@ -155,7 +155,7 @@ func (x controlIndex) Move(subject string, job *jobs.Job, due, at int64) bool {
 		q.batches.endWait(job)
 		q.steps.Reschedule(job.Seq, due, now)
 	}
-	j.recordAndDispatch()
+	j.recordAndRequestDispatch()
 	return moved
 }
 
@@ -165,7 +165,7 @@ func (x controlIndex) Cancel(subject string, seq uint64) { x.queue.cancelJob(sub
 // endCause.
 func (q *Queue) cancelJob(subject string, seq uint64, cascaded bool) {
 	q.endJob(seq, endCause{state: jsapi.JobCancelled, cascaded: cascaded})
-	if j := q.runnerOf(subject, seq); j != nil {
+	if j := q.consumerWithLease(subject, seq); j != nil {
 		j.scheduler.Cancel(seq)
 		j.recordChanges()
 	}

@@ -18,11 +18,11 @@ func (q *Queue) defaultConsumer() *jobConsumer {
 	return j
 }
 
-// holderOf returns the consumer that has indexed a stored job, or else the one that will, or nil.
-func (q *Queue) holderOf(subject string, job *jobs.Job) *jobConsumer {
+// consumerWithJob returns the consumer that has indexed a stored job, or else the one that will, or nil.
+func (q *Queue) consumerWithJob(subject string, job *jobs.Job) *jobConsumer {
 	j := q.consumerOf(subject)
 	// The default consumer keeps a job that a service has claimed until the job is transferred.
-	if d := q.defaultConsumer(); d != nil && d != j && !j.scheduler.Runs(job.Seq) && d.scheduler.Has(job) {
+	if d := q.defaultConsumer(); d != nil && d != j && !j.scheduler.RunningOrJustFinished(job.Seq) && d.scheduler.Has(job) {
 		return d
 	}
 	for service := range q.handingOver {
@@ -33,9 +33,9 @@ func (q *Queue) holderOf(subject string, job *jobs.Job) *jobConsumer {
 	return j
 }
 
-// runnerOf returns the consumer that has the lease of a job, if the job is running. It is cheaper than holderOf, and also
-// works for a job that has left the queue.
-func (q *Queue) runnerOf(subject string, seq uint64) *jobConsumer {
+// consumerWithLease returns the consumer that has the lease of a job, if the job is running. It is cheaper than
+// consumerWithJob, and also works for a job that has left the queue.
+func (q *Queue) consumerWithLease(subject string, seq uint64) *jobConsumer {
 	if d := q.defaultConsumer(); d != nil && d.scheduler.Running(seq) {
 		return d
 	}
@@ -59,7 +59,7 @@ func (j *jobConsumer) transferJob(subject string, job *jobs.Job) bool {
 	default:
 		j.scheduler.Transfer(job, to.scheduler, j.queue.now())
 		to.noteAdoptedDead()
-		to.recordAndDispatch()
+		to.recordAndRequestDispatch()
 	}
 	return true
 }

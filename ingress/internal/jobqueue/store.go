@@ -42,7 +42,7 @@ func (q *Queue) Stored(m *record.Message) {
 	}
 	q.batches.addJob(m, &job, j)
 	if j != nil {
-		j.recordAndDispatch()
+		j.recordAndRequestDispatch()
 	}
 }
 
@@ -61,7 +61,7 @@ func (q *Queue) Purged() {
 	for j := range q.allConsumers {
 		if !j.handle.Gone() {
 			j.scheduler.Purge(q.planned.State().LastSeq + 1)
-			j.recordAndDispatch()
+			j.recordAndRequestDispatch()
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (q *Queue) Seal() {
 		if j.unflushed {
 			j.unflushed = false
 			j.scheduler.Flush()
-			j.checkScheduler()
+			j.repairIfInconsistent()
 			j.UpdateTimer()
 		}
 	}
@@ -89,7 +89,7 @@ func (q *Queue) Seal() {
 type replacer struct{ queue *Queue }
 
 func (r replacer) Running(subject string, seq uint64) bool {
-	j := r.queue.runnerOf(subject, seq)
+	j := r.queue.consumerWithLease(subject, seq)
 	return j != nil && j.scheduler.Running(seq)
 }
 
@@ -112,11 +112,11 @@ func (r replacer) RetryNow(seq uint64) bool {
 		return true
 	}
 	job, _ := r.queue.rules.Read(m)
-	j := r.queue.holderOf(m.Subject, &job)
+	j := r.queue.consumerWithJob(m.Subject, &job)
 	if j == nil || !j.canChange() || !j.scheduler.RetryNow(seq, r.queue.now()) {
 		return false
 	}
-	j.recordAndDispatch()
+	j.recordAndRequestDispatch()
 	return true
 }
 
@@ -126,7 +126,7 @@ func (r replacer) Replace(seq uint64) {
 	q := r.queue
 	if m := q.plannedMessage(seq); m != nil {
 		job, _ := q.rules.Read(m)
-		if j := q.holderOf(m.Subject, &job); j == nil || j.scheduler.Attempt(seq).Number == 0 {
+		if j := q.consumerWithJob(m.Subject, &job); j == nil || j.scheduler.Attempt(seq).Number == 0 {
 			q.replacedSince = q.debounceRows().Began(&job)
 		}
 	}
@@ -163,7 +163,7 @@ func (q *Queue) endReplaced(seq uint64, attempt jobs.Attempt) {
 // exists at that point is running, because replacer.Replace has removed any other.
 func (q *Queue) replaceRunning(subject string, name jobs.Name) {
 	if holder, ok := q.unique.Holder(name); ok && q.group.hasLevel(feature.ReplaceRunning) {
-		j := q.runnerOf(subject, holder)
+		j := q.consumerWithLease(subject, holder)
 		j.scheduler.Replace(holder)
 		j.recordChanges()
 	}
@@ -171,7 +171,7 @@ func (q *Queue) replaceRunning(subject string, name jobs.Name) {
 
 // removeReplaced removes the jobs that were replaced during an attempt which has now failed.
 func (j *jobConsumer) removeReplaced() {
-	for seq, attempt := range j.scheduler.Replaced() {
+	for seq, attempt := range j.scheduler.TakeReplaced() {
 		j.queue.endReplaced(seq, attempt)
 	}
 }

@@ -41,9 +41,9 @@ func (s *suspensions) wakeJob(m *record.Message) {
 	now := q.now()
 	job, _ := q.rules.Read(m)
 	q.journals.Wake(m.Seq, now)
-	if j := q.holderOf(m.Subject, &job); j != nil {
+	if j := q.consumerWithJob(m.Subject, &job); j != nil {
 		j.scheduler.Move(&job, now, now)
-		j.recordAndDispatch()
+		j.recordAndRequestDispatch()
 	}
 }
 

@@ -22,7 +22,7 @@ func (x controlIndex) allSchedulers(yield func(*jobs.Scheduler) bool) {
 			continue
 		}
 		more := yield(j.scheduler)
-		j.checkScheduler()
+		j.repairIfInconsistent()
 		if !more {
 			return
 		}

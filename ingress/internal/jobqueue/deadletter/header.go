@@ -17,10 +17,10 @@ type Job struct {
 	// Reason is nak, ack_wait or term. Detail is the text of a term, without control characters.
 	Reason, Detail string
 
-	saved   []byte // see Jobs.Export
-	journal bool   // it has rows in the queue's Stores
-	failure uint64 // its failure job, or 0
-	version int    // of its journal
+	saved      []byte // see Jobs.Export
+	hasJournal bool   // it has rows in the queue's Stores
+	failureSeq uint64 // its failure job, or 0
+	version    int    // of its journal
 }
 
 const crlf = "\r\n"
@@ -40,11 +40,11 @@ func letterHeader(job *Job, m *record.Message) []byte {
 	if job.saved != nil {
 		h = jsapi.AppendHeaderUint(h, hdrSaved, uint64(len(job.saved)))
 	}
-	if job.journal {
+	if job.hasJournal {
 		h = jsapi.AppendHeader(h, hdrJournal, "true")
 	}
-	if job.failure != 0 {
-		h = jsapi.AppendHeaderUint(h, hdrFailure, job.failure)
+	if job.failureSeq != 0 {
+		h = jsapi.AppendHeaderUint(h, hdrFailure, job.failureSeq)
 	}
 	if job.version != 0 {
 		h = jsapi.AppendHeaderUint(h, hdrVersion, uint64(job.version))

@@ -34,7 +34,7 @@ type moveOp struct {
 
 	// Results of Plan.
 	more       bool   // it made progress, and the next step can follow at once
-	paced      bool   // it made progress while disk space is low
+	lowOnDisk  bool   // it made progress while disk space is low
 	jobsRemain bool   // some dead jobs were not moved
 	waitReason string // why they were not
 }
@@ -42,7 +42,7 @@ type moveOp struct {
 // Plan implements plan.Op. It moves the next dead jobs, and leaves in the results what Done needs to schedule the next step.
 func (o *moveOp) Plan(p *plan.Planner) uint64 {
 	q := o.queue
-	o.more, o.paced = false, false
+	o.more, o.lowOnDisk = false, false
 	o.jobsRemain, o.waitReason = false, ""
 	q.woken = false
 	if q.stream.Gone || q.stream.Plan() == nil {
@@ -61,7 +61,7 @@ func (o *moveOp) Plan(p *plan.Planner) uint64 {
 	full := o.moveJobs(s, dead)
 	o.jobsRemain = s.moved < uint64(len(dead))
 	o.more = !full && s.moved > 0
-	o.paced = s.moved > 0 && to.Target.Full != nil && to.Target.Full()
+	o.lowOnDisk = s.moved > 0 && to.Target.Full != nil && to.Target.Full()
 	return s.dependsOn()
 }
 
@@ -76,8 +76,8 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 			continue
 		}
 		m = stores.Journals.WithArguments(m)
-		job.journal = stores.Journals.Has(m.Seq) || stores.Failures.IsFailureJob(m)
-		job.failure, job.version = stores.Failures.FailureSeq(m.Seq), stores.Journals.Version(m.Seq)
+		job.hasJournal = stores.Journals.Has(m.Seq) || stores.Failures.IsFailureJob(m)
+		job.failureSeq, job.version = stores.Failures.FailureSeq(m.Seq), stores.Journals.Version(m.Seq)
 		room := int64(o.queue.maxPayload() - len(m.Payload))
 		if target.MaxBytes > 0 {
 			room = min(room, target.MaxBytes-int64(plan.StoredSize(m.Subject, []byte(crlf), m.Payload)))
@@ -97,11 +97,11 @@ func (o *moveOp) moveJobs(s *step, dead []Job) (full bool) {
 		s.bytes += uint64(len(job.saved))
 		// Storing a letter also enforces the stream's limits. The size check above should keep them from evicting the new
 		// letter itself. If they did, nothing would ever delete the rows that are written for it here.
-		if hasRows := job.saved != nil || job.journal; hasRows && plannedMessage(s.to.Plan(), letter) != nil {
+		if hasRows := job.saved != nil || job.hasJournal; hasRows && plannedMessage(s.to.Plan(), letter) != nil {
 			if job.saved != nil {
 				savedBlob(s.to.Plan(), letter).Put(job.saved)
 			}
-			if job.journal {
+			if job.hasJournal {
 				s.bytes += o.queue.copyJournal(m.Seq, s.to.Plan(), letter)
 			}
 		}
@@ -118,7 +118,7 @@ func (o *moveOp) Done(*plan.Planner) {
 	}
 	q.jobs.SetWaiting(o.waitReason)
 	switch {
-	case o.paced:
+	case o.lowOnDisk:
 		q.stream.Group.Later(lowDiskPause, q.nextMove)
 	case o.more, q.woken && !o.jobsRemain:
 		q.nextMove()

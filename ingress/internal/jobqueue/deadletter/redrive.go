@@ -83,7 +83,7 @@ func (q *Queue) Resume(row []byte, call func(*record.Request) *api.Call) error {
 		return err
 	}
 	q.redrive = q.newRedrive(call(&record.Request{Reply: at.Reply, Deadline: at.Deadline}), at)
-	q.redrive.stored = true
+	q.redrive.hasSweepRow = true
 	q.submitWhenLoaded(q.redrive)
 	return nil
 }
@@ -103,13 +103,13 @@ func badRequest(format string, args ...any) *jsapi.Error {
 // redriveOp is a redrive. It is submitted once for each step.
 type redriveOp struct {
 	plan.OpBase
-	queue   *Queue
-	call    *api.Call
-	finder  plan.Finder
-	out     publish.Appender
-	applied cursor
-	stored  bool // the applied state has the sweep row
-	parked  bool // the next step waits for the finder
+	queue        *Queue
+	call         *api.Call
+	finder       plan.Finder
+	out          publish.Appender
+	applied      cursor
+	hasSweepRow  bool // the applied state has the sweep row
+	awaitsFinder bool // the next step waits for the finder
 
 	// Results of Plan.
 	planned cursor
@@ -120,8 +120,8 @@ type redriveOp struct {
 func (q *Queue) newRedrive(call *api.Call, at cursor) *redriveOp {
 	o := &redriveOp{queue: q, call: call, applied: at}
 	o.finder.Wake = func(err error) {
-		if o.parked && err == nil { // after an error, the next leader continues
-			o.parked = false
+		if o.awaitsFinder && err == nil { // after an error, the next leader continues
+			o.awaitsFinder = false
 			q.submitWhenLoaded(o)
 		}
 	}
@@ -151,9 +151,9 @@ func (o *redriveOp) Plan(p *plan.Planner) uint64 {
 		o.more = o.err == nil && !o.planned.finished()
 	}
 	switch {
-	case o.more && (!o.stored || o.planned.Purged > o.applied.Purged):
+	case o.more && (!o.hasSweepRow || o.planned.Purged > o.applied.Purged):
 		queue.PutSweep(plan.SweepRedrive, o.planned.encode())
-	case !o.more && o.stored:
+	case !o.more && o.hasSweepRow:
 		queue.EndSweep(plan.SweepRedrive)
 	}
 	if from == nil {
@@ -177,7 +177,7 @@ func (o *redriveOp) checkSource() (*leader.Stream, *jsapi.Error) {
 	switch {
 	case from == nil:
 		return nil, badRequest("%s", reason)
-	case o.stored && uint64(from.Row.ID) != o.applied.letterStreamID:
+	case o.hasSweepRow && uint64(from.Row.ID) != o.applied.letterStreamID:
 		return from, badRequest("the dead-letter stream was replaced during the redrive")
 	case from.Config().DenyDelete:
 		return from, badRequest("dead-letter stream %q has deny_delete, so its messages cannot be removed", from.Row.Name)
@@ -199,8 +199,8 @@ func (o *redriveOp) moveLetters(s *step) *jsapi.Error {
 		if m == nil {
 			continue
 		}
-		was := headerNumber(m.Header, jsapi.HdrDeadSequence)
-		job, cause := o.queue.jobOf(m, was, at.options)
+		oldSeq := headerNumber(m.Header, jsapi.HdrDeadSequence)
+		job, cause := o.queue.jobOf(m, oldSeq, at.options)
 		if cause != skipNone {
 			at.skipped++
 			at.causes[cause]++
@@ -252,9 +252,9 @@ func checkQueueLimits(queue *leader.Stream, m *record.Message, header []byte) *j
 func (o *redriveOp) Done(*plan.Planner) {
 	o.applied = o.planned
 	if o.more {
-		o.stored, o.out = true, publish.Appender{}
-		o.parked = o.finder.Waiting()
-		if !o.parked {
+		o.hasSweepRow, o.out = true, publish.Appender{}
+		o.awaitsFinder = o.finder.Waiting()
+		if !o.awaitsFinder {
 			o.queue.submitWhenLoaded(o)
 		}
 		return
@@ -275,7 +275,7 @@ func (o *redriveOp) Done(*plan.Planner) {
 
 // Fail implements plan.Op. If the sweep row is stored, or may be, the leader that finishes the redrive replies.
 func (o *redriveOp) Fail(certain bool) { //nolint:revive // flag-parameter: as plan.Op requires
-	if !o.stored && (certain || !o.more) {
+	if !o.hasSweepRow && (certain || !o.more) {
 		o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))
 	}
 }

@@ -37,21 +37,21 @@ func (c *skipCounts) toResponse() jsapi.RedriveSkips {
 	}
 }
 
-// jobOf returns the job that a letter becomes if the queue has space, or why the letter is skipped. was is the sequence
+// jobOf returns the job that a letter becomes if the queue has space, or why the letter is skipped. oldSeq is the sequence
 // that its job had.
-func (q *Queue) jobOf(letter *record.Message, was uint64, how options) (*record.Message, skipCause) {
+func (q *Queue) jobOf(letter *record.Message, oldSeq uint64, how options) (*record.Message, skipCause) {
 	job := &record.Message{Subject: letter.Subject, Header: jobHeader(letter.Header), Payload: letter.Payload}
 	switch {
 	case how.force:
-	case q.jobs.Handled(was, job):
+	case q.jobs.Handled(oldSeq, job):
 		return nil, skipHandled
 	case hasFailureJob(letter) && !how.restart:
 		return nil, skipFailureTask
 	}
-	revival := q.jobs.CanRedrive(was, job)
+	revival := q.jobs.CanRedrive(oldSeq, job)
 	if revival == batches.Forgotten && headerText(letter.Header, jsapi.HdrDeadReason) != jsapi.JobReasonDependency {
 		job.Header = withoutWait(job.Header) // it has run, so its wait was over
-		revival = q.jobs.CanRedrive(was, job)
+		revival = q.jobs.CanRedrive(oldSeq, job)
 	}
 	switch revival {
 	case batches.Forgotten:

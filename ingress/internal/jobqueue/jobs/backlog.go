@@ -30,8 +30,8 @@ func (s *Scheduler) Index(job *Job, now int64) bool {
 	return true
 }
 
-// Indexed ends a step of indexing that covered the sequences below next. last is the stream's last planned sequence.
-func (s *Scheduler) Indexed(next, last uint64) {
+// EndIndexStep ends a step of indexing that covered the sequences below next. last is the stream's last planned sequence.
+func (s *Scheduler) EndIndexStep(next, last uint64) {
 	if !s.backlog.pending() {
 		return
 	}

@@ -31,7 +31,7 @@ func TestScatteredDelaysAreCountedWithoutReads(t *testing.T) {
 	q.cancel(shared)
 	want(seconds*each, 0)
 	q.now += int64(150 * time.Minute)
-	q.Tick(nil, q.now) // it stops within a second
+	q.ProcessDue(nil, q.now) // it stops within a second
 	want(seconds*each-MaxStep, MaxStep)
 	for seq := uint64(manyBuckets + 1); seq < own; seq++ {
 		q.cancel(seq)

@@ -15,9 +15,9 @@ import (
 // While a consumer has few blocked jobs, and below feature level 11, each job has a block and a chain row of its own.
 type chain struct {
 	length uint64 // the number of jobs
-	// lastSeq is the highest sequence that has joined the chain, even if that job has left since. The value 0 marks the
+	// highestSeq is the highest sequence that has joined the chain, even if that job has left since. The value 0 marks the
 	// format with one row per job; see usesBlocks.
-	lastSeq    uint64
+	highestSeq uint64
 	inlineJobs uint64 // the jobs in head and tail
 	head, tail []byte
 }
@@ -27,19 +27,19 @@ const blockBytes = 128
 
 // usesBlocks reports whether jobs may share blocks. Otherwise each job has its own chain row, and nothing is inline. A
 // chain keeps the shared format until it is empty.
-func (c *chain) usesBlocks() bool { return c.lastSeq != 0 }
+func (c *chain) usesBlocks() bool { return c.highestSeq != 0 }
 
 // appendInline encodes the chain's part of a key row, and decoder.inlineBlocks decodes it.
 func (c *chain) appendInline(b []byte) []byte {
 	if !c.usesBlocks() {
 		return appendUints(b, 0)
 	}
-	b = appendUints(b, c.lastSeq, c.inlineJobs, uint64(len(c.head)), uint64(len(c.tail)))
+	b = appendUints(b, c.highestSeq, c.inlineJobs, uint64(len(c.head)), uint64(len(c.tail)))
 	return append(append(b, c.head...), c.tail...)
 }
 
 func (d *decoder) inlineBlocks(c *chain) {
-	c.lastSeq = d.number()
+	c.highestSeq = d.number()
 	if !c.usesBlocks() {
 		return
 	}
@@ -73,42 +73,42 @@ type blockCursor struct {
 
 // nextInBlock advances a cursor to the next job of its block, and reports whether there is one. peer is any job of the same
 // key, and supplies the names that a shared block omits.
-func (kt *keyTable) nextInBlock(l *blockCursor, peer *entry) bool {
-	l.start = l.end
-	if l.start == len(l.block) {
+func (kt *keyTable) nextInBlock(cursor *blockCursor, peer *entry) bool {
+	cursor.start = cursor.end
+	if cursor.start == len(cursor.block) {
 		return false
 	}
-	d := decoder{rest: l.block[l.start:]}
-	l.entry = d.entry()
-	l.end = len(l.block) - len(d.rest)
+	d := decoder{rest: cursor.block[cursor.start:]}
+	cursor.entry = d.entry()
+	cursor.end = len(cursor.block) - len(d.rest)
 	if d.failed {
 		kt.rows.reportCorrupt("chain")
 		return false
 	}
-	if !l.hasKey() {
-		l.key, l.lane.tenant = peer.key, peer.lane.tenant
+	if !cursor.hasKey() {
+		cursor.key, cursor.lane.tenant = peer.key, peer.lane.tenant
 	}
 	return true
 }
 
 // searchBlock returns a cursor at the first job of a block whose sequence is at least e's, and whether that job is e. If
 // there is no such job, the cursor is at the end of the block.
-func (kt *keyTable) searchBlock(block []byte, e *entry) (l blockCursor, exact bool) {
-	l.block = block
-	for kt.nextInBlock(&l, e) {
-		if l.seq >= e.seq {
-			return l, l.seq == e.seq
+func (kt *keyTable) searchBlock(block []byte, e *entry) (cursor blockCursor, exact bool) {
+	cursor.block = block
+	for kt.nextInBlock(&cursor, e) {
+		if cursor.seq >= e.seq {
+			return cursor, cursor.seq == e.seq
 		}
 	}
-	return l, false
+	return cursor, false
 }
 
 // measureBlock returns the number of jobs in a block, and the sequence of the last one.
 func (kt *keyTable) measureBlock(block []byte) (jobs, last uint64) {
-	l := blockCursor{block: block}
-	for kt.nextInBlock(&l, &entry{}) {
+	cursor := blockCursor{block: block}
+	for kt.nextInBlock(&cursor, &entry{}) {
 		jobs++
-		last = l.seq
+		last = cursor.seq
 	}
 	return jobs, last
 }
@@ -148,7 +148,7 @@ func (kt *keyTable) spillBlock(c *chain, key Name, block *[]byte) {
 func (kt *keyTable) addToBlocks(c *chain, e *entry) {
 	manyBlocked := kt.blocked >= cmp.Or(kt.policy.cfg.shareBlocksFrom, maxFind)
 	sharesBlocks := c.usesBlocks() || manyBlocked && kt.policy.owner.SupportsPackedRows()
-	maybeOutOfOrder := c.length > 0 && (!c.usesBlocks() || e.seq <= c.lastSeq)
+	maybeOutOfOrder := c.length > 0 && (!c.usesBlocks() || e.seq <= c.highestSeq)
 	switch {
 	case !sharesBlocks && kt.blocked >= longQueueLength && c.length > 0: // it will wait too long for buffering to help
 		kt.rows.putThrough(kt.rows.chainKey(e.key, e.seq), e.appendTo(kt.rows.valueBuf[:0]))
@@ -159,7 +159,7 @@ func (kt *keyTable) addToBlocks(c *chain, e *entry) {
 		if len(c.tail) >= blockBytes {
 			kt.spillBlock(c, e.key, &c.tail)
 		}
-		c.lastSeq = max(c.lastSeq, e.seq)
+		c.highestSeq = max(c.highestSeq, e.seq)
 		c.inlineJobs++
 		c.tail = c.appendChained(c.tail, *e)
 	}
@@ -172,14 +172,14 @@ func (kt *keyTable) insertOutOfOrder(c *chain, e *entry) bool {
 	kt.spillBlock(c, e.key, &c.head)
 	kt.spillBlock(c, e.key, &c.tail)
 	block, rowSeq := kt.seekBlock(e.key, e.seq)
-	if rowSeq == 0 && e.seq > c.lastSeq { // no later job exists
+	if rowSeq == 0 && e.seq > c.highestSeq { // no later job exists
 		return false
 	}
-	l, _ := kt.searchBlock(block, e)
-	if l.start > 0 {
-		kt.putBlock(e.key, rowSeq, block[l.start:])
+	cursor, _ := kt.searchBlock(block, e)
+	if cursor.start > 0 {
+		kt.putBlock(e.key, rowSeq, block[cursor.start:])
 	}
-	kt.putBlock(e.key, e.seq, c.appendChained(block[:l.start], *e))
+	kt.putBlock(e.key, e.seq, c.appendChained(block[:cursor.start], *e))
 	return true
 }
 
@@ -197,21 +197,21 @@ func (kt *keyTable) popFirst(c *chain, peer *entry, from uint64) (entry, bool) {
 		c.head = block
 		c.inlineJobs += jobs
 	}
-	l := blockCursor{block: c.head}
-	if !kt.nextInBlock(&l, peer) {
+	cursor := blockCursor{block: c.head}
+	if !kt.nextInBlock(&cursor, peer) {
 		kt.rows.reportCorrupt("chain")
 		return entry{}, false
 	}
-	c.head = c.head[l.end:]
+	c.head = c.head[cursor.end:]
 	c.inlineJobs--
 	c.decrementLength()
-	return l.entry, true
+	return cursor.entry, true
 }
 
 func (c *chain) decrementLength() {
 	c.length--
 	if c.length == 0 {
-		c.lastSeq = 0 // back to one row per job
+		c.highestSeq = 0 // back to one row per job
 	}
 }
 
@@ -226,8 +226,8 @@ type chainLocation struct {
 // hold it.
 func (kt *keyTable) findChained(row *keyRow, e *entry) (chainLocation, bool) {
 	for _, block := range [...]*[]byte{&row.head, &row.tail} {
-		if l, ok := kt.searchBlock(*block, e); ok {
-			return chainLocation{blockCursor: l, inlineBlock: block}, true
+		if cursor, ok := kt.searchBlock(*block, e); ok {
+			return chainLocation{blockCursor: cursor, inlineBlock: block}, true
 		}
 	}
 	hasChainRows := row.length != row.inlineJobs
@@ -241,32 +241,32 @@ func (kt *keyTable) findChained(row *keyRow, e *entry) (chainLocation, bool) {
 	} else {
 		block, rowSeq = kt.seekBlock(e.key, e.seq)
 	}
-	l, ok := kt.searchBlock(block, e)
-	return chainLocation{blockCursor: l, rowSeq: rowSeq}, ok
+	cursor, ok := kt.searchBlock(block, e)
+	return chainLocation{blockCursor: cursor, rowSeq: rowSeq}, ok
 }
 
 // chainStart returns a lower bound for the sequences in the chain of a key row.
 func (kt *keyTable) chainStart(row *keyRow) uint64 {
-	if row.owner <= kt.backlog.overlap { // earlier jobs may have joined the chain while the owner ran
+	if row.ownerSeq <= kt.backlog.overlap { // earlier jobs may have joined the chain while the owner ran
 		return 0
 	}
-	return row.owner + 1
+	return row.ownerSeq + 1
 }
 
 // replaceChained replaces the bytes of a job in its block. The caller stores the key row.
-func (kt *keyTable) replaceChained(p *chainLocation, with []byte) {
-	block := slices.Concat(p.block[:p.start], with, p.block[p.end:])
-	if p.inlineBlock != nil {
-		*p.inlineBlock = block
+func (kt *keyTable) replaceChained(place *chainLocation, with []byte) {
+	block := slices.Concat(place.block[:place.start], with, place.block[place.end:])
+	if place.inlineBlock != nil {
+		*place.inlineBlock = block
 	} else {
-		kt.putBlock(p.key, p.rowSeq, block)
+		kt.putBlock(place.key, place.rowSeq, block)
 	}
 }
 
 // removeFromBlocks removes a job from a chain. The caller stores the key row.
-func (kt *keyTable) removeFromBlocks(c *chain, p *chainLocation) {
-	kt.replaceChained(p, nil)
-	if p.inlineBlock != nil {
+func (kt *keyTable) removeFromBlocks(c *chain, place *chainLocation) {
+	kt.replaceChained(place, nil)
+	if place.inlineBlock != nil {
 		c.inlineJobs--
 	}
 	c.decrementLength()

@@ -134,7 +134,7 @@ func TestCallsAreBounded(t *testing.T) {
 		t.Errorf("delivered %+v, want the job of the tenant below its cap", d)
 	}
 	q.now += int64(2 * time.Hour)
-	if c := q.measure(func() { q.Tick(nil, q.now) }); c.total() > 12*MaxStep || q.Deadline() > q.now {
+	if c := q.measure(func() { q.ProcessDue(nil, q.now) }); c.total() > 12*MaxStep || q.Deadline() > q.now {
 		t.Errorf("Tick costs %+v", c)
 	}
 	q.wait(0)

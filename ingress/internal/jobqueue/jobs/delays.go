@@ -4,7 +4,7 @@ import "time"
 
 // delayCounts counts the entries in lanes that are not due yet. It only serves reports: no delivery depends on it.
 //
-// A bucket is a row with the number of delayed entries that fall due in one second. Once that second has passed, Tick
+// A bucket is a row with the number of delayed entries that fall due in one second. Once that second has passed, ProcessDue
 // subtracts the whole bucket, so it never has to visit the entries.
 type delayCounts struct {
 	policy *policy

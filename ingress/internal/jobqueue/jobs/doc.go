@@ -16,8 +16,8 @@
 //	dead       in the dead list, after Term or its last try   the owner moves it to the dead letters, and calls Remove
 //
 // The main path is Rules.Check and Rules.Read (job.go), Add (index.go), Peek and Take (take.go), and Ack or Nak (reply.go).
-// Tick (scheduler.go) expires leases. Remove takes a job out of any state, but a lease lasts until its worker replies or it
-// expires, even if its job has left the stream.
+// ProcessDue (scheduler.go) expires leases. Remove takes a job out of any state, but a lease lasts until its worker replies
+// or it expires, even if its job has left the stream.
 //
 // # The parts of a Scheduler
 //
@@ -57,7 +57,7 @@
 //
 // # Cost
 //
-// A call does a constant number of row operations, with these exceptions: Peek, Tick, Review and Dead do up to MaxStep
+// A call does a constant number of row operations, with these exceptions: Peek, ProcessDue, Review and Dead do up to MaxStep
 // steps, Find reads up to maxFind rows, Rebuild.Collect up to collectStep, Flush writes the lanes that changed, and Load
 // reads the leases and the lanes of their tenants. A job with a key also costs a few reads in each other consumer that has
 // jobs.

@@ -74,10 +74,10 @@ func (kt *keyTable) findBlocked() (seqs []uint64, ok bool) {
 				row, _ := kt.keyRow(Name(from[1:]))
 				block = slices.Concat(row.head, row.tail)
 			}
-			l := blockCursor{block: block}
-			for kt.nextInBlock(&l, &entry{}) {
-				if kind != kindJob || l.parked {
-					seqs = append(seqs, l.seq)
+			cursor := blockCursor{block: block}
+			for kt.nextInBlock(&cursor, &entry{}) {
+				if kind != kindJob || cursor.parked {
+					seqs = append(seqs, cursor.seq)
 				}
 			}
 		}

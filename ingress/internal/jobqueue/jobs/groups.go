@@ -145,8 +145,8 @@ func (o *otherGroups) claimProcess(id uint64, now int64) {
 	o.groups.Exchange()
 }
 
-// allowTrial reports whether a process is known to be idle in the other groups, and to stay so.
-func (o *otherGroups) allowTrial(id uint64, now int64) bool {
+// allowsTrial reports whether a process is known to be idle in the other groups, and to stay so.
+func (o *otherGroups) allowsTrial(id uint64, now int64) bool {
 	if id == 0 || !o.exist() {
 		return true
 	}

@@ -141,8 +141,8 @@ func (s *Scheduler) Attempt(seq uint64) Attempt {
 	return Attempt{Number: e.deliveries, Limit: s.policy.maxAttempts(e.limits)}
 }
 
-// Explain sets the Detail of a job that has just died.
-func (s *Scheduler) Explain(seq uint64, detail string) {
+// SetDeathDetail sets the Detail of a job that has just died.
+func (s *Scheduler) SetDeathDetail(seq uint64, detail string) {
 	e, ok := s.rows.jobRow(seq)
 	if !ok || !e.dead {
 		return

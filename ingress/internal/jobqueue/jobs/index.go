@@ -53,7 +53,7 @@ func (s *Scheduler) Remove(job *Job, now int64) { s.index.removeJob(job, now) }
 
 // removeJob implements Scheduler.Remove.
 func (ix *jobIndex) removeJob(job *Job, now int64) {
-	if job.Seq == ix.leases.finished { // its ack has already taken it out of the index
+	if job.Seq == ix.leases.lastFinishedSeq { // its ack has already taken it out of the index
 		return
 	}
 	if ix.inBacklog(job) {

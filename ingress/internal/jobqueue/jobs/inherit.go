@@ -13,7 +13,7 @@ type chainPriorities struct {
 	counts [priorities]uint64
 }
 
-func (c *chainPriorities) highest() uint8 {
+func (c *chainPriorities) highestPriority() uint8 {
 	for p := uint8(priorities - 1); p > c.floor; p-- {
 		if c.counts[p] > 0 {
 			return p
@@ -22,15 +22,15 @@ func (c *chainPriorities) highest() uint8 {
 	return c.floor
 }
 
-// removeJob uncounts a job that has left the chain.
-func (c *chainPriorities) removeJob(e *entry) {
+// uncountJob uncounts a job that has left the chain.
+func (c *chainPriorities) uncountJob(e *entry) {
 	if e.inChainPriorities {
 		e.inChainPriorities = false
 		c.counts[e.lane.priority]--
 	}
 }
 
-func (c *chainPriorities) appendTo(b []byte) []byte {
+func (c *chainPriorities) appendPriorities(b []byte) []byte {
 	b = appendUints(b, uint64(c.floor))
 	for p, n := range c.counts {
 		if n > 0 {
@@ -65,7 +65,7 @@ func (kt *keyTable) inheritedPriority(e *entry) uint8 {
 		return own
 	}
 	row, _ := kt.keyRow(e.key)
-	return max(own, row.highest())
+	return max(own, row.highestPriority())
 }
 
 // inheritPriority assigns a job that is in no lane to the ordinary lane of its inherited priority.

@@ -91,8 +91,8 @@ func (s *Scheduler) Describe(job *Job, info *jsapi.JobInfo, now int64) {
 	}
 }
 
-// Limited returns the first limit of the consumer that keeps a ready job from running, or "".
-func (s *Scheduler) Limited(job *Job, now int64) jsapi.JobHold {
+// BlockingLimit returns the first limit of the consumer that keeps a ready job from running, or "".
+func (s *Scheduler) BlockingLimit(job *Job, now int64) jsapi.JobHold {
 	switch t := s.lanes.tenants[job.Tenant]; {
 	case s.leases.windowFull():
 		return jsapi.HeldByMaxAckPending
@@ -106,8 +106,8 @@ func (s *Scheduler) Limited(job *Job, now int64) jsapi.JobHold {
 	return ""
 }
 
-// KeyLeased returns the job whose lease holds a key, or false if there is none.
-func (s *Scheduler) KeyLeased(key Name) (seq uint64, ok bool) {
+// JobLeasingKey returns the job whose lease holds a key, or false if there is none.
+func (s *Scheduler) JobLeasingKey(key Name) (seq uint64, ok bool) {
 	if l := s.leases.byKey[key]; l != nil {
 		return l.seq, true
 	}

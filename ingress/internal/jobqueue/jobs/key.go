@@ -16,9 +16,9 @@ type keyRow struct {
 	chainPriorities
 	chain
 
-	// owner is the key's first job, which is in a lane, is parked or has a lease. The jobs in the chain have higher
+	// ownerSeq is the key's first job, which is in a lane, is parked or has a lease. The jobs in the chain have higher
 	// sequences, unless they were indexed during its lease.
-	owner uint64
+	ownerSeq uint64
 }
 
 // keyRow returns the row of a key, and whether any job owns the key. A purge deletes the row even while a lease holds the
@@ -27,7 +27,7 @@ func (kt *keyTable) keyRow(key Name) (keyRow, bool) {
 	value, ok := kt.rows.get(kt.rows.nameKey(kindKey, key))
 	if !ok {
 		if l := kt.leases.byKey[key]; l != nil {
-			return keyRow{owner: l.seq}, true
+			return keyRow{ownerSeq: l.seq}, true
 		}
 		return keyRow{}, false
 	}
@@ -37,7 +37,7 @@ func (kt *keyTable) keyRow(key Name) (keyRow, bool) {
 }
 
 func (d *decoder) keyRow() keyRow {
-	row := keyRow{owner: d.number(), chain: chain{length: d.number()}}
+	row := keyRow{ownerSeq: d.number(), chain: chain{length: d.number()}}
 	if len(d.rest) > 0 {
 		d.inlineBlocks(&row.chain)
 		row.chainPriorities = d.chainPriorities()
@@ -48,17 +48,17 @@ func (d *decoder) keyRow() keyRow {
 // putKeyRow stores the row of a key. It omits the fields of feature level 11 unless they are in use, so that nodes of
 // earlier releases can read the row.
 func (kt *keyTable) putKeyRow(key Name, row *keyRow) {
-	value := appendUints(kt.rows.valueBuf[:0], row.owner, row.length)
+	value := appendUints(kt.rows.valueBuf[:0], row.ownerSeq, row.length)
 	if row.usesBlocks() || row.chainPriorities != (chainPriorities{}) {
 		value = row.appendInline(value)
-		value = row.appendTo(value)
+		value = row.appendPriorities(value)
 	}
 	kt.rows.put(kt.rows.nameKey(kindKey, key), value)
 }
 
 // appendToChain adds a job to the chain of its key, and reports whether the key's owner may now inherit a higher priority.
 func (kt *keyTable) appendToChain(e *entry, row *keyRow) (raises bool) {
-	highest := row.highest()
+	highest := row.highestPriority()
 	e.inChainPriorities = kt.policy.cfg.KeyPriority
 	if e.inChainPriorities {
 		row.counts[e.lane.priority]++
@@ -66,7 +66,7 @@ func (kt *keyTable) appendToChain(e *entry, row *keyRow) (raises bool) {
 	kt.blocked++
 	kt.addToBlocks(&row.chain, e)
 	kt.putKeyRow(e.key, row)
-	return row.highest() != highest
+	return row.highestPriority() != highest
 }
 
 // chainedEntry returns the entry of a job if it is in the chain of its key.
@@ -75,15 +75,15 @@ func (kt *keyTable) chainedEntry(e *entry) (entry, bool) {
 		return entry{}, false
 	}
 	row, _ := kt.keyRow(e.key)
-	p, ok := kt.findChained(&row, e)
-	return p.entry, ok
+	place, ok := kt.findChained(&row, e)
+	return place.entry, ok
 }
 
 // updateChained stores a change of a job that is in a chain.
 func (kt *keyTable) updateChained(e *entry) {
 	row, _ := kt.keyRow(e.key)
-	if p, ok := kt.findChained(&row, e); ok {
-		kt.replaceChained(&p, row.appendChained(nil, *e))
+	if place, ok := kt.findChained(&row, e); ok {
+		kt.replaceChained(&place, row.appendChained(nil, *e))
 		kt.putKeyRow(e.key, &row)
 	}
 }

@@ -8,7 +8,7 @@ func (ix *jobIndex) acquireKey(e *entry) bool {
 	}
 	row, held := ix.keys.keyRow(e.key)
 	if !held {
-		ix.keys.putKeyRow(e.key, &keyRow{owner: e.seq, chainPriorities: chainPriorities{floor: ix.keys.floorOf(e)}})
+		ix.keys.putKeyRow(e.key, &keyRow{ownerSeq: e.seq, chainPriorities: chainPriorities{floor: ix.keys.floorOf(e)}})
 		return true
 	}
 	if ix.precedeOwner(e, &row) {
@@ -18,7 +18,7 @@ func (ix *jobIndex) acquireKey(e *entry) bool {
 		e.at = 0 // 0 takes fewer bytes, and locate restores the time from the message
 	}
 	if ix.keys.appendToChain(e, &row) {
-		ix.rerankKeyOwner(row.owner)
+		ix.rerankKeyOwner(row.ownerSeq)
 	}
 	return false
 }
@@ -26,10 +26,10 @@ func (ix *jobIndex) acquireKey(e *entry) bool {
 // precedeOwner makes a job the owner of its key if the current owner is a later job that is not running, and reports
 // whether it did. The later job moves to the chain. Only a Rescan or a Transfer adds jobs out of order.
 func (ix *jobIndex) precedeOwner(e *entry, row *keyRow) bool {
-	if e.seq > row.owner || ix.leases.byKey[e.key] != nil {
+	if e.seq > row.ownerSeq || ix.leases.byKey[e.key] != nil {
 		return false
 	}
-	job := ix.readJob(row.owner)
+	job := ix.readJob(row.ownerSeq)
 	later, where := ix.locate(&job)
 	switch where {
 	case inParking:
@@ -41,7 +41,7 @@ func (ix *jobIndex) precedeOwner(e *entry, row *keyRow) bool {
 		ix.rows.reportCorrupt("key")
 		return false
 	}
-	row.owner, row.floor = e.seq, ix.keys.floorOf(e)
+	row.ownerSeq, row.floor = e.seq, ix.keys.floorOf(e)
 	e.resumed = true // only a resumed job inherits a priority
 	later.parked = false
 	later.lane.priority, later.raisedBy = job.Priority, 0
@@ -65,8 +65,8 @@ func (ix *jobIndex) releaseKey(e *entry) {
 		return
 	}
 	ix.keys.blocked--
-	row.removeJob(&next)
-	row.owner, row.floor = next.seq, ix.keys.floorOf(&next)
+	row.uncountJob(&next)
+	row.ownerSeq, row.floor = next.seq, ix.keys.floorOf(&next)
 	ix.keys.putKeyRow(e.key, &row)
 	if ix.keys.heldElsewhere(&next) {
 		ix.keys.park(next)
@@ -92,7 +92,7 @@ func (ix *jobIndex) yieldKey(key Name) {
 		return
 	}
 	row, _ := ix.keys.keyRow(key)
-	if row.length == 0 || row.owner > ix.backlog.overlap {
+	if row.length == 0 || row.ownerSeq > ix.backlog.overlap {
 		return
 	}
 	first := blockCursor{block: row.head}
@@ -101,7 +101,7 @@ func (ix *jobIndex) yieldKey(key Name) {
 	} else if len(row.head) == 0 {
 		first.block, _ = ix.keys.seekBlock(key, 0)
 	}
-	if !ix.keys.nextInBlock(&first, &entry{}) || first.seq > row.owner {
+	if !ix.keys.nextInBlock(&first, &entry{}) || first.seq > row.ownerSeq {
 		return
 	}
 	job := ix.readJob(first.seq)
@@ -117,19 +117,19 @@ func (ix *jobIndex) removeChained(e *entry) bool {
 		return false
 	}
 	row, _ := ix.keys.keyRow(e.key)
-	p, ok := ix.keys.findChained(&row, e)
+	place, ok := ix.keys.findChained(&row, e)
 	if !ok {
 		return false
 	}
-	ix.uncountRedelivered(&p.entry)
-	highest := row.highest()
-	row.removeJob(&p.entry)
-	ix.keys.removeFromBlocks(&row.chain, &p)
+	ix.uncountRedelivered(&place.entry)
+	highest := row.highestPriority()
+	row.uncountJob(&place.entry)
+	ix.keys.removeFromBlocks(&row.chain, &place)
 	ix.keys.blocked--
 	ix.rows.dirty = true
 	ix.keys.putKeyRow(e.key, &row)
-	if row.highest() != highest {
-		ix.rerankKeyOwner(row.owner)
+	if row.highestPriority() != highest {
+		ix.rerankKeyOwner(row.ownerSeq)
 	}
 	return true
 }

@@ -63,12 +63,12 @@ func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
 	l.end = l.start + d.time()
 	l.entry = d.entry()
 	if flags&flagHolder == 0 {
-		l.holder = r.holderOf(0, "")
+		l.holder = r.openHolder(0, "")
 		return l
 	}
 	worker := d.number()
 	l.others = otherLeases{jobs: d.number(), suspects: d.number()}
-	l.holder = r.holderOf(worker, string(d.rest)) // the worker's name is the rest of the row
+	l.holder = r.openHolder(worker, string(d.rest)) // the worker's name is the rest of the row
 	d.rest = nil
 	return l
 }

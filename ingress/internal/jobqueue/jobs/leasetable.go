@@ -20,10 +20,10 @@ type leaseTable struct {
 	// recognize the leases whose jobs are gone.
 	purgedBelow uint64
 
-	ended     []uint64         // the consumer sequences of the leases that ended since the last Flush
-	finished  uint64           // the last job that the owner was asked to remove
-	replaced  []replacedJob    // see Scheduler.Replaced
-	onStopped func(seq uint64) // Env.Stopped; may be nil
+	ended           []uint64         // the consumer sequences of the leases that ended since the last Flush
+	lastFinishedSeq uint64           // the last job that the owner was asked to remove
+	replaced        []replacedJob    // see Scheduler.TakeReplaced
+	onStopped       func(seq uint64) // Env.Stopped; may be nil
 }
 
 // newLease gives a delivery the next consumer sequence, and returns its lease, which has no worker yet.
@@ -101,9 +101,9 @@ func (lt *leaseTable) putRow(l *lease) {
 func (lt *leaseTable) assignWorker(l *lease) {
 	r := lt.roster
 	if lt.tracksWorkers() {
-		l.holder = r.holderOf(r.pulls.Next())
+		l.holder = r.openHolder(r.pulls.Next())
 	} else {
-		l.holder = r.holderOf(0, "")
+		l.holder = r.openHolder(0, "")
 	}
 	l.others = otherLeases{l.holder.process.running, l.holder.process.suspects}
 	if r.takeTrialOffer(&l.entry, lt.policy.clock) {

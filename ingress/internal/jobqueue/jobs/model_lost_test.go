@@ -126,7 +126,7 @@ func (r *trial) checkPlacement(seqs []uint64, want, got Status) (allowed []uint6
 		return l.worker == worker && l.isolated && r.now-l.start < r.m.window()
 	})
 	switch {
-	case due != nil && !busy && !onTrial && !r.m.indexing && r.Limited(&due.Job, r.now) == "":
+	case due != nil && !busy && !onTrial && !r.m.indexing && r.BlockingLimit(&due.Job, r.now) == "":
 		return []uint64{due.Seq}, Found, false
 	case want != Found:
 		return seqs, want, false

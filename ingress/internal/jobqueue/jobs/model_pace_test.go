@@ -62,7 +62,7 @@ func (r *trial) replace(holder uint64) {
 
 // removeReplaced follows a call that may have ended leases.
 func (r *trial) removeReplaced() {
-	got := slices.Sorted(maps.Keys(maps.Collect(r.Replaced())))
+	got := slices.Sorted(maps.Keys(maps.Collect(r.TakeReplaced())))
 	if slices.Sort(r.m.replaced); !slices.Equal(got, r.m.replaced) {
 		r.t.Fatalf("Replaced = %v, want %v", got, r.m.replaced)
 	}

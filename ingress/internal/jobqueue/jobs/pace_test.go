@@ -48,7 +48,7 @@ func TestThrottledTenantsStayOutOfMemoryAndFollowANewRate(t *testing.T) {
 	wantRound()
 	q.settings.TenantRatePeriod = time.Second
 	q.Configure(q.settings)
-	q.Tick(nil, q.now) // the next leader converts the rest
+	q.ProcessDue(nil, q.now) // the next leader converts the rest
 	q.failOver()
 	q.wait(2 * time.Second)
 	wantRound()

@@ -13,7 +13,7 @@ func (s *Scheduler) Holds(key Name, seq uint64) bool {
 		return false
 	}
 	row, held := s.keys.keyRow(key)
-	return held && row.owner < seq
+	return held && row.ownerSeq < seq
 }
 
 // Unpark puts the parked job of a key back into its lane, unless another consumer still holds the key. It reports
@@ -26,7 +26,7 @@ func (s *Scheduler) Unpark(key Name, now int64) bool {
 	if !held {
 		return false
 	}
-	e, ok := s.rows.jobRow(row.owner)
+	e, ok := s.rows.jobRow(row.ownerSeq)
 	s.index.advanceClock(now)
 	return ok && s.index.unpark(e)
 }

@@ -232,7 +232,7 @@ func (r *trial) deliver() {
 		return
 	}
 	d := r.Take(r.jobs[peeked.Seq], r.now)
-	r.Sent(d.ConsumerSeq, 0) // the model has no late deliveries
+	r.MarkSent(d.ConsumerSeq, 0) // the model has no late deliveries
 	r.m.take(j, r.now)
 	if r.workers != nil {
 		r.m.assign(j, r.workers.waiting[0], r.now)
@@ -292,7 +292,7 @@ func (r *trial) reply() {
 		r.t.Fatalf("reply to %+v has outcome %d, want %d", d, got.Outcome, want)
 	}
 	if r.removeReplaced(); want == Finished {
-		r.leases.finished *= r.rng.Uint64N(2) // as if the owner had handled another ack before the removal
+		r.leases.lastFinishedSeq *= r.rng.Uint64N(2) // as if the owner had handled another ack before the removal
 		r.cancel(d.Seq)
 		r.m.remove(d.Seq, r.now)
 	}
@@ -415,7 +415,7 @@ func (r *trial) indexStep() {
 			r.m.update(r.now)
 		}
 	}
-	r.Indexed(next, r.last)
+	r.EndIndexStep(next, r.last)
 	r.m.indexing = next <= r.last
 }
 

@@ -94,7 +94,7 @@ func (w *rateWindow) uncountLast() {
 	w.sent--
 }
 
-// unsentDelivery is a delivery that a rateWindow has counted, and that Sent has not reported yet.
+// unsentDelivery is a delivery that a rateWindow has counted, and that MarkSent has not reported yet.
 type unsentDelivery struct {
 	consumerSeq, number uint64
 	slot                int64
@@ -173,8 +173,8 @@ func (rl *rateLimiter) skipBurst(lastDelivery int64) {
 	}
 }
 
-// Sent reports that the deliveries up to a consumer sequence have left for their workers. It changes no rows.
-func (s *Scheduler) Sent(consumerSeq uint64, now int64) { s.rates.markSent(consumerSeq, now) }
+// MarkSent reports that the deliveries up to a consumer sequence have left for their workers. It changes no rows.
+func (s *Scheduler) MarkSent(consumerSeq uint64, now int64) { s.rates.markSent(consumerSeq, now) }
 
 // RefundRate frees the slots that a running job has used under the consumer's rate and its tenant's rate. The caller must
 // end the lease next. A slot stays used if a later slot has been used, because two jobs would otherwise start too close

@@ -24,7 +24,7 @@ func sendTimes(q *queue, jobs int, commit func() time.Duration, between func()) 
 				break
 			}
 		}
-		q.Sent(q.leases.deliveredConsumer, q.now)
+		q.MarkSent(q.leases.deliveredConsumer, q.now)
 		for _, d := range turn {
 			times = append(times, q.now)
 			q.ack(d)
@@ -102,7 +102,7 @@ func TestRefundRateFreesOnlyTheLatestSlot(t *testing.T) {
 		takeAndSendLate := func() Delivery {
 			d := q.take()
 			q.wait(time.Minute)
-			q.Sent(q.leases.deliveredConsumer, q.now)
+			q.MarkSent(q.leases.deliveredConsumer, q.now)
 			return d
 		}
 		older := takeAndSendLate()

@@ -137,7 +137,7 @@ func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
 	ix, d := r.index, decoder{rest: value}
 	switch key[0] {
 	case kindLease:
-		r.checkLease(key, value)
+		r.repairLease(key, value)
 	case kindPace:
 		d.time() // pace.next
 		d.time() // pace.interval
@@ -153,8 +153,8 @@ func (r *Rebuild) collectRow(key, value []byte) (jobs int) {
 	return 0
 }
 
-// checkLease deletes a lease row that Load did not accept, and marks a lease whose job has left the stream.
-func (r *Rebuild) checkLease(key, value []byte) {
+// repairLease deletes a lease row that Load did not accept, and marks a lease whose job has left the stream.
+func (r *Rebuild) repairLease(key, value []byte) {
 	ix, d := r.index, decoder{rest: value}
 	d.number() // the flags
 	d.time()   // the start
@@ -175,12 +175,12 @@ func (r *Rebuild) checkLease(key, value []byte) {
 // jobs in the block.
 func (r *Rebuild) collectBlock(block []byte) (jobs int) {
 	ix := r.index
-	l := blockCursor{block: block}
-	for ix.keys.nextInBlock(&l, &entry{}) {
+	cursor := blockCursor{block: block}
+	for ix.keys.nextInBlock(&cursor, &entry{}) {
 		jobs++
-		if _, kept := ix.rows.keptRow(l.seq); !kept && ix.leases.bySeq[l.seq] == nil {
-			l.kept = true
-			ix.putKept(l.entry, ix.deathOf(&l.entry))
+		if _, kept := ix.rows.keptRow(cursor.seq); !kept && ix.leases.bySeq[cursor.seq] == nil {
+			cursor.kept = true
+			ix.putKept(cursor.entry, ix.deathOf(&cursor.entry))
 		}
 	}
 	return jobs

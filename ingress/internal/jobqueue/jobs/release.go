@@ -31,5 +31,5 @@ func (s *Scheduler) ReleaseAll(limit int, now int64) (released int) {
 // KeyOwner returns the first job of a key in this consumer, or false if it has none.
 func (s *Scheduler) KeyOwner(key Name) (seq uint64, ok bool) {
 	row, ok := s.keys.keyRow(key)
-	return row.owner, ok
+	return row.ownerSeq, ok
 }

@@ -34,8 +34,8 @@ func (r Rules) checkReplace(h *headers) string {
 // Running reports whether a job has a lease.
 func (s *Scheduler) Running(seq uint64) bool { return s.leases.bySeq[seq] != nil }
 
-// Replace makes the current attempt of a running job its last. Unless an ack finishes the job, Replaced yields it when the
-// attempt ends. It needs feature level 11.
+// Replace makes the current attempt of a running job its last. Unless an ack finishes the job, TakeReplaced yields it when
+// the attempt ends. It needs feature level 11.
 func (s *Scheduler) Replace(seq uint64) {
 	if l := s.leases.bySeq[seq]; l != nil && !l.gone && !l.replaced {
 		l.replaced = true
@@ -49,9 +49,9 @@ type replacedJob struct {
 	attempt Attempt
 }
 
-// Replaced yields, once each, the jobs whose last attempt has ended after Replace. The owner calls it after every call that
-// can end leases, and removes these jobs from the stream in the same envelope.
-func (s *Scheduler) Replaced() iter.Seq2[uint64, Attempt] {
+// TakeReplaced yields, once each, the jobs whose last attempt has ended after Replace. The owner calls it after every call
+// that can end leases, and removes these jobs from the stream in the same envelope.
+func (s *Scheduler) TakeReplaced() iter.Seq2[uint64, Attempt] {
 	return func(yield func(uint64, Attempt) bool) {
 		ended := s.leases.replaced
 		s.leases.replaced = nil
@@ -63,7 +63,7 @@ func (s *Scheduler) Replaced() iter.Seq2[uint64, Attempt] {
 	}
 }
 
-// EndReplaced makes Replaced yield the running jobs that Replace has marked. The owner calls it before it deletes the
+// EndReplaced makes TakeReplaced yield the running jobs that Replace has marked. The owner calls it before it deletes the
 // consumer, because a new consumer would run these jobs again.
 func (s *Scheduler) EndReplaced() {
 	for l := s.leases.oldest; l != nil; l = l.newer {

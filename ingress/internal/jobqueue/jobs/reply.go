@@ -19,8 +19,8 @@ const (
 	LeaseLost
 	// Finished means that the owner must remove the job from the stream, in the same envelope.
 	Finished
-	// Gone means that the job had already left the stream, or that Replaced will yield it. If the delivery held the lease,
-	// the lease has ended.
+	// Gone means that the job had already left the stream, or that TakeReplaced will yield it. If the delivery held the
+	// lease, the lease has ended.
 	Gone
 	// Retrying means that the job will be delivered again.
 	Retrying
@@ -65,7 +65,7 @@ func (s *Scheduler) Ack(seq, consumerSeq uint64, now int64) Result {
 		r.Deliveries = e.deliveries
 		s.index.discardEntry(&e)
 	}
-	s.leases.finished = seq
+	s.leases.lastFinishedSeq = seq
 	s.leases.ackTime = s.policy.clock
 	return r
 }
@@ -75,7 +75,7 @@ func (s *Scheduler) finishLease(l *lease) Result {
 	if !l.gone {
 		outcome = Finished
 		l.gone = true
-		s.leases.finished = l.seq
+		s.leases.lastFinishedSeq = l.seq
 		s.index.uncountRedelivered(&l.entry)
 	}
 	s.leases.ackTime = s.policy.clock

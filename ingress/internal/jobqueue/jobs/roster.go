@@ -72,7 +72,7 @@ type roster struct {
 	singleAttemptAt int64
 }
 
-func (r *roster) holderOf(worker uint64, name string) *leaseHolder {
+func (r *roster) openHolder(worker uint64, name string) *leaseHolder {
 	h := r.holders[worker]
 	if h == nil {
 		h = &leaseHolder{id: worker, process: r.processes.openProcess(worker)}
@@ -114,7 +114,7 @@ func (r *roster) chooseIdle(among Pulls, now int64) bool {
 		if h := r.holders[worker]; h != nil && !h.named() {
 			return !h.process.inTrial(now)
 		}
-		return r.processes.byID[worker] == nil && r.processes.others.allowTrial(worker, now)
+		return r.processes.byID[worker] == nil && r.processes.others.allowsTrial(worker, now)
 	}, now)
 }
 

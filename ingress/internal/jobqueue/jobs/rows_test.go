@@ -213,7 +213,7 @@ func (q *queue) cancel(seq uint64) {
 func (q *queue) fetch() Delivery {
 	q.t.Helper()
 	d := q.take()
-	q.Sent(d.ConsumerSeq, q.now)
+	q.MarkSent(d.ConsumerSeq, q.now)
 	return d
 }
 
@@ -243,7 +243,7 @@ func (q *queue) ack(d Delivery) {
 
 func (q *queue) wait(d time.Duration) (died []DeadJob) {
 	for q.now += int64(d); q.Deadline() <= q.now; {
-		died = q.Tick(died, q.now)
+		died = q.ProcessDue(died, q.now)
 	}
 	return died
 }

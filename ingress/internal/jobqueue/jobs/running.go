@@ -12,8 +12,8 @@ func (s *Scheduler) Leases(yield func(uint64, Attempt) bool) {
 	}
 }
 
-// Waited returns how long the job that Take has just leased had been due.
-func (s *Scheduler) Waited() time.Duration {
+// WaitOfLastTake returns how long the job that Take has just leased had been due.
+func (s *Scheduler) WaitOfLastTake() time.Duration {
 	if s.leases.newest == nil { // the index is corrupt
 		return 0
 	}

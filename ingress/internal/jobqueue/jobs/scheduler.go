@@ -78,10 +78,10 @@ type Env struct {
 	Processes *Processes
 	// Rand returns a random number in [0, n), like rand.Int64N.
 	Rand func(n int64) int64
-	// Expired, if set, is called when Tick ends the lease of a stored job. It must not call the Scheduler.
+	// Expired, if set, is called when ProcessDue ends the lease of a stored job. It must not call the Scheduler.
 	Expired func(seq uint64, reason Reason, text string)
-	// Spent, if set, is called for each job that dies in a Tick, and reports whether that Tick must stop.
-	Spent func(seq uint64) bool
+	// MustStopAfterDeath, if set, is called for each job that dies in ProcessDue, and reports whether that call must stop.
+	MustStopAfterDeath func(seq uint64) bool
 	// Stopped, if set, is called when a lease ends and its job has left the stream or is about to. It must not call the
 	// Scheduler.
 	Stopped func(seq uint64)
@@ -89,8 +89,8 @@ type Env struct {
 	Requeued func(seq uint64)
 	// Job returns a stored job, or the zero Job. Only Rescan, Transfer, Rebuild and Config.KeyPriority need it.
 	Job func(seq uint64) Job
-	// Timeline, if set, returns the corrections of the clock. SupportsRequestedWaits then reports whether every node can read an entry's
-	// requestedWait.
+	// Timeline, if set, returns the corrections of the clock. SupportsRequestedWaits then reports whether every node can
+	// read an entry's requestedWait.
 	Timeline               func() *timeline.Timeline
 	SupportsRequestedWaits func() bool
 }
@@ -117,15 +117,16 @@ type Scheduler struct {
 	handover        Handover
 	workflowWorkers workflowWorkers
 
-	// These are Env.Expired, Env.Requeued and Env.Spent. Each may be nil.
-	onExpired    func(seq uint64, reason Reason, text string)
-	onRequeued   func(seq uint64)
-	mustStopTick func(seq uint64) bool
+	// These are Env.Expired, Env.Requeued and Env.MustStopAfterDeath. Each may be nil.
+	onExpired          func(seq uint64, reason Reason, text string)
+	onRequeued         func(seq uint64)
+	mustStopAfterDeath func(seq uint64) bool
 }
 
 func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
-	s := &Scheduler{onExpired: env.Expired, onRequeued: env.Requeued, mustStopTick: env.Spent}
-	s.policy = policy{cfg: cfg, owner: env.Owner, random: env.Rand, readTimeline: env.Timeline, supportsRequestedWaits: env.SupportsRequestedWaits}
+	s := &Scheduler{onExpired: env.Expired, onRequeued: env.Requeued, mustStopAfterDeath: env.MustStopAfterDeath}
+	s.policy = policy{cfg: cfg, owner: env.Owner, random: env.Rand, readTimeline: env.Timeline}
+	s.policy.supportsRequestedWaits = env.SupportsRequestedWaits
 	s.rows = rowStore{buffer: buffer, store: env.Rows}
 	s.roster = roster{
 		pulls: env.Pulls, processes: env.Processes, holders: map[uint64]*leaseHolder{},
@@ -162,7 +163,7 @@ func newScheduler(env Env, cfg Config, buffer *writeback.Buffer) *Scheduler {
 }
 
 // Create returns the Scheduler of a new consumer. Its backlog begins at the sequence first, and it delivers nothing
-// until Indexed reports the end of that backlog. If first is 0, there is no backlog.
+// until EndIndexStep reports the end of that backlog. If first is 0, there is no backlog.
 func Create(env Env, cfg Config, first uint64) *Scheduler {
 	s := newScheduler(env, cfg, writeback.New(env.Rows, env.Pool))
 	s.backlog.next = first
@@ -237,7 +238,7 @@ func (s *Scheduler) loadLeases(count, floor uint64) {
 }
 
 // Configure applies new settings. Existing leases keep their end. A lower RetryMax starts a review, and a changed tenant
-// rate makes Tick due.
+// rate makes ProcessDue due.
 func (s *Scheduler) Configure(cfg Config) {
 	if cfg.RetryMax < s.policy.cfg.RetryMax && s.delays.jobs > 0 {
 		s.review.start()
@@ -275,7 +276,7 @@ func (s *Scheduler) Flush() {
 	s.rows.buffer.Flush(s.policy.clock)
 }
 
-// Deadline returns when Tick has work to do, or Never.
+// Deadline returns when ProcessDue has work to do, or Never.
 func (s *Scheduler) Deadline() int64 {
 	at := min(s.delays.buckets.firstDue(), s.rates.sweep.at)
 	if l := s.leases.expiries.first(); l != nil {
@@ -287,9 +288,9 @@ func (s *Scheduler) Deadline() int64 {
 	return at
 }
 
-// Tick ends or prolongs expired leases, counts the delayed jobs that fell due and sweeps the pace rows, up to MaxStep of
-// each. It appends the jobs that died to died.
-func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
+// ProcessDue ends or prolongs expired leases, counts the delayed jobs that fell due and sweeps the pace rows, up to MaxStep
+// of each. It appends the jobs that died to died.
+func (s *Scheduler) ProcessDue(died []DeadJob, now int64) []DeadJob {
 	s.index.advanceClock(now)
 	for range MaxStep {
 		l := s.leases.expiries.first()
@@ -304,7 +305,7 @@ func (s *Scheduler) Tick(died []DeadJob, now int64) []DeadJob {
 			continue
 		}
 		died = append(died, DeadJob{Seq: l.seq, Reason: reason, Deliveries: l.deliveries})
-		if s.mustStopTick != nil && s.mustStopTick(l.seq) {
+		if s.mustStopAfterDeath != nil && s.mustStopAfterDeath(l.seq) {
 			break
 		}
 	}

@@ -195,7 +195,7 @@ func TestTruncatedRowsAreReported(t *testing.T) {
 			s.Ack(d.Seq, d.ConsumerSeq, q.now)
 			s.Dead(1)
 			s.Remove(q.jobs[1], q.now)
-			s.Tick(nil, q.now+int64(time.Minute))
+			s.ProcessDue(nil, q.now+int64(time.Minute))
 			s.Peek(q.now)
 			err = s.Err()
 		}

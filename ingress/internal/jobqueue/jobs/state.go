@@ -70,7 +70,7 @@ func (s *Scheduler) decodeState(d *decoder) (leases, floor uint64) {
 // Info is the state of a consumer.
 type Info struct {
 	// The jobs in each state. Running counts leases, including those whose job is gone. A job that is due counts as
-	// delayed until a Tick in the next second.
+	// delayed until ProcessDue runs in the next second.
 	Blocked, Delayed, Ready, Running, Dead uint64
 	// Redelivered counts the stored jobs that were delivered more than once.
 	Redelivered uint64

@@ -51,7 +51,7 @@ func (s *Scheduler) Peek(now int64) (Delivery, Status) {
 		return Delivery{}, status
 	}
 	// A trial is due. It starts if the limits allow it and a worker is idle. Otherwise a worker is drained for it.
-	if s.Limited(&Job{Tenant: suspect.lane.tenant}, now) == "" && s.roster.chooseIdle(s.roster.pulls, s.policy.clock) {
+	if s.BlockingLimit(&Job{Tenant: suspect.lane.tenant}, now) == "" && s.roster.chooseIdle(s.roster.pulls, s.policy.clock) {
 		return s.nextDelivery(&suspect), Found
 	}
 	return s.peekLanes(s.roster.drainLeastBusy(s.policy.clock))
@@ -140,9 +140,9 @@ func (ix *jobIndex) peekedEntry(job *Job) (entry, bool) {
 	return e, true
 }
 
-// Confirm reports whether the index agrees with the stored job that Peek has just returned. Otherwise Err is set, and the
-// job must not be delivered.
-func (s *Scheduler) Confirm(job *Job) bool {
+// VerifyPeeked reports whether the index agrees with the stored job that Peek has just returned. Otherwise Err is set, and
+// the job must not be delivered.
+func (s *Scheduler) VerifyPeeked(job *Job) bool {
 	s.index.peekedEntry(job)
 	if s.leases.bySeq[job.Seq] != nil {
 		s.rows.reportCorrupt("entry")

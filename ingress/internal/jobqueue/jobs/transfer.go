@@ -2,16 +2,16 @@ package jobs
 
 // Has reports whether a job is in the index, or its lease has just finished it. It changes nothing.
 func (s *Scheduler) Has(job *Job) bool {
-	if s.Runs(job.Seq) || s.index.contains(job) {
+	if s.RunningOrJustFinished(job.Seq) || s.index.contains(job) {
 		return true
 	}
 	_, kept := s.index.findKept(job)
 	return kept
 }
 
-// Runs reports whether a job has a lease or has just been finished. Unlike Has, it reads no rows.
-func (s *Scheduler) Runs(seq uint64) bool {
-	return s.leases.bySeq[seq] != nil || s.leases.finished == seq
+// RunningOrJustFinished reports whether a job has a lease or has just been finished. Unlike Has, it reads no rows.
+func (s *Scheduler) RunningOrJustFinished(seq uint64) bool {
+	return s.leases.bySeq[seq] != nil || s.leases.lastFinishedSeq == seq
 }
 
 // contains reports whether the index holds a job in any state. Kept rows do not count.

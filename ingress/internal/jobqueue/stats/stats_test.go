@@ -39,9 +39,9 @@ func newTable(settings jsapi.JobQueue) *Table {
 }
 
 func runJob(t *Table, subject string, run time.Duration) {
-	t.Count(subject, Enqueued, 0)
-	t.Count(subject, Started, run/2)
-	t.Count(subject, Done, run)
+	t.CountEvent(subject, Enqueued, 0)
+	t.CountEvent(subject, Started, run/2)
+	t.CountEvent(subject, Done, run)
 }
 
 func TestNames(t *testing.T) {

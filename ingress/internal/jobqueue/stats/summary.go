@@ -64,7 +64,7 @@ func (s *Summary) LastHour() (sum Counts) {
 }
 
 // encode returns the summary row. No flag marks the last rejection: decodeSummary expects it if Rejected is above 0. That
-// is the same condition as here, because Table.Reject counts at least one publish whenever it sets a rejection.
+// is the same condition as here, because Table.CountRejected counts at least one publish whenever it sets a rejection.
 func (s *Summary) encode() []byte {
 	b := appendNumbers(nil, s.Rejected)
 	if last := s.LastRejection; last != nil {

@@ -26,10 +26,10 @@ const (
 )
 
 type task struct {
-	fresh Tally  // since the last Take
-	taken Tally  // before that
-	score uint64 // its events, halved at each Take
-	slot  uint32 // of its last event
+	fresh          Tally  // since the last Take
+	taken          Tally  // before that
+	score          uint64 // its events, halved at each Take
+	lastActiveSlot uint32 // of its last event
 }
 
 // Table counts the events of a queue in memory. Its zero value is empty, and has no memory of its own.
@@ -58,8 +58,8 @@ const (
 	counterKinds
 )
 
-// Add raises a counter.
-func (t *Table) Add(c Counter, count uint64) { t.counters[c] += count }
+// AddToCounter raises a counter.
+func (t *Table) AddToCounter(c Counter, count uint64) { t.counters[c] += count }
 
 // SetNamer names the tasks of later events.
 func (t *Table) SetNamer(n Namer) { t.namer = n }
@@ -67,8 +67,8 @@ func (t *Table) SetNamer(n Namer) { t.namer = n }
 // Name returns the task of a subject.
 func (t *Table) Name(subject string) string { return t.namer.Name(subject) }
 
-// Count counts an event of the job with a subject. It allocates only for a new task or a new range of durations.
-func (t *Table) Count(subject string, event Event, d time.Duration) {
+// CountEvent counts an event of the job with a subject. It allocates only for a new task or a new range of durations.
+func (t *Table) CountEvent(subject string, event Event, d time.Duration) {
 	var buf [maxName]byte
 	name := t.namer.appendName(buf[:0], subject)
 	known := t.tasks[string(name)]
@@ -105,8 +105,8 @@ func (t *Table) admitTask(name []byte) *task {
 	return t.other
 }
 
-// Reject counts rejected publishes with one cause. count must be at least 1; see Summary.encode.
-func (t *Table) Reject(count int, now int64, subject, description string) {
+// CountRejected counts rejected publishes with one cause. count must be at least 1; see Summary.encode.
+func (t *Table) CountRejected(count int, now int64, subject, description string) {
 	if t.rejection == nil {
 		t.rejection = new(jsapi.JobRejection)
 	}
@@ -151,7 +151,7 @@ func (t *Table) Take(number uint32) *Slot {
 		events := known.fresh.eventCount()
 		known.score = known.score/2 + events
 		if events > 0 {
-			known.slot = number
+			known.lastActiveSlot = number
 		}
 		known.taken.add(&known.fresh)
 		known.fresh = Tally{}
@@ -164,22 +164,23 @@ func (t *Table) Take(number uint32) *Slot {
 
 // promoteCandidates pairs the busiest candidates with the quietest tasks, and lets each candidate replace its task until it
 // finds a pair whose task is neither idle nor clearly quieter.
-func (t *Table) promoteCandidates(now uint32) {
+func (t *Table) promoteCandidates(currentSlot uint32) {
 	quietest := slices.SortedFunc(maps.Keys(t.tasks), func(a, b string) int {
-		return cmp.Or(cmp.Compare(t.tasks[a].score, t.tasks[b].score), cmp.Compare(t.tasks[a].slot, t.tasks[b].slot))
+		first, second := t.tasks[a], t.tasks[b]
+		return cmp.Or(cmp.Compare(first.score, second.score), cmp.Compare(first.lastActiveSlot, second.lastActiveSlot))
 	})
 	busiest := slices.SortedFunc(maps.Keys(t.candidates), func(a, b string) int {
 		return cmp.Compare(*t.candidates[b], *t.candidates[a])
 	})
 	for i, name := range busiest {
 		events, old := *t.candidates[name], t.tasks[quietest[i]]
-		idle := old.slot+idleSlots <= now
+		idle := old.lastActiveSlot+idleSlots <= currentSlot
 		busier := events >= minBusy && events > old.score
 		if !idle && !busier {
 			break
 		}
 		delete(t.tasks, quietest[i])
-		t.tasks[name] = &task{score: events, slot: now}
+		t.tasks[name] = &task{score: events, lastActiveSlot: currentSlot}
 	}
 	clear(t.candidates)
 }
