@@ -191,7 +191,7 @@ func (e *replyEntry) setAnswer(body []byte) {
 }
 
 // holdsLeaderLease reports whether this node is certain to lead now. It must precede every SendFenced, which checks
-// nothing itself: it only sends its message now or never, so that the message cannot leave after the leader has changed.
+// nothing itself: it only sends its message now or never, instead of queueing it while the link is down.
 func (g *Group) holdsLeaderLease() bool { return g.Term.Check() == nil }
 
 // answerLeaseLost answers only while this node leads: a later leader may have made the delivery, and answers itself.
