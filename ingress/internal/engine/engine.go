@@ -257,6 +257,9 @@ func (e *Engine) handleEvents(evs []event) {
 		if ev.kind == evPublish && e.deferUntilLoaded(ev.stream, ev) || e.handoff != nil && e.parkEvent(ev) {
 			continue
 		}
+		if ev.kind == evPublish || ev.kind == evAck || ev.kind == evAPI {
+			e.commits.Received()
+		}
 		switch ev.kind {
 		case evPublish:
 			e.handlePublish(ev, leading)

@@ -2,7 +2,7 @@
 //
 // The leader writes one batch of entries at a time, and each follower receives one append at a time. Small envelopes
 // that are proposed one after another therefore queue for an fsync each, on the leader and again on the followers, and a
-// request waits for all of them. A Policy avoids that with two rules, which need no setting because they follow the
+// request waits for all of them. A Policy avoids that with three rules, which need no setting because they follow the
 // measured duration of a commit.
 //
 // # One partial envelope at a time
@@ -17,4 +17,10 @@
 // which waits for the other's commit. After a commit the leader therefore waits briefly for as many requests as it has just
 // replied to, and all callers share the next commit. It does so only while such requests have recently arrived in time,
 // which it observes whether or not it waits. A single caller, and callers that pause, are not delayed.
+//
+// # Bursts after slow commits
+//
+// The requests of workflows do not follow the number of replies, so the second rule does not apply to them. If a commit takes
+// so long that a millisecond costs little, the leader instead waits until the requests that follow a commit pause (burst.go).
+// The ack of a short child and its parent's wait then share a commit.
 package groupcommit

@@ -43,6 +43,8 @@ type Policy struct {
 	expected int           // requests that are still expected from the callers of the last commit
 	deadline time.Duration // for those requests
 	score    int
+
+	burst burst
 }
 
 // New returns a Policy that reads a monotonic clock.
@@ -58,7 +60,10 @@ func (p *Policy) Applied(proposed time.Duration, operations int) {
 	p.replied += operations
 }
 
-// Arrived records a new operation.
+// Received records a publish, an ack or an API request of a client.
+func (p *Policy) Received() { p.burst.add() }
+
+// Arrived records a new operation, which may also be the server's own.
 func (p *Policy) Arrived() {
 	if p.expected == 0 {
 		return
@@ -76,53 +81,72 @@ func (p *Policy) Arrived() {
 
 // Hold reports whether the partial envelope stays open. The planner asks after each batch of events.
 func (p *Policy) Hold(pipeline Pipeline) bool {
-	p.watchCallers()
+	now := p.now()
+	p.watchCallers(now)
+	p.burst.advance(now)
 	if pipeline.Bytes >= largeBytes {
 		return false
 	}
 	if pipeline.LeaderAcks {
 		return pipeline.Unsynced > 0
 	}
-	return pipeline.InFlight > 0 || p.waiting()
+	return pipeline.InFlight > 0 || p.waitsUntil() != 0
 }
 
 // Remaining returns for how long the leader still waits for callers. The planner must ask Hold again after that time.
 func (p *Policy) Remaining() (remaining time.Duration, waiting bool) {
-	if !p.waiting() {
+	until := p.waitsUntil()
+	if until == 0 {
 		return 0, false
 	}
-	return max(p.deadline-p.now(), 0), true
+	return max(until-p.now(), 0), true
 }
 
-func (p *Policy) waiting() bool { return p.expected > 0 && p.score >= waitScore }
+// waitsUntil returns the end of the wait for callers, or 0 if the leader does not wait.
+func (p *Policy) waitsUntil() time.Duration {
+	switch {
+	case p.score < waitScore:
+		return p.burst.quietAt
+	case p.expected > 0:
+		return p.deadline
+	default:
+		return 0
+	}
+}
 
 // watchCallers ends an expectation that is overdue, and starts the next one. That starts here and not in Applied, because
 // the requests in the same batch of events as a commit were sent before its replies.
-func (p *Policy) watchCallers() {
-	if p.expected > 0 && (p.replied > 0 || p.now() >= p.deadline) {
+func (p *Policy) watchCallers(now time.Duration) {
+	if p.expected > 0 && (p.replied > 0 || now >= p.deadline) {
 		p.recordMiss()
 	}
 	if p.replied == 0 {
 		return
 	}
-	wait := p.allowedWait()
+	commit := p.typicalCommit()
+	p.burst.start(now, commit, p.replied)
+	wait := p.allowedWait(commit)
 	if wait >= minWait {
 		p.expected = p.replied
-		p.deadline = p.now() + wait
+		p.deadline = now + wait
 	}
 	p.replied = 0
 }
 
 // allowedWait returns the time in which callers must return. Waiting pays if it is shorter than the commit that it saves. To
 // start waiting, the callers must be clearly faster: requests at a steady rate take just that long to fill an envelope again.
-func (p *Policy) allowedWait() time.Duration {
+func (p *Policy) allowedWait(commit time.Duration) time.Duration {
+	if p.score < waitScore {
+		return min(commit*3/4, maxWait)
+	}
+	return min(commit, maxWait)
+}
+
+// typicalCommit returns the median duration of the latest commits, which a stall does not inflate.
+func (p *Policy) typicalCommit() time.Duration {
 	commits := p.commits
 	slices.Sort(commits[:])
-	wait := commits[len(commits)/2] // the median, which a stall does not inflate
-	if p.score < waitScore {
-		wait = wait * 3 / 4
-	}
-	return min(wait, maxWait)
+	return commits[len(commits)/2]
 }
 
 func (p *Policy) recordMiss() {

@@ -36,6 +36,7 @@ func (l load) meanLatency() float64 {
 		for len(due) > 0 && due[0] <= now {
 			due = due[1:]
 			open = append(open, now)
+			policy.Received()
 			policy.Arrived()
 		}
 		if inFlight != nil && now >= proposed+l.commit {
@@ -128,5 +129,41 @@ func TestLargeEnvelopesAreNotHeld(t *testing.T) {
 	policy, _ := waitingPolicy(3 * time.Millisecond)
 	if policy.Hold(Pipeline{InFlight: 1, Bytes: largeBytes}) || !policy.Hold(Pipeline{InFlight: 1, Bytes: largeBytes - 1}) {
 		t.Errorf("the limit is not %d bytes", largeBytes)
+	}
+}
+
+func TestRequestsAfterASlowCommitShareTheNext(t *testing.T) {
+	t.Parallel()
+	var now time.Duration
+	policy := New(func() time.Duration { return now })
+	commit := func(duration time.Duration, operations int) {
+		for range len(policy.commits) {
+			policy.Applied(now-duration, 0)
+		}
+		policy.Applied(now-duration, operations)
+		policy.Hold(Pipeline{})
+	}
+	receiveAndWant := func(held bool, why string) {
+		t.Helper()
+		now += minWait / 4
+		policy.Received()
+		if policy.Hold(Pipeline{}) != held {
+			t.Errorf("%s: want held=%v", why, held)
+		}
+	}
+	commit(slowCommit, 2)
+	now += 2 * minWait
+	policy.Hold(Pipeline{})
+	receiveAndWant(true, "the first of two requests")
+	receiveAndWant(false, "the second of two requests")
+	commit(slowCommit, 1)
+	receiveAndWant(false, "a single caller")
+	commit(slowCommit/2, 2)
+	receiveAndWant(false, "a faster commit")
+	commit(slowCommit, 2)
+	receiveAndWant(true, "the only request")
+	now += minWait
+	if policy.Hold(Pipeline{}) {
+		t.Error("the envelope is held although the requests have paused")
 	}
 }
