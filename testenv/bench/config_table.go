@@ -95,7 +95,7 @@ type jobsConfig struct {
 	Only    string   `placeholder:"REGEXP" help:"Only the matching tables: peers, memory, timing, cliffs."`
 	Backlog int      `default:"1000000" help:"Jobs in a backlog of timing and cliffs."`
 	Rounds  int      `default:"3" help:"Rounds; every rate is a median over them."`
-	Budgets []string `default:"256MiB,512MiB,default,4GiB" help:"Values of --memory in the memory table."`
+	Budgets []string `default:"256MiB,512MiB,1GiB,default" help:"Values of --memory in the memory table."`
 	Scale   float64  `default:"1" help:"Factor on the length of the timing measurements."`
 
 	Work     []string      `group:"peers" enum:"backlog,mixed,enqueue,bulk,three,latency,stock,typescript,python,serial,delay,slots,workers,flow" placeholder:"NAME,…" help:"Only these rows of ${enum} (default: all)."`

@@ -18,7 +18,7 @@ func (r *jobsRun) memory(ctx context.Context) (string, error) {
 		return "", err
 	}
 	works := slices.DeleteFunc(jobWorks(), func(w jobWork) bool {
-		return !slices.Contains([]string{"backlog", "mixed", "enqueue"}, w.name)
+		return !slices.Contains([]string{"backlog", "mixed", "enqueue", "bulk"}, w.name)
 	})
 	p.flags = map[string][]string{}
 	for _, budget := range r.c.Budgets {

@@ -70,12 +70,11 @@ func LimitMemory(cfg Config) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	s := &Settings{Config: cfg}
-	outside := int64(0)
+	budget, outside := (&Settings{Config: cfg}).MemoryBudget(), int64(0)
 	if build, ok := debug.ReadBuildInfo(); !ok || !slices.Contains(build.Settings, withoutCgo()) {
-		outside = withFragmentation(s.plannedCaches().Total)
+		outside = withFragmentation(sizeCaches(budget, cfg.plannedReplicas()).Total)
 	}
-	debug.SetMemoryLimit(heapLimit(s.MemoryBudget(), outside))
+	debug.SetMemoryLimit(heapLimit(budget, outside))
 }
 
 func withoutCgo() debug.BuildSetting { return debug.BuildSetting{Key: "CGO_ENABLED", Value: "0"} }
@@ -101,7 +100,7 @@ func (s *Settings) ReplicaBuffers(replicas int) replication.Buffers {
 	replicas = max(replicas, s.Copies, 1)
 	budget := s.MemoryBudget()
 	// The shared cache keeps its size, so more replicas than planned must divide the same space.
-	planned := s.plannedCaches()
+	planned := sizeCaches(budget, s.plannedReplicas())
 	share := max((planned.Total-planned.Blocks)/memTableCount(replicas), minMemTableBytes)
 	return replication.Buffers{
 		MemTable: int(min(share, storage.DefaultMemTableSize)), LogTail: logTailBytes(budget, replicas),
@@ -191,23 +190,6 @@ func sizeCaches(memory int64, groups int) CacheSizes {
 	return c
 }
 
-// Without --memory, the caches stop at these sizes. Larger ones double a node's memory, and speed up jobs by less than a tenth.
-const (
-	defaultBlockBytes    = 64 << 20
-	defaultMemTableBytes = 20 << 20
-)
-
-// plannedCaches returns the sizes for the planned number of stream groups.
-func (s *Settings) plannedCaches() CacheSizes {
-	c := sizeCaches(s.MemoryBudget(), s.plannedReplicas())
-	if s.Memory == 0 {
-		c.Blocks = min(c.Blocks, defaultBlockBytes)
-		c.MemTable = min(c.MemTable, defaultMemTableBytes)
-		c.Total = c.Blocks + memTableCount(s.plannedReplicas())*c.MemTable
-	}
-	return c
-}
-
 // CacheSizes divides the memory budget, and warns if it is more than the machine has.
 func (s *Settings) CacheSizes() CacheSizes {
 	budget := s.MemoryBudget()
@@ -215,5 +197,5 @@ func (s *Settings) CacheSizes() CacheSizes {
 		s.Logger.Warn("--memory is more than the container or machine has; the node may be killed under load",
 			zap.Int64("memory_bytes", budget), zap.Int64("available_bytes", limit))
 	}
-	return s.plannedCaches()
+	return sizeCaches(budget, s.plannedReplicas())
 }

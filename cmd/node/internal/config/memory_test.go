@@ -121,14 +121,3 @@ func TestLogsAreSmallOnASmallDisk(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyAnExplicitBudgetGetsTheLargestCaches(t *testing.T) {
-	t.Parallel()
-	byDefault, explicit := &Settings{}, &Settings{Config: Config{Memory: 8 << 30}}
-	if c := byDefault.plannedCaches(); c.Total > 192<<20 || int64(byDefault.ReplicaBuffers(1).MemTable) != c.MemTable {
-		t.Errorf("by default the caches are %+v, and a replica gets %+v", c, byDefault.ReplicaBuffers(1))
-	}
-	if got, want := explicit.plannedCaches(), sizeCaches(8<<30, 1); got != want {
-		t.Errorf("with --memory the caches are %+v, want %+v", got, want)
-	}
-}
