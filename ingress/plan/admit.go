@@ -9,18 +9,18 @@ import (
 // Admit counts size bytes against the admission budget. False means overload, and the caller must then reject the request
 // with "too many requests" rather than drop it.
 func (p *Planner) Admit(size int) bool {
-	if p.held+size > p.cfg.Budget {
+	if p.budgetUsed+size > p.cfg.Budget {
 		return false
 	}
-	p.held += size
+	p.budgetUsed += size
 	return true
 }
 
 // Release undoes an Admit that is not followed by Submit. The Planner itself releases the Size of a submitted operation.
-func (p *Planner) Release(size int) { p.held -= size }
+func (p *Planner) Release(size int) { p.budgetUsed -= size }
 
 // Held is the sum of the sizes of admitted operations that are not done.
-func (p *Planner) Held() int { return p.held - p.staged + p.inTransit }
+func (p *Planner) Held() int { return p.budgetUsed - p.staged + p.inTransit }
 
 // MaxStaged is the part of the budget that Stage may use.
 func (p *Planner) MaxStaged() int { return p.cfg.Budget / 2 }
@@ -37,7 +37,7 @@ func (p *Planner) Stage(size int) bool {
 // Unstage undoes a Stage.
 func (p *Planner) Unstage(size int) {
 	p.staged -= size
-	p.held -= size
+	p.budgetUsed -= size
 }
 
 // SubmitStaged is Submit for an operation whose Size was counted by Stage.
@@ -60,7 +60,7 @@ func (p *Planner) AdmitOp(op *OpBase, reply string) bool {
 	if p.Admit(op.Size) {
 		return true
 	}
-	free := p.cfg.Budget + p.cfg.Budget/4 - p.held - op.Size
+	free := p.cfg.Budget + p.cfg.Budget/4 - p.budgetUsed - op.Size
 	if free < 0 {
 		return false
 	}
@@ -72,7 +72,7 @@ func (p *Planner) AdmitOp(op *OpBase, reply string) bool {
 		p.usingReserve[from] = true
 		op.reserved = new(from)
 	}
-	p.held += op.Size
+	p.budgetUsed += op.Size
 	return true
 }
 
@@ -92,7 +92,7 @@ func (p *Planner) releaseBudget(op *OpBase) {
 	if op.inTransit {
 		p.inTransit -= op.Size
 	} else {
-		p.held -= op.Size
+		p.budgetUsed -= op.Size
 	}
 	op.Size = 0
 	if op.reserved != nil {

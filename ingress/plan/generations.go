@@ -112,9 +112,9 @@ func (s *Stream) findInGenerations(id string) dedupEntry {
 // trimGenerations plans the removal of the generations whose IDs are all not newer than until. If the one that takes new
 // IDs has such an ID, it is closed, so that it ends within another window. It returns the number of changes, and the time
 // that until must reach for the next one, 0 for never.
-func (s *Stream) trimGenerations(until int64) (changes int, next int64) {
+func (s *Stream) trimGenerations(expiredThrough int64) (changes int, next int64) {
 	g := s.idGenerations()
-	for ; len(g.list) > 0 && g.list[0].newest <= until; changes++ {
+	for ; len(g.list) > 0 && g.list[0].newest <= expiredThrough; changes++ {
 		g.unsealed.Deletes = append(g.unsealed.Deletes, g.list[0].number)
 		g.list = g.list[1:]
 	}
@@ -123,7 +123,7 @@ func (s *Stream) trimGenerations(until int64) (changes int, next int64) {
 		g.list, g.unsealed.Puts = nil, nil
 	case len(g.list) > 1 || g.closed:
 		next = g.list[0].newest
-	case g.list[0].oldest > until:
+	case g.list[0].oldest > expiredThrough:
 		next = g.list[0].oldest
 	default:
 		g.closed, next = true, g.list[0].newest

@@ -133,7 +133,7 @@ type Planner struct {
 	openNumber    uint64          // number of the open envelope
 	appliedNumber uint64          // number of the last envelope that is applied on this node
 	arrivals      uint64          // operations submitted so far
-	held          int             // bytes counted against Config.Budget
+	budgetUsed    int             // bytes counted against Config.Budget
 	staged        int             // the part of held that Stage has counted
 	inTransit     int             // see AdmitInTransit
 	usingReserve  map[sender]bool // the clients with an operation that AdmitOp admitted past the budget

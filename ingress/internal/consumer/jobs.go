@@ -68,14 +68,14 @@ func (h Handle) Config() *jsapi.ConsumerConfig { return h.c.cfg }
 // Gone reports whether the consumer's removal is planned or done.
 func (h Handle) Gone() bool { return h.c.gone }
 
-// Machine returns the state machine that keeps the waiting pulls.
-func (h Handle) Machine() *deliver.Consumer { return h.c.machine }
+// Delivery returns the state machine that keeps the waiting pulls.
+func (h Handle) Delivery() *deliver.Consumer { return h.c.machine }
 
 // Scratch returns an empty slice for the actions of one call into the machine.
 func (h Handle) Scratch() []deliver.Action { return h.c.set.scheduler.actions[:0] }
 
-// Run carries out the actions of a call into the machine.
-func (h Handle) Run(actions []deliver.Action) { h.c.afterCall(h.c.set.scheduler, actions) }
+// ExecuteActions carries out the actions of a call into the machine.
+func (h Handle) ExecuteActions(actions []deliver.Action) { h.c.afterCall(h.c.set.scheduler, actions) }
 
 // QueueForTurn schedules a Dispatch if a pull is waiting.
 func (h Handle) QueueForTurn() { h.c.enqueue(h.c.set.scheduler) }

@@ -54,7 +54,7 @@ func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string
 	case o.ack.Kind == jsapi.AckNext: // the reply subject receives the next job
 		o.inbox = ""
 		q, err := jsapi.ParseNextRequest(o.ack.Next)
-		j.handle.Run(j.delivery.Pull(j.handle.Scratch(), &q, err, reply, g.Clock.Now()))
+		j.handle.ExecuteActions(j.delivery.Pull(j.handle.Scratch(), &q, err, reply, g.Clock.Now()))
 	}
 	g.ackBytes += o.size
 	j.queue.unplannedAcks++

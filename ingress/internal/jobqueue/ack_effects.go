@@ -83,7 +83,7 @@ func (o *ackOp) waitForBatches(now int64) jobs.Result {
 	o.saveReport()
 	result := sched.Snooze(o.seq, o.consumerSeq, 0, now)
 	if result.Outcome == jobs.Retrying && coordinator.set.Suspend(o.seq, wait.batches, now) {
-		sched.Move(&wait.job, jobs.Waiting, now)
+		sched.Move(&wait.job, jobs.WaitingDueTime, now)
 	}
 	coordinator.scheduleNextStep()
 	return result

@@ -120,7 +120,7 @@ func (c *batchCoordinator) addJob(m *record.Message, job *jobs.Job, j *jobConsum
 	p := c.publishOf(m)
 	c.set.Accept(p)
 	if c.set.Add(m.Seq, p.Links, c.now()) && j != nil {
-		j.scheduler.Move(job, jobs.Waiting, c.now())
+		j.scheduler.Move(job, jobs.WaitingDueTime, c.now())
 	}
 	if p.Parent != nil && c.queue.leaseIsValid(p.Parent) { // a redriven child names a lease that has ended
 		c.set.Adopt(p.Links)
@@ -139,7 +139,7 @@ func (c *batchCoordinator) restoreIndexed(job *jobs.Job, j *jobConsumer) {
 	}
 	switch status, detail := c.set.Status(job.Seq); status {
 	case batches.Waiting:
-		j.scheduler.Move(job, jobs.Waiting, c.now())
+		j.scheduler.Move(job, jobs.WaitingDueTime, c.now())
 	case batches.Failed:
 		c.killIndexed(job, j, detail)
 		c.queue.group.Post(c.queue.startMovingDead)

@@ -50,7 +50,7 @@ type jobConsumer struct {
 }
 
 func newJobConsumer(q *Queue, c consumer.Handle) *jobConsumer {
-	j := &jobConsumer{handle: c, delivery: c.Machine(), queue: q, rows: q.planned.JobRows(c.ID()), readyAt: jobs.Never}
+	j := &jobConsumer{handle: c, delivery: c.Delivery(), queue: q, rows: q.planned.JobRows(c.ID()), readyAt: jobs.Never}
 	j.repair.consumer, j.handover.consumer = j, j
 	j.delivery.ServeJobs(j)
 	return j
@@ -131,9 +131,9 @@ func (j *jobConsumer) continueBackgroundWork() {
 // Drop implements consumer.Jobs. It plans the deletion of the consumer's index. The jobs stay in the queue.
 func (j *jobConsumer) Drop() {
 	j.reserveConsumerSeqs()
-	j.scheduler.EndReplaced()
+	j.scheduler.QueueReplacedForRemoval()
 	j.removeReplaced()
-	j.scheduler.ReportOrphans()
+	j.scheduler.ReportGoneJobs()
 	j.changedInEnvelope = j.queue.group.openEnvelope()
 	j.unflushed = false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
@@ -250,7 +250,7 @@ func (o *expireLeasesOp) Plan(p *plan.Planner) uint64 {
 			j.queue.processDeath(d.Seq, false)
 		}
 		j.recordAndRequestDispatch()
-		j.handle.Run(nil) // updates the timers, also those of the pulls that ProcessDue has ended
+		j.handle.ExecuteActions(nil) // updates the timers, also those of the pulls that ProcessDue has ended
 	}
 	return j.queue.stream.DependsOn()
 }

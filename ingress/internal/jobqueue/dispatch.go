@@ -50,7 +50,7 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 		j.recordChanges()
 		j.UpdateTimer()
 		j.handle.PauseIfFull()
-		j.handle.Run(actions) // statuses for pulls, but no jobs
+		j.handle.ExecuteActions(actions) // statuses for pulls, but no jobs
 	}
 	return j.queue.stream.DependsOn()
 }
@@ -58,7 +58,7 @@ func (o *dispatchOp) Plan(p *plan.Planner) uint64 {
 // Done implements plan.Op.
 func (o *dispatchOp) Done(p *plan.Planner) {
 	appliedEnvelope := p.AppliedTick()
-	o.consumer.handle.Run(o.consumer.delivery.ReleaseJobs(nil, appliedEnvelope, p.Now()))
+	o.consumer.handle.ExecuteActions(o.consumer.delivery.ReleaseJobs(nil, appliedEnvelope, p.Now()))
 	o.consumer.scheduler.MarkSent(o.lastConsumerSeq, p.Now())
 	o.consumer.submitReturns()
 }

@@ -160,7 +160,7 @@ func (f *failures) waitReason(failed uint64) jsapi.JobHold {
 // waitReason.
 func (f *failures) holdIfBlocked(m *record.Message, job *jobs.Job, j *jobConsumer) {
 	if r := f.links.RecordOf(m); r != nil && f.waitReason(r.Seq) != "" {
-		j.scheduler.Move(job, jobs.Waiting, f.queue.now())
+		j.scheduler.Move(job, jobs.WaitingDueTime, f.queue.now())
 	}
 }
 

@@ -148,7 +148,7 @@ func (q *Queue) Reload() {
 			j.changedInEnvelope, j.unflushed = 0, false
 			j.delivery.UndoJobs()
 			j.Load()
-			j.handle.Run(nil)
+			j.handle.ExecuteActions(nil)
 		}
 	}
 }

@@ -639,5 +639,5 @@ func (x *storedIndex) checkBuckets() {
 		}
 	}
 	x.expect(maps.Equal(stated, found), "the buckets are %v for the delayed jobs %v", stated, found)
-	x.counts.Waiting = found[uint64(jobs.Waiting)]
+	x.counts.Waiting = found[uint64(jobs.WaitingDueTime)]
 }

@@ -103,7 +103,7 @@ func (s *suspensions) describeWaits(info *jsapi.JobInfo, now int64) {
 	if info.State == jsapi.JobDelayed {
 		journals.Waits(info.Seq, now).Describe(info)
 	}
-	if info.Waits != nil && info.Due.Equal(jobs.Timestamp(jobs.Waiting)) {
+	if info.Waits != nil && info.Due.Equal(jobs.Timestamp(jobs.WaitingDueTime)) {
 		info.State, info.Due = jsapi.JobWaiting, time.Time{}
 	}
 }

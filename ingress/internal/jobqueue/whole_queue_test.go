@@ -542,7 +542,7 @@ func (r *queueTrial) compareJobs(before *recount) {
 		if entry.flags&isDead != 0 {
 			continue
 		}
-		fixed := old.at < uint64(jobs.Waiting) && old.flags&isBackingOff == 0 && !r.moved[seq] && !r.suspended[seq]
+		fixed := old.at < uint64(jobs.WaitingDueTime) && old.flags&isBackingOff == 0 && !r.moved[seq] && !r.suspended[seq]
 		early := fixed && old.at > uint64(time.Now().UnixNano()) && entry.at < old.at
 		r.last.expect(!early && entry.deliveries >= old.deliveries, "job %d has changed from %+v to %+v", seq, old, entry)
 		if entry.place != "lease" || entry.deliveries > 1 || entry.flags&wasSnoozed != 0 || job.Key == (jobs.Name{}) {

@@ -18,7 +18,7 @@ func (s *Store) DeleteRange(lo, hi uint64) error {
 	case last == 0 || hi < first || lo > last:
 		return nil
 	case lo <= first && hi >= last:
-		return s.deleteAll(first, last)
+		return s.handleDeleteAll(first, last)
 	case lo <= first:
 		return s.compactTo(hi)
 	case hi >= last:
@@ -96,12 +96,12 @@ func (s *Store) truncateFrom(lo uint64) error {
 	return err
 }
 
-// deleteAll empties the log for a snapshot. Raft continues after the snapshot even if this fails.
+// handleDeleteAll empties the log for a snapshot. Raft continues after the snapshot even if this fails.
 //
 // If the log contains the snapshot's entry, the entries after it stay (rule 6 of InstallSnapshot in the Raft paper):
 // they may have been acknowledged and counted towards a majority. hashicorp/raft asks to delete them from any monotonic
 // log, and still remembers the old end of the log.
-func (s *Store) deleteAll(first, last uint64) error {
+func (s *Store) handleDeleteAll(first, last uint64) error {
 	applied := s.appliedIndex()
 	if first > applied {
 		// Either the leader's entries replace these, or the state already contained the snapshot. In the second case

@@ -64,7 +64,7 @@ func (dc *delayCounts) addEntry(e *entry) {
 		return
 	}
 	dc.jobs++
-	cold := dc.buckets.count >= manyBuckets && p.at-dc.policy.clock > farAhead && p.at < Waiting
+	cold := dc.buckets.count >= manyBuckets && p.at-dc.policy.clock > farAhead && p.at < WaitingDueTime
 	if cold && dc.recent.remember(p.at) && dc.policy.owner.SupportsLostWorkers() {
 		p.id = e.seq
 		dc.rows.putThrough(dc.buckets.key(dc.rows.keyBuf[:0], p), appendUints(dc.rows.valueBuf[:0], 1))
@@ -84,7 +84,7 @@ func (dc *delayCounts) removeEntry(e *entry) {
 	if !ok {
 		return
 	}
-	if own := (pos{p.at, e.seq}); p.at < Waiting && dc.bucketSize(own) > 0 {
+	if own := (pos{p.at, e.seq}); p.at < WaitingDueTime && dc.bucketSize(own) > 0 {
 		p = own
 	}
 	switch old := dc.bucketSize(p); {

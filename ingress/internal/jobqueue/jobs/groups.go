@@ -88,7 +88,7 @@ func (s remoteSighting) othersSince(at int64) otherLeases {
 
 // NewProcesses returns the Processes of one group in a cluster that may have several.
 func NewProcesses(groups Groups) *Processes {
-	return &Processes{others: otherGroups{
+	return &Processes{otherGroups: otherGroups{
 		groups: groups, reports: map[uint32]receivedReport{}, claims: map[uint64]claim{}, watched: map[uint64]int64{},
 	}}
 }
@@ -157,7 +157,7 @@ func (o *otherGroups) allowsTrial(id uint64, now int64) bool {
 // Report returns this group's activity on each process that runs suspects or is claimed, in this group or in another.
 // needed is true while this group has suspects or claims itself.
 func (ps *Processes) Report(now int64) (report Report, needed bool) {
-	o := &ps.others
+	o := &ps.otherGroups
 	o.dropExpired(now)
 	maps.DeleteFunc(o.watched, func(_ uint64, until int64) bool { return until <= now })
 	report = Report{}
@@ -184,7 +184,7 @@ func (p *workerProcess) activity(now int64) Activity {
 
 // Receive replaces the report of another group.
 func (ps *Processes) Receive(group uint32, report Report, now int64) {
-	o := &ps.others
+	o := &ps.otherGroups
 	if len(report) == 0 {
 		delete(o.reports, group)
 		return
@@ -209,7 +209,7 @@ func (ps *Processes) Receive(group uint32, report Report, now int64) {
 // group, because the process may be busy in others. A process that is already claimed counts as having no load, so a claim
 // is kept for as long as it may succeed.
 func (r *roster) claimLeastBusy(now int64) {
-	o := &r.processes.others
+	o := &r.processes.otherGroups
 	// Choose stops at the first accepted worker, so it is called until no worker is better than the best so far.
 	var best, bestLoad, candidate, candidateLoad uint64
 	better := func(worker uint64) bool {

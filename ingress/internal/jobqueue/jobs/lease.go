@@ -20,12 +20,12 @@ type lease struct {
 	graces       uint64 // how many outages have prolonged it since it was last renewed
 	heardAt      int64  // when it was made, renewed or prolonged; 0 if that was before Load
 
-	holder  *leaseHolder
-	others  otherLeases // the holder's other leases when this lease was made or last renewed
-	onTrial bool        // the job is a suspect that started alone; see lost.go
-	renewed bool        // the worker has extended it at least once
-	loaded  bool        // it was made before Load
-	probes  uint8       // see Scheduler.handleLostDelivery
+	holder      *leaseHolder
+	otherLeases otherLeases // the holder's other leases when this lease was made or last renewed
+	onTrial     bool        // the job is a suspect that started alone; see lost.go
+	renewed     bool        // the worker has extended it at least once
+	loaded      bool        // it was made before Load
+	probes      uint8       // see Scheduler.handleLostDelivery
 
 	heapIndex    int
 	older, newer *lease
@@ -67,7 +67,7 @@ func (d *decoder) lease(consumerSeq uint64, r *roster) *lease {
 		return l
 	}
 	worker := d.number()
-	l.others = otherLeases{jobs: d.number(), suspects: d.number()}
+	l.otherLeases = otherLeases{jobs: d.number(), suspects: d.number()}
 	l.holder = r.openHolder(worker, string(d.rest)) // the worker's name is the rest of the row
 	d.rest = nil
 	return l

@@ -87,9 +87,9 @@ func (lt *leaseTable) putRow(l *lease) {
 	value := appendUints(lt.rows.valueBuf[:0], flags, uint64(l.start), uint64(l.end-l.start))
 	value = l.appendTo(value)
 	if l.holder.named() {
-		value = appendUints(value, l.holder.id, l.others.jobs, l.others.suspects)
+		value = appendUints(value, l.holder.id, l.otherLeases.jobs, l.otherLeases.suspects)
 		// Most leases are short first attempts. They leave out the name, unless a dead letter may need it.
-		if l.renewed || l.deliveries > 1 || l.others.jobs == 0 || lt.policy.maxAttempts(l.limits) == 1 {
+		if l.renewed || l.deliveries > 1 || l.otherLeases.jobs == 0 || lt.policy.maxAttempts(l.limits) == 1 {
 			value = append(value, l.holder.name...)
 		}
 	}
@@ -105,7 +105,7 @@ func (lt *leaseTable) assignWorker(l *lease) {
 	} else {
 		l.holder = r.openHolder(0, "")
 	}
-	l.others = otherLeases{l.holder.process.running, l.holder.process.suspects}
+	l.otherLeases = otherLeases{l.holder.process.running, l.holder.process.suspects}
 	if r.takeTrialOffer(&l.entry, lt.policy.clock) {
 		l.onTrial = true
 		l.at, l.delayed = lt.policy.clock, false // a trial starts before the job's time in its lane
@@ -172,9 +172,9 @@ func (lt *leaseTable) reportStopped(l *lease) {
 	}
 }
 
-// ReportOrphans calls Env.Stopped for each lease whose job has left the stream. The owner calls it before it deletes the
+// ReportGoneJobs calls Env.Stopped for each lease whose job has left the stream. The owner calls it before it deletes the
 // consumer.
-func (s *Scheduler) ReportOrphans() {
+func (s *Scheduler) ReportGoneJobs() {
 	for l := s.leases.oldest; l != nil; l = l.newer {
 		if l.gone {
 			s.leases.reportStopped(l)

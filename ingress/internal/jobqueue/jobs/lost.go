@@ -65,8 +65,8 @@ type workerLoss struct {
 // still have leases, unless they belong to a consumer with shorter leases.
 func (r *roster) lossOf(l *lease, limit int, now int64) workerLoss {
 	p := l.holder.process
-	with := l.currentOthers().atLeast(l.others)
-	if p.firstLoss.byOtherAfter(r, l.heardAt) {
+	with := l.currentOthers().atLeast(l.otherLeases)
+	if p.firstLoss.byOtherConsumerAfter(r, l.heardAt) {
 		// Another consumer noticed the loss first, so the process also ran at least one job of that consumer.
 		otherSuspects := p.lostSuspects - min(p.lostSuspects, valueIf(l.suspect(), 1))
 		with = with.atLeast(otherLeases{jobs: 1, suspects: otherSuspects})
@@ -78,7 +78,7 @@ func (r *roster) lossOf(l *lease, limit int, now int64) workerLoss {
 	return workerLoss{
 		suspicion: l.suspicion, named: l.holder.named(), attempt: l.deliveries, limit: uint64(limit),
 		otherLeases: otherLeases{with.jobs + elsewhere.jobs, with.suspects + elsewhere.suspects},
-		maybeOthers: !l.suspect() && r.processes.others.exist(),
+		maybeOthers: !l.suspect() && r.processes.otherGroups.exist(),
 	}
 }
 
@@ -99,8 +99,8 @@ func (l workerLoss) usesAttempt() bool {
 func (l workerLoss) nextSuspicion() suspicion {
 	next := suspicion{losses: min(l.losses, math.MaxUint32-1) + 1}
 	if l.named && next.losses >= limitShareLosses {
-		group := min(l.suspects+1, uint64(cmp.Or(l.share, math.MaxUint32)))
-		next.share = uint32(max(group/shareDivisor, 1))
+		suspects := min(l.suspects+1, uint64(cmp.Or(l.share, math.MaxUint32)))
+		next.share = uint32(max(suspects/shareDivisor, 1))
 	}
 	return next
 }
@@ -248,7 +248,7 @@ func (s *Scheduler) chooseWorker(e *entry, draining *workerProcess) Status {
 	r := &s.roster
 	// When a worker returns, the suspects of several groups would all start before any report can enforce their shares.
 	// Half of them therefore yield at random.
-	yields := e.share != 0 && r.processes.others.exist() && s.policy.random(2) == 0
+	yields := e.share != 0 && r.processes.otherGroups.exist() && s.policy.random(2) == 0
 	if !e.suspect() && draining == nil && !r.processes.anyRestricted(s.policy.clock) {
 		return Found // any worker will do
 	}

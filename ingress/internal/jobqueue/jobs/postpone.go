@@ -22,7 +22,7 @@ func (w requestedWait) correctedEnd(t *timeline.Timeline) int64 {
 
 // waitUntil returns the wait that begins now and ends at due.
 func (p *policy) waitUntil(due int64) requestedWait {
-	if due >= Waiting || p.supportsRequestedWaits == nil || !p.supportsRequestedWaits() {
+	if due >= WaitingDueTime || p.supportsRequestedWaits == nil || !p.supportsRequestedWaits() {
 		return requestedWait{}
 	}
 	return requestedWait{since: p.clock, until: max(due, p.clock)}
@@ -50,7 +50,7 @@ func (s *Scheduler) MoveTo(job *Job, at, now int64) bool {
 func (j *Job) CorrectedDue(t *timeline.Timeline) int64 {
 	skipped := t.Skipped(j.Time)
 	switch {
-	case j.Due >= Waiting:
+	case j.Due >= WaitingDueTime:
 		return j.Due
 	case j.At == 0:
 		return jsapi.After(j.Due, skipped)
@@ -68,11 +68,11 @@ func (p *policy) correctedDue(job *Job, e *entry) int64 {
 		return e.at
 	}
 	switch t := p.readTimeline(); {
-	case e.at >= Waiting || !t.Affects(job.Time):
+	case e.at >= WaitingDueTime || !t.Affects(job.Time):
 	case e.wait != requestedWait{}:
-		return max(e.at, min(e.wait.correctedEnd(t), Waiting-1))
+		return max(e.at, min(e.wait.correctedEnd(t), WaitingDueTime-1))
 	case e.deliveries == 0 && !e.snoozed && e.at >= job.Due: // it has never run, and no request has brought it forward
-		return max(e.at, min(job.CorrectedDue(t), Waiting-1))
+		return max(e.at, min(job.CorrectedDue(t), WaitingDueTime-1))
 	}
 	return e.at
 }

@@ -7,9 +7,9 @@ type Processes struct {
 	onTrial int // processes with a trial
 	// drains holds, by process, the consumer that waits for the process to become idle, and the end of that wait.
 	// drainUntil is the latest of these ends.
-	drains     map[uint64]consumerEvent
-	drainUntil int64
-	others     otherGroups
+	drains      map[uint64]consumerEvent
+	drainUntil  int64
+	otherGroups otherGroups
 }
 
 // workerProcess is a process that holds leases. The unnamed workers of a consumer count as one.
@@ -34,8 +34,10 @@ type consumerEvent struct {
 	at       int64
 }
 
-// byOtherAfter reports whether the event is from another consumer, and later than a time.
-func (e consumerEvent) byOtherAfter(r *roster, at int64) bool { return e.consumer != r && e.at > at }
+// byOtherConsumerAfter reports whether the event is from another consumer, and later than a time.
+func (e consumerEvent) byOtherConsumerAfter(r *roster, at int64) bool {
+	return e.consumer != r && e.at > at
+}
 
 // openProcess returns the process with an ID, and creates it if necessary. For the ID 0 it always creates a process, which
 // is not shared with other consumers.
@@ -58,8 +60,8 @@ func (ps *Processes) addLease(p *workerProcess, l *lease, window int64) {
 	if !l.suspect() {
 		return
 	}
-	if p.id != 0 && ps.others.exist() {
-		ps.others.groups.Exchange()
+	if p.id != 0 && ps.otherGroups.exist() {
+		ps.otherGroups.groups.Exchange()
 	}
 	p.suspects++
 	if l.share != 0 {
@@ -109,7 +111,7 @@ func (ps *Processes) drainProcess(id uint64, consumer *roster, now int64) {
 
 // anyRestricted reports whether some process may be closed to jobs that are not suspects.
 func (ps *Processes) anyRestricted(now int64) bool {
-	return ps.onTrial > 0 || ps.drainUntil > now || ps.others.anyRestriction(now)
+	return ps.onTrial > 0 || ps.drainUntil > now || ps.otherGroups.anyRestriction(now)
 }
 
 func (p *workerProcess) inTrial(now int64) bool { return p.trial != nil && now < p.trialEnd }
@@ -127,11 +129,11 @@ func (p *workerProcess) lowestShare() (least uint32) {
 // admitsJob reports whether a process can take a job that is not on trial. It cannot if a trial in any group needs the
 // process, or if the job would exceed the share of any suspect.
 func (ps *Processes) admitsJob(id uint64, job suspicion, now int64) bool {
-	a := ps.others.activity(id, now)
+	a := ps.otherGroups.activity(id, now)
 	if p := ps.byID[id]; p != nil {
 		a = a.plus(p.activity(now))
 	}
-	if a.Trial || a.ClaimedBy != 0 || ps.others.hasClaimed(id, now) {
+	if a.Trial || a.ClaimedBy != 0 || ps.otherGroups.hasClaimed(id, now) {
 		return false
 	}
 	share := minNonZero(a.Share, job.share)

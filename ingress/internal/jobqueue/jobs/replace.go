@@ -63,9 +63,9 @@ func (s *Scheduler) TakeReplaced() iter.Seq2[uint64, Attempt] {
 	}
 }
 
-// EndReplaced makes TakeReplaced yield the running jobs that Replace has marked. The owner calls it before it deletes the
+// QueueReplacedForRemoval makes TakeReplaced yield the running jobs that Replace has marked. The owner calls it before it deletes the
 // consumer, because a new consumer would run these jobs again.
-func (s *Scheduler) EndReplaced() {
+func (s *Scheduler) QueueReplacedForRemoval() {
 	for l := s.leases.oldest; l != nil; l = l.newer {
 		if l.replaced && !l.gone {
 			s.leases.replaced = append(s.leases.replaced, replacedJob{l.seq, s.Attempt(l.seq)})

@@ -172,7 +172,7 @@ func (s *Scheduler) Extend(seq, consumerSeq uint64, d time.Duration, now int64) 
 		l.end = end
 		l.graces = 0
 		l.renewed = true
-		l.others = l.currentOthers()
+		l.otherLeases = l.currentOthers()
 		s.leases.expiries.fix(l.heapIndex)
 		s.leases.putRow(l)
 	}

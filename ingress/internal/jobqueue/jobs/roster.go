@@ -114,7 +114,7 @@ func (r *roster) chooseIdle(among Pulls, now int64) bool {
 		if h := r.holders[worker]; h != nil && !h.named() {
 			return !h.process.inTrial(now)
 		}
-		return r.processes.byID[worker] == nil && r.processes.others.allowsTrial(worker, now)
+		return r.processes.byID[worker] == nil && r.processes.otherGroups.allowsTrial(worker, now)
 	}, now)
 }
 
@@ -122,7 +122,7 @@ func (r *roster) chooseIdle(among Pulls, now int64) bool {
 // Other consumers give it no job as long as this consumer keeps calling. It returns nil if no process is likely to become
 // idle in time.
 func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
-	if r.processes.others.exist() {
+	if r.processes.otherGroups.exist() {
 		r.claimLeastBusy(now)
 		return nil
 	}
@@ -147,7 +147,7 @@ func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
 func (r *roster) chooseAdmitting(among Pulls, job suspicion, draining *workerProcess, now int64) bool {
 	return among.Choose(func(worker uint64) bool {
 		p := r.processes.byID[worker]
-		return !r.processes.drains[worker].byOtherAfter(r, now) &&
+		return !r.processes.drains[worker].byOtherConsumerAfter(r, now) &&
 			(p == nil || p != draining) && r.processes.admitsJob(worker, job, now)
 	}, now)
 }

@@ -20,7 +20,7 @@ func (s *Scheduler) NextRetry(from uint64, now int64) (seq uint64, retry bool) {
 	}
 	d := decoder{rest: value}
 	e := d.entry()
-	delayed := e.at > max(now, s.policy.clock) && e.at < Waiting
+	delayed := e.at > max(now, s.policy.clock) && e.at < WaitingDueTime
 	return e.seq, e.deliveries > 0 && !e.dead && !e.parked && delayed
 }
 

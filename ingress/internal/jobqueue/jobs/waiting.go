@@ -6,8 +6,8 @@ import "time"
 const (
 	// Forever is the Due of a job with jsapi.DelayForever.
 	Forever = (Never/int64(time.Second) - 3600) * int64(time.Second)
-	// Waiting is the time to which the owner moves a job that waits for batches.
-	Waiting = Forever - int64(time.Second)
+	// WaitingDueTime is the time to which the owner moves a job that waits for batches.
+	WaitingDueTime = Forever - int64(time.Second)
 )
 
 // CountWaiting returns how many of the jobs in Info.Delayed were moved to Waiting.
@@ -15,7 +15,7 @@ func (s *Scheduler) CountWaiting() uint64 {
 	if s.delays.jobs == 0 {
 		return 0
 	}
-	return s.delays.bucketSize(pos{at: Waiting})
+	return s.delays.bucketSize(pos{at: WaitingDueTime})
 }
 
 // Abandon makes a job dead without a delivery. It returns false if the job is running, dead or not indexed.

@@ -21,7 +21,7 @@ const (
 	// maxNameBytes bounds the names of all signals and topics in one reply.
 	maxNameBytes = 64 << 10
 	// maxDeadline is the last deadline, in milliseconds, that a scheduler can distinguish from jobs.Waiting.
-	maxDeadline = jobs.Waiting/millisecond - 1000
+	maxDeadline = jobs.WaitingDueTime/millisecond - 1000
 )
 
 // Await is the argument of VerbAwait.
@@ -119,7 +119,7 @@ func dueOf(w *jsapi.JobWait) int64 {
 	case w.Until != 0:
 		return w.Until * millisecond
 	case w.Batch != "":
-		return jobs.Waiting
+		return jobs.WaitingDueTime
 	}
 	return jobs.Forever
 }
