@@ -197,7 +197,8 @@ func (c *durableCall) tryStep(
 			return err
 		})
 	})
-	if entry.Tries == 1 && c.origin == fromHandler && c.unreachedOutcome != "" && !c.journal.edited {
+	skippedSavedStep := c.origin == fromHandler && c.unreachedOutcome != "" && !c.journal.edited
+	if entry.Tries == 1 && skippedSavedStep {
 		passed := passedStepAdvice(c.name, c.unreachedOutcome)
 		c.withoutLock(func() { c.host.warn(passed) })
 	}
