@@ -58,7 +58,7 @@
 //	admin   address of the admin listener, host:port
 //	client  address for NATS clients, host:port
 //	ver     version of the program
-//	inc     incarnations of the node's replicas, for the first configuration
+//	inc     incarnation of the node's data directory, for the first configuration
 //	drain   "1" while the node is draining, else absent
 //	feat    highest feature level that the node supports, absent if unknown
 //	level   feature level of its cluster, absent if unknown

@@ -19,7 +19,8 @@ type Tags struct {
 	// ClientAddr is where NATS clients reach the node.
 	ClientAddr string
 	Version    string
-	// Incarnations names the incarnation of each of the node's replicas, in the form the bootstrap agrees on.
+	// Incarnations holds a single value, despite its name: the incarnation of the node's data directory. A replica that
+	// is created later, by placement or to replace a corrupt one, has its own incarnation, which gossip does not carry.
 	Incarnations string
 	Draining     bool
 	// Feature is the highest feature level that the node supports, and Level is that of its cluster. 0 means unknown.

@@ -128,8 +128,17 @@ func (h *Host) encodeNodeRow(row NodeRow, at record.MetaRow) (value []byte, cond
 }
 
 // serverToRegister returns the name of a replica if it may replace registered in the node's row, or else record.ErrNotFound.
+// It accepts the replica in four cases:
+//
+//   - The row already names it.
+//   - The row names no replica, and the group is not placed.
+//   - The slot is vacant: the row names no replica, and the group's row has no member on this node.
+//   - The group's leader has published the replica as a member in the group's row.
+//
+// The last two depend on the group's row, so they return a condition on its version.
 func (h *Host) serverToRegister(g *Group, registered string) (string, []record.MetaCond, error) {
-	// With placement, a replica is registered so that it can be added.
+	// A group is placed if the placement rows decide which nodes hold it, which is true of every stream group once the host
+	// is sparse. A placed replica is registered so that it can be added. Any other replica must already be a member.
 	in, placed := g.instance.Load(), g.id != Metadata && h.sparse.Load()
 	if in == nil || !placed && !in.isMember() {
 		return "", nil, fmt.Errorf("%w: this node's replica of group %d", record.ErrNotFound, g.id)

@@ -8,7 +8,8 @@
 // The state machine (replication/internal/fsm) decodes the commands of committed Raft entries into calls on a Batch:
 //
 //  1. Each message of a StoreBatch command becomes Batch.PutMessage (batch_rows.go), which adds a message row and a
-//     subject row. A due time adds PutDue, and a message ID adds PutDedup.
+//     subject row. A due time adds PutDue. A message ID adds PutDedup, but from feature level 5 on, IDs arrive in a
+//     MessageIDs command instead.
 //  2. A DeleteBatch command becomes DeleteMessage for single messages, DeleteMessages for ranges, and DeleteSubject,
 //     DeleteDedup and DeleteDue for their index rows.
 //  3. These methods only encode a key (keys.go) and append an operation to the batch, in memory (batch.go).
@@ -87,9 +88,11 @@
 //	<Dir>/*.tmp         one of these being written
 //	<Dir>/db-<n>        databases; the one that POINTER names is the state
 //	<Dir>/out-<n>       checkpoints that are being sent
+//	<Dir>/import.sst    the table that ImportRows is writing during a restore
 //
-// Open removes the db and out directories that neither POINTER nor INCOMING names, and nothing else. Both files are
-// replaced by write, fsync, rename and fsync of the directory. Their integers are big-endian. POINTER:
+// Open removes POINTER.tmp, INCOMING.tmp, and the db and out directories that neither POINTER nor INCOMING names. It
+// leaves other files alone. POINTER and INCOMING are replaced by write, fsync, rename and fsync of the directory. Their
+// integers are big-endian. POINTER:
 //
 //	0   4  "HFPT"
 //	4   4  version, 1
@@ -152,6 +155,7 @@
 // # Corruption
 //
 // An error that wraps record.ErrDamaged names the file. Reads return it, and background work reports it to
-// Config.Damaged. Pebble's fatal errors go to Config.Fatal; this package never exits the process. SetAside quarantines
-// corrupt files. Rebuild salvages a state from tables whose manifest is unreadable.
+// Config.Damaged. Pebble's fatal errors go to Config.Fatal; this package never exits the process. Rebuild salvages a
+// state from tables whose manifest is unreadable. The server quarantines a corrupt replica in replication/damage.go, and
+// does not use SetAside.
 package storage

@@ -265,8 +265,9 @@ func (i *Install) checkTrailer() error {
 // Commit checks that the received state is complete, is readable and reaches meta.Index. It then names the state in the
 // pointer file, which survives a crash. Activate switches the store to it.
 //
-// After an error the active state is unchanged, and the install has ended. If Interrupt is called during the check, Commit
-// returns ErrInterrupted and keeps the received bytes as Suspend does.
+// After an error the active state is unchanged, and the install has ended. A restart may still open the new state, if
+// the error came after the pointer file was replaced. If Interrupt is called during the check, Commit returns
+// ErrInterrupted and keeps the received bytes as Suspend does.
 func (i *Install) Commit() error {
 	if i.done {
 		return fmt.Errorf("storage: install %w", record.ErrClosed)

@@ -411,6 +411,8 @@ func (s *Store) closeRetired(h *handle) error {
 // SetAside quarantines a group's state directory. It renames dir to "damaged-<name>-<n>" in the same parent, with the
 // reason in a file REASON, and returns the new path. The store must be closed. If dir is missing, the error wraps
 // record.ErrNotFound.
+//
+// The server does not call it: package replication has its own quarantine, with other directory names.
 func SetAside(fsys FS, dir, reason string) (string, error) {
 	if _, err := fsys.Stat(dir); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {

@@ -105,6 +105,7 @@ func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, 
 				return &value, err
 			})
 		}
+		// A saved failure leaves err nil here. runCall returns that failure.
 		if err == nil && c.saved().State == stepDone {
 			result, err = stepValue[T](name, c.saved().value)
 		}
@@ -214,7 +215,7 @@ func (c *durableCall) tryStep(
 		}
 		return c.saveFailedTry(entry, policy, err)
 	case entry.Tries == 1:
-		entry.Tries = 0
+		entry.Tries = 0 // omits the field from the JSON in the usual case, a success at the first try
 	}
 	entry.Took = time.Since(started).Milliseconds()
 	return c.saveEntry(entry)

@@ -38,12 +38,14 @@ func Version(version int) Option {
 // failure task waits until they have stopped; that needs Holdfast 0.6.0. With "keep", the default, only its expiry and
 // [Ref.Cancel] cancel them.
 func Children(rule string) Option {
+	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.
 	return &workflowOption{"Children", func(o *workflowOptions) { o.children = cmp.Or(rule, `""`) }}
 }
 
 // OnUnread is an option of [NewWorkflow]. With "restart", a job whose handler succeeds while it has unread messages starts
 // again with its arguments. If that round receives none, the job becomes a dead letter. It needs Holdfast 0.6.0.
 func OnUnread(rule string) Option {
+	// An empty rule becomes two quote marks, so that it fails validation instead of counting as unset.
 	return &workflowOption{"OnUnread", func(o *workflowOptions) { o.onUnread = cmp.Or(rule, `""`) }}
 }
 

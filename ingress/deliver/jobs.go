@@ -148,7 +148,7 @@ func (c *Consumer) sendFinalStatus(out []Action, r *request, a Action) []Action 
 	return out
 }
 
-// ReleaseJobs sends the deliveries of the envelopes up to tag. The owner calls it when those are applied.
+// ReleaseJobs sends the deliveries of the envelopes whose number is at most tag. The owner calls it when those are applied.
 func (c *Consumer) ReleaseJobs(out []Action, tag uint64, now int64) []Action {
 	jobs, n := c.jobs, 0
 	for ; n < len(jobs.outbox) && jobs.outbox[n].tag <= tag; n++ {

@@ -19,13 +19,15 @@ func (p *Planner) Admit(size int) bool {
 // Release undoes an Admit that is not followed by Submit. The Planner itself releases the Size of a submitted operation.
 func (p *Planner) Release(size int) { p.budgetUsed -= size }
 
-// Held is the sum of the sizes of admitted operations that are not done.
+// Held is the sum of the sizes of admitted operations that are not done. Unlike budgetUsed, it includes the operations
+// of AdmitInTransit, and leaves out the bytes of Stage.
 func (p *Planner) Held() int { return p.budgetUsed - p.staged + p.inTransit }
 
 // MaxStaged is the part of the budget that Stage may use.
 func (p *Planner) MaxStaged() int { return p.cfg.Budget / 2 }
 
-// Stage is Admit for bytes that wait for their client, not for a commit. Held leaves them out.
+// Stage is Admit for bytes that wait for their client, not for a commit, such as the messages of an open atomic batch.
+// Held leaves them out.
 func (p *Planner) Stage(size int) bool {
 	if p.staged+size > p.MaxStaged() || !p.Admit(size) {
 		return false
@@ -64,6 +66,8 @@ func (p *Planner) AdmitOp(op *OpBase, reply string) bool {
 	if free < 0 {
 		return false
 	}
+	// A stream whose backlog exceeds the free space is taken for the source of the flood. It must not use up the reserve,
+	// so each of its clients gets only one operation at a time.
 	if p.backlog.Bytes(op.Lane) > free || op.Query && p.backlog.Bytes(queryLane(op.Lane)) > free {
 		from := sender{op.Lane, reply[:max(strings.LastIndexByte(reply, '.'), 0)]}
 		if p.usingReserve[from] || free < 3*op.Size { // large messages leave room for small ones

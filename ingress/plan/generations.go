@@ -8,8 +8,8 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// A generation is full when it has minGenerationIDs and a share of the IDs of all others. Smaller ones are cheaper to
-// compact, but a lookup has to search each of them.
+// A generation is full when it has minGenerationIDs and a third (1/generationShare) as many IDs as all others together.
+// Smaller ones are cheaper to compact, but a lookup has to search each of them.
 const (
 	minGenerationIDs = 1 << 19
 	generationShare  = 3
@@ -109,9 +109,10 @@ func (s *Stream) findInGenerations(id string) dedupEntry {
 	return dedupEntry{seq, at}
 }
 
-// trimGenerations plans the removal of the generations whose IDs are all not newer than until. If the one that takes new
-// IDs has such an ID, it is closed, so that it ends within another window. It returns the number of changes, and the time
-// that until must reach for the next one, 0 for never.
+// trimGenerations plans the removal of the generations whose IDs have all expired. An ID has expired if its time is at or
+// before expiredThrough. If the generation that takes new IDs has an expired ID, it is closed, so that all its IDs expire
+// within one more duplicate window. It returns the number of changes, and the value of expiredThrough that causes the next
+// change, or 0 for never.
 func (s *Stream) trimGenerations(expiredThrough int64) (changes int, next int64) {
 	g := s.idGenerations()
 	for ; len(g.list) > 0 && g.list[0].newest <= expiredThrough; changes++ {
@@ -120,6 +121,7 @@ func (s *Stream) trimGenerations(expiredThrough int64) (changes int, next int64)
 	}
 	switch {
 	case len(g.list) == 0:
+		// Any Puts belong to a generation that was just removed: imported IDs can expire before they are written.
 		g.list, g.unsealed.Puts = nil, nil
 	case len(g.list) > 1 || g.closed:
 		next = g.list[0].newest

@@ -134,7 +134,7 @@ type Planner struct {
 	appliedNumber uint64          // number of the last envelope that is applied on this node
 	arrivals      uint64          // operations submitted so far
 	budgetUsed    int             // bytes counted against Config.Budget
-	staged        int             // the part of held that Stage has counted
+	staged        int             // the part of budgetUsed that Stage has counted
 	inTransit     int             // see AdmitInTransit
 	usingReserve  map[sender]bool // the clients with an operation that AdmitOp admitted past the budget
 	overtime      func() bool     // see SetTimeLimit

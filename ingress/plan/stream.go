@@ -223,7 +223,7 @@ func (s *Stream) NextSeq() uint64 { return max(s.state.LastSeq, s.Skipped.Last) 
 // Store plans the next message, by adding it to the open envelope's StoreBatch command, and returns it. header and payload
 // are kept, not copied. id, if not empty, is recorded for duplicate detection.
 func (s *Stream) Store(subject string, header, payload []byte, id string) *record.Message {
-	s.SkipTo(s.Skipped.Last, 0)
+	s.SkipTo(s.Skipped.Last, 0) // does nothing, except for the first message after a restore from a backup
 	m := &record.Message{
 		Seq: s.state.LastSeq + 1, Time: s.NextTime(), Subject: subject, Header: header, Payload: payload,
 	}

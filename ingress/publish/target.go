@@ -22,7 +22,7 @@ type Target struct {
 	Floor jsapi.AckLevel
 	// Full reports whether disk space is too low for new messages. May be nil.
 	Full func() bool
-	// Hear is notified of the messages that rollups and cancelled schedules remove. May be nil.
+	// Hear is the purge listener. It is notified of the messages that rollups and cancelled schedules remove. May be nil.
 	Hear Purged
 	// Ages arranges that messages expire by max_age. May be nil.
 	Ages Ages

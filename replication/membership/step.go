@@ -10,7 +10,8 @@ import (
 // Kind is a change of a group's configuration.
 type Kind int
 
-// The kinds of changes. AddFollower adds a non-voter. A Change of kind None may still have a Reason.
+// The kinds of changes. AddFollower adds a non-voter: in this package, "follower" never means the Raft role. A Change of
+// kind None may still have a Reason.
 const (
 	None Kind = iota
 	AddFollower

@@ -21,6 +21,8 @@ func (st *stream) onPublish(m *ports.Msg) {
 	if st.account.Uplink && st.rejectOversized(m) {
 		return
 	}
+	// The gate is active just after a leadership transfer or a move. It holds this publish until those that the previous
+	// leader passes on have been queued, and drops duplicates.
 	if gate := st.gate; !gate.Active() || !gate.Intercept(describePublish(st, m)) {
 		st.enqueuePublish(m)
 	}

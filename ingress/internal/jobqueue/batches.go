@@ -14,7 +14,7 @@ import (
 )
 
 // batchCoordinator connects the batches of a queue (package batches) to its stream and its schedulers. The batches decide
-// which jobs wait. A scheduler only treats such a job as delayed until the time jobs.Waiting, so a new consumer asks the
+// which jobs wait. A scheduler only treats such a job as delayed until jobs.WaitingDueTime, so a new consumer asks the
 // batches about each job of its backlog.
 type batchCoordinator struct {
 	queue      *Queue

@@ -130,14 +130,20 @@ func (j *jobConsumer) continueBackgroundWork() {
 
 // Drop implements consumer.Jobs. It plans the deletion of the consumer's index. The jobs stay in the queue.
 func (j *jobConsumer) Drop() {
-	j.reserveConsumerSeqs()
+	j.reserveConsumerSeqs() // so that a successor's leases cannot be mistaken for this consumer's
+
+	// Settle the running jobs that a successor must not run again: those that were replaced, or have left the stream.
 	j.scheduler.QueueReplacedForRemoval()
 	j.removeReplaced()
 	j.scheduler.ReportGoneJobs()
+
+	// Delete the index, and keep Queue.Seal from writing the scheduler's rows again.
 	j.changedInEnvelope = j.queue.group.openEnvelope()
 	j.unflushed = false
 	j.rows.DeleteRange(nil, []byte{math.MaxUint8})
 	j.queue.stats.scheduleSave()
+
+	// Let the remaining consumers index this consumer's jobs, and start the failure jobs and parked jobs that waited for it.
 	j.reassignJobs()
 	j.queue.failures.unblockFailureJobs()
 	j.reviewPeers()

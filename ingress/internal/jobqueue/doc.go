@@ -12,7 +12,7 @@
 //  2. The stream stores the message and calls Queue.Stored (store.go). That claims the job's ID and unique name, adds the
 //     job to its batches and to its consumer's scheduler, and requests a dispatch.
 //  3. consumer.Scheduler.WakeReady calls jobConsumer.Dispatch (dispatch.go), which submits a dispatchOp. That usually
-//     happens at the end of the same turn of the engine, but later if time is up or the leader's lease has lapsed.
+//     happens at the end of the same turn of the engine, but later if time is up or leadership is not confirmed.
 //  4. The waiting pulls belong to package deliver, so dispatchOp.Plan calls deliver.Consumer.Dispatch. That calls back:
 //     jobConsumer.Peek asks the scheduler for the next job, and jobConsumer.Take leases it. The delivery waits in deliver's
 //     outbox.
@@ -52,6 +52,10 @@
 //	workflow        a job that saves its steps in a journal, and replays them in each run
 //	service         a consumer that takes some of the queue's tasks; the default consumer takes the rest
 //	record          the entry of an ended job in the queue's history
+//	gone job        a job that has left the stream while a worker still holds its lease
+//	review          a pass in steps over a consumer's waiting jobs, after a change that affects many of them
+//	census          a pass in steps over a consumer's lanes, for the figures that depend on all of them
+//	debounce series a job and its successive replacements, none of which has run
 //
 // # Packages
 //

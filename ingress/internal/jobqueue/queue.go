@@ -44,7 +44,7 @@ type Queue struct {
 	keyPriority         bool   // see jobs.Config
 	deadWaitingFor      string // why dead jobs are not being moved to that stream, or ""
 	loading             bool   // not all consumers are loaded, so none may change: they share keys
-	replacedSince       int64  // passes the start of a chain of replacements from replacer.Replace to Stored; otherwise 0
+	replacedSince       int64  // passes the start of a debounce series from replacer.Replace to Stored; otherwise 0
 
 	unflushed     []*jobConsumer            // changed by the open envelope
 	withDead      map[*jobConsumer]struct{} // may have dead jobs

@@ -21,7 +21,8 @@ func (q *Queue) defaultConsumer() *jobConsumer {
 // consumerWithJob returns the consumer that has indexed a stored job, or else the one that will, or nil.
 func (q *Queue) consumerWithJob(subject string, job *jobs.Job) *jobConsumer {
 	j := q.consumerOf(subject)
-	// The default consumer keeps a job that a service has claimed until the job is transferred.
+	// The default consumer keeps a job that a service has claimed until the job is transferred. If j runs the job or has
+	// just finished it, the transfer is over, so that check saves reading the rows of the default consumer.
 	if d := q.defaultConsumer(); d != nil && d != j && !j.scheduler.RunningOrJustFinished(job.Seq) && d.scheduler.Has(job) {
 		return d
 	}

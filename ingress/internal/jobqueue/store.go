@@ -121,7 +121,7 @@ func (r replacer) RetryNow(seq uint64) bool {
 }
 
 // Replace cancels a job, just before Stored is called for its replacement. If the job has never run, the replacement
-// continues its chain, whose start limits the total delay of a debounce.
+// continues its debounce series, whose start limits the total delay.
 func (r replacer) Replace(seq uint64) {
 	q := r.queue
 	if m := q.plannedMessage(seq); m != nil {
@@ -135,8 +135,7 @@ func (r replacer) Replace(seq uint64) {
 
 func (q *Queue) debounceRows() jobs.Debounces { return jobs.Debounces{Rows: q.rows} }
 
-// limitDebounce makes a newly indexed job due earlier, if its chain of replacements would otherwise exceed its longest
-// delay.
+// limitDebounce makes a newly indexed job due earlier, if its debounce series would otherwise exceed its longest delay.
 func (j *jobConsumer) limitDebounce(job *jobs.Job) {
 	if due := j.queue.debounceRows().Due(job); due < job.Due {
 		j.scheduler.Move(job, due, j.queue.now())

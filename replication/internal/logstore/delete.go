@@ -96,11 +96,16 @@ func (s *Store) truncateFrom(lo uint64) error {
 	return err
 }
 
-// handleDeleteAll empties the log for a snapshot. Raft continues after the snapshot even if this fails.
+// handleDeleteAll handles a request to delete the whole log. There are three cases:
 //
-// If the log contains the snapshot's entry, the entries after it stay (rule 6 of InstallSnapshot in the Raft paper):
-// they may have been acknowledged and counted towards a majority. hashicorp/raft asks to delete them from any monotonic
-// log, and still remembers the old end of the log.
+//   - No entry of the log is applied, for example because all of them conflict with the leader's log. All are deleted.
+//   - A snapshot was installed, and the log contains its entry and later ones. The later entries stay (rule 6 of
+//     InstallSnapshot in the Raft paper): they may have been acknowledged and counted towards a majority. hashicorp/raft
+//     asks to delete them from any monotonic log.
+//   - Otherwise the installed snapshot replaces the log, which is emptied.
+//
+// Raft continues after a snapshot even if this fails, and still remembers the old end of the log. It is restarted whenever
+// that end could mislead it.
 func (s *Store) handleDeleteAll(first, last uint64) error {
 	applied := s.appliedIndex()
 	if first > applied {
@@ -126,6 +131,7 @@ func (s *Store) handleDeleteAll(first, last uint64) error {
 		return err
 	}
 	if last >= applied {
+		// Raft takes the end that it remembers for its last entry, unless the snapshot is newer. That entry is now deleted.
 		s.group.RestartRaft(fmt.Sprintf("a snapshot was installed over a log that reached %d", last))
 	}
 	return nil

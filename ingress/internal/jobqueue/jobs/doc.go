@@ -34,6 +34,9 @@
 //	keyTable     the owner and the chain of each key                   key.go, chain.go, inherit.go
 //	jobIndex     moves jobs between lanes, chains and the dead list    index.go, keyowner.go, park.go, dead.go
 //
+// The roster also uses a Processes (processes.go), which is not a part: the Schedulers of one Raft group and account share
+// it. It exchanges reports with the other Raft groups (groups.go).
+//
 // The state row (state.go) stores the counts and list heads of all parts. Census reports on the lanes, Rebuild replaces a
 // corrupt index, Review revisits waiting jobs after a change that affects many, and Handover tracks jobs that move to
 // another consumer. docs/contributing/formats.md describes the rows.
@@ -53,7 +56,32 @@
 //     The key's owner is parked while another consumer of the queue holds the key.
 //   - A lease is a delivery whose worker has not replied yet. Its job is gone if it has left the stream meanwhile.
 //   - "The owner" alone is always the caller of the Scheduler (see Owner), never a key's owner.
-//   - A suspect is a job whose worker was lost. A trial runs it alone, to find the job that crashes workers (lost.go).
+//   - A position is the time and the ID by which a list of rows is sorted (list.go). A bucket is a row that counts the
+//     delayed jobs of one second (delays.go).
+//   - A lane is listed while its turn is stored in a row, and resident while it is kept in memory instead (laneset.go).
+//   - A slot is the earliest time of a delivery under a rate, and a pace is a tenant's state under its rate (rate.go).
+//   - A kept row saves a job's entry while a Rebuild replaces the index (kept.go).
+//   - A grace prolongs a lease whose worker could not renew it during an outage (grace.go).
+//
+// These terms concern workers, and the search for a job that crashes them (lost.go):
+//
+//   - A pull is a worker's request for jobs. A worker is named if its pulls carry a worker ID, and otherwise unnamed.
+//   - A holder (leaseHolder) is a worker with leases as one consumer sees it. A process (workerProcess) is the same worker,
+//     with the same ID, across all consumers of the Raft group and account.
+//   - A loss is a lease that has expired. Its job is a suspect until a worker next replies for it.
+//   - A trial starts a suspect alone on an idle process, which takes no other job during the trial window. That window is
+//     the ack wait, up to maxTrialWindow. A long job is one that has run for longer than the window.
+//   - A suspect's share is the highest number of suspects that its process may run at a time.
+//   - To drain a process is to give it no jobs, so that it becomes idle for a trial.
+//   - A group is always a Raft group. In a cluster with several, a trial claims a process instead of draining it, which
+//     stops all groups from giving it jobs.
+//
+// These words have a second, unrelated meaning:
+//
+//   - A block is a series of entries in a chain (chain.go), or the encoded headers of a message (headerblock.go).
+//   - In unique.go, a job claims a unique name or an ID, and is then its holder.
+//   - A rateWindow has nothing to do with the trial window, nor a process that is reserved for a trial with reserved lanes.
+//   - The journal is the log of changed rows in package writeback, not the journal of a workflow.
 //
 // # Cost
 //

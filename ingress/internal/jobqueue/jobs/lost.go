@@ -32,7 +32,7 @@ const (
 	trialLosses      = 2
 	limitShareLosses = 3
 	guiltyLosses     = 5
-	// shareDivisor is the factor by which each loss shrinks a group of suspects.
+	// shareDivisor is the factor by which each loss shrinks a suspect's share.
 	shareDivisor   = 4
 	maxTrialWindow = 30 * time.Second
 	// A worker gets maxProbes times probePause to pull again; see handleLostDelivery.
@@ -61,8 +61,8 @@ type workerLoss struct {
 }
 
 // lossOf describes the loss of a lease. It counts the worker's other jobs from two sources. The jobs that began before the
-// lease's last renewal come from lease.others, because their own leases may have expired first. The jobs that began later
-// still have leases, unless they belong to a consumer with shorter leases.
+// lease's last renewal come from lease.otherLeases, because their own leases may have expired first. The jobs that began
+// later still have leases, unless they belong to a consumer with shorter leases.
 func (r *roster) lossOf(l *lease, limit int, now int64) workerLoss {
 	p := l.holder.process
 	with := l.currentOthers().atLeast(l.otherLeases)

@@ -126,8 +126,8 @@ func (p *workerProcess) lowestShare() (least uint32) {
 	return least
 }
 
-// admitsJob reports whether a process can take a job that is not on trial. It cannot if a trial in any group needs the
-// process, or if the job would exceed the share of any suspect.
+// admitsJob reports whether a process can take a job that is not on trial. It cannot if a trial in any Raft group needs
+// the process, or if the job would exceed the share of any suspect.
 func (ps *Processes) admitsJob(id uint64, job suspicion, now int64) bool {
 	a := ps.otherGroups.activity(id, now)
 	if p := ps.byID[id]; p != nil {

@@ -63,8 +63,8 @@ func (s *Scheduler) TakeReplaced() iter.Seq2[uint64, Attempt] {
 	}
 }
 
-// QueueReplacedForRemoval makes TakeReplaced yield the running jobs that Replace has marked. The owner calls it before it deletes the
-// consumer, because a new consumer would run these jobs again.
+// QueueReplacedForRemoval makes TakeReplaced yield the running jobs that Replace has marked. The owner calls it before
+// it deletes the consumer, because a new consumer would run these jobs again.
 func (s *Scheduler) QueueReplacedForRemoval() {
 	for l := s.leases.oldest; l != nil; l = l.newer {
 		if l.replaced && !l.gone {

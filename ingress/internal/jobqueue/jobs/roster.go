@@ -108,7 +108,8 @@ func (r *roster) close(oldest *lease) {
 	r.closed = true
 }
 
-// chooseIdle chooses the worker of a trial. Unnamed workers cannot be told apart, so they only run one trial at a time.
+// chooseIdle chooses the worker of a trial, and reports whether there is one. A named worker must hold no lease of any
+// consumer, in this Raft group or another. Unnamed workers cannot be told apart, so they only run one trial at a time.
 func (r *roster) chooseIdle(among Pulls, now int64) bool {
 	return among.Choose(func(worker uint64) bool {
 		if h := r.holders[worker]; h != nil && !h.named() {
@@ -121,6 +122,9 @@ func (r *roster) chooseIdle(among Pulls, now int64) bool {
 // drainLeastBusy chooses the process to drain for a trial: the one with the fewest jobs among those without a long job.
 // Other consumers give it no job as long as this consumer keeps calling. It returns nil if no process is likely to become
 // idle in time.
+//
+// In a cluster with several Raft groups, it claims a process instead, and always returns nil. The claim then keeps jobs from
+// that process; see Processes.admitsJob.
 func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
 	if r.processes.otherGroups.exist() {
 		r.claimLeastBusy(now)
@@ -143,7 +147,7 @@ func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
 }
 
 // chooseAdmitting chooses the worker of a job that is not on trial, and reports whether there is one. The worker must admit
-// the job, and must not be drained by any consumer. draining may be nil.
+// the job, and must not be drained by any consumer. draining is the process that this consumer drains, or nil.
 func (r *roster) chooseAdmitting(among Pulls, job suspicion, draining *workerProcess, now int64) bool {
 	return among.Choose(func(worker uint64) bool {
 		p := r.processes.byID[worker]

@@ -57,6 +57,7 @@ type Owner interface {
 	// SupportsPackedRows reports whether every node can read packs.
 	SupportsPackedRows() bool
 	// SupportsLostWorkers reports whether every node can read the rows that record the worker of a lease, and suspects.
+	// That is feature level 12, which also allows the buckets of single jobs (delays.go).
 	SupportsLostWorkers() bool
 	// WorkerName returns the name of a worker that was passed to SetWorker, or "".
 	WorkerName(worker any) string

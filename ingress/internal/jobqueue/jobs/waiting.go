@@ -10,7 +10,7 @@ const (
 	WaitingDueTime = Forever - int64(time.Second)
 )
 
-// CountWaiting returns how many of the jobs in Info.Delayed were moved to Waiting.
+// CountWaiting returns how many of the jobs in Info.Delayed were moved to WaitingDueTime.
 func (s *Scheduler) CountWaiting() uint64 {
 	if s.delays.jobs == 0 {
 		return 0

@@ -20,7 +20,7 @@ const (
 	MaxName = 1 << 10
 	// maxNameBytes bounds the names of all signals and topics in one reply.
 	maxNameBytes = 64 << 10
-	// maxDeadline is the last deadline, in milliseconds, that a scheduler can distinguish from jobs.Waiting.
+	// maxDeadline is the last deadline, in milliseconds, that a scheduler can distinguish from jobs.WaitingDueTime.
 	maxDeadline = jobs.WaitingDueTime/millisecond - 1000
 )
 
