@@ -74,7 +74,7 @@ func (g *Group) newInstance(ctx context.Context, r *replica) (*instance, error) 
 	ctx, in.cancel = context.WithCancel(ctx)
 	in.catchUp.waitApplied = r.fsm.Wait
 	in.catchUp.limit = 2 * g.cfg.Timeouts.Heartbeat
-	in.catchUp.stopped = ctx
+	in.catchUp.stopped = ctx //nolint:fatcontext // assigned once
 	in.routines.Go(func() { in.watchLeadership(ctx) })
 	in.routines.Go(func() { in.watchKnownLeader(ctx) })
 	if g.cfg.raftTimeouts() != g.cfg.Timeouts {

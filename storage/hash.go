@@ -42,7 +42,7 @@ func (h *handle) stateHash(ctx context.Context) (StateHash, error) {
 	var out StateHash
 	err := h.scan([]byte{prefixStore}, []byte{0xff}, func(it *pebble.Iterator) (bool, error) {
 		if out.Rows%cancelCheckRows == 0 && ctx.Err() != nil {
-			return false, nil
+			return false, nil //nolint:nilerr // the cancellation is returned after the scan
 		}
 		key := it.Key()
 		if key[0] == prefixStore {

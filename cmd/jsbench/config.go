@@ -125,6 +125,12 @@ func (c *Config) validateShape() error {
 		return errors.New("--rate is for pub-sync, pub-async and workq")
 	case c.Pause < 0 || (c.Pause > 0 && (c.Mode != modePubSync || c.Rate > 0)):
 		return errors.New("--pause must be positive, and is for pub-sync without --rate")
+	}
+	return c.validateStuck()
+}
+
+func (c *Config) validateStuck() error {
+	switch {
 	case !c.Stuck:
 		return nil
 	case c.DoubleAck || (c.Mode != modeConsume && c.Mode != modeWorkq):

@@ -305,7 +305,7 @@ func (o *Purge) resumeAfterRead(err error) {
 
 // Fail implements plan.Op. It sends no reply if the sweep row is or may be stored, because the leader that finishes the
 // purge replies. A rollup's publish is always notified.
-func (o *Purge) Fail(certain bool) { //nolint:revive // flag-parameter: certain is a fact, not a mode
+func (o *Purge) Fail(certain bool) {
 	rowMayExist := o.rowApplied || o.rowPlanned && !certain
 	if o.isRollup || !rowMayExist {
 		o.call.Error(jsapi.NewError(jsapi.CodeClusterNotAvail))

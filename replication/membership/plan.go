@@ -253,7 +253,7 @@ func (n *Node) voterRank() int {
 func (s Settings) chooseVoters(before Desired, nodes *nodeClasses) []string {
 	floor := cmp.Or(before.Floor, s.MinVoters)
 	target := largestOdd(min(s.MaxVoters, nodes.healthy))
-	ceiling := max(floor, largestOdd(min(s.MaxVoters, nodes.healthy+nodes.absent))) // an absent voter may be back in a moment
+	ceiling := max(floor, largestOdd(min(s.MaxVoters, nodes.healthy+nodes.absent))) // an absent voter may be back soon
 	var voters []string
 	// fill adds nodes from ids until there are size voters.
 	fill := func(size int, ids []string) {

@@ -92,7 +92,8 @@ func (c *conn) acknowledgeHeartbeat(w *worker, f frame, term uint64) bool {
 	}
 	g, d := w.group, decoder{rest: f.payload}
 	r, a, _ := d.appendEntries()
-	isLeaderHeartbeat := d.end() == nil && isHeartbeat(a) && a.Term == term && r.to == g.cfg.Local && string(r.from) == w.from
+	isLeaderHeartbeat := d.end() == nil && isHeartbeat(a) && a.Term == term &&
+		r.to == g.cfg.Local && string(r.from) == w.from
 	if !isLeaderHeartbeat || !g.makePromise(leaderState{addr: r.from, term: term, conn: c}) {
 		return false
 	}

@@ -124,7 +124,7 @@ func (c *clusterConfig) describe(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("asking --baseline for its version: %w", err)
 	}
 	version, _, _ := strings.Cut(string(out), "\n")
-	return fmt.Sprintf("%s The baseline is `%s`.", text, version), nil
+	return fmt.Sprintf("%s The baseline is %#q.", text, version), nil
 }
 
 // measure starts the systems of a condition, which then take turns on each row in all rounds.

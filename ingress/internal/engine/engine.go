@@ -257,17 +257,17 @@ func (e *Engine) handleEvents(evs []event) {
 		if ev.kind == evPublish && e.deferUntilLoaded(ev.stream, ev) || e.handoff != nil && e.parkEvent(ev) {
 			continue
 		}
-		if ev.kind == evPublish || ev.kind == evAck || ev.kind == evAPI {
-			e.commits.Received()
-		}
 		switch ev.kind {
 		case evPublish:
+			e.commits.Received()
 			e.handlePublish(ev, leading)
 		case evAck:
+			e.commits.Received()
 			e.handleAck(ev)
 		case evPull:
 			e.handlePull(ev)
 		case evAPI:
+			e.commits.Received()
 			e.scheduleCall(ev.call)
 		case evRun:
 			ev.fn(e)

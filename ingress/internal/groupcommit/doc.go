@@ -20,7 +20,7 @@
 //
 // # Bursts after slow commits
 //
-// The requests of workflows do not follow the number of replies, so the second rule does not apply to them. If a commit takes
-// so long that a millisecond costs little, the leader instead waits until the requests that follow a commit pause (burst.go).
-// The ack of a short child and its parent's wait then share a commit.
+// The requests of workflows do not follow the number of replies, so the second rule does not apply to them. If a commit
+// takes so long that a millisecond costs little, the leader instead waits for a pause in the requests that follow it
+// (burst.go). The ack of a short child and its parent's wait then share a commit.
 package groupcommit

@@ -134,7 +134,7 @@ func (p *Policy) watchCallers(now time.Duration) {
 }
 
 // allowedWait returns the time in which callers must return. Waiting pays if it is shorter than the commit that it saves. To
-// start waiting, the callers must be clearly faster: requests at a steady rate take just that long to fill an envelope again.
+// start waiting, they must be clearly faster: requests at a steady rate take just that long to fill an envelope again.
 func (p *Policy) allowedWait(commit time.Duration) time.Duration {
 	if p.score < waitScore {
 		return min(commit*3/4, maxWait)

@@ -27,9 +27,9 @@ func (l load) meanLatency() float64 {
 	replies := 0
 	random := rand.New(rand.NewPCG(1, 2))
 	policy := New(func() time.Duration { return now })
-	due := make([]time.Duration, l.callers)
-	for i := range due {
-		due[i] = l.pause(random)
+	due := make([]time.Duration, 0, l.callers)
+	for range l.callers {
+		due = append(due, l.pause(random))
 	}
 	slices.Sort(due)
 	for ; now < 5*time.Second; now += step {
