@@ -99,7 +99,7 @@ func PeekInfo(rows writeback.Reader) (Info, error) {
 	if err != nil || value == nil {
 		return Info{}, err
 	}
-	var s Scheduler // only its counts are used
+	s := newScheduler(Env{}, Config{}, nil) // only its counts are used
 	d := decoder{rest: value}
 	leases, floor := s.decodeState(&d)
 	if d.failed {
