@@ -78,7 +78,7 @@ func TestOracleRejectsStepsInTasks(t *testing.T) {
 // Each patch removes one rule from a copy of a library.
 var (
 	forgetFailures = map[string]patch{
-		"go":     {"journal.go", "j.add(&e, at)", "if e.State == stepFailed { e.Kind = kindForget }; j.add(&e, at)"},
+		"go":     {"workflow_journal.go", "j.addEntry(&e, at)", "if e.State == stepFailed { e.Kind = kindForget }; j.addEntry(&e, at)"},
 		"js":     {"src/workflow/history.ts", "this.add(JSON.parse(head)", `if (!head.includes('"failed"')) this.add(JSON.parse(head)`},
 		"python": {"src/holdfast_mq/_workflow/_journal.py", "dict(json.loads(head))", `json.loads(head) | ({"kind": "forget"} if b'"failed"' in head else {})`},
 	}
