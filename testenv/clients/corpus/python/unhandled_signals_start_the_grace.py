@@ -33,6 +33,7 @@ def hold(job: Job) -> str:
 if __name__ != "__main__":
     faulthandler.register(signal.SIGUSR1)  # a handler in C, which the module `signal` does not see
 else:
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)  # under nohup, the worker would inherit that it is ignored
     with open("log", "w") as log:
         worker = subprocess.Popen(["holdfast-mq", Path(__file__).stem], stderr=log, start_new_session=True)
     try:
