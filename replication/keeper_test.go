@@ -431,7 +431,8 @@ func TestReplicasAreSizedByHowManyAreHeld(t *testing.T) {
 		}
 		for replicas, want := range map[int]time.Duration{fewGroups: LAN().Commit, fewGroups + 1: idleCommit} {
 			c := groupConfig{Timeouts: LAN()}
-			if d.host().scaleToReplicaCount(&c, 2, replicas); c.Timeouts.Commit != want {
+			d.host().scaleToReplicaCount(&c, 2, replicas)
+			if c.Timeouts.Commit != want {
 				p.t.Errorf("the commit interval with %d replicas is %v, want %v", replicas, c.Timeouts.Commit, want)
 			}
 		}

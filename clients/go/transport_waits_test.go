@@ -46,7 +46,8 @@ func TestManyWaitsShareRequests(t *testing.T) {
 					})
 					synctest.Wait()
 				}
-				if pass(2 * waitLinger); len(locked(s, &s.requests)) != maxUnsharedWaits+manyRequests+1 {
+				pass(2 * waitLinger)
+				if len(locked(s, &s.requests)) != maxUnsharedWaits+manyRequests+1 {
 					t.Errorf("300 waits took %d requests", len(locked(s, &s.requests)))
 				}
 				if result, err := task.BySeq(client, 1000).Result(ctx); result != 7 || err != nil {

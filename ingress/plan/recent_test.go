@@ -22,7 +22,8 @@ func TestAJobIsReadFromTheStoreOnce(t *testing.T) {
 		t.Fatalf("the removed job is still there: %+v", m)
 	}
 	for seq := range uint64(jobs) {
-		if s.Planned(seq); w.p.recentJobs.bytes > 1<<10 {
+		s.Planned(seq)
+		if w.p.recentJobs.bytes > 1<<10 {
 			t.Fatalf("the recent jobs take %d bytes", w.p.recentJobs.bytes)
 		}
 	}

@@ -41,7 +41,8 @@ func TestThrottledTenantsStayOutOfMemoryAndFollowANewRate(t *testing.T) {
 			q.ack(d)
 			n++
 		}
-		if q.Flush(); n != tenants || len(q.lanes.byID)+len(q.lanes.tenants) != 0 {
+		q.Flush()
+		if n != tenants || len(q.lanes.byID)+len(q.lanes.tenants) != 0 {
 			t.Fatalf("%d jobs ran and left %d lanes in memory, want %d and none", n, len(q.lanes.byID), tenants)
 		}
 	}

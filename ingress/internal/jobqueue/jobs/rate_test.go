@@ -72,7 +72,8 @@ func TestNoPeriodHasMoreDeliveriesThanItsRate(t *testing.T) {
 				t.Fatalf("%+v: %d deliveries within %v", cfg, count+1, gap)
 			}
 		}
-		if q.wait(3 * time.Minute); len(q.rates.tenantWindows) > 0 {
+		q.wait(3 * time.Minute)
+		if len(q.rates.tenantWindows) > 0 {
 			t.Errorf("%+v: an idle tenant has a window", cfg)
 		}
 		q.wantDrained()
