@@ -38,8 +38,15 @@ func (t *Transfers) HandleCalls() {
 	t.host.Transport().Handle(cluster.CallTransfer, t.onForwardedTransfer)
 }
 
-// forwardedTimeout bounds a transfer that another node has asked for.
-const forwardedTimeout = time.Minute
+const (
+	// forwardedTimeout bounds a transfer that another node has asked for.
+	forwardedTimeout = time.Minute
+	// leaseTimeout bounds the wait for the lease after a failed transfer. It spans several heartbeats.
+	leaseTimeout = time.Second
+	// An operator's transfer is repeated at retryInterval until retryWindow has passed.
+	retryInterval = 100 * time.Millisecond
+	retryWindow   = 2 * time.Second
+)
 
 // Transfer moves the leadership of a group to a node, or to the best one if to is empty, without a gap for
 // clients. Every planned transfer goes through it.
@@ -49,7 +56,11 @@ func (t *Transfers) Transfer(ctx context.Context, g *replication.Group, to strin
 		if to == "" {
 			targets = append(t.attachedFirst(ctx, t.PreferredSuccessors(g)), "")
 		}
-		return transferToAny(ctx, targets, g.Transfer)
+		err := transferToAny(ctx, targets, g.Transfer)
+		if err != nil {
+			awaitLease(ctx, g)
+		}
+		return err
 	}
 	if t.gate.isOpen() {
 		return t.gate.server.Transfer(ctx, g.ID(), transfer)
@@ -66,6 +77,41 @@ func transferToAny(ctx context.Context, targets []string, transfer func(context.
 		}
 	}
 	return err
+}
+
+// awaitLease waits until the leader can serve again, or its term ends. A failed transfer voids the lease until the target
+// acknowledges another append. If ingress resumed before that, the publishes that it held back would fail.
+func awaitLease(ctx context.Context, g *replication.Group) {
+	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
+	defer cancel()
+	task.Every(ctx, cluster.PollInterval, func() bool {
+		term := g.Term()
+		return term != nil && term.Check() != nil
+	})
+}
+
+// retryTransfer repeats a failed transfer for a short time. A healthy voter is unfit for a moment after a stall or a
+// restart, and rejects a transfer on a new connection that has not yet carried an append.
+func retryTransfer(ctx context.Context, transfer func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, retryWindow)
+	defer cancel()
+	var previous error
+	for {
+		err := transfer()
+		switch {
+		case err == nil:
+			return nil
+		case errors.Is(err, record.ErrNotLeader):
+			// A failed attempt may have taken effect. ErrNotLeader would make the caller move the group a second time.
+			return cmp.Or(previous, err)
+		}
+		previous = err
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(retryInterval): // clients are served meanwhile
+		}
+	}
 }
 
 // LowDisk is cluster.Announcer.LowDisk.
@@ -173,7 +219,8 @@ func (t *Transfers) TransferAndWait(ctx context.Context, g *replication.Group, t
 	case to == "" && t.view.Voters(g.ID()) == 1:
 		return "", fmt.Errorf("%w: %s is the only voter of group %d", record.ErrRefused, t.cfg.NodeID, g.ID())
 	}
-	if err := t.Transfer(ctx, g, to); err != nil {
+	err := retryTransfer(ctx, func() error { return t.Transfer(ctx, g, to) })
+	if err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.TransferTimeout)
