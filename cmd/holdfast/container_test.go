@@ -110,6 +110,7 @@ func TestARolloutWithOneNodeDownKeepsTheQuorum(t *testing.T) {
 	})
 	wantRun(t, shell.ExitOK, health("n1", "caught-up"), "ok")
 	c.Kill("n1")
+	wantRun(t, shell.ExitFailed, health("n1", "caught-up"), "at "+c.Get("n1").Config().AdminListen+" (--admin)")
 	c.Launch("n1")
 	wantRun(t, shell.ExitFailed, health("n1", "caught-up"), "503")
 }

@@ -88,7 +88,8 @@ func probeURL(ctx context.Context, address string) (cutOff bool, err error) {
 	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	resp, err := (&http.Client{Transport: transport}).Do(req)
 	if err != nil {
-		return false, fmt.Errorf("no reply from the listener (--admin): %w", err)
+		// The outer error has the URL, whose scheme is only a guess.
+		return false, fmt.Errorf("no reply from the listener at %s (--admin): %w", req.URL.Host, errors.Unwrap(err))
 	}
 	if resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s; %w", address, resp.Status, errUnhealthy)
