@@ -40,6 +40,7 @@ func TestJobInfoPagesATimelineAndListsAllWaits(t *testing.T) {
 	j.job(shell.ExitOK, "info Q 1", "It waits for the signal stop or a message on chat or the next try of mail",
 		"Wait mail: for the next try of mail, until", "entries 11 to 60 of 60", `ship - failed for good at try 3: Error: no\x1b van`,
 		"could not be decoded: no text (42)", "holdfast job send Q 1 chat 42 --by-seq",
+		"The timeline has the tries of each step",
 		"Earlier entries: holdfast job info Q 1 --from 1 --limit 10")
 	j.job(shell.ExitOK, "info Q 1 --from 1 --limit 10", "step charge 1.5s done at try 2: 9007199254740993",
 		"Later entries: holdfast job info Q 1 --from 11")

@@ -98,6 +98,9 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Lease ends", natsclient.When(job.LeaseEnd, now))
 	row("Ended", natsclient.When(job.Ended, now))
 	row("Attempts", attempts(job))
+	if job.Journal != nil {
+		row("", "Attempts restart with each saved value. The timeline has the tries of each step.")
+	}
 	row("Backoff", job.Backoff)
 	row("Timeout", job.Timeout)
 	row("Redriven from", redrivenFrom(job))
