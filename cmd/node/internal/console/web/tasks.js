@@ -10,7 +10,7 @@ import { address, badge, choice, count, empty, name, notice, table } from "./wid
 /** @import { Percentiles, QueueDetail, Stats, TaskStats } from "./types.js" */
 
 const windows = { "15 minutes": "15m", "1 hour": "1h", "6 hours": "6h", "24 hours": "24h" };
-const columns = ["Task", "Added", "Done", "Failed attempts", "Dead", "Wait p50", "Wait p95", "Run p50", "Run p95", "Run p99"];
+const columns = ["Task", "Added", "Done", "Failed attempts", "Died", "Wait p50", "Wait p95", "Run p50", "Run p95", "Run p99"];
 
 /** @type {(times: Percentiles | undefined, which: "p50" | "p95" | "p99") => HTMLElement | string} */
 const time = (times, which) => (times?.count ? elapsed(times[which] / 1e9) : h("span", { class: "muted" }, "–"));

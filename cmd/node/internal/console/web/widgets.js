@@ -97,6 +97,15 @@ export function setParams(params, change) {
  */
 export const count = (n, tone = "plain") => h("span", { class: n === 0 ? "muted" : `count ${tone}` }, integer(n));
 
+/** Tooltips for the columns whose one word does not say what they count. */
+const columnHints = new Map([
+  ["Blocked", "Jobs that wait for an earlier job of their key"],
+  ["Waiting", "Jobs that wait for the jobs of a batch"],
+  ["Delayed", "Jobs that wait for their time, a retry, a signal or a message"],
+  ["Added", "Jobs that were added in this period. A redrive and a Celery retry each add one"],
+  ["Died", "Jobs that died in this period, even if they have been redriven since"],
+]);
+
 /**
  * A table whose first column names the row. On a narrow screen each row becomes a block of labelled cells.
  * @param {string} label
@@ -109,7 +118,7 @@ export function table(label, columns, rows) {
       h("th", { scope: "row" }, first),
       ...others.map((cell, i) => h("td", { "data-label": columns[i + 1] }, cell))));
   return h("table", { "aria-label": label },
-    h("thead", {}, h("tr", {}, ...columns.map((column) => h("th", { scope: "col" }, column)))),
+    h("thead", {}, h("tr", {}, ...columns.map((column) => h("th", { scope: "col", title: columnHints.get(column) }, column)))),
     h("tbody", {}, ...body));
 }
 
