@@ -73,5 +73,6 @@ func TestJobRerun(t *testing.T) {
 	j.job(shell.ExitOK, "rerun Q first --tenant other", "Job 3 runs again as job 4")
 	j.job(shell.ExitOK, "info Q 4", "Redriven from", "ID first")
 	j.reply(j.take(), "+ACK")
+	j.job(shell.ExitOK, "info Q 3", "Redriven as job 4, which is done")
 	j.job(shell.ExitFailed, "rerun Q 4", "only the first 4096 of its payload's 4097 bytes")
 }

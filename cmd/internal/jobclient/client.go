@@ -64,6 +64,19 @@ func (c Client) RequestJob(ctx context.Context, verb jsapi.Verb, queue string, r
 	return reply.JobInfo, err
 }
 
+// FindRedriven returns the latest job that redrives have made of a dead one. It returns nil if there is none, or if the
+// server cannot tell, for example because that job's record has expired.
+func (c Client) FindRedriven(ctx context.Context, queue string, job *jsapi.JobInfo) *jsapi.JobInfo {
+	if job.DeadSeq == 0 {
+		return nil
+	}
+	latest, err := c.RequestJob(ctx, jsapi.VerbJobInfo, queue, jsapi.JobRef{Seq: job.Seq, Follow: true})
+	if err != nil || latest.Seq == job.Seq {
+		return nil
+	}
+	return latest
+}
+
 // RequestBatch sends a JOB request whose reply is one batch.
 func (c Client) RequestBatch(ctx context.Context, verb jsapi.Verb, queue string, request any) (*jsapi.BatchInfo, error) {
 	reply, err := callStream[jsapi.BatchInfoResponse](ctx, c, verb, queue, request)

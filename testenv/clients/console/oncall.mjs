@@ -223,10 +223,14 @@ export async function onCall(t, browser) {
 
   await ask("retry these three", async () => {
     await click(link(/ dead in EMAILS$/));
+    const original = await rows.first().getByRole("link", { name: /^#/ }).getAttribute("href");
     for (const i of [0, 1, 2]) await rows.nth(i).getByRole("checkbox").check();
     await click(button("Redrive 3 selected"));
     await accept("Redrive", "Redrove 3 dead letters. The new jobs are between");
     assert.equal(await stored("EMAILS_DEAD"), (size.dead * 2) / 3 - 2);
+    await page.goto(new URL(original ?? "", page.url()).href);
+    await sees(page, /It was redriven as job \d+\./);
+    assert.equal(await button("Run again").count(), 0);
   });
 
   await ask("run this finished job again", async () => {

@@ -104,6 +104,9 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Backoff", job.Backoff)
 	row("Timeout", job.Timeout)
 	row("Redriven from", redrivenFrom(job))
+	if latest := q.Jobs.FindRedriven(ctx, q.name, job); latest != nil {
+		row("Redriven as", fmt.Sprintf("job %d, which is %s. See: %s", latest.Seq, latest.State, q.jobCommand("info", latest.Seq)))
+	}
 	q.describeWorkflow(job, row)
 	for _, e := range job.Errors {
 		describeError(e, now, row)

@@ -22,6 +22,8 @@ type job struct {
 	// Saved takes the place of the checkpoint and the signals.
 	Saved        []savedEntry `json:"saved,omitempty"`
 	RedrivenFrom []string     `json:"redriven_from,omitempty"`
+	// RedrivenAs is the latest job that redrives have made of this one. It is not set in a list.
+	RedrivenAs uint64 `json:"redriven_as,string,omitempty"`
 	// PayloadCut is set if the info has only the start of the payload, so that the job's record cannot run again.
 	PayloadCut bool `json:"payload_cut,omitempty"`
 	// Abridged is set if a list has read only the start of the record.
@@ -127,6 +129,9 @@ func (a *api) job(ctx context.Context, q url.Values) (any, error) {
 			p = newPreview(m)
 			p.Job, p.Error, p.Dead = job, summary, nil
 		}
+	}
+	if latest := a.client(t.Account).FindRedriven(ctx, t.Stream, info); latest != nil {
+		p.Job.RedrivenAs = latest.Seq
 	}
 	p.Job.Saved = savedEntries(info)
 	for _, w := range info.Waits {

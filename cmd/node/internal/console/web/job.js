@@ -239,18 +239,20 @@ export function jobView({ params, signal }) {
     const action = (text, action) => actionButton(text, () => action().then(refresh));
     const last = job.state === "dead" && job.reason !== "dependency" && job.errors?.at(-1);
     const noun = job.state === "schedule" ? "schedule" : "job";
+    const onlyRecord = !letter && !job.redriven_as;
     patch(content,
       h("div", { class: `card verdict line ${tones[job.state]}` },
         h("div", {}, h("h2", {}, capital(job.state)), last && h("p", { class: "clamp" }, failure(last.reason, (m ?? message).error)),
-          h("p", {}, ...situation(target, job), job.dead_seq && !letter && ". Its dead letter has been redriven or removed"),
-          job.ended && !letter && job.payload_cut && h("p", {}, "It cannot run again, because its record has only the start of the payload.")),
+          h("p", {}, ...situation(target, job), job.dead_seq && onlyRecord && ". Its dead letter has been redriven or removed"),
+          job.redriven_as && h("p", {}, "It was redriven as ", jobLink(target, job.redriven_as), "."),
+          job.ended && onlyRecord && job.payload_cut && h("p", {}, "It cannot run again, because its record has only the start of the payload.")),
         h("div", { class: "buttons" },
           job.name && h("a", { href: address("queue", target, { tab: "schedules" }) }, "Run, pause or resume it"),
           mayRun(job) && action("Run now", () => runNow(target, [seq])),
           queue.records && mayFinish(job) && action("Finish", () => finish(target, [seq])),
           job.timeline && mayFinish(job) && action("Forget a step", () => forget(target, seq)),
           letter && queue.letters?.may_delete && action("Redrive", () => redrive(target, [letter.seq], letterNote(letter), job.timeline && seq)),
-          job.ended && !letter && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
+          job.ended && onlyRecord && actionButton("Run again", !job.payload_cut && (() => runAgain(target, [seq]))),
           !job.ended && queue.store.may_delete && action(`Cancel ${noun}`, () => cancel(target, [seq], noun)))),
       !access.hidesPayloads && message.size > 0 &&
         textCard("Arguments", payloadView({ ...target, stream: (letter && queue.letters?.stream) ?? target.stream }, message)),

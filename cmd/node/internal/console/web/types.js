@@ -65,7 +65,7 @@
  *   time_zone?: string, target?: string, last_fired?: string, batches?: string[], after?: string[], steps?: string[],
  *   waiting_for?: string[], on_failure?: string, forever?: boolean, result_truncated?: boolean, backoff?: string,
  *   waiting_for_signal?: string, sleeping?: boolean, saved?: Saved[], checkpoint_truncated?: boolean,
- *   redriven_from?: string[], payload_cut?: boolean, parent?: string, failure_seq?: string, failure_of?: string,
+ *   redriven_from?: string[], redriven_as?: string, payload_cut?: boolean, parent?: string, failure_seq?: string, failure_of?: string,
  *   awaited?: string, waits?: Wait[], unread?: Record<string, number>, timeline?: Timeline, name?: string, paused?: boolean,
  *   version?: number, put_off?: string, error_fields?: string, unread_messages?: { topic: string, time: string, value: Content }[],
  *   skipped?: number, last_skipped?: string, skip_reason?: string, abridged?: boolean, workflow?: boolean }} Job
