@@ -97,16 +97,11 @@ func (q *queue) describe(ctx context.Context, w io.Writer, job *jsapi.JobInfo) {
 	row("Started", natsclient.When(job.Started, now))
 	row("Lease ends", natsclient.When(job.LeaseEnd, now))
 	row("Ended", natsclient.When(job.Ended, now))
-	row("Attempts", attempts(job))
-	if job.Journal != nil {
-		row("", "Attempts restart with each saved value. The timeline has the tries of each step.")
-	}
+	describeAttempts(job, row)
 	row("Backoff", job.Backoff)
 	row("Timeout", job.Timeout)
 	row("Redriven from", redrivenFrom(job))
-	if latest := q.Jobs.FindRedriven(ctx, q.name, job); latest != nil {
-		row("Redriven as", fmt.Sprintf("job %d, which is %s. See: %s", latest.Seq, latest.State, q.jobCommand("info", latest.Seq)))
-	}
+	row("Redriven as", q.describeSuccessor(ctx, job))
 	q.describeWorkflow(job, row)
 	for _, e := range job.Errors {
 		describeError(e, now, row)
@@ -141,6 +136,13 @@ func describeError(e jsapi.JobError, now time.Time, row func(name, value string)
 		name = ""
 	}
 	row("Error fields", string(e.Fields))
+}
+
+func describeAttempts(job *jsapi.JobInfo, row func(name, value string)) {
+	row("Attempts", attempts(job))
+	if job.Journal != nil {
+		row("", "Attempts restart with each saved value. The timeline has the tries of each step.")
+	}
 }
 
 func attempts(job *jsapi.JobInfo) string {
@@ -286,6 +288,15 @@ func (q *queue) describeHolder(ctx context.Context, job *jsapi.JobInfo) string {
 		release = append(release, "--tenant", job.Tenant)
 	}
 	return text + ". That job was removed, but its lease lasts. If its worker is dead: " + q.CommandLine(release...)
+}
+
+// describeSuccessor names the job that redrives have made of a dead one, if any.
+func (q *queue) describeSuccessor(ctx context.Context, job *jsapi.JobInfo) string {
+	latest := q.Jobs.FindRedriven(ctx, q.name, job)
+	if latest == nil {
+		return ""
+	}
+	return fmt.Sprintf("job %d, which is %s. See: %s", latest.Seq, latest.State, q.jobCommand("info", latest.Seq))
 }
 
 // describeLetter says whether a job's dead letter still exists, and how to redrive it.

@@ -212,7 +212,8 @@ func (t *Transfers) TransferAndWait(ctx context.Context, g *replication.Group, t
 	case to == t.cfg.NodeID:
 		return to, nil
 	case to != "" && !t.view.Configured()[to]:
-		return "", fmt.Errorf("%w: there is no node %s in the cluster, or it no longer holds any group", record.ErrNotFound, to)
+		return "", fmt.Errorf("%w: there is no node %s in the cluster, or it no longer holds any group",
+			record.ErrNotFound, to)
 	case to != "" && !slices.ContainsFunc(g.Status().Members, func(m replication.Member) bool { return m.Node == to }):
 		return "", fmt.Errorf("%w: %s holds no copy of group %d; `holdfast cluster status` shows the nodes that do",
 			record.ErrRefused, to, g.ID())
