@@ -130,7 +130,7 @@ help: ## list the targets
 ci: ## everything a change must pass, with fixed seeds and no cached test result (STAGES="lint test")
 	@SHUFFLE=$(or $(SHUFFLE),1) BACKGROUND='lint apidiff' $(RUN_STAGES) ci $(or $(STAGES),$(CI_STAGES))
 
-release-check: ## what a release must pass besides ci, in under an hour; resumes (Linux, as root)
+release-check: ## what a release must pass besides ci; resumes (Linux, as root)
 	@$(KEEP_RESULTS) $(RUN_STAGES) release-check $(or $(STAGES),$(RELEASE_STAGES))
 
 soak: ## the long and the random checks, for hours; resumes (STAGES="fuzz race"; sizes: docs/contributing/testing.md)
