@@ -166,6 +166,22 @@ func TestTheFirstStreamsOfANewClusterAreSpread(t *testing.T) {
 	g := newCluster(t, testcluster.Options{Configure: func(cfg *node.Config) { cfg.Copies = 3 }})
 	g.bootstrap(nodeIDs(1, 4)...)
 	nc, _ := queue(t, g.Get("n1"), 3)
+	var first node.Availability
+	if err := g.Admin("n1", http.MethodGet, "/availability", &first); err != nil || len(first.Groups) != 1+4 {
+		t.Fatalf("the first stream was created before each node had a group: %+v, %v", first.Groups, err)
+	}
+	// A create avoids a group that is between leaders. Group 1 must change its first leader to end its wildcard
+	// subscriptions, so that happens before the creates.
+	poll.For(t, "group 1 to change its leader", func() (err error) {
+		for _, id := range nodeIDs(1, 4) {
+			err = g.Admin(id, http.MethodPost, "/transfer?group=1", nil)
+			if err == nil {
+				break
+			}
+		}
+		return err
+	})
+	g.placed(4, 3, nodeIDs(1, 4)...)
 	var creates sync.WaitGroup
 	for i := range 7 {
 		creates.Go(func() { streamCall("CREATE", streamName(i), "").await(t, nc, hasCode(0)) })
