@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// This file encodes the keys that doc.go lists. Each function appends to dst.
+// This file encodes the keys that doc.go lists, but for those in ids.go, jobs.go and timers.go. Each encoder appends to dst.
 
 // Key prefixes, in byte order: the batch and the state hash visit them in this order.
 const (

@@ -167,12 +167,18 @@ const (
 
 // Texts for StatusBadRequest about priority groups.
 const (
-	TextNotOverflow     = "Not a Overflow Priority consumer"
-	TextNotPinned       = "Not a Pinned Client Priority consumer"
-	TextPriorityRange   = "Priority must be between 0 and 9"
-	TextGroupMissing    = "Priority Group missing"
-	TextGroupInvalid    = "Invalid Priority Group"
-	MaxRequestPriority  = 9
+	TextNotOverflow   = "Not a Overflow Priority consumer"
+	TextNotPinned     = "Not a Pinned Client Priority consumer"
+	TextPriorityRange = "Priority must be between 0 and 9"
+	TextGroupMissing  = "Priority Group missing"
+	TextGroupInvalid  = "Invalid Priority Group"
+)
+
+// MaxRequestPriority is the highest priority that a pull may have.
+const MaxRequestPriority = 9
+
+// Prefixes of the statuses that end with a detail.
+const (
 	statusBadRequest    = "400 Bad Request - "
 	statusStoreError    = "500 "
 	statusMaxBatch      = "409 Exceeded MaxRequestBatch of "

@@ -28,7 +28,8 @@
 //     (outcome.go). Its applyEnvelope advances the applied state of each stream, notifies the Listener, and calls Op.Done,
 //     which replies. So Done never shows uncommitted state.
 //
-// Op.Fail is called instead if the term ends (Stop) or the operation times out (Expire).
+// If the term ends (Stop), Op.Fail is called instead. It is also called after a timeout (Expire), but the operation then
+// stays planned, so Done may still follow.
 //
 // # When an envelope is proposed
 //

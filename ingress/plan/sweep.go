@@ -9,14 +9,14 @@ import (
 	"github.com/holdfast-mq/holdfast/storage/record"
 )
 
-// Kinds of sweeps.
+// Kinds of sweeps. A sweep is any background task that stores its position in a row, so that the next leader continues it.
 const (
 	// SweepDead removes rows which a purge left dead; its cursor is a SweepCursor.
 	SweepDead uint8 = 1
 	// SweepLimits removes the messages that lowered limits do not allow; its cursor is
 	// a SweepCursor, Seq 1 when the limits of all subjects are applied.
 	SweepLimits uint8 = 2
-	// SweepTimers stands for a stream's timer rows; its cursor is a time that none of them is earlier than.
+	// SweepTimers tells the next leader that the stream has timers; its cursor is a time before which none is due.
 	SweepTimers uint8 = 3
 	// SweepInterest removes the messages of an interest stream that no consumer needs; its cursor is a SweepCursor
 	// whose Seq is the lowest sequence left to look at.
@@ -68,9 +68,9 @@ func (s *Stream) EndSweep(kind uint8) {
 	s.planner.builder.Sweep(&command.SweepStep{Stream: s.ID, Kind: kind, Done: true})
 }
 
-// SweepCursor is the position of a sweep, which has two phases. The first passes the subject index, and continues at the
-// row of Subject and Seq. A Seq without a Subject means that this phase is done. The second passes the counters of the
-// subjects, and continues behind the subject After.
+// SweepCursor is the position of a SweepDead, which has two phases. The first passes the subject index, and continues at
+// the row of Subject and Seq. A Seq without a Subject means that this phase is done. The second passes the counters of the
+// subjects, and continues behind the subject After. SweepLimits and SweepInterest use its encoding with other meanings.
 type SweepCursor struct {
 	After, Subject string
 	Seq            uint64

@@ -107,11 +107,11 @@ func isOutOfService(err error) bool {
 func (p *peerState) recordContact() { p.contact, p.outOfService = time.Now(), false }
 
 // recordAppendReply updates the follower's progress and the lease, and reports whether the follower accepted the append
-// in the current term. sent is the append's send time. after are the transfers that preceded it, which its acceptance
-// closes.
+// in the current term. sent is the append's send time. earlierTransfers are the leadership transfers that were queued
+// before the append. Its acceptance closes them.
 func (g *GroupTransport) recordAppendReply(
 	addr raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
-	sent time.Duration, after []lease.Token,
+	sent time.Duration, earlierTransfers []lease.Token,
 ) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -127,7 +127,7 @@ func (g *GroupTransport) recordAppendReply(
 		p.sent, p.acked = sent, true
 	}
 	g.state.lease.Acked(string(addr), args.Term, sent)
-	for _, t := range after {
+	for _, t := range earlierTransfers {
 		g.state.lease.Settle(t)
 		delete(g.state.written, t)
 	}

@@ -421,7 +421,8 @@ func (o *ackOp) recallDeadLetter() {
 	})
 }
 
-// Fail implements plan.Op. The outcome is unknown, so the worker gets no reply and asks again.
+// Fail implements plan.Op. It sends no answer, because the outcome is unknown. After a timeout, Done may still answer.
+// Otherwise the worker repeats its reply.
 func (o *ackOp) Fail(bool) {}
 
 func (o *ackOp) sendAnswer(body []byte) {

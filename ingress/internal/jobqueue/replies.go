@@ -143,7 +143,8 @@ func (o *repliesOp) Done(p *plan.Planner) {
 	}
 }
 
-// Fail implements plan.Op. The outcome is unknown, so the worker gets no answer and sends the replies again.
+// Fail implements plan.Op. It sends no answer, because the outcome is unknown. After a timeout, Done may still answer.
+// Otherwise the worker repeats its replies.
 func (o *repliesOp) Fail(bool) {}
 
 // countAnswer counts one answer as known, and calls sendAnswers after the last.

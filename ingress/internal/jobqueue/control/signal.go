@@ -46,7 +46,8 @@ func (q *Queue) checkMessage(req *jsapi.JobSignalRequest) *jsapi.Error {
 	return nil
 }
 
-// signalOp is JOB.SIGNAL. Repeating it is harmless: the first value of a name or of a message ID stays.
+// signalOp is JOB.SIGNAL. While the job is stored, a repeat succeeds, and the first value of a name or of a message ID
+// stays. After the job has ended, its signals are gone, so a repeat is rejected like a new signal.
 type signalOp struct {
 	jobOp
 	req jsapi.JobSignalRequest

@@ -147,5 +147,6 @@ func (o *recallOp) Done(*plan.Planner) {
 	o.done(o.result)
 }
 
-// Fail implements plan.Op. The outcome is unknown, so the worker gets no reply and asks again.
+// Fail implements plan.Op. It sends no answer, because the outcome is unknown. After a timeout, Done may still answer.
+// Otherwise the worker repeats its reply.
 func (o *recallOp) Fail(bool) {}

@@ -6,7 +6,7 @@ import (
 )
 
 // entry describes a job and its position in the index. It is the value of a job row, and part of a chain or lease row. A
-// new job in a lane stores no entry, because newEntry derives it from the message.
+// new job in a lane stores only its position, because newEntry derives the rest from the message.
 type entry struct {
 	suspicion
 
