@@ -2,7 +2,9 @@ package main
 
 import (
 	"os"
+	"os/signal"
 	"slices"
+	"syscall"
 	"testing"
 
 	"go.uber.org/goleak"
@@ -12,6 +14,10 @@ import (
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && slices.Contains([]string{"serve", "dev", "queue", "job", "cluster", "secret", "work"}, os.Args[1]) {
 		main()
+	}
+	// Under nohup, the programs that tests start would inherit that SIGHUP is ignored. A handler is not inherited.
+	if signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
 	goleak.VerifyTestMain(m,
 		// memberlist's own end a moment after its shutdown.

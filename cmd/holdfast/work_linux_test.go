@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -129,10 +128,6 @@ func TestWorkGivesAToolTimeToStop(t *testing.T) {
 
 func TestWorkShutsDownWhenItsTerminalOrLogCloses(t *testing.T) {
 	t.Parallel()
-	// If the tests run under nohup, the worker would inherit that SIGHUP is ignored. A handler is not inherited.
-	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP)
-	defer signal.Stop(hangups)
 	w := startWorkTest(t, "--max-deliver 1")
 	for i, disturb := range []func(*workChild){
 		func(c *workChild) {
