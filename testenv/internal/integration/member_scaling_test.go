@@ -192,11 +192,19 @@ func TestReportsFollowAFailure(t *testing.T) {
 			return ""
 		})
 	}
+	// Every reply must be a refusal. Its reason differs if the leader misses the survey, which waits only one second.
 	refused := func(asked, id, want string) {
 		t.Helper()
-		if got := g.stopCheck(asked, id); got == "" || !strings.Contains(got, want) {
-			t.Errorf("%s on stopping %q: %q, want a refusal with %q", asked, id, got, want)
-		}
+		poll.For(t, "a refusal with "+want, func() string {
+			got := g.stopCheck(asked, id)
+			if got == "" {
+				t.Fatalf("%s allows stopping %q, want a refusal with %q", asked, id, want)
+			}
+			if !strings.Contains(got, want) {
+				return got
+			}
+			return ""
+		})
 	}
 	for _, id := range []string{"", "n1", "n3"} {
 		poll.For(t, "ok to stop "+id, func() string { return g.stopCheck("n2", id) })
