@@ -128,7 +128,7 @@ help: ## list the targets
 ## Before a merge or a release
 
 ci: ## everything a change must pass, with fixed seeds and no cached test result (STAGES="lint test")
-	@SHUFFLE=$(or $(SHUFFLE),1) BACKGROUND='lint apidiff' $(RUN_STAGES) ci $(or $(STAGES),$(CI_STAGES))
+	@SHUFFLE=$(or $(SHUFFLE),1) BACKGROUND='lint apidiff' ALONE=ci-conformance $(RUN_STAGES) ci $(or $(STAGES),$(CI_STAGES))
 
 release-check: ## what a release must pass besides ci; resumes (Linux, as root)
 	@$(KEEP_RESULTS) $(RUN_STAGES) release-check $(or $(STAGES),$(RELEASE_STAGES))
