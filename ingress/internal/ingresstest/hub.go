@@ -243,9 +243,9 @@ func (l *Link) To(subject string) []Sent {
 	l.Mu.Lock()
 	defer l.Mu.Unlock()
 	var out []Sent
-	for _, m := range l.Messages {
-		if m.To == subject {
-			out = append(out, m)
+	for i := range l.Messages {
+		if l.Messages[i].To == subject {
+			out = append(out, l.Messages[i])
 		}
 	}
 	return out

@@ -2,11 +2,13 @@ package jobqueue_test
 
 import (
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/holdfast-mq/holdfast/ingress"
 	"github.com/holdfast-mq/holdfast/ingress/internal/ingresstest"
+	"github.com/holdfast-mq/holdfast/ingress/internal/request"
 )
 
 // Short names for the parts of the harness that most tests use.
@@ -49,4 +51,8 @@ func must[T any](n *node, verb string, req any) T {
 	return ingresstest.MustRequest[T](n.Node, verb, req)
 }
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	// These tests let days pass. Those of held requests are in package ingress, and use the real interval.
+	request.RetryEvery = time.Second
+	goleak.VerifyTestMain(m)
+}

@@ -57,8 +57,9 @@ const SureAfter = 500 * time.Millisecond
 // keepFor is how long a request waits for a leader, well above the timeouts of clients.
 const keepFor = 30 * time.Second
 
-// RetryEvery is the interval at which held requests are retried.
-const RetryEvery = 50 * time.Millisecond
+// RetryEvery is the interval at which held requests are retried. It is a variable only for tests in virtual time, where an
+// idle hour would otherwise take 72,000 rounds.
+var RetryEvery = 50 * time.Millisecond
 
 // LeaveToLeader leaves a call to the leader of its group, which this node is not.
 func (h *Holder) LeaveToLeader(c *Call) {
