@@ -59,7 +59,7 @@ const keepFor = 30 * time.Second
 
 // RetryEvery is the interval at which held requests are retried. It is a variable only for tests in virtual time, where an
 // idle hour would otherwise take 72,000 rounds.
-var RetryEvery = 50 * time.Millisecond
+var RetryEvery = 50 * time.Millisecond //nolint:gochecknoglobals // only TestMain assigns it
 
 // LeaveToLeader leaves a call to the leader of its group, which this node is not.
 func (h *Holder) LeaveToLeader(c *Call) {
