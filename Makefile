@@ -10,16 +10,17 @@ MAKEFLAGS += --no-print-directory
 export CGO_ENABLED := 0
 race: export CGO_ENABLED := 1
 # Nor do they have the tables for debuggers, which take time to compile and link. Stack traces and profiles do not use them.
-NO_DWARF := -gcflags=all=-dwarf=false
-export GOFLAGS := $(strip $(NO_DWARF) $(filter-out $(NO_DWARF),$(shell go env GOFLAGS)))
+# With -trimpath, clones in other directories share that build too.
+BUILD_FLAGS := -gcflags=all=-dwarf=false -trimpath
+export GOFLAGS := $(strip $(BUILD_FLAGS) $(filter-out $(BUILD_FLAGS),$(shell go env GOFLAGS)))
 # Fewer garbage collections save compilers, linters and tests about a seventh of their time.
 vet lint test test-slow race install bin/holdfast: export GOGC ?= 300
 
 # Tools are pinned in their own module, so that go.mod stays free of them.
 TOOL := go tool -modfile=.ci/tools/go.mod
 
-# The commits of all releases, oldest first: 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0.
-RELEASES := 712a4be 1cea2d1 014a114 57e384f0 c63cfddc
+# The commits of all releases, oldest first: 0.1.0, 0.2.0, 0.3.0, 0.4.0, 0.5.0, 0.6.0.
+RELEASES := 712a4be 1cea2d1 014a114 57e384f0 c63cfddc 744c599d
 releases_from = $(wordlist $(1),$(words $(RELEASES)),$(RELEASES))
 
 # Settings, all of which can be given on the command line.

@@ -51,7 +51,7 @@ const (
 	SkippedFirings = 12 // the count of skipped firings in a schedule's row
 )
 
-// Level 13 is not released yet.
+// Level 13 came with release 0.6.0.
 const (
 	IndexRepair     = 13 // rebuilding a job index, or handing over its jobs, in steps
 	WorkflowOptions = 13 // the versions and options of workflows
