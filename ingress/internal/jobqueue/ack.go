@@ -1,19 +1,11 @@
 package jobqueue
 
 import (
-	"bytes"
-	"encoding/json"
 	"math"
-	"strings"
-	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/holdfast-mq/holdfast/ingress/internal/feature"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/history"
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/journal"
-	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/steps"
 	"github.com/holdfast-mq/holdfast/ingress/internal/leader"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
 	"github.com/holdfast-mq/holdfast/ingress/plan"
@@ -22,12 +14,6 @@ import (
 // maxAckBytes bounds the workers' replies that wait for their commit in one group. They do not share the budget of
 // publishes, which a flood can use up.
 const maxAckBytes = 64 << 20
-
-// hdrBlocked marks the snooze of a job whose thread was blocked by another job. A timeout then does not count as a failure.
-const hdrBlocked = "X-Holdfast-Blocked"
-
-// hdrUnstarted marks the snooze of a job whose handler was never called. Its delivery does not count against the rate limit.
-const hdrUnstarted = "X-Holdfast-Unstarted"
 
 // unchanged is the outcome of a reply after which the job keeps its state and its lease: a renewal, a read, or a rejected
 // reply. The scheduler never returns it.
@@ -38,9 +24,9 @@ func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string
 	g := j.queue.group
 	j.delivery.Used(g.Clock.Now())
 	delete(j.nonASCII.unanswered, tok.StreamSeq)
-	o := &ackOp{consumer: j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, ack: jsapi.ParseAck(body), inbox: reply}
+	o := &ackOp{consumer: j, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, inbox: reply}
 	o.deliveries, o.published = tok.Delivered, tok.Timestamp
-	if rejection := o.parseReply(header, body); rejection != "" {
+	if rejection := o.parse(j.queue, header, body); rejection != "" {
 		o.rejectReply(rejection)
 		return
 	}
@@ -51,133 +37,18 @@ func (j *jobConsumer) Ack(tok *jsapi.AckReply, header, body []byte, reply string
 			j.queue.sender.Send(reply, jsapi.AppendStatus(nil, jsapi.StatusTooManyRequests), nil)
 		}
 		return
-	case o.ack.Kind == jsapi.AckNext: // the reply subject receives the next job
+	case o.kind == replyNext: // the reply subject receives the next job
 		o.inbox = ""
-		q, err := jsapi.ParseNextRequest(o.ack.Next)
+		q, err := jsapi.ParseNextRequest(o.nextPull)
 		j.handle.ExecuteActions(j.delivery.Pull(j.handle.Scratch(), &q, err, reply, g.Clock.Now()))
 	}
 	g.ackBytes += o.size
 	j.queue.unplannedAcks++
-	if o.awaitedBatches != nil {
+	if o.kind == replyWait {
 		j.queue.stream.Submit(o) // the planner's lane of publishes, so it follows the worker's children
 		return
 	}
 	j.queue.submitOp(o)
-}
-
-// parseReply fills in the parts of a reply that only job queues accept; jsapi.ParseAck has read JetStream's part. Like all
-// parse and check methods of a reply, it returns the answer if the reply must be rejected, and otherwise "".
-func (o *ackOp) parseReply(header, body []byte) (rejection string) {
-	body, rejection = o.parseJournal(body)
-	if rejection != "" {
-		return rejection
-	}
-	rejection = o.parseOrdinary(header, body)
-	if o.journal != nil && o.journal.Verb == journal.VerbDone {
-		o.report.Result = o.journal.Result
-	}
-	return rejection
-}
-
-// parseOrdinary reads a reply without its workflow part: the verb and its argument, the checkpoint, and the report.
-func (o *ackOp) parseOrdinary(header, body []byte) (rejection string) {
-	valid := o.parseRenewalOrSnooze(header, body)
-	rejection = o.parseWait(body)
-	if rejection != "" {
-		return rejection
-	}
-	rejection = o.parseSteps(header, body)
-	if rejection != "" {
-		return rejection
-	}
-	if !valid {
-		return jsapi.ReplyErrBadDuration
-	}
-	var delayed, isText bool
-	if o.ack.Kind == jsapi.AckNak {
-		delayed, isText = o.parseNak(bytes.TrimSpace(body[len(jsapi.ReplyNak):]))
-	}
-	o.worker, _ = jsapi.HeaderGet(header, jsapi.HdrJobWorker)
-	o.ack.HasDelay = delayed && !isText // parseReport takes the argument of a nak without a delay as its error text
-	rejection = o.parseReport(header, body)
-	o.ack.HasDelay = delayed
-	if rejection == "" && o.ack.Kind == jsapi.AckUnknown && !o.snooze && o.awaitedBatches == nil {
-		return jsapi.ReplyErrUnknown
-	}
-	if after := jobs.HeaderValue(header, jsapi.HdrJobRetryAfter); after != nil && o.ack.Kind == jsapi.AckNak {
-		o.ack.Delay, o.ack.HasDelay = jobs.ParseDelay(string(after))
-		if !o.ack.HasDelay {
-			return jsapi.ReplyErrBadDuration
-		}
-	}
-	return rejection
-}
-
-// parseRenewalOrSnooze reads the argument of these two replies, and ignores any other reply. It returns false if the
-// duration is invalid.
-func (o *ackOp) parseRenewalOrSnooze(header, body []byte) (valid bool) {
-	if arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyProgress)); ok {
-		o.ack.Kind = jsapi.AckProgress
-		o.ack.Delay, valid = jobs.ParseExtension(arg)
-		return valid
-	}
-	arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplySnooze))
-	if !ok || !o.consumer.queue.supportsJobControl() {
-		return true
-	}
-	o.snooze = true
-	o.blocked = string(jobs.HeaderValue(header, hdrBlocked)) == "true"
-	o.unstarted = string(jobs.HeaderValue(header, hdrUnstarted)) == "true"
-	o.unreadable = o.consumer.queue.parseUnreadable(header)
-	o.ack.Delay, valid = jobs.ParseDelay(string(bytes.TrimSpace(arg)))
-	return valid
-}
-
-// parseNak reports whether the argument of a nak gives a delay, and whether it is the text of an error. JetStream's parser
-// takes any JSON object for a delay, of zero if it names none.
-func (o *ackOp) parseNak(arg []byte) (delayed, isText bool) {
-	if !o.ack.HasDelay {
-		o.ack.Delay, delayed = parseNakDelay(arg)
-		return delayed, !delayed
-	}
-	var fields map[string]json.RawMessage
-	if json.Unmarshal(arg, &fields) != nil {
-		return true, false
-	}
-	for key, value := range fields {
-		delayed = delayed || strings.EqualFold(key, "delay") && string(value) != "null"
-	}
-	return delayed, !delayed || len(fields) > 1
-}
-
-// parseNakDelay reads the delays that JetStream's parser does not know. A number alone is the text of an error, such as an
-// HTTP status.
-func parseNakDelay(arg []byte) (time.Duration, bool) {
-	arg = bytes.TrimSpace(arg)
-	if len(bytes.Trim(arg, "+-.0123456789 ")) == 0 {
-		return 0, false
-	}
-	delay, err := jsapi.ParseDuration(string(arg))
-	return delay, err == nil
-}
-
-// parseWait reads a reply that asks to wait for batches, and ignores any other reply.
-func (o *ackOp) parseWait(body []byte) (rejection string) {
-	q := o.consumer.queue
-	arg, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyWait))
-	switch {
-	case !ok:
-		return ""
-	case len(arg) > 0 && arg[0] != ' ' || !q.group.hasLevel(feature.Batches):
-		return jsapi.ReplyErrUnknown
-	case !q.history.On():
-		return jsapi.ReplyErrNoHistory
-	}
-	o.awaitedBatches = jobs.SplitBatches(bytes.TrimSpace(arg), jsapi.MaxJobAfter)
-	if o.awaitedBatches == nil {
-		return jsapi.ReplyErrBadBatch
-	}
-	return ""
 }
 
 // rejectReply answers a reply that has no effect. If the worker awaits no answer, it logs the rejection, once per consumer.
@@ -191,29 +62,17 @@ func (o *ackOp) rejectReply(answer string) {
 	o.sendAnswer([]byte(answer))
 }
 
-// ackOp is a worker's reply to a delivery: an ack, nak, term, renewal, snooze or wait, possibly with state to save. Plan
-// gives it its effect. Done sends the answer and the advisories once that effect is committed.
+// ackOp carries a worker's reply through the planner. Plan gives the reply its effect. Done sends the answer and the
+// advisories once that effect is committed.
 type ackOp struct {
 	plan.OpBase
+	workerReply
 	consumer *jobConsumer
 
 	// The delivery, from the ack subject.
 	seq, consumerSeq uint64
 	deliveries       uint64
 	published        int64
-
-	// The content of the reply.
-	ack            jsapi.Ack // the Delay of AckProgress is the argument of jobs.Scheduler.Extend
-	snooze         bool      // ack has no Kind, and its Delay is that of the snooze
-	blocked        bool      // see hdrBlocked
-	unstarted      bool      // see hdrUnstarted
-	unreadable     string    // see hdrUnreadable
-	awaitedBatches []string  // the batches of a reply that suspends the job; ack then has no Kind
-	statedOutcome  ackOutcome
-	worker         []byte         // the worker's name, if it has sent one
-	report         history.Reply  // the job's progress, result or error
-	steps          *steps.Reply   // nil without a checkpoint or a signal
-	journal        *journal.Reply // nil unless it is the reply of a workflow
 
 	inbox      string      // the subject for the answer, or "" if the worker awaits none
 	entry      *replyEntry // gets the answer instead if the reply is part of a coalesced message
@@ -281,7 +140,7 @@ func (o *ackOp) Plan(p *plan.Planner) uint64 {
 	case jobs.Finished:
 		j.queue.endJob(o.seq, o.endCause())
 	case jobs.Died:
-		if (o.ack.Kind == jsapi.AckNak || o.timedOut) && o.report.Error != "" {
+		if (o.kind == replyNak || o.timedOut) && o.report.Error != "" {
 			j.scheduler.SetDeathDetail(o.seq, o.report.Error)
 		}
 		j.noteDeath(o.seq)
@@ -306,36 +165,31 @@ func (o *ackOp) resolveUnknownJob() {
 	}
 }
 
-// planOrdinary saves the reply's report, and calls the scheduler's method for its verb.
+// planOrdinary saves the reply's report, and calls the scheduler's method for its kind.
 func (o *ackOp) planOrdinary(now int64) jobs.Result {
 	sched := o.consumer.scheduler
 	o.timedOut = o.hasTimedOut(now)
-	if o.awaitedBatches != nil && !o.timedOut {
+	if o.kind == replyWait && !o.timedOut {
 		return o.waitForBatches(now)
 	}
 	o.saveReport()
 	if o.unstarted {
 		sched.RefundRate(o.seq, o.consumerSeq, now)
 	}
-	switch {
-	case o.voidedByTimeout():
+	if o.voidedByTimeout() {
 		return sched.Nak(o.seq, o.consumerSeq, jobs.Backoff, now)
-	case o.unreadable != "":
-		return o.planPutOff(now)
-	case o.snooze:
-		return o.planSnooze(now)
 	}
-	switch o.ack.Kind {
-	case jsapi.AckNak:
-		delay := jobs.Backoff
-		if o.ack.HasDelay {
-			delay = max(o.ack.Delay, time.Duration(0))
-		}
-		return sched.Nak(o.seq, o.consumerSeq, delay, now)
-	case jsapi.AckTerm:
+	switch o.kind {
+	case replyNak:
+		return sched.Nak(o.seq, o.consumerSeq, o.delay, now)
+	case replyTerm:
 		return sched.Term(o.seq, o.consumerSeq, o.report.Error, now)
-	case jsapi.AckProgress:
+	case replyRenew:
 		return o.renewLease(now)
+	case replySnooze:
+		return o.planSnooze(now)
+	case replyPutOff:
+		return o.planPutOff(now)
 	default:
 		return o.planAck(now)
 	}
@@ -344,12 +198,13 @@ func (o *ackOp) planOrdinary(now int64) jobs.Result {
 // renewLease extends the lease of a job that is still running.
 func (o *ackOp) renewLease(now int64) jobs.Result {
 	sched := o.consumer.scheduler
-	extended := sched.Extend(o.seq, o.consumerSeq, o.ack.Delay, now)
+	extended := sched.Extend(o.seq, o.consumerSeq, o.delay, now)
 	if !extended || o.timedOut {
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
 	gone, cancelled := sched.Orphaned(o.seq)
-	o.cancelled = cancelled || gone && o.consumer.queue.history.On() // with history, any removal counts
+	removalCancels := gone && o.consumer.queue.history.On() // with history, any removal counts
+	o.cancelled = cancelled || removalCancels
 	return jobs.Result{Outcome: unchanged}
 }
 
@@ -366,13 +221,13 @@ func (o *ackOp) planAck(now int64) jobs.Result {
 // voidedByTimeout reports whether the reply is a snooze, wait or term from an attempt that has timed out. Such a reply still
 // shows that the handler has stopped, so it counts as a nak.
 func (o *ackOp) voidedByTimeout() bool {
-	return o.timedOut && (o.snooze || o.awaitedBatches != nil || o.ack.Kind == jsapi.AckTerm)
+	return o.timedOut && (o.kind.pausesJob() || o.kind == replyTerm)
 }
 
 // Done implements plan.Op.
 func (o *ackOp) Done(*plan.Planner) {
 	q := o.consumer.queue
-	mayHaveDeadLetter := !o.unconfirmed && o.result.Outcome == jobs.Unknown && o.statedOutcome == outcomeDone
+	mayHaveDeadLetter := !o.unconfirmed && o.result.Outcome == jobs.Unknown && !o.kind.statesOutcome()
 	if mayHaveDeadLetter {
 		o.recallDeadLetter()
 		return

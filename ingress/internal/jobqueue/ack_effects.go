@@ -20,7 +20,7 @@ func (o *ackOp) saveReport() {
 		return
 	}
 	if o.timedOut { // save only the error: the progress may describe a wait that will not happen
-		if o.ack.Kind == jsapi.AckNak || o.voidedByTimeout() {
+		if o.kind == replyNak || o.voidedByTimeout() {
 			h.AddReplyError(o.seq, jsapi.JobReasonTimeout, &o.report)
 		}
 		return
@@ -32,9 +32,9 @@ func (o *ackOp) saveReport() {
 		o.consumer.queue.steps.Save(o.seq, o.steps.Checkpoint)
 	}
 	switch {
-	case o.ack.Kind == jsapi.AckNak, o.statedOutcome != outcomeDone && o.report.Error != "":
+	case o.kind == replyNak, o.kind.statesOutcome() && o.report.Error != "":
 		h.AddReplyError(o.seq, jsapi.JobReasonNak, &o.report)
-	case o.ack.Kind == jsapi.AckTerm:
+	case o.kind == replyTerm:
 		h.AddReplyError(o.seq, jsapi.JobReasonTerm, &o.report)
 	default:
 	}
@@ -43,11 +43,11 @@ func (o *ackOp) saveReport() {
 // endCause describes a reply that removes its job from the queue. A term does so if there is no dead-letter stream.
 func (o *ackOp) endCause() endCause {
 	switch {
-	case o.statedOutcome == outcomeCancelled:
+	case o.kind == replyCancel:
 		return endCause{state: jsapi.JobCancelled, attempt: o.attempt}
-	case o.statedOutcome == outcomeReplaced:
+	case o.kind == replyReplace:
 		return endCause{state: jsapi.JobCancelled, attempt: o.attempt, reason: jsapi.JobReasonReplaced, retried: true}
-	case o.ack.Kind == jsapi.AckTerm || o.diesUnread:
+	case o.kind == replyTerm || o.diesUnread:
 		return endCause{
 			state: jsapi.JobDead, attempt: o.attempt, reason: jsapi.JobReasonTerm,
 			handlerReturned: o.diesAfterHandlerReturned(),
@@ -98,28 +98,21 @@ func (o *ackOp) sendAdvisories() {
 	advise := func(kind deliver.ActionKind) {
 		o.consumer.handle.Advise(&deliver.Action{
 			Kind: kind, Seq: o.seq, ConsumerSeq: o.consumerSeq, Delivered: r.Deliveries,
-			Reason: o.ack.Reason, Elapsed: int64(r.Elapsed),
+			Reason: o.termReason, Elapsed: int64(r.Elapsed),
 		})
 	}
-	kind := o.ack.Kind
-	if o.voidedByTimeout() {
-		kind = jsapi.AckNak
-	} else if o.diesUnread {
-		kind = jsapi.AckTerm
-	}
-	switch kind {
-	case jsapi.AckNak:
+	switch {
+	case o.voidedByTimeout() || o.kind == replyNak:
 		advise(deliver.ActNaked)
 		if r.Outcome == jobs.Died {
 			advise(deliver.ActMaxDeliver)
 		}
-	case jsapi.AckTerm:
+	case o.diesUnread || o.kind == replyTerm:
 		advise(deliver.ActTerminated)
-	case jsapi.AckAck, jsapi.AckNext:
+	case o.kind.isAck():
 		if o.consumer.countAckForSampling() {
 			advise(deliver.ActSampled)
 		}
-	default:
 	}
 }
 

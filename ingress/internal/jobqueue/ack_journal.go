@@ -16,16 +16,14 @@ import (
 
 // parseJournal reads the workflow part of a reply: journal entries to append, and a verb such as +AWAIT. It returns the
 // ordinary reply that follows that part.
-func (o *ackOp) parseJournal(body []byte) (rest []byte, rejection string) {
-	q := o.consumer.queue
-	o.journal, rest, rejection = journal.ParseReply(body)
-	if o.journal == nil || rejection != "" {
+func (r *workerReply) parseJournal(q *Queue, body []byte) (rest []byte, rejection string) {
+	r.journal, rest, rejection = journal.ParseReply(body)
+	if r.journal == nil || rejection != "" {
 		return rest, rejection
 	}
-	o.ack = jsapi.ParseAck(rest)
 	switch {
-	case !q.group.hasLevel(feature.Workflows) || o.ack.Kind == jsapi.AckNext,
-		o.journal.UsesOptions() && !q.group.hasLevel(feature.WorkflowOptions):
+	case !q.group.hasLevel(feature.Workflows) || jsapi.ParseAck(rest).Kind == jsapi.AckNext,
+		r.journal.UsesOptions() && !q.group.hasLevel(feature.WorkflowOptions):
 		return nil, jsapi.ReplyErrUnknown
 	case !q.history.On():
 		return nil, jsapi.ReplyErrNoHistory
@@ -91,12 +89,16 @@ func (a *journalAck) planWithoutLease() jobs.Result {
 	case suspended && repeats && a.journal.Await.Suspend: // confirm the repeat of the reply that has suspended the job
 	case a.journal.RestartsIfUnread:
 		return a.confirmEnded()
-	case repeats || a.queue.plannedMessage(a.seq) == nil && !journals.Has(a.seq):
+	case repeats || a.jobAndJournalAreGone():
 		return a.planLate()
 	default: // a late ack must not finish the job without its entries
 		return jobs.Result{Outcome: jobs.LeaseLost}
 	}
 	return jobs.Result{Outcome: unchanged}
+}
+
+func (a *journalAck) jobAndJournalAreGone() bool {
+	return a.queue.plannedMessage(a.seq) == nil && !a.queue.journals.Has(a.seq)
 }
 
 // checkVerb validates the part of the reply that follows its entries.
@@ -105,7 +107,7 @@ func (a *journalAck) checkVerb() (rejection string) {
 	switch {
 	case a.stopping:
 		return ""
-	case a.awaitedBatches != nil:
+	case a.kind == replyWait:
 		_, rejection = q.batches.prepareWait(a.seq, a.awaitedBatches)
 	case a.journal.Verb == journal.VerbAwait:
 		a.awaited, rejection = q.batches.prepareWait(a.seq, a.journal.Await.Batches)
@@ -176,7 +178,7 @@ func (a *journalAck) planVerb() jobs.Result {
 	}
 	if a.stopping {
 		result := a.planOrdinary(a.now)
-		a.cancelled = a.gone && (a.ack.Kind == jsapi.AckProgress || a.snooze || a.awaitedBatches != nil)
+		a.cancelled = a.gone && a.kind.continuesAttempt()
 		return result
 	}
 	switch a.journal.Verb {
@@ -206,7 +208,7 @@ func (a *journalAck) planPlainReply() jobs.Result {
 	if a.steps != nil && a.steps.Signal != "" {
 		return a.planSteps(a.now)
 	}
-	if a.ack.Kind == jsapi.AckProgress {
+	if a.kind == replyRenew {
 		a.answer = strconv.AppendInt([]byte("+SAVED "), a.savedAt/int64(time.Millisecond), 10)
 	}
 	return a.planOrdinary(a.now)

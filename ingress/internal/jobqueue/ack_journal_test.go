@@ -63,7 +63,8 @@ func (n *node) wantJournal(job sent, want ...string) {
 	got := entriesOf(string(lines))
 	for total, _ := strconv.Atoi(count); len(got) < total; {
 		page := entriesOf(n.wantAnswer(job, fmt.Sprint("+READ ", len(got)), "+LINES\n"))
-		if got = append(got, page...); len(page) == 0 {
+		got = append(got, page...)
+		if len(page) == 0 {
 			break
 		}
 	}
@@ -80,7 +81,8 @@ func (n *node) inspectJournal(seq uint64) (entries []string) {
 		if page == nil {
 			return nil
 		}
-		if entries, from = append(entries, entriesOf(page.Lines)...), page.Next; from == 0 {
+		entries, from = append(entries, entriesOf(page.Lines)...), page.Next
+		if from == 0 {
 			return entries
 		}
 	}
@@ -175,7 +177,8 @@ func TestAFullJournalIsReadInPagesAndAbridgedInItsRecord(t *testing.T) {
 		n.wantJournal(job, entries...)
 		n.confirm(job, "+READ 64", "+LINES\n")
 		const abridged = "h\t#262142"
-		if entries[0] = abridged; !slices.Equal(n.inspectJournal(1), entries) { // its JSON exceeds max_payload
+		entries[0] = abridged
+		if !slices.Equal(n.inspectJournal(1), entries) { // its JSON exceeds max_payload
 			t.Error("the pages of the info differ from the journal")
 		}
 		n.confirm(job, "+ACK", "")

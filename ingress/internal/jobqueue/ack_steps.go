@@ -8,18 +8,15 @@ import (
 )
 
 // parseSteps reads the checkpoint and the awaited signal of a reply.
-func (o *ackOp) parseSteps(header, body []byte) (rejection string) {
-	q := o.consumer.queue
-	o.steps, rejection = steps.ParseReply(header, body)
+func (r *workerReply) parseSteps(q *Queue, header, body []byte) (rejection string) {
+	r.steps, rejection = steps.ParseReply(header, body)
 	switch {
-	case o.steps == nil:
+	case r.steps == nil:
 		return rejection
 	case !q.group.hasLevel(feature.Checkpoints):
 		return jsapi.ReplyErrUnknown
-	case o.steps.Checkpoint != nil && !q.history.On():
+	case r.steps.Checkpoint != nil && !q.history.On():
 		return jsapi.ReplyErrNoHistory
-	case o.steps.Signal != "": // unless it suspends the job, it renews the lease
-		o.ack.Kind = jsapi.AckProgress
 	}
 	return ""
 }
@@ -38,7 +35,7 @@ func (o *ackOp) planSteps(now int64) jobs.Result {
 			q.failures.links.SaveCheckpoint(o.seq, o.steps.Checkpoint)
 		}
 		result := o.planOrdinary(now)
-		o.cancelled = o.ack.Kind == jsapi.AckProgress || o.snooze || o.awaitedBatches != nil
+		o.cancelled = o.kind.continuesAttempt()
 		return result
 	}
 	o.rejection = o.steps.CheckDelivery(q.journals.WithArguments(m), q.sender.MaxPayload())
@@ -77,9 +74,9 @@ func (o *ackOp) awaitSignal(job *jobs.Job, now int64) jobs.Result {
 
 // planSnooze ends the lease, and delays the job without using an attempt.
 func (o *ackOp) planSnooze(now int64) jobs.Result {
-	result := o.consumer.scheduler.Snooze(o.seq, o.consumerSeq, o.ack.Delay, now)
+	result := o.consumer.scheduler.Snooze(o.seq, o.consumerSeq, o.delay, now)
 	if result.Outcome == jobs.Retrying {
-		o.consumer.queue.steps.Suspend(o.seq, "", jsapi.After(now, int64(o.ack.Delay)))
+		o.consumer.queue.steps.Suspend(o.seq, "", jsapi.After(now, int64(o.delay)))
 	}
 	return result
 }

@@ -1,7 +1,7 @@
 package jobqueue
 
 import (
-	"strings"
+	"bytes"
 
 	"github.com/holdfast-mq/holdfast/ingress/internal/jobqueue/jobs"
 	"github.com/holdfast-mq/holdfast/ingress/jsapi"
@@ -13,35 +13,20 @@ import (
 // hdrOutcome makes an ack end its job as cancelled. The ack's text is then an error. Release 0.4.0 ignores the header.
 const hdrOutcome = "X-Holdfast-Outcome"
 
-// ackOutcome is the value of hdrOutcome.
-type ackOutcome uint8
-
-const (
-	outcomeDone ackOutcome = iota
-	outcomeCancelled
-	outcomeReplaced
-)
-
-// parseReport reads the progress, result or error in a reply, and its hdrOutcome.
-func (o *ackOp) parseReport(header, body []byte) (rejection string) {
-	q := o.consumer.queue
-	switch string(jobs.HeaderValue(header, hdrOutcome)) {
-	case "":
-		o.report, rejection = q.history.ParseReply(&o.ack, header, body)
-		return rejection
-	case string(jsapi.JobCancelled):
-		o.statedOutcome = outcomeCancelled
-	case jsapi.JobReasonReplaced:
-		o.statedOutcome = outcomeReplaced
+// parseOutcome reads an ack with hdrOutcome, and returns the text of its error.
+func (r *workerReply) parseOutcome(outcome, body []byte) (text []byte, rejection string) {
+	verb, text, _ := bytes.Cut(body, []byte(" "))
+	switch {
+	case string(verb) != jsapi.ReplyAck:
+		return nil, jsapi.ReplyErrUnknown
+	case string(outcome) == string(jsapi.JobCancelled):
+		r.kind = replyCancel
+	case string(outcome) == jsapi.JobReasonReplaced:
+		r.kind = replyReplace
+	default:
+		return nil, jsapi.ReplyErrUnknown
 	}
-	verb, text, _ := strings.Cut(string(body), " ")
-	if o.statedOutcome == outcomeDone || verb != jsapi.ReplyAck {
-		return jsapi.ReplyErrUnknown
-	}
-	o.ack.Kind = jsapi.AckAck
-	o.report, rejection = q.history.ParseReply(&o.ack, header, body[:len(verb)])
-	o.report.Error = jobs.CutText(strings.ToValidUTF8(text, "\uFFFD"), jsapi.MaxJobErrorBytes)
-	return rejection
+	return text, ""
 }
 
 // passOnAlias is called when a job with an alias has ended. If a later job has taken the alias, it clears job.ID, so that

@@ -18,9 +18,9 @@
 //     outbox.
 //  5. Queue.Seal writes the scheduler's rows, and the envelope is proposed, usually with both the job and its lease. After
 //     the commit, dispatchOp.Done calls deliver.Consumer.ReleaseJobs, which sends the job.
-//  6. The worker's reply arrives at jobConsumer.Ack (ack.go), or with others at AckMany (replies.go). ackOp.Plan passes it
-//     to the scheduler, which renews the lease, or retries, kills or finishes the job. Without a reply, expireLeasesOp
-//     (consumer.go) ends the lease.
+//  6. The worker's reply arrives at jobConsumer.Ack (ack.go), or with others at AckMany (replies.go), and is parsed into
+//     a workerReply (ack_parse.go). ackOp.Plan passes that to the scheduler, which renews the lease, or retries, kills or
+//     finishes the job. Without a reply, expireLeasesOp (consumer.go) ends the lease.
 //  7. For a finished job, Queue.endJob (end.go) removes the message. The same envelope frees the job's names and key, counts
 //     it in its batches, and appends its record to the history. ackOp.Done then confirms the ack.
 //

@@ -54,7 +54,7 @@ func (j *jobConsumer) postponeForQuota(m *record.Message, now int64) bool {
 // rejected, because it frees the job's state.
 func (o *ackOp) admitToQuota(size int) (rejection string) {
 	q := o.consumer.queue
-	if o.ack.Kind == jsapi.AckAck || o.ack.Kind == jsapi.AckNext {
+	if o.kind.isAck() {
 		return ""
 	}
 	if o.steps != nil && o.steps.Checkpoint != nil {

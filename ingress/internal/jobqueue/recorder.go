@@ -116,8 +116,7 @@ func (r *recorder) countEnd(subject string, why *endCause) {
 
 // countFailure counts the attempt if the reply has made it fail. Call it before the job is removed.
 func (o *ackOp) countFailure() {
-	fails := o.ack.Kind == jsapi.AckNak || o.ack.Kind == jsapi.AckTerm || o.voidedByTimeout() ||
-		o.statedOutcome == outcomeReplaced || o.diesUnread
+	fails := o.kind.isFailure() || o.kind == replyReplace || o.voidedByTimeout() || o.diesUnread
 	if fails && o.rejection == "" && o.result.Outcome != jobs.LeaseLost {
 		o.consumer.queue.stats.countJob(o.seq, stats.Failed, o.result.Elapsed)
 	}

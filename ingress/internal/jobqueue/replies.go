@@ -63,7 +63,7 @@ func (j *jobConsumer) AckMany(prefix string, header, body []byte, reply string) 
 	o.parseReplies(prefix, fields)
 	j.queue.submitOp(o)
 	for i := range o.entries {
-		if e := &o.entries[i]; !e.plannedByMessage && !e.answered && e.ack.awaitedBatches != nil {
+		if e := &o.entries[i]; !e.plannedByMessage && !e.answered && e.ack.kind == replyWait {
 			// Use the planner's lane of publishes, so that the wait follows the children that the worker has published.
 			j.queue.stream.Submit(&e.ack)
 		}
@@ -91,16 +91,18 @@ func (o *repliesOp) parseReplies(prefix string, fields coalesce.Fields) {
 		e.message = o
 		e.ack = ackOp{
 			consumer: o.consumer, seq: tok.StreamSeq, consumerSeq: tok.ConsumerSeq, deliveries: tok.Delivered,
-			published: tok.Timestamp, ack: jsapi.ParseAck(body), inbox: o.inbox, entry: e,
+			published: tok.Timestamp, inbox: o.inbox, entry: e,
 		}
-		if !ok || !hasAckPrefix(subject, prefix) || e.ack.ack.Kind == jsapi.AckNext {
+		rejection := e.ack.parse(o.consumer.queue, header, body)
+		switch {
+		case !ok || !hasAckPrefix(subject, prefix) || e.ack.kind == replyNext:
 			e.ack.rejectReply(jsapi.ReplyErrUnknown)
-		} else if o.consumer.handle.IsStale(&tok) {
+		case o.consumer.handle.IsStale(&tok):
 			e.ack.answerLeaseLost()
-		} else if rejection := e.ack.parseReply(header, body); rejection != "" {
+		case rejection != "":
 			e.ack.rejectReply(rejection)
-		} else {
-			e.plannedByMessage = e.ack.awaitedBatches == nil
+		default:
+			e.plannedByMessage = e.ack.kind != replyWait
 			o.consumer.queue.unplannedAcks++
 		}
 	}

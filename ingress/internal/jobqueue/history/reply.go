@@ -36,12 +36,10 @@ type Reply struct {
 	Progress []byte
 }
 
-// ParseReply reads a worker's reply, whose body was parsed into ack. It changes ack to an AckAck if the body has a
-// result. If rejection is not empty, the reply must have no effect, and the worker gets that text.
-func (q *Queue) ParseReply(ack *jsapi.Ack, header, body []byte) (r Reply, rejection string) {
-	if result, ok := bytes.CutPrefix(body, []byte(jsapi.ReplyAck+" ")); ok {
-		ack.Kind, r.Result = jsapi.AckAck, result
-	}
+// ParseReply reads the header of a worker's reply, and checks the result in its body, which may be nil. If rejection is not
+// empty, the reply must have no effect, and the worker gets that text.
+func (q *Queue) ParseReply(header, result []byte) (r Reply, rejection string) {
+	r.Result = result
 	if !q.On() {
 		header = nil
 	}
@@ -55,12 +53,25 @@ func (q *Queue) ParseReply(ack *jsapi.Ack, header, body []byte) (r Reply, reject
 	case bytes.ContainsAny(r.Progress, crlf): // a client would read what follows as another header of the next delivery
 		r.Progress = []byte(strings.NewReplacer("\r", " ", "\n", " ").Replace(string(r.Progress)))
 	}
-	if ack.Kind == jsapi.AckNak || ack.Kind == jsapi.AckTerm {
-		r.Error = q.errorText(ack, header, body)
-		if q.stream.Group.Features.Require(feature.ErrorFields, "") == nil {
-			r.Fields = parseErrorFields(jobs.HeaderValue(header, hdrErrorFields))
-			r.Succeeded = string(jobs.HeaderValue(header, hdrSucceeded)) == "true"
-		}
+	return r, ""
+}
+
+// ParseFailure is ParseReply for a nak or term, whose body has the given error text.
+func (q *Queue) ParseFailure(header, text []byte) (r Reply, rejection string) {
+	r, rejection = q.ParseReply(header, nil)
+	if rejection != "" {
+		return r, rejection
+	}
+	if !q.On() {
+		header = nil
+	}
+	if stated := jobs.HeaderValue(header, jsapi.HdrJobError); len(stated) > 0 { // it takes precedence over the body
+		text = stated
+	}
+	r.Error = q.truncateError(text)
+	if q.stream.Group.Features.Require(feature.ErrorFields, "") == nil {
+		r.Fields = parseErrorFields(jobs.HeaderValue(header, hdrErrorFields))
+		r.Succeeded = string(jobs.HeaderValue(header, hdrSucceeded)) == "true"
 	}
 	return r, ""
 }
@@ -75,16 +86,8 @@ func parseErrorFields(value []byte) jsapi.ErrorFields {
 	return jsapi.ErrorFields(text)
 }
 
-// errorText returns the error of a nak or term. The header takes precedence over the body.
-func (q *Queue) errorText(ack *jsapi.Ack, header, body []byte) string {
-	text := jobs.HeaderValue(header, jsapi.HdrJobError)
-	switch {
-	case len(text) > 0:
-	case ack.Kind == jsapi.AckTerm:
-		text = bytes.TrimSpace(body[len(jsapi.ReplyTerm):])
-	case !ack.HasDelay:
-		text = bytes.TrimSpace(body[len(jsapi.ReplyNak):])
-	}
+// truncateError returns the text of an error as valid UTF-8, within the size limit.
+func (q *Queue) truncateError(text []byte) string {
 	limit := jsapi.MaxJobErrorBytes
 	if features := q.stream.Group.Features; features != nil && features() < feature.LongErrors {
 		limit = jsapi.MaxJobErrorText
