@@ -153,6 +153,7 @@ func changeOfStruct(v reflect.Value) *jsonChange {
 // holdsNoData reports whether values of a type are no part of a job's data, like errors, locks and loggers. Losing their
 // content is only worth a warning.
 func holdsNoData(t reflect.Type) bool {
-	return implements[error](t) || t.PkgPath() == "sync" && implements[sync.Locker](t) ||
+	isLock := t.PkgPath() == "sync" && implements[sync.Locker](t)
+	return implements[error](t) || isLock ||
 		slices.Contains([]string{"context", "database/sql", "log", "log/slog"}, t.PkgPath())
 }

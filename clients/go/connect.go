@@ -118,8 +118,10 @@ func natsOptions(options []nats.Option, v natsVariables) (nats.Options, error) {
 }
 
 func configuresReconnects(o *nats.Options) bool {
-	return !o.AllowReconnect || o.MaxReconnect >= 0 && o.MaxReconnect != nats.DefaultMaxReconnect ||
-		o.ReconnectBufSize > 0 && o.ReconnectBufSize != nats.DefaultReconnectBufSize ||
+	setsMaxReconnect := o.MaxReconnect >= 0 && o.MaxReconnect != nats.DefaultMaxReconnect
+	setsBufferSize := o.ReconnectBufSize > 0 && o.ReconnectBufSize != nats.DefaultReconnectBufSize
+	return !o.AllowReconnect || setsMaxReconnect ||
+		setsBufferSize ||
 		o.ReconnectWait != nats.DefaultReconnectWait || o.ReconnectJitter != nats.DefaultReconnectJitter ||
 		o.CustomReconnectDelayCB != nil || o.ReconnectedCB != nil || o.ReconnectErrCB != nil || o.ClosedCB != nil ||
 		o.ReconnectToServerCB != nil || o.InProcessServer != nil || o.Url != "" || len(o.Servers) > 0

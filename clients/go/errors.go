@@ -175,7 +175,7 @@ func (e unconfirmedError) Error() string {
 }
 
 func (e unconfirmedError) Is(target error) bool {
-	return target == ErrUnconfirmed || target == ErrNotStored && e.consequence == jobNotStored
+	return target == ErrUnconfirmed || (target == ErrNotStored && e.consequence == jobNotStored)
 }
 
 func (e unconfirmedError) Unwrap() error { return e.ended }
@@ -209,7 +209,8 @@ type apiError struct {
 // hasReason reports whether the error has the given reason. A server before 0.6.0 sends no reasons, so then it looks for
 // the phrase in the description.
 func (e *apiError) hasReason(reason, phrase string) bool {
-	return e.Reason == reason || e.Reason == "" && strings.Contains(e.Description, phrase)
+	hasPhrase := e.Reason == "" && strings.Contains(e.Description, phrase)
+	return e.Reason == reason || hasPhrase
 }
 
 // A parentEndedError means that the server has rejected the children of a run, because that run has lost its lease.
@@ -267,6 +268,7 @@ func (e *apiError) classifyByPhrase() error {
 
 func (e *apiError) tooOld() bool {
 	has := func(text string) bool { return strings.Contains(e.Description, text) }
-	return has(`unknown field "follow"`) || e.Code == codeBadRequest && (has("feature level") ||
-		has("not supported by this version") || has(hdrJobs) && !strings.HasPrefix(e.Description, "coalesced message"))
+	lacksJobs := has(hdrJobs) && !strings.HasPrefix(e.Description, "coalesced message")
+	lacksFeature := has("feature level") || has("not supported by this version") || lacksJobs
+	return has(`unknown field "follow"`) || (e.Code == codeBadRequest && lacksFeature)
 }

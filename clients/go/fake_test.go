@@ -97,7 +97,8 @@ func (s *fakeServer) logged(text string) (count int) {
 func (s *fakeServer) upload(bytes int) error {
 	var arrival time.Time
 	s.set(func() {
-		if s.written += bytes; s.rate > 0 {
+		s.written += bytes
+		if s.rate > 0 {
 			s.uploaded = laterOf(s.uploaded, time.Now()).Add(time.Duration(bytes) * time.Second / time.Duration(s.rate))
 			arrival = s.uploaded.Add(s.roundTrip)
 		}
@@ -165,7 +166,8 @@ func (s *fakeServer) RequestMsgWithContext(ctx context.Context, m *nats.Msg) (an
 		return nil, err
 	}
 	s.set(func() {
-		if s.requests = append(s.requests, m); s.intercept != nil {
+		s.requests = append(s.requests, m)
+		if s.intercept != nil {
 			answer, err = s.intercept(m)
 		}
 		if answer == nil && err == nil {

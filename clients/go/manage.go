@@ -48,7 +48,8 @@ type QueueSettings struct {
 
 // Configure changes some settings at once, and keeps the others, also if another process changes those meanwhile.
 func (q *Queue) Configure(ctx context.Context, s QueueSettings) error {
-	if min(s.MaxRunning, s.TenantMaxRunning) < -1 || s.History != 0 && s.History < time.Second {
+	historyTooShort := s.History != 0 && s.History < time.Second
+	if min(s.MaxRunning, s.TenantMaxRunning) < -1 || historyTooShort {
 		return invalidf("a limit of running jobs must be 1 or more, or -1 for none, and History a second or more")
 	}
 	request := apiRequest{Service: s.Service, Consumer: map[string]any{}}

@@ -150,7 +150,8 @@ func (r *oracleRun) send(sent *reply) {
 	o := r.oracle
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if sent.answer = answerAbandoned; r.crashed {
+	sent.answer = answerAbandoned
+	if r.crashed {
 		return
 	}
 	o.writes++
@@ -172,7 +173,8 @@ func (r *oracleRun) injectFaults(when string) {
 		}
 		r.recordLocked(fault.Kind, traceFields{})
 		r.oracle.upFrom = laterOf(r.oracle.upFrom, time.Now().Add(fromMillis(fault.Down)))
-		if r.stopped, r.crashed = true, fault.Kind == "crash"; r.crashed {
+		r.stopped, r.crashed = true, fault.Kind == "crash"
+		if r.crashed {
 			if !r.stored.ended() {
 				r.stored.State = ""
 			}
@@ -199,9 +201,12 @@ func (r *oracleRun) evaluate(ctx context.Context, n *oracleNode, seen, suffix st
 			seen, err = r.evaluate(ctx, n.Of[0], seen, fmt.Sprint(suffix, "-", i))
 		}
 	case "catch", "rethrow", "finally":
-		if seen, err = r.evaluate(ctx, n.Of[0], seen, suffix); isOracleFailure(err) || err == nil && n.Op == "finally" {
+		seen, err = r.evaluate(ctx, n.Of[0], seen, suffix)
+		runsFinally := err == nil && n.Op == "finally"
+		if isOracleFailure(err) || runsFinally {
 			first := err
-			if seen, err = r.evaluate(ctx, n.Of[1], seen, suffix); n.Op != "catch" {
+			seen, err = r.evaluate(ctx, n.Of[1], seen, suffix)
+			if n.Op != "catch" {
 				err = cmp.Or(err, first)
 			}
 		}
@@ -210,7 +215,8 @@ func (r *oracleRun) evaluate(ctx context.Context, n *oracleNode, seen, suffix st
 		all, errs := make([]string, len(n.Of)), make([]error, len(n.Of))
 		for i, branch := range n.Of {
 			branches.Go(func() {
-				if all[i], errs[i] = r.evaluate(ctx, branch, seen, suffix); isOracleFailure(errs[i]) {
+				all[i], errs[i] = r.evaluate(ctx, branch, seen, suffix)
+				if isOracleFailure(errs[i]) {
 					errs[i] = nil
 				}
 			})
@@ -221,7 +227,8 @@ func (r *oracleRun) evaluate(ctx context.Context, n *oracleNode, seen, suffix st
 		var text string
 		name := n.Name + suffix
 		r.record("call", traceFields{"name": name, "seen": seen})
-		if text, err = r.callDurably(ctx, n, name); err == nil || isOracleFailure(err) {
+		text, err = r.callDurably(ctx, n, name)
+		if err == nil || isOracleFailure(err) {
 			text = cmp.Or(text, "timeout")
 			r.record("see", traceFields{"name": name, "text": text})
 			seen += name + "=" + text + ";"
@@ -243,7 +250,8 @@ func (r *oracleRun) callDurably(ctx context.Context, n *oracleNode, name string)
 		event, _, err := WaitForAny[string](ctx, r.job, name, Sources{n.Signals, n.Topics}, timeout)
 		return strings.TrimPrefix(event.Name+":"+event.Value, ":"), err
 	case r.oracle.Task:
-		if text, err = Step(ctx, r.job, name, step); isOracleFailure(err) {
+		text, err = Step(ctx, r.job, name, step)
+		if isOracleFailure(err) {
 			text = err.Error()
 		}
 	default:

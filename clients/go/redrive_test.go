@@ -43,7 +43,8 @@ func TestRedriveThroughRacesAndOldServers(t *testing.T) {
 				s.intercept = func(m *nats.Msg) (*nats.Msg, error) {
 					verb, reply, _ := strings.Cut(test.replies[min(requests, len(test.replies)-1)], " ")
 					requests++
-					if !strings.HasSuffix(m.Subject, "."+verb+".Q") || verb == "REDRIVE" && string(m.Data) != `{"seq":3}` {
+					wrongBody := verb == "REDRIVE" && string(m.Data) != `{"seq":3}`
+					if !strings.HasSuffix(m.Subject, "."+verb+".Q") || wrongBody {
 						t.Errorf("request %d is %s %s, want %s", requests, m.Subject, m.Data, verb)
 					}
 					return text(reply), nil

@@ -80,7 +80,8 @@ func (c *TestClient) runUntil(ctx context.Context, end time.Time, handlers []Han
 		if run == nil {
 			return nil
 		}
-		if err = cmp.Or(run.execute(), ctx.Err()); err == nil && run.stored.runs >= maxTestRuns {
+		err = cmp.Or(run.execute(), ctx.Err())
+		if err == nil && run.stored.runs >= maxTestRuns {
 			err = fmt.Errorf("holdfast: job %d of task %s has not ended after %d runs",
 				run.job.Seq, run.job.Task, maxTestRuns)
 		}

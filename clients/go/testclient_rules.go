@@ -142,8 +142,10 @@ func (w *memoryWorkflow) checkInputSize(request *apiRequest) error {
 
 // checkReplySize returns the answer to a reply that saves too much, or "".
 func (w *memoryWorkflow) checkReplySize(sent *reply) string {
-	if strings.HasPrefix(sent.body, "+ACK ") && len(sent.body) > len("+ACK ")+testMaxResult ||
-		strings.HasPrefix(sent.body, "+DONE ") && len(ackedResult(sent.body)) > testMaxEntry ||
+	ackTooLarge := strings.HasPrefix(sent.body, "+ACK ") && len(sent.body) > len("+ACK ")+testMaxResult
+	doneTooLarge := strings.HasPrefix(sent.body, "+DONE ") && len(ackedResult(sent.body)) > testMaxEntry
+	if ackTooLarge ||
+		doneTooLarge ||
 		len(strings.TrimRight(sent.headers.get(hdrCheckpoint), "="))*3/4 > testMaxEntry {
 		return answerTooLarge
 	}

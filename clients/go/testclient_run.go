@@ -90,7 +90,7 @@ func (m *memory) startRun(ctx context.Context, handlers map[string]map[string]*H
 	for m.strict && m.fireTimer(stored, end) {
 		stored = m.nextJob(handlers)
 	}
-	if stored == nil || !end.IsZero() && stored.Due.After(end) {
+	if stored == nil || (!end.IsZero() && stored.Due.After(end)) {
 		m.now = laterOf(m.now, end)
 		return nil
 	}

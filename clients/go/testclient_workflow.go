@@ -60,7 +60,8 @@ func (w *memoryWorkflow) storeInput(now time.Time, request *apiRequest) (duplica
 
 func (w *memoryWorkflow) removeInputs(signals []string, messages []messageRef) {
 	w.inbox = slices.DeleteFunc(w.inbox, func(e waitEvent) bool {
-		return e.Type == eventSignal && slices.Contains(signals, e.Name) ||
+		isRemovedSignal := e.Type == eventSignal && slices.Contains(signals, e.Name)
+		return isRemovedSignal ||
 			slices.Contains(messages, messageRef{e.Name, e.Seq})
 	})
 }
@@ -99,8 +100,10 @@ func (m *memory) firstEvent(job *memoryJob, waits []waitSpec) []waitEvent {
 	var events []waitEvent
 	for _, w := range waits {
 		i := slices.IndexFunc(job.inbox, func(e waitEvent) bool {
-			return e.Type == eventSignal && slices.Contains(w.Signals, e.Name) ||
-				e.Type == eventMessage && slices.Contains(w.Topics, e.Name)
+			matchesSignal := e.Type == eventSignal && slices.Contains(w.Signals, e.Name)
+			matchesMessage := e.Type == eventMessage && slices.Contains(w.Topics, e.Name)
+			return matchesSignal ||
+				matchesMessage
 		})
 		members := m.batches[batchName{job.queue, job.Tenant, w.Batch}]
 		switch {

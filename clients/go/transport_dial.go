@@ -208,7 +208,8 @@ func (d *dialer) openSession(o nats.Options, server *url.URL, onError func(error
 	}
 	if err == nil {
 		// The server applies the account's limits after the handshake, so it may still reject the client.
-		if err = nc.FlushTimeout(nc.Opts.Timeout); err == nil {
+		err = nc.FlushTimeout(nc.Opts.Timeout)
+		if err == nil {
 			s.noteServers(nc)
 			return s, nil
 		}

@@ -152,7 +152,8 @@ func TestLimitThatFallsBetweenTriesStoresNoJobTwice(t *testing.T) {
 	} {
 		withFake(t, func(t *testing.T, s *fakeServer, c *Client) {
 			s.intercept = func(*nats.Msg) (*nats.Msg, error) {
-				if s.maxPayload = 5000; len(s.requests) == 1 {
+				s.maxPayload = 5000
+				if len(s.requests) == 1 {
 					return nil, nats.ErrConnectionClosed
 				}
 				s.intercept = nil

@@ -70,7 +70,7 @@ func (p *publisher) publishParts(ctx context.Context, jobs []*Request) error {
 	}
 	var open []*part
 	err := context.Cause(ctx)
-	for len(open) > 0 || len(jobs) > 0 && err == nil {
+	for len(open) > 0 || (len(jobs) > 0 && err == nil) {
 		if len(open) == maxOpen || len(jobs) == 0 || err != nil {
 			err = cmp.Or(err, p.awaitOutcomes(ctx, open[0]))
 			open = open[1:]
@@ -331,7 +331,8 @@ func (l *enqueueLane) sendAndRead(m *enqueueMessage, size int, body func() []byt
 	if errors.Is(err, nats.ErrMaxPayload) { // it has just fallen
 		return nil, fmt.Errorf("%w: %w", errTransient, nats.ErrMaxPayload)
 	}
-	m.mayBeStored = m.mayBeStored || !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, errDisconnected)
+	mayHaveArrived := !errors.Is(err, nats.ErrNoResponders) && !errors.Is(err, errDisconnected)
+	m.mayBeStored = m.mayBeStored || mayHaveArrived
 	if err != nil {
 		return nil, err
 	}
@@ -369,7 +370,8 @@ func (l *enqueueLane) readAnswer(m *enqueueMessage, data []byte) (*enqueueReply,
 // is not to be sent again.
 func (l *enqueueLane) prepareRetry(m *enqueueMessage, cause error) error {
 	// Any subscriber, such as "nats sub '>'", turns "no responders" into a timeout.
-	missing := errors.Is(cause, nats.ErrNoResponders) || errors.Is(cause, nats.ErrTimeout) && !l.facts.responsive.Swap(false)
+	missing := errors.Is(cause, nats.ErrNoResponders) ||
+		(errors.Is(cause, nats.ErrTimeout) && !l.facts.responsive.Swap(false))
 	if missing && m.denied != nil {
 		cause, missing = m.denied, false
 	}

@@ -27,7 +27,8 @@ type pullBudget struct {
 
 // limit returns the max_bytes of a pull, or 0. A limit costs a status message, so a backlog of small jobs has none.
 func (b *pullBudget) limit(batch int, now time.Time) int {
-	if batch == 1 || b.rejected || now.Sub(b.delivered) < time.Second && batch*b.jobSize <= pullBytes/4 {
+	hasSmallJobs := now.Sub(b.delivered) < time.Second && batch*b.jobSize <= pullBytes/4
+	if batch == 1 || b.rejected || hasSmallJobs {
 		return 0
 	}
 	return pullBytes << b.doublings

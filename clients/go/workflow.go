@@ -95,7 +95,8 @@ func StepWith[T any](ctx context.Context, job *Job, name string, run func() (T, 
 		if len(options) > 0 && c.origin == fromStep {
 			err = errors.New("it is retried with the step around it, so give the options to that one")
 		}
-		if err = cmp.Or(err, checkExported[T]()); err != nil {
+		err = cmp.Or(err, checkExported[T]())
+		if err != nil {
 			return permanentf("step %q: %w", name, err)
 		}
 		replayed := c.saved().isOutcome()
@@ -136,7 +137,8 @@ func parseStepOptions(options []Option) (p retryPolicy, err error) {
 			base, longest, _ := strings.Cut(h.value, ",")
 			p.Base = parseDuration(base).Milliseconds()
 			p.Max = parseDuration(longest).Milliseconds()
-			if p.Base < 1 || longest != "" && p.Max < p.Base {
+			maxBelowBase := longest != "" && p.Max < p.Base
+			if p.Base < 1 || maxBelowBase {
 				return p, errors.New("its Backoff must start at a millisecond or more, and not above its longest pause")
 			}
 		default:
@@ -327,7 +329,8 @@ func (c *durableCall) awaitOutcome(wait *journalEntry, timeout time.Duration, ch
 	wait.State = stepWaiting
 	wait.MS = cmp.Or(saved.MS, toMillis(timeout))
 	var begun *pendingEntry
-	if saved.State == "" || saved.MS != nil && saved.Until == 0 { // a checkpoint's wait has no time
+	lacksDeadline := saved.MS != nil && saved.Until == 0
+	if saved.State == "" || lacksDeadline { // a checkpoint's wait has no time
 		begun = c.queueEntry(wait, appendOptions{})
 	}
 	return c.awaitEvent(&openWait{waitSpec: waitSpec{Signals: wait.Signals, Topics: wait.Topics}, check: check}, begun)

@@ -171,7 +171,8 @@ func (e *engine) endRun(err error) error {
 	timer := time.AfterFunc(strayStepWait, e.broadcast)
 	defer timer.Stop()
 	e.waitUntil(func() bool {
-		return len(e.pending) == 0 && (e.activeCalls == 0 || succeeded && !time.Now().Before(deadline))
+		graceIsOver := succeeded && !time.Now().Before(deadline)
+		return len(e.pending) == 0 && (e.activeCalls == 0 || graceIsOver)
 	})
 	e.closed = true
 	if e.activeCalls > 0 {
@@ -365,7 +366,9 @@ func (c *durableCall) claimName() error {
 		err = permanentf("the step name %q is used twice in one run; use WaitForAny with a new name", c.name)
 	}
 	// An earlier run got past this place, or saved another kind of call, so the code has changed.
-	if repeated && c.unreachedCall != "" || !repeated && savedKind != "" {
+	passedBefore := repeated && c.unreachedCall != ""
+	savedOtherKind := !repeated && savedKind != ""
+	if passedBefore || savedOtherKind {
 		return asUnreadable(err)
 	}
 	return err
@@ -439,7 +442,7 @@ func (c *durableCall) awaitEvent(w *openWait, begun *pendingEntry) error {
 	c.lastCall = time.Now()
 	c.nextPoll = time.Time{}
 	c.changed.Broadcast()
-	c.waitUntil(func() bool { return w.closed || !c.suspending && c.stopCause() != nil })
+	c.waitUntil(func() bool { return w.closed || (!c.suspending && c.stopCause() != nil) })
 	if w.outcome != nil {
 		return c.awaitSave(w.outcome)
 	}

@@ -259,7 +259,8 @@ func (e *engine) applyEvents(asked []*openWait, found *awaitAnswer) {
 	for n, event := range found.Events {
 		e.nextPoll = time.Time{} // the answer may have left events out
 		i := slices.IndexFunc(asked, func(w *openWait) bool { return w.Name == event.Wait })
-		if e.haltCause != nil || i < 0 || asked[i].closed || n > 0 && event.Type == eventMessage {
+		isLaterMessage := n > 0 && event.Type == eventMessage
+		if e.haltCause != nil || i < 0 || asked[i].closed || isLaterMessage {
 			return
 		}
 		if w := asked[i]; w.Retry || w.Batch != "" {

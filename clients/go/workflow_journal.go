@@ -65,7 +65,8 @@ func (e *journalEntry) isOutcome() bool {
 }
 
 func (e *journalEntry) isFailure() bool {
-	return e.State == stepFailed || e.State == stepDone && e.Failed > 0
+	doneWithFailures := e.State == stepDone && e.Failed > 0
+	return e.State == stepFailed || doneWithFailures
 }
 
 func (e *journalEntry) formatLine() string {

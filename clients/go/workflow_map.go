@@ -167,7 +167,8 @@ func (m *mapCall[A, R]) awaitChildren(c *durableCall) (page resultsPage, err err
 		c.queueEntry(waiting, appendOptions{})
 	}
 	for pending := true; pending; pending = page.Pending > 0 { // a redrive may follow the event
-		if err = c.awaitEvent(&openWait{waitSpec: waitSpec{Batch: saved.Batch}}, nil); err == nil {
+		err = c.awaitEvent(&openWait{waitSpec: waitSpec{Batch: saved.Batch}}, nil)
+		if err == nil {
 			c.withoutLock(func() { page, err = readBatch(c.ctx, m.job, saved.Batch) })
 		}
 		if err != nil {

@@ -46,7 +46,8 @@ type flowOwner struct {
 func (o flowOwner) draining() bool { return locked(&o.flow.log, &o.flow.draining) }
 
 func (o flowOwner) send(r *reply) {
-	if r.answer = o.flow.intercept(r.body); r.answer == "" {
+	r.answer = o.flow.intercept(r.body)
+	if r.answer == "" {
 		o.jobOwner.send(r)
 	} else {
 		r.done(r)
@@ -334,7 +335,8 @@ func TestMonthlyFailuresDoNotAddUp(t *testing.T) {
 		}
 		f.deploy(func(ctx context.Context, job *Job, _ int) (_ any, err error) {
 			for i := 1; i <= 12 && err == nil; i++ {
-				if _, err = Step(ctx, job, fmt.Sprint("charge-", i), func() (int, error) { return i, failOnce(i) }); err == nil {
+				_, err = Step(ctx, job, fmt.Sprint("charge-", i), func() (int, error) { return i, failOnce(i) })
+				if err == nil {
 					err = Sleep(ctx, job, fmt.Sprint("month-", i), month)
 				}
 				if err == nil {
@@ -384,7 +386,8 @@ func TestChatGetsEachMessageOnceAmidCrashes(t *testing.T) {
 		equal(t, must(f.Send(t.Context(), "chat", 0, ID("7"))), true)
 		writes := 0
 		f.intercept = func(body string) string {
-			if writes++; writes%97 == 0 && strings.HasPrefix(body, "+JOURNAL") {
+			writes++
+			if writes%97 == 0 && strings.HasPrefix(body, "+JOURNAL") {
 				return answerLeaseLost
 			}
 			return ""
@@ -430,7 +433,8 @@ func TestOneFailureTaskSeesTheCharge(t *testing.T) {
 					}
 					return 17, nil
 				})
-				if err = errors.Join(err, Sleep(ctx, job, "nap", time.Hour)); err == nil {
+				err = errors.Join(err, Sleep(ctx, job, "nap", time.Hour))
+				if err == nil {
 					panic("crash")
 				}
 				return nil, err
@@ -525,7 +529,8 @@ func TestFullQuotaKeepsTheValue(t *testing.T) {
 	withFlow(t, func(t *testing.T, f *flow) {
 		writes := 0
 		f.intercept = func(string) string {
-			if writes++; writes < 4 {
+			writes++
+			if writes < 4 {
 				return "-ERR quota: raise it"
 			}
 			return ""

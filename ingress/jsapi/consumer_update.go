@@ -80,7 +80,7 @@ func CheckWorkQueue(cfg *ConsumerConfig, others iter.Seq[*ConsumerConfig], exist
 	}
 	for other := range others {
 		theirs := other.Filters()
-		serviceBesideDefault := len(filters) == 0 && other.IsService() || len(theirs) == 0 && cfg.IsService()
+		serviceBesideDefault := (len(filters) == 0 && other.IsService()) || (len(theirs) == 0 && cfg.IsService())
 		if serviceBesideDefault { // a service may overlap the consumer without filters; see IsService
 			continue
 		}

@@ -159,7 +159,8 @@ func checkFixedJobKeys(old, updated *StreamConfig) *Error {
 // changedFixedKey returns the key of the first setting that differs although no update may change it, or "".
 func changedFixedKey(traits int, old, updated map[string]string) string {
 	for _, s := range jobSettings {
-		isFixed := s.traits&fixed != 0 || s.traits&fixedOnceSet != 0 && old[s.key] != ""
+		setAndFixed := s.traits&fixedOnceSet != 0 && old[s.key] != ""
+		isFixed := s.traits&fixed != 0 || setAndFixed
 		if isFixed && s.traits&traits != 0 && old[s.key] != updated[s.key] {
 			return s.key
 		}
@@ -221,11 +222,12 @@ func CheckJobConsumerUpdate(stream *StreamConfig, old, updated *ConsumerConfig) 
 		_, kept := slices.BinarySearch(after, filter)
 		return !kept
 	})
+	nonServiceGainsFilters := len(after) > len(before) && !old.IsService()
 	switch key := changedFixedKey(onConsumer, old.Metadata, updated.Metadata); {
 	case !stream.IsJobQueue():
 	case key != "":
 		return ErrInvalidConfig(fmt.Sprintf("consumer metadata %q can not change; delete the consumer first", key))
-	case removed || len(after) > len(before) && !old.IsService():
+	case removed || nonServiceGainsFilters:
 		return ErrInvalidConfig(
 			"a consumer of a job queue can not change its filter subjects; delete it and create a new one")
 	}

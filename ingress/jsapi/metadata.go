@@ -45,7 +45,8 @@ func (c *ConsumerConfig) RequiredLevel() int {
 	if c.AckPolicy == AckFlowControl {
 		return levelAckFC
 	}
-	if c.PauseUntil != nil && !c.PauseUntil.IsZero() ||
+	hasPause := c.PauseUntil != nil && !c.PauseUntil.IsZero()
+	if hasPause ||
 		c.PriorityPolicy != PriorityNone || c.PinnedTTL != 0 || len(c.PriorityGroups) > 0 {
 		return levelPriority
 	}

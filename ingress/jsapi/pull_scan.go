@@ -72,7 +72,8 @@ func scanName(b []byte) (name string, ok bool) {
 // scanNumber reads a JSON integer without a sign that is too short to overflow.
 func scanNumber(b []byte) (n int64, ok bool) {
 	const maxDigits = 18
-	if len(b) == 0 || len(b) > maxDigits || len(b) > 1 && b[0] == '0' {
+	hasLeadingZero := len(b) > 1 && b[0] == '0'
+	if len(b) == 0 || len(b) > maxDigits || hasLeadingZero {
 		return 0, false
 	}
 	for _, digit := range b {

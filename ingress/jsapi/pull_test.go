@@ -143,7 +143,9 @@ func FuzzParseAck(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		a := ParseAck(payload)
-		if a.Kind > AckTerm || a.HasDelay && a.Kind != AckNak || a.Reason != "" && a.Kind != AckTerm {
+		strayDelay := a.HasDelay && a.Kind != AckNak
+		strayReason := a.Reason != "" && a.Kind != AckTerm
+		if a.Kind > AckTerm || strayDelay || strayReason {
 			t.Errorf("%q: %+v", payload, a)
 		}
 		if _, err := ParseNextRequest(a.Next); err != nil && len(a.Next) == 0 {

@@ -225,7 +225,8 @@ func (r *verbRow) parseArgs(args string) (Request, bool) {
 	var rest string
 	var more bool
 	req.Stream, rest, more = strings.Cut(args, ".")
-	if req.Stream == "" || more && hasEmptyToken(rest) {
+	malformedRest := more && hasEmptyToken(rest)
+	if req.Stream == "" || malformedRest {
 		return Request{}, false
 	}
 	switch r.args {

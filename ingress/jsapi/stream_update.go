@@ -80,8 +80,10 @@ func CheckConsumerLimits(old, updated *StreamConfig, consumers iter.Seq[*Consume
 	}
 	var over []string
 	for c := range consumers {
-		if limits.InactiveThreshold > 0 && c.InactiveThreshold > limits.InactiveThreshold ||
-			limits.MaxAckPending > 0 && c.MaxAckPending > limits.MaxAckPending {
+		thresholdTooHigh := limits.InactiveThreshold > 0 && c.InactiveThreshold > limits.InactiveThreshold
+		tooManyPending := limits.MaxAckPending > 0 && c.MaxAckPending > limits.MaxAckPending
+		if thresholdTooHigh ||
+			tooManyPending {
 			over = append(over, c.Name)
 		}
 	}

@@ -40,7 +40,8 @@ func validGroupByte(c byte) bool {
 func ValidSubject(s string) bool {
 	for i := 0; i >= 0; {
 		tok, next := nextToken(s, i)
-		if tok == "" || strings.ContainsAny(tok, " \t\r\n\f") || tok == ">" && next >= 0 {
+		wildcardNotLast := tok == ">" && next >= 0
+		if tok == "" || strings.ContainsAny(tok, " \t\r\n\f") || wildcardNotLast {
 			return false
 		}
 		i = next
@@ -158,7 +159,8 @@ func SubjectIsSubset(a, b string) bool {
 		if bToken == ">" {
 			return true
 		}
-		if aToken == ">" || bToken != "*" && aToken != bToken {
+		literalDiffers := bToken != "*" && aToken != bToken
+		if aToken == ">" || literalDiffers {
 			return false
 		}
 		if aNext < 0 || bNext < 0 {

@@ -346,7 +346,8 @@ func parseWildcard(args []string) (destToken, error) {
 func parsePartition(args []string) (destToken, error) {
 	t := destToken{fn: fnPartition}
 	var err error
-	if t.number, err = parseTransformArg(args[0]); err != nil {
+	t.number, err = parseTransformArg(args[0])
+	if err != nil {
 		return destToken{}, err
 	}
 	for _, a := range args[1:] {

@@ -183,7 +183,8 @@ func TestCheckWorkQueueUpdate(t *testing.T) {
 	for filter, want := range map[string]bool{"a.y": true, "a.*": false, "": false} {
 		cfg := &ConsumerConfig{FilterSubject: filter, AckPolicy: AckAll, DeliverPolicy: DeliverNew}
 		err := CheckWorkQueue(cfg, slices.Values(others), true)
-		if (err == nil) != want || err != nil && err.ErrCode != CodeConsumerWQConsumerNotUnique {
+		wrongCode := err != nil && err.ErrCode != CodeConsumerWQConsumerNotUnique
+		if (err == nil) != want || wrongCode {
 			t.Errorf("%q: %v", filter, err)
 		}
 	}
@@ -213,8 +214,10 @@ func TestCheckConsumerLimits(t *testing.T) {
 		{old: limits(8, 8), n: limits(0, 0)},
 	} {
 		err := CheckConsumerLimits(tc.old, tc.n, consumers)
-		if tc.want == "" && err != nil || tc.want != "" && (err == nil || err.Description != tc.want ||
-			err.ErrCode != CodeStreamUpdate) {
+		unexpectedError := tc.want == "" && err != nil
+		wrongError := tc.want != "" && (err == nil || err.Description != tc.want ||
+			err.ErrCode != CodeStreamUpdate)
+		if unexpectedError || wrongError {
 			t.Errorf("%+v to %+v: %v", tc.old.ConsumerLimits, tc.n.ConsumerLimits, err)
 		}
 	}
@@ -261,7 +264,9 @@ func TestCheckAccountLimits(t *testing.T) {
 		{name: "memory full", cfg: StreamConfig{MaxBytes: 10, Storage: MemoryStorage}, limits: &limits},
 	} {
 		err := CheckAccountLimits(&tc.cfg, tc.limits, tc.usage)
-		if tc.want == 0 && err != nil || tc.want != 0 && !IsCode(err, tc.want) {
+		unexpectedError := tc.want == 0 && err != nil
+		wrongError := tc.want != 0 && !IsCode(err, tc.want)
+		if unexpectedError || wrongError {
 			t.Errorf("%s: %v", tc.name, err)
 		}
 	}

@@ -31,7 +31,8 @@ func checkOrder(t *testing.T, out string, wants ...string) {
 	rest := out
 	for _, want := range wants {
 		var found bool
-		if _, rest, found = strings.Cut(rest, want); !found {
+		_, rest, found = strings.Cut(rest, want)
+		if !found {
 			t.Fatalf("the output lacks %q, or has it out of order:\n%s", want, out)
 		}
 	}

@@ -33,7 +33,8 @@ func startSentry(t *testing.T) (string, <-chan sentryEvent) {
 		}
 		for items := json.NewDecoder(body); err == nil; {
 			var event sentryEvent
-			if err = items.Decode(&event); event.Exception != nil {
+			err = items.Decode(&event)
+			if event.Exception != nil {
 				events <- event
 			}
 		}

@@ -74,7 +74,8 @@ func (x supervisorTest) limits() {
 	x.python("[job.result() for job in [task.using(max_attempts=1).enqueue() for task in pooled * 4]]")
 	jobs := map[int]int{}
 	for _, pid := range append(x.processes("pool"), x.processes("hold")...) {
-		if jobs[pid]++; jobs[pid] > 3 {
+		jobs[pid]++
+		if jobs[pid] > 3 {
 			t.Fatalf("a process ran more than 3 jobs:\n%s", x.read("events"))
 		}
 	}
@@ -254,7 +255,8 @@ func (x supervisorTest) require(event string, count int) {
 func (x supervisorTest) await(event string, count int) (pids []int) {
 	x.t.Helper()
 	check(x.t, process.Until(bounded(x.t), func() error {
-		if pids = x.processes(event); len(pids) < count {
+		pids = x.processes(event)
+		if len(pids) < count {
 			return fmt.Errorf("got %d of %q, want %d", len(pids), event, count)
 		}
 		return nil

@@ -66,7 +66,8 @@ func (p pythonProject) testInProduction(t *testing.T) {
 	p.prints(t, "sent welcome to ada@example.com\n2\n", "python", "mail.py")
 	checkOrder(t, server.as("operator").run(t, "sh", "-c", "holdfast schedule ls"), "digest", "0 8 * * *")
 	check(t, stop())
-	if p.cluster = server.as("parent"); os.Getenv("SOAK") == "1" {
+	p.cluster = server.as("parent")
+	if os.Getenv("SOAK") == "1" {
 		if out, err := p.tool(t, "python", "workflows.py").Output(); err != nil || string(out) != pythonWorkflowsOutput {
 			t.Errorf("workflows.py: %v\n%s", err, out)
 		}
@@ -79,7 +80,8 @@ func (p nodeProject) testInProduction(t *testing.T) {
 	p.startWorker(t)
 	p.server = server.as("caller")
 	p.prints(t, "sent welcome to ada@example.com\n2\n", "main.js")
-	if p.server = server.as("parent"); os.Getenv("SOAK") == "1" {
+	p.server = server.as("parent")
+	if os.Getenv("SOAK") == "1" {
 		if out, err := p.command(t, "node", "workflows.js").Output(); err != nil || string(out) != typeScriptWorkflowsOutput {
 			t.Errorf("workflows.js: %v\n%s", err, out)
 		}

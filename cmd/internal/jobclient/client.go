@@ -28,11 +28,13 @@ type Client struct {
 func (c Client) Call(ctx context.Context, subject string, request, reply any) (err error) {
 	var data []byte
 	if request != nil {
-		if data, err = json.Marshal(request); err != nil {
+		data, err = json.Marshal(request)
+		if err != nil {
 			return err
 		}
 	}
-	if data, err = c.Transport.Send(ctx, subject, data); err != nil {
+	data, err = c.Transport.Send(ctx, subject, data)
+	if err != nil {
 		return err
 	}
 	return DecodeReply(data, reply)
@@ -93,7 +95,8 @@ func (c Client) ListJobs(ctx context.Context, queue string, request jsapi.JobLis
 		return c.listContaining(ctx, queue, request)
 	}
 	page, err := callStream[jsapi.JobListResponse](ctx, c, jsapi.VerbJobList, queue, request)
-	optional := request.View == jsapi.JobViewRetrying || request.View == "" && request.Data
+	wantsOnlyData := request.View == "" && request.Data
+	optional := request.View == jsapi.JobViewRetrying || wantsOnlyData
 	if optional && jsapi.IsCode(err, jsapi.CodeInvalidJSON) {
 		return c.listWithoutView(ctx, queue, request)
 	}
@@ -114,7 +117,8 @@ func (c Client) ScanJobs(
 				return nil
 			}
 		}
-		if req.From = page.Next; page.Next == 0 {
+		req.From = page.Next
+		if page.Next == 0 {
 			return nil
 		}
 	}

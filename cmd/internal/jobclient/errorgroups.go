@@ -119,6 +119,7 @@ func isValue(word string) bool {
 	if strings.HasSuffix(word, "Error") || strings.HasSuffix(word, "Exception") { // a type, such as S3UploadError
 		return false
 	}
+	isHex := len(word) >= minHexLength && strings.Trim(word, "abcdefABCDEF") == ""
 	return strings.ContainsFunc(word, unicode.IsDigit) ||
-		len(word) >= minHexLength && strings.Trim(word, "abcdefABCDEF") == ""
+		isHex
 }

@@ -38,7 +38,8 @@ func TestErrorsThatDifferOnlyInValuesFormOneGroup(t *testing.T) {
 	}
 	list := groups.List()
 	for i, g := range list {
-		if g.Count != len(want[g.Error]) || len(g.ID) != GroupIDLength || i > 0 && g.Count > list[i-1].Count {
+		outOfOrder := i > 0 && g.Count > list[i-1].Count
+		if g.Count != len(want[g.Error]) || len(g.ID) != GroupIDLength || outOfOrder {
 			t.Errorf("group %d: %+v", i, g)
 		}
 	}

@@ -46,9 +46,11 @@ func isHTTPStatus(text string, start, end int) bool {
 	}
 	code, _ := strconv.Atoi(text[end-digits : end])
 	phrase := http.StatusText(code)
-	if code < http.StatusMultipleChoices || phrase == "" && (code < firstOfProxies || code > lastOfProxies) {
+	unknownStatus := phrase == "" && (code < firstOfProxies || code > lastOfProxies)
+	if code < http.StatusMultipleChoices || unknownStatus {
 		return false
 	}
+	precedesPhrase := phrase != "" && strings.HasPrefix(strings.TrimLeft(text[end:], " :(-"), phrase)
 	return beforeStatus.MatchString(text[:end-digits]) ||
-		phrase != "" && strings.HasPrefix(strings.TrimLeft(text[end:], " :(-"), phrase)
+		precedesPhrase
 }

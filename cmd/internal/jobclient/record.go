@@ -24,7 +24,8 @@ func DecodeRecord(m *jsapi.StoredMsg) (job *jsapi.JobInfo, whole bool) {
 		dec, end := json.NewDecoder(bytes.NewReader(data)), int64(0)
 		for _, err := dec.Token(); err == nil && dec.More(); { // More fails after a number that may be cut
 			end = dec.InputOffset()
-			if _, err = dec.Token(); err == nil {
+			_, err = dec.Token()
+			if err == nil {
 				err = dec.Decode(new(json.RawMessage))
 			}
 		}

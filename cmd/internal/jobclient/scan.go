@@ -77,7 +77,8 @@ func (s *scanner) visitRange(ctx context.Context, from, end uint64) (more bool, 
 	if !s.NewestFirst && !s.visit(first) {
 		return false, nil
 	}
-	if from = first.Sequence + 1; end-from <= s.shortRange {
+	from = first.Sequence + 1
+	if end-from <= s.shortRange {
 		more, err = s.visitShortRange(ctx, from, end)
 	} else {
 		more, err = s.visitHalves(ctx, from, end)

@@ -51,8 +51,10 @@ func (f *fakeStream) Send(_ context.Context, _ string, body []byte) ([]byte, err
 		return nil, err
 	}
 	i := slices.IndexFunc(f.messages, func(m *jsapi.StoredMsg) bool {
-		return m.Sequence == get.Seq && get.NextFor == "" ||
-			m.Sequence >= get.Seq && get.NextFor != "" && jsapi.SubjectMatches(get.NextFor, m.Subject)
+		bySequence := m.Sequence == get.Seq && get.NextFor == ""
+		byFilter := m.Sequence >= get.Seq && get.NextFor != "" && jsapi.SubjectMatches(get.NextFor, m.Subject)
+		return bySequence ||
+			byFilter
 	})
 	switch {
 	case i < 0:
@@ -92,7 +94,8 @@ func TestScanVisitsTheSelectedMessagesInOrder(t *testing.T) {
 	for seed := range uint64(50) {
 		random, f, seq := rand.New(rand.NewPCG(seed, 0)), &fakeStream{}, uint64(0)
 		for range 200 {
-			if seq++; random.IntN(40) == 0 {
+			seq++
+			if random.IntN(40) == 0 {
 				seq += random.Uint64N(1 << random.IntN(31))
 			}
 			f.add([]string{"a", "a", "b"}[random.IntN(3)], seq, 1)

@@ -33,7 +33,8 @@ func (c Client) SearchJobs(
 func (c Client) SearchAll(ctx context.Context, stream string, req jsapi.JobSearchRequest) (seqs []uint64, _ error) {
 	for {
 		page, err := c.SearchJobs(ctx, stream, req)
-		if seqs = append(seqs, page.Seqs...); err != nil || page.Next == 0 {
+		seqs = append(seqs, page.Seqs...)
+		if err != nil || page.Next == 0 {
 			return seqs, err
 		}
 		req.From, req.To = page.Next, page.To
@@ -77,7 +78,7 @@ func (s *scanner) visitMatches(ctx context.Context, first *jsapi.StoredMsg, end 
 	}
 	for _, seq := range slices.Backward(seqs) {
 		m, err := s.client.GetMessage(ctx, name, seq)
-		if err != nil || m != nil && jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), m.Subject) && !s.visit(m) {
+		if err != nil || (m != nil && jsapi.SubjectMatches(cmp.Or(s.Filter, ">"), m.Subject) && !s.visit(m)) {
 			return false, err
 		}
 	}

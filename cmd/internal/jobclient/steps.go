@@ -40,10 +40,12 @@ func DecodeSteps(job *jsapi.JobInfo) (all []Step) {
 			return nil
 		}
 		step := Step{Name: saved.Name, Value: string(saved.Value)}
-		if step.Status, step.Open = saved.status(job); saved.Omitted {
+		step.Status, step.Open = saved.status(job)
+		if saved.Omitted {
 			step.Status += "; its value is not in the record"
 		}
-		if all = append(all, step); saved.Kind == "sleep" {
+		all = append(all, step)
+		if saved.Kind == "sleep" {
 			lastSleep = i
 		}
 	}

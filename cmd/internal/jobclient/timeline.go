@@ -84,7 +84,8 @@ func (t *Timeline) addEntry(e *entry, open map[string]*Event) {
 	}
 	event := newEvent(e)
 	if earlier := open[e.Name]; earlier != nil && earlier.Kind == e.Kind {
-		if event.Error = cmp.Or(event.Error, earlier.Error); earlier.State == "waiting" && e.State != "waiting" {
+		event.Error = cmp.Or(event.Error, earlier.Error)
+		if earlier.State == "waiting" && e.State != "waiting" {
 			event.Took = e.time.Sub(earlier.Time).Milliseconds()
 		}
 		*earlier, event = *event, earlier
@@ -129,7 +130,8 @@ func (e *Event) decodeValue(value []byte) {
 	switch {
 	case e.Kind == "quarantined" && json.Unmarshal(value, &e.Data) == nil:
 	case e.Kind == "step" && e.State != "done" && json.Unmarshal(value, &cause) == nil:
-		if e.Error = strings.TrimPrefix(cause.Type+": "+cause.Message, ": "); string(cause.Fields) != "{}" {
+		e.Error = strings.TrimPrefix(cause.Type+": "+cause.Message, ": ")
+		if string(cause.Fields) != "{}" {
 			e.Value = cause.Fields
 		}
 	case e.Kind == "map" && json.Unmarshal(value, &children) == nil:

@@ -39,7 +39,8 @@ func (c Client) FindJobs(ctx context.Context, queue, id, tenant string) (jobs []
 // listWithoutView is ListJobs for a leader that knows neither JobViewRetrying nor Data.
 func (c Client) listWithoutView(ctx context.Context, queue string, req jsapi.JobListRequest) (jsapi.JobListResponse, error) {
 	retrying := req.View == jsapi.JobViewRetrying
-	if req.View, req.Data = "", false; retrying {
+	req.View, req.Data = "", false
+	if retrying {
 		req.State = jsapi.JobDelayed
 	}
 	page, err := callStream[jsapi.JobListResponse](ctx, c, jsapi.VerbJobList, queue, req)

@@ -142,7 +142,8 @@ func (j *jobConsumer) nextStored(from uint64, filters []string) (m *record.Messa
 
 // continueIndexing submits the next indexStep in a later turn, if there is one.
 func (j *jobConsumer) continueIndexing() {
-	if j.indexOpPending || !j.Indexing() && !j.handover.inProgress() {
+	nothingToIndex := !j.Indexing() && !j.handover.inProgress()
+	if j.indexOpPending || nothingToIndex {
 		return
 	}
 	j.indexOpPending = true

@@ -87,7 +87,8 @@ func (f *flowModel) try(request func() string) (answer string) {
 	var inbox string
 	if f.rng.IntN(4) == 0 {
 		f.n.Term.Hold()
-		if inbox = request(); f.n.Term.Pending() > 0 { // it may have changed nothing
+		inbox = request()
+		if f.n.Term.Pending() > 0 { // it may have changed nothing
 			f.n.Term.Reject(record.ErrRefused)
 		}
 		f.n.Term.Release()
@@ -215,7 +216,8 @@ func (f *flowModel) duplicate() {
 		if slices.Contains(b.work, j) {
 			continue
 		}
-		switch b.work, j.joined = append(b.work, j), append(j.joined, b); {
+		b.work, j.joined = append(b.work, j), append(j.joined, b)
+		switch {
 		case stored:
 			b.pending++
 		case j.done:
@@ -256,7 +258,8 @@ func (f *flowModel) end(j *flowJob, done bool) {
 	delete(f.stored, j.seq)
 	j.done = done
 	for _, b := range slices.Concat(j.in, j.joined) {
-		if b.pending--; done {
+		b.pending--
+		if done {
 			b.done++
 		} else {
 			b.failed++
@@ -286,7 +289,8 @@ func (f *flowModel) work() {
 			f.t.Fatalf("delivered %s, which is %+v", job.Reply, j)
 		}
 		f.checkCallback(j)
-		if j.running = true; f.rng.IntN(6) == 0 {
+		j.running = true
+		if f.rng.IntN(6) == 0 {
 			f.replace(j)
 		}
 		j.running = false
@@ -318,7 +322,7 @@ func (f *flowModel) redrive() {
 			j.after = nil
 		}
 		if slices.ContainsFunc(j.in, func(b *flowBatch) bool { return b.forgotten || b.cancelled }) ||
-			slices.ContainsFunc(j.after, func(b *flowBatch) bool { return b.forgotten || b.cancelled && b.failed > 0 && !j.always }) ||
+			slices.ContainsFunc(j.after, func(b *flowBatch) bool { return b.forgotten || (b.cancelled && b.failed > 0 && !j.always) }) ||
 			f.holder(j.name) != nil {
 			continue
 		}
@@ -327,7 +331,8 @@ func (f *flowModel) redrive() {
 			b.failed--
 		}
 		// Letters return in order, so a job that is free to run does not wait for the members that return after it.
-		if f.store(j); !slices.ContainsFunc(j.waits, func(b *flowBatch) bool { return b.pending > 0 || b.failed > 0 && !j.always }) {
+		f.store(j)
+		if !slices.ContainsFunc(j.waits, func(b *flowBatch) bool { return b.pending > 0 || (b.failed > 0 && !j.always) }) {
 			j.waits = nil
 		}
 	}

@@ -263,7 +263,8 @@ func TestAStepWaitsForChildrenAndASignal(t *testing.T) {
 				t.Errorf("finished approval %+v", got)
 			}
 		}
-		if parent = n.WantJobs(1)[0]; progressOf(parent) != "spawned" {
+		parent = n.WantJobs(1)[0]
+		if progressOf(parent) != "spawned" {
 			t.Errorf("the parent resumed with %q", parent.Header)
 		}
 		n.confirm(parent, "+WAIT children", "") // which has ended
@@ -341,7 +342,8 @@ func TestACancelEndsMembersThatWaitForEachOtherAsCancelled(t *testing.T) {
 		n.Replan(func() { cancel = n.sendJobCall("CANCEL", `{"batch":"all"}`) })
 		want := &jsapi.BatchInfo{Batch: "all", Failed: count + 2, Closed: true, Cancelled: true}
 		got := n.batchReply(cancel)
-		if want.Created, want.Ended = got.Created, got.Ended; !cmp.Equal(got, want) {
+		want.Created, want.Ended = got.Created, got.Ended
+		if !cmp.Equal(got, want) {
 			t.Errorf("cancelled batch %+v", got)
 		}
 		n.wantHeld(last, jsapi.JobCancelled, "")

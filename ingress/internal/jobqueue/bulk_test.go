@@ -17,7 +17,8 @@ func (n *node) searchAll(stream string, req m) (seqs []uint64) {
 	n.T.Helper()
 	for req = maps.Clone(req); ; {
 		page := must[jsapi.JobSearchResponse](n, "JOB.SEARCH."+stream, req)
-		if seqs = append(seqs, page.Seqs...); page.Next == 0 {
+		seqs = append(seqs, page.Seqs...)
+		if page.Next == 0 {
 			return seqs
 		}
 		req["from"], req["to"] = page.Next, page.To

@@ -52,7 +52,8 @@ func (n *node) wantListed(req jsapi.JobListRequest, pages int, want ...uint64) {
 	for more := true; more; pages-- {
 		page := must[jsapi.JobListResponse](n, "JOB.LIST.S", req)
 		for i := range page.Jobs {
-			if got = append(got, page.Jobs[i].Seq); page.Jobs[i].Data != nil {
+			got = append(got, page.Jobs[i].Seq)
+			if page.Jobs[i].Data != nil {
 				n.T.Fatalf("job %d is listed with its data", page.Jobs[i].Seq)
 			}
 		}

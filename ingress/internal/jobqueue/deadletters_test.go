@@ -121,7 +121,8 @@ func numbers(from, to int) string {
 func (n deadPair) wantWaiting(dead uint64, reason string) {
 	n.T.Helper()
 	got := n.ConsumerInfo("C").Holdfast
-	if got.Dead != dead || !strings.Contains(got.DeadWaitingFor, reason) || dead == 0 && got.DeadWaitingFor != "" {
+	unexpectedReason := dead == 0 && got.DeadWaitingFor != ""
+	if got.Dead != dead || !strings.Contains(got.DeadWaitingFor, reason) || unexpectedReason {
 		n.T.Fatalf("counts %+v, want %d dead, waiting for %q", got, dead, reason)
 	}
 }

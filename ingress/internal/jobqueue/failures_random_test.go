@@ -43,13 +43,16 @@ func (r *sagaTrial) add(j *sagaJob) *sagaJob {
 
 func (r *sagaTrial) send(subject, body, want string) {
 	r.T.Helper()
-	if got := r.ask(func() string { return r.Send(subject, "", body) }); !strings.Contains(got, want) || want == "" && got != "" {
+	got := r.ask(func() string { return r.Send(subject, "", body) })
+	unexpectedAnswer := want == "" && got != ""
+	if !strings.Contains(got, want) || unexpectedAnswer {
 		r.T.Fatalf("%s: %.60q got %.300q, want %q", subject, body, got, want)
 	}
 }
 
 func (r *sagaTrial) fail(j *sagaJob, state jsapi.JobState) {
-	if j.state, j.unmoved = state, state == jsapi.JobDead && r.lettersFull; j.failed == nil {
+	j.state, j.unmoved = state, state == jsapi.JobDead && r.lettersFull
+	if j.failed == nil {
 		j.undo = r.add(&sagaJob{arguments: j.arguments, failed: j})
 	}
 }
@@ -74,7 +77,8 @@ func (r *sagaTrial) answer(j *sagaJob) {
 		j.entries = append(j.entries, entry)
 		return
 	}
-	switch j.run = nil; {
+	j.run = nil
+	switch {
 	case j.undo != nil && j.undo.state == "" && op < 8:
 		r.send(subject, "+ACK", jsapi.ReplyErrCancelled)
 	case j.state != "" || op < 6:
@@ -100,7 +104,8 @@ func (r *sagaTrial) redriveLetter(j *sagaJob) {
 	}
 	r.send(redriveS, body, `"redriven":1`)
 	next := r.add(&sagaJob{arguments: j.arguments, failed: j.failed})
-	if j.redriven = true; !restart && len(j.entries) > 0 {
+	j.redriven = true
+	if !restart && len(j.entries) > 0 {
 		next.entries = append(slices.Clone(j.entries), redriveEntry)
 	}
 }
@@ -118,7 +123,8 @@ func (r *sagaTrial) endLeases() {
 	r.Call("CONSUMER.DELETE.S.W", "")
 	r.createConsumer()
 	for _, j := range r.all {
-		if j.run = nil; j.unmoved && j.undo == nil { // only its consumer knew of its death
+		j.run = nil
+		if j.unmoved && j.undo == nil { // only its consumer knew of its death
 			j.state, j.unmoved = "", false
 		}
 	}

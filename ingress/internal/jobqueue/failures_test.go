@@ -64,7 +64,8 @@ func (n *node) wantRead(job sent, suffix string, want ...string) {
 	var got []string
 	for page := "first"; page != ""; {
 		var ok bool
-		if page, ok = strings.CutPrefix(n.Reply(n.Send(job.Reply, "", fmt.Sprint("+READ ", len(got), suffix))).Body, "+LINES\n"); !ok {
+		page, ok = strings.CutPrefix(n.Reply(n.Send(job.Reply, "", fmt.Sprint("+READ ", len(got), suffix))).Body, "+LINES\n")
+		if !ok {
 			n.T.Fatalf("+READ got %q", page)
 		}
 		for line := range strings.Lines(page) {

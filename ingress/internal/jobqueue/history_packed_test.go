@@ -164,7 +164,8 @@ func (h *historyReads) change() {
 
 func (h *historyReads) publish(count int) {
 	h.Burst(count, func(int) (subject, hdr string) {
-		if h.jobs++; h.jobs%5 == 0 {
+		h.jobs++
+		if h.jobs%5 == 0 {
 			hdr = header(jsapi.HdrJobID, fmt.Sprint("id<", h.jobs))
 		}
 		if h.rand.IntN(100) == 0 {
@@ -274,11 +275,15 @@ func (h *historyReads) checkRows() {
 		last := key
 		if subject, err := record.MessageSubject(row); err == nil {
 			want[fmt.Sprint(string(subject), key)] = true
-		} else if packs++; pack.Each(key, row, func(r pack.Record) bool {
-			last, want[fmt.Sprint(r.Subject, key)] = r.Seq, true
-			return true
-		}) != nil {
-			h.T.Fatalf("row %d is malformed", key)
+		} else {
+			packs++
+			err := pack.Each(key, row, func(r pack.Record) bool {
+				last, want[fmt.Sprint(r.Subject, key)] = r.Seq, true
+				return true
+			})
+			if err != nil {
+				h.T.Fatalf("row %d is malformed", key)
+			}
 		}
 		if last < first {
 			h.T.Fatalf("row %d is left, with the first sequence %d", key, first)

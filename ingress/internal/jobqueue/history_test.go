@@ -197,7 +197,7 @@ func TestEveryEndOfAJobLeavesARecord(t *testing.T) {
 					job := n.WantJobs(1)[0]
 					n.replyWith(job, "+WPI", "", jsapi.HdrJobProgress, "half")
 					run(n, func() { tc.end(n, job) })
-					if got := n.wantRecords(tc.want)[0]; got.Progress != "half" || got.Attempts != 1 && got.Consumer != "" {
+					if got := n.wantRecords(tc.want)[0]; got.Progress != "half" || (got.Attempts != 1 && got.Consumer != "") {
 						t.Errorf("record %+v", got)
 					}
 				})

@@ -95,7 +95,8 @@ func (j *jobConsumer) WhenCounted(ac *api.Call, consumers []consumer.Jobs, reply
 func (q *Queue) whenCounted(ac *api.Call, consumers []consumer.Jobs, deadline time.Time, reply func()) {
 	o := &countOp{queue: q, call: ac, consumers: consumers, deadline: deadline, reply: reply}
 	o.Size, o.Query = leader.EventOverhead, true
-	if q.unplannedAcks == 0 && o.indexingConsumer() == nil || !q.group.Planner.Admit(o.Size) {
+	countsAreCurrent := q.unplannedAcks == 0 && o.indexingConsumer() == nil
+	if countsAreCurrent || !q.group.Planner.Admit(o.Size) {
 		reply()
 		return
 	}

@@ -130,7 +130,8 @@ func TestRetriesBackOffUntilTheJobIsDead(t *testing.T) {
 			n.FailOver()
 			inbox := n.Pull("W", "")
 			pass(longest + time.Millisecond)
-			if job = n.Reply(inbox); job.At.Sub(naked) < longest/2 {
+			job = n.Reply(inbox)
+			if job.At.Sub(naked) < longest/2 {
 				t.Errorf("retried after %v, want at least %v", job.At.Sub(naked), longest/2)
 			}
 		}
@@ -269,7 +270,8 @@ func TestARateHoldsAfterIdlenessAndAStalledCommit(t *testing.T) {
 				t.Helper()
 				pass(time.Second)
 				got := len(n.Deliveries(inbox)) - before
-				if before += got; got < 95 || got > 100 {
+				before += got
+				if got < 95 || got > 100 {
 					t.Errorf("%s: %d jobs in one second", setting, got)
 				}
 			}

@@ -64,7 +64,7 @@ func leftoverSchedules(q *Queue, j *jobConsumer, code *declare.Code) (warnings [
 		task := declare.TaskOf(queue, string(target))
 		own := q.consumerOf(string(target)) == j
 		declared := slices.Contains(code.Schedules, name)
-		if known[string(entry)] || own && declared {
+		if known[string(entry)] || (own && declared) {
 			after = append(after, entry...)
 		}
 		if own && !declared && !schedule.IsPaused(m.Subject, m.Header) &&

@@ -31,7 +31,8 @@ func (n *node) savedBytes() (total uint64) {
 			case kind == journal.SizeKind:
 				journals = journal.SizeIn(value)
 			case kind > journal.SizeKind && kind < 176:
-				if journalRows += 2 * size; kind == journal.HeadKind+1 {
+				journalRows += 2 * size
+				if kind == journal.HeadKind+1 {
 					lines += uint64(len(value))
 				}
 			}
@@ -187,7 +188,8 @@ func (w *approvalWorker) advance(job sent) bool {
 			n.confirm(job, "+WPI", "")
 			return false
 		}
-		if w.waiting[seq] = true; answer == "" {
+		w.waiting[seq] = true
+		if answer == "" {
 			return true
 		}
 	}
@@ -271,7 +273,8 @@ func TestAtAFullQuotaSendersStayWithinTheBound(t *testing.T) {
 						}
 					}
 					bound := limit + limit/8 + 2*reserve + round*bytesPerHour/60
-					if saved := n.savedBytes(); saved > uint64(bound) || round == 0 && rejected == 0 && name[0] == 'o' {
+					neverRejected := round == 0 && rejected == 0 && name[0] == 'o'
+					if saved := n.savedBytes(); saved > uint64(bound) || neverRejected {
 						t.Fatalf("round %d: %d bytes are saved, and %d were rejected; the bound is %d", round, saved, rejected, bound)
 					}
 					pass(time.Minute)
@@ -313,7 +316,8 @@ func TestAtAFullQuotaChildrenAndCeleryResultsStayWithinTheBound(t *testing.T) {
 			for admitted := true; admitted; {
 				admitted = n.isAdmitted(n.Publish(c.subject, c.header, twoHundredKB[:c.size]))
 				used := must[jsapi.AccountInfoResponse](n, "INFO", nil).Store
-				if used > c.bound || !admitted && used+uint64(c.size)+200 < c.bound {
+				rejectedEarly := !admitted && used+uint64(c.size)+200 < c.bound
+				if used > c.bound || rejectedEarly {
 					t.Fatalf("%s: the account uses %d bytes, want just below %d", c.what, used, c.bound)
 				}
 			}

@@ -59,7 +59,8 @@ func (o *jobOperator) check() (ended int) {
 		if got.JobInfo == nil || !got.State.Final() {
 			continue
 		}
-		if ended++; !o.done[got.Seq] || got.State == jsapi.JobDead {
+		ended++
+		if !o.done[got.Seq] || got.State == jsapi.JobDead {
 			o.t.Fatalf("a job has ended that nobody ended: %s", body)
 		}
 	}
@@ -192,7 +193,9 @@ func (w *jobWorkers) checkRecords() {
 		info := &records[i]
 		own := fmt.Sprint("job ", info.Seq)
 		foreign := slices.ContainsFunc(info.Errors, func(e jsapi.JobError) bool { return e.Reason == "nak" && e.Text != own })
-		if count[info.Seq]++; count[info.Seq] > 1 || ids[info.ID] || foreign || info.Progress != "" && info.Progress != own ||
+		count[info.Seq]++
+		foreignProgress := info.Progress != "" && info.Progress != own
+		if count[info.Seq] > 1 || ids[info.ID] || foreign || foreignProgress ||
 			(info.State == jsapi.JobDone) != (string(info.Result) == own) {
 			w.t.Errorf("record %d of its job: %+v", count[info.Seq], info)
 		}
@@ -215,7 +218,8 @@ func (w *jobWorkers) step() {
 	case op < 20:
 		subject := fmt.Sprintf("s.%d.%d", w.rng.IntN(3), w.rng.IntN(4))
 		kv := []string{jsapi.HdrJobPriority, strconv.Itoa(w.rng.IntN(3)), jsapi.HdrJobDelay, fmt.Sprint(w.rng.IntN(3)*20, "ms")}
-		if w.ids++; w.history {
+		w.ids++
+		if w.history {
 			kv = append(kv, jsapi.HdrJobID, strconv.Itoa(w.ids))
 		}
 		w.asked[n.Publish(subject, header(kv...), "x")] = subject

@@ -23,8 +23,9 @@ func (n *node) wantReason(inbox string, code jsapi.ErrCode, reason, phrase strin
 		n.T.Fatal(err)
 	}
 	got := append(reply.Errors, reply.Error)[0]
+	unexpectedReason := reason == "" && strings.Contains(body, `"reason"`)
 	if got.ErrCode != code || got.Reason != reason || !strings.Contains(got.Description, phrase) ||
-		reason == "" && strings.Contains(body, `"reason"`) {
+		unexpectedReason {
 		n.T.Errorf("replied %s, want error %d with the reason %q and the phrase %q", body, code, reason, phrase)
 	}
 }

@@ -93,7 +93,8 @@ type storedList struct {
 }
 
 func (f *fields) list() (l storedList) {
-	if l.count = f.number(); l.count > 0 {
+	l.count = f.number()
+	if l.count > 0 {
 		l.head = f.position()
 		for range f.number() {
 			l.gaps = append(l.gaps, [2]position{f.position(), f.position()})
@@ -612,7 +613,8 @@ func (x *storedIndex) readKeys() {
 	}
 	x.expect(len(chains) == 0, "a chain has no key row")
 	for _, seq := range owners {
-		x.expect(x.jobs[seq].gone || x.jobs[seq].place == "lease" && x.rebuilding() && x.backlog <= seq, "the key of job %d has no row", seq)
+		awaitsRebuild := x.jobs[seq].place == "lease" && x.rebuilding() && x.backlog <= seq
+		x.expect(x.jobs[seq].gone || awaitsRebuild, "the key of job %d has no row", seq)
 	}
 }
 

@@ -15,12 +15,13 @@ const releaseStep = 1024
 func (q *Queue) answerRelease(ac *api.Call) {
 	var req jsapi.ReleaseRequest
 	bad := jsapi.DecodeOptional(ac.Body, &req)
+	tenantWithoutKey := req.All && req.Tenant != ""
 	switch {
 	case bad != nil:
 		ac.Error(bad)
 	case q == nil:
 		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, "cannot release: the stream is not a job queue ("+jsapi.MetaJobs+")"))
-	case req.All == (req.Key != "") || req.All && req.Tenant != "": // both or neither, or a tenant without a key
+	case req.All == (req.Key != "") || tenantWithoutKey: // the first means both or neither
 		ac.Error(jsapi.WithText(jsapi.CodeBadRequest, `cannot release: send either "key", with its "tenant" if it has `+
 			`one, or "all": true`))
 	default:

@@ -63,7 +63,8 @@ func (r *indexRepair) canRebuild() bool { return r.consumer.queue.group.hasLevel
 
 // needsRebuild reports whether a rebuild must begin, or begin again.
 func (r *indexRepair) needsRebuild() bool {
-	return r.consumer.scheduler.Err() != nil || r.cause != nil && !r.consumer.scheduler.Rebuild().Active()
+	awaitsRebuild := r.cause != nil && !r.consumer.scheduler.Rebuild().Active()
+	return r.consumer.scheduler.Err() != nil || awaitsRebuild
 }
 
 // submitRebuild submits a repairOp as soon as the queue is loaded and the cluster can rebuild indexes.
@@ -214,7 +215,8 @@ func verifyCounts(q *Queue) {
 	stored := q.planned.State().Messages - min(schedules, q.planned.State().Messages)
 	// Without a default consumer, jobs may be in no index. With too many schedules to count, stored is too high.
 	mustMatch := schedules < maxCountedSchedules && q.defaultConsumer() != nil
-	if indexed > stored || indexed < stored && mustMatch {
+	missesJobs := indexed < stored && mustMatch
+	if indexed > stored || missesJobs {
 		suspect.repair.reportFault(fmt.Errorf("%w: the queue has %d jobs, but its consumers count %d",
 			jobs.ErrCorrupt, stored, int64(indexed)))
 	}

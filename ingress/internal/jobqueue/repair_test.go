@@ -51,7 +51,8 @@ func rewriting(kind byte, rewrite func(value []byte) []byte) func(*plan.Stream) 
 			if !ok {
 				return
 			}
-			if value = rewrite(bytes.Clone(value)); value == nil {
+			value = rewrite(bytes.Clone(value))
+			if value == nil {
 				rows.Delete(key)
 			} else {
 				rows.Put(key, value)
@@ -273,7 +274,8 @@ func TestLargeIndexIsRebuiltInStepsWhileOthersWork(t *testing.T) {
 		n.wantFaults(0, 1)
 		n.wantRecountToMatch()
 		got := *n.ConsumerInfo("W").Holdfast
-		if got.Warnings = ""; got != want || !n.jobCall("INFO", m{"seq": stored}).Due.Equal(due) {
+		got.Warnings = ""
+		if got != want || !n.jobCall("INFO", m{"seq": stored}).Due.Equal(due) {
 			t.Errorf("the consumer has %+v, want %+v", got, want)
 		}
 		n.WantJobs(1, 2)

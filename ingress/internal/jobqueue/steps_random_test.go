@@ -43,7 +43,8 @@ func (r *stepsTrial) ask(send func() string) string {
 		inbox = send()
 	} else {
 		r.Term.Hold()
-		if inbox = send(); r.Term.Pending() > 0 {
+		inbox = send()
+		if r.Term.Pending() > 0 {
 			r.Replan(func() {})
 		}
 		r.Term.Release()
@@ -104,11 +105,12 @@ func (r *stepsTrial) signal(j *steppedJob, name string) {
 	var got jsapi.JobSignalResponse
 	body := r.ask(func() string { return r.sendSignal(j.first, name, value) })
 	_, duplicate := j.signals[name]
-	if json.Unmarshal([]byte(body), &got) != nil || (got.Error != nil) != j.dead || !j.dead && got.Duplicate != duplicate {
+	if json.Unmarshal([]byte(body), &got) != nil || (got.Error != nil) != j.dead || (!j.dead && got.Duplicate != duplicate) {
 		r.T.Fatalf("job %d: signal %s got %.300s", j.seq, name, body)
 	}
 	if !j.dead && !duplicate {
-		if j.signals[name] = value; j.awaited == name && j.due.After(time.Now()) {
+		j.signals[name] = value
+		if j.awaited == name && j.due.After(time.Now()) {
 			j.due = time.Now()
 		}
 	}
@@ -121,7 +123,8 @@ func (r *stepsTrial) redrive(j *steppedJob) {
 	if err := json.Unmarshal([]byte(r.ask(func() string { return r.Send(redriveS, "", string(body)) })), &got); err != nil {
 		r.T.Fatal(err)
 	}
-	if j.seq, j.dead = got.FirstSeq, false; req.Restart {
+	j.seq, j.dead = got.FirstSeq, false
+	if req.Restart {
 		j.checkpoint, j.signals = "", map[string]string{}
 	}
 }
@@ -173,7 +176,8 @@ func (r *stepsTrial) check() {
 		if due := !j.dead && j.run == nil && !j.due.After(time.Now()); due != (i >= 0) {
 			r.T.Fatalf("job %d is due: %v, but the deliveries are %v", j.seq, due, seqs)
 		} else if due {
-			if j.run, j.awaited = &delivered[i], ""; checkpointOf(*j.run) != j.checkpoint {
+			j.run, j.awaited = &delivered[i], ""
+			if checkpointOf(*j.run) != j.checkpoint {
 				r.T.Fatalf("job %d was delivered with another checkpoint", j.seq)
 			}
 		}
@@ -181,9 +185,10 @@ func (r *stepsTrial) check() {
 		for _, signal := range info.Signals {
 			signals[signal.Name] = string(signal.Value)
 		}
+		wrongCheckpoint := string(info.Checkpoint) != j.checkpoint && (!j.dead || !info.CheckpointTruncated)
 		if info.Seq != j.seq || (info.State == jsapi.JobDead) != j.dead || !maps.Equal(signals, j.signals) ||
 			info.WaitingForSignal != j.awaited || (info.HeldBy == jsapi.HeldBySignal) != (j.awaited != "") ||
-			string(info.Checkpoint) != j.checkpoint && (!j.dead || !info.CheckpointTruncated) {
+			wrongCheckpoint {
 			info.Checkpoint = nil
 			r.T.Fatalf("job %d awaits %q and has %v, but its info is %+v", j.seq, j.awaited, j.signals, info)
 		}

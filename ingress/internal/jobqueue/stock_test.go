@@ -31,10 +31,15 @@ func TestJSONAfterANakIsAnErrorUnlessItIsOnlyADelay(t *testing.T) {
 			n.confirm(n.WantJobs(1)[0], "-NAK "+argument, "")
 			job := n.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByTime)
 			delay := job.Due.Sub(job.Errors[0].Time)
-			if want.delay == backoff && delay < time.Minute || want.delay != backoff && delay.Round(time.Second) != want.delay {
+			shortBackoff := want.delay == backoff && delay < time.Minute
+			wrongDelay := want.delay != backoff && delay.Round(time.Second) != want.delay
+			if shortBackoff || wrongDelay {
 				t.Errorf("%s: delayed by %v", argument, delay)
 			}
-			if text := job.Errors[0].Text; want.isText && text != argument || !want.isText && text != "" {
+			text := job.Errors[0].Text
+			lostText := want.isText && text != argument
+			unexpectedText := !want.isText && text != ""
+			if lostText || unexpectedText {
 				t.Errorf("%s: the error is %q", argument, text)
 			}
 		})

@@ -63,7 +63,7 @@ func (r *journalTrial) save(w *modelWorkflow, options, rest string) string {
 	w.entries = append(w.entries, entry)
 	send := func() string { return r.Send(w.run.Reply, "", body) }
 	answer := r.ask(send)
-	if strings.HasPrefix(answer, "-ERR") || r.rng.IntN(3) == 0 && r.ask(send) != answer && rest == "" {
+	if strings.HasPrefix(answer, "-ERR") || (r.rng.IntN(3) == 0 && r.ask(send) != answer && rest == "") {
 		r.T.Fatalf("job %d: %.80q got %q, or its repeat another answer", w.seq, body, answer)
 	}
 	return answer
@@ -79,7 +79,8 @@ func (r *journalTrial) await(w *modelWorkflow) {
 	text, _ := json.Marshal(w.wait)
 	answer := r.save(w, "", awaiting(string(text)))
 	i, ended := w.firstEvent()
-	if w.suspended = !ended; w.suspended && answer == "" {
+	w.suspended = !ended
+	if w.suspended && answer == "" {
 		w.stop()
 		return
 	}
@@ -87,7 +88,8 @@ func (r *journalTrial) await(w *modelWorkflow) {
 	if i >= 0 {
 		want = w.arrivals[i]
 		w.arrivals = slices.Delete(w.arrivals, i, i+1)
-		if options = fmt.Sprintf(`,"discard":[%q]`, got.Name); want.kind == "message" {
+		options = fmt.Sprintf(`,"discard":[%q]`, got.Name)
+		if want.kind == "message" {
 			options = fmt.Sprintf(`,"take":[{"topic":%q,"seq":%d}]`, got.Name, got.Seq)
 		}
 	}
@@ -211,8 +213,9 @@ func (r *journalTrial) check() {
 		for _, unread := range info.Unread {
 			arrivals += unread
 		}
+		wrongDue := w.suspended && info.Due.UnixMilli() != w.wait.Until
 		if arrivals != len(w.arrivals) || (info.Waits != nil) != w.suspended || info.Size != len(w.arguments) ||
-			!strings.HasPrefix(w.arguments, string(info.Data)) || w.suspended && info.Due.UnixMilli() != w.wait.Until {
+			!strings.HasPrefix(w.arguments, string(info.Data)) || wrongDue {
 			r.T.Fatalf("job %d has %v and waits for %+v, but its info is %+v", w.seq, w.arrivals, w.wait, info)
 		}
 	}

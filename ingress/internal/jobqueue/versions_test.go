@@ -201,8 +201,10 @@ func TestAnUnreadableJobIsPutOffUntilItsTTL(t *testing.T) {
 			n.returnUnreadable(n.wantWorkflows(1)[0], why)
 			info := n.wantHeld(1, jsapi.JobDelayed, jsapi.HeldByUnreadable)
 			delay := time.Until(info.Due)
+			startsTooLong := round == 0 && delay > time.Second
+			endsTooShort := round == rounds-1 && delay < 3*time.Second
 			if info.PutOff != why || info.Attempts != 0 || len(info.Errors) > 0 || delay > journal.MaxPutOff ||
-				round == 0 && delay > time.Second || round == rounds-1 && delay < 3*time.Second {
+				startsTooLong || endsTooShort {
 				t.Fatalf("round %d has the delay %v: %+v", round, delay, info)
 			}
 			pass(delay)

@@ -49,7 +49,7 @@ func (x controlIndex) Counts() (map[jsapi.JobState]uint64, bool) {
 	}
 	stored := x.queue.planned.State().Messages
 	// A message in no index is a schedule, but without a default consumer it may also be a job.
-	if indexed > stored || x.queue.defaultConsumer() == nil && !x.hasSchedules(stored-indexed) {
+	if indexed > stored || (x.queue.defaultConsumer() == nil && !x.hasSchedules(stored-indexed)) {
 		return nil, false
 	}
 	counts[jsapi.JobSchedule] = stored - indexed
@@ -92,12 +92,12 @@ func (x controlIndex) Upcoming(tenant string, limit int) (seqs []uint64) {
 func (x controlIndex) NextRetry(from uint64) (first uint64, retry bool) {
 	for s := range x.allSchedulers {
 		seq, isRetry := s.NextRetry(from, x.queue.now())
-		if seq != 0 && (first == 0 || seq < first || seq == first && isRetry) {
+		if seq != 0 && (first == 0 || seq < first || (seq == first && isRetry)) {
 			first, retry = seq, isRetry
 		}
 	}
 	retries := func(w jsapi.JobWait) bool { return w.Retry }
-	return first, retry || first != 0 && slices.ContainsFunc(x.queue.journals.Waits(first, x.queue.now()), retries)
+	return first, retry || (first != 0 && slices.ContainsFunc(x.queue.journals.Waits(first, x.queue.now()), retries))
 }
 
 func (x controlIndex) NextTenant(after jobs.Name) (first jobs.Name, found bool) {

@@ -579,7 +579,8 @@ func (r *queueTrial) checkCounts() {
 		info, x := &consumers[i], r.last.indexes[consumers[i].Name]
 		got := *info.Holdfast
 		got.DeadWaitingFor, got.Warnings = "", ""
-		if got != x.counts || info.NumRedelivered != int(x.found.redelivered) || info.NumPending != got.Ready+got.Blocked && x.backlog == 0 ||
+		wrongPending := info.NumPending != got.Ready+got.Blocked && x.backlog == 0
+		if got != x.counts || info.NumRedelivered != int(x.found.redelivered) || wrongPending ||
 			*info.Runnable > got.Running+got.Ready {
 			r.fail("%s reports %+v and %d runnable, but the recount is %+v", x.name, got, *info.Runnable, x.counts)
 		}
@@ -660,7 +661,9 @@ func (r *queueTrial) drain() {
 		for _, name := range slices.Sorted(maps.Keys(r.last.indexes)) {
 			x := r.last.indexes[name]
 			for _, seq := range slices.Sorted(maps.Keys(x.jobs)) {
-				if j := x.jobs[seq]; j.place == "dead" || j.place == "lane" && j.at > uint64(time.Now().Add(time.Minute).UnixNano()) {
+				j := x.jobs[seq]
+				longDelayed := j.place == "lane" && j.at > uint64(time.Now().Add(time.Minute).UnixNano())
+				if j.place == "dead" || longDelayed {
 					r.request("JOB.CANCEL.S", m{"seq": seq})
 				}
 			}

@@ -212,7 +212,8 @@ func (w *waitChecker) firstEvent(name string) (at float64, texts []string) {
 		return deadline, []string{"timeout"}
 	}
 	in := w.inputs[i]
-	if at, texts = float64(in.At), []string{in.Value}; c.Op == "any" {
+	at, texts = float64(in.At), []string{in.Value}
+	if c.Op == "any" {
 		texts[0] = in.Signal + in.Topic + ":" + in.Value
 	}
 	if at >= deadline-rounding {

@@ -46,7 +46,8 @@ func (r *reference) evaluate(n node, suffix, seen string, done func(result)) {
 				return
 			}
 			r.evaluate(n.Of[1], suffix, body.seen, func(handler result) {
-				done(result{handler.seen, handler.failed || body.failed && n.Op != "catch"})
+				bodyFailureStands := body.failed && n.Op != "catch"
+				done(result{handler.seen, handler.failed || bodyFailureStands})
 			})
 		})
 	case "settled", "all", "race":
@@ -76,9 +77,11 @@ func (r *reference) evaluateTogether(n node, suffix, seen string, done func(resu
 	for i, branch := range n.Of {
 		r.evaluate(branch, suffix, seen, func(end result) {
 			parts[i] = end.seen
-			switch awaited--; {
+			awaited--
+			failsAll := n.Op == "all" && end.failed
+			switch {
 			case awaited < 0:
-			case n.Op == "race" || n.Op == "all" && end.failed:
+			case n.Op == "race" || failsAll:
 				awaited = 0
 				done(end)
 			case awaited == 0:

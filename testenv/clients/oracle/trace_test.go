@@ -70,7 +70,8 @@ func parseEntry(line string) (e entry, err error) {
 		err = json.Unmarshal([]byte(value), &cause)
 		e.text = cause.Message
 	case e.State == "done":
-		if err = json.Unmarshal([]byte(value), &e.text); e.Kind == "any" {
+		err = json.Unmarshal([]byte(value), &e.text)
+		if e.Kind == "any" {
 			e.text = e.Signal + e.Topic + ":" + e.text
 		}
 	}
@@ -96,7 +97,8 @@ func (t trace) listWrites() (numbers []int) {
 	number := 0
 	for _, e := range t.Events {
 		if e.Type == "write" {
-			if number++; !readOnly.MatchString(e.Text) || suspending.MatchString(e.Text) {
+			number++
+			if !readOnly.MatchString(e.Text) || suspending.MatchString(e.Text) {
 				numbers = append(numbers, number)
 			}
 		}

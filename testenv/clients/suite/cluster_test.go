@@ -45,7 +45,8 @@ func setUp(runTests func() int) error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	goProgram := filepath.Join(dir, "program")
-	if languages = selectLanguages(goProgram); len(languages) == 0 {
+	languages = selectLanguages(goProgram)
+	if len(languages) == 0 {
 		return fmt.Errorf("LANGUAGES=%s selects no language; see program_test.go", os.Getenv("LANGUAGES"))
 	}
 	if languages[0].name == "go" {
@@ -53,7 +54,8 @@ func setUp(runTests func() int) error {
 			return fmt.Errorf("building the Go program: %w\n%s", err, out)
 		}
 	}
-	if shared, err = process.New(process.Config{Bin: binary, Dir: dir, Nodes: 1}); err != nil {
+	shared, err = process.New(process.Config{Bin: binary, Dir: dir, Nodes: 1})
+	if err != nil {
 		return err
 	}
 	defer shared.Close()
@@ -165,7 +167,8 @@ func (q queue) request(subject, body string) (reply []byte) {
 		if err != nil {
 			return err
 		}
-		if reply = m.Data; decode[object](q.t, reply)["error"] != nil {
+		reply = m.Data
+		if decode[object](q.t, reply)["error"] != nil {
 			return fmt.Errorf("%s %s: %s", subject, body, reply)
 		}
 		return nil
@@ -196,7 +199,8 @@ func (q queue) info(seq uint64) jobInfo {
 func (q queue) await(seq uint64, states ...string) (info jobInfo) {
 	q.t.Helper()
 	eventually(q.t, func() error {
-		if info = q.info(seq); !slices.Contains(states, info.State) {
+		info = q.info(seq)
+		if !slices.Contains(states, info.State) {
 			return fmt.Errorf("job %d of %s is %s, want %v", seq, q.name, info.State, states)
 		}
 		return nil

@@ -70,7 +70,8 @@ func (c *trial) until(condition func() error) {
 		idle := c.advancing.p == nil || len(c.advancing.reply) > 0
 		err := condition()
 		if err != nil && c.inMemory && idle {
-			if c.seconds++; c.seconds > 20 || c.settings == nil {
+			c.seconds++
+			if c.seconds > 20 || c.settings == nil {
 				c.t.Fatal(err)
 			}
 			// The reply is an error if a job has died, which the cases see in its state.

@@ -320,7 +320,7 @@ func (c call) is(want any) {
 func (c call) fails(kinds string, texts ...string) failure {
 	c.p.t.Helper()
 	l := c.wait()
-	if l.Error == nil || kinds != "" && !slices.Contains(strings.Fields(kinds), l.Error.Kind) {
+	if l.Error == nil || (kinds != "" && !slices.Contains(strings.Fields(kinds), l.Error.Kind)) {
 		c.p.t.Fatalf("%s: %s: got %.200s, %+v; want an error of the kind %q", c.p.name, c.text, l.OK, l.Error, kinds)
 	}
 	contains(c.p.t, l.Error.Message, texts...)

@@ -216,7 +216,8 @@ nextRun:
 					Ran   bool
 					Value json.RawMessage
 				}](p.t, reply.OK)
-				if reply.OK = step.Value; step.Ran {
+				reply.OK = step.Value
+				if step.Ran {
 					executed++
 				}
 			}

@@ -122,7 +122,8 @@ func (c *addCmd) payload(ctx context.Context, out *enqueuer) ([]byte, error) {
 	payload := []byte(c.Payload.Text)
 	if c.readsInput() && (c.Payload.Given || out.Terminal == nil) {
 		var err error
-		if payload, err = io.ReadAll(io.LimitReader(readAhead(ctx, out.Stdin), int64(out.maxPayload())+1)); err != nil {
+		payload, err = io.ReadAll(io.LimitReader(readAhead(ctx, out.Stdin), int64(out.maxPayload())+1))
+		if err != nil {
 			return nil, fmt.Errorf("reading standard input: %w", err)
 		}
 	}
@@ -168,7 +169,8 @@ func addLines(ctx context.Context, out *enqueuer) (err error) {
 			err = fmt.Errorf("stopped at lines %d to %d: %w", numbers[len(outcomes)], in.number, err)
 		}
 		for i, job := range outcomes {
-			if job.Line = numbers[i]; job.rejection == nil {
+			job.Line = numbers[i]
+			if job.rejection == nil {
 				jobs = append(jobs, job)
 				continue
 			}

@@ -96,7 +96,8 @@ func (c *addCmd) subject(queue *jsapi.StreamConfig) (string, error) {
 	if !ok && c.Subject == "" {
 		return "", fmt.Errorf("%s has the tenant in its subjects; give --tenant, without dots, spaces or wildcards", c.Queue)
 	}
-	if subject = cmp.Or(string(c.Subject), subject); !jobclient.TakesSubject(queue, subject) {
+	subject = cmp.Or(string(c.Subject), subject)
+	if !jobclient.TakesSubject(queue, subject) {
 		return "", fmt.Errorf("%s does not take the subject %.300q; give --subject with one that matches %s",
 			c.Queue, subject, strings.Join(queue.Subjects, " or "))
 	}

@@ -25,7 +25,8 @@ func (q *queue) checkNotAnID(ctx context.Context, name string, bySeq *jsapi.JobI
 		bySeq = &jsapi.JobInfo{}
 	}
 	isOther := func(n namesake) bool {
-		same := n.seq == bySeq.Seq || n.tenant == bySeq.Tenant && (bySeq.ID == name || bySeq.MsgID == name) // redriven
+		isRedriven := n.tenant == bySeq.Tenant && (bySeq.ID == name || bySeq.MsgID == name)
+		same := n.seq == bySeq.Seq || isRedriven
 		return !same && (tenant == "" || n.tenant == tenant)
 	}
 	found, complete, err := q.indexedNamesakes(ctx, name, tenant, bySeq.Tenant)
@@ -34,7 +35,8 @@ func (q *queue) checkNotAnID(ctx context.Context, name string, bySeq *jsapi.JobI
 	}
 	if !slices.ContainsFunc(found, isOther) {
 		unindexed := func(job *jsapi.JobInfo) bool {
-			return sequences.MatchString(job.MsgID) || !complete && sequences.MatchString(job.ID)
+			idIsUnindexed := !complete && sequences.MatchString(job.ID)
+			return sequences.MatchString(job.MsgID) || idIsUnindexed
 		}
 		if err := q.readNumericIDs(ctx, bySeq, unindexed); err != nil {
 			return err
@@ -103,7 +105,8 @@ func (q *queue) readNumericIDs(ctx context.Context, example *jsapi.JobInfo, unin
 		return err
 	}
 	err := q.IfPermitted(ctx, func(ctx context.Context) error {
-		if q.sampling = !needsScan && (q.scanLimit < 0 || q.scanLimit > sampleJobs); q.sampling {
+		q.sampling = !needsScan && (q.scanLimit < 0 || q.scanLimit > sampleJobs)
+		if q.sampling {
 			if err := scan(ctx); err != nil || !needsScan || len(q.cutScans) == 0 {
 				return err
 			}

@@ -99,7 +99,8 @@ func (c *waitCmd) waitForBatch(ctx context.Context, q *queue, client *natsclient
 		_, err := poll(ctx)
 		return err
 	})
-	if req.Wait = waitPerRequest.String(); err == nil && batch.Pending > 0 {
+	req.Wait = waitPerRequest.String()
+	if err == nil && batch.Pending > 0 {
 		err = c.await(ctx, q, poll)
 	}
 	if err != nil {
@@ -131,10 +132,12 @@ func (c *lsCmd) searchBatch(ctx context.Context, q *queue, now time.Time, visit 
 		return err
 	}
 	req, _ := c.storedRequest()
-	if req.Batch, req.After = string(c.Batch), string(c.After); len(c.State) > 1 {
+	req.Batch, req.After = string(c.Batch), string(c.After)
+	if len(c.State) > 1 {
 		req.State, req.View = "", ""
 	}
 	return q.Jobs.ScanJobs(ctx, q.name, req, q.bounded(q.info, "the first %d jobs", func(job *jsapi.JobInfo) bool {
-		return len(c.State) > 0 && !c.wantsJob(job) || !c.Match.Selects(job, now) || visit(job)
+		hasOtherState := len(c.State) > 0 && !c.wantsJob(job)
+		return hasOtherState || !c.Match.Selects(job, now) || visit(job)
 	}))
 }

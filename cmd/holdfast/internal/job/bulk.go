@@ -61,7 +61,8 @@ func (b *bulkFlags) changeAll(ctx context.Context, q *queue, action string, tena
 	result := &bulkResult{Matched: uint64(len(seqs))}
 	plan := fmt.Sprintf("%s %s of %s", action, natsclient.Count(result.Matched, "job"), q.name)
 	if action == "run" && len(seqs) > 0 && search.State == jsapi.JobDelayed {
-		if result.TimedOut, err = q.countTimeouts(ctx, search.JobListRequest, seqs); err != nil {
+		result.TimedOut, err = q.countTimeouts(ctx, search.JobListRequest, seqs)
+		if err != nil {
 			return err
 		}
 	}
@@ -157,8 +158,9 @@ func (t *retryingTransport) Send(ctx context.Context, subject string, body []byt
 	const patience, pause = 30 * time.Second, 200 * time.Millisecond
 	for began := time.Now(); ; t.repeated.Store(true) {
 		reply, err := t.Transport.Send(ctx, subject, body)
+		unavailable := err == nil && jsapi.IsCode(jobclient.DecodeReply(reply, new(struct{})), jsapi.CodeClusterNotAvail)
 		temporary := natsclient.IsUnanswered(err) ||
-			err == nil && jsapi.IsCode(jobclient.DecodeReply(reply, new(struct{})), jsapi.CodeClusterNotAvail)
+			unavailable
 		if !temporary || time.Since(began) > patience {
 			return reply, err
 		}

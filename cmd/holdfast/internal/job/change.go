@@ -50,9 +50,11 @@ func (c *cancelCmd) Run(p *natsclient.Process) error {
 	cancel := change{done: "cancelled"}
 	wasRunning := make(map[uint64]bool)
 	cancel.apply = func(ctx context.Context, job *jsapi.JobInfo) (_ *jsapi.JobInfo, err error) {
-		if wasRunning[job.Seq] = job.State == jsapi.JobRunning; job.Ended.IsZero() || c.Children {
+		wasRunning[job.Seq] = job.State == jsapi.JobRunning
+		if job.Ended.IsZero() || c.Children {
 			req := jsapi.JobCancelRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Children: c.Children}
-			if job, err = q.request(ctx, jsapi.VerbJobCancel, req); err != nil {
+			job, err = q.request(ctx, jsapi.VerbJobCancel, req)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -140,7 +142,8 @@ func (c *finishCmd) Run(p *natsclient.Process) error {
 	finish.apply = func(ctx context.Context, job *jsapi.JobInfo) (_ *jsapi.JobInfo, err error) {
 		if job.Ended.IsZero() {
 			req := jsapi.JobFinishRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Result: []byte(c.Result.Text)}
-			if job, err = q.request(ctx, jsapi.VerbJobFinish, req); err != nil {
+			job, err = q.request(ctx, jsapi.VerbJobFinish, req)
+			if err != nil {
 				return nil, err
 			}
 		}

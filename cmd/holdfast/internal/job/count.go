@@ -105,7 +105,8 @@ func (c *lsCmd) count(ctx context.Context, q *queue) error {
 		result.Groups, result.Total = append(result.Groups, g), result.Total+g.Jobs
 	}
 	slices.SortFunc(result.Groups, func(a, b *group) int { return cmp.Or(b.Jobs-a.Jobs, strings.Compare(a.Value, b.Value)) })
-	if result.More = c.Limit > 0 && len(groups) > c.Limit; result.More {
+	result.More = c.Limit > 0 && len(groups) > c.Limit
+	if result.More {
 		result.Groups = result.Groups[:c.Limit]
 	}
 	result.Partial = len(q.cutScans) > 0

@@ -112,11 +112,13 @@ func (e *enqueuer) enqueueMessage(ctx context.Context, payloads [][]byte) ([]enq
 		}
 		var again []int
 		for i, index := range pending {
-			if outcomes[index] = sent[i]; isTemporary(sent[i].rejection) && time.Since(began) < e.timeout {
+			outcomes[index] = sent[i]
+			if isTemporary(sent[i].rejection) && time.Since(began) < e.timeout {
 				again = append(again, index)
 			}
 		}
-		if pending = again; len(pending) > 0 {
+		pending = again
+		if len(pending) > 0 {
 			pause(ctx)
 		}
 	}
@@ -136,7 +138,8 @@ func (e *enqueuer) send(ctx context.Context, payloads [][]byte, indexes []int) (
 	}
 	var reply coalescedReply
 	sent, err := e.repeat(ctx, m, &reply)
-	tooLarge := jsapi.IsCode(err, jsapi.CodeStreamMessageExceedsMaximum) || errors.Is(err, nats.ErrMaxPayload) && !sent
+	tooLargeToSend := errors.Is(err, nats.ErrMaxPayload) && !sent
+	tooLarge := jsapi.IsCode(err, jsapi.CodeStreamMessageExceedsMaximum) || tooLargeToSend
 	switch {
 	case tooLarge && len(indexes) == len(payloads) && len(indexes) > 1:
 		return nil, errSplit
@@ -164,7 +167,8 @@ func (e *enqueuer) repeat(ctx context.Context, m *nats.Msg, reply *coalescedRepl
 		bounded, cancel := context.WithTimeout(ctx, e.timeout+natsclient.TransferTime(len(m.Data)))
 		defer cancel()
 		answer, err := e.Uploader.Request(bounded, m, enqueueTimeout)
-		sent = sent || !errors.Is(err, nats.ErrReconnectBufExceeded) && !errors.Is(err, nats.ErrMaxPayload)
+		wasWritten := !errors.Is(err, nats.ErrReconnectBufExceeded) && !errors.Is(err, nats.ErrMaxPayload)
+		sent = sent || wasWritten
 		if err == nil && len(answer.Data) == 0 { // a status, which reports an overload
 			err = nats.ErrNoResponders
 		}

@@ -57,7 +57,9 @@ func (q *queue) findSeq(ctx context.Context, req jsapi.JobInfoRequest) (*jsapi.J
 	}
 	// Only the server knows of a restore. Before release 0.6.0 it sends no reason.
 	_, backup, lost := strings.Cut(err.Error(), "restored from a backup")
-	if missing, ok := errors.AsType[*jsapi.Error](err); lost || ok && missing.Reason == "lost_in_restore" {
+	missing, ok := errors.AsType[*jsapi.Error](err)
+	lostInRestore := ok && missing.Reason == "lost_in_restore"
+	if lost || lostInRestore {
 		return nil, fmt.Errorf("job %d %w, which was restored from a backup%s; if it is still needed, publish it again",
 			req.Seq, errLeft, backup)
 	}
@@ -93,9 +95,10 @@ func (q *queue) findID(ctx context.Context, id, tenant string) (*jsapi.JobInfo, 
 		}
 	}
 	found, complete, err := q.Jobs.FindJobs(ctx, q.name, id, tenant)
+	mayHaveMore := !complete && !q.brief
 	switch {
 	case err != nil:
-	case len(found) == 0 || !complete && !q.brief:
+	case len(found) == 0 || mayHaveMore:
 		q.sampling = q.brief && complete
 		defer func() { q.sampling = false }()
 		found, err = q.scanForID(ctx, id, tenant)
@@ -120,7 +123,8 @@ func (q *queue) findID(ctx context.Context, id, tenant string) (*jsapi.JobInfo, 
 // preferStored returns the stored jobs among some, or else the one that ended last.
 func preferStored(jobs []jsapi.JobInfo) []jsapi.JobInfo {
 	last := slices.MaxFunc(jobs, func(a, b jsapi.JobInfo) int { return a.Ended.Compare(b.Ended) })
-	if jobs = slices.DeleteFunc(jobs, func(job jsapi.JobInfo) bool { return !job.Ended.IsZero() }); len(jobs) > 0 {
+	jobs = slices.DeleteFunc(jobs, func(job jsapi.JobInfo) bool { return !job.Ended.IsZero() })
+	if len(jobs) > 0 {
 		return jobs
 	}
 	return []jsapi.JobInfo{last}
@@ -139,7 +143,8 @@ func (q *queue) scanForID(ctx context.Context, id, tenant string) (found []jsapi
 	if q.sampling { // a sample counts the jobs that the server returns
 		req = jsapi.JobListRequest{}
 	}
-	if err = q.scanStored(ctx, req, collect); err == nil && len(found) == 0 {
+	err = q.scanStored(ctx, req, collect)
+	if err == nil && len(found) == 0 {
 		_, err = q.scanLetters(ctx, "", collect)
 	}
 	if err == nil && len(found) == 0 { // the newest record will do, since reading all of them is slow
@@ -156,7 +161,8 @@ func (q *queue) complete(ctx context.Context, job *jsapi.JobInfo) (*jsapi.JobInf
 		return q.findSeq(ctx, jsapi.JobInfoRequest{JobRef: jsapi.JobRef{Seq: job.Seq}})
 	}
 	record, err := q.request(ctx, jsapi.VerbJobInfo, jsapi.JobRef{Seq: job.Seq})
-	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) || err == nil && !record.Published.Equal(job.Published) {
+	isAnotherJob := err == nil && !record.Published.Equal(job.Published)
+	if jsapi.IsCode(err, jsapi.CodeNoMessageFound) || isAnotherJob {
 		return job, nil
 	}
 	return record, err

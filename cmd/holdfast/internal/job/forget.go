@@ -28,7 +28,8 @@ func (c *forgetCmd) Run(p *natsclient.Process) error {
 			return err
 		}
 		request := jsapi.JobForgetRequest{JobRef: jsapi.JobRef{Seq: job.Seq}, Step: step}
-		if job, err = q.request(ctx, jsapi.VerbJobForget, request); err != nil {
+		job, err = q.request(ctx, jsapi.VerbJobForget, request)
+		if err != nil {
 			return err
 		}
 		return q.Print(job, func(w io.Writer) {

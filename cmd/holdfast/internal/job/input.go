@@ -40,7 +40,7 @@ func readAhead(ctx context.Context, source io.Reader) io.Reader {
 
 // Read waits only if nothing has arrived.
 func (in *input) Read(p []byte) (int, error) {
-	for in.unread.Len() == 0 || in.unread.Len() < len(p) && len(in.chunks) > 0 {
+	for in.unread.Len() == 0 || (in.unread.Len() < len(p) && len(in.chunks) > 0) {
 		select {
 		case chunk, open := <-in.chunks:
 			if !open {

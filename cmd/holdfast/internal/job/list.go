@@ -95,7 +95,8 @@ func (c *lsCmd) scan(ctx context.Context, q *queue) (*listing, error) {
 		taken := 0
 		return func(job *jsapi.JobInfo) bool {
 			if taken == c.Limit && !c.Next {
-				if list.More = true; job.Ended.IsZero() || c.Batch+c.After != "" {
+				list.More = true
+				if job.Ended.IsZero() || c.Batch+c.After != "" {
 					list.Next = job.Seq
 				}
 				return false
@@ -107,7 +108,8 @@ func (c *lsCmd) scan(ctx context.Context, q *queue) (*listing, error) {
 	})
 	if c.Next {
 		sortByDelivery(list.Jobs)
-		if list.More = c.Limit > 0 && len(list.Jobs) > c.Limit; list.More {
+		list.More = c.Limit > 0 && len(list.Jobs) > c.Limit
+		if list.More {
 			list.Jobs = list.Jobs[:c.Limit]
 		}
 	}
@@ -121,7 +123,8 @@ func (c *lsCmd) wants(state jsapi.JobState) bool {
 
 // wantsJob reports whether --state selects a job.
 func (c *lsCmd) wantsJob(job *jsapi.JobInfo) bool {
-	return c.wants(job.State) || job.Retrying() && slices.Contains(c.State, retrying)
+	wantsRetry := job.Retrying() && slices.Contains(c.State, retrying)
+	return c.wants(job.State) || wantsRetry
 }
 
 // search visits the selected jobs among the stored ones, the dead letters and the records, each with a new visitor.

@@ -51,7 +51,8 @@ func (q *queue) run(p *natsclient.Process, flags *natsclient.ClientFlags, comman
 // open reads the queue's info.
 func (q *queue) open(ctx context.Context, c *natsclient.Client) (err error) {
 	q.Client = c
-	if q.info, err = c.Queue(ctx, q.name); err == nil {
+	q.info, err = c.Queue(ctx, q.name)
+	if err == nil {
 		q.clockOffset = time.Until(q.info.TimeStamp)
 	}
 	return err

@@ -75,7 +75,8 @@ func (c *waitCmd) awaitJob(ctx context.Context, q *queue, client *natsclient.Cli
 	case err != nil:
 		return err
 	case c.Result:
-		if _, err = q.Stdout.Write(job.Result); err == nil && job.ResultTruncated {
+		_, err = q.Stdout.Write(job.Result)
+		if err == nil && job.ResultTruncated {
 			err = shell.Exit(exitTruncated, fmt.Errorf(
 				"job %d is done, but its worker truncated the result to %d bytes; "+
 					"store a larger result elsewhere, and return its name", job.Seq, len(job.Result)))

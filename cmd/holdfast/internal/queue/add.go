@@ -85,7 +85,8 @@ func (a *addCmd) find(ctx context.Context, c *client) (*parts, error) {
 			return nil, err
 		}
 		have.Queue, queue = &info.Config, &info.Config
-		if have.Consumer, err = a.findConsumer(ctx, c); err != nil {
+		have.Consumer, err = a.findConsumer(ctx, c)
+		if err != nil {
 			return nil, err
 		}
 		history, err := c.Companion(ctx, queue, jobclient.History)
@@ -96,7 +97,8 @@ func (a *addCmd) find(ctx context.Context, c *client) (*parts, error) {
 			have.History = &history.Config
 		}
 	}
-	if info, err = c.findDeadLetters(ctx, queue); info != nil {
+	info, err = c.findDeadLetters(ctx, queue)
+	if info != nil {
 		have.DeadLetters = &info.Config
 	}
 	return have, err
@@ -121,7 +123,8 @@ func (a *addCmd) findConsumer(ctx context.Context, c *client) (*jsapi.ConsumerCo
 	all, err := c.consumers(ctx, a.Name)
 	name := a.consumerConfig().Durable
 	i := slices.IndexFunc(all, func(info *jsapi.ConsumerInfo) bool { return info.Name == name })
-	if err != nil || len(all) == 0 || i < 0 && a.Consumer != "" {
+	consumerIsMissing := i < 0 && a.Consumer != ""
+	if err != nil || len(all) == 0 || consumerIsMissing {
 		return nil, err
 	}
 	return all[max(i, 0)].Config, nil
@@ -163,7 +166,8 @@ func (a *addCmd) compare(c *client, have *parts) error {
 		if len(changes) == 0 {
 			what = "consumer " + have.Consumer.Durable
 		}
-		if changes = append(changes, more...); len(more) > 0 {
+		changes = append(changes, more...)
+		if len(more) > 0 {
 			edit = append(edit, "--consumer", have.Consumer.Durable)
 		}
 	}
@@ -180,14 +184,16 @@ func (a *addCmd) compare(c *client, have *parts) error {
 // create makes the queue first: if its subjects are taken, nothing is left behind.
 func (a *addCmd) create(ctx context.Context, c *client, have *parts) (err error) {
 	if have.Queue == nil {
-		if have.Queue, err = a.createQueue(ctx, c, have); err != nil {
+		have.Queue, err = a.createQueue(ctx, c, have)
+		if err != nil {
 			return fmt.Errorf("creating queue %q: %w", a.Name, err)
 		}
 		have.Created = append(have.Created, "queue")
 	}
 	const repeat = "; the queue exists, and repeating the command creates the rest"
 	if name := have.Queue.JobQueue().DeadLetter; name != "" && have.DeadLetters == nil {
-		if have.DeadLetters, err = c.createStream(ctx, a.Queue.newDeadLetters(have.Queue)); err != nil {
+		have.DeadLetters, err = c.createStream(ctx, a.Queue.newDeadLetters(have.Queue))
+		if err != nil {
 			return fmt.Errorf("creating dead-letter stream %q: %w"+repeat, name, err)
 		}
 		have.Created = append(have.Created, "dead_letter")

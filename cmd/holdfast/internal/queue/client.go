@@ -16,7 +16,8 @@ func (c *client) consumers(ctx context.Context, stream string) ([]*jsapi.Consume
 	for {
 		page, err := natsclient.Request[jsapi.ConsumerListResponse](ctx, c.Client, c.Subject(jsapi.VerbConsumerList, stream),
 			jsapi.PagedRequest{Offset: len(all)})
-		if all = append(all, page.Consumers...); err != nil || len(page.Consumers) == 0 || len(all) >= page.Total {
+		all = append(all, page.Consumers...)
+		if err != nil || len(page.Consumers) == 0 || len(all) >= page.Total {
 			return all, err
 		}
 	}
@@ -59,7 +60,8 @@ func (c *client) streams(ctx context.Context) ([]*jsapi.StreamInfo, error) {
 		page, err := natsclient.Request[jsapi.StreamListResponse](ctx, c.Client, c.Subject(jsapi.VerbStreamList),
 			jsapi.PagedRequest{Offset: offset})
 		n := len(page.Streams) + len(page.Missing)
-		if all, offset = append(all, page.Streams...), offset+n; err != nil || n == 0 || offset >= page.Total {
+		all, offset = append(all, page.Streams...), offset+n
+		if err != nil || n == 0 || offset >= page.Total {
 			return all, err
 		}
 	}

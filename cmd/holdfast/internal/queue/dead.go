@@ -105,12 +105,14 @@ func (d *deadCmd) list(ctx context.Context, c *client, search letterSearch) (err
 	from := uint64(orZero(d.Select.From))
 	var counts *reasonCounts
 	if from == 0 && !c.Flags.JSON {
-		if counts, err = countReasons(ctx, c, search, summaryLetters, summaryBytes); err != nil {
+		counts, err = countReasons(ctx, c, search, summaryLetters, summaryBytes)
+		if err != nil {
 			return err
 		}
 	}
 	// Scripts page with --from and --json, and rely on ascending sequences.
-	search.NewestFirst = d.Order == newestFirst || d.Order == "" && counts != nil
+	newestByDefault := d.Order == "" && counts != nil
+	search.NewestFirst = d.Order == newestFirst || newestByDefault
 	continuation := "--from"
 	if search.NewestFirst {
 		search.To, continuation = from, "--order newest --from"
@@ -167,7 +169,8 @@ func countReasons(ctx context.Context, c *client, search letterSearch, maxLetter
 			counts.readOnly = letters
 			return false
 		}
-		if letters, bytes = letters+1, bytes+len(m.Data); job == nil {
+		letters, bytes = letters+1, bytes+len(m.Data)
+		if job == nil {
 			return true
 		}
 		key := reasonCount{Reason: job.Reason, Error: natsclient.LastError(job).Text}

@@ -135,8 +135,9 @@ func (p *edit) updateStream(c *client, have *jsapi.StreamInfo, want *jsapi.Strea
 	full := exceeds(have.State.Msgs, have.Config.MaxMsgs, want.MaxMsgs) ||
 		exceeds(have.State.Bytes, have.Config.MaxBytes, want.MaxBytes)
 	stored := fmt.Sprintf("%s (%s) in %s", count(have.State.Msgs, noun(have)), natsclient.Size(have.State.Bytes), want.Name)
+	discardsOld := full && want.Discard == jsapi.DiscardOld
 	switch {
-	case expires || full && want.Discard == jsapi.DiscardOld:
+	case expires || discardsOld:
 		p.losses = append(p.losses, stored+", which exceed the new limit")
 	case full:
 		p.Notes = append(p.Notes,

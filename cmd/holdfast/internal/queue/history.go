@@ -98,7 +98,8 @@ func retention(cfg *jsapi.StreamConfig) string {
 // the last step of add, so a cluster or an account that cannot have a history still gets a complete queue.
 func (a *addCmd) createHistory(ctx context.Context, c *client, have *parts) error {
 	isNew := slices.Contains(have.Created, "queue")
-	if a.NoHistory || have.History != nil || !isNew && have.Queue.History() == "" {
+	existsWithoutHistory := !isNew && have.Queue.History() == ""
+	if a.NoHistory || have.History != nil || existsWithoutHistory {
 		return nil
 	}
 	plan, queue := &edit{}, a.Queue.apply(have.Queue)

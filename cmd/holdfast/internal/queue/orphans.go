@@ -52,7 +52,8 @@ func (c *client) queueOrOrphan(ctx context.Context, name string) (queue, letters
 	}
 	var names []string
 	for _, s := range orphans(streams) {
-		if s.Config.Name == name || info == nil && s.Config.DeadLetterFor() == name {
+		belongsToDeletedQueue := info == nil && s.Config.DeadLetterFor() == name
+		if s.Config.Name == name || belongsToDeletedQueue {
 			letters, names = s, append(names, s.Config.Name)
 		}
 	}
@@ -70,7 +71,8 @@ func (c *client) queueOrOrphan(ctx context.Context, name string) (queue, letters
 
 // lettersOf is queueOrOrphan for commands that need the dead-letter stream.
 func (c *client) lettersOf(ctx context.Context, name string) (queue, letters *jsapi.StreamInfo, err error) {
-	if queue, letters, err = c.queueOrOrphan(ctx, name); err == nil && letters == nil {
+	queue, letters, err = c.queueOrOrphan(ctx, name)
+	if err == nil && letters == nil {
 		err = fmt.Errorf("queue %q has no dead-letter stream: %s", name, unpaired(&queue.Config))
 	}
 	return queue, letters, err

@@ -99,7 +99,8 @@ func (r *redriven) describe(w io.Writer, queue string) {
 func (r *redriven) describeSkipped(w io.Writer, queue string) {
 	rest := r.Skipped
 	explain := func(n uint64, cause string) {
-		if rest -= min(rest, n); n > 0 {
+		rest -= min(rest, n)
+		if n > 0 {
 			line(w, "Skipped and kept %d: %s.", n, cause)
 		}
 	}
@@ -233,7 +234,8 @@ func (r *redriveCmd) send(
 	}
 	silence := c.Explain(ctx, subject, context.DeadlineExceeded)
 	for progress := newProgress(letters); ; progress.poll(ctx, c) {
-		switch result, err = nextResult(ctx, replies); {
+		result, err = nextResult(ctx, replies)
+		switch {
 		case errors.Is(context.Cause(ctx), shell.ErrInterrupted) && seq == 0:
 			return result, errors.New("interrupted; the server continues the redrive")
 		case jsapi.IsCode(err, jsapi.CodeClusterNotAvail):
@@ -292,7 +294,8 @@ func (p *progress) count(now *jsapi.StreamState) bool {
 	if added := now.LastSeq - p.last.LastSeq; added < restoreGap {
 		held += added
 	}
-	if p.last = *now; held <= now.Msgs {
+	p.last = *now
+	if held <= now.Msgs {
 		return false
 	}
 	p.moved, p.at = p.moved+held-now.Msgs, time.Now()

@@ -19,7 +19,8 @@ type released struct {
 
 // Validate implements kong's interface.
 func (r *releaseCmd) Validate() error {
-	if r.All == (r.Key != "") || r.All && r.Tenant != "" {
+	tenantWithoutKey := r.All && r.Tenant != ""
+	if r.All == (r.Key != "") || tenantWithoutKey {
 		return errors.New("give either --key, with --tenant if the job has one, or --all")
 	}
 	return nil

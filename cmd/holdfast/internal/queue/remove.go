@@ -97,8 +97,9 @@ func (k *cancelCmd) removeSequences(ctx context.Context, c *client, stream *jsap
 
 // isMissingMessage recognizes the replies to the deletion of a sequence that is gone or was never assigned.
 func isMissingMessage(err error) bool {
-	return jsapi.IsCode(err, jsapi.CodeSequenceNotFound) || jsapi.IsCode(err, jsapi.CodeStreamMsgDeleteFailed) &&
+	deleteFoundNothing := jsapi.IsCode(err, jsapi.CodeStreamMsgDeleteFailed) &&
 		(strings.Contains(err.Error(), "no message found") || strings.Contains(err.Error(), "stream store EOF"))
+	return jsapi.IsCode(err, jsapi.CodeSequenceNotFound) || deleteFoundNothing
 }
 
 // Run removes the jobs, the dead letters or the records of a queue.
@@ -192,7 +193,8 @@ func (r *rmCmd) Run(p *natsclient.Process) error {
 func (r *rmCmd) streams(ctx context.Context, c *client) ([]*jsapi.StreamInfo, error) {
 	queue, letters, missing := c.queueOrOrphan(ctx, r.Name)
 	histories, err := r.histories(ctx, c, queue)
-	if err != nil || len(histories) == 0 && missing != nil {
+	nothingToRemove := len(histories) == 0 && missing != nil
+	if err != nil || nothingToRemove {
 		return nil, cmp.Or(missing, err)
 	}
 	var streams []*jsapi.StreamInfo
@@ -202,7 +204,8 @@ func (r *rmCmd) streams(ctx context.Context, c *client) ([]*jsapi.StreamInfo, er
 	if letters != nil && !r.KeepDeadLetters {
 		streams = append(streams, letters)
 	}
-	if streams = append(streams, histories...); len(streams) == 0 {
+	streams = append(streams, histories...)
+	if len(streams) == 0 {
 		return nil, fmt.Errorf("only the dead-letter stream %q is left, and --keep-dead-letters keeps it",
 			letters.Config.Name)
 	}
@@ -220,6 +223,7 @@ func (r *rmCmd) histories(ctx context.Context, c *client, queue *jsapi.StreamInf
 	}
 	streams, err := c.streams(ctx)
 	return slices.DeleteFunc(orphans(streams), func(s *jsapi.StreamInfo) bool {
-		return s.Config.HistoryFor() == "" || s.Config.HistoryFor() != r.Name && s.Config.Name != r.Name
+		belongsToOther := s.Config.HistoryFor() != r.Name && s.Config.Name != r.Name
+		return s.Config.HistoryFor() == "" || belongsToOther
 	}), err
 }

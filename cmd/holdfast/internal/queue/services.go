@@ -103,7 +103,8 @@ func (c *client) drain(ctx context.Context, info *jsapi.ConsumerInfo) (err error
 				return err
 			}
 		}
-		if info, err = c.consumer(ctx, info.Stream, info.Name); err != nil || info.NumAckPending == 0 {
+		info, err = c.consumer(ctx, info.Stream, info.Name)
+		if err != nil || info.NumAckPending == 0 {
 			return err
 		}
 		if !announced {

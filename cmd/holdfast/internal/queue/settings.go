@@ -172,7 +172,8 @@ func checkConfigs(queue *jsapi.StreamConfig, consumer *jsapi.ConsumerConfig) (*j
 	if bad == nil && consumer != nil {
 		var stored *jsapi.ConsumerConfig
 		env := &jsapi.ConsumerEnv{Stream: checked, StoredMetadata: consumer.Metadata}
-		if stored, bad = jsapi.CheckConsumerConfig(consumer, env); bad == nil {
+		stored, bad = jsapi.CheckConsumerConfig(consumer, env)
+		if bad == nil {
 			consumer = consumer.Clone()
 			consumer.Metadata = stored.Metadata
 		}

@@ -78,7 +78,8 @@ func (e *endpoint) check() error {
 }
 
 func (e *endpoint) waiting() bool {
-	return time.Now().Before(e.retryAt) || e.pause > 0 && time.Now().Before(e.nextProbe)
+	awaitsProbe := e.pause > 0 && time.Now().Before(e.nextProbe)
+	return time.Now().Before(e.retryAt) || awaitsProbe
 }
 
 // begin numbers the request for a job. It returns 0 if the job must go back to the queue instead, and for how long.
@@ -116,7 +117,8 @@ func (e *endpoint) end(request, seq uint64, h health, retryAfter time.Duration) 
 	case up:
 		e.unreachableAt = time.Time{}
 		delete(e.failed, seq)
-		if e.lastUp = max(e.lastUp, request); e.pause > 0 && request > e.pausedAfter {
+		e.lastUp = max(e.lastUp, request)
+		if e.pause > 0 && request > e.pausedAfter {
 			e.pause, e.resumedAfter = 0, e.requests
 			e.log("The endpoint accepts requests again.")
 		}
@@ -144,7 +146,8 @@ func (e *endpoint) noteFailure(request, seq uint64, retryAfter time.Duration) (o
 		}
 	}
 	down, suspect := recent > 1, e.failed[seq] < e.lastUp
-	heeded := retryAfter > 0 && (down || !suspect && retryAfter <= maxLonePause)
+	shortPauseOfHealthyJob := !suspect && retryAfter <= maxLonePause
+	heeded := retryAfter > 0 && (down || shortPauseOfHealthyJob)
 	if down || heeded {
 		e.slowDown()
 	}

@@ -144,7 +144,8 @@ func (s *simulation) pull(ctx context.Context, concurrency int) (started bool) {
 func (s *simulation) end(j *queued, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running--; err == nil {
+	s.running--
+	if err == nil {
 		s.done++
 		return
 	}
@@ -152,7 +153,8 @@ func (s *simulation) end(j *queued, err error) {
 	if notSnoozed != nil {
 		delay = retryBase << j.failures / 2
 		j.failures++
-		if s.failures++; j.failures == maxAttempts {
+		s.failures++
+		if j.failures == maxAttempts {
 			s.dead = append(s.dead, j.seq)
 			return
 		}

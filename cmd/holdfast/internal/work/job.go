@@ -130,8 +130,9 @@ func outcome(job *worker.Job, out *output, exit error) (summary string, err erro
 	case exit != nil:
 		err = out.explain(exit)
 		permanent := exited && status.ExitStatus() == exitPermanent
+		exitedWithOne := exited && status.ExitStatus() == 1
 		// These two codes add nothing to the program's own words.
-		if text := out.stderr.last(jsapi.MaxJobErrorText); text != "" && (permanent || exited && status.ExitStatus() == 1) {
+		if text := out.stderr.last(jsapi.MaxJobErrorText); text != "" && (permanent || exitedWithOne) {
 			err = errors.New(text)
 		}
 		if permanent {

@@ -128,7 +128,8 @@ func readLine(lines *bufio.Reader) (string, error) {
 	line := string(part)
 	isCheckpoint := strings.HasPrefix(strings.TrimSpace(line), "checkpoint ")
 	for more {
-		if part, more, _ = lines.ReadLine(); isCheckpoint && len(line) < 2*maxCheckpoint {
+		part, more, _ = lines.ReadLine()
+		if isCheckpoint && len(line) < 2*maxCheckpoint {
 			line += string(part)
 		}
 	}

@@ -101,7 +101,8 @@ func (p *probe) listen(ctx context.Context, address string) (stop func(), err er
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		if listener == nil {
-			if listener = p.awaitAddress(ctx, address); listener == nil {
+			listener = p.awaitAddress(ctx, address)
+			if listener == nil {
 				return
 			}
 		}

@@ -47,7 +47,8 @@ func startProcess(pool *supervisor.Pool, argv, env []string, d descriptors) (*pr
 		p.pipes, theirs = append(p.pipes, ours), append(theirs, their)
 	}
 	var err error
-	if p.Program, err = pool.Start(argv, env, theirs); err != nil {
+	p.Program, err = pool.Start(argv, env, theirs)
+	if err != nil {
 		closeAll(p.pipes)
 		return nil, err
 	}

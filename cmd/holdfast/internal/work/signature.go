@@ -44,7 +44,8 @@ func loadSigner(file string) (signer, error) {
 		}
 		keys = append(keys, key)
 	}
-	if file != "" && len(keys) == 0 || len(text) > maxSecretFile {
+	fileIsEmpty := file != "" && len(keys) == 0
+	if fileIsEmpty || len(text) > maxSecretFile {
 		return nil, malformed
 	}
 	return keys, nil

@@ -70,7 +70,8 @@ func (o *output) answer(line string) { _, _ = io.WriteString(o.answers, line+"\n
 func (o *output) setAwait(args string) {
 	name, text, limited := strings.Cut(strings.TrimSpace(args), " ")
 	timeout, err := o.parseDuration(strings.TrimSpace(text))
-	if name == "" || limited && (err != nil || timeout <= 0 || timeout > jsapi.MaxJobDelay) {
+	badTimeout := limited && (err != nil || timeout <= 0 || timeout > jsapi.MaxJobDelay)
+	if name == "" || badTimeout {
 		o.badLine = cmp.Or(o.badLine,
 			errors.New(`descriptor 3: "await" takes the name of a signal, and optionally a timeout of up to 366d`))
 		return

@@ -41,7 +41,7 @@ type webhook struct {
 }
 
 func checkURL(text string) error {
-	if u, err := url.Parse(text); err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if u, err := url.Parse(text); err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return errors.New("--url is not valid; give one such as https://app.internal/jobs")
 	}
 	return nil

@@ -87,7 +87,8 @@ func (a *api) act(r *http.Request) (any, error) {
 	}
 	var done outcome
 	for i := 0; i < len(steps) && err == nil; i++ {
-		if err = a.perform(ctx, act.Account, steps[i], &done); len(act.Seqs) > 0 && concernsOneJob(name, err) {
+		err = a.perform(ctx, act.Account, steps[i], &done)
+		if len(act.Seqs) > 0 && concernsOneJob(name, err) {
 			done.Skipped, done.Why, err = done.Skipped+1, cmp.Or(done.Why, err.Error()), nil
 		}
 	}
@@ -109,9 +110,11 @@ func (a *api) act(r *http.Request) (any, error) {
 
 // concernsOneJob reports whether an action on a selection can continue after err.
 func concernsOneJob(name string, err error) bool {
+	cancelFailed := name == "cancel" && jsapi.IsCode(err, jsapi.CodeStreamMsgDeleteFailed)
+	wrongState := (name == "run" || name == "finish") && jsapi.IsCode(err, jsapi.CodeBadRequest)
 	return jsapi.IsCode(err, jsapi.CodeNoMessageFound) || jsapi.IsCode(err, jsapi.CodeSequenceNotFound) ||
-		name == "cancel" && jsapi.IsCode(err, jsapi.CodeStreamMsgDeleteFailed) ||
-		(name == "run" || name == "finish") && jsapi.IsCode(err, jsapi.CodeBadRequest)
+		cancelFailed ||
+		wrongState
 }
 
 // step is one call of the JetStream API.
@@ -160,11 +163,13 @@ func (act *action) steps(name string) ([]step, error) {
 	for i, text := range act.Seqs {
 		var err error
 		one := *act
-		if one.Seq, err = strconv.ParseUint(text.String(), 10, 64); err != nil || one.Seq == 0 {
+		one.Seq, err = strconv.ParseUint(text.String(), 10, 64)
+		if err != nil || one.Seq == 0 {
 			return nil, fail(http.StatusBadRequest, "%.32q in seqs is not a sequence", text)
 		}
 		steps[i].name = name
-		if steps[i].subject, steps[i].request, err = one.request(name); err != nil {
+		steps[i].subject, steps[i].request, err = one.request(name)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -194,7 +199,8 @@ func (act *action) redriveRequest() (request jobclient.RedriveRequest) {
 
 func (act *action) signalRequest() (request jsapi.JobSignalRequest, err error) {
 	request = jsapi.JobSignalRequest{Name: act.Signal, Topic: act.Topic, MessageID: act.MessageID, Value: []byte(act.Value)}
-	if request.Seq = act.Seq; !json.Valid(request.Value) {
+	request.Seq = act.Seq
+	if !json.Valid(request.Value) {
 		err = fail(http.StatusBadRequest, `the value is not JSON; a string needs its quotes, as in "yes"`)
 	}
 	return request, err

@@ -50,7 +50,8 @@ func (a *api) archive(ctx context.Context, q url.Values, kind jobclient.Companio
 	if s.within > 0 {
 		out.oldest = report.Now.Add(-s.within).UnixNano()
 	}
-	if out.stream, err = a.companionOf(ctx, out.queue, kind); out.stream == nil {
+	out.stream, err = a.companionOf(ctx, out.queue, kind)
+	if out.stream == nil {
 		return nil, cmp.Or(err, fail(http.StatusNotFound, "the stream in the setting %s of %s is missing", kind, s.Stream))
 	}
 	newest := jobclient.Scan{ // a page must not wait for a scan of all letters
@@ -82,7 +83,8 @@ func (r *archive) scan(ctx context.Context, filter string, visit func(*jsapi.Sto
 		if m.Time.UnixNano() < r.oldest {
 			return false
 		}
-		if visited && r.expired() || !visit(m) {
+		outOfTime := visited && r.expired()
+		if outOfTime || !visit(m) {
 			next = m.Sequence
 		}
 		visited = true
@@ -187,7 +189,8 @@ func (a *api) letters(ctx context.Context, q url.Values) (any, error) {
 			return nil
 		}
 		m, getErr := r.client.GetMessage(ctx, r.stream.Name, j.DeadSeq)
-		if err = cmp.Or(err, getErr); m == nil {
+		err = cmp.Or(err, getErr)
+		if m == nil {
 			return nil
 		}
 		return r.letter(m)

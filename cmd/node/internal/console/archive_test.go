@@ -20,8 +20,10 @@ func serveMessages(f *fakeBackend, messages []jsapi.StoredMsg) {
 		var get jsapi.MsgGetRequest
 		err := json.Unmarshal(body, &get)
 		for i, m := range messages {
-			if m.Sequence == get.Seq && get.NextFor == "" ||
-				m.Sequence >= get.Seq && get.NextFor != "" && jsapi.SubjectMatches(get.NextFor, m.Subject) {
+			bySequence := m.Sequence == get.Seq && get.NextFor == ""
+			byFilter := m.Sequence >= get.Seq && get.NextFor != "" && jsapi.SubjectMatches(get.NextFor, m.Subject)
+			if bySequence ||
+				byFilter {
 				return jsapi.MsgGetResponse{Message: &messages[i]}, err
 			}
 		}
@@ -114,7 +116,8 @@ func TestListsReadOnlyTheStartOfPayloads(t *testing.T) {
 		reply, err := get(body)
 		if found, ok := reply.(jsapi.MsgGetResponse); ok {
 			var request jsapi.MsgGetRequest
-			if err = json.Unmarshal(body, &request); request.MaxData <= textBytes {
+			err = json.Unmarshal(body, &request)
+			if request.MaxData <= textBytes {
 				t.Errorf("%s, want a max_data above %d", body, textBytes)
 			}
 			m := *found.Message
@@ -192,7 +195,8 @@ func TestHistoryPagesReadOnlyTheStartOfLargeResults(t *testing.T) {
 		var get jsapi.MsgGetRequest
 		err := json.Unmarshal(body, &get)
 		m := &jsapi.StoredMsg{Sequence: get.Seq, Subject: "done.q.a", Time: time.Unix(1, 0)}
-		if m.Data, _ = json.Marshal(records[get.Seq-1]); get.MaxData > 0 {
+		m.Data, _ = json.Marshal(records[get.Seq-1])
+		if get.MaxData > 0 {
 			m.Data, m.Size = m.Data[:min(len(m.Data), int(get.MaxData))], len(m.Data)
 		}
 		return jsapi.MsgGetResponse{Message: m}, err

@@ -32,7 +32,8 @@ func (a *api) matches(ctx context.Context, q url.Values) (any, error) {
 		for _, seq := range page.Seqs {
 			seqs = append(seqs, strconv.FormatUint(seq, 10))
 		}
-		if request.From, request.To = page.Next, page.To; err != nil || page.Next == 0 || s.expired() {
+		request.From, request.To = page.Next, page.To
+		if err != nil || page.Next == 0 || s.expired() {
 			return matchList{seqs, page.Next, page.To}, err
 		}
 	}

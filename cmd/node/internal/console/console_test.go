@@ -166,7 +166,8 @@ func TestPreview(t *testing.T) {
 		"split character": {"x" + strings.Repeat("😀", textBytes), false, textBytes - 3},
 	} {
 		p := newPreview(&jsapi.StoredMsg{Data: []byte(c.payload)})
-		if p.Binary != c.binary || p.Shown != c.shown || p.Size != len(c.payload) || !p.Binary && p.Text != c.payload[:c.shown] {
+		wrongText := !p.Binary && p.Text != c.payload[:c.shown]
+		if p.Binary != c.binary || p.Shown != c.shown || p.Size != len(c.payload) || wrongText {
 			t.Errorf("%s: binary %v, %d of %d bytes: %.40q", name, p.Binary, p.Shown, p.Size, p.Text)
 		}
 	}

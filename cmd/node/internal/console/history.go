@@ -50,7 +50,8 @@ func (h *history) run(ctx context.Context, backend Backend) {
 			return
 		case <-time.After(pause):
 		}
-		if pause = sampleEvery; !h.sample(ctx, backend) {
+		pause = sampleEvery
+		if !h.sample(ctx, backend) {
 			h.record(&monitor.Report{})
 			pause = historySpan
 		}

@@ -232,7 +232,8 @@ func (a *api) list(ctx context.Context, s *search) (found []jsapi.JobInfo, next 
 			}
 			found = append(found, reply.Jobs[i])
 		}
-		if request.From = reply.Next; reply.Next == 0 || s.expired() {
+		request.From = reply.Next
+		if reply.Next == 0 || s.expired() {
 			return found, reply.Next, nil
 		}
 	}

@@ -67,7 +67,8 @@ type content struct {
 func newContent(data []byte, limit int) content {
 	c := content{Text: prefix(string(data[:min(len(data), limit+1)]), limit), Size: len(data)}
 	c.Shown = len(c.Text)
-	if c.Binary = !isText(c.Text); c.Binary {
+	c.Binary = !isText(c.Text)
+	if c.Binary {
 		c.Shown = min(len(data), binaryBytes)
 		c.Text = hex.Dump(data[:c.Shown])
 	}

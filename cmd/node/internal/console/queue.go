@@ -99,7 +99,8 @@ func (a *api) queue(ctx context.Context, q url.Values) (any, error) {
 	if records != nil {
 		d.Records = new(newStore(records))
 	}
-	if d.row = newRow(s, letters, report.Now); letters != nil {
+	d.row = newRow(s, letters, report.Now)
+	if letters != nil {
 		d.Letters = new(newStore(letters))
 	}
 	if q.Get("history") != "" {

@@ -183,7 +183,8 @@ func matchingRows(streams []ingress.StreamReport, search string, now time.Time) 
 		if owned(jobclient.DeadLetters) || owned(jobclient.History) {
 			continue
 		}
-		if search == "" || contains(s.Name) || s.Account != globalAccount && contains(s.Account) ||
+		accountMatches := s.Account != globalAccount && contains(s.Account)
+		if search == "" || contains(s.Name) || accountMatches ||
 			slices.ContainsFunc(s.Config.Subjects, contains) {
 			rows = append(rows, newRow(s, byName[target{s.Account, jobclient.DeadLetters.StreamOf(s.Config)}], now))
 		}
@@ -235,7 +236,8 @@ func countJobs(s *ingress.StreamReport) uint64 {
 			return s.State.Msgs
 		}
 		jobs += n.Ready + n.Blocked + n.Waiting + n.Delayed + n.Running + n.Dead
-		coversAll = coversAll || c.Config != nil && selectsAll(c.Config.Filters(), s.Config.Subjects)
+		selectsEverything := c.Config != nil && selectsAll(c.Config.Filters(), s.Config.Subjects)
+		coversAll = coversAll || selectsEverything
 	}
 	if !coversAll {
 		return s.State.Msgs

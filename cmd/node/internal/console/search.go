@@ -67,7 +67,8 @@ func filterOf(q url.Values) (string, error) {
 // conditions returns the request for the stored jobs, without the text.
 func (s *search) conditions() jsapi.JobListRequest {
 	request := jsapi.JobListRequest{ID: s.job, Key: s.key, Tenant: s.tenant, From: s.from, Batch: s.batch, After: s.after}
-	if request.State, request.View = stateOrView(s.state); s.filter != ">" {
+	request.State, request.View = stateOrView(s.state)
+	if s.filter != ">" {
 		request.Filter = s.filter
 	}
 	return request

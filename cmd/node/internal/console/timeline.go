@@ -38,7 +38,8 @@ func (a *api) readTimeline(ctx context.Context, t target, info *jsapi.JobInfo, f
 	}
 	shown := &timeline{Timeline: page, Events: make([]event, len(page.Events)), Limit: jobclient.TimelinePage}
 	for i, e := range page.Events {
-		if shown.Events[i].Event = e; len(e.Value) > 0 {
+		shown.Events[i].Event = e
+		if len(e.Value) > 0 {
 			shown.Events[i].Value = new(newContent(e.Value, textBytes))
 		} else if len(e.Data) > 0 { // all of a quarantined value, so that it can be sent again
 			shown.Events[i].Value = new(newContent(e.Data, jsapi.MaxJobSignal))
@@ -50,10 +51,11 @@ func (a *api) readTimeline(ctx context.Context, t target, info *jsapi.JobInfo, f
 
 // checkForget rejects an action that would forget a step that its job does not have.
 func (a *api) checkForget(ctx context.Context, name string, act *action) (err error) {
+	isOtherAction := name != "forget" && name != "redrive"
 	switch client := a.client(act.Account); {
 	case name != "forget" && act.Forget == "":
 		return nil
-	case act.Seq == 0 || act.Restart || name != "forget" && name != "redrive":
+	case act.Seq == 0 || act.Restart || isOtherAction:
 		return fail(http.StatusBadRequest, "a step is forgotten for one job or dead letter in seq, and without a restart")
 	case name == "forget":
 		err = client.CheckSteps(ctx, act.Stream, act.Seq, act.Forget)

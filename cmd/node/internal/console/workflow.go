@@ -78,7 +78,8 @@ func (a *api) visitBatch(ctx context.Context, w *flowWalk, name string) error {
 	w.Batches = append(w.Batches, *batch)
 	for _, request := range []jsapi.JobListRequest{{Batch: name}, {After: name}} {
 		request.Tenant, request.Limit = w.tenant, maxFlowJobs
-		if request.From, err = a.addPage(ctx, w, request); err != nil {
+		request.From, err = a.addPage(ctx, w, request)
+		if err != nil {
 			return err
 		}
 		w.Partial = w.Partial || request.From != 0
@@ -96,7 +97,8 @@ func (a *api) visitBatch(ctx context.Context, w *flowWalk, name string) error {
 func (a *api) addDead(ctx context.Context, w *flowWalk, rest jsapi.JobListRequest) (err error) {
 	rest.State, rest.Limit = jsapi.JobDead, jsapi.MaxJobListLimit
 	for ; rest.From != 0 && w.deadPages < maxFlowDeadPages; w.deadPages++ {
-		if rest.From, err = a.addPage(ctx, w, rest); err != nil {
+		rest.From, err = a.addPage(ctx, w, rest)
+		if err != nil {
 			return err
 		}
 	}

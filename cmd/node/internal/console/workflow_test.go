@@ -33,7 +33,8 @@ func TestWorkflowIsFollowedInBothDirectionsUpToItsBound(t *testing.T) {
 	if len(w.Batches) != maxFlowBatches-1 || w.Batches[0].Batch != "5" || w.Jobs[0].Seq != 2 || !w.Partial {
 		t.Errorf("workflow: %+v", w)
 	}
-	if w = ask[workflow](t, f, http.MethodGet, "workflow?account=A&stream=Q&batch=5", ""); w.Batches == nil || len(w.Batches) > 0 {
+	w = ask[workflow](t, f, http.MethodGet, "workflow?account=A&stream=Q&batch=5", "")
+	if w.Batches == nil || len(w.Batches) > 0 {
 		t.Errorf("without its tenant: %+v", w)
 	}
 }
@@ -59,7 +60,7 @@ func TestDeadJobsOfALargeBatchAreSearchedUpToABound(t *testing.T) {
 			return jsapi.JobListResponse{Jobs: []jsapi.JobInfo{job}, Next: job.Seq % tt.pages}, err
 		}}
 		w := ask[workflow](t, f, http.MethodGet, "workflow?account=A&stream=Q&batch=b", "")
-		if len(w.Jobs) != tt.jobs || w.MoreDead != tt.moreDead || !w.Partial || tt.jobs > 1 && w.Jobs[1].State != jsapi.JobDead {
+		if len(w.Jobs) != tt.jobs || w.MoreDead != tt.moreDead || !w.Partial || (tt.jobs > 1 && w.Jobs[1].State != jsapi.JobDead) {
 			t.Errorf("%+v: %+v", tt, w)
 		}
 	}

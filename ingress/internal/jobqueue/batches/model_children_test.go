@@ -41,7 +41,7 @@ func (m *model) admits(links jobs.Links, parent *modelJob) bool {
 	for _, b := range m.find(links.Batches) {
 		if b == nil {
 			count++
-		} else if b.cancelled || b.closed && (parent == nil || !slices.Contains(parent.in, b)) {
+		} else if b.cancelled || (b.closed && (parent == nil || !slices.Contains(parent.in, b))) {
 			return false
 		}
 	}
@@ -64,7 +64,8 @@ func (m *model) holderOf(links jobs.Links) uint64 {
 }
 
 func (j *modelJob) hold(b *modelBatch, flags uint64) {
-	if j.holds[b] |= flags; flags&tieResults != 0 {
+	j.holds[b] |= flags
+	if flags&tieResults != 0 {
 		b.readers[j] = true
 	}
 }

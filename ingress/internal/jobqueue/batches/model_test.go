@@ -183,7 +183,8 @@ func (m *model) add(links jobs.Links) {
 		}
 	}
 	j := &modelJob{links: links, in: m.find(links.Batches), after: m.find(links.After), holds: map[*modelBatch]uint64{}}
-	if m.stored[m.last], m.all[m.last] = j, j; links.Positioned {
+	m.stored[m.last], m.all[m.last] = j, j
+	if links.Positioned {
 		j.in[0].positions[links.Position] = m.last
 	}
 	m.beginWait(j, j.after, m.set.Add(m.last, links, m.now))
@@ -191,13 +192,15 @@ func (m *model) add(links jobs.Links) {
 
 func (m *model) beginWait(j *modelJob, batches []*modelBatch, waits bool) {
 	for _, b := range batches {
-		if b.closed = true; b.keeps() && j.step {
+		b.closed = true
+		if b.keeps() && j.step {
 			j.hold(b, tieResults|tieChildren)
 		} else if b.keeps() {
 			j.hold(b, tieResults)
 		}
 	}
-	if j.waits = batches; waits != (j.outlook() != Free) {
+	j.waits = batches
+	if waits != (j.outlook() != Free) {
 		m.t.Fatalf("job %+v waits: %v", j, waits)
 	}
 	if !waits {
@@ -294,7 +297,8 @@ func (m *model) apply(seq uint64, v Verdict) bool {
 		m.t.Fatalf("verdict %d for job %d: %+v", v, seq, j)
 	default:
 		m.endWait(j)
-		if j.failed = v == Kill; j.failed && m.rng.IntN(2) == 0 {
+		j.failed = v == Kill
+		if j.failed && m.rng.IntN(2) == 0 {
 			m.end(seq, jsapi.JobDead)
 		}
 	}
@@ -307,7 +311,8 @@ func (m *model) drain() {
 		m.step()
 	}
 	for seq, j := range m.stored {
-		if j.waits != nil && j.outlook() != Waiting || m.set.Cancelled(j.links) {
+		waitIsOver := j.waits != nil && j.outlook() != Waiting
+		if waitIsOver || m.set.Cancelled(j.links) {
 			m.t.Fatalf("job %d was left: %+v", seq, j)
 		}
 	}
@@ -322,7 +327,8 @@ func (m *model) step() {
 	m.set.Step(m.now, m.apply)
 	for text, b := range m.batches {
 		if m.set.Info(named(text)[0].Name) == nil {
-			if m.seen["forgotten"]++; !m.idle(b) || m.now-b.used < int64(m.set.Keep) {
+			m.seen["forgotten"]++
+			if !m.idle(b) || m.now-b.used < int64(m.set.Keep) {
 				m.t.Fatalf("batch %s is forgotten early", text)
 			}
 			delete(m.batches, text)

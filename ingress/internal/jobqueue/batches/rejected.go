@@ -23,7 +23,8 @@ func (s *Set) Reject(batches []jobs.Batch, identity uint64, now int64) {
 	}
 	for _, named := range batches {
 		b, _ := s.readBatch(named.Name)
-		full := s.rejected >= 2*maxRejected || s.rejected >= maxRejected && b.rejected > 0
+		pastSoftLimit := s.rejected >= maxRejected && b.rejected > 0
+		full := s.rejected >= 2*maxRejected || pastSoftLimit
 		if full || s.hasTag(&b, tagRejected, identity) {
 			continue
 		}

@@ -59,7 +59,8 @@ func (s *Set) CanSuspend(seq uint64, links jobs.Links, batches []jobs.Batch) boo
 	own := s.memberships(seq, links)
 	return !slices.ContainsFunc(batches, func(named jobs.Batch) bool {
 		b, ok := s.readBatch(named.Name)
-		return !ok || containsBatch(own, named.Name) || b.closed() && b.rejected > 0
+		closedWithRejections := b.closed() && b.rejected > 0
+		return !ok || containsBatch(own, named.Name) || closedWithRejections
 	})
 }
 

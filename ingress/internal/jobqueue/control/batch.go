@@ -69,7 +69,8 @@ func (q *Queue) findBatch(tenant, name string) (*jsapi.BatchInfo, *jsapi.Error) 
 func (o *infoOp) lookupBatch() (pending bool) {
 	q := o.queue
 	if o.cancels && q.planned() != nil {
-		if o.err = q.checkDeletable(); o.err != nil {
+		o.err = q.checkDeletable()
+		if o.err != nil {
 			return false
 		}
 		if name := jobs.BatchName(o.ref.Tenant, o.ref.Batch); o.withDescendants {

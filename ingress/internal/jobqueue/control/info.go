@@ -121,7 +121,8 @@ func (o *infoOp) planOutcomes(p *plan.Planner) uint64 {
 		}
 	}
 	o.outdated = !o.search.step(s)
-	o.planAgain = o.outdated || len(o.search.outcomes) == 0 && p.Now() < o.until
+	keepsWaiting := len(o.search.outcomes) == 0 && p.Now() < o.until
+	o.planAgain = o.outdated || keepsWaiting
 	if o.planAgain {
 		return 0
 	}
@@ -272,7 +273,8 @@ func (q *Queue) submitWoken() {
 // Watches reports whether the owner must call Ended for a job.
 func (q *Queue) Watches(seq uint64) bool {
 	_, remembered := q.env.Waits.recall(q.keyOf(seq))
-	return remembered || len(q.waits[watched{seq: seq}]) > 0 || q.ending != nil && q.ending.info.Seq == seq
+	isEnding := q.ending != nil && q.ending.info.Seq == seq
+	return remembered || len(q.waits[watched{seq: seq}]) > 0 || isEnding
 }
 
 // Ended passes the final info of a job whose removal has just been planned to the requests that wait for it.

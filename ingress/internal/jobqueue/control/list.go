@@ -27,7 +27,8 @@ func (q *Queue) listJobs(call *api.Call) *jsapi.Error {
 	if err != nil {
 		return err
 	}
-	if o.selector, err = q.newSelector(&o.req); err != nil {
+	o.selector, err = q.newSelector(&o.req)
+	if err != nil {
 		return err
 	}
 	return q.submitRead(o, call)

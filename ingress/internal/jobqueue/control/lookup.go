@@ -26,6 +26,7 @@ func (q *Queue) decodeJobRequest(call *api.Call, req any, ref *jsapi.JobRef) *js
 }
 
 func (q *Queue) checkRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
+	tenantWithSeq := ref.Seq != 0 && ref.Tenant != ""
 	switch {
 	case ref.Unique+ref.Task != "":
 		if ref.Unique == "" || *ref != (jsapi.JobRef{Unique: ref.Unique, Task: ref.Task, Tenant: ref.Tenant}) {
@@ -35,7 +36,7 @@ func (q *Queue) checkRef(verb jsapi.Verb, ref *jsapi.JobRef) *jsapi.Error {
 		return err
 	case ref.Batch != "":
 		return q.checkBatchRef(verb, ref)
-	case (ref.Seq == 0) == (ref.ID == "") || ref.Seq != 0 && ref.Tenant != "":
+	case (ref.Seq == 0) == (ref.ID == "") || tenantWithSeq:
 		return badRequest(`name the job either by "seq", or by "id" and its "tenant" if it has one`)
 	case max(len(ref.ID), len(ref.Tenant)) > maxName:
 		return badRequest(`"id" and "tenant" have at most %d bytes`, maxName)

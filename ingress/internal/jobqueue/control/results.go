@@ -76,7 +76,8 @@ func (q *Queue) ResultsPage(name jobs.Name, from uint64, room int) jsapi.JobResu
 			room -= resultOverhead + base64.StdEncoding.EncodedLen(len(r.Result)) + escapedByte*texts
 		}
 		visited++
-		if visited > jsapi.MaxJobListScan || room < 0 && len(page.Results) > 0 {
+		pageFull := room < 0 && len(page.Results) > 0
+		if visited > jsapi.MaxJobListScan || pageFull {
 			page.Next = r.Position
 			break
 		}

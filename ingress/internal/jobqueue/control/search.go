@@ -138,8 +138,9 @@ func (o *searchOp) addIfMatching(seq uint64) {
 }
 
 func (o *searchOp) pageComplete() bool {
+	atLimit := o.req.Limit > 0 && len(o.page.Seqs) >= o.req.Limit
 	return o.page.Next == 0 || o.work >= jsapi.MaxJobListScan || o.bytes >= plan.StepBytes ||
-		o.req.Limit > 0 && len(o.page.Seqs) >= o.req.Limit
+		atLimit
 }
 
 // Done implements plan.Op.

@@ -44,8 +44,9 @@ func (q *Queue) newSelector(req *jsapi.JobListRequest) (_ selector, err *jsapi.E
 
 // storedSelector is newSelector for the requests that reach only stored jobs.
 func (q *Queue) storedSelector(req *jsapi.JobListRequest) (selector, *jsapi.Error) {
+	listsDeadJobs := req.View == viewEnded && req.State == jsapi.JobDead
 	stored := req.View == "" || req.View == jsapi.JobViewRetrying || req.View == viewPending ||
-		req.View == viewEnded && req.State == jsapi.JobDead
+		listsDeadJobs
 	if req.Batch+req.After != "" || req.Data || !stored {
 		return selector{}, badRequest(`only JOB.LIST accepts "batch", "after", "data" and views that select no stored jobs`)
 	}

@@ -39,7 +39,7 @@ func (f *textFinder) inBytes(data []byte) bool {
 		f.buffer = appendLower(slices.Grow(f.buffer[:0], len(data)), data, unescape)
 		return bytes.Contains(f.buffer, f.text)
 	}
-	return contains(false) || bytes.IndexByte(data, '\\') >= 0 && contains(true)
+	return contains(false) || (bytes.IndexByte(data, '\\') >= 0 && contains(true))
 }
 
 func appendLower(dst, data []byte, unescape bool) []byte {
@@ -50,7 +50,8 @@ func appendLower(dst, data []byte, unescape bool) []byte {
 			r, size = decodeEscape(data)
 			r = unicode.ToLower(r)
 		case r >= utf8.RuneSelf:
-			if r, size = utf8.DecodeRune(data); size > 1 { // binary data has no case
+			r, size = utf8.DecodeRune(data)
+			if size > 1 { // binary data has no case
 				r = unicode.ToLower(r)
 			}
 		case 'A' <= r && r <= 'Z':

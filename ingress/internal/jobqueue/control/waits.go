@@ -53,7 +53,8 @@ func (w *Waits) newEpoch() int {
 
 // recall reports whether a job is in the cache, and returns its outcome, which is nil while it is pending.
 func (w *Waits) recall(job jobKey) (ended *outcome, remembered bool) {
-	if ended, remembered = w.recent[job]; !remembered {
+	ended, remembered = w.recent[job]
+	if !remembered {
 		ended, remembered = w.older[job]
 	}
 	return ended, remembered

@@ -39,7 +39,10 @@ func (c *cursor) countMoved(seq uint64) {
 	}
 }
 
-func (c *cursor) finished() bool { return c.From > c.UpTo || c.limit > 0 && c.Purged >= c.limit }
+func (c *cursor) finished() bool {
+	atLimit := c.limit > 0 && c.Purged >= c.limit
+	return c.From > c.UpTo || atLimit
+}
 
 // These share one stored number with the ID of the dead-letter stream, which has 32 bits.
 const (

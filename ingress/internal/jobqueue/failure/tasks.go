@@ -119,7 +119,8 @@ func (t *Tasks) Compose(m *record.Message) (task string, job *record.Message) {
 	}
 	task, tenant, isTask := declare.SplitSubject(t.config(), m.Subject)
 	onFailure := t.declared[task]
-	if !isTask || onFailure == nil && !wanted {
+	noFailureJob := onFailure == nil && !wanted
+	if !isTask || noFailureJob {
 		return "", nil
 	}
 	if onFailure == nil { // the task's worker knows which handler to run
@@ -136,8 +137,10 @@ func headerOf(m *record.Message, declared map[string]string) []byte {
 	_, lines, _ := bytes.Cut(jsapi.BeginHeader(nil, jobs.Readable(m)), []byte("\n"))
 	for line := range bytes.Lines(lines) {
 		has := func(prefix string) bool { return bytes.EqualFold(line[:min(len(line), len(prefix))], []byte(prefix)) }
-		inherited := has(jsapi.HdrJobTenant+":") || has(jsapi.HdrJobPriority+":") && declared[jsapi.HdrJobPriority] == ""
-		if inherited || !has("Holdfast-") && !has("X-Holdfast-") && !has("Nats-") {
+		inheritsPriority := has(jsapi.HdrJobPriority+":") && declared[jsapi.HdrJobPriority] == ""
+		inherited := has(jsapi.HdrJobTenant+":") || inheritsPriority
+		isUserHeader := !has("Holdfast-") && !has("X-Holdfast-") && !has("Nats-")
+		if inherited || isUserHeader {
 			block = append(block, line...)
 		}
 	}

@@ -60,7 +60,8 @@ func TestRecordsAreEncodedAsByMarshal(t *testing.T) {
 			r, encodeErr := e.encode("done.s", reference{queue: 3, seq: 70, id: jobs.Name{1}, earlier: []uint64{9}}, &info)
 			b, renderErr := r.AppendMessage(nil)
 			got, err := record.ParseMessage(1, b)
-			if err = errors.Join(encodeErr, renderErr, err); err != nil || !bytes.Equal(got.Payload, want) {
+			err = errors.Join(encodeErr, renderErr, err)
+			if err != nil || !bytes.Equal(got.Payload, want) {
 				t.Errorf("with %s changed: got %s, %v; want %s", field.Name, got.Payload, err, want)
 			}
 			if string(got.Header) != header || r.Size != len(header)+len(want) {

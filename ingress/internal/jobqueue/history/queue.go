@@ -143,7 +143,8 @@ func (q *Queue) appendRecord(info *jsapi.JobInfo, id jobs.Name) bool {
 	}
 	info.Ended = time.Unix(0, q.stream.Group.Clock.Now()).UTC()
 	free, quota := q.freeQuota(history)
-	if free < keptUnder(quota) || history.Target.Full != nil && history.Target.Full() {
+	targetIsFull := history.Target.Full != nil && history.Target.Full()
+	if free < keptUnder(quota) || targetIsFull {
 		q.lowSeq = q.stream.Plan().State().LastSeq
 	}
 	// A job that was stored while space was low gets a short record; see lowData.
@@ -196,7 +197,8 @@ func (q *Queue) encodeToFit(
 ) (pack.Record, error) {
 	r, err := q.encoder.encode(subject, ref, info)
 	size, limit := int64(plan.PackedSize(&r)), history.Config().MaxBytes
-	if size > int64(q.maxPayload()) || limit > 0 && size > limit {
+	exceedsMaxBytes := limit > 0 && size > limit
+	if size > int64(q.maxPayload()) || exceedsMaxBytes {
 		abridgeRecord(info)
 		return q.encoder.encode(subject, ref, info)
 	}

@@ -77,7 +77,9 @@ func (w *Watcher) checkDisk(ctx context.Context) {
 	stored, histories := w.Ledger.Stored()
 	low := spare < min(2*totalBytes(histories), lowSpare)
 	remove := excessBytes(histories, spare)
-	if age := time.Since(w.roundStart); remove > 0 && (age >= round || spare < 0 && age >= lowRound) {
+	age := time.Since(w.roundStart)
+	urgentRoundIsDue := spare < 0 && age >= lowRound
+	if remove > 0 && (age >= round || urgentRoundIsDue) {
 		w.roundStart, w.roundSize = time.Now(), stored-remove
 	}
 	// Within a round, every byte stored above the target size evicts a byte of records, and finished jobs reduce the

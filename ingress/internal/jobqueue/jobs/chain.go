@@ -147,7 +147,8 @@ func (kt *keyTable) spillBlock(c *chain, key Name, block *[]byte) {
 // row.
 func (kt *keyTable) addToBlocks(c *chain, e *entry) {
 	manyBlocked := kt.blocked >= cmp.Or(kt.policy.cfg.shareBlocksFrom, maxFind)
-	sharesBlocks := c.usesBlocks() || manyBlocked && kt.policy.owner.SupportsPackedRows()
+	startsSharing := manyBlocked && kt.policy.owner.SupportsPackedRows()
+	sharesBlocks := c.usesBlocks() || startsSharing
 	maybeOutOfOrder := c.length > 0 && (!c.usesBlocks() || e.seq <= c.highestSeq)
 	switch {
 	case !sharesBlocks && kt.blocked >= longQueueLength && c.length > 0: // it will wait too long for buffering to help

@@ -53,7 +53,8 @@ func (s *Scheduler) Dead(limit int) []DeadJob {
 	for i := range min(uint64(max(limit, 0)), MaxStep, s.index.dead.count) {
 		if i > 0 {
 			var ok bool
-			if p, ok = s.rows.nextInList(&s.index.dead, p); !ok {
+			p, ok = s.rows.nextInList(&s.index.dead, p)
+			if !ok {
 				break
 			}
 		}

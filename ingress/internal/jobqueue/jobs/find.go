@@ -47,7 +47,8 @@ func (ix *jobIndex) findDead() (seqs []uint64, ok bool) {
 	p := ix.dead.head
 	for i := range ix.dead.count {
 		if i > 0 {
-			if p, ok = ix.rows.nextInList(&ix.dead, p); !ok {
+			p, ok = ix.rows.nextInList(&ix.dead, p)
+			if !ok {
 				return nil, false
 			}
 		}

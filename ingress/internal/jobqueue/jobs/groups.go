@@ -220,8 +220,9 @@ func (r *roster) claimLeastBusy(now int64) {
 		}
 		candidate = worker
 		candidateLoad = valueIf(!o.hasClaimed(worker, now), a.Running+1)
+		winsTie := candidateLoad == bestLoad && worker < best
 		return worker != 0 && !a.Long && !o.hasEarlierClaim(a) &&
-			(best == 0 || candidateLoad < bestLoad || candidateLoad == bestLoad && worker < best)
+			(best == 0 || candidateLoad < bestLoad || winsTie)
 	}
 	for r.pulls.Choose(better, now) {
 		best, bestLoad = candidate, candidateLoad

@@ -106,8 +106,9 @@ func TestJobOfAnotherGroupIsNotBlamedForACrash(t *testing.T) {
 				}
 				end := crashing.now + int64(time.Hour)
 				for _, g := range p.groups {
-					for crashing.Info().Dead == 0 || g != crashing && len(g.jobs) > 0 {
-						if g != crashing && g.Info().Dead > 0 || g.now > end || crashing.crashes[1] > tc.mostCrashes {
+					for crashing.Info().Dead == 0 || (g != crashing && len(g.jobs) > 0) {
+						wronglyDead := g != crashing && g.Info().Dead > 0
+						if wronglyDead || g.now > end || crashing.crashes[1] > tc.mostCrashes {
 							t.Fatalf("%+v beside %+v after %d crashes", g.Info(), crashing.Info(), crashing.crashes[1])
 						}
 						p.step()

@@ -159,7 +159,8 @@ func valueProblem(name, value []byte) string {
 func escapeValue(value string) string {
 	var b strings.Builder
 	for i, r := range value {
-		if r == '\r' || r == '\n' || isTrimmed(r) && (i == 0 || i+utf8.RuneLen(r) == len(value)) {
+		trimmedAtEdge := isTrimmed(r) && (i == 0 || i+utf8.RuneLen(r) == len(value))
+		if r == '\r' || r == '\n' || trimmedAtEdge {
 			r = utf8.RuneError
 		}
 		b.WriteRune(r)

@@ -30,10 +30,15 @@ func (ix *jobIndex) locate(job *Job) (entry, location) {
 	fresh, where := newEntry(job), inLane
 	var e entry
 	var ok bool
-	if ix.inBacklog(job) {
+	inBacklog := ix.inBacklog(job)
+	if inBacklog {
 		e, ok = ix.findKept(job)
-	} else if e, ok = ix.rows.jobRow(job.Seq); !ok {
-		if e, ok = ix.keys.chainedEntry(&fresh); ok {
+	} else {
+		e, ok = ix.rows.jobRow(job.Seq)
+	}
+	if !ok && !inBacklog {
+		e, ok = ix.keys.chainedEntry(&fresh)
+		if ok {
 			where = inChain
 		} else {
 			l := cmp.Or(ix.lanes.byID[fresh.lane], newLane(fresh.lane))

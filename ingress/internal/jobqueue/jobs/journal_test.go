@@ -30,7 +30,8 @@ func (q *queue) run(n int, before func(i int)) {
 	var running []Delivery
 	q.inEnvelopes(n, func(i int) {
 		before(i)
-		if running = append(running, q.fetch()); len(running) > 50 {
+		running = append(running, q.fetch())
+		if len(running) > 50 {
 			q.ack(running[0])
 			running = running[1:]
 		}

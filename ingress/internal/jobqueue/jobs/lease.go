@@ -32,7 +32,7 @@ type lease struct {
 }
 
 func (l *lease) before(other *lease) bool {
-	return l.end < other.end || l.end == other.end && l.consumerSeq < other.consumerSeq
+	return l.end < other.end || (l.end == other.end && l.consumerSeq < other.consumerSeq)
 }
 
 func (l *lease) setIndex(i int) { l.heapIndex = i }
@@ -90,7 +90,8 @@ func (l *lease) renewedAfterTimeout(ackWait time.Duration) bool {
 // expiryReason returns why the attempt has failed when the lease expires. A named worker always renews its leases, so if it
 // did not renew after the timeout, it was lost before the timeout.
 func (l *lease) expiryReason(ackWait time.Duration) Reason {
-	if l.renewedAfterTimeout(ackWait) || !l.holder.named() && l.end >= l.timeoutAt() {
+	unnamedAndTimedOut := !l.holder.named() && l.end >= l.timeoutAt()
+	if l.renewedAfterTimeout(ackWait) || unnamedAndTimedOut {
 		return ReasonTimeout
 	}
 	return ReasonAckWait

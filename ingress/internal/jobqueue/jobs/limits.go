@@ -75,13 +75,15 @@ func (h *headers) parseLimits() (l Limits) {
 
 func (r Rules) checkLimits(h *headers) string {
 	name := jsapi.HdrJobMaxAttempts
-	switch l := h.parseLimits(); {
+	l := h.parseLimits()
+	setsNoLimit := l.Attempts == 0 && l.Timeout == 0
+	switch {
 	case h.attempts != nil && l.Attempts == 0:
 		return fmt.Sprintf("invalid %s %.64q: use %s", name, h.attempts, jsapi.JobHeaderAccepts(name))
 	case h.timeout != nil && l.Timeout == 0:
 		return fmt.Sprintf("invalid %s %.64q: use %s, such as 90s", jsapi.HdrJobTimeout, h.timeout,
 			jsapi.JobHeaderAccepts(jsapi.HdrJobTimeout))
-	case l.Attempts == 0 && l.Timeout == 0 || r.RequireLevel == nil:
+	case setsNoLimit || r.RequireLevel == nil:
 		return ""
 	case l.Attempts == 0:
 		name = jsapi.HdrJobTimeout

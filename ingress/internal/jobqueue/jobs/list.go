@@ -15,7 +15,7 @@ type pos struct {
 
 const posLen = 16
 
-func (p pos) before(q pos) bool { return p.at < q.at || p.at == q.at && p.id < q.id }
+func (p pos) before(q pos) bool { return p.at < q.at || (p.at == q.at && p.id < q.id) }
 
 func (p pos) next() pos { return pos{p.at, p.id + 1} }
 

@@ -175,7 +175,8 @@ func (s *Scheduler) expireLease(l *lease, reason Reason) (died bool) {
 		s.onExpired(l.seq, reason, text)
 	}
 	lastAttempt := lost.limit > 0 && lost.attempt >= lost.limit
-	if overran || !s.leases.tracksWorkers() || lastAttempt && lost.usesAttempt() {
+	usesLastAttempt := lastAttempt && lost.usesAttempt()
+	if overran || !s.leases.tracksWorkers() || usesLastAttempt {
 		return s.failAttempt(l, reason, text, Backoff).Outcome == Died
 	}
 	if s.endAttempt(l) {

@@ -23,7 +23,8 @@ func (p *fakePulls) Choose(accept func(uint64) bool, _ int64) bool {
 }
 
 func (p *fakePulls) Next() (worker uint64, name string) {
-	if worker = p.waiting[0]; worker != 0 {
+	worker = p.waiting[0]
+	if worker != 0 {
 		name = fmt.Sprint("pid-", worker)
 	}
 	return worker, name
@@ -191,7 +192,8 @@ func (tc crashCase) run(t *testing.T, seed uint64) {
 	f.enqueueJobs(tc.jobs-3*len(f.crashes), tc.length, tc.limits)
 	for elapsed := fleetStep; int(f.Info().Dead) < len(f.jobs); elapsed += fleetStep {
 		alive := int(f.Info().Dead) < len(f.crashes)
-		if alive && elapsed > tc.within || elapsed > 2*time.Hour {
+		tooSlow := alive && elapsed > tc.within
+		if tooSlow || elapsed > 2*time.Hour {
 			t.Fatalf("%+v after %v and the crashes %v", f.Info(), elapsed, f.crashes)
 		}
 		if alive && tc.freshEvery > 0 && elapsed%tc.freshEvery == 0 {
@@ -202,8 +204,9 @@ func (tc crashCase) run(t *testing.T, seed uint64) {
 		}
 	}
 	for _, d := range f.Dead(MaxStep) {
+		lacksWorkerName := !tc.unnamed && !strings.HasPrefix(d.Detail, "worker pid-")
 		if n := f.crashes[d.Seq]; n == 0 || n > tc.mostCrashes || int(d.Deliveries) != f.settings.MaxDeliver || d.Reason != ReasonAckWait ||
-			!tc.unnamed && !strings.HasPrefix(d.Detail, "worker pid-") {
+			lacksWorkerName {
 			t.Errorf("%+v has died after it crashed %d workers", d, n)
 		}
 	}

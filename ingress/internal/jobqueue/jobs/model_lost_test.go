@@ -73,16 +73,21 @@ func (r *trial) lose(l modelLease) Outcome {
 	limit, losses, named := uint64(m.maxAttempts(j)), j.losses+1, l.worker != 0
 	shared := named && limit != 1 && l.company.jobs+m.companyOf(&l).jobs > 0
 	suspects, last := max(l.company.suspects, m.companyOf(&l).suspects), limit > 0 && j.deliveries >= limit
-	spared := shared && (last && (losses < 5 || suspects > 0) || losses == 1 && suspects > 0)
+	sparesLastAttempt := last && (losses < 5 || suspects > 0)
+	sparesFirstLoss := losses == 1 && suspects > 0
+	spared := shared && (sparesLastAttempt || sparesFirstLoss)
 	if last && !spared {
 		return m.fail(l, m.expiry(l), Backoff, r.jitter, r.now)
 	}
 	m.endLease(l, r.now)
 	j.state, j.resumed, j.backoff, j.at = queued, true, true, r.now+int64(m.backoff(j, r.jitter))
-	if named && (losses > 1 || r.now-m.singleAt < 2*m.window()) || losses > 1 && suspects > 0 && j.deliveries+1 == limit {
+	suspectsJob := named && (losses > 1 || r.now-m.singleAt < 2*m.window())
+	beforeLastAttempt := losses > 1 && suspects > 0 && j.deliveries+1 == limit
+	if suspectsJob || beforeLastAttempt {
 		m.offerTrial(j, j.at)
 	}
-	if j.losses, j.share = losses, 0; named && losses >= 3 {
+	j.losses, j.share = losses, 0
+	if named && losses >= 3 {
 		j.share = shrunk(l.share, uint32(suspects)+1)
 	}
 	if spared {
@@ -102,8 +107,9 @@ func shrunk(share, group uint32) uint32 {
 func (m *model) admits(worker uint64, j *modelJob) bool {
 	suspects := uint32(m.companyOf(&modelLease{modelHolder: modelHolder{worker: worker}}).suspects)
 	exceeds := func(share uint32) bool { return share != 0 && suspects >= share }
-	return worker == 0 || j.losses == 0 || !exceeds(j.share) &&
+	withinShares := !exceeds(j.share) &&
 		!slices.ContainsFunc(m.leases, func(l modelLease) bool { return l.worker == worker && exceeds(l.share) })
+	return worker == 0 || j.losses == 0 || withinShares
 }
 
 func (m *model) dueTrial(now int64) (first *modelJob) {
@@ -130,7 +136,7 @@ func (r *trial) checkPlacement(seqs []uint64, want, got Status) (allowed []uint6
 		return []uint64{due.Seq}, Found, false
 	case want != Found:
 		return seqs, want, false
-	case busy && (onTrial || due != nil && got == Withheld):
+	case busy && (onTrial || (due != nil && got == Withheld)):
 		return nil, Withheld, got == Withheld
 	}
 	for _, seq := range seqs {

@@ -36,7 +36,9 @@ func (m *model) refund(l *modelLease) {
 func (m *model) convertPaces(cfg Config, now int64) {
 	old, step := tenantStep(m.cfg), tenantStep(cfg)
 	for tenant, p := range m.paces {
-		if _, leases := m.running(laneID{tenant: tenant}); step == 0 || p.next+rateBurst <= now && leases == 0 {
+		_, leases := m.running(laneID{tenant: tenant})
+		idle := p.next+rateBurst <= now && leases == 0
+		if step == 0 || idle {
 			m.setPace(tenant, 0)
 		} else {
 			m.setPace(tenant, p.next-old+step)

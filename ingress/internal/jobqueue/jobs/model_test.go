@@ -109,7 +109,8 @@ func (m *model) keyHeld(j *modelJob) bool {
 }
 
 func (m *model) index(j *modelJob) {
-	if j.state, j.at = queued, j.Due; m.keyHeld(j) {
+	j.state, j.at = queued, j.Due
+	if m.keyHeld(j) {
 		j.state = blocked
 	}
 	if j.Unique != (Name{}) && m.holders[j.Unique] == 0 {
@@ -136,7 +137,8 @@ func (m *model) remove(seq uint64, now int64) {
 func (m *model) running(id laneID) (inLane, ofTenant int) {
 	for _, l := range m.leases {
 		if l.Tenant == id.tenant {
-			if ofTenant++; l.Priority == id.priority && l.reserved == id.reserved {
+			ofTenant++
+			if l.Priority == id.priority && l.reserved == id.reserved {
 				inLane++
 			}
 		}
@@ -184,7 +186,8 @@ func (m *model) fail(l modelLease, reason Reason, delay time.Duration, jitter, n
 		return Died
 	}
 	j.losses, j.share = 0, 0
-	if j.backoff = delay == Backoff; j.backoff {
+	j.backoff = delay == Backoff
+	if j.backoff {
 		delay = m.backoff(j, jitter)
 	}
 	j.state, j.resumed, j.at = queued, true, now+int64(delay)
@@ -304,7 +307,8 @@ func (m *model) head(id laneID, now int64) *modelJob {
 			*best = j
 		}
 	}
-	if fresh == nil || resumed != nil && m.lanes[id].resumedNext {
+	resumedIsNext := resumed != nil && m.lanes[id].resumedNext
+	if fresh == nil || resumedIsNext {
 		return resumed
 	}
 	return fresh
@@ -320,7 +324,8 @@ func (m *model) candidates(now int64) ([]uint64, Status) {
 	}
 	var ready []laneID
 	for id := range m.lanes {
-		if m.paces[id.tenant].next > now || id.reserved && !m.supported {
+		unsupported := id.reserved && !m.supported
+		if m.paces[id.tenant].next > now || unsupported {
 			continue
 		}
 		if _, n := m.running(id); m.head(id, now) != nil && (m.cfg.TenantMaxRunning == 0 || n < m.cfg.TenantMaxRunning) {

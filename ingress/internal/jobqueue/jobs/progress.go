@@ -6,7 +6,10 @@ import "time"
 // suspicion. The owner calls it when a workflow has made progress, so that failures which are far apart do not add up.
 func (s *Scheduler) RestartAttempts(seq uint64) {
 	l := s.leases.bySeq[seq]
-	if l == nil || l.gone || l.deliveries == 1 && !l.suspect() {
+	if l == nil || l.gone {
+		return
+	}
+	if l.deliveries == 1 && !l.suspect() {
 		return
 	}
 	s.index.uncountRedelivered(&l.entry)

@@ -31,7 +31,8 @@ func (r *trial) moveJob() {
 	if moved := r.Move(&j.Job, due, r.now); moved != waits {
 		r.t.Fatalf("Move of %+v = %t", j, moved)
 	}
-	if !waits || j.state == queued && j.resumed && max(j.at, due) <= r.now {
+	alreadyDue := j.state == queued && j.resumed && max(j.at, due) <= r.now
+	if !waits || alreadyDue {
 		return
 	}
 	j.at, j.backoff, j.resumed, j.reserved = max(due, r.now), false, true, false
@@ -47,6 +48,7 @@ func (r *trial) markCancelled(seq uint64) {
 }
 
 func (r *trial) modelState(j *modelJob) jsapi.JobState {
+	delayedAndUnindexed := j.state == unindexed && j.Due > r.now
 	switch {
 	case j.state == running:
 		return jsapi.JobRunning
@@ -54,7 +56,7 @@ func (r *trial) modelState(j *modelJob) jsapi.JobState {
 		return jsapi.JobDead
 	case j.state == blocked:
 		return jsapi.JobBlocked
-	case j.at > r.now || j.state == unindexed && j.Due > r.now:
+	case j.at > r.now || delayedAndUnindexed:
 		return jsapi.JobDelayed
 	}
 	return jsapi.JobReady
@@ -67,14 +69,17 @@ func (r *trial) inspect() {
 		j, info := &r.m.jobs[i], jsapi.JobInfo{}
 		r.Describe(&j.Job, &info, r.now)
 		state, waits := r.modelState(j), j.state == queued || j.state == blocked
+		wrongDue := waits && info.Due.UnixNano() != j.at
+		wrongReason := j.state == dead && info.Reason != j.reason.String()
 		if info.State != state || info.Attempts != j.deliveries || info.MaxAttempts != r.m.maxAttempts(j) ||
-			waits && info.Due.UnixNano() != j.at || j.state == dead && info.Reason != j.reason.String() {
+			wrongDue || wrongReason {
 			r.t.Fatalf("Describe = %+v for %+v", info, j)
 		}
 		if j.state == unindexed {
 			continue
 		}
-		if byState[state] = append(byState[state], j.Seq); state == jsapi.JobReady && (since == 0 || j.at < since) {
+		byState[state] = append(byState[state], j.Seq)
+		if state == jsapi.JobReady && (since == 0 || j.at < since) {
 			since = j.at
 		}
 	}

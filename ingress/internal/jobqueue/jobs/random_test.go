@@ -89,7 +89,8 @@ func (r *trial) step() {
 		{3, r.purge},
 		{3, r.replaceConsumer},
 	} {
-		if n -= op.weight; n < 0 {
+		n -= op.weight
+		if n < 0 {
 			op.run()
 			break
 		}
@@ -200,11 +201,13 @@ func (r *trial) deliver() {
 	peeked, status := r.Peek(r.now)
 	if r.workers != nil {
 		var held bool
-		if seqs, want, held = r.checkPlacement(seqs, want, status); held {
+		seqs, want, held = r.checkPlacement(seqs, want, status)
+		if held {
 			return
 		}
 	}
-	if status != want || status == Found && !slices.Contains(seqs, peeked.Seq) {
+	wrongJob := status == Found && !slices.Contains(seqs, peeked.Seq)
+	if status != want || wrongJob {
 		r.t.Fatalf("Peek = %+v with status %d, want one of %v with status %d", peeked, status, seqs, want)
 	}
 	if status != Found {
@@ -264,7 +267,8 @@ func (r *trial) reply() {
 		got, want = r.Ack(d.Seq, d.ConsumerSeq, r.now), r.modelAck(d.Seq, l, j)
 	case n < 7:
 		delay := pick(r.rng, Backoff, Backoff, 0, 2*time.Second)
-		if got = r.Nak(d.Seq, d.ConsumerSeq, delay, r.now); l != nil && l.deadline <= r.now {
+		got = r.Nak(d.Seq, d.ConsumerSeq, delay, r.now)
+		if l != nil && l.deadline <= r.now {
 			want = r.m.fail(*l, ReasonTimeout, delay, r.jitter, r.now)
 		} else if l != nil {
 			want = r.m.fail(*l, ReasonNak, delay, r.jitter, r.now)
@@ -320,7 +324,8 @@ func (r *trial) extend(d Delivery, l *modelLease) {
 	if l == nil {
 		return
 	}
-	switch l.heard, l.graces = r.now, 0; by {
+	l.heard, l.graces = r.now, 0
+	switch by {
 	case 0:
 		l.end = max(l.end, r.now+int64(r.m.cfg.AckWait))
 	default:
@@ -336,7 +341,8 @@ func (r *trial) giveBack(d Delivery, l *modelLease, j *modelJob) {
 	}
 	r.m.refund(l)
 	if isolated, reserved := l.isolated, l.reserved; r.m.endAttempt(*l, r.now) != nil {
-		if j.state, j.reserved = queued, reserved; isolated {
+		j.state, j.reserved = queued, reserved
+		if isolated {
 			r.m.offerTrial(j, r.now)
 		}
 		j.deliveries--
@@ -453,7 +459,8 @@ func (r *trial) check() {
 	if got.Delayed > want.Delayed && got.Delayed <= lagging.Delayed {
 		want.Delayed, want.Ready = got.Delayed, want.Ready+want.Delayed-got.Delayed
 	}
-	if got.DeliveredTime, got.AckTime = 0, 0; got != want {
+	got.DeliveredTime, got.AckTime = 0, 0
+	if got != want {
 		r.t.Fatalf("Info = %+v, want %+v", got, want)
 	}
 	var at int64

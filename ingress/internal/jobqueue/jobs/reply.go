@@ -141,7 +141,8 @@ func (s *Scheduler) Term(seq, consumerSeq uint64, detail string, now int64) Resu
 	if l == nil {
 		return Result{Outcome: LeaseLost}
 	}
-	if l.gone || !s.policy.cfg.DeadLetter && !l.replaced {
+	isDiscarded := !s.policy.cfg.DeadLetter && !l.replaced
+	if l.gone || isDiscarded {
 		return s.finishLease(l)
 	}
 	if !s.endAttempt(l) {

@@ -15,7 +15,8 @@ func (p *mixedPulls) WithVersions(func(string) bool) Pulls { return p }
 // changeFleet decides whether a worker that supports workflows is free for the next delivery.
 func (r *trial) changeFleet() {
 	r.supporting.waiting = nil
-	if r.m.supported = r.workers == nil && r.rng.IntN(2) == 0; r.m.supported {
+	r.m.supported = r.workers == nil && r.rng.IntN(2) == 0
+	if r.m.supported {
 		r.supporting.waiting = []uint64{0}
 	}
 }

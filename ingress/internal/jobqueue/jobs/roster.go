@@ -50,7 +50,7 @@ type trialOffer struct {
 }
 
 func (t *trialOffer) before(other *trialOffer) bool {
-	return t.from < other.from || t.from == other.from && t.seq < other.seq
+	return t.from < other.from || (t.from == other.from && t.seq < other.seq)
 }
 
 func (*trialOffer) setIndex(int) {}
@@ -135,7 +135,7 @@ func (r *roster) drainLeastBusy(now int64) (best *workerProcess) {
 	better := func(worker uint64) bool {
 		p = r.processes.byID[worker]
 		return p != nil && now-p.longJobAt > r.trialWindow/2 &&
-			(best == nil || p.running < best.running || p.running == best.running && p.id < best.id)
+			(best == nil || p.running < best.running || (p.running == best.running && p.id < best.id))
 	}
 	for r.pulls.Choose(better, now) {
 		best = p

@@ -9,7 +9,8 @@ func (s *Scheduler) Route(job *Job, among Pulls, avoid uint64) bool {
 		return true // Take does nothing
 	}
 	choose := func(pulls Pulls) bool { return s.workflowWorkers.chooseAmong(pulls, &s.roster, &e, s.policy.clock) }
-	if avoid != 0 && choose(otherPulls{among, avoid}) || choose(among) {
+	choseAnother := avoid != 0 && choose(otherPulls{among, avoid})
+	if choseAnother || choose(among) {
 		return true
 	}
 	s.roster.takeTrialOffer(&e, s.policy.clock)

@@ -183,7 +183,8 @@ func (q *queue) reload() {
 	q.t.Helper()
 	q.Close()
 	var err error
-	if q.Scheduler, err = Load(q.env(), q.settings); err != nil {
+	q.Scheduler, err = Load(q.env(), q.settings)
+	if err != nil {
 		q.t.Fatal(err)
 	}
 }

@@ -113,7 +113,8 @@ func TestLeaseHoldsItsKeyAfterItsJobIsGone(t *testing.T) {
 		if r := q.Nak(d.Seq, d.ConsumerSeq, Backoff, q.now); r.Outcome != Gone {
 			t.Fatalf("after a %s, nak = %+v", how, r)
 		}
-		if d = q.fetch(); d.Seq != next {
+		d = q.fetch()
+		if d.Seq != next {
 			t.Fatalf("after a %s, the key was not released", how)
 		}
 		q.ack(d)

@@ -54,7 +54,8 @@ func (s Schedules) Next(from uint64) (seq uint64, ok bool) {
 func (s Schedules) Count(limit uint64) (count uint64) {
 	for seq := uint64(0); count < limit; count++ {
 		var ok bool
-		if seq, ok = s.Next(seq + 1); !ok {
+		seq, ok = s.Next(seq + 1)
+		if !ok {
 			break
 		}
 	}

@@ -39,7 +39,8 @@ func (k *seeker) seek(from []byte) (key, value []byte, found bool) {
 		if probes {
 			k.probed = bytes.Clone(k.store.Scan(from, []byte{k.kind + 1}, probeRows, func(_, _ []byte) {}))
 		}
-		if key, value, found = k.rows.Seek(from, k.probed); found {
+		key, value, found = k.rows.Seek(from, k.probed)
+		if found {
 			return key, value, true
 		}
 		from = k.probed

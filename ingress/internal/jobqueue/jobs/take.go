@@ -71,12 +71,14 @@ func (s *Scheduler) peekLanes(draining *workerProcess) (Delivery, Status) {
 	e := entry{seq: from.head.id}
 	if from == &l.resumed {
 		var ok bool
-		if e, ok = s.rows.jobRow(e.seq); !ok {
+		e, ok = s.rows.jobRow(e.seq)
+		if !ok {
 			s.rows.reportCorrupt("job")
 			return Delivery{}, Empty
 		}
 	}
-	if status = s.chooseWorker(&e, draining); status != Found {
+	status = s.chooseWorker(&e, draining)
+	if status != Found {
 		return Delivery{}, status
 	}
 	return s.nextDelivery(&e), Found

@@ -37,7 +37,8 @@ func (ix *jobIndex) contains(job *Job) bool {
 // running job, and moves a dead job only during a Handover.
 func (s *Scheduler) Transfer(job *Job, to *Scheduler, now int64) {
 	old, where := s.index.locate(job)
-	if where == notIndexed || where == inLease || where == inDeadList && !s.handover.Active() {
+	staysDead := where == inDeadList && !s.handover.Active()
+	if where == notIndexed || where == inLease || staysDead {
 		return
 	}
 	if !to.Has(job) {

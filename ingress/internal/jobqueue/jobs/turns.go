@@ -127,7 +127,7 @@ func (ls *laneSet) firstListed(class uint8) *lane {
 
 // earlierLane returns the lane that delivers first. Either argument may be nil.
 func earlierLane(a, b *lane) *lane {
-	if a == nil || b != nil && b.before(a) {
+	if a == nil || (b != nil && b.before(a)) {
 		return b
 	}
 	return a

@@ -107,7 +107,8 @@ func (ls *laneSet) copyFirstLanes(class uint8, limit int, now int64) (lanes []*l
 		if i > 0 {
 			p, ok = ls.rows.nextInList(turns, p)
 		}
-		if !ok || p.at > now && ls.policy.tenantInterval() == 0 {
+		notDue := p.at > now && ls.policy.tenantInterval() == 0
+		if !ok || notDue {
 			break
 		}
 		if tenant, _ := ls.rows.getFromList(turns, p); len(tenant) == len(Name{}) {

@@ -56,8 +56,9 @@ type Round struct {
 
 // UsesOptions reports whether the reply needs feature.WorkflowOptions.
 func (r *Reply) UsesOptions() bool {
+	appendUsesOptions := r.Append != nil && (r.Append.Version != 0 || r.Append.Children != "")
 	return r.Verb == VerbDone || r.Verb == VerbResults || r.Round.Version != 0 ||
-		r.Append != nil && (r.Append.Version != 0 || r.Append.Children != "")
+		appendUsesOptions
 }
 
 func badJournal(format string, args ...any) string {

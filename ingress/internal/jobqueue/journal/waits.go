@@ -54,8 +54,9 @@ func (a *Await) parse(text []byte) (rejection string) {
 		if !isTimer(&w.JobWait) {
 			counted++
 		}
+		hasTwoDeadlines := w.Until > 0 && w.Timeout != nil
 		switch {
-		case w.Until < 0 || w.Until > 0 && w.Timeout != nil:
+		case w.Until < 0 || hasTwoDeadlines:
 			return badJournal(`wait %.64q takes either a positive "until" or a "timeout"`, w.Name)
 		case counted > maxWaits || size > maxNameBytes:
 			return tooLarge("a workflow may have %d open waits for signals, messages or children, with %d bytes of "+

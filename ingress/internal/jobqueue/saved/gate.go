@@ -81,7 +81,7 @@ func (g *Gate) AdmitSave(s *Save) *jsapi.Error {
 func (g *Gate) AdmitEvent(seq uint64, size int, awaited func() bool) *jsapi.Error {
 	err := g.checkQuota(seq, size)
 	if err == nil ||
-		awaited() && g.overdraft.tryLoan(forAwaitedEvents, seq, 0, size) ||
+		(awaited() && g.overdraft.tryLoan(forAwaitedEvents, seq, 0, size)) ||
 		g.overdraft.tryLoan(forOtherEvents, seq, 0, size) {
 		return nil
 	}

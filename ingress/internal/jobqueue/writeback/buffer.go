@@ -136,7 +136,7 @@ func (b *Buffer) Delete(key []byte) {
 	}
 	at, exact := c.floor(key)
 	r := c.row(at)
-	if !c.knowsKey(at, exact) || exact && r.stored {
+	if !c.knowsKey(at, exact) || (exact && r.stored) {
 		b.store.Delete(key)
 	}
 	if exact {

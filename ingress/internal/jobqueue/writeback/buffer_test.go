@@ -68,7 +68,8 @@ func (m *memStore) Each(from, to []byte, f func(value []byte)) {
 }
 
 func (m *memStore) Put(key, value []byte) {
-	if m.writes++; len(value) > math.MaxUint16 {
+	m.writes++
+	if len(value) > math.MaxUint16 {
 		panic("the value does not fit into a row")
 	}
 	m.rows[string(key)] = string(value)
@@ -116,7 +117,8 @@ func TestBufferMatchesAMapAcrossReloads(t *testing.T) {
 			switch op := rng.IntN(200); {
 			case op < 6:
 				for i := n; i < n+span; i++ {
-					if key = testKey(i); op < 4 {
+					key = testKey(i)
+					if op < 4 {
 						b.Put(key, bytes.Repeat(value, 8))
 						model[string(key)] = string(bytes.Repeat(value, 8))
 					} else {
@@ -154,7 +156,8 @@ func TestBufferMatchesAMapAcrossReloads(t *testing.T) {
 				store.rows, model = maps.Clone(sealed[len(sealed)-1][0]), maps.Clone(sealed[len(sealed)-1][1])
 				b.Release()
 				var err error
-				if b, err = Load(store, pool); err != nil {
+				b, err = Load(store, pool)
+				if err != nil {
 					t.Fatalf("seed %d, step %d: %v", seed, step, err)
 				}
 			case op < 160:

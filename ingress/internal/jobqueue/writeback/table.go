@@ -97,7 +97,7 @@ func lastAtMost(slots []slot, h head, key []byte) int {
 	low, high := 0, len(slots)
 	for high-low > 1 {
 		mid := int(uint(low+high) >> 1)
-		if s := &slots[mid]; s.head.high < h.high || s.head.high == h.high && s.atMost(h, key) {
+		if s := &slots[mid]; s.head.high < h.high || (s.head.high == h.high && s.atMost(h, key)) {
 			low = mid
 		} else {
 			high = mid

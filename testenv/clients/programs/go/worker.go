@@ -184,7 +184,8 @@ func (c *command) end(ctx context.Context) (any, error) {
 func (c *command) runStep(ctx context.Context, job *holdfast.Job, remote func() (any, error)) (value any, err error) {
 	ran := false
 	run := func() (any, error) {
-		if ran = true; c.Remote {
+		ran = true
+		if c.Remote {
 			return remote()
 		}
 		return c.value(), nil

@@ -81,7 +81,8 @@ func runRace(ctx context.Context, job *holdfast.Job, name string) error {
 
 func compete(ctx context.Context, job *holdfast.Ref[string, string], name string) {
 	for _, i := range mathrand.Perm(2) {
-		if _ = pause(ctx, mathrand.N(time.Second)); i == 0 { // ctx does not end
+		_ = pause(ctx, mathrand.N(time.Second)) // ctx does not end
+		if i == 0 {
 			send(ctx, job, name, "go", "go")
 		} else {
 			_ = untilAnswered(func() error { return job.Signal(ctx, "stop", name) }) // the race may have ended
